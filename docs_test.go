@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -205,17 +206,8 @@ var (
 // All links between the pages lead to a file that exists, and to a heading that the
 // page has.
 func TestTheDocsLinkWhatExists(t *testing.T) {
-	pages, err := filepath.Glob("docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	examples, err := filepath.Glob("examples/*/README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	pages = append(pages, examples...)
 	links := 0
-	for _, page := range append(pages, "README.md", "README.fa.md", "CONTRIBUTING.md") {
+	for _, page := range allPages(t) {
 		for _, link := range markdownLink.FindAllStringSubmatch(readFile(t, page), -1) {
 			if strings.Contains(link[2], "://") {
 				continue
@@ -236,6 +228,51 @@ func TestTheDocsLinkWhatExists(t *testing.T) {
 	if links == 0 {
 		t.Error("no link was found: this test looks for the wrong thing")
 	}
+}
+
+var (
+	commandBlock = regexp.MustCompile(`(?m)(?:^    .*\n)+`)
+	download     = regexp.MustCompile(`\b(?:go (?:get|install|run)|git clone) [^\n\x60]*github\.com/yekbar-go\S*`)
+)
+
+// The repository is not published. So a command may download Yekbar only in a block
+// that tells git where it is.
+func TestTheDocsNeedNoPublishedRepository(t *testing.T) {
+	for _, page := range allPages(t) {
+		text := commandBlock.ReplaceAllStringFunc(readFile(t, page), func(block string) string {
+			if strings.Contains(block, ".insteadOf") {
+				return ""
+			}
+			return block
+		})
+		for _, command := range download.FindAllString(text, -1) {
+			t.Errorf("%s: %q needs a published repository; link to README.md#install instead", page, command)
+		}
+	}
+}
+
+// Both READMEs begin with the two commands, and install in the same way. Package
+// internal/integration/install runs the commands of the English one.
+func TestTheReadmesBeginWithTheSameCommands(t *testing.T) {
+	english := commandBlock.FindAllString(readFile(t, "README.md"), 4)
+	if want := "    go run ./cmd/yekbar demo\n    make test\n"; len(english) == 0 || english[0] != want {
+		t.Errorf("README.md begins with the commands %q, want %q first", english, want)
+	}
+	if persian := commandBlock.FindAllString(readFile(t, "README.fa.md"), 4); !slices.Equal(persian, english) {
+		t.Errorf("README.fa.md begins with the commands\n%s\nwant those of README.md:\n%s", persian, english)
+	}
+}
+
+func allPages(t *testing.T) (pages []string) {
+	t.Helper()
+	for _, pattern := range []string{"*.md", "docs/*.md", "examples/*/README.md"} {
+		found, err := filepath.Glob(pattern)
+		if err != nil || found == nil {
+			t.Fatalf("there is no page %s: %v", pattern, err)
+		}
+		pages = append(pages, found...)
+	}
+	return pages
 }
 
 // anchorsOf returns the anchors that GitHub gives to the headings of a page.

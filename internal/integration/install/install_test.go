@@ -1,8 +1,9 @@
 package install
 
 import (
-	"bytes"
 	"context"
+	"net/http/cgi"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,115 +15,134 @@ import (
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
-const yekbar = "github.com/yekbar-go/yekbar"
+const (
+	yekbar = "github.com/yekbar-go/yekbar"
+	root   = "../../.."
+)
 
-// An outsider is a user with an empty folder. To the go command, the HEAD of this
-// clone looks like the published main branch.
-type outsider struct {
+// A user has a folder with a clone in yekbar, a module in shop, and programs in bin.
+// The module cache and the build cache are shared, so only Yekbar's own packages are
+// compiled.
+type user struct {
 	t      *testing.T
-	folder string
-	env    []string
+	home   string
+	commit string // the clone's branch main
 }
 
-func (o *outsider) run(name string, args ...string) string {
-	o.t.Helper()
-	ctx, cancel := context.WithTimeout(o.t.Context(), 10*time.Minute)
-	defer cancel()
-	begin := time.Now()
-	c := exec.CommandContext(ctx, name, args...)
-	c.Dir, c.Env = o.folder, append(os.Environ(), o.env...)
-	var stdout, stderr bytes.Buffer
-	c.Stdout, c.Stderr = &stdout, &stderr
-	err := c.Run()
-	o.t.Logf("%s %s took %v\n%s%s", filepath.Base(name), strings.Join(args, " "), time.Since(begin).Round(time.Millisecond), stdout.String(), stderr.String())
-	if err != nil {
-		o.t.Fatal(err)
-	}
-	return strings.TrimSpace(stdout.String())
-}
-
-// publish creates a repository whose branch main is HEAD, and makes git use it in
-// place of Yekbar's on GitHub. The module cache and the build cache are the user's,
-// so only Yekbar's own packages are compiled.
-func publish(t *testing.T) (o *outsider, commit string) {
+func newUser(t *testing.T) *user {
 	t.Helper()
 	if shallow, err := exec.Command("git", "rev-parse", "--is-shallow-repository").Output(); err != nil || string(shallow) != "false\n" {
-		const missing = "this takes git and a clone with every commit of main"
+		const missing = "git is missing, or this clone lacks commits of main"
 		if servers.Required() {
 			t.Fatal(missing)
 		}
 		t.Skip("NOT TESTED: " + missing)
 	}
-	checkout := &outsider{t: t, folder: "."}
-	top := checkout.run("git", "rev-parse", "--show-toplevel")
-	commit = checkout.run("git", "rev-parse", "HEAD")
-	repository := filepath.Join(t.TempDir(), "yekbar.git")
-	checkout.run("git", "clone", "--quiet", "--bare", "--shared", top, repository)
-	checkout.run("git", "-C", repository, "update-ref", "refs/heads/main", commit)
-	return &outsider{t, t.TempDir(), []string{
-		"GOWORK=off",
-		"GOPRIVATE=github.com/yekbar-go",
-		"GOSUMDB=off", // the commit may not be public, so the checksum database doesn't know it
-		"GIT_CONFIG_COUNT=1",
-		"GIT_CONFIG_KEY_0=url." + repository + ".insteadOf",
-		"GIT_CONFIG_VALUE_0=https://" + yekbar,
-	}}, commit
-}
-
-// libraries returns all modules that users import, as this clone has them.
-func libraries(t *testing.T) []string {
-	t.Helper()
-	modules := []string{yekbar, yekbar + "/otelyekbar"}
-	for _, pattern := range []string{"broker/*/go.mod", "store/*/go.mod"} {
-		files, err := filepath.Glob(filepath.Join("..", "..", "..", filepath.FromSlash(pattern)))
-		if err != nil || files == nil {
-			t.Fatalf("there is no file %s: %v", pattern, err)
-		}
-		for _, file := range files {
-			folder := filepath.Dir(file)
-			modules = append(modules, yekbar+"/"+filepath.Base(filepath.Dir(folder))+"/"+filepath.Base(folder))
-		}
-	}
-	return modules
-}
-
-func TestTheLibrariesCanBeHadWithGoGet(t *testing.T) {
-	t.Parallel()
-	o, commit := publish(t)
-	o.run("go", "mod", "init", "example.com/shop")
-	get := []string{"get"}
-	for _, m := range libraries(t) {
-		get = append(get, m+"@"+commit)
-	}
-	o.run("go", get...)
-
-	// The README shows the code of this file. A test of the root module compares them.
-	consumer, err := os.ReadFile(filepath.FromSlash("../../../store/pgxstore/example_test.go"))
+	u := &user{t: t, home: t.TempDir()}
+	top, err := filepath.Abs(root)
 	if err != nil {
 		t.Fatal(err)
 	}
-	consumer = regexp.MustCompile(`(?m)^package \w+$`).ReplaceAll(consumer, []byte("package shop"))
-	if err := os.WriteFile(filepath.Join(o.folder, "consumer.go"), consumer, 0o600); err != nil {
-		t.Fatal(err)
+	u.commit = u.run(".", `git clone --quiet --shared "$1" yekbar; git -C yekbar checkout --quiet -B main; mkdir shop; git -C yekbar rev-parse --short=12 HEAD`, top)
+	return u
+}
+
+// run runs a script in one of the user's folders, and returns its standard output.
+func (u *user) run(folder, script string, args ...string) string {
+	u.t.Helper()
+	ctx, cancel := context.WithTimeout(u.t.Context(), 10*time.Minute)
+	defer cancel()
+	c := exec.CommandContext(ctx, "sh", append([]string{"-ec", script, "sh"}, args...)...)
+	c.Dir = filepath.Join(u.home, folder)
+	c.Env = append(c.Environ(), "GOWORK=", "GOBIN="+filepath.Join(u.home, "bin"))
+	var stderr strings.Builder
+	c.Stderr = &stderr
+	out, err := c.Output()
+	if err != nil {
+		u.t.Fatalf("in %s, these commands ended with %v:\n%s\nThey printed:\n%s%s", folder, err, script, out, &stderr)
 	}
-	o.run("go", "build", "./...")
-	for line := range strings.Lines(o.run("go", "list", "-m", yekbar+"/...")) {
-		if !strings.HasSuffix(strings.TrimSpace(line), "-"+commit[:12]) {
-			t.Errorf("go get installed %q, want commit %s", line, commit)
-		}
+	return strings.TrimSpace(string(out))
+}
+
+// writeConsumer makes shop a module with the README's first consumer. A test of the root
+// module compares the README with that file.
+func (u *user) writeConsumer() {
+	u.t.Helper()
+	u.run("shop", `go mod init example.com/shop
+		sed 's/^package .*/package shop/' ../yekbar/store/pgxstore/example_test.go >consumer.go`)
+}
+
+func (u *user) wantWorkingProgram() {
+	u.t.Helper()
+	if said := u.run(".", "bin/yekbar demo --orders 200 --kills 2"); !strings.Contains(said, "EXACT: 200 orders") {
+		u.t.Errorf("the demo printed %q, want EXACT", said)
 	}
 }
 
-func TestTheProgramCanBeHadWithGoInstall(t *testing.T) {
-	t.Parallel()
-	o, commit := publish(t)
-	o.env = append(o.env, "GOBIN="+o.folder)
-	o.run("go", "install", yekbar+"/cmd/yekbar@"+commit)
-	program := filepath.Join(o.folder, "yekbar")
-	if version := o.run(program, "version"); !strings.Contains(version, commit[:12]) {
-		t.Errorf("the program that was built from commit %s prints the version %q, want one with that commit", commit, version)
+var commandBlock = regexp.MustCompile(`(?m)(?:^    .*\n)+`)
+
+// commands returns the first block of commands that follows some words on a page.
+func commands(t *testing.T, page, words string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, page))
+	if err != nil {
+		t.Fatal(err)
 	}
-	if said := o.run(program, "demo", "--orders", "200", "--kills", "2"); !strings.Contains(said, "EXACT: 200 orders") {
-		t.Errorf("the demo printed %q, want EXACT", said)
+	_, rest, _ := strings.Cut(string(text), words)
+	block := commandBlock.FindString(rest)
+	if block == "" {
+		t.Fatalf("%s has no commands after %q", page, words)
+	}
+	return block
+}
+
+func TestFromAClone(t *testing.T) {
+	t.Parallel()
+	u := newUser(t)
+	u.run("yekbar", commands(t, "README.md", "**From a clone.**"))
+	u.wantWorkingProgram()
+	u.writeConsumer()
+	u.run("shop", commands(t, "README.md", "with the clone in `../yekbar`")+"go build ./...")
+}
+
+func TestFromAGitURL(t *testing.T) {
+	t.Parallel()
+	u := newUser(t)
+	u.writeConsumer()
+	script := commands(t, "README.md", "**From a git URL.**")
+	u.run("shop", script+"go build ./...")
+	u.wantWorkingProgram()
+	if version := u.run(".", "bin/yekbar version"); !strings.Contains(version, u.commit) {
+		t.Errorf("the program that was built from commit %s prints the version %q, want one with that commit", u.commit, version)
+	}
+
+	// The same from a server, with a commit in place of main, and for every library.
+	server := httptest.NewServer(&cgi.Handler{
+		Path: filepath.Join(u.run(".", "git --exec-path"), "git-http-backend"),
+		Env:  []string{"GIT_PROJECT_ROOT=" + u.home, "GIT_HTTP_EXPORT_ALL=1"},
+	})
+	defer server.Close()
+	_, script, _ = strings.Cut(strings.ReplaceAll(script, "@main", "@"+u.commit), "\n")
+	libraries := strings.Fields(u.run("yekbar", "ls broker/*/go.mod store/*/go.mod otelyekbar/go.mod"))
+	script += "go get"
+	for _, file := range libraries {
+		script += " " + yekbar + "/" + filepath.Dir(file) + "@" + u.commit
+	}
+	listed := u.run("shop", "url="+server.URL+"/yekbar\n"+script+"\ngo list -m "+yekbar+"/...")
+	if strings.Count(listed+"\n", "-"+u.commit+"\n") != len(libraries)+1 {
+		t.Errorf("go get installed\n%s\nwant the root module and %q, all at commit %s", listed, libraries, u.commit)
+	}
+}
+
+// These take the newest versions of other modules, which may have to be compiled.
+func TestMakeAnExampleYours(t *testing.T) {
+	servers.Long(t)
+	t.Parallel()
+	for _, example := range []string{"quickstart", "consumer"} {
+		t.Run(example, func(t *testing.T) {
+			script := commands(t, "examples/"+example+"/README.md", "## Make it yours")
+			// The program never ends. Package examples runs it.
+			newUser(t).run("shop", "cp ../yekbar/examples/"+example+"/*.go .\n"+strings.Replace(script, "go run .", "go build .", 1))
+		})
 	}
 }
