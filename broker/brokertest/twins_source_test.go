@@ -113,13 +113,13 @@ var sourceTwins = []twin{
 	{name: "acknowledges in order without declaring it", check: "later acknowledgements take effect, unless AckInOrder is declared", source: func() *wrongSource {
 		return &wrongSource{caps: func(c *broker.Capabilities) { c.AckInOrder = false }}
 	}, sourceCaps: func(c *broker.Capabilities) { c.AckInOrder = true }},
-	{name: "leaves a goroutine after Close", alone: true, check: goroutineCheck.name, source: func() *wrongSource {
+	{name: "leaves a goroutine after Close", leaks: true, check: goroutineCheck.name, source: func() *wrongSource {
 		return &wrongSource{close: func(s broker.Source, ctx context.Context) error {
 			go func() { <-ctx.Done(); select {} }()
 			return s.Close(ctx)
 		}}
 	}},
-	{name: "starts a goroutine for each delivery", alone: true, check: "a message can be redelivered a thousand times", source: deliveries(func(broker.Delivery) *wrongDelivery {
+	{name: "starts a goroutine for each delivery", leaks: true, check: "a message can be redelivered a thousand times", source: deliveries(func(broker.Delivery) *wrongDelivery {
 		go func() { select {} }()
 		return &wrongDelivery{}
 	})},

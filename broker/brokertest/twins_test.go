@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -20,7 +21,7 @@ type twin struct {
 	publish     func(p broker.Publisher) func(context.Context, []*yekbar.Message) error
 	sourceCaps  func(*broker.Capabilities) // changes what the right source declares
 	rightSkips  bool                       // the check is skipped for the right adapter
-	alone       bool                       // not in parallel, because the check counts goroutines
+	leaks       bool                       // its goroutines never end, so it can't run in virtual time
 }
 
 // TestTwinsAreCaught runs checks on wrong adapters, for which they must fail, and on the
@@ -28,34 +29,67 @@ type twin struct {
 func TestTwinsAreCaught(t *testing.T) {
 	for _, test := range slices.Concat(sourceTwins, publisherTwins, workerTwins) {
 		t.Run(test.name, func(t *testing.T) {
-			all := append(parallelChecks(), goroutineCheck)
-			i := slices.IndexFunc(all, func(c check) bool { return c.name == test.check })
-			if i < 0 {
-				t.Fatalf("there is no check %q", test.check)
-			}
-			if !test.alone {
-				t.Parallel()
-			}
-			caps := membroker.Typical()
-			caps.Lease = 500 * time.Millisecond
-			if test.sourceCaps != nil {
-				test.sourceCaps(&caps)
-			}
-			skip, err := perform(t.Context(), all[i], membrokerFixture(caps, nil, nil))
-			if err != nil || (skip != "") != test.rightSkips {
-				t.Fatalf("for the right adapter the check was skipped because %q, and failed with: %v", skip, err)
-			}
-			skip, err = perform(t.Context(), all[i], membrokerFixture(caps, test.source, test.publish))
-			if err == nil {
-				t.Errorf("the check passed for an adapter that %s, want it to fail (skipped because %q)", test.name, skip)
+			if test.leaks {
+				test.run(t)
+			} else {
+				synctest.Test(t, test.run)
 			}
 		})
 	}
 }
 
+func (test twin) run(t *testing.T) {
+	all := append(parallelChecks(), goroutineCheck)
+	i := slices.IndexFunc(all, func(c check) bool { return c.name == test.check })
+	if i < 0 {
+		t.Fatalf("there is no check %q", test.check)
+	}
+	caps := membroker.Typical()
+	caps.Lease = 500 * time.Millisecond
+	if test.sourceCaps != nil {
+		test.sourceCaps(&caps)
+	}
+	skip, err := perform(t.Context(), all[i], membrokerFixture(caps, nil, nil))
+	if err != nil || (skip != "") != test.rightSkips {
+		t.Fatalf("for the right adapter the check was skipped because %q, and failed with: %v", skip, err)
+	}
+	skip, err = perform(t.Context(), all[i], membrokerFixture(caps, test.source, test.publish))
+	if err == nil {
+		t.Errorf("the check passed for an adapter that %s, want it to fail (skipped because %q)", test.name, skip)
+	}
+}
+
+// TestMembroker runs the whole suite on membroker, with the capabilities of several kinds of
+// brokers. It is here because Run has subtests, and so can't run in virtual time.
+func TestMembroker(t *testing.T) {
+	typical := membroker.Typical()
+	typical.Lease = 500 * time.Millisecond
+	perKey, unordered, short, partition := typical, typical, typical, typical
+	partition.AckInOrder = true
+	perKey.Order = broker.PerKey
+	unordered.Order = broker.Unordered
+	short.Extendable, short.NackDelay, short.Counts, short.ConfirmsAck = false, false, false, false
+	for name, caps := range map[string]broker.Capabilities{
+		"typical": typical, "per key": perKey, "unordered": unordered, "bare": {}, "lease only": short, "partition": partition,
+	} {
+		for _, c := range append(parallelChecks(), goroutineCheck) {
+			t.Run(name+"/"+c.name, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					runCheck(t, c, func(*testing.T) *Fixture {
+						f := membrokerFixture(caps, nil, nil)
+						f.Patience, f.HeaderValues = 0, [][]byte{{0xff, 0}, []byte(" a\r\nb "), nil}
+						return f
+					})
+				})
+			})
+		}
+	}
+}
+
 // TestAMomentsOutage checks that the suite accepts a short outage, but not one without end.
-func TestAMomentsOutage(t *testing.T) {
-	t.Parallel()
+func TestAMomentsOutage(t *testing.T) { synctest.Test(t, momentsOutage) }
+
+func momentsOutage(t *testing.T) {
 	try := func(c check, outages int) error {
 		_, err := perform(t.Context(), c, membrokerFixture(membroker.Typical(), func() *wrongSource {
 			left := outages

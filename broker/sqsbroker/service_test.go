@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"path"
@@ -13,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -304,20 +304,26 @@ func TestPublishPartlyFails(t *testing.T) {
 	}
 }
 
-// TestPublishWithoutAnswer has a server that accepts a batch and never answers.
-func TestPublishWithoutAnswer(t *testing.T) {
-	t.Parallel()
-	s := &service{calls: map[string]int{}}
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasSuffix(r.Header.Get("X-Amz-Target"), ".SendMessageBatch") {
-			_, _ = io.Copy(io.Discard, r.Body) // without this, the server doesn't notice that the client gives up
-			<-r.Context().Done()
-			return
-		}
-		s.ServeHTTP(w, r)
-	}))
-	defer server.Close()
-	p, err := NewPublisher(t.Context(), clientOf(server), PublisherConfig{})
+// A mute is a client of a service that accepts a batch and never answers.
+type mute struct{ *service }
+
+func (m mute) Do(r *http.Request) (*http.Response, error) {
+	if strings.HasSuffix(r.Header.Get("X-Amz-Target"), ".SendMessageBatch") {
+		<-r.Context().Done()
+		return nil, r.Context().Err()
+	}
+	w := httptest.NewRecorder()
+	m.ServeHTTP(w, r)
+	return w.Result(), nil
+}
+
+func TestPublishWithoutAnswer(t *testing.T) { synctest.Test(t, publishWithoutAnswer) }
+
+func publishWithoutAnswer(t *testing.T) {
+	client := sqs.New(clientOf(&httptest.Server{URL: "http://127.0.0.1"}).Options(), func(o *sqs.Options) {
+		o.HTTPClient = mute{&service{calls: map[string]int{}}}
+	})
+	p, err := NewPublisher(t.Context(), client, PublisherConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -332,6 +338,5 @@ func TestPublishWithoutAnswer(t *testing.T) {
 		}
 	case <-time.After(2 * callTimeout):
 		t.Errorf("Publish has not returned after %v", 2*callTimeout)
-		server.CloseClientConnections()
 	}
 }
