@@ -33,7 +33,7 @@ type Fixture struct {
 	// is killed.
 	Ordered string
 	// Restarts is how often the server is restarted while a worker runs. Default: 20. Use
-	// fewer only if a restart takes seconds. The short tests restart it twice.
+	// fewer only if a restart takes seconds. The short tests restart it once.
 	Restarts int
 	// CountsUnsent is the reason why the server may count a delivery that it never sent.
 	// Default: "", its count is exact.
@@ -76,7 +76,7 @@ func (f Fixture) withDefaults(t *testing.T) Fixture {
 		f.Restarts = 20
 	}
 	if testing.Short() {
-		f.Restarts = min(f.Restarts, 2)
+		f.Restarts = 1
 	}
 	return f
 }

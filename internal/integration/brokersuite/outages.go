@@ -64,7 +64,10 @@ func serverRestarts(s *scenario) {
 	p.waitFor("acknowledged first-1")
 	before, consumersBefore := measure(), consumers()
 
-	for round := range s.f.Restarts {
+	for round := range s.f.Restarts + 1 {
+		if round > 0 {
+			s.restartServer()
+		}
 		more := s.publishNumbered("r"+strconv.Itoa(round), 20)
 		ids = append(ids, more...)
 		s.eventually(func() error {
@@ -73,7 +76,6 @@ func serverRestarts(s *scenario) {
 			}
 			return nil
 		})
-		s.restartServer()
 	}
 	s.waitApplied(ids...)
 	s.waitSettled()

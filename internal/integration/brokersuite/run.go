@@ -31,9 +31,11 @@ var scenarios = []struct {
 	{name: "the database is down for longer than the lease", steps: databaseDown},
 }
 
-// Run runs all scenarios in parallel.
+// Run runs all scenarios in parallel. Most of them wait for a lease or for a server, so it
+// calls t.Parallel, and the package's other tests run meanwhile.
 func Run(t *testing.T, f Fixture) {
 	t.Helper()
+	t.Parallel()
 	f = f.withDefaults(t)
 	for _, sc := range scenarios {
 		t.Run(sc.name, func(t *testing.T) {
@@ -72,6 +74,7 @@ func runOn(t *testing.T, f Fixture, store Store, steps func(s *scenario)) {
 // depend on the adapter, so the tests of one adapter call it.
 func RunTwins(t *testing.T, f Fixture) {
 	t.Helper()
+	t.Parallel()
 	f = f.withDefaults(t)
 	for _, test := range []struct {
 		twin     mode

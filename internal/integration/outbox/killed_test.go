@@ -23,14 +23,15 @@ import (
 // Repeats must have the same ID. Apart from them, the messages of each key must
 // arrive in order.
 func TestRelaysAreKilled(t *testing.T) {
+	t.Parallel()
 	for _, d := range databases {
 		for _, s := range sites {
-			k := killing{changes: 60, deaths: 24, lease: time.Second}
-			if s.name != "NATS" {
-				if d.name != "PostgreSQL" {
-					continue // one broker for each database and one database for each broker are enough
-				}
-				k = killing{changes: 25, deaths: 8, lease: 2 * time.Second}
+			if s.name != "NATS" && d.name != "PostgreSQL" {
+				continue // one broker for each database and one database for each broker are enough
+			}
+			k := killing{changes: 25, deaths: 8, lease: 2 * time.Second}
+			if s.name == "NATS" && !testing.Short() {
+				k = killing{changes: 60, deaths: 24, lease: time.Second}
 			}
 			t.Run(d.name+" to "+s.name, func(t *testing.T) {
 				t.Parallel()

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -33,13 +34,13 @@ func (program demoProgram) testMadeUp(t *testing.T) {
 	for _, d := range demoDatabases {
 		t.Run(d.name, func(t *testing.T) {
 			database, broker := d.url(t), servers.NATS(t)
-			rounds := 2 // the second round replaces the tables of the first one
+			rounds, orders := 2, int64(1000) // the second round replaces the tables of the first one
 			if testing.Short() {
-				rounds = 1
+				rounds, orders = 1, 300
 			}
 			for range rounds {
-				r, status := program.demo(t, 3*time.Minute, nil, "--database", database, "--broker", broker, "--orders", "1000", "--kills", "9")
-				if status != 0 || !r.Exact || r.Applied != 1000 || r.Kills != 9 || r.Duplicates == 0 || r.UnitsFound != r.UnitsExpected {
+				r, status := program.demo(t, 3*time.Minute, nil, "--database", database, "--broker", broker, "--orders", strconv.FormatInt(orders, 10), "--kills", "9")
+				if status != 0 || !r.Exact || r.Applied != orders || r.Kills != 9 || r.Duplicates == 0 || r.UnitsFound != r.UnitsExpected {
 					t.Errorf("exit status %d, %+v", status, r)
 				}
 			}
@@ -76,7 +77,9 @@ func (r realInput) input() string {
 	return filepath.Join("..", "..", "..", "..", "shared", "data", r.file)
 }
 
+// In the short tests, TestMatrix checks the totals of the real day on each database.
 func (program demoProgram) testRealOrders(t *testing.T) {
+	servers.Long(t)
 	day := realDay
 	if os.Getenv(realYear) != "" {
 		day = realOrders

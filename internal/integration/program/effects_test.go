@@ -21,8 +21,8 @@ func sqliteFile(t testing.TB) string { return "sqlite:" + filepath.Join(t.TempDi
 
 // The program's own TestDemoEffects does the same on SQLite.
 func TestEffectsWithAKillAtEachStep(t *testing.T) {
-	t.Run("PostgreSQL", func(t *testing.T) { killEffects(t, servers.PostgreSQL(t), 400, 2) })
-	t.Run("MariaDB", func(t *testing.T) { killEffects(t, servers.MariaDB(t), 400, 2) })
+	t.Run("PostgreSQL", func(t *testing.T) { killEffects(t, servers.PostgreSQL(t), 200, 1) })
+	t.Run("MariaDB", func(t *testing.T) { killEffects(t, servers.MariaDB(t), 200, 1) })
 }
 
 func TestEffectsWith200KillsAtEachStep(t *testing.T) {

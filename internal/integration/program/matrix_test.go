@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -17,10 +16,10 @@ import (
 
 // A matrixBroker is a broker in the matrix.
 type matrixBroker struct {
-	name  string
-	start func(testing.TB, servers.Options) *servers.Server // nil: the broker has no server
-	url   string                                            // if there is no server
-	login string                                            // user and password, if the server's URL has none
+	name   string
+	shared func(testing.TB) string                           // returns the URL of the broker
+	start  func(testing.TB, servers.Options) *servers.Server // starts a server for down
+	login  string                                            // user and password, if the server's URL has none
 	// down stops the server in a way that it survives without losing confirmed
 	// messages; nil: the server keeps running.
 	down func(*servers.Server) error
@@ -30,18 +29,18 @@ type matrixBroker struct {
 var kill = (*servers.Server).Kill
 
 var matrixBrokers = []matrixBroker{
-	{name: "NATS", start: servers.StartNATS, down: kill, cuts: 3},
-	{name: "Kafka", start: servers.StartKafka, down: kill, cuts: 3},
+	{name: "NATS", shared: servers.NATS, start: servers.StartNATS, down: kill, cuts: 3},
+	{name: "Kafka", shared: servers.Kafka, start: servers.StartKafka, down: kill, cuts: 3},
 	// RabbitMQ 3.10 can lose a quorum queue that was created just before a kill.
-	{name: "RabbitMQ", start: servers.StartRabbitMQ, down: (*servers.Server).Stop, cuts: 3},
-	{name: "Redis", start: servers.StartRedis, down: kill, cuts: 3},
+	{name: "RabbitMQ", shared: servers.RabbitMQ, start: servers.StartRabbitMQ, down: (*servers.Server).Stop, cuts: 3},
+	{name: "Redis", shared: servers.Redis, start: servers.StartRedis, down: kill, cuts: 3},
 	// Mosquitto writes its file every second, and when it is stopped.
-	{name: "MQTT", start: servers.StartMosquitto, down: (*servers.Server).Stop, cuts: 3},
+	{name: "MQTT", shared: servers.Mosquitto, start: servers.StartMosquitto, down: (*servers.Server).Stop, cuts: 3},
 	// A restarted ElasticMQ answers before it has loaded its queues, and says
 	// that there are none.
-	{name: "SQS", start: servers.StartElasticMQ, login: "key:secret@", cuts: 3},
-	{name: "webhooks", url: "http://127.0.0.1", cuts: 3},
-	{name: "SQL", url: "sql:"},
+	{name: "SQS", shared: servers.ElasticMQ, login: "key:secret@", cuts: 3},
+	{name: "webhooks", shared: func(testing.TB) string { return "http://127.0.0.1" }, cuts: 3},
+	{name: "SQL", shared: func(testing.TB) string { return "sql:" }},
 }
 
 var matrixDatabases = []struct {
@@ -49,7 +48,7 @@ var matrixDatabases = []struct {
 	url  func(testing.TB) string
 	cuts int
 }{
-	{"SQLite", func(t testing.TB) string { return "sqlite:" + filepath.Join(t.TempDir(), "shop.db") }, 0},
+	{"SQLite", sqliteFile, 0},
 	{"PostgreSQL", servers.PostgreSQL, 3},
 	{"MariaDB", servers.MariaDB, 3},
 }
@@ -60,20 +59,13 @@ var matrixDemos = make(chan struct{}, 6)
 
 // TestMatrix runs the demo with --chaos for every broker and every database.
 // The short tests run each broker only once, with the databases in turn. The
-// demo with PostgreSQL also kills the broker's server, which the other demos of
-// this broker use too.
+// demo with PostgreSQL has a broker's server of its own, and kills it.
 func TestMatrix(t *testing.T) {
+	t.Parallel()
 	program := build(t, false)
 	for i, b := range matrixBrokers {
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
-			var server *servers.Server
-			var starting sync.RWMutex // held while a demo starts, because it needs the broker then
-			url := b.url
-			if b.start != nil {
-				server = b.start(t, servers.Options{})
-				url = strings.Replace(server.URL(), "://", "://"+b.login, 1)
-			}
 			for j, d := range matrixDatabases {
 				t.Run(d.name, func(t *testing.T) {
 					if (i+j+1)%len(matrixDatabases) != 0 {
@@ -82,18 +74,17 @@ func TestMatrix(t *testing.T) {
 					t.Parallel()
 					matrixDemos <- struct{}{}
 					defer func() { <-matrixDemos }()
-					k := &killer{t: t, at: []int{2, 5}}
-					if server != nil && b.down != nil && d.name == "PostgreSQL" {
-						k.down = func() error {
-							starting.Lock()
-							defer starting.Unlock()
-							return errors.Join(b.down(server), server.Restart())
-						}
+					k, url := &killer{t: t, at: []int{2, 5}}, b.shared
+					if testing.Short() {
+						k.at = k.at[:1]
 					}
-					starting.RLock()
-					k.started = sync.OnceFunc(starting.RUnlock)
-					defer k.started()
-					program.cell(t, k, d.cuts, b.cuts, "--broker", url, "--database", d.url(t))
+					if b.down != nil && d.name == "PostgreSQL" {
+						server := b.start(t, servers.Options{})
+						url = func(testing.TB) string { return server.URL() }
+						k.down = func() error { return errors.Join(b.down(server), server.Restart()) }
+					}
+					broker := strings.Replace(url(t), "://", "://"+b.login, 1)
+					program.cell(t, k, d.cuts, b.cuts, "--broker", broker, "--database", d.url(t))
 					k.done()
 				})
 			}

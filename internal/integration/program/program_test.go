@@ -125,17 +125,13 @@ func (program demoProgram) demo(t *testing.T, limit time.Duration, progress func
 
 // A killer kills a server and starts it again, at some lines of progress.
 type killer struct {
-	t       *testing.T
-	down    func() error // kills the server and starts it again; nil: does nothing
-	started func()       // called at the first line of progress; may be nil
-	at      []int        // the lines of progress at which the server is killed
-	kills   int
+	t     *testing.T
+	down  func() error // kills the server and starts it again; nil: does nothing
+	at    []int        // the lines of progress at which the server is killed
+	kills int
 }
 
 func (k *killer) progress(n int) {
-	if k.started != nil {
-		k.started()
-	}
 	if k.down != nil && k.kills < len(k.at) && n == k.at[k.kills] {
 		k.kills++
 		if err := k.down(); err != nil {

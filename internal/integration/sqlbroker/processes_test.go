@@ -17,6 +17,7 @@ import (
 
 // TestProcesses runs the suite with processes that are killed.
 func TestProcesses(t *testing.T) {
+	t.Parallel()
 	for _, test := range []struct {
 		name    string
 		shared  func(testing.TB) string
@@ -33,7 +34,6 @@ func TestProcesses(t *testing.T) {
 			if test.name != "PostgreSQL" {
 				servers.Long(t)
 			}
-			t.Parallel()
 			brokersuite.Run(t, brokersuite.Fixture{
 				Shared: test.shared, Start: test.start, Prepare: prepareProcess, Lease: lease, NoRelay: test.noRelay,
 			})

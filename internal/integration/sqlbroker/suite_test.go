@@ -41,6 +41,7 @@ func TestSuiteByKey(t *testing.T) {
 // TestOutage kills the server. For SQLite, another process holds the write lock
 // instead.
 func TestOutage(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"pgx", "pq", "mysql"} {
 		d := firstDriver(name)
 		t.Run(name, func(t *testing.T) {

@@ -29,8 +29,8 @@ const processLease = 4 * time.Second
 // server less often than other adapters' tests do; TestTwentyRestarts makes up for
 // that.
 func TestProcesses(t *testing.T) {
+	t.Parallel()
 	forEachKind(t, func(t *testing.T, suffix string) {
-		t.Parallel()
 		brokersuite.Run(t, brokersuite.Fixture{
 			Shared:   servers.ElasticMQ,
 			Start:    func(t testing.TB) *servers.Server { return servers.StartElasticMQ(t, servers.Options{}) },

@@ -19,6 +19,7 @@ func TestSuite(t *testing.T) {
 
 // TestOutage kills the server, which keeps its messages in a file.
 func TestOutage(t *testing.T) {
+	t.Parallel()
 	forEachKind(t, func(t *testing.T, suffix string) {
 		t.Parallel()
 		server := servers.StartElasticMQ(t, servers.Options{})
