@@ -17,7 +17,7 @@ GOLANGCI_LINT         := $(CURDIR)/bin/golangci-lint-$(GOLANGCI_LINT_VERSION)
 MODULES := $(shell $(GO) work edit -json | sed -n 's/^.*"DiskPath": "\(.*\)".*$$/\1/p')
 
 .DEFAULT_GOAL := help
-.PHONY: help test test-long bench bench-brokers bench-peers bench-pairs services example package fmt fuzz clean \
+.PHONY: help test test-servers test-race test-long bench bench-brokers bench-peers bench-pairs services example package fmt fuzz clean \
 	lint lint-format lint-vet lint-golangci lint-errortext lint-modules lint-pinned pin bin/services bin/yekbar.git
 
 help: ## Print this list
@@ -29,17 +29,35 @@ bin/services:
 # bin/services ends when its parent process ends. So the lines below call it without a shell in between: its
 # parent is make.
 
-# The race detector needs every dependency compiled a second time. So the short tests use it only in the root module,
-# which has no dependencies.
-SHORT  = -short -vet=off -p $(TEST_AT_ONCE) -parallel $(TEST_PARALLEL) -timeout 15m $(TESTFLAGS)
-OTHERS = $(patsubst %,%/...,$(filter-out .,$(MODULES)))
+SHORT = -short -vet=off -p $(TEST_AT_ONCE) -parallel $(TEST_PARALLEL) -timeout 15m $(TESTFLAGS)
+# bin/services counts the results, unless TESTFLAGS asks for the output of go test itself.
+COUNT = $(if $(filter -v -json,$(TESTFLAGS)),,--count)
+TEST  = $(GO) test $(if $(COUNT),-json) $(SHORT)
 
-test: bin/services ## Run the short tests with real servers (PACKAGES=./worker/... TESTFLAGS=-v)
+# make test has five minutes on two cores, and compiling takes half of them. So it has no race detector, and compiles only
+# packages with tests. It runs PLAIN without ORMS, which need servers, and of internal/integration only BASIC. The
+# slowest packages come first.
+SLOW   = ./cmd/yekbar ./worker ./webhook ./outbox ./examples/orm
+PLAIN  = $$($(GO) list -find -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}" $(SLOW) $(patsubst %,%/...,$(filter-out ./internal/integration,$(MODULES))))
+ORMS   = ^TestEachLibraryOnEachDatabase/(postgresql|mariadb)
+STORES = ^TestPgxStoreSuite\$$|^TestSQLStoreSuite\$$/modernc|^TestSQLite
+KILLS  = ^TestProcesses\$$/_COMMIT|^TestProcesses\$$/at_once
+BASIC  = -run "$(STORES)|$(KILLS)" -skip "^TestProcesses//MariaDB" $(addprefix ./internal/integration/,pgxstore sqlstore nats)
+
+test: bin/services ## Run the tests without a server, the store suite and the kills, in five minutes (PACKAGES=./worker TESTFLAGS=-v)
 ifdef PACKAGES
-	bin/services run -- $(GO) test -race $(SHORT) $(PACKAGES)
+	bin/services run --only PostgreSQL,NATS $(COUNT) -- $(TEST) $(PACKAGES)
 else
-	bin/services run -- sh -c '$(GO) test -race $(SHORT) ./...; root=$$?; $(GO) test $(SHORT) $(OTHERS) && exit $$root'
+	@echo "Testing with SQLite, PostgreSQL and NATS. make test-servers tests the other databases and brokers."
+	@bin/services run --only PostgreSQL,NATS $(COUNT) -- sh -c '$(TEST) -skip "$(ORMS)" $(PLAIN); plain=$$?; $(TEST) $(BASIC) && exit $$plain'
 endif
+
+test-servers: bin/services ## Run the short tests on every database and broker (PACKAGES=./internal/integration/kafka)
+	bin/services run $(COUNT) -- $(TEST) $(or $(PACKAGES),./internal/integration/... ./examples/orm)
+
+# The race detector needs every dependency compiled a second time. The root module has none.
+test-race: ## Run the short tests of the root module with the race detector (PACKAGES=./worker)
+	$(GO) test -race $(SHORT) $(or $(PACKAGES),./...)
 
 # The folders of PART: its package, and the folder of its tests with real servers.
 LONG = $(patsubst %,./%/...,$(wildcard $(PART) store/$(PART) broker/$(PART)broker internal/integration/$(PART) $(if $(filter program,$(PART)),cmd/yekbar)))

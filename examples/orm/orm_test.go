@@ -138,7 +138,7 @@ func newShop(t testing.TB, d sqlstore.Dialect) (*sql.DB, *sqlstore.Store) {
 	return pool, store
 }
 
-// server returns the URL of a server that make test has started.
+// server returns the URL of a server that make test-servers has started.
 func server(t testing.TB, variable string) string {
 	if os.Getenv(variable) == "" && os.Getenv("YEKBAR_REQUIRE_SERVICES") == "" {
 		t.Skipf("NOT TESTED: set %s to the URL of a server", variable)

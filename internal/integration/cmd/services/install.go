@@ -20,8 +20,8 @@ type lack struct {
 	packages []string // the packages on Debian that have all of it
 }
 
-// missing returns what the servers and make test need, if it is not here and can be
-// installed.
+// missing returns the servers that are not here and can be installed. For all kinds, it
+// adds the tools that their tests need.
 func missing(kinds []servers.Kind) lack {
 	var l lack
 	for _, kind := range kinds {
@@ -30,6 +30,9 @@ func missing(kinds []servers.Kind) lack {
 			l.kinds = append(l.kinds, kind)
 			l.packages = append(l.packages, strings.Fields(m.Package)...)
 		}
+	}
+	if len(kinds) < len(servers.Kinds()) {
+		return l
 	}
 	if !compiles() {
 		l.tools = append(l.tools, "a C compiler (for the race detector and SQLite in C)")

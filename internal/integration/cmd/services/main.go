@@ -15,14 +15,16 @@ import (
 const usage = `services runs a command with real servers for its tests.
 
 Usage:
-    services run [--only KIND,KIND...] [-- COMMAND ARGUMENTS...]
+    services run [--only KIND,KIND...] [--count] [-- COMMAND ARGUMENTS...]
         Starts every server that the tests need, or those of --only, such as
         PostgreSQL,NATS. They listen on free ports of 127.0.0.1, and COMMAND
         gets their URLs in its environment. After COMMAND the servers are
         stopped, and its exit status is returned. Without COMMAND it prints the
         URLs and keeps the servers running until Ctrl-C. It also stops when its
         parent process ends. As root on Debian and Ubuntu it first installs the
-        servers that are missing.
+        servers that are missing; without --only, also the tools of the tests.
+        With --count, COMMAND prints the events of go test -json. Only failed
+        tests are shown, and the last line counts the results.
     services install
         Installs what is missing, and does nothing else.
     services clean
@@ -90,6 +92,10 @@ func dispatch(args []string, stdout, stderr io.Writer) (int, error) {
 		if err != nil {
 			return exitUsage, fmt.Errorf("run: %w", err)
 		}
+		count := len(rest) > 1 && rest[0] == "--count"
+		if count {
+			rest = rest[1:]
+		}
 		if len(rest) > 0 && rest[0] != "--" {
 			return exitUsage, fmt.Errorf("run: write -- before the command, as in: services run -- %s", strings.Join(rest, " "))
 		}
@@ -98,6 +104,11 @@ func dispatch(args []string, stdout, stderr io.Writer) (int, error) {
 		}
 		if len(rest) > 0 {
 			rest = rest[1:]
+		}
+		if count {
+			t := newTally(stdout)
+			defer t.summary()
+			stdout = t
 		}
 		return run(kinds, rest, stdout, stderr)
 	case "install":
