@@ -34,26 +34,26 @@ SHORT = -short -vet=off -p $(TEST_AT_ONCE) -parallel $(TEST_PARALLEL) -timeout 1
 COUNT = $(if $(filter -v -json,$(TESTFLAGS)),,--count)
 TEST  = $(GO) test $(if $(COUNT),-json) $(SHORT)
 
-# make test has five minutes on two cores, and compiling takes half of them. So it has no race detector, and compiles only
-# packages with tests. It runs PLAIN without ORMS, which need servers, and of internal/integration only BASIC. The
-# slowest packages come first.
-SLOW   = ./cmd/yekbar ./worker ./webhook ./outbox ./examples/orm
-PLAIN  = $$($(GO) list -find -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}" $(SLOW) $(patsubst %,%/...,$(filter-out ./internal/integration,$(MODULES))))
-ORMS   = ^TestEachLibraryOnEachDatabase/(postgresql|mariadb)
-STORES = ^TestPgxStoreSuite\$$|^TestSQLStoreSuite\$$/modernc|^TestSQLite
-KILLS  = ^TestProcesses\$$/_COMMIT|^TestProcesses\$$/at_once
-BASIC  = -run "$(STORES)|$(KILLS)" -skip "^TestProcesses//MariaDB" $(addprefix ./internal/integration/,pgxstore sqlstore nats)
+# make test has five minutes on two cores, and compiling takes half of them. So it has no race detector, no SQLite in C,
+# and compiles only packages with tests. It runs all packages except SERVERS, the slowest first, and then BASIC.
+SERVERS = ./internal/integration/... ./examples/orm
+TESTED  = $(GO) list -e -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}'
+PLAIN   = $(filter-out $(shell $(TESTED) $(SERVERS)),$(shell $(TESTED) ./cmd/yekbar ./worker ./webhook ./broker/brokertest work))
+STORES  = ^TestPgxStoreSuite\$$|^TestSQLStoreSuite\$$/modernc|^TestSQLite
+KILLS   = ^TestProcesses\$$/_COMMIT|^TestProcesses\$$/at_once
+BASIC   = -tags nomattn -run "$(STORES)|$(KILLS)" -skip "^TestSQLite/mattn|^TestProcesses//MariaDB" \
+	$(addprefix ./internal/integration/,pgxstore sqlstore nats)
 
 test: bin/services ## Run the tests without a server, the store suite and the kills, in five minutes (PACKAGES=./worker TESTFLAGS=-v)
 ifdef PACKAGES
 	bin/services run --only PostgreSQL,NATS $(COUNT) -- $(TEST) $(PACKAGES)
 else
 	@echo "Testing with SQLite, PostgreSQL and NATS. make test-servers tests the other databases and brokers."
-	@bin/services run --only PostgreSQL,NATS $(COUNT) -- sh -c '$(TEST) -skip "$(ORMS)" $(PLAIN); plain=$$?; $(TEST) $(BASIC) && exit $$plain'
+	@bin/services run --only PostgreSQL,NATS $(COUNT) -- sh -c '$(TEST) $(PLAIN); plain=$$?; $(TEST) $(BASIC) && exit $$plain'
 endif
 
 test-servers: bin/services ## Run the short tests on every database and broker (PACKAGES=./internal/integration/kafka)
-	bin/services run $(COUNT) -- $(TEST) $(or $(PACKAGES),./internal/integration/... ./examples/orm)
+	bin/services run $(COUNT) -- $(TEST) $(or $(PACKAGES),$(SERVERS))
 
 # The race detector needs every dependency compiled a second time. The root module has none.
 test-race: ## Run the short tests of the root module with the race detector (PACKAGES=./worker)

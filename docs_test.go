@@ -78,7 +78,7 @@ var (
 )
 
 // The tests that docs/guarantees.md names exist. At least one for each guarantee is
-// not a long test, so that make test runs it.
+// not a long test, so that CI runs it.
 func TestTheGuaranteesNameTestsThatExist(t *testing.T) {
 	doc, err := os.ReadFile("docs/guarantees.md")
 	if err != nil {

@@ -25,8 +25,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// long skips a test in make test. There, internal/integration/program runs the
-// same demo with real servers.
+// long skips a test in make test. make test-servers runs the same demo with real
+// servers, in internal/integration/program.
 func long(t *testing.T) {
 	t.Helper()
 	if testing.Short() {

@@ -10,7 +10,6 @@ import (
 
 	_ "github.com/jackc/pgx/v5/stdlib" // registers a driver
 	_ "github.com/lib/pq"              // registers a driver
-	_ "github.com/mattn/go-sqlite3"    // registers a driver
 	_ "modernc.org/sqlite"             // registers a driver
 
 	"github.com/yekbar-go/yekbar/internal/integration/servers"

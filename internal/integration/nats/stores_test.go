@@ -1,17 +1,17 @@
 package nats
 
 import (
+	"context"
 	"database/sql"
+	"database/sql/driver"
 	"path/filepath"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
-	_ "github.com/jackc/pgx/v5/stdlib"
-	_ "github.com/lib/pq"
-	"github.com/mattn/go-sqlite3"
 	"modernc.org/sqlite"
 
 	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
+	_ "github.com/yekbar-go/yekbar/internal/integration/drivers" // registers the drivers
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -72,9 +72,27 @@ func openMattn(path string, committing func()) (*sql.DB, error) {
 	if committing == nil {
 		return sqlstore.Open("sqlite3", path)
 	}
-	sql.Register("sqlite3 with a hook", &sqlite3.SQLiteDriver{ConnectHook: func(c *sqlite3.SQLiteConn) error {
-		c.RegisterCommitHook(func() int { committing(); return 0 })
-		return nil
-	}})
-	return sqlstore.Open("sqlite3 with a hook", path)
+	db, err := sql.Open("sqlite3", path)
+	if err != nil {
+		return nil, err
+	}
+	return sql.OpenDB(sqlstore.Guard(hookedMattn{db.Driver(), path, committing})), db.Close()
+}
+
+// A hookedMattn makes connections that call committing before each COMMIT. It uses no type
+// of the driver, so that this package compiles with the tag nomattn.
+type hookedMattn struct {
+	mattn      driver.Driver
+	path       string
+	committing func()
+}
+
+func (h hookedMattn) Driver() driver.Driver { return h.mattn }
+
+func (h hookedMattn) Connect(context.Context) (driver.Conn, error) {
+	c, err := h.mattn.Open(h.path)
+	if err == nil {
+		c.(interface{ RegisterCommitHook(func() int) }).RegisterCommitHook(func() int { h.committing(); return 0 })
+	}
+	return c, err
 }

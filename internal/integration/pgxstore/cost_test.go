@@ -142,7 +142,7 @@ func TestPgxStoreRoundTrips(t *testing.T) {
 // test-long, because the race detector changes the number.
 func TestPgxStoreAllocations(t *testing.T) {
 	if !testing.Short() {
-		t.Skip("a short test; make test runs it")
+		t.Skip("a short test; make test-servers runs it")
 	}
 	s, next := newShop(t), messages()
 	for _, w := range workloads(t, s) {

@@ -187,8 +187,8 @@ func SkipWithout(t testing.TB, kind Kind) {
 	need(t, Installed(kind))
 }
 
-// Long skips a test in make test, which is short. make test-long runs it. Use it
-// for a test that is slow, or that varies what a short test proves.
+// Long skips a test in make test and make test-servers. make test-long runs it. Use
+// it for a test that is slow, or that repeats or varies what a short test proves.
 func Long(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
