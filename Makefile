@@ -39,9 +39,9 @@ TEST  = $(GO) test $(if $(COUNT),-json) $(SHORT)
 SERVERS = ./internal/integration/... ./examples/orm
 TESTED  = $(GO) list -e -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}'
 PLAIN   = $(filter-out $(shell $(TESTED) $(SERVERS)),$(shell $(TESTED) ./cmd/yekbar ./worker ./webhook ./broker/brokertest work))
-STORES  = ^TestPgxStoreSuite\$$|^TestSQLStoreSuite\$$/modernc|^TestSQLite
+STORES  = ^TestPgxStoreSuite\$$|^TestSQLStoreSuite\$$/modernc
 KILLS   = ^TestProcesses\$$/_COMMIT|^TestProcesses\$$/at_once
-BASIC   = -tags nomattn -run "$(STORES)|$(KILLS)" -skip "^TestSQLite/mattn|^TestProcesses//MariaDB" \
+BASIC   = -tags nomattn -run "$(STORES)|$(KILLS)|^TestSQLite" -skip "^TestSQLite/mattn|^TestProcesses//MariaDB" \
 	$(addprefix ./internal/integration/,pgxstore sqlstore nats)
 
 test: bin/services ## Run the tests without a server, the store suite and the kills, in five minutes (PACKAGES=./worker TESTFLAGS=-v)
@@ -52,12 +52,14 @@ else
 	@bin/services run --only PostgreSQL,NATS $(COUNT) -- sh -c '$(TEST) $(PLAIN); plain=$$?; $(TEST) $(BASIC) && exit $$plain'
 endif
 
-test-servers: bin/services ## Run the short tests on every database and broker (PACKAGES=./internal/integration/kafka)
-	bin/services run $(COUNT) -- $(TEST) $(or $(PACKAGES),$(SERVERS))
+# The packages that mostly wait come first, so that the processors don't idle at the end.
+test-servers: bin/services ## Run the short tests on the other databases and brokers (PACKAGES=./internal/integration/kafka)
+	bin/services run $(COUNT) -- $(TEST) $(or $(PACKAGES),-skip "$(STORES)" $(addprefix ./internal/integration/,sqlbroker sqs) $(SERVERS))
 
-# The race detector needs every dependency compiled a second time. The root module has none.
+# The race detector needs every dependency compiled a second time. The root module has none. Of the tests with
+# seeds, it runs only the first.
 test-race: ## Run the short tests of the root module with the race detector (PACKAGES=./worker)
-	$(GO) test -race $(SHORT) $(or $(PACKAGES),./...)
+	$(GO) test -race -skip '/seed_[1-9]' $(SHORT) $(or $(PACKAGES),./...)
 
 # The folders of PART: its package, and the folder of its tests with real servers.
 LONG = $(patsubst %,./%/...,$(wildcard $(PART) store/$(PART) broker/$(PART)broker internal/integration/$(PART) $(if $(filter program,$(PART)),cmd/yekbar)))

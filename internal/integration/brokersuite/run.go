@@ -1,6 +1,7 @@
 package brokersuite
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
@@ -59,6 +60,15 @@ func Run(t *testing.T, f Fixture) {
 				})
 			}
 		})
+	}
+}
+
+// LongRedeliveries makes brokertest's check with a thousand redeliveries a long test. Call
+// it where you open the Fixture, if a delivery costs the server milliseconds.
+func LongRedeliveries(t *testing.T) {
+	t.Helper()
+	if strings.HasSuffix(t.Name(), "redelivered_a_thousand_times") {
+		servers.Long(t)
 	}
 }
 

@@ -26,6 +26,7 @@ const (
 type user struct {
 	t      *testing.T
 	home   string
+	origin string // this repository
 	commit string // the clone's branch main
 }
 
@@ -38,12 +39,12 @@ func newUser(t *testing.T) *user {
 		}
 		t.Skip("NOT TESTED: " + missing)
 	}
-	u := &user{t: t, home: t.TempDir()}
-	top, err := filepath.Abs(root)
+	origin, err := filepath.Abs(root)
 	if err != nil {
 		t.Fatal(err)
 	}
-	u.commit = u.run(".", `git clone --quiet --shared "$1" yekbar; git -C yekbar checkout --quiet -B main; mkdir shop; git -C yekbar rev-parse --short=12 HEAD`, top)
+	u := &user{t: t, home: t.TempDir(), origin: origin}
+	u.commit = u.run(".", `git clone --quiet --shared "$1" yekbar; git -C yekbar checkout --quiet -B main; mkdir shop; git -C yekbar rev-parse --short=12 HEAD`, origin)
 	return u
 }
 
@@ -99,7 +100,8 @@ func commands(t *testing.T, page, words string) string {
 func TestFromAClone(t *testing.T) {
 	t.Parallel()
 	u := newUser(t)
-	u.run("yekbar", commands(t, "README.md", "**From a clone.**"))
+	// This repository is a clone too, and its packages are compiled already.
+	u.run(".", `cd "$1"`+"\n"+commands(t, "README.md", "**From a clone.**"), u.origin)
 	u.wantWorkingProgram()
 	u.writeConsumer()
 	u.run("shop", commands(t, "README.md", "with the clone in `../yekbar`")+"go build ./...")

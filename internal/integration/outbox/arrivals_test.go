@@ -118,8 +118,10 @@ func (a *arrivals) check(t *testing.T, want map[string]int) {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	var all []arrived
-	quiet := 0
-	for n := 0; n < 600 && quiet < 10; n++ {
+	// If a call of the reader fails, its messages come again only after their lease of
+	// 30 s. So the wait ends after a minute without a new message.
+	quiet, known, arrival := 0, 0, time.Now()
+	for quiet < 10 && time.Since(arrival) < time.Minute {
 		<-tick.C
 		now, err := a.list()
 		if err != nil {
@@ -131,6 +133,9 @@ func (a *arrivals) check(t *testing.T, want map[string]int) {
 		}
 		if quiet++; len(now) != len(all) || len(different) < total {
 			quiet = 0
+		}
+		if len(different) > known {
+			known, arrival = len(different), time.Now()
 		}
 		all = now
 	}

@@ -84,7 +84,6 @@ func within(t testing.TB, longest time.Duration, what string, done func() bool) 
 // That must count no attempts. Everything must arrive, in order. Messages for another
 // destination must not wait.
 func TestBrokerIsKilled(t *testing.T) {
-	t.Parallel()
 	for _, s := range sites {
 		if s.start == nil {
 			continue
@@ -143,7 +142,6 @@ func TestBrokerIsKilled(t *testing.T) {
 // TestTooLargeForTheBroker publishes a message that is too large for each broker. It
 // must be dead at once. Its key goes on, or waits for a person, as configured.
 func TestTooLargeForTheBroker(t *testing.T) {
-	t.Parallel()
 	for _, s := range sites {
 		for _, hold := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, HoldDead=%v", s.name, hold), func(t *testing.T) {

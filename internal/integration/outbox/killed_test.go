@@ -23,7 +23,6 @@ import (
 // Repeats must have the same ID. Apart from them, the messages of each key must
 // arrive in order.
 func TestRelaysAreKilled(t *testing.T) {
-	t.Parallel()
 	for _, d := range databases {
 		for _, s := range sites {
 			if s.name != "NATS" && d.name != "PostgreSQL" {

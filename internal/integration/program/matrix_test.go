@@ -61,7 +61,6 @@ var matrixDemos = make(chan struct{}, 6)
 // The short tests run each broker only once, with the databases in turn. The
 // demo with PostgreSQL has a broker's server of its own, and kills it.
 func TestMatrix(t *testing.T) {
-	t.Parallel()
 	program := build(t, false)
 	for i, b := range matrixBrokers {
 		t.Run(b.name, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -16,6 +17,7 @@ func TestSuite(t *testing.T) {
 		t.Run(d.name, func(t *testing.T) {
 			skipVariation(t, d.name)
 			brokertest.Run(t, func(t *testing.T) *brokertest.Fixture {
+				brokersuite.LongRedeliveries(t)
 				b, db := d.newQueues(t)
 				return d.fixture(t, b, db, sqlbroker.SourceConfig{})
 			})

@@ -5,6 +5,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -12,6 +13,7 @@ func TestSuite(t *testing.T) {
 	forEachKind(t, func(t *testing.T, suffix string) {
 		server := servers.ElasticMQ(t)
 		brokertest.Run(t, func(t *testing.T) *brokertest.Fixture {
+			brokersuite.LongRedeliveries(t)
 			return newQueue(t, server, suffix, sqsbroker.QueueConfig{}).fixture(t)
 		})
 	})
