@@ -33,8 +33,8 @@ func versions(t *testing.T) (all []int) {
 		}
 		all = append(all, v)
 	}
-	if !slices.Contains(all, 3) {
-		t.Fatalf("testdata has the versions %v, but lacks that of the first release", all)
+	if !slices.Contains(all, 3) || !slices.Contains(all, 4) {
+		t.Fatalf("testdata has the versions %v, want the released ones, 3 and 4", all)
 	}
 	return all
 }
@@ -116,8 +116,8 @@ func TestStatements(t *testing.T) {
 // not get the change.
 func TestMigrationsStay(t *testing.T) {
 	lines := strings.Split(strings.TrimSpace(read(t, "testdata", "migrations.sha256")), "\n")
-	if want := 2 * 3 * len(schema.Dialects()); len(lines) < want {
-		t.Errorf("migrations.sha256 lists %d migrations, want at least the %d of the first release", len(lines), want)
+	if want := 2 * slices.Max(versions(t)) * len(schema.Dialects()); len(lines) < want {
+		t.Errorf("migrations.sha256 lists %d migrations, want at least the %d of the last release", len(lines), want)
 	}
 	for _, line := range lines {
 		want, file, ok := strings.Cut(line, "  ")

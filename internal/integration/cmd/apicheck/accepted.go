@@ -5,7 +5,7 @@ import "strings"
 // accepted has changes that apidiff calls incompatible although they break no
 // program. The key is the beginning of apicheck's line, the value the reason.
 var accepted = map[string]string{
-	"github.com/yekbar-go/yekbar/store/schema: Version: value changed from 3 to ": "it is the version of this release's tables, and grows with each migration",
+	"github.com/yekbar-go/yekbar/store/schema: Version: value changed from ": "it is the version of this release's tables, and grows with each migration",
 }
 
 func isAccepted(line string) bool {

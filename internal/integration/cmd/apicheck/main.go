@@ -2,7 +2,7 @@
 // released one. It fails if a program that uses the released API could break.
 // Additions are allowed. make lint-api runs it.
 //
-// It reads the released API from the released commit, once for each version of Go,
+// It reads the released API from each released commit, once for each version of Go,
 // and keeps it in the folder -cache.
 package main
 
@@ -16,9 +16,8 @@ import (
 	"strings"
 )
 
-// released is the commit whose API users can rely on. After a release, name the new
-// commit: it has the whole old API, and more.
-const released = "b5ea703"
+// releases are the commits whose API users can rely on. After a release, add its commit.
+var releases = []string{"b5ea703", "02aeab4"}
 
 const module = "github.com/yekbar-go/yekbar"
 
@@ -45,12 +44,14 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	breaks, err := check{apidiff: *apidiff, cache: *cache, root: strings.TrimSpace(root), module: module, commit: released}.run(ctx)
-	if err != nil {
-		return err
-	}
-	if len(breaks) > 0 {
-		return fmt.Errorf("these changes break programs that use the API of %s:\n%s\nrestore the old API and add the new one beside it; if a change breaks no program, add it to accepted.go with the reason", released, strings.Join(breaks, "\n"))
+	for _, released := range releases {
+		breaks, err := check{apidiff: *apidiff, cache: *cache, root: strings.TrimSpace(root), module: module, commit: released}.run(ctx)
+		if err != nil {
+			return err
+		}
+		if len(breaks) > 0 {
+			return fmt.Errorf("these changes break programs that use the API of %s:\n%s\nrestore the old API and add the new one beside it; if a change breaks no program, add it to accepted.go with the reason", released, strings.Join(breaks, "\n"))
+		}
 	}
 	return nil
 }
