@@ -35,7 +35,18 @@ func TestSlowClientsReleaseTheirSlot(t *testing.T) {
 	t.Parallel()
 	s := openSite(t, webhook.Config{Secrets: []string{secret}, MaxRequests: 2, ReadTimeout: 5 * time.Second})
 	s.settleAll(t, acknowledge)
-	slow := make([]net.Conn, 2)
+	wantStatus := func(answers *bufio.Reader, want int) {
+		t.Helper()
+		resp, err := http.ReadResponse(answers, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp.Body.Close()
+		if resp.StatusCode != want {
+			t.Fatalf("a slow client is answered %d, want %d", resp.StatusCode, want)
+		}
+	}
+	slow := make([]*bufio.Reader, 2)
 	for i := range slow {
 		c, err := net.Dial("tcp", s.server.Listener.Addr().String())
 		if err != nil {
@@ -46,8 +57,12 @@ func TestSlowClientsReleaseTheirSlot(t *testing.T) {
 			t.Fatal(err)
 		}
 		h := standardHeaders("m", "xx", time.Now())
-		write(t, c, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n"+lines(h)+"\r\nx")
-		slow[i] = c
+		write(t, c, "POST / HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 2\r\n"+lines(h)+"\r\n")
+		// 100 Continue shows that this client has its slot. Until then, another request
+		// could take it.
+		slow[i] = bufio.NewReader(c)
+		wantStatus(slow[i], http.StatusContinue)
+		write(t, c, "x")
 	}
 	full := false
 	for end := time.Now().Add(30 * time.Second); ; {
@@ -60,15 +75,8 @@ func TestSlowClientsReleaseTheirSlot(t *testing.T) {
 			t.Fatalf("the source was full: %v; another request is answered %d, want 204", full, a.status)
 		}
 	}
-	for _, c := range slow {
-		resp, err := http.ReadResponse(bufio.NewReader(c), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		resp.Body.Close()
-		if resp.StatusCode != http.StatusRequestTimeout {
-			t.Errorf("a slow client is answered %d, want 408", resp.StatusCode)
-		}
+	for _, answers := range slow {
+		wantStatus(answers, http.StatusRequestTimeout)
 	}
 }
 
