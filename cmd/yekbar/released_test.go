@@ -26,14 +26,14 @@ import (
 	"github.com/yekbar-go/yekbar/webhook"
 )
 
-// Scripts of users must keep working. testdata/released.json has the released
-// commands, their flags and the options of URLs. After a release, update the
-// file on the released commit:
+// Scripts of users must keep working. testdata has a file for each released commit,
+// with its commands, their flags and the options of URLs. After a release, write
+// the file on the released commit:
 //
-//	go test ./cmd/yekbar -run TestReleasedCommandLine -write-released
-var writeReleased = flag.Bool("write-released", false, "update testdata/released.json; only on a released commit")
+//	go test ./cmd/yekbar -run TestReleasedCommandLine -write-released COMMIT
+var writeReleased = flag.String("write-released", "", "write the file in testdata for this released `commit`")
 
-var releasedFile = filepath.Join("testdata", "released.json")
+func releasedFile(commit string) string { return filepath.Join("testdata", "released-"+commit+".json") }
 
 // A commandLine has everything that scripts can pass to the program.
 type commandLine struct {
@@ -273,10 +273,20 @@ func compareOptions(kind string, old, now map[string]optionForm) (breaks breakLi
 // Scripts, service files and configurations for the released program must work
 // with this one.
 func TestReleasedCommandLine(t *testing.T) {
-	if *writeReleased {
-		write(t)
+	if *writeReleased != "" {
+		write(t, releasedFile(*writeReleased))
 	}
-	text, err := os.ReadFile(releasedFile)
+	files, err := filepath.Glob(releasedFile("*"))
+	if err != nil || len(files) < 2 {
+		t.Fatalf("testdata has the files %q, want one for each release: %v", files, err)
+	}
+	for _, file := range files {
+		t.Run(filepath.Base(file), func(t *testing.T) { compareWithRelease(t, file) })
+	}
+}
+
+func compareWithRelease(t *testing.T, file string) {
+	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -290,7 +300,7 @@ func TestReleasedCommandLine(t *testing.T) {
 	}
 	breaks := compareCommands(old.Commands, now)
 	if len(old.Commands) < 20 || len(old.URLs) != len(brokerURLs) {
-		t.Errorf("%s has %d commands and %d kinds of URLs", releasedFile, len(old.Commands), len(old.URLs))
+		t.Errorf("%s has %d commands and %d kinds of URLs", file, len(old.Commands), len(old.URLs))
 	}
 	for _, kind := range slices.Sorted(maps.Keys(old.URLs)) {
 		u := brokerURLs[kind]
@@ -312,7 +322,7 @@ func TestReleasedCommandLine(t *testing.T) {
 	}
 }
 
-func write(t *testing.T) {
+func write(t *testing.T, file string) {
 	t.Helper()
 	all := commandLine{URLs: map[string]map[string]optionForm{}}
 	var err error
@@ -328,10 +338,7 @@ func write(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.MkdirAll(filepath.Dir(releasedFile), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(releasedFile, append(text, '\n'), 0o644); err != nil {
+	if err := os.WriteFile(file, append(text, '\n'), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
