@@ -5,7 +5,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
+
+	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
 func TestDenyingServiceStartsLeavesNothingBehind(t *testing.T) {
@@ -43,5 +46,17 @@ func TestDenyingServiceStartsLeavesNothingBehind(t *testing.T) {
 				t.Errorf("%s: restore has left the files %v, error %v", name, left, err)
 			}
 		}
+	}
+}
+
+// make test asks for these two kinds.
+func TestSomeKindsInstallNoTools(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	if l := missing(servers.Kinds()); !slices.Contains(l.packages, "prometheus") {
+		t.Errorf("with an empty PATH, all kinds lack %q, want prometheus among them", l.packages)
+	}
+	l := missing([]servers.Kind{servers.KindPostgreSQL, servers.KindNATS})
+	if slices.ContainsFunc(l.packages, func(name string) bool { return name != "postgresql" }) {
+		t.Errorf("PostgreSQL and NATS lack %q, want at most postgresql", l.packages)
 	}
 }
