@@ -70,7 +70,8 @@ func (u *user) run(folder, script string, args ...string) string {
 func (u *user) writeConsumer() {
 	u.t.Helper()
 	u.run("shop", `go mod init example.com/shop
-		sed 's/^package .*/package shop/' ../yekbar/store/pgxstore/example_test.go >consumer.go`)
+		sed 's/^package .*/package shop/' ../yekbar/store/pgxstore/example_test.go >consumer.go
+		echo 'package shop; import _ "`+yekbar+`/broker/natsbroker"' >source.go`)
 }
 
 func (u *user) wantWorkingProgram() {
