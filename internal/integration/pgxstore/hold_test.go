@@ -67,32 +67,32 @@ func TestPgxStoreHeldMessageSurvives(t *testing.T) {
 }
 
 // Two ordering keys have 30,000 parked messages each, and the table has no
-// statistics. TakeDue returns the first of each key, without reading the rest:
-// that would take seconds for each message.
+// statistics. TakeDue returns the first of each key. It passes the others once, in
+// its search for messages without an order, and looks for the predecessor of none.
 func TestPgxStoreTakeDueBehindManySuccessors(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
+	s := newCountingShop(t)
 	ctx := t.Context()
 	s.exec("ALTER TABLE yekbar.held_messages SET (autovacuum_enabled = off)")
 	s.exec(`INSERT INTO yekbar.held_messages (consumer_name, message_id, state, reason, attempts, errors, due_at, topic, ordering_key, ordered, key_hash,
     event_id, event_source, event_type, event_subject, headers)
   SELECT 'shop', 'm-' || g, 'parked', 'behind-key', 0, '[]', clock_timestamp(), 't', g % 2, true, decode(md5((g % 2)::text), 'hex'), '', '', '', '', '[]'
   FROM generate_series(1, 60000) g`)
-	began := time.Now()
-	for i := range 10 {
+	for i := range 10 { // from the sixth call on, PostgreSQL may use a generic plan
+		before := s.rowsRead("held_messages")
 		hs, err := s.store.TakeDue(ctx, "shop", 10, time.Hour)
 		if err != nil || len(hs) != 2 {
 			t.Fatalf("call %d: %d messages, %v; want the first of each key", i, len(hs), err)
+		}
+		if n := s.rowsRead("held_messages") - before; n > 60_100 {
+			t.Errorf("call %d: PostgreSQL read %d rows, want each of 60,000 at most once", i, n)
 		}
 		for j, h := range hs {
 			if want := fmt.Sprintf("m-%d", 2*i+j+1); h.MessageID != want {
 				t.Errorf("call %d: message %q, want %q", i, h.MessageID, want)
 			}
-			s.exec("DELETE FROM yekbar.held_messages WHERE message_id = '" + h.MessageID + "'")
+			s.exec("DELETE FROM yekbar.held_messages WHERE consumer_name = 'shop' AND message_id = '" + h.MessageID + "'")
 		}
-	}
-	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("ten calls took %v, want at most 10 s", took)
 	}
 	if keys, err := s.store.HeldKeys(ctx, "shop"); err != nil || len(keys) != 2 {
 		t.Errorf("held keys %q, %v", keys, err)

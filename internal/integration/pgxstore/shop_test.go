@@ -52,6 +52,24 @@ func newShop(t testing.TB) *shop {
 	return openShop(t, servers.PostgreSQL(t), "", nil)
 }
 
+// newCountingShop returns a shop in which rowsRead works. It has one connection,
+// because pg_stat_force_next_flush works only for its own.
+func newCountingShop(t testing.TB) *shop {
+	t.Helper()
+	s := openShop(t, servers.PostgreSQL(t), "", func(c *pgxpool.Config) { c.MaxConns = 1 })
+	s.observer = s.pool
+	return s
+}
+
+// rowsRead returns how many rows and index entries of a table PostgreSQL has read.
+// Unlike a time, this number is the same on a busy machine.
+func (s *shop) rowsRead(table string) int {
+	s.Helper()
+	s.exec("SELECT pg_stat_force_next_flush()")
+	return s.number(`SELECT (SELECT sum(seq_tup_read) FROM pg_stat_user_tables WHERE relname = $1)
+  + (SELECT sum(idx_tup_read) FROM pg_stat_user_indexes WHERE relname = $1)`, table)
+}
+
 // eachMode runs a test on a shop of its own in every query mode.
 func eachMode(t *testing.T, run func(t *testing.T, s *shop)) {
 	t.Parallel()

@@ -101,12 +101,8 @@ func TestReconnect(t *testing.T) {
 		ackAll(t, d)
 	}
 	consumers(1)
-	start := time.Now()
 	closeInTime(t, source)
 	closeInTime(t, sender)
-	if took := time.Since(start); took > 5*time.Second {
-		t.Errorf("Close took %v", took)
-	}
 	consumers(0)
 	eventually(t, func() error {
 		// The goroutines of the proxy's connections end a little later.
@@ -170,23 +166,22 @@ func memoryAlarm(t *testing.T, server *servers.Server) {
 	}
 	published := make(chan error, 1)
 	go func() { published <- p.Publish(context.WithoutCancel(t.Context()), ms) }()
+	want := broker.ErrOutage
 	select {
 	case err := <-published:
-		if !errors.Is(err, broker.ErrOutage) {
-			t.Errorf("Publish in an alarm returned %v", err)
-		}
-	case <-time.After(2 * time.Second): // Publish still waits, which Close below must end
+		published <- err
+	case <-time.After(2 * time.Second):
+		want = broker.ErrClosed // Publish still waits. Close must end that, before a timeout of Publish does.
 	}
-	ackAll(t, receive(t, source, 1)...)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	start := time.Now()
 	if err := p.Close(ctx); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Close: %v", err)
 	}
-	if took := time.Since(start); took > 3*time.Second {
-		t.Errorf("Close took %v in an alarm", took)
+	if err := <-published; !errors.Is(err, want) {
+		t.Errorf("Publish in an alarm returned %v, want %v", err, want)
 	}
+	ackAll(t, receive(t, source, 1)...)
 	closeInTime(t, source)
 	watermark("1GB")
 	eventually(t, func() error {

@@ -31,13 +31,14 @@ func TestCloseDoesNotWaitForASilentServer(t *testing.T) {
 	}
 	w := d.WatchLocks(t.Context(), time.Minute, func(string) {})
 	<-asked
-	begin := time.Now()
 	failure := errors.New("the command's own error")
 	if err := w.Close(failure); !errors.Is(err, failure) {
 		t.Error(err)
 	}
-	if waited := time.Since(begin); waited > lockQueryTimeout/2 {
-		t.Errorf("Close took %v", waited)
+	select {
+	case <-w.ended:
+		t.Error("Close waited until the watch had given up its question")
+	default:
 	}
 	close(release)
 	if err := <-silent; err != nil {
