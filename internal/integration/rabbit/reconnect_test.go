@@ -101,8 +101,12 @@ func TestReconnect(t *testing.T) {
 		ackAll(t, d)
 	}
 	consumers(1)
+	start := time.Now()
 	closeInTime(t, source)
 	closeInTime(t, sender)
+	if took := time.Since(start); took > 5*time.Second {
+		t.Errorf("Close took %v", took)
+	}
 	consumers(0)
 	eventually(t, func() error {
 		// The goroutines of the proxy's connections end a little later.
@@ -173,6 +177,7 @@ func memoryAlarm(t *testing.T, server *servers.Server) {
 	case <-time.After(2 * time.Second):
 		want = broker.ErrClosed // Publish still waits. Close must end that, before a timeout of Publish does.
 	}
+	ackAll(t, receive(t, source, 1)...)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	if err := p.Close(ctx); err != nil && !errors.Is(err, context.DeadlineExceeded) {
@@ -181,7 +186,6 @@ func memoryAlarm(t *testing.T, server *servers.Server) {
 	if err := <-published; !errors.Is(err, want) {
 		t.Errorf("Publish in an alarm returned %v, want %v", err, want)
 	}
-	ackAll(t, receive(t, source, 1)...)
 	closeInTime(t, source)
 	watermark("1GB")
 	eventually(t, func() error {

@@ -371,7 +371,7 @@ func TestRedisLongDelay(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := receive(t, second, 1)[0]
-	if took := time.Since(start); took < delay-10*time.Millisecond {
+	if took := time.Since(start); took < delay-10*time.Millisecond || took > delay+10*time.Second {
 		t.Errorf("the message was delivered after %v, want %v", took, delay)
 	}
 	if n, _ := d.Attempt(); n != 2 {

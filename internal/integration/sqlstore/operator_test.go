@@ -112,7 +112,7 @@ func withRowLocks(t *testing.T, run func(o *operatorTest)) {
 }
 
 // TakeDue leaves a message that another process has locked, and takes the
-// others while that lock is held.
+// others at once.
 func TestSQLStoreTakeDueSkipsLocked(t *testing.T) {
 	t.Parallel()
 	withRowLocks(t, func(o *operatorTest) {
@@ -120,9 +120,10 @@ func TestSQLStoreTakeDueSkipsLocked(t *testing.T) {
 			o.park(id)
 		}
 		release := o.lock(schema.HeldMessages, "consumer_name = 'c' AND message_id = 'm-1'")
+		begun := time.Now()
 		hs, err := o.TakeDue(o.Context(), "c", 10, time.Hour)
-		if err != nil || len(hs) != 2 || hs[0].MessageID != "m-2" || hs[1].MessageID != "m-3" {
-			o.Errorf("TakeDue beside a locked message: %+v, %v; want the other two", hs, err)
+		if took := time.Since(begun); err != nil || len(hs) != 2 || hs[0].MessageID != "m-2" || hs[1].MessageID != "m-3" || took > 10*time.Second {
+			o.Errorf("TakeDue beside a locked message, after %v: %+v, %v; want the other two", took, hs, err)
 		}
 		release()
 		if hs, err := o.TakeDue(o.Context(), "c", 10, time.Hour); err != nil || len(hs) != 1 || hs[0].MessageID != "m-1" {

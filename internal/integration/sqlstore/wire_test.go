@@ -144,8 +144,12 @@ func TestSQLStoreSilentAtCommit(t *testing.T) {
 	onServers(t, func(t *testing.T, d drivers.Driver) {
 		s, p := behindProxy(t, d, sqlFixture{})
 		fault := p.Arm(proxy.Fault{On: proxy.Commit, Do: proxy.SilentBefore})
+		begun := time.Now()
 		_, err := s.attempt(s.ctx, "m-1", nil)
 		s.wantError(err, yekbar.ErrCommitUnknown)
+		if took := time.Since(begun); took > 40*time.Second {
+			t.Errorf("COMMIT was waited for %v", took)
+		}
 		if err := fault.Wait(s.ctx); err != nil {
 			t.Fatal(err)
 		}
