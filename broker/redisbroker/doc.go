@@ -116,4 +116,8 @@
 // The stream is one partition. Its position is the ID of the first entry that is not
 // acknowledged. Rewind moves the group (XGROUP SETID), and includes pending entries.
 // Trimmed entries don't come again.
+//
+// Only the time in the IDs tells a deleted stream from a new one with its name. Stop the
+// workers before you delete a stream whose producers choose the IDs, or whose server's
+// clock was set back: a late acknowledgement could hit a new entry with the same ID.
 package redisbroker

@@ -158,6 +158,20 @@ func waitFor(t testing.TB, what string, ok func() bool) {
 	}
 }
 
+// recreate deletes the stream, and creates it again in a later millisecond of the server's
+// clock. Within the same one, new entries would get the IDs of deleted ones, and nothing in
+// Redis tells the two streams apart.
+func (s *subscription) recreate(ctx context.Context) error {
+	if err := s.client.Del(ctx, s.config.Stream).Err(); err != nil {
+		return err
+	}
+	deleted, err := s.client.Time(ctx).Result()
+	for now := deleted; err == nil && now.UnixMilli() <= deleted.UnixMilli(); {
+		now, err = s.client.Time(ctx).Result()
+	}
+	return errors.Join(err, redisbroker.EnsureGroup(ctx, s.client, s.config))
+}
+
 func (s *subscription) fixture() *brokertest.Fixture {
 	return &brokertest.Fixture{
 		Source: func(ctx context.Context) (broker.Source, error) {
@@ -173,9 +187,7 @@ func (s *subscription) fixture() *brokertest.Fixture {
 			return bad, s.client.XAdd(ctx, &redis.XAddArgs{Stream: s.config.Stream,
 				Values: []any{"content-type", "application/cloudevents+json", "data", bad}}).Err()
 		},
-		Recreate: func(ctx context.Context) error {
-			return errors.Join(s.client.Del(ctx, s.config.Stream).Err(), redisbroker.EnsureGroup(ctx, s.client, s.config))
-		},
+		Recreate:     s.recreate,
 		HeaderValues: [][]byte{{0xff, 0, 1, '\r', '\n'}, []byte("é"), []byte(" a  b: c%41 ")},
 	}
 }
