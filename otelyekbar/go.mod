@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/otelyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261225220343-4ac4ed88a81d
+	github.com/yekbar-go/yekbar v0.0.0-20261226070850-f393efe3c930
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
