@@ -194,6 +194,38 @@ func TestEveryReplyWhilePublishing(t *testing.T) {
 	}
 }
 
+// TestCloseEndsABlockedWrite closes a publisher whose server has stopped reading. Close cuts
+// the connection for that, which must not pass for an outage.
+func TestCloseEndsABlockedWrite(t *testing.T) {
+	f := startFake(t, "3.13.7")
+	stopped := make(chan struct{})
+	f.refuse = func(r request) (int, string) {
+		if r.id == basicPublish && len(r.body) == 0 {
+			close(stopped)
+			<-t.Context().Done()
+		}
+		return 0, ""
+	}
+	p, err := NewPublisher(t.Context(), PublisherConfig{Connection: f.connection()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	published := make(chan error)
+	go func() {
+		// The second message is larger than the buffers of the sockets.
+		published <- p.Publish(t.Context(), []*yekbar.Message{{ID: "1", Topic: "orders"}, {ID: "2", Topic: "orders", Payload: make([]byte, 64<<20)}})
+	}()
+	<-stopped
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := p.Close(ctx); !errors.Is(err, context.Canceled) {
+		t.Errorf("Close returned %v, want the error of its context", err)
+	}
+	if err := <-published; !errors.Is(err, broker.ErrClosed) || errors.Is(err, broker.ErrOutage) {
+		t.Errorf("Publish returned %v, want ErrClosed and no outage", err)
+	}
+}
+
 // TestClientLibraryErrors checks errors that the client library returns by itself.
 func TestClientLibraryErrors(t *testing.T) {
 	for _, err := range []error{

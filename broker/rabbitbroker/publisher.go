@@ -348,6 +348,8 @@ func (p *Publisher) publishProblem(m *yekbar.Message, err error) error {
 		topic = m.Topic
 	}
 	switch {
+	case p.ctx.Err() != nil && errors.Is(classify(err, publishing), broker.ErrOutage):
+		err = broker.ErrClosed // Close has cut the connection
 	case replyCode(err) == amqp.NotFound:
 		err = fmt.Errorf("%w: %w", broker.ErrUnroutable, err)
 	case replyCode(err) != 0 && meaningOf(err, publishing) == permanent:

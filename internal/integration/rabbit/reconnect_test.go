@@ -170,15 +170,17 @@ func memoryAlarm(t *testing.T, server *servers.Server) {
 	}
 	published := make(chan error, 1)
 	go func() { published <- p.Publish(context.WithoutCancel(t.Context()), ms) }()
-	want := broker.ErrOutage
 	select {
 	case err := <-published:
 		published <- err
 	case <-time.After(2 * time.Second):
-		want = broker.ErrClosed // Publish still waits. Close must end that, before a timeout of Publish does.
 	}
 	ackAll(t, receive(t, source, 1)...)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	want := broker.ErrOutage
+	if len(published) == 0 {
+		want = broker.ErrClosed // Publish still waits. Close must end that, before a timeout of Publish does.
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
 	if err := p.Close(ctx); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Close: %v", err)
