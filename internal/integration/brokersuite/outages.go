@@ -80,12 +80,17 @@ func serverRestarts(s *scenario) {
 	s.waitApplied(ids...)
 	s.waitSettled()
 
-	// Connection pools may have grown. A leak would grow with each restart. What is
-	// left when the worker ends is measured exactly: see workerConfig.Measure.
+	// Connection pools may have grown. A leak would grow with each restart, and stay.
+	// An acknowledgement whose answer was lost with the server keeps its goroutines
+	// only until it times out. What is left when the worker ends is measured exactly:
+	// see workerConfig.Measure.
 	const growth = 10
-	if after := measure(); after.goroutines > before.goroutines+growth || after.sockets > before.sockets+growth {
-		s.fail("the worker has %v after %d restarts of the server, and had %v before; want at most %d more", after, s.f.Restarts, before, growth)
-	}
+	s.eventually(func() error {
+		if after := measure(); after.goroutines > before.goroutines+growth || after.sockets > before.sockets+growth {
+			return fmt.Errorf("the worker has %v after %d restarts of the server, and had %v before; want at most %d more", after, s.f.Restarts, before, growth)
+		}
+		return nil
+	})
 	if n := consumers(); n != consumersBefore {
 		s.fail("the server has %d consumers after %d restarts, and had %d before", n, s.f.Restarts, consumersBefore)
 	}
