@@ -116,7 +116,7 @@ func (t *tally) end(id testID, result string) {
 	}
 	switch {
 	case result == "fail" && !s.partFailed:
-		t.failed = append(t.failed, id.String())
+		t.failed = append(t.failed, id.String()+firstLines(s.output.String()))
 	case id.Test == "" || s.hasParts:
 		return
 	}
@@ -124,6 +124,19 @@ func (t *tally) end(id testID, result string) {
 	if reason := notTested.FindString(s.output.String()); reason != "" && result == "skip" {
 		t.untested[reason]++
 	}
+}
+
+// firstLines returns the beginning of a failed test's output, each line after a line
+// feed. The summary repeats it, because many CI systems show only the end of a log.
+func firstLines(output string) string {
+	const lines, width = 3, 400
+	var b strings.Builder
+	for i, line := range strings.Split(strings.TrimSpace(output), "\n") {
+		if i < lines && !strings.HasPrefix(strings.TrimSpace(line), "--- FAIL") && !strings.HasPrefix(line, "FAIL") {
+			fmt.Fprintf(&b, "\n    %.*s", width, strings.TrimSpace(line))
+		}
+	}
+	return b.String()
 }
 
 // summary prints what was not tested, what failed, and the counts as the last line.

@@ -30,7 +30,7 @@ func TestCount(t *testing.T) {
 				t.Run("bad", func(t *testing.T) { t.Error("wrong sum") })
 			}
 			func TestB(t *testing.T) { t.Run("good", func(*testing.T) {}); t.Error("wrong end") }`,
-			1, "2 passed, 2 failed, 0 skipped", []string{"wrong sum", "wrong end", "FAILED: shop TestA/bad\nFAILED: shop TestB\n"}},
+			1, "2 passed, 2 failed, 0 skipped", []string{"FAILED: shop TestA/bad\n    a_test.go:6: wrong sum\nFAILED: shop TestB\n    a_test.go:8: wrong end\n"}},
 		{"crashes", `func TestA(t *testing.T) { go panic("out of stock"); select {} }`,
 			1, "0 passed, 1 failed, 0 skipped", []string{"out of stock", "TestA", "FAILED: shop"}},
 		{"does not compile", `func TestA(t *testing.T) { nothing() }`,
