@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/yekbar-go/yekbar/internal/handling"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
@@ -102,6 +103,9 @@ func (c *Consumer[Tx]) apply(ctx context.Context, items []*item) error {
 		a, err := c.runAttempt(ctx, try, items)
 		if err == nil {
 			return nil
+		}
+		if w := handling.WatcherOf(ctx); w != nil && (errors.Is(err, ErrUnavailable) || errors.Is(err, ErrCommitUnknown)) {
+			w.DatabaseLost()
 		}
 		// A claim that is new again shows that the unknown COMMIT didn't store it.
 		unknown = errors.Is(err, ErrCommitUnknown) || unknown && a.fresh == nil

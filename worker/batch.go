@@ -111,6 +111,9 @@ func (w *watcher) HandlerExited(err error) {
 	w.b.exited = err
 }
 
+// DatabaseLost implements handling.Watcher.
+func (w *watcher) DatabaseLost() { w.b.w.witnesses.interrupt() }
+
 // afterExit reports whether a handler has ended its goroutine by runtime.Goexit.
 // If only one job was tried, that job failed. Otherwise each job is tried alone,
 // to find the one with that handler.

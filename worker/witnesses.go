@@ -16,12 +16,12 @@ import (
 // A database that fails over to a standby may lack the last COMMITs. The broker
 // has their messages acknowledged already, so they would be lost. The worker
 // notices this by looking for claims that it has committed: its witnesses. The
-// last claims before a pause are enough. If they are there, so are all earlier
-// ones.
+// last claims before a pause or a lost connection are enough. If they are there,
+// so are all earlier ones.
 
 const (
-	// failoverTime is shorter than any failover. No COMMIT succeeds for that
-	// long.
+	// failoverTime is the shortest pause between two COMMITs that may hide a
+	// failover. A faster one breaks a connection that is in use.
 	failoverTime = 100 * time.Millisecond
 	// maxWitnesses limits the claims that wait to be looked for.
 	maxWitnesses = 1000
@@ -42,6 +42,7 @@ type witnesses struct {
 	last    []*witness // the newest claims
 	earlier []*witness // the last claims before each earlier pause
 	added   bool       // a claim was added since the last look
+	broken  bool       // a connection was lost after the newest claim
 }
 
 func newWitnesses(concurrent int) *witnesses { return &witnesses{concurrent: concurrent} }
@@ -51,7 +52,7 @@ func (x *witnesses) add(id func() string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	now := time.Now()
-	if n := len(x.last); n > 0 && now.Sub(x.last[n-1].at) >= failoverTime {
+	if n := len(x.last); n > 0 && (x.broken || now.Sub(x.last[n-1].at) >= failoverTime) {
 		for _, v := range x.last {
 			id := v.id()
 			v.id = func() string { return id } // so that the message itself is freed
@@ -61,7 +62,14 @@ func (x *witnesses) add(id func() string) {
 		x.last = nil
 	}
 	x.last = append(x.last[max(0, len(x.last)+1-x.concurrent):], &witness{id: id, at: now})
-	x.added = true
+	x.added, x.broken = true, false
+}
+
+// interrupt notes that a connection was lost. The next claim may be in another database.
+func (x *witnesses) interrupt() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.broken = true
 }
 
 // firstMissing looks for the witnesses and returns the ID of one that isMissing,

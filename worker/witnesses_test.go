@@ -61,6 +61,26 @@ func TestDatabaseFailover(t *testing.T) {
 			}
 			return nil
 		}},
+		{"a failover that takes only milliseconds is noticed", func(t *testing.T, twin bool) error {
+			l := newLab(t, nil)
+			p := l.start(applyAll, yekbar.Config{}, worker.Config{Concurrency: 2})
+			runFor(time.Second)
+			ms := messages(20)
+			publish(t, l.broker, ms[:10]...)
+			runFor(time.Millisecond)
+			p.db.down.Store(true)
+			publish(t, l.broker, ms[10:]...)
+			runFor(time.Millisecond) // the consumer tries again by itself, so no attempt fails
+			if !twin {
+				p.db.Store = memstore.New()
+			}
+			p.db.down.Store(false)
+			runFor(time.Minute)
+			if err := p.stop(); !errors.Is(err, yekbar.ErrBehindBroker) {
+				return fmt.Errorf("Run returned %w, want ErrBehindBroker", err)
+			}
+			return nil
+		}},
 		{"claims that retention or an operator deleted don't look like a failover", func(t *testing.T, twin bool) error {
 			l := newLab(t, nil)
 			publish(t, l.broker, messages(2)...)

@@ -18,6 +18,9 @@ type Watcher interface {
 	// runtime.Goexit. The handler runs in the goroutine that called Process, so
 	// Process doesn't return.
 	HandlerExited(err error)
+	// DatabaseLost is called when a transaction finds the database unavailable,
+	// also if Process tries again and succeeds.
+	DatabaseLost()
 }
 
 type key struct{}
