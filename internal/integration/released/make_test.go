@@ -272,7 +272,7 @@ func eventually(t testing.TB, what string, ask func() bool) {
 // and in order. retried has those that follow when an operator retries the dead
 // message "dead-1".
 var (
-	sent    = map[string][]string{"": {"single", "due"}, "k": {"first", "second", "third"}, "h": {"held-1", "held-2"}}
+	sent    = map[string][]string{"": {"due", "single"}, "k": {"first", "second", "third"}, "h": {"held-1", "held-2"}}
 	retried = []string{"dead-1", "dead-2"}
 )
 

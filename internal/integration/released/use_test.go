@@ -440,6 +440,9 @@ func publish[Tx any](t *testing.T, s yekbar.Store[Tx], consumers []string) {
 		}
 	}
 	relay(n)
+	for _, consumer := range consumers { // messages without a key have no order
+		slices.Sort(p.got[consumer+" "])
+	}
 	if !maps.EqualFunc(p.got, want, slices.Equal) {
 		t.Errorf("the relay published %q, want %q", p.got, want)
 	}
