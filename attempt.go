@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/handling"
+	"github.com/yekbar-go/yekbar/internal/mark"
 	"github.com/yekbar-go/yekbar/internal/messageids"
 )
 
@@ -68,7 +69,7 @@ func (a *attempt) explainEnd(ctx context.Context, err error) error {
 	case errors.As(err, &ofOne) && errors.Is(ofOne.Err, ErrTimeout):
 		return ofOne
 	case !a.timer.expired():
-		return err
+		return a.markOrigin(err)
 	case a.timer.txCtx == nil && errors.Is(err, ErrUnavailable):
 		return err // the attempt never had a connection
 	case a.timer.txCtx == nil && a.timer.connected.Load(): // it came just as the wait ended
@@ -79,6 +80,19 @@ func (a *attempt) explainEnd(ctx context.Context, err error) error {
 		return &BatchError{Index: ofOne.Index, Err: timeoutError(a.limit(), ofOne.Err)}
 	}
 	return timeoutError(a.limit(), err)
+}
+
+// markOrigin says whether the handler can have caused the store's error.
+func (a *attempt) markOrigin(err error) error {
+	switch {
+	case a.started && a.timer.connected.Load() && errors.Is(err, ErrUnavailable):
+		return mark.As(mark.ErrConnectionLost, err)
+	case a.started || !CountsAsAttempt(err) || errors.Is(err, ErrNotHeld):
+		return err
+	case errors.Is(err, ErrTransient):
+		return mark.As(mark.ErrOwnRecord, err)
+	}
+	return fmt.Errorf("%w: it failed before the handler was called: %w", ErrEnvironment, err)
 }
 
 // timeoutError reports a handler that took longer than limit. It keeps only the

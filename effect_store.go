@@ -78,6 +78,8 @@ type EffectStore interface {
 	// for a transaction that is just applying the message: a worker whose lease has
 	// ended may still be doing so, and that deletes the record.
 	//
+	// With [IfVersion], the error is ErrChanged if it is parked in another version.
+	//
 	// The returned record includes the call that begins.
 	BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (c EffectCalls, begun bool, err error)
 	// UndoCalls records that all calls did nothing. It changes nothing and

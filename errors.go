@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/mark"
 )
 
 // Compare errors with these by errors.Is. The error that a function returns
@@ -213,13 +215,14 @@ func IsPermanent(err error) bool {
 //
 // These don't count: an outage, a database that would fail every message, an
 // unknown COMMIT, another copy in flight, an earlier message of the same
-// ordering key, and the caller's cancellation.
+// ordering key, the caller's cancellation, and a failure before the handler was
+// called.
 //
 // A timeout of the handler counts. A transient error that remains after all
 // tries of Config.Retry counts too: otherwise a message that always causes it
 // would be tried for ever.
 func CountsAsAttempt(err error) bool {
-	for _, other := range []error{ErrUnavailable, ErrEnvironment, ErrSchema, ErrCommitUnknown, ErrInFlight, ErrBehind, errCallerDone} {
+	for _, other := range []error{ErrUnavailable, ErrEnvironment, ErrSchema, ErrCommitUnknown, ErrInFlight, ErrBehind, errCallerDone, mark.ErrOwnRecord} {
 		if errors.Is(err, other) {
 			return false
 		}

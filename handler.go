@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/yekbar-go/yekbar/internal/mark"
 )
 
 // A Handler makes the change that a message asks for, with statements in tx. If it
@@ -46,7 +48,7 @@ func JSON[Tx, T any](h func(ctx context.Context, tx Tx, m *Message, v T) error) 
 	return func(ctx context.Context, tx Tx, m *Message) error {
 		var v T
 		if err := json.Unmarshal(m.Payload, &v); err != nil {
-			return Permanent(fmt.Errorf("yekbar: the payload is not JSON of type %T: %w", v, err))
+			return unreadable(fmt.Errorf("yekbar: the payload is not JSON of type %T: %w", v, err))
 		}
 		return h(ctx, tx, m, v)
 	}
@@ -64,8 +66,12 @@ func ByType[Tx any](handlers map[string]Handler[Tx]) Handler[Tx] {
 			h = handlers[""]
 		}
 		if h == nil {
-			return Permanent(fmt.Errorf("yekbar: there is no handler for type %q, only for %q", m.Type, known))
+			return unreadable(fmt.Errorf("yekbar: there is no handler for type %q, only for %q", m.Type, known))
 		}
 		return h(ctx, tx, m)
 	}
 }
+
+// unreadable marks the error of a message that no handler got. Many such messages in a
+// row are more often the producer's fault than a broken release.
+func unreadable(err error) error { return Permanent(mark.As(mark.ErrUnreadable, err)) }

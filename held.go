@@ -54,6 +54,7 @@ type HeldMessage struct {
 	Due      time.Time
 	At       time.Time // when the database took the message over, by its clock
 	Position int64     // number in the order in which messages were taken over
+	Version  Version   // set by the store when it reads the message; Hold ignores it
 }
 
 // A HoldingStore keeps messages that a consumer could not apply, so that they
@@ -67,6 +68,10 @@ type HoldingStore interface {
 	//     that the change was committed.
 	//   - parked: h replaces the held message and keeps its position.
 	//   - dead: nothing is written, and held is true.
+	//
+	// With [IfVersion], the version decides instead. Unclaimed stores only a message
+	// without a claim. Another version replaces only that held message, parked or
+	// dead, and keeps its position.
 	Hold(ctx context.Context, h *HeldMessage) (held bool, err error)
 	// TakeDue returns up to limit parked messages of a consumer that are due, the
 	// longest due first. Each becomes due again after lease, unless it was applied

@@ -39,7 +39,8 @@ var (
 )
 
 // An OperatorStore shows and changes claims and held messages for people. Each
-// change is written to the audit log in the same transaction.
+// change is written to the audit log in the same transaction. To change a message
+// only as you have seen it, use [IfVersion].
 type OperatorStore interface {
 	// Held lists held messages, newest first.
 	Held(ctx context.Context, f HeldFilter) iter.Seq2[*HeldMessage, error]

@@ -28,13 +28,14 @@ func (c *Consumer[Tx]) Process(ctx context.Context, m *Message) (Result, error) 
 
 // ProcessHeld is Process for a parked message. It changes the message's claim
 // from parked to applied and deletes the held message. The result is Duplicate if
-// the message is not parked any more. The error is ErrNotHeld if it has no claim.
+// the message is not parked any more. The error is ErrNotHeld if it has no claim,
+// and ErrChanged if it is parked in another version than h.Version.
 func (c *Consumer[Tx]) ProcessHeld(ctx context.Context, h *HeldMessage) (Result, error) {
 	if h.Consumer != c.name {
 		return Result{}, fmt.Errorf("yekbar: consumer %q was given message %q, which is held for consumer %q", c.name, h.MessageID, h.Consumer)
 	}
 	it := &item{message: &h.Message, claim: Claim{
-		Consumer: c.name, MessageID: h.MessageID, Fingerprint: h.Fingerprint, FromParked: true, Wait: c.config.ClaimWait,
+		Consumer: c.name, MessageID: h.MessageID, Fingerprint: h.Fingerprint, FromParked: true, Version: h.Version, Wait: c.config.ClaimWait,
 	}}
 	c.processOne(ctx, it)
 	return it.result.Result, it.result.Err

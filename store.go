@@ -77,6 +77,9 @@ type Claim struct {
 	// the same transaction deletes the held message. If there is no claim, the
 	// answer is not fresh and has no State.
 	FromParked bool
+	// Version is for FromParked. If the parked message is in another version, the
+	// attempt fails with ErrChanged. "": any version.
+	Version Version
 	// Wait is how long to wait for another transaction that holds this claim;
 	// after that the error is ErrInFlight. It limits only the claim, not later
 	// statements. 0: no wait. A store without Features.LockWait waits as long as

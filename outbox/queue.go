@@ -186,6 +186,10 @@ type Row struct {
 	Held    bool // an earlier row of its key must be sent first
 }
 
+// Version returns the version of a listed row, for yekbar.IfVersion. It changes when
+// the row dies or is retried. A row's message never changes.
+func (r *Row) Version() yekbar.Version { return yekbar.Version(r.State) }
+
 // Settled is the result of publishing a row. Without Sent and Dead the row waits
 // for its next attempt.
 type Settled struct {

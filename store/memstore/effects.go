@@ -77,8 +77,12 @@ func (s *Store) callsOf(k claimKey) yekbar.EffectCalls {
 func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (c yekbar.EffectCalls, begun bool, err error) {
 	k := claimKey{consumer, messageID}
 	err = s.whenLanded(ctx, "begin the call of an effect", k, func() error {
+		err := s.checkVersion(k, yekbar.WantedVersion(ctx))
 		if s.held[k].State != yekbar.StateParked {
-			return fmt.Errorf("memstore: begin the call of effect %q of %q: %w", messageID, consumer, yekbar.ErrNotHeld)
+			err = yekbar.ErrNotHeld
+		}
+		if err != nil {
+			return fmt.Errorf("memstore: begin the call of effect %q of %q: %w", messageID, consumer, err)
 		}
 		c = s.callsOf(k)
 		if begun = c.Begin(repeat); begun {

@@ -19,21 +19,33 @@ func (s *Store) Hold(ctx context.Context, h *yekbar.HeldMessage) (held bool, err
 	}
 	k := claimKey{h.Consumer, h.MessageID}
 	err = s.whenLanded(ctx, "hold", k, func() error {
-		held = s.hold(k, h)
+		state, want := s.claims[k].state, yekbar.WantedVersion(ctx)
+		switch {
+		case want == yekbar.Unclaimed && state == "":
+		case want != "":
+			if err := s.checkVersion(k, want); err != nil {
+				return fmt.Errorf("memstore: hold message %q of consumer %q: %w", h.MessageID, h.Consumer, err)
+			}
+		case state == yekbar.StateDead, state == yekbar.StateApplied && h.Reason != yekbar.ReasonBoundary:
+			held = state == yekbar.StateDead
+			return nil
+		}
+		s.hold(k, h)
+		held = true
 		return nil
 	})
 	return held, err
 }
 
-func (s *Store) hold(k claimKey, h *yekbar.HeldMessage) (held bool) {
-	switch s.claims[k].state {
-	case yekbar.StateApplied:
-		if h.Reason != yekbar.ReasonBoundary {
-			return false
-		}
-	case yekbar.StateDead:
-		return true
+// checkVersion checks the version of a held message. The caller holds the lock.
+func (s *Store) checkVersion(k claimKey, want yekbar.Version) error {
+	if h, ok := s.held[k]; ok {
+		return want.Check(&h)
 	}
+	return want.Check(nil)
+}
+
+func (s *Store) hold(k claimKey, h *yekbar.HeldMessage) {
 	now := s.now()
 	s.claims[k] = claim{state: h.State, fingerprint: slices.Clone(h.Fingerprint), at: now}
 	delete(s.attempts, k)
@@ -49,7 +61,6 @@ func (s *Store) hold(k claimKey, h *yekbar.HeldMessage) (held bool) {
 		kept.Position = s.position
 	}
 	s.held[k] = kept
-	return true
 }
 
 // whenLanded waits until no attempt of the message is in flight, and calls fn
@@ -130,7 +141,7 @@ func (s *Store) HeldKeys(ctx context.Context, consumer string) ([]string, error)
 
 func copyHeld(h yekbar.HeldMessage) yekbar.HeldMessage {
 	h.Raw, h.Fingerprint, h.Errors = slices.Clone(h.Raw), slices.Clone(h.Fingerprint), slices.Clone(h.Errors)
-	h.Message = copyMessage(h.Message)
+	h.Message, h.Version = copyMessage(h.Message), h.ContentVersion()
 	return h
 }
 

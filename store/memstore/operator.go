@@ -18,7 +18,11 @@ func (s *Store) act(ctx context.Context, e yekbar.AuditEntry, fn func(claimKey, 
 	}
 	k := claimKey{e.Consumer, e.MessageID}
 	return s.whenLanded(ctx, e.Action, k, func() error {
-		if err := fn(k, &e); err != nil {
+		err := s.checkVersion(k, yekbar.WantedVersion(ctx))
+		if err == nil {
+			err = fn(k, &e)
+		}
+		if err != nil {
 			return fmt.Errorf("memstore: %s: message %q of consumer %q: %w", e.Action, k.messageID, k.consumer, err)
 		}
 		s.log(e)

@@ -112,6 +112,9 @@ func (q *outboxQueue) change(ctx context.Context, action string, position int64,
 	if row == nil || row.State == outbox.Sent {
 		return fmt.Errorf("memstore: position %d: %w", position, outbox.ErrNoRow)
 	}
+	if want := yekbar.WantedVersion(ctx); want != "" && want != row.Version() {
+		return fmt.Errorf("memstore: position %d: %w", position, yekbar.ErrChanged)
+	}
 	e := yekbar.AuditEntry{Action: action, MessageID: row.Message.ID, By: by}
 	if err := fn(o, row, &e); err != nil {
 		return err

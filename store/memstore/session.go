@@ -127,6 +127,9 @@ func (t *Tx) tryClaim(c yekbar.Claim) (_ yekbar.Claimed, landed <-chan struct{},
 	}
 	now := claim{state: yekbar.StateApplied, fingerprint: slices.Clone(c.Fingerprint), at: t.s.now()}
 	if c.FromParked {
+		if err := t.s.checkVersion(k, c.Version); err != nil {
+			return yekbar.Claimed{}, nil, t.fail(fmt.Errorf("memstore: claim message %q of consumer %q: %w", c.MessageID, c.Consumer, err))
+		}
 		now.fingerprint = old.fingerprint // that of the first delivery stays
 	}
 	t.claims[k] = now

@@ -242,6 +242,20 @@ type querier interface {
 	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
 }
 
+// deleteParked deletes the held messages whose claims were parked and are new now, and
+// checks their versions. The claiming statement can't do that: if it waited for another
+// transaction, its snapshot is too old.
+func (c *claimer) deleteParked(ctx context.Context, q querier) error {
+	for i, claim := range c.claims {
+		if claim.FromParked && c.claimed[i].Fresh {
+			if err := checkVersion(ctx, q, c.sql.held.delete, claim.Consumer, claim.MessageID, claim.Version); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // queryExisting reads existing claims, in a round trip of its own.
 func (c *claimer) queryExisting(ctx context.Context, q querier, existing []int) error {
 	sql, args := c.selectExisting(existing)

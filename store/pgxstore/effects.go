@@ -23,8 +23,9 @@ var (
 
 // effectStatements are about the table effect_calls, which counts the calls of effects.
 type effectStatements struct {
-	begin string // consumer, ID, for how many microseconds after the first unclear call another may begin
-	calls string // consumer, ID
+	begin  string // consumer, ID, for how many microseconds after the first unclear call another may begin, xmin or ""
+	writer string // consumer, ID
+	calls  string // consumer, ID
 }
 
 func newEffectStatements(r *strings.Replacer) effectStatements {
@@ -35,6 +36,10 @@ SELECT coalesce(e.calls, 0), coalesce(e.undone, 0), e.begun_at, e.called_at, clo
 WHERE consumer_name = $1::text AND message_id = $2::text`
 	)
 	return effectStatements{
+		// xmin is the transaction that last wrote the row.
+		writer: r.Replace(`SELECT h.xmin::text, ` + scannedHeldColumns + `
+FROM {held} h` + ofOne),
+
 		// It returns no row if the message is not parked, and one with 0 calls if
 		// the call must not begin. It locks the parked message first. So callers go
 		// one after the other, and wait for a transaction that applies the message.
@@ -44,7 +49,7 @@ WHERE consumer_name = $1::text AND message_id = $2::text`
 		// clock can be behind begun_at. So $3 = 0 is tested without the clock.
 		begin: r.Replace(`WITH parked AS MATERIALIZED (
   SELECT consumer_name, message_id
-  FROM {held}` + ofOne + ` AND state = 'parked'
+  FROM {held}` + ofOne + ` AND state = 'parked' AND $4::text IN ('', xmin::text)
   FOR NO KEY UPDATE
 ),
 begun AS (
@@ -145,14 +150,18 @@ func (se *session) EndEffect(ctx context.Context, consumer, messageID string) er
 }
 
 // BeginCall implements yekbar.EffectStore. It takes one round trip, and a second
-// one if the call must not begin.
+// one if the call must not begin. yekbar.IfVersion costs one more.
 func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (c yekbar.EffectCalls, begun bool, err error) {
 	what := fmt.Sprintf("begin the call of effect %q of %q", messageID, consumer)
+	writer, err := s.writerOfVersion(ctx, what, consumer, messageID)
+	if err != nil {
+		return c, false, err
+	}
 	var found []yekbar.EffectCalls
 	err = s.withConn(ctx, what, func(conn *pgxpool.Conn) error {
 		var notices noticeWatch
 		notices.start(conn.Conn())
-		rows, err := conn.Query(ctx, s.sql.effects.begin, consumer, messageID, repeat.Microseconds())
+		rows, err := conn.Query(ctx, s.sql.effects.begin, consumer, messageID, repeat.Microseconds(), writer)
 		if err == nil {
 			found, err = pgx.CollectRows(rows, scanCalls)
 		}
@@ -181,6 +190,23 @@ func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repea
 		return c, false, fmt.Errorf("%w: pgxstore: %s: its record changed at the same time", yekbar.ErrTransient, what)
 	}
 	return found[0], false, nil
+}
+
+// writerOfVersion checks the version that ctx asks for, in a round trip of its own. It
+// returns the row's xmin, with which the next statement makes sure that the row is still the
+// same. It returns "" if any version will do.
+func (s *Store) writerOfVersion(ctx context.Context, what, consumer, messageID string) (xmin string, err error) {
+	want := yekbar.WantedVersion(ctx)
+	if want == "" {
+		return "", nil
+	}
+	stored, err := all(ctx, s, what, func(row pgx.CollectableRow) (*yekbar.HeldMessage, error) {
+		return scanHeldAfter(row, &xmin)
+	}, s.sql.effects.writer, consumer, messageID)
+	if err == nil && (len(stored) == 0 || want.Check(stored[0]) != nil) {
+		err = fmt.Errorf("pgxstore: %s: %w", what, yekbar.ErrChanged)
+	}
+	return xmin, err
 }
 
 func scanCalls(row pgx.CollectableRow) (c yekbar.EffectCalls, err error) {

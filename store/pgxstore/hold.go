@@ -20,13 +20,21 @@ func (s *Store) Hold(ctx context.Context, h *yekbar.HeldMessage) (held bool, err
 	if h.State != yekbar.StateParked && h.State != yekbar.StateDead {
 		return false, fmt.Errorf("pgxstore: hold message %q of consumer %q: its state is %q: use parked or dead", h.MessageID, h.Consumer, h.State)
 	}
+	want := yekbar.WantedVersion(ctx)
 	err = s.ownTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		tag, err := tx.Exec(ctx, s.sql.hold, h.Consumer, h.MessageID, string(h.State), h.Fingerprint, h.Reason == yekbar.ReasonBoundary)
-		if err != nil {
+		tag, err := tx.Exec(ctx, s.sql.hold, h.Consumer, h.MessageID, string(h.State), h.Fingerprint, replacedStates(h, want))
+		switch held = tag.RowsAffected() == 1; {
+		case err != nil:
 			return err
-		}
-		if held = tag.RowsAffected() == 1; held {
+		case held && want != "" && want != yekbar.Unclaimed:
+			if err := checkVersion(ctx, tx, s.sql.held.lock, h.Consumer, h.MessageID, want); err != nil {
+				return err
+			}
+			fallthrough
+		case held:
 			return s.queueHeld(ctx, tx, h)
+		case want != "":
+			return yekbar.ErrChanged
 		}
 		state := ""
 		err = tx.QueryRow(ctx, s.sql.state, h.Consumer, h.MessageID).Scan(&state)
@@ -46,6 +54,33 @@ func (s *Store) Hold(ctx context.Context, h *yekbar.HeldMessage) (held bool, err
 		s.unresolved.forget(h.Consumer, h.MessageID)
 	}
 	return held, nil
+}
+
+// replacedStates returns the states of the claims that Hold replaces.
+func replacedStates(h *yekbar.HeldMessage, want yekbar.Version) []string {
+	switch {
+	case want == yekbar.Unclaimed:
+		return []string{}
+	case want != "":
+		return []string{"parked", "dead"}
+	case h.Reason == yekbar.ReasonBoundary:
+		return []string{"parked", "applied"}
+	}
+	return []string{"parked"}
+}
+
+// checkVersion checks the version of the held message that the statement sql locks or
+// deletes.
+func checkVersion(ctx context.Context, q querier, sql, consumer, messageID string, want yekbar.Version) error {
+	var stored *yekbar.HeldMessage
+	rows, err := q.Query(ctx, sql, consumer, messageID)
+	if err == nil {
+		stored, err = pgx.CollectOneRow(rows, scanHeld)
+	}
+	if err != nil && !errors.Is(err, pgx.ErrNoRows) {
+		return statementError(ctx, "read the held message", err)
+	}
+	return want.Check(stored)
 }
 
 // queueHeld stores the message, and deletes its result and its failed attempts.
@@ -118,6 +153,8 @@ func heldArgs(h *yekbar.HeldMessage) []any {
 type heldStatements struct {
 	takeDue string // consumer, limit, lease in microseconds, owner
 	keys    string // consumer
+
+	lock, delete string // consumer, ID
 }
 
 func newHeldStatements(r *strings.Replacer) heldStatements {
@@ -191,6 +228,13 @@ ORDER BY due.due_at, position`),
 		keys: r.Replace(heads + `
 SELECT ordering_key
 FROM heads`),
+		lock: r.Replace(`SELECT ` + scannedHeldColumns + `
+FROM {held} h
+WHERE consumer_name = $1::text AND message_id = $2::text
+FOR NO KEY UPDATE`),
+		delete: r.Replace(`DELETE FROM {held} h
+WHERE consumer_name = $1::text AND message_id = $2::text
+RETURNING ` + scannedHeldColumns),
 	}
 }
 
@@ -215,7 +259,10 @@ const scannedHeldColumns = `
   h.topic, h.ordering_key, h.ordered,
   h.event_id, h.event_source, h.event_type, h.event_subject, h.event_time, h.headers, h.payload, h.raw, h.fingerprint`
 
-func scanHeld(rows pgx.CollectableRow) (*yekbar.HeldMessage, error) {
+func scanHeld(row pgx.CollectableRow) (*yekbar.HeldMessage, error) { return scanHeldAfter(row) }
+
+// scanHeldAfter scans the first columns into first, and then scannedHeldColumns.
+func scanHeldAfter(rows pgx.CollectableRow, first ...any) (*yekbar.HeldMessage, error) {
 	h := &yekbar.HeldMessage{}
 	m := &h.Message
 	var (
@@ -223,10 +270,10 @@ func scanHeld(rows pgx.CollectableRow) (*yekbar.HeldMessage, error) {
 		due           *time.Time
 		eventTime     *string
 	)
-	err := rows.Scan(&h.Position, &h.Consumer, &h.MessageID, (*string)(&h.State), &h.Reason, &h.Attempts, &errs, &due, &h.At,
+	err := rows.Scan(append(first, &h.Position, &h.Consumer, &h.MessageID, (*string)(&h.State), &h.Reason, &h.Attempts, &errs, &due, &h.At,
 		(*encodedText)(&m.Topic), (*encodedText)(&m.OrderingKey), &h.Ordered,
 		(*encodedText)(&m.ID), (*encodedText)(&m.Source), (*encodedText)(&m.Type), (*encodedText)(&m.Subject), &eventTime,
-		&headers, &m.Payload, &h.Raw, &h.Fingerprint)
+		&headers, &m.Payload, &h.Raw, &h.Fingerprint)...)
 	if err != nil {
 		return nil, err
 	}
@@ -240,6 +287,7 @@ func scanHeld(rows pgx.CollectableRow) (*yekbar.HeldMessage, error) {
 	if m.Header, err = schema.DecodeHeader(headers); err != nil {
 		return nil, fmt.Errorf("message %q: %w", h.MessageID, err)
 	}
+	h.Version = h.ContentVersion()
 	return h, nil
 }
 

@@ -48,6 +48,9 @@ func (se *session) Claim(ctx context.Context, claim yekbar.Claim) (yekbar.Claime
 			return yekbar.Claimed{}, err
 		}
 	}
+	if err := c.deleteParked(ctx, se.tx); err != nil {
+		return yekbar.Claimed{}, err
+	}
 	return c.claimed[0], nil
 }
 

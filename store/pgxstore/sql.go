@@ -37,7 +37,7 @@ type statements struct {
 	setResult   string // consumer, ID, result
 	state       string // consumer, ID
 
-	hold    string // consumer, ID, state, fingerprint, whether the handler ended its transaction
+	hold    string // consumer, ID, state, fingerprint, the states of a claim that is replaced
 	holdRow string // heldArgs
 
 	// consumer, ID
@@ -137,7 +137,7 @@ WHERE consumer_name = $1 AND message_id = $2`),
 VALUES ($1::text, $2::text, $3::text, $4::bytea)
 ON CONFLICT (consumer_name, message_id) DO UPDATE
 SET state = excluded.state, fingerprint = excluded.fingerprint, processed_at = clock_timestamp()
-WHERE p.state = 'parked' OR p.state = 'applied' AND $5::boolean`),
+WHERE p.state = ANY ($5::text[])`),
 
 		holdRow: r.Replace(insertHeld("")),
 
@@ -253,10 +253,6 @@ ins AS MATERIALIZED (
   FROM st
   WHERE consumer_name = $1::text AND message_id = $2::text AND state = 'parked'
   RETURNING 1::bigint AS n, processed_at
-),
-del AS (
-  DELETE FROM {held}
-  WHERE consumer_name = $1::text AND message_id = $2::text AND EXISTS (SELECT FROM ins)
 )` + answer)
 
 	// A planned effect is a parked message with a claim of its own. Its

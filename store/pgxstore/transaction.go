@@ -144,7 +144,7 @@ func (t *transaction) claim(ctx context.Context, level pgx.TxIsoLevel, claims []
 			t.fresh = append(t.fresh, i)
 		}
 	}
-	return nil
+	return c.deleteParked(ctx, t.conn)
 }
 
 // idleLimit is how long the session may idle in the transaction before the

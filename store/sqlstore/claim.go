@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -86,6 +87,9 @@ func (c *claimer) takeOver(claim yekbar.Claim) (yekbar.Claimed, error) {
 		}
 		return old, err
 	}
+	if err := c.checkVersion(claim); err != nil {
+		return yekbar.Claimed{}, err
+	}
 	if _, err = c.tx.ExecContext(c.ctx, c.sql.deleteHeld, claim.Consumer, claim.MessageID); err != nil {
 		return yekbar.Claimed{}, err
 	}
@@ -93,6 +97,20 @@ func (c *claimer) takeOver(claim yekbar.Claim) (yekbar.Claimed, error) {
 		c.xid, err = readXID(c.ctx, c.tx)
 	}
 	return yekbar.Claimed{Fresh: true}, err
+}
+
+// checkVersion checks the version of a parked message whose claim is locked.
+func (c *claimer) checkVersion(claim yekbar.Claim) error {
+	if claim.Version == "" {
+		return nil
+	}
+	var stored *yekbar.HeldMessage
+	rows, err := c.tx.QueryContext(c.ctx, c.rebind(c.lockHeldSQL()), claim.Consumer, claim.MessageID)
+	err = each(rows, err, func(rows *sql.Rows) (err error) {
+		stored, err = scanHeld(rows)
+		return err
+	})
+	return cmp.Or(err, claim.Version.Check(stored))
 }
 
 // withLockTimeout bounds the lock waits of fn, at the price of more round

@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -59,12 +60,11 @@ func (s *txSession) EndEffect(ctx context.Context, consumer, messageID string) e
 // applies the effect.
 func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (c yekbar.EffectCalls, begun bool, err error) {
 	err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
-		var state yekbar.State
-		_, err = t.queryOne([]any{&state}, clauses("SELECT state", "FROM "+s.sql.held, ofMessage, s.dialect.forUpdate()), consumer, messageID)
-		if err == nil && state != yekbar.StateParked {
+		h, err := t.lockHeld(consumer, messageID)
+		if err == nil && (h == nil || h.State != yekbar.StateParked) {
 			err = yekbar.ErrNotHeld
 		}
-		if err != nil {
+		if err = cmp.Or(err, yekbar.WantedVersion(ctx).Check(h)); err != nil {
 			return false, err
 		}
 		// With a record, lockCalls also reads the database's clock.

@@ -141,6 +141,16 @@ func (s *Store) classifyOutage(ctx context.Context, t *transaction, err error) e
 	return class
 }
 
+// classifyBegin is classifyOutage for opening a connection, setting it up, and BEGIN.
+// If the server refuses that, it would refuse every message.
+func (s *Store) classifyBegin(ctx context.Context, t *transaction, err error) error {
+	class := s.classifyOutage(ctx, t, err)
+	if class == nil && contextErr(ctx) == nil {
+		return yekbar.ErrEnvironment
+	}
+	return class
+}
+
 // explainQuery adds its class to the error of a query that fails only in an
 // outage or without the rights to it.
 func (s *Store) explainQuery(ctx context.Context, q querier, err error) error {

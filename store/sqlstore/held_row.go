@@ -99,5 +99,6 @@ func scanHeld(rows *sql.Rows, more ...any) (*yekbar.HeldMessage, error) {
 		return nil, fmt.Errorf("read held message %q of consumer %q: %w", h.MessageID, h.Consumer, err)
 	}
 	h.At, h.Due, m.Time = at.Time, due.Time, schema.DecodeTime(eventTime)
+	h.Version = h.ContentVersion()
 	return &h, nil
 }

@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -39,6 +40,10 @@ func (t *transaction) hold(h *yekbar.HeldMessage) (held bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	want := yekbar.WantedVersion(t.ctx)
+	if claimed[0].Fresh && want != "" && want != yekbar.Unclaimed {
+		return false, yekbar.ErrChanged
+	}
 	var position *int64
 	if !claimed[0].Fresh {
 		switch state, err := t.lockClaim(h.Consumer, h.MessageID); {
@@ -46,6 +51,11 @@ func (t *transaction) hold(h *yekbar.HeldMessage) (held bool, err error) {
 			return false, err
 		case state == "":
 			return false, errClaimGone
+		case want != "":
+			stored, err := t.lockHeld(h.Consumer, h.MessageID)
+			if err = cmp.Or(err, want.Check(stored)); err != nil {
+				return false, err
+			}
 		case state == yekbar.StateDead:
 			return true, nil
 		case state == yekbar.StateApplied && h.Reason != yekbar.ReasonBoundary:

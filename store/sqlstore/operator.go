@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -43,10 +44,10 @@ func (s *Store) actOnHeld(ctx context.Context, e yekbar.AuditEntry, states []yek
 			return err
 		}
 		h, err := t.lockHeld(e.Consumer, e.MessageID)
-		switch {
-		case err != nil:
+		if err = cmp.Or(err, yekbar.WantedVersion(ctx).Check(h)); err != nil {
 			return err
-		case h == nil || !slices.Contains(states, h.State):
+		}
+		if h == nil || !slices.Contains(states, h.State) {
 			return yekbar.ErrNotHeld
 		}
 		return change(t, e, h)
@@ -56,12 +57,15 @@ func (s *Store) actOnHeld(ctx context.Context, e yekbar.AuditEntry, states []yek
 // lockHeld reads a held message and keeps others from changing it until the
 // transaction ends. It returns nil if there is none.
 func (t *transaction) lockHeld(consumer, messageID string) (h *yekbar.HeldMessage, err error) {
-	d := t.store.dialect
 	err = t.query(func(rows *sql.Rows) (err error) {
 		h, err = scanHeld(rows)
 		return err
-	}, clauses("SELECT "+d.heldColumns(), "FROM "+t.store.sql.held+" h", ofMessage, d.forUpdate()), consumer, messageID)
+	}, t.store.lockHeldSQL(), consumer, messageID)
 	return h, err
+}
+
+func (s *Store) lockHeldSQL() string {
+	return clauses("SELECT "+s.dialect.heldColumns(), "FROM "+s.sql.held+" h", ofMessage, s.dialect.forUpdate())
 }
 
 // makeDue makes a held message due now. It ends a worker's lease of it. set has

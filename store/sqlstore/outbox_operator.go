@@ -153,6 +153,9 @@ func (q outboxQueue) act(ctx context.Context, action string, position int64, by 
 		if err == nil && !found {
 			err = outbox.ErrNoRow
 		}
+		if want := yekbar.WantedVersion(ctx); err == nil && want != "" {
+			err = t.checkOutboxVersion(position, key, want)
+		}
 		if err != nil {
 			return err
 		}
@@ -164,4 +167,23 @@ func (q outboxQueue) act(ctx context.Context, action string, position int64, by 
 	}
 	q.s.bell.Ring()
 	return nil
+}
+
+// checkOutboxVersion locks a row and checks its version. It locks the row's ordering key
+// first, as a relay does.
+func (t *transaction) checkOutboxVersion(position int64, key []byte, want yekbar.Version) error {
+	s, row := t.store, outbox.Row{}
+	_, err := t.queryOne([]any{new(int)}, clauses("SELECT 1", "FROM "+s.table(schema.OutboxKeys), "WHERE key_hash = ?", s.dialect.forUpdate()), bytesOrNull(key))
+	if err == nil {
+		_, err = t.queryOne([]any{&row.State}, clauses(
+			"SELECT CASE WHEN state IN ('held', 'scheduled') THEN 'waiting' ELSE state END",
+			"FROM "+s.table(schema.OutboxMessages),
+			"WHERE position = ?",
+			s.dialect.forUpdate(),
+		), position)
+	}
+	if err == nil && row.Version() != want {
+		return yekbar.ErrChanged
+	}
+	return err
 }

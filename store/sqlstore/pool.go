@@ -43,7 +43,7 @@ func (s *Store) exhausted() error {
 
 // connectError explains why the pool gave no connection.
 func (s *Store) connectError(ctx context.Context, err error) error {
-	class := s.classifyOutage(ctx, nil, err)
+	class := s.classifyBegin(ctx, nil, err)
 	if class == nil && !fromServer(err) {
 		class = yekbar.ErrUnavailable
 	}

@@ -101,7 +101,7 @@ func (s *Store) begin(ctx context.Context, o beginOptions) (_ *transaction, err 
 		err = t.beginTx()
 	}
 	if err != nil {
-		err = fmt.Errorf("sqlstore: %w", t.explain(fmt.Errorf("BEGIN: %w", err), s.classifyOutage(t.ctx, t, err)))
+		err = fmt.Errorf("sqlstore: %w", t.explain(fmt.Errorf("BEGIN: %w", err), s.classifyBegin(t.ctx, t, err)))
 		t.closeConn(t.guard == nil || t.guard.conn.broken)
 		return nil, err
 	}

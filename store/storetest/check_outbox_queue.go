@@ -453,7 +453,9 @@ func outboxByHand[Tx any](e *env[Tx]) {
 		}
 	}
 	e.refused("Retry of a row that does not exist", outbox.ErrNoRow, func() error { return q.Retry(e.ctx, c.Position+1000, someone) })
-	e.done("Retry", func() error { return q.Retry(e.ctx, a.Position, someone) })
+	seenDead := yekbar.IfVersion(e.ctx, (&outbox.Row{State: outbox.Dead}).Version())
+	e.done("Retry", func() error { return q.Retry(seenDead, a.Position, someone) })
+	e.refused("Discard of a dead row that a colleague has retried", yekbar.ErrChanged, func() error { return q.Discard(seenDead, a.Position, someone) })
 	e.wantWaiting("a-1")
 	if row := e.row("a-1", lanes); row.Attempts != 0 {
 		e.Errorf("a retried row has %d attempts", row.Attempts)

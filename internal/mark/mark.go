@@ -1,0 +1,27 @@
+// Package mark adds to an error where it comes from. The consumer and effects set the
+// marks. The worker reads them when it decides whose fault a failure is.
+package mark
+
+import "errors"
+
+var (
+	// ErrUnreadable marks the permanent error of a payload or a type that the handler
+	// can't read.
+	ErrUnreadable = errors.New("the message is unreadable")
+	// ErrConnectionLost marks an outage that began while a handler ran. The handler
+	// may have caused it.
+	ErrConnectionLost = errors.New("the connection was lost while the handler ran")
+	// ErrOwnRecord marks the error of reading or writing one of Yekbar's own records.
+	ErrOwnRecord = errors.New("a record of Yekbar's own failed")
+)
+
+// As returns err with a mark, which errors.Is finds. The text stays the same.
+func As(mark, err error) error { return &marked{err, mark} }
+
+type marked struct {
+	error
+	mark error
+}
+
+func (e *marked) Unwrap() error        { return e.error }
+func (e *marked) Is(target error) bool { return target == e.mark }

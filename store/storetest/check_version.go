@@ -1,0 +1,132 @@
+package storetest
+
+import (
+	"context"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+func versionChecks[Tx any]() []check[Tx] {
+	return []check[Tx]{
+		{name: "Hold with Unclaimed stores only a message that has no claim", run: holdUnclaimed[Tx], single: true},
+		{name: "Hold with a version replaces only that version", run: holdVersion[Tx], single: true},
+		{name: "a parked message is applied only in the version that was read", run: applyVersion[Tx], single: true},
+		{name: "a person changes only the version that was read", run: changeVersion[Tx], single: true},
+		{name: "effects: a call begins only for the version that was read", run: callVersion[Tx], single: true},
+	}
+}
+
+// holdIf returns a call of Hold for a message that must be in version v.
+func (e *env[Tx]) holdIf(v yekbar.Version, h *yekbar.HeldMessage) func() error {
+	return func() error {
+		held, err := e.holding().Hold(yekbar.IfVersion(e.ctx, v), h)
+		if err == nil && !held {
+			e.Errorf("Hold of message %q in version %q returned false and no error, want true or ErrChanged", h.MessageID, v)
+		}
+		return err
+	}
+}
+
+// replaced parks a message and takes it. Then a plain Hold, as an earlier release calls it,
+// changes only its payload. It returns the message as it was taken, and as it is now.
+func (e *env[Tx]) replaced(id string) (old, now *yekbar.HeldMessage) {
+	e.Helper()
+	e.park(id, 0)
+	old = e.takeOne()
+	e.park(id, 0, func(h *yekbar.HeldMessage) { h.Message.Payload = []byte("corrected") })
+	if now = e.takeOne(); old.Version == "" || now.Version == old.Version {
+		e.Fatalf("TakeDue returned the versions %q and %q for two payloads, want two that differ: see HeldMessage.ContentVersion", old.Version, now.Version)
+	}
+	return old, now
+}
+
+func holdUnclaimed[Tx any](e *env[Tx]) {
+	e.done("Hold of a new message", e.holdIf(yekbar.Unclaimed, held("parked", yekbar.StateParked, yekbar.ReasonDelayed)))
+	e.bury("dead")
+	e.apply("applied", e.adds("n"))
+	for _, state := range []yekbar.State{yekbar.StateParked, yekbar.StateDead, yekbar.StateApplied} {
+		other := held(string(state), yekbar.StateDead, yekbar.ReasonCrash)
+		other.Fingerprint = fingerprintOf("another payload")
+		e.refused("Hold with Unclaimed of a message that is "+string(state), yekbar.ErrChanged, e.holdIf(yekbar.Unclaimed, other))
+		e.wantState(string(state), state)
+	}
+}
+
+func holdVersion[Tx any](e *env[Tx]) {
+	old, now := e.replaced("m-1")
+	dead := held("m-1", yekbar.StateDead, yekbar.ReasonAttempts)
+	e.refused("Hold over a version that was replaced", yekbar.ErrChanged, e.holdIf(old.Version, dead))
+	e.wantState("m-1", yekbar.StateParked)
+	e.refused("Hold with a version, of a message without a claim", yekbar.ErrChanged, e.holdIf(now.Version, held("m-2", yekbar.StateDead, yekbar.ReasonAttempts)))
+	e.wantClaims(1)
+	e.done("Hold over the version that was read", e.holdIf(now.Version, dead))
+	e.wantState("m-1", yekbar.StateDead)
+	e.refused("the same Hold again", yekbar.ErrChanged, e.holdIf(now.Version, dead))
+	if !e.features.Operator {
+		return
+	}
+	parked := held("m-1", yekbar.StateParked, yekbar.ReasonDelayed)
+	e.done("Hold over the dead version that was read", e.holdIf(e.one("m-1").Version, parked))
+	e.wantState("m-1", yekbar.StateParked)
+	again := e.one("m-1")
+	if e.wantWhole(again, parked); again.Position != old.Position {
+		e.Errorf("Hold moved the message from position %d to %d, want it to stay", old.Position, again.Position)
+	}
+	e.done("Discard", func() error { return e.operator().Discard(e.ctx, suite, "m-1", someone) })
+	e.refused("Hold of a message that was discarded", yekbar.ErrChanged, e.holdIf(again.Version, parked))
+	e.wantHeld(0)
+}
+
+func applyVersion[Tx any](e *env[Tx]) {
+	old, now := e.replaced("m-1")
+	apply := func(v yekbar.Version) func() error {
+		return func() error {
+			c := parkedClaim("m-1")
+			c.Version = v
+			_, err := e.Store.Attempt(e.ctx, []yekbar.Claim{c}, e.adds("n"))
+			return err
+		}
+	}
+	e.refused("Attempt for a version that was replaced", yekbar.ErrChanged, apply(old.Version))
+	e.wantCounter("n", 0)
+	e.wantHeld(1)
+	e.done("Attempt for the version that was read", apply(now.Version))
+	e.wantCounter("n", 1)
+	e.wantHeld(0)
+}
+
+func changeVersion[Tx any](e *env[Tx]) {
+	s := e.operator()
+	e.bury("m-1")
+	seen := yekbar.IfVersion(e.ctx, e.one("m-1").Version)
+	e.done("Replay", func() error { return s.Replay(seen, suite, "m-1", []byte("corrected"), someone) })
+	changes := map[string]func(context.Context) error{
+		"MakeDue": func(ctx context.Context) error { return s.MakeDue(ctx, suite, "m-1", someone) },
+		"Discard": func(ctx context.Context) error { return s.Discard(ctx, suite, "m-1", someone) },
+	}
+	for name, change := range changes {
+		e.refused(name+" of a message that a colleague has replayed", yekbar.ErrChanged, func() error { return change(seen) })
+	}
+	// Neither a lease nor MakeDue changes the version, and TakeDue and Held return the same.
+	taken := yekbar.IfVersion(e.ctx, e.takeOne().Version)
+	e.done("MakeDue", func() error { return changes["MakeDue"](yekbar.IfVersion(e.ctx, e.one("m-1").Version)) })
+	e.done("Discard", func() error { return changes["Discard"](taken) })
+	e.bury("m-2")
+	e.refused("Replay of another version", yekbar.ErrChanged, func() error { return s.Replay(seen, suite, "m-2", nil, someone) })
+}
+
+func callVersion[Tx any](e *env[Tx]) {
+	s := e.effects()
+	old, now := e.replaced("e-1")
+	begin := func(v yekbar.Version) func() error {
+		return func() error {
+			_, _, err := s.BeginCall(yekbar.IfVersion(e.ctx, v), suite, "e-1", time.Hour)
+			return err
+		}
+	}
+	e.refused("BeginCall for a version that was replaced", yekbar.ErrChanged, begin(old.Version))
+	e.wantRecords()
+	e.done("BeginCall for the version that was read", begin(now.Version))
+	e.wantRecords("e-1")
+}

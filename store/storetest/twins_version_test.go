@@ -1,0 +1,31 @@
+package storetest_test
+
+import (
+	"context"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+func anyVersion(ctx context.Context) context.Context { return yekbar.IfVersion(ctx, "") }
+
+var versionTwins = []twin{
+	{"holds a message over any version", []string{"Hold with Unclaimed stores only a message that has no claim", "Hold with a version replaces only that version"},
+		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage) (bool, error) {
+			return r.Hold(anyVersion(ctx), &h)
+		})},
+	{"applies any version of a parked message", []string{"a parked message is applied only in the version that was read"},
+		claims(func(c *yekbar.Claim) { c.Version = "" })},
+	{"discards any version", []string{"a person changes only the version that was read"},
+		func(r *right, _ *instance) yekbar.Store[tx] {
+			return operating{right: r, discard: func(ctx context.Context, consumer, id string, by yekbar.Actor) error {
+				return r.Discard(anyVersion(ctx), consumer, id, by)
+			}}
+		}},
+	{"begins the call of any version", []string{"effects: a call begins only for the version that was read"},
+		func(r *right, _ *instance) yekbar.Store[tx] {
+			return calling{right: r, begin: func(ctx context.Context, consumer, id string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
+				return r.BeginCall(anyVersion(ctx), consumer, id, repeat)
+			}}
+		}},
+}
