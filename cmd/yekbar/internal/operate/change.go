@@ -21,7 +21,7 @@ type change struct {
 	leaveOut func(reason string) bool
 	// check may refuse a message that was named, or add notes; may be nil.
 	check func(context.Context, *yekbar.HeldMessage, *chosen) error
-	do    func(s yekbar.OperatorStore, id string) error
+	do    func(ctx context.Context, s yekbar.OperatorStore, id string) error
 	// printUndo prints the command that undoes the change; nil: there is none.
 	printUndo func(done []string) error
 }
@@ -35,7 +35,9 @@ func (o *Operator) Discard(ctx context.Context, c Choice, by yekbar.Actor) error
 	}
 	return o.changeEach(ctx, change{
 		action: "discard", state: yekbar.StateDead, outcome: "discarded",
-		do:        func(s yekbar.OperatorStore, id string) error { return s.Discard(ctx, c.Consumer, id, by) },
+		do: func(ctx context.Context, s yekbar.OperatorStore, id string) error {
+			return s.Discard(ctx, c.Consumer, id, by)
+		},
 		printUndo: func(done []string) error { return o.printUndo(c.All, began, done, "dead", "restore", c.Consumer) },
 	}, c, by)
 }
@@ -44,7 +46,9 @@ func (o *Operator) Discard(ctx context.Context, c Choice, by yekbar.Actor) error
 func (o *Operator) MakeDue(ctx context.Context, c Choice, by yekbar.Actor) error {
 	return o.changeEach(ctx, change{
 		action: "due", state: yekbar.StateParked, outcome: "due now", due: true,
-		do: func(s yekbar.OperatorStore, id string) error { return s.MakeDue(ctx, c.Consumer, id, by) },
+		do: func(ctx context.Context, s yekbar.OperatorStore, id string) error {
+			return s.MakeDue(ctx, c.Consumer, id, by)
+		},
 	}, c, by)
 }
 
@@ -83,8 +87,8 @@ func newChangesJSON(action string, c Choice, by yekbar.Actor) *changesJSON {
 	}
 }
 
-// changeEach changes the messages of a choice one by one. If a message no longer
-// exists, because somebody else has changed it, it goes on with the next one.
+// changeEach changes the messages of a choice one by one. If somebody else has
+// changed a message since it was chosen, it goes on with the next one.
 func (o *Operator) changeEach(ctx context.Context, ch change, c Choice, by yekbar.Actor) error {
 	if err := errors.Join(c.check(), by.Validate()); err != nil {
 		return err
@@ -113,9 +117,9 @@ func (o *Operator) changeEach(ctx context.Context, ch change, c Choice, by yekba
 	var failed error
 	for _, m := range messages {
 		r.hasKeys = r.hasKeys || m.hasKey
-		err := ch.do(s, m.id)
+		err := ch.do(yekbar.IfVersion(ctx, m.version), s, m.id)
 		if errors.Is(err, yekbar.ErrNotHeld) {
-			err = o.notHeld(ctx, ch.state, c.Consumer, m.id)
+			err = o.changedMeanwhile(ctx, ch.state, c.Consumer, m.id)
 		}
 		if missing := (*NotFoundError)(nil); errors.As(err, &missing) {
 			r.NotDone = append(r.NotDone, notDoneJSON{m.id, err.Error()})
@@ -136,6 +140,15 @@ func (o *Operator) changeEach(ctx context.Context, ch change, c Choice, by yekba
 		return &NotFoundError{r.NotDone[0].Error}
 	}
 	return errors.Join(o.changesText(ctx, r, c, ch, consumer), r.result(failed))
+}
+
+// changedMeanwhile says what became of a message after it was chosen.
+func (o *Operator) changedMeanwhile(ctx context.Context, state yekbar.State, consumer, id string) error {
+	h, err := o.held(ctx, state, consumer, id)
+	if err != nil {
+		return err
+	}
+	return notFound("message %q of consumer %q was changed after it was chosen. Look at it again: %s", id, consumer, o.command(string(h.State), "show", consumer, id))
 }
 
 // result returns the error that decides the exit status.

@@ -221,3 +221,23 @@ func TestStatusOfWorkers(t *testing.T) {
 	b.JSON = true
 	b.want(b.Status(ctx, "", false), `"worker_seen_at":"2`)
 }
+
+// A colleague replays two messages while the question is open, and one of them dies again.
+func TestDiscardAllSparesWhatChangedMeanwhile(t *testing.T) {
+	b := newBench(t)
+	for _, id := range []string{"replayed", "dead again", "unchanged"} {
+		b.addDead(id, yekbar.ReasonAttempts)
+	}
+	err := b.Discard(t.Context(), Choice{Consumer: "c", All: true, Ask: func(string) (bool, error) {
+		err := errors.Join(b.store.Replay(t.Context(), "c", "replayed", nil, ada), b.store.Replay(t.Context(), "c", "dead again", []byte("{}"), ada))
+		b.addDead("dead again", yekbar.ReasonPermanent)
+		return true, err
+	}}, ada)
+	said := b.out.String() + b.notes.String()
+	if !errors.As(err, new(*PartError)) || !strings.Contains(said, "is not dead but parked") || !strings.Contains(said, "was changed after it was chosen") {
+		t.Errorf("Discard returned %v, want a *PartError and both reasons. It printed:\n%s", err, said)
+	}
+	if s, err := b.store.CountHeld(t.Context(), "c"); s.Parked != 1 || s.Dead != 1 || err != nil {
+		t.Errorf("%d messages are parked and %d dead (%v), want one of each", s.Parked, s.Dead, err)
+	}
+}

@@ -39,13 +39,14 @@ func (c Choice) check() error {
 // A chosen message is one that a command changes.
 type chosen struct {
 	id, reason, lastError string
-	hasKey                bool     // it has an ordering key
-	notes                 []string // what a person should know about it
-	warning               bool     // the notes are a warning
+	version               yekbar.Version // in which it was read
+	hasKey                bool           // it has an ordering key
+	notes                 []string       // what a person should know about it
+	warning               bool           // the notes are a warning
 }
 
 func newChosen(h *yekbar.HeldMessage) chosen {
-	return chosen{id: h.MessageID, reason: h.Reason, lastError: lastError(h), hasKey: h.Message.OrderingKey != ""}
+	return chosen{id: h.MessageID, reason: h.Reason, lastError: lastError(h), version: h.Version, hasKey: h.Message.OrderingKey != ""}
 }
 
 // choose returns the messages of a choice. If a named message doesn't exist, it

@@ -30,7 +30,9 @@ func (o *Operator) EffectsDone(ctx context.Context, c Choice, answer []byte, by 
 			warnIfParked(h, m)
 			return err
 		},
-		do: func(_ yekbar.OperatorStore, id string) error { return s.EffectDone(ctx, c.Consumer, id, answer, by) },
+		do: func(ctx context.Context, _ yekbar.OperatorStore, id string) error {
+			return s.EffectDone(ctx, c.Consumer, id, answer, by)
+		},
 	}, c, by)
 }
 
@@ -72,7 +74,7 @@ func (o *Operator) EffectsAgain(ctx context.Context, c Choice, a AgainOptions, b
 			m.notes, m.warning = append(m.notes, note), true
 			return nil
 		},
-		do: func(_ yekbar.OperatorStore, id string) error {
+		do: func(ctx context.Context, _ yekbar.OperatorStore, id string) error {
 			if c.All { // check has looked at the others
 				calls, err := o.findCalls(ctx, c.Consumer, id)
 				if err != nil {
@@ -109,7 +111,9 @@ func (o *Operator) EffectsDrop(ctx context.Context, c Choice, by yekbar.Actor) e
 			warnIfParked(h, m)
 			return nil
 		},
-		do:        func(s yekbar.OperatorStore, id string) error { return s.Discard(ctx, c.Consumer, id, by) },
+		do: func(ctx context.Context, s yekbar.OperatorStore, id string) error {
+			return s.Discard(ctx, c.Consumer, id, by)
+		},
 		printUndo: func(done []string) error { return o.printUndo(c.All, began, done, "dead", "restore", c.Consumer) },
 	}, c, by)
 }

@@ -36,12 +36,13 @@ func (c OutboxChoice) check() error {
 // An outboxChosen message is one that a command changes.
 type outboxChosen struct {
 	position  int64
+	version   yekbar.Version // in which it was read
 	message   yekbar.Message // only ID and Source
 	lastError string
 }
 
 func newOutboxChosen(r *outbox.Row) outboxChosen {
-	m := outboxChosen{position: r.Position, message: yekbar.Message{ID: r.Message.ID, Source: r.Message.Source}}
+	m := outboxChosen{position: r.Position, version: r.Version(), message: yekbar.Message{ID: r.Message.ID, Source: r.Message.Source}}
 	if n := len(r.Errors); n > 0 {
 		m.lastError = r.Errors[n-1]
 	}
@@ -113,7 +114,11 @@ func (o *Operator) outboxChangeEach(ctx context.Context, action, outcome string,
 	}
 	var failed error
 	for _, m := range messages {
-		switch err := do(q, ctx, m.position, by); {
+		switch err := do(q, yekbar.IfVersion(ctx, m.version), m.position, by); {
+		case errors.Is(err, yekbar.ErrChanged):
+			text := fmt.Sprintf("message %q at position %d is no longer %s. Look at it again: %s", outboxID(&m.message), m.position, m.version, o.command("outbox", "show", fmt.Sprint(m.position)))
+			r.NotDone = append(r.NotDone, outboxNotDoneJSON{m.position, text})
+			continue
 		case errors.Is(err, outbox.ErrNoRow):
 			r.NotDone = append(r.NotDone, outboxNotDoneJSON{m.position, outboxNotWaiting(ctx, q, m.position).Error()})
 			continue

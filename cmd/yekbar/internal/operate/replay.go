@@ -50,7 +50,7 @@ func (o *Operator) Replay(ctx context.Context, c Choice, r ReplayOptions, by yek
 			m.notes, m.warning = append(m.notes, notes...), m.warning || passed
 			return err
 		},
-		do: func(s yekbar.OperatorStore, id string) error {
+		do: func(ctx context.Context, s yekbar.OperatorStore, id string) error {
 			if !r.EvenIfApplied {
 				return s.Replay(ctx, c.Consumer, id, payload, by)
 			}
