@@ -18,7 +18,7 @@ type Config struct {
 	// Repeat is how long after its first call an unclear effect may be called again,
 	// with the same key. It must be shorter than the time for which the destination
 	// remembers keys. Default: 0, which allows no repeat. With Forever,
-	// worker.Config.MaxAttempts ends the repeats.
+	// worker.Config.MaxAttempts ends the repeats, and the effect is dead as unknown.
 	Repeat time.Duration
 	// Ask asks the destination whether an unclear call took effect that must not be
 	// repeated. done says so, with the answer. If done is false, the call is made

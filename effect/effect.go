@@ -185,8 +185,8 @@ func (e *Effect[Tx]) newID(ctx context.Context, installation string, m *yekbar.M
 // limits:
 //
 //   - While nothing answers, it tries one effect at a time.
-//   - Config.MaxAttempts counts calls that did nothing, and failures of the ThenFunc.
-//     Unclear calls count only with Repeat: Forever.
+//   - Config.MaxAttempts counts calls that did nothing, and failures of the ThenFunc
+//     and of Ask. Unclear calls count only with Repeat: Forever.
 //   - Config.StartTimeout is how long the effects of a process that died wait for
 //     another one.
 //   - Config.Grace is by default long enough for a call and its ThenFunc to end. Give

@@ -194,7 +194,7 @@ func TestErrorsOfDo(t *testing.T) {
 		{"an unclear call is not repeated", effect.Config{}, []error{errTimeout}, 1, yekbar.StateDead, yekbar.ReasonUnknown},
 		{"within Repeat it is, with the same key", effect.Config{Repeat: time.Hour}, []error{errTimeout, errTimeout}, 3, yekbar.StateApplied, ""},
 		{"within Repeat, Config.MaxAttempts doesn't count", effect.Config{Repeat: time.Hour}, slices.Repeat([]error{errTimeout}, 12), 13, yekbar.StateApplied, ""},
-		{"with Forever it does", effect.Config{Repeat: effect.Forever}, slices.Repeat([]error{errTimeout}, 12), 10, yekbar.StateDead, yekbar.ReasonAttempts},
+		{"with Forever it does", effect.Config{Repeat: effect.Forever}, slices.Repeat([]error{errTimeout}, 12), 10, yekbar.StateDead, yekbar.ReasonUnknown},
 		{"a call that did nothing is made again", effect.Config{}, []error{effect.NotDone(refused), effect.NotDone(refused)}, 3, yekbar.StateApplied, ""},
 		{"but not more often than allowed", effect.Config{}, slices.Repeat([]error{effect.NotDone(refused)}, 12), 10, yekbar.StateDead, yekbar.ReasonAttempts},
 		{"a destination that can't be reached costs no attempt", effect.Config{}, []error{effect.Unreachable(refused)}, 2, yekbar.StateApplied, ""},

@@ -22,8 +22,8 @@ func NotDone(err error) error {
 // a time until the destination answers, and counts no attempts. Don't use it if each
 // effect has a destination of its own. Unreachable(nil) is nil.
 func Unreachable(err error) error {
-	if err == nil {
-		return nil
+	if err == nil || errors.As(err, new(*unsendableError)) {
+		return err
 	}
 	return &notDoneError{&callerror.UnreachableError{Err: err}}
 }
@@ -38,3 +38,8 @@ type notDoneError struct{ err error }
 
 func (e *notDoneError) Error() string { return e.err.Error() }
 func (e *notDoneError) Unwrap() error { return e.err }
+
+// An unsendableError is that of a request that can't be sent to any server.
+type unsendableError struct{ error }
+
+func (e *unsendableError) Unwrap() error { return e.error }

@@ -81,14 +81,15 @@ func (m mailer) send(ctx context.Context, c *effect.Call) ([]byte, error) {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	client, err := smtp.NewClient(conn, "shop.example")
+	host, _, _ := net.SplitHostPort(m.server) // Auth compares it with its own
+	client, err := smtp.NewClient(conn, host)
 	if err != nil {
 		return nil, effect.Unreachable(err)
 	}
 	// Call client.StartTLS and client.Auth here. Their errors are Unreachable too.
 
 	if err = client.Mail("orders@shop.example"); err != nil {
-		return nil, refused(err)
+		return nil, effect.Unreachable(err) // up to here, every e-mail is the same
 	}
 	if err = client.Rcpt(string(c.Payload)); err != nil {
 		return nil, refused(err)
@@ -111,13 +112,16 @@ func (m mailer) send(ctx context.Context, c *effect.Call) ([]byte, error) {
 }
 
 // refused returns the error of an e-mail that was certainly not sent. Codes from 500
-// say that the server will never take it.
+// say that the server will never take it. But 530 asks for a login, whatever the e-mail.
 func refused(err error) error {
 	var answer *textproto.Error
-	if errors.As(err, &answer) && answer.Code >= 500 {
-		return yekbar.Permanent(err)
+	switch {
+	case !errors.As(err, &answer) || answer.Code < 500:
+		return effect.NotDone(err)
+	case answer.Code == 530:
+		return effect.Unreachable(err)
 	}
-	return effect.NotDone(err)
+	return yekbar.Permanent(err)
 }
 
 // A mailStub is an SMTP server for one connection at a time.

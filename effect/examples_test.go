@@ -97,7 +97,10 @@ func TestExampleMailErrors(t *testing.T) {
 	for _, c := range []struct{ after, answer, want string }{
 		{"", "421 too many connections", "unreachable"},
 		{"", "", "unreachable"},
-		{"MAIL", "451 try again later", "not done"},
+		{"MAIL", "451 try again later", "unreachable"},
+		{"MAIL", "530 authentication required", "unreachable"},
+		{"RCPT", "530 authentication required", "unreachable"},
+		{"RCPT", "451 try again later", "not done"},
 		{"RCPT", "550 no such user", "permanent"},
 		{"DATA", "", "not done"},
 		{".", "452 the disk is full", "not done"},

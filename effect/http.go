@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"sync/atomic"
+
+	"github.com/yekbar-go/yekbar"
 )
 
 // HTTPClient returns a copy of c that sends each request at most once. A nil c is
@@ -26,6 +28,9 @@ import (
 //	if effect.IsNotDone(err) {
 //		return nil, effect.Unreachable(err)
 //	}
+//
+// A request that net/http refuses to send, such as one with a line feed in a header, has
+// a permanent error. Unreachable leaves that one as it is.
 func HTTPClient(c *http.Client) *http.Client {
 	if c == nil {
 		c = http.DefaultClient //nolint:forbidigo // Config.Timeout limits each call
@@ -68,6 +73,8 @@ func (t onceTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	switch {
 	case errors.Is(context.Cause(ctx), errStreamEnded):
 		return nil, errStreamEnded
+	case w.nothingSent() && !w.asked.Load() && ctx.Err() == nil:
+		return nil, yekbar.Permanent(&unsendableError{err})
 	case w.nothingSent():
 		return nil, NotDone(err)
 	}

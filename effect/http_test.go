@@ -108,6 +108,15 @@ func TestHTTPClientWithoutServer(t *testing.T) {
 	}
 }
 
+// A request that can't be sent to any server is its effect's fault, and stops no others.
+func TestHTTPClientWithABadRequest(t *testing.T) {
+	p, c := provider{url: "http://" + closedPort, client: effect.HTTPClient(nil)}, someCall()
+	c.Key += "\n"
+	if _, err := p.charge(t.Context(), c); kindOf(err) != "permanent" {
+		t.Errorf("with a line feed in its key the call is %q (%v), want permanent", kindOf(err), err)
+	}
+}
+
 type transportFunc func(*http.Request) (*http.Response, error)
 
 func (f transportFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }

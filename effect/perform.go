@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/callerror"
 	"github.com/yekbar-go/yekbar/internal/handling"
+	"github.com/yekbar-go/yekbar/internal/mark"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -98,7 +99,7 @@ func (p *performer[Tx]) answer(ctx context.Context, h *yekbar.HeldMessage) (*ans
 		return &answered{c, a.([]byte)}, nil
 	}
 	before := time.Now()
-	calls, begun, err := p.effect.calls.BeginCall(ctx, p.Name(), h.MessageID, p.effect.config.repeatWithin())
+	calls, begun, err := p.beginCall(ctx, h, p.effect.config.repeatWithin())
 	if calls.Key != "" {
 		c.Key = calls.Key
 	}
@@ -113,7 +114,7 @@ func (p *performer[Tx]) answer(ctx context.Context, h *yekbar.HeldMessage) (*ans
 			return &answered{c, answer}, err
 		}
 		before = time.Now()
-		if calls, err = p.beginAgain(ctx, h.MessageID, calls); err != nil {
+		if calls, err = p.beginAgain(ctx, h, calls); err != nil {
 			return nil, err
 		}
 	}
@@ -123,6 +124,21 @@ func (p *performer[Tx]) answer(ctx context.Context, h *yekbar.HeldMessage) (*ans
 	}
 	p.unsaved.Store(h.MessageID, answer)
 	return &answered{c, answer}, nil
+}
+
+// beginCall records that a call begins, unless somebody has changed the effect since h
+// was read.
+func (p *performer[Tx]) beginCall(ctx context.Context, h *yekbar.HeldMessage, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
+	calls, begun, err := p.effect.calls.BeginCall(yekbar.IfVersion(ctx, h.Version), p.Name(), h.MessageID, repeat)
+	return calls, begun, ownRecord(err)
+}
+
+// ownRecord marks the error of a record about calls, so that it costs no attempt.
+func ownRecord(err error) error {
+	if yekbar.CountsAsAttempt(err) {
+		return mark.As(mark.ErrOwnRecord, err)
+	}
+	return err
 }
 
 // call calls fn, which is the DoFunc or asks. The time counts from before, when the
@@ -162,7 +178,7 @@ func (p *performer[Tx]) explain(ctx context.Context, messageID string, calls yek
 	case yekbar.IsPermanent(err):
 		return p.unclear(calls, fmt.Errorf("an earlier call may have taken effect, and then: %w", err), callerror.Never)
 	case c.Repeat == Forever:
-		return err
+		return p.unclear(calls, err, callerror.Limited)
 	case c.Repeat > 0:
 		return p.unclear(calls, err, callerror.Unlimited)
 	case c.Ask != nil:
@@ -201,14 +217,14 @@ func (p *performer[Tx]) ask(ctx context.Context, c *Call, calls yekbar.EffectCal
 
 // beginAgain begins a call after all earlier ones have proved to be without effect. If
 // several processes have found that out, one of them begins.
-func (p *performer[Tx]) beginAgain(ctx context.Context, messageID string, calls yekbar.EffectCalls) (yekbar.EffectCalls, error) {
-	undone, err := p.effect.calls.UndoCalls(ctx, p.Name(), messageID, calls)
+func (p *performer[Tx]) beginAgain(ctx context.Context, h *yekbar.HeldMessage, calls yekbar.EffectCalls) (yekbar.EffectCalls, error) {
+	undone, err := p.effect.calls.UndoCalls(ctx, p.Name(), h.MessageID, calls)
 	if err != nil {
-		return calls, err
+		return calls, ownRecord(err)
 	}
 	begun := false
 	if undone {
-		calls, begun, err = p.effect.calls.BeginCall(ctx, p.Name(), messageID, 0)
+		calls, begun, err = p.beginCall(ctx, h, 0)
 	}
 	if err == nil && !begun {
 		err = yekbar.ErrInFlight

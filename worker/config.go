@@ -77,9 +77,9 @@ type Config struct {
 	EnvironmentLimit int
 	// FailureLimit is how many different messages in a row may fail in the
 	// handler. After that the handler counts as broken, not the messages: the
-	// consumer pauses itself, tries one message at a time, and counts no
-	// attempts, until one message succeeds. Health reports it. Default: 20. A
-	// negative number switches this off.
+	// consumer pauses itself and makes none dead, until one message succeeds.
+	// Health reports it. If yekbar.JSON or yekbar.ByType can't read them, it first
+	// waits 10 s for a good one. Default: 20. A negative number switches this off.
 	//
 	// Messages without a usable ID, with an ID that was used with another
 	// payload, or that can't be decoded don't count here. They are always set

@@ -20,77 +20,78 @@ import (
 // recordStart records that a suspect or a parked message begins. It decides
 // about messages that must not begin: too many crashes, or another process that
 // may still be running it.
-func (w *Worker) recordStart(ctx context.Context, b *batch, j *job) (v verdict, decided bool) {
+func (w *Worker) recordStart(ctx context.Context, j *job, alone bool) (v verdict, decided bool) {
 	if w.attempts == nil || !j.suspect && j.parked == nil || j.id() == "" {
 		return verdict{}, false
 	}
-	// An outage may have left the record of the last attempt. If it can't be
-	// removed, the message waits.
-	w.clearStart(ctx, j)
-	if j.started {
-		return verdict{decision: retryHere(w.config.Backoff.Min)}, true
+	was, err := w.start(ctx, j)
+	if err != nil {
+		return w.notRecorded(j, "record the start of a message", err), true
 	}
-	recording, cancel := recordContext(ctx)
-	defer cancel()
-	was, err := w.attempts.Start(recording, w.p.Name(), j.id(), w.config.StartTimeout)
+	if was.Running {
+		return verdict{decision: w.postpone(j, min(5*time.Second, w.config.StartTimeout/3)), database: dbAnswered}, true
+	}
 	maxCrashes := w.config.MaxCrashes
 	if j.parked != nil {
 		maxCrashes++ // other messages ran beside it at the first crash
-		was.Failed, was.Errors = j.parked.Attempts, j.parked.Errors
+	} else if was.Failed > j.failures.Failed {
+		j.failures = was
 	}
-	switch {
-	case err != nil && unavailable(err):
-		return verdict{outage: err}, true
-	case err != nil:
-		w.log.Error("the start of a message can't be recorded; it is tried again", "message", j.name(), "error", err)
-		return verdict{decision: w.postpone(j, w.config.Backoff.Min)}, true
-	case was.Running:
-		return w.startedElsewhere(ctx, b, j)
-	}
-	j.seenBefore, j.started = true, true
-	if j.parked == nil {
-		j.counted = was
-	}
-	switch {
+	switch failed := j.failures.Failed; {
 	case was.Crashed >= maxCrashes:
 		why := fmt.Errorf("yekbar/worker: %d processes ended while they handled this message alone", was.Crashed)
-		was.Failed += was.Crashed
-		was.Errors = appendError(was.Errors, why)
-		return w.setAside(ctx, j, yekbar.ReasonCrash, why, was), true
-	case was.Failed >= w.config.MaxAttempts && !w.broken.isPaused() && !w.planned: // effects have their own limit
-		why := fmt.Errorf("yekbar/worker: the message failed %d times", was.Failed)
-		return w.setAside(ctx, j, yekbar.ReasonAttempts, why, was), true
-	case was.Crashed > 0 && !b.alone:
+		return w.setAside(ctx, j, yekbar.ReasonCrash, why, yekbar.Attempts{Failed: failed + was.Crashed, Errors: appendError(j.failures.Errors, why)}), true
+	case j.parked == nil && was.Failed >= w.config.MaxAttempts: // it lost its leases, or could not be stored as dead
+		if why := fmt.Errorf("yekbar/worker: the message failed %d times", failed); !w.handlerFailed(ctx, j, why) {
+			return w.setAside(ctx, j, yekbar.ReasonAttempts, why, j.failures), true
+		}
+	case was.Crashed > 0 && !alone:
 		j.suspect = true
-		w.clearStart(ctx, j)
-		return verdict{decision: retryHere(0), database: dbAnswered}, true
+		return verdict{database: dbAnswered}, true
 	}
 	return verdict{}, false
 }
 
-// startedElsewhere decides about a message that another process has begun and
-// not finished. That process may still run, or it was killed:
+// start writes the record of a start, and returns the earlier attempts. If another
+// process has begun the message and not finished it, that process may still run, or it
+// was killed:
 //
-//   - Killed after COMMIT: the message has a claim. The consumer finds a
-//     duplicate and doesn't call the handler, so the message may begin at once.
-//   - Killed before COMMIT: nobody has a claim (see abandoned).
-//   - Otherwise the message waits, until StartTimeout at the latest.
-//
-// A parked message always has a claim, and its record must stay until it has
-// run.
-func (w *Worker) startedElsewhere(ctx context.Context, b *batch, j *job) (v verdict, decided bool) {
-	c, known, err := w.findClaim(ctx, j.id())
-	switch {
-	case err != nil && unavailable(err):
-		return verdict{outage: err}, true
-	case err != nil:
-		w.log.Error("the claim of a message that another process has begun can't be read", "message", j.name(), "error", err)
-	case known && c.State == yekbar.StateApplied:
-		return verdict{}, false
-	case w.abandoned(ctx, j):
-		return w.recordCrash(ctx, b, j)
+//   - The message has a claim, and no handler will run: it may begin at once. This doesn't
+//     apply to a parked message, which always has a claim.
+//   - Nobody has a claim, and no transaction is writing one: that is a crash.
+//   - Otherwise Running is set. The message waits, until StartTimeout at the latest.
+func (w *Worker) start(ctx context.Context, j *job) (was yekbar.Attempts, err error) {
+	if _, left := w.leftStarts.Load(j.id()); left {
+		if err := w.clearStart(ctx, j.id()); err != nil {
+			return was, err
+		}
 	}
-	return verdict{decision: w.postpone(j, min(5*time.Second, w.config.StartTimeout/3)), database: dbAnswered}, true
+	ctx, cancel := recordContext(ctx)
+	defer cancel()
+	unanswered := j.startUnanswered
+	begin := func(within time.Duration) {
+		was, err = w.attempts.Start(ctx, w.p.Name(), j.id(), within)
+		// Without an answer the record may be there too, or may still come.
+		j.seenBefore, j.started, j.startUnanswered = true, !was.Running, err != nil
+	}
+	if begin(w.config.StartTimeout); err != nil || !was.Running {
+		return was, err
+	}
+	switch c, known, err := w.findClaim(ctx, j.id()); {
+	case err != nil || known && (j.parked == nil || c.State != yekbar.StateParked):
+		return yekbar.Attempts{}, err
+	case !w.abandoned(ctx, j):
+		return was, nil
+	}
+	// A start whose time is over counts as a crash.
+	if err = w.attempts.ClearStart(ctx, w.p.Name(), j.id()); err == nil && !unanswered {
+		j.crashProven = true
+		begin(0)
+	}
+	if err == nil {
+		begin(w.config.StartTimeout)
+	}
+	return was, err
 }
 
 // abandoned reports whether the process that began a message is gone. A running
@@ -107,39 +108,23 @@ func (w *Worker) abandoned(ctx context.Context, j *job) bool {
 	return err == nil && !claimed
 }
 
-// recordCrash turns the unfinished start of another process into a crash, as
-// the end of StartTimeout would. Then the message begins.
-func (w *Worker) recordCrash(ctx context.Context, b *batch, j *job) (v verdict, decided bool) {
-	j.crashProven = true
-	recording, cancel := recordContext(ctx)
-	defer cancel()
-	err := w.attempts.ClearStart(recording, w.p.Name(), j.id())
-	if err == nil {
-		_, err = w.attempts.Start(recording, w.p.Name(), j.id(), 0)
-	}
-	switch {
-	case err != nil && unavailable(err):
-		return verdict{outage: err}, true
-	case err != nil:
-		w.log.Error("the crash of a process can't be recorded; its message is tried again", "message", j.name(), "error", err)
-		return verdict{decision: w.postpone(j, min(5*time.Second, w.config.StartTimeout/3)), database: dbAnswered}, true
-	}
-	return w.recordStart(ctx, b, j)
-}
-
-// clearStart removes the record of a start. It is called when an attempt has
-// ended without a failure that countFailure records.
-func (w *Worker) clearStart(ctx context.Context, j *job) {
-	if !j.started {
-		return
-	}
+// clearStart removes the record of a start. If that fails, the worker tries again until it
+// ends, whatever becomes of the message: the record would count as a crash.
+func (w *Worker) clearStart(ctx context.Context, id string) error {
 	ctx, cancel := recordContext(ctx)
 	defer cancel()
-	if err := w.attempts.ClearStart(ctx, w.p.Name(), j.id()); err != nil {
-		w.log.Warn("the end of an attempt can't be recorded; it will count as a crash", "message", j.name(), "error", err)
-		return
+	err := w.attempts.ClearStart(ctx, w.p.Name(), id)
+	if err == nil {
+		w.leftStarts.Delete(id)
+	} else if _, again := w.leftStarts.Swap(id, nil); !again {
+		w.log.Warn("the end of an attempt can't be recorded yet; another process may count it as a crash", "message", id, "error", err)
 	}
-	j.started = false
+	return err
+}
+
+// clearLeftStarts tries again to remove such records, until one fails.
+func (w *Worker) clearLeftStarts(ctx context.Context) {
+	w.leftStarts.Range(func(id, _ any) bool { return w.clearStart(ctx, id.(string)) == nil })
 }
 
 // clearAttempts removes what the database has recorded about a message that
@@ -150,9 +135,8 @@ func (w *Worker) clearAttempts(ctx context.Context, j *job) {
 	}
 	ctx, cancel := recordContext(ctx)
 	defer cancel()
+	j.started = false // a message with a claim can't crash any more
 	if err := w.attempts.ClearAttempts(ctx, w.p.Name(), j.id()); err != nil {
 		w.log.Debug("the recorded attempts of a message that succeeded could not be removed", "message", j.name(), "error", err)
-		return
 	}
-	j.started = false
 }

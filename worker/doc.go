@@ -51,10 +51,10 @@
 // If the database refuses Config.EnvironmentLimit different messages in a row
 // (a migration is missing, for example), or the handler fails for
 // Config.FailureLimit different messages in a row, the messages are not the
-// cause. The consumer then pauses itself: it tries one message at a time, parks
-// those that fail, counts no attempts, and reports itself as unhealthy. The
-// first message that succeeds ends the pause. A restart doesn't end it: the new
-// process also begins with one message at a time.
+// cause. The consumer then pauses itself: it parks those that fail or have just
+// died, counts no attempts, and reports itself as unhealthy. It tries one message
+// at a time, unless the errors are permanent: a good message may wait behind a
+// burst of bad ones. The first success ends the pause. A restart doesn't.
 //
 // # Checks at the start
 //

@@ -3,17 +3,21 @@ package worker
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/callerror"
+	"github.com/yekbar-go/yekbar/internal/mark"
 )
 
 const (
 	// inFlightPause is the delay of a message whose copy is being handled
 	// elsewhere. Most handlers end within that time.
 	inFlightPause = time.Second
+	// pausedRetry is the delay of a message that failed because of the database or
+	// the release.
+	pausedRetry = 30 * time.Second
 	// recordTimeout limits a write about a message. The end of the handlers'
 	// grace time doesn't interrupt it.
 	recordTimeout = 15 * time.Second
@@ -25,138 +29,222 @@ func recordContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 }
 
-// failed decides about a message whose attempt failed while the database was
-// available.
-func (w *Worker) failed(ctx context.Context, j *job, err error) verdict {
-	var (
-		conflict *yekbar.ConflictError
-		identity *yekbar.IdentityError
-		boundary *yekbar.BoundaryError
-		unclear  *callerror.UnclearError
-	)
-	once := yekbar.Attempts{Failed: 1, Errors: []string{err.Error()}}
-	switch {
-	case errors.Is(err, yekbar.ErrInFlight):
-		w.clearStart(ctx, j)
-		return verdict{decision: w.postpone(j, inFlightPause), database: dbAnswered}
-	case errors.Is(err, yekbar.ErrEnvironment):
-		w.clearStart(ctx, j)
-		return w.databaseUnfit(ctx, j, err)
-	case errors.As(err, &boundary) && boundary.Escaped:
-		// The consumer has made the claim dead, so the redelivery is only
-		// acknowledged. The pause slows down a handler that does this always.
-		w.logFailure(j, "the handler left its transaction", err, 1, w.config.Backoff.Min)
-		state := dbAnswered
-		if paused, _, _ := w.handlerFailed(ctx, j, err); paused {
-			state = dbSelfPaused
-		}
-		return verdict{decision: giveBack(w.config.Backoff.Min), database: state}
-	case errors.As(err, &conflict):
-		return w.setAside(ctx, j, yekbar.ReasonConflict, err, once)
-	case errors.As(err, &identity):
-		return w.setAside(ctx, j, yekbar.ReasonIdentity, err, once)
-	case errors.As(err, &unclear) && unclear.Retry == callerror.Never:
-		// The handler is tried for one message at a time if it always fails, but
-		// the message is dead all the same: another try can't make it clear.
-		paused, _, _ := w.handlerFailed(ctx, j, err)
-		a, _ := w.countFailure(ctx, j, err)
-		v := w.setAside(ctx, j, yekbar.ReasonUnknown, err, a)
-		if paused && v.outage == nil {
-			v.database = dbSelfPaused
-		}
-		return v
-	}
-
-	delay, asked := yekbar.RetryPause(err)
-	if paused, begins, why := w.handlerFailed(ctx, j, err); paused {
-		w.clearStart(ctx, j)
-		delay = max(delay, min(pausedRetry, w.config.Backoff.Max))
-		w.counters.failed.Add(1)
-		w.logFailure(j, "the message failed, like all others; this counts as no attempt", err, j.failures().Failed, delay)
-		return w.failedInPause(ctx, j, delay, begins, why)
-	}
-	a, outage := w.countFailure(ctx, j, err)
-	switch {
-	case outage != nil:
-		return verdict{outage: outage}
-	case yekbar.IsPermanent(err):
-		return w.setAside(ctx, j, yekbar.ReasonPermanent, err, a)
-	case unclear != nil && unclear.Retry == callerror.Limited && a.Failed >= w.config.MaxAttempts:
-		return w.setAside(ctx, j, yekbar.ReasonUnknown, err, a)
-	case unclear == nil && yekbar.CountsAsAttempt(err) && a.Failed >= w.config.MaxAttempts:
-		return w.setAside(ctx, j, yekbar.ReasonAttempts, err, a)
-	}
-	if !asked {
-		delay = w.config.Backoff.Pause(a.Failed)
-	}
-	w.counters.failed.Add(1)
-	w.logFailure(j, "the message failed", err, a.Failed, delay)
-	v := w.retryLater(ctx, j, delay, a)
-	if v.outage == nil && errors.Is(err, yekbar.ErrTimeout) {
-		v.database = dbUnknown // either the handler was too slow, or the database was
-	}
-	return v
+// A verdict is the result of one attempt of a job: the decision, and what the
+// attempt showed about the database.
+type verdict struct {
+	decision
+	database dbState
+	outage   error // the gate shuts, and the job stays untried
 }
 
-// countFailure records a failed attempt and returns all of them. Those of a
-// parked message are stored with the message, when it is parked again.
-func (w *Worker) countFailure(ctx context.Context, j *job, failure error) (a yekbar.Attempts, outage error) {
-	if j.parked != nil {
-		return yekbar.Attempts{Failed: j.parked.Attempts + 1, Errors: appendError(j.parked.Errors, failure)}, nil
+// stored is the verdict about a message that the database has: applied, parked or dead.
+var stored = verdict{decision: acknowledge, database: dbAnswered}
+
+// succeeded decides about a message that was applied or is a duplicate. Its claim is
+// committed, so it is acknowledged.
+func (w *Worker) succeeded(ctx context.Context, j *job, r yekbar.Result) verdict {
+	w.connections.gotOne()
+	w.noteHeldKey(j, r.State)
+	if r.State != yekbar.StateParked { // otherwise the record is that of the parked message
+		w.clearAttempts(ctx, j)
 	}
-	brokersCount := yekbar.Attempts{Failed: j.deliveries(), Errors: []string{failure.Error()}}
-	if w.attempts == nil || j.id() == "" {
-		return brokersCount, nil
+	if r.Outcome != yekbar.Applied {
+		w.counters.duplicates.Add(1)
+		return stored
 	}
-	ctx, cancel := recordContext(ctx)
-	defer cancel()
-	a, err := w.attempts.AddFailure(ctx, w.p.Name(), j.id(), failure.Error())
+	w.counters.applied.Add(1)
+	w.endSelfPause(ctx)
+	return verdict{decision: acknowledge, database: dbApplied}
+}
+
+// failed decides about a message whose attempt failed. It collects the evidence, has
+// blame judge it, and carries out the ruling.
+func (a *attempt) failed(j *job, err error) verdict {
+	w, ctx := a.w, a.ctx
+	if j.parked != nil && errors.Is(err, yekbar.ErrNotHeld) {
+		return stored // somebody else has changed or discarded it
+	}
+	if busy := (*yekbar.BusyError)(nil); errors.As(err, &busy) && w.connections.busy(busy, a.began) {
+		w.log.Warn("messages wait for a connection of the database pool; this costs them no attempt", "error", err)
+	}
+	e := a.collectEvidence(j, err)
+	r := blame(err, e)
+	if r.inARow {
+		e.releaseBroken = w.handlerFailed(ctx, j, err)
+		r = blame(err, e)
+	}
+	if e.outlastsLease {
+		err = errors.New("the lease was lost while the handler ran")
+	}
 	switch {
-	case err != nil && unavailable(err):
-		return a, err
-	case err != nil:
-		w.log.Error("a failed attempt could not be recorded; the broker's number of deliveries is used", "message", j.name(), "error", err)
-		return brokersCount, nil
+	case r.fault == anOutage:
+		return verdict{outage: err}
+	case r.fault == nobody && e.cancelled:
+		return verdict{}
+	case r.fault == nobody && errors.Is(err, yekbar.ErrUnavailable):
+		return verdict{decision: w.postpone(j, inFlightPause)}
+	case r.fault == nobody:
+		if errors.Is(err, mark.ErrOwnRecord) {
+			w.log.Warn("the message could not begin; this counts as no attempt", "message", j.name(), "error", err)
+		}
+		return verdict{decision: w.postpone(j, inFlightPause), database: dbAnswered}
 	}
-	j.seenBefore, j.started, j.counted = true, false, a
-	return a, nil
+	if outage := w.noteFailure(ctx, j, err, r.counts); outage != nil {
+		return verdict{outage: outage}
+	}
+	if e.cancelled {
+		return verdict{}
+	}
+	j.suspect = false // its handler has ended, and the process lives
+	return w.enforce(ctx, j, r, err, e.losses)
+}
+
+// collectEvidence returns what is known about a failure of a job.
+func (a *attempt) collectEvidence(j *job, err error) (e evidence) {
+	w, cause, single := a.w, context.Cause(a.ctx), len(a.tried) == 1
+	switch {
+	case cause != nil && !errors.Is(cause, errStuck):
+		e.cancelled = true
+		// A lease that can't be extended is longer than a handler may take. If it ends,
+		// the handler began late.
+		e.outlastsLease = single && errors.Is(cause, broker.ErrLost) && w.caps.Extendable &&
+			!j.extendFailed.Load() && !errors.Is(j.d.Extend(a.ctx), broker.ErrOutage)
+	case losesConnection(err):
+		for _, other := range a.tried { // in a batch, any of them may be the cause
+			other.solo = true
+		}
+		if single {
+			e.losses, e.lossesBeside = w.losses.add(j.id(), err)
+		}
+	case yekbar.IsPermanent(err):
+		e.acquitsRelease = w.broken.failedInLastPause(j.id())
+	}
+	return e
+}
+
+// noteFailure adds a failure to the job's errors. If it counts, the database counts it for
+// all workers. The failures of a parked message are stored when it is held again.
+func (w *Worker) noteFailure(ctx context.Context, j *job, failure error, counts bool) (outage error) {
+	now := j.failures
+	now.Errors = appendError(now.Errors, failure)
+	if counts {
+		now.Failed++
+	}
+	switch {
+	case !counts || j.parked != nil:
+	case w.attempts == nil:
+		now.Failed = max(now.Failed, j.deliveries())
+	case j.id() != "":
+		ctx, cancel := recordContext(ctx)
+		defer cancel()
+		j.seenBefore = true
+		switch a, err := w.attempts.AddFailure(ctx, w.p.Name(), j.id(), failure.Error()); {
+		case err == nil:
+			now, j.started = a, false
+		case unavailable(err):
+			return err
+		default:
+			w.log.Error("a failed attempt could not be recorded; only this worker counts it", "message", j.name(), "error", err)
+		}
+	}
+	j.failures = now
+	return nil
 }
 
 // appendError adds a failure's text and keeps the last ten.
 func appendError(texts []string, failure error) []string {
-	all := append(append([]string(nil), texts...), failure.Error())
-	return all[max(0, len(all)-10):]
+	return append(slices.Clone(texts[max(0, len(texts)-9):]), failure.Error())
 }
 
-// countLostLease counts an attempt that was cancelled because the lease was
-// lost, so that no message is tried for ever. It doesn't count if the broker
-// was unavailable. It doesn't count either if leases can't be extended: such a
-// lease is longer than a handler may take, so the handler began late.
-func (w *Worker) countLostLease(ctx context.Context, j *job) {
-	if j.parked != nil {
-		return
+// enforce makes a failed message dead, or lets it wait for its next attempt. losses is how
+// often it has lost its connection.
+func (w *Worker) enforce(ctx context.Context, j *job, r ruling, err error, losses int) (v verdict) {
+	delay, asked := yekbar.RetryPause(err)
+	if !asked {
+		// Failures that don't count make the delay grow too.
+		delay = w.config.Backoff.Pause(max(j.failures.Failed, len(j.failures.Errors), losses))
 	}
-	if !w.caps.Extendable || j.extendFailed.Load() || errors.Is(j.d.Extend(ctx), broker.ErrOutage) {
-		w.clearStart(ctx, j)
-		return
+	waits := min(pausedRetry, w.config.Backoff.Max)
+	switch {
+	case r.reason == yekbar.ReasonBoundary:
+		// The consumer has made the claim dead, so the next attempt finds a duplicate. The
+		// pause slows down a handler that does this always.
+		w.logFailure(j, "the handler left its transaction", err, w.config.Backoff.Min)
+		v = verdict{decision: w.postpone(j, w.config.Backoff.Min), database: dbAnswered}
+	case r.atOnce || r.reason != "" && j.failures.Failed >= w.config.MaxAttempts:
+		v = w.setAside(ctx, j, r.reason, err, yekbar.Attempts{Failed: max(1, j.failures.Failed), Errors: j.failures.Errors})
+	case r.fault == theDatabase:
+		w.logFailure(j, "the database doesn't fit this message", err, waits)
+		return w.parkUncounted(ctx, j, waits, w.databaseUnfit(j, err))
+	case r.fault == theRelease:
+		if asked {
+			waits = max(waits, delay)
+		}
+		w.counters.failed.Add(1)
+		w.logFailure(j, "the message failed, like all others; this counts as no attempt", err, waits)
+		if yekbar.IsPermanent(err) && w.broken.hurry() {
+			return w.parkUncounted(ctx, j, waits, dbApplied)
+		}
+		return w.parkUncounted(ctx, j, waits, dbSelfPaused)
+	default:
+		w.counters.failed.Add(1)
+		w.logFailure(j, "the message failed", err, delay)
+		v = w.retryLater(ctx, j, delay)
+		if errors.Is(err, yekbar.ErrTimeout) {
+			v.database = dbUnknown // either the handler was too slow, or the database was
+		}
 	}
-	if _, err := w.countFailure(ctx, j, errors.New("the lease was lost while the handler ran")); err != nil {
-		w.log.Warn("an attempt whose lease was lost could not be recorded", "message", j.name(), "error", err)
+	if r.fault == theRelease && v.outage == nil {
+		v.database = dbSelfPaused
 	}
+	return v
 }
 
 // retryLater decides where a failed message waits for its next attempt: in the
 // worker, in the database, or at the broker.
-func (w *Worker) retryLater(ctx context.Context, j *job, delay time.Duration, a yekbar.Attempts) verdict {
+func (w *Worker) retryLater(ctx context.Context, j *job, delay time.Duration) verdict {
 	switch {
-	case w.order == Strict:
+	case w.order == Strict && j.parked == nil:
 		return verdict{decision: retryHere(delay), database: dbAnswered}
 	case w.holding == nil:
 		return verdict{decision: giveBack(delay), database: dbAnswered}
 	case j.parked == nil && delay <= w.config.ParkAfter && w.mayRetryHere():
 		return verdict{decision: retryHere(delay), database: dbAnswered}
 	}
-	return w.park(ctx, j, yekbar.ReasonDelayed, delay, a)
+	return w.park(ctx, j, yekbar.ReasonDelayed, delay)
+}
+
+// parkUncounted parks a message that failed because of the database or the release. So
+// the next attempt is that of another message: this one may also be bad in itself. state
+// is what the gate learns.
+func (w *Worker) parkUncounted(ctx context.Context, j *job, delay time.Duration, state dbState) (v verdict) {
+	if w.holding != nil && j.id() != "" && (w.order != Strict || j.parked != nil) {
+		v = w.park(ctx, j, yekbar.ReasonDelayed, delay)
+	}
+	switch {
+	case v.outage != nil:
+	case v.decision == acknowledge:
+		v.database = state
+	case w.selfPaused(): // the message stays, and the gate sets the pace
+		v = verdict{database: dbSelfPaused}
+	default:
+		v = verdict{decision: w.postpone(j, delay)}
+	}
+	return v
+}
+
+// notRecorded decides about a message if one of the worker's own reads or writes about it
+// has failed. That costs no attempt. what completes "the worker can't …".
+func (w *Worker) notRecorded(j *job, what string, err error) verdict {
+	if blame(mark.As(mark.ErrOwnRecord, err), evidence{}).fault == anOutage {
+		return verdict{outage: err}
+	}
+	delay := w.config.Backoff.Pause(max(1, j.failures.Failed))
+	w.log.Error("the worker can't "+what+"; the message is not acknowledged, and is tried again", "message", j.name(), "again_in", delay, "error", err)
+	if w.mayRetryHere() {
+		return verdict{decision: retryHere(delay)}
+	}
+	return verdict{decision: w.postpone(j, delay)}
 }
 
 // mayRetryHere reports whether one more message may wait in the worker. Waiting
@@ -166,16 +254,15 @@ func (w *Worker) mayRetryHere() bool {
 }
 
 // postpone keeps a message that was not tried away from the handlers for a short
-// time. It stays in the worker in two cases: if the next message of its key
-// would otherwise run first, and if the broker counts deliveries and gives up
-// after some.
+// time. It stays in the worker if the next message of its key would otherwise run first,
+// if it must stay out of batches, or if the broker gives up after some deliveries.
 func (w *Worker) postpone(j *job, delay time.Duration) decision {
-	if j.key != "" || j.parked != nil || !w.caps.NackDelay || w.caps.MaxAttempts > 0 {
+	if j.key != "" || j.solo || !w.caps.NackDelay || w.caps.MaxAttempts > 0 {
 		return retryHere(delay)
 	}
 	return giveBack(delay)
 }
 
-func (w *Worker) logFailure(j *job, what string, err error, attempt int, delay time.Duration) {
-	w.log.Warn(what, "message", j.name(), "attempt", attempt, "again_in", delay, "error", err)
+func (w *Worker) logFailure(j *job, what string, err error, delay time.Duration) {
+	w.log.Warn(what, "message", j.name(), "attempt", j.failures.Failed, "again_in", delay, "error", err)
 }

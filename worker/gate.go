@@ -14,7 +14,7 @@ type dbState uint8
 const (
 	dbUnknown     dbState = iota // nothing: the attempt never reached the database
 	dbAnswered                   // the database answered
-	dbApplied                    // a message was applied
+	dbApplied                    // a message was applied, or is one of a burst that must not slow the worker down
 	dbUnavailable                // the database didn't answer
 	dbSelfPaused                 // the database answered, but every message fails and the consumer has paused itself
 )
@@ -55,67 +55,45 @@ func (g *gate) shut() <-chan struct{} {
 	return g.reopened
 }
 
-// A pass is the right to make one attempt.
-type pass struct {
-	g       *gate
-	probing bool // it is the only attempt at this time
-}
-
-// leave tells the gate what the attempt showed. It returns whether that opened
-// or shut the gate.
-func (p pass) leave(s dbState) (changed bool) {
-	changed = p.g.learn(s, p.probing)
-	if p.probing {
-		p.g.probe <- struct{}{}
+// leave tells the gate what the attempt showed. It returns whether that is news: the gate
+// has opened or shut, or the attempt was a probe.
+func (g *gate) leave(s dbState, probing bool) (news bool) {
+	news = g.learn(s, probing) || probing
+	if probing {
+		g.probe <- struct{}{}
 	}
-	return changed
+	return news
 }
 
 // enter waits until an attempt may be made. It returns false if stop was
-// closed, or if lost was closed while it waited.
-func (g *gate) enter(stop, lost <-chan struct{}) (p pass, ok bool) {
-	for {
+// closed, or if lost was closed while it waited. probing says that the caller has the
+// token. It must call leave in any case.
+func (g *gate) enter(stop, lost <-chan struct{}) (probing, ok bool) {
+	for token, due := g.probe, (<-chan time.Time)(nil); !isClosed(stop); {
 		reopened := g.shut()
 		if reopened == nil {
-			select {
-			case <-stop:
-				return pass{}, false
-			default:
-				return pass{g: g}, true
-			}
+			return probing, true
 		}
 		select {
-		case <-reopened:
-			continue
-		case <-stop:
-			return pass{}, false
-		case <-lost:
-			return pass{}, false
-		case <-g.probe:
-		}
-		// The pause began with the last failure, not here. Otherwise each job
-		// that loses its lease while it waits would restart the pause.
-		g.mu.Lock()
-		t := time.NewTimer(time.Until(g.next))
-		g.mu.Unlock()
-		select {
-		case <-t.C:
-			select {
-			case <-stop:
-			default:
-				return pass{g: g, probing: true}, true
-			}
+		case <-token:
+			// The pause began with the last failure, not here. Otherwise each job
+			// that loses its lease while it waits would restart the pause.
+			g.mu.Lock()
+			probing, token, due = true, nil, time.After(time.Until(g.next))
+			g.mu.Unlock()
+		case <-due:
+			return true, true
 		case <-reopened: // by an attempt that was already running
-			t.Stop()
-			g.probe <- struct{}{}
-			continue
-		case <-stop:
+			if probing {
+				g.probe <- struct{}{}
+			}
+			probing, token, due = false, g.probe, nil
 		case <-lost:
+			return probing, false
+		case <-stop:
 		}
-		t.Stop()
-		g.probe <- struct{}{}
-		return pass{}, false
 	}
+	return probing, false
 }
 
 // learn opens or shuts the gate. It returns whether that was a change.

@@ -1,11 +1,15 @@
 package worker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"sync"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/callerror"
 )
 
 // problems are what is wrong at the moment, by topic.
@@ -41,7 +45,7 @@ func (p *problems) clear(topic string) bool {
 //   - the database doesn't fit the consumer, or the handler fails for every
 //     message
 //   - messages get no connection of the database pool
-//   - handlers are stuck
+//   - handlers are stuck, or keep losing their connections
 //   - the database can't store a message that must be set aside
 //   - old claims can't be deleted
 //
@@ -51,14 +55,55 @@ func (w *Worker) Health() error {
 	w.health.mu.Lock()
 	all := maps.Clone(w.health.byTopic)
 	w.health.mu.Unlock()
-	for topic, s := range map[string]interface{ problem() error }{"environment": w.unfit, "handler": w.broken, "pool": w.connections} {
+	for topic, s := range map[string]interface{ problem() error }{"environment": w.unfit, "handler": w.broken, "pool": w.connections, "connection": &w.losses} {
 		if err := s.problem(); err != nil {
 			all[topic] = err
 		}
+	}
+	if n := w.counters.stuckNow.Load(); n > 0 {
+		all["stuck"] = fmt.Errorf("%d handlers: %w", n, errStuck)
 	}
 	var errs []error
 	for _, topic := range slices.Sorted(maps.Keys(all)) {
 		errs = append(errs, fmt.Errorf("yekbar/worker: consumer %q: %s: %w", w.p.Name(), topic, all[topic]))
 	}
 	return errors.Join(errs...)
+}
+
+// noteChore reports the result of work that no message waits for. It leaves out outages,
+// which the messages themselves notice. what is the text for the log.
+func (w *Worker) noteChore(ctx context.Context, topic, what string, err error) {
+	switch {
+	case err == nil:
+		w.health.clear(topic)
+	case ctx.Err() == nil && !outage(err) && !lostConflict(err) && w.health.set(topic, err):
+		w.log.Error(what, "error", err)
+	}
+}
+
+// noteDatabase logs the beginning and the end of an outage, of the database or of
+// the destination of effects.
+func (w *Worker) noteDatabase(state dbState, outage error) {
+	switch {
+	case state == dbUnknown:
+	case state == dbUnavailable && errors.As(outage, new(*callerror.UnreachableError)):
+		if w.health.set("destination", outage) {
+			w.log.Error("the destination can't be reached; the worker keeps its effects, and tries one at a time", "error", outage)
+		}
+	case state == dbUnavailable:
+		if w.health.set("database", outage) {
+			what := "the database is unavailable"
+			if busy := (*yekbar.BusyError)(nil); errors.As(outage, &busy) && busy.Connections > 0 {
+				what = "the database pool has no free connection"
+			}
+			w.log.Error(what+"; the worker keeps its messages, fetches nothing, and tries one message at a time", "error", outage)
+		}
+	default:
+		if w.health.clear("database") {
+			w.log.Info("the database is available again")
+		}
+		if w.health.clear("destination") {
+			w.log.Info("the destination can be reached again")
+		}
+	}
 }

@@ -19,50 +19,83 @@ func (w *Worker) setAside(ctx context.Context, j *job, reason string, why error,
 			"reason", reason, "attempt", a.Failed, "again_in", delay, "error", why)
 		return verdict{decision: giveBack(delay)}
 	}
-	h := w.heldMessage(j, reason, why)
-	if w.heldByPlace(j, reason) {
-		if v, decided := w.acknowledgeIfHeld(ctx, j, h); decided {
-			return v
+	if j.parked != nil && w.calls != nil { // an unclear call dies only as unknown
+		reading, cancel := recordContext(ctx)
+		calls, err := w.calls.FindCalls(reading, w.p.Name(), []string{j.id()})
+		if cancel(); err != nil {
+			return w.notRecorded(j, "read the calls of an effect", err)
+		}
+		if c := calls[j.id()]; c.Unclear() > 0 && c.Answer == nil {
+			reason = yekbar.ReasonUnknown
 		}
 	}
+	h := w.heldMessage(j, reason, why)
 	h.State, h.Attempts = yekbar.StateDead, a.Failed
 	if h.Errors = a.Errors; len(h.Errors) == 0 {
 		h.Errors = []string{why.Error()}
 	}
 	h.Ordered = w.config.DeadKeys == HoldKey && w.keepsOrder(j)
-	kept, failed := w.hold(ctx, j, h)
-	switch {
-	case failed != nil:
-		return *failed
-	case !kept:
-		w.log.Warn("the message failed, but another copy of it was applied before", "message", j.name(), "error", why)
-		return verdict{decision: acknowledge, database: dbAnswered}
+	v, held := w.hold(ctx, j, h)
+	if handlersFault(reason) && w.broken.isPaused() { // the pause began while it was stored
+		w.victims.add(map[string]bool{h.MessageID: true})
 	}
-	w.counters.setAside.Add(1)
-	w.log.Error("the message was set aside as dead", "message", j.name(), "reason", reason, "attempt", a.Failed, "error", why)
-	if w.keepsOrder(j) && !h.Ordered {
-		w.log.Warn("later messages of its ordering key go on without it (Config.DeadKeys)", "message", j.name())
+	if held {
+		w.counters.setAside.Add(1)
+		w.log.Error("the message was set aside as dead", "message", j.name(), "reason", reason, "attempt", a.Failed, "error", why)
+		if w.keepsOrder(j) && !h.Ordered {
+			w.log.Warn("later messages of its ordering key go on without it (Config.DeadKeys)", "message", j.name())
+		}
 	}
-	return verdict{decision: acknowledge, database: dbAnswered}
+	return v
 }
 
 // park stores a message in the database until its next attempt.
-func (w *Worker) park(ctx context.Context, j *job, reason string, delay time.Duration, a yekbar.Attempts) verdict {
+func (w *Worker) park(ctx context.Context, j *job, reason string, delay time.Duration) verdict {
 	h := w.heldMessage(j, reason, nil)
-	h.State, h.Delay, h.Attempts, h.Errors = yekbar.StateParked, delay, a.Failed, a.Errors
+	h.State, h.Delay, h.Attempts, h.Errors = yekbar.StateParked, delay, j.failures.Failed, j.failures.Errors
 	h.Ordered = w.keepsOrder(j)
-	if _, failed := w.hold(ctx, j, h); failed != nil {
-		return *failed
+	v, held := w.hold(ctx, j, h)
+	if held {
+		w.counters.parked.Add(1)
 	}
-	w.counters.parked.Add(1)
-	w.poller.expect(delay)
-	return verdict{decision: acknowledge, database: dbAnswered}
+	return v
 }
 
-// hold stores a message in the database. kept is false if another copy was
-// applied before. If storing fails, the message stays in the worker or goes back
-// to the broker, and is never acknowledged.
-func (w *Worker) hold(ctx context.Context, j *job, h *yekbar.HeldMessage) (kept bool, failed *verdict) {
+// hold stores the message of a job as h, and returns whether it did. A delivery is stored
+// only if it has no claim, and a parked message only over the version that was read. If
+// storing fails, the message is never acknowledged.
+func (w *Worker) hold(ctx context.Context, j *job, h *yekbar.HeldMessage) (v verdict, held bool) {
+	version := yekbar.Unclaimed
+	if j.parked != nil {
+		version = j.parked.Version
+	} else if w.heldByPlace(j, h.Reason) {
+		switch known, err := w.isHeldByPlace(ctx, j, h); {
+		case err != nil:
+			return w.notRecorded(j, "read whether the message was stored before", err), false
+		case known:
+			w.counters.duplicates.Add(1)
+			return stored, false
+		}
+	}
+	switch held, err := w.store(ctx, h, version); {
+	case err == nil && held:
+		j.started = j.started && h.MessageID != j.id() // Hold has deleted the record
+		return stored, true
+	case err != nil && !errors.Is(err, yekbar.ErrChanged):
+		if !outage(err) && !lostConflict(err) {
+			w.health.set("hold", err)
+		}
+		return w.notRecorded(j, "store the message as "+h.Reason, err), false
+	case j.parked != nil:
+		return stored, false // the other version is the one that counts
+	}
+	// Another delivery has the claim. The next attempt finds a duplicate or a conflict.
+	j.claimed = true
+	return verdict{decision: retryHere(pollMin), database: dbAnswered}, false
+}
+
+// store calls Hold for a message that must be in a certain version.
+func (w *Worker) store(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (held bool, err error) {
 	ctx, cancel := recordContext(ctx)
 	defer cancel()
 	if h.Ordered {
@@ -71,33 +104,14 @@ func (w *Worker) hold(ctx context.Context, j *job, h *yekbar.HeldMessage) (kept 
 		w.keys.add(h.Message.OrderingKey)
 		defer w.keys.add(h.Message.OrderingKey)
 	}
-	w.poller.disown(j)
-	kept, err := w.holding.Hold(ctx, h)
-	if err != nil {
-		w.poller.keep(j)
-	}
-	switch {
-	case err == nil:
+	if held, err = w.holding.Hold(yekbar.IfVersion(ctx, version), h); held && err == nil {
 		w.health.clear("hold")
-		j.started = false
-		if kept {
-			w.witnesses.add(func() string { return h.MessageID })
+		w.witnesses.add(func() string { return h.MessageID })
+		if h.State == yekbar.StateParked {
+			w.poller.expect(h.Delay)
 		}
-		return kept, nil
-	case unavailable(err):
-		return false, &verdict{outage: err}
 	}
-	w.clearStart(ctx, j) // this attempt has ended, whoever makes the next one
-	delay := w.config.Backoff.Pause(h.Attempts)
-	if !lostConflict(err) {
-		w.health.set("hold", err)
-	}
-	w.log.Error("the message could not be stored in the database; it is not acknowledged", "message", j.name(),
-		"reason", h.Reason, "again_in", delay, "error", err)
-	if w.mayRetryHere() {
-		return false, &verdict{decision: retryHere(delay)}
-	}
-	return false, &verdict{decision: w.postpone(j, delay)}
+	return held, err
 }
 
 // keepsOrder reports whether later messages of its key wait for this one.
@@ -146,28 +160,18 @@ func (w *Worker) placeID(j *job, raw []byte) string {
 	return yekbar.HeldID(raw)
 }
 
-// acknowledgeIfHeld acknowledges a redelivery of a message that is stored under
-// its place already.
-func (w *Worker) acknowledgeIfHeld(ctx context.Context, j *job, h *yekbar.HeldMessage) (v verdict, decided bool) {
+// isHeldByPlace reports whether an earlier delivery of a message was stored under its place.
+func (w *Worker) isHeldByPlace(ctx context.Context, j *job, h *yekbar.HeldMessage) (bool, error) {
 	known, err := w.hasClaim(ctx, h.MessageID)
 	if err == nil && !known {
-		known, err = w.heldByFormerID(ctx, j, h.Raw)
-	} else if standby, ok := yekbar.Find[yekbar.StandbyStore](w.p.Unwrap()); ok && err == nil {
+		return w.heldByFormerID(ctx, j, h.Raw)
+	}
+	if standby, ok := yekbar.Find[yekbar.StandbyStore](w.p.Unwrap()); ok && err == nil {
 		ctx, cancel := recordContext(ctx)
 		defer cancel()
 		err = standby.AwaitStandby(ctx, []yekbar.Claim{{Consumer: h.Consumer, MessageID: h.MessageID}})
 	}
-	switch {
-	case err != nil && unavailable(err):
-		return verdict{outage: err}, true
-	case err != nil:
-		w.log.Error("whether the message was stored before can't be read; it is tried again", "message", j.name(), "place", j.d.Coordinates(), "error", err)
-		return verdict{decision: w.postpone(j, w.config.Backoff.Min)}, true
-	case known:
-		w.counters.duplicates.Add(1)
-		return verdict{decision: acknowledge, database: dbAnswered}, true
-	}
-	return verdict{}, false
+	return known, err
 }
 
 // heldByFormerID looks for the message under its place alone, which is the ID

@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -13,6 +15,7 @@ import (
 type job struct {
 	d           broker.Delivery     // nil for a parked message
 	parked      *yekbar.HeldMessage // nil for a delivery
+	taken       string              // its entry in poller.taken
 	m           *yekbar.Message     // nil if it can't be decoded
 	undecodable error               // why it can't be decoded
 	key         string              // the ordering key whose turn it needs; "": none
@@ -21,14 +24,22 @@ type job struct {
 	identify func(*yekbar.Message) (yekbar.Claim, error)
 	claim    atomic.Pointer[yekbar.Claim] // set by the first call of storedClaim, because it costs a hash
 
-	suspect     bool            // it may have killed a process, so it runs alone
-	seenBefore  bool            // it was delivered or tried before, so the database may have a record of it
-	started     bool            // its start is recorded in the database
-	crashProven bool            // the crash of its last process is recorded; done once
-	counted     yekbar.Attempts // the failed attempts of a delivery, as last read from the database
+	// The queue and the attempt that has the job use these.
+	next      decision // what becomes of it
+	before    *job     // the previous job of its key in its batch
+	afterLoss bool     // when it came, all jobs in front of it had lost their leases
+	suspect   bool     // it may have killed a process, so nothing runs beside it
+	solo      bool     // it shares no batch: it is parked, or may have made a batch fail
+
+	failures        yekbar.Attempts // its failed attempts, and its last errors
+	claimed         bool            // it could not be stored, because its ID has a claim
+	seenBefore      bool            // it was delivered or tried before, so the database may have a record of it
+	started         bool            // the database may have a record that this attempt has begun
+	startUnanswered bool            // the last request for that record got no answer
+	crashProven     bool            // the crash of its last process is recorded; done once
 
 	extendFailed atomic.Bool // the broker didn't confirm the last extension of its lease
-	letExpire    atomic.Bool // its lease isn't extended, so that the broker delivers it again: the broker didn't answer Ack or Nack, or the handler is stuck
+	letExpire    atomic.Bool // its lease isn't extended, so that the broker delivers it again: the broker didn't answer Ack or Nack
 }
 
 // newJob makes a job of a delivery.
@@ -50,7 +61,7 @@ func (w *Worker) newJob(d broker.Delivery) *job {
 
 // newParkedJob makes a job of a parked message.
 func newParkedJob(h *yekbar.HeldMessage) *job {
-	j := &job{parked: h, m: &h.Message}
+	j := &job{parked: h, m: &h.Message, solo: true, failures: yekbar.Attempts{Failed: h.Attempts, Errors: h.Errors}}
 	j.claim.Store(&yekbar.Claim{Consumer: h.Consumer, MessageID: h.MessageID, Fingerprint: h.Fingerprint})
 	return j
 }
@@ -76,14 +87,7 @@ func (j *job) storedClaim() yekbar.Claim {
 func (j *job) id() string { return j.storedClaim().MessageID }
 
 // lost reports whether the broker has taken the delivery back.
-func (j *job) lost() bool {
-	select {
-	case <-j.gone:
-		return true
-	default:
-		return false
-	}
-}
+func (j *job) lost() bool { return isClosed(j.gone) }
 
 // deliveries returns how often the broker has delivered the message, at least 1.
 func (j *job) deliveries() int {
@@ -94,21 +98,8 @@ func (j *job) deliveries() int {
 	return max(n, 1)
 }
 
-// failures returns the failed attempts that were counted so far.
-func (j *job) failures() yekbar.Attempts {
-	if j.parked != nil {
-		return yekbar.Attempts{Failed: j.parked.Attempts, Errors: j.parked.Errors}
-	}
-	return j.counted
-}
-
-// messages returns what an Observer sees.
-func (j *job) messages() []*yekbar.Message {
-	if j.m == nil {
-		return nil
-	}
-	return []*yekbar.Message{j.m}
-}
+// joinsBatch reports whether the job may share a batch with others.
+func (j *job) joinsBatch() bool { return !j.solo && !j.suspect }
 
 // name returns the ID by which a log names the message.
 func (j *job) name() string {
@@ -155,11 +146,7 @@ func (s *jobSet) len() int {
 func (s *jobSet) all() []*job {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := make([]*job, 0, len(s.jobs))
-	for j := range s.jobs {
-		all = append(all, j)
-	}
-	return all
+	return slices.Collect(maps.Keys(s.jobs))
 }
 
 // signal wakes the goroutine that waits on c, or the next one that does.
@@ -167,5 +154,14 @@ func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
+	}
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
 	}
 }

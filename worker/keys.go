@@ -14,14 +14,16 @@ import (
 // HoldKey. Later messages of such a key are parked behind it. The database has
 // the complete set; this is a copy.
 type heldKeys struct {
-	reading sync.Mutex // serializes reads, so that an older result never replaces a newer one
+	reading chan struct{} // full during a read; serializes reads, so that an older result never replaces a newer one
 
 	mu      sync.Mutex
 	version uint64            // grows with each added key
 	added   map[string]uint64 // the version at which each key was last added
 }
 
-func newHeldKeys() *heldKeys { return &heldKeys{added: map[string]uint64{}} }
+func newHeldKeys() *heldKeys {
+	return &heldKeys{reading: make(chan struct{}, 1), added: map[string]uint64{}}
+}
 
 func (k *heldKeys) add(key string) {
 	k.mu.Lock()
@@ -66,8 +68,8 @@ func (w *Worker) readKeys(ctx context.Context) error {
 	if w.order != ByKey {
 		return nil
 	}
-	w.keys.reading.Lock()
-	defer w.keys.reading.Unlock()
+	w.keys.reading <- struct{}{}
+	defer func() { <-w.keys.reading }()
 	before := w.keys.now()
 	keys, err := w.holding.HeldKeys(ctx, w.p.Name())
 	if err == nil {
@@ -121,23 +123,24 @@ func (w *Worker) noteHeldKey(j *job, s yekbar.State) {
 	}
 }
 
-// parkBehindKey parks a message if an earlier one of its ordering key is held.
+// keyIsHeld reports whether an earlier message of a delivery's ordering key is held.
+func (w *Worker) keyIsHeld(j *job) bool {
+	return w.order == ByKey && j.key != "" && w.keys.has(j.key)
+}
+
+// parkBehindKey parks a message whose ordering key is held.
 func (w *Worker) parkBehindKey(ctx context.Context, j *job) (v verdict, decided bool) {
-	if w.order != ByKey || j.parked != nil || j.key == "" || !w.keys.has(j.key) || j.id() == "" {
+	if !w.keyIsHeld(j) || j.id() == "" {
 		return verdict{}, false
 	}
-	known, err := w.hasClaim(ctx, j.id())
-	switch {
-	case err != nil && unavailable(err):
-		return verdict{outage: err}, true
+	switch known, err := w.hasClaim(ctx, j.id()); {
 	case err != nil:
-		w.log.Error("the claim of a message whose ordering key is held can't be read", "message", j.name(), "error", err)
-		return verdict{decision: retryHere(w.config.Backoff.Min)}, true
+		return w.notRecorded(j, "read the claim of a message whose ordering key is held", err), true
 	case known:
 		return verdict{}, false // a duplicate: the consumer finds that out
 	}
-	v = w.park(ctx, j, yekbar.ReasonBehindKey, 0, yekbar.Attempts{})
-	if v.outage == nil && w.selfPaused() {
+	v = w.park(ctx, j, yekbar.ReasonBehindKey, 0)
+	if v.outage == nil && w.selfPaused() && (w.gate.shut() != nil || !w.broken.hurry()) {
 		v.database = dbSelfPaused // keeps the pace slow; otherwise the key's whole backlog would be parked
 	}
 	return v, true

@@ -176,15 +176,16 @@ type database struct {
 	killed *atomic.Bool
 	down   atomic.Bool // no call reaches the database
 
-	holdHangs       atomic.Bool  // Hold doesn't answer
-	forgetsStarts   bool         // Start records nothing
-	forgetsFailures bool         // AddFailure records nothing
-	poolFull        func() bool  // if set, reports whether others use all connections of the pool
-	findsEveryClaim bool         // Claim finds a claim of every message
-	findsNoClaim    bool         // Claim finds no claim
-	attempts        atomic.Int64 // calls of Attempt
-	commitTime      atomic.Int64 // how long COMMIT takes
-	claimTime       atomic.Int64 // how much longer it takes for each claim
+	holdHangs        atomic.Bool  // Hold doesn't answer
+	forgetsStarts    bool         // Start records nothing
+	forgetsFailures  bool         // AddFailure records nothing
+	forgetsPositions bool         // SavePositions records nothing
+	poolFull         func() bool  // if set, reports whether others use all connections of the pool
+	findsEveryClaim  bool         // Claim finds a claim of every message
+	findsNoClaim     bool         // Claim finds no claim
+	attempts         atomic.Int64 // calls of Attempt
+	commitTime       atomic.Int64 // how long COMMIT takes
+	claimTime        atomic.Int64 // how much longer it takes for each claim
 
 	holdAnswerTime atomic.Int64                  // how long the answer of Hold takes after its COMMIT
 	takeAnswer     atomic.Pointer[chan struct{}] // if set, TakeDue takes messages, and answers when this is closed
@@ -306,7 +307,7 @@ func (d *database) Watermark(ctx context.Context, consumer string, retention tim
 }
 
 func (d *database) SavePositions(ctx context.Context, consumer string, positions map[string]string) error {
-	if err := d.unavailable(); err != nil {
+	if err := d.unavailable(); err != nil || d.forgetsPositions {
 		return err
 	}
 	return d.Store.SavePositions(ctx, consumer, positions)

@@ -2,6 +2,8 @@ package worker
 
 import (
 	"context"
+	"errors"
+	"math"
 	"sync"
 	"time"
 
@@ -30,13 +32,14 @@ type poller struct {
 	few    int           // look again as soon as no more than this many are in the worker
 	pause  time.Duration // the longest pause between two looks
 	wake   chan struct{} // look at once
-	sooner chan struct{} // due has changed
+	keysAt time.Time     // when the held keys are read next; only poll uses it
 
-	mu     sync.Mutex
-	jobs   int             // how many parked messages are in this worker
-	taken  map[string]*job // by ID: those of them that are not on their way back to the database
-	due    time.Time       // when the next message that this worker parked is due; zero: none
-	keysAt time.Time       // when the held keys are read next; only poll uses it
+	mu sync.Mutex
+	// taken has the parked messages in this worker, by ID and version. The database may
+	// lease the next version to it before the job that has stored that one is released.
+	taken map[string]bool
+	due   time.Time   // when the next message that this worker parked is due
+	timer *time.Timer // fires then
 }
 
 // A plannedSource delivers nothing. Transactions park its messages in the database,
@@ -46,61 +49,33 @@ type plannedSource interface {
 }
 
 func newPoller(few int) *poller {
-	return &poller{few: few, pause: pollMax, wake: make(chan struct{}, 1), sooner: make(chan struct{}, 1), taken: map[string]*job{}}
+	return &poller{few: few, pause: pollMax, wake: make(chan struct{}, 1), taken: map[string]bool{}, timer: time.NewTimer(math.MaxInt64)}
 }
 
 // expect notes that this worker has parked a message for delay.
 func (p *poller) expect(delay time.Duration) {
-	at := time.Now().Add(max(delay, pollMin))
 	p.mu.Lock()
-	sooner := p.due.IsZero() || at.Before(p.due)
-	if sooner {
+	defer p.mu.Unlock()
+	now := time.Now()
+	if at := now.Add(max(delay, pollMin)); p.due.Before(now) || at.Before(p.due) {
 		p.due = at
-	}
-	p.mu.Unlock()
-	if sooner {
-		signal(p.sooner)
+		p.timer.Reset(at.Sub(now))
 	}
 }
 
 // take returns false if the message is in this worker already.
-func (p *poller) take(j *job) bool {
+func (p *poller) take(j *job) (ok bool) {
+	j.taken = j.id() + string(j.parked.ContentVersion())
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.taken[j.id()] != nil {
-		return false
-	}
-	p.taken[j.id()] = j
-	p.jobs++
-	return true
-}
-
-// disown lets the message of j be taken again. Call it before j is stored: the database
-// may lease the message to this worker again before j is released.
-func (p *poller) disown(j *job) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.taken[j.id()] == j {
-		delete(p.taken, j.id())
-	}
-}
-
-// keep undoes disown, after j could not be stored.
-func (p *poller) keep(j *job) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if j.parked != nil && p.taken[j.id()] == nil {
-		p.taken[j.id()] = j
-	}
+	ok, p.taken[j.taken] = !p.taken[j.taken], true
+	return ok
 }
 
 func (p *poller) release(j *job) {
-	p.disown(j)
 	p.mu.Lock()
-	p.jobs--
-	few := p.jobs <= p.few
-	p.mu.Unlock()
-	if few {
+	defer p.mu.Unlock()
+	if delete(p.taken, j.taken); len(p.taken) <= p.few {
 		signal(p.wake)
 	}
 }
@@ -108,50 +83,13 @@ func (p *poller) release(j *job) {
 func (p *poller) len() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.jobs
-}
-
-// wait returns true when it is time to look, at the latest after longest. It
-// returns false when ctx has ended.
-func (p *poller) wait(ctx context.Context, longest time.Duration) bool {
-	last := time.Now().Add(longest)
-	for {
-		p.mu.Lock()
-		next := last
-		if !p.due.IsZero() && p.due.Before(last) {
-			next = p.due
-		}
-		p.mu.Unlock()
-		t := time.NewTimer(time.Until(next))
-		select {
-		case <-t.C:
-			return true
-		case <-p.wake:
-			t.Stop()
-			return true
-		case <-p.sooner:
-			t.Stop()
-		case <-ctx.Done():
-			t.Stop()
-			return false
-		}
-	}
-}
-
-// forgetDue forgets the next due time if it has passed.
-func (p *poller) forgetDue() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.due.After(time.Now()) {
-		p.due = time.Time{}
-	}
+	return len(p.taken)
 }
 
 // poll takes parked messages until ctx ends.
 func (w *Worker) poll(ctx context.Context) {
 	idle := pollMin
 	for {
-		w.poller.forgetDue()
 		room := w.config.Concurrency - w.poller.len()
 		switch {
 		case w.paused.now():
@@ -165,7 +103,11 @@ func (w *Worker) poll(ctx context.Context) {
 		if room > 0 && w.takeParked(ctx, room) > 0 {
 			idle = pollMin
 		}
-		if !w.poller.wait(ctx, idle) {
+		select {
+		case <-time.After(idle):
+		case <-w.poller.timer.C:
+		case <-w.poller.wake:
+		case <-ctx.Done():
 			return
 		}
 	}
@@ -180,30 +122,14 @@ func (w *Worker) takeParked(ctx context.Context, limit int) (n int) {
 	if err == nil {
 		hs, err = w.takeDue(ctx, limit)
 	}
-	switch {
-	case err == nil:
-		w.health.clear("parked")
-	case ctx.Err() == nil && !unavailable(err) && !lostConflict(err): // the messages themselves notice an outage
-		if w.health.set("parked", err) {
-			w.log.Error("parked messages can't be read", "error", err)
-		}
-	}
-	if err != nil {
+	if w.noteChore(ctx, "parked", "parked messages can't be read", err); err != nil {
 		return 0
 	}
-	for i, h := range hs {
-		j := newParkedJob(h)
-		if !w.poller.take(j) {
-			continue
+	for _, h := range hs {
+		if j := newParkedJob(h); w.poller.take(j) {
+			w.carryOut(w.queue.add(j))
+			n++
 		}
-		if !w.queue.add(j) {
-			w.poller.release(j)
-			for _, h := range hs[i:] {
-				w.putBack(h)
-			}
-			return n
-		}
-		n++
 	}
 	return n
 }
@@ -223,20 +149,20 @@ func (w *Worker) takeDue(ctx context.Context, limit int) ([]*yekbar.HeldMessage,
 	return w.holding.TakeDue(taking, w.p.Name(), limit, w.config.StartTimeout)
 }
 
-// putBack makes a parked message due again that a stopping worker has taken and
-// not begun. Otherwise other workers would wait for StartTimeout. It does
-// nothing if h is nil.
-func (w *Worker) putBack(h *yekbar.HeldMessage) {
-	if h == nil {
+// releaseParked ends the job of a parked message. A stopping worker makes the message due
+// again. Otherwise other workers would wait for StartTimeout.
+func (w *Worker) releaseParked(j *job) {
+	w.poller.release(j)
+	signal(w.jobs.freed) // room counts parked messages too
+	if j.next == acknowledge {
 		return
 	}
-	again := *h
-	again.State, again.Delay, again.Due = yekbar.StateParked, 0, time.Time{}
+	again := w.heldMessage(j, j.parked.Reason, nil)
 	w.settling.Go(func() { // not here: an unavailable database must not delay the end of the handlers
 		ctx, cancel := context.WithTimeout(w.settleContext, recordTimeout)
 		defer cancel()
-		if _, err := w.holding.Hold(ctx, &again); err != nil {
-			w.log.Warn("a parked message that has not begun could not be put back; other workers take it after StartTimeout", "message", again.MessageID, "error", err)
+		if _, err := w.holding.Hold(yekbar.IfVersion(ctx, again.Version), again); err != nil && !errors.Is(err, yekbar.ErrChanged) {
+			w.log.Warn("a parked message could not be put back; other workers take it after StartTimeout", "message", again.MessageID, "error", err)
 		}
 	})
 }

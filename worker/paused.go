@@ -4,8 +4,6 @@ import (
 	"context"
 	"sync"
 	"time"
-
-	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
 // askPausedEvery is how often a worker asks the database whether an operator has
@@ -48,13 +46,6 @@ func (p *operatorPause) set(paused bool) (changed bool) {
 		p.cancelReceive()
 	}
 	return changed
-}
-
-// watchPaused follows pauses and their end until ctx ends.
-func (w *Worker) watchPaused(ctx context.Context) {
-	for wait.For(ctx, askPausedEvery) {
-		_ = w.askPaused(ctx) // it is logged, and asked again
-	}
 }
 
 // readPaused asks before the first message. It returns only an outage, which the worker

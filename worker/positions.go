@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
 const (
@@ -83,23 +82,12 @@ func (w *Worker) missingClaim(ctx context.Context, id string, ran bool) error {
 		yekbar.ErrBehindBroker, id, w.p.Name())
 }
 
-// savePositions stores how far the consumer has acknowledged, until ctx ends. If
-// the database went back to an earlier moment, it ends the worker.
-func (w *Worker) savePositions(ctx context.Context) {
-	for wait.For(ctx, positionsEvery) {
-		if err := w.savePosition(ctx); err != nil {
-			w.endReceiving(err)
-			return
-		}
-	}
-}
-
-// savePosition stores the positions if they changed. Its only error is
-// ErrBehindBroker. The positions stored before then show where messages are
-// missing.
-func (w *Worker) savePosition(ctx context.Context) error {
-	if w.gate.shut() != nil {
-		return nil
+// savePosition stores how far the consumer has acknowledged, if that has changed. If the
+// database went back to an earlier moment, it ends the worker. The positions stored before
+// then show where messages are missing.
+func (w *Worker) savePosition(ctx context.Context) {
+	if w.gate.shut() != nil || w.wentBack != nil {
+		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
@@ -114,15 +102,11 @@ func (w *Worker) savePosition(ctx context.Context) error {
 	if err == nil && w.positions != nil && !maps.Equal(now, w.saved) {
 		err = w.positions.SavePositions(ctx, w.p.Name(), now)
 	}
-	switch {
-	case err == nil:
-		w.health.clear("positions")
+	w.noteChore(ctx, "positions", "how far the consumer has acknowledged can't be stored", err)
+	if errors.Is(err, yekbar.ErrBehindBroker) {
+		w.wentBack = fmt.Errorf("yekbar/worker: consumer %q: %w", w.p.Name(), err)
+		w.endReceiving(w.wentBack)
+	} else if err == nil {
 		w.saved = now
-	case errors.Is(err, yekbar.ErrBehindBroker):
-		w.health.set("positions", err)
-		return fmt.Errorf("yekbar/worker: consumer %q: %w", w.p.Name(), err)
-	case ctx.Err() == nil && !outage(err) && !lostConflict(err) && w.health.set("positions", err):
-		w.log.Error("how far the consumer has acknowledged can't be stored", "error", err)
 	}
-	return nil
 }

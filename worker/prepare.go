@@ -41,7 +41,7 @@ func (w *Worker) untilAnswered(ctx context.Context, step func(context.Context) e
 			return nil //nolint:nilerr // the worker is stopping, so an unfinished check doesn't matter
 		case lostConflict(err):
 			w.log.Info("a step before the first message met another transaction; it is tried again", "error", err)
-		case !outage(err) && !errors.Is(err, yekbar.ErrCommitUnknown):
+		case !outage(err):
 			return fmt.Errorf("yekbar/worker: consumer %q: %w", w.p.Name(), err)
 		case w.health.set("database", err):
 			w.log.Error("the database or the broker is unavailable; the worker waits for it before the first message", "error", err)
@@ -52,9 +52,11 @@ func (w *Worker) untilAnswered(ctx context.Context, step func(context.Context) e
 	}
 }
 
-// outage reports whether the database or the broker is unavailable.
+// outage reports whether the database or the broker is unavailable, or too slow: a lock on
+// a table can keep any query waiting.
 func outage(err error) bool {
-	return errors.Is(err, yekbar.ErrUnavailable) || errors.Is(err, broker.ErrOutage)
+	return errors.Is(err, yekbar.ErrUnavailable) || errors.Is(err, yekbar.ErrCommitUnknown) || errors.Is(err, broker.ErrOutage) ||
+		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, yekbar.ErrInFlight)
 }
 
 // lostConflict reports whether a transaction failed because of another one. On a cluster

@@ -1,140 +1,66 @@
 package worker
 
-import "sync"
+import (
+	"bytes"
+	"slices"
+	"sync"
+)
 
-// A queue decides which jobs may run. Jobs of one ordering key run in one batch
-// at a time, in their order. A suspect runs while nothing else does.
+// A queue decides which jobs may run, and keeps the order of keys. Jobs of one ordering
+// key stand in a line. Only the first one is ready, runs, or waits for its next attempt;
+// its followers may join its batch. Whatever becomes of it, move deals with them.
+//
+// A suspect runs while nothing else does.
 type queue struct {
 	shareKey bool // a batch may contain several jobs of one key
 
 	mu       sync.Mutex
 	changed  *sync.Cond
-	ready    []*job           // may run at once
-	suspects []*job           // may run when nothing else does
-	keys     map[string]*line // each ordering key that has an unfinished job
-	behind   int              // jobs that wait in lines
-	running  int              // batches
-	alone    bool             // the running batch must stay alone
-	paused   bool             // an operator has paused the consumer
+	ready    []*job            // may run at once
+	suspects []*job            // may run when nothing else does
+	lines    map[string][]*job // by ordering key
+	behind   int               // followers that are in no batch
+	running  int               // batches
+	alone    bool              // the running batch must stay alone
+	paused   bool              // an operator has paused the consumer
 	closed   bool
 }
 
-// A line is the unfinished jobs of one ordering key.
-type line struct {
-	active  int    // jobs that are ready, running, or wait for their next attempt
-	waiting []*job // jobs that may run when no job is active
+// A batch is the jobs that one goroutine tries together. Often it is a single job. The
+// jobs of one key follow each other.
+type batch struct {
+	jobs  []*job
+	alone bool // no other batch runs in this worker
 }
 
 func newQueue(shareKey bool) *queue {
-	q := &queue{shareKey: shareKey, keys: map[string]*line{}}
+	q := &queue{shareKey: shareKey, lines: map[string][]*job{}}
 	q.changed = sync.NewCond(&q.mu)
 	return q
 }
 
-// add puts a new job into the queue. It returns false if the queue is closed.
-func (q *queue) add(j *job) bool {
+// The methods add, finish, retry and close return the jobs that leave the queue or must
+// wait. The caller passes them to Worker.carryOut.
+
+// add puts a new job into the queue.
+func (q *queue) add(j *job) []*job {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.closed {
-		return false
-	}
-	if j.key != "" {
-		if l := q.keys[j.key]; l != nil {
-			l.waiting = append(l.waiting, j)
-			q.behind++
-			return true
-		}
-		q.keys[j.key] = &line{active: 1}
-	}
-	q.makeReady(j)
-	return true
-}
-
-// retry makes a job ready again that waited for its next attempt and stayed
-// active in its line. It returns false if the queue is closed.
-func (q *queue) retry(j *job) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if !q.closed {
-		q.makeReady(j)
-	}
-	return !q.closed
-}
-
-// makeReady needs q.mu.
-func (q *queue) makeReady(j *job) {
-	if j.suspect {
-		q.suspects = append(q.suspects, j)
-	} else {
-		q.ready = append(q.ready, j)
-	}
-	q.changed.Signal()
-}
-
-// requeue puts active jobs of one key, which did not run, back to the front of
-// their line. An earlier job of the key must still be active. It returns false
-// if the queue is closed.
-func (q *queue) requeue(jobs []*job) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.closed {
-		return false
-	}
-	l := q.keys[jobs[0].key]
-	l.active -= len(jobs)
-	l.waiting = append(jobs, l.waiting...)
-	q.behind += len(jobs)
-	return true
-}
-
-// done removes a finished job. If it was the last active one of its key, the
-// next job in line becomes ready.
-func (q *queue) done(j *job) {
 	if j.key == "" {
-		return
+		return q.move(j, nil)
 	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	l := q.keys[j.key]
-	if l == nil {
-		return // the queue is closed
+	line := q.lines[j.key]
+	if q.lines[j.key] = append(line, j); len(line) == 0 {
+		return q.move(j, nil)
 	}
-	if l.active--; l.active > 0 {
-		return
-	}
-	if len(l.waiting) == 0 {
-		delete(q.keys, j.key)
-		return
-	}
-	q.makeReady(q.activateNext(l))
-}
-
-// leaveKey removes a job that the broker will deliver again. The jobs that wait
-// behind it must not run before it, so they are removed too and returned.
-func (q *queue) leaveKey(j *job) (behind []*job) {
-	q.mu.Lock()
-	if l := q.keys[j.key]; l != nil {
-		behind, l.waiting = l.waiting, nil
-		q.behind -= len(behind)
-	}
-	q.mu.Unlock()
-	q.done(j)
-	return behind
-}
-
-// activateNext takes the first job that waits in a line. It needs q.mu.
-func (q *queue) activateNext(l *line) *job {
-	j := l.waiting[0]
-	l.waiting = l.waiting[1:]
-	l.active++
-	q.behind--
-	return j
+	j.afterLoss = firstLive(line) < 0
+	q.behind++
+	return nil
 }
 
 // take waits for jobs and returns up to n that may run together, or none if the
-// queue is closed. alone says that they run while nothing else does. The caller
-// must call leave afterwards.
-func (q *queue) take(n int) (jobs []*job, alone bool) {
+// queue is closed. The caller must pass the batch to finish.
+func (q *queue) take(n int) batch {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for !q.closed {
@@ -143,57 +69,145 @@ func (q *queue) take(n int) (jobs []*job, alone bool) {
 		case len(q.suspects) > 0:
 			// No other batch begins, so the suspect soon runs alone.
 			if q.running == 0 {
-				jobs, q.suspects = q.suspects[:1:1], q.suspects[1:]
-				q.running, q.alone = 1, true
-				return jobs, true
+				b := batch{q.suspects[:1:1], true}
+				q.suspects, q.running, q.alone = q.suspects[1:], 1, true
+				return b
 			}
 		case len(q.ready) > 0:
 			q.running++
-			return q.takeReady(n), false
+			return batch{jobs: q.takeReady(n)}
 		}
 		q.changed.Wait()
 	}
-	return nil, false
+	return batch{}
 }
 
-// takeReady takes up to n ready jobs. After each job it adds those that wait
-// behind it in line. A parked message runs in a batch of its own. It needs q.mu.
+// takeReady takes up to n ready jobs, each with its followers. It needs q.mu.
 func (q *queue) takeReady(n int) (jobs []*job) {
 	for len(q.ready) > 0 && len(jobs) < n {
 		j := q.ready[0]
-		if j.parked != nil && len(jobs) > 0 {
+		if !j.joinsBatch() && len(jobs) > 0 {
 			break
 		}
-		jobs, q.ready = append(jobs, j), q.ready[1:]
-		if j.parked != nil {
+		if jobs, q.ready = append(jobs, j), q.ready[1:]; !j.joinsBatch() {
 			break
 		}
-		l := q.keys[j.key]
-		for q.shareKey && l != nil && len(jobs) < n && len(l.waiting) > 0 && l.waiting[0].parked == nil && !l.waiting[0].suspect {
-			jobs = append(jobs, q.activateNext(l))
+		line := q.lines[j.key]
+		for i := 1; q.shareKey && i < len(line) && len(jobs) < n && line[i].joinsBatch(); i++ {
+			jobs, line[i].before, line[i].next = append(jobs, line[i]), line[i-1], untried
+			q.behind--
 		}
 	}
 	return jobs
 }
 
-// leave ends a batch.
-func (q *queue) leave(alone bool) {
+// isNext reports whether every earlier job of j's key in its batch is done. Until then
+// nothing may be stored or counted about j.
+func (j *job) isNext() bool { return j.before == nil || j.before.next == acknowledge }
+
+// finish ends a batch. Each job's field next says what becomes of it.
+func (q *queue) finish(b batch) (out []*job) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.running--
-	if alone {
-		q.alone = false
+	for _, j := range b.jobs {
+		if j.before == nil {
+			out = q.move(j, out)
+		} else {
+			j.before = nil
+			q.behind++
+		}
 	}
-	if alone || len(q.suspects) > 0 {
+	q.running--
+	if b.alone || len(q.suspects) > 0 {
+		q.alone = false
 		q.changed.Broadcast() // several goroutines may have been woken in vain before
+	}
+	return out
+}
+
+// retry makes a job ready again that has waited for its next attempt.
+func (q *queue) retry(j *job) []*job {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	j.next = untried
+	return q.move(j, nil)
+}
+
+// move does what j.next says with a job that has no key, or is the first of its line. If
+// the job leaves, its followers move up. It appends to out. It needs q.mu.
+func (q *queue) move(j *job, out []*job) []*job {
+	for {
+		switch {
+		case j.next == acknowledge:
+		case j.lost():
+			j.next = drop
+		case j.next.action == doGiveBack:
+		case q.closed:
+			j.next = giveBack(0)
+		case j.next.action == doRetryHere:
+			return append(out, j)
+		default:
+			if j.suspect {
+				q.suspects = append(q.suspects, j)
+			} else {
+				q.ready = append(q.ready, j)
+			}
+			q.changed.Signal()
+			return out
+		}
+		if out = append(out, j); j.key == "" {
+			return out
+		}
+		followers := q.lines[j.key][1:]
+		if j.next != acknowledge && !mayGoOnWithout(j, followers) {
+			for _, f := range followers {
+				if f.next = giveBack(0); f.lost() {
+					f.next = drop
+				}
+			}
+			out, q.behind, followers = append(out, followers...), q.behind-len(followers), nil
+		}
+		if len(followers) == 0 {
+			delete(q.lines, j.key)
+			return out
+		}
+		q.lines[j.key], j = followers, followers[0]
+		q.behind--
 	}
 }
 
-// idle reports whether nothing is left to do beside the batch that asks.
+// mayGoOnWithout reports whether the followers of j may stay, although j returns to the
+// broker. That is so in two cases, after its lease is lost:
+//
+//   - The broker has delivered j again. The new copy takes its place in the line.
+//   - All followers that are not lost came after that. They have the broker's new order.
+func mayGoOnWithout(j *job, followers []*job) bool {
+	if j.next != drop {
+		return false
+	}
+	for i, f := range followers {
+		if f.m != nil && j.m != nil && f.m.ID == j.m.ID && f.m.Source == j.m.Source && f.m.Topic == j.m.Topic && bytes.Equal(f.m.Payload, j.m.Payload) {
+			copy(followers[1:], followers[:i])
+			followers[0] = f
+			for _, passed := range followers[1 : i+1] {
+				passed.afterLoss = false
+			}
+			return true
+		}
+	}
+	first := firstLive(followers)
+	return first >= 0 && followers[first].afterLoss
+}
+
+func firstLive(line []*job) int {
+	return slices.IndexFunc(line, func(j *job) bool { return !j.lost() })
+}
+
+// idle reports whether nothing is left to do.
 func (q *queue) idle() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.running <= 1 && len(q.ready) == 0 && q.behind == 0
+	return q.running == 0 && len(q.ready) == 0 && q.behind == 0
 }
 
 // waitingBehind returns how many jobs wait for another one of their key.
@@ -211,45 +225,16 @@ func (q *queue) pause(paused bool) {
 	q.changed.Broadcast()
 }
 
-// close ends take, and returns the jobs that have not run.
-func (q *queue) close() []*job {
+// close ends take. From now on, a job that would be ready is given back with its
+// followers.
+func (q *queue) close() (out []*job) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	rest := append(q.ready, q.suspects...)
-	for _, l := range q.keys {
-		rest = append(rest, l.waiting...)
+	for _, j := range slices.Concat(q.suspects, q.ready) {
+		out = q.move(j, out)
 	}
-	q.ready, q.suspects, q.keys, q.behind = nil, nil, map[string]*line{}, 0
+	q.ready, q.suspects = nil, nil
 	q.changed.Broadcast()
-	return rest
-}
-
-// requeue puts jobs of one ordering key, which did not run, back into the
-// queue, or gives them back to the broker if the worker is stopping.
-func (w *Worker) requeue(jobs []*job) {
-	if len(jobs) == 0 || w.queue.requeue(jobs) {
-		return
-	}
-	for _, j := range jobs {
-		w.finish(j, untried(j))
-	}
-}
-
-// requeueLater returns the first job of each ordering key, and puts the others
-// back into the queue.
-func (w *Worker) requeueLater(jobs []*job) (first []*job) {
-	later := map[string][]*job{}
-	for _, j := range jobs {
-		if _, seen := later[j.key]; seen && j.key != "" {
-			later[j.key] = append(later[j.key], j)
-		} else {
-			first = append(first, j)
-			later[j.key] = nil
-		}
-	}
-	for _, js := range later {
-		w.requeue(js)
-	}
-	return first
+	return out
 }

@@ -84,11 +84,11 @@ func (w *Worker) enqueue(ctx context.Context, ds []broker.Delivery) {
 		w.jobs.add(jobs[i])
 		w.counters.received.Add(1)
 	}
-	known := w.readMovedKeys(ctx, jobs)
+	if !w.readMovedKeys(ctx, jobs) {
+		w.carryOut(w.queue.close()) // the worker is stopping, and these must not run
+	}
 	for _, j := range jobs {
-		if !known || !w.queue.add(j) {
-			w.finish(j, untried(j))
-		}
+		w.carryOut(w.queue.add(j))
 	}
 }
 

@@ -65,61 +65,57 @@ func (w *Worker) readWindow(ctx context.Context) error {
 	return err
 }
 
-// setAsideIfTooOld sets a message aside that the broker received before the
-// watermark and that has no claim: its claim may have been deleted, so nobody
-// knows whether it was applied. Messages younger than half the retention need
-// no query.
-func (w *Worker) setAsideIfTooOld(ctx context.Context, j *job) (v verdict, decided bool) {
+// mayBeTooOld reports whether a delivery may be older than the watermark. One that is
+// younger than half the retention is not, and needs no query.
+func (w *Worker) mayBeTooOld(j *job) bool {
 	stamped, ok := j.d.(broker.Stamped)
-	if !ok || w.retention == nil || w.operator == nil {
-		return verdict{}, false
+	if !ok || w.retention == nil || w.operator == nil || stamped.ReceivedAt().IsZero() {
+		return false
 	}
 	received, keep := stamped.ReceivedAt(), w.p.Retention()
 	watermark, now, ok := w.window.now()
-	if received.IsZero() || ok && !received.Before(watermark) && (keep == yekbar.KeepForever || now.Sub(received) <= keep/2) {
-		return verdict{}, false
-	}
-	if j.id() == "" {
+	return !ok || received.Before(watermark) || keep != yekbar.KeepForever && now.Sub(received) > keep/2
+}
+
+// setAsideIfTooOld sets a message aside that the broker received before the
+// watermark and that has no claim: its claim may have been deleted, so nobody
+// knows whether it was applied.
+func (w *Worker) setAsideIfTooOld(ctx context.Context, j *job) (v verdict, decided bool) {
+	if !w.mayBeTooOld(j) || j.id() == "" {
 		return verdict{}, false
 	}
 	reading, cancel := recordContext(ctx)
 	defer cancel()
 	err := w.readWindow(reading)
-	if err == nil {
-		if watermark, _, _ = w.window.now(); !received.Before(watermark) {
-			return verdict{}, false
-		}
-		var known bool
-		if known, err = w.hasClaim(ctx, j.id()); known {
-			return verdict{}, false
-		}
+	received := j.d.(broker.Stamped).ReceivedAt()
+	watermark, _, _ := w.window.now()
+	if err == nil && !received.Before(watermark) {
+		return verdict{}, false
 	}
-	switch {
-	case err != nil && unavailable(err):
-		return verdict{outage: err}, true
+	c, known := yekbar.Claimed{}, false
+	if err == nil {
+		c, known, err = w.findClaim(ctx, j.id())
+	}
+	switch conflict := j.storedClaim().Conflict(c); {
 	case err != nil:
-		w.log.Error("whether an old message was applied can't be read; it is tried again", "message", j.name(), "error", err)
-		return verdict{decision: w.postpone(j, w.config.Backoff.Min)}, true
+		return w.notRecorded(j, "read whether an old message was applied", err), true
+	case !known:
+	case c.State != yekbar.StateApplied || !c.At.Before(watermark):
+		return verdict{}, false // the claim stays, and the consumer finds it
+	case conflict != nil: // the claim may be deleted at any moment, so the consumer must not get the message
+		return w.setAside(ctx, j, yekbar.ReasonConflict, conflict, yekbar.Attempts{Failed: 1}), true
+	default:
+		return w.succeeded(ctx, j, yekbar.Result{Outcome: yekbar.Duplicate, State: c.State}), true
 	}
 	why := fmt.Errorf("yekbar/worker: the broker received the message at %s; claims from before %s may have been deleted, so nobody knows whether it was applied: look at your data, then replay or discard it",
 		received.UTC().Format(time.RFC3339), watermark.UTC().Format(time.RFC3339))
 	return w.setAside(ctx, j, yekbar.ReasonBeyond, why, yekbar.Attempts{}), true
 }
 
-// prune deletes claims that are older than the retention, until ctx ends.
+// prune deletes claims that are older than the retention.
 func (w *Worker) prune(ctx context.Context) {
-	for {
-		if w.gate.shut() == nil {
-			switch err := w.pruneAll(ctx); {
-			case err == nil:
-				w.health.clear("prune")
-			case ctx.Err() == nil && !unavailable(err) && !lostConflict(err) && w.health.set("prune", err):
-				w.log.Error("old claims can't be deleted", "error", err)
-			}
-		}
-		if !wait.For(ctx, pruneEvery) {
-			return
-		}
+	if w.gate.shut() == nil {
+		w.noteChore(ctx, "prune", "old claims can't be deleted", w.pruneAll(ctx))
 	}
 }
 

@@ -101,11 +101,12 @@ func TestHandlerFailsForEveryMessage(t *testing.T) {
 			}
 			return l.appliedOnce(ids(ms)...)
 		}},
-		{"few messages become dead if the errors are permanent and the unhealthy process is restarted", func(t *testing.T, twin bool) error {
+		{"few messages are ever set aside if the errors are permanent and the unhealthy process is restarted", func(t *testing.T, twin bool) error {
 			l := newLab(t, nil)
 			l.changeDatabase = func(d *database) { d.forgetsFailures = twin }
-			publish(t, l.broker, messages(500)...)
+			publish(t, l.broker, messages(100)...)
 			r := &faultyHandler{fails: func(*yekbar.Message) error { return yekbar.Permanent(broken) }}
+			setAside := int64(0)
 			for range 10 {
 				p := l.start(r.handle, yekbar.Config{}, worker.Config{})
 				for p.w.Health() == nil {
@@ -114,9 +115,10 @@ func TestHandlerFailsForEveryMessage(t *testing.T) {
 				if err := p.stop(); err != nil {
 					return err
 				}
+				setAside += p.w.Stats().SetAside
 			}
-			if n := l.countDead(); n > 20 {
-				return fmt.Errorf("%d messages are dead, want at most 20", n)
+			if n := l.countDead(); n > 0 || setAside > 20 {
+				return fmt.Errorf("%d messages were set aside, want at most 20; %d are still dead, want none", setAside, n)
 			}
 			return nil
 		}},

@@ -11,12 +11,30 @@ import (
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
-// This file is a message's way from the decision to the broker:
-//
-//	batch.finish    makes sure that each job is decided once
-//	Worker.finish   lets the next message of its ordering key start
-//	ackBuffer.add   collects acknowledgements for a few milliseconds
-//	Worker.settle   acknowledges the delivery or gives it back, until the broker answers
+// A decision says what becomes of a job after an attempt.
+type decision struct {
+	action action
+	delay  time.Duration // before the next attempt
+}
+
+type action uint8
+
+const (
+	doQueue       action = iota // it was not tried, and waits in the queue
+	doAcknowledge               // its change is committed, or the database has stored the message
+	doGiveBack                  // the broker delivers it again after the delay
+	doRetryHere                 // it stays in this worker until the delay has passed
+	doDrop                      // its lease is lost: the broker delivers it again by itself
+)
+
+var (
+	untried     = decision{action: doQueue}
+	acknowledge = decision{action: doAcknowledge}
+	drop        = decision{action: doDrop}
+)
+
+func giveBack(delay time.Duration) decision  { return decision{doGiveBack, delay} }
+func retryHere(delay time.Duration) decision { return decision{doRetryHere, delay} }
 
 const (
 	// ackDelay is how long an acknowledgement waits for others at most.
@@ -30,81 +48,37 @@ const (
 
 var settleBackoff = yekbar.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}
 
-// finish carries out the decision about a job of the batch. It returns false if
-// the job was already decided. Later jobs of the same ordering key must not run
-// before one that is tried again: they return to the queue, or to the broker if
-// the job itself does.
-func (b *batch) finish(j *job, d decision) bool {
-	later, ok := b.markDecided(j, d.action != doAcknowledge)
-	switch {
-	case !ok:
-		return false
-	case d.action == doRetryHere:
-		b.w.requeue(later)
-	default:
-		for _, l := range later {
-			b.w.finish(l, untried(l))
-		}
-	}
-	b.w.finish(j, d)
-	return true
-}
-
-// finish carries out the decision about a job. It doesn't wait for the broker,
-// so the goroutine can handle its next message.
-func (w *Worker) finish(j *job, d decision) {
-	if d.action == doRetryHere {
-		if !w.stopped() {
+// carryOut carries out the decisions about jobs that the queue has returned. It doesn't
+// wait for the broker or the database, so the goroutine can handle its next message.
+func (w *Worker) carryOut(jobs []*job) {
+	for i, j := range jobs {
+		switch {
+		case j.next.action == doRetryHere: // it keeps its place in its key
 			w.retrying.Add(1)
-			w.settling.Go(func() { w.waitHere(j, d.delay) })
-			return
+			w.settling.Go(func() {
+				w.wait(j, j.next.delay)
+				w.retrying.Add(-1)
+				w.carryOut(w.queue.retry(j))
+			})
+		case j.parked != nil:
+			w.releaseParked(j)
+		case j.next == acknowledge:
+			w.acks.add(j, i == len(jobs)-1 && (w.stopped() || w.queue.idle()))
+		default:
+			w.settling.Go(func() { w.settle(j, j.next) })
 		}
-		d = giveBack(0)
-	}
-	if d.action == doAcknowledge {
-		w.queue.done(j)
-	} else {
-		for _, behind := range w.queue.leaveKey(j) {
-			w.release(behind, untried(behind))
-		}
-	}
-	w.release(j, d)
-}
-
-// release gives a job to its owner: a parked message to the poller, a delivery
-// to the broker.
-func (w *Worker) release(j *job, d decision) {
-	switch {
-	case j.parked != nil:
-		w.poller.release(j)
-	case d.action == doAcknowledge:
-		w.acks.add(j, w.stopped() || w.queue.idle())
-	default:
-		w.settling.Go(func() { w.settle(j, d) })
 	}
 }
 
-// waitHere keeps a job, and its ordering key, until its next attempt is due.
-func (w *Worker) waitHere(j *job, delay time.Duration) {
-	due := w.wait(j, delay)
-	w.retrying.Add(-1)
-	if !due || !w.queue.retry(j) {
-		w.finish(j, untried(j))
-	}
-}
-
-// wait returns true after d, or false as soon as the worker stops or the job's
-// lease is lost.
-func (w *Worker) wait(j *job, d time.Duration) bool {
+// wait returns after d, or as soon as the worker stops or the job's lease is lost.
+func (w *Worker) wait(j *job, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-t.C:
-		return true
 	case <-w.stopping:
 	case <-j.gone:
 	}
-	return false
 }
 
 // settle acknowledges a delivery, or gives it back to the broker, and tries
@@ -129,7 +103,9 @@ func (w *Worker) settle(j *job, d decision) {
 		}
 		cancel()
 	}
-	end(yekbar.OperationEnd{Err: err})
+	if end != nil {
+		end(yekbar.OperationEnd{Err: err})
+	}
 
 	acked := d.action == doAcknowledge
 	switch {
@@ -141,7 +117,9 @@ func (w *Worker) settle(j *job, d decision) {
 		w.counters.lost.Add(1)
 		w.log.Debug("the lease was lost before the delivery was settled; the broker delivers the message again", "message", j.name(), "error", err)
 	default:
-		w.counters.abandon(err)
+		last := err
+		w.counters.settleError.Store(&last)
+		w.counters.abandoned.Add(1)
 		w.log.Warn("the delivery could not be settled; the broker delivers the message again", "message", j.name(), "acknowledge", acked, "error", err)
 	}
 }
@@ -164,16 +142,15 @@ func nothingToSettle(err error) bool {
 	return errors.Is(err, broker.ErrLost) || errors.Is(err, broker.ErrSettled) || errors.Is(err, broker.ErrClosed)
 }
 
-func (w *Worker) observeSettle(j *job) (context.Context, func(yekbar.OperationEnd)) {
-	if o := w.config.Observer; o != nil {
-		n, _ := j.d.Attempt()
-		ctx, end := o.Observe(w.settleContext, yekbar.Operation{Name: "settle", Consumer: w.p.Name(), Messages: j.messages(), Attempt: n})
-		if end != nil {
-			return ctx, end
+func (w *Worker) observeSettle(j *job) (ctx context.Context, end func(yekbar.OperationEnd)) {
+	if ctx = w.settleContext; w.config.Observer != nil {
+		op := yekbar.Operation{Name: "settle", Consumer: w.p.Name()}
+		if op.Attempt, _ = j.d.Attempt(); j.m != nil {
+			op.Messages = []*yekbar.Message{j.m}
 		}
-		return ctx, func(yekbar.OperationEnd) {}
+		ctx, end = w.config.Observer.Observe(ctx, op)
 	}
-	return w.settleContext, func(yekbar.OperationEnd) {}
+	return ctx, end
 }
 
 // An ackBuffer collects jobs, so that their acknowledgements leave together.

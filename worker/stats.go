@@ -7,7 +7,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
 // countHeldEvery is how often a worker asks the database how many messages are
@@ -110,31 +109,6 @@ type counters struct {
 	settleError atomic.Pointer[error]
 }
 
-func (c *counters) count(r yekbar.Result) {
-	if r.Outcome == yekbar.Applied {
-		c.applied.Add(1)
-	} else {
-		c.duplicates.Add(1)
-	}
-}
-
-func (c *counters) took(messages int, d time.Duration) {
-	c.processed.Add(int64(messages))
-	c.processTime.Add(int64(d))
-}
-
-func (c *counters) abandon(err error) {
-	c.settleError.Store(&err)
-	c.abandoned.Add(1)
-}
-
-func (c *counters) lastSettleError() error {
-	if p := c.settleError.Load(); p != nil {
-		return *p
-	}
-	return nil
-}
-
 // noteLag notes the age of a delivery.
 func (w *Worker) noteLag(d broker.Delivery) {
 	if s, ok := d.(broker.Stamped); ok && !s.ReceivedAt().IsZero() {
@@ -142,17 +116,7 @@ func (w *Worker) noteLag(d broker.Delivery) {
 	}
 }
 
-// watchHeld keeps the numbers of parked and dead messages up to date until ctx
-// ends.
-func (w *Worker) watchHeld(ctx context.Context) {
-	for {
-		w.countHeld(ctx)
-		if !wait.For(ctx, countHeldEvery) {
-			return
-		}
-	}
-}
-
+// countHeld reads the numbers of parked and dead messages.
 func (w *Worker) countHeld(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()

@@ -65,8 +65,9 @@ func (x *witnesses) add(id func() string) {
 	x.added, x.broken = true, false
 }
 
-// interrupt notes that a connection was lost. The next claim may be in another database.
-func (x *witnesses) interrupt() {
+// DatabaseLost implements handling.Watcher. The next claim may be in another database.
+func (a *attempt) DatabaseLost() {
+	x := a.w.witnesses
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.broken = true

@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
 // This file starts and stops a worker. A message passes through these files:
@@ -19,17 +20,17 @@ import (
 //	receive.go     takes deliveries from the broker
 //	parked.go      takes parked messages from the database when they are due
 //	queue.go       decides which messages may run, and keeps the order of keys
-//	handle.go      runs them in batches and decides about each one
-//	failed.go      decides about a message that failed
+//	attempt.go     tries them in batches, and returns all that it took
+//	failed.go      asks blame.go whose fault a failure is, and acts on that
 //	hold.go        stores a message in the database, parked or dead
 //	settle.go      acknowledges a delivery after COMMIT, or gives it back
 //
 // These files protect it when something goes wrong:
 //
 //	gate.go        tries one message at a time during an outage
-//	self_pause.go  does the same while every message fails
+//	self_pause.go  does the same while every message fails; streak.go counts them
 //	crash.go       finds messages that kill their process
-//	batch.go       finds handlers that don't return, and keeps them from committing
+//	stuck.go       finds handlers that don't return, and keeps them from committing
 //	leases.go      extends the leases of all deliveries that the worker has
 
 const (
@@ -39,19 +40,20 @@ const (
 	// commitGrace is how long a cancelled handler may take to end. It is long
 	// because nothing cancels a COMMIT.
 	commitGrace = 30 * time.Second
+	// catchUpEvery is the pause between two calls of catchUp.
+	catchUpEvery = 2 * time.Second
 )
 
 var errShutdown = errors.New("yekbar/worker: shutting down")
 
 // A Worker runs one consumer over one source. Make it with New.
 type Worker struct {
-	source  broker.Source
-	caps    broker.Capabilities
-	p       Processor
-	config  Config
-	order   Order // never OrderAuto
-	planned bool  // the source is a plannedSource
-	log     *slog.Logger
+	source broker.Source
+	caps   broker.Capabilities
+	p      Processor
+	config Config
+	order  Order // never OrderAuto
+	log    *slog.Logger
 
 	// Optional abilities of the source and the store. Each is nil if missing.
 	positioner broker.Positioner
@@ -63,6 +65,7 @@ type Worker struct {
 	retention  yekbar.RetentionStore
 	registry   yekbar.RegistryStore
 	positions  yekbar.PositionStore
+	calls      yekbar.EffectOperator // only for a plannedSource
 
 	// A message's way through the worker.
 	jobs        *jobSet          // all deliveries that are not settled
@@ -73,16 +76,20 @@ type Worker struct {
 	acks        *ackBuffer       // acknowledgements that leave together
 	retrying    atomic.Int64     // jobs that wait in the worker for their next attempt
 
-	poller      *poller        // takes parked messages
-	keys        *heldKeys      // ordering keys with parked messages
-	assignments uint64         // the source's assignments when the held keys were last read; only receive uses it
-	paused      *operatorPause // an operator has paused the consumer
-	unfit       *failureStreak // messages in a row for which the database didn't fit
-	broken      *failureStreak // messages in a row for which the handler failed
-	window      claimWindow    // from when on the database has all claims
-	witnesses   *witnesses     // committed claims; a missing one means that the database went back
+	poller      *poller          // takes parked messages
+	keys        *heldKeys        // ordering keys with parked messages
+	assignments uint64           // the source's assignments when the held keys were last read; only receive uses it
+	paused      *operatorPause   // an operator has paused the consumer
+	unfit       *failureStreak   // messages in a row for which the database didn't fit
+	broken      *failureStreak   // messages in a row for which the handler failed
+	victims     victims          // dead messages that a broken release may have killed
+	losses      connectionLosses // messages whose handlers lost their connections
+	leftStarts  sync.Map         // IDs of the messages whose start records could not be removed yet
+	window      claimWindow      // from when on the database has all claims
+	witnesses   *witnesses       // committed claims; a missing one means that the database went back
 	renamed     renamedCheck
 	saved       map[string]string // the positions last stored; only savePosition uses it
+	wentBack    error             // ErrBehindBroker; savePosition sets it
 	health      *problems
 	counters    counters
 	heldStatus  atomic.Pointer[yekbar.ConsumerStatus] // how many messages are parked or dead, as last read
@@ -129,6 +136,7 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 		health:      newProblems(),
 		stopping:    make(chan struct{}),
 	}
+	w.losses.applied = &w.counters.applied
 	w.findAbilities()
 	if err := w.checkFit(); err != nil {
 		return nil, err
@@ -153,11 +161,12 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 func (w *Worker) findAbilities() {
 	w.positioner, _ = w.source.(broker.Positioner)
 	w.reassigned, _ = w.source.(broker.Reassigned)
+	store := w.p.Unwrap()
 	if s, ok := w.source.(plannedSource); ok {
-		w.planned, w.poller.pause = true, pollPlanned
+		w.poller.pause = pollPlanned
+		w.calls, _ = yekbar.Find[yekbar.EffectOperator](store)
 		s.OnPlanned(func() { signal(w.poller.wake) })
 	}
-	store := w.p.Unwrap()
 	w.holding, _ = yekbar.Find[yekbar.HoldingStore](store)
 	w.attempts, _ = yekbar.Find[yekbar.AttemptStore](store)
 	w.operator, _ = yekbar.Find[yekbar.OperatorStore](store)
@@ -218,11 +227,8 @@ func (w *Worker) run(ctx context.Context) error {
 	}
 
 	err := w.receive(receiving)
+	w.carryOut(w.queue.close())
 	close(w.stopping)
-	for _, j := range w.queue.close() {
-		w.putBack(j.parked)
-		w.finish(j, untried(j))
-	}
 	stopLoops()
 
 	err = errors.Join(err, w.endHandlers(cancelProcessing))
@@ -230,17 +236,15 @@ func (w *Worker) run(ctx context.Context) error {
 
 	grace := time.AfterFunc(settleGrace, cancelSettling)
 	w.acks.flush()
+	w.catchUp(w.settleContext)
 	w.settling.Wait()
 	grace.Stop()
-	if cause := context.Cause(receiving); errors.Is(cause, yekbar.ErrBehindBroker) {
-		err = errors.Join(err, cause)
-	} else {
-		err = errors.Join(err, w.savePosition(context.WithoutCancel(ctx)))
-	}
+	w.savePosition(context.WithoutCancel(ctx))
+	err = errors.Join(err, w.wentBack)
 
 	if n := w.counters.abandoned.Load(); n > 0 {
 		err = errors.Join(err, fmt.Errorf("yekbar/worker: consumer %q: %d deliveries could not be settled before the end; the broker delivers them again: %w",
-			w.p.Name(), n, w.counters.lastSettleError()))
+			w.p.Name(), n, *w.counters.settleError.Load()))
 	}
 	return err
 }
@@ -250,20 +254,33 @@ func (w *Worker) startLoops(ctx context.Context) (stop, await func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var loops sync.WaitGroup
 	for _, loop := range []struct {
-		able bool
-		run  func(context.Context)
+		able         bool
+		first, every time.Duration // the pauses before the first call and before the others
+		call         func(context.Context)
 	}{
-		{w.holding != nil, w.poll},
-		{w.retention != nil, w.prune},
-		{w.operator != nil, w.watchPaused},
-		{w.heldCount != nil, w.watchHeld},
-		{w.operator != nil || w.positioner != nil && w.positions != nil, w.savePositions},
+		{true, catchUpEvery, catchUpEvery, w.catchUp},
+		{w.holding != nil, 0, 0, w.poll},
+		{w.retention != nil, 0, pruneEvery, w.prune},
+		{w.operator != nil, askPausedEvery, askPausedEvery, func(ctx context.Context) { _ = w.askPaused(ctx) }}, // it is asked again
+		{w.heldCount != nil, 0, countHeldEvery, w.countHeld},
+		{w.operator != nil || w.positioner != nil && w.positions != nil, positionsEvery, positionsEvery, w.savePosition},
 	} {
-		if loop.able {
-			loops.Go(func() { loop.run(ctx) })
-		}
+		loops.Go(func() {
+			for pause := loop.first; loop.able && ctx.Err() == nil && wait.For(ctx, pause); pause = loop.every {
+				loop.call(ctx)
+			}
+		})
 	}
 	return cancel, loops.Wait
+}
+
+// catchUp does what no message waits for, but what must not be forgotten in an outage.
+func (w *Worker) catchUp(ctx context.Context) {
+	if err := w.broken.overdue(); err != nil {
+		w.beginSelfPause(ctx, errors.Unwrap(err))
+	}
+	w.clearLeftStarts(ctx)
+	w.revive(ctx)
 }
 
 // endHandlers lets running handlers finish within the grace time, then cancels
@@ -291,3 +308,5 @@ func (w *Worker) endHandlers(cancel context.CancelCauseFunc) error {
 		return fmt.Errorf("yekbar/worker: consumer %q: %w at the end of Run; what it still does is not committed", w.p.Name(), errStuck)
 	}
 }
+
+func (w *Worker) stopped() bool { return isClosed(w.stopping) }

@@ -1,0 +1,258 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/handling"
+)
+
+// An attempt is one try of a batch. It owns all that the try takes: its place in the
+// queue, a connection, the gate's token, and the record of its start. It ends once, and
+// release returns all of that, whether its handlers return, exit or are stuck.
+type attempt struct {
+	batch
+	w      *Worker
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+
+	connected bool // it counts towards the connection limit
+	probing   bool // it has the gate's token
+
+	tried        []*job       // the jobs that the consumer got
+	began        time.Time    // when it got them
+	handlerNanos atomic.Int64 // how long their handlers have run
+	exited       error        // a handler has called runtime.Goexit
+
+	database dbState // what the attempt showed
+	outage   error
+
+	mu    sync.Mutex
+	ended bool
+}
+
+// handleBatches makes one attempt after the other, until the queue is closed or
+// another goroutine has replaced this one.
+func (w *Worker) handleBatches() {
+	for {
+		a := &attempt{w: w, batch: w.queue.take(w.batchSize.now())}
+		if len(a.jobs) == 0 || !a.run() {
+			return
+		}
+	}
+}
+
+// run makes the attempt. It returns whether its goroutine goes on with the next one.
+func (a *attempt) run() bool {
+	a.ctx, a.cancel = context.WithCancelCause(a.w.processing)
+	returned := false
+	defer func() {
+		if !returned { // a function of the user has called runtime.Goexit
+			a.w.handlers.Go(func() {
+				if a.end(nil) {
+					a.w.handleBatches()
+				}
+			})
+		}
+	}()
+	results := []yekbar.BatchResult{}
+	if a.enter() && a.admit() {
+		results = a.process()
+	}
+	returned = true
+	return a.end(results)
+}
+
+// enter waits until the attempt may be made. It returns false if the worker is
+// stopping, or if a single job has lost its lease.
+//
+// Another limit belongs here too, because room sees only new deliveries, not parked or
+// repeated ones.
+func (a *attempt) enter() (ok bool) {
+	var lost <-chan struct{}
+	if len(a.jobs) == 1 {
+		lost = a.jobs[0].gone
+	}
+	if a.connected = a.w.connections.enter(a.w.stopping, lost); a.connected {
+		a.probing, ok = a.w.gate.enter(a.w.stopping, lost)
+	}
+	return ok
+}
+
+// admit chooses the jobs that the consumer gets, and reports whether there are any. The
+// others stay untried, unless check decides about them.
+func (a *attempt) admit() bool {
+	jobs := a.jobs
+	if a.probing {
+		jobs = jobs[:1]
+	}
+	for _, j := range jobs {
+		a.w.warnIfRenamed(a.ctx, j)
+		switch {
+		case j.lost():
+			continue
+		case j.isNext():
+			if v, decided := a.w.check(a.ctx, j, a.alone); decided {
+				if !a.decide(j, v) {
+					return false
+				}
+				continue
+			}
+		case len(a.tried) == 0 || a.tried[len(a.tried)-1] != j.before, a.w.keyIsHeld(j), a.w.mayBeTooOld(j):
+			continue
+		}
+		a.tried = append(a.tried, j)
+	}
+	return len(a.tried) > 0
+}
+
+// check decides about a job whose handler must not run, or not yet.
+func (w *Worker) check(ctx context.Context, j *job, alone bool) (v verdict, decided bool) {
+	switch {
+	case j.undecodable != nil:
+		return w.setAside(ctx, j, yekbar.ReasonUndecodable, j.undecodable, yekbar.Attempts{Failed: j.deliveries()}), true
+	case j.claimed: // the consumer finds a duplicate or a conflict
+		j.claimed = false
+		return verdict{}, false
+	}
+	if v, decided := w.setAsideIfTooOld(ctx, j); decided { // first: nobody asks that of a parked message
+		return v, true
+	}
+	if v, decided := w.parkBehindKey(ctx, j); decided {
+		return v, true
+	}
+	return w.recordStart(ctx, j, alone)
+}
+
+// watchLeaseAfter is how long handlers run before their leases are watched. Most end
+// sooner, and need no goroutine for that.
+const watchLeaseAfter = 10 * time.Millisecond
+
+// process has the consumer process the admitted jobs, in one transaction if possible. It
+// cancels them when all their leases are lost.
+func (a *attempt) process() (results []yekbar.BatchResult) {
+	defer time.AfterFunc(watchLeaseAfter, func() {
+		for _, j := range a.tried {
+			select {
+			case <-j.gone:
+			case <-a.ctx.Done():
+				return
+			}
+		}
+		a.cancel(broker.ErrLost)
+	}).Stop()
+	w, ctx := a.w, handling.WithWatcher(a.ctx, a)
+	a.began = time.Now()
+	if j := a.tried[0]; len(a.tried) > 1 {
+		ms := make([]*yekbar.Message, len(a.tried))
+		for i, j := range a.tried {
+			ms[i] = j.m
+		}
+		if w.order == ByKey {
+			results = w.p.ProcessInOrder(ctx, ms)
+		} else {
+			results = w.p.ProcessBatch(ctx, ms)
+		}
+	} else if results = make([]yekbar.BatchResult, 1); j.parked != nil {
+		results[0].Result, results[0].Err = w.p.ProcessHeld(ctx, j.parked)
+	} else {
+		results[0].Result, results[0].Err = w.p.Process(ctx, j.m)
+	}
+	if a.exited != nil { // in a goroutine of a Processor that wraps the consumer
+		return nil
+	}
+	took := time.Since(a.began)
+	w.counters.processed.Add(int64(len(results)))
+	w.counters.processTime.Add(int64(took))
+	w.batchSize.learn(results, errors.Is(context.Cause(a.ctx), broker.ErrLost), took, time.Duration(a.handlerNanos.Load()))
+	w.witness(a.tried, results)
+	return results
+}
+
+// end decides about the jobs that were tried, and releases the attempt. results is nil
+// after runtime.Goexit. end returns whether the attempt's goroutine goes on.
+func (a *attempt) end(results []yekbar.BatchResult) bool {
+	if !a.takeEnd(func() {}) {
+		return a.w.stuckHandlerReturned()
+	}
+	defer a.release()
+	if results == nil {
+		a.interrupted(nil, a.exited)
+	}
+	for i, r := range results {
+		switch j := a.tried[i]; {
+		case r.Err == nil:
+			a.decide(j, a.w.succeeded(a.ctx, j, r.Result))
+		case j.isNext() && a.outage == nil && (j.before == nil || !errors.Is(r.Err, yekbar.ErrBehind)):
+			a.decide(j, a.failed(j, r.Err))
+		}
+	}
+	return true
+}
+
+// takeEnd reports whether the caller is the one who ends the attempt. If so, it calls
+// first before anybody else gets an answer.
+func (a *attempt) takeEnd(first func()) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.ended {
+		return false
+	}
+	a.ended = true
+	first()
+	return true
+}
+
+// interrupted decides about an attempt that has no results. err is the failure of the
+// handler that had the message m, or nil if no handler failed. If several jobs may be the
+// cause, each gets an attempt of its own.
+func (a *attempt) interrupted(m *yekbar.Message, err error) {
+	for _, j := range a.jobs {
+		j.solo = j.solo || len(a.jobs) > 1
+		switch {
+		case j.next != untried || !j.isNext():
+		case err != nil && slices.Contains(a.tried, j) && (len(a.tried) == 1 || j.m == m):
+			a.decide(j, a.failed(j, err))
+		case len(a.jobs) == 1:
+			j.next = a.w.postpone(j, inFlightPause)
+		}
+	}
+}
+
+// decide notes the verdict about a job. It returns false after an outage.
+func (a *attempt) decide(j *job, v verdict) bool {
+	j.next, a.database = v.decision, max(a.database, v.database)
+	if v.outage != nil {
+		a.outage, a.database = v.outage, max(a.database, dbUnavailable)
+	}
+	return v.outage == nil
+}
+
+// release returns all that the attempt has taken. The jobs come last, so that their next
+// attempt finds no record of this one.
+func (a *attempt) release() {
+	w := a.w
+	a.cancel(nil)
+	for _, j := range a.jobs {
+		if j.started {
+			j.started = false
+			_ = w.clearStart(a.ctx, j.id()) // it is logged, and tried again
+		}
+	}
+	if a.connected {
+		w.connections.leave()
+	}
+	if a.database == dbSelfPaused && !w.selfPaused() {
+		a.database = dbApplied // another message succeeded in the meantime
+	}
+	if w.gate.leave(a.database, a.probing) {
+		w.noteDatabase(a.database, a.outage)
+	}
+	w.carryOut(w.queue.finish(a.batch))
+}
