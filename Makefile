@@ -17,7 +17,7 @@ GOLANGCI_LINT         := $(CURDIR)/bin/golangci-lint-$(GOLANGCI_LINT_VERSION)
 MODULES := $(shell $(GO) work edit -json | sed -n 's/^.*"DiskPath": "\(.*\)".*$$/\1/p')
 
 .DEFAULT_GOAL := help
-.PHONY: help test test-servers test-race test-long bench bench-brokers bench-peers bench-pairs services example package fmt fuzz clean \
+.PHONY: help test test-servers test-race test-long sim bench bench-brokers bench-peers bench-pairs services example package fmt fuzz clean \
 	lint lint-format lint-vet lint-golangci lint-errortext lint-modules lint-pinned pin bin/services bin/yekbar.git
 
 help: ## Print this list
@@ -38,11 +38,11 @@ TEST  = $(GO) test $(if $(COUNT),-json) $(SHORT)
 # and compiles only packages with tests. It runs all packages except SERVERS, the slowest first, and then BASIC.
 SERVERS = ./internal/integration/... ./examples/orm
 TESTED  = $(GO) list -e -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}'
-PLAIN   = $(filter-out $(shell $(TESTED) $(SERVERS)),$(shell $(TESTED) ./cmd/yekbar ./worker ./webhook ./broker/brokertest work))
+PLAIN   = $(filter-out $(shell $(TESTED) $(SERVERS)),$(shell $(TESTED) ./cmd/yekbar ./internal/sim ./worker ./webhook ./broker/brokertest work))
 STORES  = ^TestPgxStoreSuite\$$|^TestSQLStoreSuite\$$/modernc
 KILLS   = ^TestProcesses\$$/_COMMIT|^TestProcesses\$$/at_once
 BASIC   = -tags nomattn -run "$(STORES)|$(KILLS)|^TestSQLite" -skip "^TestSQLite/mattn|^TestProcesses//MariaDB" \
-	$(addprefix ./internal/integration/,pgxstore sqlstore nats)
+	$(addprefix ./internal/integration/,pgxstore sqlstore nats sim)
 
 test: bin/services ## Run the tests without a server, the store suite and the kills, in five minutes (PACKAGES=./worker TESTFLAGS=-v)
 ifdef PACKAGES
@@ -62,11 +62,24 @@ test-race: ## Run the short tests of the root module with the race detector (PAC
 	$(GO) test -race -skip '/seed_[1-9]' $(SHORT) $(or $(PACKAGES),./worker ./outbox ./...)
 
 # The folders of PART: its package, and the folder of its tests with real servers.
-LONG = $(patsubst %,./%/...,$(wildcard $(PART) store/$(PART) broker/$(PART)broker internal/integration/$(PART) $(if $(filter program,$(PART)),cmd/yekbar)))
+LONG = $(patsubst %,./%/...,$(wildcard $(PART) internal/$(PART) store/$(PART) broker/$(PART)broker internal/integration/$(PART) $(if $(filter program,$(PART)),cmd/yekbar)))
 
 test-long: bin/services ## Run all tests, or those of one part (PART=kafka), with the race detector; all of them take hours
 	$(if $(PART),$(if $(LONG),,$(error there is no part $(PART); use the name of a folder in internal/integration, or worker, outbox, webhook)))
 	bin/services run -- $(GO) test -race -parallel $(TEST_PARALLEL) -timeout 60m $(TESTFLAGS) $(if $(PART),$(LONG),work)
+
+SEEDS ?= 5000
+FIRST ?= 1
+SIM    = bin/sim/test -test.run 'Simulation$$' -test.timeout 0 -without '$(WITHOUT)' $$exact
+
+# Each core gets a process with its share of the seeds, because a run uses one core.
+sim: ## Run the simulation (SEEDS=50000 FIRST=1 STORE=sqlite WITHOUT=stuck), or repeat one seed (SEED=43 SHOW=m7)
+	@exact=-exact; overlay=$$($(GO) run ./internal/sim/exact "$$($(GO) env GOROOT)" bin/sim) || $(if $(SEED),exit,exact=); \
+	$(GO) test -c -o bin/sim/test -overlay="$$overlay" ./internal/$(if $(filter sqlite,$(STORE)),integration/)sim || exit; \
+	if [ -n "$(SEED)" ]; then $(SIM) -test.v -seed '$(SEED)' -seeds 1 -show '$(SHOW)'; exit; fi; \
+	cores=$$(getconf _NPROCESSORS_ONLN); share=$$(( ($(SEEDS) + cores - 1) / cores )); pids=; status=0; \
+	for first in $$(seq $(FIRST) $$share $$(( $(FIRST) + $(SEEDS) - 1 ))); do $(SIM) -seed $$first -seeds $$share & pids="$$pids $$!"; done; \
+	trap 'kill $$pids' INT TERM; for pid in $$pids; do wait $$pid || status=1; done; exit $$status
 
 bench: bin/services ## Measure what a claim costs, beside pgbench, with durable commits (BENCHFLAGS=--help)
 	YEKBAR_SERVICES_FSYNC=1 bin/services run --only PostgreSQL -- sh -ec 'YEKBAR_DATABASE="$$YEKBAR_TEST_POSTGRES" $(GO) run ./cmd/yekbar bench $(BENCHFLAGS)'

@@ -1,0 +1,194 @@
+package sim
+
+import (
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+// The checks run at the moment of their event. They need the world's lock. The numbers of
+// rules are those of docs/guarantees.md.
+
+// evidence is what has happened to the items of one ID.
+type evidence struct {
+	failures int // that rule 10 allows to be counted
+	losses   int // of the connection, while a handler had it
+	deaths   int // of processes that had begun it, and what can't be told from one
+}
+
+func (w *world) about(id string) *evidence {
+	if w.evidence[id] == nil {
+		w.evidence[id] = new(evidence)
+	}
+	return w.evidence[id]
+}
+
+// checkApplied checks a committed change: it is the only one of its ID, in order, and has
+// the payload that counts.
+func (w *world) checkApplied(it *item, corrected bool) {
+	w.log("%s is applied", it.name)
+	switch it.done++; {
+	case it.done > 1 || it.twin != nil && it.twin.done > 0:
+		w.violate("twice", "the ID of %s took effect twice", it.name)
+	case it.corrected && !corrected:
+		w.violate("correction", "%s was applied with the payload that a person had replaced", it.name)
+	case it.kind == "nameless" && !it.replayed:
+		w.violate("guessed", "%s was applied without an ID", it.name)
+	case yekbar.MayRepeat(it.deadAs) && !it.is("e"): // the answer to a call settles an effect
+		w.violate("revived", "%s was applied, although it is dead as %s", it.name, it.deadAs)
+	}
+	w.checkOrder(it)
+}
+
+func (w *world) checkOrder(it *item) {
+	w.progress = time.Now()
+	for a := it.before; a != nil && !it.outOfLine; a = a.before {
+		if a.done == 0 && !a.excused {
+			w.violate("order", "%s came before %s", it.name, a.name)
+		}
+	}
+}
+
+// checkDurable checks rule 4 for a message that is being acknowledged.
+func (w *world) checkDurable(it *item, db *Database) {
+	if it.done == 0 && !it.discarded && !slices.ContainsFunc(db.held(), func(h *yekbar.HeldMessage) bool { return w.itemOf(h) == it }) {
+		w.violate("early ack", "%s is acknowledged, but neither applied nor held", it.name)
+	}
+}
+
+// checkTables checks at the end that the handlers' table has what the checks were told.
+func (w *world) checkTables() {
+	for _, name := range slices.Sorted(maps.Keys(w.items)) {
+		it, db := w.items[name], w.orders.db
+		if it.is("c") {
+			db = w.ledger.db
+		}
+		if n := db.count(name); !it.is("r") && n != it.done {
+			w.violate("table", "%s has %d rows after %d commits", name, n, it.done)
+		}
+	}
+}
+
+func (w *world) lostLeases(it *item) (n int) {
+	for _, d := range w.deliveries[it.id] {
+		if d.lost() {
+			n++
+		}
+	}
+	return n
+}
+
+// checkAttempts checks rule 10 for the number of failed attempts that is stored.
+func (w *world) checkAttempts(it *item, n int, errors []string) {
+	if it == nil { // the record of a consumer that has paused itself
+		return
+	}
+	if own := w.about(it.id).failures + w.lostLeases(it); n > own {
+		w.violate("attempts", "%s has %d attempts, but %d failures of its own: %q", it.name, n, own, errors)
+	}
+}
+
+// checkHeld checks a message that a worker has stored. The reason of a dead one must be
+// true.
+func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
+	p.evidence[h.MessageID] = p.about(it.id) // it may be stored under its place
+	if it.corrected && string(h.Message.Payload) == it.name && h.Reason != yekbar.ReasonConflict && it.done == 0 {
+		p.violate("correction", "%s was stored with the payload that a person had replaced", it.name)
+	}
+	if it.held = true; h.State == yekbar.StateParked {
+		if it.deadAs != "" && it.deadAs != yekbar.ReasonAttempts && it.deadAs != yekbar.ReasonPermanent && !it.is("e") && it.done == 0 {
+			p.violate("revived", "%s was parked again, although it was dead as %s", it.name, it.deadAs)
+		}
+		it.deadAs = ""
+		p.checkAttempts(it, h.Attempts, h.Errors)
+		return
+	}
+	p.progress, it.deadAs = time.Now(), h.Reason
+	if p.worker.DeadKeys == worker.GoOn {
+		it.excused, it.outOfLine = true, true
+	}
+	deaths := p.about(it.id).deaths
+	justified := map[string]bool{
+		yekbar.ReasonAttempts:    h.Attempts >= p.worker.MaxAttempts,
+		yekbar.ReasonCrash:       deaths >= p.worker.MaxCrashes,
+		yekbar.ReasonPermanent:   it.permanent,
+		yekbar.ReasonConflict:    it.twin != nil,
+		yekbar.ReasonIdentity:    it.kind == "nameless",
+		yekbar.ReasonUndecodable: it.kind == "nameless",
+		yekbar.ReasonBeyond:      p.on["retention"] && time.Since(p.began) > retention,
+		yekbar.ReasonUnknown:     it.is("e"),
+	}
+	if !justified[h.Reason] {
+		p.violate("dead", "%s is dead as %s after %d attempts, and %d processes died with it", it.name, h.Reason, h.Attempts, deaths)
+	}
+	if h.Reason == yekbar.ReasonAttempts {
+		p.checkAttempts(it, h.Attempts, h.Errors)
+	}
+	// Another process may have begun a call after this one had looked.
+	if it.is("e") && it.caller == p && h.Reason != yekbar.ReasonUnknown {
+		if c := must(p.db.FindCalls(background, h.Consumer, []string{it.id}))[it.id]; it.performed > 0 && c.Unclear() > 0 && c.Answer == nil {
+			p.violate("dead", "%s is dead as %s, although its call may have taken effect", it.name, h.Reason)
+		}
+	}
+}
+
+// checkSettled checks what a relay records.
+func (w *world) checkSettled(settled []outbox.Settled) {
+	for _, s := range settled {
+		switch it := w.items[s.Message.ID]; {
+		case it == nil:
+		case s.Sent && it.done == 0:
+			w.violate("early sent", "%s is recorded as sent, but was not published", it.name)
+		case s.Dead && !it.permanent && w.about(it.id).failures+2*w.outages < w.relay.MaxAttempts:
+			w.violate("dead", "%s is dead after %d failures of its own", it.name, w.about(it.id).failures)
+		case s.Dead && !w.relay.HoldDead:
+			it.excused = true
+		}
+	}
+}
+
+// checkCall checks a call that begins.
+func (p *process) checkCall(e *effect.Call) *item {
+	it := p.items[e.ID]
+	switch {
+	case it == nil:
+		p.violate("uncommitted", "%s was called", e.ID)
+		return &item{}
+	case it.callKey == "":
+		it.callKey = e.Key
+		p.checkOrder(it)
+	case it.callKey != e.Key:
+		p.violate("call key", "%s was called with two keys", it.name)
+	}
+	if it.caller, it.unclear = p, it.unclear+1; p.effect.Repeat == 0 && !p.asks && it.unclear > 1+it.permitted {
+		p.violate("repeat", "%s was called again, although a call may have taken effect", it.name)
+	}
+	return it
+}
+
+// checkPerformed checks a call that takes effect. The provider remembers its key for
+// as long as Config.Repeat, and the time for which a request may be late.
+func (w *world) checkPerformed(it *item) {
+	if it.performed++; it.firstPerformed.IsZero() {
+		it.firstPerformed = time.Now()
+	} else if since := time.Since(it.firstPerformed); it.permitted == 0 && (w.effect.Repeat == 0 || since-provider.late > w.effect.Repeat) {
+		w.violate("repeat", "%s took effect again after %v", it.name, since)
+	}
+}
+
+// checkAnswer checks the final answer to an HTTP request.
+func (w *world) checkAnswer(it *item, status int, body string) {
+	w.log("%s gets the answer %d", it.name, status)
+	switch {
+	case status == http.StatusUnprocessableEntity && it.twin != nil && it.twin.done > 0:
+		it.discarded = true
+	case status != http.StatusCreated || it.done != 1 || body != it.answer:
+		w.violate("answer", "%s got %d %q; it took effect %d times, with the answer %q", it.name, status, body, it.done, it.answer)
+	}
+}

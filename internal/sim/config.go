@@ -1,0 +1,125 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+// A seed switches each feature on or off. Runs with few of them get further into each.
+var features = map[string]string{
+	"refuse":   "a call is refused",
+	"lose":     "a request or an answer is lost",
+	"slow":     "a request or an answer takes up to 40 s",
+	"late":     "a request arrives after its sender has given it up",
+	"deadlock": "a transaction loses a deadlock",
+	"kill":     "a process is killed",
+	"freeze":   "a process stands still",
+	"stop":     "a process is asked to stop",
+	"outage":   "a service is down, for one process or for all",
+	"leases":   "the broker takes all deliveries back",
+	"restore":  "the database goes back to a backup",
+
+	"copy":      "a message is published again",
+	"conflict":  "an ID is used for another payload",
+	"nameless":  "a message has no ID, or can't be decoded",
+	"flaky":     "it fails a few times",
+	"permanent": "it fails with a permanent error",
+	"poison":    "it always fails",
+	"panic":     "its handler panics; the ThenFunc of an effect fails",
+	"long":      "its handler takes almost too long",
+	"timeout":   "its handler takes too long",
+	"stuck":     "its handler ignores its context",
+	"killer":    "it kills its process",
+	"cutter":    "its handler breaks the connection to the database",
+	"unfit":     "its table is missing",
+
+	"operator":  "people change held messages during the storm",
+	"selfpause": "the consumer pauses itself, and its release is broken for a while",
+	"retention": "claims are deleted after minutes, and the broker delivers everything again",
+	"outbox":    "handlers add messages, and relays publish them",
+	"ledger":    "a second consumer reads the relay's output",
+	"effects":   "handlers plan calls",
+	"requests":  "clients send HTTP requests with keys",
+}
+
+const (
+	timeout   = 10 * time.Second // of a handler, and of a call
+	retention = 4 * time.Minute  // with the feature of this name
+	patience  = 20 * time.Minute // without faults, something must get done within this time
+)
+
+// A config is what a seed chooses before the run begins.
+type config struct {
+	on        map[string]bool // by feature
+	processes int
+	rate      float64       // the share of calls that meet a fault
+	latency   time.Duration // of the network, at most
+
+	caps     broker.Capabilities
+	consumer yekbar.Config
+	worker   worker.Config
+	relay    outbox.RelayConfig
+	effect   effect.Config
+
+	asks       bool // the provider can be asked about a call
+	routes     bool // the relay has two destinations
+	keepsOrder bool // the relay's publishers do
+}
+
+func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
+
+func newConfig(r *rand.Rand) config {
+	c := config{on: map[string]bool{}, processes: pick(r, 1, 2, 3, 4), rate: pick(r, 0.002, 0.02, 0.1), latency: pick(r, time.Millisecond, 40*time.Millisecond)}
+	share := pick(r, 0.25, 0.5, 0.75, 1)
+	for _, f := range slices.Sorted(maps.Keys(features)) {
+		c.on[f] = r.Float64() < share && !slices.Contains(strings.Split(*without, ","), f)
+	}
+	backoff := yekbar.Backoff{Min: pick(r, 100*time.Millisecond, time.Second), Max: pick(r, 2*time.Second, 20*time.Second)}
+	c.consumer = yekbar.Config{Timeout: timeout, Retry: yekbar.Backoff{Tries: pick(r, 1, 2, 5)}}
+	c.worker = worker.Config{
+		Concurrency: pick(r, 1, 2, 4, 8), Batch: pick(r, 1, 1, 3, 10, worker.Adaptive), Backoff: backoff,
+		Order: pick(r, worker.Unordered, worker.ByKey, worker.ByKey, worker.Strict), MaxAttempts: pick(r, 2, 4, 10), MaxCrashes: 3,
+		ParkAfter: pick(r, time.Millisecond, 5*time.Second), Grace: pick(r, time.Second, 20*time.Second), FailureLimit: -1,
+	}
+	if c.on["selfpause"] {
+		c.worker.FailureLimit = 3
+	}
+	if c.worker.Order == worker.ByKey {
+		c.worker.DeadKeys = pick(r, worker.GoOn, worker.HoldKey)
+	}
+	c.caps = membroker.Typical()
+	c.caps.NackDelay, c.caps.Counts, c.caps.Extendable = pick(r, true, false), pick(r, true, true, false), pick(r, true, true, false)
+	switch {
+	case c.worker.Order == worker.Unordered: // like NATS: the processes share the messages
+		c.caps.Order = pick(r, broker.Total, broker.Unordered)
+	case pick(r, true, false): // the same broker, with one process
+		c.worker.SingleProcess = true
+	default: // like a partition of Kafka: one process at a time gets everything, without leases
+		c.caps.KeyAffinity, c.caps.Lease, c.caps.Extendable, c.caps.NackDelay = true, 0, false, false
+	}
+	c.relay = outbox.RelayConfig{
+		Batch: pick(r, 1, 3, 1000), InFlight: pick(r, 1, 4), Lease: pick(r, 6*time.Second, 30*time.Second), Backoff: backoff,
+		MaxAttempts: pick(r, 3, 20), HoldDead: pick(r, true, false), Keep: pick(r, 0, time.Minute), PollMax: 8 * time.Second,
+	}
+	c.routes, c.keepsOrder, c.asks = pick(r, true, false), pick(r, true, false), pick(r, true, false)
+	c.effect = effect.Config{Timeout: timeout, Repeat: pick(r, 0, 0, 2*time.Minute, effect.Forever), Consumer: c.consumer}
+	return c
+}
+
+func (c *config) describe() string {
+	on := slices.DeleteFunc(slices.Sorted(maps.Keys(c.on)), func(f string) bool { return !c.on[f] })
+	w := c.worker
+	return fmt.Sprintf("features: %s\n%d processes, order %v, dead messages hold keys: %v, concurrency %d, batch %d, %d attempts, key affinity: %v, leases can be extended: %v, calls repeat for %v, the provider can be asked: %v",
+		strings.Join(on, ","), c.processes, w.Order, w.DeadKeys == worker.HoldKey, w.Concurrency, w.Batch, w.MaxAttempts, c.caps.KeyAffinity, c.caps.Extendable, c.effect.Repeat, c.asks)
+}

@@ -1,0 +1,258 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"strings"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/store/memstore"
+)
+
+// A Store has all abilities that the simulation uses.
+type Store interface {
+	yekbar.HoldingStore
+	yekbar.AttemptStore
+	yekbar.OperatorStore
+	yekbar.RepeatStore
+	yekbar.RestoreStore
+	yekbar.RetentionStore
+	yekbar.RegistryStore
+	yekbar.PositionStore
+	yekbar.EffectStore
+	yekbar.EffectOperator
+	outbox.Backend
+	Features() yekbar.Features
+}
+
+// Tables is a database with transactions of type Tx, and with a table for the handlers.
+type Tables[Tx any] struct {
+	Store interface {
+		Store
+		yekbar.Store[Tx]
+	}
+	Insert func(ctx context.Context, tx Tx, name string) error // adds a row
+	Count  func(name string) int                               // counts the committed rows of a name
+	Backup func() *Database
+	Close  func()
+}
+
+// A Database is Tables without their type of transaction.
+type Database struct {
+	Store
+	attempt func(context.Context, []yekbar.Claim, func(context.Context, any, []int) error) ([]yekbar.Claimed, error)
+	bind    func(tx any) (yekbar.Session, error)
+	insert  func(ctx context.Context, tx any, name string) error
+	count   func(name string) int
+	backup  func() *Database
+	close   func()
+}
+
+// Database returns the tables for Run.
+func (t Tables[Tx]) Database() *Database {
+	return &Database{
+		Store: t.Store, count: t.Count, backup: t.Backup, close: t.Close,
+		attempt: func(ctx context.Context, claims []yekbar.Claim, fn func(context.Context, any, []int) error) ([]yekbar.Claimed, error) {
+			return t.Store.Attempt(ctx, claims, func(ctx context.Context, tx Tx, fresh []int) error { return fn(ctx, tx, fresh) })
+		},
+		bind:   func(tx any) (yekbar.Session, error) { return t.Store.Bind(tx.(Tx)) },
+		insert: func(ctx context.Context, tx any, name string) error { return t.Insert(ctx, tx.(Tx), name) },
+	}
+}
+
+// Memory returns an empty database in memory.
+func Memory() *Database { return inMemory(memstore.New()) }
+
+func inMemory(s *memstore.Store) *Database {
+	return Tables[*memstore.Tx]{
+		Store: s,
+		Insert: func(_ context.Context, tx *memstore.Tx, name string) error {
+			rows, _ := tx.Get(name)
+			return tx.Put(name, append(rows, 0))
+		},
+		Count: func(name string) int {
+			rows, _ := s.Get(name)
+			return len(rows)
+		},
+		Backup: func() *Database { return inMemory(s.Backup()) },
+		Close:  func() {},
+	}.Database()
+}
+
+// held returns all parked and dead messages.
+func (db *Database) held() []*yekbar.HeldMessage {
+	return must(collect(db.Held(background, yekbar.HeldFilter{})))
+}
+
+func collect[T any](list iter.Seq2[T, error]) (all []T, _ error) {
+	for v, err := range list {
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, v)
+	}
+	return all, nil
+}
+
+// A store is a database as one process reaches it.
+type store struct {
+	*Database
+	p *process
+}
+
+func (s store) Bind(tx any) (yekbar.Session, error) { return s.bind(tx) }
+
+// Attempt meets faults before BEGIN, before COMMIT and after it.
+func (s store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(context.Context, any, []int) error) ([]yekbar.Claimed, error) {
+	var own any // the transaction, once a handler has it
+	p, ids, began := s.p, []string{}, time.Now()
+	for _, claim := range claims {
+		ids = append(ids, claim.MessageID)
+	}
+	what := strings.Join(ids, " ")
+	claimed, err := call(ctx, p, transactions, "claim "+what, func(ctx context.Context) ([]yekbar.Claimed, error) {
+		claimed, err := s.attempt(ctx, claims, func(ctx context.Context, tx any, fresh []int) error {
+			own = tx
+			if err := fn(ctx, tx, fresh); err != nil {
+				return err
+			}
+			return do(ctx, p, transactions, "commit", func(context.Context) error { return nil })
+		})
+		p.locked(func() {
+			for _, f := range p.onCommit[own] {
+				if err == nil {
+					f()
+				}
+			}
+			delete(p.onCommit, own)
+		})
+		return claimed, err
+	})
+	if own != nil && err != nil {
+		p.locked(func() { p.transactionFailed(ids, err, time.Since(began)) })
+	}
+	return claimed, err
+}
+
+func (s store) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
+	var it *item
+	s.p.locked(func() { it = s.p.itemOf(h) })
+	what := fmt.Sprintf("hold %s %s as %s after %d attempts", it.name, h.State, h.Reason, h.Attempts)
+	return call(ctx, s.p, writes, what, func(ctx context.Context) (bool, error) {
+		held, err := s.Database.Hold(ctx, h)
+		if held && err == nil {
+			s.p.locked(func() { s.p.checkHeld(it, h) })
+		}
+		return held, err
+	})
+}
+
+func (s store) HeldKeys(ctx context.Context, consumer string) ([]string, error) {
+	return call(ctx, s.p, reads, "read-keys", func(ctx context.Context) ([]string, error) { return s.Database.HeldKeys(ctx, consumer) })
+}
+
+func (s store) TakeDue(ctx context.Context, consumer string, limit int, lease time.Duration) ([]*yekbar.HeldMessage, error) {
+	return call(ctx, s.p, writes, "take-parked", func(ctx context.Context) ([]*yekbar.HeldMessage, error) {
+		due, err := s.Database.TakeDue(ctx, consumer, limit, lease)
+		for _, h := range due {
+			s.p.locked(func() { s.p.log("%s: takes %s from the database", s.p.name, s.p.itemOf(h).name) })
+		}
+		return due, err
+	})
+}
+
+func (s store) AddFailure(ctx context.Context, consumer, id, failure string) (yekbar.Attempts, error) {
+	return call(ctx, s.p, writes, "count-failure "+id, func(ctx context.Context) (yekbar.Attempts, error) {
+		a, err := s.Database.AddFailure(ctx, consumer, id, failure)
+		s.p.locked(func() { s.p.checkAttempts(s.p.items[id], a.Failed, a.Errors) })
+		return a, err
+	})
+}
+
+func (s store) Start(ctx context.Context, consumer, id string, within time.Duration) (yekbar.Attempts, error) {
+	p, answered := s.p, false
+	p.locked(func() { p.started[id] = true })
+	a, err := call(ctx, p, writes, "record-start "+id, func(ctx context.Context) (yekbar.Attempts, error) {
+		p.locked(func() {
+			if answered { // it is late: its process can't know that there is a record
+				p.about(id).deaths++
+			}
+		})
+		return s.Database.Start(ctx, consumer, id, within)
+	})
+	p.locked(func() { answered = true })
+	return a, err
+}
+
+func (s store) ClearStart(ctx context.Context, consumer, id string) error {
+	return do(ctx, s.p, writes, "clear-start "+id, func(ctx context.Context) error { return s.Database.ClearStart(ctx, consumer, id) })
+}
+
+func (s store) ClearAttempts(ctx context.Context, consumer, id string) error {
+	return do(ctx, s.p, writes, "clear-attempts "+id, func(ctx context.Context) error { return s.Database.ClearAttempts(ctx, consumer, id) })
+}
+
+func (s store) Claim(ctx context.Context, consumer, id string) (yekbar.Claimed, error) {
+	return call(ctx, s.p, reads, "read-claim", func(ctx context.Context) (yekbar.Claimed, error) { return s.Database.Claim(ctx, consumer, id) })
+}
+
+func (s store) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar.HeldMessage, error] {
+	return func(yield func(*yekbar.HeldMessage, error) bool) {
+		all, err := call(ctx, s.p, reads, "list-held", func(ctx context.Context) ([]*yekbar.HeldMessage, error) { return collect(s.Database.Held(ctx, f)) })
+		if err != nil {
+			yield(nil, err)
+		}
+		for _, h := range all {
+			if !yield(h, nil) {
+				return
+			}
+		}
+	}
+}
+
+func (s store) Paused(ctx context.Context, consumer string) (yekbar.Actor, bool, error) {
+	return call2(ctx, s.p, reads, "read-pause", func(ctx context.Context) (yekbar.Actor, bool, error) { return s.Database.Paused(ctx, consumer) })
+}
+
+func (s store) Register(ctx context.Context, r yekbar.Registration) error {
+	return do(ctx, s.p, writes, "register", func(ctx context.Context) error { return s.Database.Register(ctx, r) })
+}
+
+func (s store) Watermark(ctx context.Context, consumer string, retention time.Duration) (yekbar.Window, error) {
+	return call(ctx, s.p, writes, "watermark", func(ctx context.Context) (yekbar.Window, error) {
+		return s.Database.Watermark(ctx, consumer, retention)
+	})
+}
+
+func (s store) Prune(ctx context.Context, consumer string, limit int) (int, bool, error) {
+	return call2(ctx, s.p, writes, "prune", func(ctx context.Context) (int, bool, error) {
+		n, more, err := s.Database.Prune(ctx, consumer, limit)
+		if n > 0 {
+			s.p.locked(func() { s.p.log("*** %s: deletes %d old claims", s.p.name, n) })
+		}
+		return n, more, err
+	})
+}
+
+func (s store) SavePositions(ctx context.Context, consumer string, positions map[string]string) error {
+	return do(ctx, s.p, writes, "save-positions", func(ctx context.Context) error { return s.Database.SavePositions(ctx, consumer, positions) })
+}
+
+// transactionFailed notes which failures of a transaction rule 10 lets count, after a
+// handler had it. It needs the lock.
+func (w *world) transactionFailed(ids []string, err error, took time.Duration) {
+	for _, id := range ids {
+		e := w.about(id)
+		lost := errors.Is(err, yekbar.ErrUnavailable) && !errors.Is(err, yekbar.ErrCommitUnknown) && !errors.Is(err, yekbar.ErrEnvironment)
+		if lost {
+			e.losses++
+		}
+		if took >= timeout || errors.Is(err, yekbar.ErrTransient) || lost && e.losses > 2 {
+			e.failures++
+		}
+	}
+}

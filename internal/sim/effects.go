@@ -1,0 +1,88 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/effect"
+)
+
+// calls is what the provider knows about an effect.
+type calls struct {
+	callKey            string    // of the first call
+	caller             *process  // of the last call
+	performed          int       // calls that took effect
+	firstPerformed     time.Time // since a person last allowed another call
+	unclear, permitted int       // calls that may have taken effect; further calls that a person has allowed
+}
+
+func (s store) BeginCall(ctx context.Context, consumer, id string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
+	return call2(ctx, s.p, writes, "record-call "+id, func(ctx context.Context) (yekbar.EffectCalls, bool, error) {
+		return s.Database.BeginCall(ctx, consumer, id, repeat)
+	})
+}
+
+func (s store) UndoCalls(ctx context.Context, consumer, id string, calls yekbar.EffectCalls) (bool, error) {
+	return call(ctx, s.p, writes, "undo-calls "+id, func(ctx context.Context) (bool, error) { return s.Database.UndoCalls(ctx, consumer, id, calls) })
+}
+
+func (s store) SetAnswer(ctx context.Context, consumer, id string, answer []byte) error {
+	return do(ctx, s.p, writes, "record-answer "+id, func(ctx context.Context) error { return s.Database.SetAnswer(ctx, consumer, id, answer) })
+}
+
+// charge calls the provider.
+func (p *process) charge(ctx context.Context, e *effect.Call) (_ []byte, err error) {
+	var it *item
+	p.locked(func() { it = p.checkCall(e) })
+	err = do(ctx, p, provider, "call "+e.ID, func(context.Context) (err error) {
+		p.locked(func() {
+			if it.kind != "panic" { // that one fails in charged
+				_, err = p.failure(it)
+			}
+			if err == nil {
+				p.checkPerformed(it)
+			}
+		})
+		return effect.NotDone(err)
+	})
+	p.locked(func() {
+		if effect.IsNotDone(err) {
+			it.unclear--
+		}
+		if err != nil && !errors.Is(err, provider.refused) && (effect.IsNotDone(err) || p.effect.Repeat == effect.Forever) {
+			p.about(it.id).failures++
+		}
+	})
+	return []byte("paid"), err
+}
+
+// ask asks the provider whether a call took effect.
+func (p *process) ask(ctx context.Context, e *effect.Call) ([]byte, bool, error) {
+	answer, done, err := call2(ctx, p, provider, "ask "+e.ID, func(context.Context) (_ []byte, done bool, _ error) {
+		p.locked(func() { done = p.items[e.ID].performed > 0 })
+		return []byte("paid"), done, nil
+	})
+	if err != nil && !errors.Is(err, provider.refused) {
+		p.locked(func() { p.about(e.ID).failures++ })
+	}
+	return answer, done, err
+}
+
+// charged is the change that follows a call.
+func (p *process) charged(ctx context.Context, tx any, e *effect.Call, _ []byte) (err error) {
+	p.locked(func() {
+		it := p.items[e.ID]
+		if it.performed == 0 {
+			p.violate("unperformed", "the change after %s is made, but no call took effect", it.name)
+		}
+		if it.kind == "panic" {
+			if _, err = p.failure(it); err != nil {
+				p.about(it.id).failures++
+			}
+		}
+		p.atCommit(tx, func() { p.checkApplied(it, false) })
+	})
+	return errors.Join(err, p.db.insert(ctx, tx, e.ID))
+}

@@ -1,0 +1,77 @@
+// Command exact prints a value for go's flag -overlay, with which a seed of the simulation
+// repeats exactly. make sim uses it.
+//
+// Go's runtime chooses at random in select, among timers that are due together, and in the
+// order of maps. Backoff.Pause uses the global random source. The overlay makes these
+// choices depend on virtual time alone. It fits Go 1.26, and changes nothing in GOROOT.
+//
+//	exact GOROOT DIRECTORY
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/yekbar-go/yekbar/internal/sim/overlay"
+)
+
+var edits = []overlay.Edit{
+	{File: "rand.go", Old: "\nfunc rand() uint64 {\n", New: `
+func rand() uint64 {
+	if b := getg().bubble; b != nil {
+		return mixBits(uint64(b.now))
+	}
+`},
+	{File: "rand.go", Old: "\tglobalRand.state.Init(*seed)\n", New: "\tclear(seed[:])\n\tglobalRand.state.Init(*seed)\n"},
+	{File: "select.go", Old: "cheaprandn(uint32(norder + 1))", New: "bubbleRand() % uint32(norder+1)"},
+	{File: "time.go", Old: "t.rand = cheaprand()", New: "t.rand = bubbleRand()"},
+	{File: "synctest.go", Old: "type synctestBubble struct {\n", New: `//go:nosplit
+func mixBits(x uint64) uint64 {
+	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
+	x = (x ^ x>>27) * 0x94d049bb133111eb
+	return x ^ x>>31
+}
+
+func bubbleRand() uint32 {
+	b := getg().bubble
+	if b == nil {
+		return cheaprand()
+	}
+	b.draws++
+	return uint32(mixBits(uint64(b.now) + b.draws<<40))
+}
+
+type synctestBubble struct {
+	draws uint64
+`},
+	// No goroutine is interrupted for having run 10 ms.
+	{File: "proc.go", Old: "const forcePreemptNS = 10 * 1000 * 1000", New: "const forcePreemptNS = 3600e9"},
+}
+
+func main() {
+	if err := run(os.Args[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, "exact:", err)
+		os.Exit(1)
+	}
+}
+
+func run(args []string) error {
+	if len(args) != 2 {
+		return errors.New("usage: exact GOROOT DIRECTORY")
+	}
+	dir, err := filepath.Abs(args[1])
+	if err == nil {
+		err = os.MkdirAll(dir, 0o750)
+	}
+	if err != nil {
+		return err
+	}
+	path, err := overlay.Write(dir, filepath.Join(args[0], "src", "runtime"), edits...)
+	if err != nil {
+		return fmt.Errorf("this release of Go has another runtime: %w", err)
+	}
+	_, err = fmt.Fprintln(os.Stdout, path)
+	return err
+}

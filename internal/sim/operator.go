@@ -1,0 +1,134 @@
+package sim
+
+import (
+	"context"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/outbox"
+)
+
+// A change is what a person has decided to do with an item.
+type change struct {
+	action  string
+	it      *item
+	saw     state // what the person saw of a dead item
+	version yekbar.Version
+	do      func(context.Context) error
+}
+
+// operate is a person who looks at what is held, thinks, and changes some of it. In the
+// calm, the person deals only with what is dead.
+func (w *world) operate() {
+	var changes []change
+	var db *Database
+	var paused bool
+	w.locked(func() {
+		if db, paused = w.orders.db, !w.calm() && w.random.IntN(6) == 0; !w.halted {
+			changes = append(w.lookAtRows(db), append(w.lookAtHeld(db), w.lookAtHeld(w.ledger.db)...)...)
+		}
+	})
+	for _, consumer := range []string{"orders", "charges"} {
+		changes = append(changes, change{do: func(ctx context.Context) error { return db.SetPaused(ctx, consumer, paused, person) }})
+	}
+	w.pause(3 * time.Second)
+	for _, c := range changes {
+		w.pause(time.Millisecond)
+		restored := false
+		if w.locked(func() { restored = w.halted || db != w.orders.db }); restored {
+			return
+		}
+		ctx, cancel := context.WithTimeout(yekbar.IfVersion(background, c.version), time.Second)
+		err := c.do(ctx)
+		if cancel(); err == nil && c.it != nil {
+			w.locked(func() { w.changed(c) })
+		}
+	}
+}
+
+// The following methods need the lock.
+
+// decide returns what a person does with a dead or a waiting item, or "".
+func (w *world) decide(dead bool) string {
+	switch {
+	case dead:
+		return pick(w.random, "replay", "replay", "correct", "discard", "")
+	case w.calm():
+		return ""
+	}
+	return pick(w.random, "", "", "", "", "hurry", "discard")
+}
+
+func (w *world) lookAtHeld(db *Database) (changes []change) {
+	for _, h := range db.held() {
+		it, consumer, id := w.itemOf(h), h.Consumer, h.MessageID
+		c := change{action: w.decide(h.State == yekbar.StateDead), it: it, version: h.Version}
+		if h.State == yekbar.StateDead {
+			c.saw = it.state
+		}
+		switch taken := it.done > 0 || it.twin != nil && it.twin.done > 0; {
+		case c.action == "":
+			continue
+		case c.action == "hurry":
+			c.do = func(ctx context.Context) error { return db.MakeDue(ctx, consumer, id, person) }
+		case c.action == "discard" || h.Reason == yekbar.ReasonConflict || taken:
+			c.action, c.do = "discard", func(ctx context.Context) error { return db.Discard(ctx, consumer, id, person) }
+			if !w.calm() && w.random.IntN(3) == 0 {
+				changes = append(changes, c)
+				c = change{action: "restore", it: it, do: func(ctx context.Context) error { return db.Restore(ctx, consumer, id, person) }}
+			}
+		case h.Reason == yekbar.ReasonUnknown && it.performed > 0:
+			c.action, c.do = "settle", func(ctx context.Context) error { return db.EffectDone(ctx, consumer, id, nil, person) }
+		case h.Reason == yekbar.ReasonUnknown:
+			c.action, c.do = "repeat", func(ctx context.Context) error { return db.RepeatEffect(ctx, consumer, id, "", person) }
+		case c.action == "correct" && consumer != "charges" || h.Reason == yekbar.ReasonUndecodable:
+			c.action, c.do = "correct", func(ctx context.Context) error {
+				return db.ReplayAnyway(ctx, consumer, id, []byte(it.name+"+"), person)
+			}
+		default:
+			c.action, c.do = "replay", func(ctx context.Context) error { return db.ReplayAnyway(ctx, consumer, id, nil, person) }
+		}
+		changes = append(changes, c)
+	}
+	return changes
+}
+
+func (w *world) lookAtRows(db *Database) (changes []change) {
+	q := db.OutboxQueue().(outbox.OperatorQueue)
+	for _, r := range must(collect(q.Rows(background, outbox.Filter{}))) {
+		c := change{action: w.decide(r.State == outbox.Dead), it: w.items[string(r.Message.Payload)], version: r.Version()}
+		switch c.action {
+		case "discard":
+			c.do = func(ctx context.Context) error { return q.Discard(ctx, r.Position, person) }
+		case "hurry", "replay":
+			c.do = func(ctx context.Context) error { return q.Retry(ctx, r.Position, person) }
+		default:
+			continue
+		}
+		changes = append(changes, c)
+	}
+	return changes
+}
+
+// changed notes a change that the store has made.
+func (w *world) changed(c change) {
+	it := c.it
+	w.log("a person: %s %s", c.action, it.name)
+	// A message that was replayed, and has died in the same way, is what the person saw.
+	if w.progress = time.Now(); c.saw.deadAs != "" && (it.deadAs == "" || it.corrected != c.saw.corrected) {
+		w.violate("unseen", "a person changed %s, which a colleague had replayed meanwhile", it.name)
+	}
+	switch c.action {
+	case "hurry":
+	case "restore":
+		it.discarded = false
+	case "discard":
+		it.discarded, it.excused = true, true
+	case "repeat":
+		it.permitted, it.firstPerformed = it.permitted+1, time.Time{}
+		fallthrough
+	default: // the person has also removed the cause
+		it.failures, it.deadAs, it.corrected = 0, "", it.corrected || c.action == "correct"
+		it.replayed = true
+	}
+}

@@ -1,0 +1,134 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/outbox"
+)
+
+func (s store) OutboxQueue() outbox.Queue { return queue{s.Database.OutboxQueue(), s.p} }
+
+// A queue is the outbox's table as one process reaches it.
+type queue struct {
+	outbox.Queue
+	p *process
+}
+
+func (q queue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (outbox.Leases, error) {
+	return call(ctx, q.p, writes, "lease-lanes", func(ctx context.Context) (outbox.Leases, error) { return q.Queue.Lease(ctx, relay, release, d) })
+}
+
+func (q queue) Leave(ctx context.Context, relay string) error {
+	return do(ctx, q.p, writes, "leave-lanes", func(ctx context.Context) error { return q.Queue.Leave(ctx, relay) })
+}
+
+func (q queue) Wake(ctx context.Context, lanes []outbox.Lane) (outbox.Woken, error) {
+	return call(ctx, q.p, writes, "wake-rows", func(ctx context.Context) (outbox.Woken, error) { return q.Queue.Wake(ctx, lanes) })
+}
+
+func (q queue) Next(ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {
+	return call(ctx, q.p, reads, "list-rows", func(ctx context.Context) (outbox.Page, error) { return q.Queue.Next(ctx, lanes, after, limit) })
+}
+
+func (q queue) NextOf(ctx context.Context, lane outbox.Lane, key string, after int64, limit int) (outbox.Page, error) {
+	return call(ctx, q.p, reads, "list-key", func(ctx context.Context) (outbox.Page, error) { return q.Queue.NextOf(ctx, lane, key, after, limit) })
+}
+
+func (q queue) LastPosition(ctx context.Context) (int64, error) {
+	return call(ctx, q.p, reads, "last-position", q.Queue.(outbox.BacklogQueue).LastPosition)
+}
+
+func (q queue) NextComplete(ctx context.Context, lanes []outbox.Lane, after, last int64, limit int) (outbox.Page, error) {
+	return call(ctx, q.p, reads, "list-backlog", func(ctx context.Context) (outbox.Page, error) {
+		return q.Queue.(outbox.BacklogQueue).NextComplete(ctx, lanes, after, last, limit)
+	})
+}
+
+func (q queue) Read(ctx context.Context, listed []*outbox.Row) ([]*outbox.Row, error) {
+	return call(ctx, q.p, reads, "read-rows", func(ctx context.Context) ([]*outbox.Row, error) { return q.Queue.Read(ctx, listed) })
+}
+
+func (q queue) Settle(ctx context.Context, settled []outbox.Settled, keep bool) (int, error) {
+	what, request := "settle", make([]outbox.Settled, len(settled)) // a copy, because it may be late
+	for i, s := range settled {
+		what += fmt.Sprintf(" %s (sent %v, dead %v)", s.Message.ID, s.Sent, s.Dead)
+		row := *s.Row
+		request[i], request[i].Row = s, &row
+	}
+	return call(ctx, q.p, writes, what, func(ctx context.Context) (int, error) {
+		q.p.locked(func() { q.p.checkSettled(request) })
+		return q.Queue.Settle(ctx, request, keep)
+	})
+}
+
+// A publisher is a destination of the relay.
+type publisher struct{ p *process }
+
+func (b publisher) KeepsOrder() bool            { return b.p.keepsOrder }
+func (b publisher) MaxSize() int                { return 0 }
+func (b publisher) Close(context.Context) error { return nil }
+
+func (b publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
+	p, ids := b.p, []string{}
+	for _, m := range ms {
+		ids = append(ids, m.ID)
+	}
+	err := do(ctx, p, sends, "publish "+strings.Join(ids, " "), func(context.Context) (err error) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		result, failed := &broker.PublishError{Failed: map[int]error{}}, map[string]error{}
+		for i, m := range ms {
+			if failed[m.OrderingKey] == nil || m.OrderingKey == "" || !p.keepsOrder {
+				failed[m.OrderingKey] = p.arrives(m)
+			}
+			if failed[m.OrderingKey] != nil {
+				result.Failed[i], err = failed[m.OrderingKey], result
+			} else {
+				result.Confirmed = append(result.Confirmed, i)
+			}
+		}
+		return err
+	})
+	p.locked(func() {
+		for _, id := range ids {
+			if err != nil && !p.down("broker") && !p.down("topic") {
+				p.about(id).failures++ // it may be the message that breaks its receiver
+			}
+		}
+	})
+	return err
+}
+
+// arrives is what the destination does with a message. It needs the lock.
+func (p *process) arrives(m *yekbar.Message) error {
+	it := p.items[string(m.Payload)]
+	switch {
+	case it == nil:
+		p.violate("uncommitted", "%s was published", m.Payload)
+		return nil
+	case m.Topic == "b" && p.down("topic"):
+		return broker.ErrOutage
+	}
+	if _, err := p.failure(it); err != nil {
+		p.about(it.id).failures++
+		return err
+	}
+	if it.done++; it.done == 1 {
+		p.checkOrder(it)
+	}
+	if p.on["ledger"] { // it must apply the row once, however often the relay publishes it
+		name := "c" + it.name[1:]
+		if p.items[name] == nil {
+			c := p.newItem("c", "", "flaky", "", "", "")
+			c.name, c.id = name, name
+			p.add(c, "unordered")
+		}
+		p.ledger.send(&yekbar.Message{ID: "c" + m.ID[1:], Topic: "ledger", Payload: []byte(name)})
+	}
+	return nil
+}

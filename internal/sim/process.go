@@ -1,0 +1,221 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+// A process runs every part of Yekbar. It reaches the rest of the world only through call.
+type process struct {
+	*world
+	slot int
+	name string
+
+	ctx    context.Context
+	stop   context.CancelFunc
+	killed chan struct{}
+	parts  []worker.Runner
+
+	db      *Database
+	orders  *source // nil: another process is the only consumer
+	sources []*source
+	box     *outbox.Outbox[any]
+	charges *effect.Effect[any]
+	shop    http.Handler
+
+	// The world's lock guards these.
+	dead    bool
+	thaw    time.Time       // it is frozen until then
+	started map[string]bool // IDs of the messages whose start it may have recorded
+}
+
+// supervise starts a process again whenever it has ended, until end is closed.
+func (w *world) supervise(slot int, end <-chan struct{}) {
+	for n := 1; ; n++ {
+		var p *process
+		needed := false
+		w.locked(func() {
+			if needed = slot < w.slots; needed && !w.halted {
+				p = w.newProcess(slot, fmt.Sprintf("p%d.%d", slot, n))
+				w.live[slot] = p
+			}
+		})
+		if !needed {
+			return
+		}
+		if p != nil {
+			ended := make(chan struct{})
+			go func() { p.run(); close(ended) }()
+			select {
+			case <-ended:
+				w.locked(func() { p.suffer("exit") })
+			case <-p.killed:
+			case <-end:
+				p.stop()
+			}
+		}
+		select {
+		case <-end:
+			return
+		default:
+			w.pause(5 * time.Second)
+		}
+	}
+}
+
+// newProcess needs the lock.
+func (w *world) newProcess(slot int, name string) *process {
+	p := &process{world: w, slot: slot, name: name, killed: make(chan struct{}), db: w.orders.db, started: map[string]bool{}}
+	p.ctx, p.stop = context.WithCancel(background)
+	log := slog.New(slog.DiscardHandler)
+	if *show != "" {
+		log = slog.New(slog.NewTextHandler(p, nil))
+	}
+	s, yc, wc, rc, ec := store{p.db, p}, w.consumer, w.worker, w.relay, w.effect
+	yc.Logger, wc.Logger, rc.Logger, rc.Name = log, log, log, name
+	if w.routes {
+		rc.Routes = []outbox.Route{{Pattern: "b", To: publisher{p}}}
+	}
+	if w.asks {
+		ec.Ask = p.ask
+	}
+	p.box, p.charges = must(outbox.New(s, outbox.Config{})), must(effect.New("charges", s, p.charge, p.charged, ec))
+	p.shop = must(httpkey.New("shop", s, p.serve, httpkey.Config{Caller: httpkey.Anyone, Timeout: timeout, Logger: log}))
+	if slot == 0 || !wc.SingleProcess {
+		yc, wc := yc, wc
+		if w.on["retention"] {
+			yc.Retention, wc.AllowShortRetention = retention, "the simulation wants late duplicates"
+		}
+		p.orders = p.subscribe(w.orders)
+		p.parts = append(p.parts, must(worker.New(p.orders, must(yekbar.NewConsumer("orders", s, p.handle, yc)), wc)))
+	}
+	if wc.Order = worker.ByKey; w.on["effects"] {
+		p.parts = append(p.parts, must(p.charges.Worker(wc)))
+	}
+	if w.on["outbox"] {
+		p.parts = append(p.parts, must(outbox.NewRelay(s, publisher{p}, rc)))
+	}
+	if wc.Order, wc.DeadKeys = worker.Unordered, worker.GoOn; w.on["outbox"] && w.on["ledger"] {
+		p.parts = append(p.parts, must(worker.New(p.subscribe(w.ledger), must(yekbar.NewConsumer("ledger", store{w.ledger.db, p}, p.handle, yc)), wc)))
+	}
+	return p
+}
+
+// Write adds a line of the process's log to the events.
+func (p *process) Write(line []byte) (int, error) {
+	_, text, _ := strings.Cut(strings.TrimSpace(string(line)), " ") // without the time
+	p.locked(func() { p.log("%s logs: %s", p.name, text) })
+	return len(line), nil
+}
+
+func (p *process) run() {
+	var running sync.WaitGroup
+	for _, part := range p.parts {
+		running.Go(func() {
+			if err := part.Run(p.ctx); p.ctx.Err() == nil {
+				p.locked(func() { p.violate("ended", "a part of %s ended by itself: %v", p.name, err) })
+				p.stop()
+			}
+		})
+	}
+	<-p.ctx.Done()
+	running.Wait()
+}
+
+// suffer kills, freezes or stops the process, or notes its exit. It needs the lock.
+func (p *process) suffer(fault string) {
+	if p.dead {
+		return
+	}
+	p.log("*** %s: %s", p.name, fault)
+	switch fault {
+	case "stop":
+		p.stop()
+		return
+	case "kill", "exit": // its goroutines end in their own time, but can reach nothing any more
+		p.dead = true
+		close(p.killed)
+		p.stop()
+	case "freeze":
+		p.thaw = time.Now().Add(p.upTo(100 * time.Second))
+	}
+	for id := range p.started {
+		if p.about(id).deaths++; fault == "freeze" { // its handler exceeds its timeout
+			p.about(id).failures++
+		}
+	}
+	for _, s := range p.sources {
+		s.breakConnection()
+	}
+}
+
+// disturb causes a fault that belongs to no call. It needs the lock.
+func (w *world) disturb() {
+	p, fault := w.live[w.random.IntN(w.slots)], pick(w.random, "kill", "freeze", "stop", "outage", "leases", "selfpause")
+	switch {
+	case !w.on[fault] || p == nil:
+	case fault == "outage":
+		what, everywhere := pick(w.random, "database", "database", "broker", "provider", "topic"), pick(w.random, true, false)
+		d := w.upTo(pick(w.random, 3*time.Second, 70*time.Second))
+		w.log("*** %s: the %s is down for %v; for all processes: %v", p.name, what, d, everywhere)
+		for slot := range w.slots {
+			if everywhere || slot == p.slot {
+				w.downUntil[fmt.Sprint(what, slot)] = time.Now().Add(d)
+			}
+		}
+		w.outages++
+	case fault == "leases":
+		w.log("*** %s: its leases are lost", p.name)
+		for _, s := range p.sources {
+			if s.breakConnection(); !s.caps.KeyAffinity {
+				s.broker.LoseLeases(s.name)
+			}
+		}
+	case fault == "selfpause":
+		d := w.upTo(30 * time.Second)
+		w.log("*** the release is broken for %v", d)
+		w.brokenUntil = time.Now().Add(d)
+	default:
+		p.suffer(fault)
+	}
+}
+
+// down reports an outage of a service. It needs the lock.
+func (p *process) down(what string) bool {
+	return time.Now().Before(p.downUntil[fmt.Sprint(what, p.slot)])
+}
+
+var errKilled = errors.Join(yekbar.ErrUnavailable, broker.ErrClosed)
+
+// wait lets d pass, and the time for which the process is frozen.
+func (p *process) wait(ctx context.Context, d time.Duration) error {
+	for done, dead := ctx.Done(), false; ; done = nil {
+		select {
+		case <-time.After(d):
+		case <-done:
+			sleep(1) // an answer never comes at the instant of its request
+		case <-p.killed:
+			sleep(1)
+		}
+		p.locked(func() { d, dead = time.Until(p.thaw), p.dead })
+		switch {
+		case dead:
+			return errKilled
+		case d <= 0:
+			return ctx.Err()
+		}
+	}
+}

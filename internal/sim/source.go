@@ -1,0 +1,170 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/membroker"
+)
+
+// A subscription is the broker and the database of a consumer. name is also its topic.
+type subscription struct {
+	name   string
+	caps   broker.Capabilities
+	broker *membroker.Broker
+	turn   chan struct{} // with key affinity: full while a process gets the messages
+	db     *Database     // a restore replaces it, under the world's lock
+}
+
+func (w *world) newSubscription(name string, caps broker.Capabilities, db *Database) *subscription {
+	return &subscription{name, caps, membroker.New(membroker.Config{Capabilities: caps, Seed: w.random.Uint64()}), make(chan struct{}, 1), db}
+}
+
+func (s *subscription) positioner() broker.Positioner {
+	return s.broker.Source(s.name).(broker.Positioner)
+}
+
+// A source is a subscription as one process reaches it.
+type source struct {
+	broker.Positioner
+	*subscription
+	p *process
+
+	// The world's lock guards these.
+	connection broker.Source // nil while it waits for its turn
+	receiving  bool
+}
+
+func (p *process) subscribe(to *subscription) *source {
+	s := &source{Positioner: to.positioner(), subscription: to, p: p}
+	p.sources = append(p.sources, s)
+	return s
+}
+
+func (s *source) Capabilities() broker.Capabilities { return s.caps }
+
+func (s *source) Close(context.Context) (err error) {
+	s.p.locked(func() {
+		if s.breakConnection(); s.connection != nil && !s.p.dead {
+			err = s.connection.Close(background)
+		}
+	})
+	return err
+}
+
+// breakConnection gives the turn to another process, which gets all unsettled messages
+// again. A broker with leases notices nothing. It needs the lock.
+func (s *source) breakConnection() {
+	if s.caps.KeyAffinity && s.connection != nil {
+		_ = s.connection.Close(background) // it fails only in an outage of membroker's own
+		s.connection = nil
+		<-s.turn
+	}
+}
+
+func (s *source) Receive(ctx context.Context, limit int) (ds []broker.Delivery, err error) {
+	p := s.p
+	var connection broker.Source
+	p.locked(func() { s.receiving, connection = true, s.connection })
+	defer p.locked(func() { s.receiving = false })
+	if connection == nil {
+		if s.caps.KeyAffinity {
+			select {
+			case s.turn <- struct{}{}:
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+		}
+		connection = s.broker.Source(s.name)
+		p.locked(func() { s.connection = connection })
+	}
+	ds, err = call(context.WithoutCancel(ctx), p, receives, "receive", func(context.Context) ([]broker.Delivery, error) { return connection.Receive(ctx, limit) })
+	p.locked(func() {
+		if err != nil && !errors.Is(err, ctx.Err()) {
+			s.breakConnection()
+			err = broker.ErrOutage
+		}
+		for i, d := range ds {
+			ds[i] = s.delivered(d)
+		}
+	})
+	return ds, err
+}
+
+// A delivery is one that a process has.
+type delivery struct {
+	broker.Delivery
+	broker.Stamped
+	from      *source
+	it        *item
+	givenBack bool // without a delay
+}
+
+func (d *delivery) lost() bool {
+	select {
+	case <-d.Lost():
+		return true
+	default:
+		return false
+	}
+}
+
+// delivered notes a delivery. If the broker lets it overtake an earlier message that the
+// database doesn't know, the worker can't keep that order. It needs the lock.
+func (s *source) delivered(inner broker.Delivery) *delivery {
+	p, name := s.p, string(inner.Raw())
+	if m, err := inner.Message(); err == nil {
+		name = string(m.Payload)
+	}
+	d := &delivery{Delivery: inner, Stamped: inner.(broker.Stamped), from: s, it: p.items[name]}
+	p.log("%s: receives %s", p.name, name)
+	p.deliveries[d.it.id] = append(p.deliveries[d.it.id], d)
+	for a := d.it.before; a != nil; a = a.before {
+		overtaken := !a.held && a.done == 0 && !a.excused
+		for _, other := range p.deliveries[a.id] {
+			overtaken = overtaken && (other.from != s || other.givenBack || other.lost())
+		}
+		if overtaken {
+			p.log("the broker lets %s overtake %s", name, a.name)
+			a.excused = true
+		}
+	}
+	return d
+}
+
+func (d *delivery) send(ctx context.Context, what string, serve func(context.Context) error) error {
+	err := do(ctx, d.from.p, sends, what, serve)
+	if err != nil && !d.lost() {
+		d.from.p.locked(d.from.breakConnection)
+	}
+	return err
+}
+
+func (d *delivery) Ack(ctx context.Context) error {
+	d.from.p.locked(func() { d.from.p.checkDurable(d.it, d.from.db) })
+	return d.send(ctx, "acknowledge "+d.it.name, d.Delivery.Ack)
+}
+
+func (d *delivery) Nack(ctx context.Context, delay time.Duration) error {
+	d.from.p.locked(func() { d.givenBack = delay == 0 })
+	return d.send(ctx, fmt.Sprintf("give-back %s for %v", d.it.name, delay), func(ctx context.Context) error { return d.Delivery.Nack(ctx, delay) })
+}
+
+// Extend takes no time and draws no random number, because the order of its calls
+// depends on addresses in memory.
+func (d *delivery) Extend(ctx context.Context) error {
+	p := d.from.p
+	err := p.wait(ctx, 0)
+	p.locked(func() {
+		if p.down("broker") {
+			err = broker.ErrOutage
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return d.Delivery.Extend(ctx)
+}

@@ -1,0 +1,229 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+// An item is something that must get done once. Its name says what it is:
+//
+//	m1  a message for the consumer "orders"
+//	h2  an HTTP request
+//	r3  a committed row of the outbox
+//	e4  a committed effect
+//	c3  r3 after it was published: a message for the consumer "ledger"
+//
+// Its payload is its name. A person who corrects it adds a "+".
+type item struct {
+	name, id, key string
+	kind          string // the feature that says how it fails; "": it is healthy
+	failures      int    // how often it still fails; below 0: always
+	before, twin  *item  // the previous one of its line; one with the same ID and another payload
+	excused       bool   // later ones need not wait for it
+	outOfLine     bool   // it was dead and its key went on, so it need not wait for earlier ones
+	permanent     bool   // it has failed with a permanent error
+	replayed      bool   // by a person
+	state
+	calls // of an effect
+}
+
+// state is what the database says about an item. A restore takes it back.
+type state struct {
+	done      int    // how often it was applied, or published
+	held      bool   // it was parked or dead at some time
+	deadAs    string // the reason, while it is dead
+	discarded bool
+	corrected bool
+	answer    string // to a request
+}
+
+func (it *item) is(prefix string) bool { return strings.HasPrefix(it.name, prefix) }
+
+// The following methods need the lock.
+
+// newItem returns an item that fails in one of these ways, or is healthy.
+func (w *world) newItem(prefix, key string, kinds ...string) *item {
+	w.serial++
+	it := &item{name: fmt.Sprint(prefix, w.serial), key: key}
+	it.id = it.name
+	if kind := pick(w.random, kinds...); w.on[kind] && w.random.IntN(2) == 0 {
+		it.kind, it.failures = kind, pick(w.random, 1, 1, 3)
+		switch kind {
+		case "permanent", "poison", "killer":
+			it.failures = -1
+		case "cutter", "unfit":
+			it.failures = pick(w.random, 1, 30)
+		}
+	}
+	return it
+}
+
+// add makes an item known. Those of one line and key must be done in order. The line
+// "strict" ignores keys, and "unordered" has no order.
+func (w *world) add(it *item, line string) {
+	if w.items[it.name] = it; line == "strict" {
+		it.before, w.last[line] = w.last[line], it
+	} else if line != "unordered" && it.key != "" {
+		it.before, w.last[line+it.key] = w.last[line+it.key], it
+	}
+	w.log("%s is new, with key %q: %s", it.name, it.key, it.describe())
+}
+
+func (it *item) describe() string {
+	switch {
+	case it.twin != nil:
+		return "it has the ID of " + it.twin.name
+	case it.kind == "":
+		return "it is healthy"
+	}
+	return features[it.kind]
+}
+
+func (w *world) itemOf(h *yekbar.HeldMessage) *item {
+	if len(h.Message.Payload) == 0 {
+		return w.items[string(h.Raw)]
+	}
+	return w.items[strings.TrimSuffix(string(h.Message.Payload), "+")]
+}
+
+// publish sends a message to the consumer "orders".
+func (w *world) publish() {
+	it := w.newItem("m", pick(w.random, "", "k1", "k1", "k1", "k2", "k2", "k3"),
+		"flaky", "flaky", "flaky", "permanent", "poison", "panic", "long", "timeout", "stuck", "killer", "cutter", "unfit", "nameless")
+	old, again := w.last["newest"], pick(w.random, "copy", "copy", "conflict", "", "", "", "", "")
+	// A copy that is published after the claim can outlive it. No retention covers that.
+	if !w.on[again] || old == nil || w.on["retention"] && len(w.deliveries[old.id]) > 0 {
+		again = ""
+	}
+	m := &yekbar.Message{ID: it.id, Topic: "orders", OrderingKey: it.key, Payload: []byte(it.name)}
+	switch {
+	case it.kind == "nameless" && pick(w.random, true, false):
+		it.key = ""
+		w.add(it, w.worker.Order.String())
+		w.orders.broker.PublishRaw("orders", m.Payload)
+		return
+	case it.kind == "nameless":
+		m.ID = ""
+		w.add(it, w.worker.Order.String())
+	case again == "copy":
+		m.ID, m.OrderingKey, m.Payload = old.id, old.key, []byte(old.name)
+	case again == "conflict" && old.twin == nil:
+		m.ID, it.id, it.twin, old.twin, old.excused = old.id, old.id, old, it, true
+		w.add(it, "unordered")
+	default:
+		w.add(it, w.worker.Order.String())
+		w.last["newest"] = it
+	}
+	w.orders.send(m)
+}
+
+func (s *subscription) send(m *yekbar.Message) {
+	must(0, s.broker.Publisher().Publish(background, []*yekbar.Message{m}))
+}
+
+var errFails = errors.New("it fails")
+
+// failure returns how an item behaves this time.
+func (w *world) failure(it *item) (kind string, err error) {
+	switch kind = it.kind; {
+	case it.is("m") && time.Now().Before(w.brokenUntil):
+		kind = pick(w.random, "permanent", "poison")
+	case it.failures == 0:
+		return "", nil
+	case w.on["selfpause"] && w.calm() && time.Since(w.calmSince) > patience/10:
+		return "", nil // a consumer that has paused itself makes nothing dead: somebody corrects the handler
+	default:
+		it.failures--
+	}
+	switch kind {
+	case "permanent":
+		it.permanent = true
+		return kind, yekbar.Permanent(errFails)
+	case "flaky":
+		return kind, pick(w.random, errFails, errFails, yekbar.RetryAfter(errFails, 8*time.Second))
+	case "poison", "panic":
+		return kind, errFails
+	case "cutter":
+		return kind, fmt.Errorf("the connection broke: %w", yekbar.ErrUnavailable)
+	case "unfit":
+		return kind, fmt.Errorf("no such table: %w", yekbar.ErrEnvironment)
+	}
+	return kind, nil
+}
+
+// handle is the handler of messages and requests.
+func (p *process) handle(ctx context.Context, tx any, m *yekbar.Message) (err error) {
+	name, corrected := strings.CutSuffix(string(m.Payload), "+")
+	var it *item
+	var kind string
+	var takes time.Duration
+	var failsEarly bool // before it has used the transaction
+	p.locked(func() {
+		it, takes, failsEarly = p.items[name], p.upTo(pick(p.random, time.Millisecond, time.Millisecond, time.Second/2)), pick(p.random, true, false)
+		if p.about(it.id).failures++; !corrected { // until the handler has ended well
+			kind, err = p.failure(it)
+		}
+		if kind == "killer" {
+			p.suffer("kill")
+		}
+	})
+	own := yekbar.CountsAsAttempt(err)
+	if err == nil || !failsEarly {
+		changeErr := p.change(ctx, tx, it, corrected)
+		own, err = own || yekbar.CountsAsAttempt(changeErr), errors.Join(err, changeErr)
+	}
+	switch kind {
+	case "panic":
+		panic(err)
+	case "long":
+		takes = timeout * 9 / 10
+	case "timeout":
+		takes = 2 * timeout
+	case "stuck":
+		err = errors.Join(err, p.wait(background, 5*timeout))
+	}
+	if err = errors.Join(err, p.wait(ctx, takes)); !own && kind != "stuck" && !errors.Is(context.Cause(ctx), yekbar.ErrTimeout) {
+		p.locked(func() { p.about(it.id).failures-- })
+	}
+	return err
+}
+
+// change inserts the item's row, adds rows to the outbox and plans an effect. The checks
+// learn of it at COMMIT.
+func (p *process) change(ctx context.Context, tx any, it *item, corrected bool) error {
+	var rows []*yekbar.Message
+	var e *item
+	p.locked(func() {
+		p.atCommit(tx, func() { p.checkApplied(it, corrected) })
+		for n := pick(p.random, 1, 2, 5); n > 0 && p.on["outbox"] && !it.is("c"); n-- {
+			r, topic, line := p.newItem("r", it.key, "flaky", "flaky", "permanent", "poison", ""), pick(p.random, "a", "b"), "rows"
+			if rows = append(rows, &yekbar.Message{ID: r.id, Topic: topic, OrderingKey: r.key, Payload: []byte(r.name)}); p.routes {
+				line += topic // two destinations have no common order
+			}
+			p.atCommit(tx, func() { p.add(r, line) })
+		}
+		if p.on["effects"] && !it.is("c") {
+			e = p.newItem("e", it.key, "flaky", "flaky", "permanent", "poison", "panic")
+			p.atCommit(tx, func() { p.add(e, "effects") })
+		}
+	})
+	if it.is("c") {
+		return p.ledger.db.insert(ctx, tx, it.name)
+	}
+	err := p.box.AddOrdered(ctx, tx, rows...)
+	if err == nil && e != nil {
+		err = p.charges.Plan(ctx, tx, &yekbar.Message{ID: e.id, OrderingKey: e.key, Payload: []byte(e.name)})
+	}
+	if err != nil {
+		return err
+	}
+	return p.db.insert(ctx, tx, it.name)
+}
+
+// atCommit has f called when tx has committed. It needs the lock.
+func (w *world) atCommit(tx any, f func()) { w.onCommit[tx] = append(w.onCommit[tx], f) }
