@@ -47,7 +47,9 @@ func (q *outboxQueue) Retry(ctx context.Context, position int64, by yekbar.Actor
 		row.State, row.Attempts, row.Errors, row.Due = outbox.Waiting, 0, nil, time.Time{}
 		switch {
 		case o.keys[row.Message.OrderingKey] != nil:
+			listed := due && !row.held // a relay may have it, and would go on without it
 			o.hold(row, false, q.now())
+			row.held = !listed
 		case !due:
 			row.Due = q.now()
 		}

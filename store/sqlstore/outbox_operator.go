@@ -67,8 +67,7 @@ func (q outboxQueue) page(ctx context.Context, f outbox.Filter, n int) (list []*
 // Retry implements outbox.OperatorQueue.
 func (q outboxQueue) Retry(ctx context.Context, position int64, by yekbar.Actor) error {
 	return q.act(ctx, "outbox-retry", position, by, func(t *transaction, _ *yekbar.AuditEntry, key []byte) error {
-		// A row that is due keeps its state.
-		state, n := "CASE WHEN state = 'waiting' THEN state ELSE 'scheduled' END", 0
+		state, n := "'scheduled'", 0
 		if key != nil {
 			held, err := t.queryOne([]any{&n}, "SELECT 1 FROM "+t.store.table(schema.OutboxKeys)+" WHERE key_hash = ?"+t.store.dialect.forUpdate(), key)
 			if err != nil {
@@ -82,7 +81,8 @@ func (q outboxQueue) Retry(ctx context.Context, position int64, by yekbar.Actor)
 				}
 			}
 		}
-		return t.exec("UPDATE "+t.store.table(schema.OutboxMessages)+" SET state = "+state+", attempts = 0, errors = ?, due_at = "+t.store.dialect.now()+" WHERE position = ?", schema.EncodeErrors(nil), position)
+		// A waiting row keeps its state. A relay may have listed it, and would go on without it.
+		return t.exec("UPDATE "+t.store.table(schema.OutboxMessages)+" SET state = CASE WHEN state = 'waiting' THEN state ELSE "+state+" END, attempts = 0, errors = ?, due_at = "+t.store.dialect.now()+" WHERE position = ?", schema.EncodeErrors(nil), position)
 	})
 }
 

@@ -1,7 +1,6 @@
 package storetest
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -25,6 +24,7 @@ func outboxQueueChecks[Tx any]() []check[Tx] {
 		{name: "outbox: a held key waits for the row that failed", run: outboxHeldFor[Tx]},
 		{name: "outbox: a held key goes on up to its next dead row", run: outboxDeadRows[Tx]},
 		{name: "outbox: a deleted row holds no key", run: outboxGone[Tx]},
+		{name: "outbox: a retry takes no row from a relay", run: outboxRetryListed[Tx], single: true},
 		{name: "outbox: a person retries and discards rows", run: outboxByHand[Tx], single: true},
 		{name: "outbox: a person lists rows", run: outboxListed[Tx]},
 	}
@@ -366,172 +366,4 @@ func outboxHeldFor[Tx any](e *env[Tx]) {
 	e.wantWaiting("a-1")
 	e.settleRows(0, false, sent(refused)...)
 	e.wantWaiting("a-4", "a-5")
-}
-
-func outboxDeadRows[Tx any](e *env[Tx]) {
-	q := e.backend().OutboxQueue().(outbox.OperatorQueue)
-	var ms []*yekbar.Message
-	for n := range 7 {
-		ms = append(ms, letter(fmt.Sprint("a-", n), "a"))
-	}
-	e.mail("m-1", ms...)
-	lanes := e.leased()
-	var rows []*outbox.Row
-	for _, m := range ms {
-		rows = append(rows, e.row(m.ID, lanes))
-	}
-	byHand := func(what string, do func(context.Context, int64, yekbar.Actor) error, n int) {
-		e.Helper()
-		e.done(what, func() error { return do(e.ctx, rows[n].Position, someone) })
-	}
-	e.settleRows(0, false, outbox.Settled{Row: rows[0], Hold: true, Next: time.Hour, Err: "refused"})
-	for _, n := range []int{2, 1, 3, 4} {
-		e.settleRows(0, false, outbox.Settled{Row: rows[n], Dead: true, Hold: true, Err: "too large"})
-	}
-	e.wantWaiting()
-	e.later(2 * time.Hour)
-	lanes = e.leased()
-	e.wantWaiting("a-0") // a dead row after it does not hold it
-	e.settleRows(0, false, sent(rows[0])...)
-	e.wantWaiting()
-	byHand("Retry", q.Retry, 3)
-	byHand("Discard", q.Discard, 2)
-	e.wantWaiting()
-	byHand("Retry", q.Retry, 1)
-	e.wantWaiting("a-1")
-	e.settleRows(0, false, sent(e.row("a-1", lanes))...)
-	e.wantWaiting("a-3")
-	e.settleRows(0, false, sent(rows[3])...)
-	e.wantWaiting()
-	e.later(1000 * time.Hour)
-	e.wantWaiting()
-	// A relay that has lost its lane reports that the last one was sent.
-	e.settleRows(0, true, sent(rows[4])...)
-	e.wantWaiting("a-5", "a-6")
-	if s := e.stats(); s.HeldKeys != 0 || s.Dead != 0 {
-		e.Errorf("%+v, want no held key and nothing dead", s)
-	}
-}
-
-func outboxGone[Tx any](e *env[Tx]) {
-	q := e.backend().OutboxQueue().(outbox.OperatorQueue)
-	e.mail("m-1", letter("a-1", "a"), letter("a-2", "a"), letter("b-1", "b"), letter("b-2", "b"))
-	lanes := e.leased()
-	for _, s := range []outbox.Settled{
-		{Row: e.row("a-1", lanes), Hold: true, Dead: true, Err: "too large"},
-		{Row: e.row("b-1", lanes), Hold: true, Next: 1000 * time.Hour, Err: "refused"},
-	} {
-		e.done("Discard", func() error { return q.Discard(e.ctx, s.Position, someone) })
-		e.settleRows(1, false, s)
-	}
-	e.wantWaiting("a-2", "b-2")
-	if s := e.stats(); s.HeldKeys != 0 {
-		e.Errorf("%+v, want no held key", s)
-	}
-}
-
-func outboxByHand[Tx any](e *env[Tx]) {
-	q, ok := e.backend().OutboxQueue().(outbox.OperatorQueue)
-	if !ok {
-		e.Fatalf("%T is no outbox.OperatorQueue", e.backend().OutboxQueue())
-	}
-	e.mail("m-1", letter("a-1", "a"), letter("a-2", "a"), letter("b-1", "b"), letter("b-2", "b"), letter("c", ""))
-	lanes := e.leased()
-	a, b, c := e.row("a-1", lanes), e.row("b-1", lanes), e.row("c", lanes)
-	e.done("Retry of a waiting row", func() error { return q.Retry(e.ctx, a.Position, someone) })
-	if p := e.page(0, 10); len(p.Rows) != 5 {
-		e.Errorf("after Retry of one of 5 waiting rows %d are listed, want 5: later rows of its key could overtake it", len(p.Rows))
-	}
-	e.settleRows(0, false,
-		outbox.Settled{Row: a, Dead: true, Hold: true, Err: "too large"},
-		outbox.Settled{Row: b, Dead: true, Hold: true, Err: "too large"},
-		outbox.Settled{Row: c, Dead: true, Err: "too large"})
-	e.wantWaiting()
-	for _, by := range []yekbar.Actor{{}, {Name: "someone"}, {Reason: "because"}} {
-		if q.Retry(e.ctx, a.Position, by) == nil || q.Discard(e.ctx, a.Position, by) == nil {
-			e.Errorf("a change by %+v was made", by)
-		}
-	}
-	e.refused("Retry of a row that does not exist", outbox.ErrNoRow, func() error { return q.Retry(e.ctx, c.Position+1000, someone) })
-	seenDead := yekbar.IfVersion(e.ctx, (&outbox.Row{State: outbox.Dead}).Version())
-	e.done("Retry", func() error { return q.Retry(seenDead, a.Position, someone) })
-	e.refused("Discard of a dead row that a colleague has retried", yekbar.ErrChanged, func() error { return q.Discard(seenDead, a.Position, someone) })
-	e.wantWaiting("a-1")
-	if row := e.row("a-1", lanes); row.Attempts != 0 {
-		e.Errorf("a retried row has %d attempts", row.Attempts)
-	}
-	e.done("Discard", func() error { return q.Discard(e.ctx, b.Position, someone) })
-	e.done("Retry", func() error { return q.Retry(e.ctx, c.Position, someone) })
-	e.wantWaiting("a-1", "b-2", "c")
-	e.settleRows(0, false, sent(e.row("a-1", lanes))...)
-	e.wantWaiting("a-2", "b-2", "c")
-	e.refused("Discard of a discarded row", outbox.ErrNoRow, func() error { return q.Discard(e.ctx, b.Position, someone) })
-	if e.features.Operator {
-		e.wantActionsOf("", "outbox-retry a-1", "outbox-retry a-1", "outbox-discard b-1", "outbox-retry c")
-	}
-}
-
-func outboxListed[Tx any](e *env[Tx]) {
-	q := e.backend().OutboxQueue().(outbox.OperatorQueue)
-	e.mail("m-1", letter("a-1", "a"), letter("a-2", "a"), letter("b", "b"), letter("c", ""))
-	other := letter("d", "")
-	other.Topic = "invoices"
-	e.mail("m-2", other)
-	lanes := e.leased()
-	e.settleRows(0, false, outbox.Settled{Row: e.row("a-1", lanes), Hold: true, Next: time.Hour, Err: "refused"})
-	e.settleRows(0, false, outbox.Settled{Row: e.row("b", lanes), Dead: true, Err: "too large"})
-	e.settleRows(0, true, sent(e.row("c", lanes))...)
-	list := func(f outbox.Filter) []string {
-		e.Helper()
-		var ids []string
-		for row, err := range q.Rows(e.ctx, f) {
-			if err != nil {
-				e.Fatalf("Rows(%+v): %v", f, err)
-			}
-			ids = append(ids, row.Message.ID)
-			switch row.Message.ID {
-			case "a-1":
-				if !row.Held || row.State != outbox.Waiting || row.Attempts != 1 || !slices.Equal(row.Errors, []string{"refused"}) || row.Due.IsZero() {
-					e.Errorf("the failed row is %+v", row)
-				}
-			case "a-2":
-				if !row.Held || row.State != outbox.Waiting || row.AddedAt.IsZero() {
-					e.Errorf("the row behind is %+v", row)
-				}
-			case "b":
-				if row.State != outbox.Dead || row.Held {
-					e.Errorf("the dead row is %+v", row)
-				}
-			case "c":
-				if row.State != outbox.Sent || row.SentAt.IsZero() {
-					e.Errorf("the sent row is %+v", row)
-				}
-			}
-		}
-		return ids
-	}
-	after := int64(0)
-	for row, err := range q.Rows(e.ctx, outbox.Filter{Limit: 2}) {
-		if err != nil {
-			e.Fatalf("Rows: %v", err)
-		}
-		after = row.Position
-	}
-	for _, c := range []struct {
-		f    outbox.Filter
-		want []string
-	}{
-		{outbox.Filter{}, []string{"a-1", "a-2", "b", "c", "d"}},
-		{outbox.Filter{Topic: "invoices"}, []string{"d"}},
-		{outbox.Filter{OrderingKey: "a"}, []string{"a-1", "a-2"}},
-		{outbox.Filter{State: outbox.Waiting}, []string{"a-1", "a-2", "d"}},
-		{outbox.Filter{State: outbox.Dead}, []string{"b"}},
-		{outbox.Filter{State: outbox.Sent}, []string{"c"}},
-		{outbox.Filter{Limit: 2}, []string{"a-1", "a-2"}},
-		{outbox.Filter{After: after, Limit: 2}, []string{"b", "c"}},
-	} {
-		if got := list(c.f); !slices.Equal(got, c.want) {
-			e.Errorf("Rows(%+v) gave %q, want %q", c.f, got, c.want)
-		}
-	}
 }

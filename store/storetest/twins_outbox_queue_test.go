@@ -193,6 +193,21 @@ var outboxQueueTwins = []twin{
 				return eachOf(ctx, q, "a", outbox.Dead, func(r *outbox.Row) error { return q.Retry(ctx, r.Position, by) })
 			}
 		})},
+	{"holds a row back that is retried", []string{"outbox: a retry takes no row from a relay"},
+		posts(func(_ *right, p *post) {
+			var held outbox.Settled
+			p.settle = func(q fullQueue, ctx context.Context, ss []outbox.Settled, keep bool) (int, error) {
+				held = ss[0]
+				return q.Settle(ctx, ss, keep)
+			}
+			p.retry = func(q fullQueue, ctx context.Context, position int64, by yekbar.Actor) error {
+				if held.Row != nil && held.Position == position && !held.Dead {
+					_, err := q.Settle(ctx, []outbox.Settled{held}, false)
+					return err
+				}
+				return q.Retry(ctx, position, by)
+			}
+		})},
 	{"holds a key for a row that is gone", []string{"outbox: a deleted row holds no key"},
 		posts(func(_ *right, p *post) {
 			p.settle = func(q fullQueue, ctx context.Context, ss []outbox.Settled, keep bool) (int, error) {
