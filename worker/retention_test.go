@@ -129,3 +129,60 @@ func (s *endlessPruning) Prune(_ context.Context, _ string, limit int) (deleted 
 	s.batches.Add(1)
 	return limit, !s.finishes, nil
 }
+
+// TestAnOldMessageComesAgain delivers a message again whose claim is older than the
+// watermark. It must not take effect twice.
+func TestAnOldMessageComesAgain(t *testing.T) {
+	comesAgain := func(l *lab, before func(*latePruning) error) error {
+		ctx, keep := l.t.Context(), yekbar.Config{Retention: time.Hour}
+		publish(l.t, l.broker, &yekbar.Message{ID: "old", OrderingKey: "A"})
+		err := l.runBriefly(keep, worker.Config{})
+		for i := 0; i < 300 && err == nil; i++ {
+			sleep(time.Minute)
+			_, err = l.store.Watermark(ctx, "inventory", keep.Retention)
+		}
+		store := &latePruning{Store: l.store}
+		consumer, newErr := yekbar.NewConsumer("inventory", store, applyAll, keep)
+		err = errors.Join(err, newErr, before(store), l.broker.Source(topic).(broker.Positioner).Rewind(ctx, map[string]string{topic: "0"}))
+		if err != nil {
+			return err
+		}
+		_, stop := startWorker(l.t, l.broker.Source(topic), consumer, worker.Config{TakesOver: "a test", Order: worker.ByKey, SingleProcess: true})
+		runFor(10 * time.Minute)
+		if store.pruned.Load() == 0 {
+			err = errors.New("no claim was deleted")
+		}
+		return errors.Join(err, stop(), l.appliedOnce("old"))
+	}
+	inLab(t, "its claim is deleted just after it was read", func(l *lab) error {
+		return comesAgain(l, func(*latePruning) error { return nil })
+	})
+	inLab(t, "its claim is gone, and its key waits for a parked message", func(l *lab) error {
+		return comesAgain(l, func(s *latePruning) error {
+			_, err := s.Hold(t.Context(), &yekbar.HeldMessage{
+				Consumer: "inventory", MessageID: "parked", Message: yekbar.Message{ID: "parked", OrderingKey: "A"},
+				State: yekbar.StateParked, Reason: yekbar.ReasonDelayed, Delay: time.Minute, Ordered: true,
+			})
+			return errors.Join(err, s.prune(t.Context()))
+		})
+	})
+}
+
+// latePruning deletes old claims only just after one was read.
+type latePruning struct {
+	*memstore.Store
+	pruned atomic.Int64
+}
+
+func (*latePruning) Prune(context.Context, string, int) (int, bool, error) { return 0, false, nil }
+
+func (s *latePruning) prune(ctx context.Context) error {
+	n, _, err := s.Store.Prune(ctx, "inventory", 100)
+	s.pruned.Add(int64(n))
+	return err
+}
+
+func (s *latePruning) Claim(ctx context.Context, consumer, id string) (yekbar.Claimed, error) {
+	c, err := s.Store.Claim(ctx, consumer, id)
+	return c, errors.Join(err, s.prune(ctx))
+}
