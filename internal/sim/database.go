@@ -178,7 +178,9 @@ func (s store) Start(ctx context.Context, consumer, id string, within time.Durat
 	p.locked(func() { p.started[id] = true })
 	a, err := call(ctx, p, writes, "record-start "+id, func(ctx context.Context) (yekbar.Attempts, error) {
 		p.locked(func() {
-			if answered { // it is late: its process can't know that there is a record
+			// A late record can't be told from a death, because its process doesn't know of it.
+			// Neither can the record of a live process that has another copy of the message.
+			if answered || within == 0 && p.hasCopyElsewhere(id) {
 				p.about(id).deaths++
 			}
 		})

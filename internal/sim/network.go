@@ -34,7 +34,7 @@ func (p *process) chooseFault(to service, operation string) string {
 	if _, ok := p.hot[operation]; !ok {
 		p.hot[operation] = p.random.IntN(8) == 0
 	}
-	if rate := p.random.Float64(); p.calm() || rate > p.rate && (!p.hot[operation] || rate > 0.6) {
+	if rate := p.random.Float64(); p.calm() || p.halted || rate > p.rate && (!p.hot[operation] || rate > 0.6) {
 		return ""
 	}
 	f := pick(p.random, "refuse", "refuse", "lose request", "lose answer", "lose answer", "slow request", "slow answer", "late", "deadlock", "kill", "freeze", "stop")

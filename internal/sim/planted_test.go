@@ -11,7 +11,7 @@ import (
 // A plantedBug is a mistake in the product's code that the simulation must find.
 type plantedBug struct {
 	name  string
-	rules string // the violations that show it, as a regular expression
+	rules string // how the violations that show it begin, as a regular expression
 	file  string
 	right string
 	wrong string
@@ -23,18 +23,18 @@ var plantedBugs = []plantedBug{
 	{"the relay doesn't look for rows that were committed late", "liveness", "outbox/relay_fetch.go", "l.recheck.next(l.front, now)\n\tif !due {", "l.recheck.next(l.front, now)\n\tif !due || true {"},
 	{"a publication that timed out counts as sent", "early sent", "outbox/relay_publish.go",
 		"\t\t\terrs[i] = err\n", "\t\t\tif !errors.Is(err, context.DeadlineExceeded) {\n errs[i] = err\n}\n"},
-	{"a failed row doesn't hold its key", "order", "outbox/relay_publish.go", "Hold: e.sequence != nil}", "Hold: false}"},
+	{"a failed row doesn't hold its key", "order: r", "outbox/relay_publish.go", "Hold: e.sequence != nil}", "Hold: false}"},
 	{"Hold overwrites an applied message", "twice", "store/memstore/hold.go", `want == yekbar.Unclaimed && state == "":`, `want == yekbar.Unclaimed && state == "", state == yekbar.StateApplied:`},
 	{"a message is acknowledged before its handler runs", "early ack", "worker/attempt.go", "\ta.began = time.Now()\n", "\ta.began = time.Now()\nif d := a.tried[0].d; d != nil {\n_ = d.Ack(ctx)\n}\n"},
 	{"an unknown COMMIT counts as done", "early ack", "worker/attempt.go", "case r.Err == nil:", "case r.Err == nil || errors.Is(r.Err, yekbar.ErrCommitUnknown):"},
 	{"an outage counts as an attempt", "attempts", "worker/blame.go", "case unavailable(err) && !lostConnection:", "case unavailable(err) && false:"},
-	{"the held keys are not read again when keys move", "order", "worker/keys.go", "if w.order != ByKey || !slices.ContainsFunc(jobs,", "if true || !slices.ContainsFunc(jobs,"},
-	{"no message is parked behind its key", "order", "worker/keys.go", `return w.order == ByKey && j.key != "" && w.keys.has(j.key)`, "return false"},
+	{"the held keys are not read again when keys move", "order: m", "worker/keys.go", "if w.order != ByKey || !slices.ContainsFunc(jobs,", "if true || !slices.ContainsFunc(jobs,"},
+	{"no message is parked behind its key", "order: m", "worker/keys.go", `return w.order == ByKey && j.key != "" && w.keys.has(j.key)`, "return false"},
 	{"a goroutine is left", "leak", "worker/worker.go", "\tdefer stopExtending()\n", "\tdefer stopExtending()\ngo func() { select {} }()\n"},
 
-	{"a delivery is stored over another one's claim", "early ack|lost|correction|twice", "worker/hold.go", "version := yekbar.Unclaimed", `version := yekbar.Version("")`},
+	{"a delivery is stored over another one's claim", "early ack|lost|correction|twice|unseen|revived", "worker/hold.go", "version := yekbar.Unclaimed", `version := yekbar.Version("")`},
 	{"a person changes what a colleague has replayed", "unseen", "store/memstore/operator.go", "s.checkVersion(k, yekbar.WantedVersion(ctx))", `s.checkVersion(k, "")`},
-	{"a follower is parked before the message in front of it", "order", "worker/queue.go", "return j.before == nil || j.before.next == acknowledge", "return true"},
+	{"a follower is parked before the message in front of it", "order: m", "worker/queue.go", "return j.before == nil || j.before.next == acknowledge", "return true"},
 	{"a stuck handler keeps what its attempt took", "liveness|leak", "worker/stuck.go", "\tdefer a.release()\n", ""},
 	{"a message is applied although its claim may be deleted", "twice", "worker/retention.go", `if !w.mayBeTooOld(j) || j.id() == "" {`, "if true {"},
 	{"a restored database is not noticed", "restore", "worker/positions.go", "if maps.Equal(saved, now) {\n\t\treturn nil", "if maps.Equal(saved, now) || true {\n\t\treturn nil"},
@@ -66,7 +66,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
 			out, _ := exec.CommandContext(t.Context(), "go", "test", "-overlay", b.plant(t), "-vet=off", "-timeout=40m", "-run=^TestSimulation$", ".", "-seeds=20000", "-failures=1").CombinedOutput() // it must fail
-			found := regexp.MustCompile(`seed \d+: (` + b.rules + `):.*`).Find(out)
+			found := regexp.MustCompile(`seed \d+: (` + b.rules + `).*`).Find(out)
 			if t.Logf("%s", found); found == nil {
 				t.Errorf("the simulation reports no violation of %q:\n%.3000s", b.rules, out)
 			}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -71,13 +72,29 @@ func (w *world) checkRefusal(saved map[string]string) {
 	ctx, cancel := context.WithTimeout(background, 10*time.Minute)
 	defer cancel()
 	p := &process{world: w, name: "the first process", stop: func() {}, killed: make(chan struct{}), started: map[string]bool{}}
+	from := refused{p.subscribe(w.orders), missing, cancel}
 	consumer := must(yekbar.NewConsumer("orders", store{w.orders.db, p}, func(context.Context, any, *yekbar.Message) error { return yekbar.ErrUnavailable }, yekbar.Config{}))
-	err := must(worker.New(w.orders.broker.Source("orders"), consumer, worker.Config{Logger: slog.New(slog.DiscardHandler)})).Run(ctx)
+	err := must(worker.New(from, consumer, worker.Config{Logger: slog.New(slog.DiscardHandler)})).Run(ctx)
 	w.locked(func() {
-		if !errors.Is(err, yekbar.ErrBehindBroker) && !p.dead {
+		if !errors.Is(err, yekbar.ErrBehindBroker) {
 			w.violate("restore", "the backup lacks %s, which is acknowledged, but Run returned %v", missing.name, err)
 		}
 	})
+}
+
+// A refused source is one that a worker must not ask for messages.
+type refused struct {
+	*source
+	missing *item
+	stop    func()
+}
+
+func (s refused) Receive(ctx context.Context, _ int) ([]broker.Delivery, error) {
+	s.p.locked(func() {
+		s.p.violate("restore", "the backup lacks %s, which is acknowledged, but a worker asks for messages", s.missing.name)
+	})
+	s.stop()
+	return nil, ctx.Err()
 }
 
 // deliverAgain waits until some claims are deleted. Then the broker delivers all messages

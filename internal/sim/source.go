@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
@@ -101,6 +102,7 @@ type delivery struct {
 	from      *source
 	it        *item
 	givenBack bool // without a delay
+	settled   bool
 }
 
 func (d *delivery) lost() bool {
@@ -135,7 +137,17 @@ func (s *source) delivered(inner broker.Delivery) *delivery {
 	return d
 }
 
+// hasCopyElsewhere reports whether another process has begun a delivery with this ID, and
+// still has it. It needs the lock.
+func (p *process) hasCopyElsewhere(id string) bool {
+	return slices.ContainsFunc(p.deliveries[id], func(d *delivery) bool {
+		other := d.from.p
+		return other != p && !other.dead && other.started[id] && !d.settled && !d.lost()
+	})
+}
+
 func (d *delivery) send(ctx context.Context, what string, serve func(context.Context) error) error {
+	d.from.p.locked(func() { d.settled = true })
 	err := do(ctx, d.from.p, sends, what, serve)
 	if err != nil && !d.lost() {
 		d.from.p.locked(d.from.breakConnection)
