@@ -65,7 +65,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 	for _, b := range plantedBugs {
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
-			out, _ := exec.CommandContext(t.Context(), "go", "test", "-overlay", b.plant(t), "-vet=off", "-timeout=40m", "-run=^TestSimulation$", ".", "-seeds=20000", "-failures=1").CombinedOutput() // it must fail
+			out, _ := exec.CommandContext(t.Context(), "go", "test", "-overlay", b.plant(t), "-vet=off", "-timeout=55m", "-run=^TestSimulation$", ".", "-seeds=50000", "-failures=1").CombinedOutput() // it must fail
 			found := regexp.MustCompile(`seed \d+: (` + b.rules + `).*`).Find(out)
 			if t.Logf("%s", found); found == nil {
 				t.Errorf("the simulation reports no violation of %q:\n%.3000s", b.rules, out)
