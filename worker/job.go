@@ -25,11 +25,11 @@ type job struct {
 	claim    atomic.Pointer[yekbar.Claim] // set by the first call of storedClaim, because it costs a hash
 
 	// The queue and the attempt that has the job use these.
-	next      decision // what becomes of it
-	before    *job     // the previous job of its key in its batch
-	afterLoss bool     // when it came, all jobs in front of it had lost their leases
-	suspect   bool     // it may have killed a process, so nothing runs beside it
-	solo      bool     // it shares no batch: it is parked, or may have made a batch fail
+	next     decision // what becomes of it
+	before   *job     // the previous job of its key in its batch
+	outdated bool     // its whole line had lost its leases when another job came
+	suspect  bool     // it may have killed a process, so nothing runs beside it
+	solo     bool     // it shares no batch: it is parked, or may have made a batch fail
 
 	failures        yekbar.Attempts // its failed attempts, and its last errors
 	claimed         bool            // it could not be stored, because its ID has a claim

@@ -53,7 +53,11 @@ func (q *queue) add(j *job) []*job {
 	if q.lines[j.key] = append(line, j); len(line) == 0 {
 		return q.move(j, nil)
 	}
-	j.afterLoss = firstLive(line) < 0
+	if !slices.ContainsFunc(line, func(j *job) bool { return !j.lost() }) {
+		for _, lost := range line {
+			lost.outdated = true
+		}
+	}
 	q.behind++
 	return nil
 }
@@ -179,28 +183,20 @@ func (q *queue) move(j *job, out []*job) []*job {
 // mayGoOnWithout reports whether the followers of j may stay, although j returns to the
 // broker. That is so in two cases, after its lease is lost:
 //
+//   - The whole line was lost before they came. They have the broker's new order.
 //   - The broker has delivered j again. The new copy takes its place in the line.
-//   - All followers that are not lost came after that. They have the broker's new order.
 func mayGoOnWithout(j *job, followers []*job) bool {
-	if j.next != drop {
-		return false
+	if j.next != drop || j.outdated {
+		return j.outdated
 	}
 	for i, f := range followers {
 		if f.m != nil && j.m != nil && f.m.ID == j.m.ID && f.m.Source == j.m.Source && f.m.Topic == j.m.Topic && bytes.Equal(f.m.Payload, j.m.Payload) {
 			copy(followers[1:], followers[:i])
 			followers[0] = f
-			for _, passed := range followers[1 : i+1] {
-				passed.afterLoss = false
-			}
 			return true
 		}
 	}
-	first := firstLive(followers)
-	return first >= 0 && followers[first].afterLoss
-}
-
-func firstLive(line []*job) int {
-	return slices.IndexFunc(line, func(j *job) bool { return !j.lost() })
+	return false
 }
 
 // idle reports whether nothing is left to do.

@@ -17,7 +17,8 @@ func TestFollowersOfALostMessage(t *testing.T) {
 		{"they return to the broker with it", []string{"2", "lose", "end"}, nil},
 		{"its new copy takes its place", []string{"2", "lose", "1", "end"}, []string{"1", "2"}},
 		{"those that came after the loss have the broker's new order", []string{"lose", "2", "end"}, []string{"2"}},
-		{"its new copy is lost too", []string{"lose", "2", "1", "end", "lose", "end"}, nil},
+		{"its new copy is lost too", []string{"2", "lose", "1", "end", "lose", "end"}, nil},
+		{"a lost follower keeps no place in the new order", []string{"2", "3", "lose all", "2", "end", "1", "3"}, []string{"2", "1", "3"}},
 	} {
 		q, leases := newQueue(false), map[*job]chan struct{}{}
 		deliver := func(id string) {
@@ -38,6 +39,10 @@ func TestFollowersOfALostMessage(t *testing.T) {
 			switch event {
 			case "lose":
 				close(leases[running.jobs[0]])
+			case "lose all":
+				for _, gone := range leases {
+					close(gone)
+				}
 			case "end":
 				q.finish(running)
 				running = next()
