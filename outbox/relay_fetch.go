@@ -245,6 +245,7 @@ func (l *loop) wakeDue(lanes []Lane, now time.Time) bool {
 			l.wakeAt = time.Now().Add(l.poll.pause)
 			if !l.answered("wake", err) {
 				l.startOver() // some may have been released all the same
+				l.lateWakeUntil = time.Now().Add(l.config.Lease)
 			}
 			if len(woken.Rows)+len(woken.Keys) > 0 {
 				l.wakeAt = time.Now() // there may be more

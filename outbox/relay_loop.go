@@ -44,7 +44,8 @@ import (
 //   - Messages of one ordering key go to one destination in the order of their
 //     positions; repeats may follow (TestOrderUnderEverything). A row that was
 //     committed late is read before the next one of its key
-//     (TestOrderOfTransactionsThatWait).
+//     (TestOrderOfTransactionsThatWait). So is a row that was released unnoticed,
+//     by a call that is up to RelayConfig.Lease late (TestWakeArrivesLate).
 //   - One call of Publish at a time has messages of a key, and only one of them
 //     unless the publisher keeps their order (TestOrderUnderEverything).
 //   - Only the relay that leases a lane publishes its rows. It records that a
@@ -90,6 +91,8 @@ type loop struct {
 	poll       poll
 	recheck    recheck
 	wakeAt     time.Time // when to look for rows that have become due
+	// Until then a call of Wake that got no answer may still release rows.
+	lateWakeUntil time.Time
 
 	results   []Settled // to be recorded
 	recording bool

@@ -83,6 +83,11 @@ func (l *loop) finish(s Settled) {
 		return
 	}
 	delete(l.failing, key)
+	if time.Now().Before(l.lateWakeUntil) {
+		// Its key's rows may be released unnoticed. Then the next row of the key must not
+		// rely on their being read.
+		l.left = positions{}
+	}
 	if lane := l.lanes[s.Lane.Number]; lane != nil && !lane.leaving {
 		l.readAgain(key, lane.Lane, 0)
 	}

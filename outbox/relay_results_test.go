@@ -252,3 +252,51 @@ func TestPartialResults(t *testing.T) {
 		})
 	}
 }
+
+// A lateWake is a store whose first Wake gets no answer, and takes effect later.
+type lateWake struct {
+	outbox.Backend
+	outbox.Queue
+	calls   int
+	isTime  func() bool
+	arrived func() // called once
+}
+
+func (q *lateWake) OutboxQueue() outbox.Queue { return q }
+
+func (q *lateWake) Wake(ctx context.Context, lanes []outbox.Lane) (outbox.Woken, error) {
+	if q.calls++; q.calls == 1 {
+		return outbox.Woken{}, yekbar.ErrCommitUnknown
+	}
+	woken, err := q.Queue.Wake(ctx, lanes)
+	if q.arrived != nil && q.isTime() {
+		q.arrived()
+		q.arrived, woken = nil, outbox.Woken{} // the late one has released the rows
+	}
+	return woken, err
+}
+
+// TestWakeArrivesLate releases a key without the relay learning of it. A new row of that key
+// must not pass the released ones.
+func TestWakeArrivesLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, p, refusal := newLab(t), &recorder{}, errors.New("refused")
+		p.answer = func(*yekbar.Message) (err error) {
+			err, refusal = refusal, nil
+			return err
+		}
+		defer l.relayOver(&lateWake{
+			Backend: l.store, Queue: l.store.OutboxQueue(),
+			isTime: func() bool { return len(p.payloads()) > 0 && l.stats().HeldKeys == 0 },
+			arrived: func() {
+				tx := l.begin()
+				l.to(tx, "a", "new")
+				l.commit(tx)
+			},
+		}, p, outbox.RelayConfig{})()
+		pass(time.Second)
+		l.add("a", "a")
+		l.drain(time.Hour)
+		l.want(p.payloads(), "1", "2", "new")
+	})
+}
