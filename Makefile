@@ -70,13 +70,13 @@ test-long: bin/services ## Run all tests, or those of one part (PART=kafka), wit
 
 SEEDS ?= 5000
 FIRST ?= 1
-SIM    = bin/sim/test -test.run 'Simulation$$' -test.timeout 0 -without '$(WITHOUT)' $$exact
+SIM    = bin/sim/test -test.v -test.run 'Simulation$$' -test.timeout 0 -without '$(WITHOUT)' $$exact
 
 # Each core gets a process with its share of the seeds, because a run uses one core.
 sim: ## Run the simulation (SEEDS=50000 FIRST=1 STORE=sqlite WITHOUT=stuck), or repeat one seed (SEED=43 SHOW=m7)
 	@exact=-exact; overlay=$$($(GO) run ./internal/sim/exact "$$($(GO) env GOROOT)" bin/sim) || $(if $(SEED),exit,exact=); \
 	$(GO) test -c -o bin/sim/test -overlay="$$overlay" ./internal/$(if $(filter sqlite,$(STORE)),integration/)sim || exit; \
-	if [ -n "$(SEED)" ]; then $(SIM) -test.v -seed '$(SEED)' -seeds 1 -show '$(SHOW)'; exit; fi; \
+	if [ -n "$(SEED)" ]; then $(SIM) -seed '$(SEED)' -seeds 1 -show '$(SHOW)'; exit; fi; \
 	cores=$$(getconf _NPROCESSORS_ONLN); share=$$(( ($(SEEDS) + cores - 1) / cores )); pids=; status=0; \
 	for first in $$(seq $(FIRST) $$share $$(( $(FIRST) + $(SEEDS) - 1 ))); do $(SIM) -seed $$first -seeds $$share & pids="$$pids $$!"; done; \
 	trap 'kill $$pids' INT TERM; for pid in $$pids; do wait $$pid || status=1; done; exit $$status

@@ -3,7 +3,7 @@
 //
 // Go's runtime chooses at random in select, among timers that are due together, and in the
 // order of maps. Backoff.Pause uses the global random source. The overlay makes these
-// choices depend on virtual time alone. It fits Go 1.26, and changes nothing in GOROOT.
+// choices depend on the run alone. It fits Go 1.26, and changes nothing in GOROOT.
 //
 //	exact GOROOT DIRECTORY
 package main
@@ -18,16 +18,16 @@ import (
 )
 
 var edits = []overlay.Edit{
-	{File: "rand.go", Old: "\nfunc rand() uint64 {\n", New: `
+	{File: "runtime/rand.go", Old: "\nfunc rand() uint64 {\n", New: `
 func rand() uint64 {
 	if b := getg().bubble; b != nil {
 		return mixBits(uint64(b.now))
 	}
 `},
-	{File: "rand.go", Old: "\tglobalRand.state.Init(*seed)\n", New: "\tclear(seed[:])\n\tglobalRand.state.Init(*seed)\n"},
-	{File: "select.go", Old: "cheaprandn(uint32(norder + 1))", New: "bubbleRand() % uint32(norder+1)"},
-	{File: "time.go", Old: "t.rand = cheaprand()", New: "t.rand = bubbleRand()"},
-	{File: "synctest.go", Old: "type synctestBubble struct {\n", New: `//go:nosplit
+	{File: "runtime/rand.go", Old: "\tglobalRand.state.Init(*seed)\n", New: "\tclear(seed[:])\n\tglobalRand.state.Init(*seed)\n"},
+	{File: "runtime/select.go", Old: "cheaprandn(uint32(norder + 1))", New: "bubbleRand() % uint32(norder+1)"},
+	{File: "runtime/time.go", Old: "t.rand = cheaprand()", New: "t.rand = bubbleRand()"},
+	{File: "runtime/synctest.go", Old: "type synctestBubble struct {\n", New: `//go:nosplit
 func mixBits(x uint64) uint64 {
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
@@ -47,7 +47,13 @@ type synctestBubble struct {
 	draws uint64
 `},
 	// No goroutine is interrupted for having run 10 ms.
-	{File: "proc.go", Old: "const forcePreemptNS = 10 * 1000 * 1000", New: "const forcePreemptNS = 3600e9"},
+	{File: "runtime/proc.go", Old: "const forcePreemptNS = 10 * 1000 * 1000", New: "const forcePreemptNS = 3600e9"},
+	// A context cancels its children in the order of their birth, not of their addresses.
+	{File: "context/context.go", Old: "\t\"sync\"\n", New: "\t\"maps\"\n\t\"slices\"\n\t\"sync\"\n"},
+	{File: "context/context.go", Old: "children map[canceler]struct{}", New: "births int\nchildren map[canceler]int"},
+	{File: "context/context.go", Old: "make(map[canceler]struct{})", New: "make(map[canceler]int)"},
+	{File: "context/context.go", Old: "p.children[child] = struct{}{}", New: "p.births++\np.children[child] = p.births"},
+	{File: "context/context.go", Old: "for child := range c.children {", New: "for _, child := range slices.SortedFunc(maps.Keys(c.children), func(a, b canceler) int { return c.children[a] - c.children[b] }) {"},
 }
 
 func main() {
@@ -68,7 +74,7 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
-	path, err := overlay.Write(dir, filepath.Join(args[0], "src", "runtime"), edits...)
+	path, err := overlay.Write(dir, filepath.Join(args[0], "src"), edits...)
 	if err != nil {
 		return fmt.Errorf("this release of Go has another runtime: %w", err)
 	}
