@@ -116,18 +116,20 @@ func (j *job) name() string {
 type jobSet struct {
 	freed chan struct{} // gets a value when a job is removed
 
-	mu   sync.Mutex
-	jobs map[*job]struct{}
+	mu    sync.Mutex
+	jobs  map[*job]int // with the number of its arrival
+	added int
 }
 
 func newJobSet() *jobSet {
-	return &jobSet{freed: make(chan struct{}, 1), jobs: map[*job]struct{}{}}
+	return &jobSet{freed: make(chan struct{}, 1), jobs: map[*job]int{}}
 }
 
 func (s *jobSet) add(j *job) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.jobs[j] = struct{}{}
+	s.added++
+	s.jobs[j] = s.added
 }
 
 func (s *jobSet) remove(j *job) {
@@ -143,10 +145,11 @@ func (s *jobSet) len() int {
 	return len(s.jobs)
 }
 
+// all returns the jobs, the oldest first.
 func (s *jobSet) all() []*job {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(maps.Keys(s.jobs))
+	return slices.SortedFunc(maps.Keys(s.jobs), func(a, b *job) int { return s.jobs[a] - s.jobs[b] })
 }
 
 // signal wakes the goroutine that waits on c, or the next one that does.

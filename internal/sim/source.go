@@ -165,8 +165,7 @@ func (d *delivery) Nack(ctx context.Context, delay time.Duration) error {
 	return d.send(ctx, fmt.Sprintf("give-back %s for %v", d.it.name, delay), func(ctx context.Context) error { return d.Delivery.Nack(ctx, delay) })
 }
 
-// Extend takes no time and draws no random number, because the order of its calls
-// depends on addresses in memory.
+// Extend takes no time, and meets only outages.
 func (d *delivery) Extend(ctx context.Context) error {
 	p := d.from.p
 	err := p.wait(ctx, 0)

@@ -26,7 +26,9 @@ func rand() uint64 {
 `},
 	{File: "runtime/rand.go", Old: "\tglobalRand.state.Init(*seed)\n", New: "\tclear(seed[:])\n\tglobalRand.state.Init(*seed)\n"},
 	{File: "runtime/select.go", Old: "cheaprandn(uint32(norder + 1))", New: "bubbleRand() % uint32(norder+1)"},
-	{File: "runtime/time.go", Old: "t.rand = cheaprand()", New: "t.rand = bubbleRand()"},
+	// A timer draws when it is set. select adds timers in the order of their addresses.
+	{File: "runtime/time.go", Old: "t.rand = cheaprand()", New: ""},
+	{File: "runtime/time.go", Old: "\toldPeriod := t.period\n", New: "if r := bubbleRand(); t.state&timerHeaped == 0 {\nt.rand = r\n}\noldPeriod := t.period\n"},
 	{File: "runtime/synctest.go", Old: "type synctestBubble struct {\n", New: `//go:nosplit
 func mixBits(x uint64) uint64 {
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
@@ -46,8 +48,11 @@ func bubbleRand() uint32 {
 type synctestBubble struct {
 	draws uint64
 `},
-	// No goroutine is interrupted for having run 10 ms.
-	{File: "runtime/proc.go", Old: "const forcePreemptNS = 10 * 1000 * 1000", New: "const forcePreemptNS = 3600e9"},
+	// Real time reorders no goroutines. None loses its processor for running long or for a
+	// system call, and those of the runtime don't push in.
+	{File: "runtime/proc.go", Old: "if retake(now) != 0 {", New: "if false {"},
+	{File: "runtime/proc.go", Old: "if pp.schedtick%61 == 0 &&", New: "if false &&"},
+	{File: "runtime/proc.go", Old: "func runqput(pp *p, gp *g, next bool) {\n", New: "func runqput(pp *p, gp *g, next bool) {\nnext = next && gp.bubble != nil\n"},
 	// A context cancels its children in the order of their birth, not of their addresses.
 	{File: "context/context.go", Old: "\t\"sync\"\n", New: "\t\"maps\"\n\t\"slices\"\n\t\"sync\"\n"},
 	{File: "context/context.go", Old: "children map[canceler]struct{}", New: "births int\nchildren map[canceler]int"},
