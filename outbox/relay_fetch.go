@@ -89,6 +89,9 @@ func (l *loop) scan(lanes []Lane, after int64, then func(Page, error)) {
 		limit = max(limit, d.capacity-d.rows)
 	}
 	backlogEnd := l.backlogEnd
+	if time.Now().Before(l.lateWakeUntil) {
+		backlogEnd = 0 // only Row.Before shows rows that were released between two pages
+	}
 	l.list(func(ctx context.Context) (p Page, err error) {
 		p, backlogEnd, err = l.nextPage(ctx, lanes, after, backlogEnd, limit)
 		return p, err

@@ -45,7 +45,8 @@ import (
 //     positions; repeats may follow (TestOrderUnderEverything). A row that was
 //     committed late is read before the next one of its key
 //     (TestOrderOfTransactionsThatWait). So is a row that was released unnoticed,
-//     by a call that is up to RelayConfig.Lease late (TestWakeArrivesLate).
+//     by a call that is up to RelayConfig.Lease late (TestWakeArrivesLate,
+//     TestAKeyChangesUnnoticed).
 //   - One call of Publish at a time has messages of a key, and only one of them
 //     unless the publisher keeps their order (TestOrderUnderEverything).
 //   - Only the relay that leases a lane publishes its rows. It records that a

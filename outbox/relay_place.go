@@ -115,13 +115,14 @@ func (l *loop) completed(e *entry) {
 	}
 }
 
-// vanished forgets an entry whose row is no longer to be published.
+// vanished forgets an entry whose row is no longer to be published. The row may hold its
+// key now, so the key is read again.
 func (l *loop) vanished(e *entry) {
 	delete(l.entries, e.Position)
 	e.withdraw()
 	if s := e.sequence; s != nil {
-		l.want(s)
-		s.forgetIfDone()
+		l.dropAll(s)
+		l.leaveRest(s, 0)
 	}
 }
 
