@@ -70,8 +70,10 @@ func blame(err error, e evidence) ruling {
 	switch {
 	case errors.As(err, &boundary) && boundary.Escaped:
 		r.counts, r.reason, r.atOnce = false, yekbar.ReasonBoundary, true
-	case errors.As(err, &unclear) && unclear.Retry != callerror.Unlimited:
-		r.reason, r.atOnce = yekbar.ReasonUnknown, unclear.Retry == callerror.Never
+	case errors.As(err, &unclear) && unclear.Retry == callerror.Never:
+		r.counts, r.reason, r.atOnce = false, yekbar.ReasonUnknown, true
+	case unclear != nil && unclear.Retry == callerror.Limited:
+		r.reason = yekbar.ReasonUnknown
 	case unclear != nil, lostConnection && e.lossesBeside < 2:
 		r.counts, r.reason = false, ""
 	case yekbar.IsPermanent(err):

@@ -67,8 +67,8 @@ func TestBlame(t *testing.T) {
 		{"an unclear call may be repeated", unclear(callerror.Unlimited), damning, uncounted},
 		{"it may be repeated for ever", unclear(callerror.Limited), evidence{}, ruling{theMessage, true, yekbar.ReasonUnknown, false, true}},
 		{"every such call fails", unclear(callerror.Limited), broken, spared},
-		{"it must not be repeated", unclear(callerror.Never), evidence{}, ruling{theMessage, true, yekbar.ReasonUnknown, true, true}},
-		{"not even if every call fails", unclear(callerror.Never), broken, ruling{theRelease, true, yekbar.ReasonUnknown, true, true}},
+		{"it must not be repeated", unclear(callerror.Never), evidence{}, ruling{theMessage, false, yekbar.ReasonUnknown, true, true}},
+		{"not even if every call fails", unclear(callerror.Never), broken, ruling{theRelease, false, yekbar.ReasonUnknown, true, true}},
 	} {
 		if got := blame(fmt.Errorf("message m-1: %w", test.err), test.e); got != test.want {
 			t.Errorf("%s: the ruling is %+v, want %+v", test.name, got, test.want)
