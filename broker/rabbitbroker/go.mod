@@ -4,5 +4,5 @@ go 1.25.0
 
 require (
 	github.com/rabbitmq/amqp091-go v1.16.0
-	github.com/yekbar-go/yekbar v0.0.0-20261226105820-eb657ad0db0e
+	github.com/yekbar-go/yekbar v0.0.0-20261226124405-e3e981edd802
 )
