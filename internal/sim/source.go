@@ -37,6 +37,7 @@ type source struct {
 	// The world's lock guards these.
 	connection broker.Source // nil while it waits for its turn
 	receiving  bool
+	received   time.Time // the last delivery
 }
 
 func (p *process) subscribe(to *subscription) *source {
@@ -101,6 +102,7 @@ type delivery struct {
 	broker.Stamped
 	from      *source
 	it        *item
+	at        time.Time
 	givenBack bool // without a delay
 	settled   bool
 }
@@ -121,7 +123,8 @@ func (s *source) delivered(inner broker.Delivery) *delivery {
 	if m, err := inner.Message(); err == nil {
 		name = string(m.Payload)
 	}
-	d := &delivery{Delivery: inner, Stamped: inner.(broker.Stamped), from: s, it: p.items[name]}
+	d := &delivery{Delivery: inner, Stamped: inner.(broker.Stamped), from: s, it: p.items[name], at: time.Now()}
+	s.received = d.at
 	p.log("%s: receives %s", p.name, name)
 	p.deliveries[d.it.id] = append(p.deliveries[d.it.id], d)
 	for a := d.it.before; a != nil; a = a.before {
@@ -161,7 +164,13 @@ func (d *delivery) Ack(ctx context.Context) error {
 }
 
 func (d *delivery) Nack(ctx context.Context, delay time.Duration) error {
-	d.from.p.locked(func() { d.givenBack = delay == 0 })
+	d.from.p.locked(func() {
+		// The worker lets a message go just before it calls Nack. One that the broker has
+		// delivered in this instant may have come in between, and overtakes it.
+		if d.givenBack = delay == 0; d.givenBack && time.Since(d.from.received) == 0 && d.at.Before(d.from.received) {
+			d.it.excused = true
+		}
+	})
 	return d.send(ctx, fmt.Sprintf("give-back %s for %v", d.it.name, delay), func(ctx context.Context) error { return d.Delivery.Nack(ctx, delay) })
 }
 
