@@ -57,9 +57,10 @@ test-servers: bin/services ## Run the short tests on the other databases and bro
 	bin/services run $(COUNT) -- $(TEST) $(or $(PACKAGES),-skip "$(STORES)" $(addprefix ./internal/integration/,sqlbroker sqs) $(SERVERS))
 
 # The race detector needs every dependency compiled a second time. The root module has none. Of the tests with
-# seeds, it runs only the first. The slowest packages come first.
+# seeds, it runs only the first. The slowest packages come first. With more than one processor, timers in virtual
+# time can crash the detector (golang/go#78156); it finds races with one, too.
 test-race: ## Run the short tests of the root module with the race detector (PACKAGES=./worker)
-	$(GO) test -race -skip '/seed_[1-9]' $(SHORT) $(or $(PACKAGES),./worker ./outbox ./...)
+	$(GO) test -race -cpu 1 -skip '/seed_[1-9]' $(SHORT) $(or $(PACKAGES),./worker ./outbox ./...)
 
 # The folders of PART: its package, and the folder of its tests with real servers.
 LONG = $(patsubst %,./%/...,$(wildcard $(PART) internal/$(PART) store/$(PART) broker/$(PART)broker internal/integration/$(PART) $(if $(filter program,$(PART)),cmd/yekbar)))
