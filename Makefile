@@ -56,18 +56,21 @@ endif
 test-servers: bin/services ## Run the short tests on the other databases and brokers (PACKAGES=./internal/integration/kafka)
 	bin/services run $(COUNT) -- $(TEST) $(or $(PACKAGES),-skip "$(STORES)" $(addprefix ./internal/integration/,sqlbroker sqs) $(SERVERS))
 
+# With more than one processor, timers in virtual time can crash the race detector (golang/go#78156). It finds races
+# with one, too.
+RACE = $(GO) test -race -cpu 1
+
 # The race detector needs every dependency compiled a second time. The root module has none. Of the tests with
-# seeds, it runs only the first. The slowest packages come first. With more than one processor, timers in virtual
-# time can crash the detector (golang/go#78156); it finds races with one, too.
+# seeds, it runs only the first. The slowest packages come first.
 test-race: ## Run the short tests of the root module with the race detector (PACKAGES=./worker)
-	$(GO) test -race -cpu 1 -skip '/seed_[1-9]' $(SHORT) $(or $(PACKAGES),./worker ./outbox ./...)
+	$(RACE) -skip '/seed_[1-9]' $(SHORT) $(or $(PACKAGES),./worker ./outbox ./...)
 
 # The folders of PART: its package, and the folder of its tests with real servers.
 LONG = $(patsubst %,./%/...,$(wildcard $(PART) internal/$(PART) store/$(PART) broker/$(PART)broker internal/integration/$(PART) $(if $(filter program,$(PART)),cmd/yekbar)))
 
 test-long: bin/services ## Run all tests, or those of one part (PART=kafka), with the race detector; all of them take hours
 	$(if $(PART),$(if $(LONG),,$(error there is no part $(PART); use the name of a folder in internal/integration, or worker, outbox, webhook)))
-	bin/services run -- $(GO) test -race -parallel $(TEST_PARALLEL) -timeout 60m $(TESTFLAGS) $(if $(PART),$(LONG),work)
+	bin/services run -- $(RACE) -parallel $(TEST_PARALLEL) -timeout 60m $(TESTFLAGS) $(if $(PART),$(LONG),work)
 
 SEEDS ?= 5000
 FIRST ?= 1
