@@ -19,7 +19,7 @@ const (
 	theMessage
 )
 
-// evidence is what the worker knows about a failed attempt, beside its error.
+// evidence has the facts about a failed attempt, beside its error.
 type evidence struct {
 	cancelled     bool // the worker is stopping, or the lease is lost
 	outlastsLease bool // the lease was lost while the broker was available and this message ran alone

@@ -127,8 +127,7 @@ func (w *Worker) clearLeftStarts(ctx context.Context) {
 	w.leftStarts.Range(func(id, _ any) bool { return w.clearStart(ctx, id.(string)) == nil })
 }
 
-// clearAttempts removes what the database has recorded about a message that
-// succeeded.
+// clearAttempts removes the recorded attempts of a message that succeeded.
 func (w *Worker) clearAttempts(ctx context.Context, j *job) {
 	if w.attempts == nil || !j.seenBefore || j.id() == "" {
 		return

@@ -99,7 +99,7 @@ func (a *attempt) failed(j *job, err error) verdict {
 	return w.enforce(ctx, j, r, err, e.losses)
 }
 
-// collectEvidence returns what is known about a failure of a job.
+// collectEvidence returns the facts about a failure of a job.
 func (a *attempt) collectEvidence(j *job, err error) (e evidence) {
 	w, cause, single := a.w, context.Cause(a.ctx), len(a.tried) == 1
 	switch {
@@ -216,7 +216,7 @@ func (w *Worker) retryLater(ctx context.Context, j *job, delay time.Duration) ve
 
 // parkUncounted parks a message that failed because of the database or the release. So
 // the next attempt is that of another message: this one may also be bad in itself. state
-// is what the gate learns.
+// is for the gate.
 func (w *Worker) parkUncounted(ctx context.Context, j *job, delay time.Duration, state dbState) (v verdict) {
 	if w.holding != nil && j.id() != "" && (w.order != Strict || j.parked != nil) {
 		v = w.park(ctx, j, yekbar.ReasonDelayed, delay)

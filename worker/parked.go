@@ -65,7 +65,7 @@ func (p *poller) expect(delay time.Duration) {
 
 // take returns false if the message is in this worker already.
 func (p *poller) take(j *job) (ok bool) {
-	j.taken = j.id() + string(j.parked.ContentVersion())
+	j.taken = j.id() + string(j.parked.ContentVersion()) // a user's store may leave Version empty
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	ok, p.taken[j.taken] = !p.taken[j.taken], true

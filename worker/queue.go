@@ -137,7 +137,7 @@ func (q *queue) retry(j *job) []*job {
 	return q.move(j, nil)
 }
 
-// move does what j.next says with a job that has no key, or is the first of its line. If
+// move carries out j.next for a job that has no key, or is the first of its line. If
 // the job leaves, its followers move up. It appends to out. It needs q.mu.
 func (q *queue) move(j *job, out []*job) []*job {
 	for {

@@ -27,7 +27,7 @@ func (w *Worker) selfPaused() bool { return w.unfit.isPaused() || w.broken.isPau
 
 // databaseUnfit counts a message for which the database doesn't fit the handler. The cause
 // may concern this message alone, such as the missing table of one message type. It
-// returns what the gate learns.
+// returns the database's state, for the gate.
 func (w *Worker) databaseUnfit(j *job, err error) dbState {
 	id, class := "", ""
 	if j.parked == nil { // a parked message was counted before

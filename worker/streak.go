@@ -151,7 +151,7 @@ func (s *failureStreak) failedInLastPause(id string) bool {
 	return s.before[id] && !s.run.paused
 }
 
-// problem returns what Health reports while the consumer has paused itself.
+// problem returns the error for Health while the consumer has paused itself.
 func (s *failureStreak) problem() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -192,7 +192,7 @@ func (c *connectionLosses) add(id string, err error) (all, beside int) {
 	return l.all + 1, l.beside
 }
 
-// problem returns what Health reports if a message loses its connection again, and no
+// problem returns the error for Health if a message loses its connection again, and no
 // other one succeeds.
 func (c *connectionLosses) problem() error {
 	c.mu.Lock()

@@ -15,11 +15,11 @@ import (
 // The checks run at the moment of their event. They need the world's lock. The numbers of
 // rules are those of docs/guarantees.md.
 
-// evidence is what has happened to the items of one ID.
+// evidence counts the faults that have hit the items of one ID.
 type evidence struct {
 	failures int // that rule 10 allows to be counted
 	losses   int // of the connection, while a handler had it
-	deaths   int // of processes that had begun it, and what can't be told from one
+	deaths   int // of processes that had begun it, and events that look like one: see store.Start
 }
 
 func (w *world) about(id string) *evidence {
@@ -30,7 +30,7 @@ func (w *world) about(id string) *evidence {
 }
 
 // checkApplied checks a committed change: it is the only one of its ID, in order, and has
-// the payload that counts.
+// the latest payload.
 func (w *world) checkApplied(it *item, corrected bool) {
 	w.log("%s is applied", it.name)
 	switch it.done++; {
@@ -62,7 +62,7 @@ func (w *world) checkDurable(it *item, db *Database) {
 	}
 }
 
-// checkTables checks at the end that the handlers' table has what the checks were told.
+// checkTables checks at the end that the handlers' table has one row for each commit.
 func (w *world) checkTables() {
 	for _, name := range slices.Sorted(maps.Keys(w.items)) {
 		it, db := w.items[name], w.orders.db
@@ -138,7 +138,7 @@ func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
 	}
 }
 
-// checkSettled checks what a relay records.
+// checkSettled checks the results that a relay records.
 func (w *world) checkSettled(settled []outbox.Settled) {
 	for _, s := range settled {
 		switch it := w.items[s.Message.ID]; {

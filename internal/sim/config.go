@@ -59,7 +59,7 @@ const (
 	patience  = 20 * time.Minute // without faults, something must get done within this time
 )
 
-// A config is what a seed chooses before the run begins.
+// A config has the choices that a seed makes before the run begins.
 type config struct {
 	on        map[string]bool // by feature
 	processes int

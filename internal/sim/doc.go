@@ -3,12 +3,12 @@
 //
 // One seed chooses a configuration, a workload and faults. One to four processes run a
 // worker, a worker of effects, a relay, a consumer of the relay's output, and an HTTP
-// handler with keys. Two operators change what is held. First comes a storm of faults,
+// handler with keys. Two operators change held messages. First comes a storm of faults,
 // then a calm in which everything must get done. The checks run at each commit,
 // acknowledgement, publication and call. Only exported API is used.
 //
 //	seeds.go      runs seeds, and tells the story of one that fails
-//	config.go     what a seed chooses
+//	config.go     the configuration of a seed
 //	world.go      the course of one run
 //	checks.go     the guarantees
 //	workload.go   messages, and the handler
@@ -18,7 +18,7 @@
 //	operator.go   people who replay, correct, discard and restore messages
 //	restore.go    a database that goes back to a backup; a broker that is rewound
 //	process.go    processes, which are killed, frozen and stopped
-//	network.go    what can happen to a call
+//	network.go    the faults of a call
 //	database.go   the database, as a process reaches it
 //	source.go     the broker, as a process reaches it
 //
@@ -33,7 +33,7 @@
 // at least a nanosecond. So the checks have learned of a commit before any other process
 // can act on it. Never hold the world's lock while time passes.
 //
-// # What it doesn't see
+// # Not covered
 //
 //   - PostgreSQL, MariaDB, real adapters, and clocks that differ.
 //   - Workers of earlier releases.

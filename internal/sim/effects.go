@@ -9,7 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 )
 
-// calls is what the provider knows about an effect.
+// calls is the provider's record of an effect.
 type calls struct {
 	callKey            string    // of the first call
 	caller             *process  // of the last call

@@ -47,9 +47,9 @@ func (p *process) chooseFault(to service, operation string) string {
 
 func hitsProcess(fault string) bool { return fault == "kill" || fault == "freeze" || fault == "stop" }
 
-// call is a request over the network, with all that can happen to it. serve is what the
-// service does. what begins with the operation's name. A poll has no more than that, and is
-// an event only if it meets a fault.
+// call is a request over the network, which may meet a fault. serve does the service's work.
+// The parameter what names the operation and its item. A poll has no item, and is an event
+// only if it meets a fault.
 func call[T any](ctx context.Context, p *process, to service, what string, serve func(context.Context) (T, error)) (v T, err error) {
 	var fault string
 	var there, back, long time.Duration

@@ -8,17 +8,17 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
-// A change is what a person has decided to do with an item.
+// A change is a person's decision about an item.
 type change struct {
 	action  string
 	it      *item
-	saw     state // what the person saw of a dead item
+	saw     state // of a dead item, when the person looked
 	version yekbar.Version
 	do      func(context.Context) error
 }
 
-// operate is a person who looks at what is held, thinks, and changes some of it. In the
-// calm, the person deals only with what is dead.
+// operate is a person who lists held items, thinks, and changes some of them. In the
+// calm, the person deals only with dead items.
 func (w *world) operate() {
 	var changes []change
 	var db *Database
@@ -48,7 +48,7 @@ func (w *world) operate() {
 
 // The following methods need the lock.
 
-// decide returns what a person does with a dead or a waiting item, or "".
+// decide returns a person's command for a dead or a waiting item, or "".
 func (w *world) decide(dead bool) string {
 	switch {
 	case dead:
@@ -114,7 +114,7 @@ func (w *world) lookAtRows(db *Database) (changes []change) {
 func (w *world) changed(c change) {
 	it := c.it
 	w.log("a person: %s %s", c.action, it.name)
-	// A message that was replayed, and has died in the same way, is what the person saw.
+	// A message that was replayed, and has died in the same way, counts as unchanged.
 	if w.progress = time.Now(); c.saw.deadAs != "" && (it.deadAs == "" || it.corrected != c.saw.corrected) {
 		w.violate("unseen", "a person changed %s, which a colleague had replayed meanwhile", it.name)
 	}

@@ -104,7 +104,7 @@ func (b publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 	return err
 }
 
-// arrives is what the destination does with a message. It needs the lock.
+// arrives handles a message at the destination. It needs the lock.
 func (p *process) arrives(m *yekbar.Message) error {
 	it := p.items[string(m.Payload)]
 	switch {

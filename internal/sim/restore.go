@@ -11,8 +11,8 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-// restore makes a backup, and later loses the database. A person then does what
-// docs/operating.md says.
+// restore makes a backup, and later loses the database. A person then follows
+// docs/operating.md.
 func (w *world) restore() {
 	var backup *Database
 	states := map[*item]state{}

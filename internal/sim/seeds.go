@@ -80,7 +80,7 @@ func (w *world) runInVirtualTime(t *testing.T, open func() *Database) {
 
 var itemName = regexp.MustCompile(`\b[mrech]\d+\b`)
 
-// story returns what happened, up to the violation, to the processes and to the items that
+// story returns the events, up to the violation, of the processes and of the items that
 // the violation names.
 func (w *world) story() string {
 	names := append(itemName.FindAllString(w.violation, -1), "VIOLATION")

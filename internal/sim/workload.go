@@ -32,7 +32,7 @@ type item struct {
 	calls // of an effect
 }
 
-// state is what the database says about an item. A restore takes it back.
+// state is the database's record of an item. A restore takes it back.
 type state struct {
 	done      int    // how often it was applied, or published
 	held      bool   // it was parked or dead at some time

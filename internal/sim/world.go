@@ -107,7 +107,7 @@ func (w *world) repeat(on bool, n, burst int, d time.Duration, f func()) {
 	})
 }
 
-// finish waits until everything is done. An operator deals with what is dead.
+// finish waits until everything is done. An operator deals with dead items.
 func (w *world) finish() {
 	w.locked(func() { w.progress = time.Now() })
 	for over := false; !over; {

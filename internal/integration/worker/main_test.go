@@ -29,7 +29,7 @@ func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
 
 const consumer = "inventory"
 
-// records is what the tests need of every store, beside transactions.
+// records has the methods of a store that the tests need, beside transactions.
 type records interface {
 	yekbar.HoldingStore
 	yekbar.AttemptStore

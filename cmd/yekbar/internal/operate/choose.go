@@ -41,7 +41,7 @@ type chosen struct {
 	id, reason, lastError string
 	version               yekbar.Version // in which it was read
 	hasKey                bool           // it has an ordering key
-	notes                 []string       // what a person should know about it
+	notes                 []string       // for the person who is asked
 	warning               bool           // the notes are a warning
 }
 
