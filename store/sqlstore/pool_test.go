@@ -3,6 +3,7 @@ package sqlstore
 import (
 	"database/sql"
 	"errors"
+	"runtime"
 	"sync"
 	"testing"
 )
@@ -10,6 +11,8 @@ import (
 // (*sql.Conn).Raw can panic while another goroutine closes the connection.
 // withDriverConn returns an error instead.
 func TestWithDriverConnWhileItCloses(t *testing.T) {
+	// The two goroutines must really run at the same time, also with -cpu 1.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
 	db := sql.OpenDB(&fake{})
 	defer db.Close()
 	for range 10_000 {
