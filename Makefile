@@ -77,7 +77,7 @@ FIRST ?= 1
 SIM    = bin/sim/test -test.v -test.run 'Simulation$$' -test.timeout 0 -without '$(WITHOUT)' $$exact
 
 # Each core gets a process with its share of the seeds, because a run uses one core.
-sim: ## Run the simulation (SEEDS=50000 FIRST=1 STORE=sqlite WITHOUT=stuck), or repeat one seed (SEED=43 SHOW=m7)
+sim: ## Run the simulation (SEEDS=50000 FIRST=1 STORE=sqlite WITHOUT=stuck), or repeat one seed (SEED=43 SHOW=m2)
 	@exact=-exact; overlay=$$($(GO) run ./internal/sim/exact "$$($(GO) env GOROOT)" bin/sim) || $(if $(SEED),exit,exact=); \
 	$(GO) test -c -o bin/sim/test -overlay="$$overlay" ./internal/$(if $(filter sqlite,$(STORE)),integration/)sim || exit; \
 	if [ -n "$(SEED)" ]; then $(SIM) -seed '$(SEED)' -seeds 1 -show '$(SHOW)'; exit; fi; \
