@@ -247,7 +247,8 @@ func TestDemoLeavesOtherTablesAlone(t *testing.T) {
 			t.Fatalf("exit status %d", r.status)
 		}
 	}
-	exec("UPDATE yekbar_demo_marker SET alive_at = unixepoch()")
+	// A running demo renews its mark. This one must stay new while call waits for its turn.
+	exec("UPDATE yekbar_demo_marker SET alive_at = unixepoch('now', '+1 day')")
 	if r := call(t, nil, args...); r.status != 4 || !strings.Contains(r.stderr, "another yekbar demo") {
 		t.Errorf("exit status %d beside another demo", r.status)
 	}
