@@ -31,10 +31,29 @@ type Config struct {
 	// already sends keys of its own, and must go on with them. Each message needs
 	// another key. Default: a UUID made from the effect's name and the message's ID.
 	Key func(m *yekbar.Message) string
+	// OnPlan may change the headers of each message before it is stored, for example to
+	// add those of a trace. It gets a copy, and changes neither the effect's identity nor
+	// its key. Default: the method OnAdd of Consumer.Observer, if it has one, as
+	// otelyekbar's does.
+	OnPlan func(ctx context.Context, m *yekbar.Message)
 	// Consumer configures the transaction of the ThenFunc, and the identity of
 	// planned messages. Consumer.Retention is how long an effect that was performed
-	// is remembered: for that time, planning it again does nothing.
+	// is remembered: for that time, planning it again does nothing. Consumer.Observer
+	// is also told of each DoFunc and each Ask, as the operations "call" and "ask".
 	Consumer yekbar.Config
+}
+
+func (c Config) withDefaults() Config {
+	if c.Timeout == 0 {
+		c.Timeout = 30 * time.Second
+	}
+	type tracer interface {
+		OnAdd(ctx context.Context, m *yekbar.Message)
+	}
+	if t, ok := c.Consumer.Observer.(tracer); ok && c.OnPlan == nil {
+		c.OnPlan = t.OnAdd
+	}
+	return c
 }
 
 // validate reports the problems that yekbar.Config.Validate doesn't know of. The

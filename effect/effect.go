@@ -80,9 +80,7 @@ func findCallStores(s any) (c callStores, ok bool) {
 // use worker.Config.FormerNames. then may be nil. The error is yekbar.ErrUnsupported
 // if the store can't keep effects.
 func New[Tx any](name string, s yekbar.Store[Tx], do DoFunc, then ThenFunc[Tx], c Config) (*Effect[Tx], error) {
-	if c.Timeout == 0 {
-		c.Timeout = 30 * time.Second
-	}
+	c = c.withDefaults()
 	problems := []error{c.validate()}
 	if do == nil {
 		problems = append(problems, errors.New("yekbar/effect: the DoFunc is nil"))
@@ -141,6 +139,11 @@ func (e *Effect[Tx]) Plan(ctx context.Context, tx Tx, m *yekbar.Message) error {
 	key, err := e.newKey(installation, claim.MessageID, m)
 	if err != nil {
 		return e.planError(m, err)
+	}
+	if e.config.OnPlan != nil {
+		changed := planned
+		e.config.OnPlan(ctx, &changed)
+		planned.Header = changed.Header
 	}
 	planned.Header.Set(keyHeader, key)
 	got, err := session.PlanEffect(ctx, &yekbar.HeldMessage{

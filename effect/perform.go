@@ -118,7 +118,7 @@ func (p *performer[Tx]) answer(ctx context.Context, h *yekbar.HeldMessage) (*ans
 			return nil, err
 		}
 	}
-	answer, err := p.call(ctx, c, before, p.effect.do)
+	answer, err := p.call(ctx, "call", c, before, p.effect.do)
 	if err != nil {
 		return nil, p.explain(ctx, h.MessageID, calls, err)
 	}
@@ -144,7 +144,14 @@ func ownRecord(err error) error {
 // call calls fn, which is the DoFunc or asks. The time counts from before, when the
 // record was not written yet: so the call ends within Config.Repeat even if this
 // process was stopped for a while in between.
-func (p *performer[Tx]) call(ctx context.Context, c *Call, before time.Time, fn DoFunc) (answer []byte, err error) {
+func (p *performer[Tx]) call(ctx context.Context, operation string, c *Call, before time.Time, fn DoFunc) (answer []byte, err error) {
+	if observer := p.effect.config.Consumer.Observer; observer != nil {
+		var end func(yekbar.OperationEnd)
+		ctx, end = observer.Observe(ctx, yekbar.Operation{Name: operation, Consumer: p.Name(), Messages: []*yekbar.Message{c.Message}})
+		if end != nil {
+			defer func() { end(yekbar.OperationEnd{Err: err}) }()
+		}
+	}
 	timeout := p.effect.config.Timeout
 	ctx, cancel := context.WithDeadlineCause(ctx, before.Add(timeout), yekbar.ErrTimeout)
 	defer cancel()
@@ -205,7 +212,7 @@ func (p *performer[Tx]) ask(ctx context.Context, c *Call, calls yekbar.EffectCal
 		err := errors.New("the destination is asked when the call has had time to arrive")
 		return nil, false, yekbar.RetryAfter(p.unclear(calls, err, callerror.Unlimited), early)
 	}
-	answer, err = p.call(ctx, c, time.Now(), func(ctx context.Context, c *Call) (answer []byte, err error) {
+	answer, err = p.call(ctx, "ask", c, time.Now(), func(ctx context.Context, c *Call) (answer []byte, err error) {
 		answer, done, err = config.Ask(ctx, c)
 		return answer, err
 	})
