@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
 // Config configures a Consumer. The zero value is ready for use.
@@ -111,6 +113,10 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	c.Logger = plain.Logger(c.Logger)
+	if c.Observer != nil {
+		c.Observer = plainObserver{c.Observer}
 	}
 	return c
 }

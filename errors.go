@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/mark"
+	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
 // Compare errors with these by errors.Is. The error that a function returns
@@ -43,6 +44,9 @@ var (
 	ErrTxDone = errors.New("yekbar: the transaction was used after its end")
 	// ErrSchema: run yekbar migrate.
 	ErrSchema = errors.New("yekbar: Yekbar's tables are missing or have another version")
+	// ErrTooLarge: the database can't store a message or a result of this size. The
+	// error names the limit.
+	ErrTooLarge = errors.New("yekbar: too large for the database")
 	// ErrUnsupported: see [Features].
 	ErrUnsupported = errors.New("yekbar: the store lacks this feature")
 )
@@ -82,9 +86,9 @@ func (e *IdentityError) Error() string {
 	}
 	b.WriteString("message ")
 	if e.Topic != "" {
-		fmt.Fprintf(&b, "of topic %q ", e.Topic)
+		fmt.Fprintf(&b, "of topic %s ", plain.Quote(e.Topic))
 	}
-	fmt.Fprintf(&b, "has no usable ID: %s (Config.ID says where the ID is found)", e.Problem)
+	fmt.Fprintf(&b, "has no usable ID: %s (Config.ID says where the ID is found)", plain.Line(e.Problem))
 	return b.String()
 }
 
@@ -173,7 +177,7 @@ func (e *PanicError) Error() string {
 	if e.Value == nil {
 		return "yekbar: the handler called runtime.Goexit"
 	}
-	return fmt.Sprintf("yekbar: the handler panicked: %v", e.Value)
+	return "yekbar: the handler panicked: " + plain.Cut(fmt.Sprint(e.Value))
 }
 
 // Unwrap returns the panic's value if it is an error.

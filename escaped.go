@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
 // holdTimeout limits the time to turn the claims of one attempt to dead.
@@ -100,7 +102,7 @@ func (c *Consumer[Tx]) declareDead(ctx context.Context, items []*item) error {
 		escapeErr := c.escaped.err(id)
 		_, holdErr := holder.Hold(ctx, &HeldMessage{
 			Consumer: c.name, MessageID: id, State: StateDead, Message: *it.message,
-			Fingerprint: it.claim.Fingerprint, Reason: ReasonBoundary, Errors: []string{escapeErr.Error()}, Attempts: 1,
+			Fingerprint: it.claim.Fingerprint, Reason: ReasonBoundary, Errors: []string{plain.Cut(escapeErr.Error())}, Attempts: 1,
 		})
 		if holdErr != nil {
 			err = fmt.Errorf("%w: can't turn the claim of message %q to dead yet: %v: %w", ErrUnavailable, id, holdErr, escapeErr) //nolint:errorlint // the caller must not try again because Hold's COMMIT is unknown

@@ -1,6 +1,10 @@
 package yekbar
 
-import "context"
+import (
+	"context"
+
+	"github.com/yekbar-go/yekbar/internal/plain"
+)
 
 // An Observer is told when an operation begins and ends, for metrics and
 // traces. All packages of Yekbar use it. It must be safe for concurrent use and
@@ -19,8 +23,26 @@ type Operation struct {
 	Attempt  int // number of this attempt within one call, from 1
 }
 
-// An OperationEnd says how an operation ended.
+// An OperationEnd says how an operation ended. The texts of its errors are cut and
+// escaped as in logs; errors.Is and errors.As find the original errors.
 type OperationEnd struct {
 	Results []BatchResult // of Operation.Messages, index by index
 	Err     error
+}
+
+// A plainObserver cuts and escapes the texts of the errors that its Observer gets.
+type plainObserver struct{ Observer }
+
+func (o plainObserver) Observe(ctx context.Context, op Operation) (context.Context, func(OperationEnd)) {
+	ctx, end := o.Observer.Observe(ctx, op)
+	if end == nil {
+		return ctx, nil
+	}
+	return ctx, func(e OperationEnd) {
+		e.Err = plain.Error(e.Err)
+		for i := range e.Results {
+			e.Results[i].Err = plain.Error(e.Results[i].Err)
+		}
+		end(e)
+	}
 }

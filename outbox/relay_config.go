@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/messageids"
+	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
 // RelayConfig configures a Relay. The zero value is ready for use.
@@ -129,5 +130,6 @@ func (c RelayConfig) withDefaults() RelayConfig {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
+	c.Logger = plain.Logger(c.Logger)
 	return c
 }

@@ -3,11 +3,11 @@ package outbox
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
 // publish gives a destination the messages that are ready. An unavailable topic
@@ -116,7 +116,7 @@ func (l *loop) observe(ctx context.Context, ms []*yekbar.Message) (context.Conte
 	opCtx, end := l.config.Observer.Observe(ctx, yekbar.Operation{Name: "publish", Messages: ms})
 	return opCtx, func(err error) {
 		if end != nil {
-			end(yekbar.OperationEnd{Err: err})
+			end(yekbar.OperationEnd{Err: plain.Error(err)})
 		}
 	}
 }
@@ -218,7 +218,7 @@ func (l *loop) abandon(e *entry) {
 // failed counts a failed attempt of a message. Later messages of its key wait
 // for the next one.
 func (l *loop) failed(e *entry, err error) {
-	s := Settled{Row: e.Row, Err: err.Error(), Hold: e.sequence != nil}
+	s := Settled{Row: e.Row, Err: plain.Cut(err.Error()), Hold: e.sequence != nil}
 	n := e.Attempts + 1
 	log := l.config.Logger.Warn
 	what := "yekbar/outbox: a message was not sent; it is tried again"
@@ -248,5 +248,5 @@ func (l *loop) refuse(e *entry) {
 	}
 	l.config.Logger.Error("yekbar/outbox: a message is dead; see yekbar outbox list, retry and discard", "relay", l.config.Name, "position", e.Position, "id", e.Message.ID, "error", err)
 	e.withdraw()
-	l.notSent(Settled{Row: e.Row, Dead: true, Hold: l.config.HoldDead && e.sequence != nil, Err: fmt.Sprint(err)})
+	l.notSent(Settled{Row: e.Row, Dead: true, Hold: l.config.HoldDead && e.sequence != nil, Err: plain.Cut(err.Error())})
 }

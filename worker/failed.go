@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/mark"
+	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
 const (
@@ -138,7 +139,7 @@ func (w *Worker) noteFailure(ctx context.Context, j *job, failure error, counts 
 		ctx, cancel := recordContext(ctx)
 		defer cancel()
 		j.seenBefore = true
-		switch a, err := w.attempts.AddFailure(ctx, w.p.Name(), j.id(), failure.Error()); {
+		switch a, err := w.attempts.AddFailure(ctx, w.p.Name(), j.id(), plain.Cut(failure.Error())); {
 		case err == nil:
 			now, j.started = a, false
 		case unavailable(err):
@@ -153,7 +154,7 @@ func (w *Worker) noteFailure(ctx context.Context, j *job, failure error, counts 
 
 // appendError adds a failure's text and keeps the last ten.
 func appendError(texts []string, failure error) []string {
-	return append(slices.Clone(texts[max(0, len(texts)-9):]), failure.Error())
+	return append(slices.Clone(texts[max(0, len(texts)-9):]), plain.Cut(failure.Error()))
 }
 
 // enforce makes a failed message dead, or lets it wait for its next attempt. losses is how

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/callerror"
+	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
 // problems are what is wrong at the moment, by topic.
@@ -65,7 +66,7 @@ func (w *Worker) Health() error {
 	}
 	var errs []error
 	for _, topic := range slices.Sorted(maps.Keys(all)) {
-		errs = append(errs, fmt.Errorf("yekbar/worker: consumer %q: %s: %w", w.p.Name(), topic, all[topic]))
+		errs = append(errs, fmt.Errorf("yekbar/worker: consumer %q: %s: %w", w.p.Name(), topic, plain.Error(all[topic])))
 	}
 	return errors.Join(errs...)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
 // setAside stores a message as dead. It is acknowledged only after that is
@@ -32,7 +33,7 @@ func (w *Worker) setAside(ctx context.Context, j *job, reason string, why error,
 	h := w.heldMessage(j, reason, why)
 	h.State, h.Attempts = yekbar.StateDead, a.Failed
 	if h.Errors = a.Errors; len(h.Errors) == 0 {
-		h.Errors = []string{why.Error()}
+		h.Errors = appendError(nil, why)
 	}
 	h.Ordered = w.config.DeadKeys == HoldKey && w.keepsOrder(j)
 	v, held := w.hold(ctx, j, h)
@@ -98,6 +99,7 @@ func (w *Worker) hold(ctx context.Context, j *job, h *yekbar.HeldMessage) (v ver
 func (w *Worker) store(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (held bool, err error) {
 	ctx, cancel := recordContext(ctx)
 	defer cancel()
+	h.Errors = plain.CutAll(h.Errors) // earlier releases stored them whole
 	if h.Ordered {
 		// readKeys may run at the same time. Adding the key before and after
 		// keeps it from missing or forgetting this one.

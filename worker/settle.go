@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
@@ -104,7 +105,7 @@ func (w *Worker) settle(j *job, d decision) {
 		cancel()
 	}
 	if end != nil {
-		end(yekbar.OperationEnd{Err: err})
+		end(yekbar.OperationEnd{Err: plain.Error(err)})
 	}
 
 	acked := d.action == doAcknowledge

@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
@@ -122,7 +123,7 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 		p:           p,
 		config:      c,
 		order:       c.Order,
-		log:         c.Logger.With("consumer", p.Name()),
+		log:         plain.Logger(c.Logger).With("consumer", p.Name()),
 		jobs:        newJobSet(),
 		batchSize:   newBatchSize(c),
 		connections: newConnectionLimit(p.Timeout()),
@@ -244,7 +245,7 @@ func (w *Worker) run(ctx context.Context) error {
 
 	if n := w.counters.abandoned.Load(); n > 0 {
 		err = errors.Join(err, fmt.Errorf("yekbar/worker: consumer %q: %d deliveries could not be settled before the end; the broker delivers them again: %w",
-			w.p.Name(), n, *w.counters.settleError.Load()))
+			w.p.Name(), n, plain.Error(*w.counters.settleError.Load())))
 	}
 	return err
 }

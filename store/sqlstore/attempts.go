@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -21,7 +22,7 @@ func (s *Store) AddFailure(ctx context.Context, consumer, messageID, failure str
 		}
 		a.Failed, a.Running = a.Failed+1, false
 		a.Errors = append(a.Errors, failure)
-		a.Errors = a.Errors[max(0, len(a.Errors)-keptErrors):]
+		a.Errors = plain.CutAll(a.Errors[max(0, len(a.Errors)-keptErrors):]) // earlier releases stored them whole
 		return true, t.setAttempts(consumer, messageID, "failed = ?, errors = ?, started_at = NULL, start_until = NULL", a.Failed, schema.EncodeErrors(a.Errors))
 	})
 	return a, err

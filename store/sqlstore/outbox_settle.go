@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -149,7 +150,7 @@ func (t *transaction) notSentRow(s outbox.Settled, errors string) error {
 	}
 	failed := 0
 	if s.Err != "" {
-		all, failed = append(all, s.Err), 1
+		all, failed = plain.CutAll(append(all, s.Err)), 1 // earlier releases stored them whole
 	}
 	state, due, args := "scheduled", d.later(), []any{d.duration(s.Next)}
 	if hold := s.Hold && s.Message.OrderingKey != ""; hold || s.Dead {
