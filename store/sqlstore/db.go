@@ -15,8 +15,9 @@ import (
 )
 
 // DB returns a *sql.DB whose statements all run in tx. Give it to an ORM, or to code of
-// yours that takes a *sql.DB. It is closed when ctx or the handler's transaction ends.
-// Statements without a context of their own get ctx.
+// yours that takes a *sql.DB. For GORM, use the module gormyekbar instead. The *sql.DB is
+// closed when ctx or the handler's transaction ends. Statements without a context of their
+// own get ctx.
 //
 // Begin sets a savepoint, Commit releases it, and Rollback returns to it. Nothing is
 // committed before tx is. It differs from a pool in these ways:
@@ -27,6 +28,8 @@ import (
 //   - If such a transaction is left open, or its context ends first, the attempt fails.
 //   - A failed statement fails the attempt, unless a Rollback undoes it.
 //   - BeginTx refuses an isolation level above Config.Isolation, and ignores ReadOnly.
+//   - On PostgreSQL, Commit ends SET LOCAL, set_config and tables with ON COMMIT, unless a
+//     function or DO has made them. Locks, notifications and deferred constraints wait for tx.
 //
 // tx may also be a transaction that you have begun. Then call DB once for it, and close
 // the result. Nothing checks that Commit or Rollback was called.
@@ -34,15 +37,16 @@ func DB(ctx context.Context, tx *sql.Tx) *sql.DB {
 	c := &txConnector{ctx: ctx}
 	c.open, c.close = context.WithCancel(ctx)
 	if t := runningTransaction(tx); t != nil {
+		warnOfResolver()
 		isolation := t.isolation
 		if t.store.dialect == SQLite {
 			isolation = sql.LevelSerializable
 		}
-		t.shared.CompareAndSwap(nil, newSharedTx(tx, isolation))
+		t.shared.CompareAndSwap(nil, newSharedTx(tx, t.store.dialect, isolation))
 		c.sharedTx = t.shared.Load()
 		context.AfterFunc(t.alive, c.close)
 	} else {
-		c.sharedTx = newSharedTx(tx, sql.LevelReadCommitted)
+		c.sharedTx = newSharedTx(tx, 0, sql.LevelReadCommitted)
 	}
 	db := sql.OpenDB(c)
 	context.AfterFunc(c.open, func() { db.Close() })
@@ -52,16 +56,21 @@ func DB(ctx context.Context, tx *sql.Tx) *sql.DB {
 // A sharedTx is a transaction that the connections of DB share.
 type sharedTx struct {
 	tx        *sql.Tx
+	dialect   Dialect // 0 if no store has begun tx
 	isolation sql.IsolationLevel
 	// turn is full during a statement, and from Begin to its end. So a Rollback never
 	// undoes the statement of another goroutine.
 	turn    chan struct{}
 	wire    sync.Mutex   // held while tx is in use
 	unended atomic.Int32 // calls of Begin without a successful Commit or Rollback
+	// leak is the context of a handler that has a setting which Commit could not end. Until
+	// it ends, statements are refused. wire protects it.
+	leak        context.Context
+	leakRefused atomic.Bool
 }
 
-func newSharedTx(tx *sql.Tx, isolation sql.IsolationLevel) *sharedTx {
-	return &sharedTx{tx: tx, isolation: isolation, turn: make(chan struct{}, 1)}
+func newSharedTx(tx *sql.Tx, d Dialect, isolation sql.IsolationLevel) *sharedTx {
+	return &sharedTx{tx: tx, dialect: d, isolation: isolation, turn: make(chan struct{}, 1)}
 }
 
 // A txConnector is the connector and the driver of DB.
@@ -102,7 +111,11 @@ func (t *transaction) checkDB(err error) error {
 	if err != nil {
 		return adviseDB(err)
 	}
-	if s := t.shared.Load(); s != nil && s.unended.Load() > 0 {
+	switch s := t.shared.Load(); {
+	case s == nil:
+	case s.leakRefused.Load():
+		return errLeakedSetting
+	case s.unended.Load() > 0:
 		return errors.New("sqlstore: the handler began a transaction on sqlstore.DB and did not end it: call Commit or Rollback before its context ends, and return the error of Commit")
 	}
 	return nil

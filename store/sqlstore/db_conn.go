@@ -9,8 +9,9 @@ import (
 
 // A txConn is a connection of DB. After BeginTx it is also its own driver.Tx.
 type txConn struct {
-	db    *txConnector
-	begun context.Context // that of BeginTx; nil outside a transaction
+	db     *txConnector
+	begun  context.Context // that of BeginTx; nil outside a transaction
+	locals []local         // of that transaction
 }
 
 var (
@@ -40,15 +41,31 @@ func inTurn[T any](ctx context.Context, c *txConn, send func(context.Context) (T
 	return send(ctx)
 }
 
+// runStatement calls send in its turn, with the arguments as the caller gave them.
+func runStatement[T any](ctx context.Context, c *txConn, query string, args []driver.NamedValue, send func(context.Context, []any) (T, error)) (T, error) {
+	values := make([]any, len(args))
+	for i, a := range args {
+		if values[i] = a.Value; a.Name != "" {
+			values[i] = sql.Named(a.Name, a.Value)
+		}
+	}
+	return inTurn(ctx, c, func(ctx context.Context) (result T, err error) {
+		if err := c.noteLocals(ctx, query, values); err != nil {
+			return result, err
+		}
+		return send(ctx, values)
+	})
+}
+
 func (c *txConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	return inTurn(ctx, c, func(ctx context.Context) (driver.Result, error) {
-		return c.db.tx.ExecContext(ctx, query, arguments(args)...)
+	return runStatement(ctx, c, query, args, func(ctx context.Context, args []any) (driver.Result, error) {
+		return c.db.tx.ExecContext(ctx, query, args...)
 	})
 }
 
 func (c *txConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	return inTurn(ctx, c, func(ctx context.Context) (driver.Rows, error) {
-		return readRows(c.db.tx.QueryContext(ctx, query, arguments(args)...))
+	return runStatement(ctx, c, query, args, func(ctx context.Context, args []any) (driver.Rows, error) {
+		return readRows(c.db.tx.QueryContext(ctx, query, args...))
 	})
 }
 
@@ -57,7 +74,7 @@ func (c *txConn) Prepare(query string) (driver.Stmt, error) { return c.PrepareCo
 func (c *txConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
 	return inTurn(ctx, c, func(ctx context.Context) (driver.Stmt, error) {
 		s, err := c.db.tx.PrepareContext(ctx, query)
-		return txStmt{c, s}, err
+		return txStmt{c, s, query}, err
 	})
 }
 
@@ -86,7 +103,10 @@ func (c *txConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, er
 
 func (c *txConn) Commit() error { return c.end("RELEASE ") }
 
-func (c *txConn) Rollback() error { return c.end("ROLLBACK TO ", "RELEASE ") }
+func (c *txConn) Rollback() error {
+	c.locals = nil // ROLLBACK TO ends them
+	return c.end("ROLLBACK TO ", "RELEASE ")
+}
 
 func (c *txConn) end(verbs ...string) error {
 	defer c.leave()
@@ -100,6 +120,9 @@ func (c *txConn) end(verbs ...string) error {
 			return err
 		}
 	}
+	if err := c.endLocals(ctx); err != nil {
+		return fmt.Errorf("sqlstore: Commit on DB: %w", err)
+	}
 	if !interrupted {
 		c.db.unended.Add(-1)
 	}
@@ -107,14 +130,15 @@ func (c *txConn) end(verbs ...string) error {
 }
 
 func (c *txConn) leave() {
-	c.begun = nil
+	c.begun, c.locals = nil, nil
 	<-c.db.turn
 }
 
 // A txStmt is a prepared statement of DB.
 type txStmt struct {
-	conn *txConn
-	stmt *sql.Stmt
+	conn  *txConn
+	stmt  *sql.Stmt
+	query string
 }
 
 func (s txStmt) NumInput() int { return -1 } // the real driver counts
@@ -134,24 +158,13 @@ func (s txStmt) Query(args []driver.Value) (driver.Rows, error) {
 }
 
 func (s txStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
-	return inTurn(ctx, s.conn, func(ctx context.Context) (driver.Result, error) {
-		return s.stmt.ExecContext(ctx, arguments(args)...)
+	return runStatement(ctx, s.conn, s.query, args, func(ctx context.Context, args []any) (driver.Result, error) {
+		return s.stmt.ExecContext(ctx, args...)
 	})
 }
 
 func (s txStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	return inTurn(ctx, s.conn, func(ctx context.Context) (driver.Rows, error) {
-		return readRows(s.stmt.QueryContext(ctx, arguments(args)...))
+	return runStatement(ctx, s.conn, s.query, args, func(ctx context.Context, args []any) (driver.Rows, error) {
+		return readRows(s.stmt.QueryContext(ctx, args...))
 	})
-}
-
-// arguments returns the arguments as the caller gave them.
-func arguments(args []driver.NamedValue) []any {
-	values := make([]any, len(args))
-	for i, a := range args {
-		if values[i] = a.Value; a.Name != "" {
-			values[i] = sql.Named(a.Name, a.Value)
-		}
-	}
-	return values
 }

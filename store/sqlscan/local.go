@@ -1,0 +1,166 @@
+package sqlscan
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/yekbar-go/yekbar/store/schema"
+)
+
+// A Local is a setting or a temporary table of PostgreSQL that COMMIT ends. The zero value
+// is a setting whose name the server computes.
+type Local struct {
+	Setting string // its name, for current_setting
+	Table   string // its name in SQL, in the schema pg_temp
+	Drop    bool   // COMMIT drops the table; else it deletes the rows
+}
+
+// Locals returns what a text for PostgreSQL sets or creates until COMMIT, in its order. It
+// doesn't look into functions or DO. args are the values of $1, $2 and so on.
+func Locals(sql string, args []any) (locals []Local) {
+	if lower := strings.ToLower(sql); !strings.Contains(lower, "local") && !strings.Contains(lower, "set_config") && !strings.Contains(lower, "commit") {
+		return nil
+	}
+	for _, ts := range allTokens(sql) {
+		if rest, ok := ts.cut("set", "local"); ok {
+			locals = append(locals, rest.settings()...)
+		} else if l, ok := ts.table(); ok {
+			locals = append(locals, l)
+		}
+		for i := range ts {
+			if rest, ok := ts[i:].cut("set_config", "("); ok {
+				locals = append(locals, rest.setConfig(args)...)
+			}
+		}
+	}
+	return locals
+}
+
+type tokenList []token
+
+// allTokens returns the tokens of each statement. Words are in lower case.
+func allTokens(sql string) []tokenList {
+	statements := []tokenList{nil}
+	for s := (&scanner{d: schema.PostgreSQL, sql: sql, start: -1}); s.pos < len(sql); s.tokens = s.tokens[:0] {
+		if s.next(); len(s.out) == len(statements) {
+			statements = append(statements, nil)
+		}
+		for _, t := range s.tokens {
+			if t.kind == wordToken {
+				t.text = strings.ToLower(t.text)
+			}
+			statements[len(s.out)] = append(statements[len(s.out)], t)
+		}
+	}
+	return statements
+}
+
+// cut removes words and signs from the beginning, if all of them are there.
+func (ts tokenList) cut(texts ...string) (rest tokenList, ok bool) {
+	for i, text := range texts {
+		if i >= len(ts) || ts[i].text != text || ts[i].kind == stringToken {
+			return ts, false
+		}
+	}
+	return ts[len(texts):], true
+}
+
+// name returns the parts of a name with dots, at the beginning.
+func (ts tokenList) name() (parts []string) {
+	for more := true; more && len(ts) > 0; ts, more = ts[1:].cut(".") {
+		parts = append(parts, ts[0].text)
+	}
+	return parts
+}
+
+// settings reads what follows SET LOCAL.
+func (ts tokenList) settings() []Local {
+	name := strings.Join(ts.name(), ".")
+	switch name {
+	case "", "transaction": // RELEASE ends READ ONLY, and a savepoint can't change the other modes
+		return nil
+	case "session": // SESSION AUTHORIZATION also changes the role
+		return []Local{{Setting: "role"}, {Setting: "session_authorization"}}
+	}
+	return []Local{{Setting: cmp.Or(settingOfKeyword[name], name)}}
+}
+
+var settingOfKeyword = map[string]string{"time": "timezone", "schema": "search_path", "names": "client_encoding", "xml": "xmloption"}
+
+// setConfig reads what follows "set_config(".
+func (ts tokenList) setConfig(args []any) []Local {
+	arguments := ts.arguments()
+	if len(arguments) != 3 {
+		return nil
+	}
+	switch local := arguments[2].value(args).(type) {
+	case bool:
+		if !local {
+			return nil
+		}
+	case string:
+		if slices.Contains([]string{"f", "false", "n", "no", "off", "0"}, strings.ToLower(local)) {
+			return nil
+		}
+	}
+	name, _ := arguments[0].value(args).(string)
+	return []Local{{Setting: name}}
+}
+
+// arguments splits the arguments of a call, up to its closing parenthesis.
+func (ts tokenList) arguments() (arguments []tokenList) {
+	depth, start := 0, 0
+	for i, t := range ts {
+		switch {
+		case t.kind != otherToken:
+		case depth == 0 && t.text == ")":
+			return append(arguments, ts[start:i])
+		case depth == 0 && t.text == ",":
+			arguments, start = append(arguments, ts[start:i]), i+1
+		case t.text == "(", t.text == "[":
+			depth++
+		case t.text == ")", t.text == "]":
+			depth--
+		}
+	}
+	return nil
+}
+
+// value returns the value of a string, a parameter or false, also with a cast. For other
+// expressions it returns nil.
+func (ts tokenList) value(args []any) any {
+	if n := len(ts); n > 3 {
+		if _, cast := ts[n-3:].cut(":", ":"); cast {
+			ts = ts[:n-3]
+		}
+	}
+	if number, ok := ts.cut("$"); ok && len(number) == 1 {
+		if n, err := strconv.Atoi(number[0].text); err == nil && 1 <= n && n <= len(args) {
+			return args[n-1]
+		}
+	}
+	if len(ts) == 1 && (ts[0].kind == stringToken || ts[0] == token{wordToken, "false"}) {
+		return ts[0].text
+	}
+	return nil
+}
+
+// table reads CREATE … TABLE … ON COMMIT.
+func (ts tokenList) table() (l Local, ok bool) {
+	at := slices.Index(ts, token{wordToken, "table"})
+	if _, creates := ts.cut("create"); !creates || at < 0 || at > 3 {
+		return l, false
+	}
+	rest, _ := ts[at+1:].cut("if", "not", "exists")
+	for i := range rest {
+		_, l.Drop = rest[i:].cut("on", "commit", "drop")
+		if _, deletes := rest[i:].cut("on", "commit", "delete"); l.Drop || deletes {
+			name := rest.name()
+			l.Table = `pg_temp."` + strings.ReplaceAll(name[len(name)-1], `"`, `""`) + `"`
+			return l, true
+		}
+	}
+	return l, false
+}
