@@ -89,7 +89,7 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	w, err := worker.New(source, consumer, worker.Config{Batch: worker.Adaptive, Observer: telemetry})
+	w, err := worker.New(source, consumer, worker.Config{Observer: telemetry})
 	if err != nil {
 		return err
 	}
