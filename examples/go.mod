@@ -72,6 +72,7 @@ require (
 	github.com/tmthrgd/go-hex v0.0.0-20190904060850-447a3041c3bc // indirect
 	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
 	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
+	github.com/yekbar-go/yekbar/gormyekbar v0.0.0
 	github.com/zclconf/go-cty v1.14.4 // indirect
 	github.com/zclconf/go-cty-yaml v1.1.0 // indirect
 	go.opentelemetry.io/auto/sdk v1.2.2 // indirect
@@ -91,6 +92,7 @@ require (
 	google.golang.org/grpc v1.85.0 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
 	gopkg.in/yaml.v3 v3.0.1 // indirect
+	gorm.io/plugin/dbresolver v1.6.2
 	modernc.org/libc v1.80.1 // indirect
 	modernc.org/mathutil v1.7.1 // indirect
 	modernc.org/memory v1.12.1 // indirect
@@ -99,6 +101,7 @@ require (
 replace (
 	github.com/yekbar-go/yekbar => ..
 	github.com/yekbar-go/yekbar/broker/natsbroker => ../broker/natsbroker
+	github.com/yekbar-go/yekbar/gormyekbar => ../gormyekbar
 	github.com/yekbar-go/yekbar/otelyekbar => ../otelyekbar
 	github.com/yekbar-go/yekbar/store/pgxstore => ../store/pgxstore
 )

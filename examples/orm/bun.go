@@ -14,9 +14,13 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
-// bunIn returns a *bun.DB that works in the handler's transaction. Add your query hooks here.
-func bunIn(ctx context.Context, root *bun.DB, tx *sql.Tx) *bun.DB {
-	return bun.NewDB(sqlstore.DB(ctx, tx), readyDialect{root.Dialect()})
+// bunIn returns a *bun.DB that works in the handler's transaction. Pass root's query hooks.
+func bunIn(ctx context.Context, root *bun.DB, tx *sql.Tx, hooks ...bun.QueryHook) *bun.DB {
+	db := bun.NewDB(sqlstore.DB(ctx, tx), readyDialect{root.Dialect()}) // never with a ConnResolver
+	for _, hook := range hooks {
+		db = db.WithQueryHook(struct{ bun.QueryHook }{hook}) // hides Init, which root has called
+	}
+	return db
 }
 
 // A readyDialect keeps bun from asking MariaDB for its version again for each message.
@@ -24,10 +28,18 @@ type readyDialect struct{ schema.Dialect }
 
 func (readyDialect) Init(*sql.DB) {}
 
+func bunDialect(d sqlstore.Dialect) schema.Dialect {
+	switch d {
+	case sqlstore.PostgreSQL:
+		return pgdialect.New()
+	case sqlstore.MariaDB:
+		return mysqldialect.New()
+	}
+	return sqlitedialect.New()
+}
+
 func withBun(pool *sql.DB, d sqlstore.Dialect) (handler, error) {
-	root := bun.NewDB(pool, map[sqlstore.Dialect]schema.Dialect{
-		sqlstore.PostgreSQL: pgdialect.New(), sqlstore.MariaDB: mysqldialect.New(), sqlstore.SQLite: sqlitedialect.New(),
-	}[d])
+	root := bun.NewDB(pool, bunDialect(d))
 	return func(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
 		return bunIn(ctx, root, tx).RunInTx(ctx, nil, func(ctx context.Context, tx bun.Tx) error { // a savepoint
 			stock := &Stock{ID: string(m.Payload)}

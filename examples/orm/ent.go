@@ -14,9 +14,12 @@ import (
 
 //go:generate ent generate ./ent/schema
 
-// entIn returns a client that works in the handler's transaction. Add your runtime hooks here.
-func entIn(ctx context.Context, dialect string, tx *sql.Tx) *ent.Client {
-	return ent.NewClient(ent.Driver(entsql.OpenDB(dialect, sqlstore.DB(ctx, tx))))
+// entIn returns a client that works in the handler's transaction. It has the hooks of the
+// schema. Pass those that you give to Use, and add your calls of Intercept.
+func entIn(ctx context.Context, dialect string, tx *sql.Tx, hooks ...ent.Hook) *ent.Client {
+	client := ent.NewClient(ent.Driver(entsql.OpenDB(dialect, sqlstore.DB(ctx, tx)))) // never with a cache
+	client.Use(hooks...)
+	return client
 }
 
 func withEnt(_ *sql.DB, d sqlstore.Dialect) (handler, error) {

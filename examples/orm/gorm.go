@@ -11,23 +11,27 @@ import (
 	"gorm.io/gorm/logger"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/gormyekbar"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
 // gormIn returns a session of your *gorm.DB that works in the handler's transaction.
 func gormIn(ctx context.Context, root *gorm.DB, tx *sql.Tx) *gorm.DB {
-	db := root.Session(&gorm.Session{NewDB: true, Context: ctx})
-	db.ConnPool = sqlstore.DB(ctx, tx)
-	db.Statement.ConnPool = db.ConnPool
-	return db
+	return gormyekbar.Session(ctx, root, tx)
+}
+
+func gormDialector(pool *sql.DB, d sqlstore.Dialect) gorm.Dialector {
+	switch d {
+	case sqlstore.PostgreSQL:
+		return postgres.New(postgres.Config{Conn: pool})
+	case sqlstore.MariaDB:
+		return mysql.New(mysql.Config{Conn: pool})
+	}
+	return sqlite.New(sqlite.Config{Conn: pool})
 }
 
 func withGORM(pool *sql.DB, d sqlstore.Dialect) (handler, error) {
-	root, err := gorm.Open(map[sqlstore.Dialect]gorm.Dialector{
-		sqlstore.PostgreSQL: postgres.New(postgres.Config{Conn: pool}),
-		sqlstore.MariaDB:    mysql.New(mysql.Config{Conn: pool}),
-		sqlstore.SQLite:     sqlite.New(sqlite.Config{Conn: pool}),
-	}[d], &gorm.Config{Logger: logger.Discard}) // GORM's own log would show payloads
+	root, err := gorm.Open(gormDialector(pool, d), &gorm.Config{Logger: logger.Discard}) // GORM's own log would show payloads
 	return func(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
 		db := gormIn(ctx, root, tx)
 		var stock Stock

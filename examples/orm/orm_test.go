@@ -33,8 +33,10 @@ func Example() {
 	// repository  applied, then duplicate: 94 left
 }
 
+var dialects = []sqlstore.Dialect{sqlstore.PostgreSQL, sqlstore.MariaDB, sqlstore.SQLite}
+
 func TestEachLibraryOnEachDatabase(t *testing.T) {
-	for _, d := range []sqlstore.Dialect{sqlstore.PostgreSQL, sqlstore.MariaDB, sqlstore.SQLite} {
+	for _, d := range dialects {
 		for _, l := range libraries {
 			t.Run(d.String()+"/"+l.name, func(t *testing.T) {
 				t.Parallel()
@@ -121,7 +123,12 @@ func newConsumer(s yekbar.Store[*sql.Tx], h handler) *yekbar.Consumer[*sql.Tx] {
 }
 
 func newShop(t testing.TB, d sqlstore.Dialect) (*sql.DB, *sqlstore.Store) {
-	driver, dsn := "sqlite", filepath.Join(t.TempDir(), "shop.db")
+	driver, dsn := newDatabase(t, d)
+	return openShop(t, d, driver, dsn)
+}
+
+func newDatabase(t testing.TB, d sqlstore.Dialect) (driver, dsn string) {
+	driver, dsn = "sqlite", filepath.Join(t.TempDir(), "shop.db")
 	switch d {
 	case sqlstore.PostgreSQL:
 		driver, dsn = "pgx", yekbartest.Database(t, "pgx", server(t, "YEKBAR_TEST_POSTGRES"))
@@ -129,6 +136,10 @@ func newShop(t testing.TB, d sqlstore.Dialect) (*sql.DB, *sqlstore.Store) {
 		u := must(url.Parse(server(t, "YEKBAR_TEST_MARIADB")))
 		driver, dsn = "mysql", yekbartest.Database(t, "mysql", fmt.Sprintf("%s@tcp(%s)/", u.User, u.Host))
 	}
+	return driver, dsn
+}
+
+func openShop(t testing.TB, d sqlstore.Dialect, driver, dsn string) (*sql.DB, *sqlstore.Store) {
 	pool := must(sqlstore.Open(driver, dsn))
 	t.Cleanup(func() { pool.Close() })
 	store := sqlstore.New(pool, d, sqlstore.Config{})

@@ -10,14 +10,17 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
-// sqlxIn returns a *sqlx.DB that works in the handler's transaction.
-func sqlxIn(ctx context.Context, driver string, tx *sql.Tx) *sqlx.DB {
-	return sqlx.NewDb(sqlstore.DB(ctx, tx), driver)
+// sqlxIn returns a copy of your *sqlx.DB that works in the handler's transaction.
+func sqlxIn(ctx context.Context, root *sqlx.DB, tx *sql.Tx) *sqlx.DB {
+	db := *root // keeps MapperFunc and Unsafe
+	db.DB = sqlstore.DB(ctx, tx)
+	return &db
 }
 
-func withSqlx(_ *sql.DB, d sqlstore.Dialect) (handler, error) {
+func withSqlx(pool *sql.DB, d sqlstore.Dialect) (handler, error) {
+	root := sqlx.NewDb(pool, dialectNames[d])
 	return func(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
-		db := sqlxIn(ctx, dialectNames[d], tx)
+		db := sqlxIn(ctx, root, tx)
 		var stock Stock
 		if err := db.GetContext(ctx, &stock, db.Rebind(`SELECT id, units FROM stocks WHERE id = ?`), string(m.Payload)); err != nil {
 			return err

@@ -11,7 +11,7 @@
 //
 // The store writes a claim, which is a row with the consumer's name and the
 // message's ID, and calls the handler in the same transaction. Handlers get a
-// real *sql.Tx. [DB] makes a *sql.DB of it, for GORM, ent, bun, sqlx and code that
+// real *sql.Tx. [DB] makes a *sql.DB of it, for ent, bun, sqlx and code that
 // begins transactions itself.
 //
 // database/sql keeps only two idle connections by default, and a worker then spends most

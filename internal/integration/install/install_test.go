@@ -126,7 +126,7 @@ func TestFromAGitURL(t *testing.T) {
 	})
 	defer server.Close()
 	_, script, _ = strings.Cut(strings.ReplaceAll(script, "@main", "@"+u.commit), "\n")
-	libraries := strings.Fields(u.run("yekbar", "ls broker/*/go.mod store/*/go.mod otelyekbar/go.mod"))
+	libraries := strings.Fields(u.run("yekbar", "ls broker/*/go.mod store/*/go.mod *yekbar/go.mod"))
 	script += "go get"
 	for _, file := range libraries {
 		script += " " + yekbar + "/" + filepath.Dir(file) + "@" + u.commit

@@ -1,0 +1,14 @@
+module github.com/yekbar-go/yekbar/gormyekbar
+
+go 1.26.0
+
+require (
+	github.com/yekbar-go/yekbar v0.0.0-20261226143901-c3ab25578cb9
+	gorm.io/gorm v1.31.2
+)
+
+require (
+	github.com/jinzhu/inflection v1.0.0 // indirect
+	github.com/jinzhu/now v1.1.5 // indirect
+	golang.org/x/text v0.20.0 // indirect
+)
