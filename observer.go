@@ -28,6 +28,9 @@ type Operation struct {
 type OperationEnd struct {
 	Results []BatchResult // of Operation.Messages, index by index
 	Err     error
+	// Rejected is true if the error is the sender's to correct, and no failure of this
+	// service. httpkey sets it for an answer from 400 to 499.
+	Rejected bool
 }
 
 // A plainObserver cuts and escapes the texts of the errors that its Observer gets.

@@ -1,15 +1,16 @@
 package httpkey
 
 import (
-	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"net/textproto"
 	"strconv"
+	"strings"
 )
+
+// maxHeader is the size in bytes of the largest headers of an answer, as HTTP/1.1 sends them.
+const maxHeader = 256 << 10
 
 // An answer is what a HandlerFunc has written.
 type answer struct {
@@ -29,31 +30,48 @@ var notStored = map[string]bool{
 // encode returns the answer as it is stored: the status, the headers and the body,
 // like an HTTP message.
 func (a *answer) encode() []byte {
+	skip := map[string]bool{}
+	for name := range a.header {
+		if notStored[http.CanonicalHeaderKey(name)] {
+			skip[name] = true
+		}
+	}
 	var b bytes.Buffer
 	b.WriteString(strconv.Itoa(a.status) + "\r\n")
-	_ = a.header.WriteSubset(&b, notStored) // a bytes.Buffer never fails
+	_ = a.header.WriteSubset(&b, skip) // a bytes.Buffer never fails
 	b.WriteString("\r\n")
 	b.Write(a.body)
 	return b.Bytes()
 }
 
+// decodeAnswer applies no limit, and accepts control characters in headers: an earlier
+// release stored them. Its errors don't quote the answer.
 func decodeAnswer(stored []byte) (*answer, error) {
-	r := bufio.NewReader(bytes.NewReader(stored))
-	t := textproto.NewReader(r)
-	line, err := t.ReadLine()
-	if err != nil {
-		return nil, fmt.Errorf("yekbar/httpkey: read the status of a stored answer: %w", err)
+	head, body, whole := bytes.Cut(stored, []byte("\r\n\r\n"))
+	lines := strings.Split(string(head), "\r\n")
+	status, err := strconv.Atoi(lines[0])
+	if !whole || err != nil || status < http.StatusOK || status >= http.StatusBadRequest {
+		return nil, errors.New("yekbar/httpkey: the stored result is no answer of httpkey: check that no consumer has the handler's name")
 	}
-	status, err := strconv.Atoi(line)
-	if err != nil {
-		return nil, fmt.Errorf("yekbar/httpkey: read the status of a stored answer: %w", err)
+	a := &answer{status: status, header: http.Header{}, body: body}
+	for _, line := range lines[1:] {
+		if name, value, _ := strings.Cut(line, ": "); !notStored[http.CanonicalHeaderKey(name)] {
+			a.header.Add(name, headerValue(value))
+		}
 	}
-	header, err := t.ReadMIMEHeader()
-	if err != nil {
-		return nil, fmt.Errorf("yekbar/httpkey: read the headers of a stored answer: %w", err)
+	return a, nil
+}
+
+// headerValue replaces control characters by spaces, as net/http does with line breaks.
+// HTTP allows none but the tab (RFC 9110, 5.5), and clients refuse an answer that has one.
+func headerValue(s string) string {
+	b := []byte(s) // not runes: a value may be Latin-1
+	for i, c := range b {
+		if c < ' ' && c != '\t' || c == 0x7f {
+			b[i] = ' '
+		}
 	}
-	body, err := io.ReadAll(r)
-	return &answer{status: status, header: http.Header(header), body: body}, err
+	return string(b)
 }
 
 // send writes the answer. It keeps the headers that middleware has set, unless the
@@ -83,8 +101,6 @@ type recorder struct {
 
 func newRecorder(limit int64) *recorder { return &recorder{header: http.Header{}, limit: limit} }
 
-var errTooLarge = errors.New("yekbar/httpkey: the answer is larger than Config.MaxBody")
-
 // Header implements http.ResponseWriter. Changes after WriteHeader have no effect.
 func (r *recorder) Header() http.Header { return r.header }
 
@@ -99,9 +115,30 @@ func (r *recorder) WriteHeader(status int) {
 		r.err = errors.New("yekbar/httpkey: the function answered 101, but httpkey can't switch protocols")
 	case status < 200: // not sent
 	case r.answer.status == 0:
-		r.answer.status, r.answer.header = status, r.header.Clone()
+		r.answer.status = status
+		r.keepHeader()
 	case r.answer.status < http.StatusBadRequest && status >= http.StatusBadRequest:
 		r.err = fmt.Errorf("yekbar/httpkey: the function answered %d and then %d: write the answer after everything that can fail", r.answer.status, status)
+	}
+}
+
+// keepHeader copies the headers into the answer.
+func (r *recorder) keepHeader() {
+	size := 0
+	for name, values := range r.header {
+		for _, v := range values {
+			size += len(name) + len(v) + len(": \r\n")
+		}
+	}
+	if size > maxHeader {
+		r.err = fmt.Errorf("yekbar/httpkey: the headers of the answer have %d bytes, and the limit is %d: move data into the body", size, maxHeader)
+		return
+	}
+	r.answer.header = r.header.Clone()
+	for _, values := range r.answer.header {
+		for i, v := range values {
+			values[i] = headerValue(v)
+		}
 	}
 }
 
@@ -114,7 +151,7 @@ func (r *recorder) Write(p []byte) (int, error) {
 	case r.answer.status == http.StatusNoContent || r.answer.status == http.StatusNotModified:
 		return 0, http.ErrBodyNotAllowed
 	case int64(len(r.answer.body)+len(p)) > r.limit:
-		r.err = errTooLarge
+		r.err = fmt.Errorf("yekbar/httpkey: the answer is larger than Config.MaxBody, which is %d bytes: answer with a link to the data, or raise the limit", r.limit)
 		return 0, r.err
 	}
 	r.answer.body = append(r.answer.body, p...)

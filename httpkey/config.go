@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
 // Config configures a Handler. Only Caller is required.
@@ -17,12 +18,17 @@ type Config struct {
 	// for which Caller returns "" is answered 401. Use Anyone if your service
 	// doesn't know its callers.
 	Caller func(*http.Request) string
+	// Challenge is the header WWW-Authenticate of that answer, unless middleware has
+	// set one. Default: Bearer realm="api".
+	Challenge string
 	// Optional lets requests without a key through. Nothing protects them from
 	// taking effect twice. Default: they are answered 400.
 	Optional bool
 	// MaxBody is the size in bytes of the largest request body, and of the largest
 	// answer. A larger request is answered 413. A larger answer is an error of the
-	// function. Default: 1 MiB.
+	// function. Default: 1 MiB. The headers of an answer may have 256 KiB more.
+	//
+	// Answers are stored, so on MariaDB and MySQL stay below max_allowed_packet.
 	MaxBody int64
 	// Retention is how long a key and its answer are kept at least. After that a
 	// repeat takes effect again, so tell your clients. Default: 24 h.
@@ -37,8 +43,9 @@ type Config struct {
 	// RefuseOutside fails a request whose function uses the pool instead of its
 	// transaction: see yekbar.Config.RefuseOutside. Default: one warning.
 	RefuseOutside bool
-	// Observer is told of every transaction, as the operation "process". Default:
-	// none.
+	// Observer is told of every transaction, as the operation "process". The topic
+	// of its message is the route's pattern, or the handler's name if there is no
+	// pattern. For an answer from 400 to 499, the end is Rejected. Default: none.
 	Observer yekbar.Observer
 	// Logger gets the errors behind the answers 500 and 503. Default:
 	// slog.Default().
@@ -55,6 +62,9 @@ func (c Config) validate() error {
 	if c.Caller == nil {
 		errs = append(errs, errors.New("yekbar/httpkey: Config.Caller is nil: return the user or the tenant of a request, or use httpkey.Anyone"))
 	}
+	if c.Challenge != headerValue(c.Challenge) {
+		errs = append(errs, errors.New("yekbar/httpkey: Config.Challenge has a control character: use one line, such as `Basic realm=\"shop\"`"))
+	}
 	if c.MaxBody < 0 {
 		errs = append(errs, fmt.Errorf("yekbar/httpkey: Config.MaxBody is %d: use a positive number of bytes, or 0 for 1 MiB", c.MaxBody))
 	}
@@ -62,6 +72,9 @@ func (c Config) validate() error {
 }
 
 func (c Config) withDefaults() Config {
+	if c.Challenge == "" {
+		c.Challenge = `Bearer realm="api"`
+	}
 	if c.MaxBody == 0 {
 		c.MaxBody = 1 << 20
 	}
@@ -70,6 +83,10 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Logger == nil {
 		c.Logger = slog.Default()
+	}
+	c.Logger = plain.Logger(c.Logger) // the function's errors may quote the request
+	if c.Observer != nil {
+		c.Observer = observer{c.Observer}
 	}
 	return c
 }

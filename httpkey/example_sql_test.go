@@ -35,3 +35,13 @@ func insertOrder(w http.ResponseWriter, r *http.Request, tx *sql.Tx) error {
 	w.WriteHeader(http.StatusCreated)
 	return nil // committed, then answered
 }
+
+// mustRepeat reports whether to send the request again, with the same key. err is the
+// error of sending it, or of reading the answer's body.
+func mustRepeat(answer *http.Response, err error) bool {
+	if err != nil {
+		return true
+	}
+	s := answer.StatusCode
+	return s >= 500 || s == 408 || s == 429 || s == 409 && answer.Header.Get("Retry-After") != ""
+}

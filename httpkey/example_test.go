@@ -35,7 +35,7 @@ func Example() {
 	// Output:
 	// 201 "" {"id":"order-1","item":"tea"}
 	// 201 "true" {"id":"order-1","item":"tea"}
-	// 422 "" {"title":"Unprocessable Entity","status":422,"detail":"This Idempotency-Key was used for another request. Use a new key for each new request."}
+	// 422 "" {"type":"https://github.com/yekbar-go/yekbar/blob/main/docs/http-idempotency.md#key-reused","title":"Unprocessable Entity","status":422,"detail":"This Idempotency-Key was used for another request. Use a new key for each new request."}
 }
 
 type order struct {

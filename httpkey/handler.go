@@ -73,17 +73,19 @@ type exchangeKey struct{}
 var errRefused = errors.New("yekbar/httpkey: rolled back, because the answer's status is 400 or more")
 
 // ServeHTTP calls the HandlerFunc if the key is new. A repeat gets the stored answer,
-// with the header "Idempotency-Replayed: true". Other answers have the type
-// application/problem+json:
+// with the header "Idempotency-Replayed: true". Other answers are
+// application/problem+json, and their member "type" tells whether anything was changed:
 //
-//	400  no Idempotency-Key header, or no usable one; or the body can't be read
+//	400  no Idempotency-Key header, or no usable one; the body can't be read;
+//	     or the caller is longer than 128 KiB
 //	401  Config.Caller returned ""
 //	405  GET, HEAD, OPTIONS or TRACE, which change nothing
 //	408  the body took longer than the server's ReadTimeout
 //	409  the first request with this key is still running (with Retry-After)
 //	413  the body is larger than Config.MaxBody
+//	414  method, path and query are longer than 128 KiB
 //	422  the key was used for a request with another path, query or body
-//	500  the HandlerFunc failed
+//	500  the HandlerFunc failed, or middleware has read the body
 //	503  the database is unavailable or busy, or the HandlerFunc took longer than
 //	     Config.Timeout (with Retry-After)
 //
@@ -115,7 +117,7 @@ func (h *Handler[Tx]) call(ctx context.Context, tx Tx, m *yekbar.Message) ([]byt
 	r := x.request.Clone(ctx) // a call must not see what an earlier one changed
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(m.Payload)), int64(len(m.Payload))
 	defer func() {
-		if r.MultipartForm != nil {
+		if r.MultipartForm != nil && x.request.MultipartForm == nil {
 			_ = r.MultipartForm.RemoveAll() // the server does this only for its own request
 		}
 	}()
@@ -153,36 +155,54 @@ func (h *Handler[Tx]) replay(w http.ResponseWriter, r *http.Request, result yekb
 	a.send(w)
 }
 
+// problemOf returns the answer for an error of the named consumer. It returns nil if the
+// HandlerFunc's own answer counts.
+func problemOf(consumer string, err error) *problem {
+	conflict, boundary := (*yekbar.ConflictError)(nil), (*yekbar.BoundaryError)(nil)
+	switch {
+	case errors.As(err, &boundary) && boundary.Escaped:
+		return unclear
+	// The HandlerFunc may return such an error too, of another consumer.
+	case errors.As(err, &conflict) && conflict.Consumer == consumer:
+		return keyReused
+	case errors.Is(err, yekbar.ErrInFlight):
+		return stillRunning
+	case errors.Is(err, yekbar.ErrCommitUnknown):
+		return commitUnknown
+	case !yekbar.CountsAsAttempt(err), errors.Is(err, yekbar.ErrTransient), errors.Is(err, yekbar.ErrTimeout):
+		return unavailable
+	case errors.Is(err, errRefused):
+		return nil
+	}
+	return failed
+}
+
 // answerError answers a request whose transaction was not committed, or of which
 // nobody knows whether it was.
 func (h *Handler[Tx]) answerError(w http.ResponseWriter, x *exchange, err error) {
 	ctx, log := x.request.Context(), h.config.Logger.With("handler", h.consumer.Name())
-	conflict, panicked, boundary := (*yekbar.ConflictError)(nil), (*yekbar.PanicError)(nil), (*yekbar.BoundaryError)(nil)
+	p, panicked := problemOf(h.consumer.Name(), err), (*yekbar.PanicError)(nil)
 	switch {
-	// The HandlerFunc may return such an error too, of another consumer.
-	case errors.As(err, &conflict) && conflict.Consumer == h.consumer.Name():
-		keyReused.send(w)
-	case errors.Is(err, yekbar.ErrInFlight):
-		stillRunning.send(w)
-	case !yekbar.CountsAsAttempt(err), errors.Is(err, yekbar.ErrTransient), errors.Is(err, yekbar.ErrTimeout):
+	case p == nil:
+		x.answer.send(w)
+		return
+	case p == commitUnknown:
+		log.WarnContext(ctx, "a request may have been committed; a repeat of its client finds out", "error", err)
+	case p == unavailable:
 		level := slog.LevelWarn
 		if ctx.Err() != nil {
 			level = slog.LevelDebug // the client has disconnected
 		}
 		log.Log(ctx, level, "a request was not carried out; its client may repeat it", "error", err)
-		unavailable.send(w)
-	case errors.Is(err, errRefused):
-		x.answer.send(w)
-	case errors.As(err, &panicked) && panicked.Value != nil:
+	case p == unclear:
+		log.ErrorContext(ctx, "a request may have taken effect in part", "error", err)
+	case p == failed && errors.As(err, &panicked) && panicked.Value != nil:
 		if !errors.Is(err, http.ErrAbortHandler) {
 			log.ErrorContext(ctx, "the function of a request panicked", "error", err, "stack", string(panicked.Stack))
 		}
 		panic(panicked.Value)
-	case errors.As(err, &boundary) && boundary.Escaped:
-		log.ErrorContext(ctx, "a request may have taken effect in part", "error", err)
-		unclear.send(w)
-	default:
+	case p == failed:
 		log.ErrorContext(ctx, "a request failed and was rolled back", "error", err)
-		failed.send(w)
 	}
+	p.send(w)
 }

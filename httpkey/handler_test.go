@@ -77,6 +77,56 @@ func TestKeys(t *testing.T) {
 	s.wantStatus(s.order(strings.Repeat("x", 255), "x"), http.StatusCreated)
 }
 
+// A key in quotes is an Item of RFC 8941: it may have spaces, and its parameters are ignored.
+func TestKeysAsStructuredFields(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, httpkey.Config{})
+	for _, same := range [][]string{
+		{`a`, `"a";v=1`, `"a"; v=-1.5;w`, `"a";s="x;\"y";t=*b/c:d;b=:aGk=:;f=?0;d=@1;u=%"%c3%a9"`},
+		{`"a b"`, `"a b";v=2`}, {`"a  b"`}, {`"a "`}, {`" a"`}, {`a;v=1`, `"a;v=1"`}, {`"a\\";v`, `a\`},
+	} {
+		for i, key := range same {
+			if got := s.order(key, "x"); got.status != http.StatusCreated || got.replayed() != (i > 0) {
+				t.Errorf("key %s: %d %s, replayed: %v", key, got.status, got.body, got.replayed())
+			}
+		}
+	}
+	for _, bad := range []string{`" "`, `"";v=1`, "\"a\tb\"", `"a";`, `"a";V=1`, `"a" ;v=1`, `"a";v=`, `"a";v="`, `"a";v=1 x`, `"a", "b"`, `"a";v=1, "b"`} {
+		s.wantStatus(s.order(bad, "x"), http.StatusBadRequest)
+	}
+}
+
+// A function may copy text of the request into a header.
+func TestHeadersOfAnAnswerStayText(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, httpkey.Config{})
+	s.serve = func(w http.ResponseWriter, _ *http.Request, _ *memstore.Tx) error {
+		w.Header().Set("Name", "a\x00b\x1bc\x7fd\r\nInjected: e\tf\xff")
+		w.Header()["No name\r\n"] = []string{"x"}
+		w.Header()["set-cookie"] = []string{"session=secret"}
+		return nil
+	}
+	for _, cookie := range []string{"session=secret", ""} {
+		got := s.order("k", "x")
+		if got.status != http.StatusOK || got.header.Get("Name") != "a b c d  Injected: e\tf\xff" || got.header.Get("Set-Cookie") != cookie {
+			t.Errorf("the answer is %d with the headers %q", got.status, got.header)
+		}
+	}
+	s.wantCalls(1)
+}
+
+func TestAnErrorThatQuotesTheRequestIsLoggedShort(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, httpkey.Config{})
+	s.serve = func(http.ResponseWriter, *http.Request, *memstore.Tx) error {
+		return errors.New("no article \u202e" + strings.Repeat("x", 512<<10))
+	}
+	s.wantStatus(s.order("k", "x"), http.StatusInternalServerError)
+	if log := s.log.String(); len(log) > 16<<10 || !strings.Contains(log, "no article") || strings.Contains(log, "\u202e") {
+		t.Errorf("the log has %d bytes: %.200q", len(log), log)
+	}
+}
+
 func TestRequestsWithoutAKeyCanBeAllowed(t *testing.T) {
 	t.Parallel()
 	s := newShop(t, httpkey.Config{Optional: true})
@@ -386,8 +436,8 @@ func (s escapingStore) Attempt(ctx context.Context, claims []yekbar.Claim, fn fu
 // New reports all problems together.
 func TestNewReportsAllProblems(t *testing.T) {
 	t.Parallel()
-	_, err := httpkey.New[*memstore.Tx]("", nil, nil, httpkey.Config{MaxBody: -1, Timeout: -1})
-	for _, want := range []string{"name", "store", "Caller", "HandlerFunc", "MaxBody", "Timeout"} {
+	_, err := httpkey.New[*memstore.Tx]("", nil, nil, httpkey.Config{MaxBody: -1, Timeout: -1, Challenge: "a\nb"})
+	for _, want := range []string{"name", "store", "Caller", "HandlerFunc", "MaxBody", "Timeout", "Challenge"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("the error doesn't name %s: %v", want, err)
 		}

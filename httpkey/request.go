@@ -1,12 +1,10 @@
 package httpkey
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
-	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"regexp"
 	"strings"
@@ -14,8 +12,17 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-// maxKey is the length of the longest key in bytes.
-const maxKey = 255
+// The limits of a request, in bytes. Config.MaxBody limits its body.
+const (
+	maxKey       = 255
+	maxKeyHeader = 4 << 10 // with quotes, escapes and parameters
+	maxCaller    = 128 << 10
+	maxURL       = 128 << 10 // method, path and query
+)
+
+// callerHeader is the header of a request's message that has the caller. The topic must not
+// have it, because topics become labels of metrics.
+const callerHeader = "Caller"
 
 // readRequest turns a request into a message, whose claim is the record of the key.
 // If the request must be refused, it returns the answer instead. It checks the
@@ -27,9 +34,17 @@ func (h *Handler[Tx]) readRequest(w http.ResponseWriter, r *http.Request) (*yekb
 		w.Header().Set("Allow", "POST, PUT, PATCH, DELETE")
 		return nil, safeMethod
 	}
-	caller := h.config.Caller(r)
-	if caller == "" {
+	caller, uri := h.config.Caller(r), r.URL.RequestURI()
+	switch {
+	case caller == "":
+		if w.Header().Get("WWW-Authenticate") == "" {
+			w.Header().Set("WWW-Authenticate", h.config.Challenge)
+		}
 		return nil, noCaller
+	case len(caller) > maxCaller:
+		return nil, longCaller
+	case len(r.Method)+len(uri) > maxURL:
+		return nil, longURL
 	}
 	key, ok := keyOf(r.Header.Values("Idempotency-Key"))
 	switch {
@@ -40,75 +55,50 @@ func (h *Handler[Tx]) readRequest(w http.ResponseWriter, r *http.Request) (*yekb
 	case key == "":
 		key = rand.Text() // no other request has it
 	}
-	if r.ContentLength > h.config.MaxBody {
-		return nil, tooLarge
-	}
 	body, refused := h.readBody(w, r)
 	if refused != nil {
 		return nil, refused
 	}
 	return &yekbar.Message{ // as dead letters show it, see Handler.replay
-		ID: key, Source: escape(r.Method + ":" + routeOf(r.Pattern)), Topic: escape(caller),
-		Subject: r.URL.RequestURI(), Payload: body,
+		ID: key, Source: escape(r.Method + ":" + routeOf(r.Pattern)), Topic: cmp.Or(r.Pattern, h.consumer.Name()),
+		Subject: uri, Header: yekbar.Header{{Name: callerHeader, Value: []byte(escape(caller))}}, Payload: body,
 	}, nil
 }
 
-func (h *Handler[Tx]) readBody(w http.ResponseWriter, r *http.Request) ([]byte, *problem) {
-	if r.Body == nil { // only in tests without a server
-		return nil, nil
-	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, h.config.MaxBody))
-	var large *http.MaxBytesError
-	var network net.Error
-	switch {
-	case errors.As(err, &large):
-		return nil, tooLarge
-	case errors.As(err, &network) && network.Timeout():
-		return nil, slowBody
-	case err != nil:
-		return nil, badBody
-	case len(body) == 0 && (r.ContentLength > 0 || len(r.PostForm) > 0 || r.MultipartForm != nil):
-		// Without the body, all requests of a key would look the same.
-		h.config.Logger.ErrorContext(r.Context(), "a request was refused, because its body was read before it reached httpkey: move the middleware that reads it, such as one that parses forms, into the function",
-			"handler", h.consumer.Name())
-		return nil, failed
-	}
-	return body, nil
-}
+// The grammar of structured fields: RFC 8941, and the dates and display strings of RFC 9651.
+const (
+	sfContent   = `(?:[ !#-\[\]-~]|\\["\\])*` // of a string
+	sfToken     = `[A-Za-z*][\w!#$%&'*+.^|~:/\x60-]*`
+	sfValue     = `"` + sfContent + `"|` + sfToken + `|@?-?\d{1,15}|-?\d{1,12}\.\d{1,3}|:[A-Za-z\d+/=]*:|\?[01]|%"[ !#-~]*"`
+	sfParameter = `; *[a-z*][a-z\d_.*-]*(?:=(?:` + sfValue + `))?`
+)
+
+var (
+	quotedKey = regexp.MustCompile(`^"(` + sfContent + `)"(?:` + sfParameter + `)*$`)
+	unescape  = strings.NewReplacer(`\"`, `"`, `\\`, `\`)
+)
 
 // keyOf returns the key in the values of the header, or "" if there are none. The
-// standard's draft wants a string in quotes, with \" and \\ inside (RFC 8941, 3.3.3).
-// Most clients send the key without quotes. Both mean the same key.
+// standard's draft wants a string in quotes, whose parameters mean nothing yet. Most
+// clients send the key without quotes. Both mean the same key.
 func keyOf(values []string) (key string, ok bool) {
 	if len(values) == 0 {
 		return "", true
 	}
 	key = strings.Trim(values[0], " \t")
-	if inner, quoted := strings.CutPrefix(key, `"`); quoted {
-		if key, ok = unquote(inner); !ok {
+	switch {
+	case len(values) > 1, len(key) > maxKeyHeader:
+		return "", false
+	case strings.HasPrefix(key, `"`):
+		match := quotedKey.FindStringSubmatch(key)
+		if match == nil {
 			return "", false
 		}
+		key = unescape.Replace(match[1])
+	case strings.ContainsFunc(key, func(c rune) bool { return c <= ' ' || c > '~' }):
+		return "", false
 	}
-	usable := len(values) == 1 && key != "" && len(key) <= maxKey &&
-		!strings.ContainsFunc(key, func(c rune) bool { return c <= ' ' || c > '~' })
-	return key, usable
-}
-
-// unquote returns the content of a string whose opening quote was removed.
-func unquote(s string) (string, bool) {
-	var b strings.Builder
-	for i := 0; i < len(s); i++ {
-		switch s[i] {
-		case '"':
-			return b.String(), i == len(s)-1
-		case '\\':
-			if i++; i == len(s) || s[i] != '"' && s[i] != '\\' {
-				return "", false
-			}
-		}
-		b.WriteByte(s[i])
-	}
-	return "", false
+	return key, len(key) <= maxKey && strings.Trim(key, " ") != ""
 }
 
 var wildcardName = regexp.MustCompile(`\{[^{}.$]+`)
@@ -137,7 +127,7 @@ func escape(s string) string {
 }
 
 // callerOf is the consumer's Config.Scope: it makes the caller a part of the claim.
-func callerOf(m *yekbar.Message) string { return m.Topic }
+func callerOf(m *yekbar.Message) string { return m.Header.Get(callerHeader) }
 
 // fingerprint is the consumer's Config.Fingerprint. Requests are the same if their
 // path, their query and their body are.
