@@ -1,6 +1,6 @@
 // Package otelyekbar reports Yekbar's work to OpenTelemetry: spans and metrics by the
-// conventions for messaging, traces that continue through the outbox and the broker, and
-// gauges for alerts.
+// conventions for messaging, traces that continue through the outbox, the broker and
+// effects, and gauges for alerts.
 //
 //	telemetry, err := otelyekbar.New(otelyekbar.Config{System: "nats"})
 //	…

@@ -36,7 +36,7 @@ type instrument struct{ name, unit, description string }
 
 var (
 	processDuration = instrument{"messaging.process.duration", "s", "Time of a transaction, from the claim to COMMIT."}
-	clientDuration  = instrument{"messaging.client.operation.duration", "s", "Time to send messages, or to settle a delivery."}
+	clientDuration  = instrument{"messaging.client.operation.duration", "s", "Time to send messages, to settle a delivery, or for the call of an effect."}
 	consumed        = instrument{"messaging.client.consumed.messages", "{message}", "Deliveries that a worker has settled."}
 	sent            = instrument{"messaging.client.sent.messages", "{message}", "Messages that a relay has tried to send."}
 

@@ -12,7 +12,8 @@ import (
 )
 
 // OnAdd is for outbox.Config. It records a span "create" and writes its context into the
-// message's headers, where the relay and the next consumer find it.
+// message's headers, where the relay and the next consumer find it. An effect whose
+// Config.Consumer.Observer is t calls it for each message that it plans.
 //
 // In a batch it continues the trace of the message that the handler is working on. A
 // BatchHandler names that message with yekbar.WithCause.
@@ -36,17 +37,22 @@ type batchContexts map[trace.SpanID]context.Context
 
 type batchKey struct{}
 
-// startSpans starts the span of an operation. That of a single message continues the
-// message's trace. A batch can't, because a span has one parent. So its span links to the
-// messages, and each of their traces gets a span that links back.
+// startSpans starts the span of an operation. It links to the spans that created its
+// messages. That of a single message also continues the message's trace. A batch can't,
+// because a span has one parent. So each of their traces gets a span that links back.
 func (t *Telemetry) startSpans(ctx context.Context, op yekbar.Operation, kind trace.SpanKind) (context.Context, func(yekbar.OperationEnd)) {
-	if len(op.Messages) == 1 {
-		ctx, span := t.continueTrace(ctx, op, kind)
-		return ctx, func(e yekbar.OperationEnd) { end(span, resultOf(e, 0)) }
-	}
 	links := make([]trace.Link, len(op.Messages)) // OpenTelemetry drops the empty ones
 	for i, m := range op.Messages {
 		links[i].SpanContext = t.creation(m)
+	}
+	if len(op.Messages) == 1 {
+		ctx, span := t.continueTrace(ctx, op, kind, links...)
+		return ctx, func(e yekbar.OperationEnd) {
+			if e.Rejected {
+				span.SetAttributes(keyOutcome.String("rejected"))
+			}
+			end(span, resultOf(e, 0))
+		}
 	}
 	ctx, whole := t.start(ctx, op, kind, links...)
 	batch, spans := batchContexts{}, map[int]trace.Span{}
@@ -65,24 +71,35 @@ func (t *Telemetry) startSpans(ctx context.Context, op yekbar.Operation, kind tr
 	}
 }
 
-// continueTrace starts a span in the trace of op's only message. It links to the span of ctx.
-func (t *Telemetry) continueTrace(ctx context.Context, op yekbar.Operation, kind trace.SpanKind) (context.Context, trace.Span) {
-	return t.start(t.config.Propagator.Extract(ctx, carrier{op.Messages[0]}), op, kind, trace.LinkFromContext(ctx))
+// continueTrace starts a span in the trace of op's only message. It links to the span of
+// ctx, unless that is its parent.
+func (t *Telemetry) continueTrace(ctx context.Context, op yekbar.Operation, kind trace.SpanKind, links ...trace.Link) (context.Context, trace.Span) {
+	parent := t.config.Propagator.Extract(ctx, carrier{op.Messages[0]})
+	if around := trace.LinkFromContext(ctx); around.SpanContext.SpanID() != trace.SpanContextFromContext(parent).SpanID() {
+		links = append(links, around)
+	}
+	return t.start(parent, op, kind, links...)
 }
 
 func (t *Telemetry) start(ctx context.Context, op yekbar.Operation, kind trace.SpanKind, links ...trace.Link) (context.Context, trace.Span) {
-	destination := t.destination(op.Messages...)
-	attributes := t.attributes(op, destination, nil)
+	name := t.topics.label(op.Consumer, op.Messages...)
+	attributes := t.attributes(op, name, nil)
 	if n := len(op.Messages); n == 1 {
-		// A producer can send any bytes, and exporters refuse those that are not UTF-8.
-		attributes = append(attributes, keyMessageID.String(strings.ToValidUTF8(op.Messages[0].ID, "?")))
+		m := op.Messages[0]
+		attributes = append(attributes, keyMessageID.String(printable(m.ID)))
+		if t.config.Template == nil && name != m.Topic { // of two equal keys, the last counts
+			attributes = append(attributes, keyTopic.String(printable(m.Topic)))
+		}
+		if name == "" || isCall(op) {
+			name = op.Consumer
+		}
 	} else if n > 1 {
 		attributes = append(attributes, keyBatchSize.Int(n))
 	}
 	if op.Attempt > 0 {
 		attributes = append(attributes, keyAttempt.Int(op.Attempt))
 	}
-	return t.tracer.Start(ctx, strings.TrimSpace(op.Name+" "+destination),
+	return t.tracer.Start(ctx, strings.TrimSpace(op.Name+" "+name),
 		trace.WithSpanKind(kind), trace.WithAttributes(attributes...), trace.WithLinks(links...))
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel"
@@ -24,8 +23,13 @@ type Config struct {
 	// System names the broker, such as "kafka", "nats" or "rabbitmq". Default: "yekbar".
 	System string
 	// Template replaces a topic in metrics and in the names of spans. Set it if topics
-	// contain IDs: for "orders.1017", return "orders.{id}". Default: the topic itself.
+	// contain IDs or names: for "users.ann", return "users.{name}". Default: the topic,
+	// with "{id}" for each e-mail address, UUID, and word with two or more digits.
 	Template func(topic string) string
+	// MaxTopics is how many different topics are reported for each consumer, and for the
+	// outbox, after Template. Further ones are reported as "_OTHER", and so is a topic
+	// longer than 255 bytes. Default: 100.
+	MaxTopics int
 	// TracerProvider and MeterProvider default to OpenTelemetry's global ones.
 	TracerProvider trace.TracerProvider
 	MeterProvider  metric.MeterProvider
@@ -38,6 +42,7 @@ type Config struct {
 // is safe for concurrent use.
 type Telemetry struct {
 	config          Config
+	topics          *topics
 	tracer          trace.Tracer
 	meter           metric.Meter
 	process, client metric.Float64Histogram
@@ -48,6 +53,9 @@ var _ yekbar.Observer = (*Telemetry)(nil)
 
 // New creates the instruments.
 func New(c Config) (*Telemetry, error) {
+	if c.MaxTopics < 0 {
+		return nil, fmt.Errorf("otelyekbar: Config.MaxTopics is %d: use a positive number, or 0 for 100", c.MaxTopics)
+	}
 	c.System = cmp.Or(c.System, "yekbar")
 	if c.TracerProvider == nil {
 		c.TracerProvider = otel.GetTracerProvider()
@@ -59,6 +67,7 @@ func New(c Config) (*Telemetry, error) {
 		c.Propagator = propagation.NewCompositeTextMapPropagator(propagation.TraceContext{}, otel.GetTextMapPropagator())
 	}
 	t := &Telemetry{config: c, tracer: c.TracerProvider.Tracer(scope), meter: c.MeterProvider.Meter(scope)}
+	t.topics = &topics{template: c.Template, limit: cmp.Or(c.MaxTopics, 100), used: map[string]map[string]bool{}}
 	var errs [4]error
 	t.process, errs[0] = t.histogram(processDuration)
 	t.client, errs[1] = t.histogram(clientDuration)
@@ -88,7 +97,7 @@ func (t *Telemetry) Observe(ctx context.Context, op yekbar.Operation) (context.C
 		kind, duration = trace.SpanKindConsumer, t.process
 	case "publish":
 		op.Name = "send"
-	case "settle":
+	case "settle", "call", "ask":
 	default:
 		return ctx, nil
 	}
@@ -100,23 +109,28 @@ func (t *Telemetry) Observe(ctx context.Context, op yekbar.Operation) (context.C
 		if len(op.Messages) == 1 {
 			err = resultOf(e, 0).Err
 		}
-		attributes := metric.WithAttributes(t.attributes(op, t.destination(op.Messages...), err)...)
+		attributes := metric.WithAttributes(t.attributes(op, t.topics.label(op.Consumer, op.Messages...), err)...)
 		duration.Record(ctx, time.Since(begin).Seconds(), attributes)
 		switch op.Name {
 		case "settle": // once for each delivery, however often it was tried
 			t.consumed.Add(ctx, 1, attributes)
 		case "send":
 			for i, m := range op.Messages {
-				t.sent.Add(ctx, 1, metric.WithAttributes(t.attributes(op, t.destination(m), resultOf(e, i).Err)...))
+				t.sent.Add(ctx, 1, metric.WithAttributes(t.attributes(op, t.topics.label(op.Consumer, m), resultOf(e, i).Err)...))
 			}
 		}
 	}
 }
 
+// isCall reports whether op is a call of an effect to its destination.
+func isCall(op yekbar.Operation) bool { return op.Name == "call" || op.Name == "ask" }
+
 // resultOf returns the result of one message of an operation.
 func resultOf(e yekbar.OperationEnd, i int) yekbar.BatchResult {
 	var partial *broker.PublishError
 	switch {
+	case e.Rejected:
+		return yekbar.BatchResult{}
 	case i < len(e.Results):
 		return e.Results[i]
 	case errors.As(e.Err, &partial) && (partial.Failed[i] != nil || slices.Contains(partial.Confirmed, i)):
@@ -125,24 +139,12 @@ func resultOf(e yekbar.OperationEnd, i int) yekbar.BatchResult {
 	return yekbar.BatchResult{Err: e.Err}
 }
 
-// destination returns the topic or template that all messages have, or "".
-func (t *Telemetry) destination(ms ...*yekbar.Message) (common string) {
-	for i, m := range ms {
-		d := m.Topic
-		if t.config.Template != nil {
-			d = t.config.Template(d)
-		}
-		if i > 0 && d != common {
-			return ""
-		}
-		common = d
-	}
-	return strings.ToValidUTF8(common, "?") // exporters refuse other texts
-}
-
 // attributes returns those that spans and metrics share. Each has only a few values.
 func (t *Telemetry) attributes(op yekbar.Operation, destination string, err error) []attribute.KeyValue {
-	all := append(make([]attribute.KeyValue, 0, 8), keySystem.String(t.config.System), keyOperationName.String(op.Name), keyOperationType.String(op.Name))
+	all := append(make([]attribute.KeyValue, 0, 8), keySystem.String(t.config.System), keyOperationName.String(op.Name))
+	if !isCall(op) { // the conventions have no type for it
+		all = append(all, keyOperationType.String(op.Name))
+	}
 	if op.Consumer != "" {
 		all = append(all, keyConsumer.String(op.Consumer))
 	}

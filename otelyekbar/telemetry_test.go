@@ -4,21 +4,28 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/otelyekbar"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/worker"
 )
 
 // The tests with brokers are in internal/integration/endtoend, and those with Prometheus
@@ -72,6 +79,56 @@ func TestEachMessageOfABatchKeepsItsTrace(t *testing.T) {
 	if names["1"] != "create taken.1;process orders;" || names["2"] != "create taken.2;process orders;" || len(names) != 3 || links != 4 {
 		t.Errorf("the traces are %v with %d links; want one for each message, linked both ways with that of the batch", names, links)
 	}
+}
+
+// The conventions ask for a link to the span that created a message, also if that is the parent.
+func TestASpanLinksToTheCreationOfItsMessage(t *testing.T) {
+	for _, name := range []string{"publish", "process", "settle", "call", "ask"} {
+		r := record(otelyekbar.Config{})
+		for _, m := range []*yekbar.Message{traced(1), {ID: "untraced"}} {
+			if _, end := r.Observe(t.Context(), yekbar.Operation{Name: name, Messages: []*yekbar.Message{m}}); end != nil {
+				end(yekbar.OperationEnd{})
+			}
+		}
+		s := r.spans.Ended()
+		if len(s) != 2 || len(s[0].Links()) != 1 || !s[0].Links()[0].SpanContext.Equal(s[0].Parent()) || len(s[1].Links()) != 0 {
+			t.Errorf("%s: the spans are %v", name, tracetest.SpanStubsFromReadOnlySpans(s))
+		}
+	}
+}
+
+// Two messages of one batch plan an effect each. The first call of each gets no answer.
+func TestAnEffectBelongsToTheTraceThatPlannedIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, store := record(otelyekbar.Config{}), memstore.New()
+		charge := must(effect.New("charge", store, func(ctx context.Context, _ *effect.Call) ([]byte, error) {
+			_, span := trace.SpanFromContext(ctx).TracerProvider().Tracer("bank").Start(ctx, "POST")
+			span.End()
+			return nil, errors.New("no answer")
+		}, nil, effect.Config{
+			Ask:      func(context.Context, *effect.Call) ([]byte, bool, error) { return nil, true, nil },
+			Consumer: yekbar.Config{Observer: r},
+		}))
+		orders := must(yekbar.NewConsumer("shop", store, func(ctx context.Context, tx *memstore.Tx, _ *yekbar.Message) error {
+			return charge.Plan(ctx, tx, &yekbar.Message{})
+		}, yekbar.Config{Observer: r}))
+		orders.ProcessBatch(t.Context(), []*yekbar.Message{traced(1), traced(2)})
+		ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
+		defer stop()
+		if err := must(charge.Worker(worker.Config{Logger: slog.New(slog.DiscardHandler)})).Run(ctx); err != nil {
+			t.Fatal(err)
+		}
+		names, traces := map[trace.SpanID]string{}, map[string][]string{}
+		for _, s := range r.spans.Started() {
+			names[s.SpanContext().SpanID()] = s.Name()
+			id := strings.TrimLeft(s.SpanContext().TraceID().String(), "0")
+			traces[id] = append(traces[id], names[s.Parent().SpanID()]+" > "+s.Name())
+		}
+		want := []string{" > process orders", "process orders > create", "create > call charge", "call charge > POST", "create > ask charge", "create > process charge"}
+		if !slices.Equal(traces["1"], want) || !slices.Equal(traces["2"], want) || len(traces) != 3 {
+			t.Errorf("the traces are %q, want that of the batch and twice %q", traces, want)
+		}
+	})
 }
 
 func TestSpansHaveTheOutcomeAndNoErrorText(t *testing.T) {
