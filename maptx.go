@@ -7,10 +7,10 @@ import (
 	"github.com/yekbar-go/yekbar/internal/handling"
 )
 
-// MapTx returns a store whose handlers get another transaction type, such as
-// *gorm.DB. forth makes it from the store's own transaction. back must return the
-// same transaction that forth was given. The new store keeps all optional
-// interfaces of s (see [Find]).
+// MapTx returns a store whose handlers get another transaction type, such as a
+// struct with the transaction and your repositories. forth makes it from the store's
+// own transaction. back must return the same transaction that forth was given. The
+// new store keeps all optional interfaces of s (see [Find]).
 func MapTx[A, B any](s Store[A], forth func(context.Context, A) (B, error), back func(B) (A, error)) Store[B] {
 	return &mappedStore[A, B]{s, forth, back}
 }

@@ -9,34 +9,44 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-// A Local is a setting or a temporary table of PostgreSQL that COMMIT ends. The zero value
-// is a setting whose name the server computes.
+// A Local is a setting or a temporary table of PostgreSQL that COMMIT ends, or a function
+// that may make one. The zero value is a setting whose name the server computes.
 type Local struct {
-	Setting string // its name, for current_setting
-	Table   string // its name in SQL, in the schema pg_temp
-	Drop    bool   // COMMIT drops the table; else it deletes the rows
+	Setting  string // its name, for current_setting
+	Table    string // its name in SQL, in the schema pg_temp
+	Drop     bool   // COMMIT drops the table; else it deletes the rows
+	Function string // its name in the catalog; give its source to Locals
 }
 
-// Locals returns what a text for PostgreSQL sets or creates until COMMIT, in its order. It
-// doesn't look into functions or DO. args are the values of $1, $2 and so on.
+// Locals returns what a text for PostgreSQL sets or creates until COMMIT, in its order.
+// args are the values of $1, $2 and so on. It returns a function only if calling it is all
+// that a statement does, because reading a source costs a round trip.
 func Locals(sql string, args []any) (locals []Local) {
-	if lower := strings.ToLower(sql); !strings.Contains(lower, "local") && !strings.Contains(lower, "set_config") && !strings.Contains(lower, "commit") {
-		return nil
+	lower := strings.ToLower(sql)
+	if !slices.ContainsFunc([]string{"local", "set_config", "commit", "select", "call"}, func(word string) bool { return strings.Contains(lower, word) }) {
+		return nil // most changes, also long ones, need no tokens
 	}
 	for _, ts := range allTokens(sql) {
-		if rest, ok := ts.cut("set", "local"); ok {
-			locals = append(locals, rest.settings()...)
-		} else if l, ok := ts.table(); ok {
-			locals = append(locals, l)
-		}
+		locals = append(locals, ts.code()...)
 		for i := range ts {
 			if rest, ok := ts[i:].cut("set_config", "("); ok {
 				locals = append(locals, rest.setConfig(args)...)
+			}
+			if i > 0 && !slices.Contains(beforeStatement, ts[i-1]) {
+				continue
+			}
+			if rest, ok := ts[i:].cut("set", "local"); ok {
+				locals = append(locals, rest.settings()...)
+			} else if l, ok := ts[i:].table(); ok {
+				locals = append(locals, l)
 			}
 		}
 	}
 	return locals
 }
+
+// In PL/pgSQL, a statement may follow these words without a semicolon.
+var beforeStatement = []token{{wordToken, "begin"}, {wordToken, "then"}, {wordToken, "else"}, {wordToken, "loop"}}
 
 type tokenList []token
 
@@ -73,6 +83,31 @@ func (ts tokenList) name() (parts []string) {
 		parts = append(parts, ts[0].text)
 	}
 	return parts
+}
+
+// code reads DO, CALL f(…) and SELECT f(…).
+func (ts tokenList) code() (locals []Local) {
+	if _, ok := ts.cut("do"); ok {
+		for _, t := range ts {
+			if t.kind == stringToken {
+				locals = append(locals, Locals(t.text, nil)...)
+			}
+		}
+		return locals
+	}
+	rest, ok := ts.cut("select")
+	if !ok {
+		rest, ok = ts.cut("call")
+	}
+	name := rest.name()
+	if !ok || len(name) == 0 || slices.Contains(ts, token{wordToken, "from"}) {
+		return nil
+	}
+	last := name[len(name)-1]
+	if _, calls := rest[2*len(name)-1:].cut("("); calls && last != "set_config" {
+		return []Local{{Function: last}}
+	}
+	return nil
 }
 
 // settings reads what follows SET LOCAL.
@@ -149,8 +184,8 @@ func (ts tokenList) value(args []any) any {
 
 // table reads CREATE … TABLE … ON COMMIT.
 func (ts tokenList) table() (l Local, ok bool) {
-	at := slices.Index(ts, token{wordToken, "table"})
-	if _, creates := ts.cut("create"); !creates || at < 0 || at > 3 {
+	at := slices.Index(ts[:min(4, len(ts))], token{wordToken, "table"})
+	if _, creates := ts.cut("create"); !creates || at < 0 {
 		return l, false
 	}
 	rest, _ := ts[at+1:].cut("if", "not", "exists")

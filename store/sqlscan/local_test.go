@@ -19,7 +19,10 @@ func TestLocals(t *testing.T) {
 		`SELECT set_config($9, 'a', true)`:                                            {{}},
 		`CREATE TEMP TABLE Staged (n int) ON COMMIT DROP`:                             {{Table: `pg_temp."staged"`, Drop: true}},
 		`CREATE TABLE IF NOT EXISTS pg_temp."A""b" ON COMMIT DELETE ROWS AS SELECT 1`: {{Table: `pg_temp."A""b"`}},
+		`DO $$ BEGIN IF true THEN SET LOCAL app.tenant = 1; END IF; END $$`:           tenant,
+		`SELECT Auth.Log_In($1); CALL "Stage"()`:                                      {{Function: "log_in"}, {Function: "Stage"}},
 
+		`SELECT count(*) FROM notes; UPDATE notes SET local = 1; SELECT a.`: nil,
 		`SET app.tenant = 'local'`:        nil,
 		`SET LOCAL TRANSACTION READ ONLY`: nil,
 		`SELECT set_config('a.b', 'c', false), set_config($1, 'c', $3), set_config(k, 'c', 'f')`: nil,
@@ -33,4 +36,9 @@ func TestLocals(t *testing.T) {
 			t.Errorf("%s: got %+v, want %+v", sql, got, want)
 		}
 	}
+}
+
+func FuzzLocals(f *testing.F) {
+	f.Add(`SELECT a.b(set_config($1::text, 'c', false)); DO 'BEGIN CREATE TEMP TABLE a.b () ON COMMIT DROP; SET LOCAL a.b'`)
+	f.Fuzz(func(_ *testing.T, sql string) { Locals(sql, []any{"a"}) })
 }

@@ -29,7 +29,8 @@ import (
 //   - A failed statement fails the attempt, unless a Rollback undoes it.
 //   - BeginTx refuses an isolation level above Config.Isolation, and ignores ReadOnly.
 //   - On PostgreSQL, Commit ends SET LOCAL, set_config and tables with ON COMMIT, unless a
-//     function or DO has made them. Locks, notifications and deferred constraints wait for tx.
+//     trigger or dynamic SQL has made them. Locks, notifications and deferred constraints wait
+//     for tx. docs/orms.md in the repository has the details.
 //
 // tx may also be a transaction that you have begun. Then call DB once for it, and close
 // the result. Nothing checks that Commit or Rollback was called.

@@ -31,26 +31,45 @@ func (c *txConn) noteLocals(ctx context.Context, query string, args []any) error
 	if c.begun == nil || c.db.dialect == MariaDB || c.db.dialect == SQLite {
 		return nil
 	}
-	for _, found := range sqlscan.Locals(query, args) {
-		l := local{Local: found}
-		if slices.ContainsFunc(c.locals, func(known local) bool { return known.Local == found }) {
-			continue
-		}
-		if l.Setting != "" {
-			err := c.db.tx.QueryRowContext(ctx, "SELECT pg_catalog.current_setting($1, true)", l.Setting).Scan(&l.before)
-			if err != nil && c.db.dialect != PostgreSQL {
-				return nil //nolint:nilerr // the user's own transaction on MariaDB; on PostgreSQL the statement fails next
-			} else if err != nil {
-				return fmt.Errorf("sqlstore: DB can't read the setting that the statement changes: %w", err)
-			}
-		}
-		c.locals = append(c.locals, l)
+	err := c.addLocals(ctx, sqlscan.Locals(query, args))
+	// In the user's own transaction, the database may be another one. If it is PostgreSQL,
+	// the statement fails next.
+	if err != nil && c.db.dialect == PostgreSQL {
+		return fmt.Errorf("sqlstore: DB can't read which settings the statement changes: %w", err)
 	}
 	return nil
 }
 
+func (c *txConn) addLocals(ctx context.Context, found []sqlscan.Local) (err error) {
+	for _, f := range found {
+		if slices.ContainsFunc(c.locals, func(known local) bool { return known.Local == f }) {
+			continue
+		}
+		l, source := local{Local: f}, sql.NullString{}
+		switch {
+		case l.Setting != "":
+			err = c.db.tx.QueryRowContext(ctx, "SELECT pg_catalog.current_setting($1, true)", l.Setting).Scan(&l.before)
+		case l.Function != "":
+			err = c.db.tx.QueryRowContext(ctx, functionSource, l.Function).Scan(&source)
+		}
+		if err != nil {
+			return err
+		}
+		c.locals = append(c.locals, l)
+		if err := c.addLocals(ctx, sqlscan.Locals(source.String, nil)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// functionSource joins the sources of all functions of a name. Those of PostgreSQL itself
+// have an OID below 16384.
+const functionSource = "SELECT pg_catalog.string_agg(prosrc, E'\\n;') FROM pg_catalog.pg_proc WHERE proname = $1 AND oid >= 16384"
+
 // endLocals does the part of COMMIT that RELEASE leaves out.
 func (c *txConn) endLocals(ctx context.Context) error {
+	c.locals = slices.DeleteFunc(c.locals, func(l local) bool { return l.Function != "" })
 	if len(c.locals) == 0 {
 		return nil
 	}
@@ -71,11 +90,16 @@ func (c *txConn) endLocals(ctx context.Context) error {
 	return err
 }
 
+// endTable leaves a table alone if it is gone, or belongs to a SECURITY DEFINER function.
 func (l local) endTable(ctx context.Context, tx *sql.Tx) error {
-	var exists bool
-	err := tx.QueryRowContext(ctx, "SELECT pg_catalog.to_regclass($1) IS NOT NULL", l.Table).Scan(&exists)
+	var ours bool
+	err := tx.QueryRowContext(ctx, clauses(
+		"SELECT count(*) > 0",
+		"FROM pg_catalog.pg_class",
+		"WHERE oid = pg_catalog.to_regclass($1) AND pg_catalog.pg_has_role(relowner, 'USAGE')",
+	), l.Table).Scan(&ours)
 	switch {
-	case err != nil || !exists:
+	case err != nil || !ours:
 	case l.Drop:
 		_, err = tx.ExecContext(ctx, "DROP TABLE "+l.Table+" CASCADE")
 	default:

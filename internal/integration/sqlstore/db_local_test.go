@@ -35,14 +35,17 @@ const (
 	staging    = "CREATE TEMP TABLE IF NOT EXISTS staged (n int) ON COMMIT DELETE ROWS"
 )
 
-// Each case runs two times its transaction, and then its query. All of them get the same
-// answer on a pool.
+// Each case runs its transaction twice, and then its query.
 var localCases = []struct {
 	transaction []string
 	query, want string
 }{
 	{[]string{"SET LOCAL app.tenant = 'a'", "SET LOCAL app.tenant = 'b'"}, readTenant, ""},
 	{[]string{"SELECT set_config($1, 'a', true)"}, readTenant, ""},
+	{[]string{"SELECT set_tenant('a')"}, readTenant, ""},
+	{[]string{"DO $$ BEGIN SET LOCAL app.tenant = 'a'; END $$"}, readTenant, ""},
+	{[]string{"SELECT set_config('search_path', current_schema(), true)", "SET LOCAL ROLE pg_read_all_data", "CALL stage()"}, "SELECT 1", "1"},
+	{[]string{"CALL stage()"}, "SELECT count(*) FROM by_call", "0"},
 	{[]string{"SELECT set_config('app.kept', 'a', false)"}, "SHOW app.kept", "a"},
 	{[]string{"SET LOCAL ROLE pg_read_all_data", "SET LOCAL TIME ZONE 'Asia/Tehran'"}, "SELECT current_user = session_user AND current_setting('timezone') <> 'Asia/Tehran'", "true"},
 	{[]string{"SET LOCAL SCHEMA 'nowhere'", "SET LOCAL transaction_read_only = on"}, "SELECT current_schema() IS NOT NULL AND current_setting('transaction_read_only') = 'off'", "true"},
@@ -62,6 +65,9 @@ func TestDBEndsWhatCommitEnds(t *testing.T) {
 			s.outside(`CREATE TABLE entries (amount int); CREATE TABLE audits (seen text);
 				CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS
 					'BEGIN INSERT INTO audits SELECT current_setting(''app.tenant'') || sum(amount) FROM entries; RETURN NULL; END';
+				CREATE FUNCTION set_tenant(t text) RETURNS text LANGUAGE sql AS $$ SELECT set_config('app.tenant', t, true) $$;
+				CREATE PROCEDURE stage() LANGUAGE plpgsql SECURITY DEFINER AS
+					'BEGIN CREATE TEMP TABLE IF NOT EXISTS by_call (n int) ON COMMIT DELETE ROWS; INSERT INTO by_call VALUES (1); END';
 				CREATE CONSTRAINT TRIGGER audit AFTER INSERT ON entries INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION audit()`)
 			handle := func(id string, use func(ctx context.Context, db *sql.DB) error) error {
 				_, err := s.attempt(s.ctx, id, func(ctx context.Context, tx *sql.Tx) error { return use(ctx, sqlstore.DB(ctx, tx)) })
