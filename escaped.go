@@ -79,7 +79,7 @@ func (c *Consumer[Tx]) checkEscape(ctx context.Context, a *attempt, err error) e
 //
 // If the database can't store that, the error is also ErrUnavailable. The worker
 // then keeps the message and processes it again, which calls declareDead again
-// and not the handler.
+// and not the handler. It does the same after ErrTooLarge, which is no outage.
 func (c *Consumer[Tx]) declareDead(ctx context.Context, items []*item) error {
 	var escaped []*item
 	for _, it := range items {
@@ -104,11 +104,16 @@ func (c *Consumer[Tx]) declareDead(ctx context.Context, items []*item) error {
 			Consumer: c.name, MessageID: id, State: StateDead, Message: *it.message,
 			Fingerprint: it.claim.Fingerprint, Reason: ReasonBoundary, Errors: []string{plain.Cut(escapeErr.Error())}, Attempts: 1,
 		})
-		if holdErr != nil {
+		switch {
+		case holdErr == nil:
+			c.escaped.remove(id)
+		case errors.Is(holdErr, ErrTooLarge):
+			if !errors.Is(err, ErrUnavailable) {
+				err = fmt.Errorf("can't turn the claim of message %q to dead, so after a restart it counts as applied: %w: %w", id, holdErr, escapeErr)
+			}
+		default:
 			err = fmt.Errorf("%w: can't turn the claim of message %q to dead yet: %v: %w", ErrUnavailable, id, holdErr, escapeErr) //nolint:errorlint // the caller must not try again because Hold's COMMIT is unknown
-			continue
 		}
-		c.escaped.remove(id)
 	}
 	return err
 }

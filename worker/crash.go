@@ -43,7 +43,8 @@ func (w *Worker) recordStart(ctx context.Context, j *job, alone bool) (v verdict
 		return w.setAside(ctx, j, yekbar.ReasonCrash, why, yekbar.Attempts{Failed: failed + was.Crashed, Errors: appendError(j.failures.Errors, why)}), true
 	case j.parked == nil && was.Failed >= w.config.MaxAttempts: // it lost its leases, or could not be stored as dead
 		if why := fmt.Errorf("yekbar/worker: the message failed %d times", failed); !w.handlerFailed(ctx, j, why) {
-			return w.setAside(ctx, j, yekbar.ReasonAttempts, why, j.failures), true
+			v = w.setAside(ctx, j, yekbar.ReasonAttempts, why, j.failures)
+			return v, !v.tooLarge // nobody can replay such a message, so the handler gets it again
 		}
 	case was.Crashed > 0 && !alone:
 		j.suspect = true

@@ -167,6 +167,9 @@ func (w *Worker) enforce(ctx context.Context, j *job, r ruling, err error, losse
 	}
 	waits := min(pausedRetry, w.config.Backoff.Max)
 	switch {
+	case r.reason == yekbar.ReasonBoundary && errors.Is(err, yekbar.ErrTooLarge) && j.parked == nil:
+		j.solo = true // keeps it here: another process would take it for a duplicate
+		v = w.tooLargeToSetAside(j, err)
 	case r.reason == yekbar.ReasonBoundary:
 		// The consumer has made the claim dead, so the next attempt finds a duplicate. The
 		// pause slows down a handler that does this always.
@@ -224,7 +227,7 @@ func (w *Worker) parkUncounted(ctx context.Context, j *job, delay time.Duration,
 	}
 	switch {
 	case v.outage != nil:
-	case v.decision == acknowledge:
+	case v.decision == acknowledge, v.tooLarge:
 		v.database = state
 	case w.selfPaused(): // the message stays, and the gate sets the pace
 		v = verdict{database: dbSelfPaused}

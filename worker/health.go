@@ -56,7 +56,7 @@ func (w *Worker) Health() error {
 	w.health.mu.Lock()
 	all := maps.Clone(w.health.byTopic)
 	w.health.mu.Unlock()
-	for topic, s := range map[string]interface{ problem() error }{"environment": w.unfit, "handler": w.broken, "pool": w.connections, "connection": &w.losses} {
+	for topic, s := range map[string]interface{ problem() error }{"environment": w.unfit, "handler": w.broken, "pool": w.connections, "connection": &w.losses, "size": &w.tooLarge} {
 		if err := s.problem(); err != nil {
 			all[topic] = err
 		}

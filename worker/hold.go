@@ -82,6 +82,8 @@ func (w *Worker) hold(ctx context.Context, j *job, h *yekbar.HeldMessage) (v ver
 	case err == nil && held:
 		j.started = j.started && h.MessageID != j.id() // Hold has deleted the record
 		return stored, true
+	case errors.Is(err, yekbar.ErrTooLarge):
+		return w.tooLargeToHold(ctx, j, h, err), false
 	case err != nil && !errors.Is(err, yekbar.ErrChanged):
 		if !outage(err) && !lostConflict(err) {
 			w.health.set("hold", err)

@@ -18,6 +18,7 @@ type job struct {
 	taken       string              // its entry in poller.taken
 	m           *yekbar.Message     // nil if it can't be decoded
 	undecodable error               // why it can't be decoded
+	size        int                 // of a delivery's payload and headers, in bytes
 	key         string              // the ordering key whose turn it needs; "": none
 	gone        <-chan struct{}     // closed when the lease is lost; nil for a parked message
 
@@ -32,6 +33,7 @@ type job struct {
 	solo     bool     // it shares no batch: it is parked, or may have made a batch fail
 
 	failures        yekbar.Attempts // its failed attempts, and its last errors
+	refusals        int             // how often it was too large to be stored
 	claimed         bool            // it could not be stored, because its ID has a claim
 	seenBefore      bool            // it was delivered or tried before, so the database may have a record of it
 	started         bool            // the database may have a record that this attempt has begun
@@ -47,7 +49,12 @@ func (w *Worker) newJob(d broker.Delivery) *job {
 	j := &job{d: d, gone: d.Lost(), identify: w.p.Identify}
 	n, redelivered := d.Attempt()
 	j.seenBefore = n > 1 || redelivered
-	j.m, j.undecodable = d.Message()
+	if j.m, j.undecodable = d.Message(); j.m != nil {
+		j.size = len(j.m.Payload)
+		for _, f := range j.m.Header {
+			j.size += len(f.Name) + len(f.Value)
+		}
+	}
 	switch {
 	case w.order == Strict:
 		j.key = "strict"
@@ -119,6 +126,7 @@ type jobSet struct {
 	mu    sync.Mutex
 	jobs  map[*job]int // with the number of its arrival
 	added int
+	bytes int // of all jobs
 }
 
 func newJobSet() *jobSet {
@@ -129,6 +137,7 @@ func (s *jobSet) add(j *job) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.added++
+	s.bytes += j.size
 	s.jobs[j] = s.added
 }
 
@@ -136,6 +145,7 @@ func (s *jobSet) remove(j *job) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.jobs, j)
+	s.bytes -= j.size
 	signal(s.freed)
 }
 
@@ -143,6 +153,13 @@ func (s *jobSet) len() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.jobs)
+}
+
+// size returns the bytes of all jobs.
+func (s *jobSet) size() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.bytes
 }
 
 // all returns the jobs, the oldest first.

@@ -187,8 +187,9 @@ type database struct {
 	commitTime       atomic.Int64 // how long COMMIT takes
 	claimTime        atomic.Int64 // how much longer it takes for each claim
 
-	holdAnswerTime atomic.Int64                  // how long the answer of Hold takes after its COMMIT
-	takeAnswer     atomic.Pointer[chan struct{}] // if set, TakeDue takes messages, and answers when this is closed
+	refuseHold     func(*yekbar.HeldMessage) error // if set, its error is that of Hold
+	holdAnswerTime atomic.Int64                    // how long the answer of Hold takes after its COMMIT
+	takeAnswer     atomic.Pointer[chan struct{}]   // if set, TakeDue takes messages, and answers when this is closed
 }
 
 func (d *database) unavailable() error {
@@ -218,6 +219,11 @@ func (d *database) Attempt(ctx context.Context, cs []yekbar.Claim, fn func(conte
 func (d *database) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
 	if err := d.unavailable(); err != nil {
 		return false, err
+	}
+	if d.refuseHold != nil {
+		if err := d.refuseHold(h); err != nil {
+			return false, err
+		}
 	}
 	if d.holdHangs.Load() {
 		<-ctx.Done()

@@ -15,6 +15,16 @@ import (
 // ordering key, as a multiple of Config.Prefetch.
 const behindFactor = 8
 
+const (
+	// prefetchBytes is how many bytes of deliveries a worker fetches ahead. Beyond
+	// that it fetches only one for each handler that has nothing to do.
+	prefetchBytes = 256 << 20
+	// maxHeldBytes is where that ends too, if most of the deliveries are waiting.
+	maxHeldBytes = 1 << 30
+	// firstSize is the size that deliveries are assumed to have before the first one.
+	firstSize = 1 << 20
+)
+
 // receiveBackoff is the pause between calls of Receive while the broker is
 // unavailable.
 var receiveBackoff = yekbar.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.Second}
@@ -27,7 +37,7 @@ const quietReceive = 15 * time.Second
 // receive takes deliveries from the source and puts them into the queue. It
 // returns nil when ctx ends, or an error if the source ends by itself.
 func (w *Worker) receive(ctx context.Context) error {
-	failures := 0
+	failures, size := 0, firstSize
 	available := func() {
 		if failures > 0 {
 			w.health.clear("broker")
@@ -36,7 +46,7 @@ func (w *Worker) receive(ctx context.Context) error {
 		failures = 0
 	}
 	for {
-		limit := w.room(ctx)
+		limit := w.room(ctx, size)
 		if limit == 0 {
 			return nil
 		}
@@ -52,7 +62,9 @@ func (w *Worker) receive(ctx context.Context) error {
 		if len(ds) > limit {
 			err = errors.Join(err, fmt.Errorf("the source returned %d deliveries, %d were asked for", len(ds), limit))
 		}
-		w.enqueue(ctx, ds)
+		if bytes := w.enqueue(ctx, ds); len(ds) > 0 {
+			size = 1 + bytes/len(ds)
+		}
 		switch {
 		case err == nil:
 			available()
@@ -76,11 +88,12 @@ func (w *Worker) receive(ctx context.Context) error {
 	}
 }
 
-// enqueue puts deliveries into the queue.
-func (w *Worker) enqueue(ctx context.Context, ds []broker.Delivery) {
+// enqueue puts deliveries into the queue, and returns their size.
+func (w *Worker) enqueue(ctx context.Context, ds []broker.Delivery) (bytes int) {
 	jobs := make([]*job, len(ds))
 	for i, d := range ds {
 		jobs[i] = w.newJob(d)
+		bytes += jobs[i].size
 		w.jobs.add(jobs[i])
 		w.counters.received.Add(1)
 	}
@@ -90,10 +103,11 @@ func (w *Worker) enqueue(ctx context.Context, ds []broker.Delivery) {
 	for _, j := range jobs {
 		w.carryOut(w.queue.add(j))
 	}
+	return bytes
 }
 
 // room waits until more deliveries may be received. It returns how many, or 0 if
-// ctx has ended.
+// ctx has ended. size is how many bytes each of them probably has.
 //
 //   - While the handlers have enough to do, it waits until a quarter of the
 //     prefetch is free, because each Receive can be a request to the broker.
@@ -101,23 +115,24 @@ func (w *Worker) enqueue(ctx context.Context, ds []broker.Delivery) {
 //     the worker has no message to probe with.
 //   - While the consumer has paused itself, new and parked messages take turns
 //     as probes: the new ones may all be bad, or wait behind parked ones.
-func (w *Worker) room(ctx context.Context) int {
+func (w *Worker) room(ctx context.Context, size int) int {
 	for ctx.Err() == nil {
 		reopened := w.gate.shut()
 		held := w.jobs.len()
+		active := held - w.queue.waitingBehind() - int(w.tooLarge.waiting.Load())
 		prefetch, enough := w.prefetch()
-		n := min(prefetch-(held-w.queue.waitingBehind()), (1+behindFactor)*w.config.Prefetch-held)
+		n := min(prefetch-active, (1+behindFactor)*w.config.Prefetch-held)
 		switch {
 		case held >= enough && n < prefetch/4:
 			n = 0
 		case w.paused.now():
 			n = 0
-		case reopened != nil && (held > 0 || w.poller.len() > 0 && !w.selfPaused()):
+		case reopened != nil && (active > 0 || w.poller.len() > 0 && !w.selfPaused()):
 			n = 0
 		case reopened != nil:
 			n = min(n, 1)
 		}
-		if n > 0 {
+		if n = min(n, w.roomInBytes(held, active, size)); n > 0 {
 			return n
 		}
 		select {
@@ -127,6 +142,16 @@ func (w *Worker) room(ctx context.Context) int {
 		}
 	}
 	return 0
+}
+
+// roomInBytes returns how many more deliveries of a size fit into the worker's memory. Of
+// those that it holds, the active ones wait neither behind their key nor for being too large.
+func (w *Worker) roomInBytes(held, active, size int) int {
+	bytes := w.jobs.size()
+	if bytes >= maxHeldBytes && held > 2*w.config.Concurrency {
+		return 0
+	}
+	return max((prefetchBytes-bytes)/size, w.config.Concurrency-active+int(w.retrying.Load()))
 }
 
 // prefetch returns how many deliveries the worker may hold, and how many are

@@ -14,8 +14,9 @@ import (
 
 // A decision says what becomes of a job after an attempt.
 type decision struct {
-	action action
-	delay  time.Duration // before the next attempt
+	action   action
+	delay    time.Duration // before the next attempt
+	tooLarge bool          // it waits because the database can't store it
 }
 
 type action uint8
@@ -34,8 +35,8 @@ var (
 	drop        = decision{action: doDrop}
 )
 
-func giveBack(delay time.Duration) decision  { return decision{doGiveBack, delay} }
-func retryHere(delay time.Duration) decision { return decision{doRetryHere, delay} }
+func giveBack(delay time.Duration) decision  { return decision{action: doGiveBack, delay: delay} }
+func retryHere(delay time.Duration) decision { return decision{action: doRetryHere, delay: delay} }
 
 const (
 	// ackDelay is how long an acknowledgement waits for others at most.
@@ -55,15 +56,23 @@ func (w *Worker) carryOut(jobs []*job) {
 	for i, j := range jobs {
 		switch {
 		case j.next.action == doRetryHere: // it keeps its place in its key
-			w.retrying.Add(1)
+			waiting := &w.retrying
+			if j.next.tooLarge {
+				waiting = &w.tooLarge.waiting
+			}
+			waiting.Add(1)
+			signal(w.jobs.freed) // room counts them
 			w.settling.Go(func() {
 				w.wait(j, j.next.delay)
-				w.retrying.Add(-1)
+				waiting.Add(-1)
 				w.carryOut(w.queue.retry(j))
 			})
 		case j.parked != nil:
 			w.releaseParked(j)
 		case j.next == acknowledge:
+			if j.refusals > 0 {
+				w.tooLarge.acknowledged(j)
+			}
 			w.acks.add(j, i == len(jobs)-1 && (w.stopped() || w.queue.idle()))
 		default:
 			w.settling.Go(func() { w.settle(j, j.next) })

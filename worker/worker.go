@@ -31,6 +31,7 @@ import (
 //	gate.go        tries one message at a time during an outage
 //	self_pause.go  does the same while every message fails; streak.go counts them
 //	crash.go       finds messages that kill their process
+//	too_large.go   leaves a message with the broker if the database can't store it
 //	stuck.go       finds handlers that don't return, and keeps them from committing
 //	leases.go      extends the leases of all deliveries that the worker has
 
@@ -85,6 +86,7 @@ type Worker struct {
 	broken      *failureStreak   // messages in a row for which the handler failed
 	victims     victims          // dead messages that a broken release may have killed
 	losses      connectionLosses // messages whose handlers lost their connections
+	tooLarge    tooLargeMessages // messages that the database can't store
 	leftStarts  sync.Map         // IDs of the messages whose start records could not be removed yet
 	window      claimWindow      // from when on the database has all claims
 	witnesses   *witnesses       // committed claims; a missing one means that the database went back

@@ -35,8 +35,9 @@
 //     a lease waits until a handler has ended.
 //   - SQLite has one writer. No lease can be extended while a handler's transaction
 //     is open, so handlers must be shorter than the lease.
-//   - On MariaDB and MySQL, max_allowed_packet must be at least
-//     PublisherConfig.MaxSize plus 1 MiB.
+//   - A message that is too large for the database fails with broker.ErrTooLarge,
+//     like one above PublisherConfig.MaxSize. On MariaDB and MySQL that limit is
+//     max_allowed_packet.
 //   - On PostgreSQL, a transaction that stays open for hours, anywhere in the
 //     database, makes each poll slower: deleted rows stay in the table, and the
 //     poll reads them.

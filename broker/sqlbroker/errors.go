@@ -20,7 +20,7 @@ func problem(err error, format string, args ...any) error {
 	class, fromServer := sqlerror.FromServer(err)
 	advice := ""
 	switch {
-	case errors.Is(err, broker.ErrClosed):
+	case errors.Is(err, broker.ErrClosed), errors.Is(err, broker.ErrTooLarge):
 	case isTableMissing(err):
 		err = fmt.Errorf("%w: run yekbar migrate, or a store's Migrate: %w", yekbar.ErrSchema, err)
 	case !fromServer, errors.Is(class, yekbar.ErrUnavailable), errors.Is(class, yekbar.ErrTransient),
@@ -32,6 +32,18 @@ func problem(err error, format string, args ...any) error {
 	}
 	return fmt.Errorf("yekbar/broker/sqlbroker: "+format+": %w%s", append(args, err, advice)...)
 }
+
+// A tooLargeError says which message the database can't take.
+type tooLargeError struct {
+	message *yekbar.Message
+	err     error
+}
+
+func (e *tooLargeError) Error() string {
+	return fmt.Sprintf("a message to %q: %v", e.message.Topic, e.err)
+}
+
+func (e *tooLargeError) Unwrap() []error { return []error{broker.ErrTooLarge, e.err} }
 
 // isTableMissing reports whether the table is missing, or has other columns.
 func isTableMissing(err error) bool {

@@ -1,6 +1,7 @@
 package sqlbroker
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -11,14 +12,14 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/sqlsize"
+	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 const (
 	defaultMaxSize = 1 << 20
-	// Limits for one INSERT statement. A single larger message is inserted all the
-	// same.
-	maxInsertRows  = 100
-	maxInsertBytes = 1 << 20
+	maxInsertRows  = 100 // in one INSERT statement
 )
 
 // PublisherConfig configures a Publisher; the zero value is ready for use.
@@ -87,11 +88,35 @@ func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 		return err
 	}
 	defer p.calls.Done()
-	result := &broker.PublishError{Failed: map[int]error{}}
-	var good []*yekbar.Message
+	tooLarge := map[*yekbar.Message]error{} // for the database; only an INSERT finds that out
+	for {
+		good, result := p.choose(ms, tooLarge)
+		err := p.insert(ctx, good)
+		if large := (*tooLargeError)(nil); errors.As(err, &large) {
+			tooLarge[large.message] = large
+			continue
+		}
+		if err == nil {
+			p.broker.Nudge(topics(good)...)
+		} else {
+			for _, i := range result.Confirmed {
+				result.Failed[i] = err
+			}
+			result.Confirmed = nil
+		}
+		if len(result.Failed) == 0 {
+			return nil
+		}
+		return result
+	}
+}
+
+// choose returns the messages that may be inserted, and the result of Publish if they are.
+func (p *Publisher) choose(ms []*yekbar.Message, tooLarge map[*yekbar.Message]error) (good []*yekbar.Message, result *broker.PublishError) {
+	result = &broker.PublishError{Failed: map[int]error{}}
 	refused := map[string]error{} // by ordering key
 	for i, m := range ms {
-		err := p.check(m)
+		err := cmp.Or(p.check(m), tooLarge[m])
 		if err == nil && refused[m.OrderingKey] != nil {
 			err = fmt.Errorf("yekbar/broker/sqlbroker: a message to %q was not inserted, because an earlier one of its ordering key failed: %w", m.Topic, refused[m.OrderingKey])
 		}
@@ -105,20 +130,7 @@ func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 		good = append(good, m)
 		result.Confirmed = append(result.Confirmed, i)
 	}
-	err := p.insert(ctx, good)
-	switch {
-	case err != nil:
-		for _, i := range result.Confirmed {
-			result.Failed[i] = err
-		}
-		result.Confirmed = nil
-	default:
-		p.broker.Nudge(topics(good)...)
-	}
-	if len(result.Failed) == 0 {
-		return nil
-	}
-	return result
+	return good, result
 }
 
 // PublishTx inserts all messages in your transaction, or none. The transaction must
@@ -139,15 +151,11 @@ func (p *Publisher) PublishTx(ctx context.Context, tx *sql.Tx, ms ...*yekbar.Mes
 	if len(result.Failed) > 0 {
 		return result
 	}
-	for chunk := range chunks(ms) {
-		if err := p.broker.insert(ctx, tx, chunk); err != nil {
-			if errors.Is(err, sql.ErrTxDone) || ctx.Err() != nil {
-				return fmt.Errorf("yekbar/broker/sqlbroker: inserting %d messages in the caller's transaction: %w", len(ms), err)
-			}
-			return problem(err, "inserting %d messages in the caller's transaction", len(ms))
-		}
+	err := p.broker.insert(ctx, tx, sqlsize.Chunks(ms, maxInsertRows, values))
+	if errors.Is(err, sql.ErrTxDone) || err != nil && ctx.Err() != nil {
+		return fmt.Errorf("yekbar/broker/sqlbroker: inserting %d messages in the caller's transaction: %w", len(ms), err)
 	}
-	return nil
+	return problem(err, "inserting %d messages in the caller's transaction", len(ms))
 }
 
 // startCall counts a call, unless the publisher is closed.
@@ -170,7 +178,7 @@ func (p *Publisher) check(m *yekbar.Message) error {
 		return yekbar.Permanent(errors.New("yekbar/broker/sqlbroker: the message is nil"))
 	}
 	if err := queueProblem(m.Topic); err != nil {
-		return yekbar.Permanent(fmt.Errorf("yekbar/broker/sqlbroker: the topic of message %q: %w", m.ID, err))
+		return yekbar.Permanent(fmt.Errorf("yekbar/broker/sqlbroker: the topic of message %s: %w", plain.Quote(m.ID), err))
 	}
 	if len(p.config.Topics) > 0 && !slices.Contains(p.config.Topics, m.Topic) {
 		return fmt.Errorf("yekbar/broker/sqlbroker: %w: %q is not in PublisherConfig.Topics", broker.ErrUnroutable, m.Topic)
@@ -187,18 +195,11 @@ func (p *Publisher) insert(ctx context.Context, ms []*yekbar.Message) error {
 		return nil
 	}
 	err := p.broker.write(ctx, func(ctx context.Context) error {
-		parts := slices.Collect(chunks(ms))
+		parts := sqlsize.Chunks(ms, maxInsertRows, values)
 		if len(parts) == 1 {
-			return p.broker.insert(ctx, p.broker.db, ms)
+			return p.broker.insert(ctx, p.broker.db, parts)
 		}
-		return p.broker.inTx(ctx, func(tx *sql.Tx) error {
-			for _, part := range parts {
-				if err := p.broker.insert(ctx, tx, part); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
+		return p.broker.inTx(ctx, func(tx *sql.Tx) error { return p.broker.insert(ctx, tx, parts) })
 	})
 	if err != nil && ctx.Err() != nil {
 		return errors.Join(ctx.Err(), err)
@@ -206,31 +207,18 @@ func (p *Publisher) insert(ctx context.Context, ms []*yekbar.Message) error {
 	return problem(err, "publishing %d messages", len(ms))
 }
 
-// insert inserts messages with one statement.
-func (b *Broker) insert(ctx context.Context, on execer, ms []*yekbar.Message) error {
-	args := make([]any, 0, 10*len(ms))
-	for _, m := range ms {
-		args = append(args, values(m)...)
-	}
-	_, err := b.exec(ctx, on, "INSERT INTO "+b.table+" "+insertColumns+" VALUES "+strings.TrimSuffix(strings.Repeat(insertPlaceholders+",", len(ms)), ","), args...)
-	return b.explainRefusal(err)
-}
-
-// chunks splits messages into parts for one INSERT each.
-func chunks(ms []*yekbar.Message) func(yield func([]*yekbar.Message) bool) {
-	return func(yield func([]*yekbar.Message) bool) {
-		for len(ms) > 0 {
-			n, size := 0, 0
-			for n < len(ms) && n < maxInsertRows && (n == 0 || size+len(ms[n].Payload) <= maxInsertBytes) {
-				size += len(ms[n].Payload)
-				n++
-			}
-			if !yield(ms[:n]) {
-				return
-			}
-			ms = ms[n:]
+// insert inserts messages with one statement for each part.
+func (b *Broker) insert(ctx context.Context, on sqlsize.Conn, parts []sqlsize.Chunk[*yekbar.Message]) error {
+	for _, part := range parts {
+		text := "INSERT INTO " + b.table + " " + insertColumns + " VALUES " + strings.TrimSuffix(strings.Repeat(insertPlaceholders+",", len(part.Rows)), ",")
+		switch _, err := sqlsize.Exec(ctx, on, schema.Dialect(b.dialect), b.dialect.numberPlaceholders(text), part.Args...); {
+		case errors.Is(err, yekbar.ErrTooLarge):
+			return &tooLargeError{part.Rows[0], err}
+		case err != nil:
+			return b.explainRefusal(err)
 		}
 	}
+	return nil
 }
 
 // topics returns each topic of the messages once.

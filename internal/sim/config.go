@@ -43,6 +43,7 @@ var features = map[string]string{
 	"killer":    "it kills its process",
 	"cutter":    "its handler breaks the connection to the database",
 	"unfit":     "its table is missing",
+	"large":     "the database can't store it, until somebody raises the limit in the calm",
 
 	"operator":  "people change held messages during the storm",
 	"selfpause": "the consumer pauses itself, and its release is broken for a while",

@@ -143,6 +143,11 @@ func (s store) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
 	s.p.locked(func() { it = s.p.itemOf(h) })
 	what := fmt.Sprintf("hold %s %s as %s after %d attempts", it.name, h.State, h.Reason, h.Attempts)
 	return call(ctx, s.p, writes, what, func(ctx context.Context) (bool, error) {
+		var tooLarge bool
+		s.p.locked(func() { tooLarge = it.large && (!s.p.calm() || time.Since(s.p.calmSince) < patience/10) })
+		if tooLarge {
+			return false, yekbar.ErrTooLarge
+		}
 		held, err := s.Database.Hold(ctx, h)
 		if held && err == nil {
 			s.p.locked(func() { s.p.checkHeld(it, h) })

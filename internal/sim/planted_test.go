@@ -38,6 +38,7 @@ var plantedBugs = []plantedBug{
 	{"a stuck handler keeps what its attempt took", "liveness|leak", "worker/stuck.go", "\tdefer a.release()\n", ""},
 	{"a message is applied although its claim may be deleted", "twice", "worker/retention.go", `if !w.mayBeTooOld(j) || j.id() == "" {`, "if true {"},
 	{"a restored database is not noticed", "restore", "worker/positions.go", "if maps.Equal(saved, now) {\n\t\treturn nil", "if maps.Equal(saved, now) || true {\n\t\treturn nil"},
+	{"a message that is too large to be stored is acknowledged", "early ack", "worker/too_large.go", "return verdict{decision: d, database: dbAnswered}", "return stored"},
 	{"a message without an ID gets one", "guessed", "consumer.go", "\tsource, id, err := c.config.ID(m)\n", "\tsource, id, err := c.config.ID(m)\nif id == \"\" {\nid, err = string(m.Payload), nil\n}\n"},
 	{"a request is answered although its COMMIT failed", "answer", "httpkey/handler.go", "\tcase err != nil:\n\t\th.answerError(w, x, err)\n", "\tcase err != nil && x.answer != nil:\nx.answer.send(w)\ncase err != nil:\n\t\th.answerError(w, x, err)\n"},
 }

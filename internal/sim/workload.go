@@ -24,6 +24,7 @@ type item struct {
 	kind          string // the feature that says how it fails; "": it is healthy
 	failures      int    // how often it still fails; below 0: always
 	before, twin  *item  // the previous one of its line; one with the same ID and another payload
+	large         bool   // see the feature of this name
 	excused       bool   // later ones need not wait for it
 	outOfLine     bool   // it was dead and its key went on, so it need not wait for earlier ones
 	permanent     bool   // it has failed with a permanent error
@@ -95,6 +96,7 @@ func (w *world) itemOf(h *yekbar.HeldMessage) *item {
 func (w *world) publish() {
 	it := w.newItem("m", pick(w.random, "", "k1", "k1", "k1", "k2", "k2", "k3"),
 		"flaky", "flaky", "flaky", "permanent", "poison", "panic", "long", "timeout", "stuck", "killer", "cutter", "unfit", "nameless")
+	it.large = w.on["large"] && w.random.IntN(4) == 0
 	old, again := w.last["newest"], pick(w.random, "copy", "copy", "conflict", "", "", "", "", "")
 	// A copy that is published after the claim can outlive it. No retention covers that.
 	if !w.on[again] || old == nil || w.on["retention"] && len(w.deliveries[old.id]) > 0 {

@@ -25,7 +25,7 @@ func classify(err error) error {
 	}
 	pgErr := (*pgconn.PgError)(nil)
 	if !errors.As(err, &pgErr) {
-		if isContextError(err) || errors.Is(err, yekbar.ErrTxDone) || errors.Is(err, yekbar.ErrBoundary) {
+		if isContextError(err) || errors.Is(err, yekbar.ErrTxDone) || errors.Is(err, yekbar.ErrBoundary) || errors.Is(err, yekbar.ErrTooLarge) {
 			return nil
 		}
 		return yekbar.ErrUnavailable

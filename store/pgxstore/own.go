@@ -22,6 +22,9 @@ func (s *Store) ownTx(ctx context.Context, fn func(ctx context.Context, tx pgx.T
 
 // queue keeps a statement, and sends it together with COMMIT.
 func queue(ctx context.Context, tx pgx.Tx, sql string, args ...any) error {
+	if err := checkSize(args); err != nil {
+		return err
+	}
 	return enqueue(ctx, tx, yekbar.Statement{SQL: sql, Args: args}, true)
 }
 

@@ -5,11 +5,9 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqlsize"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
-
-// minPacket is enough for a batch of claims with the longest IDs, written in hex.
-const minPacket = 1 << 20
 
 // serverMariaDB checks the server's version and settings, and that it takes
 // writes.
@@ -29,7 +27,7 @@ func (c *checker) serverMariaDB() error {
 	strict := strings.Contains(mode, "STRICT_TRANS_TABLES") || strings.Contains(mode, "STRICT_ALL_TABLES")
 	c.demand(!readOnly, yekbar.ErrEnvironment, "read_only is on: connect to the primary")
 	c.demand(strict, yekbar.ErrEnvironment, "sql_mode is %q: add STRICT_TRANS_TABLES or STRICT_ALL_TABLES, because without them the server cuts values that are too long, and reports no error", mode)
-	c.demand(packet >= minPacket, yekbar.ErrEnvironment, "max_allowed_packet is %d bytes: set it to at least %d, and to more than your largest message", packet, minPacket)
+	c.demand(packet >= sqlsize.MinPacket, yekbar.ErrEnvironment, "max_allowed_packet is %d bytes: set it to at least %d, and to more than your largest message", packet, sqlsize.MinPacket)
 	return nil
 }
 

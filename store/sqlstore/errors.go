@@ -177,6 +177,9 @@ func (s *Store) noteLoss(q querier, err error) error {
 // table is not as it should be. table is the table's name in the package
 // schema, or "" if it isn't known. t may be nil.
 func (s *Store) ownError(t *transaction, table string, err error) error {
+	if errors.Is(err, yekbar.ErrTooLarge) {
+		return err
+	}
 	if lockTimedOut(err) {
 		if t != nil && t.orphanErr != nil {
 			err = errors.Join(err, t.orphanErr)

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqlsize"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -64,9 +65,9 @@ func (s *txSession) AddOutbox(ctx context.Context, a outbox.Addition) error {
 			return s.failed("wait for other transactions that add to the same ordering keys", schema.OutboxLocks, err)
 		}
 	}
-	for ms := range slices.Chunk(a.Messages, addedAtOnce) {
-		text, args := s.store.outboxInsert(ms, a)
-		if _, err := s.tx.ExecContext(private(ctx), text, args...); err != nil {
+	insert, argsOf := s.store.outboxInsert(a)
+	for _, part := range sqlsize.Chunks(a.Messages, addedAtOnce, argsOf) {
+		if _, err := s.store.execIn(ctx, s.tx, insert(len(part.Rows)), part.Args...); err != nil {
 			return s.failed("add messages to the outbox", schema.OutboxMessages, err)
 		}
 	}
@@ -87,8 +88,8 @@ var outboxAdded = []string{
 	"lane", "key_hash", "topic", "ordering_key", "event_id", "event_source", "event_type", "event_subject", "event_time", "headers", "payload",
 }
 
-// outboxInsert returns the statement that adds messages.
-func (s *Store) outboxInsert(ms []*yekbar.Message, a outbox.Addition) (text string, args []any) {
+// outboxInsert returns the statement that adds n messages, and the arguments for each.
+func (s *Store) outboxInsert(a outbox.Addition) (text func(n int) string, argsOf func(*yekbar.Message) []any) {
 	state, due, when := "'waiting'", "NULL", []any(nil)
 	switch {
 	case a.After > 0:
@@ -101,17 +102,19 @@ func (s *Store) outboxInsert(ms []*yekbar.Message, a outbox.Addition) (text stri
 		state, due = "CASE WHEN "+at+" > "+s.dialect.now()+" THEN 'scheduled' ELSE 'waiting' END", at
 		when = []any{s.timeValue(a.NotBefore), s.timeValue(a.NotBefore)}
 	}
-	for _, m := range ms {
-		args = append(args, when...)
+	text = func(n int) string {
+		row := "(" + state + ", " + due + ", " + marks(len(outboxAdded)) + "), "
+		rows := strings.TrimSuffix(strings.Repeat(row, n), ", ")
+		return s.rebind("INSERT INTO " + s.table(schema.OutboxMessages) + " (state, due_at, " + strings.Join(outboxAdded, ", ") + ") VALUES " + rows)
+	}
+	return text, func(m *yekbar.Message) []any {
+		args := append(make([]any, 0, len(when)+len(outboxAdded)), when...)
 		args = append(args, outbox.LaneOf(m), bytesOrNull(schema.HashKeyOrNil(m.OrderingKey)))
 		for _, v := range []string{m.Topic, m.OrderingKey, m.ID, m.Source, m.Type, m.Subject} {
 			args = append(args, schema.EncodeText(v))
 		}
-		args = append(args, schema.EncodeTime(m.Time), schema.EncodeHeader(m.Header), bytesOrNull(m.Payload))
+		return append(args, schema.EncodeTime(m.Time), schema.EncodeHeader(m.Header), bytesOrNull(m.Payload))
 	}
-	row := "(" + state + ", " + due + ", " + marks(len(outboxAdded)) + "), "
-	rows := strings.TrimSuffix(strings.Repeat(row, len(ms)), ", ")
-	return s.rebind("INSERT INTO " + s.table(schema.OutboxMessages) + " (state, due_at, " + strings.Join(outboxAdded, ", ") + ") VALUES " + rows), args
 }
 
 // lockSlots is the number of rows of outbox_locks.

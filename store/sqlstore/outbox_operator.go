@@ -132,8 +132,8 @@ func (q outboxQueue) Restore(ctx context.Context, messageID string, by yekbar.Ac
 		if err != nil {
 			return err
 		}
-		text, args := q.s.outboxInsert([]*yekbar.Message{&h.Message}, outbox.Addition{})
-		return t.exec(text, args...)
+		insert, argsOf := q.s.outboxInsert(outbox.Addition{})
+		return t.exec(insert(1), argsOf(&h.Message)...)
 	})
 	if err == nil {
 		q.s.bell.Ring()

@@ -3,10 +3,12 @@ package sqlstore
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqlsize"
 )
 
 // These functions run the statements that are not sent for each message. Their
@@ -30,7 +32,11 @@ func (s *Store) table(name string) string { return s.names.Table(s.dialect.schem
 // COMMITTED, whatever that of the handlers is: it locks rows, and needs to see
 // their newest version.
 func (s *Store) ownTx(ctx context.Context, fn func(*transaction) (commit bool, err error)) error {
-	return s.inTx(ctx, beginOptions{isolation: sql.LevelReadCommitted, wait: defaultWait}, fn)
+	err := s.inTx(ctx, beginOptions{isolation: sql.LevelReadCommitted, wait: defaultWait}, fn)
+	if tooLarge := (*sqlsize.Error)(nil); errors.As(err, &tooLarge) {
+		return tooLarge // if the server has closed the connection for that, it is no outage
+	}
+	return err
 }
 
 // read runs a query without a transaction. It gives its connection back before
@@ -61,6 +67,12 @@ func (s *Store) read(ctx context.Context, row func(*sql.Rows) error, text string
 	return nil
 }
 
+// execIn executes one of the store's statements. The error is yekbar.ErrTooLarge if the
+// database can't take its arguments.
+func (s *Store) execIn(ctx context.Context, tx *sql.Tx, text string, args ...any) (sql.Result, error) {
+	return sqlsize.Exec(private(ctx), tx, s.dialect.schema(), text, args...)
+}
+
 // exec executes a statement in the transaction.
 func (t *transaction) exec(text string, args ...any) error {
 	_, err := t.execResult(text, args...)
@@ -68,7 +80,7 @@ func (t *transaction) exec(text string, args ...any) error {
 }
 
 func (t *transaction) execResult(text string, args ...any) (sql.Result, error) {
-	result, err := t.tx.ExecContext(private(t.ctx), t.store.rebind(text), args...)
+	result, err := t.store.execIn(t.ctx, t.tx, t.store.rebind(text), args...)
 	if err != nil {
 		return nil, t.store.ownError(t, t.store.tableIn(text), err)
 	}

@@ -103,6 +103,11 @@ func (s *site) work(h yekbar.Handler[any], yc yekbar.Config, wc worker.Config) {
 	c := must(yekbar.NewResultConsumer(consumer, hooked{s.store, s.records, s}, func(ctx context.Context, tx any, m *yekbar.Message) ([]byte, error) {
 		return m.Payload, h(ctx, tx, m)
 	}, yc))
+	s.run(c, wc)
+}
+
+// run runs a worker for a consumer until the test ends.
+func (s *site) run(c worker.Processor, wc worker.Config) *worker.Worker {
 	wc.Logger = slog.New(slog.DiscardHandler)
 	w, ended := must(worker.New(s.broker.Source("orders"), c, wc)), make(chan error)
 	go func() { ended <- w.Run(s.Context()) }()
@@ -111,6 +116,7 @@ func (s *site) work(h yekbar.Handler[any], yc yekbar.Config, wc worker.Config) {
 			s.Error(err)
 		}
 	})
+	return w
 }
 
 func message(id, payload string) *yekbar.Message {
