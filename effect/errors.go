@@ -34,6 +34,15 @@ func IsNotDone(err error) bool {
 	return errors.As(err, new(*notDoneError)) || yekbar.IsPermanent(err)
 }
 
+// unmarked returns an error with only the text of err, and its pause.
+func unmarked(err error) error {
+	text := errors.New(err.Error())
+	if pause, ok := yekbar.RetryPause(err); ok {
+		return yekbar.RetryAfter(text, pause)
+	}
+	return text
+}
+
 type notDoneError struct{ err error }
 
 func (e *notDoneError) Error() string { return e.err.Error() }

@@ -93,13 +93,13 @@ func (p *provider) charge(ctx context.Context, c *effect.Call) (answer []byte, e
 	request.Header.Set("Idempotency-Key", c.Key)
 	response, err := p.client.Do(request)
 	if effect.IsNotDone(err) {
-		return nil, effect.Unreachable(err) // no connection was made
+		return nil, effect.Unreachable(err) // the provider got nothing
 	}
 	if err != nil {
 		return nil, err // the card may be charged
 	}
 	defer response.Body.Close()
-	if answer, err = io.ReadAll(response.Body); err != nil {
+	if answer, err = io.ReadAll(http.MaxBytesReader(nil, response.Body, 1<<20)); err != nil {
 		return nil, err // the card may be charged
 	}
 

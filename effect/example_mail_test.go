@@ -2,14 +2,15 @@ package effect_test
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"net"
+	"net/http/httptest"
 	"net/smtp"
 	"net/textproto"
 	"strings"
-	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
@@ -36,7 +37,7 @@ func Example_sendEmail() {
 		return
 	}
 	store := memstore.New() // in a service: pgxstore or sqlstore
-	receipts, err := effect.New("send-receipt", store, mailer{server.Addr().String()}.send, nil, effect.Config{})
+	receipts, err := effect.New("send-receipt", store, server.mailer().send, nil, effect.Config{})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -55,7 +56,7 @@ func Example_sendEmail() {
 	}
 	perform(store, receipts)
 	taken, err := server.stop()
-	fmt.Println("e-mails taken by the server:", taken, err)
+	fmt.Println("e-mails taken by the server:", len(taken), err)
 	for h, err := range store.Held(context.Background(), yekbar.HeldFilter{Consumer: receipts.Name()}) {
 		fmt.Println("for a person to decide:", h.MessageID, h.Reason, err)
 	}
@@ -64,64 +65,21 @@ func Example_sendEmail() {
 	// for a person to decide: receipt-bob unknown <nil>
 }
 
-// A mailer sends receipts over SMTP.
-type mailer struct {
-	server string // host and port
+// A mailer sends receipts. The payload of each is the customer's address.
+type mailer struct{ server effect.SMTP }
+
+func newMailer(host, port, password string) mailer {
+	return mailer{effect.SMTP{
+		Addr: net.JoinHostPort(host, port),
+		From: "Shop <orders@shop.example>",
+		Auth: smtp.PlainAuth("", "orders@shop.example", password, host),
+	}}
 }
 
-// send sends an e-mail. The server may deliver it once it has got the line with a
-// single dot, which Close writes. If the connection ends before that, nothing is sent.
 func (m mailer) send(ctx context.Context, c *effect.Call) ([]byte, error) {
-	text := fmt.Sprintf("From: orders@shop.example\r\nTo: %s\r\nDate: %s\r\nMessage-ID: <%s@shop.example>\r\nSubject: Your receipt\r\n\r\nThank you!\r\n",
-		c.Payload, time.Now().Format(time.RFC1123Z), c.Key)
-
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", m.server)
-	if err != nil {
-		return nil, effect.Unreachable(err)
-	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	host, _, _ := net.SplitHostPort(m.server) // Auth compares it with its own
-	client, err := smtp.NewClient(conn, host)
-	if err != nil {
-		return nil, effect.Unreachable(err)
-	}
-	// Call client.StartTLS and client.Auth here. Their errors are Unreachable too.
-
-	if err = client.Mail("orders@shop.example"); err != nil {
-		return nil, effect.Unreachable(err) // up to here, every e-mail is the same
-	}
-	if err = client.Rcpt(string(c.Payload)); err != nil {
-		return nil, refused(err)
-	}
-	mail, err := client.Data()
-	if err != nil {
-		return nil, refused(err)
-	}
-	if _, err = io.WriteString(mail, text); err != nil {
-		return nil, refused(err)
-	}
-	err = mail.Close()
-	if errors.As(err, new(*textproto.Error)) {
-		return nil, refused(err) // the server answered, and didn't take it
-	}
-	if err == nil {
-		_ = client.Quit() // its error says nothing about the e-mail
-	}
-	return nil, err // without an answer, the e-mail may be on its way
-}
-
-// refused returns the error of an e-mail that was certainly not sent. Codes from 500
-// say that the server will never take it. But 530 asks for a login, whatever the e-mail.
-func refused(err error) error {
-	var answer *textproto.Error
-	switch {
-	case !errors.As(err, &answer) || answer.Code < 500:
-		return effect.NotDone(err)
-	case answer.Code == 530:
-		return effect.Unreachable(err)
-	}
-	return yekbar.Permanent(err)
+	return nil, m.server.Send(ctx, effect.Email{
+		To: []string{string(c.Payload)}, Subject: "Your receipt", Text: "Thank you!", Key: c.Key,
+	})
 }
 
 // A mailStub is an SMTP server for one connection at a time.
@@ -131,21 +89,33 @@ type mailStub struct {
 	// greeting, and "." at the end of an e-mail. to is the recipient, once it is
 	// known. If the answer is "", the connection is closed.
 	answer func(line, to string) string
-	taken  int // e-mails that came to their end
+	taken  []string // e-mails that came to their end
 	ended  chan error
+	// tls is there for its certificate, which is valid for 127.0.0.1.
+	tls *httptest.Server
 }
 
 func newMailStub(answer func(line, to string) string) (*mailStub, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	s := &mailStub{Listener: l, answer: answer, ended: make(chan error, 1)}
+	s := &mailStub{Listener: l, answer: answer, ended: make(chan error, 1), tls: httptest.NewTLSServer(nil)}
+	s.tls.Close()
 	if err == nil {
 		go func() { s.ended <- s.serve() }()
 	}
 	return s, err
 }
 
-// stop returns how many e-mails the server has taken.
-func (s *mailStub) stop() (taken int, err error) {
+// mailer returns a mailer that trusts the server's certificate.
+func (s *mailStub) mailer() mailer {
+	host, port, _ := net.SplitHostPort(s.Addr().String())
+	m := newMailer(host, port, "secret")
+	m.server.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
+	m.server.TLS.RootCAs.AddCert(s.tls.Certificate())
+	return m
+}
+
+// stop returns the e-mails that the server has taken.
+func (s *mailStub) stop() (taken []string, err error) {
 	err = s.Close()
 	if ended := <-s.ended; !errors.Is(ended, net.ErrClosed) {
 		err = errors.Join(err, ended)
@@ -159,7 +129,7 @@ func (s *mailStub) serve() error {
 		if err != nil {
 			return err
 		}
-		s.talk(textproto.NewConn(conn))
+		s.talk(conn)
 		if err := conn.Close(); err != nil {
 			return err
 		}
@@ -167,18 +137,22 @@ func (s *mailStub) serve() error {
 }
 
 // talk ends when the client closes the connection, or when there is no answer.
-func (s *mailStub) talk(c *textproto.Conn) {
-	to, line := "", ""
+func (s *mailStub) talk(conn net.Conn) {
+	c, to, line := textproto.NewConn(conn), "", ""
 	for {
 		answer := s.answer(line, to)
 		if answer == "" || c.PrintfLine("%s", answer) != nil {
 			return
 		}
+		if line == "STARTTLS" && strings.HasPrefix(answer, "220") {
+			c = textproto.NewConn(tls.Server(conn, s.tls.TLS))
+		}
 		var err error
 		if strings.HasPrefix(answer, "354") {
-			_, err = c.ReadDotBytes()
-			line = "."
-			s.taken++
+			var text []byte
+			if text, err = c.ReadDotBytes(); err == nil {
+				line, s.taken = ".", append(s.taken, string(text))
+			}
 		} else {
 			line, err = c.ReadLine()
 		}
@@ -193,9 +167,13 @@ func (s *mailStub) talk(c *textproto.Conn) {
 
 // mailAnswer is what a server says if all is well.
 func mailAnswer(line string) string {
-	switch line {
-	case "":
+	switch verb, _, _ := strings.Cut(line, " "); verb {
+	case "", "STARTTLS":
 		return "220 mail.example"
+	case "EHLO":
+		return "250-mail.example\r\n250-STARTTLS\r\n250 AUTH PLAIN"
+	case "AUTH":
+		return "235 welcome"
 	case "DATA":
 		return "354 go on"
 	case "QUIT":

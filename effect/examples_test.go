@@ -97,12 +97,26 @@ func TestExampleMailErrors(t *testing.T) {
 	for _, c := range []struct{ after, answer, want string }{
 		{"", "421 too many connections", "unreachable"},
 		{"", "", "unreachable"},
+		{"STARTTLS", "502 not implemented", "unreachable"},
+		{"STARTTLS", "454 TLS is not available", "unreachable"},
+		{"AUTH", "535 wrong password", "unreachable"},
+		{"AUTH", "454 try again later", "unreachable"},
+		{"AUTH", "", "unreachable"},
+		{"EHLO", strings.Repeat("250-and so on\r\n", 100_000) + "250 ok", "unreachable"},
+		{"MAIL", "553 this sender is not yours", "unreachable"},
 		{"MAIL", "451 try again later", "unreachable"},
 		{"MAIL", "530 authentication required", "unreachable"},
 		{"RCPT", "530 authentication required", "unreachable"},
 		{"RCPT", "451 try again later", "not done"},
 		{"RCPT", "550 no such user", "permanent"},
+		{"RCPT", "251 it will be forwarded", "answer"},
+		{"RCPT", "", "not done"},
 		{"DATA", "", "not done"},
+		{"DATA", "451 try again later", "not done"},
+		{"DATA", "554 no valid recipients", "permanent"},
+		{".", "251 taken", "answer"},
+		{".", "354 what?", "unclear"},
+		{".", "no code", "unclear"},
 		{".", "452 the disk is full", "not done"},
 		{".", "554 this is spam", "permanent"},
 		{".", "", "unclear"},
@@ -117,15 +131,15 @@ func TestExampleMailErrors(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = mailer{s.Addr().String()}.send(t.Context(), someCall())
+		_, err = s.mailer().send(t.Context(), someCall())
 		if kindOf(err) != c.want {
-			t.Errorf("after the answer %q to %q the call is %q (%v), want %q", c.answer, c.after, kindOf(err), err, c.want)
+			t.Errorf("after the answer %.40q to %q the call is %q (%v), want %q", c.answer, c.after, kindOf(err), err, c.want)
 		}
 		if _, err := s.stop(); err != nil {
 			t.Error(err)
 		}
 	}
-	if _, err := (mailer{closedPort}).send(t.Context(), someCall()); kindOf(err) != "unreachable" {
+	if _, err := newMailer("127.0.0.1", "1", "secret").send(t.Context(), someCall()); kindOf(err) != "unreachable" {
 		t.Errorf("without a server the call is %q", kindOf(err))
 	}
 }

@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptrace"
+	"reflect"
+	"slices"
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
@@ -21,8 +24,9 @@ import (
 // HEAD, OPTIONS and TRACE, which change nothing, may still be repeated. If c has a
 // Transport of your own, that must not repeat requests either.
 //
-// If no connection was made, so that the server got nothing, the error is one of
-// [NotDone]. If all your calls go to one server, pass it on as [Unreachable]:
+// Give each request the context of the DoFunc. If no connection was made, or an HTTP/2
+// server refused the stream, the error is one of [NotDone], unless the call has sent
+// another request. If all your calls go to one server, pass it on as [Unreachable]:
 //
 //	response, err := client.Do(request)
 //	if effect.IsNotDone(err) {
@@ -36,7 +40,7 @@ func HTTPClient(c *http.Client) *http.Client {
 		c = http.DefaultClient //nolint:forbidigo // Config.Timeout limits each call
 	}
 	once := *c
-	once.Transport = onceTransport{c.Transport}
+	once.Transport = &onceTransport{c.Transport}
 	once.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &once
 }
@@ -44,15 +48,18 @@ func HTTPClient(c *http.Client) *http.Client {
 type onceTransport struct{ next http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
-func (t onceTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t *onceTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	next := t.next
 	if next == nil {
 		next = http.DefaultTransport
 	}
 	_, standard := next.(*http.Transport)
+	sending := &request{client: t, reads: slices.Contains([]string{"", http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace}, r.Method)}
+	enter(r.Context(), sending, r.Header)
 	ctx, cancel := context.WithCancelCause(r.Context())
-	w := &requestWatch{standard: standard, cancel: cancel}
+	w := &requestWatch{standard: standard, reads: sending.reads, ledger: ledgerFrom(ctx), cancel: cancel}
 	r = r.Clone(httptrace.WithClientTrace(ctx, w.trace()))
+	w.watchBody(r)
 	// net/http looks for these names as they are written here, and then repeats the
 	// request. Servers ignore upper and lower case.
 	for name, written := range map[string]string{"Idempotency-Key": "idempotency-key", "X-Idempotency-Key": "x-idempotency-key"} {
@@ -66,41 +73,60 @@ func (t onceTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		if response.Body == nil { // http.Client allows that of other transports
 			response.Body = http.NoBody
 		}
+		if sending.status.Store(int32(response.StatusCode)); !standard && w.writes.Load() > 1 {
+			sending.status.Store(delivered) // the answer is only that to the last try
+		}
 		response.Body = cancelingBody{response.Body, cancel}
 		return response, nil
 	}
 	defer cancel(nil)
 	switch {
+	case w.refused.Load():
+		return nil, sending.didNothing(ctx, errStreamRefused, NotDone)
 	case errors.Is(context.Cause(ctx), errStreamEnded):
-		return nil, errStreamEnded
+		err = errStreamEnded
 	case w.nothingSent() && !w.asked.Load() && ctx.Err() == nil:
-		return nil, yekbar.Permanent(&unsendableError{err})
+		return nil, sending.didNothing(ctx, &unsendableError{err}, yekbar.Permanent)
 	case w.nothingSent():
-		return nil, NotDone(err)
+		return nil, sending.didNothing(ctx, err, NotDone)
 	}
+	sending.status.Store(delivered)
 	return nil, err
 }
 
 // CloseIdleConnections implements the optional method that http.Client looks for.
-func (t onceTransport) CloseIdleConnections() {
+func (t *onceTransport) CloseIdleConnections() {
 	if c, ok := t.next.(interface{ CloseIdleConnections() }); ok {
 		c.CloseIdleConnections()
 	}
 }
 
-var errStreamEnded = errors.New("yekbar/effect: the HTTP/2 server ended the request without an answer; it is not sent again, because it may have taken effect")
+var (
+	errStreamEnded   = errors.New("yekbar/effect: the HTTP/2 server ended the request without an answer; it is not sent again, because it may have taken effect")
+	errStreamRefused = errors.New("yekbar/effect: the HTTP/2 server refused the request (REFUSED_STREAM)")
+	errNoAnswer      = errors.New("yekbar/effect: the request got no answer; it is not sent again, because it may have taken effect")
+	errNotWritten    = errors.New("yekbar/effect: the connection ended, and the request's body can't be read again")
+)
 
 // A requestWatch follows one request through a transport.
 //
 // Over HTTP/1, the transport of net/http asks for a connection again only if it wrote
-// nothing to the first one. Over HTTP/2 it also does so after a reset, which can come
-// after the server has done the work. Another transport may ask again to repeat the
-// request, or may not report its connections at all.
+// nothing to the first one, or if the request only reads. Over HTTP/2 it also does so
+// after REFUSED_STREAM and GOAWAY, which say that the server did nothing, and after
+// PROTOCOL_ERROR, which can come after the work. It doesn't tell which one it got. But
+// only after REFUSED_STREAM does it use the same connection again.
+//
+// Another transport may ask again to repeat the request, or may not report its
+// connections at all.
 type requestWatch struct {
-	standard bool // the transport is that of net/http
+	standard bool    // the transport is that of net/http
+	reads    bool    // as in request
+	ledger   *ledger // of the request's context, or nil
 	cancel   context.CancelCauseFunc
 
-	asked, connected, sentHTTP2 atomic.Bool
+	asked, connected, sentHTTP2, refused atomic.Bool
+	writes, answers                      atomic.Int32
+	conn                                 atomic.Pointer[net.Conn] // the latest
 }
 
 func (w *requestWatch) trace() *httptrace.ClientTrace {
@@ -108,19 +134,49 @@ func (w *requestWatch) trace() *httptrace.ClientTrace {
 		GetConn: func(string) {
 			w.refuseRepeat()
 			w.asked.Store(true)
-			if w.standard {
+			if w.standard && !w.reads {
 				w.connected.Store(false)
 			}
 		},
-		GotConn: func(httptrace.GotConnInfo) {
+		GotConn: func(got httptrace.GotConnInfo) {
 			w.refuseRepeat()
 			w.connected.Store(true)
+			before := w.conn.Swap(&got.Conn)
+			if w.standard && w.sentHTTP2.Load() && w.writes.Load() == 1 && reflect.ValueOf(got.Conn).Comparable() && *before == got.Conn {
+				w.refused.Store(true)
+			}
+			if w.ledger != nil {
+				w.ledger.unwatched.Add(-1) // the ledger's own trace counts this connection too
+			}
 		},
 		WroteHeaderField: func(name string, _ []string) {
 			if name == ":method" { // only HTTP/2 has this field
 				w.sentHTTP2.Store(true)
 			}
 		},
+		WroteHeaders:         func() { w.writes.Add(1) },
+		GotFirstResponseByte: func() { w.answers.Add(1) },
+	}
+}
+
+// watchBody replaces r.GetBody, which a transport calls before it repeats r.
+func (w *requestWatch) watchBody(r *http.Request) {
+	getBody := r.GetBody
+	if r.Body == nil || r.Body == http.NoBody || getBody == nil && !w.standard {
+		return
+	}
+	r.GetBody = func() (io.ReadCloser, error) {
+		switch {
+		case w.sentHTTP2.Load() && w.standard:
+			w.refuseRepeat()
+			return http.NoBody, nil // it is not sent, but the transport shows which connection it would use
+		case !w.standard && !w.reads && w.writes.Load() > w.answers.Load():
+			return nil, errNoAnswer // for example, that transport has added an Idempotency-Key
+		case getBody == nil:
+			w.connected.Store(w.reads)
+			return nil, errNotWritten
+		}
+		return getBody()
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,15 +20,16 @@ import (
 type resetter struct {
 	net.Listener
 	thenStops bool // it takes no connection after the reset
-	done      atomic.Int32
+	refuses   bool // it doesn't carry out the first request, and says REFUSED_STREAM
+	got, done atomic.Int32
 }
 
-func newResetter(t *testing.T, thenStops bool) *resetter {
+func newResetter(t *testing.T, thenStops, refuses bool) *resetter {
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &resetter{Listener: l, thenStops: thenStops}
+	s := &resetter{Listener: l, thenStops: thenStops, refuses: refuses}
 	var serving sync.WaitGroup
 	t.Cleanup(func() {
 		l.Close()
@@ -47,7 +49,8 @@ func (s *resetter) serve(conn net.Conn) {
 	const (
 		data, headers, reset, settings = 0, 1, 3, 4
 		endStream, endHeaders          = 1, 4
-		protocolError, status200       = 1, 0x88
+		protocolError, refusedStream   = 1, 7
+		status200                      = 0x88
 	)
 	send := func(kind, flags byte, stream []byte, payload ...byte) {
 		frame := append([]byte{0, 0, byte(len(payload)), kind, flags}, stream...)
@@ -62,7 +65,9 @@ func (s *resetter) serve(conn net.Conn) {
 		_, err = io.CopyN(io.Discard, conn, int64(binary.BigEndian.Uint32(head)>>8))
 		switch kind, flags, stream := head[3], head[4], head[5:]; {
 		case kind != data && kind != headers, flags&endStream == 0:
-		case s.done.Add(1) > 1:
+		case s.got.Add(1) == 1 && s.refuses:
+			send(reset, 0, stream, 0, 0, 0, refusedStream)
+		case s.done.Add(1) > 1 || s.refuses:
 			send(headers, endStream|endHeaders, stream, status200)
 		default:
 			if s.thenStops {
@@ -88,7 +93,7 @@ func TestHTTPClientSendsOnceOverHTTP2(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			for _, body := range []string{"order", ""} {
-				server := newResetter(t, c.thenStops)
+				server := newResetter(t, c.thenStops, false)
 				transport := &http.Transport{Protocols: new(http.Protocols)}
 				transport.Protocols.SetUnencryptedHTTP2(true)
 				_, err := post(t.Context(), c.client(&http.Client{Transport: transport}), "http://"+server.Addr().String(), body)
@@ -100,6 +105,27 @@ func TestHTTPClientSendsOnceOverHTTP2(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// REFUSED_STREAM says that the server did nothing (RFC 9113, 8.7).
+func TestHTTPClientKnowsARefusedStream(t *testing.T) {
+	for name, body := range map[string]io.Reader{
+		"a body":                          strings.NewReader("order"),
+		"no body":                         nil,
+		"a body that can't be read again": io.MultiReader(strings.NewReader("order")),
+	} {
+		server := newResetter(t, false, true)
+		transport := &http.Transport{Protocols: new(http.Protocols)}
+		transport.Protocols.SetUnencryptedHTTP2(true)
+		client, url := effect.HTTPClient(&http.Client{Transport: transport}), "http://"+server.Addr().String()
+		r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, url, body)
+		if _, err := client.Do(r); kindOf(err) != "not done" { //nolint:bodyclose // there is no answer
+			t.Errorf("a refused request with %s is %q: %v", name, kindOf(err), err)
+		}
+		if _, err := post(t.Context(), client, url, "order"); err != nil || server.got.Load() != 2 {
+			t.Errorf("with %s the server got %d requests, want the refused one and the next: %v", name, server.got.Load(), err)
+		}
 	}
 }
 

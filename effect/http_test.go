@@ -143,3 +143,22 @@ func TestHTTPClientWithOtherTransports(t *testing.T) {
 		}
 	}
 }
+
+// A transport that adds the key makes net/http repeat the request.
+func TestHTTPClientSendsOnceIfATransportAddsTheKey(t *testing.T) {
+	server, standard := newCutter(t), &http.Transport{}
+	defer standard.CloseIdleConnections()
+	client := effect.HTTPClient(&http.Client{Transport: transportFunc(func(r *http.Request) (*http.Response, error) {
+		r = r.Clone(r.Context())
+		r.Header.Set("Idempotency-Key", "k-1")
+		return standard.RoundTrip(r)
+	})})
+	var err error
+	posts := int32(0)
+	for ; server.cuts.Load() == 0 && posts < 20; posts++ {
+		_, err = post(t.Context(), client, server.url, "order")
+	}
+	if done := server.done.Load(); done != posts || kindOf(err) != "unclear" {
+		t.Errorf("%d calls were carried out %d times, and the last one is %q", posts, done, kindOf(err))
+	}
+}

@@ -158,12 +158,22 @@ func (p *performer[Tx]) call(ctx context.Context, operation string, c *Call, bef
 	defer handling.Begin(ctx, c.Message, timeout)()
 	m := *c.Message
 	m.Header = append(yekbar.Header(nil), m.Header...)
+	ctx, requests := openLedger(ctx, c.Key)
+	defer requests.close()
 	err = handling.Run(func() (err error) {
 		answer, err = fn(ctx, &Call{Message: &m, Key: c.Key})
 		return err
 	}, func(value any, stack []byte) error { return &yekbar.PanicError{Value: value, Stack: stack} })
-	if err != nil && !IsNotDone(err) && !yekbar.CountsAsAttempt(err) {
-		err = errors.New(err.Error()) // otherwise the worker would take it for an error of its own database
+	switch {
+	case err == nil:
+	case IsNotDone(err) && errors.As(err, new(*yekbar.PanicError)):
+		err = unmarked(err)
+	case IsNotDone(err):
+		if why := requests.objection(err); why != nil && operation == "call" {
+			err = unmarked(fmt.Errorf("%w; %w", err, why))
+		}
+	case !yekbar.CountsAsAttempt(err):
+		err = unmarked(err) // otherwise the worker would take it for an error of its own database
 	}
 	return append([]byte{}, answer...), err
 }

@@ -1,11 +1,9 @@
 package demo
 
 import (
+	"bytes"
 	"context"
-	"fmt"
-	"io"
 	"net"
-	"net/smtp"
 	"net/url"
 	"strings"
 
@@ -21,42 +19,14 @@ type mailClient struct {
 // send sends a receipt. An error means that it may have been sent, unless the
 // package effect has made the error.
 func (c *mailClient) send(ctx context.Context, key, invoice string) error {
-	raw, err := (&net.Dialer{}).DialContext(ctx, "tcp", c.address)
-	if err != nil {
-		return effect.Unreachable(fmt.Errorf("send a receipt: %w", err))
+	server := effect.SMTP{
+		Addr: c.address, From: "shop@shop.example", Encryption: effect.NoTLS,
+		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, address)
+			return &awaitingConn{Conn: conn, awaiting: c.during}, err
+		},
 	}
-	defer raw.Close()
-	defer context.AfterFunc(ctx, func() { _ = raw.Close() })()
-	conn := &awaitingConn{Conn: raw, awaiting: c.during}
-	w, err := begin(conn)
-	if err == nil {
-		_, err = io.WriteString(w, receipt(key, invoice))
-	}
-	if err != nil {
-		// A server drops a mail whose end it has not got.
-		return effect.NotDone(fmt.Errorf("send a receipt: %w", err))
-	}
-	conn.complete = true
-	if err := w.Close(); err != nil {
-		return fmt.Errorf("send a receipt: the mail server has not confirmed it: %w", err)
-	}
-	return nil
-}
-
-// begin says who gets a mail, and returns a writer for its text. Close sends
-// the end of the mail, and returns when the server has confirmed it.
-func begin(conn net.Conn) (io.WriteCloser, error) {
-	mail, err := smtp.NewClient(conn, "localhost")
-	if err != nil {
-		return nil, err
-	}
-	if err := mail.Mail("shop@shop.example"); err != nil {
-		return nil, err
-	}
-	if err := mail.Rcpt("customer@customer.example"); err != nil {
-		return nil, err
-	}
-	return mail.Data()
+	return server.SendRaw(ctx, []string{"customer@customer.example"}, []byte(receipt(key, invoice)))
 }
 
 // receipt returns the text of a mail.
@@ -74,17 +44,17 @@ func receipt(key, invoice string) string {
 	}, "\r\n")
 }
 
-// An awaitingConn calls awaiting before it reads the reply to a complete mail.
+// An awaitingConn calls awaiting when it has written the end of a mail. A receipt is short
+// enough for a single write.
 type awaitingConn struct {
 	net.Conn
-	complete bool
 	awaiting func()
 }
 
-func (c *awaitingConn) Read(p []byte) (int, error) {
-	if c.complete {
-		c.complete = false
+func (c *awaitingConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	if err == nil && bytes.HasSuffix(p, []byte("\r\n.\r\n")) {
 		c.awaiting()
 	}
-	return c.Conn.Read(p)
+	return n, err
 }

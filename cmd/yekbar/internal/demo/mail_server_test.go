@@ -34,7 +34,8 @@ func startMailServer(t *testing.T) (*mailServer, *mailClient) {
 func TestMailServerLosesReplies(t *testing.T) {
 	t.Parallel()
 	s, client := startMailServer(t)
-	lost := 0
+	lost, awaited := 0, 0
+	client.during = func() { awaited++ }
 	for i := range 2 * lostReplyEvery {
 		if err := client.send(t.Context(), fmt.Sprint("key", i), fmt.Sprint("é ", i)); err != nil {
 			lost++
@@ -45,8 +46,8 @@ func TestMailServerLosesReplies(t *testing.T) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if lost != 2 || len(s.mails) != 2*lostReplyEvery || len(s.mails["é 7"]) != 1 || s.mails["é 7"][0] != "<key7@shop.example>" {
-		t.Errorf("%d replies were lost; the server has %v", lost, s.mails)
+	if lost != 2 || awaited != 2*lostReplyEvery || len(s.mails) != 2*lostReplyEvery || len(s.mails["é 7"]) != 1 || s.mails["é 7"][0] != "<key7@shop.example>" {
+		t.Errorf("%d of %d replies were lost; the server has %v", lost, awaited, s.mails)
 	}
 }
 
@@ -54,15 +55,16 @@ func TestMailServerLosesReplies(t *testing.T) {
 func TestMailServerDropsHalfAMail(t *testing.T) {
 	t.Parallel()
 	s, client := startMailServer(t)
-	conn, err := net.Dial("tcp", client.address)
+	half, err := smtp.Dial(client.address)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, err := begin(conn)
-	if err == nil {
-		_, err = fmt.Fprint(w, receipt("key", "1"))
+	err = errors.Join(half.Mail("shop@shop.example", nil), half.Rcpt("customer@customer.example", nil))
+	w, dataErr := half.Data()
+	if dataErr == nil {
+		_, dataErr = fmt.Fprint(w, receipt("key", "1"))
 	}
-	if err = errors.Join(err, conn.Close()); err != nil {
+	if err = errors.Join(err, dataErr, half.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if err := client.send(t.Context(), "key2", "2"); err != nil {

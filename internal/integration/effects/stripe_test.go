@@ -1,0 +1,184 @@
+package effects_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stripe/stripe-go/v85"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+// docs/effects.md shows newStripe and chargeWithStripe.
+
+func newStripe(apiKey string, config stripe.BackendConfig) *stripe.Client {
+	config.HTTPClient = effect.HTTPClient(nil)
+	return stripe.NewClient(apiKey, stripe.WithBackends(stripe.NewBackendsWithConfig(&config)))
+}
+
+func chargeWithStripe(ctx context.Context, client *stripe.Client, c *effect.Call, params *stripe.PaymentIntentCreateParams) ([]byte, error) {
+	params.SetIdempotencyKey(c.Key)
+	intent, err := client.V1PaymentIntents.Create(ctx, params)
+	var refusal *stripe.Error
+	switch {
+	case err == nil:
+		return json.Marshal(map[string]any{"id": intent.ID, "status": intent.Status})
+	case effect.IsNotDone(err):
+		return nil, effect.Unreachable(err)
+	case !errors.As(err, &refusal), refusal.Type == stripe.ErrorTypeIdempotency:
+		return nil, err // the card may be charged
+	}
+	switch refusal.HTTPStatusCode {
+	case http.StatusPaymentRequired:
+		return json.Marshal(map[string]any{"status": "declined", "code": refusal.Code})
+	case http.StatusTooManyRequests:
+		return nil, effect.NotDone(err)
+	case http.StatusUnauthorized, http.StatusForbidden:
+		return nil, effect.Unreachable(err)
+	case http.StatusBadRequest, http.StatusNotFound:
+		return nil, yekbar.Permanent(err)
+	}
+	return nil, err
+}
+
+// A stripeStub answers the requests of stripe-go as its script says, and then charges.
+type stripeStub struct {
+	*httptest.Server
+	mu      sync.Mutex
+	script  []string
+	keys    map[string]bool
+	charges int
+}
+
+func (s *stripeStub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	step := ""
+	if len(s.script) > 0 {
+		step, s.script = s.script[0], s.script[1:]
+	}
+	var status int
+	var kind string
+	if _, err := fmt.Sscan(step, &status, &kind); err == nil {
+		w.WriteHeader(status)
+		fmt.Fprintf(w, `{"error":{"type":%q,"code":"some_code"}}`, kind)
+		return
+	}
+	if key := r.Header.Get("Idempotency-Key"); !s.keys[key] {
+		s.keys[key] = true
+		s.charges++
+	}
+	if step == "" {
+		fmt.Fprint(w, `{"id":"pi_1","status":"succeeded"}`)
+		return
+	}
+	if step == "cut and stop" {
+		s.Listener.Close()
+	}
+	panic(http.ErrAbortHandler)
+}
+
+// stripe-go tries three times, and returns only its last error. When the worker comes back,
+// the time for repeats is over, and Stripe has forgotten the key.
+func TestChargingWithStripe(t *testing.T) {
+	t.Parallel()
+	const charged, declined = `{"id":"pi_1","status":"succeeded"}`, `{"code":"some_code","status":"declined"}`
+	for _, c := range []struct {
+		script    []string
+		noContext bool
+		want      string // the answer, or why the effect is dead
+		charges   int
+	}{
+		{nil, false, charged, 1},
+		{[]string{"402 card_error"}, false, declined, 0},
+		{[]string{"400 invalid_request_error"}, false, yekbar.ReasonPermanent, 0},
+		{[]string{"400 idempotency_error"}, false, yekbar.ReasonUnknown, 0},
+		{[]string{"401 invalid_request_error"}, false, charged, 1},
+		{[]string{"429 invalid_request_error"}, false, charged, 1},
+		{[]string{"500 api_error", "500 api_error", "500 api_error"}, false, yekbar.ReasonUnknown, 0},
+		{[]string{"cut"}, false, charged, 1},
+		{[]string{"cut and stop"}, false, yekbar.ReasonUnknown, 1},
+		{[]string{"cut and stop"}, true, yekbar.ReasonUnknown, 1},
+		{[]string{"cut", "429 invalid_request_error"}, false, yekbar.ReasonUnknown, 1},
+		{[]string{"cut", "401 invalid_request_error"}, true, yekbar.ReasonUnknown, 1},
+	} {
+		t.Run(fmt.Sprint(c.script, c.noContext), func(t *testing.T) {
+			t.Parallel()
+			stub, store := &stripeStub{script: c.script, keys: map[string]bool{}}, memstore.New()
+			stub.Server = httptest.NewUnstartedServer(stub)
+			stub.Start()
+			later := httptest.NewServer(stub) // it is back for the second call
+			defer stub.Close()
+			defer later.Close()
+			url := stub.URL
+			charges, err := effect.New(effectName, store, func(ctx context.Context, call *effect.Call) ([]byte, error) {
+				defer func() {
+					stub.mu.Lock()
+					defer stub.mu.Unlock()
+					clear(stub.keys)
+					url = later.URL
+				}()
+				if c.noContext {
+					ctx = context.Background()
+				}
+				client := newStripe("sk_test_dummy", stripe.BackendConfig{URL: &url, EnableTelemetry: stripe.Bool(false), LeveledLogger: &stripe.LeveledLogger{}})
+				return chargeWithStripe(ctx, client, call, &stripe.PaymentIntentCreateParams{Amount: stripe.Int64(1000), Currency: stripe.String("eur")})
+			}, nil, effect.Config{Repeat: 23 * time.Hour})
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := performOnce(t, store, charges)
+			stub.mu.Lock()
+			defer stub.mu.Unlock()
+			if got != c.want || stub.charges != c.charges {
+				t.Errorf("the effect ended with %s after %d charges, want %s after %d", got, stub.charges, c.want, c.charges)
+			}
+		})
+	}
+}
+
+// performOnce plans an effect and returns its answer, or why it is dead. A day passes after
+// a call that fails.
+func performOnce(t *testing.T, store *memstore.Store, e *effect.Effect[*memstore.Tx]) string {
+	ctx, stop := context.WithTimeout(t.Context(), patience)
+	err := store.InTx(ctx, func(ctx context.Context, tx *memstore.Tx) error { return e.Plan(ctx, tx, &yekbar.Message{ID: "o1"}) })
+	w, workerErr := e.Worker(worker.Config{Backoff: yekbar.Backoff{Min: time.Hour, Max: time.Hour}, Logger: slog.New(slog.DiscardHandler)})
+	if err = errors.Join(err, workerErr); err != nil {
+		t.Fatal(err)
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer stop()
+	running.Go(func() {
+		if err := w.Run(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+	for wait.For(ctx, 10*time.Millisecond) {
+		if claim, _ := store.Claim(ctx, effectName, "o1"); claim.State == yekbar.StateApplied {
+			return string(claim.Result)
+		}
+		for h, err := range store.Held(ctx, yekbar.HeldFilter{Consumer: effectName}) {
+			switch {
+			case err != nil:
+			case h.State == yekbar.StateDead:
+				return h.Reason
+			case h.Reason == yekbar.ReasonDelayed && h.Due.Sub(h.At) > 10*time.Minute:
+				store.Later(25 * time.Hour)
+			}
+		}
+	}
+	return "no end"
+}
