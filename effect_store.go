@@ -33,6 +33,15 @@ type EffectSession interface {
 	EndEffect(ctx context.Context, consumer, messageID string) error
 }
 
+// A WatermarkSession reads a consumer's watermark (see [Window]) in an open transaction.
+// With it, a message that takes effect again after its claim was pruned can plan its effects
+// again. Without it, the old effects are taken for the new ones.
+type WatermarkSession interface {
+	Session
+	// ReadWatermark returns the zero time if the consumer has no watermark. It locks nothing.
+	ReadWatermark(ctx context.Context, consumer string) (time.Time, error)
+}
+
 // EffectCalls is what the database knows about the calls of one effect. Times are
 // those of the database's clock.
 type EffectCalls struct {

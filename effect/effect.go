@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/messageids"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-// This file makes and plans effects. perform.go performs them.
+// This file makes effects. plan.go plans them, and perform.go performs them.
 
 // keyHeader is the header of a planned message that has its idempotency key.
 const keyHeader = "Idempotency-Key"
@@ -104,86 +102,6 @@ func New[Tx any](name string, s yekbar.Store[Tx], do DoFunc, then ThenFunc[Tx], 
 
 // Name returns the name given to New.
 func (e *Effect[Tx]) Name() string { return e.consumer.Name() }
-
-// Plan has the call made that m describes, if and only if tx commits. tx is a
-// handler's transaction or one of your own. m.ID identifies the effect, for example
-// by the order that it belongs to. If it is empty, Plan fills it in: in a handler, so
-// that it is the same when the handler runs again.
-//
-// If an effect with this ID was planned before, Plan does nothing. If that one had
-// another payload, the error is a *yekbar.ConflictError.
-//
-// Effects with the same OrderingKey are performed one after the other, in the order
-// in which they were planned. For that, Plan waits until other transactions have
-// ended that planned an effect with this key. Effects without a key don't wait.
-func (e *Effect[Tx]) Plan(ctx context.Context, tx Tx, m *yekbar.Message) error {
-	bound, err := e.store.Bind(tx)
-	if err != nil {
-		return e.planError(m, err)
-	}
-	session, ok := bound.(yekbar.EffectSession)
-	if !ok {
-		return e.planError(m, fmt.Errorf("%T can't plan effects: %w", bound, yekbar.ErrUnsupported))
-	}
-	installation, err := session.Installation(ctx)
-	if err != nil {
-		return e.planError(m, err)
-	}
-	if m.ID == "" {
-		m.ID = e.newID(ctx, installation, m)
-	}
-	claim, err := e.consumer.Identify(m)
-	if err != nil {
-		return e.planError(m, err)
-	}
-	planned := *m
-	planned.Header = append(yekbar.Header(nil), m.Header...)
-	key, err := e.newKey(installation, claim.MessageID, m)
-	if err != nil {
-		return e.planError(m, err)
-	}
-	if e.config.OnPlan != nil {
-		changed := planned
-		e.config.OnPlan(ctx, &changed)
-		planned.Header = changed.Header
-	}
-	planned.Header.Set(keyHeader, key)
-	got, err := session.PlanEffect(ctx, &yekbar.HeldMessage{
-		Consumer: claim.Consumer, MessageID: claim.MessageID, Fingerprint: claim.Fingerprint, Message: planned,
-		State: yekbar.StateParked, Reason: yekbar.ReasonPlanned, Ordered: m.OrderingKey != "",
-	}, claim.Wait)
-	if err == nil && e.config.Consumer.OnConflict == yekbar.SetAside {
-		err = claim.Conflict(got)
-	}
-	if err != nil {
-		return e.planError(m, err)
-	}
-	return nil
-}
-
-func (e *Effect[Tx]) planError(m *yekbar.Message, err error) error {
-	return fmt.Errorf("yekbar/effect: %q: message %q is not planned: %w", e.Name(), m.ID, err)
-}
-
-func (e *Effect[Tx]) newKey(installation, messageID string, m *yekbar.Message) (string, error) {
-	if e.config.Key == nil {
-		return messageids.Derive("effect key", installation, e.Name(), messageID), nil
-	}
-	key := e.config.Key(m)
-	if key == "" {
-		return "", errors.New("Config.Key returned no key")
-	}
-	return key, nil
-}
-
-// newID returns the ID of a message that has none.
-func (e *Effect[Tx]) newID(ctx context.Context, installation string, m *yekbar.Message) string {
-	cause, ok := yekbar.CauseFrom(ctx)
-	if memory := messageids.MemoryFrom(ctx); ok && cause.MessageID != "" && memory != nil {
-		return memory.Next(installation, cause.Consumer, cause.MessageID, "effect", e.Name(), m.Type, m.OrderingKey)
-	}
-	return messageids.New(time.Now())
-}
 
 // Worker returns a worker that performs the planned effects. Any number of processes
 // may run one. See the package worker for what it does in an outage, and for its

@@ -121,6 +121,9 @@ func (h *Handler[Tx]) call(ctx context.Context, tx Tx, m *yekbar.Message) ([]byt
 			_ = r.MultipartForm.RemoveAll() // the server does this only for its own request
 		}
 	}()
+	if r.Header.Get("Idempotency-Key") != "" {
+		h.markIfIDsAreDerived(ctx, tx)
+	}
 	w := newRecorder(h.config.MaxBody)
 	if err := h.serve(w, r, tx); err != nil {
 		return nil, err

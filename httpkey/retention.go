@@ -31,7 +31,11 @@ func (h *Handler[Tx]) Run(ctx context.Context) error {
 		return fmt.Errorf("yekbar/httpkey: handler %q: %T can't delete old keys: %w", h.consumer.Name(), h.store, yekbar.ErrUnsupported)
 	}
 	for {
-		if err := h.prune(ctx, store); err != nil && ctx.Err() == nil {
+		err := prune(ctx, store, h.consumer.Name(), h.config.Retention)
+		if err == nil && h.config.Retention != yekbar.KeepForever {
+			err = prune(ctx, store, h.marksName(), max(h.config.Retention, h.config.Retention+markRetention))
+		}
+		if err != nil && ctx.Err() == nil {
 			h.config.Logger.WarnContext(ctx, "old idempotency keys can't be deleted; the next try is in a minute", "handler", h.consumer.Name(), "error", err)
 		}
 		if !wait.For(ctx, pruneEvery) {
@@ -41,9 +45,8 @@ func (h *Handler[Tx]) Run(ctx context.Context) error {
 }
 
 // prune deletes all keys that are old enough, in small transactions.
-func (h *Handler[Tx]) prune(ctx context.Context, store yekbar.RetentionStore) error {
-	name := h.consumer.Name()
-	if _, err := store.Watermark(ctx, name, h.config.Retention); err != nil || h.config.Retention == yekbar.KeepForever {
+func prune(ctx context.Context, store yekbar.RetentionStore, name string, retention time.Duration) error {
+	if _, err := store.Watermark(ctx, name, retention); err != nil || retention == yekbar.KeepForever {
 		return err
 	}
 	for {

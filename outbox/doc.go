@@ -57,6 +57,9 @@
 //   - the new message's topic, type and ordering key,
 //   - how many messages with these three the attempt has added before.
 //
+// A request of httpkey whose key was pruned gets other IDs when it comes again. A
+// received message mostly gets the same ones: docs/effects.md has the cases.
+//
 // If a handler may add other messages when it runs again, or add messages of the
 // same topic, type and key in another order, give them IDs of your own. Outside
 // a handler the ID is a random UUID, version 7 (RFC 9562).

@@ -36,7 +36,12 @@ func (i ids) of(m *yekbar.Message) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return i.memory.Next(installation, i.cause.Consumer, i.cause.MessageID, m.Topic, m.Type, m.OrderingKey), nil
+	generation, err := i.memory.Generation(i.ctx, i.cause.MessageID)
+	if err != nil {
+		return "", err
+	}
+	id := i.memory.Next(installation, i.cause.Consumer, i.cause.MessageID, m.Topic, m.Type, m.OrderingKey)
+	return messageids.InGeneration(id, generation), nil
 }
 
 func hash(s string) []byte {

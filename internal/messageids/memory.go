@@ -15,6 +15,10 @@ type Memory struct {
 	mu         sync.Mutex
 	added      map[string]int // by kind
 	identities map[any]string // by the pointer to the received message
+
+	finding     sync.Mutex     // guards the next two, also while find asks the database
+	generations map[string]int // by the identity of the received message
+	find        func(context.Context) (int, error)
 }
 
 type key struct{}

@@ -10,9 +10,10 @@ import (
 )
 
 var (
-	_ yekbar.EffectSession  = session{}
-	_ yekbar.EffectStore    = (*Store)(nil)
-	_ yekbar.EffectOperator = (*Store)(nil)
+	_ yekbar.EffectSession    = session{}
+	_ yekbar.WatermarkSession = session{}
+	_ yekbar.EffectStore      = (*Store)(nil)
+	_ yekbar.EffectOperator   = (*Store)(nil)
 )
 
 // PlanEffect implements yekbar.EffectSession.
@@ -65,7 +66,15 @@ func (s session) EndEffect(_ context.Context, consumer, messageID string) error 
 	return nil
 }
 
-// calls returns the record of an effect's calls, or an empty one. The caller holds
+// ReadWatermark implements yekbar.WatermarkSession.
+func (s session) ReadWatermark(_ context.Context, consumer string) (time.Time, error) {
+	t := s.t
+	t.s.mu.Lock()
+	defer t.s.mu.Unlock()
+	return t.s.consumers[consumer].pruning.Watermark, t.usable()
+}
+
+// callsOf returns the record of an effect's calls, or an empty one. The caller holds
 // the lock.
 func (s *Store) callsOf(k claimKey) yekbar.EffectCalls {
 	c := s.effects[k]

@@ -10,15 +10,18 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 var (
-	_ yekbar.EffectSession  = (*session)(nil)
-	_ yekbar.EffectStore    = (*Store)(nil)
-	_ yekbar.EffectOperator = (*Store)(nil)
+	_ yekbar.EffectSession    = (*session)(nil)
+	_ yekbar.WatermarkSession = (*session)(nil)
+	_ yekbar.EffectStore      = (*Store)(nil)
+	_ yekbar.EffectOperator   = (*Store)(nil)
 )
 
 // effectStatements are about the table effect_calls, which counts the calls of effects.
@@ -147,6 +150,14 @@ func (se *session) preventCommit(ctx context.Context, err error) {
 func (se *session) EndEffect(ctx context.Context, consumer, messageID string) error {
 	err := queue(ctx, se.tx, se.s.sql.deleteCalls, consumer, messageID)
 	return statementError(ctx, fmt.Sprintf("delete the calls of effect %q of %q", messageID, consumer), err)
+}
+
+// ReadWatermark implements yekbar.WatermarkSession.
+func (se *session) ReadWatermark(ctx context.Context, consumer string) (time.Time, error) {
+	var watermark pgtype.Timestamptz
+	text := "SELECT max(watermark) FROM " + se.s.names.Table(schema.PostgreSQL, schema.Consumers) + " WHERE consumer_name = $1::text"
+	err := se.tx.QueryRow(ctx, text, consumer).Scan(&watermark)
+	return watermark.Time, statementError(ctx, fmt.Sprintf("read the watermark of consumer %q", consumer), err)
 }
 
 // BeginCall implements yekbar.EffectStore. It takes one round trip, and a second

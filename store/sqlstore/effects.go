@@ -13,8 +13,9 @@ import (
 )
 
 var (
-	_ yekbar.EffectSession = (*txSession)(nil)
-	_ yekbar.EffectStore   = (*Store)(nil)
+	_ yekbar.EffectSession    = (*txSession)(nil)
+	_ yekbar.WatermarkSession = (*txSession)(nil)
+	_ yekbar.EffectStore      = (*Store)(nil)
 )
 
 // PlanEffect implements yekbar.EffectSession.
@@ -53,6 +54,16 @@ func (s *txSession) EndEffect(ctx context.Context, consumer, messageID string) e
 		return s.failed(fmt.Sprintf("delete the calls of effect %q of %q", messageID, consumer), schema.EffectCalls, err)
 	}
 	return nil
+}
+
+// ReadWatermark implements yekbar.WatermarkSession.
+func (s *txSession) ReadWatermark(ctx context.Context, consumer string) (time.Time, error) {
+	var watermark instant
+	text := clauses("SELECT "+s.store.dialect.micros("MAX(watermark)"), "FROM "+s.store.table(schema.Consumers), ofConsumer)
+	if err := s.tx.QueryRowContext(private(ctx), s.store.rebind(text), consumer).Scan(&watermark); err != nil {
+		return time.Time{}, s.failed(fmt.Sprintf("read the watermark of consumer %q", consumer), schema.Consumers, err)
+	}
+	return watermark.Time, nil
 }
 
 // BeginCall implements yekbar.EffectStore. All callers lock the parked message first.

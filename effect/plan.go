@@ -1,0 +1,124 @@
+package effect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/generation"
+	"github.com/yekbar-go/yekbar/internal/messageids"
+	"github.com/yekbar-go/yekbar/internal/plain"
+)
+
+// Plan has the call made that m describes, if and only if tx commits. tx is a
+// handler's transaction or one of your own. m.ID identifies the effect, for example
+// by the order that it belongs to. If it is empty, Plan fills it in: in a handler, so
+// that it is the same when the handler runs again. If the handler's message takes effect
+// again after its claim was pruned, the ID is another one, as far as that can be known.
+//
+// If an effect with this ID was planned before, Plan does nothing. If that one had
+// another payload, the error is a *yekbar.ConflictError.
+//
+// Effects with the same OrderingKey are performed one after the other, in the order
+// in which they were planned. For that, Plan waits until other transactions have
+// ended that planned an effect with this key. Effects without a key don't wait.
+func (e *Effect[Tx]) Plan(ctx context.Context, tx Tx, m *yekbar.Message) error {
+	if err := e.plan(ctx, tx, m); err != nil {
+		return fmt.Errorf("yekbar/effect: %q: message %s is not planned: %w", e.Name(), plain.Quote(m.ID), err)
+	}
+	return nil
+}
+
+func (e *Effect[Tx]) plan(ctx context.Context, tx Tx, m *yekbar.Message) error {
+	bound, err := e.store.Bind(tx)
+	if err != nil {
+		return err
+	}
+	session, ok := bound.(yekbar.EffectSession)
+	if !ok {
+		return fmt.Errorf("%T can't plan effects: %w", bound, yekbar.ErrUnsupported)
+	}
+	installation, err := session.Installation(ctx)
+	if err != nil {
+		return err
+	}
+	write := e.write
+	if cause, ok := yekbar.CauseFrom(ctx); m.ID == "" && ok && cause.MessageID != "" && messageids.MemoryFrom(ctx) != nil {
+		write = e.writeDerived
+	} else if m.ID == "" {
+		m.ID = messageids.New(time.Now())
+	}
+	claim, got, err := write(ctx, session, installation, m)
+	if err == nil && e.config.Consumer.OnConflict == yekbar.SetAside {
+		err = claim.Conflict(got)
+	}
+	return err
+}
+
+// writeDerived is write for a message whose ID is derived from that of the handler's
+// message. It passes over the IDs of effects that belong to a pruned message.
+func (e *Effect[Tx]) writeDerived(ctx context.Context, session yekbar.EffectSession, installation string, m *yekbar.Message) (claim yekbar.Claim, got yekbar.Claimed, err error) {
+	cause, _ := yekbar.CauseFrom(ctx)
+	memory := messageids.MemoryFrom(ctx)
+	first := memory.Next(installation, cause.Consumer, cause.MessageID, "effect", e.Name(), m.Type, m.OrderingKey)
+	n, err := memory.Generation(ctx, cause.MessageID)
+	for ; err == nil; n++ {
+		m.ID = messageids.InGeneration(first, n)
+		before, pruned := claim.MessageID, false
+		if claim, got, err = e.write(ctx, session, installation, m); err != nil || got.Fresh {
+			break
+		}
+		if claim.MessageID != before { // Config.Consumer.ID may not look at m.ID
+			pruned, err = generation.Pruned(ctx, session, cause.Consumer, got)
+		}
+		if err == nil && !pruned {
+			plain.Logger(cmp.Or(e.config.Consumer.Logger, slog.Default())).WarnContext(ctx,
+				"an earlier run of the handler has planned this effect, so its call is not made again",
+				"consumer", cause.Consumer, "message", cause.MessageID, "effect", e.Name(), "effect_message", claim.MessageID)
+			break
+		}
+	}
+	if err == nil && got.Fresh && n > 0 {
+		memory.SetGeneration(cause.MessageID, n)
+	}
+	return claim, got, err
+}
+
+// write parks m with its key. If its ID has a claim already, got is that claim.
+func (e *Effect[Tx]) write(ctx context.Context, session yekbar.EffectSession, installation string, m *yekbar.Message) (claim yekbar.Claim, got yekbar.Claimed, err error) {
+	if claim, err = e.consumer.Identify(m); err != nil {
+		return claim, got, err
+	}
+	key, err := e.newKey(installation, claim.MessageID, m)
+	if err != nil {
+		return claim, got, err
+	}
+	planned := *m
+	planned.Header = append(yekbar.Header(nil), m.Header...)
+	if e.config.OnPlan != nil {
+		changed := planned
+		e.config.OnPlan(ctx, &changed)
+		planned.Header = changed.Header
+	}
+	planned.Header.Set(keyHeader, key)
+	got, err = session.PlanEffect(ctx, &yekbar.HeldMessage{
+		Consumer: claim.Consumer, MessageID: claim.MessageID, Fingerprint: claim.Fingerprint, Message: planned,
+		State: yekbar.StateParked, Reason: yekbar.ReasonPlanned, Ordered: m.OrderingKey != "",
+	}, claim.Wait)
+	return claim, got, err
+}
+
+func (e *Effect[Tx]) newKey(installation, messageID string, m *yekbar.Message) (string, error) {
+	if e.config.Key == nil {
+		return messageids.Derive("effect key", installation, e.Name(), messageID), nil
+	}
+	key := e.config.Key(m)
+	if key == "" {
+		return "", errors.New("Config.Key returned no key")
+	}
+	return key, nil
+}

@@ -1,0 +1,43 @@
+package httpkey
+
+import (
+	"context"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/generation"
+	"github.com/yekbar-go/yekbar/internal/messageids"
+)
+
+// Effects and messages of the outbox get IDs that are derived from the request's key. Other
+// systems remember these IDs for longer than the key is kept. So a request that derives
+// an ID leaves a mark, and a later request with its key gets other IDs.
+
+// markRetention is how much longer than its key a mark is kept. It is the default
+// retention of the consumers that get the messages.
+const markRetention = 30 * 24 * time.Hour
+
+// marksName returns the consumer's name under which marks are stored.
+func (h *Handler[Tx]) marksName() string {
+	const suffix, longestName = "/used-keys", 255
+	name := h.consumer.Name()
+	if len(name+suffix) > longestName {
+		name = messageids.Derive(name)
+	}
+	return name + suffix
+}
+
+// markIfIDsAreDerived prepares the transaction of a request that has a key.
+func (h *Handler[Tx]) markIfIDsAreDerived(ctx context.Context, tx Tx) {
+	cause, _ := yekbar.CauseFrom(ctx)
+	if h.config.Retention == yekbar.KeepForever {
+		return
+	}
+	messageids.MemoryFrom(ctx).FindGenerationBy(func(ctx context.Context) (int, error) {
+		session, err := h.store.Bind(tx)
+		if err != nil {
+			return 0, err
+		}
+		return generation.Mark(ctx, session, h.marksName(), yekbar.Claim{Consumer: cause.Consumer, MessageID: cause.MessageID, Wait: time.Second})
+	})
+}
