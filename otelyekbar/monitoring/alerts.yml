@@ -1,22 +1,30 @@
 # Alert rules for Prometheus. Add this file to rule_files, and fit the limits to your service.
 #
-# Every process reports the same count of held messages and the same outbox. So these
-# rules take the maximum, not the sum.
+# Several services may share a job, such as staging and production. So these rules drop only
+# the labels of a process, and keep all others: each service has alerts of its own.
+#
+# The processes of a service report the same count of held messages and the same outbox. So
+# these rules take the maximum, not the sum.
 groups:
   - name: yekbar
     rules:
       - alert: YekbarWorkerUnhealthy
-        expr: min by (job, instance, messaging_consumer_group_name) (yekbar_worker_healthy) < 1
+        expr: yekbar_worker_healthy < 1
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "A worker of {{ $labels.messaging_consumer_group_name }} is unhealthy."
           description: "The log of {{ $labels.instance }} says why. Also run: yekbar doctor"
 
+      # If this fires after a rollout, it shows a label that has changed. Add that to the list.
       - alert: YekbarNoWorker
         expr: >-
-          (count by (job, messaging_consumer_group_name) (yekbar_worker_healthy)
-          or 0 * count by (job, messaging_consumer_group_name) (last_over_time(yekbar_worker_healthy[1d]))) < 1
+          max without (instance, exported_instance, service_instance_id, host, hostname, host_name, container_id, task_id,
+          pod, pod_name, pod_ip, kubernetes_pod_name, k8s_pod_name, k8s_pod_uid, node, kubernetes_node, k8s_node_name, zone,
+          pod_template_hash, pod_template_generation, rollouts_pod_template_hash, controller_revision_hash,
+          statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, version, service_version,
+          app_kubernetes_io_version, service_istio_io_canonical_revision, chart, helm_sh_chart, otel_scope_version)
+          (0 * yekbar_worker_healthy + 1 or 0 * last_over_time(yekbar_worker_healthy[1d])) < 1
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -24,7 +32,7 @@ groups:
           description: "Read the last log of its process. Also run: yekbar status"
 
       - alert: YekbarDeadMessages
-        expr: max by (job, messaging_consumer_group_name, yekbar_reason) (yekbar_held_messages{yekbar_state="dead", yekbar_reason!="unknown"}) > 0
+        expr: max without (instance, pod, node, pod_template_hash) (yekbar_held_messages{yekbar_state="dead", yekbar_reason!="unknown"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -32,7 +40,7 @@ groups:
           description: "Run: yekbar dead causes"
 
       - alert: YekbarUnknownEffects
-        expr: max by (job, messaging_consumer_group_name) (yekbar_held_messages{yekbar_reason="unknown"}) > 0
+        expr: max without (instance, pod, node, pod_template_hash) (yekbar_held_messages{yekbar_reason="unknown"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -40,7 +48,7 @@ groups:
           description: "Run: yekbar effects list"
 
       - alert: YekbarParkedTooLong
-        expr: max by (job, messaging_consumer_group_name) (yekbar_parked_age_seconds) > 3600
+        expr: max without (instance, pod, node, pod_template_hash) (yekbar_parked_age_seconds) > 3600
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -49,7 +57,7 @@ groups:
 
       # The lag is that of the last delivery, so it counts only while deliveries come.
       - alert: YekbarConsumerLag
-        expr: max by (job, messaging_consumer_group_name) (yekbar_worker_lag_seconds and changes(yekbar_worker_lag_seconds[5m]) != 0) > 300
+        expr: max without (instance, pod, node, pod_template_hash) (yekbar_worker_lag_seconds and changes(yekbar_worker_lag_seconds[5m]) != 0) > 300
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -57,7 +65,7 @@ groups:
           description: "Look for slow or failing transactions, or start more workers."
 
       - alert: YekbarClaimsPileUp
-        expr: max by (job, messaging_consumer_group_name) (yekbar_prune_behind_seconds) > 21600
+        expr: max without (instance, pod, node, pod_template_hash) (yekbar_prune_behind_seconds) > 21600
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -65,7 +73,7 @@ groups:
           description: "Run: yekbar doctor"
 
       - alert: YekbarOutboxStuck
-        expr: max by (job) (yekbar_outbox_age_seconds) > 60
+        expr: max without (instance, pod, node, pod_template_hash) (yekbar_outbox_age_seconds) > 60
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -73,7 +81,7 @@ groups:
           description: "Check that a relay runs and reaches its broker. Run: yekbar outbox stats"
 
       - alert: YekbarOutboxDeadMessages
-        expr: max by (job) (yekbar_outbox_messages{yekbar_state="dead"}) > 0
+        expr: max without (instance, pod, node, pod_template_hash) (yekbar_outbox_messages{yekbar_state="dead"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -81,9 +89,9 @@ groups:
           description: "Run: yekbar outbox list"
 
       - alert: YekbarOutboxUnreadable
-        expr: max by (job) (yekbar_outbox_readable) < 1
+        expr: yekbar_outbox_readable < 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "No process can read the outbox, so its other alerts can't fire."
+          summary: "{{ $labels.instance }} can't read the outbox. If no process can, its other alerts can't fire."
           description: "Run: yekbar doctor"
