@@ -110,7 +110,18 @@ type ConsumerStatus struct {
 	// so every minute, also while the consumer is paused or idle. Zero: no worker
 	// has run yet.
 	SeenAt time.Time
+	// SelfPausedAt is when a worker last reported that the consumer has paused itself,
+	// because every message fails. It does so every 30 seconds, and takes the report back
+	// when a message succeeds. An older report is that of a worker that has ended. Zero:
+	// there is none.
+	SelfPausedAt    time.Time
+	SelfPauseReason string
 }
+
+// SelfPauseID is for stores. Under this message ID a worker reports to the
+// [AttemptStore] that its consumer has paused itself. The last failure is
+// ConsumerStatus.SelfPauseReason. No message has this ID.
+const SelfPauseID = hashPrefix + "self-pause"
 
 // A HeldCounter counts held messages. It reads no claims, so that a worker can ask
 // every minute.

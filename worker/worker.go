@@ -84,6 +84,7 @@ type Worker struct {
 	paused      *operatorPause   // an operator has paused the consumer
 	unfit       *failureStreak   // messages in a row for which the database didn't fit
 	broken      *failureStreak   // messages in a row for which the handler failed
+	reportedAt  time.Time        // of a self-pause; see reportSelfPause
 	victims     victims          // dead messages that a broken release may have killed
 	losses      connectionLosses // messages whose handlers lost their connections
 	tooLarge    tooLargeMessages // messages that the database can't store
@@ -284,6 +285,7 @@ func (w *Worker) catchUp(ctx context.Context) {
 	}
 	w.clearLeftStarts(ctx)
 	w.revive(ctx)
+	w.reportSelfPause(ctx)
 }
 
 // endHandlers lets running handlers finish within the grace time, then cancels

@@ -19,9 +19,11 @@ func (statusCommand) Help() string {
     WORKER SEEN  the last sign of life; a running worker gives one a minute
     APPLIED      when a message was last applied, with --applied
 
+PAUSED ITSELF means that every message fails. The consumer then tries one message at a time and makes none dead, until one succeeds.
+
 More lines show the effects (planned calls to other systems), and the outbox if it was ever used. Ages are measured with the database's clock.
 
-JSON: now, consumers[]: consumer, subscription, parked, dead, reasons{}, oldest_parked_at, last_applied_at (with --applied), watermark, worker_seen_at, paused{by, reason, at} or null; effects{unknown, failed, parked, oldest_parked_at}, or null if there are none; outbox{waiting, scheduled, dead, held_keys, oldest_seconds, relays}, or null if it was never used.
+JSON: now, consumers[]: consumer, subscription, parked, dead, reasons{}, oldest_parked_at, last_applied_at (with --applied), watermark, worker_seen_at, paused{by, reason, at} or null, self_paused{reason, reported_at} or null; effects{unknown, failed, parked, oldest_parked_at}, or null if there are none; outbox{waiting, scheduled, dead, held_keys, oldest_seconds, relays}, or null if it was never used.
 
 Examples:
 

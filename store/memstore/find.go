@@ -63,10 +63,14 @@ func (s *Store) Consumers(context.Context) ([]yekbar.ConsumerStatus, error) {
 			return st
 		}
 		c := s.consumers[name]
-		return yekbar.ConsumerStatus{
+		st := yekbar.ConsumerStatus{
 			Name: name, Subscription: c.subscription, Watermark: c.pruning.Watermark, Reasons: map[string]int64{},
 			Paused: c.paused, PausedBy: c.pausedBy, PausedAt: c.pausedAt, SeenAt: latest(c.pruning.CalledAt, c.savedAt),
 		}
+		if reasons := s.attempts[claimKey{name, yekbar.SelfPauseID}].errors; len(reasons) > 0 {
+			st.SelfPausedAt, st.SelfPauseReason = st.SeenAt, reasons[len(reasons)-1] // attempts have no time here
+		}
+		return st
 	}
 	for name, c := range s.consumers {
 		if c.renamedTo == "" {

@@ -41,19 +41,29 @@ func (s *Store) readRegistered(ctx context.Context, statusOf statusFunc) error {
 	lastSaved := "(SELECT MAX(p.saved_at) FROM " + s.table(schema.Positions) + " p WHERE p.consumer_name = c.consumer_name)"
 	return s.read(ctx, func(rows *sql.Rows) error {
 		var c yekbar.ConsumerStatus
-		var watermark, pausedAt, called, saved instant
-		err := rows.Scan(&c.Name, encoded{&c.Subscription}, &watermark, &c.Paused, encoded{&c.PausedBy.Name}, encoded{&c.PausedBy.Reason}, &pausedAt, &called, &saved)
+		var watermark, pausedAt, called, saved, selfPaused instant
+		var reasons string
+		err := rows.Scan(&c.Name, encoded{&c.Subscription}, &watermark, &c.Paused, encoded{&c.PausedBy.Name}, encoded{&c.PausedBy.Reason}, &pausedAt, &called, &saved, &selfPaused, &reasons)
+		if err != nil {
+			return err
+		}
 		to := statusOf(c.Name)
 		to.Subscription, to.Watermark, to.Paused, to.PausedBy, to.PausedAt = c.Subscription, watermark.Time, c.Paused, c.PausedBy, pausedAt.Time
 		to.SeenAt = latest(called.Time, saved.Time)
+		all, err := schema.DecodeErrors(reasons)
+		if len(all) > 0 {
+			to.SelfPausedAt, to.SelfPauseReason = selfPaused.Time, all[len(all)-1]
+		}
 		return err
 	}, clauses(
 		"SELECT c.consumer_name, c.subscription, "+d.micros("c.watermark")+",",
 		"  c.paused, c.paused_by, c.paused_reason, "+d.micros("c.paused_at")+",",
-		"  "+d.micros("c.watermark_called_at")+", "+d.micros(lastSaved),
+		"  "+d.micros("c.watermark_called_at")+", "+d.micros(lastSaved)+",",
+		"  "+d.micros("a.changed_at")+", COALESCE(a.errors, '[]')",
 		"FROM "+s.table(schema.Consumers)+" c",
+		"LEFT JOIN "+s.table(schema.Attempts)+" a ON a.consumer_name = c.consumer_name AND a.message_id = ?",
 		"WHERE c.renamed_to IS NULL",
-	))
+	), yekbar.SelfPauseID)
 }
 
 func latest(a, b time.Time) time.Time {

@@ -39,8 +39,18 @@ func (e *examination) consumers() {
 }
 
 func (e *examination) consumer(c yekbar.ConsumerStatus, now time.Time) {
-	if c.SeenAt.IsZero() {
+	name := operate.ShellQuote(c.Name)
+	switch {
+	case c.Paused:
+		e.add("consumers", Warning, "when it may go on, run yekbar resume "+name+" --reason TEXT", "%s: paused by %s: %s", c.Name, c.PausedBy.Name, c.PausedBy.Reason)
+	case operate.SelfPaused(now, c):
+		e.add("consumers", Problem, "remove the cause, and it goes on by itself. The errors are in the workers' log, and in yekbar parked list "+name,
+			"%s has paused itself: %s", c.Name, c.SelfPauseReason)
+		return
+	case c.SeenAt.IsZero():
 		e.ok("consumers", "%s: no worker has run yet", c.Name)
+	}
+	if c.SeenAt.IsZero() {
 		return
 	}
 	age := max(0, now.Sub(c.SeenAt)).Round(time.Second)

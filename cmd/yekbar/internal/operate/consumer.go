@@ -20,10 +20,16 @@ func (o *Operator) SetPaused(ctx context.Context, consumer string, paused bool, 
 	if err != nil {
 		return err
 	}
+	now, err := o.Now(ctx)
+	if err != nil {
+		return err
+	}
 	var warnings []string
 	switch {
 	case paused && before.Paused:
 		warnings = append(warnings, fmt.Sprintf("it was already paused, by %s since %s: %s", Safe(before.PausedBy.Name), timeText(before.PausedAt), Safe(before.PausedBy.Reason)))
+	case !paused && !before.Paused && SelfPaused(now, before):
+		warnings = append(warnings, "no person had paused it. It has paused itself, and goes on only when a message succeeds: "+Safe(before.SelfPauseReason))
 	case !paused && !before.Paused:
 		warnings = append(warnings, "it was not paused")
 	}

@@ -14,6 +14,15 @@ import (
 // running worker gives a sign of life every minute.
 const aliveFor = 3 * time.Minute
 
+// selfPausedFor is how long a worker's report that its consumer has paused itself is
+// believed. The worker repeats it every 30 seconds.
+const selfPausedFor = 90 * time.Second
+
+// SelfPaused reports whether a consumer has paused itself, because every message fails.
+func SelfPaused(now time.Time, c yekbar.ConsumerStatus) bool {
+	return now.Sub(c.SelfPausedAt) <= selfPausedFor
+}
+
 type statusJSON struct {
 	Now       time.Time        `json:"now"`
 	Consumers []consumerJSON   `json:"consumers"`
@@ -32,6 +41,12 @@ type consumerJSON struct {
 	Watermark    *time.Time       `json:"watermark"`
 	SeenAt       *time.Time       `json:"worker_seen_at"`
 	Paused       *pausedJSON      `json:"paused"`
+	SelfPaused   *selfPausedJSON  `json:"self_paused"`
+}
+
+type selfPausedJSON struct {
+	Reason     string     `json:"reason"`
+	ReportedAt *time.Time `json:"reported_at"`
 }
 
 type pausedJSON struct {
@@ -108,6 +123,9 @@ func newStatusJSON(now time.Time, all []yekbar.ConsumerStatus, lastApplied map[s
 		if c.Paused {
 			j.Paused = &pausedJSON{c.PausedBy.Name, c.PausedBy.Reason, timeJSON(c.PausedAt)}
 		}
+		if SelfPaused(now, c) {
+			j.SelfPaused = &selfPausedJSON{c.SelfPauseReason, timeJSON(c.SelfPausedAt)}
+		}
 		r.Consumers = append(r.Consumers, j)
 	}
 	return r
@@ -131,6 +149,9 @@ func (o *Operator) consumersTable(now time.Time, all []yekbar.ConsumerStatus, la
 		if c.Paused {
 			name += "  PAUSED by " + Safe(c.PausedBy.Name)
 		}
+		if SelfPaused(now, c) {
+			name += "  PAUSED ITSELF: " + Safe(c.SelfPauseReason)
+		}
 		cells := []string{fmt.Sprint(c.Parked), ageText(now, c.OldestParked), fmt.Sprint(c.Dead), ago(c.SeenAt)}
 		if at, asked := lastApplied[c.Name]; asked {
 			cells = append(cells, ago(at))
@@ -145,6 +166,9 @@ func (o *Operator) consumerFields(now time.Time, c yekbar.ConsumerStatus, lastAp
 	f.add("consumer", c.Name)
 	if c.Paused {
 		f.addf("paused", "%s ago by %s: %s", ageText(now, c.PausedAt), c.PausedBy.Name, c.PausedBy.Reason)
+	}
+	if SelfPaused(now, c) {
+		f.addf("paused itself", "%s (reported %s ago). It tries one message at a time until one succeeds", c.SelfPauseReason, ageText(now, c.SelfPausedAt))
 	}
 	f.add("subscription", orNone(c.Subscription))
 	switch {
@@ -181,6 +205,8 @@ func (o *Operator) consumerFields(now time.Time, c yekbar.ConsumerStatus, lastAp
 		return err
 	}
 	switch {
+	case SelfPaused(now, c) && c.Parked > 0:
+		return o.say("\nwhy do the messages fail? %s", o.command("parked", "list", c.Name))
 	case c.Dead > 0 && IsEffect(c):
 		return o.say("\nwhich ones need a person? %s", o.command("effects", "list", c.Name))
 	case c.Dead > 0:

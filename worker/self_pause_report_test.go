@@ -1,0 +1,44 @@
+package worker_test
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+func TestASelfPauseIsReportedWhileItLasts(t *testing.T) {
+	for reason, failure := range map[string]error{
+		"the database doesn't fit the handler": missingTable("stock"),
+		"the handler fails for every message":  errors.New("a broken release"),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLab(t, nil)
+			publish(t, l.broker, messages(50)...)
+			var repaired atomic.Bool
+			p := l.start(func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
+				if repaired.Load() {
+					return apply(tx, m)
+				}
+				return failure
+			}, yekbar.Config{}, worker.Config{})
+			for _, want := range []string{reason, ""} {
+				runFor(10 * time.Minute)
+				all, err := l.store.Consumers(t.Context())
+				if err != nil || all[0].SelfPauseReason != want || all[0].SelfPausedAt.IsZero() != (want == "") {
+					t.Errorf("the status is %+v, %v; want the reason %q", all, err, want)
+				}
+				repaired.Store(true)
+			}
+			if err := p.stop(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
