@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/textfile"
 )
 
 type deadCommands struct {
@@ -31,11 +30,11 @@ type deadCausesCommand struct {
 
 // Help returns what --help prints below the summary.
 func (deadCausesCommand) Help() string {
-	return `Begin here when many messages died. Messages with the same last error are counted together, the most frequent error first. The parts of an error that differ between messages, such as IDs and numbers, are printed as … and ignored.
+	return `Begin here when many messages died. Messages with the same last error are counted together, the most frequent error first. The parts of an error that differ between messages, such as IDs and numbers, are printed as … and ignored. The printed command selects exactly these messages, with --cause; --error would also find other errors that contain the same words.
 
 ` + deadReasons + `
 
-JSON: causes[]: messages (how many), consumer, held_as, error, example (a message_id).
+JSON: causes[]: messages (how many), consumer, held_as, error, cause (for --cause), example (a message_id).
 
 Examples:
 
@@ -144,17 +143,10 @@ func (c *deadReplayCommand) Run(p *program) error {
 // readAll reads a file, or standard input for "-". The result is never nil,
 // also for an empty file.
 func readAll(p *program, name string) ([]byte, error) {
-	var b []byte
-	var err error
 	if name == "-" {
-		b, err = io.ReadAll(p.stdin)
-	} else {
-		b, err = os.ReadFile(name)
+		return textfile.ReadAll(p.stdin)
 	}
-	if b == nil {
-		b = []byte{}
-	}
-	return b, err
+	return textfile.ReadFile(name)
 }
 
 type deadDiscardCommand struct{ chooseFlags }

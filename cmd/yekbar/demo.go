@@ -10,9 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/term"
-
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/demo"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 )
 
 type demoCommand struct {
@@ -113,7 +112,7 @@ func (c *demoCommand) Run(p *program) error {
 		Naive: c.Naive, Database: c.Database, Broker: c.Broker, Input: c.Input, Totals: c.Totals,
 		Chaos: c.Chaos, TwoServices: c.TwoServices, SecondDatabase: c.SecondDatabase, Effects: c.Effects,
 		Executable: self, Args: []string{"demo-worker"}, BrokerArgs: []string{"demo-broker"}, StubArgs: []string{"demo-stubs"},
-		Stdin: p.stdin, Stderr: p.stderr, Columns: columns(p.stderr),
+		Stdin: p.stdin, Stderr: p.stderr, Columns: terminal.Columns(p.stderr),
 	})
 	if report != nil {
 		write := report.WriteTable
@@ -147,17 +146,6 @@ func (c *demoCommand) Run(p *program) error {
 	return nil
 }
 
-// columns returns the width of a terminal, or 0 if f is not one.
-func columns(f *os.File) int {
-	if !term.IsTerminal(int(f.Fd())) {
-		return 0
-	}
-	if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
-		return width
-	}
-	return 80
-}
-
 // A percent is a flag from 0 to 100, with or without a % sign.
 type percent float64
 
@@ -181,7 +169,7 @@ type demoWorkerCommand struct{}
 func (demoWorkerCommand) Run(p *program) error {
 	signal.Ignore(os.Interrupt) // the parent gets Ctrl-C and stops the workers
 	log := slog.New(slog.NewTextHandler(p.stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	return demo.Work(context.Background(), p.stdin, p.stdout, log)
+	return demo.Work(context.Background(), p.stdin, terminal.Raw(p.stdout), log)
 }
 
 type demoBrokerCommand struct{}
@@ -189,7 +177,7 @@ type demoBrokerCommand struct{}
 // Run is the broker process of the demo.
 func (demoBrokerCommand) Run(p *program) error {
 	signal.Ignore(os.Interrupt) // the parent gets Ctrl-C and stops the broker
-	return demo.Serve(p.stdin, p.stdout)
+	return demo.Serve(p.stdin, terminal.Raw(p.stdout))
 }
 
 type demoStubsCommand struct{}
@@ -197,5 +185,5 @@ type demoStubsCommand struct{}
 // Run is the process of the demo's payment provider and mail server.
 func (demoStubsCommand) Run(p *program) error {
 	signal.Ignore(os.Interrupt) // the parent gets Ctrl-C and stops the servers
-	return demo.ServeStubs(p.stdin, p.stdout)
+	return demo.ServeStubs(p.stdin, terminal.Raw(p.stdout))
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -118,4 +119,26 @@ func TestPayloadsAsPeopleSaveThem(t *testing.T) {
 			t.Errorf("payload %q, %v", payload, err)
 		}
 	})
+}
+
+func TestFilesHaveALimit(t *testing.T) {
+	s := newShop(t)
+	file := filepath.Join(t.TempDir(), "large")
+	if err := errors.Join(os.WriteFile(file, nil, 0o600), os.Truncate(file, 128<<20+1)); err != nil {
+		t.Fatal(err)
+	}
+	const limit = "larger than the limit of 128 MiB"
+	s.want(2, limit, "dead", "replay", "inventory", "bell", "--payload", file, "--reason", "x")
+	r := call(t, nil, "verify", "--database", "postgres://127.0.0.1:1/none", "--setup", file, "--messages", file, "--state", "SELECT 1", "--", "true")
+	if r.status != 2 || strings.Count(r.stderr, limit) != 2 {
+		t.Errorf("verify: exit status %d", r.status)
+	}
+	stream, err := os.Open(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stream.Close()
+	if r := call(t, stream, "dead", "replay", "inventory", "bell", "--payload", "-", "--reason", "x", "--database", s.url); r.status != 2 || !strings.Contains(r.stderr, limit) {
+		t.Errorf("standard input: exit status %d", r.status)
+	}
 }

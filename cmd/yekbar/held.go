@@ -23,6 +23,7 @@ type whichFlags struct {
 	HeldAs string `placeholder:"REASON" help:"Only messages with this reason, such as attempts."`
 	Why    string `hidden:"" help:"The older name of --held-as."`
 	Error  string `placeholder:"TEXT" help:"Only messages whose last error contains this text. … or ... matches anything."`
+	Cause  string `placeholder:"ID" help:"Only the messages that yekbar dead causes counts under this ID."`
 }
 
 func (f *whichFlags) reason() string { return cmp.Or(f.HeldAs, f.Why) }
@@ -41,7 +42,7 @@ func (c *listFlags) list(p *program, state yekbar.State) error {
 		if err := c.check(); err != nil {
 			return err
 		}
-		return s.List(ctx, state, operate.ListFilter{Consumer: c.Consumer, HeldAs: c.reason(), Error: c.Error, After: c.After, Limit: c.Limit})
+		return s.List(ctx, state, operate.ListFilter{Consumer: c.Consumer, HeldAs: c.reason(), Error: c.Error, Cause: c.Cause, After: c.After, Limit: c.Limit})
 	})
 }
 
@@ -49,7 +50,7 @@ func (c *listFlags) list(p *program, state yekbar.State) error {
 type showFlags struct {
 	databaseFlags
 	jsonFlag
-	Raw       string `placeholder:"FILE" help:"Write the payload to this new file instead of the terminal. - writes it to standard output, and prints nothing else."`
+	Raw       string `placeholder:"FILE" help:"Write the payload to this new file instead of the terminal. - writes it to standard output, and prints nothing else; on a terminal it is escaped."`
 	Consumer  string `arg:"" help:"The consumer's name."`
 	MessageID string `arg:"" help:"The ID, as the list prints it."`
 }
@@ -69,7 +70,7 @@ type chooseFlags struct {
 	jsonFlag
 	actorFlags
 	whichFlags
-	All       bool     `help:"All messages of the consumer, instead of IDs. --held-as and --error narrow them down."`
+	All       bool     `help:"All messages of the consumer, instead of IDs. --held-as, --error and --cause narrow them down."`
 	DryRun    bool     `help:"List the messages that would be changed, and change nothing."`
 	Yes       bool     `help:"With --all: don't ask before the change."`
 	Consumer  string   `arg:"" help:"The consumer's name."`
@@ -83,7 +84,7 @@ func (c *chooseFlags) change(p *program, do func(s *session, ctx context.Context
 			return err
 		}
 		return do(s, ctx, operate.Choice{
-			Consumer: c.Consumer, IDs: c.MessageID, All: c.All, HeldAs: c.reason(), Error: c.Error, DryRun: c.DryRun, Ask: p.asker(c.Yes),
+			Consumer: c.Consumer, IDs: c.MessageID, All: c.All, HeldAs: c.reason(), Error: c.Error, Cause: c.Cause, DryRun: c.DryRun, Ask: p.asker(c.Yes),
 		}, actor)
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -24,7 +25,7 @@ type migrateCommand struct {
 	To    *int `placeholder:"N" help:"Migrate to this version, up or down. 0 drops the tables. Default: this release's version."`
 	From  *int `placeholder:"N" help:"With --print: the version that the tables have. Default: 0, no tables."`
 	Print bool `help:"Print the SQL instead of running it. This doesn't connect."`
-	Goose bool `help:"With --print: print a migration file for goose. It has a Down section only with --force."`
+	Goose bool `help:"With --print: print a migration file for goose. Its Down section fails, unless you add --force."`
 	Force bool `help:"Allow a migration to a lower version. It can drop claims, and their messages are then treated as new."`
 }
 
@@ -120,26 +121,41 @@ func (c *migrateCommand) print(p *program, d schema.Dialect) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprint(p.stdout, text)
+	_, err = fmt.Fprint(terminal.Raw(p.stdout), text) // an escape would change the names of the tables
 	return err
 }
 
 // gooseFile marks each statement, because goose would split some at their inner semicolons.
 func (c *migrateCommand) gooseFile(d schema.Dialect, n schema.Names, from, to int) (string, error) {
 	var file strings.Builder
-	section := func(name string, from, to int) error {
-		statements, err := schema.Statements(d, n, from, to)
+	section := func(name string, statements []string) {
 		fmt.Fprintf(&file, "-- +goose %s\n", name)
 		for _, s := range statements {
 			fmt.Fprintf(&file, "-- +goose StatementBegin\n%s;\n-- +goose StatementEnd\n\n", s)
 		}
-		return err
 	}
-	err := section("Up", from, to)
-	if err == nil && c.Force {
-		err = section("Down", to, from)
+	up, err := schema.Statements(d, n, from, to)
+	if err != nil {
+		return "", err
 	}
+	down := []string{refuseDown[d]}
+	if c.Force || from >= to { // a way back to a higher version drops nothing
+		down, err = schema.Statements(d, n, to, from)
+	}
+	section("Up", up)
+	section("Down", down)
 	return file.String(), err
+}
+
+// whyNotDown has at most 128 characters, as MySQL requires.
+const whyNotDown = "Going down can drop the claims of Yekbar, and messages are then applied again. To allow it, print this file with --force"
+
+// refuseDown has a statement that fails. Without a Down section, goose would record
+// that the tables are gone, and its next up would fail because they exist.
+var refuseDown = map[schema.Dialect]string{
+	schema.PostgreSQL: "DO $$ BEGIN RAISE EXCEPTION '" + whyNotDown + "'; END $$",
+	schema.MariaDB:    "SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = '" + whyNotDown + "'",
+	schema.SQLite:     `SELECT 1 FROM "` + whyNotDown + `"`, // RAISE works only in triggers
 }
 
 func (c *migrateCommand) migrate(ctx context.Context, p *program, d *database.Database, db *sql.DB, store *sqlstore.Store) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/progress"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -73,7 +74,7 @@ func (c *relayCommand) Run(p *program) error {
 	return c.withSession(p, false, func(ctx context.Context, s *session) (err error) {
 		// A second Ctrl-C ends the program at once.
 		context.AfterFunc(ctx, func() { signal.Reset(os.Interrupt, syscall.SIGTERM) })
-		shown := progress.New(p.stderr, columns(p.stderr))
+		shown := progress.New(p.stderr, terminal.Columns(p.stderr))
 		defer shown.End()
 		defer func() { err = errors.Join(err, destinations.close(ctx)) }()
 		if err := destinations.open(ctx); err != nil {
@@ -95,7 +96,7 @@ func (c *relayCommand) Run(p *program) error {
 		if err != nil {
 			return &statusError{exitUsage, err}
 		}
-		stopShowing := sent.show(ctx, shown, columns(p.stderr) > 0)
+		stopShowing := sent.show(ctx, shown, terminal.Columns(p.stderr) > 0)
 		err = relay.Run(ctx)
 		stopShowing()
 		shown.Say("yekbar relay: %s", sent)

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/progress"
 )
 
@@ -61,7 +62,7 @@ func (s *sentCounter) Observe(ctx context.Context, op yekbar.Operation) (context
 func (s *sentCounter) String() string {
 	text := fmt.Sprintf("%d sent", s.sent.Load())
 	if n := s.failed.Load(); n > 0 {
-		text += fmt.Sprintf(", %d attempts failed", n)
+		text += fmt.Sprintf(", %d %s failed", n, operate.Form(n, "attempt", "attempts"))
 	}
 	return text
 }

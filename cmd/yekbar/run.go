@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"os"
 	"os/signal"
 	"runtime/debug"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 )
 
 // The exit statuses of all commands. The help texts describe them. (go run turns
@@ -36,10 +38,11 @@ type statusError struct {
 func (e *statusError) Error() string { return fmt.Sprint(e.err) }
 func (e *statusError) Unwrap() error { return e.err }
 
-// A program has the standard streams, which kong passes to each command's Run.
+// A program has the standard streams, which kong passes to each command's Run. No
+// text that is written to them can control a terminal.
 type program struct {
 	stdin          io.Reader
-	stdout, stderr *os.File
+	stdout, stderr *terminal.Writer
 }
 
 type commands struct {
@@ -81,7 +84,8 @@ Something is wrong? Set YEKBAR_DATABASE to the database's URL, then run:
 
 // run runs the program and returns its exit status.
 func run(args []string) int {
-	p := &program{os.Stdin, os.Stdout, os.Stderr}
+	p := &program{os.Stdin, terminal.NewWriter(os.Stdout), terminal.NewWriter(os.Stderr)}
+	log.SetOutput(p.stderr) // for libraries that use the default logger
 	parser, err := kong.New(&commands{},
 		kong.Name("yekbar"),
 		kong.Description(description),

@@ -52,6 +52,9 @@ func (f *databaseFlags) withSession(p *program, json bool, do func(ctx context.C
 		CountApplied: func(ctx context.Context, consumer string, before time.Time) (int64, error) {
 			return database.CountApplied(ctx, db, dialect, f.names(), consumer, before)
 		},
+		FormerNames: func(ctx context.Context, consumer string) ([]string, error) {
+			return database.FormerNames(ctx, db, dialect, f.names(), consumer)
+		},
 	}}
 	err = s.checkTables(ctx, db)
 	if err == nil {

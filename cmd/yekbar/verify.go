@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/verify"
 )
 
@@ -93,7 +94,7 @@ func (c *verifyCommand) Run(p *program) error {
 			return &statusError{exitUsage, fmt.Errorf("--junit: %w", err)}
 		}
 		defer f.Close()
-		junit = f
+		junit = terminal.NewWriter(f)
 	}
 	ctx, stop := untilInterrupted()
 	defer stop()

@@ -1,6 +1,7 @@
 package program
 
 import (
+	"strings"
 	"os/exec"
 	"testing"
 	"testing/fstest"
@@ -42,11 +43,17 @@ func TestMigrationsGoThroughGoose(t *testing.T) {
 		if err := store.Check(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := tool.DownTo(t.Context(), 0); err != nil {
-			t.Fatal(err)
+		if _, err := tool.DownTo(t.Context(), 0); err == nil || !strings.Contains(err.Error(), "print this file with --force") {
+			t.Errorf("going down without --force: %v", err)
 		}
 		if have, _, err := store.SchemaVersion(t.Context()); have != 3 {
 			t.Errorf("the tables have version %d, want 3: without --force no claims are dropped; %v", have, err)
+		}
+		if _, err := tool.Up(t.Context()); err != nil {
+			t.Fatalf("going up again: %v", err)
+		}
+		if err := store.Check(t.Context()); err != nil {
+			t.Error(err)
 		}
 	})
 }

@@ -290,6 +290,9 @@ func (o *installation) findsOddSettings(status int) {
 	set("SET default_transaction_isolation = serializable")
 	o.call(status, "default_transaction_isolation is serializable", "doctor")
 	set("RESET default_transaction_isolation")
+	set("SET neon.timeline_id = abc") // Neon has fsync off, like the test server
+	o.call(0, "Neon keeps commits", "doctor")
+	set("RESET neon.timeline_id")
 
 	o.exec("ALTER TABLE yekbar.processed_messages SET (autovacuum_enabled = off)")
 	o.exec("INSERT INTO yekbar.processed_messages (consumer_name, message_id, state) SELECT 'bloated', i::text, 'applied' FROM generate_series(1, 11000) i")

@@ -44,3 +44,24 @@ func CountApplied(ctx context.Context, db *sql.DB, d schema.Dialect, names schem
 	err = db.QueryRowContext(ctx, "SELECT COUNT(*) FROM "+names.Table(d, schema.ProcessedMessages)+where, consumer, TimeText(d, before)).Scan(&n)
 	return n, err
 }
+
+// FormerNames returns the names that were renamed to consumer.
+func FormerNames(ctx context.Context, db *sql.DB, d schema.Dialect, names schema.Names, consumer string) (former []string, err error) {
+	where := " WHERE renamed_to = ?"
+	if d == schema.PostgreSQL {
+		where = " WHERE renamed_to = $1::text"
+	}
+	rows, err := db.QueryContext(ctx, "SELECT consumer_name FROM "+names.Table(d, schema.Consumers)+where, consumer)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var name string
+		if err := rows.Scan(&name); err != nil {
+			return nil, err
+		}
+		former = append(former, name)
+	}
+	return former, rows.Err()
+}

@@ -3,35 +3,9 @@ package doctor
 import (
 	"database/sql"
 	"errors"
-)
 
-// replication says what a failover of PostgreSQL would lose. commit is synchronous_commit.
-func (e *examination) replication(commit string) {
-	var names string
-	var standbys, synchronous int
-	// Without pg_read_all_stats, sync_state is NULL. Connections for logical replication
-	// have a database, and are not standbys.
-	if !e.ask("replication", []any{&names, &standbys, &synchronous}, `SELECT current_setting('synchronous_standby_names'),
-			count(*) FILTER (WHERE a.datid IS NULL),
-			count(*) FILTER (WHERE coalesce(r.sync_state, 'sync') IN ('sync', 'quorum'))
-		FROM pg_catalog.pg_stat_replication r JOIN pg_catalog.pg_stat_activity a USING (pid)`) {
-		return
-	}
-	switch {
-	case names == "" && standbys == 0: // one server
-	case names == "":
-		e.add("replication", Warning, "set synchronous_standby_names, or be ready to run yekbar rewind after a failover",
-			"the standbys are asynchronous: a failover can lose acknowledged messages")
-	case commit == "off" || commit == "local":
-		e.add("replication", Warning, "set synchronous_commit to on for this role or database",
-			"synchronous_commit is %s, so COMMIT doesn't wait for the standby: a failover can lose acknowledged messages", commit)
-	case synchronous == 0:
-		e.add("replication", Problem, "start the standby, or check its application_name",
-			"COMMIT needs a standby, and none is connected that matches synchronous_standby_names (%s): no message can be applied", names)
-	default:
-		e.ok("replication", "COMMIT waits for a synchronous standby (%s)", names)
-	}
-}
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
+)
 
 // galera examines the cluster, if the server is a node of one. The store's own checks name
 // the settings that it refuses.
@@ -50,7 +24,7 @@ func (e *examination) galera() {
 		e.add("cluster", Problem, "connect to another node, or repair the network between them", "this Galera node is cut off from the majority (%s), and takes no writes", status)
 		return
 	}
-	e.judge(nodes < 3, "cluster", Warning, "run three nodes: with fewer, the crash of one stops the cluster", "Galera with %d nodes", nodes)
+	e.judge(nodes < 3, "cluster", Warning, "run three nodes: with fewer, the crash of one stops the cluster", "Galera with %d %s", nodes, operate.Form(nodes, "node", "nodes"))
 	var tables sql.NullString
 	if e.ask("cluster", []any{&tables}, `SELECT GROUP_CONCAT(TABLE_NAME ORDER BY TABLE_NAME SEPARATOR ', ')
 		FROM information_schema.TABLES

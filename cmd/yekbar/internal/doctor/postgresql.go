@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -21,20 +22,27 @@ const (
 
 func (e *examination) postgresql() {
 	var version, isolation, commit, fsync, fullPages string
-	if !e.ask("server", []any{&version, &isolation, &commit, &fsync, &fullPages}, `SELECT current_setting('server_version'), current_setting('default_transaction_isolation'),
-		current_setting('synchronous_commit'), current_setting('fsync'), current_setting('full_page_writes')`) {
+	var neon bool
+	if !e.ask("server", []any{&version, &isolation, &commit, &fsync, &fullPages, &neon}, `SELECT current_setting('server_version'), current_setting('default_transaction_isolation'),
+		current_setting('synchronous_commit'), current_setting('fsync'), current_setting('full_page_writes'),
+		concat(current_setting('neon.tenant_id', true), current_setting('neon.timeline_id', true)) <> ''`) {
 		return
 	}
 	e.ok("server", "PostgreSQL %s", version)
 	e.judge(isolation != "read committed", "isolation", Warning, "in your own transactions (ClaimTx), expect serialization failures and retry them",
 		"default_transaction_isolation is %s; Yekbar sets the level of its own transactions", isolation)
 	switch {
+	case neon: // its storage has the place of a synchronous standby, and the server's own disk is a cache
+		e.judge(commit == "off" || commit == "local", "durability", Warning, "set synchronous_commit to on for this role or database: a crash can lose acknowledged messages",
+			"Neon keeps commits in its own storage, without fsync; synchronous_commit is %s", commit)
 	case fsync == "off" || fullPages == "off":
 		e.add("durability", Problem, "set both to on: a power cut can lose acknowledged messages, or the whole database", "fsync is %s, full_page_writes is %s", fsync, fullPages)
 	default:
 		e.judge(commit == "off", "durability", Warning, "set synchronous_commit to on for this role or database: a crash can lose acknowledged messages", "fsync is on, synchronous_commit is %s", commit)
 	}
-	e.replication(commit)
+	if !neon {
+		e.replication(commit)
+	}
 	e.pooler()
 	e.oldestPostgreSQL()
 	e.sizePostgreSQL()
@@ -94,7 +102,7 @@ func (e *examination) oldestPostgreSQL() {
 	}
 	note := ""
 	if hidden > 0 {
-		note = fmt.Sprintf("; this user can't see %d sessions of other users (GRANT pg_read_all_stats)", hidden)
+		note = fmt.Sprintf("; this user can't see %d %s of other users (GRANT pg_read_all_stats)", hidden, operate.Form(hidden, "session", "sessions"))
 	}
 	open := time.Duration(age.Float64 * float64(time.Second)).Round(time.Second)
 	if !pid.Valid {

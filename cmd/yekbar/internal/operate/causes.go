@@ -3,6 +3,8 @@ package operate
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"regexp"
@@ -22,6 +24,7 @@ type causeJSON struct {
 	Consumer string `json:"consumer"`
 	HeldAs   string `json:"held_as"`
 	Error    string `json:"error"`   // made by pattern
+	Cause    string `json:"cause"`   // made by causeID
 	Example  string `json:"example"` // the message_id of the newest
 }
 
@@ -52,7 +55,7 @@ func (o *Operator) Causes(ctx context.Context, consumer string) error {
 		key := causeJSON{Consumer: h.Consumer, HeldAs: h.Reason, Error: pattern(inner)}
 		if known[key] == nil {
 			c := &cause{key, inner}
-			c.Example = h.MessageID
+			c.Cause, c.Example = causeID(lastError(h)), h.MessageID
 			known[key] = c
 			all = append(all, c)
 		}
@@ -90,7 +93,7 @@ func (o *Operator) causesText(causes []*cause) error {
 		}
 		errs = append(errs, o.say("    show one: %s", o.command(command, "show", c.Consumer, c.Example)))
 		if c.Messages > 1 {
-			f := ListFilter{Consumer: c.Consumer, HeldAs: c.HeldAs, Error: strings.TrimSpace(c.Error)}
+			f := ListFilter{Consumer: c.Consumer, HeldAs: c.HeldAs, Cause: c.Cause}
 			errs = append(errs, o.say("    list all: %s", o.command(f.words("dead", "list")...)))
 		}
 	}
@@ -170,6 +173,17 @@ func pattern(text string) string {
 		return ellipsis
 	})
 }
+
+// causeID returns the same short text for all errors that Causes counts together.
+// Their pattern can't select them: an ellipsis also matches the words of other errors.
+func causeID(text string) string {
+	inner, _ := splitError(text)
+	sum := sha256.Sum256([]byte(pattern(inner)))
+	return hex.EncodeToString(sum[:6])
+}
+
+// hasCause reports whether an error has the cause with this ID. Each has the cause "".
+func hasCause(text, id string) bool { return id == "" || id == causeID(text) }
 
 // matches reports whether text contains the parts of a pattern in their order. An
 // ellipsis, or three dots, separates the parts. Case is ignored.

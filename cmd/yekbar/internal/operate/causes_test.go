@@ -54,7 +54,7 @@ func TestDeadMessagesAreCountedByTheirError(t *testing.T) {
 		b.addDead(id, yekbar.ReasonAttempts, func(h *yekbar.HeldMessage) { h.Errors = []string{"first", `reserve: no such article "` + id + `"`} })
 	}
 	b.addDead("4", yekbar.ReasonPermanent)
-	b.want(b.Causes(ctx, "c"), "3 messages of c held as attempts", "    no such article …\n    newest: no such article \"3\"\n", "dead show c 3", "yekbar dead list c --held-as attempts --error 'no such article …'")
+	b.want(b.Causes(ctx, "c"), "3 messages of c held as attempts", "    no such article …\n    newest: no such article \"3\"\n", "dead show c 3", "yekbar dead list c --held-as attempts --cause "+causeID("no such article 7"))
 	b.want(b.List(ctx, yekbar.StateDead, ListFilter{Consumer: "c", Error: "no such article …", Limit: 2}), "--error 'no such article …' --limit 2 --after")
 	b.want(b.List(ctx, yekbar.StateDead, ListFilter{Consumer: "c", Error: "no such article …", Limit: 9}), "yekbar dead replay c --error 'no such article …' --all --reason TEXT")
 	b.want(b.Replay(ctx, Choice{Consumer: "c", All: true, Error: "no such article …"}, ReplayOptions{}, ada), "replay: 3 messages")

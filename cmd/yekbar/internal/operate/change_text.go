@@ -104,6 +104,8 @@ func whenHandled(now time.Time, c yekbar.ConsumerStatus) string {
 	switch {
 	case c.Paused:
 		return "the consumer is paused: its messages wait until yekbar resume"
+	case SelfPaused(now, c):
+		return "the consumer has paused itself, because every message fails: it tries one message at a time"
 	case c.SeenAt.IsZero():
 		return "no worker of this consumer has run yet: the first one handles the messages that are due"
 	case now.Sub(c.SeenAt) > aliveFor:

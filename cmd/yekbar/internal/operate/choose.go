@@ -19,6 +19,7 @@ type Choice struct {
 	All      bool   // instead of IDs
 	HeldAs   string // with All: only those with this reason
 	Error    string // with All: only those whose last error matches; see matches
+	Cause    string // with All: only those with this cause; see causeID
 	DryRun   bool   // print the messages, and change nothing
 	// Ask asks a person before All is carried out. Nil: nobody can answer.
 	Ask func(question string) (yes bool, err error)
@@ -32,6 +33,8 @@ func (c Choice) check() error {
 		return &UsageError{"which messages? Name their IDs, or use --all"}
 	case (c.HeldAs != "" || c.Error != "") && !c.All:
 		return &UsageError{"--held-as and --error require --all"}
+	case c.Cause != "" && !c.All:
+		return &UsageError{"--cause requires --all"}
 	}
 	return checkReason(c.HeldAs)
 }
@@ -57,7 +60,7 @@ func (o *Operator) choose(ctx context.Context, s yekbar.OperatorStore, ch change
 		return o.chooseAll(ctx, s, ch, c, r)
 	}
 	var all []chosen
-	for _, id := range c.IDs {
+	for _, id := range distinct(c.IDs) {
 		h, err := o.held(ctx, ch.state, c.Consumer, id)
 		if missing := (*NotFoundError)(nil); errors.As(err, &missing) {
 			r.NotDone = append(r.NotDone, notDoneJSON{id, err.Error()})
@@ -77,6 +80,16 @@ func (o *Operator) choose(ctx context.Context, s yekbar.OperatorStore, ch change
 	return all, nil
 }
 
+// distinct leaves out what is named a second time, and keeps the order.
+func distinct[T comparable](names []T) []T {
+	seen := map[T]bool{}
+	return slices.DeleteFunc(slices.Clone(names), func(name T) bool {
+		again := seen[name]
+		seen[name] = true
+		return again
+	})
+}
+
 // chooseAll returns the messages that All chooses, the oldest first. It counts the
 // ones that it leaves out in r.LeftOut.
 func (o *Operator) chooseAll(ctx context.Context, s yekbar.OperatorStore, ch change, c Choice, r *changesJSON) ([]chosen, error) {
@@ -90,7 +103,7 @@ func (o *Operator) chooseAll(ctx context.Context, s yekbar.OperatorStore, ch cha
 			n, after = n+1, h.Position
 			m := newChosen(h)
 			switch {
-			case !matches(m.lastError, c.Error):
+			case !matches(m.lastError, c.Error), !hasCause(m.lastError, c.Cause):
 			case ch.leaveOut != nil && ch.leaveOut(h.Reason):
 				r.LeftOut[h.Reason]++
 			default:

@@ -1,38 +1,22 @@
 package operate
 
 import (
-	"bytes"
 	"encoding/base64"
 	"encoding/json"
-	"fmt"
 	"io"
 	"time"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 )
 
 // WriteJSON writes a value as JSON on one line. It also escapes the characters that
 // JSON allows but that could control a terminal.
 func WriteJSON(w io.Writer, v any) error {
-	var plain, safe bytes.Buffer
-	e := json.NewEncoder(&plain)
+	e := json.NewEncoder(terminal.NewWriter(w))
 	e.SetEscapeHTML(false)
-	if err := e.Encode(v); err != nil {
-		return err
-	}
-	for _, r := range plain.String() {
-		if printable(r) || r == '\n' {
-			safe.WriteRune(r)
-			continue
-		}
-		for _, unit := range utf16.Encode([]rune{r}) {
-			fmt.Fprintf(&safe, `\u%04x`, unit)
-		}
-	}
-	_, err := w.Write(safe.Bytes())
-	return err
+	return e.Encode(v)
 }
 
 // bytesJSON has bytes as text if they are UTF-8, else as base64.

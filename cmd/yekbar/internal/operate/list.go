@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -15,6 +16,7 @@ type ListFilter struct {
 	Consumer string // "": all
 	HeldAs   string // the reason; "": any
 	Error    string // text of the last error, see matches; "": any
+	Cause    string // see causeID; "": any
 	After    int64  // the position at which the previous page ended; 0: begin
 	Limit    int
 }
@@ -55,6 +57,13 @@ func newHeldJSON(h *yekbar.HeldMessage) heldJSON {
 	return j
 }
 
+// A listed message has no payload, so that a page of large messages needs little memory.
+type listed struct {
+	heldJSON
+	at, due   time.Time
+	lastError string
+}
+
 // List lists parked or dead messages, newest first.
 func (o *Operator) List(ctx context.Context, state yekbar.State, f ListFilter) error {
 	s, err := o.store()
@@ -69,13 +78,13 @@ func (o *Operator) List(ctx context.Context, state yekbar.State, f ListFilter) e
 			return err
 		}
 	}
-	var messages []*yekbar.HeldMessage
+	var messages []listed
 	for h, err := range s.Held(ctx, yekbar.HeldFilter{Consumer: f.Consumer, Reason: f.HeldAs, State: state, After: f.After}) {
 		if err != nil {
 			return err
 		}
-		if matches(lastError(h), f.Error) {
-			messages = append(messages, h)
+		if last := lastError(h); matches(last, f.Error) && hasCause(last, f.Cause) {
+			messages = append(messages, listed{newHeldJSON(h), h.At, h.Due, last})
 		}
 		if len(messages) > f.Limit {
 			break
@@ -89,14 +98,14 @@ func (o *Operator) List(ctx context.Context, state yekbar.State, f ListFilter) e
 	if o.JSON {
 		list := heldListJSON{Messages: []heldJSON{}, Next: next}
 		for _, h := range messages {
-			list.Messages = append(list.Messages, newHeldJSON(h))
+			list.Messages = append(list.Messages, h.heldJSON)
 		}
 		return o.printJSON(list)
 	}
 	return o.listText(ctx, state, f, messages, next)
 }
 
-func (o *Operator) listText(ctx context.Context, state yekbar.State, f ListFilter, messages []*yekbar.HeldMessage, next int64) error {
+func (o *Operator) listText(ctx context.Context, state yekbar.State, f ListFilter, messages []listed, next int64) error {
 	if len(messages) == 0 {
 		after := ""
 		if f.After > 0 {
@@ -116,18 +125,18 @@ func (o *Operator) listText(ctx context.Context, state yekbar.State, f ListFilte
 		if err := o.say("%s", id); err != nil {
 			return err
 		}
-		about := fmt.Sprintf("%s, %s for %s, %s", h.Reason, state, ageText(now, h.At), plural(h.Attempts, "attempt", "attempts"))
+		about := fmt.Sprintf("%s, %s for %s, %s", h.Reason, state, ageText(now, h.at), plural(h.Attempts, "attempt", "attempts"))
 		if state == yekbar.StateParked {
-			about += ", " + dueText(now, h.Due)
+			about += ", " + dueText(now, h.due)
 		}
-		if k := h.Message.OrderingKey; k != "" {
+		if k := h.OrderingKey; k != "" {
 			about += ", key " + Safe(k)
 		}
 		if err := o.say("    %s", o.cut(about, 4)); err != nil {
 			return err
 		}
-		if last := lastError(h); last != "" {
-			if err := o.say("    %s", o.cut(innermostFirst(last), 4)); err != nil {
+		if h.lastError != "" {
+			if err := o.say("    %s", o.cut(innermostFirst(h.lastError), 4)); err != nil {
 				return err
 			}
 		}
@@ -136,9 +145,9 @@ func (o *Operator) listText(ctx context.Context, state yekbar.State, f ListFilte
 		words := append(f.words(string(state), "list"), "--limit", strconv.Itoa(f.Limit), "--after", strconv.FormatInt(next, 10))
 		err = o.say("\nnext: %s", o.command(words...))
 	}
-	if state == yekbar.StateDead && f.Consumer != "" && f.HeldAs+f.Error != "" && !needsALook(f.HeldAs) {
+	if state == yekbar.StateDead && f.Consumer != "" && f.HeldAs+f.Error+f.Cause != "" && !needsALook(f.HeldAs) {
 		words := append(f.words("dead", "replay"), "--all", "--reason", "TEXT")
-		err = errors.Join(err, o.say("\nreplay all of these: %s", o.command(words...)))
+		err = errors.Join(err, o.say("\nreplay all of these: %s", o.commandWith(words, nil)))
 	}
 	return err
 }
@@ -151,8 +160,13 @@ func (f ListFilter) words(command ...string) []string {
 	if f.HeldAs != "" {
 		command = append(command, "--held-as", f.HeldAs)
 	}
-	if f.Error != "" {
+	if strings.HasPrefix(f.Error, "-") { // as a word of its own it would be a flag
+		command = append(command, "--error="+f.Error)
+	} else if f.Error != "" {
 		command = append(command, "--error", f.Error)
+	}
+	if f.Cause != "" {
+		command = append(command, "--cause", f.Cause)
 	}
 	return command
 }

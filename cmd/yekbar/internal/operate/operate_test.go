@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -113,7 +114,7 @@ func TestReplayWarnsOfOrder(t *testing.T) {
 	b.hold("3", "k", yekbar.StateParked, false)
 	b.store.Later(time.Second)
 	b.apply("4")
-	b.want(replay("2"), "1 earlier message is of its ordering key parked or dead", "1 later message is of its ordering key parked or dead", "may have been applied")
+	b.want(replay("2"), "its ordering key has 1 earlier message that is parked or dead", "its ordering key has 1 later message that is parked or dead", "may have been applied")
 
 	b.hold("5", "k", yekbar.StateDead, true)
 	b.want(replay("5"), "later messages of its ordering key wait for it")
@@ -244,6 +245,7 @@ func TestNearest(t *testing.T) {
 func TestShellQuote(t *testing.T) {
 	for s, want := range map[string]string{
 		"a-1": "a-1", "": "''", "a b": "'a b'", "it's": `'it'\''s'`, "$(x)": "'$(x)'", "*": "'*'", "a\nb": `$'a\nb'`, "\x1b'": `$'\x1b\''`, "~": "'~'", "ü": "'ü'",
+		"ü\xff": `$'ü\xff'`, "\u202e1": `$'\342\200\2561'`,
 	} {
 		if got := ShellQuote(s); got != want {
 			t.Errorf("%q: %s, want %s", s, got, want)
@@ -258,7 +260,7 @@ func FuzzSafe(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, s string) {
 		for _, r := range Safe(s) + ShellQuote(s) {
-			if !printable(r) {
+			if !terminal.Printable(r) {
 				t.Errorf("%q: %q is printed", s, r)
 			}
 		}
@@ -271,13 +273,13 @@ func FuzzSafe(f *testing.F) {
 			t.Errorf("%q came back as %q: %v", s, back["s"], err)
 		}
 		for _, r := range strings.TrimSuffix(b.String(), "\n") {
-			if !printable(r) {
+			if !terminal.Printable(r) {
 				t.Errorf("%q: %q is in the JSON", s, r)
 			}
 		}
 		if IsText([]byte(s)) {
 			for _, r := range s {
-				if !printable(r) && r != '\n' && r != '\t' && r != '\r' {
+				if !terminal.Printable(r) && r != '\n' && r != '\t' && r != '\r' {
 					t.Errorf("%q is taken for text", s)
 				}
 			}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -32,6 +31,8 @@ type Operator struct {
 	// CountApplied counts the claims of messages that a consumer applied before a
 	// time.
 	CountApplied func(ctx context.Context, consumer string, before time.Time) (int64, error)
+	// FormerNames returns the names that a consumer had before; nil: none was renamed.
+	FormerNames func(ctx context.Context, consumer string) ([]string, error)
 }
 
 // A UsageError says that the flags are wrong, or that a command refuses to do what
@@ -133,15 +134,6 @@ func (o *Operator) note(format string, args ...any) error {
 
 func (o *Operator) warn(format string, args ...any) error {
 	return o.note("warning: "+format, args...)
-}
-
-// command returns a yekbar command that a person can paste into a shell.
-func (o *Operator) command(words ...string) string {
-	parts := []string{"yekbar"}
-	for _, w := range words {
-		parts = append(parts, ShellQuote(w))
-	}
-	return strings.Join(parts, " ") + o.Flags
 }
 
 // changedJSON is the JSON result of a command that changes one thing.

@@ -145,20 +145,26 @@ func outboxNotWaiting(ctx context.Context, q outbox.OperatorQueue, position int6
 	if err != nil {
 		return err
 	}
-	return notFound("message %q at position %d was sent at %s", outboxID(&r.Message), position, timeText(r.SentAt))
+	return alreadySent(r)
+}
+
+func alreadySent(r *outbox.Row) error {
+	return notFound("message %q at position %d was sent at %s", outboxID(&r.Message), r.Position, timeText(r.SentAt))
 }
 
 // outboxChoose returns the messages of a choice. If a named message doesn't
 // exist, it is added to r.NotDone.
 func outboxChoose(ctx context.Context, q outbox.OperatorQueue, c OutboxChoice, r *outboxChangesJSON) ([]outboxChosen, error) {
 	var all []outboxChosen
-	for _, position := range c.Positions {
+	for _, position := range distinct(c.Positions) {
 		row, err := outboxRow(ctx, q, position)
 		switch missing := (*NotFoundError)(nil); {
 		case errors.As(err, &missing):
 			r.NotDone = append(r.NotDone, outboxNotDoneJSON{position, err.Error()})
 		case err != nil:
 			return nil, err
+		case row.State == outbox.Sent:
+			r.NotDone = append(r.NotDone, outboxNotDoneJSON{position, alreadySent(row).Error()})
 		default:
 			all = append(all, newOutboxChosen(row))
 		}

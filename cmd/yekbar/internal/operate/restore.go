@@ -12,10 +12,6 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
-// sinceFormat is the format of times in --since. It has whole seconds, rounded
-// down.
-const sinceFormat = time.RFC3339
-
 // Restore takes discarded messages of a consumer back. With c.All, since selects
 // those that were discarded after a time.
 func (o *Operator) Restore(ctx context.Context, c Choice, since string, by yekbar.Actor) error {
@@ -28,7 +24,8 @@ func (o *Operator) Restore(ctx context.Context, c Choice, since string, by yekba
 	}
 	return o.restoreEach(ctx, restoration{
 		action: "restore", discardAction: "discard", of: ShellQuote(c.Consumer), outcome: "restored, as it was before it was discarded",
-		do: func(id string) error { return s.Restore(ctx, c.Consumer, id, by) },
+		do:       func(id string) error { return s.Restore(ctx, c.Consumer, id, by) },
+		refusals: func(ids []string) (map[string]string, error) { return o.restoreRefusals(ctx, c.Consumer, ids) },
 	}, c, since, by)
 }
 
@@ -44,7 +41,8 @@ func (o *Operator) OutboxRestore(ctx context.Context, c Choice, since string, by
 	}
 	return o.restoreEach(ctx, restoration{
 		action: "outbox-restore", discardAction: "outbox-discard", of: "the outbox", outcome: "restored; a relay sends it within seconds",
-		do: func(id string) error { return s.Restore(ctx, id, by) },
+		do:       func(id string) error { return s.Restore(ctx, id, by) },
+		refusals: func(ids []string) (map[string]string, error) { return o.outboxRestoreRefusals(ctx, ids) },
 	}, c, since, by)
 }
 
@@ -53,6 +51,8 @@ type restoration struct {
 	action, discardAction string // their names in the audit log
 	of, outcome           string // for the output
 	do                    func(id string) error
+	// refusals says, by ID, why do would refuse messages. It changes nothing.
+	refusals func(ids []string) (map[string]string, error)
 }
 
 func (o *Operator) restoreEach(ctx context.Context, how restoration, c Choice, since string, by yekbar.Actor) error {
@@ -63,7 +63,7 @@ func (o *Operator) restoreEach(ctx context.Context, how restoration, c Choice, s
 		return err
 	}
 	r := newChangesJSON(how.action, c, by)
-	ids := c.IDs
+	ids := distinct(c.IDs)
 	if c.All {
 		var err error
 		if ids, err = o.discardedSince(ctx, c.Consumer, how.discardAction, since); err != nil {
@@ -71,11 +71,7 @@ func (o *Operator) restoreEach(ctx context.Context, how restoration, c Choice, s
 		}
 	}
 	if c.DryRun {
-		messages := make([]chosen, len(ids))
-		for i, id := range ids {
-			messages[i] = chosen{id: id, reason: "discarded"}
-		}
-		return o.dryRunText(r, messages)
+		return o.restoreTrial(how, ids, r)
 	}
 	if c.All && len(ids) > 0 {
 		if err := o.confirm(c.Ask, how.action, len(ids), how.of); err != nil {
@@ -144,7 +140,7 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	}
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return at, &UsageError{"--since " + text + ": use an age such as 30m, or a time such as " + now.UTC().Format(sinceFormat)}
+		return at, &UsageError{"--since " + text + ": use an age such as 30m, or a time such as " + now.UTC().Format(time.RFC3339)}
 	}
 	return at, nil
 }
@@ -153,9 +149,8 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 // discarded since a time, or those with the given IDs.
 func (o *Operator) printUndo(all bool, since time.Time, ids []string, words ...string) error {
 	if all {
-		words = append(words, "--all", "--since", since.UTC().Format(sinceFormat))
-	} else {
-		words = append(words, ids...)
+		// With whole seconds it would also choose messages that were discarded just before.
+		return o.say("undo: %s", o.commandWith(words, nil, "--all", "--since", since.UTC().Format(time.RFC3339Nano), "--reason", "TEXT"))
 	}
-	return o.say("undo: %s", o.command(append(words, "--reason", "TEXT")...))
+	return o.say("undo: %s", o.commandWith(words, ids, "--reason", "TEXT"))
 }

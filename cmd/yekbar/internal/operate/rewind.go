@@ -76,6 +76,15 @@ func (o *Operator) Rewind(ctx context.Context, consumer string, w RewindOptions,
 			return err
 		}
 	}
+	if len(to) > 0 && w.DryRun && !w.WorkersStopped {
+		now, err := o.Now(ctx)
+		if err != nil {
+			return err
+		}
+		if now.Sub(c.SeenAt) < signWait {
+			r.Warnings = append(r.Warnings, fmt.Sprintf("a worker gave a sign of life %s ago: without --dry-run, the command refuses if it still runs", ageText(now, c.SeenAt)))
+		}
+	}
 	if len(to) > 0 && !w.DryRun {
 		if !w.WorkersStopped {
 			if err := o.checkStopped(ctx, c); err != nil {
@@ -179,6 +188,11 @@ func (o *Operator) rewindText(r rewindJSON, applyAgain bool) error {
 	}
 	if len(r.Partitions) == 0 {
 		return o.say("%s: nothing to do; the broker is already at this position, or before it", ShellQuote(r.Consumer))
+	}
+	for _, w := range r.Warnings {
+		if err := o.warn("%s", w); err != nil {
+			return err
+		}
 	}
 	done := "rewound"
 	if r.DryRun {

@@ -52,7 +52,9 @@ func TestRewind(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.apply("1")
-	w.DryRun, w.WorkersStopped = true, true
+	w.DryRun = true
+	b.want(b.Rewind(ctx, "c", w, ada), "the command refuses if it still runs")
+	w.WorkersStopped = true
 	b.want(b.Rewind(ctx, "c", w, ada), "t would be rewound from 3 to 1")
 	if got := deliver(); len(got) > 0 || len(b.recorded()) > 0 {
 		t.Errorf("looking delivered %v and recorded %v", got, b.recorded())

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 )
 
 // textShown and hexShown are how many bytes of a payload are printed.
@@ -197,7 +198,11 @@ func (o *Operator) writeFile(flag, file string, content []byte) (done bool, err 
 	case "":
 		return false, nil
 	case "-":
-		_, err := o.Out.Write(content)
+		out := o.Out
+		if terminal.Columns(out) == 0 { // a file or a program gets the bytes unchanged
+			out = terminal.Raw(out)
+		}
+		_, err := out.Write(content)
 		return true, err
 	}
 	// The content may be confidential: only its owner may read the file.
@@ -279,10 +284,10 @@ func (o *Operator) orderNotes(ctx context.Context, h *yekbar.HeldMessage) (notes
 		among = fmt.Sprintf(" (among the newest %d)", scanLimit)
 	}
 	if earlier > 0 {
-		notes = append(notes, fmt.Sprintf("%s of its ordering key parked or dead%s", plural(earlier, "earlier message is", "earlier messages are"), among))
+		notes = append(notes, fmt.Sprintf("its ordering key has %s parked or dead%s", plural(earlier, "earlier message that is", "earlier messages that are"), among))
 	}
 	if later > 0 {
-		notes = append(notes, fmt.Sprintf("%s of its ordering key parked or dead%s", plural(later, "later message is", "later messages are"), among))
+		notes = append(notes, fmt.Sprintf("its ordering key has %s parked or dead%s", plural(later, "later message that is", "later messages that are"), among))
 	}
 	if h.Ordered {
 		return append(notes, "later messages of its ordering key wait for it"), false, nil

@@ -2,35 +2,27 @@ package operate
 
 import (
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
-	"golang.org/x/term"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 )
 
 // columns is the width that text is wrapped to. Names and IDs are never broken, so
 // that they can be copied.
 const columns = 80
 
-// printable reports whether a terminal shows r as it is. It allows the zero-width
-// joiners, which several scripts need. Other format characters could reverse the
-// direction of the text.
-func printable(r rune) bool {
-	return unicode.IsPrint(r) || r == '\u200c' || r == '\u200d'
-}
-
-// Safe escapes characters that could control a terminal.
+// Safe escapes characters that could control a terminal, and also tabs and the ends
+// of lines: they would let a value pass for a line of the program.
 func Safe(s string) string {
 	var b strings.Builder
 	for i, r := range s {
 		switch {
 		case r == utf8.RuneError && !strings.HasPrefix(s[i:], "\uFFFD"):
 			fmt.Fprintf(&b, `\x%02x`, s[i])
-		case printable(r):
+		case terminal.Printable(r):
 			b.WriteRune(r)
 		default:
 			q := strconv.QuoteRuneToASCII(r)
@@ -47,7 +39,7 @@ func IsText(p []byte) bool {
 	}
 	for i, r := range string(p) {
 		switch {
-		case printable(r), r == '\n', r == '\t':
+		case terminal.Printable(r), r == '\n', r == '\t':
 		case r == '\r' && i+1 < len(p) && p[i+1] == '\n':
 		default:
 			return false
@@ -87,34 +79,15 @@ func wrap(s string, width int, indent string) string {
 // cut shortens a line so that it fits into the terminal beside an indent. It
 // returns s unchanged if Out is not a terminal.
 func (o *Operator) cut(s string, indent int) string {
-	f, ok := o.Out.(*os.File)
-	if !ok || !term.IsTerminal(int(f.Fd())) {
+	width := terminal.Columns(o.Out)
+	if width == 0 {
 		return s
-	}
-	width, _, err := term.GetSize(int(f.Fd()))
-	if err != nil || width <= 0 {
-		width = columns
 	}
 	width = max(width-indent, 20)
 	if utf8.RuneCountInString(s) <= width {
 		return s
 	}
 	return string([]rune(s)[:width-1]) + "…"
-}
-
-// ShellQuote returns s as one word for a POSIX shell.
-func ShellQuote(s string) string {
-	plain := func(r rune) bool {
-		return r < 0x80 && (unicode.IsLetter(r) || unicode.IsDigit(r)) || strings.ContainsRune("-_./:=@,+%", r)
-	}
-	if s != "" && strings.IndexFunc(s, func(r rune) bool { return !plain(r) }) < 0 {
-		return s
-	}
-	if strings.IndexFunc(s, func(r rune) bool { return !printable(r) }) >= 0 {
-		// $'…' is in POSIX since 2024; bash, ksh and zsh have had it for longer.
-		return "$'" + strings.ReplaceAll(Safe(strings.ReplaceAll(s, `\`, `\\`)), "'", `\'`) + "'"
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
 // quoted returns the names in quotation marks, with commas between them.
@@ -131,10 +104,15 @@ func quoted[S ~string](names []S) string {
 
 // plural returns a number with its noun.
 func plural[N int | int64](n N, one, many string) string {
+	return fmt.Sprintf("%d %s", n, Form(n, one, many))
+}
+
+// Form returns the form of a word that goes with the number n.
+func Form[N int | int64](n N, one, many string) string {
 	if n == 1 {
-		return "1 " + one
+		return one
 	}
-	return fmt.Sprintf("%d %s", n, many)
+	return many
 }
 
 func orNone(s string) string {

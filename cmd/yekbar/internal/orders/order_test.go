@@ -145,6 +145,20 @@ func TestReaderCutShort(t *testing.T) {
 	}
 }
 
+type endless struct{}
+
+func (endless) Read(p []byte) (int, error) { return copy(p, strings.Repeat("x", len(p))), nil }
+
+func TestALineWithoutEndStopsTheReader(t *testing.T) {
+	r, err := NewReader(io.LimitReader(endless{}, 2*maxSkipped))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.Count(); err == nil || !strings.Contains(err.Error(), "the limit for a line is 8 MiB") {
+		t.Error(err)
+	}
+}
+
 func TestCount(t *testing.T) {
 	r, err := NewReader(strings.NewReader(good + "\n\n" + strings.Repeat("x", MaxLine+1) + "\nbad\n" + good))
 	if err != nil {

@@ -13,6 +13,10 @@ import (
 // MaxLine is the maximum length of a line in bytes.
 const MaxLine = 8 << 20
 
+// maxSkipped is the length in bytes up to which a longer line is skipped. Beyond it
+// the Reader gives up: the line may have no end.
+const maxSkipped = 64 << 20
+
 // A Source returns orders one by one, and io.EOF after the last one. After a
 // *LineError, Next can be called again; after any other error it can't.
 type Source interface {
@@ -105,6 +109,9 @@ func (r *Reader) next() ([]byte, error) {
 		size += len(part)
 		if size <= MaxLine {
 			r.buf = append(r.buf, part...)
+		}
+		if size > maxSkipped {
+			return nil, fmt.Errorf("line %d has no end within %d MiB, and the limit for a line is %d MiB: write one order on each line", r.line+1, maxSkipped>>20, MaxLine>>20)
 		}
 		if errors.Is(err, bufio.ErrBufferFull) {
 			continue

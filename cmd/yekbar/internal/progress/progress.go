@@ -6,6 +6,8 @@ import (
 	"io"
 	"sync"
 	"time"
+
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 )
 
 const (
@@ -43,7 +45,8 @@ func (p *Progress) Show(line string) {
 	}
 	p.last, p.shown = now, line
 	if p.columns > 0 {
-		p.write("\r\x1b[K" + line)
+		p.clear()
+		p.write(line)
 	} else {
 		p.write(line + "\n")
 	}
@@ -54,7 +57,7 @@ func (p *Progress) Say(format string, args ...any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.columns > 0 && p.shown != "" {
-		p.write("\r\x1b[K")
+		p.clear()
 	}
 	p.write(fmt.Sprintf(format, args...) + "\n")
 	if p.columns > 0 && p.shown != "" {
@@ -67,10 +70,13 @@ func (p *Progress) End() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.columns > 0 && p.shown != "" {
-		p.write("\r\x1b[K")
+		p.clear()
 		p.shown = ""
 	}
 }
+
+// clear empties the line of the cursor.
+func (p *Progress) clear() { _, _ = io.WriteString(terminal.Raw(p.w), "\r\x1b[K") }
 
 // write ignores errors: the command goes on if nobody can see its progress.
 func (p *Progress) write(s string) { _, _ = io.WriteString(p.w, s) }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -99,7 +98,7 @@ func (c Config) wants(check string) bool {
 }
 
 func readText(file string) ([]byte, error) {
-	b, err := os.ReadFile(file)
+	b, err := textfile.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,50 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+func TestADryRunSaysWhatTheRealRunDoes(t *testing.T) {
+	s, ctx, ada := newShop(t), t.Context(), yekbar.Actor{Name: "ada", Reason: "a test"}
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, id := range []string{"discarded", "forgotten", "applied-since", "restored"} {
+		s.hold(id, yekbar.StateDead, yekbar.ReasonAttempts, "{}", "")
+		must(s.store.Discard(ctx, "inventory", id, ada))
+	}
+	must(s.store.Forget(ctx, "inventory", "forgotten", ada))
+	must(s.store.Forget(ctx, "inventory", "applied-since", ada))
+	s.apply("applied-since")
+	must(s.store.Restore(ctx, "inventory", "restored", ada))
+	must(s.store.Register(ctx, yekbar.Registration{Consumer: "stock", FormerNames: []string{"inventory"}}))
+	s.add(mail("sent", "orders", ""), mail("waits", "orders", ""))
+	s.exec("UPDATE yekbar_outbox_messages SET state = 'sent', sent_at = added_at WHERE position = 1")
+
+	for _, c := range []struct {
+		command string
+		changes int
+	}{
+		{"dead restore stock nosuch", 0},
+		{"dead restore stock discarded discarded forgotten applied-since restored done waits", 2},
+		{"dead discard stock bell bell nosuch", 1},
+		{"outbox discard 1 2 2 3", 1},
+		{"outbox restore waits waits sent", 1},
+		{"outbox restore waits", 0},
+	} {
+		args := strings.Fields(c.command + " --reason x")
+		status := map[bool]int{true: 5, false: 3}[c.changes == 0]
+		trial, real := s.object(status, append(args, "--dry-run")...), s.object(status, args...)
+		chosen, _ := trial["chosen"].([]any)
+		if len(chosen) != c.changes || fmt.Sprint(chosen) != fmt.Sprint(real["done"]) || len(trial["not_done"].([]any)) != len(real["not_done"].([]any)) {
+			t.Errorf("%s: the dry run says %v, the real run %v", c.command, trial, real)
+		}
+	}
+}
