@@ -21,6 +21,7 @@ require (
 	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20261226143901-c3ab25578cb9
 	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20261226143901-c3ab25578cb9
 	golang.org/x/term v0.48.0
+	golang.org/x/text v0.44.0
 	modernc.org/sqlite v1.62.0
 )
 
@@ -71,7 +72,6 @@ require (
 	golang.org/x/crypto v0.59.0 // indirect
 	golang.org/x/sync v0.25.0 // indirect
 	golang.org/x/sys v0.50.0 // indirect
-	golang.org/x/text v0.44.0 // indirect
 	golang.org/x/time v0.16.0 // indirect
 	modernc.org/libc v1.80.1 // indirect
 	modernc.org/mathutil v1.7.1 // indirect

@@ -15,23 +15,26 @@ type importCommand struct {
 	databaseFlags
 	jsonFlag
 	actorFlags
-	Table          string `xor:"rows" placeholder:"NAME" help:"The old inbox: a table or view in the same database, NAME or SCHEMA.NAME."`
-	File           string `xor:"rows" placeholder:"FILE" help:"Instead of --table: the old inbox as JSON, or as CSV with a line that names the columns; may be compressed with gzip. - reads standard input."`
-	IDColumn       string `required:"" name:"id-column" placeholder:"NAME" help:"The column with the message's ID."`
-	IDCase         string `name:"id-case" placeholder:"CASE" help:"lower: the messages have the IDs in lower case; keep: as they are here. Default: keep, but a file with UUIDs in capitals needs the flag."`
-	SourceColumn   string `placeholder:"NAME" help:"The column with the message's source, such as CloudEvents' source. Default: messages have no source."`
-	TimeColumn     string `placeholder:"NAME" help:"The column with the time of processing; a time without a zone is UTC. Rows without a time are refused. Default: the claims get the time of the import, and are kept for a whole retention."`
-	TimeUnit       string `placeholder:"UNIT" help:"If the times are numbers: s, ms or us since 1970."`
-	Untimed        bool   `help:"Rows without a time were processed, too."`
-	Unsent         bool   `help:"Also import messages whose handler sent other messages that the old library still has to deliver. Those other messages are lost."`
-	DoneColumn     string `placeholder:"NAME" help:"The column that says whether the message was processed. Rows without --done-value are refused. Default: every row was processed."`
-	DoneValue      string `placeholder:"TEXT" help:"What --done-column has if the message was processed, such as Handled."`
-	ConsumerColumn string `placeholder:"NAME" help:"The column with the consumer's name. Rows of other consumers are ignored. Default: the table has one consumer."`
-	ConsumerValue  string `placeholder:"TEXT" help:"What --consumer-column has for this consumer. Default: the name in --consumer."`
-	Consumer       string `required:"" placeholder:"NAME" help:"The consumer that gets the claims."`
-	New            bool   `help:"The consumer has no worker yet."`
-	DryRun         bool   `help:"Print how many rows would be claimed and refused, and claim none."`
-	Batch          int    `default:"200" placeholder:"N" help:"Rows in one transaction, up to 300. Default: ${default}."`
+	Table          string   `xor:"rows" placeholder:"NAME" help:"The old inbox: a table or view in the same database, NAME or SCHEMA.NAME."`
+	File           string   `xor:"rows" placeholder:"FILE" help:"Instead of --table: the old inbox as JSON, or as CSV with a line that names the columns; may be compressed with gzip. - reads standard input."`
+	Columns        []string `placeholder:"NAME" help:"The names of all columns, for a CSV file or a list of IDs without a line that names them."`
+	IDColumn       string   `required:"" name:"id-column" placeholder:"NAME" help:"The column with the message's ID."`
+	IDCase         string   `name:"id-case" placeholder:"CASE" help:"lower: the messages have the IDs in lower case; keep: as they are here. Default: keep, but a file with UUIDs in capitals needs the flag."`
+	AsIs           bool     `help:"Take IDs and the consumer's name as they are written, also if they look changed by a spreadsheet."`
+	SourceColumn   string   `placeholder:"NAME" help:"The column with the message's source, such as CloudEvents' source. Default: messages have no source."`
+	TimeColumn     string   `placeholder:"NAME" help:"The column with the time of processing; a time without a zone is UTC. Rows without a time are refused. Default: the claims get the time of the import, and are kept for a whole retention."`
+	TimeUnit       string   `placeholder:"UNIT" help:"If the times are numbers: s, ms or us since 1970."`
+	DateOrder      string   `placeholder:"ORDER" help:"dmy, mdy or ymd, if no row shows whether 03/04/2026 is in March or in April."`
+	Untimed        bool     `help:"Rows without a time were processed, too."`
+	Unsent         bool     `help:"Also import messages whose handler sent other messages that the old library still has to deliver. Those other messages are lost."`
+	DoneColumn     string   `placeholder:"NAME" help:"The column that says whether the message was processed. Rows without --done-value are refused. Default: every row was processed."`
+	DoneValue      string   `placeholder:"TEXT" help:"What --done-column has if the message was processed, such as Handled. Case is ignored; true, t, yes and 1 are equal."`
+	ConsumerColumn string   `placeholder:"NAME" help:"The column with the consumer's name. Rows of other consumers are ignored. Default: the table has one consumer."`
+	ConsumerValue  string   `placeholder:"TEXT" help:"What --consumer-column has for this consumer. Default: the name in --consumer."`
+	Consumer       string   `required:"" placeholder:"NAME" help:"The consumer that gets the claims."`
+	New            bool     `help:"The consumer has no worker yet."`
+	DryRun         bool     `help:"Print how many rows would be claimed and refused, and claim none."`
+	Batch          int      `default:"200" placeholder:"N" help:"Rows in one transaction, up to 300. Default: ${default}."`
 }
 
 // Help returns what --help prints below the summary.
@@ -46,6 +49,10 @@ You can run the command again at any time, also after an error. It doesn't chang
 
 If the old inbox is in another database, export its table as CSV or JSON and use --file. The flags then name the columns of the file. Load an SQL dump into this database first, with psql, mysql or sqlite3.
 
+Times may be written as databases and spreadsheets do: 20.12.2026 10:15, 12/20/26 3:15 PM, 20 Dec 2026, or a serial number such as 46376.43. All rows together decide which number is the day. Notes on standard error say how values were read, and which rows were ignored.
+
+A file may have any number of rows. The limits are 64 MiB for a row, 1000 columns, and 64 KiB for a value that the flags ask for.
+
 A row becomes the claim that Yekbar would make for the message: its ID, or 'SOURCE ID' if it has a source. You can't import for a consumer with Config.Scope, because its claims contain the scope, too.
 
 A message that gets a claim is never applied. So only rows whose message was processed may become claims. The command refuses and counts rows
@@ -54,6 +61,7 @@ A message that gets a claim is never applied. So only rows whose message was pro
     without --done-value in --done-column,
     without an ID, or with one that is not UTF-8 (for binary UUIDs, import a
     view that has them as text),
+    with an ID that a spreadsheet has shortened, such as 1.23457E+17,
     that are older than the consumer's watermark,
     whose message is parked or dead in Yekbar.
 
@@ -69,7 +77,7 @@ Flags for the tables of other libraries, with the names from their migrations:
     CAP            import a view: the message's ID is cap-msg-id in the JSON of Content,
                    and StatusName is Succeeded if the message was processed
 
-The table is read with one query, in one snapshot. --dry-run reads all of it, too. If an ID is in the table several times, far apart, --dry-run may count it as new each time.
+The table is read with one query, in one snapshot. --dry-run reads all of it, too.
 
 JSON: action, consumer, by, reason, read, new, old, refused[]{why, rows, first}; with --dry-run also dry_run.
 
@@ -101,8 +109,8 @@ func (c *importCommand) Run(p *program) error {
 		i := adopt.Import{
 			Operator: s.Operator, Database: s.database, Store: s.store, Names: s.names,
 			Table: adopt.Table{
-				Name: cmp.Or(c.Table, c.File), Loaded: c.File != "", ID: c.IDColumn, IDCase: c.IDCase, Source: c.SourceColumn,
-				Time: c.TimeColumn, Unit: c.TimeUnit, Untimed: c.Untimed, Unsent: c.Unsent,
+				Name: cmp.Or(c.Table, c.File), Loaded: c.File != "", Columns: c.Columns, AsIs: c.AsIs, ID: c.IDColumn, IDCase: c.IDCase, Source: c.SourceColumn,
+				Time: c.TimeColumn, Unit: c.TimeUnit, Order: c.DateOrder, Untimed: c.Untimed, Unsent: c.Unsent,
 				Consumer: c.ConsumerColumn, ConsumerValue: cmp.Or(c.ConsumerValue, c.Consumer), Done: c.DoneColumn, DoneValue: c.DoneValue,
 			},
 			File: c.File, Stdin: p.stdin, Consumer: c.Consumer, New: c.New, DryRun: c.DryRun, Batch: c.Batch,
@@ -127,6 +135,12 @@ func (c *importCommand) check() error {
 		problem = fmt.Sprintf("--id-case is %q: use lower or keep", c.IDCase)
 	case c.TimeUnit != "" && !slices.Contains(adopt.Units, c.TimeUnit):
 		problem = fmt.Sprintf("--time-unit is %q: use s, ms or us", c.TimeUnit)
+	case c.DateOrder != "" && !slices.Contains(adopt.Orders, c.DateOrder):
+		problem = fmt.Sprintf("--date-order is %q: use dmy, mdy or ymd", c.DateOrder)
+	case c.DateOrder != "" && (c.TimeColumn == "" || c.TimeUnit != ""):
+		problem = "--date-order requires --time-column, and excludes --time-unit"
+	case c.Columns != nil && c.File == "":
+		problem = "--columns requires --file"
 	default:
 		return nil
 	}

@@ -1,6 +1,7 @@
 package adopt
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -17,33 +18,33 @@ import (
 const valuesListed = 10
 
 // Check compares the table with the flags, before anything is changed. It
-// returns t with the columns' names as the table spells them. Its error is a
+// gives t the columns' names as the table spells them. Its error is a
 // *operate.UsageError, a *operate.NotFoundError or a *ReadError.
-func (t Table) Check(ctx context.Context, db *sql.DB, d schema.Dialect) (Table, error) {
+func (t *Table) Check(ctx context.Context, db *sql.DB, d schema.Dialect) error {
 	columns, err := t.columns(ctx, db, d)
 	if err != nil {
-		return t, err
+		return err
 	}
 	if err := t.spell(columns); err != nil {
-		return t, err
+		return err
 	}
 	library, err := t.library(columns)
 	if err != nil {
-		return t, err
+		return err
 	}
 	if err := t.checkConsumer(ctx, db, d, columns); err != nil {
-		return t, err
+		return err
 	}
 	if err := t.checkSent(ctx, db, d, library, columns); err != nil {
-		return t, err
+		return err
 	}
 	// In such a table every row was processed. A row without a time is one
 	// whose sent messages were not delivered.
 	t.Untimed = t.Untimed || library != nil && library.consumed == "" && library.sent != "" && plain(t.Time) == library.sent
 	if err := t.checkIDCase(ctx, db, d); err != nil {
-		return t, err
+		return err
 	}
-	return t, t.checkTime(ctx, db, d)
+	return t.checkTime(ctx, db, d)
 }
 
 // upperUUID matches a UUID as SQL Server prints it.
@@ -52,7 +53,7 @@ var upperUUID = regexp.MustCompile(`^[0-9A-F]{8}(-[0-9A-F]{4}){3}-[0-9A-F]{12}$`
 // checkIDCase returns an error if a file has UUIDs in capital letters: the
 // export may have changed their case, and then no claim would match. In a table
 // the IDs are those that the old consumer got.
-func (t Table) checkIDCase(ctx context.Context, db *sql.DB, d schema.Dialect) error {
+func (t *Table) checkIDCase(ctx context.Context, db *sql.DB, d schema.Dialect) error {
 	if !t.Loaded || t.IDCase != "" {
 		return nil
 	}
@@ -67,7 +68,7 @@ func (t Table) checkIDCase(ctx context.Context, db *sql.DB, d schema.Dialect) er
 	return usage("%s has UUIDs in capitals, such as %s. SQL Server prints them so, but .NET sends them in small letters, and Yekbar treats that as another ID. Look at a message: if its ID has small letters, add --id-case lower, else --id-case keep", t.Name, ids[i])
 }
 
-func (t Table) columns(ctx context.Context, db *sql.DB, d schema.Dialect) (names []string, err error) {
+func (t *Table) columns(ctx context.Context, db *sql.DB, d schema.Dialect) (names []string, err error) {
 	rows, err := db.QueryContext(ctx, "SELECT * FROM "+t.quoted(d)+" WHERE 1 = 0")
 	if err != nil {
 		return nil, t.failed(err)
@@ -91,8 +92,11 @@ func (t *Table) spell(columns []string) error {
 			continue
 		}
 		i := slices.IndexFunc(columns, func(c string) bool { return strings.EqualFold(c, *f.name) })
+		if i < 0 && t.Loaded {
+			i = slices.IndexFunc(columns, func(c string) bool { return sameName(c, *f.name) })
+		}
 		if i < 0 {
-			return usage("%s: %s has no column %q; it has: %s", f.flag, t.Name, *f.name, strings.Join(columns, ", "))
+			return usage("%s: %s has no column %q; it has: %s", f.flag, t.Name, *f.name, listed(columns))
 		}
 		*f.name = columns[i]
 	}
@@ -101,7 +105,7 @@ func (t *Table) spell(columns []string) error {
 
 // checkConsumer refuses a table that has rows, but none of the consumer, and
 // one that has rows of several consumers without a flag that tells them apart.
-func (t Table) checkConsumer(ctx context.Context, db *sql.DB, d schema.Dialect, columns []string) error {
+func (t *Table) checkConsumer(ctx context.Context, db *sql.DB, d schema.Dialect, columns []string) error {
 	column := t.Consumer
 	if column == "" {
 		i := slices.IndexFunc(columns, func(c string) bool {
@@ -130,28 +134,58 @@ func (t Table) checkConsumer(ctx context.Context, db *sql.DB, d schema.Dialect, 
 	return nil
 }
 
-// checkTime refuses times that are numbers if --time-unit is missing. Otherwise
-// every row would be refused.
-func (t Table) checkTime(ctx context.Context, db *sql.DB, d schema.Dialect) error {
+// checkTime finds the order of day and month, from all rows. It refuses times that need a
+// flag which is missing. Otherwise every row would be refused.
+func (t *Table) checkTime(ctx context.Context, db *sql.DB, d schema.Dialect) (err error) {
 	if t.Time == "" {
 		return nil
 	}
-	var v any
-	err := db.QueryRowContext(ctx, "SELECT "+asTime(d, t.Time)+" FROM "+t.quoted(d)+" WHERE "+schema.Quote(d, t.Time)+" IS NOT NULL LIMIT 1").Scan(&v)
-	if errors.Is(err, sql.ErrNoRows) {
+	query := "SELECT " + asTime(d, t.Time) + " FROM " + t.quoted(d) + " WHERE " + schema.Quote(d, t.Time) + " IS NOT NULL"
+	var first any
+	switch err := db.QueryRowContext(ctx, query+" LIMIT 1").Scan(&first); {
+	case errors.Is(err, sql.ErrNoRows):
 		return nil
-	}
-	if err != nil {
+	case err != nil:
 		return t.failed(err)
 	}
-	if _, err := parseTime(v, t.Unit); errors.Is(err, errNoUnit) {
+	if _, err := parseTime(first, t.Unit); errors.Is(err, errNoUnit) {
 		return usage("%s of %s %v", t.Time, t.Name, err)
+	}
+	text := valueText(first)
+	if t.Loaded || readings(text).open { // a table is large, and seldom has such dates
+		survey, err := surveyOrder(ctx, db, query)
+		if err != nil {
+			return t.failed(err)
+		}
+		if t.Order, err = survey.order(t.Order); err != nil {
+			return usage("%s of %s %v", t.Time, t.Name, err)
+		}
+	}
+	_, isISO := parseISO(text)
+	if when, err := parseTime(text, cmp.Or(t.Order, t.Unit)); err == nil && !isISO && t.Loaded {
+		t.note("times such as %.100q are read as %s", text, when.UTC().Format("2 January 2006, 15:04:05 UTC"))
 	}
 	return nil
 }
 
+func surveyOrder(ctx context.Context, db *sql.DB, query string) (s orderSurvey, err error) {
+	rows, err := db.QueryContext(ctx, query)
+	if err != nil {
+		return s, err
+	}
+	defer func() { err = errors.Join(err, rows.Close()) }()
+	for rows.Next() {
+		var text string
+		if err := rows.Scan(&text); err != nil {
+			return s, err
+		}
+		s.add(text)
+	}
+	return s, rows.Err()
+}
+
 // values returns distinct values of a column, up to one more than errors list.
-func (t Table) values(ctx context.Context, db *sql.DB, d schema.Dialect, column string) (all []string, err error) {
+func (t *Table) values(ctx context.Context, db *sql.DB, d schema.Dialect, column string) (all []string, err error) {
 	rows, err := db.QueryContext(ctx, fmt.Sprintf("SELECT DISTINCT %s FROM %s LIMIT %d", asText(d, column), t.quoted(d), valuesListed+1))
 	if err != nil {
 		return nil, t.failed(err)
@@ -167,7 +201,7 @@ func (t Table) values(ctx context.Context, db *sql.DB, d schema.Dialect, column 
 	return all, t.wrap(rows.Err())
 }
 
-func (t Table) wrap(err error) error {
+func (t *Table) wrap(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -182,9 +216,14 @@ func quoted(values []string) string {
 	}
 	texts := make([]string, len(values))
 	for i, v := range values {
-		texts[i] = fmt.Sprintf("%q", v)
+		texts[i] = fmt.Sprintf("%.100q", v)
 	}
 	return strings.Join(texts, ", ") + more
+}
+
+// listed returns the names of columns for an error, on one line.
+func listed(names []string) string {
+	return operate.Safe(fmt.Sprintf("%.2000s", strings.Join(names, ", ")))
 }
 
 func usage(format string, args ...any) error {

@@ -4,5 +4,5 @@
 // one.
 //
 // [Import] is the command yekbar import. A [Table] describes the inbox and
-// reads its rows; [Load] makes a table of a file; [Run] turns rows into claims.
+// reads its rows; [Table.Load] makes a table of a file; [Run] turns rows into claims.
 package adopt

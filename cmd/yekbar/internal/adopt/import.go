@@ -1,6 +1,7 @@
 package adopt
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -65,9 +66,14 @@ func (i *Import) Run(ctx context.Context, by yekbar.Actor) error {
 		return err
 	}
 	defer db.Close()
-	table, err := i.Table.Check(ctx, db, dialect)
-	if err != nil {
+	table := &i.Table
+	if err := table.Check(ctx, db, dialect); err != nil {
 		return err
+	}
+	for _, note := range table.notes {
+		if _, err := fmt.Fprintln(i.Operator.Notes, "note:", operate.Safe(note)); err != nil {
+			return err
+		}
 	}
 	config := Config[*sql.Tx]{
 		Consumer: i.Consumer, Batch: i.Batch, Watermark: consumer.Watermark, SetTimes: SetTimes(i.Database.Dialect, i.Names), Progress: i.progress,
@@ -86,7 +92,7 @@ func (i *Import) Run(ctx context.Context, by yekbar.Actor) error {
 	}
 	switch {
 	case err != nil:
-		return fmt.Errorf("the import stopped after %d rows. The claims made so far stay: remove the cause and run it again: %w", report.Read, err)
+		return fmt.Errorf("the import stopped at row %d. The claims made so far stay: remove the cause and run it again: %w", report.Read, err)
 	case report.RefusedRows() > 0:
 		return &operate.PartError{Text: fmt.Sprintf("%d of %d rows were refused", report.RefusedRows(), report.Read)}
 	}
@@ -109,7 +115,7 @@ func (i *Import) open(ctx context.Context) (*sql.DB, schema.Dialect, error) {
 		defer f.Close()
 		file = f
 	}
-	db, err := Load(ctx, file, i.Table.ID)
+	db, err := i.Table.Load(ctx, file)
 	switch {
 	case ctx.Err() != nil:
 		return nil, "", ctx.Err()
@@ -132,7 +138,7 @@ func (i *Import) print(r Report, by yekbar.Actor) error {
 	for why, f := range r.Refused {
 		j.Refused = append(j.Refused, refusedJSON{why, f.Rows, f.First})
 	}
-	slices.SortFunc(j.Refused, func(a, b refusedJSON) int { return b.Rows - a.Rows })
+	slices.SortFunc(j.Refused, func(a, b refusedJSON) int { return cmp.Or(b.Rows-a.Rows, cmp.Compare(a.Why, b.Why)) })
 	out := i.Operator.Out
 	if i.Operator.JSON {
 		return operate.WriteJSON(out, j)
@@ -141,10 +147,10 @@ func (i *Import) print(r Report, by yekbar.Actor) error {
 	if i.DryRun {
 		trial = "; this was a dry run, and nothing was claimed"
 	}
-	_, err := fmt.Fprintf(out, "%d rows read: %d new, %d claimed before, %d refused%s\n", r.Read, r.New, r.Old, r.RefusedRows(), trial)
+	_, err := fmt.Fprintf(out, "%d %s read: %d new, %d claimed before, %d refused%s\n", r.Read, operate.Form(r.Read, "row", "rows"), r.New, r.Old, r.RefusedRows(), trial)
 	for _, f := range j.Refused {
 		if err == nil {
-			_, err = fmt.Fprintf(out, "    refused %d: %s; the first one: %s\n", f.Rows, f.Why, operate.Safe(f.First))
+			_, err = fmt.Fprintf(out, "    refused %d: %s; the first one: %s\n", f.Rows, operate.Safe(f.Why), operate.Safe(f.First))
 		}
 	}
 	return err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"slices"
-	"strings"
 
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -22,24 +21,24 @@ type library struct {
 	consumed string
 	// wrong says which flags are wrong or missing; "" if all are right. column
 	// returns how the table spells a column.
-	wrong func(t Table, column func(plain string) string) string
+	wrong func(t *Table, column func(plain string) string) string
 }
 
 var libraries = []library{
-	{"MassTransit's inbox", []string{"messageid", "consumerid", "consumed", "delivered"}, "delivered", "consumed", func(t Table, column func(string) string) string {
+	{"MassTransit's inbox", []string{"messageid", "consumerid", "consumed", "delivered"}, "delivered", "consumed", func(t *Table, column func(string) string) string {
 		if plain(t.Time) == "consumed" {
 			return ""
 		}
 		return "it also has messages that were received, but not consumed yet. Add --time-column " + column("consumed")
 	}},
-	{"NServiceBus's outbox", []string{"messageid", "dispatched", "dispatchedat", "operations"}, "dispatchedat", "", func(Table, func(string) string) string { return "" }},
-	{"Wolverine's inbox", []string{"status", "ownerid", "receivedat", "keepuntil"}, "", "", func(t Table, column func(string) string) string {
+	{"NServiceBus's outbox", []string{"messageid", "dispatched", "dispatchedat", "operations"}, "dispatchedat", "", func(*Table, func(string) string) string { return "" }},
+	{"Wolverine's inbox", []string{"status", "ownerid", "receivedat", "keepuntil"}, "", "", func(t *Table, column func(string) string) string {
 		if plain(t.Done) == "status" {
 			return ""
 		}
 		return "it also has messages that are not handled yet. Add --done-column " + column("status") + " --done-value Handled"
 	}},
-	{"CAP's inbox", []string{"statusname", "content", "retries", "expiresat"}, "", "", func(t Table, column func(string) string) string {
+	{"CAP's inbox", []string{"statusname", "content", "retries", "expiresat"}, "", "", func(t *Table, column func(string) string) string {
 		switch {
 		case plain(t.ID) == "id":
 			return "its " + column("id") + " is not the message's ID. That ID is in the JSON of " + column("content") + ", under Headers, cap-msg-id. Import a view that has this ID for the rows whose " + column("statusname") + " is Succeeded"
@@ -52,7 +51,7 @@ var libraries = []library{
 
 // library returns the library that the table belongs to, or nil. It returns an
 // error if the flags are wrong for that library's table.
-func (t Table) library(columns []string) (*library, error) {
+func (t *Table) library(columns []string) (*library, error) {
 	column := func(name string) string { return spelled(columns, name) }
 	for _, l := range libraries {
 		missing := func(c string) bool { return !slices.Contains(columns, column(c)) }
@@ -70,7 +69,7 @@ func (t Table) library(columns []string) (*library, error) {
 // checkSent refuses a table if the old library still has to deliver messages
 // that its handlers sent. If the rows became claims, nobody would deliver those
 // messages. If they didn't, the handlers would run again.
-func (t Table) checkSent(ctx context.Context, db *sql.DB, d schema.Dialect, l *library, columns []string) error {
+func (t *Table) checkSent(ctx context.Context, db *sql.DB, d schema.Dialect, l *library, columns []string) error {
 	if l == nil || l.sent == "" || t.Unsent {
 		return nil
 	}
@@ -102,10 +101,4 @@ func spelled(columns []string, name string) string {
 		}
 	}
 	return name
-}
-
-// plain returns a column's name in lower case and without underscores, so that
-// MessageId and message_id are equal.
-func plain(column string) string {
-	return strings.ToLower(strings.ReplaceAll(column, "_", ""))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"iter"
 	"slices"
 	"strings"
@@ -39,6 +40,9 @@ type Config[Tx any] struct {
 	TrialClaim func(ctx context.Context, consumer, messageID string) (yekbar.Claimed, error)
 	// Progress is called after each batch; may be nil.
 	Progress func(Report)
+
+	tried map[uint64]bool // hashes of the IDs that a trial has counted as new
+	seed  maphash.Seed
 }
 
 // A TimedClaim is a claim with the time at which its message was processed.
@@ -81,6 +85,7 @@ func (r *Report) refuse(why, which string) {
 // claims that it has already made count as old.
 func Run[Tx any](ctx context.Context, s yekbar.Store[Tx], rows iter.Seq2[Row, error], c Config[Tx]) (Report, error) {
 	r := Report{Refused: map[string]Refusal{}}
+	c.tried, c.seed = map[uint64]bool{}, maphash.MakeSeed()
 	batch := make([]TimedClaim, 0, c.Batch)
 	flush := func() error {
 		if err := claim(ctx, s, batch, c, &r); err != nil {
@@ -98,7 +103,7 @@ func Run[Tx any](ctx context.Context, s yekbar.Store[Tx], rows iter.Seq2[Row, er
 		}
 		r.Read++
 		if row.Unfit != "" {
-			r.refuse(row.Unfit, strings.TrimSuffix(fmt.Sprintf("ID %q: %q", row.ID, row.Value), `: ""`))
+			r.refuse(row.Unfit, strings.TrimSuffix(fmt.Sprintf("ID %.200q: %.200q", row.ID, row.Value), `: ""`))
 			continue
 		}
 		m := yekbar.Message{Source: row.Source, ID: row.ID}
@@ -106,7 +111,7 @@ func Run[Tx any](ctx context.Context, s yekbar.Store[Tx], rows iter.Seq2[Row, er
 		var bad *yekbar.IdentityError
 		switch {
 		case errors.As(err, &bad):
-			r.refuse("the ID can't be used: "+bad.Problem, fmt.Sprintf("source %q, ID %q", row.Source, row.ID))
+			r.refuse("the ID can't be used: "+bad.Problem, fmt.Sprintf("source %.200q, ID %.200q", row.Source, row.ID))
 			continue
 		case err != nil:
 			return r, err
@@ -179,7 +184,10 @@ func claim[Tx any](ctx context.Context, s yekbar.Store[Tx], batch []TimedClaim, 
 func (c *Config[Tx]) trialResult(ctx context.Context, claims []yekbar.Claim, fresh []int) (_ []yekbar.Claimed, err error) {
 	claimed := make([]yekbar.Claimed, len(claims))
 	for i := range claims {
-		if claimed[i].Fresh = slices.Contains(fresh, i); claimed[i].Fresh {
+		if slices.Contains(fresh, i) {
+			hash := maphash.String(c.seed, claims[i].MessageID)
+			claimed[i] = yekbar.Claimed{Fresh: !c.tried[hash], State: yekbar.StateApplied}
+			c.tried[hash] = true
 			continue
 		}
 		if claimed[i], err = c.TrialClaim(ctx, c.Consumer, claims[i].MessageID); err != nil {

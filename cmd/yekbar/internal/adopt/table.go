@@ -1,22 +1,29 @@
 package adopt
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
-	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
+// maxNotes is how many notes a file may cause.
+const maxNotes = 50
+
 // A Table describes the other inbox: a table or a view, and what its columns mean.
 type Table struct {
 	Name   string // NAME or SCHEMA.NAME; for a file, the file's name
 	Loaded bool   // the rows come from a file that Load has read
+	// Columns names the columns of a CSV file that doesn't do that itself.
+	Columns []string
+	// AsIs takes IDs and the consumer's name as they are, although they look changed.
+	AsIs bool
 
 	ID     string // column with the message's ID
 	IDCase string // "lower": turn IDs into lower case; otherwise keep them
@@ -24,6 +31,7 @@ type Table struct {
 
 	Time    string // column with the time of processing; "": unknown
 	Unit    string // one of Units, if the times are numbers
+	Order   string // one of Orders; "": the one that the dates show
 	Untimed bool   // rows without a time were processed, too
 	Unsent  bool   // also take rows whose handler's own messages were not delivered
 
@@ -32,10 +40,25 @@ type Table struct {
 
 	Done      string // column that says whether the message was processed; "": all were
 	DoneValue string // what Done has in the rows that were processed
+
+	ids     idForms
+	notes   []string        // for the person: how values were read
+	notDone map[string]bool // the values of Done that the report names
+}
+
+// flagged returns the columns that the flags name.
+func (t *Table) flagged() []string {
+	return slices.DeleteFunc([]string{t.ID, t.Source, t.Time, t.Consumer, t.Done}, func(name string) bool { return name == "" })
+}
+
+func (t *Table) note(format string, args ...any) {
+	if len(t.notes) < maxNotes {
+		t.notes = append(t.notes, fmt.Sprintf(format, args...))
+	}
 }
 
 // Query returns the query for the rows to import.
-func (t Table) Query(d schema.Dialect) (text string, args []any) {
+func (t *Table) Query(d schema.Dialect) (text string, args []any) {
 	text = "SELECT " + asText(d, t.ID) + ", " + asText(d, t.Source) + ", " + asTime(d, t.Time) + ", " + asText(d, t.Done) + " FROM " + t.quoted(d)
 	where, args := t.whereConsumer(d)
 	if where != "" {
@@ -46,14 +69,14 @@ func (t Table) Query(d schema.Dialect) (text string, args []any) {
 
 // whereConsumer returns the condition for the consumer's rows; "" if the table
 // has no others.
-func (t Table) whereConsumer(d schema.Dialect) (where string, args []any) {
+func (t *Table) whereConsumer(d schema.Dialect) (where string, args []any) {
 	if t.Consumer == "" {
 		return "", nil
 	}
 	return asText(d, t.Consumer) + " = " + map[bool]string{true: "$1", false: "?"}[d == schema.PostgreSQL], []any{t.ConsumerValue}
 }
 
-func (t Table) quoted(d schema.Dialect) string {
+func (t *Table) quoted(d schema.Dialect) string {
 	if t.Loaded {
 		return schema.Quote(d, fileRows)
 	}
@@ -90,7 +113,7 @@ func asTime(d schema.Dialect, column string) string {
 }
 
 // Rows reads the table with one query, on a connection of its own.
-func (t Table) Rows(ctx context.Context, db *sql.DB, d schema.Dialect) iter.Seq2[Row, error] {
+func (t *Table) Rows(ctx context.Context, db *sql.DB, d schema.Dialect) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
 		stopped := false
 		err := t.read(ctx, db, d, func(r Row) bool {
@@ -103,7 +126,7 @@ func (t Table) Rows(ctx context.Context, db *sql.DB, d schema.Dialect) iter.Seq2
 	}
 }
 
-func (t Table) read(ctx context.Context, db *sql.DB, d schema.Dialect, take func(Row) bool) (err error) {
+func (t *Table) read(ctx context.Context, db *sql.DB, d schema.Dialect, take func(Row) bool) (err error) {
 	conn, err := db.Conn(ctx)
 	if err != nil {
 		return err
@@ -150,39 +173,16 @@ func (e *ReadError) Error() string {
 // Unwrap returns Err.
 func (e *ReadError) Unwrap() error { return e.Err }
 
-func (t Table) failed(err error) error { return &ReadError{t.Name, err} }
-
-// scientific matches a long number as a spreadsheet shows it, after it has lost
-// most of its digits.
-var scientific = regexp.MustCompile(`^\d([.,]\d+)?E\+\d+$`)
-
-// damagedID says how an export or a spreadsheet has changed an ID; "" if it has
-// not. The message has another ID, so that a claim with this one would never be
-// found.
-func damagedID(id string) string {
-	switch {
-	case strings.Trim(id, "\ufeff") != id || strings.TrimSpace(id) != id && strings.TrimSpace(id) != "":
-		return "the ID begins or ends with white space, unlike the message's ID: import a view that trims it"
-	case scientific.MatchString(id):
-		return "a spreadsheet has shortened the ID: export the table again, and don't open the file in a spreadsheet"
-	case strings.HasPrefix(id, "{") && json.Valid([]byte(id)):
-		return "the ID is a JSON object: export it as text"
-	}
-	return ""
-}
+func (t *Table) failed(err error) error { return &ReadError{t.Name, err} }
 
 // row finds out whether a row's message was processed, and when.
-func (t Table) row(id, source string, at any, done sql.NullString) Row {
-	if t.IDCase == "lower" {
-		id = strings.ToLower(id)
+func (t *Table) row(id, source string, at any, done sql.NullString) Row {
+	r := Row{Source: source}
+	r.ID, r.Unfit = t.messageID(id)
+	if t.Done != "" && !sameStatus(done.String, t.DoneValue) {
+		r.Unfit, r.Value = t.whyNotDone(done.String)
 	}
-	r := Row{Source: source, ID: id}
-	if t.Done != "" && (!done.Valid || done.String != t.DoneValue) {
-		r.Unfit = fmt.Sprintf("not processed, because %s is not %q; the broker delivers the message again", t.Done, t.DoneValue)
-		r.Value = done.String
-		return r
-	}
-	if r.Unfit = damagedID(id); r.Unfit != "" || t.Time == "" {
+	if r.Unfit != "" || t.Time == "" {
 		return r
 	}
 	if at == nil {
@@ -191,10 +191,27 @@ func (t Table) row(id, source string, at any, done sql.NullString) Row {
 		}
 		return r
 	}
-	when, err := parseTime(at, t.Unit)
-	if err != nil {
+	when, err := parseTime(at, cmp.Or(t.Order, t.Unit))
+	if err != nil && (!t.Untimed || !errors.Is(err, errTooEarly)) {
 		r.Unfit, r.Value = fmt.Sprintf("%s %v", t.Time, err), valueText(at)
 	}
 	r.At = when
 	return r
+}
+
+// whyNotDone gives each value of Done a reason of its own, so that the report shows them
+// all. Only a person knows whether Handled2 is a way to say Handled.
+func (t *Table) whyNotDone(done string) (why, value string) {
+	if t.notDone == nil {
+		t.notDone = map[string]bool{}
+	}
+	if !t.notDone[done] && len(t.notDone) >= valuesListed {
+		return fmt.Sprintf("not processed, because %s is not %q, but yet another value; is it the right column?", t.Done, t.DoneValue), done
+	}
+	t.notDone[done] = true
+	why = fmt.Sprintf("not processed, because %s is not %q but %.100q; the broker delivers the message again", t.Done, t.DoneValue, done)
+	if done != "" {
+		why += ". If this value also means processed, run the command again with it as --done-value"
+	}
+	return why, ""
 }

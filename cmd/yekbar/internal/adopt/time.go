@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"regexp"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -12,57 +14,75 @@ import (
 var Units = []string{"s", "ms", "us"}
 
 var (
-	errNoTime = errors.New("is not a time: correct the row, or import a view that has a time as in RFC 3339 (without a zone it is UTC)")
-	errNoUnit = errors.New("is a number: does it count s, ms or us since 1970? Add --time-unit")
+	errNoTime  = errors.New("is not a time: correct the row, or import a view that has a time such as 2026-12-20 10:15:00+01:00 (without a zone it is UTC)")
+	errNoUnit  = errors.New("is a number: does it count s, ms or us since 1970? Add --time-unit")
+	errNoOrder = errors.New("doesn't show which number is the day: add --date-order dmy, mdy or ymd")
+	// Such a claim would be pruned at once, and its message could be applied again.
+	errTooEarly = errors.New("is before 1980: it stands for no time, or --time-unit is wrong. If every row was processed, add --untimed")
 )
 
-// parseTime reads a time. It never guesses the unit of a number: it could be
-// seconds or milliseconds. Its errors continue a sentence that begins with the
-// column's name.
-func parseTime(v any, unit string) (time.Time, error) {
-	switch v := v.(type) {
-	case time.Time:
-		if v.IsZero() {
-			return v, errNoTime // MariaDB's 0000-00-00
-		}
-		return v, nil
-	case int64:
-		return sinceEpoch(v, unit)
-	case float64:
-		if v == math.Trunc(v) && math.Abs(v) < 1<<53 {
-			return sinceEpoch(int64(v), unit)
-		}
-		return time.Time{}, errNoUnit
-	case []byte:
-		return parseTime(string(v), unit)
-	case string:
-		if n, err := strconv.ParseInt(v, 10, 64); err == nil {
-			return sinceEpoch(n, unit)
-		}
-		for _, layout := range []string{time.RFC3339Nano, "2006-01-02 15:04:05.999999999Z07:00", "2006-01-02 15:04:05.999999999Z07", "2006-01-02 15:04:05.999999999", "2006-01-02T15:04:05.999999999", "2006-01-02"} {
-			if t, err := time.Parse(layout, v); err == nil {
-				return t, nil
-			}
-		}
+var (
+	number = regexp.MustCompile(`^-?\d+(?:[.,]\d+)?$|^\d\.\d{9,}[Ee]\+?\d+$`)
+	// digitsDate matches 20261220 and 20261220101500, which are no likely numbers since 1970.
+	digitsDate = regexp.MustCompile(`^20\d\d[01]\d[0-3]\d(?:\d{6})?$`)
+)
+
+// parseTime reads a time. format is one of Units, one of Orders, or "". It never guesses
+// the unit of a number, or which part of a date is the day. Its errors continue a sentence
+// that begins with the column's name.
+func parseTime(v any, format string) (t time.Time, err error) {
+	t, ok := v.(time.Time)
+	switch {
+	case ok && t.IsZero():
+		return t, errNoTime // MariaDB's 0000-00-00
+	case !ok:
+		t, err = parseText(strings.TrimSpace(valueText(v)), format)
 	}
-	return time.Time{}, errNoTime
+	if err == nil && t.Year() < 1980 {
+		return time.Time{}, errTooEarly
+	}
+	return t, err
 }
 
-func sinceEpoch(n int64, unit string) (time.Time, error) {
-	switch unit {
-	case "s":
-		return time.Unix(n, 0).UTC(), nil
-	case "ms":
-		return time.UnixMilli(n).UTC(), nil
-	case "us":
-		return time.UnixMicro(n).UTC(), nil
+func parseText(s, format string) (time.Time, error) {
+	if t, ok := parseISO(s); ok {
+		return t, nil
 	}
-	return time.Time{}, errNoUnit
+	perSecond := map[string]float64{"s": 1, "ms": 1e3, "us": 1e6}[format]
+	if !number.MatchString(s) || perSecond == 0 && digitsDate.MatchString(s) {
+		return readings(s).choose(format)
+	}
+	n, err := strconv.ParseFloat(strings.Replace(s, ",", ".", 1), 64)
+	switch {
+	case perSecond == 0 && n >= 30_000 && n < 80_000:
+		// A spreadsheet's serial number counts days. These are the years 1982 to 2118.
+		const daysBefore1970 = 25_569
+		return time.Unix(int64(math.Round((n-daysBefore1970)*24*60*60)), 0).UTC(), nil
+	case perSecond == 0:
+		return time.Time{}, errNoUnit
+	case err != nil:
+		return time.Time{}, errNoTime
+	}
+	n = max(0, min(n, 1e11*perSecond)) // up to the year 5138, which every database can take
+	return time.UnixMicro(int64(math.Round(n * (1e6 / perSecond)))).UTC(), nil
+}
+
+// parseISO reads times as databases write them, and much faster than readings.
+func parseISO(s string) (time.Time, bool) {
+	for _, layout := range []string{time.RFC3339, time.DateTime, time.DateTime + "Z07", time.DateTime + "Z07:00", "2006-01-02T15:04:05", time.DateOnly} {
+		if t, err := time.Parse(layout, s); err == nil {
+			return t, true
+		}
+	}
+	return time.Time{}, false
 }
 
 func valueText(v any) string {
-	if b, ok := v.([]byte); ok {
-		return string(b)
+	switch v := v.(type) {
+	case []byte:
+		return string(v)
+	case float64:
+		return strconv.FormatFloat(v, 'f', -1, 64)
 	}
 	return fmt.Sprint(v)
 }

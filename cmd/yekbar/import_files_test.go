@@ -1,0 +1,128 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// imported imports a file for a new consumer. It returns its claims, with their times in
+// the past, such as "a 2025-03-04T10:15:00".
+func (s *shop) imported(consumer, file, flags string) (claims string, r result) {
+	s.t.Helper()
+	r = s.call(file, strings.Fields("import --file - --id-column message_id --new --reason move --consumer "+consumer+" "+flags)...)
+	err := s.db.QueryRow(`SELECT COALESCE(group_concat(message_id || IIF(processed_at < '2026', ' ' || substr(processed_at, 1, 19), ''), ', ' ORDER BY message_id), '')
+		FROM yekbar_processed_messages WHERE consumer_name = ?`, consumer).Scan(&claims)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return claims, r
+}
+
+type importCase struct {
+	file, flags string
+	status      int
+	claims      string
+	said        string
+}
+
+func wantImports(t *testing.T, cases []importCase) {
+	t.Helper()
+	s := newShop(t)
+	for i, c := range cases {
+		claims, r := s.imported("c"+strconv.Itoa(i), c.file, c.flags)
+		if claims != c.claims || r.status != c.status || !strings.Contains(r.stdout+r.stderr, c.said) {
+			t.Errorf("%.200q %s: exit status %d and the claims %.200q; want %d, %q and the text %q", c.file, c.flags, r.status, claims, c.status, c.claims, c.said)
+		}
+	}
+}
+
+func TestImportReadsTimesAsSpreadsheetsWriteThem(t *testing.T) {
+	t.Parallel()
+	const at, both = "--time-column at ", "a 2025-03-04T10:15:00, b 2025-12-20T22:05:00"
+	file := func(a, b string) string { return "message_id;at\na;" + a + "\nb;" + b + "\n" }
+	wantImports(t, []importCase{
+		{file("04.03.2025 10:15:00", "20.12.2025 22:05:00"), at, 0, both, "are read as 4 March 2025"},
+		{file("04/03/2025 10:15:00", "20/12/2025 22:05:00"), at, 0, both, ""},
+		{file("3/4/25 10:15 AM", "12/20/25 10:05 PM"), at, 0, both, ""},
+		{file("2025/03/04 10:15:00", "20 Dec 2025 22:05:00"), at, 0, both, ""},
+		{file("45720,4270833333", "46011,9201388889"), at, 0, both, ""},
+		{file("04/03/2025 10:15", "05/03/2025"), at, 2, "", "Add --date-order dmy or mdy"},
+		{file("04/03/2025 10:15", "05/03/2025"), at + "--date-order mdy", 0, "a 2025-04-03T10:15:00, b 2025-05-03T00:00:00", ""},
+		{file("04/03/2025", "20/12/2025"), at + "--date-order mdy", 2, "", "all dates fit dmy"},
+		{file("12/20/2025", "20/12/2025"), at, 2, "", "dates in different orders"},
+		{file("1741083300", "1766268300000"), at + "--time-unit ms", 3, "b 2025-12-20T22:05:00", "--time-unit is wrong"},
+		{file("0001-01-01 00:00:00", "2025-12-20T23:05:00+0100"), at, 3, "b 2025-12-20T22:05:00", "stands for no time"},
+	})
+}
+
+func TestImportReadsValuesAsPeopleSpellThem(t *testing.T) {
+	t.Parallel()
+	const done, who = "--done-column status --done-value ", "--consumer-column who --consumer-value stock"
+	wantImports(t, []importCase{
+		{"message_id,status\na,HANDLED\nb, handled \nc,Incoming\nd,Handeld\n", done + "Handled", 3, "a, b", `but "Handeld"`},
+		{"message_id,status\na,TRUE\nb,t\nc,1\nd,WAHR\ne,FALSE\nf,2\ng,\n", done + "true", 3, "a, b, c, d", ""},
+		{"message_id,status\na,F\nb,N\n", done + "F", 3, "a", ""},
+		{"message_id,who\na,STOCK\nb,stock\nc,stok\n", who, 0, "a, b", `1 row with who "stok": ignored`},
+		{"message_id,who\na,STOCK\nb,stock\n", who + " --as-is", 0, "b", ""},
+		{"message_id\n1001.0\n\"1,002\"\n7\n=\"007\"\n", "", 0, "007, 1001, 1002, 7", `"1001.0" are read as "1001"`},
+		{"message_id\n12.0\n12.1\n1e5\n", "", 0, "12.0, 12.1, 1e5", ""},
+		{"message_id\n1001.0\n", "--as-is", 0, "1001.0", ""},
+		{"message_id\n1.23457E+17\n1.2345678901234568e+17\n#NAME?\n123456789012345000\nb\n", "", 3, "b", "4 refused"},
+		{"message_id\n123456789012345000\n123456789012345001\n", "", 0, "123456789012345000, 123456789012345001", ""},
+	})
+}
+
+func TestImportReadsTablesAsToolsPrintThem(t *testing.T) {
+	t.Parallel()
+	wantImports(t, []importCase{
+		{" message_id | n\n------------+---\n a          | 1\n b          | 2\n(2 rows)\n", "", 0, "a, b", ""},
+		{"```\n+------------+\n| message_id |\n+------------+\n| a          |\n+------------+\n```\n", "", 0, "a", ""},
+		{"message_id\tbody\na\t{\"n\": 1}\n", "", 0, "a", ""},
+		{"Message ID,n\na,1\nMessage ID,n\nb,2\nTotal,3\n", "", 0, "a, b", "a row of totals"},
+		{"key;message_id\n\nmessage_id;\"a, b, c\";ok\na;;1\n", "--done-column ok --done-value 1", 0, "a", ""},
+		{"a\nb\n", "", 2, "", "add --columns"},
+		{"a,1\nb\n", "--columns message_id", 0, "a,1, b", ""},
+		{"_id\na\n", "--id-column id", 2, "", `no column "id"`},
+		{"message_id,n\na,\"1\nb,2\n", "", 2, "", "line 2: a quote is not closed"},
+		{`["a", 12345678901234567890]`, "", 0, "12345678901234567890, a", ""},
+		{"```json\n[{\"message_id\": \"a\"}]\n[{\"Message_ID\": \"b\"}]\n```\n", "", 0, "a, b", ""},
+		{`{"inbox": [{"message_id": "a"}, {"message_id": "b"}]}`, "", 0, "a, b", ""},
+		{`{"lines": [{"n": 1}], "message_id": "a"}`, "", 0, "a", ""},
+		{`[{"message_id": "a"}`, "", 2, "", "ends too early"},
+		{"message_id\na\nb\na\n", "--dry-run --batch 1", 0, "", "2 new, 1 claimed before"},
+	})
+}
+
+// repeated is a text over and over again.
+type repeated string
+
+func (r repeated) Read(p []byte) (int, error) {
+	return copy(p, strings.Repeat(string(r), len(p)/len(r))), nil
+}
+
+func TestImportHasLimits(t *testing.T) {
+	t.Parallel()
+	var names strings.Builder
+	for i := range 1000 {
+		fmt.Fprintf(&names, ",c%d", i)
+	}
+	large := strings.Repeat("x,", 1<<20)
+	wantImports(t, []importCase{
+		{"message_id,body\na,\"" + large + "\"\n", "", 0, "a", ""},
+		{`{"body": "` + large + `", "message_id": "a"}`, "", 0, "a", ""},
+		{"message_id\n\"" + large + "\"\n", "", 2, "", "limit of 64 KiB"},
+		{`{"` + large + `": 1}`, "", 2, "", "limit of 1024 bytes"},
+		{"message_id" + names.String() + "\na\n", "", 2, "", "limit of 1000"},
+	})
+	s := newShop(t)
+	for _, begin := range []string{"id,body\na,\"", `{"id": "a", "body": "`} {
+		file := &io.LimitedReader{R: repeated("x"), N: 80 << 20}
+		r := call(t, io.MultiReader(strings.NewReader(begin), file), strings.Fields("import --file - --id-column id --consumer inventory --reason x --database "+s.url)...)
+		if r.status != 2 || !strings.Contains(r.stderr, "limit of 64 MiB") || file.N == 0 {
+			t.Errorf("%q: exit status %d, %d bytes were not read", begin, r.status, file.N)
+		}
+	}
+}
