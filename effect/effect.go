@@ -7,6 +7,7 @@ import (
 	"log/slog"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -27,7 +28,8 @@ type Call struct {
 
 // A DoFunc makes the call, outside any transaction, and returns what the destination
 // answered. A refusal such as a declined card is an answer too. The answer is stored
-// with the claim, so return only what you need of it. An error says what happens next:
+// with the claim, so return only what you need of it. If it is too large for the
+// database, the ThenFunc still gets it. An error says what happens next:
 //
 //   - [NotDone] and [Unreachable]: the call did nothing. It is made again.
 //   - yekbar.Permanent: the call did nothing, and a repeat doesn't help. The effect
@@ -121,7 +123,7 @@ func (e *Effect[Tx]) Worker(c worker.Config) (*worker.Worker, error) {
 	if log == nil {
 		log = slog.Default()
 	}
-	p := &performer[Tx]{Consumer: e.consumer, effect: e, log: log.With("consumer", e.Name())}
+	p := &performer[Tx]{Consumer: e.consumer, effect: e, log: plain.Logger(log).With("consumer", e.Name())}
 	if c.Grace == 0 {
 		c.Grace = p.Timeout()
 	}

@@ -200,6 +200,7 @@ func TestErrorsOfDo(t *testing.T) {
 		{"a destination that can't be reached costs no attempt", effect.Config{}, []error{effect.Unreachable(refused)}, 2, yekbar.StateApplied, ""},
 		{"a permanent refusal", effect.Config{}, []error{yekbar.Permanent(refused)}, 1, yekbar.StateDead, yekbar.ReasonPermanent},
 		{"after an unclear call, a refusal proves nothing", effect.Config{Repeat: time.Hour}, []error{errTimeout, yekbar.Permanent(refused)}, 2, yekbar.StateDead, yekbar.ReasonUnknown},
+		{"nor do calls that did nothing", effect.Config{Repeat: effect.Forever}, append([]error{errTimeout}, slices.Repeat([]error{effect.NotDone(refused)}, 12)...), 10, yekbar.StateDead, yekbar.ReasonUnknown},
 		{"an error of another database is unclear too", effect.Config{}, []error{yekbar.ErrUnavailable}, 1, yekbar.StateDead, yekbar.ReasonUnknown},
 	} {
 		t.Run(c.name, func(t *testing.T) {

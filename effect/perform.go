@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/callerror"
 	"github.com/yekbar-go/yekbar/internal/handling"
 	"github.com/yekbar-go/yekbar/internal/mark"
+	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -52,7 +53,15 @@ func (p *performer[Tx]) ProcessHeld(ctx context.Context, h *yekbar.HeldMessage) 
 	if err != nil {
 		return yekbar.Result{}, fmt.Errorf("yekbar/effect: %q: message %q: %w", p.Name(), h.MessageID, err)
 	}
-	r, err := p.Consumer.ProcessHeld(context.WithValue(ctx, answeredKey{}, a), h)
+	ctx = context.WithValue(ctx, answeredKey{}, a)
+	r, err := p.Consumer.ProcessHeld(ctx, h)
+	if tooLarge := err; errors.Is(err, yekbar.ErrTooLarge) && len(a.answer) > 0 {
+		// The call has succeeded. The change matters more than the claim's copy of the answer.
+		a.tooLarge = true
+		if r, err = p.Consumer.ProcessHeld(ctx, h); err == nil {
+			p.log.Warn("the effect is applied, but its answer is not stored; let the DoFunc return less", "message", h.MessageID, "error", tooLarge)
+		}
+	}
 	if err != nil || r.Outcome != yekbar.Applied {
 		p.keepAnswer(ctx, h.MessageID, a.answer)
 	} else {
@@ -63,8 +72,9 @@ func (p *performer[Tx]) ProcessHeld(ctx context.Context, h *yekbar.HeldMessage) 
 
 // An answered call is what the ThenFunc gets.
 type answered struct {
-	call   *Call
-	answer []byte
+	call     *Call
+	answer   []byte
+	tooLarge bool // for the database, so that the claim gets no answer
 }
 
 type answeredKey struct{}
@@ -85,7 +95,7 @@ func (e *Effect[Tx]) apply(ctx context.Context, tx Tx, m *yekbar.Message) ([]byt
 	if err := bound.(yekbar.EffectSession).EndEffect(ctx, e.Name(), cause.MessageID); err != nil {
 		return nil, err
 	}
-	if len(a.answer) == 0 {
+	if len(a.answer) == 0 || a.tooLarge {
 		return nil, nil
 	}
 	return a.answer, nil
@@ -96,7 +106,7 @@ func (e *Effect[Tx]) apply(ctx context.Context, tx Tx, m *yekbar.Message) ([]byt
 func (p *performer[Tx]) answer(ctx context.Context, h *yekbar.HeldMessage) (*answered, error) {
 	c := &Call{Message: &h.Message, Key: h.Message.Header.Get(keyHeader)}
 	if a, ok := p.unsaved.Load(h.MessageID); ok {
-		return &answered{c, a.([]byte)}, nil
+		return &answered{call: c, answer: a.([]byte)}, nil
 	}
 	before := time.Now()
 	calls, begun, err := p.beginCall(ctx, h, p.effect.config.repeatWithin())
@@ -107,11 +117,11 @@ func (p *performer[Tx]) answer(ctx context.Context, h *yekbar.HeldMessage) (*ans
 	case err != nil:
 		return nil, err
 	case calls.Answer != nil:
-		return &answered{c, calls.Answer}, nil
+		return &answered{call: c, answer: calls.Answer}, nil
 	case !begun:
 		answer, done, err := p.ask(ctx, c, calls)
 		if err != nil || done {
-			return &answered{c, answer}, err
+			return &answered{call: c, answer: answer}, err
 		}
 		before = time.Now()
 		if calls, err = p.beginAgain(ctx, h, calls); err != nil {
@@ -123,7 +133,7 @@ func (p *performer[Tx]) answer(ctx context.Context, h *yekbar.HeldMessage) (*ans
 		return nil, p.explain(ctx, h.MessageID, calls, err)
 	}
 	p.unsaved.Store(h.MessageID, answer)
-	return &answered{c, answer}, nil
+	return &answered{call: c, answer: answer}, nil
 }
 
 // beginCall records that a call begins, unless somebody has changed the effect since h
@@ -149,7 +159,7 @@ func (p *performer[Tx]) call(ctx context.Context, operation string, c *Call, bef
 		var end func(yekbar.OperationEnd)
 		ctx, end = observer.Observe(ctx, yekbar.Operation{Name: operation, Consumer: p.Name(), Messages: []*yekbar.Message{c.Message}})
 		if end != nil {
-			defer func() { end(yekbar.OperationEnd{Err: err}) }()
+			defer func() { end(yekbar.OperationEnd{Err: plain.Error(err)}) }()
 		}
 	}
 	timeout := p.effect.config.Timeout

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strconv"
 	"strings"
 	"sync"
@@ -61,7 +62,7 @@ func (c caller) by(client *http.Client) caller   { c.client = client; return c }
 func TestACallIsNotDoneOnlyIfAllItsRequestsAre(t *testing.T) {
 	const again, unclear = true, false
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		status, err := strconv.Atoi(r.URL.Path[1:])
+		status, err := strconv.Atoi(strings.TrimPrefix(r.URL.Path, "/"))
 		if err != nil {
 			panic(http.ErrAbortHandler)
 		}
@@ -76,6 +77,8 @@ func TestACallIsNotDoneOnlyIfAllItsRequestsAre(t *testing.T) {
 		_, _ = s.Client().Transport.RoundTrip(first)
 		return s.Client().Transport.RoundTrip(r)
 	})})
+	proxy, _ := url.Parse(s.URL)
+	proxied := effect.HTTPClient(&http.Client{Transport: &http.Transport{Proxy: http.ProxyURL(proxy), DisableKeepAlives: true}})
 	following := effect.HTTPClient(s.Client())
 	following.CheckRedirect = nil
 	for _, c := range []struct {
@@ -85,6 +88,10 @@ func TestACallIsNotDoneOnlyIfAllItsRequestsAre(t *testing.T) {
 	}{
 		{"no connection", again, func(c caller) error { return c.all("POST down", "POST down") }},
 		{"no connection, without the context", again, func(c caller) error { return c.with(background).send("POST down") }},
+		{"a proxy that opens no tunnel", again, func(c caller) error {
+			c.server = "https://" + closedPort
+			return c.by(proxied).send("POST 200")
+		}},
 		{"refusals", again, func(c caller) error { return effect.NotDone(c.all("POST down", "POST 429", "POST 429")) }},
 		{"a refusal with 503", again, func(c caller) error { return effect.NotDone(c.all("POST 429", "POST 503")) }},
 		{"a lookup, then a refusal", again, func(c caller) error { return effect.NotDone(c.all("GET 200", "POST 429")) }},
@@ -119,6 +126,7 @@ func TestACallIsNotDoneOnlyIfAllItsRequestsAre(t *testing.T) {
 		{"an error that has only the text", unclear, func(c caller) error { return effect.NotDone(errors.New(fmt.Sprint(c.all("POST cut", "POST down")))) }},
 		{"303 to a server that is down", unclear, func(c caller) error { return c.by(following).send("POST 303") }},
 		{"307 to a server that is down", unclear, func(c caller) error { return c.by(following).send("POST 307") }},
+		{"502 of a proxy, then no connection", unclear, func(c caller) error { _ = c.by(proxied).send("POST 502"); return c.send("POST down") }},
 		{"a transport that tries again", unclear, func(c caller) error { return effect.NotDone(c.by(retrying).send("POST 429")) }},
 		{"a charge by another client", unclear, func(c caller) error { _ = c.by(another).send("POST 200"); return c.send("POST down") }},
 		{"a charge by another kind of client", unclear, func(c caller) error { _ = c.by(s.Client()).send("POST 200"); return c.send("POST down") }},

@@ -29,10 +29,10 @@ func (h *Handler[Tx]) marksName() string {
 
 // markIfIDsAreDerived prepares the transaction of a request that has a key.
 func (h *Handler[Tx]) markIfIDsAreDerived(ctx context.Context, tx Tx) {
-	cause, _ := yekbar.CauseFrom(ctx)
 	if h.config.Retention == yekbar.KeepForever {
 		return
 	}
+	cause, _ := yekbar.CauseFrom(ctx)
 	messageids.MemoryFrom(ctx).FindGenerationBy(func(ctx context.Context) (int, error) {
 		session, err := h.store.Bind(tx)
 		if err != nil {

@@ -23,6 +23,9 @@ const (
 // ctx ends. Run it in at least one process; several don't disturb each other.
 // Without it, keys are kept for ever.
 //
+// It also deletes the claims of the consumer NAME/used-keys, 30 days after their keys. They
+// give the effects and outbox messages of a key that comes again new IDs.
+//
 // A Handler is a worker.Runner, so worker.RunAll can run it beside your workers. If
 // the database is unavailable, Run logs that and tries again a minute later.
 func (h *Handler[Tx]) Run(ctx context.Context) error {

@@ -40,7 +40,7 @@ func (s *txSession) SetResult(ctx context.Context, c yekbar.Claim, result []byte
 	if result == nil {
 		result = []byte{}
 	}
-	_, err := s.tx.ExecContext(private(ctx), s.store.sql.setResult, c.Consumer, c.MessageID, result)
+	_, err := s.store.execIn(ctx, s.tx, s.store.sql.setResult, c.Consumer, c.MessageID, result)
 	if err != nil {
 		return s.failed(fmt.Sprintf("store the result of message %q", c.MessageID), schema.Results, err)
 	}
@@ -49,7 +49,7 @@ func (s *txSession) SetResult(ctx context.Context, c yekbar.Claim, result []byte
 
 // exec executes a statement whose placeholders are written as ?.
 func (s *txSession) exec(ctx context.Context, text string, args ...any) error {
-	_, err := s.tx.ExecContext(private(ctx), s.store.rebind(text), args...)
+	_, err := s.store.execIn(ctx, s.tx, s.store.rebind(text), args...)
 	return err
 }
 

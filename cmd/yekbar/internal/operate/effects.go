@@ -73,6 +73,8 @@ func (e *heldEffect) text() string {
 	switch s := e.state(); {
 	case s == effectFailed && e.calls.Answer != nil:
 		return "the call was made, but the change that follows failed"
+	case s == effectFailed && e.calls.Unclear() > 0: // after a restore, or by an earlier release
+		return effectTexts[effectUnknown]
 	case s == effectFailed:
 		return reasons[e.Reason]
 	default:

@@ -115,7 +115,7 @@ func (o *Operator) effectSteps(e *heldEffect) error {
 	case e.State == yekbar.StateDead && e.calls.Answer != nil:
 		return errors.Join(next("repair what made the change fail. Then have a worker make the change, without a call:"),
 			o.field("", resolve("--done")), drop())
-	case s == effectUnknown:
+	case s == effectUnknown, s == effectFailed && e.calls.Unclear() > 0:
 		return errors.Join(next("ask the destination whether the call was made, for example by its key. Then:"),
 			o.field("it was made", resolve("--done")),
 			o.field("", "(add --answer FILE if the change that follows needs the answer)"),

@@ -321,3 +321,10 @@ func TestStatusCountsEffects(t *testing.T) {
 	b.want(b.Status(t.Context(), "", false), "effects: 1 unknown, 1 failed, 3 parked (the oldest for 5m)", "yekbar effects list\n")
 	b.want(b.Status(t.Context(), "charge", false), "yekbar effects list charge")
 }
+
+// Nobody is told to repeat a call that may have been made, whyever its effect is dead.
+func TestEffectsShowAFailedEffectWithAnUnclearCall(t *testing.T) {
+	b := newEffects(t)
+	b.giveUp("begun", yekbar.ReasonAttempts)
+	b.want(b.ShowEffect(t.Context(), "charge", "begun", "", ""), "failed: the call may have been made", "ask the destination whether the call was made")
+}
