@@ -4,10 +4,11 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/json"
-	"io"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/yekbar-go/yekbar/internal/jsonscan"
 )
 
 // fingerprintHash is the number of bytes of a SHA-256 in a fingerprint. Before
@@ -27,12 +28,12 @@ func (m *Message) Fingerprint() []byte {
 	if len(m.Unstable) > 0 {
 		return JSONFingerprint(m.Unstable...)(m)
 	}
-	return fingerprint([]byte{tagBytes}, m.Payload)
+	return bytesFingerprint(m.Payload)
 }
 
-func fingerprint(tag, data []byte) []byte {
-	sum := sha256.Sum256(data)
-	return append(slices.Clip(tag), sum[:fingerprintHash]...)
+func bytesFingerprint(payload []byte) []byte {
+	sum := sha256.Sum256(payload)
+	return append([]byte{tagBytes}, sum[:fingerprintHash]...)
 }
 
 // NoFingerprint is a Config.Fingerprint that turns the comparison of payloads off:
@@ -48,34 +49,13 @@ func JSONFingerprint(ignore ...string) func(*Message) []byte {
 	names := sha256.Sum256([]byte(strings.Join(ignore, "\x00")))
 	tag := append([]byte{tagJSON}, names[:4]...)
 	return func(m *Message) []byte {
-		c, ok := canonicalJSON(m.Payload, ignore)
-		if !ok {
-			return fingerprint([]byte{tagBytes}, m.Payload)
+		if !utf8.Valid(m.Payload) || !json.Valid(m.Payload) {
+			return bytesFingerprint(m.Payload)
 		}
-		return fingerprint(tag, c)
+		h := sha256.New()
+		jsonscan.HashCanonical(h, m.Payload, ignore)
+		return slices.Concat(tag, h.Sum(nil)[:fingerprintHash])
 	}
-}
-
-func canonicalJSON(payload []byte, ignore []string) ([]byte, bool) {
-	if !utf8.Valid(payload) {
-		return nil, false
-	}
-	d := json.NewDecoder(bytes.NewReader(payload))
-	d.UseNumber()
-	var v any
-	if d.Decode(&v) != nil {
-		return nil, false
-	}
-	if _, err := d.Token(); err != io.EOF {
-		return nil, false
-	}
-	if o, ok := v.(map[string]any); ok {
-		for _, name := range ignore {
-			delete(o, name)
-		}
-	}
-	c, err := json.Marshal(v) // it sorts the members
-	return c, err == nil
 }
 
 // sameFingerprint reports whether two fingerprints can be of the same payload. It

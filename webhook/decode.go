@@ -16,6 +16,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/cloudevents"
+	"github.com/yekbar-go/yekbar/internal/jsonscan"
 )
 
 // binding reads and writes the attributes of CloudEvents.
@@ -115,7 +116,7 @@ func readStandardEvent(r *http.Request, m *yekbar.Message) (err error) {
 	}
 	// The standard doesn't prescribe the body. It only recommends the members type
 	// and timestamp.
-	members, err := jsonMembers(m.Payload)
+	members, err := jsonMembers(m.Payload, "type", "timestamp")
 	if err != nil {
 		return nil //nolint:nilerr // the body is not a JSON object, so it has neither type nor time
 	}
@@ -146,7 +147,7 @@ func readGitHubEvent(r *http.Request, m *yekbar.Message) (err error) {
 }
 
 func readStripeEvent(m *yekbar.Message) error {
-	members, err := jsonMembers(m.Payload)
+	members, err := jsonMembers(m.Payload, "id", "type", "created")
 	if err != nil {
 		return err
 	}
@@ -189,16 +190,14 @@ var errBatchTooLong = errors.New("the batch has too many messages")
 // decodeBatch reads a JSON array of events. An event that can't be decoded doesn't
 // affect the others.
 func (s *Source) decodeBatch(topic string, h yekbar.Header, body []byte) ([]decodedMessage, error) {
-	var events []json.RawMessage
-	err := json.Unmarshal(body, &events)
-	if err == nil && events == nil {
-		err = errors.New("the body is null")
-	}
-	if err != nil {
+	if err := jsonscan.Check(body, '['); err != nil {
 		return []decodedMessage{newDecoded(&yekbar.Message{Topic: topic}, fmt.Errorf("the batch is not a JSON array: %w", err), raw(h, body))}, nil
 	}
-	if len(events) > s.config.MaxBatch {
-		return nil, errBatchTooLong
+	var events [][]byte
+	for event := range jsonscan.Elements(body) {
+		if events = append(events, event); len(events) > s.config.MaxBatch {
+			return nil, errBatchTooLong
+		}
 	}
 	// Each event is a message in structured mode with its own attributes.
 	// Attributes in the request's headers belong to none of them.
@@ -218,33 +217,19 @@ func (s *Source) decodeBatch(topic string, h yekbar.Header, body []byte) ([]deco
 	return all, nil
 }
 
-// jsonMembers returns the members of a JSON object. It refuses an object that
-// repeats a name.
-func jsonMembers(object []byte) (map[string]json.RawMessage, error) {
-	d := json.NewDecoder(bytes.NewReader(object))
-	if t, err := d.Token(); err != nil || t != json.Delim('{') {
-		return nil, errors.New("the body is not a JSON object")
+// jsonMembers returns the named members of a JSON object. It refuses an object that
+// repeats any name.
+func jsonMembers(object []byte, names ...string) (map[string]json.RawMessage, error) {
+	if err := jsonscan.Check(object, '{'); err != nil {
+		return nil, fmt.Errorf("the body is not a JSON object: %w", err)
 	}
-	all := map[string]json.RawMessage{}
-	for d.More() {
-		t, err := d.Token()
-		if err != nil {
-			return nil, fmt.Errorf("the body is not a JSON object: %w", err)
+	found := map[string]json.RawMessage{}
+	for name, value := range jsonscan.Members(object) {
+		if slices.Contains(names, name) {
+			found[name] = value
 		}
-		name, ok := t.(string)
-		if _, twice := all[name]; !ok || twice {
-			return nil, fmt.Errorf("the body repeats the JSON member %q", name)
-		}
-		var v json.RawMessage
-		if err := d.Decode(&v); err != nil {
-			return nil, fmt.Errorf("the body is not a JSON object: %w", err)
-		}
-		all[name] = v
 	}
-	if _, err := d.Token(); err != nil || d.More() {
-		return nil, errors.New("the body is not a JSON object")
-	}
-	return all, nil
+	return found, nil
 }
 
 // jsonText returns the value of a JSON string, or "" for any other value.

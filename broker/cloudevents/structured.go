@@ -6,12 +6,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"mime"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/jsonscan"
 )
 
 // ReadStructured sets the fields and the payload of m from an event in the JSON
@@ -22,11 +23,7 @@ import (
 // decoded bytes. If data is a string and datacontenttype is not JSON, it is the
 // string's text. Otherwise it is the JSON text of data, unchanged.
 func (b *Binding) ReadStructured(event []byte, m *yekbar.Message) error {
-	members, err := parseObject(event)
-	if err != nil {
-		return fmt.Errorf("yekbar/broker/cloudevents: structured mode: %w", err)
-	}
-	if err := b.readMembers(members, m); err != nil {
+	if err := b.readMembers(event, m); err != nil {
 		return fmt.Errorf("yekbar/broker/cloudevents: structured mode: %w", err)
 	}
 	return nil
@@ -38,49 +35,20 @@ type member struct {
 	value json.RawMessage
 }
 
-// parseObject returns the members of a JSON object, in order and without null
-// attributes. It is an error if a member occurs twice.
-func parseObject(event []byte) ([]member, error) {
+func (b *Binding) readMembers(event []byte, m *yekbar.Message) error {
 	if !utf8.Valid(event) {
-		return nil, errors.New("the event is not UTF-8")
+		return errors.New("the event is not UTF-8")
 	}
-	d := json.NewDecoder(bytes.NewReader(event))
-	if t, err := d.Token(); err != nil || t != json.Delim('{') {
-		return nil, errors.New("the event is not a JSON object")
+	if err := jsonscan.Check(event, '{'); err != nil {
+		return fmt.Errorf("the event is not a JSON object: %w", err)
 	}
-	var members []member
-	seen := map[string]bool{}
-	for d.More() {
-		t, err := d.Token()
-		if err != nil {
-			return nil, err
-		}
-		name, ok := t.(string)
-		if !ok || seen[name] {
-			return nil, fmt.Errorf("the member %q occurs twice", name)
-		}
-		seen[name] = true
-		var v json.RawMessage
-		if err := d.Decode(&v); err != nil {
-			return nil, err
-		}
-		if string(v) != "null" || name == "data" {
-			members = append(members, member{name, v})
-		}
-	}
-	if _, err := d.Token(); err != nil {
-		return nil, err
-	}
-	if _, err := d.Token(); err != io.EOF {
-		return nil, errors.New("there are bytes after the JSON object")
-	}
-	return members, nil
-}
-
-func (b *Binding) readMembers(members []member, m *yekbar.Message) error {
 	version, contentType := "", "application/json"
 	var data, dataBase64 json.RawMessage
-	for _, x := range members {
+	for name, value := range jsonscan.Members(event) {
+		if string(value) == "null" && name != "data" {
+			continue // the same as a missing attribute
+		}
+		x := member{name, value}
 		switch x.name {
 		case "data":
 			data = x.value
@@ -102,6 +70,9 @@ func (b *Binding) readMembers(members []member, m *yekbar.Message) error {
 			contentType = v
 		case known && f.set(m, v):
 			continue
+		}
+		if len(m.Header) == cap(m.Header) { // append grows a long list in small steps, and copies it each time
+			m.Header = slices.Grow(m.Header, len(m.Header))
 		}
 		m.Header.Add(b.Prefix+x.name, b.encode(v))
 	}
@@ -157,7 +128,7 @@ func payloadOf(data, dataBase64 json.RawMessage, contentType string) ([]byte, er
 		s, err := attributeText(member{"data", data}, true)
 		return []byte(s), err
 	}
-	return data, nil
+	return bytes.Clone(data), nil
 }
 
 func isJSON(contentType string) bool {
