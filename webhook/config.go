@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // A Format says where a request has the message's ID, type and time.
@@ -262,7 +264,7 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.MaxBody, c.Format.maxBody())
 	setDefault(&c.Wait, c.Format.wait())
 	setDefault(&c.RetryAfter, 5*time.Second)
-	setDefault(&c.Logger, slog.Default())
+	c.Logger = adapter.Logger(c.Logger)
 	setDefault(&c.Redelivery, defaultRedelivery[c.Format])
 	if c.Now == nil {
 		c.Now = time.Now

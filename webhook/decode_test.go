@@ -2,7 +2,12 @@ package webhook
 
 import (
 	"bytes"
+	"fmt"
+	"log/slog"
 	"net/http"
+	"net/http/httptest"
+	"runtime"
+	"strings"
 	"testing"
 )
 
@@ -43,4 +48,47 @@ func FuzzDecode(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestABodyIsDecodedWithLittleMemory(t *testing.T) {
+	var members strings.Builder
+	for i := 0; members.Len() < 1<<20; i++ {
+		fmt.Fprintf(&members, `"%x":0,`, i)
+	}
+	for _, test := range []struct {
+		format            Format
+		contentType, body string
+	}{
+		{Standard, "application/json", "{" + members.String() + `"type":"t"}`},
+		{Stripe, "application/json", "{" + members.String() + `"id":"evt_1"}`},
+		{CloudEvents, batchType, "[" + strings.Repeat("0,", 1<<19) + "0]"},
+		{GitHub, "application/x-www-form-urlencoded", strings.Repeat("a&", 1<<19)},
+	} {
+		s, err := New(Config{Topic: "t", Format: test.format, Unsigned: "a test"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, body := &http.Request{Header: http.Header{"Content-Type": {test.contentType}}}, []byte(test.body)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, _ = s.decode(r, "t", body) // it may refuse the body
+		runtime.ReadMemStats(&after)
+		if n := (after.TotalAlloc - before.TotalAlloc) >> 20; n > 3 {
+			t.Errorf("%v: a body of 1 MiB took %d MiB", test.format, n)
+		}
+	}
+}
+
+func TestTheLogCutsAndEscapesHeaders(t *testing.T) {
+	var log strings.Builder
+	s, err := New(Config{Topic: "t", Format: GitHub, Secrets: []string{"a secret"}, Logger: slog.New(slog.NewJSONHandler(&log, nil))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := httptest.NewRequest(http.MethodPost, "/", nil)
+	r.Header.Set(headerDelivery, "\u009b\u202e"+strings.Repeat("x", 60<<10))
+	s.ServeHTTP(httptest.NewRecorder(), r)
+	if got := log.String(); len(got) > 10<<10 || strings.ContainsAny(got, "\u009b\u202e") || !strings.Contains(got, "u202e") {
+		t.Errorf("the log has %d bytes: %.400q", len(got), got)
+	}
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // Start says where a group starts in a partition for which it has no committed offset.
@@ -154,7 +156,7 @@ func (c SourceConfig) withDefaults() SourceConfig {
 	c.Rebalance = or(c.Rebalance, max(defaultRebalance, 2*c.Drain))
 	c.MaxAhead = or(c.MaxAhead, defaultMaxAhead)
 	c.FetchBytes = or(c.FetchBytes, defaultFetch)
-	c.Logger = or(c.Logger, slog.Default())
+	c.Logger = adapter.Logger(c.Logger)
 	return c
 }
 

@@ -194,6 +194,8 @@ func problemAs(err error, m meaning, format string, args ...any) error {
 		advice = "; are user, password and mechanism right?"
 	case errors.Is(err, kerr.InconsistentGroupProtocol):
 		advice = "; other members of the group use another protocol: stop them, or use another group"
+	case errors.Is(err, kgo.ErrMaxDecompress):
+		advice = "; the limit is 1 GiB: set the group's offset past this batch (kafka-consumer-groups.sh --reset-offsets), and have its messages sent again in smaller batches"
 	case errors.As(err, new(*kerr.Error)):
 		// A broker answered, and the error says what is wrong.
 	case errors.Is(err, broker.ErrOutage):

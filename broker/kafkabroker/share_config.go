@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // ShareConfig configures a ShareSource. Brokers, Topics and Group are required.
@@ -86,7 +88,7 @@ func (c ShareConfig) withDefaults() ShareConfig {
 	c.Topics = slices.Compact(c.Topics)
 	c.Start = or(c.Start, Earliest)
 	c.FetchBytes = or(c.FetchBytes, defaultFetch)
-	c.Logger = or(c.Logger, slog.Default())
+	c.Logger = adapter.Logger(c.Logger)
 	return c
 }
 

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // A Connection says where the server is and how to log in.
@@ -147,9 +149,7 @@ func (c SourceConfig) withDefaults() SourceConfig {
 	if c.ReceiveMaximum == 0 {
 		c.ReceiveMaximum = 128
 	}
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.Logger = adapter.Logger(c.Logger)
 	return c
 }
 

@@ -73,8 +73,9 @@ func encode(m *yekbar.Message) (*paho.Publish, error) {
 		}
 		p.Properties.User.Add(f.Name, string(f.Value))
 	}
+	hasContentType := m.Header.Get(contentType) != ""
 	for _, f := range binding.Sent(m) {
-		if binding.Owns(f.Name) || f.Name == dataContentType && m.Header.Get(contentType) != "" {
+		if binding.Owns(f.Name) || f.Name == dataContentType && hasContentType {
 			continue
 		}
 		if f.Name == "" {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // headerRoom is how much MaxSize leaves for topic and properties.
@@ -108,9 +109,7 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 	if c.Window == 0 {
 		c.Window = 64
 	}
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.Logger = adapter.Logger(c.Logger)
 	p := &Publisher{config: c, session: newSession()}
 	// Start a new session for each connection. Otherwise the client library would
 	// publish unconfirmed messages again by itself, and that is for the caller to

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
+
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 const (
@@ -79,9 +81,7 @@ func (c SourceConfig) Validate() error {
 // withDefaults leaves out the consumer's settings. Their defaults are in ensureConsumer,
 // because 0 also means that an existing consumer may have any value.
 func (c SourceConfig) withDefaults() SourceConfig {
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.Logger = adapter.Logger(c.Logger)
 	return c
 }
 

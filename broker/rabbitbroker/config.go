@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 const (
@@ -148,9 +149,7 @@ func (c *SourceConfig) setDefaults() {
 	if c.Exchange != "" && len(c.Keys) == 0 {
 		c.Keys = []string{c.Queue}
 	}
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.Logger = adapter.Logger(c.Logger)
 	if c.AckTimeout == 0 {
 		c.AckTimeout = defaultAckTimeout
 	}

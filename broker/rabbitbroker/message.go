@@ -199,20 +199,23 @@ func encode(m *yekbar.Message) (*amqp.Publishing, error) {
 	if len(m.ID) <= maxShortString {
 		p.MessageId = m.ID
 	}
-	sent := binding.Sent(m)
+	sent, values := binding.Sent(m), map[string]int{}
+	for _, f := range sent {
+		values[f.Name]++
+	}
 	for _, f := range sent {
 		if binding.Owns(f.Name) || f.Name == messageID && m.ID != "" {
 			continue
 		}
-		if err := addHeader(p, f, sent); err != nil {
+		if err := addHeader(p, f, values[f.Name] > 1); err != nil {
 			return nil, fmt.Errorf("AMQP can't carry the header %q: %w", f.Name, err)
 		}
 	}
 	return p, nil
 }
 
-// addHeader adds one value of a header. all has the headers of the whole message.
-func addHeader(p *amqp.Publishing, f yekbar.HeaderField, all yekbar.Header) error {
+// addHeader adds one value of a header. several says that the header has more.
+func addHeader(p *amqp.Publishing, f yekbar.HeaderField, several bool) error {
 	switch {
 	case f.Name == "":
 		return errors.New("its name is empty")
@@ -225,10 +228,10 @@ func addHeader(p *amqp.Publishing, f yekbar.HeaderField, all yekbar.Header) erro
 	switch {
 	case property == nil && strings.HasPrefix(f.Name, propertyPrefix):
 		return errors.New("AMQP has no such property")
-	case property != nil && f.Name == contentType && (len(f.Value) == 0 || len(f.Value) > maxShortString || len(all.Values(contentType)) > 1):
+	case property != nil && f.Name == contentType && (len(f.Value) == 0 || len(f.Value) > maxShortString || several):
 		// Only a single value that fits becomes the property. Others are sent as
 		// headers.
-	case property != nil && len(all.Values(f.Name)) > 1:
+	case property != nil && several:
 		return errors.New("it is a property, which can have only one value")
 	case property != nil:
 		return property.set(p, string(f.Value))

@@ -292,3 +292,14 @@ func FuzzHeaders(f *testing.F) {
 		}
 	})
 }
+
+func TestManyValuesOfAHeaderAreEncodedInLinearTime(t *testing.T) {
+	const n = 2000
+	m := &yekbar.Message{Topic: "orders"}
+	for range n {
+		m.Header.Add("content-type", "a")
+	}
+	if allocations := testing.AllocsPerRun(1, func() { _, _ = encode(m) }); allocations > 8*n {
+		t.Errorf("%d values took %.0f allocations", n, allocations)
+	}
+}

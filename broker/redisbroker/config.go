@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
+
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 const (
@@ -75,9 +77,7 @@ func (c SourceConfig) withDefaults() SourceConfig {
 	if c.RemoveConsumers == 0 {
 		c.RemoveConsumers = defaultRemove
 	}
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.Logger = adapter.Logger(c.Logger)
 	return c
 }
 
