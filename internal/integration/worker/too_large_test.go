@@ -45,6 +45,13 @@ func (s *site) add(id string, ms ...*yekbar.Message) error {
 	return err
 }
 
+// answer stores a result with the claim of a new message.
+func (s *site) answer(id string, result []byte) error {
+	c := must(yekbar.NewResultConsumer(consumer, s.store, func(context.Context, any, *yekbar.Message) ([]byte, error) { return result, nil }, yekbar.Config{}))
+	_, err := c.Process(s.Context(), message(id, ""))
+	return err
+}
+
 // The payload's memory is never touched, so the test needs little of it.
 func TestAMessageOfAGigabyteIsRefusedAtOnce(t *testing.T) {
 	huge := yekbar.Message{ID: "m-1", Topic: "orders", Payload: make([]byte, 1<<30+1)}
@@ -56,6 +63,7 @@ func TestAMessageOfAGigabyteIsRefusedAtOnce(t *testing.T) {
 		wantTooLarge(s.T, "Hold", err, "bytes, and ")
 		m := huge
 		wantTooLarge(s.T, "Add", s.add("m-2", &m), "bytes, and ")
+		wantTooLarge(s.T, "a result", s.answer("m-1", huge.Payload), "bytes, and ")
 		s.publish("m-1", "small")
 		s.work(func(context.Context, any, *yekbar.Message) error { return nil }, yekbar.Config{}, worker.Config{})
 		s.awaitAcknowledged(1)
@@ -67,7 +75,7 @@ func TestMaxAllowedPacket(t *testing.T) {
 	t.Parallel()
 	server := servers.StartMariaDB(t, servers.Options{Settings: map[string]string{"max_allowed_packet": fmt.Sprint(packet)}})
 	for name, test := range map[string]func(*site, *sql.DB){
-		"hold": holdNearThePacket, "outbox": addNearThePacket, "queue": publishNearThePacket, "worker": workNearThePacket,
+		"hold": holdNearThePacket, "outbox and result": addNearThePacket, "queue": publishNearThePacket, "worker": workNearThePacket,
 	} {
 		for _, interpolate := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, interpolateParams=%v", name, interpolate), func(t *testing.T) {
@@ -119,6 +127,10 @@ func several(n, size int) (ms []*yekbar.Message) {
 
 func addNearThePacket(s *site, _ *sql.DB) {
 	wantTooLarge(s.T, "Add", s.add("m-1", several(1, packet+1)...), "max_allowed_packet")
+	wantTooLarge(s.T, "a result", s.answer("m-2", zeros(packet+1)), "max_allowed_packet")
+	if err := s.answer("m-2", zeros(packet-4<<10)); err != nil {
+		s.Errorf("a result that fits: %v", err)
+	}
 	if err := s.add("m-1", append(several(30, packet/10), several(1, packet-4<<10)...)...); err != nil {
 		s.Errorf("messages that are too large only together: %v", err)
 	}
