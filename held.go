@@ -72,6 +72,9 @@ type HoldingStore interface {
 	// With [IfVersion], the version decides instead. Unclaimed stores only a message
 	// without a claim. Another version replaces only that held message, parked or
 	// dead, and keeps its position.
+	//
+	// If the database can't take a message of this size, the error is ErrTooLarge, and
+	// not ErrUnavailable.
 	Hold(ctx context.Context, h *HeldMessage) (held bool, err error)
 	// TakeDue returns up to limit parked messages of a consumer that are due, the
 	// longest due first. Each becomes due again after lease, unless it was applied

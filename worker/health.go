@@ -47,7 +47,8 @@ func (p *problems) clear(topic string) bool {
 //     message
 //   - messages get no connection of the database pool
 //   - handlers are stuck, or keep losing their connections
-//   - the database can't store a message that must be set aside
+//   - the database can't store a message that must be set aside, for example
+//     because it is too large (yekbar.ErrTooLarge)
 //   - old claims can't be deleted
 //
 // A consumer that an operator has paused is healthy. Health asks neither the
