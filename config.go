@@ -54,10 +54,15 @@ type Config struct {
 	// Both need a pool from sqlstore.Open or pgxstore.Open, or with their Guard. They
 	// see only statements that get the handler's context.
 	RefuseOutside bool
+	// AlwaysShare lets the messages of a batch share a transaction although the
+	// handler leaves state in it. Set it only if that state can't change the result
+	// of another message. Default: the consumer stops sharing; see [SharingError].
+	AlwaysShare bool
 	// Observer is told of every attempt, as the operation "process". Default: none.
 	Observer Observer
-	// Logger gets a line at level debug for each retry, and the warning about a handler
-	// that uses the pool. Default: that warning goes to slog.Default(), and no more.
+	// Logger gets a line at level debug for each retry, and the warnings about a handler
+	// that uses the pool or can't share a transaction. Default: these warnings go to
+	// slog.Default(), and no more.
 	Logger *slog.Logger
 }
 

@@ -24,6 +24,7 @@ import (
 //	timer.go          limits the wait for a connection, and the handler's time
 //	protect.go        turns a handler's panic into an error
 //	outside.go        notices a handler that uses the pool
+//	sharing.go        ends batches if a handler leaves state in its transaction
 //	standby.go        believes a duplicate only when the database's standby has its claim
 //	escaped.go        declares a message dead if its handler left the transaction
 //	message_locks.go  lets one copy of a message at a time use the database
@@ -47,6 +48,7 @@ type Consumer[Tx any] struct {
 	oneOfKey bool
 
 	outside     outsidePolicy
+	sharing     sharing
 	locks       messageLocks
 	turns       batchTurns
 	escaped     escapedClaims
@@ -85,6 +87,7 @@ func NewBatchConsumer[Tx any](name string, s Store[Tx], h BatchHandler[Tx], c Co
 	if h == nil {
 		return newConsumer(name, s, nil, c)
 	}
+	c.AlwaysShare = true // h knows that its messages share the transaction
 	return newConsumer(name, s, transactBatch(s, h), c)
 }
 
@@ -131,8 +134,8 @@ func newConsumer[Tx any](name string, s Store[Tx], transact transactFunc, c Conf
 	standby, _ := Find[StandbyStore](s)
 	return &Consumer[Tx]{
 		name: name, store: s, config: c.withDefaults(), transact: transact,
-		outside: outsidePolicy{refuse: c.RefuseOutside, log: c.Logger},
-		turns:   newBatchTurns(), claimReader: claimReader, standby: standby, checking: make(chan struct{}, 1),
+		outside: outsidePolicy{refuse: c.RefuseOutside, log: c.Logger}, sharing: sharing{log: c.Logger},
+		turns: newBatchTurns(), claimReader: claimReader, standby: standby, checking: make(chan struct{}, 1),
 	}, nil
 }
 

@@ -11,6 +11,8 @@ import (
 // results[i] belongs to ms[i] and has its own error. If a message fails, the
 // others are processed without it, and then it alone. A message that is in ms
 // twice, or that this process is already handling, is processed after the others.
+//
+// The handler must not depend on a transaction of its own: see [SharingError].
 func (c *Consumer[Tx]) ProcessBatch(ctx context.Context, ms []*Message) []BatchResult {
 	return c.processBatch(ctx, ms, func(*Message) string { return "" })
 }
@@ -49,7 +51,7 @@ func (c *Consumer[Tx]) processBatch(ctx context.Context, ms []*Message, keyOf fu
 // It never waits for a lock: two batches with the same messages would wait for each
 // other.
 func (c *Consumer[Tx]) divide(ms []*Message, results []BatchResult, keyOf func(*Message) string) (batch, later []*item) {
-	canBatch := c.store.Features().Batch
+	canBatch := c.store.Features().Batch && c.WhyAlone() == nil
 	// The ordering keys of messages that failed, of those that are processed later,
 	// and of those in the batch.
 	failed, postponed, inBatch := map[string]bool{}, map[string]bool{}, map[string]bool{}
@@ -72,6 +74,7 @@ func (c *Consumer[Tx]) divide(ms []*Message, results []BatchResult, keyOf func(*
 		mustWait := ordered && (postponed[it.key] || c.oneOfKey && inBatch[it.key])
 		if canBatch && !mustWait && c.escaped.err(it.claim.MessageID) == nil {
 			if _, ok := c.locks.tryLock(it.claim.MessageID); ok {
+				it.claim.Apart = !c.config.AlwaysShare
 				batch = append(batch, it)
 				inBatch[it.key] = true
 				continue
@@ -115,7 +118,11 @@ func (c *Consumer[Tx]) applyBatch(ctx context.Context, items []*item) {
 		c.applyOne(ctx, items[0])
 		return
 	}
-	err := c.turns.run(ctx, c.config.Timeout, func() error { return c.apply(ctx, items) })
+	err := c.WhyAlone()
+	if err == nil {
+		err = c.turns.run(ctx, c.config.Timeout, func() error { return c.apply(ctx, items) })
+		c.sharing.stopAfter(ctx, c.name, err)
+	}
 	ofOne := (*BatchError)(nil)
 	switch {
 	case err == nil:
@@ -146,7 +153,7 @@ func (c *Consumer[Tx]) applyBatch(ctx context.Context, items []*item) {
 		c.applyAfter(ctx, others, []*item{bad})
 		c.applyAfter(ctx, []*item{bad}, behind)
 	default:
-		// Nobody knows which message failed: divide the batch by position, which
+		// No single message is known to have failed: divide the batch by position, which
 		// keeps the order of keys.
 		items = slices.SortedFunc(slices.Values(items), func(x, y *item) int { return cmp.Compare(x.position, y.position) })
 		first, second := items[:len(items)/2], items[len(items)/2:]

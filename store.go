@@ -85,6 +85,10 @@ type Claim struct {
 	// statements. 0: no wait. A store without Features.LockWait waits as long as
 	// its database does.
 	Wait time.Duration
+	// Apart says that the message's change must be the same as in a transaction of
+	// its own. If several such claims are new, and the store notices state that
+	// lives until COMMIT, the attempt fails with a *SharingError.
+	Apart bool
 }
 
 // Claimed is the database's answer to a Claim.

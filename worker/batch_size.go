@@ -15,8 +15,10 @@ import (
 // about 10 ms, and at most 100. If handlers are slow, or keep failing, each
 // message gets its own transaction, so that nobody holds locks for long.
 //
-// A handler must not depend on being alone in its transaction. For example,
-// SET LOCAL also affects the messages after it.
+// The handler must not depend on a transaction of its own. The consumer notices
+// most state that lasts until COMMIT, and then stops sharing: see
+// [yekbar.SharingError]. It can't notice that now() is the same for a whole batch,
+// or that locks are held until its end. docs/batches.md has the full list.
 const Adaptive = -1
 
 const (
@@ -36,6 +38,7 @@ type batchSize struct {
 	adaptive bool
 	largest  int
 	size     atomic.Int64
+	consumer interface{ WhyAlone() error } // nil: the Processor doesn't tell
 
 	mu       sync.Mutex // guards learn
 	handler  average    // how long the handler of one message takes
@@ -43,8 +46,9 @@ type batchSize struct {
 	overhead average    // how long a batch takes without its handlers
 }
 
-func newBatchSize(c Config) *batchSize {
+func newBatchSize(c Config, p Processor) *batchSize {
 	b := &batchSize{largest: c.Batch}
+	b.consumer, _ = p.(interface{ WhyAlone() error })
 	b.size.Store(int64(c.Batch))
 	if c.Batch == Adaptive {
 		b.adaptive, b.largest = true, min(adaptiveLargest, c.Prefetch)
@@ -75,6 +79,8 @@ func (b *batchSize) learn(results []yekbar.BatchResult, leaseLost bool, total, h
 	now := b.now()
 	next := now
 	switch {
+	case b.consumer != nil && b.consumer.WhyAlone() != nil:
+		next = 1
 	case leaseLost || b.failed(results):
 		next = now / 2
 	case !b.adaptive:

@@ -95,6 +95,33 @@ func TestAdaptiveBatchSize(t *testing.T) {
 	})
 }
 
+func TestAConsumerThatStopsSharingKeepsOrderAndAttempts(t *testing.T) {
+	for _, size := range []int{worker.Adaptive, 20} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLab(t, withKeyAffinity)
+			ms := interleave(keyMessages("a", 50), keyMessages("b", 50))
+			publish(t, l.broker, ms...)
+			var log strings.Builder
+			l.changeDatabase = func(d *database) { d.lasting = "a-20" }
+			p := l.start(func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
+				return errors.Join(apply(tx, m), appendToKeyLog(tx, m))
+			}, yekbar.Config{Logger: logTo(&log)}, worker.Config{Batch: size, Concurrency: 1, Order: worker.ByKey, MaxAttempts: 1})
+			runFor(time.Minute)
+			if batch := p.w.Stats().Batch; batch != 1 || strings.Count(log.String(), "SET LOCAL") != 1 {
+				t.Errorf("the batch size is %d; want 1, and one warning:\n%s", batch, &log)
+			}
+			for _, key := range []string{"a", "b"} {
+				if got, want := l.keyLog(key), strings.Join(ids(keyMessages(key, 50)), " "); got != want {
+					t.Errorf("the order is %q, want %q", got, want)
+				}
+			}
+			if err := errors.Join(p.stop(), l.appliedOnce(ids(ms)...)); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
 // checkSizes applies 300 messages, whose handlers take handlerTime each. It returns an
 // error if a transaction has more than most of them. The twin has a fixed size.
 func checkSizes(t *testing.T, l *lab, twin bool, handlerTime time.Duration, most int) error {

@@ -19,7 +19,8 @@ type Config struct {
 	// more. After a deadlock or another transient error the size is halved,
 	// and each successful batch raises it by one again.
 	//
-	// [Adaptive] lets the worker find the size itself.
+	// [Adaptive] lets the worker find the size itself. Its comment says what a
+	// handler must not depend on in a batch of any size.
 	//
 	// With ByKey order, messages of one ordering key are in one batch at a
 	// time, in their order.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -190,6 +191,8 @@ type database struct {
 	refuseHold     func(*yekbar.HeldMessage) error // if set, its error is that of Hold
 	holdAnswerTime atomic.Int64                    // how long the answer of Hold takes after its COMMIT
 	takeAnswer     atomic.Pointer[chan struct{}]   // if set, TakeDue takes messages, and answers when this is closed
+
+	lasting string // the message whose handler leaves state in its transaction
 }
 
 func (d *database) unavailable() error {
@@ -200,6 +203,9 @@ func (d *database) unavailable() error {
 }
 
 func (d *database) Attempt(ctx context.Context, cs []yekbar.Claim, fn func(context.Context, *memstore.Tx, []int) error) ([]yekbar.Claimed, error) {
+	if len(cs) > 1 && slices.ContainsFunc(cs, func(c yekbar.Claim) bool { return c.Apart && c.MessageID == d.lasting }) {
+		return nil, &yekbar.SharingError{What: "SET LOCAL"}
+	}
 	d.attempts.Add(1)
 	if err := d.unavailable(); err != nil {
 		return nil, err

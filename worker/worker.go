@@ -128,7 +128,7 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 		order:       c.Order,
 		log:         plain.Logger(c.Logger).With("consumer", p.Name()),
 		jobs:        newJobSet(),
-		batchSize:   newBatchSize(c),
+		batchSize:   newBatchSize(c, p),
 		connections: newConnectionLimit(p.Timeout()),
 		gate:        newGate(),
 		poller:      newPoller(c.Concurrency / 2),

@@ -44,6 +44,7 @@ var features = map[string]string{
 	"cutter":    "its handler breaks the connection to the database",
 	"unfit":     "its table is missing",
 	"large":     "the database can't store it, until somebody raises the limit in the calm",
+	"lasting":   "its handler leaves state in the transaction",
 
 	"operator":  "people change held messages during the storm",
 	"selfpause": "the consumer pauses itself, and its release is broken for a while",

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,7 +118,7 @@ func (s store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(conte
 	claimed, err := call(ctx, p, transactions, "claim "+what, func(ctx context.Context) ([]yekbar.Claimed, error) {
 		claimed, err := s.attempt(ctx, claims, func(ctx context.Context, tx any, fresh []int) error {
 			own = tx
-			if err := fn(ctx, tx, fresh); err != nil {
+			if err := cmp.Or(fn(ctx, tx, fresh), p.sharingError(claims, fresh)); err != nil {
 				return err
 			}
 			return do(ctx, p, transactions, "commit", func(context.Context) error { return nil })
@@ -136,6 +137,18 @@ func (s store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(conte
 		p.locked(func() { p.transactionFailed(ids, err, time.Since(began)) })
 	}
 	return claimed, err
+}
+
+// sharingError refuses a transaction in which a message with lasting state is not alone.
+func (p *process) sharingError(claims []yekbar.Claim, fresh []int) (err error) {
+	p.locked(func() {
+		for _, i := range fresh {
+			if it := p.items[claims[i].MessageID]; len(fresh) > 1 && claims[i].Apart && it != nil && it.kind == "lasting" {
+				err = &yekbar.SharingError{What: it.name}
+			}
+		}
+	})
+	return err
 }
 
 func (s store) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {

@@ -95,7 +95,7 @@ func (w *world) itemOf(h *yekbar.HeldMessage) *item {
 // publish sends a message to the consumer "orders".
 func (w *world) publish() {
 	it := w.newItem("m", pick(w.random, "", "k1", "k1", "k1", "k2", "k2", "k3"),
-		"flaky", "flaky", "flaky", "permanent", "poison", "panic", "long", "timeout", "stuck", "killer", "cutter", "unfit", "nameless")
+		"flaky", "flaky", "flaky", "permanent", "poison", "panic", "long", "timeout", "stuck", "killer", "cutter", "unfit", "nameless", "lasting")
 	it.large = w.on["large"] && w.random.IntN(4) == 0
 	old, again := w.last["newest"], pick(w.random, "copy", "copy", "conflict", "", "", "", "", "")
 	// A copy that is published after the claim can outlive it. No retention covers that.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // commit sends the queued statements and COMMIT in one round trip.
@@ -29,7 +31,7 @@ func (t *transaction) commit(ctx context.Context) error {
 	defer t.clearDeadline()
 	queue := append(t.tx.queue, t.tx.claimDeletions...)
 	needsProof, commitLater := t.tx.needsProof.Load(), t.tx.connUsed.Load()
-	if len(queue) == 0 && !needsProof {
+	if len(queue) == 0 && !needsProof && t.tx.sharing == nil {
 		return t.commitAlone(ctx)
 	}
 
@@ -40,6 +42,9 @@ func (t *transaction) commit(ctx context.Context) error {
 	}
 	if needsProof {
 		trip.add(ctx, proof, xidText(t.claimer.xid))
+	}
+	if t.tx.sharing != nil {
+		trip.add(ctx, failIfShared, t.tx.sharing.Tables())
 	}
 	if !commitLater {
 		trip.add(ctx, "commit")
@@ -54,6 +59,11 @@ func (t *transaction) commit(ctx context.Context) error {
 	if needsProof {
 		if _, err := trip.tag(); err != nil {
 			return t.notCommitted(ctx, "the check before COMMIT", proofError(err), trip.close())
+		}
+	}
+	if t.tx.sharing != nil {
+		if _, err := trip.tag(); err != nil {
+			return t.notCommitted(ctx, "the check of the batch", t.sharingError(err), trip.close())
 		}
 	}
 	if commitLater {
@@ -92,6 +102,23 @@ func proofError(err error) error {
 	pgErr := (*pgconn.PgError)(nil)
 	if errors.As(err, &pgErr) && pgErr.Code == "22012" {
 		return &yekbar.BoundaryError{What: outsideTx, Escaped: true}
+	}
+	return err
+}
+
+// failIfShared lets the server skip COMMIT if sqlscan.LastingPostgreSQL finds something. The
+// finding is not a number, and the server's error quotes it between two sharedMarks.
+const (
+	sharedMark   = "[yekbar batch]"
+	failIfShared = `SELECT ('` + sharedMark + `' || what || '` + sharedMark + `')::int FROM (` + sqlscan.LastingPostgreSQL + `) lasting`
+)
+
+// sharingError says what the error of failIfShared means.
+func (t *transaction) sharingError(err error) error {
+	if pgErr := (*pgconn.PgError)(nil); errors.As(err, &pgErr) && pgErr.Code == "22P02" {
+		_, what, _ := strings.Cut(pgErr.Message, sharedMark)
+		what, _, _ = strings.Cut(what, sharedMark)
+		return t.tx.sharing.Found(what)
 	}
 	return err
 }
@@ -140,7 +167,7 @@ func (t *transaction) notCommitted(ctx context.Context, what string, err, closeE
 	usable := !conn.IsClosed() && !conn.PgConn().IsBusy()
 	pgErr, rowsErr := (*pgconn.PgError)(nil), (*yekbar.RowsError)(nil)
 	switch {
-	case errors.As(err, &pgErr) && !isFatal(pgErr), errors.As(err, &rowsErr):
+	case errors.As(err, &pgErr) && !isFatal(pgErr), errors.As(err, &rowsErr), errors.As(err, new(*yekbar.SharingError)):
 		// The server refused a statement, and skipped all that followed it.
 	case usable && (conn.PgConn().TxStatus() == 'T' || conn.PgConn().TxStatus() == 'E'):
 		// The transaction is still open: a statement before COMMIT failed, or

@@ -78,6 +78,7 @@ FROM {effects} e` + ofOne),
 
 // PlanEffect implements yekbar.EffectSession.
 func (se *session) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
+	defer se.ownRole(ctx)()
 	claimed, err := se.planEffect(ctx, h, wait)
 	if err != nil {
 		se.preventCommit(ctx, err)
@@ -148,12 +149,14 @@ func (se *session) preventCommit(ctx context.Context, err error) {
 // EndEffect implements yekbar.EffectSession. In a handler's transaction the
 // statement travels with COMMIT.
 func (se *session) EndEffect(ctx context.Context, consumer, messageID string) error {
+	defer se.ownRole(ctx)()
 	err := queue(ctx, se.tx, se.s.sql.deleteCalls, consumer, messageID)
 	return statementError(ctx, fmt.Sprintf("delete the calls of effect %q of %q", messageID, consumer), err)
 }
 
 // ReadWatermark implements yekbar.WatermarkSession.
 func (se *session) ReadWatermark(ctx context.Context, consumer string) (time.Time, error) {
+	defer se.ownRole(ctx)()
 	var watermark pgtype.Timestamptz
 	text := "SELECT max(watermark) FROM " + se.s.names.Table(schema.PostgreSQL, schema.Consumers) + " WHERE consumer_name = $1::text"
 	err := se.tx.QueryRow(ctx, text, consumer).Scan(&watermark)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // classify returns the class of a statement's error: ErrTransient, ErrUnavailable
@@ -109,6 +110,9 @@ func statementError(ctx context.Context, what string, err error) error {
 // it. The error says how to repair it.
 func ownError(err error) error {
 	pgErr, names := (*pgconn.PgError)(nil), schema.Names{}
+	if errors.As(err, &pgErr) && pgErr.Code == "42501" && !errors.Is(err, yekbar.ErrEnvironment) { // insufficient_privilege
+		return fmt.Errorf("%w: %s: %w", yekbar.ErrEnvironment, sqlscan.RoleAdvice, err)
+	}
 	if !errors.As(err, &pgErr) || classify(err) != nil || schema.ClassifyOwnSQLState(pgErr.Code) == nil {
 		return err
 	}

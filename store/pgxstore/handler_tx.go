@@ -35,8 +35,11 @@ type handlerTx struct {
 	failure      error   // of the first failed statement, until a rollback to a savepoint forgives it
 	forgiven     []error // failures that were forgiven, if the database was the cause
 	unforgivable error   // a failure that prevents COMMIT even after a rollback to a savepoint
-	refused      error   // the *yekbar.BoundaryError of the first refusal
+	refused      error   // the first refusal: a *yekbar.BoundaryError or a *yekbar.SharingError
 	endedBy      string  // what ended the transaction; "": it is open
+
+	sharing     *sqlscan.Sharing // nil: no message must be kept apart from another
+	mayHaveRole atomic.Bool      // a statement may have changed the role
 
 	largeObjects pgx.Tx // pgx's own transaction, for large objects; nil: not used yet
 	added        bool   // a message was added to the outbox
@@ -70,7 +73,7 @@ func (tx *handlerTx) refuseEnd(method string) error {
 		return err
 	}
 	defer tx.mu.Unlock()
-	return tx.refuse(method)
+	return tx.refuse(&yekbar.BoundaryError{What: method})
 }
 
 // Begin sets a savepoint.
@@ -186,6 +189,7 @@ func (tx *handlerTx) closeLargeObjects() {
 func (tx *handlerTx) Conn() *pgx.Conn {
 	tx.needsProof.Store(true)
 	tx.connUsed.Store(true)
+	tx.mayHaveRole.Store(true)
 	return tx.conn
 }
 
@@ -228,26 +232,34 @@ func (tx *handlerTx) endUse(what string, err error) {
 	tx.mu.Unlock()
 }
 
-// allow refuses statements that begin or end a transaction. It refuses all
-// statements if the transaction has ended nevertheless.
+// allow refuses statements that begin or end a transaction, and those that would
+// affect another message. It refuses all statements if the transaction has ended
+// nevertheless.
 func (tx *handlerTx) allow(sqls []string) error {
 	if tx.endedBy != "" {
 		return &yekbar.BoundaryError{What: tx.endedBy, Escaped: true}
 	}
 	for _, sql := range sqls {
-		if sqlscan.Harmless(sql) {
+		if tx.t.store.sql.isOwnSetting(sql) {
 			continue
 		}
-		if s, ok := sqlscan.Boundary(schema.PostgreSQL, sql); ok {
-			return tx.refuse(s.What())
+		if !sqlscan.Harmless(sql) {
+			if s, ok := sqlscan.Boundary(schema.PostgreSQL, sql); ok {
+				return tx.refuse(&yekbar.BoundaryError{What: s.What()})
+			}
+			tx.needsProof.Store(true)
 		}
-		tx.needsProof.Store(true)
+		if err := tx.sharing.Admit(sql); err != nil {
+			return tx.refuse(err)
+		}
+		if sqlscan.Lasting(sql) != "" {
+			tx.mayHaveRole.Store(true)
+		}
 	}
 	return nil
 }
 
-func (tx *handlerTx) refuse(what string) error {
-	err := &yekbar.BoundaryError{What: what}
+func (tx *handlerTx) refuse(err error) error {
 	if tx.refused == nil {
 		tx.refused = err
 	}

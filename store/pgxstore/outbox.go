@@ -85,6 +85,7 @@ func (se *session) Installation(ctx context.Context) (string, error) {
 	if id != "" {
 		return id, nil
 	}
+	defer se.ownRole(ctx)()
 	if err := se.tx.QueryRow(ctx, s.sql.outbox.installation).Scan(&id); err != nil {
 		return "", statementError(ctx, "read the installation's ID", err)
 	}
@@ -100,6 +101,7 @@ func (se *session) AddOutbox(ctx context.Context, a outbox.Addition) error {
 	if len(a.Messages) == 0 {
 		return nil
 	}
+	defer se.ownRole(ctx)()
 	if a.Ordered {
 		if err := queue(ctx, se.tx, orderedLock, orderedKeys(se.s.names, a.Messages)); err != nil {
 			return statementError(ctx, "wait for other transactions that add to the same ordering keys", err)

@@ -28,6 +28,7 @@ type session struct {
 
 // Claim implements yekbar.Session.
 func (se *session) Claim(ctx context.Context, claim yekbar.Claim) (yekbar.Claimed, error) {
+	defer se.ownRole(ctx)()
 	var c claimer
 	c.init(se.s, []yekbar.Claim{claim}, 0)
 	st := c.statements[0]
@@ -86,6 +87,7 @@ func (se *session) SetResult(ctx context.Context, c yekbar.Claim, result []byte)
 	if result == nil {
 		result = []byte{}
 	}
+	defer se.ownRole(ctx)()
 	err := queue(ctx, se.tx, se.s.sql.setResult, c.Consumer, c.MessageID, result)
 	return statementError(ctx, "store a result", err)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // Config configures a Store. The zero value is ready for use.
@@ -59,6 +60,7 @@ type Store struct {
 
 	waits      *poolWaits
 	unresolved unresolved
+	catalogs   sqlscan.Catalogs
 	bell       outbox.Bell
 	announcing atomic.Int32 // 0: no NOTIFY is under way; 1: one is; 2: another one must follow it
 

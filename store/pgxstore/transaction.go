@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 // A transaction is one transaction of the store, with its connection. A message
@@ -54,6 +55,13 @@ func (s *Store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(ctx 
 	}
 	if len(t.fresh) == 0 { // only duplicates
 		return t.claimer.claimed, t.rollback(ctx)
+	}
+	t.tx.sharing, err = s.catalogs.Sharing(schema.PostgreSQL, claims, t.fresh, func(sql string) (value string, err error) {
+		err = t.conn.QueryRow(ctx, sql).Scan(&value)
+		return value, statementError(ctx, "read the catalog", err)
+	})
+	if err != nil {
+		return nil, errors.Join(err, t.rollback(ctx))
 	}
 	err = t.run(ctx, func() error { return fn(ctx, &t.tx, t.fresh) })
 	if err != nil {
@@ -221,7 +229,7 @@ func (t *transaction) finish(ctx context.Context, handlerErr error) error {
 		return errors.Join(&yekbar.BoundaryError{What: tx.endedBy, Escaped: true}, handlerErr)
 	}
 
-	// The handler tried to end it, and was refused.
+	// A statement of the handler was refused.
 	if tx.refused != nil {
 		err := tx.explain(ctx, handlerErr)
 		if !errors.Is(err, tx.refused) {

@@ -17,7 +17,10 @@
 // comment. The package doesn't know the settings, so it reads the text in every
 // possible way, and returns the statements of all readings.
 //
-// It has two limits. It can't see what a procedure does, so stores must check the
+// [Sharing] uses the statements to notice state that would pass between the messages
+// of a batch.
+//
+// The package has two limits. It can't see what a procedure does, so stores must check the
 // transaction again before they commit. And it takes the END of PostgreSQL's
 // CREATE FUNCTION … BEGIN ATOMIC for a statement.
 package sqlscan

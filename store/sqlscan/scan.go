@@ -1,6 +1,7 @@
 package sqlscan
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -46,6 +47,8 @@ type scanner struct {
 	depth        int  // of the parentheses around pos
 	returning    bool // RETURNING was found outside of parentheses
 	params       int
+	previous     token
+	calls        []string
 }
 
 // scan splits a text in one reading.
@@ -112,6 +115,9 @@ func (s *scanner) add(t token, start, end int) {
 	s.pos, s.end = end, end
 	s.executable = s.executable || s.inExec
 	s.findReturning(t)
+	if s.d == schema.PostgreSQL {
+		s.findCall(t)
+	}
 	if len(s.tokens) < maxTokens {
 		s.tokens = append(s.tokens, t)
 	}
@@ -129,12 +135,25 @@ func (s *scanner) finish() {
 		k, savepoint := classify(s.d, s.tokens)
 		s.out = append(s.out, Statement{
 			Text: s.sql[s.start:s.end], Words: s.words, Kind: k, Savepoint: savepoint,
-			Returning: s.returning, Params: s.params, Executable: s.executable, Unterminated: s.unterminated,
+			Returning: s.returning, Params: s.params, Calls: s.calls, Executable: s.executable, Unterminated: s.unterminated,
 		})
 	}
 	s.start, s.tokens, s.words = -1, nil, nil
 	s.executable, s.unterminated, s.trigger = false, false, trigger{}
-	s.depth, s.returning, s.params = 0, false, 0
+	s.depth, s.returning, s.params, s.previous, s.calls = 0, false, 0, token{}, nil
+}
+
+// findCall notes the name before a parenthesis, as PostgreSQL's catalog spells it.
+func (s *scanner) findCall(t token) {
+	if name := s.previous.text; t == (token{otherToken, "("}) && s.previous.kind <= quotedToken && name != "" {
+		if s.previous.kind == wordToken {
+			name = strings.ToLower(name)
+		}
+		if !slices.Contains(s.calls, name) {
+			s.calls = append(s.calls, name)
+		}
+	}
+	s.previous = t
 }
 
 // findReturning looks for RETURNING outside of parentheses.

@@ -28,6 +28,9 @@ type Statement struct {
 	// Params is the highest number of its parameters ($1, $2 and so on). It is
 	// only for PostgreSQL.
 	Params int
+	// Calls are the names that stand before a parenthesis, each once. They include
+	// all functions and procedures that it calls. It is only for PostgreSQL.
+	Calls []string
 	// Executable tells that a part of it is in a comment that MariaDB or MySQL
 	// executes, depending on the server's version.
 	Executable bool
@@ -140,7 +143,7 @@ func Harmless(sql string) bool {
 var harmless = map[string]struct{}{"SELECT": {}, "INSERT": {}, "UPDATE": {}, "DELETE": {}, "MERGE": {}, "WITH": {}, "VALUES": {}}
 
 func (s Statement) same(o Statement) bool {
-	return s.Kind == o.Kind && s.Savepoint == o.Savepoint && slices.Equal(s.Words, o.Words)
+	return s.Kind == o.Kind && s.Savepoint == o.Savepoint && slices.Equal(s.Words, o.Words) && slices.Equal(s.Calls, o.Calls)
 }
 
 // A reading is one way to read a text, which depends on the session's settings.

@@ -20,6 +20,7 @@ var (
 
 // PlanEffect implements yekbar.EffectSession.
 func (s *txSession) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
+	defer s.ownRole(ctx)()
 	failed := func(table string, err error) (yekbar.Claimed, error) {
 		return yekbar.Claimed{}, s.failed(fmt.Sprintf("plan effect %q of %q", h.MessageID, h.Consumer), table, err)
 	}
@@ -49,6 +50,7 @@ func (s *txSession) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait 
 
 // EndEffect implements yekbar.EffectSession.
 func (s *txSession) EndEffect(ctx context.Context, consumer, messageID string) error {
+	defer s.ownRole(ctx)()
 	err := s.exec(ctx, clauses("DELETE FROM "+s.store.table(schema.EffectCalls), ofMessage), consumer, messageID)
 	if err != nil {
 		return s.failed(fmt.Sprintf("delete the calls of effect %q of %q", messageID, consumer), schema.EffectCalls, err)
@@ -58,6 +60,7 @@ func (s *txSession) EndEffect(ctx context.Context, consumer, messageID string) e
 
 // ReadWatermark implements yekbar.WatermarkSession.
 func (s *txSession) ReadWatermark(ctx context.Context, consumer string) (time.Time, error) {
+	defer s.ownRole(ctx)()
 	var watermark instant
 	text := clauses("SELECT "+s.store.dialect.micros("MAX(watermark)"), "FROM "+s.store.table(schema.Consumers), ofConsumer)
 	if err := s.tx.QueryRowContext(private(ctx), s.store.rebind(text), consumer).Scan(&watermark); err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // PostgreSQL's SQLSTATE codes.
@@ -24,6 +25,7 @@ const (
 	uniqueViolation     = "23505"
 	readOnlyTransaction = "25006"
 	inFailedTransaction = "25P02"
+	permissionDenied    = "42501"
 	lockNotAvailable    = "55P03"
 )
 
@@ -190,6 +192,9 @@ func (s *Store) ownError(t *transaction, table string, err error) error {
 		return fmt.Errorf("%w: run yekbar migrate, or call Migrate: %w", yekbar.ErrSchema, err)
 	}
 	class := s.classify(t, err)
+	if state, _ := sqlerror.State(err); state == permissionDenied {
+		err = fmt.Errorf("%s: %w", sqlscan.RoleAdvice, err)
+	}
 	if own, duplicate := sqlerror.FromOwnTable(err); class == nil && own != nil {
 		return fmt.Errorf("%w: %s: %w", own, s.names.Repair(s.dialect.schema(), table, duplicate), err)
 	}

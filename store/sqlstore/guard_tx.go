@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql/driver"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
@@ -35,6 +36,9 @@ type txGuard struct {
 	// mayHaveEnded: a statement may have ended PostgreSQL's transaction and begun
 	// another one. COMMIT then needs a proof, see commitPostgreSQL.
 	mayHaveEnded bool
+
+	sharing     *sqlscan.Sharing // nil: no message must be kept apart from another
+	mayHaveRole atomic.Bool      // PostgreSQL: a statement may have changed the role
 }
 
 // A statementError is the first statement that failed and that no ROLLBACK TO
@@ -153,6 +157,12 @@ func (g *txGuard) admit(query string) (inspection, error) {
 	i := inspect(g.dialect, query)
 	if i.endsTx != "" {
 		return inspection{}, g.refuse(i.endsTx)
+	}
+	if err := g.sharing.Admit(query); err != nil {
+		return inspection{}, err
+	}
+	if g.dialect == PostgreSQL && sqlscan.Lasting(query) != "" {
+		g.mayHaveRole.Store(true)
 	}
 	if i.problem != "" {
 		err := fmt.Errorf("sqlstore: %s: %s", i.what, i.problem)

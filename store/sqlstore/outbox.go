@@ -45,6 +45,7 @@ func (s *txSession) Installation(ctx context.Context) (string, error) {
 	if id := s.store.installation.Load(); id != nil {
 		return *id, nil
 	}
+	defer s.ownRole(ctx)()
 	var id string
 	err := s.tx.QueryRowContext(private(ctx), "SELECT id FROM "+s.store.table(schema.Installation)).Scan(&id)
 	if err != nil {
@@ -60,6 +61,7 @@ const addedAtOnce = 500
 
 // AddOutbox implements outbox.Session.
 func (s *txSession) AddOutbox(ctx context.Context, a outbox.Addition) error {
+	defer s.ownRole(ctx)()
 	if a.Ordered {
 		if err := s.lockKeys(ctx, a.Messages); err != nil {
 			return s.failed("wait for other transactions that add to the same ordering keys", schema.OutboxLocks, err)

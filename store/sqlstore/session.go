@@ -29,6 +29,7 @@ type txSession struct {
 }
 
 func (s *txSession) Claim(ctx context.Context, c yekbar.Claim) (yekbar.Claimed, error) {
+	defer s.ownRole(ctx)()
 	got, err := s.store.claim(ctx, s.tx, []yekbar.Claim{c}, yekbar.StateApplied)
 	if err != nil {
 		return yekbar.Claimed{}, s.failed(fmt.Sprintf("claim message %q", c.MessageID), schema.ProcessedMessages, err)
@@ -40,6 +41,7 @@ func (s *txSession) SetResult(ctx context.Context, c yekbar.Claim, result []byte
 	if result == nil {
 		result = []byte{}
 	}
+	defer s.ownRole(ctx)()
 	_, err := s.store.execIn(ctx, s.tx, s.store.sql.setResult, c.Consumer, c.MessageID, result)
 	if err != nil {
 		return s.failed(fmt.Sprintf("store the result of message %q", c.MessageID), schema.Results, err)

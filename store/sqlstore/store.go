@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // A Store is a yekbar.Store over a *sql.DB. The caller closes the *sql.DB. A
@@ -28,6 +29,7 @@ type Store struct {
 	flavor   atomic.Pointer[flavor] // nil until a connection to MariaDB or MySQL has told it
 	poolWait *poolWait
 	orphans  orphans
+	catalogs sqlscan.Catalogs
 
 	noStandbyUntil atomic.Pointer[time.Time] // see standbyMemory
 
@@ -134,6 +136,9 @@ func (s *Store) attempt(ctx context.Context, claims []yekbar.Claim, handle func(
 		fresh := freshOf(claimed)
 		if len(fresh) == 0 {
 			return false, nil
+		}
+		if err := t.keepApart(fresh); err != nil {
+			return false, err
 		}
 		return true, handle(t, fresh)
 	})

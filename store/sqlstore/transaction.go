@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
+	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 const (
@@ -47,6 +49,8 @@ type transaction struct {
 	newClaimAt time.Time     // its time; zero if the database didn't return it
 	xid        string        // PostgreSQL's pg_current_xact_id; "" until the first row was written
 	added      atomic.Bool   // messages were added to the outbox, or effects were planned
+
+	sharing *sqlscan.Sharing // nil: no message must be kept apart from another
 
 	handlerStart time.Time     // zero until the handler is called
 	waitBefore   time.Duration // what othersWaited returned at handlerStart
@@ -223,7 +227,10 @@ func (t *transaction) finish(commit bool, err error) error {
 	defer running.Delete(t.tx)
 	ctxEnded := !t.detach()
 	closeErr := t.closeTx(commit && err == nil && !ctxEnded)
-	err = t.rollbackReason(commit, err, ctxEnded, closeErr)
+	err = t.rollbackReason(commit, cmp.Or(t.sharing.Refused(), err), ctxEnded, closeErr)
+	if err == nil && commit {
+		err = t.checkApart()
+	}
 	if err != nil || !commit {
 		return t.rollback(err)
 	}

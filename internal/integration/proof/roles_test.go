@@ -1,0 +1,64 @@
+package proof_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/integration/drivers"
+	"github.com/yekbar-go/yekbar/internal/integration/servers"
+	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/store/sqlstore"
+)
+
+// pg_monitor stands for a role of the application, which has no right to Yekbar's tables.
+func TestOwnStatementsDoNotRunWithTheHandlersRole(t *testing.T) {
+	t.Parallel()
+	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
+		if d.Dialect == sqlstore.PostgreSQL {
+			sqlShop(t, d, true).checkRoles(t)
+		}
+	})
+	t.Run("pgxstore", func(t *testing.T) {
+		t.Parallel()
+		pgxShop(t, servers.PostgreSQL(t), pgx.QueryExecModeCacheStatement).checkRoles(t)
+	})
+}
+
+func (s shop[Tx]) checkRoles(t *testing.T) {
+	box := must(outbox.New(s.store, outbox.Config{}))
+	charge := must(effect.New("charge", s.store, func(context.Context, *effect.Call) ([]byte, error) { return nil, nil }, nil, effect.Config{}))
+	consumer := must(yekbar.NewResultConsumer("inventory", s.store, func(ctx context.Context, tx Tx, m *yekbar.Message) ([]byte, error) {
+		in := s.inTx(tx)
+		err := errors.Join(in.exec(ctx, string(m.Payload)),
+			box.AddOrdered(ctx, tx, &yekbar.Message{Topic: "stock", OrderingKey: "tea"}),
+			charge.Plan(ctx, tx, &yekbar.Message{}))
+		if err == nil { // it fails if the handler has lost its role
+			_, err = in.number(ctx, "SELECT 1 / (current_user = 'pg_monitor')::int")
+		}
+		return []byte("done"), err
+	}, yekbar.Config{Timeout: 30 * time.Second}))
+
+	for _, text := range []string{"SET LOCAL ROLE pg_monitor", "SELECT set_config('role', 'pg_monitor', true)", "SET LOCAL search_path = ''; SET LOCAL ROLE pg_monitor"} {
+		if _, err := consumer.Process(t.Context(), &yekbar.Message{ID: text, Payload: []byte(text)}); err != nil {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+	for _, table := range []string{"outbox_messages", "held_messages", "results"} {
+		if n := must(s.pool.number(t.Context(), "SELECT count(*) FROM yekbar."+table)); n != 3 {
+			t.Errorf("%s has %d rows, want 3", table, n)
+		}
+	}
+
+	check(t, s.pool.exec(t.Context(), "CREATE FUNCTION enter() RETURNS void LANGUAGE sql AS 'SET LOCAL ROLE pg_monitor'"))
+	_, err := consumer.Process(t.Context(), &yekbar.Message{ID: "hidden", Payload: []byte("SELECT enter()")})
+	if !errors.Is(err, yekbar.ErrEnvironment) || !strings.Contains(err.Error(), "after SET ROLE") {
+		t.Errorf("a role that a function sets: %v", err)
+	}
+}

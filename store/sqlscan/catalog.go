@@ -1,0 +1,113 @@
+package sqlscan
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/yekbar-go/yekbar/store/schema"
+)
+
+// A catalog has the functions and tables of a PostgreSQL database whose use leaves state in
+// a transaction. The values of its maps describe that state.
+type catalog struct {
+	functions map[string]string // by name, for all schemas
+	tables    map[string]string // by OID
+	oids      string            // the keys of tables, as an array of PostgreSQL
+	expires   time.Time
+}
+
+// Catalogs keeps a catalog for each consumer of a store. The zero value is ready for use.
+type Catalogs struct{ byConsumer sync.Map }
+
+// A catalog is kept for catalogKeep times as long as it took to read, and at most for
+// catalogMaxAge. So it is nearly current, and a large one costs little.
+const (
+	catalogKeep   = 200
+	catalogMaxAge = time.Minute
+)
+
+// get returns the consumer's catalog. query returns the only value of a statement.
+func (cs *Catalogs) get(consumer string, query func(sql string) (string, error)) (*catalog, error) {
+	began := time.Now()
+	if kept, ok := cs.byConsumer.Load(consumer); ok && began.Before(kept.(*catalog).expires) {
+		return kept.(*catalog), nil
+	}
+	text, err := query(readCatalog)
+	if err != nil {
+		return nil, err
+	}
+	c, err := parseCatalog(text)
+	if err != nil {
+		return nil, fmt.Errorf("read the functions and triggers of the database: %w", err)
+	}
+	c.expires = began.Add(min(catalogKeep*time.Since(began), catalogMaxAge))
+	cs.byConsumer.Store(consumer, c)
+	return c, nil
+}
+
+// readCatalog returns the functions and triggers that were made after the database
+// (FirstNormalObjectId is 16384), without functions in C (12 and 13) and without the
+// triggers of constraints that are checked at once.
+const readCatalog = `SELECT json_build_object(
+  'functions', (
+    SELECT json_agg(json_build_array(proname, prosrc))
+    FROM pg_proc
+    WHERE oid >= 16384 AND prolang NOT IN (12, 13)),
+  'triggers', (
+    SELECT json_agg(json_build_array(t.tgrelid::text, p.proname, CASE WHEN t.tginitdeferred THEN c.conname END))
+    FROM pg_trigger t
+    JOIN pg_proc p ON p.oid = t.tgfoid
+    LEFT JOIN pg_constraint c ON c.oid = t.tgconstraint
+    WHERE (t.tginitdeferred OR NOT t.tgisinternal) AND t.tgenabled <> 'D')
+)::text`
+
+// lastingSource also matches within quotes, because a function may execute a string.
+var lastingSource = regexp.MustCompile(`(?i)\b(set_config|pg_notify|on\s+commit|set\s+(local|constraints|transaction))\b|\bnotify\s+[\w"%']`)
+
+func parseCatalog(text string) (*catalog, error) {
+	var found struct {
+		Functions [][2]string // name, source
+		Triggers  [][3]string // table, function, deferred constraint
+	}
+	if err := json.Unmarshal([]byte(text), &found); err != nil {
+		return nil, err
+	}
+	c := &catalog{functions: map[string]string{}, tables: map[string]string{}}
+	callers := map[string][]string{}
+	for _, f := range found.Functions {
+		for _, s := range scan(schema.PostgreSQL, f[1], reading{}) {
+			for _, called := range s.Calls {
+				callers[called] = append(callers[called], f[0])
+			}
+		}
+	}
+	var mark func(function, what string)
+	mark = func(function, what string) {
+		if c.functions[function] == "" {
+			c.functions[function] = what
+			for _, caller := range callers[function] {
+				mark(caller, what)
+			}
+		}
+	}
+	for _, f := range found.Functions {
+		if lastingSource.MatchString(f[1]) {
+			mark(f[0], "state from the function "+f[0])
+		}
+	}
+	for _, t := range found.Triggers {
+		if t[2] != "" {
+			c.tables[t[0]] = "the deferred constraint " + t[2]
+		} else if what := c.functions[t[1]]; what != "" {
+			c.tables[t[0]] = what
+		}
+	}
+	c.oids = "{" + strings.Join(slices.Collect(maps.Keys(c.tables)), ",") + "}"
+	return c, nil
+}
