@@ -57,13 +57,14 @@ func checks[Tx any]() []check[Tx] {
 	}, {
 		InOneBatch, (*trial[Tx]).inOneBatch,
 		"Messages that share a transaction each take effect once.",
-		"The handler changes a row only once if several messages of a batch name it. Add them up first.",
+		"The handler depends on a transaction of its own: on now(), a setting, a temporary table, or other state that lasts until COMMIT and so passes to the next message. Change that, or leave worker.Config.Batch at 1 and skip this check.",
 	}}
 }
 
 const (
 	remembers     = "The handler remembers a message in memory before COMMIT, and then leaves it out. Remove that: the claim finds duplicates."
 	hidesError    = "The handler hides the error of a statement. Return it, also that of rows.Err."
+	changesOnce   = "A BatchHandler changes a row only once if several messages name it. Add them up first. Or state of the transaction, such as a setting or a temporary table, passes from one message to the next."
 	writesOutside = "The handler writes through the pool, or calls another service. Write through its transaction, and plan calls with the package effect."
 )
 
@@ -179,6 +180,16 @@ func (r *trial[Tx]) inOneBatch() error {
 	if len(r.Messages) < 2 {
 		return notTested("there is only one sample")
 	}
-	r.process.ProcessInOrder(r.ctx, r.Messages) // those that fail are delivered again below
-	return r.deliverAndCompare(len(r.Messages)-1, "the messages were handled in one batch", r.Messages...)
+	f := &fault{}
+	r.process.ProcessInOrder(f.in(r.ctx), r.Messages) // those that fail are delivered again below
+	if !f.apart.Load() {
+		r.check.likely = changesOnce
+	}
+	if err := r.deliverAndCompare(len(r.Messages)-1, "the messages were handled in one batch", r.Messages...); err != nil {
+		return err
+	}
+	if err := r.process.WhyAlone(); err != nil {
+		return notTested("the consumer gave each message its own transaction: " + err.Error())
+	}
+	return nil
 }

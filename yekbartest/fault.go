@@ -23,6 +23,7 @@ type fault struct {
 	loseReply     bool         // the first COMMIT succeeds, and its reply is lost
 
 	used   atomic.Bool // an attempt has begun
+	apart  atomic.Bool // a claim had Apart set: the handler is for one message
 	hidden atomic.Bool // the handler returned nil, but the store knows of a failed statement
 	looks  atomic.Int64
 
@@ -82,7 +83,7 @@ func (s *faultyStore[Tx]) Unwrap() any { return s.Store }
 
 // Attempt implements yekbar.Store.
 func (s *faultyStore[Tx]) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(context.Context, Tx, []int) error) ([]yekbar.Claimed, error) {
-	return withFault(ctx, func(f *fault) ([]yekbar.Claimed, error) {
+	return withFault(ctx, claims, func(f *fault) ([]yekbar.Claimed, error) {
 		succeeded := false
 		claimed, err := s.Store.Attempt(ctx, claims, func(ctx context.Context, tx Tx, fresh []int) error {
 			err := f.around(func() error { return fn(ctx, tx, fresh) })
@@ -103,7 +104,7 @@ func (s *faultyStore[Tx]) AttemptStatements(ctx context.Context, claims []yekbar
 	if !ok {
 		return nil, fmt.Errorf("yekbartest: %T can't run a StatementHandler: %w", s.Store, yekbar.ErrUnsupported)
 	}
-	return withFault(ctx, func(f *fault) ([]yekbar.Claimed, error) {
+	return withFault(ctx, claims, func(f *fault) ([]yekbar.Claimed, error) {
 		if err := f.around(func() error { return nil }); err != nil {
 			return nil, err
 		}
@@ -121,11 +122,12 @@ func (s *faultyStore[Tx]) InTx(ctx context.Context, fn func(context.Context, Tx)
 }
 
 // withFault makes one attempt with the context's fault.
-func withFault(ctx context.Context, attempt func(*fault) ([]yekbar.Claimed, error)) ([]yekbar.Claimed, error) {
+func withFault(ctx context.Context, claims []yekbar.Claim, attempt func(*fault) ([]yekbar.Claimed, error)) ([]yekbar.Claimed, error) {
 	f, ok := ctx.Value(faultKey{}).(*fault)
 	if !ok {
 		f = &fault{}
 	}
+	f.apart.CompareAndSwap(false, len(claims) > 0 && claims[0].Apart)
 	again := f.used.Swap(true)
 	if again && f.endAt > 0 {
 		return nil, errOnPurpose // a retry would apply the message before its other statements have failed
