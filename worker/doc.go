@@ -2,7 +2,7 @@
 // broker, has the consumer process them, and acknowledges each one after its
 // COMMIT.
 //
-//	w, err := worker.New(source, consumer, worker.Config{Batch: worker.Adaptive})
+//	w, err := worker.New(source, consumer, worker.Config{})
 //	…
 //	err = w.Run(ctx) // returns when ctx has ended and every message is settled
 //

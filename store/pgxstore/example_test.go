@@ -32,7 +32,7 @@ func run(ctx context.Context, pool *pgxpool.Pool, source broker.Source) error {
 	if err != nil {
 		return err
 	}
-	w, err := worker.New(source, consumer, worker.Config{Batch: worker.Adaptive})
+	w, err := worker.New(source, consumer, worker.Config{})
 	if err != nil {
 		return err
 	}
