@@ -120,7 +120,7 @@ func TestHTTPClientKnowsARefusedStream(t *testing.T) {
 		transport.Protocols.SetUnencryptedHTTP2(true)
 		client, url := effect.HTTPClient(&http.Client{Transport: transport}), "http://"+server.Addr().String()
 		r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, url, body)
-		if _, err := client.Do(r); kindOf(err) != "not done" { //nolint:bodyclose // there is no answer
+		if _, err := client.Do(r); kindOf(err) != "not done" {
 			t.Errorf("a refused request with %s is %q: %v", name, kindOf(err), err)
 		}
 		if _, err := post(t.Context(), client, url, "order"); err != nil || server.got.Load() != 2 {

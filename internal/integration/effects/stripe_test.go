@@ -73,7 +73,7 @@ func (s *stripeStub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var kind string
 	if _, err := fmt.Sscan(step, &status, &kind); err == nil {
 		w.WriteHeader(status)
-		fmt.Fprintf(w, `{"error":{"type":%q,"code":"some_code"}}`, kind)
+		_, _ = fmt.Fprintf(w, `{"error":{"type":%q,"code":"some_code"}}`, kind)
 		return
 	}
 	if key := r.Header.Get("Idempotency-Key"); !s.keys[key] {
@@ -81,7 +81,7 @@ func (s *stripeStub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.charges++
 	}
 	if step == "" {
-		fmt.Fprint(w, `{"id":"pi_1","status":"succeeded"}`)
+		_, _ = fmt.Fprint(w, `{"id":"pi_1","status":"succeeded"}`)
 		return
 	}
 	if step == "cut and stop" {
