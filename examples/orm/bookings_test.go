@@ -35,7 +35,7 @@ func onEachDatabase(t *testing.T, test func(*testing.T, ledger)) {
 
 func newLedger(t *testing.T, d sqlstore.Dialect) ledger {
 	driver, dsn := newDatabase(t, d)
-	l := ledger{dialect: d, other: must(sql.Open(driver, dsn))} //nolint:forbidigo // it must have no guard
+	l := ledger{dialect: d, other: must(sql.Open(driver, dsn))}
 	t.Cleanup(func() { l.other.Close() })
 	l.pool, l.store = openShop(t, d, driver, dsn)
 	must(l.pool.Exec(`CREATE TABLE bookings (id VARCHAR(40) PRIMARY KEY, parent_id VARCHAR(40), deleted_at TIMESTAMP NULL)`))

@@ -49,7 +49,7 @@ func TestBunStaysInTheTransaction(t *testing.T) {
 			}
 			db := bunIn(ctx, root, tx, p)
 			conn := must(db.Conn(ctx))
-			defer conn.Close() //nolint:errcheck // it holds nothing
+			defer conn.Close()
 			err := errors.Join(add(db, "a"), addAndFail(db, "b"), add(conn, "e"),
 				db.RunInTx(ctx, nil, func(_ context.Context, tx bun.Tx) error { return errors.Join(add(tx, "c"), addAndFail(tx, "d")) }))
 			n, countErr := db.NewSelect().Model(&[]Stock{}).Limit(1).ScanAndCount(ctx) // in two goroutines
@@ -98,11 +98,11 @@ func TestSqlxStaysInTheTransaction(t *testing.T) {
 			type booking struct{ BookingID string }
 			db := sqlxIn(ctx, root, tx)
 			add := must(db.Preparex(db.Rebind(`INSERT INTO bookings (id) VALUES (?)`)))
-			defer add.Close() //nolint:errcheck // the transaction's end closes it too
+			defer add.Close()
 			add.MustExec("a")
 
 			undone := must(db.Beginx())
-			undone.Stmtx(add).MustExec("b")
+			undone.Stmtx(add).MustExec("b") //nolint:sqlclosecheck // the transaction closes it
 			err := undone.Rollback()
 
 			kept := must(db.Beginx())

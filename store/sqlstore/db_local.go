@@ -84,7 +84,7 @@ func (c *txConn) endLocals(ctx context.Context) error {
 		case l.Table != "":
 			err = l.endTable(ctx, c.db.tx)
 		default:
-			c.db.leak = c.db.ctx
+			c.db.leak = c.db.ctx //nolint:fatcontext // it is kept, not nested
 		}
 	}
 	return err
