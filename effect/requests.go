@@ -19,7 +19,7 @@ import (
 
 // NothingDone declares that the requests which this call has finished so far changed
 // nothing. ctx is the context of the DoFunc. Call it after a lookup or a login, or after
-// a refusal with the status 200. A later error of [NotDone], [Unreachable] or
+// a temporary refusal with the status 200. A later error of [NotDone], [Unreachable] or
 // yekbar.Permanent is then believed.
 func NothingDone(ctx context.Context) {
 	if l := ledgerFrom(ctx); l != nil {
@@ -122,6 +122,12 @@ func (l *ledger) sent() []entry {
 	})
 }
 
+func (l *ledger) endsWith(r entry) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Index(l.requests, r) == len(l.requests)-1
+}
+
 var (
 	errSent  = errors.New("the call had sent a request that may have taken effect (if that one changes nothing, call effect.NothingDone after it)")
 	errStray = errors.New("a request without the context of a call was sent at the same time, and may be this call's (give each request the context of the DoFunc)")
@@ -133,7 +139,8 @@ var (
 // A requestError is about one request, so no other one may have been sent. Any other error
 // is the DoFunc's own judgement. It is believed if each request only read or was refused
 // with 4xx. Only the DoFunc knows what 3xx and 5xx mean, and it may have seen only the last
-// answer. So one of them is believed, at the end.
+// answer. So one of them is believed, at the end. Some providers decline a card with 200.
+// A permanent error right after that answer is believed too, because no call follows it.
 func (l *ledger) objection(err error) error {
 	ofOne, sent := errors.As(err, new(*requestError)), l.sent()
 	if ofOne && l.unwatched.Load() > 0 {
@@ -143,6 +150,7 @@ func (l *ledger) objection(err error) error {
 		status := r.status.Load()
 		switch {
 		case !ofOne && (r.reads || status/100 == 4 || status >= 300 && i == len(sent)-1):
+		case !ofOne && status >= 200 && yekbar.IsPermanent(err) && l.endsWith(r):
 		case r.stray:
 			return errStray
 		default:

@@ -117,6 +117,7 @@ func TestACallIsNotDoneOnlyIfAllItsRequestsAre(t *testing.T) {
 		{"500, then a refusal", unclear, func(c caller) error { return effect.NotDone(c.all("POST 500", "POST 429")) }},
 		{"a charge, then a refusal", unclear, func(c caller) error { return effect.NotDone(c.all("POST 200", "POST 429")) }},
 		{"a charge, then a refusal for ever", unclear, func(c caller) error { return yekbar.Permanent(c.all("POST 200", "POST 400")) }},
+		{"a charge, then no connection for ever", unclear, func(c caller) error { return yekbar.Permanent(c.all("POST 200", "POST down")) }},
 		{"a charge, then a failure without HTTP", unclear, func(c caller) error { return effect.Unreachable(c.send("POST 200")) }},
 		{"a charge, then a request that can't be sent", unclear, func(c caller) error {
 			_, c.key = c.send("POST 200"), "\n"
@@ -169,6 +170,18 @@ func TestACallIsNotDoneOnlyIfAllItsRequestsAre(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestACardMayBeDeclinedWith200(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer s.Close()
+	l, client := newLab(t), effect.HTTPClient(s.Client())
+	e := l.effect(func(ctx context.Context, _ *effect.Call) ([]byte, error) {
+		return nil, yekbar.Permanent(caller{ctx: ctx, client: client, server: s.URL}.send("POST 200"))
+	}, nil, effect.Config{})
+	l.plan(e, order("o1"))
+	l.run(e, "o1")
+	l.wantState("o1", yekbar.StateDead, yekbar.ReasonPermanent)
 }
 
 // A DoFunc may turn to a second provider if the first one got nothing. So the error of a
