@@ -179,7 +179,7 @@ type Row struct {
 	// These are set in lists of an OperatorQueue only.
 
 	State   State
-	Errors  []string // one for each failed attempt, the newest last
+	Errors  []string // one for each failed attempt, the newest last; a store may drop the oldest beyond 512 KiB
 	Due     time.Time
 	AddedAt time.Time
 	SentAt  time.Time

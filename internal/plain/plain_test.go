@@ -66,7 +66,7 @@ func TestACutErrorIsStillFound(t *testing.T) {
 		t.Errorf("the error has %d bytes, or has lost its cause", len(err.Error()))
 	}
 	for _, same := range []error{nil, fs.ErrNotExist, (*fs.PathError)(nil)} {
-		if plain.Error(same) != same { //nolint:errorlint // it must be the same value
+		if plain.Error(same) != same {
 			t.Errorf("%#v was wrapped", same)
 		}
 	}

@@ -4,9 +4,11 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/sqlsize"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -140,6 +142,18 @@ func (t *transaction) notSent(settled []outbox.Settled) (n int, err error) {
 	return n, err
 }
 
+// newestErrors returns the last errors, as many as every database can take.
+// RelayConfig.MaxAttempts has no limit, and earlier releases stored the texts whole.
+func newestErrors(all []string) []string {
+	all, size := plain.CutAll(all), 0
+	for i, text := range slices.Backward(all) {
+		if size += len(schema.EncodeErrors([]string{text})); size > sqlsize.MinPacket/2 {
+			return all[i+1:]
+		}
+	}
+	return all
+}
+
 // notSentRow records the result of one row, which is locked. errors are its earlier
 // ones.
 func (t *transaction) notSentRow(s outbox.Settled, errors string) error {
@@ -150,7 +164,7 @@ func (t *transaction) notSentRow(s outbox.Settled, errors string) error {
 	}
 	failed := 0
 	if s.Err != "" {
-		all, failed = plain.CutAll(append(all, s.Err)), 1 // earlier releases stored them whole
+		all, failed = newestErrors(append(all, s.Err)), 1
 	}
 	state, due, args := "scheduled", d.later(), []any{d.duration(s.Next)}
 	if hold := s.Hold && s.Message.OrderingKey != ""; hold || s.Dead {

@@ -6,8 +6,10 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
@@ -76,6 +78,7 @@ func TestMaxAllowedPacket(t *testing.T) {
 	server := servers.StartMariaDB(t, servers.Options{Settings: map[string]string{"max_allowed_packet": fmt.Sprint(packet)}})
 	for name, test := range map[string]func(*site, *sql.DB){
 		"hold": holdNearThePacket, "outbox and result": addNearThePacket, "queue": publishNearThePacket, "worker": workNearThePacket,
+		"relay": relayNearThePacket,
 	} {
 		for _, interpolate := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, interpolateParams=%v", name, interpolate), func(t *testing.T) {
@@ -172,5 +175,28 @@ func workNearThePacket(s *site, _ *sql.DB) {
 	wantTooLarge(s.T, "Health", w.Health(), "max_allowed_packet")
 	if held := s.held(); len(held) != 1 || !strings.HasSuffix(held[0], "x dead attempts") || s.broker.Counts("orders").Acked != 3 {
 		s.Errorf("the database holds %.30q, and the broker counts %+v", held, s.broker.Counts("orders"))
+	}
+}
+
+type refusing struct{ broker.Publisher }
+
+// Publish returns an error that takes six times its length in JSON.
+func (refusing) Publish(context.Context, []*yekbar.Message) error {
+	return errors.New(string(zeros(packet)))
+}
+
+func relayNearThePacket(s *site, _ *sql.DB) {
+	must(0, s.add("m-1", several(1, 1)...))
+	store, _ := yekbar.Find[outbox.Backend](s.store)
+	relay := must(outbox.NewRelay(store, refusing{s.broker.Publisher()}, outbox.RelayConfig{
+		MaxAttempts: 25, Backoff: yekbar.Backoff{Min: 1, Max: 1}, PollMax: 10 * time.Millisecond, Grace: time.Second, Logger: slog.New(slog.DiscardHandler),
+	}))
+	ctx, cancel := context.WithCancel(s.Context())
+	go func() {
+		defer cancel()
+		s.await("a dead message", func() bool { return must(store.OutboxQueue().Stats(ctx)).Dead == 1 })
+	}()
+	if err := relay.Run(ctx); err != nil {
+		s.Error(err)
 	}
 }
