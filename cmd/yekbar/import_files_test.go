@@ -83,6 +83,8 @@ func TestImportReadsTablesAsToolsPrintThem(t *testing.T) {
 		{"message_id\tbody\na\t{\"n\": 1}\n", "", 0, "a", ""},
 		{"Message ID,n\na,1\nMessage ID,n\nb,2\nTotal,3\n", "", 0, "a, b", "a row of totals"},
 		{"key;message_id\n\nmessage_id;\"a, b, c\";ok\na;;1\n", "--done-column ok --done-value 1", 0, "a", ""},
+		{"message_id\tname\na\t\x00\nb\x00\x00\tx\n" + strings.Repeat("c\tplain\n", 9), "", 0, "a, b, c", ""},
+		{strings.Repeat("message_id\na\n", 400) + strings.Repeat("\x00", 512), "", 2, "", "a NUL byte"},
 		{"a\nb\n", "", 2, "", "add --columns"},
 		{"a,1\nb\n", "--columns message_id", 0, "a,1, b", ""},
 		{"_id\na\n", "--id-column id", 2, "", `no column "id"`},

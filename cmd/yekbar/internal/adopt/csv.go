@@ -31,21 +31,22 @@ func (l *loading) readCSV(text *bufio.Reader) error {
 	if len(l.table.Columns) == 1 {
 		r.separator = '\n' // an ID may contain the others
 	}
-	err := l.addColumns(l.table.Columns)
-	for err == nil {
+	if err := l.addColumns(l.table.Columns); err != nil {
+		return err
+	}
+	for {
 		line := r.lines + 1
-		var values []string
-		if values, err = r.row(); errors.Is(err, io.EOF) {
+		switch values, err := r.row(); {
+		case errors.Is(err, io.EOF):
 			return nil
-		}
-		if err == nil {
-			err = l.addCSV(values, line)
-		}
-		if err != nil {
-			err = at(err, "as CSV, line %d", line)
+		case err != nil:
+			return at(err, "as CSV, line %d", line)
+		case values != nil:
+			if err := l.addCSV(values, line); err != nil {
+				return err
+			}
 		}
 	}
-	return err
 }
 
 func (l *loading) addCSV(values []string, line int) error {
@@ -60,7 +61,7 @@ func (l *loading) addCSV(values []string, line int) error {
 	case len(l.columns) == 0:
 		return l.addColumns(values)
 	case len(values) > len(l.columns):
-		return fmt.Errorf("line %d has %d values, but the last column is number %d. A value that contains the separator needs quotes", line, len(values), len(l.columns))
+		return fmt.Errorf("as CSV: line %d has %d values, more than there are columns. A value that contains the separator needs quotes", line, len(values))
 	case hasID && strings.TrimPrefix(values[id], "\ufeff") == l.columns[id].name: // several exports in one file
 		return nil
 	case hasID && !l.table.AsIs && totals.MatchString(values[id]) && l.onlyID(values):
@@ -72,7 +73,10 @@ func (l *loading) addCSV(values []string, line int) error {
 			values[i] = ""
 		}
 	}
-	return l.add(values)
+	if err := l.add(values); err != nil {
+		return at(err, "line %d", line)
+	}
+	return nil
 }
 
 // onlyID reports whether the ID is a row's only value that the flags ask for.
@@ -148,9 +152,13 @@ type csvReader struct {
 	value     []byte
 }
 
-// row returns the values of the next row, or io.EOF.
+// row returns the values of the next row, none for an empty line, or io.EOF.
 func (r *csvReader) row() (values []string, err error) {
-	if _, err := r.in.Peek(1); err != nil {
+	if next, err := r.in.Peek(1); err != nil {
+		return nil, err
+	} else if next[0] == '\n' {
+		r.lines++
+		_, err := r.in.Discard(1)
 		return nil, err
 	}
 	for last := false; !last; {

@@ -61,7 +61,7 @@ func (t *Table) Load(ctx context.Context, file io.Reader) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &loading{ctx: ctx, table: t, limit: rowLimit{textfile.Strict(lines), maxRow}, index: map[string]int{}, consumers: map[string]int{}}
+	l := &loading{ctx: ctx, table: t, limit: rowLimit{textfile.Strict(&padding{in: lines}), maxRow}, index: map[string]int{}, consumers: map[string]int{}}
 	text := bufio.NewReaderSize(&l.limit, lookAhead)
 	begin, _ := text.Peek(lookAhead)
 	if sqlDump.Match(begin) {
@@ -107,6 +107,27 @@ func (r *rowLimit) Read(p []byte) (int, error) {
 	}
 	n, err := r.in.Read(p[:min(len(p), r.left, lookAhead)])
 	r.left -= n
+	return n, err
+}
+
+// padding turns NUL bytes into spaces: bcp writes one for an empty text, and exports with
+// fixed widths fill values with them. A long run stays, as the sign of a damaged file.
+type padding struct {
+	in  io.Reader
+	run int
+}
+
+// Read implements io.Reader.
+func (r *padding) Read(p []byte) (int, error) {
+	const longest = 255
+	n, err := r.in.Read(p)
+	for i, c := range p[:n] {
+		if c != 0 {
+			r.run = 0
+		} else if r.run++; r.run <= longest {
+			p[i] = ' '
+		}
+	}
 	return n, err
 }
 
@@ -195,14 +216,16 @@ func (l *loading) consumer(v string) string {
 	if v == want {
 		return v
 	}
-	counted := v
-	if _, known := l.consumers[v]; !known && len(l.consumers) >= valuesListed {
-		counted = "…"
+	same := !l.table.AsIs && sameWord(v, want)
+	if l.consumers[v] > 0 || len(l.consumers) < valuesListed {
+		l.consumers[v]++
+	} else if !same {
+		l.consumers["…"]++
 	}
-	if l.consumers[counted]++; l.table.AsIs || !sameWord(v, want) {
-		return v
+	if same {
+		return want
 	}
-	return want
+	return v
 }
 
 // noteConsumers names the rows that are ignored: the consumer's name may be mistyped in them.
