@@ -48,3 +48,11 @@ func TestADryRunSaysWhatTheRealRunDoes(t *testing.T) {
 		}
 	}
 }
+
+func TestADryRunOfPruneSaysWhatOneRunDeletes(t *testing.T) {
+	s := newShop(t)
+	s.exec("UPDATE yekbar_processed_messages SET processed_at = '2025-01-01T00:00:00.000Z'")
+	args := strings.Fields("prune inventory --retention 30d --reason x")
+	s.want(0, "would delete 0 of them", append(args, "--dry-run")...)
+	s.want(0, "0 claims deleted", args...)
+}

@@ -35,7 +35,7 @@ So call the command every few minutes, or use --for. In the seven days after an 
 
 In times, m means minutes; a month is 30d.
 
-JSON: action, consumer, by, reason, warnings[], deleted, watermark; with --dry-run dry_run, would_delete and before instead of the last two.
+JSON: action, consumer, by, reason, warnings[], deleted, watermark; with --dry-run dry_run, would_delete, would_delete_at_once and before instead of the last two.
 
 Examples:
 

@@ -147,6 +147,6 @@ func TestDoctorCountsTheStandbysThatCommitNeeds(t *testing.T) {
 	p.exec(t, "CREATE ROLE reader LOGIN PASSWORD 'reader'", "ALTER SYSTEM SET synchronous_standby_names = 'ANY 2 (*)'", "SELECT pg_reload_conf()")
 	p.await(t, "SELECT sync_state = 'quorum' FROM pg_stat_replication")
 	for _, user := range []string{"", "&user=reader&password=reader"} { // reader doesn't see the standby's state
-		wantOutput(t, "problem +replication +COMMIT needs 2 synchronous standbys", "doctor", "--database", p.both+user)
+		wantOutput(t, "problem +replication +COMMIT needs 2 standbys", "doctor", "--database", p.both+user)
 	}
 }

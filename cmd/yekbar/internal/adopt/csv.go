@@ -53,7 +53,7 @@ func (l *loading) addCSV(values []string, line int) error {
 	for len(values) > 0 && values[len(values)-1] == "" {
 		values = values[:len(values)-1]
 	}
-	id := slices.IndexFunc(l.columns, func(c fileColumn) bool { return c.id })
+	id := l.idColumn()
 	hasID := id >= 0 && id < len(values)
 	switch {
 	case !slices.ContainsFunc(values, func(v string) bool { return v != "" && !decoration.MatchString(v) }):

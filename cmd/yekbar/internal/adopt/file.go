@@ -175,6 +175,11 @@ func (l *loading) column(name string) (int, error) {
 	return len(l.columns) - 1, nil
 }
 
+// idColumn returns the index of the ID's column, or -1.
+func (l *loading) idColumn() int {
+	return slices.IndexFunc(l.columns, func(c fileColumn) bool { return c.id })
+}
+
 // add adds a row. "" is NULL, and so are the columns after the last value.
 func (l *loading) add(values []string) (err error) {
 	row := make([]any, len(l.columns))

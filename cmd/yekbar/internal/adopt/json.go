@@ -88,10 +88,12 @@ func (l *loading) readObjects(d *json.Decoder, wrapped bool) error {
 
 // addID adds a row that has only an ID.
 func (l *loading) addID(id json.Token) error {
-	i, err := l.column(l.table.ID)
-	if err != nil {
-		return err
+	if l.idColumn() < 0 {
+		if _, err := l.column(l.table.ID); err != nil {
+			return err
+		}
 	}
+	i := l.idColumn()
 	values := make([]string, i+1)
 	if id != nil {
 		values[i] = strings.TrimSpace(fmt.Sprint(id))

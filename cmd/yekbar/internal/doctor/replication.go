@@ -60,7 +60,7 @@ func (e *examination) judgeReplication(setting, commit string, replicas []replic
 			ready++
 		}
 	}
-	standbys := operate.Form(needed, "a synchronous standby", strconv.Itoa(needed)+" synchronous standbys")
+	standbys := operate.Form(needed, "a standby", strconv.Itoa(needed)+" standbys")
 	switch {
 	case len(names) == 0 && !slices.ContainsFunc(replicas, func(r replica) bool { return r.physical }): // one server
 	case len(names) == 0:

@@ -65,26 +65,25 @@ func (o *Operator) OutboxList(ctx context.Context, f OutboxFilter) error {
 		return &UsageError{fmt.Sprintf("--state is %q; the states are waiting, sent, dead", f.State)}
 	}
 	var rows []*outbox.Row
+	list := outboxListJSON{Messages: []outboxJSON{}}
 	filter := outbox.Filter{Topic: f.Topic, OrderingKey: f.Key, State: outbox.State(f.State), After: f.After, Limit: f.Limit + 1}
 	for r, err := range q.Rows(ctx, filter) {
 		if err != nil {
 			return err
 		}
-		rows = append(rows, r)
+		list.Messages = append(list.Messages, newOutboxJSON(r))
+		light := *r
+		light.Message.Payload = nil // a page of large messages needs little memory
+		rows = append(rows, &light)
 	}
-	var next int64
 	if len(rows) > f.Limit {
-		rows = rows[:f.Limit]
-		next = rows[f.Limit-1].Position
+		rows, list.Messages = rows[:f.Limit], list.Messages[:f.Limit]
+		list.Next = rows[f.Limit-1].Position
 	}
 	if o.JSON {
-		list := outboxListJSON{Messages: []outboxJSON{}, Next: next}
-		for _, r := range rows {
-			list.Messages = append(list.Messages, newOutboxJSON(r))
-		}
 		return o.printJSON(list)
 	}
-	return o.outboxListText(ctx, f, rows, next)
+	return o.outboxListText(ctx, f, rows, list.Next)
 }
 
 func (o *Operator) outboxListText(ctx context.Context, f OutboxFilter, rows []*outbox.Row, next int64) error {

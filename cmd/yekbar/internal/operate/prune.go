@@ -41,6 +41,9 @@ type pruneTrialJSON struct {
 	DryRun      bool       `json:"dry_run"`
 	WouldDelete int64      `json:"would_delete"`
 	Before      *time.Time `json:"before"`
+	// AtOnce is how many of them are before the watermark already. A run without
+	// --for deletes no more than these.
+	AtOnce int64 `json:"would_delete_at_once"`
 }
 
 // Prune deletes the claims of messages that were applied before the watermark.
@@ -139,13 +142,23 @@ func (o *Operator) pruneTrial(ctx context.Context, c yekbar.ConsumerStatus, p Pr
 	if err != nil {
 		return err
 	}
+	atOnce := n
+	if before.After(c.Watermark) {
+		if atOnce, err = o.CountApplied(ctx, c.Name, c.Watermark); err != nil {
+			return err
+		}
+	}
 	if o.JSON {
-		return o.printJSON(pruneTrialJSON{changedJSON{Action: "prune", Consumer: c.Name, By: by.Name, Reason: by.Reason}, true, n, timeJSON(before)})
+		return o.printJSON(pruneTrialJSON{changedJSON{Action: "prune", Consumer: c.Name, By: by.Name, Reason: by.Reason}, true, n, timeJSON(before), atOnce})
 	}
 	if before.IsZero() {
 		return o.say("%s: nothing would be deleted: the consumer has no watermark yet, and --retention sets one", ShellQuote(c.Name))
 	}
-	return o.say("%s: %s from before %s would be deleted, once the watermark has reached that time", ShellQuote(c.Name), plural(n, "claim", "claims"), timeText(before))
+	err = o.say("%s: %s from before %s would be deleted, once the watermark has reached that time", ShellQuote(c.Name), plural(n, "claim", "claims"), timeText(before))
+	if err != nil || atOnce == n {
+		return err
+	}
+	return o.say("a run without --for would delete %d of them: the watermark moves only from call to call", atOnce)
 }
 
 // pruneFor moves the watermark and deletes claims, again and again until p.For is
