@@ -41,10 +41,10 @@ func TestADryRunSaysWhatTheRealRunDoes(t *testing.T) {
 	} {
 		args := strings.Fields(c.command + " --reason x")
 		status := map[bool]int{true: 5, false: 3}[c.changes == 0]
-		trial, real := s.object(status, append(args, "--dry-run")...), s.object(status, args...)
+		trial, run := s.object(status, append(args, "--dry-run")...), s.object(status, args...)
 		chosen, _ := trial["chosen"].([]any)
-		if len(chosen) != c.changes || fmt.Sprint(chosen) != fmt.Sprint(real["done"]) || len(trial["not_done"].([]any)) != len(real["not_done"].([]any)) {
-			t.Errorf("%s: the dry run says %v, the real run %v", c.command, trial, real)
+		if len(chosen) != c.changes || fmt.Sprint(chosen) != fmt.Sprint(run["done"]) || len(trial["not_done"].([]any)) != len(run["not_done"].([]any)) {
+			t.Errorf("%s: the dry run says %v, the real run %v", c.command, trial, run)
 		}
 	}
 }

@@ -62,7 +62,7 @@ func TestImportReadsValuesAsPeopleSpellThem(t *testing.T) {
 	t.Parallel()
 	const done, who = "--done-column status --done-value ", "--consumer-column who --consumer-value stock"
 	wantImports(t, []importCase{
-		{"message_id,status\na,HANDLED\nb, handled \nc,Incoming\nd,Handeld\n", done + "Handled", 3, "a, b", `but "Handeld"`},
+		{"message_id,status\na,HANDLED\nb, handled \nc,Incoming\nd,Handled2\n", done + "Handled", 3, "a, b", `but "Handled2"`},
 		{"message_id,status\na,TRUE\nb,t\nc,1\nd,WAHR\ne,FALSE\nf,2\ng,\n", done + "true", 3, "a, b, c, d", ""},
 		{"message_id,status\na,F\nb,N\n", done + "F", 3, "a", ""},
 		{"message_id,who\na,STOCK\nb,stock\nc,stok\n", who, 0, "a, b", `1 row with who "stok": ignored`},
