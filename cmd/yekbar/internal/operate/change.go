@@ -21,7 +21,10 @@ type change struct {
 	leaveOut func(reason string) bool
 	// check may refuse a message that was named, or add notes; may be nil.
 	check func(context.Context, *yekbar.HeldMessage, *chosen) error
-	do    func(ctx context.Context, s yekbar.OperatorStore, id string) error
+	// checkOneOfAll is called right before do for a message that All has chosen, and in a
+	// dry run. A *NotFoundError leaves the message as it is. May be nil.
+	checkOneOfAll func(ctx context.Context, id string) error
+	do            func(ctx context.Context, s yekbar.OperatorStore, id string) error
 	// printUndo prints the command that undoes the change; nil: there is none.
 	printUndo func(done []string) error
 }
@@ -106,8 +109,22 @@ func (o *Operator) changeEach(ctx context.Context, ch change, c Choice, by yekba
 	if err != nil {
 		return err
 	}
+	check := func(id string) error {
+		if !c.All || ch.checkOneOfAll == nil {
+			return nil
+		}
+		return ch.checkOneOfAll(ctx, id)
+	}
 	if c.DryRun {
-		return errors.Join(o.dryRunText(r, messages), r.result(nil))
+		var changed []chosen
+		for _, m := range messages {
+			if err := check(m.id); errors.As(err, new(*NotFoundError)) {
+				r.NotDone = append(r.NotDone, notDoneJSON{m.id, err.Error()})
+			} else if changed = append(changed, m); err != nil {
+				return err
+			}
+		}
+		return errors.Join(o.dryRunText(r, changed), r.result(nil))
 	}
 	if c.All && len(messages) > 0 {
 		if err := o.confirm(c.Ask, cmp.Or(ch.question, ch.action), len(messages), ShellQuote(c.Consumer)); err != nil {
@@ -117,7 +134,10 @@ func (o *Operator) changeEach(ctx context.Context, ch change, c Choice, by yekba
 	var failed error
 	for _, m := range messages {
 		r.hasKeys = r.hasKeys || m.hasKey
-		err := ch.do(yekbar.IfVersion(ctx, m.version), s, m.id)
+		err := check(m.id)
+		if err == nil {
+			err = ch.do(yekbar.IfVersion(ctx, m.version), s, m.id)
+		}
 		if errors.Is(err, yekbar.ErrNotHeld) {
 			err = o.changedMeanwhile(ctx, ch.state, c.Consumer, m.id)
 		}

@@ -74,16 +74,14 @@ func (o *Operator) EffectsAgain(ctx context.Context, c Choice, a AgainOptions, b
 			m.notes, m.warning = append(m.notes, note), true
 			return nil
 		},
-		do: func(ctx context.Context, _ yekbar.OperatorStore, id string) error {
-			if c.All { // check has looked at the others
-				calls, err := o.findCalls(ctx, c.Consumer, id)
-				if err != nil {
-					return err
-				}
-				if calls[id].Answer != nil {
-					return &NotFoundError{o.answered(c.Consumer, id)}
-				}
+		checkOneOfAll: func(ctx context.Context, id string) error {
+			calls, err := o.findCalls(ctx, c.Consumer, id)
+			if err == nil && calls[id].Answer != nil {
+				return &NotFoundError{o.answered(c.Consumer, id)}
 			}
+			return err
+		},
+		do: func(ctx context.Context, _ yekbar.OperatorStore, id string) error {
 			key := ""
 			if a.NewKey {
 				key = uuid.NewString()
@@ -166,9 +164,7 @@ func (o *Operator) EffectsRestored(ctx context.Context, effect string, dryRun bo
 	if c := all[0]; !c.Paused && now.Sub(c.SeenAt) <= aliveFor {
 		r.Warnings = append(r.Warnings, "a worker seems to run, so it may have repeated calls already; see yekbar effects restored --help")
 	}
-	are := "are now"
 	if dryRun {
-		are = "would be"
 		for e, err := range o.heldEffects(ctx, yekbar.HeldFilter{Consumer: effect}) {
 			if err != nil {
 				return err
@@ -188,5 +184,9 @@ func (o *Operator) EffectsRestored(ctx context.Context, effect string, dryRun bo
 			return err
 		}
 	}
-	return o.say("%s: %d effects %s treated as calls that may have been made", ShellQuote(effect), r.Effects, are)
+	are := Form(r.Effects, "is now", "are now")
+	if dryRun {
+		are = "would be"
+	}
+	return o.say("%s: %s %s treated as %s been made", ShellQuote(effect), plural(r.Effects, "effect", "effects"), are, Form(r.Effects, "a call that may have", "calls that may have"))
 }

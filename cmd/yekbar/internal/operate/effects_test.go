@@ -258,7 +258,8 @@ func TestAllUnknownEffects(t *testing.T) {
 	all := Choice{Consumer: "charge", All: true, Error: "reset"}
 	dry := all
 	dry.DryRun = true
-	b.want(b.EffectsAgain(ctx, dry, AgainOptions{}, ada), "would change 3 messages")
+	refused[*PartError](t, b.EffectsAgain(ctx, dry, AgainOptions{}, ada), "1 of 3")
+	b.want(nil, "would change 2 messages")
 	asked := ""
 	all.Ask = func(question string) (bool, error) { asked = question; return true, nil }
 	refused[*PartError](t, b.EffectsAgain(ctx, all, AgainOptions{}, ada), "1 of 3")
