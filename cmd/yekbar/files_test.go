@@ -64,13 +64,9 @@ func TestImportsAsPeopleSaveThem(t *testing.T) {
 		"JSON of MongoDB's own": `{"id": "a", "name": "Zoë", "at": {"$date": "2026-01-02T00:00:00Z"}}` + "\n" + `{"id": "b", "at": {"$date": "2026-01-03T00:00:00Z"}}` + "\n" + `{"id": "c"}` + "\n",
 	} {
 		t.Run(name, func(t *testing.T) {
-			savedFiles(t, text, func(t *testing.T, file string, legible bool) {
+			savedFiles(t, text, func(t *testing.T, file string, _ bool) { // the letter that is not ASCII is in a column that is not needed
 				s := newShop(t)
 				args := []string{"import", "--file", file, "--id-column", "id", "--time-column", "at", "--consumer", "inventory", "--reason", "move"}
-				if !legible {
-					s.want(2, "byte EB is not UTF-8", args...)
-					return
-				}
 				s.want(3, "3 rows read: 2 new, 0 claimed before, 1 refused", args...)
 				if a, err := s.store.Claim(t.Context(), "inventory", "a"); err != nil || a.At.Format("2006-01-02") != "2026-01-02" {
 					t.Errorf("%+v, %v", a, err)

@@ -18,6 +18,7 @@ type importCommand struct {
 	Table          string   `xor:"rows" placeholder:"NAME" help:"The old inbox: a table or view in the same database, NAME or SCHEMA.NAME."`
 	File           string   `xor:"rows" placeholder:"FILE" help:"Instead of --table: the old inbox as JSON, or as CSV with a line that names the columns; may be compressed with gzip. - reads standard input."`
 	Columns        []string `placeholder:"NAME" help:"The names of all columns, for a CSV file or a list of IDs without a line that names them."`
+	Encoding       string   `placeholder:"NAME" help:"The file's encoding, such as windows-1252, if its IDs have letters that are not ASCII. Default: UTF-8 or UTF-16."`
 	IDColumn       string   `required:"" name:"id-column" placeholder:"NAME" help:"The column with the message's ID."`
 	IDCase         string   `name:"id-case" placeholder:"CASE" help:"lower: the messages have the IDs in lower case; keep: as they are here. Default: keep, but a file with UUIDs in capitals needs the flag."`
 	AsIs           bool     `help:"Take IDs and the consumer's name as they are written, also if they look changed by a spreadsheet."`
@@ -109,7 +110,7 @@ func (c *importCommand) Run(p *program) error {
 		i := adopt.Import{
 			Operator: s.Operator, Database: s.database, Store: s.store, Names: s.names,
 			Table: adopt.Table{
-				Name: cmp.Or(c.Table, c.File), Loaded: c.File != "", Columns: c.Columns, AsIs: c.AsIs, ID: c.IDColumn, IDCase: c.IDCase, Source: c.SourceColumn,
+				Name: cmp.Or(c.Table, c.File), Loaded: c.File != "", Columns: c.Columns, Encoding: c.Encoding, AsIs: c.AsIs, ID: c.IDColumn, IDCase: c.IDCase, Source: c.SourceColumn,
 				Time: c.TimeColumn, Unit: c.TimeUnit, Order: c.DateOrder, Untimed: c.Untimed, Unsent: c.Unsent,
 				Consumer: c.ConsumerColumn, ConsumerValue: cmp.Or(c.ConsumerValue, c.Consumer), Done: c.DoneColumn, DoneValue: c.DoneValue,
 			},

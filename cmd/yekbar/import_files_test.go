@@ -75,6 +75,21 @@ func TestImportReadsValuesAsPeopleSpellThem(t *testing.T) {
 	})
 }
 
+func TestImportGuessesNoEncoding(t *testing.T) {
+	t.Parallel()
+	wantImports(t, []importCase{
+		{"message_id;Stra\xdfe\na;Zo\xeb\n", "", 0, "a", ""},
+		{"message_id\na\nZo\xeb\n", "", 2, "", `line 3: the value of "message_id" is not UTF-8`},
+		{"message_id\nZo\xeb\n", "--as-is", 2, "", "--encoding"},
+		{"[{\"message_id\": \"Zo\xeb\"}]", "", 2, "", "--encoding"},
+		{"[{\"message_id\": \"Zo\xeb\"}]", "--as-is", 2, "", "--encoding"},
+		{"message_id\nZo\xeb\n", "--encoding Windows-1252", 0, "Zoë", ""},
+		{"message_id\n\x83\x7c\n", "--encoding shift_jis", 0, "ポ", ""},
+		{"message_id\nZoë\n", "--encoding utf-8", 0, "Zoë", ""},
+		{"message_id\na\n", "--encoding ansi", 2, "", "such as windows-1252"},
+	})
+}
+
 func TestImportReadsTablesAsToolsPrintThem(t *testing.T) {
 	t.Parallel()
 	wantImports(t, []importCase{

@@ -40,7 +40,7 @@ func (l *loading) readCSV(text *bufio.Reader) error {
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			return at(err, "as CSV, line %d", line)
+			return fmt.Errorf("as CSV, line %d: %w", line, err)
 		case values != nil:
 			if err := l.addCSV(values, line); err != nil {
 				return err
@@ -74,7 +74,7 @@ func (l *loading) addCSV(values []string, line int) error {
 		}
 	}
 	if err := l.add(values); err != nil {
-		return at(err, "line %d", line)
+		return fmt.Errorf("line %d: %w", line, err)
 	}
 	return nil
 }

@@ -12,7 +12,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
+	"golang.org/x/text/encoding/htmlindex"
 	_ "modernc.org/sqlite" // the temporary database
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
@@ -38,6 +40,7 @@ const (
 
 var (
 	errLongRow     = fmt.Errorf("the row is longer than the limit of %d MiB. Is a quote not closed? Otherwise export only the columns that the flags name", maxRow>>20)
+	errNUL         = errors.New("a NUL byte follows hundreds of others: the file is damaged, or is not a text file")
 	errManyColumns = fmt.Errorf("there are more columns than the limit of %d: export only those that the flags name", maxColumns)
 )
 
@@ -61,7 +64,16 @@ func (t *Table) Load(ctx context.Context, file io.Reader) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &loading{ctx: ctx, table: t, limit: rowLimit{textfile.Strict(&padding{in: lines}), maxRow}, index: map[string]int{}, consumers: map[string]int{}}
+	if t.Encoding != "" {
+		encoding, err := htmlindex.Get(t.Encoding)
+		if err != nil {
+			return nil, fmt.Errorf("--encoding %q is unknown: use a name such as windows-1252, iso-8859-2 or shift_jis", t.Encoding)
+		}
+		if name, _ := htmlindex.Name(encoding); !strings.HasPrefix(name, "utf-") { // those are recognised by themselves
+			lines = encoding.NewDecoder().Reader(lines)
+		}
+	}
+	l := &loading{ctx: ctx, table: t, limit: rowLimit{&padding{in: lines}, maxRow}, index: map[string]int{}, consumers: map[string]int{}}
 	text := bufio.NewReaderSize(&l.limit, lookAhead)
 	begin, _ := text.Peek(lookAhead)
 	if sqlDump.Match(begin) {
@@ -111,7 +123,7 @@ func (r *rowLimit) Read(p []byte) (int, error) {
 }
 
 // padding turns NUL bytes into spaces: bcp writes one for an empty text, and exports with
-// fixed widths fill values with them. A long run stays, as the sign of a damaged file.
+// fixed widths fill values with them. A long run is the sign of a damaged file.
 type padding struct {
 	in  io.Reader
 	run int
@@ -120,12 +132,17 @@ type padding struct {
 // Read implements io.Reader.
 func (r *padding) Read(p []byte) (int, error) {
 	const longest = 255
+	if r.run > longest {
+		return 0, errNUL
+	}
 	n, err := r.in.Read(p)
 	for i, c := range p[:n] {
 		if c != 0 {
 			r.run = 0
 		} else if r.run++; r.run <= longest {
 			p[i] = ' '
+		} else {
+			return i, errNUL
 		}
 	}
 	return n, err
@@ -193,6 +210,8 @@ func (l *loading) add(values []string) (err error) {
 			v = v[:min(len(v), keptOfOthers)]
 		case len(v) > maxValue:
 			return fmt.Errorf("the value of %q is longer than the limit of %d KiB; is it the right column?", c.name, maxValue>>10)
+		case strings.ContainsRune(v, utf8.RuneError): // it finds invalid bytes too
+			return fmt.Errorf("the value of %q is not UTF-8, or a character of it was lost. If the file has an older encoding, name it, as in --encoding windows-1252", c.name)
 		case c.id:
 			l.table.ids.add(v)
 		case c.consumer:
@@ -251,12 +270,4 @@ func clip(v []byte) string {
 		return string(v[:maxValue+1])
 	}
 	return string(bytes.TrimSpace(v))
-}
-
-// at says where in a file an error is, unless the error says that itself.
-func at(err error, format string, args ...any) error {
-	if place := (*textfile.Error)(nil); errors.As(err, &place) {
-		return place
-	}
-	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), err)
 }

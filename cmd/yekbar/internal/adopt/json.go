@@ -32,7 +32,7 @@ func (l *loading) readJSON(text *bufio.Reader) error {
 		err = errors.New("the file ends too early: a bracket or a quote is not closed")
 	}
 	if err != nil {
-		return at(err, "as JSON, object %d", l.rows+1)
+		return fmt.Errorf("as JSON, object %d: %w", l.rows+1, err)
 	}
 	return nil
 }

@@ -24,6 +24,8 @@ type Table struct {
 	Columns []string
 	// AsIs takes IDs and the consumer's name as they are, although they look changed.
 	AsIs bool
+	// Encoding is that of a file; "": UTF-8 or UTF-16. Columns that no flag names may have any.
+	Encoding string
 
 	ID     string // column with the message's ID
 	IDCase string // "lower": turn IDs into lower case; otherwise keep them

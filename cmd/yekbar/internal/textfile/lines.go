@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"unicode/utf8"
 )
 
 // NewLineReader is like NewReader, for files that are read line by line. The
@@ -56,38 +55,4 @@ func (r *lineReader) Read(p []byte) (n int, err error) {
 		n++
 	}
 	return n, nil
-}
-
-// Strict returns a reader that passes on r's text. Where Check would find an
-// error, it returns that error.
-func Strict(r io.Reader) io.Reader { return &strictReader{in: r, line: 1, column: 1} }
-
-type strictReader struct {
-	in           io.Reader
-	part         []byte // the beginning of a character
-	line, column int    // position of the next character
-	err          error
-}
-
-// Read implements io.Reader.
-func (r *strictReader) Read(p []byte) (int, error) {
-	if r.err != nil {
-		return 0, r.err
-	}
-	n, err := r.in.Read(p)
-	text := append(r.part, p[:n]...)
-	for len(text) > 0 && (err != nil || utf8.FullRune(text)) {
-		c, size := utf8.DecodeRune(text)
-		if c == 0 || c == utf8.RuneError && size == 1 {
-			r.err = &Error{r.line, r.column, notText(text[0])}
-			return max(0, n-len(text)), r.err
-		}
-		text = text[size:]
-		r.column++
-		if c == '\n' {
-			r.line, r.column = r.line+1, 1
-		}
-	}
-	r.part = append([]byte(nil), text...)
-	return n, err
 }

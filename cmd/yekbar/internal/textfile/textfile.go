@@ -70,7 +70,7 @@ func notText(b byte) string {
 
 // NewReader returns a reader for the text of r without its byte-order mark. It
 // converts UTF-16 to UTF-8, also without a mark. It doesn't change or check
-// anything else; use Check or Strict.
+// anything else; use Check.
 func NewReader(r io.Reader) (io.Reader, error) {
 	in := bufio.NewReaderSize(r, 64<<10)
 	head, err := in.Peek(sample)
