@@ -1,6 +1,7 @@
 package yekbar
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,8 @@ import (
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
+
+	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
 // ErrOutside reports a handler that used the database's pool instead of its transaction.
@@ -37,10 +40,7 @@ func CheckOutside(ctx context.Context) error {
 		return errRefusedOutside
 	}
 	w.warn.Do(func() {
-		log := w.log
-		if log == nil {
-			log = slog.Default()
-		}
+		log := plain.Logger(cmp.Or(w.log, slog.Default()))
 		cause, _ := ctx.Value(causeKey{}).(Cause)
 		log.WarnContext(ctx, errRefusedOutside.Error()+". A change through the pool can happen twice. This is logged once",
 			"consumer", cause.Consumer, "message", cause.MessageID, "stack", string(debug.Stack()))

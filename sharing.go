@@ -6,6 +6,8 @@ import (
 	"errors"
 	"log/slog"
 	"sync/atomic"
+
+	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
 // A SharingError reports state that one message of a batch would pass to the next,
@@ -44,7 +46,7 @@ type sharing struct {
 // stopAfter stops the sharing if err, the error of a batch, is a *SharingError.
 func (s *sharing) stopAfter(ctx context.Context, consumer string, err error) {
 	if why := (*SharingError)(nil); errors.As(err, &why) && s.stopped.CompareAndSwap(nil, why) {
-		cmp.Or(s.log, slog.Default()).WarnContext(ctx,
+		plain.Logger(cmp.Or(s.log, slog.Default())).WarnContext(ctx,
 			"yekbar: each message now gets its own transaction, because state of the transaction would pass to the next message of a batch. If that can't change a result, set Config.AlwaysShare",
 			"consumer", consumer, "state", why.What)
 	}

@@ -63,7 +63,7 @@ var errorTypes = []struct {
 	{yekbar.ErrUnavailable, "unavailable"}, {yekbar.ErrSchema, "schema"}, {yekbar.ErrEnvironment, "environment"},
 	{yekbar.ErrTimeout, "timeout"}, {yekbar.ErrTransient, "transient"}, {yekbar.ErrInFlight, "in_flight"}, {yekbar.ErrBehind, "behind"},
 	{broker.ErrOutage, "outage"}, {broker.ErrLost, "lost"}, {broker.ErrUnroutable, "unroutable"}, {broker.ErrTooLarge, "too_large"},
-	{context.Canceled, "canceled"},
+	{yekbar.ErrTooLarge, "too_large"}, {context.Canceled, "canceled"},
 }
 
 // errorType returns one of a few words. The error's text is never reported, because it
