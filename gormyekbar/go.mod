@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261226143901-c3ab25578cb9
+	github.com/yekbar-go/yekbar v0.0.0-20261226181730-903769b2a561
 	gorm.io/gorm v1.31.2
 )
 

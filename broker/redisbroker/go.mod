@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/redis/go-redis/v9 v9.23.0
-	github.com/yekbar-go/yekbar v0.0.0-20261226143901-c3ab25578cb9
+	github.com/yekbar-go/yekbar v0.0.0-20261226181730-903769b2a561
 )
 
 require (
