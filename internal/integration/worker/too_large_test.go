@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -91,6 +92,30 @@ func TestMaxAllowedPacket(t *testing.T) {
 				store, db := d.Store(t, sqlstore.Config{})
 				test(newSite[*sql.Tx](t, store), db)
 			})
+		}
+	}
+}
+
+// A conflict is stored twice, decoded and as it was delivered. Only each alone fits into
+// the default max_allowed_packet.
+func TestALargeDeadLetterIsDiscardedAndRestored(t *testing.T) {
+	t.Parallel()
+	store, _ := drivers.Named(t, "mysql").Store(t, sqlstore.Config{})
+	payload := bytes.Repeat([]byte("0123456789abcde\x00"), 15<<16)
+	by := yekbar.Actor{Name: "ada", Reason: "a test"}
+	for id, raw := range map[string][]byte{"failed": nil, "conflict": slices.Concat([]byte("header\r\n"), payload, []byte("\r\n"))} {
+		h := dead(yekbar.Message{Payload: payload}, raw)
+		h.MessageID = id
+		must(store.Hold(t.Context(), h))
+		if err := errors.Join(store.Discard(t.Context(), consumer, id, by), store.Restore(t.Context(), consumer, id, by)); err != nil {
+			t.Errorf("%s: %v", id, err)
+		}
+		var restored bool
+		for h, err := range store.Held(t.Context(), yekbar.HeldFilter{MessageID: id}) {
+			restored = err == nil && bytes.Equal(h.Message.Payload, payload) && bytes.Equal(h.Raw, raw)
+		}
+		if !restored {
+			t.Errorf("%s is not as it was", id)
 		}
 	}
 }

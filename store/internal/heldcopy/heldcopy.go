@@ -36,22 +36,35 @@ type head struct {
 	Fingerprint  []byte       `json:"fingerprint"`
 	PayloadBytes *int         `json:"payload_bytes"` // nil: no payload
 	RawBytes     *int         `json:"raw_bytes"`
+	// PayloadAt is where the raw delivery contains the payload, which is then left out.
+	PayloadAt *int `json:"payload_at,omitempty"`
 }
+
+// shareFrom is the size of payload and raw delivery together from which a copy uses
+// PayloadAt. MariaDB's default max_allowed_packet has room for each of them, but soon not
+// for both. Smaller copies keep the form that earlier releases can restore.
+const shareFrom = 15 << 20
 
 // Encode returns a copy of h. Its consumer and its MessageID are the audit
 // entry's.
 func Encode(h *yekbar.HeldMessage) ([]byte, error) {
 	m := &h.Message
+	payload, payloadAt := m.Payload, (*int)(nil)
+	if len(payload) > 0 && len(payload)+len(h.Raw) >= shareFrom {
+		if at := bytes.Index(h.Raw, payload); at >= 0 {
+			payload, payloadAt = nil, &at
+		}
+	}
 	line, err := json.Marshal(head{
 		State: h.State, Reason: h.Reason, Errors: h.Errors, Attempts: h.Attempts, Ordered: h.Ordered, Position: h.Position, At: h.At,
 		Topic: schema.EncodeText(m.Topic), OrderingKey: schema.EncodeText(m.OrderingKey), ID: schema.EncodeText(m.ID), Source: schema.EncodeText(m.Source),
 		Type: schema.EncodeText(m.Type), Subject: schema.EncodeText(m.Subject), Time: schema.EncodeTime(m.Time), Header: schema.EncodeHeader(m.Header),
-		Fingerprint: h.Fingerprint, PayloadBytes: size(m.Payload), RawBytes: size(h.Raw),
+		Fingerprint: h.Fingerprint, PayloadBytes: size(m.Payload), RawBytes: size(h.Raw), PayloadAt: payloadAt,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("yekbar: a copy of message %q: %w", h.MessageID, err)
 	}
-	return bytes.Join([][]byte{line, []byte("\n"), m.Payload, h.Raw}, nil), nil
+	return bytes.Join([][]byte{line, []byte("\n"), payload, h.Raw}, nil), nil
 }
 
 func size(b []byte) *int {
@@ -74,6 +87,12 @@ func Decode(detail []byte) (*yekbar.HeldMessage, error) {
 	h := &yekbar.HeldMessage{
 		State: c.State, Reason: c.Reason, Errors: c.Errors, Attempts: c.Attempts, Ordered: c.Ordered, Position: c.Position, At: c.At, Fingerprint: c.Fingerprint,
 		Message: yekbar.Message{Topic: c.Topic, OrderingKey: c.OrderingKey, ID: c.ID, Source: c.Source, Type: c.Type, Subject: c.Subject},
+	}
+	if at, n := c.PayloadAt, c.PayloadBytes; at != nil {
+		if n == nil || *at < 0 || *n < 0 || *n > len(rest)-*at {
+			return nil, errNoCopy
+		}
+		h.Message.Payload, c.PayloadBytes = bytes.Clone(rest[*at:*at+*n]), nil
 	}
 	for _, part := range []struct {
 		size *int
