@@ -177,6 +177,9 @@ func (w *Worker) enforce(ctx context.Context, j *job, r ruling, err error, losse
 		v = verdict{decision: w.postpone(j, w.config.Backoff.Min), database: dbAnswered}
 	case r.atOnce || r.reason != "" && j.failures.Failed >= w.config.MaxAttempts:
 		v = w.setAside(ctx, j, r.reason, err, yekbar.Attempts{Failed: max(1, j.failures.Failed), Errors: j.failures.Errors})
+		if v.tooLarge && errors.Is(err, errStuck) {
+			w.tooLarge.stuck.Store(j.id(), j.failures)
+		}
 	case r.fault == theDatabase:
 		w.logFailure(j, "the database doesn't fit this message", err, waits)
 		return w.parkUncounted(ctx, j, waits, w.databaseUnfit(j, err))

@@ -54,6 +54,8 @@ func (w *Worker) newJob(d broker.Delivery) *job {
 		for _, f := range j.m.Header {
 			j.size += len(f.Name) + len(f.Value)
 		}
+	} else {
+		j.size = len(d.Raw())
 	}
 	switch {
 	case w.order == Strict:

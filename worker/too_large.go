@@ -24,6 +24,8 @@ type tooLargeMessages struct {
 	// waiting counts those that wait in the worker. They don't count towards
 	// Config.Prefetch, so that they hold up only their own keys.
 	waiting atomic.Int64
+	// stuck has the yekbar.Attempts, by message ID, of those whose last attempt was stuck.
+	stuck sync.Map
 
 	mu   sync.Mutex
 	last *job // that could not be stored as dead; nil once it is acknowledged
@@ -55,6 +57,22 @@ func (l *tooLargeMessages) problem() error {
 		l.last, l.err = nil, nil
 	}
 	return l.err
+}
+
+// setAsideIfStuck keeps a message from the handler that was stuck with it in its last
+// attempt. Each further try would use up a handler, until none is left for the others.
+func (w *Worker) setAsideIfStuck(ctx context.Context, j *job) (v verdict, decided bool) {
+	if j.parked != nil || !j.seenBefore && j.refusals == 0 {
+		return verdict{}, false
+	}
+	failures, stuck := w.tooLarge.stuck.Load(j.id())
+	if !stuck {
+		return verdict{}, false
+	}
+	if v = w.setAside(ctx, j, yekbar.ReasonAttempts, errStuck, failures.(yekbar.Attempts)); v.decision == acknowledge {
+		w.tooLarge.stuck.Delete(j.id())
+	}
+	return v, true
 }
 
 // tooLargeToHold decides about a message that the database has refused to store as h.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/handling"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -208,6 +209,42 @@ func TestAMessageThatIsTooLargeKillsNoMoreProcesses(t *testing.T) {
 	})
 }
 
+// Each attempt would cost a handler, until none is left for the other messages. As with
+// sqlstore, the stuck handler doesn't keep the claim.
+func TestAMessageThatIsTooLargeUsesUpNoMoreHandlers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, nil)
+		limit, _ := l.smallDatabase()
+		db := unwrapping{&database{Store: l.store, killed: new(atomic.Bool)}}
+		l.changeDatabase(db.database)
+		publish(t, l.broker, large("large", ""))
+		release := make(chan struct{})
+		c := &fakeConsumer{store: db, process: func(ctx context.Context, m *yekbar.Message) error {
+			defer handling.Begin(ctx, m, time.Second)()
+			if m.ID == "large" {
+				<-release
+			}
+			return ctx.Err()
+		}}
+		w, stop := startWorker(t, l.broker.Source(topic), c, worker.Config{Concurrency: 2, MaxAttempts: 2})
+		runFor(20 * time.Minute)
+		publish(t, l.broker, messages(1)...)
+		runFor(time.Minute)
+		if s := w.Stats(); s.Stuck != 2 || s.Applied != 1 || !errors.Is(w.Health(), yekbar.ErrTooLarge) {
+			t.Errorf("%d handlers were stuck, %d other messages were applied, and Health returned %v", s.Stuck, s.Applied, w.Health())
+		}
+		limit.Store(1000)
+		runFor(3 * time.Minute)
+		if held := heldMessages(t, l.store); len(held) != 1 || held[0].Reason != yekbar.ReasonAttempts || held[0].Attempts != 2 {
+			t.Errorf("with a higher limit the database holds %v", held)
+		}
+		close(release)
+		if err := stop(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestAMessageThatIsTooLargeLetsAPausedConsumerGoOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, nil)
@@ -264,11 +301,33 @@ func TestLargeMessagesAreFetchedByTheirBytes(t *testing.T) {
 	})
 }
 
+func TestUndecodableMessagesAreFetchedByTheirBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		src := &heavySource{Source: newBroker(t).Source(topic), raw: make([]byte, 10<<20)}
+		db := &database{Store: memstore.New(), killed: new(atomic.Bool)}
+		db.holdAnswerTime.Store(int64(2 * time.Second))
+		_, stop := startWorker(t, src, &fakeConsumer{store: db}, worker.Config{Concurrency: 1, Prefetch: 1000})
+		runFor(time.Second)
+		if err := stop(); err != nil {
+			t.Fatal(err)
+		}
+		if most := src.most.Load(); most > 30 {
+			t.Errorf("the worker held up to %d messages of 10 MiB", most)
+		}
+	})
+}
+
+// unwrapping lets a fakeConsumer find the store of a database, and claim there.
+type unwrapping struct{ *database }
+
+func (u unwrapping) Unwrap() any { return u.Store }
+
 // A heavySource delivers messages that share one header: first one, then as many as
 // the worker asks for.
 type heavySource struct {
 	broker.Source
 	header                 yekbar.Header
+	raw                    []byte // if set, they can't be decoded
 	delivered, acked, most atomic.Int64
 }
 
@@ -290,7 +349,15 @@ type heavyDelivery struct {
 	m *yekbar.Message
 }
 
-func (d heavyDelivery) Message() (*yekbar.Message, error)       { return d.m, nil }
+func (d heavyDelivery) Message() (*yekbar.Message, error) {
+	if d.s.raw != nil {
+		return nil, errors.New("it is garbled")
+	}
+	return d.m, nil
+}
+
+func (d heavyDelivery) Raw() []byte                             { return d.s.raw }
+func (d heavyDelivery) Coordinates() string                     { return d.m.ID }
 func (heavyDelivery) Attempt() (int, bool)                      { return 1, false }
 func (heavyDelivery) Lost() <-chan struct{}                     { return nil }
 func (heavyDelivery) Extend(context.Context) error              { return nil }
