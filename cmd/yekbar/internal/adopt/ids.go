@@ -87,8 +87,8 @@ func (t *Table) messageID(written string) (id, unfit string) {
 		unfit = "the ID begins or ends with white space, unlike the message's ID: import a view that trims it"
 	case rounded || scientific.MatchString(id):
 		unfit = "a spreadsheet has shortened the ID: export the table again, and don't open the file in a spreadsheet. If the ID is right, add --as-is"
-	case t.Loaded && (errorCell.MatchString(id) || strings.ContainsRune(id, '\ufffd')):
-		unfit = "a spreadsheet or an editor has replaced the ID, or a part of it: export the table again. If the ID is right, add --as-is"
+	case t.Loaded && errorCell.MatchString(id):
+		unfit = "a spreadsheet has replaced the ID with an error: export the table again. If the ID is right, add --as-is"
 	case strings.HasPrefix(id, "{") && json.Valid([]byte(id)):
 		unfit = "the ID is a JSON object: export it as text"
 	}
