@@ -112,20 +112,14 @@ func enter(ctx context.Context, r *request, header http.Header) {
 	}
 }
 
-// sent returns the requests that a server may have got. It leaves out the stray ones
-// of other clients than the call is known to use.
-func (l *ledger) sent() []entry {
+// own returns the requests that may be the call's. It leaves out the stray ones of other
+// clients than the call is known to use.
+func (l *ledger) own() []entry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(l.requests), func(r entry) bool {
-		return r.status.Load() == notSent || r.stray && len(l.clients) > 0 && !l.clients[r.client]
+		return r.stray && len(l.clients) > 0 && !l.clients[r.client]
 	})
-}
-
-func (l *ledger) endsWith(r entry) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Index(l.requests, r) == len(l.requests)-1
 }
 
 var (
@@ -139,18 +133,19 @@ var (
 // A requestError is about one request, so no other one may have been sent. Any other error
 // is the DoFunc's own judgement. It is believed if each request only read or was refused
 // with 4xx. Only the DoFunc knows what 3xx and 5xx mean, and it may have seen only the last
-// answer. So one of them is believed, at the end. Some providers decline a card with 200.
+// error. So they are believed only for the last request. Some providers decline a card with 200.
 // A permanent error right after that answer is believed too, because no call follows it.
 func (l *ledger) objection(err error) error {
-	ofOne, sent := errors.As(err, new(*requestError)), l.sent()
+	ofOne, requests := errors.As(err, new(*requestError)), l.own()
 	if ofOne && l.unwatched.Load() > 0 {
 		return errSent
 	}
-	for i, r := range sent {
-		status := r.status.Load()
+	for i, r := range requests {
+		status, last := r.status.Load(), i == len(requests)-1
 		switch {
-		case !ofOne && (r.reads || status/100 == 4 || status >= 300 && i == len(sent)-1):
-		case !ofOne && status >= 200 && yekbar.IsPermanent(err) && l.endsWith(r):
+		case status == notSent:
+		case !ofOne && (r.reads || status/100 == 4):
+		case !ofOne && last && (status >= 300 || status >= 200 && yekbar.IsPermanent(err)):
 		case r.stray:
 			return errStray
 		default:

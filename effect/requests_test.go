@@ -115,6 +115,8 @@ func TestACallIsNotDoneOnlyIfAllItsRequestsAre(t *testing.T) {
 		{"no answer, then no connection", unclear, func(c caller) error { return effect.Unreachable(c.all("POST cut", "POST down")) }},
 		{"no answer, then a refusal", unclear, func(c caller) error { return effect.NotDone(c.all("POST cut", "POST 429")) }},
 		{"500, then a refusal", unclear, func(c caller) error { return effect.NotDone(c.all("POST 500", "POST 429")) }},
+		{"500, then no connection", unclear, func(c caller) error { return effect.Unreachable(c.all("POST 500", "POST down")) }},
+		{"303, then no connection to its target", unclear, func(c caller) error { return effect.NotDone(c.all("POST 303", "GET down")) }},
 		{"a charge, then a refusal", unclear, func(c caller) error { return effect.NotDone(c.all("POST 200", "POST 429")) }},
 		{"a charge, then a refusal for ever", unclear, func(c caller) error { return yekbar.Permanent(c.all("POST 200", "POST 400")) }},
 		{"a charge, then no connection for ever", unclear, func(c caller) error { return yekbar.Permanent(c.all("POST 200", "POST down")) }},
