@@ -19,7 +19,7 @@ func (s *statements) isOwnSetting(sql string) bool {
 // ownRole lets the session's statements run without the role that the handler has set.
 // Call back after them. If a statement here fails, the transaction can't commit.
 func (se *session) ownRole(ctx context.Context) (back func()) {
-	if tx := storeTx(se.tx); tx == nil || !tx.mayHaveRole.Load() {
+	if tx := storeTx(se.tx); tx == nil || !tx.mayHaveRole.Load() || tx.isReading() {
 		return func() {}
 	}
 	var role string
@@ -33,4 +33,13 @@ func (se *session) ownRole(ctx context.Context) (back func()) {
 		defer cancel()
 		_, _ = se.tx.Exec(ctx, sqlscan.RoleBack, role)
 	}
+}
+
+// isReading reports whether the handler has open rows. Statements can then only be queued.
+func (tx *handlerTx) isReading() bool {
+	if tx.lock() != nil {
+		return false
+	}
+	defer tx.mu.Unlock()
+	return tx.conn.PgConn().IsBusy()
 }

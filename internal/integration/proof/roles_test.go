@@ -62,3 +62,25 @@ func (s shop[Tx]) checkRoles(t *testing.T) {
 		t.Errorf("a role that a function sets: %v", err)
 	}
 }
+
+// pgxstore keeps the outbox's statements for later, so a handler may add while it reads rows.
+func TestAHandlerWithASettingAddsMessagesWhileItReadsRows(t *testing.T) {
+	t.Parallel()
+	s := pgxShop(t, servers.PostgreSQL(t), pgx.QueryExecModeCacheStatement)
+	box := must(outbox.New(s.store, outbox.Config{}))
+	consumer := must(yekbar.NewConsumer("inventory", s.store, func(ctx context.Context, tx pgx.Tx, _ *yekbar.Message) error {
+		add := func() error { return box.Add(ctx, tx, &yekbar.Message{Topic: "stock"}) }
+		_, err := tx.Exec(ctx, "SET LOCAL app.tenant = 'a'")
+		if err = errors.Join(err, add()); err != nil {
+			return err
+		}
+		rows, _ := tx.Query(ctx, "SELECT generate_series(1, 3)") // ForEachRow returns the error
+		_, err = pgx.ForEachRow(rows, []any{nil}, add)
+		return err
+	}, yekbar.Config{Timeout: 30 * time.Second}))
+	_, err := consumer.Process(t.Context(), &yekbar.Message{ID: "1"})
+	check(t, err)
+	if n := must(s.pool.number(t.Context(), "SELECT count(*) FROM yekbar.outbox_messages")); n != 4 {
+		t.Errorf("the outbox has %d messages, want 4", n)
+	}
+}
