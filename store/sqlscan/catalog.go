@@ -16,7 +16,7 @@ import (
 // A catalog has the functions and tables of a PostgreSQL database whose use leaves state in
 // a transaction. The values of its maps describe that state.
 type catalog struct {
-	functions map[string]string // by name, for all schemas
+	functions map[string]string // by name, for all schemas; also prepared statements
 	tables    map[string]string // by OID
 	oids      string            // the keys of tables, as an array of PostgreSQL
 	expires   time.Time
@@ -53,12 +53,19 @@ func (cs *Catalogs) get(consumer string, query func(sql string) (string, error))
 
 // readCatalog returns the functions and triggers that were made after the database
 // (FirstNormalObjectId is 16384), without functions in C (12 and 13) and without the
-// triggers of constraints that are checked at once.
+// triggers of constraints that are checked at once. The connection's prepared statements
+// count as functions: a pool prepares the same ones on each of its connections.
 const readCatalog = `SELECT json_build_object(
   'functions', (
-    SELECT json_agg(json_build_array(proname, prosrc))
-    FROM pg_proc
-    WHERE oid >= 16384 AND prolang NOT IN (12, 13)),
+    SELECT json_agg(f)
+    FROM (
+      SELECT json_build_array(proname, prosrc, 'function')
+      FROM pg_proc
+      WHERE oid >= 16384 AND prolang NOT IN (12, 13)
+      UNION ALL
+      SELECT json_build_array(name, statement, 'prepared statement')
+      FROM pg_prepared_statements
+    ) fs (f)),
   'triggers', (
     SELECT json_agg(json_build_array(t.tgrelid::text, p.proname, CASE WHEN t.tginitdeferred THEN c.conname END))
     FROM pg_trigger t
@@ -72,7 +79,7 @@ var lastingSource = regexp.MustCompile(`(?i)\b(set_config|pg_notify|on\s+commit|
 
 func parseCatalog(text string) (*catalog, error) {
 	var found struct {
-		Functions [][2]string // name, source
+		Functions [][3]string // name, source, kind
 		Triggers  [][3]string // table, function, deferred constraint
 	}
 	if err := json.Unmarshal([]byte(text), &found); err != nil {
@@ -98,7 +105,7 @@ func parseCatalog(text string) (*catalog, error) {
 	}
 	for _, f := range found.Functions {
 		if lastingSource.MatchString(f[1]) {
-			mark(f[0], "state from the function "+f[0])
+			mark(f[0], "state from the "+f[2]+" "+f[0])
 		}
 	}
 	for _, t := range found.Triggers {

@@ -3,6 +3,7 @@ package sqlscan
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -41,8 +42,11 @@ func (s *Sharing) Admit(sql string) error {
 	if s == nil || s.catalog == nil || s.refused != nil {
 		return s.Refused()
 	}
-	what := Lasting(sql)
+	what := cmp.Or(Lasting(sql), s.catalog.functions[sql]) // pgx takes the name of a prepared statement
 	for _, st := range Statements(schema.PostgreSQL, sql) {
+		if len(st.Words) == 2 && st.Words[0] == "EXECUTE" { // with arguments, the name is in Calls
+			what = cmp.Or(what, s.catalog.functions[strings.ToLower(st.Words[1])])
+		}
 		for _, name := range st.Calls {
 			what = cmp.Or(what, s.catalog.functions[name])
 		}

@@ -241,6 +241,19 @@ func TestAlwaysShareLetsStatePass(t *testing.T) {
 	}
 }
 
+// pgx takes the name of a prepared statement in place of its text.
+func TestAStatementThatTheConnectionHasPreparedStopsSharing(t *testing.T) {
+	t.Parallel()
+	s := pgxShop(t, servers.PostgreSQL(t), pgx.QueryExecModeCacheStatement)
+	for name, call := range map[string]string{"by_name": "by_name", "by_execute": "EXECUTE by_execute"} {
+		check(t, s.store.(*pgxstore.Store).InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
+			_, err := tx.Prepare(ctx, name, "SELECT set_config('app.tenant', 'a', true)")
+			return err
+		}))
+		s.checkBatches(t, []batchCase{{name: name, first: []string{call}, all: []string{bookTenant}, want: "1a 2 3", state: name}}, resetPostgreSQL, false)
+	}
+}
+
 // database/sql closes rows at the end of a transaction. The check of the batch must wait for that.
 func TestTheLastHandlerOfABatchLeavesRowsOpen(t *testing.T) {
 	t.Parallel()
