@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
 )
@@ -65,6 +66,8 @@ func New[Tx any](name string, s yekbar.Store[Tx], serve HandlerFunc[Tx], c Confi
 type exchange struct {
 	request *http.Request
 	answer  *answer // nil: none yet, or the HandlerFunc failed
+
+	markFailed atomic.Bool // see markIfIDsAreDerived
 }
 
 type exchangeKey struct{}
@@ -122,7 +125,9 @@ func (h *Handler[Tx]) call(ctx context.Context, tx Tx, m *yekbar.Message) ([]byt
 		}
 	}()
 	if r.Header.Get("Idempotency-Key") != "" {
-		h.markIfIDsAreDerived(ctx, tx)
+		if err := h.markIfIDsAreDerived(ctx, tx, x); err != nil {
+			return nil, err
+		}
 	}
 	w := newRecorder(h.config.MaxBody)
 	if err := h.serve(w, r, tx); err != nil {

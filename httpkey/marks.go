@@ -28,16 +28,28 @@ func (h *Handler[Tx]) marksName() string {
 }
 
 // markIfIDsAreDerived prepares the transaction of a request that has a key.
-func (h *Handler[Tx]) markIfIDsAreDerived(ctx context.Context, tx Tx) {
+//
+// With pgx, a function may add a message while it has open rows. The mark can't be written
+// then. So after a mark has failed, the next try writes it before it calls the function.
+func (h *Handler[Tx]) markIfIDsAreDerived(ctx context.Context, tx Tx, x *exchange) (err error) {
 	if h.config.Retention == yekbar.KeepForever {
-		return
+		return nil
 	}
 	cause, _ := yekbar.CauseFrom(ctx)
-	messageids.MemoryFrom(ctx).FindGenerationBy(func(ctx context.Context) (int, error) {
+	memory := messageids.MemoryFrom(ctx)
+	memory.FindGenerationBy(func(ctx context.Context) (int, error) {
 		session, err := h.store.Bind(tx)
 		if err != nil {
 			return 0, err
 		}
-		return generation.Mark(ctx, session, h.marksName(), yekbar.Claim{Consumer: cause.Consumer, MessageID: cause.MessageID, Wait: time.Second})
+		n, err := generation.Mark(ctx, session, h.marksName(), yekbar.Claim{Consumer: cause.Consumer, MessageID: cause.MessageID, Wait: time.Second})
+		if err != nil {
+			x.markFailed.Store(true)
+		}
+		return n, err
 	})
+	if x.markFailed.Load() {
+		_, err = memory.Generation(ctx, cause.MessageID)
+	}
+	return err
 }

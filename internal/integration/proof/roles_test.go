@@ -3,6 +3,8 @@ package proof_test
 import (
 	"context"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/httpkey"
 	"github.com/yekbar-go/yekbar/internal/integration/drivers"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -82,5 +85,33 @@ func TestAHandlerWithASettingAddsMessagesWhileItReadsRows(t *testing.T) {
 	check(t, err)
 	if n := must(s.pool.number(t.Context(), "SELECT count(*) FROM yekbar.outbox_messages")); n != 4 {
 		t.Errorf("the outbox has %d messages, want 4", n)
+	}
+}
+
+// The mark of a request's key can't be written while rows are open.
+func TestARequestAddsItsFirstMessageWhileItReadsRows(t *testing.T) {
+	t.Parallel()
+	s := pgxShop(t, servers.PostgreSQL(t), pgx.QueryExecModeCacheStatement)
+	box := must(outbox.New(s.store, outbox.Config{}))
+	h := must(httpkey.New("shop", s.store, func(_ http.ResponseWriter, r *http.Request, tx pgx.Tx) error {
+		add := func() error { return box.Add(r.Context(), tx, &yekbar.Message{Topic: "stock"}) }
+		if r.URL.Path == "/plain" {
+			return add()
+		}
+		rows, _ := tx.Query(r.Context(), "SELECT 1") // ForEachRow returns the error
+		_, err := pgx.ForEachRow(rows, []any{nil}, add)
+		return err
+	}, httpkey.Config{Caller: httpkey.Anyone, Timeout: 30 * time.Second}))
+	for _, path := range []string{"/plain", "/rows"} {
+		r, w := httptest.NewRequest(http.MethodPost, path, nil), httptest.NewRecorder()
+		r.Header.Set("Idempotency-Key", path)
+		if h.ServeHTTP(w, r); w.Code != http.StatusOK {
+			t.Errorf("%s: the answer is %d %s", path, w.Code, w.Body)
+		}
+	}
+	for _, rows := range []string{"outbox_messages", "processed_messages WHERE consumer_name = 'shop/used-keys'"} {
+		if n := must(s.pool.number(t.Context(), "SELECT count(*) FROM yekbar."+rows)); n != 2 {
+			t.Errorf("%s has %d rows, want 2", rows, n)
+		}
 	}
 }
