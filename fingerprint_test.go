@@ -8,12 +8,12 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"runtime"
 	"strings"
 	"testing"
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/allocated"
 )
 
 // releasedCanonical is how the first releases made the bytes that JSONFingerprint hashes.
@@ -124,11 +124,9 @@ func largeJSON(size int) map[string]string {
 func TestJSONFingerprintNeedsLittleMemory(t *testing.T) {
 	for name, payload := range largeJSON(1 << 20) {
 		m := &yekbar.Message{Payload: []byte(payload)}
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		isJSON := yekbar.JSONFingerprint("try")(m)[0] == 2
-		runtime.ReadMemStats(&after)
-		if factor := float64(after.TotalAlloc-before.TotalAlloc) / float64(len(payload)); factor > 5 || !isJSON {
+		isJSON := false
+		used := allocated.By(func() { isJSON = yekbar.JSONFingerprint("try")(m)[0] == 2 })
+		if factor := float64(used) / float64(len(payload)); factor > 5 || !isJSON {
 			t.Errorf("%s: it allocates %.0f times the payload; it is JSON: %v", name, factor, isJSON)
 		}
 	}

@@ -7,11 +7,11 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/allocated"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -57,14 +57,14 @@ var parts = map[string]part{
 
 // send sends a request twice whose part has n bytes. It returns the second answer, the log,
 // the number of committed changes, and how many bytes were allocated.
-func (p part) send(t *testing.T, n int) (got *httptest.ResponseRecorder, log string, changes int, allocated uint64) {
+func (p part) send(t *testing.T, n int) (got *httptest.ResponseRecorder, log string, changes int, used uint64) {
 	t.Helper()
 	var want *httptest.ResponseRecorder
 	var logged strings.Builder
 	var own uint64 // allocated by the function
 	store := memstore.New()
 	h, err := httpkey.New("shop", store, func(w http.ResponseWriter, _ *http.Request, tx *memstore.Tx) error {
-		own += allocatedBy(func() { maps.Copy(w.Header(), want.Header()) })
+		own += allocated.By(func() { maps.Copy(w.Header(), want.Header()) })
 		_, _ = w.Write(want.Body.Bytes())
 		before, _ := tx.Get("changes")
 		return tx.Put("changes", append(before, '|'))
@@ -77,32 +77,24 @@ func (p part) send(t *testing.T, n int) (got *httptest.ResponseRecorder, log str
 		r.Header = http.Header{"User": {"ann"}, "Idempotency-Key": {"k"}}
 		want, got = httptest.NewRecorder(), httptest.NewRecorder()
 		p.grow(r, want, n)
-		allocated += allocatedBy(func() { h.ServeHTTP(got, r) })
+		used += allocated.By(func() { h.ServeHTTP(got, r) })
 	}
 	if got.Code == http.StatusOK && (got.Body.String() != want.Body.String() || len(got.Header()) <= len(want.Header()) || got.Header().Get("Link") != want.Header().Get("Link")) {
 		t.Error("the repeat got another answer")
 	}
 	stored, _ := store.Get("changes")
-	return got, logged.String(), len(stored), allocated - own
-}
-
-func allocatedBy(f func()) uint64 {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	f()
-	runtime.ReadMemStats(&after)
-	return after.TotalAlloc - before.TotalAlloc
+	return got, logged.String(), len(stored), used - own
 }
 
 // This test measures memory, so it is not parallel.
 func TestEverythingFromOutsideHasALimit(t *testing.T) {
 	for name, p := range parts {
 		t.Run(name, func(t *testing.T) {
-			got, _, changes, allocated := p.send(t, p.limit)
-			if got.Code != http.StatusOK || changes != 1 || allocated > uint64(100*p.limit+1<<20) {
-				t.Errorf("at the limit: the answer is %d, after %d changes and %d allocated bytes", got.Code, changes, allocated)
+			got, _, changes, used := p.send(t, p.limit)
+			if got.Code != http.StatusOK || changes != 1 || used > uint64(100*p.limit+1<<20) {
+				t.Errorf("at the limit: the answer is %d, after %d changes and %d allocated bytes", got.Code, changes, used)
 			}
-			t.Logf("%d bytes, sent twice, allocate %d", p.limit, allocated)
+			t.Logf("%d bytes, sent twice, allocate %d", p.limit, used)
 			for _, n := range []int{p.limit + 1, 10 * p.limit} {
 				got, log, changes, past := p.send(t, n)
 				if got.Code != p.status || changes != 0 || past > uint64(5*n+1<<20) {

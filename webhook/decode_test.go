@@ -6,9 +6,10 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/yekbar-go/yekbar/internal/allocated"
 )
 
 // For any body, decode returns a message or an error, keeps all bytes, and invents
@@ -69,11 +70,8 @@ func TestABodyIsDecodedWithLittleMemory(t *testing.T) {
 			t.Fatal(err)
 		}
 		r, body := &http.Request{Header: http.Header{"Content-Type": {test.contentType}}}, []byte(test.body)
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		_, _ = s.decode(r, "t", body) // it may refuse the body
-		runtime.ReadMemStats(&after)
-		if n := (after.TotalAlloc - before.TotalAlloc) >> 20; n > 3 {
+		used := allocated.By(func() { _, _ = s.decode(r, "t", body) }) // it may refuse the body
+		if n := used >> 20; n > 3 {
 			t.Errorf("%v: a body of 1 MiB took %d MiB", test.format, n)
 		}
 	}

@@ -2,12 +2,12 @@ package cloudevents_test
 
 import (
 	"fmt"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/cloudevents"
+	"github.com/yekbar-go/yekbar/internal/allocated"
 )
 
 func TestAnEventIsReadWithLittleMemory(t *testing.T) {
@@ -28,11 +28,9 @@ func TestAnEventIsReadWithLittleMemory(t *testing.T) {
 	} {
 		m := &yekbar.Message{Payload: []byte("{" + test.members + `"specversion":"1.0","id":"m-1"}`)}
 		m.Header.Add("content-type", cloudevents.ContentType)
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		_, err := cloudevents.HTTP.ReadMessage(m)
-		runtime.ReadMemStats(&after)
-		if n := (after.TotalAlloc - before.TotalAlloc) >> 20; err != nil || m.ID != "m-1" || n > test.factor {
+		var err error
+		used := allocated.By(func() { _, err = cloudevents.HTTP.ReadMessage(m) })
+		if n := used >> 20; err != nil || m.ID != "m-1" || n > test.factor {
 			t.Errorf("%s: an event of 1 MiB took %d MiB: %v", name, n, err)
 		}
 	}
