@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/nats-io/nats.go v1.55.0
-	github.com/yekbar-go/yekbar v0.0.0-20261226181730-903769b2a561
+	github.com/yekbar-go/yekbar v0.0.0-20261226183239-c1d59ce84d2e
 )
 
 require (
