@@ -1,8 +1,8 @@
 package program
 
 import (
-	"strings"
 	"os/exec"
+	"strings"
 	"testing"
 	"testing/fstest"
 
