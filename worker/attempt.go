@@ -174,7 +174,7 @@ func (a *attempt) process() (results []yekbar.BatchResult) {
 	w.counters.processed.Add(int64(len(results)))
 	w.counters.processTime.Add(int64(took))
 	w.batchSize.learn(results, errors.Is(context.Cause(a.ctx), broker.ErrLost), took, time.Duration(a.handlerNanos.Load()))
-	w.witness(a.tried, results)
+	w.witness(a.tried, results, a.began)
 	return results
 }
 

@@ -108,9 +108,10 @@ func (w *Worker) store(ctx context.Context, h *yekbar.HeldMessage, version yekba
 		w.keys.add(h.Message.OrderingKey)
 		defer w.keys.add(h.Message.OrderingKey)
 	}
+	began := time.Now()
 	if held, err = w.holding.Hold(yekbar.IfVersion(ctx, version), h); held && err == nil {
 		w.health.clear("hold")
-		w.witnesses.add(func() string { return h.MessageID })
+		w.witnesses.add(func() string { return h.MessageID }, began)
 		if h.State == yekbar.StateParked {
 			w.poller.expect(h.Delay)
 		}

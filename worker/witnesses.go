@@ -30,6 +30,7 @@ const (
 // A witness is a claim that this worker has committed.
 type witness struct {
 	id      func() string // the stored message ID; a function, because it costs a hash
+	began   time.Time     // its transaction; retention counts from then on
 	at      time.Time     // when it was committed
 	deleted bool          // by retention or by an operator
 }
@@ -48,7 +49,7 @@ type witnesses struct {
 func newWitnesses(concurrent int) *witnesses { return &witnesses{concurrent: concurrent} }
 
 // add notes a claim that was just committed.
-func (x *witnesses) add(id func() string) {
+func (x *witnesses) add(id func() string, began time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	now := time.Now()
@@ -61,7 +62,7 @@ func (x *witnesses) add(id func() string) {
 		x.earlier = x.earlier[max(0, len(x.earlier)-maxWitnesses):]
 		x.last = nil
 	}
-	x.last = append(x.last[max(0, len(x.last)+1-x.concurrent):], &witness{id: id, at: now})
+	x.last = append(x.last[max(0, len(x.last)+1-x.concurrent):], &witness{id: id, began: began, at: now})
 	x.added, x.broken = true, false
 }
 
@@ -107,10 +108,10 @@ func (x *witnesses) putBack(earlier []*witness) {
 
 // witness notes one applied message of a transaction. One is enough, because all
 // its claims were committed together.
-func (w *Worker) witness(jobs []*job, results []yekbar.BatchResult) {
+func (w *Worker) witness(jobs []*job, results []yekbar.BatchResult, began time.Time) {
 	for i, r := range slices.Backward(results) {
 		if r.Err == nil && r.Outcome == yekbar.Applied {
-			w.witnesses.add(jobs[i].id)
+			w.witnesses.add(jobs[i].id, began)
 			return
 		}
 	}
@@ -142,7 +143,7 @@ func (w *Worker) claimIsMissing(ctx context.Context, id string, v *witness) (boo
 			return false, err
 		}
 		watermark, now, _ := w.window.now()
-		v.deleted = now.Add(-time.Since(v.at)).Before(watermark)
+		v.deleted = now.Add(-time.Since(v.began)).Before(watermark)
 	}
 	if v.deleted {
 		return false, nil

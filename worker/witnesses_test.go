@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -107,5 +108,19 @@ func TestDatabaseFailover(t *testing.T) {
 			}
 			return errors.Join(p.stop(), l.appliedOnce("m-1", "m-2", "m-3", "m-4"))
 		}},
+	})
+}
+
+// A claim has the time of its transaction's start, however late the answer to COMMIT comes.
+func TestAClaimThatWasCommittedLateIsPrunedWithoutAlarm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, nil)
+		publish(t, l.broker, messages(1)...)
+		l.changeDatabase = func(d *database) { d.commitTime.Store(int64(30 * time.Minute)) } // as in a process that stands still
+		p := l.start(applyAll, yekbar.Config{Retention: time.Hour}, worker.Config{})
+		runFor(3 * time.Hour)
+		if err := p.stop(); err != nil {
+			t.Error(err)
+		}
 	})
 }
