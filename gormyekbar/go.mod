@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261226183239-c1d59ce84d2e
+	github.com/yekbar-go/yekbar v0.0.0-20261226185223-1e94555eae7f
 	gorm.io/gorm v1.31.2
 )
 
