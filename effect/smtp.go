@@ -120,7 +120,7 @@ func (s SMTP) deliver(ctx context.Context, to []string, text []byte) (mark func(
 		return nil, fmt.Errorf("the e-mail was sent, and not confirmed: %w", err)
 	}
 	if conn.SetDeadline(time.Now().Add(quitTimeout)) == nil {
-		_ = client.Quit()
+		_ = client.Quit() // the server has accepted the e-mail, so an error changes nothing
 	}
 	return nil, nil
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"encoding/json"
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -61,8 +62,10 @@ func (s *shop) follow(said, after string) string {
 	_, line, _ := strings.Cut(said, after+"yekbar ")
 	line, _, _ = strings.Cut(line, "\n")
 	bash, err := exec.LookPath("bash")
-	if err != nil {
-		s.t.Skip(err)
+	if err != nil && os.Getenv("YEKBAR_REQUIRE_SERVICES") == "1" {
+		s.t.Fatal(err)
+	} else if err != nil {
+		s.t.Skip("NOT TESTED:", err)
 	}
 	c := command(s.t)
 	c.Path, c.Args = bash, []string{"bash", "-c", `"$0" ` + strings.Replace(line, "--database URL", `--database "$1"`, 1), c.Path, s.url}

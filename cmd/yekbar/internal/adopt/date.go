@@ -28,7 +28,7 @@ var (
 	ordinal = regexp.MustCompile(`(\d)(?:ST|ND|RD|TH)\b`)
 )
 
-// A reading has what a date, as people and spreadsheets write it, can mean.
+// A reading has the possible meanings of a date that a person or a spreadsheet wrote.
 type reading struct {
 	times map[string]time.Time // by order; only dates that exist
 	// open: the form of the date doesn't give the order, as a month's name or a
