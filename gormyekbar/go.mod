@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261226185223-1e94555eae7f
+	github.com/yekbar-go/yekbar v0.0.0-20261226200233-e80412e9c771
 	gorm.io/gorm v1.31.2
 )
 

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/nats-io/nats.go v1.55.0
-	github.com/yekbar-go/yekbar v0.0.0-20261226185223-1e94555eae7f
+	github.com/yekbar-go/yekbar v0.0.0-20261226200233-e80412e9c771
 )
 
 require (
