@@ -4,7 +4,7 @@
 # commits don't survive a power cut.
 services:
   postgres:
-    image: postgres:17
+    image: postgres:18
     command: ["-c", "max_connections=200", "-c", "fsync=off", "-c", "full_page_writes=off"]
     environment:
       POSTGRES_USER: yekbar
@@ -26,6 +26,17 @@ services:
       test: ["CMD", "healthcheck.sh", "--connect", "--innodb_initialized"]
       interval: 1s
       retries: 60
+
+  mysql:
+    image: mysql:9
+    command: ["--max-connections=200", "--innodb-flush-log-at-trx-commit=2", "--skip-name-resolve", "--skip-log-bin", "--mysqlx=OFF"]
+    environment:
+      MYSQL_ROOT_PASSWORD: ${YEKBAR_COMPOSE_PASSWORD:?the services program sets it}
+    ports: ["127.0.0.1::3306"]
+    healthcheck:
+      test: ["CMD", "mysqladmin", "ping", "-h", "127.0.0.1"]
+      interval: 1s
+      retries: 120
 
   pgbouncer:
     image: edoburu/pgbouncer:v1.25.1-p0
@@ -95,11 +106,20 @@ services:
       retries: 60
 
   redis:
-    image: redis:7
+    image: redis:8
     command: ["redis-server", "--appendonly", "yes", "--save", "", "--proto-max-bulk-len", "1mb"]
     ports: ["127.0.0.1::6379"]
     healthcheck:
       test: ["CMD", "redis-cli", "ping"]
+      interval: 1s
+      retries: 60
+
+  valkey:
+    image: valkey/valkey:9
+    command: ["valkey-server", "--appendonly", "yes", "--save", "", "--proto-max-bulk-len", "1mb"]
+    ports: ["127.0.0.1::6379"]
+    healthcheck:
+      test: ["CMD", "valkey-cli", "ping"]
       interval: 1s
       retries: 60
 

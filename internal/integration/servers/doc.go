@@ -1,5 +1,5 @@
-// Package servers starts real servers for tests: PostgreSQL, MariaDB (or MySQL),
-// PgBouncer, NATS JetStream, Apache Kafka, RabbitMQ, Redis, Mosquitto and
+// Package servers starts real servers for tests: PostgreSQL, MariaDB, MySQL,
+// PgBouncer, NATS JetStream, Apache Kafka, RabbitMQ, Redis, Valkey, Mosquitto and
 // ElasticMQ. They listen on free ports of 127.0.0.1, and their data is in a folder
 // that git ignores.
 //
@@ -25,18 +25,19 @@
 //		}
 //	}
 //
-// [PostgreSQL], [MariaDB] and [PgBouncer] return the URL of an empty database.
-// After the test it is emptied or dropped. [NATS], [Kafka], [RabbitMQ], [Redis],
+// [PostgreSQL], [MariaDB], [MySQL] and [PgBouncer] return the URL of an empty database.
+// After the test it is emptied or dropped. [NATS], [Kafka], [RabbitMQ], [Redis], [Valkey],
 // [Mosquitto] and [ElasticMQ] return the URL of a server that all tests share. So
 // name streams, topics, groups, queues and keys with [UniqueName].
 //
-// The shared servers are those in the environment variables YEKBAR_TEST_POSTGRES,
-// YEKBAR_TEST_MARIADB, YEKBAR_TEST_PGBOUNCER, YEKBAR_TEST_NATS, YEKBAR_TEST_KAFKA,
-// YEKBAR_TEST_RABBITMQ, YEKBAR_TEST_REDIS, YEKBAR_TEST_MOSQUITTO and
-// YEKBAR_TEST_ELASTICMQ. The services program sets them, and you may set them too.
+// The shared servers are those in environment variables such as YEKBAR_TEST_POSTGRES
+// ([Kind.Variable]). The services program sets them, and you may set them too.
 // If a variable is not set, the test binary starts its own server at the first
 // call, and Main stops it. These servers run without fsync: their data survives a
 // killed process, but not a power cut.
+//
+// With micromamba in PATH, some servers can come from conda-forge. [VersionsVariable]
+// chooses their versions for a run, and [Options] for one server.
 //
 // If a server isn't installed, the test is skipped and says how to install it. With
 // YEKBAR_REQUIRE_SERVICES=1 the test fails instead.

@@ -2,6 +2,7 @@ package servers
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -14,6 +15,7 @@ type Kind string
 const (
 	KindPostgreSQL Kind = "PostgreSQL"
 	KindMariaDB    Kind = "MariaDB"
+	KindMySQL      Kind = "MySQL"
 	KindPgBouncer  Kind = "PgBouncer"
 	KindNATS       Kind = "NATS"
 )
@@ -33,11 +35,13 @@ func specs() []spec {
 	return []spec{
 		specPostgreSQL(),
 		specMariaDB(),
+		specMySQL(),
 		specPgBouncer(),
 		specNATS(),
 		specKafka(),
 		specRabbitMQ(),
-		specRedis(),
+		specRedis(KindRedis, "YEKBAR_TEST_REDIS"),
+		specRedis(KindValkey, "YEKBAR_TEST_VALKEY"),
 		specMosquitto(),
 		specElasticMQ(),
 	}
@@ -84,12 +88,25 @@ type MissingError struct {
 	Package string
 }
 
+// Skippable reports whether err is a *MissingError that lets tests be skipped. If servers
+// are Required, that is so only for one that needs micromamba on a machine without it.
+func Skippable(err error) bool {
+	var missing *MissingError
+	return errors.As(err, &missing) && (!Required() || missing.needsMicromamba())
+}
+
+func (e *MissingError) needsMicromamba() bool {
+	return e.Package == "" && condaBuilds[e.Kind].name != ""
+}
+
 func (e *MissingError) Error() string {
 	if !slices.Contains(Kinds(), e.Kind) { // no variable can name a running one
 		return fmt.Sprintf("%s is missing: %s; install it (Debian, Ubuntu: apt-get install %s)", e.Kind, e.What, e.Package)
 	}
 	install := ""
-	if e.Package != "" {
+	if e.needsMicromamba() {
+		install = "install micromamba, or "
+	} else if e.Package != "" {
 		install = fmt.Sprintf("install it (Debian, Ubuntu: apt-get install %s), or ", e.Package)
 	}
 	return fmt.Sprintf("%s is missing: %s; %sset %s to a running one (%s)",

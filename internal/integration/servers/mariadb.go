@@ -39,6 +39,49 @@ func specMariaDB() spec {
 	}
 }
 
+func specMySQL() spec {
+	return spec{
+		kind: KindMySQL, variable: "YEKBAR_TEST_MYSQL", example: "mysql://user:password@127.0.0.1:3306/",
+		installed: func() error { _, err := locate(KindMySQL, "", mySQLIn); return err },
+		plan: func(_ context.Context, f *folder, dir string, o Options) (plan, error) {
+			server, err := locate(KindMySQL, o.Version, mySQLIn)
+			if err != nil {
+				return plan{}, err
+			}
+			return server.plan(f, dir, o)
+		},
+	}
+}
+
+// MySQL is like MariaDB, for the shared MySQL server.
+func MySQL(t testing.TB) string {
+	t.Helper()
+	return borrow(t, KindMySQL, fresh(createMariaDB))
+}
+
+// StartMySQL starts a server for this test only.
+func StartMySQL(t testing.TB, o Options) *Server {
+	t.Helper()
+	return startFor(t, KindMySQL, o)
+}
+
+func mySQLIn(prefix string) (mysqlServer, error) {
+	if program, ok := findIn(prefix, "mysqld", mysqlFolders...); ok {
+		if mariaDB, err := isMariaDB(program); err != nil || !mariaDB {
+			return mysqlServer{program: program}, err
+		}
+	}
+	return mysqlServer{}, &MissingError{Kind: KindMySQL, What: "no program mysqld of MySQL in PATH or the usual folders"}
+}
+
+func isMariaDB(program string) (bool, error) {
+	out, err := exec.Command(program, "--no-defaults", "--version").Output()
+	if err != nil {
+		return false, fmt.Errorf("%s --version: %w", program, err)
+	}
+	return strings.Contains(string(out), "MariaDB"), nil
+}
+
 // MariaDB returns the URL (mysql://…) of a new database in the shared server. If
 // only MySQL is installed, it is a MySQL server. MariaDBConfig makes the driver's
 // configuration from the URL.
@@ -62,12 +105,8 @@ func findMariaDB() (mysqlServer, error) {
 	if !ok {
 		return mysqlServer{}, missing
 	}
-	out, err := exec.Command(program, "--no-defaults", "--version").Output()
-	if err != nil {
-		return mysqlServer{}, fmt.Errorf("%s --version: %w", program, err)
-	}
-	if !strings.Contains(string(out), "MariaDB") {
-		return mysqlServer{program: program}, nil
+	if mariaDB, err := isMariaDB(program); err != nil || !mariaDB {
+		return mysqlServer{program: program}, err
 	}
 	install, ok := find("mariadb-install-db", "/usr/bin", filepath.Dir(program), filepath.Join(filepath.Dir(program), "../scripts"))
 	if !ok {
@@ -80,8 +119,11 @@ func findMariaDB() (mysqlServer, error) {
 // mysqlSizes keep a server small. They must be the same when the data is
 // initialised and when the server runs.
 var mysqlSizes = map[string]string{
-	"innodb-log-file-size":    "16M",
-	"innodb-buffer-pool-size": "64M",
+	// With "loose-", a server ignores an option that it doesn't have.
+	"loose-innodb-log-file-size":     "16M",
+	"loose-innodb-redo-log-capacity": "32M",
+	"innodb-buffer-pool-size":        "64M",
+	"loose-mysqlx":                   "OFF", // MySQL's X plugin would listen on all addresses
 }
 
 func planMariaDB(_ context.Context, f *folder, dir string, o Options) (plan, error) {
@@ -89,6 +131,10 @@ func planMariaDB(_ context.Context, f *folder, dir string, o Options) (plan, err
 	if err != nil {
 		return plan{}, err
 	}
+	return server.plan(f, dir, o)
+}
+
+func (server mysqlServer) plan(f *folder, dir string, o Options) (plan, error) {
 	who, err := unprivileged("mysql")
 	if err != nil {
 		return plan{}, err

@@ -45,7 +45,7 @@ var (
 func specPostgreSQL() spec {
 	return spec{
 		kind: KindPostgreSQL, variable: "YEKBAR_TEST_POSTGRES", example: "postgres://user:password@127.0.0.1:5432/postgres?sslmode=disable",
-		installed: func() error { _, err := findPostgreSQL(); return err },
+		installed: func() error { _, err := findPostgreSQL(""); return err },
 		plan:      planPostgreSQL,
 	}
 }
@@ -65,9 +65,13 @@ func StartPostgreSQL(t testing.TB, o Options) *Server {
 }
 
 // findPostgreSQL returns the server's program. initdb is in the same folder.
-func findPostgreSQL() (string, error) {
+func findPostgreSQL(version string) (string, error) {
+	return locate(KindPostgreSQL, version, postgreSQLIn)
+}
+
+func postgreSQLIn(prefix string) (string, error) {
 	missing := &MissingError{Kind: KindPostgreSQL, What: "no program postgres in PATH or the usual folders", Package: "postgresql"}
-	program, ok := find("postgres", postgresFolders...)
+	program, ok := findIn(prefix, "postgres", postgresFolders...)
 	if !ok {
 		return "", missing
 	}
@@ -91,7 +95,7 @@ func findPostgreSQL() (string, error) {
 }
 
 func planPostgreSQL(_ context.Context, f *folder, dir string, o Options) (plan, error) {
-	program, err := findPostgreSQL()
+	program, err := findPostgreSQL(o.Version)
 	if err != nil {
 		return plan{}, err
 	}

@@ -30,7 +30,7 @@ const rabbitMQNode = "yekbar@localhost"
 func specRabbitMQ() spec {
 	return spec{
 		kind: KindRabbitMQ, variable: "YEKBAR_TEST_RABBITMQ", example: "amqp://user:password@127.0.0.1:5672",
-		installed: func() error { _, err := findRabbitMQ(); return err },
+		installed: func() error { _, err := locate(KindRabbitMQ, "", rabbitMQIn); return err },
 		plan:      planRabbitMQ,
 	}
 }
@@ -51,26 +51,34 @@ func StartRabbitMQ(t testing.TB, o Options) *Server {
 	return startFor(t, KindRabbitMQ, o)
 }
 
-// findRabbitMQ returns the folder with the server's original scripts. Debian's
-// scripts in PATH change the user and the settings.
-func findRabbitMQ() (string, error) {
+// A rabbitMQ is an installed RabbitMQ.
+type rabbitMQ struct {
+	scripts string // the folder of the original scripts; those in PATH change the user and the settings
+	erlang  string // the folder of erl and epmd
+}
+
+func rabbitMQIn(prefix string) (rabbitMQ, error) {
+	if prefix != "" {
+		return rabbitMQ{filepath.Join(prefix, "lib/rabbitmq/sbin"), filepath.Join(prefix, "bin")}, nil
+	}
 	missing := &MissingError{Kind: KindRabbitMQ, What: "no program rabbitmq-server in PATH or the usual folders", Package: "rabbitmq-server"}
 	program, ok := find("rabbitmq-server", "/usr/lib/rabbitmq/bin", "/usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin", "/usr/sbin", "/opt/rabbitmq/sbin", "/usr/local/sbin", "/opt/homebrew/sbin")
 	if !ok {
-		return "", missing
+		return rabbitMQ{}, missing
 	}
 	folder := filepath.Dir(program)
 	for _, name := range []string{"rabbitmq-server", "rabbitmqctl"} {
 		if _, err := os.Stat(filepath.Join(folder, name)); err != nil {
 			missing.What = fmt.Sprintf("no %s in %s", name, folder)
-			return "", missing
+			return rabbitMQ{}, missing
 		}
 	}
-	if _, err := exec.LookPath("epmd"); err != nil {
+	epmd, err := exec.LookPath("epmd")
+	if err != nil {
 		missing.What = "no program epmd, Erlang's port mapper, in PATH"
-		return "", missing
+		return rabbitMQ{}, missing
 	}
-	return folder, nil
+	return rabbitMQ{folder, filepath.Dir(epmd)}, nil
 }
 
 // rabbitMQScript starts the port mapper, waits for it, and becomes the node. When
@@ -85,11 +93,11 @@ func planRabbitMQ(_ context.Context, f *folder, dir string, o Options) (plan, er
 	if o.Language != "" {
 		return plan{}, errors.New("servers: RabbitMQ has messages in English only, so leave Options.Language empty")
 	}
-	scripts, err := findRabbitMQ()
+	server, err := locate(KindRabbitMQ, o.Version, rabbitMQIn)
 	if err != nil {
 		return plan{}, err
 	}
-	key, err := programKey(filepath.Join(scripts, "rabbitmq-server"))
+	key, err := programKey(filepath.Join(server.scripts, "rabbitmq-server"))
 	if err != nil {
 		return plan{}, err
 	}
@@ -99,7 +107,7 @@ func planRabbitMQ(_ context.Context, f *folder, dir string, o Options) (plan, er
 		if err := who.writeFile(filepath.Join(dir, "password"), secret()); err != nil {
 			return err
 		}
-		p, err := rabbitMQPlan(dir, scripts, nil)
+		p, err := rabbitMQPlan(dir, server, nil)
 		if err != nil {
 			return err
 		}
@@ -119,11 +127,11 @@ func planRabbitMQ(_ context.Context, f *folder, dir string, o Options) (plan, er
 			return plan{}, err
 		}
 	}
-	return rabbitMQPlan(dir, scripts, o.Settings)
+	return rabbitMQPlan(dir, server, o.Settings)
 }
 
 // rabbitMQPlan plans a node whose data and password are in dir, or will be created there.
-func rabbitMQPlan(dir, scripts string, more map[string]string) (plan, error) {
+func rabbitMQPlan(dir string, server rabbitMQ, more map[string]string) (plan, error) {
 	// It runs as the user of this process, even as root.
 	who := account{}
 	password, err := os.ReadFile(filepath.Join(dir, "password"))
@@ -159,8 +167,9 @@ func rabbitMQPlan(dir, scripts string, more map[string]string) (plan, error) {
 		return plan{}, err
 	}
 	p := plan{
-		account: who, program: "/bin/sh", args: []string{"-c", rabbitMQScript, filepath.Join(scripts, "rabbitmq-server")},
+		account: who, program: "/bin/sh", args: []string{"-c", rabbitMQScript, filepath.Join(server.scripts, "rabbitmq-server")},
 		env: []string{
+			"PATH=" + server.erlang + ":" + os.Getenv("PATH"),
 			"LC_ALL=C.UTF-8",
 			"RABBITMQ_NODENAME=" + rabbitMQNode,
 			"RABBITMQ_CONF_ENV_FILE=" + os.DevNull,
@@ -194,7 +203,7 @@ func rabbitMQPlan(dir, scripts string, more map[string]string) (plan, error) {
 	} else {
 		p.removed = func() error {
 			// This fails if no port mapper is left, which is fine.
-			_ = exec.Command("epmd", "-port", strconv.Itoa(ports[2]), "-kill").Run()
+			_ = exec.Command(filepath.Join(server.erlang, "epmd"), "-port", strconv.Itoa(ports[2]), "-kill").Run()
 			return nil
 		}
 	}
@@ -220,10 +229,7 @@ func pingRabbitMQ(ctx context.Context, url string) error {
 
 // RabbitMQCtl runs rabbitmqctl on this node and returns what it prints.
 func (s *Server) RabbitMQCtl(ctx context.Context, args ...string) (string, error) {
-	scripts, err := findRabbitMQ()
-	if err != nil {
-		return "", err
-	}
+	scripts := filepath.Dir(s.plan.args[len(s.plan.args)-1])
 	cmd := s.plan.account.command(s.dir, filepath.Join(scripts, "rabbitmqctl"), append([]string{"--quiet"}, args...)...)
 	cmd.Env = append(cmd.Env, s.plan.env...)
 	var out strings.Builder

@@ -18,27 +18,44 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// KindRedis is Redis with an append-only file.
-const KindRedis Kind = "Redis"
+// Redis and Valkey run with an append-only file.
+const (
+	KindRedis  Kind = "Redis"
+	KindValkey Kind = "Valkey"
+)
 
 // oldestRedis is the oldest major version that the tests support.
 const oldestRedis = 7
 
 var redisVersion = regexp.MustCompile(` v=([0-9]+)\.`)
 
-func specRedis() spec {
+func specRedis(kind Kind, variable string) spec {
 	return spec{
-		kind: KindRedis, variable: "YEKBAR_TEST_REDIS", example: "redis://127.0.0.1:6379",
-		installed: func() error { _, err := findRedis(); return err },
-		plan:      planRedis,
+		kind: kind, variable: variable, example: "redis://127.0.0.1:6379",
+		installed: func() error { _, err := findRedis(kind, ""); return err },
+		plan: func(_ context.Context, _ *folder, dir string, o Options) (plan, error) {
+			return planRedis(kind, dir, o)
+		},
 	}
 }
 
-func findRedis() (string, error) {
-	missing := &MissingError{Kind: KindRedis, What: "no program redis-server in PATH", Package: "redis-server"}
+// findRedis returns the program of KindRedis or KindValkey.
+func findRedis(kind Kind, version string) (string, error) {
+	return locate(kind, version, func(prefix string) (string, error) { return redisIn(prefix, kind) })
+}
+
+func redisIn(prefix string, kind Kind) (string, error) {
+	name := strings.ToLower(string(kind)) + "-server"
+	missing := &MissingError{Kind: kind, What: "no program " + name + " in PATH"}
+	if kind == KindRedis {
+		missing.Package = name
+	}
+	if prefix != "" {
+		name = filepath.Join(prefix, "bin", name)
+	}
 	// Call it by its own name. All programs of Redis may be links to one file,
 	// which behaves as it is called.
-	program, err := exec.LookPath("redis-server")
+	program, err := exec.LookPath(name)
 	if err != nil {
 		return "", missing
 	}
@@ -57,11 +74,11 @@ func findRedis() (string, error) {
 	return program, nil
 }
 
-func planRedis(_ context.Context, _ *folder, dir string, o Options) (plan, error) {
+func planRedis(kind Kind, dir string, o Options) (plan, error) {
 	if o.Language != "" {
 		return plan{}, errors.New("servers: Redis has messages in English only, so leave Options.Language empty")
 	}
-	program, err := findRedis()
+	program, err := findRedis(kind, o.Version)
 	if err != nil {
 		return plan{}, err
 	}
@@ -134,4 +151,18 @@ func Redis(t testing.TB) string {
 func StartRedis(t testing.TB, o Options) *Server {
 	t.Helper()
 	return startFor(t, KindRedis, o)
+}
+
+// Valkey is like Redis, for the shared Valkey server.
+func Valkey(t testing.TB) string {
+	t.Helper()
+	url, err := sharedURL(KindValkey)
+	need(t, err)
+	return url
+}
+
+// StartValkey is like StartRedis.
+func StartValkey(t testing.TB, o Options) *Server {
+	t.Helper()
+	return startFor(t, KindValkey, o)
 }

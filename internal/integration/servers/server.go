@@ -39,6 +39,10 @@ type Options struct {
 	// Upstream is the URL of the PostgreSQL server behind a PgBouncer. The database
 	// in the URL does not matter.
 	Upstream string
+	// Version is Newest, Oldest or a series such as "8.4", for a test that needs this
+	// version from conda-forge. By default VersionsVariable decides. Only PostgreSQL,
+	// MySQL, RabbitMQ, Redis and Valkey have it.
+	Version string
 }
 
 // A plan says how to run a server. It is made once and used at each start.

@@ -26,10 +26,7 @@ type Standby struct {
 func StartPostgreSQLStandby(t testing.TB, primary *Server, o Options) *Standby {
 	t.Helper()
 	s, err := startPlanned(t.Context(), KindPostgreSQL, func(_ context.Context, f *folder, dir string) (plan, error) {
-		program, err := findPostgreSQL()
-		if err != nil {
-			return plan{}, err
-		}
+		program := primary.plan.program
 		who, err := unprivileged("postgres")
 		if err != nil {
 			return plan{}, err

@@ -86,10 +86,9 @@ func sharedURL(kind Kind) (string, error) {
 // is skipped, or fails if Required.
 func need(t testing.TB, err error) {
 	t.Helper()
-	var missing *MissingError
 	switch {
 	case err == nil:
-	case errors.As(err, &missing) && !Required():
+	case Skippable(err):
 		t.Skip("NOT TESTED: " + err.Error())
 	default:
 		t.Fatal(err)
@@ -166,9 +165,9 @@ func (s *Server) NewDatabase(t testing.TB) string {
 	t.Helper()
 	create := createPostgreSQL
 	switch s.kind {
-	case KindMariaDB:
+	case KindMariaDB, KindMySQL:
 		create = createMariaDB
-	case KindNATS, KindKafka, KindRabbitMQ, KindRedis, KindElasticMQ:
+	case KindNATS, KindKafka, KindRabbitMQ, KindRedis, KindValkey, KindElasticMQ:
 		t.Fatalf("%s has no databases", s.kind)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), databaseBound)

@@ -41,11 +41,13 @@ var composeService = map[servers.Kind]struct {
 }{
 	servers.KindPostgreSQL: {"postgres", "5432"},
 	servers.KindMariaDB:    {"mariadb", "3306"},
+	servers.KindMySQL:      {"mysql", "3306"},
 	servers.KindPgBouncer:  {"pgbouncer", "6432"},
 	servers.KindNATS:       {"nats", "4222"},
 	servers.KindKafka:      {"kafka", "9092"},
 	servers.KindRabbitMQ:   {"rabbitmq", "5672"},
 	servers.KindRedis:      {"redis", "6379"},
+	servers.KindValkey:     {"valkey", "6379"},
 	servers.KindMosquitto:  {"mosquitto", "1883"},
 	servers.KindElasticMQ:  {"elasticmq", "9324"},
 }
@@ -100,13 +102,13 @@ func startContainers(ctx context.Context, kinds []servers.Kind) (*containers, er
 func (c *containers) url(kind servers.Kind, host string) string {
 	u := url.URL{Scheme: "postgres", Host: host, Path: "/postgres", RawQuery: "sslmode=disable", User: url.UserPassword("yekbar", c.password)}
 	switch kind {
-	case servers.KindMariaDB:
+	case servers.KindMariaDB, servers.KindMySQL:
 		u.Scheme, u.Path, u.RawQuery, u.User = "mysql", "/", "", url.UserPassword("root", c.password)
 	case servers.KindNATS:
 		u = url.URL{Scheme: "nats", Host: host}
 	case servers.KindKafka:
 		u = url.URL{Scheme: "kafka", Host: host}
-	case servers.KindRedis:
+	case servers.KindRedis, servers.KindValkey:
 		u = url.URL{Scheme: "redis", Host: host}
 	case servers.KindElasticMQ:
 		u = url.URL{Scheme: "sqs+http", Host: host}

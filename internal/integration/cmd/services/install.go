@@ -16,7 +16,7 @@ import (
 // A lack has what this machine is missing.
 type lack struct {
 	kinds    []servers.Kind
-	tools    []string // descriptions of missing programs
+	names    []string // descriptions of the servers and tools that Debian has
 	packages []string // the packages on Debian that have all of it
 }
 
@@ -28,6 +28,9 @@ func missing(kinds []servers.Kind) lack {
 		var m *servers.MissingError
 		if os.Getenv(kind.Variable()) == "" && errors.As(servers.Installed(kind), &m) {
 			l.kinds = append(l.kinds, kind)
+			if m.Package != "" {
+				l.names = append(l.names, string(kind))
+			}
 			l.packages = append(l.packages, strings.Fields(m.Package)...)
 		}
 	}
@@ -35,19 +38,19 @@ func missing(kinds []servers.Kind) lack {
 		return l
 	}
 	if !compiles() {
-		l.tools = append(l.tools, "a C compiler (for the race detector and SQLite in C)")
+		l.names = append(l.names, "a C compiler (for the race detector and SQLite in C)")
 		l.packages = append(l.packages, "gcc", "libc6-dev")
 	}
 	if _, err := exec.LookPath("make"); err != nil {
-		l.tools = append(l.tools, "make")
+		l.names = append(l.names, "make")
 		l.packages = append(l.packages, "make")
 	}
 	if _, err := exec.LookPath("prometheus"); err != nil {
-		l.tools = append(l.tools, "Prometheus (for the test of the dashboard and the alert rules)")
+		l.names = append(l.names, "Prometheus (for the test of the dashboard and the alert rules)")
 		l.packages = append(l.packages, "prometheus")
 	}
 	if _, err := os.Stat("/usr/share/i18n/locales/de_DE"); err != nil {
-		l.tools = append(l.tools, "the German locale's source (for a PostgreSQL that speaks German)")
+		l.names = append(l.names, "the German locale's source (for a PostgreSQL that speaks German)")
 		l.packages = append(l.packages, "locales")
 	}
 	return l
@@ -72,14 +75,10 @@ func install(stderr io.Writer, l lack) error {
 	if len(l.packages) == 0 {
 		return nil
 	}
-	what := append([]string(nil), l.tools...)
-	for _, kind := range l.kinds {
-		what = append(what, string(kind))
-	}
 	apt, err := exec.LookPath("apt-get")
 	if err != nil || os.Geteuid() != 0 {
 		return fmt.Errorf("this machine lacks %s; install it (Debian, Ubuntu: sudo apt-get install %s), or set YEKBAR_TEST_… to running servers",
-			strings.Join(what, ", "), strings.Join(l.packages, " "))
+			strings.Join(l.names, ", "), strings.Join(l.packages, " "))
 	}
 	say(stderr, "installing %s", strings.Join(l.packages, " "))
 	restore, err := denyServiceStarts("/usr/sbin/policy-rc.d")

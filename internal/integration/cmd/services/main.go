@@ -36,6 +36,9 @@ Environment:
     YEKBAR_TEST_POSTGRES, YEKBAR_TEST_MARIADB, YEKBAR_TEST_NATS, and so on
         URLs of running servers. These servers are used instead of new ones.
         COMMAND gets the variables of the others.
+    YEKBAR_TEST_VERSIONS=newest or oldest
+        Use these versions from conda-forge, if micromamba is in PATH. Otherwise
+        installed servers come first, and micromamba installs only missing ones.
     YEKBAR_REQUIRE_SERVICES=1
         Fail if a server can't be started. Otherwise its tests are skipped.
     YEKBAR_SERVICES_FSYNC=1

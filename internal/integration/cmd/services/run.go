@@ -125,7 +125,7 @@ func start(ctx context.Context, kinds []servers.Kind, stderr io.Writer) (running
 		}
 	}
 	lacking := missing(kinds)
-	if len(lacking.kinds) > 0 || len(lacking.tools) > 0 {
+	if len(lacking.packages) > 0 {
 		if err := install(stderr, lacking); err != nil {
 			say(stderr, "%v", err)
 		}
@@ -154,15 +154,13 @@ func start(ctx context.Context, kinds []servers.Kind, stderr io.Writer) (running
 		if err == nil {
 			err = fmt.Errorf("%s needs PostgreSQL, which is missing", kind)
 		}
-		lost = append(lost, err)
-		if !servers.Required() {
+		if servers.Required() && !servers.Skippable(err) {
+			lost = append(lost, err)
+		} else {
 			say(stderr, "NOT TESTED: %v", err)
 		}
 	}
-	if servers.Required() {
-		return r, errors.Join(lost...)
-	}
-	return r, nil
+	return r, errors.Join(lost...)
 }
 
 // startHere starts the installed servers that urls doesn't have yet, all at the same time.
