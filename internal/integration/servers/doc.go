@@ -1,7 +1,7 @@
 // Package servers starts real servers for tests: PostgreSQL, MariaDB, MySQL,
 // PgBouncer, NATS JetStream, Apache Kafka, RabbitMQ, Redis, Valkey, Mosquitto and
-// ElasticMQ. They listen on free ports of 127.0.0.1, and their data is in a folder
-// that git ignores.
+// ElasticMQ. They listen on free ports of 127.0.0.1, which each start checks. Their data
+// is in a folder that git ignores.
 //
 // Each test package calls Main in its TestMain:
 //

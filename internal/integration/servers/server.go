@@ -176,6 +176,13 @@ func (s *Server) start(ctx context.Context) error {
 	if err := poll(ctx, bound, s.plan.ready); err != nil {
 		return errors.Join(fmt.Errorf("%s does not answer: %w; the end of its log:\n%s", s.kind, err, tail(s.log)), p.kill())
 	}
+	family, err := Descendants(p.pid())
+	if err == nil {
+		err = loopbackOnly(listening(append(family, p.pid())))
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("%s: %w", s.kind, err), p.kill())
+	}
 	return nil
 }
 
