@@ -1,9 +1,6 @@
 # The configuration of golangci-lint. `make lint` installs its version and runs it.
 version: "2"
 
-run:
-  timeout: 8m
-
 linters:
   # The standard linters are errcheck, govet, ineffassign, staticcheck and unused.
   default: standard

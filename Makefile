@@ -120,8 +120,9 @@ lint-format:
 lint-vet:
 	$(GO) vet work
 
+# With GOGC=300 it needs more memory and less time.
 lint-golangci: $(GOLANGCI_LINT)
-	@set -e; for m in $(MODULES); do echo "golangci-lint: $$m"; (cd $$m && $(GOLANGCI_LINT) run ./...); done
+	@set -e; for m in $(MODULES); do echo "golangci-lint: $$m"; (cd $$m && GOGC=300 $(GOLANGCI_LINT) run ./...); done
 
 $(GOLANGCI_LINT):
 	@mkdir -p $(@D)
