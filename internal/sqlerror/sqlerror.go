@@ -4,9 +4,11 @@ package sqlerror
 
 import (
 	"errors"
+	"fmt"
 	"reflect"
 	"strings"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -118,4 +120,14 @@ func FromOwnTable(err error) (class error, duplicate bool) { //nolint:revive // 
 		return schema.ClassifyOwnSQLite(code), false
 	}
 	return nil, false
+}
+
+// OfSetting returns the error of a statement that reads or changes a setting. No message
+// is to blame if the server refuses that. So an error without a class gets
+// yekbar.ErrEnvironment.
+func OfSetting(err error) error {
+	if class, ok := FromServer(err); ok && class == nil {
+		return fmt.Errorf("%w: the server refused to read or change a setting: %w", yekbar.ErrEnvironment, err)
+	}
+	return err
 }

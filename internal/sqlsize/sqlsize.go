@@ -75,7 +75,7 @@ func Exec(ctx context.Context, c Conn, d schema.Dialect, text string, args ...an
 	case schema.MariaDB:
 		least = largest + 8 // a prepared statement may send each argument in a packet of its own
 		if err := c.QueryRowContext(ctx, "SELECT @@max_allowed_packet").Scan(&limit); err != nil {
-			return nil, err
+			return nil, sqlerror.OfSetting(err)
 		}
 	}
 	switch {

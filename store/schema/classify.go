@@ -128,13 +128,17 @@ var mysqlNumbers = map[uint16]error{
 	1290: yekbar.ErrEnvironment, // ER_OPTION_PREVENTS_STATEMENT: --read-only
 	1370: yekbar.ErrEnvironment, // ER_PROCACCESS_DENIED_ERROR
 	1524: yekbar.ErrEnvironment, // ER_PLUGIN_IS_NOT_LOADED
+	1665: yekbar.ErrEnvironment, // ER_BINLOG_STMT_MODE_AND_ROW_ENGINE: binlog_format is STATEMENT
 	1698: yekbar.ErrEnvironment, // ER_ACCESS_DENIED_NO_PASSWORD_ERROR
+	1785: yekbar.ErrEnvironment, // ER_GTID_UNSAFE_NON_TRANSACTIONAL_TABLE: enforce_gtid_consistency forbids the statement
 	1792: yekbar.ErrEnvironment, // ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION
 	1820: yekbar.ErrEnvironment, // ER_MUST_CHANGE_PASSWORD
 	1836: yekbar.ErrEnvironment, // ER_READ_ONLY_MODE
 	1862: yekbar.ErrEnvironment, // ER_MUST_CHANGE_PASSWORD_LOGIN
 	1932: yekbar.ErrEnvironment, // MariaDB ER_NO_SUCH_TABLE_IN_ENGINE
 	3118: yekbar.ErrEnvironment, // MySQL ER_ACCOUNT_HAS_BEEN_LOCKED
+	3161: yekbar.ErrEnvironment, // MySQL ER_DISABLED_STORAGE_ENGINE
+	3750: yekbar.ErrEnvironment, // MySQL ER_TABLE_WITHOUT_PK: sql_require_primary_key
 	4151: yekbar.ErrEnvironment, // MariaDB ER_ACCOUNT_HAS_BEEN_LOCKED
 }
 

@@ -58,6 +58,9 @@ func TestClassifyMySQL(t *testing.T) {
 		1054: yekbar.ErrEnvironment,
 		1290: yekbar.ErrEnvironment,
 		1114: yekbar.ErrEnvironment,
+		1665: yekbar.ErrEnvironment,
+		1785: yekbar.ErrEnvironment,
+		3750: yekbar.ErrEnvironment,
 		1062: nil, // ER_DUP_ENTRY
 		1452: nil, // ER_NO_REFERENCED_ROW_2
 		1305: nil, // ER_SP_DOES_NOT_EXIST: also a savepoint

@@ -246,7 +246,12 @@ func (c *guardConn) exec(ctx context.Context, query string) error {
 
 // row returns the only row of a query of the store's, without arguments. The
 // guard doesn't examine it.
-func (c *guardConn) row(ctx context.Context, query string) (_ []driver.Value, err error) {
+func (c *guardConn) row(ctx context.Context, query string) ([]driver.Value, error) {
+	return c.rowWhere(ctx, query, func([]driver.Value) bool { return true })
+}
+
+// rowWhere is like row, but returns the first row that matches.
+func (c *guardConn) rowWhere(ctx context.Context, query string, matches func([]driver.Value) bool) (_ []driver.Value, err error) {
 	rows, err := queryConn(ctx, c.raw, query, nil)
 	if err == driver.ErrSkip { //nolint:errorlint // database/sql compares it by identity, too
 		var s driver.Stmt
@@ -260,14 +265,18 @@ func (c *guardConn) row(ctx context.Context, query string) (_ []driver.Value, er
 		return nil, err
 	}
 	dest := make([]driver.Value, len(rows.Columns()))
-	err = rows.Next(dest)
+	for err = rows.Next(dest); err == nil; err = rows.Next(dest) {
+		for i, v := range dest {
+			if b, ok := v.([]byte); ok {
+				dest[i] = string(b) // the driver reuses b after Close
+			}
+		}
+		if matches(dest) {
+			break
+		}
+	}
 	if err == io.EOF { //nolint:errorlint // database/sql compares it by identity, too
 		err = fmt.Errorf("%s: %w", query, sql.ErrNoRows)
-	}
-	for i, v := range dest {
-		if b, ok := v.([]byte); ok {
-			dest[i] = string(b) // the driver reuses b after Close
-		}
 	}
 	return dest, errors.Join(err, rows.Close())
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -38,28 +39,28 @@ func flavorOf(version string) flavor {
 type mariaDBInfo struct {
 	flavor    flavor
 	id        int64  // CONNECTION_ID()
-	host      string // the client's address as the server sees it, with the port
+	host      string // see clientAddress; "" if the server doesn't tell it
 	isolation string // the session's level, as "READ COMMITTED"
 }
 
 func (c *guardConn) setUpMariaDB(ctx context.Context) error {
 	i := &c.info.mariaDB
-	row, err := c.row(ctx, clauses(
-		"SELECT CONNECTION_ID(), HOST, VERSION()",
-		"FROM information_schema.PROCESSLIST",
-		"WHERE ID = CONNECTION_ID()",
-	))
+	row, err := c.row(ctx, "SELECT CONNECTION_ID(), VERSION()")
 	if err != nil {
 		return err
 	}
 	if _, err := fmt.Sscan(text(row[0]), &i.id); err != nil {
 		return fmt.Errorf("CONNECTION_ID() is %q: %w", text(row[0]), err)
 	}
-	i.host = text(row[1])
-	i.flavor = flavorOf(text(row[2]))
-	// MariaDB has the name without "tx" only since 11.1.
+	version := text(row[1])
+	i.flavor = flavorOf(version)
+	// Only orphans need the address. So a refusal must not stop any message.
+	if i.host, err = c.clientAddress(ctx, i.id); err != nil && !fromServer(err) {
+		return err
+	}
+	// MariaDB has the name without "tx" since 11.1, and has deprecated the other one.
 	name := "@@transaction_isolation"
-	if i.flavor.mariadb {
+	if i.flavor.mariadb && (strings.HasPrefix(version, "10.") || strings.HasPrefix(version, "11.0.")) {
 		name = "@@tx_isolation"
 	}
 	if row, err = c.row(ctx, "SELECT "+name); err != nil {
@@ -69,6 +70,23 @@ func (c *guardConn) setUpMariaDB(ctx context.Context) error {
 	err = c.setUpGalera(ctx)
 	i.flavor.galera = c.galera.node
 	return err
+}
+
+// clientAddress returns the address and port of a connection's client, as the server sees
+// them. It returns "" if the server doesn't list the connection.
+//
+// Only SHOW works everywhere. On MySQL 9, information_schema.PROCESSLIST fails while any
+// statement has an emoji or binary bytes. performance_schema may be switched off.
+func (c *guardConn) clientAddress(ctx context.Context, id int64) (string, error) {
+	const idColumn, hostColumn = 0, 2
+	want := strconv.FormatInt(id, 10)
+	row, err := c.rowWhere(ctx, "SHOW PROCESSLIST", func(row []driver.Value) bool { return text(row[idColumn]) == want })
+	if errors.Is(err, sql.ErrNoRows) {
+		return "", nil
+	} else if err != nil {
+		return "", err
+	}
+	return text(row[hostColumn]), nil
 }
 
 // beginMariaDB begins a transaction. On MariaDB, delay leaves BEGIN to the first
@@ -278,10 +296,10 @@ func (s *Store) flavorOver(ctx context.Context, q querier) (flavor, error) {
 	}
 	var version, galera string
 	if err := q.QueryRowContext(ctx, "SELECT VERSION()").Scan(&version); err != nil {
-		return flavor{}, err
+		return flavor{}, sqlerror.OfSetting(err)
 	}
 	if err := q.QueryRowContext(ctx, galeraQuery).Scan(new(string), &galera); err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return flavor{}, err
+		return flavor{}, sqlerror.OfSetting(err)
 	}
 	f := flavorOf(version)
 	f.galera = galera == "ON"
@@ -294,14 +312,14 @@ func (s *Store) flavorOver(ctx context.Context, q querier) (flavor, error) {
 func withLockTimeoutMariaDB(ctx context.Context, tx *sql.Tx, wait time.Duration, fn func() error) error {
 	const set = "SET @yekbar_lock_wait = @@innodb_lock_wait_timeout, SESSION innodb_lock_wait_timeout = %d"
 	if _, err := tx.ExecContext(ctx, fmt.Sprintf(set, wholeSeconds(wait))); err != nil {
-		return err
+		return sqlerror.OfSetting(err)
 	}
 	err := fn()
 	if _, alive := sqlerror.Number(err); err != nil && !alive {
 		return err // the connection is gone, and its settings are too
 	}
 	if _, resetErr := tx.ExecContext(ctx, "SET SESSION innodb_lock_wait_timeout = @yekbar_lock_wait"); resetErr != nil {
-		return errors.Join(err, resetErr)
+		return errors.Join(err, sqlerror.OfSetting(resetErr))
 	}
 	return err
 }
@@ -322,12 +340,7 @@ func hexLiteral(b []byte) string {
 
 func hexText(s string) string { return hexLiteral([]byte(s)) }
 
-// readOnlyQueryMariaDB selects the settings that make a server or a session
-// read-only.
-func readOnlyQueryMariaDB(f *flavor) string {
-	session := "@@session.transaction_read_only"
-	if f == nil || f.mariadb {
-		session = "@@session.tx_read_only" // MariaDB has the other name only since 11.1
-	}
-	return "SELECT @@global.read_only, @@global.innodb_read_only, " + session
-}
+// readOnlyQueryMariaDB has a row if the server or the session is read-only. Each server
+// knows only some of these names.
+const readOnlyQueryMariaDB = "SHOW VARIABLES WHERE Value <> 'OFF' AND " +
+	"Variable_name IN ('read_only', 'innodb_read_only', 'transaction_read_only', 'tx_read_only')"

@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -76,7 +77,7 @@ func (s *Store) endOrphans(t *transaction) {
 		}
 		if err := end(private(ctx), o); err != nil {
 			t.orphanErr = fmt.Errorf("the server process of a lost connection may still hold the claim, and could not be ended: %w", err)
-			if !fromServer(err) || contextErr(ctx) != nil {
+			if refused := fromServer(err) || errors.Is(err, errUnlisted); !refused || contextErr(ctx) != nil {
 				s.orphans.add(o)
 			}
 		}
@@ -92,16 +93,22 @@ func (t *transaction) endOrphanPostgreSQL(ctx context.Context, o orphan) error {
 	return err
 }
 
+var errUnlisted = errors.New("SHOW PROCESSLIST didn't list the connection, so it can't be told from another client's")
+
 func (t *transaction) endOrphanMariaDB(ctx context.Context, o orphan) error {
-	var n int
-	err := t.conn.QueryRowContext(ctx, clauses(
-		"SELECT COUNT(*)",
-		"FROM information_schema.PROCESSLIST",
-		"WHERE ID = ? AND HOST = ? AND ID <> CONNECTION_ID()",
-	), o.id, o.host).Scan(&n)
-	if err == nil && n > 0 {
-		_, err = t.conn.ExecContext(ctx, fmt.Sprintf("KILL CONNECTION %d", o.id))
+	if o.host == "" {
+		return fmt.Errorf("%w; if connection %d is still open, end it with KILL", errUnlisted, o.id)
 	}
+	if o.id == t.info.mariaDB.id { // the server was restarted
+		return nil
+	}
+	err := withDriverConn(t.conn, func(any) error {
+		host, err := t.guard.conn.clientAddress(ctx, o.id)
+		if err != nil || host != o.host {
+			return err
+		}
+		return t.guard.conn.exec(ctx, fmt.Sprintf("KILL CONNECTION %d", o.id))
+	})
 	if number, ok := sqlerror.Number(err); ok && number == noSuchThread {
 		return nil
 	}

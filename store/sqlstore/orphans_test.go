@@ -54,3 +54,18 @@ func TestOrphansAreEnded(t *testing.T) {
 		})
 	}
 }
+
+// A restarted server gives a lost connection's ID to another client. So the store kills a
+// connection only if it has the same address.
+func TestOnlyOwnOrphansAreKilled(t *testing.T) {
+	for host, want := range map[string]bool{"127.0.0.1:1": true, "127.0.0.1:2": false, "": false} {
+		s, f, _ := guardedFake(t, MariaDB)
+		s.orphans.add(orphan{id: 8, host: host})
+		if err := s.InTx(t.Context(), func(context.Context, *sql.Tx) error { return nil }); err != nil {
+			t.Error(err)
+		}
+		if killed := slices.Contains(f.sent(), "KILL CONNECTION 8"); killed != want || len(s.orphans.take()) > 0 {
+			t.Errorf("address %q: killed %v, want %v and no further try", host, killed, want)
+		}
+	}
+}

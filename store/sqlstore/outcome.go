@@ -2,10 +2,10 @@ package sqlstore
 
 import (
 	"context"
+	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -164,27 +164,24 @@ func (t *transaction) isReadOnly(err error) bool {
 	if !writeRefused(err) {
 		return false
 	}
-	query := "SHOW transaction_read_only"
+	query := "SELECT 1 WHERE pg_catalog.current_setting('transaction_read_only') = 'on'"
 	switch t.store.dialect {
 	case SQLite:
 		return true
 	case MariaDB:
-		query = readOnlyQueryMariaDB(t.store.flavor.Load())
+		query = readOnlyQueryMariaDB
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.ctx), cleanupTimeout)
 	defer cancel()
-	var settings []driver.Value
-	err = withDriverConn(t.conn, func(driverConn any) (err error) {
+	err = withDriverConn(t.conn, func(driverConn any) error {
 		c, ok := driverConn.(*guardConn)
 		if !ok {
 			c = &guardConn{raw: driverConn.(driver.Conn)}
 		}
-		settings, err = c.row(ctx, query)
+		_, err := c.row(ctx, query)
 		return err
 	})
-	return err != nil || slices.ContainsFunc(settings, func(v driver.Value) bool {
-		return !slices.Contains([]string{"0", "off", "OFF"}, text(v))
-	})
+	return !errors.Is(err, sql.ErrNoRows)
 }
 
 // readOnlyError is the error of an attempt whose connection is closed because
