@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -109,7 +110,7 @@ func (w *LockWatch) Close(err error) error {
 		case <-time.After(lockInterval):
 			return err // the server doesn't answer, and Ctrl-C must not wait for it
 		}
-		err = errors.Join(err, w.db.Close())
+		w.db.Close()
 	}
 	var lite *sqlite.Error
 	switch {
@@ -187,26 +188,35 @@ func findWaitMariaDB(db *sql.DB) (w lockWait, err error) {
 	if err := db.QueryRowContext(ctx, "SELECT VERSION()").Scan(&version); err != nil {
 		return lockWait{}, err
 	}
-	waits := "information_schema.INNODB_LOCK_WAITS"
+	query := "SELECT requesting_trx_id, requested_lock_id, blocking_trx_id FROM information_schema.INNODB_LOCK_WAITS"
 	if !strings.Contains(version, "MariaDB") {
-		waits = `(SELECT requesting_engine_transaction_id AS requesting_trx_id, blocking_engine_transaction_id AS blocking_trx_id
-			FROM performance_schema.data_lock_waits)`
+		// Its blocking_thread_id is no help: for an inserted row it names the waiting thread.
+		query = "SELECT requesting_engine_transaction_id, requesting_engine_lock_id, blocking_engine_transaction_id FROM performance_schema.data_lock_waits"
 	}
-	var holder int64
-	var open sql.NullFloat64
-	var user, host sql.NullString
-	err = db.QueryRowContext(ctx, `SELECT CONCAT(r.trx_id, ' ', r.trx_wait_started), b.trx_mysql_thread_id, TIMESTAMPDIFF(SECOND, b.trx_started, NOW()), p.user, p.host
-		FROM `+waits+` w
-		JOIN information_schema.INNODB_TRX r ON r.trx_id = w.requesting_trx_id
-		JOIN information_schema.INNODB_TRX b ON b.trx_id = w.blocking_trx_id
-		LEFT JOIN information_schema.PROCESSLIST p ON p.id = b.trx_mysql_thread_id
-		WHERE r.trx_wait_started IS NOT NULL
-		ORDER BY b.trx_wait_started IS NOT NULL, b.trx_started LIMIT 1`).Scan(&w.statement, &holder, &open, &user, &host)
-	if errors.Is(err, sql.ErrNoRows) {
-		return lockWait{}, nil
+	waits, blocked := map[string]bool{}, map[string]string{} // by transaction
+	err = eachRow(ctx, db, query+" ORDER BY 1 DESC, 2", func(row []string) { waits[row[0]], blocked[row[2]] = true, row[0]+" "+row[1] })
+	if err != nil || len(waits) == 0 {
+		return lockWait{}, err
 	}
-	w.holder = fmt.Sprintf("connection %d holds (%s). To end that connection: KILL %d", holder, joinKnown("user "+user.String, "from "+host.String, openFor(open)), holder)
-	return w, err
+	all, err := Transactions(ctx, db)
+	all = slices.DeleteFunc(all, func(t Transaction) bool { return blocked[t.id] == "" })
+	if err != nil || len(all) == 0 {
+		return lockWait{}, err
+	}
+	// Prefer a holder that doesn't wait itself.
+	holder := all[max(0, slices.IndexFunc(all, func(t Transaction) bool { return !waits[t.id] }))]
+	var user, host string
+	// information_schema.PROCESSLIST has the same fault on MySQL 9 as INNODB_TRX.
+	err = eachRow(ctx, db, "SHOW PROCESSLIST", func(row []string) {
+		if row[0] == strconv.FormatInt(holder.Connection, 10) {
+			user, host = row[1], row[2]
+		}
+	})
+	return lockWait{
+		statement: blocked[holder.id],
+		holder: fmt.Sprintf("connection %d holds (%s). To end that connection: KILL %[1]d", holder.Connection,
+			joinKnown("user "+user, "from "+host, openFor(sql.NullFloat64{Float64: holder.Open.Seconds(), Valid: true}))),
+	}, err
 }
 
 // joinKnown joins the parts that have a value: not "", and not a label alone

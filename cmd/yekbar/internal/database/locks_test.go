@@ -1,10 +1,14 @@
 package database
 
 import (
+	"context"
+	"database/sql/driver"
 	"errors"
 	"net"
 	"testing"
 	"time"
+
+	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
 // Closing the watch doesn't wait for a server that accepts connections but never
@@ -45,4 +49,24 @@ func TestCloseDoesNotWaitForASilentServer(t *testing.T) {
 		t.Error(err)
 	}
 	<-w.ended
+}
+
+// A lostConn is a connection that the server has closed. It is its own connector.
+type lostConn struct {
+	driver.Conn
+	driver.Connector
+}
+
+func (c lostConn) Connect(context.Context) (driver.Conn, error) { return c, nil }
+func (lostConn) Close() error                                   { return net.ErrClosed }
+
+// A command that has succeeded must not fail because the watch has lost its connection.
+func TestCloseIgnoresALostConnection(t *testing.T) {
+	d := &Database{Dialect: sqlstore.MariaDB, connector: lostConn{}}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel() // so the watch asks nothing
+	w := d.WatchLocks(ended, time.Minute, func(string) {})
+	if err := errors.Join(w.db.PingContext(t.Context()), w.Close(nil)); err != nil {
+		t.Error(err)
+	}
 }

@@ -1,10 +1,12 @@
 package doctor
 
 import (
-	"database/sql"
 	"errors"
 	"strings"
-	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 )
 
 func (e *examination) mariadb() {
@@ -13,15 +15,15 @@ func (e *examination) mariadb() {
 	if !e.ask("server", []any{&version}, "SELECT VERSION()") {
 		return
 	}
-	product, variables, isolationName := "MySQL", "performance_schema.global_variables", "transaction_isolation"
+	product := "MySQL"
 	if strings.Contains(version, "MariaDB") {
-		// Before version 11.1, MariaDB has no transaction_isolation.
-		product, variables, isolationName = "MariaDB", "information_schema.GLOBAL_VARIABLES", "tx_isolation"
+		product = "MariaDB"
 	}
 	e.ok("server", "%s %s", product, version)
 
 	var isolation string
-	if e.ask("isolation", []any{&isolation}, "SELECT VARIABLE_VALUE FROM "+variables+" WHERE VARIABLE_NAME = ?", isolationName) {
+	// Before version 11.1, MariaDB has only the second name.
+	if e.ask("isolation", []any{new(string), &isolation}, "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('transaction_isolation', 'tx_isolation')") {
 		e.judge(isolation == "READ-UNCOMMITTED", "isolation", Warning, "set it to READ-COMMITTED or REPEATABLE-READ",
 			"the default is %s; Yekbar sets the level of its own transactions", isolation)
 	}
@@ -34,20 +36,17 @@ func (e *examination) mariadb() {
 }
 
 func (e *examination) oldestMariaDB() {
-	var id, seconds int64
-	err := e.DB.QueryRowContext(e.ctx, `SELECT trx_mysql_thread_id, TIMESTAMPDIFF(SECOND, trx_started, NOW())
-		FROM information_schema.INNODB_TRX
-		WHERE trx_mysql_thread_id <> CONNECTION_ID()
-		ORDER BY trx_started LIMIT 1`).Scan(&id, &seconds)
-	open := time.Duration(seconds) * time.Second
+	all, err := database.Transactions(e.ctx, e.DB)
 	switch {
-	case errors.Is(err, sql.ErrNoRows):
-		e.ok("transactions", "no other transaction is open")
-	case err != nil:
+	case errors.Is(err, &mysql.MySQLError{Number: 1227}): // ER_SPECIFIC_ACCESS_DENIED_ERROR
 		e.add("transactions", Warning, "GRANT PROCESS to this user, or run yekbar doctor as another user", "can't check this: %v", err)
+	case err != nil:
+		e.add("transactions", Warning, "look for old transactions in SHOW ENGINE INNODB STATUS", "can't check this: %v", err)
+	case len(all) == 0:
+		e.ok("transactions", "no other transaction is open")
 	default:
-		e.judge(open > oldTransaction, "transactions", Warning, "end it with KILL: its locks may block messages, and InnoDB can't purge rows that were deleted since it began",
-			"the oldest has been open for %v: connection %d", open, id)
+		e.judge(all[0].Open > oldTransaction, "transactions", Warning, "end it with KILL: its locks may block messages, and InnoDB can't purge rows that were deleted since it began",
+			"the oldest has been open for %v: connection %d", all[0].Open, all[0].Connection)
 	}
 }
 
