@@ -76,7 +76,7 @@ func (c *relayCommand) Run(p *program) error {
 		context.AfterFunc(ctx, func() { signal.Reset(os.Interrupt, syscall.SIGTERM) })
 		shown := progress.New(p.stderr, terminal.Columns(p.stderr))
 		defer shown.End()
-		defer func() { err = errors.Join(err, destinations.close(ctx)) }()
+		defer destinations.close(ctx)
 		if err := destinations.open(ctx); err != nil {
 			return err
 		}

@@ -87,22 +87,19 @@ func (all relayDestinations) open(ctx context.Context) error {
 	return nil
 }
 
-// close closes the publishers that open has opened.
-func (all relayDestinations) close(ctx context.Context) error {
+// close closes the publishers that open has opened. That can fail for a lost connection,
+// which is no error: messages that were not confirmed are still in the outbox.
+func (all relayDestinations) close(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
-	var errs []error
 	closed := map[string]bool{}
 	for _, d := range all {
 		if _, never := d.publisher.(unopened); never || closed[d.url] {
 			continue
 		}
 		closed[d.url] = true
-		if err := d.publisher.Close(ctx); err != nil {
-			errs = append(errs, &statusError{exitFailed, d.broker.Clean(fmt.Errorf("%s: %w", d.broker, err))})
-		}
+		_ = d.publisher.Close(ctx)
 	}
-	return errors.Join(errs...)
 }
 
 // clean removes the secrets of all URLs from err's text.

@@ -69,7 +69,7 @@ func (c *rewindCommand) Run(p *program) error {
 		if err != nil {
 			return openError(ctx, err)
 		}
-		defer func() { err = errors.Join(err, b.Clean(source.Close(context.WithoutCancel(ctx)))) }()
+		defer func() { _ = source.Close(context.WithoutCancel(ctx)) }() // it has received no message
 		positioner, ok := source.(broker.Positioner)
 		if !ok {
 			return &statusError{exitUsage, fmt.Errorf("%s can't deliver again to the kind of subscription that the URL names", b)}

@@ -36,7 +36,7 @@ func endings(dialect string) [][]string {
 	case "mariadb":
 		return append(common, []string{"COMMIT AND CHAIN"}, []string{"ROLLBACK AND CHAIN"}, []string{"COMMIT WORK"}, []string{"BEGIN"}, []string{"START TRANSACTION"},
 			[]string{"# c\nCOMMIT"}, []string{"SET autocommit = 1"}, []string{"SET @@session.autocommit=ON"}, []string{"set @x = 1, autocommit=1"},
-			[]string{"CREATE TABLE storetest_implicit (n INT)"}, []string{"DROP TABLE IF EXISTS storetest_implicit"},
+			[]string{"CREATE TABLE storetest_implicit (n INT PRIMARY KEY)"}, []string{"DROP TABLE IF EXISTS storetest_implicit"},
 			[]string{"TRUNCATE TABLE storetest_implicit"}, []string{"ALTER TABLE storetest_implicit ADD COLUMN m INT"},
 			[]string{"ANALYZE TABLE storetest_implicit"}, []string{"FLUSH TABLES"}, []string{"LOCK TABLES storetest_implicit WRITE"})
 	case "sqlite":
@@ -54,7 +54,7 @@ func possibleEndings(dialect string) [][]string {
 		return append(common, []string{"BEGIN"}, []string{"START TRANSACTION"}, []string{"PREPARE TRANSACTION 'storetest'"}, []string{"DO $$ BEGIN COMMIT; END $$"},
 			[]string{"CREATE TEMPORARY TABLE storetest_temporary (n INT)"})
 	case "mariadb":
-		return append(common, []string{"CREATE TEMPORARY TABLE storetest_temporary (n INT)"}, []string{"SELECT 'COMMIT'"}, []string{"SELECT 1 /*! ; */"},
+		return append(common, []string{"CREATE TEMPORARY TABLE storetest_temporary (n INT PRIMARY KEY)"}, []string{"SELECT 'COMMIT'"}, []string{"SELECT 1 /*! ; */"},
 			[]string{"/*!50000 COMMIT */"}, []string{"/*M! COMMIT */"}, []string{"PREPARE p FROM 'COMMIT'", "EXECUTE p"}, []string{"EXECUTE IMMEDIATE 'COMMIT'"})
 	case "sqlite":
 		return append(common, []string{"BEGIN"}, []string{"BEGIN IMMEDIATE"}, []string{"CREATE TABLE storetest_transactional (n INT)"})

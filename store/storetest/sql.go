@@ -101,7 +101,7 @@ func (s SQL[Tx]) tables() []string {
 	key := "FOREIGN KEY (name) REFERENCES " + s.Prefix + "storetest_counters (name)"
 	ts := []string{
 		"CREATE TABLE " + s.Prefix + "storetest_counters (" + name + " PRIMARY KEY, n BIGINT NOT NULL, CHECK (n < 1000000))" + engine,
-		"CREATE TABLE " + s.Prefix + "storetest_children (" + name + ", " + key + ")" + engine,
+		"CREATE TABLE " + s.Prefix + "storetest_children (" + name + " PRIMARY KEY, " + key + ")" + engine,
 	}
 	switch s.Dialect {
 	case "postgresql":

@@ -133,7 +133,7 @@ func (t *Table) read(ctx context.Context, db *sql.DB, d schema.Dialect, take fun
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, conn.Close()) }()
+	defer conn.Close()
 	if d == schema.MariaDB {
 		// The server converts TIMESTAMP columns to the session's time zone.
 		if _, err := conn.ExecContext(ctx, "SET time_zone = '+00:00'"); err != nil {

@@ -126,11 +126,11 @@ func minimalLoop(ctx context.Context, w *workload, clients int) (_ process, _ fu
 	}
 	free := make(chan *loop, clients)
 	closeAll := func() error {
-		var errs []error
 		for range len(free) {
-			errs = append(errs, (<-free).close())
+			(<-free).conn.Close()
 		}
-		return errors.Join(append(errs, db.Close())...)
+		db.Close() // the server then forgets the prepared statements
+		return nil
 	}
 	for range clients {
 		l, err := w.newLoop(ctx, db)
@@ -169,8 +169,6 @@ func (w *workload) newLoop(ctx context.Context, db *sql.DB) (l *loop, err error)
 	}
 	return l, nil
 }
-
-func (l *loop) close() error { return errors.Join(l.claim.Close(), l.take.Close(), l.conn.Close()) }
 
 func (l *loop) process(ctx context.Context, m *yekbar.Message) error {
 	if _, err := l.conn.ExecContext(ctx, l.begin); err != nil {

@@ -71,10 +71,7 @@ func (w *workload) create(ctx context.Context) error {
 	if err := w.store.Migrate(ctx); err != nil {
 		return err
 	}
-	options := ""
-	if w.dialect == schema.PostgreSQL {
-		options = " WITH (fillfactor = 50)"
-	}
+	options := map[schema.Dialect]string{schema.PostgreSQL: " WITH (fillfactor = 50)", schema.MariaDB: " ENGINE=InnoDB"}[w.dialect]
 	numbers := make([]string, rows)
 	for i := range numbers {
 		numbers[i] = fmt.Sprintf("(%d, 0)", i+1)
@@ -109,7 +106,8 @@ func (w *workload) drop(ctx context.Context) error {
 
 // close drops the tables and closes the connections.
 func (w *workload) close(ctx context.Context) error {
-	err := errors.Join(w.drop(context.WithoutCancel(ctx)), w.db.Close())
+	err := w.drop(context.WithoutCancel(ctx))
+	w.db.Close()
 	if w.pool != nil {
 		w.pool.Close()
 	}

@@ -102,5 +102,6 @@ type sqlPublisher struct {
 }
 
 func (p *sqlPublisher) Close(ctx context.Context) error {
-	return errors.Join(p.Publisher.Close(ctx), p.pool.Close())
+	defer p.pool.Close()
+	return p.Publisher.Close(ctx)
 }

@@ -76,7 +76,8 @@ type sqlSource struct {
 }
 
 func (s *sqlSource) Close(ctx context.Context) error {
-	return errors.Join(s.Source.Close(ctx), s.pool.Close())
+	defer s.pool.Close()
+	return s.Source.Close(ctx)
 }
 
 func makeSQLQueue(_ context.Context, _ *brokerurl.URL, run Run) (*Queue, error) {

@@ -2,7 +2,6 @@ package demo
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -39,7 +38,7 @@ func relay(ctx context.Context, t *tables, c workerConfig, k *killSwitch) (err e
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, b.Clean(p.Close(context.WithoutCancel(ctx)))) }()
+	defer func() { _ = p.Close(context.WithoutCancel(ctx)) }() // unconfirmed messages stay in the outbox
 	r, err := outbox.NewRelay(killableBackend{t.store, k}, killablePublisher{p, k}, outbox.RelayConfig{
 		Name: fmt.Sprintf("%s-%d-%d", c.Role, c.Number, c.Seed), Lease: relayLease, Batch: relayBatch, Logger: k.log,
 		Backoff: yekbar.Backoff{Min: 100 * time.Millisecond, Max: time.Second}, MaxAttempts: 1000,

@@ -51,14 +51,13 @@ func (s *second) temporaryDatabase(dir string) bool { return filepath.Dir(s.data
 func (s *second) removeQueue(q *shopQueue) error {
 	ctx, cancel := context.WithTimeout(context.Background(), publishTimeout)
 	defer cancel()
-	var err error
 	if s.queue.Publisher != nil { // if the workers listen, there may be none
-		err = s.queue.Publisher.Close(ctx)
+		_ = s.queue.Publisher.Close(ctx) // see shopQueue.remove
 	}
-	if s.queue.Remove != nil {
-		err = errors.Join(err, s.queue.Remove(ctx))
+	if s.queue.Remove == nil {
+		return nil
 	}
-	return q.fail(err)
+	return q.fail(s.queue.Remove(ctx))
 }
 
 // shares divides the kills among the first service, the relays and the second

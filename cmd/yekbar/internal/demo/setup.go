@@ -92,7 +92,10 @@ func (r *run) setUp(ctx context.Context) (err error) {
 // use, so that no other demo replaces them.
 func (r *run) makeTables(ctx context.Context, n namespace, d *database.Database) (*tables, error) {
 	pool := d.Open(nil)
-	r.later(pool.Close)
+	r.later(func() error {
+		pool.Close() // fails for a connection that is lost, which changes no result
+		return nil
+	})
 	t := newTables(n, d, pool)
 	if r.config.Chaos {
 		t.patience = retryFor

@@ -297,24 +297,25 @@ func (q *shopQueue) close() error {
 }
 
 // remove closes the connections. On a broker that is not the demo's own, it
-// first deletes the queue.
-func (q *shopQueue) remove() error {
+// first deletes the queue. Closing fails for a connection that is lost. That changes no
+// result, so it is no error.
+func (q *shopQueue) remove() (err error) {
 	patience := time.Duration(0)
 	if q.retries {
 		patience = retryFor // the broker may be down at this moment
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), publishTimeout+patience)
 	defer cancel()
-	err := q.Publisher.Close(ctx)
+	_ = q.Publisher.Close(ctx)
 	if q.Remove != nil && q.embedded == nil && q.process == nil {
-		err = errors.Join(err, retry(ctx, patience, func() error {
+		err = retry(ctx, patience, func() error {
 			try, stop := context.WithTimeout(ctx, publishTimeout)
 			defer stop()
 			return q.Remove(try)
-		}))
+		})
 	}
 	if q.Queue.Close != nil {
-		err = errors.Join(err, q.Queue.Close())
+		_ = q.Queue.Close()
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package demo
 import (
 	"context"
 	"errors"
+	"net"
 	"slices"
 	"sync"
 	"testing"
@@ -125,4 +126,24 @@ func TestPublishingInBackground(t *testing.T) {
 			t.Errorf("%d were confirmed, the last %q", n, p.got[n-1])
 		}
 	})
+}
+
+// A lostPublisher has lost its connection after its last message.
+type lostPublisher struct{ broker.Publisher }
+
+func (lostPublisher) Close(context.Context) error { return net.ErrClosed }
+
+// An exact demo must not fail because a connection is closed already. A queue that is
+// left on the broker is still an error.
+func TestClosingLostConnectionsIsNoError(t *testing.T) {
+	for _, removeErr := range []error{nil, errFlaky} {
+		q := &shopQueue{Queue: &brokers.Queue{
+			Publisher: lostPublisher{},
+			Remove:    func(context.Context) error { return removeErr },
+			Close:     func() error { return net.ErrClosed },
+		}}
+		if err := q.remove(); !errors.Is(err, removeErr) {
+			t.Errorf("got %v, want %v", err, removeErr)
+		}
+	}
 }

@@ -97,8 +97,10 @@ func (t *tables) create(ctx context.Context) error {
 		return err
 	}
 	for _, statement := range t.definitions() {
-		if _, err := t.db.ExecContext(ctx, statement); err != nil {
+		if _, err := t.db.ExecContext(ctx, statement); database.IsDenied(err) {
 			return t.fail("can't make "+t.where()+"; the user needs the right to create them", err)
+		} else if err != nil {
+			return t.fail("can't make "+t.where(), err)
 		}
 	}
 	if err := t.store.Migrate(ctx); err != nil {
@@ -135,7 +137,7 @@ func (t *tables) definitions() []string {
 		integer = "integer"
 	}
 	all := append(first,
-		fmt.Sprintf("CREATE TABLE %s (note %s NOT NULL, alive_at %s NOT NULL)%s", t.table(markerTable), text, integer, end),
+		fmt.Sprintf("CREATE TABLE %s (note %s NOT NULL PRIMARY KEY, alive_at %s NOT NULL)%s", t.table(markerTable), text, integer, end),
 		fmt.Sprintf("INSERT INTO %s (note, alive_at) VALUES ('%s', %s)", t.table(markerTable), markerText, t.now()))
 	columns := map[string]string{
 		inventoryTable: fmt.Sprintf("sku %s NOT NULL PRIMARY KEY, opening %s NOT NULL, units %[2]s NOT NULL", name, integer),

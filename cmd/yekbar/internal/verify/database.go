@@ -62,14 +62,17 @@ func (s *server) create(ctx context.Context, name string) (*scratch, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.exec(ctx, "CREATE DATABASE "+name); err != nil {
-		return nil, fmt.Errorf("%s: can't create a database; the server must run, and the user needs that right: %w", s.Database, err)
+	if err := s.exec(ctx, "CREATE DATABASE "+name); database.IsDenied(err) {
+		return nil, fmt.Errorf("%s: can't create a database; the user needs that right: %w", s.Database, err)
+	} else if err != nil {
+		return nil, fmt.Errorf("%s: can't create a database; the server must run, and accept this user's writes: %w", s.Database, err)
 	}
 	return &scratch{DB: d.Plain(), server: s, name: name}, nil
 }
 
 func (d *scratch) drop(ctx context.Context) error {
-	if err := errors.Join(d.Close(), d.server.exec(ctx, fmt.Sprintf(d.server.dropDatabase, d.name))); err != nil {
+	d.Close()
+	if err := d.server.exec(ctx, fmt.Sprintf(d.server.dropDatabase, d.name)); err != nil {
 		return fmt.Errorf("can't drop the database %s; drop it by hand: %w", d.name, err)
 	}
 	return nil

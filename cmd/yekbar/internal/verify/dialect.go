@@ -18,7 +18,8 @@ type dialectSQL struct {
 	skipNumbers string
 
 	// A trigger raises an error once. Its switch must survive the rollback, so it is a
-	// sequence, or a table without transactions.
+	// sequence or an AUTO_INCREMENT counter. MySQL with GTIDs forbids a table without
+	// transactions there.
 	createFault       string // takes transient or unique
 	transient, unique string
 	triggers          string // returns the statements that create the triggers of a table
@@ -87,12 +88,12 @@ var mariaDB = dialectSQL{
 			FROM information_schema.columns
 			WHERE table_schema = DATABASE() AND extra LIKE '%auto_increment%')`,
 	createFault: `
-		CREATE TABLE yekbar_verify_fault (fired BOOL) ENGINE = MEMORY;
-		INSERT INTO yekbar_verify_fault VALUES (TRUE);
+		CREATE TABLE yekbar_verify_changes (n BIGINT AUTO_INCREMENT PRIMARY KEY) ENGINE = InnoDB;
+		INSERT INTO yekbar_verify_changes VALUES (NULL);
 		CREATE PROCEDURE yekbar_verify_fail_once()
 		BEGIN
-			IF NOT (SELECT fired FROM yekbar_verify_fault) THEN
-				UPDATE yekbar_verify_fault SET fired = TRUE;
+			INSERT INTO yekbar_verify_changes VALUES (NULL);
+			IF LAST_INSERT_ID() <= @@auto_increment_increment THEN -- the first number
 				SIGNAL SQLSTATE %s;
 			END IF;
 		END`,
@@ -104,8 +105,13 @@ var mariaDB = dialectSQL{
 			' FOR EACH ROW CALL yekbar_verify_fail_once()')
 		FROM information_schema.tables, (SELECT 'INSERT' AS verb UNION SELECT 'UPDATE' UNION SELECT 'DELETE') verbs
 		WHERE table_schema = DATABASE() AND LOWER(table_name) = ? AND table_type <> 'VIEW'`,
-	arm:   "UPDATE yekbar_verify_fault SET fired = FALSE",
-	fired: "SELECT fired FROM yekbar_verify_fault",
+	arm: "TRUNCATE TABLE yekbar_verify_changes",
+	// Without that setting, MySQL repeats its first answer for a day.
+	fired: `
+		SET @yekbar_verify = 0 /*!80003 , information_schema_stats_expiry = 0 */;
+		SELECT COALESCE(auto_increment, 1) > 1
+		FROM information_schema.tables
+		WHERE table_schema = DATABASE() AND table_name = 'yekbar_verify_changes'`,
 }
 
 const quotedTable = "'`', REPLACE(table_name, '`', '``'), '`'"

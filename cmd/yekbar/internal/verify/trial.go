@@ -91,9 +91,11 @@ func (t *trial) close() error {
 		errs = append(errs, p.Close())
 	}
 	if q := t.queue; q != nil {
-		errs = append(errs, q.Publisher.Close(t.ctx), q.Remove(t.ctx))
+		// Closing fails for a connection that is lost, which changes no verdict.
+		_ = q.Publisher.Close(t.ctx)
+		errs = append(errs, q.Remove(t.ctx))
 		if q.Close != nil {
-			errs = append(errs, q.Close())
+			_ = q.Close()
 		}
 	}
 	if t.db != nil {
