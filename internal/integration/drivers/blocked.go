@@ -15,12 +15,14 @@ import (
 func Blocked(d sqlstore.Dialect, db *sql.DB) func(context.Context, int) error {
 	text := map[sqlstore.Dialect]string{
 		sqlstore.PostgreSQL: "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'",
-		// INNODB_TRX is not refreshed while somebody reads it often. So take each
-		// statement that has run for more than 100 ms as one that waits for a lock.
-		// MySQL counts only seconds. Each of the two servers executes one of the comments.
-		sqlstore.MariaDB: "SELECT COUNT(*) FROM information_schema.PROCESSLIST" +
-			" WHERE DB = DATABASE() AND ID <> CONNECTION_ID() AND COMMAND IN ('Query', 'Execute')" +
-			" /*M! AND TIME_MS > 100 */ /*!80000 AND TIME > 1 */",
+		// Each of the two servers executes one of the comments. MariaDB doesn't refresh its
+		// table of waits while somebody reads it often. So take each statement there that
+		// has run for more than 100 ms as one that waits for a lock.
+		sqlstore.MariaDB: `SELECT
+			/*M! COUNT(*) FROM information_schema.PROCESSLIST
+				WHERE DB = DATABASE() AND ID <> CONNECTION_ID() AND COMMAND IN ('Query', 'Execute') AND TIME_MS > 100 */
+			/*!80000 COUNT(DISTINCT thread_id) FROM performance_schema.data_lock_waits
+				JOIN performance_schema.threads ON thread_id = requesting_thread_id WHERE processlist_db = DATABASE() */`,
 	}[d]
 	if text == "" {
 		return nil

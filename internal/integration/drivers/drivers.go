@@ -5,6 +5,7 @@ package drivers
 import (
 	"database/sql"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -23,23 +24,37 @@ type Driver struct {
 	Dialect sqlstore.Dialect
 	// DSN creates an empty database and returns its data source name.
 	DSN func(t testing.TB) string
-	// Second marks the second driver of a database. The short tests skip it.
+	// Second marks the second driver or server of a dialect. Each skips it in the short tests.
 	Second bool
+	// URL creates an empty database in the shared server, and Start starts a server for one
+	// test. Both are nil for SQLite.
+	URL   func(testing.TB) string
+	Start func(testing.TB, servers.Options) *servers.Server
 }
 
-// All returns all drivers.
+// All returns all drivers. The one named mysql connects to MariaDB, and the one named
+// MySQL to MySQL.
 func All() []Driver {
-	return []Driver{
-		{"pgx", "pgx", sqlstore.PostgreSQL, servers.PostgreSQL, false},
-		{"pq", "postgres", sqlstore.PostgreSQL, servers.PostgreSQL, true},
-		{"mysql", "mysql", sqlstore.MariaDB, func(t testing.TB) string { return MariaDSN(t, servers.MariaDB(t)) }, false},
-		{"modernc", "sqlite", sqlstore.SQLite, func(t testing.TB) string {
-			return "file:" + filepath.Join(t.TempDir(), "test.db") + "?_pragma=foreign_keys(1)&_pragma=busy_timeout(5000)"
-		}, false},
-		{"mattn", "sqlite3", sqlstore.SQLite, func(t testing.TB) string {
-			return "file:" + filepath.Join(t.TempDir(), "test.db") + "?_foreign_keys=on&_busy_timeout=5000"
-		}, true},
+	file := func(options string) func(testing.TB) string {
+		return func(t testing.TB) string { return "file:" + filepath.Join(t.TempDir(), "test.db") + options }
 	}
+	return []Driver{
+		Driver{Name: "pgx", SQL: "pgx", Dialect: sqlstore.PostgreSQL, Start: servers.StartPostgreSQL}.On(servers.PostgreSQL),
+		Driver{Name: "pq", SQL: "postgres", Dialect: sqlstore.PostgreSQL, Start: servers.StartPostgreSQL, Second: true}.On(servers.PostgreSQL),
+		Driver{Name: "mysql", SQL: "mysql", Dialect: sqlstore.MariaDB, Start: servers.StartMariaDB}.On(servers.MariaDB),
+		Driver{Name: "MySQL", SQL: "mysql", Dialect: sqlstore.MariaDB, Start: servers.StartMySQL, Second: true}.On(servers.MySQL),
+		{Name: "modernc", SQL: "sqlite", Dialect: sqlstore.SQLite, DSN: file("?_pragma=foreign_keys(1)&_pragma=busy_timeout(5000)")},
+		{Name: "mattn", SQL: "sqlite3", Dialect: sqlstore.SQLite, DSN: file("?_foreign_keys=on&_busy_timeout=5000"), Second: true},
+	}
+}
+
+// On returns d with the databases whose URLs url returns.
+func (d Driver) On(url func(testing.TB) string) Driver {
+	d.URL, d.DSN = url, url
+	if d.Dialect == sqlstore.MariaDB {
+		d.DSN = func(t testing.TB) string { return MariaDSN(t, url(t)) }
+	}
+	return d
 }
 
 // Find returns the driver with this name, and whether there is one.
@@ -63,10 +78,30 @@ func Named(t testing.TB, name string) Driver {
 }
 
 // Each runs a test with every driver, in parallel.
-func Each(t *testing.T, run func(t *testing.T, d Driver)) {
-	for _, d := range All() {
+func Each(t *testing.T, run func(t *testing.T, d Driver)) { each(t, All(), "", run) }
+
+// EachWithMySQL is like Each, but MySQL is among the short tests.
+func EachWithMySQL(t *testing.T, run func(t *testing.T, d Driver)) { each(t, All(), "MySQL", run) }
+
+// MariaDBAndMySQL runs a test on these two servers, in parallel. Both are among the short tests.
+func MariaDBAndMySQL(t *testing.T, run func(t *testing.T, d Driver)) {
+	each(t, []Driver{Named(t, "mysql"), Named(t, "MySQL")}, "MySQL", run)
+}
+
+// These is like Each, for the drivers with these names.
+func These(t *testing.T, names []string, run func(t *testing.T, d Driver)) {
+	each(t, slices.DeleteFunc(All(), func(d Driver) bool { return !slices.Contains(names, d.Name) }), "", run)
+}
+
+// MariaDBThenMySQL is like MariaDBAndMySQL, but MySQL is a long test.
+func MariaDBThenMySQL(t *testing.T, run func(t *testing.T, d Driver)) {
+	These(t, []string{"mysql", "MySQL"}, run)
+}
+
+func each(t *testing.T, drivers []Driver, alsoShort string, run func(t *testing.T, d Driver)) {
+	for _, d := range drivers {
 		t.Run(d.Name, func(t *testing.T) {
-			if d.Second {
+			if d.Second && d.Name != alsoShort {
 				servers.Long(t)
 			}
 			t.Parallel()
@@ -85,7 +120,7 @@ func MariaDSN(t testing.TB, url string) string {
 	return cfg.FormatDSN()
 }
 
-// IsMySQL reports whether the server that stands for MariaDB is MySQL.
+// IsMySQL reports whether the server is MySQL. It may also stand in for MariaDB.
 func IsMySQL(t testing.TB, db *sql.DB) bool {
 	t.Helper()
 	var version string

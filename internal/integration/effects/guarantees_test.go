@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/integration/drivers"
+	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/internal/integration/subprocess"
 )
 
@@ -19,9 +20,12 @@ import (
 // implementation that makes one mistake must fail the same check.
 func TestEffectsOnRealDatabases(t *testing.T) {
 	t.Parallel()
-	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
-		for _, g := range guarantees {
+	drivers.EachWithMySQL(t, func(t *testing.T, d drivers.Driver) {
+		for i, g := range guarantees {
 			t.Run(g.name, func(t *testing.T) {
+				if d.Second && i > 0 {
+					servers.Long(t)
+				}
 				t.Parallel()
 				if err := g.test(newSite(t, d, service{})); err != nil {
 					t.Error(err)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/integration/drivers"
+	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/internal/integration/subprocess"
 )
 
@@ -23,9 +24,12 @@ const patience = time.Minute
 // last one must fail.
 func TestGuaranteesOnRealDatabases(t *testing.T) {
 	t.Parallel()
-	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
-		for _, g := range guarantees {
+	drivers.EachWithMySQL(t, func(t *testing.T, d drivers.Driver) {
+		for i, g := range guarantees {
 			t.Run(g.name, func(t *testing.T) {
+				if d.Second && i > 0 {
+					servers.Long(t)
+				}
 				t.Parallel()
 				right := []kind{overSQL, noMistake}
 				if d.Name == "pgx" {

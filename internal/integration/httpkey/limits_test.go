@@ -62,18 +62,16 @@ func TestTheLargestAnswerIsReplayed(t *testing.T) {
 // An answer that the server can't take is the request's own failure, and no outage.
 func TestAnAnswerLargerThanMaxAllowedPacket(t *testing.T) {
 	t.Parallel()
-	server := servers.StartMariaDB(t, servers.Options{Settings: map[string]string{"max_allowed_packet": "1048576"}})
-	d := drivers.Named(t, "mysql")
-	store := sqlstore.New(d.Open(t, drivers.MariaDSN(t, server.NewDatabase(t)), true), d.Dialect, sqlstore.Config{})
-	if err := store.Migrate(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	e := newEcho(t, store)
-	w := e.send(t, strings.Repeat("x", 1<<20))
-	if w.Code != http.StatusInternalServerError || e.calls != 1 || !strings.Contains(e.log.String(), "max_allowed_packet") {
-		t.Errorf("the answer is %d, after %d calls: %s", w.Code, e.calls, &e.log)
-	}
-	if w := e.send(t, "x"); w.Code != http.StatusOK {
-		t.Errorf("the key is not free: %d %s", w.Code, w.Body)
-	}
+	drivers.MariaDBThenMySQL(t, func(t *testing.T, d drivers.Driver) {
+		server := d.Start(t, servers.Options{Steady: true, Settings: map[string]string{"max_allowed_packet": "1048576"}})
+		store, _ := d.On(server.NewDatabase).Store(t, sqlstore.Config{})
+		e := newEcho(t, store)
+		w := e.send(t, strings.Repeat("x", 1<<20))
+		if w.Code != http.StatusInternalServerError || e.calls != 1 || !strings.Contains(e.log.String(), "max_allowed_packet") {
+			t.Errorf("the answer is %d, after %d calls: %s", w.Code, e.calls, &e.log)
+		}
+		if w := e.send(t, "x"); w.Code != http.StatusOK {
+			t.Errorf("the key is not free: %d %s", w.Code, w.Body)
+		}
+	})
 }

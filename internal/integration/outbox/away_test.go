@@ -145,6 +145,9 @@ func TestTooLargeForTheBroker(t *testing.T) {
 	for _, s := range sites {
 		for _, hold := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, HoldDead=%v", s.name, hold), func(t *testing.T) {
+				if hold && s.name != "NATS" {
+					servers.Long(t) // HoldDead doesn't depend on the broker
+				}
 				t.Parallel()
 				to := s.prepare(t, s.shared(t))
 				db, _ := openShop(t)

@@ -42,7 +42,15 @@ var databases = []struct {
 }{
 	{"PostgreSQL", servers.PostgreSQL, openPGX},
 	{"MariaDB", servers.MariaDB, openMariaDB},
+	{"MySQL", servers.MySQL, openMariaDB},
 	{"SQLite", func(t testing.TB) string { return filepath.Join(t.TempDir(), "shop.db") }, openSQLite},
+}
+
+// longOnMySQL makes a test on MySQL a long one.
+func longOnMySQL(t testing.TB, database string) {
+	if database == "MySQL" {
+		servers.Long(t)
+	}
 }
 
 func openNamed(name, url string) (*database, error) {

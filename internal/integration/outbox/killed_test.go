@@ -33,6 +33,7 @@ func TestRelaysAreKilled(t *testing.T) {
 				k = killing{changes: 60, deaths: 24, lease: time.Second}
 			}
 			t.Run(d.name+" to "+s.name, func(t *testing.T) {
+				longOnMySQL(t, d.name)
 				t.Parallel()
 				k.run(t, d.name, d.url(t), s)
 			})

@@ -27,7 +27,7 @@ func TestSettledAgain(t *testing.T) {
 				stdlib.GetDefaultDriver()
 				return sql.Open("pgx", url)
 			}
-		case "MariaDB":
+		case "MariaDB", "MySQL":
 			beside = func(url string) (*sql.DB, error) {
 				c, err := servers.MariaDBConfig(url)
 				if err != nil {
@@ -40,6 +40,7 @@ func TestSettledAgain(t *testing.T) {
 			continue
 		}
 		t.Run(d.name, func(t *testing.T) {
+			longOnMySQL(t, d.name)
 			url := d.url(t)
 			db, err := d.open(url)
 			if err != nil {

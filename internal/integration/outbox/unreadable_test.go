@@ -13,6 +13,7 @@ import (
 func TestUnreadableRowHoldsUpNoOther(t *testing.T) {
 	for _, d := range databases {
 		t.Run(d.name, func(t *testing.T) {
+			longOnMySQL(t, d.name)
 			db, err := d.open(d.url(t))
 			if err != nil {
 				t.Fatal(err)

@@ -23,6 +23,10 @@ func TestDemoChaos(t *testing.T) {
 		t.Parallel()
 		program.testChaos(t, servers.StartMariaDB(t, servers.Options{}), "")
 	})
+	t.Run("MySQL", func(t *testing.T) {
+		t.Parallel()
+		program.testChaos(t, servers.StartMySQL(t, servers.Options{}), "")
+	})
 	t.Run("SQLite", func(t *testing.T) {
 		t.Parallel()
 		program.testChaos(t, nil, "sqlite:"+filepath.Join(t.TempDir(), "shop.db"))

@@ -22,17 +22,45 @@ func TestDemo(t *testing.T) {
 	t.Run("passwords", program.testPasswords)
 }
 
+// The program works on MySQL with the settings of hosted servers.
+func TestWithGTIDs(t *testing.T) {
+	t.Parallel()
+	servers.EachStrictMySQL(t, func(t *testing.T, server *servers.Server) {
+		on := onMySQL
+		on.url = server.NewDatabase
+		o := on.install(t)
+		o.call(0, "version", "migrate")
+		if said := o.call(0, "MySQL", "doctor"); strings.Contains(said, "can't check this") {
+			t.Error("the doctor could not check something")
+		}
+		o.call(0, "minimal loop", "bench", "--clients", "2", "--rounds", "1", "--time", "200ms")
+		for _, flags := range [][]string{{"--effects"}, {"--broker", "sql:", "--two-services", "--second-database", o.url}} {
+			r, status := demoProgram(o.program).demo(t, 5*time.Minute, nil, append(flags, "--database", o.url, "--orders", "200", "--kills", "6")...)
+			if status != 0 || !r.Exact || r.Applied != 200 {
+				t.Errorf("%v: exit status %d, %+v", flags, status, r)
+			}
+		}
+		o.url = server.NewDatabase(t)
+		o.exec("SET GLOBAL super_read_only = ON")
+		o.call(4, "can't make tables yekbar_demo_*: Error 1290", "demo", "--database", o.url) // no right is missing
+	})
+}
+
 var demoDatabases = []struct {
 	name string
 	url  func(testing.TB) string
 }{
 	{"PostgreSQL", servers.PostgreSQL},
 	{"MariaDB", servers.MariaDB},
+	{"MySQL", servers.MySQL},
 }
 
 func (program demoProgram) testMadeUp(t *testing.T) {
 	for _, d := range demoDatabases {
 		t.Run(d.name, func(t *testing.T) {
+			if d.name != "MySQL" {
+				servers.Long(t) // TestMatrix has short tests on the others
+			}
 			database, broker := d.url(t), servers.NATS(t)
 			rounds, orders := 2, int64(1000) // the second round replaces the tables of the first one
 			if testing.Short() {
@@ -113,7 +141,7 @@ func (program demoProgram) testPasswords(t *testing.T) {
 		wrong := scheme + "://nobody:s3cr3t-w0rd" + right[strings.Index(right, "@"):]
 		c := exec.CommandContext(t.Context(), string(program), "demo", "--database", wrong)
 		out, err := c.CombinedOutput()
-		if c.ProcessState.ExitCode() != 4 || bytes.Contains(out, []byte("s3cr3t")) || !bytes.Contains(out, []byte(d.name)) {
+		if c.ProcessState.ExitCode() != 4 || bytes.Contains(out, []byte("s3cr3t")) || !bytes.Contains(out, []byte(strings.Replace(d.name, "MySQL", "MariaDB", 1))) {
 			t.Errorf("%s: exit status %d, %v: %s", d.name, c.ProcessState.ExitCode(), err, out)
 		}
 	}

@@ -1,9 +1,12 @@
 package program
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/integration/drivers"
+	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
 // A command that waits for a lock says who holds it, and gives up after
@@ -17,6 +20,7 @@ func TestOperatorsAreToldWhoBlocksThem(t *testing.T) {
 		{onPostgreSQL, "pg_terminate_backend(", "yekbar.held_messages"},
 		{onPgBouncer, "pg_terminate_backend(", "yekbar.held_messages"},
 		{onMariaDB, "KILL ", "yekbar_held_messages"},
+		{onMySQL, "KILL ", "yekbar_held_messages"},
 	} {
 		t.Run(d.name, func(t *testing.T) {
 			t.Parallel()
@@ -37,11 +41,14 @@ func TestOperatorsAreToldWhoBlocksThem(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			if d.dialect == sqlstore.MariaDB {
+				drivers.RunUnreadable(t, d.dsn(t, o.url))
+			}
 			discard := []string{"dead", "discard", "inventory", "m-1", "--reason", "x"}
-			for _, text := range []string{"gave up after waiting for a lock that", d.end} {
-				if said := o.call(4, text, append(discard, "--lock-wait", "3s")...); said != "" {
-					t.Errorf("it prints the result %q although it did nothing", said)
-				}
+			stdout, stderr := o.outputs(4, o.program, append(discard, "--lock-wait", "3s")...)
+			_, holder, _ := strings.Cut(stderr, "gave up after waiting for a lock that")
+			if stdout != "" || !strings.Contains(holder, d.end) {
+				t.Errorf("want no result, and an error that says how to end the holder with %s", d.end)
 			}
 			if err := tx.Rollback(); err != nil {
 				t.Fatal(err)

@@ -51,6 +51,7 @@ var matrixDatabases = []struct {
 	{"SQLite", sqliteFile, 0},
 	{"PostgreSQL", servers.PostgreSQL, 3},
 	{"MariaDB", servers.MariaDB, 3},
+	{"MySQL", servers.MySQL, 3},
 }
 
 // matrixDemos limits how many demos run at the same time. Each has half a dozen
@@ -58,7 +59,7 @@ var matrixDatabases = []struct {
 var matrixDemos = make(chan struct{}, 6)
 
 // TestMatrix runs the demo with --chaos for every broker and every database.
-// The short tests run each broker only once, with the databases in turn. The
+// The short tests run each broker only once, with the first three databases in turn. The
 // demo with PostgreSQL has a broker's server of its own, and kills it.
 func TestMatrix(t *testing.T) {
 	program := build(t, false)
@@ -67,7 +68,7 @@ func TestMatrix(t *testing.T) {
 			t.Parallel()
 			for j, d := range matrixDatabases {
 				t.Run(d.name, func(t *testing.T) {
-					if (i+j+1)%len(matrixDatabases) != 0 {
+					if (i+j+1)%3 != 0 || d.name == "MySQL" {
 						servers.Long(t)
 					}
 					t.Parallel()

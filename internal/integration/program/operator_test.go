@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/integration/drivers"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -41,7 +42,8 @@ type databaseServer struct {
 var (
 	onPostgreSQL = databaseServer{"PostgreSQL", "pgx", sqlstore.PostgreSQL, servers.PostgreSQL, func(_ testing.TB, url string) string { return url }}
 	onPgBouncer  = databaseServer{"PgBouncer", "pgx", sqlstore.PostgreSQL, servers.PgBouncer, bouncerDSN}
-	onMariaDB    = databaseServer{"MariaDB", "mysql", sqlstore.MariaDB, servers.MariaDB, mariaDSN}
+	onMariaDB    = databaseServer{"MariaDB", "mysql", sqlstore.MariaDB, servers.MariaDB, drivers.MariaDSN}
+	onMySQL      = databaseServer{"MySQL", "mysql", sqlstore.MariaDB, servers.MySQL, drivers.MariaDSN}
 )
 
 // install returns a new database without tables.
@@ -82,6 +84,16 @@ func (o *installation) follow(status int, text, said, after string) string {
 
 func (o *installation) run(status int, text, name string, args ...string) string {
 	o.t.Helper()
+	stdout, stderr := o.outputs(status, name, args...)
+	if !strings.Contains(stdout+stderr, text) {
+		o.t.Errorf("want %q", text)
+	}
+	return stdout
+}
+
+// outputs runs a program, and returns its standard output and its standard error.
+func (o *installation) outputs(status int, name string, args ...string) (string, string) {
+	o.t.Helper()
 	ctx, cancel := context.WithTimeout(o.t.Context(), time.Minute)
 	defer cancel()
 	c := exec.CommandContext(ctx, name, args...)
@@ -94,10 +106,10 @@ func (o *installation) run(status int, text, name string, args ...string) string
 		o.t.Fatal(err)
 	}
 	o.t.Logf("%s %s: exit status %d\n%s%s", filepath.Base(name), strings.Join(args, " "), c.ProcessState.ExitCode(), stdout.String(), stderr.String())
-	if c.ProcessState.ExitCode() != status || !strings.Contains(stdout.String()+stderr.String(), text) {
-		o.t.Errorf("want exit status %d and %q", status, text)
+	if c.ProcessState.ExitCode() != status {
+		o.t.Errorf("want exit status %d", status)
 	}
-	return stdout.String()
+	return stdout.String(), stderr.String()
 }
 
 func (o *installation) hold(id string, state yekbar.State, reason string) {
@@ -127,15 +139,6 @@ func (o *installation) exec(texts ...string) {
 	}
 }
 
-func mariaDSN(t testing.TB, url string) string {
-	t.Helper()
-	cfg, err := servers.MariaDBConfig(url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return cfg.FormatDSN()
-}
-
 // bouncerDSN returns a DSN without prepared statements: the next transaction
 // may run in another session.
 func bouncerDSN(_ testing.TB, url string) string {
@@ -156,6 +159,7 @@ func TestOperators(t *testing.T) {
 		{onPostgreSQL, "uuid", "timestamptz", "bigint"},
 		{onPgBouncer, "uuid", "timestamp", "bigint"},
 		{onMariaDB, "varchar(64)", "timestamp(6) NULL", "bigint"},
+		{onMySQL, "varchar(64)", "timestamp(6) NULL", "bigint"},
 	} {
 		t.Run(d.name, func(t *testing.T) {
 			o := d.install(t)
@@ -166,9 +170,9 @@ func TestOperators(t *testing.T) {
 				t.Fatal(err)
 			}
 			o.changes()
-			o.sends(d.name)
+			o.sends(d.databaseServer)
 			o.imports(d.text, d.at, d.epoch)
-			o.examines(d.name)
+			o.examines(d.databaseServer)
 		})
 	}
 }
@@ -236,14 +240,15 @@ func (o *installation) imports(text, at, epoch string) {
 	o.call(5, `there are: "shop"`, args...)
 }
 
-func (o *installation) examines(name string) {
+func (o *installation) examines(s databaseServer) {
+	name, postgreSQL := s.name, s.dialect == sqlstore.PostgreSQL
 	// The PostgreSQL test server doesn't fsync, which is a problem for the doctor.
 	status := 0
-	if name != "MariaDB" {
+	if postgreSQL {
 		status = 1
 	}
 	said := o.call(status, "version "+strconv.Itoa(schema.Version), "doctor")
-	if durable := !strings.Contains(said, "fsync is off"); durable == (name != "MariaDB") {
+	if durable := !strings.Contains(said, "fsync is off"); durable == postgreSQL {
 		o.t.Errorf("fsync is found to be on: %v", durable)
 	}
 	if strings.Contains(said, "can't check this") {
@@ -252,7 +257,7 @@ func (o *installation) examines(name string) {
 	if pooled := strings.Contains(said, "there is one, such as PgBouncer"); pooled != (name == "PgBouncer") {
 		o.t.Errorf("a pooler is noticed: %v", pooled)
 	}
-	if name == "MariaDB" {
+	if !postgreSQL {
 		o.exec("DROP INDEX `due` ON yekbar_held_messages")
 	} else {
 		o.exec("DROP INDEX yekbar.held_messages_due")
@@ -273,11 +278,16 @@ func (o *installation) examines(name string) {
 	if _, err := tx.Exec("UPDATE old_inbox SET n = 2"); err != nil {
 		o.t.Fatal(err)
 	}
-	if name == "MariaDB" {
+	if !postgreSQL {
 		// The server caches INNODB_TRX until it was not read for 0.1 s.
 		o.exec("DO SLEEP(0.2)")
 	}
 	o.call(status, "the oldest has been open for", "doctor")
+	if !postgreSQL {
+		drivers.RunUnreadable(o.t, s.dsn(o.t, o.url))
+		o.exec("DO SLEEP(0.2)")
+		o.call(status, "the oldest has been open for", "doctor")
+	}
 	o.call(1, "nats-server running there", "doctor", "--broker", "nats://ada:s3cr3t@127.0.0.1:1/ORDERS/inventory")
 }
 

@@ -15,11 +15,12 @@ import (
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
 // sends has the program publish an outbox to NATS, and checks which messages
 // are left.
-func (o *installation) sends(name string) {
+func (o *installation) sends(on databaseServer) {
 	o.t.Helper()
 	ctx := o.t.Context()
 	url := servers.NATS(o.t)
@@ -58,7 +59,7 @@ func (o *installation) sends(name string) {
 	}
 	o.call(0, "outbox: 101 waiting", "status")
 	args := []string{"relay", "--database", o.url, "--route", topic + "=" + url}
-	if name == "PostgreSQL" {
+	if on.name == "PostgreSQL" {
 		args = append(args, "--listen")
 	}
 	relay := exec.CommandContext(ctx, o.program, args...)
@@ -94,7 +95,7 @@ func (o *installation) sends(name string) {
 	}
 	o.call(0, "no route matches", "outbox", "list", "--state", "dead")
 	status := 1 // fsync is off
-	if name == "MariaDB" {
+	if on.dialect == sqlstore.MariaDB {
 		status = 0
 	}
 	o.call(status, "dead messages: 1", "doctor")

@@ -17,21 +17,13 @@ func TestMissingRightsCanBePasted(t *testing.T) {
 	program := string(buildProgram(t))
 	grant := regexp.MustCompile(`GRANT [^"]*;`)
 	for _, d := range []struct {
-		name, driver string
-		dialect      sqlstore.Dialect
-		url          func(testing.TB) string
-		dsn          func(testing.TB, string) string
-		create, see  string // create a user, and grant the rights to see that the tables exist
-		drop         string
+		databaseServer
+		create, see string // create a user, and grant the rights to see that the tables exist
+		drop        string
 	}{
-		{
-			"PostgreSQL", "pgx", sqlstore.PostgreSQL, servers.PostgreSQL, func(_ testing.TB, url string) string { return url },
-			"CREATE ROLE {user} LOGIN PASSWORD '{password}'", "SELECT 1", "DROP OWNED BY {user}; DROP ROLE {user}",
-		},
-		{
-			"MariaDB", "mysql", sqlstore.MariaDB, servers.MariaDB, mariaDSN,
-			"CREATE USER {user} IDENTIFIED BY '{password}'", "GRANT SELECT ON yekbar_schema_version TO {user}", "DROP USER {user}",
-		},
+		{onPostgreSQL, "CREATE ROLE {user} LOGIN PASSWORD '{password}'", "SELECT 1", "DROP OWNED BY {user}; DROP ROLE {user}"},
+		{onMariaDB, "CREATE USER {user} IDENTIFIED BY '{password}'", "GRANT SELECT ON yekbar_schema_version TO {user}", "DROP USER {user}"},
+		{onMySQL, "CREATE USER {user} IDENTIFIED BY '{password}'", "GRANT SELECT ON yekbar_schema_version TO {user}", "DROP USER {user}"},
 	} {
 		t.Run(d.name, func(t *testing.T) {
 			address := d.url(t)

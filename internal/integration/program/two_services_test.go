@@ -24,6 +24,7 @@ func TestTwoServices(t *testing.T) {
 		{"NATS", servers.NATS, servers.PostgreSQL, servers.MariaDB},
 		{"Kafka", servers.Kafka, servers.PostgreSQL, servers.MariaDB},
 		{"RabbitMQ", servers.RabbitMQ, servers.PostgreSQL, servers.MariaDB},
+		{"NATS and MySQL", servers.NATS, servers.MySQL, servers.MySQL},
 		{"NATS and SQLite", servers.NATS, sqliteFile, sqliteFile},
 		{"in one database", func(testing.TB) string { return "sql:" }, servers.PostgreSQL, nil},
 	} {

@@ -18,7 +18,9 @@ import (
 // The repair that the check "at once" advises makes it pass.
 func TestYekbartestPassesForUpdate(t *testing.T) {
 	t.Parallel()
-	yekbartest.Run(t, sqlFixture(drivers.Named(t, "mysql"), writeBack(" FOR UPDATE")))
+	drivers.MariaDBThenMySQL(t, func(t *testing.T, d drivers.Driver) {
+		yekbartest.Run(t, sqlFixture(d, writeBack(" FOR UPDATE")))
+	})
 }
 
 // On a busy machine, one transaction begins or reads much later than the other.

@@ -13,7 +13,7 @@ import (
 func eachPair(t *testing.T, name, short string, run func(*verifier)) {
 	type urls = map[string]func(testing.TB) string
 	for b, broker := range (urls{"NATS": servers.NATS, "Kafka": servers.Kafka, "RabbitMQ": servers.RabbitMQ}) {
-		for d, database := range (urls{"PostgreSQL": servers.PostgreSQL, "MariaDB": servers.MariaDB}) {
+		for d, database := range (urls{"PostgreSQL": servers.PostgreSQL, "MariaDB": servers.MariaDB, "MySQL": servers.MySQL}) {
 			t.Run(name+"/"+b+"+"+d, func(t *testing.T) {
 				if !regexp.MustCompile(short).MatchString(b + "+" + d) {
 					servers.Long(t)
@@ -30,10 +30,24 @@ func eachPair(t *testing.T, name, short string, run func(*verifier)) {
 // With -count=20 this shows that there are no false alarms.
 func TestVerifyPassesRightWorkers(t *testing.T) {
 	t.Parallel()
-	short := []string{"NATS", "Kafka.PostgreSQL", "RabbitMQ.MariaDB"}
+	short := []string{"NATS.(PostgreSQL|MySQL)", "Kafka.PostgreSQL", "RabbitMQ.MariaDB"}
 	for i, kind := range rightWorkers {
 		eachPair(t, kind, short[i], func(v *verifier) { v.wantHeld(goWorker(kind)) })
 	}
+}
+
+// The errors that verify raises must work on MySQL with the settings of hosted servers.
+func TestVerifyWithGTIDs(t *testing.T) {
+	t.Parallel()
+	servers.EachStrictMySQL(t, func(t *testing.T, server *servers.Server) {
+		v := newVerifier(t, server.URL())
+		v.wantHeld(goWorker("yekbar"))
+		for _, w := range wrongWorkers {
+			if w.check == "transient-error" || w.check == "unique-violation" {
+				v.wantBroken(goWorker(w.kind), w.check, w.likely)
+			}
+		}
+	})
 }
 
 func TestVerifyCatchesWrongWorkers(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/integration/drivers"
+	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/yekbartest"
@@ -74,6 +75,9 @@ type tryFunc func(*testing.T, handler) error
 
 func eachStore(t *testing.T, run func(*testing.T, drivers.Driver, tryFunc)) {
 	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
+		if d.Dialect == sqlstore.PostgreSQL {
+			servers.Long(t) // pgxstore shows PostgreSQL, and the other databases show sqlstore
+		}
 		run(t, d, func(t *testing.T, h handler) error { return yekbartest.Try(t, sqlFixture(d, h)) })
 	})
 	t.Run("pgxstore", func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -51,15 +52,16 @@ func read(t testing.TB, path ...string) string {
 // Each released database must work after it was migrated.
 func TestDatabases(t *testing.T) {
 	for _, version := range versions(t) {
-		for d, open := range kinds {
+		for _, server := range allServers() {
+			d := server.dialect
 			text := read(t, "testdata", strconv.Itoa(version), string(d)+".sql")
 			if !strings.HasPrefix(text, migration(t, d, 0, version)) {
 				t.Errorf("%s: the migrations up to version %d have changed since that version was released; restore them", d, version)
 			}
 			for name, over := range stores[d] {
-				t.Run(strings.Join([]string{strconv.Itoa(version), string(d), name}, " "), func(t *testing.T) {
+				t.Run(strings.Join([]string{strconv.Itoa(version), server.name, name}, " "), func(t *testing.T) {
 					t.Parallel()
-					p := open(t)
+					p := server.open(t)
 					p.exec(t, text)
 					over(t, p)
 				})
@@ -68,14 +70,19 @@ func TestDatabases(t *testing.T) {
 	}
 }
 
+// aboutTheServer matches recorded statements that read none of the tables, and can fail on
+// MySQL. Releases ask it for another variable. Its PROCESSLIST depends on other tests.
+var aboutTheServer = regexp.MustCompile(`@@tx_isolation|information_schema\.PROCESSLIST`)
+
 // Statements of released workers and relays must work on the migrated tables,
 // because these run beside new ones while a service is deployed.
 func TestStatements(t *testing.T) {
 	for _, version := range versions(t) {
-		for d, open := range kinds {
-			t.Run(strconv.Itoa(version)+" "+string(d), func(t *testing.T) {
+		for _, server := range allServers() {
+			d := server.dialect
+			t.Run(strconv.Itoa(version)+" "+server.name, func(t *testing.T) {
 				t.Parallel()
-				p := open(t)
+				p := server.open(t)
 				p.exec(t, migration(t, d, 0, version))
 				if err := sqlstore.New(p.guarded(t), p.store, sqlstore.Config{}).Migrate(t.Context()); err != nil {
 					t.Fatal(err)
@@ -97,8 +104,8 @@ func TestStatements(t *testing.T) {
 					} else if err != nil {
 						t.Fatal(err)
 					}
-					if s.SQL == "SELECT @@tx_isolation" && drivers.IsMySQL(t, p.db) {
-						continue // recorded on MariaDB; releases ask MySQL for another variable
+					if aboutTheServer.MatchString(s.SQL) && drivers.IsMySQL(t, p.db) {
+						continue
 					}
 					if err := p.try(t.Context(), s); err != nil {
 						t.Errorf("releases of version %d execute this statement, which fails on the migrated tables with error %v: %s", version, err, s.SQL)

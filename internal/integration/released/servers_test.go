@@ -34,11 +34,26 @@ type place struct {
 	recorder
 }
 
-// kinds has a function for each kind of database.
+// kinds has a function for each kind of database that was recorded.
 var kinds = map[schema.Dialect]func(t testing.TB) *place{
 	schema.PostgreSQL: newPostgreSQL,
-	schema.MariaDB:    newMariaDB,
+	schema.MariaDB:    func(t testing.TB) *place { return newMariaDB(t, servers.MariaDB(t)) },
 	schema.SQLite:     newSQLite,
+}
+
+// A server is a place to try what was recorded for its dialect.
+type server struct {
+	name    string
+	dialect schema.Dialect
+	open    func(t testing.TB) *place
+}
+
+func allServers() []server {
+	all := []server{{"MySQL", schema.MariaDB, func(t testing.TB) *place { return newMariaDB(t, servers.MySQL(t)) }}}
+	for d, open := range kinds {
+		all = append(all, server{string(d), d, open})
+	}
+	return all
 }
 
 func newPostgreSQL(t testing.TB) *place {
@@ -64,10 +79,10 @@ func newPostgreSQL(t testing.TB) *place {
 	return p
 }
 
-func newMariaDB(t testing.TB) *place {
+func newMariaDB(t testing.TB, url string) *place {
 	t.Helper()
 	p := &place{dialect: schema.MariaDB, store: sqlstore.MariaDB}
-	c, err := servers.MariaDBConfig(servers.MariaDB(t))
+	c, err := servers.MariaDBConfig(url)
 	if err != nil {
 		t.Fatal(err)
 	}

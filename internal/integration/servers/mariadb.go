@@ -65,6 +65,23 @@ func StartMySQL(t testing.TB, o Options) *Server {
 	return startFor(t, KindMySQL, o)
 }
 
+// EachStrictMySQL runs a long test on MySQL 8.4 and on the newest one, with the settings of
+// hosted servers: GTIDs, a primary key in every table, and only InnoDB. On the newest one,
+// a table without a primary key gets an invisible one, so 8.4 is the one that refuses it.
+func EachStrictMySQL(t *testing.T, run func(*testing.T, *Server)) {
+	Long(t)
+	for version, invisibleKeys := range map[string]string{"8.4": "OFF", Newest: "ON"} {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			run(t, StartMySQL(t, Options{Version: version, Steady: true, Settings: map[string]string{
+				"log-bin": "binlog", "sync-binlog": "0", "gtid-mode": "ON", "enforce-gtid-consistency": "ON",
+				"sql-require-primary-key": "ON", "sql-generate-invisible-primary-key": invisibleKeys,
+				"disabled-storage-engines": "MyISAM,MEMORY,ARCHIVE,BLACKHOLE,FEDERATED",
+			}}))
+		})
+	}
+}
+
 func mySQLIn(prefix string) (mysqlServer, error) {
 	if program, ok := findIn(prefix, "mysqld", mysqlFolders...); ok {
 		if mariaDB, err := isMariaDB(program); err != nil || !mariaDB {
@@ -126,6 +143,16 @@ var mysqlSizes = map[string]string{
 	"loose-mysqlx":                   "OFF", // MySQL's X plugin would listen on all addresses
 }
 
+// mysqlQuick is for a server that nobody kills. Tests spend most of its time on creating
+// and dropping tables, and these settings halve that.
+var mysqlQuick = map[string]string{
+	"loose-innodb-file-per-table":     "OFF",
+	"loose-innodb-flush-method":       "nosync",
+	"loose-innodb-log-writer-threads": "OFF",
+	"loose-debug-no-sync":             "",
+	"innodb-doublewrite":              "OFF",
+}
+
 func planMariaDB(_ context.Context, f *folder, dir string, o Options) (plan, error) {
 	server, err := findMariaDB()
 	if err != nil {
@@ -181,8 +208,11 @@ CREATE DATABASE IF NOT EXISTS yekbar;
 		"collation-server":     "utf8mb4_general_ci",
 		"lc-messages":          "en_US",
 	})
-	if server.install != "" {
+	if _, wanted := o.Settings["log-bin"]; !wanted {
 		settings["skip-log-bin"] = ""
+	}
+	if o.Steady && !o.Fsync {
+		maps.Copy(settings, mysqlQuick)
 	}
 	if o.Fsync {
 		settings["innodb-flush-log-at-trx-commit"] = "1"
@@ -322,18 +352,43 @@ func createMariaDB(ctx context.Context, admin, name string) (string, func(contex
 // dropMariaDB ends the sessions in the database and then drops it. Otherwise DROP
 // would wait for their transactions.
 func dropMariaDB(ctx context.Context, db *sql.Conn, name string) error {
-	rows, err := db.QueryContext(ctx, "SELECT id FROM information_schema.processlist WHERE db = ?", name)
+	if err := KillMariaDBSessions(ctx, db, name); err != nil {
+		return err
+	}
+	_, err := db.ExecContext(ctx, "DROP DATABASE IF EXISTS "+name)
+	return err
+}
+
+// KillMariaDBSessions ends the sessions in a database of MariaDB or MySQL, except that of db.
+func KillMariaDBSessions(ctx context.Context, db *sql.Conn, database string) error {
+	var own int64
+	if err := db.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&own); err != nil {
+		return err
+	}
+	// On MySQL 9, information_schema.PROCESSLIST fails while any statement has binary bytes.
+	rows, err := db.QueryContext(ctx, "SHOW PROCESSLIST")
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
-	var ids []int64
+	columns, err := rows.Columns()
+	if err != nil {
+		return err
+	}
+	var (
+		id  int64
+		in  sql.NullString
+		ids []int64
+	)
+	values := slices.Repeat([]any{new(any)}, len(columns))
+	values[0], values[slices.Index(columns, "db")] = &id, &in
 	for rows.Next() {
-		var id int64
-		if err := rows.Scan(&id); err != nil {
+		if err := rows.Scan(values...); err != nil {
 			return err
 		}
-		ids = append(ids, id)
+		if in.String == database && id != own {
+			ids = append(ids, id)
+		}
 	}
 	if err := rows.Err(); err != nil {
 		return err
@@ -346,6 +401,5 @@ func dropMariaDB(ctx context.Context, db *sql.Conn, name string) error {
 			return err
 		}
 	}
-	_, err = db.ExecContext(ctx, "DROP DATABASE IF EXISTS "+name)
-	return err
+	return nil
 }

@@ -49,6 +49,7 @@ var drivers = []driver{
 	{"mysql, plain", "mysql", sqlstore.MariaDB, schema.MariaDB, func(t testing.TB) string {
 		return mariaDSN(t, servers.MariaDB(t)) + "&interpolateParams=true&clientFoundRows=true&parseTime=true"
 	}, nil, true},
+	{"MySQL", "mysql", sqlstore.MariaDB, schema.MariaDB, func(t testing.TB) string { return mariaDSN(t, servers.MySQL(t)) }, startMySQL, false},
 	{"modernc", "sqlite", sqlstore.SQLite, schema.SQLite, func(t testing.TB) string {
 		return "file:" + filepath.Join(t.TempDir(), "test.db") + "?_pragma=busy_timeout(0)&_pragma=journal_mode(WAL)"
 	}, nil, false},
@@ -62,6 +63,7 @@ func startPostgreSQL(t testing.TB) *servers.Server {
 }
 
 func startMariaDB(t testing.TB) *servers.Server { return servers.StartMariaDB(t, servers.Options{}) }
+func startMySQL(t testing.TB) *servers.Server   { return servers.StartMySQL(t, servers.Options{}) }
 
 // mariaDSN returns the driver's own form of a mysql:// URL.
 func mariaDSN(t testing.TB, url string) string {
@@ -83,13 +85,31 @@ func firstDriver(name string) driver {
 	panic("no driver " + name)
 }
 
-// firsts has one driver for each database. The short tests use only these.
+// firsts has one driver for each dialect. Most short tests use only these.
 var firsts = []string{"pgx", "mysql", "modernc"}
 
 // forEachDatabase runs a test with one driver for each database.
 func forEachDatabase(t *testing.T, run func(t *testing.T, d driver)) {
-	for _, name := range firsts {
-		t.Run(name, func(t *testing.T) { t.Parallel(); run(t, firstDriver(name)) })
+	for _, name := range append([]string{"MySQL"}, firsts...) {
+		t.Run(name, func(t *testing.T) {
+			skipVariation(t, name)
+			t.Parallel()
+			run(t, firstDriver(name))
+		})
+	}
+}
+
+// forEachDriver runs a test with every driver. The short tests use the first ones, and
+// those of alsoShort.
+func forEachDriver(t *testing.T, run func(t *testing.T, d driver), alsoShort ...string) {
+	for _, d := range drivers {
+		t.Run(d.name, func(t *testing.T) {
+			if !slices.Contains(alsoShort, d.name) {
+				skipVariation(t, d.name)
+			}
+			t.Parallel()
+			run(t, d)
+		})
 	}
 }
 

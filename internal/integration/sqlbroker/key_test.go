@@ -82,15 +82,12 @@ func checkKeyOrder(t testing.TB, d driver, byKey bool) error {
 
 func TestUnacknowledgedMessageBlocksItsKey(t *testing.T) {
 	t.Parallel()
-	for _, d := range drivers {
-		t.Run(d.name, func(t *testing.T) {
-			t.Parallel()
-			if err := checkKeyOrder(t, d, true); err != nil {
-				t.Error(err)
-			}
-			if err := checkKeyOrder(t, d, false); err == nil {
-				t.Error("without ByKey, checkKeyOrder finds no error")
-			}
-		})
-	}
+	forEachDriver(t, func(t *testing.T, d driver) {
+		if err := checkKeyOrder(t, d, true); err != nil {
+			t.Error(err)
+		}
+		if err := checkKeyOrder(t, d, false); err == nil {
+			t.Error("without ByKey, checkKeyOrder finds no error")
+		}
+	}, "MySQL")
 }

@@ -24,75 +24,69 @@ func TestTheDatabaseRefusesWhatIsLate(t *testing.T) {
 		schema.MariaDB:    "due_at = '2000-01-01'",
 		schema.SQLite:     "due_at = '2000-01-01T00:00:00.000Z'",
 	}
-	for _, d := range drivers {
-		t.Run(d.name, func(t *testing.T) {
-			t.Parallel()
-			for what, change := range map[string]string{"it ended": past[d.dialect], "another has it": "lease = 'x-1'"} {
-				for _, keep := range []time.Duration{0, time.Hour} {
-					b, db := d.newQueues(t)
-					s := newSource(t, b, sqlbroker.SourceConfig{Queue: "orders", Keep: keep})
-					publish(t, b, "orders", 3)
-					ds := receive(t, s, 3)
-					execute(t, db, "UPDATE "+d.table()+" SET "+change)
-					for call, err := range map[string]error{
-						"Ack":    ds[0].Ack(t.Context()),
-						"Nack":   ds[1].Nack(t.Context(), 0),
-						"Extend": ds[2].Extend(t.Context()),
-					} {
-						if !errors.Is(err, broker.ErrLost) {
-							t.Errorf("%s, keep %v: %s returned %v, want ErrLost", what, keep, call, err)
-						}
-					}
-					for i, delivery := range ds {
-						select {
-						case <-delivery.Lost():
-						default:
-							t.Errorf("%s: Lost of delivery %d is not closed", what, i)
-						}
-					}
-					if n := queryInt(t, db, "SELECT COUNT(*) FROM "+d.table()+" WHERE acknowledged_at IS NULL"); n != 3 {
-						t.Errorf("%s, keep %v: %d of 3 messages are left", what, keep, n)
+	forEachDriver(t, func(t *testing.T, d driver) {
+		for what, change := range map[string]string{"it ended": past[d.dialect], "another has it": "lease = 'x-1'"} {
+			for _, keep := range []time.Duration{0, time.Hour} {
+				b, db := d.newQueues(t)
+				s := newSource(t, b, sqlbroker.SourceConfig{Queue: "orders", Keep: keep})
+				publish(t, b, "orders", 3)
+				ds := receive(t, s, 3)
+				execute(t, db, "UPDATE "+d.table()+" SET "+change)
+				for call, err := range map[string]error{
+					"Ack":    ds[0].Ack(t.Context()),
+					"Nack":   ds[1].Nack(t.Context(), 0),
+					"Extend": ds[2].Extend(t.Context()),
+				} {
+					if !errors.Is(err, broker.ErrLost) {
+						t.Errorf("%s, keep %v: %s returned %v, want ErrLost", what, keep, call, err)
 					}
 				}
+				for i, delivery := range ds {
+					select {
+					case <-delivery.Lost():
+					default:
+						t.Errorf("%s: Lost of delivery %d is not closed", what, i)
+					}
+				}
+				if n := queryInt(t, db, "SELECT COUNT(*) FROM "+d.table()+" WHERE acknowledged_at IS NULL"); n != 3 {
+					t.Errorf("%s, keep %v: %d of 3 messages are left", what, keep, n)
+				}
 			}
-		})
-	}
+		}
+	}, "mysql, plain")
 }
 
 // TestSettlingInBatches settles many deliveries at once. Some are lost. Each call
 // must get its own answer.
 func TestSettlingInBatches(t *testing.T) {
 	t.Parallel()
-	for _, d := range drivers {
-		t.Run(d.name, func(t *testing.T) {
-			t.Parallel()
-			const n = 200
-			b, db := d.newQueues(t)
-			s := newSource(t, b, sqlbroker.SourceConfig{Queue: "orders"})
-			publish(t, b, "orders", n)
-			ds := receive(t, s, n)
-			execute(t, db, "UPDATE "+d.table()+" SET lease = 'another' WHERE event_id IN ('m-7', 'm-77', 'm-177')")
-			answers := make(chan error, n)
-			for _, delivery := range ds {
-				lost := map[string]bool{"m-7": true, "m-77": true, "m-177": true}[idOf(t, delivery)]
-				go func() {
-					err := delivery.Ack(t.Context())
-					if lost && errors.Is(err, broker.ErrLost) {
-						err = nil
-					} else if lost {
-						err = errors.Join(err, errors.New("a lost one was acknowledged"))
-					}
-					answers <- err
-				}()
-			}
-			for range n {
-				if err := <-answers; err != nil {
-					t.Error(err)
+	forEachDriver(t, func(t *testing.T, d driver) {
+		const n = 200
+		b, db := d.newQueues(t)
+		s := newSource(t, b, sqlbroker.SourceConfig{Queue: "orders"})
+		publish(t, b, "orders", n)
+		ds := receive(t, s, n)
+		execute(t, db, "UPDATE "+d.table()+" SET lease = 'another' WHERE event_id IN ('m-7', 'm-77', 'm-177')")
+		answers := make(chan error, n)
+		for _, delivery := range ds {
+			lost := map[string]bool{"m-7": true, "m-77": true, "m-177": true}[idOf(t, delivery)]
+			go func() {
+				err := delivery.Ack(t.Context())
+				if lost && errors.Is(err, broker.ErrLost) {
+					err = nil
+				} else if lost {
+					err = errors.Join(err, errors.New("a lost one was acknowledged"))
 				}
+				answers <- err
+			}()
+		}
+		for range n {
+			if err := <-answers; err != nil {
+				t.Error(err)
 			}
-			if n := queryInt(t, db, "SELECT COUNT(*) FROM "+d.table()); n != 3 {
-				t.Errorf("%d messages are left, want 3", n)
-			}
-		})
-	}
+		}
+		if n := queryInt(t, db, "SELECT COUNT(*) FROM "+d.table()); n != 3 {
+			t.Errorf("%d messages are left, want 3", n)
+		}
+	})
 }

@@ -26,6 +26,7 @@ func TestProcesses(t *testing.T) {
 	}{
 		{name: "PostgreSQL", shared: servers.PostgreSQL, start: startPostgreSQL},
 		{name: "MariaDB", shared: servers.MariaDB, start: startMariaDB},
+		{name: "MySQL", shared: servers.MySQL, start: startMySQL},
 		{name: "SQLite", shared: func(t testing.TB) string {
 			return "file://" + filepath.Join(t.TempDir(), "queues.db")
 		}, noRelay: "a file has no connection"},

@@ -19,45 +19,42 @@ var rarePolls = sqlbroker.SourceConfig{Queue: "orders", PollMin: time.Hour, Poll
 
 func TestPublishTxFollowsTheTransaction(t *testing.T) {
 	t.Parallel()
-	for _, d := range drivers {
-		t.Run(d.name, func(t *testing.T) {
-			t.Parallel()
-			b, db := d.newQueues(t)
-			s, p := newSource(t, b, rarePolls), newPublisher(t, b)
-			for _, commit := range []bool{false, true} {
-				tx, err := db.BeginTx(t.Context(), nil)
-				if err != nil {
-					t.Fatal(err)
-				}
-				err = p.PublishTx(t.Context(), tx, message("m-1"), &yekbar.Message{ID: "m-2"})
-				if e := (*broker.PublishError)(nil); !errors.As(err, &e) || len(e.Failed) != 1 || len(e.Confirmed) != 0 || !yekbar.IsPermanent(e.Failed[1]) {
-					t.Errorf("a message without topic: %v", err)
-				}
-				if err := p.PublishTx(t.Context(), tx, message("m-1"), message("m-2")); err != nil {
-					t.Fatal(err)
-				}
-				end := tx.Rollback
-				if commit {
-					end = tx.Commit
-				}
-				if err := end(); err != nil {
-					t.Fatal(err)
-				}
-				b.Nudge("orders")
-				if !commit {
-					wantNoDelivery(t, s, "rolled back")
-					if err := p.PublishTx(t.Context(), tx, message("m-1")); !errors.Is(err, sql.ErrTxDone) || errors.Is(err, broker.ErrOutage) {
-						t.Errorf("after its end: %v", err)
-					}
+	forEachDriver(t, func(t *testing.T, d driver) {
+		b, db := d.newQueues(t)
+		s, p := newSource(t, b, rarePolls), newPublisher(t, b)
+		for _, commit := range []bool{false, true} {
+			tx, err := db.BeginTx(t.Context(), nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			err = p.PublishTx(t.Context(), tx, message("m-1"), &yekbar.Message{ID: "m-2"})
+			if e := (*broker.PublishError)(nil); !errors.As(err, &e) || len(e.Failed) != 1 || len(e.Confirmed) != 0 || !yekbar.IsPermanent(e.Failed[1]) {
+				t.Errorf("a message without topic: %v", err)
+			}
+			if err := p.PublishTx(t.Context(), tx, message("m-1"), message("m-2")); err != nil {
+				t.Fatal(err)
+			}
+			end := tx.Rollback
+			if commit {
+				end = tx.Commit
+			}
+			if err := end(); err != nil {
+				t.Fatal(err)
+			}
+			b.Nudge("orders")
+			if !commit {
+				wantNoDelivery(t, s, "rolled back")
+				if err := p.PublishTx(t.Context(), tx, message("m-1")); !errors.Is(err, sql.ErrTxDone) || errors.Is(err, broker.ErrOutage) {
+					t.Errorf("after its end: %v", err)
 				}
 			}
-			for _, delivery := range receive(t, s, 2) {
-				if err := delivery.Ack(t.Context()); err != nil {
-					t.Error(err)
-				}
+		}
+		for _, delivery := range receive(t, s, 2) {
+			if err := delivery.Ack(t.Context()); err != nil {
+				t.Error(err)
 			}
-		})
-	}
+		}
+	}, "pq", "mysql, plain")
 }
 
 // TestPublishInAHandler publishes in a handler's transaction, through sqlstore's
@@ -144,16 +141,13 @@ func TestPublishNudges(t *testing.T) {
 
 func TestMissingTable(t *testing.T) {
 	t.Parallel()
-	for _, d := range drivers {
-		t.Run(d.name, func(t *testing.T) {
-			t.Parallel()
-			b := d.newBroker(t, d.open(t, d.newDatabase(t)))
-			if _, err := sqlbroker.NewSource(t.Context(), b, rarePolls); !errors.Is(err, yekbar.ErrSchema) || errors.Is(err, broker.ErrOutage) {
-				t.Errorf("NewSource: %v", err)
-			}
-			if err := newPublisher(t, b).Publish(t.Context(), []*yekbar.Message{message("m-1")}); !errors.Is(err, yekbar.ErrSchema) || errors.Is(err, broker.ErrOutage) {
-				t.Errorf("Publish: %v", err)
-			}
-		})
-	}
+	forEachDriver(t, func(t *testing.T, d driver) {
+		b := d.newBroker(t, d.open(t, d.newDatabase(t)))
+		if _, err := sqlbroker.NewSource(t.Context(), b, rarePolls); !errors.Is(err, yekbar.ErrSchema) || errors.Is(err, broker.ErrOutage) {
+			t.Errorf("NewSource: %v", err)
+		}
+		if err := newPublisher(t, b).Publish(t.Context(), []*yekbar.Message{message("m-1")}); !errors.Is(err, yekbar.ErrSchema) || errors.Is(err, broker.ErrOutage) {
+			t.Errorf("Publish: %v", err)
+		}
+	})
 }

@@ -94,47 +94,44 @@ func (d driver) retryOutage(ctx context.Context, ask func() error) error {
 
 func TestOneMessageIsOneSourcesAtATime(t *testing.T) {
 	t.Parallel()
-	for _, d := range drivers {
-		t.Run(d.name, func(t *testing.T) {
-			t.Parallel()
-			const n = 300
-			dsn := d.newDatabase(t)
-			publish(t, d.newBroker(t, d.migrated(t, dsn)), "orders", n)
-			var takers []taker
-			for range 4 { // brokers of their own, as in separate processes
-				s := newSource(t, d.newBroker(t, d.open(t, dsn)), sqlbroker.SourceConfig{Queue: "orders", Lease: 3 * time.Minute, PollMax: 20 * time.Millisecond})
-				var mu sync.Mutex
-				acks := map[string]func(context.Context) error{}
-				nacks := map[string]func(context.Context, time.Duration) error{}
-				takers = append(takers, taker{
-					take: func(ctx context.Context) (ps []string, err error) {
-						var ds []broker.Delivery
-						err = d.retryOutage(ctx, func() (err error) { ds, err = s.Receive(ctx, 7); return err })
-						mu.Lock()
-						defer mu.Unlock()
-						for _, d := range ds {
-							p := d.Coordinates()
-							ps = append(ps, p)
-							acks[p], nacks[p] = d.Ack, d.Nack
-						}
-						return ps, err
-					},
-					drop: func(ctx context.Context, p string, done bool) error {
-						mu.Lock()
-						ack, nack := acks[p], nacks[p]
-						mu.Unlock()
-						if done {
-							return d.retryOutage(ctx, func() error { return ack(ctx) })
-						}
-						return d.retryOutage(ctx, func() error { return nack(ctx, 0) })
-					},
-				})
-			}
-			if err := checkNeverShared(t.Context(), n, takers); err != nil {
-				t.Error(err)
-			}
-		})
-	}
+	forEachDriver(t, func(t *testing.T, d driver) {
+		const n = 300
+		dsn := d.newDatabase(t)
+		publish(t, d.newBroker(t, d.migrated(t, dsn)), "orders", n)
+		var takers []taker
+		for range 4 { // brokers of their own, as in separate processes
+			s := newSource(t, d.newBroker(t, d.open(t, dsn)), sqlbroker.SourceConfig{Queue: "orders", Lease: 3 * time.Minute, PollMax: 20 * time.Millisecond})
+			var mu sync.Mutex
+			acks := map[string]func(context.Context) error{}
+			nacks := map[string]func(context.Context, time.Duration) error{}
+			takers = append(takers, taker{
+				take: func(ctx context.Context) (ps []string, err error) {
+					var ds []broker.Delivery
+					err = d.retryOutage(ctx, func() (err error) { ds, err = s.Receive(ctx, 7); return err })
+					mu.Lock()
+					defer mu.Unlock()
+					for _, d := range ds {
+						p := d.Coordinates()
+						ps = append(ps, p)
+						acks[p], nacks[p] = d.Ack, d.Nack
+					}
+					return ps, err
+				},
+				drop: func(ctx context.Context, p string, done bool) error {
+					mu.Lock()
+					ack, nack := acks[p], nacks[p]
+					mu.Unlock()
+					if done {
+						return d.retryOutage(ctx, func() error { return ack(ctx) })
+					}
+					return d.retryOutage(ctx, func() error { return nack(ctx, 0) })
+				},
+			})
+		}
+		if err := checkNeverShared(t.Context(), n, takers); err != nil {
+			t.Error(err)
+		}
+	}, "MySQL")
 }
 
 // TestSharingIsCaught has the wrong twin: it first reads the messages and then
@@ -189,41 +186,38 @@ func TestSharingIsCaught(t *testing.T) {
 // last.
 func TestALateCommitIsNotPassedOver(t *testing.T) {
 	t.Parallel()
-	for _, d := range drivers {
+	forEachDriver(t, func(t *testing.T, d driver) {
 		if d.dialect == schema.SQLite {
-			continue // SQLite has one writer at a time
+			t.Skip("SQLite has one writer at a time")
 		}
-		t.Run(d.name, func(t *testing.T) {
-			t.Parallel()
-			b, db := d.newQueues(t)
-			s := newSource(t, b, sqlbroker.SourceConfig{Queue: "orders", Keep: time.Hour})
-			tx, err := db.BeginTx(t.Context(), nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer rollback(t, tx)
-			if err := newPublisher(t, b).PublishTx(t.Context(), tx, message("early")); err != nil {
-				t.Fatal(err)
-			}
-			publish(t, b, "orders", 1)
-			late := receive(t, s, 1)[0]
-			if err := late.Ack(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			wantNoDelivery(t, s, "before the COMMIT")
-			if err := tx.Commit(); err != nil {
-				t.Fatal(err)
-			}
-			b.Nudge("orders")
-			early := receive(t, s, 1)[0]
-			if idOf(t, early) != "early" || early.Coordinates() >= late.Coordinates() {
-				t.Errorf("%q was delivered before %q", late.Coordinates(), early.Coordinates())
-			}
-			if err := early.Ack(t.Context()); err != nil {
-				t.Error(err)
-			}
-		})
-	}
+		b, db := d.newQueues(t)
+		s := newSource(t, b, sqlbroker.SourceConfig{Queue: "orders", Keep: time.Hour})
+		tx, err := db.BeginTx(t.Context(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer rollback(t, tx)
+		if err := newPublisher(t, b).PublishTx(t.Context(), tx, message("early")); err != nil {
+			t.Fatal(err)
+		}
+		publish(t, b, "orders", 1)
+		late := receive(t, s, 1)[0]
+		if err := late.Ack(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		wantNoDelivery(t, s, "before the COMMIT")
+		if err := tx.Commit(); err != nil {
+			t.Fatal(err)
+		}
+		b.Nudge("orders")
+		early := receive(t, s, 1)[0]
+		if idOf(t, early) != "early" || early.Coordinates() >= late.Coordinates() {
+			t.Errorf("%q was delivered before %q", late.Coordinates(), early.Coordinates())
+		}
+		if err := early.Ack(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func rollback(t testing.TB, tx *sql.Tx) {

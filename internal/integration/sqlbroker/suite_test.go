@@ -29,7 +29,7 @@ func TestSuite(t *testing.T) {
 // kept.
 func TestSuiteByKey(t *testing.T) {
 	servers.Long(t)
-	for _, name := range firsts {
+	for _, name := range append([]string{"MySQL"}, firsts...) {
 		d := firstDriver(name)
 		t.Run(name, func(t *testing.T) {
 			brokertest.Run(t, func(t *testing.T) *brokertest.Fixture {
@@ -44,7 +44,7 @@ func TestSuiteByKey(t *testing.T) {
 // instead.
 func TestOutage(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"pgx", "pq", "mysql"} {
+	for _, name := range []string{"pgx", "pq", "mysql", "MySQL"} {
 		d := firstDriver(name)
 		t.Run(name, func(t *testing.T) {
 			skipVariation(t, name)

@@ -111,34 +111,35 @@ func TestSQLStoreCheckUnderAnyPlan(t *testing.T) {
 // missing ones, and names the GRANT for each.
 func TestSQLStoreCheckNamesMissingRights(t *testing.T) {
 	t.Parallel()
-	d := drivers.Named(t, "mysql")
-	dsn := d.DSN(t)
-	admin := d.Open(t, dsn, true)
-	if err := sqlstore.New(admin, d.Dialect, sqlstore.Config{}).Migrate(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	exec := func(text string) {
-		t.Helper()
-		if _, err := admin.ExecContext(context.WithoutCancel(t.Context()), text); err != nil {
-			t.Fatalf("%s: %v", text, err)
+	drivers.MariaDBAndMySQL(t, func(t *testing.T, d drivers.Driver) {
+		dsn := d.DSN(t)
+		admin := d.Open(t, dsn, true)
+		if err := sqlstore.New(admin, d.Dialect, sqlstore.Config{}).Migrate(t.Context()); err != nil {
+			t.Fatal(err)
 		}
-	}
-	user := servers.UniqueName("clerk")
-	exec("CREATE USER " + user + " IDENTIFIED BY '" + user + "'")
-	t.Cleanup(func() { exec("DROP USER " + user) })
-	exec("GRANT SELECT ON yekbar_schema_version TO " + user)
-	_, server, _ := strings.Cut(dsn, "@")
-	clerk := sqlstore.New(d.Open(t, user+":"+user+"@"+server, true), d.Dialect, sqlstore.Config{})
-	err := clerk.Check(t.Context())
-	if !errors.Is(err, yekbar.ErrEnvironment) || errors.Is(err, yekbar.ErrSchema) {
-		t.Fatalf("error %v, want ErrEnvironment alone", err)
-	}
-	for problem := range strings.SplitSeq(err.Error(), "\n") {
-		exec(repairOf(problem))
-	}
-	if err := clerk.Check(t.Context()); err != nil {
-		t.Errorf("after the SQL of the errors: %v", err)
-	}
+		exec := func(text string) {
+			t.Helper()
+			if _, err := admin.ExecContext(context.WithoutCancel(t.Context()), text); err != nil {
+				t.Fatalf("%s: %v", text, err)
+			}
+		}
+		user := servers.UniqueName("clerk")
+		exec("CREATE USER " + user + " IDENTIFIED BY '" + user + "'")
+		t.Cleanup(func() { exec("DROP USER " + user) })
+		exec("GRANT SELECT ON yekbar_schema_version TO " + user)
+		_, server, _ := strings.Cut(dsn, "@")
+		clerk := sqlstore.New(d.Open(t, user+":"+user+"@"+server, true), d.Dialect, sqlstore.Config{})
+		err := clerk.Check(t.Context())
+		if !errors.Is(err, yekbar.ErrEnvironment) || errors.Is(err, yekbar.ErrSchema) {
+			t.Fatalf("error %v, want ErrEnvironment alone", err)
+		}
+		for problem := range strings.SplitSeq(err.Error(), "\n") {
+			exec(repairOf(problem))
+		}
+		if err := clerk.Check(t.Context()); err != nil {
+			t.Errorf("after the SQL of the errors: %v", err)
+		}
+	})
 }
 
 // The store finds its tables even if the search_path has another schema first.

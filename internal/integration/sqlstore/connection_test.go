@@ -90,9 +90,10 @@ func TestSQLStoreLeavesAReadOnlyServer(t *testing.T) {
 	for _, c := range []struct{ driver, session, transaction, connection string }{
 		{"pgx", "SET default_transaction_read_only = on", "SET TRANSACTION READ ONLY", "SELECT pg_backend_pid()"},
 		{"mysql", "SET SESSION TRANSACTION READ ONLY", "", "SELECT CONNECTION_ID()"},
+		{"MySQL", "SET SESSION TRANSACTION READ ONLY", "", "SELECT CONNECTION_ID()"},
 	} {
 		for _, guarded := range []bool{true, false} {
-			if !guarded && c.driver == "mysql" {
+			if !guarded && c.driver != "pgx" {
 				continue
 			}
 			t.Run(c.driver, func(t *testing.T) {
@@ -152,53 +153,54 @@ func TestSQLStoreLeavesAReadOnlyServer(t *testing.T) {
 // The store closes its connections to it, and counts no attempt.
 func TestSQLStoreLeavesADemotedMariaDB(t *testing.T) {
 	t.Parallel()
-	server := servers.StartMariaDB(t, servers.Options{})
-	url := server.NewDatabase(t)
-	admin, err := sql.Open("mysql", drivers.MariaDSN(t, url))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = admin.Close() })
-	config, err := servers.MariaDBConfig(url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	execute := func(text string) {
-		t.Helper()
-		if _, err := admin.ExecContext(t.Context(), text); err != nil {
-			t.Fatalf("%s: %v", text, err)
+	drivers.MariaDBThenMySQL(t, func(t *testing.T, d drivers.Driver) {
+		server := d.Start(t, servers.Options{Steady: true})
+		url := server.NewDatabase(t)
+		admin, err := sql.Open("mysql", drivers.MariaDSN(t, url))
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	// read_only doesn't bind an administrator, so the store needs another user.
-	execute("CREATE USER shop@'%' IDENTIFIED BY 'tea'")
-	execute("GRANT ALL ON `" + config.DBName + "`.* TO shop@'%'")
-	config.User, config.Passwd = "shop", "tea"
-	d := drivers.Named(t, "mysql")
-	db := d.Open(t, config.FormatDSN(), true)
-	db.SetMaxOpenConns(1)
-	store := sqlstore.New(db, d.Dialect, sqlstore.Config{})
-	if err := store.Migrate(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	execute("CREATE TABLE stock (n INT)")
-	connection := 0
-	consumer, err := yekbar.NewConsumer("shop", store, func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message) error {
-		_, err := tx.ExecContext(ctx, "INSERT INTO stock VALUES (1)")
-		return errors.Join(err, tx.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&connection))
-	}, yekbar.Config{Retry: yekbar.Backoff{Tries: 1}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := consumer.Process(t.Context(), &yekbar.Message{ID: "1"}); err != nil {
-		t.Fatal(err)
-	}
-	before := connection
-	execute("SET GLOBAL read_only = 1")
-	if _, err := consumer.Process(t.Context(), &yekbar.Message{ID: "2"}); !errors.Is(err, yekbar.ErrUnavailable) || yekbar.CountsAsAttempt(err) {
-		t.Errorf("over a demoted server: %v", err)
-	}
-	execute("SET GLOBAL read_only = 0")
-	if _, err := consumer.Process(t.Context(), &yekbar.Message{ID: "2"}); err != nil || connection == before {
-		t.Errorf("after read_only is off: %v, over connection %d, and before over %d; want another one", err, connection, before)
-	}
+		t.Cleanup(func() { _ = admin.Close() })
+		config, err := servers.MariaDBConfig(url)
+		if err != nil {
+			t.Fatal(err)
+		}
+		execute := func(text string) {
+			t.Helper()
+			if _, err := admin.ExecContext(t.Context(), text); err != nil {
+				t.Fatalf("%s: %v", text, err)
+			}
+		}
+		// read_only doesn't bind an administrator, so the store needs another user.
+		execute("CREATE USER shop@'%' IDENTIFIED BY 'tea'")
+		execute("GRANT ALL ON `" + config.DBName + "`.* TO shop@'%'")
+		config.User, config.Passwd = "shop", "tea"
+		db := d.Open(t, config.FormatDSN(), true)
+		db.SetMaxOpenConns(1)
+		store := sqlstore.New(db, d.Dialect, sqlstore.Config{})
+		if err := store.Migrate(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		execute("CREATE TABLE stock (n INT)")
+		connection := 0
+		consumer, err := yekbar.NewConsumer("shop", store, func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message) error {
+			_, err := tx.ExecContext(ctx, "INSERT INTO stock VALUES (1)")
+			return errors.Join(err, tx.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&connection))
+		}, yekbar.Config{Retry: yekbar.Backoff{Tries: 1}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := consumer.Process(t.Context(), &yekbar.Message{ID: "1"}); err != nil {
+			t.Fatal(err)
+		}
+		before := connection
+		execute("SET GLOBAL read_only = 1")
+		if _, err := consumer.Process(t.Context(), &yekbar.Message{ID: "2"}); !errors.Is(err, yekbar.ErrUnavailable) || yekbar.CountsAsAttempt(err) {
+			t.Errorf("over a demoted server: %v", err)
+		}
+		execute("SET GLOBAL read_only = 0")
+		if _, err := consumer.Process(t.Context(), &yekbar.Message{ID: "2"}); err != nil || connection == before {
+			t.Errorf("after read_only is off: %v, over connection %d, and before over %d; want another one", err, connection, before)
+		}
+	})
 }

@@ -122,6 +122,7 @@ func TestDBSetsLocalInYourOwnTransaction(t *testing.T) {
 	for name, c := range map[string]struct{ set, query, want string }{
 		"pgx":   {"SET LOCAL app.tenant = 'a'", readTenant, ""},
 		"mysql": {"SET LOCAL div_precision_increment = 7", "SELECT @@div_precision_increment", "7"}, // LOCAL means SESSION
+		"MySQL": {"SET LOCAL div_precision_increment = 7", "SELECT @@div_precision_increment", "7"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSQLTest(t, drivers.Named(t, name), sqlFixture{})

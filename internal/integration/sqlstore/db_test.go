@@ -129,24 +129,26 @@ func TestDBOverAHandlersTransaction(t *testing.T) {
 
 func TestDBOverYourOwnTransaction(t *testing.T) {
 	t.Parallel()
-	s := newSQLTest(t, drivers.Named(t, "mysql"), sqlFixture{})
-	s.outside("CREATE PROCEDURE two_results() BEGIN SELECT 1; SELECT 'b', 2; END")
-	tx, err := s.direct.Begin()
-	if err != nil {
-		t.Fatal(err)
-	}
-	db := sqlstore.DB(s.ctx, tx)
-	rows, err := db.Query("CALL two_results()")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer rows.Close()
-	var text string
-	if !rows.NextResultSet() || !rows.Next() || rows.Scan(&text, new(int)) != nil || text != "b" {
-		t.Errorf("the second result is %q: %v", text, rows.Err())
-	}
-	if err := errors.Join(s.Add(s.ctx, tx, "own", 1), nested(s.ctx, db, addOne, (*sql.Tx).Rollback), db.Close(), tx.Commit()); err != nil {
-		t.Fatal(err)
-	}
-	s.want("own", 0, 1)
+	drivers.MariaDBThenMySQL(t, func(t *testing.T, d drivers.Driver) {
+		s := newSQLTest(t, d, sqlFixture{})
+		s.outside("CREATE PROCEDURE two_results() BEGIN SELECT 1; SELECT 'b', 2; END")
+		tx, err := s.direct.Begin()
+		if err != nil {
+			t.Fatal(err)
+		}
+		db := sqlstore.DB(s.ctx, tx)
+		rows, err := db.Query("CALL two_results()")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer rows.Close()
+		var text string
+		if !rows.NextResultSet() || !rows.Next() || rows.Scan(&text, new(int)) != nil || text != "b" {
+			t.Errorf("the second result is %q: %v", text, rows.Err())
+		}
+		if err := errors.Join(s.Add(s.ctx, tx, "own", 1), nested(s.ctx, db, addOne, (*sql.Tx).Rollback), db.Close(), tx.Commit()); err != nil {
+			t.Fatal(err)
+		}
+		s.want("own", 0, 1)
+	})
 }

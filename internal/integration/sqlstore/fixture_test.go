@@ -24,7 +24,11 @@ func (f sqlFixture) suite() storetest.Fixture[*sql.Tx] {
 	open := func(conns int) func(testing.TB) *storetest.Instance[*sql.Tx] {
 		return func(t testing.TB) *storetest.Instance[*sql.Tx] { return f.instance(t, conns) }
 	}
-	return storetest.Fixture[*sql.Tx]{New: open(8), NewSingle: open(1), Dialect: f.Dialect.String(), Unguarded: f.unguarded}
+	suite := storetest.Fixture[*sql.Tx]{New: open(8), NewSingle: open(1), Dialect: f.Dialect.String(), Unguarded: f.unguarded}
+	if f.Second && testing.Short() {
+		suite.NewSingle = nil // the dialect's first server shows that
+	}
+	return suite
 }
 
 // instance returns a migrated store over a fresh database.

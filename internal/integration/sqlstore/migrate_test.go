@@ -29,20 +29,17 @@ func TestSQLStoreMigrateGoesOn(t *testing.T) {
 			if c.long {
 				servers.Long(t)
 			}
+			t.Parallel()
 			onServers(t, func(t *testing.T, d drivers.Driver) {
 				last := proxy.Match(proxy.Commit)
-				var p *proxy.Proxy
 				if d.Dialect == sqlstore.MariaDB {
 					if c.long {
 						t.Skip("the server waits a minute for the lost connection's lock")
 					}
 					last = proxy.Contains("SET `version` = 3") // each statement commits
-					p = proxy.Start(t, servers.MariaDB(t))
-					d.DSN = func(t testing.TB) string { return drivers.MariaDSN(t, p.URL()) }
-				} else {
-					p = proxy.Start(t, servers.PostgreSQL(t))
-					d.DSN = func(testing.TB) string { return p.URL() }
 				}
+				p := proxy.Start(t, d.URL(t))
+				d = d.On(func(testing.TB) string { return p.URL() })
 				s := sqlstore.New(d.Open(t, d.DSN(t), true), d.Dialect, sqlstore.Config{})
 				fault := p.Arm(proxy.Fault{On: last, Do: c.do})
 				if err := s.Migrate(t.Context()); err != nil {

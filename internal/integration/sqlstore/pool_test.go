@@ -74,28 +74,24 @@ func TestSQLStoreMoreHandlersThanConnections(t *testing.T) {
 // says so, and counts as no attempt.
 func TestSQLStoreHandlersThatUseThePool(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"pgx", "mysql"} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			d := drivers.Named(t, name)
-			db := d.Open(t, d.DSN(t), true)
-			db.SetMaxOpenConns(1)
-			store := sqlstore.New(db, d.Dialect, sqlstore.Config{})
-			if err := store.Migrate(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			c, err := yekbar.NewConsumer("busy", store, func(ctx context.Context, _ *sql.Tx, _ *yekbar.Message) error {
-				return db.PingContext(ctx)
-			}, yekbar.Config{Timeout: 500 * time.Millisecond})
-			if err != nil {
-				t.Fatal(err)
-			}
-			_, err = c.Process(t.Context(), &yekbar.Message{ID: "1"})
-			if busy := (*yekbar.BusyError)(nil); !errors.As(err, &busy) || !busy.Handler || busy.Connections != 1 || yekbar.CountsAsAttempt(err) {
-				t.Errorf("error %v, want a BusyError with Handler set, which counts as no attempt", err)
-			}
-		})
-	}
+	drivers.These(t, []string{"pgx", "mysql", "MySQL"}, func(t *testing.T, d drivers.Driver) {
+		db := d.Open(t, d.DSN(t), true)
+		db.SetMaxOpenConns(1)
+		store := sqlstore.New(db, d.Dialect, sqlstore.Config{})
+		if err := store.Migrate(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		c, err := yekbar.NewConsumer("busy", store, func(ctx context.Context, _ *sql.Tx, _ *yekbar.Message) error {
+			return db.PingContext(ctx)
+		}, yekbar.Config{Timeout: 500 * time.Millisecond})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = c.Process(t.Context(), &yekbar.Message{ID: "1"})
+		if busy := (*yekbar.BusyError)(nil); !errors.As(err, &busy) || !busy.Handler || busy.Connections != 1 || yekbar.CountsAsAttempt(err) {
+			t.Errorf("error %v, want a BusyError with Handler set, which counts as no attempt", err)
+		}
+	})
 }
 
 // A poolHandler is a handler that can take a second connection from the pool.

@@ -30,15 +30,8 @@ func onServers(t *testing.T, run func(t *testing.T, d drivers.Driver)) {
 // behindProxy returns a store whose connections go through a proxy.
 func behindProxy(t *testing.T, d drivers.Driver, f sqlFixture) (*sqlTest, *proxy.Proxy) {
 	t.Helper()
-	var p *proxy.Proxy
-	if d.Name == "mysql" {
-		p = proxy.Start(t, servers.MariaDB(t))
-		d.DSN = func(t testing.TB) string { return drivers.MariaDSN(t, p.URL()) }
-	} else {
-		p = proxy.Start(t, servers.PostgreSQL(t))
-		d.DSN = func(testing.TB) string { return p.URL() }
-	}
-	return newSQLTest(t, d, f), p
+	p := proxy.Start(t, d.URL(t))
+	return newSQLTest(t, d.On(func(testing.TB) string { return p.URL() }), f), p
 }
 
 // Over a plain *sql.DB a handler commits by itself and begins another
@@ -116,6 +109,7 @@ func TestSQLStoreCutAtCommit(t *testing.T) {
 		{"after it was done", proxy.CutAfterReply, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
 			onServers(t, func(t *testing.T, d drivers.Driver) {
 				s, p := behindProxy(t, d, sqlFixture{})
 				fault := p.Arm(proxy.Fault{On: proxy.Commit, Do: c.do})
@@ -274,26 +268,17 @@ func (s *sqlTest) killOthers(d drivers.Driver) {
 		s.outside("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()")
 		return
 	}
-	rows, err := s.direct.QueryContext(s.ctx, "SELECT ID FROM information_schema.PROCESSLIST WHERE DB = DATABASE() AND ID <> CONNECTION_ID()")
+	conn, err := s.direct.Conn(s.ctx)
 	if err != nil {
 		s.Fatal(err)
 	}
-	defer rows.Close()
-	var ids []int
-	for rows.Next() {
-		var id int
-		if err := rows.Scan(&id); err != nil {
-			s.Fatal(err)
-		}
-		ids = append(ids, id)
-	}
-	if err := errors.Join(rows.Err(), rows.Close()); err != nil {
+	defer conn.Close()
+	var database string
+	if err := conn.QueryRowContext(s.ctx, "SELECT DATABASE()").Scan(&database); err != nil {
 		s.Fatal(err)
 	}
-	for _, id := range ids {
-		if _, err := s.direct.ExecContext(s.ctx, fmt.Sprintf("KILL CONNECTION %d", id)); err != nil {
-			s.Logf("KILL %d: %v", id, err) // it has ended by itself
-		}
+	if err := servers.KillMariaDBSessions(s.ctx, conn, database); err != nil {
+		s.Fatal(err)
 	}
 }
 

@@ -76,48 +76,52 @@ func TestAMessageOfAGigabyteIsRefusedAtOnce(t *testing.T) {
 
 func TestMaxAllowedPacket(t *testing.T) {
 	t.Parallel()
-	server := servers.StartMariaDB(t, servers.Options{Settings: map[string]string{"max_allowed_packet": fmt.Sprint(packet)}})
-	for name, test := range map[string]func(*site, *sql.DB){
-		"hold": holdNearThePacket, "outbox and result": addNearThePacket, "queue": publishNearThePacket, "worker": workNearThePacket,
-		"relay": relayNearThePacket,
-	} {
-		for _, interpolate := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s, interpolateParams=%v", name, interpolate), func(t *testing.T) {
-				d := drivers.Named(t, "mysql")
-				d.DSN = func(t testing.TB) string {
-					c := must(servers.MariaDBConfig(server.NewDatabase(t)))
-					c.InterpolateParams = interpolate
-					return c.FormatDSN()
-				}
-				store, db := d.Store(t, sqlstore.Config{})
-				test(newSite[*sql.Tx](t, store), db)
-			})
+	drivers.MariaDBThenMySQL(t, func(t *testing.T, d drivers.Driver) {
+		server := d.Start(t, servers.Options{Steady: true, Settings: map[string]string{"max_allowed_packet": fmt.Sprint(packet)}})
+		for name, test := range map[string]func(*site, *sql.DB){
+			"hold": holdNearThePacket, "outbox and result": addNearThePacket, "queue": publishNearThePacket, "worker": workNearThePacket,
+			"relay": relayNearThePacket,
+		} {
+			for _, interpolate := range []bool{false, true} {
+				t.Run(fmt.Sprintf("%s, interpolateParams=%v", name, interpolate), func(t *testing.T) {
+					d := d
+					d.DSN = func(t testing.TB) string {
+						c := must(servers.MariaDBConfig(server.NewDatabase(t)))
+						c.InterpolateParams = interpolate
+						return c.FormatDSN()
+					}
+					store, db := d.Store(t, sqlstore.Config{})
+					test(newSite[*sql.Tx](t, store), db)
+				})
+			}
 		}
-	}
+	})
 }
 
 // A conflict is stored twice, decoded and as it was delivered. Only each alone fits into
 // the default max_allowed_packet.
 func TestALargeDeadLetterIsDiscardedAndRestored(t *testing.T) {
 	t.Parallel()
-	store, _ := drivers.Named(t, "mysql").Store(t, sqlstore.Config{})
-	payload := bytes.Repeat([]byte("0123456789abcde\x00"), 15<<16)
-	by := yekbar.Actor{Name: "ada", Reason: "a test"}
-	for id, raw := range map[string][]byte{"failed": nil, "conflict": slices.Concat([]byte("header\r\n"), payload, []byte("\r\n"))} {
-		h := dead(yekbar.Message{Payload: payload}, raw)
-		h.MessageID = id
-		must(store.Hold(t.Context(), h))
-		if err := errors.Join(store.Discard(t.Context(), consumer, id, by), store.Restore(t.Context(), consumer, id, by)); err != nil {
-			t.Errorf("%s: %v", id, err)
+	drivers.MariaDBThenMySQL(t, func(t *testing.T, d drivers.Driver) {
+		store, _ := d.Store(t, sqlstore.Config{})
+		payload := bytes.Repeat([]byte("0123456789abcde\x00"), 15<<16)
+		by := yekbar.Actor{Name: "ada", Reason: "a test"}
+		for id, raw := range map[string][]byte{"failed": nil, "conflict": slices.Concat([]byte("header\r\n"), payload, []byte("\r\n"))} {
+			h := dead(yekbar.Message{Payload: payload}, raw)
+			h.MessageID = id
+			must(store.Hold(t.Context(), h))
+			if err := errors.Join(store.Discard(t.Context(), consumer, id, by), store.Restore(t.Context(), consumer, id, by)); err != nil {
+				t.Errorf("%s: %v", id, err)
+			}
+			var restored bool
+			for h, err := range store.Held(t.Context(), yekbar.HeldFilter{MessageID: id}) {
+				restored = err == nil && bytes.Equal(h.Message.Payload, payload) && bytes.Equal(h.Raw, raw)
+			}
+			if !restored {
+				t.Errorf("%s is not as it was", id)
+			}
 		}
-		var restored bool
-		for h, err := range store.Held(t.Context(), yekbar.HeldFilter{MessageID: id}) {
-			restored = err == nil && bytes.Equal(h.Message.Payload, payload) && bytes.Equal(h.Raw, raw)
-		}
-		if !restored {
-			t.Errorf("%s is not as it was", id)
-		}
-	}
+	})
 }
 
 // zeros returns bytes that become twice as many if they are escaped.
