@@ -180,7 +180,7 @@ func TestMariaDBProcedureThatCommits(t *testing.T) {
 		held := 0
 		for name, call := range calls {
 			for _, ignore := range []bool{true, false} {
-				id := fmt.Sprint(name, ignore)
+				id := fmt.Sprintf("m-%d", held)
 				consumer, err := yekbar.NewConsumer("test", s.Store, func(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
 					if err := s.Add(ctx, tx, m.ID, 1); err != nil {
 						return err
