@@ -25,6 +25,7 @@ const (
 	ReasonBehindKey   = "behind-key"    // parked: an earlier message of its ordering key is held
 	ReasonReplayed    = "replayed"      // parked: a person wants it tried again
 	ReasonPlanned     = "planned"       // parked: an effect that was not tried yet
+	ReasonNearLimit   = "near-limit"    // parked: the broker would soon have given it up (its delivery limit)
 	ReasonAttempts    = "attempts"      // dead: it has failed as often as allowed
 	ReasonPermanent   = "permanent"     // dead: the handler's error is permanent
 	ReasonConflict    = "conflict"      // dead: its ID was claimed with another payload

@@ -41,7 +41,7 @@ func (t *Telemetry) Watch(w *worker.Worker, attributes ...attribute.KeyValue) (s
 
 func stateOf(reason string) yekbar.State {
 	switch reason {
-	case yekbar.ReasonDelayed, yekbar.ReasonBehindKey, yekbar.ReasonReplayed, yekbar.ReasonPlanned:
+	case yekbar.ReasonDelayed, yekbar.ReasonBehindKey, yekbar.ReasonReplayed, yekbar.ReasonPlanned, yekbar.ReasonNearLimit:
 		return yekbar.StateParked
 	}
 	return yekbar.StateDead

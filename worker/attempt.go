@@ -38,10 +38,15 @@ type attempt struct {
 }
 
 // handleBatches makes one attempt after the other, until the queue is closed or
-// another goroutine has replaced this one.
-func (w *Worker) handleBatches() {
+// another goroutine has replaced this one. It takes only urgent jobs, or only others.
+func (w *Worker) handleBatches(urgent bool) {
 	for {
-		a := &attempt{w: w, batch: w.queue.take(w.batchSize.now())}
+		a := &attempt{w: w}
+		if urgent {
+			a.batch = w.queue.takeUrgent()
+		} else {
+			a.batch = w.queue.take(w.batchSize.now())
+		}
 		if len(a.jobs) == 0 || !a.run() {
 			return
 		}
@@ -56,7 +61,7 @@ func (a *attempt) run() bool {
 		if !returned { // a function of the user has called runtime.Goexit
 			a.w.handlers.Go(func() {
 				if a.end(nil) {
-					a.w.handleBatches()
+					a.w.handleBatches(a.urgent)
 				}
 			})
 		}
@@ -77,7 +82,7 @@ func (a *attempt) run() bool {
 func (a *attempt) enter() (ok bool) {
 	var lost <-chan struct{}
 	if len(a.jobs) == 1 {
-		lost = a.jobs[0].gone
+		lost = a.jobs[0].leaseEnd()
 	}
 	if a.connected = a.w.connections.enter(a.w.stopping, lost); a.connected {
 		a.probing, ok = a.w.gate.enter(a.w.stopping, lost)
@@ -124,6 +129,9 @@ func (w *Worker) check(ctx context.Context, j *job, alone bool) (v verdict, deci
 	if v, decided := w.setAsideIfTooOld(ctx, j); decided { // first: nobody asks that of a parked message
 		return v, true
 	}
+	if j.urgent.Load() && j.id() != "" {
+		return w.parkUrgent(ctx, j)
+	}
 	if v, decided := w.parkBehindKey(ctx, j); decided {
 		return v, true
 	}
@@ -143,7 +151,7 @@ func (a *attempt) process() (results []yekbar.BatchResult) {
 	defer time.AfterFunc(watchLeaseAfter, func() {
 		for _, j := range a.tried {
 			select {
-			case <-j.gone:
+			case <-j.leaseEnd():
 			case <-a.ctx.Done():
 				return
 			}
@@ -230,6 +238,7 @@ func (a *attempt) interrupted(m *yekbar.Message, err error) {
 
 // decide notes the verdict about a job. It returns false after an outage.
 func (a *attempt) decide(j *job, v verdict) bool {
+	j.noteUnstored(v)
 	j.next, a.database = v.decision, max(a.database, v.database)
 	if v.outage != nil {
 		a.outage, a.database = v.outage, max(a.database, dbUnavailable)

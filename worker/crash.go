@@ -99,13 +99,10 @@ func (w *Worker) start(ctx context.Context, j *job) (was yekbar.Attempts, err er
 // worker would have extended the lease, and its transaction would have the
 // claim.
 func (w *Worker) abandoned(ctx context.Context, j *job) bool {
-	consumer, ok := w.p.(interface {
-		Look(ctx context.Context, m *yekbar.Message) (claimed bool, err error)
-	})
-	if !ok || j.parked != nil || j.crashProven || !w.caps.Extendable || w.caps.Lease <= 0 {
+	if w.looker == nil || j.parked != nil || j.crashProven || !w.caps.Extendable || w.caps.Lease <= 0 {
 		return false
 	}
-	claimed, err := consumer.Look(ctx, j.m)
+	claimed, err := w.looker.Look(ctx, j.m)
 	return err == nil && !claimed
 }
 

@@ -32,6 +32,10 @@ type job struct {
 	suspect  bool     // it may have killed a process, so nothing runs beside it
 	solo     bool     // it shares no batch: it is parked, or may have made a batch fail
 
+	// urgent: it must be stored before the broker gives it up, see delivery_limit.go.
+	urgent   atomic.Bool
+	unstored int // how often that has failed
+
 	failures        yekbar.Attempts // its failed attempts, and its last errors
 	refusals        int             // how often it was too large to be stored
 	claimed         bool            // it could not be stored, because its ID has a claim
@@ -64,6 +68,7 @@ func (w *Worker) newJob(d broker.Delivery) *job {
 		j.key = j.m.OrderingKey
 	}
 	j.suspect = j.seenBefore && j.undecodable == nil && w.attempts != nil
+	j.urgent.Store(w.nearsLimit(d))
 	w.noteLag(d)
 	return j
 }
@@ -71,6 +76,7 @@ func (w *Worker) newJob(d broker.Delivery) *job {
 // newParkedJob makes a job of a parked message.
 func newParkedJob(h *yekbar.HeldMessage) *job {
 	j := &job{parked: h, m: &h.Message, solo: true, failures: yekbar.Attempts{Failed: h.Attempts, Errors: h.Errors}}
+	j.suspect = h.Reason == yekbar.ReasonNearLimit // as its delivery was
 	j.claim.Store(&yekbar.Claim{Consumer: h.Consumer, MessageID: h.MessageID, Fingerprint: h.Fingerprint})
 	return j
 }
@@ -95,8 +101,18 @@ func (j *job) storedClaim() yekbar.Claim {
 // ID.
 func (j *job) id() string { return j.storedClaim().MessageID }
 
-// lost reports whether the broker has taken the delivery back.
-func (j *job) lost() bool { return isClosed(j.gone) }
+// leaseEnd returns a channel that is closed when the broker has taken the delivery back. An
+// urgent job ignores that: it may be the last copy. During an outage it stays, so that the
+// worker fetches no other and uses up no more deliveries.
+func (j *job) leaseEnd() <-chan struct{} {
+	if j.urgent.Load() {
+		return nil
+	}
+	return j.gone
+}
+
+// lost reports whether leaseEnd is closed.
+func (j *job) lost() bool { return isClosed(j.leaseEnd()) }
 
 // deliveries returns how often the broker has delivered the message, at least 1.
 func (j *job) deliveries() int {
@@ -108,7 +124,7 @@ func (j *job) deliveries() int {
 }
 
 // joinsBatch reports whether the job may share a batch with others.
-func (j *job) joinsBatch() bool { return !j.solo && !j.suspect }
+func (j *job) joinsBatch() bool { return !j.solo && !j.suspect && !j.urgent.Load() }
 
 // name returns the ID by which a log names the message.
 func (j *job) name() string {

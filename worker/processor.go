@@ -40,6 +40,11 @@ type Processor interface {
 
 var _ Processor = (*yekbar.Consumer[int])(nil)
 
+// A looker is a Processor that can read a claim without calling the handler.
+type looker interface {
+	Look(ctx context.Context, m *yekbar.Message) (claimed bool, err error)
+}
+
 // checkFit returns everything about the source, the consumer and the
 // configuration that doesn't fit together.
 func (w *Worker) checkFit() error {
@@ -57,7 +62,10 @@ func (w *Worker) checkFit() error {
 	if c.StartTimeout < p.Timeout() {
 		bad("a handler may take %v, but counts as crashed after %v: lower yekbar.Config.Timeout or raise Config.StartTimeout", p.Timeout(), c.StartTimeout)
 	}
-	if caps.MaxAttempts > 0 && caps.MaxAttempts <= c.MaxAttempts {
+	switch {
+	case caps.MaxAttempts == 1:
+		bad("the broker delivers a message only once, so any crash loses messages: remove or raise the broker's limit")
+	case caps.MaxAttempts > 0 && caps.MaxAttempts <= c.MaxAttempts && !w.guardsLimit():
 		bad("the broker gives up after %d deliveries, before the worker sets a message aside after %d attempts: raise the broker's limit, or lower Config.MaxAttempts", caps.MaxAttempts, c.MaxAttempts)
 	}
 	if caps.Redelivery > 0 && p.Retention() != yekbar.KeepForever && p.Retention() < caps.Redelivery && c.AllowShortRetention == "" {

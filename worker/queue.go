@@ -10,7 +10,8 @@ import (
 // key stand in a line. Only the first one is ready, runs, or waits for its next attempt;
 // its followers may join its batch. Whatever becomes of it, move deals with them.
 //
-// A suspect runs while nothing else does.
+// A suspect runs while nothing else does. Urgent jobs come before all others, see
+// queue_urgent.go.
 type queue struct {
 	shareKey bool // a batch may contain several jobs of one key
 
@@ -24,18 +25,24 @@ type queue struct {
 	alone    bool              // the running batch must stay alone
 	paused   bool              // an operator has paused the consumer
 	closed   bool
+
+	urgentChanged *sync.Cond
+	urgent        []*job // must be stored at once
+	unstored      int    // urgent jobs that wait or are being stored
+	waits         int    // timers of handlersWait that run
 }
 
 // A batch is the jobs that one goroutine tries together. Often it is a single job. The
 // jobs of one key follow each other.
 type batch struct {
-	jobs  []*job
-	alone bool // no other batch runs in this worker
+	jobs   []*job
+	alone  bool // no other batch runs in this worker
+	urgent bool // it is one urgent job, and calls no handler
 }
 
 func newQueue(shareKey bool) *queue {
 	q := &queue{shareKey: shareKey, lines: map[string][]*job{}}
-	q.changed = sync.NewCond(&q.mu)
+	q.changed, q.urgentChanged = sync.NewCond(&q.mu), sync.NewCond(&q.mu)
 	return q
 }
 
@@ -58,7 +65,9 @@ func (q *queue) add(j *job) []*job {
 			lost.outdated = true
 		}
 	}
-	q.behind++
+	if q.behind++; j.urgent.Load() {
+		return q.hurry(line)
+	}
 	return nil
 }
 
@@ -69,11 +78,11 @@ func (q *queue) take(n int) batch {
 	defer q.mu.Unlock()
 	for !q.closed {
 		switch {
-		case q.paused || q.alone:
+		case q.paused || q.alone || q.unstored > 0 || q.waits > 0:
 		case len(q.suspects) > 0:
 			// No other batch begins, so the suspect soon runs alone.
 			if q.running == 0 {
-				b := batch{q.suspects[:1:1], true}
+				b := batch{jobs: q.suspects[:1:1], alone: true}
 				q.suspects, q.running, q.alone = q.suspects[1:], 1, true
 				return b
 			}
@@ -121,6 +130,12 @@ func (q *queue) finish(b batch) (out []*job) {
 			q.behind++
 		}
 	}
+	if b.urgent {
+		q.unstored--
+		q.urgentChanged.Broadcast()
+		q.delayHandlers()
+		return out
+	}
 	q.running--
 	if b.alone || len(q.suspects) > 0 {
 		q.alone = false
@@ -150,6 +165,10 @@ func (q *queue) move(j *job, out []*job) []*job {
 			j.next = giveBack(0)
 		case j.next.action == doRetryHere:
 			return append(out, j)
+		case j.urgent.Load():
+			q.urgent, q.unstored = append(q.urgent, j), q.unstored+1
+			q.urgentChanged.Broadcast()
+			return out
 		default:
 			if j.suspect {
 				q.suspects = append(q.suspects, j)
@@ -227,10 +246,11 @@ func (q *queue) close() (out []*job) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	for _, j := range slices.Concat(q.suspects, q.ready) {
+	for _, j := range slices.Concat(q.urgent, q.suspects, q.ready) {
 		out = q.move(j, out)
 	}
-	q.ready, q.suspects = nil, nil
+	q.urgent, q.ready, q.suspects = nil, nil, nil
 	q.changed.Broadcast()
+	q.urgentChanged.Broadcast()
 	return out
 }

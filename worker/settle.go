@@ -87,7 +87,7 @@ func (w *Worker) wait(j *job, d time.Duration) {
 	select {
 	case <-t.C:
 	case <-w.stopping:
-	case <-j.gone:
+	case <-j.leaseEnd():
 	}
 }
 
@@ -96,6 +96,9 @@ func (w *Worker) wait(j *job, d time.Duration) {
 // time.
 func (w *Worker) settle(j *job, d decision) {
 	defer w.jobs.remove(j)
+	if d.action != doAcknowledge {
+		w.logLastDelivery(j)
+	}
 	if d.action == doDrop {
 		w.counters.lost.Add(1)
 		return

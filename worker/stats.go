@@ -57,7 +57,7 @@ type Stats struct {
 var reasons = []string{
 	yekbar.ReasonDelayed, yekbar.ReasonBehindKey, yekbar.ReasonReplayed, yekbar.ReasonAttempts, yekbar.ReasonPermanent, yekbar.ReasonConflict,
 	yekbar.ReasonIdentity, yekbar.ReasonUndecodable, yekbar.ReasonCrash, yekbar.ReasonBoundary, yekbar.ReasonBeyond,
-	yekbar.ReasonPlanned, yekbar.ReasonUnknown,
+	yekbar.ReasonPlanned, yekbar.ReasonUnknown, yekbar.ReasonNearLimit,
 }
 
 // Name returns the name of the worker's consumer.

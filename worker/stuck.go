@@ -56,7 +56,7 @@ func (a *attempt) abandon(m *yekbar.Message, limit time.Duration) {
 		}
 	}
 	if int(stuck) <= w.config.Concurrency {
-		w.handlers.Go(w.handleBatches)
+		w.handlers.Go(func() { w.handleBatches(a.urgent) })
 	} else {
 		w.log.Error("too many handlers are stuck; fewer run until they return", "stuck", stuck)
 	}

@@ -28,12 +28,13 @@ import (
 //
 // These files protect it when something goes wrong:
 //
-//	gate.go        tries one message at a time during an outage
-//	self_pause.go  does the same while every message fails; streak.go counts them
-//	crash.go       finds messages that kill their process
-//	too_large.go   leaves a message with the broker if the database can't store it
-//	stuck.go       finds handlers that don't return, and keeps them from committing
-//	leases.go      extends the leases of all deliveries that the worker has
+//	gate.go            tries one message at a time during an outage
+//	self_pause.go      does the same while every message fails; streak.go counts them
+//	crash.go           finds messages that kill their process
+//	delivery_limit.go  stores a message before the broker gives it up
+//	too_large.go       leaves a message with the broker if the database can't store it
+//	stuck.go           finds handlers that don't return, and keeps them from committing
+//	leases.go          extends the leases of all deliveries that the worker has
 
 const (
 	// settleGrace is how long the last acknowledgements may take after the last
@@ -57,7 +58,8 @@ type Worker struct {
 	order  Order // never OrderAuto
 	log    *slog.Logger
 
-	// Optional abilities of the source and the store. Each is nil if missing.
+	// Optional abilities of the consumer, the source and the store. Each is nil if missing.
+	looker     looker
 	positioner broker.Positioner
 	reassigned broker.Reassigned
 	holding    yekbar.HoldingStore
@@ -161,8 +163,9 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 	return w, nil
 }
 
-// findAbilities looks for the optional abilities of source and store.
+// findAbilities looks for the optional abilities of consumer, source and store.
 func (w *Worker) findAbilities() {
+	w.looker, _ = w.p.(looker)
 	w.positioner, _ = w.source.(broker.Positioner)
 	w.reassigned, _ = w.source.(broker.Reassigned)
 	store := w.p.Unwrap()
@@ -195,6 +198,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	}
 	err := w.prepare(ctx)
 	if err == nil && ctx.Err() == nil {
+		w.logRisks(ctx)
 		err = w.run(ctx)
 	}
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleGrace)
@@ -225,12 +229,17 @@ func (w *Worker) run(ctx context.Context) error {
 	w.log.Info("consuming", "subscription", w.caps.Subscription, "order", w.order, "concurrency", w.config.Concurrency, "batch", w.batchSize)
 	stopExtending := w.startExtending(w.settleContext)
 	defer stopExtending()
+	if w.guardsLimit() {
+		w.queue.expectUrgent()
+		w.handlers.Go(func() { w.handleBatches(true) })
+	}
 	stopLoops, awaitLoops := w.startLoops(ctx)
 	for range w.config.Concurrency {
-		w.handlers.Go(w.handleBatches)
+		w.handlers.Go(func() { w.handleBatches(false) })
 	}
 
 	err := w.receive(receiving)
+	w.queue.awaitUrgent(urgentGrace)
 	w.carryOut(w.queue.close())
 	close(w.stopping)
 	stopLoops()

@@ -114,7 +114,7 @@ func leaseEndsInHandler(e *env) {
 	}, nil)
 	// If the first delivery was committed, the second one is a duplicate. If not, it is
 	// applied.
-	w.until("the message is acknowledged", func(s worker.Stats) bool { return s.Acked == 1 })
+	w.until("the message is applied and acknowledged", func(s worker.Stats) bool { return s.Acked == 1 && db.effects("m-1") > 0 })
 	w.end()
 	e.wantNothingHeld(db)
 	e.wantAppliedOnce(db, "m-1")

@@ -78,7 +78,7 @@ func brokerOutage(e *env) {
 	w.keepRunning(max(e.caps.Lease*5/4, time.Second))
 	e.must(e.f.Start(), "Fixture.Start")
 	close(over)
-	w.until("the message is acknowledged", func(s worker.Stats) bool { return s.Acked > 0 })
+	w.until("the message is applied and acknowledged", func(s worker.Stats) bool { return s.Acked > 0 && db.effects("m-1") > 0 })
 	w.end()
 	e.wantNothingHeld(db)
 	e.wantAppliedOnce(db, "m-1")
@@ -159,7 +159,7 @@ func sourceCloses(e *env) {
 		e.fail("Worker.Run returned error %v after Source.Close, want ErrClosed", err)
 	}
 	second := e.startWorker(e.source(), db, applyAlways, nil)
-	second.until("the message is acknowledged", func(s worker.Stats) bool { return s.Acked == 1 })
+	second.until("the message is applied and acknowledged", func(s worker.Stats) bool { return s.Acked == 1 && db.effects("m-1") > 0 })
 	second.end()
 	e.wantAppliedOnce(db, "m-1")
 	e.wantAllAcknowledged()

@@ -12,8 +12,8 @@
 //
 // The suite tests what package broker demands of a Source, a Delivery and a
 // Publisher. Of the optional features it tests those that the source declares in
-// its Capabilities. Then it runs a worker with the adapter. Each check is a
-// subtest, and its name is the guarantee that it tests.
+// its Capabilities. Then it runs workers with the adapter, and lets them die. Each
+// check is a subtest, and its name is the guarantee that it tests.
 //
 // Give the subscription a short lease, of one or two seconds: many checks wait
 // until a lease has ended. If the Fixture lacks what a check needs, the check is

@@ -78,7 +78,7 @@ func RunOutage(t *testing.T, open func(t *testing.T) *Fixture) {
 
 func parallelChecks() []check {
 	return slices.Concat(deliveryChecks, settleChecks, closeChecks, outageChecks, contentChecks, publishChecks, recreateChecks,
-		workerChecks, workerLeaseChecks, workerOutageChecks)
+		workerChecks, workerLeaseChecks, workerOutageChecks, workerCrashChecks)
 }
 
 func runCheck(t *testing.T, c check, open func(t *testing.T) *Fixture) {

@@ -69,8 +69,12 @@ func TestMembroker(t *testing.T) {
 	perKey.Order = broker.PerKey
 	unordered.Order = broker.Unordered
 	short.Extendable, short.NackDelay, short.Counts, short.ConfirmsAck = false, false, false, false
+	limited, keyed, uncounted := unordered, typical, typical
+	limited.MaxAttempts, keyed.MaxAttempts, uncounted.MaxAttempts = 5, 21, 21
+	keyed.KeyAffinity, uncounted.Counts = true, false
 	for name, caps := range map[string]broker.Capabilities{
 		"typical": typical, "per key": perKey, "unordered": unordered, "bare": {}, "lease only": short, "partition": partition,
+		"delivery limit": limited, "delivery limit with keys": keyed, "delivery limit without a count": uncounted,
 	} {
 		for _, c := range append(parallelChecks(), goroutineCheck) {
 			t.Run(name+"/"+c.name, func(t *testing.T) {

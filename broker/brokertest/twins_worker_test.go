@@ -64,12 +64,26 @@ var workerTwins = []twin{
 			}}
 		})()
 	}},
+	{name: "hides the broker's delivery limit", check: "a release that crashes at any message loses none", sourceCaps: limitOf(21), source: hidingLimit},
+	{name: "hides a low delivery limit", check: "ten messages that crash their worker are not lost, and harm no other", sourceCaps: limitOf(2), source: hidingLimit},
+	{name: "counts too few deliveries", check: "a release that crashes at any message loses none", sourceCaps: limitOf(21), source: deliveries(func(d broker.Delivery) *wrongDelivery {
+		return &wrongDelivery{attempt: func() (int, bool) {
+			n, redelivered := d.Attempt()
+			return min(n, 2), redelivered
+		}}
+	})},
 	{name: "changes a header", check: "a forwarded message keeps its content", source: messages(func(m *yekbar.Message) { m.Header.Set("trace", m.Header.Get("trace")+"b") })},
 	{name: "adds a header of its own", check: "a forwarded message keeps its content", source: messages(func(m *yekbar.Message) { m.Header.Add("hop", "1") })},
 	{name: "does not close Lost when the source closes", check: "if the source closes, the handler's context ends and the worker stops", source: deliveries(func(broker.Delivery) *wrongDelivery {
 		return &wrongDelivery{lost: make(chan struct{})}
 	})},
 }
+
+func limitOf(deliveries int) func(*broker.Capabilities) {
+	return func(c *broker.Capabilities) { c.MaxAttempts = deliveries }
+}
+
+func hidingLimit() *wrongSource { return &wrongSource{caps: limitOf(0)} }
 
 // ackingOthers returns wrong sources that acknowledge other messages with each message.
 // others selects them from all deliveries so far; the acknowledged one has the index i.

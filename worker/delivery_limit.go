@@ -1,0 +1,109 @@
+package worker
+
+import (
+	"context"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+)
+
+// Some brokers give a message up after a number of deliveries. A crash uses up one delivery
+// of every message that the process has received, whether it ran or not. So a message near
+// that limit is urgent: the worker parks it, due at once, and acknowledges it. Only then
+// does it run.
+//
+// Any handler may kill the process. So urgent jobs have a goroutine of their own, and no
+// handler begins until they are stored.
+
+// handlersWait is how long no handler begins after the worker's start, and after an urgent
+// job. More of them may be on their way, or in the adapter's buffer. Its random part keeps
+// a crash from hitting the same moment of each restart.
+var handlersWait = yekbar.Backoff{Min: 500 * time.Millisecond, Max: 500 * time.Millisecond}
+
+const (
+	// urgentTries is how often the worker tries to store an urgent job, outages aside.
+	// After that the job runs like any other: its handler may well succeed.
+	urgentTries = 3
+	// urgentGrace is how long a stopping worker goes on storing urgent jobs.
+	urgentGrace = 2 * time.Second
+	// risksTimeout is how long a starting worker waits for the broker's risks.
+	risksTimeout = 5 * time.Second
+)
+
+// guardsLimit reports whether the worker parks messages near the broker's delivery limit.
+// Strict can't: parked messages keep only the order of their keys.
+func (w *Worker) guardsLimit() bool {
+	return w.caps.MaxAttempts > 1 && w.holding != nil && w.order != Strict
+}
+
+// nearsLimit reports whether a redelivery has used up half of the limit. The other half is
+// for processes that die before they have stored it. Without a count, any redelivery may
+// be the last.
+func (w *Worker) nearsLimit(d broker.Delivery) bool {
+	n, redelivered := d.Attempt()
+	return w.guardsLimit() && (n > 1 || redelivered) && (n == 0 || !w.caps.Counts || n >= w.caps.MaxAttempts/2)
+}
+
+// parkUrgent parks an urgent job that has an ID. It leaves a message with a claim to the
+// consumer, which finds a duplicate or a conflict and calls no handler.
+func (w *Worker) parkUrgent(ctx context.Context, j *job) (v verdict, decided bool) {
+	if w.looker != nil { // Hold may wait much longer for a copy in flight, and all handlers with it
+		reading, cancel := recordContext(ctx)
+		defer cancel()
+		switch claimed, err := w.looker.Look(reading, j.m); {
+		case err != nil:
+			return w.notRecorded(j, "read the claim of a message near the broker's delivery limit", err), true
+		case claimed:
+			return verdict{}, false
+		}
+	}
+	if v = w.park(ctx, j, yekbar.ReasonNearLimit, 0); v.decision == acknowledge {
+		w.log.Warn("the message is near the broker's delivery limit, so it was parked before it runs", "message", j.name(), "limit", w.caps.MaxAttempts)
+	}
+	decided, j.claimed = !j.claimed, false
+	return v, decided
+}
+
+// noteUnstored counts a try that has not settled an urgent job.
+func (j *job) noteUnstored(v verdict) {
+	if j.urgent.Load() && v.outage == nil && v.decision != acknowledge {
+		if j.unstored++; j.unstored >= urgentTries || v.tooLarge {
+			j.urgent.Store(false)
+		}
+	}
+}
+
+// logLastDelivery reports a delivery that leaves the worker without an acknowledgement, if
+// the broker won't deliver its message again.
+func (w *Worker) logLastDelivery(j *job) {
+	if w.caps.MaxAttempts > 0 && j.deliveries() >= w.caps.MaxAttempts {
+		w.log.Error("the message has reached the broker's delivery limit, and this worker has neither applied nor stored it; look for it among the broker's dead letters, or have it sent again",
+			"message", j.name(), "place", j.d.Coordinates(), "limit", w.caps.MaxAttempts)
+	}
+}
+
+// logRisks says what the broker can still lose. Nothing that it finds stops the worker.
+func (w *Worker) logRisks(ctx context.Context) {
+	switch limit := w.caps.MaxAttempts; {
+	case w.guardsLimit():
+		w.log.Warn("the broker has a delivery limit. The worker parks a message that is near it. A message can still be lost if it is too large for the database, "+
+			"or if each of its remaining deliveries ends before it is stored. Remove the limit, or give the broker a place for dead letters", "limit", limit)
+	case limit > 0:
+		w.log.Error("the broker has a delivery limit, and a crash loop loses messages: with Strict order, or a store that can't hold messages, the worker can't park them. "+
+			"Remove the limit, or give the broker a place for dead letters", "limit", limit)
+	}
+	examined, ok := w.source.(broker.Examined)
+	if !ok {
+		return
+	}
+	asking, cancel := context.WithTimeout(ctx, risksTimeout)
+	defer cancel()
+	risks, err := examined.Risks(asking)
+	if err != nil && ctx.Err() == nil {
+		w.log.Info("the broker's settings could not be checked for ways to lose messages; yekbar doctor --broker tries that too", "error", err)
+	}
+	for _, r := range risks {
+		w.log.Warn("the broker can lose messages", "risk", r.Text, "repair", r.Mend)
+	}
+}

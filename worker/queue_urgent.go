@@ -1,0 +1,74 @@
+package worker
+
+import (
+	"slices"
+	"time"
+)
+
+// This is the queue's part of delivery_limit.go. An urgent job keeps its place in the line
+// of its key. But it waits for no suspect, no free handler and no operator's pause.
+
+// takeUrgent is take for urgent jobs.
+func (q *queue) takeUrgent() batch {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for len(q.urgent) == 0 {
+		if q.closed {
+			return batch{}
+		}
+		q.urgentChanged.Wait()
+	}
+	b := batch{jobs: q.urgent[:1:1], urgent: true}
+	q.urgent = q.urgent[1:]
+	return b
+}
+
+// hurry makes the jobs in front of an urgent one urgent too, because they must be stored
+// first. It returns what move does. It needs q.mu.
+func (q *queue) hurry(line []*job) []*job {
+	for _, j := range line {
+		j.urgent.Store(true)
+	}
+	for _, waiting := range []*[]*job{&q.ready, &q.suspects} {
+		if i := slices.Index(*waiting, line[0]); i >= 0 {
+			*waiting = slices.Delete(*waiting, i, i+1)
+			return q.move(line[0], nil)
+		}
+	}
+	return nil // the first one runs, waits for its next attempt, or was urgent before
+}
+
+// expectUrgent gives the broker time to deliver urgent jobs before the first handler begins.
+func (q *queue) expectUrgent() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.delayHandlers()
+}
+
+// delayHandlers keeps other batches from beginning for handlersWait. It needs q.mu.
+func (q *queue) delayHandlers() {
+	q.waits++
+	time.AfterFunc(handlersWait.Pause(1), func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		if q.waits--; q.waits == 0 {
+			q.changed.Broadcast()
+		}
+	})
+}
+
+// awaitUrgent waits until the urgent jobs are stored, at most for d.
+func (q *queue) awaitUrgent(d time.Duration) {
+	over := false
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	defer time.AfterFunc(d, func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		over = true
+		q.urgentChanged.Broadcast()
+	}).Stop()
+	for q.unstored > 0 && !over && !q.closed {
+		q.urgentChanged.Wait()
+	}
+}
