@@ -19,6 +19,7 @@ import (
 type evidence struct {
 	failures int // that rule 10 allows to be counted
 	losses   int // of the connection, while a handler had it
+	unstored int // tries to read its claim or to store it that have failed
 	deaths   int // of processes that had begun it, and events that look like one: see store.Start
 }
 

@@ -29,6 +29,7 @@ var features = map[string]string{
 	"outage":   "a service is down, for one process or for all",
 	"leases":   "the broker takes all deliveries back",
 	"restore":  "the database goes back to a backup",
+	"limit":    "the broker gives a message up after some deliveries",
 
 	"copy":      "a message is published again",
 	"conflict":  "an ID is used for another payload",
@@ -110,6 +111,9 @@ func newConfig(r *rand.Rand) config {
 	default: // like a partition of Kafka: one process at a time gets everything, without leases
 		c.caps.KeyAffinity, c.caps.Lease, c.caps.Extendable, c.caps.NackDelay = true, 0, false, false
 	}
+	if c.on["limit"] && c.worker.Order != worker.Strict {
+		c.caps.MaxAttempts = pick(r, 2, 5, 5, 10)
+	}
 	c.relay = outbox.RelayConfig{
 		Batch: pick(r, 1, 3, 1000), InFlight: pick(r, 1, 4), Lease: pick(r, 6*time.Second, 30*time.Second), Backoff: backoff,
 		MaxAttempts: pick(r, 3, 20), HoldDead: pick(r, true, false), Keep: pick(r, 0, time.Minute), PollMax: 8 * time.Second,
@@ -122,6 +126,6 @@ func newConfig(r *rand.Rand) config {
 func (c *config) describe() string {
 	on := slices.DeleteFunc(slices.Sorted(maps.Keys(c.on)), func(f string) bool { return !c.on[f] })
 	w := c.worker
-	return fmt.Sprintf("features: %s\n%d processes, order %v, dead messages hold keys: %v, concurrency %d, batch %d, %d attempts, key affinity: %v, leases can be extended: %v, calls repeat for %v, the provider can be asked: %v",
-		strings.Join(on, ","), c.processes, w.Order, w.DeadKeys == worker.HoldKey, w.Concurrency, w.Batch, w.MaxAttempts, c.caps.KeyAffinity, c.caps.Extendable, c.effect.Repeat, c.asks)
+	return fmt.Sprintf("features: %s\n%d processes, order %v, dead messages hold keys: %v, concurrency %d, batch %d, %d attempts, delivery limit %d, key affinity: %v, leases can be extended: %v, calls repeat for %v, the provider can be asked: %v",
+		strings.Join(on, ","), c.processes, w.Order, w.DeadKeys == worker.HoldKey, w.Concurrency, w.Batch, w.MaxAttempts, c.caps.MaxAttempts, c.caps.KeyAffinity, c.caps.Extendable, c.effect.Repeat, c.asks)
 }

@@ -133,6 +133,9 @@ func (s store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(conte
 		})
 		return claimed, err
 	})
+	if errors.Is(err, yekbar.ErrInFlight) || errors.Is(err, yekbar.ErrTransient) || errors.Is(err, yekbar.ErrUnavailable) || ctx.Err() != nil {
+		p.locked(func() { p.about(ids[0]).unstored++ })
+	}
 	if own != nil && err != nil {
 		p.locked(func() { p.transactionFailed(ids, err, time.Since(began)) })
 	}
@@ -155,7 +158,7 @@ func (s store) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
 	var it *item
 	s.p.locked(func() { it = s.p.itemOf(h) })
 	what := fmt.Sprintf("hold %s %s as %s after %d attempts", it.name, h.State, h.Reason, h.Attempts)
-	return call(ctx, s.p, writes, what, func(ctx context.Context) (bool, error) {
+	held, err := call(ctx, s.p, writes, what, func(ctx context.Context) (bool, error) {
 		var tooLarge bool
 		s.p.locked(func() { tooLarge = it.large && (!s.p.calm() || time.Since(s.p.calmSince) < patience/10) })
 		if tooLarge {
@@ -167,6 +170,10 @@ func (s store) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
 		}
 		return held, err
 	})
+	if err != nil {
+		s.p.locked(func() { s.p.about(it.id).unstored++ })
+	}
+	return held, err
 }
 
 func (s store) HeldKeys(ctx context.Context, consumer string) ([]string, error) {

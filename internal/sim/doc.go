@@ -17,6 +17,7 @@
 //	requests.go   HTTP clients
 //	operator.go   people who replay, correct, discard and restore messages
 //	restore.go    a database that goes back to a backup; a broker that is rewound
+//	limit.go      a broker that gives a message up after some deliveries
 //	process.go    processes, which are killed, frozen and stopped
 //	network.go    the faults of a call
 //	database.go   the database, as a process reaches it
@@ -37,6 +38,8 @@
 //
 //   - PostgreSQL, MariaDB, real adapters, and clocks that differ.
 //   - Workers of earlier releases.
+//   - A message may be lost after its last delivery, because faults can keep every process
+//     from storing it. The check is that no worker runs it without having tried that.
 //   - A frozen process reaches nothing, but its timers run.
 //   - If the broker delivers a message while an earlier one is out of the worker's hands,
 //     the order of that earlier one is not checked.

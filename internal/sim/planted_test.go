@@ -40,6 +40,8 @@ var plantedBugs = []plantedBug{
 	{"a message is applied although its claim may be deleted", "twice", "worker/retention.go", `if !w.mayBeTooOld(j) || j.id() == "" {`, "if true {"},
 	{"a restored database is not noticed", "restore", "worker/positions.go", "if maps.Equal(saved, now) {\n\t\treturn nil", "if maps.Equal(saved, now) || true {\n\t\treturn nil"},
 	{"a message that is too large to be stored is acknowledged", "early ack", "worker/too_large.go", "return verdict{decision: d, database: dbAnswered}", "return stored"},
+	{"a message near the broker's delivery limit runs before it is stored", "limit", "worker/attempt.go", `if j.urgent.Load() && j.id() != "" {`, "if false {"},
+	{"a message near the delivery limit is stored before the one in front of it", "order: m", "worker/queue.go", "\tif j.key == \"\" {\n\t\treturn q.move(j, nil)", "\tif j.urgent.Load() && j.key != \"\" && len(q.lines[j.key]) > 1 {\nq.lines[j.key] = slices.Insert(q.lines[j.key], 1, j)\nq.behind++\nreturn nil\n}\n\tif j.key == \"\" {\n\t\treturn q.move(j, nil)"},
 	{"a message without an ID gets one", "guessed", "consumer.go", "\tsource, id, err := c.config.ID(m)\n", "\tsource, id, err := c.config.ID(m)\nif id == \"\" {\nid, err = string(m.Payload), nil\n}\n"},
 	{"a request is answered although its COMMIT failed", "answer", "httpkey/handler.go", "\tcase err != nil:\n\t\th.answerError(w, x, err)\n", "\tcase err != nil && x.answer != nil:\nx.answer.send(w)\ncase err != nil:\n\t\th.answerError(w, x, err)\n"},
 }

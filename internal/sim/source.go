@@ -83,7 +83,11 @@ func (s *source) Receive(ctx context.Context, limit int) (ds []broker.Delivery, 
 		connection = s.broker.Source(s.name)
 		p.locked(func() { s.connection = connection })
 	}
-	ds, err = call(context.WithoutCancel(ctx), p, receives, "receive", func(context.Context) ([]broker.Delivery, error) { return connection.Receive(ctx, limit) })
+	ds, err = call(context.WithoutCancel(ctx), p, receives, "receive", func(context.Context) ([]broker.Delivery, error) {
+		ds, err := connection.Receive(ctx, limit)
+		p.locked(func() { p.countDeliveries(s.subscription, ds) })
+		return ds, err
+	})
 	p.locked(func() {
 		if err != nil && !errors.Is(err, ctx.Err()) {
 			s.breakConnection()
@@ -116,16 +120,21 @@ func (d *delivery) lost() bool {
 	}
 }
 
+// itemIn needs the lock.
+func (w *world) itemIn(d broker.Delivery) *item {
+	if m, err := d.Message(); err == nil {
+		return w.items[string(m.Payload)]
+	}
+	return w.items[string(d.Raw())]
+}
+
 // delivered notes a delivery. If the broker lets it overtake an earlier message that the
 // database doesn't know, the worker can't keep that order. It needs the lock.
 func (s *source) delivered(inner broker.Delivery) *delivery {
-	p, name := s.p, string(inner.Raw())
-	if m, err := inner.Message(); err == nil {
-		name = string(m.Payload)
-	}
-	d := &delivery{Delivery: inner, Stamped: inner.(broker.Stamped), from: s, it: p.items[name], at: time.Now()}
+	p := s.p
+	d := &delivery{Delivery: inner, Stamped: inner.(broker.Stamped), from: s, it: p.itemIn(inner), at: time.Now()}
 	s.received = d.at
-	p.log("%s: receives %s", p.name, name)
+	p.log("%s: receives %s", p.name, d.it.name)
 	p.deliveries[d.it.id] = append(p.deliveries[d.it.id], d)
 	for a := d.it.before; a != nil; a = a.before {
 		overtaken := !a.held && a.done == 0 && !a.excused
@@ -133,7 +142,7 @@ func (s *source) delivered(inner broker.Delivery) *delivery {
 			overtaken = overtaken && (other.from != s || other.givenBack || other.lost())
 		}
 		if overtaken {
-			p.log("the broker lets %s overtake %s", name, a.name)
+			p.log("the broker lets %s overtake %s", d.it.name, a.name)
 			a.excused = true
 		}
 	}

@@ -29,6 +29,8 @@ type item struct {
 	outOfLine     bool   // it was dead and its key went on, so it need not wait for earlier ones
 	permanent     bool   // it has failed with a permanent error
 	replayed      bool   // by a person
+	sent          int    // how often the broker has delivered it, with a delivery limit
+	spent         bool   // that limit is reached, so it may be lost
 	state
 	calls // of an effect
 }
@@ -167,6 +169,7 @@ func (p *process) handle(ctx context.Context, tx any, m *yekbar.Message) (err er
 	var failsEarly bool // before it has used the transaction
 	p.locked(func() {
 		it, takes, failsEarly = p.items[name], p.upTo(pick(p.random, time.Millisecond, time.Millisecond, time.Second/2)), pick(p.random, true, false)
+		p.checkFarFromLimit(it)
 		if p.about(it.id).failures++; !corrected { // until the handler has ended well
 			kind, err = p.failure(it)
 		}

@@ -150,7 +150,7 @@ func (w *world) unfinished() string {
 		return fmt.Sprintf("the outbox has %+v", s)
 	}
 	for _, name := range slices.Sorted(maps.Keys(w.items)) {
-		if it := w.items[name]; it.done == 0 && !it.discarded {
+		if it := w.items[name]; it.done == 0 && !it.discarded && !it.spent {
 			w.violate("lost", "%s is neither done nor discarded, and nobody has it", name)
 		}
 	}
