@@ -28,6 +28,7 @@ func call(ctx context.Context, c redis.UniversalClient, args ...any) (any, error
 	if errors.Is(err, redis.Nil) {
 		return nil, nil
 	}
+	findNewMaster(ctx, c, err)
 	return v, err
 }
 

@@ -8,7 +8,8 @@
 //	err := redisbroker.EnsureGroup(ctx, client, redisbroker.SourceConfig{Stream: "orders", Group: "inventory"})
 //	source, err := redisbroker.NewSource(ctx, client, redisbroker.SourceConfig{Stream: "orders", Group: "inventory"})
 //
-// It needs Redis 6.2 or later, and is tested with Redis 7.
+// It needs Redis 6.2 or later, or Valkey. On an older server a source does not start, and
+// Publish returns an outage that names the version.
 //
 // # URL
 //
@@ -31,8 +32,7 @@
 // A password file is read again for each connection. The user needs these commands, the
 // first ones on the stream's key: XADD, XREADGROUP, XGROUP, XINFO, XPENDING, XCLAIM,
 // XRANGE, XREVRANGE, XACK, EXISTS, EVALSHA and EVAL; CLIENT SETNAME; and CONFIG GET if
-// MaxSize shall be the server's limit. For `yekbar doctor` it also needs INFO, PTTL and
-// XLEN.
+// MaxSize shall be the server's limit. Source.Risks also needs INFO and PTTL.
 //
 // # Message IDs
 //
@@ -80,14 +80,21 @@
 // allkeys-…, and streams with a time to live if it is one of volatile-…. Set it to
 // noeviction: then publishing waits.
 //
+// Entries that were removed before the group read them are never delivered. Source.Risks
+// finds them until the group reads on; after that, the server keeps no reliable trace. Redis
+// 6.2 does not count entries. There, Risks can mostly say only that some may be lost, and it
+// misses XDEL, and trimming before the group's first read.
+//
 // If the server restarts without appendonly yes, it loses the stream and the group. With
 // appendfsync everysec it loses the last second if its machine fails. If only its process
 // is killed, it can lose up to two seconds, because it also answers while it waits for a
-// slow disk. Acknowledgements are lost as well. The same can happen in a failover, because
-// replication is asynchronous. Acknowledged messages then come again, and the claims make
-// them duplicates. Published messages are lost, and the outbox's relay can't notice that.
-// If this matters, set appendfsync to always, or set min-replicas-to-write. `yekbar doctor`
-// looks for such settings, and for entries that were trimmed before the group read them.
+// slow disk. Acknowledgements are lost as well. Acknowledged messages then come again, and
+// the claims make them duplicates. Published messages are lost, and the outbox's relay can't
+// notice that. If this matters, set appendfsync to always.
+//
+// A failover, by Sentinel or in a cluster, loses the same: all that the replica had not
+// copied. No setting prevents that, because the master confirms before it copies.
+// min-replicas-to-write only limits it to about min-replicas-max-lag (10 s).
 //
 // If the group does not exist any more, the worker ends with ErrNoGroup. Nothing creates
 // the group again by itself.

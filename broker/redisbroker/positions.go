@@ -1,6 +1,7 @@
 package redisbroker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -32,6 +33,10 @@ func parseID(text string) (entryID, error) {
 }
 
 func (id entryID) String() string { return fmt.Sprintf("%d-%d", id.ms, id.seq) }
+
+func (id entryID) before(other entryID) bool {
+	return id.ms < other.ms || id.ms == other.ms && id.seq < other.seq
+}
 
 func (id entryID) next() entryID {
 	if id.seq == math.MaxUint64 {
@@ -65,6 +70,7 @@ func (s *Source) Positions(ctx context.Context) (map[string]string, error) {
 func (s *Source) position(ctx context.Context) (entryID, error) {
 	v, err := s.script(ctx, positionScript)
 	if err != nil {
+		err = cmp.Or(tooOld(ctx, s.client, s.config.Stream, err), err)
 		return entryID{}, s.problem(err, "reading the position")
 	}
 	ids, err := list(v)

@@ -1,11 +1,11 @@
 package redisbroker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 	"sync"
 
 	"github.com/redis/go-redis/v9"
@@ -14,10 +14,8 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 )
 
+// These limit one pipeline. A message that is larger is sent alone.
 const (
-	// defaultMaxValue is Redis' default of proto-max-bulk-len, in bytes.
-	defaultMaxValue = 512 << 20
-	// These limit one pipeline. A message that is larger is sent alone.
 	pipelineCount = 256
 	pipelineBytes = 4 << 20
 )
@@ -38,7 +36,7 @@ type Publisher struct {
 var _ broker.Publisher = (*Publisher)(nil)
 
 // NewPublisher returns a publisher. Unless c.MaxSize is set, it asks the server for its
-// limit.
+// limit; on a cluster it uses the smallest limit of all servers.
 func NewPublisher(ctx context.Context, client redis.UniversalClient, c PublisherConfig) (*Publisher, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -87,7 +85,7 @@ func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 		batch.add(ctx, i, m.Topic, fields)
 	}
 	batch.send(ctx)
-	return p.result(ms, errs)
+	return p.result(ctx, ms, errs)
 }
 
 // Close waits for running calls of Publish, which end within the client's timeouts. If ctx
@@ -108,20 +106,6 @@ func (p *Publisher) Close(ctx context.Context) error {
 	case <-ctx.Done():
 		return errors.Join(ctx.Err(), closeClient(own))
 	}
-}
-
-// readMaxValue asks the server for the longest value. Hosted servers often refuse the
-// command CONFIG; then it returns Redis' default.
-func readMaxValue(ctx context.Context, client redis.UniversalClient) (int, error) {
-	values, err := client.ConfigGet(ctx, "proto-max-bulk-len").Result()
-	if err != nil && meaningOf(err) == outage {
-		return 0, err
-	}
-	n, err := strconv.Atoi(values["proto-max-bulk-len"])
-	if err != nil || n <= 0 {
-		return defaultMaxValue, nil //nolint:nilerr // the server did not tell it
-	}
-	return n, nil
 }
 
 // fields returns the fields of the entry for m, or why it can't be added. If a value is too
@@ -208,11 +192,12 @@ func (b *pipeline) send(ctx context.Context) {
 			b.stopped = cmd.Err()
 		}
 	}
+	findNewMaster(ctx, b.p.client, b.stopped)
 	b.indexes, b.cmds, b.bytes = nil, nil, 0
 }
 
 // result returns a *broker.PublishError with the failed messages, or nil if there are none.
-func (p *Publisher) result(ms []*yekbar.Message, errs []error) error {
+func (p *Publisher) result(ctx context.Context, ms []*yekbar.Message, errs []error) error {
 	r := &broker.PublishError{Failed: map[int]error{}}
 	for i, err := range errs {
 		switch {
@@ -224,8 +209,9 @@ func (p *Publisher) result(ms []*yekbar.Message, errs []error) error {
 			// The message is the cause, and not an outage.
 			r.Failed[i] = fmt.Errorf("yekbar/broker/redisbroker: a message to %q: %w", ms[i].Topic, err)
 		default:
-			if meaningOf(err) == noPermission {
-				err = fmt.Errorf("%w: %w", broker.ErrOutage, err)
+			// A missing right or an old server is not the message's fault, so the message waits.
+			if old := tooOld(ctx, p.client, ms[i].Topic, err); old != nil || meaningOf(err) == noPermission {
+				err = fmt.Errorf("%w: %w", broker.ErrOutage, cmp.Or(old, err))
 			}
 			r.Failed[i] = problem(err, "a message to %q", ms[i].Topic)
 		}

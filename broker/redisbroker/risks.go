@@ -2,6 +2,7 @@ package redisbroker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -10,27 +11,17 @@ import (
 )
 
 // Risks implements broker.Examined. It looks for settings that can delete the stream, and
-// for entries that were trimmed before the group read them. The user needs the commands
-// INFO, PTTL and XLEN.
+// for entries that were removed before the group read them. It asks the master that has the
+// stream. The user needs the commands INFO and PTTL; without them, Risks returns what it
+// could find, and an error.
 func (s *Source) Risks(ctx context.Context) ([]broker.Risk, error) {
-	doing := "looking for what may delete messages (the user needs INFO, PTTL and XLEN)"
-	text, err := s.client.Info(ctx).Result()
+	const doing = "looking for what may delete messages (the user needs INFO and PTTL)"
+	progress, err := s.progress(ctx)
 	if err != nil {
 		return nil, s.problem(err, doing)
 	}
-	info := map[string]string{}
-	for line := range strings.Lines(text) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-		info[name] = value
-	}
-	left, err := s.client.PTTL(ctx, s.config.Stream).Result()
-	if err != nil {
-		return nil, s.problem(err, doing)
-	}
-	unread, err := s.trimmedUnread(ctx)
-	if err != nil {
-		return nil, s.problem(err, doing)
-	}
+	info, infoErr := serverInfo(ctx, s.client, s.config.Stream)
+	left, leftErr := s.client.PTTL(ctx, s.config.Stream).Result()
 
 	var risks []broker.Risk
 	add := func(mend, text string, args ...any) {
@@ -49,29 +40,80 @@ func (s *Source) Risks(ctx context.Context) ([]broker.Risk, error) {
 		add("set appendonly to yes, unless a replica takes over whenever the server ends",
 			"the server keeps no log of its writes (appendonly no): a restart loses what came since the last snapshot, or stream and group")
 	}
-	if unread > 0 {
-		add("trim by a larger MAXLEN or an older MINID, from Redis 8.2 on with ACKED; have the producers send again",
-			"%d entries or more were trimmed from the stream %q before the group %q read them: their messages are lost", unread, s.config.Stream, s.config.Group)
+	if loss := progress.loss(s.config.Stream, s.config.Group); loss != "" {
+		add("trim by a larger MAXLEN or an older MINID, from Redis 8.2 on with ACKED; have the producers send again", "%s", loss)
 	}
-	return risks, nil
+	return risks, s.problem(errors.Join(infoErr, leftErr), doing)
 }
 
-// trimmedUnread returns by how many entries the group's lag is larger than the stream: at
-// least so many were trimmed before the group read them. Redis before 7 does not tell the
-// lag.
-func (s *Source) trimmedUnread(ctx context.Context) (int64, error) {
-	groups, err := s.client.XInfoGroups(ctx, s.config.Stream).Result()
+// A progress says how far a group has read its stream, and what the stream still has.
+type progress struct {
+	length int64
+	added  int64 // all entries that the stream ever had; -1 before Redis 7
+	read   int64 // those that the group has read; -1 if the server does not know
+
+	first     entryID // the stream's oldest entry
+	last      entryID // the last one that was added
+	deleted   entryID // the highest one that XDEL removed; 0-0 before Redis 7
+	delivered entryID // the last one that the group has read
+}
+
+// progressScript returns the fields of a progress, in their order. Argument: group.
+var progressScript = newScript(luaGroup + `
+local g = group()
+if g.err then return g end
+local s = fields(redis.call('XINFO', 'STREAM', KEYS[1]))
+return {s.length, s['entries-added'] or -1, g['entries-read'] or -1,
+  s['first-entry'] and s['first-entry'][1] or '0-0', s['last-generated-id'],
+  s['max-deleted-entry-id'] or '0-0', g['last-delivered-id']}`)
+
+func (s *Source) progress(ctx context.Context) (p progress, err error) {
+	v, err := s.script(ctx, progressScript)
 	if err != nil {
-		return 0, err
+		return p, err
 	}
-	length, err := s.client.XLen(ctx, s.config.Stream).Result()
-	if err != nil {
-		return 0, err
+	counts, ids := []*int64{&p.length, &p.added, &p.read}, []*entryID{&p.first, &p.last, &p.deleted, &p.delivered}
+	parts, err := list(v)
+	if err != nil || len(parts) != len(counts)+len(ids) {
+		return p, errReply
 	}
-	for _, g := range groups {
-		if g.Name == s.config.Group {
-			return max(g.Lag-length, 0), nil
+	for i, count := range counts {
+		if *count, err = number(parts[i]); err != nil {
+			return p, err
 		}
 	}
-	return 0, nil
+	for i, id := range ids {
+		if *id, err = parseID(fmt.Sprint(parts[len(counts)+i])); err != nil {
+			return p, errReply
+		}
+	}
+	return p, nil
+}
+
+// loss describes the entries that were removed ahead of the group; "" means none.
+//
+// The group's lag can't tell: Redis 8 limits it to the stream's length. The count of read
+// entries alone can't either: Redis 7.0 has an old one after a restart or a failover. So
+// the IDs must show a gap, too.
+func (p progress) loss(stream, group string) string {
+	gap := p.delivered.next().before(p.first)
+	certain := p.length == 0 && p.delivered.before(p.last) || p.delivered.before(p.deleted)
+	missing := p.added - p.read - p.length
+	removed := fmt.Sprintf("removed from the stream %q before the group %q read them", stream, group)
+	switch counted := p.read >= 0; {
+	case !gap && !certain, p.added == p.length:
+		return ""
+	case p.delivered == entryID{}:
+		if p.added < 0 && !certain {
+			return "" // the stream may never have been trimmed
+		}
+		return fmt.Sprintf("entries were removed from the stream %q, and the group %q has read nothing yet: it will never get them", stream, group)
+	case counted && missing > 0:
+		return fmt.Sprintf("about %d entries were %s: their messages are lost", missing, removed)
+	case certain:
+		return fmt.Sprintf("entries were %s: their messages are lost", removed)
+	case counted:
+		return ""
+	}
+	return fmt.Sprintf("entries may have been %s: it has read up to %v, and the stream now begins at %v", removed, p.delivered, p.first)
 }

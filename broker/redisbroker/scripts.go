@@ -44,6 +44,30 @@ end
 local function exists(id) return #redis.call('XRANGE', KEYS[1], id, id) > 0 end
 `
 
+// luaFields turns the names and values of an answer of XINFO into a table.
+const luaFields = `
+local function fields(answer)
+  local f = {}
+  for i = 1, #answer, 2 do f[answer[i]] = answer[i+1] end
+  return f
+end
+`
+
+// luaGroup begins each script about the group's state. group returns its fields, or an
+// error.
+const luaGroup = luaNoGroup + luaFields + `
+local function group()
+  if redis.call('EXISTS', KEYS[1]) == 0 then return noGroup(redis.error_reply('NOGROUP No such key')) end
+  local groups = redis.pcall('XINFO', 'GROUPS', KEYS[1])
+  if groups.err then return groups end
+  for _, g in ipairs(groups) do
+    local f = fields(g)
+    if f.name == ARGV[1] then return f end
+  end
+  return noGroup(redis.error_reply('NOGROUP No such consumer group'))
+end
+`
+
 var (
 	// ackScript acknowledges an entry. Arguments: group, consumer, entry ID, count of
 	// deliveries.
@@ -109,14 +133,13 @@ return out`)
 	// Arguments: group, prefix of the names, idle time in ms, a name to keep. Removing a
 	// consumer also removes its pending entries, so the check and the removal must be one
 	// step.
-	removeScript = newScript(`
+	removeScript = newScript(luaFields + `
 if redis.call('EXISTS', KEYS[1]) == 0 then return {} end
 local consumers = redis.pcall('XINFO', 'CONSUMERS', KEYS[1], ARGV[1])
 if consumers.err then return consumers end
 local removed = {}
 for _, c in ipairs(consumers) do
-  local f = {}
-  for i = 1, #c, 2 do f[c[i]] = c[i+1] end
+  local f = fields(c)
   if f.pending == 0 and f.idle >= tonumber(ARGV[3]) and f.name ~= ARGV[4] and string.sub(f.name, 1, #ARGV[2]) == ARGV[2] then
     redis.call('XGROUP', 'DELCONSUMER', KEYS[1], ARGV[1], f.name)
     removed[#removed+1] = f.name
@@ -125,20 +148,13 @@ end
 return removed`)
 
 	// positionScript returns the ID of the first pending entry, or false, and the ID of the
-	// last delivered one. Argument: group.
-	positionScript = newScript(luaNoGroup + `
-if redis.call('EXISTS', KEYS[1]) == 0 then return noGroup(redis.error_reply('NOGROUP No such key')) end
-local groups = redis.pcall('XINFO', 'GROUPS', KEYS[1])
-if groups.err then return groups end
-for _, g in ipairs(groups) do
-  local f = {}
-  for i = 1, #g, 2 do f[g[i]] = g[i+1] end
-  if f.name == ARGV[1] then
-    local first = redis.call('XPENDING', KEYS[1], ARGV[1], '-', '+', 1)
-    return {first[1] and first[1][1] or false, f['last-delivered-id']}
-  end
-end
-return noGroup(redis.error_reply('NOGROUP No such consumer group'))`)
+	// last delivered one. Argument: group. IDLE 0 makes it fail before Redis 6.2, so that
+	// no source starts there.
+	positionScript = newScript(luaGroup + `
+local g = group()
+if g.err then return g end
+local first = redis.call('XPENDING', KEYS[1], ARGV[1], 'IDLE', 0, '-', '+', 1)
+return {first[1] and first[1][1] or false, g['last-delivered-id']}`)
 
 	// rewindScript moves the group back to a position. Arguments: group, position, the ID
 	// before it. Pending entries from the position on leave the pending list, because they

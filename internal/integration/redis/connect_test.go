@@ -1,23 +1,12 @@
 package redis_test
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
-	"math/big"
-	"net"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
@@ -30,62 +19,29 @@ import (
 // each key is.
 func TestRedisCluster(t *testing.T) {
 	servers.Long(t)
-	server := servers.StartRedis(t, servers.Options{Settings: map[string]string{"cluster-enabled": "yes"}})
-	one := connect(t, server.URL())
-	if err := one.ClusterAddSlotsRange(t.Context(), 0, 16383).Err(); err != nil {
-		t.Fatal(err)
-	}
-	waitFor(t, "the cluster", func() bool {
-		return strings.Contains(one.ClusterInfo(t.Context()).Val(), "cluster_state:ok")
-	})
-	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{strings.TrimPrefix(server.URL(), "redis://")}})
-	t.Cleanup(func() { _ = client.Close() })
-	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture { return newSubscriptionWith(t, client, time.Second).fixture() })
+	client := startCluster(t).client
+	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture { return newSubscriptionWith(t, client, lease).fixture() })
 }
 
-// newCertificate writes a self-signed certificate for 127.0.0.1.
-func newCertificate(t testing.TB) (cert, key string) {
+// startTLS starts a server that also has a port for TLS, and returns that as HOST:PORT.
+// clients says whether they need a certificate: yes or no.
+func startTLS(t testing.TB, c servers.Certificates, clients string) (server *servers.Server, host string) {
 	t.Helper()
-	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	port, err := servers.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "yekbar test"},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign, IsCA: true, BasicConstraintsValid: true,
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &private.PublicKey, private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	keyDER, err := x509.MarshalECPrivateKey(private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
-	cert, key = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	if err := errors.Join(
-		os.WriteFile(cert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600),
-		os.WriteFile(key, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: keyDER}), 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	return cert, key
+	return servers.StartRedis(t, servers.Options{Settings: map[string]string{
+		"tls-port": strconv.Itoa(port), "tls-cert-file": c.Server, "tls-key-file": c.ServerKey, "tls-ca-cert-file": c.CA, "tls-auth-clients": clients,
+	}}), "127.0.0.1:" + strconv.Itoa(port)
 }
 
 // TestRedisTLS uses a server with TLS and users. The password changes while a source is
 // open.
 func TestRedisTLS(t *testing.T) {
 	t.Parallel()
-	cert, key := newCertificate(t)
-	free, err := servers.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	port := strconv.Itoa(free)
-	server := servers.StartRedis(t, servers.Options{Settings: map[string]string{
-		"tls-port": port, "tls-cert-file": cert, "tls-key-file": key, "tls-ca-cert-file": cert, "tls-auth-clients": "no"}})
+	certificates := servers.NewCertificates(t)
+	server, host := startTLS(t, certificates, "no")
 	admin := connect(t, server.URL())
 	allow := func(word string) {
 		t.Helper()
@@ -107,12 +63,11 @@ func TestRedisTLS(t *testing.T) {
 		}
 	}
 	write("sesame\n")
-	host := "127.0.0.1:" + port
 	options := "?username=shop&password_file=" + word
 	if _, err := redisbroker.OpenSource(t.Context(), "rediss://"+host+"/orders/inventory"+options); err == nil {
 		t.Error("a certificate of an unknown authority was accepted")
 	}
-	options += "&tls_ca=" + cert
+	options += "&tls_ca=" + certificates.CA
 	source, err := redisbroker.OpenSource(t.Context(), "rediss://"+host+"/orders/inventory"+options+"&ensure=true&lease=1s")
 	if err != nil {
 		t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -41,6 +42,14 @@ func connect(t testing.TB, url string) *redis.Client {
 		}
 	})
 	return client
+}
+
+// do sends a command that must succeed.
+func do(t testing.TB, client redis.UniversalClient, args ...any) {
+	t.Helper()
+	if err := client.Do(t.Context(), args...).Err(); err != nil {
+		t.Fatalf("%v: %v", args[0], err)
+	}
 }
 
 // A subscription is a stream and a consumer group that only one test uses.
@@ -192,21 +201,37 @@ func (s *subscription) fixture() *brokertest.Fixture {
 	}
 }
 
-func TestRedisSuite(t *testing.T) {
-	url := servers.Redis(t)
+// runSuite runs the suite of all adapters. Its callers are not parallel, because it counts
+// the goroutines of the process.
+func runSuite(t *testing.T, url string) {
+	t.Helper()
 	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture { return newSubscription(t, url, lease).fixture() })
+}
+
+func TestRedisSuite(t *testing.T) { runSuite(t, servers.Redis(t)) }
+
+// TestValkeySuite runs beside the other tests, so it leaves out the check of goroutines.
+func TestValkeySuite(t *testing.T) {
+	t.Parallel()
+	url := servers.Valkey(t)
+	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture {
+		if strings.Contains(t.Name(), "goroutine") {
+			t.Skip("TestRedisSuite checks this, and the server makes no difference")
+		}
+		return newSubscription(t, url, lease).fixture()
+	})
 }
 
 // TestRedisSuiteRESP2 runs the suite with the older protocol, whose replies have another
 // form.
 func TestRedisSuiteRESP2(t *testing.T) {
 	servers.Long(t)
-	url := servers.Redis(t) + "?protocol=2"
-	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture { return newSubscription(t, url, lease).fixture() })
+	runSuite(t, servers.Redis(t)+"?protocol=2")
 }
 
 // TestRedisOutage runs the suite's check of an outage with a server that is killed.
 func TestRedisOutage(t *testing.T) {
+	t.Parallel()
 	server := servers.StartRedis(t, servers.Options{Fsync: true})
 	brokertest.RunOutage(t, func(t *testing.T) *brokertest.Fixture {
 		f := newSubscription(t, server.URL(), lease).fixture()

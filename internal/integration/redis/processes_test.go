@@ -38,13 +38,7 @@ func prepare(t testing.TB, server string) brokersuite.Subscription {
 		SourceURL: fmt.Sprintf("%s/%s/%s?lease=%v&pool=6", server, s.config.Stream, s.config.Group, lease),
 		Publisher: p,
 		Topic:     s.config.Stream,
-		Left: func(ctx context.Context) (int, error) {
-			groups, err := s.client.XInfoGroups(ctx, s.config.Stream).Result()
-			if err != nil || len(groups) != 1 {
-				return 0, fmt.Errorf("%d groups: %w", len(groups), err)
-			}
-			return int(groups[0].Pending + groups[0].Lag), nil
-		},
+		Left:      s.left,
 		// The consumer that owns entries that were given back belongs to no process.
 		Consumers: func(ctx context.Context) (int, error) {
 			consumers, err := s.client.XInfoConsumers(ctx, s.config.Stream, s.config.Group).Result()
@@ -57,4 +51,15 @@ func prepare(t testing.TB, server string) brokersuite.Subscription {
 			return n, err
 		},
 	}
+}
+
+// left returns how many entries are not acknowledged. It counts them itself, because Redis
+// 6.2 does not tell a group's lag.
+func (s *subscription) left(ctx context.Context) (int, error) {
+	groups, err := s.client.XInfoGroups(ctx, s.config.Stream).Result()
+	if err != nil || len(groups) != 1 {
+		return 0, fmt.Errorf("%d groups: %w", len(groups), err)
+	}
+	unread, err := s.client.XRange(ctx, s.config.Stream, "("+groups[0].LastDeliveredID, "+").Result()
+	return int(groups[0].Pending) + len(unread), err
 }

@@ -25,14 +25,18 @@ type countingHandler struct {
 	started atomic.Int64
 	applied atomic.Int64
 	delay   time.Duration
+	effect  func(*yekbar.Message) // may be nil
 }
 
 func (s *countingHandler) worker(t testing.TB, source broker.Source, c worker.Config) (w *worker.Worker, stop func() error) {
 	t.Helper()
-	consumer, err := yekbar.NewConsumer("inventory", s.store, func(ctx context.Context, _ *memstore.Tx, _ *yekbar.Message) error {
+	consumer, err := yekbar.NewConsumer("inventory", s.store, func(ctx context.Context, _ *memstore.Tx, m *yekbar.Message) error {
 		s.started.Add(1)
 		select {
 		case <-time.After(s.delay):
+			if s.effect != nil {
+				s.effect(m)
+			}
 			s.applied.Add(1)
 			return nil
 		case <-ctx.Done():
@@ -134,11 +138,7 @@ func TestRedisRestarts(t *testing.T) {
 	w, stop := handler.worker(t, source, worker.Config{})
 	const rounds, each = 20, 50
 	for round := range rounds {
-		ms := make([]*yekbar.Message, each)
-		for i := range ms {
-			ms[i] = &yekbar.Message{ID: fmt.Sprintf("m-%d-%d", round, i), Topic: s.config.Stream}
-		}
-		publishOverOutages(t, p, ms)
+		publishOverOutages(t, p, s.messages(round, each))
 		waitFor(t, "an effect of this round", func() bool { return handler.applied.Load() > int64(round*each) })
 		if err := errors.Join(server.Kill(), server.Restart()); err != nil {
 			t.Fatal(err)

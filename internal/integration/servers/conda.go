@@ -31,7 +31,7 @@ var condaBuilds = map[Kind]struct{ name, oldest, newest string }{
 
 	KindRabbitMQ: {"rabbitmq-server", "3.10.5", "4.2"},
 
-	KindRedis: {"redis-server", "7.0.0", "8"},
+	KindRedis: {"redis-server", "6.2.5", "8"},
 
 	KindValkey: {"valkey-server", "9.0", "9"},
 }

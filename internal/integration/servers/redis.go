@@ -25,7 +25,7 @@ const (
 )
 
 // oldestRedis is the oldest major version that the tests support.
-const oldestRedis = 7
+const oldestRedis = 6
 
 var redisVersion = regexp.MustCompile(` v=([0-9]+)\.`)
 

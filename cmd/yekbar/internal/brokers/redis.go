@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
@@ -52,14 +54,7 @@ func makeRedisQueue(ctx context.Context, u *brokerurl.URL, run Run) (_ *Queue, e
 		Source: func(_ int, via []string) (string, string) {
 			return withOptions(withPath(through(u, via), stream, run.Group), "lease", run.Lease.String()), ""
 		},
-		Backlog: func(ctx context.Context) (Backlog, error) {
-			groups, err := client.XInfoGroups(ctx, stream).Result()
-			if err != nil || len(groups) != 1 {
-				return Backlog{}, fmt.Errorf("the group of stream %s: %w", stream, errors.Join(err, oneGroup(len(groups))))
-			}
-			g := groups[0]
-			return Backlog{Waiting: uint64(max(g.Lag, 0)), Unsettled: uint64(g.Pending), Whole: true}, nil
-		},
+		Backlog: func(ctx context.Context) (Backlog, error) { return redisBacklog(ctx, client, stream) },
 		Remove: func(ctx context.Context) error {
 			if err := client.Del(ctx, stream).Err(); err != nil {
 				return fmt.Errorf("can't delete the stream %s; delete it with redis-cli del %[1]s: %w", stream, err)
@@ -70,9 +65,30 @@ func makeRedisQueue(ctx context.Context, u *brokerurl.URL, run Run) (_ *Queue, e
 	}, nil
 }
 
-func oneGroup(n int) error {
-	if n == 1 {
-		return nil
+// mostCounted limits how many waiting entries redisBacklog reads to count them.
+const mostCounted = 100_000
+
+// redisBacklog returns the backlog of a stream's only group. The group's lag is missing in
+// Redis 6.2, and too high after a restart of 7.0. So the entries decide whether any waits.
+func redisBacklog(ctx context.Context, client *redis.Client, stream string) (Backlog, error) {
+	groups, err := client.XInfoGroups(ctx, stream).Result()
+	if err != nil {
+		return Backlog{}, fmt.Errorf("the group of stream %s: %w", stream, err)
 	}
-	return fmt.Errorf("there are %d groups instead of one", n)
+	if len(groups) != 1 {
+		return Backlog{}, fmt.Errorf("the stream %s has %d groups instead of one", stream, len(groups))
+	}
+	g, limit := groups[0], mostCounted
+	if g.Lag > 0 {
+		limit = 1
+	}
+	const count = `return #redis.call('XRANGE', KEYS[1], ARGV[1], '+', 'COUNT', ARGV[2])`
+	waiting, err := client.Eval(ctx, count, []string{stream}, "("+g.LastDeliveredID, limit).Int64()
+	if err != nil {
+		return Backlog{}, fmt.Errorf("the entries of stream %s: %w", stream, err)
+	}
+	if waiting > 0 {
+		waiting = max(waiting, g.Lag)
+	}
+	return Backlog{Waiting: uint64(waiting), Unsettled: uint64(g.Pending), Whole: true}, nil
 }

@@ -1,0 +1,106 @@
+package redisbroker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// A client for a cluster sends a command without a key to any server. This file asks the
+// right ones.
+
+// defaultMaxValue is Redis' default of proto-max-bulk-len, in bytes.
+const defaultMaxValue = 512 << 20
+
+// infoScript returns the text of INFO. Because it has a key, every kind of client sends it
+// to the master that has the stream.
+var infoScript = newScript(`return redis.call('INFO')`)
+
+// serverInfo returns the fields of INFO, from the server that has the stream.
+func serverInfo(ctx context.Context, c redis.UniversalClient, stream string) (map[string]string, error) {
+	v, err := infoScript.run(ctx, c, stream)
+	if err != nil {
+		return nil, err
+	}
+	text, ok := v.(string)
+	if !ok {
+		return nil, fmt.Errorf("%w: %T, want a text", errReply, v)
+	}
+	info := map[string]string{}
+	for line := range strings.Lines(text) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
+		info[name] = value
+	}
+	return info, nil
+}
+
+// tooOld returns an error that names the server's version, if the server has refused a
+// command because it is older than Redis 6.2. The version alone does not decide: other
+// servers that speak the protocol may give a lower one than they implement.
+func tooOld(ctx context.Context, c redis.UniversalClient, stream string, refused error) error {
+	code := codeOf(refused)
+	if _, known := serverErrors[code]; known || code == "" {
+		return nil
+	}
+	info, _ := serverInfo(ctx, c, stream) // without it, the caller reports the refusal
+	var major, minor int
+	if n, _ := fmt.Sscanf(info["redis_version"], "%d.%d", &major, &minor); n < 2 || major > 6 || major == 6 && minor >= 2 {
+		return nil
+	}
+	return fmt.Errorf("the server is Redis %s, and 6.2 or later is needed: upgrade it (%w)", info["redis_version"], refused)
+}
+
+// readMaxValue returns the longest value that the server accepts. Each server of a cluster
+// may get a stream, so there it is the smallest limit of those that answer.
+func readMaxValue(ctx context.Context, client redis.UniversalClient) (int, error) {
+	shards, ok := client.(interface {
+		ForEachShard(context.Context, func(context.Context, *redis.Client) error) error
+	})
+	if !ok {
+		return readServerMaxValue(ctx, client)
+	}
+	var mu sync.Mutex
+	var limits []int
+	err := shards.ForEachShard(ctx, func(ctx context.Context, server *redis.Client) error {
+		n, err := readServerMaxValue(ctx, server)
+		mu.Lock()
+		defer mu.Unlock()
+		if err == nil {
+			limits = append(limits, n)
+		}
+		return err
+	})
+	if len(limits) == 0 {
+		return 0, errors.Join(errors.New("no server answers"), err)
+	}
+	return slices.Min(limits), nil
+}
+
+// readServerMaxValue asks one server. Hosted servers often refuse the command CONFIG; then
+// it returns Redis' default.
+func readServerMaxValue(ctx context.Context, client redis.UniversalClient) (int, error) {
+	values, err := client.ConfigGet(ctx, "proto-max-bulk-len").Result()
+	if err != nil && meaningOf(err) == outage {
+		return 0, err
+	}
+	n, err := strconv.Atoi(values["proto-max-bulk-len"])
+	if err != nil || n <= 0 {
+		return defaultMaxValue, nil //nolint:nilerr // the server did not tell it
+	}
+	return n, nil
+}
+
+// findNewMaster has a client for a cluster look for the masters again, in the background, if
+// a server did not answer. By itself the client does that only once a minute, and uses a
+// dead master until then.
+func findNewMaster(ctx context.Context, c redis.UniversalClient, err error) {
+	if cluster, ok := c.(interface{ ReloadState(context.Context) }); ok && unanswered(err) && !errors.Is(err, context.Canceled) {
+		cluster.ReloadState(ctx)
+	}
+}
