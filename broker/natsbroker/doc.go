@@ -5,7 +5,8 @@
 //	source, err := natsbroker.NewSource(ctx, js, natsbroker.SourceConfig{Stream: "ORDERS", Durable: "inventory"})
 //	w, err := worker.New(source, consumer, worker.Config{})
 //
-// [OpenSource] and [OpenPublisher] do the same with a URL.
+// [OpenSource] and [OpenPublisher] do the same with a URL. It needs nats-server 2.10 or
+// later.
 //
 // # Message IDs
 //
@@ -42,6 +43,11 @@
 // how many messages may be lost at most. If its stream's retention is not limits, it
 // learns only of messages that had waited for two seconds. If the stream's limits keep
 // messages for less than two seconds, it can be warned although it has lost none.
+//
+// A consumer that EnsureConsumer creates has no limit of deliveries, unless you set
+// MaxDeliver. [Source.Risks] names the settings that can drop a message before it is
+// acknowledged: max_deliver, memory storage, and some limits of streams whose retention
+// is not limits.
 //
 // # Publishing
 //
@@ -81,9 +87,9 @@
 //   - On the stream: set max_age, max_bytes and max_msgs above what arrives while the
 //     consumer may be down. Or set discard to new: then publishers wait instead.
 //   - On the consumer: explicit acknowledgements, no backoff, no headers_only, no
-//     priority groups. Leave max_deliver unlimited, or well above
-//     worker.Config.MaxAttempts: the server never delivers a message again that has
-//     reached it, and the message stays in the stream.
+//     priority groups. Leave max_deliver unlimited: each crash, restart and lost
+//     lease counts, and the server never delivers a message again that has reached
+//     it.
 //   - For a user with few rights: a source publishes to $JS.API.STREAM.INFO.STREAM,
 //     $JS.API.CONSUMER.INFO.STREAM.DURABLE, $JS.API.CONSUMER.MSG.NEXT.STREAM.DURABLE
 //     and $JS.ACK.STREAM.DURABLE.>, and subscribes to _INBOX.> and

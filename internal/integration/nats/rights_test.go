@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -58,6 +59,9 @@ func TestUserWithFewRights(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = source.Close(context.WithoutCancel(t.Context())) }()
+	if risks, err := source.Risks(t.Context()); len(risks) > 0 || err == nil || !strings.Contains(err.Error(), "STREAM.INFO.ORDERS") {
+		t.Errorf("Risks returned %v, %v; want an error that names the missing right", risks, err)
+	}
 	p, err := natsbroker.NewPublisher(js, natsbroker.PublisherConfig{})
 	if err != nil {
 		t.Fatal(err)

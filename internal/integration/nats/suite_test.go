@@ -10,8 +10,15 @@ import (
 )
 
 // TestSuite is not parallel, because the suite counts the goroutines of the process.
-func TestSuite(t *testing.T) {
-	url := servers.NATS(t)
+func TestSuite(t *testing.T) { runSuite(t, servers.NATS(t)) }
+
+func TestSuiteOnOldestServer(t *testing.T) {
+	servers.Long(t)
+	runSuite(t, servers.StartNATS(t, servers.Options{Version: servers.Oldest}).URL())
+}
+
+func runSuite(t *testing.T, url string) {
+	t.Helper()
 	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture {
 		s := newSubscription(t, url, time.Second)
 		f := s.fixture()

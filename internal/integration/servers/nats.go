@@ -46,6 +46,26 @@ func StartNATS(t testing.TB, o Options) *Server {
 	return startFor(t, KindNATS, o)
 }
 
+// StartNATSTLS starts a server for this test only that demands a client certificate, and
+// returns its URL. With handshakeFirst, its connections begin with TLS.
+func StartNATSTLS(t testing.TB, c Certificates, handshakeFirst bool) string {
+	t.Helper()
+	settings := map[string]string{"tls": fmt.Sprintf("{ ca_file: %q, cert_file: %q, key_file: %q, verify: true, handshake_first: %t }",
+		c.CA, c.Server, c.ServerKey, handshakeFirst)}
+	client := []nats.Option{nats.RootCAs(c.CA), nats.ClientCert(c.Client, c.ClientKey)}
+	if handshakeFirst {
+		client = append(client, nats.TLSHandshakeFirst())
+	}
+	s, err := startPlanned(t.Context(), KindNATS, func(ctx context.Context, f *folder, dir string) (plan, error) {
+		p, err := planNATS(ctx, f, dir, Options{Settings: settings})
+		p.ready = func(ctx context.Context) error { return pingNATS(ctx, p.url, client...) }
+		return p, err
+	})
+	need(t, err)
+	endWith(t, s)
+	return strings.Replace(s.URL(), "nats:", "tls:", 1)
+}
+
 func findGo() (string, error) {
 	path, err := exec.LookPath("go")
 	if err != nil {
@@ -54,8 +74,12 @@ func findGo() (string, error) {
 	return path, nil
 }
 
+// oldestNATS is the server that Options.Version Oldest builds. VersionsVariable does not
+// choose it, because the tests of newer features would fail.
+const oldestNATS = "v2.10.7"
+
 // buildNATS builds the server, once for each version, and returns the program.
-func buildNATS(ctx context.Context, f *folder) (string, error) {
+func buildNATS(ctx context.Context, f *folder, oldest bool) (string, error) {
 	goTool, err := findGo()
 	if err != nil {
 		return "", err
@@ -65,34 +89,42 @@ func buildNATS(ctx context.Context, f *folder) (string, error) {
 		return "", &MissingError{Kind: KindNATS, What: err.Error()}
 	}
 	module := filepath.Join(root, "internal", "integration")
+	bin := filepath.Join(f.base, "bin", "nats-server-new") // gets the program until it is complete
 	run := func(args ...string) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, initBound)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, goTool, args...)
-		cmd.Dir = module
+		cmd.Dir, cmd.Env = module, append(os.Environ(), "GOBIN="+bin)
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			return nil, fmt.Errorf("go %s: %w; it printed:\n%s", strings.Join(args, " "), err, out)
 		}
 		return out, nil
 	}
-	out, err := run("list", "-m", "-f", "{{.Version}}", natsModule)
-	if err != nil {
-		return "", err
+	version, target := oldestNATS, natsModule+"@"+oldestNATS
+	if !oldest {
+		out, err := run("list", "-m", "-f", "{{.Version}}", natsModule)
+		if err != nil {
+			return "", err
+		}
+		version, target = strings.TrimSpace(string(out)), natsModule
 	}
-	program := filepath.Join(f.base, "bin", "nats-server-"+strings.TrimSpace(string(out)))
-	unlock, err := lockFile(program + ".lock")
+	program := filepath.Join(f.base, "bin", "nats-server-"+version)
+	if _, err := os.Stat(program); err == nil {
+		return program, nil
+	}
+	unlock, err := lockFile(bin + ".lock")
 	if err != nil {
 		return "", err
 	}
 	defer unlock()
-	if _, err := os.Stat(program); err == nil {
+	if _, err := os.Stat(program); err == nil { // another process has built it meanwhile
 		return program, nil
 	}
-	if _, err := run("build", "-o", program+".new", natsModule); err != nil {
+	if _, err := run("install", target); err != nil {
 		return "", err
 	}
-	return program, os.Rename(program+".new", program)
+	return program, os.Rename(filepath.Join(bin, "nats-server"), program)
 }
 
 // StartNATSCluster starts a cluster of n servers with JetStream. Each can be killed
@@ -141,7 +173,7 @@ func planNATSNode(ctx context.Context, f *folder, dir string, o Options, nodes [
 	if o.Language != "" {
 		return plan{}, errors.New("servers: NATS has messages in English only, so leave Options.Language empty")
 	}
-	program, err := buildNATS(ctx, f)
+	program, err := buildNATS(ctx, f, o.Version == Oldest)
 	if err != nil {
 		return plan{}, err
 	}
@@ -184,8 +216,8 @@ func planNATSNode(ctx context.Context, f *folder, dir string, o Options, nodes [
 	return p, nil
 }
 
-func pingNATS(ctx context.Context, url string) error {
-	conn, err := nats.Connect(url, nats.Timeout(2*time.Second), nats.NoReconnect())
+func pingNATS(ctx context.Context, url string, options ...nats.Option) error {
+	conn, err := nats.Connect(url, append(options, nats.Timeout(2*time.Second), nats.NoReconnect())...)
 	if err != nil {
 		return err
 	}

@@ -55,15 +55,12 @@ func makeNATSQueue(ctx context.Context, u *brokerurl.URL, run Run) (_ *Queue, er
 	if _, err := js.CreateStream(ctx, config); err != nil {
 		return nil, fmt.Errorf("can't create the stream %s (JetStream must be enabled: nats-server -js): %w", stream, err)
 	}
-	consumer, err := js.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{
-		Durable:       run.Group,
-		AckPolicy:     jetstream.AckExplicitPolicy,
-		AckWait:       run.Lease,
-		MaxDeliver:    -1,
-		MaxAckPending: 10_000,
-	})
+	if err := natsbroker.EnsureConsumer(ctx, js, natsbroker.SourceConfig{Stream: stream, Durable: run.Group, AckWait: run.Lease}); err != nil {
+		return nil, err
+	}
+	consumer, err := js.Consumer(ctx, stream, run.Group)
 	if err != nil {
-		return nil, fmt.Errorf("can't create the consumer of stream %s: %w", stream, err)
+		return nil, fmt.Errorf("consumer %s of stream %s: %w", run.Group, stream, err)
 	}
 	publisher, err := natsbroker.NewPublisher(js, natsbroker.PublisherConfig{Stream: stream})
 	if err != nil {
