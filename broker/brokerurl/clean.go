@@ -33,12 +33,16 @@ func (u *URL) hide(secrets ...string) {
 }
 
 // Clean returns an error whose text has no secrets. It wraps err, for errors.Is
-// and errors.As. A nil URL returns err.
+// and errors.As. If options of [URL.TLS] may repair the error, the text names
+// them. A nil URL returns err.
 func (u *URL) Clean(err error) error {
 	if err == nil || u == nil {
 		return err
 	}
 	text := err.Error()
+	if advice := u.tlsAdvice(err); !strings.Contains(text, advice) { // err may have been cleaned before
+		text += advice
+	}
 	u.mu.Lock()
 	for _, secret := range u.secrets {
 		text = u.cover(text, secret)

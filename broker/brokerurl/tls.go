@@ -5,6 +5,8 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -56,6 +58,7 @@ func (u *URL) TLS(base *tls.Config) (*tls.Config, error) {
 	if load != nil {
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return load() }
 	}
+	u.anonymousTLS.Store(c.GetClientCertificate == nil && len(c.Certificates) == 0)
 	if insecure != "" {
 		if err := isReason(insecure); err != nil {
 			errs = append(errs, fmt.Errorf("%s: the option tls_insecure %w", u.Name(), err))
@@ -63,6 +66,22 @@ func (u *URL) TLS(base *tls.Config) (*tls.Config, error) {
 		c.InsecureSkipVerify = true
 	}
 	return c, errors.Join(errs...)
+}
+
+// tlsAdvice returns the options that may repair a failed connection, or "". With
+// TLS 1.3 a server refuses a client only after the handshake. The client then
+// often sees only that the connection was closed.
+func (u *URL) tlsAdvice(err error) string {
+	var network *net.OpError
+	closed := errors.Is(err, io.EOF) || errors.As(err, &network) && network.Op != "dial" && !network.Timeout()
+	switch {
+	case !u.Secure():
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return "; set tls_ca to the CA that has signed the server's certificate"
+	case closed && u.anonymousTLS.Load():
+		return "; if the server demands a client certificate, set tls_cert and tls_key"
+	}
+	return ""
 }
 
 // ServerTLS returns the configuration of a server, or nil if the scheme doesn't

@@ -14,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -124,5 +125,34 @@ func TestTLSRefuses(t *testing.T) {
 	}
 	if _, err := parse(t, "https://h").ServerTLS(); err == nil {
 		t.Error("a server without a certificate")
+	}
+}
+
+func TestCleanNamesOptionsOfTLS(t *testing.T) {
+	reset := &net.OpError{Op: "write", Err: syscall.EPIPE}
+	for _, c := range []struct {
+		url  string
+		base *tls.Config
+		err  error
+		want string // once in the text; "": no advice
+	}{
+		{"tls://h", nil, x509.UnknownAuthorityError{}, "tls_ca"},
+		{"tls://h", nil, reset, "tls_cert"},
+		{"tls://h", &tls.Config{Certificates: make([]tls.Certificate, 1)}, reset, ""},
+		{"tls://h", nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}, ""},
+		{"tls://h", nil, &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}, ""},
+		{"nats://h", nil, reset, ""},
+	} {
+		u, err := Parse(c.url, "nats", "tls")
+		if err == nil {
+			_, err = u.TLS(c.base)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := u.Clean(u.Clean(c.err))
+		if advice := strings.TrimPrefix(got.Error(), c.err.Error()); strings.Count(advice, c.want) != 1 || !errors.Is(got, c.err) {
+			t.Errorf("%s: Clean returned %q, want the advice %q", c.url, got, c.want)
+		}
 	}
 }

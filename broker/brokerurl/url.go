@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 // A URL is the address of a broker, with options. It is safe for concurrent use.
@@ -26,6 +27,8 @@ type URL struct {
 	segments     []string // parts of the path, unescaped
 	query        string   // as written
 	given        []givenOption
+
+	anonymousTLS atomic.Bool // TLS has returned a configuration without a client certificate
 
 	mu         sync.Mutex
 	asked      []Option // the options that the adapter knows

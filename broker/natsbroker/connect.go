@@ -1,8 +1,11 @@
 package natsbroker
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/url"
 	"strings"
 	"time"
@@ -15,7 +18,8 @@ import (
 // Connect connects to a server, or to one of several, separated by commas. The connection
 // reconnects without limit. While it is down, publishing fails at once. It also tries again
 // when the server refuses the credentials, because they may be in the middle of a rotation.
-// The options come after these defaults. The caller closes the connection.
+// The options come after these defaults; a server with handshake_first needs
+// nats.TLSHandshakeFirst. The caller closes the connection.
 //
 // An error contains no user, password or token from the URL.
 func Connect(urls string, options ...nats.Option) (*nats.Conn, error) {
@@ -32,9 +36,23 @@ func Connect(urls string, options ...nats.Option) (*nats.Conn, error) {
 		if meaningOf(err) == outage {
 			cause = fmt.Errorf("%w: %w", broker.ErrOutage, cause)
 		}
-		return nil, fmt.Errorf("yekbar/broker/natsbroker: can't connect to %s: %w; is nats-server running there, and is the URL right?", withoutSecrets(urls), cause)
+		return nil, fmt.Errorf("yekbar/broker/natsbroker: can't connect to %s: %w; %s", withoutSecrets(urls), cause, connectAdvice(err))
 	}
 	return nc, nil
+}
+
+// connectAdvice says what to do if the first connection has failed.
+func connectAdvice(err error) string {
+	const option = "handshake_first=true (in Go, nats.TLSHandshakeFirst)"
+	var network *net.OpError
+	silent := errors.Is(err, io.EOF) || errors.As(err, &network) && network.Op == "read" && network.Timeout()
+	switch {
+	case errors.As(err, new(tls.RecordHeaderError)):
+		return "the server does not begin with TLS: leave out " + option
+	case silent && !errors.Is(err, nats.ErrTLS):
+		return "the server sent no greeting. If it has handshake_first, use the scheme tls with " + option
+	}
+	return "is nats-server running there, and is the URL right?"
 }
 
 // withoutSecrets returns the URLs with only scheme, host and port.

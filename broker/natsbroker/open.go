@@ -21,7 +21,8 @@ const connectTimeout = 5 * time.Second
 //
 //	nats://HOST:PORT,HOST:PORT/STREAM/DURABLE?option=value
 //
-// The default port is 4222. tls:// uses TLS, with the options of [brokerurl.URL.TLS].
+// The default port is 4222. tls:// uses TLS, with the options of [brokerurl.URL.TLS]. Add
+// handshake_first=true if the server has that setting.
 //
 // Credentials are one of these: user and password, before the hosts or in the options of
 // [brokerurl.URL.Credentials]; a token in place of the user, or in token, token_file or
@@ -155,6 +156,12 @@ func connectOptions(u *brokerurl.URL) ([]nats.Option, error) {
 	token, tokenErr := u.Secret("token")
 	tlsConfig, tlsErr := u.TLS(nil)
 	creds, nkey := u.File("creds_file"), u.File("nkey_file")
+	if u.Bool("handshake_first", false) {
+		if !u.Secure() {
+			u.Bad("handshake_first", "is for TLS: use the scheme tls")
+		}
+		options = append(options, nats.TLSHandshakeFirst())
+	}
 	if err := errors.Join(err, tokenErr, tlsErr); err != nil {
 		return nil, err
 	}

@@ -18,6 +18,7 @@ func TestOpenRefusesBadURLs(t *testing.T) {
 		"nats://h/a/b?verbatim_from=2026-02-03T04:05:06Z":      {"VerbatimFrom is set without Verbatim"},
 		"nats://h/a/b?verbatim=true&verbatim_from=today":       {"verbatim_from", "a time such as"},
 		"nats://h/a/b?nkey_file=/nowhere":                      {"/nowhere"},
+		"nats://h/a/b?handshake_first=true":                    {"handshake_first", "scheme tls"},
 		"nats://h/a/b?tls_ca=/nowhere":                         {"does not encrypt"},
 		"nats://ada:s3cr3t@127.0.0.1:1/a/b":                    {"can't connect", "127.0.0.1:1"},
 	} {

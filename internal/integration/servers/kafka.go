@@ -55,6 +55,40 @@ func StartKafka(t testing.TB, o Options) *Server {
 	return startFor(t, KindKafka, o)
 }
 
+// StartKafkaTLS starts a broker for this test only, and returns the URL of a listener that
+// demands a client certificate.
+func StartKafkaTLS(t testing.TB, c Certificates) string {
+	t.Helper()
+	nodes, err := kafkaNodes(1)
+	need(t, err)
+	port, err := FreePort()
+	need(t, err)
+	o := Options{Steady: true}
+	plain, listener := kafkaSettings("", o, nodes, 0), fmt.Sprintf(",SSL://127.0.0.1:%d", port)
+	pem := func(file string) string {
+		text, err := os.ReadFile(file)
+		need(t, err)
+		return strings.ReplaceAll(string(text), "\n", " ")
+	}
+	o.Settings = map[string]string{
+		"listeners":                      plain["listeners"] + listener,
+		"advertised.listeners":           plain["advertised.listeners"] + listener,
+		"listener.security.protocol.map": plain["listener.security.protocol.map"] + ",SSL:SSL",
+		"ssl.client.auth":                "required",
+		"ssl.keystore.type":              "PEM",
+		"ssl.keystore.certificate.chain": pem(c.Server),
+		"ssl.keystore.key":               pem(c.ServerKey),
+		"ssl.truststore.type":            "PEM",
+		"ssl.truststore.location":        c.CA,
+	}
+	s, err := startPlanned(t.Context(), KindKafka, func(ctx context.Context, f *folder, dir string) (plan, error) {
+		return planKafka(ctx, f, dir, o, nodes, 0)
+	})
+	need(t, err)
+	endWith(t, s)
+	return fmt.Sprintf("kafkas://127.0.0.1:%d", port)
+}
+
 // StartKafkaCluster starts a cluster of n brokers. Each can be killed and restarted
 // alone, and the cluster works while most of them run. Kafka's internal topics have
 // min(n, 3) replicas. Set the replicas of your own topics yourself.

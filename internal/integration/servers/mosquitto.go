@@ -22,7 +22,9 @@ func specMosquitto() spec {
 	return spec{
 		kind: KindMosquitto, variable: "YEKBAR_TEST_MOSQUITTO", example: "mqtt://127.0.0.1:1883",
 		installed: func() error { _, err := findMosquitto(); return err },
-		plan:      planMosquitto,
+		plan: func(_ context.Context, _ *folder, dir string, o Options) (plan, error) {
+			return planMosquitto(dir, o, "")
+		},
 	}
 }
 
@@ -34,7 +36,8 @@ func findMosquitto() (string, error) {
 	return "", &MissingError{Kind: KindMosquitto, What: "no program mosquitto in PATH or /usr/sbin", Package: "mosquitto"}
 }
 
-func planMosquitto(_ context.Context, _ *folder, dir string, o Options) (plan, error) {
+// planMosquitto plans a server. listeners has the lines of further listeners.
+func planMosquitto(dir string, o Options, listeners string) (plan, error) {
 	if o.Language != "" || o.Fsync {
 		return plan{}, errors.New("servers: Mosquitto has no languages and no fsync, so leave Options.Language and Fsync empty")
 	}
@@ -70,7 +73,7 @@ func planMosquitto(_ context.Context, _ *folder, dir string, o Options) (plan, e
 		fmt.Fprintf(&text, "%s %s\n", name, settings[name])
 	}
 	config := filepath.Join(home, "mosquitto.conf")
-	if err := who.writeFile(config, text.String()); err != nil {
+	if err := who.writeFile(config, text.String()+listeners); err != nil {
 		return plan{}, err
 	}
 	address := fmt.Sprintf("127.0.0.1:%d", port)
@@ -122,4 +125,19 @@ func Mosquitto(t testing.TB) string {
 func StartMosquitto(t testing.TB, o Options) *Server {
 	t.Helper()
 	return startFor(t, KindMosquitto, o)
+}
+
+// StartMosquittoTLS starts a server for this test only, and returns the URL of a listener
+// that demands a client certificate.
+func StartMosquittoTLS(t testing.TB, c Certificates) string {
+	t.Helper()
+	port, err := FreePort()
+	need(t, err)
+	listener := fmt.Sprintf("listener %d 127.0.0.1\ncafile %s\ncertfile %s\nkeyfile %s\nrequire_certificate true\n", port, c.CA, c.Server, c.ServerKey)
+	s, err := startPlanned(t.Context(), KindMosquitto, func(_ context.Context, _ *folder, dir string) (plan, error) {
+		return planMosquitto(dir, Options{}, listener)
+	})
+	need(t, err)
+	endWith(t, s)
+	return fmt.Sprintf("mqtts://127.0.0.1:%d", port)
 }
