@@ -19,9 +19,6 @@ const (
 	NoLimit = -1
 
 	defaultAckTimeout = 30 * time.Minute // RabbitMQ's default since 3.8.17
-	// defaultDeliveryLimit is RabbitMQ's default for quorum queues since 4.0.
-	// Earlier releases have no limit by default.
-	defaultDeliveryLimit = 20
 	// singleActivePrefetch is the default of SourceConfig.Prefetch with
 	// SingleActive.
 	singleActivePrefetch = 64
@@ -42,8 +39,7 @@ type SourceConfig struct {
 	Connection ConnectionConfig
 	// Queue is the queue's name. All sources of one queue share its messages.
 	Queue string
-	// Type is the queue's type; default Quorum. It must match an existing queue:
-	// the server doesn't tell the type, and refuses a declaration with another one.
+	// Type is the queue's type; default Quorum. It must match an existing queue.
 	Type QueueType
 	// Ensure creates queue, exchange and bindings if they are missing (see
 	// EnsureQueue), at the start and after each loss of the connection. By default
@@ -71,9 +67,14 @@ type SourceConfig struct {
 	Prefetch int
 	// DeliveryLimit is how often the server delivers a message of a quorum queue
 	// again before it drops or dead-letters it. Use a number well above the
-	// worker's MaxAttempts, or NoLimit. Default the server's own default: 20 since
-	// RabbitMQ 4.0, none before. With Ensure, the limit of an existing queue
-	// applies.
+	// worker's MaxAttempts, or NoLimit.
+	//
+	// With Ensure it is for a new queue; an existing one keeps its limit. The default
+	// is NoLimit, or with DeadLetterExchange the server's own: 20 since RabbitMQ 4.0,
+	// none before.
+	//
+	// Without Ensure it says what a policy of the server sets, which AMQP doesn't
+	// show. By default the source assumes that there is no such policy.
 	DeliveryLimit int
 	// AckTimeout is how long a delivery may stay unsettled. After that the server
 	// takes it back, and all deliveries of this source are lost. The server checks
@@ -91,7 +92,8 @@ type SourceConfig struct {
 	// messages and doesn't drop the oldest.
 	DeadLetterExchange, DeadLetterKey string
 	// Arguments are further arguments of the queue, such as x-max-length. They take
-	// precedence over fields of this configuration that set the same argument.
+	// precedence over fields of this configuration that set the same argument. With
+	// a limit on the length, x-overflow is reject-publish by default.
 	Arguments map[string]any
 
 	// Logger gets problems that no method can return; default slog.Default().
@@ -124,7 +126,7 @@ func (c SourceConfig) Validate() error {
 		bad("Prefetch is %d: use 1 to %d, or 0 for the default", c.Prefetch, maxPrefetch)
 	}
 	if c.DeliveryLimit < NoLimit {
-		bad("DeliveryLimit is %d: use a positive number, NoLimit, or 0 for the server's", c.DeliveryLimit)
+		bad("DeliveryLimit is %d: use a positive number, NoLimit, or 0 for the default", c.DeliveryLimit)
 	}
 	if c.DeliveryLimit > 0 && c.Type == Classic {
 		bad("DeliveryLimit is %d: a classic queue has none; use a quorum queue, or leave it out", c.DeliveryLimit)
@@ -172,9 +174,10 @@ func (c *SourceConfig) manyTopics() bool {
 	return false
 }
 
-// capabilities returns what the queue can do on a server of the given version.
-func (c *SourceConfig) capabilities(major, minor int) broker.Capabilities {
+// capabilities returns what the queue can do.
+func (c *SourceConfig) capabilities(q queueSettings) broker.Capabilities {
 	caps := broker.Capabilities{
+		Counts:       q.isQuorum(),
 		Lease:        max(c.AckTimeout, 0),
 		ManyTopics:   c.manyTopics(),
 		Subscription: "rabbitmq " + url.PathEscape(c.Connection.VHost) + "/" + c.Queue,
@@ -182,16 +185,8 @@ func (c *SourceConfig) capabilities(major, minor int) broker.Capabilities {
 	if c.SingleActive {
 		caps.Order, caps.KeyAffinity = broker.Total, true
 	}
-	if c.Type == Quorum {
-		// Since 4.3 the server doesn't count a nack. With SingleActive, Nack
-		// doesn't reach the server.
-		caps.Counts = !c.SingleActive && (major < 4 || major == 4 && minor < 3)
-		switch {
-		case c.DeliveryLimit > 0:
-			caps.MaxAttempts = c.DeliveryLimit + 1
-		case c.DeliveryLimit == 0 && major >= 4:
-			caps.MaxAttempts = defaultDeliveryLimit + 1
-		}
+	if limit := c.deliveryLimit(q); limit != NoLimit {
+		caps.MaxAttempts = limit + 1
 	}
 	return caps
 }

@@ -6,9 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strconv"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -90,10 +89,11 @@ func (c *ConnectionConfig) setDefaults() {
 // A connection is one connection to the server. The client library's automatic
 // recovery is not used, because it would use old delivery tags on a new channel.
 type connection struct {
-	client  *amqp.Connection
-	socket  net.Conn
-	lost    chan struct{} // closed when the connection is gone
-	watcher sync.WaitGroup
+	client       *amqp.Connection
+	socket       net.Conn
+	major, minor int           // 0, 0 if unknown
+	lost         chan struct{} // closed when the connection is gone
+	watcher      sync.WaitGroup
 
 	mu         sync.Mutex
 	lossCause  error
@@ -137,6 +137,7 @@ func connectTo(ctx context.Context, c *ConnectionConfig, host string) (*connecti
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
 	defer stop()
 	var encrypted net.Conn = &deadlineConn{raw}
+	var alert atomic.Pointer[net.OpError]
 	if c.TLS != nil {
 		t := c.TLS.Clone()
 		if t.ServerName == "" {
@@ -147,13 +148,18 @@ func connectTo(ctx context.Context, c *ConnectionConfig, host string) (*connecti
 			raw.Close()
 			return nil, fmt.Errorf("TLS: %w", err)
 		}
-		encrypted = secure
+		encrypted = &alertConn{Conn: secure, alert: &alert}
 	}
 	conn := &connection{socket: raw, lost: make(chan struct{})}
 	if conn.client, err = amqp.Open(encrypted, config); err != nil {
 		raw.Close()
+		if refusal := alert.Load(); refusal != nil {
+			err = fmt.Errorf("TLS: %w", refusal)
+		}
 		return nil, err
 	}
+	version, _ := conn.client.Properties["version"].(string)
+	_, _ = fmt.Sscanf(version, "%d.%d", &conn.major, &conn.minor) // any other text is an unknown version
 	closed, blocked := conn.client.NotifyClose(make(chan *amqp.Error, 1)), conn.client.NotifyBlocked(make(chan amqp.Blocking))
 	conn.watcher.Go(func() { conn.watch(closed, blocked) })
 	return conn, nil
@@ -237,17 +243,8 @@ func (conn *connection) close(ctx context.Context) {
 	conn.watcher.Wait()
 }
 
-// version returns the server's version, or 0, 0 if it is unknown.
-func (conn *connection) version() (major, minor int) {
-	text, _ := conn.client.Properties["version"].(string)
-	parts := strings.SplitN(text, ".", 3)
-	if len(parts) < 2 {
-		return 0, 0
-	}
-	major, _ = strconv.Atoi(parts[0])
-	minor, _ = strconv.Atoi(parts[1])
-	return major, minor
-}
+// version returns the server's version.
+func (conn *connection) version() (major, minor int) { return conn.major, conn.minor }
 
 // A deadlineConn gives each write a deadline.
 type deadlineConn struct{ net.Conn }
@@ -257,4 +254,20 @@ func (c *deadlineConn) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	return c.Conn.Write(p)
+}
+
+// An alertConn keeps the alert with which the server ends TLS. With TLS 1.3 the refusal
+// of a client's certificate arrives after the handshake, and the client library keeps
+// only the text of an error.
+type alertConn struct {
+	net.Conn
+	alert *atomic.Pointer[net.OpError]
+}
+
+func (c *alertConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if alert := serverAlert(err); alert != nil {
+		c.alert.Store(alert)
+	}
+	return n, err
 }

@@ -13,16 +13,20 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 )
 
-// headerDeliveryCount is the header in which a quorum queue counts the earlier
-// deliveries of a message.
-const headerDeliveryCount = "x-delivery-count"
+// Headers in which a quorum queue counts the earlier deliveries of a message. Since
+// RabbitMQ 4.3 the first one leaves out those that were given back, and the second one
+// has all.
+const (
+	headerDeliveryCount = "x-delivery-count"
+	headerAcquiredCount = "x-acquired-count"
+)
 
 // A delivery belongs to its channel and is lost with it.
 type delivery struct {
 	channel  *sourceChannel
 	consumer *consumer
 	msg      amqp.Delivery
-	nacked   bool          // Nack gave the message back to this source
+	nacks    int           // how often Nack gave the message back to this source
 	turn     chan struct{} // has one token, which a settling call holds
 
 	mu      sync.Mutex
@@ -106,7 +110,7 @@ func (d *delivery) Nack(ctx context.Context, _ time.Duration) error {
 	return d.settle(ctx, func() error {
 		if d.channel.source.config.SingleActive {
 			again := newDelivery(d.channel, d.consumer, d.msg)
-			again.nacked = true
+			again.nacks = d.nacks + 1
 			d.channel.requeue(again)
 			return nil
 		}
@@ -135,21 +139,36 @@ func (d *delivery) Coordinates() string { return "" }
 
 func (d *delivery) Lost() <-chan struct{} { return d.channel.lost }
 
-// Attempt returns the count of a quorum queue, if Capabilities.Counts is true.
-// redelivered is false only if the server guarantees a first delivery.
+// Attempt returns the count of a quorum queue. It includes every Nack, also those that
+// don't count for the server's delivery limit. redelivered is false only if the server
+// guarantees a first delivery.
 func (d *delivery) Attempt() (int, bool) {
-	redelivered := d.msg.Redelivered || d.nacked
+	redelivered := d.msg.Redelivered || d.nacks > 0
 	if !d.channel.source.caps.Counts {
 		return 0, redelivered
 	}
-	if !redelivered {
-		return 1, false // ignore the header: a publisher may have set one of this name
+	major, minor := d.channel.conn.version()
+	n := serverCount(&d.msg, major, minor)
+	if n == 0 {
+		return 0, true
 	}
-	n, ok := wholeNumber(d.msg.Headers[headerDeliveryCount])
-	if !ok {
-		return 0, true // not a quorum queue, although SourceConfig.Type says so
+	return n + d.nacks, redelivered
+}
+
+// serverCount returns how often a quorum queue has delivered the message, or 0 if it
+// doesn't say.
+func serverCount(m *amqp.Delivery, major, minor int) int {
+	if !m.Redelivered {
+		return 1 // ignore the headers: a publisher may have set them
 	}
-	return n + 1, true
+	earlier, _ := wholeNumber(m.Headers[headerDeliveryCount])
+	if all, ok := wholeNumber(m.Headers[headerAcquiredCount]); ok && atLeast(major, minor, 4, 3) {
+		earlier = max(earlier, all)
+	}
+	if earlier < 1 {
+		return 0 // not a quorum queue, although SourceConfig.Type says so
+	}
+	return earlier + 1
 }
 
 func (d *delivery) Raw() []byte { return raw(&d.msg) }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -14,8 +13,8 @@ import (
 // declare creates a queue or an exchange, or finds an existing one that can be
 // used, and returns its arguments. The server refuses a declaration with other
 // arguments than the existing ones, but names only one difference at a time. So
-// declare adopts one difference after the other.
-func (conn *connection) declare(c *SourceConfig, kind, name string, asked amqp.Table, declare func(ch *amqp.Channel, args amqp.Table) error) (amqp.Table, error) {
+// declare adopts one difference after the other, as long as accept agrees.
+func (conn *connection) declare(kind string, asked amqp.Table, declare func(*amqp.Channel, amqp.Table) error, accept func(difference) bool) (amqp.Table, error) {
 	args := amqp.Table{}
 	maps.Copy(args, asked)
 	for range 50 { // more than a queue has arguments
@@ -28,14 +27,8 @@ func (conn *connection) declare(c *SourceConfig, kind, name string, asked amqp.T
 			return nil, fmt.Errorf("%w; if the %s exists with other settings, change the configuration, or use another %s", err, kind, kind)
 		case !ok:
 			return nil, err
-		}
-		wanted, wasAsked := asked[d.argument]
-		if !d.declarable || wasAsked && !c.tolerates(d.argument) {
+		case !accept(d) || !d.declarable:
 			return nil, fmt.Errorf("the %s exists with %s %s, which differs from the configuration: change %s, or use another %s: %w", kind, d.argument, d.text, optionFor(d.argument), kind, err)
-		}
-		if wasAsked && d.argument != amqp.ConsumerTimeoutArg { // the consumer's own timeout takes precedence on servers that compare it
-			c.Logger.Warn("the "+kind+" exists and is used as it is, although it differs from the configuration",
-				kind, name, "setting", d.argument, "has", d.text, "asked", wanted, "change", optionFor(d.argument)+", or the "+kind+" with a policy (rabbitmqctl set_policy)")
 		}
 		delete(args, d.argument)
 		if d.value != nil {
@@ -43,16 +36,6 @@ func (conn *connection) declare(c *SourceConfig, kind, name string, asked amqp.T
 		}
 	}
 	return nil, fmt.Errorf("the server refuses the %s, although all differences that it named were adopted", kind)
-}
-
-// tolerates reports whether an existing queue may have another value for an
-// argument. The delivery limit is one of them, because the worker compares the
-// actual limit with its own.
-func (c *SourceConfig) tolerates(argument string) bool {
-	if _, asked := c.Arguments[argument]; asked {
-		return false
-	}
-	return slices.Contains([]string{argDeliveryLimit, amqp.ConsumerTimeoutArg, argDeadLetterStrategy, amqp.QueueOverflowArg}, argument)
 }
 
 // optionFor names the option that sets an argument.
@@ -99,11 +82,18 @@ func parseDifference(err error, sent amqp.Table) (difference, bool) {
 	}
 	_, rest, ok := strings.Cut(a.Reason, "inequivalent arg '")
 	name, rest, ok2 := strings.Cut(rest, "'")
-	at := strings.LastIndex(rest, " but current is ")
-	if !ok || !ok2 || at < 0 {
+	if !ok || !ok2 {
 		return difference{}, false
 	}
-	d := difference{argument: name, text: rest[at+len(" but current is "):]}
+	d := difference{argument: name, text: "of another value"}
+	at := strings.LastIndex(rest, " but current is ")
+	if at < 0 || strings.HasSuffix(rest, "...") {
+		// The server shortens its text to 255 bytes, so a long name hides the value.
+		// If the argument was sent, it is worth trying without it.
+		d.declarable = sent[name] != nil
+		return d, true
+	}
+	d.text = rest[at+len(" but current is "):]
 	if d.text == "none" {
 		d.declarable = true
 		return d, true

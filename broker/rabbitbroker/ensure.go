@@ -3,6 +3,7 @@ package rabbitbroker
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -16,9 +17,13 @@ const (
 	argDeadLetterStrategy = "x-dead-letter-strategy"
 )
 
+// atLeastOnce is a value of argDeadLetterStrategy.
+const atLeastOnce = "at-least-once"
+
 // EnsureQueue creates the queue that c describes, its exchange and its bindings,
 // all durable. It doesn't change what exists. You must create the dead-letter
-// exchange and its queues yourself.
+// exchange and its queues yourself. By default the queue drops no message; see
+// SourceConfig.DeliveryLimit.
 //
 // An existing queue may have other settings. It is an error if its type,
 // SingleActive, the dead-letter exchange or one of Arguments differs. Other
@@ -28,6 +33,7 @@ func EnsureQueue(ctx context.Context, c SourceConfig) error {
 		return err
 	}
 	c.setDefaults()
+	c.Ensure = true
 	conn, err := connect(ctx, &c.Connection, starting)
 	if err != nil {
 		return err
@@ -64,36 +70,68 @@ func (conn *connection) onChannel(ask func(ch *amqp.Channel) error) error {
 	})
 }
 
-// ensureQueue creates what c describes. It returns the queue's delivery limit, in
-// the form of SourceConfig.DeliveryLimit.
-func (conn *connection) ensureQueue(c *SourceConfig) (limit int, err error) {
-	has, err := conn.declare(c, "queue", c.Queue, c.queueArguments(conn.version()), func(ch *amqp.Channel, args amqp.Table) error {
-		_, err := ch.QueueDeclare(c.Queue, true, false, false, false, args)
-		return err
+// ensureQueue creates what c describes, and returns the queue's settings.
+func (conn *connection) ensureQueue(c *SourceConfig) (q queueSettings, err error) {
+	q.major, q.minor = conn.version()
+	asked := c.queueArguments(q.major, q.minor)
+	q.args, err = conn.declare("queue", asked, c.declareQueue, func(d difference) bool {
+		return asked[d.argument] == nil || c.tolerates(d.argument)
 	})
 	if err != nil {
-		return 0, err
+		return q, err
 	}
-	if n, ok := wholeNumber(has[argDeliveryLimit]); ok {
-		limit = max(n, NoLimit)
+	for _, name := range c.unmet(asked, q) {
+		c.Logger.Warn("the queue exists and is used as it is, although it differs from the configuration", "queue", c.Queue, "setting", name,
+			"has", q.args[name], "asked", asked[name], "change", optionFor(name)+", or the queue with a policy (rabbitmqctl set_policy)")
 	}
 	if c.Exchange == "" {
-		return limit, nil
+		return q, nil
 	}
 	if !strings.HasPrefix(c.Exchange, "amq.") { // the server has these exchanges itself
-		_, err := conn.declare(c, "exchange", c.Exchange, nil, func(ch *amqp.Channel, args amqp.Table) error {
+		_, err := conn.declare("exchange", nil, func(ch *amqp.Channel, args amqp.Table) error {
 			return ch.ExchangeDeclare(c.Exchange, c.ExchangeType, true, false, false, false, args)
-		})
+		}, func(difference) bool { return true })
 		if err != nil {
-			return 0, fmt.Errorf("exchange %q: %w", c.Exchange, err)
+			return q, fmt.Errorf("exchange %q: %w", c.Exchange, err)
 		}
 	}
 	for _, key := range c.Keys {
 		if err := conn.onChannel(func(ch *amqp.Channel) error { return ch.QueueBind(c.Queue, key, c.Exchange, false, nil) }); err != nil {
-			return 0, fmt.Errorf("binding to the exchange %q with the key %q: %w", c.Exchange, key, err)
+			return q, fmt.Errorf("binding to the exchange %q with the key %q: %w", c.Exchange, key, err)
 		}
 	}
-	return limit, nil
+	return q, nil
+}
+
+func (c *SourceConfig) declareQueue(ch *amqp.Channel, args amqp.Table) error {
+	_, err := ch.QueueDeclare(c.Queue, true, false, false, false, args)
+	return err
+}
+
+// tolerates reports whether an existing queue may have another value for an
+// argument. The delivery limit is one of them, because the worker compares the
+// actual limit with its own.
+func (c *SourceConfig) tolerates(argument string) bool {
+	if _, asked := c.Arguments[argument]; asked {
+		return false
+	}
+	return slices.Contains([]string{argDeliveryLimit, amqp.ConsumerTimeoutArg, argDeadLetterStrategy, amqp.QueueOverflowArg}, argument)
+}
+
+// unmet returns the arguments that the configuration asks for and the queue doesn't
+// have. It leaves out defaults, which Source.Risks reports, and the timeout: on
+// servers that compare it, the consumer's own takes precedence.
+func (c *SourceConfig) unmet(asked amqp.Table, q queueSettings) (names []string) {
+	limit := c.deliveryLimit(q)
+	if c.DeliveryLimit != 0 && c.DeliveryLimit != limit && q.args[argDeliveryLimit] != asked[argDeliveryLimit] {
+		names = append(names, argDeliveryLimit)
+	}
+	for _, name := range []string{argDeadLetterStrategy, amqp.QueueOverflowArg} {
+		if c.DeadLetterExchange != "" && asked[name] != nil && q.args[name] != asked[name] {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // queueArguments returns the arguments of the queue for a server of the given
@@ -103,8 +141,15 @@ func (c *SourceConfig) queueArguments(major, minor int) amqp.Table {
 	if c.SingleActive {
 		args[amqp.SingleActiveConsumerArg] = true
 	}
-	if c.Type == Quorum && (c.DeliveryLimit > 0 || c.DeliveryLimit == NoLimit && major >= 4) {
+	switch {
+	case c.Type != Quorum:
+	case c.DeliveryLimit > 0:
 		args[argDeliveryLimit] = int64(c.DeliveryLimit)
+	case c.DeliveryLimit == NoLimit, c.DeadLetterExchange == "":
+		args[argDeliveryLimit] = int64(unreachableLimit)
+	}
+	if hasLengthLimit(c.Arguments) {
+		args[amqp.QueueOverflowArg] = amqp.QueueOverflowRejectPublish // the server's default drops the oldest messages
 	}
 	// Since 4.3 classic queues have no such timeout.
 	if c.hasAckTimeout() && atLeast(major, minor, 3, 12) && (c.Type == Quorum || !atLeast(major, minor, 4, 3)) {
@@ -116,7 +161,7 @@ func (c *SourceConfig) queueArguments(major, minor int) amqp.Table {
 			args[argDeadLetterKey] = c.DeadLetterKey
 		}
 		if c.Type == Quorum {
-			args[argDeadLetterStrategy] = "at-least-once"
+			args[argDeadLetterStrategy] = atLeastOnce
 			args[amqp.QueueOverflowArg] = amqp.QueueOverflowRejectPublish
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -71,7 +72,7 @@ func meaningOf(err error, in phase) meaning {
 		noTLS       tls.RecordHeaderError
 	)
 	switch {
-	case errors.Is(err, amqp.ErrSASL), errors.As(err, &certificate), errors.As(err, &noTLS):
+	case errors.Is(err, amqp.ErrSASL), errors.As(err, &certificate), errors.As(err, &noTLS), serverAlert(err) != nil:
 		if in == starting {
 			return permanent
 		}
@@ -114,17 +115,37 @@ func problem(err error, in phase, format string, args ...any) error {
 	if err == nil {
 		return nil
 	}
-	marked := classify(err, in)
-	advice := ""
-	switch replyCode(err) {
-	case amqp.NotFound:
-		advice = "; create it (ensure=true in the source's URL, EnsureQueue, or rabbitmqadmin declare), or check whether its node is up"
-	case amqp.AccessRefused:
-		advice = "; is the password right, and does the user have the rights (rabbitmqctl list_user_permissions)?"
-	case amqp.NotAllowed:
-		advice = "; does the virtual host exist, may the user access it, and is there a limit of connections (rabbitmqctl list_vhost_limits, list_user_limits)?"
+	return fmt.Errorf("yekbar/broker/rabbitbroker: "+format+": %w%s", append(args, classify(err, in), advice(err))...)
+}
+
+// advice says what to do about an error, after a semicolon, or returns "".
+func advice(err error) string {
+	var certificate *tls.CertificateVerificationError
+	switch code := replyCode(err); {
+	case errors.As(err, &certificate):
+		return "; name the CA that signed the server's certificate (tls_ca), and a host that the certificate has (or tls_server_name)"
+	case serverAlert(err) != nil:
+		return "; if the server asks for a certificate, name one that its CA has signed (tls_cert and tls_key)"
+	case errors.Is(err, amqp.ErrSASL):
+		return "; the server's auth_mechanisms need PLAIN for a password, and EXTERNAL (plugin rabbitmq_auth_mechanism_ssl) for a certificate without a user"
+	case code == amqp.NotFound:
+		return "; create it (ensure=true in the source's URL, EnsureQueue, or rabbitmqadmin declare), or check whether its node is up"
+	case code == amqp.AccessRefused, errors.Is(err, amqp.ErrCredentials):
+		return "; is the password right, or is there a user with the certificate's name, and does the user have the rights (rabbitmqctl list_user_permissions)?"
+	case code == amqp.NotAllowed:
+		return "; does the virtual host exist, may the user access it, and is there a limit of connections (rabbitmqctl list_vhost_limits, list_user_limits)?"
 	}
-	return fmt.Errorf("yekbar/broker/rabbitbroker: "+format+": %w%s", append(args, marked, advice)...)
+	return ""
+}
+
+// serverAlert returns the TLS alert of the server that err has, or nil. crypto/tls has no
+// type for it.
+func serverAlert(err error) *net.OpError {
+	var op *net.OpError
+	if errors.As(err, &op) && op.Op == "remote error" {
+		return op
+	}
+	return nil
 }
 
 // replyCode returns the AMQP reply code of the server, or 0 for other errors.

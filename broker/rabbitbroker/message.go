@@ -23,7 +23,7 @@ var binding = cloudevents.AMQP
 
 // deliveryHeaders describe the delivery and not the message. They differ for each
 // delivery, so a Header leaves them out.
-var deliveryHeaders = []string{headerDeliveryCount, "x-acquired-count"}
+var deliveryHeaders = []string{headerDeliveryCount, headerAcquiredCount}
 
 // instructionHeaders make the server do something. Publish refuses them, for the
 // reason given here.

@@ -90,7 +90,7 @@ func TestCapabilities(t *testing.T) {
 	of := func(c SourceConfig, major, minor int) broker.Capabilities {
 		c.Queue = "orders"
 		c.setDefaults()
-		return c.capabilities(major, minor)
+		return c.capabilities(c.unreadSettings(major, minor))
 	}
 	want := broker.Capabilities{Counts: true, Lease: 30 * time.Minute, Subscription: "rabbitmq %2F/orders"}
 	if got := of(SourceConfig{}, 3, 10); got != want {
@@ -100,7 +100,6 @@ func TestCapabilities(t *testing.T) {
 	if got := of(SourceConfig{}, 4, 2); got != want {
 		t.Errorf("a quorum queue of 4.2: %+v", got)
 	}
-	want.Counts = false
 	if got := of(SourceConfig{}, 4, 3); got != want {
 		t.Errorf("a quorum queue of 4.3: %+v", got)
 	}
@@ -124,24 +123,6 @@ func TestCapabilities(t *testing.T) {
 		if got := of(test.c, 3, 10); got.ManyTopics != test.many {
 			t.Errorf("%+v: many topics is %v", test.c, got.ManyTopics)
 		}
-	}
-}
-
-func TestArguments(t *testing.T) {
-	c := SourceConfig{
-		Queue: "orders", SingleActive: true, DeliveryLimit: NoLimit, AckTimeout: time.Minute, DeadLetterExchange: "dlx",
-		Arguments: map[string]any{"x-overflow": "drop-head"},
-	}
-	c.setDefaults()
-	old := amqp.Table{
-		"x-queue-type": "quorum", "x-single-active-consumer": true, "x-dead-letter-exchange": "dlx", "x-dead-letter-strategy": "at-least-once", "x-overflow": "drop-head",
-	}
-	if got := c.queueArguments(3, 10); !reflect.DeepEqual(got, old) {
-		t.Errorf("3.10: %v", got)
-	}
-	old["x-delivery-limit"], old["x-consumer-timeout"] = int64(-1), int64(60_000)
-	if got := c.queueArguments(4, 0); !reflect.DeepEqual(got, old) {
-		t.Errorf("4.0: %v", got)
 	}
 }
 

@@ -26,7 +26,9 @@ const idleAfter = 50 * time.Millisecond
 // A quorum queue takes back a message that is on its way at that moment, and counts it
 // as delivered. The worker counts no failed attempt for that.
 // With SourceConfig.SingleActive the consumer stays, with the fixed
-// SourceConfig.Prefetch: no other source could receive the messages.
+// SourceConfig.Prefetch: no other source could receive the messages. The prefetch
+// is not lowered during an outage either. A quorum queue puts a message that comes back
+// behind those that came back earlier, so the order holds only if all are taken at once.
 //
 // A delivery belongs to its channel. If the channel is closed, by an outage or by
 // the server's acknowledgement timeout, the delivery is lost. It is never settled
@@ -62,6 +64,7 @@ const idleAfter = 50 * time.Millisecond
 type Source struct {
 	config SourceConfig
 	caps   broker.Capabilities
+	queue  queueSettings // as NewSource found them
 
 	// turn has one token. Whoever holds it may use the fields up to
 	// consumerAccepted.
@@ -70,7 +73,6 @@ type Source struct {
 	channel          *sourceChannel
 	lastReceive      time.Time // when the last Receive ended
 	queueFound       bool      // the queue has existed since the source was made
-	deliveryLimit    int       // of the queue; only with Ensure
 	consumerAccepted bool      // the server has accepted a consumer before
 
 	ctx          context.Context // ends with Close
@@ -86,10 +88,14 @@ type Source struct {
 var (
 	_ broker.Source     = (*Source)(nil)
 	_ broker.Reassigned = (*Source)(nil)
+	_ broker.Examined   = (*Source)(nil)
 )
 
 // NewSource connects, and returns an error if the queue doesn't exist. With
 // SourceConfig.Ensure it creates a missing queue.
+//
+// To learn the settings of an existing queue, the source declares it until the server
+// agrees. The server logs an error for each declaration that it refuses.
 func NewSource(ctx context.Context, c SourceConfig) (*Source, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -101,10 +107,7 @@ func NewSource(ctx context.Context, c SourceConfig) (*Source, error) {
 		s.cancel()
 		return nil, err
 	}
-	if c.Ensure {
-		c.DeliveryLimit = s.deliveryLimit
-	}
-	s.caps = c.capabilities(s.conn.version())
+	s.caps = c.capabilities(s.queue)
 	s.turn <- struct{}{}
 	return s, nil
 }
@@ -136,27 +139,31 @@ func (s *Source) open(ctx context.Context) error {
 	return nil
 }
 
-// prepareQueue checks whether the queue exists, or creates it with
-// SourceConfig.Ensure.
-func (s *Source) prepareQueue(conn *connection) error {
-	if s.config.Ensure {
-		limit, err := conn.ensureQueue(&s.config)
-		if err == nil {
-			s.queueFound, s.deliveryLimit = true, limit
+// prepareQueue creates the queue with SourceConfig.Ensure. Without it, it checks at
+// the start whether the queue exists. If it is gone later, starting a consumer fails.
+func (s *Source) prepareQueue(conn *connection) (err error) {
+	var q queueSettings
+	atStart, found := s.queue.args == nil, true
+	switch {
+	case s.config.Ensure:
+		q, err = conn.ensureQueue(&s.config)
+	case s.queueFound:
+	default:
+		if err = conn.findQueue(s.config.Queue); err == nil {
+			q, err = conn.readSettings(&s.config)
+		} else if replyCode(err) == amqp.AccessRefused {
+			// RabbitMQ 4.2.6 and 4.3.0 let only users look who may also create the
+			// queue. Starting a consumer shows whether it exists.
+			q, err, found = s.config.unreadSettings(conn.version()), nil, false
 		}
+	}
+	if err != nil {
 		return err
 	}
-	if s.queueFound {
-		return nil // if the queue is gone, starting a consumer fails
+	if s.queueFound = found; atStart {
+		s.queue = q
 	}
-	err := conn.findQueue(s.config.Queue)
-	if replyCode(err) == amqp.AccessRefused {
-		// RabbitMQ 4.2.6 and 4.3.0 let only users look who may also create the
-		// queue. Starting a consumer shows whether it exists.
-		return nil
-	}
-	s.queueFound = err == nil
-	return err
+	return nil
 }
 
 // phase says how to judge an error while connecting. If the queue has existed

@@ -11,7 +11,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
-	"github.com/yekbar-go/yekbar/internal/proxy"
 )
 
 // TestSingleActiveFailover passes a queue from one source to the next, in order.
@@ -32,9 +31,7 @@ func failover(t *testing.T, queueType rabbitbroker.QueueType, inOrder bool) {
 	server := servers.RabbitMQ(t)
 	s := subscribe(t, server, rabbitbroker.SourceConfig{Type: queueType, SingleActive: true})
 	s.publish(t, 1, n)
-	p := proxy.Start(t, server)
-	viaProxy := *s
-	viaProxy.config.Connection = connection(t, p.URL())
+	viaProxy, p := s.through(t)
 	a, b := viaProxy.source(t), s.source(t)
 	if c := a.Capabilities(); !c.KeyAffinity || c.Order != broker.Total {
 		t.Errorf("the capabilities are %+v", c)

@@ -3,10 +3,8 @@ package rabbit_test
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -158,11 +156,12 @@ func TestConfirmTimeoutWithAFullWindow(t *testing.T) {
 	}
 }
 
-// TestQueueFull has a queue that accepts one message and refuses the next ones.
+// TestQueueFull has a queue that accepts one message and refuses the next ones. With
+// the server's default it would confirm them, and drop the older ones.
 func TestQueueFull(t *testing.T) {
 	t.Parallel()
 	s := subscribe(t, servers.RabbitMQ(t), rabbitbroker.SourceConfig{
-		Type: rabbitbroker.Classic, Arguments: map[string]any{"x-max-length": 1, "x-overflow": "reject-publish"},
+		Type: rabbitbroker.Classic, Arguments: map[string]any{"x-max-length": 1},
 	})
 	err := s.publisher(t).Publish(t.Context(), messages(s.topic, 1, 3))
 	var p *broker.PublishError
@@ -171,12 +170,9 @@ func TestQueueFull(t *testing.T) {
 	}
 }
 
-// TestServerSizeLimit has a server whose limit is once the configured one and once
-// a smaller one.
-func TestServerSizeLimit(t *testing.T) {
-	t.Parallel()
-	const limit = 100_000
-	server := servers.StartRabbitMQ(t, servers.Options{Settings: map[string]string{"max_message_size": "100000"}})
+// sizeLimit has a server whose limit is once the configured one and once a smaller one.
+func sizeLimit(t *testing.T, server *servers.Server, limit int) {
+	t.Helper()
 	s := subscribe(t, server.URL(), rabbitbroker.SourceConfig{})
 	right := publisher(t, rabbitbroker.PublisherConfig{Connection: s.config.Connection, MaxMessageSize: limit})
 	largest := func(more int) []*yekbar.Message {
@@ -214,62 +210,27 @@ func TestServerSizeLimit(t *testing.T) {
 	}
 }
 
-// TestExistingQueue uses a queue and an exchange that were created with other
-// arguments. The worker must get the actual delivery limit.
-func TestExistingQueue(t *testing.T) {
+// TestCloseEndsABlockedWrite closes a publisher whose server has stopped reading. Close cuts
+// the connection for that, which must not pass for an outage.
+func TestCloseEndsABlockedWrite(t *testing.T) {
 	t.Parallel()
-	s := subscribe(t, servers.RabbitMQ(t), rabbitbroker.SourceConfig{
-		DeliveryLimit: 50, DeadLetterExchange: "amq.direct", Arguments: map[string]any{"x-max-length": 1000, "x-expires": 3_600_000},
-	})
-	exchange := servers.UniqueName("exchange")
-	s.onServer(t, func(ch *amqp.Channel) error {
-		return ch.ExchangeDeclare(exchange, "topic", true, false, false, false, amqp.Table{"alternate-exchange": "amq.fanout"})
-	})
-	t.Cleanup(func() {
-		s.onServer(t, func(ch *amqp.Channel) error { return ch.ExchangeDelete(exchange, false, false) })
-	})
-	c := rabbitbroker.SourceConfig{
-		Connection: s.config.Connection, Queue: s.topic, Ensure: true, DeliveryLimit: 30, Exchange: exchange, ExchangeType: "topic",
-		Logger: slog.New(slog.DiscardHandler),
+	s, link := subscribe(t, servers.RabbitMQ(t), rabbitbroker.SourceConfig{}).through(t)
+	s.config.Connection.Heartbeat = 5 * time.Minute
+	p := publisher(t, rabbitbroker.PublisherConfig{Connection: s.config.Connection, MaxMessageSize: 64 << 20})
+	stopped := link.Arm(proxy.Fault{On: proxy.Contains("basic.publish"), Do: proxy.Delay, Delay: time.Hour})
+	published := make(chan error)
+	go func() { // the message is larger than the buffers of the sockets
+		published <- p.Publish(t.Context(), []*yekbar.Message{{ID: "m-1", Topic: s.topic, Payload: make([]byte, 64<<20)}})
+	}()
+	if err := stopped.Wait(t.Context()); err != nil {
+		t.Fatal(err)
 	}
-	other := *s
-	other.config = c
-	source := other.source(t)
-	if got := source.Capabilities().MaxAttempts; got != 51 {
-		t.Errorf("MaxAttempts is %d, want 51 for a delivery limit of 50", got)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := p.Close(ctx); !errors.Is(err, context.Canceled) {
+		t.Errorf("Close returned %v, want the error of its context", err)
 	}
-	s.publish(t, 1, 1)
-	ackAll(t, receive(t, source, 1)...)
-
-	for option, wrong := range map[string]func(c *rabbitbroker.SourceConfig){
-		"single_active":        func(c *rabbitbroker.SourceConfig) { c.SingleActive = true },
-		"dead_letter_exchange": func(c *rabbitbroker.SourceConfig) { c.DeadLetterExchange = "amq.topic" },
-		"exchange_type":        func(c *rabbitbroker.SourceConfig) { c.ExchangeType = "direct" },
-		"arguments":            func(c *rabbitbroker.SourceConfig) { c.Arguments = map[string]any{"x-max-length": 5} },
-	} {
-		c := c
-		wrong(&c)
-		if err := rabbitbroker.EnsureQueue(t.Context(), c); err == nil || errors.Is(err, broker.ErrOutage) || !strings.Contains(err.Error(), "change "+option) {
-			t.Errorf("EnsureQueue returned %v, want one that names %s", err, option)
-		}
-	}
-}
-
-// TestQueueOfAnotherType also has a missing queue and a wrong password.
-func TestQueueOfAnotherType(t *testing.T) {
-	t.Parallel()
-	s := subscribe(t, servers.RabbitMQ(t), rabbitbroker.SourceConfig{Type: rabbitbroker.Classic})
-	other := s.config
-	other.Type = rabbitbroker.Quorum
-	if err := rabbitbroker.EnsureQueue(t.Context(), other); err == nil || errors.Is(err, broker.ErrOutage) {
-		t.Errorf("EnsureQueue returned %v", err)
-	}
-	other.Queue = servers.UniqueName("missing")
-	if _, err := rabbitbroker.NewSource(t.Context(), other); err == nil || errors.Is(err, broker.ErrOutage) {
-		t.Errorf("NewSource of a missing queue returned %v", err)
-	}
-	other.Connection.Credentials = rabbitbroker.Login("nobody", "s3cr3t")
-	if _, err := rabbitbroker.NewSource(context.WithoutCancel(t.Context()), other); err == nil {
-		t.Error("NewSource with a wrong password returned nil")
+	if err := <-published; !errors.Is(err, broker.ErrClosed) || errors.Is(err, broker.ErrOutage) {
+		t.Errorf("Publish returned %v, want ErrClosed and no outage", err)
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
-	"github.com/yekbar-go/yekbar/internal/proxy"
 )
 
 // eventually calls try until it succeeds, up to waitLimit.
@@ -31,29 +30,10 @@ func eventually(t testing.TB, try func() error) {
 	t.Error(err)
 }
 
-// TestReconnect breaks the connections 20 times while messages are unsettled. It is
-// not parallel, because it counts the goroutines of the process.
-func TestReconnect(t *testing.T) {
-	server := servers.RabbitMQ(t)
-	s := subscribe(t, server, rabbitbroker.SourceConfig{})
-	viaProxy := *s
-	p := proxy.Start(t, server)
-	viaProxy.config.Connection = connection(t, p.URL())
-	watching, err := amqp.Dial(server)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := watching.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	ch, err := watching.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
-	consumers := func(want int) {
-		t.Helper()
+// awaitConsumers waits until the server counts so many consumers of the queue.
+func (s *subscription) awaitConsumers(t testing.TB, want int) {
+	t.Helper()
+	s.onServer(t, func(ch *amqp.Channel) error {
 		eventually(t, func() error {
 			q, err := ch.QueueDeclarePassive(s.topic, true, false, false, false, nil)
 			if err == nil && q.Consumers != want {
@@ -61,7 +41,16 @@ func TestReconnect(t *testing.T) {
 			}
 			return err
 		})
-	}
+		return nil
+	})
+}
+
+// TestReconnect breaks the connections 20 times while messages are unsettled. It is
+// not parallel, because it counts the goroutines of the process.
+func TestReconnect(t *testing.T) {
+	server := servers.RabbitMQ(t)
+	s := subscribe(t, server, rabbitbroker.SourceConfig{})
+	viaProxy, p := s.through(t)
 
 	before := runtime.NumGoroutine()
 	source, err := rabbitbroker.NewSource(t.Context(), viaProxy.config)
@@ -85,7 +74,7 @@ func TestReconnect(t *testing.T) {
 			seen[id(t, d)] = true
 			ackAll(t, d)
 		}
-		consumers(1)
+		s.awaitConsumers(t, 1)
 		p.CutAll()
 		for _, d := range ds[2:] {
 			select {
@@ -100,14 +89,14 @@ func TestReconnect(t *testing.T) {
 		seen[id(t, d)] = true
 		ackAll(t, d)
 	}
-	consumers(1)
+	s.awaitConsumers(t, 1)
 	start := time.Now()
 	closeInTime(t, source)
 	closeInTime(t, sender)
 	if took := time.Since(start); took > 5*time.Second {
 		t.Errorf("Close took %v", took)
 	}
-	consumers(0)
+	s.awaitConsumers(t, 0)
 	eventually(t, func() error {
 		// The goroutines of the proxy's connections end a little later.
 		if after := runtime.NumGoroutine(); after > before {
@@ -209,16 +198,11 @@ func TestQueueDeletedAndCreatedAgain(t *testing.T) {
 	forEachType(t, func(t *testing.T, queueType rabbitbroker.QueueType) {
 		server := servers.RabbitMQ(t)
 		s := subscribe(t, server, rabbitbroker.SourceConfig{Type: queueType})
-		viaProxy := *s
-		p := proxy.Start(t, server)
-		viaProxy.config.Connection = connection(t, p.URL())
+		viaProxy, p := s.through(t)
 		source := viaProxy.source(t)
 		s.publish(t, 1, 1)
 		d := receive(t, source, 1)[0]
-		s.onServer(t, func(ch *amqp.Channel) error {
-			_, err := ch.QueueDelete(s.topic, false, false, false)
-			return err
-		})
+		s.onServer(t, s.delete)
 		select {
 		case <-d.Lost():
 		case <-time.After(waitLimit):

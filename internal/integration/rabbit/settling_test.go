@@ -132,9 +132,7 @@ func TestStaleAcknowledgement(t *testing.T) {
 	forEachType(t, func(t *testing.T, queueType rabbitbroker.QueueType) {
 		server := servers.RabbitMQ(t)
 		s := subscribe(t, server, rabbitbroker.SourceConfig{Type: queueType})
-		p := proxy.Start(t, server)
-		viaProxy := *s
-		viaProxy.config.Connection = connection(t, p.URL())
+		viaProxy, p := s.through(t)
 		source := viaProxy.source(t)
 		s.publish(t, 1, 1)
 		old := receive(t, source, 1)[0]
@@ -182,9 +180,7 @@ func TestAcknowledgementLostOnTheWay(t *testing.T) {
 	forEachType(t, func(t *testing.T, queueType rabbitbroker.QueueType) {
 		server := servers.RabbitMQ(t)
 		s := subscribe(t, server, rabbitbroker.SourceConfig{Type: queueType})
-		p := proxy.Start(t, server)
-		viaProxy := *s
-		viaProxy.config.Connection = connection(t, p.URL())
+		viaProxy, p := s.through(t)
 		source := viaProxy.source(t)
 		s.publish(t, 1, 1)
 		d := receive(t, source, 1)[0]
@@ -294,16 +290,21 @@ func TestWorkerStaysBelowTheDeliveryLimit(t *testing.T) {
 	})
 }
 
+// shortenAckTimeout makes the server close a new channel if a delivery is not settled in
+// time. By default it checks that only once a minute.
+func shortenAckTimeout(t testing.TB, server *servers.Server, timeout time.Duration) {
+	t.Helper()
+	ctl(t, server, "eval", fmt.Sprintf("application:set_env(rabbit, consumer_timeout, %d), application:set_env(rabbit, channel_tick_interval, %d).",
+		timeout.Milliseconds(), timeout.Milliseconds()/4))
+}
+
 // TestAckTimeout runs the suite on a server that closes the channel if a delivery
 // is not settled within two seconds. It is not parallel, because the suite counts
-// the goroutines of the process.
+// the goroutines of the process. TestServerOfItsOwn has the short tests of the timeout.
 func TestAckTimeout(t *testing.T) {
+	servers.Long(t)
 	server := servers.StartRabbitMQ(t, servers.Options{})
-	// By default the server checks the timeout only once a minute.
-	_, err := server.RabbitMQCtl(t.Context(), "eval", "application:set_env(rabbit, consumer_timeout, 2000), application:set_env(rabbit, channel_tick_interval, 500).")
-	if err != nil {
-		t.Fatal(err)
-	}
+	shortenAckTimeout(t, server, 2*time.Second)
 	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture {
 		return subscribe(t, server.URL(), rabbitbroker.SourceConfig{AckTimeout: 2 * time.Second}).fixture()
 	})

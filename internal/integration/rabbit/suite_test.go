@@ -2,10 +2,12 @@
 package rabbit_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"testing"
 	"time"
 
@@ -16,6 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
+	"github.com/yekbar-go/yekbar/internal/proxy"
 )
 
 // A subscription is a queue on a server.
@@ -38,21 +41,72 @@ func connection(t testing.TB, server string) rabbitbroker.ConnectionConfig {
 // subscribe creates a queue with the settings of c.
 func subscribe(t testing.TB, server string, c rabbitbroker.SourceConfig) *subscription {
 	t.Helper()
-	c.Connection = connection(t, server)
-	c.Queue = servers.UniqueName("orders")
-	s := &subscription{url: server, config: c, topic: c.Queue}
+	s := named(t, server, c)
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	if err := rabbitbroker.EnsureQueue(ctx, c); err != nil {
+	if err := rabbitbroker.EnsureQueue(ctx, s.config); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		s.onServer(t, func(ch *amqp.Channel) error {
-			_, err := ch.QueueDelete(c.Queue, false, false, false)
-			return err
-		})
+	return s
+}
+
+// existing creates a queue without the adapter. c is for its sources.
+func existing(t testing.TB, server string, args amqp.Table, c rabbitbroker.SourceConfig) *subscription {
+	t.Helper()
+	s := named(t, server, c)
+	s.onServer(t, func(ch *amqp.Channel) error {
+		_, err := ch.QueueDeclare(s.topic, true, false, false, false, args)
+		return err
 	})
 	return s
+}
+
+// named returns a queue that is not created yet, and deletes it after the test. Its name
+// begins with c.Queue.
+func named(t testing.TB, server string, c rabbitbroker.SourceConfig) *subscription {
+	t.Helper()
+	c.Connection, c.Queue = connection(t, server), servers.UniqueName(cmp.Or(c.Queue, "orders"))
+	s := &subscription{url: server, config: c, topic: c.Queue}
+	t.Cleanup(func() { s.onServer(t, s.delete) })
+	return s
+}
+
+func (s *subscription) delete(ch *amqp.Channel) error {
+	_, err := ch.QueueDelete(s.topic, false, false, false)
+	return err
+}
+
+// through returns the subscription for sources that connect through a new proxy.
+func (s *subscription) through(t testing.TB) (*subscription, *proxy.Proxy) {
+	t.Helper()
+	p, viaProxy := proxy.Start(t, s.url), *s
+	viaProxy.config.Connection.Hosts = connection(t, p.URL()).Hosts
+	return &viaProxy, p
+}
+
+// atLeast reports whether the server is not older than a version.
+func atLeast(t testing.TB, server string, major, minor int) bool {
+	t.Helper()
+	conn, err := amqp.Dial(server)
+	if err != nil {
+		t.Fatal(err)
+	}
+	version := make([]int, 2)
+	_, err = fmt.Sscanf(fmt.Sprint(conn.Properties["version"]), "%d.%d", &version[0], &version[1])
+	if err := errors.Join(err, conn.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return slices.Compare(version, []int{major, minor}) >= 0
+}
+
+// ctl runs rabbitmqctl.
+func ctl(t testing.TB, server *servers.Server, args ...string) string {
+	t.Helper()
+	out, err := server.RabbitMQCtl(t.Context(), args...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
 }
 
 // onServer uses a channel without the adapter.
@@ -144,10 +198,7 @@ func (s *subscription) fixture() *brokertest.Fixture {
 // consumers of a deleted quorum queue. It then delivers to channels that drop the
 // messages.
 func (s *subscription) recreate(ctx context.Context) error {
-	return errors.Join(onChannel(s.url, func(ch *amqp.Channel) error {
-		_, err := ch.QueueDelete(s.config.Queue, false, false, false)
-		return err
-	}), rabbitbroker.EnsureQueue(ctx, s.config))
+	return errors.Join(onChannel(s.url, s.delete), rabbitbroker.EnsureQueue(ctx, s.config))
 }
 
 var queueTypes = []rabbitbroker.QueueType{rabbitbroker.Quorum, rabbitbroker.Classic}

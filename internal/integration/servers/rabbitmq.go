@@ -1,6 +1,7 @@
 package servers
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -45,7 +46,7 @@ func RabbitMQ(t testing.TB) string {
 }
 
 // StartRabbitMQ starts a node for this test only. Options.Settings are lines of its
-// rabbitmq.conf.
+// rabbitmq.conf. The mechanism EXTERNAL enables its plugin.
 func StartRabbitMQ(t testing.TB, o Options) *Server {
 	t.Helper()
 	return startFor(t, KindRabbitMQ, o)
@@ -162,8 +163,12 @@ func rabbitMQPlan(dir string, server rabbitMQ, more map[string]string) (plan, er
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		fmt.Fprintf(&text, "%s = %s\n", name, settings[name])
 	}
+	enabled := ""
+	if slices.Contains(slices.Collect(maps.Values(settings)), "EXTERNAL") {
+		enabled = "rabbitmq_auth_mechanism_ssl"
+	}
 	config, plugins := filepath.Join(dir, "rabbitmq.conf"), filepath.Join(dir, "enabled_plugins")
-	if err := errors.Join(who.writeFile(config, text.String()), who.writeFile(plugins, "[].\n")); err != nil {
+	if err := errors.Join(who.writeFile(config, text.String()), who.writeFile(plugins, "["+enabled+"].\n")); err != nil {
 		return plan{}, err
 	}
 	p := plan{
@@ -182,7 +187,8 @@ func rabbitMQPlan(dir string, server rabbitMQ, more map[string]string) (plan, er
 			"RABBITMQ_GENERATED_CONFIG_DIR=" + filepath.Join(dir, "generated"),
 			"RABBITMQ_PID_FILE=" + filepath.Join(dir, "pid"),
 			"RABBITMQ_SCHEDULER_BIND_TYPE=u",
-			"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-kernel inet_dist_use_interface {127,0,0,1} +S 2:2 +A 4",
+			// Without +sbwt, a scheduler that has nothing to do spins for a while.
+			"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-kernel inet_dist_use_interface {127,0,0,1} +S 2:2 +A 4 +sbwt none +sbwtdcpu none +sbwtdio none",
 			fmt.Sprintf("RABBITMQ_DIST_PORT=%d", ports[1]),
 			"ERL_EPMD_ADDRESS=127.0.0.1",
 			// These are for every Erlang program, also rabbitmqctl and helpers.
@@ -207,7 +213,18 @@ func rabbitMQPlan(dir string, server rabbitMQ, more map[string]string) (plan, er
 			return nil
 		}
 	}
-	p.ready = func(ctx context.Context) error { return pingRabbitMQ(ctx, p.url) }
+	p.ready = func(ctx context.Context) error {
+		if err := pingRabbitMQ(ctx, p.url); err != nil {
+			return err
+		}
+		// RabbitMQ 4 accepts connections before it has booted. If a classic queue is deleted
+		// then, it tells no consumer.
+		log, _ := os.ReadFile(filepath.Join(dir, "server.log")) // a template has none
+		if bytes.LastIndex(log, []byte("Starting broker")) > bytes.LastIndex(log, []byte("completed with")) {
+			return errors.New("the node is still booting")
+		}
+		return nil
+	}
 	return p, nil
 }
 
@@ -247,6 +264,16 @@ func (s *Server) RabbitMQCtl(ctx context.Context, args ...string) (string, error
 		return "", fmt.Errorf("rabbitmqctl %s: %w; it printed:\n%s", strings.Join(args, " "), p.err, out.String())
 	}
 	return out.String(), nil
+}
+
+// UpgradeRabbitMQ restarts this node with its data as another version; see Options.Version.
+func (s *Server) UpgradeRabbitMQ(t testing.TB, version string) {
+	t.Helper()
+	server, err := locate(KindRabbitMQ, version, rabbitMQIn)
+	need(t, err)
+	s.plan.args[len(s.plan.args)-1] = filepath.Join(server.scripts, "rabbitmq-server")
+	s.plan.env = append(s.plan.env, "PATH="+server.erlang+":"+os.Getenv("PATH"))
+	need(t, s.Restart())
 }
 
 // RabbitMQSync makes the node write its list of queues to disk. By itself it does

@@ -22,7 +22,7 @@ var rabbitKind = &kind{
 		return rabbitbroker.OpenSource(ctx, rawURL)
 	},
 	makeQueue:     makeRabbitQueue,
-	ensureOptions: []string{"dead_letter_exchange", "dead_letter_key", "arguments"},
+	ensureOptions: []string{"delivery_limit", "dead_letter_exchange", "dead_letter_key", "arguments"},
 	cannotRewind:  "RabbitMQ deletes acknowledged messages and can't deliver them again. After a restore of the database, have the producers publish again what was sent since the restored moment; messages that have a claim are not applied again",
 }
 
@@ -33,7 +33,7 @@ func makeRabbitQueue(ctx context.Context, u *brokerurl.URL, run Run) (*Queue, er
 	}
 	hosts := u.Hosts(port)
 	queue := "yekbar-" + run.Command + "-" + run.Name
-	options := []string{"queue", queue, "delivery_limit", "none", "arguments", fmt.Sprintf("x-expires:%d", run.Leftover.Milliseconds())}
+	options := []string{"queue", queue, "arguments", fmt.Sprintf("x-expires:%d", run.Leftover.Milliseconds())}
 	// Opening the source once declares the queue, and checks the URL.
 	source, err := rabbitbroker.OpenSource(ctx, withOptions(u.Raw(), append(options, "ensure", "true")...))
 	if err != nil {
@@ -49,7 +49,7 @@ func makeRabbitQueue(ctx context.Context, u *brokerurl.URL, run Run) (*Queue, er
 	q := &Queue{
 		Topic: queue, Publisher: publisher, PublisherURL: u.Raw(), Targets: hosts[:1], Undecodable: makeUndecodable("content-type"),
 		Source: func(_ int, via []string) (string, string) {
-			return withOptions(through(u, via), "queue", queue, "delivery_limit", "none"), ""
+			return withOptions(through(u, via), "queue", queue), ""
 		},
 		// RabbitMQ counts only the messages that wait, not those that were
 		// delivered.

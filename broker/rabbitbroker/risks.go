@@ -1,0 +1,79 @@
+package rabbitbroker
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"strings"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/yekbar-go/yekbar/broker"
+)
+
+// Risks implements broker.Examined. It returns the settings with which the server
+// drops messages of the queue, as NewSource found them.
+//
+// AMQP tells a queue's arguments only to a user who may configure the queue, and its
+// policies to nobody. So a policy may remove a risk that is reported, or add one that
+// is not.
+func (s *Source) Risks(context.Context) ([]broker.Risk, error) {
+	return s.config.risks(s.queue), nil
+}
+
+// risks returns how the queue can lose messages.
+func (c *SourceConfig) risks(q queueSettings) (risks []broker.Risk) {
+	const recreate = "An argument can't be changed: create another queue, and move the bindings and the workers to it"
+	add := func(mend, format string, args ...any) {
+		risks = append(risks, broker.Risk{Text: fmt.Sprintf("the queue %q ", c.Queue) + fmt.Sprintf(format, args...), Mend: mend})
+	}
+	if q.temporary {
+		add("use a durable queue without auto-delete; ensure=true creates one",
+			"is transient or auto-delete: it is deleted with its messages when the server restarts, or when no worker asks for messages")
+	}
+	if ms, ok := wholeNumber(q.args[amqp.QueueTTLArg]); ok {
+		add("use a queue without x-expires. "+recreate,
+			"is deleted with its messages if no worker asks for messages for %d ms (x-expires), for example during an outage of the database", ms)
+	}
+	if q.keepsDeadLetters() {
+		return risks
+	}
+	drops := "drops"
+	if q.args[argDeadLetterExchange] != nil {
+		drops = "dead-letters at most once, and so may lose,"
+	}
+	if limit := c.deliveryLimit(q); limit != NoLimit {
+		origin, mend := "its x-delivery-limit", "a policy can't raise x-delivery-limit. "+recreate+"; ensure=true creates one without a limit"
+		if limit != q.limitArgument() {
+			origin = "delivery_limit says so"
+			if c.Ensure || c.DeliveryLimit == 0 {
+				origin = "assumed: the default of RabbitMQ 4; a policy that changes it can't be seen"
+			}
+			mend = c.setPolicy(fmt.Sprintf(`{"delivery-limit":%d}`, unreachableLimit)) + ". Then open the source with delivery_limit=none and without ensure=true"
+		}
+		if q.unread {
+			origin += "; the queue's arguments can't be read, which needs the right to configure it and a name of less than 100 bytes"
+		}
+		add(mend, "%s a message after %d deliveries (%s). Each crash, lost connection and acknowledgement timeout counts for every prefetched message. "+
+			"A worker stores a message in the database before that, but not while the database is unavailable", drops, limit+1, origin)
+	}
+	if ms, ok := wholeNumber(q.args[amqp.QueueMessageTTLArg]); ok {
+		add("use a queue without x-message-ttl. "+recreate, "%s a message that has waited for %d ms (x-message-ttl)", drops, ms)
+	}
+	if hasLengthLimit(q.args) && q.args[amqp.QueueOverflowArg] != amqp.QueueOverflowRejectPublish && q.args[amqp.QueueOverflowArg] != amqp.QueueOverflowRejectPublishDLX {
+		mend := "use a queue with x-overflow=reject-publish. " + recreate
+		if q.args[amqp.QueueOverflowArg] == nil {
+			mend = c.setPolicy(`{"overflow":"reject-publish"}`)
+		}
+		add(mend, "%s its oldest messages when it is full, unless a policy changes its overflow", drops)
+	}
+	return risks
+}
+
+// setPolicy returns the command that gives the queue a policy.
+func (c *SourceConfig) setPolicy(definition string) string {
+	quote := func(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+	return fmt.Sprintf("run: rabbitmqctl set_policy -p %s --apply-to queues %s %s %s . "+
+		"Only one policy applies to a queue: if it has one (rabbitmqctl list_queues name policy), add the key to that one",
+		quote(c.Connection.VHost), quote("yekbar-"+c.Queue), quote("^"+regexp.QuoteMeta(c.Queue)+"$"), quote(definition))
+}
