@@ -136,13 +136,15 @@ func TestRowLevelSecurityInEachTransaction(t *testing.T) {
 	t.Parallel()
 	l := newLedger(t, sqlstore.PostgreSQL)
 	must(l.pool.Exec(`ALTER TABLE bookings ENABLE ROW LEVEL SECURITY;
+		GRANT SELECT ON bookings TO pg_monitor;
+		DO $$ BEGIN EXECUTE format('GRANT USAGE ON SCHEMA %I TO pg_monitor', current_schema()); END $$;
 		CREATE POLICY tenants ON bookings USING (id = current_setting('app.tenant', true))`))
 	root := l.openGORM(gorm.Config{}, l.resolver())
 	l.wantOnce(t, "tenants", "a b", func(ctx context.Context, tx *sql.Tx) error {
 		db := gormIn(ctx, root, tx)
 		as := func(set string, args []any, want int) error {
 			return db.Transaction(func(db *gorm.DB) error {
-				return errors.Join(db.Exec("SELECT set_config('search_path', current_schema(), true); SET LOCAL ROLE pg_read_all_data").Error,
+				return errors.Join(db.Exec("SELECT set_config('search_path', current_schema(), true); SET LOCAL ROLE pg_monitor").Error,
 					db.Exec(set, args...).Error, wantBookings(db, want))
 			})
 		}

@@ -39,7 +39,9 @@ func (s *Store) checkPooler(ctx context.Context) error {
 	}
 	defer conn.Release()
 	first, err := backend(ctx, conn)
-	if err != nil {
+	if err != nil && !errors.Is(classify(err), yekbar.ErrUnavailable) && ctx.Err() == nil {
+		return nil // no PostgreSQL lacks this function; the other checks name the server
+	} else if err != nil {
 		return statementError(ctx, "check for a pooler", err)
 	}
 	if first == int64(conn.Conn().PgConn().PID()) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/dbserver"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -15,17 +16,38 @@ import (
 // rights, the version of the tables, their columns, and then what makes a claim
 // reliable.
 func (s *Store) Check(ctx context.Context) error {
-	if err := s.Validate(); err != nil {
-		return err
-	}
 	ctx = yekbar.Outside(ctx)
-	conn, err := s.db.Conn(ctx)
+	conn, err := s.connectAccepted(ctx)
 	if err != nil {
-		return s.connectError(ctx, err)
+		return err
 	}
 	defer giveBack(conn)
 	c := &checker{Store: s, ctx: ctx, conn: conn}
 	return c.all()
+}
+
+// connectAccepted takes a connection from the pool, unless the server is too old or only
+// looks like a supported one. That comes first: other queries would fail there with errors
+// that don't say why.
+func (s *Store) connectAccepted(ctx context.Context) (*sql.Conn, error) {
+	if err := s.Validate(); err != nil {
+		return nil, err
+	}
+	conn, err := s.db.Conn(ctx)
+	if err != nil {
+		return nil, s.connectError(ctx, err)
+	}
+	server, err := dbserver.Identify(ctx, conn, s.dialect.schema())
+	switch {
+	case err != nil:
+		err = fmt.Errorf("sqlstore: ask the server for its version: %w", s.explainQuery(ctx, conn, err))
+	case server.Refusal != "":
+		err = fmt.Errorf("sqlstore: %w: %s; %s", yekbar.ErrEnvironment, server.Refusal, server.Mend)
+	default:
+		return conn, nil
+	}
+	giveBack(conn)
+	return nil, err
 }
 
 // A checker collects the problems that it finds over one connection.
@@ -68,7 +90,7 @@ func (c *checker) server() error {
 	case MariaDB:
 		return firstError(c.serverMariaDB, c.galera)
 	}
-	return c.serverSQLite()
+	return nil
 }
 
 func (c *checker) tables() error {

@@ -1,7 +1,6 @@
 package sqlstore
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
@@ -9,39 +8,23 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-// serverMariaDB checks the server's version and settings, and that it takes
-// writes.
+// serverMariaDB checks the server's settings, and that it takes writes.
 func (c *checker) serverMariaDB() error {
 	var (
-		version, mode string
-		readOnly      bool
-		packet        int64
+		mode           string
+		readOnly       string // 0 or 1; since MariaDB 12 OFF, ON, NO_LOCK or NO_LOCK_NO_ADMIN
+		engineReadOnly bool   // a reader of Amazon Aurora
+		packet         int64
 	)
-	err := c.row("SELECT VERSION(), @@sql_mode, @@read_only, @@max_allowed_packet").Scan(&version, &mode, &readOnly, &packet)
+	err := c.row("SELECT @@sql_mode, @@read_only, @@innodb_read_only, @@max_allowed_packet").Scan(&mode, &readOnly, &engineReadOnly, &packet)
 	if err != nil {
-		return c.failed("server version", err)
-	}
-	if err := c.versionMariaDB(version); err != nil {
-		return err
+		return c.failed("server's settings", err)
 	}
 	strict := strings.Contains(mode, "STRICT_TRANS_TABLES") || strings.Contains(mode, "STRICT_ALL_TABLES")
-	c.demand(!readOnly, yekbar.ErrEnvironment, "read_only is on: connect to the primary")
+	c.demand(readOnly == "0" || readOnly == "OFF", yekbar.ErrEnvironment, "read_only is on: connect to the primary")
+	c.demand(!engineReadOnly, yekbar.ErrEnvironment, "innodb_read_only is on: connect to the primary")
 	c.demand(strict, yekbar.ErrEnvironment, "sql_mode is %q: add STRICT_TRANS_TABLES or STRICT_ALL_TABLES, because without them the server cuts values that are too long, and reports no error", mode)
 	c.demand(packet >= sqlsize.MinPacket, yekbar.ErrEnvironment, "max_allowed_packet is %d bytes: set it to at least %d, and to more than your largest message", packet, sqlsize.MinPacket)
-	return nil
-}
-
-// versionMariaDB demands a version that has SKIP LOCKED.
-func (c *checker) versionMariaDB(version string) error {
-	var major, minor int
-	if _, err := fmt.Sscanf(version, "%d.%d", &major, &minor); err != nil {
-		return fmt.Errorf("sqlstore: the server's version %q: %w", version, err)
-	}
-	if flavorOf(version).mariadb {
-		c.demand(major > 10 || major == 10 && minor >= 6, yekbar.ErrEnvironment, "MariaDB %s is too old: use 10.6 or newer", version)
-	} else {
-		c.demand(major >= 8, yekbar.ErrEnvironment, "MySQL %s is too old: use 8.0 or newer", version)
-	}
 	return nil
 }
 

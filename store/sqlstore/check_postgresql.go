@@ -12,23 +12,18 @@ import (
 const fromSchema = `FROM pg_catalog.pg_class c
 JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace AND n.nspname = $1`
 
-// serverPostgreSQL checks the server's version, and that it takes writes.
+// serverPostgreSQL checks that the server takes writes.
 func (c *checker) serverPostgreSQL() error {
-	var (
-		version                              int
-		inRecovery, readOnlyDefault, standby bool
-	)
+	var inRecovery, readOnlyDefault, standby bool
 	err := c.row(clauses(
-		"SELECT pg_catalog.current_setting('server_version_num')::pg_catalog.int4,",
-		"  pg_catalog.pg_is_in_recovery(),",
+		"SELECT pg_catalog.pg_is_in_recovery(),",
 		"  pg_catalog.current_setting('default_transaction_read_only')::pg_catalog.bool,",
 		"  "+hasStandby,
-	)).Scan(&version, &inRecovery, &readOnlyDefault, &standby)
+	)).Scan(&inRecovery, &readOnlyDefault, &standby)
 	if err != nil {
-		return c.failed("server version", err)
+		return c.failed("server's settings", err)
 	}
 	c.noteStandby(standby)
-	c.demand(version >= 130000, yekbar.ErrEnvironment, "PostgreSQL %d.%d is too old: use 13 or newer", version/10000, version%10000)
 	c.demand(!inRecovery, yekbar.ErrEnvironment, "this server is a standby and takes no writes: connect to the primary (target_session_attrs=read-write)")
 	c.demand(!readOnlyDefault, yekbar.ErrEnvironment, "default_transaction_read_only is on: connect to the primary, or switch it off for this role")
 	return nil

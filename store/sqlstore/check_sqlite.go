@@ -1,25 +1,6 @@
 package sqlstore
 
-import (
-	"fmt"
-
-	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/store/schema"
-)
-
-// serverSQLite checks the version of the library.
-func (c *checker) serverSQLite() error {
-	var version string
-	if err := c.row("SELECT sqlite_version()").Scan(&version); err != nil {
-		return c.failed("SQLite version", err)
-	}
-	var major, minor int
-	if _, err := fmt.Sscanf(version, "%d.%d", &major, &minor); err != nil {
-		return fmt.Errorf("sqlstore: SQLite's version %q: %w", version, err)
-	}
-	c.demand(major > 3 || major == 3 && minor >= 37, yekbar.ErrEnvironment, "SQLite %s is too old: use 3.37 or newer, which has STRICT tables", version)
-	return nil
-}
+import "github.com/yekbar-go/yekbar/store/schema"
 
 // tablesSQLite checks three things: IDs are compared byte for byte, the claims'
 // table has no unique key but the primary key, and no trigger drops a row. The

@@ -43,7 +43,7 @@
 //
 // # MariaDB and MySQL
 //
-// MariaDB 10.6 or newer, or MySQL 8.0 or newer, is needed. They measure
+// MariaDB 10.10 or newer, or MySQL 8.0.13 or newer, is needed. They measure
 // Claim.Wait in whole seconds, rounded up; only MariaDB allows 0. The store reads
 // a connection's isolation level when it first uses the connection. It sets the
 // level of a transaction only if that one differs. So a handler must not change

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/dbserver"
+	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -17,9 +19,7 @@ import (
 // same row, one transaction fails with a deadlock. And a node doesn't always report that
 // deadlock: see prepare.
 
-// galeraQuery has the value ON on a node of a cluster. It has no row on a server that was
-// built without Galera.
-const galeraQuery = "SHOW GLOBAL VARIABLES LIKE 'wsrep_on'"
+const galeraQuery = dbserver.GaleraQuery
 
 // setUpGalera makes the session's reads and BEGIN wait until its node has all earlier
 // COMMITs. Otherwise a worker would miss its own claims, and a relay would read old rows.
@@ -31,21 +31,25 @@ func (c *guardConn) setUpGalera(ctx context.Context) error {
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return err
 	}
-	node := err == nil && text(row[1]) == "ON"
-	if node {
-		if err := c.exec(ctx, "SET SESSION wsrep_sync_wait = @@wsrep_sync_wait | 1"); err != nil {
-			return err
-		}
+	if err != nil || !dbserver.IsGalera(text(row[1])) {
+		c.galera.known = true
+		return nil
 	}
-	c.galera = galeraSession{known: true, node: node}
-	return nil
+	if err := c.exec(ctx, "SET SESSION wsrep_sync_wait = @@wsrep_sync_wait | 1"); err != nil {
+		return err
+	}
+	if row, err = c.row(ctx, "SELECT VERSION()"); err == nil {
+		c.galera = galeraSession{known: true, node: true, mariadb: dbserver.IsMariaDB(text(row[0]))}
+	}
+	return err
 }
 
 // A galeraSession is what the guard knows about Galera on one connection.
 type galeraSession struct {
-	known  bool // setUpGalera has run
-	node   bool // the server is a node of a cluster
-	userTx bool // the pool's user has begun a transaction on a node, which may still be open
+	known   bool // setUpGalera has run
+	node    bool // the server is a node of a cluster
+	mariadb bool // the node is MariaDB, not MySQL as in Percona XtraDB Cluster
+	userTx  bool // the pool's user has begun a transaction on a node, which may still be open
 }
 
 // watchUserTx is called before a transaction that no store begins. It too may get claims
@@ -91,10 +95,21 @@ func (c *guardConn) prepare(ctx context.Context, query string) (driver.Stmt, err
 const raiseDeadlock = "SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213, " +
 	"MESSAGE_TEXT = 'The transaction lost a conflict with another Galera node, and was rolled back; try it again'"
 
-// inTransaction returns true on MySQL, which lacks the variable and skips the comment.
+// inTransaction asks the node whether a transaction is open. MySQL has no variable for that,
+// but forgets a savepoint at once outside of a transaction.
 func (c *guardConn) inTransaction(ctx context.Context) (bool, error) {
-	row, err := c.row(ctx, "SELECT 1 /*M! AND @@in_transaction */")
-	return err == nil && text(row[0]) == "1", err
+	if c.galera.mariadb {
+		row, err := c.row(ctx, "SELECT @@in_transaction")
+		return err == nil && text(row[0]) == "1", err
+	}
+	if err := c.exec(ctx, "SAVEPOINT yekbar_open"); err != nil {
+		return false, err
+	}
+	err := c.exec(ctx, "RELEASE SAVEPOINT yekbar_open")
+	if number, _ := sqlerror.Number(err); number == noSuchSavepoint {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // writeSlots makes the lock on rows of outbox_locks count on the other nodes of a cluster.

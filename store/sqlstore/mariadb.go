@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/dbserver"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 )
 
@@ -32,7 +33,7 @@ import (
 type flavor struct{ mariadb, galera bool }
 
 func flavorOf(version string) flavor {
-	return flavor{mariadb: strings.Contains(strings.ToLower(version), "mariadb")}
+	return flavor{mariadb: dbserver.IsMariaDB(version)}
 }
 
 // mariaDBInfo is what the store finds out about a connection to MariaDB or MySQL.
@@ -302,7 +303,7 @@ func (s *Store) flavorOver(ctx context.Context, q querier) (flavor, error) {
 		return flavor{}, sqlerror.OfSetting(err)
 	}
 	f := flavorOf(version)
-	f.galera = galera == "ON"
+	f.galera = dbserver.IsGalera(galera)
 	s.flavor.Store(&f)
 	return f, nil
 }

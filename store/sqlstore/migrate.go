@@ -41,6 +41,9 @@ func (s *Store) Migrate(ctx context.Context) error {
 
 // MigrateTo implements yekbar.Migrator.
 func (s *Store) MigrateTo(ctx context.Context, version int) error {
+	if _, _, err := s.readVersion(ctx); err != nil { // it refuses a server that is not supported
+		return err
+	}
 	return s.migrate(ctx, func(have, _ int) (int, error) {
 		if have > schema.Version {
 			return 0, fmt.Errorf("%w: the tables have version %d, and this release can change them up to version %d: use the newer release", yekbar.ErrSchema, have, schema.Version)
@@ -119,9 +122,6 @@ func (t *transaction) lockMigration() error {
 // after each statement that changes a table. After a failure the next try
 // repeats the migration, see wasDone.
 func (s *Store) migrateMariaDB(ctx context.Context, target targetFunc) (begun bool, err error) {
-	if err := s.Validate(); err != nil {
-		return false, err
-	}
 	ctx = yekbar.Outside(ctx)
 	conn, err := s.db.Conn(ctx)
 	if err != nil {
@@ -131,25 +131,40 @@ func (s *Store) migrateMariaDB(ctx context.Context, target targetFunc) (begun bo
 	if err := s.settings(ctx, conn); err != nil {
 		return false, err
 	}
+	unlock, err := s.lockMigrationMariaDB(ctx, conn)
+	if err != nil {
+		return false, fmt.Errorf("sqlstore: lock the migration: %w", err)
+	}
+	defer unlock()
+	if err := s.migrateLocked(ctx, conn, target); err != nil {
+		return true, fmt.Errorf("sqlstore: %w", err)
+	}
+	return true, nil
+}
+
+// lockMigrationMariaDB waits for other processes that migrate. It takes no lock on Percona
+// XtraDB Cluster, which forbids GET_LOCK because the lock would not reach the other nodes.
+func (s *Store) lockMigrationMariaDB(ctx context.Context, conn *sql.Conn) (unlock func(), err error) {
+	if f, err := s.flavorOver(ctx, conn); err != nil {
+		return nil, s.explainQuery(ctx, conn, err)
+	} else if f.galera && !f.mariadb {
+		return func() {}, nil
+	}
 	const name = "LEFT(CONCAT('yekbar ', DATABASE()), 64)"
 	var got sql.NullInt64
 	if err := conn.QueryRowContext(ctx, "SELECT GET_LOCK("+name+", 60)").Scan(&got); err != nil {
-		return false, fmt.Errorf("sqlstore: lock the migration: %w", s.explainQuery(ctx, conn, err))
+		return nil, s.explainQuery(ctx, conn, err)
 	}
 	if got.Int64 != 1 {
-		return false, fmt.Errorf("sqlstore: lock the migration: %w: another process has held the lock for more than 60 s; wait for it, or end it", yekbar.ErrUnavailable)
+		return nil, fmt.Errorf("%w: another process has held the lock for more than 60 s; wait for it, or end it", yekbar.ErrUnavailable)
 	}
-	defer func() {
+	return func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
 		if _, err := conn.ExecContext(ctx, "DO RELEASE_LOCK("+name+")"); err != nil {
 			discard(conn) // the server then releases the lock
 		}
-	}()
-	if err := s.migrateLocked(ctx, conn, target); err != nil {
-		return true, fmt.Errorf("sqlstore: %w", err)
-	}
-	return true, nil
+	}, nil
 }
 
 // migrateLocked migrates while this process has the lock.
@@ -183,20 +198,18 @@ func (s *Store) wasDone(err error) bool {
 	return ok && s.dialect == MariaDB && (number == tableExists || number == unknownTable || number == duplicateKey)
 }
 
-// SchemaVersion implements yekbar.Migrator.
+// SchemaVersion implements yekbar.Migrator. Like Migrate and Check, it returns
+// yekbar.ErrEnvironment for a server that is not supported.
 func (s *Store) SchemaVersion(ctx context.Context) (have, want int, err error) {
 	have, _, err = s.readVersion(ctx)
 	return have, schema.Version, err
 }
 
 func (s *Store) readVersion(ctx context.Context) (have, minCompatible int, err error) {
-	if err := s.Validate(); err != nil {
-		return 0, 0, err
-	}
 	ctx = yekbar.Outside(ctx)
-	conn, err := s.db.Conn(ctx)
+	conn, err := s.connectAccepted(ctx)
 	if err != nil {
-		return 0, 0, s.connectError(ctx, err)
+		return 0, 0, err
 	}
 	defer giveBack(conn)
 	have, minCompatible, err = s.version(ctx, conn)

@@ -58,6 +58,9 @@ func newCountingShop(t testing.TB) *shop {
 	t.Helper()
 	s := openShop(t, servers.PostgreSQL(t), "", func(c *pgxpool.Config) { c.MaxConns = 1 })
 	s.observer = s.pool
+	if s.number("SELECT current_setting('server_version_num')::int") < 150000 {
+		t.Skip("before version 15, PostgreSQL can't be asked for its counters at once")
+	}
 	return s
 }
 

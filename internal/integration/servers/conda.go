@@ -25,7 +25,7 @@ const (
 // condaBuilds has the servers that come from conda-forge. docs/servers.md lists these
 // versions as tested.
 var condaBuilds = map[Kind]struct{ name, oldest, newest string }{
-	KindPostgreSQL: {"postgresql", "15", "18"},
+	KindPostgreSQL: {"postgresql", "13", "18"},
 
 	KindMySQL: {"mysql-server", "8.0.19", "9"},
 

@@ -29,7 +29,7 @@ import (
 const superuser = "yekbar"
 
 // oldestPostgreSQL is the oldest major version that the tests support.
-const oldestPostgreSQL = 15
+const oldestPostgreSQL = 13
 
 var (
 	postgresFolders = []string{
@@ -179,7 +179,7 @@ func initPostgreSQL(f *folder, program string, who account) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return f.template(KindPostgreSQL, fmt.Sprintf("%s %d 3", key, who.uid), func(dir string) error {
+	return f.template(KindPostgreSQL, fmt.Sprintf("%s %d 4", key, who.uid), func(dir string) error {
 		password := secret()
 		data := filepath.Join(dir, "data")
 		handed := filepath.Join(dir, "initdb-password")
@@ -187,14 +187,20 @@ func initPostgreSQL(f *folder, program string, who account) (string, error) {
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(who.mkdir(data), who.writeFile(handed, verifier),
+		if err := errors.Join(who.mkdir(data), who.writeFile(handed, password),
 			os.WriteFile(filepath.Join(dir, "password"), []byte(password), 0o600)); err != nil {
 			return err
 		}
 		cmd := who.command(dir, filepath.Join(filepath.Dir(program), "initdb"),
 			"-D", data, "-U", superuser, "--pwfile", handed, "--auth=scram-sha-256",
-			"--locale=C", "--encoding=UTF8", "--no-sync", "--no-instructions")
-		return errors.Join(finish(cmd, initBound), os.Remove(handed))
+			"--locale=C", "--encoding=UTF8", "--no-sync")
+		if err := errors.Join(finish(cmd, initBound), os.Remove(handed)); err != nil {
+			return err
+		}
+		// Not through initdb: that of version 13 cuts a password after 99 bytes.
+		cmd = who.command(dir, program, "--single", "-F", "-D", data, "postgres")
+		cmd.Stdin = strings.NewReader("ALTER ROLE " + superuser + " PASSWORD '" + verifier + "'\n")
+		return finish(cmd, initBound)
 	})
 }
 

@@ -79,7 +79,11 @@ func (d database) empty(ctx context.Context) (clean bool, err error) {
 DECLARE s text;
 BEGIN
   -- Waits for their end: a pooler must not hand one of them on.
-  PERFORM pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid();
+  FOR i IN 1..1000 LOOP
+    PERFORM pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid();
+    EXIT WHEN NOT FOUND;
+    PERFORM pg_sleep(0.005), pg_stat_clear_snapshot();
+  END LOOP;
   FOR s IN SELECT nspname FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema' LOOP
     EXECUTE format('DROP SCHEMA %I CASCADE', s);
   END LOOP;

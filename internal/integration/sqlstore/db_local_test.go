@@ -44,10 +44,10 @@ var localCases = []struct {
 	{[]string{"SELECT set_config($1, 'a', true)"}, readTenant, ""},
 	{[]string{"SELECT set_tenant('a')"}, readTenant, ""},
 	{[]string{"DO $$ BEGIN SET LOCAL app.tenant = 'a'; END $$"}, readTenant, ""},
-	{[]string{"SELECT set_config('search_path', current_schema(), true)", "SET LOCAL ROLE pg_read_all_data", "CALL stage()"}, "SELECT 1", "1"},
+	{[]string{"SELECT set_config('search_path', current_schema(), true)", "SET LOCAL ROLE pg_monitor", "CALL stage()"}, "SELECT 1", "1"},
 	{[]string{"CALL stage()"}, "SELECT count(*) FROM by_call", "0"},
 	{[]string{"SELECT set_config('app.kept', 'a', false)"}, "SHOW app.kept", "a"},
-	{[]string{"SET LOCAL ROLE pg_read_all_data", "SET LOCAL TIME ZONE 'Asia/Tehran'"}, "SELECT current_user = session_user AND current_setting('timezone') <> 'Asia/Tehran'", "true"},
+	{[]string{"SET LOCAL ROLE pg_monitor", "SET LOCAL TIME ZONE 'Asia/Tehran'"}, "SELECT current_user = session_user AND current_setting('timezone') <> 'Asia/Tehran'", "true"},
 	{[]string{"SET LOCAL SCHEMA 'nowhere'", "SET LOCAL transaction_read_only = on"}, "SELECT current_schema() IS NOT NULL AND current_setting('transaction_read_only') = 'off'", "true"},
 	{[]string{staging, "INSERT INTO staged VALUES (1)"}, "SELECT count(*) FROM staged", "0"},
 	{[]string{"CREATE TEMP TABLE once ON COMMIT DROP AS SELECT 1"}, "SELECT to_regclass('once') IS NULL", "true"},
@@ -62,7 +62,7 @@ func TestDBEndsWhatCommitEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSQLTest(t, drivers.Named(t, name), sqlFixture{})
-			s.outside(`CREATE TABLE entries (amount int); CREATE TABLE audits (seen text);
+			s.outside(`CREATE TABLE entries (amount int); CREATE TABLE audits (seen text); GRANT USAGE ON SCHEMA public TO pg_monitor;
 				CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS
 					'BEGIN INSERT INTO audits SELECT current_setting(''app.tenant'') || sum(amount) FROM entries; RETURN NULL; END';
 				CREATE FUNCTION set_tenant(t text) RETURNS text LANGUAGE sql AS $$ SELECT set_config('app.tenant', t, true) $$;

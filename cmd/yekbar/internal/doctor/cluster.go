@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/dbserver"
 )
 
 // galera examines the cluster, if the server is a node of one. The store's own checks name
@@ -13,10 +14,10 @@ func (e *examination) galera() {
 	var on, status string
 	var nodes int
 	name := new(string)
-	if err := e.DB.QueryRowContext(e.ctx, "SHOW GLOBAL VARIABLES LIKE 'wsrep_on'").Scan(name, &on); err != nil && !errors.Is(err, sql.ErrNoRows) {
+	if err := e.DB.QueryRowContext(e.ctx, dbserver.GaleraQuery).Scan(name, &on); err != nil && !errors.Is(err, sql.ErrNoRows) {
 		e.failed("cluster", err)
 	}
-	if on != "ON" || !e.ask("cluster", []any{name, &status}, "SHOW STATUS LIKE 'wsrep_cluster_status'") ||
+	if !dbserver.IsGalera(on) || !e.ask("cluster", []any{name, &status}, "SHOW STATUS LIKE 'wsrep_cluster_status'") ||
 		!e.ask("cluster", []any{name, &nodes}, "SHOW STATUS LIKE 'wsrep_cluster_size'") {
 		return
 	}

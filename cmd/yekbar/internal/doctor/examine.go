@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
+	"github.com/yekbar-go/yekbar/internal/dbserver"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -27,7 +28,7 @@ type Patient struct {
 // a finding too.
 func Examine(ctx context.Context, p Patient) Findings {
 	e := &examination{Patient: p, ctx: ctx}
-	if e.connect() {
+	if e.connect() && e.supported() {
 		if e.version() && e.rights() {
 			e.tables()
 			e.indexes()
@@ -109,4 +110,19 @@ func (e *examination) connect() bool {
 		e.add("connection", Problem, refused.Mend, "%v", err)
 	}
 	return err == nil
+}
+
+// supported reports whether the stores accept the server. If they don't, other findings would
+// only distract.
+func (e *examination) supported() bool {
+	server, err := dbserver.Identify(e.ctx, e.DB, e.Dialect)
+	switch {
+	case err != nil: // the checks that follow fail too, and say more
+	case server.Refusal != "":
+		e.add("server", Problem, server.Mend, "%s", server.Refusal)
+		return false
+	case server.Doubt != "":
+		e.add("server", Warning, "run yekbar demo --chaos on it before you rely on it", "%s is not tested: %s", server.Name, server.Doubt)
+	}
+	return true
 }

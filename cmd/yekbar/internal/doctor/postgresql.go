@@ -22,25 +22,26 @@ const (
 
 func (e *examination) postgresql() {
 	var version, isolation, commit, fsync, fullPages string
-	var neon bool
-	if !e.ask("server", []any{&version, &isolation, &commit, &fsync, &fullPages, &neon}, `SELECT current_setting('server_version'), current_setting('default_transaction_isolation'),
+	var storage string // of a server that doesn't keep its commits on its own disk
+	if !e.ask("server", []any{&version, &isolation, &commit, &fsync, &fullPages, &storage}, `SELECT current_setting('server_version'), current_setting('default_transaction_isolation'),
 		current_setting('synchronous_commit'), current_setting('fsync'), current_setting('full_page_writes'),
-		concat(current_setting('neon.tenant_id', true), current_setting('neon.timeline_id', true)) <> ''`) {
+		CASE WHEN concat(current_setting('neon.tenant_id', true), current_setting('neon.timeline_id', true)) <> '' THEN 'Neon'
+			WHEN to_regproc('aurora_version') IS NOT NULL THEN 'Aurora' ELSE '' END`) {
 		return
 	}
 	e.ok("server", "PostgreSQL %s", version)
 	e.judge(isolation != "read committed", "isolation", Warning, "in your own transactions (ClaimTx), expect serialization failures and retry them",
 		"default_transaction_isolation is %s; Yekbar sets the level of its own transactions", isolation)
 	switch {
-	case neon: // its storage has the place of a synchronous standby, and the server's own disk is a cache
+	case storage != "": // its storage has the place of a synchronous standby, and the server's own disk is a cache
 		e.judge(commit == "off" || commit == "local", "durability", Warning, "set synchronous_commit to on for this role or database: a crash can lose acknowledged messages",
-			"Neon keeps commits in its own storage, without fsync; synchronous_commit is %s", commit)
+			"%s keeps commits in its own storage, without fsync; synchronous_commit is %s", storage, commit)
 	case fsync == "off" || fullPages == "off":
 		e.add("durability", Problem, "set both to on: a power cut can lose acknowledged messages, or the whole database", "fsync is %s, full_page_writes is %s", fsync, fullPages)
 	default:
 		e.judge(commit == "off", "durability", Warning, "set synchronous_commit to on for this role or database: a crash can lose acknowledged messages", "fsync is on, synchronous_commit is %s", commit)
 	}
-	if !neon {
+	if storage == "" {
 		e.replication(commit)
 	}
 	e.pooler()
