@@ -200,7 +200,7 @@ func (s SQL[Tx]) later(ctx context.Context, d time.Duration) error {
 func (s SQL[Tx]) before(column string, d time.Duration) string {
 	switch s.Dialect {
 	case "postgresql":
-		return fmt.Sprintf("%s - interval '%d microseconds'", column, d.Microseconds())
+		return fmt.Sprintf("%s - %d * interval '1 microsecond'", column, d.Microseconds())
 	case "mariadb":
 		return fmt.Sprintf("%s - INTERVAL %d MICROSECOND", column, d.Microseconds())
 	}

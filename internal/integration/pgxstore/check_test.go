@@ -52,6 +52,9 @@ func TestPgxStoreCheckFindsWhatIsWrong(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			s := newShop(t)
+			if strings.Contains(c.sql, "icu") && s.number("SELECT count(*) FROM pg_collation WHERE collprovider = 'i'") == 0 {
+				t.Skip("this server was built without ICU")
+			}
 			s.exec(c.sql)
 			s.pool.Reset()
 			err := s.store.Check(t.Context())

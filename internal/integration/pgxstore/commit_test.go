@@ -35,6 +35,9 @@ func TestPgxStoreCommitCut(t *testing.T) {
 				continue // it takes 15 s, and does the same as "handler"
 			}
 			t.Run(name+", "+way, func(t *testing.T) {
+				if silent && way != "handler" {
+					servers.Long(t)
+				}
 				t.Parallel()
 				url := servers.PostgreSQL(t)
 				p := proxy.Start(t, url)

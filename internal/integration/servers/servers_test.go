@@ -74,7 +74,7 @@ func TestPostgreSQLGivesEachTestAnEmptyDatabase(t *testing.T) {
 	for _, leave := range []string{
 		"CREATE TABLE item (id int PRIMARY KEY)",
 		"CREATE SCHEMA \"Msg-1\"; CREATE TABLE \"Msg-1\".item (id int)",
-		"CREATE COLLATION odd (provider = icu, locale = 'und', deterministic = false)",
+		"CREATE COLLATION odd (locale = 'C')",
 		"SELECT lo_create(0)",
 		"DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET work_mem = 12345', current_database()); END $$",
 		"SELECT 1",

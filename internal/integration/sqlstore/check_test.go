@@ -67,6 +67,9 @@ func TestSQLStoreCheck(t *testing.T) {
 				if err := s.Check(t.Context()); err != nil {
 					t.Fatalf("before: %v", err)
 				}
+				if strings.Contains(texts[0], "icu") && errors.Is(db.QueryRow("SELECT 1 FROM pg_collation WHERE collprovider = 'i'").Scan(new(int)), sql.ErrNoRows) {
+					t.Skip("this server was built without ICU")
+				}
 				for _, text := range texts {
 					if _, err := db.ExecContext(t.Context(), text); err != nil {
 						t.Fatalf("%s: %v", text, err)

@@ -62,7 +62,8 @@ func TestDBEndsWhatCommitEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSQLTest(t, drivers.Named(t, name), sqlFixture{})
-			s.outside(`CREATE TABLE entries (amount int); CREATE TABLE audits (seen text); GRANT USAGE ON SCHEMA public TO pg_monitor;
+			s.outside(`CREATE TABLE entries (amount int); CREATE TABLE audits (seen text);
+				DO $$ BEGIN EXECUTE format('GRANT USAGE ON SCHEMA %I TO pg_monitor', current_schema()); END $$;
 				CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS
 					'BEGIN INSERT INTO audits SELECT current_setting(''app.tenant'') || sum(amount) FROM entries; RETURN NULL; END';
 				CREATE FUNCTION set_tenant(t text) RETURNS text LANGUAGE sql AS $$ SELECT set_config('app.tenant', t, true) $$;
