@@ -11,7 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/broker/brokerurl"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/progress"
 )
@@ -21,7 +21,7 @@ import (
 func relayLogger(shown *progress.Progress, json bool, clean func(error) error) *slog.Logger {
 	options := &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 		if err, ok := a.Value.Any().(error); ok {
-			a.Value = slog.StringValue(brokerurl.Mask(clean(err).Error()))
+			a.Value = slog.StringValue(database.Mask(clean(err).Error()))
 		}
 		return a
 	}}

@@ -13,8 +13,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/yekbar-go/yekbar/broker/brokerurl"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 )
 
@@ -126,7 +126,7 @@ func (p *program) fail(err error, status int) int {
 		}
 	}
 	// A flag's value or a library's error may contain a URL with its password.
-	p.say("yekbar: " + brokerurl.Mask(err.Error()))
+	p.say("yekbar: " + database.Mask(err.Error()))
 	return status
 }
 

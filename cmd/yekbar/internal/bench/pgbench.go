@@ -28,6 +28,7 @@ func (w *workload) pgbench(ctx context.Context, clients int, c Config) ([]contes
 		_, err = fmt.Fprintf(c.Log, "%v; the report will have no ratios\n", err)
 		return nil, err
 	}
+	p.env = append(p.env, w.at.TLSEnvironment()...)
 	run := func(begin, end string) func(context.Context) (round, error) {
 		return func(ctx context.Context) (round, error) {
 			return p.run(ctx, fmt.Sprintf(script, rows, begin, w.claims(), w.stock(), end), clients, c.Time)

@@ -6,6 +6,7 @@ import (
 	"database/sql/driver"
 	"fmt"
 	"net"
+	"net/url"
 	"strings"
 	"time"
 
@@ -31,10 +32,11 @@ type Database struct {
 	// File is the path of an SQLite database; "" for a server.
 	File string
 
-	kind      string
-	url       *brokerurl.URL // nil for SQLite
-	connector driver.Connector
-	address   string // see Address
+	kind           string
+	url            *brokerurl.URL // nil for SQLite
+	connector      driver.Connector
+	address        string // see Address
+	user, password string // see User
 	// through returns a connector that uses another way to dial; nil for SQLite.
 	through func(dial dialFunc) (driver.Connector, error)
 	// session is the application_name of this program's PostgreSQL sessions.
@@ -99,15 +101,21 @@ func (d *Database) Plain() *sql.DB { return sql.OpenDB(d.connector) }
 // must be PostgreSQL. If the URL has a default_query_exec_mode, it overrides
 // mode.
 func (d *Database) Pool(ctx context.Context, mode pgx.QueryExecMode) (*pgxpool.Pool, error) {
-	c, err := pgxpool.ParseConfig(d.url.Raw())
+	c, err := configPostgreSQL(d.url, mode)
 	if err != nil {
-		return nil, d.Clean(fmt.Errorf("%s: %w", d, err))
-	}
-	if !d.url.Has("default_query_exec_mode") {
-		c.ConnConfig.DefaultQueryExecMode = mode
+		return nil, d.Clean(fmt.Errorf("%s %w", d.kind, err))
 	}
 	p, err := pgxpool.NewWithConfig(ctx, c)
 	return p, d.Clean(err)
+}
+
+// User returns the user and the password, wherever the URL has said that they are. It is for
+// the URLs of other programs, which don't know Yekbar's options.
+func (d *Database) User() *url.Userinfo {
+	if d.password == "" {
+		return url.User(d.user)
+	}
+	return url.UserPassword(d.user, d.password)
 }
 
 // Address returns the HOST:PORT that all connections go to. It returns "" for a

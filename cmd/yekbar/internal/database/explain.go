@@ -45,6 +45,8 @@ func explain(err error) *ConnectError {
 		return &ConnectError{"the server refuses the user or the password", "correct them in the URL", err}
 	case "3D000", "1049":
 		return &ConnectError{"the server has no such database", "correct its name in the URL, or create it", err}
+	case "42704", "1193":
+		return &ConnectError{"neither Yekbar, the driver nor the server knows an option of the URL", "correct its name, or remove it", err}
 	case "42501", "1044":
 		return &ConnectError{"this user may not use this database", mend, err}
 	case "":

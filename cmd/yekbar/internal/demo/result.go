@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/broker/brokerurl"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -72,16 +72,16 @@ func (r *run) report(ctx context.Context, interrupted bool) (*Report, error) {
 
 // listCommands returns the commands that list the unclear effects.
 func (r *run) listCommands() []string {
-	database, where := brokerurl.Mask(r.config.Database), "--prefix "+r.tables.prefix
+	url, where := database.Mask(r.config.Database), "--prefix "+r.tables.prefix
 	if r.tables.dialect == schema.PostgreSQL {
 		where = "--schema " + r.tables.schema
 	}
 	var commands []string
 	if r.temporaryDatabase() {
-		database = "sqlite:shop.db"
-		commands = append(commands, "yekbar demo --effects --database "+database)
+		url = "sqlite:shop.db"
+		commands = append(commands, "yekbar demo --effects --database "+url)
 	}
-	return append(commands, fmt.Sprintf("yekbar effects list --database %s %s", database, where))
+	return append(commands, fmt.Sprintf("yekbar effects list --database %s %s", url, where))
 }
 
 // addChaos adds the chaos report.

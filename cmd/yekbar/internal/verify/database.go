@@ -81,7 +81,7 @@ func (d *scratch) drop(ctx context.Context) error {
 // workerURL returns the database's URL without TLS, which the proxy can't read.
 func (d *scratch) workerURL() string {
 	u := d.server.url
-	u.Path, u.RawQuery = "/"+d.name, d.server.withoutTLS
+	u.User, u.Path, u.RawQuery = d.server.User(), "/"+d.name, d.server.withoutTLS
 	return u.String()
 }
 
