@@ -60,3 +60,22 @@ func TestFollowersOfALostMessage(t *testing.T) {
 		}
 	}
 }
+
+// An urgent job must not bring back followers whose leases were lost with their whole line:
+// they would pass the first one, if that is dropped.
+func TestAnUrgentJobLeavesAnOutdatedLineAlone(t *testing.T) {
+	q, gone := newQueue(true), make(chan struct{})
+	for _, id := range []string{"A-1", "A-2"} {
+		q.add(&job{m: &yekbar.Message{ID: id}, key: "A", gone: gone})
+	}
+	running := q.take(1)
+	close(gone)
+	again := &job{m: &yekbar.Message{ID: "A-1"}, key: "A"}
+	again.urgent.Store(true)
+	q.add(again)
+	running.jobs[0].urgent.Store(false) // it could not be stored
+	q.finish(running)
+	if next := q.takeUrgent().jobs[0]; next != again {
+		t.Errorf("the next job is %s, want the new delivery of A-1", next.m.ID)
+	}
+}

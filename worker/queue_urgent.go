@@ -24,10 +24,11 @@ func (q *queue) takeUrgent() batch {
 }
 
 // hurry makes the jobs in front of an urgent one urgent too, because they must be stored
-// first. It returns what move does. It needs q.mu.
+// first. Outdated ones stay lost: the broker has begun the key anew. It returns what move
+// does, and needs q.mu.
 func (q *queue) hurry(line []*job) []*job {
 	for _, j := range line {
-		j.urgent.Store(true)
+		j.urgent.Store(!j.outdated)
 	}
 	for _, waiting := range []*[]*job{&q.ready, &q.suspects} {
 		if i := slices.Index(*waiting, line[0]); i >= 0 {
