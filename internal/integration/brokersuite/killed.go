@@ -56,7 +56,7 @@ func killedBeforeCommit(s *scenario) {
 	}
 	next := s.start(oneByOne.in(s.twin))
 	next.waitFor("applied m-1")
-	next.waitFor("acknowledged m-1")
+	next.waitAcknowledged(1) // near a delivery limit, that comes first
 	next.terminate()
 	s.wantApplied("m-1")
 	s.wantClaims(1)

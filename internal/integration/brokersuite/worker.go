@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"runtime"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -29,6 +31,9 @@ type workerConfig struct {
 	Measure                            bool          // fail if the worker leaves goroutines or sockets open
 	Concurrency, Prefetch, MaxAttempts int
 	Grace                              time.Duration
+	// Crash is a regular expression. The handler kills the process at a message whose ID
+	// matches it. With it, a killed process's messages wait for crashTimeout only.
+	Crash string
 }
 
 // A mode says where a worker process waits for ever, so that it can be killed
@@ -118,18 +123,23 @@ func (c *workerProcess) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	timeout, attempts, caps := time.Minute, c.MaxAttempts, source.Capabilities()
+	timeout, startTimeout, caps := time.Minute, time.Duration(0), source.Capabilities()
 	if caps.Lease > 0 && !caps.Extendable {
 		timeout = caps.Lease * 3 / 4
 	}
-	if caps.MaxAttempts > 0 && (attempts == 0 || attempts >= caps.MaxAttempts) {
-		attempts = caps.MaxAttempts - 1
+	if c.Crash != "" {
+		timeout, startTimeout = min(timeout, crashTimeout), crashTimeout
 	}
 	p, err := db.Consumer(func(ctx context.Context, m *yekbar.Message, exec func(string) error) error {
 		if err := exec(insertEffect(m.ID)); err != nil {
 			return err
 		}
 		subprocess.Say("handling %s", m.ID)
+		if c.Crash != "" && regexp.MustCompile(c.Crash).MatchString(m.ID) {
+			subprocess.Say("%s", crashing)
+			_ = syscall.Kill(syscall.Getpid(), syscall.SIGKILL) // a process may always kill itself
+			select {}
+		}
 		if c.Gate {
 			select {
 			case <-c.goOn:
@@ -149,7 +159,7 @@ func (c *workerProcess) run(ctx context.Context) (err error) {
 		p = &separateClaims{Processor: p, c: c, db: db, claims: store.Claims}
 	}
 	w, err := worker.New(&reportingSource{source, c}, &reportingProcessor{p, c}, worker.Config{
-		Concurrency: c.Concurrency, Prefetch: c.Prefetch, MaxAttempts: attempts, Grace: c.Grace,
+		Concurrency: c.Concurrency, Prefetch: c.Prefetch, MaxAttempts: c.MaxAttempts, Grace: c.Grace, StartTimeout: startTimeout,
 		Backoff: yekbar.Backoff{Min: 100 * time.Millisecond, Max: 500 * time.Millisecond},
 	})
 	if err != nil {
@@ -166,6 +176,15 @@ type reportingProcessor struct {
 
 func (p *reportingProcessor) Process(ctx context.Context, m *yekbar.Message) (yekbar.Result, error) {
 	result, err := p.Processor.Process(ctx, m)
+	return report(m, result, err)
+}
+
+func (p *reportingProcessor) ProcessHeld(ctx context.Context, h *yekbar.HeldMessage) (yekbar.Result, error) {
+	result, err := p.Processor.ProcessHeld(ctx, h)
+	return report(&h.Message, result, err)
+}
+
+func report(m *yekbar.Message, result yekbar.Result, err error) (yekbar.Result, error) {
 	if err != nil {
 		subprocess.Say("error %s: %v", m.ID, err)
 	} else {

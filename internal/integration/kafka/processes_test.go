@@ -73,7 +73,8 @@ func openURL(ctx context.Context, url string) (broker.Source, error) {
 // processLock is long enough for a broker on a busy machine.
 const processLock = 4 * time.Second
 
-// TestShareProcesses runs the same scenarios with members of a share group.
+// TestShareProcesses runs the same scenarios with members of a share group. It has the
+// broker's default limit of 5 deliveries.
 func TestShareProcesses(t *testing.T) {
 	servers.Long(t)
 	brokersuite.Run(t, brokersuite.Fixture{
@@ -86,7 +87,7 @@ func TestShareProcesses(t *testing.T) {
 			}
 			return brokersuite.Subscription{
 				SourceURL: "kafka://" + strings.Join(s.config.Brokers, ",") + "/" + s.topic + "/" + s.config.Group +
-					"?protocol=share&lock=" + processLock.String() + "&deliveries=10&ensure=true",
+					"?protocol=share&lock=" + processLock.String() + "&ensure=true",
 				Publisher: publisher,
 				Topic:     s.topic,
 			}

@@ -32,18 +32,34 @@ func TestProcesses(t *testing.T) {
 	t.Parallel()
 	forEachKind(t, func(t *testing.T, suffix string) {
 		brokersuite.Run(t, brokersuite.Fixture{
-			Shared:   servers.ElasticMQ,
-			Start:    func(t testing.TB) *servers.Server { return servers.StartElasticMQ(t, servers.Options{}) },
-			Prepare:  func(t testing.TB, server string) brokersuite.Subscription { return prepare(t, server, suffix) },
+			Shared: servers.ElasticMQ,
+			Start:  func(t testing.TB) *servers.Server { return servers.StartElasticMQ(t, servers.Options{}) },
+			Prepare: func(t testing.TB, server string) brokersuite.Subscription {
+				return prepare(t, server, suffix, sqsbroker.QueueConfig{})
+			},
 			Lease:    processLease,
 			Restarts: 5, // a JVM takes seconds for each
 		})
 	})
 }
 
-func prepare(t testing.TB, server, suffix string) brokersuite.Subscription {
+// TestProcessesWithRedrivePolicy has a queue that gives a message up after 4 deliveries.
+func TestProcessesWithRedrivePolicy(t *testing.T) {
+	servers.Long(t)
+	brokersuite.Run(t, brokersuite.Fixture{
+		Shared: servers.ElasticMQ,
+		Prepare: func(t testing.TB, server string) brokersuite.Subscription {
+			dead := newQueue(t, server, "", sqsbroker.QueueConfig{})
+			return prepare(t, server, "", sqsbroker.QueueConfig{DeadLetter: dead.name, MaxReceiveCount: 4})
+		},
+		Lease: processLease,
+	})
+}
+
+func prepare(t testing.TB, server, suffix string, c sqsbroker.QueueConfig) brokersuite.Subscription {
 	t.Helper()
-	q := newQueue(t, server, suffix, sqsbroker.QueueConfig{Visibility: processLease})
+	c.Visibility = processLease
+	q := newQueue(t, server, suffix, c)
 	p, err := sqsbroker.NewPublisher(t.Context(), q.client, sqsbroker.PublisherConfig{AcceptRepeats: true})
 	if err != nil {
 		t.Fatal(err)
