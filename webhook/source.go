@@ -54,8 +54,9 @@ type Source struct {
 }
 
 var (
-	_ broker.Source = (*Source)(nil)
-	_ http.Handler  = (*Source)(nil)
+	_ broker.Source   = (*Source)(nil)
+	_ broker.Examined = (*Source)(nil)
+	_ http.Handler    = (*Source)(nil)
 )
 
 // New returns a source. Give it to an HTTP server or a router; OpenSource has a
@@ -87,6 +88,18 @@ func New(c Config) (*Source, error) {
 		inProgress:        map[string]*request{},
 		drained:           make(chan struct{}),
 	}, nil
+}
+
+// Risks implements broker.Examined. It warns of GitHub, which never repeats a request. How
+// often other senders do is unknown.
+func (s *Source) Risks(context.Context) ([]broker.Risk, error) {
+	if s.config.Format != GitHub {
+		return nil, nil
+	}
+	return []broker.Risk{{
+		Text: "GitHub never repeats a request by itself: one that comes during a crash or an outage is lost",
+		Mend: "redeliver failed deliveries within 3 days, in the webhook's settings or with GitHub's API",
+	}}, nil
 }
 
 // Capabilities declares what HTTP can do. The lease is Config.Wait, and it can't be

@@ -227,6 +227,18 @@ func fixture(t *testing.T) *brokertest.Fixture {
 	}
 }
 
+func TestOnlyGitHubIsARisk(t *testing.T) {
+	for format, want := range map[webhook.Format]int{webhook.GitHub: 1, webhook.CloudEvents: 0} {
+		s, err := webhook.New(webhook.Config{Topic: "orders", Format: format, Secrets: []string{secret}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if risks, err := s.Risks(t.Context()); errors.Join(err, s.Close(t.Context())) != nil || len(risks) != want {
+			t.Errorf("with %v, Risks returned %q, %v; want %d risks", format, risks, err, want)
+		}
+	}
+}
+
 // TestSuite runs the suite for all brokers. The publisher repeats requests, and a
 // balancer distributes them to the sources.
 func TestSuite(t *testing.T) {

@@ -73,10 +73,9 @@
 // The broker counts deliveries, including those to a process that died. After
 // ShareConfig.Deliveries it gives the message up: 5 unless it is configured, at most 10.
 // The message is then lost, or in the group's dead letter topic
-// (errors.deadletterqueue.topic.name, Kafka 4.4). Set Deliveries to 10, and
-// worker.Config.MaxAttempts lower, or the worker refuses to start. The worker then stores
-// the message as dead before the broker gives it up, and never rejects one. But a message
-// is lost if that many processes die or lose their connection while they have it.
+// (errors.deadletterqueue.topic.name, Kafka 4.4). The limit can't be removed. So the worker
+// parks a message in the database when half of its deliveries are used up, and never
+// rejects one. Package worker says what can still be lost.
 //
 // The broker gives each member its own partitions while there are enough. A member that
 // does not fetch would keep its partitions from the others. So if Receive is not called for

@@ -40,8 +40,8 @@ type ShareConfig struct {
 	Lock time.Duration
 	// Deliveries is after how many deliveries the broker gives a message up
 	// (share.delivery.count.limit, Kafka 4.4); default: the group's setting, which is 5
-	// unless it was changed. Brokers allow 2 to 10. worker.Config.MaxAttempts must be
-	// lower.
+	// unless it was changed. Brokers allow 2 to 10. The higher it is, the fewer messages
+	// the worker must park in the database, and the more tries it has for that.
 	Deliveries int
 	// FetchBytes limits one fetch; default 8 MiB. A single batch that is larger is fetched
 	// nevertheless.

@@ -75,7 +75,10 @@ type assignedTopic struct {
 	partitions []int32
 }
 
-var _ broker.Source = (*ShareSource)(nil)
+var (
+	_ broker.Source   = (*ShareSource)(nil)
+	_ broker.Examined = (*ShareSource)(nil)
+)
 
 // NewShareSource connects to the cluster, and reads the topics and the group's settings.
 // They must be those of the config (see EnsureShareGroup). The user needs the right to
@@ -114,6 +117,15 @@ func NewShareSource(ctx context.Context, c ShareConfig) (*ShareSource, error) {
 // Capabilities returns what the group does, by its settings when the source was opened.
 // Redelivery is the topics' retention, or 0 if it is unknown.
 func (s *ShareSource) Capabilities() broker.Capabilities { return s.caps }
+
+// Risks implements broker.Examined. It names the group's delivery limit, as it was when the
+// source was opened. Every share group has one.
+func (s *ShareSource) Risks(context.Context) ([]broker.Risk, error) {
+	return []broker.Risk{{
+		Text: fmt.Sprintf("the share group %q gives a message up after %d deliveries, and each crash counts. The message is then lost, unless the group has a dead letter topic", s.config.Group, s.caps.MaxAttempts),
+		Mend: "use a consumer group, which has no limit. Or raise the limit (deliveries=10&ensure=true; before Kafka 4.4, group.share.delivery.count.limit on the brokers), and from 4.4 on set the group's errors.deadletterqueue.topic.name",
+	}}, nil
+}
 
 // Receive waits for a message, and returns those that have arrived, at most limit.
 // Concurrent calls take turns. The first call joins the group.

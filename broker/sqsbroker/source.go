@@ -97,7 +97,10 @@ type received struct {
 	err error
 }
 
-var _ broker.Source = (*Source)(nil)
+var (
+	_ broker.Source   = (*Source)(nil)
+	_ broker.Examined = (*Source)(nil)
+)
 
 // NewSource returns a source of an existing queue (see EnsureQueue). It returns an
 // error if the queue can't be used, for example because its visibility timeout is
@@ -161,6 +164,25 @@ func capabilities(c SourceConfig, q *queue, longest time.Duration) broker.Capabi
 
 // Capabilities declares what the queue could do when the source was created.
 func (s *Source) Capabilities() broker.Capabilities { return s.caps }
+
+// Risks implements broker.Examined. It names a redrive policy, and a retention below the
+// longest one, as they were when the source was created.
+func (s *Source) Risks(context.Context) (risks []broker.Risk, _ error) {
+	q := s.queue
+	if q.maxReceiveCount > 0 {
+		risks = append(risks, broker.Risk{
+			Text: fmt.Sprintf("SQS moves a message of the queue %q to %q after %d deliveries, and each crash counts. Yekbar doesn't look there, and the message expires", q.name, q.deadLetter, q.maxReceiveCount),
+			Mend: "remove the queue's RedrivePolicy: the worker keeps dead messages in the database. Or watch the dead-letter queue, and move its messages back (aws sqs start-message-move-task)",
+		})
+	}
+	if q.retention < maxRetention {
+		risks = append(risks, broker.Risk{
+			Text: fmt.Sprintf("SQS deletes a message of the queue %q after %v, also if no worker has settled it", q.name, q.retention),
+			Mend: "set the queue's MessageRetentionPeriod to 1209600 (14 days, the longest), and keep claims for longer than that",
+		})
+	}
+	return risks, nil
+}
 
 // Receive returns the messages that are in the queue, up to limit. It returns at
 // most 80, and 10 of a FIFO queue. If the queue is empty, it waits for a message

@@ -340,6 +340,9 @@ func TestShareGroupSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	caps := source.Capabilities()
+	if risks, err := source.(broker.Examined).Risks(t.Context()); err != nil || len(risks) != 1 || !strings.Contains(risks[0].Text, "after 10 deliveries") {
+		t.Errorf("Risks returned %q, %v; want the delivery limit", risks, err)
+	}
 	closeSource(t, source)
 	if caps.MaxAttempts != 10 || caps.Lease != shortLock || !caps.Extendable || caps.NackDelay || caps.KeyAffinity || caps.Order != broker.Unordered {
 		t.Errorf("the capabilities are %+v", caps)

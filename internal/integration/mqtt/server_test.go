@@ -50,6 +50,25 @@ func TestServerSizeLimit(t *testing.T) {
 	ack(t, receive(t, s, 2)...)
 }
 
+// The server drops what a session can't hold, although it confirms it. Risks warns of that.
+func TestFullSessionDropsMessages(t *testing.T) {
+	t.Parallel()
+	url := servers.StartMosquitto(t, servers.Options{Settings: map[string]string{"max_queued_messages": "5"}}).URL()
+	c := subscribe(t, url)
+	closeInTime(t, newSource(t, c))
+	p := publisher(t, url)
+	publish(t, p, c.Filters[0], 1, 10)
+	s := newSource(t, c)
+	ack(t, receive(t, s, 5)...)
+	publish(t, p, c.Filters[0], 11, 11)
+	if got := id(t, receive(t, s, 1)[0]); got != "m-11" {
+		t.Errorf("the sixth delivery is %q, want m-11", got)
+	}
+	if risks, err := s.Risks(t.Context()); err != nil || len(risks) != 1 || !strings.Contains(risks[0].Mend, "max_queued_messages") {
+		t.Errorf("Risks returned %q, %v; want the limit", risks, err)
+	}
+}
+
 // retain publishes a retained message.
 func retain(t *testing.T, url, topic string) {
 	t.Helper()

@@ -130,6 +130,9 @@ func TestRedrivePolicy(t *testing.T) {
 	if c := s.Capabilities(); c.MaxAttempts != 3 || c.KeyAffinity || c.Subscription != "sqs "+q.name {
 		t.Errorf("capabilities: %+v", c)
 	}
+	if risks, err := s.Risks(t.Context()); err != nil || len(risks) == 0 || !strings.Contains(risks[0].Text, dead.name) || !strings.Contains(risks[0].Mend, "RedrivePolicy") {
+		t.Errorf("Risks returned %q, %v; want the redrive policy first", risks, err)
+	}
 	q.publish(t, messages(1)...)
 	for range 3 {
 		if err := receive(t, s, 1)[0].Nack(t.Context(), 0); err != nil {

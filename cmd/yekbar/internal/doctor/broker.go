@@ -36,6 +36,8 @@ type Broker struct {
 	// Retention is how long the consumer keeps claims; yekbar.KeepForever: forever.
 	Retention time.Duration
 
+	// DeliveryLimit is after how many deliveries the broker gives a message up; 0: never.
+	DeliveryLimit int
 	// Risks are settings that may lose messages. RisksErr says why the broker could
 	// not be asked for them.
 	Risks    []broker.Risk
@@ -64,7 +66,8 @@ func (r *Broker) ask(ctx context.Context, b *brokers.Broker, store any) (err err
 		return err
 	}
 	defer func() { err = errors.Join(err, b.Clean(source.Close(context.WithoutCancel(ctx)))) }()
-	r.Subscription, r.Longest = source.Capabilities().Subscription, source.Capabilities().LongestRedelivery
+	caps := source.Capabilities()
+	r.Subscription, r.Longest, r.DeliveryLimit = caps.Subscription, caps.LongestRedelivery, caps.MaxAttempts
 	if examined, ok := source.(broker.Examined); ok {
 		r.Risks, r.RisksErr = examined.Risks(ctx)
 	}
@@ -109,6 +112,7 @@ func (e *examination) broker(b *Broker) {
 		e.judge(b.Registered != b.Subscription, "subscription", Problem, "give the new consumer a name of its own. If both subscriptions have the same messages, run yekbar consumers confirm",
 			"the consumer has registered %q, and --broker is %q", b.Registered, b.Subscription)
 	}
+	e.deliveryLimit(b.DeliveryLimit)
 	for _, risk := range b.Risks {
 		e.add("messages", Warning, risk.Mend, "%s", risk.Text)
 	}
@@ -121,6 +125,19 @@ func (e *examination) broker(b *Broker) {
 		e.restored(b)
 	}
 	e.retention(b)
+}
+
+// deliveryLimit says what a worker can't keep from the broker's limit. The adapter's risks
+// name the settings.
+func (e *examination) deliveryLimit(limit int) {
+	switch {
+	case limit == 1:
+		e.add("deliveries", Problem, "remove or raise the broker's limit", "the broker delivers a message only once, so any crash loses messages; workers refuse to start")
+	case limit > 1:
+		e.add("deliveries", Warning, "remove the limit, or give the broker a place for dead letters",
+			"the broker gives a message up after %d deliveries. Workers park a message that is near this limit. It can still be lost if it is too large for the database, "+
+				"if each of its remaining deliveries ends before it is stored, with Strict order, or by workers of an earlier release", limit)
+	}
 }
 
 // retention checks whether claims are kept for as long as the broker may deliver a

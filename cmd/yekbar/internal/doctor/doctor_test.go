@@ -22,6 +22,8 @@ func TestBroker(t *testing.T) {
 		"kept forever":       {Broker{Retention: yekbar.KeepForever}, OK},
 		"unreachable":        {Broker{Err: errors.New("unreachable"), Redelivery: time.Hour, Retention: time.Hour}, Problem},
 		"a risk":             {Broker{Redelivery: time.Hour, Retention: time.Hour, Risks: []broker.Risk{{Text: "it forgets", Mend: "remind it"}}}, Warning},
+		"a delivery limit":   {Broker{Redelivery: time.Hour, Retention: time.Hour, DeliveryLimit: 5}, Warning},
+		"one delivery":       {Broker{Redelivery: time.Hour, Retention: time.Hour, DeliveryLimit: 1}, Problem},
 		"risks unknown":      {Broker{Redelivery: time.Hour, Retention: time.Hour, RisksErr: errors.New("no right")}, Warning},
 		"other subscription": {Broker{Redelivery: time.Hour, Retention: time.Hour, Registered: "a", Subscription: "b"}, Problem},
 	} {
