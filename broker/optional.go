@@ -60,14 +60,15 @@ type Positioner interface {
 }
 
 // Examined is an optional interface of a Source that can look for risks in its
-// broker's configuration. yekbar doctor reports them.
+// broker's configuration. A worker logs them at its start, and yekbar doctor reports
+// them.
 type Examined interface {
 	// Risks returns the risks that it found. An error says why it could not look.
 	Risks(ctx context.Context) ([]Risk, error)
 }
 
 // A Risk is a setting or a state of a broker that can lose messages before they are
-// delivered.
+// settled.
 type Risk struct {
 	Text string // what is lost, and when
 	Mend string // what to do

@@ -128,7 +128,8 @@ const (
 	Unordered
 	// Strict handles one message at a time, in the order received. A message
 	// that fails is tried again before the next one. It needs a broker that
-	// keeps all messages in order.
+	// keeps all messages in order. Nothing is parked, so a crash loop loses
+	// messages if the broker has a delivery limit.
 	Strict
 )
 

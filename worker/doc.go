@@ -33,6 +33,20 @@
 // without finishing it, the message is dead. So a message that kills processes
 // delays the others, but never makes them dead.
 //
+// # Delivery limits
+//
+// Some brokers give a message up after a number of deliveries
+// (broker.Capabilities.MaxAttempts), and each crash counts for every message that
+// the process had. So the worker parks a redelivered message that has used up half
+// of the limit, and acknowledges it. The message is due at once, and runs alone.
+// No handler begins until such messages are stored, and for up to half a second
+// after that and after the start.
+//
+// The broker can still drop a message that is too large for the database, or whose
+// remaining deliveries all end before it is stored. With [Strict], or a store that
+// can't hold messages, nothing is parked. Run logs this at its start, with the
+// risks that the source finds (broker.Examined).
+//
 // # Order
 //
 // With [ByKey], messages of one ordering key are handled one after the other.
