@@ -77,7 +77,7 @@ func (j *job) noteUnstored(v verdict) {
 // logLastDelivery reports a delivery that leaves the worker without an acknowledgement, if
 // the broker won't deliver its message again.
 func (w *Worker) logLastDelivery(j *job) {
-	if w.caps.MaxAttempts > 0 && j.deliveries() >= w.caps.MaxAttempts {
+	if j.last {
 		w.log.Error("the message has reached the broker's delivery limit, and this worker has neither applied nor stored it; look for it among the broker's dead letters, or have it sent again",
 			"message", j.name(), "place", j.d.Coordinates(), "limit", w.caps.MaxAttempts)
 	}

@@ -34,7 +34,8 @@ type job struct {
 
 	// urgent: it must be stored before the broker gives it up, see delivery_limit.go.
 	urgent   atomic.Bool
-	unstored int // how often that has failed
+	unstored int  // how often that has failed
+	last     bool // the broker won't deliver it again
 
 	failures        yekbar.Attempts // its failed attempts, and its last errors
 	refusals        int             // how often it was too large to be stored
@@ -69,6 +70,7 @@ func (w *Worker) newJob(d broker.Delivery) *job {
 	}
 	j.suspect = j.seenBefore && j.undecodable == nil && w.attempts != nil
 	j.urgent.Store(w.nearsLimit(d))
+	j.last = w.caps.MaxAttempts > 0 && n >= w.caps.MaxAttempts
 	w.noteLag(d)
 	return j
 }

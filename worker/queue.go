@@ -56,6 +56,9 @@ func (q *queue) add(j *job) []*job {
 	if j.key == "" {
 		return q.move(j, nil)
 	}
+	if isClosed(j.gone) && !j.last { // an earlier job of its key may have been lost with it, and left the line
+		j.urgent.Store(false)
+	}
 	line := q.lines[j.key]
 	if q.lines[j.key] = append(line, j); len(line) == 0 {
 		return q.move(j, nil)

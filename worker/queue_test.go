@@ -79,3 +79,17 @@ func TestAnUrgentJobLeavesAnOutdatedLineAlone(t *testing.T) {
 		t.Errorf("the next job is %s, want the new delivery of A-1", next.m.ID)
 	}
 }
+
+// An earlier job of its key may have left the queue just before. Only a last delivery stays:
+// out of order is better than lost.
+func TestAnUrgentJobThatComesLostKeepsNoPlace(t *testing.T) {
+	gone := make(chan struct{})
+	close(gone)
+	for _, last := range []bool{false, true} {
+		j := &job{key: "A", gone: gone, last: last}
+		j.urgent.Store(true)
+		if stays := len(newQueue(true).add(j)) == 0; stays != last {
+			t.Errorf("last delivery: %v, and it stays: %v", last, stays)
+		}
+	}
+}
