@@ -16,10 +16,16 @@ import (
 // Any handler may kill the process. So urgent jobs have a goroutine of their own, and no
 // handler begins until they are stored.
 
-// handlersWait is how long no handler begins after the worker's start, and after an urgent
-// job. More of them may be on their way, or in the adapter's buffer. Its random part keeps
-// a crash from hitting the same moment of each restart.
-var handlersWait = yekbar.Backoff{Min: 500 * time.Millisecond, Max: 500 * time.Millisecond}
+// More urgent jobs may be on their way, or in the adapter's buffer. So no handler begins for
+// a while after the worker's start, and after an urgent job. The random part of these times
+// keeps a crash from hitting the same moment of each restart.
+var (
+	// handlersWait is that time.
+	handlersWait = yekbar.Backoff{Min: 500 * time.Millisecond, Max: 500 * time.Millisecond}
+	// receiveWait is how long handlers wait for the next Receive to return. A broker that
+	// is slow, or sends large messages, has counted them long before.
+	receiveWait = yekbar.Backoff{Min: 3 * time.Second, Max: 3 * time.Second}
+)
 
 const (
 	// urgentTries is how often the worker tries to store an urgent job, outages aside.

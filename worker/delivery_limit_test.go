@@ -329,7 +329,7 @@ func TestNewRefusesADeliveryLimitThatItCannotGuard(t *testing.T) {
 }
 
 // A bufferingSource takes all messages from the broker at once, as some adapters do, and
-// returns one every 200 ms.
+// returns one every 1.4 s.
 type bufferingSource struct {
 	broker.Source
 	buffer []broker.Delivery
@@ -341,41 +341,43 @@ func (s *bufferingSource) Receive(ctx context.Context, _ int) (ds []broker.Deliv
 			return nil, err
 		}
 	}
-	sleep(200 * time.Millisecond)
+	sleep(1400 * time.Millisecond)
 	ds, s.buffer = s.buffer[:1], s.buffer[1:]
 	return ds, nil
 }
 
 // TestNoHandlerBeginsBeforeTheAdaptersBufferIsStored has a parked message that is due at the
-// start, and may kill the process. The database is slow. Each stored message must run alone,
+// start, and may kill the process. The database is fast or slow. Each stored message must run alone,
 // as its delivery would have.
 func TestNoHandlerBeginsBeforeTheAdaptersBufferIsStored(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := limitedLab(t, 2, false)
-		publish(t, l.broker, messages(8)...)
-		l.useUp(1)
-		_, err := l.store.Hold(t.Context(), &yekbar.HeldMessage{Consumer: "inventory", MessageID: "due", State: yekbar.StateParked, Message: yekbar.Message{ID: "due"}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		db := &database{Store: l.store, killed: new(atomic.Bool)}
-		db.holdAnswerTime.Store(int64(time.Second))
-		var running atomic.Int64
-		consumer, err := yekbar.NewConsumer("inventory", db, func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
-			defer running.Add(-1)
-			if n, c := running.Add(1), l.broker.Counts(topic); n > 1 || c.Acked != 8 {
-				t.Errorf("the handler of %s begins as one of %d, while the broker's counts are %+v", m.ID, n, c)
+	for _, hold := range []time.Duration{0, 5 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			l := limitedLab(t, 2, false)
+			publish(t, l.broker, messages(8)...)
+			l.useUp(1)
+			_, err := l.store.Hold(t.Context(), &yekbar.HeldMessage{Consumer: "inventory", MessageID: "due", State: yekbar.StateParked, Message: yekbar.Message{ID: "due"}})
+			if err != nil {
+				t.Fatal(err)
 			}
-			sleep(time.Millisecond)
-			return apply(tx, m)
-		}, yekbar.Config{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, stop := startWorker(t, &bufferingSource{Source: l.broker.Source(topic)}, consumer, worker.Config{})
-		runFor(time.Minute)
-		if err := errors.Join(stop(), l.appliedOnce(append(ids(messages(8)), "due")...)); err != nil {
-			t.Error(err)
-		}
-	})
+			db := &database{Store: l.store, killed: new(atomic.Bool)}
+			db.holdAnswerTime.Store(int64(hold))
+			var running atomic.Int64
+			consumer, err := yekbar.NewConsumer("inventory", db, func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
+				defer running.Add(-1)
+				if n, c := running.Add(1), l.broker.Counts(topic); n > 1 || c.Acked != 8 {
+					t.Errorf("the handler of %s begins as one of %d, while the broker's counts are %+v", m.ID, n, c)
+				}
+				sleep(time.Millisecond)
+				return apply(tx, m)
+			}, yekbar.Config{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, stop := startWorker(t, &bufferingSource{Source: l.broker.Source(topic)}, consumer, worker.Config{})
+			runFor(2 * time.Minute)
+			if err := errors.Join(stop(), l.appliedOnce(append(ids(messages(8)), "due")...)); err != nil {
+				t.Error(err)
+			}
+		})
+	}
 }

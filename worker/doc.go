@@ -39,8 +39,9 @@
 // (broker.Capabilities.MaxAttempts), and each crash counts for every message that
 // the process had. So the worker parks a redelivered message that has used up half
 // of the limit, and acknowledges it. The message is due at once, and runs alone.
-// No handler begins until such messages are stored, and for up to half a second
-// after that and after the start.
+// No handler begins until such messages are stored. After that, and after the
+// start, handlers wait for more of them: up to half a second, or up to three
+// seconds if the broker delivers nothing.
 //
 // The broker can still drop a message that is too large for the database, or whose
 // remaining deliveries all end before it is stored. With [Strict], or a store that

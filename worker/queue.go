@@ -29,7 +29,7 @@ type queue struct {
 	urgentChanged *sync.Cond
 	urgent        []*job // must be stored at once
 	unstored      int    // urgent jobs that wait or are being stored
-	waits         int    // timers of handlersWait that run
+	delays        int    // calls of delay that have not ended
 }
 
 // A batch is the jobs that one goroutine tries together. Often it is a single job. The
@@ -81,7 +81,7 @@ func (q *queue) take(n int) batch {
 	defer q.mu.Unlock()
 	for !q.closed {
 		switch {
-		case q.paused || q.alone || q.unstored > 0 || q.waits > 0:
+		case q.paused || q.alone || q.unstored > 0 || q.delays > 0:
 		case len(q.suspects) > 0:
 			// No other batch begins, so the suspect soon runs alone.
 			if q.running == 0 {
@@ -123,6 +123,9 @@ func (j *job) isNext() bool { return j.before == nil || j.before.next == acknowl
 
 // finish ends a batch. Each job's field next says what becomes of it.
 func (q *queue) finish(b batch) (out []*job) {
+	if b.urgent {
+		q.delay(handlersWait)
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, j := range b.jobs {
@@ -136,7 +139,6 @@ func (q *queue) finish(b batch) (out []*job) {
 	if b.urgent {
 		q.unstored--
 		q.urgentChanged.Broadcast()
-		q.delayHandlers()
 		return out
 	}
 	q.running--

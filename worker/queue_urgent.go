@@ -3,6 +3,8 @@ package worker
 import (
 	"slices"
 	"time"
+
+	"github.com/yekbar-go/yekbar"
 )
 
 // This is the queue's part of delivery_limit.go. An urgent job keeps its place in the line
@@ -39,23 +41,24 @@ func (q *queue) hurry(line []*job) []*job {
 	return nil // the first one runs, waits for its next attempt, or was urgent before
 }
 
-// expectUrgent gives the broker time to deliver urgent jobs before the first handler begins.
-func (q *queue) expectUrgent() {
+// delay keeps all but urgent batches from beginning, for a pause or until end is called.
+func (q *queue) delay(pause yekbar.Backoff) (end func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.delayHandlers()
-}
-
-// delayHandlers keeps other batches from beginning for handlersWait. It needs q.mu.
-func (q *queue) delayHandlers() {
-	q.waits++
-	time.AfterFunc(handlersWait.Pause(1), func() {
+	q.delays++
+	over := func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		if q.waits--; q.waits == 0 {
+		if q.delays--; q.delays == 0 {
 			q.changed.Broadcast()
 		}
-	})
+	}
+	t := time.AfterFunc(pause.Pause(1), over)
+	return func() {
+		if t.Stop() {
+			over()
+		}
+	}
 }
 
 // awaitUrgent waits until the urgent jobs are stored, at most for d.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -38,6 +39,7 @@ const quietReceive = 15 * time.Second
 // returns nil when ctx ends, or an error if the source ends by itself.
 func (w *Worker) receive(ctx context.Context) error {
 	failures, size := 0, firstSize
+	urgent := w.guardsLimit() // the next deliveries may well be urgent
 	available := func() {
 		if failures > 0 {
 			w.health.clear("broker")
@@ -55,6 +57,10 @@ func (w *Worker) receive(ctx context.Context) error {
 		if failures > 0 {
 			receiving, stop = context.WithTimeout(untilPause, quietReceive)
 		}
+		enqueued := func() {}
+		if urgent {
+			enqueued = w.queue.delay(receiveWait)
+		}
 		ds, err := w.source.Receive(receiving, limit)
 		paused, timedOut := untilPause.Err() != nil, receiving.Err() != nil
 		stop()
@@ -63,8 +69,9 @@ func (w *Worker) receive(ctx context.Context) error {
 			err = errors.Join(err, fmt.Errorf("the source returned %d deliveries, %d were asked for", len(ds), limit))
 		}
 		if bytes := w.enqueue(ctx, ds); len(ds) > 0 {
-			size = 1 + bytes/len(ds)
+			size, urgent = 1+bytes/len(ds), slices.ContainsFunc(ds, w.nearsLimit)
 		}
+		enqueued()
 		switch {
 		case err == nil:
 			available()

@@ -230,7 +230,7 @@ func (w *Worker) run(ctx context.Context) error {
 	stopExtending := w.startExtending(w.settleContext)
 	defer stopExtending()
 	if w.guardsLimit() {
-		w.queue.expectUrgent()
+		w.queue.delay(handlersWait)
 		w.handlers.Go(func() { w.handleBatches(true) })
 	}
 	stopLoops, awaitLoops := w.startLoops(ctx)

@@ -49,7 +49,9 @@ func (test twin) run(t *testing.T) {
 	if test.sourceCaps != nil {
 		test.sourceCaps(&caps)
 	}
-	skip, err := perform(t.Context(), all[i], membrokerFixture(caps, nil, nil))
+	right := membrokerFixture(caps, nil, nil)
+	right.Patience = 0
+	skip, err := perform(t.Context(), all[i], right)
 	if err != nil || (skip != "") != test.rightSkips {
 		t.Fatalf("for the right adapter the check was skipped because %q, and failed with: %v", skip, err)
 	}

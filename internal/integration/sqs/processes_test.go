@@ -43,14 +43,16 @@ func TestProcesses(t *testing.T) {
 	})
 }
 
-// TestProcessesWithRedrivePolicy has a queue that gives a message up after 4 deliveries.
+// TestProcessesWithRedrivePolicy has a queue that gives a message up after 10 deliveries.
+// A lower limit leaves too few tries here: ElasticMQ also delivers to the waiting request of a
+// killed process, and counts that.
 func TestProcessesWithRedrivePolicy(t *testing.T) {
 	servers.Long(t)
 	brokersuite.Run(t, brokersuite.Fixture{
 		Shared: servers.ElasticMQ,
 		Prepare: func(t testing.TB, server string) brokersuite.Subscription {
 			dead := newQueue(t, server, "", sqsbroker.QueueConfig{})
-			return prepare(t, server, "", sqsbroker.QueueConfig{DeadLetter: dead.name, MaxReceiveCount: 4})
+			return prepare(t, server, "", sqsbroker.QueueConfig{DeadLetter: dead.name, MaxReceiveCount: 10})
 		},
 		Lease: processLease,
 	})
