@@ -22,31 +22,37 @@
 // several keys has several topics. A dead-lettered message may have another topic
 // than the one with which it was published.
 //
+// # What the server can drop
+//
+// Since RabbitMQ 4.0 a quorum queue drops a message after 21 deliveries by default.
+// Each crash, lost connection and acknowledgement timeout counts for every
+// prefetched message. A queue that the source creates has no such limit by default.
+//
+// For an existing queue, Capabilities.MaxAttempts has the limit, and [Source.Risks]
+// says how to remove it. Risks also reports a queue that expires, messages that
+// expire, a full queue that drops its oldest messages, and dead letters that are sent
+// at most once. It can't see the server's policies. Before RabbitMQ 3.10 it can't see
+// a delivery limit either.
+//
 // # What to set on the server
 //
-//   - The delivery limit of a quorum queue (20 since RabbitMQ 4.0) must be above
-//     worker.Config.MaxAttempts. Each lost connection counts as a delivery, and
-//     before 4.3 each message that a worker gives back does too. Without a
-//     dead-letter exchange or NoLimit, the server drops a message that reaches the
-//     limit.
 //   - consumer_timeout (30 minutes) is how long a delivery may stay unsettled, in a
 //     buffer or in a handler. Set SourceConfig.AckTimeout to the same value. The
 //     source can't read it from the server; after a timeout the log names it.
 //   - Stop the workers before you delete a quorum queue to create it with other
 //     settings. RabbitMQ 3.10 may fail to tell their consumers, which then receive
 //     nothing until their connection is closed.
-//   - A user that only receives needs the right to read the queue. Ensure also
-//     needs the rights to configure and to write.
-//   - A message that expires, or is dropped because a queue is full, is lost.
-//     x-overflow=reject-publish makes the queue refuse new messages instead, which
-//     Publish reports.
+//   - A user that only receives needs the right to read the queue. With the right to
+//     configure it, the source can read its arguments. Ensure also needs the right
+//     to write.
 //
 // # Errors
 //
 // NewSource and NewPublisher return an error if the server refuses them: a person
 // must change something. If the server refuses something that has worked before, it
 // is an outage (broker.ErrOutage). For example, a node that restarts says that a
-// queue doesn't exist. errors.go has the meaning of every reply code.
+// queue doesn't exist. A refused login is always an outage, because the server only
+// closes the connection. errors.go has the meaning of every reply code.
 //
 // # After a restore of the database
 //

@@ -120,12 +120,7 @@ func problem(err error, in phase, format string, args ...any) error {
 
 // advice says what to do about an error, after a semicolon, or returns "".
 func advice(err error) string {
-	var certificate *tls.CertificateVerificationError
 	switch code := replyCode(err); {
-	case errors.As(err, &certificate):
-		return "; name the CA that signed the server's certificate (tls_ca), and a host that the certificate has (or tls_server_name)"
-	case serverAlert(err) != nil:
-		return "; if the server asks for a certificate, name one that its CA has signed (tls_cert and tls_key)"
 	case errors.Is(err, amqp.ErrSASL):
 		return "; the server's auth_mechanisms need PLAIN for a password, and EXTERNAL (plugin rabbitmq_auth_mechanism_ssl) for a certificate without a user"
 	case code == amqp.NotFound:

@@ -115,7 +115,7 @@ func readConnection(u *brokerurl.URL) (ConnectionConfig, error) {
 	if user != "" {
 		c.Credentials = func() (string, string, error) { return u.Credentials() }
 	} else if credentialsErr == nil && !u.Has("tls_cert") {
-		credentialsErr = fmt.Errorf("%s: the URL has no user: write USER:PASSWORD@ before the host, or name a certificate with tls_cert", u.Name())
+		credentialsErr = fmt.Errorf("%s: the URL has no user: write USER:PASSWORD@ before the host, or name a client certificate with tls_cert and tls_key", u.Name())
 	}
 	if err := errors.Join(credentialsErr, tlsErr, u.Done()); err != nil {
 		return ConnectionConfig{}, fmt.Errorf("yekbar/broker/rabbitbroker: %w", err)

@@ -54,8 +54,8 @@ func (c *SourceConfig) risks(q queueSettings) (risks []broker.Risk) {
 		if q.unread {
 			origin += "; the queue's arguments can't be read, which needs the right to configure it and a name of less than 100 bytes"
 		}
-		add(mend, "%s a message after %d deliveries (%s). Each crash, lost connection and acknowledgement timeout counts for every prefetched message. "+
-			"A worker stores a message in the database before that, but not while the database is unavailable", drops, limit+1, origin)
+		add(mend, "%s a message after %d deliveries (%s). Each crash, lost connection and acknowledgement timeout counts for every prefetched message",
+			drops, limit+1, origin)
 	}
 	if ms, ok := wholeNumber(q.args[amqp.QueueMessageTTLArg]); ok {
 		add("use a queue without x-message-ttl. "+recreate, "%s a message that has waited for %d ms (x-message-ttl)", drops, ms)

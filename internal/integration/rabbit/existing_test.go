@@ -149,7 +149,7 @@ func TestReadingSettingsCreatesNoQueue(t *testing.T) {
 			s.onServer(t, s.delete)
 		}
 	})
-	if _, err := s.source(t).Receive(t.Context(), 1); !errors.Is(err, broker.ErrOutage) {
+	if err := receiveError(t, s.source(t)); !errors.Is(err, broker.ErrOutage) {
 		t.Errorf("Receive returned %v, want an outage for the missing queue", err)
 	}
 }

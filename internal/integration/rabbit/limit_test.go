@@ -1,12 +1,15 @@
 package rabbit_test
 
 import (
+	"errors"
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
@@ -54,6 +57,88 @@ func TestCreatedQueueHasNoDeliveryLimit(t *testing.T) {
 	}
 	if survives(t, subscribe(t, server, rabbitbroker.SourceConfig{DeliveryLimit: 20})) {
 		t.Error("the wrong twin has dropped nothing")
+	}
+}
+
+// TestDefaultLimit has the queues of an earlier release on RabbitMQ 4, which drops their
+// messages after 21 deliveries. It is not parallel, because the suite counts the goroutines
+// of the process.
+func TestDefaultLimit(t *testing.T) {
+	servers.Long(t)
+	server := servers.StartRabbitMQ(t, servers.Options{Version: servers.Newest})
+	for name, single := range map[string]bool{"suite": false, "suite with a single active consumer": true} {
+		t.Run(name, func(t *testing.T) { // it has the crash loops
+			brokertest.Run(t, func(t *testing.T) *brokertest.Fixture { return ofEarlierRelease(t, server, single).fixture() })
+		})
+	}
+	t.Run("what is still lost", func(t *testing.T) { restartsDuringAnOutage(t, server) })
+	t.Run("long outage", func(t *testing.T) { longOutage(t, server) })
+}
+
+func ofEarlierRelease(t *testing.T, server *servers.Server, single bool) *subscription {
+	t.Helper()
+	args := quorum(nil)
+	if single {
+		args["x-single-active-consumer"] = true
+	}
+	return existing(t, server.URL(), args, rabbitbroker.SourceConfig{Ensure: true, SingleActive: single, AckTimeout: rabbitbroker.NoLimit})
+}
+
+// restartsDuringAnOutage shows what a queue with a limit can still lose: a message whose
+// deliveries all end while the database can't store it. The workers must say so.
+func restartsDuringAnOutage(t *testing.T, server *servers.Server) {
+	t.Helper()
+	s, db := ofEarlierRelease(t, server, false), newDatabase()
+	s.publish(t, 1, 1)
+	db.down.Store(true)
+	var log logBook
+	for range 21 {
+		source := s.source(t)
+		w, stop := db.work(t, source, log.logger())
+		eventually(t, func() error {
+			if w.Stats().Received == 0 {
+				return errors.New("the worker has received nothing")
+			}
+			return nil
+		})
+		stop()
+		if log.count("has reached the broker's delivery limit") > 0 {
+			break
+		}
+	}
+	wantNoDelivery(t, s.source(t), "the queue has dropped the message")
+	if log.count("rabbitmqctl set_policy") == 0 || log.count("has reached the broker's delivery limit") != 1 {
+		t.Errorf("the workers have not logged the repair and the loss:\n%s", log.text.String())
+	}
+}
+
+// longOutage has a database that is unavailable for 25 acknowledgement timeouts. No queue may
+// lose a message.
+func longOutage(t *testing.T, server *servers.Server) {
+	t.Helper()
+	shortenAckTimeout(t, server, 400*time.Millisecond)
+	var timeouts, others logBook
+	var databases []*database
+	for i, s := range []*subscription{
+		subscribe(t, server.URL(), rabbitbroker.SourceConfig{}), subscribe(t, server.URL(), rabbitbroker.SourceConfig{SingleActive: true}),
+		ofEarlierRelease(t, server, false), ofEarlierRelease(t, server, true),
+	} {
+		if s.config.Logger = others.logger(); i == 0 {
+			s.config.Logger = timeouts.logger()
+		}
+		s.publish(t, 1, 100)
+		db := newDatabase()
+		db.down.Store(true)
+		db.work(t, s.source(t), others.logger())
+		databases = append(databases, db)
+	}
+	timeouts.await(t, timeouts.count("closed the channel")+25, "closed the channel")
+	ctl(t, server, "eval", "application:set_env(rabbit, consumer_timeout, 1800000).")
+	for _, db := range databases {
+		db.down.Store(false)
+	}
+	for _, db := range databases {
+		db.awaitOnce(t, 1, 100)
 	}
 }
 

@@ -1,13 +1,14 @@
 package rabbit_test
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
 	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
@@ -111,7 +112,7 @@ func fewRights(t *testing.T, server *servers.Server) {
 	})
 	ackAll(t, receive(t, s.source(t), 1)...)
 	for _, s.config.Queue = range []string{secret.topic, servers.UniqueName("orders")} {
-		if _, err := s.source(t).Receive(t.Context(), 1); err == nil || errors.Is(err, broker.ErrOutage) {
+		if err := receiveError(t, s.source(t)); !errors.As(err, new(*amqp.Error)) || errors.Is(err, broker.ErrOutage) {
 			t.Errorf("Receive from %s, which has never worked, returned %v", s.config.Queue, err)
 		}
 	}
@@ -144,7 +145,7 @@ func refusals(t *testing.T, server *servers.Server) {
 	for user, source := range sources {
 		links[user].CutAll()
 		for range 2 {
-			if _, err := source.Receive(t.Context(), 1); !errors.Is(err, broker.ErrOutage) {
+			if err := receiveError(t, source); !errors.Is(err, broker.ErrOutage) {
 				t.Errorf("%s is refused: Receive returned %v, want an outage", user, err)
 			}
 		}
@@ -167,13 +168,13 @@ func refusals(t *testing.T, server *servers.Server) {
 // that only when a delivery is too late.
 func shorterTimeout(t *testing.T, server *servers.Server) {
 	t.Helper()
-	var log bytes.Buffer
-	s := subscribe(t, server.URL(), rabbitbroker.SourceConfig{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	var log logBook
+	s := subscribe(t, server.URL(), rabbitbroker.SourceConfig{Logger: log.logger()})
 	s.publish(t, 1, 1)
 	source := s.source(t)
 	wantLost(t, source, receive(t, source, 1)[0])
 	closeInTime(t, source)
-	if got := log.String(); !strings.Contains(got, "30m0s") || !strings.Contains(got, "1000 ms") {
+	if got := log.text.String(); !strings.Contains(got, "30m0s") || !strings.Contains(got, "1000 ms") {
 		t.Errorf("logged %q, want both timeouts", got)
 	}
 }

@@ -38,6 +38,15 @@ func receive(t testing.TB, s broker.Source, n int) []broker.Delivery {
 	return ds
 }
 
+// receiveError returns the error of one Receive.
+func receiveError(t testing.TB, s broker.Source) error {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
+	defer cancel()
+	_, err := s.Receive(ctx, 1)
+	return err
+}
+
 // wantNoDelivery checks that Receive returns nothing for a while.
 func wantNoDelivery(t testing.TB, s broker.Source, why string) {
 	t.Helper()

@@ -1,6 +1,7 @@
 package rabbit_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -27,44 +29,33 @@ func TestClientCertificates(t *testing.T) {
 		"auth_mechanisms.1": "PLAIN", "auth_mechanisms.2": "EXTERNAL", "ssl_cert_login_from": "common_name",
 	}})
 	ctl(t, server, "eval", addUser(servers.ClientName, ".*", ".*", ".*")+".")
-	address := func(user, ca, certificate, key string) string {
-		url := fmt.Sprintf("amqps://%s%s?tls_ca=%s", user, host, ca)
-		if certificate != "" {
-			url += fmt.Sprintf("&tls_cert=%s&tls_key=%s", certificate, key)
-		}
-		return url
-	}
+	brokersuite.RunTLS(t, brokersuite.TLSFixture{
+		Certificates: files, Topic: "orders",
+		Source: func(ctx context.Context, options string) (broker.Source, error) {
+			return rabbitbroker.OpenSource(ctx, "amqps://"+host+"?queue=orders&ensure=true&"+options)
+		},
+		Publisher: func(ctx context.Context, options string) (broker.Publisher, error) {
+			return rabbitbroker.OpenPublisher(ctx, "amqps://"+host+"?"+options)
+		},
+	})
 
-	right := address("", files.CA, files.Client, files.ClientKey)
-	source, err := rabbitbroker.OpenSource(t.Context(), right+"&queue=orders&ensure=true")
-	if err != nil {
-		t.Fatal(err)
+	with := func(certificate, key string) string {
+		return fmt.Sprintf("amqps://%s?tls_ca=%s&tls_cert=%s&tls_key=%s", host, files.CA, certificate, key)
 	}
-	defer closeInTime(t, source)
-	p, err := rabbitbroker.OpenPublisher(t.Context(), right)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer closeInTime(t, p)
-	if err := p.Publish(t.Context(), messages("orders", 1, 1)); err != nil {
-		t.Fatal(err)
-	}
-	ackAll(t, receive(t, source, 1)...)
-
-	for name, wrong := range map[string]struct{ url, advice string }{
-		"the wrong CA":                 {address("", files.OtherCA, files.Client, files.ClientKey), "tls_ca"},
-		"no certificate":               {address("shop:shop@", files.CA, "", ""), "tls_cert"},
-		"neither certificate nor user": {address("", files.CA, "", ""), "tls_cert"},
-		"a certificate of another CA":  {address("", files.CA, foreign.Client, foreign.ClientKey), "tls_cert"},
-		"a certificate of no user":     {address("", files.CA, files.Server, files.ServerKey), "certificate's name"},
+	for name, wrong := range map[string]struct {
+		url, advice string
+		outage      bool
+	}{
+		"a password and no certificate": {"amqps://shop:shop@" + host + "?tls_ca=" + files.CA, "tls_cert", false},
+		"a certificate of another CA":   {with(foreign.Client, foreign.ClientKey), "refuses the client's certificate", false},
+		// The server refuses a login by closing the connection, as it does when it stops.
+		"a certificate of no user": {with(files.Server, files.ServerKey), "certificate's name", true},
 	} {
 		_, sourceErr := rabbitbroker.OpenSource(t.Context(), wrong.url+"&queue=orders")
 		_, publisherErr := rabbitbroker.OpenPublisher(t.Context(), wrong.url)
 		for _, err := range []error{sourceErr, publisherErr} {
-			// The server refuses a login by closing the connection, as it does when it stops.
-			outage := strings.HasSuffix(name, "no user")
-			if err == nil || errors.Is(err, broker.ErrOutage) != outage || !strings.Contains(err.Error(), wrong.advice) {
-				t.Errorf("%s: %v; want an error with %q, an outage: %v", name, err, wrong.advice, outage)
+			if err == nil || errors.Is(err, broker.ErrOutage) != wrong.outage || !strings.Contains(err.Error(), wrong.advice) {
+				t.Errorf("%s: %v; want an error with %q, an outage: %v", name, err, wrong.advice, wrong.outage)
 			}
 		}
 	}
