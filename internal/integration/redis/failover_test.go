@@ -45,7 +45,8 @@ func (n *masterAddress) client(t testing.TB) *redis.Client {
 // Receive must return an outage, and then the message from the new master.
 func TestRedisPlannedFailover(t *testing.T) {
 	t.Parallel()
-	first, second := servers.StartRedis(t, servers.Options{}), servers.StartRedis(t, servers.Options{})
+	o := servers.Options{Settings: map[string]string{"repl-diskless-sync-delay": "0"}} // the default is 5 s
+	first, second := servers.StartRedis(t, o), servers.StartRedis(t, o)
 	old, next := connect(t, first.URL()), connect(t, second.URL())
 	host, port, err := net.SplitHostPort(strings.TrimPrefix(first.URL(), "redis://"))
 	if err != nil {
