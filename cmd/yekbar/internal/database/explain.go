@@ -2,6 +2,7 @@ package database
 
 import (
 	"context"
+	"crypto/tls"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -50,6 +51,9 @@ func explain(err error) *ConnectError {
 	case "42501", "1044":
 		return &ConnectError{"this user may not use this database", mend, err}
 	case "":
+		if certificate := (*tls.CertificateVerificationError)(nil); errors.As(err, &certificate) {
+			return &ConnectError{"the server's certificate is not trusted", "give its CA as tls_ca, and its name as the host or as tls_server_name", err}
+		}
 		if errors.As(err, &network) || errors.Is(err, context.DeadlineExceeded) {
 			return &ConnectError{"can't connect; is the server running, and are host and port right?", "start the server, or correct the URL or the network", err}
 		}
