@@ -154,7 +154,7 @@ func connectTo(ctx context.Context, c *ConnectionConfig, host string) (*connecti
 	if conn.client, err = amqp.Open(encrypted, config); err != nil {
 		raw.Close()
 		if refusal := alert.Load(); refusal != nil {
-			err = fmt.Errorf("TLS: the server refuses the client's certificate, or that it has none: %w", refusal)
+			err = fmt.Errorf("TLS: the server refuses the client's certificate, or demands one: %w", refusal)
 		}
 		return nil, err
 	}

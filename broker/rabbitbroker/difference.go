@@ -89,8 +89,10 @@ func parseDifference(err error, sent amqp.Table) (difference, bool) {
 	at := strings.LastIndex(rest, " but current is ")
 	if at < 0 || strings.HasSuffix(rest, "...") {
 		// The server shortens its text to 255 bytes, so a long name hides the value.
-		// If the argument was sent, it is worth trying without it.
-		d.declarable = sent[name] != nil
+		// Try what earlier releases declared: -1 for no limit, then no argument.
+		if d.declarable = sent[name] != nil; name == argDeliveryLimit && sent[name] == int64(unreachableLimit) {
+			d.value = int64(-1)
+		}
 		return d, true
 	}
 	d.text = rest[at+len(" but current is "):]

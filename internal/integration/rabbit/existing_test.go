@@ -91,7 +91,10 @@ func TestSettingsOfExistingQueues(t *testing.T) {
 		"with a length that refuses": {amqp.Table{"x-max-length": 7, "x-overflow": "reject-publish"}, config{Type: rabbitbroker.Classic}, 0, nil, false},
 	}
 	if byDefault > 0 {
-		queues["of an earlier release with delivery_limit=none"] = queue{quorum(amqp.Table{"x-delivery-limit": -1}), config{DeliveryLimit: rabbitbroker.NoLimit}, 0, nil, false}
+		none := config{DeliveryLimit: rabbitbroker.NoLimit}
+		queues["of an earlier release with delivery_limit=none"] = queue{quorum(amqp.Table{"x-delivery-limit": -1}), none, 0, nil, false}
+		none.Queue = strings.Repeat("q", 200)
+		queues["with none and a long name"] = queue{quorum(amqp.Table{"x-delivery-limit": -1}), none, 0, nil, false}
 	}
 	for name, q := range queues {
 		t.Run(name, func(t *testing.T) {
