@@ -25,19 +25,19 @@ type ledger struct {
 
 func onEachDatabase(t *testing.T, test func(*testing.T, ledger)) {
 	t.Parallel()
-	for _, d := range dialects {
-		t.Run(d.String(), func(t *testing.T) {
+	for _, d := range databases() {
+		t.Run(d.name, func(t *testing.T) {
 			t.Parallel()
 			test(t, newLedger(t, d))
 		})
 	}
 }
 
-func newLedger(t *testing.T, d sqlstore.Dialect) ledger {
+func newLedger(t *testing.T, d database) ledger {
 	driver, dsn := newDatabase(t, d)
-	l := ledger{dialect: d, other: must(sql.Open(driver, dsn))}
+	l := ledger{dialect: d.dialect, other: must(sql.Open(driver, dsn))}
 	t.Cleanup(func() { l.other.Close() })
-	l.pool, l.store = openShop(t, d, driver, dsn)
+	l.pool, l.store = openShop(t, d.dialect, driver, dsn)
 	must(l.pool.Exec(`CREATE TABLE bookings (id VARCHAR(40) PRIMARY KEY, parent_id VARCHAR(40), deleted_at TIMESTAMP NULL)`))
 	return l
 }

@@ -16,7 +16,6 @@ import (
 	"gorm.io/plugin/dbresolver"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
 type Booking struct {
@@ -196,7 +195,7 @@ func TestGORMStaysInTheTransaction(t *testing.T) {
 // Both handlers send the same statement while both transactions are open.
 func TestGORMKeepsHandlersApart(t *testing.T) {
 	t.Parallel()
-	l := newLedger(t, sqlstore.PostgreSQL)
+	l := newLedger(t, onPostgreSQL)
 	root := l.openGORM(gorm.Config{SkipDefaultTransaction: true})
 	var booked, all sync.WaitGroup
 	booked.Add(2)
@@ -231,7 +230,7 @@ func (p *plugin) Initialize(db *gorm.DB) error {
 
 func TestGORMKeepsPluginsAndItsLog(t *testing.T) {
 	t.Parallel()
-	l := newLedger(t, sqlstore.SQLite)
+	l := newLedger(t, onSQLite)
 	var lines strings.Builder
 	audit := &plugin{name: "audit"}
 	root := l.openGORM(gorm.Config{Logger: logger.New(log.New(&lines, "", 0), logger.Config{LogLevel: logger.Info})}, audit)
@@ -246,7 +245,7 @@ func TestGORMKeepsPluginsAndItsLog(t *testing.T) {
 
 func TestGORMWithACacheIsRefused(t *testing.T) {
 	t.Parallel()
-	l := newLedger(t, sqlstore.SQLite)
+	l := newLedger(t, onSQLite)
 	root := l.openGORM(gorm.Config{}, &plugin{name: "gorm:caches"})
 	_, err := newConsumer(l.store, func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message) error {
 		return book(gormIn(ctx, root, tx), "a")

@@ -134,7 +134,7 @@ func TestAStatementThatThePoolHasPrepared(t *testing.T) {
 // Each Transaction sets its tenant, and a policy shows only that tenant's rows.
 func TestRowLevelSecurityInEachTransaction(t *testing.T) {
 	t.Parallel()
-	l := newLedger(t, sqlstore.PostgreSQL)
+	l := newLedger(t, onPostgreSQL)
 	must(l.pool.Exec(`ALTER TABLE bookings ENABLE ROW LEVEL SECURITY;
 		GRANT SELECT ON bookings TO pg_monitor;
 		DO $$ BEGIN EXECUTE format('GRANT USAGE ON SCHEMA %I TO pg_monitor', current_schema()); END $$;

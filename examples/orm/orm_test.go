@@ -33,12 +33,30 @@ func Example() {
 	// repository  applied, then duplicate: 94 left
 }
 
-var dialects = []sqlstore.Dialect{sqlstore.PostgreSQL, sqlstore.MariaDB, sqlstore.SQLite}
+// A database is a kind of database, and the environment variable with its server's URL.
+type database struct {
+	name     string
+	dialect  sqlstore.Dialect
+	variable string
+}
+
+var (
+	onPostgreSQL = database{"postgresql", sqlstore.PostgreSQL, "YEKBAR_TEST_POSTGRES"}
+	onSQLite     = database{"sqlite", sqlstore.SQLite, ""}
+)
+
+func databases() []database {
+	all := []database{onPostgreSQL, {"mariadb", sqlstore.MariaDB, "YEKBAR_TEST_MARIADB"}, onSQLite}
+	if !testing.Short() && os.Getenv("YEKBAR_TEST_MYSQL") != "" {
+		all = append(all, database{"MySQL", sqlstore.MariaDB, "YEKBAR_TEST_MYSQL"})
+	}
+	return all
+}
 
 func TestEachLibraryOnEachDatabase(t *testing.T) {
-	for _, d := range dialects {
+	for _, d := range databases() {
 		for _, l := range libraries {
-			t.Run(d.String()+"/"+l.name, func(t *testing.T) {
+			t.Run(d.name+"/"+l.name, func(t *testing.T) {
 				t.Parallel()
 				f := yekbartest.Fixture[*sql.Tx]{
 					Messages: []*yekbar.Message{{ID: "order-1", Payload: []byte("tea")}, {ID: "order-2", Payload: []byte("tea")}},
@@ -48,7 +66,7 @@ func TestEachLibraryOnEachDatabase(t *testing.T) {
 							Store: store,
 							State: yekbartest.Rows(pool, `SELECT id, units FROM stocks`),
 							Consumer: func(s yekbar.Store[*sql.Tx]) (*yekbar.Consumer[*sql.Tx], error) {
-								return newConsumer(s, must(l.newHandler(pool, d))), nil
+								return newConsumer(s, must(l.newHandler(pool, d.dialect))), nil
 							},
 						}
 					},
@@ -63,7 +81,7 @@ func TestEachLibraryOnEachDatabase(t *testing.T) {
 }
 
 func TestWrongGlueIsExplained(t *testing.T) {
-	pool, store := newShop(t, sqlstore.SQLite)
+	pool, store := newShop(t, onSQLite)
 	for advice, wrong := range map[string]handler{
 		"entsql.OpenDB(dialect, sqlstore.DB(ctx, tx))": func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message) error {
 			client := ent.NewClient(ent.Driver(entsql.NewDriver("sqlite3", entsql.Conn{ExecQuerier: tx})))
@@ -86,7 +104,7 @@ func TestWrongGlueIsExplained(t *testing.T) {
 // between Begin and Commit. They take turns, message by message.
 func BenchmarkDB(b *testing.B) {
 	const update = `UPDATE stocks SET units = units - 1 WHERE id = $1`
-	pool, store := newShop(b, sqlstore.PostgreSQL)
+	pool, store := newShop(b, onPostgreSQL)
 	consumers := map[string]*yekbar.Consumer[*sql.Tx]{
 		"Tx": newConsumer(store, func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message) error {
 			_, err := tx.ExecContext(ctx, update, "tea")
@@ -122,18 +140,18 @@ func newConsumer(s yekbar.Store[*sql.Tx], h handler) *yekbar.Consumer[*sql.Tx] {
 	return must(yekbar.NewConsumer("inventory", s, h, yekbar.Config{RefuseOutside: true}))
 }
 
-func newShop(t testing.TB, d sqlstore.Dialect) (*sql.DB, *sqlstore.Store) {
+func newShop(t testing.TB, d database) (*sql.DB, *sqlstore.Store) {
 	driver, dsn := newDatabase(t, d)
-	return openShop(t, d, driver, dsn)
+	return openShop(t, d.dialect, driver, dsn)
 }
 
-func newDatabase(t testing.TB, d sqlstore.Dialect) (driver, dsn string) {
+func newDatabase(t testing.TB, d database) (driver, dsn string) {
 	driver, dsn = "sqlite", filepath.Join(t.TempDir(), "shop.db")
-	switch d {
+	switch d.dialect {
 	case sqlstore.PostgreSQL:
-		driver, dsn = "pgx", yekbartest.Database(t, "pgx", server(t, "YEKBAR_TEST_POSTGRES"))
+		driver, dsn = "pgx", yekbartest.Database(t, "pgx", server(t, d.variable))
 	case sqlstore.MariaDB:
-		u := must(url.Parse(server(t, "YEKBAR_TEST_MARIADB")))
+		u := must(url.Parse(server(t, d.variable)))
 		driver, dsn = "mysql", yekbartest.Database(t, "mysql", fmt.Sprintf("%s@tcp(%s)/", u.User, u.Host))
 	}
 	return driver, dsn
