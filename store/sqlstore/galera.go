@@ -28,10 +28,10 @@ func (c *guardConn) setUpGalera(ctx context.Context) error {
 		return nil
 	}
 	row, err := c.row(ctx, galeraQuery)
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+	switch {
+	case err != nil && !errors.Is(err, sql.ErrNoRows):
 		return err
-	}
-	if err != nil || !dbserver.IsGalera(text(row[1])) {
+	case errors.Is(err, sql.ErrNoRows) || !dbserver.IsGalera(text(row[1])):
 		c.galera.known = true
 		return nil
 	}
