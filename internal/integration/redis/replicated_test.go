@@ -105,7 +105,7 @@ func (d *deployment) killMaster(t *testing.T) {
 func (d *deployment) waitForReplica(t *testing.T) {
 	t.Helper()
 	master := connect(t, d.master.URL()).Conn()
-	defer master.Close()
+	defer func() { _ = master.Close() }()
 	waitFor(t, "the replica", func() bool { // WAIT covers the writes up to this connection's last one
 		return master.Publish(t.Context(), "yekbar", "").Err() == nil && master.Wait(t.Context(), 1, time.Second).Val() == 1
 	})

@@ -99,7 +99,7 @@ func (s *Server) redisPort() string { return s.URL()[strings.LastIndex(s.URL(), 
 func askRedis(t testing.TB, s *Server, args ...any) string {
 	t.Helper()
 	client := redis.NewClient(&redis.Options{Addr: "127.0.0.1:" + s.redisPort()})
-	defer client.Close()
+	defer func() { _ = client.Close() }()
 	answer, err := client.Do(t.Context(), args...).Text()
 	if err != nil {
 		t.Fatalf("%v %v on %s: %v", args[0], args[1], s.URL(), err)
