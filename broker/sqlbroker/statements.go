@@ -12,9 +12,10 @@ type statements struct {
 
 func (b *Broker) statements(c SourceConfig) statements {
 	d, table := b.dialect, b.table
-	index := ""
+	index, keyIndex := "", ""
 	if d == mariadb {
-		index = " FORCE INDEX (`pending`)" // it has the unacknowledged messages of a queue by position
+		index = " FORCE INDEX (`pending`)"  // it has the unacknowledged messages of a queue by position
+		keyIndex = " FORCE INDEX (`order`)" // MySQL would read the whole table by position
 	}
 	due := `
 		FROM ` + table + ` q` + index + `
@@ -28,7 +29,7 @@ func (b *Broker) statements(c SourceConfig) statements {
 		due += `
 		AND (q.key_hash IS NULL OR q.position = (
 			SELECT e.position
-			FROM ` + table + ` e
+			FROM ` + table + ` e` + keyIndex + `
 			WHERE e.queue = q.queue
 			AND e.key_hash = q.key_hash
 			AND e.acknowledged_at IS NULL

@@ -75,6 +75,7 @@ func TestClaimAmongAcknowledgedRows(t *testing.T) {
 		"pgx":     "DROP INDEX yekbar.queue_messages_pending",
 		"modernc": "DROP INDEX yekbar_queue_messages_pending",
 		"mysql":   "", // because of FORCE INDEX, a claim without the index fails
+		"MySQL":   "",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
