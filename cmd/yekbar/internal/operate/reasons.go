@@ -2,6 +2,7 @@ package operate
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/yekbar-go/yekbar"
 )
@@ -12,6 +13,7 @@ var reasons = map[string]string{
 	yekbar.ReasonBehindKey:   "it waits for an earlier message of its ordering key",
 	yekbar.ReasonReplayed:    "a person has replayed it",
 	yekbar.ReasonPlanned:     "a transaction planned this call to another system",
+	yekbar.ReasonNearLimit:   "the broker would soon have given it up",
 	yekbar.ReasonAttempts:    "it failed as often as the worker allows",
 	yekbar.ReasonPermanent:   "the handler said that a retry doesn't help",
 	yekbar.ReasonConflict:    "its ID was already used with another payload",
@@ -33,10 +35,10 @@ var doubts = map[string]string{
 
 // ReasonsHelp lists the reasons for which messages are in a state, for help texts.
 func ReasonsHelp(state yekbar.State) string {
-	parked := map[string]bool{yekbar.ReasonDelayed: true, yekbar.ReasonBehindKey: true, yekbar.ReasonReplayed: true, yekbar.ReasonPlanned: true}
+	parked := []string{yekbar.ReasonDelayed, yekbar.ReasonBehindKey, yekbar.ReasonReplayed, yekbar.ReasonPlanned, yekbar.ReasonNearLimit}
 	text := "Reasons:\n"
 	for _, r := range sortedKeys(reasons) {
-		if parked[r] == (state == yekbar.StateParked) {
+		if slices.Contains(parked, r) == (state == yekbar.StateParked) {
 			text += fmt.Sprintf("\n    %-13s  %s", r, reasons[r])
 		}
 	}
