@@ -41,9 +41,11 @@ func (s *Store) Migrate(ctx context.Context) error {
 
 // MigrateTo implements yekbar.Migrator.
 func (s *Store) MigrateTo(ctx context.Context, version int) error {
-	if _, _, err := s.readVersion(ctx); err != nil { // it refuses a server that is not supported
+	conn, err := s.connectAccepted(yekbar.Outside(ctx))
+	if err != nil {
 		return err
 	}
+	giveBack(conn)
 	return s.migrate(ctx, func(have, _ int) (int, error) {
 		if have > schema.Version {
 			return 0, fmt.Errorf("%w: the tables have version %d, and this release can change them up to version %d: use the newer release", yekbar.ErrSchema, have, schema.Version)
