@@ -54,7 +54,7 @@ endif
 
 # The packages that mostly wait come first, so that the processors don't idle at the end.
 test-servers: export YEKBAR_TEST_VERSIONS ?= newest
-test-servers: bin/services ## Run the short tests on the other databases and brokers (PACKAGES=./internal/integration/kafka)
+test-servers: bin/services ## Run the short tests on the other databases and brokers, in their newest versions (PACKAGES=./internal/integration/kafka)
 	bin/services run $(COUNT) -- $(TEST) $(or $(PACKAGES),-skip "$(STORES)" $(addprefix ./internal/integration/,sqlbroker sqs) $(SERVERS))
 
 # With more than one processor, timers in virtual time can crash the race detector (golang/go#78156). It finds races
@@ -70,7 +70,7 @@ test-race: ## Run the short tests of the root module with the race detector (PAC
 LONG = $(patsubst %,./%/...,$(wildcard $(PART) internal/$(PART) store/$(PART) broker/$(PART)broker internal/integration/$(PART) $(if $(filter program,$(PART)),cmd/yekbar)))
 
 test-long: export YEKBAR_TEST_VERSIONS ?= oldest
-test-long: bin/services ## Run all tests, or those of one part (PART=kafka), with the race detector; all of them take hours
+test-long: bin/services ## Run all tests, or those of one part (PART=kafka), on the oldest servers, with the race detector; all of them take hours
 	$(if $(PART),$(if $(LONG),,$(error there is no part $(PART); use the name of a folder in internal/integration, or worker, outbox, webhook)))
 	bin/services run -- $(RACE) -parallel $(TEST_PARALLEL) -timeout 60m $(TESTFLAGS) $(if $(PART),$(LONG),work)
 

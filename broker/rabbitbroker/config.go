@@ -66,8 +66,7 @@ type SourceConfig struct {
 	// SingleActive it is fixed, and 64 by default.
 	Prefetch int
 	// DeliveryLimit is how often the server delivers a message of a quorum queue
-	// again before it drops or dead-letters it. Use a number well above the
-	// worker's MaxAttempts, or NoLimit.
+	// again before it drops or dead-letters it, or NoLimit.
 	//
 	// With Ensure it is for a new queue; an existing one keeps its limit. The default
 	// is NoLimit, or with DeadLetterExchange the server's own: 20 since RabbitMQ 4.0,

@@ -1,5 +1,5 @@
 // Package sqlbroker keeps queues in a table of a database, so that no broker is
-// needed. It works with PostgreSQL, MariaDB (10.6 or newer), MySQL (8.0 or newer)
+// needed. It works with PostgreSQL, MariaDB, MySQL
 // and SQLite (3.37 or newer), through database/sql. The table is one of Yekbar's:
 // create it with yekbar migrate, or with a store's Migrate.
 //

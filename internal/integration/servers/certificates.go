@@ -34,7 +34,7 @@ func NewCertificates(t testing.TB) Certificates {
 	t.Helper()
 	f, err := openFolder()
 	need(t, err)
-	dir, err := os.MkdirTemp(f.run, "certificates-")
+	dir, err := os.MkdirTemp(f.run, "certificates-") //nolint:usetesting // the servers' accounts can't enter t.TempDir
 	need(t, err)
 	need(t, os.Chmod(dir, 0o711))
 	write := func(name, kind string, der []byte, mode os.FileMode) string {

@@ -22,18 +22,17 @@ const (
 	Oldest = "oldest"
 )
 
+// A condaBuild has the name of a package, and two of its versions.
+type condaBuild struct{ name, oldest, newest string }
+
 // condaBuilds has the servers that come from conda-forge. docs/servers.md lists these
 // versions as tested.
-var condaBuilds = map[Kind]struct{ name, oldest, newest string }{
+var condaBuilds = map[Kind]condaBuild{
 	KindPostgreSQL: {"postgresql", "13", "18"},
-
-	KindMySQL: {"mysql-server", "8.0.19", "9"},
-
-	KindRabbitMQ: {"rabbitmq-server", "3.10.5", "4.2"},
-
-	KindRedis: {"redis-server", "6.2.5", "8"},
-
-	KindValkey: {"valkey-server", "9.0", "9"},
+	KindMySQL:      {"mysql-server", "8.0.19", "9"},
+	KindRabbitMQ:   {"rabbitmq-server", "3.10.5", "4.2"},
+	KindRedis:      {"redis-server", "6.2.5", "8"},
+	KindValkey:     {"valkey-server", "9.0", "9"},
 }
 
 // condaBound is how long it may take to download and install one server.

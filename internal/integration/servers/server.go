@@ -41,7 +41,7 @@ type Options struct {
 	Upstream string
 	// Version is Newest, Oldest or a series such as "8.4", for a test that needs this
 	// version from conda-forge. By default VersionsVariable decides. Only PostgreSQL,
-	// MySQL, RabbitMQ, Redis and Valkey have it.
+	// MySQL, RabbitMQ, Redis and Valkey have it. NATS has only Oldest, from its Go module.
 	Version string
 }
 
