@@ -88,12 +88,12 @@ func dialRabbit(u *brokerurl.URL, host string) (*amqp.Connection, error) {
 	return amqp.DialConfig(scheme+"://"+host, config)
 }
 
-func deleteQueue(u *brokerurl.URL, host, queue string) (err error) {
+func deleteQueue(u *brokerurl.URL, host, queue string) error {
 	conn, err := dialRabbit(u, host)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, conn.Close()) }()
+	defer func() { _ = conn.Close() }() // the server has answered before
 	ch, err := conn.Channel()
 	if err != nil {
 		return err

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"time"
 
@@ -60,12 +59,12 @@ func AskBroker(ctx context.Context, b *brokers.Broker, store any, consumer strin
 	return r
 }
 
-func (r *Broker) ask(ctx context.Context, b *brokers.Broker, store any) (err error) {
+func (r *Broker) ask(ctx context.Context, b *brokers.Broker, store any) error {
 	source, err := b.Open(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, b.Clean(source.Close(context.WithoutCancel(ctx)))) }()
+	defer func() { _ = source.Close(context.WithoutCancel(ctx)) }() // it has received no message
 	caps := source.Capabilities()
 	r.Subscription, r.Longest, r.DeliveryLimit = caps.Subscription, caps.LongestRedelivery, caps.MaxAttempts
 	if examined, ok := source.(broker.Examined); ok {
