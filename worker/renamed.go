@@ -16,6 +16,10 @@ import (
 // renamedLooks is how many messages a new consumer looks up under other names.
 const renamedLooks = 20
 
+// effectsSubscription is effect.Subscription. An effect often has the ID of the message
+// that planned it, so its claims are no sign of a new name.
+const effectsSubscription = "effects"
+
 // renamedCheck is what a worker needs to notice that its consumer was renamed.
 type renamedCheck struct {
 	others []yekbar.ConsumerStatus
@@ -26,7 +30,7 @@ type renamedCheck struct {
 // findOtherConsumers lists the other consumers of the database if this one is
 // new.
 func (w *Worker) findOtherConsumers(ctx context.Context) error {
-	if w.operator == nil {
+	if w.operator == nil || w.caps.Subscription == effectsSubscription {
 		return nil
 	}
 	all, err := w.operator.Consumers(ctx)
@@ -39,7 +43,9 @@ func (w *Worker) findOtherConsumers(ctx context.Context) error {
 	case slices.ContainsFunc(all, func(c yekbar.ConsumerStatus) bool { return c.Name == w.p.Name() }):
 		return nil
 	}
-	w.renamed.others = slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool { return slices.Contains(w.config.FormerNames, c.Name) })
+	w.renamed.others = slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool {
+		return c.Subscription == effectsSubscription || slices.Contains(w.config.FormerNames, c.Name)
+	})
 	if len(w.renamed.others) > 0 {
 		w.renamed.looks.Store(renamedLooks)
 	}
