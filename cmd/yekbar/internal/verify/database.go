@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -54,9 +55,8 @@ func (s *server) create(ctx context.Context, name string) (*scratch, error) {
 	u := s.url
 	u.Path = "/" + name
 	if s.dialect == schema.MariaDB {
-		options := u.Query()
-		options.Set("multiStatements", "true")
-		u.RawQuery = options.Encode()
+		// Values.Encode would move settings behind the password, where they are refused.
+		u.RawQuery += "&multiStatements=true"
 	}
 	d, err := database.Parse(u.String())
 	if err != nil {
@@ -81,7 +81,11 @@ func (d *scratch) drop(ctx context.Context) error {
 // workerURL returns the database's URL without TLS, which the proxy can't read.
 func (d *scratch) workerURL() string {
 	u := d.server.url
-	u.User, u.Path, u.RawQuery = d.server.User(), "/"+d.name, d.server.withoutTLS
+	// A password from PGPASSWORD stays out of the URL, which may become an argument.
+	if slices.ContainsFunc([]string{"user", "username", "password", "password_file", "password_env"}, u.Query().Has) {
+		u.User = d.server.User()
+	}
+	u.Path, u.RawQuery = "/"+d.name, d.server.withoutTLS
 	return u.String()
 }
 
