@@ -162,3 +162,18 @@ func TestMask(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestPgbenchGetsTheCAsOfTheSystem(t *testing.T) {
+	t.Setenv("HOME", t.TempDir())
+	t.Setenv("PGSSLROOTCERT", "")
+	t.Setenv("SSL_CERT_FILE", "login_test.go")
+	for mode, want := range map[string]string{"verify-full": "PGSSLMODE=verify-full PGSSLROOTCERT=login_test.go", "require": "PGSSLMODE=require"} {
+		d, err := Parse("postgres://shop@127.0.0.1/shop?sslmode=" + mode)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(d.TLSEnvironment(), " "); got != want {
+			t.Errorf("with sslmode=%s, pgbench gets %q, want %q", mode, got, want)
+		}
+	}
+}

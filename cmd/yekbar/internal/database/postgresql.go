@@ -6,6 +6,7 @@ import (
 	"database/sql/driver"
 	"fmt"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 
@@ -136,11 +137,23 @@ func (d *Database) TLSEnvironment() (env []string) {
 	}
 	switch {
 	case d.url.Has("tls_insecure"):
-		return append(env, "PGSSLMODE=require")
+		env = append(env, "PGSSLMODE=require")
 	case d.url.Has("tls_server_name"):
-		return append(env, "PGSSLMODE=verify-ca")
+		env = append(env, "PGSSLMODE=verify-ca")
 	case slices.ContainsFunc(tlsOptions, d.url.Has):
-		return append(env, "PGSSLMODE=verify-full")
+		env = append(env, "PGSSLMODE=verify-full")
+	}
+	verifies := slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, "PGSSLMODE=verify") })
+	if verifies && !d.url.Has("sslrootcert") && !d.url.Has("tls_ca") && !d.url.Has("tls_insecure") {
+		// Without a file of CAs, pgx trusts those of the system, but libpq fails.
+		for _, file := range []string{
+			os.Getenv("PGSSLROOTCERT"), os.ExpandEnv("$HOME/.postgresql/root.crt"), os.Getenv("SSL_CERT_FILE"),
+			"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem",
+		} {
+			if _, err := os.Stat(file); err == nil {
+				return append(env, "PGSSLROOTCERT="+file)
+			}
+		}
 	}
 	return env
 }
