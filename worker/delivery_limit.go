@@ -28,6 +28,10 @@ var (
 )
 
 const (
+	// After longestWait in all, these waits take only a tenth of the time. Otherwise a
+	// trickle of urgent jobs would keep all handlers from beginning.
+	longestWait = 30 * time.Second
+	waitShare   = 9
 	// urgentTries is how often the worker tries to store an urgent job, outages aside.
 	// After that the job runs like any other: its handler may well succeed.
 	urgentTries = 3

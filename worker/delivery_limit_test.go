@@ -381,3 +381,31 @@ func TestNoHandlerBeginsBeforeTheAdaptersBufferIsStored(t *testing.T) {
 		})
 	}
 }
+
+// TestATrickleOfRedeliveriesStarvesNoHandler has one message near the limit each second, as
+// when another worker loses its leases again and again.
+func TestATrickleOfRedeliveriesStarvesNoHandler(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, ms := limitedLab(t, 4, false), messages(120)
+		publish(t, l.broker, ms...)
+		other := l.broker.Source(topic)
+		ds, err := other.Receive(t.Context(), len(ms))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, d := range ds {
+			if err := d.Nack(t.Context(), time.Duration(i)*time.Second); err != nil {
+				t.Fatal(err)
+			}
+		}
+		p := l.start(applyAll, yekbar.Config{}, worker.Config{})
+		runFor(100 * time.Second)
+		if n := p.w.Stats().Applied; n < 90 {
+			t.Errorf("%d of 100 messages are applied while the trickle goes on, want all but the last few", n)
+		}
+		runFor(time.Minute)
+		if err := errors.Join(p.stop(), l.appliedOnce(ids(ms)...), other.Close(t.Context())); err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -41,7 +41,8 @@
 // of the limit, and acknowledges it. The message is due at once, and runs alone.
 // No handler begins until such messages are stored. After that, and after the
 // start, handlers wait for more of them: up to half a second, or up to three
-// seconds if the broker delivers nothing.
+// seconds if the broker delivers nothing. After 30 seconds of such waits, they take
+// only a tenth of the time.
 //
 // The broker can still drop a message that is too large for the database, or whose
 // remaining deliveries all end before it is stored. With [Strict], or a store that

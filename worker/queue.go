@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"sync"
+	"time"
 )
 
 // A queue decides which jobs may run, and keeps the order of keys. Jobs of one ordering
@@ -30,6 +31,9 @@ type queue struct {
 	urgent        []*job // must be stored at once
 	unstored      int    // urgent jobs that wait or are being stored
 	delays        int    // calls of delay that have not ended
+
+	waited   time.Duration // for delays alone, see countWait
+	waitedAt time.Time     // when that was last counted
 }
 
 // A batch is the jobs that one goroutine tries together. Often it is a single job. The
@@ -137,8 +141,10 @@ func (q *queue) finish(b batch) (out []*job) {
 		}
 	}
 	if b.urgent {
+		q.countWait()
 		q.unstored--
 		q.urgentChanged.Broadcast()
+		q.changed.Broadcast() // there may be no delay whose end does that
 		return out
 	}
 	q.running--
@@ -171,6 +177,7 @@ func (q *queue) move(j *job, out []*job) []*job {
 		case j.next.action == doRetryHere:
 			return append(out, j)
 		case j.urgent.Load():
+			q.countWait()
 			q.urgent, q.unstored = append(q.urgent, j), q.unstored+1
 			q.urgentChanged.Broadcast()
 			return out

@@ -42,13 +42,18 @@ func (q *queue) hurry(line []*job) []*job {
 }
 
 // delay keeps all but urgent batches from beginning, for a pause or until end is called.
+// It does nothing if they have waited for too long.
 func (q *queue) delay(pause yekbar.Backoff) (end func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if q.countWait(); q.waited > longestWait {
+		return func() {}
+	}
 	q.delays++
 	over := func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
+		q.countWait()
 		if q.delays--; q.delays == 0 {
 			q.changed.Broadcast()
 		}
@@ -59,6 +64,18 @@ func (q *queue) delay(pause yekbar.Backoff) (end func()) {
 			over()
 		}
 	}
+}
+
+// countWait adds the time in which only delays have kept handlers waiting, and takes off a
+// share of all other time. Call it before q.delays or q.unstored changes. It needs q.mu.
+func (q *queue) countWait() {
+	now := time.Now()
+	if passed := now.Sub(q.waitedAt); q.delays > 0 && q.unstored == 0 {
+		q.waited += passed
+	} else {
+		q.waited = max(0, q.waited-passed/waitShare)
+	}
+	q.waitedAt = now
 }
 
 // awaitUrgent waits until the urgent jobs are stored, at most for d.
