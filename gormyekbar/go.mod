@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261226200233-e80412e9c771
+	github.com/yekbar-go/yekbar v0.0.0-20261226225529-eade7721b44c
 	gorm.io/gorm v1.31.2
 )
 

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/eclipse/paho.golang v0.23.0
-	github.com/yekbar-go/yekbar v0.0.0-20261226200233-e80412e9c771
+	github.com/yekbar-go/yekbar v0.0.0-20261226225529-eade7721b44c
 )
 
 require (

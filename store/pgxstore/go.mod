@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/yekbar-go/yekbar v0.0.0-20261226200233-e80412e9c771
+	github.com/yekbar-go/yekbar v0.0.0-20261226225529-eade7721b44c
 )
 
 require (
