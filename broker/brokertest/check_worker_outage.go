@@ -97,9 +97,12 @@ func stopFull(e *env) {
 	}
 	config := func(c *worker.Config) { c.Concurrency, c.Prefetch, c.MaxAttempts = 2, prefetch, attempts }
 	var began atomic.Int64
+	var timedOut atomic.Bool
 	first := e.startWorker(e.sources[0], db, func(ctx context.Context, _ *memstore.Tx, _ *yekbar.Message) error {
 		began.Add(1)
-		<-ctx.Done()
+		if <-ctx.Done(); errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			timedOut.Store(true)
+		}
 		return ctx.Err()
 	}, config)
 	first.until("two handlers run", func(worker.Stats) bool { return began.Load() >= 2 })
@@ -113,7 +116,9 @@ func stopFull(e *env) {
 		break
 	}
 	first.end()
-	if s := first.worker.Stats(); s.SetAside > 0 || s.Parked > 0 || s.Acked > 0 {
+	// On a slow machine a handler times out before the stop, and its message may be parked.
+	mayPark := timedOut.Load() && attempts > 1
+	if s := first.worker.Stats(); s.SetAside > 0 || s.Parked > 0 && !mayPark || s.Acked > s.Parked {
 		e.fail("the stopped worker has %d dead, %d parked and %d acknowledged messages, want none: no handler had finished", s.SetAside, s.Parked, s.Acked)
 	}
 	second := e.startWorker(e.source(), db, applyAlways, config)
