@@ -47,7 +47,7 @@ func TestAnEffectMayHaveTheIDOfItsOrder(t *testing.T) {
 				if err := b.Publisher().Publish(ctx, []*yekbar.Message{{ID: "o1", Topic: "orders"}}); err != nil {
 					t.Error(err)
 				}
-				time.Sleep(time.Minute)
+				time.Sleep(time.Minute) //nolint:forbidigo // virtual time
 			}
 			cancel()
 			for range workers {
