@@ -46,7 +46,7 @@ func (version refusingServer) ProcessPipelineHook(redis.ProcessPipelineHook) red
 func TestOldServersAreNamed(t *testing.T) {
 	for version, old := range map[string]bool{"5.0.14": true, "6.0.20": true, "6.2.0": false, "7.0.15": false, "10.0.0": false, "": false} {
 		client := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
-		defer func() { _ = client.Close() }()
+		t.Cleanup(func() { _ = client.Close() })
 		client.AddHook(refusingServer(version))
 		named := func(err error) bool { return strings.Contains(err.Error(), "Redis "+version+", and 6.2 or later") }
 
