@@ -1,6 +1,7 @@
 package yekbar
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -104,12 +105,12 @@ func (c Config) Validate() error {
 }
 
 func (c Config) withDefaults() Config {
-	setDefault(&c.Timeout, 10*time.Second)
-	setDefault(&c.ClaimWait, time.Second)
-	setDefault(&c.Retention, 30*24*time.Hour)
-	setDefault(&c.Retry.Tries, 5)
-	setDefault(&c.Retry.Min, 10*time.Millisecond)
-	setDefault(&c.Retry.Max, max(time.Second, c.Retry.Min))
+	c.Timeout = cmp.Or(c.Timeout, 10*time.Second)
+	c.ClaimWait = cmp.Or(c.ClaimWait, time.Second)
+	c.Retention = cmp.Or(c.Retention, 30*24*time.Hour)
+	c.Retry.Tries = cmp.Or(c.Retry.Tries, 5)
+	c.Retry.Min = cmp.Or(c.Retry.Min, 10*time.Millisecond)
+	c.Retry.Max = cmp.Or(c.Retry.Max, max(time.Second, c.Retry.Min))
 	if c.ID == nil {
 		c.ID = IDFromTransport
 	}
@@ -124,11 +125,4 @@ func (c Config) withDefaults() Config {
 		c.Observer = plainObserver{c.Observer}
 	}
 	return c
-}
-
-func setDefault[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
 }

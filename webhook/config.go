@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -255,17 +256,17 @@ func (c *Config) validateSecrets(bad func(format string, args ...any)) {
 
 func (c Config) withDefaults() Config {
 	c.Secrets, c.Origins = slices.Clone(c.Secrets), slices.Clone(c.Origins)
-	setDefault(&c.Name, c.Topic)
-	setDefault(&c.Tolerance, 5*time.Minute)
-	setDefault(&c.MaxBatch, 100)
-	setDefault(&c.MaxRequests, 256)
-	setDefault(&c.ReadTimeout, 10*time.Second)
-	setDefault(&c.QueueWait, 2*time.Second)
-	setDefault(&c.MaxBody, c.Format.maxBody())
-	setDefault(&c.Wait, c.Format.wait())
-	setDefault(&c.RetryAfter, 5*time.Second)
+	c.Name = cmp.Or(c.Name, c.Topic)
+	c.Tolerance = cmp.Or(c.Tolerance, 5*time.Minute)
+	c.MaxBatch = cmp.Or(c.MaxBatch, 100)
+	c.MaxRequests = cmp.Or(c.MaxRequests, 256)
+	c.ReadTimeout = cmp.Or(c.ReadTimeout, 10*time.Second)
+	c.QueueWait = cmp.Or(c.QueueWait, 2*time.Second)
+	c.MaxBody = cmp.Or(c.MaxBody, c.Format.maxBody())
+	c.Wait = cmp.Or(c.Wait, c.Format.wait())
+	c.RetryAfter = cmp.Or(c.RetryAfter, 5*time.Second)
 	c.Logger = adapter.Logger(c.Logger)
-	setDefault(&c.Redelivery, defaultRedelivery[c.Format])
+	c.Redelivery = cmp.Or(c.Redelivery, defaultRedelivery[c.Format])
 	if c.Now == nil {
 		c.Now = time.Now
 	}
@@ -300,11 +301,4 @@ func (c *Config) longestRedelivery() time.Duration {
 		return 30 * day
 	}
 	return 0
-}
-
-func setDefault[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
 }

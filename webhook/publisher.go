@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -142,9 +143,9 @@ func NewPublisher(c PublisherConfig) (*Publisher, error) {
 		return nil, err
 	}
 	c.Secrets = slices.Clone(c.Secrets)
-	setDefault(&c.Timeout, 20*time.Second)
-	setDefault(&c.MaxSize, 1<<20-64<<10)
-	setDefault(&c.Concurrency, 16)
+	c.Timeout = cmp.Or(c.Timeout, 20*time.Second)
+	c.MaxSize = cmp.Or(c.MaxSize, 1<<20-64<<10)
+	c.Concurrency = cmp.Or(c.Concurrency, 16)
 	if c.Now == nil {
 		c.Now = time.Now
 	}

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -211,8 +212,8 @@ func (c Config) Validate() error {
 }
 
 func (c Config) withDefaults() Config {
-	setDefault(&c.Concurrency, 16)
-	setDefault(&c.Batch, 1)
+	c.Concurrency = cmp.Or(c.Concurrency, 16)
+	c.Batch = cmp.Or(c.Batch, 1)
 	if c.Order == Strict {
 		c.Concurrency, c.Batch = 1, 1
 	}
@@ -220,24 +221,17 @@ func (c Config) withDefaults() Config {
 	if c.Batch == Adaptive {
 		largest = adaptiveLargest
 	}
-	setDefault(&c.Prefetch, 2*c.Concurrency*largest)
-	setDefault(&c.MaxAttempts, 10)
-	setDefault(&c.MaxCrashes, 3)
-	setDefault(&c.EnvironmentLimit, 5)
-	setDefault(&c.FailureLimit, 20)
-	setDefault(&c.Backoff.Min, time.Second)
-	setDefault(&c.Backoff.Max, max(5*time.Minute, c.Backoff.Min))
-	setDefault(&c.ParkAfter, 5*time.Second)
-	setDefault(&c.Grace, 20*time.Second)
+	c.Prefetch = cmp.Or(c.Prefetch, 2*c.Concurrency*largest)
+	c.MaxAttempts = cmp.Or(c.MaxAttempts, 10)
+	c.MaxCrashes = cmp.Or(c.MaxCrashes, 3)
+	c.EnvironmentLimit = cmp.Or(c.EnvironmentLimit, 5)
+	c.FailureLimit = cmp.Or(c.FailureLimit, 20)
+	c.Backoff.Min = cmp.Or(c.Backoff.Min, time.Second)
+	c.Backoff.Max = cmp.Or(c.Backoff.Max, max(5*time.Minute, c.Backoff.Min))
+	c.ParkAfter = cmp.Or(c.ParkAfter, 5*time.Second)
+	c.Grace = cmp.Or(c.Grace, 20*time.Second)
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
 	return c
-}
-
-func setDefault[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
 }

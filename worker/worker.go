@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -120,7 +121,7 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 		return nil, err
 	}
 	c = c.withDefaults()
-	setDefault(&c.StartTimeout, 3*p.Timeout()+recordTimeout)
+	c.StartTimeout = cmp.Or(c.StartTimeout, 3*p.Timeout()+recordTimeout)
 	c.FormerNames = slices.Clone(c.FormerNames)
 	w := &Worker{
 		source:      src,

@@ -1,6 +1,7 @@
 package kafkabroker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -149,24 +150,15 @@ func (c SourceConfig) withDefaults() SourceConfig {
 	c.Brokers, c.Topics, c.Options = slices.Clone(c.Brokers), slices.Clone(c.Topics), slices.Clone(c.Options)
 	slices.Sort(c.Topics)
 	c.Topics = slices.Compact(c.Topics)
-	c.Start = or(c.Start, Earliest)
-	c.Protocol = or(c.Protocol, Classic)
-	c.Session = or(c.Session, defaultSession)
-	c.Drain = or(c.Drain, defaultDrain)
-	c.Rebalance = or(c.Rebalance, max(defaultRebalance, 2*c.Drain))
-	c.MaxAhead = or(c.MaxAhead, defaultMaxAhead)
-	c.FetchBytes = or(c.FetchBytes, defaultFetch)
+	c.Start = cmp.Or(c.Start, Earliest)
+	c.Protocol = cmp.Or(c.Protocol, Classic)
+	c.Session = cmp.Or(c.Session, defaultSession)
+	c.Drain = cmp.Or(c.Drain, defaultDrain)
+	c.Rebalance = cmp.Or(c.Rebalance, max(defaultRebalance, 2*c.Drain))
+	c.MaxAhead = cmp.Or(c.MaxAhead, defaultMaxAhead)
+	c.FetchBytes = cmp.Or(c.FetchBytes, defaultFetch)
 	c.Logger = adapter.Logger(c.Logger)
 	return c
-}
-
-// or returns value, or def if value is zero.
-func or[T comparable](value, def T) T {
-	var zero T
-	if value == zero {
-		return def
-	}
-	return value
 }
 
 // heartbeat returns how often the source sends a heartbeat.

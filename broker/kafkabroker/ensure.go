@@ -1,6 +1,7 @@
 package kafkabroker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,7 +50,7 @@ func EnsureTopics(ctx context.Context, c TopicConfig) error {
 	for _, name := range slices.Sorted(maps.Keys(c.Settings)) {
 		settings[name] = kadm.StringPtr(c.Settings[name])
 	}
-	created, err := admin.CreateTopics(ctx, int32(or(c.Partitions, -1)), int16(or(c.Replication, -1)), settings, c.Topics...)
+	created, err := admin.CreateTopics(ctx, int32(cmp.Or(c.Partitions, -1)), int16(cmp.Or(c.Replication, -1)), settings, c.Topics...)
 	if err != nil {
 		return problem(err, "the topics %q can't be created", c.Topics)
 	}

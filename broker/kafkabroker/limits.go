@@ -1,6 +1,7 @@
 package kafkabroker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -78,7 +79,7 @@ func forbidden(err error) bool {
 func (l *limits) cachedLimit(topic string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return or(l.byTopic[topic].bytes, defaultMaxMessage)
+	return cmp.Or(l.byTopic[topic].bytes, defaultMaxMessage)
 }
 
 // refresh reads the limits for maxPayload.
@@ -128,7 +129,7 @@ func (l *limits) brokerLimit(ctx context.Context) (int, error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return or(or(least, l.smallest.bytes), defaultMaxMessage), nil
+	return cmp.Or(least, l.smallest.bytes, defaultMaxMessage), nil
 }
 
 // needsRefresh reports whether the limits are too old. It returns true only once, until

@@ -1,6 +1,7 @@
 package kafkabroker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,7 +44,7 @@ func (s *Source) Positions(ctx context.Context) (map[string]string, error) {
 	positions := map[string]string{}
 	for at, p := range committed {
 		positions[at.String()] = strconv.FormatInt(p.Offset, 10)
-		topic := or(marks[at].topic, topicID(s.topics.Load().ids[at.topic]))
+		topic := cmp.Or(marks[at].topic, topicID(s.topics.Load().ids[at.topic]))
 		positions[at.String()+logSuffix] = topic + "." + strconv.Itoa(int(p.Epoch))
 	}
 	return positions, nil

@@ -1,6 +1,7 @@
 package kafkabroker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +48,7 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	c.Timeout = or(c.Timeout, defaultTimeout)
+	c.Timeout = cmp.Or(c.Timeout, defaultTimeout)
 	client, err := connect(c.Brokers, c.Options)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package kafkabroker
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"strings"
@@ -62,7 +63,7 @@ func checkInterval(ctx context.Context, admin *kadm.Client) time.Duration {
 			longest = max(longest, interval)
 		}
 	}
-	return or(longest, defaultCheckInterval)
+	return cmp.Or(longest, defaultCheckInterval)
 }
 
 // settings returns a resource's configuration as a map.

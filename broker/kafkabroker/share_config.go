@@ -1,6 +1,7 @@
 package kafkabroker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,8 +87,8 @@ func (c ShareConfig) withDefaults() ShareConfig {
 	c.Brokers, c.Topics, c.Options = slices.Clone(c.Brokers), slices.Clone(c.Topics), slices.Clone(c.Options)
 	slices.Sort(c.Topics)
 	c.Topics = slices.Compact(c.Topics)
-	c.Start = or(c.Start, Earliest)
-	c.FetchBytes = or(c.FetchBytes, defaultFetch)
+	c.Start = cmp.Or(c.Start, Earliest)
+	c.FetchBytes = cmp.Or(c.FetchBytes, defaultFetch)
 	c.Logger = adapter.Logger(c.Logger)
 	return c
 }

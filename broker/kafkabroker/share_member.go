@@ -1,6 +1,7 @@
 package kafkabroker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,7 +72,7 @@ func (s *ShareSource) readLeaders(ctx context.Context) error {
 	for _, name := range s.config.Topics {
 		t, ok := topics[name]
 		if !ok || t.Err != nil {
-			return problem(or(t.Err, error(kerr.UnknownTopicOrPartition)), "topic %q", name)
+			return problem(cmp.Or(t.Err, error(kerr.UnknownTopicOrPartition)), "topic %q", name)
 		}
 		ids[t.ID] = name
 		for _, p := range t.Partitions {

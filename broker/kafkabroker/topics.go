@@ -1,6 +1,7 @@
 package kafkabroker
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -37,7 +38,7 @@ func readTopics(ctx context.Context, admin *kadm.Client, names []string) (*topic
 	for _, name := range names {
 		t, ok := found[name]
 		if !ok || t.Err != nil {
-			return nil, problem(or(t.Err, error(kerr.UnknownTopicOrPartition)), "topic %q", name)
+			return nil, problem(cmp.Or(t.Err, error(kerr.UnknownTopicOrPartition)), "topic %q", name)
 		}
 		all.ids[name], all.names[t.ID] = t.ID, name
 		all.partitions += len(t.Partitions)

@@ -1,6 +1,7 @@
 package membroker
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -26,9 +27,7 @@ type Broker struct {
 // New returns an empty broker.
 func New(c Config) *Broker {
 	c.Topics = slices.Clone(c.Topics)
-	if c.MaxSize == 0 {
-		c.MaxSize = defaultMaxSize
-	}
+	c.MaxSize = cmp.Or(c.MaxSize, defaultMaxSize)
 	return &Broker{
 		config:  c,
 		topics:  map[string]*topic{},

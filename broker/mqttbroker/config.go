@@ -1,6 +1,7 @@
 package mqttbroker
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -58,12 +59,8 @@ func (c *Connection) validate(bad func(format string, args ...any)) {
 
 func (c *Connection) setDefaults() {
 	c.Servers = slices.Clone(c.Servers)
-	if c.KeepAlive == 0 {
-		c.KeepAlive = 30 * time.Second
-	}
-	if c.Reconnect == 0 {
-		c.Reconnect = time.Second
-	}
+	c.KeepAlive = cmp.Or(c.KeepAlive, 30*time.Second)
+	c.Reconnect = cmp.Or(c.Reconnect, time.Second)
 }
 
 // serverNames returns the URLs of the servers, for errors.
@@ -143,12 +140,8 @@ func (c SourceConfig) Validate() error {
 func (c SourceConfig) withDefaults() SourceConfig {
 	c.setDefaults()
 	c.Filters, c.FormerSubscriptions = slices.Clone(c.Filters), slices.Clone(c.FormerSubscriptions)
-	if c.SessionExpiry == 0 {
-		c.SessionExpiry = 24 * time.Hour
-	}
-	if c.ReceiveMaximum == 0 {
-		c.ReceiveMaximum = 128
-	}
+	c.SessionExpiry = cmp.Or(c.SessionExpiry, 24*time.Hour)
+	c.ReceiveMaximum = cmp.Or(c.ReceiveMaximum, 128)
 	c.Logger = adapter.Logger(c.Logger)
 	return c
 }

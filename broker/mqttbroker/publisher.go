@@ -1,6 +1,7 @@
 package mqttbroker
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -106,9 +107,7 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 	if c.ClientID == "" {
 		c.ClientID = "yekbar-" + rand.Text()[:16]
 	}
-	if c.Window == 0 {
-		c.Window = 64
-	}
+	c.Window = cmp.Or(c.Window, 64)
 	c.Logger = adapter.Logger(c.Logger)
 	p := &Publisher{config: c, session: newSession()}
 	// Start a new session for each connection. Otherwise the client library would

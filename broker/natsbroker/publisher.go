@@ -1,6 +1,7 @@
 package natsbroker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,9 +55,7 @@ func NewPublisher(js jetstream.JetStream, c PublisherConfig) (*Publisher, error)
 	if c.Window < 0 {
 		return nil, fmt.Errorf("yekbar/broker/natsbroker: PublisherConfig.Window is %d: it can't be negative; 0 means %d", c.Window, defaultWindow)
 	}
-	if c.Window == 0 {
-		c.Window = defaultWindow
-	}
+	c.Window = cmp.Or(c.Window, defaultWindow)
 	return &Publisher{nc: js.Conn(), js: js, config: c, confirmations: newConfirmations(c.Window), streams: new(streamCache), aborted: make(chan struct{})}, nil
 }
 

@@ -1,6 +1,7 @@
 package rabbitbroker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -141,9 +142,7 @@ func (c SourceConfig) Validate() error {
 
 func (c *SourceConfig) setDefaults() {
 	c.Connection.setDefaults()
-	if c.Type == "" {
-		c.Type = Quorum
-	}
+	c.Type = cmp.Or(c.Type, Quorum)
 	if c.Exchange != "" && c.ExchangeType == "" {
 		c.ExchangeType = "direct"
 	}
@@ -151,9 +150,7 @@ func (c *SourceConfig) setDefaults() {
 		c.Keys = []string{c.Queue}
 	}
 	c.Logger = adapter.Logger(c.Logger)
-	if c.AckTimeout == 0 {
-		c.AckTimeout = defaultAckTimeout
-	}
+	c.AckTimeout = cmp.Or(c.AckTimeout, defaultAckTimeout)
 	if c.Prefetch == 0 {
 		c.Prefetch = maxPrefetch
 		if c.SingleActive {

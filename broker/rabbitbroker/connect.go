@@ -1,6 +1,7 @@
 package rabbitbroker
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -75,15 +76,9 @@ func (c *ConnectionConfig) validate(bad func(format string, args ...any)) {
 }
 
 func (c *ConnectionConfig) setDefaults() {
-	if c.VHost == "" {
-		c.VHost = "/"
-	}
-	if c.Heartbeat == 0 {
-		c.Heartbeat = defaultHeartbeat
-	}
-	if c.Name == "" {
-		c.Name = "yekbar"
-	}
+	c.VHost = cmp.Or(c.VHost, "/")
+	c.Heartbeat = cmp.Or(c.Heartbeat, defaultHeartbeat)
+	c.Name = cmp.Or(c.Name, "yekbar")
 }
 
 // A connection is one connection to the server. The client library's automatic

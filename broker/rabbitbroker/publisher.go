@@ -1,6 +1,7 @@
 package rabbitbroker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,12 +62,8 @@ func (c PublisherConfig) Validate() error {
 
 func (c *PublisherConfig) setDefaults() {
 	c.Connection.setDefaults()
-	if c.Window == 0 {
-		c.Window = defaultWindow
-	}
-	if c.ConfirmTimeout == 0 {
-		c.ConfirmTimeout = defaultConfirmTimeout
-	}
+	c.Window = cmp.Or(c.Window, defaultWindow)
+	c.ConfirmTimeout = cmp.Or(c.ConfirmTimeout, defaultConfirmTimeout)
 }
 
 // A Publisher publishes to an exchange, on a connection of its own. Messages are

@@ -1,6 +1,7 @@
 package redisbroker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -65,18 +66,10 @@ func (c SourceConfig) Validate() error {
 }
 
 func (c SourceConfig) withDefaults() SourceConfig {
-	if c.Lease == 0 {
-		c.Lease = defaultLease
-	}
-	if c.Start == "" {
-		c.Start = "0"
-	}
-	if c.Payload == "" {
-		c.Payload = defaultPayload
-	}
-	if c.RemoveConsumers == 0 {
-		c.RemoveConsumers = defaultRemove
-	}
+	c.Lease = cmp.Or(c.Lease, defaultLease)
+	c.Start = cmp.Or(c.Start, "0")
+	c.Payload = cmp.Or(c.Payload, defaultPayload)
+	c.RemoveConsumers = cmp.Or(c.RemoveConsumers, defaultRemove)
 	c.Logger = adapter.Logger(c.Logger)
 	return c
 }

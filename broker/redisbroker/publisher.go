@@ -41,9 +41,7 @@ func NewPublisher(ctx context.Context, client redis.UniversalClient, c Publisher
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	if c.Payload == "" {
-		c.Payload = defaultPayload
-	}
+	c.Payload = cmp.Or(c.Payload, defaultPayload)
 	p := &Publisher{client: client, config: c, maxValue: c.MaxSize}
 	if p.maxValue == 0 {
 		var err error

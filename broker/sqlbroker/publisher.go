@@ -65,9 +65,7 @@ func NewPublisher(b *Broker, c PublisherConfig) (*Publisher, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	if c.MaxSize == 0 {
-		c.MaxSize = defaultMaxSize
-	}
+	c.MaxSize = cmp.Or(c.MaxSize, defaultMaxSize)
 	c.Topics = slices.Clone(c.Topics)
 	return &Publisher{broker: b, config: c}, nil
 }

@@ -1,6 +1,7 @@
 package sqlbroker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,15 +71,9 @@ func (c SourceConfig) Validate() error {
 }
 
 func (c SourceConfig) withDefaults() SourceConfig {
-	if c.Lease == 0 {
-		c.Lease = defaultLease
-	}
-	if c.PollMin == 0 {
-		c.PollMin = defaultPollMin
-	}
-	if c.PollMax == 0 {
-		c.PollMax = max(defaultPollMax, c.PollMin)
-	}
+	c.Lease = cmp.Or(c.Lease, defaultLease)
+	c.PollMin = cmp.Or(c.PollMin, defaultPollMin)
+	c.PollMax = cmp.Or(c.PollMax, max(defaultPollMax, c.PollMin))
 	return c
 }
 

@@ -1,6 +1,7 @@
 package sqsbroker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -113,15 +114,11 @@ func NewSource(ctx context.Context, client *sqs.Client, c SourceConfig) (*Source
 	if err != nil {
 		return nil, problem(err, "queue %q", c.Queue)
 	}
-	if c.Visibility == 0 {
-		c.Visibility = q.visibility
-	}
+	c.Visibility = cmp.Or(c.Visibility, q.visibility)
 	if c.Visibility == 0 {
 		return nil, fmt.Errorf("yekbar/broker/sqsbroker: the queue %q has the visibility timeout 0: set SourceConfig.Visibility, or the queue's", c.Queue)
 	}
-	if c.Wait == 0 {
-		c.Wait = maxWait
-	}
+	c.Wait = cmp.Or(c.Wait, maxWait)
 	s := &Source{
 		client:    client,
 		queue:     q,
