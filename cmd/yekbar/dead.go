@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/textfile"
+	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/textfile"
 )
 
 type deadCommands struct {

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
 type effectsCommands struct {

@@ -9,7 +9,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/words"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -67,10 +68,10 @@ func (f *databaseFlags) repeated() string {
 		s = " --database URL"
 	}
 	if f.Schema != os.Getenv("YEKBAR_SCHEMA") {
-		s += " --schema " + operate.ShellQuote(f.Schema)
+		s += " --schema " + words.ShellQuote(f.Schema)
 	}
 	if f.Prefix != os.Getenv("YEKBAR_PREFIX") {
-		s += " --prefix " + operate.ShellQuote(f.Prefix)
+		s += " --prefix " + words.ShellQuote(f.Prefix)
 	}
 	return s
 }

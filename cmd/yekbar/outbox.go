@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
 type outboxCommands struct {

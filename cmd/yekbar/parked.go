@@ -2,7 +2,7 @@ package main
 
 import (
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
 type parkedCommands struct {

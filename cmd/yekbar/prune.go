@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
 type pruneCommand struct {

@@ -12,8 +12,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/progress"
+	"github.com/yekbar-go/yekbar/internal/words"
 )
 
 // relayLogger returns a logger that writes above the line of progress. clean
@@ -62,7 +62,7 @@ func (s *sentCounter) Observe(ctx context.Context, op yekbar.Operation) (context
 func (s *sentCounter) String() string {
 	text := fmt.Sprintf("%d sent", s.sent.Load())
 	if n := s.failed.Load(); n > 0 {
-		text += fmt.Sprintf(", %d %s failed", n, operate.Form(n, "attempt", "attempts"))
+		text += fmt.Sprintf(", %d %s failed", n, words.Form(n, "attempt", "attempts"))
 	}
 	return text
 }

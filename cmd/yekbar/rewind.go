@@ -8,7 +8,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
 type rewindCommand struct {

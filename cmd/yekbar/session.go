@@ -13,7 +13,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/adopt"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
+	"github.com/yekbar-go/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -47,7 +48,7 @@ func (f *databaseFlags) withSession(p *program, json bool, do func(ctx context.C
 	dialect := schema.Dialect(d.Dialect.String())
 	store := sqlstore.New(db, d.Dialect, sqlstore.Config{Schema: f.Schema, Prefix: f.Prefix})
 	s := &session{database: d, store: store, names: f.names(), Operator: &operate.Operator{
-		Store: store, Out: p.stdout, Notes: p.stderr, JSON: json, Flags: f.repeated(),
+		Store: store, Out: p.stdout, Notes: p.stderr, Columns: terminal.Columns(p.stdout), Raw: terminal.Raw(p.stdout), JSON: json, Flags: f.repeated(),
 		Now: func(ctx context.Context) (time.Time, error) { return database.Now(ctx, db, dialect) },
 		CountApplied: func(ctx context.Context, consumer string, before time.Time) (int64, error) {
 			return database.CountApplied(ctx, db, dialect, f.names(), consumer, before)

@@ -10,7 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/words"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -223,7 +224,7 @@ func quoted(values []string) string {
 
 // listed returns the names of columns for an error, on one line.
 func listed(names []string) string {
-	return operate.Safe(fmt.Sprintf("%.2000s", strings.Join(names, ", ")))
+	return words.Safe(fmt.Sprintf("%.2000s", strings.Join(names, ", ")))
 }
 
 func usage(format string, args ...any) error {

@@ -17,8 +17,8 @@ import (
 	"golang.org/x/text/encoding/htmlindex"
 	_ "modernc.org/sqlite" // the temporary database
 
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/textfile"
+	"github.com/yekbar-go/yekbar/internal/textfile"
+	"github.com/yekbar-go/yekbar/internal/words"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -259,7 +259,7 @@ func (l *loading) noteConsumers() {
 		if !l.table.AsIs && sameWord(v, l.table.ConsumerValue) {
 			what = fmt.Sprintf("read as %q; --as-is prevents that", l.table.ConsumerValue)
 		}
-		l.table.note("%d %s with %s %.100q: %s", n, operate.Form(n, "row", "rows"), l.table.Consumer, v, what)
+		l.table.note("%d %s with %s %.100q: %s", n, words.Form(n, "row", "rows"), l.table.Consumer, v, what)
 	}
 }
 

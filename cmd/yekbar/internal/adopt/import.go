@@ -12,7 +12,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
+	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/words"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -71,7 +73,7 @@ func (i *Import) Run(ctx context.Context, by yekbar.Actor) error {
 		return err
 	}
 	for _, note := range table.notes {
-		if _, err := fmt.Fprintln(i.Operator.Notes, "note:", operate.Safe(note)); err != nil {
+		if _, err := fmt.Fprintln(i.Operator.Notes, "note:", words.Safe(note)); err != nil {
 			return err
 		}
 	}
@@ -141,16 +143,16 @@ func (i *Import) print(r Report, by yekbar.Actor) error {
 	slices.SortFunc(j.Refused, func(a, b refusedJSON) int { return cmp.Or(b.Rows-a.Rows, cmp.Compare(a.Why, b.Why)) })
 	out := i.Operator.Out
 	if i.Operator.JSON {
-		return operate.WriteJSON(out, j)
+		return terminal.WriteJSON(out, j)
 	}
 	trial := ""
 	if i.DryRun {
 		trial = "; this was a dry run, and nothing was claimed"
 	}
-	_, err := fmt.Fprintf(out, "%d %s read: %d new, %d claimed before, %d refused%s\n", r.Read, operate.Form(r.Read, "row", "rows"), r.New, r.Old, r.RefusedRows(), trial)
+	_, err := fmt.Fprintf(out, "%d %s read: %d new, %d claimed before, %d refused%s\n", r.Read, words.Form(r.Read, "row", "rows"), r.New, r.Old, r.RefusedRows(), trial)
 	for _, f := range j.Refused {
 		if err == nil {
-			_, err = fmt.Fprintf(out, "    refused %d: %s; the first one: %s\n", f.Rows, operate.Safe(f.Why), operate.Safe(f.First))
+			_, err = fmt.Fprintf(out, "    refused %d: %s; the first one: %s\n", f.Rows, words.Safe(f.Why), words.Safe(f.First))
 		}
 	}
 	return err

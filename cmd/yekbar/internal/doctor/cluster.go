@@ -4,8 +4,8 @@ import (
 	"database/sql"
 	"errors"
 
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/internal/dbserver"
+	"github.com/yekbar-go/yekbar/internal/words"
 )
 
 // galera examines the cluster, if the server is a node of one. The store's own checks name
@@ -25,7 +25,7 @@ func (e *examination) galera() {
 		e.add("cluster", Problem, "connect to another node, or repair the network between them", "this Galera node is cut off from the majority (%s), and takes no writes", status)
 		return
 	}
-	e.judge(nodes < 3, "cluster", Warning, "run three nodes: with fewer, the crash of one stops the cluster", "Galera with %d %s", nodes, operate.Form(nodes, "node", "nodes"))
+	e.judge(nodes < 3, "cluster", Warning, "run three nodes: with fewer, the crash of one stops the cluster", "Galera with %d %s", nodes, words.Form(nodes, "node", "nodes"))
 	var tables sql.NullString
 	if e.ask("cluster", []any{&tables}, `SELECT GROUP_CONCAT(TABLE_NAME ORDER BY TABLE_NAME SEPARATOR ', ')
 		FROM information_schema.TABLES

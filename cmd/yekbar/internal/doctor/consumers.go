@@ -5,7 +5,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/words"
 )
 
 // silentAfter is how long after its workers' last sign of life a consumer counts as
@@ -39,7 +40,7 @@ func (e *examination) consumers() {
 }
 
 func (e *examination) consumer(c yekbar.ConsumerStatus, now time.Time) {
-	name := operate.ShellQuote(c.Name)
+	name := words.ShellQuote(c.Name)
 	switch {
 	case c.Paused:
 		e.add("consumers", Warning, "when it may go on, run yekbar resume "+name+" --reason TEXT", "%s: paused by %s: %s", c.Name, c.PausedBy.Name, c.PausedBy.Reason)

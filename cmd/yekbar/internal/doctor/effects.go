@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/words"
 )
 
 // oldEffect is how long an effect may be parked before that is reported, although a
@@ -15,7 +15,7 @@ const oldEffect = time.Hour
 // effect checks whether workers make the planned calls of an effect, and whether some
 // wait for a person.
 func (e *examination) effect(c yekbar.ConsumerStatus, now time.Time) {
-	name := operate.ShellQuote(c.Name)
+	name := words.ShellQuote(c.Name)
 	waits := max(0, now.Sub(c.OldestParked)).Round(time.Second)
 	if c.Parked > 0 && now.Sub(c.SeenAt) > silentAfter {
 		level := Warning
@@ -41,7 +41,7 @@ func (e *examination) effect(c yekbar.ConsumerStatus, now time.Time) {
 // restoredEffects says what to do about effects after a restore of the database.
 func (e *examination) restoredEffects() {
 	for _, name := range e.effects {
-		e.add("restore", Problem, fmt.Sprintf("before a worker of this effect starts, run yekbar effects restored %s --reason TEXT; see its --help", operate.ShellQuote(name)),
+		e.add("restore", Problem, fmt.Sprintf("before a worker of this effect starts, run yekbar effects restored %s --reason TEXT; see its --help", words.ShellQuote(name)),
 			"%s: calls may have been made that the database does not know of", name)
 	}
 }

@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
+	"github.com/yekbar-go/yekbar/internal/words"
 )
 
 // A Level says how bad a finding is.
@@ -40,21 +41,21 @@ func (fs Findings) Worst() Level {
 
 // WriteJSON writes the findings as one JSON object.
 func (fs Findings) WriteJSON(w io.Writer, _ string) error {
-	return operate.WriteJSON(w, map[string]any{"worst": fs.Worst(), "findings": fs})
+	return terminal.WriteJSON(w, map[string]any{"worst": fs.Worst(), "findings": fs})
 }
 
 // WriteText writes the findings for people, below the name of the database.
 func (fs Findings) WriteText(w io.Writer, database string) error {
 	const indent = 24
-	if _, err := fmt.Fprintln(w, operate.Safe(database)); err != nil {
+	if _, err := fmt.Fprintln(w, words.Safe(database)); err != nil {
 		return err
 	}
 	for _, f := range fs {
-		if _, err := fmt.Fprintf(w, "%-7s  %-13s  %s\n", f.Level, f.Check, operate.Wrap(f.Text, indent)); err != nil {
+		if _, err := fmt.Fprintf(w, "%-7s  %-13s  %s\n", f.Level, f.Check, terminal.Wrap(f.Text, indent)); err != nil {
 			return err
 		}
 		if f.Mend != "" {
-			if _, err := fmt.Fprintf(w, "%*s%s\n", indent, "", operate.Wrap("→ "+f.Mend, indent)); err != nil {
+			if _, err := fmt.Fprintf(w, "%*s%s\n", indent, "", terminal.Wrap("→ "+f.Mend, indent)); err != nil {
 				return err
 			}
 		}

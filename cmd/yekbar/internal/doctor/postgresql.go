@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/words"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -103,7 +103,7 @@ func (e *examination) oldestPostgreSQL() {
 	}
 	note := ""
 	if hidden > 0 {
-		note = fmt.Sprintf("; this user can't see %d %s of other users (GRANT pg_read_all_stats)", hidden, operate.Form(hidden, "session", "sessions"))
+		note = fmt.Sprintf("; this user can't see %d %s of other users (GRANT pg_read_all_stats)", hidden, words.Form(hidden, "session", "sessions"))
 	}
 	open := time.Duration(age.Float64 * float64(time.Second)).Round(time.Second)
 	if !pid.Valid {

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/words"
 )
 
 // A replica is a row of pg_stat_replication.
@@ -60,7 +60,7 @@ func (e *examination) judgeReplication(setting, commit string, replicas []replic
 			ready++
 		}
 	}
-	standbys := operate.Form(needed, "a standby", strconv.Itoa(needed)+" standbys")
+	standbys := words.Form(needed, "a standby", strconv.Itoa(needed)+" standbys")
 	switch {
 	case len(names) == 0 && !slices.ContainsFunc(replicas, func(r replica) bool { return r.physical }): // one server
 	case len(names) == 0:

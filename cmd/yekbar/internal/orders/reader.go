@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/textfile"
+	"github.com/yekbar-go/yekbar/internal/textfile"
 )
 
 // MaxLine is the maximum length of a line in bytes.

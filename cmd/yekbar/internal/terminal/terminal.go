@@ -7,19 +7,13 @@ import (
 	"io"
 	"os"
 	"sync"
-	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
 
 	"golang.org/x/term"
-)
 
-// Printable reports whether a terminal shows r as it is. It allows the zero-width
-// joiners, which several scripts need. Other format characters could reverse the
-// direction of the text.
-func Printable(r rune) bool {
-	return unicode.IsPrint(r) || r == '\u200c' || r == '\u200d'
-}
+	"github.com/yekbar-go/yekbar/internal/words"
+)
 
 // A Writer escapes all characters that are not printable, except tabs and the
 // ends of lines. It uses the escapes of JSON, such as \u001b, so JSON keeps its
@@ -47,7 +41,7 @@ func (w *Writer) Write(p []byte) (int, error) {
 		switch {
 		case r == utf8.RuneError && size == 1:
 			safe = fmt.Appendf(safe, `\x%02x`, text[0])
-		case Printable(r), r == '\n', r == '\t', r == '\r' && len(text) > 1 && text[1] == '\n':
+		case words.Printable(r), r == '\n', r == '\t', r == '\r' && len(text) > 1 && text[1] == '\n':
 			safe = append(safe, text[:size]...)
 		default:
 			for _, unit := range utf16.AppendRune(nil, r) {

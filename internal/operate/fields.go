@@ -1,0 +1,87 @@
+package operate
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/words"
+)
+
+// fieldWidth is the least width of the column with the names.
+const fieldWidth = 12
+
+// fields prints lines that each have a name and a value.
+type fields struct{ lines []field }
+
+type field struct{ name, value string }
+
+// add adds a line. It makes the value safe to print.
+func (f *fields) add(name, value string) {
+	f.lines = append(f.lines, field{name, words.Safe(value)})
+}
+
+func (f *fields) addf(name, format string, args ...any) {
+	f.add(name, fmt.Sprintf(format, args...))
+}
+
+// addMessage adds the fields and headers of a message that are set, but not its
+// payload.
+func (f *fields) addMessage(m *yekbar.Message) {
+	for _, line := range []field{
+		{"topic", m.Topic}, {"ordering key", m.OrderingKey}, {"source", m.Source}, {"ID", m.ID}, {"type", m.Type}, {"subject", m.Subject},
+	} {
+		if line.value != "" {
+			f.add(line.name, line.value)
+		}
+	}
+	if !m.Time.IsZero() {
+		f.add("time", m.Time.Format(time.RFC3339Nano)+" (by the producer's clock)")
+	}
+	for _, header := range m.Header {
+		if utf8.Valid(header.Value) {
+			f.addf("header", "%s: %s", header.Name, header.Value)
+		} else {
+			f.addf("header", "%s: (hex) %x", header.Name, header.Value)
+		}
+	}
+}
+
+// addErrors adds the errors of the last attempts. attempts is the number of all
+// attempts. Equal errors in a row share a line.
+func (f *fields) addErrors(attempts int, errors []string) {
+	first := attempts - len(errors) + 1
+	for i := 0; i < len(errors); {
+		n := 1
+		for i+n < len(errors) && errors[i+n] == errors[i] {
+			n++
+		}
+		name := fmt.Sprintf("error %d", first+i)
+		if n > 1 {
+			name = fmt.Sprintf("error %d-%d", first+i, first+i+n-1)
+		}
+		f.add(name, errors[i])
+		i += n
+	}
+}
+
+func (f *fields) write(w io.Writer) error {
+	width := fieldWidth
+	for _, l := range f.lines {
+		width = max(width, len(l.name))
+	}
+	room := columns - width - 2
+	for _, l := range f.lines {
+		value := l.value
+		if utf8.RuneCountInString(value) > room {
+			value = wrap(value, room, strings.Repeat(" ", width+2))
+		}
+		if _, err := fmt.Fprintf(w, "%-*s  %s\n", width, l.name, value); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,131 @@
+package operate
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"unicode/utf8"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/textfile"
+	"github.com/yekbar-go/yekbar/internal/words"
+)
+
+// ReplayOptions say how dead messages are replayed.
+type ReplayOptions struct {
+	// Correction replaces the payload of the only message; nil: the payload stays.
+	Correction *Correction
+	// EvenIfApplied also replays messages that may have taken effect already.
+	EvenIfApplied bool
+}
+
+// Replay has workers handle dead messages again.
+func (o *Operator) Replay(ctx context.Context, c Choice, r ReplayOptions, by yekbar.Actor) error {
+	switch {
+	case r.Correction != nil && len(c.IDs) != 1:
+		return &UsageError{"--payload replaces the payload of one message: name its ID"}
+	case r.EvenIfApplied && c.All:
+		return &UsageError{"--even-if-applied is for messages that you have looked at: name their IDs"}
+	}
+	var payload []byte
+	return o.changeEach(ctx, change{
+		action: "replay", state: yekbar.StateDead, outcome: "replayed", due: true,
+		leaveOut: needsALook,
+		check: func(ctx context.Context, h *yekbar.HeldMessage, m *chosen) (err error) {
+			if yekbar.MayRepeat(h.Reason) {
+				if !r.EvenIfApplied {
+					return o.mayRepeat(ctx, h)
+				}
+				m.notes, m.warning = append(m.notes, doubts[h.Reason]), true
+			}
+			if h.Reason == yekbar.ReasonUndecodable && r.Correction == nil {
+				return &UsageError{fmt.Sprintf("message %q could not be decoded, so it has no payload to apply. Have the producer send it again. Or give the handler a payload with --payload FILE; it then gets no headers and no ID", h.MessageID)}
+			}
+			if r.Correction != nil {
+				if payload, err = r.Correction.replace(h.Message.Payload); err != nil {
+					return err
+				}
+			}
+			notes, passed, err := o.orderNotes(ctx, h)
+			m.notes, m.warning = append(m.notes, notes...), m.warning || passed
+			return err
+		},
+		do: func(ctx context.Context, s yekbar.OperatorStore, id string) error {
+			if !r.EvenIfApplied {
+				return s.Replay(ctx, c.Consumer, id, payload, by)
+			}
+			repeating, err := find[yekbar.RepeatStore](o, "can't replay messages that may have taken effect already")
+			if err != nil {
+				return err
+			}
+			return repeating.ReplayAnyway(ctx, c.Consumer, id, payload, by)
+		},
+	}, c, by)
+}
+
+// needsALook reports whether a replay of all messages leaves out those with this
+// reason: a person must look at each of them.
+func needsALook(reason string) bool {
+	return yekbar.MayRepeat(reason) || reason == yekbar.ReasonUndecodable
+}
+
+// mayRepeat returns an error that refuses to replay a message that may have taken
+// effect already, and says what is known about that.
+func (o *Operator) mayRepeat(ctx context.Context, h *yekbar.HeldMessage) error {
+	text := fmt.Sprintf("message %q is held as %s: %s", h.MessageID, h.Reason, doubts[h.Reason])
+	if h.Reason == yekbar.ReasonUnknown {
+		return &UsageError{fmt.Sprintf("%s, and a replay does not repeat it. Find out whether it was made, then use yekbar effects resolve. All about this one: %s",
+			text, o.command("effects", "show", h.Consumer, h.MessageID))}
+	}
+	if h.Reason == yekbar.ReasonConflict {
+		originals, err := o.originals(ctx, h)
+		if err != nil {
+			return err
+		}
+		for _, c := range originals {
+			text += fmt.Sprintf(". %s was applied at %s: %s", words.ShellQuote(c.messageID), words.Time(c.At), o.command("claims", "show", h.Consumer, c.messageID))
+		}
+	}
+	return &UsageError{text + ". To apply this one as well, add --even-if-applied"}
+}
+
+// A Correction is a file that replaces a payload.
+type Correction struct {
+	File []byte
+	AsIs bool // use the bytes unchanged and unchecked
+}
+
+// replace returns the payload that replaces old. If old is text, the file is
+// read as text. If old is JSON, the file must be JSON, too.
+func (c *Correction) replace(old []byte) ([]byte, error) {
+	refused := func(why any) error {
+		return &UsageError{fmt.Sprintf("--payload: %v. Nothing was changed; --as-is uses the file's bytes unchanged", why)}
+	}
+	switch {
+	case c.AsIs || len(old) == 0 || !utf8.Valid(old):
+		return c.File, nil
+	case len(c.File) == 0:
+		return nil, refused("it is empty")
+	}
+	text, err := textfile.Decode(c.File)
+	if err != nil {
+		return nil, refused(err)
+	}
+	if !bytes.Contains(old, []byte("\r\n")) {
+		text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
+	}
+	if !meantAsJSON(old) {
+		return text, nil
+	}
+	if err := textfile.CheckJSON(text); err != nil {
+		return nil, refused(err)
+	}
+	return text, nil
+}
+
+// meantAsJSON also returns true for broken JSON: that may be why the message died.
+func meantAsJSON(payload []byte) bool {
+	begin := bytes.TrimSpace(payload)
+	return json.Valid(payload) || bytes.HasPrefix(begin, []byte("{")) || bytes.HasPrefix(begin, []byte("["))
+}
