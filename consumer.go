@@ -17,19 +17,8 @@ import (
 //	process.go        tries the message until an attempt succeeds
 //	process_batch.go  does the same for many messages in one transaction
 //	attempt.go        has the store claim the message, calls the handler, commits
+//	attempt_guard.go  deals with a handler that is slow, panics or leaves its transaction
 //	store.go          says what a store promises for that transaction
-//
-// These files protect the transaction, or save time:
-//
-//	timer.go          limits the wait for a connection, and the handler's time
-//	protect.go        turns a handler's panic into an error
-//	outside.go        notices a handler that uses the pool
-//	sharing.go        ends batches if a handler leaves state in its transaction
-//	standby.go        believes a duplicate only when the database's standby has its claim
-//	escaped.go        declares a message dead if its handler left the transaction
-//	message_locks.go  lets one copy of a message at a time use the database
-//	turns.go          runs batches one after the other after a deadlock
-//	duplicates.go     reads the claim first if many messages are duplicates
 
 // maxName is the longest consumer name in bytes: a key column has room for it
 // beside the longest message_id.
@@ -200,6 +189,31 @@ func (c *Consumer[Tx]) Identify(m *Message) (claim Claim, err error) {
 		return Claim{}, fmt.Errorf("yekbar: consumer %q: Config.Fingerprint returned %d bytes; return a tag and %d bytes of a hash", c.name, len(f), fingerprintHash)
 	}
 	return Claim{Consumer: c.name, MessageID: id, Fingerprint: f, Wait: c.config.ClaimWait}, nil
+}
+
+// errLook makes the store roll back the claim of Look.
+var errLook = errors.New("yekbar: the claim is only looked for")
+
+// Look reports whether the consumer has a claim of m. It doesn't call the handler
+// and changes nothing.
+//
+// While another transaction handles the message, in this process or another one,
+// Look waits up to Config.ClaimWait and then returns ErrInFlight. So if Look
+// returns false and no error, nobody is handling the message, even if a process
+// began to and died.
+func (c *Consumer[Tx]) Look(ctx context.Context, m *Message) (claimed bool, err error) {
+	claim, err := c.Identify(m)
+	if err != nil {
+		return false, err
+	}
+	_, err = c.store.Attempt(ctx, []Claim{claim}, func(context.Context, Tx, []int) error { return errLook })
+	switch {
+	case err == nil:
+		return true, nil // the claim was not new, so that the function was not called
+	case errors.Is(err, errLook):
+		return false, nil
+	}
+	return false, fmt.Errorf("yekbar: consumer %q: looking for the claim of message %q: %w", c.name, claim.MessageID, err)
 }
 
 // minCheckTimeout is the least time that the store's checks get. They ask the

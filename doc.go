@@ -16,14 +16,32 @@
 //
 //	consumer, err := yekbar.NewConsumer("inventory", store, takeStock, yekbar.Config{})
 //	…
-//	result, err := consumer.Process(ctx, m)
-//	if err == nil {
-//		// result.Outcome is Applied or Duplicate: acknowledge the message.
-//	}
+//	result, err := consumer.Process(ctx, m) // if err is nil, acknowledge the message
 //
 // Only what the handler writes through its transaction takes effect once. An
 // HTTP call, an e-mail or a write to another database can happen twice. The
 // package effect makes such calls after COMMIT.
+//
+// # What you need
+//
+//   - [NewConsumer] makes a [Consumer] from a name, a [Store], a [Handler] and a
+//     [Config]. [JSON] makes a handler that gets the decoded payload.
+//   - [Consumer.Process] takes a [Message] and returns a [Result].
+//   - A handler's error says what follows: see [Permanent] and [RetryAfter].
+//   - [ClaimTx] writes the claim in a transaction of your own, without a Consumer.
+//
+// The stores are store/pgxstore, store/sqlstore, and store/memstore for tests. The
+// package worker gives a broker's messages to a Consumer. The package outbox sends
+// messages from a transaction. The package httpkey makes HTTP requests with an
+// Idempotency-Key header take effect once.
+//
+// # What you can skip
+//
+// Authors of stores implement the interfaces whose names end in Store or Session. They
+// need the types that these use, such as [Claim], [Features] and [HeldMessage]. Also for
+// them are [Checker], [Validator], [Migrator], [PoolGuard], [Connected], [CheckOutside]
+// and [WantedVersion]. Authors of operators' tools begin with [OperatorStore], [Find] and
+// [IfVersion]. To change this code, read docs/architecture.md in the repository.
 //
 // # Words
 //
@@ -33,16 +51,4 @@
 //   - In flight: another transaction is handling the same message right now.
 //   - Held: the database keeps the whole message. It is either parked (a worker
 //     tries it again later) or dead (a dead letter: a person decides).
-//
-// # Packages
-//
-// The [Store] is the database: store/pgxstore, store/sqlstore, or
-// store/memstore for tests. The package worker receives messages from a broker
-// and gives them to a Consumer. The package outbox sends messages from a
-// transaction. The package effect calls other systems, as a transaction has
-// planned. The package httpkey makes HTTP requests with an Idempotency-Key
-// header take effect once.
-//
-// To change this code, read docs/architecture.md in the repository. It follows a
-// message through all packages, and names the files that keep each rule.
 package yekbar

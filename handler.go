@@ -1,13 +1,21 @@
 package yekbar
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
+	"runtime/debug"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar/internal/mark"
+	"github.com/yekbar-go/yekbar/internal/messageids"
+	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
 // A Handler makes the change that a message asks for, with statements in tx. If it
@@ -75,3 +83,106 @@ func ByType[Tx any](handlers map[string]Handler[Tx]) Handler[Tx] {
 // unreadable marks the error of a message that no handler got. Many such messages in a
 // row are more often the producer's fault than a broken release.
 func unreadable(err error) error { return Permanent(mark.As(mark.ErrUnreadable, err)) }
+
+// A Cause is the message that a handler is working on. It is in the context of
+// the handler, so that other packages, such as outbox, know which message a
+// write belongs to. The transaction is never in the context.
+type Cause struct {
+	Consumer  string
+	Message   *Message
+	MessageID string // the identity of Message, as in its claim
+}
+
+type causeKey struct{}
+
+// CauseFrom returns the cause in ctx. The context of a BatchHandler has none,
+// unless the handler got a single message; set it by [WithCause].
+func CauseFrom(ctx context.Context) (Cause, bool) {
+	c, ok := ctx.Value(causeKey{}).(Cause)
+	return c, ok && c.Message != nil
+}
+
+// WithCause returns a context with the cause c. Use it in a BatchHandler, where
+// Yekbar can't know which message a write belongs to. If the handler was given
+// c.Message, Consumer and MessageID may be empty.
+func WithCause(ctx context.Context, c Cause) context.Context {
+	if c.Consumer == "" {
+		before, _ := ctx.Value(causeKey{}).(Cause)
+		c.Consumer = before.Consumer
+	}
+	if memory := messageids.MemoryFrom(ctx); memory != nil && c.MessageID == "" {
+		c.MessageID = memory.Identity(c.Message)
+	}
+	return context.WithValue(ctx, causeKey{}, c)
+}
+
+// ErrOutside reports a handler that used the database's pool instead of its transaction.
+// A change made there is not rolled back with the claim, so it can happen twice. See
+// Config.RefuseOutside.
+var ErrOutside = errors.New("yekbar: the handler used the pool instead of its transaction")
+
+// Outside returns a context with which a handler may use the pool on purpose, for example
+// to write a log that must survive a rollback. Such a change can happen more than once.
+func Outside(ctx context.Context) context.Context {
+	if ctx.Value(poolWatchKey{}) == nil {
+		return ctx
+	}
+	return context.WithValue(ctx, poolWatchKey{}, nil)
+}
+
+// CheckOutside is for stores. The guard of a pool calls it before each use of the pool,
+// and refuses that use if there is an error. It does nothing unless ctx belongs to a
+// running handler.
+func CheckOutside(ctx context.Context) error {
+	w, ok := ctx.Value(poolWatchKey{}).(*poolWatch)
+	switch {
+	case !ok || w.ended.Load():
+		return nil
+	case w.refuse:
+		w.refused.Store(true)
+		return errRefusedOutside
+	}
+	w.warn.Do(func() {
+		log := plain.Logger(cmp.Or(w.log, slog.Default()))
+		cause, _ := ctx.Value(causeKey{}).(Cause)
+		log.WarnContext(ctx, errRefusedOutside.Error()+". A change through the pool can happen twice. This is logged once",
+			"consumer", cause.Consumer, "message", cause.MessageID, "stack", string(debug.Stack()))
+	})
+	return nil
+}
+
+var errRefusedOutside = fmt.Errorf("%w: use the transaction that it gets, or pass yekbar.Outside(ctx) if this is on purpose", ErrOutside)
+
+// A PoolGuard is a store over a pool that may have a guard, which calls CheckOutside.
+type PoolGuard interface {
+	// PoolGuarded returns nil if the pool has a guard. Its error says how to add one.
+	PoolGuarded() error
+}
+
+// An outsidePolicy is a consumer's answer to a handler that uses the pool.
+type outsidePolicy struct {
+	refuse bool
+	log    *slog.Logger // nil: the default one
+	warn   sync.Once
+}
+
+// A poolWatch applies the policy to the handlers of one attempt.
+type poolWatch struct {
+	*outsidePolicy
+	refused, ended atomic.Bool
+}
+
+type poolWatchKey struct{}
+
+func (w *poolWatch) begin(ctx context.Context) context.Context {
+	return context.WithValue(ctx, poolWatchKey{}, w)
+}
+
+// result returns the error of a handler that has returned err. A handler that has hidden
+// a refusal fails too, because a part of its change is missing.
+func (w *poolWatch) result(err error) error {
+	if w.refused.Swap(false) && err == nil {
+		return errRefusedOutside
+	}
+	return err
+}

@@ -54,3 +54,19 @@ func TestByType(t *testing.T) {
 		t.Errorf("%v, %q", err, got)
 	}
 }
+
+func TestCauseIsInTheHandlersContext(t *testing.T) {
+	m := message("1")
+	c := consumer(t, newFakeStore(), func(ctx context.Context, _ *fakeTx, _ *yekbar.Message) error {
+		if cause, ok := yekbar.CauseFrom(ctx); !ok || cause.Consumer != "inventory" || cause.Message != m {
+			t.Errorf("cause %+v, %v", cause, ok)
+		}
+		return nil
+	}, yekbar.Config{})
+	if _, err := c.Process(t.Context(), m); err != nil {
+		t.Fatal(err)
+	}
+	if _, ok := yekbar.CauseFrom(t.Context()); ok {
+		t.Error("a context without a cause has one")
+	}
+}

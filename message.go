@@ -1,8 +1,15 @@
 package yekbar
 
 import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
 	"slices"
+	"strings"
 	"time"
+	"unicode/utf8"
+
+	"github.com/yekbar-go/yekbar/internal/jsonscan"
 )
 
 // A Message is the content of one delivery. Its fields follow CloudEvents 1.0. It
@@ -47,4 +54,125 @@ func (m *Message) handlerCopy() *Message {
 	c := *m
 	c.Header = slices.Clone(m.Header)
 	return &c
+}
+
+// A Header is a message's list of names and values, in order. A name may occur
+// several times. Names are compared exactly, with upper and lower case.
+type Header []HeaderField
+
+// A HeaderField is one name and one value.
+type HeaderField struct {
+	Name  string
+	Value []byte
+}
+
+// Get returns the first value of name, or "" if there is none.
+func (h Header) Get(name string) string {
+	for _, f := range h {
+		if f.Name == name {
+			return string(f.Value)
+		}
+	}
+	return ""
+}
+
+// Values returns all values of name, in order.
+func (h Header) Values(name string) [][]byte {
+	var vs [][]byte
+	for _, f := range h {
+		if f.Name == name {
+			vs = append(vs, f.Value)
+		}
+	}
+	return vs
+}
+
+// Add appends a field, even if there are others of that name.
+func (h *Header) Add(name, value string) {
+	*h = append(*h, HeaderField{Name: name, Value: []byte(value)})
+}
+
+// Set replaces all values of name by one value, in the position of the first.
+func (h *Header) Set(name, value string) {
+	kept := make(Header, 0, len(*h)+1)
+	done := false
+	for _, f := range *h {
+		if f.Name != name {
+			kept = append(kept, f)
+		} else if !done {
+			kept, done = append(kept, HeaderField{Name: name, Value: []byte(value)}), true
+		}
+	}
+	if !done {
+		kept.Add(name, value)
+	}
+	*h = kept
+}
+
+// Del removes all values of name.
+func (h *Header) Del(name string) {
+	kept := make(Header, 0, len(*h))
+	for _, f := range *h {
+		if f.Name != name {
+			kept = append(kept, f)
+		}
+	}
+	*h = kept
+}
+
+// fingerprintHash is the number of bytes of a SHA-256 in a fingerprint. Before
+// them stands a tag, which says how the fingerprint was made. Only fingerprints
+// with equal tags are compared.
+const fingerprintHash = 16
+
+const (
+	tagBytes byte = 1 // hash of the payload's bytes
+	tagJSON  byte = 2 // hash of the payload as canonical JSON; the tag has four more bytes, a hash of the ignored names
+)
+
+// Fingerprint returns a tag and 16 bytes of the payload's SHA-256. If Unstable is
+// set, it returns what JSONFingerprint does for those names. (For a CloudEvents
+// message in structured mode, the payload is the event's data.)
+func (m *Message) Fingerprint() []byte {
+	if len(m.Unstable) > 0 {
+		return JSONFingerprint(m.Unstable...)(m)
+	}
+	return bytesFingerprint(m.Payload)
+}
+
+func bytesFingerprint(payload []byte) []byte {
+	sum := sha256.Sum256(payload)
+	return append([]byte{tagBytes}, sum[:fingerprintHash]...)
+}
+
+// NoFingerprint is a Config.Fingerprint that turns the comparison of payloads off:
+// a message with a known ID is always a duplicate.
+func NoFingerprint(*Message) []byte { return nil }
+
+// JSONFingerprint returns a Config.Fingerprint for JSON payloads. It ignores
+// spaces, the order of members, and the named members of the outermost object.
+// Numbers are compared as they are written: 1.0 is not 1. A payload that is not
+// JSON (RFC 8259) is compared byte for byte.
+func JSONFingerprint(ignore ...string) func(*Message) []byte {
+	ignore = slices.Compact(slices.Sorted(slices.Values(ignore)))
+	names := sha256.Sum256([]byte(strings.Join(ignore, "\x00")))
+	tag := append([]byte{tagJSON}, names[:4]...)
+	return func(m *Message) []byte {
+		if !utf8.Valid(m.Payload) || !json.Valid(m.Payload) {
+			return bytesFingerprint(m.Payload)
+		}
+		h := sha256.New()
+		jsonscan.HashCanonical(h, m.Payload, ignore)
+		return slices.Concat(tag, h.Sum(nil)[:fingerprintHash])
+	}
+}
+
+// sameFingerprint reports whether two fingerprints can be of the same payload. It
+// returns true if they can't be compared.
+func sameFingerprint(a, b []byte) bool {
+	i, j := len(a)-fingerprintHash, len(b)-fingerprintHash
+	if i <= 0 || j <= 0 || !bytes.Equal(a[:i], b[:j]) {
+		return true
+	}
+	return bytes.Equal(a, b)
 }

@@ -4,6 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/yekbar-go/yekbar/internal/handling"
 	"github.com/yekbar-go/yekbar/internal/wait"
@@ -39,6 +43,40 @@ func (c *Consumer[Tx]) ProcessHeld(ctx context.Context, h *HeldMessage) (Result,
 	}}
 	c.processOne(ctx, it)
 	return it.result.Result, it.result.Err
+}
+
+// An Outcome says whether a message took effect now or before. The zero value is
+// not an outcome.
+type Outcome uint8
+
+const (
+	Applied   Outcome = iota + 1 // this delivery was claimed and committed
+	Duplicate                    // another delivery was claimed and committed before
+)
+
+// String returns "applied" or "duplicate".
+func (o Outcome) String() string {
+	switch o {
+	case Applied:
+		return "applied"
+	case Duplicate:
+		return "duplicate"
+	}
+	return fmt.Sprintf("Outcome(%d)", uint8(o))
+}
+
+// A Result is what Process returns for a message.
+type Result struct {
+	Outcome   Outcome
+	Value     []byte    // what the ResultHandler returned, also for a duplicate; nil: nothing
+	AppliedAt time.Time // by the database's clock
+	State     State     // of the claim; parked or dead if a duplicate's original is held
+}
+
+// A BatchResult is the Result or the error of one message of a batch.
+type BatchResult struct {
+	Result
+	Err error
 }
 
 // An item is one message that a caller wants processed, with its claim and, at
@@ -232,4 +270,110 @@ func (c *Consumer[Tx]) setResult(it *item, got Claimed, value []byte) {
 	default:
 		it.result = BatchResult{Result: Result{Outcome: Duplicate, Value: got.Result, AppliedAt: got.At, State: got.State}}
 	}
+}
+
+// awaitStandby is for an attempt that has found only duplicates. Any other attempt has
+// waited for the standby in its COMMIT, which includes all earlier ones.
+func (c *Consumer[Tx]) awaitStandby(ctx context.Context, claims []Claim, claimed []Claimed) error {
+	if c.standby == nil || claims[0].FromParked || slices.ContainsFunc(claimed, func(c Claimed) bool { return c.Fresh }) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.config.Timeout)
+	defer cancel()
+	return c.standby.AwaitStandby(ctx, claims)
+}
+
+// messageLocks lets one copy of a message at a time use the database. The other
+// copies in this process wait in memory, and not with a connection each.
+type messageLocks struct {
+	mu sync.Mutex
+	// locked has the IDs of the locked messages. Each channel is closed when its
+	// message is unlocked; it is nil while nobody waits for that.
+	locked map[string]chan struct{}
+}
+
+// tryLock reports whether it locked the message. If another copy has the lock,
+// unlocked is closed when that copy gives it up.
+func (l *messageLocks) tryLock(id string) (unlocked <-chan struct{}, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c, taken := l.locked[id]; taken {
+		if c == nil {
+			c = make(chan struct{})
+			l.locked[id] = c
+		}
+		return c, false
+	}
+	if l.locked == nil {
+		l.locked = make(map[string]chan struct{})
+	}
+	l.locked[id] = nil
+	return nil, true
+}
+
+func (l *messageLocks) unlock(id string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c := l.locked[id]; c != nil {
+		close(c)
+	}
+	delete(l.locked, id)
+}
+
+// lock waits up to limit for the lock, and then returns ErrInFlight.
+func (l *messageLocks) lock(ctx context.Context, id string, limit time.Duration) error {
+	unlocked, ok := l.tryLock(id)
+	if ok {
+		return nil
+	}
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
+	for !ok {
+		select {
+		case <-unlocked:
+			unlocked, ok = l.tryLock(id)
+		case <-timer.C:
+			return fmt.Errorf("%w in this process; waited %v for it", ErrInFlight, limit)
+		case <-ctx.Done():
+			return callerDone(ctx, ctx.Err())
+		}
+	}
+	return nil
+}
+
+// A duplicateRate estimates how many of the latest messages were duplicates.
+type duplicateRate struct {
+	rate atomic.Int32 // in 1/1024
+}
+
+// add counts a message. Concurrent calls may overwrite each other, which is good
+// enough for an estimate.
+func (r *duplicateRate) add(duplicate bool) {
+	rate := r.rate.Load()
+	next := rate - rate/8
+	if duplicate {
+		next += 1024 / 8
+	}
+	if next != rate {
+		r.rate.Store(next)
+	}
+}
+
+// isHigh reports whether it pays to read the claim before each attempt: one read
+// saves more time with the duplicates than it costs with the new messages.
+func (r *duplicateRate) isHigh() bool { return r.rate.Load() > 1024/3 }
+
+// findDuplicate reads the claim of a single message without a transaction, if many
+// of the latest messages were duplicates. That takes one round trip; a transaction
+// for a duplicate takes two, one for the claim and one for ROLLBACK. If ok is
+// false, there is no claim or it could not be read, and an attempt will tell.
+func (c *Consumer[Tx]) findDuplicate(ctx context.Context, a *attempt) (claimed []Claimed, ok bool) {
+	if c.claimReader == nil || len(a.claims) > 1 || a.claims[0].FromParked || !c.duplicates.isHigh() {
+		return nil, false
+	}
+	got, err := c.claimReader.Claim(ctx, a.claims[0].Consumer, a.claims[0].MessageID)
+	if err != nil {
+		return nil, false
+	}
+	return []Claimed{got}, true
 }

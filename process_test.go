@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // add is a handler whose effect has the message's ID and type as its name.
@@ -397,38 +398,68 @@ func TestResultsAreGivenBackToDuplicates(t *testing.T) {
 	}
 }
 
-func TestCauseIsInTheHandlersContext(t *testing.T) {
-	m := message("1")
-	c := consumer(t, newFakeStore(), func(ctx context.Context, _ *fakeTx, _ *yekbar.Message) error {
-		if cause, ok := yekbar.CauseFrom(ctx); !ok || cause.Consumer != "inventory" || cause.Message != m {
-			t.Errorf("cause %+v, %v", cause, ok)
-		}
-		return nil
-	}, yekbar.Config{})
-	if _, err := c.Process(t.Context(), m); err != nil {
-		t.Fatal(err)
-	}
-	if _, ok := yekbar.CauseFrom(t.Context()); ok {
-		t.Error("a context without a cause has one")
-	}
+// A countingStore counts a consumer's attempts and reads of claims.
+type countingStore struct {
+	*memstore.Store
+	attempts, reads int
+	readErr         error // of the next reads
 }
 
-func TestAnEscapedBoundaryTurnsTheClaimToDead(t *testing.T) {
-	f := newFakeStore()
-	f.atCommit = func(call int, _ []yekbar.Claim) (error, bool) {
-		if call == 0 {
-			return &yekbar.BoundaryError{What: "CALL", Escaped: true}, true
+func (s *countingStore) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(context.Context, *memstore.Tx, []int) error) ([]yekbar.Claimed, error) {
+	s.attempts++
+	return s.Store.Attempt(ctx, claims, fn)
+}
+
+func (s *countingStore) Claim(ctx context.Context, consumer, messageID string) (yekbar.Claimed, error) {
+	s.reads++
+	if s.readErr != nil {
+		return yekbar.Claimed{}, s.readErr
+	}
+	return s.Store.Claim(ctx, consumer, messageID)
+}
+
+// If most messages are duplicates, a consumer reads the claim before it begins an
+// attempt. The results are the same.
+func TestClaimsAreReadFirstAmongDuplicates(t *testing.T) {
+	s := &countingStore{Store: memstore.New()}
+	handled := 0
+	c, err := yekbar.NewResultConsumer("stock", s, func(context.Context, *memstore.Tx, *yekbar.Message) ([]byte, error) {
+		handled++
+		return []byte("done"), nil
+	}, yekbar.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	process := func(id, payload string, want yekbar.Outcome) {
+		t.Helper()
+		r, err := c.Process(t.Context(), &yekbar.Message{ID: id, Payload: []byte(payload)})
+		if err != nil || r.Outcome != want || string(r.Value) != "done" {
+			t.Errorf("%s: %+v, %v", id, r, err)
 		}
-		return nil, true
 	}
-	c := consumer(t, f, add, yekbar.Config{})
-	if _, err := c.Process(t.Context(), message("1")); !errors.Is(err, yekbar.ErrBoundary) {
-		t.Errorf("got %v", err)
+	process("a", "1", yekbar.Applied)
+	for range 20 {
+		process("a", "1", yekbar.Duplicate)
 	}
-	if len(f.held) != 1 || f.held[0].Reason != yekbar.ReasonBoundary || f.held[0].State != yekbar.StateDead || string(f.held[0].Message.Payload) != "p" {
-		t.Fatalf("held %+v", f.held)
+	if s.attempts > 6 || s.reads < 15 {
+		t.Errorf("%d attempts and %d reads for 20 duplicates", s.attempts, s.reads)
 	}
-	if r, err := c.Process(t.Context(), message("1")); err != nil || r.Outcome != yekbar.Duplicate || r.State != yekbar.StateDead {
-		t.Errorf("redelivered: %+v, %v", r, err)
+	conflict := (*yekbar.ConflictError)(nil)
+	if _, err := c.Process(t.Context(), &yekbar.Message{ID: "a", Payload: []byte("2")}); !errors.As(err, &conflict) {
+		t.Errorf("another payload: %v", err)
+	}
+	s.readErr = yekbar.ErrUnavailable
+	process("a", "1", yekbar.Duplicate) // found by an attempt
+	s.readErr = nil
+
+	for i := range 20 {
+		process(fmt.Sprint("new-", i), "1", yekbar.Applied)
+	}
+	before := s.reads
+	for i := range 20 {
+		process(fmt.Sprint("newer-", i), "1", yekbar.Applied)
+	}
+	if s.reads != before || handled != 41 {
+		t.Errorf("%d reads among new messages, %d handled", s.reads-before, handled)
 	}
 }

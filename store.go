@@ -104,6 +104,18 @@ type Claimed struct {
 	At time.Time
 }
 
+// Conflict returns a *ConflictError if stored, the database's answer to the claim c,
+// belongs to another payload. Otherwise it returns nil.
+func (c Claim) Conflict(stored Claimed) error {
+	if stored.Fresh || sameFingerprint(stored.Fingerprint, c.Fingerprint) {
+		return nil
+	}
+	return &ConflictError{
+		Consumer: c.Consumer, MessageID: c.MessageID,
+		Stored: stored.Fingerprint, Received: c.Fingerprint, AppliedAt: stored.At,
+	}
+}
+
 // Features says what a store can do. The package storetest tests the features
 // that are declared.
 type Features struct {
@@ -139,6 +151,16 @@ type TxStore[Tx any] interface {
 	// nothing is stored, unless it is ErrCommitUnknown or a *BoundaryError with
 	// Escaped.
 	InTx(ctx context.Context, fn func(ctx context.Context, tx Tx) error) error
+}
+
+// A StandbyStore has a database that can show a claim before its synchronous standby has
+// it. PostgreSQL does so after a COMMIT whose wait for the standby was interrupted. If such
+// a message were acknowledged as a duplicate, a failover would lose it.
+type StandbyStore interface {
+	// AwaitStandby returns when the standby has these claims, which exist and belong to
+	// one consumer. Without a synchronous standby it returns at once. If ctx ends first,
+	// the error is ErrUnavailable.
+	AwaitStandby(ctx context.Context, claims []Claim) error
 }
 
 // A Checker examines the database for everything that the store depends on: the

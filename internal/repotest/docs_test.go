@@ -1,4 +1,4 @@
-package yekbar_test
+package repotest
 
 import (
 	"io/fs"

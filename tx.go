@@ -7,6 +7,36 @@ import (
 	"github.com/yekbar-go/yekbar/internal/handling"
 )
 
+// ClaimTx claims m for a consumer in a transaction of your own, without a
+// [Consumer]:
+//
+//   - Applied: the claim is new. Make the change and commit.
+//   - Duplicate: the message was applied before. Change nothing and roll back.
+//   - an error: roll back.
+//
+// It uses m.Identity and m.Fingerprint. While another transaction holds the
+// claim, it waits up to 1 s and then returns ErrInFlight.
+func ClaimTx[Tx any](ctx context.Context, s Store[Tx], tx Tx, consumer string, m *Message) (Result, error) {
+	if p := nameProblem(consumer); p != "" {
+		return Result{}, fmt.Errorf("yekbar: the consumer's name %s", p)
+	}
+	c := &Consumer[Tx]{name: consumer, store: s, config: Config{}.withDefaults()}
+	it, err := c.newItem(m)
+	if err != nil {
+		return Result{}, err
+	}
+	session, err := s.Bind(tx)
+	if err != nil {
+		return Result{}, c.explain(it, err)
+	}
+	got, err := session.Claim(ctx, it.claim)
+	if err != nil {
+		return Result{}, c.explain(it, err)
+	}
+	c.setResult(it, got, nil)
+	return it.result.Result, it.result.Err
+}
+
 // MapTx returns a store whose handlers get another transaction type, such as a
 // struct with the transaction and your repositories. forth makes it from the store's
 // own transaction. back must return the same transaction that forth was given. The
