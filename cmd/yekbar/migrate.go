@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"os"
@@ -13,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
+	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -68,9 +68,9 @@ func (c *migrateCommand) Run(p *program) error {
 	if c.Print {
 		return c.print(p, schema.Dialect(d.Dialect.String()))
 	}
-	err = database.Reach(ctx, db)
+	err = dbadmin.Reach(ctx, db)
 	if err == nil {
-		err = c.migrate(ctx, p, d, db, store)
+		err = c.migrate(ctx, p, d, store)
 	}
 	err = locks.Close(err)
 	switch {
@@ -79,7 +79,7 @@ func (c *migrateCommand) Run(p *program) error {
 	case errors.Is(ctx.Err(), context.Canceled):
 		return &statusError{exitInterrupted, errors.New("interrupted; run yekbar migrate again to finish")}
 	}
-	if database.IsDenied(err) {
+	if dbadmin.IsDenied(err) {
 		err = fmt.Errorf("this user may not change the tables; run yekbar migrate as a user who may, or have one run the SQL that yekbar migrate --print prints: %w", err)
 	}
 	return d.Clean(fmt.Errorf("%s: %w", d, err))
@@ -158,10 +158,11 @@ var refuseDown = map[schema.Dialect]string{
 	schema.SQLite:     `SELECT 1 FROM "` + whyNotDown + `"`, // RAISE works only in triggers
 }
 
-func (c *migrateCommand) migrate(ctx context.Context, p *program, d *database.Database, db *sql.DB, store *sqlstore.Store) error {
+func (c *migrateCommand) migrate(ctx context.Context, p *program, d *database.Database, store *sqlstore.Store) error {
 	before, _, err := store.SchemaVersion(ctx)
 	if err == nil {
-		err = checkCompatible(ctx, db, schema.Dialect(d.Dialect.String()), c.names(), before)
+		admin, _ := dbadmin.Of(store) // a sqlstore has one
+		err = admin.CheckCompatible(ctx, before)
 	}
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strconv"
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
@@ -15,24 +16,21 @@ import (
 // State returns the SQLSTATE code of PostgreSQL. It understands every driver whose
 // errors have a method SQLState, such as pgx and lib/pq.
 func State(err error) (string, bool) {
-	var s interface {
-		error
-		SQLState() string
-	}
-	if errors.As(err, &s) {
+	if s, ok := errors.AsType[stateError](err); ok {
 		return s.SQLState(), true
 	}
 	return "", false
 }
 
+type stateError interface {
+	error
+	SQLState() string
+}
+
 // Number returns the error number of MariaDB or MySQL, of the driver
 // go-sql-driver/mysql.
 func Number(err error) (uint16, bool) {
-	v, ok := findType(err, "github.com/go-sql-driver/mysql", "MySQLError")
-	if !ok {
-		return 0, false
-	}
-	if f := v.FieldByName("Number"); f.IsValid() && f.CanUint() {
+	if f := field(mysqlError.find(err), "Number"); f.CanUint() {
 		return uint16(f.Uint()), true
 	}
 	return 0, false
@@ -41,53 +39,89 @@ func Number(err error) (uint16, bool) {
 // Code returns the extended result code of SQLite, of the drivers
 // modernc.org/sqlite and mattn/go-sqlite3.
 func Code(err error) (int, bool) {
-	if v, ok := findType(err, "github.com/mattn/go-sqlite3", "Error"); ok {
-		for _, name := range []string{"ExtendedCode", "Code"} {
-			if f := v.FieldByName(name); f.IsValid() && f.CanInt() && f.Int() != 0 {
-				return int(f.Int()), true
-			}
+	for _, name := range []string{"ExtendedCode", "Code"} {
+		if f := field(mattnError.find(err), name); f.CanInt() && f.Int() != 0 {
+			return int(f.Int()), true
 		}
 	}
 	var c interface {
 		error
 		Code() int
 	}
-	if errors.As(err, &c) && typeIs(reflect.TypeOf(c), "modernc.org/sqlite", "Error") {
+	if errors.As(err, &c) && moderncError.matches(c) {
 		return c.Code(), true
 	}
 	return 0, false
 }
 
-// findType looks in err, and in all errors that it wraps, for one of the named
-// type. It compares names, because this module must not import the drivers.
-func findType(err error, path, name string) (reflect.Value, bool) {
-	if err == nil {
-		return reflect.Value{}, false
+// StateOrNumber returns the result of State, or that of Number in digits. It returns ""
+// for other errors.
+func StateOrNumber(err error) string {
+	if state, ok := State(err); ok {
+		return state
 	}
-	if typeIs(reflect.TypeOf(err), path, name) {
-		v := reflect.Indirect(reflect.ValueOf(err))
-		return v, v.IsValid() && v.Kind() == reflect.Struct
+	if number, ok := Number(err); ok {
+		return strconv.Itoa(int(number))
 	}
-	switch u := err.(type) { //nolint:errorlint // this walks the tree itself
-	case interface{ Unwrap() error }:
-		return findType(u.Unwrap(), path, name)
-	case interface{ Unwrap() []error }:
-		for _, e := range u.Unwrap() {
-			if v, ok := findType(e, path, name); ok {
-				return v, true
-			}
-		}
-	}
-	return reflect.Value{}, false
+	return ""
 }
 
-// typeIs reports whether t, or the type it points to, has this name and package
-// path. The path may end with a major version, such as /v2.
-func typeIs(t reflect.Type, path, name string) bool {
+// Cause returns the database's own error that err wraps, or err if there is none.
+func Cause(err error) error {
+	if s, ok := errors.AsType[stateError](err); ok {
+		return s
+	}
+	for _, t := range []errorType{mysqlError, mattnError, moderncError} {
+		if found := t.find(err); found != nil {
+			return found
+		}
+	}
+	return err
+}
+
+// An errorType names the error type of a driver, which this module must not import.
+type errorType struct{ path, name string }
+
+var (
+	mysqlError   = errorType{"github.com/go-sql-driver/mysql", "MySQLError"}
+	mattnError   = errorType{"github.com/mattn/go-sqlite3", "Error"}
+	moderncError = errorType{"modernc.org/sqlite", "Error"}
+)
+
+// matches reports whether err has this type, or points to it. The package's path may
+// end with a major version, such as /v2.
+func (want errorType) matches(err error) bool {
+	t := reflect.TypeOf(err)
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	return t.Name() == name && (t.PkgPath() == path || strings.HasPrefix(t.PkgPath(), path+"/v"))
+	return t.Name() == want.name && (t.PkgPath() == want.path || strings.HasPrefix(t.PkgPath(), want.path+"/v"))
+}
+
+// find looks in err, and in all errors that it wraps, for one that matches.
+func (want errorType) find(err error) error {
+	if err == nil || want.matches(err) {
+		return err
+	}
+	switch u := err.(type) { //nolint:errorlint // this walks the tree itself
+	case interface{ Unwrap() error }:
+		return want.find(u.Unwrap())
+	case interface{ Unwrap() []error }:
+		for _, e := range u.Unwrap() {
+			if found := want.find(e); found != nil {
+				return found
+			}
+		}
+	}
+	return nil
+}
+
+// field returns a field of err's struct, or the zero Value if it has no such field.
+func field(err error, name string) reflect.Value {
+	if v := reflect.Indirect(reflect.ValueOf(err)); v.Kind() == reflect.Struct {
+		return v.FieldByName(name)
+	}
+	return reflect.Value{}
 }
 
 // FromServer returns ok if err comes from the database itself and not from the

@@ -75,6 +75,13 @@ func New(db *sql.DB, d Dialect, c Config) *Store {
 	return s
 }
 
+// Database returns the arguments of New: the *sql.DB, its dialect, and the names of the
+// tables. Operators' tools reach it with yekbar.Find, and ask the database what no
+// store's interface answers.
+func (s *Store) Database() (*sql.DB, schema.Dialect, schema.Names) {
+	return s.db, s.dialect.schema(), s.names
+}
+
 // Features declares what the store can do.
 //
 // It declares no LockWait for SQLite, which can't say whose lock a claim waits

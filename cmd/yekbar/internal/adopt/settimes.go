@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
+	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -32,7 +32,7 @@ func SetTimes(d sqlstore.Dialect, names schema.Names) func(context.Context, *sql
 		}
 		var times, ids []string
 		for _, c := range claims {
-			times = append(times, fmt.Sprintf("WHEN %s THEN %s", parameter(c.MessageID, "text"), parameter(database.TimeText(dialect, c.At), "timestamptz")))
+			times = append(times, fmt.Sprintf("WHEN %s THEN %s", parameter(c.MessageID, "text"), parameter(dbadmin.TimeText(dialect, c.At), "timestamptz")))
 		}
 		name := parameter(consumer, "text")
 		for _, c := range claims {

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
+	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -40,7 +41,7 @@ type workload struct {
 // open connects and creates the tables. It first drops those of an earlier run.
 func open(ctx context.Context, at *database.Database, names schema.Names, load Load) (w *workload, err error) {
 	w = &workload{at: at, names: names, dialect: dialects[at.Dialect], load: load, db: at.Open(nil)}
-	if err := database.Reach(ctx, w.db); err != nil {
+	if err := dbadmin.Reach(ctx, w.db); err != nil {
 		return nil, errors.Join(err, w.db.Close())
 	}
 	if at.Dialect == sqlstore.PostgreSQL {

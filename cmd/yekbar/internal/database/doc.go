@@ -1,4 +1,3 @@
-// Package database opens the database that --database names. It explains
-// connection errors, missing rights and waits for locks, so that a person knows
-// what to do about them.
+// Package database opens the database that --database names. It explains waits for
+// locks, so that a person knows what to do about them.
 package database

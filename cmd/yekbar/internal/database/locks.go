@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"modernc.org/sqlite"
-
+	"github.com/yekbar-go/yekbar/internal/dbadmin"
+	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
@@ -112,11 +112,12 @@ func (w *LockWatch) Close(err error) error {
 		}
 		w.db.Close()
 	}
-	var lite *sqlite.Error
+	code := sqlerror.StateOrNumber(err)
+	lite, _ := sqlerror.Code(err) // 0 for other databases
 	switch {
-	case errors.As(err, &lite) && lite.Code()&0xff == 5: // SQLITE_BUSY
+	case lite&0xff == 5: // SQLITE_BUSY
 		return fmt.Errorf("another process has been writing to the file for 30s; end it, or try again: %w", err)
-	case code(err) == "1205", w.holder != "" && (code(err) == "57014" || errors.Is(err, context.DeadlineExceeded)):
+	case code == "1205", w.holder != "" && (code == "57014" || errors.Is(err, context.DeadlineExceeded)):
 		holder := w.holder
 		if holder == "" {
 			holder = "another connection holds"
@@ -194,26 +195,26 @@ func findWaitMariaDB(db *sql.DB) (w lockWait, err error) {
 		query = "SELECT requesting_engine_transaction_id, requesting_engine_lock_id, blocking_engine_transaction_id FROM performance_schema.data_lock_waits"
 	}
 	waits, blocked := map[string]bool{}, map[string]string{} // by transaction
-	err = eachRow(ctx, db, query+" ORDER BY 1 DESC, 2", func(row []string) { waits[row[0]], blocked[row[2]] = true, row[0]+" "+row[1] })
+	err = dbadmin.EachRow(ctx, db, query+" ORDER BY 1 DESC, 2", func(row []string) { waits[row[0]], blocked[row[2]] = true, row[0]+" "+row[1] })
 	if err != nil || len(waits) == 0 {
 		return lockWait{}, err
 	}
-	all, err := Transactions(ctx, db)
-	all = slices.DeleteFunc(all, func(t Transaction) bool { return blocked[t.id] == "" })
+	all, err := dbadmin.Transactions(ctx, db)
+	all = slices.DeleteFunc(all, func(t dbadmin.Transaction) bool { return blocked[t.ID] == "" })
 	if err != nil || len(all) == 0 {
 		return lockWait{}, err
 	}
 	// Prefer a holder that doesn't wait itself.
-	holder := all[max(0, slices.IndexFunc(all, func(t Transaction) bool { return !waits[t.id] }))]
+	holder := all[max(0, slices.IndexFunc(all, func(t dbadmin.Transaction) bool { return !waits[t.ID] }))]
 	var user, host string
 	// information_schema.PROCESSLIST has the same fault on MySQL 9 as INNODB_TRX.
-	err = eachRow(ctx, db, "SHOW PROCESSLIST", func(row []string) {
+	err = dbadmin.EachRow(ctx, db, "SHOW PROCESSLIST", func(row []string) {
 		if row[0] == strconv.FormatInt(holder.Connection, 10) {
 			user, host = row[1], row[2]
 		}
 	})
 	return lockWait{
-		statement: blocked[holder.id],
+		statement: blocked[holder.ID],
 		holder: fmt.Sprintf("connection %d holds (%s). To end that connection: KILL %[1]d", holder.Connection,
 			joinKnown("user "+user, "from "+host, openFor(sql.NullFloat64{Float64: holder.Open.Seconds(), Valid: true}))),
 	}, err

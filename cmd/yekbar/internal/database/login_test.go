@@ -2,6 +2,8 @@ package database
 
 import (
 	"context"
+	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
+	"github.com/yekbar-go/yekbar/internal/dbadmin"
 )
 
 func passwordFile(t *testing.T, password string) string {
@@ -131,11 +134,21 @@ func TestWrongOptions(t *testing.T) {
 
 func TestAnUnknownSettingIsExplained(t *testing.T) {
 	for _, err := range []error{&mysql.MySQLError{Number: 1193}, &pgconn.PgError{Code: "42704"}} {
-		if got := explain(err); !strings.Contains(got.Problem, "option of the URL") {
-			t.Errorf("%v: %s", err, got.Problem)
+		db := sql.OpenDB(refusing{err: err})
+		defer db.Close()
+		if got := dbadmin.Reach(t.Context(), db); got == nil || !strings.Contains(got.Error(), "option of the URL") {
+			t.Errorf("%v: %v", err, got)
 		}
 	}
 }
+
+// refusing is a connector that fails with err.
+type refusing struct {
+	driver.Connector
+	err error
+}
+
+func (r refusing) Connect(context.Context) (driver.Conn, error) { return nil, r.err }
 
 // Both drivers read the file before they dial, so nothing has to listen.
 func TestThePasswordIsReadForEachConnection(t *testing.T) {

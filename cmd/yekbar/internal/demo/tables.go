@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
+	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -87,7 +88,7 @@ func (t *tables) where() string {
 // create makes empty tables. It first drops the tables of an earlier demo. If
 // there are other tables with these names, it returns an error.
 func (t *tables) create(ctx context.Context) error {
-	if err := database.Reach(ctx, t.db); err != nil {
+	if err := dbadmin.Reach(ctx, t.db); err != nil {
 		if t.dialect == schema.SQLite {
 			return t.fail("can't open it; does its folder exist, and is it an SQLite database?", err)
 		}
@@ -97,7 +98,7 @@ func (t *tables) create(ctx context.Context) error {
 		return err
 	}
 	for _, statement := range t.definitions() {
-		if _, err := t.db.ExecContext(ctx, statement); database.IsDenied(err) {
+		if _, err := t.db.ExecContext(ctx, statement); dbadmin.IsDenied(err) {
 			return t.fail("can't make "+t.where()+"; the user needs the right to create them", err)
 		} else if err != nil {
 			return t.fail("can't make "+t.where(), err)

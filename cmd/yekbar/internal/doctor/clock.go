@@ -2,8 +2,6 @@ package doctor
 
 import (
 	"time"
-
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 )
 
 // skewWarning and skewProblem are how far this machine's clock may be from the
@@ -16,7 +14,7 @@ const (
 
 func (e *examination) clock() {
 	before := time.Now()
-	there, err := database.Now(e.ctx, e.DB, e.Dialect)
+	there, err := e.admin().Now(e.ctx)
 	if err != nil {
 		e.failed("clock", err)
 		return

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
@@ -24,7 +23,7 @@ func (e *examination) consumers() {
 		e.unreadable("consumers", err)
 		return
 	}
-	now, err := database.Now(e.ctx, e.DB, e.Dialect)
+	now, err := e.admin().Now(e.ctx)
 	if err != nil {
 		e.failed("consumers", err)
 		return

@@ -7,8 +7,9 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
+	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/dbserver"
+	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -60,6 +61,10 @@ type examination struct {
 	effects  []string // the names of all effects
 }
 
+func (e *examination) admin() dbadmin.DB {
+	return dbadmin.DB{SQL: e.DB, Dialect: e.Dialect, Names: e.Names}
+}
+
 func (e *examination) add(check string, level Level, mend, format string, args ...any) {
 	e.findings = append(e.findings, Finding{check, level, fmt.Sprintf(format, args...), mend})
 }
@@ -81,13 +86,13 @@ func (e *examination) failed(check string, err error) {
 
 // unreadable adds that Yekbar's tables could not be read.
 func (e *examination) unreadable(check string, err error) {
-	var denied *database.DeniedError
+	var denied *dbadmin.DeniedError
 	switch {
 	case errors.Is(err, yekbar.ErrSchema) && e.damaged: // reported already
 	case errors.Is(err, yekbar.ErrSchema):
-		e.add(check, Problem, "create what is missing with the SQL that yekbar migrate --print prints, or restore it from a backup", "the tables have the right version, but are damaged: %v", database.Cause(err))
-	case errors.As(database.Denied(e.ctx, err, e.DB, e.Dialect, e.Names), &denied):
-		e.add(check, Problem, denied.Grant, "this user lacks rights to the tables: %v", database.Cause(err))
+		e.add(check, Problem, "create what is missing with the SQL that yekbar migrate --print prints, or restore it from a backup", "the tables have the right version, but are damaged: %v", sqlerror.Cause(err))
+	case errors.As(e.admin().Denied(e.ctx, err), &denied):
+		e.add(check, Problem, denied.Grant, "this user lacks rights to the tables: %v", sqlerror.Cause(err))
 	default:
 		e.failed(check, err)
 	}
@@ -104,8 +109,8 @@ func (e *examination) ask(check string, dest []any, text string, args ...any) bo
 }
 
 func (e *examination) connect() bool {
-	err := database.Reach(e.ctx, e.DB)
-	var refused *database.ConnectError
+	err := dbadmin.Reach(e.ctx, e.DB)
+	var refused *dbadmin.ConnectError
 	if errors.As(err, &refused) {
 		e.add("connection", Problem, refused.Mend, "%v", err)
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
+	"github.com/yekbar-go/yekbar/internal/dbadmin"
 )
 
 func (e *examination) mariadb() {
@@ -36,7 +36,7 @@ func (e *examination) mariadb() {
 }
 
 func (e *examination) oldestMariaDB() {
-	all, err := database.Transactions(e.ctx, e.DB)
+	all, err := dbadmin.Transactions(e.ctx, e.DB)
 	switch {
 	case errors.Is(err, &mysql.MySQLError{Number: 1227}): // ER_SPECIFIC_ACCESS_DENIED_ERROR
 		e.add("transactions", Warning, "GRANT PROCESS to this user, or run yekbar doctor as another user", "can't check this: %v", err)

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
+	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -55,7 +55,7 @@ func (e *examination) rights() bool {
 			if err == nil {
 				err = errors.Join(rows.Close(), rows.Err()) //nolint:sqlclosecheck // a loop
 			}
-			if database.IsDenied(err) {
+			if dbadmin.IsDenied(err) {
 				e.unreadable("rights", err)
 				return false
 			}

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
+	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -62,7 +63,7 @@ func (s *server) create(ctx context.Context, name string) (*scratch, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.exec(ctx, "CREATE DATABASE "+name); database.IsDenied(err) {
+	if err := s.exec(ctx, "CREATE DATABASE "+name); dbadmin.IsDenied(err) {
 		return nil, fmt.Errorf("%s: can't create a database; the user needs that right: %w", s.Database, err)
 	} else if err != nil {
 		return nil, fmt.Errorf("%s: can't create a database; the server must run, and accept this user's writes: %w", s.Database, err)

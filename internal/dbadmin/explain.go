@@ -1,21 +1,18 @@
-package database
+package dbadmin
 
 import (
 	"context"
 	"crypto/tls"
 	"database/sql"
 	"errors"
-	"fmt"
 	"net"
 	"time"
 
-	"github.com/go-sql-driver/mysql"
-	"github.com/jackc/pgx/v5/pgconn"
-	"modernc.org/sqlite"
+	"github.com/yekbar-go/yekbar/internal/sqlerror"
 )
 
-// FirstAnswer is how long Reach waits for the database's first answer.
-const FirstAnswer = 15 * time.Second
+// firstAnswer is how long Reach waits for the database's first answer.
+const firstAnswer = 15 * time.Second
 
 // A ConnectError says why the first connection failed, and how to fix it.
 type ConnectError struct {
@@ -30,7 +27,7 @@ func (e *ConnectError) Unwrap() error { return e.Err }
 
 // Reach makes the first connection. Its error is a *ConnectError.
 func Reach(ctx context.Context, db *sql.DB) error {
-	ctx, cancel := context.WithTimeout(ctx, FirstAnswer)
+	ctx, cancel := context.WithTimeout(ctx, firstAnswer)
 	defer cancel()
 	if err := db.PingContext(ctx); err != nil {
 		return explain(err)
@@ -41,7 +38,7 @@ func Reach(ctx context.Context, db *sql.DB) error {
 func explain(err error) *ConnectError {
 	const mend = "correct the URL, or ask the people who run the server"
 	var network net.Error
-	switch code(err) {
+	switch sqlerror.StateOrNumber(err) {
 	case "28P01", "28000", "1045", "1698":
 		return &ConnectError{"the server refuses the user or the password", "correct them in the URL", err}
 	case "3D000", "1049":
@@ -64,39 +61,9 @@ func explain(err error) *ConnectError {
 // IsDenied reports whether err says that the user lacks a right to a table or a
 // schema.
 func IsDenied(err error) bool {
-	switch code(err) {
+	switch sqlerror.StateOrNumber(err) {
 	case "42501", "1142", "1143", "1044":
 		return true
 	}
 	return false
-}
-
-// code returns the SQLSTATE of a PostgreSQL error, or the number of a MariaDB or
-// MySQL error.
-func code(err error) string {
-	var postgres *pgconn.PgError
-	var maria *mysql.MySQLError
-	switch {
-	case errors.As(err, &postgres):
-		return postgres.Code
-	case errors.As(err, &maria):
-		return fmt.Sprint(maria.Number)
-	}
-	return ""
-}
-
-// Cause returns the database's own error that err wraps, or err if there is none.
-func Cause(err error) error {
-	var postgres *pgconn.PgError
-	var maria *mysql.MySQLError
-	var lite *sqlite.Error
-	switch {
-	case errors.As(err, &postgres):
-		return postgres
-	case errors.As(err, &maria):
-		return maria
-	case errors.As(err, &lite):
-		return lite
-	}
-	return err
 }

@@ -1,4 +1,4 @@
-package database
+package dbadmin
 
 import (
 	"cmp"
@@ -8,11 +8,13 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/sqlerror"
 )
 
 // A Transaction is an open transaction on MariaDB or MySQL.
 type Transaction struct {
-	id         string // InnoDB's
+	ID         string // InnoDB's
 	Connection int64
 	Open       time.Duration
 }
@@ -21,10 +23,10 @@ type Transaction struct {
 // user needs the right PROCESS.
 func Transactions(ctx context.Context, db *sql.DB) (all []Transaction, err error) {
 	const query = "SELECT trx_id, trx_mysql_thread_id, TIMESTAMPDIFF(SECOND, trx_started, NOW()) FROM information_schema.INNODB_TRX"
-	err = eachRow(ctx, db, query, func(row []string) { all = append(all, newTransaction(row)) })
+	err = EachRow(ctx, db, query, func(row []string) { all = append(all, newTransaction(row)) })
 	// MySQL 9 can't fill that table while any transaction's statement has an emoji or binary bytes.
-	if code(err) == "3854" {
-		err = eachRow(ctx, db, "SHOW ENGINE INNODB STATUS", func(row []string) { all = transactionsIn(row[len(row)-1]) })
+	if sqlerror.StateOrNumber(err) == "3854" {
+		err = EachRow(ctx, db, "SHOW ENGINE INNODB STATUS", func(row []string) { all = transactionsIn(row[len(row)-1]) })
 	}
 	slices.SortStableFunc(all, func(a, b Transaction) int { return cmp.Compare(b.Open, a.Open) })
 	return all, err
@@ -48,8 +50,8 @@ func transactionsIn(status string) (all []Transaction) {
 	return all
 }
 
-// eachRow calls take with the values of each row. NULL becomes "".
-func eachRow(ctx context.Context, db *sql.DB, query string, take func([]string)) error {
+// EachRow calls take with the values of each row. NULL becomes "".
+func EachRow(ctx context.Context, db *sql.DB, query string, take func([]string)) error {
 	rows, err := db.QueryContext(ctx, query)
 	if err != nil {
 		return err

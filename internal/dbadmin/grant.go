@@ -1,11 +1,11 @@
-package database
+package dbadmin
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"strings"
 
+	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -19,7 +19,7 @@ type DeniedError struct {
 }
 
 func (e *DeniedError) Error() string {
-	return fmt.Sprintf("this user lacks rights to the tables (%v). Have their owner run: %s", Cause(e.Err), e.Grant)
+	return fmt.Sprintf("this user lacks rights to the tables (%v). Have their owner run: %s", sqlerror.Cause(e.Err), e.Grant)
 }
 
 // Unwrap returns Err.
@@ -27,11 +27,11 @@ func (e *DeniedError) Unwrap() error { return e.Err }
 
 // Denied turns an error about missing rights to Yekbar's tables into a
 // *DeniedError. It returns other errors unchanged.
-func Denied(ctx context.Context, err error, db *sql.DB, d schema.Dialect, names schema.Names) error {
+func (db DB) Denied(ctx context.Context, err error) error {
 	if !IsDenied(err) {
 		return err
 	}
-	grant, failed := Grant(ctx, db, d, names)
+	grant, failed := db.Grant(ctx)
 	if failed != nil {
 		return err
 	}
@@ -40,36 +40,36 @@ func Denied(ctx context.Context, err error, db *sql.DB, d schema.Dialect, names 
 
 // Grant returns the SQL that grants db's user all rights that Yekbar needs. SQLite
 // has no users.
-func Grant(ctx context.Context, db *sql.DB, d schema.Dialect, names schema.Names) (string, error) {
-	if d == schema.MariaDB {
-		return grantMariaDB(ctx, db, names)
+func (db DB) Grant(ctx context.Context) (string, error) {
+	if db.Dialect == schema.MariaDB {
+		return db.grantMariaDB(ctx)
 	}
-	return grantPostgreSQL(ctx, db, names)
+	return db.grantPostgreSQL(ctx)
 }
 
-func grantMariaDB(ctx context.Context, db *sql.DB, names schema.Names) (string, error) {
+func (db DB) grantMariaDB(ctx context.Context) (string, error) {
 	var user string // such as shop@%; the part before the last @ may contain an @, too
-	if err := db.QueryRowContext(ctx, "SELECT CURRENT_USER()").Scan(&user); err != nil {
+	if err := db.SQL.QueryRowContext(ctx, "SELECT CURRENT_USER()").Scan(&user); err != nil {
 		return "", fmt.Errorf("ask the server for this user's name: %w", err)
 	}
 	at := strings.LastIndexByte(user, '@')
 	quote := func(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
 	var all []string
 	for _, table := range append(schema.Tables(), schema.OutboxLocks) {
-		all = append(all, fmt.Sprintf("GRANT %s ON %s TO %s@%s;", rights, names.Table(schema.MariaDB, table), quote(user[:max(at, 0)]), quote(user[at+1:])))
+		all = append(all, fmt.Sprintf("GRANT %s ON %s TO %s@%s;", rights, db.Names.Table(schema.MariaDB, table), quote(user[:max(at, 0)]), quote(user[at+1:])))
 	}
 	return strings.Join(all, " "), nil
 }
 
 // grantPostgreSQL grants the rights to all tables of the schema. If the schema also
 // has tables that are not Yekbar's, it names Yekbar's tables one by one.
-func grantPostgreSQL(ctx context.Context, db *sql.DB, names schema.Names) (string, error) {
+func (db DB) grantPostgreSQL(ctx context.Context) (string, error) {
 	var user, place string
 	var shared bool
-	err := db.QueryRowContext(ctx, `SELECT pg_catalog.quote_ident(current_user), pg_catalog.quote_ident($1), EXISTS (
+	err := db.SQL.QueryRowContext(ctx, `SELECT pg_catalog.quote_ident(current_user), pg_catalog.quote_ident($1), EXISTS (
 			SELECT FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
 			WHERE n.nspname = $1 AND c.relkind IN ('r', 'p', 'v', 'm', 'f') AND c.relname <> ALL (pg_catalog.string_to_array($2, ' ')))`,
-		names.SchemaName(), strings.Join(schema.Tables(), " ")).Scan(&user, &place, &shared)
+		db.Names.SchemaName(), strings.Join(schema.Tables(), " ")).Scan(&user, &place, &shared)
 	if err != nil {
 		return "", fmt.Errorf("ask the server for this user's name: %w", err)
 	}

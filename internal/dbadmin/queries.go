@@ -1,8 +1,7 @@
-package database
+package dbadmin
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"time"
 
@@ -10,14 +9,14 @@ import (
 )
 
 // Now returns the time of the database's clock.
-func Now(ctx context.Context, db *sql.DB, d schema.Dialect) (time.Time, error) {
+func (db DB) Now(ctx context.Context) (time.Time, error) {
 	query := map[schema.Dialect]string{
 		schema.PostgreSQL: "SELECT CAST(EXTRACT(epoch FROM pg_catalog.clock_timestamp()) * 1000000 AS bigint)",
 		schema.MariaDB:    "SELECT CAST(TIMESTAMPDIFF(MICROSECOND, '1970-01-01 00:00:00', UTC_TIMESTAMP(6)) AS SIGNED)",
 		schema.SQLite:     "SELECT CAST(ROUND((julianday('now') - 2440587.5) * 86400000) AS INTEGER) * 1000",
-	}[d]
+	}[db.Dialect]
 	var us int64
-	if err := db.QueryRowContext(ctx, query).Scan(&us); err != nil {
+	if err := db.SQL.QueryRowContext(ctx, query).Scan(&us); err != nil {
 		return time.Time{}, fmt.Errorf("ask the database for its time: %w", err)
 	}
 	return time.UnixMicro(us).UTC(), nil
@@ -36,22 +35,22 @@ func TimeText(d schema.Dialect, t time.Time) string {
 
 // CountApplied counts the claims of messages that a consumer applied before a time.
 // It reads all of the consumer's claims, because claims have no index by time.
-func CountApplied(ctx context.Context, db *sql.DB, d schema.Dialect, names schema.Names, consumer string, before time.Time) (n int64, err error) {
+func (db DB) CountApplied(ctx context.Context, consumer string, before time.Time) (n int64, err error) {
 	where := " WHERE consumer_name = ? AND state = 'applied' AND processed_at < ?"
-	if d == schema.PostgreSQL {
+	if db.Dialect == schema.PostgreSQL {
 		where = " WHERE consumer_name = $1::text AND state = 'applied' AND processed_at < $2::timestamptz"
 	}
-	err = db.QueryRowContext(ctx, "SELECT COUNT(*) FROM "+names.Table(d, schema.ProcessedMessages)+where, consumer, TimeText(d, before)).Scan(&n)
+	err = db.SQL.QueryRowContext(ctx, "SELECT COUNT(*) FROM "+db.Names.Table(db.Dialect, schema.ProcessedMessages)+where, consumer, TimeText(db.Dialect, before)).Scan(&n)
 	return n, err
 }
 
 // FormerNames returns the names that were renamed to consumer.
-func FormerNames(ctx context.Context, db *sql.DB, d schema.Dialect, names schema.Names, consumer string) (former []string, err error) {
+func (db DB) FormerNames(ctx context.Context, consumer string) (former []string, err error) {
 	where := " WHERE renamed_to = ?"
-	if d == schema.PostgreSQL {
+	if db.Dialect == schema.PostgreSQL {
 		where = " WHERE renamed_to = $1::text"
 	}
-	rows, err := db.QueryContext(ctx, "SELECT consumer_name FROM "+names.Table(d, schema.Consumers)+where, consumer)
+	rows, err := db.SQL.QueryContext(ctx, "SELECT consumer_name FROM "+db.Names.Table(db.Dialect, schema.Consumers)+where, consumer)
 	if err != nil {
 		return nil, err
 	}
