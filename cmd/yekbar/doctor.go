@@ -11,8 +11,8 @@ import (
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/doctor"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
+	"github.com/yekbar-go/yekbar/internal/doctor"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
@@ -82,11 +82,12 @@ func (c *doctorCommand) Run(p *program) error {
 	for i := range findings {
 		findings[i].Text = d.Clean(fmt.Errorf("%s", findings[i].Text)).Error()
 	}
-	write := findings.WriteText
 	if c.JSON {
-		write = findings.WriteJSON
+		err = terminal.WriteJSON(p.stdout, map[string]any{"worst": findings.Worst(), "findings": findings})
+	} else {
+		err = terminal.WriteFindings(p.stdout, d.String(), findings)
 	}
-	if err := write(p.stdout, d.String()); err != nil {
+	if err != nil {
 		return err
 	}
 	if findings.Worst() == doctor.Problem {
@@ -105,8 +106,8 @@ func (c *doctorCommand) examine(ctx context.Context, p *program, d *database.Dat
 	db := d.Open(nil)
 	defer db.Close()
 	patient := doctor.Patient{
-		DB: db, Dialect: schema.Dialect(d.Dialect.String()), Names: c.names(),
-		Store: sqlstore.New(db, d.Dialect, sqlstore.Config{Schema: c.Schema, Prefix: c.Prefix}),
+		Store:     sqlstore.New(db, d.Dialect, sqlstore.Config{Schema: c.Schema, Prefix: c.Prefix}),
+		ProcessID: database.ProcessID,
 	}
 	if b != nil {
 		patient.Broker = doctor.AskBroker(ctx, b, patient.Store, c.Consumer, c.Retention)

@@ -28,7 +28,7 @@ func (e *DeniedError) Unwrap() error { return e.Err }
 // Denied turns an error about missing rights to Yekbar's tables into a
 // *DeniedError. It returns other errors unchanged.
 func (db DB) Denied(ctx context.Context, err error) error {
-	if !IsDenied(err) {
+	if db.SQL == nil || !IsDenied(err) {
 		return err
 	}
 	grant, failed := db.Grant(ctx)

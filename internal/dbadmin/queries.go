@@ -8,8 +8,12 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-// Now returns the time of the database's clock.
+// Now returns the time of the database's clock. For a store without SQL, whose DB is
+// zero, it returns the time of this process.
 func (db DB) Now(ctx context.Context) (time.Time, error) {
+	if db.SQL == nil {
+		return time.Now().UTC(), nil
+	}
 	query := map[schema.Dialect]string{
 		schema.PostgreSQL: "SELECT CAST(EXTRACT(epoch FROM pg_catalog.clock_timestamp()) * 1000000 AS bigint)",
 		schema.MariaDB:    "SELECT CAST(TIMESTAMPDIFF(MICROSECOND, '1970-01-01 00:00:00', UTC_TIMESTAMP(6)) AS SIGNED)",

@@ -110,6 +110,16 @@ func securePostgreSQL(u *brokerurl.URL, c *pgconn.Config) (err error) {
 	return err
 }
 
+// ProcessID returns the process ID that PostgreSQL, or a pooler, told a connection.
+// driverConn is the argument of sql.Conn.Raw.
+func ProcessID(driverConn any) (uint32, error) {
+	c, ok := sqlstore.Unwrap(driverConn).(*stdlib.Conn)
+	if !ok {
+		return 0, fmt.Errorf("%T is not a pgx connection", driverConn)
+	}
+	return c.Conn().PgConn().PID(), nil
+}
+
 // addressOf returns the address that all connections go to; see Database.Address.
 func addressOf(cfg *pgx.ConnConfig) string {
 	for _, f := range cfg.Fallbacks {

@@ -6,11 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/jackc/pgx/v5/stdlib"
-
 	"github.com/yekbar-go/yekbar/internal/words"
 	"github.com/yekbar-go/yekbar/store/schema"
-	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
 const (
@@ -44,7 +41,9 @@ func (e *examination) postgresql() {
 	if storage == "" {
 		e.replication(commit)
 	}
-	e.pooler()
+	if e.ProcessID != nil {
+		e.pooler()
+	}
 	e.oldestPostgreSQL()
 	e.sizePostgreSQL()
 }
@@ -53,19 +52,15 @@ func (e *examination) postgresql() {
 // the server. A pooler tells the driver a process ID that it made up, which
 // differs from that of the server process that runs the query.
 func (e *examination) pooler() {
-	conn, err := e.DB.Conn(e.ctx)
+	conn, err := e.SQL.Conn(e.ctx)
 	if err != nil {
 		e.failed("pooler", err)
 		return
 	}
 	var told uint32
-	err = conn.Raw(func(raw any) error {
-		c, ok := sqlstore.Unwrap(raw).(*stdlib.Conn)
-		if !ok {
-			return fmt.Errorf("%T is not a pgx connection", raw)
-		}
-		told = c.Conn().PgConn().PID()
-		return nil
+	err = conn.Raw(func(raw any) (err error) {
+		told, err = e.ProcessID(raw)
+		return err
 	})
 	var answered uint32
 	if err == nil {
@@ -93,7 +88,7 @@ func (e *examination) oldestPostgreSQL() {
 		WHERE backend_type = 'client backend' AND state IS NULL AND query = '<insufficient privilege>'`) {
 		return
 	}
-	err := e.DB.QueryRowContext(e.ctx, `SELECT pid, EXTRACT(epoch FROM clock_timestamp() - xact_start)::float8, state
+	err := e.SQL.QueryRowContext(e.ctx, `SELECT pid, EXTRACT(epoch FROM clock_timestamp() - xact_start)::float8, state
 		FROM pg_catalog.pg_stat_activity
 		WHERE xact_start IS NOT NULL AND backend_type = 'client backend' AND pid <> pg_backend_pid()
 		ORDER BY xact_start LIMIT 1`).Scan(&pid, &age, &state)

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 
@@ -13,14 +12,14 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-// A Patient is the installation that Examine checks.
+// A Patient is the installation that Examine checks. Only Store is required.
 type Patient struct {
-	DB      *sql.DB
-	Dialect schema.Dialect
-	Names   schema.Names
-	// Store is the store over DB. Checks find its optional interfaces with
-	// yekbar.Find.
+	// Store is a store, or a wrapper that yekbar.Find can look into. If it has no SQL
+	// database, Examine checks only what its optional interfaces tell.
 	Store any
+	// ProcessID returns the process ID that PostgreSQL told a driver's connection. It gets
+	// the argument of sql.Conn.Raw. Without it, Examine doesn't look for a pooler.
+	ProcessID func(driverConn any) (uint32, error)
 	// Broker has the answers of AskBroker; nil if no broker was named.
 	Broker *Broker
 }
@@ -28,16 +27,15 @@ type Patient struct {
 // Examine runs all checks. It never fails: if a question can't be answered, that is
 // a finding too.
 func Examine(ctx context.Context, p Patient) Findings {
-	e := &examination{Patient: p, ctx: ctx}
-	if e.connect() && e.supported() {
-		if e.version() && e.rights() {
-			e.tables()
-			e.indexes()
-			e.outbox()
-			e.consumers()
-		}
+	db, hasSQL := dbadmin.Of(p.Store)
+	e := &examination{Patient: p, DB: db, ctx: ctx}
+	switch {
+	case !hasSQL:
+		e.store()
+	case e.connect() && e.supported():
+		e.store()
 		e.clock()
-		switch p.Dialect {
+		switch db.Dialect {
 		case schema.PostgreSQL:
 			e.postgresql()
 		case schema.MariaDB:
@@ -52,17 +50,25 @@ func Examine(ctx context.Context, p Patient) Findings {
 	return e.findings
 }
 
+// store checks Yekbar's tables and what is in them.
+func (e *examination) store() {
+	if e.version() && e.rights() {
+		e.tables()
+		e.indexes()
+		e.outbox()
+		e.consumers()
+	}
+}
+
 // An examination collects the findings of Examine.
 type examination struct {
 	Patient
+	dbadmin.DB // zero for a store without SQL
+
 	ctx      context.Context
 	findings Findings
 	damaged  bool     // tables has found that the tables differ from their version
 	effects  []string // the names of all effects
-}
-
-func (e *examination) admin() dbadmin.DB {
-	return dbadmin.DB{SQL: e.DB, Dialect: e.Dialect, Names: e.Names}
 }
 
 func (e *examination) add(check string, level Level, mend, format string, args ...any) {
@@ -91,7 +97,7 @@ func (e *examination) unreadable(check string, err error) {
 	case errors.Is(err, yekbar.ErrSchema) && e.damaged: // reported already
 	case errors.Is(err, yekbar.ErrSchema):
 		e.add(check, Problem, "create what is missing with the SQL that yekbar migrate --print prints, or restore it from a backup", "the tables have the right version, but are damaged: %v", sqlerror.Cause(err))
-	case errors.As(e.admin().Denied(e.ctx, err), &denied):
+	case errors.As(e.Denied(e.ctx, err), &denied):
 		e.add(check, Problem, denied.Grant, "this user lacks rights to the tables: %v", sqlerror.Cause(err))
 	default:
 		e.failed(check, err)
@@ -101,7 +107,7 @@ func (e *examination) unreadable(check string, err error) {
 // ask scans the only row of a query. If that fails, it adds a finding and returns
 // false.
 func (e *examination) ask(check string, dest []any, text string, args ...any) bool {
-	err := e.DB.QueryRowContext(e.ctx, text, args...).Scan(dest...)
+	err := e.SQL.QueryRowContext(e.ctx, text, args...).Scan(dest...)
 	if err != nil {
 		e.failed(check, err)
 	}
@@ -109,7 +115,7 @@ func (e *examination) ask(check string, dest []any, text string, args ...any) bo
 }
 
 func (e *examination) connect() bool {
-	err := dbadmin.Reach(e.ctx, e.DB)
+	err := dbadmin.Reach(e.ctx, e.SQL)
 	var refused *dbadmin.ConnectError
 	if errors.As(err, &refused) {
 		e.add("connection", Problem, refused.Mend, "%v", err)
@@ -120,7 +126,7 @@ func (e *examination) connect() bool {
 // supported reports whether the stores accept the server. If they don't, other findings would
 // only distract.
 func (e *examination) supported() bool {
-	server, err := dbserver.Identify(e.ctx, e.DB, e.Dialect)
+	server, err := dbserver.Identify(e.ctx, e.SQL, e.Dialect)
 	switch {
 	case err != nil: // the checks that follow fail too, and say more
 	case server.Refusal != "":

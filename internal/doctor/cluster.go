@@ -14,7 +14,7 @@ func (e *examination) galera() {
 	var on, status string
 	var nodes int
 	name := new(string)
-	if err := e.DB.QueryRowContext(e.ctx, dbserver.GaleraQuery).Scan(name, &on); err != nil && !errors.Is(err, sql.ErrNoRows) {
+	if err := e.SQL.QueryRowContext(e.ctx, dbserver.GaleraQuery).Scan(name, &on); err != nil && !errors.Is(err, sql.ErrNoRows) {
 		e.failed("cluster", err)
 	}
 	if !dbserver.IsGalera(on) || !e.ask("cluster", []any{name, &status}, "SHOW STATUS LIKE 'wsrep_cluster_status'") ||

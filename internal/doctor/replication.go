@@ -33,7 +33,7 @@ func (e *examination) replication(commit string) {
 }
 
 func (e *examination) replicas() (all []replica, err error) {
-	rows, err := e.DB.QueryContext(e.ctx, `SELECT r.application_name, a.datid IS NULL,
+	rows, err := e.SQL.QueryContext(e.ctx, `SELECT r.application_name, a.datid IS NULL,
 			coalesce(r.state IN ('streaming', 'stopping') AND r.sync_state <> 'async', true)
 		FROM pg_catalog.pg_stat_replication r JOIN pg_catalog.pg_stat_activity a USING (pid)`)
 	if err != nil {

@@ -23,7 +23,7 @@ func (e *examination) consumers() {
 		e.unreadable("consumers", err)
 		return
 	}
-	now, err := e.admin().Now(e.ctx)
+	now, err := e.Now(e.ctx)
 	if err != nil {
 		e.failed("consumers", err)
 		return

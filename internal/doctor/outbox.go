@@ -64,7 +64,7 @@ func waiting(n int64) string {
 func (e *examination) outboxVacuum() {
 	var dead int64
 	var vacuumed sql.NullTime
-	err := e.DB.QueryRowContext(e.ctx, `SELECT n_dead_tup, greatest(last_vacuum, last_autovacuum)
+	err := e.SQL.QueryRowContext(e.ctx, `SELECT n_dead_tup, greatest(last_vacuum, last_autovacuum)
 		FROM pg_catalog.pg_stat_user_tables
 		WHERE schemaname = $1 AND relname = $2`, e.Names.SchemaName(), schema.OutboxMessages).Scan(&dead, &vacuumed)
 	if err != nil {

@@ -43,7 +43,7 @@ func (e *examination) version() bool {
 // would fail on its own. MariaDB hides tables from a user without rights, so that
 // they would seem to be missing.
 func (e *examination) rights() bool {
-	if e.Dialect == schema.SQLite {
+	if e.SQL == nil || e.Dialect == schema.SQLite {
 		return true
 	}
 	for _, table := range schema.StoreTables() {
@@ -51,7 +51,7 @@ func (e *examination) rights() bool {
 		// EXPLAIN needs the same rights as its statement, and changes nothing. Some
 		// tables have no column consumer_name; that fails with another error.
 		for _, text := range []string{"INSERT INTO " + table + " SELECT * FROM " + table, "UPDATE " + table + " SET consumer_name = ''", "DELETE FROM " + table} {
-			rows, err := e.DB.QueryContext(e.ctx, "EXPLAIN "+text)
+			rows, err := e.SQL.QueryContext(e.ctx, "EXPLAIN "+text)
 			if err == nil {
 				err = errors.Join(rows.Close(), rows.Err()) //nolint:sqlclosecheck // a loop
 			}
@@ -126,24 +126,27 @@ var uniqueNames = []index{
 }
 
 func (e *examination) indexes() {
+	if e.SQL == nil {
+		return
+	}
 	var missing []string
 	for _, i := range indexes[e.Dialect] {
 		var n int
 		var err error
 		switch e.Dialect {
 		case schema.PostgreSQL:
-			err = e.DB.QueryRowContext(e.ctx, `SELECT count(*)
+			err = e.SQL.QueryRowContext(e.ctx, `SELECT count(*)
 				FROM pg_catalog.pg_index x
 				JOIN pg_catalog.pg_class i ON i.oid = x.indexrelid
 				JOIN pg_catalog.pg_namespace n ON n.oid = i.relnamespace
 				WHERE n.nspname = $1 AND i.relname = $2 AND x.indisvalid`,
 				e.Names.SchemaName(), i.name).Scan(&n)
 		case schema.MariaDB:
-			err = e.DB.QueryRowContext(e.ctx, `SELECT COUNT(*) FROM information_schema.STATISTICS
+			err = e.SQL.QueryRowContext(e.ctx, `SELECT COUNT(*) FROM information_schema.STATISTICS
 				WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = ? AND INDEX_NAME = ?`,
 				e.Names.Bare(e.Dialect, i.table), i.name).Scan(&n)
 		case schema.SQLite:
-			err = e.DB.QueryRowContext(e.ctx, "SELECT COUNT(*) FROM sqlite_schema WHERE type = 'index' AND name = ?", e.Names.Bare(e.Dialect, i.name)).Scan(&n)
+			err = e.SQL.QueryRowContext(e.ctx, "SELECT COUNT(*) FROM sqlite_schema WHERE type = 'index' AND name = ?", e.Names.Bare(e.Dialect, i.name)).Scan(&n)
 		}
 		if err != nil {
 			e.failed("indexes", err)

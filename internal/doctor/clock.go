@@ -14,7 +14,7 @@ const (
 
 func (e *examination) clock() {
 	before := time.Now()
-	there, err := e.admin().Now(e.ctx)
+	there, err := e.Now(e.ctx)
 	if err != nil {
 		e.failed("clock", err)
 		return

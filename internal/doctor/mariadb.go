@@ -1,12 +1,10 @@
 package doctor
 
 import (
-	"errors"
 	"strings"
 
-	"github.com/go-sql-driver/mysql"
-
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
+	"github.com/yekbar-go/yekbar/internal/sqlerror"
 )
 
 func (e *examination) mariadb() {
@@ -36,9 +34,9 @@ func (e *examination) mariadb() {
 }
 
 func (e *examination) oldestMariaDB() {
-	all, err := dbadmin.Transactions(e.ctx, e.DB)
+	all, err := dbadmin.Transactions(e.ctx, e.SQL)
 	switch {
-	case errors.Is(err, &mysql.MySQLError{Number: 1227}): // ER_SPECIFIC_ACCESS_DENIED_ERROR
+	case sqlerror.StateOrNumber(err) == "1227": // ER_SPECIFIC_ACCESS_DENIED_ERROR
 		e.add("transactions", Warning, "GRANT PROCESS to this user, or run yekbar doctor as another user", "can't check this: %v", err)
 	case err != nil:
 		e.add("transactions", Warning, "look for old transactions in SHOW ENGINE INNODB STATUS", "can't check this: %v", err)

@@ -8,7 +8,23 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/store/memstore"
 )
+
+func TestAStoreWithoutSQLIsExamined(t *testing.T) {
+	store := memstore.New()
+	if err := store.Register(t.Context(), yekbar.Registration{Consumer: "stock"}); err != nil {
+		t.Fatal(err)
+	}
+	findings := Examine(t.Context(), Patient{Store: store})
+	var checks []string
+	for _, f := range findings {
+		checks = append(checks, f.Check)
+	}
+	if strings.Join(checks, " ") != "outbox consumers" || findings.Worst() != OK {
+		t.Errorf("got %+v; want the outbox and the consumers to be ok", findings)
+	}
+}
 
 func TestBroker(t *testing.T) {
 	for name, test := range map[string]struct {

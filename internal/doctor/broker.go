@@ -7,7 +7,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
 )
 
 // A Broker has what a broker said about a subscription, and what the database knows
@@ -45,11 +44,26 @@ type Broker struct {
 	Compared Comparison
 }
 
-// AskBroker asks the broker about the subscription that b names. consumer is
-// the one that reads it; "" looks it up in the store. retention is how long the
-// consumer keeps claims. If the broker can't be asked, the result's Err says
-// why.
-func AskBroker(ctx context.Context, b *brokers.Broker, store any, consumer string, retention time.Duration) *Broker {
+// A Subscription is where a consumer's workers get their messages.
+type Subscription interface {
+	// String names it, without a password.
+	String() string
+	// Open connects. The source must take no message before its first Receive.
+	Open(ctx context.Context) (broker.Source, error)
+	// Redelivery returns Broker.Redelivery for a source that Open returned.
+	Redelivery(ctx context.Context, source broker.Source) (time.Duration, error)
+	// CannotRewind returns Broker.CannotRewind.
+	CannotRewind() string
+	// Listens returns Broker.Listens. If it is true, Open is not called, and
+	// SenderRetries returns Broker.Redelivery and Broker.Longest.
+	Listens() bool
+	SenderRetries() (usual, longest time.Duration)
+}
+
+// AskBroker asks the broker about a subscription. consumer is the one that reads it;
+// "" looks it up in the store. retention is how long the consumer keeps claims. If the
+// broker can't be asked, the result's Err says why.
+func AskBroker(ctx context.Context, b Subscription, store any, consumer string, retention time.Duration) *Broker {
 	r := &Broker{Name: b.String(), Consumer: consumer, Retention: retention, CannotRewind: b.CannotRewind(), Listens: b.Listens()}
 	if b.Listens() {
 		r.Redelivery, r.Longest = b.SenderRetries()
@@ -59,7 +73,7 @@ func AskBroker(ctx context.Context, b *brokers.Broker, store any, consumer strin
 	return r
 }
 
-func (r *Broker) ask(ctx context.Context, b *brokers.Broker, store any) error {
+func (r *Broker) ask(ctx context.Context, b Subscription, store any) error {
 	source, err := b.Open(ctx)
 	if err != nil {
 		return err
