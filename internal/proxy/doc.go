@@ -12,8 +12,9 @@
 // The proxy reads the protocols of PostgreSQL (version 3), MySQL, NATS and AMQP
 // 0-9-1 in both directions. So it finds a message however TCP splits it, and knows
 // when a reply is complete. It can't read encrypted or compressed connections: it
-// closes them, and Close returns an error.
+// closes them, and Close returns an error. A [TCP] proxy reads nothing, and works with
+// any protocol.
 //
-// Our tests and the command yekbar verify use it; libraries must not. Its tests with real
-// servers are in internal/integration/proxy.
+// Our tests and the commands yekbar verify and yekbar demo use it; libraries must not. Its
+// tests with real servers are in internal/integration/proxy.
 package proxy

@@ -52,8 +52,8 @@ type link struct {
 func (l *link) cut() {
 	l.once.Do(func() {
 		close(l.done)
-		l.client.Close()
-		l.server.Close()
+		l.proxy.hangUp(l.client)
+		l.proxy.hangUp(l.server)
 	})
 }
 
@@ -209,7 +209,7 @@ func (l *link) serverMessage(message []byte) verdict {
 	reply, complete := l.wire.received(message)
 	a := l.pending
 	if a == nil || !reply {
-		return verdict{}
+		return verdict{drop: l.proxy.mutes()}
 	}
 	if !complete {
 		return verdict{drop: true}

@@ -4,26 +4,32 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/url"
+	"slices"
 	"sync"
 	"time"
 )
 
-// A Proxy listens on a port of 127.0.0.1 and passes connections on to one server.
+// A Proxy listens on a port of 127.0.0.1 and passes connections on to a server.
 // It is safe for concurrent use.
 type Proxy struct {
-	target *url.URL
-	url    url.URL
-	wires  func() wire
-	wait   sync.WaitGroup
+	servers []string // host and port
+	url     url.URL
+	wires   func() wire
+	reset   bool // see TCP.Reset
+	wait    sync.WaitGroup
 
 	mu       sync.Mutex
 	listener net.Listener // nil while refusing
 	armed    []*Armed
+	muted    *Armed // nil while replies pass
 	links    map[*link]struct{}
 	count    int
+	turn     int // counts the connections, so that the servers take turns
 	silent   bool
+	down     bool
 	closed   bool
 	problems []error
 }
@@ -43,6 +49,11 @@ type Test interface {
 func Start(t Test, serverURL string) *Proxy {
 	t.Helper()
 	p, err := New(serverURL)
+	return closeAfter(t, p, err)
+}
+
+func closeAfter(t Test, p *Proxy, err error) *Proxy {
+	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +72,7 @@ func New(serverURL string) (*Proxy, error) {
 		// The error of url.Parse would contain the password.
 		return nil, errors.New("proxy: want a URL like scheme://user:password@host:port/…")
 	}
-	p := &Proxy{target: target, url: *target, links: map[*link]struct{}{}}
+	p := &Proxy{servers: []string{target.Host}, url: *target}
 	switch target.Scheme {
 	case "postgres", "postgresql":
 		p.wires = newPostgreSQLWire
@@ -74,7 +85,11 @@ func New(serverURL string) (*Proxy, error) {
 	default:
 		return nil, fmt.Errorf("proxy: the URL's scheme is %q, want postgres, mysql, nats or amqp", target.Scheme)
 	}
-	p.url.Host = "127.0.0.1:0"
+	return p.open()
+}
+
+func (p *Proxy) open() (*Proxy, error) {
+	p.url.Host, p.links = "127.0.0.1:0", map[*link]struct{}{}
 	if err := p.Accept(); err != nil {
 		return nil, err
 	}
@@ -83,6 +98,9 @@ func New(serverURL string) (*Proxy, error) {
 
 // URL returns the server's URL with the proxy's address.
 func (p *Proxy) URL() string { return p.url.String() }
+
+// Address returns the proxy's host and port.
+func (p *Proxy) Address() string { return p.url.Host }
 
 // Arm adds a fault. Of several armed faults, the first that matches a message happens.
 func (p *Proxy) Arm(f Fault) *Armed {
@@ -160,27 +178,30 @@ func (p *Proxy) Accept() error {
 func (p *Proxy) serve(l net.Listener) {
 	for {
 		client, err := l.Accept()
-		if err != nil {
-			if !errors.Is(err, net.ErrClosed) {
-				p.problem(fmt.Errorf("proxy: accept a connection: %w", err))
-			}
+		switch {
+		case err == nil:
+			p.wait.Go(func() { p.connect(client) })
+		case errors.Is(err, net.ErrClosed):
+			return
+		case p.reset:
+			// To these clients it is one more network failure. A lack of file descriptors passes.
+		default:
+			p.problem(fmt.Errorf("proxy: accept a connection: %w", err))
 			return
 		}
-		p.wait.Go(func() { p.connect(client) })
 	}
 }
 
 func (p *Proxy) connect(client net.Conn) {
-	dialer := net.Dialer{Timeout: 10 * time.Second}
-	server, err := dialer.Dial("tcp", p.target.Host)
-	if err != nil {
+	server := p.dial()
+	if server == nil {
 		// The server is down, and so it must look to the client.
-		client.Close()
+		p.hangUp(client)
 		return
 	}
 	l := &link{proxy: p, client: client, server: server, wire: p.wires(), done: make(chan struct{})}
 	p.mu.Lock()
-	if p.closed {
+	if p.closed || p.down {
 		p.mu.Unlock()
 		l.cut()
 		return
@@ -200,21 +221,77 @@ func (p *Proxy) connect(client net.Conn) {
 	p.mu.Unlock()
 }
 
-func (p *Proxy) all() []*link {
+// dial connects to the next server that accepts a connection. It returns nil if there is
+// none, or if the proxy is down.
+func (p *Proxy) dial() net.Conn {
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	var all []*link
-	for l := range p.links {
-		all = append(all, l)
+	down, first := p.down, p.turn
+	p.turn++
+	p.mu.Unlock()
+	if down {
+		return nil
 	}
-	return all
+	dialer := net.Dialer{Timeout: 10 * time.Second}
+	for i := range p.servers {
+		if server, err := dialer.Dial("tcp", p.servers[(first+i)%len(p.servers)]); err == nil {
+			return server
+		}
+	}
+	return nil
 }
 
-// CutAll cuts all connections, also silent ones.
+func (p *Proxy) hangUp(c net.Conn) {
+	if tcp, ok := c.(*net.TCPConn); ok && p.reset {
+		_ = tcp.SetLinger(0) // fails only if the connection has ended
+	}
+	c.Close()
+}
+
+// CutAll cuts all connections, also silent ones. It ends a Mute.
 func (p *Proxy) CutAll() {
-	for _, l := range p.all() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for l := range p.links {
 		l.cut()
 	}
+	p.muted = nil
+}
+
+// Down cuts all connections, and each new one before it reaches the server. Unlike
+// Refuse it keeps the port, so that no other process can take it. up ends this.
+func (p *Proxy) Down() (up func()) {
+	set := func(down bool) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.down = down
+	}
+	set(true)
+	p.CutAll()
+	return func() { set(false) }
+}
+
+// Mute drops all that the server sends, on all connections, until CutAll. The clients'
+// messages still reach the server. The fault has happened when something was dropped.
+func (p *Proxy) Mute() *Armed {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.muted = &Armed{fired: make(chan struct{})}
+	return p.muted
+}
+
+// mutes reports whether a message of the server must be dropped.
+func (p *Proxy) mutes() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.muted == nil {
+		return false
+	}
+	select {
+	case <-p.muted.fired:
+	default:
+		p.muted.fire(nil)
+	}
+	return true
 }
 
 // Silence silences all connections. New ones are silent too, after the TCP
@@ -222,8 +299,9 @@ func (p *Proxy) CutAll() {
 func (p *Proxy) Silence() {
 	p.mu.Lock()
 	p.silent = true
+	links := slices.Collect(maps.Keys(p.links))
 	p.mu.Unlock()
-	for _, l := range p.all() {
+	for _, l := range links {
 		l.silence()
 	}
 }

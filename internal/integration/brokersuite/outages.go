@@ -1,6 +1,7 @@
 package brokersuite
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
+	"github.com/yekbar-go/yekbar/internal/proxy"
 )
 
 // ackReplyLost lets the broker receive an acknowledgement, and then breaks the connection
@@ -23,11 +25,19 @@ func ackReplyLost(s *scenario) {
 	p := s.start(c)
 	p.waitFor("applied m-1")
 	p.waitFor(string(askBeforeAck))
-	wire.mute()
+	answered := wire.Mute()
+	sent := wire.Arm(proxy.Fault{Do: proxy.Delay}) // only notices the source's next bytes
 	p.goOn()
-	err := wire.waitMuted(s.t.Context(), s.caps.ConfirmsAck, 20*time.Second)
-	wire.cut()
-	s.check(err)
+	ctx, cancel := context.WithTimeout(s.t.Context(), 20*time.Second)
+	defer cancel()
+	err := sent.Wait(ctx)
+	if err == nil && s.caps.ConfirmsAck {
+		err = answered.Wait(ctx)
+	}
+	wire.CutAll()
+	if err != nil {
+		s.check(errors.New("brokersuite: the source did not send the acknowledgement, or the server did not answer it"))
+	}
 
 	s.publish(&yekbar.Message{ID: "m-2"})
 	p.waitFor("applied m-2")

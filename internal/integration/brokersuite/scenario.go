@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
+	"github.com/yekbar-go/yekbar/internal/proxy"
 )
 
 // A scenario has a database and a subscription, which its worker processes share.
@@ -294,17 +295,17 @@ func (s *scenario) waitSettled() {
 
 // throughProxy returns a proxy in front of the broker, and the URL of the source
 // through it.
-func (s *scenario) throughProxy() (p *tcpProxy, sourceURL string) {
+func (s *scenario) throughProxy() (p *proxy.Proxy, sourceURL string) {
 	s.t.Helper()
 	u, err := url.Parse(s.sub.SourceURL)
 	if err != nil || u.Port() == "" {
 		s.t.Fatal("brokersuite: the source's URL has no host and port, so set Fixture.NoRelay")
 	}
-	p = startTCPProxy(s.t, u.Host)
+	p = proxy.StartTCP(s.t, proxy.TCP{Servers: []string{u.Host}})
 	if s.f.Via != nil {
-		return p, s.f.Via(s.t, s.sub.SourceURL, p.address())
+		return p, s.f.Via(s.t, s.sub.SourceURL, p.Address())
 	}
-	u.Host = p.address()
+	u.Host = p.Address()
 	return p, u.String()
 }
 

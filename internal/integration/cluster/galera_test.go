@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/integration/drivers"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
+	"github.com/yekbar-go/yekbar/internal/proxy"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -26,7 +27,12 @@ type galera struct {
 
 func startGalera(t testing.TB, o servers.Options) galera {
 	nodes := servers.StartGalera(t, o)
-	return galera{nodes, startBalancer(t, nodes)}
+	// Like a plain TCP load balancer, the proxy doesn't ask whether a node is ready.
+	var balancer proxy.TCP
+	for _, node := range nodes {
+		balancer.Servers = append(balancer.Servers, hostOf(node.URL()))
+	}
+	return galera{nodes, proxy.StartTCP(t, balancer).Address()}
 }
 
 // newDatabase returns the URL of a new database behind the balancer.

@@ -146,7 +146,7 @@ func isTimeout(err error) bool {
 func TestRefuseAndAccept(t *testing.T) {
 	t.Parallel()
 	p := proxy.Start(t, echo(t))
-	address := mustParse(t, p.URL()).Host
+	address := p.Address()
 	ok(t, p.Refuse())
 	if _, err := net.Dial("tcp", address); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("after Refuse, a connection failed with %v, want connection refused", err)
@@ -164,7 +164,7 @@ func TestRefuseAndAccept(t *testing.T) {
 func TestSilenceCutAllAndSpeak(t *testing.T) {
 	t.Parallel()
 	p := proxy.Start(t, echo(t))
-	address := mustParse(t, p.URL()).Host
+	address := p.Address()
 	before, err := net.Dial("tcp", address)
 	ok(t, err)
 	defer before.Close()
@@ -195,6 +195,58 @@ func TestSilenceCutAllAndSpeak(t *testing.T) {
 	}
 }
 
+func dial(t *testing.T, p *proxy.Proxy) net.Conn {
+	t.Helper()
+	conn, err := net.Dial("tcp", p.Address())
+	ok(t, err)
+	t.Cleanup(func() { conn.Close() })
+	ok(t, conn.SetDeadline(time.Now().Add(bound)))
+	return conn
+}
+
+func TestMuteDropsOnlyTheAnswers(t *testing.T) {
+	t.Parallel()
+	p := proxy.StartTCP(t, proxy.TCP{Servers: []string{mustParse(t, echo(t)).Host}})
+	conn := dial(t, p)
+	if got := ask(t, conn); got != "PONG\r\n" {
+		t.Errorf("before Mute, the connection answered %q", got)
+	}
+	dropped := p.Mute()
+	_, err := conn.Write([]byte("PING\r\n"))
+	ok(t, err)
+	ok(t, dropped.Wait(within(t, bound))) // so the server has got the PING
+	ok(t, conn.SetDeadline(time.Now().Add(short)))
+	if got := ask(t, conn); got != "timeout" {
+		t.Errorf("a muted connection answered %q", got)
+	}
+	p.CutAll()
+	if got := ask(t, dial(t, p)); got != "PONG\r\n" {
+		t.Errorf("after CutAll, a new connection answered %q", got)
+	}
+}
+
+func TestServersTakeTurns(t *testing.T) {
+	t.Parallel()
+	a, b := proxy.Start(t, echo(t)), proxy.Start(t, echo(t))
+	reachedA, reachedB := a.Arm(proxy.Fault{Do: proxy.Delay}), b.Arm(proxy.Fault{Do: proxy.Delay})
+	p := proxy.StartTCP(t, proxy.TCP{Servers: []string{a.Address(), b.Address()}})
+	askTwice := func(when, want string) {
+		t.Helper()
+		for range 2 {
+			if got := ask(t, dial(t, p)); got != want {
+				t.Errorf("with %s, a connection answered %q, want %q", when, got, want)
+			}
+		}
+	}
+	askTwice("two servers", "PONG\r\n")
+	ok(t, reachedA.Wait(within(t, bound)))
+	ok(t, reachedB.Wait(within(t, bound)))
+	ok(t, a.Refuse())
+	askTwice("one server", "PONG\r\n")
+	ok(t, b.Refuse())
+	askTwice("no server", "ended")
+}
+
 func TestNewRefusesWhatItCannotRead(t *testing.T) {
 	t.Parallel()
 	for _, bad := range []string{"", "http://127.0.0.1:1", "postgres://user:secret@127.0.0.1", "postgres://user:secret@127.0.0.1:x"} {
@@ -223,7 +275,7 @@ func TestAReplyThatNeverComesIsSaid(t *testing.T) {
 	t.Parallel()
 	p := proxy.Start(t, echo(t))
 	fault := p.Arm(proxy.Fault{On: proxy.Contains("quit"), Do: proxy.CutAfterReply})
-	conn, err := net.Dial("tcp", mustParse(t, p.URL()).Host)
+	conn, err := net.Dial("tcp", p.Address())
 	ok(t, err)
 	defer conn.Close()
 	_, err = conn.Write([]byte("QUIT\r\n"))

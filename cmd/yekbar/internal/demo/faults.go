@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/proxy"
 )
 
 // A fault is one of the things that --chaos does, beside killing workers.
@@ -148,18 +149,19 @@ func (r *run) planFaults(wc *workerConfig, expected int) error {
 	return nil
 }
 
-// openLinks opens a link to each target. It returns a function that cuts all of
-// them, and their addresses; nil if there is no target.
+// openLinks opens a link to each target: a proxy that the demo cuts to simulate a
+// network failure. It returns a function that cuts all of them for a time, and their
+// addresses; nil if there is no target.
 func (r *run) openLinks(targets ...string) (cut func(context.Context, time.Duration) error, addresses []string, err error) {
-	var links []*link
+	var links []*proxy.Proxy
 	for _, target := range targets {
-		l, err := newLink(target)
+		l, err := proxy.NewTCP(proxy.TCP{Servers: []string{target}, Reset: true})
 		if err != nil {
-			return nil, nil, err
+			return nil, nil, fmt.Errorf("open a link whose connections can be cut: %w", err)
 		}
-		r.later(l.close)
+		r.later(l.Close)
 		links = append(links, l)
-		addresses = append(addresses, l.address())
+		addresses = append(addresses, l.Address())
 	}
 	if len(links) == 0 {
 		return nil, nil, nil
@@ -167,7 +169,11 @@ func (r *run) openLinks(targets ...string) (cut func(context.Context, time.Durat
 	return func(ctx context.Context, long time.Duration) error {
 		var cutting sync.WaitGroup
 		for _, l := range links {
-			cutting.Go(func() { l.cut(ctx, long) })
+			cutting.Go(func() {
+				up := l.Down()
+				pause(ctx, long)
+				up()
+			})
 		}
 		cutting.Wait()
 		return nil

@@ -3,7 +3,9 @@ package demo
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"testing"
 	"time"
@@ -48,8 +50,8 @@ func says(c net.Conn, line string) bool {
 
 // carries reports whether a new connection works. A link that is cut may refuse
 // it or close it.
-func carries(l *link) bool {
-	c, err := net.Dial("tcp", l.address())
+func carries(link string) bool {
+	c, err := net.Dial("tcp", link)
 	if err != nil {
 		return false
 	}
@@ -58,13 +60,14 @@ func carries(l *link) bool {
 }
 
 func TestLinkIsCut(t *testing.T) {
-	l, err := newLink(echo(t))
+	var r run
+	cut, links, err := r.openLinks(echo(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	dial := func() net.Conn {
 		t.Helper()
-		c, err := net.Dial("tcp", l.address())
+		c, err := net.Dial("tcp", links[0])
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -79,12 +82,14 @@ func TestLinkIsCut(t *testing.T) {
 	restored := make(chan struct{})
 	go func() {
 		defer close(restored)
-		l.cut(ctx, time.Hour)
+		if err := cut(ctx, time.Hour); err != nil {
+			t.Error(err)
+		}
 	}()
-	if _, err := before.Read(make([]byte, 1)); err == nil {
-		t.Error("a connection lived through the cut")
+	if _, err := before.Read(make([]byte, 1)); err == nil || errors.Is(err, io.EOF) {
+		t.Errorf("the cut ended a connection with %v, want a reset", err)
 	}
-	if carries(l) {
+	if carries(links[0]) {
 		t.Error("a new one was carried")
 	}
 	restore()
@@ -93,24 +98,10 @@ func TestLinkIsCut(t *testing.T) {
 	if !says(after, "hello again") {
 		t.Error("it stayed cut")
 	}
-	if err := l.close(); err != nil {
+	if err := r.cleanUp(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := after.Read(make([]byte, 1)); err == nil {
 		t.Error("a connection lived longer than the link")
-	}
-}
-
-// If the target doesn't accept connections, the link closes them at once.
-func TestLinkWithoutServer(t *testing.T) {
-	l, err := newLink("127.0.0.1:1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if carries(l) {
-		t.Error("a connection without a server works")
-	}
-	if err := l.close(); err != nil {
-		t.Error(err)
 	}
 }
