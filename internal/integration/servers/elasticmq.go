@@ -29,9 +29,7 @@ func specElasticMQ() spec {
 // credentials. Name queues with UniqueName, because all tests share them.
 func ElasticMQ(t testing.TB) string {
 	t.Helper()
-	url, err := sharedURL(KindElasticMQ)
-	need(t, err)
-	return url
+	return sharedFor(t, KindElasticMQ)
 }
 
 // StartElasticMQ starts a server for this test only.

@@ -47,7 +47,7 @@ func StartGalera(t testing.TB, o Options) []*Server {
 		}
 		maps.Copy(node.Settings, o.Settings)
 		var joining []string
-		s, err := startPlanned(t.Context(), KindMariaDB, func(ctx context.Context, f *folder, dir string) (plan, error) {
+		s := startPlannedFor(t, KindMariaDB, func(ctx context.Context, f *folder, dir string) (plan, error) {
 			p, err := planMariaDB(ctx, f, dir, node)
 			// A node that joins gets the user from the others, with all data.
 			joining = slices.DeleteFunc(slices.Clone(p.args), func(arg string) bool { return strings.HasPrefix(arg, "--init-file") })
@@ -57,14 +57,8 @@ func StartGalera(t testing.TB, o Options) []*Server {
 			p.ready = func(ctx context.Context) error { return galeraSynced(ctx, p.url) }
 			return p, err
 		})
-		need(t, err)
 		s.plan.args = joining
-		endWith(t, s)
-		t.Cleanup(func() { // an orderly end takes seconds
-			if err := s.Kill(); err != nil {
-				t.Error(err)
-			}
-		})
+		killWith(t, s)
 		nodes = append(nodes, s)
 	}
 	return nodes

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -43,9 +42,7 @@ func specKafka() spec {
 // groups with UniqueName, because all tests share them.
 func Kafka(t testing.TB) string {
 	t.Helper()
-	url, err := sharedURL(KindKafka)
-	need(t, err)
-	return url
+	return sharedFor(t, KindKafka)
 }
 
 // StartKafka starts a broker for this test only. Options.Settings are lines of its
@@ -81,11 +78,9 @@ func StartKafkaTLS(t testing.TB, c Certificates) string {
 		"ssl.truststore.type":            "PEM",
 		"ssl.truststore.location":        c.CA,
 	}
-	s, err := startPlanned(t.Context(), KindKafka, func(ctx context.Context, f *folder, dir string) (plan, error) {
+	startPlannedFor(t, KindKafka, func(ctx context.Context, f *folder, dir string) (plan, error) {
 		return planKafka(ctx, f, dir, o, nodes, 0)
 	})
-	need(t, err)
-	endWith(t, s)
 	return fmt.Sprintf("kafkas://127.0.0.1:%d", port)
 }
 
@@ -96,23 +91,9 @@ func StartKafkaCluster(t testing.TB, n int) []*Server {
 	t.Helper()
 	nodes, err := kafkaNodes(n)
 	need(t, err)
-	all, errs := make([]*Server, n), make([]error, n)
-	var wait sync.WaitGroup
-	for i := range n {
-		wait.Go(func() {
-			all[i], errs[i] = startPlanned(t.Context(), KindKafka, func(ctx context.Context, f *folder, dir string) (plan, error) {
-				return planKafka(ctx, f, dir, Options{}, nodes, i)
-			})
-		})
-	}
-	wait.Wait()
-	for _, s := range all {
-		if s != nil {
-			endWith(t, s)
-		}
-	}
-	need(t, errors.Join(errs...))
-	return all
+	return startTogether(t, KindKafka, n, func(ctx context.Context, f *folder, dir string, node int) (plan, error) {
+		return planKafka(ctx, f, dir, Options{}, nodes, node)
+	})
 }
 
 // A kafkaNode has the ports of one broker.

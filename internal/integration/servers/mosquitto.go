@@ -115,9 +115,7 @@ func pingMosquitto(ctx context.Context, address string) error {
 // UniqueName, because all tests share them.
 func Mosquitto(t testing.TB) string {
 	t.Helper()
-	url, err := sharedURL(KindMosquitto)
-	need(t, err)
-	return url
+	return sharedFor(t, KindMosquitto)
 }
 
 // StartMosquitto starts a server for this test only. It writes its state every
@@ -134,10 +132,8 @@ func StartMosquittoTLS(t testing.TB, c Certificates) string {
 	port, err := FreePort()
 	need(t, err)
 	listener := fmt.Sprintf("listener %d 127.0.0.1\ncafile %s\ncertfile %s\nkeyfile %s\nrequire_certificate true\n", port, c.CA, c.Server, c.ServerKey)
-	s, err := startPlanned(t.Context(), KindMosquitto, func(_ context.Context, _ *folder, dir string) (plan, error) {
+	startPlannedFor(t, KindMosquitto, func(_ context.Context, _ *folder, dir string) (plan, error) {
 		return planMosquitto(dir, Options{}, listener)
 	})
-	need(t, err)
-	endWith(t, s)
 	return fmt.Sprintf("mqtts://127.0.0.1:%d", port)
 }

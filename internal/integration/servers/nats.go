@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -35,9 +34,7 @@ func specNATS() spec {
 // UniqueName, because all tests share them.
 func NATS(t testing.TB) string {
 	t.Helper()
-	url, err := sharedURL(KindNATS)
-	need(t, err)
-	return url
+	return sharedFor(t, KindNATS)
 }
 
 // StartNATS starts a server for this test only.
@@ -56,13 +53,11 @@ func StartNATSTLS(t testing.TB, c Certificates, handshakeFirst bool) string {
 	if handshakeFirst {
 		client = append(client, nats.TLSHandshakeFirst())
 	}
-	s, err := startPlanned(t.Context(), KindNATS, func(ctx context.Context, f *folder, dir string) (plan, error) {
+	s := startPlannedFor(t, KindNATS, func(ctx context.Context, f *folder, dir string) (plan, error) {
 		p, err := planNATS(ctx, f, dir, Options{Settings: settings})
 		p.ready = func(ctx context.Context) error { return pingNATS(ctx, p.url, client...) }
 		return p, err
 	})
-	need(t, err)
-	endWith(t, s)
 	return strings.Replace(s.URL(), "nats:", "tls:", 1)
 }
 
@@ -139,23 +134,9 @@ func StartNATSCluster(t testing.TB, n int) []*Server {
 		nodes[i].route, errs[1] = FreePort()
 		need(t, errors.Join(errs[:]...))
 	}
-	all, errs := make([]*Server, n), make([]error, n)
-	var wait sync.WaitGroup
-	for i := range n {
-		wait.Go(func() {
-			all[i], errs[i] = startPlanned(t.Context(), KindNATS, func(ctx context.Context, f *folder, dir string) (plan, error) {
-				return planNATSNode(ctx, f, dir, Options{}, nodes, i)
-			})
-		})
-	}
-	wait.Wait()
-	for _, s := range all {
-		if s != nil {
-			endWith(t, s)
-		}
-	}
-	need(t, errors.Join(errs...))
-	return all
+	return startTogether(t, KindNATS, n, func(ctx context.Context, f *folder, dir string, node int) (plan, error) {
+		return planNATSNode(ctx, f, dir, Options{}, nodes, node)
+	})
 }
 
 // A natsNode has the ports of one server: for clients and for the other servers.

@@ -12,7 +12,6 @@ import (
 	"maps"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -75,17 +74,8 @@ func postgreSQLIn(prefix string) (string, error) {
 	if !ok {
 		return "", missing
 	}
-	out, err := exec.Command(program, "--version").Output()
-	if err != nil {
-		return "", fmt.Errorf("%s --version: %w", program, err)
-	}
-	m := majorVersion.FindSubmatch(out)
-	if m == nil {
-		return "", fmt.Errorf("%s --version printed %q, want a version", program, out)
-	}
-	if major, err := strconv.Atoi(string(m[1])); err != nil || major < oldestPostgreSQL {
-		missing.What = fmt.Sprintf("%s is version %s, %d or later is needed", program, m[1], oldestPostgreSQL)
-		return "", missing
+	if err := checkMajor(program, majorVersion, oldestPostgreSQL, missing); err != nil {
+		return "", err
 	}
 	if _, err := os.Stat(filepath.Join(filepath.Dir(program), "initdb")); err != nil {
 		missing.What = "there is no initdb beside " + program

@@ -11,6 +11,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -132,3 +134,21 @@ func tryPort(port int) error {
 
 // secret returns a random password.
 func secret() string { return strings.ToLower(rand.Text()) }
+
+// checkMajor returns missing, with the reason, if the program is older than oldest. major
+// finds the major version in the output of --version.
+func checkMajor(program string, major *regexp.Regexp, oldest int, missing *MissingError) error {
+	out, err := exec.Command(program, "--version").Output()
+	if err != nil {
+		return fmt.Errorf("%s --version: %w", program, err)
+	}
+	m := major.FindSubmatch(out)
+	if m == nil {
+		return fmt.Errorf("%s --version printed %q, want a version", program, out)
+	}
+	if version, err := strconv.Atoi(string(m[1])); err != nil || version < oldest {
+		missing.What = fmt.Sprintf("%s is version %s, %d or later is needed", program, m[1], oldest)
+		return missing
+	}
+	return nil
+}

@@ -19,7 +19,7 @@ const kindPrometheus Kind = "Prometheus"
 // prometheus.yml.
 func StartPrometheus(t testing.TB, config string) *Server {
 	t.Helper()
-	s, err := startPlanned(t.Context(), kindPrometheus, func(_ context.Context, _ *folder, dir string) (plan, error) {
+	s := startPlannedFor(t, kindPrometheus, func(_ context.Context, _ *folder, dir string) (plan, error) {
 		program, ok := find("prometheus")
 		if !ok {
 			return plan{}, &MissingError{Kind: kindPrometheus, What: "no program prometheus in PATH", Package: "prometheus"}
@@ -43,7 +43,5 @@ func StartPrometheus(t testing.TB, config string) *Server {
 			},
 		}, errors.Join(err, os.WriteFile(filepath.Join(dir, "prometheus.yml"), []byte(config), 0o600))
 	})
-	need(t, err)
-	endWith(t, s)
 	return s
 }

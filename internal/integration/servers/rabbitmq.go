@@ -40,9 +40,7 @@ func specRabbitMQ() spec {
 // UniqueName, because all tests share them.
 func RabbitMQ(t testing.TB) string {
 	t.Helper()
-	url, err := sharedURL(KindRabbitMQ)
-	need(t, err)
-	return url
+	return sharedFor(t, KindRabbitMQ)
 }
 
 // StartRabbitMQ starts a node for this test only. Options.Settings are lines of its

@@ -24,7 +24,7 @@ func StartRabbitMQCluster(t testing.TB, o Options) []*Server {
 	free, err := FreePort()
 	need(t, err)
 	port, epmd := strconv.Itoa(free), filepath.Join(server.erlang, "epmd")
-	mapper, err := startPlanned(t.Context(), KindRabbitMQ, func(_ context.Context, _ *folder, dir string) (plan, error) {
+	startPlannedFor(t, KindRabbitMQ, func(_ context.Context, _ *folder, dir string) (plan, error) {
 		return plan{
 			program: epmd, args: []string{"-address", "127.0.0.1", "-port", port},
 			stop: []stopStep{{syscall.SIGTERM, 5 * time.Second}}, parentDeath: killSignal,
@@ -33,8 +33,6 @@ func StartRabbitMQCluster(t testing.TB, o Options) []*Server {
 			},
 		}, nil
 	})
-	need(t, err)
-	endWith(t, mapper)
 
 	password, cookie := secret(), secret()
 	settings := map[string]string{"cluster_formation.peer_discovery_backend": "classic_config"}
@@ -42,7 +40,7 @@ func StartRabbitMQCluster(t testing.TB, o Options) []*Server {
 	var nodes []*Server
 	for i := range 3 {
 		settings[fmt.Sprint("cluster_formation.classic_config.nodes.", i+1)] = RabbitMQNode(i)
-		s, err := startPlanned(t.Context(), KindRabbitMQ, func(_ context.Context, _ *folder, dir string) (plan, error) {
+		s := startPlannedFor(t, KindRabbitMQ, func(_ context.Context, _ *folder, dir string) (plan, error) {
 			if err := errors.Join(
 				os.WriteFile(filepath.Join(dir, "password"), []byte(password), 0o600),
 				os.WriteFile(filepath.Join(dir, ".erlang.cookie"), []byte(cookie), 0o400),
@@ -57,13 +55,7 @@ func StartRabbitMQCluster(t testing.TB, o Options) []*Server {
 			p.env = append(p.env, "RABBITMQ_NODENAME="+RabbitMQNode(i), "ERL_EPMD_PORT="+port)
 			return p, nil
 		})
-		need(t, err)
-		endWith(t, s)
-		t.Cleanup(func() { // an orderly end takes seconds
-			if err := s.Kill(); err != nil {
-				t.Error(err)
-			}
-		})
+		killWith(t, s)
 		nodes = append(nodes, s)
 	}
 	return nodes

@@ -59,17 +59,8 @@ func redisIn(prefix string, kind Kind) (string, error) {
 	if err != nil {
 		return "", missing
 	}
-	out, err := exec.Command(program, "--version").Output()
-	if err != nil {
-		return "", fmt.Errorf("%s --version: %w", program, err)
-	}
-	m := redisVersion.FindSubmatch(out)
-	if m == nil {
-		return "", fmt.Errorf("%s --version printed %q, want a version", program, out)
-	}
-	if major, err := strconv.Atoi(string(m[1])); err != nil || major < oldestRedis {
-		missing.What = fmt.Sprintf("%s is version %s, %d or later is needed", program, m[1], oldestRedis)
-		return "", missing
+	if err := checkMajor(program, redisVersion, oldestRedis, missing); err != nil {
+		return "", err
 	}
 	return program, nil
 }
@@ -139,9 +130,7 @@ func pingRedis(ctx context.Context, url string) error {
 // all tests share them.
 func Redis(t testing.TB) string {
 	t.Helper()
-	url, err := sharedURL(KindRedis)
-	need(t, err)
-	return url
+	return sharedFor(t, KindRedis)
 }
 
 // StartRedis starts a server for this test only. With Options.Fsync it syncs each
@@ -156,9 +145,7 @@ func StartRedis(t testing.TB, o Options) *Server {
 // Valkey is like Redis, for the shared Valkey server.
 func Valkey(t testing.TB) string {
 	t.Helper()
-	url, err := sharedURL(KindValkey)
-	need(t, err)
-	return url
+	return sharedFor(t, KindValkey)
 }
 
 // StartValkey is like StartRedis.

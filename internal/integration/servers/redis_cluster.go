@@ -76,13 +76,11 @@ func StartRedisSentinels(t testing.TB) (master, replica *Server, sentinels []*Se
 	replica = StartRedis(t, replicatedRedis(map[string]string{"replicaof": "127.0.0.1 " + master.redisPort()}))
 	untilRedis(t, replica, "master_link_status:up", 1, "INFO", "replication")
 	for range n {
-		s, err := startPlanned(t.Context(), KindRedis, func(ctx context.Context, f *folder, dir string) (plan, error) {
+		s := startPlannedFor(t, KindRedis, func(ctx context.Context, f *folder, dir string) (plan, error) {
 			p, err := KindRedis.spec().plan(ctx, f, dir, Options{Settings: map[string]string{"appendonly": "no"}})
 			p.args = append(p.args, "--sentinel")
 			return p, err
 		})
-		need(t, err)
-		endWith(t, s)
 		askRedis(t, s, "SENTINEL", "MONITOR", RedisMasterName, "127.0.0.1", master.redisPort(), n/2+1)
 		askRedis(t, s, "SENTINEL", "SET", RedisMasterName, "down-after-milliseconds", 3000, "failover-timeout", 6000)
 		sentinels = append(sentinels, s)

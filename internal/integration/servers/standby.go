@@ -25,7 +25,7 @@ type Standby struct {
 // StartPostgreSQL.
 func StartPostgreSQLStandby(t testing.TB, primary *Server, o Options) *Standby {
 	t.Helper()
-	s, err := startPlanned(t.Context(), KindPostgreSQL, func(_ context.Context, f *folder, dir string) (plan, error) {
+	s := startPlannedFor(t, KindPostgreSQL, func(_ context.Context, f *folder, dir string) (plan, error) {
 		program := primary.plan.program
 		who, err := unprivileged("postgres")
 		if err != nil {
@@ -48,8 +48,6 @@ func StartPostgreSQLStandby(t testing.TB, primary *Server, o Options) *Standby {
 		}
 		return servePostgreSQL(f, program, who, data, password, o)
 	})
-	need(t, err)
-	endWith(t, s)
 	return &Standby{s, primary}
 }
 

@@ -82,6 +82,14 @@ func sharedURL(kind Kind) (string, error) {
 	return s.url, s.err
 }
 
+// sharedFor returns the URL of the shared server, or ends the test.
+func sharedFor(t testing.TB, kind Kind) string {
+	t.Helper()
+	url, err := sharedURL(kind)
+	need(t, err)
+	return url
+}
+
 // need ends the test if there is no server. If the server isn't installed, the test
 // is skipped, or fails if Required.
 func need(t testing.TB, err error) {
@@ -118,8 +126,7 @@ func fresh(c create) lend {
 // has until it ends.
 func borrow(t testing.TB, kind Kind, l lend) string {
 	t.Helper()
-	admin, err := sharedURL(kind)
-	need(t, err)
+	admin := sharedFor(t, kind)
 	ctx, cancel := context.WithTimeout(context.Background(), databaseBound)
 	defer cancel()
 	url, giveBack, err := l(ctx, admin)
@@ -144,6 +151,47 @@ func startFor(t testing.TB, kind Kind, o Options) *Server {
 	need(t, err)
 	endWith(t, s)
 	return s
+}
+
+// startPlannedFor is startFor for a server with its own plan.
+func startPlannedFor(t testing.TB, kind Kind, by func(ctx context.Context, f *folder, dir string) (plan, error)) *Server {
+	t.Helper()
+	s, err := startPlanned(t.Context(), kind, by)
+	need(t, err)
+	endWith(t, s)
+	return s
+}
+
+// startTogether starts the n nodes of a cluster at the same time.
+func startTogether(t testing.TB, kind Kind, n int, by func(ctx context.Context, f *folder, dir string, node int) (plan, error)) []*Server {
+	t.Helper()
+	all, errs := make([]*Server, n), make([]error, n)
+	var wait sync.WaitGroup
+	for i := range n {
+		wait.Go(func() {
+			all[i], errs[i] = startPlanned(t.Context(), kind, func(ctx context.Context, f *folder, dir string) (plan, error) {
+				return by(ctx, f, dir, i)
+			})
+		})
+	}
+	wait.Wait()
+	for _, s := range all {
+		if s != nil {
+			endWith(t, s)
+		}
+	}
+	need(t, errors.Join(errs...))
+	return all
+}
+
+// killWith kills a cluster's node at the end of the test, because an orderly end takes
+// seconds. Call it after endWith.
+func killWith(t testing.TB, s *Server) {
+	t.Cleanup(func() {
+		if err := s.Kill(); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // endWith stops a server at the end of the test.
