@@ -21,28 +21,28 @@ import (
 // one mistake. Only the last one must fail. So it is the mistake that the test
 // catches, not some other difference.
 func TestMistakesOfNaiveWorkersAreCaught(t *testing.T) {
-	right := starter(func(src broker.Source, p worker.Processor) (worker.Runner, error) {
+	right := func(src broker.Source, p worker.Processor) (worker.Runner, error) {
 		return worker.New(src, p, worker.Config{Concurrency: 4, Prefetch: 8, Logger: slog.New(slog.DiscardHandler)})
-	})
-	naive := func(m mistake) startFunc {
-		return starter(func(src broker.Source, p worker.Processor) (worker.Runner, error) {
+	}
+	naive := func(m mistake) openFunc {
+		return func(src broker.Source, p worker.Processor) (worker.Runner, error) {
 			return &naiveWorker{src: src, p: p, mistake: m}, nil
-		})
+		}
 	}
 	for _, r := range requirements {
 		t.Run(r.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				if err := r.test(right); err != nil {
+				if err := r.test(starter(t, right)); err != nil {
 					t.Errorf("the Worker: %v", err)
 				}
 			})
 			synctest.Test(t, func(t *testing.T) {
-				if err := r.test(naive(noMistake)); err != nil {
+				if err := r.test(starter(t, naive(noMistake))); err != nil {
 					t.Errorf("the naive worker without a mistake: %v", err)
 				}
 			})
 			synctest.Test(t, func(t *testing.T) {
-				if r.test(naive(r.mistake)) == nil {
+				if r.test(starter(t, naive(r.mistake))) == nil {
 					t.Error("the mistake of the naive worker was not noticed")
 				}
 			})
@@ -50,22 +50,28 @@ func TestMistakesOfNaiveWorkersAreCaught(t *testing.T) {
 	}
 }
 
-// A startFunc starts a worker. stop ends it and returns the result of Run.
-type startFunc func(src broker.Source, p worker.Processor) (stop func() error)
+// An openFunc makes a worker.
+type openFunc func(broker.Source, worker.Processor) (worker.Runner, error)
 
-// starter returns a startFunc for the workers that open makes.
-func starter(open func(broker.Source, worker.Processor) (worker.Runner, error)) startFunc {
-	return func(src broker.Source, p worker.Processor) func() error {
-		r, err := open(src, p)
+// A startFunc starts a worker that calls process for each message. stop ends it.
+type startFunc func(src broker.Source, process func(context.Context, *yekbar.Message) error) (stop func())
+
+// starter returns a startFunc for the workers that open makes. If one can't start, or its
+// Run fails, so does the test.
+func starter(t *testing.T, open openFunc) startFunc {
+	return func(src broker.Source, process func(context.Context, *yekbar.Message) error) func() {
+		r, err := open(src, &fakeConsumer{process: process})
 		if err != nil {
-			return func() error { return err }
+			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		ended := make(chan error, 1)
 		go func() { ended <- r.Run(ctx) }()
-		return func() error {
+		return func() {
 			cancel()
-			return <-ended
+			if err := <-ended; err != nil {
+				t.Errorf("Run: %v", err)
+			}
 		}
 	}
 }
@@ -82,13 +88,11 @@ var requirements = []requirement{
 	{"a message is acknowledged only after COMMIT", ackFirst, func(start startFunc) error {
 		b := brokerWithOneMessage()
 		release := make(chan struct{})
-		stop := start(b.Source(topic), &fakeConsumer{process: func(context.Context, *yekbar.Message) error { <-release; return nil }})
+		stop := start(b.Source(topic), func(context.Context, *yekbar.Message) error { <-release; return nil })
 		synctest.Wait()
 		c := b.Counts(topic)
 		close(release)
-		if err := stop(); err != nil {
-			return err
-		}
+		stop()
 		if c.Acked != 0 {
 			return errors.New("the message was acknowledged while its handler ran")
 		}
@@ -96,11 +100,9 @@ var requirements = []requirement{
 	}},
 	{"a message that failed is not acknowledged", ackFailed, func(start startFunc) error {
 		b := brokerWithOneMessage()
-		stop := start(b.Source(topic), &fakeConsumer{process: func(context.Context, *yekbar.Message) error { return errors.New("failed") }})
+		stop := start(b.Source(topic), func(context.Context, *yekbar.Message) error { return errors.New("failed") })
 		runFor(time.Minute)
-		if err := stop(); err != nil {
-			return err
-		}
+		stop()
 		if c := b.Counts(topic); c.Acked != 0 {
 			return errors.New("the message was acknowledged although its handler failed")
 		}
@@ -108,11 +110,9 @@ var requirements = []requirement{
 	}},
 	{"a message that failed is not tried again at once", nackWithoutDelay, func(start startFunc) error {
 		b := brokerWithOneMessage()
-		stop := start(b.Source(topic), &fakeConsumer{process: func(context.Context, *yekbar.Message) error { return errors.New("failed") }})
+		stop := start(b.Source(topic), func(context.Context, *yekbar.Message) error { return errors.New("failed") })
 		runFor(time.Minute)
-		if err := stop(); err != nil {
-			return err
-		}
+		stop()
 		if c := b.Counts(topic); c.Deliveries > 15 {
 			return fmt.Errorf("the message was delivered %d times in a minute, want at most 15", c.Deliveries)
 		}
@@ -120,11 +120,9 @@ var requirements = []requirement{
 	}},
 	{"a message that succeeds during the shutdown is acknowledged", ackWithRunContext, func(start startFunc) error {
 		b := brokerWithOneMessage()
-		stop := start(b.Source(topic), &fakeConsumer{process: func(context.Context, *yekbar.Message) error { sleep(2 * time.Second); return nil }})
+		stop := start(b.Source(topic), func(context.Context, *yekbar.Message) error { sleep(2 * time.Second); return nil })
 		runFor(time.Second)
-		if err := stop(); err != nil {
-			return err
-		}
+		stop()
 		if c := b.Counts(topic); c.Acked != 1 {
 			return errors.New("the message succeeded, but was not acknowledged")
 		}
@@ -133,14 +131,12 @@ var requirements = []requirement{
 	{"a message that fails during the shutdown is given back", nackWithRunContext, func(start startFunc) error {
 		b := brokerWithOneMessage()
 		src := &unclosedSource{b.Source(topic)}
-		stop := start(src, &fakeConsumer{process: func(context.Context, *yekbar.Message) error {
+		stop := start(src, func(context.Context, *yekbar.Message) error {
 			sleep(2 * time.Second)
 			return errors.New("failed")
-		}})
+		})
 		runFor(time.Second)
-		if err := stop(); err != nil {
-			return err
-		}
+		stop()
 		if c := b.Counts(topic); c.Waiting != 1 {
 			return errors.New("the message was not given back")
 		}
@@ -154,13 +150,11 @@ var requirements = []requirement{
 		}
 		_ = b.Publisher().Publish(context.Background(), ms)
 		release := make(chan struct{})
-		stop := start(b.Source(topic), &fakeConsumer{process: func(context.Context, *yekbar.Message) error { <-release; return nil }})
+		stop := start(b.Source(topic), func(context.Context, *yekbar.Message) error { <-release; return nil })
 		synctest.Wait()
 		c := b.Counts(topic)
 		close(release)
-		if err := stop(); err != nil {
-			return err
-		}
+		stop()
 		if c.MostHeld > 8 {
 			return fmt.Errorf("the worker held %d deliveries, want at most 8", c.MostHeld)
 		}
@@ -168,11 +162,9 @@ var requirements = []requirement{
 	}},
 	{"a slow handler keeps its lease", noExtension, func(start startFunc) error {
 		b := brokerWithOneMessage()
-		stop := start(b.Source(topic), &fakeConsumer{process: func(context.Context, *yekbar.Message) error { sleep(5 * time.Minute); return nil }})
+		stop := start(b.Source(topic), func(context.Context, *yekbar.Message) error { sleep(5 * time.Minute); return nil })
 		runFor(10 * time.Minute)
-		if err := stop(); err != nil {
-			return err
-		}
+		stop()
 		if c := b.Counts(topic); c.Deliveries != 1 {
 			return fmt.Errorf("the message was delivered %d times, want once", c.Deliveries)
 		}
@@ -181,20 +173,18 @@ var requirements = []requirement{
 	{"a lost lease cancels the handler", ignoreLostLease, func(start startFunc) error {
 		b := brokerWithOneMessage()
 		cancelled := false
-		stop := start(b.Source(topic), &fakeConsumer{process: func(ctx context.Context, _ *yekbar.Message) error {
+		stop := start(b.Source(topic), func(ctx context.Context, _ *yekbar.Message) error {
 			select {
 			case <-ctx.Done():
 				cancelled = true
 			case <-time.After(10 * time.Second):
 			}
 			return nil
-		}})
+		})
 		runFor(time.Second)
 		b.LoseLeases(topic)
 		runFor(time.Minute)
-		if err := stop(); err != nil {
-			return err
-		}
+		stop()
 		if !cancelled {
 			return errors.New("the handler ran on after its lease was lost")
 		}
@@ -202,12 +192,10 @@ var requirements = []requirement{
 	}},
 	{"a database outage costs no delivery", nackInOutage, func(start startFunc) error {
 		b := brokerWithOneMessage()
-		stop := start(b.Source(topic), &fakeConsumer{process: func(context.Context, *yekbar.Message) error { return yekbar.ErrUnavailable }})
+		stop := start(b.Source(topic), func(context.Context, *yekbar.Message) error { return yekbar.ErrUnavailable })
 		runFor(10 * time.Minute)
 		n := b.Counts(topic).Deliveries
-		if err := stop(); err != nil {
-			return err
-		}
+		stop()
 		if n != 1 {
 			return fmt.Errorf("the message was delivered %d times, want once", n)
 		}

@@ -53,7 +53,8 @@ func (w *Worker) untilAnswered(ctx context.Context, step func(context.Context) e
 }
 
 // outage reports whether the database or the broker is unavailable, or too slow: a lock on
-// a table can keep any query waiting.
+// a table can keep any query waiting. It judges the worker's own requests. For the error
+// of an attempt use unavailable: a handler's timeout is no outage.
 func outage(err error) bool {
 	return errors.Is(err, yekbar.ErrUnavailable) || errors.Is(err, yekbar.ErrCommitUnknown) || errors.Is(err, broker.ErrOutage) ||
 		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, yekbar.ErrInFlight)
