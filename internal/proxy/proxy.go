@@ -258,16 +258,19 @@ func (p *Proxy) CutAll() {
 }
 
 // Down cuts all connections, and each new one before it reaches the server. Unlike
-// Refuse it keeps the port, so that no other process can take it. up ends this.
-func (p *Proxy) Down() (up func()) {
-	set := func(down bool) {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.down = down
-	}
-	set(true)
+// Refuse it keeps the port, so that no other process can take it.
+func (p *Proxy) Down() {
+	p.mu.Lock()
+	p.down = true
+	p.mu.Unlock()
 	p.CutAll()
-	return func() { set(false) }
+}
+
+// Up makes new connections work again after Down.
+func (p *Proxy) Up() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.down = false
 }
 
 // Mute drops all that the server sends, on all connections, until CutAll. The clients'

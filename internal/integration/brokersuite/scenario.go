@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/internal/proxy"
+	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
 // A scenario has a database and a subscription, which its worker processes share.
@@ -290,7 +291,7 @@ func (s *scenario) waitSettled() {
 		s.wantAllAcknowledged()
 		return
 	}
-	pause(s.t.Context(), s.f.Lease+time.Second)
+	wait.For(s.t.Context(), s.f.Lease+time.Second)
 }
 
 // throughProxy returns a proxy in front of the broker, and the URL of the source
@@ -307,14 +308,4 @@ func (s *scenario) throughProxy() (p *proxy.Proxy, sourceURL string) {
 	}
 	u.Host = p.Address()
 	return p, u.String()
-}
-
-// pause waits for d, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/integration/subprocess"
+	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -147,7 +148,7 @@ func (c *workerProcess) run(ctx context.Context) (err error) {
 			}
 		}
 		if c.Slow > 0 {
-			pause(ctx, c.Slow)
+			wait.For(ctx, c.Slow)
 		}
 		handled.Store(true)
 		return ctx.Err()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/orders"
+	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
 // brokerConfig is the first line that a broker process reads.
@@ -88,7 +89,7 @@ func (b *brokerProcess) kill(ctx context.Context, long time.Duration, checkConne
 	}
 	b.process.kill()
 	<-b.notices // the process has ended
-	pause(ctx, long)
+	wait.For(ctx, long)
 	ctx = context.WithoutCancel(ctx)
 	if err := b.start(ctx); err != nil {
 		return err

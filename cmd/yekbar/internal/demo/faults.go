@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/proxy"
+	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
 // A fault is one of the things that --chaos does, beside killing workers.
@@ -77,7 +78,7 @@ func newFaults(expected int, seed uint64, results func() int, do map[fault]func(
 func (f *faults) run(ctx context.Context) error {
 	for i, kind := range f.kinds {
 		for f.results() < f.due[i] && !f.soon.Load() && ctx.Err() == nil {
-			pause(ctx, tick)
+			wait.For(ctx, tick)
 		}
 		if ctx.Err() != nil {
 			break
@@ -167,15 +168,13 @@ func (r *run) openLinks(targets ...string) (cut func(context.Context, time.Durat
 		return nil, nil, nil
 	}
 	return func(ctx context.Context, long time.Duration) error {
-		var cutting sync.WaitGroup
 		for _, l := range links {
-			cutting.Go(func() {
-				up := l.Down()
-				pause(ctx, long)
-				up()
-			})
+			l.Down()
 		}
-		cutting.Wait()
+		wait.For(ctx, long)
+		for _, l := range links {
+			l.Up()
+		}
 		return nil
 	}, addresses, nil
 }
@@ -201,16 +200,8 @@ func retry(ctx context.Context, long time.Duration, f func() error) error {
 		if err == nil || ctx.Err() != nil || time.Since(began) >= long {
 			return err
 		}
-		if pause(ctx, retryPause); ctx.Err() != nil {
+		if wait.For(ctx, retryPause); ctx.Err() != nil {
 			return err
 		}
-	}
-}
-
-// pause returns after a time, or when ctx ends.
-func pause(ctx context.Context, long time.Duration) {
-	select {
-	case <-time.After(long):
-	case <-ctx.Done():
 	}
 }

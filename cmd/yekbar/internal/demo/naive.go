@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/orders"
+	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
 // A naive consumer has no claims. Many programs are written in one of these two
@@ -54,7 +55,7 @@ func (n *naive) loop(ctx context.Context) error {
 			return err
 		}
 		if err != nil {
-			pause(ctx, naivePause)
+			wait.For(ctx, naivePause)
 		}
 		for _, d := range ds {
 			// When the worker is told to stop, it still finishes these messages.

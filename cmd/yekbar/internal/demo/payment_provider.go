@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
 const (
@@ -108,7 +110,7 @@ func (p *provider) charge(w http.ResponseWriter, r *http.Request) {
 	record, m := p.take(key, string(body), c)
 	switch m {
 	case late:
-		pause(r.Context(), lateAnswer)
+		wait.For(r.Context(), lateAnswer)
 	case neverAnswered:
 		<-r.Context().Done() // the client has given up
 	case cutBefore, cutAfter:

@@ -16,6 +16,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/orders"
+	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
 const (
@@ -250,7 +251,7 @@ func (s *shop) conflictsFile() string { return filepath.Join(s.dir, "conflicts.n
 // publish publishes an order. It waits while the workers are too far behind.
 func (s *shop) publish(ctx context.Context, o outgoing) error {
 	for s.undelivered() > maxUndelivered {
-		if pause(ctx, 50*time.Millisecond); ctx.Err() != nil {
+		if wait.For(ctx, 50*time.Millisecond); ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}

@@ -297,8 +297,7 @@ func (q *shopQueue) close() error {
 }
 
 // remove closes the connections. On a broker that is not the demo's own, it
-// first deletes the queue. Closing fails for a connection that is lost. That changes no
-// result, so it is no error.
+// first deletes the queue.
 func (q *shopQueue) remove() (err error) {
 	patience := time.Duration(0)
 	if q.retries {
@@ -306,7 +305,7 @@ func (q *shopQueue) remove() (err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), publishTimeout+patience)
 	defer cancel()
-	_ = q.Publisher.Close(ctx)
+	_ = q.Publisher.Close(ctx) // fails for a lost connection, which changes no result
 	if q.Remove != nil && q.embedded == nil && q.process == nil {
 		err = retry(ctx, patience, func() error {
 			try, stop := context.WithTimeout(ctx, publishTimeout)
@@ -315,7 +314,7 @@ func (q *shopQueue) remove() (err error) {
 		})
 	}
 	if q.Queue.Close != nil {
-		_ = q.Queue.Close()
+		_ = q.Queue.Close() // as above
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/orders"
+	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -115,7 +116,7 @@ func (t *tables) lockStock(ctx context.Context, long time.Duration) error {
 		err = lockRows(ctx, tx, "SELECT sku FROM "+t.table(inventoryTable)+" ORDER BY sku FOR UPDATE")
 	}
 	if err == nil {
-		pause(ctx, long)
+		wait.For(ctx, long)
 	}
 	if err = errors.Join(err, tx.Rollback()); err != nil {
 		return t.fail("lock the stock", err)

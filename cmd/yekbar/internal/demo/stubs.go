@@ -45,7 +45,8 @@ func listenStubs() (stop func(), addresses []string, err error) {
 	web := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, ErrorLog: log.New(io.Discard, "", 0)}
 	go func() { _ = web.Serve(payments) }() // until stop
 	go func() { _ = m.Serve(mails) }()
-	return func() { _ = errors.Join(web.Close(), m.Close()) }, []string{payments.Addr().String(), mails.Addr().String()}, nil
+	stop = func() { _, _ = web.Close(), m.Close() } // the process ends next, and keeps nothing on disk
+	return stop, []string{payments.Addr().String(), mails.Addr().String()}, nil
 }
 
 func writeBooks(w io.Writer, p *provider, m *mailServer) {
