@@ -25,7 +25,7 @@ type Config struct {
 // *sql.DB yourself, after sources and publishers.
 type Broker struct {
 	db        *sql.DB
-	dialect   dialect
+	dialect   schema.Dialect
 	names     schema.Names
 	table     string        // the quoted name of the table for messages
 	writeLock chan struct{} // SQLite: has a value while one of this Broker's goroutines writes
@@ -46,7 +46,7 @@ func New(db *sql.DB, d schema.Dialect, c Config) (*Broker, error) {
 	}
 	return &Broker{
 		db:        db,
-		dialect:   dialect(d),
+		dialect:   d,
 		names:     names,
 		table:     names.Table(d, schema.QueueMessages),
 		writeLock: make(chan struct{}, 1),

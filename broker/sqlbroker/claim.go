@@ -7,6 +7,9 @@ import (
 	"database/sql"
 	"slices"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/sqltext"
+	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 // hasDue reports whether a message is due. It only reads, so that polling doesn't
@@ -23,13 +26,13 @@ func (s *Source) hasDue(ctx context.Context) (found bool, err error) {
 // a row is the returned token, "-" and the row's position.
 func (s *Source) claim(ctx context.Context, limit int) (rs []*row, token string, err error) {
 	d := s.broker.dialect
-	if d != postgresql { // on PostgreSQL, the claim itself is a single statement and locks nothing if no message is due
+	if d != schema.PostgreSQL { // on PostgreSQL, the claim itself is a single statement and locks nothing if no message is due
 		if found, err := s.hasDue(ctx); err != nil || !found {
 			return nil, "", err
 		}
 	}
 	token = rand.Text()
-	args := []any{token, d.durationArg(s.config.Lease)}
+	args := []any{token, sqltext.DurationUp(d, s.config.Lease)}
 	err = s.broker.write(ctx, func(ctx context.Context) error {
 		rs = nil
 		row := func(rows *sql.Rows) error {
@@ -37,9 +40,9 @@ func (s *Source) claim(ctx context.Context, limit int) (rs []*row, token string,
 			rs = append(rs, r)
 			return err
 		}
-		if d != mariadb {
+		if d != schema.MariaDB {
 			find := []any{s.config.Queue, limit}
-			if d == postgresql {
+			if d == schema.PostgreSQL {
 				return s.broker.query(ctx, s.broker.db, row, s.statements.claim, append(find, args...)...)
 			}
 			return s.broker.query(ctx, s.broker.db, row, s.statements.claim, append(slices.Clone(args), find...)...)
@@ -53,7 +56,7 @@ func (s *Source) claim(ctx context.Context, limit int) (rs []*row, token string,
 				r.deliveries++ // the row was read before the update
 				args = append(args, r.position)
 			}
-			_, err := s.broker.exec(ctx, tx, s.statements.lease+"("+placeholders(len(rs))+")", args...)
+			_, err := s.broker.exec(ctx, tx, s.statements.lease+"("+sqltext.Marks(len(rs))+")", args...)
 			return err
 		})
 	})
@@ -75,7 +78,7 @@ func (s *Source) prune(ctx context.Context) error {
 	}
 	var n int64
 	err := s.broker.write(ctx, func(ctx context.Context) (err error) {
-		n, err = s.broker.exec(ctx, s.broker.db, s.statements.prune, s.config.Queue, s.broker.dialect.durationArg(-s.config.Keep), maxPrune)
+		n, err = s.broker.exec(ctx, s.broker.db, s.statements.prune, s.config.Queue, sqltext.DurationUp(s.broker.dialect, -s.config.Keep), maxPrune)
 		return err
 	})
 	if err == nil && n < maxPrune {

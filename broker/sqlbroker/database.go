@@ -9,6 +9,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
+	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 const (
@@ -27,7 +29,7 @@ const (
 func (b *Broker) write(ctx context.Context, try func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if b.dialect == sqlite {
+	if b.dialect == schema.SQLite {
 		select {
 		case b.writeLock <- struct{}{}:
 			defer func() { <-b.writeLock }()
@@ -89,7 +91,7 @@ type queryer interface {
 // exec executes a statement and returns the number of changed rows. Placeholders
 // are written as ? for every database.
 func (b *Broker) exec(ctx context.Context, on execer, text string, args ...any) (rows int64, err error) {
-	r, err := on.ExecContext(ctx, b.dialect.numberPlaceholders(text), args...)
+	r, err := on.ExecContext(ctx, sqltext.Number(b.dialect, text), args...)
 	if err != nil {
 		return 0, err
 	}
@@ -98,7 +100,7 @@ func (b *Broker) exec(ctx context.Context, on execer, text string, args ...any) 
 
 // query executes a statement and calls row for each row that it returns.
 func (b *Broker) query(ctx context.Context, on queryer, row func(*sql.Rows) error, text string, args ...any) (err error) {
-	rows, err := on.QueryContext(ctx, b.dialect.numberPlaceholders(text), args...)
+	rows, err := on.QueryContext(ctx, sqltext.Number(b.dialect, text), args...)
 	if err != nil {
 		return err
 	}
@@ -118,7 +120,7 @@ func (b *Broker) query(ctx context.Context, on queryer, row func(*sql.Rows) erro
 // state.
 func (b *Broker) inTx(ctx context.Context, fn func(*sql.Tx) error) error {
 	o := &sql.TxOptions{Isolation: sql.LevelReadCommitted}
-	if b.dialect == sqlite {
+	if b.dialect == schema.SQLite {
 		o = nil // SQLite's transactions are always serializable
 	}
 	tx, err := b.db.BeginTx(ctx, o)

@@ -65,5 +65,5 @@ func (b *Broker) explainRefusal(err error) error {
 	if class != nil || own == nil || isTableMissing(err) {
 		return err
 	}
-	return fmt.Errorf("%w: %s: %w", own, b.names.Repair(schema.Dialect(b.dialect), schema.QueueMessages, duplicate), err)
+	return fmt.Errorf("%w: %s: %w", own, b.names.Repair(b.dialect, schema.QueueMessages, duplicate), err)
 }

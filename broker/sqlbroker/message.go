@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/cloudevents"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -26,8 +27,8 @@ type row struct {
 const textColumns = "ordering_key, event_id, event_source, event_type, event_subject, headers"
 
 // columns returns the columns that scan reads.
-func (d dialect) columns() string {
-	return "position, " + textColumns + ", event_time, payload, deliveries, " + d.unixMicros("enqueued_at")
+func columns(d schema.Dialect) string {
+	return "position, " + textColumns + ", event_time, payload, deliveries, " + sqltext.Micros(d, "enqueued_at")
 }
 
 // scan reads a row with the columns that the method columns lists.

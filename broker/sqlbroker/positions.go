@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 )
 
 var _ broker.Positioner = (*Source)(nil)
@@ -83,7 +84,7 @@ func (s *Source) readAcknowledged(ctx context.Context, first int64, skip, limit 
 		r, err := scan(rows)
 		page = append(page, r)
 		return err
-	}, "SELECT "+s.broker.dialect.columns()+" FROM "+s.broker.table+" WHERE queue = ? AND acknowledged_at IS NOT NULL AND position >= ?"+
+	}, "SELECT "+columns(s.broker.dialect)+" FROM "+s.broker.table+" WHERE queue = ? AND acknowledged_at IS NOT NULL AND position >= ?"+
 		" ORDER BY acknowledged_at DESC, position DESC LIMIT ? OFFSET ?", s.config.Queue, first, limit, skip)
 	return page, problem(err, "reading acknowledged messages of the queue %q", s.config.Queue)
 }
@@ -104,7 +105,7 @@ func (s *Source) Rewind(ctx context.Context, positions map[string]string) error 
 		return fmt.Errorf("yekbar/broker/sqlbroker: the queue %q can't be rewound, because it keeps no acknowledged messages: set SourceConfig.Keep for the next time", s.config.Queue)
 	}
 	err = s.broker.write(ctx, func(ctx context.Context) error {
-		_, err := s.broker.exec(ctx, s.broker.db, "UPDATE "+s.broker.table+" SET acknowledged_at = NULL, due_at = "+s.broker.dialect.now()+
+		_, err := s.broker.exec(ctx, s.broker.db, "UPDATE "+s.broker.table+" SET acknowledged_at = NULL, due_at = "+sqltext.Now(s.broker.dialect)+
 			" WHERE queue = ? AND acknowledged_at IS NOT NULL AND position >= ?", s.config.Queue, first)
 		return err
 	})

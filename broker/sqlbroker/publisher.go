@@ -14,7 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/sqlsize"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 )
 
 const (
@@ -209,7 +209,7 @@ func (p *Publisher) insert(ctx context.Context, ms []*yekbar.Message) error {
 func (b *Broker) insert(ctx context.Context, on sqlsize.Conn, parts []sqlsize.Chunk[*yekbar.Message]) error {
 	for _, part := range parts {
 		text := "INSERT INTO " + b.table + " " + insertColumns + " VALUES " + strings.TrimSuffix(strings.Repeat(insertPlaceholders+",", len(part.Rows)), ",")
-		switch _, err := sqlsize.Exec(ctx, on, schema.Dialect(b.dialect), b.dialect.numberPlaceholders(text), part.Args...); {
+		switch _, err := sqlsize.Exec(ctx, on, b.dialect, sqltext.Number(b.dialect, text), part.Args...); {
 		case errors.Is(err, yekbar.ErrTooLarge):
 			return &tooLargeError{part.Rows[0], err}
 		case err != nil:

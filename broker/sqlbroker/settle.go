@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
+	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 // A kind of operation.
@@ -59,7 +61,7 @@ func (s *Source) settleOnce(ctx context.Context, op operation, ds []*delivery) (
 	d := s.broker.dialect
 	change, args := s.changeStatement(op)
 	list, n := inList(len(ds))
-	leased := " WHERE position IN " + list + " AND lease IN " + list + " AND due_at > " + d.now()
+	leased := " WHERE position IN " + list + " AND lease IN " + list + " AND due_at > " + sqltext.Now(d)
 	var positions, leaseIDs []any
 	for i := range n {
 		one := ds[min(i, len(ds)-1)]
@@ -74,7 +76,7 @@ func (s *Source) settleOnce(ctx context.Context, op operation, ds []*delivery) (
 	}
 	args = slices.Concat(args, positions, leaseIDs)
 	switch {
-	case d != mariadb:
+	case d != schema.MariaDB:
 		return settled, s.broker.query(ctx, s.broker.db, position, change+leased+" RETURNING position", args...)
 	case len(ds) == 1:
 		rows, err := s.broker.exec(ctx, s.broker.db, change+leased, args...)
@@ -87,7 +89,7 @@ func (s *Source) settleOnce(ctx context.Context, op operation, ds []*delivery) (
 			return err
 		}
 		// The rows are locked, so they can be changed even if a lease ends now.
-		_, err := s.broker.exec(ctx, tx, change+" WHERE position IN ("+placeholders(len(settled))+")",
+		_, err := s.broker.exec(ctx, tx, change+" WHERE position IN ("+sqltext.Marks(len(settled))+")",
 			append(slices.Clone(args[:len(args)-2*n]), toArgs(maps.Keys(settled))...)...)
 		return err
 	})
@@ -107,12 +109,12 @@ func (s *Source) changeStatement(op operation) (text string, args []any) {
 	update := "UPDATE " + s.broker.table + " SET "
 	switch op.kind {
 	case nack:
-		return update + "lease = NULL, due_at = " + d.nowPlus(), []any{d.durationArg(op.delay)}
+		return update + "lease = NULL, due_at = " + sqltext.Later(d), []any{sqltext.DurationUp(d, op.delay)}
 	case extend:
-		return update + "due_at = " + d.nowPlus(), []any{d.durationArg(s.config.Lease)}
+		return update + "due_at = " + sqltext.Later(d), []any{sqltext.DurationUp(d, s.config.Lease)}
 	}
 	if s.config.Keep > 0 {
-		return update + "lease = NULL, acknowledged_at = " + d.now(), nil
+		return update + "lease = NULL, acknowledged_at = " + sqltext.Now(d), nil
 	}
 	return "DELETE FROM " + s.broker.table, nil
 }
@@ -153,5 +155,5 @@ func inList(n int) (list string, padded int) {
 	for padded < n {
 		padded *= 2
 	}
-	return "(" + placeholders(padded) + ")", padded
+	return "(" + sqltext.Marks(padded) + ")", padded
 }

@@ -1,5 +1,10 @@
 package sqlbroker
 
+import (
+	"github.com/yekbar-go/yekbar/internal/sqltext"
+	"github.com/yekbar-go/yekbar/store/schema"
+)
+
 // statements has the statements with which a source receives and prunes. They
 // depend on its configuration. The placeholders follow each field.
 type statements struct {
@@ -13,7 +18,7 @@ type statements struct {
 func (b *Broker) statements(c SourceConfig) statements {
 	d, table := b.dialect, b.table
 	index, keyIndex := "", ""
-	if d == mariadb {
+	if d == schema.MariaDB {
 		index = " FORCE INDEX (`pending`)"  // it has the unacknowledged messages of a queue by position
 		keyIndex = " FORCE INDEX (`order`)" // MySQL would read the whole table by position
 	}
@@ -21,7 +26,7 @@ func (b *Broker) statements(c SourceConfig) statements {
 		FROM ` + table + ` q` + index + `
 		WHERE q.queue = ?
 		AND q.acknowledged_at IS NULL
-		AND q.due_at <= ` + d.now()
+		AND q.due_at <= ` + sqltext.Now(d)
 	if c.ByKey {
 		// The message must be the first one of its key. The subquery finds that one
 		// with a single step in an index. The database could plan any other form of
@@ -41,36 +46,45 @@ func (b *Broker) statements(c SourceConfig) statements {
 		ORDER BY q.position
 		LIMIT ?`
 	setLease := `
-		SET lease = ` + d.leaseID("position") + `,
-			due_at = ` + d.nowPlus() + `,
+		SET lease = ` + leaseID(d) + `,
+			due_at = ` + sqltext.Later(d) + `,
 			deliveries = deliveries + 1`
 	old := `
 		WHERE queue = ?
-		AND acknowledged_at < ` + d.nowPlus() + `
+		AND acknowledged_at < ` + sqltext.Later(d) + `
 		ORDER BY acknowledged_at
 		LIMIT ?`
 
 	s := statements{hasDue: `SELECT 1` + due}
 	switch d {
-	case postgresql:
+	case schema.PostgreSQL:
 		s.claim = `WITH c (p) AS MATERIALIZED (SELECT q.position` + due + ` FOR UPDATE OF q SKIP LOCKED)
 		UPDATE ` + table + setLease + `
 		FROM c
 		WHERE position = c.p
-		RETURNING ` + d.columns()
+		RETURNING ` + columns(d)
 		s.prune = `DELETE FROM ` + table + `
 		WHERE position IN (SELECT position FROM ` + table + old + ` FOR UPDATE SKIP LOCKED)`
-	case mariadb:
-		s.lock = `SELECT ` + d.columns() + due + ` FOR UPDATE SKIP LOCKED`
+	case schema.MariaDB:
+		s.lock = `SELECT ` + columns(d) + due + ` FOR UPDATE SKIP LOCKED`
 		s.lease = `UPDATE ` + table + setLease + `
 		WHERE position IN `
 		s.prune = `DELETE FROM ` + table + old
 	default:
 		s.claim = `UPDATE ` + table + setLease + `
 		WHERE position IN (SELECT q.position` + due + `)
-		RETURNING ` + d.columns()
+		RETURNING ` + columns(d)
 		s.prune = `DELETE FROM ` + table + `
 		WHERE position IN (SELECT position FROM ` + table + old + `)`
 	}
 	return s
+}
+
+// leaseID returns the expression for a lease ID: a placeholder for the token, "-"
+// and the message's position.
+func leaseID(d schema.Dialect) string {
+	if d == schema.MariaDB {
+		return "CONCAT(?, '-', position)"
+	}
+	return "CAST(? AS text) || '-' || position"
 }

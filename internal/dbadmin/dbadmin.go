@@ -65,7 +65,7 @@ func (db DB) CheckCompatible(ctx context.Context, have int) error {
 		return nil
 	}
 	var oldest int
-	if err := db.SQL.QueryRowContext(ctx, "SELECT min_compatible FROM "+db.Names.Table(db.Dialect, schema.SchemaVersion)).Scan(&oldest); err != nil {
+	if err := db.SQL.QueryRowContext(ctx, db.statement(`SELECT min_compatible FROM {schema_version}`)).Scan(&oldest); err != nil {
 		return fmt.Errorf("ask which releases can use the tables: %w", err)
 	}
 	return schema.CheckVersion(have, oldest)

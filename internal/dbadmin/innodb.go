@@ -49,31 +49,3 @@ func transactionsIn(status string) (all []Transaction) {
 	}
 	return all
 }
-
-// EachRow calls take with the values of each row. NULL becomes "".
-func EachRow(ctx context.Context, db *sql.DB, query string, take func([]string)) error {
-	rows, err := db.QueryContext(ctx, query)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	columns, err := rows.Columns()
-	if err != nil {
-		return err
-	}
-	values := make([]any, len(columns))
-	for i := range values {
-		values[i] = new(sql.NullString)
-	}
-	for rows.Next() {
-		if err := rows.Scan(values...); err != nil {
-			return err
-		}
-		row := make([]string, len(values))
-		for i, v := range values {
-			row[i] = v.(*sql.NullString).String
-		}
-		take(row)
-	}
-	return rows.Err()
-}

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -245,12 +246,12 @@ func newStatements(d Dialect, n schema.Names) statements {
 		results: n.Table(d.schema(), schema.Results),
 		held:    n.Table(d.schema(), schema.HeldMessages),
 	}
-	p := d.placeholder
-	key := "consumer_name = " + p(1) + " AND message_id = " + p(2)
+	number := func(clause string) string { return sqltext.Number(d.schema(), clause) }
+	key := number("consumer_name = ? AND message_id = ?")
 	s.readClaim = clauses(
 		"SELECT p.state, p.fingerprint, "+d.micros("p.processed_at")+", "+d.bytes("r.result"),
 		s.from(),
-		"WHERE p.consumer_name = "+p(1)+" AND p.message_id = "+p(2),
+		number("WHERE p.consumer_name = ? AND p.message_id = ?"),
 	)
 	s.applyParked = clauses(
 		"UPDATE "+s.claims,
@@ -260,7 +261,7 @@ func newStatements(d Dialect, n schema.Names) statements {
 	s.deleteHeld = clauses("DELETE FROM "+s.held, "WHERE "+key)
 	s.setResult = clauses(
 		"INSERT INTO "+s.results+" (consumer_name, message_id, result)",
-		"VALUES ("+p(1)+", "+p(2)+", "+p(3)+")",
+		number("VALUES (?, ?, ?)"),
 		d.onConflict("consumer_name, message_id")+"result = "+d.newValue("result"),
 	)
 	switch d {
@@ -278,11 +279,4 @@ func (s statements) from() string {
 		"FROM "+s.claims+" p",
 		"LEFT JOIN "+s.results+" r ON r.consumer_name = p.consumer_name AND r.message_id = p.message_id",
 	)
-}
-
-func (d Dialect) placeholder(n int) string {
-	if d == PostgreSQL {
-		return fmt.Sprintf("$%d", n)
-	}
-	return "?"
 }

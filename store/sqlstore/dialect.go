@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -48,25 +49,13 @@ func clauses(lines ...string) string {
 	return strings.Join(slices.DeleteFunc(lines, func(line string) bool { return line == "" }), "\n")
 }
 
-// marks returns n placeholders.
-func marks(n int) string { return strings.TrimSuffix(strings.Repeat("?, ", n), ", ") }
+// These are described in the package sqltext.
 
-// rebind numbers the placeholders for PostgreSQL.
-func (s *Store) rebind(text string) string {
-	if s.dialect != PostgreSQL {
-		return text
-	}
-	var b strings.Builder
-	for n := 1; ; n++ {
-		before, after, found := strings.Cut(text, "?")
-		b.WriteString(before)
-		if !found {
-			return b.String()
-		}
-		fmt.Fprintf(&b, "$%d", n)
-		text = after
-	}
-}
+func marks(n int) string                       { return sqltext.Marks(n) }
+func (s *Store) rebind(text string) string     { return sqltext.Number(s.dialect.schema(), text) }
+func (d Dialect) now() string                  { return sqltext.Now(d.schema()) }
+func (d Dialect) later() string                { return sqltext.Later(d.schema()) }
+func (d Dialect) duration(v time.Duration) any { return sqltext.Duration(d.schema(), v) }
 
 // onConflict begins the clause that updates a row which the INSERT found. The
 // columns are those of the unique key. New values are those of newValue.
@@ -103,44 +92,14 @@ func (d Dialect) skipLocked() string {
 	return " FOR UPDATE SKIP LOCKED"
 }
 
-// now is the time by the database's clock, in the form of the tables.
-func (d Dialect) now() string {
-	switch d {
-	case PostgreSQL:
-		return "pg_catalog.clock_timestamp()"
-	case MariaDB:
-		return "UTC_TIMESTAMP(6)"
-	}
-	return "strftime('%Y-%m-%dT%H:%M:%fZ', 'now')"
-}
-
 // clock is now for a comparison with a column, or for a result that is scanned into
 // an instant. PostgreSQL evaluates it once for the whole statement, and so can use
 // an index for the comparison.
 func (d Dialect) clock() string {
 	if d == PostgreSQL {
-		return "(SELECT pg_catalog.clock_timestamp())"
+		return "(SELECT " + d.now() + ")"
 	}
 	return d.now()
-}
-
-// later is now plus a duration: its placeholder takes what [Dialect.duration]
-// returns.
-func (d Dialect) later() string {
-	switch d {
-	case PostgreSQL:
-		return "pg_catalog.clock_timestamp() + ?::pg_catalog.int8 * '1 microsecond'::pg_catalog.interval"
-	case MariaDB:
-		return "UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND"
-	}
-	return "strftime('%Y-%m-%dT%H:%M:%fZ', 'now', ?)"
-}
-
-func (d Dialect) duration(of time.Duration) any {
-	if d == SQLite {
-		return fmt.Sprintf("%+.3f seconds", of.Seconds())
-	}
-	return of.Microseconds()
 }
 
 // timeValue is a time as an argument, in the form of the tables. The driver's own
@@ -149,24 +108,19 @@ func (s *Store) timeValue(t time.Time) any {
 	switch {
 	case t.IsZero():
 		return nil
-	case s.dialect == MariaDB:
-		return t.UTC().Format("2006-01-02 15:04:05.000000")
-	case s.dialect == SQLite:
-		return t.UTC().Format("2006-01-02T15:04:05.000Z")
+	case s.dialect == PostgreSQL:
+		return t
 	}
-	return t
+	return sqltext.Time(s.dialect.schema(), t)
 }
 
 // micros selects a time in a form that every driver scans alike: microseconds
 // since 1970, and on SQLite the text of the table. Scan it into an instant.
 func (d Dialect) micros(column string) string {
-	switch d {
-	case PostgreSQL:
-		return "(EXTRACT(EPOCH FROM " + column + ") * 1000000)::pg_catalog.int8"
-	case MariaDB:
-		return "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', " + column + ")"
+	if d == SQLite {
+		return column
 	}
-	return column
+	return sqltext.Micros(d.schema(), column)
 }
 
 // bytes selects a column that is scanned as bytes. modernc.org/sqlite returns nil

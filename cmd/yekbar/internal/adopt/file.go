@@ -17,6 +17,7 @@ import (
 	"golang.org/x/text/encoding/htmlindex"
 	_ "modernc.org/sqlite" // the temporary database
 
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/internal/textfile"
 	"github.com/yekbar-go/yekbar/internal/words"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -222,8 +223,7 @@ func (l *loading) add(values []string) (err error) {
 		}
 	}
 	if l.insert == nil {
-		places := strings.TrimSuffix(strings.Repeat("?, ", len(l.columns)), ", ")
-		if l.insert, err = l.tx.PrepareContext(l.ctx, "INSERT INTO "+fileRows+" VALUES ("+places+")"); err != nil {
+		if l.insert, err = l.tx.PrepareContext(l.ctx, "INSERT INTO "+fileRows+" VALUES ("+sqltext.Marks(len(l.columns))+")"); err != nil {
 			return err
 		}
 	}

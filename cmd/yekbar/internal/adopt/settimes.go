@@ -4,9 +4,10 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/internal/dbadmin"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -16,31 +17,21 @@ import (
 // database's future is ignored: the claim keeps the time of the import.
 func SetTimes(d sqlstore.Dialect, names schema.Names) func(context.Context, *sql.Tx, string, []TimedClaim) error {
 	dialect := schema.Dialect(d.String())
-	table := names.Table(dialect, schema.ProcessedMessages)
-	least := "LEAST"
-	if dialect == schema.SQLite {
+	least, when := "LEAST", " WHEN ? THEN ?"
+	switch dialect {
+	case schema.SQLite:
 		least = "MIN"
+	case schema.PostgreSQL:
+		when += "::timestamptz"
 	}
 	return func(ctx context.Context, tx *sql.Tx, consumer string, claims []TimedClaim) error {
-		var args []any
-		parameter := func(arg any, postgresType string) string {
-			args = append(args, arg)
-			if dialect == schema.PostgreSQL {
-				return fmt.Sprintf("$%d::%s", len(args), postgresType)
-			}
-			return "?"
-		}
-		var times, ids []string
+		var times, ids []any
 		for _, c := range claims {
-			times = append(times, fmt.Sprintf("WHEN %s THEN %s", parameter(c.MessageID, "text"), parameter(dbadmin.TimeText(dialect, c.At), "timestamptz")))
+			times, ids = append(times, c.MessageID, sqltext.Time(dialect, c.At)), append(ids, c.MessageID)
 		}
-		name := parameter(consumer, "text")
-		for _, c := range claims {
-			ids = append(ids, parameter(c.MessageID, "text"))
-		}
-		_, err := tx.ExecContext(ctx, `UPDATE `+table+`
-			SET processed_at = `+least+`(processed_at, CASE message_id `+strings.Join(times, " ")+` END)
-			WHERE consumer_name = `+name+` AND message_id IN (`+strings.Join(ids, ", ")+`)`, args...)
+		_, err := tx.ExecContext(ctx, sqltext.Statement(dialect, names, `UPDATE {processed_messages}
+			SET processed_at = `+least+`(processed_at, CASE message_id`+strings.Repeat(when, len(claims))+` END)
+			WHERE consumer_name = ? AND message_id IN (`+sqltext.Marks(len(claims))+`)`), slices.Concat(times, []any{consumer}, ids)...)
 		if err != nil {
 			return fmt.Errorf("set the times of the claims: %w", err)
 		}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -75,7 +76,7 @@ func (t *Table) whereConsumer(d schema.Dialect) (where string, args []any) {
 	if t.Consumer == "" {
 		return "", nil
 	}
-	return asText(d, t.Consumer) + " = " + map[bool]string{true: "$1", false: "?"}[d == schema.PostgreSQL], []any{t.ConsumerValue}
+	return asText(d, t.Consumer) + sqltext.Number(d, " = ?"), []any{t.ConsumerValue}
 }
 
 func (t *Table) quoted(d schema.Dialect) string {

@@ -5,13 +5,13 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -100,12 +100,8 @@ func makeSQLQueue(_ context.Context, _ *brokerurl.URL, run Run) (*Queue, error) 
 	}
 	options := append([]string{"topic", run.Name, "lease", run.Lease.String()}, names...)
 	table := run.Names.Table(dialect, schema.QueueMessages)
-	insert := "INSERT INTO " + table + " (queue, ordering_key, event_id, event_source, event_type, event_subject, headers, payload) VALUES (?, ?, ?, ?, ?, ?, ?, ?)"
-	if dialect == schema.PostgreSQL {
-		for n := range 8 {
-			insert = strings.Replace(insert, "?", "$"+strconv.Itoa(n+1), 1)
-		}
-	}
+	insert := sqltext.Statement(dialect, run.Names, `INSERT INTO {queue_messages}
+		(queue, ordering_key, event_id, event_source, event_type, event_subject, headers, payload) VALUES (?, ?, ?, ?, ?, ?, ?, ?)`)
 	count := "SELECT COUNT(*) FROM " + table + " WHERE queue = '" + run.Name + "'"
 	return &Queue{
 		Topic: run.Name, Publisher: publisher, InDatabase: true,

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/orders"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -137,18 +138,4 @@ func lockRows(ctx context.Context, tx *sql.Tx, query string) error {
 
 // bind replaces each ? by $1, $2 and so on for PostgreSQL. The demo's
 // statements have no other question marks.
-func (t *tables) bind(query string) string {
-	if t.dialect != schema.PostgreSQL {
-		return query
-	}
-	var b strings.Builder
-	n := 0
-	for part := range strings.SplitSeq(query, "?") {
-		if n > 0 {
-			fmt.Fprintf(&b, "$%d", n)
-		}
-		b.WriteString(part)
-		n++
-	}
-	return b.String()
-}
+func (t *tables) bind(query string) string { return sqltext.Number(t.dialect, query) }
