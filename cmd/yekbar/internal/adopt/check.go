@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -187,19 +188,9 @@ func surveyOrder(ctx context.Context, db *sql.DB, query string) (s orderSurvey, 
 
 // values returns distinct values of a column, up to one more than errors list.
 func (t *Table) values(ctx context.Context, db *sql.DB, d schema.Dialect, column string) (all []string, err error) {
-	rows, err := db.QueryContext(ctx, fmt.Sprintf("SELECT DISTINCT %s FROM %s LIMIT %d", asText(d, column), t.quoted(d), valuesListed+1))
-	if err != nil {
-		return nil, t.failed(err)
-	}
-	defer func() { err = errors.Join(err, rows.Close()) }()
-	for rows.Next() {
-		var v sql.NullString
-		if err := rows.Scan(&v); err != nil {
-			return nil, t.failed(err)
-		}
-		all = append(all, v.String)
-	}
-	return all, t.wrap(rows.Err())
+	query := fmt.Sprintf("SELECT DISTINCT %s FROM %s LIMIT %d", asText(d, column), t.quoted(d), valuesListed+1)
+	err = dbadmin.EachRow(ctx, db, query, func(row []string) { all = append(all, row[0]) })
+	return all, t.wrap(err)
 }
 
 func (t *Table) wrap(err error) error {

@@ -180,7 +180,12 @@ func TestPgbenchGetsTheCAsOfTheSystem(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("PGSSLROOTCERT", "")
 	t.Setenv("SSL_CERT_FILE", "login_test.go")
-	for mode, want := range map[string]string{"verify-full": "PGSSLMODE=verify-full PGSSLROOTCERT=login_test.go", "require": "PGSSLMODE=require"} {
+	for mode, want := range map[string]string{
+		"verify-full":                          "PGSSLMODE=verify-full PGSSLROOTCERT=login_test.go",
+		"require":                              "PGSSLMODE=require",
+		"verify-full&tls_insecure=development": "PGSSLMODE=require",
+		"require&tls_server_name=db":           "PGSSLMODE=verify-ca PGSSLROOTCERT=login_test.go",
+	} {
 		d, err := Parse("postgres://shop@127.0.0.1/shop?sslmode=" + mode)
 		if err != nil {
 			t.Fatal(err)

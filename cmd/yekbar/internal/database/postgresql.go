@@ -138,23 +138,24 @@ func addressOf(cfg *pgx.ConnConfig) string {
 // PostgreSQL's own programs. libpq has nothing like tls_server_name: with that option, it checks
 // only who has signed the certificate.
 func (d *Database) TLSEnvironment() (env []string) {
-	for _, v := range [][3]string{
-		{"PGSSLMODE", "sslmode", ""}, {"PGSSLROOTCERT", "sslrootcert", "tls_ca"}, {"PGSSLCERT", "sslcert", "tls_cert"}, {"PGSSLKEY", "sslkey", "tls_key"},
-	} {
-		if value := d.url.String(v[1], d.url.String(v[2], "")); value != "" {
-			env = append(env, v[0]+"="+value)
-		}
-	}
+	mode := d.url.String("sslmode", "")
 	switch {
 	case d.url.Has("tls_insecure"):
-		env = append(env, "PGSSLMODE=require")
+		mode = "require"
 	case d.url.Has("tls_server_name"):
-		env = append(env, "PGSSLMODE=verify-ca")
+		mode = "verify-ca"
 	case slices.ContainsFunc(tlsOptions, d.url.Has):
-		env = append(env, "PGSSLMODE=verify-full")
+		mode = "verify-full"
 	}
-	verifies := slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, "PGSSLMODE=verify") })
-	if verifies && !d.url.Has("sslrootcert") && !d.url.Has("tls_ca") && !d.url.Has("tls_insecure") {
+	either := func(libpq, own string) string { return d.url.String(libpq, d.url.String(own, "")) }
+	for _, v := range [][2]string{
+		{"PGSSLMODE", mode}, {"PGSSLROOTCERT", either("sslrootcert", "tls_ca")}, {"PGSSLCERT", either("sslcert", "tls_cert")}, {"PGSSLKEY", either("sslkey", "tls_key")},
+	} {
+		if v[1] != "" {
+			env = append(env, v[0]+"="+v[1])
+		}
+	}
+	if strings.HasPrefix(mode, "verify") && !d.url.Has("sslrootcert") && !d.url.Has("tls_ca") {
 		// Without a file of CAs, pgx trusts those of the system, but libpq fails.
 		for _, file := range []string{
 			os.Getenv("PGSSLROOTCERT"), os.ExpandEnv("$HOME/.postgresql/root.crt"), os.Getenv("SSL_CERT_FILE"),

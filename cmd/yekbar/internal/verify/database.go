@@ -117,19 +117,8 @@ func (d *scratch) column(ctx context.Context, query string, args ...any) (values
 	if query == "" {
 		return nil, nil
 	}
-	rows, err := d.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var v string
-		if err := rows.Scan(&v); err != nil {
-			return nil, err
-		}
-		values = append(values, v)
-	}
-	return values, rows.Err()
+	err = dbadmin.EachRow(ctx, d.DB, query, func(row []string) { values = append(values, row[0]) }, args...)
+	return values, err
 }
 
 // execEach executes the statements that a query returns.
