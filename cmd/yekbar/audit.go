@@ -34,6 +34,6 @@ func (c *auditCommand) Run(p *program) error {
 		if err := c.check(); err != nil {
 			return err
 		}
-		return s.Audit(ctx, operate.ListFilter{Consumer: c.Consumer, After: c.After, Limit: c.Limit})
+		return s.out.Print(s.Audit(ctx, operate.ListFilter{Consumer: c.Consumer, After: c.After, Limit: c.Limit}))
 	})
 }

@@ -1,6 +1,11 @@
 package main
 
-import "context"
+import (
+	"context"
+
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
+	"github.com/yekbar-go/yekbar/internal/operate"
+)
 
 type claimsCommands struct {
 	Show   claimsShowCommand   `cmd:"" help:"Show the claim of a message: was it applied, and when?"`
@@ -36,13 +41,13 @@ Examples:
 
 // Run prints the claim.
 func (c *claimsShowCommand) Run(p *program) error {
-	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error { return s.ShowClaim(ctx, c.Consumer, c.MessageID) })
+	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
+		return s.out.Print(s.Claims(ctx, c.Consumer, c.MessageID))
+	})
 }
 
 type claimsForgetCommand struct {
-	databaseFlags
-	jsonFlag
-	actorFlags
+	changeFlags
 	Consumer  string `arg:"" help:"The consumer's name."`
 	MessageID string `arg:"" help:"As the column processed_messages.message_id has it: the ID, or 'SOURCE ID'."`
 }
@@ -65,11 +70,7 @@ Examples:
 
 // Run deletes the claim.
 func (c *claimsForgetCommand) Run(p *program) error {
-	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
-		actor, err := c.actor()
-		if err != nil {
-			return err
-		}
-		return s.Forget(ctx, c.Consumer, c.MessageID, actor)
+	return carryOut(p, &c.changeFlags, terminal.Decision{}, func(ctx context.Context, s *session) (*operate.Plan[operate.Change], error) {
+		return s.PlanForget(ctx, c.Consumer, c.MessageID)
 	})
 }

@@ -1,15 +1,18 @@
 package main
 
-import "context"
+import (
+	"context"
+
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
+	"github.com/yekbar-go/yekbar/internal/operate"
+)
 
 type consumersCommands struct {
 	Confirm consumersConfirmCommand `cmd:"" help:"Confirm that a consumer reads another subscription."`
 }
 
 type consumersConfirmCommand struct {
-	databaseFlags
-	jsonFlag
-	actorFlags
+	changeFlags
 	Subscription string `required:"" placeholder:"NAME" help:"The new subscription, as the worker's error names it, such as 'nats ORDERS/inventory'."`
 	Consumer     string `arg:"" help:"The consumer's name."`
 }
@@ -32,11 +35,7 @@ Examples:
 
 // Run confirms the subscription.
 func (c *consumersConfirmCommand) Run(p *program) error {
-	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
-		actor, err := c.actor()
-		if err != nil {
-			return err
-		}
-		return s.Confirm(ctx, c.Consumer, c.Subscription, actor)
+	return carryOut(p, &c.changeFlags, terminal.Decision{}, func(ctx context.Context, s *session) (*operate.Plan[operate.Change], error) {
+		return s.PlanConfirm(ctx, c.Consumer, c.Subscription)
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 	"github.com/yekbar-go/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/internal/textfile"
 )
@@ -20,7 +21,7 @@ type deadCommands struct {
 }
 
 // deadReasons explains the reasons for which messages are dead.
-var deadReasons = operate.ReasonsHelp(yekbar.StateDead)
+var deadReasons = terminal.ReasonsHelp(yekbar.StateDead)
 
 type deadCausesCommand struct {
 	databaseFlags
@@ -46,7 +47,7 @@ Examples:
 
 // Run prints the causes.
 func (c *deadCausesCommand) Run(p *program) error {
-	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error { return s.Causes(ctx, c.Consumer) })
+	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error { return s.out.Print(s.Causes(ctx, c.Consumer)) })
 }
 
 type deadListCommand struct{ listFlags }
@@ -135,8 +136,8 @@ func (c *deadReplayCommand) Run(p *program) error {
 	} else if c.AsIs {
 		return &statusError{exitUsage, errors.New("--as-is requires --payload")}
 	}
-	return c.change(p, func(s *session, ctx context.Context, choice operate.Choice, by yekbar.Actor) error {
-		return s.Replay(ctx, choice, r, by)
+	return c.change(p, func(s *session, ctx context.Context, choice operate.Choice) (*bulkPlan, error) {
+		return s.PlanReplay(ctx, choice, r)
 	})
 }
 
@@ -171,7 +172,7 @@ Examples:
 }
 
 // Run discards the messages.
-func (c *deadDiscardCommand) Run(p *program) error { return c.change(p, (*session).Discard) }
+func (c *deadDiscardCommand) Run(p *program) error { return c.change(p, (*session).PlanDiscard) }
 
 type deadRestoreCommand struct {
 	restoreFlags
@@ -197,5 +198,5 @@ Examples:
 
 // Run restores the messages.
 func (c *deadRestoreCommand) Run(p *program) error {
-	return c.restore(p, operate.Choice{Consumer: c.Consumer, IDs: c.MessageID}, (*session).Restore)
+	return c.restore(p, c.Consumer, c.MessageID, (*session).PlanRestore)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
@@ -36,7 +37,7 @@ func (effectsListCommand) Help() string {
 
 By default, the list has the effects that are unknown or failed, and those for which a call began over five minutes ago and is not settled yet. It counts the others.
 
-` + operate.EffectStatesHelp() + `
+` + terminal.EffectStatesHelp() + `
 
 --after requires --state: the next page is only of one state.
 
@@ -57,7 +58,7 @@ func (c *effectsListCommand) Run(p *program) error {
 		if err := c.check(); err != nil {
 			return err
 		}
-		return s.EffectsList(ctx, operate.EffectFilter{Effect: c.Effect, State: c.State, All: c.All, Error: c.Error, After: c.After, Limit: c.Limit})
+		return s.out.Print(s.Effects(ctx, operate.EffectFilter{Effect: c.Effect, State: operate.EffectState(c.State), All: c.All, Error: c.Error, After: c.After, Limit: c.Limit}))
 	})
 }
 
@@ -74,7 +75,7 @@ type effectsShowCommand struct {
 func (effectsShowCommand) Help() string {
 	return `Prints how many calls have begun and how many of them may have taken effect, the idempotency key, the answer if it is stored, and the commands that a person may want next. ` + showHelp + `
 
-` + operate.EffectStatesHelp() + `
+` + terminal.EffectStatesHelp() + `
 
 JSON: the fields of yekbar dead show, and ` + callFields + `, key, answer{text or base64} or null.
 
@@ -89,20 +90,23 @@ Examples:
 // Run prints the effect.
 func (c *effectsShowCommand) Run(p *program) error {
 	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
-		switch toOut := c.Raw == "-" || c.Answer == "-"; {
+		toOut := c.Raw == "-" || c.Answer == "-"
+		switch {
 		case toOut && c.JSON:
-			return &operate.UsageError{Text: "--raw - or --answer -, and --json exclude each other: both write to standard output"}
+			return operate.Refused("--raw - or --answer -, and --json exclude each other: both write to standard output")
 		case toOut && c.Raw != "" && c.Answer != "":
-			return &operate.UsageError{Text: "--raw and --answer exclude each other if one of them is -, which prints nothing else"}
+			return operate.Refused("--raw and --answer exclude each other if one of them is -, which prints nothing else")
 		}
-		return s.ShowEffect(ctx, c.Effect, c.MessageID, c.Raw, c.Answer)
+		e, err := s.ShowEffect(ctx, c.Effect, c.MessageID, operate.Related{Order: !toOut})
+		if err != nil {
+			return err
+		}
+		return s.out.Effect(e, c.Raw, c.Answer)
 	})
 }
 
 type effectsResolveCommand struct {
-	databaseFlags
-	jsonFlag
-	actorFlags
+	changeFlags
 	Done           bool     `help:"The call was made: only make the change that follows."`
 	Again          bool     `help:"Make the call again, with the same key."`
 	Drop           bool     `help:"Give it up: make neither the call nor the change that follows."`
@@ -160,19 +164,15 @@ func (c *effectsResolveCommand) Run(p *program) error {
 			return &statusError{exitUsage, fmt.Errorf("--answer: %w", err)}
 		}
 	}
-	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
-		by, err := c.actor()
-		if err != nil {
-			return err
-		}
-		choice := operate.Choice{Consumer: c.Effect, IDs: c.MessageID, All: c.All, Error: c.Error, DryRun: c.DryRun, Ask: p.asker(c.Yes)}
+	return carryOut(p, &c.changeFlags, p.decision(c.DryRun, c.Yes), func(ctx context.Context, s *session) (*bulkPlan, error) {
+		choice := operate.Choice{Consumer: c.Effect, IDs: c.MessageID, All: c.All, Error: c.Error}
 		switch {
 		case c.Done:
-			return s.EffectsDone(ctx, choice, answer, by)
+			return s.PlanDone(ctx, choice, answer)
 		case c.Again:
-			return s.EffectsAgain(ctx, choice, operate.AgainOptions{NewKey: c.NewKey, EvenIfAnswered: c.EvenIfAnswered}, by)
+			return s.PlanAgain(ctx, choice, operate.AgainOptions{NewKey: c.NewKey, EvenIfAnswered: c.EvenIfAnswered})
 		}
-		return s.EffectsDrop(ctx, choice, by)
+		return s.PlanDrop(ctx, choice)
 	})
 }
 
@@ -195,9 +195,7 @@ func (c *effectsResolveCommand) checkFlags() error {
 }
 
 type effectsRestoredCommand struct {
-	databaseFlags
-	jsonFlag
-	actorFlags
+	changeFlags
 	DryRun bool   `help:"Count the effects that would be changed, and change nothing."`
 	Effect string `arg:"" help:"The effect's name."`
 }
@@ -227,11 +225,7 @@ Examples:
 
 // Run marks the effects.
 func (c *effectsRestoredCommand) Run(p *program) error {
-	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
-		by, err := c.actor()
-		if err != nil {
-			return err
-		}
-		return s.EffectsRestored(ctx, c.Effect, c.DryRun, by)
+	return carryOut(p, &c.changeFlags, terminal.Decision{DryRun: c.DryRun}, func(ctx context.Context, s *session) (*operate.Plan[operate.Assumed], error) {
+		return s.PlanRestored(ctx, c.Effect)
 	})
 }

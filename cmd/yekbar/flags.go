@@ -88,7 +88,7 @@ type pageFlags struct {
 
 func (f pageFlags) check() error {
 	if f.After < 0 || f.Limit < 1 || f.Limit > 10_000 {
-		return &operate.UsageError{Text: fmt.Sprintf("--after is %d and --limit is %d: --after takes 0 or more, --limit takes 1 to 10000", f.After, f.Limit)}
+		return operate.Refused("--after is %d and --limit is %d: --after takes 0 or more, --limit takes 1 to 10000", f.After, f.Limit)
 	}
 	return nil
 }
@@ -111,7 +111,7 @@ func (f actorFlags) actor() (yekbar.Actor, error) {
 		}
 	}
 	if a.Validate() != nil {
-		return a, &operate.UsageError{Text: "the audit log needs your name and a reason: --by NAME --reason TEXT"}
+		return a, operate.Refused("the audit log needs your name and a reason: --by NAME --reason TEXT")
 	}
 	return a, nil
 }

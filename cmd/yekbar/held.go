@@ -42,7 +42,7 @@ func (c *listFlags) list(p *program, state yekbar.State) error {
 		if err := c.check(); err != nil {
 			return err
 		}
-		return s.List(ctx, state, operate.ListFilter{Consumer: c.Consumer, HeldAs: c.reason(), Error: c.Error, Cause: c.Cause, After: c.After, Limit: c.Limit})
+		return s.out.Print(s.List(ctx, state, operate.ListFilter{Consumer: c.Consumer, HeldAs: c.reason(), Error: c.Error, Cause: c.Cause, After: c.After, Limit: c.Limit}))
 	})
 }
 
@@ -58,17 +58,19 @@ type showFlags struct {
 func (c *showFlags) show(p *program, state yekbar.State) error {
 	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
 		if c.Raw == "-" && c.JSON {
-			return &operate.UsageError{Text: "--raw - and --json exclude each other: both write to standard output"}
+			return operate.Refused("--raw - and --json exclude each other: both write to standard output")
 		}
-		return s.Show(ctx, state, c.Consumer, c.MessageID, c.Raw)
+		d, err := s.Show(ctx, state, c.Consumer, c.MessageID, operate.Related{Order: c.Raw != "-", Originals: c.Raw != "-" && !c.JSON})
+		if err != nil {
+			return err
+		}
+		return s.out.Message(d, c.Raw)
 	})
 }
 
 // chooseFlags choose the messages that a command changes.
 type chooseFlags struct {
-	databaseFlags
-	jsonFlag
-	actorFlags
+	changeFlags
 	whichFlags
 	All       bool     `help:"All messages of the consumer, instead of IDs. --held-as, --error and --cause narrow them down."`
 	DryRun    bool     `help:"List the messages that would be changed, and change nothing."`
@@ -77,37 +79,24 @@ type chooseFlags struct {
 	MessageID []string `arg:"" optional:"" help:"The IDs, as the list prints them."`
 }
 
-func (c *chooseFlags) change(p *program, do func(s *session, ctx context.Context, choice operate.Choice, by yekbar.Actor) error) error {
-	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
-		actor, err := c.actor()
-		if err != nil {
-			return err
-		}
-		return do(s, ctx, operate.Choice{
-			Consumer: c.Consumer, IDs: c.MessageID, All: c.All, HeldAs: c.reason(), Error: c.Error, Cause: c.Cause, DryRun: c.DryRun, Ask: p.asker(c.Yes),
-		}, actor)
+func (c *chooseFlags) change(p *program, plan func(*session, context.Context, operate.Choice) (*bulkPlan, error)) error {
+	return carryOut(p, &c.changeFlags, p.decision(c.DryRun, c.Yes), func(ctx context.Context, s *session) (*bulkPlan, error) {
+		return plan(s, ctx, operate.Choice{Consumer: c.Consumer, IDs: c.MessageID, All: c.All, HeldAs: c.reason(), Error: c.Error, Cause: c.Cause})
 	})
 }
 
 // restoreFlags choose the discarded messages that dead restore and outbox restore
 // take back.
 type restoreFlags struct {
-	databaseFlags
-	jsonFlag
-	actorFlags
+	changeFlags
 	All    bool   `help:"All discarded messages, instead of IDs. Messages that were changed since they were discarded are left out."`
 	Since  string `placeholder:"TIME" help:"With --all: only messages discarded since this time. Takes an age such as 30m or 2d, or a time such as 2026-01-02T03:04:05Z."`
 	DryRun bool   `help:"List the messages that would be restored, and change nothing."`
 	Yes    bool   `help:"With --all: don't ask before the change."`
 }
 
-func (c *restoreFlags) restore(p *program, choice operate.Choice, do func(s *session, ctx context.Context, choice operate.Choice, since string, by yekbar.Actor) error) error {
-	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
-		actor, err := c.actor()
-		if err != nil {
-			return err
-		}
-		choice.All, choice.DryRun, choice.Ask = c.All, c.DryRun, p.asker(c.Yes)
-		return do(s, ctx, choice, c.Since, actor)
+func (c *restoreFlags) restore(p *program, consumer string, ids []string, plan func(*session, context.Context, operate.Choice, string) (*bulkPlan, error)) error {
+	return carryOut(p, &c.changeFlags, p.decision(c.DryRun, c.Yes), func(ctx context.Context, s *session) (*bulkPlan, error) {
+		return plan(s, ctx, operate.Choice{Consumer: consumer, IDs: ids, All: c.All}, c.Since)
 	})
 }

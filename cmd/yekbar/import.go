@@ -108,7 +108,7 @@ func (c *importCommand) Run(p *program) error {
 			return err
 		}
 		i := adopt.Import{
-			Operator: s.Operator, Database: s.database, Store: s.store, Names: s.names,
+			Operator: s.Operator, Out: s.out, Database: s.database, Store: s.store, Names: s.names,
 			Table: adopt.Table{
 				Name: cmp.Or(c.Table, c.File), Loaded: c.File != "", Columns: c.Columns, Encoding: c.Encoding, AsIs: c.AsIs, ID: c.IDColumn, IDCase: c.IDCase, Source: c.SourceColumn,
 				Time: c.TimeColumn, Unit: c.TimeUnit, Order: c.DateOrder, Untimed: c.Untimed, Unsent: c.Unsent,
@@ -145,5 +145,5 @@ func (c *importCommand) check() error {
 	default:
 		return nil
 	}
-	return &operate.UsageError{Text: problem}
+	return operate.Refused("%s", problem)
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
@@ -63,7 +62,7 @@ func (c *outboxListCommand) Run(p *program) error {
 		if err := c.check(); err != nil {
 			return err
 		}
-		return s.OutboxList(ctx, operate.OutboxFilter{Topic: c.Topic, Key: c.Key, State: c.State, After: c.After, Limit: c.Limit})
+		return s.out.Print(s.OutboxList(ctx, operate.OutboxFilter{Topic: c.Topic, Key: c.Key, State: c.State, After: c.After, Limit: c.Limit}))
 	})
 }
 
@@ -92,17 +91,19 @@ Examples:
 func (c *outboxShowCommand) Run(p *program) error {
 	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
 		if c.Raw == "-" && c.JSON {
-			return &operate.UsageError{Text: "--raw - and --json exclude each other: both write to standard output"}
+			return operate.Refused("--raw - and --json exclude each other: both write to standard output")
 		}
-		return s.OutboxShow(ctx, c.Position, c.Raw)
+		d, err := s.OutboxShow(ctx, c.Position)
+		if err != nil {
+			return err
+		}
+		return s.out.Outgoing(d, c.Raw)
 	})
 }
 
 // outboxChooseFlags choose the messages that a command changes.
 type outboxChooseFlags struct {
-	databaseFlags
-	jsonFlag
-	actorFlags
+	changeFlags
 	topicFlags
 	Error    string  `placeholder:"TEXT" help:"Only messages whose last error contains this text. … or ... matches anything."`
 	All      bool    `help:"All dead messages, instead of positions. --topic, --key and --error narrow them down."`
@@ -111,15 +112,9 @@ type outboxChooseFlags struct {
 	Position []int64 `arg:"" optional:"" help:"The positions, as the list prints them."`
 }
 
-func (c *outboxChooseFlags) change(p *program, do func(s *session, ctx context.Context, choice operate.OutboxChoice, by yekbar.Actor) error) error {
-	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
-		actor, err := c.actor()
-		if err != nil {
-			return err
-		}
-		return do(s, ctx, operate.OutboxChoice{
-			Positions: c.Position, All: c.All, Topic: c.Topic, Key: c.Key, Error: c.Error, DryRun: c.DryRun, Ask: p.asker(c.Yes),
-		}, actor)
+func (c *outboxChooseFlags) change(p *program, plan func(*session, context.Context, operate.OutboxChoice) (*bulkPlan, error)) error {
+	return carryOut(p, &c.changeFlags, p.decision(c.DryRun, c.Yes), func(ctx context.Context, s *session) (*bulkPlan, error) {
+		return plan(s, ctx, operate.OutboxChoice{Positions: c.Position, All: c.All, Topic: c.Topic, Key: c.Key, Error: c.Error})
 	})
 }
 
@@ -143,7 +138,7 @@ Examples:
 }
 
 // Run retries the messages.
-func (c *outboxRetryCommand) Run(p *program) error { return c.change(p, (*session).OutboxRetry) }
+func (c *outboxRetryCommand) Run(p *program) error { return c.change(p, (*session).PlanOutboxRetry) }
 
 type outboxDiscardCommand struct{ outboxChooseFlags }
 
@@ -165,7 +160,9 @@ Examples:
 }
 
 // Run discards the messages.
-func (c *outboxDiscardCommand) Run(p *program) error { return c.change(p, (*session).OutboxDiscard) }
+func (c *outboxDiscardCommand) Run(p *program) error {
+	return c.change(p, (*session).PlanOutboxDiscard)
+}
 
 type outboxRestoreCommand struct {
 	restoreFlags
@@ -190,7 +187,7 @@ Examples:
 
 // Run restores the messages.
 func (c *outboxRestoreCommand) Run(p *program) error {
-	return c.restore(p, operate.Choice{IDs: c.MessageID}, (*session).OutboxRestore)
+	return c.restore(p, "", c.MessageID, (*session).PlanOutboxRestore)
 }
 
 type outboxStatsCommand struct {
@@ -222,5 +219,5 @@ Examples:
 
 // Run prints the numbers.
 func (c *outboxStatsCommand) Run(p *program) error {
-	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error { return s.OutboxStats(ctx) })
+	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error { return s.out.Print(s.OutboxStats(ctx)) })
 }

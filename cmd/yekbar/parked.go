@@ -2,7 +2,7 @@ package main
 
 import (
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 )
 
 type parkedCommands struct {
@@ -17,7 +17,7 @@ type parkedListCommand struct{ listFlags }
 func (parkedListCommand) Help() string {
 	return `The database keeps parked messages until their next attempt. The list prints each message's ID, why it is parked, when it is due, its attempts and its last error. IDs are quoted so that you can paste them into a shell.
 
-` + operate.ReasonsHelp(yekbar.StateParked) + `
+` + terminal.ReasonsHelp(yekbar.StateParked) + `
 
 ` + listFields + `
 
@@ -69,4 +69,4 @@ Examples:
 }
 
 // Run makes the messages due now.
-func (c *parkedNowCommand) Run(p *program) error { return c.change(p, (*session).MakeDue) }
+func (c *parkedNowCommand) Run(p *program) error { return c.change(p, (*session).PlanDue) }

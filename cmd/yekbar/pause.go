@@ -1,11 +1,14 @@
 package main
 
-import "context"
+import (
+	"context"
+
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
+	"github.com/yekbar-go/yekbar/internal/operate"
+)
 
 type pauseCommand struct {
-	databaseFlags
-	jsonFlag
-	actorFlags
+	changeFlags
 	Consumer string `arg:"" help:"The consumer's name."`
 }
 
@@ -25,13 +28,13 @@ Examples:
 
 // Run pauses the consumer.
 func (c *pauseCommand) Run(p *program) error {
-	return setPaused(p, &c.databaseFlags, c.actorFlags, c.JSON, c.Consumer, true)
+	return carryOut(p, &c.changeFlags, terminal.Decision{}, func(ctx context.Context, s *session) (*operate.Plan[operate.Change], error) {
+		return s.PlanPause(ctx, c.Consumer, true)
+	})
 }
 
 type resumeCommand struct {
-	databaseFlags
-	jsonFlag
-	actorFlags
+	changeFlags
 	Consumer string `arg:"" help:"The consumer's name."`
 }
 
@@ -50,15 +53,7 @@ Examples:
 
 // Run resumes the consumer.
 func (c *resumeCommand) Run(p *program) error {
-	return setPaused(p, &c.databaseFlags, c.actorFlags, c.JSON, c.Consumer, false)
-}
-
-func setPaused(p *program, f *databaseFlags, by actorFlags, json bool, consumer string, paused bool) error {
-	return f.withSession(p, json, func(ctx context.Context, s *session) error {
-		actor, err := by.actor()
-		if err != nil {
-			return err
-		}
-		return s.SetPaused(ctx, consumer, paused, actor)
+	return carryOut(p, &c.changeFlags, terminal.Decision{}, func(ctx context.Context, s *session) (*operate.Plan[operate.Change], error) {
+		return s.PlanPause(ctx, c.Consumer, false)
 	})
 }

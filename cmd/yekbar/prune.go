@@ -2,16 +2,14 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"time"
 
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
 type pruneCommand struct {
-	databaseFlags
-	jsonFlag
-	actorFlags
+	changeFlags
 	Retention time.Duration `placeholder:"TIME" help:"Also move the watermark to this long ago, such as 30d, as the consumer's workers do. Use at least the workers' Config.Retention. Default: don't move it."`
 	For       time.Duration `placeholder:"TIME" help:"Keep pruning for this long. Default: go through the claims once."`
 	Batch     int           `default:"500" placeholder:"N" help:"Claims to delete in one transaction. Default: ${default}."`
@@ -48,14 +46,10 @@ Examples:
 
 // Run prunes the consumer.
 func (c *pruneCommand) Run(p *program) error {
-	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
+	return carryOut(p, &c.changeFlags, terminal.Decision{DryRun: c.DryRun}, func(ctx context.Context, s *session) (*operate.Plan[operate.Pruned], error) {
 		if c.Retention < 0 || c.For < 0 || c.Rest < 0 || c.Batch < 1 || c.Batch > 10_000 {
-			return &operate.UsageError{Text: fmt.Sprintf("--retention is %v, --for is %v, --rest is %v, --batch is %d: times can't be negative, and --batch takes 1 to 10000", c.Retention, c.For, c.Rest, c.Batch)}
+			return nil, operate.Refused("--retention is %v, --for is %v, --rest is %v, --batch is %d: times can't be negative, and --batch takes 1 to 10000", c.Retention, c.For, c.Rest, c.Batch)
 		}
-		actor, err := c.actor()
-		if err != nil {
-			return err
-		}
-		return s.Prune(ctx, c.Consumer, operate.PruneOptions{Retention: c.Retention, For: c.For, Batch: c.Batch, Rest: c.Rest, DryRun: c.DryRun}, actor)
+		return s.PlanPrune(ctx, c.Consumer, operate.PruneOptions{Retention: c.Retention, For: c.For, Batch: c.Batch, Rest: c.Rest})
 	})
 }

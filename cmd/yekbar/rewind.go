@@ -8,13 +8,12 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
 type rewindCommand struct {
-	databaseFlags
-	jsonFlag
-	actorFlags
+	changeFlags
 	Broker string            `required:"" env:"YEKBAR_BROKER" placeholder:"URL" help:"The subscription that the workers read: ${subscriptions}."`
 	To     map[string]string `placeholder:"PARTITION=POSITION;…" help:"For each partition, the first message to deliver again (JetStream: STREAM=SEQUENCE; Kafka: TOPIC/PARTITION=OFFSET; Redis: STREAM=ID; SQL: QUEUE=POSITION). Default: the positions that the workers saved in the database."`
 	DryRun bool              `help:"Print what would be done, and do nothing."`
@@ -74,10 +73,14 @@ func (c *rewindCommand) Run(p *program) error {
 		if !ok {
 			return &statusError{exitUsage, fmt.Errorf("%s can't deliver again to the kind of subscription that the URL names", b)}
 		}
-		return s.Rewind(ctx, c.Consumer, operate.RewindOptions{
-			Broker: positioner, Subscription: source.Capabilities().Subscription, To: c.To, DryRun: c.DryRun,
-			WorkersStopped: c.WorkersStopped, ApplyAgain: c.ApplyAgain,
-		}, actor)
+		plan, err := s.PlanRewind(ctx, c.Consumer, operate.RewindOptions{
+			Broker: positioner, Subscription: source.Capabilities().Subscription, To: c.To,
+			WorkersStopped: c.WorkersStopped, ApplyAgain: c.ApplyAgain, Watching: s.out.Watching,
+		})
+		if err != nil {
+			return err
+		}
+		return terminal.CarryOut(ctx, s.out, plan, terminal.Decision{By: actor, DryRun: c.DryRun})
 	})
 }
 

@@ -20,6 +20,7 @@ import (
 // A session is one command's connection to the database.
 type session struct {
 	*operate.Operator
+	out      *terminal.Printer
 	database *database.Database
 	store    *sqlstore.Store
 	admin    dbadmin.DB
@@ -46,16 +47,39 @@ func (f *databaseFlags) withSession(p *program, json bool, do func(ctx context.C
 	defer db.Close()
 	store := sqlstore.New(db, d.Dialect, sqlstore.Config{Schema: f.Schema, Prefix: f.Prefix})
 	admin, _ := dbadmin.Of(store) // a sqlstore has one
-	s := &session{database: d, store: store, admin: admin, names: f.names(), Operator: &operate.Operator{
-		Store: store, Out: p.stdout, Notes: p.stderr, Columns: terminal.Columns(p.stdout), Raw: terminal.Raw(p.stdout), JSON: json, Flags: f.repeated(),
-		Now: admin.Now, CountApplied: admin.CountApplied, FormerNames: admin.FormerNames,
-	}}
-	err = admin.CheckTables(ctx, store)
+	s := &session{database: d, store: store, admin: admin, names: f.names(), out: &terminal.Printer{Out: p.stdout, Notes: p.stderr, JSON: json, Connection: f.repeated()}}
+	if s.Operator, err = operate.New(store); err == nil {
+		err = admin.CheckTables(ctx, store)
+	}
 	if err == nil {
-		err = s.explain(ctx, do(ctx, s))
+		err = s.explain(ctx, s.out.Explain(do(ctx, s)))
 	}
 	return s.withStatus(ctx, locks.Close(err))
 }
+
+// changeFlags are those of every command that makes a plan.
+type changeFlags struct {
+	databaseFlags
+	jsonFlag
+	actorFlags
+}
+
+// carryOut makes a plan in a session, and shows or applies it as d says.
+func carryOut[R any](p *program, f *changeFlags, d terminal.Decision, plan func(context.Context, *session) (*operate.Plan[R], error)) error {
+	return f.withSession(p, f.JSON, func(ctx context.Context, s *session) (err error) {
+		if d.By, err = f.actor(); err != nil {
+			return err
+		}
+		planned, err := plan(ctx, s)
+		if err != nil {
+			return err
+		}
+		return terminal.CarryOut(ctx, s.out, planned, d)
+	})
+}
+
+// A bulkPlan is the plan of a command that changes messages one by one.
+type bulkPlan = operate.Plan[operate.Changes]
 
 // explain adds to an error about Yekbar's tables how to repair them.
 func (s *session) explain(ctx context.Context, err error) error {
@@ -68,18 +92,15 @@ func (s *session) explain(ctx context.Context, err error) error {
 
 // withStatus gives an error its exit status.
 func (s *session) withStatus(ctx context.Context, err error) error {
-	var missing *operate.NotFoundError
-	var part *operate.PartError
-	var usage *operate.UsageError
 	var own *statusError
 	switch {
 	case err == nil, errors.As(err, &own):
 		return err
-	case errors.As(err, &usage):
+	case errors.Is(err, operate.ErrRefused):
 		return &statusError{exitUsage, err}
-	case errors.As(err, &missing):
+	case errors.Is(err, operate.ErrNotFound):
 		return &statusError{exitMissing, err}
-	case errors.As(err, &part):
+	case errors.Is(err, operate.ErrPartly):
 		return &statusError{exitInput, err}
 	case ctx.Err() != nil:
 		return &statusError{exitInterrupted, fmt.Errorf("interrupted: %w", err)}

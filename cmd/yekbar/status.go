@@ -1,6 +1,10 @@
 package main
 
-import "context"
+import (
+	"context"
+
+	"github.com/yekbar-go/yekbar/internal/operate"
+)
 
 type statusCommand struct {
 	databaseFlags
@@ -36,5 +40,8 @@ Examples:
 
 // Run prints the status.
 func (c *statusCommand) Run(p *program) error {
-	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error { return s.Status(ctx, c.Consumer, c.Applied) })
+	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
+		// The text about one consumer has no outbox.
+		return s.out.Print(s.Status(ctx, operate.StatusOptions{Consumer: c.Consumer, Applied: c.Applied, Outbox: c.Consumer == "" || c.JSON}))
+	})
 }

@@ -1,7 +1,10 @@
-// Package operate has the work of the operator's commands: list, show, replay,
-// discard, pause and so on. An [Operator] reads or changes a store through its
-// optional interfaces, and prints the result as text or JSON.
+// Package operate decides what an operator sees and may do: list, show, replay,
+// discard, pause and so on. It prints nothing.
 //
-// IDs, payloads and errors come from producers. Before they are printed, characters
-// that could control a terminal are escaped.
+// A method of [Operator] that reads returns a value, whose JSON form is the one that
+// the program promises. A method that changes something is called Plan…, and returns a
+// [Plan]. An [Error] carries its next step as data.
+//
+// IDs, payloads and errors in the results come from producers. Escape them before
+// you show them.
 package operate

@@ -2,7 +2,6 @@ package operate
 
 import (
 	"context"
-	"fmt"
 	"iter"
 	"slices"
 
@@ -17,35 +16,42 @@ func IsEffect(c yekbar.ConsumerStatus) bool {
 	return c.Subscription == effect.Subscription || c.Reasons[yekbar.ReasonPlanned]+c.Reasons[yekbar.ReasonUnknown] > 0
 }
 
-// An effectState says in one word how far an effect is.
-type effectState string
+// An EffectState says in one word how far an effect is.
+type EffectState string
 
+// The states of effects. Text explains them.
 const (
-	effectUnknown  effectState = "unknown"
-	effectFailed   effectState = "failed"
-	effectBegun    effectState = "begun"
-	effectAnswered effectState = "answered"
-	effectWaiting  effectState = "waiting"
+	EffectUnknown  EffectState = "unknown"
+	EffectFailed   EffectState = "failed"
+	EffectBegun    EffectState = "begun"
+	EffectAnswered EffectState = "answered"
+	EffectWaiting  EffectState = "waiting"
 )
 
-// effectStates has all states, the most urgent first.
-var effectStates = []effectState{effectUnknown, effectFailed, effectBegun, effectAnswered, effectWaiting}
+// EffectStates has all states, the most urgent first.
+var EffectStates = []EffectState{EffectUnknown, EffectFailed, EffectBegun, EffectAnswered, EffectWaiting}
 
-var effectTexts = map[effectState]string{
-	effectUnknown:  "the call may have been made; a person must find out",
-	effectFailed:   "it was given up; a person must decide",
-	effectBegun:    "a call has begun, and its outcome is not known yet",
-	effectAnswered: "the call was made; the change that follows was not",
-	effectWaiting:  "a worker will make the call",
+var effectTexts = map[EffectState]string{
+	EffectUnknown:  "the call may have been made; a person must find out",
+	EffectFailed:   "it was given up; a person must decide",
+	EffectBegun:    "a call has begun, and its outcome is not known yet",
+	EffectAnswered: "the call was made; the change that follows was not",
+	EffectWaiting:  "a worker will make the call",
 }
 
-// EffectStatesHelp lists the states of effects, for help texts.
-func EffectStatesHelp() string {
-	text := "States:\n"
-	for _, s := range effectStates {
-		text += fmt.Sprintf("\n    %-8s  %s", s, effectTexts[s])
-	}
-	return text
+// Text explains the state.
+func (s EffectState) Text() string { return effectTexts[s] }
+
+// Progress says how far the calls of an effect are.
+type Progress struct {
+	EffectState  EffectState `json:"effect_state"`
+	Calls        int         `json:"calls"`         // begun
+	UnclearCalls int         `json:"unclear_calls"` // of these, the calls that may have taken effect
+	BegunAt      Time        `json:"first_unclear_call_at"`
+	CalledAt     Time        `json:"last_call_at"`
+	Answered     bool        `json:"answered"`
+	// Text explains the state. For a failed effect, it says why it was given up.
+	Text string `json:"-"`
 }
 
 // A heldEffect is a parked or dead effect. Its calls are zero if none has begun.
@@ -54,32 +60,47 @@ type heldEffect struct {
 	calls yekbar.EffectCalls
 }
 
-func (e *heldEffect) state() effectState {
+func (e *heldEffect) state() EffectState {
 	switch {
 	case e.Reason == yekbar.ReasonUnknown:
-		return effectUnknown
+		return EffectUnknown
 	case e.State == yekbar.StateDead:
-		return effectFailed
+		return EffectFailed
 	case e.calls.Answer != nil:
-		return effectAnswered
+		return EffectAnswered
 	case e.calls.Unclear() > 0:
-		return effectBegun
+		return EffectBegun
 	}
-	return effectWaiting
+	return EffectWaiting
 }
 
-// text explains the state. For a failed effect, it says why it was given up.
-func (e *heldEffect) text() string {
-	switch s := e.state(); {
-	case s == effectFailed && e.calls.Answer != nil:
-		return "the call was made, but the change that follows failed"
-	case s == effectFailed && e.calls.Unclear() > 0: // after a restore, or by an earlier release
-		return effectTexts[effectUnknown]
-	case s == effectFailed:
-		return reasons[e.Reason]
+func (e *heldEffect) progress() Progress {
+	s, c := e.state(), e.calls
+	p := Progress{s, c.Calls, c.Unclear(), Time{c.BegunAt}, Time{c.CalledAt}, c.Answer != nil, s.Text()}
+	switch {
+	case s != EffectFailed:
+	case p.Answered:
+		p.Text = "the call was made, but the change that follows failed"
+	case p.UnclearCalls > 0: // after a restore, or by an earlier release
+		p.Text = EffectUnknown.Text()
 	default:
-		return effectTexts[s]
+		p.Text = reasons[e.Reason]
 	}
+	return p
+}
+
+func (e *heldEffect) advise() Advice {
+	switch s := e.state(); {
+	case e.State == yekbar.StateDead && e.calls.Answer != nil:
+		return AdviceFinish
+	case s == EffectUnknown, s == EffectFailed && e.calls.Unclear() > 0:
+		return AdviceFindOut
+	case s == EffectFailed:
+		return AdviceRepeat
+	case s == EffectBegun:
+		return AdviceWait
+	}
+	return AdviceRetry
 }
 
 // key returns the idempotency key of the next call.
@@ -92,35 +113,21 @@ func (e *heldEffect) key() string {
 
 // effects returns all effects, or only the one with the given name.
 func (o *Operator) effects(ctx context.Context, name string) ([]yekbar.ConsumerStatus, error) {
-	s, err := o.store()
+	all, err := o.store.Consumers(ctx)
 	if err != nil {
 		return nil, err
 	}
-	all, err := s.Consumers(ctx)
-	if err != nil {
-		return nil, err
-	}
-	all = slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool { return !IsEffect(c) })
-	if name == "" {
-		return all, nil
-	}
-	c, err := named("effect", name, all)
-	return []yekbar.ConsumerStatus{c}, err
+	return only("effect", name, slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool { return !IsEffect(c) }))
 }
 
 // heldEffects reads effects, newest first. f must name the effect.
 func (o *Operator) heldEffects(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*heldEffect, error] {
 	return func(yield func(*heldEffect, error) bool) {
-		s, err := o.store()
-		if err != nil {
-			yield(nil, err)
-			return
-		}
 		f.Limit = choosePage
 		for more := true; more; {
 			var page []*yekbar.HeldMessage
 			var ids []string
-			for h, err := range s.Held(ctx, f) {
+			for h, err := range o.store.Held(ctx, f) {
 				if err != nil {
 					yield(nil, err)
 					return
@@ -141,6 +148,12 @@ func (o *Operator) heldEffects(ctx context.Context, f yekbar.HeldFilter) iter.Se
 			more = len(page) == choosePage
 		}
 	}
+}
+
+// withCalls reads the calls of one effect. Its result is never nil.
+func (o *Operator) withCalls(ctx context.Context, h *yekbar.HeldMessage) (*heldEffect, error) {
+	calls, err := o.findCalls(ctx, h.Consumer, h.MessageID)
+	return &heldEffect{h, calls[h.MessageID]}, err
 }
 
 func (o *Operator) findCalls(ctx context.Context, name string, ids ...string) (map[string]yekbar.EffectCalls, error) {

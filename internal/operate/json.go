@@ -1,50 +1,61 @@
 package operate
 
 import (
-	"encoding/base64"
+	"bytes"
+	"encoding/json"
 	"time"
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
 )
 
-// bytesJSON has bytes as text if they are UTF-8, else as base64.
-type bytesJSON struct {
-	Text   *string `json:"text,omitempty"`
-	Base64 *string `json:"base64,omitempty"`
-}
+// A Time is written to JSON in UTC. The zero time is null.
+type Time struct{ time.Time }
 
-func newBytesJSON(p []byte) *bytesJSON {
-	if p == nil {
-		return nil
+// MarshalJSON implements json.Marshaler.
+func (t Time) MarshalJSON() ([]byte, error) {
+	if t.IsZero() {
+		return []byte("null"), nil
 	}
-	s := string(p)
-	if utf8.ValidString(s) {
-		return &bytesJSON{Text: &s}
+	return t.UTC().MarshalJSON()
+}
+
+// Seconds is a duration that is written to JSON in seconds, to the millisecond.
+type Seconds time.Duration
+
+// MarshalJSON implements json.Marshaler.
+func (s Seconds) MarshalJSON() ([]byte, error) {
+	return json.Marshal(float64(time.Duration(s).Milliseconds()) / 1000)
+}
+
+// Bytes are written to JSON as {text} if they are UTF-8, else as {base64}. Nil is null.
+type Bytes []byte
+
+// MarshalJSON implements json.Marshaler.
+func (b Bytes) MarshalJSON() ([]byte, error) {
+	var value any
+	if !utf8.Valid(b) {
+		value = map[string][]byte{"base64": b}
+	} else if b != nil {
+		value = map[string]string{"text": string(b)}
 	}
-	s = base64.StdEncoding.EncodeToString(p)
-	return &bytesJSON{Base64: &s}
+	var out bytes.Buffer
+	e := json.NewEncoder(&out)
+	e.SetEscapeHTML(false) // the caller's encoder decides
+	err := e.Encode(value)
+	return out.Bytes(), err
 }
 
-type headerJSON struct {
-	Name  string     `json:"name"`
-	Value *bytesJSON `json:"value"`
+// A Header is one header of a message.
+type Header struct {
+	Name  string `json:"name"`
+	Value Bytes  `json:"value"`
 }
 
-func newHeadersJSON(h yekbar.Header) []headerJSON {
-	all := []headerJSON{}
+func newHeaders(h yekbar.Header) []Header {
+	all := []Header{}
 	for _, f := range h {
-		all = append(all, headerJSON{f.Name, newBytesJSON(f.Value)})
+		all = append(all, Header{f.Name, f.Value})
 	}
 	return all
-}
-
-// timeJSON returns a time in UTC for JSON. It returns nil, which becomes null,
-// for the zero time.
-func timeJSON(t time.Time) *time.Time {
-	if t.IsZero() {
-		return nil
-	}
-	t = t.UTC()
-	return &t
 }

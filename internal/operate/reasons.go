@@ -1,7 +1,6 @@
 package operate
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
@@ -34,21 +33,19 @@ var doubts = map[string]string{
 	yekbar.ReasonUnknown:  "its call to another system may have been made",
 }
 
-// ReasonsHelp lists the reasons for which messages are in a state, for help texts.
-func ReasonsHelp(state yekbar.State) string {
+// Reasons returns the reasons for which messages are parked, or dead, in alphabetical
+// order.
+func Reasons(state yekbar.State) []string {
 	parked := []string{yekbar.ReasonDelayed, yekbar.ReasonBehindKey, yekbar.ReasonReplayed, yekbar.ReasonPlanned, yekbar.ReasonNearLimit}
-	text := "Reasons:\n"
-	for _, r := range sortedKeys(reasons) {
-		if slices.Contains(parked, r) == (state == yekbar.StateParked) {
-			text += fmt.Sprintf("\n    %-13s  %s", r, reasons[r])
-		}
-	}
-	return text
+	return slices.DeleteFunc(sortedKeys(reasons), func(r string) bool { return slices.Contains(parked, r) != (state == yekbar.StateParked) })
 }
+
+// ReasonText explains a reason.
+func ReasonText(reason string) string { return reasons[reason] }
 
 func checkReason(reason string) error {
 	if _, ok := reasons[reason]; reason != "" && !ok {
-		return &UsageError{fmt.Sprintf("--held-as is %q; the reasons are %s", reason, words.Quoted(sortedKeys(reasons)))}
+		return Refused("--held-as is %q; the reasons are %s", reason, words.Quoted(sortedKeys(reasons)))
 	}
 	return nil
 }

@@ -20,27 +20,36 @@ type ReplayOptions struct {
 	EvenIfApplied bool
 }
 
-// Replay has workers handle dead messages again.
-func (o *Operator) Replay(ctx context.Context, c Choice, r ReplayOptions, by yekbar.Actor) error {
+// PlanReplay has workers handle dead messages again.
+func (o *Operator) PlanReplay(ctx context.Context, c Choice, r ReplayOptions) (*Plan[Changes], error) {
 	switch {
 	case r.Correction != nil && len(c.IDs) != 1:
-		return &UsageError{"--payload replaces the payload of one message: name its ID"}
+		return nil, Refused("--payload replaces the payload of one message: name its ID")
 	case r.EvenIfApplied && c.All:
-		return &UsageError{"--even-if-applied is for messages that you have looked at: name their IDs"}
+		return nil, Refused("--even-if-applied is for messages that you have looked at: name their IDs")
+	}
+	replay := o.store.Replay
+	if r.EvenIfApplied {
+		s, err := find[yekbar.RepeatStore](o, "can't replay messages that may have taken effect already")
+		if err != nil {
+			return nil, err
+		}
+		replay = s.ReplayAnyway
 	}
 	var payload []byte
-	return o.changeEach(ctx, change{
+	return o.planHeld(ctx, c, heldChange{
 		action: "replay", state: yekbar.StateDead, outcome: "replayed", due: true,
-		leaveOut: needsALook,
-		check: func(ctx context.Context, h *yekbar.HeldMessage, m *chosen) (err error) {
+		leaveOut: NeedsALook,
+		check: func(ctx context.Context, h *yekbar.HeldMessage, m *Chosen) (err error) {
 			if yekbar.MayRepeat(h.Reason) {
 				if !r.EvenIfApplied {
 					return o.mayRepeat(ctx, h)
 				}
-				m.notes, m.warning = append(m.notes, doubts[h.Reason]), true
+				m.warn(doubts[h.Reason])
 			}
 			if h.Reason == yekbar.ReasonUndecodable && r.Correction == nil {
-				return &UsageError{fmt.Sprintf("message %q could not be decoded, so it has no payload to apply. Have the producer send it again. Or give the handler a payload with --payload FILE; it then gets no headers and no ID", h.MessageID)}
+				return Refused("message %q could not be decoded, so it has no payload to apply. Have the producer send it again. Or give the handler a payload with ", h.MessageID).
+					Then(Option("payload"), " FILE; it then gets no headers and no ID")
 			}
 			if r.Correction != nil {
 				if payload, err = r.Correction.replace(h.Message.Payload); err != nil {
@@ -48,46 +57,37 @@ func (o *Operator) Replay(ctx context.Context, c Choice, r ReplayOptions, by yek
 				}
 			}
 			notes, passed, err := o.orderNotes(ctx, h)
-			m.notes, m.warning = append(m.notes, notes...), m.warning || passed
+			m.Notes, m.Warning = append(m.Notes, notes...), m.Warning || passed
 			return err
 		},
-		do: func(ctx context.Context, s yekbar.OperatorStore, id string) error {
-			if !r.EvenIfApplied {
-				return s.Replay(ctx, c.Consumer, id, payload, by)
-			}
-			repeating, err := find[yekbar.RepeatStore](o, "can't replay messages that may have taken effect already")
-			if err != nil {
-				return err
-			}
-			return repeating.ReplayAnyway(ctx, c.Consumer, id, payload, by)
+		do: func(ctx context.Context, consumer, id string, by yekbar.Actor) error {
+			return replay(ctx, consumer, id, payload, by)
 		},
-	}, c, by)
+	})
 }
 
-// needsALook reports whether a replay of all messages leaves out those with this
+// NeedsALook reports whether a replay of all messages leaves out those with this
 // reason: a person must look at each of them.
-func needsALook(reason string) bool {
+func NeedsALook(reason string) bool {
 	return yekbar.MayRepeat(reason) || reason == yekbar.ReasonUndecodable
 }
 
 // mayRepeat returns an error that refuses to replay a message that may have taken
 // effect already, and says what is known about that.
 func (o *Operator) mayRepeat(ctx context.Context, h *yekbar.HeldMessage) error {
-	text := fmt.Sprintf("message %q is held as %s: %s", h.MessageID, h.Reason, doubts[h.Reason])
+	e := Refused("message %q is held as %s: %s", h.MessageID, h.Reason, doubts[h.Reason])
 	if h.Reason == yekbar.ReasonUnknown {
-		return &UsageError{fmt.Sprintf("%s, and a replay does not repeat it. Find out whether it was made, then use yekbar effects resolve. All about this one: %s",
-			text, o.command("effects", "show", h.Consumer, h.MessageID))}
+		return e.Then(", and a replay does not repeat it. Find out whether it was made, then use ", Mention("effects resolve"),
+			". All about this one: ", Run("effects show", h.Consumer, h.MessageID))
 	}
-	if h.Reason == yekbar.ReasonConflict {
-		originals, err := o.originals(ctx, h)
-		if err != nil {
-			return err
-		}
-		for _, c := range originals {
-			text += fmt.Sprintf(". %s was applied at %s: %s", words.ShellQuote(c.messageID), words.Time(c.At), o.command("claims", "show", h.Consumer, c.messageID))
-		}
+	originals, err := o.originals(ctx, h)
+	if err != nil {
+		return err
 	}
-	return &UsageError{text + ". To apply this one as well, add --even-if-applied"}
+	for _, c := range originals {
+		e = e.Then(fmt.Sprintf(". %s was applied at %s: ", words.ShellQuote(c.MessageID), words.Time(c.ClaimedAt.Time)), Run("claims show", h.Consumer, c.MessageID))
+	}
+	return e.Then(". To apply this one as well, add ", Option("even-if-applied"))
 }
 
 // A Correction is a file that replaces a payload.
@@ -100,7 +100,7 @@ type Correction struct {
 // read as text. If old is JSON, the file must be JSON, too.
 func (c *Correction) replace(old []byte) ([]byte, error) {
 	refused := func(why any) error {
-		return &UsageError{fmt.Sprintf("--payload: %v. Nothing was changed; --as-is uses the file's bytes unchanged", why)}
+		return Refused("--payload: %v. Nothing was changed; ", why).Then(Option("as-is"), " uses the file's bytes unchanged")
 	}
 	switch {
 	case c.AsIs || len(old) == 0 || !utf8.Valid(old):

@@ -3,105 +3,96 @@ package operate
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
-	"github.com/yekbar-go/yekbar/internal/words"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
-// Restore takes discarded messages of a consumer back. With c.All, since selects
-// those that were discarded after a time.
-func (o *Operator) Restore(ctx context.Context, c Choice, since string, by yekbar.Actor) error {
+// PlanRestore takes discarded messages of a consumer back. With c.All, since selects
+// those that were discarded after a time; see parseSince.
+func (o *Operator) PlanRestore(ctx context.Context, c Choice, since string) (*Plan[Changes], error) {
 	s, err := find[yekbar.RestoreStore](o, "keeps no discarded messages")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if _, err := o.Known(ctx, c.Consumer); err != nil {
-		return err
+		return nil, err
 	}
-	return o.restoreEach(ctx, restoration{
-		action: "restore", discardAction: "discard", of: words.ShellQuote(c.Consumer), outcome: "restored, as it was before it was discarded",
-		do:       func(id string) error { return s.Restore(ctx, c.Consumer, id, by) },
-		refusals: func(ids []string) (map[string]string, error) { return o.restoreRefusals(ctx, c.Consumer, ids) },
-	}, c, since, by)
+	return o.planRestore(ctx, c, since, restoration{
+		action: "restore", discardAction: "discard", outcome: "restored, as it was before it was discarded",
+		do: func(ctx context.Context, id string, by yekbar.Actor) error { return s.Restore(ctx, c.Consumer, id, by) },
+		refusals: func(ctx context.Context, ids []string) (map[string]string, error) {
+			return o.restoreRefusals(ctx, c.Consumer, ids)
+		},
+	})
 }
 
-// OutboxRestore takes messages back that were discarded from the outbox.
-func (o *Operator) OutboxRestore(ctx context.Context, c Choice, since string, by yekbar.Actor) error {
-	q, err := o.outboxQueue()
+// PlanOutboxRestore takes messages back that were discarded from the outbox.
+func (o *Operator) PlanOutboxRestore(ctx context.Context, c Choice, since string) (*Plan[Changes], error) {
+	s, err := outboxQueue[outbox.RestoreQueue](o, "keeps no discarded messages")
 	if err != nil {
-		return err
+		return nil, err
 	}
-	s, ok := q.(outbox.RestoreQueue)
-	if !ok {
-		return fmt.Errorf("%w: this store's outbox keeps no discarded messages", yekbar.ErrUnsupported)
-	}
-	return o.restoreEach(ctx, restoration{
-		action: "outbox-restore", discardAction: "outbox-discard", of: "the outbox", outcome: "restored; a relay sends it within seconds",
-		do:       func(id string) error { return s.Restore(ctx, id, by) },
-		refusals: func(ids []string) (map[string]string, error) { return o.outboxRestoreRefusals(ctx, ids) },
-	}, c, since, by)
+	return o.planRestore(ctx, c, since, restoration{
+		action: "outbox-restore", discardAction: "outbox-discard", outcome: "restored; a relay sends it within seconds",
+		do: s.Restore,
+		refusals: func(ctx context.Context, ids []string) (map[string]string, error) {
+			return o.withoutCopy(ctx, ids, func(e *yekbar.AuditEntry) bool { return e.Action == "outbox-discard" || e.Action == "outbox-restore" })
+		},
+	})
 }
 
 // A restoration says how to take back messages that were discarded.
 type restoration struct {
 	action, discardAction string // their names in the audit log
-	of, outcome           string // for the output
-	do                    func(id string) error
+	outcome               string
+	do                    func(ctx context.Context, id string, by yekbar.Actor) error
 	// refusals says, by ID, why do would refuse messages. It changes nothing.
-	refusals func(ids []string) (map[string]string, error)
+	refusals func(ctx context.Context, ids []string) (map[string]string, error)
 }
 
-func (o *Operator) restoreEach(ctx context.Context, how restoration, c Choice, since string, by yekbar.Actor) error {
+func (o *Operator) planRestore(ctx context.Context, c Choice, since string, how restoration) (_ *Plan[Changes], err error) {
 	if since != "" && !c.All {
-		return &UsageError{"--since requires --all"}
+		return nil, Refused("--since requires --all")
 	}
-	if err := errors.Join(c.check(), by.Validate()); err != nil {
-		return err
+	if err := c.check(); err != nil {
+		return nil, err
 	}
-	r := newChangesJSON(how.action, c, by)
 	ids := distinct(c.IDs)
 	if c.All {
-		var err error
 		if ids, err = o.discardedSince(ctx, c.Consumer, how.discardAction, since); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	if c.DryRun {
-		return o.restoreTrial(how, ids, r)
-	}
-	if c.All && len(ids) > 0 {
-		if err := o.confirm(c.Ask, how.action, len(ids), how.of); err != nil {
-			return err
-		}
-	}
-	var failed error
+	b := &bulk{Changes: Changes{Change: Change{Action: how.action, Consumer: c.Consumer, Outcome: how.outcome}, All: c.All, LeftOut: map[string]int{}}}
 	for _, id := range ids {
-		err := how.do(id)
-		if errors.Is(err, yekbar.ErrNotDiscarded) {
-			r.NotDone = append(r.NotDone, notDoneJSON{id, err.Error()})
-			continue
-		}
-		if failed = err; failed != nil {
-			break
-		}
-		r.Done = append(r.Done, id)
+		b.messages = append(b.messages, Chosen{ID: id, Reason: "discarded"})
 	}
-	return errors.Join(o.changesText(ctx, r, c, change{action: how.action, outcome: how.outcome}, yekbar.ConsumerStatus{}), r.result(failed))
+	b.do = func(ctx context.Context, m Chosen, by yekbar.Actor) error {
+		err := how.do(ctx, m.ID, by)
+		if errors.Is(err, yekbar.ErrNotDiscarded) {
+			return NotFound("%v", err)
+		}
+		return err
+	}
+	b.refusals = func(ctx context.Context, _ []Chosen) (map[string]error, error) {
+		reasons, err := how.refusals(ctx, ids)
+		all := map[string]error{}
+		for id, why := range reasons {
+			all[id] = NotFound("message %q of %s can't be restored: %s", id, b.of(), why)
+		}
+		return all, err
+	}
+	return o.planBulk(ctx, b)
 }
 
 // discardedSince returns the messages that the audit log says were discarded
 // since a time, the oldest first. It leaves out messages that were changed
 // after that. action is the name of the discard in the audit log.
 func (o *Operator) discardedSince(ctx context.Context, consumer, action, since string) ([]string, error) {
-	s, err := o.store()
-	if err != nil {
-		return nil, err
-	}
 	now, err := o.Now(ctx)
 	if err != nil {
 		return nil, err
@@ -112,7 +103,7 @@ func (o *Operator) discardedSince(ctx context.Context, consumer, action, since s
 	}
 	var ids []string
 	seen := map[string]bool{}
-	for e, err := range s.Audit(ctx, yekbar.AuditFilter{Consumer: consumer}) { // newest first
+	for e, err := range o.store.Audit(ctx, yekbar.AuditFilter{Consumer: consumer}) { // newest first
 		if err != nil {
 			return nil, err
 		}
@@ -141,17 +132,7 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	}
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return at, &UsageError{"--since " + text + ": use an age such as 30m, or a time such as " + now.UTC().Format(time.RFC3339)}
+		return at, Refused("--since %s: use an age such as 30m, or a time such as %s", text, now.UTC().Format(time.RFC3339))
 	}
 	return at, nil
-}
-
-// printUndo prints the command that takes discarded messages back: all that were
-// discarded since a time, or those with the given IDs.
-func (o *Operator) printUndo(all bool, since time.Time, ids []string, parts ...string) error {
-	if all {
-		// With whole seconds it would also choose messages that were discarded just before.
-		return o.say("undo: %s", o.commandWith(parts, nil, "--all", "--since", since.UTC().Format(time.RFC3339Nano), "--reason", "TEXT"))
-	}
-	return o.say("undo: %s", o.commandWith(parts, ids, "--reason", "TEXT"))
 }

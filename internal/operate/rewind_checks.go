@@ -2,11 +2,11 @@ package operate
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -23,20 +23,12 @@ const (
 // either has a claim, or its effect was lost together with the claim. Earlier
 // messages may have been applied under another consumer's name, or by another
 // program.
-func (o *Operator) checkClaims(ctx context.Context, c yekbar.ConsumerStatus, saved, to map[string]string) error {
+func (o *Operator) checkClaims(ctx context.Context, c yekbar.ConsumerStatus, all []yekbar.ConsumerStatus, saved, to map[string]string) error {
 	if !anyBefore(to, saved) {
 		return nil
 	}
 	refused := func(format string, args ...any) error {
-		return &UsageError{fmt.Sprintf(format, args...) + ". Nothing was changed; --apply-again rewinds anyway"}
-	}
-	s, err := o.store()
-	if err != nil {
-		return err
-	}
-	all, err := s.Consumers(ctx)
-	if err != nil {
-		return err
+		return Refused(format, args...).Then(". Nothing was changed; ", Option("apply-again"), " rewinds anyway")
 	}
 	i := slices.IndexFunc(all, func(other yekbar.ConsumerStatus) bool {
 		return other.Name != c.Name && other.Subscription != "" && other.Subscription == c.Subscription && !other.SeenAt.IsZero()
@@ -45,7 +37,7 @@ func (o *Operator) checkClaims(ctx context.Context, c yekbar.ConsumerStatus, sav
 		return refused("consumer %q reads the same subscription as %q did, and would apply again what %[2]q has applied. If the consumer was renamed, put its old name into the worker's Config.FormerNames instead, so that it keeps its claims",
 			c.Name, all[i].Name)
 	}
-	if last, err := s.LastApplied(ctx, c.Name); err != nil || !last.IsZero() {
+	if last, err := o.store.LastApplied(ctx, c.Name); err != nil || !last.IsZero() {
 		return err
 	}
 	return refused("consumer %q has no claim of an applied message, so it would apply every message that is delivered again, even if it was applied before. If the consumer was renamed, put its old name into the worker's Config.FormerNames instead", c.Name)
@@ -66,32 +58,31 @@ func anyBefore(to, saved map[string]string) bool {
 // checkStopped returns an error if a worker of the consumer still runs: a
 // rewind would end it with an error. If the last sign of life is recent,
 // checkStopped waits for the next one.
-func (o *Operator) checkStopped(ctx context.Context, c yekbar.ConsumerStatus) error {
+func (o *Operator) checkStopped(ctx context.Context, c yekbar.ConsumerStatus, w RewindOptions) error {
+	if w.WorkersStopped {
+		return nil
+	}
 	seen := c.SeenAt
 	for told := false; ; told = true {
-		now, err := o.Now(ctx)
+		// Also the first time: a worker may have started since the plan was made.
+		c, now, err := o.knownNow(ctx, c.Name)
 		if err != nil {
 			return err
+		}
+		if c.SeenAt.After(seen) {
+			return Refused("a worker of consumer %q still runs: it gave a sign of life at %s. Stop all its workers, then rewind. Nothing was changed", c.Name, words.Time(c.SeenAt))
 		}
 		left := signWait - now.Sub(seen)
 		if seen.IsZero() || left <= 0 {
 			return nil
 		}
-		if !told {
-			if err := o.note("a worker gave a sign of life %s ago; watching for up to %s whether it still runs (--workers-stopped skips this)", words.Age(now, seen), words.Duration(left)); err != nil {
+		if !told && w.Watching != nil {
+			if err := w.Watching(now.Sub(seen), left); err != nil {
 				return err
 			}
 		}
-		select {
-		case <-time.After(min(left, signInterval)):
-		case <-ctx.Done():
+		if !wait.For(ctx, min(left, signInterval)) {
 			return ctx.Err()
-		}
-		if c, err = o.Known(ctx, c.Name); err != nil {
-			return err
-		}
-		if c.SeenAt.After(seen) {
-			return &UsageError{fmt.Sprintf("a worker of consumer %q still runs: it gave a sign of life at %s. Stop all its workers, then rewind. Nothing was changed", c.Name, words.Time(c.SeenAt))}
 		}
 	}
 }

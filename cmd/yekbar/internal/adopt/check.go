@@ -20,8 +20,8 @@ import (
 const valuesListed = 10
 
 // Check compares the table with the flags, before anything is changed. It
-// gives t the columns' names as the table spells them. Its error is a
-// *operate.UsageError, a *operate.NotFoundError or a *ReadError.
+// gives t the columns' names as the table spells them. Its error is an
+// *operate.Error or a *ReadError.
 func (t *Table) Check(ctx context.Context, db *sql.DB, d schema.Dialect) error {
 	columns, err := t.columns(ctx, db, d)
 	if err != nil {
@@ -129,7 +129,7 @@ func (t *Table) checkConsumer(ctx context.Context, db *sql.DB, d schema.Dialect,
 	case err != nil:
 		return err
 	case t.Consumer != "" && len(values) > 0:
-		return &operate.NotFoundError{Text: fmt.Sprintf("no row of %s has %q in its column %s; there are: %s. Choose one with --consumer-value", t.Name, t.ConsumerValue, column, quoted(values))}
+		return operate.NotFound("no row of %s has %q in its column %s; there are: %s. Choose one with --consumer-value", t.Name, t.ConsumerValue, column, quoted(values))
 	case t.Consumer == "" && len(values) > 1:
 		return usage("%s has rows of several consumers, and a message that one of them processed is new to the others. Add --consumer-column %s and --consumer-value with one of: %s", t.Name, column, quoted(values))
 	}
@@ -219,5 +219,5 @@ func listed(names []string) string {
 }
 
 func usage(format string, args ...any) error {
-	return &operate.UsageError{Text: fmt.Sprintf(format, args...)}
+	return operate.Refused(format, args...)
 }

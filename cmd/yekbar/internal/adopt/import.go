@@ -22,6 +22,7 @@ import (
 // An Import turns an inbox into the claims of a consumer, and prints the result.
 type Import struct {
 	Operator *operate.Operator
+	Out      *terminal.Printer
 	Database *database.Database
 	Store    *sqlstore.Store
 	Names    schema.Names
@@ -56,11 +57,11 @@ type refusedJSON struct {
 // Run imports the rows. It can be repeated after an error.
 func (i *Import) Run(ctx context.Context, by yekbar.Actor) error {
 	consumer, err := i.Operator.Known(ctx, i.Consumer)
-	var missing *operate.NotFoundError
+	var missing *operate.Error
 	switch {
 	case errors.As(err, &missing) && !i.New:
-		return &operate.NotFoundError{Text: missing.Text + " To import before its first worker starts, add --new"}
-	case err != nil && !errors.As(err, &missing):
+		return missing.Then(" To import before its first worker starts, add ", operate.Option("new"))
+	case err != nil && missing == nil:
 		return err
 	}
 	db, dialect, err := i.open(ctx)
@@ -73,30 +74,29 @@ func (i *Import) Run(ctx context.Context, by yekbar.Actor) error {
 		return err
 	}
 	for _, note := range table.notes {
-		if _, err := fmt.Fprintln(i.Operator.Notes, "note:", words.Safe(note)); err != nil {
-			return err
-		}
+		i.Out.Note("note: %s", words.Safe(note))
+	}
+	if i.Out.Err() != nil { // nobody has seen the notes; the session reports the error
+		return nil
 	}
 	config := Config[*sql.Tx]{
 		Consumer: i.Consumer, Batch: i.Batch, Watermark: consumer.Watermark, SetTimes: SetTimes(i.Database.Dialect, i.Names), Progress: i.progress,
 	}
 	if i.DryRun {
 		config.TrialClaim = i.Store.Claim
-	} else if err := i.Operator.Record(ctx, yekbar.AuditEntry{Action: "import", Consumer: i.Consumer, By: by, Detail: []byte("from " + table.Name)}); err != nil {
+	} else if err := i.Store.Record(ctx, yekbar.AuditEntry{Action: "import", Consumer: i.Consumer, By: by, Detail: []byte("from " + table.Name)}); err != nil {
 		return err
 	}
 	report, err := Run(ctx, i.Store, table.Rows(ctx, db, dialect), config)
 	if err != nil && report.Read == 0 {
 		return err
 	}
-	if perr := i.print(report, by); perr != nil {
-		return errors.Join(err, perr)
-	}
+	i.print(report, by)
 	switch {
 	case err != nil:
 		return fmt.Errorf("the import stopped at row %d. The claims made so far stay: remove the cause and run it again: %w", report.Read, err)
 	case report.RefusedRows() > 0:
-		return &operate.PartError{Text: fmt.Sprintf("%d of %d rows were refused", report.RefusedRows(), report.Read)}
+		return operate.Partly("%d of %d rows were refused", report.RefusedRows(), report.Read)
 	}
 	return nil
 }
@@ -112,7 +112,7 @@ func (i *Import) open(ctx context.Context) (*sql.DB, schema.Dialect, error) {
 	if i.File != "-" {
 		f, err := os.Open(i.File)
 		if err != nil {
-			return nil, "", &operate.UsageError{Text: "--file: " + err.Error()}
+			return nil, "", operate.Refused("--file: %v", err)
 		}
 		defer f.Close()
 		file = f
@@ -122,7 +122,7 @@ func (i *Import) open(ctx context.Context) (*sql.DB, schema.Dialect, error) {
 	case ctx.Err() != nil:
 		return nil, "", ctx.Err()
 	case err != nil:
-		return nil, "", &operate.UsageError{Text: fmt.Sprintf("--file %s: %v", i.File, err)}
+		return nil, "", operate.Refused("--file %s: %v", i.File, err)
 	}
 	return db, schema.SQLite, nil
 }
@@ -131,29 +131,25 @@ func (i *Import) open(ctx context.Context) (*sql.DB, schema.Dialect, error) {
 func (i *Import) progress(r Report) {
 	if every := 100 * i.Batch; r.Read/every != (r.Read-i.Batch)/every {
 		// If standard error is gone, the import goes on.
-		_, _ = fmt.Fprintf(i.Operator.Notes, "%d rows read, %d new claims\n", r.Read, r.New)
+		_, _ = fmt.Fprintf(i.Out.Notes, "%d rows read, %d new claims\n", r.Read, r.New)
 	}
 }
 
-func (i *Import) print(r Report, by yekbar.Actor) error {
+func (i *Import) print(r Report, by yekbar.Actor) {
 	j := importJSON{"import", i.Consumer, by.Name, by.Reason, r.Read, r.New, r.Old, []refusedJSON{}, i.DryRun}
 	for why, f := range r.Refused {
 		j.Refused = append(j.Refused, refusedJSON{why, f.Rows, f.First})
 	}
 	slices.SortFunc(j.Refused, func(a, b refusedJSON) int { return cmp.Or(b.Rows-a.Rows, cmp.Compare(a.Why, b.Why)) })
-	out := i.Operator.Out
-	if i.Operator.JSON {
-		return terminal.WriteJSON(out, j)
+	if i.Out.Object(j) {
+		return
 	}
 	trial := ""
 	if i.DryRun {
 		trial = "; this was a dry run, and nothing was claimed"
 	}
-	_, err := fmt.Fprintf(out, "%d %s read: %d new, %d claimed before, %d refused%s\n", r.Read, words.Form(r.Read, "row", "rows"), r.New, r.Old, r.RefusedRows(), trial)
+	i.Out.Say("%s read: %d new, %d claimed before, %d refused%s", words.Plural(r.Read, "row", "rows"), r.New, r.Old, r.RefusedRows(), trial)
 	for _, f := range j.Refused {
-		if err == nil {
-			_, err = fmt.Fprintf(out, "    refused %d: %s; the first one: %s\n", f.Rows, words.Safe(f.Why), words.Safe(f.First))
-		}
+		i.Out.Say("    refused %d: %s; the first one: %s", f.Rows, words.Safe(f.Why), words.Safe(f.First))
 	}
-	return err
 }

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/yekbar-go/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -35,7 +34,7 @@ func FuzzSafe(f *testing.F) {
 				t.Errorf("%q: %q is in the JSON", s, r)
 			}
 		}
-		if operate.IsText([]byte(s)) {
+		if isText([]byte(s)) {
 			for _, r := range s {
 				if !words.Printable(r) && r != '\n' && r != '\t' && r != '\r' {
 					t.Errorf("%q is taken for text", s)

@@ -1,4 +1,4 @@
-package operate
+package terminal
 
 import (
 	"encoding/json"
@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
 // A person who is told that an order was not applied may book it a second time
@@ -22,20 +23,24 @@ func TestClaimsAreFoundWithoutTheSource(t *testing.T) {
 		}
 		b.apply(identity)
 	}
-	b.want(b.ShowClaim(ctx, "c", "7"), "2 claims", "message       7\n", "message       /shop 7\n")
+	b.want(b.Print(b.Claims(ctx, "c", "7")), "2 claims", "message       7\n", "message       /shop 7\n")
 	for _, id := range []string{"8", "/shop 8", "a b", "a%20b", "/shop " + long} {
-		b.want(b.ShowClaim(ctx, "c", id), "applied: it took effect")
+		b.want(b.Print(b.Claims(ctx, "c", id)), "applied: it took effect")
 	}
 	b.JSON = true
-	if err := b.ShowClaim(ctx, "c", "7"); err != nil {
+	if err := b.Print(b.Claims(ctx, "c", "7")); err != nil {
 		t.Fatal(err)
 	}
-	var got claimJSON
+	var got struct {
+		MessageID string `json:"message_id"`
+		Others    []struct {
+			MessageID string `json:"message_id"`
+		}
+	}
 	if err := json.Unmarshal([]byte(b.said()), &got); err != nil || got.MessageID != "7" || len(got.Others) != 1 || got.Others[0].MessageID != "/shop 7" {
 		t.Errorf("%+v, %v", got, err)
 	}
-	var missing *NotFoundError
-	if err := b.ShowClaim(ctx, "c", "9"); !errors.As(err, &missing) || !strings.Contains(err.Error(), "no claim") {
+	if err := b.Print(b.Claims(ctx, "c", "9")); !errors.Is(err, operate.ErrNotFound) || !strings.Contains(err.Error(), "no claim") {
 		t.Errorf("%v", err)
 	}
 }
@@ -44,9 +49,9 @@ func TestForgetRefusesHeldMessages(t *testing.T) {
 	b := newBench(t)
 	ctx := t.Context()
 	b.addDead("1", yekbar.ReasonAttempts)
-	b.refused(b.Forget(ctx, "c", "1", ada), "is dead (attempts)", "yekbar dead show c 1")
+	b.refused(b.run(b.PlanForget(ctx, "c", "1")), "is dead (attempts)", "yekbar dead show c 1")
 	b.wantState("1", yekbar.StateDead)
-	b.want(b.Discard(ctx, Choice{Consumer: "c", IDs: []string{"1"}}, ada))
-	b.want(b.Forget(ctx, "c", "1", ada), "claim deleted")
-	b.want(b.Restore(ctx, Choice{Consumer: "c", IDs: []string{"1"}}, "", ada), "restored")
+	b.want(b.run(b.PlanDiscard(ctx, operate.Choice{Consumer: "c", IDs: []string{"1"}})))
+	b.want(b.run(b.PlanForget(ctx, "c", "1")), "claim deleted")
+	b.want(b.run(b.PlanRestore(ctx, operate.Choice{Consumer: "c", IDs: []string{"1"}}, "")), "restored")
 }

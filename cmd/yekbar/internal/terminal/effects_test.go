@@ -1,7 +1,6 @@
-package operate
+package terminal
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
 // newEffects returns a bench with the effect "charge". For each state, it has an effect
@@ -21,7 +21,7 @@ func newEffects(t *testing.T) *bench {
 	b := newBench(t)
 	b.hold("1", "", yekbar.StateDead, false)
 	b.hold("2", "", yekbar.StateParked, false)
-	for _, s := range effectStates {
+	for _, s := range operate.EffectStates {
 		b.plan(string(s))
 	}
 	b.begin("unknown")
@@ -90,22 +90,17 @@ func (b *bench) calls(id string) yekbar.EffectCalls {
 }
 
 // refused checks that a command refuses, with this text in its error.
-func refused[E error](t *testing.T, err error, text string) {
+func refused(t *testing.T, kind, err error, text string) {
 	t.Helper()
-	var want E
-	if !errors.As(err, &want) || !strings.Contains(err.Error(), text) {
-		t.Errorf("%T %v, want a %T with %q", err, err, want, text)
+	if !errors.Is(err, kind) || !strings.Contains(err.Error(), text) {
+		t.Errorf("%v, want %q with %q", err, kind, text)
 	}
 }
 
-func (b *bench) listed(f EffectFilter) (ids []string, list effectListJSON) {
+func (b *bench) listed(f operate.EffectFilter) (ids []string, list operate.EffectList) {
 	b.t.Helper()
-	b.JSON = true
-	defer func() { b.JSON = false }()
-	if err := b.EffectsList(b.t.Context(), f); err != nil {
-		b.t.Fatal(err)
-	}
-	if err := json.Unmarshal([]byte(b.said()), &list); err != nil {
+	list, err := b.Effects(b.t.Context(), f)
+	if err != nil {
 		b.t.Fatal(err)
 	}
 	for _, e := range list.Effects {
@@ -116,49 +111,49 @@ func (b *bench) listed(f EffectFilter) (ids []string, list effectListJSON) {
 
 func TestEffectsList(t *testing.T) {
 	b := newEffects(t)
-	want := func(f EffectFilter, want ...string) {
+	want := func(f operate.EffectFilter, want ...string) {
 		t.Helper()
 		f.Limit = 50
 		if got, _ := b.listed(f); !slices.Equal(got, want) {
 			t.Errorf("%+v: %q, want %q", f, got, want)
 		}
 	}
-	want(EffectFilter{}, "unknown", "failed")
-	want(EffectFilter{All: true}, "unknown", "failed", "begun", "answered", "waiting")
-	want(EffectFilter{Error: "no such"})
-	want(EffectFilter{Error: "RESET … peer"}, "unknown", "failed")
-	for _, s := range effectStates {
-		want(EffectFilter{Effect: "charge", State: string(s)}, string(s))
+	want(operate.EffectFilter{}, "unknown", "failed")
+	want(operate.EffectFilter{All: true}, "unknown", "failed", "begun", "answered", "waiting")
+	want(operate.EffectFilter{Error: "no such"})
+	want(operate.EffectFilter{Error: "RESET … peer"}, "unknown", "failed")
+	for _, s := range operate.EffectStates {
+		want(operate.EffectFilter{Effect: "charge", State: s}, string(s))
 	}
-	b.want(b.EffectsList(t.Context(), EffectFilter{Limit: 50}),
+	b.want(b.Print(b.Effects(t.Context(), operate.EffectFilter{Limit: 50})),
 		"charge unknown\n    unknown for 0s: the call may have been made", "1 call, 1 failed attempt", "connection reset by peer",
 		"yekbar effects show charge unknown", "not listed: 1 waiting: yekbar effects list --state waiting")
 
 	// Calls whose outcome is unclear for long need a look, although a worker still
 	// takes care of them.
-	b.store.Later(2 * slowEffect)
-	b.Now = b.later(2 * slowEffect)
-	want(EffectFilter{}, "unknown", "failed", "begun", "answered")
+	b.store.Later(10 * time.Minute)
+	b.Now = b.later(10 * time.Minute)
+	want(operate.EffectFilter{}, "unknown", "failed", "begun", "answered")
 
 	ctx := t.Context()
-	refused[*UsageError](t, b.EffectsList(ctx, EffectFilter{State: "dead", Limit: 1}), `the states are "unknown"`)
-	refused[*UsageError](t, b.EffectsList(ctx, EffectFilter{State: "failed", All: true, Limit: 1}), "--all")
-	refused[*UsageError](t, b.EffectsList(ctx, EffectFilter{After: 1, Limit: 1}), "--state")
-	refused[*NotFoundError](t, b.EffectsList(ctx, EffectFilter{Effect: "chrage", Limit: 1}), `did you mean "charge"?`)
-	refused[*NotFoundError](t, b.EffectsList(ctx, EffectFilter{Effect: "c", Limit: 1}), `no effect "c"`)
+	refused(t, operate.ErrRefused, b.Print(b.Effects(ctx, operate.EffectFilter{State: "dead", Limit: 1})), `the states are "unknown"`)
+	refused(t, operate.ErrRefused, b.Print(b.Effects(ctx, operate.EffectFilter{State: "failed", All: true, Limit: 1})), "--all")
+	refused(t, operate.ErrRefused, b.Print(b.Effects(ctx, operate.EffectFilter{After: 1, Limit: 1})), "--state")
+	refused(t, operate.ErrNotFound, b.Print(b.Effects(ctx, operate.EffectFilter{Effect: "chrage", Limit: 1})), `did you mean "charge"?`)
+	refused(t, operate.ErrNotFound, b.Print(b.Effects(ctx, operate.EffectFilter{Effect: "c", Limit: 1})), `no effect "c"`)
 }
 
 func TestPagesOfEffects(t *testing.T) {
 	b := newBench(t)
 	var want []string
-	for i := range choosePage + 50 {
+	for i := range 250 {
 		id := fmt.Sprint("e-", i)
 		b.plan(id)
 		want = append(want, id)
 	}
 	slices.Reverse(want)
 	var got []string
-	f := EffectFilter{State: "waiting", Limit: 120}
+	f := operate.EffectFilter{State: "waiting", Limit: 120}
 	for range 5 {
 		ids, list := b.listed(f)
 		got = append(got, ids...)
@@ -169,13 +164,12 @@ func TestPagesOfEffects(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("%d effects: %q", len(got), got)
 	}
-	b.want(b.EffectsList(t.Context(), EffectFilter{State: "waiting", Limit: 3}), "next: yekbar effects list --state waiting --limit 3 --after ")
-	b.want(b.EffectsList(t.Context(), EffectFilter{All: true, Limit: 3}), "not listed: 247 waiting")
+	b.want(b.Print(b.Effects(t.Context(), operate.EffectFilter{State: "waiting", Limit: 3})), "next: yekbar effects list --state waiting --limit 3 --after ")
+	b.want(b.Print(b.Effects(t.Context(), operate.EffectFilter{All: true, Limit: 3})), "not listed: 247 waiting")
 }
 
 func TestShowEffect(t *testing.T) {
 	b := newEffects(t)
-	ctx := t.Context()
 	for id, want := range map[string][]string{
 		"unknown":  {"1 begun; 1 of them may have taken effect", "key-of-unknown", "none is stored", "resolve charge unknown --done", "resolve charge unknown --again", "resolve charge unknown --drop", "payload of unknown"},
 		"failed":   {"none has begun", "a retry doesn't help", "resolve charge failed --again", "--new-key"},
@@ -183,66 +177,66 @@ func TestShowEffect(t *testing.T) {
 		"answered": {"1 begun, and answered", "answer        2 bytes, text:\n\nok", "parked now charge answered"},
 		"waiting":  {"parked now charge waiting", "due now"},
 	} {
-		b.want(b.ShowEffect(ctx, "charge", id, "", ""), want...)
+		b.want(b.showEffect("charge", id, "", ""), want...)
 	}
 	file := filepath.Join(t.TempDir(), "answer")
-	b.want(b.ShowEffect(ctx, "charge", "answered", "", file), "2 bytes, written to")
+	b.want(b.showEffect("charge", "answered", "", file), "2 bytes, written to")
 	if got, err := os.ReadFile(file); string(got) != "ok" {
 		t.Errorf("%q, %v", got, err)
 	}
-	refused[*UsageError](t, b.ShowEffect(ctx, "charge", "answered", "", file), "--answer: ")
-	refused[*NotFoundError](t, b.ShowEffect(ctx, "charge", "begun", "", file), "no answer")
-	refused[*NotFoundError](t, b.ShowEffect(ctx, "charge", "begin", "", ""), "did you mean begun?")
-	refused[*NotFoundError](t, b.ShowEffect(ctx, "c", "1", "", ""), `no effect "c"`)
+	refused(t, operate.ErrRefused, b.showEffect("charge", "answered", "", file), "--answer: ")
+	refused(t, operate.ErrNotFound, b.showEffect("charge", "begun", "", file), "no answer")
+	refused(t, operate.ErrNotFound, b.showEffect("charge", "begin", "", ""), "did you mean begun?")
+	refused(t, operate.ErrNotFound, b.showEffect("c", "1", "", ""), `no effect "c"`)
 	b.said()
-	b.want(b.ShowEffect(ctx, "charge", "answered", "", "-"), "ok")
+	b.want(b.showEffect("charge", "answered", "", "-"), "ok")
 }
 
 func TestEffectsDone(t *testing.T) {
 	b := newEffects(t)
 	ctx := t.Context()
-	one := func(id string) Choice { return Choice{Consumer: "charge", IDs: []string{id}} }
-	b.want(b.EffectsDone(ctx, one("unknown"), []byte("found\r\n"), ada), "unknown: done; a worker makes the change that follows, without a call", "no worker of this consumer has run yet")
+	one := func(id string) operate.Choice { return operate.Choice{Consumer: "charge", IDs: []string{id}} }
+	b.want(b.run(b.PlanDone(ctx, one("unknown"), []byte("found\r\n"))), "unknown: done; a worker makes the change that follows, without a call", "no worker of this consumer has run yet")
 	if h, c := b.effect("unknown"), b.calls("unknown"); h.State != yekbar.StateParked || string(c.Answer) != "found\r\n" {
 		t.Errorf("%+v, %+v", h, c)
 	}
 	// A stored answer stays.
-	b.want(b.EffectsDone(ctx, one("answered"), nil, ada), "if a worker was just making its call, the call goes on")
+	b.want(b.run(b.PlanDone(ctx, one("answered"), nil)), "if a worker was just making its call, the call goes on")
 	if c := b.calls("answered"); string(c.Answer) != "ok" {
 		t.Errorf("%+v", c)
 	}
-	b.want(b.EffectsDone(ctx, one("failed"), nil, ada), "the change that follows gets an empty one")
-	refused[*UsageError](t, b.EffectsDone(ctx, Choice{Consumer: "charge", IDs: []string{"begun", "waiting"}}, []byte{}, ada), "--answer")
-	refused[*UsageError](t, b.EffectsDone(ctx, Choice{Consumer: "charge", All: true}, []byte{}, ada), "--answer")
-	refused[*UsageError](t, b.EffectsDone(ctx, Choice{Consumer: "charge", IDs: []string{"begun"}, Error: "x"}, nil, ada), "--error requires --all")
-	refused[*NotFoundError](t, b.EffectsDone(ctx, Choice{Consumer: "c", IDs: []string{"1"}}, nil, ada), `no effect "c"`)
+	b.want(b.run(b.PlanDone(ctx, one("failed"), nil)), "the change that follows gets an empty one")
+	refused(t, operate.ErrRefused, b.run(b.PlanDone(ctx, operate.Choice{Consumer: "charge", IDs: []string{"begun", "waiting"}}, []byte{})), "--answer")
+	refused(t, operate.ErrRefused, b.run(b.PlanDone(ctx, operate.Choice{Consumer: "charge", All: true}, []byte{})), "--answer")
+	refused(t, operate.ErrRefused, b.run(b.PlanDone(ctx, operate.Choice{Consumer: "charge", IDs: []string{"begun"}, Error: "x"}, nil)), "--error requires --all")
+	refused(t, operate.ErrNotFound, b.run(b.PlanDone(ctx, operate.Choice{Consumer: "c", IDs: []string{"1"}}, nil)), `no effect "c"`)
 }
 
 func TestEffectsAgain(t *testing.T) {
 	b := newEffects(t)
 	ctx := t.Context()
-	one := func(id string) Choice { return Choice{Consumer: "charge", IDs: []string{id}} }
-	b.want(b.EffectsAgain(ctx, one("unknown"), AgainOptions{}, ada), "warning: unknown: if an earlier call was made, and the destination has forgotten the key key-of-unknown")
+	one := func(id string) operate.Choice { return operate.Choice{Consumer: "charge", IDs: []string{id}} }
+	b.want(b.run(b.PlanAgain(ctx, one("unknown"), operate.AgainOptions{})), "warning: unknown: if an earlier call was made, and the destination has forgotten the key key-of-unknown")
 	if h, c := b.effect("unknown"), b.calls("unknown"); h.State != yekbar.StateParked || c.Unclear() != 0 || c.Key != "" {
 		t.Errorf("%+v, %+v", h, c)
 	}
 	b.begin("unknown")
 	b.giveUp("unknown", yekbar.ReasonUnknown)
-	b.want(b.EffectsAgain(ctx, one("unknown"), AgainOptions{NewKey: true}, ada), "by its new key")
+	b.want(b.run(b.PlanAgain(ctx, one("unknown"), operate.AgainOptions{NewKey: true})), "by its new key")
 	if c := b.calls("unknown"); len(c.Key) != 36 {
 		t.Errorf("the new key is %q", c.Key)
 	}
-	b.want(b.ShowEffect(ctx, "charge", "unknown", "", ""), "key           "+b.calls("unknown").Key)
+	b.want(b.showEffect("charge", "unknown", "", ""), "key           "+b.calls("unknown").Key)
 
 	// A call that was answered is not repeated by mistake.
 	b.giveUp("answered", yekbar.ReasonAttempts)
-	refused[*UsageError](t, b.EffectsAgain(ctx, one("answered"), AgainOptions{}, ada), "add --even-if-answered")
+	refused(t, operate.ErrRefused, b.run(b.PlanAgain(ctx, one("answered"), operate.AgainOptions{})), "add --even-if-answered")
 	if b.effect("answered").State != yekbar.StateDead {
 		t.Error("it was repeated")
 	}
-	b.want(b.EffectsAgain(ctx, one("answered"), AgainOptions{EvenIfAnswered: true}, ada), "a worker makes the call again")
-	refused[*NotFoundError](t, b.EffectsAgain(ctx, one("begun"), AgainOptions{}, ada), "not dead but parked")
-	refused[*UsageError](t, b.EffectsAgain(ctx, Choice{Consumer: "charge", All: true}, AgainOptions{NewKey: true}, ada), "name their IDs")
+	b.want(b.run(b.PlanAgain(ctx, one("answered"), operate.AgainOptions{EvenIfAnswered: true})), "a worker makes the call again")
+	refused(t, operate.ErrNotFound, b.run(b.PlanAgain(ctx, one("begun"), operate.AgainOptions{})), "not dead but parked")
+	refused(t, operate.ErrRefused, b.run(b.PlanAgain(ctx, operate.Choice{Consumer: "charge", All: true}, operate.AgainOptions{NewKey: true})), "name their IDs")
 }
 
 // All chooses only unknown effects, and repeats no call that was answered.
@@ -255,14 +249,13 @@ func TestAllUnknownEffects(t *testing.T) {
 		b.giveUp(id, yekbar.ReasonUnknown)
 	}
 	b.answer("late", "came later")
-	all := Choice{Consumer: "charge", All: true, Error: "reset"}
-	dry := all
-	dry.DryRun = true
-	refused[*PartError](t, b.EffectsAgain(ctx, dry, AgainOptions{}, ada), "1 of 3")
+	all := operate.Choice{Consumer: "charge", All: true, Error: "reset"}
+	b.DryRun = true
+	refused(t, operate.ErrPartly, b.run(b.PlanAgain(ctx, all, operate.AgainOptions{})), "1 of 3")
 	b.want(nil, "would change 2 messages")
 	asked := ""
-	all.Ask = func(question string) (bool, error) { asked = question; return true, nil }
-	refused[*PartError](t, b.EffectsAgain(ctx, all, AgainOptions{}, ada), "1 of 3")
+	b.DryRun, b.Ask = false, func(question string) (bool, error) { asked = question; return true, nil }
+	refused(t, operate.ErrPartly, b.run(b.PlanAgain(ctx, all, operate.AgainOptions{})), "1 of 3")
 	if said := b.said(); asked != "repeat the calls of 3 messages of charge?" || !strings.Contains(said, `not done: the answer to effect "late"`) {
 		t.Errorf("asked %q", asked)
 	}
@@ -276,11 +269,11 @@ func TestAllUnknownEffects(t *testing.T) {
 func TestEffectsDrop(t *testing.T) {
 	b := newEffects(t)
 	ctx := t.Context()
-	b.want(b.EffectsDrop(ctx, Choice{Consumer: "charge", IDs: []string{"waiting", "unknown"}}, ada), "given up", "undo: yekbar dead restore charge waiting unknown --reason TEXT")
+	b.want(b.run(b.PlanDrop(ctx, operate.Choice{Consumer: "charge", IDs: []string{"waiting", "unknown"}})), "given up", "undo: yekbar dead restore charge waiting unknown --reason TEXT")
 	if b.effect("waiting") != nil || b.effect("unknown") != nil {
 		t.Error("they are still held")
 	}
-	b.want(b.Restore(ctx, Choice{Consumer: "charge", IDs: []string{"waiting", "unknown"}}, "", ada), "waiting: restored")
+	b.want(b.run(b.PlanRestore(ctx, operate.Choice{Consumer: "charge", IDs: []string{"waiting", "unknown"}}, "")), "waiting: restored")
 	if c := b.calls("unknown"); b.effect("waiting").State != yekbar.StateParked || c.Unclear() != 1 {
 		t.Errorf("not restored as they were: %+v", c)
 	}
@@ -289,15 +282,17 @@ func TestEffectsDrop(t *testing.T) {
 func TestEffectsRestored(t *testing.T) {
 	b := newEffects(t)
 	ctx := t.Context()
-	b.want(b.EffectsRestored(ctx, "charge", true, ada), "2 effects would be treated")
+	b.DryRun = true
+	b.want(b.run(b.PlanRestored(ctx, "charge")), "2 effects would be treated")
 	if c := b.calls("waiting"); c.Calls != 0 {
 		t.Errorf("the dry run has changed %+v", c)
 	}
-	b.want(b.EffectsRestored(ctx, "charge", false, ada), "2 effects are now treated")
+	b.DryRun = false
+	b.want(b.run(b.PlanRestored(ctx, "charge")), "2 effects are now treated")
 	if c := b.calls("waiting"); c.Unclear() != 1 {
 		t.Errorf("%+v", c)
 	}
-	refused[*NotFoundError](t, b.EffectsRestored(ctx, "c", false, ada), `no effect "c"`)
+	refused(t, operate.ErrNotFound, b.run(b.PlanRestored(ctx, "c")), `no effect "c"`)
 }
 
 // A replay can't repeat the call of an unknown effect, so the commands for dead
@@ -305,27 +300,27 @@ func TestEffectsRestored(t *testing.T) {
 func TestDeadCommandsKnowEffects(t *testing.T) {
 	b := newEffects(t)
 	ctx := t.Context()
-	refused[*UsageError](t, b.Replay(ctx, Choice{Consumer: "charge", IDs: []string{"unknown"}}, ReplayOptions{}, ada), "use yekbar effects resolve")
-	b.want(b.Replay(ctx, Choice{Consumer: "charge", All: true}, ReplayOptions{}, ada), "Look at each: yekbar effects list charge", "replay: 1 message")
-	b.want(b.Show(ctx, yekbar.StateDead, "charge", "unknown", ""), "yekbar effects show charge unknown")
+	refused(t, operate.ErrRefused, b.run(b.PlanReplay(ctx, operate.Choice{Consumer: "charge", IDs: []string{"unknown"}}, operate.ReplayOptions{})), "use yekbar effects resolve")
+	b.want(b.run(b.PlanReplay(ctx, operate.Choice{Consumer: "charge", All: true}, operate.ReplayOptions{})), "Look at each: yekbar effects list charge", "replay: 1 message")
+	b.want(b.show(yekbar.StateDead, "charge", "unknown"), "yekbar effects show charge unknown")
 }
 
 func TestStatusCountsEffects(t *testing.T) {
 	b := newBench(t)
 	b.hold("1", "", yekbar.StateDead, false)
-	if err := b.Status(t.Context(), "", false); err != nil || strings.Contains(b.said(), "effects") {
+	if err := b.status(""); err != nil || strings.Contains(b.said(), "effects") {
 		t.Errorf("there are no effects: %v", err)
 	}
 	b = newEffects(t)
 	b.store.Later(5 * time.Minute)
 	b.Now = b.later(5 * time.Minute)
-	b.want(b.Status(t.Context(), "", false), "effects: 1 unknown, 1 failed, 3 parked (the oldest for 5m)", "yekbar effects list\n")
-	b.want(b.Status(t.Context(), "charge", false), "yekbar effects list charge")
+	b.want(b.status(""), "effects: 1 unknown, 1 failed, 3 parked (the oldest for 5m)", "yekbar effects list\n")
+	b.want(b.status("charge"), "yekbar effects list charge")
 }
 
 // Nobody is told to repeat a call that may have been made, whyever its effect is dead.
 func TestEffectsShowAFailedEffectWithAnUnclearCall(t *testing.T) {
 	b := newEffects(t)
 	b.giveUp("begun", yekbar.ReasonAttempts)
-	b.want(b.ShowEffect(t.Context(), "charge", "begun", "", ""), "failed: the call may have been made", "ask the destination whether the call was made")
+	b.want(b.showEffect("charge", "begun", "", ""), "failed: the call may have been made", "ask the destination whether the call was made")
 }

@@ -1,4 +1,4 @@
-package operate
+package terminal
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -33,12 +34,11 @@ func (b *bench) wantState(id string, want yekbar.State) {
 	}
 }
 
-// refused checks that err is a *UsageError with these texts.
+// refused checks that err is an ErrRefused with these texts.
 func (b *bench) refused(err error, texts ...string) {
 	b.t.Helper()
-	var usage *UsageError
-	if b.said(); !errors.As(err, &usage) {
-		b.t.Errorf("%v; want a *UsageError", err)
+	if b.said(); !errors.Is(err, operate.ErrRefused) {
+		b.t.Errorf("%v; want ErrRefused", err)
 		return
 	}
 	for _, text := range texts {
@@ -58,22 +58,22 @@ func TestReplayAllLeavesOutDoubtfulMessages(t *testing.T) {
 	b.addDead("left", yekbar.ReasonBoundary)
 	b.addDead("old", yekbar.ReasonBeyond)
 	b.addDead("failed", yekbar.ReasonAttempts)
-	replay := func(c Choice, r ReplayOptions) error {
+	replay := func(c operate.Choice, r operate.ReplayOptions) error {
 		c.Consumer = "c"
-		return b.Replay(ctx, c, r, ada)
+		return b.run(b.PlanReplay(ctx, c, r))
 	}
 	for _, reason := range []string{yekbar.ReasonConflict, yekbar.ReasonBoundary, yekbar.ReasonBeyond} {
-		b.want(replay(Choice{All: true, HeldAs: reason}, ReplayOptions{}), "replay: 0 messages", "left out: 1 message held as "+reason)
+		b.want(replay(operate.Choice{All: true, HeldAs: reason}, operate.ReplayOptions{}), "replay: 0 messages", "left out: 1 message held as "+reason)
 	}
-	b.want(replay(Choice{All: true}, ReplayOptions{}), "replay: 1 message\n", "held as conflict", "held as boundary", "held as beyond-window")
-	b.refused(replay(Choice{All: true}, ReplayOptions{EvenIfApplied: true}), "name their IDs")
-	b.refused(replay(Choice{IDs: []string{"sha256:raw:7"}}, ReplayOptions{}), "same ID", "7 was applied at 2", "claims show c 7", "--even-if-applied")
-	b.refused(replay(Choice{IDs: []string{"old"}}, ReplayOptions{}), "may have taken effect", "--even-if-applied")
+	b.want(replay(operate.Choice{All: true}, operate.ReplayOptions{}), "replay: 1 message\n", "held as conflict", "held as boundary", "held as beyond-window")
+	b.refused(replay(operate.Choice{All: true}, operate.ReplayOptions{EvenIfApplied: true}), "name their IDs")
+	b.refused(replay(operate.Choice{IDs: []string{"sha256:raw:7"}}, operate.ReplayOptions{}), "same ID", "7 was applied at 2", "claims show c 7", "--even-if-applied")
+	b.refused(replay(operate.Choice{IDs: []string{"old"}}, operate.ReplayOptions{}), "may have taken effect", "--even-if-applied")
 	for _, id := range []string{"sha256:raw:7", "left", "old"} {
 		b.wantState(id, yekbar.StateDead)
 	}
-	b.want(b.Show(ctx, yekbar.StateDead, "c", "sha256:raw:7", ""), "applied at 2", "claims show c 7", "dead discard")
-	b.want(replay(Choice{IDs: []string{"sha256:raw:7"}}, ReplayOptions{EvenIfApplied: true}), "warning: sha256:raw:7: a message with the same ID")
+	b.want(b.show(yekbar.StateDead, "c", "sha256:raw:7"), "applied at 2", "claims show c 7", "dead discard")
+	b.want(replay(operate.Choice{IDs: []string{"sha256:raw:7"}}, operate.ReplayOptions{EvenIfApplied: true}), "warning: sha256:raw:7: a message with the same ID")
 	b.wantState("sha256:raw:7", yekbar.StateParked)
 }
 
@@ -82,25 +82,25 @@ func TestUndecodableMessagesNeedAPayload(t *testing.T) {
 	b := newBench(t)
 	ctx := t.Context()
 	b.addDead("1", yekbar.ReasonUndecodable, func(h *yekbar.HeldMessage) { h.Raw, h.Message = []byte("{"), yekbar.Message{} })
-	one := Choice{Consumer: "c", IDs: []string{"1"}}
-	b.want(b.Show(ctx, yekbar.StateDead, "c", "1", ""), "have the producer send it again")
-	b.want(b.Replay(ctx, Choice{Consumer: "c", All: true}, ReplayOptions{}, ada), "replay: 0 messages", "left out: 1 message held as undecodable, which can't be applied")
-	b.refused(b.Replay(ctx, one, ReplayOptions{}, ada), "--payload FILE")
+	one := operate.Choice{Consumer: "c", IDs: []string{"1"}}
+	b.want(b.show(yekbar.StateDead, "c", "1"), "have the producer send it again")
+	b.want(b.run(b.PlanReplay(ctx, operate.Choice{Consumer: "c", All: true}, operate.ReplayOptions{})), "replay: 0 messages", "left out: 1 message held as undecodable, which can't be applied")
+	b.refused(b.run(b.PlanReplay(ctx, one, operate.ReplayOptions{})), "--payload FILE")
 	b.wantState("1", yekbar.StateDead)
-	b.want(b.Replay(ctx, one, ReplayOptions{Correction: &Correction{File: []byte("{}")}}, ada), "1: replayed")
-	b.want(b.Show(ctx, yekbar.StateParked, "c", "1", ""), "{}\n")
+	b.want(b.run(b.PlanReplay(ctx, one, operate.ReplayOptions{Correction: &operate.Correction{File: []byte("{}")}})), "1: replayed")
+	b.want(b.show(yekbar.StateParked, "c", "1"), "{}\n")
 }
 
 func TestOrderWarningNeedsAKey(t *testing.T) {
 	b := newBench(t)
 	ctx := t.Context()
-	all := Choice{Consumer: "c", All: true}
+	all := operate.Choice{Consumer: "c", All: true}
 	b.hold("1", "", yekbar.StateDead, false)
-	if err := b.Replay(ctx, all, ReplayOptions{}, ada); err != nil || strings.Contains(b.said(), "ordering key") {
+	if err := b.run(b.PlanReplay(ctx, all, operate.ReplayOptions{})); err != nil || strings.Contains(b.said(), "ordering key") {
 		t.Errorf("it warns of the ordering keys of messages that have none: %v", err)
 	}
 	b.hold("2", "k", yekbar.StateDead, false)
-	b.want(b.Replay(ctx, all, ReplayOptions{}, ada), "some of them have an ordering key")
+	b.want(b.run(b.PlanReplay(ctx, all, operate.ReplayOptions{})), "some of them have an ordering key")
 }
 
 func TestDryRunAndQuestion(t *testing.T) {
@@ -109,23 +109,24 @@ func TestDryRunAndQuestion(t *testing.T) {
 	b.addDead("1", yekbar.ReasonAttempts)
 	b.addDead("2", yekbar.ReasonPermanent)
 	b.hold("3", "", yekbar.StateParked, false)
-	all := Choice{Consumer: "c", All: true, DryRun: true}
-	b.want(b.Discard(ctx, all, ada), "1  attempts", "error of 1", "discard would change 2 messages; nothing was changed")
-	b.want(b.Replay(ctx, all, ReplayOptions{}, ada), "replay would change 2 messages")
-	b.want(b.MakeDue(ctx, all, ada), "due would change 1 message")
-	b.want(b.Discard(ctx, Choice{Consumer: "c", IDs: []string{"1"}, DryRun: true}, ada), "discard would change 1 message")
+	all := operate.Choice{Consumer: "c", All: true}
+	b.DryRun = true
+	b.want(b.run(b.PlanDiscard(ctx, all)), "1  attempts", "error of 1", "discard would change 2 messages; nothing was changed")
+	b.want(b.run(b.PlanReplay(ctx, all, operate.ReplayOptions{})), "replay would change 2 messages")
+	b.want(b.run(b.PlanDue(ctx, all)), "due would change 1 message")
+	b.want(b.run(b.PlanDiscard(ctx, operate.Choice{Consumer: "c", IDs: []string{"1"}})), "discard would change 1 message")
 	if len(b.recorded()) > 0 {
 		t.Error("a dry run did something")
 	}
 
 	var asked string
-	all.DryRun, all.Ask = false, func(question string) (bool, error) { asked = question; return false, nil }
-	b.refused(b.Discard(ctx, all, ada), "nothing was changed")
+	b.DryRun, b.Ask = false, func(question string) (bool, error) { asked = question; return false, nil }
+	b.refused(b.run(b.PlanDiscard(ctx, all)), "nothing was changed")
 	if asked != "discard 2 messages of c?" || len(b.recorded()) > 0 {
 		t.Errorf("asked %q", asked)
 	}
-	all.Ask, all.Error = nil, "error of 2"
-	b.want(b.Discard(ctx, all, ada), "discard 1 message of c\n", "discard: 1 message\n")
+	b.Ask, all.Error = nil, "error of 2"
+	b.want(b.run(b.PlanDiscard(ctx, all)), "discard 1 message of c\n", "discard: 1 message\n")
 	b.wantState("2", yekbar.StateDead)
 }
 
@@ -135,27 +136,27 @@ func TestRestore(t *testing.T) {
 	for _, id := range []string{"1", "2", "3", "4"} {
 		b.addDead(id, yekbar.ReasonAttempts)
 	}
-	b.want(b.Discard(ctx, Choice{Consumer: "c", IDs: []string{"1"}}, ada), "undo: yekbar dead restore c 1 --reason TEXT")
-	b.want(b.Restore(ctx, Choice{Consumer: "c", IDs: []string{"1"}}, "", ada), "1: restored")
-	b.want(b.Discard(ctx, Choice{Consumer: "c", IDs: []string{"1"}}, ada))
+	b.want(b.run(b.PlanDiscard(ctx, operate.Choice{Consumer: "c", IDs: []string{"1"}})), "undo: yekbar dead restore c 1 --reason TEXT")
+	b.want(b.run(b.PlanRestore(ctx, operate.Choice{Consumer: "c", IDs: []string{"1"}}, "")), "1: restored")
+	b.want(b.run(b.PlanDiscard(ctx, operate.Choice{Consumer: "c", IDs: []string{"1"}})))
 	b.store.Later(time.Hour)
 	b.Now = b.later(time.Hour)
-	err := b.Discard(ctx, Choice{Consumer: "c", All: true}, ada)
+	err := b.run(b.PlanDiscard(ctx, operate.Choice{Consumer: "c", All: true}))
 	said := b.said()
 	_, since, ok := strings.Cut(said, "undo: yekbar dead restore c --all --since ")
 	if since, _, _ = strings.Cut(since, " "); err != nil || !ok {
 		t.Fatalf("%v, %q", err, said)
 	}
-	all := Choice{Consumer: "c", All: true, DryRun: true}
-	b.want(b.Restore(ctx, all, since, ada), "restore would change 3 messages")
-	all.DryRun = false
-	b.want(b.Restore(ctx, all, since, ada), "restore: 3 messages")
-	b.want(b.Show(ctx, yekbar.StateDead, "c", "2", ""), `{"id":"2"}`, "error of 2")
-	b.want(b.Restore(ctx, all, "2h", ada), "restore: 1 message\n") // the first one
-	b.want(b.Restore(ctx, all, "", ada), "restore: 0 messages")
-	b.refused(b.Restore(ctx, all, "yesterday", ada), "--since yesterday")
-	var missing *NotFoundError
-	if err := b.Restore(ctx, Choice{Consumer: "c", IDs: []string{"none"}}, "", ada); !errors.As(err, &missing) {
+	all := operate.Choice{Consumer: "c", All: true}
+	b.DryRun = true
+	b.want(b.run(b.PlanRestore(ctx, all, since)), "restore would change 3 messages")
+	b.DryRun = false
+	b.want(b.run(b.PlanRestore(ctx, all, since)), "restore: 3 messages")
+	b.want(b.show(yekbar.StateDead, "c", "2"), `{"id":"2"}`, "error of 2")
+	b.want(b.run(b.PlanRestore(ctx, all, "2h")), "restore: 1 message\n") // the first one
+	b.want(b.run(b.PlanRestore(ctx, all, "")), "restore: 0 messages")
+	b.refused(b.run(b.PlanRestore(ctx, all, "yesterday")), "--since yesterday")
+	if err := b.run(b.PlanRestore(ctx, operate.Choice{Consumer: "c", IDs: []string{"none"}}, "")); !errors.Is(err, operate.ErrNotFound) {
 		t.Errorf("%v", err)
 	}
 }
@@ -180,8 +181,8 @@ func TestUndoOfAnInterruptedDiscard(t *testing.T) {
 	b := newBench(t)
 	b.addDead("1", yekbar.ReasonAttempts)
 	b.addDead("2", yekbar.ReasonAttempts)
-	b.Store = &breaking{Store: b.store}
-	err := b.Discard(t.Context(), Choice{Consumer: "c", IDs: []string{"1", "2"}}, ada)
+	b.operate(&breaking{Store: b.store})
+	err := b.run(b.PlanDiscard(t.Context(), operate.Choice{Consumer: "c", IDs: []string{"1", "2"}}))
 	if err == nil || !strings.Contains(err.Error(), "1 message done, then: the connection broke") {
 		t.Errorf("%v", err)
 	}
@@ -193,7 +194,7 @@ func TestReplaySaysWhenMessagesAreHandled(t *testing.T) {
 	ctx := t.Context()
 	replay := func(id string) error {
 		b.addDead(id, yekbar.ReasonAttempts)
-		return b.Replay(ctx, Choice{Consumer: "c", IDs: []string{id}}, ReplayOptions{}, ada)
+		return b.run(b.PlanReplay(ctx, operate.Choice{Consumer: "c", IDs: []string{id}}, operate.ReplayOptions{}))
 	}
 	b.want(replay("1"), "no worker of this consumer has run yet")
 	if _, err := b.store.Watermark(ctx, "c", yekbar.KeepForever); err != nil {
@@ -203,23 +204,23 @@ func TestReplaySaysWhenMessagesAreHandled(t *testing.T) {
 	b.store.Later(2 * time.Hour)
 	b.Now = b.later(2 * time.Hour)
 	b.want(replay("3"), "no worker seems to run (the last sign of life is 2h old)")
-	b.want(b.SetPaused(ctx, "c", true, ada))
+	b.want(b.run(b.PlanPause(ctx, "c", true)))
 	b.want(replay("4"), "paused")
 }
 
 func TestStatusOfWorkers(t *testing.T) {
 	b := newBench(t)
 	ctx := t.Context()
-	b.want(b.Status(ctx, "c", false), "none has run yet")
+	b.want(b.status("c"), "none has run yet")
 	if _, err := b.store.Watermark(ctx, "c", yekbar.KeepForever); err != nil {
 		t.Fatal(err)
 	}
-	b.want(b.Status(ctx, "c", false), "last sign of life 0s ago")
+	b.want(b.status("c"), "last sign of life 0s ago")
 	b.Now = b.later(time.Hour)
-	b.want(b.Status(ctx, "c", false), "none seems to run: the last sign of life is 60m old")
-	b.want(b.Status(ctx, "", false), "WORKER SEEN", "60m ago")
+	b.want(b.status("c"), "none seems to run: the last sign of life is 60m old")
+	b.want(b.status(""), "WORKER SEEN", "60m ago")
 	b.JSON = true
-	b.want(b.Status(ctx, "", false), `"worker_seen_at":"2`)
+	b.want(b.status(""), `"worker_seen_at":"2`)
 }
 
 // A colleague replays two messages while the question is open, and one of them dies again.
@@ -228,14 +229,15 @@ func TestDiscardAllSparesWhatChangedMeanwhile(t *testing.T) {
 	for _, id := range []string{"replayed", "dead again", "unchanged"} {
 		b.addDead(id, yekbar.ReasonAttempts)
 	}
-	err := b.Discard(t.Context(), Choice{Consumer: "c", All: true, Ask: func(string) (bool, error) {
+	b.Ask = func(string) (bool, error) {
 		err := errors.Join(b.store.Replay(t.Context(), "c", "replayed", nil, ada), b.store.Replay(t.Context(), "c", "dead again", []byte("{}"), ada))
 		b.addDead("dead again", yekbar.ReasonPermanent)
 		return true, err
-	}}, ada)
+	}
+	err := b.run(b.PlanDiscard(t.Context(), operate.Choice{Consumer: "c", All: true}))
 	said := b.out.String() + b.notes.String()
-	if !errors.As(err, new(*PartError)) || !strings.Contains(said, "is not dead but parked") || !strings.Contains(said, "was changed after it was chosen") {
-		t.Errorf("Discard returned %v, want a *PartError and both reasons. It printed:\n%s", err, said)
+	if !errors.Is(err, operate.ErrPartly) || !strings.Contains(said, "is not dead but parked") || !strings.Contains(said, "was changed after it was chosen") {
+		t.Errorf("Discard returned %v, want ErrPartly and both reasons. It printed:\n%s", err, said)
 	}
 	if s, err := b.store.CountHeld(t.Context(), "c"); s.Parked != 1 || s.Dead != 1 || err != nil {
 		t.Errorf("%d messages are parked and %d dead (%v), want one of each", s.Parked, s.Dead, err)

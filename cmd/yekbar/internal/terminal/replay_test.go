@@ -1,10 +1,11 @@
-package operate
+package terminal
 
 import (
 	"strings"
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
 func TestCorrectedPayload(t *testing.T) {
@@ -30,7 +31,7 @@ func TestCorrectedPayload(t *testing.T) {
 	} {
 		b := newBench(t)
 		b.addDead("1", yekbar.ReasonAttempts, func(h *yekbar.HeldMessage) { h.Message.Payload = []byte(test.old) })
-		err := b.Replay(t.Context(), Choice{Consumer: "c", IDs: []string{"1"}}, ReplayOptions{Correction: &Correction{File: []byte(test.file), AsIs: test.asIs}}, ada)
+		err := b.run(b.PlanReplay(t.Context(), operate.Choice{Consumer: "c", IDs: []string{"1"}}, operate.ReplayOptions{Correction: &operate.Correction{File: []byte(test.file), AsIs: test.asIs}}))
 		if problem, ok := strings.CutPrefix(test.want, "!"); ok {
 			b.refused(err, "--payload", problem, "--as-is")
 			b.wantState("1", yekbar.StateDead)

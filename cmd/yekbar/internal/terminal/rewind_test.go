@@ -1,4 +1,4 @@
-package operate
+package terminal
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
 func TestRewind(t *testing.T) {
@@ -43,48 +44,46 @@ func TestRewind(t *testing.T) {
 		return ids
 	}
 	deliver()
-	w := RewindOptions{Broker: source.(broker.Positioner), Subscription: "s"}
-	var missing *NotFoundError
-	if err := b.Rewind(ctx, "c", w, ada); !errors.As(err, &missing) {
+	w := operate.RewindOptions{Broker: source.(broker.Positioner), Subscription: "s"}
+	if err := b.run(b.PlanRewind(ctx, "c", w)); !errors.Is(err, operate.ErrNotFound) {
 		t.Errorf("without positions: %v", err)
 	}
 	if err := b.store.SavePositions(ctx, "c", map[string]string{"t": "1"}); err != nil {
 		t.Fatal(err)
 	}
 	b.apply("1")
-	w.DryRun = true
-	b.want(b.Rewind(ctx, "c", w, ada), "the command refuses if it still runs")
+	b.DryRun = true
+	b.want(b.run(b.PlanRewind(ctx, "c", w)), "the command refuses if it still runs")
 	w.WorkersStopped = true
-	b.want(b.Rewind(ctx, "c", w, ada), "t would be rewound from 3 to 1")
+	b.want(b.run(b.PlanRewind(ctx, "c", w)), "t would be rewound from 3 to 1")
 	if got := deliver(); len(got) > 0 || len(b.recorded()) > 0 {
 		t.Errorf("looking delivered %v and recorded %v", got, b.recorded())
 	}
-	w.DryRun = false
-	b.want(b.Rewind(ctx, "c", w, ada), "t rewound from 3 to 1")
+	b.DryRun = false
+	b.want(b.run(b.PlanRewind(ctx, "c", w)), "t rewound from 3 to 1")
 	if got := strings.Join(deliver(), " "); got != "2 3" || len(b.recorded()) != 1 {
 		t.Errorf("delivered %q, recorded %v", got, b.recorded())
 	}
-	var usage *UsageError
 	for _, to := range []map[string]string{{"t": "4"}, {"u": "1"}, {"t": "first"}} {
 		w.To = to
-		if err := b.Rewind(ctx, "c", w, ada); !errors.As(err, &usage) {
+		if err := b.run(b.PlanRewind(ctx, "c", w)); !errors.Is(err, operate.ErrRefused) {
 			t.Errorf("to %v: %v", to, err)
 		}
 	}
 	w.To, w.Subscription = map[string]string{"t": "1"}, "another"
-	if err := b.Rewind(ctx, "c", w, ada); !errors.As(err, &usage) {
+	if err := b.run(b.PlanRewind(ctx, "c", w)); !errors.Is(err, operate.ErrRefused) {
 		t.Errorf("over another subscription: %v", err)
 	}
 	w.To, w.Subscription = nil, "s"
 	if err := b.store.SavePositions(ctx, "c", map[string]string{"t": "9"}); err != nil {
 		t.Fatal(err)
 	}
-	b.want(b.Rewind(ctx, "c", w, ada), "nothing to do")
+	b.want(b.run(b.PlanRewind(ctx, "c", w)), "nothing to do")
 }
 
 // rewindable returns the options to go back from the third message to the
 // second one.
-func (b *bench) rewindable() RewindOptions {
+func (b *bench) rewindable() operate.RewindOptions {
 	b.t.Helper()
 	ctx := b.t.Context()
 	mem := membroker.New(membroker.Config{Capabilities: membroker.Typical()})
@@ -101,7 +100,7 @@ func (b *bench) rewindable() RewindOptions {
 			b.t.Fatal(err)
 		}
 	}
-	return RewindOptions{Broker: source.(broker.Positioner), Subscription: "s", To: map[string]string{"t": "1"}, WorkersStopped: true}
+	return operate.RewindOptions{Broker: source.(broker.Positioner), Subscription: "s", To: map[string]string{"t": "1"}, WorkersStopped: true, Watching: b.Watching}
 }
 
 // Without the claims, a rewind would apply messages a second time.
@@ -110,9 +109,9 @@ func TestRewindRequiresClaims(t *testing.T) {
 	t.Run("none", func(t *testing.T) {
 		b := newBench(t)
 		w := b.rewindable()
-		b.refused(b.Rewind(ctx, "c", w, ada), `consumer "c" has no claim`, "Config.FormerNames", "--apply-again")
+		b.refused(b.run(b.PlanRewind(ctx, "c", w)), `consumer "c" has no claim`, "Config.FormerNames", "--apply-again")
 		w.ApplyAgain = true
-		b.want(b.Rewind(ctx, "c", w, ada), "t rewound from 3 to 1")
+		b.want(b.run(b.PlanRewind(ctx, "c", w)), "t rewound from 3 to 1")
 	})
 	t.Run("another name's", func(t *testing.T) {
 		b := newBench(t)
@@ -120,11 +119,11 @@ func TestRewindRequiresClaims(t *testing.T) {
 		if err := b.store.Register(ctx, yekbar.Registration{Consumer: "c-2", Subscription: "s"}); err != nil {
 			t.Fatal(err)
 		}
-		b.want(b.Rewind(ctx, "c", b.rewindable(), ada), "t rewound from 3 to 1") // c-2 has not run
+		b.want(b.run(b.PlanRewind(ctx, "c", b.rewindable())), "t rewound from 3 to 1") // c-2 has not run
 		if _, err := b.store.Watermark(ctx, "c", yekbar.KeepForever); err != nil {
 			t.Fatal(err)
 		}
-		b.refused(b.Rewind(ctx, "c-2", b.rewindable(), ada), `same subscription as "c"`, "Config.FormerNames")
+		b.refused(b.run(b.PlanRewind(ctx, "c-2", b.rewindable())), `same subscription as "c"`, "Config.FormerNames")
 	})
 	t.Run("saved positions", func(t *testing.T) {
 		b := newBench(t)
@@ -132,9 +131,9 @@ func TestRewindRequiresClaims(t *testing.T) {
 		if err := b.store.SavePositions(ctx, "c", map[string]string{"t": "2"}); err != nil {
 			t.Fatal(err)
 		}
-		b.refused(b.Rewind(ctx, "c", w, ada), "no claim")
+		b.refused(b.run(b.PlanRewind(ctx, "c", w)), "no claim")
 		w.To["t"] = "2"
-		b.want(b.Rewind(ctx, "c", w, ada), "t rewound from 3 to 2")
+		b.want(b.run(b.PlanRewind(ctx, "c", w)), "t rewound from 3 to 2")
 	})
 }
 
@@ -158,14 +157,14 @@ func TestRewindNoticesARunningWorker(t *testing.T) {
 			}
 			<-time.After(5 * time.Second)
 			began := time.Now()
-			err := b.Rewind(ctx, "c", w, ada)
+			err := b.run(b.PlanRewind(ctx, "c", w))
 			took := time.Since(began)
 			if runs {
 				b.refused(err, "a worker of consumer", "Stop all its workers")
 				return
 			}
 			b.want(err, "sign of life 5s ago", "t rewound from 3 to 1")
-			if took > signWait {
+			if took > 70*time.Second {
 				t.Errorf("it took %v", took)
 			}
 		})

@@ -1,27 +1,27 @@
-package operate
+package terminal
 
 import (
 	"fmt"
-	"io"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
 // fieldWidth is the least width of the column with the names.
 const fieldWidth = 12
 
-// fields prints lines that each have a name and a value.
-type fields struct{ lines []field }
+// fields are lines that each have a name and a value.
+type fields []field
 
 type field struct{ name, value string }
 
 // add adds a line. It makes the value safe to print.
 func (f *fields) add(name, value string) {
-	f.lines = append(f.lines, field{name, words.Safe(value)})
+	*f = append(*f, field{name, words.Safe(value)})
 }
 
 func (f *fields) addf(name, format string, args ...any) {
@@ -68,20 +68,37 @@ func (f *fields) addErrors(attempts int, errors []string) {
 	}
 }
 
-func (f *fields) write(w io.Writer) error {
+// addHeld adds since when a message is held, and when it is due.
+func (f *fields) addHeld(d *operate.Details) {
+	f.addf("since", "%s, position %d", ago(d.Now, d.HeldAt), d.Position)
+	if d.State == yekbar.StateParked {
+		f.addf("due", "%s (%s)", words.Time(d.DueAt.Time), due(d.Now, d.DueAt))
+	}
+}
+
+func (p *Printer) fields(f fields) {
 	width := fieldWidth
-	for _, l := range f.lines {
+	for _, l := range f {
 		width = max(width, len(l.name))
 	}
 	room := columns - width - 2
-	for _, l := range f.lines {
-		value := l.value
-		if utf8.RuneCountInString(value) > room {
-			value = wrap(value, room, strings.Repeat(" ", width+2))
+	for _, l := range f {
+		if utf8.RuneCountInString(l.value) > room {
+			l.value = wrap(l.value, room, strings.Repeat(" ", width+2))
 		}
-		if _, err := fmt.Fprintf(w, "%-*s  %s\n", width, l.name, value); err != nil {
-			return err
-		}
+		p.Say("%-*s  %s", width, l.name, l.value)
 	}
-	return nil
 }
+
+// field prints a line like those of fields. It neither escapes nor wraps the text.
+func (p *Printer) field(name, text string) { p.Say("%-*s  %s", fieldWidth, name, text) }
+
+// sentences prints a field for each text, escaped and wrapped.
+func (p *Printer) sentences(name string, texts ...string) {
+	for _, text := range texts {
+		p.field(name, Wrap(text, fieldWidth+2))
+	}
+}
+
+// step prints a field with a command.
+func (p *Printer) step(name string, c operate.Command) { p.field(name, p.line(c)) }

@@ -1,0 +1,102 @@
+package terminal
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/words"
+)
+
+// ReasonsHelp lists the reasons for which messages are in a state, for help texts.
+func ReasonsHelp(state yekbar.State) string {
+	text := "Reasons:\n"
+	for _, r := range operate.Reasons(state) {
+		text += fmt.Sprintf("\n    %-13s  %s", r, operate.ReasonText(r))
+	}
+	return text
+}
+
+// title prints the first line of a message in a list. It names the consumer, unless the
+// list is of only one.
+func (p *Printer) title(h operate.Held, only string) {
+	if only == "" {
+		p.Say("%s %s", words.ShellQuote(h.Consumer), words.ShellQuote(h.MessageID))
+	} else {
+		p.Say("%s", words.ShellQuote(h.MessageID))
+	}
+}
+
+// dueAndKey returns the end of the line about a message in a list.
+func dueAndKey(now time.Time, h operate.Held) string {
+	if h.State == yekbar.StateParked {
+		return ", " + due(now, h.DueAt) + andKey(h.OrderingKey)
+	}
+	return andKey(h.OrderingKey)
+}
+
+func (p *Printer) heldList(l operate.HeldList) {
+	f := l.Filter
+	if len(l.Messages) == 0 {
+		p.Say("no %s messages%s", l.State, afterPosition(f.After))
+		return
+	}
+	for _, h := range l.Messages {
+		p.title(h, f.Consumer)
+		p.detail("", fmt.Sprintf("%s, %s for %s, %s%s", h.Reason, l.State, words.Age(l.Now, h.HeldAt.Time), words.Plural(h.Attempts, "attempt", "attempts"), dueAndKey(l.Now, h)))
+		p.lastError(h.LastError)
+	}
+	if l.Next > 0 {
+		p.next("next:", f.Command(string(l.State)+" list").Page(f.Limit, l.Next))
+	}
+	if l.State == yekbar.StateDead && f.Consumer != "" && f.HeldAs+f.Error+f.Cause != "" && !operate.NeedsALook(f.HeldAs) {
+		p.next("replay all of these:", f.Command("dead replay").With("--all").WithReason())
+	}
+}
+
+func (p *Printer) causes(all operate.Causes) {
+	if len(all.Causes) == 0 {
+		p.Say("no dead messages")
+	}
+	for i, c := range all.Causes {
+		if i > 0 {
+			p.Say("")
+		}
+		p.Say("%s of %s held as %s: %s", messages(c.Messages), words.ShellQuote(c.Consumer), c.HeldAs, operate.ReasonText(c.HeldAs))
+		p.detail("", words.Safe(words.OrNone(c.Error)))
+		if c.Newest != c.Error {
+			p.detail("newest: ", words.Safe(c.Newest))
+		}
+		show := "dead show"
+		if c.HeldAs == yekbar.ReasonUnknown {
+			show = "effects show"
+		}
+		p.Say("    show one: %s", p.line(operate.Run(show, c.Consumer, c.Example)))
+		if c.Messages > 1 {
+			p.Say("    list all: %s", p.line(operate.ListFilter{Consumer: c.Consumer, HeldAs: c.HeldAs, Cause: c.Cause}.Command("dead list")))
+		}
+	}
+}
+
+func (p *Printer) auditLog(l operate.AuditLog) {
+	if len(l.Entries) == 0 {
+		p.Say("the audit log has no entries")
+	}
+	for _, e := range l.Entries {
+		what := e.Action
+		for _, name := range []string{e.Consumer, e.MessageID} {
+			if name != "" {
+				what += " " + words.ShellQuote(name)
+			}
+		}
+		p.Say("%s  %s", words.Time(e.At.Time), what)
+		p.Say("    %s", Wrap(e.By+": "+e.Reason, 4))
+		if n := len(e.Detail); n > 0 {
+			p.Say("    detail: %s; --json prints it", words.Plural(n, "byte", "bytes"))
+		}
+	}
+	if l.Next > 0 {
+		p.next("next:", operate.Run("audit", l.Filter.Consumer).Page(l.Filter.Limit, l.Next))
+	}
+}

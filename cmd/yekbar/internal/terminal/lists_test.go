@@ -1,0 +1,53 @@
+package terminal
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operate"
+)
+
+func TestTheInnermostErrorComesFirst(t *testing.T) {
+	for text, want := range map[string]string{
+		"plain": "plain",
+		`yekbar/worker: attempt 3: reserve stock: no article "B7: blue" left`: `no article "B7: blue" left  (yekbar/worker: attempt 3: reserve stock)`,
+		"reserve: no such article: B7":                                        "no such article: B7  (reserve)",
+		"read tcp 127.0.0.1:5->127.0.0.1:6: EOF":                              "read tcp 127.0.0.1:5->127.0.0.1:6: EOF",
+		"insert order: ERROR: duplicate key value (a: b)":                     "duplicate key value (a: b)  (insert order: ERROR)",
+		"a: first line here\nand a second":                                    "first line here and a second  (a)",
+	} {
+		var got strings.Builder
+		if (&Printer{Out: &got}).lastError(text); got.String() != "    "+want+"\n" {
+			t.Errorf("%q: %q, want %q", text, &got, want)
+		}
+	}
+}
+
+func TestDeadMessagesAreCountedByTheirError(t *testing.T) {
+	b := newBench(t)
+	ctx := t.Context()
+	for _, id := range []string{"1", "2", "3"} {
+		b.addDead(id, yekbar.ReasonAttempts, func(h *yekbar.HeldMessage) { h.Errors = []string{"first", `reserve: no such article "` + id + `"`} })
+	}
+	b.addDead("4", yekbar.ReasonPermanent)
+	b.want(b.Print(b.Causes(ctx, "c")), "3 messages of c held as attempts", "    no such article …\n    newest: no such article \"3\"\n", "dead show c 3", "yekbar dead list c --held-as attempts --cause "+fmt.Sprintf("%.6x", sha256.Sum256([]byte("no such article …"))))
+	b.want(b.Print(b.List(ctx, yekbar.StateDead, operate.ListFilter{Consumer: "c", Error: "no such article …", Limit: 2})), "--error 'no such article …' --limit 2 --after")
+	b.want(b.Print(b.List(ctx, yekbar.StateDead, operate.ListFilter{Consumer: "c", Error: "no such article …", Limit: 9})), "yekbar dead replay c --error 'no such article …' --all --reason TEXT")
+	b.want(b.run(b.PlanReplay(ctx, operate.Choice{Consumer: "c", All: true, Error: "no such article …"}, operate.ReplayOptions{})), "replay: 3 messages")
+	b.wantState("4", yekbar.StateDead)
+}
+
+// The prefix that all errors share is not printed, and equal errors share a line.
+func TestErrorsAreShortened(t *testing.T) {
+	b := newBench(t)
+	ctx := t.Context()
+	b.addDead("1", yekbar.ReasonAttempts, func(h *yekbar.HeldMessage) {
+		wrapped := `yekbar: consumer "c": message "1": take stock: no article "B7" left`
+		h.Attempts, h.Errors = 5, []string{"timeout", wrapped, wrapped, wrapped}
+	})
+	b.want(b.show(yekbar.StateDead, "c", "1"), "error 2       timeout\n", "error 3-5     take stock: no article \"B7\" left\n")
+	b.want(b.Print(b.List(ctx, yekbar.StateDead, operate.ListFilter{Limit: 1})), "    no article \"B7\" left  (take stock)\n")
+}

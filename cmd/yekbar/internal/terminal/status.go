@@ -1,0 +1,127 @@
+package terminal
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/words"
+)
+
+// status prints one consumer in detail, or all consumers as a table.
+func (p *Printer) status(s operate.Status) {
+	switch {
+	case s.Options.Consumer != "":
+		p.consumer(s.Now.Time, s.Consumers[0], s.Options.Applied)
+		return
+	case len(s.Consumers) == 0:
+		p.Say("no consumer yet: a worker registers its consumer when it starts")
+	default:
+		p.consumers(s.Now.Time, s.Consumers, s.Options.Applied)
+	}
+	if e := s.Effects; e != nil {
+		oldest := ""
+		if !e.OldestParked.IsZero() {
+			oldest = " (the oldest for " + words.Age(s.Now.Time, e.OldestParked.Time) + ")"
+		}
+		p.Say("\neffects: %d unknown, %d failed, %d parked%s", e.Unknown, e.Failed, e.Parked, oldest)
+		if e.Unknown+e.Failed > 0 {
+			p.next("which ones need a person?", operate.Run("effects list"))
+		}
+	}
+	if s.Outbox != nil {
+		p.outboxLine(*s.Outbox)
+	}
+}
+
+// consumers prints a table. The names come last, because they can be long.
+func (p *Printer) consumers(now time.Time, all []*operate.Consumer, applied bool) {
+	age := func(t operate.Time) string {
+		if t.IsZero() {
+			return "-"
+		}
+		return words.Age(now, t.Time) + " ago"
+	}
+	rows := [][]string{{"PARKED", "OLDEST", "DEAD", "WORKER SEEN", "APPLIED", "CONSUMER"}}
+	for _, c := range all {
+		name := words.Safe(c.Name)
+		if c.Paused != nil {
+			name += "  PAUSED by " + words.Safe(c.Paused.By)
+		}
+		if c.SelfPaused != nil {
+			name += "  PAUSED ITSELF: " + words.Safe(c.SelfPaused.Reason)
+		}
+		rows = append(rows, []string{fmt.Sprint(c.Parked), words.Age(now, c.OldestParked.Time), fmt.Sprint(c.Dead), age(c.SeenAt), age(c.LastApplied), name})
+	}
+	widths := make([]int, 4)
+	if applied {
+		widths = append(widths, 0)
+	}
+	for _, row := range rows {
+		for i := range widths {
+			widths[i] = max(widths[i], len(row[i]))
+		}
+	}
+	for _, row := range rows {
+		line := ""
+		for i, width := range widths {
+			line += fmt.Sprintf("%*s  ", width, row[i])
+		}
+		p.Say("%s", strings.TrimRight(line+row[len(row)-1], " "))
+	}
+}
+
+func (p *Printer) consumer(now time.Time, c *operate.Consumer, applied bool) {
+	age := func(t operate.Time) string { return words.Age(now, t.Time) }
+	var f fields
+	f.add("consumer", c.Name)
+	if c.Paused != nil {
+		f.addf("paused", "%s ago by %s: %s", age(c.Paused.At), c.Paused.By, c.Paused.Reason)
+	}
+	if c.SelfPaused != nil {
+		f.addf("paused itself", "%s (reported %s ago). It tries one message at a time until one succeeds", c.SelfPaused.Reason, age(c.SelfPaused.ReportedAt))
+	}
+	f.add("subscription", words.OrNone(c.Subscription))
+	switch {
+	case c.SeenAt.IsZero():
+		f.add("workers", "none has run yet")
+	case c.Silent:
+		f.addf("workers", "none seems to run: the last sign of life is %s old (%s)", age(c.SeenAt), words.Time(c.SeenAt.Time))
+	default:
+		f.addf("workers", "last sign of life %s ago", age(c.SeenAt))
+	}
+	if !c.LastApplied.IsZero() {
+		f.add("last applied", ago(now, c.LastApplied))
+	} else if applied {
+		f.add("last applied", "no message, by the claims that are kept")
+	}
+	f.addf("parked", "%d", c.Parked)
+	if !c.OldestParked.IsZero() {
+		f.add("oldest parked", ago(now, c.OldestParked))
+	}
+	f.addf("dead", "%d", c.Dead)
+	var reasons []string
+	for _, r := range slices.Sorted(maps.Keys(c.Reasons)) {
+		reasons = append(reasons, fmt.Sprintf("%s %d", r, c.Reasons[r]))
+	}
+	if len(reasons) > 0 {
+		f.add("reasons", strings.Join(reasons, ", "))
+	}
+	if c.Watermark.IsZero() {
+		f.add("claims", "none was deleted yet")
+	} else {
+		f.addf("claims", "kept since %s (%s)", words.Time(c.Watermark.Time), age(c.Watermark))
+	}
+	p.fields(f)
+	switch {
+	case c.SelfPaused != nil && c.Parked > 0:
+		p.next("why do the messages fail?", operate.Run("parked list", c.Name))
+	case c.Dead > 0 && c.Effect:
+		p.next("which ones need a person?", operate.Run("effects list", c.Name))
+	case c.Dead > 0:
+		p.next("why did they die?", operate.Run("dead causes", c.Name))
+	}
+}

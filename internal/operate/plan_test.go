@@ -1,0 +1,150 @@
+package operate
+
+import (
+	"errors"
+	"reflect"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/store/memstore"
+)
+
+var ada = yekbar.Actor{Name: "ada", Reason: "a test"}
+
+// A shop has the consumer "c" and the effect "charge". The IDs of their messages name
+// their states.
+type shop struct {
+	*Operator
+	t   *testing.T
+	mem *memstore.Store
+}
+
+func newShop(t *testing.T) *shop {
+	t.Helper()
+	ctx, mem := t.Context(), memstore.New()
+	o, err := New(mem)
+	s := &shop{o, t, mem}
+	s.must(err)
+	s.must(mem.Register(ctx, yekbar.Registration{Consumer: "c", Subscription: "s"}))
+	s.must(mem.Register(ctx, yekbar.Registration{Consumer: "charge", Subscription: effect.Subscription}))
+	s.hold("c", "dead", yekbar.StateDead, yekbar.ReasonAttempts)
+	s.hold("c", "parked", yekbar.StateParked, yekbar.ReasonDelayed)
+	s.hold("charge", "unknown", yekbar.StateDead, yekbar.ReasonUnknown)
+	s.hold("c", "discarded", yekbar.StateDead, yekbar.ReasonAttempts)
+	s.must(mem.Discard(ctx, "c", "discarded", ada))
+	return s
+}
+
+func (s *shop) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *shop) hold(consumer, id string, state yekbar.State, reason string) {
+	s.t.Helper()
+	_, err := s.mem.Hold(s.t.Context(), &yekbar.HeldMessage{Consumer: consumer, MessageID: id, State: state, Reason: reason, Message: yekbar.Message{ID: id}})
+	s.must(err)
+}
+
+// changes returns the number of entries in the audit log.
+func (s *shop) changes() int {
+	s.t.Helper()
+	log, err := s.Audit(s.t.Context(), ListFilter{Limit: 100})
+	s.must(err)
+	return len(log.Entries)
+}
+
+func one(consumer, id string) Choice { return Choice{Consumer: consumer, IDs: []string{id}} }
+
+// Neither a plan nor its preview changes anything, and the preview foretells the result.
+// If somebody else is faster, the plan skips the message.
+func TestPlansOfMessages(t *testing.T) {
+	ctx := t.Context()
+	for name, plan := range map[string]func(*shop) (*Plan[Changes], error){
+		"replay":  func(s *shop) (*Plan[Changes], error) { return s.PlanReplay(ctx, one("c", "dead"), ReplayOptions{}) },
+		"discard": func(s *shop) (*Plan[Changes], error) { return s.PlanDiscard(ctx, Choice{Consumer: "c", All: true}) },
+		"restore": func(s *shop) (*Plan[Changes], error) { return s.PlanRestore(ctx, one("c", "discarded"), "") },
+		"done":    func(s *shop) (*Plan[Changes], error) { return s.PlanDone(ctx, one("charge", "unknown"), nil) },
+		"again": func(s *shop) (*Plan[Changes], error) {
+			return s.PlanAgain(ctx, one("charge", "unknown"), AgainOptions{})
+		},
+		"drop": func(s *shop) (*Plan[Changes], error) { return s.PlanDrop(ctx, one("charge", "unknown")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t)
+			before := s.changes()
+			p, err := plan(s)
+			s.must(err)
+			preview, err := p.Preview(ctx, ada)
+			if err != nil || len(preview.Done) != 1 || !preview.DryRun || s.changes() != before {
+				t.Fatalf("the preview is %+v, %v; it made %d changes", preview, err, s.changes()-before)
+			}
+			r, err := p.Apply(ctx, ada)
+			if err != nil || r.Err() != nil || len(r.Done) != 1 || r.Done[0].ID != preview.Done[0].ID || r.DryRun || r.By != "ada" {
+				t.Fatalf("the result is %+v, %v", r, err)
+			}
+			r, err = p.Apply(ctx, ada)
+			if err != nil || !errors.Is(r.Err(), ErrNotFound) || len(r.Skipped) != 1 || s.changes() != before+1 {
+				t.Errorf("the second result is %+v, %v; there are %d changes", r, err, s.changes()-before)
+			}
+		})
+	}
+}
+
+// Between a plan and its Apply, a message comes back whose only copy would be deleted.
+func TestForgetLooksAgain(t *testing.T) {
+	s, ctx := newShop(t), t.Context()
+	p, err := s.PlanForget(ctx, "c", "discarded")
+	s.must(err)
+	s.must(s.mem.Restore(ctx, "c", "discarded", ada))
+	if _, err := p.Apply(ctx, ada); !errors.Is(err, ErrRefused) {
+		t.Errorf("Apply returned %v, want ErrRefused", err)
+	}
+}
+
+// Between a plan and its Apply, the answer to the call arrives.
+func TestAgainLooksAgain(t *testing.T) {
+	s, ctx := newShop(t), t.Context()
+	s.hold("charge", "late", yekbar.StateParked, yekbar.ReasonPlanned)
+	_, _, err := s.mem.BeginCall(ctx, "charge", "late", time.Hour)
+	s.must(err)
+	s.hold("charge", "late", yekbar.StateDead, yekbar.ReasonUnknown)
+	p, err := s.PlanAgain(ctx, one("charge", "late"), AgainOptions{})
+	s.must(err)
+	s.must(s.mem.SetAnswer(ctx, "charge", "late", []byte("ok")))
+	if r, err := p.Apply(ctx, ada); err != nil || len(r.Skipped) != 1 {
+		t.Errorf("Apply returned %+v, %v; want the effect skipped", r, err)
+	}
+}
+
+func TestErrorsCarryTheirNextStep(t *testing.T) {
+	s, ctx := newShop(t), t.Context()
+	s.hold("c", "old", yekbar.StateDead, yekbar.ReasonBeyond)
+	_, discarded := s.Show(ctx, yekbar.StateDead, "c", "discarded", Related{})
+	_, doubtful := s.PlanReplay(ctx, one("c", "old"), ReplayOptions{})
+	for err, want := range map[error]any{
+		discarded: Command{Name: "dead restore", Args: []string{"c", "discarded"}, Flags: []string{"--reason", "TEXT"}},
+		doubtful:  Option("even-if-applied"),
+	} {
+		if e := (*Error)(nil); !errors.As(err, &e) || !reflect.DeepEqual(e.Parts[len(e.Parts)-1], want) {
+			t.Errorf("%#v does not end with %#v", err, want)
+		}
+	}
+}
+
+func TestANewKeyIsAUUID(t *testing.T) {
+	form := regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
+	seen := map[string]bool{}
+	for range 100 {
+		key := newUUID()
+		if seen[key] || !form.MatchString(key) {
+			t.Fatalf("the key is %q", key)
+		}
+		seen[key] = true
+	}
+}
