@@ -147,9 +147,3 @@ func Valkey(t testing.TB) string {
 	t.Helper()
 	return sharedFor(t, KindValkey)
 }
-
-// StartValkey is like StartRedis.
-func StartValkey(t testing.TB, o Options) *Server {
-	t.Helper()
-	return startFor(t, KindValkey, o)
-}
