@@ -84,7 +84,7 @@ func TestTheArchitectureAllowsEveryImport(t *testing.T) {
 				}
 			}
 		}
-		if files == 0 && !strings.HasPrefix(rule.packages, "internal/") {
+		if files == 0 {
 			t.Errorf("there is no package %s: this test looks for the wrong thing", rule.packages)
 		}
 	}
