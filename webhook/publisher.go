@@ -11,11 +11,11 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // This file posts messages. Each one passes through these files:
@@ -124,12 +124,7 @@ type Publisher struct {
 	client         *http.Client
 	closeIdle      func()        // closes idle connections of a transport of its own
 	slots          chan struct{} // has a token for each open request
-
-	mu      sync.Mutex
-	closed  bool
-	calls   sync.WaitGroup // running calls of Publish
-	aborted context.Context
-	abort   context.CancelFunc // ends the running calls
+	calls          adapter.Calls
 }
 
 var (
@@ -153,7 +148,7 @@ func NewPublisher(c PublisherConfig) (*Publisher, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Publisher{config: c, keys: keys, closeIdle: func() {}, slots: make(chan struct{}, c.Concurrency)}
+	p := &Publisher{config: c, keys: keys, closeIdle: func() {}, slots: make(chan struct{}, c.Concurrency), calls: adapter.Calls{Cancel: true}}
 	if c.Transport == nil {
 		t, ok := http.DefaultTransport.(*http.Transport)
 		if !ok {
@@ -170,7 +165,6 @@ func NewPublisher(c PublisherConfig) (*Publisher, error) {
 		// A redirect would send the message to a server that nobody has configured.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
-	p.aborted, p.abort = context.WithCancel(context.Background())
 	return p, nil
 }
 
@@ -186,56 +180,17 @@ func (p *Publisher) KeepsOrder() bool { return true }
 // without an answer may have taken effect. yekbar.RetryPause returns the pause that
 // an answer asked for with Retry-After.
 func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
-	if err := p.startCall(ctx); err != nil {
+	ctx, end, err := p.calls.Begin(ctx)
+	if err != nil {
 		return err
 	}
-	defer p.calls.Done()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(p.aborted, func() { cancel(broker.ErrClosed) })()
-
-	errs := make([]error, len(ms))
-	var group sync.WaitGroup
-	for _, lane := range broker.Lanes(ms) {
-		group.Go(func() {
-			var failed error
-			for _, i := range lane {
-				if failed != nil {
-					errs[i] = fmt.Errorf("yekbar/webhook: a message to %q was not posted, because an earlier one of its ordering key failed: %w", ms[i].Topic, failed)
-					continue
-				}
-				errs[i] = p.post(ctx, ms[i])
-				failed = errs[i]
-			}
-		})
-	}
-	group.Wait()
-	r := &broker.PublishError{Failed: map[int]error{}}
-	for i, err := range errs {
-		if err == nil {
-			r.Confirmed = append(r.Confirmed, i)
-		} else {
-			r.Failed[i] = err
-		}
-	}
-	if len(r.Failed) == 0 {
-		return nil
-	}
-	return r
+	defer end()
+	return adapter.PublishInOrder(ms, func(m *yekbar.Message) error { return p.post(ctx, m) }, skipped)
 }
 
-// startCall counts a call of Publish, unless the publisher is closed.
-func (p *Publisher) startCall(ctx context.Context) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch {
-	case p.closed:
-		return broker.ErrClosed
-	case ctx.Err() != nil:
-		return ctx.Err()
-	}
-	p.calls.Add(1)
-	return nil
+// skipped returns the error of a message that follows a failed one of its ordering key.
+func skipped(m *yekbar.Message, earlier error) error {
+	return fmt.Errorf("yekbar/webhook: a message to %q was not posted, because an earlier one of its ordering key failed: %w", m.Topic, earlier)
 }
 
 func (p *Publisher) post(ctx context.Context, m *yekbar.Message) error {
@@ -283,15 +238,7 @@ func (p *Publisher) post(ctx context.Context, m *yekbar.Message) error {
 // Close waits for the running calls of Publish. If ctx ends first, they end without
 // their answers, and Close returns ctx.Err().
 func (p *Publisher) Close(ctx context.Context) error {
-	p.mu.Lock()
-	p.closed = true
-	p.mu.Unlock()
-	stop := context.AfterFunc(ctx, p.abort)
-	p.calls.Wait()
+	p.calls.Close(ctx)
 	p.closeIdle()
-	if !stop() {
-		return ctx.Err()
-	}
-	p.abort()
-	return nil
+	return ctx.Err()
 }

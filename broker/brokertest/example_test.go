@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -227,27 +226,27 @@ func (d *folderDelivery) Message() (*yekbar.Message, error) {
 
 type folderPublisher struct {
 	folders map[string]folder
-	closed  atomic.Bool
+	calls   adapter.Calls
 }
 
 var _ broker.Publisher = (*folderPublisher)(nil)
 
 func (p *folderPublisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
-	if p.closed.Load() {
-		return broker.ErrClosed
+	ctx, end, err := p.calls.Begin(ctx)
+	if err != nil {
+		return err
 	}
-	r := &broker.PublishError{Failed: map[int]error{}}
+	defer end()
+	errs := make([]error, len(ms))
 	for i, m := range ms {
-		if err := p.publish(ctx, m); err != nil {
-			r.Failed[i] = err
-		} else {
-			r.Confirmed = append(r.Confirmed, i)
-		}
+		errs[i] = p.publish(ctx, m)
 	}
-	if len(r.Failed) > 0 {
-		return r
-	}
-	return nil
+	return adapter.Result(errs, nil)
+}
+
+func (p *folderPublisher) Close(ctx context.Context) error {
+	p.calls.Close(ctx)
+	return ctx.Err()
 }
 
 func (p *folderPublisher) publish(ctx context.Context, m *yekbar.Message) error {
@@ -280,11 +279,6 @@ func (f folder) put(b []byte) error {
 }
 
 func (*folderPublisher) MaxSize() int { return 0 }
-
-func (p *folderPublisher) Close(context.Context) error {
-	p.closed.Store(true)
-	return nil
-}
 
 func TestFolder(t *testing.T) {
 	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture {

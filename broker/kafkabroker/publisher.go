@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // This file publishes messages. Each one passes through these files:
@@ -29,13 +30,11 @@ type Publisher struct {
 	admin      *kadm.Client
 	closeAdmin func() // closes the connections of admin
 	limits     *limits
+	calls      adapter.Calls  // of Publish, and refreshes of the limits
+	retiring   sync.WaitGroup // replaced senders that are not closed yet
 
 	mu     sync.Mutex
-	closed bool
 	sender *sender
-	calls  sync.WaitGroup // running calls of Publish
-	abort  context.Context
-	cancel context.CancelFunc
 
 	refreshCtx  context.Context // ends when Close is called
 	stopRefresh context.CancelFunc
@@ -53,7 +52,7 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Publisher{config: c, admin: kadm.NewClient(client), closeAdmin: client.Close}
+	p := &Publisher{config: c, admin: kadm.NewClient(client), closeAdmin: client.Close, calls: adapter.Calls{Cancel: true}}
 	p.limits = newLimits(p.admin, c.Topics)
 	if err := p.limits.refresh(ctx); err != nil {
 		client.Close()
@@ -63,8 +62,7 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 		client.Close()
 		return nil, err
 	}
-	p.abort, p.cancel = context.WithCancel(context.Background())
-	p.refreshCtx, p.stopRefresh = context.WithCancel(p.abort)
+	p.refreshCtx, p.stopRefresh = context.WithCancel(context.Background())
 	return p, nil
 }
 
@@ -72,12 +70,13 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 // message.max.bytes) minus 4 KiB, because the limit includes key and headers. If a limit
 // changes, MaxSize follows within a minute or two.
 func (p *Publisher) MaxSize() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.closed && p.limits.needsRefresh() {
-		p.calls.Go(func() {
-			_ = p.limits.refresh(p.refreshCtx) // if it fails, the old limits stay, and a later call tries again
-		})
+	if p.limits.needsRefresh() {
+		if ctx, end, err := p.calls.Begin(p.refreshCtx); err == nil { // fails only after Close
+			go func() {
+				defer end()
+				_ = p.limits.refresh(ctx) // if it fails, the old limits stay, and a later call tries again
+			}()
+		}
 	}
 	return p.limits.maxPayload()
 }
@@ -87,46 +86,30 @@ func (p *Publisher) MaxSize() int {
 // when the broker refuses a batch, the client library still sends later batches of that
 // partition, which may have later messages of the same key.
 func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
-	p.mu.Lock()
-	switch {
-	case p.closed:
-		p.mu.Unlock()
-		return broker.ErrClosed
-	case ctx.Err() != nil:
-		p.mu.Unlock()
-		return ctx.Err()
+	ctx, end, err := p.calls.Begin(ctx)
+	if err != nil {
+		return err
 	}
-	p.calls.Add(1)
-	p.mu.Unlock()
-	defer p.calls.Done()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(p.abort, func() { cancel(broker.ErrClosed) })()
+	defer end()
 	errs := make([]error, len(ms))
 	rs, which := p.records(ctx, ms, errs)
 	by := p.send(ctx, rs, which, errs)
 	p.retryRefused(ctx, by, rs, errs)
-	return p.result(ms, errs)
+	return adapter.Result(errs, func(i int, err error) error { return publishProblem(ms[i], err) })
 }
 
 // Close waits for running calls of Publish. If ctx ends first, they end without their
 // confirmations, and Close returns ctx.Err().
 func (p *Publisher) Close(ctx context.Context) error {
-	p.mu.Lock()
-	again := p.closed
-	p.closed = true
-	p.mu.Unlock()
+	first := p.calls.Refuse()
 	p.stopRefresh()
-	stop := context.AfterFunc(ctx, p.cancel)
-	p.calls.Wait()
-	if !again {
+	p.calls.Close(ctx)
+	p.retiring.Wait()
+	if first {
 		p.sender.client.Close()
 		p.closeAdmin()
 	}
-	if !stop() {
-		return ctx.Err()
-	}
-	return nil
+	return ctx.Err()
 }
 
 // records returns a record for each message, and the indexes of those that can be sent. It
@@ -155,22 +138,6 @@ func (p *Publisher) records(ctx context.Context, ms []*yekbar.Message, errs []er
 		}
 	}
 	return rs, which
-}
-
-// result returns a *broker.PublishError with the failed messages, or nil if there are none.
-func (p *Publisher) result(ms []*yekbar.Message, errs []error) error {
-	r := &broker.PublishError{Failed: map[int]error{}}
-	for i, err := range errs {
-		if err == nil {
-			r.Confirmed = append(r.Confirmed, i)
-			continue
-		}
-		r.Failed[i] = publishProblem(ms[i], err)
-	}
-	if len(r.Failed) == 0 {
-		return nil
-	}
-	return r
 }
 
 // publishProblem maps the error of one message to what Publish returns for it.

@@ -147,7 +147,7 @@ func (p *Publisher) replaceSender(old *sender) error {
 		return err
 	}
 	p.sender = fresh
-	p.calls.Go(func() {
+	p.retiring.Go(func() {
 		old.calls.Wait()
 		old.client.Close()
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // Publisher returns a publisher for all topics.
@@ -38,25 +39,19 @@ func (p *publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 	case b.faults.outage:
 		return outageError()
 	}
-	result := &broker.PublishError{Failed: map[int]error{}}
+	errs := make([]error, len(ms))
 	failed := map[string]error{} // by ordering key
 	for i, m := range ms {
 		if m != nil && failed[m.OrderingKey] != nil {
-			result.Failed[i] = fmt.Errorf("yekbar/broker/membroker: not published, because an earlier message of its ordering key failed: %w", failed[m.OrderingKey])
-		} else if err := b.publish(m); err != nil {
-			result.Failed[i] = err
-			if m != nil && m.OrderingKey != "" {
-				failed[m.OrderingKey] = err
-			}
-		} else {
-			result.Confirmed = append(result.Confirmed, i)
+			errs[i] = fmt.Errorf("yekbar/broker/membroker: not published, because an earlier message of its ordering key failed: %w", failed[m.OrderingKey])
+			continue
+		}
+		if errs[i] = b.publish(m); errs[i] != nil && m != nil && m.OrderingKey != "" {
+			failed[m.OrderingKey] = errs[i]
 		}
 	}
 	b.wake()
-	if len(result.Failed) > 0 {
-		return result
-	}
-	return nil
+	return adapter.Result(errs, nil)
 }
 
 func (b *Broker) publish(m *yekbar.Message) error {

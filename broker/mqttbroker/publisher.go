@@ -74,13 +74,11 @@ type Publisher struct {
 	config  PublisherConfig
 	session *watchedSession
 	client  *autopaho.ConnectionManager
+	calls   adapter.Calls
 
-	mu      sync.Mutex
-	closed  bool
-	calls   sync.WaitGroup       // running calls of Publish
-	conn    *publisherConnection // the present or last connection
-	aborted context.Context
-	abort   context.CancelFunc // ends the running calls
+	mu     sync.Mutex
+	closed bool                 // a lost connection is then not logged
+	conn   *publisherConnection // the present or last connection
 }
 
 // A publisherConnection is one connection of a publisher, with the limits of the
@@ -109,7 +107,7 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 	}
 	c.Window = cmp.Or(c.Window, 64)
 	c.Logger = adapter.Logger(c.Logger)
-	p := &Publisher{config: c, session: newSession()}
+	p := &Publisher{config: c, session: newSession(), calls: adapter.Calls{Cancel: true}}
 	// Start a new session for each connection. Otherwise the client library would
 	// publish unconfirmed messages again by itself, and that is for the caller to
 	// decide.
@@ -130,7 +128,6 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 	}
 	config.OnConnectionDown = p.onDisconnected
 	config.OnConnectError = first.onConnectError
-	p.aborted, p.abort = context.WithCancel(context.Background())
 	if p.client, err = autopaho.NewConnection(context.Background(), config); err != nil {
 		return nil, fmt.Errorf("yekbar/broker/mqttbroker: %w", err)
 	}
@@ -202,71 +199,45 @@ func (p *Publisher) KeepsOrder() bool { return true }
 // ordering key are published in order; if one fails, the later ones are not
 // published. If a confirmation fails, the message may still have been stored.
 func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
-	conn, err := p.startCall(ctx)
+	ctx, end, err := p.calls.Begin(ctx)
 	if err != nil {
 		return err
 	}
-	defer p.calls.Done()
+	defer end()
+	conn, err := p.connection()
+	if err != nil {
+		return err
+	}
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(p.aborted, func() { cancel(broker.ErrClosed) })()
-	watched := make(chan struct{})
-	go func() {
-		defer close(watched)
+	watcher.Go(func() {
 		select {
 		case <-conn.lost:
 			cancel(broker.ErrOutage)
 		case <-ctx.Done():
 		}
-	}()
-	errs := make([]error, len(ms))
-	var group sync.WaitGroup
-	for _, lane := range broker.Lanes(ms) {
-		group.Go(func() {
-			var failed error
-			for _, i := range lane {
-				if failed != nil {
-					errs[i] = fmt.Errorf("yekbar/broker/mqttbroker: a message to %q was not published, because an earlier one of its ordering key failed: %w", ms[i].Topic, failed)
-					continue
-				}
-				errs[i] = p.publish(ctx, conn, ms[i])
-				failed = errs[i]
-			}
-		})
-	}
-	group.Wait()
-	cancel(nil)
-	<-watched
-	r := &broker.PublishError{Failed: map[int]error{}}
-	for i, err := range errs {
-		if err == nil {
-			r.Confirmed = append(r.Confirmed, i)
-		} else {
-			r.Failed[i] = err
-		}
-	}
-	if len(r.Failed) == 0 {
-		return nil
-	}
-	return r
+	})
+	return adapter.PublishInOrder(ms, func(m *yekbar.Message) error { return p.publish(ctx, conn, m) }, skipped)
 }
 
-// startCall counts a call of Publish, unless the publisher is closed. It returns
-// the connection to use.
-func (p *Publisher) startCall(ctx context.Context) (*publisherConnection, error) {
+// skipped returns the error of a message that follows a failed one of its ordering key.
+func skipped(m *yekbar.Message, earlier error) error {
+	return fmt.Errorf("yekbar/broker/mqttbroker: a message to %q was not published, because an earlier one of its ordering key failed: %w", m.Topic, earlier)
+}
+
+// connection returns the connection for a call of Publish, or why nothing can be
+// published.
+func (p *Publisher) connection() (*publisherConnection, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.closed:
-		return nil, broker.ErrClosed
-	case ctx.Err() != nil:
-		return nil, ctx.Err()
 	case p.session.takenOver():
 		return nil, fmt.Errorf("%w: %q at %s", ErrTakenOver, p.config.ClientID, p.config.serverNames())
 	case p.conn.refusal != nil:
 		return nil, fmt.Errorf("yekbar/broker/mqttbroker: can't publish to %s: %w: %w", p.config.serverNames(), broker.ErrOutage, p.conn.refusal)
 	}
-	p.calls.Add(1)
 	return p.conn, nil
 }
 
@@ -355,21 +326,15 @@ func (c *counter) Write(b []byte) (int, error) {
 // Close waits for the running calls of Publish and disconnects. If ctx ends first,
 // they end without their confirmations, and Close returns ctx.Err().
 func (p *Publisher) Close(ctx context.Context) error {
-	p.mu.Lock()
-	if p.closed {
-		p.mu.Unlock()
+	if !p.calls.Refuse() {
 		return nil
 	}
+	p.mu.Lock()
 	p.closed = true
 	p.mu.Unlock()
-	stop := context.AfterFunc(ctx, p.abort)
-	p.calls.Wait()
+	p.calls.Close(ctx)
 	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), packetTimeout)
 	defer cancel()
 	err := errors.Join(p.client.Disconnect(end), p.session.Close())
-	if !stop() {
-		err = errors.Join(ctx.Err(), err)
-	}
-	p.abort()
-	return err
+	return errors.Join(ctx.Err(), err)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // This file publishes messages. Each one passes through these files:
@@ -40,12 +41,7 @@ type Publisher struct {
 
 	confirmations *confirmations
 	streams       *streamCache
-
-	mu      sync.Mutex
-	closed  bool
-	calls   sync.WaitGroup // running calls of Publish
-	aborted chan struct{}  // closed when Close no longer waits for them
-	abort   sync.Once
+	calls         adapter.Calls
 }
 
 var _ broker.Publisher = (*Publisher)(nil)
@@ -56,7 +52,7 @@ func NewPublisher(js jetstream.JetStream, c PublisherConfig) (*Publisher, error)
 		return nil, fmt.Errorf("yekbar/broker/natsbroker: PublisherConfig.Window is %d: it can't be negative; 0 means %d", c.Window, defaultWindow)
 	}
 	c.Window = cmp.Or(c.Window, defaultWindow)
-	return &Publisher{nc: js.Conn(), js: js, config: c, confirmations: newConfirmations(c.Window), streams: new(streamCache), aborted: make(chan struct{})}, nil
+	return &Publisher{nc: js.Conn(), js: js, config: c, confirmations: newConfirmations(c.Window), streams: new(streamCache), calls: adapter.Calls{Cancel: true}}, nil
 }
 
 // MaxSize returns the server's limit minus 4 KiB, because the server counts the headers
@@ -67,10 +63,13 @@ func (p *Publisher) MaxSize() int { return max(int(p.nc.MaxPayload())-headerRoom
 // confirmation is missing may have been stored. Publisher is not a broker.KeepingOrder:
 // when the server refuses a message, it already has later ones.
 func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
-	if err := p.startCall(ctx); err != nil {
+	// Close cancels only the wait for confirmations. If it also cancelled the lookups of
+	// checkRepeats, the repeat of a deleted message would count as confirmed.
+	waiting, end, err := p.calls.Begin(ctx)
+	if err != nil {
 		return err
 	}
-	defer p.calls.Done()
+	defer end()
 	lost := p.nc.StatusChanged(nats.RECONNECTING, nats.DISCONNECTED, nats.CLOSED)
 	defer p.nc.RemoveStatusListener(lost)
 	if !p.nc.IsConnected() {
@@ -83,33 +82,27 @@ func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 	call := &publishCall{errs: p.checkStreams(ctx, ms), withoutID: make([]bool, len(ms))}
 	sent := make(chan struct{})
 	var watcher sync.WaitGroup
-	watcher.Go(func() { p.watch(ctx, call, lost, sent) })
+	watcher.Go(func() { p.watch(ctx, call, lost, waiting.Done(), sent) })
 	p.send(ctx, call, ms)
 	close(sent)
 	watcher.Wait()
-	return p.result(ms, call.errs)
+	found := lookups{unanswered: map[string]error{}, streams: map[string]jetstream.Stream{}}
+	return adapter.Result(call.errs, func(i int, err error) error { return p.publishProblem(ms[i], err, found) })
 }
 
 // Close waits for running calls of Publish. If ctx ends first, they end without their
 // confirmations, and Close returns ctx.Err().
 func (p *Publisher) Close(ctx context.Context) error {
-	p.mu.Lock()
-	p.closed = true
-	p.mu.Unlock()
-	stop := context.AfterFunc(ctx, func() { p.abort.Do(func() { close(p.aborted) }) })
-	p.calls.Wait()
+	p.calls.Close(ctx)
 	p.confirmations.close()
 	if p.ownsConn {
 		p.nc.Close()
 	}
-	if !stop() {
-		return ctx.Err()
-	}
-	return nil
+	return ctx.Err()
 }
 
 // watch ends a call's wait for confirmations that can't arrive any more.
-func (p *Publisher) watch(ctx context.Context, call *publishCall, lost <-chan nats.Status, sent <-chan struct{}) {
+func (p *Publisher) watch(ctx context.Context, call *publishCall, lost <-chan nats.Status, cancelled, sent <-chan struct{}) {
 	tick := time.NewTicker(confirmTimeout / 10)
 	defer tick.Stop()
 	for {
@@ -121,27 +114,11 @@ func (p *Publisher) watch(ctx context.Context, call *publishCall, lost <-chan na
 			continue
 		case <-lost:
 			p.confirmations.abandon(call, broker.ErrOutage)
-		case <-p.aborted:
-			p.confirmations.abandon(call, broker.ErrClosed)
-		case <-ctx.Done():
-			p.confirmations.abandon(call, ctx.Err())
+		case <-cancelled: // by the caller, or else by Close
+			p.confirmations.abandon(call, cmp.Or(ctx.Err(), broker.ErrClosed))
 		}
 		return
 	}
-}
-
-// startCall counts a call of Publish, which Close waits for.
-func (p *Publisher) startCall(ctx context.Context) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch {
-	case p.closed:
-		return broker.ErrClosed
-	case ctx.Err() != nil:
-		return ctx.Err()
-	}
-	p.calls.Add(1)
-	return nil
 }
 
 // A message that nobody answers is sent again after a pause: its stream may be getting
@@ -226,23 +203,6 @@ func (p *Publisher) newMsg(m *yekbar.Message) (*nats.Msg, error) {
 		msg.Header[jetstream.ExpectedStreamHeader] = []string{p.config.Stream}
 	}
 	return msg, nil
-}
-
-// result returns a *broker.PublishError with the failed messages, or nil if there are none.
-func (p *Publisher) result(ms []*yekbar.Message, errs []error) error {
-	r := &broker.PublishError{Failed: map[int]error{}}
-	found := lookups{unanswered: map[string]error{}, streams: map[string]jetstream.Stream{}}
-	for i, err := range errs {
-		if err == nil {
-			r.Confirmed = append(r.Confirmed, i)
-			continue
-		}
-		r.Failed[i] = p.publishProblem(ms[i], err, found)
-	}
-	if len(r.Failed) == 0 {
-		return nil
-	}
-	return r
 }
 
 // lookups are what the server said about the subjects of one call of Publish, so that

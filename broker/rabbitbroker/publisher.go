@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 const (
@@ -87,11 +87,9 @@ type Publisher struct {
 	channel *publisherChannel // the channel for all messages
 	phase   phase             // starting, then publishing
 
-	ctx    context.Context // ends the running calls of Publish
-	abort  context.CancelFunc
-	mu     sync.Mutex
-	closed bool
-	calls  sync.WaitGroup // running calls of Publish
+	calls adapter.Calls
+	ctx   context.Context // ends when Close cancels the calls, before it cuts the connection
+	abort context.CancelFunc
 }
 
 var _ broker.Publisher = (*Publisher)(nil)
@@ -102,7 +100,7 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 		return nil, err
 	}
 	c.setDefaults()
-	p := &Publisher{config: c, turn: make(chan struct{}, 1), maxSize: c.MaxMessageSize}
+	p := &Publisher{config: c, turn: make(chan struct{}, 1), maxSize: c.MaxMessageSize, calls: adapter.Calls{Cancel: true}}
 	p.ctx, p.abort = context.WithCancel(context.Background())
 	if err := p.open(ctx); err != nil {
 		p.abort()
@@ -159,13 +157,11 @@ func (p *Publisher) open(ctx context.Context) error {
 // The Publisher does not implement broker.KeepingOrder: when the server refuses a
 // message, it already has later ones.
 func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
-	if err := p.startCall(ctx); err != nil {
+	ctx, end, err := p.calls.Begin(ctx)
+	if err != nil {
 		return err
 	}
-	defer p.calls.Done()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(p.ctx, func() { cancel(broker.ErrClosed) })()
+	defer end()
 	ch, err := p.currentChannel(ctx)
 	if err != nil {
 		return problem(err, publishing, "publishing %d messages", len(ms))
@@ -189,7 +185,7 @@ func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 	for _, o := range unsent {
 		*o.err = err
 	}
-	return p.result(ms, errs)
+	return adapter.Result(errs, func(i int, err error) error { return p.publishProblem(ms[i], err) })
 }
 
 // An outgoing is a message of one call of Publish.
@@ -266,20 +262,6 @@ func (p *Publisher) openSeparateChannel(ctx context.Context) (*publisherChannel,
 	return openPublisherChannel(ch.conn, 1)
 }
 
-// startCall counts a call of Publish, unless the publisher is closed.
-func (p *Publisher) startCall(ctx context.Context) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch {
-	case p.closed:
-		return broker.ErrClosed
-	case ctx.Err() != nil:
-		return ctx.Err()
-	}
-	p.calls.Add(1)
-	return nil
-}
-
 // currentChannel returns the channel for all messages. It connects again if
 // necessary.
 func (p *Publisher) currentChannel(ctx context.Context) (*publisherChannel, error) {
@@ -318,22 +300,6 @@ func (p *Publisher) encode(m *yekbar.Message, ch *publisherChannel) (*amqp.Publi
 	return publishing, nil
 }
 
-// result returns a *broker.PublishError, or nil if all messages were published.
-func (p *Publisher) result(ms []*yekbar.Message, errs []error) error {
-	r := &broker.PublishError{Failed: map[int]error{}}
-	for i, err := range errs {
-		if err == nil {
-			r.Confirmed = append(r.Confirmed, i)
-			continue
-		}
-		r.Failed[i] = p.publishProblem(ms[i], err)
-	}
-	if len(r.Failed) == 0 {
-		return nil
-	}
-	return r
-}
-
 // publishProblem says which message failed, and maps the server's answer to the
 // errors of package broker.
 func (p *Publisher) publishProblem(m *yekbar.Message, err error) error {
@@ -361,9 +327,7 @@ func (p *Publisher) publishProblem(m *yekbar.Message, err error) error {
 // Close waits for the running calls of Publish and closes the connection. If ctx
 // ends first, they end without their confirmations, and Close returns ctx.Err().
 func (p *Publisher) Close(ctx context.Context) error {
-	p.mu.Lock()
-	p.closed = true
-	p.mu.Unlock()
+	p.calls.Refuse()
 	stop := context.AfterFunc(ctx, func() {
 		p.abort()
 		select {
@@ -375,7 +339,7 @@ func (p *Publisher) Close(ctx context.Context) error {
 		default:
 		}
 	})
-	p.calls.Wait()
+	p.calls.Close(p.ctx)
 	p.abort()
 	<-p.turn
 	if p.channel != nil {

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // These limit one pipeline. A message that is larger is sent alone.
@@ -27,10 +27,7 @@ type Publisher struct {
 	ownedClient io.Closer // the client, if Close closes it; else nil
 	config      PublisherConfig
 	maxValue    int // the longest value of a field, in bytes
-
-	mu     sync.Mutex
-	closed bool
-	calls  sync.WaitGroup // running calls of Publish
+	calls       adapter.Calls
 }
 
 var _ broker.Publisher = (*Publisher)(nil)
@@ -61,17 +58,11 @@ func (p *Publisher) MaxSize() int { return p.maxValue }
 // not a broker.KeepingOrder: when the server refuses a message, it still adds later ones of
 // the same pipeline.
 func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
-	p.mu.Lock()
-	if p.closed {
-		p.mu.Unlock()
-		return broker.ErrClosed
-	}
-	p.calls.Add(1)
-	p.mu.Unlock()
-	defer p.calls.Done()
-	if err := ctx.Err(); err != nil {
+	ctx, end, err := p.calls.Begin(ctx)
+	if err != nil {
 		return err
 	}
+	defer end()
 	errs := make([]error, len(ms))
 	batch := p.newPipeline(errs)
 	for i, m := range ms {
@@ -83,27 +74,21 @@ func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 		batch.add(ctx, i, m.Topic, fields)
 	}
 	batch.send(ctx)
-	return p.result(ctx, ms, errs)
+	return adapter.Result(errs, func(i int, err error) error { return p.publishProblem(ctx, ms[i], err) })
 }
 
 // Close waits for running calls of Publish, which end within the client's timeouts. If ctx
 // ends first, it returns ctx.Err().
 func (p *Publisher) Close(ctx context.Context) error {
-	p.mu.Lock()
-	own := p.ownedClient
-	p.ownedClient, p.closed = nil, true
-	p.mu.Unlock()
-	done := make(chan struct{})
-	go func() {
-		p.calls.Wait()
-		close(done)
-	}()
-	select {
-	case <-done:
-		return closeClient(own)
-	case <-ctx.Done():
-		return errors.Join(ctx.Err(), closeClient(own))
+	var own io.Closer
+	if p.calls.Refuse() {
+		own = p.ownedClient
 	}
+	p.calls.Close(ctx)
+	if err := ctx.Err(); err != nil {
+		return errors.Join(err, closeClient(own))
+	}
+	return closeClient(own)
 }
 
 // fields returns the fields of the entry for m, or why it can't be added. If a value is too
@@ -194,28 +179,18 @@ func (b *pipeline) send(ctx context.Context) {
 	b.indexes, b.cmds, b.bytes = nil, nil, 0
 }
 
-// result returns a *broker.PublishError with the failed messages, or nil if there are none.
-func (p *Publisher) result(ctx context.Context, ms []*yekbar.Message, errs []error) error {
-	r := &broker.PublishError{Failed: map[int]error{}}
-	for i, err := range errs {
-		switch {
-		case err == nil:
-			r.Confirmed = append(r.Confirmed, i)
-		case errors.Is(err, context.Canceled), ms[i] == nil:
-			r.Failed[i] = err
-		case errors.Is(err, broker.ErrTooLarge), errors.Is(err, broker.ErrUnroutable), yekbar.IsPermanent(err):
-			// The message is the cause, and not an outage.
-			r.Failed[i] = fmt.Errorf("yekbar/broker/redisbroker: a message to %q: %w", ms[i].Topic, err)
-		default:
-			// A missing right or an old server is not the message's fault, so the message waits.
-			if old := tooOld(ctx, p.client, ms[i].Topic, err); old != nil || meaningOf(err) == noPermission {
-				err = fmt.Errorf("%w: %w", broker.ErrOutage, cmp.Or(old, err))
-			}
-			r.Failed[i] = problem(err, "a message to %q", ms[i].Topic)
-		}
+// publishProblem maps the error of one message to what Publish returns for it.
+func (p *Publisher) publishProblem(ctx context.Context, m *yekbar.Message, err error) error {
+	switch {
+	case errors.Is(err, context.Canceled), m == nil:
+		return err
+	case errors.Is(err, broker.ErrTooLarge), errors.Is(err, broker.ErrUnroutable), yekbar.IsPermanent(err):
+		// The message is the cause, and not an outage.
+		return fmt.Errorf("yekbar/broker/redisbroker: a message to %q: %w", m.Topic, err)
 	}
-	if len(r.Failed) == 0 {
-		return nil
+	// A missing right or an old server is not the message's fault, so the message waits.
+	if old := tooOld(ctx, p.client, m.Topic, err); old != nil || meaningOf(err) == noPermission {
+		err = fmt.Errorf("%w: %w", broker.ErrOutage, cmp.Or(old, err))
 	}
-	return r
+	return problem(err, "a message to %q", m.Topic)
 }

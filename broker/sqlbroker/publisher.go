@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/sqlsize"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
@@ -49,10 +49,7 @@ func (c PublisherConfig) Validate() error {
 type Publisher struct {
 	broker *Broker
 	config PublisherConfig
-
-	mu     sync.Mutex
-	closed bool
-	calls  sync.WaitGroup // running calls of Publish and PublishTx
+	calls  adapter.Calls // of Publish and PublishTx
 }
 
 var (
@@ -82,13 +79,14 @@ func (p *Publisher) KeepsOrder() bool { return true }
 // the answer to COMMIT is lost, Publish returns an outage although the messages may
 // have been inserted.
 func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
-	if err := p.startCall(ctx); err != nil {
+	ctx, end, err := p.calls.Begin(ctx)
+	if err != nil {
 		return err
 	}
-	defer p.calls.Done()
+	defer end()
 	tooLarge := map[*yekbar.Message]error{} // for the database; only an INSERT finds that out
 	for {
-		good, result := p.choose(ms, tooLarge)
+		good, errs := p.choose(ms, tooLarge)
 		err := p.insert(ctx, good)
 		if large := (*tooLargeError)(nil); errors.As(err, &large) {
 			tooLarge[large.message] = large
@@ -96,39 +94,30 @@ func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 		}
 		if err == nil {
 			p.broker.Nudge(topics(good)...)
-		} else {
-			for _, i := range result.Confirmed {
-				result.Failed[i] = err
-			}
-			result.Confirmed = nil
 		}
-		if len(result.Failed) == 0 {
-			return nil
+		for i := range errs {
+			errs[i] = cmp.Or(errs[i], err)
 		}
-		return result
+		return adapter.Result(errs, nil)
 	}
 }
 
-// choose returns the messages that may be inserted, and the result of Publish if they are.
-func (p *Publisher) choose(ms []*yekbar.Message, tooLarge map[*yekbar.Message]error) (good []*yekbar.Message, result *broker.PublishError) {
-	result = &broker.PublishError{Failed: map[int]error{}}
+// choose returns the messages that may be inserted, and the errors of the others by index.
+func (p *Publisher) choose(ms []*yekbar.Message, tooLarge map[*yekbar.Message]error) (good []*yekbar.Message, errs []error) {
+	errs = make([]error, len(ms))
 	refused := map[string]error{} // by ordering key
 	for i, m := range ms {
-		err := cmp.Or(p.check(m), tooLarge[m])
-		if err == nil && refused[m.OrderingKey] != nil {
-			err = fmt.Errorf("yekbar/broker/sqlbroker: a message to %q was not inserted, because an earlier one of its ordering key failed: %w", m.Topic, refused[m.OrderingKey])
+		errs[i] = cmp.Or(p.check(m), tooLarge[m])
+		if errs[i] == nil && refused[m.OrderingKey] != nil {
+			errs[i] = fmt.Errorf("yekbar/broker/sqlbroker: a message to %q was not inserted, because an earlier one of its ordering key failed: %w", m.Topic, refused[m.OrderingKey])
 		}
-		if err != nil {
-			result.Failed[i] = err
-			if m != nil && m.OrderingKey != "" {
-				refused[m.OrderingKey] = err
-			}
-			continue
+		if errs[i] == nil {
+			good = append(good, m)
+		} else if m != nil && m.OrderingKey != "" {
+			refused[m.OrderingKey] = errs[i]
 		}
-		good = append(good, m)
-		result.Confirmed = append(result.Confirmed, i)
 	}
-	return good, result
+	return good, errs
 }
 
 // PublishTx inserts all messages in your transaction, or none. The transaction must
@@ -136,10 +125,11 @@ func (p *Publisher) choose(ms []*yekbar.Message, tooLarge map[*yekbar.Message]er
 // Call Broker.Nudge then, so that sources in this process needn't wait for their
 // next poll. After an error, roll back.
 func (p *Publisher) PublishTx(ctx context.Context, tx *sql.Tx, ms ...*yekbar.Message) error {
-	if err := p.startCall(ctx); err != nil {
+	ctx, end, err := p.calls.Begin(ctx)
+	if err != nil {
 		return err
 	}
-	defer p.calls.Done()
+	defer end()
 	result := &broker.PublishError{Failed: map[int]error{}}
 	for i, m := range ms {
 		if err := p.check(m); err != nil {
@@ -149,25 +139,11 @@ func (p *Publisher) PublishTx(ctx context.Context, tx *sql.Tx, ms ...*yekbar.Mes
 	if len(result.Failed) > 0 {
 		return result
 	}
-	err := p.broker.insert(ctx, tx, sqlsize.Chunks(ms, maxInsertRows, values))
+	err = p.broker.insert(ctx, tx, sqlsize.Chunks(ms, maxInsertRows, values))
 	if errors.Is(err, sql.ErrTxDone) || err != nil && ctx.Err() != nil {
 		return fmt.Errorf("yekbar/broker/sqlbroker: inserting %d messages in the caller's transaction: %w", len(ms), err)
 	}
 	return problem(err, "inserting %d messages in the caller's transaction", len(ms))
-}
-
-// startCall counts a call, unless the publisher is closed.
-func (p *Publisher) startCall(ctx context.Context) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch {
-	case p.closed:
-		return broker.ErrClosed
-	case ctx.Err() != nil:
-		return ctx.Err()
-	}
-	p.calls.Add(1)
-	return nil
 }
 
 // check returns an error if a message can't be inserted.
@@ -231,18 +207,6 @@ func topics(ms []*yekbar.Message) []string {
 
 // Close waits for the running calls, until ctx ends. The database stays open.
 func (p *Publisher) Close(ctx context.Context) error {
-	p.mu.Lock()
-	p.closed = true
-	p.mu.Unlock()
-	done := make(chan struct{})
-	go func() {
-		p.calls.Wait()
-		close(done)
-	}()
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err() // a call takes at most callTimeout
-	}
+	p.calls.Close(ctx) // a call that goes on takes at most callTimeout
+	return ctx.Err()
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // attributesRoom is how much MaxSize leaves for fields and headers, which count for
@@ -57,10 +58,9 @@ type Publisher struct {
 	client  *sqs.Client
 	config  PublisherConfig
 	onClose func() // closes the connections of a client that belongs to the publisher
+	calls   adapter.Calls
 
 	mu      sync.Mutex
-	closed  bool
-	calls   sync.WaitGroup // running calls of Publish
 	queues  map[string]*queue
 	maxSize int // of a message, as SQS counts it
 }
@@ -129,41 +129,17 @@ func (p *Publisher) forget(name string) {
 // message may still be in the queue. The Publisher does not implement
 // broker.KeepingOrder, because standard queues have no order.
 func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
-	if err := p.startCall(ctx); err != nil {
+	ctx, end, err := p.calls.Begin(ctx)
+	if err != nil {
 		return err
 	}
-	defer p.calls.Done()
-
-	failed := map[int]error{}
-	call := publishCall{publisher: p, ctx: ctx, failed: failed, blocked: map[string]error{}}
+	defer end()
+	call := publishCall{publisher: p, ctx: ctx, errs: make([]error, len(ms)), blocked: map[string]error{}}
 	for i, m := range ms {
 		call.add(i, m)
 	}
 	call.flush()
-	if len(failed) == 0 {
-		return nil
-	}
-	result := &broker.PublishError{Failed: failed}
-	for i := range ms {
-		if failed[i] == nil {
-			result.Confirmed = append(result.Confirmed, i)
-		}
-	}
-	return result
-}
-
-// startCall counts a call of Publish, unless the publisher is closed.
-func (p *Publisher) startCall(ctx context.Context) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch {
-	case p.closed:
-		return broker.ErrClosed
-	case ctx.Err() != nil:
-		return ctx.Err()
-	}
-	p.calls.Add(1)
-	return nil
+	return adapter.Result(call.errs, nil)
 }
 
 // A publishCall is one call of Publish. It collects a batch for one queue at a
@@ -171,7 +147,7 @@ func (p *Publisher) startCall(ctx context.Context) error {
 type publishCall struct {
 	publisher *Publisher
 	ctx       context.Context
-	failed    map[int]error
+	errs      []error          // by message
 	blocked   map[string]error // errors of FIFO queues, by queue and group: later messages of the group are not sent
 
 	queue   *queue
@@ -182,7 +158,7 @@ type publishCall struct {
 // add adds a message to the batch, or records its error.
 func (c *publishCall) add(i int, m *yekbar.Message) {
 	if err := c.enqueue(i, m); err != nil {
-		c.failed[i] = err
+		c.errs[i] = err
 		if m != nil && m.OrderingKey != "" && isFIFO(m.Topic) {
 			c.blocked[m.Topic+" "+validID(m.OrderingKey)] = err
 		}
@@ -254,7 +230,7 @@ func (c *publishCall) flush() {
 		if err2 != nil {
 			panic(err2) // enqueue wrote it
 		}
-		c.failed[i] = err
+		c.errs[i] = err
 		if e.MessageGroupId != nil {
 			c.blocked[q.name+" "+*e.MessageGroupId] = err
 		}
@@ -307,23 +283,18 @@ func (c *publishCall) requestProblem(name string, err error) error {
 
 // Close waits for the running calls of Publish, until ctx ends.
 func (p *Publisher) Close(ctx context.Context) error {
-	p.mu.Lock()
-	if p.closed {
-		p.mu.Unlock()
+	if !p.calls.Refuse() {
 		return nil
 	}
-	p.closed = true
-	p.mu.Unlock()
-	done := make(chan struct{})
-	go func() {
-		p.calls.Wait()
-		p.onClose()
-		close(done)
-	}()
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err() // a call ends with its context, or after callTimeout for each ten messages
+	p.calls.Close(ctx)
+	if err := ctx.Err(); err != nil {
+		go func() {
+			// A call ends with its context, or after callTimeout for each ten messages.
+			p.calls.Close(context.WithoutCancel(ctx))
+			p.onClose()
+		}()
+		return err
 	}
+	p.onClose()
+	return nil
 }
