@@ -111,15 +111,7 @@ func (c SourceConfig) Validate() error {
 	bad := func(format string, args ...any) {
 		errs = append(errs, fmt.Errorf("yekbar/broker/kafkabroker: SourceConfig."+format, args...))
 	}
-	if len(c.Brokers) == 0 || slices.Contains(c.Brokers, "") {
-		bad("Brokers is %q: name at least one as host:port", c.Brokers)
-	}
-	if len(c.Topics) == 0 || slices.Contains(c.Topics, "") {
-		bad("Topics is %q: name at least one", c.Topics)
-	}
-	if c.Group == "" {
-		bad("Group is empty: name the consumer group; the name must stay the same over restarts")
-	}
+	validateGroup(bad, c.Brokers, c.Topics, c.Group, "consumer")
 	if !slices.Contains([]Start{"", Earliest, Latest, Refuse}, c.Start) {
 		bad("Start is %q: use %q, %q or %q", c.Start, Earliest, Latest, Refuse)
 	}
@@ -140,10 +132,27 @@ func (c SourceConfig) Validate() error {
 	if c.MaxAhead < 0 {
 		bad("MaxAhead is %d: it can't be negative; 0 means %d", c.MaxAhead, defaultMaxAhead)
 	}
-	if c.FetchBytes < 0 || c.FetchBytes > 1<<30 {
-		bad("FetchBytes is %d: use at most 1 GiB; 0 means %d", c.FetchBytes, defaultFetch)
-	}
+	validateFetchBytes(bad, c.FetchBytes)
 	return errors.Join(errs...)
+}
+
+// validateGroup checks the fields that both kinds of groups require: "consumer" and "share".
+func validateGroup(bad func(string, ...any), brokers, topics []string, group, kind string) {
+	if len(brokers) == 0 || slices.Contains(brokers, "") {
+		bad("Brokers is %q: name at least one as host:port", brokers)
+	}
+	if len(topics) == 0 || slices.Contains(topics, "") {
+		bad("Topics is %q: name at least one", topics)
+	}
+	if group == "" {
+		bad("Group is empty: name the %s group; the name must stay the same over restarts", kind)
+	}
+}
+
+func validateFetchBytes(bad func(string, ...any), n int) {
+	if n < 0 || n > 1<<30 {
+		bad("FetchBytes is %d: use at most 1 GiB; 0 means %d", n, defaultFetch)
+	}
 }
 
 func (c SourceConfig) withDefaults() SourceConfig {

@@ -59,15 +59,7 @@ func (c ShareConfig) Validate() error {
 	bad := func(format string, args ...any) {
 		errs = append(errs, fmt.Errorf("yekbar/broker/kafkabroker: ShareConfig."+format, args...))
 	}
-	if len(c.Brokers) == 0 || slices.Contains(c.Brokers, "") {
-		bad("Brokers is %q: name at least one as host:port", c.Brokers)
-	}
-	if len(c.Topics) == 0 || slices.Contains(c.Topics, "") {
-		bad("Topics is %q: name at least one", c.Topics)
-	}
-	if c.Group == "" {
-		bad("Group is empty: name the share group; the name must stay the same over restarts")
-	}
+	validateGroup(bad, c.Brokers, c.Topics, c.Group, "share")
 	if !slices.Contains([]Start{"", Earliest, Latest}, c.Start) {
 		bad("Start is %q: a share group can have %q or %q", c.Start, Earliest, Latest)
 	}
@@ -77,9 +69,7 @@ func (c ShareConfig) Validate() error {
 	if c.Deliveries < 0 || c.Deliveries == 1 {
 		bad("Deliveries is %d: use at least 2, or 0 for the group's setting", c.Deliveries)
 	}
-	if c.FetchBytes < 0 || c.FetchBytes > 1<<30 {
-		bad("FetchBytes is %d: use at most 1 GiB; 0 means %d", c.FetchBytes, defaultFetch)
-	}
+	validateFetchBytes(bad, c.FetchBytes)
 	return errors.Join(errs...)
 }
 
