@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/sdkevents"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
@@ -39,14 +40,14 @@ func TestOfficialSDK(t *testing.T) {
 				if result := client.Send(mode(t.Context()), e); !cloudevents.IsACK(result) {
 					t.Fatal(result)
 				}
-				d := receive(t, source, 1)[0]
+				d := brokersuite.Receive(t, source, 1)[0]
 				m, err := d.Message()
 				if err != nil {
 					t.Fatal(err)
 				}
 				sdkevents.Same(t, m, &e)
 				sdkevents.Different(t, m, seen)
-				ack(t, d)
+				brokersuite.Ack(t, d)
 
 				m.Topic = to.topic
 				if err := publisher.Publish(t.Context(), []*yekbar.Message{m}); err != nil {

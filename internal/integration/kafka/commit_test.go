@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -22,11 +23,11 @@ func TestALaterAckCoversNoEarlierFailure(t *testing.T) {
 	s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{})
 	s.publish(t, s.numbered(0, 13, 3)...)
 	source := s.source(t)
-	ack(t, receive(t, source, 10)...)
-	rest := receive(t, source, 3)
+	brokersuite.Ack(t, brokersuite.Receive(t, source, 10)...)
+	rest := brokersuite.Receive(t, source, 3)
 	var group sync.WaitGroup
 	for _, d := range rest[1:] {
-		group.Go(func() { ack(t, d) })
+		group.Go(func() { brokersuite.Ack(t, d) })
 	}
 	group.Wait()
 	if err := rest[0].Nack(t.Context(), time.Hour); err != nil {
@@ -35,21 +36,21 @@ func TestALaterAckCoversNoEarlierFailure(t *testing.T) {
 	if at := s.committedOffset(t, 0); at != 10 {
 		t.Fatalf("the group is at %d, want 10", at)
 	}
-	closeSource(t, source)
+	brokersuite.CloseSource(t, source)
 	if at := s.committedOffset(t, 0); at != 10 {
 		t.Fatalf("after Close the group is at %d, want 10", at)
 	}
 	source = s.source(t)
-	again := receive(t, source, 3)
+	again := brokersuite.Receive(t, source, 3)
 	for i, d := range again {
-		if want := fmt.Sprintf("m-%d", 10+i); messageID(t, d) != want {
-			t.Errorf("received %s, want %s", messageID(t, d), want)
+		if want := fmt.Sprintf("m-%d", 10+i); brokersuite.ID(t, d) != want {
+			t.Errorf("received %s, want %s", brokersuite.ID(t, d), want)
 		}
 		if _, redelivered := d.Attempt(); !redelivered {
-			t.Errorf("%s is not reported as perhaps delivered before", messageID(t, d))
+			t.Errorf("%s is not reported as perhaps delivered before", brokersuite.ID(t, d))
 		}
 	}
-	ack(t, again[2], again[1], again[0])
+	brokersuite.Ack(t, again[2], again[1], again[0])
 	if at := s.committedOffset(t, 0); at != 13 {
 		t.Errorf("the group is at %d, want 13", at)
 	}
@@ -105,15 +106,15 @@ func TestALateAckOfAMemberThatWasForgottenIsRefused(t *testing.T) {
 	c := s.config
 	c.Options = []kgo.Opt{network.option()}
 	a := openSource(t, c)
-	ack(t, receive(t, a, 10)...)
-	late := receive(t, a, 1)[0]
+	brokersuite.Ack(t, brokersuite.Receive(t, a, 10)...)
+	late := brokersuite.Receive(t, a, 1)[0]
 	network.freeze()
 	b := s.source(t)
-	ds := receive(t, b, 40)
+	ds := brokersuite.Receive(t, b, 40)
 	if _, redelivered := ds[0].Attempt(); !redelivered {
 		t.Error("the messages of the lost member are not reported as perhaps delivered before")
 	}
-	ack(t, ds...)
+	brokersuite.Ack(t, ds...)
 	if at := s.committedOffset(t, 0); at != 50 {
 		t.Fatalf("B has committed %d, want 50", at)
 	}
@@ -131,7 +132,7 @@ func TestALateAckOfAMemberThatWasForgottenIsRefused(t *testing.T) {
 	if err := late.Ack(t.Context()); !errors.Is(err, broker.ErrLost) {
 		t.Errorf("A's second Ack returned %v, want ErrLost", err)
 	}
-	closeSource(t, a)
+	brokersuite.CloseSource(t, a)
 	if at := s.committedOffset(t, 0); at != 50 {
 		t.Errorf("the group is at %d, want 50", at)
 	}
@@ -159,7 +160,7 @@ func TestTheTwinThatCommitsInANewGenerationsName(t *testing.T) {
 	late := poll(t, a, 11)[10]
 	network.freeze()
 	b := s.source(t)
-	ack(t, receive(t, b, 50)...)
+	brokersuite.Ack(t, brokersuite.Receive(t, b, 50)...)
 	network.thaw()
 	waitFor(t, "the faulty member's commit", func() bool {
 		a.PollRecords(nil, 100) //nolint:staticcheck // nil: don't wait
@@ -188,10 +189,10 @@ func TestALateAckAfterARebalanceIsRefused(t *testing.T) {
 	held := map[string]broker.Delivery{}
 	done := map[string]int{}
 	for len(held) < 2 {
-		d := receive(t, a, 1)[0]
+		d := brokersuite.Receive(t, a, 1)[0]
 		switch p := partitionOf(d); {
 		case done[p] < 10:
-			ack(t, d)
+			brokersuite.Ack(t, d)
 			done[p]++
 		case held[p] == nil:
 			held[p] = d
@@ -201,11 +202,11 @@ func TestALateAckAfterARebalanceIsRefused(t *testing.T) {
 	moved := ""
 	last := map[string]broker.Delivery{}
 	for moved == "" || done["b "+moved] < 40 {
-		d := receive(t, b, 1)[0]
+		d := brokersuite.Receive(t, b, 1)[0]
 		moved = partitionOf(d)
 		done["b "+moved]++
 		last[moved] = d
-		ack(t, d)
+		brokersuite.Ack(t, d)
 	}
 	late := held[moved]
 	select {
@@ -223,7 +224,7 @@ func TestALateAckAfterARebalanceIsRefused(t *testing.T) {
 	if err := ackOverOutages(t, held[stays]); err != nil {
 		t.Errorf("Ack of the partition that stayed: %v", err)
 	}
-	closeSource(t, a)
+	brokersuite.CloseSource(t, a)
 	for n, p := range []string{"0", "1"} {
 		want := int64(50)
 		if p == stays {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -30,7 +31,7 @@ func TestLostAckAnswer(t *testing.T) {
 	c := s.config
 	c.Options = []kgo.Opt{network.option()}
 	source := openSource(t, c)
-	ds := receive(t, source, 10)
+	ds := brokersuite.Receive(t, source, 10)
 	network.dropAnswers()
 	answer := make(chan error, 1)
 	go func() { answer <- ds[0].Ack(t.Context()) }()
@@ -65,7 +66,7 @@ func TestTwentyCuts(t *testing.T) {
 	before := 0
 	for round := range 20 {
 		s.publish(t, s.numbered(round, 1, 1)...)
-		if err := ackOverOutages(t, receive(t, source, 1)[0]); err != nil {
+		if err := ackOverOutages(t, brokersuite.Receive(t, source, 1)[0]); err != nil {
 			t.Fatalf("round %d: %v", round, err)
 		}
 		if round == 0 {
@@ -74,7 +75,7 @@ func TestTwentyCuts(t *testing.T) {
 		cutConnections(t, network)
 	}
 	s.publish(t, s.numbered(20, 1, 1)...)
-	if err := ackOverOutages(t, receive(t, source, 1)[0]); err != nil {
+	if err := ackOverOutages(t, brokersuite.Receive(t, source, 1)[0]); err != nil {
 		t.Fatal(err)
 	}
 	waitFor(t, "closed connections", func() bool { return network.openConnections() <= before })

@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -33,20 +34,20 @@ func TestTombstones(t *testing.T) {
 		t.Errorf("the redelivery time of a compacted topic is %v, want 0 for unknown", d)
 	}
 	var ms []*yekbar.Message
-	for _, d := range receive(t, source, 2) {
+	for _, d := range brokersuite.Receive(t, source, 2) {
 		m, err := d.Message()
 		if err != nil {
 			t.Fatal(err)
 		}
 		ms = append(ms, m)
-		ack(t, d)
+		brokersuite.Ack(t, d)
 	}
 	if !kafkabroker.Tombstone(ms[0]) || kafkabroker.Tombstone(ms[1]) {
 		t.Errorf("tombstones: %v %v, want the first one only", kafkabroker.Tombstone(ms[0]), kafkabroker.Tombstone(ms[1]))
 	}
 	// Publishing them must give the same records.
 	s.publish(t, ms...)
-	for i, d := range receive(t, source, 2) {
+	for i, d := range brokersuite.Receive(t, source, 2) {
 		m, err := d.Message()
 		if err != nil {
 			t.Fatal(err)
@@ -57,7 +58,7 @@ func TestTombstones(t *testing.T) {
 		if bytes.Contains(d.Raw(), []byte(kafkabroker.TombstoneHeader)) {
 			t.Error("the tombstone's header was sent")
 		}
-		ack(t, d)
+		brokersuite.Ack(t, d)
 	}
 }
 
@@ -69,7 +70,7 @@ func TestHeadersKeepBytesAndOrder(t *testing.T) {
 	if err := s.client(t).ProduceSync(t.Context(), r).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	d := receive(t, s.source(t), 1)[0]
+	d := brokersuite.Receive(t, s.source(t), 1)[0]
 	m, err := d.Message()
 	if err != nil {
 		t.Fatal(err)
@@ -82,7 +83,7 @@ func TestHeadersKeepBytesAndOrder(t *testing.T) {
 	if m.OrderingKey != "hex:ff00" {
 		t.Errorf("the ordering key is %q", m.OrderingKey)
 	}
-	ack(t, d)
+	brokersuite.Ack(t, d)
 }
 
 func TestAbortedRecordsAreNotDelivered(t *testing.T) {
@@ -103,14 +104,14 @@ func TestAbortedRecordsAreNotDelivered(t *testing.T) {
 	}
 	source := s.source(t)
 	for _, want := range []string{"m-1", "m-3"} {
-		d := receive(t, source, 1)[0]
-		if messageID(t, d) != want {
-			t.Errorf("received %s, want %s", messageID(t, d), want)
+		d := brokersuite.Receive(t, source, 1)[0]
+		if brokersuite.ID(t, d) != want {
+			t.Errorf("received %s, want %s", brokersuite.ID(t, d), want)
 		}
-		ack(t, d)
+		brokersuite.Ack(t, d)
 	}
 	expectNone(t, source, time.Second)
-	closeSource(t, source)
+	brokersuite.CloseSource(t, source)
 	// Acknowledged must leave out the same records.
 	source = s.source(t)
 	var back []string
@@ -124,8 +125,8 @@ func TestAbortedRecordsAreNotDelivered(t *testing.T) {
 		t.Errorf("acknowledged are %q", back)
 	}
 	s.config.ReadUncommitted, s.config.Group = true, servers.UniqueName("inventory")
-	if d := receive(t, s.source(t), 1)[0]; messageID(t, d) != "m-0" {
-		t.Errorf("with ReadUncommitted the first message is %s, want m-0", messageID(t, d))
+	if d := brokersuite.Receive(t, s.source(t), 1)[0]; brokersuite.ID(t, d) != "m-0" {
+		t.Errorf("with ReadUncommitted the first message is %s, want m-0", brokersuite.ID(t, d))
 	}
 }
 
@@ -134,7 +135,7 @@ func TestRewind(t *testing.T) {
 	s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{})
 	s.publish(t, s.numbered(0, 10, 3)...)
 	source := s.source(t)
-	ack(t, receive(t, source, 10)...)
+	brokersuite.Ack(t, brokersuite.Receive(t, source, 10)...)
 	at := s.topic + "/0"
 	positions, err := source.Positions(t.Context())
 	if err != nil || positions[at] != "10" {
@@ -153,16 +154,16 @@ func TestRewind(t *testing.T) {
 	if err := source.Rewind(t.Context(), map[string]string{at: "4"}); err == nil {
 		t.Error("Rewind returned nil although the group has a member")
 	}
-	closeSource(t, source)
+	brokersuite.CloseSource(t, source)
 	source = s.source(t)
 	if err := source.Rewind(t.Context(), map[string]string{at: "4"}); err != nil {
 		t.Fatal(err)
 	}
-	for i, d := range receive(t, source, 6) {
-		if want := fmt.Sprintf("m-%d", 4+i); messageID(t, d) != want {
-			t.Errorf("received %s, want %s", messageID(t, d), want)
+	for i, d := range brokersuite.Receive(t, source, 6) {
+		if want := fmt.Sprintf("m-%d", 4+i); brokersuite.ID(t, d) != want {
+			t.Errorf("received %s, want %s", brokersuite.ID(t, d), want)
 		}
-		ack(t, d)
+		brokersuite.Ack(t, d)
 	}
 	for _, bad := range []map[string]string{{"elsewhere/0": "1"}, {at: "x"}, {s.topic: "1"}} {
 		if err := source.Rewind(t.Context(), bad); err == nil {
@@ -196,7 +197,7 @@ func TestBacklogStaysWithTheBroker(t *testing.T) { // not parallel, because it m
 	clear(ms)
 	before := heap()
 	source := s.source(t)
-	first := receive(t, source, 1)[0]
+	first := brokersuite.Receive(t, source, 1)[0]
 	// All messages but the first are settled. Those of its partition wait in memory for its
 	// commit, at most MaxAhead.
 	got, same := 1, 0
@@ -211,7 +212,7 @@ func TestBacklogStaysWithTheBroker(t *testing.T) { // not parallel, because it m
 				same++
 			}
 		}
-		ack(t, ds...)
+		brokersuite.Ack(t, ds...)
 		if got == n {
 			break
 		}
@@ -222,11 +223,11 @@ func TestBacklogStaysWithTheBroker(t *testing.T) { // not parallel, because it m
 	if grown := heap() - before; grown > 40<<20 {
 		t.Errorf("the heap has grown by %d MiB", grown>>20)
 	}
-	ack(t, first)
+	brokersuite.Ack(t, first)
 	for got < n {
-		ds := receive(t, source, 1)
+		ds := brokersuite.Receive(t, source, 1)
 		got++
-		ack(t, ds...)
+		brokersuite.Ack(t, ds...)
 	}
 }
 
@@ -253,8 +254,8 @@ func TestLossesAreReported(t *testing.T) {
 		s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{})
 		s.publish(t, s.numbered(0, 10, 3)...)
 		source := s.source(t)
-		ack(t, receive(t, source, 2)...)
-		closeSource(t, source)
+		brokersuite.Ack(t, brokersuite.Receive(t, source, 2)...)
+		brokersuite.CloseSource(t, source)
 		deleteRecordsBefore(t, s, 5)
 		refusing := s.config
 		refusing.Start = kafkabroker.Refuse
@@ -262,10 +263,10 @@ func TestLossesAreReported(t *testing.T) {
 		if _, err := receiveFor(t, source, 1, waitTimeout); err == nil || errors.Is(err, broker.ErrOutage) || !strings.Contains(err.Error(), s.topic+"/0") {
 			t.Errorf("Receive with Start none returned %v", err)
 		}
-		closeSource(t, source)
+		brokersuite.CloseSource(t, source)
 		source = s.source(t)
-		if d := receive(t, source, 1)[0]; messageID(t, d) != "m-5" {
-			t.Errorf("received %s, want m-5", messageID(t, d))
+		if d := brokersuite.Receive(t, source, 1)[0]; brokersuite.ID(t, d) != "m-5" {
+			t.Errorf("received %s, want m-5", brokersuite.ID(t, d))
 		}
 		expectLoss(t, s, kafkabroker.Loss{Topic: s.topic, From: 2, To: 5})
 	})
@@ -275,12 +276,12 @@ func TestLossesAreReported(t *testing.T) {
 		s.config.MaxAhead = 2
 		s.publish(t, s.numbered(0, 10, 3)...)
 		source := s.source(t)
-		ds := receive(t, source, 2)
+		ds := brokersuite.Receive(t, source, 2)
 		expectNone(t, source, time.Second) // the partition is paused, so nothing more is fetched
 		deleteRecordsBefore(t, s, 8)
-		ack(t, ds...)
-		if d := receive(t, source, 1)[0]; messageID(t, d) != "m-8" {
-			t.Errorf("received %s, want m-8", messageID(t, d))
+		brokersuite.Ack(t, ds...)
+		if d := brokersuite.Receive(t, source, 1)[0]; brokersuite.ID(t, d) != "m-8" {
+			t.Errorf("received %s, want m-8", brokersuite.ID(t, d))
 		}
 		expectLoss(t, s, kafkabroker.Loss{Topic: s.topic, From: 2, To: 8})
 	})
@@ -304,7 +305,7 @@ func expectLoss(t testing.TB, s *subscription, want kafkabroker.Loss) {
 	if all := s.losses.list(); !slices.Equal(all, []kafkabroker.Loss{want}) {
 		t.Errorf("the losses are %v, want %v", all, want)
 	}
-	if !strings.Contains(s.log.text(), "lost") {
+	if !s.log.Has("lost") {
 		t.Error("the loss is not logged")
 	}
 }
@@ -319,17 +320,17 @@ func TestLatestStartsOnce(t *testing.T) {
 	s.publish(t, s.numbered(0, 3, 1)...)
 	source := s.source(t)
 	expectNone(t, source, 3*time.Second)
-	closeSource(t, source)
+	brokersuite.CloseSource(t, source)
 	s.publish(t, s.numbered(3, 1, 1)...)
 	source = s.source(t)
-	d := receive(t, source, 1)[0]
-	if messageID(t, d) != "m-3" {
-		t.Errorf("received %s, want m-3", messageID(t, d))
+	d := brokersuite.Receive(t, source, 1)[0]
+	if brokersuite.ID(t, d) != "m-3" {
+		t.Errorf("received %s, want m-3", brokersuite.ID(t, d))
 	}
 	if _, redelivered := d.Attempt(); redelivered {
 		t.Error("m-3 is reported as perhaps delivered before, although the previous member closed cleanly")
 	}
-	ack(t, d)
+	brokersuite.Ack(t, d)
 	client := s.client(t, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	r := &kgo.Record{Topic: s.topic, Partition: 1, Value: []byte("x"), Headers: []kgo.RecordHeader{{Key: "ce_id", Value: []byte("m-4")}}}
 	if client.ProduceSync(t.Context(), r).FirstErr() == nil {
@@ -342,12 +343,12 @@ func TestLatestStartsOnce(t *testing.T) {
 		client.ForceMetadataRefresh() // otherwise the client keeps its list of partitions for five minutes
 		return client.ProduceSync(t.Context(), r).FirstErr() == nil
 	})
-	closeSource(t, source)
+	brokersuite.CloseSource(t, source)
 	source = s.source(t)
-	if d := receive(t, source, 1)[0]; messageID(t, d) != "m-4" {
-		t.Errorf("received %s, want m-4", messageID(t, d))
+	if d := brokersuite.Receive(t, source, 1)[0]; brokersuite.ID(t, d) != "m-4" {
+		t.Errorf("received %s, want m-4", brokersuite.ID(t, d))
 	} else {
-		ack(t, d)
+		brokersuite.Ack(t, d)
 	}
 	back := map[string]bool{}
 	for m, err := range source.Acknowledged(t.Context(), nil, 100) {

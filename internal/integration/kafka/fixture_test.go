@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"sync"
 	"testing"
@@ -17,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -29,7 +29,7 @@ type subscription struct {
 	topic  string
 	lock   time.Duration // of a share group
 	losses *losses
-	log    *logBuffer
+	log    *brokersuite.Log
 }
 
 func brokerAddresses(urls ...string) []string {
@@ -44,7 +44,7 @@ func brokerAddresses(urls ...string) []string {
 // member that is gone.
 func newSubscription(t testing.TB, brokers []string, topic kafkabroker.TopicConfig) *subscription {
 	t.Helper()
-	s := &subscription{topic: servers.UniqueName("orders"), losses: new(losses), log: new(logBuffer)}
+	s := &subscription{topic: servers.UniqueName("orders"), losses: new(losses), log: new(brokersuite.Log)}
 	topic.Brokers, topic.Topics = brokers, []string{s.topic}
 	if topic.Partitions == 0 {
 		topic.Partitions = 1
@@ -55,11 +55,11 @@ func newSubscription(t testing.TB, brokers []string, topic kafkabroker.TopicConf
 	s.config = kafkabroker.SourceConfig{
 		Brokers: brokers, Topics: []string{s.topic}, Group: servers.UniqueName("inventory"),
 		Session: 3 * time.Second, Rebalance: 10 * time.Second, Drain: 5 * time.Second,
-		OnLoss: s.losses.add, Logger: slog.New(slog.NewTextHandler(s.log, nil)),
+		OnLoss: s.losses.add, Logger: s.log.Logger(),
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("the sources' log:\n%s", s.log.text())
+			t.Logf("the sources' log:\n%s", s.log.String())
 		}
 	})
 	return s
@@ -89,17 +89,8 @@ func openSource(t testing.TB, c kafkabroker.SourceConfig) *kafkabroker.Source {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { closeSource(t, source) })
+	t.Cleanup(func() { brokersuite.CloseSource(t, source) })
 	return source
-}
-
-func closeSource(t testing.TB, source broker.Source) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
-	defer cancel()
-	if err := source.Close(ctx); err != nil {
-		t.Errorf("closing a source: %v", err)
-	}
 }
 
 func (s *subscription) publisher(t testing.TB) *kafkabroker.Publisher {
@@ -185,22 +176,6 @@ func (s *subscription) fixture() *brokertest.Fixture {
 	}
 }
 
-// receive receives n deliveries.
-func receive(t testing.TB, s broker.Source, n int) []broker.Delivery {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	var ds []broker.Delivery
-	for len(ds) < n {
-		got, err := s.Receive(ctx, n-len(ds))
-		if err != nil {
-			t.Fatalf("waiting for delivery %d of %d: %v", len(ds)+1, n, err)
-		}
-		ds = append(ds, got...)
-	}
-	return ds
-}
-
 // expectNone fails the test if a message arrives within d.
 func expectNone(t testing.TB, s broker.Source, d time.Duration) {
 	t.Helper()
@@ -209,24 +184,6 @@ func expectNone(t testing.TB, s broker.Source, d time.Duration) {
 	if ds, err := s.Receive(ctx, 1); len(ds) > 0 || ctx.Err() == nil {
 		t.Fatalf("received %d messages, %v, want none", len(ds), err)
 	}
-}
-
-func ack(t testing.TB, ds ...broker.Delivery) {
-	t.Helper()
-	for _, d := range ds {
-		if err := d.Ack(t.Context()); err != nil {
-			t.Fatalf("Ack of %s: %v", d.Coordinates(), err)
-		}
-	}
-}
-
-func messageID(t testing.TB, d broker.Delivery) string {
-	t.Helper()
-	m, err := d.Message()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return m.ID
 }
 
 // waitFor waits until done returns true.
@@ -257,24 +214,6 @@ func (l *losses) list() []kafkabroker.Loss {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return append([]kafkabroker.Loss(nil), l.all...)
-}
-
-// A logBuffer collects log lines.
-type logBuffer struct {
-	mu sync.Mutex
-	b  strings.Builder
-}
-
-func (l *logBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *logBuffer) text() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
 }
 
 func deadline(t testing.TB, at time.Time) (context.Context, context.CancelFunc) {

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -117,7 +118,7 @@ func TestPublishWithFewRights(t *testing.T) {
 	if err := p.Close(t.Context()); err != nil {
 		t.Error(err)
 	}
-	ack(t, receiveOverOutages(t, s.source(t), 3)...) // a new server has yet to create its topic of offsets
+	brokersuite.Ack(t, receiveOverOutages(t, s.source(t), 3)...) // a new server has yet to create its topic of offsets
 }
 
 // TestRetention has segments of 10 s that are removed when their last message is 3 s old.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -90,7 +91,7 @@ func startHandlers(t testing.TB, source broker.Source, l *effects, name string) 
 		receiving.Wait()
 		close(queue)
 		handling.Wait()
-		closeSource(t, source)
+		brokersuite.CloseSource(t, source)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -31,8 +32,8 @@ func TestATopicThatIsCreatedAgain(t *testing.T) {
 				}
 			}
 			publish("old-0", "old-1", "old-2")
-			old := receive(t, source, 3)
-			ack(t, old[0])
+			old := brokersuite.Receive(t, source, 3)
+			brokersuite.Ack(t, old[0])
 			before, err := source.Positions(t.Context())
 			if err != nil {
 				t.Fatal(err)
@@ -43,8 +44,8 @@ func TestATopicThatIsCreatedAgain(t *testing.T) {
 
 			fresh := receiveOverOutages(t, source, 2)
 			for i, d := range fresh {
-				if want := []string{"new-0", "new-1"}[i]; messageID(t, d) != want {
-					t.Errorf("received %s, want %s", messageID(t, d), want)
+				if want := []string{"new-0", "new-1"}[i]; brokersuite.ID(t, d) != want {
+					t.Errorf("received %s, want %s", brokersuite.ID(t, d), want)
 				}
 			}
 			former := func(d broker.Delivery) string {
@@ -60,20 +61,20 @@ func TestATopicThatIsCreatedAgain(t *testing.T) {
 			if err := old[1].Ack(t.Context()); !errors.Is(err, broker.ErrLost) {
 				t.Errorf("Ack of a message of the deleted topic returned %v, want ErrLost", err)
 			}
-			ack(t, fresh...)
+			brokersuite.Ack(t, fresh...)
 			if at := s.committedOffset(t, 0); at != 2 {
 				t.Errorf("the group is at %d, want 2", at)
 			}
 			expectLoss(t, s, kafkabroker.Loss{Topic: s.topic, From: 3, To: 0})
 
 			// A position in the old topic leads to the beginning of the new one.
-			closeSource(t, source)
+			brokersuite.CloseSource(t, source)
 			source = s.source(t)
 			if err := source.Rewind(t.Context(), before); err != nil {
 				t.Fatal(err)
 			}
-			if again := receive(t, source, 2); messageID(t, again[0]) != "new-0" {
-				t.Errorf("after Rewind the first message is %s, want new-0", messageID(t, again[0]))
+			if again := brokersuite.Receive(t, source, 2); brokersuite.ID(t, again[0]) != "new-0" {
+				t.Errorf("after Rewind the first message is %s, want new-0", brokersuite.ID(t, again[0]))
 			}
 		})
 	}
@@ -87,8 +88,8 @@ func TestALateCommitAfterATopicIsCreatedAgain(t *testing.T) {
 	s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{})
 	s.publish(t, s.numbered(0, 3, 1)...)
 	source := s.source(t)
-	ack(t, receive(t, source, 3)...)
-	closeSource(t, source)
+	brokersuite.Ack(t, brokersuite.Receive(t, source, 3)...)
+	brokersuite.CloseSource(t, source)
 	late, err := s.admin(t).FetchOffsets(t.Context(), s.config.Group)
 	if err != nil {
 		t.Fatal(err)
@@ -99,11 +100,11 @@ func TestALateCommitAfterATopicIsCreatedAgain(t *testing.T) {
 		t.Fatal(err, answer.Error())
 	}
 	source = s.source(t)
-	ds := receive(t, source, 5)
-	if messageID(t, ds[0]) != "m-3" {
-		t.Errorf("the first message is %s, want m-3", messageID(t, ds[0]))
+	ds := brokersuite.Receive(t, source, 5)
+	if brokersuite.ID(t, ds[0]) != "m-3" {
+		t.Errorf("the first message is %s, want m-3", brokersuite.ID(t, ds[0]))
 	}
-	ack(t, ds...)
+	brokersuite.Ack(t, ds...)
 	expectLoss(t, s, kafkabroker.Loss{Topic: s.topic, From: 3, To: 0})
 	if at := s.committedOffset(t, 0); at != 5 {
 		t.Errorf("the group is at %d, want 5", at)
@@ -116,17 +117,17 @@ func TestShareRecreatedTopic(t *testing.T) {
 	s := newShareGroup(t, brokerAddresses(servers.Kafka(t)), 1, shortLock)
 	source := s.shareSourceWithMaxDeliveries(t)
 	s.publish(t, s.numbered(0, 1, 1)...)
-	old := receive(t, source, 1)[0]
+	old := brokersuite.Receive(t, source, 1)[0]
 	s.recreate(t)
 	s.publish(t, s.numbered(1, 1, 1)...)
 	fresh := receiveOverOutages(t, source, 1)[0]
-	if messageID(t, fresh) != "m-1" || old.Coordinates() == fresh.Coordinates() {
-		t.Errorf("received %s at %s, want m-1; m-0 was at %s", messageID(t, fresh), fresh.Coordinates(), old.Coordinates())
+	if brokersuite.ID(t, fresh) != "m-1" || old.Coordinates() == fresh.Coordinates() {
+		t.Errorf("received %s at %s, want m-1; m-0 was at %s", brokersuite.ID(t, fresh), fresh.Coordinates(), old.Coordinates())
 	}
 	if err := ackOverOutages(t, old); !errors.Is(err, broker.ErrLost) {
 		t.Errorf("Ack of a message of the deleted topic returned %v, want ErrLost", err)
 	}
-	ack(t, fresh)
+	brokersuite.Ack(t, fresh)
 }
 
 func (s *subscription) recreate(t testing.TB) {

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -42,7 +43,7 @@ func (s *subscription) shareSource(t testing.TB) *kafkabroker.ShareSource {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { closeSource(t, source) })
+	t.Cleanup(func() { brokersuite.CloseSource(t, source) })
 	return source
 }
 
@@ -91,14 +92,14 @@ func TestShareTwoSourcesOfOnePartition(t *testing.T) {
 	seen := map[string]bool{}
 	for range 10 {
 		for _, source := range []broker.Source{a, b} {
-			ds := receive(t, source, 2)
+			ds := brokersuite.Receive(t, source, 2)
 			for _, d := range ds {
-				if seen[messageID(t, d)] {
-					t.Errorf("%s was delivered twice", messageID(t, d))
+				if seen[brokersuite.ID(t, d)] {
+					t.Errorf("%s was delivered twice", brokersuite.ID(t, d))
 				}
-				seen[messageID(t, d)] = true
+				seen[brokersuite.ID(t, d)] = true
 			}
-			ack(t, ds...)
+			brokersuite.Ack(t, ds...)
 		}
 	}
 	if len(seen) != 40 {
@@ -115,11 +116,11 @@ func TestShareNothingInHandIsAccepted(t *testing.T) {
 	s := newShareGroup(t, brokerAddresses(servers.Kafka(t)), 1, longLock)
 	source := s.shareSource(t)
 	s.publish(t, s.numbered(0, 1, 1)...)
-	held := receive(t, source, 1)[0]
+	held := brokersuite.Receive(t, source, 1)[0]
 	stop := s.keepExtending(t, held)
 	s.publish(t, s.numbered(1, 20, 3)...)
 	for range 20 {
-		ack(t, receive(t, source, 1)...)
+		brokersuite.Ack(t, brokersuite.Receive(t, source, 1)...)
 	}
 	expectNone(t, source, time.Second)
 	stop()
@@ -143,18 +144,18 @@ func TestShareNothingInHandIsAccepted(t *testing.T) {
 			}
 		}},
 		{"Close", func() {
-			closeSource(t, source)
+			brokersuite.CloseSource(t, source)
 			source = s.shareSource(t)
 		}},
 	}
 	for i, g := range give {
 		g.back()
-		held = receive(t, source, 1)[0]
-		if n, redelivered := held.Attempt(); messageID(t, held) != "m-0" || n != i+2 || !redelivered {
-			t.Fatalf("after %s, received %s as attempt %d (%v), want m-0 as attempt %d", g.how, messageID(t, held), n, redelivered, i+2)
+		held = brokersuite.Receive(t, source, 1)[0]
+		if n, redelivered := held.Attempt(); brokersuite.ID(t, held) != "m-0" || n != i+2 || !redelivered {
+			t.Fatalf("after %s, received %s as attempt %d (%v), want m-0 as attempt %d", g.how, brokersuite.ID(t, held), n, redelivered, i+2)
 		}
 	}
-	ack(t, held)
+	brokersuite.Ack(t, held)
 	expectNone(t, source, s.lock+s.lock/2)
 }
 
@@ -191,14 +192,14 @@ func TestShareALateAckSettlesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { closeSource(t, a) })
+	t.Cleanup(func() { brokersuite.CloseSource(t, a) })
 	b := s.shareSource(t)
 	s.publish(t, s.numbered(0, 1, 1)...)
-	late := receive(t, a, 1)[0]
+	late := brokersuite.Receive(t, a, 1)[0]
 	network.freeze()
 	answer := make(chan error, 1)
 	go func() { answer <- late.Ack(context.WithoutCancel(t.Context())) }()
-	second := receive(t, b, 1)[0]
+	second := brokersuite.Receive(t, b, 1)[0]
 	network.thaw()
 	select {
 	case err := <-answer:
@@ -211,11 +212,11 @@ func TestShareALateAckSettlesNothing(t *testing.T) {
 	if err := second.Nack(t.Context(), 0); err != nil {
 		t.Fatalf("B can't settle any more: %v", err)
 	}
-	third := receive(t, b, 1)[0]
+	third := brokersuite.Receive(t, b, 1)[0]
 	if n, _ := third.Attempt(); n != 3 {
 		t.Errorf("the third delivery is attempt %d", n)
 	}
-	ack(t, third)
+	brokersuite.Ack(t, third)
 	expectNone(t, b, s.lock+s.lock/2)
 }
 
@@ -226,7 +227,7 @@ func TestShareOneLateAckRefusesNoOther(t *testing.T) {
 	s := newShareGroup(t, brokerAddresses(servers.Kafka(t)), 1, longLock)
 	source := s.shareSource(t)
 	s.publish(t, s.numbered(0, 60, 1)...)
-	ds := receive(t, source, 60)
+	ds := brokersuite.Receive(t, source, 60)
 	half := make(chan struct{})
 	time.AfterFunc(s.lock/2, func() { close(half) })
 	<-half
@@ -245,7 +246,7 @@ func TestShareOneLateAckRefusesNoOther(t *testing.T) {
 		t.Error("no message that was extended was accepted")
 	}
 	for done < 60 {
-		n := s.ackAll(t, receive(t, source, 60-done))
+		n := s.ackAll(t, brokersuite.Receive(t, source, 60-done))
 		done += n
 	}
 	expectNone(t, source, s.lock+s.lock/2)
@@ -300,14 +301,14 @@ func TestShareIdleMemberLeaves(t *testing.T) {
 	s := newShareGroup(t, brokerAddresses(servers.Kafka(t)), 2, shortLock)
 	idle, busy := s.shareSource(t), s.shareSource(t)
 	s.publish(t, s.numbered(0, 1, 1)...)
-	held := receive(t, idle, 1)[0]
+	held := brokersuite.Receive(t, idle, 1)[0]
 	stop := s.keepExtending(t, held)
 	s.publish(t, s.numbered(1, 40, 20)...)
 	for range 40 {
-		ack(t, receive(t, busy, 1)...)
+		brokersuite.Ack(t, brokersuite.Receive(t, busy, 1)...)
 	}
 	stop()
-	ack(t, held)
+	brokersuite.Ack(t, held)
 	s.publish(t, s.numbered(41, 40, 20)...)
 	for n := 0; n < 40; { // the idle member joins again
 		for _, source := range []broker.Source{idle, busy} {
@@ -317,7 +318,7 @@ func TestShareIdleMemberLeaves(t *testing.T) {
 			if err != nil && !errors.Is(err, context.DeadlineExceeded) {
 				t.Fatal(err)
 			}
-			ack(t, ds...)
+			brokersuite.Ack(t, ds...)
 			n += len(ds)
 		}
 	}
@@ -343,7 +344,7 @@ func TestShareGroupSettings(t *testing.T) {
 	if risks, err := source.(broker.Examined).Risks(t.Context()); err != nil || len(risks) != 1 || !strings.Contains(risks[0].Text, "after 10 deliveries") {
 		t.Errorf("Risks returned %q, %v; want the delivery limit", risks, err)
 	}
-	closeSource(t, source)
+	brokersuite.CloseSource(t, source)
 	if caps.MaxAttempts != 10 || caps.Lease != shortLock || !caps.Extendable || caps.NackDelay || caps.KeyAffinity || caps.Order != broker.Unordered {
 		t.Errorf("the capabilities are %+v", caps)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -42,10 +43,10 @@ func TestLatestWaitsForAnOpenTransaction(t *testing.T) {
 	expectNone(t, source, time.Second)
 	waitFor(t, "the group's first offset", func() bool { return s.committedOffset(t, 0) >= 0 })
 	commit()
-	if d := receive(t, source, 1)[0]; messageID(t, d) != "open" {
-		t.Errorf("received %s, want the message of the transaction", messageID(t, d))
+	if d := brokersuite.Receive(t, source, 1)[0]; brokersuite.ID(t, d) != "open" {
+		t.Errorf("received %s, want the message of the transaction", brokersuite.ID(t, d))
 	} else {
-		ack(t, d)
+		brokersuite.Ack(t, d)
 	}
 }
 
@@ -60,23 +61,23 @@ func TestEndOfTransactionIsNoMessage(t *testing.T) {
 	}
 	s.beginTransaction(t, "m-0")()
 	source := s.source(t)
-	ack(t, receive(t, source, 1)...)
+	brokersuite.Ack(t, brokersuite.Receive(t, source, 1)...)
 	expectNone(t, source, time.Second)
 	waitFor(t, "the offset after the transaction", func() bool { return s.committedOffset(t, 0) == 2 })
 	deleteRecordsBefore(t, s, 2)
 	s.beginTransaction(t, "m-1")()
-	d := receive(t, source, 1)[0]
-	if messageID(t, d) != "m-1" {
-		t.Errorf("received %s, want m-1", messageID(t, d))
+	d := brokersuite.Receive(t, source, 1)[0]
+	if brokersuite.ID(t, d) != "m-1" {
+		t.Errorf("received %s, want m-1", brokersuite.ID(t, d))
 	}
-	ack(t, d)
+	brokersuite.Ack(t, d)
 	expectNone(t, source, time.Second)
-	closeSource(t, source)
+	brokersuite.CloseSource(t, source)
 	deleteRecordsBefore(t, s, 4)
 	source = s.source(t)
 	s.publish(t, s.numbered(2, 1, 1)...)
-	if d := receive(t, source, 1)[0]; messageID(t, d) != "m-2" {
-		t.Errorf("received %s, want m-2", messageID(t, d))
+	if d := brokersuite.Receive(t, source, 1)[0]; brokersuite.ID(t, d) != "m-2" {
+		t.Errorf("received %s, want m-2", brokersuite.ID(t, d))
 	}
 	if all := s.losses.list(); len(all) > 0 {
 		t.Errorf("losses were reported: %v", all)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -27,15 +28,15 @@ func TestATruncatedLogSkipsNothing(t *testing.T) {
 		s.publish(t, s.numbered(10*i, 10, 3)...)
 	}
 	source := s.source(t)
-	ack(t, receiveOverOutages(t, source, 100)...)
+	brokersuite.Ack(t, receiveOverOutages(t, source, 100)...)
 	before, err := source.Positions(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	closeSource(t, source)
+	brokersuite.CloseSource(t, source)
 	source = s.source(t) // a member that gets no message must keep the epoch, too
 	expectNone(t, source, time.Second)
-	closeSource(t, source)
+	brokersuite.CloseSource(t, source)
 
 	segment := s.segment(t)
 	if err := server.Kill(); err != nil {
@@ -55,12 +56,12 @@ func TestATruncatedLogSkipsNothing(t *testing.T) {
 	}
 	ds := receiveOverOutages(t, source, 40)
 	for i, d := range ds {
-		if want := fmt.Sprintf("m-%d", 200+i); messageID(t, d) != want {
-			t.Fatalf("delivery %d is %s, want %s", i, messageID(t, d), want)
+		if want := fmt.Sprintf("m-%d", 200+i); brokersuite.ID(t, d) != want {
+			t.Fatalf("delivery %d is %s, want %s", i, brokersuite.ID(t, d), want)
 		}
 	}
 	expectLoss(t, s, kafkabroker.Loss{Topic: s.topic, From: 100, To: 80})
-	ack(t, ds...)
+	brokersuite.Ack(t, ds...)
 	// Positions that were saved before the loss lead to where the log changed.
 	var back []string
 	for m, err := range source.Acknowledged(t.Context(), before, 100) {
@@ -72,13 +73,13 @@ func TestATruncatedLogSkipsNothing(t *testing.T) {
 	if len(back) != 40 {
 		t.Errorf("since the positions before the loss, %d messages were acknowledged, want 40: %q", len(back), back)
 	}
-	closeSource(t, source)
+	brokersuite.CloseSource(t, source)
 	source = s.source(t)
 	if err := source.Rewind(t.Context(), before); err != nil {
 		t.Fatal(err)
 	}
-	if again := receiveOverOutages(t, source, 40); messageID(t, again[0]) != "m-200" {
-		t.Errorf("after Rewind the first message is %s, want m-200", messageID(t, again[0]))
+	if again := receiveOverOutages(t, source, 40); brokersuite.ID(t, again[0]) != "m-200" {
+		t.Errorf("after Rewind the first message is %s, want m-200", brokersuite.ID(t, again[0]))
 	}
 	if all := s.losses.list(); len(all) != 1 {
 		t.Errorf("the loss was reported %d times: %v", len(all), all)

@@ -90,15 +90,6 @@ func wantNoDelivery(t testing.TB, s broker.Source, d time.Duration) {
 	}
 }
 
-func id(t testing.TB, d broker.Delivery) string {
-	t.Helper()
-	m, err := d.Message()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return m.ID
-}
-
 // A sharedClient lets several sources of the suite use one client of the server.
 // With clients of their own, the server would decide at publication which session
 // gets a message, and only that source could receive it. If a source closes with

@@ -3,7 +3,6 @@ package mqtt_test
 import (
 	"errors"
 	"io"
-	"log/slog"
 	"net"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/mqttbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -61,7 +61,7 @@ func TestFullSessionDropsMessages(t *testing.T) {
 	s := newSource(t, c)
 	ack(t, receive(t, s, 5)...)
 	publish(t, p, c.Filters[0], 11, 11)
-	if got := id(t, receive(t, s, 1)[0]); got != "m-11" {
+	if got := brokersuite.ID(t, receive(t, s, 1)[0]); got != "m-11" {
 		t.Errorf("the sixth delivery is %q, want m-11", got)
 	}
 	if risks, err := s.Risks(t.Context()); err != nil || len(risks) != 1 || !strings.Contains(risks[0].Mend, "max_queued_messages") {
@@ -108,15 +108,15 @@ func TestRetained(t *testing.T) {
 	s := newSource(t, c)
 	publish(t, publisher(t, url), c.Filters[0], 1, 1)
 	d := receive(t, s, 1)[0]
-	if id(t, d) != "m-1" {
+	if brokersuite.ID(t, d) != "m-1" {
 		t.Error("a retained message was delivered to a new session")
 	}
 	ack(t, d)
 	c.ClientID += "-other"
 	c.Retained = true
 	d = receive(t, newSource(t, c), 1)[0]
-	if id(t, d) != "" {
-		t.Errorf("%q was delivered, want the retained message", id(t, d))
+	if brokersuite.ID(t, d) != "" {
+		t.Errorf("%q was delivered, want the retained message", brokersuite.ID(t, d))
 	}
 	ack(t, d)
 }
@@ -138,14 +138,14 @@ func TestFormerSubscriptions(t *testing.T) {
 		{"the topic", func(c *mqttbroker.SourceConfig) { c.Filters = []string{old + "/new"} }, 1},
 		{"the group", func(c *mqttbroker.SourceConfig) { c.Group += "-new" }, 2}, // one for each group
 	} {
-		var log lockedBuffer
+		var log brokersuite.Log
 		c := first
-		c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		c.Logger = log.Logger()
 		test.change(&c)
 		s := newSource(t, c)
 		publish(t, p, old, 1, 1)
 		ack(t, receive(t, s, test.copies)...)
-		if !log.has("FormerSubscriptions") {
+		if !log.Has("FormerSubscriptions") {
 			t.Errorf("%s changed, and the log does not name FormerSubscriptions", test.what)
 		}
 		closeInTime(t, s)
@@ -153,10 +153,10 @@ func TestFormerSubscriptions(t *testing.T) {
 	c := first
 	c.Filters = []string{old + "/new"}
 	c.FormerSubscriptions = []string{"$share/" + first.Group + "/" + old, "$share/" + first.Group + "-new/" + old}
-	var log lockedBuffer
-	c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	var log brokersuite.Log
+	c.Logger = log.Logger()
 	s := newSource(t, c)
-	for end := time.Now().Add(waitLimit); !log.has("former=$share/" + first.Group + "-new/" + old); <-time.After(10 * time.Millisecond) {
+	for end := time.Now().Add(waitLimit); !log.Has("former=$share/" + first.Group + "-new/" + old); <-time.After(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("the former subscriptions were not ended")
 		}
@@ -167,7 +167,7 @@ func TestFormerSubscriptions(t *testing.T) {
 	publish(t, p, old+"/new", 3, 3)
 	for got := ""; got != "m-3"; { // m-1 may be delivered again, because Close can overtake its acknowledgement
 		d := receive(t, s, 1)[0]
-		if got = id(t, d); got == "m-2" {
+		if got = brokersuite.ID(t, d); got == "m-2" {
 			t.Error("a message of a former subscription was delivered")
 		}
 		ack(t, d)
@@ -180,10 +180,10 @@ func TestExpiredSessionIsLogged(t *testing.T) {
 	url := servers.Mosquitto(t)
 	c := subscribe(t, url)
 	start := func() (said bool) {
-		var log lockedBuffer
-		c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		var log brokersuite.Log
+		c.Logger = log.Logger()
 		closeInTime(t, newSource(t, c))
-		return log.has("has created a session for the client ID")
+		return log.Has("has created a session for the client ID")
 	}
 	if !start() || start() {
 		t.Error("want a log line of a new session at the first start, and none at the second")

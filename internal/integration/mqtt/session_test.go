@@ -1,13 +1,10 @@
 package mqtt_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -15,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/mqttbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -82,15 +80,15 @@ func TestStaleAcknowledgement(t *testing.T) {
 		t.Fatal(err)
 	}
 	now := receiveAfterOutage(t, s, 1)[0]
-	if _, again := now.Attempt(); !again || id(t, now) != "m-1" {
-		t.Errorf("%q was delivered, redelivered %v", id(t, now), again)
+	if _, again := now.Attempt(); !again || brokersuite.ID(t, now) != "m-1" {
+		t.Errorf("%q was delivered, redelivered %v", brokersuite.ID(t, now), again)
 	}
 	wantLost(t, before)
 	closeInTime(t, s)
 	s = newSource(t, c)
 	last := receive(t, s, 1)[0]
-	if id(t, last) != "m-1" {
-		t.Errorf("%q was delivered", id(t, last))
+	if brokersuite.ID(t, last) != "m-1" {
+		t.Errorf("%q was delivered", brokersuite.ID(t, last))
 	}
 	ack(t, last)
 	closeInTime(t, s)
@@ -110,10 +108,10 @@ func TestCloseWithBacklog(t *testing.T) {
 	for range rounds {
 		s := newSource(t, c)
 		for _, d := range receive(t, s, each) {
-			if acknowledged[id(t, d)] {
-				t.Fatalf("%s was acknowledged before Close, and is delivered again", id(t, d))
+			if acknowledged[brokersuite.ID(t, d)] {
+				t.Fatalf("%s was acknowledged before Close, and is delivered again", brokersuite.ID(t, d))
 			}
-			acknowledged[id(t, d)] = true
+			acknowledged[brokersuite.ID(t, d)] = true
 			ack(t, d)
 		}
 		closeInTime(t, s)
@@ -161,8 +159,8 @@ func TestPanicIsNotAcknowledged(t *testing.T) {
 	}
 	again := newSource(t, c)
 	d := receive(t, again, 1)[0]
-	if id(t, d) != "m-1" {
-		t.Errorf("%q was delivered", id(t, d))
+	if brokersuite.ID(t, d) != "m-1" {
+		t.Errorf("%q was delivered", brokersuite.ID(t, d))
 	}
 	ack(t, d)
 }
@@ -239,40 +237,23 @@ func TestOneClientIDTwice(t *testing.T) {
 	t.Parallel()
 	url := servers.Mosquitto(t)
 	c := subscribe(t, url)
-	var log lockedBuffer
-	c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	var log brokersuite.Log
+	c.Logger = log.Logger()
 	first := newSource(t, c)
 	publish(t, publisher(t, url), c.Filters[0], 1, 1)
 	before := receive(t, first, 1)[0]
 	second := newSource(t, c)
 	wantLost(t, before)
-	for end := time.Now().Add(waitLimit); !log.has("does another client use the client ID"); <-time.After(20 * time.Millisecond) {
+	for end := time.Now().Add(waitLimit); !log.Has("does another client use the client ID"); <-time.After(20 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("the log does not say that the client ID is used twice")
 		}
 	}
 	closeInTime(t, second)
 	d := receiveAfterOutage(t, first, 1)[0]
-	if id(t, d) != "m-1" {
-		t.Errorf("%q was delivered", id(t, d))
+	if brokersuite.ID(t, d) != "m-1" {
+		t.Errorf("%q was delivered", brokersuite.ID(t, d))
 	}
-}
-
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lockedBuffer) has(text string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Contains(l.b.String(), text)
 }
 
 // A killed Mosquitto loses everything that it has not saved, also sessions. The
@@ -281,8 +262,8 @@ func TestKilledServerForgets(t *testing.T) {
 	t.Parallel()
 	server := servers.StartMosquitto(t, servers.Options{Settings: map[string]string{"autosave_interval": "3600"}})
 	c := subscribe(t, server.URL())
-	var log lockedBuffer
-	c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	var log brokersuite.Log
+	c.Logger = log.Logger()
 	s, p := newSource(t, c), publisher(t, server.URL())
 	publish(t, p, c.Filters[0], 1, 1)
 	receive(t, s, 1)
@@ -299,11 +280,11 @@ func TestKilledServerForgets(t *testing.T) {
 		}
 	}
 	d := receiveAfterOutage(t, s, 1)[0]
-	if id(t, d) != "m-2" {
-		t.Errorf("%q was delivered", id(t, d))
+	if brokersuite.ID(t, d) != "m-2" {
+		t.Errorf("%q was delivered", brokersuite.ID(t, d))
 	}
 	ack(t, d)
-	if !log.has("has lost the session") {
+	if !log.Has("has lost the session") {
 		t.Error("the log does not say that the session is lost")
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/internal/proxy"
 )
@@ -100,8 +101,8 @@ func TestSettingsOfExistingQueues(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := existing(t, server, q.has, q.asked)
 			for _, s.config.Ensure = range []bool{false, true} {
-				var log bytes.Buffer
-				s.config.Logger = slog.New(slog.NewTextHandler(&log, nil))
+				var log brokersuite.Log
+				s.config.Logger = log.Logger()
 				source := s.source(t)
 				if got := source.Capabilities().MaxAttempts; got != q.maxAttempts {
 					t.Errorf("Ensure %v: MaxAttempts is %d, want %d", s.config.Ensure, got, q.maxAttempts)
@@ -111,7 +112,7 @@ func TestSettingsOfExistingQueues(t *testing.T) {
 					t.Errorf("Ensure %v: logged %q", s.config.Ensure, log.String())
 				}
 				s.publish(t, 1, 1)
-				ackAll(t, receive(t, source, 1)...)
+				brokersuite.Ack(t, receive(t, source, 1)...)
 				closeInTime(t, source)
 			}
 		})
@@ -182,7 +183,7 @@ func TestExistingQueue(t *testing.T) {
 		t.Errorf("MaxAttempts is %d, want 51 for a delivery limit of 50", got)
 	}
 	s.publish(t, 1, 1)
-	ackAll(t, receive(t, source, 1)...)
+	brokersuite.Ack(t, receive(t, source, 1)...)
 
 	for option, wrong := range map[string]func(c *rabbitbroker.SourceConfig){
 		"single_active":        func(c *rabbitbroker.SourceConfig) { c.SingleActive = true },

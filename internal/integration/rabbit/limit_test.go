@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -24,7 +25,7 @@ func survives(t *testing.T, s *subscription) (kept bool) {
 		source := s.source(t)
 		kept = false
 		for _, d := range receive(t, source, 3) {
-			if id(t, d) != "m-1" {
+			if brokersuite.ID(t, d) != "m-1" {
 				continue
 			}
 			kept = true
@@ -91,10 +92,10 @@ func restartsDuringAnOutage(t *testing.T, server *servers.Server) {
 	s, db := ofEarlierRelease(t, server, false), newDatabase()
 	s.publish(t, 1, 1)
 	db.down.Store(true)
-	var log logBook
+	var log brokersuite.Log
 	for range 21 {
 		source := s.source(t)
-		w, stop := db.work(t, source, log.logger())
+		w, stop := db.work(t, source, log.Logger())
 		eventually(t, func() error {
 			if w.Stats().Received == 0 {
 				return errors.New("the worker has received nothing")
@@ -102,13 +103,13 @@ func restartsDuringAnOutage(t *testing.T, server *servers.Server) {
 			return nil
 		})
 		stop()
-		if log.count("has reached the broker's delivery limit") > 0 {
+		if log.Count("has reached the broker's delivery limit") > 0 {
 			break
 		}
 	}
 	wantNoDelivery(t, s.source(t), "the queue has dropped the message")
-	if log.count("rabbitmqctl set_policy") == 0 || log.count("has reached the broker's delivery limit") != 1 {
-		t.Errorf("the workers have not logged the repair and the loss:\n%s", log.text.String())
+	if log.Count("rabbitmqctl set_policy") == 0 || log.Count("has reached the broker's delivery limit") != 1 {
+		t.Errorf("the workers have not logged the repair and the loss:\n%s", log.String())
 	}
 }
 
@@ -117,22 +118,22 @@ func restartsDuringAnOutage(t *testing.T, server *servers.Server) {
 func longOutage(t *testing.T, server *servers.Server) {
 	t.Helper()
 	shortenAckTimeout(t, server, 400*time.Millisecond)
-	var timeouts, others logBook
+	var timeouts, others brokersuite.Log
 	var databases []*database
 	for i, s := range []*subscription{
 		subscribe(t, server.URL(), rabbitbroker.SourceConfig{}), subscribe(t, server.URL(), rabbitbroker.SourceConfig{SingleActive: true}),
 		ofEarlierRelease(t, server, false), ofEarlierRelease(t, server, true),
 	} {
-		if s.config.Logger = others.logger(); i == 0 {
-			s.config.Logger = timeouts.logger()
+		if s.config.Logger = others.Logger(); i == 0 {
+			s.config.Logger = timeouts.Logger()
 		}
 		s.publish(t, 1, 100)
 		db := newDatabase()
 		db.down.Store(true)
-		db.work(t, s.source(t), others.logger())
+		db.work(t, s.source(t), others.Logger())
 		databases = append(databases, db)
 	}
-	timeouts.await(t, timeouts.count("closed the channel")+25, "closed the channel")
+	awaitLog(t, &timeouts, timeouts.Count("closed the channel")+25, "closed the channel")
 	ctl(t, server, "eval", "application:set_env(rabbit, consumer_timeout, 1800000).")
 	for _, db := range databases {
 		db.down.Store(false)

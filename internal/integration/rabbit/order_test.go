@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -38,7 +39,7 @@ func failover(t *testing.T, queueType rabbitbroker.QueueType, inOrder bool) {
 	}
 	ds := receive(t, a, 20)
 	wantNoDelivery(t, b, "another source is active")
-	ackAll(t, ds[:2]...)
+	brokersuite.Ack(t, ds[:2]...)
 	for _, i := range []int{9, 5, 7, 3} {
 		if err := ds[i].Nack(t.Context(), 0); err != nil {
 			t.Fatal(err)
@@ -46,7 +47,7 @@ func failover(t *testing.T, queueType rabbitbroker.QueueType, inOrder bool) {
 	}
 	for _, want := range []int{4, 6, 8, 10} {
 		d := receive(t, a, 1)[0]
-		if got := id(t, d); got != fmt.Sprintf("m-%d", want) {
+		if got := brokersuite.ID(t, d); got != fmt.Sprintf("m-%d", want) {
 			t.Errorf("%s was delivered again, want m-%d", got, want)
 		}
 		if _, redelivered := d.Attempt(); !redelivered {
@@ -58,8 +59,8 @@ func failover(t *testing.T, queueType rabbitbroker.QueueType, inOrder bool) {
 			t.Fatal(err)
 		}
 		if want != 10 {
-			if again := receive(t, a, 1)[0]; id(t, again) != id(t, d) {
-				t.Errorf("%s was delivered again, want %s", id(t, again), id(t, d))
+			if again := receive(t, a, 1)[0]; brokersuite.ID(t, again) != brokersuite.ID(t, d) {
+				t.Errorf("%s was delivered again, want %s", brokersuite.ID(t, again), brokersuite.ID(t, d))
 			}
 		}
 	}
@@ -74,16 +75,16 @@ func failover(t *testing.T, queueType rabbitbroker.QueueType, inOrder bool) {
 	first := 3
 	if !inOrder {
 		// The cut may have stopped the two acknowledgements as well.
-		if _, err := fmt.Sscanf(id(t, peek(t, b)), "m-%d", &first); err != nil || first > 3 {
+		if _, err := fmt.Sscanf(brokersuite.ID(t, peek(t, b)), "m-%d", &first); err != nil || first > 3 {
 			t.Fatalf("after the failover m-%d was delivered first, want m-3 or before (%v)", first, err)
 		}
 	}
 	for i := first; i <= n; i++ {
 		d := receive(t, b, 1)[0]
-		if got := id(t, d); got != fmt.Sprintf("m-%d", i) {
+		if got := brokersuite.ID(t, d); got != fmt.Sprintf("m-%d", i) {
 			t.Fatalf("after the failover %s was delivered, want m-%d", got, i)
 		}
-		ackAll(t, d)
+		brokersuite.Ack(t, d)
 	}
 }
 

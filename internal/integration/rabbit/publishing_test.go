@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/internal/proxy"
 )
@@ -97,7 +98,7 @@ func TestMissingExchange(t *testing.T) {
 	if got, err := d.Message(); err != nil || got.Topic != "placed" {
 		t.Errorf("received %+v, %v", got, err)
 	}
-	ackAll(t, d)
+	brokersuite.Ack(t, d)
 }
 
 // TestConfirmationLost cuts the connection after the server has stored a message
@@ -122,10 +123,10 @@ func TestConfirmationLost(t *testing.T) {
 			t.Fatal(err)
 		}
 		ds := receive(t, s.source(t), 3)
-		if a, b := id(t, ds[1]), id(t, ds[2]); a != "m-2" || b != "m-2" {
+		if a, b := brokersuite.ID(t, ds[1]), brokersuite.ID(t, ds[2]); a != "m-2" || b != "m-2" {
 			t.Errorf("received %s and %s, want m-2 twice", a, b)
 		}
-		ackAll(t, ds...)
+		brokersuite.Ack(t, ds...)
 	})
 }
 
@@ -197,7 +198,7 @@ func sizeLimit(t *testing.T, server *servers.Server, limit int) {
 		t.Error(err)
 	}
 	source := s.source(t)
-	ackAll(t, receive(t, source, 3)...)
+	brokersuite.Ack(t, receive(t, source, 3)...)
 
 	// If one message is too large, the others must still be published.
 	many := messages(s.topic, 11, 18)
@@ -205,8 +206,8 @@ func sizeLimit(t *testing.T, server *servers.Server, limit int) {
 	wantFailed(t, wrong.Publish(t.Context(), many), broker.ErrTooLarge, 2)
 	for seen := map[string]bool{}; len(seen) < 7; {
 		d := receive(t, source, 1)[0]
-		seen[id(t, d)] = true
-		ackAll(t, d)
+		seen[brokersuite.ID(t, d)] = true
+		brokersuite.Ack(t, d)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -71,8 +72,8 @@ func TestReconnect(t *testing.T) {
 		}
 		ds := receive(t, source, 4)
 		for _, d := range ds[:2] {
-			seen[id(t, d)] = true
-			ackAll(t, d)
+			seen[brokersuite.ID(t, d)] = true
+			brokersuite.Ack(t, d)
 		}
 		s.awaitConsumers(t, 1)
 		p.CutAll()
@@ -86,8 +87,8 @@ func TestReconnect(t *testing.T) {
 	}
 	for len(seen) < 100 {
 		d := receive(t, source, 1)[0]
-		seen[id(t, d)] = true
-		ackAll(t, d)
+		seen[brokersuite.ID(t, d)] = true
+		brokersuite.Ack(t, d)
 	}
 	s.awaitConsumers(t, 1)
 	start := time.Now()
@@ -139,7 +140,7 @@ func memoryAlarm(t *testing.T, server *servers.Server) {
 	s := subscribe(t, server.URL(), rabbitbroker.SourceConfig{})
 	s.publish(t, 1, 3)
 	source := s.source(t)
-	ackAll(t, receive(t, source, 1)...)
+	brokersuite.Ack(t, receive(t, source, 1)...)
 	watermark := func(value string) {
 		t.Helper()
 		if _, err := server.RabbitMQCtl(t.Context(), "set_vm_memory_high_watermark", "absolute", value); err != nil {
@@ -164,7 +165,7 @@ func memoryAlarm(t *testing.T, server *servers.Server) {
 		published <- err
 	case <-time.After(2 * time.Second):
 	}
-	ackAll(t, receive(t, source, 1)...)
+	brokersuite.Ack(t, receive(t, source, 1)...)
 	want := broker.ErrOutage
 	if len(published) == 0 {
 		want = broker.ErrClosed // Publish still waits. Close must end that, before a timeout of Publish does.
@@ -221,6 +222,6 @@ func TestQueueDeletedAndCreatedAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.publish(t, 2, 2)
-		ackAll(t, receive(t, source, 1)...)
+		brokersuite.Ack(t, receive(t, source, 1)...)
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/internal/proxy"
 )
@@ -43,10 +44,10 @@ func wantLost(t testing.TB, s broker.Source, d broker.Delivery) {
 		t.Errorf("the late Ack returned %v, want ErrLost", err)
 	}
 	again := receive(t, s, 1)[0]
-	if n, redelivered := again.Attempt(); n < 2 || !redelivered || id(t, again) != id(t, d) {
-		t.Errorf("%s was delivered with the attempt %d, want %s again", id(t, again), n, id(t, d))
+	if n, redelivered := again.Attempt(); n < 2 || !redelivered || brokersuite.ID(t, again) != brokersuite.ID(t, d) {
+		t.Errorf("%s was delivered with the attempt %d, want %s again", brokersuite.ID(t, again), n, brokersuite.ID(t, d))
 	}
-	ackAll(t, again)
+	brokersuite.Ack(t, again)
 }
 
 // cancelledConsumer makes the server cancel consumers and keep their channels open, as
@@ -99,7 +100,7 @@ func fewRights(t *testing.T, server *servers.Server) {
 	if atLeast(t, s.url, 4, 0) {
 		wantRisks(t, source, "needs the right to configure")
 	}
-	ackAll(t, receive(t, source, 1)...)
+	brokersuite.Ack(t, receive(t, source, 1)...)
 	closeInTime(t, source)
 
 	// Since 4.2.6 a passive declaration needs the rights of an active one. An error must
@@ -110,7 +111,7 @@ func fewRights(t *testing.T, server *servers.Server) {
 			*bits &^= 1
 		}
 	})
-	ackAll(t, receive(t, s.source(t), 1)...)
+	brokersuite.Ack(t, receive(t, s.source(t), 1)...)
 	for _, s.config.Queue = range []string{secret.topic, servers.UniqueName("orders")} {
 		if err := receiveError(t, s.source(t)); !errors.As(err, new(*amqp.Error)) || errors.Is(err, broker.ErrOutage) {
 			t.Errorf("Receive from %s, which has never worked, returned %v", s.config.Queue, err)
@@ -160,7 +161,7 @@ func refusals(t *testing.T, server *servers.Server) {
 	}
 	ctl(t, server, "eval", strings.Join(mend, ", ")+".")
 	for _, source := range sources {
-		ackAll(t, receive(t, source, 1)...)
+		brokersuite.Ack(t, receive(t, source, 1)...)
 	}
 }
 
@@ -168,13 +169,13 @@ func refusals(t *testing.T, server *servers.Server) {
 // that only when a delivery is too late.
 func shorterTimeout(t *testing.T, server *servers.Server) {
 	t.Helper()
-	var log logBook
-	s := subscribe(t, server.URL(), rabbitbroker.SourceConfig{Logger: log.logger()})
+	var log brokersuite.Log
+	s := subscribe(t, server.URL(), rabbitbroker.SourceConfig{Logger: log.Logger()})
 	s.publish(t, 1, 1)
 	source := s.source(t)
 	wantLost(t, source, receive(t, source, 1)[0])
 	closeInTime(t, source)
-	if got := log.text.String(); !strings.Contains(got, "30m0s") || !strings.Contains(got, "1000 ms") {
+	if got := log.String(); !strings.Contains(got, "30m0s") || !strings.Contains(got, "1000 ms") {
 		t.Errorf("logged %q, want both timeouts", got)
 	}
 }
@@ -191,8 +192,8 @@ func timeoutsKeepTheOrder(t *testing.T, server *servers.Server) {
 		<-receive(t, source, 1)[0].Lost()
 	}
 	for i, d := range receive(t, source, 10) {
-		if n, _ := d.Attempt(); n != 3 || id(t, d) != fmt.Sprint("m-", i+1) {
-			t.Errorf("delivery %d is %s with the attempt %d, want m-%[1]d with 3", i+1, id(t, d), n)
+		if n, _ := d.Attempt(); n != 3 || brokersuite.ID(t, d) != fmt.Sprint("m-", i+1) {
+			t.Errorf("delivery %d is %s with the attempt %d, want m-%[1]d with 3", i+1, brokersuite.ID(t, d), n)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/internal/proxy"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -57,24 +58,6 @@ func wantNoDelivery(t testing.TB, s broker.Source, why string) {
 	}
 }
 
-func id(t testing.TB, d broker.Delivery) string {
-	t.Helper()
-	m, err := d.Message()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return m.ID
-}
-
-func ackAll(t testing.TB, ds ...broker.Delivery) {
-	t.Helper()
-	for _, d := range ds {
-		if err := d.Ack(t.Context()); err != nil {
-			t.Fatalf("Ack: %v", err)
-		}
-	}
-}
-
 // forEachType runs a test on a queue of each type.
 func forEachType(t *testing.T, run func(t *testing.T, queueType rabbitbroker.QueueType)) {
 	t.Helper()
@@ -96,14 +79,14 @@ func TestLaterAckCoversNothingEarlier(t *testing.T) {
 		s.publish(t, 1, 2)
 		source := s.source(t)
 		ds := receive(t, source, 2)
-		ackAll(t, ds[1])
+		brokersuite.Ack(t, ds[1])
 		closeInTime(t, source)
 		next := s.source(t)
 		again := receive(t, next, 1)
-		if got := id(t, again[0]); got != "m-1" {
+		if got := brokersuite.ID(t, again[0]); got != "m-1" {
 			t.Errorf("%s was delivered again, want m-1", got)
 		}
-		ackAll(t, again...)
+		brokersuite.Ack(t, again...)
 		wantNoDelivery(t, next, "both are acknowledged")
 
 		s.publish(t, 3, 4)
@@ -163,9 +146,9 @@ func TestStaleAcknowledgement(t *testing.T) {
 		}
 		// If the stale settlings had reached the server, it would have closed the
 		// channel.
-		ackAll(t, again)
+		brokersuite.Ack(t, again)
 		s.publish(t, 2, 2)
-		ackAll(t, receive(t, source, 1)...)
+		brokersuite.Ack(t, receive(t, source, 1)...)
 		closeInTime(t, source)
 		wantNoDelivery(t, s.source(t), "all are acknowledged")
 
@@ -194,15 +177,15 @@ func TestAcknowledgementLostOnTheWay(t *testing.T) {
 		s.publish(t, 1, 1)
 		d := receive(t, source, 1)[0]
 		fault := p.Arm(proxy.Fault{On: proxy.Contains("basic.ack"), Do: proxy.CutBefore})
-		ackAll(t, d)
+		brokersuite.Ack(t, d)
 		if err := fault.Wait(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		again := receive(t, source, 1)[0]
-		if _, redelivered := again.Attempt(); !redelivered || id(t, again) != "m-1" {
-			t.Errorf("%s was delivered, redelivered %v", id(t, again), redelivered)
+		if _, redelivered := again.Attempt(); !redelivered || brokersuite.ID(t, again) != "m-1" {
+			t.Errorf("%s was delivered, redelivered %v", brokersuite.ID(t, again), redelivered)
 		}
-		ackAll(t, again)
+		brokersuite.Ack(t, again)
 		wantNoDelivery(t, source, "it is acknowledged")
 	})
 }

@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -83,32 +83,12 @@ func (d *database) awaitOnce(t testing.TB, from, to int) {
 	}
 }
 
-// A logBook keeps the lines of a log that is written while a test reads it.
-type logBook struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (b *logBook) logger() *slog.Logger { return slog.New(slog.NewTextHandler(b, nil)) }
-
-func (b *logBook) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.Write(p)
-}
-
-func (b *logBook) count(words string) int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return strings.Count(b.text.String(), words)
-}
-
-// await waits until the log has the words n times.
-func (b *logBook) await(t testing.TB, n int, words string) {
+// awaitLog waits until the log has the words n times.
+func awaitLog(t testing.TB, log *brokersuite.Log, n int, words string) {
 	t.Helper()
 	for i := 1; i <= n && !t.Failed(); i++ {
 		eventually(t, func() error {
-			if got := b.count(words); got < i {
+			if got := log.Count(words); got < i {
 				return fmt.Errorf("the log has %q %d times, want %d", words, got, n)
 			}
 			return nil

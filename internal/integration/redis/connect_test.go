@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -82,7 +83,7 @@ func TestRedisTLS(t *testing.T) {
 	if err := send("m-1"); err != nil {
 		t.Fatal(err)
 	}
-	ack(t, receive(t, source, 1)...)
+	brokersuite.Ack(t, brokersuite.Receive(t, source, 1)...)
 
 	allow("second")
 	if err := admin.Do(t.Context(), "CLIENT", "KILL", "USER", "shop").Err(); err != nil {
@@ -99,10 +100,10 @@ func TestRedisTLS(t *testing.T) {
 		if err != nil && !errors.Is(err, broker.ErrOutage) {
 			t.Fatal(err)
 		}
-		ack(t, ds...)
+		brokersuite.Ack(t, ds...)
 		return len(ds) > 0
 	})
-	closeSource(t, source)
+	brokersuite.CloseSource(t, source)
 	if err := publisher.Close(t.Context()); err != nil {
 		t.Error(err)
 	}

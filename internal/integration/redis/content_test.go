@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -24,8 +25,8 @@ func TestRedisEntriesOfOtherProducers(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := time.Now()
-		d := receive(t, s.source(t), 1)[0]
-		m := message(t, d)
+		d := brokersuite.Receive(t, s.source(t), 1)[0]
+		m := brokersuite.Message(t, d)
 		var fields []string
 		for _, f := range m.Header {
 			fields = append(fields, f.Name+"="+string(f.Value))
@@ -36,17 +37,17 @@ func TestRedisEntriesOfOtherProducers(t *testing.T) {
 		if at := d.(broker.Stamped).ReceivedAt(); before.Sub(at).Abs() > time.Minute {
 			t.Errorf("ReceivedAt returned %v, want about %v", at, before)
 		}
-		ack(t, d)
+		brokersuite.Ack(t, d)
 		// This entry has an ID of the producer's own, and no payload.
 		s.config.Payload = "elsewhere"
 		if err := s.client.Do(t.Context(), "XADD", s.config.Stream, "99999999999999-1", "a", "b").Err(); err != nil {
 			t.Fatal(err)
 		}
-		d = receive(t, s.source(t), 1)[0]
+		d = brokersuite.Receive(t, s.source(t), 1)[0]
 		if m, err := d.Message(); err == nil || !strings.Contains(err.Error(), `"elsewhere"`) {
 			t.Errorf("Message returned %+v, %v, want an error with the field's name", m, err)
 		}
-		ack(t, d)
+		brokersuite.Ack(t, d)
 	}
 }
 
@@ -81,15 +82,15 @@ func TestRedisPositions(t *testing.T) {
 		t.Errorf("a new group has acknowledged %v", ids)
 	}
 	s.publish(t, 6)
-	ds := receive(t, source, 6)
-	ack(t, ds[0], ds[1], ds[3])
+	ds := brokersuite.Receive(t, source, 6)
+	brokersuite.Ack(t, ds[0], ds[1], ds[3])
 	if p, want := position(), strings.TrimPrefix(ds[2].Coordinates(), stream+" "); p != want {
 		t.Errorf("the position is %s, want that of the first unacknowledged entry, %s", p, want)
 	}
 	if ids := acknowledged("", 10); !slices.Equal(ids, []string{"m-2", "m-1"}) {
 		t.Errorf("acknowledged are %v", ids)
 	}
-	ack(t, ds[2], ds[4])
+	brokersuite.Ack(t, ds[2], ds[4])
 	second := strings.TrimPrefix(ds[1].Coordinates(), stream+" ")
 	if ids := acknowledged(second, 10); !slices.Equal(ids, []string{"m-5", "m-4", "m-3", "m-2"}) {
 		t.Errorf("acknowledged from %s on are %v", second, ids)
@@ -108,14 +109,14 @@ func TestRedisPositions(t *testing.T) {
 		t.Errorf("after Rewind the position is %s, want %s", p, second)
 	}
 	var ids []string
-	again := receive(t, source, 4)
+	again := brokersuite.Receive(t, source, 4)
 	for _, d := range again {
-		ids = append(ids, message(t, d).ID)
+		ids = append(ids, brokersuite.Message(t, d).ID)
 	}
 	if !slices.Equal(ids, []string{"m-2", "m-3", "m-5", "m-6"}) {
 		t.Errorf("after Rewind, received %v", ids)
 	}
-	ack(t, again...)
+	brokersuite.Ack(t, again...)
 	expectNone(t, source, 300*time.Millisecond)
 	if err := source.Rewind(t.Context(), map[string]string{stream: "yesterday"}); err == nil {
 		t.Error("Rewind accepted a position that is no ID")
@@ -158,12 +159,12 @@ func TestRedisURL(t *testing.T) {
 	if c := s.Capabilities(); c.Lease != 7*time.Second || c.Subscription != "redis orders/new/inventory" {
 		t.Errorf("the capabilities are %+v", c)
 	}
-	d := receive(t, s, 1)[0]
-	if m := message(t, d); string(m.Payload) != "x" || m.Topic != stream {
+	d := brokersuite.Receive(t, s, 1)[0]
+	if m := brokersuite.Message(t, d); string(m.Payload) != "x" || m.Topic != stream {
 		t.Errorf("the message is %+v", m)
 	}
-	ack(t, d)
-	closeSource(t, s)
+	brokersuite.Ack(t, d)
+	brokersuite.CloseSource(t, s)
 	if err := p.Close(t.Context()); err != nil {
 		t.Error(err)
 	}

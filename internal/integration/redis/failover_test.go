@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -98,7 +99,7 @@ func TestRedisPlannedFailover(t *testing.T) {
 			t.Fatalf("Receive returned %v", r.err)
 		}
 	}
-	ack(t, r.ds...)
+	brokersuite.Ack(t, r.ds...)
 }
 
 // TestRedisReplicaWithoutData asks a replica that has not copied any data yet. It has no
@@ -110,7 +111,7 @@ func TestRedisReplicaWithoutData(t *testing.T) {
 	s := newSubscription(t, server.URL(), time.Minute)
 	s.publish(t, 1)
 	source := s.source(t)
-	held := receive(t, source, 1)[0]
+	held := brokersuite.Receive(t, source, 1)[0]
 	if err := client.FlushAll(t.Context()).Err(); err != nil {
 		t.Fatal(err)
 	}

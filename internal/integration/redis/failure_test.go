@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -34,7 +35,7 @@ func TestRedisMissingGroup(t *testing.T) {
 			s := newSubscription(t, server.URL(), time.Minute)
 			s.publish(t, 1)
 			source := s.source(t)
-			held := receive(t, source, 1)[0]
+			held := brokersuite.Receive(t, source, 1)[0]
 			ended := make(chan error, 1)
 			go func() {
 				_, err := source.Receive(t.Context(), 1)
@@ -62,7 +63,7 @@ func TestRedisMissingGroup(t *testing.T) {
 				t.Fatal(err)
 			}
 			s.publish(t, 1)
-			ack(t, receive(t, source, 1)...)
+			brokersuite.Ack(t, brokersuite.Receive(t, source, 1)...)
 		})
 	}
 }
@@ -158,10 +159,10 @@ func TestRedisLostAckReply(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer closeSource(t, source)
-	ack(t, receive(t, source, 1)...) // after this, the server knows the script
+	defer brokersuite.CloseSource(t, source)
+	brokersuite.Ack(t, brokersuite.Receive(t, source, 1)...) // after this, the server knows the script
 	s.publish(t, 1)
-	delivery := receive(t, source, 1)[0]
+	delivery := brokersuite.Receive(t, source, 1)[0]
 	name := "EVALSHA"
 	d.command.Store(&name)
 	if err := delivery.Ack(t.Context()); !errors.Is(err, broker.ErrOutage) {

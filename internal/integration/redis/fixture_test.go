@@ -88,17 +88,8 @@ func (s *subscription) source(t testing.TB) *redisbroker.Source {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { closeSource(t, source) })
+	t.Cleanup(func() { brokersuite.CloseSource(t, source) })
 	return source
-}
-
-func closeSource(t testing.TB, s broker.Source) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
-	defer cancel()
-	if err := s.Close(ctx); err != nil {
-		t.Error(err)
-	}
 }
 
 func (s *subscription) publisher(t testing.TB) *redisbroker.Publisher {
@@ -118,40 +109,6 @@ func (s *subscription) publish(t testing.TB, n int) {
 	}
 	if err := s.publisher(t).Publish(t.Context(), ms); err != nil {
 		t.Fatal(err)
-	}
-}
-
-// receive receives n deliveries.
-func receive(t testing.TB, s broker.Source, n int) []broker.Delivery {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	defer cancel()
-	var ds []broker.Delivery
-	for len(ds) < n {
-		got, err := s.Receive(ctx, n-len(ds))
-		if err != nil {
-			t.Fatalf("waiting for delivery %d of %d: %v", len(ds)+1, n, err)
-		}
-		ds = append(ds, got...)
-	}
-	return ds
-}
-
-func message(t testing.TB, d broker.Delivery) *yekbar.Message {
-	t.Helper()
-	m, err := d.Message()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return m
-}
-
-func ack(t testing.TB, ds ...broker.Delivery) {
-	t.Helper()
-	for _, d := range ds {
-		if err := d.Ack(t.Context()); err != nil {
-			t.Fatal(err)
-		}
 	}
 }
 

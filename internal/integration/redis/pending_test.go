@@ -1,14 +1,11 @@
 package redis_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -84,7 +82,7 @@ func TestRedisDeadConsumer(t *testing.T) {
 	}
 	source := s.source(t)
 
-	ds := receive(t, source, 9)
+	ds := brokersuite.Receive(t, source, 9)
 	if got := s.pendingByConsumer(t)[dead]; got != 1 {
 		t.Fatalf("the dead consumer has %d pending entries, want 1, which Receive did not ask for", got)
 	}
@@ -93,7 +91,7 @@ func TestRedisDeadConsumer(t *testing.T) {
 			t.Errorf("%s is attempt %d, redelivered %v", d.Coordinates(), n, again)
 		}
 	}
-	ack(t, ds...)
+	brokersuite.Ack(t, ds...)
 	// The last entry is claimed again and again in the name of the dead consumer, while the
 	// source looks for consumers to remove.
 	for end := time.Now().Add(lease * 3 / 2); time.Now().Before(end); {
@@ -107,7 +105,7 @@ func TestRedisDeadConsumer(t *testing.T) {
 	if got, ok := s.pendingByConsumer(t)[dead]; !ok || got != 1 {
 		t.Fatalf("a consumer with a pending entry was removed")
 	}
-	ack(t, receive(t, source, 1)...)
+	brokersuite.Ack(t, brokersuite.Receive(t, source, 1)...)
 	waitFor(t, "the removal of the dead consumer", func() bool {
 		expectNone(t, source, 100*time.Millisecond)
 		_, there := s.pendingByConsumer(t)[dead]
@@ -116,7 +114,7 @@ func TestRedisDeadConsumer(t *testing.T) {
 	if _, there := s.pendingByConsumer(t)[other]; !there {
 		t.Error("a consumer of another program was removed")
 	}
-	closeSource(t, source)
+	brokersuite.CloseSource(t, source)
 	if _, there := s.pendingByConsumer(t)[source.Consumer()]; there {
 		t.Error("the consumer of a closed source was not removed")
 	}
@@ -151,34 +149,16 @@ func TestRedisCloseGivesBackAtOnce(t *testing.T) {
 	s := newSubscription(t, servers.Redis(t), time.Minute)
 	s.publish(t, 3)
 	first, second := s.source(t), s.source(t)
-	receive(t, first, 3)
-	closeSource(t, first)
+	brokersuite.Receive(t, first, 3)
+	brokersuite.CloseSource(t, first)
 	if _, there := s.pendingByConsumer(t)[first.Consumer()]; there {
 		t.Error("the consumer of a closed source was not removed")
 	}
-	ds := receive(t, second, 3)
+	ds := brokersuite.Receive(t, second, 3)
 	if n, _ := ds[0].Attempt(); n != 2 {
 		t.Errorf("after Close, the message is attempt %d, want 2", n)
 	}
-	ack(t, ds...)
-}
-
-// A logBuffer collects log lines.
-type logBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *logBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *logBuffer) count(text string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Count(l.b.String(), text)
+	brokersuite.Ack(t, ds...)
 }
 
 // TestRedisTrimmed trims five entries that a dead consumer had. Each must be delivered
@@ -186,8 +166,8 @@ func (l *logBuffer) count(text string) int {
 func TestRedisTrimmed(t *testing.T) {
 	t.Parallel()
 	s := newSubscription(t, servers.Redis(t), lease)
-	log := &logBuffer{}
-	s.config.Logger = slog.New(slog.NewTextHandler(log, nil))
+	log := &brokersuite.Log{}
+	s.config.Logger = log.Logger()
 	s.publish(t, 5)
 	s.readAsKilled(t, 5)
 	if err := s.client.XTrimMaxLen(t.Context(), s.config.Stream, 0).Err(); err != nil {
@@ -195,8 +175,8 @@ func TestRedisTrimmed(t *testing.T) {
 	}
 	s.publish(t, 1)
 	source := s.source(t)
-	ack(t, receive(t, source, 1)...) // the entry that was not trimmed
-	trimmed := receive(t, source, 5)
+	brokersuite.Ack(t, brokersuite.Receive(t, source, 1)...) // the entry that was not trimmed
+	trimmed := brokersuite.Receive(t, source, 5)
 	for _, d := range trimmed {
 		if m, err := d.Message(); !errors.Is(err, redisbroker.ErrTrimmed) || m != nil {
 			t.Errorf("%s: %+v, %v", d.Coordinates(), m, err)
@@ -212,7 +192,7 @@ func TestRedisTrimmed(t *testing.T) {
 	if err := trimmed[0].Nack(t.Context(), 0); err != nil {
 		t.Fatal(err)
 	}
-	again := receive(t, source, 1)
+	again := brokersuite.Receive(t, source, 1)
 	if again[0].Coordinates() != trimmed[0].Coordinates() {
 		t.Errorf("received %s, want %s", again[0].Coordinates(), trimmed[0].Coordinates())
 	}
@@ -220,18 +200,18 @@ func TestRedisTrimmed(t *testing.T) {
 	if err := trimmed[1].Nack(t.Context(), 300*time.Millisecond); err != nil {
 		t.Fatal(err)
 	}
-	again = append(again, receive(t, source, 1)...)
+	again = append(again, brokersuite.Receive(t, source, 1)...)
 	if took := time.Since(start); took < 300*time.Millisecond {
 		t.Errorf("the delayed entry was delivered after %v", took)
 	}
-	ack(t, slices.Concat(again, trimmed[2:])...)
+	brokersuite.Ack(t, slices.Concat(again, trimmed[2:])...)
 	if n := source.Trimmed(); n != 5 {
 		t.Errorf("Trimmed is %d, want 5", n)
 	}
 	if n := s.pendingEntries(t); n != 0 {
 		t.Errorf("%d entries are pending", n)
 	}
-	if n := log.count("level=ERROR"); n < 5 {
+	if n := log.Count("level=ERROR"); n < 5 {
 		t.Errorf("%d errors were logged, want one for each", n)
 	}
 	expectNone(t, source, lease+200*time.Millisecond)
@@ -245,7 +225,7 @@ func TestRedisTrimmedUnderAHandler(t *testing.T) {
 	s.config.Logger = slog.New(slog.DiscardHandler)
 	s.publish(t, 2)
 	source := s.source(t)
-	ds := receive(t, source, 2)
+	ds := brokersuite.Receive(t, source, 2)
 	if err := s.client.XTrimMaxLen(t.Context(), s.config.Stream, 0).Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -255,15 +235,15 @@ func TestRedisTrimmedUnderAHandler(t *testing.T) {
 	if got := s.pendingEntries(t); got != 2 {
 		t.Fatalf("%d entries are pending after Extend, want 2", got)
 	}
-	ack(t, ds[0])
+	brokersuite.Ack(t, ds[0])
 	if err := ds[1].Nack(t.Context(), 0); err != nil {
 		t.Fatal(err)
 	}
-	d := receive(t, source, 1)[0]
+	d := brokersuite.Receive(t, source, 1)[0]
 	if _, err := d.Message(); !errors.Is(err, redisbroker.ErrTrimmed) || d.Coordinates() != ds[1].Coordinates() {
 		t.Errorf("%s: %v", d.Coordinates(), err)
 	}
-	ack(t, d)
+	brokersuite.Ack(t, d)
 }
 
 // TestRedisStaleAcknowledgement has another consumer claim an entry. Settling or extending
@@ -292,7 +272,7 @@ func TestRedisStaleAcknowledgement(t *testing.T) {
 				s := newSubscription(t, url, time.Minute)
 				s.publish(t, 1)
 				source := s.source(t)
-				d := receive(t, source, 1)[0]
+				d := brokersuite.Receive(t, source, 1)[0]
 				owner := "other"
 				if same {
 					owner = source.Consumer()
@@ -317,7 +297,7 @@ func TestRedisStaleAcknowledgement(t *testing.T) {
 		t.Parallel()
 		s := newSubscription(t, url, time.Minute)
 		s.publish(t, 1)
-		receive(t, s.source(t), 1)
+		brokersuite.Receive(t, s.source(t), 1)
 		claim(t, s, "other")
 		if n, err := s.client.XAck(t.Context(), s.config.Stream, s.config.Group, s.lastID(t)).Result(); n != 1 || err != nil {
 			t.Errorf("XACK returned %d, %v: the scripts may no longer be needed", n, err)
@@ -331,7 +311,7 @@ func TestRedisSlowHandler(t *testing.T) {
 	s := newSubscription(t, servers.Redis(t), lease)
 	s.publish(t, 2)
 	first, second := s.source(t), s.source(t)
-	ds := receive(t, first, 2)
+	ds := brokersuite.Receive(t, first, 2)
 	start := time.Now()
 	for time.Since(start) < lease*5/2 {
 		if err := ds[0].Extend(t.Context()); err != nil {
@@ -347,13 +327,13 @@ func TestRedisSlowHandler(t *testing.T) {
 			if d.Coordinates() != ds[1].Coordinates() {
 				t.Fatalf("%s was claimed although it is extended", d.Coordinates())
 			}
-			ack(t, d)
+			brokersuite.Ack(t, d)
 		}
 	}
 	if err := ds[1].Ack(t.Context()); !errors.Is(err, broker.ErrLost) {
 		t.Errorf("Ack after the lease returned %v, want ErrLost", err)
 	}
-	ack(t, ds[0])
+	brokersuite.Ack(t, ds[0])
 	if n := s.pendingEntries(t); n != 0 {
 		t.Errorf("%d entries are pending", n)
 	}
@@ -367,10 +347,10 @@ func TestRedisLongDelay(t *testing.T) {
 	first, second := s.source(t), s.source(t)
 	const delay = lease + 2*time.Second
 	start := time.Now()
-	if err := receive(t, first, 1)[0].Nack(t.Context(), delay); err != nil {
+	if err := brokersuite.Receive(t, first, 1)[0].Nack(t.Context(), delay); err != nil {
 		t.Fatal(err)
 	}
-	d := receive(t, second, 1)[0]
+	d := brokersuite.Receive(t, second, 1)[0]
 	if took := time.Since(start); took < delay-10*time.Millisecond || took > delay+10*time.Second {
 		t.Errorf("the message was delivered after %v, want %v", took, delay)
 	}
@@ -383,8 +363,8 @@ func TestRedisLongDelay(t *testing.T) {
 	if err := d.Nack(t.Context(), time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	closeSource(t, second)
-	ack(t, receive(t, first, 1)...)
+	brokersuite.CloseSource(t, second)
+	brokersuite.Ack(t, brokersuite.Receive(t, first, 1)...)
 	if took := time.Since(start); took < lease*3/4 {
 		t.Errorf("the message was delivered after %v, want a lease", took)
 	}

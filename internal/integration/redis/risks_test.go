@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -22,7 +23,7 @@ func TestRedisRisks(t *testing.T) {
 	s := newSubscription(t, server.URL(), time.Minute)
 	s.publish(t, 5)
 	source := s.source(t)
-	receive(t, source, 2)
+	brokersuite.Receive(t, source, 2)
 	set := func(name, value string) {
 		t.Helper()
 		if err := s.client.ConfigSet(t.Context(), name, value).Err(); err != nil {
@@ -128,7 +129,7 @@ func TestRedisTrimmedUnread(t *testing.T) {
 				s := newSubscription(t, url(t), time.Minute)
 				s.fill(t)
 				source := s.source(t)
-				ack(t, receive(t, source, c.read)...)
+				brokersuite.Ack(t, brokersuite.Receive(t, source, c.read)...)
 				if c.rewind != "" {
 					if err := source.Rewind(t.Context(), map[string]string{s.config.Stream: c.rewind}); err != nil {
 						t.Fatal(err)
@@ -155,12 +156,12 @@ func TestRedisNoLossAfterRestart(t *testing.T) {
 	s := newSubscription(t, server.URL(), time.Minute)
 	s.fill(t)
 	source := s.source(t)
-	ack(t, receive(t, source, 2)...)
+	brokersuite.Ack(t, brokersuite.Receive(t, source, 2)...)
 	do(t, s.client, "BGREWRITEAOF")
 	waitFor(t, "the new log", func() bool {
 		return strings.Contains(s.client.Info(t.Context(), "persistence").Val(), "aof_rewrite_in_progress:0")
 	})
-	ack(t, receive(t, source, 6)...)
+	brokersuite.Ack(t, brokersuite.Receive(t, source, 6)...)
 	do(t, s.client, "XTRIM", s.config.Stream, "MAXLEN", 4)
 	if err := server.Restart(); err != nil {
 		t.Fatal(err)
@@ -187,6 +188,6 @@ func TestRedisRisksWithoutRights(t *testing.T) {
 		if risks, err := source.Risks(t.Context()); len(risks) != 1 || err == nil || errors.Is(err, redisbroker.ErrNoGroup) || !strings.Contains(err.Error(), right) {
 			t.Errorf("without %s, Risks returned %v, %v", right, risks, err)
 		}
-		closeSource(t, source)
+		brokersuite.CloseSource(t, source)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -179,7 +180,7 @@ func TestRedisCloseEndsGoroutines(t *testing.T) { // not parallel, because it co
 		if err := p.Publish(t.Context(), []*yekbar.Message{{ID: "m", Topic: s.config.Stream}}); err != nil {
 			t.Fatal(err)
 		}
-		if err := receive(t, source, 1)[0].Nack(t.Context(), time.Minute); err != nil {
+		if err := brokersuite.Receive(t, source, 1)[0].Nack(t.Context(), time.Minute); err != nil {
 			t.Fatal(err)
 		}
 		if err := errors.Join(p.Close(t.Context()), source.Close(t.Context())); err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -175,13 +176,7 @@ func newSource(t testing.TB, b *sqlbroker.Broker, c sqlbroker.SourceConfig) *sql
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
-		if err := s.Close(ctx); err != nil {
-			t.Errorf("close a source: %v", err)
-		}
-	})
+	t.Cleanup(func() { brokersuite.CloseSource(t, s) })
 	return s
 }
 
@@ -206,22 +201,6 @@ func publish(t testing.TB, b *sqlbroker.Broker, queue string, n int) {
 	}
 }
 
-// receive returns n deliveries within a minute.
-func receive(t testing.TB, s broker.Source, n int) []broker.Delivery {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	var ds []broker.Delivery
-	for len(ds) < n {
-		got, err := s.Receive(ctx, n-len(ds))
-		if err != nil {
-			t.Fatalf("delivery %d of %d: %v", len(ds)+1, n, err)
-		}
-		ds = append(ds, got...)
-	}
-	return ds
-}
-
 // wantNoDelivery checks that nothing is delivered for a moment.
 func wantNoDelivery(t testing.TB, s broker.Source, why string) {
 	t.Helper()
@@ -230,15 +209,6 @@ func wantNoDelivery(t testing.TB, s broker.Source, why string) {
 	if ds, err := s.Receive(ctx, 10); len(ds) > 0 || ctx.Err() == nil {
 		t.Fatalf("%s: %d messages were delivered, %v", why, len(ds), err)
 	}
-}
-
-func idOf(t testing.TB, d broker.Delivery) string {
-	t.Helper()
-	m, err := d.Message()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return m.ID
 }
 
 func queryInt(t testing.TB, db *sql.DB, text string) (n int) {

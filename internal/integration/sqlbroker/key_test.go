@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 )
 
 // checkKeyOrder has two messages of a key. The first one is held, given back with a
@@ -35,7 +36,7 @@ func checkKeyOrder(t testing.TB, d driver, byKey bool) error {
 		if err != nil {
 			return err
 		}
-		switch id := idOf(t, ds[0]); id {
+		switch id := brokersuite.ID(t, ds[0]); id {
 		case "a-1":
 			head = ds[0]
 		case "a-2":
@@ -68,7 +69,7 @@ func checkKeyOrder(t testing.TB, d driver, byKey bool) error {
 		if err != nil {
 			return err
 		}
-		if id := idOf(t, ds[0]); id != want || len(ds) != 1 {
+		if id := brokersuite.ID(t, ds[0]); id != want || len(ds) != 1 {
 			return fmt.Errorf("%d messages were delivered, the first one is %s, want %s", len(ds), id, want)
 		}
 		if i > 0 {

@@ -8,6 +8,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -30,7 +31,7 @@ func TestTheDatabaseRefusesWhatIsLate(t *testing.T) {
 				b, db := d.newQueues(t)
 				s := newSource(t, b, sqlbroker.SourceConfig{Queue: "orders", Keep: keep})
 				publish(t, b, "orders", 3)
-				ds := receive(t, s, 3)
+				ds := brokersuite.Receive(t, s, 3)
 				execute(t, db, "UPDATE "+d.table()+" SET "+change)
 				for call, err := range map[string]error{
 					"Ack":    ds[0].Ack(t.Context()),
@@ -65,11 +66,11 @@ func TestSettlingInBatches(t *testing.T) {
 		b, db := d.newQueues(t)
 		s := newSource(t, b, sqlbroker.SourceConfig{Queue: "orders"})
 		publish(t, b, "orders", n)
-		ds := receive(t, s, n)
+		ds := brokersuite.Receive(t, s, n)
 		execute(t, db, "UPDATE "+d.table()+" SET lease = 'another' WHERE event_id IN ('m-7', 'm-77', 'm-177')")
 		answers := make(chan error, n)
 		for _, delivery := range ds {
-			lost := map[string]bool{"m-7": true, "m-77": true, "m-177": true}[idOf(t, delivery)]
+			lost := map[string]bool{"m-7": true, "m-77": true, "m-177": true}[brokersuite.ID(t, delivery)]
 			go func() {
 				err := delivery.Ack(t.Context())
 				if lost && errors.Is(err, broker.ErrLost) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 )
 
 func TestPositionsAndRewind(t *testing.T) {
@@ -25,7 +26,7 @@ func TestPositionsAndRewind(t *testing.T) {
 			t.Errorf("without rows: %q", at)
 		}
 		publish(t, b, "orders", 5) // positions 3 to 7
-		ds := receive(t, s, 5)
+		ds := brokersuite.Receive(t, s, 5)
 		for _, i := range []int{0, 2, 1, 4} {
 			if err := ds[i].Ack(t.Context()); err != nil {
 				t.Fatal(err)
@@ -63,8 +64,8 @@ func TestPositionsAndRewind(t *testing.T) {
 		if err := s.Rewind(t.Context(), map[string]string{"orders": "5"}); err != nil {
 			t.Fatal(err)
 		}
-		for i, delivery := range receive(t, s, 3) {
-			if id := idOf(t, delivery); id != []string{"m-3", "m-4", "m-5"}[i] {
+		for i, delivery := range brokersuite.Receive(t, s, 3) {
+			if id := brokersuite.ID(t, delivery); id != []string{"m-3", "m-4", "m-5"}[i] {
 				t.Errorf("%q was delivered again", id)
 			}
 			if n, again := delivery.Attempt(); n != 2 || !again {
@@ -89,7 +90,7 @@ func TestPositionsAndRewind(t *testing.T) {
 		if err := plain.Rewind(t.Context(), map[string]string{"other": "1"}); err == nil {
 			t.Error("Rewind without Keep: no error")
 		}
-		for _, delivery := range receive(t, plain, 2) {
+		for _, delivery := range brokersuite.Receive(t, plain, 2) {
 			if err := delivery.Ack(t.Context()); err != nil {
 				t.Error(err)
 			}

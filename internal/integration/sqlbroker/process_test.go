@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/subprocess"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -68,7 +69,7 @@ func TestAStoppedProcessSettlesNothing(t *testing.T) {
 		}
 		p.Signal(syscall.SIGSTOP)
 		s := newSource(t, b, sqlbroker.SourceConfig{Queue: "orders", Lease: time.Minute})
-		mine := receive(t, s, 1)[0]
+		mine := brokersuite.Receive(t, s, 1)[0]
 		if n, _ := mine.Attempt(); n != 2 {
 			t.Errorf("attempt %d", n)
 		}

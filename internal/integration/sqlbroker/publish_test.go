@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
@@ -49,7 +50,7 @@ func TestPublishTxFollowsTheTransaction(t *testing.T) {
 				}
 			}
 		}
-		for _, delivery := range receive(t, s, 2) {
+		for _, delivery := range brokersuite.Receive(t, s, 2) {
 			if err := delivery.Ack(t.Context()); err != nil {
 				t.Error(err)
 			}

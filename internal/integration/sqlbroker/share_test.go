@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -201,7 +202,7 @@ func TestALateCommitIsNotPassedOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		publish(t, b, "orders", 1)
-		late := receive(t, s, 1)[0]
+		late := brokersuite.Receive(t, s, 1)[0]
 		if err := late.Ack(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -210,8 +211,8 @@ func TestALateCommitIsNotPassedOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.Nudge("orders")
-		early := receive(t, s, 1)[0]
-		if idOf(t, early) != "early" || early.Coordinates() >= late.Coordinates() {
+		early := brokersuite.Receive(t, s, 1)[0]
+		if brokersuite.ID(t, early) != "early" || early.Coordinates() >= late.Coordinates() {
 			t.Errorf("%q was delivered before %q", late.Coordinates(), early.Coordinates())
 		}
 		if err := early.Ack(t.Context()); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -47,7 +48,7 @@ func measureClaim(t testing.TB, d driver, prepare string) (claim, walk time.Dura
 	if err := newPublisher(t, b).Publish(t.Context(), ms); err != nil {
 		t.Fatal(err)
 	}
-	claim = shortest(tries, func() { receive(t, s, 1) })
+	claim = shortest(tries, func() { brokersuite.Receive(t, s, 1) })
 	walk = shortest(5, func() {
 		if n := queryInt(t, db, "SELECT COUNT(*) FROM "+d.table()+" WHERE event_subject <> 'x' AND event_type <> 'x' AND event_source <> 'x'"); n < 100_000 {
 			t.Fatalf("%d rows", n)

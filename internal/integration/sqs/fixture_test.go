@@ -104,13 +104,7 @@ func (q *queue) source(t testing.TB) *sqsbroker.Source {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
-		if err := s.Close(ctx); err != nil {
-			t.Errorf("close a source: %v", err)
-		}
-	})
+	t.Cleanup(func() { brokersuite.CloseSource(t, s) })
 	return s
 }
 
@@ -134,31 +128,6 @@ func messages(n int) []*yekbar.Message {
 		ms[i] = &yekbar.Message{ID: fmt.Sprintf("m-%d", i+1), Payload: []byte("x")}
 	}
 	return ms
-}
-
-// receive returns n deliveries within a minute.
-func receive(t testing.TB, s broker.Source, n int) []broker.Delivery {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	var ds []broker.Delivery
-	for len(ds) < n {
-		got, err := s.Receive(ctx, n-len(ds))
-		if err != nil {
-			t.Fatalf("delivery %d of %d: %v", len(ds)+1, n, err)
-		}
-		ds = append(ds, got...)
-	}
-	return ds
-}
-
-func message(t testing.TB, d broker.Delivery) *yekbar.Message {
-	t.Helper()
-	m, err := d.Message()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return m
 }
 
 // count returns how many messages are in the queue, as VISIBLE+INVISIBLE.

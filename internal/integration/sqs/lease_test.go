@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -23,7 +24,7 @@ func TestExtendKeepsTheMessage(t *testing.T) {
 			t.Parallel()
 			q := newQueue(t, servers.ElasticMQ(t), suffix, sqsbroker.QueueConfig{Visibility: 5 * time.Second})
 			q.publish(t, messages(10)...)
-			ds := receive(t, q.source(t), 10)
+			ds := brokersuite.Receive(t, q.source(t), 10)
 			tick := time.NewTicker(500 * time.Millisecond)
 			defer tick.Stop()
 			for end := time.Now().Add(12 * time.Second); time.Now().Before(end); <-tick.C {
@@ -59,9 +60,9 @@ func TestALateAckSettlesNothing(t *testing.T) {
 	q := newQueue(t, servers.ElasticMQ(t), "", sqsbroker.QueueConfig{})
 	q.publish(t, messages(1)...)
 	first, second := q.source(t), q.source(t)
-	late := receive(t, first, 1)[0]
+	late := brokersuite.Receive(t, first, 1)[0]
 	q.config.Visibility = time.Minute
-	mine := receive(t, second, 1)[0]
+	mine := brokersuite.Receive(t, second, 1)[0]
 	if n, again := mine.Attempt(); n != 2 || !again {
 		t.Errorf("attempt %d, %v", n, again)
 	}
@@ -88,13 +89,13 @@ func TestUnsettledMessageBlocksItsGroup(t *testing.T) {
 	}
 	q.publish(t, ms[:2]...) // alone, because SQS doesn't promise an order between groups
 	one, two := q.source(t), q.source(t)
-	head := receive(t, one, 1)[0]
-	if id := message(t, head).ID; id != "m-1" {
+	head := brokersuite.Receive(t, one, 1)[0]
+	if id := brokersuite.Message(t, head).ID; id != "m-1" {
 		t.Fatalf("%q was delivered first", id)
 	}
 	q.publish(t, ms[2:]...)
-	for _, d := range receive(t, two, 2) {
-		if m := message(t, d); m.OrderingKey == "a" {
+	for _, d := range brokersuite.Receive(t, two, 2) {
+		if m := brokersuite.Message(t, d); m.OrderingKey == "a" {
 			t.Errorf("%s was delivered while an earlier message of its group is unsettled", m.ID)
 		}
 		if err := d.Ack(t.Context()); err != nil {
@@ -106,8 +107,8 @@ func TestUnsettledMessageBlocksItsGroup(t *testing.T) {
 	}
 	start := time.Now()
 	for i, want := range []string{"m-1", "m-2"} {
-		d := receive(t, two, 1)[0]
-		if id := message(t, d).ID; id != want {
+		d := brokersuite.Receive(t, two, 1)[0]
+		if id := brokersuite.Message(t, d).ID; id != want {
 			t.Fatalf("%q was delivered, want %q", id, want)
 		}
 		if i == 0 && time.Since(start) < 1500*time.Millisecond {
@@ -135,7 +136,7 @@ func TestRedrivePolicy(t *testing.T) {
 	}
 	q.publish(t, messages(1)...)
 	for range 3 {
-		if err := receive(t, s, 1)[0].Nack(t.Context(), 0); err != nil {
+		if err := brokersuite.Receive(t, s, 1)[0].Nack(t.Context(), 0); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -149,8 +150,8 @@ func TestRedrivePolicy(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if d := receive(t, receiving, 1)[0]; message(t, d).ID != "m-1" {
-		t.Errorf("%q is in the dead-letter queue, want m-1", message(t, d).ID)
+	if d := brokersuite.Receive(t, receiving, 1)[0]; brokersuite.Message(t, d).ID != "m-1" {
+		t.Errorf("%q is in the dead-letter queue, want m-1", brokersuite.Message(t, d).ID)
 	}
 }
 
@@ -195,7 +196,7 @@ func TestURL(t *testing.T) {
 	if err := p.Publish(t.Context(), []*yekbar.Message{{ID: "m-1", Topic: q.name}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := receive(t, s, 1)[0].Ack(t.Context()); err != nil {
+	if err := brokersuite.Receive(t, s, 1)[0].Ack(t.Context()); err != nil {
 		t.Error(err)
 	}
 	if err := errors.Join(s.Close(t.Context()), p.Close(t.Context())); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -36,7 +37,7 @@ func TestTwentyRestarts(t *testing.T) {
 		}
 		for _, d := range ds {
 			if err := d.Ack(ctx); err == nil {
-				delete(missing, message(t, d).ID)
+				delete(missing, brokersuite.Message(t, d).ID)
 			} else if !errors.Is(err, broker.ErrOutage) && !errors.Is(err, broker.ErrLost) {
 				t.Error(err)
 			}
