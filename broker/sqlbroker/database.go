@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
+	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -50,24 +51,14 @@ func (b *Broker) write(ctx context.Context, try func(context.Context) error) err
 		case !isTransient(err) || n == maxRetries:
 			return err
 		}
-		if !sleep(ctx, time.Millisecond<<min(n, 5)) {
+		if !wait.For(ctx, about(time.Millisecond<<min(n, 5))) {
 			return errors.Join(ctx.Err(), err)
 		}
 	}
 }
 
-// sleep waits for a random time between half of d and one and a half of it. It
-// returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d/2 + rand.N(d))
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+// about returns a random time between half of d and one and a half of it.
+func about(d time.Duration) time.Duration { return d/2 + rand.N(d) }
 
 // isBusy reports whether another process has SQLite's write lock (SQLITE_BUSY).
 func isBusy(err error) bool {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -219,7 +218,7 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 
 // waitForNudge waits for about d, and reports whether the source was nudged.
 func (s *Source) waitForNudge(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d/2 + rand.N(d))
+	t := time.NewTimer(about(d))
 	defer t.Stop()
 	select {
 	case <-s.nudged:

@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
 var kafkaKind = &kind{
@@ -50,11 +51,7 @@ func awaitCoordinator(ctx context.Context, admin *kadm.Client, group string) err
 		if err == nil || !kerr.IsRetriable(err) {
 			return err
 		}
-		wait := time.NewTimer(200 * time.Millisecond)
-		select {
-		case <-wait.C:
-		case <-ctx.Done():
-			wait.Stop()
+		if !wait.For(ctx, 200*time.Millisecond) {
 			return fmt.Errorf("the group %s has no coordinator: %w", group, err)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
 	"github.com/yekbar-go/yekbar/webhook"
 )
@@ -172,18 +173,7 @@ func (s *spreadPublisher) Publish(ctx context.Context, ms []*yekbar.Message) err
 		})
 	}
 	posting.Wait()
-	r := &broker.PublishError{Failed: map[int]error{}}
-	for i, err := range errs {
-		if err == nil {
-			r.Confirmed = append(r.Confirmed, i)
-		} else {
-			r.Failed[i] = err
-		}
-	}
-	if len(r.Failed) == 0 {
-		return nil
-	}
-	return r
+	return adapter.Result(errs, nil)
 }
 
 // MaxSize implements broker.Publisher.
