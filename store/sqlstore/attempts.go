@@ -16,7 +16,7 @@ const keptErrors = 10
 
 // AddFailure implements yekbar.AttemptStore.
 func (s *Store) AddFailure(ctx context.Context, consumer, messageID, failure string) (a yekbar.Attempts, err error) {
-	err = s.changeAttempts(ctx, consumer, messageID, func(t *transaction) (commit bool, err error) {
+	err = s.briefTx(ctx, func(t *transaction) (commit bool, err error) {
 		if a, _, err = t.lockAttempts(consumer, messageID); err != nil {
 			return false, err
 		}
@@ -25,12 +25,15 @@ func (s *Store) AddFailure(ctx context.Context, consumer, messageID, failure str
 		a.Errors = plain.CutAll(a.Errors[max(0, len(a.Errors)-keptErrors):]) // earlier releases stored them whole
 		return true, t.setAttempts(consumer, messageID, "failed = ?, errors = ?, started_at = NULL, start_until = NULL", a.Failed, schema.EncodeErrors(a.Errors))
 	})
-	return a, err
+	if err != nil {
+		return yekbar.Attempts{}, attemptsError(consumer, messageID, err)
+	}
+	return a, nil
 }
 
 // Start implements yekbar.AttemptStore.
 func (s *Store) Start(ctx context.Context, consumer, messageID string, within time.Duration) (a yekbar.Attempts, err error) {
-	err = s.changeAttempts(ctx, consumer, messageID, func(t *transaction) (commit bool, err error) {
+	err = s.briefTx(ctx, func(t *transaction) (commit bool, err error) {
 		var crashed bool
 		if a, crashed, err = t.lockAttempts(consumer, messageID); err != nil || a.Running {
 			return false, err
@@ -41,28 +44,34 @@ func (s *Store) Start(ctx context.Context, consumer, messageID string, within ti
 		d := s.dialect
 		return true, t.setAttempts(consumer, messageID, "crashed = ?, started_at = "+d.now()+", start_until = "+d.later(), a.Crashed, d.duration(within))
 	})
-	return a, err
+	if err != nil {
+		return yekbar.Attempts{}, attemptsError(consumer, messageID, err)
+	}
+	return a, nil
 }
 
 // ClearStart implements yekbar.AttemptStore.
 func (s *Store) ClearStart(ctx context.Context, consumer, messageID string) error {
-	return s.changeAttempts(ctx, consumer, messageID, func(t *transaction) (commit bool, err error) {
+	return attemptsError(consumer, messageID, s.briefTx(ctx, func(t *transaction) (commit bool, err error) {
 		if err := t.setAttempts(consumer, messageID, "started_at = NULL, start_until = NULL"); err != nil {
 			return false, err
 		}
 		return true, t.exec(clauses("DELETE FROM "+s.table(schema.Attempts), ofMessage+" AND failed = 0 AND crashed = 0"), consumer, messageID)
-	})
+	}))
 }
 
 // ClearAttempts implements yekbar.AttemptStore.
 func (s *Store) ClearAttempts(ctx context.Context, consumer, messageID string) error {
-	return s.changeAttempts(ctx, consumer, messageID, func(t *transaction) (commit bool, err error) {
+	if s.dialect == PostgreSQL {
+		return attemptsError(consumer, messageID, s.writeOne(ctx, nil, clauses("DELETE FROM "+s.table(schema.Attempts), ofMessage), consumer, messageID))
+	}
+	return attemptsError(consumer, messageID, s.briefTx(ctx, func(t *transaction) (commit bool, err error) {
 		return true, t.deleteAttempts(consumer, messageID)
-	})
+	}))
 }
 
-func (s *Store) changeAttempts(ctx context.Context, consumer, messageID string, change func(*transaction) (commit bool, err error)) error {
-	if err := s.ownTx(ctx, change); err != nil {
+func attemptsError(consumer, messageID string, err error) error {
+	if err != nil {
 		return fmt.Errorf("sqlstore: count the attempts of message %q of consumer %q: %w", messageID, consumer, err)
 	}
 	return nil

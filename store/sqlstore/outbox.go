@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
@@ -163,21 +162,9 @@ func (s *txSession) drain(ctx context.Context, text string, args ...any) error {
 	return each(rows, err, func(*sql.Rows) error { return nil })
 }
 
-// numbers returns a list of SQL literals.
-func numbers[N ~int | ~int64](ns []N) string {
-	var b []byte
-	for i, n := range ns {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = strconv.AppendInt(b, int64(n), 10)
-	}
-	return string(b)
-}
-
 // own runs fn in a transaction. what describes it in errors.
 func (q outboxQueue) own(ctx context.Context, what string, fn func(*transaction) error) error {
-	err := q.s.ownTx(ctx, func(t *transaction) (bool, error) {
+	err := q.s.briefTx(ctx, func(t *transaction) (bool, error) {
 		err := fn(t)
 		return err == nil, err
 	})
@@ -192,20 +179,38 @@ func (d Dialect) outboxColumns() string {
 	return "m.position, m.lane, m.attempts, m.topic, m.ordering_key, m.event_id, m.event_source, m.event_type, m.event_subject, m.event_time, m.headers, " + d.bytes("m.payload")
 }
 
-// scanOutbox scans outboxColumns, and more columns after them.
-func scanOutbox(rows *sql.Rows, row *outbox.Row, more ...any) error {
+// scanOutbox returns a function that scans outboxColumns into row, and more columns after
+// them. A relay calls it for each message, so it makes its destinations only once.
+func scanOutbox(row *outbox.Row, more ...any) func(*sql.Rows) error {
 	var (
 		header string
 		event  *string
 	)
 	m := &row.Message
-	err := rows.Scan(append([]any{
-		&row.Position, &row.Lane.Number, &row.Attempts, &m.Topic, &m.OrderingKey,
+	dest := append([]any{
+		&row.Position, (*integer)(&row.Lane.Number), (*integer)(&row.Attempts), &m.Topic, &m.OrderingKey,
 		&m.ID, &m.Source, &m.Type, &m.Subject, &event, &header, &m.Payload,
-	}, more...)...)
-	if err != nil {
-		return fmt.Errorf("position %d: %w", row.Position, err)
+	}, more...)
+	return func(rows *sql.Rows) error {
+		if err := rows.Scan(dest...); err != nil {
+			return fmt.Errorf("position %d: %w", row.Position, err)
+		}
+		row.Unreadable = schema.DecodeMessage(m, event, header)
+		return nil
 	}
-	row.Unreadable = schema.DecodeMessage(m, event, header)
-	return nil
+}
+
+// An integer scans an int. database/sql would format the number, and parse it again.
+type integer int
+
+// Scan implements sql.Scanner. NULL is 0.
+func (i *integer) Scan(v any) error {
+	if n, ok := v.(int64); ok {
+		*i = integer(n)
+		return nil
+	}
+	var n sql.NullInt64
+	err := n.Scan(v)
+	*i = integer(n.Int64)
+	return err
 }

@@ -10,8 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-// Lease implements outbox.Queue. It locks the rows of all lanes, so that one relay
-// leases lanes at a time.
+// Lease implements outbox.Queue.
 func (q outboxQueue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (got outbox.Leases, err error) {
 	err = q.own(ctx, "lease lanes", func(t *transaction) (err error) {
 		got, err = t.leaseLanes(relay, release, d)
@@ -20,78 +19,84 @@ func (q outboxQueue) Lease(ctx context.Context, relay string, release []int, d t
 	return got, err
 }
 
+// leaseLanes waits for no lane of another relay on PostgreSQL. So a relay that hangs in
+// its transaction doesn't cost the others their leases.
 func (t *transaction) leaseLanes(relay string, release []int, d time.Duration) (got outbox.Leases, err error) {
-	dialect, table := t.store.dialect, t.store.table(schema.OutboxLanes)
+	dialect := t.store.dialect
 	relays, err := t.countRelays(relay, d)
 	if err != nil {
 		return got, err
 	}
 	got.Share = (outbox.Lanes + relays - 1) / relays
-	var keep, free []int
-	tokens := map[int]int64{}
-	err = t.query(func(rows *sql.Rows) error {
-		var (
-			lane        outbox.Lane
-			owner       sql.NullString
-			until, then instant
-		)
-		err := rows.Scan(&lane.Number, &lane.Token, &owner, &until, &then)
-		tokens[lane.Number] = lane.Token
-		switch leased := until.After(then.Time); {
-		case owner.String == relay && slices.Contains(release, lane.Number):
-		case owner.String == relay && leased:
-			keep = append(keep, lane.Number)
-			got.Lanes = append(got.Lanes, lane)
-		case !leased && !slices.Contains(release, lane.Number):
-			free = append(free, lane.Number)
-		}
-		return err
-	}, "SELECT lane, token, owner, "+dialect.micros("leased_until")+", "+dialect.micros(dialect.clock())+" FROM "+table+" ORDER BY lane"+dialect.forUpdate())
-	if err != nil {
-		return got, err
-	}
-	free = free[:max(0, min(len(free), got.Share-len(keep)))]
-	for _, lane := range free {
-		got.Lanes = append(got.Lanes, outbox.Lane{Number: lane, Token: tokens[lane] + 1})
-	}
-	for _, change := range []struct {
-		lanes []int
-		set   string
-		args  []any
-	}{
-		{release, "owner = NULL, leased_until = NULL", nil},
-		{keep, "leased_until = " + dialect.later(), []any{dialect.duration(d)}},
-		{free, "token = token + 1, owner = ?, leased_until = " + dialect.later(), []any{relay, dialect.duration(d)}},
-	} {
-		where := " WHERE lane IN (" + numbers(change.lanes) + ")"
-		if change.args == nil {
-			where, change.args = where+" AND owner = ?", []any{relay}
-		}
-		if len(change.lanes) == 0 {
-			continue
-		}
-		if err := t.exec("UPDATE "+table+" SET "+change.set+where, change.args...); err != nil {
+	if dialect == MariaDB { // its searches wait for every locked row that they pass, so relays take turns
+		if _, err := t.lanes("ORDER BY lane FOR UPDATE"); err != nil {
 			return got, err
 		}
 	}
-	return got, nil
+	own, err := t.lanes("WHERE owner = ? AND leased_until > "+dialect.now()+" ORDER BY lane"+dialect.forUpdate(), relay)
+	if err != nil {
+		return got, err
+	}
+	got.Lanes = slices.DeleteFunc(own, func(l outbox.Lane) bool { return slices.Contains(release, l.Number) })
+	if err := t.setLanes(laneNumbers(got.Lanes), "leased_until = "+dialect.later()+" WHERE", dialect.duration(d)); err != nil {
+		return got, err
+	}
+	if err := t.setLanes(release, "owner = NULL, leased_until = NULL WHERE owner = ? AND", relay); err != nil || len(got.Lanes) >= got.Share {
+		return got, err
+	}
+	released, args := in(dialect, "lane", append([]int{-1}, release...)) // a list can't be empty
+	free, err := t.lanes("WHERE (leased_until IS NULL OR leased_until <= "+dialect.now()+") AND NOT ("+released+") ORDER BY lane LIMIT ?"+dialect.skipLocked(),
+		append(args, got.Share-len(got.Lanes))...)
+	if err != nil {
+		return got, err
+	}
+	for _, lane := range free {
+		got.Lanes = append(got.Lanes, outbox.Lane{Number: lane.Number, Token: lane.Token + 1})
+	}
+	return got, t.setLanes(laneNumbers(free), "token = token + 1, owner = ?, leased_until = "+dialect.later()+" WHERE", relay, dialect.duration(d))
 }
 
-// lockLeases returns the tokens of the leased lanes that match the condition. No other
-// relay gets these lanes until the transaction ends.
-func (t *transaction) lockLeases(condition string) (map[int]int64, error) {
-	d := t.store.dialect
-	tokens := map[int]int64{}
-	err := t.query(func(rows *sql.Rows) error {
-		var (
-			lane  int
-			token int64
-		)
-		err := rows.Scan(&lane, &token)
-		tokens[lane] = token
+// lanes selects lanes. rest follows the statement's FROM clause.
+func (t *transaction) lanes(rest string, args ...any) (lanes []outbox.Lane, err error) {
+	err = t.query(func(rows *sql.Rows) error {
+		var lane outbox.Lane
+		err := rows.Scan(&lane.Number, &lane.Token)
+		lanes = append(lanes, lane)
 		return err
-	}, "SELECT lane, token FROM "+t.store.table(schema.OutboxLanes)+" WHERE leased_until > "+d.now()+condition+" ORDER BY lane"+d.forUpdate())
-	return tokens, err
+	}, "SELECT lane, token FROM "+t.store.table(schema.OutboxLanes)+" "+rest, args...)
+	return lanes, err
+}
+
+// setLanes updates lanes. set ends where the condition for the lanes follows.
+func (t *transaction) setLanes(lanes []int, set string, args ...any) error {
+	if len(lanes) == 0 {
+		return nil
+	}
+	among, more := in(t.store.dialect, "lane", lanes)
+	return t.exec("UPDATE "+t.store.table(schema.OutboxLanes)+" SET "+set+" "+among, append(args, more...)...)
+}
+
+// lockLeases returns those of the lanes that are leased, with their current tokens. No
+// other relay gets them until the transaction ends. Unless it must wait, PostgreSQL leaves
+// out a lane that is just being renewed.
+func (t *transaction) lockLeases(lanes []outbox.Lane, wait bool) ([]outbox.Lane, error) {
+	d := t.store.dialect
+	lock := d.forUpdate()
+	if d == PostgreSQL {
+		if lock = " FOR SHARE"; !wait {
+			lock += " SKIP LOCKED"
+		}
+	}
+	among, args := in(d, "lane", laneNumbers(lanes))
+	return t.lanes("WHERE leased_until > "+d.now()+" AND "+among+" ORDER BY lane"+lock, args...)
+}
+
+func laneNumbers(lanes []outbox.Lane) []int {
+	ns := make([]int, len(lanes))
+	for i, lane := range lanes {
+		ns[i] = lane.Number
+	}
+	return ns
 }
 
 // countRelays records that a relay is running for d, and counts all that are.

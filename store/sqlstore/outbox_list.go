@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -30,10 +31,11 @@ func (q outboxQueue) listPage(ctx context.Context, lanes []outbox.Lane, after in
 	}
 	s, d := q.s, q.s.dialect
 	examined, last := 0, sql.NullInt64{}
-	err := s.read(ctx, scanListed(lanes, &p.Rows, &examined, &last), `WITH m AS (
+	inLanes, args := d.ofLanes("o.lane", lanes)
+	err := s.read(ctx, scanListed(lanes, &p.Rows, (*integer)(&examined), &last), `WITH m AS (
   SELECT `+d.listedColumns("o")+`
   FROM `+s.table(schema.OutboxMessages)+` o
-  WHERE o.state = 'waiting' AND o.position > ?`+ofLanes("o.lane", lanes)+condition+`
+  WHERE o.state = 'waiting' AND o.position > ?`+inLanes+condition+`
   ORDER BY o.position LIMIT ?
 )
 SELECT examined.n, examined.last, l.position, l.lane, l.topic, l.ordering_key, l.size, l.preceding
@@ -44,7 +46,7 @@ LEFT JOIN (
   WHERE k.key_hash IS NULL OR m.position <= k.allowed
 ) l ON 1 = 1
 ORDER BY l.position`,
-		append(append([]any{after}, key...), limit)...)
+		slices.Concat([]any{after}, args, key, []any{limit})...)
 	if err != nil {
 		return outbox.Page{}, fmt.Errorf("sqlstore: outbox: list messages: %w", err)
 	}
@@ -55,16 +57,13 @@ ORDER BY l.position`,
 	return p, nil
 }
 
-// ofLanes returns a condition. It is empty for all lanes.
-func ofLanes(column string, lanes []outbox.Lane) string {
+// ofLanes returns a condition and its arguments. It is empty for all lanes.
+func (d Dialect) ofLanes(column string, lanes []outbox.Lane) (condition string, args []any) {
 	if len(lanes) == outbox.Lanes {
-		return ""
+		return "", nil
 	}
-	ns := make([]int, len(lanes))
-	for i, lane := range lanes {
-		ns[i] = lane.Number
-	}
-	return " AND " + column + " IN (" + numbers(ns) + ")"
+	condition, args = in(d, column, laneNumbers(lanes))
+	return " AND " + condition, args
 }
 
 // previous returns the SQL for the previous waiting row of m's key. known comes
@@ -92,28 +91,33 @@ func (d Dialect) rowSize(t string) string {
 
 // scanListed returns a function that scans position, lane, topic, ordering key,
 // size and previous row, after the columns of others. It adds a row to the list if
-// the position is not NULL. It ignores texts that can't be decoded: Read reports
-// them.
+// the position is not NULL.
 func scanListed(lanes []outbox.Lane, to *[]*outbox.Row, others ...any) func(*sql.Rows) error {
 	byNumber := lanesByNumber(lanes)
+	var (
+		position, before sql.NullInt64
+		lane, size       integer
+		topic, key       sql.NullString
+	)
+	dest := append(others, &position, &lane, &topic, &key, &size, &before)
 	return func(rows *sql.Rows) error {
-		var (
-			position, lane, size, before sql.NullInt64
-			topic, key                   sql.NullString
-		)
-		if err := rows.Scan(append(others, &position, &lane, &topic, &key, &size, &before)...); err != nil || !position.Valid {
+		if err := rows.Scan(dest...); err != nil || !position.Valid {
 			return err
 		}
-		row := &outbox.Row{Position: position.Int64, Lane: byNumber[int(lane.Int64)], Size: int(size.Int64), Before: before.Int64}
-		row.Message.Topic, row.Message.OrderingKey = topic.String, key.String
-		for _, text := range []*string{&row.Message.Topic, &row.Message.OrderingKey} {
-			if decoded, err := schema.DecodeText(*text); err == nil {
-				*text = decoded
-			}
-		}
+		row := &outbox.Row{Position: position.Int64, Lane: byNumber[int(lane)], Size: int(size), Before: before.Int64}
+		row.Message.Topic, row.Message.OrderingKey = readable(topic.String), readable(key.String)
 		*to = append(*to, row)
 		return nil
 	}
+}
+
+// readable decodes a text. One that can't be decoded stays as it is stored, as in the
+// rows of Read, which reports it.
+func readable(stored string) string {
+	if decoded, err := schema.DecodeText(stored); err == nil {
+		return decoded
+	}
+	return stored
 }
 
 func lanesByNumber(lanes []outbox.Lane) map[int]outbox.Lane {
@@ -147,29 +151,40 @@ func (q outboxQueue) NextComplete(ctx context.Context, lanes []outbox.Lane, afte
 	s, d := q.s, q.s.dialect
 	byNumber, examined := lanesByNumber(lanes), 0
 	small := d.rowSize("m") + " <= " + fmt.Sprint(smallRow) + " AND (k.key_hash IS NULL OR m.position <= k.allowed)"
+	inLanes, args := d.ofLanes("m.lane", lanes)
+	table, keys := s.table(schema.OutboxMessages)+" m", "LEFT JOIN "+s.table(schema.OutboxKeys)+" k ON k.key_hash = m.key_hash"
+	page := "WHERE m.state = 'waiting' AND m.position > ? AND m.position <= ?" + inLanes + " ORDER BY m.position LIMIT ?"
+	from := clauses("FROM "+table, keys, page)
+	if d == PostgreSQL { // otherwise it may join and sort the whole backlog for each page
+		from = clauses("FROM (SELECT * FROM "+table+" "+page+") m", keys)
+	}
+	var (
+		stored outbox.Row
+		held   integer
+	)
+	scan := scanOutbox(&stored, &held, (*integer)(&stored.Size))
 	err := s.read(ctx, func(rows *sql.Rows) error {
-		row, held := &outbox.Row{}, false
-		err := scanOutbox(rows, row, &held, &row.Complete, &row.Size)
+		err := scan(rows)
 		examined++
-		p.Last = row.Position
-		if row.Lane = byNumber[row.Lane.Number]; !held {
-			p.Rows = append(p.Rows, row)
+		if p.Last = max(p.Last, stored.Position); held == 0 {
+			row := stored
+			row.Lane, row.Complete = byNumber[row.Lane.Number], row.Size <= smallRow
+			p.Rows = append(p.Rows, &row)
 		}
 		return err
 	}, "SELECT m.position, m.lane, m.attempts, m.topic, m.ordering_key, m.event_id, m.event_source, m.event_type, m.event_subject, m.event_time"+
 		", CASE WHEN "+small+" THEN m.headers ELSE '[]' END, CASE WHEN "+small+" THEN "+d.bytes("m.payload")+" END"+
-		", CASE WHEN m.position > k.allowed THEN 1 ELSE 0 END, CASE WHEN "+small+" THEN 1 ELSE 0 END, "+d.rowSize("m")+`
-FROM `+s.table(schema.OutboxMessages)+" m LEFT JOIN "+s.table(schema.OutboxKeys)+` k ON k.key_hash = m.key_hash
-WHERE m.state = 'waiting' AND m.position > ? AND m.position <= ?`+ofLanes("m.lane", lanes)+`
-ORDER BY m.position LIMIT ?`, after, last, limit)
+		", CASE WHEN m.position > k.allowed THEN 1 ELSE 0 END, "+d.rowSize("m")+"\n"+from,
+		slices.Concat([]any{after, last}, args, []any{limit})...)
 	if err != nil {
 		return outbox.Page{}, fmt.Errorf("sqlstore: outbox: list messages: %w", err)
 	}
+	slices.SortFunc(p.Rows, func(a, b *outbox.Row) int { return cmp.Compare(a.Position, b.Position) })
 	p.More = examined == limit
 	return p, nil
 }
 
-// readAtOnce is how many positions one statement has at most.
+// readAtOnce is how many positions the text of one statement has at most.
 const readAtOnce = 1000
 
 // Read implements outbox.Queue.
@@ -178,18 +193,25 @@ func (q outboxQueue) Read(ctx context.Context, listed []*outbox.Row) ([]*outbox.
 	for i, row := range listed {
 		positions[i], byPosition[row.Position] = row.Position, row
 	}
-	var read []*outbox.Row
-	table := q.s.table(schema.OutboxMessages)
-	for some := range slices.Chunk(positions, readAtOnce) {
+	var (
+		read   []*outbox.Row
+		stored outbox.Row
+	)
+	scan := scanOutbox(&stored)
+	d, table, atOnce := q.s.dialect, q.s.table(schema.OutboxMessages), readAtOnce
+	if d == PostgreSQL {
+		atOnce = max(len(positions), 1)
+	}
+	for some := range slices.Chunk(positions, atOnce) {
+		among, args := in(d, "m.position", some)
 		err := q.s.read(ctx, func(rows *sql.Rows) error {
-			var stored outbox.Row
-			err := scanOutbox(rows, &stored)
+			err := scan(rows)
 			if row := byPosition[stored.Position]; row != nil {
 				row.Attempts, row.Message, row.Unreadable = stored.Attempts, stored.Message, stored.Unreadable
 				read = append(read, row)
 			}
 			return err
-		}, "SELECT "+q.s.dialect.outboxColumns()+" FROM "+table+" m WHERE m.position IN ("+numbers(some)+") AND m.state = 'waiting' ORDER BY m.position")
+		}, "SELECT "+d.outboxColumns()+" FROM "+table+" m WHERE "+among+" AND m.state = 'waiting' ORDER BY m.position", args...)
 		if err != nil {
 			return nil, fmt.Errorf("sqlstore: outbox: read messages: %w", err)
 		}

@@ -47,7 +47,7 @@ func (q outboxQueue) page(ctx context.Context, f outbox.Filter, n int) (list []*
 			errors           string
 			due, added, sent instant
 		)
-		err := scanOutbox(rows, &row, &row.State, &errors, &due, &added, &sent, &row.Held)
+		err := scanOutbox(&row, &row.State, &errors, &due, &added, &sent, &row.Held)(rows)
 		if err == nil {
 			row.Errors, err = schema.DecodeErrors(errors)
 		}
@@ -94,7 +94,7 @@ func (q outboxQueue) Discard(ctx context.Context, position int64, by yekbar.Acto
 			return err
 		}
 		if key != nil {
-			if err := t.releaseKey(key, position); err != nil {
+			if err := t.releaseKeys([]any{key, position}); err != nil {
 				return err
 			}
 		}
@@ -107,7 +107,7 @@ func (q outboxQueue) Discard(ctx context.Context, position int64, by yekbar.Acto
 func (t *transaction) outboxCopy(position int64) (detail []byte, err error) {
 	err = t.query(func(rows *sql.Rows) error {
 		var row outbox.Row
-		err := scanOutbox(rows, &row)
+		err := scanOutbox(&row)(rows)
 		if err == nil && row.Unreadable == nil {
 			detail, err = heldcopy.Encode(&yekbar.HeldMessage{MessageID: row.Message.ID, Message: row.Message})
 		}

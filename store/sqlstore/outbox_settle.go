@@ -16,45 +16,74 @@ import (
 // Settle implements outbox.Queue. It records all results or none: otherwise a
 // second try after an error would count some as lost.
 func (q outboxQueue) Settle(ctx context.Context, settled []outbox.Settled, keep bool) (lost int, err error) {
-	ids := map[int64]string{}
-	var notSent []outbox.Settled
+	var sent, notSent []outbox.Settled
 	for _, s := range settled {
 		if s.Sent {
-			ids[s.Position] = s.Message.ID
+			sent = append(sent, s)
 		} else {
 			notSent = append(notSent, s)
 		}
 	}
-	err = q.own(ctx, "record the results of messages", func(t *transaction) error {
-		lost = len(settled)
+	const what = "record the results of messages"
+	var nSent, nNotSent int
+	if q.s.dialect == PostgreSQL && len(notSent) == 0 {
+		text, args := q.s.sentPostgreSQL(sent, keep)
+		if err := q.s.writeOne(ctx, func(rows *sql.Rows) error { return rows.Scan(&nSent) }, text, args...); err != nil {
+			return 0, fmt.Errorf("sqlstore: outbox: %s: %w", what, err)
+		}
+		return len(settled) - nSent, nil
+	}
+	err = q.own(ctx, what, func(t *transaction) (err error) {
 		if len(notSent) > 0 {
-			n, err := t.notSent(notSent)
-			if err != nil {
-				return err
-			}
-			lost -= n
+			nNotSent, err = t.notSent(notSent)
 		}
-		if len(ids) > 0 {
-			n, err := t.sent(ids, keep)
-			if err != nil {
-				return err
-			}
-			lost -= n
+		if err == nil && len(sent) > 0 {
+			nSent, err = t.sent(sent, keep)
 		}
-		return nil
+		return err
 	})
 	if err != nil {
 		return 0, err
 	}
-	return lost, nil
+	return len(settled) - nSent - nNotSent, nil
 }
 
-// sent deletes sent rows, or keeps them. ids has their message IDs by position. Keys
-// that waited for one of the rows are released. It returns how many rows matched.
-func (t *transaction) sent(ids map[int64]string, keep bool) (n int, err error) {
-	all := make([]int64, 0, len(ids))
-	for p := range ids {
-		all = append(all, p)
+// sentPostgreSQL returns the one statement that does what [transaction.sent] does, and
+// its arguments. EXISTS saves a search for each row as long as no key is held.
+func (s *Store) sentPostgreSQL(sent []outbox.Settled, keep bool) (text string, args []any) {
+	positions, ids := make([]int64, len(sent)), make([]any, len(sent))
+	for i, row := range sent {
+		positions[i], ids[i] = row.Position, schema.EncodeText(row.Message.ID)
+	}
+	table, keys := s.table(schema.OutboxMessages), s.table(schema.OutboxKeys)
+	change := "DELETE FROM " + table + " m USING"
+	if keep {
+		change = "UPDATE " + table + " m SET state = 'sent', due_at = NULL, sent_at = " + s.dialect.now() + " FROM"
+	}
+	return `WITH sent AS (
+  ` + change + `
+  ROWS FROM (pg_catalog.unnest(?::pg_catalog.int8[]), pg_catalog.unnest(?::pg_catalog.text[])) AS s (position, event_id)
+  WHERE m.position = s.position AND m.event_id = s.event_id AND m.state <> 'sent'
+  RETURNING m.key_hash, m.position
+), released AS (
+  UPDATE ` + keys + ` k SET released = true
+  FROM sent
+  WHERE (SELECT EXISTS (SELECT FROM ` + keys + `)) AND k.key_hash = sent.key_hash AND k.allowed = sent.position AND NOT k.released
+)
+SELECT pg_catalog.count(*) FROM sent`, []any{"{" + numbers(positions) + "}", array(ids)}
+}
+
+// sent deletes sent rows, or keeps them. Keys that waited for one of the rows are
+// released. It returns how many rows matched.
+func (t *transaction) sent(sent []outbox.Settled, keep bool) (n int, err error) {
+	if t.store.dialect == PostgreSQL {
+		text, args := t.store.sentPostgreSQL(sent, keep)
+		_, err := t.queryOne([]any{&n}, text, args...)
+		return n, err
+	}
+	all, ids := make([]int64, len(sent)), map[int64]string{}
+	for i, s := range sent {
+		all[i], ids[s.Position] = s.Position, s.Message.ID
 	}
 	table, keyTable := t.store.table(schema.OutboxMessages), t.store.table(schema.OutboxKeys)
 	var (
@@ -79,11 +108,10 @@ func (t *transaction) sent(ids map[int64]string, keep bool) (n int, err error) {
 	if err != nil || len(gone) == 0 {
 		return 0, err
 	}
-	in := " WHERE position IN (" + numbers(gone) + ")"
 	if keep {
-		err = t.exec("UPDATE " + table + " SET state = 'sent', due_at = NULL, sent_at = " + t.store.dialect.now() + in)
+		err = t.execAt("UPDATE "+table+" SET state = 'sent', due_at = NULL, sent_at = "+t.store.dialect.now(), gone)
 	} else {
-		err = t.exec("DELETE FROM " + table + in)
+		err = t.execAt("DELETE FROM "+table, gone)
 	}
 	if err != nil || !held {
 		return len(gone), err
@@ -91,55 +119,82 @@ func (t *transaction) sent(ids map[int64]string, keep bool) (n int, err error) {
 	waiting, err := t.positionsOf("SELECT allowed FROM "+keyTable+" WHERE key_hash IN ("+marks(len(each))+") AND allowed IN ("+numbers(gone)+") ORDER BY key_hash", each...)
 	for _, position := range waiting {
 		if err == nil {
-			err = t.releaseKey(keys[position], position)
+			err = t.releaseKeys([]any{keys[position], position})
 		}
 	}
 	return len(gone), err
 }
 
 // notSent records the results of rows that were not sent, if the relay still has
-// their lane. It returns how many it recorded. It locks keys before their rows, as
-// Wake does, so that the two can't deadlock.
+// their lane. It returns how many it recorded.
 func (t *transaction) notSent(settled []outbox.Settled) (n int, err error) {
-	d, table := t.store.dialect, t.store.table(schema.OutboxMessages)
-	var (
-		positions []int64
-		lanes     []int
-		keys      []any
-	)
-	for _, s := range settled {
-		positions, lanes, keys = append(positions, s.Position), append(lanes, s.Lane.Number), append(keys, schema.HashKey(s.Message.OrderingKey))
+	ours, errors, err := t.lockNotSent(settled)
+	if err == nil {
+		err = t.changeKeys(ours)
 	}
-	tokens, err := t.lockLeases(" AND lane IN (" + numbers(lanes) + ")")
-	if err != nil || len(tokens) == 0 {
-		return 0, err
-	}
-	_, err = t.positionsOf("SELECT allowed FROM "+t.store.table(schema.OutboxKeys)+" WHERE key_hash IN ("+marks(len(keys))+") ORDER BY key_hash"+d.forUpdate(), keys...)
 	if err != nil {
 		return 0, err
 	}
-	type found struct{ id, errors string }
-	waiting := map[int64]found{}
+	d, rows := t.store.dialect, make([][]any, len(ours))
+	for i, s := range ours {
+		all, err := schema.DecodeErrors(errors[s.Position])
+		if err != nil { // another program wrote them; that must not hold up the other rows
+			all = []string{errors[s.Position]}
+		}
+		failed := 0
+		if s.Err != "" {
+			all, failed = newestErrors(append(all, s.Err)), 1
+		}
+		state, next := "scheduled", d.duration(s.Next)
+		switch {
+		case s.Dead:
+			state, next = "dead", nil
+		case holdsKey(s):
+			state, next = "held", nil
+		}
+		rows[i] = []any{state, schema.EncodeErrors(all), failed, next, s.Position}
+	}
+	return len(ours), t.execEach("UPDATE "+t.store.table(schema.OutboxMessages)+" SET state = ?, errors = ?, attempts = attempts + ?, due_at = "+d.later(), "WHERE position = ?", rows)
+}
+
+// lockNotSent returns the results whose rows are still waiting in a lane of the relay, and
+// the rows' stored errors by position. It locks keys before their rows, as Wake does, so
+// that the two can't deadlock.
+func (t *transaction) lockNotSent(settled []outbox.Settled) (ours []outbox.Settled, errors map[int64]string, err error) {
+	var (
+		d         = t.store.dialect
+		positions []int64
+		lanes     []outbox.Lane
+		keys      []any
+	)
+	for _, s := range settled {
+		positions, lanes, keys = append(positions, s.Position), append(lanes, s.Lane), append(keys, schema.HashKey(s.Message.OrderingKey))
+	}
+	leased, err := t.lockLeases(lanes, true)
+	if err != nil || len(leased) == 0 {
+		return nil, nil, err
+	}
+	among, args := keyIn(d, keys)
+	if _, err := t.positionsOf("SELECT allowed FROM "+t.store.table(schema.OutboxKeys)+" WHERE "+among+" ORDER BY key_hash"+d.forUpdate(), args...); err != nil {
+		return nil, nil, err
+	}
+	ids, errors := map[int64]string{}, map[int64]string{}
+	among, args = in(d, "position", positions)
 	err = t.query(func(rows *sql.Rows) error {
 		var (
-			position int64
-			f        found
+			position   int64
+			id, stored string
 		)
-		err := rows.Scan(&position, encoded{&f.id}, &f.errors)
-		waiting[position] = f
+		err := rows.Scan(&position, &id, &stored)
+		ids[position], errors[position] = readable(id), stored
 		return err
-	}, "SELECT position, event_id, errors FROM "+table+" WHERE position IN ("+numbers(positions)+") AND state = 'waiting' ORDER BY position"+d.forUpdate())
+	}, "SELECT position, event_id, errors FROM "+t.store.table(schema.OutboxMessages)+" WHERE "+among+" AND state = 'waiting' ORDER BY position"+d.forUpdate(), args...)
 	for _, s := range settled {
-		if err != nil {
-			return 0, err
-		}
-		token, leased := tokens[s.Lane.Number]
-		if f, ok := waiting[s.Position]; ok && leased && token == s.Lane.Token && f.id == s.Message.ID {
-			n++
-			err = t.notSentRow(s, f.errors)
+		if id, waiting := ids[s.Position]; waiting && id == s.Message.ID && slices.Contains(leased, s.Lane) {
+			ours = append(ours, s)
 		}
 	}
-	return n, err
+	return ours, errors, err
 }
 
 // newestErrors returns the last errors, as many as every database can take.
@@ -154,73 +209,84 @@ func newestErrors(all []string) []string {
 	return all
 }
 
-// notSentRow records the result of one row, which is locked. errors are its earlier
-// ones.
-func (t *transaction) notSentRow(s outbox.Settled, errors string) error {
-	d, key := t.store.dialect, schema.HashKey(s.Message.OrderingKey)
-	all, err := schema.DecodeErrors(errors)
-	if err != nil {
-		return err
-	}
-	failed := 0
-	if s.Err != "" {
-		all, failed = newestErrors(append(all, s.Err)), 1
-	}
-	state, due, args := "scheduled", d.later(), []any{d.duration(s.Next)}
-	if hold := s.Hold && s.Message.OrderingKey != ""; hold || s.Dead {
-		state, due, args = "held", "NULL", nil
-		if s.Dead {
-			state = "dead"
+func holdsKey(s outbox.Settled) bool { return s.Hold && s.Message.OrderingKey != "" }
+
+// changeKeys holds the keys of rows that were not sent, or releases them. It does so in
+// rounds with one row of each key, because one statement can't change a key twice.
+func (t *transaction) changeKeys(settled []outbox.Settled) error {
+	for len(settled) > 0 {
+		var (
+			hold, release [][]any
+			later         []outbox.Settled
+			seen          = map[string]bool{}
+		)
+		for _, s := range settled {
+			key := schema.HashKeyOrNil(s.Message.OrderingKey)
+			switch {
+			case key == nil:
+			case seen[s.Message.OrderingKey]:
+				later = append(later, s)
+			case s.Hold && s.Dead:
+				hold = append(hold, []any{key, s.Lane.Number, s.Position, true, nil})
+			case s.Hold:
+				hold = append(hold, []any{key, s.Lane.Number, s.Position, false, t.store.dialect.duration(s.Next)})
+			case s.Dead:
+				release = append(release, []any{key, s.Position})
+			}
+			seen[s.Message.OrderingKey] = true
 		}
-		if hold {
-			err = t.holdKey(key, s)
-		} else {
-			err = t.releaseKey(key, s.Position)
-		}
-		if err != nil {
+		if err := t.holdKeys(hold...); err != nil {
 			return err
 		}
+		if err := t.releaseKeys(release...); err != nil {
+			return err
+		}
+		settled = later
 	}
-	return t.exec("UPDATE "+t.store.table(schema.OutboxMessages)+" SET state = ?, errors = ?, attempts = attempts + ?, due_at = "+due+" WHERE position = ?",
-		append(append([]any{state, schema.EncodeErrors(all), failed}, args...), s.Position)...)
+	return nil
 }
 
-// holdKey holds back the later rows of a key: until the next attempt, or, if the row
-// is dead, until a person has decided.
-func (t *transaction) holdKey(key []byte, s outbox.Settled) error {
+// holdKeys holds back the later rows of keys: until the next attempt, or, if the row is
+// dead, until a person has decided. Each list has the key, its lane, the row's position,
+// whether it is dead, and the time until its next attempt.
+func (t *transaction) holdKeys(lists ...[]any) error {
 	d := t.store.dialect
-	due, args := d.later(), []any{key, s.Lane.Number, s.Position, s.Dead, d.duration(s.Next)}
-	if s.Dead {
-		due, args = "NULL", args[:4]
+	as, old, values := " AS k", "k.", "VALUES (?, ?, ?, ?, "+d.later()+")"
+	switch d {
+	case PostgreSQL:
+		values = "SELECT ?, ?, ?, ?, " + d.later()
+	case MariaDB:
+		as, old = "", ""
 	}
+	dead, allowed := d.newValue("dead"), d.newValue("allowed")
 	// MariaDB assigns one column after the other, and later ones see the new values.
-	conflict, old, now := " ON CONFLICT (key_hash) DO UPDATE SET", "k.", func(column string) string { return "excluded." + column }
-	as := " AS k"
-	if d == MariaDB {
-		conflict, old, as, now = " ON DUPLICATE KEY UPDATE", "", "", func(column string) string { return "VALUES(" + column + ")" }
-	}
-	return t.exec("INSERT INTO "+t.store.table(schema.OutboxKeys)+as+" (key_hash, lane, allowed, dead, due_at) VALUES (?, ?, ?, ?, "+due+")"+conflict+
-		" due_at = CASE WHEN "+now("dead")+" THEN "+old+"due_at ELSE "+now("due_at")+" END"+
-		", released = "+now("dead")+" AND ("+old+"released OR "+old+"allowed = "+now("allowed")+")"+
-		", allowed = CASE WHEN "+old+"allowed < "+now("allowed")+" THEN "+old+"allowed ELSE "+now("allowed")+" END"+
-		", dead = "+old+"dead OR "+now("dead"), args...)
+	return t.execEach("INSERT INTO "+t.store.table(schema.OutboxKeys)+as+" (key_hash, lane, allowed, dead, due_at) "+values, d.onConflict("key_hash")+
+		"due_at = CASE WHEN "+dead+" THEN "+old+"due_at ELSE "+d.newValue("due_at")+" END"+
+		", released = "+dead+" AND ("+old+"released OR "+old+"allowed = "+allowed+")"+
+		", allowed = CASE WHEN "+old+"allowed < "+allowed+" THEN "+old+"allowed ELSE "+allowed+" END"+
+		", dead = "+old+"dead OR "+dead, lists)
 }
 
-// releaseKey lets a key go on if it waits for the row at this position.
-func (t *transaction) releaseKey(key []byte, position int64) error {
-	return t.exec("UPDATE "+t.store.table(schema.OutboxKeys)+" SET released = ? WHERE key_hash = ? AND allowed = ?", true, key, position)
+// releaseKeys lets keys go on if they wait for a certain row. Each list has the key and
+// the row's position.
+func (t *transaction) releaseKeys(lists ...[]any) error {
+	return t.execEach("UPDATE "+t.store.table(schema.OutboxKeys)+" SET released = TRUE", "WHERE key_hash = ? AND allowed = ?", lists)
 }
 
 // Clean implements outbox.Queue.
 func (q outboxQueue) Clean(ctx context.Context, keep time.Duration, limit int) (deleted int, more bool, err error) {
+	d, table := q.s.dialect, q.s.table(schema.OutboxMessages)
+	before := d.later()
+	if d == PostgreSQL {
+		before = "(SELECT " + before + ")" // see Dialect.clock
+	}
 	err = q.own(ctx, "delete old sent messages", func(t *transaction) error {
-		d, table := t.store.dialect, t.store.table(schema.OutboxMessages)
-		old, err := t.positionsOf("SELECT position FROM "+table+" WHERE state = 'sent' AND sent_at < "+d.later()+" ORDER BY sent_at LIMIT ?"+d.skipLocked(), d.duration(-keep), limit)
+		old, err := t.positionsOf("SELECT position FROM "+table+" WHERE state = 'sent' AND sent_at < "+before+" ORDER BY sent_at LIMIT ?"+d.skipLocked(), d.duration(-keep), limit)
 		if err != nil || len(old) == 0 {
 			return err
 		}
 		deleted, more = len(old), len(old) == limit
-		return t.exec("DELETE FROM " + table + " WHERE position IN (" + numbers(old) + ")")
+		return t.execAt("DELETE FROM "+table, old)
 	})
 	if err != nil {
 		return 0, false, err

@@ -4,8 +4,10 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/yekbar-go/yekbar/outbox"
@@ -17,33 +19,39 @@ import (
 // next attempt is due, Wake lets the first row go alone. When that row was sent,
 // the key is released, and Wake lets the others go.
 
-const (
-	// wakeLimit is how many rows Wake releases at once.
-	wakeLimit = 1000
-	// headTime is how long the first row of a held key has to be sent. After that
-	// Wake looks at the key again.
-	headTime = time.Minute
-)
+// headTime is how long the first row of a held key has to be sent. After that Wake looks
+// at the key again.
+const headTime = time.Minute
+
+// wakeLimits returns how many rows and how many keys Wake releases at once. Except on
+// PostgreSQL, each key takes some round trips.
+func (d Dialect) wakeLimits() (rows, keys int) {
+	if d == PostgreSQL {
+		return 5000, 1000
+	}
+	return 1000, 100
+}
 
 // Wake implements outbox.Queue. It begins a transaction only if something is due.
 func (q outboxQueue) Wake(ctx context.Context, lanes []outbox.Lane) (woken outbox.Woken, err error) {
 	if len(lanes) == 0 {
 		return woken, nil
 	}
-	s := q.s
+	s, d := q.s, q.s.dialect
 	var rowsDue, keysDue bool
-	now := s.dialect.clock()
-	dueRows := " WHERE state = 'scheduled' AND due_at <= " + now + ofLanes("lane", lanes)
-	dueKeys := " WHERE (released" + s.dialect.isTrue() + " OR due_at <= " + now + ")"
+	inLanes, args := d.ofLanes("lane", lanes)
+	// With ORDER BY, PostgreSQL uses the index. For EXISTS it may read the whole table.
+	dueRows := "SELECT position FROM " + s.table(schema.OutboxMessages) + " WHERE state = 'scheduled' AND due_at <= " + d.clock() + inLanes + " ORDER BY due_at LIMIT "
+	dueKeys := " FROM " + s.table(schema.OutboxKeys) + " WHERE (released" + d.isTrue() + " OR due_at <= " + d.clock() + ")"
 	err = s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&rowsDue, &keysDue) },
-		"SELECT EXISTS (SELECT 1 FROM "+s.table(schema.OutboxMessages)+dueRows+"), EXISTS (SELECT 1 FROM "+s.table(schema.OutboxKeys)+dueKeys+ofLanes("lane", lanes)+")")
+		"SELECT ("+dueRows+"1) IS NOT NULL, EXISTS (SELECT 1"+dueKeys+inLanes+")", slices.Concat(args, args)...)
 	if err != nil {
 		return woken, fmt.Errorf("sqlstore: outbox: look for due messages: %w", err)
 	}
 	if rowsDue {
 		err = q.own(ctx, "release scheduled messages", func(t *transaction) error {
-			woken.Rows = nil
-			positions, err := t.positionsOf("SELECT position FROM "+s.table(schema.OutboxMessages)+dueRows+" ORDER BY due_at LIMIT ?"+s.dialect.skipLocked(), wakeLimit)
+			limit, _ := d.wakeLimits()
+			positions, err := t.positionsOf(dueRows+strconv.Itoa(limit)+d.skipLocked(), args...)
 			if err == nil {
 				err = t.makeWaiting(positions)
 			}
@@ -55,13 +63,11 @@ func (q outboxQueue) Wake(ctx context.Context, lanes []outbox.Lane) (woken outbo
 	}
 	if err == nil && keysDue {
 		err = q.own(ctx, "release held keys", func(t *transaction) error {
-			woken.Keys = nil
-			tokens, err := t.lockLeases(ofLanes("lane", lanes))
-			leased := slices.DeleteFunc(slices.Clone(lanes), func(l outbox.Lane) bool { return l.Token != 0 && l.Token != tokens[l.Number] })
-			if err != nil || len(leased) == 0 {
+			keys, err := t.lockDueKeys(lanes, dueKeys)
+			if err != nil {
 				return err
 			}
-			firsts, err := t.wakeKeys(dueKeys + ofLanes("lane", leased))
+			firsts, err := t.wakeKeys(keys)
 			if err == nil {
 				err = t.list(lanes, firsts, &woken.Keys)
 			}
@@ -71,12 +77,18 @@ func (q outboxQueue) Wake(ctx context.Context, lanes []outbox.Lane) (woken outbo
 	return woken, err
 }
 
-// makeWaiting lets rows be published.
-func (t *transaction) makeWaiting(positions []int64) error {
+// execAt executes an UPDATE or a DELETE for the messages at the positions.
+func (t *transaction) execAt(text string, positions []int64) error {
 	if len(positions) == 0 {
 		return nil
 	}
-	return t.exec("UPDATE " + t.store.table(schema.OutboxMessages) + " SET due_at = NULL, state = 'waiting' WHERE position IN (" + numbers(positions) + ")")
+	among, args := in(t.store.dialect, "position", positions)
+	return t.exec(text+" WHERE "+among, args...)
+}
+
+// makeWaiting lets rows be published.
+func (t *transaction) makeWaiting(positions []int64) error {
+	return t.execAt("UPDATE "+t.store.table(schema.OutboxMessages)+" SET due_at = NULL, state = 'waiting'", positions)
 }
 
 // list adds the rows at the positions to a list, without those of held keys.
@@ -85,10 +97,12 @@ func (t *transaction) list(lanes []outbox.Lane, positions []int64, to *[]*outbox
 		return nil
 	}
 	s := t.store
+	among, args := in(s.dialect, "o.position", positions)
 	return t.query(scanListed(lanes, to), "SELECT m.position, m.lane, m.topic, m.ordering_key, m.size, "+s.previous("")+`
-FROM (SELECT `+s.dialect.listedColumns("o")+" FROM "+s.table(schema.OutboxMessages)+" o WHERE o.position IN ("+numbers(positions)+`)) m
+FROM (SELECT `+s.dialect.listedColumns("o")+" FROM "+s.table(schema.OutboxMessages)+" o WHERE "+among+`) m
 LEFT JOIN `+s.table(schema.OutboxKeys)+` k ON k.key_hash = m.key_hash
-WHERE k.key_hash IS NULL OR m.position <= k.allowed`)
+WHERE k.key_hash IS NULL OR m.position <= k.allowed
+ORDER BY m.position`, args...)
 }
 
 // isTrue returns what makes a condition of a boolean column.
@@ -109,63 +123,121 @@ func (t *transaction) positionsOf(text string, args ...any) (positions []int64, 
 	return positions, err
 }
 
-// wakeKeys lets the keys go on that match the condition. It returns the first
-// waiting row of each.
-func (t *transaction) wakeKeys(due string) (firsts []int64, err error) {
-	type heldKey struct {
-		hash     []byte
-		released bool // its first row was sent
-		dead     bool // dead rows hold it
+// A heldKey is a row of outbox_keys.
+type heldKey struct {
+	hash     []byte
+	released bool // its first row was sent
+	dead     bool // dead rows hold it
+}
+
+// lockDueKeys locks the keys whose time has come, in those lanes whose lease still lasts.
+// due has the statement's FROM and WHERE clauses.
+func (t *transaction) lockDueKeys(lanes []outbox.Lane, due string) (keys []heldKey, err error) {
+	leased, err := t.lockLeases(lanes, false)
+	lanes = slices.DeleteFunc(slices.Clone(lanes), func(l outbox.Lane) bool { return l.Token != 0 && !slices.Contains(leased, l) })
+	if err != nil || len(lanes) == 0 {
+		return nil, err
 	}
-	var keys []heldKey
+	d := t.store.dialect
+	inLanes, args := d.ofLanes("lane", lanes)
+	_, limit := d.wakeLimits()
 	err = t.query(func(rows *sql.Rows) error {
 		var k heldKey
 		err := rows.Scan(&k.hash, &k.released, &k.dead)
 		keys = append(keys, k)
 		return err
-	}, "SELECT key_hash, released, dead FROM "+t.store.table(schema.OutboxKeys)+due+" ORDER BY key_hash LIMIT 100"+t.store.dialect.skipLocked())
+	}, "SELECT key_hash, released, dead"+due+inLanes+" ORDER BY key_hash LIMIT "+strconv.Itoa(limit)+d.skipLocked(), args...)
+	return keys, err
+}
+
+// wakeKeys lets locked keys go on. It returns the first waiting row of each.
+func (t *transaction) wakeKeys(keys []heldKey) (firsts []int64, err error) {
+	var all, dead [][]any
+	released := 0
+	for _, k := range keys {
+		if all = append(all, []any{k.hash}); k.dead {
+			dead = append(dead, []any{k.hash})
+		}
+		if k.released {
+			released++
+		}
+	}
+	firstDead, err := t.rowsOfKeys("state = 'dead' ORDER BY position LIMIT 1", dead)
 	if err != nil {
 		return nil, err
 	}
-	table := t.store.table(schema.OutboxMessages)
-	for _, k := range keys {
-		limit := 1
+	d, search := t.store.dialect, make([][]any, len(keys))
+	share, _ := d.wakeLimits()
+	share /= max(released, 1) // of rows, for each released key
+	for i, k := range keys {
+		end, limit := int64(math.MaxInt64), 1
+		if first := firstDead[string(k.hash)]; first != nil { // no row after it may go
+			end = first[0]
+		}
 		if k.released {
-			limit = wakeLimit
+			limit = share
 		}
-		end := int64(math.MaxInt64) // no row after the first dead one may go
-		if k.dead {
-			if _, err := t.queryOne([]any{&end}, "SELECT position FROM "+table+" WHERE key_hash = ? AND state = 'dead' ORDER BY position LIMIT 1", k.hash); err != nil {
-				return nil, err
-			}
-		}
-		positions, err := t.positionsOf("SELECT position FROM "+table+" WHERE key_hash = ? AND state = 'held' AND position < ? ORDER BY position LIMIT ?"+t.store.dialect.forUpdate(), k.hash, end, limit)
-		if err == nil {
-			err = t.makeWaiting(positions)
-		}
-		switch done := len(positions) == 0 || k.released && len(positions) < limit; {
-		case err != nil:
-		case !done:
-			err = t.allow(k.hash, positions[len(positions)-1])
-		case end < math.MaxInt64: // the key waits for a person
-			err = t.exec("UPDATE "+t.store.table(schema.OutboxKeys)+" SET due_at = NULL, released = ?, allowed = ? WHERE key_hash = ?", false, end, k.hash)
-		default:
-			err = t.exec("DELETE FROM "+t.store.table(schema.OutboxKeys)+" WHERE key_hash = ?", k.hash)
-		}
-		if err != nil {
-			return nil, err
-		}
-		first, err := t.positionsOf("SELECT position FROM "+table+" WHERE key_hash = ? AND state = 'waiting' ORDER BY position LIMIT 1", k.hash)
-		if err != nil {
-			return nil, err
-		}
-		firsts = append(firsts, first...)
+		search[i] = []any{k.hash, end, limit}
 	}
-	return firsts, nil
+	held, err := t.rowsOfKeys("state = 'held' AND position < ? ORDER BY position LIMIT ?"+d.forUpdate(), search)
+	if err == nil {
+		err = t.makeWaiting(allPositions(held))
+	}
+	if err == nil {
+		err = t.advanceKeys(keys, held, firstDead, share)
+	}
+	if err != nil {
+		return nil, err
+	}
+	waiting, err := t.rowsOfKeys("state = 'waiting' ORDER BY position LIMIT 1", all)
+	return allPositions(waiting), err
 }
 
-// allow records up to which position the rows of a held key may be published.
-func (t *transaction) allow(key []byte, position int64) error {
-	d := t.store.dialect
-	return t.exec("UPDATE "+t.store.table(schema.OutboxKeys)+" SET allowed = ?, due_at = "+d.later()+" WHERE key_hash = ?", position, d.duration(headTime), key)
+// advanceKeys records up to which position the rows of each key may be published. woken
+// are its rows that were just made waiting. A key that has no more held rows is deleted,
+// or waits for a person if a dead row holds it.
+func (t *transaction) advanceKeys(keys []heldKey, woken, firstDead map[string][]int64, share int) error {
+	var (
+		d, table   = t.store.dialect, t.store.table(schema.OutboxKeys)
+		goOn, wait [][]any
+		done       []any
+	)
+	for _, k := range keys {
+		switch rows, dead := woken[string(k.hash)], firstDead[string(k.hash)]; {
+		case len(rows) > 0 && (!k.released || len(rows) == share):
+			goOn = append(goOn, []any{slices.Max(rows), d.duration(headTime), k.hash})
+		case dead != nil:
+			wait = append(wait, []any{dead[0], k.hash})
+		default:
+			done = append(done, k.hash)
+		}
+	}
+	err := t.execEach("UPDATE "+table+" SET allowed = ?, due_at = "+d.later(), "WHERE key_hash = ?", goOn)
+	if err == nil {
+		err = t.execEach("UPDATE "+table+" SET allowed = ?, due_at = NULL, released = FALSE", "WHERE key_hash = ?", wait)
+	}
+	if err != nil || len(done) == 0 {
+		return err
+	}
+	among, args := keyIn(d, done)
+	return t.exec("DELETE FROM "+table+" WHERE "+among, args...)
+}
+
+// rowsOfKeys returns the positions of the messages that match a condition, by key. Each
+// list has a key, and the condition's arguments.
+func (t *transaction) rowsOfKeys(condition string, lists [][]any) (map[string][]int64, error) {
+	byKey := map[string][]int64{}
+	return byKey, t.queryEach(func(rows *sql.Rows) error {
+		var (
+			key      []byte
+			position int64
+		)
+		err := rows.Scan(&key, &position)
+		byKey[string(key)] = append(byKey[string(key)], position)
+		return err
+	}, "SELECT key_hash, position FROM "+t.store.table(schema.OutboxMessages)+" WHERE key_hash = ? AND "+condition, lists)
+}
+
+func allPositions(byKey map[string][]int64) []int64 {
+	return slices.Concat(slices.Collect(maps.Values(byKey))...)
 }

@@ -1,0 +1,67 @@
+package sqlstore
+
+import (
+	"context"
+	"database/sql"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+// This file runs the writes of relays, and those that count attempts. Other relays and
+// workers wait for their locks, so a lost connection must not keep these.
+
+// briefTx is ownTx. On PostgreSQL it also has the transaction ended as an orphan, if its
+// connection may be lost.
+func (s *Store) briefTx(ctx context.Context, fn func(*transaction) (commit bool, err error)) error {
+	if s.dialect != PostgreSQL {
+		return s.ownTx(ctx, fn)
+	}
+	var xid string // not in transaction.xid: without a handler, COMMIT needs no proof
+	err := s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
+		if xid, err = readXID(private(t.ctx), t.tx); err != nil {
+			err = s.ownError(t, "", err)
+		} else {
+			commit, err = fn(t)
+		}
+		if !commit || err != nil {
+			time.AfterFunc(cleanupTimeout, t.cancel) // the driver's ROLLBACK has no other time limit
+		}
+		return commit, err
+	})
+	if err != nil && !fromServer(err) {
+		s.orphans.add(orphan{xid: xid})
+	}
+	return transientIfLocked(err)
+}
+
+// writeOne executes one statement on PostgreSQL without BEGIN and COMMIT, and calls row
+// for each row that it returns. Unlike read, it leaves a server that accepts no writes.
+func (s *Store) writeOne(ctx context.Context, row func(*sql.Rows) error, text string, args ...any) error {
+	if err := s.Validate(); err != nil {
+		return err
+	}
+	conn, err := s.connect(ctx)
+	if err != nil {
+		return s.connectError(ctx, err)
+	}
+	t := &transaction{store: s, ctx: ctx, conn: conn}
+	rows, err := conn.QueryContext(yekbar.Outside(ctx), s.rebind(text), args...)
+	if err = each(rows, err, row); err != nil {
+		err = t.explain(s.ownError(nil, s.tableIn(text), err), s.classifyOutage(ctx, nil, err))
+	}
+	readOnly := t.isReadOnly(err)
+	t.closeConn(readOnly)
+	if readOnly {
+		return readOnlyError(err)
+	}
+	return transientIfLocked(err)
+}
+
+// transientIfLocked lets the caller try again at once after the session's lock_timeout.
+func transientIfLocked(err error) error {
+	if lockTimedOut(err) {
+		return with(yekbar.ErrTransient, err)
+	}
+	return err
+}
