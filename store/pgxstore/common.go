@@ -1,7 +1,9 @@
 package pgxstore
 
 import (
+	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"runtime"
 
@@ -17,6 +19,7 @@ import (
 // common are the methods that are not called for each message. They are those of
 // the package sqlstore, over the same pool, so that they are written once.
 type common interface {
+	yekbar.AttemptStore
 	yekbar.OperatorStore
 	yekbar.HeldCounter
 	yekbar.RetentionStore
@@ -26,7 +29,7 @@ type common interface {
 	yekbar.EffectOperator
 	yekbar.Migrator
 	yekbar.Checker
-	outbox.Backend // its queue has the methods for operators
+	outbox.Backend // for its queue
 }
 
 // Unwrap returns the *sqlstore.Store behind this store. [yekbar.Find] looks there
@@ -41,12 +44,29 @@ func newCommon(pool *pgxpool.Pool, c Config) *sqlstore.Store {
 	if pool == nil {
 		return sqlstore.New(nil, sqlstore.PostgreSQL, config) // Validate reports it
 	}
-	db := stdlib.OpenDBFromPool(pool)
+	db := sql.OpenDB(poolConnector{stdlib.GetPoolConnector(pool), pool})
+	db.SetMaxIdleConns(0) // only the pool keeps connections
 	s := sqlstore.New(db, sqlstore.PostgreSQL, config)
 	// A *sql.DB has a goroutine until it is closed, and a Store has no Close. So
 	// the runtime closes it. The pool stays open.
 	runtime.AddCleanup(s, func(db *sql.DB) { _ = db.Close() }, db)
 	return s
+}
+
+// A poolConnector gives sqlstore the connections of a pool, which sqlstore can't see.
+type poolConnector struct {
+	driver.Connector
+	pool *pgxpool.Pool
+}
+
+// Connect treats a wait that ends in vain as [Store.acquire] does.
+func (c poolConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	conn, err := c.Connector.Connect(ctx)
+	if err != nil && ctx.Err() != nil {
+		waitsOf(c.pool).addOwn()
+		err = withBusy(c.pool, err)
+	}
+	return conn, err
 }
 
 // classifyServer is classify for errors that the server sent. If a pooler is the

@@ -73,10 +73,11 @@
 // # Other methods
 //
 // Methods that are not called for each message are those of the package
-// sqlstore, over the same pool. These are the methods of yekbar.OperatorStore,
-// EffectOperator, RegistryStore, RetentionStore, PositionStore, Migrator and
-// Checker. Their errors begin with "sqlstore:". They need a goroutine of
-// database/sql, which ends some time after the Store is no longer used.
+// sqlstore, over the same pool. These are the outbox's queue, and the methods of
+// yekbar.AttemptStore, OperatorStore, EffectOperator, RegistryStore,
+// RetentionStore, PositionStore, Migrator and Checker. Their errors begin with
+// "sqlstore:". They need a goroutine of database/sql, which ends some time after
+// the Store is no longer used.
 //
 // [UnitTest]: https://pkg.go.dev/github.com/yekbar-go/yekbar/store/pgxstore#example-package-UnitTest
 package pgxstore
@@ -92,4 +93,4 @@ package pgxstore
 //	effects.go                          effects: calls to other systems, which the transaction only plans
 //	one_trip.go                         the shorter way of yekbar.NewStatementConsumer
 //	errors.go, pool.go, readonly.go     whether the message or the database is to blame
-//	common.go                           the methods that sqlstore implements
+//	common.go, outbox_queue.go          the methods that sqlstore implements

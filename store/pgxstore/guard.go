@@ -67,11 +67,3 @@ func (p ownPool) Exec(ctx context.Context, sql string, args ...any) (pgconn.Comm
 func (p ownPool) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
 	return p.Pool.Query(yekbar.Outside(ctx), sql, args...)
 }
-
-func (p ownPool) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
-	return p.Pool.QueryRow(yekbar.Outside(ctx), sql, args...)
-}
-
-func (p ownPool) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
-	return p.Pool.SendBatch(yekbar.Outside(ctx), b)
-}

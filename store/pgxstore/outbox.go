@@ -22,28 +22,9 @@ func (s *Store) OutboxBell() *outbox.Bell { return &s.bell }
 // OutboxAdded implements outbox.Backend.
 func (s *Store) OutboxAdded() { s.added() }
 
-// OutboxQueue implements outbox.Backend. The queue is also an
-// outbox.BacklogQueue, an outbox.OperatorQueue, an outbox.RestoreQueue and an
-// outbox.Listener.
-func (s *Store) OutboxQueue() outbox.Queue { return outboxQueue{s} }
-
-// outboxQueue is a Store's table of messages.
-type outboxQueue struct{ s *Store }
-
-var (
-	_ outbox.BacklogQueue  = outboxQueue{}
-	_ outbox.OperatorQueue = outboxQueue{}
-	_ outbox.RestoreQueue  = outboxQueue{}
-	_ outbox.Listener      = outboxQueue{}
-)
-
 type outboxStatements struct {
 	installation string
 	add          string // outboxArgs
-	lease        outboxLeaseStatements
-	list         outboxListStatements
-	wake         outboxWakeStatements
-	settle       outboxSettleStatements
 }
 
 // outboxAdded are the columns that AddOutbox fills from messages, with their
@@ -69,10 +50,6 @@ SELECT CASE WHEN ` + due + ` > clock_timestamp() THEN 'scheduled' ELSE 'waiting'
   CASE WHEN ` + due + ` > clock_timestamp() THEN ` + due + ` END, ` + list + `
 FROM unnest(` + strings.Join(arrays, ", ") + `) WITH ORDINALITY AS m (` + list + `, n)
 ORDER BY n`),
-		lease:  newOutboxLeaseStatements(r),
-		list:   newOutboxListStatements(r),
-		wake:   newOutboxWakeStatements(r),
-		settle: newOutboxSettleStatements(r),
 	}
 }
 

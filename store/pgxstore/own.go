@@ -28,14 +28,6 @@ func queue(ctx context.Context, tx pgx.Tx, sql string, args ...any) error {
 	return enqueue(ctx, tx, yekbar.Statement{SQL: sql, Args: args}, true)
 }
 
-// exec executes one statement in a transaction of its own.
-func (s *Store) exec(ctx context.Context, what, sql string, args ...any) error {
-	return s.withConn(ctx, what, func(conn *pgxpool.Conn) error {
-		_, err := conn.Exec(ctx, sql, args...)
-		return err
-	})
-}
-
 // all returns the rows of one statement, which runs in a transaction of its own.
 // It returns the connection to the pool first, so that a pool of one connection
 // is enough.

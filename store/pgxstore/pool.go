@@ -29,11 +29,18 @@ func (s *Store) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 // acquireError is connectError for the pool. It wraps a *yekbar.BusyError if ctx
 // ended while all connections were in use.
 func (s *Store) acquireError(ctx context.Context, err error) error {
-	stat := s.pool.Stat()
-	if ctx.Err() != nil && stat.AcquiredConns() >= stat.MaxConns() {
-		err = fmt.Errorf("%w: %w", &yekbar.BusyError{Connections: int(stat.MaxConns())}, err)
+	if ctx.Err() != nil {
+		err = withBusy(s.pool.Pool, err)
 	}
 	return connectError(ctx, err)
+}
+
+// withBusy wraps a *yekbar.BusyError into err if all connections are in use.
+func withBusy(pool *pgxpool.Pool, err error) error {
+	if stat := pool.Stat(); stat.AcquiredConns() >= stat.MaxConns() {
+		return fmt.Errorf("%w: %w", &yekbar.BusyError{Connections: int(stat.MaxConns())}, err)
+	}
+	return err
 }
 
 // poolExhausted returns a *yekbar.BusyError if a handler ran out of time because

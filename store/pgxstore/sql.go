@@ -43,10 +43,9 @@ type statements struct {
 	// consumer, ID
 	deleteClaim, deleteResult, deleteAttempts, deleteCalls string
 
-	held     heldStatements
-	effects  effectStatements
-	attempts counterStatements
-	outbox   outboxStatements
+	held    heldStatements
+	effects effectStatements
+	outbox  outboxStatements
 }
 
 const (
@@ -92,13 +91,9 @@ func newStatements(n schema.Names) statements {
 		"{processed}", table(schema.ProcessedMessages),
 		"{results}", table(schema.Results),
 		"{held}", table(schema.HeldMessages),
-		"{attempts}", table(schema.Attempts),
 		"{effects}", table(schema.EffectCalls),
 		"{installation}", table(schema.Installation),
 		"{outbox}", table(schema.OutboxMessages),
-		"{keys}", table(schema.OutboxKeys),
-		"{lanes}", table(schema.OutboxLanes),
-		"{relays}", table(schema.OutboxRelays),
 	)
 	deleteFrom := func(name string) string {
 		return `DELETE FROM ` + table(name) + `
@@ -146,10 +141,9 @@ WHERE p.state = ANY ($5::text[])`),
 		deleteAttempts: deleteFrom(schema.Attempts),
 		deleteCalls:    deleteFrom(schema.EffectCalls),
 
-		held:     newHeldStatements(r),
-		effects:  newEffectStatements(r),
-		attempts: newCounterStatements(r),
-		outbox:   newOutboxStatements(r),
+		held:    newHeldStatements(r),
+		effects: newEffectStatements(r),
+		outbox:  newOutboxStatements(r),
 	}
 	s.setClaims(r)
 	return s

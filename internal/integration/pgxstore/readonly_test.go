@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
+	"github.com/yekbar-go/yekbar/outbox"
 )
 
 // If the server, or the session, has become read-only, the store closes the
@@ -88,6 +89,10 @@ func TestPgxStoreOwnStatementsLeaveAReadOnlyServer(t *testing.T) {
 			return err
 		},
 		"ClearAttempts": func(ctx context.Context) error { return s.store.ClearAttempts(ctx, "shop", "m-1") },
+		"Settle": func(ctx context.Context) error {
+			_, err := s.store.OutboxQueue().Settle(ctx, []outbox.Settled{{Row: &outbox.Row{}, Sent: true}}, false)
+			return err
+		},
 		"SavePositions": func(ctx context.Context) error {
 			return positions.SavePositions(ctx, "shop", map[string]string{"orders": "1"})
 		},
