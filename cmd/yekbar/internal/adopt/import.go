@@ -76,8 +76,8 @@ func (i *Import) Run(ctx context.Context, by yekbar.Actor) error {
 	for _, note := range table.notes {
 		i.Out.Note("note: %s", words.Safe(note))
 	}
-	if i.Out.Err() != nil { // nobody has seen the notes; the session reports the error
-		return nil
+	if err := i.Out.Err(); err != nil { // nobody has seen the notes
+		return err
 	}
 	config := Config[*sql.Tx]{
 		Consumer: i.Consumer, Batch: i.Batch, Watermark: consumer.Watermark, SetTimes: SetTimes(i.Database.Dialect, i.Names), Progress: i.progress,

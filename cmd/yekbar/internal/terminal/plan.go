@@ -36,8 +36,8 @@ func CarryOut[R any](ctx context.Context, p *Printer, plan *operate.Plan[R], d D
 			return operate.Refused("nothing was changed")
 		}
 	}
-	if p.err != nil { // nobody has seen the warnings; Explain adds the error
-		return nil
+	if p.err != nil { // nobody has seen the warnings
+		return p.err
 	}
 	result, err := run(ctx, d.By)
 	switch r := any(result).(type) {

@@ -291,7 +291,7 @@ func TestWritesThatFail(t *testing.T) {
 	b := newBench(t)
 	b.addDead("1", yekbar.ReasonAttempts)
 	r, closed := io.Pipe()
-	r.Close()
+	_ = r.Close() // never fails
 	b.Notes = closed
 	err := b.Explain(b.run(b.PlanDiscard(t.Context(), operate.Choice{Consumer: "c", All: true})))
 	if !errors.Is(err, io.ErrClosedPipe) || len(b.recorded()) > 0 {

@@ -56,9 +56,9 @@ func (p *Printer) consumers(now time.Time, all []*operate.Consumer, applied bool
 		}
 		rows = append(rows, []string{fmt.Sprint(c.Parked), words.Age(now, c.OldestParked.Time), fmt.Sprint(c.Dead), age(c.SeenAt), age(c.LastApplied), name})
 	}
-	widths := make([]int, 4)
-	if applied {
-		widths = append(widths, 0)
+	widths := make([]int, 5)
+	if !applied {
+		widths = widths[:4]
 	}
 	for _, row := range rows {
 		for i := range widths {
