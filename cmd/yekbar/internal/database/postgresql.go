@@ -148,9 +148,8 @@ func (d *Database) TLSEnvironment() (env []string) {
 		mode = "verify-full"
 	}
 	either := func(libpq, own string) string { return d.url.String(libpq, d.url.String(own, "")) }
-	for _, v := range [][2]string{
-		{"PGSSLMODE", mode}, {"PGSSLROOTCERT", either("sslrootcert", "tls_ca")}, {"PGSSLCERT", either("sslcert", "tls_cert")}, {"PGSSLKEY", either("sslkey", "tls_key")},
-	} {
+	ca, cert, key := either("sslrootcert", "tls_ca"), either("sslcert", "tls_cert"), either("sslkey", "tls_key")
+	for _, v := range [][2]string{{"PGSSLMODE", mode}, {"PGSSLROOTCERT", ca}, {"PGSSLCERT", cert}, {"PGSSLKEY", key}} {
 		if v[1] != "" {
 			env = append(env, v[0]+"="+v[1])
 		}
