@@ -16,7 +16,8 @@ import (
 // State returns the SQLSTATE code of PostgreSQL. It understands every driver whose
 // errors have a method SQLState, such as pgx and lib/pq.
 func State(err error) (string, bool) {
-	if s, ok := errors.AsType[stateError](err); ok {
+	var s stateError
+	if errors.As(err, &s) {
 		return s.SQLState(), true
 	}
 	return "", false
@@ -68,7 +69,8 @@ func StateOrNumber(err error) string {
 
 // Cause returns the database's own error that err wraps, or err if there is none.
 func Cause(err error) error {
-	if s, ok := errors.AsType[stateError](err); ok {
+	var s stateError
+	if errors.As(err, &s) {
 		return s
 	}
 	for _, t := range []errorType{mysqlError, mattnError, moderncError} {

@@ -135,7 +135,7 @@ func TestWrongOptions(t *testing.T) {
 func TestAnUnknownSettingIsExplained(t *testing.T) {
 	for _, err := range []error{&mysql.MySQLError{Number: 1193}, &pgconn.PgError{Code: "42704"}} {
 		db := sql.OpenDB(refusing{err: err})
-		defer db.Close()
+		t.Cleanup(func() { db.Close() })
 		if got := dbadmin.Reach(t.Context(), db); got == nil || !strings.Contains(got.Error(), "option of the URL") {
 			t.Errorf("%v: %v", err, got)
 		}
