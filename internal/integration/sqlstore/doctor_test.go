@@ -26,6 +26,10 @@ func TestAStoreIsEnoughForTheOperatorsTools(t *testing.T) {
 	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
 		s := newSQLTest(t, d, sqlFixture{config: sqlstore.Config{Schema: "Inbox {now}", Prefix: "inbox_"}})
 		s.settle("a")
+		registry, _ := yekbar.Find[yekbar.RegistryStore](s.Store) // sqlstore has it
+		if err := registry.Register(s.ctx, yekbar.Registration{Consumer: "test", FormerNames: []string{"old"}}); err != nil {
+			t.Fatal(err)
+		}
 		stores := []any{s.Store}
 		if d.Name == "pgx" {
 			pool, err := pgxpool.New(s.ctx, s.dsn)
@@ -47,7 +51,8 @@ func TestAStoreIsEnoughForTheOperatorsTools(t *testing.T) {
 	})
 }
 
-// askDatabase wants the database of store to have the one claim of the ID "a".
+// askDatabase wants the database of store to have the one claim of the ID "a", and the
+// former name "old".
 func askDatabase(s *sqlTest, store any) {
 	db, ok := dbadmin.Of(store)
 	if !ok {
@@ -66,7 +71,7 @@ func askDatabase(s *sqlTest, store any) {
 			s.Errorf("%d claims before %v, %v; want %d", n, before, err, want)
 		}
 	}
-	if former, err := db.FormerNames(s.ctx, "test"); err != nil || former != nil {
-		s.Errorf("former names: %q, %v; want none", former, err)
+	if former, err := db.FormerNames(s.ctx, "test"); err != nil || !slices.Equal(former, []string{"old"}) {
+		s.Errorf("former names: %q, %v; want old", former, err)
 	}
 }
