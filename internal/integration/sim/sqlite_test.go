@@ -32,6 +32,9 @@ func virtualNow(_ *sqlite.FunctionContext, args []driver.Value) (driver.Value, e
 	if len(args) < 2 || len(args) > 3 || args[0] != "%Y-%m-%dT%H:%M:%fZ" || args[1] != "now" {
 		return nil, fmt.Errorf("the simulation doesn't know strftime%q", args)
 	}
+	if len(args) == 3 && args[2] == nil {
+		return args[2], nil // NULL, as in SQLite
+	}
 	var later time.Duration
 	var err error
 	if len(args) == 3 {
