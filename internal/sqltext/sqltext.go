@@ -24,24 +24,24 @@ func Statement(d schema.Dialect, names schema.Names, text string) string {
 	for _, table := range append(schema.Tables(), schema.OutboxLocks) {
 		pairs = append(pairs, "{"+table+"}", names.Table(d, table))
 	}
-	return strings.NewReplacer(pairs...).Replace(Number(d, text)) // in this order: a schema's name may have a ?
+	return Number(d, strings.NewReplacer(pairs...).Replace(text))
 }
 
-// Number replaces each ? by $1, $2 and so on for PostgreSQL, also a ? in quotes.
+// Number replaces each ? by $1, $2 and so on for PostgreSQL, except in a quoted name.
 func Number(d schema.Dialect, text string) string {
 	if d != schema.PostgreSQL {
 		return text
 	}
-	var b strings.Builder
-	for n := 1; ; n++ {
-		before, after, found := strings.Cut(text, "?")
-		b.WriteString(before)
-		if !found {
-			return b.String()
+	numbered, n, quoted := make([]byte, 0, len(text)+16), int64(0), false
+	for _, c := range []byte(text) {
+		if quoted = quoted != (c == '"'); c == '?' && !quoted {
+			n++
+			numbered = strconv.AppendInt(append(numbered, '$'), n, 10)
+		} else {
+			numbered = append(numbered, c)
 		}
-		b.WriteString("$" + strconv.Itoa(n))
-		text = after
 	}
+	return string(numbered)
 }
 
 // Marks returns n placeholders, separated by commas.

@@ -181,7 +181,7 @@ func TestPgxStoreSuiteIsolation(t *testing.T) {
 func TestPgxStoreSuiteNames(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
-	storetest.Run(t, pgxFixture{mode: pgx.QueryExecModeSimpleProtocol, config: pgxstore.Config{Schema: `Msg-1 "it's"`}}.suite())
+	storetest.Run(t, pgxFixture{mode: pgx.QueryExecModeSimpleProtocol, config: pgxstore.Config{Schema: `Msg-1 "it's"?`}}.suite())
 }
 
 // TestPgxStoreSuitePgBouncer runs storetest through PgBouncer with transaction
