@@ -31,9 +31,6 @@ Examples:
 // Run prints the audit log.
 func (c *auditCommand) Run(p *program) error {
 	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
-		if err := c.check(); err != nil {
-			return err
-		}
 		return s.out.Print(s.Audit(ctx, operate.ListFilter{Consumer: c.Consumer, After: c.After, Limit: c.Limit}))
 	})
 }

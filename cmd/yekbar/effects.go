@@ -55,9 +55,6 @@ Examples:
 // Run prints the list.
 func (c *effectsListCommand) Run(p *program) error {
 	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
-		if err := c.check(); err != nil {
-			return err
-		}
 		return s.out.Print(s.Effects(ctx, operate.EffectFilter{Effect: c.Effect, State: operate.EffectState(c.State), All: c.All, Error: c.Error, After: c.After, Limit: c.Limit}))
 	})
 }

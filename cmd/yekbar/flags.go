@@ -86,13 +86,6 @@ type pageFlags struct {
 	Limit int   `default:"50" placeholder:"N" help:"Print at most N, up to 10000. Default: ${default}."`
 }
 
-func (f pageFlags) check() error {
-	if f.After < 0 || f.Limit < 1 || f.Limit > 10_000 {
-		return operate.Refused("--after is %d and --limit is %d: --after takes 0 or more, --limit takes 1 to 10000", f.After, f.Limit)
-	}
-	return nil
-}
-
 // actorFlags say who makes a change, and why.
 type actorFlags struct {
 	By     string `env:"YEKBAR_BY" placeholder:"NAME" help:"Your name, for the audit log. Default: your login name."`

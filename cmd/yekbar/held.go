@@ -39,9 +39,6 @@ type listFlags struct {
 
 func (c *listFlags) list(p *program, state yekbar.State) error {
 	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
-		if err := c.check(); err != nil {
-			return err
-		}
 		return s.out.Print(s.List(ctx, state, operate.ListFilter{Consumer: c.Consumer, HeldAs: c.reason(), Error: c.Error, Cause: c.Cause, After: c.After, Limit: c.Limit}))
 	})
 }

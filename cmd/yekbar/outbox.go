@@ -59,9 +59,6 @@ Examples:
 // Run prints the list.
 func (c *outboxListCommand) Run(p *program) error {
 	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
-		if err := c.check(); err != nil {
-			return err
-		}
 		return s.out.Print(s.OutboxList(ctx, operate.OutboxFilter{Topic: c.Topic, Key: c.Key, State: c.State, After: c.After, Limit: c.Limit}))
 	})
 }

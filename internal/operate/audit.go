@@ -28,6 +28,9 @@ type AuditEntry struct {
 // Audit lists the changes that people made by hand, newest first.
 func (o *Operator) Audit(ctx context.Context, f ListFilter) (AuditLog, error) {
 	log := AuditLog{Entries: []AuditEntry{}, Filter: f}
+	if err := checkPage(f.After, f.Limit); err != nil {
+		return log, err
+	}
 	for e, err := range o.store.Audit(ctx, yekbar.AuditFilter{Consumer: f.Consumer, After: f.After, Limit: f.Limit + 1}) {
 		if err != nil {
 			return log, err

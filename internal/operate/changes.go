@@ -83,6 +83,7 @@ type bulk struct {
 	refusals func(ctx context.Context, messages []Chosen) (map[string]error, error)
 	// undo names the command that takes the messages back, such as "dead restore".
 	undo string
+	now  func(context.Context) (time.Time, error)
 }
 
 // of names the owner of the messages.
@@ -97,6 +98,7 @@ func (o *Operator) planBulk(ctx context.Context, b *bulk) (_ *Plan[Changes], err
 	if b.PlannedAt, err = o.Now(ctx); err != nil {
 		return nil, err
 	}
+	b.now = o.Now
 	b.Skipped = slices.Clip(b.Skipped) // each result appends to a copy
 	p := &Plan[Changes]{result: b.Changes, preview: b.preview, apply: b.apply}
 	if b.All && len(b.messages) > 0 {
@@ -117,7 +119,11 @@ func (b *bulk) preview(ctx context.Context, r *Changes) (err error) {
 }
 
 func (b *bulk) apply(ctx context.Context, r *Changes, by yekbar.Actor) error {
-	err := b.each(r, func(m Chosen) error { return b.do(ctx, m, by) })
+	began, err := b.now(ctx) // not PlannedAt: others may have discarded messages since
+	if err != nil {
+		return err
+	}
+	err = b.each(r, func(m Chosen) error { return b.do(ctx, m, by) })
 	if r.All && r.Action == "replay" && slices.ContainsFunc(r.Done, func(m Chosen) bool { return m.hasKey }) {
 		r.warn("some of them have an ordering key, and later messages of it may have been applied already; claims don't store the key")
 	}
@@ -127,7 +133,7 @@ func (b *bulk) apply(ctx context.Context, r *Changes, by yekbar.Actor) error {
 	undo := Run(b.undo, r.Consumer)
 	if r.All {
 		// With whole seconds it would also choose messages that were discarded just before.
-		undo = undo.With("--all").Set("--since", r.PlannedAt.UTC().Format(time.RFC3339Nano))
+		undo = undo.With("--all").Set("--since", began.UTC().Format(time.RFC3339Nano))
 	} else {
 		for _, m := range r.Done {
 			undo.IDs = append(undo.IDs, cmp.Or(m.undoID, m.ID))

@@ -71,8 +71,14 @@ func (o *Operator) PlanForget(ctx context.Context, consumer, messageID string) (
 		c.warn("the message was applied: if the broker delivers it again, it takes effect a second time")
 	}
 	return planOne(c, func(ctx context.Context, by yekbar.Actor) error {
-		err := notHeld(ctx) // it may have been restored since
+		if err := notHeld(ctx); err != nil { // it may have been restored since
+			return err
+		}
+		now, err := o.store.Claim(ctx, consumer, messageID)
 		if err == nil {
+			if now.State != claim.State || !now.At.Equal(claim.At) {
+				return NotFound("the claim of message %q of consumer %q was changed just now. Look at it again: ", messageID, consumer).Then(Run("claims show", consumer, messageID))
+			}
 			err = o.store.Forget(ctx, consumer, messageID, by)
 		}
 		if errors.Is(err, yekbar.ErrNoClaim) {

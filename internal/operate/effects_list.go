@@ -72,7 +72,7 @@ type Effect struct {
 // Effects lists effects.
 func (o *Operator) Effects(ctx context.Context, f EffectFilter) (list EffectList, err error) {
 	list = EffectList{Effects: []Effect{}, Counts: map[EffectState]int{}, Filter: f}
-	if err := f.check(); err != nil {
+	if err := cmp.Or(checkPage(f.After, f.Limit), f.check()); err != nil {
 		return list, err
 	}
 	if list.Now, err = o.Now(ctx); err != nil {

@@ -157,7 +157,11 @@ func (o *Operator) PlanRestored(ctx context.Context, effect string) (*Plan[Assum
 	if err != nil {
 		return nil, err
 	}
-	all, err := o.effects(ctx, effect)
+	all, err := o.effects(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	status, err := named("effect", effect, all)
 	if err != nil {
 		return nil, err
 	}
@@ -166,7 +170,7 @@ func (o *Operator) PlanRestored(ctx context.Context, effect string) (*Plan[Assum
 		return nil, err
 	}
 	c := Change{Action: "restored", Consumer: effect}
-	if e := newConsumer(now, all[0]); e.Paused == nil && !e.Silent {
+	if e := newConsumer(now, status); e.Paused == nil && !e.Silent {
 		c.warn("a worker seems to run, so it may have repeated calls already; see yekbar effects restored --help")
 	}
 	return &Plan[Assumed]{

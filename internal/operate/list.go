@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -66,7 +67,7 @@ func newHeld(h *yekbar.HeldMessage) Held {
 // List lists parked or dead messages, newest first.
 func (o *Operator) List(ctx context.Context, state yekbar.State, f ListFilter) (list HeldList, err error) {
 	list = HeldList{Messages: []Held{}, State: state, Filter: f}
-	if err := checkReason(f.HeldAs); err != nil {
+	if err := cmp.Or(checkPage(f.After, f.Limit), checkReason(f.HeldAs)); err != nil {
 		return list, err
 	}
 	if err := o.knownOrAll(ctx, f.Consumer); err != nil {

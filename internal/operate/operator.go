@@ -24,10 +24,8 @@ type Operator struct {
 // New returns the Operator of a store. A store without an SQL database is assumed to
 // use this machine's clock.
 func New(store any) (*Operator, error) {
-	o := &Operator{whole: store, Now: func(context.Context) (time.Time, error) { return time.Now(), nil }}
-	if db, ok := dbadmin.Of(store); ok {
-		o.Now = db.Now
-	}
+	db, _ := dbadmin.Of(store) // the zero DB has that clock
+	o := &Operator{whole: store, Now: db.Now}
 	var err error
 	o.store, err = find[yekbar.OperatorStore](o, "doesn't support operators")
 	return o, err
@@ -89,6 +87,14 @@ func only(kind, name string, all []yekbar.ConsumerStatus) ([]yekbar.ConsumerStat
 	}
 	c, err := named(kind, name, all)
 	return []yekbar.ConsumerStatus{c}, err
+}
+
+// checkPage checks the position after which a page begins, and its length.
+func checkPage(after int64, limit int) error {
+	if after < 0 || limit < 1 || limit > 10_000 {
+		return Refused("--after is %d and --limit is %d: --after takes 0 or more, --limit takes 1 to 10000", after, limit)
+	}
+	return nil
 }
 
 // page cuts a list that was read with one element more than its limit. next is the

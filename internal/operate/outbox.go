@@ -60,6 +60,9 @@ func newOutgoing(r *outbox.Row) Outgoing {
 // OutboxList lists messages of the outbox, oldest first.
 func (o *Operator) OutboxList(ctx context.Context, f OutboxFilter) (OutboxList, error) {
 	list := OutboxList{Messages: []Outgoing{}, Filter: f}
+	if err := checkPage(f.After, f.Limit); err != nil {
+		return list, err
+	}
 	q, err := o.outboxOperator()
 	if err != nil {
 		return list, err

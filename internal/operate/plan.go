@@ -9,6 +9,9 @@ import (
 )
 
 // A Plan is a change that has been checked, but not made. R is its result.
+//
+// Its methods are safe for concurrent use. The results share maps and slices with the
+// plan, so copy them before you sort or change them.
 type Plan[R any] struct {
 	// Warnings are for the person who decides whether to apply the plan.
 	Warnings []string
@@ -31,8 +34,8 @@ func (p *Plan[R]) Preview(ctx context.Context, by yekbar.Actor) (r R, err error)
 }
 
 // Apply makes the change, and records it in the audit log. It skips a message that has
-// changed since the plan was made. After an error, a [Changes] lists the messages
-// that were changed before it.
+// changed since the plan was made; a restore takes back the newest discarded copy. After
+// an error, a [Changes] lists the messages that were changed before it.
 func (p *Plan[R]) Apply(ctx context.Context, by yekbar.Actor) (r R, err error) {
 	if r, err = p.signed(by), by.Validate(); err == nil {
 		err = p.apply(ctx, &r, by)

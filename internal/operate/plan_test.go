@@ -1,13 +1,18 @@
 package operate
 
 import (
+	"context"
 	"errors"
 	"reflect"
 	"regexp"
+	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -146,5 +151,87 @@ func TestANewKeyIsAUUID(t *testing.T) {
 			t.Fatalf("the key is %q", key)
 		}
 		seen[key] = true
+	}
+}
+
+// Between a plan and its Apply, the message is applied. The plan has not warned of that.
+func TestForgetKeepsAChangedClaim(t *testing.T) {
+	s, ctx := newShop(t), t.Context()
+	p, err := s.PlanForget(ctx, "c", "discarded")
+	s.must(err)
+	s.must(s.mem.Forget(ctx, "c", "discarded", ada))
+	c, err := yekbar.NewConsumer("c", s.mem, func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }, yekbar.Config{})
+	s.must(err)
+	_, err = c.Process(ctx, &yekbar.Message{ID: "discarded"})
+	s.must(err)
+	if _, err := p.Apply(ctx, ada); !errors.Is(err, ErrNotFound) {
+		t.Errorf("Apply returned %v, want ErrNotFound", err)
+	}
+	_, err = s.mem.Claim(ctx, "c", "discarded")
+	s.must(err)
+}
+
+// Between a plan and its Apply, somebody else discards a message on purpose.
+func TestUndoLeavesEarlierDiscardsAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, ctx := newShop(t), t.Context()
+		<-time.After(time.Minute)
+		p, err := s.PlanDiscard(ctx, Choice{Consumer: "c", All: true})
+		s.must(err)
+		s.hold("c", "other", yekbar.StateDead, yekbar.ReasonAttempts)
+		s.must(s.mem.Discard(ctx, "c", "other", ada))
+		<-time.After(time.Minute)
+		r, err := p.Apply(ctx, ada)
+		s.must(err)
+		since := r.Undo.Flags[slices.Index(r.Undo.Flags, "--since")+1]
+		undo, err := s.PlanRestore(ctx, Choice{Consumer: "c", All: true}, since)
+		s.must(err)
+		if r, err := undo.Apply(ctx, ada); err != nil || len(r.Done) != 1 || r.Done[0].ID != "dead" {
+			t.Errorf("the undo restored %+v, %v; want only the message of the plan", r.Done, err)
+		}
+	})
+}
+
+// Between a plan and its Apply, somebody else rewinds further. Going forward would skip
+// messages for good.
+func TestRewindLooksAgain(t *testing.T) {
+	s, ctx := newShop(t), t.Context()
+	mem := membroker.New(membroker.Config{Capabilities: membroker.Typical()})
+	source := mem.Source("t")
+	for _, id := range []string{"1", "2", "3"} {
+		s.must(mem.Publisher().Publish(ctx, []*yekbar.Message{{ID: id, Topic: "t"}}))
+		ds, err := source.Receive(ctx, 1)
+		s.must(err)
+		s.must(ds[0].Ack(ctx))
+	}
+	b := source.(broker.Positioner)
+	p, err := s.PlanRewind(ctx, "c", RewindOptions{Broker: b, To: map[string]string{"t": "2"}, WorkersStopped: true, ApplyAgain: true})
+	s.must(err)
+	s.must(b.Rewind(ctx, map[string]string{"t": "1"}))
+	if _, err := p.Apply(ctx, ada); !errors.Is(err, ErrRefused) {
+		t.Errorf("Apply returned %v, want ErrRefused", err)
+	}
+}
+
+func TestRestoredRequiresAnEffect(t *testing.T) {
+	o, err := New(memstore.New())
+	if err == nil {
+		_, err = o.PlanRestored(t.Context(), "")
+	}
+	if !errors.Is(err, ErrNotFound) {
+		t.Errorf("got %v, want ErrNotFound", err)
+	}
+}
+
+func TestListsRequireALimit(t *testing.T) {
+	s, ctx := newShop(t), t.Context()
+	_, held := s.List(ctx, yekbar.StateDead, ListFilter{})
+	_, audit := s.Audit(ctx, ListFilter{})
+	_, effects := s.Effects(ctx, EffectFilter{State: EffectUnknown})
+	_, outgoing := s.OutboxList(ctx, OutboxFilter{})
+	for i, err := range []error{held, audit, effects, outgoing} {
+		if !errors.Is(err, ErrRefused) {
+			t.Errorf("list %d returned %v, want ErrRefused", i, err)
+		}
 	}
 }

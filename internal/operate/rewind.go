@@ -3,7 +3,6 @@ package operate
 import (
 	"context"
 	"encoding/json"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,6 +48,15 @@ type Move struct {
 	To   string `json:"to"`
 }
 
+// targets returns the position to which each partition goes.
+func targets(moves map[string]Move) map[string]string {
+	to := map[string]string{}
+	for partition, m := range moves {
+		to[partition] = m.To
+	}
+	return to
+}
+
 // PlanRewind has the broker deliver acknowledged messages again. Their claims keep
 // them from being applied a second time. So it refuses to go back to messages that
 // may have no claims.
@@ -70,9 +78,9 @@ func (o *Operator) PlanRewind(ctx context.Context, consumer string, w RewindOpti
 			return nil, err
 		}
 	}
-	to := maps.Clone(w.To)
+	to := w.To
 	if len(to) == 0 {
-		to = maps.Clone(saved)
+		to = saved
 	}
 	if len(to) == 0 {
 		return nil, NotFound("the database has no position of consumer %q: none of its workers has acknowledged a message. If the consumer was renamed, put its old name into the worker's Config.FormerNames instead of rewinding. Otherwise use --to PARTITION=POSITION, with a position before everything that was lost", consumer)
@@ -81,7 +89,7 @@ func (o *Operator) PlanRewind(ctx context.Context, consumer string, w RewindOpti
 	if r.Partitions, err = w.compare(ctx, to); err != nil {
 		return nil, err
 	}
-	maps.DeleteFunc(to, func(partition, _ string) bool { _, back := r.Partitions[partition]; return !back })
+	to = targets(r.Partitions)
 	r.Outcome = "Messages without a claim will be applied, even if they were applied before."
 	if !w.ApplyAgain {
 		r.Outcome = "Messages that have a claim are duplicates, and are not applied again."
@@ -99,11 +107,15 @@ func (o *Operator) PlanRewind(ctx context.Context, consumer string, w RewindOpti
 			}
 			return err
 		},
-		apply: func(ctx context.Context, r *Rewound, by yekbar.Actor) error {
+		apply: func(ctx context.Context, r *Rewound, by yekbar.Actor) (err error) {
 			if len(to) == 0 {
 				return nil
 			}
 			if err := o.checkStopped(ctx, c, w); err != nil {
+				return err
+			}
+			// Somebody else may have rewound further since, and going forward would skip messages.
+			if r.Partitions, err = w.compare(ctx, to); err != nil || len(r.Partitions) == 0 {
 				return err
 			}
 			detail, err := json.Marshal(r.Partitions)
@@ -113,7 +125,7 @@ func (o *Operator) PlanRewind(ctx context.Context, consumer string, w RewindOpti
 			if err := o.store.Record(ctx, yekbar.AuditEntry{Action: "rewind", Consumer: consumer, By: by, Detail: detail}); err != nil {
 				return err
 			}
-			return w.Broker.Rewind(ctx, to)
+			return w.Broker.Rewind(ctx, targets(r.Partitions))
 		},
 	}, nil
 }
