@@ -47,9 +47,6 @@ Examples:
 // Run prunes the consumer.
 func (c *pruneCommand) Run(p *program) error {
 	return carryOut(p, &c.changeFlags, terminal.Decision{DryRun: c.DryRun}, func(ctx context.Context, s *session) (*operate.Plan[operate.Pruned], error) {
-		if c.Retention < 0 || c.For < 0 || c.Rest < 0 || c.Batch < 1 || c.Batch > 10_000 {
-			return nil, operate.Refused("--retention is %v, --for is %v, --rest is %v, --batch is %d: times can't be negative, and --batch takes 1 to 10000", c.Retention, c.For, c.Rest, c.Batch)
-		}
 		return s.PlanPrune(ctx, c.Consumer, operate.PruneOptions{Retention: c.Retention, For: c.For, Batch: c.Batch, Rest: c.Rest})
 	})
 }

@@ -59,6 +59,9 @@ type PruneTrial struct {
 // PlanPrune deletes the claims of messages that were applied before the watermark. Its
 // preview reads all claims of the consumer.
 func (o *Operator) PlanPrune(ctx context.Context, consumer string, p PruneOptions) (*Plan[Pruned], error) {
+	if p.Retention < 0 || p.For < 0 || p.Rest < 0 || p.Batch < 1 || p.Batch > 10_000 {
+		return nil, Refused("--retention is %v, --for is %v, --rest is %v, --batch is %d: times can't be negative, and --batch takes 1 to 10000", p.Retention, p.For, p.Rest, p.Batch)
+	}
 	s, err := find[yekbar.RetentionStore](o, "can't prune claims")
 	if err != nil {
 		return nil, err

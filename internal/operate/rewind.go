@@ -101,8 +101,11 @@ func (o *Operator) PlanRewind(ctx context.Context, consumer string, w RewindOpti
 		result: r,
 		preview: func(ctx context.Context, r *Rewound) error {
 			r.DryRun = true
+			if len(to) == 0 || w.WorkersStopped {
+				return nil
+			}
 			now, err := o.Now(ctx)
-			if len(to) > 0 && !w.WorkersStopped && now.Sub(c.SeenAt) < signWait {
+			if err == nil && now.Sub(c.SeenAt) < signWait {
 				r.warn("a worker gave a sign of life %s ago: without --dry-run, the command refuses if it still runs", words.Age(now, c.SeenAt))
 			}
 			return err

@@ -170,3 +170,16 @@ func TestRewindNoticesARunningWorker(t *testing.T) {
 		})
 	}
 }
+
+func TestRewindWithoutAClock(t *testing.T) {
+	b := newBench(t)
+	b.apply("1")
+	w := b.rewindable()
+	broken := errors.New("no clock")
+	b.Now, w.WorkersStopped = func(context.Context) (time.Time, error) { return time.Time{}, broken }, false
+	for _, b.DryRun = range []bool{true, false} {
+		if err := b.run(b.PlanRewind(t.Context(), "c", w)); !errors.Is(err, broken) || b.said() != "" || len(b.recorded()) > 0 {
+			t.Errorf("%v, and %d changes", err, len(b.recorded()))
+		}
+	}
+}
