@@ -219,8 +219,17 @@ func (t *transaction) advanceKeys(keys []heldKey, woken, firstDead map[string][]
 	if err != nil || len(done) == 0 {
 		return err
 	}
-	among, args := keyIn(d, done)
-	return t.exec("DELETE FROM "+table+" WHERE "+among, args...)
+	atOnce := len(done)
+	if d == MariaDB { // for a list it may read the whole table, and wait for the keys of other relays
+		atOnce = 1
+	}
+	for some := range slices.Chunk(done, atOnce) {
+		among, args := keyIn(d, some)
+		if err := t.exec("DELETE FROM "+table+" WHERE "+among, args...); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // rowsOfKeys returns the positions of the messages that match a condition, by key. Each
