@@ -39,12 +39,12 @@ func (s *Store) Unwrap() any { return s.common }
 // newCommon returns a sqlstore over the pool. Each of its methods takes one
 // connection, and returns it at the end. The settings for handlers' transactions
 // don't apply to it.
-func newCommon(pool *pgxpool.Pool, c Config) *sqlstore.Store {
+func newCommon(pool *pgxpool.Pool, c Config, lost *lostBackends) *sqlstore.Store {
 	config := sqlstore.Config{Schema: c.Schema, Classify: classifyServer}
 	if pool == nil {
 		return sqlstore.New(nil, sqlstore.PostgreSQL, config) // Validate reports it
 	}
-	db := sql.OpenDB(poolConnector{stdlib.GetPoolConnector(pool), pool})
+	db := sql.OpenDB(poolConnector{stdlib.GetPoolConnector(pool), pool, lost})
 	db.SetMaxIdleConns(0) // only the pool keeps connections
 	s := sqlstore.New(db, sqlstore.PostgreSQL, config)
 	// A *sql.DB has a goroutine until it is closed, and a Store has no Close. So
@@ -57,16 +57,40 @@ func newCommon(pool *pgxpool.Pool, c Config) *sqlstore.Store {
 type poolConnector struct {
 	driver.Connector
 	pool *pgxpool.Pool
+	lost *lostBackends
 }
 
-// Connect treats a wait that ends in vain as [Store.acquire] does.
+// Connect treats a wait that ends in vain as [Store.acquire] does. Like [Store.begin],
+// it ends lost transactions: one of Hold may have locked the attempts of a message.
 func (c poolConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	conn, err := c.Connector.Connect(ctx)
 	if err != nil && ctx.Err() != nil {
 		waitsOf(c.pool).addOwn()
 		err = withBusy(c.pool, err)
 	}
+	if conn, ok := conn.(*stdlib.Conn); ok {
+		_ = c.lost.end(ctx, conn.Conn()) // after an error the next transaction tries again
+	}
 	return conn, err
+}
+
+// AddFailure implements yekbar.AttemptStore.
+func (s *Store) AddFailure(ctx context.Context, consumer, messageID, failure string) (yekbar.Attempts, error) {
+	a, err := s.common.AddFailure(ctx, consumer, messageID, failure)
+	if err != nil {
+		s.countFailed.Store(true)
+	}
+	return a, err
+}
+
+// endLostCount lets sqlstore end the transaction of a failed AddFailure, which may still
+// lock the attempts of a message. sqlstore does so before its next transaction. That may not
+// come soon, because a worker doesn't repeat AddFailure.
+func (s *Store) endLostCount(ctx context.Context) {
+	nothing := func(context.Context, *sql.Tx) error { return nil }
+	if s.countFailed.Swap(false) && s.common.(*sqlstore.Store).InTx(ctx, nothing) != nil {
+		s.countFailed.Store(true) // the next call tries again
+	}
 }
 
 // classifyServer is classify for errors that the server sent. If a pooler is the

@@ -20,6 +20,7 @@ func (s *Store) Hold(ctx context.Context, h *yekbar.HeldMessage) (held bool, err
 	if h.State != yekbar.StateParked && h.State != yekbar.StateDead {
 		return false, fmt.Errorf("pgxstore: hold message %q of consumer %q: its state is %q: use parked or dead", h.MessageID, h.Consumer, h.State)
 	}
+	s.endLostCount(ctx)
 	want := yekbar.WantedVersion(ctx)
 	err = s.ownTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		tag, err := tx.Exec(ctx, s.sql.hold, h.Consumer, h.MessageID, string(h.State), h.Fingerprint, replacedStates(h, want))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/jackc/pgx/v5"
 
@@ -14,42 +15,48 @@ import (
 // maxLost is how many lost transactions are remembered.
 const maxLost = 64
 
-// rememberLost remembers the token of a transaction whose connection is closed.
+// lostBackends are the transactions whose connection was lost.
+type lostBackends struct {
+	mu     sync.Mutex
+	tokens []int64
+}
+
+// add remembers the token of a transaction whose connection is closed.
 // The server's backend may still run, and hold the lock on the claim.
-func (s *Store) rememberLost(token int64) {
+func (l *lostBackends) add(token int64) {
 	if token == 0 {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if slices.Contains(s.lostTokens, token) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if slices.Contains(l.tokens, token) {
 		return
 	}
-	if len(s.lostTokens) == maxLost {
-		s.lostTokens = s.lostTokens[1:]
+	if len(l.tokens) == maxLost {
+		l.tokens = l.tokens[1:]
 	}
-	s.lostTokens = append(s.lostTokens, token)
+	l.tokens = append(l.tokens, token)
 }
 
-// endLostBackends terminates the backends of lost transactions, so that nobody
+// end terminates the backends of lost transactions, so that nobody
 // waits for their claims. Its error matters only if the next claim is in flight;
 // see explainInFlight.
-func (s *Store) endLostBackends(ctx context.Context, conn *pgx.Conn) error {
-	s.mu.Lock()
-	tokens := slices.Clone(s.lostTokens)
-	s.mu.Unlock()
+func (l *lostBackends) end(ctx context.Context, conn *pgx.Conn) error {
+	l.mu.Lock()
+	tokens := slices.Clone(l.tokens)
+	l.mu.Unlock()
 	for _, token := range tokens {
 		if _, err := conn.Exec(ctx, terminateBackend, token); err != nil {
 			return err
 		}
-		s.mu.Lock()
-		s.lostTokens = slices.DeleteFunc(s.lostTokens, func(t int64) bool { return t == token })
-		s.mu.Unlock()
+		l.mu.Lock()
+		l.tokens = slices.DeleteFunc(l.tokens, func(t int64) bool { return t == token })
+		l.mu.Unlock()
 	}
 	return nil
 }
 
-// explainInFlight adds to an ErrInFlight why endLostBackends failed: the claim
+// explainInFlight adds to an ErrInFlight why lostBackends.end failed: the claim
 // may be that of a lost transaction.
 func explainInFlight(err, lostErr error) error {
 	if lostErr == nil || !errors.Is(err, yekbar.ErrInFlight) {

@@ -80,7 +80,7 @@ func (s *Store) applyInOneTrip(ctx context.Context, claims []yekbar.Claim, queue
 	ctx = yekbar.Connected(ctx)
 	t := s.newTransaction(conn)
 	defer t.release()
-	lostErr := s.endLostBackends(ctx, conn.Conn())
+	lostErr := s.lost.end(ctx, conn.Conn())
 	t.claimer.init(s, claims, 0)
 	t.claimer.statements[0].sql = s.sql.claimPlain
 	if err := t.sendAll(ctx, queue); err != nil {

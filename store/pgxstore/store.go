@@ -58,15 +58,16 @@ type Store struct {
 	plans     sync.Map          // planKey → *plan
 	planCount atomic.Int64
 
-	waits      *poolWaits
-	unresolved unresolved
-	catalogs   sqlscan.Catalogs
-	bell       outbox.Bell
-	announcing atomic.Int32 // 0: no NOTIFY is under way; 1: one is; 2: another one must follow it
+	waits       *poolWaits
+	lost        *lostBackends
+	countFailed atomic.Bool // see endLostCount
+	unresolved  unresolved
+	catalogs    sqlscan.Catalogs
+	bell        outbox.Bell
+	announcing  atomic.Int32 // 0: no NOTIFY is under way; 1: one is; 2: another one must follow it
 
 	mu           sync.Mutex
-	lostTokens   []int64 // of transactions whose connection was lost
-	installation string  // the ID of the installation; "": not read yet
+	installation string // the ID of the installation; "": not read yet
 }
 
 var (
@@ -88,15 +89,16 @@ var (
 // New returns a store over pool. It doesn't connect. yekbar.NewConsumer reports
 // a Config that is not valid.
 func New(pool *pgxpool.Pool, c Config) *Store {
-	names := schema.Names{Schema: c.Schema}
+	names, lost := schema.Names{Schema: c.Schema}, new(lostBackends)
 	s := &Store{
-		common: newCommon(pool, c),
+		common: newCommon(pool, c, lost),
 		pool:   ownPool{pool},
 		config: c,
 		names:  names,
 		sql:    newStatements(names),
 		owner:  processName(),
 		waits:  waitsOf(pool),
+		lost:   lost,
 	}
 	if pool != nil {
 		conn := pool.Config().ConnConfig

@@ -99,7 +99,7 @@ func (s *Store) begin(ctx context.Context, level pgx.TxIsoLevel, claims []yekbar
 	}
 	ctx = yekbar.Connected(ctx)
 	t := s.newTransaction(conn)
-	lostErr := s.endLostBackends(ctx, conn.Conn())
+	lostErr := s.lost.end(ctx, conn.Conn())
 	if err := t.claim(ctx, level, claims); err != nil {
 		err = errors.Join(explainInFlight(err, lostErr), t.rollback(ctx))
 		err = t.leaveReadOnlyServer(ctx, err)
@@ -336,7 +336,7 @@ func (t *transaction) abandonBeforeCommit() {
 // store's next transaction ends it.
 func (t *transaction) abandon() {
 	t.ended = true
-	t.store.rememberLost(t.claimer.token)
+	t.store.lost.add(t.claimer.token)
 	hangUp(t.conn.Conn())
 	_ = t.conn.Conn().Close(context.Background()) // an error changes nothing: the network connection is closed
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqlerror"
 )
 
 // This file runs the writes of relays, and those that count attempts. Other relays and
@@ -37,6 +38,9 @@ func (s *Store) briefTx(ctx context.Context, fn func(*transaction) (commit bool,
 
 // writeOne executes one statement on PostgreSQL without BEGIN and COMMIT, and calls row
 // for each row that it returns. Unlike read, it leaves a server that accepts no writes.
+//
+// The statement has the session's isolation level. If a level above READ COMMITTED lets it
+// fail, writeOne repeats it in a briefTx.
 func (s *Store) writeOne(ctx context.Context, row func(*sql.Rows) error, text string, args ...any) error {
 	if err := s.Validate(); err != nil {
 		return err
@@ -46,6 +50,7 @@ func (s *Store) writeOne(ctx context.Context, row func(*sql.Rows) error, text st
 		return s.connectError(ctx, err)
 	}
 	t := &transaction{store: s, ctx: ctx, conn: conn}
+	s.endOrphans(t)
 	rows, err := conn.QueryContext(yekbar.Outside(ctx), s.rebind(text), args...)
 	if err = each(rows, err, row); err != nil {
 		err = t.explain(s.ownError(nil, s.tableIn(text), err), s.classifyOutage(ctx, nil, err))
@@ -54,6 +59,9 @@ func (s *Store) writeOne(ctx context.Context, row func(*sql.Rows) error, text st
 	t.closeConn(readOnly)
 	if readOnly {
 		return readOnlyError(err)
+	}
+	if state, _ := sqlerror.State(err); state == notSerializable {
+		return s.briefTx(ctx, func(t *transaction) (bool, error) { return true, t.query(row, text, args...) })
 	}
 	return transientIfLocked(err)
 }
