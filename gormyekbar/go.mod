@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261226230527-55d0e658f5a4
+	github.com/yekbar-go/yekbar v0.0.0-20261227044712-bf8ebe15bf93
 	gorm.io/gorm v1.31.2
 )
 
