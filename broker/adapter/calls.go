@@ -1,6 +1,7 @@
 package adapter
 
 import (
+	"container/list"
 	"context"
 	"sync"
 
@@ -19,7 +20,9 @@ type Calls struct {
 	mu       sync.Mutex
 	refusing bool
 	running  sync.WaitGroup
-	cancels  map[context.Context]context.CancelCauseFunc // of the running calls; only with Cancel
+	// cancels has the context.CancelCauseFunc of each running call, only with Cancel. With a
+	// map, a publisher that has a Calls would not be a comparable type.
+	cancels list.List
 }
 
 // Begin counts a call. The call uses the returned context, and calls end once when it
@@ -38,14 +41,11 @@ func (c *Calls) Begin(ctx context.Context) (_ context.Context, end func(), err e
 	if !c.Cancel {
 		return ctx, c.running.Done, nil
 	}
-	if c.cancels == nil {
-		c.cancels = map[context.Context]context.CancelCauseFunc{}
-	}
 	call, cancel := context.WithCancelCause(ctx)
-	c.cancels[call] = cancel
+	entry := c.cancels.PushBack(cancel)
 	return call, func() {
 		c.mu.Lock()
-		delete(c.cancels, call)
+		c.cancels.Remove(entry)
 		c.mu.Unlock()
 		cancel(nil)
 		c.running.Done()
@@ -84,7 +84,7 @@ func (c *Calls) Close(ctx context.Context) {
 func (c *Calls) cancelAll() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, cancel := range c.cancels {
-		cancel(broker.ErrClosed)
+	for e := c.cancels.Front(); e != nil; e = e.Next() {
+		e.Value.(context.CancelCauseFunc)(broker.ErrClosed)
 	}
 }

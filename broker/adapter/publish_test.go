@@ -95,8 +95,8 @@ func TestAnEndedCallLeavesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if end(); call.Err() == nil || len(c.cancels) > 0 {
-		t.Errorf("the call's context has the error %v, and %d calls are kept", call.Err(), len(c.cancels))
+	if end(); call.Err() == nil || c.cancels.Len() > 0 {
+		t.Errorf("the call's context has the error %v, and %d calls are kept", call.Err(), c.cancels.Len())
 	}
 }
 
