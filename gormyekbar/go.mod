@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261227044712-bf8ebe15bf93
+	github.com/yekbar-go/yekbar v0.0.0-20261227051429-6492c8eb9175
 	gorm.io/gorm v1.31.2
 )
 

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/eclipse/paho.golang v0.23.0
-	github.com/yekbar-go/yekbar v0.0.0-20261227044712-bf8ebe15bf93
+	github.com/yekbar-go/yekbar v0.0.0-20261227051429-6492c8eb9175
 )
 
 require (
