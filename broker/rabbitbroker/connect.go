@@ -257,6 +257,17 @@ func (c *deadlineConn) Write(p []byte) (int, error) {
 type alertConn struct {
 	net.Conn
 	alert *atomic.Pointer[net.OpError]
+	wrote atomic.Bool
+}
+
+// Write looks for the alert if the first write fails, because the client library then
+// stops reading. The server has sent nothing else yet.
+func (c *alertConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	if !c.wrote.Swap(true) && err != nil {
+		_, _ = c.Read(make([]byte, 1)) // Read keeps the alert
+	}
+	return n, err
 }
 
 func (c *alertConn) Read(p []byte) (int, error) {
