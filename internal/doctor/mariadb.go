@@ -51,10 +51,11 @@ func (e *examination) oldestMariaDB() {
 func (e *examination) sizeMariaDB() {
 	var size, free, rows int64
 	// LEFT instead of LIKE: the prefix contains _, which LIKE treats as a pattern.
+	// If tables share a file, each reports all its free space, and OPTIMIZE TABLE returns none.
 	prefix := strings.TrimSuffix(e.Names.Bare(e.Dialect, "x"), "x")
 	if !e.ask("size", []any{&size, &free, &rows}, `SELECT
 			CAST(COALESCE(SUM(DATA_LENGTH + INDEX_LENGTH), 0) AS SIGNED),
-			CAST(COALESCE(SUM(DATA_FREE), 0) AS SIGNED),
+			CAST(COALESCE(SUM(DATA_FREE), 0) * @@innodb_file_per_table AS SIGNED),
 			CAST(COALESCE(SUM(TABLE_ROWS), 0) AS SIGNED)
 		FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND LEFT(TABLE_NAME, ?) = ?`, len(prefix), prefix) {
 		return
