@@ -16,7 +16,6 @@ func TestSuite(t *testing.T) {
 	for _, d := range drivers {
 		t.Run(d.name, func(t *testing.T) {
 			skipVariation(t, d.name)
-			t.Parallel()
 			brokertest.Run(t, func(t *testing.T) *brokertest.Fixture {
 				brokersuite.LongRedeliveries(t)
 				b, db := d.newQueues(t)
