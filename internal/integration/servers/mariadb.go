@@ -225,6 +225,9 @@ CREATE DATABASE IF NOT EXISTS yekbar;
 			return plan{}, fmt.Errorf("servers: no locale for language %q", o.Language)
 		}
 		settings["lc-messages"] = locale
+		if server.install == "" { // MySQL of conda-forge doesn't find its translations
+			settings["lc-messages-dir"] = filepath.Join(filepath.Dir(server.program), "..", "share", "mysql")
+		}
 	}
 	maps.Copy(settings, o.Settings)
 	p := plan{

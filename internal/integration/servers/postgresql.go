@@ -86,6 +86,9 @@ func postgreSQLIn(prefix string) (string, error) {
 
 func planPostgreSQL(_ context.Context, f *folder, dir string, o Options) (plan, error) {
 	program, err := findPostgreSQL(o.Version)
+	if o.Language != "" { // the builds of conda-forge have no translations
+		program, err = postgreSQLIn("")
+	}
 	if err != nil {
 		return plan{}, err
 	}

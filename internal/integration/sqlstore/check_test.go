@@ -17,6 +17,26 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
+// alter changes a table. MySQL 8.0.19 takes an expression as a time's default for the
+// zero date, so there it needs a session that allows one.
+func alter(t *testing.T, d drivers.Driver, db *sql.DB, text string) {
+	t.Helper()
+	conn, err := db.Conn(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	texts := []string{text}
+	if d.Name == "MySQL" {
+		texts = []string{"SET @before = @@sql_mode, sql_mode = 'STRICT_TRANS_TABLES'", text, "SET sql_mode = @before"}
+	}
+	for _, text := range texts {
+		if _, err := conn.ExecContext(t.Context(), text); err != nil {
+			t.Fatalf("%s: %v", text, err)
+		}
+	}
+}
+
 // Check finds each change of a table that would make a claim unreliable.
 func TestSQLStoreCheck(t *testing.T) {
 	t.Parallel()
@@ -71,9 +91,7 @@ func TestSQLStoreCheck(t *testing.T) {
 					t.Skip("this server was built without ICU")
 				}
 				for _, text := range texts {
-					if _, err := db.ExecContext(t.Context(), text); err != nil {
-						t.Fatalf("%s: %v", text, err)
-					}
+					alter(t, d, db, text)
 				}
 				err := s.Check(t.Context())
 				if !errors.Is(err, yekbar.ErrSchema) || yekbar.CountsAsAttempt(err) {
@@ -168,9 +186,7 @@ func TestSQLStoreCheckNamesWhatIsMissing(t *testing.T) {
 		dialect := schema.Dialect(d.Dialect.String())
 		exec := func(text string) {
 			t.Helper()
-			if _, err := db.ExecContext(t.Context(), text); err != nil {
-				t.Fatalf("%s: %v", text, err)
-			}
+			alter(t, d, db, text)
 		}
 		columns, err := schema.Columns(dialect)
 		if err != nil {
