@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261227051429-6492c8eb9175
+	github.com/yekbar-go/yekbar v0.0.0-20261227060733-ae2d7f779068
 	gorm.io/gorm v1.31.2
 )
 
