@@ -13,7 +13,7 @@
 // 0-9-1 in both directions. So it finds a message however TCP splits it, and knows
 // when a reply is complete. It can't read encrypted or compressed connections: it
 // closes them, and Close returns an error. A [TCP] proxy reads nothing, and works with
-// any protocol.
+// any protocol. [Proxy.SetLatency] puts the server across a network, for benchmarks.
 //
 // Our tests and the commands yekbar verify and yekbar demo use it; libraries must not. Its
 // tests with real servers are in internal/integration/proxy.

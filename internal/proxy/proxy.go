@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -18,7 +19,8 @@ type Proxy struct {
 	servers []string // host and port
 	url     url.URL
 	wires   func() wire
-	reset   bool // see TCP.Reset
+	reset   bool         // see TCP.Reset
+	latency atomic.Int64 // see SetLatency
 	wait    sync.WaitGroup
 
 	mu       sync.Mutex
@@ -199,7 +201,14 @@ func (p *Proxy) connect(client net.Conn) {
 		p.hangUp(client)
 		return
 	}
-	l := &link{proxy: p, client: client, server: server, wire: p.wires(), done: make(chan struct{})}
+	distant, err := p.distant(server)
+	if err != nil {
+		p.problem(fmt.Errorf("proxy: delay a connection: %w", err))
+		p.hangUp(client)
+		p.hangUp(server)
+		return
+	}
+	l := &link{proxy: p, client: client, server: distant, wire: p.wires(), done: make(chan struct{})}
 	p.mu.Lock()
 	if p.closed || p.down {
 		p.mu.Unlock()
@@ -241,7 +250,11 @@ func (p *Proxy) dial() net.Conn {
 }
 
 func (p *Proxy) hangUp(c net.Conn) {
-	if tcp, ok := c.(*net.TCPConn); ok && p.reset {
+	socket := c
+	if line, ok := c.(*delayLine); ok {
+		socket = line.Conn
+	}
+	if tcp, ok := socket.(*net.TCPConn); ok && p.reset {
 		_ = tcp.SetLinger(0) // fails only if the connection has ended
 	}
 	c.Close()
