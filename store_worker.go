@@ -120,7 +120,7 @@ var ErrChanged = fmt.Errorf("%w in the version that was read: somebody else has 
 // ContentVersion is for stores, which set HeldMessage.Version to it. A lease doesn't
 // change it, and neither does MakeDue.
 func (h *HeldMessage) ContentVersion() Version {
-	sum := sha256.New()
+	sum := sha256.New()                                                                                                // pgxstore's plannedVersion computes the same in SQL
 	_, _ = fmt.Fprintf(sum, "%q %q %d %q %d %x\n", h.State, h.Reason, h.Attempts, h.Errors, h.Position, h.Fingerprint) // a hash has no errors
 	sum.Write(h.Message.Payload)
 	return Version(hex.EncodeToString(sum.Sum(nil)[:16]))
@@ -189,12 +189,25 @@ type AttemptStore interface {
 	// If an earlier start has not ended although its time is over, its process
 	// died, and the store counts a crash. If its time is not over yet, Start
 	// returns Running and records nothing.
+	//
+	// The record must survive a crash of this process, not one of the database. So
+	// Start need not wait for the disk.
 	Start(ctx context.Context, consumer, messageID string, within time.Duration) (Attempts, error)
 	// ClearStart ends a start without a failure, because the message was given
 	// back to the broker.
 	ClearStart(ctx context.Context, consumer, messageID string) error
 	// ClearAttempts deletes the message's row, because the message was applied.
 	ClearAttempts(ctx context.Context, consumer, messageID string) error
+}
+
+// An AttemptSession deletes a message's attempts in the transaction that applies it. That
+// saves the commit of AttemptStore.ClearAttempts.
+type AttemptSession interface {
+	Session
+	// ClearAttempts deletes the message's row when the transaction commits. If in is not
+	// the session's own store, it does nothing and returns false: a store that wraps it may
+	// keep the attempts elsewhere.
+	ClearAttempts(ctx context.Context, in AttemptStore, consumer, messageID string) (cleared bool, err error)
 }
 
 // A Window is the time for which a consumer can recognise duplicates.

@@ -70,6 +70,21 @@ func (s *Store) ClearAttempts(ctx context.Context, consumer, messageID string) e
 	return err
 }
 
+// ClearAttempts implements yekbar.AttemptSession.
+func (s session) ClearAttempts(_ context.Context, in yekbar.AttemptStore, consumer, messageID string) (cleared bool, err error) {
+	t := s.t
+	if in != yekbar.AttemptStore(t.s) {
+		return false, nil
+	}
+	t.s.mu.Lock()
+	defer t.s.mu.Unlock()
+	if err := t.usable(); err != nil {
+		return false, err
+	}
+	t.cleared = append(t.cleared, claimKey{consumer, messageID})
+	return true, nil
+}
+
 // changeAttempts changes the attemptCount of a message. If nothing is counted
 // afterwards, it keeps none.
 func (s *Store) changeAttempts(ctx context.Context, k claimKey, change func(c *attemptCount, now time.Time) yekbar.Attempts) (yekbar.Attempts, error) {

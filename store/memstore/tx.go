@@ -42,12 +42,13 @@ type changes struct {
 	added        []*outboxRow
 	planned      []yekbar.HeldMessage
 	effectsEnded []claimKey
+	cleared      []claimKey // messages whose attempts are deleted
 	links        []trail.Link
 	failed       error // a failure that no savepoint has forgiven
 }
 
 func (c changes) clone() changes {
-	return changes{maps.Clone(c.writes), maps.Clone(c.claims), slices.Clone(c.added), slices.Clone(c.planned), slices.Clone(c.effectsEnded), slices.Clone(c.links), c.failed}
+	return changes{maps.Clone(c.writes), maps.Clone(c.claims), slices.Clone(c.added), slices.Clone(c.planned), slices.Clone(c.effectsEnded), slices.Clone(c.cleared), slices.Clone(c.links), c.failed}
 }
 
 // Get reads a key. It finds nothing after the transaction's end, and after a
@@ -263,6 +264,9 @@ func (t *Tx) commit(ctx context.Context) error {
 	}
 	for _, k := range t.effectsEnded {
 		delete(t.s.effects, k)
+	}
+	for _, k := range t.cleared {
+		delete(t.s.attempts, k)
 	}
 	t.s.links = append(t.s.links, t.links...)
 	t.s.holdPlanned(t.planned)

@@ -32,6 +32,8 @@ type claimer struct {
 	idle  int64  // how long the session may idle in the transaction, in milliseconds; 0: as it is set
 	token int64  // marks the transaction; see statements
 	xid   uint64 // the transaction's ID; 0: it has written nothing
+
+	deleted bool // the held message was deleted in the round trip of its claim
 }
 
 type claimStatement struct {
@@ -108,6 +110,9 @@ func (c *claimer) keys(indices []int) (consumers, ids []string) {
 func (c *claimer) send(ctx context.Context, trip *roundTrip, st claimStatement) {
 	if len(c.claims) > 1 || st.parked {
 		trip.add(ctx, st.sql, c.args(st)...)
+		if c.singleParked() {
+			trip.add(ctx, c.sql.deleteParked, c.claims[0].Consumer, c.claims[0].MessageID)
+		}
 		return
 	}
 	claim := c.claims[0]
@@ -140,6 +145,9 @@ func (c *claimer) readAnswers(ctx context.Context, trip *roundTrip) error {
 		if err != nil {
 			return claimError(ctx, c.claims, err)
 		}
+	}
+	if c.singleParked() {
+		return c.readDeleted(ctx, trip)
 	}
 	if len(c.statements) == 0 {
 		rows, err := trip.next()
@@ -242,12 +250,30 @@ type querier interface {
 	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
 }
 
+// singleParked reports whether the only claim is that of a parked message. Then the
+// statement that deletes the message travels with the claim. If the claim turns out not to
+// be new, the transaction is rolled back.
+func (c *claimer) singleParked() bool { return len(c.claims) == 1 && c.claims[0].FromParked }
+
+// readDeleted reads the answer to that statement, and checks the message's version.
+func (c *claimer) readDeleted(ctx context.Context, trip *roundTrip) error {
+	var deleted []*yekbar.HeldMessage
+	rows, err := trip.next()
+	if err == nil {
+		deleted, err = pgx.CollectRows(rows, scanHeld)
+	}
+	if c.deleted = len(deleted) > 0 && c.claimed[0].Fresh; c.deleted {
+		return c.claims[0].Version.Check(deleted[0])
+	}
+	return statementError(ctx, "read the held message", err)
+}
+
 // deleteParked deletes the held messages whose claims were parked and are new now, and
 // checks their versions. The claiming statement can't do that: if it waited for another
 // transaction, its snapshot is too old.
 func (c *claimer) deleteParked(ctx context.Context, q querier) error {
 	for i, claim := range c.claims {
-		if claim.FromParked && c.claimed[i].Fresh {
+		if claim.FromParked && c.claimed[i].Fresh && !c.deleted {
 			if err := checkVersion(ctx, q, c.sql.held.delete, claim.Consumer, claim.MessageID, claim.Version); err != nil {
 				return err
 			}

@@ -20,13 +20,14 @@ import (
 var (
 	_ yekbar.EffectSession    = (*session)(nil)
 	_ yekbar.WatermarkSession = (*session)(nil)
+	_ yekbar.AttemptSession   = (*session)(nil)
 	_ yekbar.EffectStore      = (*Store)(nil)
 	_ yekbar.EffectOperator   = (*Store)(nil)
 )
 
 // effectStatements are about the table effect_calls, which counts the calls of effects.
 type effectStatements struct {
-	begin  string // consumer, ID, for how many microseconds after the first unclear call another may begin, xmin or ""
+	begin  string // consumer, ID, for how many microseconds after the first unclear call another may begin, version or "", xmin or ""
 	writer string // consumer, ID
 	calls  string // consumer, ID
 }
@@ -37,22 +38,31 @@ func newEffectStatements(r *strings.Replacer) effectStatements {
 SELECT coalesce(e.calls, 0), coalesce(e.undone, 0), e.begun_at, e.called_at, clock_timestamp(), e.answer, e.call_key`
 		ofOne = `
 WHERE consumer_name = $1::text AND message_id = $2::text`
+
+		// plannedVersion is yekbar.HeldMessage.ContentVersion for an effect that was never
+		// tried, and NULL for other messages: SQL can't quote their errors as Go does.
+		plannedVersion = `CASE WHEN reason = 'planned' AND errors = '[]' THEN left(encode(sha256(
+    convert_to('"parked" "planned" ' || attempts || ' [] ' || position || ' ' || encode(fingerprint, 'hex') || chr(10), 'UTF8')
+    || coalesce(payload, '')
+  ), 'hex'), 32) END`
 	)
 	return effectStatements{
 		// xmin is the transaction that last wrote the row.
 		writer: r.Replace(`SELECT h.xmin::text, ` + scannedHeldColumns + `
 FROM {held} h` + ofOne),
 
-		// It returns no row if the message is not parked, and one with 0 calls if
-		// the call must not begin. It locks the parked message first. So callers go
-		// one after the other, and wait for a transaction that applies the message.
+		// It returns no row if the message is not parked or its version is not proven,
+		// and one with 0 calls if the call must not begin. It locks the parked message
+		// first. So callers go one after the other, and wait for a transaction that
+		// applies the message.
 		// OFFSET 0 makes PostgreSQL read the clock once, after that lock.
 		//
 		// The condition is that of yekbar.EffectCalls.Begin. After a failover the
 		// clock can be behind begun_at. So $3 = 0 is tested without the clock.
 		begin: r.Replace(`WITH parked AS MATERIALIZED (
   SELECT consumer_name, message_id
-  FROM {held}` + ofOne + ` AND state = 'parked' AND $4::text IN ('', xmin::text)
+  FROM {held}` + ofOne + ` AND state = 'parked'
+    AND ($5::text = xmin::text OR $4::text IN ('', ` + plannedVersion + `))
   FOR NO KEY UPDATE
 ),
 begun AS (
@@ -158,6 +168,17 @@ func (se *session) EndEffect(ctx context.Context, consumer, messageID string) er
 	return statementError(ctx, fmt.Sprintf("delete the calls of effect %q of %q", messageID, consumer), err)
 }
 
+// ClearAttempts implements yekbar.AttemptSession. In a handler's transaction the
+// statement travels with COMMIT.
+func (se *session) ClearAttempts(ctx context.Context, in yekbar.AttemptStore, consumer, messageID string) (cleared bool, err error) {
+	if in != yekbar.AttemptStore(se.s) {
+		return false, nil
+	}
+	defer se.ownRole(ctx)()
+	err = queue(ctx, se.tx, se.s.sql.deleteAttempts, consumer, messageID)
+	return err == nil, statementError(ctx, fmt.Sprintf("delete the attempts of message %q of %q", messageID, consumer), err)
+}
+
 // ReadWatermark implements yekbar.WatermarkSession.
 func (se *session) ReadWatermark(ctx context.Context, consumer string) (time.Time, error) {
 	defer se.ownRole(ctx)()
@@ -168,27 +189,18 @@ func (se *session) ReadWatermark(ctx context.Context, consumer string) (time.Tim
 }
 
 // BeginCall implements yekbar.EffectStore. It takes one round trip, and a second
-// one if the call must not begin. yekbar.IfVersion costs one more.
+// one if the call must not begin. yekbar.IfVersion costs two more, unless the effect was
+// never tried.
 func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (c yekbar.EffectCalls, begun bool, err error) {
 	what := fmt.Sprintf("begin the call of effect %q of %q", messageID, consumer)
-	writer, err := s.writerOfVersion(ctx, what, consumer, messageID)
-	if err != nil {
-		return c, false, err
+	want := yekbar.WantedVersion(ctx)
+	found, err := s.recordCall(ctx, what, consumer, messageID, repeat.Microseconds(), string(want), "")
+	if err == nil && len(found) == 0 && want != "" {
+		var writer string
+		if writer, err = s.writerOfVersion(ctx, what, consumer, messageID, want); err == nil {
+			found, err = s.recordCall(ctx, what, consumer, messageID, repeat.Microseconds(), string(want), writer)
+		}
 	}
-	var found []yekbar.EffectCalls
-	err = s.withConn(ctx, what, func(conn *pgxpool.Conn) error {
-		var notices noticeWatch
-		notices.start(conn.Conn())
-		rows, err := conn.Query(ctx, s.sql.effects.begin, consumer, messageID, repeat.Microseconds(), writer)
-		if err == nil {
-			found, err = pgx.CollectRows(rows, scanCalls)
-		}
-		if noticed := notices.stop(conn.Conn()); noticed && err == nil {
-			// A failover may lose the record, and then the call would be repeated.
-			err = fmt.Errorf("%w: %w", yekbar.ErrCommitUnknown, errNotice)
-		}
-		return err
-	})
 	switch {
 	case err != nil:
 		return c, false, err
@@ -210,14 +222,27 @@ func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repea
 	return found[0], false, nil
 }
 
-// writerOfVersion checks the version that ctx asks for, in a round trip of its own. It
-// returns the row's xmin, with which the next statement makes sure that the row is still the
-// same. It returns "" if any version will do.
-func (s *Store) writerOfVersion(ctx context.Context, what, consumer, messageID string) (xmin string, err error) {
-	want := yekbar.WantedVersion(ctx)
-	if want == "" {
-		return "", nil
-	}
+// recordCall commits the statement effectStatements.begin.
+func (s *Store) recordCall(ctx context.Context, what string, args ...any) (found []yekbar.EffectCalls, err error) {
+	err = s.withConn(ctx, what, func(conn *pgxpool.Conn) error {
+		var notices noticeWatch
+		notices.start(conn.Conn())
+		rows, err := conn.Query(ctx, s.sql.effects.begin, args...)
+		if err == nil {
+			found, err = pgx.CollectRows(rows, scanCalls)
+		}
+		if noticed := notices.stop(conn.Conn()); noticed && err == nil {
+			// A failover may lose the record, and then the call would be repeated.
+			err = fmt.Errorf("%w: %w", yekbar.ErrCommitUnknown, errNotice)
+		}
+		return err
+	})
+	return found, err
+}
+
+// writerOfVersion checks a message's version in a round trip of its own. It returns the
+// row's xmin, with which the next statement makes sure that the row is still the same.
+func (s *Store) writerOfVersion(ctx context.Context, what, consumer, messageID string, want yekbar.Version) (xmin string, err error) {
 	stored, err := all(ctx, s, what, func(row pgx.CollectableRow) (*yekbar.HeldMessage, error) {
 		return scanHeldAfter(row, &xmin)
 	}, s.sql.effects.writer, consumer, messageID)

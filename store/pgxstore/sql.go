@@ -41,7 +41,7 @@ type statements struct {
 	holdRow string // heldArgs
 
 	// consumer, ID
-	deleteClaim, deleteResult, deleteAttempts, deleteCalls string
+	deleteClaim, deleteResult, deleteAttempts, deleteCalls, deleteParked string
 
 	held    heldStatements
 	effects effectStatements
@@ -141,6 +141,9 @@ WHERE p.state = ANY ($5::text[])`),
 		deleteResult:   deleteFrom(schema.Results),
 		deleteAttempts: deleteFrom(schema.Attempts),
 		deleteCalls:    deleteFrom(schema.EffectCalls),
+		deleteParked: r.Replace(`DELETE FROM {held} h
+WHERE consumer_name = $1::text AND message_id = $2::text AND state = 'parked'
+RETURNING ` + scannedHeldColumns),
 
 		held:    newHeldStatements(r),
 		effects: newEffectStatements(r),

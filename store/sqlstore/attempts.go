@@ -11,6 +11,8 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
+var _ yekbar.AttemptSession = (*txSession)(nil)
+
 // keptErrors is how many errors of a message are kept: the last ones.
 const keptErrors = 10
 
@@ -33,6 +35,9 @@ func (s *Store) AddFailure(ctx context.Context, consumer, messageID, failure str
 
 // Start implements yekbar.AttemptStore.
 func (s *Store) Start(ctx context.Context, consumer, messageID string, within time.Duration) (a yekbar.Attempts, err error) {
+	if first, err := s.firstStart(ctx, consumer, messageID, within); err != nil || first {
+		return a, attemptsError(consumer, messageID, err)
+	}
 	err = s.briefTx(ctx, func(t *transaction) (commit bool, err error) {
 		var crashed bool
 		if a, crashed, err = t.lockAttempts(consumer, messageID); err != nil || a.Running {
@@ -48,6 +53,23 @@ func (s *Store) Start(ctx context.Context, consumer, messageID string, within ti
 		return yekbar.Attempts{}, attemptsError(consumer, messageID, err)
 	}
 	return a, nil
+}
+
+// firstStart records the start of a message that has no row yet, and reports whether it
+// did. It is for PostgreSQL, where that takes one statement. The setting lasts for that
+// statement's transaction, whose commit then doesn't wait for the disk.
+func (s *Store) firstStart(ctx context.Context, consumer, messageID string, within time.Duration) (first bool, err error) {
+	d := s.dialect
+	if d != PostgreSQL {
+		return false, nil
+	}
+	err = s.writeOne(ctx, func(*sql.Rows) error { first = true; return nil }, clauses(
+		"INSERT INTO "+s.table(schema.Attempts)+" (consumer_name, message_id, started_at, start_until)",
+		"VALUES (?, ?, "+d.now()+", "+d.later()+")",
+		"ON CONFLICT (consumer_name, message_id) DO NOTHING",
+		"RETURNING set_config('synchronous_commit', 'off', true)",
+	), consumer, messageID, d.duration(within))
+	return first, err
 }
 
 // ClearStart implements yekbar.AttemptStore.
@@ -68,6 +90,18 @@ func (s *Store) ClearAttempts(ctx context.Context, consumer, messageID string) e
 	return attemptsError(consumer, messageID, s.briefTx(ctx, func(t *transaction) (commit bool, err error) {
 		return true, t.deleteAttempts(consumer, messageID)
 	}))
+}
+
+// ClearAttempts implements yekbar.AttemptSession.
+func (s *txSession) ClearAttempts(ctx context.Context, in yekbar.AttemptStore, consumer, messageID string) (cleared bool, err error) {
+	if in != yekbar.AttemptStore(s.store) {
+		return false, nil
+	}
+	defer s.ownRole(ctx)()
+	if err := s.exec(ctx, clauses("DELETE FROM "+s.store.table(schema.Attempts), ofMessage), consumer, messageID); err != nil {
+		return false, s.failed(fmt.Sprintf("delete the attempts of message %q of %q", messageID, consumer), schema.Attempts, err)
+	}
+	return true, nil
 }
 
 func attemptsError(consumer, messageID string, err error) error {
