@@ -64,7 +64,8 @@ type Effect[Tx any] struct {
 type callStores struct {
 	yekbar.EffectStore
 	yekbar.EffectOperator
-	claims yekbar.OperatorStore
+	claims   yekbar.OperatorStore
+	attempts yekbar.AttemptStore // may be nil
 }
 
 func findCallStores(s any) (c callStores, ok bool) {
@@ -72,6 +73,7 @@ func findCallStores(s any) (c callStores, ok bool) {
 	c.EffectStore, has[0] = yekbar.Find[yekbar.EffectStore](s)
 	c.EffectOperator, has[1] = yekbar.Find[yekbar.EffectOperator](s)
 	c.claims, has[2] = yekbar.Find[yekbar.OperatorStore](s)
+	c.attempts, _ = yekbar.Find[yekbar.AttemptStore](s)
 	return c, has == [3]bool{true, true, true}
 }
 
@@ -109,6 +111,8 @@ func (e *Effect[Tx]) Name() string { return e.consumer.Name() }
 // may run one. See the package worker for what it does in an outage, and for its
 // limits:
 //
+//   - Config.Concurrency limits the calls and their ThenFuncs together. While these take
+//     less than a second, the worker leases as many effects again, which wait for their turn.
 //   - While nothing answers, it tries one effect at a time.
 //   - Config.MaxAttempts counts calls that did nothing, and failures of the ThenFunc
 //     and of Ask. Unclear calls count only with Repeat: Forever.

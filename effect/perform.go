@@ -25,7 +25,8 @@ import (
 //     deletes the record.
 //
 // A worker that finds a record of a call, and no answer, doesn't know whether the call
-// took effect.
+// took effect. All three steps take one place of worker.Config.Concurrency, so a crash
+// leaves no more calls unclear than that.
 
 // recordTimeout limits a write about a call that has ended. The end of the worker
 // doesn't interrupt it.
@@ -66,6 +67,9 @@ func (p *performer[Tx]) ProcessHeld(ctx context.Context, h *yekbar.HeldMessage) 
 		p.keepAnswer(ctx, h.MessageID, a.answer)
 	} else {
 		p.unsaved.Delete(h.MessageID)
+		if w, ok := handling.WatcherOf(ctx).(handling.AttemptWatcher); ok && a.cleared {
+			w.AttemptsCleared()
+		}
 	}
 	return r, err
 }
@@ -75,6 +79,7 @@ type answered struct {
 	call     *Call
 	answer   []byte
 	tooLarge bool // for the database, so that the claim gets no answer
+	cleared  bool // the last transaction also deletes the worker's record of the start
 }
 
 type answeredKey struct{}
@@ -94,6 +99,11 @@ func (e *Effect[Tx]) apply(ctx context.Context, tx Tx, m *yekbar.Message) ([]byt
 	cause, _ := yekbar.CauseFrom(ctx)
 	if err := bound.(yekbar.EffectSession).EndEffect(ctx, e.Name(), cause.MessageID); err != nil {
 		return nil, err
+	}
+	if session, ok := bound.(yekbar.AttemptSession); ok && e.calls.attempts != nil {
+		if a.cleared, err = session.ClearAttempts(ctx, e.calls.attempts, e.Name(), cause.MessageID); err != nil {
+			return nil, err
+		}
 	}
 	if len(a.answer) == 0 || a.tooLarge {
 		return nil, nil

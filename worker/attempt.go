@@ -28,6 +28,7 @@ type attempt struct {
 	tried        []*job       // the jobs that the consumer got
 	began        time.Time    // when it got them
 	handlerNanos atomic.Int64 // how long their handlers have run
+	cleared      atomic.Bool  // the transaction of its only job has deleted the recorded attempts
 	exited       error        // a handler has called runtime.Goexit
 
 	database dbState // what the attempt showed
@@ -182,6 +183,7 @@ func (a *attempt) process() (results []yekbar.BatchResult) {
 	w.counters.processed.Add(int64(len(results)))
 	w.counters.processTime.Add(int64(took))
 	w.batchSize.learn(results, errors.Is(context.Cause(a.ctx), broker.ErrLost), took, time.Duration(a.handlerNanos.Load()))
+	w.poller.ahead.learn(took)
 	w.witness(a.tried, results, a.began)
 	return results
 }
@@ -199,6 +201,9 @@ func (a *attempt) end(results []yekbar.BatchResult) bool {
 	for i, r := range results {
 		switch j := a.tried[i]; {
 		case r.Err == nil:
+			if a.cleared.Load() {
+				j.seenBefore, j.started = false, false
+			}
 			a.decide(j, a.w.succeeded(a.ctx, j, r.Result))
 		case j.isNext() && a.outage == nil && (j.before == nil || !errors.Is(r.Err, yekbar.ErrBehind)):
 			a.decide(j, a.failed(j, r.Err))

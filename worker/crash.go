@@ -125,6 +125,9 @@ func (w *Worker) clearLeftStarts(ctx context.Context) {
 	w.leftStarts.Range(func(id, _ any) bool { return w.clearStart(ctx, id.(string)) == nil })
 }
 
+// AttemptsCleared implements handling.AttemptWatcher.
+func (a *attempt) AttemptsCleared() { a.cleared.Store(true) }
+
 // clearAttempts removes the recorded attempts of a message that succeeded.
 func (w *Worker) clearAttempts(ctx context.Context, j *job) {
 	if w.attempts == nil || !j.seenBefore || j.id() == "" {

@@ -29,7 +29,8 @@ const (
 
 // A poller takes parked messages from the database when they are due.
 type poller struct {
-	few    int           // look again as soon as no more than this many are in the worker
+	few    int // look again as soon as no more than this many are in the worker, beside those taken ahead
+	ahead  lookahead
 	pause  time.Duration // the longest pause between two looks
 	wake   chan struct{} // look at once
 	keysAt time.Time     // when the held keys are read next; only poll uses it
@@ -77,7 +78,7 @@ func (p *poller) take(j *job) (ok bool) {
 func (p *poller) release(j *job) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if delete(p.taken, j.taken); len(p.taken) <= p.few {
+	if delete(p.taken, j.taken); len(p.taken) <= p.few+p.ahead.now() {
 		signal(p.wake)
 	}
 }
@@ -92,7 +93,7 @@ func (p *poller) len() int {
 func (w *Worker) poll(ctx context.Context) {
 	idle := pollMin
 	for {
-		room := w.config.Concurrency - w.poller.len()
+		room := w.config.Concurrency + w.poller.ahead.now() - w.poller.len()
 		switch {
 		case w.paused.now():
 			room = 0

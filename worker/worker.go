@@ -23,6 +23,7 @@ import (
 //
 //	receive.go     takes deliveries from the broker
 //	parked.go      takes parked messages from the database when they are due
+//	ahead.go       takes the next effects while calls run
 //	queue.go       decides which messages may run, and keeps the order of keys
 //	attempt.go     tries them in batches, and returns all that it took
 //	failed.go      asks blame.go whose fault a failure is, and acts on that
@@ -149,6 +150,7 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 	}
 	w.losses.applied = &w.counters.applied
 	w.findAbilities()
+	w.poller.ahead.most = w.mayTakeAhead()
 	w.minutes = w.newMinutes()
 	if err := w.checkFit(); err != nil {
 		return nil, err

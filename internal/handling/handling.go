@@ -23,6 +23,13 @@ type Watcher interface {
 	DatabaseLost()
 }
 
+// An AttemptWatcher is a Watcher that records the attempts of messages.
+type AttemptWatcher interface {
+	// AttemptsCleared is called after the COMMIT of a transaction that has applied the
+	// only message, and deleted its attempts.
+	AttemptsCleared()
+}
+
 type key struct{}
 
 // WithWatcher returns a context for Consumer.Process, which then tells w about
