@@ -227,7 +227,7 @@ func (l *loop) recheckLate(lanes []Lane, now time.Time) bool {
 		for _, row := range p.Rows {
 			l.place(row)
 		}
-		l.recheck.read(p, l.front, took, time.Now())
+		l.recheck.read(p, took, time.Now())
 	})
 	return true
 }

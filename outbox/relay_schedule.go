@@ -29,9 +29,14 @@ func (p *poll) listed(rows int, more bool, now time.Time) {
 // for long. Most transactions are short. So a recheck of the last half minute finds
 // nearly all such rows, and runs often. A recheck of the whole table finds the others.
 // The longer it takes, the more rarely it runs.
+//
+// A recheck ends where the front was when it began. During a backlog the front moves on
+// faster than a recheck, which would then never end and never pause. That is costly while
+// the database can't remove deleted rows: for each listed row it reads those of its key.
 type recheck struct {
 	running bool
 	at      int64 // the position up to which it has come
+	end     int64 // the front when it began
 	whole   bool  // it began at 0
 	took    time.Duration
 
@@ -69,20 +74,20 @@ func (r *recheck) next(front int64, now time.Time) (after int64, due bool) {
 	switch {
 	case r.running:
 	case r.all.wanted && !now.Before(r.all.next):
-		r.running, r.at, r.whole, r.took = true, 0, true, 0
+		r.running, r.at, r.end, r.whole, r.took = true, 0, front, true, 0
 		r.all.wanted, r.recent.wanted = false, false
 	case r.recent.wanted && !now.Before(r.recent.next):
-		r.running, r.at, r.whole, r.took = true, r.marks[0], false, 0
+		r.running, r.at, r.end, r.whole, r.took = true, r.marks[0], front, false, 0
 		r.recent.wanted = false
 	}
-	r.running = r.running && r.at < front // the scan lists what follows
+	r.running = r.running && r.at < r.end // the scan lists what follows
 	return r.at, r.running
 }
 
 // read is called with each page of a recheck.
-func (r *recheck) read(p Page, front int64, took time.Duration, now time.Time) {
+func (r *recheck) read(p Page, took time.Duration, now time.Time) {
 	r.took += took
-	if r.at = p.Last; p.More && p.Last < front {
+	if r.at = p.Last; p.More && p.Last < r.end {
 		return
 	}
 	r.running = false

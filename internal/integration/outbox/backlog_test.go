@@ -204,6 +204,19 @@ func TestPoisonousKeyHoldsUpNoOther(t *testing.T) {
 	t.Logf("the poisonous key's %d rows, healed, in %v; %d MiB more memory", n, took, grew>>20)
 }
 
+// blockVacuum keeps a transaction with a snapshot open until end is called.
+func blockVacuum(t testing.TB, url string) (end func()) {
+	t.Helper()
+	conn, err := pgx.Connect(t.Context(), url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := conn.Exec(t.Context(), "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1"); err != nil {
+		t.Fatal(err)
+	}
+	return func() { _ = conn.Close(context.WithoutCancel(t.Context())) }
+}
+
 // TestForeignTransactionLeavesTheRate keeps another transaction open, so that
 // PostgreSQL can't remove deleted rows. The relay must not read past them again and
 // again.
@@ -211,19 +224,7 @@ func TestForeignTransactionLeavesTheRate(t *testing.T) {
 	servers.Long(t)
 	db, url := openShop(t)
 	n := backlogRows(t)
-	conn, err := pgx.Connect(t.Context(), url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = conn.Close(context.WithoutCancel(t.Context())) })
-	tx, err := conn.BeginTx(t.Context(), pgx.TxOptions{IsoLevel: pgx.RepeatableRead})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var one int
-	if err := tx.QueryRow(t.Context(), "SELECT 1").Scan(&one); err != nil { // now it has its snapshot
-		t.Fatal(err)
-	}
+	defer blockVacuum(t, url)()
 	flood(t, db, n, "'key-' || (i % 10000)")
 	p := &sink{counts: map[string]int{}}
 	run(t, db, p, outbox.RelayConfig{})

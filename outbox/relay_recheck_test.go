@@ -1,0 +1,67 @@
+package outbox_test
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/outbox"
+)
+
+// An unvacuumed backend has a queue whose Next is slow, as in a database that can't
+// remove deleted rows. A relay reads a backlog with NextComplete, so Next serves rechecks.
+type unvacuumed struct {
+	outbox.Backend
+	listed atomic.Int64 // by Next
+}
+
+type unvacuumedQueue struct {
+	outbox.Queue
+	outbox.BacklogQueue
+	u *unvacuumed
+}
+
+func (u *unvacuumed) OutboxQueue() outbox.Queue {
+	q := u.Backend.OutboxQueue()
+	return unvacuumedQueue{q, q.(outbox.BacklogQueue), u}
+}
+
+// Next has small pages, so that a small backlog has many.
+func (q unvacuumedQueue) Next(ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {
+	p, err := q.Queue.Next(ctx, lanes, after, min(limit, 50))
+	q.u.listed.Add(int64(len(p.Rows)))
+	pass(time.Duration(len(p.Rows)) * 100 * time.Microsecond)
+	return p, err
+}
+
+// Rechecks list a small part of a backlog. They still find a row that is committed
+// meanwhile, below the rows that were sent, and they find it before the backlog ends.
+func TestRechecksDuringABacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const n = 4000
+		l := newLab(t)
+		late := l.begin()
+		l.to(late, "late", "late")
+		l.addTo("orders", many("k", n)...)
+		u := &unvacuumed{Backend: l.store}
+		p := &recorder{delay: func() time.Duration { return 20 * time.Millisecond }}
+		defer l.relayOver(u, p, outbox.RelayConfig{Batch: 10})()
+		pass(200 * time.Millisecond)
+		sent := len(p.payloads())
+		l.commit(late)
+		l.drain(time.Minute)
+
+		if listed := u.listed.Load(); listed > n/3 {
+			t.Errorf("rechecks listed %d rows of a backlog of %d, want a third at most", listed, n)
+		}
+		arrived := p.first(t)
+		at := slices.IndexFunc(arrived, func(m *yekbar.Message) bool { return m.OrderingKey == "late" })
+		if sent == 0 || at < 0 || at > n/2 {
+			t.Errorf("the late row was committed after %d rows were sent, and is number %d of %d; want it in the first half", sent, at, len(arrived))
+		}
+	})
+}
