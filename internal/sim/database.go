@@ -109,8 +109,6 @@ type store struct {
 	p *process
 }
 
-func (s store) Bind(tx any) (yekbar.Session, error) { return s.bind(tx) }
-
 // Attempt meets faults before BEGIN, before COMMIT and after it.
 func (s store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(context.Context, any, []int) error) ([]yekbar.Claimed, error) {
 	var own any // the transaction, once a handler has it

@@ -18,6 +18,28 @@ type calls struct {
 	unclear, permitted int       // calls that may have taken effect; further calls that a person has allowed
 }
 
+// Bind lets the transaction after a call delete the record of its start, in every other
+// process. The others delete it afterwards, as earlier releases do.
+func (s store) Bind(tx any) (yekbar.Session, error) {
+	session, err := s.bind(tx)
+	afterCall := false
+	s.p.locked(func() { afterCall = s.p.afterCall[tx] })
+	if err != nil || !afterCall || s.p.slot%2 == 1 {
+		return session, err
+	}
+	return clearingSession{session.(yekbar.EffectSession), s.Store}, nil
+}
+
+// A clearingSession takes the process's store for the session's own.
+type clearingSession struct {
+	yekbar.EffectSession
+	own yekbar.AttemptStore
+}
+
+func (s clearingSession) ClearAttempts(ctx context.Context, _ yekbar.AttemptStore, consumer, id string) (bool, error) {
+	return s.EffectSession.(yekbar.AttemptSession).ClearAttempts(ctx, s.own, consumer, id)
+}
+
 func (s store) BeginCall(ctx context.Context, consumer, id string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
 	return call2(ctx, s.p, writes, "record-call "+id, func(ctx context.Context) (yekbar.EffectCalls, bool, error) {
 		return s.Database.BeginCall(ctx, consumer, id, repeat)
@@ -82,6 +104,7 @@ func (p *process) charged(ctx context.Context, tx any, e *effect.Call, _ []byte)
 				p.about(it.id).failures++
 			}
 		}
+		p.afterCall[tx] = true
 		p.atCommit(tx, func() { p.checkApplied(it, false) })
 	})
 	return errors.Join(err, p.db.insert(ctx, tx, e.ID))

@@ -37,10 +37,11 @@ type process struct {
 	shop    http.Handler
 
 	// The world's lock guards these.
-	dead    bool
-	thaw    time.Time        // it is frozen until then
-	started map[string]bool  // IDs of the messages whose start it may have recorded
-	commits map[string]int64 // messages that it has applied, by consumer
+	dead      bool
+	thaw      time.Time        // it is frozen until then
+	started   map[string]bool  // IDs of the messages whose start it may have recorded
+	afterCall map[any]bool     // transactions that a ThenFunc has had
+	commits   map[string]int64 // messages that it has applied, by consumer
 }
 
 // supervise starts a process again whenever it has ended, until end is closed.
@@ -79,7 +80,7 @@ func (w *world) supervise(slot int, end <-chan struct{}) {
 
 // newProcess needs the lock.
 func (w *world) newProcess(slot int, name string) *process {
-	p := &process{world: w, slot: slot, name: name, killed: make(chan struct{}), db: w.orders.db, started: map[string]bool{}, commits: map[string]int64{}}
+	p := &process{world: w, slot: slot, name: name, killed: make(chan struct{}), db: w.orders.db, started: map[string]bool{}, afterCall: map[any]bool{}, commits: map[string]int64{}}
 	p.ctx, p.stop = context.WithCancel(background)
 	log := slog.New(slog.DiscardHandler)
 	if *show != "" {

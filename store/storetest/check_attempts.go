@@ -1,6 +1,8 @@
 package storetest
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,6 +18,7 @@ func attemptChecks[Tx any]() []check[Tx] {
 		{name: "a start without an end counts as a crash", run: crashesCounted[Tx], single: true},
 		{name: "simultaneous failures are all counted, and of simultaneous starts one begins", run: attemptsRace[Tx]},
 		{name: "Hold deletes the message's counted attempts", run: holdClears[Tx]},
+		{name: "a session deletes attempts with COMMIT, and only those of its own store", run: sessionClears[Tx], single: true},
 	}
 }
 
@@ -147,5 +150,37 @@ func holdClears[Tx any](e *env[Tx]) {
 		e.wantHold(held(id, state, yekbar.ReasonAttempts))
 		e.later(time.Hour)
 		e.wantAttempts("a failure after Hold", e.fail(id, "new"), 1, 0, false, "new")
+	}
+}
+
+// wrappedAttempts stands for a store that may keep the attempts elsewhere.
+type wrappedAttempts struct{ yekbar.AttemptStore }
+
+func sessionClears[Tx any](e *env[Tx]) {
+	own := e.attempts()
+	for _, c := range []struct {
+		id     string
+		in     yekbar.AttemptStore
+		result error
+	}{{"committed", own, nil}, {"rolled back", own, errBusiness}, {"wrapped", wrappedAttempts{own}, nil}} {
+		e.begin(c.id, time.Hour)
+		cleared, able := false, false
+		_, err := e.settle([]yekbar.Claim{claim(c.id)}, func(ctx context.Context, tx Tx, _ []int) error {
+			bound, err := e.Store.Bind(tx)
+			if s, ok := bound.(yekbar.AttemptSession); ok {
+				able = true
+				cleared, err = s.ClearAttempts(ctx, c.in, suite, c.id)
+			}
+			return errors.Join(err, c.result)
+		})
+		switch {
+		case !errors.Is(err, c.result):
+			e.Fatalf("%s: the attempt returned error %v, want %v", c.id, err, c.result)
+		case !able:
+			e.Skip("the store's sessions do not implement yekbar.AttemptSession")
+		case cleared && c.id == "wrapped":
+			e.Errorf("ClearAttempts returned true for a store that wraps the session's own, want false")
+		}
+		e.wantAttempts("a start after "+c.id, e.begin(c.id, time.Hour), 0, 0, !cleared || err != nil)
 	}
 }

@@ -129,4 +129,20 @@ func callVersion[Tx any](e *env[Tx]) {
 	e.wantRecords()
 	e.done("BeginCall for the version that was read", begin(now.Version))
 	e.wantRecords("e-1")
+
+	// A store may check an effect that was never tried in another way.
+	untried := func(h *yekbar.HeldMessage) { h.Reason, h.Attempts, h.Errors = yekbar.ReasonPlanned, 0, nil }
+	e.park("e-1", 0, untried)
+	for what, change := range map[string]func(*yekbar.HeldMessage){
+		"payload":  func(h *yekbar.HeldMessage) { h.Message.Payload = []byte("corrected") },
+		"errors":   func(h *yekbar.HeldMessage) { h.Errors = []string{"failed"} },
+		"attempts": func(h *yekbar.HeldMessage) { h.Attempts = 1 },
+		"reason":   func(h *yekbar.HeldMessage) { h.Reason = yekbar.ReasonReplayed },
+	} {
+		old = e.takeOne()
+		e.park("e-1", 0, untried, change)
+		e.refused("BeginCall for a planned effect with a change of its "+what, yekbar.ErrChanged, begin(old.Version))
+		e.park("e-1", 0, untried)
+	}
+	e.done("BeginCall for the planned effect that was read", begin(e.takeOne().Version))
 }

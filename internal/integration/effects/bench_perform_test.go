@@ -2,89 +2,133 @@ package effects_test
 
 import (
 	"context"
-	"crypto/rand"
+	"flag"
 	"net/http"
 	"net/http/httptest"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/integration/trips"
+	"github.com/yekbar-go/yekbar/internal/proxy"
 )
 
-// callsPerTurn is how many calls one measurement makes.
-const callsPerTurn = 30 * concurrency
+var callsPerRound = flag.Int("calls", 60*concurrency, "how many calls a round of BenchmarkPerform measures")
 
-// BenchmarkPerform measures how many planned effects a worker performs in a second. It
-// takes turns with a bare HTTP client that makes as many calls at the same time, and
-// remembers nothing. The server answers at once, or after the time of a real one.
+// warmUp is how many calls of a round come before those that are measured. They open the
+// connections and prepare the statements.
+const warmUp = 10 * concurrency
+
+// BenchmarkPerform measures how many planned effects a worker performs in a second, with
+// 16 calls at a time and 16 connections. The destination is an HTTP server. It answers at
+// once, or after the time of a real one. Then "of-limit" compares with 16 calls per 50 ms.
+//
+// beside.sh runs it in turns with an earlier commit, so this package must compile there.
 func BenchmarkPerform(b *testing.B) {
-	for _, latency := range []time.Duration{0, 50 * time.Millisecond} {
-		b.Run(latency.String(), func(b *testing.B) {
-			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-				<-time.After(latency)
-				_, _ = w.Write([]byte("charged"))
-			}))
-			defer server.Close()
-			eachStore(b, func(b *testing.B, s *site) {
-				s.Bank = server.URL
-				p, call := s.start(nil, effect.Config{}), s.charge(newClient())
-				var bares, effects, ratios []float64
-				for b.Loop() {
-					bare, effect := bareRate(b, call), p.effectRate()
-					bares, effects, ratios = append(bares, bare), append(effects, effect), append(ratios, effect/bare)
-				}
-				b.ReportMetric(0, "ns/op") // the time of a round says nothing
-				b.ReportMetric(median(bares), "bare/s")
-				b.ReportMetric(median(effects), "effects/s")
-				b.ReportMetric(median(ratios), "ratio")
-			})
+	for _, c := range []struct {
+		name           string
+		database, call time.Duration
+	}{{"loopback", 0, 0}, {"database-1ms", time.Millisecond, 0}, {"call-50ms", 0, 50 * time.Millisecond}} {
+		b.Run(c.name, func(b *testing.B) {
+			eachStore(b, func(b *testing.B, s *site) { measurePerform(b, s, c.database, c.call) })
 		})
 	}
 }
 
-func bareRate(b *testing.B, call effect.DoFunc) float64 {
-	begin := time.Now()
-	var clients sync.WaitGroup
-	for range concurrency {
-		clients.Go(func() {
-			for range callsPerTurn / concurrency {
-				if _, err := call(b.Context(), &effect.Call{Message: &yekbar.Message{ID: rand.Text()}, Key: rand.Text()}); err != nil {
-					b.Error(err)
-				}
-			}
-		})
+func measurePerform(b *testing.B, s *site, database, call time.Duration) {
+	planner := s.start(nil, effect.Config{})
+	if database > 0 {
+		if s.Driver != "pgx" {
+			b.Skip("only PostgreSQL is measured across a network")
+		}
+		p := proxy.Start(b, s.DSN)
+		p.SetLatency(database)
+		s.DSN = p.URL()
 	}
-	clients.Wait()
-	return callsPerTurn / time.Since(begin).Seconds()
+	m := &meter{call: call}
+	server := httptest.NewServer(m)
+	defer server.Close()
+	s.Bank, s.Connections, s.trips = server.URL, concurrency, &m.trips
+	performer := s.start(nil, effect.Config{})
+
+	var rates, roundTrips []float64
+	for b.Loop() {
+		n := warmUp + *callsPerRound + 2*concurrency // the worker is busy until the last measured call
+		planner.planMany(n)
+		m.calls.Store(0)
+		performer.performMany(n, concurrency)
+		if calls := m.calls.Load(); calls != int64(n) {
+			b.Fatalf("%d effects made %d calls", n, calls)
+		}
+		first, last, measured := m.first.Load(), m.last.Load(), float64(*callsPerRound)
+		rates = append(rates, measured/last.at.Sub(first.at).Seconds())
+		roundTrips = append(roundTrips, float64(last.trips-first.trips)/measured)
+	}
+	b.ReportMetric(0, "ns/op") // the time of a round says nothing
+	b.ReportMetric(median(rates), "effects/s")
+	if s.PGX {
+		b.ReportMetric(median(roundTrips), "trips/effect")
+	}
+	if call > 0 {
+		b.ReportMetric(median(rates)*call.Seconds()/concurrency, "of-limit")
+	}
 }
 
-// effectRate plans effects, and then measures from a worker's start to its last COMMIT.
-func (p *process) effectRate() float64 {
+// A meter is a destination that takes a reading before and after the measured calls.
+type meter struct {
+	call        time.Duration // until it answers
+	trips       trips.Counter
+	calls       atomic.Int64
+	first, last atomic.Pointer[reading]
+}
+
+type reading struct {
+	at    time.Time
+	trips int64
+}
+
+func (m *meter) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	switch int(m.calls.Add(1)) {
+	case warmUp:
+		m.first.Store(&reading{time.Now(), m.trips.Count()})
+	case warmUp + *callsPerRound:
+		m.last.Store(&reading{time.Now(), m.trips.Count()})
+	}
+	<-time.After(m.call)
+	_, _ = w.Write([]byte("charged"))
+}
+
+// planMany plans n effects in one transaction.
+func (p *process) planMany(n int) {
+	p.Helper()
 	err := p.inTx(func(ctx context.Context, tx tx) (err error) {
-		for i := 0; i < callsPerTurn && err == nil; i++ {
-			err = p.charges.Plan(ctx, tx, &yekbar.Message{})
+		for i := 0; i < n && err == nil; i++ {
+			err = p.charges.Plan(ctx, tx, &yekbar.Message{Payload: []byte("12.50")})
 		}
 		return err
 	})
 	if err != nil {
 		p.Fatal(err)
 	}
-	w, err := newWorker(p.charges)
+}
+
+// performMany runs a worker until it has applied n effects.
+func (p *process) performMany(n, atOnce int) {
+	p.Helper()
+	w, err := newWorker(p.charges, atOnce)
 	if err != nil {
 		p.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(p.Context())
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer stop()
-	begin := time.Now()
-	running.Go(func() {
-		if err := w.Run(ctx); err != nil {
+	ended := make(chan error, 1)
+	go func() { ended <- w.Run(ctx) }()
+	defer func() {
+		stop()
+		if err := <-ended; err != nil {
 			p.Error(err)
 		}
-	})
-	p.wait("all effects are performed", func() bool { return w.Stats().Applied == callsPerTurn })
-	return callsPerTurn / time.Since(begin).Seconds()
+	}()
+	p.wait("all effects are performed", func() bool { return w.Stats().Applied == int64(n) })
 }

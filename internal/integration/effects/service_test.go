@@ -1,12 +1,14 @@
 package effects_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -17,6 +19,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/integration/drivers"
+	"github.com/yekbar-go/yekbar/internal/integration/trips"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -38,6 +41,10 @@ type service struct {
 	// TakesOnce: its worker looks for no more charges when it has taken one. A test needs
 	// that to move the clock while the worker runs, which would otherwise renew its lease.
 	TakesOnce bool
+	// Connections is the size of its pool. 0: the driver's default.
+	Connections int
+
+	trips *trips.Counter // counts the round trips of pgxstore; may be nil
 }
 
 // A onceStore is the store of a service with TakesOnce.
@@ -74,7 +81,7 @@ func withTx[T any](s yekbar.Store[T], exec func(ctx context.Context, t T, text s
 // connect opens a store with connections of its own. The caller must call end.
 func (s service) connect(ctx context.Context) (store yekbar.Store[tx], end func(), err error) {
 	if s.PGX {
-		pool, err := pgxpool.New(ctx, s.DSN)
+		pool, err := s.newPool(ctx)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -91,11 +98,30 @@ func (s service) connect(ctx context.Context) (store yekbar.Store[tx], end func(
 	if err != nil {
 		return nil, nil, err
 	}
+	db.SetMaxOpenConns(s.Connections)
 	db.SetMaxIdleConns(2 * concurrency) // with the default of two, most time goes into connecting
 	return withTx(sqlstore.New(db, d.Dialect, sqlstore.Config{}), func(ctx context.Context, t *sql.Tx, text string) error {
 		_, err := t.ExecContext(ctx, text)
 		return err
 	}), func() { _ = db.Close() }, nil
+}
+
+func (s service) newPool(ctx context.Context) (*pgxpool.Pool, error) {
+	c, err := pgxpool.ParseConfig(s.DSN)
+	if err != nil {
+		return nil, err
+	}
+	c.MaxConns = cmp.Or(int32(s.Connections), c.MaxConns)
+	if dial := c.ConnConfig.DialFunc; s.trips != nil {
+		c.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := dial(ctx, network, address)
+			if err != nil {
+				return nil, err
+			}
+			return s.trips.Conn(conn), nil
+		}
+	}
+	return pgxpool.NewWithConfig(ctx, c)
 }
 
 // open connects and creates the effect. The caller must call end.
@@ -151,13 +177,13 @@ func runWorker(ctx context.Context, s service, _ <-chan string) error {
 
 // perform runs a worker until ctx ends.
 func perform(ctx context.Context, charges *effect.Effect[tx]) error {
-	w, err := newWorker(charges)
+	w, err := newWorker(charges, concurrency)
 	if err != nil {
 		return err
 	}
 	return w.Run(ctx)
 }
 
-func newWorker(charges *effect.Effect[tx]) (*worker.Worker, error) {
-	return charges.Worker(worker.Config{Concurrency: concurrency, Logger: slog.New(slog.DiscardHandler)})
+func newWorker(charges *effect.Effect[tx], atOnce int) (*worker.Worker, error) {
+	return charges.Worker(worker.Config{Concurrency: atOnce, Logger: slog.New(slog.DiscardHandler)})
 }
