@@ -35,10 +35,7 @@ func looksFirst(ctx context.Context, w *work) error {
 			if _, err := tx.Exec(ctx, "INSERT INTO seen VALUES ($1)", o.ID); err != nil {
 				return err
 			}
-			return w.change(o, func(sql string, args ...any) error {
-				_, err := tx.Exec(ctx, sql, args...)
-				return err
-			})
+			return w.change(ctx, tx, o)
 		})
 		if err != nil {
 			return err

@@ -19,6 +19,8 @@ type contestant struct {
 	queue func(ctx context.Context, s *site) (queue, error)
 	// work takes orders until ctx ends. It runs in the contestant's own process.
 	work func(ctx context.Context, w *work) error
+	// writesOnly contestants don't wait for their statements, so they skip workloads that read.
+	writesOnly bool
 	// broken contestants make mistakes, which proves that the benchmark finds lost
 	// and doubled orders. They run only if --only names them.
 	broken bool
@@ -32,14 +34,19 @@ type queue interface {
 	close(ctx context.Context) error
 }
 
-// reference is the contestant with which the others are compared.
-const reference = "hand-written"
+const (
+	// reference is the contestant with which the others are compared.
+	reference = "hand-written"
+	// unbatched is Yekbar with one message a transaction. Batches must not be slower.
+	unbatched = "yekbar"
+)
 
 var contestants = []contestant{
 	{name: reference, about: "NATS JetStream, pgx: BEGIN, INSERT … ON CONFLICT DO NOTHING, UPDATE, COMMIT, DoubleAck", share: 100, queue: natsPull, work: handWritten},
-	{name: "yekbar", about: "worker, pgxstore and natsbroker with a Handler", share: 100, queue: natsAndParked, work: yekbarHandler},
-	{name: "yekbar-statement", about: "the same with a StatementHandler: one round trip", share: 100, queue: natsAndParked, work: yekbarStatement},
-	{name: "yekbar-batch", about: "the same with a BatchHandler and batches of up to 100", share: 400, queue: natsAndParked, work: yekbarBatch},
+	{name: "hand-tuned", about: "the same with BEGIN and INSERT in one round trip, and an Ack that it doesn't wait for", share: 100, queue: natsPull, work: handTuned},
+	{name: unbatched, about: "worker, pgxstore and natsbroker with a Handler", share: 100, queue: natsAndParked, work: yekbarHandler},
+	{name: "yekbar-statement", about: "the same with a StatementHandler: one round trip", share: 100, queue: natsAndParked, work: yekbarStatement, writesOnly: true},
+	{name: "yekbar-batch", about: "the same with a BatchHandler and batches of up to 100", share: 400, queue: natsAndParked, work: yekbarBatch, writesOnly: true},
 	{name: "yekbar-adaptive", about: "the same with a Handler and batches of the size that the worker finds", share: 400, queue: natsAndParked, work: yekbarAdaptive},
 	{name: "yekbar-queued", about: "the same, and the handler's statement is sent with COMMIT", share: 400, queue: natsAndParked, work: yekbarQueued},
 	{name: "watermill", about: "Router, watermill-nats with JetStream; the transaction of the hand-written one", share: 100, queue: natsStream, work: watermillNATS},
@@ -71,13 +78,5 @@ func choose(only string) ([]contestant, error) {
 	if only == "" {
 		return slices.DeleteFunc(slices.Clone(contestants), func(c contestant) bool { return c.broken }), nil
 	}
-	var chosen []contestant
-	for name := range strings.SplitSeq(only, ",") {
-		c, err := find(strings.TrimSpace(name))
-		if err != nil {
-			return nil, err
-		}
-		chosen = append(chosen, c)
-	}
-	return chosen, nil
+	return list(only, find)
 }

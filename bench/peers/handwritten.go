@@ -3,12 +3,17 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"sync"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
+
+const claimSQL = "INSERT INTO handled (id) VALUES ($1) ON CONFLICT DO NOTHING"
 
 // handWritten is what an experienced engineer writes in an afternoon. A constraint
 // decides whether a message is new. The acknowledgement comes last, and the server
@@ -40,14 +45,49 @@ func (w *work) handle(ctx context.Context, msg jetstream.Msg) error {
 // once makes an order's change in a transaction, unless it was made before.
 // Contestants use it whose library has nothing for that.
 func (w *work) once(ctx context.Context, tx pgx.Tx, id string, o order) error {
-	claim, err := tx.Exec(ctx, "INSERT INTO handled (id) VALUES ($1) ON CONFLICT DO NOTHING", id)
+	claim, err := tx.Exec(ctx, claimSQL, id)
 	if err != nil || claim.RowsAffected() == 0 {
 		return err
 	}
-	return w.change(o, func(sql string, args ...any) error {
-		_, err := tx.Exec(ctx, sql, args...)
-		return err
+	return w.change(ctx, tx, o)
+}
+
+// handTuned is the code of an engineer who counts round trips. BEGIN goes with the claim, and
+// nobody waits for the acknowledgement: if that is lost, the claim stops the copy.
+func handTuned(ctx context.Context, w *work) error {
+	return consume(ctx, w, func(ctx context.Context, msg jetstream.Msg) error {
+		var o order
+		if err := json.Unmarshal(msg.Data(), &o); err != nil {
+			return err
+		}
+		err := w.pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { // closes a connection that stays in a transaction
+			return w.onceTuned(ctx, conn, msg.Headers().Get(idHeader), o)
+		})
+		if err != nil {
+			return err
+		}
+		w.committed(msg.Data())
+		return msg.Ack()
 	})
+}
+
+func (w *work) onceTuned(ctx context.Context, conn *pgxpool.Conn, id string, o order) error {
+	begin, fresh := &pgx.Batch{}, false
+	begin.Queue("BEGIN")
+	begin.Queue(claimSQL, id).Exec(func(claim pgconn.CommandTag) error {
+		fresh = claim.RowsAffected() == 1
+		return nil
+	})
+	err := conn.SendBatch(ctx, begin).Close()
+	if err == nil && fresh {
+		err = w.change(ctx, conn, o)
+	}
+	end := "COMMIT"
+	if err != nil {
+		end = "ROLLBACK"
+	}
+	_, endErr := conn.Exec(ctx, end)
+	return errors.Join(err, endErr)
 }
 
 // consume handles messages in w.Clients goroutines. A message whose handler fails

@@ -73,7 +73,7 @@ func (q *natsQueue) publishAll(ctx context.Context, orders []order) error {
 	for i, o := range orders {
 		var err error
 		futures[i], err = q.js.PublishMsgAsync(&nats.Msg{Subject: q.name, Data: o.payload(), Header: nats.Header{
-			idHeader: {o.ID}, "ce-partitionkey": {strconv.Itoa(o.Row)}, "_watermill_message_uuid": {o.ID},
+			idHeader: {o.ID}, "ce-partitionkey": {strconv.Itoa(o.Rows[0])}, "_watermill_message_uuid": {o.ID},
 		}})
 		if err != nil {
 			return fmt.Errorf("publish an order: %w", err)

@@ -2,8 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"fmt"
-	"math/rand/v2"
 	"strings"
 	"time"
 )
@@ -11,18 +9,17 @@ import (
 // rows is the number of rows that orders change.
 const rows = 10_000
 
-// takeOne is the change that an order makes.
-const takeOne = "UPDATE stock SET units = units - 1 WHERE id = $1"
-
 // An order is the payload of every message, about 256 bytes.
 type order struct {
-	ID   string `json:"id" river:"unique"`
-	Row  int    `json:"row"`
-	Sent int64  `json:"sent"` // nanoseconds since 1970; 0: it waited in the queue
-	Note string `json:"note"`
+	ID    string `json:"id" river:"unique"`
+	Rows  []int  `json:"rows"`
+	Units int    `json:"units"`           // taken from each row
+	Reads bool   `json:"reads,omitempty"` // see workload.reads
+	Sent  int64  `json:"sent"`            // nanoseconds since 1970; 0: it waited in the queue
+	Note  string `json:"note"`
 }
 
-var note = strings.Repeat("-", 190)
+var note = strings.Repeat("-", 170)
 
 func (o order) payload() []byte {
 	b, err := json.Marshal(o)
@@ -32,21 +29,12 @@ func (o order) payload() []byte {
 	return b
 }
 
-// randomOrders returns orders that change random rows.
-func randomOrders(prefix string, n int) []order {
-	all := make([]order, n)
-	for i := range all {
-		all[i] = order{ID: fmt.Sprintf("%s-%d", prefix, i), Row: rand.IntN(rows) + 1, Note: note}
-	}
-	return all
-}
-
 // distinctOrders returns up to rows orders, each of which changes its own row. So a
 // lost order and a doubled one can't hide each other.
 func distinctOrders(n int) []order {
-	all := randomOrders("order", n)
+	all := workloads[0].orders("order", n)
 	for i := range all {
-		all[i].Row = i + 1
+		all[i].Rows, all[i].Units = []int{i + 1}, 1
 	}
 	return all
 }
@@ -67,11 +55,14 @@ func withCopies(orders []order) []order {
 	return append(all, late...)
 }
 
-// tally compares the units taken from each row with its orders. orders has no copies.
+// tally compares the units taken from each row with its orders, and returns how many are
+// missing and how many too many. orders has no copies.
 func tally(orders []order, taken map[int]int) (lost, doubled int) {
 	wanted := map[int]int{}
 	for _, o := range orders {
-		wanted[o.Row]++
+		for _, row := range o.Rows {
+			wanted[row] += o.Units
+		}
 	}
 	for row := range rows + 1 {
 		lost += max(wanted[row]-taken[row], 0)

@@ -27,7 +27,7 @@ type process struct {
 }
 
 func (s *site) start(c contestant, j job) (*process, error) {
-	j.Contestant, j.Postgres, j.NATS, j.Queue, j.AckWait = c.name, s.postgres, s.nats, s.name, s.ackWait
+	j.Contestant, j.Postgres, j.NATS, j.Queue, j.AckWait = c.name, s.via, s.nats, s.name, s.ackWait
 	text, err := json.Marshal(j)
 	if err != nil {
 		return nil, err

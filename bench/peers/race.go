@@ -20,71 +20,93 @@ const (
 
 // A turn is the measurement of one contestant in one round.
 type turn struct {
-	rate float64 // orders a second, from a backlog
-	load float64 // orders a second of the steady part
-	cost float64 // microseconds of the worker's processor time an order, from a backlog; 0: not known
+	rate  float64 // orders a second, from a backlog
+	load  float64 // orders a second of the steady part
+	cost  float64 // microseconds of the worker's processor time an order, from a backlog; 0: not known
+	trips float64 // round trips to PostgreSQL an order, from a backlog
 	result
 }
 
-// race measures all contestants in turns.
+// A heat is the conditions under which contestants are compared.
+type heat struct {
+	workload workload
+	latency  time.Duration // added to each round trip to PostgreSQL
+	clients  int
+}
+
+func (h heat) String() string {
+	return fmt.Sprintf("%s, latency %v, %d at once", h.workload.name, h.latency, h.clients)
+}
+
+// race measures all contestants under all conditions.
 func race(ctx context.Context, s servers, o options, log io.Writer) (*raceReport, error) {
-	report := &raceReport{Rounds: o.rounds}
+	report := &raceReport{Versions: versions(), Rounds: o.rounds}
 	var err error
 	if report.Server, report.Durable, err = about(ctx, s); err != nil {
 		return nil, err
 	}
-	first, err := find(reference)
-	if err != nil {
-		return nil, err
-	}
-	for _, clients := range o.clients {
-		// Half load is half of the reference's rate.
-		short := o
-		short.steady, short.profile = 0, ""
-		known, err := s.turn(ctx, first, short, clients, 0)
-		if err != nil {
-			return nil, err
-		}
-		turns := make([][]turn, len(o.contestants))
-		for round := range o.rounds {
-			for i := range o.contestants {
-				// Each round begins with the next contestant.
-				at := (i + round) % len(o.contestants)
-				c := o.contestants[at]
-				t, err := s.turn(ctx, c, o, clients, known.rate)
+	for _, workload := range o.workloads {
+		for _, latency := range o.latencies {
+			for _, clients := range o.clients {
+				lines, err := s.rounds(ctx, heat{workload, latency, clients}, o, log)
 				if err != nil {
 					return nil, err
 				}
-				turns[at] = append(turns[at], t)
-				progress := fmt.Sprintf("round %d of %d, %d at once: %s %.0f/s, %.0f µs of processor time a message",
-					round+1, o.rounds, clients, c.name, t.rate, t.cost)
-				if t.load > 0 {
-					progress += fmt.Sprintf("; at %.0f/s p50 %v, p99 %v", t.load, t.P50, t.P99)
-				}
-				if _, err := fmt.Fprintln(log, progress); err != nil {
-					return nil, err
-				}
+				report.Lines = append(report.Lines, lines...)
 			}
-		}
-		at := slices.IndexFunc(o.contestants, func(c contestant) bool { return c.name == reference })
-		for i, c := range o.contestants {
-			var to []turn
-			if at >= 0 {
-				to = turns[at]
-			}
-			report.Lines = append(report.Lines, summarise(c.name, clients, turns[i], to))
 		}
 	}
 	return report, nil
 }
 
+// rounds measures the contestants of one heat in turns.
+func (s servers) rounds(ctx context.Context, h heat, o options, log io.Writer) ([]line, error) {
+	var known turn // half load is half of the reference's rate
+	if o.steady > 0 && o.rate == 0 {
+		short := o
+		short.steady, short.profile = 0, ""
+		first, err := find(reference)
+		if err != nil {
+			return nil, err
+		}
+		if known, err = s.turn(ctx, first, short, h, 0); err != nil {
+			return nil, err
+		}
+	}
+	able := slices.DeleteFunc(slices.Clone(o.contestants), func(c contestant) bool { return c.writesOnly && h.workload.reads })
+	turns := map[string][]turn{}
+	for round := range o.rounds {
+		for i := range able {
+			c := able[(i+round)%len(able)] // each round begins with the next contestant
+			t, err := s.turn(ctx, c, o, h, known.rate)
+			if err != nil {
+				return nil, err
+			}
+			turns[c.name] = append(turns[c.name], t)
+			progress := fmt.Sprintf("round %d of %d, %v: %s %.0f/s, %.2f round trips and %.0f µs of processor time a message",
+				round+1, o.rounds, h, c.name, t.rate, t.trips, t.cost)
+			if t.load > 0 {
+				progress += fmt.Sprintf("; at %.0f/s p50 %v, p99 %v", t.load, t.P50, t.P99)
+			}
+			if _, err := fmt.Fprintln(log, progress); err != nil {
+				return nil, err
+			}
+		}
+	}
+	lines := make([]line, len(able))
+	for i, c := range able {
+		lines[i] = summarise(c.name, h, turns)
+	}
+	return lines, nil
+}
+
 // turn measures one contestant once.
-func (s servers) turn(ctx context.Context, c contestant, o options, clients int, known float64) (t turn, err error) {
+func (s servers) turn(ctx context.Context, c contestant, o options, h heat, known float64) (t turn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, turnBound)
 	defer cancel()
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("%s, %d at once: %w", c.name, clients, err)
+			err = fmt.Errorf("%s, %v: %w", c.name, h, err)
 		}
 	}()
 	site, err := openSite(ctx, s, c, ackWait)
@@ -92,16 +114,22 @@ func (s servers) turn(ctx context.Context, c contestant, o options, clients int,
 		return t, err
 	}
 	defer func() { err = errors.Join(err, site.close(context.WithoutCancel(ctx))) }()
-	orders := randomOrders("order", o.messages*c.share/100)
+	if h.latency > 0 {
+		if err := site.moveAway(h.latency); err != nil {
+			return t, err
+		}
+	}
+	// The first tenth is not measured: it opens connections and prepares statements.
+	n := o.messages * min(c.share, h.workload.share) / 100
+	warm, all := int64(n/10), int64(n)
+	orders := append(h.workload.warmUp(n/10), h.workload.orders("order", n-n/10)...)
 	if err := site.queue.publish(ctx, orders); err != nil {
 		return t, err
 	}
 	if _, err := site.pool.Exec(ctx, "CHECKPOINT"); err != nil {
 		return t, err
 	}
-	// The first tenth is not measured: it opens connections and prepares statements.
-	warm, all := int64(len(orders)/10), int64(len(orders))
-	p, err := site.start(c, job{Clients: clients, Marks: []int64{warm, all}, Profile: o.profile})
+	p, err := site.start(c, job{Clients: h.clients, Marks: []int64{warm, all}, Profile: o.profile})
 	if err != nil {
 		return t, err
 	}
@@ -120,7 +148,7 @@ func (s servers) turn(ctx context.Context, c contestant, o options, clients int,
 		if t.load = o.rate; t.load == 0 {
 			t.load = min(t.rate, known) / 2
 		}
-		more, err := steady(ctx, site, t.load, o.steady)
+		more, err := steady(ctx, site, h.workload, t.load, o.steady)
 		if err != nil {
 			return t, errors.Join(err, p.kill())
 		}
@@ -130,17 +158,14 @@ func (s servers) turn(ctx context.Context, c contestant, o options, clients int,
 		return t, err
 	}
 	t.cost = float64(t.Processor) / float64(time.Microsecond) / float64(all-warm)
-	taken, err := site.taken(ctx)
-	if lost, doubled := tally(orders, taken); err == nil && lost+doubled > 0 {
-		err = fmt.Errorf("%d orders were lost and %d doubled although nothing was killed", lost, doubled)
-	}
-	return t, err
+	t.trips = float64(t.RoundTrips) / float64(all-warm)
+	return t, site.check(ctx, orders)
 }
 
 // steady publishes orders one by one, rate a second, for d. It waits until all are
 // acknowledged.
-func steady(ctx context.Context, s *site, rate float64, d time.Duration) ([]order, error) {
-	orders := randomOrders("steady", max(1, int(rate*d.Seconds())))
+func steady(ctx context.Context, s *site, w workload, rate float64, d time.Duration) ([]order, error) {
+	orders := w.orders("steady", max(1, int(rate*d.Seconds())))
 	var (
 		sending sync.WaitGroup
 		mu      sync.Mutex

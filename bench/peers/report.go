@@ -12,22 +12,29 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A raceReport has a line for each contestant and number of clients.
+// A raceReport has a line for each contestant and heat.
 type raceReport struct {
-	Server  string `json:"server"`
-	Durable bool   `json:"durable"` // fsync and synchronous_commit are on
-	Rounds  int    `json:"rounds"`
-	Lines   []line `json:"lines"`
+	Server   string `json:"server"`
+	Versions string `json:"versions"` // of Go and the compared libraries
+	Durable  bool   `json:"durable"`  // fsync and synchronous_commit are on
+	Rounds   int    `json:"rounds"`   // of joined reports: the fewest
+	Lines    []line `json:"lines"`
 }
 
 // A line has the medians of the rounds.
 type line struct {
-	Name    string  `json:"name"`
-	Clients int     `json:"clients"`
-	Rate    float64 `json:"rate"`  // orders a second
-	Low     float64 `json:"low"`   // rate of the slowest round
-	High    float64 `json:"high"`  // rate of the fastest round
-	Ratio   float64 `json:"ratio"` // to the reference; 0: it did not run
+	Name        string  `json:"name"`
+	Workload    string  `json:"workload"`
+	Latency     float64 `json:"latency_ms"` // added to each round trip to PostgreSQL
+	Clients     int     `json:"clients"`
+	Rate        float64 `json:"rate"`         // orders a second
+	Low         float64 `json:"low"`          // rate of the slowest round
+	High        float64 `json:"high"`         // rate of the fastest round
+	Ratio       float64 `json:"ratio"`        // to the reference; 0: it did not run
+	LowRatio    float64 `json:"low_ratio"`    // the lowest ratio of a round
+	HighRatio   float64 `json:"high_ratio"`   // the highest
+	ToUnbatched float64 `json:"yekbar_ratio"` // to the contestant yekbar; 0: it did not run
+	RoundTrips  float64 `json:"round_trips"`  // to PostgreSQL, for a message of the backlog
 	// Cost is the processor time, user and system, that the contestant's own
 	// process takes for a message of the backlog. Other work on the machine
 	// changes it less than it changes the rate. 0: not known.
@@ -39,40 +46,53 @@ type line struct {
 	Memory    float64 `json:"memory_mb"`
 }
 
-// summarise returns a contestant's line. It compares turns with those of the
-// reference, to, round by round, so that a slow minute of the machine affects both.
-func summarise(name string, clients int, turns, to []turn) line {
-	of := func(field func(turn) float64) []float64 {
-		all := make([]float64, len(turns))
-		for i, t := range turns {
-			all[i] = field(t)
+// task describes the line's workload and number of clients.
+func (l line) task() string {
+	w, _ := findWorkload(l.Workload) // an unknown one has no description
+	return fmt.Sprintf("%s: %s; %d connections", l.Workload, w.about, l.Clients)
+}
+
+// distance describes the line's latency.
+func (l line) distance() string {
+	if l.Latency == 0 {
+		return "loopback"
+	}
+	return fmt.Sprintf("database %g ms away", l.Latency)
+}
+
+// summarise returns a contestant's line. all has the turns of each contestant.
+func summarise(name string, h heat, all map[string][]turn) line {
+	of := func(field func(turn) float64) (values []float64) {
+		for _, t := range all[name] {
+			values = append(values, field(t))
 		}
-		return all
+		return values
 	}
-	rates := of(func(t turn) float64 { return t.rate })
-	costs := of(func(t turn) float64 { return t.cost })
-	l := line{
-		Name: name, Clients: clients,
-		Rate: median(rates), Low: slices.Min(rates), High: slices.Max(rates),
-		Cost:   median(costs),
-		Load:   median(of(func(t turn) float64 { return t.load })),
-		P50:    median(of(func(t turn) float64 { return milliseconds(t.P50) })),
-		P99:    median(of(func(t turn) float64 { return milliseconds(t.P99) })),
-		Memory: median(of(func(t turn) float64 { return float64(t.Memory) / 1e6 })),
-	}
-	if to != nil {
-		for i := range rates {
-			rates[i] /= to[i].rate
-			if to[i].cost > 0 {
-				costs[i] /= to[i].cost
+	// paired compares round by round, so that a slow minute of the machine affects both.
+	paired := func(other string, field func(turn) float64) []float64 {
+		ratios := make([]float64, len(all[name])) // 0: not known
+		for i, t := range all[other] {
+			if field(t) > 0 {
+				ratios[i] = field(all[name][i]) / field(t)
 			}
 		}
-		l.Ratio = median(rates)
-		if l.Cost > 0 {
-			l.CostRatio = median(costs)
-		}
+		return ratios
 	}
-	return l
+	rate, cost := func(t turn) float64 { return t.rate }, func(t turn) float64 { return t.cost }
+	rates, ratios := of(rate), paired(reference, rate)
+	return line{
+		Name: name, Workload: h.workload.name, Latency: milliseconds(h.latency), Clients: h.clients,
+		Rate: median(rates), Low: slices.Min(rates), High: slices.Max(rates),
+		Ratio: median(ratios), LowRatio: slices.Min(ratios), HighRatio: slices.Max(ratios),
+		ToUnbatched: median(paired(unbatched, rate)),
+		RoundTrips:  median(of(func(t turn) float64 { return t.trips })),
+		Cost:        median(of(cost)),
+		CostRatio:   median(paired(reference, cost)),
+		Load:        median(of(func(t turn) float64 { return t.load })),
+		P50:         median(of(func(t turn) float64 { return milliseconds(t.P50) })),
+		P99:         median(of(func(t turn) float64 { return milliseconds(t.P99) })),
+		Memory:      median(of(func(t turn) float64 { return float64(t.Memory) / 1e6 })),
+	}
 }
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
@@ -85,20 +105,28 @@ func median(xs []float64) float64 {
 
 func (r *raceReport) markdown(w io.Writer) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s; %s. %d rounds, medians", r.Server, versions(), r.Rounds)
+	fmt.Fprintf(&b, "%s; %s. %d rounds, medians", r.Server, r.Versions, r.Rounds)
 	if !r.Durable {
 		b.WriteString("; **fsync or synchronous_commit is off: these rates are not those of durable commits**")
 	}
 	b.WriteString("\n")
-	clients := 0
-	for _, l := range r.Lines {
-		if l.Clients != clients {
-			clients = l.Clients
-			fmt.Fprintf(&b, "\n%d at once\n\n", clients)
-			b.WriteString("| | messages/s | slowest–fastest round | ratio | processor µs/message | ratio | then at/s | p50 ms | p99 ms | memory MB |\n|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|\n")
+	for _, lines := range groupBy(r.Lines, func(l line) any { return l.task() + l.distance() }) {
+		fmt.Fprintf(&b, "\n%s; %s\n\n", lines[0].task(), lines[0].distance())
+		head := "| | messages/s | slowest–fastest round | ratio | lowest–highest | ratio to yekbar | round trips | processor µs/message | ratio | memory MB |"
+		steady := lines[0].Load > 0
+		if steady {
+			head += " then at/s | p50 ms | p99 ms |"
 		}
-		fmt.Fprintf(&b, "| %s | %.0f | %.0f–%.0f | %s | %s | %s | %s | %s | %s | %s |\n", l.Name, l.Rate, l.Low, l.High,
-			known("%.2f", l.Ratio), known("%.1f", l.Cost), known("%.2f", l.CostRatio), known("%.0f", l.Load), known("%.1f", l.P50), known("%.1f", l.P99), known("%.0f", l.Memory))
+		fmt.Fprintf(&b, "%s\n|---|%s\n", head, strings.Repeat("--:|", strings.Count(head, "|")-2))
+		for _, l := range lines {
+			fmt.Fprintf(&b, "| %s | %.0f | %.0f–%.0f | %s | %s%s | %s | %.2f | %s | %s | %s |", l.Name, l.Rate, l.Low, l.High,
+				known("%.2f", l.Ratio), known("%.2f–", l.LowRatio), strings.TrimPrefix(known("%.2f", l.HighRatio), "–"), known("%.2f", l.ToUnbatched),
+				l.RoundTrips, known("%.1f", l.Cost), known("%.2f", l.CostRatio), known("%.0f", l.Memory))
+			if steady {
+				fmt.Fprintf(&b, " %.0f | %s | %s |", l.Load, known("%.1f", l.P50), known("%.1f", l.P99))
+			}
+			b.WriteString("\n")
+		}
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

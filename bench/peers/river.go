@@ -53,14 +53,10 @@ type stockWorker struct {
 
 func (s *stockWorker) Work(ctx context.Context, job *river.Job[order]) error {
 	err := pgx.BeginFunc(ctx, s.w.pool, func(tx pgx.Tx) error {
-		err := s.w.change(job.Args, func(sql string, args ...any) error {
-			_, err := tx.Exec(ctx, sql, args...)
-			return err
-		})
-		if err != nil {
+		if err := s.w.change(ctx, tx, job.Args); err != nil {
 			return err
 		}
-		_, err = river.JobCompleteTx[*riverpgxv5.Driver](ctx, tx, job)
+		_, err := river.JobCompleteTx[*riverpgxv5.Driver](ctx, tx, job)
 		return err
 	})
 	if err == nil {

@@ -1,26 +1,32 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net"
 	"net/url"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/yekbar-go/yekbar/internal/proxy"
 )
 
 // A site has the database and the queue for one turn of one contestant.
 type site struct {
 	postgres string // the URL of the site's own database
+	via      string // the URL with which the contestant reaches that database
 	nats     string
 	name     string // name of the database, and of the stream or topic
 	ackWait  time.Duration
 	pool     *pgxpool.Pool
 	queue    queue
+	proxy    *proxy.Proxy // nil: the contestant connects directly
 	drop     func(context.Context) error
 }
 
@@ -32,7 +38,7 @@ func openSite(ctx context.Context, servers servers, c contestant, ackWait time.D
 		return nil, errors.New("PostgreSQL's URL must be like postgres://USER:PASSWORD@HOST:PORT/DATABASE")
 	}
 	u.Path = "/" + s.name
-	s.postgres = u.String()
+	s.postgres, s.via = u.String(), u.String()
 	admin, err := pgx.Connect(ctx, servers.postgres)
 	if err != nil {
 		return nil, err
@@ -57,6 +63,7 @@ func openSite(ctx context.Context, servers servers, c contestant, ackWait time.D
 		fmt.Sprintf("INSERT INTO stock SELECT i, 0 FROM generate_series(1, %d) i", rows),
 		"CREATE TABLE handled (id text PRIMARY KEY, at timestamptz NOT NULL DEFAULT now())", // for contestants without a table of their own
 		"CREATE TABLE seen (id text NOT NULL)",                                              // for looksFirst
+		"CREATE TABLE ledger (id text NOT NULL)",                                            // for orders that read
 		"VACUUM ANALYZE stock",
 	} {
 		if _, err := s.pool.Exec(ctx, sql); err != nil {
@@ -72,10 +79,51 @@ func (s *site) close(ctx context.Context) error {
 	if s.queue != nil {
 		err = s.queue.close(ctx)
 	}
+	if s.proxy != nil {
+		err = errors.Join(err, s.proxy.Close())
+	}
 	if s.pool != nil {
 		s.pool.Close()
 	}
 	return errors.Join(err, s.drop(ctx))
+}
+
+// moveAway puts a proxy between the contestant and the database, which adds latency to each
+// round trip. It runs in the benchmark's process, so its processor time is not the contestant's.
+func (s *site) moveAway(latency time.Duration) error {
+	u, err := url.Parse(s.postgres)
+	if err != nil {
+		return err
+	}
+	if s.proxy, err = proxy.NewTCP(proxy.TCP{Servers: []string{net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "5432"))}}); err != nil {
+		return err
+	}
+	s.proxy.SetLatency(latency)
+	u.Host = s.proxy.Address()
+	s.via = u.String()
+	return nil
+}
+
+// check returns an error unless the tables show each order once.
+func (s *site) check(ctx context.Context, orders []order) error {
+	taken, err := s.taken(ctx)
+	if err != nil {
+		return err
+	}
+	if lost, doubled := tally(orders, taken); lost+doubled > 0 {
+		return fmt.Errorf("orders were lost or doubled although nothing was killed: %d units were not taken, and %d too many", lost, doubled)
+	}
+	if !orders[0].Reads {
+		return nil
+	}
+	var entries, different int
+	if err := s.pool.QueryRow(ctx, "SELECT count(*), count(DISTINCT id) FROM ledger").Scan(&entries, &different); err != nil {
+		return err
+	}
+	if entries != len(orders) || different != entries {
+		return fmt.Errorf("the ledger has %d entries for %d different orders, want one for each of %d", entries, different, len(orders))
+	}
+	return nil
 }
 
 // taken returns how many units were taken from each row.

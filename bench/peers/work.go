@@ -26,7 +26,7 @@ type job struct {
 	Postgres   string
 	NATS       string
 	Queue      string // the site's name
-	Clients    int    // how many orders are handled at a time
+	Clients    int    // how many orders are handled at a time, and how many connections the pool has
 	AckWait    time.Duration
 	Faults     bool
 	Marks      []int64 // report when so many orders are committed
@@ -38,8 +38,9 @@ type result struct {
 	P50, P99 time.Duration // of the time from publishing an order to its COMMIT
 	// Processor is the user and system time that the process used between the
 	// COMMITs of the first and the last mark. 0: not known.
-	Processor time.Duration
-	Memory    int // the largest resident memory in bytes; 0: not known
+	Processor  time.Duration
+	RoundTrips int64 // to PostgreSQL, in the same time
+	Memory     int   // the largest resident memory in bytes; 0: not known
 }
 
 // A work is the state of a contestant's process.
@@ -49,11 +50,13 @@ type work struct {
 	log  *slog.Logger
 	out  io.Writer
 
-	count atomic.Int64
-	mu    sync.Mutex
-	ages  []time.Duration
-	spent []time.Duration // processorTime at each mark
-	tried map[string]bool
+	count   atomic.Int64
+	trips   atomic.Int64 // round trips to PostgreSQL
+	mu      sync.Mutex
+	ages    []time.Duration
+	spent   []time.Duration // processorTime at each mark
+	tripsAt []int64         // trips at each mark
+	tried   map[string]bool
 }
 
 // runWorker runs a contestant until in ends.
@@ -76,7 +79,8 @@ func runWorker(text string, in io.Reader, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	config.MaxConns = int32(w.Clients) + 4 // some for queries about the queue
+	config.MaxConns = int32(w.Clients)
+	config.ConnConfig.DialFunc = countRoundTrips(config.ConnConfig.DialFunc, &w.trips)
 	if w.pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
 		return err
 	}
@@ -129,10 +133,11 @@ func (w *work) committed(payloads ...[]byte) {
 	}
 }
 
-// mark reports that n orders are committed, and records the processor time used so far.
+// mark reports that n orders are committed, and records the processor time and the round
+// trips so far.
 func (w *work) mark(n int64) {
 	w.mu.Lock()
-	w.spent = append(w.spent, processorTime())
+	w.spent, w.tripsAt = append(w.spent, processorTime()), append(w.tripsAt, w.trips.Load())
 	w.mu.Unlock()
 	if _, err := fmt.Fprintln(w.out, n); err != nil {
 		w.log.Error("can't report to the benchmark", "error", err)
@@ -153,7 +158,7 @@ const (
 // fault returns an error at this process's first attempt of some orders, if
 // job.Faults is set.
 func (w *work) fault(o order, which int) error {
-	if !w.Faults || o.Row%every != which {
+	if !w.Faults || o.Rows[0]%every != which {
 		return nil
 	}
 	w.mu.Lock()
@@ -165,23 +170,13 @@ func (w *work) fault(o order, which int) error {
 	return errFault
 }
 
-// change makes an order's change. Every contestant calls it in its handler.
-func (w *work) change(o order, exec func(sql string, args ...any) error) error {
-	if err := w.fault(o, before); err != nil {
-		return err
-	}
-	if err := exec(takeOne, o.Row); err != nil {
-		return err
-	}
-	return w.fault(o, after)
-}
-
 func (w *work) result() result {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	r := result{Memory: peakMemory()}
 	if len(w.spent) > 0 {
 		r.Processor = slices.Max(w.spent) - slices.Min(w.spent)
+		r.RoundTrips = slices.Max(w.tripsAt) - slices.Min(w.tripsAt)
 	}
 	if n := len(w.ages); n > 0 {
 		slices.Sort(w.ages)

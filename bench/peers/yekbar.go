@@ -55,10 +55,7 @@ func yekbarAdaptive(ctx context.Context, w *work) error {
 func yekbarHandlerIn(ctx context.Context, w *work, batch int) error {
 	store := pgxstore.New(w.pool, pgxstore.Config{})
 	consumer, err := yekbar.NewConsumer(consumerName, store, yekbar.JSON(func(ctx context.Context, tx pgx.Tx, _ *yekbar.Message, o order) error {
-		return w.change(o, func(sql string, args ...any) error {
-			_, err := tx.Exec(ctx, sql, args...)
-			return err
-		})
+		return w.change(ctx, tx, o)
 	}), yekbar.Config{})
 	if err != nil {
 		return err
@@ -70,7 +67,7 @@ func yekbarHandlerIn(ctx context.Context, w *work, batch int) error {
 func yekbarQueued(ctx context.Context, w *work) error {
 	store := pgxstore.New(w.pool, pgxstore.Config{})
 	consumer, err := yekbar.NewConsumer(consumerName, store, yekbar.JSON(func(ctx context.Context, tx pgx.Tx, _ *yekbar.Message, o order) error {
-		return w.change(o, func(sql string, args ...any) error {
+		return w.changeWith(ctx, tx, o, func(sql string, args ...any) error {
 			return pgxstore.Queue(ctx, tx, yekbar.Statement{SQL: sql, Args: args})
 		})
 	}), yekbar.Config{})
@@ -80,16 +77,21 @@ func yekbarQueued(ctx context.Context, w *work) error {
 	return runYekbar(ctx, w, consumer, worker.Adaptive)
 }
 
-// yekbarStatement returns a statement. Its faults can come only before the change,
-// because it doesn't see the change.
+// yekbarStatement returns the statements of its change. Its faults come before they are
+// sent.
 func yekbarStatement(ctx context.Context, w *work) error {
 	store := pgxstore.New(w.pool, pgxstore.Config{})
-	consumer, err := yekbar.NewStatementConsumer(consumerName, store, func(_ context.Context, m *yekbar.Message) ([]yekbar.Statement, error) {
+	consumer, err := yekbar.NewStatementConsumer(consumerName, store, func(ctx context.Context, m *yekbar.Message) ([]yekbar.Statement, error) {
 		var o order
 		if err := json.Unmarshal(m.Payload, &o); err != nil {
 			return nil, yekbar.Permanent(err)
 		}
-		return []yekbar.Statement{{SQL: takeOne, Args: []any{o.Row}}}, w.fault(o, before)
+		var all []yekbar.Statement
+		err := w.changeWith(ctx, nil, o, func(sql string, args ...any) error {
+			all = append(all, yekbar.Statement{SQL: sql, Args: args})
+			return nil
+		})
+		return all, err
 	}, yekbar.Config{})
 	if err != nil {
 		return err
@@ -105,7 +107,7 @@ func yekbarBatch(ctx context.Context, w *work) error {
 			var o order
 			err := json.Unmarshal(m.Payload, &o)
 			if err == nil {
-				err = w.change(o, func(sql string, args ...any) error {
+				err = w.changeWith(ctx, tx, o, func(sql string, args ...any) error {
 					changes.Queue(sql, args...)
 					return nil
 				})
@@ -122,7 +124,7 @@ func yekbarBatch(ctx context.Context, w *work) error {
 	return runYekbar(ctx, w, consumer, 100)
 }
 
-func runYekbar(ctx context.Context, w *work, consumer worker.Processor, batch int) error {
+func runYekbar(ctx context.Context, w *work, consumer *yekbar.Consumer[pgx.Tx], batch int) error {
 	nc, err := natsbroker.Connect(w.NATS)
 	if err != nil {
 		return err
@@ -145,12 +147,12 @@ func runYekbar(ctx context.Context, w *work, consumer worker.Processor, batch in
 
 // A told is a consumer that reports committed orders to the benchmark.
 type told struct {
-	worker.Processor
-	w *work
+	*yekbar.Consumer[pgx.Tx] // with the methods that a worker looks for besides those of a Processor
+	w                        *work
 }
 
 func (t told) Process(ctx context.Context, m *yekbar.Message) (yekbar.Result, error) {
-	r, err := t.Processor.Process(ctx, m)
+	r, err := t.Consumer.Process(ctx, m)
 	if err == nil {
 		t.w.committed(m.Payload)
 	}
@@ -158,7 +160,7 @@ func (t told) Process(ctx context.Context, m *yekbar.Message) (yekbar.Result, er
 }
 
 func (t told) ProcessBatch(ctx context.Context, ms []*yekbar.Message) []yekbar.BatchResult {
-	results := t.Processor.ProcessBatch(ctx, ms)
+	results := t.Consumer.ProcessBatch(ctx, ms)
 	for i, r := range results {
 		if r.Err == nil {
 			t.w.committed(ms[i].Payload)

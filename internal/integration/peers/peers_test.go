@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -55,12 +56,33 @@ func TestEachContestantWorks(t *testing.T) {
 		}
 	}
 	bench(t, &report, "--rounds", "1", "--messages", "200", "--clients", "4", "--steady", "200ms")
-	if len(report.Lines) != 9 {
-		t.Errorf("the report has %d contestants, want 9", len(report.Lines))
+	if len(report.Lines) != 10 {
+		t.Errorf("the report has %d contestants, want 10", len(report.Lines))
 	}
 	for _, l := range report.Lines {
 		if l.Rate <= 0 || l.P99 <= 0 || l.Cost <= 0 {
 			t.Errorf("the contestant %s has the rate %v, the p99 %v ms and the processor time %v µs, want positive numbers", l.Name, l.Rate, l.P99, l.Cost)
+		}
+	}
+}
+
+// The program checks the rows of each workload too.
+func TestEachWorkloadBehindTheProxy(t *testing.T) {
+	var report struct {
+		Lines []struct {
+			Name, Workload string
+			RoundTrips     float64 `json:"round_trips"`
+		}
+	}
+	bench(t, &report, "--rounds", "1", "--messages", "200", "--clients", "1", "--steady", "0", "--latency", "100us",
+		"--work", "one,three,contended,hot,twenty", "--only", "hand-written,hand-tuned,yekbar-statement,yekbar-queued")
+	if len(report.Lines) != 5*4-1 {
+		t.Errorf("the report has %d lines, want 19: a StatementHandler can't read", len(report.Lines))
+	}
+	statements := map[string]float64{"one": 1, "three": 3, "contended": 2, "hot": 1, "twenty": 20}
+	for _, l := range report.Lines {
+		if own, ok := map[string]float64{"hand-written": 3, "hand-tuned": 2}[l.Name]; ok && math.Round(l.RoundTrips) != own+statements[l.Workload] {
+			t.Errorf("%s has %.2f round trips a message of the workload %s, want %v", l.Name, l.RoundTrips, l.Workload, own+statements[l.Workload])
 		}
 	}
 }
@@ -73,9 +95,9 @@ func TestKillsFindWhatIsBroken(t *testing.T) {
 		}
 	}
 	bench(t, &report, "--kills", "3", "--messages", "1000", "--clients", "8",
-		"--only", "hand-written,yekbar,yekbar-statement,yekbar-batch,acknowledges-first,looks-first")
-	if len(report.Tolls) != 6 {
-		t.Errorf("the report has %d contestants, want 6", len(report.Tolls))
+		"--only", "hand-written,hand-tuned,yekbar,yekbar-statement,yekbar-batch,acknowledges-first,looks-first")
+	if len(report.Tolls) != 7 {
+		t.Errorf("the report has %d contestants, want 7", len(report.Tolls))
 	}
 	for _, toll := range report.Tolls {
 		if toll.Unfinished > 0 || toll.Lost > 0 != (toll.Name == "acknowledges-first") || toll.Doubled > 0 != (toll.Name == "looks-first") {
