@@ -120,7 +120,8 @@ var ErrChanged = fmt.Errorf("%w in the version that was read: somebody else has 
 // ContentVersion is for stores, which set HeldMessage.Version to it. A lease doesn't
 // change it, and neither does MakeDue.
 func (h *HeldMessage) ContentVersion() Version {
-	sum := sha256.New()                                                                                                // pgxstore's plannedVersion computes the same in SQL
+	// plannedVersion in pgxstore computes the same in SQL.
+	sum := sha256.New()
 	_, _ = fmt.Fprintf(sum, "%q %q %d %q %d %x\n", h.State, h.Reason, h.Attempts, h.Errors, h.Position, h.Fingerprint) // a hash has no errors
 	sum.Write(h.Message.Payload)
 	return Version(hex.EncodeToString(sum.Sum(nil)[:16]))

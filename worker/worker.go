@@ -108,6 +108,7 @@ type Worker struct {
 
 	// The life of Run.
 	begun         atomic.Bool
+	leftRunning   atomic.Bool // it has given up waiting for a handler
 	stopping      chan struct{} // closed when receiving has ended
 	endReceiving  context.CancelCauseFunc
 	processing    context.Context // of the handlers; cancelled when Config.Grace is over
@@ -329,6 +330,7 @@ func (w *Worker) endHandlers(cancel context.CancelCauseFunc) error {
 	case <-ended:
 		return nil
 	case <-grace.C:
+		w.leftRunning.Store(true)
 		return fmt.Errorf("yekbar/worker: consumer %q: %w at the end of Run; what it still does is not committed", w.p.Name(), errStuck)
 	}
 }

@@ -131,6 +131,8 @@ func handle(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
 		return yekbar.RetryAfter(errors.New("card secret-4711 is refused"), 100*time.Hour)
 	case "slow":
 		<-time.After(5 * time.Second)
+	case "stuck":
+		<-time.After(5 * time.Minute)
 	}
 	return nil
 }

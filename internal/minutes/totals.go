@@ -15,6 +15,10 @@ type Reading struct {
 	Problems []string
 	Lag      time.Duration
 	HasLag   bool
+
+	// Unfinished says that the owner has ended and left work running. Its counts may still
+	// rise, so its last row doesn't say Stopped.
+	Unfinished bool
 }
 
 // A sample is a Reading whose counts are only those between two times of this machine.

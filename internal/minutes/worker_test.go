@@ -112,6 +112,24 @@ func TestAHangingWriteDelaysTheEndByASecondAtMost(t *testing.T) {
 	})
 }
 
+// The batch of a stuck handler is counted when it returns, which may be after the last write.
+func TestAWorkerThatLeavesAHandlerRunningHasNotStopped(t *testing.T) {
+	inLab(t, func(l *lab) {
+		consumer, err := yekbar.NewConsumer("stock", l.store, handle, yekbar.Config{})
+		l.must(err)
+		w, err := worker.New(l.broker.Source("orders"), consumer, worker.Config{Logger: l.newProcess().logger()})
+		l.must(err)
+		l.publish("ok", "stuck")
+		ctx, cancel := context.WithTimeout(l.Context(), 2*time.Second)
+		defer cancel()
+		l.want("Run has failed", w.Run(ctx) != nil, true)
+		last := l.series("stock").Workers[0]
+		l.want("its last row", []any{last.State, last.Problems}, "[unhealthy [handlers are stuck]]")
+		pass(5 * time.Minute)
+		l.want("its state later", l.series("stock").Workers[0].State, "silent")
+	})
+}
+
 func TestNothingIsWrittenBeforeTheMigration(t *testing.T) {
 	inLab(t, func(l *lab) {
 		p := l.newProcess()

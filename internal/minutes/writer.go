@@ -167,6 +167,8 @@ func (w *Writer) step(ctx context.Context, state string) time.Duration {
 	r, now := w.read(), time.Now()
 	onDemand := state == OnDemand
 	switch {
+	case r.Unfinished:
+		r.State = Unhealthy
 	case state == Stopped:
 		r.State, r.Problems, r.Lag, r.HasLag = Stopped, nil, 0, false
 	case r.State != "":
