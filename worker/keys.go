@@ -5,16 +5,23 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/keyfilter"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
+// copiedKeys is the number of held keys from which on a worker doesn't copy all.
+const copiedKeys = 256
+
 // heldKeys are the ordering keys with a message that is parked, or dead under
 // HoldKey. Later messages of such a key are parked behind it. The database has
-// the complete set; this is a copy.
+// the complete set; this is a copy. While there are many, the copy has only the
+// keys of the deliveries in the worker, and each Receive is followed by a read.
 type heldKeys struct {
 	reading chan struct{} // full during a read; serializes reads, so that an older result never replaces a newer one
+	partial atomic.Bool   // there are many
 
 	mu      sync.Mutex
 	version uint64            // grows with each added key
@@ -63,26 +70,58 @@ func (k *heldKeys) replace(stored []string, before uint64) {
 	k.added = all
 }
 
-// readKeys reads the held keys from the database.
-func (w *Worker) readKeys(ctx context.Context) error {
+// readKeys reads the held keys from the database: all of them if they are few.
+func (w *Worker) readKeys(ctx context.Context) error { return w.copyKeys(ctx, true) }
+
+// copyKeys replaces the copy. With tryAll, it also finds out whether the keys have become few.
+func (w *Worker) copyKeys(ctx context.Context, tryAll bool) (err error) {
 	if w.order != ByKey {
 		return nil
 	}
 	w.keys.reading <- struct{}{}
 	defer func() { <-w.keys.reading }()
 	before := w.keys.now()
-	keys, err := w.holding.HeldKeys(ctx, w.p.Name())
+	_, planned := w.source.(plannedSource) // it has no deliveries, so no key matters
+	if !planned && (tryAll || !w.keys.partial.Load()) {
+		keys, err := w.holding.HeldKeys(keyfilter.With(ctx, keyfilter.Filter{Limit: copiedKeys}), w.p.Name())
+		if err != nil {
+			return err
+		}
+		if len(keys) != copiedKeys { // more come from a store that ignores the filter
+			w.keys.replace(keys, before)
+			w.keys.partial.Store(false)
+			return nil
+		}
+		// First this, then the list of the jobs: a job that isn't in the list causes another read.
+		w.keys.partial.Store(true)
+	}
+	var keys []string
+	if among := w.keysOfJobs(); len(among) > 0 {
+		keys, err = w.holding.HeldKeys(keyfilter.With(ctx, keyfilter.Filter{Among: among}), w.p.Name())
+	}
 	if err == nil {
 		w.keys.replace(keys, before)
 	}
 	return err
 }
 
+// keysOfJobs returns the ordering keys of the deliveries in the worker.
+func (w *Worker) keysOfJobs() (keys []string) {
+	for _, j := range w.jobs.all() {
+		if j.key != "" {
+			keys = append(keys, j.key)
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
 // readMovedKeys reads the held keys again if new deliveries may have ordering
 // keys that belonged to another process until now. That process may just have
 // parked their first messages. Only a broker.Reassigned source tells when keys
-// have moved; with other sources the keys are read each time. While the database
-// is unavailable, it waits. It returns false if ctx ended.
+// have moved; with other sources the keys are read each time, as they are while the
+// copy is partial. While the database is unavailable, it waits. It returns false if
+// ctx ended.
 func (w *Worker) readMovedKeys(ctx context.Context, jobs []*job) bool {
 	if w.order != ByKey || !slices.ContainsFunc(jobs, func(j *job) bool { return j.key != "" }) {
 		return true
@@ -94,24 +133,27 @@ func (w *Worker) readMovedKeys(ctx context.Context, jobs []*job) bool {
 	case !w.config.SingleProcess:
 		n++
 	}
-	for failures := 1; n != w.assignments; failures++ {
+	if n == w.assignments && !w.keys.partial.Load() {
+		return true
+	}
+	for failures := 1; ; failures++ {
 		reading, cancel := context.WithTimeout(ctx, recordTimeout)
-		err := w.readKeys(reading)
+		err := w.copyKeys(reading, false)
 		cancel()
 		switch {
 		case err == nil:
 			w.assignments = n
 			w.health.clear("keys")
+			return true
 		case ctx.Err() != nil:
 			return false
 		case w.health.set("keys", err):
 			w.log.Error("the ordering keys with parked messages can't be read; new messages wait until they can", "error", err)
 		}
-		if err != nil && !wait.For(ctx, probeBackoff.Pause(failures)) {
+		if !wait.For(ctx, probeBackoff.Pause(failures)) {
 			return false
 		}
 	}
-	return true
 }
 
 // noteHeldKey learns from a duplicate that its ordering key is held. The process

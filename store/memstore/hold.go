@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/keyfilter"
 )
 
 // Hold implements yekbar.HoldingStore. It waits for an attempt in flight until
@@ -131,13 +132,14 @@ func (s *Store) HeldKeys(ctx context.Context, consumer string) ([]string, error)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	keys := map[string]bool{}
+	filter, held := keyfilter.From(ctx), map[string]bool{}
 	for _, h := range s.held {
-		if h.Consumer == consumer && h.Ordered {
-			keys[h.Message.OrderingKey] = true
+		if h.Consumer == consumer && h.Ordered && (len(filter.Among) == 0 || slices.Contains(filter.Among, h.Message.OrderingKey)) {
+			held[h.Message.OrderingKey] = true
 		}
 	}
-	return slices.Sorted(maps.Keys(keys)), nil
+	keys := slices.Sorted(maps.Keys(held))
+	return keys[:min(len(keys), cmp.Or(filter.Limit, len(keys)))], nil
 }
 
 func copyHeld(h yekbar.HeldMessage) yekbar.HeldMessage {

@@ -19,6 +19,7 @@ import (
 // common are the methods that are not called for each message. They are those of
 // the package sqlstore, over the same pool, so that they are written once.
 type common interface {
+	yekbar.HoldingStore // but for Hold
 	yekbar.AttemptStore
 	yekbar.OperatorStore
 	yekbar.HeldCounter

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
@@ -152,83 +151,11 @@ func heldArgs(h *yekbar.HeldMessage) []any {
 }
 
 type heldStatements struct {
-	takeDue string // consumer, limit, lease in microseconds, owner
-	keys    string // consumer
-
 	lock, delete string // consumer, ID
 }
 
 func newHeldStatements(r *strings.Replacer) heldStatements {
-	// heads is the first message of each ordering key. The recursion looks up one
-	// row of the index per key. It never reads the messages that wait behind
-	// them, and old statistics can't mislead the planner.
-	const heads = `WITH RECURSIVE heads AS (
-  (
-    SELECT key_hash, position, ordering_key, state, due_at
-    FROM {held}
-    WHERE consumer_name = $1::text AND ordered
-    ORDER BY key_hash, position
-    LIMIT 1
-  )
-  UNION ALL
-  SELECT n.*
-  FROM heads
-  CROSS JOIN LATERAL (
-    SELECT key_hash, position, ordering_key, state, due_at
-    FROM {held} e
-    WHERE e.consumer_name = $1::text AND e.ordered AND e.key_hash > heads.key_hash
-    ORDER BY e.key_hash, e.position
-    LIMIT 1
-  ) n
-)`
 	return heldStatements{
-		// "first" has messages that keep an order. Such a message is due only if it
-		// is the first of its key. "free" has the others.
-		//
-		// The conditions use statement_timestamp(), because clock_timestamp() is
-		// volatile, and PostgreSQL searches no index for a volatile value. SKIP
-		// LOCKED skips messages that another worker is taking or applying. If
-		// one was taken a moment ago, FOR UPDATE checks its due_at again.
-		takeDue: r.Replace(heads + `,
-first AS MATERIALIZED (
-  SELECT h.position, h.due_at
-  FROM heads
-  JOIN {held} h ON h.position = heads.position
-  WHERE heads.state = 'parked' AND heads.due_at <= statement_timestamp()
-    AND h.state = 'parked' AND h.due_at <= statement_timestamp()
-  ORDER BY h.due_at, h.position
-  LIMIT $2::integer
-  FOR UPDATE OF h SKIP LOCKED
-),
-free AS MATERIALIZED (
-  SELECT h.position, h.due_at
-  FROM {held} h
-  WHERE h.consumer_name = $1::text AND h.state = 'parked' AND NOT h.ordered AND h.due_at <= statement_timestamp()
-  ORDER BY h.due_at, h.position
-  LIMIT $2::integer
-  FOR UPDATE SKIP LOCKED
-),
-due AS MATERIALIZED (
-  SELECT * FROM first
-  UNION ALL
-  SELECT * FROM free
-  ORDER BY due_at, position
-  LIMIT $2::integer
-),
-taken AS (
-  UPDATE {held} t
-  SET due_at = clock_timestamp() + $3::bigint * interval '1 microsecond', owner = $4::text
-  FROM due
-  WHERE t.position = due.position
-  RETURNING t.*
-)
-SELECT ` + scannedHeldColumns + `
-FROM taken h
-JOIN due USING (position)
-ORDER BY due.due_at, position`),
-		keys: r.Replace(heads + `
-SELECT ordering_key
-FROM heads`),
 		lock: r.Replace(`SELECT ` + scannedHeldColumns + `
 FROM {held} h
 WHERE consumer_name = $1::text AND message_id = $2::text
@@ -239,19 +166,15 @@ RETURNING ` + scannedHeldColumns),
 	}
 }
 
-// TakeDue implements yekbar.HoldingStore.
+// TakeDue implements yekbar.HoldingStore. It takes one round trip, unless many messages
+// wait for earlier ones of their keys: see TakeDue of the package sqlstore.
 func (s *Store) TakeDue(ctx context.Context, consumer string, limit int, lease time.Duration) ([]*yekbar.HeldMessage, error) {
-	if limit <= 0 {
-		return nil, nil
-	}
-	what := fmt.Sprintf("take parked messages of consumer %q", consumer)
-	return all(ctx, s, what, scanHeld, s.sql.held.takeDue, consumer, limit, lease.Microseconds(), s.owner)
+	return s.common.TakeDue(ctx, consumer, limit, lease)
 }
 
 // HeldKeys implements yekbar.HoldingStore.
 func (s *Store) HeldKeys(ctx context.Context, consumer string) ([]string, error) {
-	what := fmt.Sprintf("list the held ordering keys of consumer %q", consumer)
-	return all(ctx, s, what, scanText, s.sql.held.keys, consumer)
+	return s.common.HeldKeys(ctx, consumer)
 }
 
 // scannedHeldColumns are the columns that scanHeld reads.
@@ -292,12 +215,6 @@ func scanHeldAfter(rows pgx.CollectableRow, first ...any) (*yekbar.HeldMessage, 
 	return h, nil
 }
 
-func scanText(row pgx.CollectableRow) (string, error) {
-	var text encodedText
-	err := row.Scan(&text)
-	return string(text), err
-}
-
 // encodedText scans a column that schema.EncodeText wrote. NULL becomes "".
 type encodedText string
 
@@ -313,14 +230,4 @@ func (e *encodedText) Scan(v any) error {
 		return err
 	}
 	return fmt.Errorf("a text column was read as %T", v)
-}
-
-// processName names this process as the owner of leases. People see it when they
-// list parked messages.
-func processName() string {
-	host, err := os.Hostname()
-	if err != nil {
-		host = "unknown host"
-	}
-	return schema.EncodeText(fmt.Sprintf("%s/%d", host[:min(len(host), 200)], os.Getpid()))
 }

@@ -56,7 +56,6 @@ type Store struct {
 	config Config
 	names  schema.Names
 	sql    statements
-	owner  string // names this process in the leases of parked messages
 
 	mode      pgx.QueryExecMode // the pool's default
 	tracer    pgx.QueryTracer   // the pool's
@@ -101,7 +100,6 @@ func New(pool *pgxpool.Pool, c Config) *Store {
 		config: c,
 		names:  names,
 		sql:    newStatements(names, c.Links),
-		owner:  processName(),
 		waits:  waitsOf(pool),
 		lost:   lost,
 	}

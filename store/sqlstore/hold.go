@@ -3,11 +3,9 @@ package sqlstore
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"fmt"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -91,92 +89,6 @@ func (t *transaction) replaceHeld(h *yekbar.HeldMessage) (position *int64, err e
 		}
 	}
 	return position, nil
-}
-
-// TakeDue implements yekbar.HoldingStore. Messages that another caller has
-// locked are left to that caller.
-func (s *Store) TakeDue(ctx context.Context, consumer string, limit int, lease time.Duration) (due []*yekbar.HeldMessage, err error) {
-	err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
-		due, err = t.takeDue(consumer, limit, lease)
-		return len(due) > 0, err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("sqlstore: take the parked messages of consumer %q that are due: %w", consumer, err)
-	}
-	return due, nil
-}
-
-func (t *transaction) takeDue(consumer string, limit int, lease time.Duration) (due []*yekbar.HeldMessage, err error) {
-	d, held := t.store.dialect, t.store.sql.held
-	// The order must be that of the index. Otherwise the database would read,
-	// and lock, all due messages to sort them. In the index due_at is followed
-	// by the position, but in InnoDB's by the message ID.
-	order := "h.due_at, h.position"
-	if d == MariaDB {
-		order = "h.due_at"
-	}
-	err = t.query(func(rows *sql.Rows) error {
-		var now instant
-		h, err := scanHeld(rows, &now)
-		if err == nil {
-			h.Due = now.Add(lease)
-			due = append(due, h)
-		}
-		return err
-	}, clauses(
-		"SELECT "+d.heldColumns()+", "+d.micros(d.clock()),
-		"FROM "+held+" h",
-		"WHERE h.consumer_name = ? AND h.state = 'parked' AND h.due_at <= "+d.clock(),
-		"  AND (h.ordered = ? OR h.position IN ("+t.store.firstOfKeys()+"))",
-		"ORDER BY "+order,
-		"LIMIT ?",
-		d.skipLocked(),
-	), consumer, false, consumer, limit)
-	if err != nil || len(due) == 0 {
-		return nil, err
-	}
-	args := []any{t.store.timeValue(due[0].Due), t.store.owner}
-	for _, h := range due {
-		h.Due = due[0].Due
-		args = append(args, h.Position)
-	}
-	return due, t.exec(clauses(
-		"UPDATE "+held,
-		"SET due_at = ?, owner = ?",
-		"WHERE position IN ("+marks(len(due))+")",
-	), args...)
-}
-
-// firstOfKeys selects the position of the first held message of each ordering
-// key. It reads the index of the keys once. A condition on each message would
-// search the index once for each message that waits.
-func (s *Store) firstOfKeys() string {
-	return clauses(
-		"SELECT MIN(e.position)",
-		"FROM "+s.sql.held+" e",
-		"WHERE e.consumer_name = ? AND e."+s.dialect.isOrdered(),
-		"GROUP BY e.key_hash",
-	)
-}
-
-// HeldKeys implements yekbar.HoldingStore.
-func (s *Store) HeldKeys(ctx context.Context, consumer string) (keys []string, err error) {
-	err = s.read(ctx, func(rows *sql.Rows) error {
-		var key string
-		if err := rows.Scan(encoded{&key}); err != nil {
-			return err
-		}
-		keys = append(keys, key)
-		return nil
-	}, clauses(
-		"SELECT h.ordering_key",
-		"FROM "+s.sql.held+" h",
-		"WHERE h.position IN ("+s.firstOfKeys()+")",
-	), consumer)
-	if err != nil {
-		return nil, fmt.Errorf("sqlstore: read the ordering keys of the held messages of consumer %q: %w", consumer, err)
-	}
-	return keys, nil
 }
 
 // processName names this process in leases, for people: host and process ID.

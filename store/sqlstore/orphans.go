@@ -43,6 +43,12 @@ func (o *orphans) add(n orphan) {
 	}
 }
 
+func (o *orphans) any() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.list) > 0
+}
+
 func (o *orphans) take() []orphan {
 	o.mu.Lock()
 	defer o.mu.Unlock()

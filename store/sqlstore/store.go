@@ -35,6 +35,7 @@ type Store struct {
 	noStandbyUntil atomic.Pointer[time.Time] // see standbyMemory
 
 	unresolved sync.Map // see rememberUnresolved
+	searches   sync.Map // consumer → *dueSearch
 
 	bell         outbox.Bell
 	installation atomic.Pointer[string] // nil until it was read

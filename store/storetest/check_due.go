@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/keyfilter"
 )
 
 func dueChecks[Tx any]() []check[Tx] {
@@ -16,6 +17,7 @@ func dueChecks[Tx any]() []check[Tx] {
 		{name: "simultaneous calls of TakeDue return each message once", run: takeDueRace[Tx], single: true},
 		{name: "an ordered message waits for the earlier ones of its key", run: takeDueOrdered[Tx], single: true},
 		{name: "ordering keys are compared byte for byte, at any length", run: takeDueKeys[Tx]},
+		{name: "many messages that wait for their key hold up no others, and follow in order", run: takeDueBehindMany[Tx]},
 	}
 }
 
@@ -154,9 +156,39 @@ func takeDueKeys[Tx any](e *env[Tx]) {
 		e.park("next-"+id, 0, ofKey(key))
 	}
 	e.wantKeys(keys...)
+	for _, key := range keys { // a worker asks like this; a store may return more keys
+		ctx := keyfilter.With(e.ctx, keyfilter.Filter{Among: []string{"free", key}})
+		got := get(e, "HeldKeys", func() ([]string, error) { return e.holding().HeldKeys(ctx, suite) })
+		if !slices.Contains(got, key) || slices.Contains(got, "free") {
+			e.Errorf("asked for the held key %.40q and a free one, HeldKeys returned %.40q", key, got)
+		}
+	}
 	got := e.due(100, time.Hour)
 	slices.Sort(got)
 	if !slices.Equal(got, heads) {
 		e.Errorf("two messages of each of %d keys are due, and TakeDue returned %q, want the first of each key", len(keys), got)
+	}
+}
+
+// takeDueBehindMany has more waiting messages than Yekbar's SQL stores read in every call.
+func takeDueBehindMany[Tx any](e *env[Tx]) {
+	e.holding()
+	e.park("head", time.Hour, ofKey("k"))
+	waiting := numbered("waiting", 80)
+	for _, id := range waiting {
+		e.park(id, 0, ofKey("k"))
+	}
+	e.park("j-1", 0, ofKey("j"))
+	e.park("j-2", 0, ofKey("j"))
+	e.wantDue(1, time.Hour, "j-1")
+	e.wantDue(1, time.Hour)
+	e.applyParked("j-1", "n")
+	e.wantDue(1, time.Hour, "j-2")
+	e.park("free", 0)
+	e.wantDue(1, time.Hour, "free")
+	e.wantHold(held("head", yekbar.StateDead, yekbar.ReasonPermanent)) // not ordered, so it frees its key
+	for _, id := range waiting[:3] {
+		e.wantDue(2, time.Hour, id)
+		e.applyParked(id, "n")
 	}
 }

@@ -63,6 +63,7 @@ const (
 	several = "simultaneous calls of TakeDue return each message once"
 	inOrder = "an ordered message waits for the earlier ones of its key"
 	keys    = "ordering keys are compared byte for byte, at any length"
+	behind  = "many messages that wait for their key hold up no others, and follow in order"
 	pages   = "held messages are listed newest first, in pages"
 )
 
@@ -87,6 +88,19 @@ var dueTwins = []twin{
 			hs, err := r.TakeDue(ctx, consumer, limit, lease)
 			slices.Reverse(hs)
 			return hs, err
+		})},
+	{"gives up when many messages wait", []string{behind},
+		takes(func(r *right, ctx context.Context, consumer string, limit int, lease time.Duration) ([]*yekbar.HeldMessage, error) {
+			waiting := 0
+			for h, err := range r.Held(ctx, yekbar.HeldFilter{Consumer: consumer}) {
+				if err == nil && h.Ordered {
+					waiting++
+				}
+			}
+			if waiting > 64 {
+				return nil, nil
+			}
+			return r.TakeDue(ctx, consumer, limit, lease)
 		})},
 	{"returns messages without their headers", []string{whole},
 		takes(func(r *right, ctx context.Context, consumer string, limit int, lease time.Duration) ([]*yekbar.HeldMessage, error) {

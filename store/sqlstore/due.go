@@ -1,0 +1,271 @@
+package sqlstore
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqlerror"
+)
+
+// This file has the statements of TakeDue. due_search.go decides where they look.
+
+// TakeDue implements yekbar.HoldingStore. Messages that another caller has
+// locked are left to that caller.
+//
+// The store remembers how far it has passed messages that wait for earlier ones of their
+// keys. If there are more than 64, it reads them again only after a pause of one second for
+// each 5,000. A key that another process has freed may go unnoticed for that long.
+func (s *Store) TakeDue(ctx context.Context, consumer string, limit int, lease time.Duration) ([]*yekbar.HeldMessage, error) {
+	if limit <= 0 {
+		return nil, nil
+	}
+	search, known := s.searches.Load(consumer)
+	if !known {
+		search, _ = s.searches.LoadOrStore(consumer, newDueSearch())
+	}
+	due, err := search.(*dueSearch).take(ctx, limit, func(r dueRequest) (page duePage, err error) {
+		if s.dialect == PostgreSQL {
+			return s.leasePagePostgreSQL(ctx, consumer, r, lease)
+		}
+		err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
+			if page, err = t.readPage(consumer, r); err != nil {
+				return false, err
+			}
+			return t.leasePage(consumer, page, r.limit, lease)
+		})
+		return page, err
+	})
+	if err != nil && len(due) == 0 { // otherwise the leased ones would wait for the end of their lease
+		return nil, fmt.Errorf("sqlstore: take the parked messages of consumer %q that are due: %w", consumer, err)
+	}
+	return due, nil
+}
+
+// isFirst is the condition that the held message h waits for no other.
+func (s *Store) isFirst(consumer string) string {
+	return "h.position = " + s.firstOfKey("e.position", consumer, "h.key_hash")
+}
+
+// oldestDue is the part of a query that selects the messages of a page as h. Its
+// arguments are the consumer and the start of the page.
+func (s *Store) oldestDue(limit string) string {
+	return clauses(
+		"FROM "+s.sql.held+" h "+s.heldIndex("due"),
+		"WHERE h.consumer_name = ? AND h.state = 'parked' AND h.due_at > ? AND h.due_at <= "+s.dialect.clock(),
+		"ORDER BY h.due_at", // the order of the index; with any other the database would sort all due messages
+		"LIMIT "+limit,
+	)
+}
+
+// pageStart is dueRequest.after as an argument.
+func (s *Store) pageStart(r dueRequest) any {
+	return s.timeValue(cmp.Or(r.after, time.Date(1000, 1, 1, 0, 0, 0, 0, time.UTC))) // the earliest time of MariaDB
+}
+
+// A dueScan has the columns that say what a dueRow is.
+type dueScan struct {
+	dueRow
+	head     bool
+	due, now instant
+	hash     []byte
+}
+
+func (c *dueScan) columns() []any {
+	return []any{&c.head, &c.position, &c.due, &c.hash, &c.free, &c.now}
+}
+
+func (p *duePage) add(c *dueScan) {
+	row := c.dueRow
+	row.due, row.key, p.now = c.due.Time, string(c.hash), c.now.Time
+	if c.head {
+		p.heads = append(p.heads, row)
+	} else {
+		p.rows = append(p.rows, row)
+	}
+}
+
+func (p *duePage) sort() {
+	for _, rows := range [][]dueRow{p.heads, p.rows} {
+		slices.SortFunc(rows, func(a, b dueRow) int { return cmp.Or(a.due.Compare(b.due), cmp.Compare(a.position, b.position)) })
+	}
+}
+
+// readPage reads a page on MariaDB or SQLite. It locks nothing.
+func (t *transaction) readPage(consumer string, r dueRequest) (page duePage, err error) {
+	s, d := t.store, t.store.dialect
+	add := func(rows *sql.Rows) error {
+		var c dueScan
+		err := rows.Scan(c.columns()...)
+		page.add(&c)
+		return err
+	}
+	due, now := d.micros("h.due_at"), d.micros(d.clock())
+	for keys := range slices.Chunk(r.keys, keysInStatement) {
+		heads, args := s.headsOf(consumer, keys)
+		err := t.query(add, clauses(
+			"SELECT 1, h.position, "+due+", h.key_hash, h.state = 'parked' AND h.due_at <= ?, "+now,
+			heads,
+		), append([]any{s.pageStart(r)}, args...)...)
+		if err != nil {
+			return page, err
+		}
+	}
+	err = t.query(add, clauses(
+		"SELECT 0, h.position, "+due+", CASE WHEN h.ordered THEN h.key_hash END,",
+		"  CASE WHEN h.ordered THEN "+s.isFirst("?")+" ELSE 1 END, "+now,
+		s.oldestDue(strconv.Itoa(r.rows)),
+	), consumer, consumer, s.pageStart(r))
+	page.sort()
+	return page, err
+}
+
+// leasePage leases the first free messages of a page that nobody else has locked.
+func (t *transaction) leasePage(consumer string, page duePage, limit int, lease time.Duration) (leased bool, err error) {
+	var free []int64
+	byPosition := map[int64]*dueRow{}
+	for _, rows := range [][]dueRow{page.heads, page.rows} {
+		for i, row := range rows {
+			if row.free {
+				free, byPosition[row.position] = append(free, row.position), &rows[i]
+			}
+		}
+	}
+	if len(free) == 0 { // a server that takes no writes refuses the lock, so that an idle worker leaves it too
+		_, _, err := t.lockDue(consumer, []int64{0})
+		return false, err
+	}
+	var (
+		positions []int64
+		until     time.Time
+	)
+	for len(free) > 0 && len(positions) < limit {
+		n := min(len(free), limit-len(positions))
+		locked, now, err := t.lockDue(consumer, free[:n])
+		if err != nil {
+			return false, err
+		}
+		for _, h := range locked {
+			until = cmp.Or(until, now.Add(lease))
+			h.Due, byPosition[h.Position].taken, positions = until, h, append(positions, h.Position)
+		}
+		free = free[n:]
+	}
+	if len(positions) == 0 {
+		return false, nil
+	}
+	return true, t.exec(clauses(
+		"UPDATE "+t.store.sql.held,
+		t.store.dialect.byPlace(),
+		"SET due_at = ?, owner = ?",
+		"WHERE position IN ("+numbers(positions)+")",
+	), t.store.timeValue(until), t.store.owner)
+}
+
+// stillDue is the condition that h is parked and due. It doesn't name the state parked,
+// so that no planner prefers the index of the due messages to that of the positions.
+func (d Dialect) stillDue() string { return "h.state <> 'dead' AND h.due_at <= " + d.clock() }
+
+// lockDue locks and reads those of some messages that are still free.
+func (t *transaction) lockDue(consumer string, positions []int64) (locked []*yekbar.HeldMessage, now instant, err error) {
+	d := t.store.dialect
+	err = t.query(func(rows *sql.Rows) error {
+		h, err := scanHeld(rows, &now)
+		locked = append(locked, h)
+		return err
+	}, clauses(
+		"SELECT "+d.heldColumns()+", "+d.micros(d.clock()),
+		"FROM "+t.store.sql.held+" h "+d.byPlace(),
+		"WHERE h.position IN ("+numbers(positions)+") AND "+d.stillDue(),
+		"  AND (NOT h.ordered OR "+t.store.isFirst("?")+")",
+		d.skipLocked(),
+	), consumer)
+	return locked, now, err
+}
+
+// leasePagePostgreSQL reads a page and leases its messages in one round trip.
+//
+// Each step has only one plan that needs no sort, so that missing or old statistics can't
+// mislead the planner. The limits are subqueries: it would otherwise plan each call anew.
+func (s *Store) leasePagePostgreSQL(ctx context.Context, consumer string, r dueRequest, lease time.Duration) (page duePage, err error) {
+	const limit = "(SELECT ?::pg_catalog.int8)"
+	d := s.dialect
+	heads, headArgs := s.headsOf(consumer, r.keys)
+	text := `WITH seen AS MATERIALIZED (
+  SELECT true AS head, h.position, h.due_at, h.key_hash, h.state = 'parked' AND h.due_at <= ? AS free
+  ` + heads + `
+  UNION ALL
+  SELECT false, h.position, h.due_at, CASE WHEN h.ordered THEN h.key_hash END,
+    CASE
+      WHEN NOT h.ordered THEN true
+      WHEN h.position > pg_catalog.min(h.position) OVER (PARTITION BY h.ordered, h.key_hash) THEN false
+      ELSE ` + s.isFirst("h.consumer_name") + `
+    END
+  FROM (SELECT h.consumer_name, h.position, h.due_at, h.ordered, h.key_hash ` + s.oldestDue(limit) + `) h
+),
+locked AS MATERIALIZED (
+  SELECT h.position
+  FROM (SELECT position FROM seen WHERE free ORDER BY due_at, position) s
+  CROSS JOIN LATERAL (
+    SELECT h.position
+    FROM ` + s.sql.held + ` h
+    WHERE h.position = s.position AND ` + d.stillDue() + `
+    FOR UPDATE SKIP LOCKED
+  ) h
+  LIMIT ` + limit + `
+),
+taken AS (
+  UPDATE ` + s.sql.held + `
+  SET due_at = ` + d.later() + `, owner = ?
+  WHERE position = ANY (ARRAY(SELECT position FROM locked))
+  RETURNING *
+)
+SELECT ` + d.heldColumns() + `,
+  s.head, s.position, ` + d.micros("s.due_at") + `, s.key_hash, s.free, ` + d.micros(d.clock()) + `
+FROM seen s
+LEFT JOIN taken h ON h.position = s.position AND s.free`
+	start := s.pageStart(r)
+	args := slices.Concat([]any{start}, headArgs, []any{consumer, start, r.rows, r.limit, d.duration(lease), s.owner})
+
+	add := func(rows *sql.Rows) (err error) {
+		var c dueScan
+		if c.taken, err = scanHeldOrNull(rows, c.columns()); err == nil {
+			page.add(&c)
+		}
+		return err
+	}
+	if !s.orphans.any() { // a transaction ends them first; they may have locked due messages
+		err = s.read(ctx, add, text, args...)
+		// A transaction sets the isolation level, and leaves a server that takes no writes.
+		if state, _ := sqlerror.State(err); state != notSerializable && !writeRefused(err) {
+			page.sort()
+			return page, err
+		}
+	}
+	page = duePage{}
+	err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) { return true, t.query(add, text, args...) })
+	page.sort()
+	return page, err
+}
+
+// scanHeldOrNull is scanHeld for an outer join. It returns nil if the message is NULL.
+func scanHeldOrNull(rows *sql.Rows, more []any) (*yekbar.HeldMessage, error) {
+	var consumer sql.NullString
+	if err := rows.Scan(slices.Concat([]any{&consumer}, otherHeldColumns, more)...); err != nil || !consumer.Valid {
+		return nil, err
+	}
+	return scanHeld(rows, more...)
+}
+
+// otherHeldColumns skips all of Dialect.heldColumns but the first.
+var otherHeldColumns = slices.Repeat([]any{skipped{}}, 20)
+
+type skipped struct{}
+
+// Scan implements sql.Scanner.
+func (skipped) Scan(any) error { return nil }

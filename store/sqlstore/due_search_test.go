@@ -1,0 +1,190 @@
+package sqlstore
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+// A dueTable answers a dueSearch as a database does, in virtual time.
+type dueTable struct {
+	*testing.T
+	search *dueSearch
+	rows   []dueRow // by position
+	added  int64
+	read   int           // rows and heads that it has returned
+	delay  time.Duration // of each page
+	fail   int           // if not 0, how many pages of a call succeed
+}
+
+func withDueTable(t *testing.T, name string, test func(*dueTable)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { test(&dueTable{T: t, search: newDueSearch()}) })
+	})
+}
+
+// add adds a message that is due after d, and returns its position.
+func (d *dueTable) add(key string, after time.Duration) int64 {
+	d.added++
+	d.rows = append(d.rows, dueRow{position: d.added, key: key, due: time.Now().Add(after)})
+	return d.added
+}
+
+// block adds n keys whose first message is not due, and whose second one was due at ago.
+func (d *dueTable) block(n int, ago time.Duration) {
+	for i := range n {
+		key := fmt.Sprint("blocked-", d.added)
+		d.add(key, 1000*time.Hour)
+		d.add(key, time.Duration(i-n)*time.Microsecond-ago)
+	}
+}
+
+func (d *dueTable) remove(position int64) {
+	d.rows = slices.DeleteFunc(d.rows, func(r dueRow) bool { return r.position == position })
+}
+
+func (d *dueTable) page(r dueRequest) (p duePage) {
+	<-time.After(d.delay)
+	now, seen := time.Now(), map[string]bool{}
+	for _, row := range d.rows {
+		first := row.key == "" || !seen[row.key]
+		if seen[row.key] = true; first && slices.Contains(r.keys, row.key) {
+			row.free = !row.due.After(r.after)
+			p.heads = append(p.heads, row)
+		}
+		if row.free = first; row.due.After(r.after) && !row.due.After(now) {
+			p.rows = append(p.rows, row)
+		}
+	}
+	p.sort()
+	p.rows = p.rows[:min(len(p.rows), r.rows)]
+	for _, rows := range [][]dueRow{p.heads, p.rows} {
+		for i, row := range rows {
+			if d.read, p.now = d.read+1, now; row.free && r.limit > 0 {
+				r.limit--
+				rows[i].taken = &yekbar.HeldMessage{Position: row.position, Due: now.Add(100 * time.Hour)}
+				at, _ := slices.BinarySearchFunc(d.rows, row, func(a, b dueRow) int { return cmp.Compare(a.position, b.position) })
+				d.rows[at].due = rows[i].taken.Due
+			}
+		}
+	}
+	return p
+}
+
+func (d *dueTable) take(limit int) (positions []int64) {
+	pages := 0
+	taken, _ := d.search.take(d.Context(), limit, func(r dueRequest) (duePage, error) {
+		if pages++; d.fail > 0 && pages > d.fail {
+			return duePage{}, errors.New("the time is over")
+		}
+		return d.page(r), nil
+	})
+	for _, h := range taken {
+		positions = append(positions, h.Position)
+	}
+	return positions
+}
+
+// await polls until it gets the message at a position. between runs after each poll.
+func (d *dueTable) await(position int64, within time.Duration, between func()) {
+	d.Helper()
+	for end := time.Now().Add(within); !slices.Contains(d.take(4), position); <-time.After(50 * time.Millisecond) {
+		if between(); !time.Now().Before(end) {
+			d.Fatalf("message %d was not taken within %v", position, within)
+		}
+	}
+}
+
+func TestDueSearch(t *testing.T) {
+	const blocked = 2000
+	pause, nothing := blocked*passPause+100*time.Millisecond, func() {}
+	withDueTable(t, "idle polls read blocked messages once in a pause", func(d *dueTable) {
+		d.block(blocked, time.Hour)
+		for range 100 {
+			d.take(4)
+			<-time.After(10 * time.Millisecond)
+		}
+		if most := 4*blocked + 100*blockedKeys; d.read > most {
+			d.Errorf("the polls of a second read %d rows, want at most %d", d.read, most)
+		}
+	})
+	withDueTable(t, "a key that another process frees is found, also while blocked messages keep coming", func(d *dueTable) {
+		d.block(blocked, time.Hour)
+		head, next := d.add("k", time.Hour), d.add("k", -time.Minute)
+		d.take(4)
+		d.remove(head)
+		<-time.After(time.Millisecond)
+		d.await(next, pause, func() { d.block(500, 0) })
+	})
+	withDueTable(t, "a key with a long line is found at once", func(d *dueTable) {
+		head := d.add("k", time.Hour)
+		for i := range blocked {
+			d.add("k", time.Duration(i)-time.Hour)
+		}
+		d.take(4)
+		d.remove(head)
+		d.await(head+1, 0, nothing)
+	})
+	withDueTable(t, "a message that is committed late is found at once", func(d *dueTable) {
+		d.block(blocked, time.Hour)
+		d.block(1, 0)
+		d.take(4)
+		<-time.After(time.Millisecond)
+		d.await(d.add("", -time.Second), 0, nothing)
+	})
+	withDueTable(t, "calls that run out of time get through together", func(d *dueTable) {
+		d.block(blocked, time.Hour)
+		d.fail, d.delay = 1, time.Second
+		d.await(d.add("", 0), 3*time.Minute, func() { <-time.After(time.Second) })
+	})
+	withDueTable(t, "many messages with the same due time are passed", func(d *dueTable) {
+		d.add("k", time.Hour)
+		for range 5 * largePage {
+			d.add("k", -time.Hour)
+		}
+		d.await(d.add("", -time.Hour), 0, nothing)
+	})
+	for seed := range uint64(5) {
+		withDueTable(t, fmt.Sprint("a single process misses nothing, seed ", seed), func(d *dueTable) { d.drainAtRandom(seed) })
+	}
+}
+
+// drainAtRandom ends leased messages in any order. The clock stands still, so the search
+// doesn't go back. Each call must still get the free messages that are due longest.
+func (d *dueTable) drainAtRandom(seed uint64) {
+	random := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // a test
+	d.block(2*fewPassed, time.Hour)
+	for range 300 {
+		d.add([]string{"", fmt.Sprint(random.IntN(40))}[min(1, random.IntN(5))], -time.Minute-time.Duration(random.IntN(100)))
+	}
+	var running []int64
+	for left := 300; left > 0; {
+		limit, before := 1+random.IntN(8), slices.Clone(d.rows)
+		var want []int64
+		for _, row := range d.page(dueRequest{rows: len(d.rows), limit: limit}).rows {
+			if row.taken != nil {
+				want = append(want, row.position)
+			}
+		}
+		d.rows = before
+		got := d.take(limit)
+		if !slices.Equal(got, want) {
+			d.Fatalf("the search took %v, want %v", got, want)
+		}
+		running = slices.DeleteFunc(append(running, got...), func(position int64) bool {
+			ends := random.IntN(3) == 0
+			if ends {
+				d.remove(position)
+				left--
+			}
+			return ends
+		})
+	}
+}

@@ -1,0 +1,134 @@
+package sqlstore
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/yekbar-go/yekbar/internal/keyfilter"
+	"github.com/yekbar-go/yekbar/store/schema"
+)
+
+// keysInStatement is how many ordering keys one statement looks up.
+const keysInStatement = 500
+
+// HeldKeys implements yekbar.HoldingStore.
+func (s *Store) HeldKeys(ctx context.Context, consumer string) (keys []string, err error) {
+	add := func(rows *sql.Rows) error {
+		var key string
+		err := rows.Scan(encoded{&key})
+		keys = append(keys, key)
+		return err
+	}
+	filter := keyfilter.From(ctx)
+	if len(filter.Among) == 0 {
+		text, args := s.firstKeys(consumer, cmp.Or(filter.Limit, math.MaxInt32))
+		err = s.read(ctx, add, text, args...)
+	}
+	for among := range slices.Chunk(filter.Among, keysInStatement) {
+		hashes := make([]string, len(among))
+		for i, key := range among {
+			hashes[i] = string(schema.HashKey(key))
+		}
+		heads, args := s.headsOf(consumer, hashes)
+		if err = s.read(ctx, add, clauses("SELECT h.ordering_key", heads), args...); err != nil {
+			break
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("sqlstore: read the ordering keys of the held messages of consumer %q: %w", consumer, err)
+	}
+	return keys, nil
+}
+
+// firstKeys selects up to limit held keys. It goes from key to key in the index, and
+// doesn't read the messages that wait. MariaDB can do that only for GROUP BY.
+func (s *Store) firstKeys(consumer string, limit int) (text string, args []any) {
+	if s.dialect == MariaDB {
+		return clauses(
+			"SELECT h.ordering_key",
+			"FROM (",
+			"  SELECT MIN(e.position) AS position "+s.orderedOf("?"),
+			"  GROUP BY e.key_hash",
+			"  LIMIT "+strconv.Itoa(limit),
+			") k",
+			"STRAIGHT_JOIN "+s.sql.held+" h "+s.dialect.byPlace()+" ON h.position = k.position",
+		), []any{consumer}
+	}
+	next := func(condition string) string {
+		return "(SELECT e.key_hash " + s.orderedOf("?") + condition + " ORDER BY e.key_hash LIMIT 1)"
+	}
+	return clauses(
+		"WITH RECURSIVE k (n, key_hash) AS (",
+		"  SELECT 1, "+next(""),
+		"  UNION ALL",
+		"  SELECT n + 1, "+next(" AND e.key_hash > k.key_hash"),
+		"  FROM k",
+		"  WHERE k.key_hash IS NOT NULL AND n < ?",
+		")",
+		"SELECT "+s.firstOfKey("e.ordering_key", "?", "k.key_hash"),
+		"FROM k",
+		"WHERE k.key_hash IS NOT NULL",
+	), []any{consumer, consumer, limit, consumer}
+}
+
+// orderedOf is the part of a query that selects a consumer's ordered messages as e.
+func (s *Store) orderedOf(consumer string) string {
+	return "FROM " + s.sql.held + " e " + s.heldIndex("order") + " WHERE e.consumer_name = " + consumer + " AND e." + s.dialect.isOrdered()
+}
+
+// heldIndex follows the table of held messages, and names the index that a query must use.
+// With old statistics, SQLite would prefer another one too.
+func (s *Store) heldIndex(name string) string {
+	if s.dialect == SQLite {
+		return `INDEXED BY "` + s.names.Bare(schema.SQLite, schema.HeldMessages) + "_" + name + `"`
+	}
+	return s.dialect.forceIndex("`" + name + "`")
+}
+
+// firstOfKey is a subquery for columns of the first held message of a key. It reads one
+// entry of the index. With any other ORDER BY, one of the databases sorts all messages of
+// the key. So does MySQL if consumer is a column.
+func (s *Store) firstOfKey(columns, consumer, hash string) string {
+	ofKey := "e.key_hash = " + hash + " ORDER BY e.key_hash, e.position"
+	switch s.dialect {
+	case PostgreSQL: // with = it might read the index of the positions until it meets the key
+		ofKey = "e.key_hash BETWEEN " + hash + " AND " + hash + " ORDER BY e.key_hash, e.position"
+	case SQLite:
+		ofKey = "e.key_hash = " + hash + " ORDER BY e.position"
+	case MariaDB:
+	}
+	return "(SELECT " + columns + " " + s.orderedOf(consumer) + " AND " + ofKey + " LIMIT 1)"
+}
+
+// headsOf is the part of a query that selects the first held message of each key as h.
+// Only PostgreSQL takes an empty list.
+func (s *Store) headsOf(consumer string, hashes []string) (from string, args []any) {
+	if s.dialect == PostgreSQL {
+		values := make([]any, len(hashes))
+		for i, hash := range hashes {
+			values[i] = []byte(hash)
+		}
+		return clauses(
+			"FROM pg_catalog.unnest((SELECT ?::pg_catalog.bytea[])) AS k (key_hash)",
+			"CROSS JOIN LATERAL "+s.firstOfKey("e.*", "?", "k.key_hash")+" h",
+		), []any{array(values), consumer}
+	}
+	rows := make([]string, len(hashes))
+	for i, hash := range hashes {
+		rows[i] = "SELECT " + hexText(hash) + " AS key_hash"
+	}
+	join := "CROSS JOIN "
+	if s.dialect == MariaDB {
+		join = "STRAIGHT_JOIN "
+	}
+	return clauses(
+		"FROM ("+strings.Join(rows, " UNION ALL ")+") k",
+		join+s.sql.held+" h "+s.dialect.byPlace()+" ON h.position = "+s.firstOfKey("e.position", "?", "k.key_hash"),
+	), []any{consumer}
+}
