@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -21,6 +23,7 @@ import (
 type counting struct {
 	*memstore.Store
 	leased, started, begun, cleared atomic.Int64
+	down                            atomic.Bool // no start can be recorded
 }
 
 func (s *counting) TakeDue(ctx context.Context, consumer string, limit int, lease time.Duration) ([]*yekbar.HeldMessage, error) {
@@ -30,6 +33,9 @@ func (s *counting) TakeDue(ctx context.Context, consumer string, limit int, leas
 }
 
 func (s *counting) Start(ctx context.Context, consumer, id string, within time.Duration) (yekbar.Attempts, error) {
+	if s.down.Load() {
+		return yekbar.Attempts{}, yekbar.ErrUnavailable
+	}
 	if strings.HasPrefix(id, "o") { // a worker that begins tries the table with another ID
 		s.started.Add(1)
 	}
@@ -178,5 +184,96 @@ func TestWaitingEffectsOutlastAPause(t *testing.T) {
 		defer b.start(worker.Config{})()
 		b.pass(2 * time.Minute)
 		b.wantEachCalledOnce()
+	})
+}
+
+// An outage costs the waiting effects no attempt, although it outlasts their leases.
+func TestWaitingEffectsOutlastAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBacklog(t, 0, worker.Config{})
+		defer b.stop()
+		b.counts.down.Store(true)
+		defer b.start(worker.Config{})()
+		if b.pass(5 * time.Minute); b.calls.Load() != 2*places {
+			t.Errorf("%d calls were made, want only the %d from before the outage", b.calls.Load(), 2*places)
+		}
+		b.counts.down.Store(false)
+		b.pass(5 * time.Minute)
+		b.wantEachCalledOnce()
+		if got := int(b.counts.started.Load()); got > 3*len(b.ids) {
+			t.Errorf("%d effects were started %d times: a worker doesn't wait for the other one", len(b.ids), got)
+		}
+	})
+}
+
+// Stuck calls take all places. Only they become unclear, not the effects that wait.
+func TestWaitingEffectsOutlastStuckCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, release := &backlog{lab: newLab(t)}, make(chan struct{})
+		b.effect = b.lab.effect(func(_ context.Context, c *effect.Call) ([]byte, error) {
+			if strings.HasPrefix(c.ID, "stuck") {
+				<-release
+				return nil, errTimeout
+			}
+			b.calls.Add(1)
+			return nil, nil
+		}, nil, effect.Config{})
+		for _, kind := range []string{"first", "stuck", "waiting"} {
+			for i := range places {
+				id := fmt.Sprint(kind, i)
+				if b.plan(b.effect, order(id)); kind != "stuck" {
+					b.ids = append(b.ids, id)
+				}
+				b.pass(time.Millisecond)
+			}
+		}
+		defer b.start(worker.Config{})()
+		defer close(release)
+		b.pass(time.Minute)
+		b.wantEachCalledOnce()
+		for i := range places {
+			b.wantState(fmt.Sprint("stuck", i), yekbar.StateDead, yekbar.ReasonUnknown)
+		}
+	})
+}
+
+// Two workers take effects ahead, and one of them is replaced again and again. An effect
+// that it puts back is still the first of its key.
+func TestWaitingEffectsKeepTheOrderOfTheirKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const keys, each = 5 * places, 5
+		b, mu, events := &backlog{lab: newLab(t)}, sync.Mutex{}, map[string][]string{}
+		note := func(c *effect.Call) {
+			mu.Lock()
+			defer mu.Unlock()
+			events[c.OrderingKey] = append(events[c.OrderingKey], c.ID)
+		}
+		b.effect = b.lab.effect(func(ctx context.Context, c *effect.Call) ([]byte, error) {
+			note(c)
+			defer note(c)
+			b.calls.Add(1)
+			wait.For(ctx, 100*time.Millisecond)
+			return nil, nil
+		}, nil, effect.Config{})
+		want := map[string][]string{}
+		for i := range keys * each {
+			m := &yekbar.Message{ID: fmt.Sprint("o", i), OrderingKey: fmt.Sprint("k", i/each)}
+			b.plan(b.effect, m)
+			b.ids, want[m.OrderingKey] = append(b.ids, m.ID), append(want[m.OrderingKey], m.ID, m.ID)
+		}
+		stop := b.start(worker.Config{})
+		for range 4 {
+			stopOther := b.start(worker.Config{})
+			b.pass(250 * time.Millisecond)
+			stopOther()
+		}
+		b.pass(time.Minute)
+		stop()
+		b.wantEachCalledOnce()
+		for key, want := range want {
+			if !slices.Equal(events[key], want) {
+				t.Errorf("the calls of key %s began and ended as %v, want %v", key, events[key], want)
+			}
+		}
 	})
 }

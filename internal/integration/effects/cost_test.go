@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/integration/drivers"
+	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/internal/integration/trips"
 )
 
@@ -33,11 +34,17 @@ CREATE CONSTRAINT TRIGGER note AFTER DELETE ON yekbar.held_messages INITIALLY DE
 // An effect takes three commits. Only the record of its start doesn't wait for the disk,
 // although one connection makes them all. The record of the call is on the disk before the call.
 func TestCommitsOfAnEffect(t *testing.T) {
-	for name, pgx := range map[string]bool{"pgxstore": true, "sqlstore": false} {
+	for name, c := range map[string]struct{ pgx, pooler bool }{
+		"pgxstore": {true, false}, "sqlstore": {false, false}, "pgxstore through PgBouncer": {true, true}, "sqlstore through PgBouncer": {false, true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			d := drivers.Named(t, "pgx")
-			s := newSite(t, d, service{PGX: pgx, Connections: 1})
+			if c.pooler {
+				servers.Long(t)
+				d.DSN = func(t testing.TB) string { return servers.PgBouncer(t) + "&default_query_exec_mode=exec" }
+			}
+			s := newSite(t, d, service{PGX: c.pgx, Connections: 1})
 			db := d.Open(t, s.DSN, false)
 			if _, err := db.ExecContext(t.Context(), noteWrites); err != nil {
 				t.Fatal(err)
