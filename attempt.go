@@ -45,6 +45,9 @@ func newAttempt(items []*item, timeout time.Duration) *attempt {
 	for i, it := range items {
 		a.claims[i] = it.claim
 	}
+	if len(items) == 1 {
+		a.claims[0].Yield = 0 // it may have been in a batch
+	}
 	return a
 }
 

@@ -15,7 +15,7 @@ import (
 //
 //	identity.go       finds the ID that the claim is stored under
 //	process.go        tries the message until an attempt succeeds
-//	process_batch.go  does the same for many messages in one transaction
+//	process_batch.go  does the same for many messages in one transaction; see also process_conflict.go
 //	attempt.go        has the store claim the message, calls the handler, commits
 //	attempt_guard.go  deals with a handler that is slow, panics or leaves its transaction
 //	store.go          says what a store promises for that transaction

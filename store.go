@@ -89,6 +89,16 @@ type Claim struct {
 	// its own. If several such claims are new, and the store notices state that
 	// lives until COMMIT, the attempt fails with a *SharingError.
 	Apart bool
+	// Yield limits each lock wait after the claims, until the transaction ends. After that
+	// the error is ErrTransient. So batches that wait for each other give way before the
+	// database looks for a deadlock. A shorter limit of the session stays. 0: no limit.
+	//
+	// A handler could hide that error, and leave a change out. So a transaction in which
+	// that is possible fails with ErrTransient too, if it has taken as long as Yield.
+	//
+	// The claims of a batch have the same Yield, and a single claim has none. A store may
+	// ignore it, and should if its database notices a deadlock at once.
+	Yield time.Duration
 }
 
 // Claimed is the database's answer to a Claim.

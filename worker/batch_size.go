@@ -8,12 +8,17 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/handling"
 )
 
 // Adaptive, as Config.Batch, lets the worker find the batch size itself. A
 // transaction then takes as many waiting messages as its handlers can finish in
 // about 10 ms, and at most 100. If handlers are slow, or keep failing, each
 // message gets its own transaction, so that nobody holds locks for long.
+//
+// If batches need each other's rows, they give way early, and no message loses an
+// attempt. While that is frequent, each message gets its own transaction, or batches
+// take turns if that is faster.
 //
 // The handler must not depend on a transaction of its own. The consumer notices
 // most state that lasts until COMMIT, and then stops sharing: see
@@ -40,10 +45,14 @@ type batchSize struct {
 	size     atomic.Int64
 	consumer interface{ WhyAlone() error } // nil: the Processor doesn't tell
 
-	mu       sync.Mutex // guards learn
+	mu       sync.Mutex // guards the rest
 	handler  average    // how long the handler of one message takes
 	message  average    // how long a batch takes for each message
 	overhead average    // how long a batch takes without its handlers
+	whole    average    // how long a batch takes
+
+	conflicts conflicts
+	singly    bool // the size is 1 because of conflicts
 }
 
 func newBatchSize(c Config, p Processor) *batchSize {
@@ -52,6 +61,7 @@ func newBatchSize(c Config, p Processor) *batchSize {
 	b.size.Store(int64(c.Batch))
 	if c.Batch == Adaptive {
 		b.adaptive, b.largest = true, min(adaptiveLargest, c.Prefetch)
+		b.conflicts.handlers = time.Duration(c.Concurrency)
 		b.size.Store(1)
 	}
 	return b
@@ -76,13 +86,22 @@ func (b *batchSize) learn(results []yekbar.BatchResult, leaseLost bool, total, h
 	b.handler.add(handlers / time.Duration(n))
 	b.message.add(total / time.Duration(n))
 	b.overhead.add(total - handlers)
+	b.whole.add(total)
+	wasSingly := b.singly
+	if b.adaptive {
+		at := time.Now()
+		b.conflicts.learn(at, n, total)
+		b.singly = b.conflicts.way(at, b.handler.value()) == handling.Singly
+	}
 	now := b.now()
 	next := now
 	switch {
-	case b.consumer != nil && b.consumer.WhyAlone() != nil:
+	case b.singly, b.consumer != nil && b.consumer.WhyAlone() != nil:
 		next = 1
 	case leaseLost || b.failed(results):
 		next = now / 2
+	case wasSingly && b.conflicts.turns: // small batches in turns would be slower than single messages
+		next = b.largest
 	case !b.adaptive:
 		next = now + 1
 	case n >= now: // a smaller batch doesn't show that more would fit

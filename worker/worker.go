@@ -34,6 +34,7 @@ import (
 //
 //	gate.go            tries one message at a time during an outage
 //	self_pause.go      does the same while every message fails; streak.go counts them
+//	batch_conflict.go  keeps adaptive batches apart while they need the same rows
 //	crash.go           finds messages that kill their process
 //	delivery_limit.go  stores a message before the broker gives it up
 //	too_large.go       leaves a message with the broker if the database can't store it

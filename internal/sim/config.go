@@ -23,6 +23,7 @@ var features = map[string]string{
 	"slow":     "a request or an answer takes up to 40 s",
 	"late":     "a request arrives after its sender has given it up",
 	"deadlock": "a transaction loses a deadlock",
+	"crowded":  "batches need each other's rows",
 	"kill":     "a process is killed",
 	"freeze":   "a process stands still",
 	"stop":     "a process is asked to stop",

@@ -120,7 +120,7 @@ func (s store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(conte
 	claimed, err := call(ctx, p, transactions, "claim "+what, func(ctx context.Context) ([]yekbar.Claimed, error) {
 		claimed, err := s.attempt(ctx, claims, func(ctx context.Context, tx any, fresh []int) error {
 			own = tx
-			if err := cmp.Or(fn(ctx, tx, fresh), p.sharingError(claims, fresh)); err != nil {
+			if err := cmp.Or(fn(ctx, tx, fresh), p.sharingError(claims, fresh), p.crowded(claims)); err != nil {
 				return err
 			}
 			return do(ctx, p, transactions, "commit", func(context.Context) error { return nil })
@@ -143,7 +143,7 @@ func (s store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(conte
 	if errors.Is(err, yekbar.ErrInFlight) || errors.Is(err, yekbar.ErrTransient) || errors.Is(err, yekbar.ErrUnavailable) || ctx.Err() != nil {
 		p.locked(func() { p.about(ids[0]).unstored++ })
 	}
-	if own != nil && err != nil {
+	if own != nil && err != nil && !errors.Is(err, errCrowded) {
 		p.locked(func() { p.transactionFailed(ids, err, time.Since(began)) })
 	}
 	return claimed, err
@@ -156,6 +156,19 @@ func (p *process) sharingError(claims []yekbar.Claim, fresh []int) (err error) {
 			if it := p.items[claims[i].MessageID]; len(fresh) > 1 && claims[i].Apart && it != nil && it.kind == "lasting" {
 				err = &yekbar.SharingError{What: it.name}
 			}
+		}
+	})
+	return err
+}
+
+// errCrowded is no message's failure: alone, each would have succeeded.
+var errCrowded = fmt.Errorf("%w: another batch needs the same rows", yekbar.ErrTransient)
+
+// crowded lets half of all batches fail, also in the calm.
+func (p *process) crowded(claims []yekbar.Claim) (err error) {
+	p.locked(func() {
+		if p.on["crowded"] && len(claims) > 1 && p.random.IntN(2) == 0 {
+			err = errCrowded
 		}
 	})
 	return err

@@ -31,6 +31,7 @@ var plantedBugs = []plantedBug{
 	{"the held keys are not read again when keys move", "order: m", "worker/keys.go", "if w.order != ByKey || !slices.ContainsFunc(jobs,", "if true || !slices.ContainsFunc(jobs,"},
 	{"no message is parked behind its key", "order: m", "worker/keys.go", `return w.order == ByKey && j.key != "" && w.keys.has(j.key)`, "return false"},
 	{"messages fail because they can't share a transaction", "attempts", "process_batch.go", "case concernsAll(err):", "case concernsAll(err), c.WhyAlone() != nil:"},
+	{"messages fail because their adaptive batch gave way", "attempts", "process_batch.go", "case concernsAll(err):", "case concernsAll(err), items[0].claim.Yield > 0 && errors.Is(err, ErrTransient):"},
 	{"counts are added again after a failed write", "minutes", "internal/minutes/totals.go", "\t\tif err := save(some); err != nil {\n", "\t\tif err := save(some); err != nil {\nt.samples = append(t.samples, t.last)\n"},
 	{"a link outlives its transaction", "links", "store/memstore/trail.go", "t.links = append(t.links,", "t.s.links = append(t.s.links,"},
 	{"a goroutine is left", "leak", "worker/worker.go", "\tdefer stopExtending()\n", "\tdefer stopExtending()\ngo func() { select {} }()\n"},

@@ -94,7 +94,7 @@ func (c *claimer) args(st claimStatement) []any {
 	for i, at := range st.indices {
 		fingerprints[i] = c.claims[at].Fingerprint
 	}
-	return []any{consumers, ids, fingerprints, wait, idle, c.token}
+	return []any{consumers, ids, fingerprints, wait, idle, c.token, strconv.FormatInt(milliseconds(max(claim.Yield, 0)), 10)}
 }
 
 func (c *claimer) keys(indices []int) (consumers, ids []string) {

@@ -36,6 +36,7 @@ type handlerTx struct {
 	forgiven     []error // failures that were forgiven, if the database was the cause
 	unforgivable error   // a failure that prevents COMMIT even after a rollback to a savepoint
 	refused      error   // the first refusal: a *yekbar.BoundaryError or a *yekbar.SharingError
+	everFailed   bool    // a statement has failed, whether or not that is forgiven
 	endedBy      string  // what ended the transaction; "": it is open
 
 	sharing     *sqlscan.Sharing // nil: no message must be kept apart from another
@@ -271,6 +272,7 @@ func (tx *handlerTx) refuse(err error) error {
 // (no rows, an argument that can't be encoded), and a rollback to a savepoint
 // makes it usable again.
 func (tx *handlerTx) observe(what string, err error) {
+	tx.everFailed = tx.everFailed || tx.conn.PgConn().TxStatus() == 'E'
 	switch c := tx.conn.PgConn(); {
 	case c.IsClosed():
 		tx.fail(err, "the connection was lost")

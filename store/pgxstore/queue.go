@@ -128,6 +128,7 @@ type queued struct {
 	args    []any
 	minRows int
 	own     bool // it is about Yekbar's own tables, and not the handler's
+	yields  bool // it is failIfLate
 }
 
 func (s *Store) newQueued(index int, st yekbar.Statement) (queued, error) {
@@ -152,6 +153,9 @@ func (q queued) read(trip *roundTrip) error {
 		if err = q.rowsError(err); mayBeStale(err) {
 			q.described.Store(nil)
 			trip.t.stalePrepared = true
+		}
+		if q.yields {
+			return lateError(err)
 		}
 		if q.own {
 			return ownError(err)

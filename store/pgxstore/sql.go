@@ -21,14 +21,14 @@ import (
 //  3. It sets idle_in_transaction_session_timeout, in case this process vanishes.
 //     A limit that the session has already is left alone.
 //  4. It inserts the claims.
-//  5. It sets lock_timeout back for the handler's statements.
+//  5. It sets lock_timeout back for the handler's statements, or to Claim.Yield.
 //
 // It returns a row for each new claim: the claim's number n, its time, and the
 // transaction's ID. If no claim is new, claimAll and claimParked return one row
 // whose n is NULL.
 type statements struct {
 	claim       string // consumer, ID, fingerprint, lock_timeout, idle timeout, token
-	claimAll    string // the same, the first three as arrays
+	claimAll    string // the same, the first three as arrays; yield
 	claimPlain  string // as claim, for a message without BEGIN and COMMIT
 	claimParked string // consumer, ID, lock_timeout, idle timeout, token
 	planEffect  string // heldArgs, lock_timeout; with links, schema.Link.Values
@@ -221,10 +221,17 @@ FROM (SELECT (SELECT processed_at FROM ins) AS at OFFSET 0) ins`)
 ),
 `
 	}
-	const answer = `
-SELECT ins.n, ins.processed_at, pg_current_xact_id_if_assigned()::text, set_config('lock_timeout', st.lock, true)
+	answer := func(lockTimeout string) string {
+		return `
+SELECT ins.n, ins.processed_at, pg_current_xact_id_if_assigned()::text, set_config('lock_timeout', ` + lockTimeout + `, true)
 FROM st
 LEFT JOIN ins ON true`
+	}
+	// The handlers of a batch get Claim.Yield, unless the session's limit is shorter.
+	const yield = `CASE
+  WHEN $7::text = '0' OR st.lock::interval BETWEEN '1 ms' AND ($7::text || ' ms')::interval THEN st.lock
+  ELSE $7::text
+END`
 
 	// The claims are inserted in the order of their keys. So two transactions
 	// with the same messages can't deadlock.
@@ -243,7 +250,7 @@ ins AS MATERIALIZED (
   SELECT c.n, new.processed_at
   FROM new
   JOIN c ON c.consumer_name = new.consumer_name AND c.message_id = new.message_id
-)` + answer)
+)` + answer(yield))
 
 	s.claimParked = r.Replace(settings("$3", "$4", "$5") + `ins AS (
   UPDATE {processed}
@@ -251,7 +258,7 @@ ins AS MATERIALIZED (
   FROM st
   WHERE consumer_name = $1::text AND message_id = $2::text AND state = 'parked'
   RETURNING 1::bigint AS n, processed_at
-)` + answer)
+)` + answer("st.lock"))
 
 	link := ""
 	if links {
@@ -268,7 +275,7 @@ ins AS MATERIALIZED (
 ),
 held AS (
 ` + insertHeld("FROM ins") + `
-)` + link + answer)
+)` + link + answer("st.lock"))
 }
 
 // xidText returns a transaction's ID (xid8) as text, which every query mode can

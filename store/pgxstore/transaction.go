@@ -266,6 +266,9 @@ func (t *transaction) whyNotCommit(ctx context.Context, handlerErr error) error 
 	if tx.failure != nil || t.conn.Conn().PgConn().TxStatus() != 'T' {
 		return tx.hiddenFailure()
 	}
+	if err := t.queueYieldCheck(); err != nil {
+		return err
+	}
 	if slices.ContainsFunc(tx.queue, queued.checkedByTag) {
 		// Together with COMMIT, the tags of these statements would come too late.
 		return tx.flush(ctx)

@@ -19,6 +19,7 @@ type catalog struct {
 	functions map[string]string // by name, for all schemas; also prepared statements
 	tables    map[string]string // by OID
 	oids      string            // the keys of tables, as an array of PostgreSQL
+	catches   bool              // one of all functions can catch a lock timeout
 	expires   time.Time
 }
 
@@ -77,6 +78,10 @@ const readCatalog = `SELECT json_build_object(
 // lastingSource also matches within quotes, because a function may execute a string.
 var lastingSource = regexp.MustCompile(`(?i)\b(set_config|pg_notify|on\s+commit|set\s+(local|constraints|transaction))\b|\bnotify\s+[\w"%']`)
 
+// catchingSource finds the conditions of PL/pgSQL that include a lock timeout (55P03), and
+// the words with which Python, Perl, Tcl and JavaScript catch errors.
+var catchingSource = regexp.MustCompile(`(?i)\b(others|lock_not_available|object_not_in_prerequisite_state|55P03|55000|try|eval|catch)\b`)
+
 func parseCatalog(text string) (*catalog, error) {
 	var found struct {
 		Functions [][3]string // name, source, kind
@@ -104,6 +109,7 @@ func parseCatalog(text string) (*catalog, error) {
 		}
 	}
 	for _, f := range found.Functions {
+		c.catches = c.catches || catchingSource.MatchString(f[1])
 		if lastingSource.MatchString(f[1]) {
 			mark(f[0], "state from the "+f[2]+" "+f[0])
 		}

@@ -65,6 +65,10 @@ func (s *Sharing) Refused() error {
 	return s.refused
 }
 
+// MayHideErrors reports whether a function of the database may catch a lock timeout, which
+// the store then doesn't see. A nil Sharing doesn't know, and returns true.
+func (s *Sharing) MayHideErrors() bool { return s == nil || s.catalog == nil || s.catalog.catches }
+
 // Tables returns the argument of LastingPostgreSQL.
 func (s *Sharing) Tables() string { return s.catalog.oids }
 

@@ -80,11 +80,12 @@ LEFT JOIN ` + s.results + ` r ON r.consumer_name = p.consumer_name AND r.message
 
 // claimManyTextPostgreSQL is a statement that claims many messages in the order
 // given: $1 is the lock_timeout, $2 a JSON array of [consumer, message ID,
-// fingerprint in hex or null], $3 the state.
+// fingerprint in hex or null], $3 the state, $4 Claim.Yield in milliseconds.
 //
 // cfg sets lock_timeout before ins inserts the claims, and the outermost SELECT
 // puts it back afterwards: each of them needs the rows of the one before. old
-// reads the claims that were there already.
+// reads the claims that were there already. The handlers get $4 as their
+// lock_timeout, unless it is 0 or the session's is shorter.
 func claimManyTextPostgreSQL(s statements) string {
 	const cfg = `cfg AS MATERIALIZED (
   SELECT pg_catalog.current_setting('lock_timeout') AS old,
@@ -113,7 +114,10 @@ func claimManyTextPostgreSQL(s statements) string {
 	return `WITH ` + cfg + `, ` + keys + `, ` + ins + `
 SELECT q.*,
   pg_catalog.pg_current_xact_id_if_assigned()::pg_catalog.text,
-  pg_catalog.set_config('lock_timeout', q.lock_timeout, true)
+  pg_catalog.set_config('lock_timeout', CASE
+    WHEN $4::pg_catalog.text = '0' THEN q.lock_timeout
+    WHEN q.lock_timeout::pg_catalog.interval BETWEEN '1 ms' AND ($4::pg_catalog.text || ' ms')::pg_catalog.interval THEN q.lock_timeout
+    ELSE $4::pg_catalog.text END, true)
 FROM (
   SELECT ins.processed_at IS NOT NULL,
     ` + PostgreSQL.micros("COALESCE(ins.processed_at, old.processed_at)") + `,
@@ -151,7 +155,8 @@ func (c *claimer) claimPostgreSQL(indices []int) error {
 		return err
 	}
 	n := 0
-	rows, err := c.tx.QueryContext(c.ctx, c.sql.claimMany, lockTimeout(c.wait), string(list), string(c.state))
+	yield := strconv.FormatInt(max(c.claims[0].Yield.Milliseconds(), 0), 10)
+	rows, err := c.tx.QueryContext(c.ctx, c.sql.claimMany, lockTimeout(c.wait), string(list), string(c.state), yield)
 	err = each(rows, err, func(rows *sql.Rows) error {
 		var (
 			got          yekbar.Claimed

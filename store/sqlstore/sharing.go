@@ -5,7 +5,9 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"time"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
@@ -23,7 +25,19 @@ func (t *transaction) keepApart(fresh []int) (err error) {
 	if t.guard != nil {
 		t.guard.sharing = t.sharing
 	}
+	if yield := t.claims[0].Yield; yield > 0 && t.store.dialect == PostgreSQL {
+		t.yieldAt = time.Now().Add(yield)
+	}
 	return err
+}
+
+// checkInTime fails if the handlers have run for Claim.Yield. Then a savepoint or a function
+// may have hidden the error of that limit.
+func (t *transaction) checkInTime() error {
+	if t.yieldAt.IsZero() || time.Now().Before(t.yieldAt) {
+		return nil
+	}
+	return fmt.Errorf("%w: sqlstore: the batch took so long that it may have hidden a lock timeout", yekbar.ErrTransient)
 }
 
 // checkApart returns a *yekbar.SharingError if the database shows state that passes from

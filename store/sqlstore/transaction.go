@@ -51,6 +51,7 @@ type transaction struct {
 	added      atomic.Bool   // messages were added to the outbox, or effects were planned
 
 	sharing *sqlscan.Sharing // nil: no message must be kept apart from another
+	yieldAt time.Time        // see checkInTime; zero: the batch doesn't yield
 
 	handlerStart time.Time     // zero until the handler is called
 	waitBefore   time.Duration // what othersWaited returned at handlerStart
@@ -229,7 +230,7 @@ func (t *transaction) finish(commit bool, err error) error {
 	closeErr := t.closeTx(commit && err == nil && !ctxEnded)
 	err = t.rollbackReason(commit, cmp.Or(t.sharing.Refused(), err), ctxEnded, closeErr)
 	if err == nil && commit {
-		err = t.checkApart()
+		err = cmp.Or(t.checkApart(), t.checkInTime())
 	}
 	if err != nil || !commit {
 		return t.rollback(err)
