@@ -15,6 +15,6 @@
 // closes them, and Close returns an error. A [TCP] proxy reads nothing, and works with
 // any protocol. [Proxy.SetLatency] puts the server across a network, for benchmarks.
 //
-// Our tests and the commands yekbar verify and yekbar demo use it; libraries must not. Its
+// Our tests, bench/peers, yekbar verify and yekbar demo use it; libraries must not. Its
 // tests with real servers are in internal/integration/proxy.
 package proxy

@@ -62,8 +62,8 @@ func TestTheArchitectureAllowsEveryImport(t *testing.T) {
 	}
 	// Each rule has patterns for folders. They also match the folders below.
 	for _, rule := range []struct{ packages, except, mustNotImport string }{
-		{`.*`, `cmd/yekbar|internal/integration`, `cmd|internal/proxy`},
-		{strings.Join(modules, "|"), `cmd/yekbar|internal/integration`, `internal`},
+		{`.*`, `bench|cmd/yekbar|internal/integration`, `cmd|internal/proxy`},
+		{strings.Join(modules, "|"), `bench|cmd/yekbar|internal/integration`, `internal`},
 		{`worker|outbox|effect|httpkey|yekbartest|otelyekbar`, ``, stores + "|" + adapters},
 		{stores, ``, `worker|` + adapters},
 		{adapters, ``, `worker|outbox|` + stores + "|" + adapters},
