@@ -13,8 +13,8 @@ type Surveyor interface {
 	// OldestParked. It reads no held messages.
 	ListConsumers(ctx context.Context) ([]ConsumerStatus, error)
 	// Tally counts held messages, and stops at f.Limit. f must have a Consumer, a
-	// State and a Limit.
-	Tally(ctx context.Context, f HeldFilter) (Tally, error)
+	// State and a Limit. sample must be positive; see [Tally].
+	Tally(ctx context.Context, f HeldFilter, sample int) (Tally, error)
 	// Heads is OperatorStore.Held without the content of the messages.
 	Heads(ctx context.Context, f HeadFilter) iter.Seq2[*Head, error]
 	// Discarded lists at most limit messages of a consumer that a RestoreStore can
@@ -25,8 +25,9 @@ type Surveyor interface {
 
 // A Tally describes held messages of one consumer and state.
 //
-// Reasons and Oldest may be those of a sample, because no index has them: at least the
-// first 200 dead messages by position, or the first 200 parked ones that are due.
+// No index has Reasons and Oldest. So if Count is larger than the sample that was asked for,
+// they may describe only that many messages: the first dead ones by position, or the parked
+// ones that are due first.
 type Tally struct {
 	Count   int64
 	Reasons map[string]int64 // number of messages by reason
@@ -42,6 +43,10 @@ type HeadFilter struct {
 	Called bool
 	// Brief lets the store leave out Topic, PayloadBytes, and all errors but the last.
 	Brief bool
+	// NoErrors is Brief, and lets the store leave out the last error too.
+	NoErrors bool
+	// OnlyCause is Brief, and lets the store leave out Attempts, Ordered, OrderingKey and At too.
+	OnlyCause bool
 }
 
 // A Head is a held message without its content. Its Message has only Topic and

@@ -66,7 +66,7 @@ func (v *visit) outbox() error {
 	}
 	p := struct {
 		operate.OutboxList
-		Outbox  part[operate.OutboxSummary]
+		Outbox  part[operate.OutboxStats]
 		Relays  *operate.Series
 		Command operate.Command
 	}{list.Value, summary, nil, operate.Run("outbox list").Set("--state", f.State).Set("--topic", f.Topic).Set("--key", f.Key)}

@@ -16,7 +16,7 @@ type overviewPage struct {
 	Heading template.HTML
 	Needs   []need
 	Flow    flowPanel
-	Outbox  part[operate.OutboxSummary]
+	Outbox  part[operate.OutboxStats]
 	Relays  *operate.Series // nil: there are no figures
 	Checks  checksPage
 	Groups  []rowGroup

@@ -184,7 +184,7 @@ func (v *visit) readSummary() error {
 	return p.Err
 }
 
-func (v *visit) readOutbox() func() part[operate.OutboxSummary] {
+func (v *visit) readOutbox() func() part[operate.OutboxStats] {
 	return read(v, usual, v.op.OutboxSummary, "outbox summary")
 }
 

@@ -3,6 +3,7 @@ package otelyekbar
 import (
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"go.opentelemetry.io/otel"
@@ -18,7 +19,7 @@ import (
 // database nor the broker. If several workers of a process have the same consumer name,
 // tell them apart with attributes.
 func (t *Telemetry) Watch(w *worker.Worker, attributes ...attribute.KeyValue) (stop func() error, err error) {
-	instruments := []instrument{workerMessages, workerHealthy, workerLag, workerHeld, pruneBehind, heldMessages, parkedAge}
+	instruments := []instrument{workerMessages, workerHealthy, workerLag, workerHeld, pruneBehind, heldMessages, parkedAge, heldEstimated}
 	return t.watch(instruments, append([]attribute.KeyValue{keyConsumer.String(w.Name())}, attributes...), func(_ context.Context, report reportFunc) {
 		s := w.Stats()
 		for outcome, n := range map[string]int64{"applied": s.Applied, "duplicate": s.Duplicates, "failed": s.Failed, "parked": s.Parked, "dead": s.SetAside} {
@@ -32,7 +33,8 @@ func (t *Telemetry) Watch(w *worker.Worker, attributes ...attribute.KeyValue) (s
 			age = max(0, time.Since(s.OldestParked))
 		}
 		report(parkedAge, age.Seconds())
-		report(workerHealthy, oneIfNil(w.Health()))
+		report(heldEstimated, oneIf(s.Estimated))
+		report(workerHealthy, oneIf(w.Health() == nil))
 		report(workerLag, s.Lag.Seconds())
 		report(workerHeld, float64(s.Held))
 		report(pruneBehind, s.PruneBehind.Seconds())
@@ -50,33 +52,49 @@ func stateOf(reason string) yekbar.State {
 // statsTimeout is well below the 10 s after which Prometheus gives up all metrics.
 const statsTimeout = 3 * time.Second
 
+// mostCounted is the number at which the counts of the outbox stop.
+const mostCounted = 100_000
+
 // WatchOutbox reports the backlog of a store's outbox until stop is called. Each collection
 // queries the database. If that fails, yekbar.outbox.readable is 0, and OpenTelemetry's
 // error handler gets the error. Tell several outboxes apart with attributes.
+//
+// Each count stops at 100,000, and yekbar.outbox.capped is then 1. The age is exact.
 func (t *Telemetry) WatchOutbox(store outbox.Backend, attributes ...attribute.KeyValue) (stop func() error, err error) {
-	instruments := []instrument{outboxReadable, outboxMessages, outboxAge, outboxRelays}
+	instruments := []instrument{outboxReadable, outboxMessages, outboxCapped, outboxAge, outboxRelays}
 	return t.watch(instruments, attributes, func(ctx context.Context, report reportFunc) {
 		ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 		defer cancel()
-		s, err := store.OutboxQueue().Stats(ctx)
-		report(outboxReadable, oneIfNil(err))
+		s, limit, err := countOutbox(ctx, store.OutboxQueue())
+		report(outboxReadable, oneIf(err == nil))
 		if err != nil { // an error of the callback would keep some readers from exporting anything
 			otel.Handle(fmt.Errorf("otelyekbar: read the outbox: %w", err))
 			return
 		}
 		for state, n := range map[string]int64{"waiting": s.Waiting, "scheduled": s.Scheduled, "dead": s.Dead} {
-			report(outboxMessages, float64(n), keyState.String(state))
+			report(outboxMessages, float64(min(n, limit)), keyState.String(state))
+			report(outboxCapped, oneIf(n > limit), keyState.String(state))
 		}
 		report(outboxAge, s.Oldest.Seconds())
 		report(outboxRelays, float64(s.Relays))
 	})
 }
 
-func oneIfNil(err error) float64 {
-	if err != nil {
-		return 0
+// countOutbox stops each count at limit, if the queue can.
+func countOutbox(ctx context.Context, q outbox.Queue) (s outbox.Stats, limit int64, err error) {
+	if survey, ok := q.(outbox.SurveyQueue); ok {
+		s, err = survey.StatsUpTo(ctx, mostCounted+1)
+		return s, mostCounted, err
 	}
-	return 1
+	s, err = q.Stats(ctx)
+	return s, math.MaxInt64, err
+}
+
+func oneIf(condition bool) float64 {
+	if condition {
+		return 1
+	}
+	return 0
 }
 
 type reportFunc func(instrument, float64, ...attribute.KeyValue)

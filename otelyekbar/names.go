@@ -47,9 +47,11 @@ var (
 	pruneBehind    = instrument{"yekbar.prune.behind", "s", "How long this worker has been deleting old claims without finishing."}
 	heldMessages   = instrument{"yekbar.held.messages", "{message}", "Parked and dead messages of the consumer, by reason."}
 	parkedAge      = instrument{"yekbar.parked.age", "s", "Age of the consumer's oldest parked message."}
+	heldEstimated  = instrument{"yekbar.held.estimated", "", "1 if the held messages are so many that their counts and their age are estimates, otherwise 0."}
 
 	outboxReadable = instrument{"yekbar.outbox.readable", "", "1 if the outbox could be read, otherwise 0."}
 	outboxMessages = instrument{"yekbar.outbox.messages", "{message}", "Messages in the outbox, by state."}
+	outboxCapped   = instrument{"yekbar.outbox.capped", "", "1 if the outbox has more messages in a state than were counted, otherwise 0."}
 	outboxAge      = instrument{"yekbar.outbox.age", "s", "Age of the oldest message that is due."}
 	outboxRelays   = instrument{"yekbar.outbox.relays", "{relay}", "Relays that are running."}
 )

@@ -121,7 +121,7 @@ type OperatorQueue interface {
 // A SurveyQueue reads for overviews and lists. Implementing it is optional.
 type SurveyQueue interface {
 	// StatsUpTo is Queue.Stats with each count stopped at limit, which must be positive.
-	// If Waiting has reached it, Oldest may be too low.
+	// Oldest and Relays are exact.
 	StatsUpTo(ctx context.Context, limit int) (Stats, error)
 	// Heads is OperatorQueue.Rows without payloads and headers. The Size of its rows is
 	// that of the payload alone.

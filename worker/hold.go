@@ -42,6 +42,7 @@ func (w *Worker) setAside(ctx context.Context, j *job, reason string, why error,
 	}
 	if held {
 		w.counters.setAside.Add(1)
+		w.heldCount.Died(reason)
 		w.log.Error("the message was set aside as dead", "message", j.name(), "reason", reason, "attempt", a.Failed, "error", why)
 		if w.keepsOrder(j) && !h.Ordered {
 			w.log.Warn("later messages of its ordering key go on without it (Config.DeadKeys)", "message", j.name())

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/survey"
 )
 
 // A consumer that gets a new name has no claims. If its subscription is new as
@@ -33,7 +34,7 @@ func (w *Worker) findOtherConsumers(ctx context.Context) error {
 	if w.operator == nil || w.caps.Subscription == effectsSubscription {
 		return nil
 	}
-	all, err := w.operator.Consumers(ctx)
+	all, err := survey.Consumers(ctx, w.operator)
 	switch {
 	case err != nil && unavailable(err):
 		return err
@@ -73,7 +74,7 @@ func (w *Worker) warnIfRenamed(ctx context.Context, j *job) {
 // of a message, or "". A consumer without a registered subscription may be one
 // too.
 func (w *Worker) handledUnder(ctx context.Context, id string) (string, error) {
-	all, err := w.operator.Consumers(ctx)
+	all, err := survey.Consumers(ctx, w.operator)
 	if err != nil {
 		return "", err
 	}

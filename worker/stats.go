@@ -51,6 +51,13 @@ type Stats struct {
 	// OldestParked is when the oldest parked message was stored, by the
 	// database's clock; zero if none is parked. It is at most 30 s old.
 	OldestParked time.Time
+	// Estimated says that the consumer has more than 10,000 parked or more than
+	// 10,000 dead messages. Reasons and OldestParked of that state then come from a
+	// walk through all held messages, which reads 10,000 of them every 30 s. So the
+	// counts follow late, and a message may be older than OldestParked until the
+	// walk finds it. A reason for which this worker sets a message aside shows
+	// within 30 s.
+	Estimated bool
 }
 
 var reasons = []string{
@@ -96,7 +103,7 @@ func (w *Worker) Stats() Stats {
 		}
 	}
 	if held != nil {
-		s.OldestParked = held.OldestParked
+		s.OldestParked, s.Estimated = held.OldestParked, held.Estimated
 	}
 	return s
 }
@@ -112,7 +119,7 @@ type counters struct {
 func (w *Worker) countHeld(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
-	now, err := w.heldCount.CountHeld(ctx, w.p.Name())
+	now, err := w.heldCount.Count(ctx)
 	switch {
 	case err == nil:
 		w.heldStatus.Store(&now)

@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/minutes"
 	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/survey"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
@@ -70,7 +71,7 @@ type Worker struct {
 	holding    yekbar.HoldingStore
 	attempts   yekbar.AttemptStore
 	operator   yekbar.OperatorStore
-	heldCount  yekbar.HeldCounter
+	heldCount  *survey.Counter
 	retention  yekbar.RetentionStore
 	registry   yekbar.RegistryStore
 	positions  yekbar.PositionStore
@@ -105,7 +106,7 @@ type Worker struct {
 	counters    counters
 	minutes     *minutes.Writer // nil: no figures are written
 	arrival     lastArrival
-	heldStatus  atomic.Pointer[yekbar.ConsumerStatus] // how many messages are parked or dead, as last read
+	heldStatus  atomic.Pointer[survey.Counts] // how many messages are parked or dead, as last read
 
 	// The life of Run.
 	begun         atomic.Bool
@@ -187,7 +188,7 @@ func (w *Worker) findAbilities() {
 	w.holding, _ = yekbar.Find[yekbar.HoldingStore](store)
 	w.attempts, _ = yekbar.Find[yekbar.AttemptStore](store)
 	w.operator, _ = yekbar.Find[yekbar.OperatorStore](store)
-	w.heldCount, _ = yekbar.Find[yekbar.HeldCounter](store)
+	w.heldCount = survey.NewCounter(store, w.p.Name())
 	w.registry, _ = yekbar.Find[yekbar.RegistryStore](store)
 	w.positions, _ = yekbar.Find[yekbar.PositionStore](store)
 	w.retention, _ = yekbar.Find[yekbar.RetentionStore](store)

@@ -37,7 +37,7 @@ func (deadCausesCommand) Help() string {
 
 ` + deadReasons + `
 
-JSON: causes[]: messages (how many), consumer, held_as, error, cause (for --cause), example (a message_id).
+JSON: causes[]: messages (how many), consumer, held_as, error, cause (for --cause), example (a message_id). With more than 20000 causes, the rarest are left out, and other_messages counts their messages; the counts of the listed causes may then be too low.
 
 Examples:
 

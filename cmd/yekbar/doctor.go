@@ -20,6 +20,7 @@ type doctorCommand struct {
 	databaseFlags
 	jsonFlag
 	checkedBrokerFlags
+	Exact bool `help:"Read all held messages and the whole outbox. Otherwise counts stop at 100000, and a + says that there are more."`
 }
 
 // checkedBrokerFlags name a subscription that the doctor checks too.
@@ -106,6 +107,7 @@ func (c *doctorCommand) examine(ctx context.Context, p *program, d *database.Dat
 	db := d.Open(nil)
 	defer db.Close()
 	patient := c.patient(ctx, sqlstore.New(db, d.Dialect, sqlstore.Config{Schema: c.Schema, Prefix: c.Prefix}), b)
+	patient.Exact = c.Exact
 	var usage *brokerurl.Error
 	if b != nil && errors.As(patient.Broker.Err, &usage) {
 		return nil, &statusError{exitUsage, fmt.Errorf("--broker: %w", patient.Broker.Err)}

@@ -10,6 +10,7 @@ type statusCommand struct {
 	databaseFlags
 	jsonFlag
 	Applied  bool   `help:"Also show when each consumer last applied a message. This reads all claims, which takes about a second for a million."`
+	Exact    bool   `help:"Count all held messages and the whole outbox, which takes about a second for a million."`
 	Consumer string `arg:"" optional:"" help:"Show this consumer in detail. Default: all consumers."`
 }
 
@@ -28,11 +29,13 @@ func (statusCommand) Help() string {
 
 Workers write the last three every 15 seconds. "-" means that none tells the figure: workers of earlier releases don't, nor do those with Config.NoMinutes. The running releases and the problems of UNHEALTHY workers follow the name.
 
+Without --exact, counts stop at 100000, and a + says that there are more. Reasons and OLDEST then come from the first 10000 parked and dead messages; a + marks them too.
+
 PAUSED ITSELF means that every message fails. The consumer then tries one message at a time and makes none dead, until one succeeds.
 
 More lines show the effects (planned calls to other systems), and the outbox if it was ever used. Ages are measured with the database's clock.
 
-JSON: now, consumers[]: consumer, subscription, parked, dead, reasons{}, oldest_parked_at, last_applied_at (with --applied), watermark, worker_seen_at, paused{by, reason, at} or null, self_paused{reason, reported_at} or null, figures{running, per_minute, duplicates_per_minute, failed_per_minute, lag_seconds, workers[]{id, host, release, state, state_since, problems[], started_at, seen_at, per_minute, lag_seconds}, releases[]{name, at}} or null; effects{unknown, failed, parked, oldest_parked_at}, or null if there are none; outbox{waiting, scheduled, dead, held_keys, oldest_seconds, relays}, or null if it was never used; relays, like figures; no_figures, if they could not be read. A rate or a lag that is unknown is null.
+JSON: now, consumers[]: consumer, subscription, parked, dead, reasons{}, oldest_parked_at, last_applied_at (with --applied), watermark, worker_seen_at, paused{by, reason, at} or null, self_paused{reason, reported_at} or null, figures{running, per_minute, duplicates_per_minute, failed_per_minute, lag_seconds, workers[]{id, host, release, state, state_since, problems[], started_at, seen_at, per_minute, lag_seconds}, releases[]{name, at}} or null; effects{unknown, failed, parked, oldest_parked_at}, or null if there are none; outbox{waiting, scheduled, dead, held_keys, oldest_seconds, relays}, or null if it was never used; relays, like figures; no_figures, if they could not be read. A rate or a lag that is unknown is null. Beside a count that has stopped, more_parked, more_dead, more_waiting, more_scheduled or more_held_keys is true. If sampled is true, reasons{} and oldest_parked_at come from the first 10000.
 
 Examples:
 
@@ -47,6 +50,6 @@ Examples:
 func (c *statusCommand) Run(p *program) error {
 	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
 		// The text about one consumer has no outbox.
-		return s.out.Print(s.Status(ctx, operate.StatusOptions{Consumer: c.Consumer, Applied: c.Applied, Outbox: c.Consumer == "" || c.JSON}))
+		return s.out.Print(s.Status(ctx, operate.StatusOptions{Consumer: c.Consumer, Applied: c.Applied, Exact: c.Exact, Outbox: c.Consumer == "" || c.JSON}))
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/survey"
 )
 
 // A Broker has what a broker said about a subscription, and what the database knows
@@ -99,7 +100,7 @@ func (r *Broker) findConsumer(ctx context.Context, store any) {
 	if !ok {
 		return
 	}
-	all, err := s.Consumers(ctx)
+	all, err := survey.Consumers(ctx, s)
 	if err != nil {
 		return // the check of the consumers reports this error
 	}

@@ -14,24 +14,19 @@ const silentAfter = 3 * time.Minute
 
 // consumers checks which consumers have running workers.
 func (e *examination) consumers() {
-	s, ok := yekbar.Find[yekbar.OperatorStore](e.Store)
-	if !ok {
+	o, err := operate.New(e.Store)
+	if err != nil { // it is no OperatorStore
 		return
 	}
-	all, err := s.Consumers(e.ctx)
+	all, counted, now, err := o.Consumers(e.ctx, operate.StatusOptions{Exact: e.Exact})
 	if err != nil {
 		e.unreadable("consumers", err)
 		return
 	}
-	now, err := e.Now(e.ctx)
-	if err != nil {
-		e.failed("consumers", err)
-		return
-	}
-	for _, c := range all {
-		if operate.IsEffect(c) {
+	for i, c := range all {
+		if counted[i].Effect {
 			e.effects = append(e.effects, c.Name)
-			e.effect(c, now)
+			e.effect(c, counted[i], now)
 		} else {
 			e.consumer(c, now)
 		}

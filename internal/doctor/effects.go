@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -13,16 +14,20 @@ import (
 const oldEffect = time.Hour
 
 // effect checks whether workers make the planned calls of an effect, and whether some
-// wait for a person.
-func (e *examination) effect(c yekbar.ConsumerStatus, now time.Time) {
+// wait for a person. counted says which of its figures are incomplete.
+func (e *examination) effect(c yekbar.ConsumerStatus, counted *operate.Consumer, now time.Time) {
 	name := words.ShellQuote(c.Name)
 	waits := max(0, now.Sub(c.OldestParked)).Round(time.Second)
+	sampled, age := counted.MayBeOlder(), waits.String()
+	if sampled {
+		age += " or longer"
+	}
 	if c.Parked > 0 && now.Sub(c.SeenAt) > silentAfter {
 		level := Warning
 		if waits > oldMessage {
 			level = Problem
 		}
-		e.add("effects", level, "start a worker of this effect (Effect.Worker)", "%s: no worker runs, and %s, the oldest for %v", c.Name, waiting(c.Parked), waits)
+		e.add("effects", level, "start a worker of this effect (Effect.Worker)", "%s: no worker runs, and %s, the oldest for %v", c.Name, waiting(c.Parked, counted.MoreParked), age)
 	} else {
 		e.consumer(c, now)
 	}
@@ -31,10 +36,14 @@ func (e *examination) effect(c yekbar.ConsumerStatus, now time.Time) {
 		if c.Paused {
 			mend = "run yekbar resume " + name + " when its calls may be made: " + c.PausedBy.Name + " has paused it"
 		}
-		e.add("effects", Warning, mend, "%s: the oldest parked effect has waited for %v", c.Name, waits)
+		e.add("effects", Warning, mend, "%s: the oldest parked effect has waited for %v", c.Name, age)
+	} else if sampled {
+		e.add("effects", Warning, "run yekbar doctor --exact, which reads them all",
+			"%s: %s; that is too many to tell whether one has waited for more than an hour", c.Name, waiting(c.Parked, counted.MoreParked))
 	}
 	if n := c.Reasons[yekbar.ReasonUnknown]; n > 0 {
-		e.add("effects", Warning, "find out whether the calls were made: yekbar effects list "+name, "%s: %d unknown; Yekbar repeats no call that may have been made, so a person must decide", c.Name, n)
+		e.add("effects", Warning, "find out whether the calls were made: yekbar effects list "+name, "%s: %s unknown; Yekbar repeats no call that may have been made, so a person must decide",
+			c.Name, words.Count(n, counted.MoreDead && n == c.Dead))
 	}
 }
 

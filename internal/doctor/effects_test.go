@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
 func TestEffects(t *testing.T) {
@@ -22,11 +23,13 @@ func TestEffects(t *testing.T) {
 		"no worker, later": {yekbar.ConsumerStatus{SeenAt: ago(time.Hour), Parked: 1, OldestParked: ago(2 * time.Minute)}, Problem, []string{"no worker runs"}},
 		"parked for long":  {yekbar.ConsumerStatus{SeenAt: now, Parked: 1, OldestParked: ago(2 * time.Hour)}, Warning, []string{"has waited for 2h0m0s", "effects list 'charge card' --all"}},
 		"paused for long":  {yekbar.ConsumerStatus{SeenAt: now, Parked: 1, OldestParked: ago(2 * time.Hour), Paused: true, PausedBy: yekbar.Actor{Name: "ada"}}, Warning, []string{"resume 'charge card'", "ada has paused it"}},
+		"too many":         {yekbar.ConsumerStatus{SeenAt: now, Parked: 20_000, OldestParked: ago(time.Minute)}, Warning, []string{"too many to tell", "--exact"}},
+		"many, for long":   {yekbar.ConsumerStatus{SeenAt: now, Parked: 20_000, OldestParked: ago(2 * time.Hour)}, Warning, []string{"2h0m0s or longer"}},
 		"unknown":          {yekbar.ConsumerStatus{SeenAt: now, Dead: 2, Reasons: map[string]int64{yekbar.ReasonUnknown: 2}}, Warning, []string{"2 unknown", "effects list 'charge card'"}},
 	} {
 		e := &examination{}
 		test.c.Name = "charge card"
-		e.effect(test.c, now)
+		e.effect(test.c, &operate.Consumer{Parked: test.c.Parked, Sampled: test.c.Parked > operate.StatusSample}, now)
 		text := ""
 		for _, f := range e.findings {
 			text += f.Text + "\n" + f.Mend + "\n"

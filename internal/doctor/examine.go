@@ -22,6 +22,8 @@ type Patient struct {
 	ProcessID func(driverConn any) (uint32, error)
 	// Broker has the answers of AskBroker; nil if no broker was named.
 	Broker *Broker
+	// Exact has all held messages and the whole outbox read, so that no count stops.
+	Exact bool
 }
 
 // Examine runs all checks. It never fails: if a question can't be answered, that is

@@ -2,10 +2,11 @@ package doctor
 
 import (
 	"database/sql"
-	"fmt"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/words"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -27,37 +28,38 @@ func (e *examination) outbox() {
 	if !ok {
 		return
 	}
-	s, err := b.OutboxQueue().Stats(e.ctx)
+	s, err := operate.CountOutbox(e.ctx, b.OutboxQueue(), operate.StatusOptions{Exact: e.Exact}.OutboxLimit())
 	if err != nil {
 		e.unreadable("outbox", err)
 		return
 	}
 	const startRelay = "run yekbar relay, or outbox.Relay in one of your programs"
-	age := s.Oldest.Round(time.Second)
+	oldest, backlog := time.Duration(s.Oldest), waiting(s.Waiting, s.MoreWaiting)
+	age := oldest.Round(time.Second)
 	switch {
-	case s.Waiting > 0 && s.Relays == 0 && s.Oldest > oldMessage:
-		e.add("outbox", Problem, startRelay, "no relay runs, and %s, the oldest for %v", waiting(s.Waiting), age)
+	case s.Waiting > 0 && s.Relays == 0 && oldest > oldMessage:
+		e.add("outbox", Problem, startRelay, "no relay runs, and %s, the oldest for %v", backlog, age)
 	case s.Waiting > 0 && s.Relays == 0:
-		e.add("outbox", Warning, startRelay, "no relay runs, and %s", waiting(s.Waiting))
-	case s.Oldest > oldMessage:
+		e.add("outbox", Warning, startRelay, "no relay runs, and %s", backlog)
+	case oldest > oldMessage:
 		e.add("outbox", Warning, "read the relays' logs and yekbar outbox list: a destination may be down, or an ordering key may wait for an earlier message",
-			"%s, the oldest for %v; ordering keys held: %d, relays: %d", waiting(s.Waiting), age, s.HeldKeys, s.Relays)
+			"%s, the oldest for %v; ordering keys held: %s, relays: %d", backlog, age, words.Count(s.HeldKeys, s.MoreHeldKeys), s.Relays)
 	default:
-		e.ok("outbox", "%s; scheduled for later: %d, relays: %d", waiting(s.Waiting), s.Scheduled, s.Relays)
+		e.ok("outbox", "%s; scheduled for later: %s, relays: %d", backlog, words.Count(s.Scheduled, s.MoreScheduled), s.Relays)
 	}
 	if s.Dead > 0 {
-		e.add("outbox", Warning, "run yekbar outbox list --state dead, then retry or discard them", "dead messages: %d; they are not sent until a person decides", s.Dead)
+		e.add("outbox", Warning, "run yekbar outbox list --state dead, then retry or discard them", "dead messages: %s; they are not sent until a person decides", words.Count(s.Dead, s.MoreDead))
 	}
 	if e.Dialect == schema.PostgreSQL {
 		e.outboxVacuum()
 	}
 }
 
-func waiting(n int64) string {
+func waiting(n int64, more bool) string {
 	if n == 1 {
 		return "1 message waits"
 	}
-	return fmt.Sprintf("%d messages wait", n)
+	return words.Count(n, more) + " messages wait"
 }
 
 // outboxVacuum checks whether VACUUM removes the rows of sent messages fast enough.

@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/words"
@@ -13,7 +14,7 @@ import (
 const (
 	// oldTransaction is how long a transaction may be open before that is reported.
 	oldTransaction = 5 * time.Minute
-	// vacuumMend is followed by the name of a table.
+	// vacuumMend is followed by the names of tables.
 	vacuumMend = "make sure that autovacuum runs and that no old transaction blocks it, or run VACUUM "
 )
 
@@ -109,20 +110,27 @@ func (e *examination) oldestPostgreSQL() {
 		"the oldest has been open for %v: process %d, %s%s", open, pid.Int64, state.String, note)
 }
 
+// sizePostgreSQL judges each table by itself. The outbox has a check of its own.
 func (e *examination) sizePostgreSQL() {
 	var size, live, dead int64
 	var vacuumed sql.NullTime
-	ok := e.ask("size", []any{&size, &live, &dead, &vacuumed}, `SELECT
+	var bloated sql.NullString
+	ok := e.ask("size", []any{&size, &live, &dead, &vacuumed, &bloated}, `SELECT
 			coalesce(sum(pg_total_relation_size(relid)), 0)::bigint,
 			coalesce(sum(n_live_tup), 0)::bigint,
-			coalesce(sum(n_dead_tup), 0)::bigint,
-			max(greatest(last_vacuum, last_autovacuum)) FILTER (WHERE relname = $2)
-		FROM pg_catalog.pg_stat_user_tables WHERE schemaname = $1`, e.Names.SchemaName(), schema.ProcessedMessages)
+			coalesce(sum(n_dead_tup) FILTER (WHERE relname <> $3), 0)::bigint,
+			max(greatest(last_vacuum, last_autovacuum)) FILTER (WHERE relname = $2),
+			string_agg(relname::text, ' ' ORDER BY n_dead_tup DESC) FILTER (WHERE relname <> $3 AND n_dead_tup > greatest(10000, n_live_tup / 2))
+		FROM pg_catalog.pg_stat_user_tables WHERE schemaname = $1`, e.Names.SchemaName(), schema.ProcessedMessages, schema.OutboxMessages)
 	if !ok {
 		return
 	}
-	e.judge(dead > 10_000 && dead > live/2, "size", Warning, vacuumMend+e.Names.Table(e.Dialect, schema.ProcessedMessages),
-		"%s in about %d rows and %d dead rows; last VACUUM of the claims: %s", bytesText(size), live, dead, vacuumText(vacuumed))
+	var tables []string
+	for table := range strings.FieldsSeq(bloated.String) {
+		tables = append(tables, e.Names.Table(e.Dialect, table))
+	}
+	e.judge(bloated.Valid, "size", Warning, vacuumMend+strings.Join(tables, ", "),
+		"%s in about %d rows; %d dead rows outside the outbox; last VACUUM of the claims: %s", bytesText(size), live, dead, vacuumText(vacuumed))
 }
 
 func vacuumText(at sql.NullTime) string {

@@ -10,9 +10,16 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
+// mostCauses is how many causes are kept in memory. Errors with random words can have as
+// many causes as messages.
+const mostCauses = 20_000
+
 // Causes has the causes of dead messages, the most frequent one first.
 type Causes struct {
 	Causes []*Cause `json:"causes"`
+	// Others counts the messages that are in no cause, because there were more than
+	// mostCauses. Some of them may belong to a listed cause, whose count is then too low.
+	Others int `json:"other_messages,omitempty"`
 }
 
 // A Cause counts the dead messages of a consumer that died of the same error.
@@ -24,31 +31,52 @@ type Cause struct {
 	Cause    string `json:"cause"`   // made by causeID
 	Example  string `json:"example"` // the message_id of the newest
 	Newest   string `json:"-"`       // the innermost error of the newest
+
+	position int64 // of the newest
 }
 
 // Causes counts the dead messages of a consumer by their last error; "": of all.
 func (o *Operator) Causes(ctx context.Context, consumer string) (Causes, error) {
-	if err := o.knownOrAll(ctx, consumer); err != nil {
-		return Causes{}, err
-	}
-	all := []*Cause{}
-	var groups grouping
-	known := map[*Group]*Cause{}
-	err := o.eachFailure(ctx, yekbar.StateDead, consumer, 0, func(h *yekbar.Head) {
-		text := lastError(&h.HeldMessage)
-		g := groups.of(h, text)
-		if known[g] == nil {
-			inner, _ := SplitError(text)
-			known[g] = &Cause{Consumer: g.Consumer, HeldAs: g.HeldAs, Error: g.Pattern, Cause: g.Cause, Example: h.MessageID, Newest: inner}
-			all = append(all, known[g])
-		}
-		known[g].Messages++
-	})
+	consumers, err := o.consumersNamed(ctx, consumer)
 	if err != nil {
 		return Causes{}, err
 	}
-	slices.SortStableFunc(all, func(a, b *Cause) int { return cmp.Compare(b.Messages, a.Messages) })
-	return Causes{all}, nil
+	all, known := Causes{Causes: []*Cause{}}, map[[3]string]*Cause{}
+	count := func(h *yekbar.Head) {
+		inner, _ := SplitError(lastError(&h.HeldMessage))
+		key := [3]string{h.Consumer, h.Reason, Pattern(inner)}
+		c := known[key]
+		if c == nil {
+			if len(known) == mostCauses {
+				for _, rare := range all.keep(mostCauses / 2) {
+					delete(known, [3]string{rare.Consumer, rare.HeldAs, rare.Error})
+				}
+			}
+			c = &Cause{Consumer: h.Consumer, HeldAs: h.Reason, Error: key[2], Cause: patternID(key[2]), Example: h.MessageID, Newest: inner, position: h.Position}
+			known[key], all.Causes = c, append(all.Causes, c)
+		}
+		c.Messages++
+	}
+	for _, c := range consumers { // the index of dead messages begins with the consumer
+		f := yekbar.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: c.Name, State: yekbar.StateDead}, OnlyCause: true}
+		if err := o.eachFailure(ctx, f, count); err != nil {
+			return Causes{}, err
+		}
+	}
+	all.keep(len(all.Causes))
+	return all, nil
+}
+
+// keep sorts the causes, and moves all but the first n to Others. It returns those.
+func (all *Causes) keep(n int) (rare []*Cause) {
+	slices.SortFunc(all.Causes, func(a, b *Cause) int {
+		return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(b.position, a.position))
+	})
+	all.Causes, rare = all.Causes[:n], all.Causes[n:]
+	for _, c := range rare {
+		all.Others += c.Messages
+	}
+	return rare
 }
 
 // errorsOf returns a message's errors without the prefix that names the

@@ -124,7 +124,7 @@ func (o *Operator) effects(ctx context.Context, name string) ([]yekbar.ConsumerS
 			return all[i : i+1], nil
 		}
 		if !IsEffect(*c) && err == nil {
-			_, _, err = o.tally(ctx, c, effectSample, effectSample)
+			_, _, err = o.tally(ctx, c, bounds{effectSample, effectSample, effectSample})
 		}
 	}
 	if err != nil {

@@ -52,17 +52,15 @@ func (o *Operator) Failures(ctx context.Context, state yekbar.State, consumer st
 		return f, Refused("the state is %q; the states are dead, parked, discarded", state)
 	}
 	limit = cmp.Or(limit, mostFailures[state])
-	all, err := o.survey.ListConsumers(ctx)
-	if err == nil {
-		all, err = only("consumer", consumer, all)
-	}
+	all, err := o.consumersNamed(ctx, consumer)
 	if err != nil {
 		return f, err
 	}
 	var groups grouping
 	for _, c := range all {
 		read := 0
-		err := o.eachFailure(ctx, state, c.Name, limit+1, func(h *yekbar.Head) {
+		newest := yekbar.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: c.Name, State: state, Limit: limit + 1}, Brief: true}
+		err := o.eachFailure(ctx, newest, func(h *yekbar.Head) {
 			if read++; read > limit {
 				f.Cut = append(f.Cut, c.Name)
 				return
@@ -89,10 +87,10 @@ func (o *Operator) Failures(ctx context.Context, state yekbar.State, consumer st
 	return f, err
 }
 
-// eachFailure calls take for the newest messages in a state. A limit of 0 is none.
-func (o *Operator) eachFailure(ctx context.Context, state yekbar.State, consumer string, limit int, take func(*yekbar.Head)) error {
-	if state == Discarded {
-		all, err := o.survey.Discarded(ctx, consumer, limit)
+// eachFailure calls take for the messages of a filter, whose state may be Discarded.
+func (o *Operator) eachFailure(ctx context.Context, f yekbar.HeadFilter, take func(*yekbar.Head)) error {
+	if f.State == Discarded {
+		all, err := o.survey.Discarded(ctx, f.Consumer, f.Limit)
 		for _, h := range all {
 			take(h)
 		}
@@ -117,7 +115,7 @@ func (o *Operator) eachFailure(ctx context.Context, state yekbar.State, consumer
 			panic(p)
 		}
 	}()
-	for h, err := range o.brief(ctx, yekbar.HeldFilter{Consumer: consumer, State: state, Limit: limit}) {
+	for h, err := range o.survey.Heads(ctx, f) {
 		if err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package operate
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -75,19 +76,29 @@ func (o *Operator) List(ctx context.Context, state yekbar.State, f ListFilter) (
 	if err := cmp.Or(checkPage(f.After, f.Limit), checkReason(f.HeldAs)); err != nil {
 		return list, err
 	}
-	if err := o.knownOrAll(ctx, f.Consumer); err != nil {
-		return list, err
-	}
-	held := yekbar.HeldFilter{Consumer: f.Consumer, Reason: f.HeldAs, State: state, After: f.After}
-	for h, err := range o.survey.Heads(ctx, yekbar.HeadFilter{HeldFilter: held}) {
-		if err != nil {
+	// The index of dead messages begins with the consumer, so each is asked by itself.
+	consumers := []yekbar.ConsumerStatus{{}}
+	if state == yekbar.StateDead || f.Consumer != "" {
+		if consumers, err = o.consumersNamed(ctx, f.Consumer); err != nil {
 			return list, err
 		}
-		if m := newHeld(h); Matches(m.LastError, f.Error) && hasCause(m.LastError, f.Cause) {
-			list.Messages = append(list.Messages, m)
+	}
+	for _, c := range consumers {
+		held := yekbar.HeldFilter{Consumer: c.Name, Reason: f.HeldAs, State: state, After: f.After}
+		if f.Error+f.Cause == "" {
+			held.Limit = f.Limit + 1
 		}
-		if len(list.Messages) > f.Limit {
-			break
+		for h, err := range o.survey.Heads(ctx, yekbar.HeadFilter{HeldFilter: held}) {
+			if err != nil {
+				return list, err
+			}
+			at, _ := slices.BinarySearchFunc(list.Messages, h.Position, func(m Held, position int64) int { return cmp.Compare(position, m.Position) })
+			if m := newHeld(h); Matches(m.LastError, f.Error) && hasCause(m.LastError, f.Cause) {
+				list.Messages = slices.Insert(list.Messages, at, m)[:min(len(list.Messages), f.Limit)+1]
+			}
+			if at >= f.Limit && len(list.Messages) > f.Limit { // the others are older than the page
+				break
+			}
 		}
 	}
 	list.Messages, list.Next = page(list.Messages, f.Limit, func(m Held) int64 { return m.Position })

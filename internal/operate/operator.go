@@ -56,6 +56,15 @@ func (o *Operator) Known(ctx context.Context, consumer string) (yekbar.ConsumerS
 	return named("consumer", consumer, all)
 }
 
+// consumersNamed is Known for a list. "" stands for all consumers.
+func (o *Operator) consumersNamed(ctx context.Context, name string) ([]yekbar.ConsumerStatus, error) {
+	all, err := o.survey.ListConsumers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return only("consumer", name, all)
+}
+
 // knownOrAll checks the name of a consumer. "" stands for all consumers.
 func (o *Operator) knownOrAll(ctx context.Context, consumer string) (err error) {
 	if consumer != "" {

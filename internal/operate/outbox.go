@@ -3,6 +3,7 @@ package operate
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -126,6 +127,12 @@ type OutboxStats struct {
 	HeldKeys  int64   `json:"held_keys"`
 	Oldest    Seconds `json:"oldest_seconds"`
 	Relays    int     `json:"relays"`
+
+	// These say that there are more than were counted.
+	MoreWaiting   bool `json:"more_waiting,omitempty"`
+	MoreScheduled bool `json:"more_scheduled,omitempty"`
+	MoreDead      bool `json:"more_dead,omitempty"`
+	MoreHeldKeys  bool `json:"more_held_keys,omitempty"`
 }
 
 // Stuck reports whether messages wait although no relay runs.
@@ -137,8 +144,23 @@ func (o *Operator) OutboxStats(ctx context.Context) (OutboxStats, error) {
 	if err != nil {
 		return OutboxStats{}, err
 	}
-	s, err := q.Stats(ctx)
-	return OutboxStats{s.Waiting, s.Scheduled, s.Dead, s.HeldKeys, Seconds(s.Oldest), s.Relays}, err
+	return CountOutbox(ctx, q, 0)
+}
+
+// CountOutbox stops each count at limit, if the queue can. A limit of 0 is none.
+func CountOutbox(ctx context.Context, q outbox.Queue, limit int64) (OutboxStats, error) {
+	var s outbox.Stats
+	var err error
+	if survey, ok := q.(outbox.SurveyQueue); ok && limit > 0 {
+		s, err = survey.StatsUpTo(ctx, int(limit)+1)
+	} else {
+		s, err = q.Stats(ctx)
+		limit = math.MaxInt64
+	}
+	return OutboxStats{
+		min(s.Waiting, limit), min(s.Scheduled, limit), min(s.Dead, limit), min(s.HeldKeys, limit), Seconds(s.Oldest), s.Relays,
+		s.Waiting > limit, s.Scheduled > limit, s.Dead > limit, s.HeldKeys > limit,
+	}, err
 }
 
 // outboxQueue returns the outbox's queue as a Q. lacks says what it can't do if it is

@@ -94,8 +94,10 @@ func innerPattern(text string) string {
 
 // causeID returns the same short text for all errors whose innermost errors have the same
 // pattern. The pattern can't select them: an ellipsis also matches the words of other errors.
-func causeID(text string) string {
-	sum := sha256.Sum256([]byte(innerPattern(text)))
+func causeID(text string) string { return patternID(innerPattern(text)) }
+
+func patternID(pattern string) string {
+	sum := sha256.Sum256([]byte(pattern))
 	return hex.EncodeToString(sum[:6])
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -35,11 +36,26 @@ type Status struct {
 	Options   StatusOptions `json:"-"`
 }
 
+// Incomplete reports whether StatusOptions.Exact may change a figure.
+func (s Status) Incomplete() bool {
+	o := cmp.Or(s.Outbox, &OutboxStats{})
+	return o.MoreWaiting || o.MoreScheduled || o.MoreDead || o.MoreHeldKeys || slices.ContainsFunc(s.Consumers, func(c *Consumer) bool { return c.Sampled })
+}
+
 // StatusOptions say what a Status has.
 type StatusOptions struct {
 	Consumer string // "": all
 	Applied  bool   // read all claims to set Consumer.LastApplied
 	Outbox   bool
+	Exact    bool // read all held messages and the whole outbox, so that no count stops
+}
+
+// OutboxLimit is the limit for CountOutbox.
+func (o StatusOptions) OutboxLimit() int64 {
+	if o.Exact {
+		return 0
+	}
+	return MostCounted
 }
 
 // A Consumer is the status of one consumer.
@@ -57,9 +73,17 @@ type Consumer struct {
 	SelfPaused   *SelfPause       `json:"self_paused"`
 	Figures      *Figures         `json:"figures"` // nil: no worker has written any lately
 
+	MoreParked bool `json:"more_parked,omitempty"` // there are more than were counted
+	MoreDead   bool `json:"more_dead,omitempty"`
+	// Sampled says that Reasons and OldestParked describe only some messages: see yekbar.Tally.
+	Sampled bool `json:"sampled,omitempty"`
+
 	Silent bool `json:"-"` // no worker seems to run
 	Effect bool `json:"-"` // see IsEffect
 }
+
+// MayBeOlder reports whether a parked message of a Status may be older than OldestParked.
+func (c *Consumer) MayBeOlder() bool { return c.Sampled && c.Parked > StatusSample }
 
 // A Pause says who paused a consumer.
 type Pause struct {
@@ -96,48 +120,83 @@ type EffectStats struct {
 	Failed       int64 `json:"failed"`
 	Parked       int64 `json:"parked"`
 	OldestParked Time  `json:"oldest_parked_at"`
+
+	// These are set if they are for one of the consumers.
+	MoreParked bool `json:"more_parked,omitempty"`
+	MoreDead   bool `json:"more_dead,omitempty"` // there are more failed ones, or more unknown ones
+	Sampled    bool `json:"sampled,omitempty"`
 }
 
 func (s *EffectStats) add(c *Consumer) {
 	unknown := c.Reasons[yekbar.ReasonUnknown]
 	s.Unknown, s.Failed, s.Parked = s.Unknown+unknown, s.Failed+c.Dead-unknown, s.Parked+c.Parked
+	s.MoreParked, s.MoreDead, s.Sampled = s.MoreParked || c.MoreParked, s.MoreDead || c.MoreDead, s.Sampled || c.Sampled
 	if s.OldestParked.IsZero() || !c.OldestParked.IsZero() && c.OldestParked.Before(s.OldestParked.Time) {
 		s.OldestParked = c.OldestParked
 	}
 }
 
 // Status returns the status of one consumer or of all.
-func (o *Operator) Status(ctx context.Context, options StatusOptions) (Status, error) {
-	s := Status{Consumers: []*Consumer{}, Options: options}
-	all, err := o.store.Consumers(ctx)
-	if err == nil {
-		all, err = only("consumer", options.Consumer, all)
-	}
-	applied := make([]time.Time, len(all))
-	for i := 0; options.Applied && i < len(all) && err == nil; i++ {
-		applied[i], err = o.store.LastApplied(ctx, all[i].Name)
-	}
-	if err != nil {
+func (o *Operator) Status(ctx context.Context, options StatusOptions) (s Status, err error) {
+	s.Options = options
+	if _, s.Consumers, s.Now.Time, err = o.Consumers(ctx, options); err != nil {
 		return s, err
 	}
-	if s.Now.Time, err = o.Now(ctx); err != nil {
-		return s, err
-	}
-	for i, one := range all {
-		c := newConsumer(s.Now.Time, one)
-		c.LastApplied, s.Consumers = Time{applied[i]}, append(s.Consumers, c)
+	for _, c := range s.Consumers {
+		if options.Applied {
+			if c.LastApplied.Time, err = o.store.LastApplied(ctx, c.Name); err != nil {
+				return s, err
+			}
+		}
 		if c.Effect {
 			s.Effects = cmp.Or(s.Effects, &EffectStats{})
 			s.Effects.add(c)
 		}
 	}
+	if options.Applied { // that may have taken long
+		if s.Now.Time, err = o.Now(ctx); err != nil {
+			return s, err
+		}
+	}
 	o.addFigures(ctx, &s)
-	if _, ok := yekbar.Find[outbox.Backend](o.whole); !ok || !options.Outbox {
+	b, ok := yekbar.Find[outbox.Backend](o.whole)
+	if !ok || !options.Outbox {
 		return s, nil
 	}
-	stats, err := o.OutboxStats(ctx)
+	stats, err := CountOutbox(ctx, b.OutboxQueue(), options.OutboxLimit())
 	if stats != (OutboxStats{}) {
 		s.Outbox = &stats
 	}
 	return s, err
+}
+
+// Consumers returns the consumers of a Status without their figures, also in the store's
+// form, and the time of the store's clock.
+func (o *Operator) Consumers(ctx context.Context, options StatusOptions) (all []yekbar.ConsumerStatus, cs []*Consumer, now time.Time, err error) {
+	// A Surveyor behind a wrapper is not asked: the wrapper may change what Consumers returns.
+	_, bounded := o.store.(yekbar.Surveyor)
+	list := o.store.Consumers
+	if bounded = bounded && !options.Exact; bounded {
+		list = o.survey.ListConsumers
+	}
+	if all, err = list(ctx); err == nil {
+		all, err = only("consumer", options.Consumer, all)
+	}
+	if err == nil {
+		now, err = o.Now(ctx)
+	}
+	if err != nil {
+		return nil, nil, now, err
+	}
+	cs = make([]*Consumer, len(all))
+	for i := range all {
+		if cs[i] = newConsumer(now, all[i]); bounded {
+			c, err := o.counted(ctx, &all[i], now, statusBounds)
+			if err != nil {
+				return nil, nil, now, err
+			}
+			cs[i] = c.Consumer
+		}
+	}
+	return all, cs, now, nil
 }

@@ -10,11 +10,26 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
-// The counts of a summary stop at these numbers, so that their cost is bounded.
+// bounds are the numbers at which the counts of a consumer stop, so that their cost is bounded.
+type bounds struct {
+	parked, dead int
+	sample       int // see yekbar.Tally
+}
+
 const (
 	mostParked   = 10_000
 	mostDead     = 100_000
 	mostOutgoing = 10_000
+
+	// MostCounted is the number at which the counts of a Status stop.
+	MostCounted = 100_000
+	// StatusSample is how many messages of each state a Status reads for reasons and ages.
+	StatusSample = 10_000
+)
+
+var (
+	summaryBounds = bounds{mostParked, mostDead, 200}
+	statusBounds  = bounds{MostCounted, MostCounted, StatusSample}
 )
 
 // A Summary is a status that is cheap enough for every page of the console.
@@ -23,11 +38,9 @@ type Summary struct {
 	Consumers []*Counted // sorted by name; effects included
 }
 
-// Counted is a consumer with bounded counts. With more than 200 parked or dead messages,
-// its Reasons and its oldest times may be those of a sample: see yekbar.Tally.
+// Counted is a consumer with bounded counts. If it is Sampled, so are its oldest times.
 type Counted struct {
 	*Consumer
-	MoreParked, MoreDead      bool  // there are more than were counted
 	Unknown                   int64 // of the dead messages, those that are held as unknown
 	OldestDead, OldestUnknown time.Time
 }
@@ -44,7 +57,7 @@ func (o *Operator) Summary(ctx context.Context) (Summary, error) {
 		return Summary{}, err
 	}
 	for i, c := range all {
-		if s.Consumers[i], err = o.counted(ctx, c, s.Now); err != nil {
+		if s.Consumers[i], err = o.counted(ctx, &c, s.Now, summaryBounds); err != nil {
 			return Summary{}, err
 		}
 	}
@@ -57,30 +70,34 @@ func onlyMarks(consumer, subscription string) bool {
 	return subscription == "" && strings.HasSuffix(consumer, "/used-keys")
 }
 
-func (o *Operator) counted(ctx context.Context, s yekbar.ConsumerStatus, now time.Time) (*Counted, error) {
-	parked, dead, err := o.tally(ctx, &s, mostParked+1, mostDead+1)
+// counted counts the held messages of a consumer, and writes the counts into s too.
+func (o *Operator) counted(ctx context.Context, s *yekbar.ConsumerStatus, now time.Time, b bounds) (*Counted, error) {
+	parked, dead, err := o.tally(ctx, s, b)
 	if err != nil {
 		return nil, err
 	}
-	s.Parked, s.Dead, s.OldestParked = min(parked.Count, mostParked), min(dead.Count, mostDead), parked.Oldest
-	c := &Counted{Consumer: newConsumer(now, s), MoreParked: parked.Count > mostParked, MoreDead: dead.Count > mostDead, OldestDead: dead.Oldest}
-	if c.Effect && c.Dead > 0 {
-		unknown, err := o.survey.Tally(ctx, yekbar.HeldFilter{Consumer: s.Name, State: yekbar.StateDead, Reason: yekbar.ReasonUnknown, Limit: mostDead})
+	s.Parked, s.Dead, s.OldestParked = min(parked.Count, int64(b.parked)), min(dead.Count, int64(b.dead)), parked.Oldest
+	var unknown yekbar.Tally
+	if IsEffect(*s) && s.Dead > 0 { // no sample may hide one, though the search reads all dead messages
+		unknown, err = o.survey.Tally(ctx, yekbar.HeldFilter{Consumer: s.Name, State: yekbar.StateDead, Reason: yekbar.ReasonUnknown, Limit: b.dead}, b.sample)
 		if err != nil {
 			return nil, err
 		}
-		if c.Unknown, c.OldestUnknown = min(unknown.Count, c.Dead), unknown.Oldest; c.Unknown > 0 {
-			c.Reasons[yekbar.ReasonUnknown] = c.Unknown
-		}
 	}
-	return c, nil
+	if unknown.Count = min(unknown.Count, s.Dead); unknown.Count > 0 {
+		s.Reasons[yekbar.ReasonUnknown] = unknown.Count
+	}
+	c := newConsumer(now, *s)
+	c.MoreParked, c.MoreDead, c.Sampled = parked.Count > s.Parked, dead.Count > s.Dead, max(parked.Count, dead.Count) > int64(b.sample)
+	return &Counted{c, unknown.Count, dead.Oldest, unknown.Oldest}, nil
 }
 
-// tally counts a consumer's parked and dead messages up to limits. It sets c.Reasons.
-func (o *Operator) tally(ctx context.Context, c *yekbar.ConsumerStatus, parkedLimit, deadLimit int) (parked, dead yekbar.Tally, err error) {
-	parked, err = o.survey.Tally(ctx, yekbar.HeldFilter{Consumer: c.Name, State: yekbar.StateParked, Limit: parkedLimit})
+// tally counts a consumer's parked and dead messages up to one more than the bounds. It sets
+// c.Reasons.
+func (o *Operator) tally(ctx context.Context, c *yekbar.ConsumerStatus, b bounds) (parked, dead yekbar.Tally, err error) {
+	parked, err = o.survey.Tally(ctx, yekbar.HeldFilter{Consumer: c.Name, State: yekbar.StateParked, Limit: b.parked + 1}, b.sample)
 	if err == nil {
-		dead, err = o.survey.Tally(ctx, yekbar.HeldFilter{Consumer: c.Name, State: yekbar.StateDead, Limit: deadLimit})
+		dead, err = o.survey.Tally(ctx, yekbar.HeldFilter{Consumer: c.Name, State: yekbar.StateDead, Limit: b.dead + 1}, b.sample)
 	}
 	c.Reasons = map[string]int64{}
 	for _, t := range []yekbar.Tally{parked, dead} {
@@ -91,28 +108,12 @@ func (o *Operator) tally(ctx context.Context, c *yekbar.ConsumerStatus, parkedLi
 	return parked, dead, err
 }
 
-// An OutboxSummary has the numbers of OutboxStats, each stopped at 10,000.
-type OutboxSummary struct {
-	OutboxStats
-	MoreWaiting, MoreScheduled, MoreDead bool // there are more than were counted
-}
-
-// OutboxSummary is OutboxStats at a bounded cost. Without an outbox, the error is
-// yekbar.ErrUnsupported.
-func (o *Operator) OutboxSummary(ctx context.Context) (OutboxSummary, error) {
-	q, err := outboxQueue[outbox.Queue](o, "has no queue")
+// OutboxSummary is OutboxStats with each count stopped at 10,000. Without an outbox, the
+// error is yekbar.ErrUnsupported.
+func (o *Operator) OutboxSummary(ctx context.Context) (OutboxStats, error) {
+	b, err := find[outbox.Backend](o, "has no outbox")
 	if err != nil {
-		return OutboxSummary{}, err
+		return OutboxStats{}, err
 	}
-	var s outbox.Stats
-	if survey, ok := q.(outbox.SurveyQueue); ok {
-		s, err = survey.StatsUpTo(ctx, mostOutgoing+1)
-	} else {
-		s, err = q.Stats(ctx)
-	}
-	upTo := func(n int64) int64 { return min(n, mostOutgoing) }
-	return OutboxSummary{
-		OutboxStats{upTo(s.Waiting), upTo(s.Scheduled), upTo(s.Dead), upTo(s.HeldKeys), Seconds(s.Oldest), s.Relays},
-		s.Waiting > mostOutgoing, s.Scheduled > mostOutgoing, s.Dead > mostOutgoing,
-	}, err
+	return CountOutbox(ctx, b.OutboxQueue(), mostOutgoing)
 }

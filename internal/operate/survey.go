@@ -29,7 +29,7 @@ func (s slowSurveyor) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatu
 }
 
 // Tally describes the newest messages, because a store lists those first.
-func (s slowSurveyor) Tally(ctx context.Context, f yekbar.HeldFilter) (yekbar.Tally, error) {
+func (s slowSurveyor) Tally(ctx context.Context, f yekbar.HeldFilter, _ int) (yekbar.Tally, error) {
 	t := yekbar.Tally{Reasons: map[string]int64{}}
 	for h, err := range s.store.Held(ctx, f) {
 		if err != nil {
@@ -96,7 +96,7 @@ func (s slowSurveyor) Discarded(ctx context.Context, consumer string, limit int)
 		if err != nil && !errors.Is(err, yekbar.ErrNoClaim) {
 			return nil, err
 		}
-		held, err := s.Tally(ctx, yekbar.HeldFilter{Consumer: consumer, MessageID: h.MessageID, Limit: 1})
+		held, err := s.Tally(ctx, yekbar.HeldFilter{Consumer: consumer, MessageID: h.MessageID, Limit: 1}, 1)
 		if err != nil {
 			return nil, err
 		}

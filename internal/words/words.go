@@ -24,6 +24,14 @@ func Plural[N int | int64](n N, one, many string) string {
 	return fmt.Sprintf("%d %s", n, Form(n, one, many))
 }
 
+// Count returns a number, with a plus if there are more than were counted.
+func Count(n int64, more bool) string {
+	if more {
+		return fmt.Sprint(n, "+")
+	}
+	return fmt.Sprint(n)
+}
+
 // Form returns the form of a word that goes with the number n.
 func Form[N int | int64](n N, one, many string) string {
 	if n == 1 {

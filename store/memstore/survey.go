@@ -23,19 +23,26 @@ func (s *Store) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, err
 	return all, err
 }
 
-// Tally implements yekbar.Surveyor. Only Count stops at the limit.
-func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter) (yekbar.Tally, error) {
-	t, limit := yekbar.Tally{Reasons: map[string]int64{}}, int64(f.Limit)
+// Tally implements yekbar.Surveyor.
+func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yekbar.Tally, error) {
+	limit := f.Limit
 	f.Limit = 0
-	for h, err := range s.Heads(ctx, yekbar.HeadFilter{HeldFilter: f}) {
+	var all []*yekbar.Head
+	for h, err := range s.Heads(ctx, yekbar.HeadFilter{HeldFilter: f, NoErrors: true}) {
 		if err != nil {
 			return yekbar.Tally{}, err
 		}
-		if t.Count == 0 || h.At.Before(t.Oldest) {
+		all = append(all, h)
+	}
+	if slices.Reverse(all); f.State == yekbar.StateParked {
+		slices.SortStableFunc(all, func(a, b *yekbar.Head) int { return a.Due.Compare(b.Due) })
+	}
+	t := yekbar.Tally{Count: int64(min(len(all), limit)), Reasons: map[string]int64{}}
+	for i, h := range all[:min(len(all), limit, sample)] {
+		if i == 0 || h.At.Before(t.Oldest) {
 			t.Oldest = h.At
 		}
 		t.Reasons[h.Reason]++
-		t.Count = min(t.Count+1, limit)
 	}
 	return t, nil
 }
@@ -46,8 +53,14 @@ func (s *Store) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekba
 		head := &yekbar.Head{HeldMessage: h, PayloadBytes: len(h.Message.Payload)}
 		head.Message = yekbar.Message{Topic: h.Message.Topic, OrderingKey: h.Message.OrderingKey}
 		head.Raw, head.Fingerprint, head.Version = nil, nil, ""
-		if f.Brief {
+		if f.Brief || f.NoErrors || f.OnlyCause {
 			head.Errors, head.Message.Topic, head.PayloadBytes = h.Errors[max(len(h.Errors)-1, 0):], "", 0
+		}
+		if f.NoErrors {
+			head.Errors = nil
+		}
+		if f.OnlyCause {
+			head.Attempts, head.Ordered, head.Message.OrderingKey, head.At = 0, false, "", time.Time{}
 		}
 		head.Errors = slices.Clone(head.Errors)
 		return head

@@ -23,6 +23,7 @@ type common interface {
 	yekbar.AttemptStore
 	yekbar.OperatorStore
 	yekbar.HeldCounter
+	yekbar.Surveyor
 	yekbar.RetentionStore
 	yekbar.RegistryStore
 	yekbar.PositionStore

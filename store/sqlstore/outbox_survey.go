@@ -20,34 +20,55 @@ func (q outboxQueue) Heads(ctx context.Context, f outbox.Filter) iter.Seq2[*outb
 	return q.rows(ctx, f, headPage, false)
 }
 
+// manyKeys is the number of held keys from which a search of the table is cheaper than a
+// look at each key.
+const manyKeys = 10_000
+
 // StatsUpTo implements outbox.SurveyQueue.
 func (q outboxQueue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, err error) {
 	d, table, keys := q.s.dialect, q.s.table(schema.OutboxMessages)+" m", q.s.table(schema.OutboxKeys)
-	some := func(result, columns, from string) string {
-		return "(SELECT " + result + " FROM (SELECT " + columns + " FROM " + from + " LIMIT " + strconv.Itoa(limit) + ") some_rows)"
+	count := func(from string) string {
+		return "(SELECT COUNT(*) FROM (SELECT 1 AS one FROM " + from + " LIMIT " + strconv.Itoa(limit) + ") some_rows)"
 	}
-	count := func(state, order string) string { // in the order of the state's index
-		return some("COUNT(*)", "1 AS one", table+" WHERE m.state = '"+state+"' ORDER BY "+order)
+	inState := func(state, index string) string {
+		return table + " " + d.forceIndex(index) + " WHERE m.state = '" + state + "'"
+	}
+	firstAdded := func(from string) string { return "(SELECT " + d.micros("m.added_at") + " FROM " + from + " LIMIT 1)" }
+
+	err = q.s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&s.HeldKeys) }, "SELECT "+count(keys))
+	if err != nil {
+		return outbox.Stats{}, fmt.Errorf("sqlstore: outbox: count held keys: %w", err)
+	}
+	// Each order is that of the state's index.
+	waitingRows, heldRows := inState("waiting", "`waiting`")+" ORDER BY m.position", inState("held", "`waiting`")
+	firstHeld := heldRows + " ORDER BY m.position"
+	if d != MariaDB && s.HeldKeys < int64(min(limit, manyKeys)) {
+		// For "=", PostgreSQL may walk through the primary key. Only the index of keys has this order.
+		ofKey := "m.key_hash BETWEEN k.key_hash AND k.key_hash ORDER BY m.key_hash, m.position"
+		if d == SQLite {
+			ofKey = "m.key_hash = k.key_hash ORDER BY m.position"
+		}
+		firstOfKey := "(SELECT m.position FROM " + heldRows + " AND " + ofKey + " LIMIT 1)"
+		heldRows, firstHeld = q.heldRows(), table+" WHERE m.position = (SELECT MIN("+firstOfKey+") FROM "+keys+" k)"
 	}
 	var waiting, held, now instant
-	var heldRows int64
+	var heldCount int64
 	err = q.s.read(ctx, func(rows *sql.Rows) error {
-		return rows.Scan(&s.Waiting, &s.Scheduled, &s.Dead, &heldRows, &s.HeldKeys, &s.Relays, &waiting, &held, &now)
+		return rows.Scan(&s.Waiting, &s.Scheduled, &s.Dead, &heldCount, &s.Relays, &waiting, &held, &now)
 	}, clauses(
-		"SELECT "+count("waiting", "m.position")+",",
-		"  "+count("scheduled", "m.due_at")+",",
-		"  "+count("dead", "m.position")+",",
-		"  "+some("COUNT(*)", "1 AS one", q.heldRows())+",",
-		"  "+some("COUNT(*)", "1 AS one", keys)+",",
+		"SELECT "+count(waitingRows)+",",
+		"  "+count(inState("scheduled", "`scheduled`")+" ORDER BY m.due_at")+",",
+		"  "+count(inState("dead", "`waiting`")+" ORDER BY m.position")+",",
+		"  "+count(heldRows)+",",
 		"  (SELECT COUNT(*) FROM "+q.s.table(schema.OutboxRelays)+" WHERE seen_until > "+d.now()+"),",
-		"  (SELECT "+d.micros("m.added_at")+" FROM "+table+" WHERE m.state = 'waiting' ORDER BY m.position LIMIT 1),",
-		"  (SELECT "+d.micros("added_at")+" FROM "+table+" WHERE m.position = "+some("MIN(position)", "m.position", q.heldRows())+"),",
+		"  "+firstAdded(waitingRows)+",",
+		"  "+firstAdded(firstHeld)+",",
 		"  "+d.micros(d.clock()),
 	))
 	if err != nil {
 		return outbox.Stats{}, fmt.Errorf("sqlstore: outbox: count messages: %w", err)
 	}
-	s.Waiting = min(s.Waiting+heldRows, int64(limit))
+	s.Waiting = min(s.Waiting+heldCount, int64(limit))
 	for _, at := range []instant{waiting, held} {
 		if !at.IsZero() {
 			s.Oldest = max(s.Oldest, now.Sub(at.Time))
@@ -67,7 +88,7 @@ func (q outboxQueue) listedRows(ctx context.Context, f outbox.Filter, n int) (te
 	}
 	heldRows := q.heldRows()
 	if d == MariaDB && f.State != "" && f.OrderingKey == "" { // it would walk through the primary key
-		table += " FORCE INDEX (`waiting`)"
+		table += " " + d.forceIndex("`waiting`")
 		heldRows = table + " WHERE m.state = 'held'"
 	}
 	first := func(rows, position string) string {

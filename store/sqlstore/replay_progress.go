@@ -111,7 +111,7 @@ func (s *Store) count(ctx context.Context, b *batch) error {
 		held = "LEFT JOIN LATERAL (SELECT h.state, h.reason, h.owner, h.due_at FROM " + s.sql.held + " h WHERE " + ofEntry + " LIMIT 1) h ON true"
 		sameID, order = "l.message_id BETWEEN a.message_id AND a.message_id", "l.message_id, l.id"
 	case MariaDB:
-		later += " FORCE INDEX (message)"
+		later += " " + d.forceIndex("`message`")
 	}
 	isEnding := " AND " + unindexed("l.action") + " IN ('" + strings.Join(replays.Endings, "', '") + "')"
 	ending := clauses(

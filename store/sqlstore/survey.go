@@ -15,8 +15,6 @@ import (
 var _ yekbar.Surveyor = (*Store)(nil)
 
 const (
-	tallySample = 200 // rows; see yekbar.Tally
-
 	headPage      = 200  // heads with all errors
 	briefHeadPage = 1280 // heads with the last error
 	deadHeadPage  = 2560 // the same of dead messages; for much more, PostgreSQL would sort all rows
@@ -33,7 +31,7 @@ func (s *Store) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, err
 
 // Tally implements yekbar.Surveyor. It reads the rows of a sample, and counts the
 // others in an index.
-func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter) (yekbar.Tally, error) {
+func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yekbar.Tally, error) {
 	d, w, order := s.dialect, heldWhere(f), "h.position"
 	if f.State == yekbar.StateParked {
 		order = "h.due_at"
@@ -54,10 +52,10 @@ func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter) (yekbar.Tally, e
 		return err
 	}, clauses(
 		"SELECT reason, COUNT(*), "+d.micros("MIN(held_at)"),
-		"FROM "+first("h.reason, h.held_at", min(f.Limit, tallySample)),
+		"FROM "+first("h.reason, h.held_at", min(f.Limit, sample)),
 		"GROUP BY reason",
 	), w.args...)
-	if err == nil && t.Count == tallySample && f.Limit > tallySample {
+	if err == nil && t.Count == int64(sample) && f.Limit > sample {
 		err = s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&t.Count) }, "SELECT COUNT(*) FROM "+first("1 AS one", f.Limit), w.args...)
 	}
 	if err != nil {
@@ -69,6 +67,7 @@ func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter) (yekbar.Tally, e
 // Heads implements yekbar.Surveyor.
 func (s *Store) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekbar.Head, error] {
 	page := headPage
+	f.Brief = f.Brief || f.NoErrors || f.OnlyCause
 	if f.Brief && f.State == yekbar.StateDead {
 		page = deadHeadPage
 	} else if f.Brief {
@@ -94,8 +93,8 @@ func (s *Store) headPage(ctx context.Context, f yekbar.HeadFilter, n int) (hs []
 		errors  sql.RawBytes
 		cut     = map[int64]*yekbar.Head{} // their last error is longer than errorsTail
 
-		columns = "h.message_id, h.reason, h.attempts, h.ordered, h.position, h.ordering_key, " + d.micros("h.held_at")
-		dest    = []any{&h.MessageID, &h.Reason, (*integer)(&h.Attempts), &h.Ordered, &h.Position, encoded{&h.Message.OrderingKey}, &at}
+		columns = "h.message_id, h.reason, h.position"
+		dest    = []any{&h.MessageID, &h.Reason, &h.Position}
 	)
 	// With thousands of rows each column counts. So those that the filter gives are left out.
 	add := func(needed bool, column string, to any) {
@@ -106,8 +105,12 @@ func (s *Store) headPage(ctx context.Context, f yekbar.HeadFilter, n int) (hs []
 	h.Consumer, h.State = f.Consumer, f.State
 	add(f.Consumer == "", "h.consumer_name", &h.Consumer)
 	add(f.State == "", "h.state", &h.State)
+	add(!f.OnlyCause, "h.attempts", (*integer)(&h.Attempts))
+	add(!f.OnlyCause, "h.ordered", &h.Ordered)
+	add(!f.OnlyCause, "h.ordering_key", encoded{&h.Message.OrderingKey})
+	add(!f.OnlyCause, d.micros("h.held_at"), &at)
 	add(f.State != yekbar.StateDead, d.micros("h.due_at"), &due)
-	add(f.Brief, d.tail("h.errors", errorsTail), &errors)
+	add(f.Brief && !f.NoErrors, d.tail("h.errors", errorsTail), &errors)
 	add(!f.Brief, "h.errors", &errors)
 	add(!f.Brief, "h.topic", encoded{&h.Message.Topic})
 	add(!f.Brief, d.size("h.payload"), (*integer)(&h.PayloadBytes))
@@ -120,10 +123,13 @@ func (s *Store) headPage(ctx context.Context, f yekbar.HeadFilter, n int) (hs []
 		var ok bool
 		one := h
 		one.At, one.Due, hs = at.Time, due.Time, append(hs, &one)
-		if !f.Brief {
+		switch {
+		case !f.Brief:
 			one.Errors, err = schema.DecodeErrors(string(errors))
-		} else if one.Errors, ok = lastOfErrors(errors); !ok {
-			cut[one.Position] = &one
+		case !f.NoErrors:
+			if one.Errors, ok = lastOfErrors(errors); !ok {
+				cut[one.Position] = &one
+			}
 		}
 		return err
 	}, clauses("SELECT "+columns, from), args...)

@@ -33,7 +33,7 @@ func tallies[Tx any](e *env[Tx]) {
 	tally := func(f yekbar.HeldFilter) yekbar.Tally {
 		e.Helper()
 		f.Consumer = suite
-		return get(e, "Tally", func() (yekbar.Tally, error) { return s.Tally(e.ctx, f) })
+		return get(e, "Tally", func() (yekbar.Tally, error) { return s.Tally(e.ctx, f, 10) })
 	}
 	for f, want := range map[yekbar.HeldFilter]yekbar.Tally{
 		{State: yekbar.StateDead, Limit: 10}:                                 {Count: 3, Reasons: map[string]int64{yekbar.ReasonUnknown: 1, yekbar.ReasonPermanent: 2}, Oldest: e.one("d-1").At},
@@ -47,6 +47,21 @@ func tallies[Tx any](e *env[Tx]) {
 	}
 	if got := tally(yekbar.HeldFilter{State: yekbar.StateDead, Limit: 2}); got.Count != 2 {
 		e.Errorf("Tally of 3 messages with limit 2 has counted %d, want 2", got.Count)
+	}
+	small := get(e, "Tally", func() (yekbar.Tally, error) {
+		return s.Tally(e.ctx, yekbar.HeldFilter{Consumer: suite, State: yekbar.StateDead, Limit: 10}, 1)
+	})
+	if small.Count != 3 || small.Reasons[yekbar.ReasonUnknown] != 1 {
+		e.Errorf("Tally of 3 messages with a sample of 1 returned %+v, want all counted, and the reason of the first", small)
+	}
+	dead := yekbar.HeldFilter{Consumer: suite, State: yekbar.StateDead}
+	for _, f := range []yekbar.HeadFilter{{HeldFilter: dead, NoErrors: true}, {HeldFilter: dead, OnlyCause: true}} {
+		if !slices.EqualFunc(e.heads(f), e.list(dead), func(h *yekbar.Head, w *yekbar.HeldMessage) bool {
+			return h.MessageID == w.MessageID && h.Reason == w.Reason && h.Position == w.Position &&
+				(f.OnlyCause || h.At.Equal(w.At)) && (f.NoErrors || len(h.Errors) > 0 && h.Errors[len(h.Errors)-1] == w.Errors[len(w.Errors)-1])
+		}) {
+			e.Errorf("Heads(%+v) has left out more than the filter allows", f)
+		}
 	}
 
 	want := get(e, "Consumers", func() ([]yekbar.ConsumerStatus, error) { return e.operator().Consumers(e.ctx) })
@@ -192,7 +207,7 @@ func surveysOutbox[Tx any](e *env[Tx]) {
 		got := get(e, "StatsUpTo", func() (outbox.Stats, error) { return q.StatsUpTo(e.ctx, int(limit)) })
 		want := e.stats()
 		want.Waiting, want.Dead = min(want.Waiting, limit), min(want.Dead, limit)
-		if got.Oldest >= before.Oldest && got.Oldest <= want.Oldest || limit == 1 {
+		if got.Oldest >= before.Oldest && got.Oldest <= want.Oldest {
 			want.Oldest = got.Oldest
 		}
 		if got != want {

@@ -22,6 +22,8 @@ func surveyTwin(mistake, caught string) twin {
 
 var surveyTwins = []twin{
 	surveyTwin("counts all", "survey: Tally counts up to a limit, and ListConsumers counts nothing"),
+	surveyTwin("counts only the sample", "survey: Tally counts up to a limit, and ListConsumers counts nothing"),
+	surveyTwin("has no age of a large outbox", "survey: the outbox is counted up to a limit, and listed without content"),
 	surveyTwin("lists payloads", "survey: Heads lists held messages without their content"),
 	surveyTwin("cuts long errors", "survey: Heads lists held messages without their content"),
 	surveyTwin("takes each effect for called", "survey: Heads finds the effects that have a call"),
@@ -30,11 +32,14 @@ var surveyTwins = []twin{
 	surveyTwin("lists the outbox's payloads", "survey: the outbox is counted up to a limit, and listed without content"),
 }
 
-func (s surveying) Tally(ctx context.Context, f yekbar.HeldFilter) (yekbar.Tally, error) {
+func (s surveying) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yekbar.Tally, error) {
 	if s.mistake == "counts all" {
 		f.Limit = 1000
 	}
-	return s.Surveyor.Tally(ctx, f)
+	if s.mistake == "counts only the sample" {
+		f.Limit = min(f.Limit, sample)
+	}
+	return s.Surveyor.Tally(ctx, f, sample)
 }
 
 func (s surveying) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekbar.Head, error] {
@@ -78,7 +83,11 @@ func (q surveyingQueue) StatsUpTo(ctx context.Context, limit int) (outbox.Stats,
 	if q.mistake == "counts the whole outbox" {
 		return q.Stats(ctx)
 	}
-	return q.survey.StatsUpTo(ctx, limit)
+	s, err := q.survey.StatsUpTo(ctx, limit)
+	if q.mistake == "has no age of a large outbox" && s.Waiting == int64(limit) {
+		s.Oldest = -1 // the clock of the suite may stand still
+	}
+	return s, err
 }
 
 func (q surveyingQueue) Heads(ctx context.Context, f outbox.Filter) iter.Seq2[*outbox.Row, error] {

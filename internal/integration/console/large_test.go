@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/console"
 	"github.com/yekbar-go/yekbar/internal/integration/drivers"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
+	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
@@ -75,6 +76,27 @@ func BenchmarkLargeTables(b *testing.B) {
 	if *tenfold {
 		n = tableSizes{n.claims * 10, n.held * 10, n.discarded * 10, n.audit * 10, n.outbox * 10, n.minutes}
 	}
+	onLargeServers(b, func(b *testing.B, d drivers.Driver) {
+		store, db := d.Store(b, sqlstore.Config{})
+		fillTables(b, store, n)
+		for _, page := range largePages {
+			b.Run("page="+page[0], func(b *testing.B) {
+				for b.Loop() {
+					openFresh(b, store, page)
+				}
+				b.ReportMetric(float64(b.Elapsed().Milliseconds())/float64(b.N), "ms/page")
+			})
+		}
+		if d.Dialect == sqlstore.PostgreSQL {
+			b.Run("claims", func(b *testing.B) {
+				b.ReportMetric(float64(mostClaimsRead(b, store, db, largePages...)), "most-read/page")
+			})
+		}
+	})
+}
+
+// onLargeServers runs a benchmark on each database. It starts servers with large caches.
+func onLargeServers(b *testing.B, run func(*testing.B, drivers.Driver)) {
 	settings := map[sqlstore.Dialect]map[string]string{
 		sqlstore.PostgreSQL: {"shared_buffers": "1GB"},
 		sqlstore.MariaDB:    {"innodb-buffer-pool-size": "2G", "loose-innodb-log-file-size": "512M", "loose-innodb-redo-log-capacity": "1G"},
@@ -85,21 +107,7 @@ func BenchmarkLargeTables(b *testing.B) {
 			if d.Start != nil {
 				d = d.On(d.Start(b, servers.Options{Steady: true, Settings: settings[d.Dialect]}).NewDatabase)
 			}
-			store, db := d.Store(b, sqlstore.Config{})
-			fillTables(b, store, n)
-			for _, page := range largePages {
-				b.Run("page="+page[0], func(b *testing.B) {
-					for b.Loop() {
-						openFresh(b, store, page)
-					}
-					b.ReportMetric(float64(b.Elapsed().Milliseconds())/float64(b.N), "ms/page")
-				})
-			}
-			if d.Dialect == sqlstore.PostgreSQL {
-				b.Run("claims", func(b *testing.B) {
-					b.ReportMetric(float64(mostClaimsRead(b, store, db, largePages...)), "most-read/page")
-				})
-			}
+			run(b, d)
 		})
 	}
 }
@@ -111,7 +119,7 @@ func TestNoPageScansTheClaims(t *testing.T) {
 	// prefers to read the range from the lowest to the highest key that a story asks for.
 	const claims = 40_000
 	store, db := drivers.Named(t, "pgx").Store(t, sqlstore.Config{})
-	db.SetMaxOpenConns(1) // see claimsRead
+	db.SetMaxOpenConns(1) // see rowsRead
 	fillTables(t, store, tableSizes{claims: claims, held: 660, discarded: 20, audit: 20, outbox: 1000, minutes: 30})
 	if n := mostClaimsRead(t, store, db, largePages...); n > claims/20 {
 		t.Errorf("a page has read %d of %d claims", n, claims)
@@ -123,11 +131,11 @@ func TestNoPageScansTheClaims(t *testing.T) {
 
 // mostClaimsRead returns the most claims that one of the pages reads.
 func mostClaimsRead(t testing.TB, store any, db *sql.DB, pages ...[2]string) (most int) {
-	db.SetMaxOpenConns(1) // see claimsRead
+	db.SetMaxOpenConns(1) // see rowsRead
 	for _, page := range pages {
-		before := claimsRead(t, db)
+		before := rowsRead(t, db, schema.ProcessedMessages)
 		openFresh(t, store, page)
-		if n := claimsRead(t, db) - before; n > most {
+		if n := rowsRead(t, db, schema.ProcessedMessages) - before; n > most {
 			most = n
 			t.Logf("the page %q reads %d claims", page[0], n)
 		}
@@ -135,9 +143,9 @@ func mostClaimsRead(t testing.TB, store any, db *sql.DB, pages ...[2]string) (mo
 	return most
 }
 
-// claimsRead returns how many rows and index entries of the claims were read. A session
+// rowsRead returns how many rows and index entries of a table were read. A session
 // reports its counts now and then, so db must have one session only.
-func claimsRead(t testing.TB, db *sql.DB) (n int) {
+func rowsRead(t testing.TB, db *sql.DB, table string) (n int) {
 	t.Helper()
 	var version int
 	err := db.QueryRowContext(t.Context(), "SELECT current_setting('server_version_num')::int").Scan(&version)
@@ -149,7 +157,7 @@ func claimsRead(t testing.TB, db *sql.DB) (n int) {
 	}
 	if err == nil {
 		err = db.QueryRowContext(t.Context(), `SELECT seq_tup_read + (SELECT SUM(idx_tup_read) FROM pg_stat_user_indexes i WHERE i.relid = t.relid)::bigint
-FROM pg_stat_user_tables t WHERE relid = 'yekbar.processed_messages'::regclass`).Scan(&n)
+FROM pg_stat_user_tables t WHERE relid = $1::text::regclass`, "yekbar."+table).Scan(&n)
 	}
 	if err != nil {
 		t.Fatal(err)

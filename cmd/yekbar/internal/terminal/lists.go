@@ -77,6 +77,9 @@ func (p *Printer) causes(all operate.Causes) {
 			p.Say("    list all: %s", p.line(operate.ListFilter{Consumer: c.Consumer, HeldAs: c.HeldAs, Cause: c.Cause}.Command("dead list")))
 		}
 	}
+	if all.Others > 0 {
+		p.Say("\n%s not listed, because there are too many different errors; the counts above may be too low", words.Plural(all.Others, "message is", "messages are"))
+	}
 }
 
 func (p *Printer) auditLog(l operate.AuditLog) {

@@ -79,12 +79,12 @@ func (p *Printer) outboxStats(s operate.OutboxStats) {
 
 // outboxLine prints the outbox's line of the status.
 func (p *Printer) outboxLine(s operate.OutboxStats) {
-	waiting := fmt.Sprintf("%d waiting", s.Waiting)
+	waiting := words.Count(s.Waiting, s.MoreWaiting) + " waiting"
 	if oldest := time.Duration(s.Oldest); oldest >= time.Second {
 		waiting += " (the oldest for " + words.Duration(oldest) + ")"
 	}
-	p.Say("\noutbox: %s, %d scheduled, %d dead, %s held; %s", waiting, s.Scheduled, s.Dead,
-		words.Plural(s.HeldKeys, "key", "keys"), words.Plural(s.Relays, "relay", "relays"))
+	p.Say("\noutbox: %s, %s scheduled, %s dead, %s %s held; %s", waiting, words.Count(s.Scheduled, s.MoreScheduled), words.Count(s.Dead, s.MoreDead),
+		words.Count(s.HeldKeys, s.MoreHeldKeys), words.Form(s.HeldKeys, "key", "keys"), words.Plural(s.Relays, "relay", "relays"))
 	p.outboxAdvice(s)
 }
 

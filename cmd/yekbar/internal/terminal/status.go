@@ -16,6 +16,9 @@ func (p *Printer) status(s operate.Status) {
 	if s.NoFigures != "" {
 		defer p.Say("\nno rates, lag and health of workers: %s", words.Safe(s.NoFigures))
 	}
+	if s.Incomplete() {
+		defer p.next("a + means at least; to count all:", operate.Run("status", s.Options.Consumer).With("--exact"))
+	}
 	switch {
 	case s.Options.Consumer != "":
 		p.consumer(s.Now.Time, s.Consumers[0], s.Options.Applied)
@@ -28,9 +31,10 @@ func (p *Printer) status(s operate.Status) {
 	if e := s.Effects; e != nil {
 		oldest := ""
 		if !e.OldestParked.IsZero() {
-			oldest = " (the oldest for " + words.Age(s.Now.Time, e.OldestParked.Time) + ")"
+			oldest = " (the oldest for " + words.Age(s.Now.Time, e.OldestParked.Time) + plusIf(e.Sampled && e.Parked > operate.StatusSample) + ")"
 		}
-		p.Say("\neffects: %d unknown, %d failed, %d parked%s", e.Unknown, e.Failed, e.Parked, oldest)
+		p.Say("\neffects: %s unknown, %s failed, %s parked%s", words.Count(e.Unknown, e.MoreDead && e.Unknown >= operate.MostCounted),
+			words.Count(e.Failed, e.MoreDead), words.Count(e.Parked, e.MoreParked), oldest)
 		if e.Unknown+e.Failed > 0 {
 			p.next("which ones need a person?", operate.Run("effects list"))
 		}
@@ -39,6 +43,13 @@ func (p *Printer) status(s operate.Status) {
 		p.outboxLine(*s.Outbox)
 	}
 	p.relaysLine(s.Relays)
+}
+
+func plusIf(more bool) string {
+	if more {
+		return "+"
+	}
+	return ""
 }
 
 // consumers prints a table. The names come last, because they can be long.
@@ -59,7 +70,7 @@ func (p *Printer) consumers(now time.Time, all []*operate.Consumer, applied bool
 		if c.SelfPaused != nil {
 			name += "  PAUSED ITSELF: " + words.Safe(c.SelfPaused.Reason)
 		}
-		row := []string{fmt.Sprint(c.Parked), words.Age(now, c.OldestParked.Time), fmt.Sprint(c.Dead), age(c.SeenAt), age(c.LastApplied)}
+		row := []string{words.Count(c.Parked, c.MoreParked), words.Age(now, c.OldestParked.Time) + plusIf(c.MayBeOlder()), words.Count(c.Dead, c.MoreDead), age(c.SeenAt), age(c.LastApplied)}
 		rows = append(rows, slices.Concat(row, figureCells(c.Figures), []string{name}))
 	}
 	for i := range rows {
@@ -112,14 +123,18 @@ func (p *Printer) consumer(now time.Time, c *operate.Consumer, applied bool) {
 	} else if applied {
 		f.add("last applied", "no message, by the claims that are kept")
 	}
-	f.addf("parked", "%d", c.Parked)
+	f.add("parked", words.Count(c.Parked, c.MoreParked))
 	if !c.OldestParked.IsZero() {
-		f.add("oldest parked", ago(now, c.OldestParked))
+		oldest := ago(now, c.OldestParked)
+		if c.MayBeOlder() {
+			oldest += ", or earlier"
+		}
+		f.add("oldest parked", oldest)
 	}
-	f.addf("dead", "%d", c.Dead)
+	f.add("dead", words.Count(c.Dead, c.MoreDead))
 	var reasons []string
 	for _, r := range slices.Sorted(maps.Keys(c.Reasons)) {
-		reasons = append(reasons, fmt.Sprintf("%s %d", r, c.Reasons[r]))
+		reasons = append(reasons, r+" "+words.Count(c.Reasons[r], c.Sampled))
 	}
 	if len(reasons) > 0 {
 		f.add("reasons", strings.Join(reasons, ", "))
