@@ -110,7 +110,7 @@ type Worker struct {
 
 	// The life of Run.
 	begun         atomic.Bool
-	leftRunning   atomic.Bool // it has given up waiting for a handler
+	leftRunning   atomic.Bool   // it has given up waiting for a handler
 	stopping      chan struct{} // closed when receiving has ended
 	endReceiving  context.CancelCauseFunc
 	processing    context.Context // of the handlers; cancelled when Config.Grace is over
