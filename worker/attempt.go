@@ -184,6 +184,7 @@ func (a *attempt) process() (results []yekbar.BatchResult) {
 	w.counters.processTime.Add(int64(took))
 	w.batchSize.learn(results, errors.Is(context.Cause(a.ctx), broker.ErrLost), took, time.Duration(a.handlerNanos.Load()))
 	w.poller.ahead.learn(took)
+	w.growth.learn(took / time.Duration(len(results)))
 	w.witness(a.tried, results, a.began)
 	return results
 }

@@ -33,6 +33,10 @@ type Config struct {
 	// there are at most eight times Prefetch of them.
 	// Default: 2 × Concurrency × Batch. With Adaptive, Batch counts as 100 here,
 	// and the worker holds fewer deliveries while its batches are small.
+	//
+	// A default below 256 grows up to that while the handlers get through so many
+	// messages in 200 ms. It doesn't grow if the broker has a delivery limit, or
+	// leases that can't be extended.
 	Prefetch int
 	// Order says which messages wait for each other. Default: OrderAuto.
 	Order Order

@@ -40,6 +40,7 @@ type queue struct {
 // jobs of one key follow each other.
 type batch struct {
 	jobs   []*job
+	ahead  *job // was set aside to run next, see next_claim.go
 	alone  bool // no other batch runs in this worker
 	urgent bool // it is one urgent job, and calls no handler
 }
@@ -85,7 +86,7 @@ func (q *queue) take(n int) batch {
 	defer q.mu.Unlock()
 	for !q.closed {
 		switch {
-		case q.paused || q.alone || q.unstored > 0 || q.delays > 0:
+		case q.halted():
 		case len(q.suspects) > 0:
 			// No other batch begins, so the suspect soon runs alone.
 			if q.running == 0 {
@@ -101,6 +102,9 @@ func (q *queue) take(n int) batch {
 	}
 	return batch{}
 }
+
+// halted reports whether no batch may begin. It needs q.mu.
+func (q *queue) halted() bool { return q.paused || q.alone || q.unstored > 0 || q.delays > 0 }
 
 // takeReady takes up to n ready jobs, each with its followers. It needs q.mu.
 func (q *queue) takeReady(n int) (jobs []*job) {
@@ -132,6 +136,9 @@ func (q *queue) finish(b batch) (out []*job) {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if b.ahead != nil {
+		out = q.putBack(b.ahead)
+	}
 	for _, j := range b.jobs {
 		if j.before == nil {
 			out = q.move(j, out)

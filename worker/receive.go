@@ -128,7 +128,7 @@ func (w *Worker) room(ctx context.Context, size int) int {
 		held := w.jobs.len()
 		active := held - w.queue.waitingBehind() - int(w.tooLarge.waiting.Load())
 		prefetch, enough := w.prefetch()
-		n := min(prefetch-active, (1+behindFactor)*w.config.Prefetch-held)
+		n := min(prefetch-active, max(prefetch, (1+behindFactor)*w.config.Prefetch)-held)
 		switch {
 		case held >= enough && n < prefetch/4:
 			n = 0
@@ -159,16 +159,4 @@ func (w *Worker) roomInBytes(held, active, size int) int {
 		return 0
 	}
 	return max((prefetchBytes-bytes)/size, w.config.Concurrency-active+int(w.retrying.Load()))
-}
-
-// prefetch returns how many deliveries the worker may hold, and how many are
-// enough to keep all handlers busy. An adaptive worker holds as many as it needs
-// for the current batch size, so that slow handlers don't keep messages from
-// other processes. Messages that wait for their next attempt come on top.
-func (w *Worker) prefetch() (most, enough int) {
-	if !w.batchSize.adaptive {
-		return w.config.Prefetch, w.config.Concurrency * w.config.Batch
-	}
-	enough = w.config.Concurrency * w.batchSize.now()
-	return min(w.config.Prefetch, 2*enough+int(w.retrying.Load())), enough
 }

@@ -22,11 +22,12 @@ import (
 
 // This file starts and stops a worker. A message passes through these files:
 //
-//	receive.go     takes deliveries from the broker
+//	receive.go     takes deliveries from the broker; prefetch.go says how many
 //	parked.go      takes parked messages from the database when they are due
 //	ahead.go       takes the next effects while calls run
 //	queue.go       decides which messages may run, and keeps the order of keys
 //	attempt.go     tries them in batches, and returns all that it took
+//	next_claim.go  tells a store which claim to send together with COMMIT
 //	failed.go      asks blame.go whose fault a failure is, and acts on that
 //	hold.go        stores a message in the database, parked or dead
 //	settle.go      acknowledges a delivery after COMMIT, or gives it back
@@ -81,6 +82,7 @@ type Worker struct {
 	jobs        *jobSet          // all deliveries that are not settled
 	queue       *queue           // what may run
 	batchSize   *batchSize       // how many messages run together
+	growth      *prefetchGrowth  // how many deliveries fast handlers may hold
 	connections *connectionLimit // how many handlers run, if the database pool is too small
 	gate        *gate            // lets one attempt at a time pass while the database is unavailable
 	acks        *ackBuffer       // acknowledgements that leave together
@@ -128,6 +130,7 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
+	asGiven := c
 	c = c.withDefaults()
 	c.StartTimeout = cmp.Or(c.StartTimeout, 3*p.Timeout()+recordTimeout)
 	c.FormerNames = slices.Clone(c.FormerNames)
@@ -151,6 +154,7 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 		health:      newProblems(),
 		stopping:    make(chan struct{}),
 	}
+	w.growth = newPrefetchGrowth(asGiven, c, w.caps)
 	w.losses.applied = &w.counters.applied
 	w.findAbilities()
 	w.poller.ahead.most = w.mayTakeAhead()

@@ -91,8 +91,8 @@ type SourceConfig struct {
 	// the connection is lost, in whole seconds. If it is set, the server must grant
 	// it. Default 24 h, or less if the server grants less.
 	SessionExpiry time.Duration
-	// ReceiveMaximum is how many messages may be unacknowledged; default 128. Set
-	// it above worker.Config.Prefetch.
+	// ReceiveMaximum is how many messages may be unacknowledged; default 128. A
+	// worker holds no more than that, so raise it together with worker.Config.Prefetch.
 	ReceiveMaximum uint16
 	// Logger gets losses of the connection and of the session; default
 	// slog.Default().

@@ -123,6 +123,9 @@ func (s store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(conte
 			if err := cmp.Or(fn(ctx, tx, fresh), p.sharingError(claims, fresh), p.crowded(claims)); err != nil {
 				return err
 			}
+			if next, ok := yekbar.NextClaim(ctx, claims[0]); ok {
+				p.locked(func() { p.log("%s: sets %s aside to be claimed with COMMIT", p.name, next.MessageID) })
+			}
 			return do(ctx, p, transactions, "commit", func(context.Context) error { return nil })
 		})
 		p.locked(func() {

@@ -34,6 +34,7 @@ var plantedBugs = []plantedBug{
 	{"messages fail because their adaptive batch gave way", "attempts", "process_batch.go", "case concernsAll(err):", "case concernsAll(err), items[0].claim.Yield > 0 && errors.Is(err, ErrTransient):"},
 	{"counts are added again after a failed write", "minutes", "internal/minutes/totals.go", "\t\tif err := save(some); err != nil {\n", "\t\tif err := save(some); err != nil {\nt.samples = append(t.samples, t.last)\n"},
 	{"a link outlives its transaction", "links", "store/memstore/trail.go", "t.links = append(t.links,", "t.s.links = append(t.s.links,"},
+	{"a message that was claimed ahead is forgotten", "liveness|leak", "worker/queue.go", "if b.ahead != nil {", "if false {"},
 	{"a goroutine is left", "leak", "worker/worker.go", "\tdefer stopExtending()\n", "\tdefer stopExtending()\ngo func() { select {} }()\n"},
 
 	{"a delivery is stored over another one's claim", "early ack|lost|correction|twice|unseen|revived", "worker/hold.go", "version := yekbar.Unclaimed", `version := yekbar.Version("")`},

@@ -17,7 +17,8 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
-// commit sends the queued statements and COMMIT in one round trip.
+// commit sends the queued statements and COMMIT in one round trip, and perhaps the next
+// message's claim.
 //
 // If a statement may have ended the transaction, the statement proof goes between
 // them. It fails in any other transaction, and then the server skips COMMIT.
@@ -27,16 +28,18 @@ import (
 // the database has the claim, the store's own COMMIT must have succeeded.
 func (t *transaction) commit(ctx context.Context) error {
 	ctx = context.WithoutCancel(ctx)
+	next := t.prepareNext(ctx)
 	t.setDeadline(time.Now().Add(commitTimeout))
 	defer t.clearDeadline()
 	queue := append(t.tx.queue, t.tx.claimDeletions...)
 	needsProof, commitLater := t.tx.needsProof.Load(), t.tx.connUsed.Load()
-	if len(queue) == 0 && !needsProof && t.tx.sharing == nil {
+	if len(queue) == 0 && !needsProof && t.tx.sharing == nil && next == nil {
 		return t.commitAlone(ctx)
 	}
 
 	t.commitSent = !commitLater
 	trip := t.newRoundTrip()
+	trip.pipelined = next != nil
 	for _, q := range queue {
 		trip.addQueued(ctx, q)
 	}
@@ -47,9 +50,18 @@ func (t *transaction) commit(ctx context.Context) error {
 		trip.add(ctx, failIfShared, t.tx.sharing.Tables())
 	}
 	if !commitLater {
-		trip.add(ctx, "commit")
+		trip.addUnprepared(ctx, "commit")
 	}
-	trip.send(ctx)
+	if next == nil {
+		trip.send(ctx)
+	} else {
+		trip.sendWith(&next.opening)
+		defer func() {
+			if t.next == nil {
+				_ = next.opening.leave() // it has ended with t; this tells the pool's tracer
+			}
+		}()
+	}
 
 	for _, q := range queue {
 		if err := q.read(trip); err != nil {
@@ -72,14 +84,14 @@ func (t *transaction) commit(ctx context.Context) error {
 		}
 		return t.commitAlone(ctx)
 	}
-	return t.readCommit(ctx, trip)
+	return t.readCommit(ctx, trip, next)
 }
 
 func (t *transaction) commitAlone(ctx context.Context) error {
 	t.commitSent = true
 	trip := t.newRoundTrip()
 	trip.sendSimple(ctx, "commit")
-	return t.readCommit(ctx, trip)
+	return t.readCommit(ctx, trip, nil)
 }
 
 // setDeadline limits COMMIT. A context with a deadline would cost more than
@@ -123,11 +135,17 @@ func (t *transaction) sharingError(err error) error {
 	return err
 }
 
-// readCommit reads the answer to COMMIT.
-func (t *transaction) readCommit(ctx context.Context, trip *roundTrip) error {
+// readCommit reads the answer to COMMIT. next was sent with it, or is nil. Only a COMMIT
+// that is beyond doubt passes the connection on.
+func (t *transaction) readCommit(ctx context.Context, trip *roundTrip, next *transaction) error {
 	t.notices.start(trip.conn)
 	tag, err := trip.tag()
-	closeErr := trip.close()
+	var closeErr error
+	if next != nil && err == nil && tag.String() == "COMMIT" && !t.notices.noticed.Load() {
+		t.next, closeErr = next, trip.leave()
+	} else {
+		closeErr = trip.close()
+	}
 	noticed := t.notices.stop(trip.conn)
 	if tag.String() == "COMMIT" {
 		// The answer has arrived, so an error means only that the connection was

@@ -13,6 +13,12 @@
 // statements that the handler gave to [Queue]. A message of
 // yekbar.NewStatementConsumer takes one round trip.
 //
+// A worker with a backlog saves one more: the next message's BEGIN and claim
+// travel with COMMIT. Each message still has a transaction of its own. The
+// connection then stays out of the pool, for 100 ms at most, and less if others
+// need it. That is not done if the pool has a PrepareConn, BeforeAcquire or
+// AfterRelease of yours, or with [Config].NoClaimAhead.
+//
 // # The handler's transaction
 //
 // A handler can use all methods of pgx.Tx except Commit and Rollback. Begin sets
@@ -89,6 +95,7 @@ package pgxstore
 //	handler_tx.go, savepoint.go,
 //	rows.go, queue.go, plan.go          the handler's pgx.Tx, which sees failed statements and refuses COMMIT
 //	commit.go                           COMMIT, and what its errors mean
+//	ahead.go, pipeline.go               the next message's claim, which travels with COMMIT
 //	unresolved.go, lost_backends.go     how the next transaction finds out about one whose connection was lost, and ends it
 //	effects.go                          effects: calls to other systems, which the transaction only plans
 //	one_trip.go                         the shorter way of yekbar.NewStatementConsumer

@@ -26,8 +26,24 @@ func Open(ctx context.Context, connString string) (*pgxpool.Pool, error) {
 // see yekbar.Config.RefuseOutside. Call it after you have set PrepareConn or
 // BeforeAcquire. These keep working.
 func Guard(c *pgxpool.Config) {
-	c.PrepareConn = poolGuard{c.PrepareConn, c.BeforeAcquire}.prepareConn //nolint:staticcheck // SA1019: pgx ignores BeforeAcquire if there is a PrepareConn
+	g := poolGuard{c.PrepareConn, c.BeforeAcquire} //nolint:staticcheck // SA1019: pgx ignores BeforeAcquire if there is a PrepareConn
+	if c.PrepareConn = g.prepareConn; g.prepare == nil && g.beforeAcquire == nil {
+		c.PrepareConn = onlyGuard
+	}
 }
+
+func onlyGuard(ctx context.Context, _ *pgx.Conn) (keep bool, err error) {
+	return true, yekbar.CheckOutside(ctx)
+}
+
+// hasHooks reports whether the pool calls a function of the user between two uses of a
+// connection. That may set or reset the session, so every message must pass it.
+func hasHooks(c *pgxpool.Config) bool {
+	return c.PrepareConn != nil && !sameFunc(c.PrepareConn, onlyGuard) || c.AfterRelease != nil || c.BeforeAcquire != nil //nolint:staticcheck // SA1019: users still set it
+}
+
+// sameFunc reports whether two functions have the same code.
+func sameFunc(f, g any) bool { return reflect.ValueOf(f).Pointer() == reflect.ValueOf(g).Pointer() }
 
 type poolGuard struct {
 	prepare       func(context.Context, *pgx.Conn) (bool, error)
@@ -46,11 +62,12 @@ func (g poolGuard) prepareConn(ctx context.Context, conn *pgx.Conn) (keep bool, 
 
 // PoolGuarded implements yekbar.PoolGuard.
 func (s *Store) PoolGuarded() error {
-	code := func(f any) uintptr { return reflect.ValueOf(f).Pointer() } // functions can't be compared
-	if s.pool.Pool == nil || code(s.pool.Config().PrepareConn) != code(poolGuard{}.prepareConn) {
-		return errors.New("pgxstore: the pool has no guard: make it with pgxstore.Open, or call pgxstore.Guard as the last change to its configuration")
+	if s.pool.Pool != nil {
+		if f := s.pool.Config().PrepareConn; sameFunc(f, onlyGuard) || sameFunc(f, poolGuard{}.prepareConn) {
+			return nil
+		}
 	}
-	return nil
+	return errors.New("pgxstore: the pool has no guard: make it with pgxstore.Open, or call pgxstore.Guard as the last change to its configuration")
 }
 
 // An ownPool is the pool for the store's own statements, which pass the guard.

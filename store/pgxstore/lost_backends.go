@@ -38,6 +38,12 @@ func (l *lostBackends) add(token int64) {
 	l.tokens = append(l.tokens, token)
 }
 
+func (l *lostBackends) any() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.tokens) > 0
+}
+
 // end terminates the backends of lost transactions, so that nobody
 // waits for their claims. Its error matters only if the next claim is in flight;
 // see explainInFlight.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 	"weak"
 
@@ -16,13 +17,16 @@ import (
 
 // acquire takes a connection from the pool for a transaction.
 func (s *Store) acquire(ctx context.Context) (*pgxpool.Conn, error) {
+	s.waits.waiting.Add(1)
 	conn, err := s.pool.Acquire(ctx)
+	s.waits.waiting.Add(-1)
 	if err != nil {
 		if ctx.Err() != nil { // the pool's statistics count only these
 			s.waits.addOwn()
 		}
 		return nil, s.acquireError(ctx, err)
 	}
+	s.waits.acquired.Add(1)
 	return conn, nil
 }
 
@@ -61,14 +65,47 @@ func (s *Store) poolExhausted(ctx context.Context, tx *handlerTx, err error) err
 	return &yekbar.BusyError{Connections: int(stat.MaxConns()), Handler: true}
 }
 
-// poolWaits tells who gave up waiting for a connection of a pool: the stores over
-// it, or others. The pool's own statistics count all of them together.
+// poolWaits tells who waits for the connections of a pool: the transactions of the stores
+// over it, or others. The pool's own statistics count all of them together.
 type poolWaits struct {
+	waiting  atomic.Int64 // transactions that wait for a connection
+	acquired atomic.Int64 // transactions that got one
+
 	mu         sync.Mutex
 	own        int64     // how often a store gave up
 	others     int64     // how often others had given up at the last look
 	othersGrew time.Time // when a look found that others had grown
 	lastFull   time.Time // when a look found all connections in use
+
+	othersAcquired int64 // connections that others had got at the last look
+	yields         int   // how many more transactions return theirs for that
+}
+
+const (
+	// keepFor is how much longer anybody waits for a connection because transactions
+	// pass theirs on. The pool also ends old connections only when they return.
+	keepFor = 100 * time.Millisecond
+	// yieldsEach is how many transactions return their connections to a full pool after
+	// somebody else has used it.
+	yieldsEach = 16
+)
+
+// mayKeep reports whether a connection that has been out of the pool for a time may serve
+// one more transaction. Others who use a full pool often, such as a relay or the service's
+// requests, get their turns as if no connection were kept.
+func (w *poolWaits) mayKeep(stat *pgxpool.Stat, out time.Duration) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if others := stat.AcquireCount() - w.acquired.Load(); others > w.othersAcquired {
+		w.othersAcquired, w.yields = others, yieldsEach
+	}
+	if w.yields > 0 {
+		if w.yields--; stat.AcquiredConns() >= stat.MaxConns() {
+			return false
+		}
+	}
+	connections := time.Duration(stat.MaxConns())
+	return out < keepFor*connections/(connections+time.Duration(w.waiting.Load()))
 }
 
 // allWaits has a *poolWaits for each pool that is still in use, by its

@@ -21,9 +21,19 @@ type roundTrip struct {
 	conn    *pgx.Conn
 	batch   pgconn.Batch
 	args    pgx.ExtendedQueryBuilder
-	results *pgconn.MultiResultReader // nil: nothing was sent
-	traced  []func(error)             // tell the pool's tracer that the statements have ended
-	err     error                     // the first one; after it, the other methods do nothing
+	results results       // nil: nothing was sent
+	traced  []func(error) // tell the pool's tracer that the statements have ended
+	err     error         // the first one; after it, the other methods do nothing
+
+	pipelined  bool      // it is sent with sendWith, and not with send
+	statements []encoded // in place of batch
+}
+
+// results are the answers to the statements of a round trip.
+type results interface {
+	NextResult() bool
+	ResultReader() *pgconn.ResultReader
+	Close() error
 }
 
 func (t *transaction) newRoundTrip() *roundTrip { return &roundTrip{t: t, conn: t.conn.Conn()} }
@@ -45,6 +55,15 @@ func (r *roundTrip) add(ctx context.Context, sql string, args ...any) {
 func (r *roundTrip) addEncoded(ctx context.Context, sql string, values [][]byte, formats []int16, args func() []any) {
 	if sd := r.prepare(ctx, sql, args); r.err == nil {
 		r.exec(sql, sd, values, formats, binaryResults)
+	}
+}
+
+// addUnprepared adds a statement without arguments, which works whatever has become of the
+// connection's prepared statements.
+func (r *roundTrip) addUnprepared(ctx context.Context, sql string) {
+	if r.err == nil {
+		r.trace(ctx, sql, func() []any { return nil })
+		r.exec(sql, nil, nil, nil, nil)
 	}
 }
 
@@ -113,6 +132,9 @@ func (r *roundTrip) trace(ctx context.Context, sql string, args func() []any) {
 
 func (r *roundTrip) exec(sql string, sd *pgconn.StatementDescription, values [][]byte, formats, results []int16) {
 	switch {
+	case r.pipelined:
+		r.statements = append(r.statements, encoded{sql, sd, slices.Clone(values), slices.Clone(formats), results})
+		r.args = pgx.ExtendedQueryBuilder{} // the values point into its buffer
 	case sd == nil:
 		r.batch.ExecParams(sql, values, nil, formats, results)
 	case sd.Name == "": // described, but not prepared

@@ -39,6 +39,10 @@ type Config struct {
 	// story. Each costs one more row, in the same transaction. It has IDs and the
 	// topic, and is kept for seven days. The tables must have version 5.
 	Links bool
+	// NoClaimAhead makes each message begin with a round trip of its own. By default,
+	// a worker with a backlog sends the next message's BEGIN and claim together with
+	// COMMIT. Set it behind a pooler or proxy that can't follow that; PgBouncer can.
+	NoClaimAhead bool
 }
 
 // Time limits for what the store does even if the caller's context has ended.
@@ -63,6 +67,7 @@ type Store struct {
 	planCount atomic.Int64
 
 	waits       *poolWaits
+	ahead       claimsAhead
 	lost        *lostBackends
 	countFailed atomic.Bool // see endLostCount
 	unresolved  unresolved
@@ -104,8 +109,9 @@ func New(pool *pgxpool.Pool, c Config) *Store {
 		lost:   lost,
 	}
 	if pool != nil {
-		conn := pool.Config().ConnConfig
-		s.mode, s.tracer = conn.DefaultQueryExecMode, conn.Tracer
+		config := pool.Config()
+		s.mode, s.tracer = config.ConnConfig.DefaultQueryExecMode, config.ConnConfig.Tracer
+		s.ahead.allowed = !c.NoClaimAhead && !hasHooks(config)
 	}
 	return s
 }

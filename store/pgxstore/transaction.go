@@ -19,7 +19,7 @@ import (
 // passes through these functions, in this order:
 //
 //	Store.Attempt        is called by the Consumer
-//	Store.begin          sends BEGIN and the claim
+//	Store.begin          sends BEGIN and the claim, unless they went with an earlier COMMIT
 //	resolveEarlier       asks how the message's earlier transaction ended, if that is unknown
 //	transaction.run      calls the handler
 //	transaction.finish   decides whether to commit
@@ -31,6 +31,11 @@ type transaction struct {
 	tx      handlerTx // what the handler gets
 	claimer claimer
 	notices noticeWatch
+
+	acquired time.Time    // when conn left the pool
+	opening  roundTrip    // BEGIN and the claims
+	next     *transaction // began with this one's COMMIT, and gets conn; see ahead.go
+	expiry   *time.Timer  // ends the wait for its message, if it began in that way
 
 	fresh    []int  // indices of the claims that are new
 	oneFresh [1]int // room for fresh, which saves an allocation for one message
@@ -93,16 +98,29 @@ func (s *Store) inTx(ctx context.Context, level pgx.TxIsoLevel, fn func(ctx cont
 // Before that, it ends the transactions of lost connections, which may hold the
 // same claims. The returned context is that of the transaction.
 func (s *Store) begin(ctx context.Context, level pgx.TxIsoLevel, claims []yekbar.Claim) (context.Context, *transaction, error) {
-	conn, err := s.acquire(ctx)
-	if err != nil {
-		return ctx, nil, err
+	var err error
+	t := s.ahead.take(claims)
+	if t != nil {
+		ctx = yekbar.Connected(ctx)
+		err = t.resume(ctx)
+	} else {
+		conn, acquireErr := s.acquire(ctx)
+		if acquireErr != nil {
+			return ctx, nil, acquireErr
+		}
+		ctx = yekbar.Connected(ctx)
+		t = s.newTransaction(conn)
+		lostErr := s.lost.end(ctx, conn.Conn())
+		t.claimer.init(s, claims, idleLimit(ctx))
+		t.addOpening(ctx, level)
+		t.opening.send(ctx)
+		err = explainInFlight(t.readOpening(ctx), lostErr)
 	}
-	ctx = yekbar.Connected(ctx)
-	t := s.newTransaction(conn)
-	lostErr := s.lost.end(ctx, conn.Conn())
-	if err := t.claim(ctx, level, claims); err != nil {
-		err = errors.Join(explainInFlight(err, lostErr), t.rollback(ctx))
-		err = t.leaveReadOnlyServer(ctx, err)
+	if err == nil {
+		err = t.completeClaims(ctx)
+	}
+	if err != nil {
+		err = t.leaveReadOnlyServer(ctx, errors.Join(err, t.rollback(ctx)))
 		t.release()
 		return ctx, nil, err
 	}
@@ -110,37 +128,42 @@ func (s *Store) begin(ctx context.Context, level pgx.TxIsoLevel, claims []yekbar
 }
 
 func (s *Store) newTransaction(conn *pgxpool.Conn) *transaction {
-	t := &transaction{store: s, conn: conn}
+	t := &transaction{store: s, conn: conn, acquired: time.Now()}
 	t.tx.t, t.tx.conn = t, conn.Conn()
+	t.opening.t, t.opening.conn = t, conn.Conn()
 	return t
 }
 
-// claim sends BEGIN and the claims, and reads their answers. Without claims it
-// only asks for the transaction's ID.
-func (t *transaction) claim(ctx context.Context, level pgx.TxIsoLevel, claims []yekbar.Claim) error {
-	c := &t.claimer
-	c.init(t.store, claims, idleLimit(ctx))
-	begin := "begin"
+// addOpening adds BEGIN and the claims to t.opening. Without claims it only asks for the
+// transaction's ID.
+func (t *transaction) addOpening(ctx context.Context, level pgx.TxIsoLevel) {
+	c, begin := &t.claimer, "begin"
 	if level != "" {
 		begin += " isolation level " + string(level)
 	}
-	trip := t.newRoundTrip()
-	trip.add(ctx, begin)
+	t.opening.add(ctx, begin)
 	for _, st := range c.statements {
-		c.send(ctx, trip, st)
+		c.send(ctx, &t.opening, st)
 	}
-	if len(claims) == 0 {
-		trip.add(ctx, markAndID, c.token)
+	if len(c.claims) == 0 {
+		t.opening.add(ctx, markAndID, c.token)
 	}
-	trip.send(ctx)
-	err := c.readAnswers(ctx, trip)
-	if closeErr := trip.close(); err == nil && closeErr != nil {
+}
+
+// readOpening reads the answers to t.opening.
+func (t *transaction) readOpening(ctx context.Context) error {
+	err := t.claimer.readAnswers(ctx, &t.opening)
+	if closeErr := t.opening.close(); err == nil && closeErr != nil {
 		err = statementError(ctx, "claim", closeErr)
 	}
-	if err != nil {
-		t.stalePrepared = isForgotten(err)
-		return err
-	}
+	t.stalePrepared = err != nil && isForgotten(err)
+	return err
+}
+
+// completeClaims reads the claims that exist already, and deletes the held messages of
+// those that were parked.
+func (t *transaction) completeClaims(ctx context.Context) error {
+	c := &t.claimer
 	if existing := c.existing(); len(existing) > 0 {
 		if err := t.readExisting(ctx, existing); err != nil {
 			return err
@@ -350,8 +373,13 @@ func hangUp(conn *pgx.Conn) {
 	_ = conn.PgConn().Conn().Close() // an error changes nothing: nobody uses it again
 }
 
-// release returns the connection to the pool, which destroys a closed one.
+// release passes the connection on to the next transaction, or returns it to the pool,
+// which destroys a closed one.
 func (t *transaction) release() {
+	if t.next != nil {
+		t.store.ahead.keep(t.next)
+		return
+	}
 	if !t.ended || t.stalePrepared { // a new connection prepares its statements again
 		t.abandon()
 	}

@@ -124,7 +124,10 @@ func TestPgxStoreFailureKeepsTheConnection(t *testing.T) {
 			if _, err := s.store.AttemptStatements(t.Context(), shopClaim("m-1"), [][]yekbar.Statement{fail}); err == nil {
 				t.Error("statements: no error")
 			}
-			for _, apply := range applyWays { // the first time new, then duplicates
+			for way, apply := range applyWays { // the first time new, then duplicates
+				if way == withNextClaim { // which keeps the connection for a message that never comes
+					continue
+				}
 				if _, err := apply(t.Context(), s, "m-2"); err != nil {
 					t.Error(err)
 				}

@@ -172,6 +172,9 @@ var applyWays = map[string]applyFunc{
 	"handler": func(ctx context.Context, s *shop, id string) ([]yekbar.Claimed, error) {
 		return s.store.Attempt(ctx, shopClaim(id), takeOne)
 	},
+	withNextClaim: func(ctx context.Context, s *shop, id string) ([]yekbar.Claimed, error) {
+		return s.store.Attempt(withNext(ctx), shopClaim(id), takeOne)
+	},
 	"queue": func(ctx context.Context, s *shop, id string) ([]yekbar.Claimed, error) {
 		return s.store.Attempt(ctx, shopClaim(id), func(ctx context.Context, tx pgx.Tx, _ []int) error {
 			return pgxstore.Queue(ctx, tx, takeOneStatement[0][0])

@@ -1,0 +1,133 @@
+package pgxstore
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+// A worker with a backlog knows its next message while it commits one. The store then
+// claims ahead: it sends
+//
+//	COMMIT, Flush, BEGIN, the next claim, Sync
+//
+// in one round trip, and keeps the new transaction for that message's Attempt.
+//
+//   - The claim can't commit alone. BEGIN stands before it, and after an error the
+//     server skips everything up to Sync.
+//   - Flush makes the server answer COMMIT before it looks at the claim. The previous
+//     message reads no further, so it neither waits for the claim nor sees its error.
+//   - BEGIN starts with the session's defaults. COMMIT AND CHAIN would keep the isolation
+//     level and the access mode that the previous handler has set.
+//
+// It is only a guess: a transaction that nobody asks for is rolled back.
+
+const (
+	// aheadFor is how long a transaction waits for its message. Meanwhile it holds a
+	// connection and the claim, and the worker may need either for something else.
+	aheadFor = 20 * time.Millisecond
+	// aheadRest is how long the store claims nothing ahead after a wrong guess.
+	aheadRest = time.Second
+)
+
+// claimsAhead are the transactions that wait for their messages.
+type claimsAhead struct {
+	allowed bool
+
+	mu        sync.Mutex
+	waiting   []*transaction
+	restUntil time.Time
+}
+
+// prepareNext returns the transaction that may begin with t's COMMIT, or nil. Its
+// statements are those that began t, so nothing must be prepared, which could fail.
+func (t *transaction) prepareNext(ctx context.Context) *transaction {
+	s, claims := t.store, t.claimer.claims
+	if len(claims) != 1 || claims[0].FromParked || t.tx.connUsed.Load() || t.tx.largeObjects != nil || !s.ahead.wanted() || s.lost.any() {
+		return nil
+	}
+	claim, ok := yekbar.NextClaim(ctx, claims[0])
+	if !ok || !s.waits.mayKeep(s.pool.Stat(), time.Since(t.acquired)) {
+		return nil
+	}
+	next := s.newTransaction(t.conn)
+	next.acquired = t.acquired
+	next.claimer.init(s, []yekbar.Claim{claim}, time.Duration(t.claimer.idle)*time.Millisecond)
+	next.claimer.token = t.claimer.token // if the connection is lost, its backend may be in either transaction
+	next.opening.pipelined = true
+	next.addOpening(context.Background(), s.config.Isolation) // ctx has the previous message's trace
+	return next
+}
+
+func (a *claimsAhead) wanted() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.allowed && time.Now().After(a.restUntil)
+}
+
+// keep lets t wait for its message.
+func (a *claimsAhead) keep(t *transaction) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.waiting = append(a.waiting, t)
+	t.expiry = time.AfterFunc(aheadFor, func() {
+		if a.remove(func(w *transaction) bool { return w == t }) != nil {
+			a.giveUp(t)
+		}
+	})
+}
+
+// take returns the transaction that has begun with these claims, or nil.
+func (a *claimsAhead) take(claims []yekbar.Claim) *transaction {
+	if len(claims) != 1 || claims[0].FromParked {
+		return nil
+	}
+	want := &claims[0]
+	return a.remove(func(t *transaction) bool {
+		has := &t.claimer.claims[0]
+		return has.MessageID == want.MessageID && has.Consumer == want.Consumer && has.Wait == want.Wait && bytes.Equal(has.Fingerprint, want.Fingerprint)
+	})
+}
+
+func (a *claimsAhead) remove(match func(*transaction) bool) *transaction {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	i := slices.IndexFunc(a.waiting, match)
+	if i < 0 {
+		return nil
+	}
+	t := a.waiting[i]
+	t.expiry.Stop()
+	a.waiting = slices.Delete(a.waiting, i, i+1)
+	return t
+}
+
+// giveUp rolls back a transaction whose message has not come.
+func (a *claimsAhead) giveUp(t *transaction) {
+	a.mu.Lock()
+	a.restUntil = time.Now().Add(aheadRest)
+	a.mu.Unlock()
+	t.setDeadline(time.Now().Add(rollbackTimeout))
+	_ = t.opening.close() // the message meets the same error in its own transaction
+	t.clearDeadline()
+	_ = t.rollback(context.Background()) // only a handler can make it fail
+	t.release()
+}
+
+// resume reads the answers to a claim that was sent ahead. From here on, the transaction is
+// like any other.
+func (t *transaction) resume(ctx context.Context) error {
+	conn := t.conn.Conn()
+	stop := context.AfterFunc(ctx, func() { hangUp(conn) })
+	err := t.readOpening(ctx)
+	if !stop() {
+		t.abandon()
+		return errors.Join(err, statementError(ctx, "claim", ctx.Err()))
+	}
+	return err
+}

@@ -1,0 +1,64 @@
+package worker
+
+import "github.com/yekbar-go/yekbar"
+
+// A store may send the next message's claim together with a COMMIT, which saves a round
+// trip. It asks with yekbar.NextClaim. The queue then sets a job aside until the attempt
+// ends, and makes it the first to be taken. The job passes all checks as any other does. If
+// it doesn't reach the store soon, the store rolls its claim back.
+
+// largestAhead is the size of the largest message that is claimed ahead. The previous
+// message's COMMIT waits while the fingerprint is computed.
+const largestAhead = 64 << 10
+
+// NextClaim answers yekbar.NextClaim. A handler's calls of other consumers ask too, and get
+// nothing.
+func (a *attempt) NextClaim(committing yekbar.Claim) (yekbar.Claim, bool) {
+	w, j := a.w, a.tried[0]
+	if len(a.jobs) > 1 || w.batchSize.now() > 1 || !j.usual() || a.probing {
+		return yekbar.Claim{}, false
+	}
+	if own := j.storedClaim(); own.Consumer != committing.Consumer || own.MessageID != committing.MessageID {
+		return yekbar.Claim{}, false
+	}
+	a.mu.Lock()
+	if !a.ended && a.ahead == nil {
+		a.ahead = w.queue.takeAhead()
+	}
+	next := a.ahead
+	a.mu.Unlock()
+	if next == nil || next.id() == "" || w.keyIsHeld(next) || w.mayBeTooOld(next) {
+		return yekbar.Claim{}, false
+	}
+	return next.storedClaim(), true
+}
+
+// usual reports whether the worker itself needs no connection for the job, before or after
+// its transaction. The pool may have none left while a claim waits for its message.
+func (j *job) usual() bool { return j.parked == nil && !j.seenBefore && !j.urgent.Load() }
+
+// takeAhead returns the job that take would return next, if it is a usual one.
+func (q *queue) takeAhead() *job {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.ready) == 0 || len(q.suspects) > 0 || q.halted() {
+		return nil
+	}
+	j := q.ready[0]
+	if !j.usual() || j.size > largestAhead || j.lost() {
+		return nil
+	}
+	q.ready, j.solo = q.ready[1:], true
+	return j
+}
+
+// putBack is move for a job of takeAhead. It needs q.mu.
+func (q *queue) putBack(j *job) (out []*job) {
+	others := len(q.ready)
+	if out = q.move(j, nil); len(q.ready) > others {
+		first := q.ready[others]
+		copy(q.ready[1:], q.ready[:others])
+		q.ready[0] = first
+	}
+	return out
+}
