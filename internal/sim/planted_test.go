@@ -29,6 +29,7 @@ var plantedBugs = []plantedBug{
 	{"an unknown COMMIT counts as done", "early ack", "worker/attempt.go", "case r.Err == nil:", "case r.Err == nil || errors.Is(r.Err, yekbar.ErrCommitUnknown):"},
 	{"an outage counts as an attempt", "attempts", "worker/blame.go", "case unavailable(err) && !lostConnection:", "case unavailable(err) && false:"},
 	{"the held keys are not read again when keys move", "order: m", "worker/keys.go", "if w.order != ByKey || !slices.ContainsFunc(jobs,", "if true || !slices.ContainsFunc(jobs,"},
+	{"with many held keys, those of new deliveries are not read", "order: m", "worker/keys.go", " && !w.keys.partial.Load() {\n\t\treturn true", " {\n\t\treturn true"},
 	{"no message is parked behind its key", "order: m", "worker/keys.go", `return w.order == ByKey && j.key != "" && w.keys.has(j.key)`, "return false"},
 	{"messages fail because they can't share a transaction", "attempts", "process_batch.go", "case concernsAll(err):", "case concernsAll(err), c.WhyAlone() != nil:"},
 	{"messages fail because their adaptive batch gave way", "attempts", "process_batch.go", "case concernsAll(err):", "case concernsAll(err), items[0].claim.Yield > 0 && errors.Is(err, ErrTransient):"},

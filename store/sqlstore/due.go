@@ -19,8 +19,10 @@ import (
 // locked are left to that caller.
 //
 // The store remembers how far it has passed messages that wait for earlier ones of their
-// keys. If there are more than 64, it reads them again only after a pause of one second for
-// each 5,000. A key that another process has freed may go unnoticed for that long.
+// keys. If there are more than 64, it reads them again only after a pause: one second for
+// each 5,000, or more if the database is slow. A key that another process has freed may go
+// unnoticed for that long. A call that has passed such messages for 5 s returns what it has,
+// perhaps nothing, and the next call continues.
 func (s *Store) TakeDue(ctx context.Context, consumer string, limit int, lease time.Duration) ([]*yekbar.HeldMessage, error) {
 	if limit <= 0 {
 		return nil, nil

@@ -27,8 +27,13 @@ const (
 	// fewPassed is how many blocked messages every call may read again.
 	fewPassed = 64
 	// passPause is how long the search doesn't go back, for each message that it would
-	// read again. Reading one takes about a twentieth of that.
+	// read again. If reading one took more than a tenth of that, the pause is longer.
 	passPause = 200 * time.Microsecond
+	// longestPassPause keeps one late answer from causing a long pause.
+	longestPassPause = 10 * time.Millisecond
+	// longCall is when a call stops passing blocked messages. A worker would give it up
+	// after 15 s, and report an error.
+	longCall = 5 * time.Second
 	// lateCommit is how far the short way back goes. A transaction may commit a message
 	// after the search has passed its time.
 	lateCommit = 5 * time.Second
@@ -72,7 +77,7 @@ type dueSearch struct {
 	after       time.Time // the messages that were due until then are passed
 	passed      int       // how many, since the search began with the oldest
 	recent, all wayBack
-	cut         bool // the last call failed halfway; the next one must not go back, or it may never finish
+	cut         bool // the last call ended halfway; the next one must not go back, or it may never finish
 
 	leased  map[string]time.Time // by key, when the lease of its first message ends
 	blocked []string
@@ -84,11 +89,11 @@ type wayBack struct {
 	until time.Time // not again before this, by the clock of this process
 }
 
-func (w *wayBack) postpone(now time.Time) {
+func (w *wayBack) postpone(now time.Time, pause time.Duration) {
 	if w.until.Before(now) {
 		w.until = now
 	}
-	w.until = w.until.Add(passPause)
+	w.until = w.until.Add(pause)
 }
 
 func newDueSearch() *dueSearch {
@@ -103,9 +108,10 @@ func (s *dueSearch) take(ctx context.Context, limit int, ask func(dueRequest) (d
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	ways := s.goBack()
+	began, ways := time.Now(), s.goBack()
 	r := dueRequest{after: s.after, rows: 2*min(limit, largePage) + 16, keys: s.watched(), limit: limit}
 	for {
+		asked := time.Now()
 		page, err := ask(r)
 		if err != nil {
 			return taken, err
@@ -125,8 +131,8 @@ func (s *dueSearch) take(ctx context.Context, limit int, ask func(dueRequest) (d
 			}
 		}
 		enough, more := len(taken) == limit, len(page.rows) == r.rows
-		s.pass(passedRows(page.rows, enough, more))
-		if s.cut = more && !enough; !s.cut {
+		s.pass(passedRows(page.rows, enough, more), time.Since(asked)/time.Duration(max(1, len(page.rows))))
+		if s.cut = more && !enough; !s.cut || time.Since(began) > longCall {
 			return taken, nil
 		}
 		if r.rows < largePage || s.after.Equal(r.after) { // a whole page may have the same due time
@@ -200,9 +206,9 @@ func passedRows(rows []dueRow, enough, more bool) []dueRow {
 	return rows[:end]
 }
 
-// pass moves the search behind rows that could not be leased.
-func (s *dueSearch) pass(rows []dueRow) {
-	now := time.Now()
+// pass moves the search behind rows that could not be leased. each is how long one took to read.
+func (s *dueSearch) pass(rows []dueRow, each time.Duration) {
+	now, pause := time.Now(), min(max(passPause, 10*each), longestPassPause)
 	for _, row := range rows {
 		if row.taken != nil {
 			continue
@@ -214,10 +220,10 @@ func (s *dueSearch) pass(rows []dueRow) {
 		}
 		// Newer rows don't count: a steady stream of them would postpone the way back for ever.
 		if !row.due.After(s.all.last) {
-			s.all.postpone(now)
+			s.all.postpone(now, pause)
 		}
 		if !row.due.After(s.recent.last) && row.due.After(s.recent.last.Add(-lateCommit)) {
-			s.recent.postpone(now)
+			s.recent.postpone(now, pause)
 		}
 	}
 }

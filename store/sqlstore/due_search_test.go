@@ -21,6 +21,7 @@ type dueTable struct {
 	added  int64
 	read   int           // rows and heads that it has returned
 	delay  time.Duration // of each page
+	each   time.Duration // of each row of a page
 	fail   int           // if not 0, how many pages of a call succeed
 }
 
@@ -65,6 +66,7 @@ func (d *dueTable) page(r dueRequest) (p duePage) {
 	}
 	p.sort()
 	p.rows = p.rows[:min(len(p.rows), r.rows)]
+	<-time.After(time.Duration(len(p.rows)) * d.each)
 	for _, rows := range [][]dueRow{p.heads, p.rows} {
 		for i, row := range rows {
 			if d.read, p.now = d.read+1, now; row.free && r.limit > 0 {
@@ -143,6 +145,47 @@ func TestDueSearch(t *testing.T) {
 		d.block(blocked, time.Hour)
 		d.fail, d.delay = 1, time.Second
 		d.await(d.add("", 0), 3*time.Minute, func() { <-time.After(time.Second) })
+	})
+	withDueTable(t, "a slow database spends little of its time on blocked messages", func(d *dueTable) {
+		d.block(blocked, time.Hour)
+		d.each = 2 * passPause
+		d.take(4)
+		d.read = 0
+		for end := time.Now().Add(20 * time.Second); time.Now().Before(end); <-time.After(time.Second) {
+			d.take(4)
+		}
+		if spent := time.Duration(d.read) * d.each; spent > 3*time.Second {
+			d.Errorf("reading took %v of 20 s, want at most 3 s", spent)
+		}
+	})
+	withDueTable(t, "one late answer causes no long pause", func(d *dueTable) {
+		d.block(2*fewPassed, time.Hour)
+		head, next := d.add("k", time.Hour), d.add("k", -time.Minute)
+		d.delay = 2 * time.Second
+		d.take(4)
+		d.delay = 0
+		d.remove(head)
+		d.await(next, 2*time.Second, nothing)
+	})
+	withDueTable(t, "a call returns before a worker gives it up", func(d *dueTable) {
+		d.block(blocked, time.Hour)
+		free, began := d.add("", 0), time.Now()
+		d.delay = 4 * time.Second
+		if d.take(4); time.Since(began) >= 15*time.Second {
+			d.Errorf("the call took %v", time.Since(began))
+		}
+		d.delay = 0
+		d.await(free, 0, nothing)
+	})
+	withDueTable(t, "a message is taken again when its lease ends", func(d *dueTable) {
+		d.block(blocked, time.Hour)
+		first := d.add("k", -time.Minute)
+		d.add("k", -time.Minute)
+		d.await(first, 0, nothing)
+		d.block(1, 0)
+		d.take(4)
+		d.rows[first-1].due = time.Now()
+		d.await(first, 0, nothing)
 	})
 	withDueTable(t, "many messages with the same due time are passed", func(d *dueTable) {
 		d.add("k", time.Hour)
