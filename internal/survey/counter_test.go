@@ -66,7 +66,7 @@ func TestTheWalkFindsWhatTheSampleHides(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l, old := newLab(t, wrap), time.Now()
 			l.hold(1, yekbar.StateParked, yekbar.ReasonPlanned, 24*time.Hour)
-			time.Sleep(2 * time.Hour)
+			time.Sleep(2 * time.Hour) //nolint:forbidigo // virtual time
 			l.hold(20, yekbar.StateDead, yekbar.ReasonAttempts, 0)
 			l.hold(1, yekbar.StateDead, yekbar.ReasonUnknown, 0)
 			l.hold(25, yekbar.StateParked, yekbar.ReasonDelayed, time.Second)
