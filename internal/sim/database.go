@@ -203,7 +203,7 @@ func (s store) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
 func (s store) HeldKeys(ctx context.Context, consumer string) ([]string, error) {
 	return call(ctx, s.p, reads, "read-keys", func(ctx context.Context) ([]string, error) {
 		keys, err := s.Database.HeldKeys(ctx, consumer)
-		if limit := keyfilter.From(ctx).Limit; err == nil && limit > 0 && s.p.crowded && time.Now().Minute()%2 == 0 {
+		if limit := keyfilter.From(ctx).Limit; err == nil && limit > 0 && s.p.manyKeys && time.Now().Minute()%2 == 0 {
 			keys = make([]string, limit) // there are so many others that the answer has none of the run's keys
 			for i := range keys {
 				keys[i] = fmt.Sprint("crowd-", i)

@@ -44,7 +44,7 @@ type world struct {
 
 	figureWriters []figureWriter
 
-	crowded bool // in every second minute, more keys are held than a worker copies
+	manyKeys bool // in every second minute, more keys are held than a worker copies
 
 	events     []string
 	violation  string
@@ -54,7 +54,7 @@ type world struct {
 func newWorld(seed uint64) *world {
 	random := rand.New(rand.NewPCG(seed, 0))
 	return &world{
-		config: newConfig(random), random: random, crowded: seed%2 == 1,
+		config: newConfig(random), random: random, manyKeys: seed%2 == 1,
 		live: map[int]*process{}, downUntil: map[string]time.Time{}, hot: map[string]bool{}, items: map[string]*item{}, last: map[string]*item{},
 		deliveries: map[string][]*delivery{}, onCommit: map[any][]func(){}, evidence: map[string]*evidence{},
 	}
