@@ -3,21 +3,11 @@ package httpkey
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/prune"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/internal/wait"
-)
-
-const (
-	// pruneEvery is how often Run looks for old keys.
-	pruneEvery = time.Minute
-	// pruneBatch is the largest number of keys deleted in one transaction. Requests
-	// wait for it on SQLite.
-	pruneBatch = 200
-	// prunePause is the shortest pause between two such transactions.
-	prunePause = 50 * time.Millisecond
 )
 
 // Run deletes keys that are older than Config.Retention, with their answers, until
@@ -31,7 +21,8 @@ const (
 // the end. See Config.NoMinutes.
 //
 // A Handler is a worker.Runner, so worker.RunAll can run it beside your workers. If
-// the database is unavailable, Run logs that and tries again a minute later.
+// the database is unavailable, Run logs that and tries again a minute later. It also
+// logs a warning each minute while deleting has not caught up for an hour.
 func (h *Handler[Tx]) Run(ctx context.Context) error {
 	store, ok := yekbar.Find[yekbar.RetentionStore](h.store)
 	if !ok {
@@ -39,34 +30,36 @@ func (h *Handler[Tx]) Run(ctx context.Context) error {
 	}
 	defer h.figures.writer.Start(ctx)()
 	defer trail.StartPruning(ctx, h.store, h.config.Logger)()
+	keys, marks := &prune.Pruner{Store: store, Consumer: h.consumer.Name()}, &prune.Pruner{Store: store, Consumer: h.marksName()}
+	for _, p := range []*prune.Pruner{keys, marks} {
+		p.Advance = func(ctx context.Context) (mayPrune bool, err error) {
+			if err := p.Problem(); err != nil {
+				h.config.Logger.WarnContext(ctx, "deleting old idempotency keys doesn't keep up", "handler", h.consumer.Name(), "error", err)
+			}
+			return h.advanceWatermarks(ctx, store)
+		}
+	}
 	for {
-		err := prune(ctx, store, h.consumer.Name(), h.config.Retention)
-		if err == nil && h.config.Retention != yekbar.KeepForever {
-			err = prune(ctx, store, h.marksName(), max(h.config.Retention, h.config.Retention+markRetention))
+		err := keys.Pass(ctx)
+		if err == nil {
+			err = marks.Pass(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
 			h.config.Logger.WarnContext(ctx, "old idempotency keys can't be deleted; the next try is in a minute", "handler", h.consumer.Name(), "error", err)
 		}
-		if !wait.For(ctx, pruneEvery) {
+		if !wait.For(ctx, prune.Every) {
 			return nil
 		}
 	}
 }
 
-// prune deletes all keys that are old enough, in small transactions.
-func prune(ctx context.Context, store yekbar.RetentionStore, name string, retention time.Duration) error {
-	if _, err := store.Watermark(ctx, name, retention); err != nil || retention == yekbar.KeepForever {
-		return err
+// advanceWatermarks moves the watermarks of the keys and of the used keys together, so that a
+// long pass through one doesn't leave the other behind.
+func (h *Handler[Tx]) advanceWatermarks(ctx context.Context, store yekbar.RetentionStore) (mayPrune bool, err error) {
+	keep := h.config.Retention
+	if _, err := store.Watermark(ctx, h.consumer.Name(), keep); err != nil || keep == yekbar.KeepForever {
+		return false, err
 	}
-	for {
-		began := time.Now()
-		_, more, err := store.Prune(ctx, name, pruneBatch)
-		if err != nil || !more {
-			return err
-		}
-		// Requests get at least half of the time.
-		if !wait.For(ctx, max(prunePause, time.Since(began))) {
-			return nil
-		}
-	}
+	_, err = store.Watermark(ctx, h.marksName(), max(keep, keep+markRetention))
+	return true, err
 }

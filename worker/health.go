@@ -49,7 +49,7 @@ func (p *problems) clear(topic string) bool {
 //   - handlers are stuck, or keep losing their connections
 //   - the database can't store a message that must be set aside, for example
 //     because it is too large (yekbar.ErrTooLarge)
-//   - old claims can't be deleted
+//   - old claims can't be deleted, or deleting has not caught up for an hour
 //
 // A consumer that an operator has paused is healthy. Health asks neither the
 // database nor the broker, so it may be called often.

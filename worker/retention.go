@@ -8,27 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/wait"
 )
-
-const (
-	// pruneEvery is how often the worker looks for old claims.
-	pruneEvery = time.Minute
-	// pruneBatch is the largest number of claims deleted in one transaction.
-	pruneBatch = 500
-	// prunePause is the shortest pause between two such transactions.
-	prunePause = 50 * time.Millisecond
-)
-
-// Messages wait while claims are deleted. So a transaction deletes few claims,
-// and is followed by a long pause. The longer deleting lags behind, the larger
-// the transactions (from 100 claims to 500) and the shorter the pauses.
-
-func pruneSize(behind time.Duration) int { return 2 * pruneBatch / prunePeriod(behind) }
-
-// prunePeriod returns the time from the start of one transaction to the start of
-// the next, as a multiple of the transaction's duration: 10 at first, later 2.
-func prunePeriod(behind time.Duration) int { return max(10-int(behind/(2*time.Minute)), 2) }
 
 // claimWindow is a copy of what the database says about deleted claims. It has
 // all claims since the watermark. Older ones may have been deleted.
@@ -114,29 +94,15 @@ func (w *Worker) setAsideIfTooOld(ctx context.Context, j *job) (v verdict, decid
 
 // prune deletes claims that are older than the retention.
 func (w *Worker) prune(ctx context.Context) {
-	if w.gate.shut() == nil {
-		w.noteChore(ctx, "prune", "old claims can't be deleted", w.pruneAll(ctx))
-	}
+	w.noteChore(ctx, "prune", "old claims can't be deleted", w.pruner.Pass(ctx))
 }
 
-// pruneAll deletes all claims that are old enough, in small transactions.
-func (w *Worker) pruneAll(ctx context.Context) error {
-	if err := w.readWindow(ctx); err != nil || w.p.Retention() == yekbar.KeepForever {
-		return err
+// advanceWatermark moves the watermark, but only while the consumer runs. It reports whether
+// claims may be deleted.
+func (w *Worker) advanceWatermark(ctx context.Context) (mayPrune bool, err error) {
+	if w.gate.shut() != nil {
+		return false, nil
 	}
-	defer w.counters.pruneBehind.Store(0)
-	first, behind := time.Now(), time.Duration(0)
-	for {
-		began := time.Now()
-		n, more, err := w.retention.Prune(ctx, w.p.Name(), pruneSize(behind))
-		w.counters.pruned.Add(int64(n))
-		if err != nil || !more {
-			return err
-		}
-		behind = time.Since(first)
-		w.counters.pruneBehind.Store(int64(behind))
-		if !wait.For(ctx, max(prunePause, time.Duration(prunePeriod(behind)-1)*time.Since(began))) {
-			return nil
-		}
-	}
+	w.noteChore(ctx, "retention", "deleting old claims doesn't keep up", w.pruner.Problem())
+	return w.p.Retention() != yekbar.KeepForever, w.readWindow(ctx)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,29 +17,26 @@ import (
 
 func TestRetention(t *testing.T) {
 	prove(t, []guarantee{
-		{"while claims expire faster than they are deleted, deleting takes up to half of the time, and Stats reports it", func(t *testing.T, twin bool) error {
+		{"while claims expire faster than they are deleted, Stats and Health say so", func(t *testing.T, twin bool) error {
 			l := newLab(t, nil)
-			store := &endlessPruning{Store: l.store, finishes: twin}
+			store := &endlessPruning{Store: l.store}
+			store.finishes.Store(twin)
 			consumer, err := yekbar.NewConsumer("inventory", store, applyAll, yekbar.Config{Retention: time.Hour})
 			if err != nil {
 				return err
 			}
 			w, stop := startWorker(t, l.broker.Source(topic), consumer, worker.Config{})
-			in := func(d time.Duration) int64 {
-				before := store.batches.Load()
-				runFor(d)
-				return store.batches.Load() - before
+			runFor(55 * time.Minute)
+			early := w.Health()
+			runFor(10 * time.Minute)
+			late, behind := w.Health(), w.Stats().PruneBehind
+			store.finishes.Store(true)
+			runFor(2 * time.Minute)
+			after := w.Health()
+			if early != nil || !strings.Contains(fmt.Sprint(late), "retention: deleting old claims has not caught up") || behind < time.Hour || after != nil {
+				err = fmt.Errorf("Health is %w after 55 minutes, %w after 65, and %w when all is deleted; PruneBehind was %v", early, late, after, behind)
 			}
-			early := in(time.Minute)
-			runFor(time.Hour)
-			late, behind := in(time.Minute), w.Stats().PruneBehind
-			if err := stop(); err != nil {
-				return err
-			}
-			if early < 50 || early > 70 || late < 250 || late > 310 || behind < time.Hour {
-				return fmt.Errorf("%d transactions deleted claims in the first minute, want about 60; after an hour %d a minute, want about 300; PruneBehind is %v", early, late, behind)
-			}
-			return nil
+			return errors.Join(err, stop())
 		}},
 		{"a message that is older than the watermark is set aside, not applied again", func(t *testing.T, twin bool) error {
 			l := newLab(t, nil)
@@ -120,14 +118,12 @@ func TestRetention(t *testing.T) {
 // that deletes some takes a tenth of a second.
 type endlessPruning struct {
 	*memstore.Store
-	batches  atomic.Int64
-	finishes bool // for the twin: one transaction deletes all
+	finishes atomic.Bool // one transaction deletes all
 }
 
 func (s *endlessPruning) Prune(_ context.Context, _ string, limit int) (deleted int, more bool, err error) {
 	sleep(100 * time.Millisecond)
-	s.batches.Add(1)
-	return limit, !s.finishes, nil
+	return limit, !s.finishes.Load(), nil
 }
 
 // TestAnOldMessageComesAgain delivers a message again whose claim is older than the

@@ -40,7 +40,8 @@ type Stats struct {
 	// PruneBehind is how long this worker has been deleting old claims without
 	// finishing; 0: there are none left, or another worker deletes them. The
 	// longer it lasts, the more time is spent on deleting. If it never ends,
-	// claims expire faster than the database deletes them, and the table grows.
+	// claims expire faster than the database deletes them, the table grows, and
+	// Worker.Health says so.
 	PruneBehind time.Duration
 	// Lag is the age of the last delivery: the time since the broker received
 	// its message. 0 if the broker doesn't say.
@@ -85,14 +86,14 @@ func (w *Worker) Stats() Stats {
 		Abandoned:   c.abandoned.Load(),
 		Stuck:       c.stuck.Load(),
 		Pauses:      c.pauses.Load(),
-		Pruned:      c.pruned.Load(),
+		Pruned:      w.pruner.Deleted(),
 		Processed:   c.processed.Load(),
 		ProcessTime: time.Duration(c.processTime.Load()),
 		Held:        w.jobs.len(),
 		Waiting:     w.queue.waitingBehind(),
 		StuckNow:    int(c.stuckNow.Load()),
 		Batch:       w.batchSize.now(),
-		PruneBehind: time.Duration(c.pruneBehind.Load()),
+		PruneBehind: w.pruner.Behind(),
 		Lag:         time.Duration(c.lag.Load()),
 		Reasons:     make(map[string]int64, len(reasons)),
 	}
@@ -110,7 +111,7 @@ func (w *Worker) Stats() Stats {
 
 type counters struct {
 	received, applied, duplicates, failed, parked, setAside, acked, givenBack, lost, abandoned atomic.Int64
-	stuck, stuckNow, pauses, pruned, processed, processTime, lag, pruneBehind                  atomic.Int64
+	stuck, stuckNow, pauses, processed, processTime, lag                                       atomic.Int64
 
 	settleError atomic.Pointer[error]
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/minutes"
 	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/prune"
 	"github.com/yekbar-go/yekbar/internal/survey"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/internal/wait"
@@ -100,6 +101,7 @@ type Worker struct {
 	tooLarge    tooLargeMessages // messages that the database can't store
 	leftStarts  sync.Map         // IDs of the messages whose start records could not be removed yet
 	window      claimWindow      // from when on the database has all claims
+	pruner      prune.Pruner     // deletes the older ones
 	witnesses   *witnesses       // committed claims; a missing one means that the database went back
 	renamed     renamedCheck
 	saved       map[string]string // the positions last stored; only savePosition uses it
@@ -157,6 +159,7 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 	w.growth = newPrefetchGrowth(asGiven, c, w.caps)
 	w.losses.applied = &w.counters.applied
 	w.findAbilities()
+	w.pruner = prune.Pruner{Store: w.retention, Consumer: p.Name(), Advance: w.advanceWatermark}
 	w.poller.ahead.most = w.mayTakeAhead()
 	w.minutes = w.newMinutes()
 	if err := w.checkFit(); err != nil {
@@ -290,7 +293,7 @@ func (w *Worker) startLoops(ctx context.Context) (stop, await func()) {
 	}{
 		{true, catchUpEvery, catchUpEvery, w.catchUp},
 		{w.holding != nil, 0, 0, w.poll},
-		{w.retention != nil, 0, pruneEvery, w.prune},
+		{w.retention != nil, 0, prune.Every, w.prune},
 		{w.operator != nil, askPausedEvery, askPausedEvery, func(ctx context.Context) { _ = w.askPaused(ctx) }}, // it is asked again
 		{w.heldCount != nil, 0, countHeldEvery, w.countHeld},
 		{w.operator != nil || w.positioner != nil && w.positions != nil, positionsEvery, positionsEvery, w.savePosition},

@@ -135,8 +135,10 @@ func (o *Operator) checkRetention(ctx context.Context, consumer string, retentio
 // over.
 func (p PruneOptions) run(ctx context.Context, s yekbar.RetentionStore, consumer string, r *PruneRun) error {
 	end := time.Now().Add(p.For)
+	var moved time.Time
 	for begins := true; ; {
-		if begins && p.Retention > 0 {
+		if p.Retention > 0 && (begins || p.For > 0 && time.Since(moved) >= watermarkInterval) {
+			moved = time.Now()
 			w, err := s.Watermark(ctx, consumer, p.Retention)
 			if err != nil {
 				return err

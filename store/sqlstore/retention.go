@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -36,13 +37,15 @@ func (t *transaction) setPruning(consumer string, p schema.Pruning) error {
 
 const (
 	// mostPruned bounds the claims that a call of Prune deletes, and so the
-	// length of its transaction and of its texts.
-	mostPruned = 500
+	// length of its transaction.
+	mostPruned = 5000
+	// deletedAtOnce bounds the length of a statement.
+	deletedAtOnce = 500
 	// readPerPruned is how many claims Prune reads for each that it may delete.
 	readPerPruned = 10
 )
 
-// Prune implements yekbar.RetentionStore. A call deletes at most 500 claims.
+// Prune implements yekbar.RetentionStore. A call deletes at most 5,000 claims.
 // The calls go through the consumer's claims by message ID, and then begin
 // again. One process at a time prunes a consumer; in the others Prune returns
 // at once. A claim that another transaction has locked is left for the next
@@ -131,13 +134,12 @@ func (t *transaction) pruneAfter(consumer string, id any) error {
 
 // deleteMessages deletes the rows of messages from tables.
 func (t *transaction) deleteMessages(consumer string, ids []string, tables ...string) error {
-	if len(ids) == 0 {
-		return nil
-	}
-	among, args := t.store.dialect.among(ids)
-	for _, table := range tables {
-		if err := t.exec(clauses("DELETE FROM "+t.store.table(table), ofConsumer+" AND "+among), append([]any{consumer}, args...)...); err != nil {
-			return err
+	for some := range slices.Chunk(ids, deletedAtOnce) {
+		among, args := t.store.dialect.among(some)
+		for _, table := range tables {
+			if err := t.exec(clauses("DELETE FROM "+t.store.table(table), ofConsumer+" AND "+among), append([]any{consumer}, args...)...); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
