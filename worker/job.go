@@ -33,6 +33,7 @@ type job struct {
 	outdated bool     // its whole line had lost its leases when another job came
 	suspect  bool     // it may have killed a process, so nothing runs beside it
 	solo     bool     // it shares no batch: it is parked, was claimed ahead, or may have made a batch fail
+	wasAhead bool     // takeAhead has returned it
 
 	// urgent: it must be stored before the broker gives it up, see delivery_limit.go.
 	urgent   atomic.Bool

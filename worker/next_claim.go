@@ -1,6 +1,10 @@
 package worker
 
-import "github.com/yekbar-go/yekbar"
+import (
+	"slices"
+
+	"github.com/yekbar-go/yekbar"
+)
 
 // A store may send the next message's claim together with a COMMIT, which saves a round
 // trip. It asks with yekbar.NextClaim. The queue then sets a job aside until the attempt
@@ -37,18 +41,22 @@ func (a *attempt) NextClaim(committing yekbar.Claim) (yekbar.Claim, bool) {
 // its transaction. The pool may have none left while a claim waits for its message.
 func (j *job) usual() bool { return j.parked == nil && !j.seenBefore && !j.urgent.Load() }
 
-// takeAhead returns the job that take would return next, if it is a usual one.
+// takeAhead returns the job that take would return next, if it is a usual one. It passes over
+// jobs that it has returned before: a second claim of one would wait for a message that
+// never comes, and the store would stop claiming ahead.
 func (q *queue) takeAhead() *job {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.ready) == 0 || len(q.suspects) > 0 || q.halted() {
+	i := slices.IndexFunc(q.ready, func(j *job) bool { return !j.wasAhead })
+	if i < 0 || len(q.suspects) > 0 || q.halted() {
 		return nil
 	}
-	j := q.ready[0]
+	j := q.ready[i]
 	if !j.usual() || j.size > largestAhead || j.lost() {
 		return nil
 	}
-	q.ready, j.solo = q.ready[1:], true
+	copy(q.ready[1:], q.ready[:i])
+	q.ready, j.solo, j.wasAhead = q.ready[1:], true, true
 	return j
 }
 

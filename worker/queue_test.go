@@ -93,3 +93,18 @@ func TestAnUrgentJobThatComesLostKeepsNoPlace(t *testing.T) {
 		}
 	}
 }
+
+// One handler commits while another has just finished, and has not yet taken its next job.
+func TestAJobIsClaimedAheadOnce(t *testing.T) {
+	q := newQueue(false)
+	for _, id := range []string{"1", "2", "3", "4"} {
+		q.add(&job{m: &yekbar.Message{ID: id}})
+	}
+	first := q.take(1)
+	q.take(1)
+	first.ahead = q.takeAhead()
+	q.finish(first)
+	if ahead, next := q.takeAhead().m.ID, q.take(1).jobs[0].m.ID; ahead != "4" || next != "3" {
+		t.Errorf("%s is claimed ahead, and %s runs next; want 4 and 3", ahead, next)
+	}
+}
