@@ -22,8 +22,9 @@ const (
 	// smallest is the lowest limit for the claims of a transaction.
 	smallest = 100
 	// longest is how long a transaction should take at most. It locks the consumer's row, and
-	// in a table that doesn't fit into memory each claim costs a read from the disk.
-	longest = 250 * time.Millisecond
+	// in a table that doesn't fit into memory each claim costs a read from the disk. A much shorter
+	// time would be used up by the round trips to a busy server.
+	longest = time.Second
 	// overwhelmedAfter is how long all transactions must have been full for a Problem.
 	overwhelmedAfter = time.Hour
 	// forgetAfter is how long a full transaction counts, if no other one follows it.

@@ -112,8 +112,8 @@ func TestALongPassThroughALargeTable(t *testing.T) {
 		if age := time.Since(s.advanced); age > 2*prune.Every {
 			t.Errorf("the watermark last moved %v ago, want every minute", age)
 		}
-		if s.last > 300*time.Millisecond {
-			t.Errorf("a transaction on a slow disk takes %v, want about 250 ms", s.last)
+		if s.last > 1100*time.Millisecond {
+			t.Errorf("a transaction on a slow disk takes %v, want about a second", s.last)
 		}
 	})
 }
