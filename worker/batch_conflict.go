@@ -62,7 +62,7 @@ func (c *conflicts) way(now time.Time, handler time.Duration) handling.Way {
 	case !now.Before(c.together):
 		return handling.Together
 	case !c.chosen: // turns run one handler at a time
-		c.chosen, c.turns, c.ahead = true, 2*c.handlers*handler < c.single.value(), 0
+		c.chosen, c.turns, c.ahead = true, 2*c.handlers*handler < c.single.value(), 0 //nolint:durationcheck // handlers is a count
 	}
 	if c.turns {
 		return handling.InTurns

@@ -105,7 +105,7 @@ func (w *poolWaits) mayKeep(stat *pgxpool.Stat, out time.Duration) bool {
 		}
 	}
 	connections := time.Duration(stat.MaxConns())
-	return out < keepFor*connections/(connections+time.Duration(w.waiting.Load()))
+	return out < keepFor*connections/(connections+time.Duration(w.waiting.Load())) //nolint:durationcheck // connections is a count
 }
 
 // allWaits has a *poolWaits for each pool that is still in use, by its
