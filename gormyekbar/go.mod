@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261227125432-deead00b97c8
+	github.com/yekbar-go/yekbar v0.0.0-20261228040847-8cb73cf82b35
 	gorm.io/gorm v1.31.2
 )
 
