@@ -22,7 +22,7 @@ func fillClaims(t testing.TB, s *sqlstore.Store, consumer string, thousands, one
 	exec := func(text string, args ...any) {
 		must(db.ExecContext(t.Context(), sqltext.Statement(dialect, schema.Names{}, text), args...))
 	}
-	ago := func(days time.Duration) any { return sqltext.Time(dialect, time.Now().Add(-days*24*time.Hour)) }
+	ago := func(days int) any { return sqltext.Time(dialect, time.Now().AddDate(0, 0, -days)) }
 	numbers := make([]string, 1000)
 	for n := range numbers {
 		numbers[n] = fmt.Sprintf("(%d)", n)
