@@ -40,8 +40,9 @@ type Stats struct {
 	// PruneBehind is how long this worker has been deleting old claims without
 	// finishing; 0: there are none left, or another worker deletes them. The
 	// longer it lasts, the more time is spent on deleting. If it never ends,
-	// claims expire faster than the database deletes them, the table grows, and
-	// Worker.Health says so.
+	// claims expire faster than the database deletes them, and the table grows.
+	// Worker.Health reports that once every transaction of an hour has found as
+	// many expired claims as it may delete.
 	PruneBehind time.Duration
 	// Lag is the age of the last delivery: the time since the broker received
 	// its message. 0 if the broker doesn't say.

@@ -17,7 +17,7 @@ import (
 type table struct {
 	yekbar.RetentionStore
 	expiring int           // claims a second
-	perClaim time.Duration // what a transaction takes for each claim of its limit, beside 20 ms
+	perClaim time.Duration // a transaction takes 20 ms, plus this for each claim of its limit
 	endless  bool          // a pass never reaches the end of the table
 
 	turn     sync.Mutex
