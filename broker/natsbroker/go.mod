@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/nats-io/nats.go v1.55.0
-	github.com/yekbar-go/yekbar v0.0.0-20261228040847-8cb73cf82b35
+	github.com/yekbar-go/yekbar v0.0.0-20261228041416-642075890a88
 )
 
 require (

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/redis/go-redis/v9 v9.23.0
-	github.com/yekbar-go/yekbar v0.0.0-20261228040847-8cb73cf82b35
+	github.com/yekbar-go/yekbar v0.0.0-20261228041416-642075890a88
 )
 
 require (
