@@ -2,8 +2,10 @@ package httpkey_test
 
 import (
 	"context"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -47,4 +49,31 @@ func TestRunDeletesOldKeys(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// endlessKeys has more expired keys than can be deleted.
+type endlessKeys struct{ *memstore.Store }
+
+func (endlessKeys) Prune(_ context.Context, _ string, limit int) (deleted int, more bool, err error) {
+	<-time.After(time.Second)
+	return limit, true, nil
+}
+
+func TestRunWarnsIfDeletingFallsBehind(t *testing.T) {
+	t.Parallel()
+	for runs, want := range map[time.Duration]bool{55 * time.Minute: false, 65 * time.Minute: true} {
+		synctest.Test(t, func(t *testing.T) {
+			var log strings.Builder
+			h, err := httpkey.New("shop", endlessKeys{memstore.New()}, func(http.ResponseWriter, *http.Request, *memstore.Tx) error { return nil },
+				httpkey.Config{Caller: httpkey.Anyone, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+			if err != nil {
+				t.Fatal(err)
+			}
+			ctx, stop := context.WithTimeout(t.Context(), runs)
+			defer stop()
+			if err := h.Run(ctx); err != nil || strings.Contains(log.String(), "doesn't keep up") != want {
+				t.Errorf("after %v Run returned %v and has logged %q; want a warning: %t", runs, err, log.String(), want)
+			}
+		})
+	}
 }

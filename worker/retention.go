@@ -92,9 +92,12 @@ func (w *Worker) setAsideIfTooOld(ctx context.Context, j *job) (v verdict, decid
 	return w.setAside(ctx, j, yekbar.ReasonBeyond, why, yekbar.Attempts{}), true
 }
 
-// prune deletes claims that are older than the retention.
+// prune deletes claims that are older than the retention. A pass that ends because the
+// consumer doesn't run shows nothing about an earlier problem.
 func (w *Worker) prune(ctx context.Context) {
-	w.noteChore(ctx, "prune", "old claims can't be deleted", w.pruner.Pass(ctx))
+	if err := w.pruner.Pass(ctx); err != nil || w.gate.shut() == nil {
+		w.noteChore(ctx, "prune", "old claims can't be deleted", err)
+	}
 }
 
 // advanceWatermark moves the watermark, but only while the consumer runs. It reports whether

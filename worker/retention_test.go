@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -124,6 +125,53 @@ type endlessPruning struct {
 func (s *endlessPruning) Prune(_ context.Context, _ string, limit int) (deleted int, more bool, err error) {
 	sleep(100 * time.Millisecond)
 	return limit, !s.finishes.Load(), nil
+}
+
+// shakyPruning has outages, and may refuse to delete claims.
+type shakyPruning struct {
+	endlessPruning
+	refusal error
+	down    atomic.Bool
+}
+
+func (s *shakyPruning) Prune(ctx context.Context, consumer string, limit int) (deleted int, more bool, err error) {
+	if s.refusal != nil {
+		return 0, false, s.refusal
+	}
+	return s.endlessPruning.Prune(ctx, consumer, limit)
+}
+
+func (s *shakyPruning) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(context.Context, *memstore.Tx, []int) error) ([]yekbar.Claimed, error) {
+	if s.down.Load() {
+		return nil, yekbar.ErrUnavailable
+	}
+	return s.Store.Attempt(ctx, claims, fn)
+}
+
+func TestAnOutageHidesNoProblemOfPruning(t *testing.T) {
+	for want, refusal := range map[string]error{"retention: deleting old claims": nil, "prune: no right": errors.New("no right")} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLab(t, nil)
+			store := &shakyPruning{endlessPruning: endlessPruning{Store: l.store}, refusal: refusal}
+			consumer, err := yekbar.NewConsumer("inventory", store, applyAll, yekbar.Config{Retention: time.Hour})
+			if err != nil {
+				t.Fatal(err)
+			}
+			w, stop := startWorker(t, l.broker.Source(topic), consumer, worker.Config{NoMinutes: true})
+			runFor(65 * time.Minute)
+			store.down.Store(true)
+			l.redeliver(&yekbar.Message{ID: "a", Topic: topic})
+			for second := range 600 {
+				if runFor(time.Second); !strings.Contains(fmt.Sprint(w.Health()), want) {
+					t.Fatalf("%d s after the beginning of an outage of 300 s, Health is %v; want %q", second, w.Health(), want)
+				}
+				store.down.Store(second < 300)
+			}
+			if err := errors.Join(l.appliedOnce("a"), stop()); err != nil {
+				t.Error(err)
+			}
+		})
+	}
 }
 
 // TestAnOldMessageComesAgain delivers a message again whose claim is older than the

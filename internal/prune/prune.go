@@ -72,7 +72,6 @@ func (p *Pruner) Pass(ctx context.Context) error {
 		// The watermark falls behind for good if it is left alone during a long pass.
 		if time.Since(advanced) >= Every {
 			if goOn, err := p.Advance(ctx); err != nil || !goOn {
-				p.backlog.Store(0)
 				return err
 			}
 			advanced = time.Now()
