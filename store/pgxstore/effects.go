@@ -61,7 +61,7 @@ FROM {held} h` + ofOne),
 		// clock can be behind begun_at. So $3 = 0 is tested without the clock.
 		begin: r.Replace(`WITH parked AS MATERIALIZED (
   SELECT consumer_name, message_id
-  FROM {held}` + ofOne + ` AND state = 'parked'
+  FROM {held}` + ofOne + ` AND ` + isParked + `
     AND ($5::text = xmin::text OR $4::text IN ('', ` + plannedVersion + `))
   FOR NO KEY UPDATE
 ),

@@ -142,7 +142,7 @@ WHERE p.state = ANY ($5::text[])`),
 		deleteAttempts: deleteFrom(schema.Attempts),
 		deleteCalls:    deleteFrom(schema.EffectCalls),
 		deleteParked: r.Replace(`DELETE FROM {held} h
-WHERE consumer_name = $1::text AND message_id = $2::text AND state = 'parked'
+WHERE consumer_name = $1::text AND message_id = $2::text AND ` + isParked + `
 RETURNING ` + scannedHeldColumns),
 
 		held:    newHeldStatements(r),
@@ -152,6 +152,11 @@ RETURNING ` + scannedHeldColumns),
 	s.setClaims(r, links)
 	return s
 }
+
+// isParked is the condition for a held message that is looked up by its ID. With state =
+// 'parked', PostgreSQL may choose the index of due messages while its statistics don't know
+// of a backlog. It would then read all parked messages for each one.
+const isParked = `state <> 'dead'`
 
 // setClaims sets the statements that claim.
 func (s *statements) setClaims(r *strings.Replacer, links bool) {

@@ -1,6 +1,7 @@
 package keys_test
 
 import (
+	"context"
 	"database/sql/driver"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"modernc.org/sqlite"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/internal/keyfilter"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -185,6 +187,40 @@ func (s *site) readKeys() {
 		}
 		if len(keys) == 0 || len(keys) > len(f.Among)+f.Limit || reads > most {
 			s.Errorf("HeldKeys with %+v returned %d keys and read %d, want some of them and at most %d", f, len(keys), reads, most)
+		}
+	}
+}
+
+// TestOneMessageIsFoundByItsID performs effects of a backlog that the statistics don't know.
+// PostgreSQL then takes the index of due messages for as good as the primary key.
+func TestOneMessageIsFoundByItsID(t *testing.T) {
+	for _, store := range []string{"pgxstore", "pq", "mysql", "modernc"} {
+		for _, statistics := range []string{"none", "old"} {
+			t.Run(store+"/"+statistics, func(t *testing.T) {
+				t.Parallel()
+				s := newCountingSite(t, store, statistics)
+				s.fill(true, batch{"go", 2 * mostReads, ownKey, old})
+				effects, _ := yekbar.Find[yekbar.EffectStore](s.store)
+				hs, err := s.holding.TakeDue(s.Context(), consumer, calls, time.Hour)
+				if len(hs) != calls {
+					t.Fatalf("TakeDue returned %d messages and %v, want %d", len(hs), err, calls)
+				}
+				for _, h := range hs {
+					reads := s.reads(func() {
+						_, _, err := effects.BeginCall(yekbar.IfVersion(s.Context(), h.Version), consumer, h.MessageID, 0)
+						s.must(err)
+						_, err = s.store.Attempt(s.Context(), []yekbar.Claim{{Consumer: consumer, MessageID: h.MessageID, FromParked: true}},
+							func(context.Context, any, []int) error { return nil })
+						s.must(err)
+					})
+					if reads > mostReads {
+						t.Fatalf("performing %s read %d, want at most %d", h.MessageID, reads, mostReads)
+					}
+				}
+				if left := s.number("SELECT count(*) FROM " + schema.Names{}.Table(s.dialect, schema.HeldMessages) + " WHERE state = 'parked'"); left != 2*mostReads-calls {
+					t.Errorf("%d messages are left, want %d", left, 2*mostReads-calls)
+				}
+			})
 		}
 	}
 }
