@@ -101,7 +101,15 @@ func (q *natsQueue) left(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	return int(info.NumPending) + info.NumAckPending, nil
+	if left := int(info.NumPending) + info.NumAckPending; left > 0 {
+		return left, nil
+	}
+	// The server confirms a message before it counts it for the consumer.
+	stream, err := js.StreamInfo(q.name, nats.Context(ctx))
+	if err != nil {
+		return 0, err
+	}
+	return int(stream.State.LastSeq - info.Delivered.Stream), nil
 }
 
 func (q *natsQueue) close(ctx context.Context) error {

@@ -142,9 +142,10 @@ func startLoad(t *testing.T) load {
 	return load{server + "/" + name + "/inventory?ensure=true&ack_wait=5s", func() int {
 		stop()
 		publishing.Wait()
+		last := must(js.Stream(t.Context(), name)).CachedInfo().State.LastSeq // NumPending counts a new order late
 		servers.Until(t, func() error {
 			c, err := js.Consumer(t.Context(), name, "inventory")
-			if err == nil && (c.CachedInfo().NumPending > 0 || c.CachedInfo().NumAckPending > 0) {
+			if err == nil && (c.CachedInfo().Delivered.Stream < last || c.CachedInfo().NumAckPending > 0) {
 				err = fmt.Errorf("orders are left: %+v", c.CachedInfo())
 			}
 			return err
