@@ -220,12 +220,24 @@ func (l *loop) recheckLate(lanes []Lane, now time.Time) bool {
 	if !due {
 		return false
 	}
-	l.list(func(ctx context.Context) (Page, error) { return l.queue.Next(ctx, lanes, after, recheckRows) }, func(p Page, took time.Duration, err error) {
+	queue, quick := l.queue.(BacklogQueue)
+	quick, end := quick && !l.recheck.found, l.recheck.end
+	l.list(func(ctx context.Context) (Page, error) {
+		if quick {
+			return queue.NextComplete(ctx, lanes, after, end, recheckRows)
+		}
+		return l.queue.Next(ctx, lanes, after, recheckRows)
+	}, func(p Page, took time.Duration, err error) {
 		if err != nil {
 			return
 		}
 		for _, row := range p.Rows {
-			l.place(row)
+			if !quick {
+				l.place(row)
+			} else if l.entries[row.Position] == nil { // it can't be placed without Row.Before
+				l.recheck.found, p.Last, p.More = true, row.Position-1, true
+				break
+			}
 		}
 		l.recheck.read(p, took, time.Now())
 	})

@@ -38,6 +38,28 @@ func (q unvacuumedQueue) Next(ctx context.Context, lanes []outbox.Lane, after in
 	return p, err
 }
 
+// The slow list is needed only for a late row, and only until that recheck ends.
+func TestRechecksPassRowsInMemoryQuickly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		late := l.begin()
+		l.to(late, "late", "late")
+		l.addTo("orders", many("k", 4000)...)
+		u := &unvacuumed{Backend: l.store}
+		p := &recorder{delay: func() time.Duration { return 100 * time.Millisecond }}
+		defer l.relayOver(u, p, outbox.RelayConfig{Batch: 10})()
+		pass(time.Second)
+		before := u.listed.Load()
+		l.commit(late)
+		pass(time.Second)
+		during := u.listed.Load()
+		l.drain(time.Minute)
+		if after := u.listed.Load(); before != 0 || during == 0 || after != during {
+			t.Errorf("Next had listed %d rows before the late one, %d soon after it, and %d in the end; want none but for the late one", before, during, after)
+		}
+	})
+}
+
 // Rechecks list a small part of a backlog. They still find a row that is committed
 // meanwhile, below the rows that were sent, and they find it before the backlog ends.
 func TestRechecksDuringABacklog(t *testing.T) {
