@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261228071613-0af67fbc0d18
+	github.com/yekbar-go/yekbar v0.0.0-20261228101500-cea6f27387d4
 	gorm.io/gorm v1.31.2
 )
 
