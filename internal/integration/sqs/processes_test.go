@@ -35,7 +35,11 @@ func TestProcesses(t *testing.T) {
 			Shared: servers.ElasticMQ,
 			Start:  func(t testing.TB) *servers.Server { return servers.StartElasticMQ(t, servers.Options{}) },
 			Prepare: func(t testing.TB, server string) brokersuite.Subscription {
-				return prepare(t, server, suffix, sqsbroker.QueueConfig{})
+				s := prepare(t, server, suffix, sqsbroker.QueueConfig{})
+				if server != servers.ElasticMQ(t) { // it will restart
+					s.SourceURL = sourceURL(hideRestoring(t, server), s.Topic)
+				}
+				return s
 			},
 			Lease:    processLease,
 			Restarts: 5, // a JVM takes seconds for each
@@ -58,6 +62,11 @@ func TestProcessesWithRedrivePolicy(t *testing.T) {
 	})
 }
 
+func sourceURL(server, queue string) string {
+	scheme, host, _ := strings.Cut(server, "://")
+	return fmt.Sprintf("%s://ada:lovelace@%s/%s?wait=1s&visibility=%v", scheme, host, queue, processLease)
+}
+
 func prepare(t testing.TB, server, suffix string, c sqsbroker.QueueConfig) brokersuite.Subscription {
 	t.Helper()
 	c.Visibility = processLease
@@ -66,9 +75,8 @@ func prepare(t testing.TB, server, suffix string, c sqsbroker.QueueConfig) broke
 	if err != nil {
 		t.Fatal(err)
 	}
-	scheme, host, _ := strings.Cut(server, "://")
 	return brokersuite.Subscription{
-		SourceURL: fmt.Sprintf("%s://ada:lovelace@%s/%s?wait=1s&visibility=%v", scheme, host, q.name, processLease),
+		SourceURL: sourceURL(server, q.name),
 		Publisher: p, Topic: q.name,
 		Left: func(ctx context.Context) (n int, err error) {
 			counts := []types.QueueAttributeName{types.QueueAttributeNameApproximateNumberOfMessages, types.QueueAttributeNameApproximateNumberOfMessagesNotVisible}
