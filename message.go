@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -45,6 +46,23 @@ type Message struct {
 	// Payload is the content. Yekbar interprets it only in [JSON] and
 	// [JSONFingerprint].
 	Payload []byte
+}
+
+// SetJSON sets the payload to v as JSON, and the header content-type. [JSON] reads it on the
+// other side. If Type is empty and v has a method MessageType() string, SetJSON also sets
+// Type, for [ByType]. If v can't be written as JSON, the error is permanent.
+func (m *Message) SetJSON(v any) error {
+	payload, err := json.Marshal(v)
+	if err != nil {
+		return Permanent(fmt.Errorf("yekbar: a value of type %T can't be written as JSON: %w", v, err))
+	}
+	if typed, ok := v.(interface{ MessageType() string }); ok && m.Type == "" {
+		m.Type = typed.MessageType()
+	}
+	m.Payload = payload
+	m.Header.Del("Content-Type")
+	m.Header.Set("content-type", "application/json")
+	return nil
 }
 
 // handlerCopy returns a copy for the handler. The handler may change the copy's

@@ -25,6 +25,9 @@
 //
 //	w, err := charges.Worker(worker.Config{}) // run it beside your other workers
 //
+// [HTTP] is a ready DoFunc for a destination that takes a request with an idempotency key.
+// [Effect.PlanJSON], [DoJSON] and [ThenJSON] work with Go values in place of bytes.
+//
 // # At most once, or at least once
 //
 // When a call gets no answer, nobody knows whether it took effect. No library can

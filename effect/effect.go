@@ -39,7 +39,7 @@ type Call struct {
 //
 // For yekbar.RetryAfter the next call waits that long.
 //
-// An http.Client repeats some requests by itself. Use [HTTPClient], and [SMTP] for
+// An http.Client repeats some requests by itself. Use [HTTP] or [HTTPClient], and [SMTP] for
 // e-mail. The worker sees their requests. If one of them may have taken effect, the call is
 // unclear whatever the error says: see [NothingDone].
 type DoFunc func(ctx context.Context, c *Call) (answer []byte, err error)

@@ -1,13 +1,11 @@
 package effect_test
 
 import (
-	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
-	"strconv"
 	"sync"
 	"time"
 
@@ -25,7 +23,7 @@ func Example_chargeCard() {
 	defer server.Close()
 
 	store := memstore.New() // in a service: pgxstore or sqlstore
-	charges, err := newCharges(store, &provider{url: server.URL, client: effect.HTTPClient(nil)})
+	charges, err := newCharges(store, server.URL, "test-key")
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -57,6 +55,15 @@ func Example_chargeCard() {
 	// 5 requests, 2 cards charged
 }
 
+type charge struct {
+	Card  string `json:"card"`
+	Cents int    `json:"cents"`
+}
+
+type payment struct {
+	Status string `json:"status"`
+}
+
 // newTakeOrder returns a consumer's handler. Its transaction stores the order and
 // plans the charge.
 func newTakeOrder(charges *effect.Effect[*memstore.Tx]) yekbar.Handler[*memstore.Tx] {
@@ -64,61 +71,24 @@ func newTakeOrder(charges *effect.Effect[*memstore.Tx]) yekbar.Handler[*memstore
 		if err := tx.Put("order "+m.ID, m.Payload); err != nil {
 			return err
 		}
-		return charges.Plan(ctx, tx, &yekbar.Message{ID: m.ID, Payload: m.Payload})
+		return charges.PlanJSON(ctx, tx, m.ID, charge{Card: string(m.Payload), Cents: 900})
 	}
 }
 
-func newCharges(store *memstore.Store, p *provider) (*effect.Effect[*memstore.Tx], error) {
-	return effect.New("charge-card", store, p.charge, paid, effect.Config{
+func newCharges(store *memstore.Store, url, apiKey string) (*effect.Effect[*memstore.Tx], error) {
+	provider := effect.HTTP{
+		URL:      url,
+		Header:   http.Header{"Authorization": {"Bearer " + apiKey}},
+		Statuses: effect.Statuses{402: effect.AsAnswer}, // a declined card is an answer too
+	}
+	return effect.New("charge-card", store, provider.Do, effect.ThenJSON(paid), effect.Config{
 		Repeat: 23 * time.Hour, // the provider remembers keys for 24 hours
 	})
 }
 
 // paid stores the provider's answer.
-func paid(_ context.Context, tx *memstore.Tx, c *effect.Call, answer []byte) error {
-	return tx.Put("payment of "+c.ID, answer)
-}
-
-// A provider charges cards over HTTP.
-type provider struct {
-	url    string
-	client *http.Client // from effect.HTTPClient
-}
-
-func (p *provider) charge(ctx context.Context, c *effect.Call) (answer []byte, err error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, p.url, bytes.NewReader(c.Payload))
-	if err != nil {
-		return nil, yekbar.Permanent(err)
-	}
-	request.Header.Set("Idempotency-Key", c.Key)
-	response, err := p.client.Do(request)
-	if effect.IsNotDone(err) {
-		return nil, effect.Unreachable(err) // the provider got nothing
-	}
-	if err != nil {
-		return nil, err // the card may be charged
-	}
-	defer response.Body.Close()
-	if answer, err = io.ReadAll(http.MaxBytesReader(nil, response.Body, 1<<20)); err != nil {
-		return nil, err // the card may be charged
-	}
-
-	err = fmt.Errorf("the payment provider answered %s", response.Status)
-	switch response.StatusCode {
-	case http.StatusOK, http.StatusPaymentRequired:
-		return answer, nil // charged or declined: both are answers
-	case http.StatusTooManyRequests:
-		err = effect.NotDone(err)
-		if seconds, _ := strconv.Atoi(response.Header.Get("Retry-After")); seconds > 0 {
-			err = yekbar.RetryAfter(err, time.Duration(seconds)*time.Second)
-		}
-		return nil, err
-	case http.StatusUnauthorized, http.StatusForbidden:
-		return nil, effect.Unreachable(err) // all calls fail until the API key is right
-	case http.StatusBadRequest:
-		return nil, yekbar.Permanent(err)
-	}
-	return nil, err // for example 500: the card may be charged
+func paid(_ context.Context, tx *memstore.Tx, c *effect.Call, _ charge, p payment) error {
+	return tx.Put("payment of "+c.ID, []byte(p.Status))
 }
 
 // A paymentStub answers like a payment provider that remembers keys.
@@ -133,8 +103,8 @@ func (s *paymentStub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.requests++
-	card, err := io.ReadAll(r.Body)
-	if err != nil {
+	var c charge
+	if err := json.NewDecoder(r.Body).Decode(&c); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
@@ -142,9 +112,9 @@ func (s *paymentStub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	answer, repeated := s.answers[key]
 	switch {
 	case repeated:
-	case string(card) == "card of order-2":
+	case c.Card == "card of order-2":
 		answer = "declined"
-	case string(card) == "card of order-3" && !s.limited:
+	case c.Card == "card of order-3" && !s.limited:
 		s.limited = true
 		w.Header().Set("Retry-After", "1")
 		http.Error(w, "too many requests", http.StatusTooManyRequests)
@@ -157,8 +127,8 @@ func (s *paymentStub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case answer == "declined":
 		w.WriteHeader(http.StatusPaymentRequired)
-	case string(card) == "card of order-1" && !repeated:
+	case c.Card == "card of order-1" && !repeated:
 		panic(http.ErrAbortHandler) // cuts the connection
 	}
-	_, _ = io.WriteString(w, answer)
+	_ = json.NewEncoder(w).Encode(payment{answer})
 }

@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -18,11 +17,11 @@ import (
 // and its card is charged once.
 func Example_httpEndpoint() {
 	store := memstore.New() // in a service: pgxstore or sqlstore
-	charge := func(_ context.Context, c *effect.Call) ([]byte, error) {
-		fmt.Printf("charge %s for %s\n", c.Payload, c.ID)
-		return []byte("charged"), nil
+	call := func(_ context.Context, c *effect.Call, planned charge) (payment, error) {
+		fmt.Printf("charge %s for %s\n", planned.Card, c.ID)
+		return payment{"charged"}, nil
 	}
-	charges, err := effect.New("charge-card", store, charge, paid, effect.Config{})
+	charges, err := effect.New("charge-card", store, effect.DoJSON(call), effect.ThenJSON(paid), effect.Config{})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -60,7 +59,7 @@ func newOrders(store *memstore.Store, charges *effect.Effect[*memstore.Tx]) (htt
 		if err := tx.Insert("order "+id, []byte("waits for payment")); err != nil {
 			return err
 		}
-		if err := charges.Plan(r.Context(), tx, &yekbar.Message{ID: id, Payload: []byte(card)}); err != nil {
+		if err := charges.PlanJSON(r.Context(), tx, id, charge{Card: card, Cents: 900}); err != nil {
 			return err
 		}
 		w.WriteHeader(http.StatusAccepted)

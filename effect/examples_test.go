@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -66,31 +64,6 @@ func someCall() *effect.Call {
 
 // closedPort is an address where nothing listens.
 const closedPort = "127.0.0.1:1"
-
-// The example that charges cards says rightly what each answer means.
-func TestExampleChargeErrors(t *testing.T) {
-	for status, want := range map[int]string{
-		http.StatusOK:                  "answer",
-		http.StatusPaymentRequired:     "answer",
-		http.StatusBadRequest:          "permanent",
-		http.StatusUnauthorized:        "unreachable",
-		http.StatusTooManyRequests:     "not done",
-		http.StatusConflict:            "unclear",
-		http.StatusInternalServerError: "unclear",
-		http.StatusServiceUnavailable:  "unclear",
-	} {
-		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
-		p := provider{url: s.URL, client: effect.HTTPClient(s.Client())}
-		if _, err := p.charge(t.Context(), someCall()); kindOf(err) != want {
-			t.Errorf("after status %d the call is %q, want %q", status, kindOf(err), want)
-		}
-		s.Close()
-	}
-	p := provider{url: "http://" + closedPort, client: effect.HTTPClient(nil)}
-	if _, err := p.charge(t.Context(), someCall()); kindOf(err) != "unreachable" {
-		t.Errorf("without a server the call is %q", kindOf(err))
-	}
-}
 
 // The example that sends e-mails knows when nothing was sent.
 func TestExampleMailErrors(t *testing.T) {

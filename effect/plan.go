@@ -28,9 +28,13 @@ import (
 // ended that planned an effect with this key. Effects without a key don't wait.
 func (e *Effect[Tx]) Plan(ctx context.Context, tx Tx, m *yekbar.Message) error {
 	if err := e.plan(ctx, tx, m); err != nil {
-		return fmt.Errorf("yekbar/effect: %q: message %s is not planned: %w", e.Name(), plain.Quote(m.ID), err)
+		return e.notPlanned(m, err)
 	}
 	return nil
+}
+
+func (e *Effect[Tx]) notPlanned(m *yekbar.Message, err error) error {
+	return fmt.Errorf("yekbar/effect: %q: message %s is not planned: %w", e.Name(), plain.Quote(m.ID), err)
 }
 
 func (e *Effect[Tx]) plan(ctx context.Context, tx Tx, m *yekbar.Message) error {

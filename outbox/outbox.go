@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,6 +71,20 @@ func New[Tx any](s yekbar.Store[Tx], c Config) (*Outbox[Tx], error) {
 // message if they are empty (see Config). It fails if the transaction has ended.
 func (o *Outbox[Tx]) Add(ctx context.Context, tx Tx, ms ...*yekbar.Message) error {
 	return o.add(ctx, tx, Addition{Messages: ms})
+}
+
+// AddJSON is Add for one message whose payload is v as JSON. orderingKey may be empty.
+// [yekbar.ByType] and [yekbar.JSON] route and read it on the other side. Its Type is the
+// topic, unless v has a method MessageType() string.
+//
+// For further fields, a delay or AddOrdered, use [yekbar.Message.SetJSON].
+func (o *Outbox[Tx]) AddJSON(ctx context.Context, tx Tx, topic, orderingKey string, v any) error {
+	m := &yekbar.Message{Topic: topic, OrderingKey: orderingKey}
+	if err := m.SetJSON(v); err != nil {
+		return fmt.Errorf("yekbar/outbox: a message to %q: %w", topic, err)
+	}
+	m.Type = cmp.Or(m.Type, topic)
+	return o.Add(ctx, tx, m)
 }
 
 // AddAt is Add for messages that must not be published before t, by the

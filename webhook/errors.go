@@ -3,11 +3,11 @@ package webhook
 import (
 	"fmt"
 	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/retryafter"
 )
 
 // A meaning says how the outbox must treat a message that was not published.
@@ -77,7 +77,7 @@ func (e *mappedError) Unwrap() []error { return e.is }
 // answerError returns the error for an answer that doesn't mean success.
 func (p *Publisher) answerError(m *yekbar.Message, host string, answer *http.Response) error {
 	status := meaningOf(answer.StatusCode)
-	pause := retryAfter(answer.Header.Get("Retry-After"), p.config.Now())
+	pause := retryafter.Parse(answer.Header.Get("Retry-After"), p.config.Now())
 	switch {
 	case answer.StatusCode == http.StatusConflict && pause > 0:
 		status.meaning = outage // another copy is being handled
@@ -101,19 +101,4 @@ func (p *Publisher) answerError(m *yekbar.Message, host string, answer *http.Res
 		return yekbar.RetryAfter(e, pause)
 	}
 	return e
-}
-
-// maxRetryAfter is the longest pause that a receiver can ask for.
-const maxRetryAfter = 24 * time.Hour
-
-// retryAfter parses the header Retry-After, which has seconds or a date (RFC 9110,
-// 10.2.3). It returns 0 if there is none.
-func retryAfter(v string, now time.Time) time.Duration {
-	if n, err := strconv.ParseUint(v, 10, 32); err == nil {
-		return min(time.Duration(n)*time.Second, maxRetryAfter)
-	}
-	if at, err := http.ParseTime(v); err == nil {
-		return min(max(at.Sub(now), 0), maxRetryAfter)
-	}
-	return 0
 }

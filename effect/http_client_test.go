@@ -110,9 +110,9 @@ func TestHTTPClientWithoutServer(t *testing.T) {
 
 // A request that can't be sent to any server is its effect's fault, and stops no others.
 func TestHTTPClientWithABadRequest(t *testing.T) {
-	p, c := provider{url: "http://" + closedPort, client: effect.HTTPClient(nil)}, someCall()
+	p, c := effect.HTTP{URL: "http://" + closedPort}, someCall()
 	c.Key += "\n"
-	if _, err := p.charge(t.Context(), c); kindOf(err) != "permanent" {
+	if _, err := p.Do(t.Context(), c); kindOf(err) != "permanent" {
 		t.Errorf("with a line feed in its key the call is %q (%v), want permanent", kindOf(err), err)
 	}
 }
