@@ -164,7 +164,7 @@ func problem(js jetstream.JetStream, err error, format string, args ...any) erro
 	var explained *mappedError
 	switch {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
-		advice = "; create it (EnsureStream, or nats stream add)"
+		advice = "; create it (ensure=true&stream_subjects=SUBJECTS in the URL, EnsureStream, or nats stream add)"
 	case errors.Is(err, jetstream.ErrConsumerNotFound):
 		advice = "; create it (ensure=true in the URL, EnsureConsumer, or nats consumer add)"
 	case errors.As(err, &explained), errors.As(err, &api) && api.ErrorCode != jetstream.JSErrCodeJetStreamNotEnabled:

@@ -28,9 +28,13 @@ const connectTimeout = 5 * time.Second
 // [brokerurl.URL.Credentials]; a token in place of the user, or in token, token_file or
 // token_env; creds_file (made by nsc); nkey_file.
 //
-// The stream must exist. With ensure=true the durable consumer is created unless it exists,
+// With ensure=true the durable consumer is created unless it exists,
 // with the options ack_wait (30s), subjects, max_deliver and max_ack_pending (see
 // SourceConfig). An existing consumer is not changed; see EnsureConsumer.
+//
+// With stream_subjects, such as orders.>, ensure=true also creates the stream unless it
+// exists, with the options stream_max_age (no limit) and stream_replicas (1). An existing
+// stream is not changed; see EnsureStream.
 //
 // The options verbatim, verbatim_from (such as 2026-02-03T04:05:06Z) and structured say how
 // events are read; see SourceConfig.
@@ -56,7 +60,7 @@ func OpenSource(ctx context.Context, rawURL string) (*Source, error) {
 			}
 		}
 	}
-	js, err := openURL(u, func() error { return c.Validate() })
+	js, err := openURL(ctx, u, readStream(u, c.Stream, ensure), c.Validate)
 	if err != nil {
 		return nil, err
 	}
@@ -79,8 +83,8 @@ func OpenSource(ctx context.Context, rawURL string) (*Source, error) {
 // OpenPublisher opens a publisher by URL. Closing it also closes its connection. The URL is
 // that of OpenSource without the durable consumer: nats://HOST:PORT/STREAM, or without a
 // path for any stream. Its options are window (1000) and accept_repeats (false); see
-// PublisherConfig.
-func OpenPublisher(_ context.Context, rawURL string) (*Publisher, error) {
+// PublisherConfig. With ensure=true and stream_subjects it creates the stream, as OpenSource does.
+func OpenPublisher(ctx context.Context, rawURL string) (*Publisher, error) {
 	u, err := brokerurl.Parse(rawURL, "nats", "tls")
 	if err != nil {
 		return nil, fmt.Errorf("yekbar/broker/natsbroker: %w", err)
@@ -89,7 +93,12 @@ func OpenPublisher(_ context.Context, rawURL string) (*Publisher, error) {
 	if len(u.Path()) > 0 {
 		c.Stream = u.PathNames("STREAM")[0]
 	}
-	js, err := openURL(u, func() error { return nil })
+	ensure := u.Bool("ensure", false)
+	stream := readStream(u, c.Stream, ensure)
+	if ensure && (stream.Name == "" || len(stream.Subjects) == 0) {
+		u.Bad("ensure", "needs the stream's name and subjects: use nats://HOST:PORT/STREAM?ensure=true&stream_subjects=SUBJECTS")
+	}
+	js, err := openURL(ctx, u, stream, func() error { return nil })
 	if err != nil {
 		return nil, err
 	}
@@ -102,8 +111,23 @@ func OpenPublisher(_ context.Context, rawURL string) (*Publisher, error) {
 	return p, nil
 }
 
-// openURL connects if the URL has no errors and validate returns nil.
-func openURL(u *brokerurl.URL, validate func() error) (jetstream.JetStream, error) {
+// readStream reads the options of a stream that ensure=true creates. Its subjects are never
+// guessed from a consumer's: other consumers may need more.
+func readStream(u *brokerurl.URL, name string, ensure bool) jetstream.StreamConfig {
+	c := jetstream.StreamConfig{
+		Name: name, Subjects: u.Strings("stream_subjects"), MaxAge: u.Duration("stream_max_age", 0), Replicas: u.Int("stream_replicas", 1),
+	}
+	for _, option := range []string{"stream_subjects", "stream_max_age", "stream_replicas"} {
+		if u.Has(option) && (!ensure || len(c.Subjects) == 0) {
+			u.Bad(option, "is for a stream that is created: set both ensure=true and stream_subjects, or leave it out")
+		}
+	}
+	return c
+}
+
+// openURL connects if the URL has no errors and validate returns nil. If stream has subjects,
+// it also ensures that stream.
+func openURL(ctx context.Context, u *brokerurl.URL, stream jetstream.StreamConfig, validate func() error) (jetstream.JetStream, error) {
 	servers, options, err := readURL(u)
 	if err != nil {
 		return nil, err
@@ -119,6 +143,12 @@ func openURL(u *brokerurl.URL, validate func() error) (jetstream.JetStream, erro
 	if err != nil {
 		nc.Close()
 		return nil, fmt.Errorf("yekbar/broker/natsbroker: %w", err)
+	}
+	if len(stream.Subjects) > 0 {
+		if err := EnsureStream(ctx, js, stream); err != nil {
+			nc.Close()
+			return nil, u.Clean(err)
+		}
 	}
 	return js, nil
 }

@@ -17,6 +17,8 @@ func TestOpenRefusesBadURLs(t *testing.T) {
 		"nats://ada:s3cr3t@h/a/b?token=s3cr3t":                 {"use one of"},
 		"nats://h/a/b?verbatim_from=2026-02-03T04:05:06Z":      {"VerbatimFrom is set without Verbatim"},
 		"nats://h/a/b?verbatim=true&verbatim_from=today":       {"verbatim_from", "a time such as"},
+		"nats://h/a/b?stream_subjects=a.>":                     {"stream_subjects", "ensure=true"},
+		"nats://h/a/b?ensure=true&stream_max_age=1h":           {"stream_max_age", "stream_subjects"},
 		"nats://h/a/b?nkey_file=/nowhere":                      {"/nowhere"},
 		"nats://h/a/b?handshake_first=true":                    {"handshake_first", "scheme tls"},
 		"nats://h/a/b?tls_ca=/nowhere":                         {"does not encrypt"},

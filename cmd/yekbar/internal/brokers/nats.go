@@ -22,7 +22,7 @@ var natsKind = &kind{
 		return natsbroker.OpenSource(ctx, rawURL)
 	},
 	makeQueue:     makeNATSQueue,
-	ensureOptions: []string{"subjects", "ack_wait", "max_deliver", "max_ack_pending"},
+	ensureOptions: []string{"subjects", "ack_wait", "max_deliver", "max_ack_pending", "stream_subjects", "stream_max_age", "stream_replicas"},
 }
 
 func makeNATSQueue(ctx context.Context, u *brokerurl.URL, run Run) (_ *Queue, err error) {
