@@ -70,6 +70,8 @@ func (w *Worker) newJob(d broker.Delivery) *job {
 		j.key = "strict"
 	case w.order == ByKey && j.m != nil:
 		j.key = j.m.OrderingKey
+	case w.config.Order == OrderAuto && j.m != nil && j.m.OrderingKey != "":
+		w.warnedOfOrder.Do(w.warnOfOrder)
 	}
 	j.suspect = j.seenBefore && j.undecodable == nil && w.attempts != nil
 	j.urgent.Store(w.nearsLimit(d))
@@ -79,6 +81,16 @@ func (w *Worker) newJob(d broker.Delivery) *job {
 	}
 	w.noteArrival(j)
 	return j
+}
+
+// warnOfOrder says why OrderAuto has become Unordered.
+func (w *Worker) warnOfOrder() {
+	why := "the broker may give them to several processes. Use a subscription that keeps the order, or set Config.SingleProcess if only one process consumes"
+	if w.holding == nil {
+		why = "the store can't keep messages that must wait. Use a yekbar.HoldingStore"
+	}
+	w.log.Warn("messages have an ordering key, but are handled in any order: "+why+". If the handler needs no order, set Config.Order to Unordered. This is logged once",
+		"subscription", w.caps.Subscription)
 }
 
 // newParkedJob makes a job of a parked message.

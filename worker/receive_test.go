@@ -2,6 +2,7 @@ package worker_test
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -48,4 +50,30 @@ func TestBrokerOutageIsLoggedOnce(t *testing.T) {
 			t.Errorf("the log has %d errors, want 1:\n%s", n, log.String())
 		}
 	})
+}
+
+func TestKeysWithoutOrderCauseOneWarning(t *testing.T) {
+	for name, c := range map[string]struct {
+		ms       []*yekbar.Message
+		affinity bool
+		config   worker.Config
+		want     int
+	}{
+		"keys, and no order":   {ms: keyMessages("a", 5), want: 1},
+		"no keys":              {ms: messages(5)},
+		"the broker keeps it":  {ms: keyMessages("a", 5), affinity: true},
+		"one process":          {ms: keyMessages("a", 5), config: worker.Config{SingleProcess: true}},
+		"unordered on purpose": {ms: keyMessages("a", 5), config: worker.Config{Order: worker.Unordered}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLab(t, func(caps *broker.Capabilities) { caps.KeyAffinity = c.affinity })
+			publish(t, l.broker, c.ms...)
+			var log strings.Builder
+			c.config.Logger = logTo(&log)
+			err := errors.Join(l.runBriefly(yekbar.Config{}, c.config), l.appliedOnce(ids(c.ms)...))
+			if n := strings.Count(log.String(), "handled in any order"); err != nil || n != c.want {
+				t.Errorf("%s: %d warnings, want %d; %v:\n%s", name, n, c.want, err, &log)
+			}
+		})
+	}
 }

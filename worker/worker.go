@@ -66,6 +66,8 @@ type Worker struct {
 	order  Order // never OrderAuto
 	log    *slog.Logger
 
+	warnedOfOrder sync.Once
+
 	// Optional abilities of the consumer, the source and the store. Each is nil if missing.
 	looker     looker
 	positioner broker.Positioner
