@@ -33,7 +33,8 @@
 // The stores are store/pgxstore, store/sqlstore, and store/memstore for tests. The
 // package worker gives a broker's messages to a Consumer. The package outbox sends
 // messages from a transaction. The package httpkey makes HTTP requests with an
-// Idempotency-Key header take effect once.
+// Idempotency-Key header take effect once. The package service puts these parts
+// together, and runs them.
 //
 // # What you can skip
 //

@@ -4,6 +4,10 @@
 //
 //	telemetry, err := otelyekbar.New(otelyekbar.Config{System: "nats"})
 //	…
+//	app := service.New(store, service.Config{Observer: telemetry})
+//
+// Without the package service, give it to each part:
+//
 //	consumer, err := yekbar.NewConsumer("inventory", store, takeStock, yekbar.Config{Observer: telemetry})
 //	w, err := worker.New(source, consumer, worker.Config{Observer: telemetry})
 //	box, err := outbox.New(store, outbox.Config{OnAdd: telemetry.OnAdd})

@@ -2,6 +2,7 @@ package otelyekbar
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -14,6 +15,39 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/worker"
 )
+
+// WatchAll is Watch for each worker, and WatchOutbox unless box is nil. The package service
+// calls it. If workers have the same name, the later ones get the attribute yekbar.worker,
+// with the numbers from 2 on.
+func (t *Telemetry) WatchAll(workers []*worker.Worker, box outbox.Backend) (stop func() error, err error) {
+	var stops []func() error
+	note := func(stopOne func() error, failed error) {
+		if err = errors.Join(err, failed); failed == nil {
+			stops = append(stops, stopOne)
+		}
+	}
+	named := map[string]int{}
+	for _, w := range workers {
+		if named[w.Name()]++; named[w.Name()] == 1 {
+			note(t.Watch(w))
+		} else {
+			note(t.Watch(w, attribute.Int("yekbar.worker", named[w.Name()])))
+		}
+	}
+	if box != nil {
+		note(t.WatchOutbox(box))
+	}
+	stop = func() (err error) {
+		for _, stopOne := range stops {
+			err = errors.Join(err, stopOne())
+		}
+		return err
+	}
+	if err != nil {
+		return nil, errors.Join(err, stop())
+	}
+	return stop, nil
+}
 
 // Watch reports a worker's Stats and Health until stop is called. It asks neither the
 // database nor the broker. If several workers of a process have the same consumer name,

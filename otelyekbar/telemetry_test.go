@@ -24,6 +24,7 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/otelyekbar"
 	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -193,5 +194,28 @@ func BenchmarkTelemetry(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+var _ service.Telemetry = (*otelyekbar.Telemetry)(nil)
+
+func TestWatchAllTellsWorkersOfOneNameApart(t *testing.T) {
+	r := record(otelyekbar.Config{})
+	charge := must(effect.New("charge", memstore.New(), effect.HTTP{}.Do, nil, effect.Config{}))
+	stop := must(r.WatchAll([]*worker.Worker{must(charge.Worker(worker.Config{})), must(charge.Worker(worker.Config{}))}, nil))
+	healthy := func() (n int) {
+		var all metricdata.ResourceMetrics
+		must(0, r.metrics.Collect(t.Context(), &all))
+		for _, scope := range all.ScopeMetrics {
+			for _, m := range scope.Metrics {
+				if m.Name == "yekbar.worker.healthy" {
+					n += len(m.Data.(metricdata.Gauge[float64]).DataPoints)
+				}
+			}
+		}
+		return n
+	}
+	if before, err, after := healthy(), stop(), healthy(); before != 2 || err != nil || after != 0 {
+		t.Errorf("%d workers are reported, and %d after stop (%v); want 2 and 0", before, after, err)
 	}
 }

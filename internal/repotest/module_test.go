@@ -64,7 +64,7 @@ func TestTheArchitectureAllowsEveryImport(t *testing.T) {
 	for _, rule := range []struct{ packages, except, mustNotImport string }{
 		{`.*`, `bench|cmd/yekbar|internal/integration`, `cmd|internal/proxy`},
 		{strings.Join(modules, "|"), `bench|cmd/yekbar|internal/integration`, `internal`},
-		{`worker|outbox|effect|httpkey|yekbartest|otelyekbar`, ``, stores + "|" + adapters},
+		{`worker|outbox|effect|httpkey|service|yekbartest|otelyekbar`, ``, stores + "|" + adapters},
 		{stores, ``, `worker|` + adapters},
 		{adapters, ``, `worker|outbox|` + stores + "|" + adapters},
 		{`console`, ``, stores + "|" + adapters},

@@ -7,7 +7,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/minutes"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // A figureWriter is the owner of rows of worker_minutes.
@@ -50,8 +49,8 @@ func (w *world) checkMinutes() {
 			if commits := f.p.commits[f.consumer]; f.consumer != "" && got[0] > commits {
 				w.violate("minutes", "%s has counted %d messages of %s, but committed %d", f.p.name, got[0], f.consumer, commits)
 			}
-			for _, part := range f.p.parts {
-				if worker, ok := part.(*worker.Worker); ok && worker.Name() == f.consumer {
+			for _, worker := range f.p.app.Workers() {
+				if worker.Name() == f.consumer {
 					s := worker.Stats()
 					want := [4]int64{s.Applied, s.Duplicates, s.Failed, s.SetAside}
 					if got != want && (stopped[f.id] || got[0] > want[0] || got[1] > want[1] || got[2] > want[2] || got[3] > want[3]) {

@@ -12,25 +12,25 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 )
 
-// A service says how its calls fail.
-type service struct {
+// A server says how its calls fail.
+type server struct {
 	name             string
 	refused, unknown error         // the call did nothing; it may have done something
 	late             time.Duration // how long after its sender has given it up a request may arrive
 }
 
 var (
-	reads        = service{"database", yekbar.ErrUnavailable, yekbar.ErrUnavailable, 0}
-	transactions = service{"database", yekbar.ErrUnavailable, yekbar.ErrCommitUnknown, 0}
-	writes       = service{"database", yekbar.ErrUnavailable, yekbar.ErrCommitUnknown, 3 * time.Second}
-	receives     = service{"broker", broker.ErrOutage, broker.ErrOutage, 0}
-	sends        = service{"broker", broker.ErrOutage, broker.ErrOutage, 3 * time.Second}
-	provider     = service{"provider", effect.Unreachable(errors.New("no connection")), errors.New("no answer"), 3 * timeout / 2} // Config.Ask allows two times Timeout
-	web          = service{"web", errors.New("no connection"), errors.New("no answer"), 3 * time.Second}
+	reads        = server{"database", yekbar.ErrUnavailable, yekbar.ErrUnavailable, 0}
+	transactions = server{"database", yekbar.ErrUnavailable, yekbar.ErrCommitUnknown, 0}
+	writes       = server{"database", yekbar.ErrUnavailable, yekbar.ErrCommitUnknown, 3 * time.Second}
+	receives     = server{"broker", broker.ErrOutage, broker.ErrOutage, 0}
+	sends        = server{"broker", broker.ErrOutage, broker.ErrOutage, 3 * time.Second}
+	provider     = server{"provider", effect.Unreachable(errors.New("no connection")), errors.New("no answer"), 3 * timeout / 2} // Config.Ask allows two times Timeout
+	web          = server{"web", errors.New("no connection"), errors.New("no answer"), 3 * time.Second}
 )
 
 // chooseFault returns the fault that a call meets, or "". It needs the lock.
-func (p *process) chooseFault(to service, operation string) string {
+func (p *process) chooseFault(to server, operation string) string {
 	if _, ok := p.hot[operation]; !ok {
 		p.hot[operation] = p.random.IntN(8) == 0
 	}
@@ -47,10 +47,10 @@ func (p *process) chooseFault(to service, operation string) string {
 
 func hitsProcess(fault string) bool { return fault == "kill" || fault == "freeze" || fault == "stop" }
 
-// call is a request over the network, which may meet a fault. serve does the service's work.
+// call is a request over the network, which may meet a fault. serve does the server's work.
 // The parameter what names the operation and its item. A poll has no item, and is an event
 // only if it meets a fault.
-func call[T any](ctx context.Context, p *process, to service, what string, serve func(context.Context) (T, error)) (v T, err error) {
+func call[T any](ctx context.Context, p *process, to server, what string, serve func(context.Context) (T, error)) (v T, err error) {
 	var fault string
 	var there, back, long time.Duration
 	operation, about, _ := strings.Cut(what, " ")
@@ -111,13 +111,13 @@ func outcome(how, fault string, err error) string {
 }
 
 // do is call for a request that returns only an error.
-func do(ctx context.Context, p *process, to service, what string, serve func(context.Context) error) error {
+func do(ctx context.Context, p *process, to server, what string, serve func(context.Context) error) error {
 	_, err := call(ctx, p, to, what, func(ctx context.Context) (any, error) { return nil, serve(ctx) })
 	return err
 }
 
 // call2 is call for a request with two results.
-func call2[A, B any](ctx context.Context, p *process, to service, what string, serve func(context.Context) (A, B, error)) (A, B, error) {
+func call2[A, B any](ctx context.Context, p *process, to server, what string, serve func(context.Context) (A, B, error)) (A, B, error) {
 	type both struct {
 		a A
 		b B

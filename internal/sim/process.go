@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -15,10 +14,12 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
 	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-// A process runs every part of Yekbar. It reaches the rest of the world only through call.
+// A process runs every part of Yekbar, as a service. It reaches the rest of the world only
+// through call.
 type process struct {
 	*world
 	slot int
@@ -27,7 +28,8 @@ type process struct {
 	ctx    context.Context
 	stop   context.CancelFunc
 	killed chan struct{}
-	parts  []worker.Runner
+	app    *service.Service[any]
+	failed bool // see Run
 
 	db      *Database
 	orders  *source // nil: another process is the only consumer
@@ -87,31 +89,30 @@ func (w *world) newProcess(slot int, name string) *process {
 		log = slog.New(slog.NewTextHandler(p, nil))
 	}
 	s, yc, wc, rc, ec := store{p.db, p}, w.consumer, w.worker, w.relay, w.effect
-	yc.Logger, wc.Logger, rc.Logger, rc.Name = log, log, log, name
+	p.app, yc.Logger, rc.Name = service.New(s, service.Config{Logger: log}), log, name
 	if w.routes {
 		rc.Routes = []outbox.Route{{Pattern: "b", To: publisher{p}}}
 	}
 	if w.asks {
 		ec.Ask = p.ask
 	}
-	p.box, p.charges = must(outbox.New(s, outbox.Config{})), must(effect.New("charges", s, p.charge, p.charged, ec))
-	p.shop = must(httpkey.New("shop", s, p.serve, httpkey.Config{Caller: httpkey.Anyone, Timeout: timeout, Logger: log}))
+	p.shop = p.app.Keyed("shop", p.serve, httpkey.Config{Caller: httpkey.Anyone, Timeout: timeout})
 	if slot == 0 || !wc.SingleProcess {
 		yc, wc := yc, wc
 		if w.on["retention"] {
 			yc.Retention, wc.AllowShortRetention = retention, "the simulation wants late duplicates"
 		}
 		p.orders = p.subscribe(w.orders)
-		p.parts = append(p.parts, must(worker.New(p.orders, must(yekbar.NewConsumer("orders", s, p.handle, yc)), wc)))
+		p.app.Consume("orders", p.orders, p.handle, yc, wc)
 	}
 	if wc.Order = worker.ByKey; w.on["effects"] {
-		p.parts = append(p.parts, must(p.charges.Worker(wc)))
+		p.charges = p.app.Effect("charges", p.charge, p.charged, ec, wc)
 	}
 	if w.on["outbox"] {
-		p.parts = append(p.parts, must(outbox.NewRelay(s, publisher{p}, rc)))
+		p.box = p.app.Outbox(publisher{p}, outbox.Config{}, rc)
 	}
 	if wc.Order, wc.DeadKeys = worker.Unordered, worker.GoOn; w.on["outbox"] && w.on["ledger"] {
-		p.parts = append(p.parts, must(worker.New(p.subscribe(w.ledger), must(yekbar.NewConsumer("ledger", store{w.ledger.db, p}, p.handle, yc)), wc)))
+		p.app.Worker(p.subscribe(w.ledger), must(yekbar.NewConsumer("ledger", store{w.ledger.db, p}, p.handle, yc)), wc)
 	}
 	return p
 }
@@ -124,17 +125,17 @@ func (p *process) Write(line []byte) (int, error) {
 }
 
 func (p *process) run() {
-	var running sync.WaitGroup
-	for _, part := range p.parts {
-		running.Go(func() {
-			if err := part.Run(p.ctx); p.ctx.Err() == nil {
-				p.locked(func() { p.violate("ended", "a part of %s ended by itself: %v", p.name, err) })
-				p.stop()
-			}
-		})
+	p.app.Add(p)
+	if err := p.app.Run(p.ctx); p.ctx.Err() == nil || p.failed {
+		p.locked(func() { p.violate("ended", "a part of %s ended by itself: %v", p.name, err) })
 	}
-	<-p.ctx.Done()
-	running.Wait()
+}
+
+// Run notices a shutdown that a part has caused, even if the process is killed before its end.
+func (p *process) Run(ctx context.Context) error {
+	<-ctx.Done()
+	p.failed = p.ctx.Err() == nil
+	return nil
 }
 
 // suffer kills, freezes or stops the process, or notes its exit. It needs the lock.
@@ -195,7 +196,7 @@ func (w *world) disturb() {
 	}
 }
 
-// down reports an outage of a service. It needs the lock.
+// down reports an outage of a server. It needs the lock.
 func (p *process) down(what string) bool {
 	return time.Now().Before(p.downUntil[fmt.Sprint(what, p.slot)])
 }

@@ -29,7 +29,7 @@ type world struct {
 	live        map[int]*process     // by slot
 	slots       int                  // how many processes run
 	halted      bool                 // no process may start, no person acts, and no call meets a fault
-	downUntil   map[string]time.Time // by service and slot
+	downUntil   map[string]time.Time // by server and slot
 	brokenUntil time.Time            // the consumer's release is broken
 	hot         map[string]bool      // by operation: it meets far more faults than others
 	outages     int

@@ -1,0 +1,152 @@
+package service
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/console"
+	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+// Consume is [yekbar.NewConsumer]. Run runs the consumer's worker over the source.
+func (s *Service[Tx]) Consume(name string, from broker.Source, h yekbar.Handler[Tx], c yekbar.Config, w worker.Config) *yekbar.Consumer[Tx] {
+	s.share(&c.Observer, &c.Logger, &w.Release)
+	consumer, err := yekbar.NewConsumer(name, s.store, h, c)
+	if s.Check(err) {
+		s.Worker(from, consumer, w)
+	} else {
+		s.checkWorker(name, w)
+	}
+	return consumer
+}
+
+// Worker is [worker.New], for a consumer that you have made yourself: one with another kind
+// of handler or another store, or an outbox.Replier. Give that consumer its Observer and
+// Logger yourself. Run runs the worker.
+func (s *Service[Tx]) Worker(from broker.Source, p worker.Processor, c worker.Config) {
+	s.reserve(p.Name(), "a consumer", true)
+	if from == nil {
+		s.noBroker = append(s.noBroker, fmt.Errorf("yekbar/service: consumer %q has no source: open one with your broker's adapter", p.Name()))
+	}
+	if !s.checkWorker(p.Name(), c) || from == nil {
+		return
+	}
+	s.share(&c.Observer, &c.Logger, &c.Release)
+	w, err := worker.New(from, p, c)
+	s.addWorker(consumers, w, err)
+}
+
+// Workers returns the workers of all consumers and effects, for their Stats.
+func (s *Service[Tx]) Workers() []*worker.Worker { return slices.Clone(s.workers) }
+
+// Effect is [effect.New]. Run runs the worker that makes the calls.
+func (s *Service[Tx]) Effect(name string, do effect.DoFunc, then effect.ThenFunc[Tx], c effect.Config, w worker.Config) *effect.Effect[Tx] {
+	s.reserve(name, "an effect", false)
+	s.share(&c.Consumer.Observer, &c.Consumer.Logger, &w.Release)
+	s.share(&w.Observer, &w.Logger, &w.Release)
+	e, err := effect.New(name, s.store, do, then, c)
+	if made := s.Check(err); s.checkWorker(name, w) && made {
+		caller, err := e.Worker(w)
+		s.addWorker(effects, caller, err)
+	}
+	return e
+}
+
+// Outbox is [outbox.New]. Run runs a relay to the publisher, which may be nil if r has Routes.
+//
+// A relay publishes all messages of its store, so a service has only one. For several
+// destinations, use r.Routes.
+func (s *Service[Tx]) Outbox(to broker.Publisher, c outbox.Config, r outbox.RelayConfig) *outbox.Outbox[Tx] {
+	box := s.OutboxWithoutRelay(c)
+	s.share(&r.Observer, &r.Logger, &r.Release)
+	switch {
+	case !s.Check(r.Validate()):
+	case len(s.parts[relay]) > 0:
+		s.Check(errors.New("yekbar/service: Outbox is called twice, and each relay would also publish the other's messages: use RelayConfig.Routes for several destinations"))
+	case to == nil && len(r.Routes) == 0:
+		s.noBroker = append(s.noBroker, errors.New("yekbar/service: the outbox has no publisher: open one, or use OutboxWithoutRelay if another process runs the relay"))
+	case box != nil:
+		if made, err := outbox.NewRelay(s.box, to, r); s.Check(err) {
+			s.add(relay, made)
+		}
+	}
+	return box
+}
+
+// OutboxWithoutRelay is [outbox.New], for a service whose messages another process
+// publishes, such as yekbar relay.
+func (s *Service[Tx]) OutboxWithoutRelay(c outbox.Config) *outbox.Outbox[Tx] {
+	if t, ok := s.config.Observer.(Telemetry); ok && c.OnAdd == nil {
+		c.OnAdd = t.OnAdd
+	}
+	s.box, _ = yekbar.Find[outbox.Backend](s.store)
+	box, err := outbox.New(s.store, c)
+	s.Check(err)
+	return box
+}
+
+// Keyed is [httpkey.New]: its requests take effect once for each Idempotency-Key. Run
+// deletes its old keys. Handlers that share a name need the same Retention.
+func (s *Service[Tx]) Keyed(name string, serve httpkey.HandlerFunc[Tx], c httpkey.Config) http.Handler {
+	s.reserve(name, fmt.Sprintf("an HTTP handler with Retention %v", c.Retention), true)
+	s.share(&c.Observer, &c.Logger, &c.Release)
+	h, err := httpkey.New(name, s.store, serve, c)
+	if !s.Check(err) {
+		return notMade
+	}
+	s.add(consumers, h) // its last figures include the last requests
+	return h
+}
+
+// Console is [console.New]. Mount it under a path that ends with a slash.
+func (s *Service[Tx]) Console(c console.Config) http.Handler {
+	c.Logger = cmp.Or(c.Logger, s.config.Logger)
+	h, err := console.New(s.store, c)
+	if !s.Check(err) {
+		return notMade
+	}
+	return h
+}
+
+// notMade stands in for a handler with errors, because http.ServeMux panics at nil.
+var notMade = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	http.Error(w, "yekbar/service: this handler could not be made; Service.Err says why", http.StatusInternalServerError)
+})
+
+// share fills in the settings that a part's own configuration leaves empty.
+func (s *Service[Tx]) share(observer *yekbar.Observer, logger **slog.Logger, release *string) {
+	*observer = cmp.Or(*observer, s.config.Observer)
+	*logger = cmp.Or(*logger, s.config.Logger)
+	*release = cmp.Or(*release, s.config.Release)
+}
+
+// reserve refuses a name that another kind of part has. With mayShare, parts of the same
+// kind may have it.
+func (s *Service[Tx]) reserve(name, kind string, mayShare bool) {
+	if other, taken := s.names[name]; taken && (other != kind || !mayShare) {
+		s.Check(fmt.Errorf("yekbar/service: %q names both %s and %s, which would use and delete each other's claims: give the new one another name", name, other, kind))
+	}
+	s.names[name] = kind
+}
+
+// checkWorker finds the errors of a worker's configuration, also if the worker can't be made.
+func (s *Service[Tx]) checkWorker(name string, c worker.Config) bool {
+	err := c.Validate()
+	return err == nil || s.Check(fmt.Errorf("yekbar/service: the worker of %q: %w", name, err))
+}
+
+func (s *Service[Tx]) addWorker(at stage, w *worker.Worker, err error) {
+	if s.Check(err) {
+		s.add(at, w)
+		s.workers = append(s.workers, w)
+	}
+}

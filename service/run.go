@@ -1,0 +1,117 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// A stage is a group of parts that stop together.
+type stage int
+
+const (
+	requests stage = iota
+	effects
+	consumers
+	relay
+	probes
+	stages // their number
+)
+
+// stopsAfter has the stages that must have ended before a stage stops. Run says why.
+var stopsAfter = [stages][]stage{
+	consumers: {requests},
+	relay:     {requests, effects, consumers},
+	probes:    {requests, effects, consumers, relay},
+}
+
+// closeTimeout limits the closing of each source and publisher.
+const closeTimeout = 10 * time.Second
+
+// Run runs all parts until ctx ends or one of them fails. If the set-up has errors, or a
+// port is taken, it starts nothing and returns all these errors. Run may be called once.
+//
+// The parts stop in this order, each within its own grace time:
+//
+//  1. Servers take no new requests, and effects begin no new calls. A call that began later
+//     could be cut off by SIGKILL, and would be unclear.
+//  2. Consumers stop when the requests are answered, because a webhook waits for its consumer.
+//  3. The relay stops when no part adds messages any more. It doesn't empty the outbox: the
+//     next relay publishes the rest.
+//  4. The probes stop, and the publishers are closed.
+//
+// It returns the errors of all parts; after a clean shutdown, nil.
+func (s *Service[Tx]) Run(ctx context.Context) error {
+	if s.running != nil {
+		return errors.New("yekbar/service: Run may be called once; make a new Service")
+	}
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	s.running = running
+	err := s.prepare()
+	if err != nil {
+		err = fmt.Errorf("yekbar/service: nothing was started: %w", err)
+	} else if ctx.Err() == nil {
+		s.unused = nil
+		err = s.runParts(stop)
+	}
+	for _, closeOne := range append(s.unused, s.closers...) {
+		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
+		err = errors.Join(err, closeOne(closing))
+		cancel()
+	}
+	return err
+}
+
+// prepare makes the last steps that can fail, and returns all errors of the set-up.
+func (s *Service[Tx]) prepare() error {
+	if !s.openFailed {
+		s.Check(errors.Join(s.noBroker...))
+	}
+	for _, server := range s.servers {
+		if s.Check(server.listen()) {
+			s.unused = append(s.unused, func(context.Context) error { return server.port.Close() })
+		}
+	}
+	if t, ok := s.config.Observer.(Telemetry); ok {
+		if stop, err := t.WatchAll(s.workers, s.box); s.Check(err) {
+			s.closers = append(s.closers, func(context.Context) error { return stop() })
+		}
+	}
+	return s.Err()
+}
+
+// runParts returns when all parts have stopped. A part that fails calls stop.
+func (s *Service[Tx]) runParts(stop func()) error {
+	var (
+		groups   [stages]sync.WaitGroup
+		stoppers sync.WaitGroup
+		mu       sync.Mutex
+		errs     []error // the cause of a shutdown comes first
+	)
+	for at, parts := range s.parts {
+		ctx, cancel := context.WithCancel(context.WithoutCancel(s.running))
+		for _, part := range parts {
+			groups[at].Go(func() {
+				if err := part.Run(ctx); err != nil && err != ctx.Err() { //nolint:errorlint // a wrapped one reports unfinished work
+					mu.Lock()
+					defer mu.Unlock()
+					errs = append(errs, err)
+					stop()
+				}
+			})
+		}
+		stoppers.Go(func() {
+			<-s.running.Done()
+			for _, earlier := range stopsAfter[at] {
+				groups[earlier].Wait()
+			}
+			cancel()
+			groups[at].Wait()
+		})
+	}
+	stoppers.Wait()
+	return errors.Join(errs...)
+}
