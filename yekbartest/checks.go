@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/worker"
 )
 
 // A Check applies the samples with one kind of fault. Its value is the subtest's name.
@@ -37,7 +38,7 @@ func checks[Tx any]() []check[Tx] {
 	}, {
 		CommitFails, (*trial[Tx]).commitFails,
 		"If COMMIT fails, nothing stays, and the next process applies the message.",
-		"State has a value from a sequence, the clock or chance: leave it out. Or the handler remembers messages in a global variable: remove that.",
+		"The state has a value from a sequence, the clock or chance: leave it out of Instance.State, or with Fixture.Describe. Or the handler remembers messages in a global variable: remove that.",
 	}, {
 		StatementFails, (*trial[Tx]).statementFails,
 		"If a statement fails, nothing stays, and the next attempt applies the message.",
@@ -48,8 +49,9 @@ func checks[Tx any]() []check[Tx] {
 		remembers,
 	}, {
 		AnotherOrder, (*trial[Tx]).anotherOrder,
-		"Messages without a common OrderingKey give the same state in any order.",
-		"The last message wins. Store a version and compare it in the UPDATE, or give these messages the same OrderingKey.",
+		"Messages give the same state in every order that Fixture.Order allows.",
+		"The last message wins, or needs an earlier one. Compare a version or a status in the UPDATE, or return an error until the earlier one is applied. " +
+			"An OrderingKey helps only over a broker that keeps its order: then set worker.ByKey in both worker.Config.Order and Fixture.Order.",
 	}, {
 		AtOnce, (*trial[Tx]).atOnce,
 		"Messages that are handled at the same time each take effect once.",
@@ -65,7 +67,7 @@ const (
 	remembers     = "The handler remembers a message in memory before COMMIT, and then leaves it out. Remove that: the claim finds duplicates."
 	hidesError    = "The handler hides the error of a statement. Return it, also that of rows.Err."
 	changesOnce   = "A BatchHandler changes a row only once if several messages name it. Add them up first. Or state of the transaction, such as a setting or a temporary table, passes from one message to the next."
-	writesOutside = "The handler writes through the pool, or calls another service. Write through its transaction, and plan calls with the package effect."
+	writesOutside = "The handler writes through the pool, or in a transaction of its own, or calls another service. Write, plan effects and add to the outbox in the transaction that it gets."
 )
 
 func (r *trial[Tx]) withoutFaults() error {
@@ -97,7 +99,7 @@ func (r *trial[Tx]) withoutFaults() error {
 		return errors.New("yekbartest: no message changed the state, so no check could fail: let Instance.State read the rows that the handler changes")
 	}
 	r.clean = clean
-	return nil
+	return r.checkOutputs()
 }
 
 func (r *trial[Tx]) commitFails() error {
@@ -167,21 +169,19 @@ func (r *trial[Tx]) deliveredAgain() error {
 	return nil
 }
 
-func (r *trial[Tx]) anotherOrder() error {
-	lanes := r.lanes()
-	if len(lanes) < 2 {
-		return notTested("the samples can have only one order")
-	}
-	slices.Reverse(lanes)
-	return r.deliverAndCompare(len(r.Messages)-1, "the messages came in the opposite order", slices.Concat(lanes...)...)
-}
-
 func (r *trial[Tx]) inOneBatch() error {
 	if len(r.Messages) < 2 {
 		return notTested("there is only one sample")
 	}
+	if r.Order == worker.Strict {
+		return notTested("a worker with Strict order makes no batches")
+	}
 	f := &fault{}
-	r.process.ProcessInOrder(f.in(r.ctx), r.Messages) // those that fail are delivered again below
+	process := r.process.ProcessBatch
+	if r.Order == worker.ByKey {
+		process = r.process.ProcessInOrder
+	}
+	process(f.in(r.ctx), r.Messages) // those that fail are delivered again below
 	if !f.apart.Load() {
 		r.check.likely = changesOnce
 	}

@@ -9,9 +9,11 @@
 //	}
 //
 // It first applies your sample messages without faults, and reads the state: the rows
-// that you name. Each [Check] then applies them to a new database, with one kind of
-// fault, and must find the same state. A failure shows the rows that differ, and the
-// likely mistake.
+// that you name, the planned effects, and the messages in the outbox. Each [Check] then
+// applies them to a new database, with one kind of fault, and must find the same state. A
+// failure shows the lines that differ, and the likely mistake.
+//
+// It assumes that your broker keeps no order, until Fixture.Order says that it does.
 //
 // SQLite and memstore need no server. But they isolate transactions more strictly than
 // PostgreSQL and MariaDB do by default, which hides the mistake that [AtOnce] looks

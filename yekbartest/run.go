@@ -7,33 +7,48 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/worker"
 )
 
 // A Fixture describes the consumer to test.
 type Fixture[Tx any] struct {
 	// Messages are samples with different IDs, in an order in which the handler can
-	// apply them. Include two that change the same row. Messages with the same
-	// OrderingKey keep their order in all checks. Required.
+	// apply them. Include two that change the same row. Required.
 	Messages []*yekbar.Message
+	// Order is the order that your worker keeps. With worker.ByKey, samples with the same
+	// OrderingKey keep their order in all checks, and with worker.Strict all do. Set
+	// worker.Config.Order to the same value: the worker then refuses a broker that can't
+	// keep it. Default: no order, whatever the keys are, as over NATS, Redis and webhooks.
+	Order worker.Order
 	// New makes a new database with your tables and their first rows. It is called
-	// once for each check, and cleans up with t.Cleanup. Required.
+	// at least once for each check, and cleans up with t.Cleanup. Required.
 	New func(t testing.TB) Instance[Tx]
-	// Skip names checks that don't apply to your consumer. For example, skip
-	// AnotherOrder and AtOnce if it runs with worker.Strict. WithoutFaults can't be
+	// Describe returns the line of the state for a planned effect or a message in the
+	// outbox. Use it to leave out values that come from a sequence, the clock or chance.
+	// Return "" for an output that rightly depends on the order of the samples. An output
+	// that outlives a rollback is found in any case. Default: Output.String.
+	Describe func(Output) string
+	// WantOutputs are these lines after all samples, in any order. An empty slice wants
+	// none. Default: nil, which accepts any.
+	WantOutputs []string
+	// Skip names checks that don't apply to your consumer. WithoutFaults can't be
 	// skipped. Default: all checks run.
 	Skip []Check
 }
 
-// An Instance is one new database, and the consumer for it. All fields are required.
+// An Instance is one new database, and the consumer for it.
 type Instance[Tx any] struct {
-	// Store is the store over the new database. Run creates Yekbar's tables in it.
+	// Store is the store over the new database. Run creates Yekbar's tables in it. Required.
 	Store yekbar.Store[Tx]
 	// Consumer makes your consumer as your service does. It must use s, which is Store
-	// with faults. Each call stands for the start of another process.
+	// with faults. Each call stands for the start of another process. Required.
 	Consumer func(s yekbar.Store[Tx]) (*yekbar.Consumer[Tx], error)
 	// State describes the data that the messages change, one fact a line. The order
 	// of the lines doesn't matter. [Rows] makes a State from queries. Leave out values
 	// that come from a sequence, the clock or chance.
+	//
+	// Planned effects and the outbox are always a part of the state. So State may be nil
+	// if the handler changes nothing else.
 	//
 	// To find repeated calls to another service, add a line for each call that your
 	// fake of that service has got.

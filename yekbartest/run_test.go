@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/worker"
 	"github.com/yekbar-go/yekbar/yekbartest"
 )
 
@@ -69,12 +70,15 @@ func TestRightConsumersPass(t *testing.T) {
 	for _, m := range ordered.Messages {
 		m.OrderingKey = "tea"
 	}
-	strict.Skip = []yekbartest.Check{yekbartest.AnotherOrder, yekbartest.AtOnce}
+	ordered.Order, strict.Order = worker.ByKey, worker.Strict
+	skipped := handledBy(lastWins, yekbar.Config{})
+	skipped.Skip = []yekbartest.Check{yekbartest.AnotherOrder, yekbartest.AtOnce}
 	for name, f := range map[string]fixture{
 		"plain":               handledBy(count, yekbar.Config{}),
 		"without retries":     handledBy(count, yekbar.Config{Retry: yekbar.Backoff{Tries: 1}}),
 		"one ordering key":    ordered,
-		"with checks skipped": strict,
+		"with checks skipped": skipped,
+		"strict order":        strict,
 		"waits for the first": secondNeedsFirst(errors.New("not yet")),
 	} {
 		t.Run(name, func(t *testing.T) { yekbartest.Run(t, f) })
@@ -113,20 +117,49 @@ func TestWrongConsumersFail(t *testing.T) {
 			}, yekbar.Config{})
 		})},
 	} {
-		var f *yekbartest.Failure
-		if err := yekbartest.Try(t, c.fixture); !errors.As(err, &f) || f.Check != c.check || !strings.Contains(f.Likely, likely) {
-			t.Errorf("want the check %q to fail with %q, got:\n%v", c.check, likely, err)
+		wantFailure(t, c.fixture, c.check, likely)
+	}
+}
+
+func TestAKeyKeepsItsOrderOnlyIfTheWorkerDoes(t *testing.T) {
+	// A cancellation that comes first stays. One that comes before the payment doesn't.
+	paysCancelled := func(_ context.Context, tx tx, m *yekbar.Message) error {
+		status, _ := tx.Get("tea")
+		_, placed := tx.Get("placed")
+		if string(status) == "cancelled" && !placed {
+			return nil
 		}
+		return errors.Join(tx.Put(m.ID, []byte("yes")), tx.Put("tea", []byte(m.ID)))
+	}
+	for what, h := range map[string]yekbar.Handler[tx]{"opposite order": lastWins, `("cancelled") came before message 2`: paysCancelled} {
+		f := handledBy(h, yekbar.Config{})
+		f.Messages = []*yekbar.Message{{ID: "placed", OrderingKey: "o"}, {ID: "paid", OrderingKey: "o"}, {ID: "cancelled", OrderingKey: "o"}}
+		wantFailure(t, f, yekbartest.AnotherOrder, what)
+		f.Order = worker.ByKey
+		if err := yekbartest.Try(t, f); err != nil {
+			t.Error(err)
+		}
+		f.Messages[2].OrderingKey = "another"
+		f.New = handledBy(lastWins, yekbar.Config{}).New
+		wantFailure(t, f, yekbartest.AnotherOrder, "opposite order")
+	}
+}
+
+func wantFailure(t *testing.T, f fixture, check yekbartest.Check, text string) {
+	t.Helper()
+	var failure *yekbartest.Failure
+	if err := yekbartest.Try(t, f); !errors.As(err, &failure) || failure.Check != check || !strings.Contains(err.Error(), text) {
+		t.Errorf("want the check %q to fail with %q, got:\n%v", check, text, err)
 	}
 }
 
 func TestTheTextOfAFailure(t *testing.T) {
 	const want = `yekbartest: the check "another order" failed
-guarantee: Messages without a common OrderingKey give the same state in any order.
+guarantee: Messages give the same state in every order that Fixture.Order allows.
 happened:  the messages came in the opposite order
 expected:  tea=o-2
 found:     tea=o-1
-likely:    The last message wins. Store a version and compare it in the UPDATE, or give these messages the same OrderingKey.`
+likely:    The last message wins, or needs an earlier one. Compare a version or a status in the UPDATE, or return an error until the earlier one is applied. An OrderingKey helps only over a broker that keeps its order: then set worker.ByKey in both worker.Config.Order and Fixture.Order.`
 	if err := yekbartest.Try(t, handledBy(lastWins, yekbar.Config{})); fmt.Sprint(err) != want {
 		t.Errorf("got\n%v\nwant\n%s", err, want)
 	}

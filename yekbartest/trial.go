@@ -5,17 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/broker"
 )
 
 // A trial is one check on its own database.
 type trial[Tx any] struct {
 	*proof[Tx]
 	Instance[Tx]
+	t       testing.TB
 	check   check[Tx]
 	ctx     context.Context
 	process *yekbar.Consumer[Tx]
@@ -23,9 +22,9 @@ type trial[Tx any] struct {
 
 func newTrial[Tx any](t testing.TB, p *proof[Tx], c check[Tx]) (r *trial[Tx], err error) {
 	t.Helper()
-	r = &trial[Tx]{proof: p, Instance: p.New(t), check: c, ctx: t.Context()}
-	if r.Store == nil || r.Consumer == nil || r.State == nil {
-		return nil, errors.New("yekbartest: the Instance needs Store, Consumer and State")
+	r = &trial[Tx]{proof: p, Instance: p.New(t), t: t, check: c, ctx: t.Context()}
+	if r.Store == nil || r.Consumer == nil {
+		return nil, errors.New("yekbartest: the Instance needs Store and Consumer")
 	}
 	if m, ok := yekbar.Find[yekbar.Migrator](r.Store); ok {
 		if err := m.Migrate(r.ctx); err != nil {
@@ -47,7 +46,7 @@ func (r *trial[Tx]) startProcess() (*yekbar.Consumer[Tx], error) {
 
 // disturb delivers m with a fault. If m fails, the state must be as before.
 func (r *trial[Tx]) disturb(process *yekbar.Consumer[Tx], m *yekbar.Message, f *fault) (applied bool, err error) {
-	before, err := r.state()
+	before, err := r.stateWith(Output.String)
 	if err != nil {
 		return false, err
 	}
@@ -55,7 +54,11 @@ func (r *trial[Tx]) disturb(process *yekbar.Consumer[Tx], m *yekbar.Message, f *
 	if _, err := process.Process(f.in(r.ctx), m); err == nil {
 		return true, nil
 	}
-	return false, r.compare(before, r.describe(m)+" was rolled back, but has changed the state", writesOutside)
+	after, err := r.stateWith(Output.String)
+	if err != nil {
+		return false, err
+	}
+	return false, r.wantSame(before, after, r.describe(m)+" was rolled back, but has changed the state", writesOutside)
 }
 
 // spareRounds is how often messages are delivered again although none has succeeded.
@@ -63,14 +66,14 @@ func (r *trial[Tx]) disturb(process *yekbar.Consumer[Tx], m *yekbar.Message, f *
 const spareRounds = 3
 
 // deliverAndCompare delivers messages as a worker does: one that fails comes again after
-// the others, and later ones of its key wait. Then the state must be the same as after
+// the others, and later ones of its lane wait. Then the state must be the same as after
 // Messages[last] without faults. what describes the fault.
 func (r *trial[Tx]) deliverAndCompare(last int, what string, ms ...*yekbar.Message) error {
 	for rounds := len(ms) + spareRounds; len(ms) > 0; rounds-- {
 		var again []*yekbar.Message
-		waits := map[string]bool{}
+		waits := map[int]bool{}
 		for _, m := range ms {
-			if !waits[m.OrderingKey] {
+			if !waits[r.laneOf(m)] {
 				_, err := r.process.Process(r.ctx, m)
 				if err == nil {
 					continue
@@ -80,7 +83,7 @@ func (r *trial[Tx]) deliverAndCompare(last int, what string, ms ...*yekbar.Messa
 						"The handler depends on an earlier attempt or message. If a message can come too early, return an error that is not permanent.")
 				}
 			}
-			again, waits[m.OrderingKey] = append(again, m), m.OrderingKey != ""
+			again, waits[r.laneOf(m)] = append(again, m), true
 		}
 		ms = again
 	}
@@ -90,8 +93,15 @@ func (r *trial[Tx]) deliverAndCompare(last int, what string, ms ...*yekbar.Messa
 // compare returns a *Failure if the state is not the expected one.
 func (r *trial[Tx]) compare(expected, what, likely string) error {
 	found, err := r.state()
-	if err != nil || found == expected {
+	if err != nil {
 		return err
+	}
+	return r.wantSame(expected, found, what, likely)
+}
+
+func (r *trial[Tx]) wantSame(expected, found, what, likely string) error {
+	if found == expected {
+		return nil
 	}
 	f := r.failure(what, likely)
 	f.Expected, f.Found = expected, found
@@ -100,27 +110,6 @@ func (r *trial[Tx]) compare(expected, what, likely string) error {
 
 func (r *trial[Tx]) failure(what, likely string) *Failure {
 	return &Failure{Check: r.check.name, Guarantee: r.check.guarantee, What: what, Likely: likely}
-}
-
-// state returns the lines of Instance.State, sorted.
-func (r *trial[Tx]) state() (string, error) {
-	s, err := r.State(r.ctx)
-	if err != nil {
-		return "", fmt.Errorf("yekbartest: Instance.State: %w", err)
-	}
-	return strings.Join(slices.Sorted(slices.Values(lines(s))), "\n"), nil
-}
-
-// lanes groups the samples that must keep their order.
-func (r *trial[Tx]) lanes() (lanes [][]*yekbar.Message) {
-	for _, indices := range broker.Lanes(r.Messages) {
-		var lane []*yekbar.Message
-		for _, i := range indices {
-			lane = append(lane, r.Messages[i])
-		}
-		lanes = append(lanes, lane)
-	}
-	return lanes
 }
 
 func (r *trial[Tx]) identity(m *yekbar.Message) string {

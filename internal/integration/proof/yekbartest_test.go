@@ -13,10 +13,14 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/integration/drivers"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
+	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/worker"
 	"github.com/yekbar-go/yekbar/yekbartest"
 )
 
@@ -67,6 +71,50 @@ func TestYekbartestWithAStatementHandler(t *testing.T) {
 		}
 		if err := yekbartest.Try(t, f); (err == nil) != right {
 			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func TestYekbartestSeesEffectsAndTheOutbox(t *testing.T) {
+	t.Parallel()
+	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
+		if d.Dialect == sqlstore.PostgreSQL {
+			servers.Long(t) // as in eachStore
+		}
+		tryOutputs(t, sqlFixture(d, nil), d.Dialect != sqlstore.SQLite)
+	})
+	tryOutputs(t, pgxFixture(drivers.Named(t, "pgx"), nil), true)
+}
+
+// tryOutputs tries a handler that plans and adds in its transaction, and then in another one.
+func tryOutputs[Tx any](t *testing.T, f yekbartest.Fixture[Tx], twoWriters bool) {
+	plain, wrong := f.New, false
+	f.WantOutputs = []string{`effect charge: "o-1"`, `effect charge: "o-2"`, `outbox sold: "o-1"`, `outbox sold: "o-2"`}
+	f.New = func(t testing.TB) yekbartest.Instance[Tx] {
+		in := plain(t)
+		in.State = nil
+		in.Consumer = func(s yekbar.Store[Tx]) (*yekbar.Consumer[Tx], error) {
+			app := service.New(s, service.Config{})
+			box, charges := app.OutboxWithoutRelay(outbox.Config{}), app.Effect("charge", effect.HTTP{}.Do, nil, effect.Config{}, worker.Config{})
+			return app.Consume("inventory", nil, func(ctx context.Context, tx Tx, m *yekbar.Message) error {
+				send := func(ctx context.Context, tx Tx) error {
+					return errors.Join(charges.PlanJSON(ctx, tx, "", m.ID), box.AddJSON(ctx, tx, "sold", "", m.ID))
+				}
+				if wrong {
+					return s.(yekbar.TxStore[Tx]).InTx(t.Context(), send)
+				}
+				return send(ctx, tx)
+			}, yekbar.Config{Timeout: 30 * time.Second}, worker.Config{}), app.Err()
+		}
+		return in
+	}
+	if err := yekbartest.Try(t, f); err != nil {
+		t.Error(err)
+	}
+	if wrong = twoWriters; wrong {
+		err := yekbartest.Try(t, f)
+		if f, ok := errors.AsType[*yekbartest.Failure](err); !ok || f.Check != yekbartest.CommitFails || f.Found != "effect charge: \"o-1\"\noutbox sold: \"o-1\"" {
+			t.Errorf("want both outputs to outlive the rollback, got:\n%v", err)
 		}
 	}
 }
