@@ -13,10 +13,15 @@ import (
 
 type verifyCommand struct {
 	Database string        `required:"" env:"YEKBAR_VERIFY_DATABASE" placeholder:"URL" help:"A server for tests: postgres://USER:PASSWORD@HOST:PORT/DB or mysql://USER:PASSWORD@HOST:PORT/DB. The user must be allowed to create databases. DB itself is not changed."`
-	Setup    []string      `required:"" sep:"none" placeholder:"FILE" help:"SQL that creates your tables and their first rows. May be repeated."`
+	Setup    []string      `sep:"none" placeholder:"FILE" help:"SQL that creates your tables and their first rows. May be repeated. Without it, the worker must create its tables."`
 	Messages string        `required:"" placeholder:"FILE" help:"Up to 20 sample messages, as JSON."`
 	State    []string      `required:"" sep:"none" placeholder:"QUERY" help:"A SELECT of the columns that the messages change. Leave out the table of message IDs, and values from a sequence, the clock or chance. May be repeated."`
 	Broker   string        `env:"YEKBAR_VERIFY_BROKER" placeholder:"URL" help:"${foreign}. Default: a NATS server inside this process."`
+	Topic    string        `placeholder:"NAME" help:"The worker's fixed NATS subject, Kafka topic or RabbitMQ queue. Default: a new name."`
+	Group    string        `placeholder:"NAME" help:"Its fixed NATS consumer or Kafka group."`
+	Stream   string        `placeholder:"NAME" help:"Its fixed NATS stream."`
+	Creates  []string      `placeholder:"WHAT" help:"What the worker creates itself: tables; over NATS stream (with its consumer) or consumer; over Kafka topic; over RabbitMQ queue. With tables, --setup runs after the worker's migrations."`
+	Failures string        `placeholder:"QUERY" help:"A SELECT of the rows in which the worker records a failure on purpose. A message that it sets aside there is accepted."`
 	Env      []string      `sep:"none" placeholder:"NAME=VALUE" help:"Another variable for the worker. May be repeated."`
 	Only     []string      `placeholder:"CHECK" help:"Run only these checks."`
 	Skip     []string      `placeholder:"CHECK" help:"Leave out these checks."`
@@ -46,11 +51,13 @@ Each run has a new database and a new queue, which are removed afterwards. The w
     DATABASE_HOST, _PORT, _NAME, _USER, _PASSWORD
     BROKER_URL, BROKER_HOSTS
     BROKER_TOPIC    NATS: the subject; Kafka: the topic; RabbitMQ: the queue
-    BROKER_GROUP    NATS: the durable pull consumer; Kafka: the group
+    BROKER_GROUP    NATS: the durable consumer; Kafka: the group
     BROKER_STREAM   NATS: the stream
     SOURCE_URL      all about the broker in one URL, for Yekbar's adapters
 
 In the worker's arguments and in --env, {NAME} stands for such a value.
+
+If the worker has fixed names, give them with --topic, --group and --stream. verify refuses names that exist on the broker. If the worker creates its queue or runs migrations, add --creates. If the first run fails, verify says what the worker did instead.
 
 The file of --messages has JSON objects, one after the other or in an array:
 
@@ -66,10 +73,10 @@ Example:
 
 Exit status:
 
-    0    all checks held
+    0    all checks held, or set messages aside in the rows of --failures
     1    a check is broken: it failed twice, with a clean run in between
-    2    wrong flags or files
-    4    could not judge
+    2    wrong flags or files, or a fixed name exists already
+    4    could not judge, or a message was set aside without --failures
     130  interrupted`
 }
 
@@ -77,6 +84,7 @@ Exit status:
 func (c *verifyCommand) Run(p *program) error {
 	config := verify.Config{
 		Database: c.Database, Broker: c.Broker, Setup: c.Setup, Messages: c.Messages, State: c.State,
+		Stream: c.Stream, Topic: c.Topic, Group: c.Group, Creates: c.Creates, Failures: c.Failures,
 		Only: c.Only, Skip: c.Skip, Timeout: c.Timeout, Settle: c.Settle, Command: c.Worker, Env: c.Env,
 		WorkerOutput: io.Discard, Progress: func(what string) { p.say("testing: " + what) },
 	}

@@ -25,10 +25,11 @@ const (
 
 var amqpHeader = []byte("AMQP\x00\x00\x09\x01")
 
-// amqpNames has the methods that tests look for, by class and method.
+// amqpNames has the methods that tests and yekbar verify look for, by class and method.
 var amqpNames = map[[2]uint16]string{
 	{20, 10}: "channel.open", {20, 40}: "channel.close", {60, 10}: "basic.qos", {60, 20}: "basic.consume", {60, 30}: "basic.cancel",
 	{60, 40}: "basic.publish", {60, 80}: "basic.ack", {60, 90}: "basic.reject", {60, 120}: "basic.nack",
+	{50, 10}: "queue.declare", {60, 70}: "basic.get",
 }
 
 func (w *amqpWire) fromClient(buf []byte) (int, error) {

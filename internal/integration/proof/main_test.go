@@ -12,8 +12,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if len(os.Args) == 3 && os.Args[1] == "worker" { // started by yekbar verify
-		fmt.Fprintln(os.Stderr, work(context.Background(), os.Args[2]))
+	if len(os.Args) >= 3 && os.Args[1] == "worker" { // started by yekbar verify
+		fmt.Fprintln(os.Stderr, work(context.Background(), os.Args[2], os.Args[3:]))
 		os.Exit(1)
 	}
 	os.Exit(servers.Main(m))

@@ -20,6 +20,7 @@ type verifier struct {
 	database string
 	broker   string // "": the embedded one
 	state    string
+	flags    []string // of every run
 }
 
 func newVerifier(t *testing.T, database string) *verifier {
@@ -51,7 +52,7 @@ func (v *verifier) command(worker []string, flags ...string) *exec.Cmd {
 	if v.broker != "" {
 		args = append(args, "--broker", v.broker)
 	}
-	cmd := exec.CommandContext(v.Context(), servers.Build(v, "cmd/yekbar"), slices.Concat(args, flags, []string{"--"}, worker)...)
+	cmd := exec.CommandContext(v.Context(), servers.Build(v, "cmd/yekbar"), slices.Concat(args, v.flags, flags, []string{"--"}, worker)...)
 	cmd.Dir = v.dir
 	return cmd
 }

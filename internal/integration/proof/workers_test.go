@@ -51,17 +51,21 @@ func (o order) change() string {
 	return fmt.Sprintf("UPDATE stock SET units = units - %d WHERE sku = '%s'", o.Units, o.SKU)
 }
 
-func work(ctx context.Context, kind string) error {
-	source, err := openSource(ctx, os.Getenv("SOURCE_URL"))
-	if err != nil {
-		return err
-	}
+// work runs a worker. own has the style and the name of an ownWorker, or nothing.
+func work(ctx context.Context, kind string, own []string) error {
 	driver, dsn, claim := "pgx", os.Getenv("DATABASE_URL"), "INSERT INTO inbox VALUES ($1) ON CONFLICT DO NOTHING"
 	if strings.HasPrefix(dsn, "mysql:") {
 		driver, claim = "mysql", "INSERT IGNORE INTO inbox VALUES (?)"
 		dsn = os.ExpandEnv("$DATABASE_USER:$DATABASE_PASSWORD@tcp($DATABASE_HOST:$DATABASE_PORT)/$DATABASE_NAME")
 	}
 	db, err := sqlstore.Open(driver, dsn)
+	if err != nil {
+		return err
+	}
+	if len(own) > 0 {
+		return ownWorker{handWritten{kind, db, claim}, own[1]}.run(ctx, own[0])
+	}
+	source, err := openSource(ctx, os.Getenv("SOURCE_URL"))
 	switch {
 	case err != nil:
 		return err
@@ -166,6 +170,9 @@ func (w handWritten) handle(ctx context.Context, m *yekbar.Message) error {
 		switch goOn, err := step(); {
 		case err != nil && w.kind == "hides errors", isUniqueViolation(err) && w.kind == "trusts any unique violation":
 			return nil
+		case err != nil && w.kind == "records failures":
+			_, err = w.db.ExecContext(ctx, "INSERT INTO notes VALUES ('"+m.ID+"', 'FAILED')")
+			return err
 		case err != nil, !goOn:
 			return err
 		}

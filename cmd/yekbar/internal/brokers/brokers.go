@@ -1,7 +1,6 @@
 package brokers
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -152,7 +151,6 @@ func OpenSource(ctx context.Context, rawURL, via string) (broker.Source, error) 
 
 // MakeQueue makes a queue for one run.
 func (b *Broker) MakeQueue(ctx context.Context, run Run) (*Queue, error) {
-	run.Command = cmp.Or(run.Command, "demo")
 	q, err := b.makeQueue(ctx, b.url, run)
 	return q, b.Clean(err)
 }

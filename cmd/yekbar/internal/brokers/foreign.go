@@ -3,140 +3,154 @@ package brokers
 import (
 	"context"
 	"errors"
+	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
-
-	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
-	amqp "github.com/rabbitmq/amqp091-go"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
-	"github.com/yekbar-go/yekbar/broker/cloudevents"
-	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
-// Foreign is a Queue for workers that are somebody else's program, and report nothing.
+const (
+	// ForeignLease is the lease of a NATS consumer that verify creates.
+	ForeignLease = time.Second
+	// ForeignMaxSize is the size of the largest message, in bytes.
+	ForeignMaxSize = 8 << 20
+	// leftover is how long the broker keeps messages if verify is killed.
+	leftover = 24 * time.Hour
+	// askAgain is the pause between two questions to a broker.
+	askAgain = 100 * time.Millisecond
+)
+
+// Names has the flags of verify that describe a worker's queue.
+type Names struct {
+	Stream, Topic, Group string   // "": a new name for each run
+	Creates              []string // what the worker creates itself: stream, consumer, topic or queue
+}
+
+func (n Names) workerCreates(things ...string) bool {
+	return slices.ContainsFunc(things, func(thing string) bool { return slices.Contains(n.Creates, thing) })
+}
+
+// A Foreign is a queue for workers that are somebody else's program, and report nothing.
 // The command verify uses it.
 type Foreign struct {
-	Hosts         []string // HOST:PORT
-	Stream, Group string   // "" if the broker has none
-	// Publish publishes a message to the queue, even if it has done so before.
-	Publish func(ctx context.Context, m yekbar.Message) error
-	// Empty reports whether all messages are acknowledged.
-	Empty func(ctx context.Context) (bool, error)
+	foreignQueue
+	Names          // with the new names filled in
+	Hosts []string // HOST:PORT
 	// HidesDelivered is set if Empty doesn't see the messages that a worker holds. It
 	// is then exact only after WorkersGone.
 	HidesDelivered bool
-	// WorkersGone must be called after the last worker has ended. It lets the broker
-	// take its messages back.
-	WorkersGone func(ctx context.Context) error
+	// ExtraLease is by how much the worker's own consumer has a longer lease than ForeignLease.
+	ExtraLease time.Duration
+
+	url  *brokerurl.URL
+	undo []func(context.Context) error // for Close, which begins with the last
+}
+
+// A foreignQueue is the part of a Foreign that differs by broker.
+type foreignQueue interface {
+	// Publish publishes a message to the queue, even if it has done so before.
+	Publish(ctx context.Context, m yekbar.Message) error
+	// Empty reports whether all messages are acknowledged.
+	Empty(ctx context.Context) (bool, error)
+	// Subscribed reports whether a worker waits for messages. One that only polls may
+	// never count. The error is a MissingError until the worker has created its queue.
+	Subscribed(ctx context.Context) (bool, error)
+	// WorkersGone must be called after a worker has ended. It lets the broker take that
+	// worker's messages back. all says that no other worker runs.
+	WorkersGone(ctx context.Context, all bool) error
+	// SourceURL returns the URL with which worker number n opens one of Yekbar's adapters.
+	SourceURL(serverURL string, n int) string
+	// observe finds out what the running worker asks of the broker.
+	observe(ctx context.Context, s *Sightings, restart Restart) error
+}
+
+// A MissingError names something that the worker has not created.
+type MissingError string
+
+func (e MissingError) Error() string { return string(e) + " doesn't exist" }
+
+// An ExistsError names something on the broker that has one of the fixed names.
+type ExistsError string
+
+func (e ExistsError) Error() string {
+	return string(e) + " exists already, and verify touches nothing that it has not made: use a broker for tests, or delete it yourself if your worker or a killed run has left it"
 }
 
 // ForeignForms lists the URLs of the brokers whose queues can be Foreign.
 const ForeignForms = "nats://HOST:PORT, kafka://HOST:PORT or amqp://USER:PASSWORD@HOST:PORT/VHOST"
 
+// foreignKinds has these brokers. open fills in f. It makes new names from run.
+var foreignKinds = map[*kind]struct {
+	open                 func(ctx context.Context, f *Foreign, run string) error
+	creates              []string
+	stream, topic, group string // patterns of valid names; "": the broker has no such thing
+}{
+	natsKind:   {openForeignNATS, []string{"stream", "consumer"}, natsName, `[^\s.*>]+(\.[^\s.*>]+)*`, natsName},
+	kafkaKind:  {openForeignKafka, []string{"topic"}, "", `[\w.-]{1,249}`, `.+`},
+	rabbitKind: {openForeignRabbit, []string{"queue"}, "", `.+`, ""},
+}
+
+const natsName = `[^\s.*>/\\]+`
+
 // ParseForeign is Parse for these brokers.
 func ParseForeign(raw string) (*Broker, error) {
 	b, err := parse(raw, func() string { return ForeignForms })
-	if err == nil && !slices.Contains([]*kind{natsKind, kafkaKind, rabbitKind}, b.kind) {
+	if err == nil && foreignKinds[b.kind].open == nil {
 		return nil, errors.New(b.name + " is not supported here; use " + ForeignForms)
 	}
 	return b, err
 }
 
-func newForeign(q *Queue, hosts []string) *Foreign {
-	return &Foreign{
-		Hosts: hosts,
-		Publish: func(ctx context.Context, m yekbar.Message) error {
-			m.Topic = q.Topic
-			return q.Publisher.Publish(ctx, []*yekbar.Message{&m})
-		},
-		Empty: func(ctx context.Context) (bool, error) {
-			b, err := q.Backlog(ctx)
-			return b.Empty(), err
-		},
-		WorkersGone: func(context.Context) error { return nil },
+// Check returns all problems of the names at a broker. A nil b is the embedded one.
+func (n Names) Check(b *Broker) (problems []error) {
+	k := natsKind
+	if b != nil {
+		k = b.kind
 	}
+	has := foreignKinds[k]
+	for _, f := range []struct{ flag, name, valid string }{{"stream", n.Stream, has.stream}, {"topic", n.Topic, has.topic}, {"group", n.Group, has.group}} {
+		switch {
+		case f.name == "":
+		case f.valid == "":
+			problems = append(problems, fmt.Errorf("--%s: %s has none; leave it out", f.flag, k.name))
+		case len(f.name) > 255 || !regexp.MustCompile("^"+f.valid+"$").MatchString(f.name):
+			problems = append(problems, fmt.Errorf("--%s: %q is not a name that %s takes there; give one name, without wildcards", f.flag, f.name, k.name))
+		}
+	}
+	for _, thing := range n.Creates {
+		if !slices.Contains(has.creates, thing) {
+			problems = append(problems, fmt.Errorf("--creates: %q doesn't fit %s; use %s or tables", thing, k.name, strings.Join(has.creates, ", ")))
+		}
+	}
+	return problems
 }
 
-// foreignNATS publishes the plain ID as Nats-Msg-Id, where most consumers look for it.
-// The server drops copies for some time, so the stream gets the shortest one.
-func foreignNATS(ctx context.Context, f *Foreign, js jetstream.JetStream, c jetstream.StreamConfig, durable string) (*Foreign, error) {
-	c.Duplicates = 100 * time.Millisecond
-	f.Stream, f.Group = c.Name, durable
-	f.Publish = func(ctx context.Context, m yekbar.Message) error {
-		attributes, err := cloudevents.NATS.Write(&m)
-		if err != nil {
-			return err
-		}
-		msg := &nats.Msg{Subject: c.Subjects[0], Data: m.Payload, Header: nats.Header{jetstream.MsgIDHeader: {m.ID}}}
-		for _, h := range append(attributes, m.Header...) {
-			msg.Header.Set(h.Name, string(h.Value))
-		}
-		for {
-			if ack, err := js.PublishMsg(ctx, msg); err != nil || !ack.Duplicate {
-				return err
-			}
-			if !wait.For(ctx, c.Duplicates) {
-				return ctx.Err()
-			}
-		}
+// OpenForeign makes a queue, except for the parts that the worker creates. run is unique,
+// and has only letters and digits. If a name is in use, the error is an ExistsError.
+func (b *Broker) OpenForeign(ctx context.Context, n Names, run string) (*Foreign, error) {
+	f := &Foreign{Names: n, url: b.url}
+	if b.kind != rabbitKind && len(b.url.Path()) > 0 {
+		b.url.Problem("leave out the path; give fixed names with --stream, --topic and --group")
 	}
-	_, err := js.UpdateStream(ctx, c)
-	return f, err
-}
-
-// foreignKafka commits the group's first offsets: without them, most clients skip the
-// messages that were published before they joined.
-func foreignKafka(ctx context.Context, f *Foreign, client *kgo.Client, topic, group string) (*Foreign, error) {
-	admin := kadm.NewClient(client)
-	f.Group = group
-	f.WorkersGone = func(ctx context.Context) error {
-		// This only saves time. If it fails, the broker removes the dead members after
-		// their session timeout.
-		groups, _ := admin.DescribeGroups(ctx, group)
-		leave := kmsg.NewPtrLeaveGroupRequest()
-		leave.Group = group
-		for _, m := range groups[group].Members {
-			leave.Members = append(leave.Members, kmsg.LeaveGroupRequestMember{MemberID: m.MemberID, InstanceID: m.InstanceID})
-		}
-		_, _ = leave.RequestWith(ctx, client) // see above
-		return ctx.Err()
-	}
-	starts, err := admin.ListStartOffsets(ctx, topic)
-	if err != nil {
-		return nil, err
-	}
-	return f, admin.CommitAllOffsets(ctx, group, starts.Offsets())
-}
-
-func foreignRabbit(f *Foreign, u *brokerurl.URL, q *Queue) (*Foreign, error) {
-	conn, err := dialRabbit(u, f.Hosts[0])
-	if err != nil {
-		return nil, err
-	}
-	q.Close = conn.Close
-	ch, err := conn.Channel()
-	if err != nil {
-		return nil, err
-	}
-	inspect := func() (amqp.Queue, error) { return ch.QueueDeclarePassive(q.Topic, true, false, false, false, nil) }
-	f.HidesDelivered = true
-	f.Empty = func(context.Context) (bool, error) {
-		state, err := inspect()
-		return state.Messages == 0, err
-	}
-	f.WorkersGone = func(ctx context.Context) error {
-		for wait.For(ctx, 100*time.Millisecond) { // first wait: a worker that polls is not counted
-			if state, err := inspect(); err != nil || state.Consumers == 0 {
-				return err
-			}
-		}
-		return ctx.Err()
+	if err := foreignKinds[b.kind].open(ctx, f, run); err != nil {
+		return nil, errors.Join(err, f.Close(ctx))
 	}
 	return f, nil
+}
+
+// Close deletes the queue, also if the worker has created it.
+func (f *Foreign) Close(ctx context.Context) (err error) {
+	for _, undo := range slices.Backward(f.undo) {
+		err = errors.Join(err, undo(ctx))
+	}
+	return err
+}
+
+// closes has Close end a connection. That fails for one that is lost, which changes no verdict.
+func (f *Foreign) closes(end func(context.Context)) {
+	f.undo = append(f.undo, func(ctx context.Context) error { end(ctx); return nil })
 }

@@ -46,27 +46,32 @@ func openKafka(ctx context.Context, rawURL, via string) (broker.Source, error) {
 // awaitCoordinator waits until a broker coordinates the group. A new cluster
 // chooses one only when it is first asked.
 func awaitCoordinator(ctx context.Context, admin *kadm.Client, group string) error {
+	err := repeat(ctx, kerr.IsRetriable, func() error { _, err := admin.FetchOffsets(ctx, group); return err })
+	if err != nil {
+		return fmt.Errorf("the group %s has no coordinator: %w", group, err)
+	}
+	return nil
+}
+
+// repeat calls try until its error is not one for which again returns true.
+func repeat(ctx context.Context, again func(error) bool, try func() error) error {
 	for {
-		_, err := admin.FetchOffsets(ctx, group)
-		if err == nil || !kerr.IsRetriable(err) {
+		if err := try(); !again(err) || !wait.For(ctx, askAgain) {
 			return err
-		}
-		if !wait.For(ctx, 200*time.Millisecond) {
-			return fmt.Errorf("the group %s has no coordinator: %w", group, err)
 		}
 	}
 }
 
 func makeKafkaQueue(ctx context.Context, u *brokerurl.URL, run Run) (_ *Queue, err error) {
 	if len(u.Path()) > 0 {
-		u.Problem("use kafka://HOST:PORT, or kafkas://, without a path: yekbar %s makes its own topic", run.Command)
+		u.Problem("use kafka://HOST:PORT, or kafkas://, without a path: the demo makes its own topic")
 	}
 	hosts := u.Hosts("9092")
 	servers, options, err := kafkabroker.ClientOptions(u)
 	if err != nil {
 		return nil, err
 	}
-	topic, group := "yekbar-"+run.Command+"-"+run.Name, run.Group+"-"+run.Name
+	topic, group := "yekbar-demo-"+run.Name, run.Group+"-"+run.Name
 	err = kafkabroker.EnsureTopics(ctx, kafkabroker.TopicConfig{
 		Brokers: servers, Topics: []string{topic}, Partitions: 2 * run.Workers, Options: options,
 		Settings: map[string]string{"retention.ms": strconv.FormatInt(run.Leftover.Milliseconds(), 10), "max.message.bytes": strconv.Itoa(max(run.MaxSize, 1<<20))},
@@ -74,7 +79,7 @@ func makeKafkaQueue(ctx context.Context, u *brokerurl.URL, run Run) (_ *Queue, e
 	if err != nil {
 		return nil, err
 	}
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(servers...), kgo.ClientID("yekbar "+run.Command))...)
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(servers...), kgo.ClientID("yekbar demo"))...)
 	if err != nil {
 		return nil, err
 	}
@@ -91,53 +96,61 @@ func makeKafkaQueue(ctx context.Context, u *brokerurl.URL, run Run) (_ *Queue, e
 	p := &Queue{
 		Topic: topic, Publisher: publisher, PublisherURL: withPath(u.Raw(), topic), Undecodable: makeUndecodable("content-type"),
 		Source: func(n int, via []string) (string, string) {
-			// With a static member, a restarted worker causes no rebalance.
-			rawURL := withOptions(withPath(u.Raw(), topic, group), "session", kafkaSession.String(), "instance", fmt.Sprintf("worker-%d", n),
-				"drain", run.Lease.String(), "rebalance", (4 * run.Lease).String())
+			rawURL := kafkaSource(u.Raw(), topic, group, n, run.Lease)
 			if len(via) == 0 {
 				return rawURL, ""
 			}
 			return rawURL, via[0]
 		},
-		Backlog: func(ctx context.Context) (Backlog, error) {
-			ends, err := admin.ListEndOffsets(ctx, topic)
-			if err != nil {
-				return Backlog{}, err
-			}
-			done, err := admin.FetchOffsets(ctx, group)
-			if err != nil {
-				return Backlog{}, err
-			}
-			b := Backlog{Whole: true}
-			var errs []error
-			ends.Each(func(o kadm.ListedOffset) {
-				committed, ok := done.Lookup(o.Topic, o.Partition)
-				if errs = append(errs, o.Err); !ok {
-					committed.At = 0
-				}
-				b.Waiting += uint64(max(o.Offset-committed.At, 0))
-			})
-			return b, errors.Join(errs...)
-		},
+		Backlog: func(ctx context.Context) (Backlog, error) { return kafkaBacklog(ctx, admin, topic, group) },
 		Remove: func(ctx context.Context) error {
 			// This fails if the group still has members. Its offsets then
 			// expire by themselves.
-			_, groupErr := admin.DeleteGroup(ctx, group)
-			if _, err := admin.DeleteTopic(ctx, topic); err != nil {
-				return errors.Join(groupErr, fmt.Errorf("can't delete the topic %s; delete it with kafka-topics.sh --delete --topic %[1]s: %w", topic, err))
-			}
-			return nil
+			_, _ = admin.DeleteGroup(ctx, group)
+			return deleteTopic(ctx, admin, topic)
 		},
 		Close: func() error {
 			client.Close()
 			return nil
 		},
 	}
-	p.Foreign = func(ctx context.Context) (*Foreign, error) {
-		return foreignKafka(ctx, newForeign(p, hosts), client, topic, group)
-	}
 	if !u.Secure() && len(hosts) == 1 {
 		p.Targets = hosts // with TLS, kafkabroker sets its own dialer
 	}
 	return p, nil
+}
+
+// kafkaSource returns the URL of worker number n. With a static member, a restarted worker
+// causes no rebalance.
+func kafkaSource(serverURL, topic, group string, n int, lease time.Duration) string {
+	return withOptions(withPath(serverURL, topic, group), "session", kafkaSession.String(), "instance", fmt.Sprintf("worker-%d", n),
+		"drain", lease.String(), "rebalance", (4 * lease).String())
+}
+
+func kafkaBacklog(ctx context.Context, admin *kadm.Client, topic, group string) (Backlog, error) {
+	ends, err := admin.ListEndOffsets(ctx, topic)
+	if err != nil {
+		return Backlog{}, err
+	}
+	done, err := admin.FetchOffsets(ctx, group)
+	if err != nil {
+		return Backlog{}, err
+	}
+	b := Backlog{Whole: true}
+	var errs []error
+	ends.Each(func(o kadm.ListedOffset) {
+		committed, ok := done.Lookup(o.Topic, o.Partition)
+		if errs = append(errs, o.Err); !ok {
+			committed.At = 0
+		}
+		b.Waiting += uint64(max(o.Offset-committed.At, 0))
+	})
+	return b, errors.Join(errs...)
+}
+
+func deleteTopic(ctx context.Context, admin *kadm.Client, topic string) error {
+	if _, err := admin.DeleteTopic(ctx, topic); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return fmt.Errorf("can't delete the topic %s; delete it with kafka-topics.sh --delete --topic %[1]s: %w", topic, err)
+	}
+	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -27,7 +26,7 @@ var natsKind = &kind{
 
 func makeNATSQueue(ctx context.Context, u *brokerurl.URL, run Run) (_ *Queue, err error) {
 	if len(u.Path()) > 0 {
-		u.Problem("use nats://HOST:PORT, or tls://, without a path: yekbar %s makes its own stream", run.Command)
+		u.Problem("use nats://HOST:PORT, or tls://, without a path: the demo makes its own stream")
 	}
 	hosts := u.Hosts("4222")
 	nc, err := natsbroker.ConnectURL(u)
@@ -43,10 +42,10 @@ func makeNATSQueue(ctx context.Context, u *brokerurl.URL, run Run) (_ *Queue, er
 	if err != nil {
 		return nil, err
 	}
-	stream, subject := "YEKBAR_"+strings.ToUpper(run.Command)+"_"+run.Name, "yekbar-"+run.Command+"."+run.Name+".orders"
+	stream, subject := "YEKBAR_DEMO_"+run.Name, "yekbar-demo."+run.Name+".orders"
 	config := jetstream.StreamConfig{
 		Name:        stream,
-		Description: "made by yekbar " + run.Command + ", which deletes it at the end",
+		Description: "made by yekbar demo, which deletes it at the end",
 		Subjects:    []string{subject},
 		Retention:   jetstream.WorkQueuePolicy, // acknowledged messages are deleted
 		Storage:     jetstream.FileStorage,
@@ -66,7 +65,7 @@ func makeNATSQueue(ctx context.Context, u *brokerurl.URL, run Run) (_ *Queue, er
 	if err != nil {
 		return nil, err
 	}
-	q := &Queue{
+	return &Queue{
 		Topic: subject, Publisher: publisher, PublisherURL: u.Raw(), Targets: hosts[:1], Undecodable: makeUndecodable("Content-Type"),
 		Source: func(_ int, via []string) (string, string) {
 			return withPath(through(u, via), stream, run.Group), ""
@@ -78,19 +77,17 @@ func makeNATSQueue(ctx context.Context, u *brokerurl.URL, run Run) (_ *Queue, er
 			}
 			return Backlog{info.NumPending, uint64(info.NumAckPending), true, info.Delivered.Consumer}, nil
 		},
-		Remove: func(ctx context.Context) error {
-			if err := js.DeleteStream(ctx, stream); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
-				return fmt.Errorf("can't delete the stream %s; delete it with nats stream rm %[1]s: %w", stream, err)
-			}
-			return nil
-		},
+		Remove: func(ctx context.Context) error { return deleteStream(ctx, js, stream) },
 		Close: func() error {
 			nc.Close()
 			return nil
 		},
+	}, nil
+}
+
+func deleteStream(ctx context.Context, js jetstream.JetStream, stream string) error {
+	if err := js.DeleteStream(ctx, stream); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
+		return fmt.Errorf("can't delete the stream %s; delete it with nats stream rm %[1]s: %w", stream, err)
 	}
-	q.Foreign = func(ctx context.Context) (*Foreign, error) {
-		return foreignNATS(ctx, newForeign(q, hosts), js, config, run.Group)
-	}
-	return q, nil
+	return nil
 }

@@ -11,9 +11,8 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-// A Run describes a run of the demo, or of verify, that needs a Queue.
+// A Run describes a run of the demo that needs a Queue.
 type Run struct {
-	Command string // the command that makes the queue, for its name; default: demo
 	Name    string // unique; letters, digits and _
 	Group   string // the consumer's name on the broker
 	Workers int
@@ -71,10 +70,6 @@ type Queue struct {
 	// possible, it is nil, and PublishUndecodable publishes such a message.
 	Undecodable        func(m *yekbar.Message)
 	PublishUndecodable func(ctx context.Context, text []byte) error
-
-	// Foreign prepares the queue for the user's own workers. It is nil for brokers that
-	// ParseForeign refuses.
-	Foreign func(ctx context.Context) (*Foreign, error)
 
 	// Remove deletes the queue from the broker. It can be called again after an
 	// error. Nil if there is nothing to delete.

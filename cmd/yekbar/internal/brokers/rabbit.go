@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -27,42 +28,40 @@ var rabbitKind = &kind{
 }
 
 func makeRabbitQueue(ctx context.Context, u *brokerurl.URL, run Run) (*Queue, error) {
-	port := "5672"
-	if u.Secure() {
-		port = "5671"
-	}
-	hosts := u.Hosts(port)
-	queue := "yekbar-" + run.Command + "-" + run.Name
-	options := []string{"queue", queue, "arguments", fmt.Sprintf("x-expires:%d", run.Leftover.Milliseconds())}
-	// Opening the source once declares the queue, and checks the URL.
-	source, err := rabbitbroker.OpenSource(ctx, withOptions(u.Raw(), append(options, "ensure", "true")...))
-	if err != nil {
-		return nil, err
-	}
-	if err := source.Close(ctx); err != nil {
+	queue := "yekbar-demo-" + run.Name
+	if err := declareQueue(ctx, u, queue, run.Leftover); err != nil {
 		return nil, err
 	}
 	publisher, err := rabbitbroker.OpenPublisher(ctx, u.Raw())
 	if err != nil {
 		return nil, err
 	}
-	q := &Queue{
-		Topic: queue, Publisher: publisher, PublisherURL: u.Raw(), Targets: hosts[:1], Undecodable: makeUndecodable("content-type"),
+	return &Queue{
+		Topic: queue, Publisher: publisher, PublisherURL: u.Raw(), Targets: rabbitHosts(u)[:1], Undecodable: makeUndecodable("content-type"),
 		Source: func(_ int, via []string) (string, string) {
 			return withOptions(through(u, via), "queue", queue), ""
 		},
 		// RabbitMQ counts only the messages that wait, not those that were
 		// delivered.
 		Backlog: nil,
-		Remove: func(context.Context) error {
-			if err := deleteQueue(u, hosts[0], queue); err != nil {
-				return fmt.Errorf("can't delete the queue %s; delete it with rabbitmqctl delete_queue %[1]s: %w", queue, err)
-			}
-			return nil
-		},
+		Remove:  func(context.Context) error { return deleteQueue(u, queue) },
+	}, nil
+}
+
+func rabbitHosts(u *brokerurl.URL) []string {
+	if u.Secure() {
+		return u.Hosts("5671")
 	}
-	q.Foreign = func(context.Context) (*Foreign, error) { return foreignRabbit(newForeign(q, hosts), u, q) }
-	return q, nil
+	return u.Hosts("5672")
+}
+
+// declareQueue opens a source once. That declares the queue, and checks the URL.
+func declareQueue(ctx context.Context, u *brokerurl.URL, queue string, expires time.Duration) error {
+	source, err := rabbitbroker.OpenSource(ctx, withOptions(u.Raw(), "queue", queue, "arguments", fmt.Sprintf("x-expires:%d", expires.Milliseconds()), "ensure", "true"))
+	if err != nil {
+		return err
+	}
+	return source.Close(ctx)
 }
 
 func dialRabbit(u *brokerurl.URL, host string) (*amqp.Connection, error) {
@@ -88,8 +87,13 @@ func dialRabbit(u *brokerurl.URL, host string) (*amqp.Connection, error) {
 	return amqp.DialConfig(scheme+"://"+host, config)
 }
 
-func deleteQueue(u *brokerurl.URL, host, queue string) error {
-	conn, err := dialRabbit(u, host)
+func deleteQueue(u *brokerurl.URL, queue string) (err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("can't delete the queue %s; delete it with rabbitmqctl delete_queue %[1]s: %w", queue, err)
+		}
+	}()
+	conn, err := dialRabbit(u, rabbitHosts(u)[0])
 	if err != nil {
 		return err
 	}

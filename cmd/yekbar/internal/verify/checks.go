@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
 	"github.com/yekbar-go/yekbar/internal/proxy"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
@@ -40,8 +42,9 @@ const (
 	twoCommits = "The worker commits the message's ID and the change separately. Use one transaction for both."
 	tooEarly   = "The worker acknowledges the message, or stores its ID, before the change is committed. Commit ID and change in one transaction, then acknowledge."
 	looksFirst = "The worker looks for the message's ID first and stores it later, so two workers both find nothing. Insert the ID under a unique key, and make the change only if that inserted a row."
-	dropsError = "The worker acknowledges a message whose change has failed, or keeps its ID. After an error, roll back and let the message come again."
-	anyUnique  = "The worker takes every unique violation for a duplicate. Only the key of the message's ID means that. If it makes such a message a dead letter on purpose, use --skip unique-violation."
+	dropsError = "The worker acknowledges a message whose change has failed, or keeps its ID. After an error, roll back and let the message come again. " + onPurpose
+	anyUnique  = "The worker takes every unique violation for a duplicate. Only the key of the message's ID means that. " + onPurpose
+	onPurpose  = "If it records the failure on purpose, select those rows with --failures. If it sends a dead letter to the broker, skip this check."
 	neverDone  = "The worker fails again and again, or doesn't connect again. A duplicate must be acknowledged too. If the worker is only slow, raise --timeout."
 )
 
@@ -81,17 +84,34 @@ func playCopies(t *trial, s step) error {
 }
 
 // reachCommit publishes the message, and returns when the fault has happened at its COMMIT.
+// If the spare has got the message, the two workers change places.
 func (t *trial) reachCommit(s step, do proxy.Action) (*proxy.Armed, error) {
 	if err := t.supervise(); err != nil {
 		return nil, err
 	}
 	fault := s.commit.fault(t.db.names, do)
 	fault.Delay = 24 * time.Hour // until Release
-	armed := t.worker.proxy.Arm(fault)
+	// The fault happens once, to the worker that comes first.
+	var first atomic.Pointer[worker]
+	faults := map[*worker]*proxy.Armed{}
+	for _, w := range []*worker{t.worker, t.spare} {
+		if w != nil {
+			own := fault
+			own.On = func(m proxy.Message) bool { return fault.On(m) && (first.CompareAndSwap(nil, w) || first.Load() == w) }
+			faults[w] = w.proxy.Arm(own)
+		}
+	}
 	if err := t.publish(s.message); err != nil {
 		return nil, err
 	}
-	err := t.until(func() (bool, error) { return isClosed(armed.Fired()), nil })
+	var armed *proxy.Armed
+	err := t.until(func() (bool, error) {
+		armed = faults[first.Load()]
+		return armed != nil && isClosed(armed.Fired()), nil
+	})
+	if err == nil && first.Load() == t.spare {
+		t.worker, t.spare = t.spare, t.worker
+	}
 	if errors.Is(err, errTimeout) || err == nil && armed.Err() != nil {
 		err = notTested(fmt.Sprintf("With message %q the worker didn't come to %s, as it did without faults.", s.message.ID, s.commit))
 	}
@@ -125,16 +145,20 @@ func playLostReply(t *trial, s step) error {
 // playTwoWorkers keeps a transaction open while a second worker has its message. It kills
 // the first worker, because only then does every broker give the message to another.
 func playTwoWorkers(t *trial, s step) error {
+	if err := t.startSpare(); err != nil {
+		return err
+	}
+	t.traffic.reset(subject{s.message.ID, word.FindAllString(s.commit.changes, -1), t.clean.kinds[s.index]})
 	held, err := t.reachCommit(s, proxy.Delay)
 	if err != nil {
 		return err
 	}
 	defer held.Release()
+	first := t.worker
 	t.say("The worker sends %s. The network holds it back, and the worker is killed.", s.commit)
 	if err := t.kill(); err != nil {
 		return err
 	}
-	t.traffic.reset(s.message.ID, word.FindAllString(s.commit.changes, -1)...)
 	acknowledged, err := t.foreign.Empty(t.ctx)
 	if err == nil && acknowledged {
 		err = t.publish(s.message)
@@ -143,11 +167,11 @@ func playTwoWorkers(t *trial, s step) error {
 		return err
 	}
 	err = t.until(func() (bool, error) {
-		seen := t.traffic.read() // a worker that changes nothing waits for a lock, or has seen a duplicate
-		return olderThan(seen.changed, quiet) || olderThan(seen.touched, lease+t.Settle), nil
+		seen := t.traffic.read(first) // a worker that changes nothing waits for a lock, or has seen a duplicate
+		return olderThan(seen.changed, quiet) || olderThan(seen.touched, brokers.ForeignLease+t.Settle), nil
 	})
 	if errors.Is(err, errTimeout) {
-		return notTested(fmt.Sprintf("The second worker sent the database nothing about message %q.", s.message.ID))
+		return notTested(fmt.Sprintf("The second worker sent the database nothing about message %q. If its start waits for the first one's locks, it needs --creates tables, and two of it must be able to run at once.", s.message.ID))
 	}
 	t.say("A second worker gets the message and begins to handle it.")
 	t.say("The first worker's COMMIT arrives.")
@@ -165,7 +189,11 @@ func playUnique(t *trial, s step) error {
 // playError lets the message's first change to a table of the state fail.
 func playError(t *trial, s step, raise, what string) error {
 	tables := mentioned(t.db.names.tables, strings.Join(t.State, " "))
-	if s.index == 0 {
+	if !t.raisesErrors {
+		t.raisesErrors = true
+		if _, err := t.newFailures(); err != nil {
+			return err
+		}
 		_, err := t.db.ExecContext(t.ctx, fmt.Sprintf(t.server.createFault, raise))
 		for i := 0; i < len(tables) && err == nil; i++ {
 			err = t.db.execEach(t.ctx, t.server.triggers, tables[i])

@@ -11,8 +11,12 @@ import (
 
 // A cleanRun has the results of a trial without faults.
 type cleanRun struct {
-	states  [][]string // states[i] is the state before message i; the last one is the final state
-	commits [][]commit // of each message
+	states [][]string // states[i] is the state before message i; the last one is the final state
+
+	// These have an entry for each message.
+	commits  [][]commit
+	kinds    []map[string]bool // of its statements
+	failures []int             // how many rows it adds that look like the record of a failure
 }
 
 // changes reports whether message i changes the state.
@@ -29,16 +33,8 @@ func (c *cleanRun) mostCommits() (n int) {
 func (v *Verifier) runClean(ctx context.Context) error {
 	v.Progress("a run without faults")
 	c := &cleanRun{}
-	connected := false
-	err := v.runTrial(ctx, func(t *trial) error {
-		defer func() { connected = t.traffic.read().connected }()
-		return c.record(t)
-	})
+	err := v.runTrial(ctx, c.record, (*trial).explain)
 	if f, ok := errors.AsType[*Failure](err); ok {
-		f.Likely = "The worker doesn't read the queue that the variables BROKER_… name, or a sample doesn't fit the rows of --setup, or --state doesn't read the rows that change."
-		if !connected {
-			f.Likely = "The worker has not connected to the database that DATABASE_URL names. yekbar verify --help lists the variables."
-		}
 		return errors.New("the run without faults failed\n\n" + f.Error())
 	}
 	if err != nil {
@@ -63,6 +59,12 @@ func (c *cleanRun) record(t *trial) error {
 			return err
 		}
 	}
+	if err := t.awaitStart(); err != nil {
+		return err
+	}
+	if _, err := t.newFailures(); err != nil {
+		return err
+	}
 	state, err := t.state()
 	if err != nil {
 		return &ConfigError{fmt.Errorf("--state: %w", err)}
@@ -70,7 +72,10 @@ func (c *cleanRun) record(t *trial) error {
 	c.states = append(c.states, state)
 	changed := false
 	for i, m := range t.messages {
-		t.traffic.reset(m.ID)
+		if err := t.awaitStart(); err != nil {
+			return err
+		}
+		t.traffic.reset(subject{id: m.ID})
 		if err := t.publish(m); err != nil {
 			return err
 		}
@@ -78,11 +83,17 @@ func (c *cleanRun) record(t *trial) error {
 		if err != nil {
 			return err
 		}
-		c.states, c.commits = append(c.states, state), append(c.commits, numberCommits(t.traffic.read().commits))
+		failures, err := t.newFailures()
+		if err != nil {
+			return err
+		}
+		seen := t.traffic.read(nil)
+		c.kinds, c.failures = append(c.kinds, seen.kinds), append(c.failures, len(failures))
+		c.states, c.commits = append(c.states, state), append(c.commits, numberCommits(seen.commits))
 		changed = changed || c.changes(i)
 	}
 	if !changed {
-		return &Failure{Problem: "All messages are acknowledged, but none has changed the state."}
+		return &Failure{Problem: "All messages are acknowledged, but none has changed the state.", Likely: unfit}
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 // A worker also commits when there is no message: migrations, heartbeats, polls. So a
 // COMMIT can't be found again by its number. It is known by the tables that it changes.
 
-// names are the tables and routines that the setup has made, in lower case.
+// names are the tables and routines that the setup and the worker's migrations have made, in lower case.
 type names struct{ tables, routines []string }
 
 var (

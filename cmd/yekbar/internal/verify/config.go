@@ -16,13 +16,16 @@ import (
 
 // Config has the flags of the command verify. Its help describes them.
 type Config struct {
-	Database, Broker string   // URLs
-	Setup            []string // files
-	Messages         string   // a file
-	State            []string // queries
-	Only, Skip       []string // names of checks
-	Timeout, Settle  time.Duration
-	Command, Env     []string
+	Database, Broker     string   // URLs
+	Setup                []string // files
+	Messages             string   // a file
+	State                []string // queries
+	Failures             string   // a query
+	Stream, Topic, Group string
+	Creates              []string
+	Only, Skip           []string // names of checks
+	Timeout, Settle      time.Duration
+	Command, Env         []string
 
 	WorkerOutput io.Writer    // gets everything that workers print
 	Progress     func(string) // gets a line before each trial
@@ -35,7 +38,9 @@ type ConfigError struct{ error }
 type Verifier struct {
 	Config
 	server   *server
-	broker   *brokers.Broker // nil until the embedded one runs
+	broker   *brokers.Broker // nil: each trial has an embedded one
+	queue    brokers.Names
+	migrates bool // the worker creates its tables
 	scripts  []script
 	messages []yekbar.Message
 	clean    *cleanRun
@@ -56,6 +61,14 @@ func New(c Config) (*Verifier, error) {
 	if c.Broker != "" {
 		v.broker, err = brokers.ParseForeign(c.Broker)
 		note("--broker", err)
+	}
+	if len(c.Setup) == 0 {
+		v.Creates = append(v.Creates, "tables")
+	}
+	onBroker := slices.DeleteFunc(slices.Clone(v.Creates), func(thing string) bool { return thing == "tables" })
+	v.queue, v.migrates = brokers.Names{Stream: c.Stream, Topic: c.Topic, Group: c.Group, Creates: onBroker}, len(onBroker) < len(v.Creates)
+	if c.Broker == "" || v.broker != nil {
+		problems = append(problems, v.queue.Check(v.broker)...)
 	}
 	text, err := readText(c.Messages)
 	if err == nil {

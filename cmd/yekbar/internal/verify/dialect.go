@@ -12,6 +12,7 @@ type dialectSQL struct {
 	// also change them when there is no message.
 	tables, routines string
 	otherDatabases   string // that a statement can reach
+	quotedTables     string // for a SELECT; with Yekbar's dead letters
 
 	// skipNumbers returns statements that let each sequence skip a number, as it does
 	// after a rollback.
@@ -33,6 +34,10 @@ var postgreSQL = dialectSQL{
 		SELECT lower(table_name)
 		FROM information_schema.tables
 		WHERE table_schema NOT IN ('pg_catalog', 'information_schema', 'yekbar')`,
+	quotedTables: `
+		SELECT format('%I.%I', table_schema, table_name)::regclass::text
+		FROM information_schema.tables
+		WHERE table_type = 'BASE TABLE' AND (table_schema NOT IN ('pg_catalog', 'information_schema', 'yekbar') OR table_name = 'processed_messages')`,
 	routines: `
 		SELECT lower(proname)
 		FROM pg_proc
@@ -71,6 +76,10 @@ var mariaDB = dialectSQL{
 		SELECT LOWER(table_name)
 		FROM information_schema.tables
 		WHERE table_schema = DATABASE() AND LEFT(table_name, 7) <> 'yekbar_'`,
+	quotedTables: `
+		SELECT CONCAT(` + quotedTable + `)
+		FROM information_schema.tables
+		WHERE table_schema = DATABASE() AND table_type <> 'VIEW' AND (LEFT(table_name, 7) <> 'yekbar_' OR table_name = 'yekbar_processed_messages')`,
 	routines: `
 		SELECT LOWER(routine_name)
 		FROM information_schema.routines

@@ -7,5 +7,6 @@
 // and the COMMITs that the message needs. Each check then makes one kind of fault, and
 // must find the same states.
 //
-// To read the code, begin with run.go, checks.go and trial.go.
+// To read the code, begin with run.go, checks.go and trial.go. start.go waits for a worker
+// that creates its own tables or queue, and explain.go says why a clean run has failed.
 package verify

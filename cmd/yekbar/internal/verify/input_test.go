@@ -57,6 +57,36 @@ func TestAllWrongFlagsAreReportedTogether(t *testing.T) {
 	}
 }
 
+func TestNamesMustFitTheBroker(t *testing.T) {
+	for want, c := range map[string]Config{
+		"without wildcards":        {Topic: "orders.>"},
+		`--group: "a.b"`:           {Group: "a.b"},
+		"use stream, consumer":     {Creates: []string{"tables", "queue"}},
+		"--stream: Kafka has none": {Broker: "kafka://127.0.0.1", Stream: "ORDERS"},
+	} {
+		c.Command = []string{"./none"}
+		if _, err := New(c); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("want %q in:\n%v", want, err)
+		}
+	}
+}
+
+func TestARecordExcusesOnlyAMissingChange(t *testing.T) {
+	c := cleanRun{states: [][]string{{"status=new", "units=9 error=NULL"}, {"status=done", "units=8 error=NULL"}}, failures: []int{0}}
+	for state, want := range map[string]bool{
+		"status=new,units=9 error=NULL":    true,
+		"status=FAILED,units=9 error=NULL": true,
+		"status=7,units=9 error=NULL":      true, // --failures selects it
+		"status=FAILED,units=8 error=NULL": false,
+		"status=new,units=7 error=NULL":    false,
+		"status=new":                       false,
+	} {
+		if rows := strings.Split(state, ","); c.isSetAside(0, rows, []string{"status=7"}) != want || c.isSetAside(0, rows, nil) {
+			t.Errorf("%s: want %v with a record, and false without one", state, want)
+		}
+	}
+}
+
 func TestWhatAStatementChanges(t *testing.T) {
 	n := names{tables: []string{"stock", "results"}, routines: []string{"take"}}
 	for statement, want := range map[string]string{

@@ -28,6 +28,7 @@ type junitCase struct {
 	Failure *junitNote `xml:"failure"`
 	Error   *junitNote `xml:"error"`
 	Skipped *junitNote `xml:"skipped"`
+	Output  string     `xml:"system-out,omitempty"`
 }
 
 type junitNote struct {
@@ -38,7 +39,7 @@ type junitNote struct {
 // WriteJUnit writes the XML that CI systems read. A check that could not be tested is an
 // error there, so that it doesn't look like a success.
 func (r *Report) WriteJUnit(w io.Writer) error {
-	s := junitSuite{Name: "yekbar verify", Tests: len(r.Checks), Failures: r.count(Broken), Errors: r.count(NotTested), Time: r.Seconds}
+	s := junitSuite{Name: "yekbar verify", Tests: len(r.Checks), Failures: r.count(Broken), Time: r.Seconds}
 	for _, c := range r.Checks {
 		test := junitCase{Name: c.Name, Class: "yekbar.verify", Time: c.Seconds}
 		switch {
@@ -47,8 +48,11 @@ func (r *Report) WriteJUnit(w io.Writer) error {
 			test.Skipped = &junitNote{Message: "left out by a flag"}
 		case c.Verdict == Broken:
 			test.Failure = &junitNote{"broken: " + c.Guarantee, c.details()}
-		case c.Verdict == NotTested:
-			test.Error = &junitNote{string(NotTested), cmp.Or(c.details(), r.Error)}
+		case c.Accepted:
+			test.Output = c.details()
+		case c.open():
+			s.Errors++
+			test.Error = &junitNote{string(c.Verdict), cmp.Or(c.details(), r.Error)}
 		}
 		s.Cases = append(s.Cases, test)
 	}

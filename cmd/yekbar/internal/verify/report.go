@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/yekbar-go/yekbar/internal/snapshot"
@@ -17,11 +18,13 @@ const (
 	Held      Verdict = "held"
 	Broken    Verdict = "broken"
 	NotTested Verdict = "not tested"
+	SetAside  Verdict = "set aside" // only of a check: the worker recorded a failure in place of the change
 )
 
 // A Report has the results of all checks.
 type Report struct {
-	// Verdict is Broken if a check is. It is Held if all are that were not skipped.
+	// Verdict is Broken if a check is. It is Held if all are that were not skipped,
+	// or are SetAside and Accepted.
 	Verdict  Verdict  `json:"verdict"`
 	Error    string   `json:"error,omitempty"` // why the run ended early
 	Broker   string   `json:"broker"`
@@ -36,8 +39,10 @@ type Result struct {
 	Name      string   `json:"name"`
 	Guarantee string   `json:"guarantee"`
 	Verdict   Verdict  `json:"verdict"`
-	Skipped   bool     `json:"skipped,omitempty"` // by a flag
-	Reason    string   `json:"reason,omitempty"`  // why else it was not tested
+	Skipped   bool     `json:"skipped,omitempty"`  // by a flag
+	Reason    string   `json:"reason,omitempty"`   // why else it was not tested, or what was set aside
+	Recorded  []string `json:"recorded,omitempty"` // the rows in which the worker has recorded failures
+	Accepted  bool     `json:"accepted,omitempty"` // --failures selects these rows
 	Failure   *Failure `json:"failure,omitempty"`
 	Seconds   float64  `json:"seconds"`
 }
@@ -47,8 +52,9 @@ type Failure struct { //nolint:errname // it is a part of the report
 	Schedule []string `json:"schedule"`
 	Problem  string   `json:"problem"`
 	snapshot.Difference
-	Likely string `json:"likely"`
-	Output string `json:"worker_output,omitempty"` // its end
+	Seen   []string `json:"-"` // see explain; a report has it in its Error
+	Likely string   `json:"likely"`
+	Output string   `json:"worker_output,omitempty"` // its end
 }
 
 func (f *Failure) Error() string {
@@ -56,11 +62,18 @@ func (f *Failure) Error() string {
 	for i, step := range f.Schedule {
 		fmt.Fprintf(&b, "%d. %s\n", i+1, step)
 	}
-	fmt.Fprintf(&b, "result:    %s\n%slikely:    %s", f.Problem, f.Difference, f.Likely)
+	fmt.Fprintf(&b, "result:    %s\n%s%slikely:    %s", f.Problem, f.Difference, labelled("seen:      ", f.Seen), f.Likely)
 	if f.Output != "" && f.Empty() { // a wrong state explains itself
 		b.WriteString("\nthe end of the worker's output:\n" + indent(f.Output))
 	}
 	return b.String()
+}
+
+func labelled(label string, lines []string) string {
+	if len(lines) == 0 {
+		return ""
+	}
+	return label + strings.Join(lines, "\n"+strings.Repeat(" ", len(label))) + "\n"
 }
 
 func indent(text string) string { return "    " + strings.ReplaceAll(text, "\n", "\n    ") }
@@ -68,9 +81,14 @@ func indent(text string) string { return "    " + strings.ReplaceAll(text, "\n",
 // details returns "" if there is nothing to explain.
 func (r Result) details() string {
 	if r.Failure == nil {
-		return r.Reason
+		return strings.TrimSpace(r.Reason + "\n" + labelled("recorded:  ", r.Recorded))
 	}
 	return strings.TrimSpace(r.Reason + "\n" + r.Failure.Error())
+}
+
+// open reports whether the check has neither passed nor failed.
+func (r Result) open() bool {
+	return !r.Skipped && (r.Verdict == NotTested || r.Verdict == SetAside && !r.Accepted)
 }
 
 // count counts checks, without the skipped ones.
@@ -90,15 +108,15 @@ func (r *Report) finish(seconds float64, err error) {
 	}
 	if r.count(Broken) > 0 {
 		r.Verdict = Broken
-	} else if r.count(NotTested) > 0 {
+	} else if slices.ContainsFunc(r.Checks, Result.open) {
 		r.Verdict = NotTested
 	}
 }
 
 // WriteText writes the report for people, without its Error.
 func (r *Report) WriteText(w io.Writer) error {
-	held, broken := r.count(Held), r.count(Broken)
-	if r.Error != "" && held+broken == 0 {
+	held, broken, aside := r.count(Held), r.count(Broken), r.count(SetAside)
+	if r.Error != "" && held+broken+aside == 0 {
 		return nil
 	}
 	var b strings.Builder
@@ -114,8 +132,12 @@ func (r *Report) WriteText(w io.Writer) error {
 			fmt.Fprintf(&b, "\n%s: %s\n%s\n", c.Name, c.Verdict, indent(d))
 		}
 	}
-	fmt.Fprintf(&b, "\n%s: %d held, %d broken, %d not tested.\n",
-		map[Verdict]string{Held: "HELD", Broken: "BROKEN", NotTested: "COULD NOT JUDGE"}[r.Verdict], held, broken, len(r.Checks)-held-broken)
+	fmt.Fprintf(&b, "\n%s: %d held, %d broken, %d not tested",
+		map[Verdict]string{Held: "HELD", Broken: "BROKEN", NotTested: "COULD NOT JUDGE"}[r.Verdict], held, broken, len(r.Checks)-held-broken-aside)
+	if aside > 0 {
+		fmt.Fprintf(&b, ", %d set aside", aside)
+	}
+	b.WriteString(".\n")
 	_, err := io.WriteString(w, b.String())
 	return err
 }

@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
+	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/snapshot"
 )
 
@@ -17,17 +16,10 @@ import (
 func (v *Verifier) Run(ctx context.Context) (*Report, error) {
 	begin := time.Now()
 	r := &Report{Database: v.server.Kind(), Broker: "embedded NATS JetStream", Messages: len(v.messages)}
-	var err error
 	if v.broker != nil {
 		r.Broker = v.broker.String()
-	} else {
-		var stop func()
-		stop, err = v.startBroker()
-		defer stop()
 	}
-	if err == nil {
-		err = v.runClean(ctx)
-	}
+	err := v.runClean(ctx)
 	for _, c := range checks {
 		result := Result{Name: c.name, Guarantee: c.guarantee, Verdict: NotTested, Skipped: !v.wants(c.name)}
 		if err == nil && !result.Skipped {
@@ -47,22 +39,6 @@ func (v *Verifier) Run(ctx context.Context) (*Report, error) {
 
 func secondsSince(t time.Time) float64 { return float64(time.Since(t).Milliseconds()) / 1000 }
 
-// startBroker starts the embedded NATS server. Call stop also after an error.
-func (v *Verifier) startBroker() (stop func(), err error) {
-	dir, err := os.MkdirTemp("", "yekbar-verify-")
-	if err != nil {
-		return func() {}, err
-	}
-	remove := func() { _ = os.RemoveAll(dir) } // it is a temporary folder
-	s, err := brokers.StartEmbedded(dir, brokers.FreePort, maxSize)
-	if err != nil {
-		return remove, err
-	}
-	v.Broker = s.URL()
-	v.broker, err = brokers.Parse(v.Broker)
-	return func() { s.Stop(); remove() }, err
-}
-
 func (v *Verifier) hideSecrets(err error) error {
 	if v.broker != nil {
 		err = v.broker.Clean(err)
@@ -78,14 +54,15 @@ func (v *Verifier) runCheck(ctx context.Context, c check, r *Result) error {
 		trials = v.clean.mostCommits()
 		for i, m := range v.messages {
 			if v.clean.changes(i) && len(v.clean.commits[i]) == 0 {
-				r.Reason = fmt.Sprintf("No COMMIT of message %q was seen. The worker must connect to DATABASE_URL, and change tables that --setup makes.", m.ID)
+				r.Reason = fmt.Sprintf("No COMMIT of message %q was seen. The worker must connect to DATABASE_URL, and change tables that exist after its start.", m.ID)
 			}
 		}
 	}
-	for n := range trials {
-		play := func(t *trial) error { return t.play(c, n) }
+	var asideIDs []string
+	for n, from := 0, 0; n < trials && from < len(v.messages); {
+		play := func(t *trial) error { return t.play(c, n, from) }
 		v.Progress(c.name)
-		err := v.runTrial(ctx, play)
+		err := v.runTrial(ctx, play, nil)
 		if errors.As(err, &r.Failure) {
 			r.Reason = "It failed once, and that could not be confirmed. Run it again."
 			if err := v.runClean(ctx); err != nil {
@@ -93,30 +70,44 @@ func (v *Verifier) runCheck(ctx context.Context, c check, r *Result) error {
 				return err
 			}
 			v.Progress(c.name + ", once more")
-			if err = v.runTrial(ctx, play); errors.As(err, &r.Failure) {
+			if err = v.runTrial(ctx, play, nil); errors.As(err, &r.Failure) {
 				r.Verdict, r.Reason = Broken, ""
 				return nil
 			}
 		}
+		if aside, ok := errors.AsType[setAside](err); ok {
+			from, asideIDs = aside.index+1, append(asideIDs, plain.Quote(v.messages[aside.index].ID))
+			for _, row := range aside.rows {
+				r.Recorded = append(r.Recorded, plain.Line(v.hideSecrets(errors.New(row)).Error()))
+			}
+			continue
+		}
+		n++
 		if _, ok := errors.AsType[notTested](err); ok {
 			r.Reason = v.hideSecrets(err).Error()
 		} else if err != nil {
 			return err
 		}
 	}
-	if r.Reason == "" {
+	if r.Reason == "" && asideIDs != nil {
+		r.Verdict, r.Accepted, r.Reason = SetAside, v.Failures != "", v.explainSetAside(asideIDs)
+	} else if r.Reason == "" {
 		r.Verdict = Held
 	}
 	return nil
 }
 
-// play delivers each message with the check's fault, at the COMMIT with the index n.
-func (t *trial) play(c check, n int) error {
+// play delivers each message with the check's fault, at the COMMIT with the index n. The
+// messages before the index from get no fault.
+func (t *trial) play(c check, n, from int) error {
 	t.patient = t.clean.mostCommits() > 1 // the worker may store a message first, and apply it later
 	for i, m := range t.messages {
 		t.schedule, t.exitsLeft = nil, maxExits
-		var err error
+		err := t.awaitStart()
 		switch commits := t.clean.commits[i]; {
+		case err != nil:
+		case i < from:
+			err = t.publish(m)
 		case !c.eachCommit:
 			err = c.play(t, step{index: i, message: m})
 		case n < len(commits):
@@ -131,8 +122,16 @@ func (t *trial) play(c check, n int) error {
 		if err != nil {
 			return err
 		}
+		var records []string
+		if t.raisesErrors {
+			if records, err = t.newFailures(); err != nil {
+				return err
+			}
+		}
 		switch d := snapshot.Compare(t.clean.states[i+1], found); {
 		case d.Empty():
+		case t.clean.isSetAside(i, found, records):
+			return setAside{i, records}
 		case slices.Equal(found, t.clean.states[i]):
 			return &Failure{Problem: fmt.Sprintf("Message %q is acknowledged, and its change is missing.", m.ID), Difference: d, Likely: c.lost}
 		default:

@@ -2,7 +2,10 @@ package verify
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/hex"
+	"maps"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -10,48 +13,115 @@ import (
 	"github.com/yekbar-go/yekbar/internal/proxy"
 )
 
-// traffic records what workers send to the database for one message.
+// traffic records what workers send to the database.
 type traffic struct {
-	mu     sync.Mutex
-	id     []byte
+	mu      sync.Mutex
+	subject subject
+	seen    seen // without its progress
+	senders map[*worker]*sender
+}
+
+// A subject is the message that traffic looks for.
+type subject struct {
+	id     string
 	tables []string // and routines, of the COMMIT that is tested
-	seen   seen
+	// kinds are those of the message's statements in the clean run. They tell its work
+	// from a migration of the same tables.
+	kinds map[string]bool
 }
 
 type seen struct {
 	connected bool
-	commits   []string  // see changedBy
-	hasID     bool      // a statement had the message's ID
-	touched   time.Time // of the first statement with that ID, or with one of the tables
-	changed   time.Time // of the first statement since the ID that changes one of the tables
+	created   string // the first table that a worker has created
+
+	// These are about the present message.
+	commits []string        // see changedBy
+	kinds   map[string]bool // of its statements
+	progress
 }
 
-// reset begins a new record for the message with this ID.
-func (t *traffic) reset(id string, tables ...string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.id, t.tables, t.seen = []byte(id), tables, seen{connected: t.seen.connected}
+// progress is how far a worker has come with the present message.
+type progress struct {
+	hasID   bool      // a statement had the message's ID
+	touched time.Time // of the first statement with that ID, or with one of the tables
+	changed time.Time // of the first statement since the ID that changes one of the tables
 }
 
-func (t *traffic) read() seen {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.seen
+// A sender has the traffic of one worker.
+type sender struct {
+	progress
+	kinds   map[string]bool // of all its statements
+	lastNew time.Time       // when it last sent a new kind
 }
 
-func (t *traffic) note(n names, m proxy.Message) {
+var (
+	// Statements are of one kind if they differ only in these parts: strings, words with
+	// digits, and comments.
+	varying     = regexp.MustCompile(`(?s)'(?:[^'\\]|\\.)*'|\w*\d\w*|/\*.*?\*/`)
+	defining    = regexp.MustCompile(`(?i)^\s*(create|alter|drop)\s`)
+	createTable = regexp.MustCompile(`(?i)\bcreate\s+table\s+(?:if\s+not\s+exists\s+)?([^\s(]+)`)
+)
+
+func newTraffic() *traffic {
+	return &traffic{seen: seen{kinds: map[string]bool{}}, senders: map[*worker]*sender{}}
+}
+
+// reset begins the record of a message.
+func (t *traffic) reset(s subject) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	s := &t.seen
-	s.connected = true
-	if changes := n.changedBy(m.Commits...); changes != "" {
-		s.commits = append(s.commits, changes)
+	t.subject, t.seen.commits, t.seen.kinds = s, nil, map[string]bool{}
+	for _, w := range t.senders {
+		w.progress = progress{}
 	}
-	s.hasID = s.hasID || bytes.Contains(m.Raw, t.id) || strings.Contains(m.Text, hex.EncodeToString(t.id))
-	if s.changed.IsZero() && s.hasID && len(mentioned(t.tables, n.changedBy(m.Text))) > 0 {
+}
+
+// read returns the record, with the progress of all workers but one.
+func (t *traffic) read(except *worker) seen {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.seen
+	s.kinds = maps.Clone(s.kinds)
+	for w, of := range t.senders {
+		if w != except {
+			s.progress = progress{s.hasID || of.hasID, cmp.Or(s.touched, of.touched), cmp.Or(s.changed, of.changed)}
+		}
+	}
+	return s
+}
+
+// lastNew returns when a worker last sent a new kind of statement, or the zero time.
+func (t *traffic) lastNew(w *worker) time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return cmp.Or(t.senders[w], &sender{}).lastNew
+}
+
+func (t *traffic) note(w *worker, n names, m proxy.Message) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.seen.connected = true
+	if t.senders[w] == nil {
+		t.senders[w] = &sender{kinds: map[string]bool{}}
+	}
+	s, kind := t.senders[w], varying.ReplaceAllString(m.Text, "")
+	if !s.kinds[kind] {
+		s.kinds[kind], s.lastNew = true, time.Now()
+	}
+	t.seen.kinds[kind] = !defining.MatchString(m.Text)
+	if found := createTable.FindStringSubmatch(m.Text); found != nil && !strings.Contains(found[1], "yekbar") {
+		t.seen.created = cmp.Or(t.seen.created, unquote.Replace(found[1]))
+	}
+	if changes := n.changedBy(m.Commits...); changes != "" {
+		t.seen.commits = append(t.seen.commits, changes)
+	}
+	if id := []byte(t.subject.id); len(id) > 0 {
+		s.hasID = s.hasID || bytes.Contains(m.Raw, id) || strings.Contains(m.Text, hex.EncodeToString(id))
+	}
+	if s.changed.IsZero() && s.hasID && len(mentioned(t.subject.tables, n.changedBy(m.Text))) > 0 {
 		s.changed = time.Now()
 	}
-	if s.touched.IsZero() && (s.hasID || len(mentioned(t.tables, m.Text)) > 0) {
+	if s.touched.IsZero() && (s.hasID || t.subject.kinds[kind] && len(mentioned(t.subject.tables, m.Text)) > 0) {
 		s.touched = time.Now()
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -17,11 +18,9 @@ import (
 )
 
 const (
-	lease    = time.Second            // NATS: until the message of a killed worker comes again
 	quiet    = 200 * time.Millisecond // for something that a worker has sent to arrive
 	interval = 40 * time.Millisecond  // between two looks at the broker and the state
 	maxExits = 5                      // of workers by themselves, for one message
-	maxSize  = 8 << 20                // of a message, in bytes
 	// serverTimeout limits a step in which only the servers take part.
 	serverTimeout = time.Minute
 )
@@ -31,33 +30,48 @@ type trial struct {
 	*Verifier
 	ctx     context.Context
 	db      *scratch
-	queue   *brokers.Queue
 	foreign *brokers.Foreign
 
+	brokerURL   string // for workers
+	brokerHosts []string
+	stopBroker  func() // nil: it is the user's
+
 	worker  *worker // nil: none runs
+	spare   *worker // see startSpare
 	proxies []*proxy.Proxy
-	output  tail
-	traffic traffic
+	output  *tail
+	traffic *traffic
 	patient bool // wait for --settle even if the state is right
+
+	raisesErrors bool     // the triggers of playError exist
+	recorded     []string // see newFailures
 
 	// These are about the present message.
 	schedule  []string // the steps so far, in words
 	exitsLeft int
 }
 
-// runTrial calls play with a new trial, and then removes everything that it has made.
-func (v *Verifier) runTrial(ctx context.Context, play func(*trial) error) error {
-	t := &trial{Verifier: v, ctx: ctx}
+// runTrial calls play with a new trial, and then removes everything that it has made. Before
+// that, explain may add to a Failure; it may be nil.
+func (v *Verifier) runTrial(ctx context.Context, play func(*trial) error, explain func(*trial, *Failure)) error {
+	t := &trial{Verifier: v, ctx: ctx, brokerURL: v.Broker, output: &tail{}, traffic: newTraffic()}
 	err := t.open()
+	if err == nil {
+		err = t.prepare()
+	}
 	if err == nil {
 		err = play(t)
 	}
+	f, failed := errors.AsType[*Failure](err)
+	if failed && explain != nil {
+		explain(t, f)
+	}
 	closeErr := t.close()
-	if f, ok := errors.AsType[*Failure](err); ok {
+	if failed {
 		f.Schedule, f.Output = t.schedule, v.hideSecrets(errors.New(t.output.String())).Error()
-		if closeErr != nil {
-			return closeErr // such as a connection that the proxy can't read: the worker is not to blame
-		}
+	}
+	if closeErr != nil && (failed || errors.As(err, new(setAside))) {
+		return closeErr // such as a connection that the proxy can't read: the worker is not to blame
 	}
 	return errors.Join(err, closeErr)
 }
@@ -70,33 +84,53 @@ func (t *trial) open() (err error) {
 	if t.db, err = t.server.create(ctx, "yekbar_verify_"+name); err != nil {
 		return err
 	}
-	t.queue, err = t.broker.MakeQueue(ctx, brokers.Run{
-		Command: "verify", Name: name, Group: "worker", Workers: 1, Lease: lease, MaxSize: maxSize, Leftover: 24 * time.Hour,
-	})
-	if err == nil {
-		t.foreign, err = t.queue.Foreign(ctx)
+	b := t.broker
+	if b == nil {
+		if b, err = t.startBroker(); err != nil {
+			return err
+		}
 	}
+	if t.foreign, err = b.OpenForeign(ctx, t.queue, name); err != nil {
+		if err = fmt.Errorf("%s: %w", b, err); errors.As(err, new(brokers.ExistsError)) {
+			return &ConfigError{err}
+		}
+		return err
+	}
+	t.brokerHosts = t.foreign.Hosts
+	return nil
+}
+
+// startBroker starts an embedded NATS server. Each trial has its own, so that nothing stays
+// that a worker has created there.
+func (t *trial) startBroker() (*brokers.Broker, error) {
+	dir, err := os.MkdirTemp("", "yekbar-verify-")
 	if err != nil {
-		return fmt.Errorf("%s: %w", t.broker, err)
+		return nil, err
 	}
-	return t.db.setUp(t.ctx, t.scripts)
+	s, err := brokers.StartEmbedded(dir, brokers.FreePort, brokers.ForeignMaxSize)
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(dir))
+	}
+	t.brokerURL, t.stopBroker = s.URL(), func() {
+		s.Stop()
+		_ = os.RemoveAll(dir) // it is a temporary folder
+	}
+	return brokers.Parse(t.brokerURL)
 }
 
 func (t *trial) close() error {
 	var cancel func()
 	t.ctx, cancel = context.WithTimeout(context.WithoutCancel(t.ctx), serverTimeout)
 	defer cancel()
-	errs := []error{t.endWorker(0)}
+	errs := []error{t.endWorker(0), t.endWorker(0)} // the second call is for a spare
 	for _, p := range t.proxies {
 		errs = append(errs, p.Close())
 	}
-	if q := t.queue; q != nil {
-		// Closing fails for a connection that is lost, which changes no verdict.
-		_ = q.Publisher.Close(t.ctx)
-		errs = append(errs, q.Remove(t.ctx))
-		if q.Close != nil {
-			_ = q.Close()
-		}
+	if t.foreign != nil {
+		errs = append(errs, t.foreign.Close(t.ctx))
+	}
+	if t.stopBroker != nil {
+		t.stopBroker()
 	}
 	if t.db != nil {
 		errs = append(errs, t.db.drop(t.ctx))
@@ -114,29 +148,30 @@ func (t *trial) publish(m yekbar.Message) error {
 	defer cancel()
 	t.say("Message %q is published.", m.ID)
 	if err := t.foreign.Publish(ctx, m); err != nil {
-		return fmt.Errorf("%s: publish message %q: %w", t.broker, m.ID, err)
+		return fmt.Errorf("publish message %q to the broker: %w", m.ID, err)
 	}
 	return nil
 }
 
-// endWorker ends the worker, if one runs. The next call of until starts another.
+// endWorker ends the worker, if one runs. A spare takes its place, or the next call of until
+// starts another.
 func (t *trial) endWorker(grace time.Duration) error {
 	if t.worker == nil {
 		return nil
 	}
 	t.worker.end(grace)
 	err := t.worker.proxy.Refuse() // a process that has left the group must not go on working
-	t.worker = nil
+	t.worker, t.spare = t.spare, nil
 	ctx, cancel := context.WithTimeout(t.ctx, serverTimeout)
 	defer cancel()
-	return errors.Join(err, t.foreign.WorkersGone(ctx))
+	return errors.Join(err, t.foreign.WorkersGone(ctx, t.worker == nil || isClosed(t.worker.ended)))
 }
 
 var errTimeout = errors.New("the time of --timeout has passed")
 
 // until keeps a worker running until done returns true.
 func (t *trial) until(done func() (bool, error)) error {
-	for begin := time.Now(); time.Since(begin) < t.Timeout; {
+	for begin := time.Now(); time.Since(begin) < t.Timeout+t.foreign.ExtraLease; {
 		if err := t.supervise(); err != nil {
 			return err
 		}
@@ -152,7 +187,7 @@ func (t *trial) until(done func() (bool, error)) error {
 
 // supervise replaces a worker that has exited, as systemd or Kubernetes would. To exit is
 // a right answer to a fault.
-func (t *trial) supervise() error {
+func (t *trial) supervise() (err error) {
 	if w := t.worker; w != nil && isClosed(w.ended) {
 		if t.exitsLeft == 0 {
 			return &Failure{Problem: fmt.Sprintf("The worker ends by itself (%v).", w.cmd.ProcessState), Likely: neverDone}
@@ -163,7 +198,10 @@ func (t *trial) supervise() error {
 			return err
 		}
 	}
-	return t.startWorker()
+	if t.worker == nil {
+		t.worker, err = t.newWorker()
+	}
+	return err
 }
 
 func isClosed(c <-chan struct{}) bool {

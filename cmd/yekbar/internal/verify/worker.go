@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -17,25 +18,25 @@ import (
 
 // A worker is a process of the user's program, with its own proxy to the database.
 type worker struct {
-	cmd   *exec.Cmd
-	proxy *proxy.Proxy
-	ended chan struct{}
+	cmd     *exec.Cmd
+	proxy   *proxy.Proxy
+	ended   chan struct{}
+	began   time.Time
+	started bool // see awaitStart
 }
 
-// startWorker starts a worker unless one runs.
-func (t *trial) startWorker() error {
-	if t.worker != nil {
-		return nil
-	}
+// newWorker starts a worker.
+func (t *trial) newWorker() (*worker, error) {
 	p, err := proxy.New(t.db.workerURL())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	t.proxies = append(t.proxies, p)
-	p.Watch(func(m proxy.Message) { t.traffic.note(t.db.names, m) })
+	w, names := &worker{proxy: p, ended: make(chan struct{}), began: time.Now()}, t.db.names
+	p.Watch(func(m proxy.Message) { t.traffic.note(w, names, m) })
 	variables, err := t.variables(p.URL())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	env := os.Environ()
 	var pairs []string
@@ -51,19 +52,18 @@ func (t *trial) startWorker() error {
 	cmd := exec.Command(t.Command[0], fill(t.Command[1:])...)
 	cmd.Env = append(env, fill(t.Env)...)
 	cmd.SysProcAttr = procgroup.Attributes()
-	cmd.Stdout = io.MultiWriter(&t.output, t.WorkerOutput)
+	cmd.Stdout = io.MultiWriter(t.output, t.WorkerOutput)
 	cmd.Stderr = cmd.Stdout
 	cmd.WaitDelay = time.Second // a child of the worker may keep the pipe open
 	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("start the worker: %w", err)
+		return nil, fmt.Errorf("start the worker: %w", err)
 	}
-	w := &worker{cmd, p, make(chan struct{})}
+	w.cmd = cmd
 	go func() {
 		defer close(w.ended)
 		_ = cmd.Wait() // ProcessState has the result
 	}()
-	t.worker = w
-	return nil
+	return w, nil
 }
 
 // variables tell a worker where to connect.
@@ -76,7 +76,6 @@ func (t *trial) variables(databaseURL string) (map[string]string, error) {
 	login := u.Query()
 	login.Set("user", u.User.Username())
 	login.Set("password", password)
-	source, _ := t.queue.Source(1, nil)
 	return map[string]string{
 		"DATABASE_URL":      databaseURL,
 		"DATABASE_JDBC_URL": "jdbc:" + t.server.jdbc + "://" + u.Host + u.Path + "?" + login.Encode(),
@@ -85,12 +84,12 @@ func (t *trial) variables(databaseURL string) (map[string]string, error) {
 		"DATABASE_NAME":     t.db.name,
 		"DATABASE_USER":     u.User.Username(),
 		"DATABASE_PASSWORD": password,
-		"BROKER_URL":        t.Broker,
-		"BROKER_HOSTS":      strings.Join(t.foreign.Hosts, ","),
+		"BROKER_URL":        t.brokerURL,
+		"BROKER_HOSTS":      strings.Join(t.brokerHosts, ","),
 		"BROKER_STREAM":     t.foreign.Stream,
-		"BROKER_TOPIC":      t.queue.Topic,
+		"BROKER_TOPIC":      t.foreign.Topic,
 		"BROKER_GROUP":      t.foreign.Group,
-		"SOURCE_URL":        source,
+		"SOURCE_URL":        t.foreign.SourceURL(t.brokerURL, len(t.proxies)),
 		"YEKBAR_DATABASE":   databaseURL, // the user's shell may have that of production
 	}, nil
 }
@@ -109,10 +108,15 @@ func (w *worker) end(grace time.Duration) {
 }
 
 // A tail keeps the end of the workers' output. Read it only while none runs.
-type tail struct{ text []byte }
+type tail struct {
+	mu   sync.Mutex
+	text []byte
+}
 
 func (t *tail) Write(p []byte) (int, error) {
 	const size = 1500
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	t.text = append(t.text, p...)
 	if len(t.text) > size { // whole lines: a part of a password could not be hidden
 		_, t.text, _ = bytes.Cut(t.text[len(t.text)-size:], []byte("\n"))
