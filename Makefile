@@ -17,7 +17,7 @@ GOLANGCI_LINT         := $(CURDIR)/bin/golangci-lint-$(GOLANGCI_LINT_VERSION)
 MODULES := $(shell $(GO) work edit -json | sed -n 's/^.*"DiskPath": "\(.*\)".*$$/\1/p')
 
 .DEFAULT_GOAL := help
-.PHONY: help test test-servers test-race test-long sim bench bench-brokers bench-peers bench-pairs services example package fmt fuzz clean \
+.PHONY: help test test-servers test-race test-long sim bench bench-brokers bench-peers bench-pairs services example shop package fmt fuzz clean \
 	lint lint-format lint-vet lint-golangci lint-errortext lint-modules lint-pinned pin bin/services bin/yekbar.git
 
 help: ## Print this list
@@ -36,7 +36,7 @@ TEST  = $(GO) test $(if $(COUNT),-json) $(SHORT)
 
 # make test has five minutes on two cores, and compiling takes half of them. So it has no race detector, no SQLite in C,
 # and compiles only packages with tests. It runs all packages except SERVERS, the slowest first, and then BASIC.
-SERVERS = ./internal/integration/... ./examples/orm
+SERVERS = ./internal/integration/... ./examples/orm ./examples/shop
 TESTED  = $(GO) list -e -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}'
 PLAIN   = $(filter-out $(shell $(TESTED) $(SERVERS)),$(shell $(TESTED) ./cmd/yekbar ./internal/sim ./worker ./webhook ./broker/brokertest work))
 STORES  = ^TestPgxStoreSuite\$$|^TestSQLStoreSuite\$$/modernc
@@ -108,6 +108,12 @@ services: bin/services ## Keep the servers running until Ctrl-C, and print their
 example: bin/services ## Run examples/consumer with a PostgreSQL and a NATS server of its own, until Ctrl-C
 	$(GO) build -o bin/consumer ./examples/consumer
 	bin/services run --only PostgreSQL,NATS -- sh -c 'DATABASE_URL="$$YEKBAR_TEST_POSTGRES" NATS_URL="$$YEKBAR_TEST_NATS" exec bin/consumer'
+
+shop: bin/services ## Run examples/shop with its servers and a stub of a payment provider, until Ctrl-C
+	$(GO) build -o bin/ ./examples/shop/...
+	bin/services run --only PostgreSQL,NATS -- sh -c 'bin/paystub & trap "kill $$! 2>/dev/null" EXIT; trap : INT TERM; \
+		DATABASE_URL="$$YEKBAR_TEST_POSTGRES" NATS_URL="$$YEKBAR_TEST_NATS" PAYMENTS_URL=http://127.0.0.1:8082/charges \
+		LISTEN=127.0.0.1:8080 ADMIN_LISTEN=127.0.0.1:8081 bin/shop'
 
 package: ## Build the program for all systems, and Debian packages, into dist/ (TARGETS=linux/amd64 VERSION=1.2.3)
 	GO=$(GO) sh packaging/build.sh

@@ -17,7 +17,7 @@ spec:
       labels: {app: inventory}
       annotations: {prometheus.io/scrape: "true", prometheus.io/port: "8080"}
     spec:
-      terminationGracePeriodSeconds: 60 # worker.Config.Grace and 40 s
+      terminationGracePeriodSeconds: 80 # the worker's Grace, 40 s, and the relay's Grace
       containers:
         - name: inventory
           image: inventory:1 # your image

@@ -22,6 +22,11 @@ type order struct {
 	Units int32  `json:"units"`
 }
 
+type result struct {
+	Order string `json:"order"`
+	order
+}
+
 type inventory struct{ box *outbox.Outbox[pgx.Tx] }
 
 // takeStock takes the stock for an order, and tells other services. Both happen once.
@@ -37,5 +42,5 @@ func (i inventory) takeStock(ctx context.Context, tx pgx.Tx, m *yekbar.Message, 
 	if taken.RowsAffected() == 0 {
 		topic = "stock.missing" // a result, not a failure
 	}
-	return i.box.Add(ctx, tx, &yekbar.Message{Topic: topic, Subject: m.ID, OrderingKey: o.SKU, Payload: m.Payload})
+	return i.box.AddJSON(ctx, tx, topic, o.SKU, result{m.ID, o})
 }

@@ -7,18 +7,21 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/http"
 	"os"
 	"os/signal"
 	"strings"
 	"syscall"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/otelyekbar"
 	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -61,68 +64,22 @@ func run() error {
 		return err
 	}
 
-	if err := createStreams(ctx, natsURL); err != nil {
-		return err
-	}
-	source, err := natsbroker.OpenSource(ctx, natsURL+"/ORDERS/inventory?ensure=true")
-	if err != nil {
-		return err
-	}
-	publisher, err := natsbroker.OpenPublisher(ctx, natsURL)
-	if err != nil {
-		return err
-	}
+	// The streams keep messages for less time than the consumer keeps claims, which is 30 days.
+	const ensure = "?ensure=true&stream_max_age=168h&stream_subjects="
+	app := service.New(store, service.Config{Observer: telemetry})
+	source := app.Source(natsbroker.OpenSource(ctx, natsURL+"/ORDERS/inventory"+ensure+"orders.>"))
+	stock := app.Publisher(natsbroker.OpenPublisher(ctx, natsURL+"/STOCK"+ensure+"stock.>"))
+	others := app.Publisher(natsbroker.OpenPublisher(ctx, natsURL)) // for placeOrder
 
-	box, err := outbox.New(store, outbox.Config{OnAdd: telemetry.OnAdd})
-	if err != nil {
-		return err
-	}
-	relay, err := outbox.NewRelay(store, publisher, outbox.RelayConfig{Observer: telemetry})
-	if err != nil {
-		return err
-	}
-	consumer, err := yekbar.NewConsumer("inventory", store, yekbar.JSON(inventory{box}.takeStock), yekbar.Config{
+	box := app.Outbox(others, outbox.Config{}, outbox.RelayConfig{Routes: []outbox.Route{{Pattern: "stock.>", To: stock}}})
+	app.Consume("inventory", source, yekbar.JSON(inventory{box}.takeStock), yekbar.Config{
 		Scope:         yekbar.ScopeTopic, // the stream has several subjects
 		RefuseOutside: true,
-		Observer:      telemetry,
-	})
-	if err != nil {
-		return err
-	}
-	w, err := worker.New(source, consumer, worker.Config{Observer: telemetry})
-	if err != nil {
-		return err
-	}
-	if _, err := telemetry.Watch(w); err != nil {
-		return err
-	}
-	if _, err := telemetry.WatchOutbox(store); err != nil {
-		return err
-	}
+	}, worker.Config{})
 
-	// The probes answer until the worker has finished its last messages.
-	server, err := serve(cmp.Or(os.Getenv("LISTEN"), "127.0.0.1:8080"), w, placeOrder(store, box))
-	if err != nil {
-		return err
-	}
-	return errors.Join(worker.RunAll(ctx, w, relay), server.Close())
-}
-
-// createStreams creates the streams unless they exist. They keep messages for less time
-// than the consumer keeps claims, which is 30 days.
-func createStreams(ctx context.Context, url string) error {
-	conn, err := natsbroker.Connect(url)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	js, err := jetstream.New(conn)
-	if err != nil {
-		return err
-	}
-	const week = 7 * 24 * time.Hour
-	if err := natsbroker.EnsureStream(ctx, js, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}, MaxAge: week}); err != nil {
-		return err
-	}
-	return natsbroker.EnsureStream(ctx, js, jetstream.StreamConfig{Name: "STOCK", Subjects: []string{"stock.>"}, MaxAge: week})
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", promhttp.Handler())
+	mux.Handle("POST /orders/{id}", otelhttp.NewHandler(placeOrder(store, box), "POST /orders/{id}"))
+	app.ServeProbes(&http.Server{Addr: cmp.Or(os.Getenv("LISTEN"), "127.0.0.1:8080"), Handler: mux, ReadTimeout: 10 * time.Second})
+	return app.Run(ctx)
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/httpkey"
 	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -30,6 +31,10 @@ const tables = `
 	CREATE TABLE IF NOT EXISTS orders (id INTEGER PRIMARY KEY, sku TEXT NOT NULL);
 	CREATE TABLE IF NOT EXISTS stock (sku TEXT PRIMARY KEY, units INTEGER NOT NULL);
 	INSERT OR IGNORE INTO stock VALUES ('tea', 100)`
+
+type order struct {
+	SKU string `json:"sku"`
+}
 
 type shop struct {
 	db  *sql.DB
@@ -48,7 +53,7 @@ func (s shop) placeOrder(w http.ResponseWriter, r *http.Request, tx *sql.Tx) err
 	} else if err != nil {
 		return err
 	}
-	if err := s.box.Add(r.Context(), tx, &yekbar.Message{Topic: "orders", Payload: []byte(sku)}); err != nil {
+	if err := s.box.AddJSON(r.Context(), tx, "orders", "", order{sku}); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintln(w, "order", id)
@@ -56,8 +61,8 @@ func (s shop) placeOrder(w http.ResponseWriter, r *http.Request, tx *sql.Tx) err
 }
 
 // takeStock takes effect once for each message.
-func takeStock(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
-	_, err := tx.ExecContext(ctx, `UPDATE stock SET units = units - 1 WHERE sku = ?`, string(m.Payload))
+func takeStock(ctx context.Context, tx *sql.Tx, _ *yekbar.Message, o order) error {
+	_, err := tx.ExecContext(ctx, `UPDATE stock SET units = units - 1 WHERE sku = ?`, o.SKU)
 	return err
 }
 
@@ -106,55 +111,17 @@ func run(address string) error {
 	if err != nil {
 		return err
 	}
-	source, err := sqlbroker.NewSource(ctx, queue, sqlbroker.SourceConfig{Queue: "orders"})
-	if err != nil {
-		return err
-	}
-	publisher, err := sqlbroker.NewPublisher(queue, sqlbroker.PublisherConfig{})
-	if err != nil {
-		return err
-	}
+	app := service.New(store, service.Config{})
+	source := app.Source(sqlbroker.NewSource(ctx, queue, sqlbroker.SourceConfig{Queue: "orders"}))
+	publisher := app.Publisher(sqlbroker.NewPublisher(queue, sqlbroker.PublisherConfig{}))
 
-	consumer, err := yekbar.NewConsumer("inventory", store, takeStock, yekbar.Config{Scope: yekbar.ScopeTopic})
-	if err != nil {
-		return err
-	}
-	inventory, err := worker.New(source, consumer, worker.Config{})
-	if err != nil {
-		return err
-	}
-	relay, err := outbox.NewRelay(store, publisher, outbox.RelayConfig{})
-	if err != nil {
-		return err
-	}
+	s := shop{db: db, box: app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})}
+	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{Scope: yekbar.ScopeTopic}, worker.Config{})
 
-	s := shop{db: db}
-	if s.box, err = outbox.New(store, outbox.Config{}); err != nil {
-		return err
-	}
 	guest := func(*http.Request) string { return "guest" } // a real shop returns the user who is signed in
-	orders, err := httpkey.New("shop", store, s.placeOrder, httpkey.Config{Caller: guest})
-	if err != nil {
-		return err
-	}
 	mux := http.NewServeMux()
-	mux.Handle("POST /orders", orders)
+	mux.Handle("POST /orders", app.Keyed("shop", s.placeOrder, httpkey.Config{Caller: guest}))
 	mux.HandleFunc("GET /stock/{sku}", s.showStock)
-
-	slog.Info("the shop starts", "url", "http://"+address)
-	return worker.RunAll(ctx, inventory, relay, orders, server{&http.Server{Addr: address, Handler: mux, ReadTimeout: 10 * time.Second}})
-}
-
-// A server is an HTTP server for worker.RunAll.
-type server struct{ *http.Server }
-
-func (s server) Run(ctx context.Context) error {
-	failed := make(chan error, 1)
-	go func() { failed <- s.ListenAndServe() }()
-	select {
-	case err := <-failed:
-		return err
-	case <-ctx.Done():
-		return s.Shutdown(context.WithoutCancel(ctx))
-	}
+	app.Serve(&http.Server{Addr: address, Handler: mux, ReadTimeout: 10 * time.Second})
+	return app.Run(ctx)
 }

@@ -174,9 +174,10 @@ func TestTheReadmesShowTheExamples(t *testing.T) {
 func TestTheDocsShowTheExamples(t *testing.T) {
 	for page, files := range map[string][]string{
 		"docs/outbox.md":           {"store/pgxstore/example_outbox_test.go", "store/pgxstore/example_publish_test.go"},
+		"docs/service.md":          {"examples/shop/main.go"},
 		"docs/operating.md":        {"worker/example_health_test.go"},
 		"docs/http-idempotency.md": {"httpkey/example_sql_test.go"},
-		"docs/proof.md":            {"internal/integration/proof/example_test.go"},
+		"docs/proof.md":            {"internal/integration/proof/example_test.go", "examples/shop/shop_test.go"},
 		"docs/orms.md":             {"examples/orm/gorm.go", "examples/orm/bun.go", "examples/orm/ent.go", "examples/orm/sqlx.go"},
 		"docs/effects.md":          {"effect/example_card_test.go", "effect/example_mail_test.go", "effect/example_http_test.go", "internal/integration/effects/stripe_test.go"},
 	} {

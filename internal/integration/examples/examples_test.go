@@ -94,3 +94,44 @@ func TestConsumer(t *testing.T) {
 		t.Error("the collector got no span of the consumer's outbox")
 	}
 }
+
+// The provider cuts the connection of every fifth charge, and declines one card.
+func TestShop(t *testing.T) {
+	t.Parallel()
+	shop, admin, provider, database := freeAddress(), freeAddress(), freeAddress(), servers.PostgreSQL(t)
+	start(t, "shop/paystub", nil, "-listen", provider)
+	start(t, "shop", []string{
+		"LISTEN=" + shop, "ADMIN_LISTEN=" + admin, "PAYMENTS_URL=http://" + provider + "/charges",
+		"DATABASE_URL=" + database, "NATS_URL=" + servers.StartNATS(t, servers.Options{}).URL(),
+	})
+	await(t, "200", "http://"+admin+"/readyz", "")
+	for i := range 20 {
+		card := map[bool]string{true: "0002", false: "4242"}[i%10 == 0]
+		await(t, "202", "http://"+shop+"/orders", `{"sku": "tea", "units": 2, "card": "`+card+`"}`, "X-Customer", "ada", "Idempotency-Key", fmt.Sprint(i%10))
+	}
+	db := drivers.Named(t, "pgx").Open(t, database, false)
+	var declined string
+	wantBooks := func(want string) {
+		servers.Until(t, func() error {
+			var got string
+			err := db.QueryRow(`SELECT format('%s paid, %s left', (SELECT count(*) FROM orders WHERE payment = 'paid'), stock.units), id
+				FROM stock, orders WHERE payment = 'declined'`).Scan(&got, &declined)
+			if got != want {
+				return fmt.Errorf("%q, want %q: %w", got, want, err)
+			}
+			return nil
+		})
+	}
+	wantBooks("9 paid, 980 left")
+	await(t, "200 charges=9 ", "http://"+provider, "")
+	await(t, "404", "http://"+shop+"/orders/"+declined+"/cancel", "{}", "X-Customer", "bob", "Idempotency-Key", "c")
+	await(t, "202", "http://"+shop+"/orders/"+declined+"/cancel", "{}", "X-Customer", "ada", "Idempotency-Key", "c")
+	wantBooks("9 paid, 982 left")
+	await(t, "200", "http://"+admin+"/console/", "")
+	metrics := request("http://"+admin+"/metrics", "")
+	for _, want := range []string{`yekbar_worker_healthy.*"inventory"`, `yekbar_worker_healthy.*"charge-card"`, `yekbar_outbox_relays`, `process_duration.*"shop"`, `"send"`, `"settle"`, `"call"`} {
+		if !regexp.MustCompile(want).MatchString(metrics) {
+			t.Errorf("no metric matches %s", want)
+		}
+	}
+}

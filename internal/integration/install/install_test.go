@@ -141,11 +141,11 @@ func TestFromAGitURL(t *testing.T) {
 func TestMakeAnExampleYours(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
-	for _, example := range []string{"quickstart", "consumer"} {
+	for _, example := range []string{"quickstart", "consumer", "shop"} {
 		t.Run(example, func(t *testing.T) {
 			script := commands(t, "examples/"+example+"/README.md", "## Make it yours")
 			// The program never ends. Package examples runs it.
-			newUser(t).run("shop", "cp ../yekbar/examples/"+example+"/*.go .\n"+strings.Replace(script, "go run .", "go build .", 1))
+			newUser(t).run("shop", "cp ../yekbar/examples/"+example+"/*.* .\n"+strings.Replace(script, "go run .", "go build .", 1))
 		})
 	}
 }
