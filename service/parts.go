@@ -31,7 +31,7 @@ func (s *Service[Tx]) Consume(name string, from broker.Source, h yekbar.Handler[
 
 // Worker is [worker.New], for a consumer that you have made yourself: one with another kind
 // of handler or another store, or an outbox.Replier. Give that consumer its Observer and
-// Logger yourself. Run runs the worker.
+// Logger yourself, and its error to Check; p must not be nil. Run runs the worker.
 func (s *Service[Tx]) Worker(from broker.Source, p worker.Processor, c worker.Config) {
 	s.reserve(p.Name(), "a consumer", true)
 	if from == nil {

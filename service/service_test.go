@@ -199,14 +199,14 @@ func TestTheOrderOfTheShutdown(t *testing.T) {
 	for _, cause := range []error{nil, errors.New("a part has failed")} {
 		synctest.Test(t, func(t *testing.T) {
 			l := newLab(t, service.Config{})
-			pause := func(seconds time.Duration) { wait.For(t.Context(), seconds*time.Second) }
+			pause := func(seconds int) { wait.For(t.Context(), time.Duration(seconds)*time.Second) }
 			publisher := l.Publisher(l.broker.Publisher(), nil)
 			box := l.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
 			charges := l.Effect("charge", func(context.Context, *effect.Call) ([]byte, error) {
 				t.Error("a call began during the shutdown")
 				return nil, nil
 			}, nil, effect.Config{}, worker.Config{})
-			l.Consume("inventory", l.broker.Source("orders"), yekbar.JSON(func(ctx context.Context, tx tx, _ *yekbar.Message, seconds time.Duration) error {
+			l.Consume("inventory", l.broker.Source("orders"), yekbar.JSON(func(ctx context.Context, tx tx, _ *yekbar.Message, seconds int) error {
 				pause(seconds)
 				return box.AddJSON(ctx, tx, "stock", "", seconds)
 			}), yekbar.Config{}, worker.Config{})

@@ -9,6 +9,7 @@ import (
 	"net/http"
 
 	"github.com/jackc/pgx/v5"
+
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -47,7 +48,7 @@ func (s *shop) placeOrder(w http.ResponseWriter, r *http.Request, tx pgx.Tx) err
 	var e orderPlaced
 	if json.NewDecoder(r.Body).Decode(&e) != nil || e.Units < 1 || e.Units > 1000 {
 		http.Error(w, "send sku, card, and 1 to 1000 units", http.StatusBadRequest)
-		return nil
+		return nil //nolint:nilerr // the answer 400 reports it
 	}
 	e.Order = rand.Text()
 	if _, err := tx.Exec(r.Context(), `INSERT INTO orders (id, customer, sku, units) VALUES ($1, $2, $3, $4)`, e.Order, customer(r), e.SKU, e.Units); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/yekbar-go/yekbar/internal/snapshot"
@@ -70,7 +71,7 @@ func (c *cleanRun) record(t *trial) error {
 		return &ConfigError{fmt.Errorf("--state: %w", err)}
 	}
 	c.states = append(c.states, state)
-	changed := false
+	changed, idle := false, t.traffic.read(nil).kinds
 	for i, m := range t.messages {
 		if err := t.awaitStart(); err != nil {
 			return err
@@ -88,6 +89,7 @@ func (c *cleanRun) record(t *trial) error {
 			return err
 		}
 		seen := t.traffic.read(nil)
+		maps.DeleteFunc(seen.kinds, func(kind string, _ bool) bool { return idle[kind] }) // such as polls
 		c.kinds, c.failures = append(c.kinds, seen.kinds), append(c.failures, len(failures))
 		c.states, c.commits = append(c.states, state), append(c.commits, numberCommits(seen.commits))
 		changed = changed || c.changes(i)
