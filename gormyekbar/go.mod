@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261228101500-cea6f27387d4
+	github.com/yekbar-go/yekbar v0.0.0-20261228171844-9583d90bf01f
 	gorm.io/gorm v1.31.2
 )
 
