@@ -49,6 +49,9 @@ func (w *world) checkMinutes() {
 			if commits := f.p.commits[f.consumer]; f.consumer != "" && got[0] > commits {
 				w.violate("minutes", "%s has counted %d messages of %s, but committed %d", f.p.name, got[0], f.consumer, commits)
 			}
+			if f.p.app == nil { // the worker after a restore, which should not have started
+				continue
+			}
 			for _, worker := range f.p.app.Workers() {
 				if worker.Name() == f.consumer {
 					s := worker.Stats()
