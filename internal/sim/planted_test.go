@@ -42,7 +42,7 @@ var plantedBugs = []plantedBug{
 	{"a person changes what a colleague has replayed", "unseen", "store/memstore/operator.go", "s.checkVersion(k, yekbar.WantedVersion(ctx))", `s.checkVersion(k, "")`},
 	{"a follower is parked before the message in front of it", "order: m", "worker/queue.go", "return j.before == nil || j.before.next == acknowledge", "return true"},
 	{"a stuck handler keeps what its attempt took", "liveness|leak", "worker/stuck.go", "\tdefer a.release()\n", ""},
-	{"a message is applied although its claim may be deleted", "twice", "worker/retention.go", `if !w.mayBeTooOld(j) || j.id() == "" {`, "if true {"},
+	{"a message is applied although its claim may be deleted", "twice|revived", "worker/retention.go", `if !w.mayBeTooOld(j) || j.id() == "" {`, "if true {"},
 	{"a restored database is not noticed", "restore", "worker/positions.go", "if maps.Equal(saved, now) {\n\t\treturn nil", "if maps.Equal(saved, now) || true {\n\t\treturn nil"},
 	{"a message that is too large to be stored is acknowledged", "early ack", "worker/too_large.go", "return verdict{decision: d, database: dbAnswered}", "return stored"},
 	{"a message near the broker's delivery limit runs before it is stored", "limit", "worker/attempt.go", `if j.urgent.Load() && j.id() != "" {`, "if false {"},
