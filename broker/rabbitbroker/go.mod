@@ -4,5 +4,5 @@ go 1.25.0
 
 require (
 	github.com/rabbitmq/amqp091-go v1.16.0
-	github.com/yekbar-go/yekbar v0.0.0-20261228171844-9583d90bf01f
+	github.com/yekbar-go/yekbar v0.0.0-20261228202954-f5cdc0f35b56
 )
