@@ -258,7 +258,8 @@ func (o *installation) examines(s databaseServer) {
 		o.t.Errorf("a pooler is noticed: %v", pooled)
 	}
 	if !postgreSQL {
-		o.exec("DROP INDEX `due` ON yekbar_held_messages")
+		// MySQL 8.0.19 alters this table only if the default is set again, as the migrations do.
+		o.exec("ALTER TABLE yekbar_held_messages ALTER COLUMN held_at SET DEFAULT (UTC_TIMESTAMP(6)), DROP INDEX `due`")
 	} else {
 		o.exec("DROP INDEX yekbar.held_messages_due")
 	}
