@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
 // A loop is one run of a relay. It reads rows into memory, publishes them and
@@ -209,11 +210,17 @@ func (l *loop) giveUp() error {
 	return errors.Join(err, l.leave())
 }
 
-// leave gives back the relay's lanes.
+// leave gives back the relay's lanes. A transient error is tried again after a pause:
+// on a cluster with several writers, relays that stop together conflict with each other.
 func (l *loop) leave() error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(l.ctx), maxPause)
 	defer cancel()
-	if err := l.queue.Leave(ctx, l.config.Name); err != nil {
+	pauses := yekbar.Backoff{Min: minPause, Max: maxPause / 10}
+	err := l.queue.Leave(ctx, l.config.Name)
+	for n := 1; errors.Is(err, yekbar.ErrTransient) && wait.For(ctx, pauses.Pause(n)); n++ {
+		err = l.queue.Leave(ctx, l.config.Name)
+	}
+	if err != nil {
 		return fmt.Errorf("yekbar/outbox: relay %s: its lanes were not given back, and are free %v after the last renewal: %w", l.config.Name, l.config.Lease, err)
 	}
 	return nil

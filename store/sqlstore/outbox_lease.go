@@ -118,12 +118,12 @@ func (t *transaction) countRelays(relay string, d time.Duration) (n int, err err
 	return max(n, 1), err
 }
 
-// Leave implements outbox.Queue.
+// Leave implements outbox.Queue. Like Lease, it locks the relay's row before the lanes.
 func (q outboxQueue) Leave(ctx context.Context, relay string) error {
 	return q.own(ctx, "give back lanes", func(t *transaction) error {
-		if err := t.exec("UPDATE "+t.store.table(schema.OutboxLanes)+" SET owner = NULL, leased_until = NULL WHERE owner = ?", relay); err != nil {
+		if err := t.exec("DELETE FROM "+t.store.table(schema.OutboxRelays)+" WHERE relay = ?", relay); err != nil {
 			return err
 		}
-		return t.exec("DELETE FROM "+t.store.table(schema.OutboxRelays)+" WHERE relay = ?", relay)
+		return t.exec("UPDATE "+t.store.table(schema.OutboxLanes)+" SET owner = NULL, leased_until = NULL WHERE owner = ?", relay)
 	})
 }

@@ -1,0 +1,64 @@
+package outbox_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/outbox"
+)
+
+// failingLeave is a store whose first calls of Leave fail.
+type failingLeave struct {
+	outbox.Backend
+	outbox.Queue
+	err      error
+	failures int
+}
+
+func (q *failingLeave) OutboxQueue() outbox.Queue { return q }
+
+func (q *failingLeave) Leave(ctx context.Context, relay string) error {
+	if q.failures--; q.failures >= 0 {
+		return q.err
+	}
+	return q.Queue.Leave(ctx, relay)
+}
+
+func TestGivingBackTheLanesFails(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		err      error
+		failures int
+		want     error
+		free     int
+	}{
+		{"deadlocks are tried again", yekbar.ErrTransient, 5, nil, outbox.Lanes},
+		{"but not for ever", yekbar.ErrTransient, math.MaxInt, yekbar.ErrTransient, 0},
+		{"an outage doesn't delay the shutdown", yekbar.ErrUnavailable, 1, yekbar.ErrUnavailable, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				store := newLab(t).store
+				q := &failingLeave{store, store.OutboxQueue(), c.err, c.failures}
+				r, err := outbox.NewRelay(q, &recorder{}, outbox.RelayConfig{Lease: time.Minute, Logger: slog.New(slog.DiscardHandler)})
+				if err != nil {
+					t.Fatal(err)
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				if err := r.Run(ctx); !errors.Is(err, c.want) {
+					t.Errorf("Run returned %v, want %v", err, c.want)
+				}
+				if got, err := q.Lease(t.Context(), "next", nil, time.Minute); err != nil || len(got.Lanes) != c.free {
+					t.Errorf("the next relay got %d lanes and error %v, want %d lanes", len(got.Lanes), err, c.free)
+				}
+			})
+		})
+	}
+}
