@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261228202954-f5cdc0f35b56
+	github.com/yekbar-go/yekbar v0.0.0-20261229001652-63f29fec4e5a
 	gorm.io/gorm v1.31.2
 )
 

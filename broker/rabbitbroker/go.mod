@@ -4,5 +4,5 @@ go 1.25.0
 
 require (
 	github.com/rabbitmq/amqp091-go v1.16.0
-	github.com/yekbar-go/yekbar v0.0.0-20261228202954-f5cdc0f35b56
+	github.com/yekbar-go/yekbar v0.0.0-20261229001652-63f29fec4e5a
 )
