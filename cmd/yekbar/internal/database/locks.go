@@ -1,16 +1,15 @@
 package database
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -33,6 +32,7 @@ type LockWatch struct {
 	ended chan struct{}
 	// holder describes who held the lock that the program waited for last.
 	holder string
+	waited bool // a wait was seen twice, so it was no short one
 }
 
 // A lockWait is a statement that waits for a lock. The zero value means that none
@@ -48,17 +48,13 @@ type lockWait struct {
 // SQLite always waits 30 s, and can't tell who holds the lock.
 func (d *Database) WatchLocks(ctx context.Context, limit time.Duration, say func(string)) *LockWatch {
 	w := &LockWatch{limit: limit, say: say, ended: make(chan struct{})}
-	switch {
-	case limit <= 0 || d.Dialect == sqlstore.SQLite:
+	if limit <= 0 || d.Dialect == sqlstore.SQLite {
 		return w
-	case d.Dialect == sqlstore.PostgreSQL:
-		w.find = d.findWaitPostgreSQL
-	default:
-		w.find = findWaitMariaDB
 	}
-	w.db = d.Plain()
+	w.db, w.find = d.Plain(), d.findWaitPostgreSQL
 	if d.lockLimited != nil {
-		d.connector = d.lockLimited(limit)
+		own := &ownConnections{Connector: d.lockLimited(limit)}
+		d.connector, w.find = own, own.findWait
 	}
 	ctx, w.stop = context.WithCancel(ctx)
 	go w.run(ctx)
@@ -82,17 +78,14 @@ func (w *LockWatch) run(ctx context.Context) {
 		if err != nil {
 			continue // perhaps this user may not ask; the command itself goes on
 		}
-		if wait.statement != statement {
+		w.holder = cmp.Or(wait.holder, w.holder)
+		if wait.statement != statement || statement == "" {
 			statement, since, told = wait.statement, time.Now(), false
 			continue
 		}
-		if statement == "" {
-			continue
-		}
-		w.holder = wait.holder
 		if !told {
 			w.say(fmt.Sprintf("waiting up to %v for a lock that %s", w.limit, wait.holder))
-			told = true
+			told, w.waited = true, true
 		}
 		if wait.cancel != nil && time.Since(since) >= w.limit {
 			_ = wait.cancel() // if this fails, the next tick tries again
@@ -117,12 +110,8 @@ func (w *LockWatch) Close(err error) error {
 	switch {
 	case lite&0xff == 5: // SQLITE_BUSY
 		return fmt.Errorf("another process has been writing to the file for 30s; end it, or try again: %w", err)
-	case code == "1205", w.holder != "" && (code == "57014" || errors.Is(err, context.DeadlineExceeded)):
-		holder := w.holder
-		if holder == "" {
-			holder = "another connection holds"
-		}
-		return fmt.Errorf("gave up after waiting for a lock that %s: %w", holder, err)
+	case code == "1205", w.waited && (code == "57014" || errors.Is(err, context.DeadlineExceeded)):
+		return fmt.Errorf("gave up after waiting for a lock that %s: %w", cmp.Or(w.holder, "another connection holds"), err)
 	}
 	return err
 }
@@ -177,47 +166,6 @@ func (d *Database) findWaitPostgreSQL(db *sql.DB) (w lockWait, err error) {
 		}
 	}
 	return w, err
-}
-
-// findWaitMariaDB finds any connection that waits for a lock. MariaDB can't tell
-// which ones are this program's, so the program cancels none. Instead, the server
-// ends the wait after the time that lockLimited has set.
-func findWaitMariaDB(db *sql.DB) (w lockWait, err error) {
-	ctx, done := lockQueryContext()
-	defer done()
-	var version string
-	if err := db.QueryRowContext(ctx, "SELECT VERSION()").Scan(&version); err != nil {
-		return lockWait{}, err
-	}
-	query := "SELECT requesting_trx_id, requested_lock_id, blocking_trx_id FROM information_schema.INNODB_LOCK_WAITS"
-	if !strings.Contains(version, "MariaDB") {
-		// Its blocking_thread_id is no help: for an inserted row it names the waiting thread.
-		query = "SELECT requesting_engine_transaction_id, requesting_engine_lock_id, blocking_engine_transaction_id FROM performance_schema.data_lock_waits"
-	}
-	waits, blocked := map[string]bool{}, map[string]string{} // by transaction
-	err = dbadmin.EachRow(ctx, db, query+" ORDER BY 1 DESC, 2", func(row []string) { waits[row[0]], blocked[row[2]] = true, row[0]+" "+row[1] })
-	if err != nil || len(waits) == 0 {
-		return lockWait{}, err
-	}
-	all, err := dbadmin.Transactions(ctx, db)
-	all = slices.DeleteFunc(all, func(t dbadmin.Transaction) bool { return blocked[t.ID] == "" })
-	if err != nil || len(all) == 0 {
-		return lockWait{}, err
-	}
-	// Prefer a holder that doesn't wait itself.
-	holder := all[max(0, slices.IndexFunc(all, func(t dbadmin.Transaction) bool { return !waits[t.ID] }))]
-	var user, host string
-	// information_schema.PROCESSLIST has the same fault on MySQL 9 as INNODB_TRX.
-	err = dbadmin.EachRow(ctx, db, "SHOW PROCESSLIST", func(row []string) {
-		if row[0] == strconv.FormatInt(holder.Connection, 10) {
-			user, host = row[1], row[2]
-		}
-	})
-	return lockWait{
-		statement: blocked[holder.ID],
-		holder: fmt.Sprintf("connection %d holds (%s). To end that connection: KILL %[1]d", holder.Connection,
-			joinKnown("user "+user, "from "+host, openFor(sql.NullFloat64{Float64: holder.Open.Seconds(), Valid: true}))),
-	}, err
 }
 
 // joinKnown joins the parts that have a value: not "", and not a label alone
