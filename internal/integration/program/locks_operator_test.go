@@ -52,7 +52,7 @@ func TestOperatorsAreToldWhoBlocksThem(t *testing.T) {
 			stranger, _ := lock("m-2")
 			var waiter sync.WaitGroup
 			defer waiter.Wait()
-			defer stranger.Rollback()
+			defer func() { _ = stranger.Rollback() }()                                                        // lets the waiter end
 			waiter.Go(func() { _, _ = o.db.ExecContext(context.WithoutCancel(t.Context()), locking("m-2")) }) // only its wait matters
 			if d.dialect == sqlstore.MariaDB {
 				o.exec("DO SLEEP(1)") // makes the stranger the oldest holder: these servers count in seconds
