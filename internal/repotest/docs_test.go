@@ -2,6 +2,7 @@ package repotest
 
 import (
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -85,32 +86,18 @@ func TestTheGuaranteesNameTestsThatExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	tests, long, checks := map[string]bool{}, map[string]bool{}, ""
-	err = filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() && path != "." && strings.HasPrefix(d.Name(), ".") {
-			return fs.SkipDir
-		}
-		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") {
-			return err
-		}
-		source, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		for _, m := range testFunc.FindAllStringSubmatch(string(source), -1) {
+	for path, source := range sources(t, ".go") {
+		for _, m := range testFunc.FindAllStringSubmatch(source, -1) {
 			tests[m[1]] = true
 		}
-		for _, m := range longTest.FindAllStringSubmatch(string(source), -1) {
+		for _, m := range longTest.FindAllStringSubmatch(source, -1) {
 			long[m[1]] = true
 		}
 		for _, suite := range []string{"store/storetest", "broker/brokertest", "internal/integration/brokersuite"} {
 			if strings.HasPrefix(path, filepath.FromSlash(suite)) {
-				checks += string(source)
+				checks += source
 			}
 		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
 	for _, m := range testName.FindAllStringSubmatch(string(doc), -1) {
 		if !tests[m[1]] {
@@ -137,65 +124,35 @@ func TestTheGuaranteesNameTestsThatExist(t *testing.T) {
 	}
 }
 
-// The code in the READMEs is copied from examples, which the compiler checks.
-func TestTheReadmesShowTheExamples(t *testing.T) {
-	read := func(name string) string {
-		b, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(b)
-	}
-	examples := []struct{ file, begins string }{
-		{"store/pgxstore/example_test.go", "func takeStock("},
-		{"store/pgxstore/example_outbox_test.go", "func newAccept("},
-	}
-	for _, name := range []string{"README.md", "README.fa.md"} {
-		rest := read(name)
-		for _, e := range examples {
-			_, want, ok := strings.Cut(read(e.file), "\n"+e.begins)
-			if !ok {
-				t.Fatalf("%s has no %s", e.file, e.begins)
-			}
-			want = e.begins + strings.TrimSpace(want)
-			var got string
-			_, rest, _ = strings.Cut(rest, "```go\n")
-			if got, rest, _ = strings.Cut(rest, "\n```"); got != want {
-				t.Errorf("%s does not show %s:\n%s", name, e.file, got)
-			}
-		}
-		if strings.Contains(rest, "```go") {
-			t.Errorf("%s has Go code that is in no example", name)
-		}
-	}
-}
+var (
+	shownCode   = regexp.MustCompile("(?ms)^```(go|python|sql)\n(.*?)^```$")
+	indentation = regexp.MustCompile(`(?m)^[ \t]+`)
+)
 
-// The code in these pages is copied from examples, which the compiler checks.
+// The code on a page is copied from a file that is compiled or tested. The tutorial is the
+// exception: package internal/integration/install runs the page itself.
 func TestTheDocsShowTheExamples(t *testing.T) {
-	for page, files := range map[string][]string{
-		"docs/outbox.md":           {"store/pgxstore/example_outbox_test.go", "store/pgxstore/example_publish_test.go"},
-		"docs/service.md":          {"examples/shop/main.go"},
-		"docs/operating.md":        {"worker/example_health_test.go"},
-		"docs/http-idempotency.md": {"httpkey/example_sql_test.go"},
-		"docs/proof.md":            {"internal/integration/proof/example_test.go", "examples/shop/shop_test.go"},
-		"docs/orms.md":             {"examples/orm/gorm.go", "examples/orm/bun.go", "examples/orm/ent.go", "examples/orm/sqlx.go"},
-		"docs/effects.md":          {"effect/example_card_test.go", "effect/example_mail_test.go", "effect/example_http_test.go", "effect/example_rate_test.go", "internal/integration/effects/stripe_test.go"},
-		"docs/brokers.md":          {"internal/integration/sqs/sns_test.go"},
-	} {
-		examples := ""
-		for _, file := range files {
-			examples += readFile(t, file)
+	files := map[string]map[string]string{"go": sources(t, ".go"), "python": sources(t, ".py"), "sql": sources(t, ".sql")}
+	blocks := 0
+	for _, page := range allPages(t) {
+		if filepath.Base(page) == "tutorial.md" {
+			continue
 		}
-		blocks := strings.Split(readFile(t, page), "```go\n")[1:]
-		if len(blocks) == 0 {
-			t.Errorf("%s has no Go code: this test looks for the wrong thing", page)
-		}
-		for _, block := range blocks {
-			code, _, _ := strings.Cut(block, "\n```")
-			if !strings.Contains(examples, "\n"+code+"\n") {
-				t.Errorf("%s shows code that is in no example:\n%s", page, code)
+		for _, block := range shownCode.FindAllStringSubmatch(readFile(t, page), -1) {
+			blocks++
+			code := indentation.ReplaceAllString(block[2], "")
+			firstLine, _, _ := strings.Cut(code, "\n")
+			found := false
+			for _, source := range files[block[1]] {
+				found = found || strings.Contains(source, firstLine) && strings.Contains(indentation.ReplaceAllString(source, ""), code)
+			}
+			if !found {
+				t.Errorf("%s shows code that is in no example:\n%s", page, block[2])
 			}
 		}
+	}
+	if blocks == 0 {
+		t.Error("no code was found: this test looks for the wrong thing")
 	}
 }
 
@@ -265,17 +222,34 @@ func TestTheReadmesBeginWithTheSameCommands(t *testing.T) {
 	}
 }
 
-func allPages(t *testing.T) (pages []string) {
+func allPages(t *testing.T) []string {
 	t.Helper()
-	for _, pattern := range []string{"*.md", "docs/*.md", "examples/*/README.md"} {
-		found, err := filepath.Glob(pattern)
-		if err != nil || found == nil {
-			t.Fatalf("there is no page %s: %v", pattern, err)
-		}
-		pages = append(pages, found...)
-	}
-	return pages
+	return slices.Sorted(maps.Keys(sources(t, ".md")))
 }
+
+// sources returns the texts of the repository's files with an extension, by their paths.
+func sources(t *testing.T, extension string) map[string]string {
+	t.Helper()
+	texts := map[string]string{}
+	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && path != "." && notOurs.MatchString(d.Name()):
+			return fs.SkipDir
+		case !d.IsDir() && filepath.Ext(path) == extension:
+			texts[path] = readFile(t, path)
+		}
+		return nil
+	})
+	if err != nil || len(texts) == 0 {
+		t.Fatalf("found no file *%s: %v", extension, err)
+	}
+	return texts
+}
+
+// notOurs matches the folders that tools and tests make.
+var notOurs = regexp.MustCompile(`^(\..*|bin|dist|node_modules|venv)$`)
 
 // anchorsOf returns the anchors that GitHub gives to the headings of a page.
 func anchorsOf(page string) map[string]bool {
