@@ -31,6 +31,16 @@ type Config struct {
 	// below 1. The calls are evenly spaced, and each Ask counts as one. Waiting costs no
 	// attempt. With a Rate, the workers also share the pauses of [RetryAllAfter]. It needs
 	// version 6 of the tables. Default: 0, no limit.
+	//
+	// Every attempt needs a turn, also the retry of a ThenFunc. Waiting for it uses none of
+	// Timeout. If the database hesitates, up to worker.Config.Concurrency calls of each worker
+	// begin together. Workers without a Rate, as those of earlier releases, obey neither turns
+	// nor pauses. The limit starts again when the effect is renamed. yekbar effects list and
+	// the console name the effects that are at their limit or in a pause.
+	//
+	// A turn costs a write to one shared row, and about two reads. On MariaDB, MySQL and
+	// SQLite the write is a transaction. So the time of one commit limits the rate, and a
+	// process that freezes in it holds up the others.
 	Rate float64
 	// Key returns the idempotency key of a planned message. Set it if your service
 	// already sends keys of its own, and must go on with them. Each message needs

@@ -29,7 +29,10 @@ type Call struct {
 // A DoFunc makes the call, outside any transaction, and returns what the destination
 // answered. A refusal such as a declined card is an answer too. The answer is stored
 // with the claim, so return only what you need of it. If it is too large for the
-// database, the ThenFunc still gets it. An error says what happens next:
+// database, the ThenFunc still gets it, and a warning is logged. If that ThenFunc keeps
+// failing, the effect is dead as unknown.
+//
+// An error says what happens next:
 //
 //   - [NotDone] and [Unreachable]: the call did nothing. It is made again.
 //   - yekbar.Permanent: the call did nothing, and a repeat doesn't help. The effect
@@ -119,11 +122,14 @@ func (e *Effect[Tx]) Name() string { return e.consumer.Name() }
 //
 //   - Config.Concurrency limits the calls and their ThenFuncs together. While these take
 //     less than a second, the worker leases as many effects again, which wait for their turn.
+//     A worker that stops puts those back, behind the effects that are due. A crash only
+//     delays them, and leaves at most Concurrency calls unclear.
 //   - While nothing answers, it tries one effect at a time.
 //   - Config.MaxAttempts counts calls that did nothing, and failures of the ThenFunc
 //     and of Ask. Unclear calls count only with Repeat: Forever.
 //   - Config.StartTimeout is how long the effects of a process that died wait for
-//     another one.
+//     another one: up to 135 s with the default timeouts. Below twice the sum of the
+//     call's and the ThenFunc's timeouts, the worker leases no effects ahead.
 //   - Config.Grace is by default long enough for a call and its ThenFunc to end. Give
 //     the process as long before it is killed: a call that is cut off is unclear.
 //   - Config.DeadKeys says whether later effects of an ordering key wait for one that

@@ -35,6 +35,14 @@ import (
 //
 // A request that net/http refuses to send, such as one with a line feed in a header, has
 // a permanent error. Unreachable leaves that one as it is.
+//
+// For calls that are never repeated, set DisableKeepAlives in the http.Transport, at the
+// price of a connection for each call. Otherwise a request may go out on a connection that
+// the server is closing. The server does nothing, but the call is unclear.
+//
+// A refused stream is recognised only if c's transport is an *http.Transport that could use
+// the connection again. So wrap a tracing transport around the copy's Transport, not inside
+// it. A request that crosses the server's GOAWAY stays unclear.
 func HTTPClient(c *http.Client) *http.Client {
 	if c == nil {
 		c = http.DefaultClient //nolint:forbidigo // Config.Timeout limits each call

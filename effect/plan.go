@@ -26,6 +26,30 @@ import (
 // Effects with the same OrderingKey are performed one after the other, in the order
 // in which they were planned. For that, Plan waits until other transactions have
 // ended that planned an effect with this key. Effects without a key don't wait.
+//
+// If m is too large for the database, the error is yekbar.ErrTooLarge.
+//
+// # Derived IDs
+//
+// A derived ID depends on neither time nor chance. If a failover loses the COMMIT after
+// the call was made, the handler plans the same effect again, with the same key.
+//
+// A request of httpkey whose key was pruned gets new IDs for its effects and outbox
+// messages, for 30 days after the pruning. A message whose claim was pruned gets new IDs
+// while its old effect is remembered: for its effects, and for outbox messages that are
+// added after Plan. Set your own IDs if one of these exceptions matters:
+//
+//   - Nothing of the first run is left, or an outbox message is added before Plan. The
+//     ID is the old one, and a destination that remembers it does nothing.
+//   - A request derives its first ID in a savepoint that it rolls back. Its later
+//     messages get the same IDs when the key comes again.
+//   - The old effect was performed later than the consumer's watermark, or a person has
+//     run yekbar claims forget. The call is not made again, and a warning is logged.
+//     With another payload, Plan fails with a conflict.
+//   - A handler has committed a part by itself, and its dead message is replayed after
+//     the retention. Its effects get new IDs.
+//   - The last trace of the first run is pruned during a failover that loses the second
+//     run's COMMIT. The retry gets the old IDs, so the call can be made once more.
 func (e *Effect[Tx]) Plan(ctx context.Context, tx Tx, m *yekbar.Message) error {
 	if err := e.plan(ctx, tx, m); err != nil {
 		return e.notPlanned(m, err)

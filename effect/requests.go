@@ -21,6 +21,14 @@ import (
 // nothing. ctx is the context of the DoFunc. Call it after a lookup or a login, or after
 // a temporary refusal with the status 200. A later error of [NotDone], [Unreachable] or
 // yekbar.Permanent is then believed.
+//
+// Without it, such an error of [HTTPClient] or [SMTP] leaves the call unclear if any other
+// request was sent, even a GET. Such an error of your own leaves it unclear after an e-mail,
+// or after a request other than GET, HEAD, OPTIONS and TRACE that got:
+//
+//   - no answer,
+//   - 3xx or 5xx, if another request followed, or
+//   - 2xx, unless it was the last request and the error is permanent.
 func NothingDone(ctx context.Context) {
 	if l := ledgerFrom(ctx); l != nil {
 		l.mu.Lock()

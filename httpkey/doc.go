@@ -36,4 +36,21 @@
 // function can't stream: its http.ResponseWriter has no Flush and no Hijack, and
 // an http.ResponseController returns http.ErrNotSupported. Statuses from 100 to
 // 199 and trailers are not sent.
+// Control characters in an answer's headers become spaces. A repeat doesn't get the
+// headers of one moment or connection, such as Set-Cookie, Date and Connection.
+//
+// # Middleware
+//
+// Put compression, CORS and authentication in front of the Handler. CORS must allow the
+// header Idempotency-Key.
+//
+// The Handler compares the bytes that middleware leaves in r.Body. Middleware may wrap,
+// decompress or replace the body. If it reads the body, for example to check a signature,
+// it must put it back and set r.ContentLength. If bytes are missing, the answer is 500 and
+// the log says why. Two cases can't be detected:
+//
+//   - Middleware read only the start, and the rest is behind a reader of its own. Only the
+//     rest is compared. http.MaxBytesReader, io.NopCloser and otelhttp hide nothing.
+//   - The body is empty, has no length, and is in a reader that doesn't show whether it was
+//     read, such as a bytes.Buffer. The request is refused only if it has a Content-Type.
 package httpkey

@@ -58,7 +58,7 @@
 //   - how many messages with these three the attempt has added before.
 //
 // A request of httpkey whose key was pruned gets other IDs when it comes again. A
-// received message mostly gets the same ones: docs/effects.md has the cases.
+// received message mostly gets the same ones: effect.Effect.Plan lists the cases.
 //
 // If a handler may add other messages when it runs again, or add messages of the
 // same topic, type and key in another order, give them IDs of your own. Outside

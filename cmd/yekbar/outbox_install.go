@@ -25,6 +25,14 @@ func (outboxInstallCommand) Help() string {
     SQLite          two views with triggers
     PostgreSQL      nothing: yekbar migrate creates the functions
 
+MariaDB, MySQL: writers must keep the strict sql_mode, or the server cuts or replaces invalid text. Dump with --routines, or install again after a restore. Migrating down leaves the procedures.
+
+SQLite: the database must be in UTF-8. Some versions, such as 3.40, refuse the statement if trusted_schema is off.
+
+PostgreSQL: in a database that is not in UTF-8, text beyond ASCII is stored as base64. Relays publish the original text.
+
+yekbar find shows no cause for a message that was added with SQL. A Go program can install with sqlstore.Store.InstallOutboxSQL.
+
 Examples:
 
     yekbar outbox install --database mysql://me:secret@127.0.0.1:3306/shop

@@ -12,7 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 )
 
-// Further uses of the outbox. docs/outbox.md shows this code.
+// Further uses of the outbox: in your own transaction, with routes, and for replies.
 func Example_outboxUses() {
 	_, _, _ = placeOrder, relayByTopic, newQuotes // need a database and a broker
 }

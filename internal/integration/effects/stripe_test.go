@@ -21,7 +21,8 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-// docs/effects.md shows newStripe and chargeWithStripe.
+// newStripe and chargeWithStripe are the example that docs/effects.md links. stripe-go gets the
+// client, the context and the key. It tries three times, which is safe with the key.
 
 func newStripe(apiKey string, config stripe.BackendConfig) *stripe.Client {
 	config.HTTPClient = effect.HTTPClient(nil)
