@@ -104,7 +104,8 @@ type Capabilities struct {
 	// LongestRedelivery, it logs a warning.
 	LongestRedelivery time.Duration
 	// Subscription names what is consumed, such as "nats ORDERS/inventory". It has
-	// no hosts and no credentials, because it must be the same after a restart.
+	// no hosts and no credentials, because it must be the same after a restart. The
+	// database stores it, and a consumer that later reads another one is refused.
 	Subscription string
 }
 

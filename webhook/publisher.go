@@ -24,7 +24,8 @@ import (
 //	errors.go  says what the receiver's answer means for the message
 
 // maxAnswer is how many bytes of an answer are read. The connection can be used
-// again only if its answer was read to the end.
+// again only if its answer was read to the end. It also limits the headers: longer
+// ones count as no answer.
 const maxAnswer = 64 << 10
 
 // PublisherConfig configures a Publisher; URL is required.

@@ -14,7 +14,17 @@ import (
 // does it run.
 //
 // Any handler may kill the process. So urgent jobs have a goroutine of their own, and no
-// handler begins until they are stored.
+// handler begins until they are stored. Parking restarts a message's counts of attempts and
+// crashes. It is parked even if the lease of its last delivery is lost, and may then be out
+// of its key's order.
+//
+// A message is still lost if its remaining deliveries end before it is stored. With a limit
+// of 2, only one remains. These use up deliveries too:
+//
+//   - a broker that is slower than receiveWait
+//   - an earlier message of the key that runs, waits for a retry, or is too large to store
+//   - workers of a release that doesn't park urgent jobs
+//   - on SQS, the waiting request of a process that has died
 
 // More urgent jobs may be on their way, or in the adapter's buffer. So no handler begins for
 // a while after the worker's start, and after an urgent job. The random part of these times

@@ -26,7 +26,8 @@
 //
 // Since RabbitMQ 4.0 a quorum queue drops a message after 21 deliveries by default.
 // Each crash, lost connection and acknowledgement timeout counts for every
-// prefetched message. A queue that the source creates has no such limit by default.
+// prefetched message. Before 4.3, giving a message back counts too. A queue that the
+// source creates has no such limit by default.
 //
 // For an existing queue, Capabilities.MaxAttempts has the limit, and [Source.Risks]
 // says how to remove it. Risks also reports a queue that expires, messages that

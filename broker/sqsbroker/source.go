@@ -46,6 +46,23 @@ type SourceConfig struct {
 	// UnwrapSNS takes the payload and the attributes out of the envelope in which SNS
 	// sends a message without raw delivery. If they name no ID, it is the MessageId of
 	// SNS. Other messages stay as they are. Default: the envelope is the payload.
+	//
+	// Binary attributes are decoded. The headers sns-message-id, sns-topic-arn,
+	// sns-subject and sns-timestamp have the envelope's other fields. A message with an
+	// ID of its own has the same claim, fingerprint and ordering key as with raw delivery.
+	// A message with SQS attributes is never unwrapped. A request to confirm a
+	// subscription is dead as undecodable, and no link in it is opened.
+	//
+	// If your consumer has read envelopes itself so far:
+	//
+	//  1. Let parked messages finish, because stored messages stay wrapped.
+	//  2. Change yekbar.Config.ID and the handler in the release that sets UnwrapSNS:
+	//     both get the inner message.
+	//  3. Keep each message's ID, or a late copy takes effect again. If it was the
+	//     MessageId, use yekbar.IDFromHeader("sns-message-id"). In yekbar.FirstID, put
+	//     IDFromTransport last, because it finds an ID in every envelope.
+	//  4. Discard late copies of earlier messages. Their fingerprint has changed, so
+	//     they are dead as conflicts.
 	UnwrapSNS bool
 }
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -25,104 +27,128 @@ func opener[S any](open func(context.Context, string) (S, error)) func(string) e
 
 func parser(url string) error { _, err := sqlbroker.ParseURL(url); return err }
 
-// documented has URLs with an unknown option, so that the error lists all options.
-var documented = map[string]struct {
-	url  string
-	open func(string) error
+// documented has URLs with a wrong option, so that the error lists all options.
+var documented = []struct {
+	page, role, url string
+	open            func(string) error
 }{
-	"NATS source":        {"tls://u:p@127.0.0.1:1/S/D?no_such_option=1", opener(natsbroker.OpenSource)},
-	"NATS publisher":     {"tls://u:p@127.0.0.1:1/S?no_such_option=1", opener(natsbroker.OpenPublisher)},
-	"Kafka source":       {"kafkas://u:p@127.0.0.1:1/T/G?no_such_option=1", opener(kafkabroker.OpenSource)},
-	"Kafka publisher":    {"kafka+tls://u:p@127.0.0.1:1/T?no_such_option=1", opener(kafkabroker.OpenPublisher)},
-	"RabbitMQ source":    {"amqps://u:p@127.0.0.1:1?no_such_option=1", opener(rabbitbroker.OpenSource)},
-	"RabbitMQ publisher": {"amqps://u:p@127.0.0.1:1?no_such_option=1", opener(rabbitbroker.OpenPublisher)},
-	"Redis source":       {"rediss://u:p@127.0.0.1:1/S/G?no_such_option=1", opener(redisbroker.OpenSource)},
-	"Redis publisher":    {"rediss://u:p@127.0.0.1:1?no_such_option=1", opener(redisbroker.OpenPublisher)},
-	"MQTT source":        {"mqtts://u:p@127.0.0.1:1/F?no_such_option=1", opener(mqttbroker.OpenSource)},
-	"MQTT publisher":     {"mqtts://u:p@127.0.0.1:1?no_such_option=1", opener(mqttbroker.OpenPublisher)},
-	"SQS source":         {"sqs://u:p@127.0.0.1:1/Q?no_such_option=1", opener(sqsbroker.OpenSource)},
-	"SQS publisher":      {"sqs://u:p@127.0.0.1:1/Q?no_such_option=1", opener(sqsbroker.OpenPublisher)},
-	"webhook source":     {"https://127.0.0.1:1/P?no_such_option=1", opener(webhook.OpenSource)},
-	"webhook publisher":  {"https://127.0.0.1:1/P?no_such_option=1", opener(webhook.OpenPublisher)},
-	"SQL":                {"sql:sqlite:x?lease=no", parser},
+	{"nats", "source", "tls://u:p@127.0.0.1:1/S/D?no_such_option=1", opener(natsbroker.OpenSource)},
+	{"nats", "publisher", "tls://u:p@127.0.0.1:1/S?no_such_option=1", opener(natsbroker.OpenPublisher)},
+	{"kafka", "source", "kafkas://u:p@127.0.0.1:1/T/G?no_such_option=1", opener(kafkabroker.OpenSource)},
+	{"kafka", "publisher", "kafka+tls://u:p@127.0.0.1:1/T?no_such_option=1", opener(kafkabroker.OpenPublisher)},
+	{"rabbitmq", "source", "amqps://u:p@127.0.0.1:1?no_such_option=1", opener(rabbitbroker.OpenSource)},
+	{"rabbitmq", "publisher", "amqps://u:p@127.0.0.1:1?no_such_option=1", opener(rabbitbroker.OpenPublisher)},
+	{"redis", "source", "rediss://u:p@127.0.0.1:1/S/G?no_such_option=1", opener(redisbroker.OpenSource)},
+	{"redis", "publisher", "rediss://u:p@127.0.0.1:1?no_such_option=1", opener(redisbroker.OpenPublisher)},
+	{"mqtt", "source", "mqtts://u:p@127.0.0.1:1/F?no_such_option=1", opener(mqttbroker.OpenSource)},
+	{"mqtt", "publisher", "mqtts://u:p@127.0.0.1:1?no_such_option=1", opener(mqttbroker.OpenPublisher)},
+	{"sqs", "source", "sqs://u:p@127.0.0.1:1/Q?no_such_option=1", opener(sqsbroker.OpenSource)},
+	{"sqs", "publisher", "sqs://u:p@127.0.0.1:1/Q?no_such_option=1", opener(sqsbroker.OpenPublisher)},
+	{"webhooks", "source", "https://127.0.0.1:1/?no_such_option=1", opener(webhook.OpenSource)},
+	{"webhooks", "publisher", "https://127.0.0.1:1/P?no_such_option=1", opener(webhook.OpenPublisher)},
+	{"queue-table", "both", "sql:sqlite:x?lease=no", parser},
 }
 
-// row returns the row of an option in docs/urls.md, without the description.
-func row(o brokerurl.Option) string {
-	def := ""
-	switch {
-	case o.Name == "topic" && o.Default == "P":
-		def = "the path"
-	case o.Default != "":
-		def = "`" + o.Default + "`"
+var codeSpan = regexp.MustCompile("`([^`]+)`")
+
+// codeIn returns the texts between backticks.
+func codeIn(text string) (spans []string) {
+	for _, m := range codeSpan.FindAllStringSubmatch(text, -1) {
+		spans = append(spans, m[1])
 	}
-	return strings.Join([]string{"`" + o.Name + "`", strings.ReplaceAll(o.Kind, "|", ", "), def}, " | ")
+	return spans
 }
 
-// tables reads the tables of docs/urls.md. The comment before a table is its name.
-func tables(t *testing.T) map[string][]string {
+// An optionRow is an option in a table of the manual.
+type optionRow struct {
+	// def is the code with which the default's cell begins. Plain words, such as "the
+	// server's", describe an option for which the URL has no default.
+	def    string
+	values []string // all code in the default and the meaning
+}
+
+// optionRows reads a page's tables whose first column is headed "option", or "ROLE option".
+// It leaves out those of the other role.
+func optionRows(t *testing.T, page, role string) map[string]optionRow {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "urls.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", page))
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := map[string][]string{}
-	name := ""
+	other := map[string]string{"source": "publisher option", "publisher": "source option"}[role]
+	rows := map[string]optionRow{}
+	head := ""
 	for line := range strings.Lines(string(text)) {
-		line = strings.TrimSpace(line)
-		if after, ok := strings.CutPrefix(line, "<!-- "); ok {
-			name = strings.TrimSuffix(after, " -->")
-			all[name] = []string{}
-			continue
-		}
-		if !strings.HasPrefix(line, "|") {
-			if line == "" && len(all[name]) > 0 {
-				name = ""
+		cells := strings.Split(line, "|")
+		switch {
+		case !strings.HasPrefix(line, "|"):
+			head = ""
+		case head == "":
+			head = strings.TrimSpace(cells[1])
+		case !strings.HasSuffix(head, "option") || head == other:
+		case len(cells) != 5:
+			t.Errorf("docs/%s: want option, default and meaning in %q", page, line)
+		default:
+			row := optionRow{values: codeIn(cells[2] + cells[3])}
+			if rest, ok := strings.CutPrefix(cells[2], " `"); ok {
+				row.def, _, _ = strings.Cut(rest, "`")
 			}
-			continue
-		}
-		cells := strings.Split(strings.Trim(line, "|"), "|")
-		for i := range cells {
-			cells[i] = strings.TrimSpace(cells[i])
-		}
-		if name != "" && strings.HasPrefix(cells[0], "`") && len(cells) == 4 {
-			all[name] = append(all[name], strings.Join(cells[:3], " | "))
+			for _, name := range codeIn(cells[1]) {
+				if _, twice := rows[name]; twice {
+					t.Errorf("docs/%s has the option %s twice", page, name)
+				}
+				rows[name] = row
+			}
 		}
 	}
-	return all
+	return rows
 }
 
-// docs/urls.md has exactly the existing options, with their defaults.
+// The brokers' pages have exactly the existing options, with their defaults and choices.
 func TestURLsAreDocumented(t *testing.T) {
-	have := tables(t)
-	common := map[string]bool{}
-	for _, name := range []string{"credentials", "TLS"} {
-		for _, r := range have[name] {
-			common[r] = true
-		}
-	}
-	if len(common) != 9 || len(have) != len(documented)+2 {
-		t.Fatalf("docs/urls.md has %d common options, and %d tables", len(common), len(have))
-	}
-	for name, d := range documented {
+	common := optionRows(t, "brokers.md", "both")
+	choices := map[string][]string{} // by page and option, of both roles together
+	named := map[string][]string{}   // the same, as the pages have them
+	usedCommon := map[string]bool{}
+	for _, d := range documented {
+		page := "brokers/" + d.page + ".md"
 		var all *brokerurl.Error
 		if err := d.open(d.url); !errors.As(err, &all) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s, %s: %v", d.page, d.role, err)
 			continue
 		}
-		missing := map[string]bool{}
-		for _, r := range have[name] {
-			missing[r] = true
-		}
+		rows := optionRows(t, page, d.role)
 		for _, o := range all.Known {
-			r := row(o)
-			if !missing[r] && !common[r] {
-				t.Errorf("docs/urls.md, %s: no row | %s |", name, r)
+			row, ok := rows[o.Name]
+			if !ok {
+				row, ok = common[o.Name]
+				usedCommon[o.Name] = true
 			}
-			delete(missing, r)
+			delete(rows, o.Name)
+			switch {
+			case !ok:
+				t.Errorf("docs/%s, %s: no row for %s, whose default is %q", page, d.role, o.Name, o.Default)
+			case row.def != o.Default:
+				t.Errorf("docs/%s, %s: the default of %s is %q, want %q", page, d.role, o.Name, row.def, o.Default)
+			case strings.Contains(o.Kind, "|") && o.Kind != "true|false":
+				key := page + ": " + o.Name
+				choices[key] = append(choices[key], strings.Split(o.Kind, "|")...)
+				named[key] = append(named[key], row.values...)
+			}
 		}
-		for r := range missing {
-			t.Errorf("docs/urls.md, %s: | %s | is no option", name, r)
+		for name := range rows {
+			t.Errorf("docs/%s, %s: %s is no option", page, d.role, name)
+		}
+	}
+	for name := range common {
+		if !usedCommon[name] {
+			t.Errorf("docs/brokers.md: %s is no option", name)
+		}
+	}
+	set := func(s []string) []string { return slices.Compact(slices.Sorted(slices.Values(s))) }
+	for key := range choices {
+		if got, want := set(named[key]), set(choices[key]); !slices.Equal(got, want) {
+			t.Errorf("docs/%s has the choices %q, want %q", key, got, want)
 		}
 	}
 }
