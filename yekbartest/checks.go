@@ -10,6 +10,23 @@ import (
 )
 
 // A Check applies the samples with one kind of fault. Its value is the subtest's name.
+//
+// [StatementFails] ends the handler's context before each statement in turn. It is skipped
+// if no statement gets that context, as with memstore. A context that the handler derives
+// can end only at its beginning.
+//
+// [AnotherOrder] tries some orders, not all. The last message comes first. Of three or more
+// with one key, each also passes the one before it.
+//
+// [AtOnce] is skipped unless the pool has a connection for each sample. It holds the first
+// COMMIT for a second, or ten times as long as that handler took. The limit is a quarter of
+// Config.Timeout, and at most 10 s. A handler that reads later is not caught.
+//
+// [InOneBatch] is skipped if the consumer notices state that lasts until COMMIT, and stops
+// sharing transactions. It then names that state.
+//
+// No check compares the order or the delays of messages in the outbox. Their IDs and
+// headers count only if Fixture.Describe names them.
 type Check string
 
 // The checks, in the order in which they run.

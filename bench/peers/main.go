@@ -1,13 +1,3 @@
-// Command peers compares Yekbar with other ways to take messages into PostgreSQL.
-// Each contestant is used as its own documentation says, and works in its own
-// process:
-//
-//	make bench-peers
-//	make bench-peers BENCHFLAGS="--kills 10"
-//	make bench-pairs BENCHFLAGS="--only hand-written,yekbar"
-//
-// For each message a contestant records that it was handled, changes rows,
-// commits and acknowledges. All have the same number of database connections.
 package main
 
 import (

@@ -50,11 +50,13 @@ You can run the command again at any time, also after an error. It doesn't chang
 
 If the old inbox is in another database, export its table as CSV or JSON and use --file. The flags then name the columns of the file. Load an SQL dump into this database first, with psql, mysql or sqlite3.
 
-Times may be written as databases and spreadsheets do: 20.12.2026 10:15, 12/20/26 3:15 PM, 20 Dec 2026, or a serial number such as 46376.43. All rows together decide which number is the day. Notes on standard error say how values were read, and which rows were ignored.
+Times may be written as databases and spreadsheets do: 20.12.2026 10:15, 12/20/26 3:15 PM, 20 Dec 2026, or a serial number such as 46376.43. All rows together decide which number is the day; with dots it is the first, unless a row shows otherwise. Serial numbers count days as Excel does on Windows. Times before 1980 are refused. Notes on standard error say how values were read, and which rows were ignored.
+
+CSV may have commas, semicolons, tabs or bars, or be a table that psql or mysql prints. Without --as-is, the case of the consumer's name is ignored, and the IDs 1001.0 and 1,001 are read as 1001, unless an ID such as 12.1 shows that the point belongs to them. A spreadsheet also turns 007 into 7, and 3-4 into a date, which this command can't notice.
 
 A file may have any number of rows. The limits are 64 MiB for a row, 1000 columns, and 64 KiB for a value that the flags ask for.
 
-A row becomes the claim that Yekbar would make for the message: its ID, or 'SOURCE ID' if it has a source. You can't import for a consumer with Config.Scope, because its claims contain the scope, too.
+A row becomes the claim that Yekbar would make for the message: its ID, or 'SOURCE ID' if it has a source. It has no scope. So a consumer with a Config.Scope other than ScopeGlobal doesn't find it, and applies the message again.
 
 A message that gets a claim is never applied. So only rows whose message was processed may become claims. The command refuses and counts rows
 

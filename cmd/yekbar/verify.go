@@ -45,6 +45,12 @@ func (verifyCommand) Help() string {
     transient-error     a change fails once, as after a conflict
     unique-violation    a change violates another unique key once
 
+A statement outside a transaction counts as a COMMIT. Only COMMITs that change your tables or call your routines are tested, and of a message's COMMITs to the same tables only the first three. A worker that exits is started again. A kill reaches its process group, and on Windows only the process.
+
+two-workers looks for the message's ID in the statements, so use IDs such as order-1, not 1. It is not tested if the worker's migrations wait for an open transaction and two workers can't run at once.
+
+The last two checks put triggers on the tables of --state. The transient error is 40001 on PostgreSQL, and otherwise 1205. With a binary log, which is MySQL's default, triggers need the right SUPER or log_bin_trust_function_creators.
+
 Each run has a new database and a new queue, which are removed afterwards. The worker must use these, without TLS to the database. It finds them in its environment:
 
     DATABASE_URL, DATABASE_JDBC_URL
@@ -55,15 +61,32 @@ Each run has a new database and a new queue, which are removed afterwards. The w
     BROKER_STREAM   NATS: the stream
     SOURCE_URL      all about the broker in one URL, for Yekbar's adapters
 
-In the worker's arguments and in --env, {NAME} stands for such a value.
+In the worker's arguments and in --env, {NAME} stands for such a value. Other users of the machine can see arguments, and {DATABASE_URL} has the password.
 
-If the worker has fixed names, give them with --topic, --group and --stream. verify refuses names that exist on the broker. If the worker creates its queue or runs migrations, add --creates. If the first run fails, verify says what the worker did instead.
+If the worker has fixed names, give them with --topic, --group and --stream. verify refuses names that exist on the broker. If the worker creates its queue or runs migrations, add --creates. If the first run fails, verify says what the worker did instead. Over NATS and RabbitMQ, that needs a connection without TLS.
+
+Use a broker for tests, and one verify at a time for the same names. These names are deleted after each run, but the worker's other objects stay, such as an exchange. All samples go to one subject, topic or queue, and plain NATS subscribers get them too. Over RabbitMQ they pass none of your exchanges, and their routing key is the queue's name. There the worker is restarted after each message; if the state is wrong, it first gets a quarter of --timeout.
+
+Migrations count as finished when the worker waits for messages, and has sent no new kind of statement for the time of --settle. Raise that if it subscribes first and migrates slowly. A worker that only polls gets a quarter of --timeout.
+
+The file of --setup may come from pg_dump --inserts --no-owner or mariadb-dump. It must not select, create or drop a database, or name another one.
 
 The file of --messages has JSON objects, one after the other or in an array:
 
     {"id": "order-1", "payload": {"sku": "tea", "units": 2}}
 
-Further fields are key, type, source, headers and payload_base64. The ID is sent as the headers Nats-Msg-Id and ce-id over NATS, as the header ce_id over Kafka, and as the property message_id over RabbitMQ.
+A payload that is a JSON string is sent as plain text. Further fields are key, type, source, headers and payload_base64. The ID is sent as the headers Nats-Msg-Id and ce-id over NATS, as the header ce_id over Kafka, and as the property message_id over RabbitMQ.
+
+Verdicts:
+
+    held        the fault was made, and the state was right
+    broken      the same schedule failed twice
+    set aside   the worker recorded the failure, and made no part of the change
+    not tested  the fault could not be made, or the schedule failed only once
+
+Without --failures, verify looks for new rows with words such as failed, error or dead, among the first 10,000 of each table. That is a guess, so it never passes a worker.
+
+JSON: verdict, error, broker, database, messages, seconds, checks[]{name, guarantee, verdict, skipped, reason, recorded, accepted, seconds, failure{schedule, problem, expected, found, likely, worker_output}}.
 
 Example:
 

@@ -182,6 +182,19 @@ func TestCheckSaysWhatLinksLack(t *testing.T) {
 // BenchmarkLinks measures what a link adds to a message whose handler adds a message of 256
 // bytes to the outbox, or plans an effect. One client handles the messages. The variants take
 // turns, so that all meet the same load of the machine.
+//
+// A round has 200 messages. WAL bytes are the difference of pg_current_wal_insert_lsn(), in
+// new tables. Large tables write more after a checkpoint, because the hashes spread over
+// two indexes. On MariaDB, MySQL and SQLite, a link takes one more statement. Medians of
+// seven rounds on the machine of docs/benchmarks.md:
+//
+//	case                          WAL bytes  with links  round trips, both  ratio of times
+//	pgxstore, Add                 928        1,451       2                  1.2
+//	pgxstore, Plan                1,651      2,154       3                  1.1
+//	sqlstore on PostgreSQL, Add   935        1,453       4                  1.2
+//	sqlstore on PostgreSQL, Plan  1,543      2,065       5                  1.1
+//	MariaDB, Add and Plan                                                   1.4 and 1.3
+//	SQLite, Add and Plan                                                    1.3 and 1.2
 func BenchmarkLinks(b *testing.B) {
 	run := func(name string, off, on linkSender, counter *trips.Counter, wal func() float64) {
 		for _, does := range []string{"add", "plan"} {

@@ -166,6 +166,10 @@ func eachDatabase(b *testing.B, run func(*testing.B, *sqlstore.Store, *sql.DB)) 
 
 // BenchmarkMinutesWrite measures one write of a worker, and its share of the time between two.
 // That is the most that it can cost: if the worker has one connection, and stands still meanwhile.
+//
+// The aim is under 1 %. A write took 0.4 ms on PostgreSQL, 0.8 on SQLite, 1.0 on MariaDB
+// and 1.1 on MySQL, on the machine of docs/benchmarks.md. Each message adds 90 ns: see
+// BenchmarkMinutesForAMessage in package worker.
 func BenchmarkMinutesWrite(b *testing.B) {
 	eachDatabase(b, func(b *testing.B, s *sqlstore.Store, _ *sql.DB) {
 		for b.Loop() {
@@ -180,6 +184,9 @@ func BenchmarkMinutesWrite(b *testing.B) {
 
 // BenchmarkMinutesThroughput lets workers with and without figures take turns, for the time
 // between two writes each. Run it with -benchtime 4x or another even number.
+//
+// It can't resolve 1 % on the machine of docs/benchmarks.md: with figures, workers were
+// between 5 % slower (MariaDB) and 7 % faster (MySQL).
 func BenchmarkMinutesThroughput(b *testing.B) {
 	eachDatabase(b, func(b *testing.B, s *sqlstore.Store, _ *sql.DB) {
 		const backlog = 500_000

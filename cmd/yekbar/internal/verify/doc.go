@@ -9,4 +9,7 @@
 //
 // To read the code, begin with run.go, checks.go and trial.go. start.go waits for a worker
 // that creates its own tables or queue, and explain.go says why a clean run has failed.
+//
+// Nothing stands between worker and broker in a check: a lost acknowledgement leaves the
+// same state as a kill after COMMIT.
 package verify
