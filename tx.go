@@ -16,6 +16,9 @@ import (
 //
 // It uses m.Identity and m.Fingerprint. While another transaction holds the
 // claim, it waits up to 1 s and then returns ErrInFlight.
+//
+// With a synchronous standby, call AwaitStandby of [StandbyStore] before you
+// acknowledge a duplicate.
 func ClaimTx[Tx any](ctx context.Context, s Store[Tx], tx Tx, consumer string, m *Message) (Result, error) {
 	if p := nameProblem(consumer); p != "" {
 		return Result{}, fmt.Errorf("yekbar: the consumer's name %s", p)

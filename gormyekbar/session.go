@@ -8,9 +8,10 @@
 // It is not enough to set GORM's ConnPool. With a *sql.DB there, the plugin dbresolver
 // and Session{PrepareStmt: true} send statements elsewhere. With the *sql.Tx there, Begin
 // fails, Connection leaves the transaction, and DisableNestedTransaction keeps the changes
-// of a Transaction that failed.
+// of a Transaction that failed. A Transaction that fails can then also undo the changes of
+// another goroutine. sqlstore.DB logs a warning if a program has dbresolver without this package.
 //
-// docs/orms.md in the repository has more. The tests with databases are in examples/orm.
+// docs/databases.md in the repository has more. The tests with databases are in examples/orm.
 package gormyekbar
 
 import (

@@ -213,6 +213,8 @@ func (effectsRestoredCommand) Help() string {
 
 The command treats every effect that is still to be made as one whose call may have been made. A worker then does what it always does with an unclear call: it repeats the call with the same key while Config.Repeat allows that, or asks the destination (Config.Ask), or leaves the effect to a person as unknown.
 
+For an effect that was planned again, Config.Repeat counts from the new plan. If the destination may forget the key before that time is over, run the workers with Repeat 0.
+
 JSON: action, consumer, by, reason, warnings[], effects (how many), dry_run.
 
 Examples:

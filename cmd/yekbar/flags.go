@@ -30,7 +30,7 @@ const exitStatuses = `Exit status:
 type databaseFlags struct {
 	Database string `env:"YEKBAR_DATABASE" placeholder:"URL" help:"The database: sqlite:PATH, postgres://USER:PASSWORD@HOST:PORT/DB or mysql://USER:PASSWORD@HOST:PORT/DB. Other users of this machine can see a password in a flag, but not in the variable."`
 	Schema   string `env:"YEKBAR_SCHEMA" placeholder:"NAME" help:"PostgreSQL: the schema that has Yekbar's tables. Default: yekbar."`
-	Prefix   string `env:"YEKBAR_PREFIX" placeholder:"NAME" help:"MariaDB and SQLite: how the names of Yekbar's tables begin. Default: yekbar_."`
+	Prefix   string `env:"YEKBAR_PREFIX" placeholder:"NAME" help:"MariaDB, MySQL and SQLite: how the names of Yekbar's tables begin. At most 46 characters, on MySQL 40. Default: yekbar_."`
 
 	LockWait time.Duration `default:"30s" placeholder:"TIME" help:"Give up after waiting this long for another session's lock; 0 never gives up. SQLite always waits 30s. Default: ${default}."`
 }

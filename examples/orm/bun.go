@@ -15,6 +15,8 @@ import (
 )
 
 // bunIn returns a *bun.DB that works in the handler's transaction. Pass root's query hooks.
+// The result has root's models. Add WithDiscardUnknownColumns and WithNamedArg if root has them.
+// Don't use bun.Tx{Tx: tx} instead: it compiles, and then panics.
 func bunIn(ctx context.Context, root *bun.DB, tx *sql.Tx, hooks ...bun.QueryHook) *bun.DB {
 	db := bun.NewDB(sqlstore.DB(ctx, tx), readyDialect{root.Dialect()}) // never with a ConnResolver
 	for _, hook := range hooks {

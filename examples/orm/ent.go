@@ -16,6 +16,7 @@ import (
 
 // entIn returns a client that works in the handler's transaction. It has the hooks of the
 // schema. Pass those that you give to Use, and add your calls of Intercept.
+// Don't use entsql.Conn{ExecQuerier: tx} instead: it compiles, and then panics.
 func entIn(ctx context.Context, dialect string, tx *sql.Tx, hooks ...ent.Hook) *ent.Client {
 	client := ent.NewClient(ent.Driver(entsql.OpenDB(dialect, sqlstore.DB(ctx, tx)))) // never with a cache
 	client.Use(hooks...)

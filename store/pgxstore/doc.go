@@ -74,7 +74,9 @@
 // unknown. PostgreSQL sends one when somebody cancels the wait for synchronous
 // replication (its manual, "Planning for High Availability"). Don't hide these
 // notices with a client_min_messages above warning. To see them, the store sets
-// pgproto3's Frontend.Trace during COMMIT, which ends a trace of your own.
+// pgproto3's Frontend.Trace during COMMIT, which ends a trace of your own. It
+// doesn't see them while it confirms a duplicate, counts attempts, or works for
+// a relay.
 //
 // # Other methods
 //

@@ -30,7 +30,8 @@ func (n Names) prefix() string {
 
 // The longest names, in bytes. PostgreSQL silently cuts names after 63 bytes
 // (NAMEDATALEN). MariaDB and MySQL refuse a table name of more than 64
-// characters.
+// characters. MySQL also names a CHECK after its table, with "_chk_1" added. So
+// there a prefix of more than 40 fails in the first migration, not in Validate.
 const (
 	maxSchema = 63
 	maxPrefix = 64 - len(ProcessedMessages)

@@ -15,7 +15,8 @@ type Config struct {
 	// "yekbar".
 	Schema string
 	// Prefix begins the names of Yekbar's tables on the other databases. The
-	// default is "yekbar_".
+	// default is "yekbar_". It has ASCII letters, digits and _, and no digit
+	// first. It may have 46 characters, but on MySQL Migrate fails above 40.
 	Prefix string
 	// Isolation is the isolation level of a handler's transaction:
 	// sql.LevelReadCommitted, which is the default, sql.LevelRepeatableRead or

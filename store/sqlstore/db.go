@@ -28,9 +28,21 @@ import (
 //   - If such a transaction is left open, or its context ends first, the attempt fails.
 //   - A failed statement fails the attempt, unless a Rollback undoes it.
 //   - BeginTx refuses an isolation level above Config.Isolation, and ignores ReadOnly.
-//   - On PostgreSQL, Commit ends SET LOCAL, set_config and tables with ON COMMIT, unless a
-//     trigger or dynamic SQL has made them. Locks, notifications and deferred constraints wait
-//     for tx. docs/orms.md in the repository has the details.
+//   - All goroutines share one session, and so its variables.
+//   - Its transactions refuse a statement that the pool has prepared. Use tx.StmtContext.
+//   - Locks, cursors, NOTIFY and deferred constraints wait for the COMMIT of tx, where equal
+//     notifications become one. now() and the snapshot stay those of tx.
+//
+// On PostgreSQL, Commit ends SET LOCAL, set_config(…, true) and tables with ON COMMIT. Before
+// it ends one, it runs the triggers that are INITIALLY DEFERRED. It also finds them in DO, and
+// in the function of CALL f(…) or of SELECT f(…) without FROM. These stay until tx ends:
+//
+//   - Settings and tables made outside of Begin and Commit. Use that for one tenant in the
+//     whole handler.
+//   - Those made by a trigger, by EXECUTE or by a function that is called in another way, and
+//     tables made by a SECURITY DEFINER function. Nothing reports them. Set the value in every
+//     transaction, or empty the table yourself.
+//   - A set_config whose name the server computes. The next statement is then refused.
 //
 // tx may also be a transaction that you have begun. Then call DB once for it, and close
 // the result. Nothing checks that Commit or Rollback was called.

@@ -49,10 +49,30 @@
 // level of a transaction only if that one differs. So a handler must not change
 // the level of its session.
 //
+// # Galera
+//
 // A Galera cluster needs the guard. It switches on wsrep_sync_wait for reads. After
 // preparing a statement it asks whether the transaction is still open, because a node can
 // roll it back without an error. Once New was called, the guard does both also for
-// transactions that you begin on the same pool.
+// transactions that you begin on the same pool. For reads outside of transactions, add
+// wsrep_sync_wait=1 to the DSN.
+//
+//   - The question costs a round trip for each statement with arguments, or two in your own
+//     transactions. With interpolateParams=true the driver prepares none of them.
+//   - AddOrdered and Plan keep their order across nodes, but one transaction gets a deadlock
+//     instead of waiting. Keys share 512 locks, so different keys can conflict too.
+//   - httpkey answers 409 only within a node. Across nodes both requests run, one is rolled
+//     back, and both get the same response.
+//   - Sources of one queue table on several nodes take the same rows. After ten lost
+//     conflicts in a row, a worker logs an outage of the broker.
+//   - If a handler loses a conflict inside a procedure, and both nodes claimed in the same
+//     microsecond, the message is applied once and also becomes a dead letter.
+//   - The lock of Migrate doesn't reach other nodes. After all nodes have migrated at once,
+//     MariaDB 10.11 can, rarely, stall the cluster for innodb_lock_wait_timeout: an applier and
+//     a local transaction wait for each other. It logs "BF lock wait long", and COMMITs time out.
+//
+// Percona XtraDB Cluster gets the same protections, but the tests only imitate it. There the
+// question takes two round trips, and Migrate takes no lock.
 //
 // # SQLite
 //

@@ -79,14 +79,20 @@ func TestARequiredServerIsNotSkipped(t *testing.T) {
 
 // The manual names the versions that the tests run.
 func TestTheManualNamesTheTestedVersions(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/servers.md")
-	need(t, err)
 	for kind, build := range condaBuilds {
-		_, row, _ := strings.Cut(string(page), "\n| "+string(kind)+" | ")
+		name := "docs/brokers.md"
+		if kind == KindPostgreSQL || kind == KindMySQL {
+			name = "docs/databases.md"
+		}
+		page, err := os.ReadFile("../../../" + name)
+		need(t, err)
+		_, section, _ := strings.Cut(string(page), "# Supported servers\n")
+		section, _, _ = strings.Cut(section, "\n#")
+		_, row, _ := strings.Cut(section, "\n| "+string(kind)+" | ")
 		tested, _, _ := strings.Cut(row, " |")
 		for _, version := range []string{build.oldest, build.newest} {
 			if !strings.Contains(" "+tested, " "+version) {
-				t.Errorf("docs/servers.md says that %s is tested in %q, want %s among them", kind, tested, version)
+				t.Errorf("%s says under Supported servers that %s is tested in %q, want %s among them", name, kind, tested, version)
 			}
 		}
 	}

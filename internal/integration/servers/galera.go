@@ -44,7 +44,7 @@ func StartGalera(t testing.TB, o Options) []*Server {
 			"wsrep-sst-receive-address": address(),
 			"binlog-format":             "ROW",
 			"innodb-autoinc-lock-mode":  "2",
-			"innodb-lock-wait-timeout":  "5", // a deadlock with the applier lasts that long; see docs/clusters.md
+			"innodb-lock-wait-timeout":  "5", // a deadlock with the applier lasts that long; see store/sqlstore/doc.go
 		}
 		maps.Copy(node.Settings, o.Settings)
 		var joining []string
