@@ -11,6 +11,14 @@ import (
 
 // An Entity is the thing whose state a message carries, such as a customer, with the
 // version of that state. See Config.Entity.
+//
+// The handler's transaction locks the entity's row, so only a committed handler raises the
+// version. That holds in batches and across processes. The row is never pruned. An entity is
+// guarded from its first message after the last worker without Config.Entity has stopped.
+//
+// An outdated message has an applied claim, and the rates of yekbar status and the console
+// count it as a duplicate. The worker logs both versions, and counts it in Stats.Outdated.
+// If it was parked or replayed, the audit log also gets the entry "outdated".
 type Entity struct {
 	// Name has 1 to 255 bytes of UTF-8, and is compared byte for byte. Config.Scope doesn't
 	// apply to it: add the tenant or the kind if these have the same numbers.

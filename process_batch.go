@@ -216,8 +216,28 @@ func concernsAll(err error) bool {
 // and gives each message its own transaction until the process ends. A [BatchHandler]
 // and Config.AlwaysShare switch that off.
 //
-// A store can't notice everything. For example, now() is the same for all messages of a
-// batch on PostgreSQL. docs/batches.md has the list for each database.
+// A statement that shows such state is not sent, so the handler may see this error once.
+//
+// On SQLite the store notices deferred foreign keys, whichever table has them. MariaDB and
+// MySQL need no check: their state belongs to the connection, with and without batches.
+//
+// On PostgreSQL the store also notices cursors and DO. It reads the handler's statements,
+// and the functions, triggers and prepared statements that they reach. That costs a batch
+// one small query, and a migration may be noticed a minute late. It misses settings and
+// notifications that come:
+//
+//   - from a function in C, with BEGIN ATOMIC, or with a name that is built at run time;
+//   - from a rule, or from a function that a view, a view's trigger, a policy or a
+//     column's default calls;
+//   - from a trigger whose own table gets no change, such as one FOR EACH STATEMENT on a
+//     partitioned table;
+//   - from a named prepared statement that only some connections have, or that a pooler
+//     renames;
+//   - through tx.Conn() of pgx, or over a *sql.DB without the guard of sqlstore.
+//
+// A batch always shares its locks, its transaction's ID, PostgreSQL's now(), and the
+// snapshot of REPEATABLE READ and SERIALIZABLE. So a message gets an earlier message's
+// advisory lock at once.
 type SharingError struct {
 	What string // the statement's first words, or the table, constraint or function
 }

@@ -8,6 +8,16 @@ import (
 
 // A Surveyor reads for overviews and lists. It is an optional addition to an
 // [OperatorStore]: it returns no payloads, and needs no scan of the claims.
+//
+// In the SQL stores, some reads of operators' tools have no index, and grow with a table:
+//
+//   - status and doctor search all dead messages of an effect for unknown ones.
+//   - dead causes reads the last error of every dead message. dead list with --error,
+//     --cause or --held-as searches until its page is full.
+//   - With 10,000 or more held keys, PostgreSQL and SQLite search the whole outbox for
+//     held messages.
+//   - Before version 5 of the tables, dead messages are searched among all held ones.
+//   - PostgreSQL also steps over deleted rows that VACUUM has not removed.
 type Surveyor interface {
 	// ListConsumers is OperatorStore.Consumers without Parked, Dead, Reasons and
 	// OldestParked. It reads no held messages.

@@ -18,12 +18,14 @@ import (
 //
 // If batches need each other's rows, they give way early, and no message loses an
 // attempt. While that is frequent, each message gets its own transaction, or batches
-// take turns if that is faster.
+// take turns if that is faster. On PostgreSQL a batch gives way after 50 to 500 ms, or
+// after a shorter lock_timeout of the session. MariaDB and MySQL notice a deadlock at
+// once, and need no such limit.
 //
 // The handler must not depend on a transaction of its own. The consumer notices
 // most state that lasts until COMMIT, and then stops sharing: see
 // [yekbar.SharingError]. It can't notice that now() is the same for a whole batch,
-// or that locks are held until its end. docs/batches.md has the full list.
+// or that locks are held until its end. SharingError has the full list.
 const Adaptive = -1
 
 const (

@@ -72,6 +72,19 @@
 // at a time, unless the errors are permanent: a good message may wait behind a
 // burst of bad ones. The first success ends the pause. A restart doesn't.
 //
+// Only messages that died as "attempts" or "permanent" since the last success are
+// parked again. A process that has had no success also takes those of other
+// processes from the last hour.
+//
+// Up to 5,000 messages with permanent errors are parked at full speed. After a
+// success, each is dead at its next permanent error. Other errors slow the worker
+// down, because a service that the handler needs may be overloaded. For messages
+// that yekbar.JSON or yekbar.ByType can't read, see Config.FailureLimit.
+//
+// In a pause, a bad message holds up its ordering key until a message of another
+// key succeeds, or a person discards it. With [Strict] it holds up all others, and
+// the messages that were parked again are applied out of order.
+//
 // # Checks at the start
 //
 // Run refuses to start if the tables don't fit this release, if the consumer's

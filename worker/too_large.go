@@ -14,6 +14,9 @@ import (
 // any other. But if it fails, it can be neither parked nor dead, so it is never
 // acknowledged. The worker tries it again until the handler succeeds, or until somebody
 // has raised the database's limit or removed the message from the broker.
+//
+// That holds after a permanent error too. But a message that kills its process doesn't reach
+// the handler again, and one that was stuck in its last attempt does so only after a restart.
 
 // tooLargeBackoff is the pause between those tries. It is not Config.Backoff, because
 // nothing ends them, and each one is expensive.

@@ -2,7 +2,19 @@ package sqlscan
 
 // After SET LOCAL ROLE in a handler, Yekbar's own statements on PostgreSQL would lack the
 // rights to its tables. So the stores send LoginRole before them. If that returns a row,
-// they send RoleBack afterwards.
+// they send RoleBack afterwards. That costs one to three round trips, in handlers that
+// change a setting.
+//
+// It doesn't work if a function or a named prepared statement sets the role, after SET
+// SESSION AUTHORIZATION, while rows are open, in a transaction that the user began, or over
+// a *sql.DB without the guard. The error then has RoleAdvice.
+//
+// The role belongs to the whole transaction. So a statement from another goroutine could
+// run with the login's rights while Yekbar writes.
+//
+// Other settings stay as the handler left them. search_path doesn't matter.
+// statement_timeout also limits Yekbar's statements, and after SET TRANSACTION READ ONLY
+// they fail.
 const (
 	// LoginRole changes to the role that has logged in, and returns the one before. It does
 	// nothing if the two are the same, or if that role may not write claims. $1 is the schema.

@@ -20,6 +20,17 @@ import (
 //   - From time to time it goes back. That finds the keys that another process has freed
 //     and left, and messages that were committed late.
 //
+// With more than fewPassed blocked messages, these may wait for a pause (see passPause) and
+// one pass, or twice as long if many became blocked within lateCommit:
+//
+//   - the next message of an unwatched key that a discard or a stopped process has freed;
+//   - an effect that commits more than lateCommit after Plan;
+//   - a message that was locked when the search passed it;
+//   - a message that becomes due after the clock was set back by more than lateCommit.
+//
+// Retries, replays and ended leases don't wait for the pause. But during a pass, a process
+// takes hardly any parked messages of the consumer, and each process begins with a pass.
+//
 // The search only chooses where to look. The database decides whether a message is the
 // first of its key, and nothing is written about a blocked message.
 
