@@ -8,6 +8,9 @@ import (
 // A WorkerMinute has the counts of one worker, relay or HTTP handler in one minute of the
 // database's clock, and how it was doing at the end. Each also has a row for every ten
 // minutes, so that the figures of a day are read from a tenth of the rows.
+//
+// A row has no payload and no error text. A failed write affects neither messages nor a
+// worker's Health.
 type WorkerMinute struct {
 	// These four are the key.
 	Width    time.Duration // one minute or ten
@@ -21,6 +24,7 @@ type WorkerMinute struct {
 	// when the row counts.
 	StartedAt, StateAt, SeenAt time.Time
 
+	// Failed counts attempts that will be repeated.
 	Applied, Duplicates, Failed, Died int64
 
 	// Lag is the age of the oldest waiting message at SeenAt, and MaxLag is the highest

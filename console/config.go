@@ -52,14 +52,17 @@ type User struct {
 	Name string
 	// View allows all pages. They show IDs, ordering keys, the names of a JSON payload's
 	// members, and errors without their quoted text and words with digits.
+	// They also show topics, and the reasons in the audit log.
 	View bool
 	// SeeData allows whole errors, searching them, and "Show values", which the audit log
-	// records. Correcting a payload needs it, too.
+	// records. Correcting a payload needs it, too. If the audit log can't be written, the
+	// values stay hidden. A search puts its text into the URL, which a proxy may log.
 	SeeData bool
 	// Act allows replay, discard, restore, make due, pause, resume, and changes of the outbox.
 	Act bool
 	// ActOnUnclear also allows decisions about messages and calls that may have taken
-	// effect already. It counts only together with Act.
+	// effect already. It counts only together with Act. Restoring effects needs it, and so
+	// does replaying or discarding them by cause.
 	ActOnUnclear bool
 }
 

@@ -24,6 +24,10 @@ var files embed.FS
 //
 // Mount the handler under any path that ends with a slash. It looks only at the last
 // segment of a path, and all its links are relative.
+//
+// Only POST changes something, and a form from another origin is refused. Without HTTPS,
+// that check compares Origin with Host, so a proxy must then keep the Host header. Pages are
+// not cached, can't be framed, and load only the console's own files.
 func New(store any, c Config) (http.Handler, error) {
 	op, err := operate.New(store)
 	if err = errors.Join(err, c.validate()); err != nil {

@@ -16,4 +16,24 @@
 //
 // It uses at most two connections of the store's pool, and only while somebody looks.
 // Viewers share results for five seconds. The pages work without JavaScript.
+// The key / leads to the search field.
+//
+// # Limits
+//
+//   - Counts stop at 10,000 parked and 100,000 dead messages of a consumer, and at 10,000
+//     for each state of the outbox. The age of the oldest comes from the first 200. Effects
+//     are counted up to 1,000 for each state, among at most 10,000.
+//   - Causes are grouped from a consumer's newest 20,000 dead, 2,000 parked and 1,000
+//     discarded messages. The overview reads 2,000 dead ones.
+//   - Other messages of an ordering key are searched among the newest 2,500 parked and 2,500
+//     dead ones, and 2,000 that keep the key's order. An ID is searched as by yekbar find.
+//   - An action changes up to 10,000 messages. A page shows 64 kB of a payload, and a form
+//     may have 4 MB.
+//   - Messages that may have taken effect, or could not be decoded, are replayed only one by
+//     one. In the outbox, "All" means all that are dead when the form arrives.
+//   - The search for a rare topic gets slower as the outbox grows. On PostgreSQL, so does
+//     the search for the key of a sent or scheduled message.
+//   - Tables of version 4 have no rates, links or history of replays, and no index of dead
+//     or discarded messages. Only yekbar outbox restore restores outbox messages there.
+//   - Findings of checks, problems of workers and some refusals are always in English.
 package console

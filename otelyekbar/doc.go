@@ -15,7 +15,10 @@
 //	stop, err := telemetry.Watch(w)
 //	stop, err = telemetry.WatchOutbox(store)
 //
+// An effect takes it as effect.Config.Consumer.Observer, and an HTTP handler as
+// httpkey.Config.Observer. [Telemetry.Observe] lists the spans of each part.
+//
 // Your program sets up OpenTelemetry's SDK and its exporters. The folder monitoring has a
 // Grafana dashboard and Prometheus alert rules. docs/telemetry.md in the repository lists
-// all spans and metrics.
+// all metrics.
 package otelyekbar

@@ -89,7 +89,14 @@ func (t *Telemetry) counter(i instrument) (metric.Int64Counter, error) {
 	return t.meter.Int64Counter(i.name, metric.WithUnit(i.unit), metric.WithDescription(i.description))
 }
 
-// Observe implements yekbar.Observer.
+// Observe implements yekbar.Observer. It records these spans, and their metrics:
+//
+//   - A consumer has "process", a worker "settle", and a relay "send".
+//   - An effect has "call", "ask" and "process".
+//   - An httpkey handler has "process" with its route, as in "process POST /orders/{id}". A
+//     status from 400 to 499 is no failure; it has yekbar.outcome=rejected.
+//
+// Each span links to the span that created its message, also if that is its parent.
 func (t *Telemetry) Observe(ctx context.Context, op yekbar.Operation) (context.Context, func(yekbar.OperationEnd)) {
 	kind, duration := trace.SpanKindClient, t.client
 	switch op.Name {

@@ -6,7 +6,7 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-// An HTTP handler for a readiness probe. docs/operating.md shows this code.
+// An HTTP handler for a readiness probe.
 func ExampleWorker_Health() {
 	_ = ready // needs a worker that runs
 }

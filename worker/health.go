@@ -51,6 +51,15 @@ func (p *problems) clear(topic string) bool {
 //     because it is too large (yekbar.ErrTooLarge)
 //   - old claims can't be deleted, or deleting has not caught up for an hour
 //
+// Each problem has a word after the consumer's name. These are about the worker's
+// own bookkeeping:
+//
+//   - hold: a message can't be parked or made dead, so it is not acknowledged
+//   - parked: parked messages can't be read
+//   - keys: their ordering keys can't be read, so new messages wait too
+//   - positions: the acknowledged position can't be stored, or the database went back
+//   - prune: old claims can't be deleted
+//
 // A consumer that an operator has paused is healthy. Health asks neither the
 // database nor the broker, so it may be called often.
 func (w *Worker) Health() error {

@@ -20,11 +20,17 @@ type eraseCommand struct {
 
 // Help returns what --help prints below the summary.
 func (eraseCommand) Help() string {
-	return `Removes payloads, headers, ordering keys, errors and results from all of Yekbar's tables, with their copies in the audit log. You can't undo it.
+	return `Removes payloads, headers, ordering keys, errors and results from all of Yekbar's tables, with their copies in the audit log. You can't undo it. The search reads whole tables, without locks.
 
-The claim stays, so a late copy is still a duplicate. A repeat whose result was erased gets an error that says so. Message IDs stay too, and so does each --reason: keep personal data out of them.
+The claim stays, so a late copy is still a duplicate. yekbar claims forget refuses to delete it. A repeat whose result was erased gets an error that says so, over HTTP the status 410. A worker acknowledges such a repeat, and sends no reply.
 
-Applied messages keep no ordering key. So --key can't find their results, and reports what it could not search. Messages and effects that a handler has added have IDs of their own: see yekbar find.
+Message IDs stay too, with their source and scope, and so does each --by and --reason: keep personal data out of them. Hashes of payloads and keys stay. An entity's name and version stay until yekbar versions reset moves them to the audit log, where they are erased with their message. The broker's copies, logs, backups, and the database's free pages and own log are out of reach. Erase again after you restore a backup.
+
+Applied messages keep no ordering key. So --key can't find their results, or the errors that a replay left in the audit log. It reports what it could not search. Messages and effects that a handler has added have IDs of their own: see yekbar find.
+
+Erasing doesn't stop a call or a publication that has begun, or a message that a worker has fetched from an SQL queue. A relay still sends a message that it read in the last 2 seconds, or while its database doesn't answer. A new delivery with another payload, or without a usable ID, becomes a new dead message.
+
+Upgrade all processes first. Releases without this command neither run nor restore an erased message. But their relays send the rows in their memory, and their claims forget deletes the claim. They answer a repeat with the text "yekbar: this result was erased", or over HTTP with the status 500.
 
 JSON: action, consumer, message_id, by, reason, warnings[], dry_run, messages[]{place, consumer, message_id, discarded}; with --key not_searched{results, attempts, audit_log}, each at most 10000.
 
@@ -54,11 +60,11 @@ type expireCommand struct {
 
 // Help returns what --help prints below the summary.
 func (expireCommand) Help() string {
-	return `Workers do the same every hour if Config.ExpireCopies or Config.ExpireDead is set. You can't undo it.
+	return `Workers do the same every hour if Config.ExpireCopies or Config.ExpireDead is set. For the outbox, relays have RelayConfig.ExpireCopies. You can't undo it.
 
-The audit log still says who did what, but a discarded message without its copy can't be restored. An expired dead message is never applied. Its claim stays, so a late copy is still a duplicate.
+The audit log still says who did what, but a discarded message without its copy can't be restored, although the console still offers that. An expired dead message is never applied. Its claim stays, so a late copy is still a duplicate.
 
-Dead messages never expire if they may have taken effect, hold their ordering key, or are in the outbox.
+Dead messages never expire if they may have taken effect, hold their ordering key, or are in the outbox. yekbar dead restore sets a message's age back to zero.
 
 In times, m means minutes; a month is 30d.
 

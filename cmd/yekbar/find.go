@@ -15,11 +15,18 @@ type findCommand struct {
 
 // Help returns what --help prints below the summary.
 func (findCommand) Help() string {
-	return `Prints what each consumer did with the message, its errors, and what people did about them. It prints no payloads.
+	return `Prints what each consumer did with the message, its errors, and what people did about them. It prints no payloads. Duplicates, and steps in other databases, leave no trace. The less obvious states are:
 
-If your services set Links in the Config of their store, it also prints the request or message that caused it, and the messages and effects that followed. At most 200 steps are printed, and * marks those with the ID.
+    failing    attempts have failed, and the broker still has the message
+    outdated   it was parked or replayed, and then skipped for its version
+    unclaimed  the consumer read this topic in the last hour; no claim yet
+    gone       the claim was pruned or forgotten
 
-The search is quick, however many claims there are. It names the consumers in which it may have missed a claim: those with many scopes, or with many IDs that have no source.
+If your services set Links in the Config of their store, it also prints the request or message that caused it, and the messages and effects that followed. At most 200 steps are printed, and * marks those with the ID. Without links, the outbox is searched only among its newest 2000 messages and 2000 dead ones.
+
+For links, a BatchHandler must name the cause with yekbar.WithCause. A service that only adds messages should call its store's Check at the start, to find a missing table or right. Links are deleted after seven days, by yekbar relay and by the services that set Links. If you switch them off, empty the table message_links.
+
+The search is quick, however many claims there are. It names the consumers in which it may have missed a claim: those with many scopes, or with many IDs that have no source. An identity of more than 512 bytes is stored as a hash: search for all of it, as 'SCOPE|SOURCE ID'.
 
 JSON: id, steps[] (depth first) with depth, kind (request, message, consumer or effect), name, message_id, id, asked, state, held_as, at, position, events[] with at, kind, by, reason, error, attempts, batch; cut, incomplete[], linked, not_migrated, watermark.
 

@@ -32,7 +32,11 @@ type migrateCommand struct {
 
 // Help returns what --help prints below the summary.
 func (migrateCommand) Help() string {
-	return `You can run it at any time, any number of times, and from several machines at once. Workers keep running meanwhile, and those of the previous release work with the new tables, unless the release notes say otherwise. If it is interrupted, run it again.
+	return `You can run it at any time, any number of times, and from several machines at once. Workers keep running meanwhile, and those of the previous release work with the new tables, unless the release notes say otherwise. If it is interrupted, run it again. It refuses an unsupported server before it changes anything.
+
+From version 4 on, an upgrade doesn't touch the claims. It builds indexes on held_messages and audit_log. While an open transaction has used such a table, each try to change it holds it up: for 0.1s on PostgreSQL, and for 1s on MariaDB and MySQL. The command tries again until --lock-wait is over, and runs for at most 15 minutes. On SQLite and Galera, all writes wait for the indexes.
+
+On PostgreSQL, building an index also waits for older queries in the database, such as a backup. statement_timeout must allow for the build.
 
 Examples:
 

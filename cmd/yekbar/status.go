@@ -29,6 +29,10 @@ func (statusCommand) Help() string {
 
 Workers write the last three every 15 seconds. "-" means that none tells the figure: workers of earlier releases don't, nor do those with Config.NoMinutes. The running releases and the problems of UNHEALTHY workers follow the name.
 
+The lag of an effect is the time since it was planned. An idle worker has lag 0. A paused one without messages can't see the broker's backlog, so its lag is unknown.
+
+With a consumer's name, its workers are listed. A stopped worker has ended cleanly. A silent one has written nothing for a minute: it was killed, ended with a stuck handler, or can't reach the database. A kill loses up to 15 seconds of counts. An httpkey handler without Run is idle after a minute without requests.
+
 Without --exact, counts stop at 100000, and a + says that there are more. Reasons and OLDEST then come from the first 10000 parked and dead messages; a + marks them too.
 
 PAUSED ITSELF means that every message fails. The consumer then tries one message at a time and makes none dead, until one succeeds.
