@@ -45,6 +45,10 @@ func missing(kinds []servers.Kind) lack {
 		l.names = append(l.names, "make")
 		l.packages = append(l.packages, "make")
 	}
+	if _, err := exec.LookPath("curl"); err != nil {
+		l.names = append(l.names, "curl (for the test of the tutorial)")
+		l.packages = append(l.packages, "curl")
+	}
 	if _, err := exec.LookPath("prometheus"); err != nil {
 		l.names = append(l.names, "Prometheus (for the test of the dashboard and the alert rules)")
 		l.packages = append(l.packages, "prometheus")

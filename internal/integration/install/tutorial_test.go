@@ -1,0 +1,93 @@
+package install
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/yekbar-go/yekbar/internal/integration/servers"
+)
+
+func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
+
+// The page is the only copy of the tutorial's code.
+func TestTutorial(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("curl"); err != nil && !servers.Required() {
+		t.Skip("NOT TESTED: curl is missing")
+	}
+	text, err := os.ReadFile(filepath.Join(root, "docs/tutorial.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &reader{user: newUser(t), running: map[string]func(){}}
+	// This repository is a clone too, and its packages are compiled already.
+	page := strings.ReplaceAll(withFreePorts(t, string(text)), "../yekbar", "'"+r.origin+"'")
+	for _, step := range r.parse(page) {
+		step()
+	}
+	if unformatted := r.shell(`go vet; "$(go env GOROOT)/bin/gofmt" -d .`); unformatted != "" {
+		t.Errorf("the code is not formatted:\n%s", unformatted)
+	}
+	if len(r.running) > 0 || r.tab == nil {
+		t.Error("the page must open the console, and stop its programs")
+	}
+}
+
+var address = regexp.MustCompile(`127\.0\.0\.1:\d+`)
+
+func withFreePorts(t *testing.T, page string) string {
+	free := map[string]string{}
+	return address.ReplaceAllStringFunc(page, func(old string) string {
+		if free[old] == "" {
+			port, err := servers.FreePort()
+			if err != nil {
+				t.Fatal(err)
+			}
+			free[old] = fmt.Sprintf("127.0.0.1:%d", port)
+		}
+		return free[old]
+	})
+}
+
+// Only an instruction may have a block, a file's name, a button or a URL.
+var notProse = regexp.MustCompile("(?m)^(    |\t)|```|~~~|\\.go`|\\*\\*|<http")
+
+// parse returns a step for each instruction of the page.
+func (r *reader) parse(page string) (steps []func()) {
+	const code, fenced = "`([^`\n]+)`", "\n((?s:.*?))```\n"
+	instructions := []struct {
+		pattern string
+		follow  func(m []string)
+	}{
+		{"(?:Create|Overwrite) " + code + ":\n\n```go" + fenced, func(m []string) { r.write(m[1], m[2]) }},
+		{"In " + code + ", replace " + code + " with " + code, func(m []string) { r.replace(m[1], m[2], m[3]) }},
+		{"In " + code + ", add " + code + " below " + code, func(m []string) { r.replace(m[1], m[3], m[3]+"\n\t"+m[2]) }},
+		{"\n((?:    .*\n)+)(?:\n```text" + fenced + ")?", func(m []string) { r.enter(m[1], m[2]) }},
+		{"Restart the shop", func([]string) { r.stop(runShop); r.start(runShop) }},
+		{"Stop both programs with Ctrl-C", func([]string) { r.stopAll() }},
+		{"Open <(.+?)>, which shows " + code, func(m []string) { r.open(m[1], m[2]) }},
+		{"Type " + code + ` as the reason, and press \*\*(.+?)\*\*\. The page soon shows ` + code, func(m []string) { r.submit(m[1], m[2], m[3]) }},
+	}
+	for {
+		prose, rest, step := page, "", (func())(nil)
+		for _, in := range instructions {
+			pattern := regexp.MustCompile(in.pattern)
+			if at := pattern.FindStringIndex(page); at != nil && at[0] < len(prose) {
+				m := pattern.FindStringSubmatch(page)
+				prose, rest, step = page[:at[0]], page[at[1]:], func() { in.follow(m) }
+			}
+		}
+		if notProse.MatchString(prose) {
+			r.t.Fatalf("this part of the page matches none of the test's instructions:\n%s", prose)
+		}
+		if step == nil {
+			return steps
+		}
+		page, steps = rest, append(steps, step)
+	}
+}
