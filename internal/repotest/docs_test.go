@@ -11,6 +11,10 @@ import (
 	"testing"
 )
 
+// Each test changes to the top of the repository itself. The cache of go test doesn't see a
+// Chdir in TestMain, and would miss that a page has changed.
+const top = "../.."
+
 var (
 	markdownLink    = regexp.MustCompile(`\[([^\]]+)\]\(([^)]+)\)`)
 	declaredFunc    = regexp.MustCompile(`(?m)^func (?:\((?:\w+ )?\*?(\w+)(?:\[[^\]]*\])?\) )?(\w+)`)
@@ -21,7 +25,7 @@ var (
 // docs/architecture.md links only files that exist. If the text of a link names a
 // function, as in [`Worker.settle`](../worker/settle.go), the file declares it.
 func TestTheArchitectureNamesWhatExists(t *testing.T) {
-	t.Parallel()
+	t.Chdir(top)
 	page, err := os.ReadFile("docs/architecture.md")
 	if err != nil {
 		t.Fatal(err)
@@ -72,19 +76,18 @@ func functionsOf(source string) map[string]bool {
 }
 
 var (
+	rule      = regexp.MustCompile(`(?m)^(\d+)\. `)
 	testName  = regexp.MustCompile("`((?:Test|Fuzz)[A-Z]\\w*)`")
 	testFunc  = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(`)
 	longTest  = regexp.MustCompile(`(?m)^func (Test\w+)\(t \*testing\.T\) \{\n\t(?:servers\.)?Long\(t\)$`)
 	checkName = regexp.MustCompile(`"([a-zA-Z][^"\n…]{9,}[a-z])"`)
 )
 
-// The tests that docs/guarantees.md names exist. At least one for each guarantee is
-// not a long test, so that CI runs it.
-func TestTheGuaranteesNameTestsThatExist(t *testing.T) {
-	doc, err := os.ReadFile("docs/guarantees.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+// The tests that docs/proof.md names exist. At least one for each guarantee is not a long
+// test, so that CI runs it.
+func TestEachGuaranteeHasATest(t *testing.T) {
+	t.Chdir(top)
+	doc := readFile(t, "docs/proof.md")
 	tests, long, checks := map[string]bool{}, map[string]bool{}, ""
 	for path, source := range sources(t, ".go") {
 		for _, m := range testFunc.FindAllStringSubmatch(source, -1) {
@@ -99,12 +102,12 @@ func TestTheGuaranteesNameTestsThatExist(t *testing.T) {
 			}
 		}
 	}
-	for _, m := range testName.FindAllStringSubmatch(string(doc), -1) {
+	for _, m := range testName.FindAllStringSubmatch(doc, -1) {
 		if !tests[m[1]] {
 			t.Errorf("there is no test %s", m[1])
 		}
 	}
-	for _, m := range checkName.FindAllStringSubmatch(string(doc), -1) {
+	for _, m := range checkName.FindAllStringSubmatch(doc, -1) {
 		if !strings.Contains(checks, `"`+m[1]+`"`) {
 			t.Errorf("storetest, brokertest and brokersuite have no check %q", m[1])
 		}
@@ -112,14 +115,19 @@ func TestTheGuaranteesNameTestsThatExist(t *testing.T) {
 	if len(long) == 0 {
 		t.Error("no call of servers.Long was found: this test looks for the wrong thing")
 	}
-	for _, section := range strings.Split(string(doc), "\n## ")[1:] {
-		title, text, _ := strings.Cut(section, "\n")
-		short := checkName.MatchString(text)
-		for _, m := range testName.FindAllStringSubmatch(text, -1) {
+	rules := rule.FindAllStringSubmatch(readFile(t, "docs/guarantees.md")+readFile(t, "docs/guarantees-sending.md"), -1)
+	if len(rules) == 0 {
+		t.Error("no rule was found: this test looks for the wrong thing")
+	}
+	for _, r := range rules {
+		_, row, _ := strings.Cut(doc, "\n| "+r[1]+",")
+		row, _, _ = strings.Cut(row, "\n")
+		short := checkName.MatchString(row)
+		for _, m := range testName.FindAllStringSubmatch(row, -1) {
 			short = short || !long[m[1]]
 		}
-		if !short && strings.Contains(text, "**Tests") {
-			t.Errorf("%s: all tests that prove it are long ones", title)
+		if !short {
+			t.Errorf("docs/proof.md names no short test for rule %s", r[1])
 		}
 	}
 }
@@ -132,6 +140,7 @@ var (
 // The code on a page is copied from a file that is compiled or tested. The tutorial is the
 // exception: package internal/integration/install runs the page itself.
 func TestTheDocsShowTheExamples(t *testing.T) {
+	t.Chdir(top)
 	files := map[string]map[string]string{"go": sources(t, ".go"), "python": sources(t, ".py"), "sql": sources(t, ".sql")}
 	blocks := 0
 	for _, page := range allPages(t) {
@@ -165,6 +174,7 @@ var (
 // All links between the pages lead to a file that exists, and to a heading that the
 // page has.
 func TestTheDocsLinkWhatExists(t *testing.T) {
+	t.Chdir(top)
 	links := 0
 	for _, page := range allPages(t) {
 		for _, link := range markdownLink.FindAllStringSubmatch(readFile(t, page), -1) {
@@ -189,6 +199,23 @@ func TestTheDocsLinkWhatExists(t *testing.T) {
 	}
 }
 
+// The pages and headings that comments and errors cite exist.
+func TestTheCodeCitesPagesThatExist(t *testing.T) {
+	t.Chdir(top)
+	citation := regexp.MustCompile(`(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
+	for _, extension := range []string{".go", ".sql", ".yaml", ".service"} {
+		for file, source := range sources(t, extension) {
+			for _, c := range citation.FindAllStringSubmatch(source, -1) {
+				// A problem type of httpkey is a name in a table, not a heading.
+				page, err := os.ReadFile(c[1])
+				if err != nil || c[2] != "" && !anchorsOf(string(page))[c[2]] && !strings.Contains(string(page), "`"+c[2]+"`") {
+					t.Errorf("%s cites %s, which doesn't exist", file, c[0])
+				}
+			}
+		}
+	}
+}
+
 var (
 	commandBlock = regexp.MustCompile(`(?m)(?:^    .*\n)+`)
 	download     = regexp.MustCompile(`\b(?:go (?:get|install|run)|git clone) [^\n\x60]*github\.com/yekbar-go\S*`)
@@ -197,6 +224,7 @@ var (
 // The repository is not published. So a command may download Yekbar only in a block
 // that tells git where it is.
 func TestTheDocsNeedNoPublishedRepository(t *testing.T) {
+	t.Chdir(top)
 	for _, page := range allPages(t) {
 		text := commandBlock.ReplaceAllStringFunc(readFile(t, page), func(block string) string {
 			if strings.Contains(block, ".insteadOf") {
@@ -205,20 +233,47 @@ func TestTheDocsNeedNoPublishedRepository(t *testing.T) {
 			return block
 		})
 		for _, command := range download.FindAllString(text, -1) {
-			t.Errorf("%s: %q needs a published repository; link to README.md#install instead", page, command)
+			t.Errorf("%s: %q needs a published repository; link to docs/install.md instead", page, command)
 		}
 	}
 }
 
-// Both READMEs begin with the two commands, and install in the same way. Package
-// internal/integration/install runs the commands of the English one.
-func TestTheReadmesBeginWithTheSameCommands(t *testing.T) {
-	english := commandBlock.FindAllString(readFile(t, "README.md"), 4)
-	if want := "    go run ./cmd/yekbar demo\n    make test\n"; len(english) == 0 || english[0] != want {
-		t.Errorf("README.md begins with the commands %q, want %q first", english, want)
+func TestTheReadmeBeginsWithTheTwoCommands(t *testing.T) {
+	t.Chdir(top)
+	const want = "    go run ./cmd/yekbar demo\n    make test\n"
+	if got := commandBlock.FindString(readFile(t, "README.md")); got != want {
+		t.Errorf("README.md begins with the commands %q, want %q", got, want)
 	}
-	if persian := commandBlock.FindAllString(readFile(t, "README.fa.md"), 4); !slices.Equal(persian, english) {
-		t.Errorf("README.fa.md begins with the commands\n%s\nwant those of README.md:\n%s", persian, english)
+}
+
+// No test can compare the meaning. This one notices a change that only one README has got.
+func TestBothReadmesHaveTheSameParts(t *testing.T) {
+	t.Chdir(top)
+	for name, part := range map[string]*regexp.Regexp{
+		"commands":                      commandBlock,
+		"code":                          codeBlock,
+		"links":                         regexp.MustCompile(`\((?:docs|examples)/[^)]+\)`),
+		"headings, list items and rows": regexp.MustCompile(`(?m)^[#|-]+ `),
+	} {
+		english, persian := part.FindAllString(readFile(t, "README.md"), -1), part.FindAllString(readFile(t, "README.fa.md"), -1)
+		if !slices.Equal(english, persian) {
+			t.Errorf("the %s of README.fa.md are\n%q\nwant those of README.md:\n%q", name, persian, english)
+		}
+	}
+}
+
+// Words are counted as wc counts them, with code and the bars of tables.
+func TestTheManualStaysShort(t *testing.T) {
+	t.Chdir(top)
+	words := map[string]int{}
+	for page, text := range sources(t, ".md") {
+		name, _, _ := strings.Cut(filepath.ToSlash(page), "/")
+		words[name] += len(strings.Fields(text))
+	}
+	for name, limit := range map[string]int{"README.md": 1100, "CHANGELOG.md": 700, "docs": 30000} {
+		if words[name] > limit {
+			t.Errorf("%s has %d words, want at most %d; move details to the code's comments or to --help", name, words[name], limit)
+		}
 	}
 }
 

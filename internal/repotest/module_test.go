@@ -15,7 +15,7 @@ const rootModule = "github.com/yekbar-go/yekbar"
 
 // Whoever uses this module gets no other module with it.
 func TestTheModuleRequiresNothing(t *testing.T) {
-	t.Parallel()
+	t.Chdir(top)
 	b, err := os.ReadFile("go.mod")
 	if err != nil {
 		t.Fatal(err)
@@ -34,7 +34,7 @@ func TestTheModuleRequiresNothing(t *testing.T) {
 // go.mod doesn't prove it: in a workspace, a package can import the neighbouring
 // modules without a require.
 func TestTheModuleImportsOnlyTheStandardLibraryAndItself(t *testing.T) {
-	t.Parallel()
+	t.Chdir(top)
 	imports, nested := readImports(t)
 	for file, imported := range imports {
 		if foreign(path.Join(rootModule, path.Dir(file)), nested) {
@@ -50,7 +50,7 @@ func TestTheModuleImportsOnlyTheStandardLibraryAndItself(t *testing.T) {
 
 // These rules of docs/architecture.md are not kept by the compiler. Tests may import more.
 func TestTheArchitectureAllowsEveryImport(t *testing.T) {
-	t.Parallel()
+	t.Chdir(top)
 	const (
 		adapters = `broker/\w+broker|webhook`
 		stores   = `store/\w+store`

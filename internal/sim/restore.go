@@ -12,7 +12,7 @@ import (
 )
 
 // restore makes a backup, and later loses the database. A person then follows
-// docs/operating.md.
+// docs/restore.md.
 func (w *world) restore() {
 	var backup *Database
 	states := map[*item]state{}

@@ -102,17 +102,17 @@ func TestFromAClone(t *testing.T) {
 	t.Parallel()
 	u := newUser(t)
 	// This repository is a clone too, and its packages are compiled already.
-	u.run(".", `cd "$1"`+"\n"+commands(t, "README.md", "**From a clone.**"), u.origin)
+	u.run(".", `cd "$1"`+"\n"+commands(t, "docs/install.md", "## From a clone"), u.origin)
 	u.wantWorkingProgram()
 	u.writeConsumer()
-	u.run("shop", commands(t, "README.md", "with the clone in `../yekbar`")+"go build ./...")
+	u.run("shop", commands(t, "docs/install.md", "with the clone in `../yekbar`")+"go build ./...")
 }
 
 func TestFromAGitURL(t *testing.T) {
 	t.Parallel()
 	u := newUser(t)
 	u.writeConsumer()
-	script := commands(t, "README.md", "**From a git URL.**")
+	script := commands(t, "docs/install.md", "## From a git URL")
 	u.run("shop", script+"go build ./...")
 	u.wantWorkingProgram()
 	if version := u.run(".", "bin/yekbar version"); !strings.Contains(version, u.commit) {
