@@ -200,8 +200,7 @@ func TestJSONFingerprintNeedsLittleMemory(t *testing.T) {
 	}
 }
 
-// BenchmarkJSONFingerprint measures nine kinds of payload. JSONFingerprint allocated at most
-// five times the payload for them.
+// BenchmarkJSONFingerprint measures nine kinds of payload.
 func BenchmarkJSONFingerprint(b *testing.B) {
 	for _, size := range []int{1 << 20, 10 << 20} {
 		for name, payload := range largeJSON(size) {

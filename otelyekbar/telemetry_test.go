@@ -174,9 +174,6 @@ func TestSentMessagesAreCountedByTemplateAndResult(t *testing.T) {
 
 // BenchmarkTelemetry measures a message that is processed and settled in memory. Spans are
 // recorded, but not exported.
-//
-// The medians of three runs on the machine of docs/benchmarks.md were 14 µs without
-// telemetry, 31 µs with metrics, and 34 µs with metrics and spans.
 func BenchmarkTelemetry(b *testing.B) {
 	with := func(s sdktrace.Sampler) yekbar.Observer {
 		return must(otelyekbar.New(otelyekbar.Config{

@@ -17,19 +17,6 @@ import (
 
 // BenchmarkWorker measures the worker's own time for a message, and the largest
 // heap while it works through an endless backlog of messages of 10 kB.
-//
-// It doesn't cover large messages. The following peaks of a whole process were measured
-// separately, with GOMEMLIMIT=1GiB under a ulimit -d of 2 GiB. They include 38 MiB for the
-// idle process, and the copies that the broker in memory keeps.
-//
-//	case                                                            peak
-//	JSONFingerprint of 10 MiB of orders; of 100 MiB                 57 MiB; 243 MiB
-//	a stream of messages of 1 MiB; of 10 MiB, with worker.Adaptive  155 MiB; 1,049 MiB
-//	MariaDB: ten errors that quote a payload of 512 KiB; of 5 MiB   47 MiB; 121 MiB
-//	MariaDB: a failing message of 15 MiB                            134 MiB
-//	MariaDB: a failing message of 17 MiB; of 170 MiB                109 MiB; 724 MiB
-//	PostgreSQL: a failing message of 170 MiB                        1,404 MiB
-//	a webhook with a body of 10 GiB                                 38 MiB
 func BenchmarkWorker(b *testing.B) {
 	for _, prefetch := range []int{32, 1024} {
 		b.Run(fmt.Sprintf("prefetch=%d", prefetch), func(b *testing.B) {

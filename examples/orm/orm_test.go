@@ -103,8 +103,7 @@ func TestWrongGlueIsExplained(t *testing.T) {
 // BenchmarkDB measures a message with one UPDATE: on the *sql.Tx, on sqlstore.DB, and there
 // between Begin and Commit. They take turns, message by message.
 //
-// Begin and Commit are a savepoint there. docs/benchmarks.md has the medians of three runs
-// on PostgreSQL.
+// On sqlstore.DB, Begin and Commit are a savepoint.
 func BenchmarkDB(b *testing.B) {
 	const update = `UPDATE stocks SET units = units - 1 WHERE id = $1`
 	pool, store := newShop(b, onPostgreSQL)

@@ -15,21 +15,7 @@ import (
 // BenchmarkClusters measures messages a second on each kind of cluster, beside one server.
 // They take turns, round by round. All servers have durable commits.
 //
-// These are medians of five rounds of a second, with 12 clients, and in brackets the ratios
-// to one server. All servers ran on the machine of docs/benchmarks.md. So the table shows
-// the extra work, but neither a network's delay nor the gain from more machines.
-//
-//	case                                 new messages  all change one row  duplicates
-//	one PostgreSQL server                3,340         1,470               19,800
-//	with an asynchronous standby         2,890 (0.79)  1,210 (0.82)        20,600 (1.03)
-//	with a synchronous standby           2,360 (0.72)  970 (0.62)          3,190 (0.16)
-//	two separate databases               3,520 (1.00)  2,190 (1.27)        18,100 (0.93)
-//	one MariaDB server                   3,190         2,060               6,620
-//	Galera, writes on one node of three  1,150 (0.34)  780 (0.38)          5,390 (0.81)
-//	Galera, writes on all three          960 (0.35)    510 (0.30)          4,840 (0.70)
-//
-// A duplicate waits for a synchronous standby too, and so costs nearly as much as a new
-// message.
+// A turn lasts a second, and has 12 clients.
 func BenchmarkClusters(b *testing.B) {
 	durable := servers.Options{Fsync: true}
 	open := func(kind, url string) []*shop { return []*shop{openShop(b, kind, url, yekbar.Config{})} }

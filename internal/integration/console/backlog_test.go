@@ -111,15 +111,6 @@ func (b backlog) exactStatus() reading {
 // the ratio is that of their times. The aim for causes is 5 s. Choose a database and a case:
 //
 //	go test ./internal/integration/console -run '^$' -bench 'Backlog/PostgreSQL/dead' -benchtime 3x [-args -backlog 100000 -errors 10]
-//
-// Seconds with dead messages, in one run on the machine of docs/benchmarks.md:
-//
-//	case              PostgreSQL  MariaDB  MySQL  SQLite
-//	status            0.04        0.21     0.41   0.08
-//	doctor            0.11        0.28     0.53   0.10
-//	a worker's count  0.06        0.18     0.26   0.09
-//	status --exact    0.43        2.6      3.9    3.5
-//	dead causes       4.7         11.1     13.0   6.9
 func BenchmarkBacklog(b *testing.B) {
 	n := *backlogRows
 	onLargeServers(b, func(b *testing.B, d drivers.Driver) {

@@ -76,23 +76,8 @@ func openFresh(t testing.TB, store any, page [2]string) {
 // All dead messages belong to one consumer. Each read has a new handler, so no result is
 // shared. The checks are left out: no page waits longer than 200 ms for them.
 //
-// Milliseconds on the machine of docs/benchmarks.md; a row for several pages has the
-// slowest:
-//
-//	page                         PostgreSQL  MariaDB     MySQL       SQLite
-//	Overview                     174         194         242         111
-//	Failures: dead, in two runs  255 to 259  222 to 283  415 to 466  283 to 401
-//	Failures: parked, discarded  134         150         188         257
-//	Message                      138         175         220         200
-//	Consumer                     67          133         156         84
-//	Effects                      202         202         267         174
-//	Outbox                       100         121         137         143
-//	Audit log, Checks            44          99          127         40
-//
-// The page of dead messages reads 20,000 last errors, each from its own block. That query
-// alone takes about 300 ms on MySQL. On PostgreSQL no page read more than 3,803 claims.
-// With -tenfold, the overview took 0.3 s there, a message 0.2 s, and Failures and Effects
-// up to 0.8 s. The outbox took up to 2 s, because it sorts 150,000 scheduled messages.
+// The page of dead messages reads 20,000 last errors, each from its own block. With
+// -tenfold, the page of the outbox sorts 150,000 scheduled messages.
 func BenchmarkLargeTables(b *testing.B) {
 	n := designSizes
 	if *tenfold {

@@ -185,16 +185,7 @@ func TestCheckSaysWhatLinksLack(t *testing.T) {
 //
 // A round has 200 messages. WAL bytes are the difference of pg_current_wal_insert_lsn(), in
 // new tables. Large tables write more after a checkpoint, because the hashes spread over
-// two indexes. On MariaDB, MySQL and SQLite, a link takes one more statement. Medians of
-// seven rounds on the machine of docs/benchmarks.md:
-//
-//	case                          WAL bytes  with links  round trips, both  ratio of times
-//	pgxstore, Add                 928        1,451       2                  1.2
-//	pgxstore, Plan                1,651      2,154       3                  1.1
-//	sqlstore on PostgreSQL, Add   935        1,453       4                  1.2
-//	sqlstore on PostgreSQL, Plan  1,543      2,065       5                  1.1
-//	MariaDB, Add and Plan                                                   1.4 and 1.3
-//	SQLite, Add and Plan                                                    1.3 and 1.2
+// two indexes. On MariaDB, MySQL and SQLite, a link takes one more statement.
 func BenchmarkLinks(b *testing.B) {
 	run := func(name string, off, on linkSender, counter *trips.Counter, wal func() float64) {
 		for _, does := range []string{"add", "plan"} {

@@ -27,15 +27,7 @@ const warmUp = 10 * concurrency
 //
 // beside.sh runs it in turns with an earlier commit, so this package must compile there.
 //
-// Medians of five rounds with fsync, on the machine of docs/benchmarks.md:
-//
-//	case                                             pgxstore  sqlstore, PostgreSQL  MariaDB  SQLite
-//	effects a second, if the server answers at once  694       395                   224      284
-//	… with the database 1 ms away                    599       259
-//	of-limit, if it answers after 50 ms              0.85      0.79                  0.62     0.81
-//
-// With a fast server, the database sets the rate: an effect has 4.2 round trips with
-// pgxstore. It keeps its place until its last COMMIT. Giving it up after the call would be
+// An effect keeps its place until its last COMMIT. Giving it up after the call would be
 // faster, but a crash would leave more calls unclear.
 func BenchmarkPerform(b *testing.B) {
 	for _, c := range []struct {

@@ -20,13 +20,7 @@ import (
 // one inserts a second row instead, as a plan written by hand would. They take turns,
 // so that all meet the same load of the machine. The ratios are to the first one.
 //
-// Medians of five rounds with eight clients and fsync, on the machine of
-// docs/benchmarks.md:
-//
-//	case                        pgxstore  sqlstore, PostgreSQL  MariaDB  SQLite
-//	messages a second           2,145     2,150                 2,195    1,486
-//	ratio with a second INSERT  0.76      0.90                  0.78     0.91
-//	ratio with Plan             0.61      0.55                  0.50     0.62
+// Eight clients handle the messages.
 func BenchmarkPlan(b *testing.B) {
 	eachStore(b, func(b *testing.B, s *site) {
 		db := drivers.Named(b, s.Driver).Open(b, s.DSN, false)

@@ -105,22 +105,9 @@ func TestEndToEnd(t *testing.T) {
 // machine affects all of them. It reports the medians of the rounds: messages a
 // second, and their ratios to pgbench and to the bare loop of the same round.
 //
-// Messages have 256 bytes, and batches up to 100. The bare loop only receives and
-// acknowledges. pgbench has 32 clients, and runs before each broker. SQS gives at most ten
-// messages in a request. Without batches, most connections wait for the write-ahead log
-// (seen over NATS). With -rounds 2 -scale 0.2 on the machine of docs/benchmarks.md:
-//
-//	case                              bare, messages/s  worker  ratio  in batches  ratio
-//	NATS JetStream                    25,113            2,511   0.62   8,137       2.01
-//	Kafka                             39,082            2,953   0.74   11,285      2.86
-//	RabbitMQ, quorum queue            11,551            2,721   0.54   6,437       1.27
-//	RabbitMQ, classic queue           10,400            2,471   0.50   4,166       0.84
-//	Redis Streams                     16,943            2,800   0.64   8,570       1.95
-//	MQTT                              23,447            3,017   0.66   9,529       2.06
-//	SQS, standard queue               636               480     0.10   515         0.11
-//	SQS, FIFO queue                   349               280     0.07   256         0.06
-//	queue table in the same database  20,140            2,894   0.63   9,509       2.08
-//	webhooks                          8,284             1,892   0.44   2,793       0.65
+// Messages have 256 bytes, and a batch has up to 100 messages. The bare loop only receives
+// and acknowledges. pgbench has 32 clients, and runs before each broker. SQS gives at most
+// ten messages in a request.
 func BenchmarkEndToEnd(b *testing.B) {
 	of := newBench(b, func(t target) bool {
 		return *brokers == "" || slices.ContainsFunc(strings.Split(*brokers, ","), func(name string) bool { return strings.HasPrefix(t.name, name) })

@@ -222,16 +222,7 @@ func TestTheHandlerKeepsItsLockTimeout(t *testing.T) {
 // new entity; its name and the ID have 36 bytes.
 //
 // The guard needs one more round trip on PostgreSQL, and four more statements on MariaDB
-// and MySQL. That doubles for a batch in which an entity rises twice. An entity takes about
-// 220 bytes on PostgreSQL, with its index. One run with one client on the machine of
-// docs/benchmarks.md:
-//
-//	time for a message with one UPDATE  without the guard  with it
-//	pgxstore                            0.39 ms            0.57 ms
-//	pgxstore, in batches of 100         0.10 ms            0.13 ms
-//	MariaDB                             0.57 ms            1.2 ms
-//	MySQL                               0.90 ms            1.7 ms
-//	SQLite                              0.48 ms            0.66 ms
+// and MySQL. That doubles for a batch in which an entity rises twice.
 func BenchmarkGuard(b *testing.B) {
 	for _, store := range stores {
 		for _, batch := range []int{1, 100} {

@@ -16,8 +16,7 @@ import (
 // BenchmarkHTTPKey measures a request that inserts an order into PostgreSQL: with
 // httpkey, with the same function in a plain transaction, and a repeat.
 //
-// Eight clients send the requests. In three runs on the machine of docs/benchmarks.md, the
-// three cases served 1,900, 3,000 and 5,000 a second.
+// Eight clients send the requests.
 func BenchmarkHTTPKey(b *testing.B) {
 	s := newSite(b, drivers.Named(b, "pgx"), overPGX)
 	keyed := s.open()

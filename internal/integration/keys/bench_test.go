@@ -31,15 +31,6 @@ const (
 // Run it with -benchtime 3x. In "blocked", half of the blocked messages wait for one dead
 // message, and the others for many that are not due. first-s is the longest time that a
 // worker took for the first messages, which includes passing the blocked ones.
-//
-// Ratios of three rounds with -keys 1000000 -timed 1000, on the machine of
-// docs/benchmarks.md:
-//
-//	case                             pgxstore  sqlstore, PostgreSQL  MariaDB  SQLite
-//	effects, all are due             0.90      1.01                  0.75     0.77
-//	… the oldest 20,000 are blocked  0.88      0.80                  0.91     1.07
-//	parked messages, all are due     0.91      1.06                  0.67     0.94
-//	… the oldest 20,000 are blocked  0.74      0.90                  0.93     0.95
 func BenchmarkDrain(b *testing.B) {
 	for _, store := range []string{"pgxstore", "pgx", "mysql", "MySQL", "modernc"} {
 		b.Run(store, func(b *testing.B) {

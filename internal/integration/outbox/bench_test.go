@@ -37,15 +37,7 @@ func benchRows(b *testing.B) int {
 // comparison, the same client publishes the same messages from memory.
 //
 // The outbox has 100,000 rows of 256 bytes with 10,000 ordering keys. The bare client waits
-// for no confirmation in between. Medians of five runs on the machine of
-// docs/benchmarks.md:
-//
-//	case                                               messages/s  ratio
-//	bare JetStream client                              51,495      1.00
-//	our publisher from memory                          39,250      0.76
-//	relay                                              28,526      0.55
-//	relay, messages without keys                       34,237      0.66
-//	relay, one key, one unconfirmed message at a time  2,163       0.04
+// for no confirmation in between.
 func BenchmarkDrain(b *testing.B) {
 	n := benchRows(b)
 	server := servers.StartNATS(b, servers.Options{})

@@ -27,9 +27,8 @@ var (
 // turns with and without an old transaction that keeps PostgreSQL from removing the sent
 // rows. It reports the median ratio of the two rates.
 //
-// Five rounds with a million rows gave 0.89 to 1.43 of the usual 26,000 messages a second.
-// Rows that are added while the relay runs (-live) cost more. For those it looks for an
-// earlier row of the key that was committed late, and PostgreSQL steps over the key's
+// Rows that are added while the relay runs (-live) need more work. For those it looks for
+// an earlier row of the key that was committed late, and PostgreSQL steps over the key's
 // deleted rows.
 func BenchmarkBlockedVacuum(b *testing.B) {
 	nc, err := natsbroker.Connect(servers.StartNATS(b, servers.Options{}).URL())

@@ -47,9 +47,7 @@ func TestWorkGoesOnDuringTheMigration(t *testing.T) {
 
 // So do the workers and relays of released commits. Their programs accept the new tables.
 //
-// docs/benchmarks.md has the longest times without a commit for 02aeab4, on the servers
-// with open transactions. Without those they were 0.03 s on PostgreSQL, 0.07 s on MariaDB
-// and 0.6 s on MySQL.
+// docs/benchmarks.md has the longest times without a commit for 02aeab4.
 func TestReleasesGoOnDuringTheMigration(t *testing.T) {
 	servers.Long(t)
 	for _, c := range []struct {

@@ -167,9 +167,8 @@ func eachDatabase(b *testing.B, run func(*testing.B, *sqlstore.Store, *sql.DB)) 
 // BenchmarkMinutesWrite measures one write of a worker, and its share of the time between two.
 // That is the most that it can cost: if the worker has one connection, and stands still meanwhile.
 //
-// The aim is under 1 %. A write took 0.4 ms on PostgreSQL, 0.8 on SQLite, 1.0 on MariaDB
-// and 1.1 on MySQL, on the machine of docs/benchmarks.md. Each message adds 90 ns: see
-// BenchmarkMinutesForAMessage in package worker.
+// The aim is under 1 %. BenchmarkMinutesForAMessage in package worker measures the cost for
+// each message.
 func BenchmarkMinutesWrite(b *testing.B) {
 	eachDatabase(b, func(b *testing.B, s *sqlstore.Store, _ *sql.DB) {
 		for b.Loop() {
@@ -185,8 +184,7 @@ func BenchmarkMinutesWrite(b *testing.B) {
 // BenchmarkMinutesThroughput lets workers with and without figures take turns, for the time
 // between two writes each. Run it with -benchtime 4x or another even number.
 //
-// It can't resolve 1 % on the machine of docs/benchmarks.md: with figures, workers were
-// between 5 % slower (MariaDB) and 7 % faster (MySQL).
+// Noise can hide a cost of 1 % here, so BenchmarkMinutesWrite times the write alone.
 func BenchmarkMinutesThroughput(b *testing.B) {
 	eachDatabase(b, func(b *testing.B, s *sqlstore.Store, _ *sql.DB) {
 		const backlog = 500_000

@@ -68,8 +68,7 @@ func TestOneTransactionPrunesThousandsOfClaims(t *testing.T) {
 // fast as it can: in adaptive batches, with an empty handler and a broker in memory. "1-in-10"
 // has only a tenth of them expired, the lowest share that fills a transaction.
 //
-// docs/benchmarks.md has one run of 15 s, in which both cores were fully used. If deleting
-// stays behind, Worker.Health says so after an hour.
+// A run lasts at most 15 s.
 func BenchmarkPruning(b *testing.B) {
 	eachDatabase(b, func(b *testing.B, s *sqlstore.Store, _ *sql.DB) {
 		const backlog = 600_000
