@@ -29,13 +29,14 @@ func (rewindCommand) Help() string {
 
     1. Stop all workers of the consumer. The command refuses if one still runs.
     2. Run yekbar rewind with --dry-run, then without it.
-    3. Start the workers.
+    3. If you use effects, pause them: see yekbar effects restored --help.
+    4. Start the workers.
 
-It is safe to go back further than needed: messages that have a claim are duplicates, and are not applied again. Messages older than the claims that are kept are set aside as dead (beyond-window).
+It is safe to go back further than needed: messages that have a claim are duplicates, and are not applied again. Messages older than the claims that are kept are set aside as dead (beyond-window). Kafka needs LogAppendTime for that; otherwise they are applied again.
 
 The command refuses to go back to messages that this consumer may never have had claims for, such as messages from before it was renamed. They would be applied a second time.
 
-The broker must still have the messages. On JetStream, the stream must not be a work queue. A queue table keeps acknowledged messages only with keep=TIME. RabbitMQ, SQS, MQTT and webhooks can't deliver again: there, the producers must send the messages again.
+The broker must still have the messages. On JetStream, the stream's retention must be limits. A queue table keeps acknowledged messages only with keep=TIME. Kafka share groups, RabbitMQ, SQS, MQTT and webhooks can't deliver again: there, the producers must send the messages again.
 
 JSON: action, consumer, by, reason, dry_run, partitions{}: from, to.
 

@@ -167,7 +167,7 @@ func (e *examination) retention(b *Broker) {
 			"claims are kept for %v; how long the sender retries is its own decision", kept)
 	case b.Redelivery == 0:
 		e.add("retention", Warning, "limit how long the broker keeps messages (JetStream: the stream's MaxAge)",
-			"claims are kept for %v, but the broker may deliver a message again at any time. Older messages are set aside as dead", kept)
+			"claims are kept for %v, but the broker may deliver a message again at any time. An older message becomes dead if the broker tells its age; otherwise it is applied again", kept)
 	case b.Redelivery > b.Retention:
 		e.add("retention", Problem, mend, "claims are kept for %v, but the broker may deliver a message again for %v", kept, shortDuration(b.Redelivery))
 	case b.Longest > b.Retention:

@@ -120,7 +120,7 @@ func (c *comparing) hasClaim(ctx context.Context, m *yekbar.Message) (bool, erro
 
 // restored judges the comparison: was the database restored to an earlier moment?
 func (e *examination) restored(b *Broker) {
-	const later = "after a restore of the database, yekbar rewind has the broker deliver again what the database lost"
+	const later = "after a restore of the database, yekbar rewind has the broker deliver again, but only if it keeps acknowledged messages: see yekbar rewind --help"
 	c := b.Compared
 	switch {
 	case !c.Done:
