@@ -66,6 +66,7 @@ func TestTheArchitectureAllowsEveryImport(t *testing.T) {
 		{strings.Join(modules, "|"), `bench|cmd/yekbar|internal/integration`, `internal`},
 		{`worker|outbox|effect|httpkey|service|yekbartest|otelyekbar`, ``, stores + "|" + adapters},
 		{stores, ``, `worker|` + adapters},
+		{stores, `store/pgxstore`, stores},
 		{adapters, ``, `worker|outbox|` + stores + "|" + adapters},
 		{`console`, ``, stores + "|" + adapters},
 		{`internal/operate`, ``, adapters},

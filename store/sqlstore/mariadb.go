@@ -25,6 +25,7 @@ import (
 //
 // A duplicate makes the INSERT fail with error 1062, and one more round trip
 // reads the old claim. For a batch, the old claims are read before the INSERT.
+// That is safe, because only the INSERT decides that a claim is new.
 //
 // MySQL knows neither BEGIN NOT ATOMIC nor SET STATEMENT nor RETURNING. There
 // START TRANSACTION is a round trip, and so are the settings around the INSERT.

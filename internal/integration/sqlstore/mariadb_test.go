@@ -408,3 +408,25 @@ func TestMariaDBServerKilled(t *testing.T) {
 		}
 	})
 }
+
+// These servers let a session set its own clock, so it can differ from the program's.
+func TestMariaDBClaimHasTheServersTime(t *testing.T) {
+	t.Parallel()
+	drivers.MariaDBAndMySQL(t, func(t *testing.T, d drivers.Driver) {
+		store := sqlFixture{Driver: d}.instance(t, 1).Store
+		setClock := func(ctx context.Context, tx *sql.Tx, _ []int) error {
+			_, err := tx.ExecContext(ctx, "SET timestamp = 1000000000")
+			return err
+		}
+		var got []yekbar.Claimed
+		for _, id := range []string{"before", "after", "after"} { // the duplicate reads the stored time
+			var err error
+			if got, err = store.Attempt(t.Context(), sqlClaim(id), setClock); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if want := time.Unix(1000000000, 0); !got[0].At.Equal(want) {
+			t.Errorf("the claim has the time %v, want the server's, %v", got[0].At, want)
+		}
+	})
+}
