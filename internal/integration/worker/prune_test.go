@@ -68,7 +68,7 @@ func TestOneTransactionPrunesThousandsOfClaims(t *testing.T) {
 // fast as it can: in adaptive batches, with an empty handler and a broker in memory. "1-in-10"
 // has only a tenth of them expired, the lowest share that fills a transaction.
 //
-// A run lasts at most 15 s.
+// A run ends after 15 s, or shortly before the worker runs out of messages.
 func BenchmarkPruning(b *testing.B) {
 	eachDatabase(b, func(b *testing.B, s *sqlstore.Store, _ *sql.DB) {
 		const backlog = 600_000
@@ -82,13 +82,20 @@ func BenchmarkPruning(b *testing.B) {
 					p := &prune.Pruner{Store: s, Consumer: fmt.Sprint("old-", runs), HeadStart: time.Hour, Advance: func(context.Context) (bool, error) { return true, nil }}
 					fillClaims(b, s, p.Consumer, 1000, oneIn)
 					w, stop := runWorker(b, s, fmt.Sprint("stock-", runs), sourceOf(b, backlog), worker.Config{Batch: worker.Adaptive})
-					began, limit := time.Now(), time.AfterFunc(15*time.Second, cancel)
+					began := time.Now()
+					go func() {
+						defer cancel()
+						for range time.Tick(50 * time.Millisecond) {
+							if ctx.Err() != nil || time.Since(began) > 15*time.Second || w.Stats().Applied > backlog*3/4 {
+								return
+							}
+						}
+					}()
 					if err := p.Pass(ctx); err != nil && ctx.Err() == nil {
 						b.Fatal(err)
 					}
 					n := w.Stats().Applied
 					deleted, applied, seconds = deleted+float64(p.Deleted()), applied+float64(n), seconds+time.Since(began).Seconds()
-					limit.Stop()
 					cancel()
 					if stop(); n == backlog {
 						b.Fatal("the worker has run out of messages; raise the backlog")
