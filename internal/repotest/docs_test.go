@@ -2,7 +2,6 @@ package repotest
 
 import (
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -132,10 +131,7 @@ func TestEachGuaranteeHasATest(t *testing.T) {
 	}
 }
 
-var (
-	shownCode   = regexp.MustCompile("(?ms)^```(go|python|sql)\n(.*?)^```$")
-	indentation = regexp.MustCompile(`(?m)^[ \t]+`)
-)
+var shownCode = regexp.MustCompile("(?ms)^```(go|python|sql)\n(.*?)^```$")
 
 // The code on a page is copied from a file that is compiled or tested. The tutorial is the
 // exception: package internal/integration/install runs the page itself.
@@ -143,17 +139,15 @@ func TestTheDocsShowTheExamples(t *testing.T) {
 	t.Chdir(top)
 	files := map[string]map[string]string{"go": sources(t, ".go"), "python": sources(t, ".py"), "sql": sources(t, ".sql")}
 	blocks := 0
-	for _, page := range allPages(t) {
+	for page, text := range sources(t, ".md") {
 		if filepath.Base(page) == "tutorial.md" {
 			continue
 		}
-		for _, block := range shownCode.FindAllStringSubmatch(readFile(t, page), -1) {
+		for _, block := range shownCode.FindAllStringSubmatch(text, -1) {
 			blocks++
-			code := indentation.ReplaceAllString(block[2], "")
-			firstLine, _, _ := strings.Cut(code, "\n")
 			found := false
 			for _, source := range files[block[1]] {
-				found = found || strings.Contains(source, firstLine) && strings.Contains(indentation.ReplaceAllString(source, ""), code)
+				found = found || hasLines(source, block[2])
 			}
 			if !found {
 				t.Errorf("%s shows code that is in no example:\n%s", page, block[2])
@@ -162,6 +156,26 @@ func TestTheDocsShowTheExamples(t *testing.T) {
 	}
 	if blocks == 0 {
 		t.Error("no code was found: this test looks for the wrong thing")
+	}
+}
+
+var lineWithText = regexp.MustCompile(`(?m)^.+`)
+
+// hasLines reports whether source has the lines of code, all indented by up to two more tabs.
+func hasLines(source, code string) bool {
+	firstLine, _, _ := strings.Cut(code, "\n")
+	return strings.Contains(source, firstLine) && slices.ContainsFunc([]string{"", "\t", "\t\t"}, func(tabs string) bool {
+		return strings.Contains("\n"+source, "\n"+lineWithText.ReplaceAllString(code, tabs+"$0"))
+	})
+}
+
+// Package internal/integration/install builds this file as the README's first consumer.
+func TestTheReadmeShowsTheWholeFirstConsumer(t *testing.T) {
+	t.Chdir(top)
+	const file, begins = "store/pgxstore/example_test.go", "\nfunc takeStock("
+	_, rest, _ := strings.Cut(readFile(t, file), begins)
+	if got := codeBlock.FindString(readFile(t, "README.md")); got != "```go"+begins+rest+"```" {
+		t.Errorf("README.md does not show %s:\n%s", file, got)
 	}
 }
 
@@ -176,8 +190,8 @@ var (
 func TestTheDocsLinkWhatExists(t *testing.T) {
 	t.Chdir(top)
 	links := 0
-	for _, page := range allPages(t) {
-		for _, link := range markdownLink.FindAllStringSubmatch(readFile(t, page), -1) {
+	for page, text := range sources(t, ".md") {
+		for _, link := range markdownLink.FindAllStringSubmatch(text, -1) {
 			if strings.Contains(link[2], "://") {
 				continue
 			}
@@ -225,8 +239,8 @@ var (
 // that tells git where it is.
 func TestTheDocsNeedNoPublishedRepository(t *testing.T) {
 	t.Chdir(top)
-	for _, page := range allPages(t) {
-		text := commandBlock.ReplaceAllStringFunc(readFile(t, page), func(block string) string {
+	for page, text := range sources(t, ".md") {
+		text = commandBlock.ReplaceAllStringFunc(text, func(block string) string {
 			if strings.Contains(block, ".insteadOf") {
 				return ""
 			}
@@ -275,11 +289,6 @@ func TestTheManualStaysShort(t *testing.T) {
 			t.Errorf("%s has %d words, want at most %d; move details to the code's comments or to --help", name, words[name], limit)
 		}
 	}
-}
-
-func allPages(t *testing.T) []string {
-	t.Helper()
-	return slices.Sorted(maps.Keys(sources(t, ".md")))
 }
 
 // sources returns the texts of the repository's files with an extension, by their paths.
