@@ -16,7 +16,7 @@ func savePayload(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 	return tx.Put(m.Topic, m.Payload)
 }
 
-// Four messages have the same ID. Their topics and payloads decide what they are.
+// Four messages have the same ID. Their topics and payloads decide the outcomes.
 func ExampleIDFromHeader() {
 	config := yekbar.Config{
 		ID:          yekbar.IDFromHeader("event-id"),
