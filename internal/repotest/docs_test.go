@@ -284,9 +284,31 @@ func TestTheManualStaysShort(t *testing.T) {
 		name, _, _ := strings.Cut(filepath.ToSlash(page), "/")
 		words[name] += len(strings.Fields(text))
 	}
-	for name, limit := range map[string]int{"README.md": 1100, "CHANGELOG.md": 700, "docs": 30000} {
+	for name, limit := range map[string]int{"README.md": 1100, "docs": 30000} {
 		if words[name] > limit {
 			t.Errorf("%s has %d words, want at most %d; move details to the code's comments or to --help", name, words[name], limit)
+		}
+	}
+}
+
+// A release keeps its section, so that its upgrade steps stay.
+func TestTheChangelogHasAShortSectionForEachRelease(t *testing.T) {
+	t.Chdir(top)
+	const limit = 700
+	changelog := readFile(t, "CHANGELOG.md")
+	for section := range strings.SplitSeq(changelog, "\n## ") {
+		if words := strings.Fields(section); len(words) > limit {
+			t.Errorf("the section %s has %d words, want at most %d", words[0], len(words), limit)
+		}
+	}
+	const prefix = "cmd/yekbar/testdata/released-"
+	files, err := filepath.Glob(prefix + "*.json")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("found no release: %v", err)
+	}
+	for _, file := range files {
+		if release := strings.TrimSuffix(file[len(prefix):], ".json"); !strings.Contains(changelog, "\n## "+release+" ") {
+			t.Errorf("the release %s has no section", release)
 		}
 	}
 }

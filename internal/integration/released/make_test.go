@@ -105,8 +105,10 @@ func (p *place) make(t testing.TB) {
 	db := p.guarded(t)
 	store := sqlstore.New(db, p.store, sqlstore.Config{})
 	fill(t, store, "sql")
+	fillVersion6(t, sqlstore.New(db, p.store, sqlstore.Config{Links: true}), "sql")
 	if p.dialect == schema.PostgreSQL {
 		fill(t, pgxstore.New(p.pool(t), pgxstore.Config{}), "pgx")
+		fillVersion6(t, pgxstore.New(p.pool(t), pgxstore.Config{Links: true}), "pgx")
 	}
 	fillQueue(t, db, p.dialect)
 	// This relay was killed: its leases are still there.

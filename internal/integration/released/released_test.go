@@ -34,8 +34,8 @@ func versions(t *testing.T) (all []int) {
 		}
 		all = append(all, v)
 	}
-	if !slices.Contains(all, 3) || !slices.Contains(all, 4) {
-		t.Fatalf("testdata has the versions %v, want the released ones, 3 and 4", all)
+	if !slices.Contains(all, 3) || !slices.Contains(all, 4) || !slices.Contains(all, 6) {
+		t.Fatalf("testdata has the versions %v, want the released ones, 3, 4 and 6", all)
 	}
 	return all
 }

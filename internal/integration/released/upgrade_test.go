@@ -53,7 +53,7 @@ func TestReleasesGoOnDuringTheMigration(t *testing.T) {
 	for _, c := range []struct {
 		commit          string
 		version, claims int
-	}{{"02aeab4", 4, 1_000_000}, {"b5ea703", 3, 10_000}} {
+	}{{"c8e3f5d", 6, 10_000}, {"02aeab4", 4, 1_000_000}, {"b5ea703", 3, 10_000}} {
 		t.Run(c.commit, func(t *testing.T) {
 			r := buildRelease(t, c.commit)
 			for _, name := range append(onServers, "modernc", "pgxstore") {
@@ -91,9 +91,9 @@ func TestReleasesGoOnDuringTheMigration(t *testing.T) {
 // user, who has no rights to the new tables.
 func upgrade(s *site, program, driver string, claims int) (user *site) {
 	s.fill(claims)
-	old, user := s.oldRows(), s
+	old, user, version := s.oldRows(), s, s.number("SELECT version FROM {schema_version}")
 	if s.dialect != schema.SQLite {
-		user = s.asClerk(s.number("SELECT version FROM {schema_version}"))
+		user = s.asClerk(version)
 	}
 	service := user.startShop(program, driver)
 	s.mustGoOn(service)
@@ -101,7 +101,9 @@ func upgrade(s *site, program, driver string, claims int) (user *site) {
 	start := time.Now()
 	free := start
 	var migration *job
-	if s.dialect == schema.SQLite { // there an open transaction would itself stop the workers
+	// On SQLite an open transaction would itself stop the workers. The statements that the
+	// transactions hold up are those that follow version 4.
+	if s.dialect == schema.SQLite || version > 4 {
 		migration = s.start(s.store.Migrate)
 	} else {
 		// Each server gets the transactions in the order in which its migration meets them.

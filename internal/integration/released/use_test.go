@@ -84,6 +84,10 @@ func equal[T comparable](t testing.TB, what string, got, want []T) {
 // use migrates a filled database and then uses all its data.
 func use[Tx any](t *testing.T, s yekbar.Store[Tx], consumers []string) {
 	m := need[yekbar.Migrator](t, s)
+	filled, _, err := m.SchemaVersion(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
 	if err := m.Migrate(t.Context()); err != nil {
 		t.Fatalf("Migrate returned error %v, want none", err)
 	}
@@ -102,6 +106,9 @@ func use[Tx any](t *testing.T, s yekbar.Store[Tx], consumers []string) {
 		u.attempts()
 		u.registry()
 		u.retention()
+		if filled >= 6 {
+			u.version6()
+		}
 	}
 	publish(t, s, consumers)
 }
@@ -401,7 +408,7 @@ func publish[Tx any](t *testing.T, s yekbar.Store[Tx], consumers []string) {
 	p := &publisher{got: map[string][]string{}}
 	relay := func(want int) {
 		t.Helper()
-		r, err := outbox.NewRelay(backend, p, outbox.RelayConfig{HoldDead: true, Keep: decades, PollMax: 50 * time.Millisecond, Lease: time.Second})
+		r, err := outbox.NewRelay(backend, p, outbox.RelayConfig{HoldDead: true, Keep: decades, PollMax: 50 * time.Millisecond})
 		if err != nil {
 			t.Fatal(err)
 		}

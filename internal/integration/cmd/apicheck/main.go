@@ -17,7 +17,7 @@ import (
 )
 
 // releases are the commits whose API users can rely on. After a release, add its commit.
-var releases = []string{"b5ea703", "02aeab4"}
+var releases = []string{"b5ea703", "02aeab4", "c8e3f5d"}
 
 const module = "github.com/yekbar-go/yekbar"
 
