@@ -73,7 +73,7 @@ type commands struct {
 	Import     importCommand     `cmd:"" help:"Turn the rows of another inbox table into claims."`
 	Doctor     doctorCommand     `cmd:"" help:"Check the database, the tables, the outbox and the broker."`
 	Bench      benchCommand      `cmd:"" help:"Measure what a claim costs on your database."`
-	Version    versionCommand    `cmd:"" help:"Print the commit that this program was built from."`
+	Version    versionCommand    `cmd:"" help:"Print the versions of this program and of the library in it."`
 	Help       helpCommand       `cmd:"" help:"Print the help of a command."`
 
 	VersionFlag kong.VersionFlag `name:"version" help:"Print the version."`

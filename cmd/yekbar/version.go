@@ -13,13 +13,35 @@ func (*versionCommand) Run(p *program) error {
 	return err
 }
 
-// version returns which commit the program was built from. go install puts the
-// commit into the module's version. go build in a checkout records it as a build
-// setting, unless -buildvcs=false is given.
+// version returns a line about the program, and one about the library in it. They differ
+// after go install, which takes the library that the program's go.mod requires.
 func version(info *debug.BuildInfo, ok bool) string {
 	if !ok {
 		return "yekbar (built without module information, commit unknown)"
 	}
+	return programVersion(info) + "\nlibrary " + libraryVersion(info)
+}
+
+func libraryVersion(info *debug.BuildInfo) string {
+	for _, m := range info.Deps {
+		if m.Path != "github.com/yekbar-go/yekbar" {
+			continue
+		}
+		if m.Replace != nil {
+			m = m.Replace
+		}
+		if m.Version == "" || m.Version == "(devel)" {
+			return "(built from a checkout)"
+		}
+		return m.Version
+	}
+	return "(version unknown)"
+}
+
+// programVersion returns which commit the program was built from. go install puts the
+// commit into the module's version. go build in a checkout records it as a build
+// setting, unless -buildvcs=false is given.
+func programVersion(info *debug.BuildInfo) string {
 	settings := map[string]string{}
 	for _, s := range info.Settings {
 		settings[s.Key] = s.Value

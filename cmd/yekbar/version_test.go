@@ -28,12 +28,28 @@ func TestVersionTellsTheCommit(t *testing.T) {
 		{"changed checkout", build("(devel)", "vcs.revision="+commit, "vcs.modified=true"), "yekbar (built from a checkout, commit " + commit + " with changes)"},
 		{"checkout, not recorded", build("(devel)"), "yekbar (built from a checkout, commit unknown; go build -buildvcs=true records it)"},
 	} {
-		if got := version(c.info, true); got != c.want {
+		if got := programVersion(c.info); got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
 	}
 	if got := version(nil, false); !strings.Contains(got, "commit unknown") {
 		t.Errorf("without build information: %q", got)
+	}
+}
+
+func TestVersionTellsTheLibrary(t *testing.T) {
+	t.Parallel()
+	const path = "github.com/yekbar-go/yekbar"
+	for library, want := range map[*debug.Module]string{
+		{Path: path, Version: "v0.3.0"}:                                            "v0.3.0",
+		{Path: path, Version: "(devel)"}:                                           "(built from a checkout)",
+		{Path: path, Version: "v0.3.0", Replace: &debug.Module{Path: "../yekbar"}}: "(built from a checkout)",
+		{Path: path + "/store/pgxstore", Version: "v0.3.0"}:                        "(version unknown)",
+	} {
+		info := &debug.BuildInfo{Main: debug.Module{Version: "v0.3.1"}, Deps: []*debug.Module{library}}
+		if got := version(info, true); got != "yekbar v0.3.1\nlibrary "+want {
+			t.Errorf("with %+v: %q, want the library %s", library, got, want)
+		}
 	}
 }
 
