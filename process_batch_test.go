@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -432,6 +433,9 @@ func TestProcessInOrder(t *testing.T) {
 	for _, kind := range []string{"handler", "batch handler"} {
 		for _, canUndo := range []bool{true, false} {
 			for seed := range uint64(60) {
+				if seed > 0 && testing.Short() && testrun.Race() {
+					break // the race detector is too slow for more seeds
+				}
 				t.Run(fmt.Sprint(kind, ", undo ", canUndo, ", seed ", seed), func(t *testing.T) {
 					inOrder(t, kind, canUndo, rand.New(rand.NewPCG(seed, 1)))
 				})

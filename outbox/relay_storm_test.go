@@ -18,6 +18,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -38,6 +39,9 @@ var (
 // ones; and dead ones without HoldDead, for the others go on.
 func TestOrderUnderEverything(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*storms; seed++ {
+		if seed > 0 && testing.Short() && testrun.Race() {
+			break // the race detector is too slow for more seeds
+		}
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { newStorm(t, seed).run() })
 		})

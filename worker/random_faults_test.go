@@ -14,6 +14,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -25,6 +26,9 @@ import (
 func TestRandomFaults(t *testing.T) {
 	for _, order := range []worker.Order{worker.Unordered, worker.ByKey, worker.Strict} {
 		for seed := range uint64(3) {
+			if seed > 0 && testing.Short() && testrun.Race() {
+				break // the race detector is too slow for more seeds
+			}
 			t.Run(fmt.Sprintf("%v, seed %d", order, seed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) { randomFaults(t, order, seed) })
 			})

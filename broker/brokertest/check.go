@@ -16,6 +16,8 @@ type check struct {
 	run   func(e *env)
 	// outage marks a check that stops the broker.
 	outage bool
+	// lease marks a check that may wait until a lease has ended.
+	lease bool
 }
 
 // checkLimit is how long a check may take.

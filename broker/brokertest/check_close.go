@@ -13,7 +13,7 @@ import (
 
 // closeChecks test Source.Close.
 var closeChecks = []check{
-	{name: "Close gives unsettled messages back to the broker", run: closeGivesBack},
+	{name: "Close gives unsettled messages back to the broker", lease: true, run: closeGivesBack},
 	{name: "Close gives back the messages that Receive is about to return", run: closeDuringReceive},
 }
 

@@ -11,8 +11,8 @@ import (
 
 // outageChecks stop the broker and start it again.
 var outageChecks = []check{
-	{name: "after an outage the open source and publisher work again", needs: needOutage, run: outage, outage: true},
-	{name: "an outage and its end are noticed without any message", needs: needNotice, run: quietOutage, outage: true},
+	{name: "after an outage the open source and publisher work again", needs: needOutage, lease: true, run: outage, outage: true},
+	{name: "an outage and its end are noticed without any message", needs: needNotice, lease: true, run: quietOutage, outage: true},
 }
 
 func outage(e *env) {

@@ -15,14 +15,14 @@ import (
 
 // settleChecks test Ack, Nack, Extend and the lease of a Delivery.
 var settleChecks = []check{
-	{name: "an acknowledged message is not delivered again", run: acked},
+	{name: "an acknowledged message is not delivered again", lease: true, run: acked},
 	{name: "after Nack the message is delivered again", run: nacked},
 	{name: "after Nack with a delay the message is not delivered earlier", needs: needDelay, run: nackDelay},
-	{name: "an unsettled message is delivered again after its lease", needs: needLease, run: leaseEnds},
-	{name: "Extend renews the lease", needs: needExtend, run: extend},
+	{name: "an unsettled message is delivered again after its lease", needs: needLease, lease: true, run: leaseEnds},
+	{name: "Extend renews the lease", needs: needExtend, lease: true, run: extend},
 	{name: "Extend returns an error if Extendable is not declared", needs: needNoExtend, run: noExtend},
-	{name: "later acknowledgements take effect, unless AckInOrder is declared", run: ackOutOfOrder},
-	{name: "a delivery is settled once", run: settledOnce},
+	{name: "later acknowledgements take effect, unless AckInOrder is declared", lease: true, run: ackOutOfOrder},
+	{name: "a delivery is settled once", lease: true, run: settledOnce},
 	{name: "of simultaneous calls that settle a delivery, one succeeds", run: settledConcurrently},
 	{name: "Ack with an ended context leaves the delivery unsettled", run: settleCancelled},
 	{name: "a message can be redelivered a thousand times", run: manyRedeliveries},
@@ -100,6 +100,7 @@ func extend(e *env) {
 	for time.Now().Before(end) {
 		<-tick.C
 		e.must(d.Extend(e.ctx), "Extend")
+		e.leased = time.Now()
 		e.wantNone(other, 10*time.Millisecond, "Extend has renewed the lease of the only message")
 	}
 	select {

@@ -19,12 +19,12 @@ import (
 
 // workerChecks run a worker with the adapter and a database in memory.
 var workerChecks = []check{
-	{name: "acknowledging later messages does not settle an earlier one that fails", run: laterAcknowledged},
-	{name: "messages that always fail become dead, and the others are applied", run: alwaysFailing},
-	{name: "a message without an ID, or that can't be decoded, becomes dead unchanged", run: unusableHeld},
-	{name: "a message stays unchanged when it is given back, held and replayed", run: unchangedWhenHeld},
-	{name: "a dead message that the database can't hold stays in the broker", run: holdFails},
-	{name: "a key waits for a message that another process has parked", needs: needAffinity, run: keyWaits},
+	{name: "acknowledging later messages does not settle an earlier one that fails", lease: true, run: laterAcknowledged},
+	{name: "messages that always fail become dead, and the others are applied", lease: true, run: alwaysFailing},
+	{name: "a message without an ID, or that can't be decoded, becomes dead unchanged", lease: true, run: unusableHeld},
+	{name: "a message stays unchanged when it is given back, held and replayed", lease: true, run: unchangedWhenHeld},
+	{name: "a dead message that the database can't hold stays in the broker", lease: true, run: holdFails},
+	{name: "a key waits for a message that another process has parked", needs: needAffinity, lease: true, run: keyWaits},
 }
 
 var errHandler = errors.New("brokertest: the handler fails")

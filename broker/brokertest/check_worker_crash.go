@@ -15,10 +15,10 @@ import (
 
 // workerCrashChecks let one worker after the other die, with the worker's defaults.
 var workerCrashChecks = []check{
-	{name: "a release that crashes at any message loses none", run: func(e *env) {
+	{name: "a release that crashes at any message loses none", lease: true, run: func(e *env) {
 		crashLoop(e, func(string) bool { return true })
 	}},
-	{name: "ten messages that crash their worker are not lost, and harm no other", run: func(e *env) {
+	{name: "ten messages that crash their worker are not lost, and harm no other", lease: true, run: func(e *env) {
 		crashLoop(e, func(id string) bool { return strings.HasSuffix(id, "5") })
 	}},
 }

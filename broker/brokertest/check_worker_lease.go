@@ -15,8 +15,8 @@ import (
 
 // workerLeaseChecks run a worker whose leases end too early.
 var workerLeaseChecks = []check{
-	{name: "an acknowledgement after the lease does not settle the next delivery", needs: needLease, run: lateAck},
-	{name: "a message whose lease ends during its handler takes effect once", needs: needLease, run: leaseEndsInHandler},
+	{name: "an acknowledgement after the lease does not settle the next delivery", needs: needLease, lease: true, run: lateAck},
+	{name: "a message whose lease ends during its handler takes effect once", needs: needLease, lease: true, run: leaseEndsInHandler},
 }
 
 // An expiringSource is a source whose leases are never extended.

@@ -16,10 +16,10 @@ import (
 // workerOutageChecks run a worker while the database, the broker or the worker itself goes
 // away. No message is to blame for that, so no attempt may be counted.
 var workerOutageChecks = []check{
-	{name: "an outage of the database that outlasts the lease costs no attempt", run: databaseOutage},
-	{name: "an outage of the broker that outlasts the lease costs no attempt", needs: needOutageAndLease, run: brokerOutage, outage: true},
-	{name: "stopping a worker with many messages costs no attempt and loses none", run: stopFull},
-	{name: "if the source closes, the handler's context ends and the worker stops", run: sourceCloses},
+	{name: "an outage of the database that outlasts the lease costs no attempt", lease: true, run: databaseOutage},
+	{name: "an outage of the broker that outlasts the lease costs no attempt", needs: needOutageAndLease, lease: true, run: brokerOutage, outage: true},
+	{name: "stopping a worker with many messages costs no attempt and loses none", lease: true, run: stopFull},
+	{name: "if the source closes, the handler's context ends and the worker stops", lease: true, run: sourceCloses},
 }
 
 func databaseOutage(e *env) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 // An env is what a check works with. Its methods end the check if they fail.
@@ -19,7 +20,8 @@ type env struct {
 	sources   []broker.Source // the first one is open before the check begins
 	publisher broker.Publisher
 	workers   []*runningWorker
-	atEnd     []func() // called before the workers are stopped
+	atEnd     []func()  // called before the workers are stopped
+	leased    time.Time // when take got the last delivery, or its lease was renewed
 }
 
 // failure is the panic with which a check ends when it fails.
@@ -33,10 +35,17 @@ func (e *env) fail(format string, args ...any) {
 	panic(failure{fmt.Errorf(format, args...)})
 }
 
+// must ends the check if the call that what names has returned an error.
 func (e *env) must(err error, what string) {
-	if err != nil {
-		e.fail("%s returned error %w, want none", what, err)
+	if err == nil {
+		return
 	}
+	err = fmt.Errorf("%s returned error %w, want none", what, err)
+	// Adapters count a lease from their request, so it seems to end early.
+	if held := time.Since(e.leased); errors.Is(err, broker.ErrLost) && !e.leased.IsZero() && e.caps.Lease > 0 && held > e.caps.Lease/2 {
+		e.fail(testrun.TimeLimit+"the check has used %v of a lease of %v: %w", held, e.caps.Lease, err)
+	}
+	e.fail("%w", err)
 }
 
 // close closes all that the check has opened.
@@ -51,12 +60,12 @@ func (e *env) close() error {
 	}
 	for _, s := range e.sources {
 		if err := s.Close(ctx); err != nil {
-			return fmt.Errorf("Source.Close returned error %w, want none", err)
+			return testrun.Late(fmt.Errorf("Source.Close returned error %w, want none", err))
 		}
 	}
 	if e.publisher != nil {
 		if err := e.publisher.Close(ctx); err != nil {
-			return fmt.Errorf("Publisher.Close returned error %w, want none", err)
+			return testrun.Late(fmt.Errorf("Publisher.Close returned error %w, want none", err))
 		}
 	}
 	return nil
@@ -153,6 +162,7 @@ func (e *env) take(s broker.Source, n int, d time.Duration) []broker.Delivery {
 		if len(got) == 0 || len(got) > n-len(ds) {
 			e.fail("Receive with limit %d returned %d deliveries and no error, want 1 to %d", n-len(ds), len(got), n-len(ds))
 		}
+		e.leased = time.Now()
 		ds = append(ds, got...)
 	}
 	return ds
@@ -195,7 +205,7 @@ func (e *env) decode(d broker.Delivery) *yekbar.Message {
 func (e *env) ack(ds ...broker.Delivery) {
 	for _, d := range ds {
 		if err := d.Ack(e.ctx); err != nil {
-			e.fail("Ack of %s returned error %w, want none", nameOf(d), err)
+			e.must(err, "Ack of "+nameOf(d))
 		}
 	}
 }

@@ -3,6 +3,7 @@ package brokertest
 import (
 	"context"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -74,6 +75,15 @@ func RunOutage(t *testing.T, open func(t *testing.T) *Fixture) {
 			t.Run(c.name, func(t *testing.T) { runCheck(t, c, open) })
 		}
 	}
+}
+
+// WaitsForLease reports whether the check that t runs may wait until a lease has ended. Call
+// it in open. Such a check needs a lease of a few seconds. Give the others 30 s, so that
+// they also pass on a busy machine.
+func WaitsForLease(t *testing.T) bool {
+	return slices.ContainsFunc(parallelChecks(), func(c check) bool {
+		return c.lease && strings.Contains(t.Name(), "/"+strings.ReplaceAll(c.name, " ", "_"))
+	})
 }
 
 func parallelChecks() []check {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 // A twin is a wrong adapter: that of membroker with one mistake, and the check that must
@@ -45,7 +47,10 @@ func (test twin) run(t *testing.T) {
 		t.Fatalf("there is no check %q", test.check)
 	}
 	caps := membroker.Typical()
-	caps.Lease = 500 * time.Millisecond
+	caps.Lease = 30 * time.Second
+	if all[i].lease {
+		caps.Lease = 500 * time.Millisecond
+	}
 	if test.sourceCaps != nil {
 		test.sourceCaps(&caps)
 	}
@@ -58,7 +63,49 @@ func (test twin) run(t *testing.T) {
 	skip, err = perform(t.Context(), all[i], membrokerFixture(caps, test.source, test.publish))
 	if err == nil {
 		t.Errorf("the check passed for an adapter that %s, want it to fail (skipped because %q)", test.name, skip)
+	} else if strings.HasPrefix(err.Error(), testrun.TimeLimit) {
+		t.Errorf("an adapter that %s would get a second try: %v", test.name, err)
 	}
+}
+
+func TestOnlyMarkedChecksWaitForALease(t *testing.T) {
+	caps := membroker.Typical()
+	caps.Lease = 30 * time.Second
+	for _, c := range append(parallelChecks(), goroutineCheck) {
+		t.Run(c.name, func(t *testing.T) {
+			if WaitsForLease(t) != c.lease {
+				t.Errorf("WaitsForLease returned %v", !c.lease)
+			}
+			if c.lease {
+				return
+			}
+			synctest.Test(t, func(t *testing.T) {
+				start := time.Now()
+				runCheck(t, c, func(*testing.T) *Fixture { return membrokerFixture(caps, nil, nil) })
+				if took := time.Since(start); took > caps.Lease/2 {
+					t.Errorf("the check took %v with a lease of %v; set its field lease", took, caps.Lease)
+				}
+			})
+		})
+	}
+}
+
+func TestALeaseThatASlowCheckUsesUpIsATimeLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		caps := membroker.Typical()
+		for stall, want := range map[time.Duration]bool{0: false, caps.Lease: true} {
+			source := deliveries(func(broker.Delivery) *wrongDelivery {
+				return &wrongDelivery{ack: func(context.Context) error {
+					<-time.After(stall)
+					return broker.ErrLost
+				}}
+			})
+			_, err := perform(t.Context(), check{run: acked}, membrokerFixture(caps, source, nil))
+			if err == nil || strings.HasPrefix(err.Error(), testrun.TimeLimit) != want {
+				t.Errorf("after %v the check failed with %v; want a time limit: %v", stall, err, want)
+			}
+		}
+	})
 }
 
 // TestMembroker runs the whole suite on membroker, with the capabilities of several kinds of

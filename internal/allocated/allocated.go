@@ -3,8 +3,8 @@ package allocated
 
 import (
 	"runtime"
-	"runtime/debug"
-	"slices"
+
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 // By returns how many bytes the process allocates while f runs.
@@ -17,7 +17,7 @@ func By(f func()) uint64 {
 	f()
 	runtime.ReadMemStats(&after)
 	n := after.TotalAlloc - before.TotalAlloc
-	if build, ok := debug.ReadBuildInfo(); ok && slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+	if testrun.Race() {
 		return n / 3
 	}
 	return n

@@ -1,14 +1,14 @@
 package sim
 
 import (
-	"runtime/debug"
-	"slices"
 	"testing"
+
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 func TestSimulation(t *testing.T) {
 	n := uint64(200)
-	if build, ok := debug.ReadBuildInfo(); ok && slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+	if testrun.Race() {
 		n = 20 // the race detector makes a run ten times slower
 	}
 	Run(t, n, Memory)

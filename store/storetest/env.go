@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 // An env is what a check works with: a fresh store, and helpers that fail the
@@ -141,7 +142,7 @@ func (e *env[Tx]) apply(id string, fn body[Tx]) bool {
 	e.Helper()
 	got, err := e.settle(claimsOf(id), fn)
 	if err != nil {
-		e.Fatalf("Attempt for message %q returned error %v, want none", id, err)
+		e.Fatal(testrun.Late(fmt.Errorf("Store.Attempt for message %q returned error %w, want none", id, err)))
 	}
 	if len(got) != 1 {
 		e.Fatalf("Attempt with one claim returned %d results, want 1", len(got))

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 // patience limits each check. A healthy store needs a fraction of it.
@@ -44,7 +46,7 @@ func checks[Tx any]() []check[Tx] {
 func runCheck[Tx any](t testing.TB, f Fixture[Tx], c check[Tx]) {
 	c.run(newEnv(t, f, f.New))
 	if c.single && f.NewSingle != nil && !t.Failed() {
-		t.Log("the check runs again, with a pool of one connection")
+		t.Log(testrun.Note + "the check runs again, with a pool of one connection")
 		e := newEnv(t, f, f.NewSingle)
 		e.Blocked = nil // transactions wait for the connection, not for a lock
 		c.run(e)

@@ -2,6 +2,7 @@ package brokersuite
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 // This file has helpers for the tests that an adapter has of its own. They fail the test
@@ -24,7 +26,7 @@ func CloseSource(t testing.TB, s broker.Source) {
 	ctx, cancel := context.WithTimeout(context.Background(), callLimit)
 	defer cancel()
 	if err := s.Close(ctx); err != nil {
-		t.Errorf("closing a source: %v", err)
+		t.Error(testrun.Late(fmt.Errorf("closing a source: %w", err)))
 	}
 }
 

@@ -3,8 +3,11 @@ package brokersuite
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 // scenarios are what Run runs.
@@ -39,6 +42,7 @@ var scenarios = []struct {
 func Run(t *testing.T, f Fixture) {
 	t.Helper()
 	t.Parallel()
+	servers.ShareSlot(t)
 	f = f.withDefaults(t)
 	for _, sc := range scenarios {
 		t.Run(sc.name, func(t *testing.T) {
@@ -65,6 +69,19 @@ func Run(t *testing.T, f Fixture) {
 	}
 }
 
+// RunChecks runs brokertest's suite. open gets the short lease only for the checks that wait
+// for its end. These share one slot.
+func RunChecks(t *testing.T, short time.Duration, open func(t *testing.T, lease time.Duration) *brokertest.Fixture) {
+	t.Helper()
+	servers.ShareSlot(t)
+	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture {
+		if brokertest.WaitsForLease(t) {
+			return open(t, servers.Lease(t, short))
+		}
+		return open(t, servers.LongLease)
+	})
+}
+
 // LongRedeliveries makes brokertest's check with a thousand redeliveries a long test. Call
 // it where you open the Fixture, if a delivery costs the server milliseconds.
 func LongRedeliveries(t *testing.T) {
@@ -87,6 +104,7 @@ func runOn(t *testing.T, f Fixture, store Store, steps func(s *scenario)) {
 func RunTwins(t *testing.T, f Fixture) {
 	t.Helper()
 	t.Parallel()
+	servers.ShareSlot(t)
 	f = f.withDefaults(t)
 	for _, test := range []struct {
 		twin     mode
@@ -103,6 +121,8 @@ func RunTwins(t *testing.T, f Fixture) {
 			err := s.run(test.steps)
 			if err == nil {
 				t.Errorf("the scenario passed for a worker that %s, want it to fail", test.twin)
+			} else if logged := err.Error(); strings.HasPrefix(logged, testrun.TimeLimit) { // the runner sees only text
+				t.Errorf("a worker that %s would get a second try", test.twin)
 			}
 			t.Log(err)
 		})

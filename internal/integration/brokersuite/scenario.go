@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/internal/proxy"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
@@ -55,7 +56,7 @@ func (s *scenario) run(steps func(s *scenario)) (err error) {
 func (s *scenario) must(err error) {
 	s.t.Helper()
 	if err != nil {
-		s.t.Fatal(err)
+		s.t.Fatal(testrun.Late(err))
 	}
 }
 
@@ -72,6 +73,7 @@ func (s *scenario) fail(format string, args ...any) { s.check(fmt.Errorf(format,
 // shared server, or on one that the scenario may kill.
 func (s *scenario) prepare(ownServer bool) {
 	s.t.Helper()
+	servers.Lease(s.t, s.f.Lease)
 	if ownServer {
 		s.server = s.f.Start(s.t)
 		s.sub = s.f.Prepare(s.t, s.server.URL())
@@ -139,7 +141,7 @@ func (s *scenario) publish(ms ...*yekbar.Message) {
 			ms = rest
 		}
 		if !errors.Is(err, broker.ErrOutage) && s.server == nil || time.Now().After(end) {
-			s.t.Fatalf("Publish returned error %v, want none", err)
+			s.must(fmt.Errorf("publish the messages: %w", err))
 		}
 	}
 }

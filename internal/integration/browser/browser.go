@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 // bound is how long the browser may take for one step.
@@ -114,6 +115,6 @@ func (b *Browser) call(session, method string, params fields, result any) error 
 	case <-b.ended:
 		return errors.New(method + ": the browser has ended")
 	case <-time.After(bound):
-		return fmt.Errorf("%s: no answer within %v", method, bound)
+		return fmt.Errorf(testrun.TimeLimit+"%s: no answer within %v", method, bound)
 	}
 }

@@ -76,7 +76,7 @@ func TestTheTwinThatCommitsWhatIsDone(t *testing.T) {
 func (s *subscription) groupMember(t testing.TB, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	return s.client(t, append([]kgo.Opt{kgo.ConsumerGroup(s.config.Group), kgo.ConsumeTopics(s.topic), kgo.DisableAutoCommit(),
-		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), kgo.SessionTimeout(s.config.Session), kgo.HeartbeatInterval(s.config.Session / 3),
+		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), kgo.SessionTimeout(s.config.Session), kgo.HeartbeatInterval(shortSession / 3),
 		kgo.Balancers(kgo.CooperativeStickyBalancer())}, options...)...)
 }
 
@@ -100,7 +100,7 @@ func poll(t testing.TB, client *kgo.Client, n int) []*kgo.Record {
 // acknowledges message 10.
 func TestALateAckOfAMemberThatWasForgottenIsRefused(t *testing.T) {
 	t.Parallel()
-	s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{})
+	s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{}).withSession(t, shortSession)
 	s.publish(t, s.numbered(0, 50, 3)...)
 	network := newNetwork()
 	c := s.config
@@ -153,7 +153,7 @@ func ackOverOutages(t testing.TB, d broker.Delivery) (err error) {
 // commits its old offset. The group accepts that and goes back.
 func TestTheTwinThatCommitsInANewGenerationsName(t *testing.T) {
 	t.Parallel()
-	s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{})
+	s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{}).withSession(t, shortSession)
 	s.publish(t, s.numbered(0, 50, 3)...)
 	network := newNetwork()
 	a := s.groupMember(t, network.option())
@@ -175,7 +175,7 @@ func TestTheTwinThatCommitsInANewGenerationsName(t *testing.T) {
 // waits. The partition goes to B, which commits offset 50.
 func TestALateAckAfterARebalanceIsRefused(t *testing.T) {
 	t.Parallel()
-	s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{Partitions: 2})
+	s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{Partitions: 2}).withSession(t, shortSession)
 	s.config.Drain = 500 * time.Millisecond
 	a := s.source(t)
 	client := s.client(t, kgo.RecordPartitioner(kgo.ManualPartitioner()))

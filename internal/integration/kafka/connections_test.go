@@ -25,7 +25,7 @@ func cutConnections(t testing.TB, n *network) {
 // the source does not know it.
 func TestLostAckAnswer(t *testing.T) {
 	t.Parallel()
-	s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{})
+	s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{}).withSession(t, shortSession)
 	s.publish(t, s.numbered(0, 10, 3)...)
 	network := newNetwork()
 	c := s.config
@@ -58,7 +58,7 @@ func TestLostAckAnswer(t *testing.T) {
 func TestTwentyCuts(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
-	s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{})
+	s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{}).withSession(t, shortSession)
 	network := newNetwork()
 	c := s.config
 	c.Options = []kgo.Opt{network.option()}

@@ -18,6 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
 	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 // waitTimeout limits each wait.
@@ -40,8 +41,7 @@ func brokerAddresses(urls ...string) []string {
 	return all
 }
 
-// newSubscription creates the topic. Sessions are short, so that the group soon removes a
-// member that is gone.
+// newSubscription creates the topic.
 func newSubscription(t testing.TB, brokers []string, topic kafkabroker.TopicConfig) *subscription {
 	t.Helper()
 	s := &subscription{topic: servers.UniqueName("orders"), losses: new(losses), log: new(brokersuite.Log)}
@@ -54,14 +54,24 @@ func newSubscription(t testing.TB, brokers []string, topic kafkabroker.TopicConf
 	retryOutages(ctx, t, func() error { return kafkabroker.EnsureTopics(ctx, topic) })
 	s.config = kafkabroker.SourceConfig{
 		Brokers: brokers, Topics: []string{s.topic}, Group: servers.UniqueName("inventory"),
-		Session: 3 * time.Second, Rebalance: 10 * time.Second, Drain: 5 * time.Second,
+		Session: servers.LongLease, Rebalance: 10 * time.Second, Drain: 5 * time.Second,
 		OnLoss: s.losses.add, Logger: s.log.Logger(),
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("the sources' log:\n%s", s.log.String())
+			t.Logf(testrun.Note+"the sources' log:\n%s", s.log.String())
 		}
 	})
+	return s
+}
+
+// shortSession is for tests that wait until the group removes a member that is gone.
+const shortSession = 3 * time.Second
+
+// withSession sets the session timeout, which is a member's lease.
+func (s *subscription) withSession(t testing.TB, d time.Duration) *subscription {
+	t.Helper()
+	s.config.Session = servers.Lease(t, d)
 	return s
 }
 

@@ -103,7 +103,7 @@ func TestRebalanceWithWorkInFlight(t *testing.T) {
 	for _, protocol := range []kafkabroker.Protocol{kafkabroker.Classic, kafkabroker.Consumer} {
 		t.Run(string(protocol), func(t *testing.T) {
 			t.Parallel()
-			s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{Partitions: 6})
+			s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{Partitions: 6}).withSession(t, shortSession)
 			s.config.Protocol = protocol
 			over := make(chan struct{})
 			published := s.publishUntil(t, over)
@@ -180,7 +180,7 @@ func TestFailover(t *testing.T) {
 	t.Parallel()
 	all := servers.StartKafkaCluster(t, 3)
 	s := newSubscription(t, brokerAddresses(all[0].URL(), all[1].URL(), all[2].URL()), kafkabroker.TopicConfig{
-		Partitions: 3, Replication: 3, Settings: map[string]string{"min.insync.replicas": "2"}})
+		Partitions: 3, Replication: 3, Settings: map[string]string{"min.insync.replicas": "2"}}).withSession(t, shortSession)
 	const n = 3000
 	l := newEffects()
 	stop := startHandlers(t, s.source(t), l, "a")

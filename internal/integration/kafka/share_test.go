@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
 	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 // shortLock is the lock of the suites' share groups. longLock is for tests that must do
@@ -26,7 +27,7 @@ const shortLock, longLock = 2 * time.Second, 6 * time.Second
 func newShareGroup(t testing.TB, brokers []string, partitions int, lock time.Duration) *subscription {
 	t.Helper()
 	s := newSubscription(t, brokers, kafkabroker.TopicConfig{Partitions: partitions})
-	s.lock = lock
+	s.lock = servers.Lease(t, lock)
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	retryOutages(ctx, t, func() error { return kafkabroker.EnsureShareGroup(ctx, s.shareConfig()) })
@@ -68,7 +69,9 @@ func (s *subscription) shareFixture() *brokertest.Fixture {
 func TestShareSuite(t *testing.T) {
 	servers.Long(t)
 	brokers := brokerAddresses(servers.Kafka(t))
-	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture { return newShareGroup(t, brokers, 1, shortLock).shareFixture() })
+	brokersuite.RunChecks(t, shortLock, func(t *testing.T, lock time.Duration) *brokertest.Fixture {
+		return newShareGroup(t, brokers, 1, lock).shareFixture()
+	})
 }
 
 func TestShareOutage(t *testing.T) {
@@ -86,7 +89,7 @@ func TestShareOutage(t *testing.T) {
 // get messages, and none may be delivered twice.
 func TestShareTwoSourcesOfOnePartition(t *testing.T) {
 	t.Parallel()
-	s := newShareGroup(t, brokerAddresses(servers.Kafka(t)), 1, longLock)
+	s := newShareGroup(t, brokerAddresses(servers.Kafka(t)), 1, servers.LongLease)
 	a, b := s.shareSource(t), s.shareSource(t)
 	s.publish(t, s.numbered(0, 40, 3)...)
 	seen := map[string]bool{}
@@ -207,7 +210,7 @@ func TestShareALateAckSettlesNothing(t *testing.T) {
 			t.Errorf("A's late Ack returned %v, want ErrLost", err)
 		}
 	case <-time.After(waitTimeout):
-		t.Fatal("A's late Ack does not return")
+		t.Fatal(testrun.TimeLimit + "A's late Ack does not return")
 	}
 	if err := second.Nack(t.Context(), 0); err != nil {
 		t.Fatalf("B can't settle any more: %v", err)

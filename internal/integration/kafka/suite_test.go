@@ -3,16 +3,18 @@ package kafka_test
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
 func TestSuiteOnOnePartition(t *testing.T) {
 	brokers := brokerAddresses(servers.Kafka(t))
-	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture {
-		s := newSubscription(t, brokers, kafkabroker.TopicConfig{})
+	brokersuite.RunChecks(t, shortSession, func(t *testing.T, session time.Duration) *brokertest.Fixture {
+		s := newSubscription(t, brokers, kafkabroker.TopicConfig{}).withSession(t, session)
 		f := s.fixture()
 		f.Recreate = func(context.Context) error { s.recreate(t); return nil }
 		return f
@@ -22,8 +24,8 @@ func TestSuiteOnOnePartition(t *testing.T) {
 func TestSuiteOnFourPartitions(t *testing.T) {
 	servers.Long(t)
 	brokers := brokerAddresses(servers.Kafka(t))
-	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture {
-		return newSubscription(t, brokers, kafkabroker.TopicConfig{Partitions: 4}).fixture()
+	brokersuite.RunChecks(t, shortSession, func(t *testing.T, session time.Duration) *brokertest.Fixture {
+		return newSubscription(t, brokers, kafkabroker.TopicConfig{Partitions: 4}).withSession(t, session).fixture()
 	})
 }
 
@@ -32,7 +34,7 @@ func TestOutage(t *testing.T) {
 	t.Parallel()
 	server := servers.StartKafka(t, servers.Options{})
 	brokertest.RunOutage(t, func(t *testing.T) *brokertest.Fixture {
-		f := newSubscription(t, brokerAddresses(server.URL()), kafkabroker.TopicConfig{}).fixture()
+		f := newSubscription(t, brokerAddresses(server.URL()), kafkabroker.TopicConfig{}).withSession(t, shortSession).fixture()
 		f.Stop, f.Start = server.Kill, server.Restart
 		return f
 	})

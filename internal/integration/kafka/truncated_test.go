@@ -23,7 +23,7 @@ import (
 func TestATruncatedLogSkipsNothing(t *testing.T) {
 	t.Parallel()
 	server := servers.StartKafka(t, servers.Options{})
-	s := newSubscription(t, brokerAddresses(server.URL()), kafkabroker.TopicConfig{})
+	s := newSubscription(t, brokerAddresses(server.URL()), kafkabroker.TopicConfig{}).withSession(t, shortSession)
 	for i := range 10 { // ten batches, so that the log can be cut between two
 		s.publish(t, s.numbered(10*i, 10, 3)...)
 	}

@@ -41,6 +41,7 @@ func connectNATS(t testing.TB, url string) jetstream.JetStream {
 
 func newSubscription(t testing.TB, url string, lease time.Duration) *subscription {
 	t.Helper()
+	servers.Lease(t, lease)
 	s := &subscription{js: connectNATS(t, url), subject: servers.UniqueName("orders")}
 	s.config = natsbroker.SourceConfig{Stream: s.subject, Durable: "inventory", AckWait: lease, MaxAckPending: 5000}
 	s.url = url + "/" + s.config.Stream + "/" + s.config.Durable

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker/brokertest"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
@@ -19,8 +20,8 @@ func TestSuiteOnOldestServer(t *testing.T) {
 
 func runSuite(t *testing.T, url string) {
 	t.Helper()
-	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture {
-		s := newSubscription(t, url, time.Second)
+	brokersuite.RunChecks(t, 2*time.Second, func(t *testing.T, lease time.Duration) *brokertest.Fixture {
+		s := newSubscription(t, url, lease)
 		f := s.fixture()
 		f.Recreate = func(context.Context) error { s.recreate(t); return nil }
 		return f

@@ -107,7 +107,7 @@ func TestNATSBrokerLimitIsNotUsedUp(t *testing.T) {
 }
 
 func TestDeletedConsumerEndsTheWorker(t *testing.T) {
-	s := newSubscription(t, servers.NATS(t), time.Second)
+	s := newSubscription(t, servers.NATS(t), servers.LongLease)
 	w, err := worker.New(s.source(t), newCountingProcessor(), worker.Config{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -129,7 +129,7 @@ func TestDeletedConsumerEndsTheWorker(t *testing.T) {
 
 func TestNewSourceRefusesUnsuitableConsumers(t *testing.T) {
 	url := servers.NATS(t)
-	s := newSubscription(t, url, time.Second)
+	s := newSubscription(t, url, servers.LongLease)
 	missing := s.config
 	missing.Stream = servers.UniqueName("none")
 	if _, err := natsbroker.NewSource(t.Context(), s.js, missing); err == nil || !strings.Contains(err.Error(), "EnsureStream") {
@@ -182,7 +182,7 @@ func TestNewSourceRefusesUnsuitableConsumers(t *testing.T) {
 // TestRepeatedPublish publishes repeats: the server drops them by default, and stores them
 // with AcceptRepeats.
 func TestRepeatedPublish(t *testing.T) {
-	s := newSubscription(t, servers.NATS(t), time.Second)
+	s := newSubscription(t, servers.NATS(t), servers.LongLease)
 	for _, accept := range []bool{false, true} {
 		p, err := natsbroker.NewPublisher(s.js, natsbroker.PublisherConfig{AcceptRepeats: accept, Stream: s.subject})
 		if err != nil {

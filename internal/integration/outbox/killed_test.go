@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/internal/integration/subprocess"
 	"github.com/yekbar-go/yekbar/outbox"
 )
@@ -35,6 +36,7 @@ func TestRelaysAreKilled(t *testing.T) {
 			t.Run(d.name+" to "+s.name, func(t *testing.T) {
 				longOnMySQL(t, d.name)
 				t.Parallel()
+				servers.Lease(t, k.lease)
 				k.run(t, d.name, d.url(t), s)
 			})
 		}

@@ -18,6 +18,7 @@ import (
 // listen logs why it can't, and polls.
 func TestRelaysThroughPgBouncer(t *testing.T) {
 	t.Parallel()
+	lease := servers.Lease(t, 2*time.Second) // relays share out their lanes when they renew it
 	c, err := pgxpool.ParseConfig(servers.PgBouncer(t))
 	if err != nil {
 		t.Fatal(err)
@@ -38,7 +39,7 @@ func TestRelaysThroughPgBouncer(t *testing.T) {
 	to := siteNamed("HTTP").prepare(t, "")
 	log := &lines{}
 	config := func(name string) outbox.RelayConfig {
-		return outbox.RelayConfig{Name: name, Listen: name == "c", Lease: 2 * time.Second, PollMax: 50 * time.Millisecond, Batch: 5, Logger: log.logger()}
+		return outbox.RelayConfig{Name: name, Listen: name == "c", Lease: lease, PollMax: 50 * time.Millisecond, Batch: 5, Logger: log.logger()}
 	}
 	publisher := siteNamed("HTTP").publisherTo(t, to)
 	var stops []func()

@@ -8,12 +8,12 @@ import (
 	"errors"
 	"os"
 	"os/exec"
-	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 // A demoProgram is the path of the built program.
@@ -23,13 +23,7 @@ type demoProgram string
 // has it.
 func buildProgram(t *testing.T) demoProgram {
 	t.Helper()
-	race := false
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, s := range info.Settings {
-			race = race || s.Key == "-race" && s.Value == "true"
-		}
-	}
-	return build(t, race)
+	return build(t, testrun.Race())
 }
 
 func build(t *testing.T, race bool) demoProgram {
@@ -89,6 +83,7 @@ type chaosResult struct {
 // one is 1.
 func (program demoProgram) demo(t *testing.T, limit time.Duration, progress func(n int), args ...string) (demoResult, int) {
 	t.Helper()
+	servers.Slot(t) // the demo has short leases
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	var stdout bytes.Buffer

@@ -24,6 +24,7 @@ type verifier struct {
 }
 
 func newVerifier(t *testing.T, database string) *verifier {
+	servers.Slot(t) // verify has short leases
 	v := &verifier{T: t, dir: t.TempDir(), database: database, state: "SELECT sku, units FROM stock"}
 	if out, err := exec.Command("cp", "-R", "../../../examples/verify/.", v.dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

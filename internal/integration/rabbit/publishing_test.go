@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/internal/proxy"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 func publisher(t testing.TB, c rabbitbroker.PublisherConfig) *rabbitbroker.Publisher {
@@ -153,7 +154,7 @@ func TestConfirmTimeoutWithAFullWindow(t *testing.T) {
 			t.Errorf("Publish returned %v, want an outage for all 100 messages", err)
 		}
 	case <-time.After(30 * time.Second):
-		t.Error("Publish has not returned after 30 s, with a ConfirmTimeout of 1 s")
+		t.Error(testrun.TimeLimit + "Publish has not returned after 30 s, with a ConfirmTimeout of 1 s")
 	}
 }
 

@@ -35,7 +35,7 @@ func connection(t testing.TB, server string) rabbitbroker.ConnectionConfig {
 		t.Fatal("the server's URL can't be parsed")
 	}
 	password, _ := u.User.Password()
-	return rabbitbroker.ConnectionConfig{Hosts: []string{u.Host}, Credentials: rabbitbroker.Login(u.User.Username(), password), Heartbeat: 2 * time.Second}
+	return rabbitbroker.ConnectionConfig{Hosts: []string{u.Host}, Credentials: rabbitbroker.Login(u.User.Username(), password)}
 }
 
 // subscribe creates a queue with the settings of c.

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
@@ -21,7 +22,9 @@ import (
 func TestRedisCluster(t *testing.T) {
 	servers.Long(t)
 	client := startCluster(t).client
-	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture { return newSubscriptionWith(t, client, lease).fixture() })
+	brokersuite.RunChecks(t, lease, func(t *testing.T, lease time.Duration) *brokertest.Fixture {
+		return newSubscriptionWith(t, client, lease).fixture()
+	})
 }
 
 // startTLS starts a server that also has a port for TLS, and returns that as HOST:PORT.
@@ -69,7 +72,7 @@ func TestRedisTLS(t *testing.T) {
 		t.Error("a certificate of an unknown authority was accepted")
 	}
 	options += "&tls_ca=" + certificates.CA
-	source, err := redisbroker.OpenSource(t.Context(), "rediss://"+host+"/orders/inventory"+options+"&ensure=true&lease=1s")
+	source, err := redisbroker.OpenSource(t.Context(), "rediss://"+host+"/orders/inventory"+options+"&ensure=true")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
 	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 // TestRedisMissingGroup removes the group while a source receives. The error must say what
@@ -48,7 +49,7 @@ func TestRedisMissingGroup(t *testing.T) {
 			select {
 			case err = <-ended:
 			case <-time.After(waitTimeout):
-				t.Fatal("Receive does not return")
+				t.Fatal(testrun.TimeLimit + "Receive does not return")
 			}
 			if !errors.Is(err, redisbroker.ErrNoGroup) || errors.Is(err, broker.ErrOutage) || !strings.Contains(err.Error(), "EnsureGroup") {
 				t.Errorf("Receive returned %v", err)

@@ -65,6 +65,7 @@ func newSubscription(t testing.TB, url string, lease time.Duration) *subscriptio
 
 func newSubscriptionWith(t testing.TB, client redis.UniversalClient, lease time.Duration) *subscription {
 	t.Helper()
+	servers.Lease(t, lease)
 	s := &subscription{
 		client: client,
 		config: redisbroker.SourceConfig{Stream: servers.UniqueName("orders"), Group: "inventory", Lease: lease},
@@ -162,7 +163,9 @@ func (s *subscription) fixture() *brokertest.Fixture {
 // the goroutines of the process.
 func runSuite(t *testing.T, url string) {
 	t.Helper()
-	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture { return newSubscription(t, url, lease).fixture() })
+	brokersuite.RunChecks(t, lease, func(t *testing.T, lease time.Duration) *brokertest.Fixture {
+		return newSubscription(t, url, lease).fixture()
+	})
 }
 
 func TestRedisSuite(t *testing.T) { runSuite(t, servers.Redis(t)) }
@@ -171,7 +174,7 @@ func TestRedisSuite(t *testing.T) { runSuite(t, servers.Redis(t)) }
 func TestValkeySuite(t *testing.T) {
 	t.Parallel()
 	url := servers.Valkey(t)
-	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture {
+	brokersuite.RunChecks(t, lease, func(t *testing.T, lease time.Duration) *brokertest.Fixture {
 		if strings.Contains(t.Name(), "goroutine") {
 			t.Skip("TestRedisSuite checks this, and the server makes no difference")
 		}

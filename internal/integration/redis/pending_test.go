@@ -221,7 +221,7 @@ func TestRedisTrimmed(t *testing.T) {
 // get them, so an Ack must succeed. One that is given back must be reported as lost.
 func TestRedisTrimmedUnderAHandler(t *testing.T) {
 	t.Parallel()
-	s := newSubscription(t, servers.Redis(t), lease)
+	s := newSubscription(t, servers.Redis(t), servers.LongLease)
 	s.config.Logger = slog.New(slog.DiscardHandler)
 	s.publish(t, 2)
 	source := s.source(t)

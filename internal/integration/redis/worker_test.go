@@ -166,14 +166,14 @@ func TestRedisRestarts(t *testing.T) {
 
 // TestRedisCloseEndsGoroutines opens and closes sources and publishers by URL.
 func TestRedisCloseEndsGoroutines(t *testing.T) { // not parallel, because it counts goroutines
-	s := newSubscription(t, servers.Redis(t), time.Second)
-	url := fmt.Sprintf("%s/%s/%s?lease=1s", servers.Redis(t), s.config.Stream, s.config.Group)
+	s := newSubscription(t, servers.Redis(t), servers.LongLease)
+	url := fmt.Sprintf("%s/%s/%s?lease=30s", servers.Redis(t), s.config.Stream, s.config.Group)
 	use := func() {
 		source, err := redisbroker.OpenSource(t.Context(), url)
 		if err != nil {
 			t.Fatal(err)
 		}
-		p, err := redisbroker.OpenPublisher(t.Context(), url[:len(url)-len("?lease=1s")])
+		p, err := redisbroker.OpenPublisher(t.Context(), url[:len(url)-len("?lease=30s")])
 		if err != nil {
 			t.Fatal(err)
 		}

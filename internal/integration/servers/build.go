@@ -13,7 +13,7 @@ import (
 var builds sync.Map
 
 // Build builds the program in a folder of the repository, such as cmd/yekbar, and returns
-// its path. All tests of a process share it, and Main removes it.
+// its path. All packages share the file: go build links it again only if the code has changed.
 func Build(t testing.TB, folder string, flags ...string) string {
 	t.Helper()
 	name := filepath.Base(folder) + strings.Join(flags, "")
@@ -26,7 +26,12 @@ func Build(t testing.TB, folder string, flags ...string) string {
 		if err != nil {
 			return "", err
 		}
-		program := filepath.Join(f.run, name)
+		program := filepath.Join(f.base, "bin", name)
+		unlock, err := lockFile(program + ".lock")
+		if err != nil {
+			return "", err
+		}
+		defer unlock()
 		cmd := exec.Command("go", append([]string{"build", "-ldflags=-w", "-o", program}, flags...)...) // -w links faster
 		cmd.Dir = filepath.Join(root, folder)
 		if out, err := cmd.CombinedOutput(); err != nil {

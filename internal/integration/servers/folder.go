@@ -20,6 +20,7 @@ const FolderVariable = "YEKBAR_SERVICES_DIR"
 // A folder has the files of all servers:
 //
 //	lock            locked while a run is created or removed
+//	slot-*          locked while a test has that slot
 //	templates/      initialised data, copied for each server
 //	bin/            programs that this package has built
 //	run-*/lock      locked while the run's process lives

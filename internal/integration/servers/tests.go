@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 // databaseBound is how long it may take to create or drop a database.
@@ -85,6 +87,7 @@ func sharedURL(kind Kind) (string, error) {
 // sharedFor returns the URL of the shared server, or ends the test.
 func sharedFor(t testing.TB, kind Kind) string {
 	t.Helper()
+	t.Attr(testrun.Server, string(kind))
 	url, err := sharedURL(kind)
 	need(t, err)
 	return url
@@ -98,8 +101,10 @@ func need(t testing.TB, err error) {
 	case err == nil:
 	case Skippable(err):
 		t.Skip("NOT TESTED: " + err.Error())
-	default:
+	case errors.Is(err, errEnded):
 		t.Fatal(err)
+	default:
+		t.Fatal(testrun.Late(err))
 	}
 }
 
@@ -131,22 +136,30 @@ func borrow(t testing.TB, kind Kind, l lend) string {
 	defer cancel()
 	url, giveBack, err := l(ctx, admin)
 	if err != nil {
-		t.Fatalf("get an empty database in %s: %v", kind, err)
+		t.Fatal(testrun.Late(fmt.Errorf("get an empty database in %s: %w", kind, err)))
 	}
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), databaseBound)
 		defer cancel()
 		if err := giveBack(ctx); err != nil {
-			t.Errorf("empty or drop the test's database in %s: %v", kind, err)
+			t.Error(testrun.Late(fmt.Errorf("empty or drop the test's database in %s: %w", kind, err)))
 		}
 	})
 	return url
+}
+
+// beforeStart waits until the test may start a server.
+func beforeStart(t testing.TB, kind Kind) {
+	t.Helper()
+	t.Attr(testrun.Server, string(kind))
+	Slot(t)
 }
 
 // startFor starts a server and stops it at the end of the test. If the test has
 // failed, it logs the end of the server's log.
 func startFor(t testing.TB, kind Kind, o Options) *Server {
 	t.Helper()
+	beforeStart(t, kind)
 	s, err := Start(t.Context(), kind, o)
 	need(t, err)
 	endWith(t, s)
@@ -156,6 +169,7 @@ func startFor(t testing.TB, kind Kind, o Options) *Server {
 // startPlannedFor is startFor for a server with its own plan.
 func startPlannedFor(t testing.TB, kind Kind, by func(ctx context.Context, f *folder, dir string) (plan, error)) *Server {
 	t.Helper()
+	beforeStart(t, kind)
 	s, err := startPlanned(t.Context(), kind, by)
 	need(t, err)
 	endWith(t, s)
@@ -165,6 +179,7 @@ func startPlannedFor(t testing.TB, kind Kind, by func(ctx context.Context, f *fo
 // startTogether starts the n nodes of a cluster at the same time.
 func startTogether(t testing.TB, kind Kind, n int, by func(ctx context.Context, f *folder, dir string, node int) (plan, error)) []*Server {
 	t.Helper()
+	beforeStart(t, kind)
 	all, errs := make([]*Server, n), make([]error, n)
 	var wait sync.WaitGroup
 	for i := range n {
@@ -199,7 +214,7 @@ func endWith(t testing.TB, s *Server) {
 	t.Helper()
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("the end of %s's log:\n%s", s.kind, s.Log())
+			t.Logf(testrun.Note+"the end of %s's log:\n%s", s.kind, s.Log())
 		}
 		if err := s.Close(); err != nil {
 			t.Errorf("stop %s: %v", s.kind, err)
@@ -222,7 +237,7 @@ func (s *Server) NewDatabase(t testing.TB) string {
 	defer cancel()
 	url, _, err := create(ctx, s.URL(), UniqueName("yekbar_"))
 	if err != nil {
-		t.Fatalf("create a database in %s: %v", s.kind, err)
+		t.Fatal(testrun.Late(fmt.Errorf("create a database in %s: %w", s.kind, err)))
 	}
 	return url
 }
@@ -234,7 +249,7 @@ func SkipWithout(t testing.TB, kind Kind) {
 	need(t, Installed(kind))
 }
 
-// Long skips a test in make test and make test-servers. make test-long runs it. Use
+// Long skips a test in the stages of CI. make test-long runs it. Use
 // it for a test that is slow, or that repeats or varies what a short test proves.
 func Long(t testing.TB) {
 	t.Helper()

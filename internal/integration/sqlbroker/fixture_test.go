@@ -230,7 +230,7 @@ func execute(t testing.TB, db *sql.DB, text string) {
 func (d driver) fixture(t testing.TB, b *sqlbroker.Broker, db *sql.DB, c sqlbroker.SourceConfig) *brokertest.Fixture {
 	c.Queue = servers.UniqueName("orders")
 	if c.Lease == 0 {
-		c.Lease = lease
+		c.Lease = servers.Lease(t, lease)
 	}
 	c.PollMax = 100 * time.Millisecond
 	return &brokertest.Fixture{

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
+	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
 // checkKeyOrder has two messages of a key. The first one is held, given back with a
@@ -18,7 +19,7 @@ import (
 // first is acknowledged, or if messages of other keys are held back.
 func checkKeyOrder(t testing.TB, d driver, byKey bool) error {
 	b, _ := d.newQueues(t)
-	c := sqlbroker.SourceConfig{Queue: "orders", ByKey: byKey, Lease: lease, PollMax: 20 * time.Millisecond}
+	c := sqlbroker.SourceConfig{Queue: "orders", ByKey: byKey, Lease: servers.Lease(t, lease), PollMax: 20 * time.Millisecond}
 	one, two := newSource(t, b, c), newSource(t, b, c)
 	keyed := func(id, key string) *yekbar.Message {
 		m := message(id)

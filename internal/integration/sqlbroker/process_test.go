@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
+	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/internal/integration/subprocess"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -59,6 +60,7 @@ func consumeOne(ctx context.Context, c consumerConfig, lines <-chan string) erro
 func TestAStoppedProcessSettlesNothing(t *testing.T) {
 	t.Parallel()
 	forEachDatabase(t, func(t *testing.T, d driver) {
+		servers.Slot(t)
 		dsn := d.newDatabase(t)
 		db := d.migrated(t, dsn)
 		b := d.newBroker(t, db)

@@ -16,10 +16,10 @@ func TestSuite(t *testing.T) {
 	for _, d := range drivers {
 		t.Run(d.name, func(t *testing.T) {
 			skipVariation(t, d.name)
-			brokertest.Run(t, func(t *testing.T) *brokertest.Fixture {
+			brokersuite.RunChecks(t, lease, func(t *testing.T, lease time.Duration) *brokertest.Fixture {
 				brokersuite.LongRedeliveries(t)
 				b, db := d.newQueues(t)
-				return d.fixture(t, b, db, sqlbroker.SourceConfig{})
+				return d.fixture(t, b, db, sqlbroker.SourceConfig{Lease: lease})
 			})
 		})
 	}
@@ -32,9 +32,9 @@ func TestSuiteByKey(t *testing.T) {
 	for _, name := range append([]string{"MySQL"}, firsts...) {
 		d := firstDriver(name)
 		t.Run(name, func(t *testing.T) {
-			brokertest.Run(t, func(t *testing.T) *brokertest.Fixture {
+			brokersuite.RunChecks(t, lease, func(t *testing.T, lease time.Duration) *brokertest.Fixture {
 				b, db := d.newQueues(t)
-				return d.fixture(t, b, db, sqlbroker.SourceConfig{ByKey: true, Keep: time.Hour})
+				return d.fixture(t, b, db, sqlbroker.SourceConfig{Lease: lease, ByKey: true, Keep: time.Hour})
 			})
 		})
 	}

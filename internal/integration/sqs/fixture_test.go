@@ -41,11 +41,15 @@ func connect(server string) *sqs.Client {
 	})
 }
 
+// shortLease is for tests that wait until a lease has ended.
+const shortLease = 3 * time.Second
+
 // A queue is a new queue on a server.
 type queue struct {
 	client *sqs.Client
 	config sqsbroker.SourceConfig
 	name   string
+	lease  time.Duration
 }
 
 // suffixes are the ends of the names of standard and FIFO queues.
@@ -70,8 +74,9 @@ func newQueue(t testing.TB, server, suffix string, c sqsbroker.QueueConfig) *que
 	q.config = sqsbroker.SourceConfig{Queue: q.name, Wait: time.Second}
 	c.Name = q.name
 	if c.Visibility == 0 {
-		c.Visibility = 3 * time.Second
+		c.Visibility = servers.LongLease
 	}
+	q.lease = servers.Lease(t, c.Visibility)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	for range 2 { // the second call finds the existing queue
@@ -164,7 +169,7 @@ func (q *queue) fixture(t testing.TB) *brokertest.Fixture {
 		},
 		Recreate: func(ctx context.Context) error {
 			_, err := q.client.DeleteQueue(ctx, &sqs.DeleteQueueInput{QueueUrl: q.url(t)})
-			return errors.Join(err, sqsbroker.EnsureQueue(ctx, q.client, sqsbroker.QueueConfig{Name: q.name, Visibility: 3 * time.Second}))
+			return errors.Join(err, sqsbroker.EnsureQueue(ctx, q.client, sqsbroker.QueueConfig{Name: q.name, Visibility: q.lease}))
 		},
 		HeaderValues: [][]byte{{0xff, 0, 1}, []byte("é\r\n"), []byte(" a  b: c%41 "), []byte("base64:x"), []byte("\x01<&>")},
 		AcksSurvive:  true,

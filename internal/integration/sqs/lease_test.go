@@ -57,7 +57,7 @@ func TestExtendKeepsTheMessage(t *testing.T) {
 // has the message.
 func TestALateAckSettlesNothing(t *testing.T) {
 	t.Parallel()
-	q := newQueue(t, servers.ElasticMQ(t), "", sqsbroker.QueueConfig{})
+	q := newQueue(t, servers.ElasticMQ(t), "", sqsbroker.QueueConfig{Visibility: shortLease})
 	q.publish(t, messages(1)...)
 	first, second := q.source(t), q.source(t)
 	late := brokersuite.Receive(t, first, 1)[0]

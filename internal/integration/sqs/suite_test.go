@@ -2,6 +2,7 @@ package sqs_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
@@ -12,9 +13,9 @@ import (
 func TestSuite(t *testing.T) {
 	forEachKind(t, func(t *testing.T, suffix string) {
 		server := servers.ElasticMQ(t)
-		brokertest.Run(t, func(t *testing.T) *brokertest.Fixture {
+		brokersuite.RunChecks(t, shortLease, func(t *testing.T, lease time.Duration) *brokertest.Fixture {
 			brokersuite.LongRedeliveries(t)
-			return newQueue(t, server, suffix, sqsbroker.QueueConfig{}).fixture(t)
+			return newQueue(t, server, suffix, sqsbroker.QueueConfig{Visibility: lease}).fixture(t)
 		})
 	})
 }
@@ -26,7 +27,7 @@ func TestOutage(t *testing.T) {
 		t.Parallel()
 		server := servers.StartElasticMQ(t, servers.Options{})
 		brokertest.RunOutage(t, func(t *testing.T) *brokertest.Fixture {
-			f := newQueue(t, server.URL(), suffix, sqsbroker.QueueConfig{}).fixture(t)
+			f := newQueue(t, server.URL(), suffix, sqsbroker.QueueConfig{Visibility: shortLease}).fixture(t)
 			f.Stop, f.Start = server.Kill, server.Restart
 			return f
 		})

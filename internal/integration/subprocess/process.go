@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 // endBound is how long a process may take to end after SIGTERM.
@@ -64,7 +66,7 @@ func Start(t testing.TB, role string, config any) *Process {
 		_ = p.cmd.Process.Kill() // fails only if it has ended
 		<-p.ended
 		if t.Failed() {
-			t.Logf("a process with the role %s printed %q, and on standard error:\n%s", role, p.Lines(), &p.stderr)
+			t.Logf(testrun.Note+"a process with the role %s printed %q, and on standard error:\n%s", role, p.Lines(), &p.stderr)
 		}
 	})
 	return p
@@ -195,6 +197,6 @@ func (p *Process) WaitEnd() error {
 		}
 		return nil
 	case <-time.After(endBound):
-		return fmt.Errorf("the process still runs after %v", endBound)
+		return fmt.Errorf(testrun.TimeLimit+"the process still runs after %v", endBound)
 	}
 }
