@@ -1,0 +1,46 @@
+name: Scheduled
+
+on:
+  schedule:
+    - cron: "17 2 * * 1,4"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  make:
+    name: ${{ matrix.target }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {target: test-long}
+          - {target: fuzz, options: FUZZTIME=2m}
+          - {target: sim, options: SEEDS=50000}
+          - {target: vulncheck}
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    container:
+      image: golang:1.26-bookworm
+      options: --init --shm-size 1g
+    env:
+      YEKBAR_REQUIRE_SERVICES: "1"
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/prepare
+        with:
+          cache: ${{ matrix.target }}
+      - name: Install the languages of the example workers
+        if: matrix.target == 'test-long'
+        run: apt-get update -q && apt-get install -q -y --no-install-recommends default-jdk-headless maven nodejs npm python3-venv
+      - run: make ${{ matrix.target }} ${{ matrix.options }}
+      - name: Keep the input that a fuzz test failed with
+        if: failure() && matrix.target == 'fuzz'
+        uses: actions/upload-artifact@v4
+        with:
+          name: fuzz-inputs
+          path: "**/testdata/fuzz"
