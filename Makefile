@@ -2,7 +2,7 @@
 
 GO            ?= go
 # Most tests with real servers wait for a lock, a lease or the end of a process. So many tests run at the same time,
-# TEST_PARALLEL in each package, and TEST_AT_ONCE packages.
+# TEST_PARALLEL in each package, and TEST_AT_ONCE packages. Those with a short lease or a server of their own take turns.
 TEST_PARALLEL ?= 8
 TEST_AT_ONCE  ?= 3
 BENCHFLAGS    ?=
@@ -17,11 +17,12 @@ GOLANGCI_LINT         := $(CURDIR)/bin/golangci-lint-$(GOLANGCI_LINT_VERSION)
 MODULES := $(shell $(GO) work edit -json | sed -n 's/^.*"DiskPath": "\(.*\)".*$$/\1/p')
 
 .DEFAULT_GOAL := help
-.PHONY: help test test-servers test-race test-long sim bench bench-brokers bench-peers bench-pairs services example shop package fmt fuzz clean \
-	lint lint-format lint-vet lint-golangci lint-errortext lint-modules lint-pinned pin bin/services bin/yekbar.git
+.PHONY: help test test-race test-databases test-brokers test-program test-servers test-long sim bench bench-brokers bench-peers bench-pairs \
+	services example shop package fmt fuzz vulncheck clean pin release bin/services \
+	lint lint-format lint-vet lint-golangci lint-errortext lint-modules lint-workflows
 
 help: ## Print this list
-	@sed -n 's/^\([a-z][a-z-]*\):.*## \(.*\)$$/\1	\2/p' $(MAKEFILE_LIST) | while IFS='	' read -r name what; do printf '  %-13s %s\n' "$$name" "$$what"; done
+	@sed -n 's/^\([a-z][a-z-]*\):.*## \(.*\)$$/\1	\2/p' $(MAKEFILE_LIST) | while IFS='	' read -r name what; do printf '  %-15s %s\n' "$$name" "$$what"; done
 
 bin/services:
 	@$(GO) build -o $@ ./internal/integration/cmd/services
@@ -29,42 +30,58 @@ bin/services:
 # bin/services ends when its parent process ends. So the lines below call it without a shell in between: its
 # parent is make.
 
-SHORT = -short -vet=off -p $(TEST_AT_ONCE) -parallel $(TEST_PARALLEL) -timeout 15m $(TESTFLAGS)
-# bin/services counts the results, unless TESTFLAGS asks for the output of go test itself.
-COUNT = $(if $(filter -v -json,$(TESTFLAGS)),,--count)
-TEST  = $(GO) test $(if $(COUNT),-json) $(SHORT)
+SHORT = -short -vet=off -p $(TEST_AT_ONCE) -parallel $(TEST_PARALLEL) -timeout 30m $(TESTFLAGS)
+
+# $(call tested,PATTERNS) returns the packages that have tests, and those that don't exist, at which go test fails.
+tested      = $(shell $(GO) list -e -find -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}' $(1))
+except      = $(filter-out $(call tested,$(2)),$(call tested,$(1)))
+integration = $(addprefix ./internal/integration/,$(1))
+
+# Each package is in one of the four lists below, the slowest first. A new one is in PLAIN or in DATABASES.
+SERVERS   = ./internal/integration/... ./examples/orm ./examples/shop
+PLAIN     = $(call except,./cmd/yekbar ./internal/sim ./worker ./webhook ./broker/brokertest work,$(SERVERS))
+BROKERS   = $(call integration,sqlbroker kafka nats redis sqs outbox rabbit mqtt webhook endtoend proxy servers)
+PROGRAM   = $(call integration,install program proof console examples peers cmd/...)
+DATABASES = $(call except,$(call integration,sqlstore pgxstore) $(SERVERS),$(BROKERS) $(PROGRAM))
 
 # make test has five minutes on two cores, and compiling takes half of them. So it has no race detector, no SQLite in C,
-# and compiles only packages with tests. It runs all packages except SERVERS, the slowest first, and then BASIC.
-SERVERS = ./internal/integration/... ./examples/orm ./examples/shop
-TESTED  = $(GO) list -e -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}'
-PLAIN   = $(filter-out $(shell $(TESTED) $(SERVERS)),$(shell $(TESTED) ./cmd/yekbar ./internal/sim ./worker ./webhook ./broker/brokertest work))
-STORES  = ^TestPgxStoreSuite\$$|^TestSQLStoreSuite\$$/modernc
-KILLS   = ^TestProcesses\$$/_COMMIT|^TestProcesses\$$/at_once
-BASIC   = -tags nomattn -run "$(STORES)|$(KILLS)|^TestSQLite" -skip "^TestSQLite/mattn|^TestProcesses//MariaDB" \
-	$(addprefix ./internal/integration/,pgxstore sqlstore nats sim)
+# and compiles only packages with tests. Of SERVERS it runs only BASIC. Each part of -run must match a test.
+STORES = ^TestPgxStoreSuite$$|^TestSQLStoreSuite$$/modernc
+kills  = ^TestProcesses$$/before_COMMIT/$(1)|^TestProcesses$$/after_COMMIT/$(1)|^TestProcesses$$/at_once/$(1)
+BASIC  = $(call integration,pgxstore sqlstore nats sim) -tags nomattn \
+	-run '$(STORES)|$(call kills,pgxstore)|$(call kills,modernc)|^TestSQLite/modernc|^TestSQLiteSimulation$$'
 
 test: bin/services ## Run the tests without a server, the store suite and the kills, in five minutes (PACKAGES=./worker TESTFLAGS=-v)
 ifdef PACKAGES
-	bin/services run --only PostgreSQL,NATS $(COUNT) -- $(TEST) $(PACKAGES)
+	bin/services test --only PostgreSQL,NATS $(PACKAGES) $(SHORT)
 else
 	@echo "Testing with SQLite, PostgreSQL and NATS. make test-servers tests the other databases and brokers."
-	@bin/services run --only PostgreSQL,NATS $(COUNT) -- sh -c '$(TEST) $(PLAIN); plain=$$?; $(TEST) $(BASIC) && exit $$plain'
+	@bin/services test --only PostgreSQL,NATS $(PLAIN) $(SHORT) --then $(BASIC) $(SHORT)
 endif
 
-# The packages that mostly wait come first, so that the processors don't idle at the end.
-test-servers: export YEKBAR_TEST_VERSIONS ?= newest
-test-servers: bin/services ## Run the short tests on the other databases and brokers, in their newest versions (PACKAGES=./internal/integration/kafka)
-	bin/services run $(COUNT) -- $(TEST) $(or $(PACKAGES),-skip "$(STORES)" $(addprefix ./internal/integration/,sqlbroker sqs) $(SERVERS))
+test-databases: ## Run the short tests on every database, in its newest version
+test-databases: STAGE = --only PostgreSQL,MariaDB,MySQL,PgBouncer,NATS $(or $(PACKAGES),$(DATABASES) -skip '$(STORES)')
+test-brokers: ## Run the short tests of every broker and of the outbox
+test-brokers: STAGE = --only PostgreSQL,MariaDB,MySQL,NATS,Kafka,RabbitMQ,Redis,Mosquitto,ElasticMQ $(or $(PACKAGES),$(BROKERS))
+test-program: ## Run the short tests of the program, the console, the examples, the installation and a release
+test-program: STAGE = --only PostgreSQL,MariaDB,MySQL,NATS $(or $(PACKAGES),$(PROGRAM))
+test-servers: ## Run these three together, with all servers (PACKAGES=./internal/integration/kafka)
+test-servers: STAGE = $(or $(PACKAGES),$(BROKERS) $(PROGRAM) $(DATABASES) -skip '$(STORES)')
+
+# --only names the servers that several packages share. A package starts any other one itself, so all are installed.
+# If that fails, each test says what it lacks.
+test-databases test-brokers test-program test-servers: export YEKBAR_TEST_VERSIONS ?= newest
+test-databases test-brokers test-program test-servers: bin/services
+	@bin/services install || true
+	@bin/services test $(STAGE) $(SHORT)
 
 # With more than one processor, timers in virtual time can crash the race detector (golang/go#78156). It finds races
 # with one, too.
-RACE = $(GO) test -race -cpu 1
+RACE = -race -cpu 1
 
-# The race detector needs every dependency compiled a second time. The root module has none. Of the tests with
-# seeds, it runs only the first. The slowest packages come first.
-test-race: ## Run the short tests of the root module with the race detector (PACKAGES=./worker)
-	$(RACE) -skip '/seed_[1-9]' $(SHORT) $(or $(PACKAGES),./worker ./outbox ./...)
+# The race detector needs every dependency compiled a second time. The root module has none. The slowest packages come first.
+test-race: bin/services ## Run the short tests of the root module with the race detector (PACKAGES=./worker)
+	bin/services test --only none $(or $(PACKAGES),./worker ./outbox ./...) $(RACE) $(SHORT)
 
 # The folders of PART: its package, and the folder of its tests with real servers.
 LONG = $(patsubst %,./%/...,$(wildcard $(PART) internal/$(PART) store/$(PART) broker/$(PART)broker internal/integration/$(PART) $(if $(filter program,$(PART)),cmd/yekbar)))
@@ -72,7 +89,7 @@ LONG = $(patsubst %,./%/...,$(wildcard $(PART) internal/$(PART) store/$(PART) br
 test-long: export YEKBAR_TEST_VERSIONS ?= oldest
 test-long: bin/services ## Run all tests, or those of one part (PART=kafka), on the oldest servers, with the race detector; all of them take hours
 	$(if $(PART),$(if $(LONG),,$(error there is no part $(PART); use the name of a folder in internal/integration, or worker, outbox, webhook)))
-	bin/services run -- $(RACE) -parallel $(TEST_PARALLEL) -timeout 60m $(TESTFLAGS) $(if $(PART),$(LONG),work)
+	bin/services run -- $(GO) test $(RACE) -parallel $(TEST_PARALLEL) -timeout 3h $(TESTFLAGS) $(if $(PART),$(LONG),work)
 
 SEEDS ?= 5000
 FIRST ?= 1
@@ -118,17 +135,19 @@ shop: bin/services ## Run examples/shop with its servers and a stub of a payment
 package: ## Build the program for all systems, and Debian packages, into dist/ (TARGETS=linux/amd64 VERSION=1.2.3)
 	GO=$(GO) sh packaging/build.sh
 
-lint: lint-format lint-vet lint-golangci lint-errortext lint-modules lint-api ## Check format, linters, modules and the API
+lint: lint-format lint-vet lint-golangci lint-errortext lint-modules lint-api lint-workflows ## Check format, linters, Go versions, modules, the API and the workflows
 
 lint-format:
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "not formatted (make fmt):"; echo "$$unformatted"; exit 1; }
 
+# go vet finds most uses of the standard library that are newer than a module's Go version. The test finds the rest.
 lint-vet:
 	$(GO) vet work
+	$(GO) test -run GoVersion ./internal/repotest
 
 # With GOGC=300 it needs more memory and less time.
 lint-golangci: $(GOLANGCI_LINT)
-	@set -e; for m in $(MODULES); do echo "golangci-lint: $$m"; (cd $$m && GOGC=300 $(GOLANGCI_LINT) run ./...); done
+	@status=0; for m in $(MODULES); do echo "golangci-lint: $$m"; (cd $$m && GOGC=300 $(GOLANGCI_LINT) run ./...) || status=1; done; exit $$status
 
 $(GOLANGCI_LINT):
 	@mkdir -p $(@D)
@@ -141,34 +160,25 @@ lint-errortext:
 		'strings\.(Contains|HasPrefix|HasSuffix|EqualFold)\(err\.Error\(\)|err\.Error\(\) *[=!]=' . \
 		|| { echo "these lines judge an error by its text; use errors.Is, errors.As or the server's error code"; exit 1; }
 
-# The modules require one another at commits that may exist only in this clone. So go must fetch them from this clone,
-# not from GitHub. It fetches from bin/yekbar.git, a bare repository that shares this clone's objects. Its branch main
-# is HEAD: go needs a branch, and a clone made by CI may have none.
-FROM_CLONE = GOWORK=off GOPRIVATE=github.com/yekbar-go GIT_CONFIG_COUNT=1 \
-	GIT_CONFIG_KEY_0='url.$(CURDIR)/bin/yekbar.git.insteadOf' GIT_CONFIG_VALUE_0=https://github.com/yekbar-go/yekbar
-
-lint-modules pin: bin/yekbar.git
-bin/yekbar.git:
-	@git init --quiet --bare $@
-	@git rev-parse --path-format=absolute --git-path objects >$@/objects/info/alternates
-	@git -C $@ update-ref refs/heads/main $$(git rev-parse HEAD)
-
-# Each module must build alone, with the commits of the others that its go.mod requires. The root module may use only
-# the standard library.
 lint-modules:
 	@! grep -n '^require' go.mod || { echo "the root module may use only the standard library; remove these requirements from go.mod"; exit 1; }
-	@set -e; for m in $(MODULES); do echo "module: $$m"; (cd $$m && $(FROM_CLONE) $(GO) build ./... && $(FROM_CLONE) $(GO) mod tidy -diff) \
-		|| { echo "$$m does not build alone; if it uses something new in a library, commit that and run make pin"; exit 1; }; done
+	@sh internal/integration/cmd/pin/alone.sh
 	@$(GO) mod download && git diff --exit-code go.work.sum || { echo "go.work.sum has changed; commit it"; exit 1; }
 
-pin: ## Make all modules require the libraries at HEAD, and commit that; users get the required commits
-	@$(FROM_CLONE) sh internal/integration/cmd/pin/pin.sh commit
+ACTIONLINT_VERSION  := v1.7.12
+GOVULNCHECK_VERSION := v1.10.0
 
-# lint-pinned names the libraries that have changed since the commit that users get. It never fails, and runs last, so
-# that its output is easy to see.
-lint: lint-pinned
-lint-pinned:
-	@sh internal/integration/cmd/pin/pin.sh check
+lint-workflows:
+	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT_VERSION)
+
+vulncheck: ## Look for known vulnerabilities in the code that Yekbar calls; it needs the internet
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@$(GOVULNCHECK_VERSION) work
+
+pin: ## Make all modules require the libraries at HEAD, and commit that; users get the required commits
+	@sh internal/integration/cmd/pin/pin.sh commit
+
+release: ## Write a version into the modules and the changelog, commit, and tag each public module (VERSION=v0.3.0)
+	@sh internal/integration/cmd/pin/release.sh "$$VERSION"
 
 # The exported API must stay compatible with the release. The first command tests the check itself: it must find
 # changes that break users' programs.

@@ -169,7 +169,7 @@ func openShop(t testing.TB, d sqlstore.Dialect, driver, dsn string) (*sql.DB, *s
 	return pool, store
 }
 
-// server returns the URL of a server that make test-servers has started.
+// server returns the URL of a server that make test-databases has started.
 func server(t testing.TB, variable string) string {
 	if os.Getenv(variable) == "" && os.Getenv("YEKBAR_REQUIRE_SERVICES") == "" {
 		t.Skipf("NOT TESTED: set %s to the URL of a server", variable)

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -26,8 +27,8 @@ const (
 type user struct {
 	t      *testing.T
 	home   string
-	origin string // this repository
-	commit string // the clone's branch main
+	origin string   // this repository
+	env    []string // more variables for the commands
 }
 
 func newUser(t *testing.T) *user {
@@ -44,8 +45,37 @@ func newUser(t *testing.T) *user {
 		t.Fatal(err)
 	}
 	u := &user{t: t, home: t.TempDir(), origin: origin}
-	u.commit = u.run(".", `git clone --quiet --shared "$1" yekbar; git -C yekbar checkout --quiet -B main; mkdir shop; git -C yekbar rev-parse --short=12 HEAD`, origin)
+	u.run(".", `git clone --quiet --shared "$1" yekbar; git -C yekbar checkout --quiet -B main; mkdir shop
+		git -C yekbar config user.name Test; git -C yekbar config user.email test@example.com`, origin)
 	return u
+}
+
+// pin pins the clone's head if it is not pinned. It returns its commit, or its version if it
+// is a release.
+func (u *user) pin() string {
+	u.t.Helper()
+	return u.run("yekbar", "make pin >&2; git describe --exact-match --match 'v*' || git rev-parse --short=12 HEAD")
+}
+
+// libraries returns the folders of the libraries that are modules of their own.
+func (u *user) libraries() []string {
+	u.t.Helper()
+	return strings.Fields(u.run("yekbar", "ls broker/*/go.mod store/*/go.mod *yekbar/go.mod | sed 's|/go.mod||'"))
+}
+
+// wantLibraries runs the page's script with a commit or a version in place of main. Then it
+// gets every other library, too.
+func (u *user) wantLibraries(script, revision string) {
+	u.t.Helper()
+	script = strings.ReplaceAll(script, "@main", "@"+revision) + "go build ./...\ngo get"
+	libraries := u.libraries()
+	for _, folder := range libraries {
+		script += " " + yekbar + "/" + folder + "@" + revision
+	}
+	listed := u.run("shop", script+"\ngo list -m "+yekbar+"/...")
+	if strings.Count(listed+"\n", revision+"\n") != len(libraries)+1 {
+		u.t.Errorf("go get installed\n%s\nwant the root module and %q, all at %s", listed, libraries, revision)
+	}
 }
 
 // run runs a script in one of the user's folders, and returns its standard output.
@@ -55,7 +85,7 @@ func (u *user) run(folder, script string, args ...string) string {
 	defer cancel()
 	c := exec.CommandContext(ctx, "sh", append([]string{"-ec", script, "sh"}, args...)...)
 	c.Dir = filepath.Join(u.home, folder)
-	c.Env = append(c.Environ(), "GOWORK=", "GOBIN="+filepath.Join(u.home, "bin"))
+	c.Env = slices.Concat(c.Environ(), []string{"GOWORK=", "MAKEFLAGS=", "GOBIN=" + filepath.Join(u.home, "bin")}, u.env)
 	var stderr strings.Builder
 	c.Stderr = &stderr
 	out, err := c.Output()
@@ -100,6 +130,7 @@ func commands(t *testing.T, page, words string) string {
 
 func TestFromAClone(t *testing.T) {
 	t.Parallel()
+	servers.Slot(t) // it compiles, and runs the demo
 	u := newUser(t)
 	// This repository is a clone too, and its packages are compiled already.
 	u.run(".", `cd "$1"`+"\n"+commands(t, "docs/install.md", "## From a clone"), u.origin)
@@ -110,13 +141,15 @@ func TestFromAClone(t *testing.T) {
 
 func TestFromAGitURL(t *testing.T) {
 	t.Parallel()
+	servers.Slot(t) // it compiles, and runs the demo
 	u := newUser(t)
+	commit := u.pin()
 	u.writeConsumer()
 	script := commands(t, "docs/install.md", "## From a git URL")
 	u.run("shop", script+"go build ./...")
 	u.wantWorkingProgram()
-	if version := u.run(".", "bin/yekbar version"); !strings.Contains(version, u.commit) {
-		t.Errorf("the program that was built from commit %s prints the version %q, want one with that commit", u.commit, version)
+	if version := u.run(".", "bin/yekbar version"); !strings.Contains(version, commit) {
+		t.Errorf("the program that was built from commit %s prints the version %q, want one with that commit", commit, version)
 	}
 
 	// The same from a server, with a commit in place of main, and for every library.
@@ -125,16 +158,8 @@ func TestFromAGitURL(t *testing.T) {
 		Env:  []string{"GIT_PROJECT_ROOT=" + u.home, "GIT_HTTP_EXPORT_ALL=1"},
 	})
 	defer server.Close()
-	_, script, _ = strings.Cut(strings.ReplaceAll(script, "@main", "@"+u.commit), "\n")
-	libraries := strings.Fields(u.run("yekbar", "ls broker/*/go.mod store/*/go.mod *yekbar/go.mod"))
-	script += "go get"
-	for _, file := range libraries {
-		script += " " + yekbar + "/" + filepath.Dir(file) + "@" + u.commit
-	}
-	listed := u.run("shop", "url="+server.URL+"/yekbar\n"+script+"\ngo list -m "+yekbar+"/...")
-	if strings.Count(listed+"\n", "-"+u.commit+"\n") != len(libraries)+1 {
-		t.Errorf("go get installed\n%s\nwant the root module and %q, all at commit %s", listed, libraries, u.commit)
-	}
+	_, script, _ = strings.Cut(script, "\n")
+	u.wantLibraries("url="+server.URL+"/yekbar\n"+script, commit)
 }
 
 // These take the newest versions of other modules, which may have to be compiled.

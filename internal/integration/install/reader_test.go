@@ -14,6 +14,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/integration/browser"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 const (
@@ -113,7 +114,7 @@ func (r *reader) start(command string) {
 	}()
 	r.t.Cleanup(func() {
 		<-ended
-		r.t.Logf("%s printed:\n%s", command, &output)
+		r.t.Logf(testrun.Note+"%s printed:\n%s", command, &output)
 	})
 	r.running[command] = func() {
 		if err := syscall.Kill(-c.Process.Pid, syscall.SIGINT); err != nil {
@@ -135,7 +136,7 @@ func (r *reader) start(command string) {
 		case <-ended:
 			r.t.Fatalf("%s ended before it listened", command)
 		case <-timeout:
-			r.t.Fatalf("%s doesn't listen on %s", command, listens)
+			r.t.Fatalf(testrun.TimeLimit+"%s doesn't listen on %s", command, listens)
 		case <-time.After(50 * time.Millisecond):
 			if conn, err := net.Dial("tcp", listens); err == nil {
 				conn.Close()

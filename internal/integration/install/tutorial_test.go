@@ -20,6 +20,7 @@ func TestTutorial(t *testing.T) {
 	if _, err := exec.LookPath("curl"); err != nil && !servers.Required() {
 		t.Skip("NOT TESTED: curl is missing")
 	}
+	servers.Slot(t) // for the browser
 	text, err := os.ReadFile(filepath.Join(root, "docs/tutorial.md"))
 	if err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 const usage = `services runs a command with real servers for its tests.
 
 Usage:
-    services run [--only KIND,KIND...] [--count] [-- COMMAND ARGUMENTS...]
+    services run [--only KIND,KIND...] [-- COMMAND ARGUMENTS...]
         Starts every server that the tests need, or those of --only, such as
         PostgreSQL,NATS. They listen on free ports of 127.0.0.1, and COMMAND
         gets their URLs in its environment. After COMMAND the servers are
@@ -23,8 +23,13 @@ Usage:
         URLs and keeps the servers running until Ctrl-C. It also stops when its
         parent process ends. As root on Debian and Ubuntu it first installs the
         servers that are missing; without --only, also the tools of the tests.
-        With --count, COMMAND prints the events of go test -json. Only failed
-        tests are shown, and the last line counts the results.
+    services test [--only KIND,KIND...] PACKAGES FLAGS [--then PACKAGES FLAGS]...
+        Like run, with go test as the command; --only none starts no server.
+        Only failed tests are shown, and the last line counts the results. A
+        test with a real server that has only missed a time limit runs once
+        more, alone, and is named as flaky if it passes. A folder or a part of
+        -run that matches no test is a failure. With -v or -json among the
+        FLAGS, you get go test's own output and none of this.
     services install
         Installs what is missing, and does nothing else.
     services clean
@@ -76,13 +81,13 @@ func say(stderr io.Writer, format string, args ...any) {
 
 func dispatch(args []string, stdout, stderr io.Writer) (int, error) {
 	if len(args) == 0 {
-		return exitUsage, errors.New("the subcommand is missing: run, install, clean or help")
+		return exitUsage, errors.New("the subcommand is missing: run, test, install, clean or help")
 	}
 	name, rest := args[0], args[1:]
 	if len(rest) == 1 && isHelp(rest[0]) {
 		name, rest = "help", nil
 	}
-	if name != "run" && len(rest) > 0 {
+	if name != "run" && name != "test" && len(rest) > 0 {
 		return exitUsage, fmt.Errorf("%s takes no arguments, got %q", name, strings.Join(rest, " "))
 	}
 	if isHelp(name) {
@@ -95,42 +100,48 @@ func dispatch(args []string, stdout, stderr io.Writer) (int, error) {
 		if err != nil {
 			return exitUsage, fmt.Errorf("run: %w", err)
 		}
-		count := len(rest) > 1 && rest[0] == "--count"
-		if count {
-			rest = rest[1:]
-		}
 		if len(rest) > 0 && rest[0] != "--" {
 			return exitUsage, fmt.Errorf("run: write -- before the command, as in: services run -- %s", strings.Join(rest, " "))
 		}
 		if len(rest) == 1 {
 			return exitUsage, errors.New("run: the command after -- is missing")
 		}
-		if len(rest) > 0 {
-			rest = rest[1:]
+		return withServers(kinds, stderr, func(s *session) (int, error) {
+			if len(rest) == 0 {
+				return s.idle(stdout)
+			}
+			return s.run(rest[1:], stdout)
+		})
+	case "test":
+		kinds, rest, err := chosen(rest)
+		if err != nil {
+			return exitUsage, fmt.Errorf("test: %w", err)
 		}
-		if count {
-			t := newTally(stdout)
-			defer t.summary()
-			stdout = t
+		calls, err := parseTests(rest)
+		if err != nil {
+			return exitUsage, fmt.Errorf("test: %w", err)
 		}
-		return run(kinds, rest, stdout, stderr)
+		return withServers(kinds, stderr, func(s *session) (int, error) { return s.runTests(calls, stdout) })
 	case "install":
 		return 0, install(stderr, missing(servers.Kinds()))
 	case "clean":
 		return 0, servers.Clean()
 	}
-	return exitUsage, fmt.Errorf("there is no subcommand %q: use run, install, clean or help", name)
+	return exitUsage, fmt.Errorf("there is no subcommand %q: use run, test, install, clean or help", name)
 }
 
 func isHelp(arg string) bool { return slices.Contains([]string{"help", "-h", "-help", "--help"}, arg) }
 
-// chosen returns the kinds of --only, or all kinds, and the rest of run's arguments.
+// chosen returns the kinds of --only, or all kinds, and the rest of the arguments.
 func chosen(args []string) (kinds []servers.Kind, rest []string, err error) {
 	if len(args) == 0 || args[0] != "--only" {
 		return servers.Kinds(), args, nil
 	}
 	if len(args) == 1 {
 		return nil, nil, fmt.Errorf("--only needs the names of servers: some of %q", servers.Kinds())
+	}
+	if args[1] == "none" {
+		return nil, args[2:], nil
 	}
 	for name := range strings.SplitSeq(args[1], ",") {
 		i := slices.IndexFunc(servers.Kinds(), func(k servers.Kind) bool { return strings.EqualFold(string(k), name) })

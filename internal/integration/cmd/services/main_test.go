@@ -85,6 +85,7 @@ func TestWrongArguments(t *testing.T) {
 		{[]string{"run", "--only"}, "needs the names of servers"},
 		{[]string{"run", "--only", "PostgreSQL,Oracle"}, `no server "Oracle"`},
 		{[]string{"run", "--only", "nats", "ls"}, "write -- before the command"},
+		{[]string{"test", "-short", "./worker"}, "name the packages before the flags"},
 		{[]string{"install", "postgres"}, "takes no arguments"},
 	} {
 		var stdout, stderr bytes.Buffer

@@ -20,8 +20,17 @@ import (
 // stopGrace is how long the command may take to end after a signal.
 const stopGrace = 15 * time.Second
 
-// run starts the servers, runs the command, and stops the servers.
-func run(kinds []servers.Kind, command []string, stdout, stderr io.Writer) (code int, err error) {
+// A session runs commands while its servers are up.
+type session struct {
+	urls     map[servers.Kind]string
+	signals  <-chan os.Signal
+	orphaned <-chan struct{}
+	stderr   io.Writer
+	stopped  bool // a command was told to end, so no other may start
+}
+
+// withServers starts the servers, calls work, and stops the servers.
+func withServers(kinds []servers.Kind, stderr io.Writer, work func(*session) (int, error)) (code int, err error) {
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer signal.Stop(signals)
@@ -57,23 +66,25 @@ func run(kinds []servers.Kind, command []string, stdout, stderr io.Writer) (code
 	if o.err != nil {
 		return max(code, 1), o.err
 	}
-	if len(command) == 0 {
-		for _, kind := range kinds {
-			if url := o.urls[kind]; url != "" {
-				if _, err := fmt.Fprintf(stdout, "export %s='%s'\n", kind.Variable(), url); err != nil {
-					return 1, err
-				}
+	return work(&session{urls: o.urls, signals: signals, orphaned: orphaned, stderr: stderr})
+}
+
+// idle prints the servers' URLs, and waits for Ctrl-C.
+func (s *session) idle(stdout io.Writer) (int, error) {
+	for _, kind := range servers.Kinds() {
+		if url := s.urls[kind]; url != "" {
+			if _, err := fmt.Fprintf(stdout, "export %s='%s'\n", kind.Variable(), url); err != nil {
+				return 1, err
 			}
 		}
-		say(stderr, "running; Ctrl-C stops them")
-		select {
-		case <-signals:
-			return 0, nil
-		case <-orphaned:
-			return 1, errOrphaned
-		}
 	}
-	return runCommand(command, o.urls, signals, orphaned, stdout, stderr)
+	say(s.stderr, "running; Ctrl-C stops them")
+	select {
+	case <-s.signals:
+		return 0, nil
+	case <-s.orphaned:
+		return 1, errOrphaned
+	}
 }
 
 var errOrphaned = errors.New("the parent process has ended")
@@ -194,18 +205,18 @@ func startHere(ctx context.Context, kinds []servers.Kind, urls map[servers.Kind]
 	return errors.Join(problems...)
 }
 
-// runCommand runs the command in its own process group, so that a signal reaches
+// run runs the command in its own process group, so that a signal reaches
 // the command and all that it has started.
-func runCommand(command []string, urls map[servers.Kind]string, signals <-chan os.Signal, orphaned <-chan struct{}, stdout, stderr io.Writer) (int, error) {
+func (s *session) run(command []string, stdout io.Writer) (int, error) {
 	cmd := exec.Command(command[0], command[1:]...)
-	cmd.Stdout, cmd.Stderr = stdout, stderr
+	cmd.Stdout, cmd.Stderr = stdout, s.stderr
 	// The command can't read from a terminal, which belongs to this program's
 	// process group.
 	if info, err := os.Stdin.Stat(); err == nil && info.Mode()&os.ModeCharDevice == 0 {
 		cmd.Stdin = os.Stdin
 	}
 	cmd.Env = os.Environ()
-	for kind, url := range urls {
+	for kind, url := range s.urls {
 		cmd.Env = append(cmd.Env, kind.Variable()+"="+url)
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -231,19 +242,20 @@ func runCommand(command []string, urls map[servers.Kind]string, signals <-chan o
 				return 1, fmt.Errorf("%s: %w", strings.Join(command, " "), err)
 			}
 			return exitCode(cmd), nil
-		case s := <-signals:
-			if err := signalGroup(group, s.(syscall.Signal)); err != nil {
+		case sig := <-s.signals:
+			s.stopped = true
+			if err := signalGroup(group, sig.(syscall.Signal)); err != nil {
 				return 1, err
 			}
 			kill = time.After(stopGrace)
-		case <-orphaned:
-			orphaned = nil
+		case <-s.orphaned:
+			s.orphaned, s.stopped = nil, true
 			if err := signalGroup(group, syscall.SIGTERM); err != nil {
 				return 1, err
 			}
 			kill = time.After(stopGrace)
 		case <-kill:
-			say(stderr, "%s did not end within %v of the signal; killing it", command[0], stopGrace)
+			say(s.stderr, "%s did not end within %v of the signal; killing it", command[0], stopGrace)
 			if err := signalGroup(group, syscall.SIGKILL); err != nil {
 				return 1, err
 			}

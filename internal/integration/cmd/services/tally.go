@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 // notTested matches the reason of a test that is skipped because this machine lacks
@@ -25,8 +27,9 @@ type tally struct {
 	line []byte // the incomplete last line
 
 	running  map[testID]*testState
-	results  map[string]int // by "pass", "fail" and "skip"
-	failed   []string
+	results  map[string]int    // by "pass" and "skip"
+	ended    map[testID]string // the result of each test and package
+	failures []*failure
 	untested map[string]int // skipped tests, by what is missing
 }
 
@@ -43,10 +46,11 @@ func (id testID) contains(other testID) bool {
 type testState struct {
 	output               strings.Builder
 	hasParts, partFailed bool
+	hasServer            bool
 }
 
 func newTally(out io.Writer) *tally {
-	return &tally{out: out, running: map[testID]*testState{}, results: map[string]int{}, untested: map[string]int{}}
+	return &tally{out: out, running: map[testID]*testState{}, ended: map[testID]string{}, results: map[string]int{}, untested: map[string]int{}}
 }
 
 // print ignores a write error: the tests' exit status doesn't depend on it.
@@ -68,7 +72,7 @@ func (t *tally) Write(p []byte) (int, error) {
 func (t *tally) read(line []byte) {
 	var e struct {
 		testID
-		Action, Output string
+		Action, Output, Key string
 	}
 	if err := json.Unmarshal(line, &e); err != nil {
 		t.print("%s\n", line)
@@ -85,6 +89,10 @@ func (t *tally) read(line []byte) {
 	case "output":
 		if e.Output != "PASS\n" && !strings.HasPrefix(e.Output, "=== ") {
 			t.running[e.testID].output.WriteString(e.Output)
+		}
+	case "attr":
+		if e.Key == testrun.Server {
+			t.running[e.testID].hasServer = true
 		}
 	case "pass", "fail", "skip":
 		t.end(e.testID, e.Action)
@@ -105,8 +113,10 @@ func (t *tally) end(id testID, result string) {
 	}
 	s := t.running[id]
 	delete(t.running, id)
+	t.ended[id] = result
 	for other, whole := range t.running {
 		if other.contains(id) {
+			s.hasServer = s.hasServer || whole.hasServer
 			whole.hasParts = true
 			whole.partFailed = whole.partFailed || result == "fail"
 		}
@@ -114,10 +124,11 @@ func (t *tally) end(id testID, result string) {
 	if result == "fail" || result == "pass" && id.Test == "" {
 		t.print("%s", s.output.String())
 	}
-	switch {
-	case result == "fail" && !s.partFailed:
-		t.failed = append(t.failed, id.String()+firstLines(s.output.String()))
-	case id.Test == "" || s.hasParts:
+	if result == "fail" {
+		t.failed(id, s)
+		return
+	}
+	if id.Test == "" || s.hasParts {
 		return
 	}
 	t.results[result]++
@@ -126,26 +137,36 @@ func (t *tally) end(id testID, result string) {
 	}
 }
 
-// firstLines returns the beginning of a failed test's output, each line after a line
-// feed. The summary repeats it, because many CI systems show only the end of a log.
-func firstLines(output string) string {
-	const lines, width = 3, 400
-	var b strings.Builder
-	for i, line := range strings.Split(strings.TrimSpace(output), "\n") {
-		if i < lines && !strings.HasPrefix(strings.TrimSpace(line), "--- FAIL") && !strings.HasPrefix(line, "FAIL") {
-			fmt.Fprintf(&b, "\n    %.*s", width, strings.TrimSpace(line))
+// failed records that a test or a package has failed, by itself or through a part.
+func (t *tally) failed(id testID, s *testState) {
+	limit, other := judge(id, s.output.String())
+	if !s.partFailed {
+		t.failures = append(t.failures, &failure{id: id, lines: firstLines(s.output.String()), late: s.hasServer && limit && !other})
+	}
+	for _, part := range t.failures {
+		if other && id.contains(part.id) {
+			part.late = false // its second try would hide this
 		}
 	}
-	return b.String()
 }
 
-// summary prints what was not tested, what failed, and the counts as the last line.
+// fail records a failure that belongs to no package.
+func (t *tally) fail(text string) { t.failures = append(t.failures, &failure{lines: text}) }
+
+// summary prints what was not tested, what was flaky, what failed, and the counts as the last line.
 func (t *tally) summary() {
 	for _, reason := range slices.Sorted(maps.Keys(t.untested)) {
 		t.print("%s (skipped tests: %d)\n", reason, t.untested[reason])
 	}
-	for _, name := range t.failed {
-		t.print("FAILED: %s\n", name)
+	passed, failed := t.results["pass"], 0
+	for _, f := range t.failures {
+		if f.flaky {
+			passed++
+			t.print("FLAKY: %s%s\n", f.id, f.lines)
+		} else {
+			failed++
+			t.print("FAILED: %s%s\n", f.id, f.lines)
+		}
 	}
-	t.print("%d passed, %d failed, %d skipped\n", t.results["pass"], t.results["fail"], t.results["skip"])
+	t.print("%d passed, %d failed, %d skipped\n", passed, failed, t.results["skip"])
 }

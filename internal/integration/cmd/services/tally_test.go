@@ -44,7 +44,7 @@ func TestCount(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			cmd := as(t, "program", "run", "--only", "PostgreSQL", "--count", "--", "go", "test", "-json", "-vet=off")
+			cmd := as(t, "program", "test", "--only", "none", ".", "-vet=off")
 			cmd.Dir, cmd.Env = module, append(cmd.Env, "GOWORK=off")
 			out, err := cmd.CombinedOutput()
 			if cmd.ProcessState.ExitCode() != test.status || !strings.HasSuffix(string(out), "\n"+test.last+"\n") || strings.Contains(string(out), "quiet") {
