@@ -64,7 +64,7 @@ test-databases: STAGE = --only PostgreSQL,MariaDB,MySQL,PgBouncer,NATS $(or $(PA
 test-brokers: ## Run the short tests of every broker and of the outbox
 test-brokers: STAGE = --only PostgreSQL,MariaDB,MySQL,NATS,Kafka,RabbitMQ,Redis,Mosquitto,ElasticMQ $(or $(PACKAGES),$(BROKERS))
 test-program: ## Run the short tests of the program, the console, the examples, the installation and a release
-test-program: STAGE = --only PostgreSQL,MariaDB,MySQL,NATS $(or $(PACKAGES),$(PROGRAM))
+test-program: STAGE = --only PostgreSQL,MariaDB,MySQL,NATS,Kafka,RabbitMQ $(or $(PACKAGES),$(PROGRAM))
 test-servers: ## Run these three together, with all servers (PACKAGES=./internal/integration/kafka)
 test-servers: STAGE = $(or $(PACKAGES),$(BROKERS) $(PROGRAM) $(DATABASES) -skip '$(STORES)')
 

@@ -16,6 +16,7 @@ import (
 )
 
 func TestDemo(t *testing.T) {
+	t.Parallel()
 	program := buildProgram(t)
 	t.Run("orders made up", program.testMadeUp)
 	t.Run("real orders", program.testRealOrders)

@@ -54,10 +54,6 @@ var matrixDatabases = []struct {
 	{"MySQL", servers.MySQL, 3},
 }
 
-// matrixDemos limits how many demos run at the same time. Each has half a dozen
-// processes.
-var matrixDemos = make(chan struct{}, 6)
-
 // TestMatrix runs the demo with --chaos for every broker and every database.
 // The short tests run each broker only once, with the first three databases in turn. The
 // demo with PostgreSQL has a broker's server of its own, and kills it.
@@ -72,8 +68,6 @@ func TestMatrix(t *testing.T) {
 						servers.Long(t)
 					}
 					t.Parallel()
-					matrixDemos <- struct{}{}
-					defer func() { <-matrixDemos }()
 					k, url := &killer{t: t, at: []int{2, 5}}, b.shared
 					if testing.Short() {
 						k.at = k.at[:1]
