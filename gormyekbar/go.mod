@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261229054846-46302b5903d1
+	github.com/yekbar-go/yekbar v0.0.0-20261229132017-c7c7434eddfd
 	gorm.io/gorm v1.31.2
 )
 
