@@ -68,10 +68,11 @@ func shortest(n int, do func()) time.Duration {
 }
 
 // TestClaimAmongAcknowledgedRows has 100,000 acknowledged messages. A claim that
-// read them all would take as long as reading the table.
+// read them all would take at least half as long as reading the table; a right one
+// takes under a tenth. The test is not parallel: beside a busy one, each of a claim's
+// round trips would wait for the processor.
 func TestClaimAmongAcknowledgedRows(t *testing.T) {
 	servers.Long(t)
-	t.Parallel()
 	for name, drop := range map[string]string{
 		"pgx":     "DROP INDEX yekbar.queue_messages_pending",
 		"modernc": "DROP INDEX yekbar_queue_messages_pending",
@@ -79,15 +80,14 @@ func TestClaimAmongAcknowledgedRows(t *testing.T) {
 		"MySQL":   "",
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			claim, walk := measureClaim(t, firstDriver(name), "")
-			if claim > walk/2 {
+			if claim > walk/4 {
 				t.Errorf("a claim took %v, and reading all rows %v", claim, walk)
 			}
 			if drop == "" {
 				return
 			}
-			if claim, walk := measureClaim(t, firstDriver(name), drop); claim <= walk/2 {
+			if claim, walk := measureClaim(t, firstDriver(name), drop); claim <= walk/4 {
 				t.Errorf("without the index a claim took %v, and reading all rows %v, so this test finds nothing", claim, walk)
 			}
 		})
