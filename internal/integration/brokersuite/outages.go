@@ -25,12 +25,19 @@ func ackReplyLost(s *scenario) {
 	p := s.start(c)
 	p.waitFor("applied m-1")
 	p.waitFor(string(askBeforeAck))
-	answered := wire.Mute()
-	sent := wire.Arm(proxy.Fault{Do: proxy.Delay}) // only notices the source's next bytes
+	// The server is muted only once the source has sent something. The source may need a new
+	// connection, and sends nothing on it before MariaDB's greeting.
+	next := proxy.Fault{Do: proxy.Delay}
+	if s.caps.ConfirmsAck {
+		next.Delay = time.Minute // until Release
+	}
+	sent := wire.Arm(next)
 	p.goOn()
 	ctx, cancel := context.WithTimeout(s.t.Context(), 20*time.Second)
 	defer cancel()
 	err := sent.Wait(ctx)
+	answered := wire.Mute()
+	sent.Release()
 	if err == nil && s.caps.ConfirmsAck {
 		err = answered.Wait(ctx)
 	}
