@@ -68,7 +68,7 @@ func shortest(n int, do func()) time.Duration {
 }
 
 // TestClaimAmongAcknowledgedRows has 100,000 acknowledged messages. A claim that
-// read them all would take at least half as long as reading the table; a right one
+// read them all would take about half the time of a full read, or more; a right one
 // takes under a tenth. The test is not parallel: beside a busy one, each of a claim's
 // round trips would wait for the processor.
 func TestClaimAmongAcknowledgedRows(t *testing.T) {
