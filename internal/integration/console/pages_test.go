@@ -54,7 +54,8 @@ var tabs = []view{
 
 var details = []view{
 	{name: "consumer", address: "consumer?name=inventory", shows: "#flow .plot"},
-	{name: "message-dead", address: "message?id=order-19", shows: "[value=replay]"},
+	// Which orders the replay has left depends on which failed first.
+	{name: "message-dead", address: "failures?consumer=inventory", shows: "form:not(#bulk) [value=replay]", then: submitting(".messages tbody a[href*=order-]")},
 	{name: "message-long", address: "message?id=" + long, shows: "[value=replay]"},
 	{name: "message-values", address: "message?id=" + long, shows: "[value=correct]", then: submitting("form[action*=values] button")},
 	{name: "message-conflict", address: "message?id=order-20", shows: ".compare"},
