@@ -19,6 +19,7 @@ func TestCIRunsItsStages(t *testing.T) {
 		"internal/integration/cmd/pin/pin.sh": `test "$PLANTED" != pin || { echo NOT PINNED; exit 1; }`,
 		"make": `#!/bin/sh
 			test "$PLANTED" != "$2" || { printf 'FAILED: TestSum\n    wrong\nnoise\n    noise\n'; exit 2; }
+			test "$PLANTED" != "Ctrl-C in $2" || { kill -INT $PPID; echo 'FAILED: TestWithoutItsServer'; exit 2; }
 			test "$2" != test-brokers || echo 'FLAKY: TestSlow'`,
 	})
 	for _, test := range []struct {
@@ -29,6 +30,7 @@ func TestCIRunsItsStages(t *testing.T) {
 		{"", "", 0, `program +passed in \d+ s\nci: passed in \d+ s\n$`},
 		{"", "test", 1, `lint +passed.*\ntest +FAILED in \d+ s\n +FAILED: TestSum\n +wrong\nrace +passed.*\ndatabases +passed.*\n` +
 			`brokers +passed.*\n +FLAKY: TestSlow\nprogram +passed.*\nci: FAILED.*\.ci/run test\n$`},
+		{"", "Ctrl-C in test", 130, `lint +passed.*\ntest +interrupted\nci: interrupted after \d+ s\n$`},
 		{"", "pin", 1, `^NOT PINNED\n$`},
 		{"race", "pin", 0, `summary.*\nrace +passed.*\nci: passed`},
 		{"race tests", "", 2, `^ci: there is no stage "tests"`},
