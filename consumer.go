@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
+
+	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
 // This file makes a consumer. A message passes through these files:
@@ -37,6 +39,7 @@ type Consumer[Tx any] struct {
 	// failed message can't be removed from a transaction of statements.
 	oneOfKey bool
 
+	warnings    warning.Set
 	outside     outsidePolicy
 	sharing     sharing
 	locks       messageLocks
@@ -165,6 +168,14 @@ func (c *Consumer[Tx]) Timeout() time.Duration { return c.config.Timeout }
 
 // Retention returns Config.Retention or its default.
 func (c *Consumer[Tx]) Retention() time.Duration { return c.config.Retention }
+
+// A Warning reports a mistake that can lose or double work, but stops nothing. Text says
+// what is wrong, and Mend what to do. They contain nothing from a message.
+type Warning = struct{ Text, Mend string }
+
+// Warnings returns the consumer's warnings whose causes last. Each was logged once. A worker
+// passes them on to yekbar doctor and the console.
+func (c *Consumer[Tx]) Warnings() []Warning { return c.warnings.All() }
 
 // Identify returns the claim that Process would write for m. Its error is the
 // *IdentityError that Process would return, or a *PanicError if a function of the

@@ -20,6 +20,8 @@ type WorkerMinute struct {
 
 	Kind, Release, Host, State string
 	Problems, Topics           []string
+	// Warnings need version 7 of the tables. Older tables store the row without them.
+	Warnings []Warning
 	// StartedAt is when the worker began, StateAt is when its State did. SeenAt is up to
 	// when the row counts.
 	StartedAt, StateAt, SeenAt time.Time

@@ -55,8 +55,19 @@ func (w *Worker) reading() minutes.Reading {
 	case problems["handler"] != nil || problems["environment"] != nil:
 		r.State = minutes.SelfPaused
 	}
+	r.Warnings = w.Warnings()
 	r.Lag, r.HasLag = w.lag(w.paused.now() || w.gate.shut() != nil || problems["broker"] != nil)
 	return r
+}
+
+// Warnings returns the warnings of the worker and its consumer whose causes last. Each was
+// logged once, and shows in yekbar doctor and the console. They don't affect Health.
+func (w *Worker) Warnings() []yekbar.Warning {
+	all := w.warnings.All()
+	if c, ok := yekbar.Find[interface{ Warnings() []yekbar.Warning }](w.p); ok {
+		all = append(all, c.Warnings()...)
+	}
+	return all
 }
 
 // lastArrival is the last message that came with its age.

@@ -19,6 +19,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/survey"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
 // This file starts and stops a worker. A message passes through these files:
@@ -68,6 +69,7 @@ type Worker struct {
 	log    *slog.Logger
 
 	warnedOfOrder sync.Once
+	warnings      warning.Set
 
 	// Optional abilities of the consumer, the source and the store. Each is nil if missing.
 	looker     looker

@@ -13,6 +13,7 @@ type Reading struct {
 	State string // Paused, SelfPaused, or "" to let Problems decide
 	// Problems are fixed sentences. The text of an error could have a payload or a password.
 	Problems []string
+	Warnings []yekbar.Warning
 	Lag      time.Duration
 	HasLag   bool
 
@@ -102,6 +103,7 @@ func (t *totals) fold(here, there time.Time, topics []string) {
 			r := t.row(i, middle)
 			r.Applied, r.Duplicates, r.Failed, r.Died = r.Applied+s.Applied, r.Duplicates+s.Duplicates, r.Failed+s.Failed, r.Died+s.Died
 			r.State, r.StateAt, r.Problems, r.Topics = s.State, t.inDatabase(s.stateAt), s.Problems, topics
+			r.Warnings = s.Warnings
 			r.Lag, r.HasLag = s.Lag.Truncate(time.Millisecond), s.HasLag
 			r.MaxLag = max(r.MaxLag, r.Lag)
 			// The store tells a newer row by SeenAt, also if its clock was set back.

@@ -1,0 +1,86 @@
+// Package warning keeps the warnings of a consumer, a worker, a relay or an HTTP handler.
+//
+// A warning is logged once. While its cause lasts, the package minutes writes it to the
+// database, where yekbar doctor and the console find it. It never makes its owner unhealthy.
+package warning
+
+import (
+	"cmp"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/yekbar-go/yekbar/internal/plain"
+)
+
+// A Warning is yekbar.Warning. Every viewer of the console sees its texts, so they contain
+// nothing from a message. Such details go into the attributes of the log line.
+type Warning = struct{ Text, Mend string }
+
+// Lasts is how long the cause of an event counts as lasting; see [Set.Saw].
+const Lasts = 24 * time.Hour
+
+// A Set has the warnings of one owner. The zero value is empty. It is safe for concurrent use.
+type Set struct {
+	mu     sync.Mutex
+	logged []entry
+}
+
+type entry struct {
+	Warning
+	raised bool      // by Raise
+	seen   time.Time // by Saw
+}
+
+// Raise warns of a state, such as a setting. The warning lasts until Clear. A nil log
+// stands for slog.Default().
+func (s *Set) Raise(log *slog.Logger, w Warning, attrs ...any) {
+	s.put(log, entry{Warning: w, raised: true}, attrs)
+}
+
+// Saw is Raise for an event, such as a message. The warning also ends if the event is not
+// repeated within Lasts.
+func (s *Set) Saw(log *slog.Logger, w Warning, attrs ...any) {
+	s.put(log, entry{Warning: w, seen: time.Now()}, attrs)
+}
+
+func (s *Set) put(log *slog.Logger, e entry, attrs []any) {
+	s.mu.Lock()
+	known := s.replace(e)
+	if !known {
+		s.logged = append(s.logged, e)
+	}
+	s.mu.Unlock()
+	if !known {
+		cmp.Or(log, plain.Logger(slog.Default())).Warn(e.Text+": "+e.Mend, attrs...)
+	}
+}
+
+func (s *Set) replace(e entry) (known bool) {
+	i := slices.IndexFunc(s.logged, func(old entry) bool { return old.Warning == e.Warning })
+	if i >= 0 {
+		s.logged[i] = e
+	}
+	return i >= 0
+}
+
+// Clear ends a warning. If it returns, it is not logged again.
+func (s *Set) Clear(w Warning) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.replace(entry{Warning: w})
+}
+
+// All returns the warnings whose causes last, the oldest first.
+func (s *Set) All() []Warning {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var all []Warning
+	for _, e := range s.logged {
+		if e.raised || time.Since(e.seen) < Lasts {
+			all = append(all, e.Warning)
+		}
+	}
+	return all
+}
