@@ -7,12 +7,12 @@ services:
     image: postgres:18
     command: ["-c", "max_connections=200", "-c", "fsync=off", "-c", "full_page_writes=off"]
     environment:
-      POSTGRES_USER: yekbar
+      POSTGRES_USER: tester # a role named yekbar would put its own tables into Yekbar's schema
       POSTGRES_PASSWORD: ${YEKBAR_COMPOSE_PASSWORD:?the services program sets it}
       POSTGRES_DB: postgres
     ports: ["127.0.0.1::5432"]
     healthcheck:
-      test: ["CMD", "pg_isready", "-h", "127.0.0.1", "-U", "yekbar"]
+      test: ["CMD", "pg_isready", "-h", "127.0.0.1", "-U", "tester"]
       interval: 1s
       retries: 60
 
@@ -45,7 +45,7 @@ services:
         condition: service_healthy
     environment:
       DB_HOST: postgres
-      DB_USER: yekbar
+      DB_USER: tester
       DB_PASSWORD: ${YEKBAR_COMPOSE_PASSWORD:?the services program sets it}
       DB_NAME: "*"
       AUTH_TYPE: scram-sha-256

@@ -11,10 +11,11 @@ import (
 )
 
 // The lock lets several processes start at the same time. A real service has its own
-// migration tool.
+// migration tool. Without "public.", a role named yekbar would create the table in Yekbar's
+// schema.
 const tables = `
 	SELECT pg_advisory_xact_lock(hashtext('stock'));
-	CREATE TABLE IF NOT EXISTS stock (sku text PRIMARY KEY, units int NOT NULL);
+	CREATE TABLE IF NOT EXISTS public.stock (sku text PRIMARY KEY, units int NOT NULL);
 	INSERT INTO stock VALUES ('tea', 1000) ON CONFLICT DO NOTHING`
 
 type order struct {

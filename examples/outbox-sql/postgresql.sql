@@ -1,4 +1,4 @@
-CREATE TABLE orders (id bigint PRIMARY KEY, customer text NOT NULL);
+CREATE TABLE public.orders (id bigint PRIMARY KEY, customer text NOT NULL);
 
 CREATE FUNCTION order_deleted() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN

@@ -45,6 +45,7 @@ func (e *examination) postgresql() {
 	if e.ProcessID != nil {
 		e.pooler()
 	}
+	e.searchPath()
 	e.oldestPostgreSQL()
 	e.sizePostgreSQL()
 }

@@ -24,8 +24,12 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// superuser is the user name with all rights on every server that this package starts.
-const superuser = "yekbar"
+// The users with all rights on the servers that this package starts.
+const (
+	superuser = "yekbar"
+	// A role named yekbar would put its own tables into Yekbar's schema.
+	postgresRole = "tester"
+)
 
 // oldestPostgreSQL is the oldest major version that the tests support.
 const oldestPostgreSQL = 13
@@ -158,7 +162,7 @@ func servePostgreSQL(f *folder, program string, who account, data, password stri
 	}
 	p.url = (&url.URL{
 		Scheme:   "postgres",
-		User:     url.UserPassword(superuser, password),
+		User:     url.UserPassword(postgresRole, password),
 		Host:     fmt.Sprintf("127.0.0.1:%d", port),
 		Path:     "/postgres",
 		RawQuery: "sslmode=disable",
@@ -172,7 +176,7 @@ func initPostgreSQL(f *folder, program string, who account) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return f.template(KindPostgreSQL, fmt.Sprintf("%s %d 4", key, who.uid), func(dir string) error {
+	return f.template(KindPostgreSQL, fmt.Sprintf("%s %d 5", key, who.uid), func(dir string) error {
 		password := secret()
 		data := filepath.Join(dir, "data")
 		handed := filepath.Join(dir, "initdb-password")
@@ -185,14 +189,14 @@ func initPostgreSQL(f *folder, program string, who account) (string, error) {
 			return err
 		}
 		cmd := who.command(dir, filepath.Join(filepath.Dir(program), "initdb"),
-			"-D", data, "-U", superuser, "--pwfile", handed, "--auth=scram-sha-256",
+			"-D", data, "-U", postgresRole, "--pwfile", handed, "--auth=scram-sha-256",
 			"--locale=C", "--encoding=UTF8", "--no-sync")
 		if err := errors.Join(finish(cmd, initBound), os.Remove(handed)); err != nil {
 			return err
 		}
 		// Not through initdb: that of version 13 cuts a password after 99 bytes.
 		cmd = who.command(dir, program, "--single", "-F", "-D", data, "postgres")
-		cmd.Stdin = strings.NewReader("ALTER ROLE " + superuser + " PASSWORD '" + verifier + "'\n")
+		cmd.Stdin = strings.NewReader("ALTER ROLE " + postgresRole + " PASSWORD '" + verifier + "'\n")
 		return finish(cmd, initBound)
 	})
 }

@@ -100,7 +100,7 @@ func startContainers(ctx context.Context, kinds []servers.Kind) (*containers, er
 }
 
 func (c *containers) url(kind servers.Kind, host string) string {
-	u := url.URL{Scheme: "postgres", Host: host, Path: "/postgres", RawQuery: "sslmode=disable", User: url.UserPassword("yekbar", c.password)}
+	u := url.URL{Scheme: "postgres", Host: host, Path: "/postgres", RawQuery: "sslmode=disable", User: url.UserPassword("tester", c.password)}
 	switch kind {
 	case servers.KindMariaDB, servers.KindMySQL:
 		u.Scheme, u.Path, u.RawQuery, u.User = "mysql", "/", "", url.UserPassword("root", c.password)

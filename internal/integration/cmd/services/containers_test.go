@@ -30,7 +30,7 @@ esac
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := "postgres://yekbar:" + c.password + "@127.0.0.1:40002/postgres?sslmode=disable"; c.urls[servers.KindPgBouncer] != want {
+	if want := "postgres://tester:" + c.password + "@127.0.0.1:40002/postgres?sslmode=disable"; c.urls[servers.KindPgBouncer] != want {
 		t.Errorf("the URL of PgBouncer is %s, want %s", c.urls[servers.KindPgBouncer], want)
 	}
 	if err := c.down(); err != nil {
