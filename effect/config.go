@@ -44,7 +44,8 @@ type Config struct {
 	Rate float64
 	// Key returns the idempotency key of a planned message. Set it if your service
 	// already sends keys of its own, and must go on with them. Each message needs
-	// another key. Default: a UUID made from the effect's name and the message's ID.
+	// another key, and the same one when it is planned again after a restore.
+	// Default: a UUID made from the effect's name and the message's ID.
 	Key func(m *yekbar.Message) string
 	// OnPlan may change the headers of each message before it is stored, for example to
 	// add those of a trace. It gets a copy, and changes neither the effect's identity nor

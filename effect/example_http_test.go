@@ -55,6 +55,7 @@ func Example_httpEndpoint() {
 
 func newOrders(store *memstore.Store, charges *effect.Effect[*memstore.Tx]) (http.Handler, error) {
 	order := func(w http.ResponseWriter, r *http.Request, tx *memstore.Tx) error {
+		// The client chose the ID, so it is the same if the request comes again after a restore.
 		id, card := r.PathValue("id"), r.FormValue("card")
 		if err := tx.Insert("order "+id, []byte("waits for payment")); err != nil {
 			return err

@@ -9,8 +9,9 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-// PlanJSON is [Effect.Plan] for a message with this ID, whose payload is v as JSON. To give
-// it an ordering key, use [yekbar.Message.SetJSON] and Plan.
+// PlanJSON is [Effect.Plan] for a message with this ID, whose payload is v as JSON. In a
+// handler, pass "" to have the ID derived. For an ordering key, use
+// [yekbar.Message.SetJSON] and Plan.
 func (e *Effect[Tx]) PlanJSON(ctx context.Context, tx Tx, id string, v any) error {
 	m := &yekbar.Message{ID: id}
 	if err := m.SetJSON(v); err != nil {

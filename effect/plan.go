@@ -15,10 +15,13 @@ import (
 )
 
 // Plan has the call made that m describes, if and only if tx commits. tx is a
-// handler's transaction or one of your own. m.ID identifies the effect, for example
-// by the order that it belongs to. If it is empty, Plan fills it in: in a handler, so
-// that it is the same when the handler runs again. If the handler's message takes effect
-// again after its claim was pruned, the ID is another one, as far as that can be known.
+// handler's transaction or one of your own.
+//
+// m.ID identifies the effect, and decides its idempotency key. In a handler, leave it empty:
+// Plan derives it from the handler's message or request. Elsewhere an empty ID becomes a
+// random one, so take it from the request. Don't use a value that you generate, such as a
+// row's number. After a restore, a repeated request would get a new key, and a new request
+// could get an old one.
 //
 // If an effect with this ID was planned before, Plan does nothing. If that one had
 // another payload, the error is a *yekbar.ConflictError.
@@ -32,7 +35,8 @@ import (
 // # Derived IDs
 //
 // A derived ID depends on neither time nor chance. If a failover loses the COMMIT after
-// the call was made, the handler plans the same effect again, with the same key.
+// the call was made, the handler plans the same effect again, with the same key. The ID
+// does depend on m.Type and m.OrderingKey, so don't generate those either.
 //
 // A request of httpkey whose key was pruned gets new IDs for its effects and outbox
 // messages, for 30 days after the pruning. A message whose claim was pruned gets new IDs

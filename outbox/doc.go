@@ -63,4 +63,9 @@
 // If a handler may add other messages when it runs again, or add messages of the
 // same topic, type and key in another order, give them IDs of your own. Outside
 // a handler the ID is a random UUID, version 7 (RFC 9562).
+//
+// Take your own IDs, and the ordering keys of messages with derived IDs, from the
+// request. A random value or a row's number changes when the request runs again after a
+// restore, and the receiver then applies the message twice. A row's number can also go to
+// another request, whose message then has an old ID.
 package outbox
