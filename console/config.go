@@ -69,7 +69,7 @@ type User struct {
 // A Finding is the result of one check, as yekbar doctor --json prints it.
 type Finding struct {
 	Check string // its name
-	Level string // "ok", "warning" or "problem"
+	Level string // "ok", "warning", "problem", or "skipped" if it could not be made
 	// Text describes the finding. Unless Level is "ok", it may quote an error: users without
 	// SeeData see it as they see errors.
 	Text string

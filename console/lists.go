@@ -118,6 +118,7 @@ type checksPage struct {
 	Pending bool
 	All     []check // the worst first
 	Passed  int
+	Made    int    // all but the skipped ones
 	Worst   *check // nil: all pass
 }
 
@@ -126,11 +127,16 @@ type check struct {
 	Text template.HTML
 }
 
+func (f Finding) bad() bool { return f.Level != "ok" && f.Level != "skipped" }
+
 func (v *visit) newChecks(wait time.Duration) checksPage {
 	found := v.findings(wait)
 	p := checksPage{Err: found.Err, Pending: found.Value == nil && found.Err == nil}
 	for _, f := range found.Value {
 		c := check{f, template.HTML(escape(f.Text))}
+		if f.Level != "skipped" {
+			p.Made++
+		}
 		if f.Level == "ok" {
 			p.Passed++
 		} else if !v.user.SeeData {
@@ -139,9 +145,9 @@ func (v *visit) newChecks(wait time.Duration) checksPage {
 		c.Text = english(c.Text)
 		p.All = append(p.All, c)
 	}
-	badness := func(c check) int { return slices.Index([]string{"ok", "warning", "problem"}, c.Level) }
+	badness := func(c check) int { return slices.Index([]string{"ok", "skipped", "warning", "problem"}, c.Level) }
 	slices.SortStableFunc(p.All, func(a, b check) int { return badness(b) - badness(a) })
-	if len(p.All) > 0 && p.All[0].Level != "ok" {
+	if len(p.All) > 0 && p.All[0].bad() {
 		p.Worst = &p.All[0]
 	}
 	return p

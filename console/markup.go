@@ -104,6 +104,7 @@ var looks = map[string]look{
 	"no-worker":   {tr("No worker"), "warn", "wait"},
 	"idle":        {tr("No reports"), "minus", "muted"},
 	"ok":          {tr("Passed"), "ok", "plain"},
+	"skipped":     {tr("Not checked"), "minus", "muted"},
 	"warning":     {tr("Warning"), "warn", "wait"},
 	"problem":     {tr("Problem"), "dead", "dead"},
 }

@@ -146,7 +146,7 @@ func (v *visit) findings(wait time.Duration) part[[]Finding] {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.checks = all
-		return nil, nil
+		return nil, ctx.Err() // checks that ran out of time may hide a problem
 	})
 	select {
 	case <-r.done:

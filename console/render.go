@@ -105,7 +105,7 @@ func (v *visit) tabs() []tab {
 		outbox = count{o.Dead, o.MoreDead}
 	}
 	for _, f := range v.reads.lastFindings() {
-		if f.Level != "ok" {
+		if f.bad() {
 			checks.N++
 		}
 	}

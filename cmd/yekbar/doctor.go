@@ -32,13 +32,14 @@ type checkedBrokerFlags struct {
 
 // Help returns what --help prints below the summary.
 func (doctorCommand) Help() string {
-	return `Each line of the result is ok, a warning or a problem; → says how to fix it. The command changes nothing. It checks
+	return `Each line of the result is ok, a warning or a problem; → says how to fix it. A check that can't be made here is listed as skipped. The command changes nothing. It checks
 
     the connection, and the rights of this user,
     Yekbar's tables: version, columns, keys, indexes, triggers, size,
     the server: durability, isolation, pooler, clock, old transactions,
     the outbox: how many messages wait, and whether a relay runs,
     the workers: when each consumer's workers gave their last sign of life,
+    the warnings of running workers, relays and HTTP handlers,
     the effects: whether planned calls are made, and which wait for a person.
 
 With --broker it also checks
@@ -47,7 +48,7 @@ With --broker it also checks
     whether the broker's settings can lose messages,
     whether the database was restored to an earlier moment.
 
-JSON: worst, findings[]: check, level (ok, warning, problem), text, mend.
+JSON: worst, findings[]: check, level (ok, warning, problem), text, mend. Skipped checks are in skipped[], and don't count for worst.
 
 Examples:
 
@@ -84,7 +85,8 @@ func (c *doctorCommand) Run(p *program) error {
 		return &statusError{exitInterrupted, fmt.Errorf("interrupted: %w", ctx.Err())}
 	}
 	if c.JSON {
-		err = terminal.WriteJSON(p.stdout, map[string]any{"worst": findings.Worst(), "findings": findings})
+		made, skipped := findings.Split()
+		err = terminal.WriteJSON(p.stdout, map[string]any{"worst": findings.Worst(), "findings": made, "skipped": skipped})
 	} else {
 		err = terminal.WriteFindings(p.stdout, d.String(), findings)
 	}

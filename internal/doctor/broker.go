@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,6 +42,7 @@ type Broker struct {
 	// not be asked for them.
 	Risks    []broker.Risk
 	RisksErr error
+	Examined bool // the adapter looks for risks
 	// Compared tells whether acknowledged messages have claims.
 	Compared Comparison
 }
@@ -83,6 +85,7 @@ func (r *Broker) ask(ctx context.Context, b Subscription, store any) error {
 	caps := source.Capabilities()
 	r.Subscription, r.Longest, r.DeliveryLimit = caps.Subscription, caps.LongestRedelivery, caps.MaxAttempts
 	if examined, ok := source.(broker.Examined); ok {
+		r.Examined = true
 		r.Risks, r.RisksErr = examined.Risks(ctx)
 	}
 	r.findConsumer(ctx, store)
@@ -116,22 +119,30 @@ func (e *examination) broker(b *Broker) {
 	switch {
 	case b.Err != nil:
 		e.add("broker", Problem, "start the server, create what is missing there, or correct --broker", "%v", b.Err)
+		e.skipped("restore", repairFirst, "the broker's settings and messages were not compared with the claims")
 		return
 	case b.Listens:
-		e.ok("broker", "%s: the workers listen there; there is no server to ask", b.Name)
+		e.skipped("broker", "", "%s: the workers listen there; there is no server to ask", b.Name)
 	default:
 		e.ok("broker", "%s answers", b.Name)
 	}
 	if b.Registered != "" && b.Subscription != "" {
 		e.judge(b.Registered != b.Subscription, "subscription", Problem, "give the new consumer a name of its own. If both subscriptions have the same messages, run yekbar consumers confirm",
 			"the consumer has registered %q, and --broker is %q", b.Registered, b.Subscription)
+	} else if !b.Listens {
+		e.skipped("subscription", "start a worker, or name the consumer with --consumer", "no consumer is known to read this subscription")
 	}
 	e.deliveryLimit(b.DeliveryLimit)
 	for _, risk := range b.Risks {
+		e.findings = slices.DeleteFunc(e.findings, func(f Finding) bool { // a worker has reported it too
+			return f.Mend == risk.Mend && strings.Contains(f.Text, risk.Text)
+		})
 		e.add("messages", Warning, risk.Mend, "%s", risk.Text)
 	}
 	if b.RisksErr != nil {
 		e.failed("messages", b.RisksErr)
+	} else if !b.Examined && !b.Listens {
+		e.skipped("messages", "", "this adapter doesn't look for settings that can lose messages")
 	}
 	if b.CannotRewind != "" {
 		e.add("restore", Warning, "avoid restoring the database to an earlier moment: run a synchronous standby. Or make sure that the producers can send again", "%s", b.CannotRewind)

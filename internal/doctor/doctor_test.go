@@ -16,7 +16,7 @@ func TestAStoreWithoutSQLIsExamined(t *testing.T) {
 	if err := store.Register(t.Context(), yekbar.Registration{Consumer: "stock"}); err != nil {
 		t.Fatal(err)
 	}
-	findings := Examine(t.Context(), Patient{Store: store})
+	findings, _ := Examine(t.Context(), Patient{Store: store}).Split()
 	var checks []string
 	for _, f := range findings {
 		checks = append(checks, f.Check)
@@ -48,7 +48,8 @@ func TestBroker(t *testing.T) {
 		if got := e.findings.Worst(); got != test.want {
 			t.Errorf("%s: %s, want %s: %+v", name, got, test.want, e.findings)
 		}
-		for _, f := range e.findings {
+		made, _ := e.findings.Split()
+		for _, f := range made {
 			if f.Level != OK && f.Mend == "" || f.Level == OK && f.Mend != "" {
 				t.Errorf("%s: %+v: only warnings and problems need a Mend", name, f)
 			}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/dbserver"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
@@ -34,6 +35,7 @@ func Examine(ctx context.Context, p Patient) Findings {
 	switch {
 	case !hasSQL:
 		e.store()
+		e.skipped("server", "", "the store shows no SQL database, so no server, rights or indexes were checked")
 	case e.connect() && e.supported():
 		e.store()
 		e.clock()
@@ -45,9 +47,13 @@ func Examine(ctx context.Context, p Patient) Findings {
 		case schema.SQLite:
 			e.sqlite()
 		}
+	default:
+		e.skipped("database", repairFirst, "nothing else in the database was checked")
 	}
 	if p.Broker != nil {
 		e.broker(p.Broker)
+	} else {
+		e.skipped("broker", "run yekbar doctor --broker URL", "no broker was asked for its settings, or for messages that a restore has lost")
 	}
 	return e.findings
 }
@@ -60,8 +66,12 @@ func (e *examination) store() {
 		e.outbox()
 		e.consumers()
 		e.workers()
+	} else {
+		e.skipped("tables", repairFirst, "the tables, the outbox, the consumers and their workers were not checked")
 	}
 }
+
+const repairFirst = "repair the other findings, and check again"
 
 // An examination collects the findings of Examine.
 type examination struct {
@@ -89,16 +99,26 @@ func (e *examination) judge(bad bool, check string, level Level, mend, format st
 	e.add(check, level, mend, format, args...)
 }
 
+// skipped adds that a check can't be made here. mend says how to make it possible, or is "".
+func (e *examination) skipped(check, mend, format string, args ...any) {
+	e.add(check, Skipped, mend, format, args...)
+}
+
 // failed adds that a question was not answered.
 func (e *examination) failed(check string, err error) {
-	e.add(check, Warning, "grant this user the right, or run yekbar doctor as another user", "can't check this: %v", err)
+	mend := "grant this user the right, or run yekbar doctor as another user"
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, yekbar.ErrUnavailable) || errors.Is(err, broker.ErrOutage) {
+		mend = "run yekbar doctor again when the server answers"
+	}
+	e.add(check, Warning, mend, "can't check this: %v", err)
 }
 
 // unreadable adds that Yekbar's tables could not be read.
 func (e *examination) unreadable(check string, err error) {
 	var denied *dbadmin.DeniedError
 	switch {
-	case errors.Is(err, yekbar.ErrSchema) && e.damaged: // reported already
+	case errors.Is(err, yekbar.ErrSchema) && e.damaged:
+		e.skipped(check, repairFirst, "the damaged tables can't be read")
 	case errors.Is(err, yekbar.ErrSchema):
 		e.add(check, Problem, "create what is missing with the SQL that yekbar migrate --print prints, or restore it from a backup", "the tables have the right version, but are damaged: %v", sqlerror.Cause(err))
 	case errors.As(e.Denied(e.ctx, err), &denied):
@@ -132,7 +152,8 @@ func (e *examination) connect() bool {
 func (e *examination) supported() bool {
 	server, err := dbserver.Identify(e.ctx, e.SQL, e.Dialect)
 	switch {
-	case err != nil: // the checks that follow fail too, and say more
+	case err != nil:
+		e.failed("server", err)
 	case server.Refusal != "":
 		e.add("server", Problem, server.Mend, "%s", server.Refusal)
 		return false

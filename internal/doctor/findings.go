@@ -7,6 +7,8 @@ const (
 	OK      Level = "ok"
 	Warning Level = "warning" // it works, but may surprise
 	Problem Level = "problem" // it doesn't work, or can lose messages
+	// Skipped is for a check that could not be made, although nothing is known to be wrong.
+	Skipped Level = "skipped"
 )
 
 // A Finding is the result of one check.
@@ -20,7 +22,20 @@ type Finding struct {
 // Findings are the results of all checks.
 type Findings []Finding
 
-// Worst returns the worst level.
+// Split separates the checks that were made from those that were skipped. Neither is nil.
+func (fs Findings) Split() (made, skipped Findings) {
+	made, skipped = Findings{}, Findings{}
+	for _, f := range fs {
+		if f.Level == Skipped {
+			skipped = append(skipped, f)
+		} else {
+			made = append(made, f)
+		}
+	}
+	return made, skipped
+}
+
+// Worst returns the worst level of the checks that were made.
 func (fs Findings) Worst() Level {
 	worst := OK
 	for _, f := range fs {

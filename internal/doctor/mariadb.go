@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"database/sql"
 	"strings"
 
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
@@ -29,8 +30,37 @@ func (e *examination) mariadb() {
 	if e.ask("durability", []any{&flush}, "SELECT @@innodb_flush_log_at_trx_commit") {
 		e.judge(flush != 1, "durability", Warning, "set it to 1: a crash can lose acknowledged messages", "innodb_flush_log_at_trx_commit is %d", flush)
 	}
+	var binlog bool
+	if e.ask("durability", []any{&binlog, &flush}, "SELECT @@log_bin, @@sync_binlog") && binlog {
+		// After a crash, the server rolls back prepared transactions that the binary log lacks.
+		e.judge(flush != 1, "durability", Warning, "set it to 1: a power cut can lose acknowledged messages", "the binary log is on, and sync_binlog is %d", flush)
+		e.skipped("replication", "", "whether a failover to a replica loses acknowledged messages is checked only on PostgreSQL")
+	}
+	e.engines()
 	e.oldestMariaDB()
 	e.sizeMariaDB()
+}
+
+// engines looks for tables that ignore ROLLBACK.
+func (e *examination) engines() {
+	var tables sql.NullString
+	if e.ask("engines", []any{&tables}, `SELECT GROUP_CONCAT(TABLE_NAME ORDER BY TABLE_NAME SEPARATOR ', ')
+		FROM information_schema.TABLES
+		WHERE TABLE_SCHEMA = DATABASE() AND ENGINE IN ('MyISAM', 'MRG_MyISAM', 'Aria', 'MEMORY', 'CSV', 'ARCHIVE')`) && tables.Valid {
+		e.add("engines", Warning, "if handlers change them, run ALTER TABLE … ENGINE=InnoDB",
+			"these tables can't roll back, so each retry of a message would change them again: %s", tables.String)
+	}
+}
+
+// seesTriggers reports whether the user certainly has the right TRIGGER in this database. The
+// catalog doesn't list the rights that come from roles.
+func (e *examination) seesTriggers() bool {
+	var n int
+	err := e.SQL.QueryRowContext(e.ctx, `SELECT COUNT(*) FROM (
+			SELECT GRANTEE, PRIVILEGE_TYPE FROM information_schema.USER_PRIVILEGES
+			UNION ALL SELECT GRANTEE, PRIVILEGE_TYPE FROM information_schema.SCHEMA_PRIVILEGES WHERE DATABASE() LIKE TABLE_SCHEMA
+		) p WHERE PRIVILEGE_TYPE = 'TRIGGER' AND REPLACE(GRANTEE, '''', '') = CURRENT_USER()`).Scan(&n)
+	return err == nil && n > 0
 }
 
 func (e *examination) oldestMariaDB() {

@@ -26,6 +26,7 @@ const (
 func (e *examination) outbox() {
 	b, ok := yekbar.Find[outbox.Backend](e.Store)
 	if !ok {
+		e.skipped("outbox", "", "the store shows no outbox")
 		return
 	}
 	s, err := operate.CountOutbox(e.ctx, b.OutboxQueue(), operate.StatusOptions{Exact: e.Exact}.OutboxLimit())

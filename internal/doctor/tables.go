@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
+	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -67,8 +68,14 @@ func (e *examination) rights() bool {
 	}
 	var lacking []string
 	for _, o := range optionalTables {
-		if e.tablesVersion >= o.since && e.denied(o.table) != nil {
+		if e.tablesVersion < o.since {
+			continue
+		}
+		if err := e.denied(o.table); dbadmin.IsDenied(err) {
 			lacking = append(lacking, e.Names.Bare(e.Dialect, o.table)+", so "+o.loss)
+		} else if err != nil {
+			e.failed("rights", err)
+			return true
 		}
 	}
 	if len(lacking) == 0 {
@@ -93,7 +100,8 @@ var optionalTables = []struct {
 	{schema.EffectRates, 6, "it can't share the rate limit of an effect"},
 }
 
-// denied returns the server's error if the user may not read and change a table.
+// denied returns the server's error if the user may not read and change a table. It also
+// returns an error if the server didn't answer.
 func (e *examination) denied(table string) error {
 	table = e.Names.Table(e.Dialect, table)
 	// EXPLAIN needs the same rights as its statement, and changes nothing. Some
@@ -103,7 +111,7 @@ func (e *examination) denied(table string) error {
 		if err == nil {
 			err = errors.Join(rows.Close(), rows.Err()) //nolint:sqlclosecheck // a loop
 		}
-		if dbadmin.IsDenied(err) {
+		if dbadmin.IsDenied(err) || err != nil && sqlerror.StateOrNumber(err) == "" {
 			return err
 		}
 	}
@@ -117,8 +125,16 @@ func (e *examination) tables() {
 		return
 	}
 	err := c.Check(e.ctx)
-	if err == nil {
+	switch {
+	case err == nil && e.Dialect == schema.MariaDB && !e.seesTriggers():
+		e.ok("tables", "columns, keys and rights are right")
+		e.skipped("triggers", "run yekbar doctor as a user with the right TRIGGER", "the server may hide from this user a trigger that changes claims")
+		return
+	case err == nil:
 		e.ok("tables", "columns, keys and rights are right; no trigger or rule drops claims")
+		return
+	case e.ctx.Err() != nil: // says nothing about the tables
+		e.failed("tables", err)
 		return
 	}
 	e.damaged = errors.Is(err, yekbar.ErrSchema)
