@@ -15,8 +15,19 @@ const maxHeader = 256 << 10
 // An answer is what a HandlerFunc has written.
 type answer struct {
 	status int
-	header http.Header
+	header http.Header // trailers have http.TrailerPrefix
 	body   []byte
+	means  int // the status that it stands for, see Handler.judge; not stored
+}
+
+// get returns the first value of a header, also if its name is not canonical.
+func (a *answer) get(name string) string {
+	for n, values := range a.header {
+		if strings.EqualFold(n, name) && len(values) > 0 {
+			return values[0]
+		}
+	}
+	return ""
 }
 
 // notStored are the headers of the first answer that a repeat doesn't get. They
@@ -39,6 +50,14 @@ func (a *answer) encode() []byte {
 	var b bytes.Buffer
 	b.WriteString(strconv.Itoa(a.status) + "\r\n")
 	_ = a.header.WriteSubset(&b, skip) // a bytes.Buffer never fails
+	for name, values := range a.header {
+		if !strings.HasPrefix(name, http.TrailerPrefix) { // WriteSubset has left only trailers out
+			continue
+		}
+		for _, v := range values {
+			b.WriteString(headerValue(name) + ": " + v + "\r\n")
+		}
+	}
 	b.WriteString("\r\n")
 	b.Write(a.body)
 	return b.Bytes()
@@ -101,7 +120,8 @@ type recorder struct {
 
 func newRecorder(limit int64) *recorder { return &recorder{header: http.Header{}, limit: limit} }
 
-// Header implements http.ResponseWriter. Changes after WriteHeader have no effect.
+// Header implements http.ResponseWriter. Changes after WriteHeader have no effect,
+// except for the trailers of gRPC.
 func (r *recorder) Header() http.Header { return r.header }
 
 // WriteHeader implements http.ResponseWriter. The first status counts. But if an
@@ -116,16 +136,16 @@ func (r *recorder) WriteHeader(status int) {
 	case status < 200: // not sent
 	case r.answer.status == 0:
 		r.answer.status = status
-		r.keepHeader()
+		r.keepHeader(r.header)
 	case r.answer.status < http.StatusBadRequest && status >= http.StatusBadRequest:
 		r.err = fmt.Errorf("yekbar/httpkey: the function answered %d and then %d: write the answer after everything that can fail", r.answer.status, status)
 	}
 }
 
 // keepHeader copies the headers into the answer.
-func (r *recorder) keepHeader() {
+func (r *recorder) keepHeader(h http.Header) {
 	size := 0
-	for name, values := range r.header {
+	for name, values := range h {
 		for _, v := range values {
 			size += len(name) + len(v) + len(": \r\n")
 		}
@@ -134,12 +154,30 @@ func (r *recorder) keepHeader() {
 		r.err = fmt.Errorf("yekbar/httpkey: the headers of the answer have %d bytes, and the limit is %d: move data into the body", size, maxHeader)
 		return
 	}
-	r.answer.header = r.header.Clone()
+	r.answer.header = h.Clone()
 	for _, values := range r.answer.header {
 		for i, v := range values {
 			values[i] = headerValue(v)
 		}
 	}
+}
+
+// keepTrailers adds the trailers to the answer. net/http knows two kinds: those that the header
+// Trailer has announced, and those with a prefix.
+func (r *recorder) keepTrailers() {
+	h := r.answer.header
+	for name := range strings.SplitSeq(strings.Join(h["Trailer"], ","), ",") {
+		if name = http.CanonicalHeaderKey(strings.TrimSpace(name)); r.header[name] != nil {
+			h[http.TrailerPrefix+name] = r.header[name]
+		}
+	}
+	h.Del("Trailer")
+	for name, values := range r.header {
+		if strings.HasPrefix(name, http.TrailerPrefix) {
+			h[name] = values
+		}
+	}
+	r.keepHeader(h)
 }
 
 // Write implements http.ResponseWriter.
@@ -162,6 +200,9 @@ func (r *recorder) Write(p []byte) (int, error) {
 func (r *recorder) finish() (*answer, error) {
 	if r.answer.status == 0 {
 		r.WriteHeader(http.StatusOK)
+	}
+	if strings.HasPrefix(r.answer.mediaType(), grpc) {
+		r.keepTrailers()
 	}
 	return &r.answer, r.err
 }

@@ -24,6 +24,12 @@ type Config struct {
 	// Optional lets requests without a key through. Nothing protects them from
 	// taking effect twice. Default: they are answered 400.
 	Optional bool
+	// Failed reports whether an answer with a status below 400 means a failure. Then the
+	// change is rolled back, the answer is sent, and the key stays free. It gets the body
+	// without gzip, and must not change its arguments. gRPC and Connect don't need it.
+	// Default: such an answer commits, with a warning if it has an error in one of the
+	// protocols of [FailedCall].
+	Failed func(header http.Header, body []byte) bool
 	// MaxBody is the size in bytes of the largest request body, and of the largest
 	// answer. A larger request is answered 413. A larger answer is an error of the
 	// function. Default: 1 MiB. The headers of an answer may have 256 KiB more.

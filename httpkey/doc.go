@@ -35,7 +35,8 @@
 // An answer is sent only after COMMIT, so it is kept in memory until then. The
 // function can't stream: its http.ResponseWriter has no Flush and no Hijack, and
 // an http.ResponseController returns http.ErrNotSupported. Statuses from 100 to
-// 199 and trailers are not sent.
+// 199 are not sent, and trailers only for gRPC. So connect-go can serve unary calls and
+// client streams. Its server streams, and the server of grpc-go, fail before they run.
 // Control characters in an answer's headers become spaces. A repeat doesn't get the
 // headers of one moment or connection, such as Set-Cookie, Date and Connection.
 //

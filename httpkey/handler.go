@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
 // A HandlerFunc makes the change that a request asks for, with statements in tx,
@@ -20,6 +21,8 @@ import (
 // together with the answer, and then the answer is sent. If the status is 400 or
 // more, the change is rolled back and the answer is sent. If it returns an error,
 // the change is rolled back, and the answer is 500 without the error's text.
+// A failed call of gRPC, gRPC-Web or Connect counts as a status of 400 or more; for other
+// protocols see Config.Failed.
 //
 // After a deadlock or a lost connection it is called again, with a new w, a new r
 // and a new transaction.
@@ -34,6 +37,7 @@ type Handler[Tx any] struct {
 	serve    HandlerFunc[Tx]
 	config   Config
 	figures  figures
+	warnings warning.Set
 }
 
 // New returns a Handler that calls serve for each new key. It reports all problems
@@ -59,8 +63,14 @@ func New[Tx any](name string, s yekbar.Store[Tx], serve HandlerFunc[Tx], c Confi
 		return nil, fmt.Errorf("yekbar/httpkey: can't create handler %q: %w", name, err)
 	}
 	h.consumer = consumer
-	h.figures.init(name, s, c)
+	h.figures.init(name, s, c, h.Warnings)
 	return h, nil
+}
+
+// Warnings returns the handler's warnings whose causes last. Each was logged once, and shows
+// in yekbar doctor and the console.
+func (h *Handler[Tx]) Warnings() []yekbar.Warning {
+	return append(h.warnings.All(), h.consumer.Warnings()...)
 }
 
 // An exchange is one request, and the answer that the HandlerFunc gave when it was
@@ -139,6 +149,7 @@ func (h *Handler[Tx]) call(ctx context.Context, tx Tx, m *yekbar.Message) ([]byt
 			return nil, err
 		}
 	}
+	acceptOnlyGzip(r.Header)
 	w := newRecorder(h.config.MaxBody)
 	if err := h.serve(w, r, tx); err != nil {
 		return nil, err
@@ -147,8 +158,11 @@ func (h *Handler[Tx]) call(ctx context.Context, tx Tx, m *yekbar.Message) ([]byt
 	if err != nil {
 		return nil, err
 	}
+	if a.means, err = h.judge(a, m.Topic); err != nil {
+		return nil, err
+	}
 	x.answer = a
-	if a.status >= http.StatusBadRequest {
+	if a.means >= http.StatusBadRequest {
 		return nil, errRefused
 	}
 	return a.encode(), nil

@@ -15,11 +15,11 @@ type figures struct {
 	applied, duplicates, failed, died atomic.Int64
 }
 
-func (f *figures) init(name string, store any, c Config) {
+func (f *figures) init(name string, store any, c Config, warnings func() []yekbar.Warning) {
 	f.writer = minutes.New(minutes.Config{
 		Store: store, Off: c.NoMinutes, Kind: minutes.HTTP, Consumer: name, Release: c.Release, Logger: c.Logger.With("handler", name),
 		Read: func() minutes.Reading {
-			return minutes.Reading{Applied: f.applied.Load(), Duplicates: f.duplicates.Load(), Failed: f.failed.Load(), Died: f.died.Load()}
+			return minutes.Reading{Applied: f.applied.Load(), Duplicates: f.duplicates.Load(), Failed: f.failed.Load(), Died: f.died.Load(), Warnings: warnings()}
 		},
 	})
 }
@@ -45,5 +45,5 @@ func rejected(consumer string, x *exchange, err error) bool {
 	if p := problemOf(consumer, err); p != nil {
 		return p.Status < http.StatusInternalServerError
 	}
-	return x.answer.status < http.StatusInternalServerError
+	return x.answer.means < http.StatusInternalServerError
 }
