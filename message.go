@@ -25,8 +25,8 @@ type Message struct {
 	Type string
 	// Subject is the CloudEvents subject.
 	Subject string
-	// Time is when the event happened, by the producer's clock. Yekbar never
-	// compares it with anything.
+	// Time is when the event happened, by the producer's clock. Yekbar decides
+	// nothing by it.
 	Time time.Time
 	// Topic is where the message was received from, or where it is sent to.
 	Topic string

@@ -16,6 +16,15 @@ type Stamped interface {
 	ReceivedAt() time.Time
 }
 
+// Dated is an optional interface of a Delivery that may be older than [Stamped] says, such as
+// a replayed one. The worker warns if it applies a message that is dated before the deleted
+// claims. For a delivery with neither interface, it uses Message.Time.
+type Dated interface {
+	// ProducedAt returns the time by the producer's clock. The zero time means that it is
+	// unknown or not needed.
+	ProducedAt() time.Time
+}
+
 // Renamed is an optional interface of a Delivery whose Coordinates were
 // different in an earlier release of its adapter. The database may hold the
 // message under the former ones, and must find it when it is delivered again.

@@ -183,6 +183,14 @@ func (d *delivery) Lost() <-chan struct{} { return d.lost }
 // ReceivedAt implements broker.Stamped. It returns when the request arrived.
 func (d *delivery) ReceivedAt() time.Time { return d.arrivedAt }
 
+// ProducedAt implements broker.Dated, because a sender can send an old event again.
+func (d *delivery) ProducedAt() time.Time {
+	if d.message == nil {
+		return time.Time{}
+	}
+	return d.message.Time
+}
+
 // Coordinates returns "": a repeated request has only the message's ID in common.
 func (d *delivery) Coordinates() string { return "" }
 

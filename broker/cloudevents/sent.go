@@ -21,6 +21,8 @@ var transportHeaders = map[string]string{
 	"x-delivery-count": "", "x-acquired-count": "", "x-stream-offset": "",
 
 	"webhook-id": "id", "webhook-timestamp": "", "webhook-signature": "",
+
+	yekbar.OriginHeader: "",
 }
 
 // amqpProperty is the prefix of headers that are properties of an AMQP message.

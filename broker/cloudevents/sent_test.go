@@ -27,7 +27,7 @@ func TestHeadersThatAreSentOn(t *testing.T) {
 		{"the program's own", "Kafka", whole, headerOf("trace", "a", "id", "7", "Nats-TTL", "1h", "X-GitHub-Event", "push"), headerOf("trace", "a", "id", "7", "Nats-TTL", "1h", "X-GitHub-Event", "push")},
 		{"IDs that are in a field", "Kafka", whole, headerOf("Nats-Msg-Id", "orders m-1", "webhook-id", "m-1", "ce-id", "m-1", "ce_id", "m-1", "cloudEvents:id", "m-1", "cloudEvents_id", "m-1"), yekbar.Header{}},
 		{"IDs that are only in a header", "Kafka", yekbar.Message{}, headerOf("Nats-Msg-Id", "m-1", "ce-id", "m-1"), headerOf("Nats-Msg-Id", "m-1", "ce-id", "m-1")},
-		{"written by servers", "AMQP", whole, headerOf("Nats-Sequence", "7", "x-death", "{}", "x-first-death-queue", "q", "webhook-signature", "v1,x"), yekbar.Header{}},
+		{"written by servers", "AMQP", whole, headerOf("Nats-Sequence", "7", "x-death", "{}", yekbar.OriginHeader, "shop/paid", "x-first-death-queue", "q", "webhook-signature", "v1,x"), yekbar.Header{}},
 		{"an event received over MQTT", "NATS", whole, headerOf("specversion", "1.0", "id", "m-1", "type", "placed", "subject", "mine"), headerOf("subject", "mine")},
 		{"not an event", "NATS", whole, headerOf("id", "m-1", "type", "placed"), headerOf("id", "m-1", "type", "placed")},
 		{"properties", "NATS", whole, headerOf("amqp:message-id", "m-1", "amqp:reply-to", "q", "amqp:correlation-id", "c"), headerOf("correlation-id", "c")},

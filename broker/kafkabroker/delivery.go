@@ -100,6 +100,9 @@ func (d *delivery) Attempt() (int, bool) { return 0, d.redelivered }
 // broker's time (message.timestamp.type=LogAppendTime).
 func (d *delivery) ReceivedAt() time.Time { return receivedAt(d.record) }
 
+// ProducedAt implements broker.Dated. It returns the timestamp of the record.
+func (d *delivery) ProducedAt() time.Time { return d.record.Timestamp }
+
 // Raw returns the whole record as text, with its key and headers.
 func (d *delivery) Raw() []byte { return raw(d.record) }
 

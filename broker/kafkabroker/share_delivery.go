@@ -75,6 +75,9 @@ func (d *shareDelivery) Attempt() (int, bool) { return d.attempt, d.attempt > 1 
 // ReceivedAt implements broker.Stamped, like that of a Source.
 func (d *shareDelivery) ReceivedAt() time.Time { return receivedAt(d.record) }
 
+// ProducedAt implements broker.Dated. It returns the timestamp of the record.
+func (d *shareDelivery) ProducedAt() time.Time { return d.record.Timestamp }
+
 // Raw returns the whole record as text, with its key and headers.
 func (d *shareDelivery) Raw() []byte { return raw(d.record) }
 

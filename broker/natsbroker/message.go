@@ -44,6 +44,9 @@ func (c *SourceConfig) decode(msg *nats.Msg) (*yekbar.Message, error) {
 	if err != nil {
 		return nil, err
 	}
+	if origin := originOf(msg); origin != "" {
+		m.Header.Set(yekbar.OriginHeader, origin)
+	}
 	if m.ID == "" && !structured {
 		ids := m.Header.Values(msgIDHeader)
 		for _, id := range ids[min(1, len(ids)):] {

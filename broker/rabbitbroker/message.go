@@ -40,6 +40,9 @@ func isInstruction(f yekbar.HeaderField) bool { return f.Name == "CC" }
 // decode returns the message of a delivery.
 func decode(d *amqp.Delivery) (*yekbar.Message, error) {
 	m := &yekbar.Message{Topic: d.RoutingKey, Header: slices.DeleteFunc(header(d), isInstruction), Payload: d.Body}
+	if origin := originOf(d); origin != "" {
+		m.Header.Set(yekbar.OriginHeader, origin)
+	}
 	structured, err := binding.ReadMessage(m)
 	switch {
 	case err != nil:

@@ -20,6 +20,7 @@ type delivery struct {
 	source     *Source
 	msg        *types.Message
 	attempt    int
+	origin     string // the SNS topic, or ""
 	sentAt     time.Time
 	receivedAt time.Time
 }
@@ -32,6 +33,10 @@ func (s *Source) deliver(m *types.Message, now time.Time) *delivery {
 	}
 	if ms, err := strconv.ParseInt(systemAttribute(m, types.MessageSystemAttributeNameSentTimestamp), 10, 64); err == nil {
 		d.sentAt = time.UnixMilli(ms).UTC()
+	}
+	var first time.Time
+	if d.origin, first = originOf(m); !first.IsZero() && (d.sentAt.IsZero() || first.Before(d.sentAt)) {
+		d.sentAt = first
 	}
 	s.mu.Lock()
 	s.held[d] = struct{}{}
@@ -84,7 +89,8 @@ func (d *delivery) Extend(ctx context.Context) error {
 // Coordinates returns the queue and the MessageId of SQS.
 func (d *delivery) Coordinates() string { return d.source.queue.name + " " + messageID(d.msg) }
 
-// ReceivedAt implements broker.Stamped. It returns the SentTimestamp of SQS.
+// ReceivedAt implements broker.Stamped. It returns the SentTimestamp of SQS, or the earlier
+// time in an SNS envelope or in an event that EventBridge has replayed.
 func (d *delivery) ReceivedAt() time.Time { return d.sentAt }
 
 func (d *delivery) Attempt() (int, bool) { return d.attempt, d.attempt > 1 }
@@ -99,6 +105,9 @@ func (d *delivery) Message() (*yekbar.Message, error) {
 	m, err := read(d.source.queue.name, d.msg)
 	if err != nil {
 		return nil, fmt.Errorf("yekbar/broker/sqsbroker: message %s of the queue %q: %w", messageID(d.msg), d.source.queue.name, err)
+	}
+	if d.origin != "" {
+		m.Header.Set(yekbar.OriginHeader, d.origin)
 	}
 	return m, nil
 }

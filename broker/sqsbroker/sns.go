@@ -30,7 +30,7 @@ type envelope struct {
 // under an ID of their own. The signature is no criterion: FIFO topics send none.
 func findEnvelope(in *types.Message) *envelope {
 	var e envelope
-	if len(in.MessageAttributes) == 0 && json.Unmarshal([]byte(aws.ToString(in.Body)), &e) == nil &&
+	if body := aws.ToString(in.Body); len(in.MessageAttributes) == 0 && strings.Contains(body, `"arn:`) && json.Unmarshal([]byte(body), &e) == nil &&
 		e.Type != "" && e.MessageID != "" && e.Message != nil && strings.HasPrefix(e.TopicARN, "arn:") {
 		return &e
 	}

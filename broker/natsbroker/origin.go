@@ -1,0 +1,36 @@
+package natsbroker
+
+import (
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+// sourceHeader marks a message that its stream has taken from one of its sources. It has
+// "STREAM SEQUENCE FILTER TRANSFORM SUBJECT …"; older servers write fewer fields.
+const sourceHeader = "Nats-Stream-Source"
+
+// originOf returns the value of yekbar.OriginHeader, or "".
+func originOf(msg *nats.Msg) string {
+	switch source := strings.Fields(msg.Header.Get(sourceHeader)); {
+	case len(source) >= 5:
+		return source[0] + "/" + source[4]
+	case len(source) >= 2:
+		return source[0] + "/" + msg.Subject
+	case msg.Header.Get(nats.JSStream) != "": // republished
+		return msg.Header.Get(nats.JSStream) + "/" + msg.Header.Get(nats.JSSubject)
+	}
+	return ""
+}
+
+// ProducedAt implements broker.Dated, for a message from another stream. A stream that gets a
+// source stores all of its old messages as new ones.
+func (d *delivery) ProducedAt() time.Time {
+	if originOf(d.msg) != "" {
+		if m, err := d.Message(); err == nil {
+			return m.Time
+		}
+	}
+	return time.Time{}
+}

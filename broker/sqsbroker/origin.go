@@ -1,0 +1,40 @@
+package sqsbroker
+
+import (
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
+)
+
+// originOf returns the SNS topic that a message comes from, and when SNS or EventBridge first
+// had it. Each is zero if the body doesn't tell. Both services can replay a message from an
+// archive after months, and it is then new to SQS.
+func originOf(in *types.Message) (topic string, at time.Time) {
+	if e := findEnvelope(in); e != nil {
+		at, _ = time.Parse(time.RFC3339, e.Timestamp) // zero if it is none
+		return e.TopicARN, at
+	}
+	var event struct {
+		Replay string    `json:"replay-name"`
+		Type   string    `json:"detail-type"`
+		Time   time.Time `json:"time"`
+	}
+	if body := aws.ToString(in.Body); len(in.MessageAttributes) == 0 && strings.Contains(body, `"replay-name"`) &&
+		json.Unmarshal([]byte(body), &event) == nil && event.Replay != "" && event.Type != "" {
+		return "", event.Time
+	}
+	return "", time.Time{}
+}
+
+// ProducedAt implements broker.Dated, for a message that SNS has replayed with raw delivery.
+func (d *delivery) ProducedAt() time.Time {
+	if _, replayed := d.msg.MessageAttributes["Replayed"]; replayed {
+		if m, err := d.Message(); err == nil {
+			return m.Time
+		}
+	}
+	return time.Time{}
+}
