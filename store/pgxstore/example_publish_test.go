@@ -17,12 +17,12 @@ func Example_outboxUses() {
 	_, _, _ = placeOrder, relayByTopic, newQuotes // need a database and a broker
 }
 
-func placeOrder(ctx context.Context, pool *pgxpool.Pool, box *outbox.Outbox[pgx.Tx], order []byte) error {
+func placeOrder(ctx context.Context, pool *pgxpool.Pool, box *outbox.Outbox[pgx.Tx], requestID string, order []byte) error {
 	err := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `INSERT INTO orders (body) VALUES ($1)`, order); err != nil {
 			return err
 		}
-		return box.Add(ctx, tx, &yekbar.Message{Topic: "orders.placed", Payload: order})
+		return box.Add(ctx, tx, &yekbar.Message{ID: requestID, Topic: "orders.placed", Payload: order})
 	})
 	if err == nil {
 		box.Nudge() // wakes the relays; without it they find the message by polling
