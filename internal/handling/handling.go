@@ -51,3 +51,12 @@ func Begin(ctx context.Context, message any, limit time.Duration) (end func()) {
 	}
 	return func() {}
 }
+
+type keepIDKey struct{}
+
+// KeepID returns a context in which Consumer.ProcessHeld claims only the ID that the
+// message is held under. An effect's calls and key belong to that ID.
+func KeepID(ctx context.Context) context.Context { return context.WithValue(ctx, keepIDKey{}, true) }
+
+// KeepsID reports whether ctx comes from KeepID.
+func KeepsID(ctx context.Context) bool { return ctx.Value(keepIDKey{}) != nil }
