@@ -20,8 +20,9 @@ type WorkerMinute struct {
 
 	Kind, Release, Host, State string
 	Problems, Topics           []string
-	// Warnings need version 7 of the tables. Older tables store the row without them.
+	// Warnings and Setup need version 7 of the tables. Older tables store the row without them.
 	Warnings []Warning
+	Setup    string // the settings that running processes compare; a store only keeps it
 	// StartedAt is when the worker began, StateAt is when its State did. SeenAt is up to
 	// when the row counts.
 	StartedAt, StateAt, SeenAt time.Time

@@ -263,8 +263,11 @@ type RegistryStore interface {
 	// Before it returns, it moves the claims, held messages and all other rows
 	// of former names, in batches. Only the audit log stays under the old name.
 	// Of two claims of the same message, the applied one is kept, otherwise
-	// that of the new name. Workers with a former name must not run meanwhile;
-	// afterwards they are refused with a *RenamedError.
+	// the only one whose effect has begun a call, otherwise that of the new name.
+	// Each call also moves rows that came late, even without r.FormerNames.
+	//
+	// A former name is paused, and is refused with a *RenamedError. But if its
+	// r.FormerNames has the newer name, the rename is reversed.
 	Register(ctx context.Context, r Registration) error
 	// ConfirmSubscription allows the consumer to read another subscription.
 	ConfirmSubscription(ctx context.Context, consumer, subscription string, by Actor) error
@@ -283,7 +286,7 @@ func (e *SubscriptionError) Error() string {
 type RenamedError struct{ Consumer, Now string }
 
 func (e *RenamedError) Error() string {
-	return fmt.Sprintf("yekbar: consumer %q was renamed to %q, which has its claims: stop the workers that use the old name", e.Consumer, e.Now)
+	return fmt.Sprintf("yekbar: consumer %q was renamed to %q, which has its claims: stop the workers that use the old name. To take the rename back, start them with worker.Config{FormerNames: []string{%[2]q}}", e.Consumer, e.Now)
 }
 
 // A FormerNameError reports a consumer that was renamed without
@@ -292,7 +295,7 @@ func (e *RenamedError) Error() string {
 type FormerNameError struct{ Consumer, Former, MessageID string }
 
 func (e *FormerNameError) Error() string {
-	return fmt.Sprintf("yekbar: consumer %q has no claim of message %q, which was handled under the name %q: if that is the consumer's former name, stop the workers that use it and set worker.Config{FormerNames: []string{%q}}, which moves the claims. Don't rewind the broker: without the claims, each message would take effect again", e.Consumer, e.MessageID, e.Former, e.Former)
+	return fmt.Sprintf("yekbar: consumer %q has no claim of message %q, which was handled under the name %q: if that is the consumer's former name, set worker.Config{FormerNames: []string{%q}}, which moves the claims. If both consumers need the messages, give each a subscription of its own. Don't rewind the broker: without the claims, each message would take effect again", e.Consumer, e.MessageID, e.Former, e.Former)
 }
 
 // Is makes every FormerNameError an ErrBehindBroker.

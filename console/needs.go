@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/doctor"
 	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
@@ -49,6 +50,14 @@ func (v *visit) needs(rows []row, p overviewPage, dead operate.Failures, replays
 	if o.Dead > 0 {
 		all = append(all, need{rankDead, "dead", "mail", v.t("{0} message of the outbox was not sent|{0} messages of the outbox were not sent", count{o.Dead, o.MoreDead}),
 			v.t("The relay has given up. Repair the cause, then retry."), "", v.s("See the outbox"), href("outbox", "state", "dead")})
+	}
+	for _, c := range p.Checks.All {
+		switch {
+		case c.Check == doctor.CheckLoss && c.Level == "problem":
+			all = append(all, need{rankStopped, "dead", "warn", v.t("The database was restored"), c.Text, "", v.s("See the checks"), href("checks")})
+		case c.Check == doctor.CheckSettings && c.Level == "warning":
+			all = append(all, need{rankNotice, "wait", "warn", v.t("A setting has changed"), c.Text, "", v.s("See the checks"), href("checks")})
+		}
 	}
 	// Many checks repeat the needs above.
 	if worst := p.Checks.Worst; len(all) == 0 && worst != nil && worst.Level == "problem" {

@@ -41,6 +41,7 @@ func (s *Service[Tx]) Worker(from broker.Source, p worker.Processor, c worker.Co
 		return
 	}
 	s.share(&c.Observer, &c.Logger, &c.Release)
+	s.addReader(reader{p.Name(), from})
 	w, err := worker.New(from, p, c)
 	s.addWorker(consumers, w, err)
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/yekbar-go/yekbar/worker"
 )
 
 // A stage is a group of parts that stop together.
@@ -30,8 +32,13 @@ var stopsAfter = [stages][]stage{
 // closeTimeout limits the closing of each source and publisher.
 const closeTimeout = 10 * time.Second
 
+// checksTimeout is how long effects wait for the checks of the consumers, whose broker may be down.
+const checksTimeout = 10 * time.Second
+
 // Run runs all parts until ctx ends or one of them fails. If the set-up has errors, or a
 // port is taken, it starts nothing and returns all these errors. Run may be called once.
+//
+// Effects start when the consumers have found no sign of a restore, or after ten seconds.
 //
 // The parts stop in this order, each within its own grace time:
 //
@@ -95,6 +102,9 @@ func (s *Service[Tx]) runParts(stop func()) error {
 		ctx, cancel := context.WithCancel(context.WithoutCancel(s.running))
 		for _, part := range parts {
 			groups[at].Go(func() {
+				if stage(at) == effects {
+					s.awaitConsumers(ctx)
+				}
 				if err := part.Run(ctx); err != nil && err != ctx.Err() { //nolint:errorlint // a wrapped one reports unfinished work
 					mu.Lock()
 					defer mu.Unlock()
@@ -114,4 +124,18 @@ func (s *Service[Tx]) runParts(stop func()) error {
 	}
 	stoppers.Wait()
 	return errors.Join(errs...)
+}
+
+// awaitConsumers waits for the checks of the consumers. One that fails ends ctx.
+func (s *Service[Tx]) awaitConsumers(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, checksTimeout)
+	defer cancel()
+	for _, part := range s.parts[consumers] {
+		if w, ok := part.(*worker.Worker); ok {
+			select {
+			case <-w.Prepared():
+			case <-ctx.Done():
+			}
+		}
+	}
 }

@@ -47,6 +47,7 @@ type Service[Tx any] struct {
 
 	parts   [stages][]worker.Runner
 	workers []*worker.Worker
+	readers []reader
 	servers []*server
 	box     outbox.Backend    // nil: the service has no outbox
 	names   map[string]string // the kind of part that stores its claims under each name

@@ -35,6 +35,7 @@ var problemTexts = map[string]string{
 	"pool":        "the database pool has too few connections",
 	"positions":   "how far the consumer has acknowledged can't be stored",
 	"prune":       "old claims can't be deleted",
+	"rename":      "rows of a former name can't be moved",
 	"retention":   "deleting old claims doesn't keep up",
 	"size":        "a message is too large for the database",
 	"stuck":       "handlers are stuck",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"time"
 
@@ -26,67 +27,83 @@ const (
 // over, to an earlier moment. It reads the messages that were acknowledged after
 // the stored position: each of them must have a claim.
 func (w *Worker) checkPositions(ctx context.Context) error {
-	if w.positioner == nil || w.positions == nil || w.operator == nil || w.config.TakesOver != "" {
+	if !w.seesAcknowledged() {
 		return nil
 	}
 	saved, err := w.positions.Positions(ctx, w.p.Name())
 	if err != nil {
 		return err
 	}
-	now, err := w.positioner.Positions(ctx)
-	if err != nil {
-		return err
-	}
-	if maps.Equal(saved, now) {
+	if w.config.TakesOver != "" {
+		w.logHiddenGap(ctx, saved)
 		return nil
 	}
-	look := positionsLook
-	if len(saved) == 0 {
-		look = firstLook
+	id, err := w.firstUnclaimed(ctx, saved)
+	if err != nil || id == "" {
+		return err
 	}
-	for m, err := range w.positioner.Acknowledged(ctx, saved, look) {
-		if err != nil {
-			return err
-		}
-		claim, err := w.p.Identify(m)
-		if err != nil {
-			continue // it has no usable ID, and is stored under another one
-		}
-		known, err := w.hasClaim(ctx, claim.MessageID)
-		if err != nil {
-			return err
-		}
-		if !known {
-			return w.missingClaim(ctx, claim.MessageID, len(saved) > 0)
-		}
-	}
-	return nil
-}
-
-// missingClaim returns an error that says what to do about an acknowledged
-// message without a claim. ran says that the consumer ran before with this
-// database. Only then is a rewind safe, because the database has the claims of
-// the other messages.
-func (w *Worker) missingClaim(ctx context.Context, id string, ran bool) error {
 	former, err := w.handledUnder(ctx, id)
+	if err == nil {
+		err = w.confirmName(ctx) // a rename may have taken the claims just now
+	}
 	switch {
 	case err != nil:
 		return err
 	case former != "":
 		return &yekbar.FormerNameError{Consumer: w.p.Name(), Former: former, MessageID: id}
-	case !ran:
-		return fmt.Errorf("%w: the broker counts message %q as acknowledged, but this database has no trace of the consumer. Did another program consume the subscription before? Say so in Config.TakesOver. Did this consumer have another name? Add it to Config.FormerNames. Was the database lost, or restored to a moment before the consumer's first start? Restore a later backup",
+	case len(saved) == 0: // a rewind is not safe: the database lacks the claims of all messages
+		return fmt.Errorf("%w: the broker counts message %q as acknowledged, but this database has no trace of the consumer. Did another program consume the subscription before? Say so in Config.TakesOver. Did this consumer have another name? Add it to Config.FormerNames. Was the database restored to a moment before the consumer's first start? Restore a later backup, or run yekbar recover",
 			yekbar.ErrBehindBroker, id)
 	}
-	return fmt.Errorf("%w: the broker counts message %q as acknowledged, but it has no claim: the database was probably restored, or failed over, to an earlier moment. Stop all workers of the consumer and have the broker deliver the later messages again; claims keep them from taking effect twice: yekbar rewind %s --broker URL --reason TEXT (if the consumer took the subscription over from another program, say so in Config.TakesOver instead)",
-		yekbar.ErrBehindBroker, id, w.p.Name())
+	return w.explainGap(ctx, id, saved)
+}
+
+func (w *Worker) seesAcknowledged() bool {
+	return w.positioner != nil && w.positions != nil && w.operator != nil
+}
+
+// acknowledged is Positioner.Acknowledged with the keys of claims. It leaves out messages
+// without a usable ID, which are stored under another one.
+func (w *Worker) acknowledged(ctx context.Context, from map[string]string, limit int) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		for m, err := range w.positioner.Acknowledged(ctx, from, limit) {
+			if err != nil {
+				yield("", err)
+				return
+			}
+			if claim, err := w.p.Identify(m); err == nil && !yield(claim.MessageID, nil) {
+				return
+			}
+		}
+	}
+}
+
+// firstUnclaimed returns a message without a claim that was acknowledged after saved, or "".
+func (w *Worker) firstUnclaimed(ctx context.Context, saved map[string]string) (string, error) {
+	now, err := w.positioner.Positions(ctx)
+	if err != nil || maps.Equal(saved, now) {
+		return "", err
+	}
+	look := positionsLook
+	if len(saved) == 0 {
+		look = firstLook
+	}
+	for id, err := range w.acknowledged(ctx, saved, look) {
+		if err != nil {
+			return "", err
+		}
+		if known, err := w.hasClaim(ctx, id); err != nil || !known {
+			return id, err
+		}
+	}
+	return "", nil
 }
 
 // savePosition stores how far the consumer has acknowledged, if that has changed. If the
 // database went back to an earlier moment, it ends the worker. The positions stored before
 // then show where messages are missing.
 func (w *Worker) savePosition(ctx context.Context) {
-	if w.gate.shut() != nil || w.wentBack != nil {
+	if w.gate.shut() != nil || w.failure.Load() != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
@@ -103,10 +120,13 @@ func (w *Worker) savePosition(ctx context.Context) {
 		err = w.positions.SavePositions(ctx, w.p.Name(), now)
 	}
 	w.noteChore(ctx, "positions", "how far the consumer has acknowledged can't be stored", err)
-	if errors.Is(err, yekbar.ErrBehindBroker) {
-		w.wentBack = fmt.Errorf("yekbar/worker: consumer %q: %w", w.p.Name(), err)
-		w.endReceiving(w.wentBack)
-	} else if err == nil {
+	switch {
+	case wasRenamed(err):
+		w.fail(err)
+	case errors.Is(err, yekbar.ErrBehindBroker):
+		w.endReceiving(err) // at once, because the alarm may take time
+		w.fail(errors.Join(err, w.raiseAlarm(ctx)))
+	case err == nil:
 		w.saved = now
 	}
 }

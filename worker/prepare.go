@@ -16,9 +16,15 @@ func (w *Worker) prepare(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{
 		w.checkStore,
 		w.checkRate,
+		w.checkSettings, // before the wait, so that a refusal stops a rollout
+		w.checkRivals,
+		w.awaitFormer,
+		w.reportLoss,
 		w.register,
 		w.checkPositions,
 		w.readWindow,
+		w.storeSettings,
+		w.checkRivals,
 		w.readKeys,
 		w.resumeSelfPause,
 		w.readPaused,
@@ -27,8 +33,13 @@ func (w *Worker) prepare(ctx context.Context) error {
 			return err
 		}
 	}
+	close(w.prepared)
 	return nil
 }
+
+// Prepared returns a channel that is closed when the checks before the first message have
+// passed. One of them looks for a restored database, so start the workers of effects after it.
+func (w *Worker) Prepared() <-chan struct{} { return w.prepared }
 
 // untilAnswered repeats a step while the database or the broker is unavailable.
 // Every step may be repeated, also after a COMMIT without an answer. It returns

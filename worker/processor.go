@@ -56,6 +56,11 @@ func (w *Worker) checkFit() error {
 	if err := w.expiry().Check(p.Unwrap()); err != nil {
 		bad("ExpireCopies or ExpireDead is set: %w", err)
 	}
+	if len(c.FormerNames) > 0 && w.registry == nil {
+		bad("Config.FormerNames is set, but the store, a %T, can't move claims, so each copy of a message would take effect again. If it wraps a store, give it a method Unwrap() any that returns that store", p.Unwrap())
+	} else if warning, hidden := yekbar.HiddenFeatures(p.Unwrap()); hidden {
+		w.warnings.Raise(w.log, warning)
+	}
 	if caps.ManyTopics && !p.Scoped() {
 		bad("the source reads several topics, which may use the same IDs: set yekbar.Config.Scope to ScopeTopic, or to ScopeGlobal if IDs are unique across all topics")
 	}
@@ -75,8 +80,10 @@ func (w *Worker) checkFit() error {
 		bad("claims are kept for %v, but the broker may redeliver for %v: a late redelivery would take effect twice. Raise yekbar.Config.Retention, or write the reason why that can't happen in Config.AllowShortRetention", p.Retention(), caps.Redelivery)
 	}
 	if len(errs) == 0 && p.Retention() != yekbar.KeepForever && p.Retention() < caps.LongestRedelivery && c.AllowShortRetention == "" {
-		w.log.Warn("claims are kept for a shorter time than the broker may redeliver in rare cases; such a late redelivery would take effect twice. Raise yekbar.Config.Retention, or write the reason why that can't happen in Config.AllowShortRetention",
-			"retention", p.Retention(), "redelivery", caps.LongestRedelivery)
+		w.warnings.Raise(w.log, yekbar.Warning{
+			Text: "claims are kept for a shorter time than the broker may redeliver in rare cases; such a late redelivery would take effect twice",
+			Mend: "raise yekbar.Config.Retention, or write the reason why that can't happen in Config.AllowShortRetention",
+		}, "retention", p.Retention(), "redelivery", caps.LongestRedelivery)
 	}
 	affinity := caps.KeyAffinity || c.SingleProcess
 	switch {

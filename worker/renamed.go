@@ -21,6 +21,8 @@ const renamedLooks = 20
 // that planned it, so its claims are no sign of a new name.
 const effectsSubscription = "effects"
 
+func (w *Worker) performsEffects() bool { return w.caps.Subscription == effectsSubscription }
+
 // renamedCheck is what a worker needs to notice that its consumer was renamed.
 type renamedCheck struct {
 	others []yekbar.ConsumerStatus
@@ -31,7 +33,7 @@ type renamedCheck struct {
 // findOtherConsumers lists the other consumers of the database if this one is
 // new.
 func (w *Worker) findOtherConsumers(ctx context.Context) error {
-	if w.operator == nil || w.caps.Subscription == effectsSubscription {
+	if w.operator == nil || w.performsEffects() {
 		return nil
 	}
 	all, err := survey.Consumers(ctx, w.operator)

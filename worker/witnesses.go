@@ -128,6 +128,9 @@ func (w *Worker) checkWitnesses(ctx context.Context, before, now map[string]stri
 	if err != nil || id == "" {
 		return err
 	}
+	if err := w.confirmName(ctx); wasRenamed(err) || outage(err) || lostConflict(err) {
+		return err // the claim has moved, or may have
+	}
 	return fmt.Errorf("%w: this worker has committed the claim of message %q, and the claim is gone: the database was restored, or failed over, to an earlier moment. %s",
 		yekbar.ErrBehindBroker, id, w.rewindAdvice(ctx, before, now))
 }
@@ -148,15 +151,22 @@ func (w *Worker) claimIsMissing(ctx context.Context, id string, v *witness) (boo
 	if v.deleted {
 		return false, nil
 	}
+	var err error
+	v.deleted, err = w.wasForgotten(ctx, id)
+	return !v.deleted && err == nil, err
+}
+
+// wasForgotten reports whether an operator has deleted a claim.
+func (w *Worker) wasForgotten(ctx context.Context, id string) (bool, error) {
 	for e, err := range w.operator.Audit(ctx, yekbar.AuditFilter{Consumer: w.p.Name(), MessageID: id, NoDetail: true, Limit: maxWitnesses}) {
 		if err != nil {
 			return false, err
 		}
-		if v.deleted = e.Action == "forget" && e.MessageID == id; v.deleted {
-			return false, nil
+		if e.Action == "forget" && e.MessageID == id {
+			return true, nil
 		}
 	}
-	return true, nil
+	return false, nil
 }
 
 // rewindAdvice says how the lost messages are delivered again. Of two positions it names
@@ -164,7 +174,7 @@ func (w *Worker) claimIsMissing(ctx context.Context, id string, v *witness) (boo
 // failover. This worker's is too late if the database has lost that one too.
 func (w *Worker) rewindAdvice(ctx context.Context, before, now map[string]string) string {
 	if w.positioner == nil {
-		return "This broker can't deliver acknowledged messages again: have their senders send them again. Claims keep them from taking effect twice"
+		return "This broker can't deliver acknowledged messages again: stop all workers, run yekbar recover, and have their senders send them again. Claims keep them from taking effect twice"
 	}
 	stored, doubt := before, ""
 	if w.positions != nil {
@@ -173,21 +183,30 @@ func (w *Worker) rewindAdvice(ctx context.Context, before, now map[string]string
 			stored, doubt = before, " (the database's own positions could not be read: if --dry-run without --to shows earlier ones, use those)"
 		}
 	}
-	var to []string
-	for _, partition := range slices.Sorted(maps.Keys(stored)) {
-		at := stored[partition]
+	to := map[string]string{}
+	for partition, at := range stored {
 		if own, ok := before[partition]; ok && isEarlier(own, at) {
 			at = own
 		}
 		if at != now[partition] {
-			to = append(to, partition+"="+at)
+			to[partition] = at
 		}
 	}
-	flag := ""
-	if len(to) > 0 {
-		flag = fmt.Sprintf(" --to '%s'", strings.Join(to, ";"))
+	return w.recoverAdvice(to) + doubt
+}
+
+// recoverAdvice names the commands that go back to positions, by default to the stored ones.
+func (w *Worker) recoverAdvice(to map[string]string) string {
+	var positions []string
+	for _, partition := range slices.Sorted(maps.Keys(to)) {
+		positions = append(positions, partition+"="+to[partition])
 	}
-	return fmt.Sprintf("Stop all workers of the consumer and have the broker deliver the later messages again; claims keep them from taking effect twice: yekbar rewind %s --broker URL%s --reason TEXT%s", w.p.Name(), flag, doubt)
+	forAll, forOne := "", ""
+	if list := strings.Join(positions, ";"); list != "" {
+		forAll, forOne = fmt.Sprintf(" --to '%s:%s'", w.p.Name(), list), fmt.Sprintf(" --to '%s'", list)
+	}
+	return fmt.Sprintf("Stop all workers, and run: yekbar recover --broker URL%s --reason TEXT. It protects the effects, and has the broker deliver the later messages again, as this would: yekbar rewind %s --broker URL%s --reason TEXT",
+		forAll, w.p.Name(), forOne)
 }
 
 // isEarlier compares positions that are a number, or numbers with "-" between them.

@@ -45,6 +45,14 @@ import (
 //	too_large.go       leaves a message with the broker if the database can't store it
 //	stuck.go           finds handlers that don't return, and keeps them from committing
 //	leases.go          extends the leases of all deliveries that the worker has
+//
+// These files protect it from deploys and restores. prepare.go calls them at the start:
+//
+//	settings.go   compares the configuration with that of the last start
+//	rivals.go     refuses a second consumer of one queue
+//	former.go     renames a consumer in a rolling deploy
+//	positions.go  finds acknowledged messages without claims; witnesses.go finds lost COMMITs
+//	alarm.go      pauses the effects then
 
 const (
 	// settleGrace is how long the last acknowledgements may take after the last
@@ -111,7 +119,7 @@ type Worker struct {
 	witnesses   *witnesses       // committed claims; a missing one means that the database went back
 	renamed     renamedCheck
 	saved       map[string]string // the positions last stored; only savePosition uses it
-	wentBack    error             // ErrBehindBroker; savePosition sets it
+	remembered  remembered
 	health      *problems
 	counters    counters
 	minutes     *minutes.Writer // nil: no figures are written
@@ -120,8 +128,10 @@ type Worker struct {
 
 	// The life of Run.
 	begun         atomic.Bool
-	leftRunning   atomic.Bool   // it has given up waiting for a handler
-	stopping      chan struct{} // closed when receiving has ended
+	leftRunning   atomic.Bool           // it has given up waiting for a handler
+	prepared      chan struct{}         // closed when the checks of the start have passed
+	failure       atomic.Pointer[error] // see fail
+	stopping      chan struct{}         // closed when receiving has ended
 	endReceiving  context.CancelCauseFunc
 	processing    context.Context // of the handlers; cancelled when Config.Grace is over
 	handlers      sync.WaitGroup
@@ -160,6 +170,7 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 		broken:      newFailureStreak(c.FailureLimit, p.Timeout()),
 		witnesses:   newWitnesses(c.Concurrency),
 		health:      newProblems(),
+		prepared:    make(chan struct{}),
 		stopping:    make(chan struct{}),
 	}
 	w.growth = newPrefetchGrowth(asGiven, c, w.caps)
@@ -283,13 +294,22 @@ func (w *Worker) run(ctx context.Context) error {
 	w.settling.Wait()
 	grace.Stop()
 	w.savePosition(context.WithoutCancel(ctx))
-	err = errors.Join(err, w.wentBack)
+	if failure := w.failure.Load(); failure != nil {
+		err = errors.Join(err, *failure)
+	}
 
 	if n := w.counters.abandoned.Load(); n > 0 {
 		err = errors.Join(err, fmt.Errorf("yekbar/worker: consumer %q: %d deliveries could not be settled before the end; the broker delivers them again: %w",
 			w.p.Name(), n, plain.Error(*w.counters.settleError.Load())))
 	}
 	return err
+}
+
+// fail ends a running worker. Run returns the first such error.
+func (w *Worker) fail(cause error) {
+	err := fmt.Errorf("yekbar/worker: consumer %q: %w", w.p.Name(), cause)
+	w.failure.CompareAndSwap(nil, &err)
+	w.endReceiving(err)
 }
 
 // startLoops starts the goroutines that work beside the messages.
@@ -302,6 +322,7 @@ func (w *Worker) startLoops(ctx context.Context) (stop, await func()) {
 		call         func(context.Context)
 	}{
 		{true, catchUpEvery, catchUpEvery, w.catchUp},
+		{true, moveLateEvery, moveLateEvery, w.followRenames},
 		{w.holding != nil, 0, 0, w.poll},
 		{w.retention != nil, 0, prune.Every, w.prune},
 		{w.operator != nil, askPausedEvery, askPausedEvery, func(ctx context.Context) { _ = w.askPaused(ctx) }}, // it is asked again

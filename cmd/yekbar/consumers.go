@@ -2,19 +2,21 @@ package main
 
 import (
 	"context"
+	"errors"
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
 type consumersCommands struct {
-	Confirm consumersConfirmCommand `cmd:"" help:"Confirm that a consumer reads another subscription."`
+	Confirm consumersConfirmCommand `cmd:"" help:"Confirm that a consumer reads another subscription, or has other settings."`
 }
 
 type consumersConfirmCommand struct {
 	changeFlags
-	Subscription string `required:"" placeholder:"NAME" help:"The new subscription, as the worker's error names it, such as 'nats ORDERS/inventory'."`
-	Consumer     string `arg:"" help:"The consumer's name."`
+	Identity     bool    `help:"Accept another Config.Scope or Config.ID, and end the warnings about changed settings."`
+	Subscription *string `placeholder:"NAME" help:"The new subscription, as the worker's error names it, such as 'nats ORDERS/inventory'."`
+	Consumer     string  `arg:"" help:"The consumer's name."`
 }
 
 // Help returns what --help prints below the summary.
@@ -23,19 +25,28 @@ func (consumersConfirmCommand) Help() string {
 
 Confirm only if both subscriptions have the same messages, for example after a stream was renamed or moved.
 
-JSON: action, consumer, by, reason.
+A worker also refuses a switch between no scope and ScopeTopic, and a scope or source that imported claims lack. A copy of an earlier message would take effect again. Use --identity only if no such copy can come, or if the handler claims the old key too. It allows one switch, within a week.
+
+JSON: action, consumer, by, reason, warnings[].
 
 Examples:
 
     yekbar consumers confirm inventory --subscription 'nats ORDERS2/inventory' \
         --reason 'the stream was moved'
+    yekbar consumers confirm inventory --identity --reason 'the handler claims both keys'
 
 ` + exitStatuses
 }
 
-// Run confirms the subscription.
+// Run confirms the change.
 func (c *consumersConfirmCommand) Run(p *program) error {
+	if c.Subscription == nil && !c.Identity {
+		return &statusError{exitUsage, errors.New("what has changed? Use --subscription NAME or --identity")}
+	}
 	return carryOut(p, &c.changeFlags, terminal.Decision{}, func(ctx context.Context, s *session) (*operate.Plan[operate.Change], error) {
-		return s.PlanConfirm(ctx, c.Consumer, c.Subscription)
+		if c.Identity {
+			return s.PlanConfirmIdentity(ctx, c.Consumer, c.Subscription)
+		}
+		return s.PlanConfirm(ctx, c.Consumer, *c.Subscription)
 	})
 }

@@ -56,7 +56,7 @@ CSV may have commas, semicolons, tabs or bars, or be a table that psql or mysql 
 
 A file may have any number of rows. The limits are 64 MiB for a row, 1000 columns, and 64 KiB for a value that the flags ask for.
 
-A row becomes the claim that Yekbar would make for the message: its ID, or 'SOURCE ID' if it has a source. It has no scope. So a consumer with a Config.Scope other than ScopeGlobal doesn't find it, and applies the message again.
+A row becomes the claim that Yekbar would make for the message: its ID, or 'SOURCE ID' if it has a source. It has no scope. A worker refuses to go on if its first message has a scope, or differs from the rows in having a source.
 
 A message that gets a claim is never applied. So only rows whose message was processed may become claims. The command refuses and counts rows
 

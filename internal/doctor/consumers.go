@@ -23,6 +23,7 @@ func (e *examination) consumers() {
 		e.unreadable("consumers", err)
 		return
 	}
+	e.remembered(all)
 	for i, c := range all {
 		if counted[i].Effect {
 			e.effects = append(e.effects, c.Name)

@@ -3,7 +3,6 @@ package doctor
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 
 	"github.com/yekbar-go/yekbar"
@@ -66,22 +65,26 @@ func (c *comparing) compare(ctx context.Context, positioner broker.Positioner, p
 		return err
 	}
 	acknowledged, err := positioner.Positions(ctx)
-	if err != nil || maps.Equal(saved, acknowledged) {
-		return err
+	if err == nil && !maps.Equal(saved, acknowledged) {
+		err = c.look(ctx, positioner, saved, compareLimit)
 	}
-	if err := c.look(ctx, positioner, saved); err != nil {
+	if err != nil {
 		return err
 	}
 	if c.Missing != "" && !c.OthersHaveClaims && len(saved) > 0 {
-		return c.look(ctx, positioner, nil) // also at the messages before the saved positions
+		return c.look(ctx, positioner, nil, compareLimit) // also at the messages before the saved positions
 	}
-	return nil
+	if c.Missing == "" && !c.OthersHaveClaims {
+		err = c.look(ctx, positioner, nil, 1)
+		c.Missing = "" // before the saved positions, a claim may have been pruned
+	}
+	return err
 }
 
 // look reads the messages that were acknowledged after the given positions, newest
 // first. It stops when it has found a message with a claim and one without.
-func (c *comparing) look(ctx context.Context, positioner broker.Positioner, after map[string]string) error {
-	for m, err := range positioner.Acknowledged(ctx, after, compareLimit) {
+func (c *comparing) look(ctx context.Context, positioner broker.Positioner, after map[string]string, limit int) error {
+	for m, err := range positioner.Acknowledged(ctx, after, limit) {
 		if err != nil {
 			return err
 		}
@@ -120,17 +123,19 @@ func (c *comparing) hasClaim(ctx context.Context, m *yekbar.Message) (bool, erro
 
 // restored judges the comparison: was the database restored to an earlier moment?
 func (e *examination) restored(b *Broker) {
-	const later = "after a restore of the database, yekbar rewind has the broker deliver again, but only if it keeps acknowledged messages: see yekbar rewind --help"
+	const later = "after a restore of the database, yekbar recover has the broker deliver again, but only if it keeps acknowledged messages"
 	c := b.Compared
 	switch {
 	case !c.Done:
-		e.ok("restore", later)
+		e.skipped("restore", "name the consumer with --consumer, once a worker has run", "the acknowledged messages were not compared with the claims; %s", later)
 	case c.Err != nil:
 		e.unreadable("restore", c.Err)
+	case c.Missing == "" && !c.OthersHaveClaims:
+		e.skipped("restore", "if the database was restored, run yekbar recover", "no acknowledged message could be compared with a claim: the broker keeps none, their claims are pruned, or only the workers know their IDs")
 	case c.Missing == "":
 		e.ok("restore", "the acknowledged messages have claims; %s", later)
 	case c.OthersHaveClaims:
-		e.add("restore", Problem, fmt.Sprintf("stop its workers, then run yekbar rewind %s --broker URL --reason TEXT", b.Consumer),
+		e.add("restore", Problem, "stop all workers, then run yekbar recover --broker URL --reason TEXT",
 			"the database was restored to an earlier moment, and workers refuse to start: the broker counts message %q as acknowledged, but consumer %q has no claim of it, only of other messages", c.Missing, b.Consumer)
 		e.restoredEffects()
 	default:

@@ -37,6 +37,9 @@ func (e *examination) workers() {
 }
 
 func (e *examination) health(name, noun string, s *operate.Series) {
+	for _, w := range s.Warnings {
+		e.add("warnings", Warning, w.Mend, "%s: %s", name, w.Text)
+	}
 	healthy := 0
 	for _, w := range s.Workers {
 		switch {

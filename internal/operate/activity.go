@@ -52,6 +52,8 @@ type Series struct {
 	// 0 is no problem.
 	Running int
 	Topics  []string // sorted; at most 16 from each worker
+	// Warnings are those of the running workers, or else of the last one that ran.
+	Warnings []yekbar.Warning
 	// The rates are those of the last one or two minutes. If Running is 0, they are unknown.
 	PerMinute, DuplicatesPerMinute, FailedPerMinute float64
 
@@ -186,6 +188,18 @@ func (a *Activity) addWorkers(last, recent []yekbar.WorkerMinute) {
 			}
 			return b.SeenAt.Compare(a.SeenAt)
 		})
+		s.addWarnings(rows)
+	}
+}
+
+func (s *Series) addWarnings(last []yekbar.WorkerMinute) {
+	current := s.Workers[:min(len(s.Workers), max(s.Running, 1))]
+	for _, r := range last {
+		for _, warning := range r.Warnings {
+			if !slices.Contains(s.Warnings, warning) && slices.ContainsFunc(current, func(w Worker) bool { return w.ID == r.Worker }) {
+				s.Warnings = append(s.Warnings, warning)
+			}
+		}
 	}
 }
 

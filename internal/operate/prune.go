@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
+	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
@@ -128,7 +129,15 @@ func (o *Operator) checkRetention(ctx context.Context, consumer string, retentio
 	if retention < shortRetention {
 		warnings = []string{fmt.Sprintf("--retention is only %v (m means minutes; a month is 30d): if the broker delivers an older message again, it is set aside as dead, and not recognised as a duplicate", retention)}
 	}
-	return retention, warnings, nil
+	all, _, err := settings.Read(ctx, o.whole)
+	if c := all[consumer].Config; c.KeepsLongerThan(retention) {
+		kept := "for " + c.Retention.String()
+		if c.Retention == yekbar.KeepForever {
+			kept = "forever"
+		}
+		warnings = append(warnings, fmt.Sprintf("--retention is %v, but the workers keep claims %s (Config.Retention): a message that is sent again after its claim was deleted takes effect again", retention, kept))
+	}
+	return retention, warnings, err
 }
 
 // run moves the watermark and goes through all claims, again and again until p.For is

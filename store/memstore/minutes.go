@@ -42,7 +42,7 @@ func (s *Store) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) err
 }
 
 func copyMinute(r yekbar.WorkerMinute) yekbar.WorkerMinute {
-	r.Problems, r.Topics = slices.Clone(r.Problems), slices.Clone(r.Topics)
+	r.Problems, r.Topics, r.Warnings = slices.Clone(r.Problems), slices.Clone(r.Topics), slices.Clone(r.Warnings)
 	return r
 }
 

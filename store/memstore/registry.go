@@ -1,6 +1,7 @@
 package memstore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -15,6 +17,7 @@ import (
 type consumerRow struct {
 	subscription string
 	renamedTo    string // "" unless this is a former name
+	settings     string
 	pruning      schema.Pruning
 	paused       bool
 	pausedBy     yekbar.Actor
@@ -38,6 +41,9 @@ func (s *Store) Register(ctx context.Context, r yekbar.Registration) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.consumer(r.Consumer)
+	if c.renamedTo != "" && slices.Contains(r.FormerNames, c.renamedTo) { // the rename is reversed
+		c = consumerRow{subscription: c.subscription, pruning: c.pruning}
+	}
 	switch {
 	case c.renamedTo != "":
 		return &yekbar.RenamedError{Consumer: r.Consumer, Now: c.renamedTo}
@@ -53,25 +59,32 @@ func (s *Store) Register(ctx context.Context, r yekbar.Registration) error {
 	}
 	for _, former := range r.FormerNames {
 		if former != r.Consumer && s.consumers[former].renamedTo == "" {
-			c = s.moveAll(former, r.Consumer, c)
+			c = s.rename(former, r.Consumer, c)
 		}
 	}
 	s.consumers[r.Consumer] = c
+	for _, former := range slices.Sorted(maps.Keys(s.consumers)) {
+		if s.consumers[former].renamedTo == r.Consumer {
+			s.moveAll(former, r.Consumer)
+		}
+	}
 	return nil
 }
 
-// moveAll moves everything from a former name to the new one, and returns c,
-// the new name's row, with what the former name's row adds to it. If both names
-// have claimed a message, the applied claim stays. If both or neither are
-// applied, the new name's claim stays.
-func (s *Store) moveAll(former, name string, c consumerRow) consumerRow {
+// moveAll moves the rows of a former name to the new one, by the rules of
+// yekbar.RegistryStore.
+func (s *Store) moveAll(former, name string) {
 	for k, old := range s.claims {
 		if k.consumer != former {
 			continue
 		}
 		to := claimKey{name, k.messageID}
-		switch current, both := s.claims[to]; {
-		case !both:
+		current, both := s.claims[to]
+		formerWins := old.state == yekbar.StateApplied || s.hasCalls(k) && !s.hasCalls(to)
+		if !both || formerWins && current.state != yekbar.StateApplied {
+			delete(s.held, to)
+			delete(s.attempts, to)
+			delete(s.effects, to)
 			s.claims[to] = old
 			if h, ok := s.held[k]; ok {
 				h.Consumer = name
@@ -83,11 +96,6 @@ func (s *Store) moveAll(former, name string, c consumerRow) consumerRow {
 			if s.hasCalls(k) {
 				s.effects[to] = s.effects[k]
 			}
-		case old.state == yekbar.StateApplied && current.state != yekbar.StateApplied:
-			s.claims[to] = old
-			delete(s.held, to)
-			delete(s.attempts, to)
-			delete(s.effects, to)
 		}
 		delete(s.claims, k)
 		delete(s.held, k)
@@ -110,7 +118,11 @@ func (s *Store) moveAll(former, name string, c consumerRow) consumerRow {
 	maps.Copy(positions, s.positions[name])
 	s.positions[name] = positions
 	delete(s.positions, former)
+}
 
+// rename marks a former name. It returns c, the new name's row, with what the former
+// name's row adds to it.
+func (s *Store) rename(former, name string, c consumerRow) consumerRow {
 	f := s.consumer(former)
 	c.pruning = c.pruning.Merge(f.pruning)
 	if f.paused && !c.paused {
@@ -122,7 +134,8 @@ func (s *Store) moveAll(former, name string, c consumerRow) consumerRow {
 			s.consumers[n] = other
 		}
 	}
-	f.renamedTo = name
+	c.settings, f.settings = cmp.Or(c.settings, f.settings), ""
+	f.renamedTo, f.paused, f.pausedBy, f.pausedAt = name, true, settings.Renamed(), s.now()
 	s.consumers[former] = f
 	return c
 }

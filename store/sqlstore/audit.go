@@ -22,11 +22,7 @@ func unindexed(action string) string { return "NULLIF(" + action + ", '')" }
 // keepsHistory reports whether the tables have historyVersion. Call it outside of
 // transactions.
 func (s *Store) keepsHistory(ctx context.Context) (bool, error) {
-	err := s.needVersion(ctx, historyVersion)
-	if errors.Is(err, yekbar.ErrNotMigrated) {
-		return false, nil
-	}
-	return err == nil, err
+	return s.hasVersion(ctx, historyVersion)
 }
 
 // Record implements yekbar.OperatorStore.

@@ -74,11 +74,18 @@ func (t *transaction) nextStep(m *migration) (*step, error) {
 	if t.store.dialect != PostgreSQL || m.from == 0 {
 		return nil, nil
 	}
+	existing, err := schema.ColumnsAt(schema.PostgreSQL, min(m.from, schema.Version))
+	if err != nil {
+		return nil, err
+	}
 	for i, text := range m.statements {
 		if !addsIndex.MatchString(text) && !addsColumn.MatchString(text) {
 			continue
 		}
 		table := t.store.tableIn(text)
+		if _, exists := existing[table]; !exists {
+			continue // this migration creates the table, so no worker uses it
+		}
 		next, err := t.stepFor(table, text)
 		if err != nil {
 			return nil, err

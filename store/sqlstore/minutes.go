@@ -41,17 +41,28 @@ func (s *Store) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) err
 	if err := s.needVersion(ctx, minutesVersion); err != nil || len(rows) == 0 {
 		return err
 	}
+	warns, err := s.hasVersion(ctx, settingsVersion)
+	if err != nil {
+		return err
+	}
+	values := minuteValues
+	if warns {
+		values = "warnings, setup, " + values
+	}
 	var args []any
 	for _, r := range rows {
+		args = append(args, widthValue(r.Width), s.timeValue(r.Minute), r.Consumer, r.Worker)
+		if warns {
+			args = append(args, encodeWarnings(r.Warnings), schema.EncodeText(r.Setup))
+		}
 		args = append(args,
-			widthValue(r.Width), s.timeValue(r.Minute), r.Consumer, r.Worker,
 			r.Kind, schema.EncodeText(r.Release), schema.EncodeText(r.Host), r.State, schema.EncodeErrors(r.Problems), schema.EncodeErrors(r.Topics),
 			r.Applied, r.Duplicates, r.Failed, r.Died, sql.NullInt64{Int64: r.Lag.Milliseconds(), Valid: r.HasLag}, r.MaxLag.Milliseconds(),
 			s.timeValue(r.StartedAt), s.timeValue(r.StateAt), s.timeValue(r.SeenAt))
 	}
 	d, table := s.dialect, s.table(schema.WorkerMinutes)
 	var set []string
-	for column := range strings.SplitSeq(minuteValues, ", ") {
+	for column := range strings.SplitSeq(values, ", ") {
 		value := d.newValue(column)
 		if d == MariaDB {
 			value = "IF(VALUES(seen_at) >= seen_at, " + value + ", " + column + ")"
@@ -62,8 +73,8 @@ func (s *Store) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) err
 	if d == MariaDB {
 		as, notOlder = "", ""
 	}
-	err := s.aside(ctx, nil, clauses(
-		"INSERT INTO "+table+as+" ("+minuteKey+", "+minuteValues+")",
+	err = s.aside(ctx, nil, clauses(
+		"INSERT INTO "+table+as+" ("+minuteKey+", "+values+")",
 		"VALUES "+strings.TrimSuffix(strings.Repeat("("+marks(len(args)/len(rows))+"), ", len(rows)), ", "),
 		d.onConflict(minuteKey)+strings.Join(set, ", "),
 		notOlder,
@@ -154,13 +165,23 @@ func (s *Store) wholeMinutes(ctx context.Context, width time.Duration, from time
 		// CROSS JOIN makes SQLite look up each key, instead of reading all rows again.
 		tables, matches = keys+" CROSS JOIN "+tables, "AND m.minute = k.minute AND m.consumer_name = k.consumer_name AND m.worker = k.worker"
 	}
+	warnings := "'[]', ''"
+	if warns, err := s.hasVersion(ctx, settingsVersion); err != nil {
+		return nil, fmt.Errorf("sqlstore: read the figures of the workers: %w", err)
+	} else if warns {
+		warnings = "COALESCE(m.warnings, '[]'), COALESCE(m.setup, '')"
+	}
 	err = s.readMinutes(ctx, func(rows *sql.Rows) error {
+		var texts []string
 		r := yekbar.WorkerMinute{Width: width}
 		var minute, started, state, seen instant
 		var lag sql.NullInt64
 		var maxLag int64
 		err := rows.Scan(&minute, &r.Consumer, &r.Worker, &r.Kind, encoded{&r.Release}, encoded{&r.Host}, &r.State,
-			encodedList{&r.Problems}, encodedList{&r.Topics}, &r.Applied, &r.Duplicates, &r.Failed, &r.Died, &lag, &maxLag, &started, &state, &seen)
+			encodedList{&r.Problems}, encodedList{&r.Topics}, &r.Applied, &r.Duplicates, &r.Failed, &r.Died, &lag, &maxLag, &started, &state, &seen, encodedList{&texts}, encoded{&r.Setup})
+		for ; len(texts) >= 2; texts = texts[2:] {
+			r.Warnings = append(r.Warnings, yekbar.Warning{Text: texts[0], Mend: texts[1]})
+		}
 		r.Minute, r.StartedAt, r.StateAt, r.SeenAt = minute.Time, started.Time, state.Time, seen.Time
 		r.Lag, r.HasLag, r.MaxLag = time.Duration(lag.Int64)*time.Millisecond, lag.Valid, time.Duration(maxLag)*time.Millisecond
 		all = append(all, r)
@@ -168,7 +189,7 @@ func (s *Store) wholeMinutes(ctx context.Context, width time.Duration, from time
 	}, clauses(
 		"SELECT "+d.micros("m.minute")+", "+presentName+", m.worker, m.kind, m.release_name, m.host, m.state,",
 		"  m.problems, m.topics, m.applied, m.duplicates, m.failed, m.died, m.lag_ms, m.max_lag_ms,",
-		"  "+d.micros("m.started_at")+", "+d.micros("m.state_at")+", "+d.micros("m.seen_at"),
+		"  "+d.micros("m.started_at")+", "+d.micros("m.state_at")+", "+d.micros("m.seen_at")+", "+warnings,
 		"FROM "+tables,
 		s.joinConsumers(),
 		"WHERE m.width = ? AND m.minute >= ?",
@@ -218,6 +239,14 @@ func (s *Store) readMinutes(ctx context.Context, row func(*sql.Rows) error, text
 		return fmt.Errorf("sqlstore: read the figures of the workers: %w", err)
 	}
 	return nil
+}
+
+func encodeWarnings(all []yekbar.Warning) string {
+	var texts []string
+	for _, w := range all {
+		texts = append(texts, w.Text, w.Mend)
+	}
+	return schema.EncodeErrors(texts)
 }
 
 // encodedList scans texts that schema.EncodeErrors wrote.

@@ -4,11 +4,13 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -75,11 +77,15 @@ func (t *transaction) readConsumer(name, lock string) (c consumerRow, found bool
 // interrupted, the next call goes on.
 func (s *Store) Register(ctx context.Context, r yekbar.Registration) error {
 	explain := func(err error) error { return fmt.Errorf("sqlstore: register consumer %q: %w", r.Consumer, err) }
-	if err := s.ownTx(ctx, func(t *transaction) (commit bool, err error) { return true, t.register(r) }); err != nil {
+	hasSettings, err := s.hasVersion(ctx, settingsVersion)
+	if err != nil {
+		return explain(err)
+	}
+	if err := s.ownTx(ctx, func(t *transaction) (commit bool, err error) { return true, t.register(r, hasSettings) }); err != nil {
 		return explain(err)
 	}
 	var former []string
-	err := s.read(ctx, func(rows *sql.Rows) error {
+	err = s.read(ctx, func(rows *sql.Rows) error {
 		var name string
 		if err := rows.Scan(&name); err != nil {
 			return err
@@ -98,7 +104,7 @@ func (s *Store) Register(ctx context.Context, r yekbar.Registration) error {
 	return nil
 }
 
-func (t *transaction) register(r yekbar.Registration) error {
+func (t *transaction) register(r yekbar.Registration, hasSettings bool) error {
 	names := append([]string{r.Consumer}, r.FormerNames...)
 	slices.Sort(names) // all processes lock the rows in the same order, so none waits for ever
 	names = slices.Compact(names)
@@ -111,6 +117,12 @@ func (t *transaction) register(r yekbar.Registration) error {
 		all[name] = c
 	}
 	c := all[r.Consumer]
+	if slices.Contains(r.FormerNames, c.renamedTo) { // the rename is reversed
+		c.renamedTo, c.paused = "", false
+		if err := t.setConsumer(r.Consumer, "renamed_to = NULL, paused = ?, paused_by = NULL, paused_reason = NULL, paused_at = NULL", false); err != nil {
+			return err
+		}
+	}
 	switch {
 	case c.renamedTo != "":
 		return &yekbar.RenamedError{Consumer: r.Consumer, Now: c.renamedTo}
@@ -126,13 +138,23 @@ func (t *transaction) register(r yekbar.Registration) error {
 			return &yekbar.RenamedError{Consumer: name, Now: to}
 		}
 	}
+	return t.renameAll(r.Consumer, c, all, hasSettings)
+}
+
+// renameAll marks the other names of all as former names. The consumer, whose row is c, gets
+// their pause, watermark and settings.
+func (t *transaction) renameAll(consumer string, c consumerRow, all map[string]consumerRow, hasSettings bool) error {
 	p, pause := c.pruning, c
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(all)) {
 		f := all[name]
-		if name == r.Consumer || f.renamedTo != "" {
+		if name == consumer || f.renamedTo != "" {
 			continue
 		}
-		if err := t.rename(name, r.Consumer); err != nil {
+		err := t.rename(name, consumer, c.now)
+		if err == nil && hasSettings {
+			err = t.moveSettings(name, consumer)
+		}
+		if err != nil {
 			return err
 		}
 		if p = p.Merge(f.pruning); f.paused && !pause.paused {
@@ -140,18 +162,21 @@ func (t *transaction) register(r yekbar.Registration) error {
 		}
 	}
 	if pause.paused && !c.paused {
-		if err := t.pause(r.Consumer, pause.pausedBy, pause.pausedAt); err != nil {
+		if err := t.pause(consumer, pause.pausedBy, pause.pausedAt); err != nil {
 			return err
 		}
 	}
 	if p == c.pruning {
 		return nil
 	}
-	return t.setPruning(r.Consumer, p)
+	return t.setPruning(consumer, p)
 }
 
 // rename marks a former name, and the names that were renamed to it earlier.
-func (t *transaction) rename(former, name string) error {
+func (t *transaction) rename(former, name string, now time.Time) error {
+	if err := t.pause(former, settings.Renamed(), now); err != nil {
+		return err
+	}
 	if err := t.exec(clauses("UPDATE "+t.store.table(schema.Consumers), "SET renamed_to = ?", "WHERE renamed_to = ?"), name, former); err != nil {
 		return err
 	}

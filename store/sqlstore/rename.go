@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -34,8 +35,12 @@ func (s *Store) moveAll(ctx context.Context, former, name string) error {
 	for _, move := range moves {
 		for n, tries := moveBatch, 1; n == moveBatch; {
 			err := s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
-				if _, err := t.lockConsumer(former); err != nil {
+				c, err := t.lockConsumer(former)
+				if err != nil {
 					return false, err
+				}
+				if c.renamedTo != name { // another rename has begun, and moves the rest
+					return false, &yekbar.RenamedError{Consumer: name, Now: cmp.Or(c.renamedTo, former)}
 				}
 				n, err = move(t, former, name)
 				return n > 0, err
@@ -62,7 +67,8 @@ func isMoveRace(err error) bool {
 
 // moveClaims moves claims, and the rows that belong to them. If both names have
 // claimed a message, the applied claim stays. If both or neither are applied,
-// the new name's claim stays.
+// the new name's claim stays, unless only the former name has begun an effect's call:
+// a repeat needs that call's key.
 func (t *transaction) moveClaims(former, name string) (int, error) {
 	ids, err := t.firstMessages(t.store.sql.claims, former)
 	if err != nil || len(ids) == 0 {
@@ -83,10 +89,16 @@ func (t *transaction) moveClaims(former, name string) (int, error) {
 	)
 	for _, id := range ids {
 		newState, both := newStates[id]
+		formerWins := formerStates[id] == yekbar.StateApplied
+		if both && !formerWins && newState != yekbar.StateApplied {
+			if formerWins, err = t.onlyFormerCalled(former, name, id); err != nil {
+				return 0, err
+			}
+		}
 		switch {
 		case !both:
 			moved = append(moved, id)
-		case formerStates[id] == yekbar.StateApplied && newState != yekbar.StateApplied:
+		case formerWins && newState != yekbar.StateApplied:
 			replaced, moved = append(replaced, id), append(moved, id)
 		default:
 			dropped = append(dropped, id)
@@ -102,6 +114,15 @@ func (t *transaction) moveClaims(former, name string) (int, error) {
 		return 0, err
 	}
 	return len(ids), t.moveMessages(former, name, moved, messageTables...)
+}
+
+func (t *transaction) onlyFormerCalled(former, name, id string) (bool, error) {
+	callers, err := t.queryStrings(clauses(
+		"SELECT consumer_name",
+		"FROM "+t.store.table(schema.EffectCalls),
+		"WHERE consumer_name IN (?, ?) AND message_id = ?",
+	), former, name, id)
+	return slices.Equal(callers, []string{former}), err
 }
 
 // firstMessages returns the message IDs of the next batch.

@@ -81,5 +81,14 @@ func (s *Store) needVersion(ctx context.Context, version int) error {
 	return nil
 }
 
+// hasVersion is needVersion for a caller that also works with older tables.
+func (s *Store) hasVersion(ctx context.Context, version int) (bool, error) {
+	err := s.needVersion(ctx, version)
+	if errors.Is(err, yekbar.ErrNotMigrated) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
 // forgetVersion makes needVersion ask the database again.
 func (s *Store) forgetVersion() { s.knownVersion.Store(0) }

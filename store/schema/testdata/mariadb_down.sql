@@ -1,3 +1,11 @@
+ALTER TABLE `Shop1_worker_minutes` DROP COLUMN `warnings`, DROP COLUMN `setup`;
+
+ALTER TABLE `Shop1_consumers`
+  ALTER COLUMN `first_seen` SET DEFAULT (UTC_TIMESTAMP(6)),
+  DROP COLUMN `settings`;
+
+UPDATE `Shop1_schema_version` SET `version` = 6, `migrated_at` = UTC_TIMESTAMP(6);
+
 DROP TABLE `Shop1_effect_rates`;
 
 DROP TABLE `Shop1_entity_versions`;

@@ -1,3 +1,9 @@
+ALTER TABLE "Msg-1 ""it's"""."worker_minutes" DROP COLUMN warnings, DROP COLUMN setup;
+
+ALTER TABLE "Msg-1 ""it's"""."consumers" DROP COLUMN settings;
+
+UPDATE "Msg-1 ""it's"""."schema_version" SET version = 6, migrated_at = clock_timestamp();
+
 DROP TABLE "Msg-1 ""it's"""."effect_rates";
 
 DROP TABLE "Msg-1 ""it's"""."entity_versions";

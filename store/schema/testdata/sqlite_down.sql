@@ -1,3 +1,11 @@
+ALTER TABLE "main"."Shop1_worker_minutes" DROP COLUMN warnings;
+
+ALTER TABLE "main"."Shop1_worker_minutes" DROP COLUMN setup;
+
+ALTER TABLE "main"."Shop1_consumers" DROP COLUMN settings;
+
+UPDATE "main"."Shop1_schema_version" SET version = 6, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');
+
 DROP TABLE "main"."Shop1_effect_rates";
 
 DROP TABLE "main"."Shop1_entity_versions";

@@ -73,7 +73,11 @@ func (i *Import) Run(ctx context.Context, by yekbar.Actor) error {
 	if err := table.Check(ctx, db, dialect); err != nil {
 		return err
 	}
-	for _, note := range table.notes {
+	notes, err := i.scopeNote(ctx)
+	if err != nil {
+		return err
+	}
+	for _, note := range append(notes, table.notes...) {
 		i.Out.Note("note: %s", words.Safe(note))
 	}
 	if err := i.Out.Err(); err != nil { // nobody has seen the notes
@@ -87,7 +91,7 @@ func (i *Import) Run(ctx context.Context, by yekbar.Actor) error {
 	} else if err := i.Store.Record(ctx, yekbar.AuditEntry{Action: "import", Consumer: i.Consumer, By: by, Detail: []byte("from " + table.Name)}); err != nil {
 		return err
 	}
-	report, err := Run(ctx, i.Store, table.Rows(ctx, db, dialect), config)
+	report, err := Run(ctx, i.Store, i.remembering(ctx, table.Rows(ctx, db, dialect)), config)
 	if err != nil && report.Read == 0 {
 		return err
 	}

@@ -1,0 +1,78 @@
+// Package settings describes what the database remembers of a consumer from one start to
+// the next: its configuration, an import, and a loss of claims. It is the column settings
+// of the table consumers, as JSON. It contains nothing from messages.
+package settings
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// ReportedFor is how long a change or a loss is reported, and how long a confirmation waits
+// for its deploy.
+const ReportedFor = 7 * 24 * time.Hour
+
+// Settings are those of one consumer. The zero value accepts any worker. Times are by the
+// database's clock.
+type Settings struct {
+	Config // of the last start
+
+	// Changed has the time of each risky change, by the name of its field in the user's Config.
+	Changed map[string]time.Time `json:"changed,omitempty"`
+	// ConfirmedAt is when a person allowed the next switch of the scope.
+	ConfirmedAt time.Time `json:"confirmed_at,omitzero"`
+	// Import describes imported claims, until a message has agreed with them.
+	Import Import `json:"import,omitzero"`
+
+	// Queues are hashes of the source's QueueIDs. The consumer has read them since QueuesAt.
+	Queues   []string  `json:"queues,omitempty"`
+	QueuesAt time.Time `json:"queues_at,omitzero"`
+
+	// LostAt is when a worker found that the database had lost claims. LostAfter is a hash
+	// of the positions stored then, by which a restarted worker recognises the same loss.
+	LostAt      time.Time `json:"lost_at,omitzero"`
+	LostAfter   string    `json:"lost_after,omitempty"`
+	RecoveredAt time.Time `json:"recovered_at,omitzero"`
+}
+
+// The kinds of yekbar.Config.Scope.
+const (
+	NoScope    = "none" // also ScopeGlobal, which makes the same keys
+	TopicScope = "topic"
+	OwnScope   = "own"
+)
+
+// Config is the part of a consumer's configuration that must not change unnoticed.
+type Config struct {
+	Scope     string        `json:"scope,omitempty"` // "": the whole Config is unknown
+	OwnID     bool          `json:"own_id,omitempty"`
+	Entity    bool          `json:"entity,omitempty"`
+	Rate      bool          `json:"rate,omitempty"`
+	Retention time.Duration `json:"retention,omitempty"` // may be yekbar.KeepForever
+}
+
+// Import says which kinds of claims were imported. None has a scope.
+type Import struct {
+	WithSource    bool `json:"with_source,omitempty"`
+	WithoutSource bool `json:"without_source,omitempty"`
+	// Mismatch says how a message disagreed with them, in a fixed sentence.
+	Mismatch string `json:"mismatch,omitempty"`
+}
+
+// Parse reads the column. Damaged text counts as empty, so that it stops no worker.
+func Parse(column string) (s Settings) {
+	if json.Unmarshal([]byte(column), &s) != nil {
+		return Settings{}
+	}
+	return s
+}
+
+// Apply returns the column after a change.
+func Apply(column string, now time.Time, change ChangeFunc) (string, error) {
+	s := Parse(column)
+	change(&s, now.UTC())
+	text, err := json.Marshal(s)
+	return string(text), err
+}
+
+func recent(at, now time.Time) bool { return now.Sub(at) < ReportedFor }

@@ -1,0 +1,57 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+// A ChangeFunc changes settings while their row is locked.
+type ChangeFunc func(s *Settings, now time.Time)
+
+// A Store keeps settings. On tables before version 7, its first two methods return
+// yekbar.ErrNotMigrated. A renamed consumer gets the settings of its former name.
+type Store interface {
+	// ReadSettings returns the settings by consumer, without former names, and the time.
+	ReadSettings(ctx context.Context) (all map[string]Settings, now time.Time, err error)
+	ChangeSettings(ctx context.Context, consumer string, change ChangeFunc) error
+	// HasClaims reports whether a consumer has applied a message since a time. For the zero
+	// time, a claim in any state counts.
+	HasClaims(ctx context.Context, consumer string, since time.Time) (bool, error)
+}
+
+// Read is Store.ReadSettings for any store. One that can't keep settings has none.
+func Read(ctx context.Context, store any) (all map[string]Settings, now time.Time, err error) {
+	if s, ok := yekbar.Find[Store](store); ok {
+		all, now, err = s.ReadSettings(ctx)
+	}
+	if now.IsZero() {
+		now = time.Now()
+	}
+	return all, now, unlessTooOld(err)
+}
+
+// Change is Store.ChangeSettings for any store. One that can't keep settings does nothing.
+func Change(ctx context.Context, store any, consumer string, change ChangeFunc) error {
+	if s, ok := yekbar.Find[Store](store); ok {
+		return unlessTooOld(s.ChangeSettings(ctx, consumer, change))
+	}
+	return nil
+}
+
+// HasClaims is Store.HasClaims for any store. It is false if the store can't tell.
+func HasClaims(ctx context.Context, store any, consumer string, since time.Time) (bool, error) {
+	if s, ok := yekbar.Find[Store](store); ok {
+		return s.HasClaims(ctx, consumer, since)
+	}
+	return false, nil
+}
+
+func unlessTooOld(err error) error {
+	if errors.Is(err, yekbar.ErrNotMigrated) {
+		return nil
+	}
+	return err
+}

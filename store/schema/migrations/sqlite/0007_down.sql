@@ -1,0 +1,7 @@
+ALTER TABLE {{table "worker_minutes"}} DROP COLUMN warnings;
+
+ALTER TABLE {{table "worker_minutes"}} DROP COLUMN setup;
+
+ALTER TABLE {{table "consumers"}} DROP COLUMN settings;
+
+UPDATE {{table "schema_version"}} SET version = 6, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');

@@ -1,0 +1,99 @@
+package sqlstore
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"time"
+
+	"github.com/yekbar-go/yekbar/internal/settings"
+	"github.com/yekbar-go/yekbar/store/schema"
+)
+
+var _ settings.Store = (*Store)(nil)
+
+// settingsVersion is the version of the tables that has consumers.settings and
+// worker_minutes.warnings.
+const settingsVersion = 7
+
+// ReadSettings is for Yekbar's own packages. It returns what the consumers' rows remember.
+func (s *Store) ReadSettings(ctx context.Context) (map[string]settings.Settings, time.Time, error) {
+	all := map[string]settings.Settings{}
+	var now instant
+	err := s.needVersion(ctx, settingsVersion)
+	if err == nil {
+		err = s.read(ctx, func(rows *sql.Rows) error {
+			var name, column string
+			err := rows.Scan(&name, &column, &now)
+			all[name] = settings.Parse(column)
+			return err
+		}, clauses(
+			"SELECT consumer_name, COALESCE(settings, ''), "+s.dialect.micros(s.dialect.now()),
+			"FROM "+s.table(schema.Consumers),
+			"WHERE renamed_to IS NULL",
+		))
+	}
+	if err != nil {
+		return nil, time.Time{}, fmt.Errorf("sqlstore: read the settings of the consumers: %w", err)
+	}
+	return all, now.Time, nil
+}
+
+// ChangeSettings is for Yekbar's own packages. It changes what a consumer's row remembers.
+func (s *Store) ChangeSettings(ctx context.Context, consumer string, change settings.ChangeFunc) error {
+	err := s.needVersion(ctx, settingsVersion)
+	if err == nil {
+		err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
+			c, err := t.lockConsumer(consumer)
+			if err != nil {
+				return false, err
+			}
+			column, err := t.readSettings(consumer)
+			if err == nil {
+				column.String, err = settings.Apply(column.String, c.now, change)
+			}
+			if err != nil {
+				return false, err
+			}
+			return true, t.setConsumer(consumer, "settings = ?", column.String)
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("sqlstore: store the settings of consumer %q: %w", consumer, err)
+	}
+	return nil
+}
+
+func (t *transaction) readSettings(consumer string) (column sql.NullString, err error) {
+	_, err = t.queryOne([]any{&column}, clauses("SELECT settings", "FROM "+t.store.table(schema.Consumers), ofConsumer), consumer)
+	return column, err
+}
+
+// moveSettings gives a consumer the settings of its former name, unless it has its own.
+func (t *transaction) moveSettings(former, name string) error {
+	column, err := t.readSettings(former)
+	if err != nil || !column.Valid {
+		return err
+	}
+	if err := t.setConsumer(name, "settings = COALESCE(settings, ?)", column.String); err != nil {
+		return err
+	}
+	return t.setConsumer(former, "settings = NULL")
+}
+
+// HasClaims is for Yekbar's own packages. It reports whether a consumer has applied a message
+// since a time. For the zero time, a claim in any state counts.
+func (s *Store) HasClaims(ctx context.Context, consumer string, since time.Time) (found bool, err error) {
+	where, args := ofConsumer, []any{consumer}
+	if !since.IsZero() {
+		where, args = where+" AND state = 'applied' AND processed_at >= ?", append(args, s.timeValue(since))
+	}
+	err = s.read(ctx, func(*sql.Rows) error {
+		found = true
+		return nil
+	}, clauses("SELECT 1", "FROM "+s.sql.claims, where, "ORDER BY message_id", "LIMIT 1"), args...)
+	if err != nil {
+		return false, fmt.Errorf("sqlstore: look for claims of consumer %q: %w", consumer, err)
+	}
+	return found, nil
+}

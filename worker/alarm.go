@@ -1,0 +1,92 @@
+package worker
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/settings"
+	"github.com/yekbar-go/yekbar/internal/survey"
+)
+
+// A restored database has also forgotten the calls that effects have made. So a worker with
+// evidence of a restore pauses all effects, and stores the time. positions.go and
+// witnesses.go find the evidence.
+
+// raiseAlarm returns an error only if the alarm could not be stored.
+func (w *Worker) raiseAlarm(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*recordTimeout)
+	defer cancel()
+	var last error
+	_ = w.untilAnswered(ctx, func(ctx context.Context) error { // last also tells of a timeout
+		if last = w.storeAlarm(ctx); errors.Is(last, yekbar.ErrSchema) { // the backup has older tables, as the store now knows
+			last = w.storeAlarm(ctx)
+		}
+		return last
+	})
+	if last != nil { // not wrapped: nobody may wait it out as an outage
+		return errors.New("the effects may not be paused, so stop their workers now: " + last.Error())
+	}
+	return nil
+}
+
+// storeAlarm pauses first, so that the next start finishes the work after a kill.
+func (w *Worker) storeAlarm(ctx context.Context) error {
+	stored, _, err := settings.Read(ctx, w.p.Unwrap())
+	var saved map[string]string
+	if err == nil && w.positions != nil {
+		saved, err = w.positions.Positions(ctx, w.p.Name())
+	}
+	after := shortHash(fmt.Sprint(saved))
+	if err != nil || !isClosed(w.prepared) && stored[w.p.Name()].LostAfter == after {
+		return err // a worker that is refused again and again must not undo a person's resume
+	}
+	all, err := survey.Consumers(ctx, w.operator)
+	if err != nil {
+		return err
+	}
+	for _, c := range all {
+		if c.Subscription == effectsSubscription && !c.Paused {
+			if err := w.operator.SetPaused(ctx, c.Name, true, settings.Alarm()); err != nil {
+				return err
+			}
+			w.log.Error("the database has lost claims, so an effect is paused until you run yekbar recover", "effect", c.Name)
+		}
+	}
+	return settings.Change(ctx, w.p.Unwrap(), w.p.Name(), func(s *settings.Settings, now time.Time) {
+		s.LostAt, s.LostAfter, s.RecoveredAt = now, after, time.Time{}
+	})
+}
+
+func shortHash(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:12])
+}
+
+// reportLoss logs an alarm that any consumer has stored. An effect that the backup doesn't
+// know has missed the pause. It gets it now, unless a person has resumed another effect.
+func (w *Worker) reportLoss(ctx context.Context) error {
+	for _, name := range slices.Sorted(maps.Keys(w.remembered.all)) {
+		s := w.remembered.all[name]
+		report, lost := s.Loss(w.remembered.at)
+		if !lost || !s.RecoveredAt.IsZero() {
+			continue
+		}
+		w.log.Error(report.Text+": "+report.Mend, "found_by", name)
+		if _, known := w.remembered.all[w.p.Name()]; known || !w.performsEffects() {
+			return nil
+		}
+		all, err := survey.Consumers(ctx, w.operator)
+		if err != nil || slices.ContainsFunc(all, func(c yekbar.ConsumerStatus) bool { return c.Subscription == effectsSubscription && !c.Paused }) {
+			return err
+		}
+		return w.operator.SetPaused(ctx, w.p.Name(), true, settings.Alarm())
+	}
+	return nil
+}

@@ -1,0 +1,146 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/settings"
+	"github.com/yekbar-go/yekbar/internal/wait"
+)
+
+// A gap is a run of acknowledged messages without claims. A restore makes one, but so does a
+// changed Config.ID. This file tells them apart: after a restore, older messages have claims.
+
+const (
+	// olderLook is how many messages show whether the worker finds earlier claims.
+	olderLook = 20
+	// adviceTimeout limits a check that only warns. The broker may not allow it.
+	adviceTimeout = 5 * time.Second
+)
+
+// explainGap returns the error for a message without a claim that was acknowledged after the
+// positions saved. With evidence of a restore, it also raises the alarm.
+func (w *Worker) explainGap(ctx context.Context, id string, saved map[string]string) error {
+	before, c := &w.remembered.own, w.ownConfig()
+	fixed := before.FixedKeys(c, w.remembered.at)
+	if !fixed {
+		if moves, err := w.positionsMove(ctx, saved); moves || err != nil {
+			return err
+		}
+	}
+	gap := fmt.Errorf("%w: the broker counts message %q as acknowledged, but it has no claim", yekbar.ErrBehindBroker, id)
+	forgotten, err := w.wasForgotten(ctx, id)
+	if err != nil {
+		return err
+	}
+	if forgotten {
+		return fmt.Errorf("%w, because a person has deleted it: start once with a reason in Config.TakesOver", gap)
+	}
+	restored, err := w.olderHaveClaims(ctx, saved, fixed)
+	switch {
+	case err != nil:
+		return err
+	case !restored || before.OtherKeys(c):
+		return fmt.Errorf("%w, and the worker may be looking under other keys. Has Config.ID or Config.Scope changed? Then a rewind would apply messages twice: undo the change, or start once with a reason in Config.TakesOver. Was the database restored? Stop all workers, and run yekbar recover", gap)
+	}
+	return errors.Join(fmt.Errorf("%w: the database was probably restored, or failed over, to an earlier moment. %s (if another program has consumed these messages, say so in Config.TakesOver instead)",
+		gap, w.recoverAdvice(nil)), w.raiseAlarm(ctx))
+}
+
+// positionsMove reports whether another worker stores newer positions. It does that only while
+// it finds its own claims. So it makes other keys, as in the rollout of a new Config.ID.
+func (w *Worker) positionsMove(ctx context.Context, saved map[string]string) (bool, error) {
+	if !wait.For(ctx, 2*positionsEvery) {
+		return false, ctx.Err()
+	}
+	now, err := w.positions.Positions(ctx, w.p.Name())
+	return err == nil && !maps.Equal(saved, now), err
+}
+
+// olderHaveClaims reports whether the last messages before the positions saved have claims. If
+// they are out of reach, it needs other evidence: the keys are fixed, or the gap is longer than
+// the work that a killed worker leaves without a position.
+func (w *Worker) olderHaveClaims(ctx context.Context, saved map[string]string, fixed bool) (bool, error) {
+	reach, tries := positionsLook, 1 // still older claims may be from before a rollback
+	if fixed {
+		reach, tries = firstLook, olderLook
+	}
+	newer, length := map[string]bool{}, 0
+	for id, err := range w.acknowledged(ctx, saved, reach) {
+		if err != nil {
+			return false, err
+		}
+		newer[id] = true
+		if length++; length == reach {
+			return true, nil
+		}
+	}
+	tried := 0
+	for id, err := range w.acknowledged(ctx, nil, length+olderLook) {
+		if err != nil || tried == tries {
+			return false, err
+		}
+		if newer[id] {
+			continue
+		}
+		tried++
+		if known, err := w.hasClaim(ctx, id); known || err != nil {
+			return known, err
+		}
+	}
+	return tried == 0 && fixed, nil
+}
+
+// logHiddenGap is checkPositions with Config.TakesOver. That setting explains only a gap before
+// the consumer's first position.
+func (w *Worker) logHiddenGap(ctx context.Context, saved map[string]string) {
+	if len(saved) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+	switch id, err := w.firstUnclaimed(ctx, saved); {
+	case err != nil:
+		w.log.Info("whether the database was restored can't be checked", "error", err)
+	case id != "":
+		hidden := yekbar.Warning{
+			Text: "messages were acknowledged after the stored position, but have no claims. Config.TakesOver lets the worker go on. If the database was restored, they are lost",
+			Mend: "remove Config.TakesOver. After a restore, follow the advice in the worker's log",
+		}
+		w.log.Error(hidden.Text+". "+w.recoverAdvice(saved), "message", id)
+		w.warnings.Raise(slog.New(slog.DiscardHandler), hidden)
+	}
+}
+
+// lastAreUnclaimed reports whether none of the last acknowledged messages has a claim, although
+// the consumer has applied messages within its retention. That finds an edited Config.ID.
+func (w *Worker) lastAreUnclaimed(ctx context.Context) (unclaimed bool) {
+	if !w.seesAcknowledged() || w.config.TakesOver != "" || w.remembered.own.Import != (settings.Import{}) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+	watermark, _, _ := w.window.now()
+	if has, err := settings.HasClaims(ctx, w.p.Unwrap(), w.p.Name(), watermark); !has || err != nil {
+		return false
+	}
+	for id, err := range w.acknowledged(ctx, nil, olderLook) {
+		known := false
+		if err == nil {
+			known, err = w.hasClaim(ctx, id)
+		}
+		if err != nil {
+			w.log.Info("whether the last acknowledged messages have claims can't be checked", "error", err)
+		}
+		if known || err != nil {
+			return false
+		}
+		unclaimed = true
+	}
+	return unclaimed
+}

@@ -1,0 +1,137 @@
+package worker
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/settings"
+)
+
+// This file compares the worker with what the database remembers of its consumer.
+
+// remembered has the stored settings, as they were read at the start.
+type remembered struct {
+	all map[string]settings.Settings
+	own settings.Settings // or those of a former name
+	at  time.Time
+}
+
+// ownConfig returns the settings to remember. They are unknown if a wrapper hides them.
+func (w *Worker) ownConfig() settings.Config {
+	consumer, ok := yekbar.Find[interface{ Config() yekbar.Config }](w.p)
+	if !ok {
+		return settings.Config{}
+	}
+	same := func(f, g any) bool { return reflect.ValueOf(f).Pointer() == reflect.ValueOf(g).Pointer() }
+	c, scope := consumer.Config(), settings.OwnScope
+	switch {
+	case c.Scope == nil || same(c.Scope, yekbar.ScopeGlobal):
+		scope = settings.NoScope
+	case same(c.Scope, yekbar.ScopeTopic) && !w.performsEffects(): // a planned message may have no topic
+		scope = settings.TopicScope
+	}
+	return settings.Config{
+		Scope: scope, OwnID: !same(c.ID, yekbar.IDFromTransport) && !same(c.ID, yekbar.IDFromCloudEvents),
+		Entity: c.Entity != nil, Rate: w.rate.store != nil, Retention: w.p.Retention(),
+	}
+}
+
+// checkSettings refuses a worker that would find none of its consumer's claims. It writes
+// nothing, so the previous release can still start.
+func (w *Worker) checkSettings(ctx context.Context) (err error) {
+	r, c := &w.remembered, w.ownConfig()
+	if r.all, r.at, err = settings.Read(ctx, w.p.Unwrap()); err != nil {
+		return err
+	}
+	for _, name := range append(slices.Clone(w.config.FormerNames), w.p.Name()) {
+		s, stored := r.all[name]
+		if !stored {
+			continue
+		}
+		r.own = s
+		if s.Import.Mismatch != "" && !s.OtherKeys(c) && w.caps.MaxAttempts > 0 {
+			// Another look at a message would use up one of its deliveries at each restart.
+			return settings.ImportRefusal(name, s.Import.Mismatch)
+		}
+		if refusal := s.Refusal(name, c, r.at); refusal != nil {
+			switch has, err := settings.HasClaims(ctx, w.p.Unwrap(), name, time.Time{}); {
+			case err != nil:
+				return err
+			case has:
+				return refusal
+			}
+		}
+	}
+	return nil
+}
+
+// storeSettings remembers this start, and warns of what has changed. yekbar doctor finds these
+// warnings in the settings, so a restart doesn't end them.
+func (w *Worker) storeSettings(ctx context.Context) error {
+	store, name, c := w.p.Unwrap(), w.p.Name(), w.ownConfig()
+	keysMatter := true
+	if w.remembered.own.OtherKeys(c) {
+		var err error
+		if keysMatter, err = settings.HasClaims(ctx, store, name, time.Time{}); err != nil {
+			return err
+		}
+	}
+	unclaimed := w.lastAreUnclaimed(ctx)
+	own := w.remembered.own
+	changes := new(settings.Settings).Start(name, c, unclaimed, time.Now()) // if the tables keep no settings
+	err := settings.Change(ctx, store, name, func(s *settings.Settings, now time.Time) {
+		if !keysMatter {
+			s.Scope, s.OwnID = c.Scope, c.OwnID
+		}
+		changes = s.Start(name, c, unclaimed, now)
+		if queues := w.queueHashes(); !slices.Equal(s.Queues, queues) {
+			s.Queues, s.QueuesAt = queues, now
+		}
+		own = *s
+	})
+	if err != nil {
+		return err
+	}
+	w.remembered.own = own
+	for _, change := range changes {
+		w.log.Warn(change.Text + ": " + change.Mend)
+	}
+	return nil
+}
+
+// fitsImport compares the first message after an import with the imported claims. If it
+// would not find them, fitsImport ends the worker and returns false. Only receive calls it.
+func (w *Worker) fitsImport(ctx context.Context, jobs []*job) bool {
+	imported := &w.remembered.own.Import
+	for _, j := range jobs {
+		if *imported == (settings.Import{}) {
+			break
+		}
+		mismatch, tells := imported.Compare(j.id())
+		if !tells {
+			continue
+		}
+		if imported.Mismatch = mismatch; mismatch == "" {
+			*imported = settings.Import{}
+		}
+		storing, cancel := recordContext(ctx)
+		err := settings.Change(storing, w.p.Unwrap(), w.p.Name(), func(s *settings.Settings, _ time.Time) {
+			if s.Import == (settings.Import{}) { // another worker or a person has settled it since the start
+				*imported = s.Import
+			}
+			s.Import = *imported
+		})
+		cancel()
+		if err != nil {
+			w.log.Info("the comparison with the imported claims can't be stored; the next start repeats it", "error", err)
+		}
+		if imported.Mismatch != "" {
+			w.fail(settings.ImportRefusal(w.p.Name(), mismatch))
+			return false
+		}
+	}
+	return true
+}
