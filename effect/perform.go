@@ -52,11 +52,11 @@ func (p *performer[Tx]) Timeout() time.Duration {
 
 // ProcessHeld implements worker.Processor.
 func (p *performer[Tx]) ProcessHeld(ctx context.Context, h *yekbar.HeldMessage) (yekbar.Result, error) {
-	a, err := p.answer(ctx, h)
+	a, err := p.markedAnswer(ctx, h)
 	if err != nil {
 		return yekbar.Result{}, fmt.Errorf("yekbar/effect: %q: message %q: %w", p.Name(), h.MessageID, p.pauseAll(ctx, err))
 	}
-	ctx = context.WithValue(ctx, answeredKey{}, a)
+	ctx = context.WithValue(handling.KeepID(ctx), answeredKey{}, a)
 	r, err := p.Consumer.ProcessHeld(ctx, h)
 	if tooLarge := err; errors.Is(err, yekbar.ErrTooLarge) && len(a.answer) > 0 {
 		// The call has succeeded. The change matters more than the claim's copy of the answer.
@@ -80,8 +80,9 @@ func (p *performer[Tx]) ProcessHeld(ctx context.Context, h *yekbar.HeldMessage) 
 type answered struct {
 	call     *Call
 	answer   []byte
-	tooLarge bool // for the database, so that the claim gets no answer
-	cleared  bool // the last transaction also deletes the worker's record of the start
+	restored string // the mark for the effects that the ThenFunc plans; "": none
+	tooLarge bool   // for the database, so that the claim gets no answer
+	cleared  bool   // the last transaction also deletes the worker's record of the start
 }
 
 type answeredKey struct{}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/recovery"
 )
 
 // askPausedEvery is how often a worker asks the database whether an operator has
@@ -48,13 +50,25 @@ func (p *operatorPause) set(paused bool) (changed bool) {
 	return changed
 }
 
-// readPaused asks before the first message. It returns only an outage, which the worker
+// readPaused asks before the first message. It returns only errors that the worker
 // waits out, so that a lost connection can't make a paused consumer begin.
 func (w *Worker) readPaused(ctx context.Context) error {
-	if w.operator != nil {
-		if err := w.askPaused(ctx); outage(err) {
+	if w.operator == nil {
+		return nil
+	}
+	subjects := []recovery.Subject{recovery.PauseAll}
+	if w.caps.Subscription == recovery.Effects {
+		subjects = []recovery.Subject{recovery.Recover, recovery.PauseAll}
+	}
+	for _, s := range subjects {
+		if err := s.Join(ctx, w.operator, w.p.Name()); outage(err) || lostConflict(err) {
 			return err
+		} else if err != nil {
+			w.log.Debug("whether a new consumer has to wait could not be read", "error", err)
 		}
+	}
+	if err := w.askPaused(ctx); outage(err) {
+		return err
 	}
 	return nil
 }

@@ -202,7 +202,7 @@ type effectsRestoredCommand struct {
 
 // Help returns what --help prints below the summary.
 func (effectsRestoredCommand) Help() string {
-	return `Use it after the database was restored, or failed over, to an earlier moment. Calls may have been made since that moment, and the database doesn't know of them. Without this command, workers make these calls a second time.
+	return `Use it after the database was restored, or failed over, to an earlier moment. Calls may have been made since that moment, and the database doesn't know of them. Without this command, workers make these calls a second time. Prefer yekbar recover, which does all of these steps:
 
     1. Before you start any worker: yekbar pause NAME.
     2. Run yekbar rewind for the consumers that plan the effect. Start all
@@ -213,7 +213,7 @@ func (effectsRestoredCommand) Help() string {
 
 The command treats every effect that is still to be made as one whose call may have been made. A worker then does what it always does with an unclear call: it repeats the call with the same key while Config.Repeat allows that, or asks the destination (Config.Ask), or leaves the effect to a person as unknown.
 
-For an effect that was planned again, Config.Repeat counts from the new plan. If the destination may forget the key before that time is over, run the workers with Repeat 0.
+An effect that was planned again can take effect twice: if it has another key now, or if the destination forgets the key. Config.Repeat counts from the new plan. yekbar recover prevents both.
 
 JSON: action, consumer, by, reason, warnings[], effects (how many), dry_run.
 

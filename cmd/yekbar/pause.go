@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 	"github.com/yekbar-go/yekbar/internal/operate"
@@ -9,12 +10,15 @@ import (
 
 type pauseCommand struct {
 	changeFlags
-	Consumer string `arg:"" help:"The consumer's name."`
+	All      bool   `help:"Pause all consumers, effects and relays."`
+	Consumer string `arg:"" optional:"" help:"The consumer's name."`
 }
 
 // Help returns what --help prints below the summary.
 func (pauseCommand) Help() string {
 	return `Within seconds, all workers of the consumer stop starting messages. They finish the messages that they are handling. All other messages wait in the broker, parked messages wait in the database, and no attempt is counted.
+
+Run it with --all in a copy of production, before any program starts there. Otherwise the copy repeats waiting calls, publishes its outbox, and can take production's messages. Consumers that start later are paused too. HTTP handlers, and your own calls of Process, go on. A paused worker still joins its Kafka group or MQTT session, so give the copy its own broker.
 
 JSON: action, consumer, by, reason, warnings[].
 
@@ -22,20 +26,20 @@ Examples:
 
     yekbar pause inventory --reason 'stock table is being repaired'
     yekbar pause inventory --by ada --reason 'deploy of v2' --json
+    yekbar pause --all --reason 'staging copy'
 
 ` + exitStatuses
 }
 
 // Run pauses the consumer.
 func (c *pauseCommand) Run(p *program) error {
-	return carryOut(p, &c.changeFlags, terminal.Decision{}, func(ctx context.Context, s *session) (*operate.Plan[operate.Change], error) {
-		return s.PlanPause(ctx, c.Consumer, true)
-	})
+	return setPaused(p, &c.changeFlags, c.Consumer, c.All, true)
 }
 
 type resumeCommand struct {
 	changeFlags
-	Consumer string `arg:"" help:"The consumer's name."`
+	All      bool   `help:"End yekbar pause --all. Other pauses stay."`
+	Consumer string `arg:"" optional:"" help:"The consumer's name."`
 }
 
 // Help returns what --help prints below the summary.
@@ -47,13 +51,24 @@ JSON: action, consumer, by, reason, warnings[].
 Examples:
 
     yekbar resume inventory --reason 'stock table is repaired'
+    yekbar resume --all --reason 'the copy has its own broker and provider'
 
 ` + exitStatuses
 }
 
 // Run resumes the consumer.
 func (c *resumeCommand) Run(p *program) error {
-	return carryOut(p, &c.changeFlags, terminal.Decision{}, func(ctx context.Context, s *session) (*operate.Plan[operate.Change], error) {
-		return s.PlanPause(ctx, c.Consumer, false)
+	return setPaused(p, &c.changeFlags, c.Consumer, c.All, false)
+}
+
+func setPaused(p *program, f *changeFlags, consumer string, all, paused bool) error {
+	if all == (consumer != "") {
+		return &statusError{exitUsage, errors.New(`expected "<consumer>" or --all, but not both`)}
+	}
+	return carryOut(p, f, terminal.Decision{}, func(ctx context.Context, s *session) (*operate.Plan[operate.Change], error) {
+		if all {
+			return s.PlanPauseAll(ctx, paused)
+		}
+		return s.PlanPause(ctx, consumer, paused)
 	})
 }

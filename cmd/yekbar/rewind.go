@@ -25,11 +25,11 @@ type rewindCommand struct {
 
 // Help returns what --help prints below the summary.
 func (rewindCommand) Help() string {
-	return `Use it after the database was restored, or failed over, to an earlier moment. The claims and changes made since that moment are gone, but the broker still counts their messages as acknowledged. This command has the broker deliver those messages again.
+	return `Use it after the database was restored, or failed over, to an earlier moment. The claims and changes made since that moment are gone, but the broker still counts their messages as acknowledged. This command has the broker deliver those messages again. yekbar recover does that for all consumers, and also protects the effects.
 
     1. Stop all workers of the consumer. The command refuses if one still runs.
     2. Run yekbar rewind with --dry-run, then without it.
-    3. If you use effects, pause them: see yekbar effects restored --help.
+    3. If you use effects, run yekbar recover.
     4. Start the workers.
 
 It is safe to go back further than needed: messages that have a claim are duplicates, and are not applied again. Messages older than the claims that are kept are set aside as dead (beyond-window). Kafka needs LogAppendTime for that; otherwise they are applied again.

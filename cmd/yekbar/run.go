@@ -55,8 +55,8 @@ type commands struct {
 	Status     statusCommand     `cmd:"" help:"Show each consumer: parked and dead messages, workers, pause."`
 	Find       findCommand       `cmd:"" help:"Show what became of one message ID, in all consumers."`
 	Console    consoleCommand    `cmd:"" help:"See what needs a person, and repair it, in a browser."`
-	Pause      pauseCommand      `cmd:"" help:"Pause a consumer in all its workers."`
-	Resume     resumeCommand     `cmd:"" help:"Resume a paused consumer."`
+	Pause      pauseCommand      `cmd:"" help:"Pause a consumer in all its workers, or everything in a copy."`
+	Resume     resumeCommand     `cmd:"" help:"Resume a paused consumer, or everything."`
 	Dead       deadCommands      `cmd:"" help:"Inspect, replay or discard dead messages."`
 	Parked     parkedCommands    `cmd:"" help:"Inspect parked messages, or retry them now."`
 	Effects    effectsCommands   `cmd:"" help:"Inspect calls to other systems, and settle the unclear ones."`
@@ -69,7 +69,8 @@ type commands struct {
 	Prune      pruneCommand      `cmd:"" help:"Delete claims that are older than a consumer's retention."`
 	Erase      eraseCommand      `cmd:"" help:"Remove the content of a message or an ordering key from all tables."`
 	Expire     expireCommand     `cmd:"" help:"Remove old copies from the audit log, and old dead messages."`
-	Rewind     rewindCommand     `cmd:"" help:"After a database restore: have the broker deliver messages again."`
+	Recover    recoverCommand    `cmd:"" help:"After a database restore: catch up, and repeat no call."`
+	Rewind     rewindCommand     `cmd:"" help:"Have the broker deliver messages again to one consumer."`
 	Import     importCommand     `cmd:"" help:"Turn the rows of another inbox table into claims."`
 	Doctor     doctorCommand     `cmd:"" help:"Check the database, the tables, the outbox and the broker."`
 	Bench      benchCommand      `cmd:"" help:"Measure what a claim costs on your database."`

@@ -30,6 +30,13 @@ type session struct {
 // withSession connects to the database, checks the version of its tables and calls
 // do. It returns do's error with the exit status that the help texts promise.
 func (f *databaseFlags) withSession(p *program, json bool, do func(ctx context.Context, s *session) error) error {
+	return f.connect(p, json, checkTables, do)
+}
+
+func checkTables(ctx context.Context, s *session) error { return s.admin.CheckTables(ctx, s.store) }
+
+// connect is withSession with another check of the tables.
+func (f *databaseFlags) connect(p *program, json bool, check, do func(ctx context.Context, s *session) error) error {
 	d, err := f.parse()
 	if err != nil {
 		return &statusError{exitUsage, err}
@@ -50,7 +57,7 @@ func (f *databaseFlags) withSession(p *program, json bool, do func(ctx context.C
 	s := &session{database: d, store: store, admin: admin, names: f.names(), out: &terminal.Printer{Out: p.stdout, Notes: p.stderr, JSON: json, Connection: f.repeated()}}
 	if s.Operator, err = operate.New(store); err == nil {
 		s.Thorough = true
-		err = admin.CheckTables(ctx, store)
+		err = check(ctx, s)
 	}
 	if err == nil {
 		err = s.explain(ctx, s.out.Explain(do(ctx, s)))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -14,6 +15,15 @@ func (o *Operator) PlanPause(ctx context.Context, consumer string, paused bool) 
 	before, now, err := o.knownNow(ctx, consumer)
 	if err != nil {
 		return nil, err
+	}
+	if !paused && before.Paused && (IsEffect(before) || pausedForRestore(before)) {
+		s, err := recovery.Recover.Read(ctx, o.store)
+		if err != nil {
+			return nil, err
+		}
+		if s.Holds(consumer) {
+			return nil, Refused("the recovery has not marked the calls of %q yet, so its workers would repeat them. First run ", consumer).Then(Mention("recover --finish"))
+		}
 	}
 	c := Change{Action: "resume", Consumer: consumer, Outcome: "resumed; its workers start messages again within seconds"}
 	if paused {

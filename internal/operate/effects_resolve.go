@@ -174,7 +174,8 @@ func (o *Operator) PlanRestored(ctx context.Context, effect string) (*Plan[Assum
 		c.warn("a worker seems to run, so it may have repeated calls already; see yekbar effects restored --help")
 	}
 	return &Plan[Assumed]{
-		result: Assumed{Change: c},
+		Warnings: []string{"a call takes effect twice if it was planned again with another key, as with an ID from a sequence. yekbar recover leaves such calls to a person"},
+		result:   Assumed{Change: c},
 		preview: func(ctx context.Context, r *Assumed) error {
 			r.DryRun = true
 			for e, err := range o.heldEffects(ctx, yekbar.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: effect}, Brief: true}) {

@@ -72,11 +72,9 @@ func (o *Operator) PlanRewind(ctx context.Context, consumer string, w RewindOpti
 	if c.Subscription != "" && w.Subscription != "" && c.Subscription != w.Subscription {
 		return nil, Refused("consumer %q reads %q, but --broker is %q: a rewind would bring messages that are not for this consumer", consumer, c.Subscription, w.Subscription)
 	}
-	var saved map[string]string // how far the workers have acknowledged
-	if s, ok := yekbar.Find[yekbar.PositionStore](o.whole); ok {
-		if saved, err = s.Positions(ctx, consumer); err != nil {
-			return nil, err
-		}
+	saved, err := o.savedPositions(ctx, consumer)
+	if err != nil {
+		return nil, err
 	}
 	to := w.To
 	if len(to) == 0 {
@@ -85,7 +83,20 @@ func (o *Operator) PlanRewind(ctx context.Context, consumer string, w RewindOpti
 	if len(to) == 0 {
 		return nil, NotFound("the database has no position of consumer %q: none of its workers has acknowledged a message. If the consumer was renamed, put its old name into the worker's Config.FormerNames instead of rewinding. Otherwise use --to PARTITION=POSITION, with a position before everything that was lost", consumer)
 	}
-	r := Rewound{Change: Change{Action: "rewind", Consumer: consumer}, HasEffects: slices.ContainsFunc(all, IsEffect)}
+	return o.planRewind(ctx, c, all, saved, to, w)
+}
+
+// savedPositions returns how far the workers of a consumer have acknowledged.
+func (o *Operator) savedPositions(ctx context.Context, consumer string) (map[string]string, error) {
+	if s, ok := yekbar.Find[yekbar.PositionStore](o.whole); ok {
+		return s.Positions(ctx, consumer)
+	}
+	return nil, nil
+}
+
+// planRewind is PlanRewind when the target is known.
+func (o *Operator) planRewind(ctx context.Context, c yekbar.ConsumerStatus, all []yekbar.ConsumerStatus, saved, to map[string]string, w RewindOptions) (_ *Plan[Rewound], err error) {
+	r := Rewound{Change: Change{Action: "rewind", Consumer: c.Name}, HasEffects: slices.ContainsFunc(all, IsEffect)}
 	if r.Partitions, err = w.compare(ctx, to); err != nil {
 		return nil, err
 	}
@@ -125,7 +136,7 @@ func (o *Operator) PlanRewind(ctx context.Context, consumer string, w RewindOpti
 			if err != nil {
 				return err
 			}
-			if err := o.store.Record(ctx, yekbar.AuditEntry{Action: "rewind", Consumer: consumer, By: by, Detail: detail}); err != nil {
+			if err := o.store.Record(ctx, yekbar.AuditEntry{Action: "rewind", Consumer: c.Name, By: by, Detail: detail}); err != nil {
 				return err
 			}
 			return w.Broker.Rewind(ctx, targets(r.Partitions))

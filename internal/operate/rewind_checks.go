@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// signWait is how long checkStopped waits for a sign of life. A running
+	// signWait is how long findRunning waits for a sign of life. A running
 	// worker gives one every minute; the rest is time for it to arrive.
 	signWait = 70 * time.Second
-	// signInterval is how often checkStopped looks for a sign of life.
+	// signInterval is how often findRunning looks for a sign of life.
 	signInterval = 2 * time.Second
 )
 
@@ -56,33 +56,55 @@ func anyBefore(to, saved map[string]string) bool {
 }
 
 // checkStopped returns an error if a worker of the consumer still runs: a
-// rewind would end it with an error. If the last sign of life is recent,
-// checkStopped waits for the next one.
+// rewind would end it with an error.
 func (o *Operator) checkStopped(ctx context.Context, c yekbar.ConsumerStatus, w RewindOptions) error {
 	if w.WorkersStopped {
 		return nil
 	}
-	seen := c.SeenAt
+	running, err := o.findRunning(ctx, []yekbar.ConsumerStatus{c}, w.Watching)
+	if err != nil || running == nil {
+		return err
+	}
+	return Refused("a worker of consumer %q still runs: it gave a sign of life at %s. Stop all its workers, then rewind. Nothing was changed", c.Name, words.Time(running.SeenAt))
+}
+
+// findRunning returns one of these consumers that has a running worker, or nil. If the last
+// sign of life is recent, it waits for the next one.
+func (o *Operator) findRunning(ctx context.Context, among []yekbar.ConsumerStatus, watching func(age, limit time.Duration) error) (*yekbar.ConsumerStatus, error) {
+	seen := lastSign(among)
 	for told := false; ; told = true {
 		// Also the first time: a worker may have started since the plan was made.
-		c, now, err := o.knownNow(ctx, c.Name)
+		all, err := o.survey.ListConsumers(ctx)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		if c.SeenAt.After(seen) {
-			return Refused("a worker of consumer %q still runs: it gave a sign of life at %s. Stop all its workers, then rewind. Nothing was changed", c.Name, words.Time(c.SeenAt))
+		for _, c := range all {
+			if slices.ContainsFunc(among, func(before yekbar.ConsumerStatus) bool { return before.Name == c.Name && c.SeenAt.After(before.SeenAt) }) {
+				return &c, nil
+			}
 		}
+		now, err := o.Now(ctx)
 		left := signWait - now.Sub(seen)
-		if seen.IsZero() || left <= 0 {
-			return nil
+		if err != nil || seen.IsZero() || left <= 0 {
+			return nil, err
 		}
-		if !told && w.Watching != nil {
-			if err := w.Watching(now.Sub(seen), left); err != nil {
-				return err
+		if !told && watching != nil {
+			if err := watching(now.Sub(seen), left); err != nil {
+				return nil, err
 			}
 		}
 		if !wait.For(ctx, min(left, signInterval)) {
-			return ctx.Err()
+			return nil, ctx.Err()
 		}
 	}
+}
+
+// lastSign returns the time of the last sign of life of any worker.
+func lastSign(all []yekbar.ConsumerStatus) (last time.Time) {
+	for _, c := range all {
+		if c.SeenAt.After(last) {
+			last = c.SeenAt
+		}
+	}
+	return last
 }

@@ -31,6 +31,8 @@ type Status struct {
 	Effects   *EffectStats `json:"effects"` // nil: no consumer is an effect
 	Outbox    *OutboxStats `json:"outbox"`  // nil: it was never used
 	Relays    *Figures     `json:"relays"`  // nil: none has written figures lately
+	// Standstills are left out if this user may not read the audit log.
+	Standstills []Standstill `json:"standstills,omitempty"`
 	// NoFigures says why the figures of workers and relays could not be read.
 	NoFigures string        `json:"no_figures,omitempty"`
 	Options   StatusOptions `json:"-"`
@@ -159,6 +161,7 @@ func (o *Operator) Status(ctx context.Context, options StatusOptions) (s Status,
 		}
 	}
 	o.addFigures(ctx, &s)
+	s.Standstills, _ = o.Standstills(ctx) // the doctor reports the error
 	b, ok := yekbar.Find[outbox.Backend](o.whole)
 	if !ok || !options.Outbox {
 		return s, nil

@@ -52,7 +52,7 @@ func CarryOut[R any](ctx context.Context, p *Printer, plan *operate.Plan[R], d D
 		return p.erased(r, err)
 	case operate.Rewound:
 		if err = p.Print(r, err); err == nil && r.HasEffects && len(r.Partitions) > 0 && !r.DryRun {
-			p.Note("The database may not know of all calls of its effects. Before their workers start, read: yekbar effects restored --help")
+			p.Note("The database may not know of all calls of its effects. Before their workers start, read: yekbar recover --help")
 		}
 		return err
 	}
@@ -105,11 +105,15 @@ func (p *Printer) rewound(r operate.Rewound) {
 	if r.DryRun {
 		done = "would be rewound"
 	}
-	for _, partition := range slices.Sorted(maps.Keys(r.Partitions)) {
-		move := r.Partitions[partition]
-		p.Say("%s: %s %s from %s to %s", name, words.ShellQuote(partition), done, words.Safe(move.From), words.Safe(move.To))
-	}
+	p.moves(r.Consumer, r.Partitions, done)
 	if !r.DryRun {
 		p.Say("%s Start the workers.", r.Outcome)
+	}
+}
+
+func (p *Printer) moves(consumer string, moves map[string]operate.Move, done string) {
+	for _, partition := range slices.Sorted(maps.Keys(moves)) {
+		move := moves[partition]
+		p.Say("%s: %s %s from %s to %s", words.ShellQuote(consumer), words.ShellQuote(partition), done, words.Safe(move.From), words.Safe(move.To))
 	}
 }

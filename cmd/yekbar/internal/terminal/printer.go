@@ -81,13 +81,15 @@ func (p *Printer) Print(result any, err error) error {
 		p.outboxStats(r)
 	case operate.Change:
 		p.warn(r.Warnings...)
-		p.Say("%s: %s", words.ShellQuote(cmp.Or(r.MessageID, r.Consumer)), r.Outcome)
+		p.Say("%s: %s", words.ShellQuote(cmp.Or(r.MessageID, r.Consumer, "everything")), r.Outcome)
 	case operate.Assumed:
 		p.assumed(r)
 	case operate.Pruned:
 		p.pruned(r)
 	case operate.Expired:
 		p.expired(r)
+	case operate.Recovery:
+		p.recovery(r)
 	case operate.Rewound:
 		p.rewound(r)
 	default:

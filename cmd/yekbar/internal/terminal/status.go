@@ -13,6 +13,9 @@ import (
 
 // status prints one consumer in detail, or all consumers as a table.
 func (p *Printer) status(s operate.Status) {
+	for _, still := range s.Standstills {
+		p.Say("%s\n→ %s\n", still.Text, still.Mend)
+	}
 	if s.NoFigures != "" {
 		defer p.Say("\nno rates, lag and health of workers: %s", words.Safe(s.NoFigures))
 	}

@@ -1,0 +1,52 @@
+package terminal
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/recovery"
+	"github.com/yekbar-go/yekbar/internal/words"
+)
+
+func (p *Printer) recovery(r operate.Recovery) {
+	p.warn(r.Warnings...)
+	would := ""
+	if r.DryRun {
+		would = "would be "
+	}
+	for _, name := range r.Paused {
+		p.Say("%s: %spaused", words.ShellQuote(name), would)
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Rewound)) {
+		p.moves(name, r.Rewound[name], would+"rewound")
+	}
+	for _, part := range r.Backlog {
+		p.Say("backlog: %s", part)
+	}
+	marked := func(calls map[string]int, as string) {
+		for _, name := range slices.Sorted(maps.Keys(calls)) {
+			p.Say("%s: %s %smarked as %s", words.ShellQuote(name), words.Plural(calls[name], "call", "calls"), would, as)
+		}
+	}
+	marked(r.Unknown, "unknown; a person decides")
+	marked(r.Unclear, "unclear; workers repeat or ask where they may")
+	for _, name := range r.Resumed {
+		p.Say("%s: %sresumed", words.ShellQuote(name), would)
+	}
+	switch {
+	case r.DryRun:
+		p.Say("Nothing was changed.")
+		return
+	case r.Stage == recovery.Rewound:
+		p.Say("The recovery is not finished yet.")
+	default:
+		p.Say("The recovery is %s.", r.Stage)
+	}
+	if len(r.ToDo) > 0 {
+		p.Say("\nNow it is your turn:")
+	}
+	for i, step := range r.ToDo {
+		p.Say("  %d. %s", i+1, step)
+	}
+}

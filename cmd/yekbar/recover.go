@@ -1,0 +1,213 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
+	"github.com/yekbar-go/yekbar/internal/dbadmin"
+	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/store/schema"
+)
+
+type recoverCommand struct {
+	changeFlags
+	Broker        []string `env:"YEKBAR_BROKER" sep:"none" placeholder:"[CONSUMER=]URL" help:"The subscription that a consumer's workers read. Repeat it for each consumer: ${subscriptions}."`
+	NoRewind      []string `sep:"none" placeholder:"CONSUMER" help:"Leave out this consumer's broker: it no longer runs, or you rewind it yourself."`
+	SameKeysSince string   `placeholder:"BACKUP-TIME" help:"Every lost effect gets its old key again, so workers may repeat or ask. Config.Repeat counts from this time, such as 2026-03-01T12:00:00Z."`
+	DryRun        bool     `help:"Print what would be done, and do nothing."`
+	Yes           bool     `help:"Don't ask before --finish or --cancel."`
+	Cancel        bool     `xor:"end" help:"Nothing was restored after all: resume the effects, and mark no call."`
+
+	To             []string `group:"The first run:" sep:"none" placeholder:"CONSUMER:PARTITION=POSITION" help:"Go back at least this far; see yekbar rewind --help. Default: the positions in the database."`
+	ApplyAgain     bool     `group:"The first run:" help:"Rewind even if a consumer has no claims. What another program or name has applied is then applied again."`
+	Effect         []string `group:"The first run:" sep:"none" placeholder:"NAME" help:"Also pause this effect, which is newer than the backup. Only workers of earlier releases need that."`
+	WorkersStopped bool     `group:"The first run:" help:"All workers are stopped: don't watch up to 70 s for one that still runs."`
+
+	Finish        bool          `group:"The second run:" xor:"end" help:"Clients and producers have repeated what was lost: mark the calls, and resume the effects."`
+	Wait          time.Duration `group:"The second run:" default:"10m" placeholder:"TIME" help:"How long to wait for the backlog. Default: ${default}."`
+	IgnoreBacklog bool          `group:"The second run:" help:"Don't wait. The calls that the backlog plans are not protected."`
+	KeepPaused    []string      `group:"The second run:" sep:"none" placeholder:"EFFECT" help:"Leave this effect to a later --finish, because another effect leads to it."`
+}
+
+// Help returns what --help prints below the summary.
+func (recoverCommand) Help() string {
+	return `Use it after the database was restored, or failed over, to an earlier moment. Brokers and other systems did not go back with it.
+
+    1. Stop all workers, relays and HTTP endpoints.
+    2. Run yekbar recover. It pauses all effects, migrates the tables, and
+       rewinds the brokers.
+    3. Start everything. Have clients repeat their requests, and producers
+       resend what no broker can deliver again.
+    4. Run the same command with --finish. It waits for the backlog, marks the
+       calls, and resumes the effects. A person's pause stays.
+    5. Settle the unknown calls: yekbar effects list.
+
+Both runs print what only you can do. If one is interrupted, repeat it. After another restore, begin with step 1.
+
+Every waiting call without an answer becomes unknown, because it may have been made with another key. Use --same-keys-since only if no effect's ID comes from a sequence, a clock or chance, and if no effect's name, ID or Config.Key has changed since the backup.
+
+A call that the ThenFunc of a marked call plans is marked too. Use --keep-paused for it if its way leads through the outbox, or if the workers are of an earlier release.
+
+The backlog is in the outbox, in parked messages, in those that died during the recovery, and in JetStream, Kafka, Redis or a queue table. Look into other brokers yourself. New traffic counts too, so hold it back if you can.
+
+On JetStream a rewind deletes the durable consumer, and creates it again. After a kill between the two, create it yourself, at the position in yekbar audit --json.
+
+JSON: action, by, reason, warnings[], dry_run, stage (rewound, finished or cancelled), paused[], rewound{consumer}{partition}: from, to; backlog[], unknown{effect}, unclear{effect}, resumed[], to_do[].
+
+Examples:
+
+    export YEKBAR_BROKER=nats://127.0.0.1:4222/ORDERS/inventory
+    yekbar recover --reason 'restored to 12:00' --dry-run
+    yekbar recover --reason 'restored to 12:00'
+    yekbar recover --reason 'restored to 12:00' --finish
+
+` + exitStatuses
+}
+
+// Run runs one part of a recovery.
+func (c *recoverCommand) Run(p *program) error {
+	options, err := c.options()
+	named, brokerErr := c.parseBrokers()
+	d := p.decision(c.DryRun, c.Yes)
+	var actorErr error
+	d.By, actorErr = c.actor()
+	if err := errors.Join(err, brokerErr, actorErr); err != nil {
+		return &statusError{exitUsage, err}
+	}
+	return c.connect(p, c.JSON, c.checkTables, func(ctx context.Context, s *session) error {
+		for _, b := range named {
+			source, err := b.Open(ctx)
+			if err != nil {
+				return openError(ctx, err)
+			}
+			defer func() { _ = source.Close(context.WithoutCancel(ctx)) }() //nolint:revive // all stay open until the end; none receives a message
+			options.Brokers = append(options.Brokers, operate.RecoverBroker{Consumer: b.consumer, Source: source})
+		}
+		plan, err := c.plan(ctx, s, options)
+		if err != nil {
+			return err
+		}
+		err = terminal.CarryOut(ctx, s.out, plan, d)
+		if err != nil && !errors.As(err, new(*operate.Error)) {
+			err = fmt.Errorf("%w; run the same command again to go on", err)
+		}
+		return err
+	})
+}
+
+func (c *recoverCommand) plan(ctx context.Context, s *session, o operate.RecoverOptions) (*operate.Plan[operate.Recovery], error) {
+	switch {
+	case c.Cancel:
+		return s.PlanCancelRecovery(ctx)
+	case c.Finish:
+		o.Waiting = func(backlog string) { s.out.Note("waiting: %s", backlog) }
+		return s.PlanFinishRecovery(ctx, o)
+	}
+	o.Watching = s.out.Watching
+	o.Migrate = func(ctx context.Context) error { return c.migrate(ctx, s, schema.Version) }
+	return s.PlanRecover(ctx, o)
+}
+
+// options checks the flags. It accepts those of the first run with --finish, so that a person
+// can repeat the command line.
+func (c *recoverCommand) options() (operate.RecoverOptions, error) {
+	o := operate.RecoverOptions{
+		NoRewind: c.NoRewind, Effects: c.Effect, To: map[string]map[string]string{}, WorkersStopped: c.WorkersStopped, ApplyAgain: c.ApplyAgain,
+		KeepPaused: c.KeepPaused, Wait: c.Wait, IgnoreBacklog: c.IgnoreBacklog,
+	}
+	var errs []error
+	if !c.Finish && (c.IgnoreBacklog || len(c.KeepPaused) > 0) {
+		errs = append(errs, errors.New("--ignore-backlog and --keep-paused require --finish"))
+	}
+	if slices.Contains(slices.Concat(c.NoRewind, c.Effect, c.KeepPaused), "") {
+		errs = append(errs, errors.New("--no-rewind, --effect or --keep-paused is empty: is a shell variable not set?"))
+	}
+	if c.SameKeysSince != "" {
+		var err error
+		if o.SameKeysSince, err = time.Parse(time.RFC3339, c.SameKeysSince); err != nil || o.SameKeysSince.Unix() <= 0 {
+			errs = append(errs, fmt.Errorf("--same-keys-since is %q: give the time of the backup with its zone, such as 2026-03-01T12:00:00Z", c.SameKeysSince))
+		}
+	}
+	for _, to := range c.To {
+		consumer, positions, _ := strings.Cut(to, ":")
+		if o.To[consumer] == nil {
+			o.To[consumer] = map[string]string{}
+		}
+		for one := range strings.SplitSeq(positions, ";") {
+			partition, position, _ := strings.Cut(one, "=")
+			if partition == "" || position == "" || o.To[consumer][partition] != "" {
+				errs = append(errs, fmt.Errorf("--to is %q: use CONSUMER:PARTITION=POSITION, once for a partition", to))
+			}
+			o.To[consumer][partition] = position
+		}
+	}
+	return o, errors.Join(errs...)
+}
+
+// A namedBroker is a value of --broker.
+type namedBroker struct {
+	*brokers.Broker
+	consumer string // may be ""
+}
+
+// parseBrokers leaves out brokers that can't be rewound. Opening one could take the
+// workers' session or their port.
+func (c *recoverCommand) parseBrokers() (all []namedBroker, err error) {
+	for _, text := range c.Broker {
+		if text == "" || c.Cancel {
+			continue
+		}
+		consumer, url, ok := strings.Cut(text, "=")
+		if !ok || strings.Contains(consumer, ":") { // the = is that of an option
+			consumer, url = "", text
+		}
+		b, err := brokers.Parse(url)
+		if err != nil {
+			return nil, fmt.Errorf("--broker: %w", err)
+		}
+		if b.CannotRewind() == "" {
+			all = append(all, namedBroker{b, consumer})
+		}
+	}
+	return all, nil
+}
+
+// checkTables first migrates tables that are too old to be read.
+func (c *recoverCommand) checkTables(ctx context.Context, s *session) error {
+	if !c.DryRun && !c.Finish && !c.Cancel {
+		if err := dbadmin.Reach(ctx, s.admin.SQL); err != nil {
+			return err
+		}
+		if err := c.migrate(ctx, s, schema.MinVersion); err != nil {
+			return err
+		}
+	}
+	return checkTables(ctx, s)
+}
+
+// migrate updates the tables if their version is below the given one. It creates none: a
+// database without them is not the restored one.
+func (c *recoverCommand) migrate(ctx context.Context, s *session, below int) error {
+	have, _, err := s.store.SchemaVersion(ctx)
+	if err != nil || have == 0 || have >= below {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(wait.WithLimit(ctx, c.LockWait), migrateTimeout)
+	defer cancel()
+	switch err := s.store.Migrate(ctx); {
+	case err == nil:
+		s.out.Note("migrated the tables from version %d to version %d", have, schema.Version)
+	case dbadmin.IsDenied(err) && have >= schema.MinVersion:
+		s.out.Note("warning: the tables keep version %d, because this user may not change them; run yekbar migrate as one who may", have)
+	default:
+		return fmt.Errorf("migrate the tables from version %d: %w", have, err)
+	}
+	return nil
+}

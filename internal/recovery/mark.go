@@ -1,0 +1,52 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+// Header marks an effect whose call may have been made before a restore. The effects that
+// its ThenFunc plans inherit it, because their calls may have been made too.
+const Header = "Yekbar-Restored"
+
+// Mark returns the value of Header. sameKeysSince is zero if the keys may have changed.
+func Mark(sameKeysSince time.Time) string {
+	if sameKeysSince.IsZero() {
+		return "unknown"
+	}
+	return sameKeysSince.UTC().Format(time.RFC3339Nano)
+}
+
+// SameKeysSince is the reverse of Mark.
+func SameKeysSince(mark string) (since time.Time, same bool) {
+	since, err := time.Parse(time.RFC3339Nano, mark)
+	return since, err == nil
+}
+
+// ErrUnknown is the error of a marked effect that a person must settle.
+var ErrUnknown = errors.New("the call may have been made before the database was restored, also with another key. Search the destination by customer and not by key, then run yekbar effects resolve")
+
+// A CallStore records calls that the database has forgotten.
+type CallStore interface {
+	// AssumeCalledSince records that the call of a held effect may have begun at any time
+	// from since until now. It changes nothing if the effect has an answer, or is not held.
+	AssumeCalledSince(ctx context.Context, consumer, messageID string, since time.Time) error
+}
+
+// Assume is for a CallStore. It returns the record that AssumeCalledSince stores.
+func Assume(c yekbar.EffectCalls, since time.Time) yekbar.EffectCalls {
+	switch {
+	case c.Answer != nil:
+		return c
+	case c.Unclear() == 0:
+		c.Calls++
+		c.BegunAt = since
+	case since.Before(c.BegunAt):
+		c.BegunAt = since
+	}
+	c.CalledAt = c.Now
+	return c
+}
