@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/yekbar-go/yekbar"
@@ -16,6 +17,7 @@ const defaultMaxSize = 1 << 20
 // A Broker holds topics in memory. It is safe for concurrent use.
 type Broker struct {
 	config Config
+	id     string // differs from that of any other broker, also in another process
 
 	mu      sync.Mutex
 	topics  map[string]*topic
@@ -30,6 +32,7 @@ func New(c Config) *Broker {
 	c.MaxSize = cmp.Or(c.MaxSize, defaultMaxSize)
 	return &Broker{
 		config:  c,
+		id:      strconv.FormatUint(rand.Uint64(), 16),
 		topics:  map[string]*topic{},
 		random:  rand.New(rand.NewPCG(c.Seed, 0)),
 		changed: make(chan struct{}),
