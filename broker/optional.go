@@ -76,8 +76,8 @@ type Positioner interface {
 }
 
 // Examined is an optional interface of a Source that can look for risks in its
-// broker's configuration. A worker logs them at its start, and yekbar doctor reports
-// them.
+// broker's configuration. A worker asks at its start and every five minutes, and warns of
+// them. yekbar doctor reports them too.
 type Examined interface {
 	// Risks returns the risks that it found. An error says why it could not look.
 	Risks(ctx context.Context) ([]Risk, error)
@@ -88,4 +88,7 @@ type Examined interface {
 type Risk struct {
 	Text string // what is lost, and when
 	Mend string // what to do
+	// Always says that the adapter names this risk whatever the settings are. No repair ends
+	// it, so a worker only logs it.
+	Always bool
 }

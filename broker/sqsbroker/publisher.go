@@ -298,3 +298,6 @@ func (p *Publisher) Close(ctx context.Context) error {
 	p.onClose()
 	return nil
 }
+
+// Addresses implements broker.Addressed. It names the region, but can't tell two accounts apart.
+func (p *Publisher) Addresses() []string { return []string{"sqs " + p.client.Options().Region} }
