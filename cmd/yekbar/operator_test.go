@@ -340,7 +340,7 @@ func TestBrokerURLs(t *testing.T) {
 func TestEveryCommandHasHelp(t *testing.T) {
 	for _, args := range []string{
 		"status", "pause", "resume", "dead causes", "dead list", "dead show", "dead replay", "dead discard", "dead restore", "parked list", "parked show", "parked now",
-		"effects list", "effects show", "effects resolve", "effects restored",
+		"effects list", "effects show", "effects resolve", "effects restored", "recover",
 		"claims show", "claims forget", "consumers confirm", "audit", "prune", "rewind", "import", "doctor",
 		"relay", "outbox list", "outbox show", "outbox retry", "outbox discard", "outbox restore", "outbox stats",
 	} {

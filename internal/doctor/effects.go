@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -50,7 +49,7 @@ func (e *examination) effect(c yekbar.ConsumerStatus, counted *operate.Consumer,
 // restoredEffects says what to do about effects after a restore of the database.
 func (e *examination) restoredEffects() {
 	for _, name := range e.effects {
-		e.add("restore", Problem, fmt.Sprintf("pause this effect before any worker starts. When the consumers have caught up, run yekbar effects restored %s --reason TEXT; see its --help", words.ShellQuote(name)),
+		e.add("restore", Problem, "stop all workers, and run yekbar recover; see its --help",
 			"%s: calls may have been made that the database does not know of", name)
 	}
 }

@@ -50,7 +50,7 @@ func TestRestoredEffects(t *testing.T) {
 	restored := &Broker{Consumer: "inventory", Compared: Comparison{Done: true, Missing: "m-1", OthersHaveClaims: true}}
 	e := &examination{effects: []string{"charge-card", "receipt"}}
 	e.restored(restored)
-	if f := e.findings; len(f) != 3 || !strings.Contains(f[2].Mend, "yekbar effects restored receipt") {
+	if f := e.findings; len(f) != 3 || !strings.Contains(f[2].Mend, "yekbar recover") {
 		t.Errorf("%+v", f)
 	}
 	e = &examination{effects: []string{"charge-card"}}

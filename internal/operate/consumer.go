@@ -53,7 +53,11 @@ func (o *Operator) PlanConfirm(ctx context.Context, consumer, subscription strin
 	}
 	outcome := fmt.Sprintf("changed its subscription from %s to %s; its claims stay valid, so a message with an ID that has a claim is a duplicate",
 		words.ShellQuote(words.OrNone(before.Subscription)), words.ShellQuote(subscription))
-	return planOne(Change{Action: "confirm", Consumer: consumer, Outcome: outcome}, func(ctx context.Context, by yekbar.Actor) error {
+	c := Change{Action: "confirm", Consumer: consumer, Outcome: outcome}
+	if err := o.warnOfTopics(ctx, &c); err != nil {
+		return nil, err
+	}
+	return planOne(c, func(ctx context.Context, by yekbar.Actor) error {
 		return s.ConfirmSubscription(ctx, consumer, subscription, by)
 	}), nil
 }

@@ -118,7 +118,12 @@ func (o *Operator) PlanRecover(ctx context.Context, options RecoverOptions) (*Pl
 	}
 	next := recovery.State{Began: x.now, SameKeysSince: x.SameKeysSince}
 	if x.state.Open() {
-		next.Began = x.state.Began
+		next.Began, next.Names = x.state.Began, x.state.Names
+	}
+	for _, c := range x.all {
+		if !c.SeenAt.IsZero() && !slices.Contains(next.Names, c.Name) {
+			next.Names = append(next.Names, c.Name)
+		}
 	}
 	if err := x.checkBackupTime(next.Began); err != nil {
 		return nil, err

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/recovery"
+	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -106,6 +108,7 @@ func (x *recoverer) finish(ctx context.Context, r *Recovery, by yekbar.Actor) (e
 	if err != nil {
 		return err
 	}
+	x.doubtKeys(all, r)
 	r.Unknown, r.Unclear = map[string]int{}, map[string]int{}
 	for _, c := range all {
 		if !due(c) {
@@ -135,13 +138,30 @@ func (x *recoverer) finish(ctx context.Context, r *Recovery, by yekbar.Actor) (e
 		return nil
 	}
 	x.adviseEnd(r)
+	if r.DryRun {
+		return nil
+	}
+	if err := settings.Recovered(ctx, x.whole); err != nil {
+		return err
+	}
 	s.Stage = recovery.Finished
 	return x.save(ctx, s, r, by)
 }
 
+// doubtKeys drops SameKeysSince if something was renamed since the backup. Keys are derived
+// from the names of consumers and effects.
+func (x *recoverer) doubtKeys(all []yekbar.ConsumerStatus, r *Recovery) {
+	for _, name := range x.state.Names {
+		if _, err := named("consumer", name, all); err != nil && !x.SameKeysSince.IsZero() {
+			r.warn("--same-keys-since is ignored: %s was renamed since the backup, and that changes keys", words.ShellQuote(name))
+			x.SameKeysSince = time.Time{}
+		}
+	}
+}
+
 // pausedForRestore reports whether the recovery or a worker's alarm has paused an effect.
 func pausedForRestore(c yekbar.ConsumerStatus) bool {
-	return recovery.Recover.Paused(c.PausedBy) || IsEffect(c) && c.PausedBy.Name == "yekbar"
+	return recovery.Recover.Paused(c.PausedBy) || c.PausedBy == settings.Alarm()
 }
 
 func (x *recoverer) save(ctx context.Context, s recovery.State, r *Recovery, by yekbar.Actor) error {
