@@ -129,10 +129,11 @@ func (w *Worker) lastAreUnclaimed(ctx context.Context) (unclaimed bool) {
 	if has, err := settings.HasClaims(ctx, w.p.Unwrap(), w.p.Name(), watermark); !has || err != nil {
 		return false
 	}
+	isStored := w.storedFunc(ctx)
 	for id, err := range w.acknowledged(ctx, nil, olderLook) {
 		known := false
 		if err == nil {
-			known, err = w.hasClaim(ctx, id)
+			known, err = isStored(id)
 		}
 		if err != nil {
 			w.log.Info("whether the last acknowledged messages have claims can't be checked", "error", err)

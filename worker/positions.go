@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/messageids"
 )
 
 const (
@@ -88,15 +91,43 @@ func (w *Worker) firstUnclaimed(ctx context.Context, saved map[string]string) (s
 	if len(saved) == 0 {
 		look = firstLook
 	}
+	isStored := w.storedFunc(ctx)
 	for id, err := range w.acknowledged(ctx, saved, look) {
 		if err != nil {
 			return "", err
 		}
-		if known, err := w.hasClaim(ctx, id); err != nil || !known {
+		if known, err := isStored(id); err != nil || !known {
 			return id, err
 		}
 	}
 	return "", nil
+}
+
+// storedFunc returns a function that reports whether the database has a message. One that was
+// held while Config.ID failed has no claim under the ID that it has now.
+func (w *Worker) storedFunc(ctx context.Context) func(id string) (bool, error) {
+	held := sync.OnceValues(func() (map[string]bool, error) {
+		ids := map[string]bool{}
+		for h, err := range w.operator.Held(ctx, yekbar.HeldFilter{Consumer: w.p.Name(), Limit: positionsLook}) {
+			if err != nil {
+				return nil, err
+			}
+			if !strings.HasPrefix(h.MessageID, messageids.HashPrefix) { // see yekbar.HeldID
+				continue
+			}
+			if claim, err := w.p.Identify(&h.Message); err == nil {
+				ids[claim.MessageID] = true
+			}
+		}
+		return ids, nil
+	})
+	return func(id string) (bool, error) {
+		if known, err := w.hasClaim(ctx, id); known || err != nil {
+			return known, err
+		}
+		ids, err := held()
+		return ids[id], err
+	}
 }
 
 // savePosition stores how far the consumer has acknowledged, if that has changed. If the

@@ -48,7 +48,7 @@ func (w *Worker) checkSettings(ctx context.Context) (err error) {
 	}
 	for _, name := range append(slices.Clone(w.config.FormerNames), w.p.Name()) {
 		s, stored := r.all[name]
-		if !stored {
+		if !stored || s.Scope == "" && s.Import == (settings.Import{}) {
 			continue
 		}
 		r.own = s
@@ -72,8 +72,8 @@ func (w *Worker) checkSettings(ctx context.Context) (err error) {
 // warnings in the settings, so a restart doesn't end them.
 func (w *Worker) storeSettings(ctx context.Context) error {
 	store, name, c := w.p.Unwrap(), w.p.Name(), w.ownConfig()
-	keysMatter := true
-	if w.remembered.own.OtherKeys(c) {
+	keysMatter := w.remembered.own.Import.Mismatch == "" // a refused worker has made no claims
+	if keysMatter && w.remembered.own.OtherKeys(c) {
 		var err error
 		if keysMatter, err = settings.HasClaims(ctx, store, name, time.Time{}); err != nil {
 			return err

@@ -81,7 +81,8 @@ func (s *Settings) Start(consumer string, c Config, unclaimed bool, now time.Tim
 		s.Changed = map[string]time.Time{}
 	}
 	known := s.Scope != "" && c.Scope != ""
-	explained := s.OtherKeys(c) || recent(s.Changed["ID"], now) || recent(s.Changed["Scope"], now) || recent(s.ConfirmedAt, now)
+	explained := s.OtherKeys(c) || recent(s.Changed["ID"], now) || recent(s.Changed["Scope"], now) ||
+		recent(s.ConfirmedAt, now) || recent(s.LostAt, now)
 	for _, r := range risks {
 		switch {
 		case known && r.between(s.Config, c), r.field == "ID" && unclaimed && !explained:

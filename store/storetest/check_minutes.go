@@ -59,6 +59,7 @@ func minutesReplaced[Tx any](e *env[Tx]) {
 	older, newer := minuteOf(suite, "w-1", 0, 1), minuteOf(suite, "w-1", 0, 1<<40+7)
 	newer.SeenAt, newer.State, newer.Release, newer.Host = older.SeenAt.Add(time.Millisecond), "unhealthy", "v'1\x00\xff?", "میزبان"
 	newer.Problems, newer.Topics = []string{"one", "two\n"}, []string{"a\x00b", `"🙂"`}
+	newer.Warnings, newer.Setup = []yekbar.Warning{{Text: "one\x00"}, {Text: "two", Mend: "mend it"}}, `{"a":"\n"}`
 	newer.Lag, newer.HasLag = 90*24*time.Hour, true
 	s := e.saveMinutes(older)
 	e.wantMinutes("Minutes", s.Minutes, noon, older)

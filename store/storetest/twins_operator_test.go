@@ -389,7 +389,8 @@ var registryTwins = []twin{
 			reg.Subscription = ""
 			return r.Register(ctx, reg)
 		})},
-	{"leaves everything with a renamed consumer's former name", []string{renamed, "a consumer's former name is refused", "if both names of a renamed consumer have a claim, the applied one stays"},
+	{"leaves everything with a renamed consumer's former name", []string{renamed, "a consumer's former name is refused", "if both names of a renamed consumer have a claim, the applied one stays",
+		"a rename pauses the former name, moves late rows, and can be reversed", "of an effect under both names, the one whose call has begun stays", "a consumer's settings are changed in turn, and follow a rename"},
 		registers(func(r *right, ctx context.Context, reg yekbar.Registration) error {
 			reg.FormerNames = nil
 			return r.Register(ctx, reg)

@@ -1,0 +1,56 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/yekbar-go/yekbar/internal/settings"
+)
+
+func TestCommandsUseTheRememberedSettings(t *testing.T) {
+	s := newShop(t)
+	stored := func() settings.Settings {
+		all, _, err := s.store.ReadSettings(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return all["inventory"]
+	}
+	confirm := []string{"consumers", "confirm", "inventory", "--reason", "moved"}
+	for _, c := range []settings.Config{{Scope: settings.NoScope, Retention: 24 * time.Hour}, {Scope: settings.TopicScope, Retention: 48 * time.Hour}} {
+		if err := s.store.ChangeSettings(t.Context(), "inventory", func(s *settings.Settings, now time.Time) { s.Start("inventory", c, false, now) }); err != nil {
+			t.Fatal(err)
+		}
+		for text, args := range map[string][]string{
+			"under another topic":     append(confirm, "--subscription", "nats ORDERS2/inventory"),
+			"the workers keep claims": {"prune", "inventory", "--retention", "1d", "--reason", "full"},
+			"Scope has changed":       {"doctor"},
+		} {
+			if r := s.call("", args...); strings.Contains(r.stdout+r.stderr, text) != (c.Scope == settings.TopicScope) {
+				t.Errorf("with %+v, %q printed %+v", c, args, r)
+			}
+		}
+	}
+
+	s.exec("CREATE TABLE inbox (id TEXT, producer TEXT)", "INSERT INTO inbox VALUES ('a', '/shop')")
+	for _, c := range []struct {
+		flags []string
+		want  settings.Import
+	}{
+		{[]string{"--dry-run"}, settings.Import{}},
+		{nil, settings.Import{WithoutSource: true}},
+		{[]string{"--source-column", "producer"}, settings.Import{WithSource: true, WithoutSource: true}},
+	} {
+		s.want(0, "won't find these claims", append([]string{"import", "--table", "inbox", "--id-column", "id", "--consumer", "inventory", "--reason", "move"}, c.flags...)...)
+		if got := stored().Import; got != c.want {
+			t.Errorf("after an import with %q: %+v, want %+v", c.flags, got, c.want)
+		}
+	}
+
+	s.want(2, "--subscription NAME or --identity", confirm...)
+	s.want(0, "one switch of its scope", append(confirm, "--identity")...)
+	if got := stored(); got.Import != (settings.Import{}) || len(got.Changed) > 0 || got.ConfirmedAt.IsZero() {
+		t.Errorf("after the confirmation: %+v", got)
+	}
+}

@@ -1,0 +1,172 @@
+package settings_test
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/settings"
+	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+// restore loses the orders after kept. The charge "late" waits in the backup, and was made since.
+func (s *site) restore(r release, kept, all int) {
+	s.order(1, kept)
+	s.plan(s.run(r), "late")
+	backup := s.store.Backup()
+	s.order(kept+1, all)
+	s.must(s.run(r).stop())
+	s.store = backup
+}
+
+// slowSource takes its time to tell its positions.
+type slowSource struct {
+	broker.Source
+	broker.Positioner
+	takes time.Duration
+}
+
+func (s slowSource) Positions(ctx context.Context) (map[string]string, error) {
+	wait.For(ctx, s.takes)
+	return s.Positioner.Positions(ctx)
+}
+
+func (s *site) slowly(r release, takes time.Duration) release {
+	source := s.broker.Source("orders")
+	r.source = slowSource{source, source.(broker.Positioner), takes}
+	return r
+}
+
+func TestARestorePausesTheEffects(t *testing.T) {
+	for name, c := range map[string]struct {
+		release
+		kept, all int
+	}{
+		"a few messages":          {release{}, 3, 6},
+		"all messages":            {release{}, 0, 6},
+		"more than it looks at":   {release{}, 3, 1100},
+		"with an ID of one's own": {prefixed("a"), 3, 6},
+	} {
+		onSite(t, name, func(s *site) {
+			s.restore(c.release, c.kept, c.all)
+			s.wantRefusal(s.run(s.slowly(c.release, 3*time.Second)), "yekbar recover")
+			s.wantPaused("charge", true)
+			s.wantDoctor("was restored")
+			if n := s.charged("late"); n != 1 {
+				s.Errorf("%d charges", n)
+			}
+			s.run(release{effect: "not in the backup", source: newBroker().Source("orders"), consumer: "mail"})
+			s.wantPaused("not in the backup", true)
+
+			s.must(s.store.SetPaused(s.Context(), "charge", false, ada))
+			s.wantRefusal(s.run(c.release), "yekbar recover")
+			s.wantPaused("charge", false)
+			s.must(settings.Recovered(s.Context(), s.store))
+			s.wantDoctor("")
+		})
+	}
+	onSite(t, "but they wait only ten seconds for the check", func(s *site) {
+		s.restore(release{}, 3, 6)
+		s.run(s.slowly(release{}, 11*time.Second))
+		if n := s.charged("late"); n != 2 {
+			s.Errorf("%d charges, want the repeat that the wait prevents", n)
+		}
+	})
+	onSite(t, "and TakesOver only logs it", func(s *site) {
+		r := release{worker: worker.Config{TakesOver: "left in"}}
+		s.restore(r, 3, 6)
+		s.wantDoctor("")
+		s.wantLog(s.run(r), "level=ERROR")
+		s.wantDoctor("they are lost")
+		s.wantPaused("charge", false)
+	})
+}
+
+// failingOver loses the consumer's claims under a running worker.
+type failingOver struct {
+	*memstore.Store
+	lost atomic.Bool
+}
+
+func (s *failingOver) Claim(ctx context.Context, consumer, id string) (yekbar.Claimed, error) {
+	if s.lost.Load() && consumer == "stock" {
+		return yekbar.Claimed{}, yekbar.ErrNoClaim
+	}
+	return s.Store.Claim(ctx, consumer, id)
+}
+
+func TestALossOutlastsARestart(t *testing.T) {
+	onSite(t, "over a broker that can't rewind", func(s *site) {
+		plain := func() broker.Source { return struct{ broker.Source }{s.broker.Source("orders")} }
+		store := &failingOver{Store: s.store}
+		p := s.start(release{store: store, source: plain()})
+		s.order(1, 3)
+		s.pass(5 * time.Second)
+		store.lost.Store(true)
+		s.pass(5 * time.Second)
+		s.wantRefusal(p, "the claim is gone")
+		s.wantPaused("charge", true)
+
+		s.pass(settings.ReportedFor - time.Hour)
+		s.wantLog(s.run(release{source: plain()}), "consumer=stock found_by=stock")
+		s.wantDoctor("was restored")
+		s.must(s.store.SetPaused(s.Context(), "charge", false, ada))
+		s.pass(time.Hour)
+		s.wantLog(s.run(release{source: plain()}), "")
+		s.wantDoctor("")
+	})
+}
+
+func TestOtherGapsPauseNothing(t *testing.T) {
+	// killed leaves the last orders without a stored position.
+	killed := func(s *site, r release) {
+		s.order(4, 9)
+		s.must(s.run(r).stop())
+		s.must(s.store.SavePositions(s.Context(), "stock", map[string]string{"orders": "7"}))
+	}
+	first := prefixed("a")
+	for name, test := range map[string]func(*site){
+		"an edited ID after a kill": func(s *site) {
+			killed(s, first)
+			s.wantRefusal(s.run(prefixed("b")), "a rewind would apply messages twice")
+		},
+		"its rollback": func(s *site) {
+			killed(s, prefixed("b"))
+			s.wantRefusal(s.run(first), "a rewind would apply messages twice")
+		},
+		"an edited ID beside a running worker": func(s *site) {
+			s.start(first)
+			s.pass(2500 * time.Millisecond)
+			s.order(4, 6)
+			s.pass(time.Second)
+			s.wantLog(s.run(prefixed("b")), "Config.ID")
+		},
+		"a forgotten claim": func(s *site) {
+			killed(s, first)
+			s.must(s.store.Forget(s.Context(), "stock", "a9", ada))
+			s.wantRefusal(s.run(first), "a person has deleted it")
+		},
+		"messages that died while their IDs were unknown": func(s *site) {
+			s.order(4, 5)
+			s.run(release{config: yekbar.Config{ID: func(*yekbar.Message) (string, string, error) { return "", "", errors.New("no registry") }}})
+			s.must(s.store.SavePositions(s.Context(), "stock", map[string]string{"orders": "3"}))
+			s.wantLog(s.run(first), "")
+		},
+		"a first takeover": func(s *site) {
+			s.wantRefusal(s.run(release{consumer: "mail"}), "TakesOver")
+		},
+	} {
+		onSite(t, name, func(s *site) {
+			s.order(1, 3)
+			s.run(first)
+			test(s)
+			s.wantPaused("charge", false)
+		})
+	}
+}

@@ -1,0 +1,151 @@
+package settings_test
+
+import (
+	"bytes"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/service"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+func renaming(name, former string) release {
+	return release{consumer: name, worker: worker.Config{FormerNames: []string{former}}}
+}
+
+func TestARollingRename(t *testing.T) {
+	for name, first := range map[string]release{"and back": {}, "of workers without minutes": {worker: worker.Config{NoMinutes: true}}} {
+		onSite(t, name, func(s *site) {
+			old, orders := s.start(first), 0
+			s.pass(time.Millisecond)
+			for _, next := range []release{renaming("inventory", "stock"), renaming("stock", "inventory")} {
+				p := s.start(next)
+				for step := range 12 {
+					if step == 6 {
+						s.must(p.app.Workers()[1].Health())
+						s.wantLog(old, "")
+					}
+					orders++
+					s.order(1, orders)
+					s.pass(20 * time.Second)
+				}
+				s.wantExact(orders)
+				s.wantRefusal(s.run(release{consumer: next.worker.FormerNames[0]}), `FormerNames: []string{"`+next.consumer)
+				old = p
+			}
+			s.wantLog(old, "")
+			s.wantDoctor("")
+		})
+	}
+	onSite(t, "of an effect", func(s *site) {
+		old := s.start(release{})
+		s.pass(time.Minute)
+		p := s.start(release{effect: "pay", caller: worker.Config{FormerNames: []string{"charge"}}})
+		s.plan(old, "both")
+		s.plan(p, "both")
+		s.order(1, 40)
+		s.pass(time.Minute)
+		s.wantLog(old, "")
+		s.pass(time.Minute)
+		s.plan(old, "late") // by a process without workers
+		s.pass(65 * time.Second)
+		s.wantExact(40)
+		if s.charged("both") != 1 || s.charged("late") != 1 {
+			s.Errorf("%d and %d charges", s.charged("both"), s.charged("late"))
+		}
+		s.wantLog(p, "")
+	})
+	for name, orders := range map[string]int{"stops a busy worker that it has overlooked": 3, "and an idle one": 0} {
+		onSite(t, name, func(s *site) {
+			s.order(1, 3)
+			s.run(release{})
+			old := s.start(release{})
+			s.order(4, 3+orders)
+			s.pass(5 * time.Second)
+			s.must(s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
+			s.pass(2 * time.Second)
+			s.order(1, 3)
+			s.pass(time.Minute)
+			s.wantRefusal(old, "was renamed")
+			s.wantExact(3)
+			s.wantPaused("charge", false)
+		})
+	}
+}
+
+func TestTwoConsumersOfOneQueue(t *testing.T) {
+	const cure = "durable, group or queue of its own"
+	onSite(t, "in one service", func(s *site) {
+		unnamed := struct{ broker.Source }{s.broker.Source("orders")}
+		for _, c := range []struct {
+			a, b    broker.Source
+			refused bool
+		}{
+			{unnamed, unnamed, true},
+			{s.broker.Source("orders"), s.broker.Source("refunds", "orders"), true},
+			{s.broker.Source("orders"), s.broker.Source("refunds"), false},
+			{s.broker.Source("orders"), newBroker().Source("orders"), false},
+		} {
+			for _, second := range []string{"mail", "stock"} {
+				var log bytes.Buffer
+				app := service.New(s.store, service.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+				app.Consume("stock", c.a, book, yekbar.Config{}, worker.Config{})
+				app.Consume(second, c.b, book, yekbar.Config{Scope: yekbar.ScopeGlobal}, worker.Config{})
+				if err := app.Err(); (err != nil) != (c.refused && second == "mail") || (log.Len() > 0) != (c.refused && second == "stock") {
+					s.Errorf("%+v, %s: the error is %v, and the log %q", c, second, err, &log)
+				}
+			}
+		}
+	})
+	onSite(t, "in two processes", func(s *site) {
+		p := s.start(release{})
+		s.pass(time.Millisecond)
+		for range 2 {
+			s.wantRefusal(s.run(release{consumer: "mail"}), cure)
+		}
+		s.wantLog(s.run(release{}), "")
+		s.wantLog(s.run(release{consumer: "mail", source: newBroker().Source("orders")}), "")
+		s.wantLog(p, "")
+	})
+	onSite(t, "that start at once", func(s *site) {
+		a, b := s.start(s.slowly(release{}, time.Second)), s.start(s.slowly(release{consumer: "mail"}, 1100*time.Millisecond))
+		s.pass(time.Minute)
+		s.wantRefusal(b, cure)
+		s.wantLog(a, "")
+		s.must(s.store.Register(s.Context(), yekbar.Registration{Consumer: "mail", Subscription: "its own"}))
+	})
+}
+
+func (s slowSource) QueueIDs() []string { return s.Source.(broker.Distinct).QueueIDs() }
+
+type unwrapping struct{ yekbar.Store[tx] }
+
+func (u unwrapping) Unwrap() any { return u.Store }
+
+func TestAWrapperWithoutUnwrap(t *testing.T) {
+	onSite(t, "is named", func(s *site) {
+		for store, want := range map[yekbar.Store[tx]]int{struct{ yekbar.Store[tx] }{s.store}: 1, unwrapping{s.store}: 0} {
+			var log bytes.Buffer
+			logger := slog.New(slog.NewTextHandler(&log, nil))
+			c, err := yekbar.NewConsumer("stock", store, book, yekbar.Config{Logger: logger})
+			s.must(err)
+			_, err = worker.New(s.broker.Source("orders"), c, worker.Config{FormerNames: []string{"old"}})
+			if refused := err != nil && strings.Contains(err.Error(), "Unwrap"); refused != (want == 1) {
+				s.Errorf("%T with FormerNames: %v", store, err)
+			}
+			_, err = worker.New(s.broker.Source("orders"), c, worker.Config{Logger: logger})
+			s.must(err)
+			_, err = c.Process(s.Context(), &yekbar.Message{ID: "1"})
+			s.must(err)
+			for _, text := range []string{"Unwrap", "dead letters", "pauses", "standby"} {
+				if strings.Count(log.String(), text) != 2*want {
+					s.Errorf("%T: want %q from worker and consumer %d times each:\n%s", store, text, want, &log)
+				}
+			}
+		}
+	})
+}

@@ -1,0 +1,89 @@
+package storetest
+
+import (
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/settings"
+)
+
+func renamesBack[Tx any](e *env[Tx]) {
+	wantRenamed := func(former, name string) {
+		e.Helper()
+		for _, id := range []string{"early", "late"} {
+			e.wantStateBy(name, id, yekbar.StateApplied)
+		}
+		if err := e.register(former, "s"); !errors.As(err, new(*yekbar.RenamedError)) {
+			e.Errorf("Register of the former name %q returned error %v, want a *RenamedError", former, err)
+		}
+		for _, c := range []string{former, name} {
+			if _, paused, err := e.operator().Paused(e.ctx, c); paused != (c == former) || err != nil {
+				e.Errorf("after %q was renamed to %q, Paused of %q returned %v, %v; want only the former name paused", former, name, c, paused, err)
+			}
+		}
+	}
+	e.apply("early", e.adds("n"))
+	e.mustRegister("new", "s", suite)
+	e.apply("late", e.adds("n"))
+	e.mustRegister("new", "")
+	wantRenamed(suite, "new")
+	e.registerAtOnce(suite, "s", "new")
+	wantRenamed("new", suite)
+}
+
+func renamesCall[Tx any](e *env[Tx]) {
+	calls := optional[yekbar.EffectStore](e)
+	for _, consumer := range []string{"old", suite} {
+		h := held("m", yekbar.StateParked, yekbar.ReasonPlanned)
+		h.Consumer = consumer
+		e.wantHold(h)
+	}
+	if _, begun, err := calls.BeginCall(e.ctx, "old", "m", 0); !begun || err != nil {
+		e.Fatalf("the first BeginCall returned %v, %v; want true", begun, err)
+	}
+	e.mustRegister(suite, "s", "old")
+	if _, begun, err := calls.BeginCall(e.ctx, suite, "m", 0); begun || err != nil {
+		e.Errorf("BeginCall under the new name returned %v, %v; want false, because a call has begun", begun, err)
+	}
+	e.wantHeld(1)
+}
+
+// settingsKept is for Yekbar's own stores.
+func settingsKept[Tx any](e *env[Tx]) {
+	s := optional[settings.Store](e)
+	raise := func(consumer string) {
+		_, err := retry(e.ctx, func() (struct{}, error) {
+			return struct{}{}, s.ChangeSettings(e.ctx, consumer, func(s *settings.Settings, _ time.Time) { s.Retention++ })
+		})
+		if err != nil {
+			e.Errorf("ChangeSettings returned error %v", err)
+		}
+	}
+	var workers sync.WaitGroup
+	for range 4 {
+		workers.Go(func() { raise(suite) })
+	}
+	workers.Wait()
+	e.mustRegister("new", "s", suite)
+	raise("new")
+	e.mustRegister(suite, "s", "new")
+	all, now, err := s.ReadSettings(e.ctx)
+	if err != nil || len(all) != 1 || all[suite].Retention != 5 {
+		e.Errorf("ReadSettings returned %+v, %v; want one consumer with all five changes", all, err)
+	}
+	wantClaims := func(since time.Time, want bool) {
+		e.Helper()
+		if got, err := s.HasClaims(e.ctx, suite, since); got != want || err != nil {
+			e.Errorf("HasClaims since %v returned %v, %v; want %v", since, got, err, want)
+		}
+	}
+	wantClaims(time.Time{}, false)
+	e.bury("dead")
+	wantClaims(time.Time{}, true)
+	wantClaims(now.Add(-time.Hour), false)
+	e.apply("applied", e.adds("n"))
+	wantClaims(now.Add(-time.Hour), true)
+	wantClaims(now.Add(time.Hour), false)
+}
