@@ -137,6 +137,7 @@ func (e *Effect[Tx]) write(ctx context.Context, session yekbar.EffectSession, in
 		planned.Header = changed.Header
 	}
 	planned.Header.Set(keyHeader, key)
+	inheritMark(ctx, &planned)
 	got, err = session.PlanEffect(ctx, &yekbar.HeldMessage{
 		Consumer: claim.Consumer, MessageID: claim.MessageID, Fingerprint: claim.Fingerprint, Message: planned,
 		State: yekbar.StateParked, Reason: yekbar.ReasonPlanned, Ordered: m.OrderingKey != "",
