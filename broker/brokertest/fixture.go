@@ -49,6 +49,8 @@ type Fixture struct {
 	HeaderValues [][]byte
 	// FoldsNames says that the broker ignores the case of header names.
 	FoldsNames bool
+
+	another func() *Fixture // opens a second subscription
 }
 
 // Run runs the suite. It calls open for every check, from several goroutines.
@@ -88,12 +90,14 @@ func WaitsForLease(t *testing.T) bool {
 
 func parallelChecks() []check {
 	return slices.Concat(deliveryChecks, settleChecks, closeChecks, outageChecks, contentChecks, publishChecks, recreateChecks,
-		workerChecks, workerLeaseChecks, workerOutageChecks, workerCrashChecks)
+		distinctChecks, workerChecks, workerLeaseChecks, workerOutageChecks, workerCrashChecks)
 }
 
 func runCheck(t *testing.T, c check, open func(t *testing.T) *Fixture) {
 	t.Helper()
-	skip, err := perform(t.Context(), c, open(t))
+	f := *open(t)
+	f.another = func() *Fixture { return open(t) }
+	skip, err := perform(t.Context(), c, &f)
 	switch {
 	case err != nil:
 		t.Error(err)

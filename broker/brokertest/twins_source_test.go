@@ -3,6 +3,7 @@ package brokertest
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"slices"
 	"strconv"
@@ -15,6 +16,12 @@ import (
 
 // sourceTwins have wrong sources or wrong deliveries.
 var sourceTwins = []twin{
+	{name: "leaves the broker out of a queue ID", check: "only sources of one subscription share a queue ID", source: func() *wrongSource {
+		return &wrongSource{queueID: "orders"}
+	}},
+	{name: "gives each source another queue ID", check: "only sources of one subscription share a queue ID", source: func() *wrongSource {
+		return &wrongSource{queueID: rand.Text()}
+	}},
 	{name: "acknowledges messages when it receives them", check: "an unsettled message is delivered again after its lease", source: deliveries(func(d broker.Delivery) *wrongDelivery {
 		_ = d.Ack(context.Background())
 		return &wrongDelivery{lost: closed()}

@@ -197,5 +197,6 @@ func membrokerFixture(caps broker.Capabilities, wrong func() *wrongSource, publi
 		Recreate:    func(context.Context) error { b.Recreate(topic); return nil },
 		AcksSurvive: true,
 		Patience:    2 * time.Second,
+		another:     func() *Fixture { return membrokerFixture(caps, wrong, publish) },
 	}
 }

@@ -18,6 +18,7 @@ type wrongSource struct {
 	caps    func(*broker.Capabilities)
 	close   func(broker.Source, context.Context) error
 	from    func(map[string]string) map[string]string // changes the positions that Acknowledged gets
+	queueID string
 }
 
 func (t *wrongSource) Capabilities() broker.Capabilities {
@@ -58,6 +59,13 @@ func (t *wrongSource) Acknowledged(ctx context.Context, from map[string]string, 
 
 func (t *wrongSource) Rewind(ctx context.Context, positions map[string]string) error {
 	return t.positioner().Rewind(ctx, positions)
+}
+
+func (t *wrongSource) QueueIDs() []string {
+	if t.queueID == "" {
+		return nil
+	}
+	return []string{t.queueID}
 }
 
 // Assignments never reports that a key came from another process.

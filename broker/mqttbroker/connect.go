@@ -2,6 +2,7 @@ package mqttbroker
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -52,6 +53,7 @@ type watchedSession struct {
 // A socket is the network connection under a session.
 type socket struct {
 	io.WriteCloser
+	user  [sha256.Size]byte // a hash, because the name can be a token
 	ended chan struct{}
 	once  sync.Once // closes ended
 }
@@ -61,7 +63,7 @@ func newSession() *watchedSession { return &watchedSession{SessionManager: state
 func (s *watchedSession) ConAckReceived(w io.Writer, sent *packets.Connect, got *packets.Connack) error {
 	s.disconnectReason.Store(nil)
 	if conn, ok := w.(io.WriteCloser); ok {
-		s.socket.Store(&socket{WriteCloser: conn, ended: make(chan struct{})})
+		s.socket.Store(&socket{WriteCloser: conn, user: sha256.Sum256([]byte(sent.Username)), ended: make(chan struct{})})
 	}
 	return s.SessionManager.ConAckReceived(w, sent, got)
 }

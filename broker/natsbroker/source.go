@@ -48,6 +48,7 @@ type Source struct {
 	js              jetstream.JetStream
 	config          SourceConfig
 	caps            broker.Capabilities
+	queueIDs        []string
 	ownsConn        bool // Close closes the connection
 	createdConsumer bool // OpenSource created the durable consumer
 
@@ -89,6 +90,7 @@ func NewSource(ctx context.Context, js jetstream.JetStream, c SourceConfig) (*So
 		js:        js,
 		config:    c,
 		caps:      capabilities(c, now),
+		queueIDs:  now.queueIDs(),
 		receiving: adapter.NewReceiveLock(),
 		unsettled: map[*delivery]struct{}{},
 		pull:      newPull(js, c, info),

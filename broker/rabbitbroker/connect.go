@@ -86,6 +86,7 @@ func (c *ConnectionConfig) setDefaults() {
 type connection struct {
 	client       *amqp.Connection
 	socket       net.Conn
+	tlsName      string        // "" without TLS
 	major, minor int           // 0, 0 if unknown
 	lost         chan struct{} // closed when the connection is gone
 	watcher      sync.WaitGroup
@@ -131,6 +132,7 @@ func connectTo(ctx context.Context, c *ConnectionConfig, host string) (*connecti
 	}
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
 	defer stop()
+	conn := &connection{socket: raw, lost: make(chan struct{})}
 	var encrypted net.Conn = &deadlineConn{raw}
 	var alert atomic.Pointer[net.OpError]
 	if c.TLS != nil {
@@ -138,6 +140,7 @@ func connectTo(ctx context.Context, c *ConnectionConfig, host string) (*connecti
 		if t.ServerName == "" {
 			t.ServerName, _, _ = net.SplitHostPort(host)
 		}
+		conn.tlsName = t.ServerName
 		secure := tls.Client(encrypted, t)
 		if err := secure.HandshakeContext(ctx); err != nil {
 			raw.Close()
@@ -145,7 +148,6 @@ func connectTo(ctx context.Context, c *ConnectionConfig, host string) (*connecti
 		}
 		encrypted = &alertConn{Conn: secure, alert: &alert}
 	}
-	conn := &connection{socket: raw, lost: make(chan struct{})}
 	if conn.client, err = amqp.Open(encrypted, config); err != nil {
 		raw.Close()
 		if refusal := alert.Load(); refusal != nil {

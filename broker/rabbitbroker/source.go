@@ -62,9 +62,10 @@ const idleAfter = 50 * time.Millisecond
 // published again, these headers stay texts. x-delivery-count of a quorum queue is
 // left out; Attempt returns it.
 type Source struct {
-	config SourceConfig
-	caps   broker.Capabilities
-	queue  queueSettings // as NewSource found them
+	config  SourceConfig
+	caps    broker.Capabilities
+	queue   queueSettings // as NewSource found them
+	queueID string
 
 	// turn has one token. Whoever holds it may use the fields up to
 	// consumerAccepted.
@@ -108,6 +109,7 @@ func NewSource(ctx context.Context, c SourceConfig) (*Source, error) {
 		return nil, err
 	}
 	s.caps = c.capabilities(s.queue)
+	s.queueID = s.conn.queueID(&c)
 	s.turn <- struct{}{}
 	return s, nil
 }

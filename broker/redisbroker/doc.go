@@ -32,7 +32,8 @@
 // A password file is read again for each connection. The user needs these commands, the
 // first ones on the stream's key: XADD, XREADGROUP, XGROUP, XINFO, XPENDING, XCLAIM,
 // XRANGE, XREVRANGE, XACK, EXISTS, EVALSHA and EVAL; CLIENT SETNAME; and CONFIG GET if
-// MaxSize shall be the server's limit. Source.Risks also needs INFO and PTTL.
+// MaxSize shall be the server's limit. Source.Risks also needs INFO and PTTL, and
+// Source.QueueIDs needs INFO.
 //
 // # Message IDs
 //
