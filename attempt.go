@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/handling"
 	"github.com/yekbar-go/yekbar/internal/mark"
 	"github.com/yekbar-go/yekbar/internal/messageids"
+	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
 // An attempt is one transaction of a Consumer. The slices claims, results and
@@ -22,14 +24,19 @@ type attempt struct {
 	removed []error  // why an item was removed from the transaction; nil: it was not
 	timeout time.Duration
 	timer   *attemptTimer
-	pool    poolWatch
+	bind    func() (Session, error) // nil until a claim is new
 	// fresh has the indices of the new claims. It is nil until the database has
 	// answered, and always nil for a StatementHandler.
-	fresh   []int
-	started bool // a handler was called
+	fresh     []int
+	started   bool        // a handler was called
+	takesBack bool        // it is rolled back, because an ignored message has raised a version
+	refused   atomic.Bool // the running handler was refused the pool
+	ended     atomic.Bool
 
-	entityOf EntityFunc     // Config.Entity
-	outdated map[int]string // by index: why the handler was skipped
+	// These are the consumer's.
+	config   *Config
+	warnings *warning.Set
+	useful   *usefulTypes
 
 	single struct { // memory for the slices of a single item, which is the usual case
 		claim   [1]Claim
@@ -38,15 +45,15 @@ type attempt struct {
 	}
 }
 
-func newAttempt(items []*item, timeout time.Duration) *attempt {
-	a := &attempt{items: items, timeout: timeout}
+func (c *Consumer[Tx]) newAttempt(items []*item) *attempt {
+	a := &attempt{items: items, timeout: c.config.Timeout, config: &c.config, warnings: &c.warnings, useful: &c.useful}
 	if len(items) == 1 {
 		a.claims, a.results, a.removed = a.single.claim[:], a.single.result[:], a.single.removed[:]
 	} else {
 		a.claims, a.results, a.removed = make([]Claim, len(items)), make([][]byte, len(items)), make([]error, len(items))
 	}
 	for i, it := range items {
-		a.claims[i] = it.claim
+		a.claims[i], it.treatment = it.claim, treatment{}
 	}
 	if len(items) == 1 {
 		a.claims[0].Yield = 0 // it may have been in a batch
@@ -57,7 +64,10 @@ func newAttempt(items []*item, timeout time.Duration) *attempt {
 // limit returns the longest time for the transaction up to COMMIT.
 func (a *attempt) limit() time.Duration { return a.timeout * time.Duration(len(a.items)) }
 
-func (a *attempt) start(fresh []int) { a.fresh, a.started = fresh, true }
+// warn reports a mistake that an item has shown.
+func (a *attempt) warn(w Warning, it *item, attrs ...any) {
+	a.warnings.Saw(a.config.Logger, w, append(attrs, "consumer", it.claim.Consumer, "message", it.claim.MessageID)...)
+}
 
 // explainEnd returns the error of an attempt. If the attempt ended because a
 // context did, it says which one: the caller's (errCallerDone), the handler's
@@ -120,8 +130,8 @@ func (a *attempt) blame(index int, err error) error {
 // the handler for the new ones, and commits. There is one for each kind of handler.
 type transactFunc func(ctx context.Context, a *attempt) ([]Claimed, error)
 
-// transactEach calls h for each new message, one after the other.
-func transactEach[Tx any](s Store[Tx], h ResultHandler[Tx]) transactFunc {
+// transactWith returns a transactFunc that calls handle if a claim is new.
+func transactWith[Tx any](s Store[Tx], handle func(context.Context, Tx, *attempt) error) transactFunc {
 	return func(ctx context.Context, a *attempt) ([]Claimed, error) {
 		return s.Attempt(ctx, a.claims, func(ctx context.Context, tx Tx, fresh []int) error {
 			ctx, cancel := a.timer.handlerContext(ctx)
@@ -129,49 +139,69 @@ func transactEach[Tx any](s Store[Tx], h ResultHandler[Tx]) transactFunc {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			a.start(fresh)
-			ctx, _ = messageids.WithMemory(a.pool.begin(ctx)) // gives the outbox's messages the same IDs when the handler runs again
-			order, calls, err := a.prepareCalls(ctx, fresh, func() (Session, error) { return s.Bind(tx) })
-			if err != nil {
+			a.fresh, a.bind = fresh, func() (Session, error) { return s.Bind(tx) }
+			if err := a.claimHeld(ctx); err != nil {
 				return err
 			}
-			index := 0
-			err = protect(ctx, func() error {
-				for _, index = range order {
-					if err := calls.call(ctx, index, func() error { return callHandler(ctx, s, tx, h, a, index) }); err != nil {
-						return err
-					}
-				}
-				return nil
-			})
-			return a.blame(index, err)
+			a.started = true
+			ctx, _ = messageids.WithMemory(&attemptContext{ctx, a}) // gives the outbox's messages the same IDs when the handler runs again
+			if err := handle(ctx, tx, a); err != nil {
+				return err
+			}
+			return a.checkIgnored()
 		})
 	}
 }
 
+// transactEach calls h for each new message, one after the other.
+func transactEach[Tx any](s Store[Tx], h ResultHandler[Tx]) transactFunc {
+	return transactWith(s, func(ctx context.Context, tx Tx, a *attempt) error {
+		order, calls, err := a.prepareCalls(ctx)
+		if err != nil {
+			return err
+		}
+		index := 0
+		err = protect(ctx, func() error {
+			for _, index = range order {
+				if err := calls.call(ctx, index, func() error { return callHandler(ctx, tx, h, a, index) }); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		return a.blame(index, err)
+	})
+}
+
 // prepareCalls returns the new items in the order in which a handler gets them one by one.
-func (a *attempt) prepareCalls(ctx context.Context, fresh []int, bind func() (Session, error)) ([]int, handlerCalls, error) {
-	if a.entityOf == nil {
-		return a.sortByKey(fresh), newHandlerCalls(a, fresh, bind), nil
+func (a *attempt) prepareCalls(ctx context.Context) ([]int, handlerCalls, error) {
+	if a.config.Entity == nil {
+		return a.sortByKey(a.fresh), newHandlerCalls(a), nil
 	}
-	order, err := a.admit(ctx, fresh, bind)
+	order, err := a.admit(ctx)
 	return order, handlerCalls{attempt: a}, err // it removes no item, because the versions are raised
 }
 
 // callHandler calls h for one message and stores the result that h returns.
-func callHandler[Tx any](ctx context.Context, s Store[Tx], tx Tx, h ResultHandler[Tx], a *attempt, index int) error {
-	m, claim := a.items[index].message, a.claims[index]
+func callHandler[Tx any](ctx context.Context, tx Tx, h ResultHandler[Tx], a *attempt, index int) error {
+	it := a.items[index]
+	m, claim := it.message, a.claims[index]
 	ctx = WithCause(ctx, Cause{Consumer: claim.Consumer, Message: m, MessageID: claim.MessageID})
 	if len(a.claims) > 1 { // the time of ctx is for the whole batch
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, a.timeout, ErrTimeout)
 		defer cancel()
 	}
+	var used func() bool
+	if it.raised {
+		used = a.watchUse()
+	}
+	it.given = m.handlerCopy()
 	value, err := func() ([]byte, error) {
 		defer handling.Begin(ctx, m, a.timeout)()
-		return h(handling.Wrap(ctx), tx, m.handlerCopy())
+		return h(handling.Wrap(ctx), tx, it.given)
 	}()
-	if err = a.pool.result(err); err == nil {
+	if err = a.checkRefusal(it.acceptIgnored(err)); err == nil {
 		err = ctx.Err() // a handler that ignores its context and returns too late must not commit
 	}
 	if err != nil {
@@ -180,11 +210,14 @@ func callHandler[Tx any](ctx context.Context, s Store[Tx], tx Tx, h ResultHandle
 		}
 		return err
 	}
-	if value == nil {
+	if it.raised && !it.ignored && a.useful.looksIgnored(it.given.Type, value != nil || used()) {
+		a.warn(ignoredWithNil, it, "type", it.given.Type)
+	}
+	if value == nil || it.ignored {
 		return nil
 	}
 	a.results[index] = value
-	session, err := s.Bind(tx)
+	session, err := a.bind()
 	if err != nil {
 		return err
 	}
@@ -193,76 +226,73 @@ func callHandler[Tx any](ctx context.Context, s Store[Tx], tx Tx, h ResultHandle
 
 // transactBatch calls h once, with all new messages.
 func transactBatch[Tx any](s Store[Tx], h BatchHandler[Tx]) transactFunc {
-	return func(ctx context.Context, a *attempt) ([]Claimed, error) {
-		return s.Attempt(ctx, a.claims, func(ctx context.Context, tx Tx, fresh []int) error {
-			ctx, cancel := a.timer.handlerContext(ctx)
-			defer cancel()
-			if err := ctx.Err(); err != nil {
-				return err
+	return transactWith(s, func(ctx context.Context, tx Tx, a *attempt) error {
+		order, err := a.admit(ctx)
+		if err != nil || len(order) == 0 {
+			return err
+		}
+		ms := make([]*Message, len(order))
+		memory := messageids.MemoryFrom(ctx)
+		for i, index := range order {
+			ms[i] = a.items[index].message.handlerCopy()
+			a.items[index].given = ms[i]
+			memory.SetIdentity(ms[i], a.claims[index].MessageID)
+		}
+		cause := Cause{Consumer: a.claims[order[0]].Consumer}
+		var only any // the message, if there is only one
+		if len(order) == 1 {
+			cause.Message, cause.MessageID = a.items[order[0]].message, a.claims[order[0]].MessageID
+			only = cause.Message
+		}
+		ctx = WithCause(ctx, cause)
+		err = protect(ctx, func() error {
+			defer handling.Begin(ctx, only, a.limit())()
+			err := h(handling.Wrap(ctx), tx, ms)
+			if len(order) > 1 {
+				return err // also ErrIgnored: the handler may not have reached the other messages
 			}
-			a.start(fresh)
-			order, err := a.admit(ctx, fresh, func() (Session, error) { return s.Bind(tx) })
-			if err != nil || len(order) == 0 {
-				return err
-			}
-			ms := make([]*Message, len(order))
-			ctx, memory := messageids.WithMemory(a.pool.begin(ctx))
-			for i, index := range order {
-				ms[i] = a.items[index].message.handlerCopy()
-				memory.SetIdentity(ms[i], a.claims[index].MessageID)
-			}
-			cause := Cause{Consumer: a.claims[order[0]].Consumer}
-			var only any // the message, if there is only one
-			if len(order) == 1 {
-				cause.Message, cause.MessageID = a.items[order[0]].message, a.claims[order[0]].MessageID
-				only = cause.Message
-			}
-			ctx = WithCause(ctx, cause)
-			err = protect(ctx, func() error {
-				defer handling.Begin(ctx, only, a.limit())()
-				return h(handling.Wrap(ctx), tx, ms)
-			})
-			if err = a.pool.result(err); err == nil {
-				return ctx.Err() // as in callHandler
-			}
-			ofOne := (*BatchError)(nil)
-			if !errors.As(err, &ofOne) {
-				return err
-			}
-			if ofOne.Index < 0 || ofOne.Index >= len(order) {
-				// Only the text is kept: nobody knows which message the error
-				// is about.
-				return fmt.Errorf("yekbar: the BatchHandler got %d messages and blames the one at index %d: %v", len(order), ofOne.Index, ofOne.Err) //nolint:errorlint // see above
-			}
-			return a.blame(order[ofOne.Index], ofOne.Err)
+			return a.items[order[0]].acceptIgnored(err)
 		})
-	}
+		if err = a.checkRefusal(err); err == nil {
+			return ctx.Err() // as in callHandler
+		}
+		ofOne := (*BatchError)(nil)
+		if !errors.As(err, &ofOne) {
+			return err
+		}
+		if ofOne.Index < 0 || ofOne.Index >= len(order) {
+			// Only the text is kept: nobody knows which message the error
+			// is about.
+			return fmt.Errorf("yekbar: the BatchHandler got %d messages and blames the one at index %d: %v", len(order), ofOne.Index, ofOne.Err) //nolint:errorlint // see above
+		}
+		return a.blame(order[ofOne.Index], ofOne.Err)
+	})
 }
 
 // admit returns the new items in the order in which the handler gets them. It removes those
 // that must wait for an earlier message of their key, or have no readable entity. It leaves
 // out those that are outdated.
-func (a *attempt) admit(ctx context.Context, fresh []int, bind func() (Session, error)) ([]int, error) {
-	order := a.sortByKey(fresh)
-	if len(fresh) == len(a.claims) && a.entityOf == nil {
+func (a *attempt) admit(ctx context.Context) ([]int, error) {
+	order := a.sortByKey(a.fresh)
+	if len(order) == len(a.claims) && a.config.Entity == nil {
 		return order, nil
 	}
-	calls := newHandlerCalls(a, fresh, bind)
+	calls := newHandlerCalls(a)
 	for _, index := range order {
-		if err := calls.call(ctx, index, func() error { return a.readEntity(ctx, a.items[index]) }); err != nil {
+		if err := calls.call(ctx, index, func() error { return a.items[index].readEntity(ctx, a.config) }); err != nil {
 			return nil, a.blame(index, err)
 		}
 	}
 	order = slices.DeleteFunc(slices.Clone(order), func(index int) bool { return a.removed[index] != nil })
-	if a.entityOf == nil {
+	if a.config.Entity == nil {
 		return order, nil
 	}
-	return a.removeOutdated(ctx, order, bind)
+	return a.removeOutdated(ctx, order)
 }
 
 // transactStatements asks h for the statements of all messages, and then lets the store
 // run them.
-func transactStatements(s StatementStore, h StatementHandler) transactFunc {
+func transactStatements[Tx any](store Store[Tx], s StatementStore, h StatementHandler) transactFunc {
 	return func(ctx context.Context, a *attempt) ([]Claimed, error) {
 		a.started = true
 		index := 0
@@ -275,8 +305,11 @@ func transactStatements(s StatementStore, h StatementHandler) transactFunc {
 				if ss[index], err = func() ([]Statement, error) {
 					defer handling.Begin(ctx, m, a.limit())()
 					return h(ctx, m.handlerCopy())
-				}(); err != nil {
+				}(); a.items[index].acceptIgnored(err) != nil {
 					return err
+				}
+				if a.items[index].ignored {
+					ss[index] = nil
 				}
 			}
 			return nil
@@ -284,8 +317,26 @@ func transactStatements(s StatementStore, h StatementHandler) transactFunc {
 		if err = done(err); err != nil {
 			return nil, a.blame(index, err)
 		}
+		if held := a.items[0].held; held != nil { // the statements depend on two claims
+			claimed, err := transactWith(store, func(ctx context.Context, _ Tx, a *attempt) error { return a.execute(ctx, ss[0]) })(ctx, a)
+			if !errors.Is(err, ErrUnsupported) {
+				return claimed, err
+			}
+			held.claimed = Claimed{} // processUnder claims it afterwards
+		}
 		return s.AttemptStatements(ctx, a.claims, ss)
 	}
+}
+
+// execute runs statements in the open transaction, if the store can.
+func (a *attempt) execute(ctx context.Context, ss []Statement) error {
+	session, err := a.bind()
+	if s, ok := session.(interface {
+		Execute(context.Context, []Statement) error
+	}); ok && err == nil {
+		return s.Execute(ctx, ss)
+	}
+	return cmp.Or(err, ErrUnsupported)
 }
 
 // sortByKey sorts indices of items by ordering key, and those of one key by their
@@ -315,17 +366,17 @@ type handlerCalls struct {
 
 // newHandlerCalls blocks the keys of messages that already have a claim. Such a
 // message may be parked and not done; the transaction can't tell.
-func newHandlerCalls(a *attempt, fresh []int, bind func() (Session, error)) handlerCalls {
+func newHandlerCalls(a *attempt) handlerCalls {
 	calls := handlerCalls{attempt: a}
 	if len(a.claims) == 1 {
 		return calls
 	}
-	if s, err := bind(); err == nil {
+	if s, err := a.bind(); err == nil {
 		calls.session, _ = s.(UndoSession)
 	}
 	calls.blocked = map[string]int{}
 	for i := range a.claims {
-		if len(fresh) < len(a.claims) && !slices.Contains(fresh, i) {
+		if len(a.fresh) < len(a.claims) && !slices.Contains(a.fresh, i) {
 			calls.block(i)
 		}
 	}

@@ -15,35 +15,36 @@ import (
 //
 // It works after the claims, so duplicates and conflicts never get here. It raises the
 // versions before the first handler runs. So from then on no message may be removed from
-// the transaction: a handler that fails must take all of it back.
+// the transaction: a handler that fails must take all of it back. So must a handler that
+// ignores a message which has raised a version.
 
 var errOtherKind = unreadable(errors.New("yekbar: a version that is a time can't be compared with a number, and this entity has the other kind; " +
 	"correct the message, or run yekbar versions reset, and replay it"))
 
 // readEntity sets the item's entity. Config.Entity is watched like a handler.
-func (a *attempt) readEntity(ctx context.Context, it *item) error {
-	if a.entityOf == nil {
-		return nil
+func (it *item) readEntity(ctx context.Context, c *Config) error {
+	if c.Entity == nil || it.readAhead || it.unguarded {
+		return it.entityErr
 	}
 	return protectPure(ctx, func() (err error) {
-		defer handling.Begin(ctx, it.message, a.timeout)()
-		it.entity, err = a.entityOf.read(it.message.handlerCopy())
+		defer handling.Begin(ctx, it.message, c.Timeout)()
+		it.entity, err = c.Entity.read(it.message.handlerCopy())
 		return err
 	})
 }
 
 // removeOutdated returns the items of order whose handlers must run, and raises the
 // versions of their entities. Each item is judged as if those before it had committed.
-func (a *attempt) removeOutdated(ctx context.Context, order []int, bind func() (Session, error)) (current []int, err error) {
+func (a *attempt) removeOutdated(ctx context.Context, order []int) (current []int, err error) {
 	// Raising each entity to its first item's version locks it, and shows whether a higher
 	// one is stored. Only an entity that rises further needs a second statement.
 	first, further := map[string]StoredEntity{}, map[string]StoredEntity{}
 	for _, index := range slices.Backward(order) {
-		if it := a.items[index]; it.entity.Name != "" {
+		if it := a.items[index]; it.entity.Name != "" && !it.unguarded {
 			first[it.entity.Name] = StoredEntity{Entity: it.entity, MessageID: it.claim.MessageID}
 		}
 	}
-	bound, err := bind()
+	bound, err := a.bind()
 	if err != nil {
 		return nil, err
 	}
@@ -56,23 +57,28 @@ func (a *attempt) removeOutdated(ctx context.Context, order []int, bind func() (
 	if err != nil {
 		return nil, err
 	}
-	a.outdated = map[int]string{}
 	for _, index := range order {
 		it := a.items[index]
 		switch e, stored := it.entity, highest[it.entity.Name]; {
+		case e.Name == "" || it.unguarded:
 		case e.IsTime != stored.IsTime:
 			a.started = true
 			return nil, a.blame(index, errOtherKind)
 		case e.Version < stored.Version:
-			a.outdated[index] = fmt.Sprintf("the message has version %s, and its entity already has %s", e.VersionText(), stored.VersionText())
+			it.outdated = fmt.Sprintf("the message has version %s, and its entity already has %s", e.VersionText(), stored.VersionText())
 			continue
 		case e.Version > stored.Version:
-			highest[e.Name], further[e.Name] = e, StoredEntity{Entity: e, MessageID: it.claim.MessageID}
+			further[e.Name] = StoredEntity{Entity: e, MessageID: it.claim.MessageID}
+			highest[e.Name], it.raised = further[e.Name], true
+		case stored.MessageID == it.claim.MessageID:
+			it.raised = true
+		default:
+			it.tiedWith = stored.MessageID
 		}
 		current = append(current, index)
 	}
-	if claim := a.claims[0]; claim.FromParked && len(a.outdated) > 0 { // it is alone, and a person may wait for it
-		by := Actor{Name: "yekbar", Reason: "the handler was skipped: " + a.outdated[0]}
+	if claim := a.heldClaim(); claim.FromParked && len(current) == 0 { // it is alone, and a person may wait for it
+		by := Actor{Name: "yekbar", Reason: "the handler was skipped: " + a.items[0].outdated}
 		err = session.Record(ctx, AuditEntry{By: by, Action: "outdated", Consumer: claim.Consumer, MessageID: claim.MessageID})
 	} else {
 		_, err = a.raise(ctx, session, further)
@@ -82,8 +88,8 @@ func (a *attempt) removeOutdated(ctx context.Context, order []int, bind func() (
 }
 
 // raise calls RaiseVersions, and returns its answer by name.
-func (a *attempt) raise(ctx context.Context, s EntitySession, byName map[string]StoredEntity) (map[string]Entity, error) {
-	highest := make(map[string]Entity, len(byName))
+func (a *attempt) raise(ctx context.Context, s EntitySession, byName map[string]StoredEntity) (map[string]StoredEntity, error) {
+	highest := make(map[string]StoredEntity, len(byName))
 	if len(byName) == 0 {
 		return highest, nil
 	}
@@ -96,11 +102,52 @@ func (a *attempt) raise(ctx context.Context, s EntitySession, byName map[string]
 	if errors.Is(err, ErrInFlight) {
 		return nil, mark.As(ErrInFlight, fmt.Errorf("yekbar: another message of the same entity is being handled; waited %v for it", wait))
 	}
+	for _, e := range es {
+		highest[e.Name] = StoredEntity{MessageID: e.MessageID}
+	}
 	for _, e := range stored {
-		highest[e.Name] = e
+		highest[e.Name] = StoredEntity{Entity: e, MessageID: highest[e.Name].MessageID}
 	}
 	if err == nil && slices.ContainsFunc(es, func(e StoredEntity) bool { return highest[e.Name].Name == "" }) {
 		err = errors.New("yekbar: the database did not store the version of an entity; look for a trigger or a policy on the table entity_versions")
 	}
 	return highest, err
+}
+
+var (
+	errTakesBack = errors.New("yekbar: the transaction is repeated, because an ignored message has raised a version")
+	errUndecided = mark.As(ErrTransient, errors.New("yekbar: the handler ignored a message, but not when it got it again"))
+)
+
+// checkIgnored fails the transaction if its versions don't fit what the handler has ignored.
+func (a *attempt) checkIgnored() (err error) {
+	if slices.ContainsFunc(a.items, func(it *item) bool { return it.unguarded && it.given != nil && !it.ignored }) {
+		return errUndecided // nobody has compared its version
+	}
+	for _, it := range a.items {
+		if it.ignored && it.raised {
+			it.unguarded, a.takesBack, err = true, true, errTakesBack
+		}
+	}
+	return err
+}
+
+var unbrokenTie = Warning{
+	Text: "two messages of one entity have the same version, so the last to arrive wins the tie, even if it is older",
+	Mend: "let the handler ask yekbar.Tied, and return yekbar.ErrIgnored for the older message. Or let the producer send finer versions",
+}
+
+// report completes an item's result after COMMIT.
+func (a *attempt) report(it *item) {
+	r := &it.result
+	switch {
+	case r.Outcome != Applied:
+	case it.outdated != "":
+		r.Outcome, r.Why = Outdated, it.outdated
+	default:
+		r.Ignored, r.Tied = it.ignored, it.tiedWith != "" && (!it.ignored || it.knowsTie.Load())
+		if r.Tied && !it.knowsTie.Load() {
+			a.warn(unbrokenTie, it, "other", it.tiedWith, "version", it.entity.VersionText())
+		}
+	}
 }

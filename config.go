@@ -16,12 +16,18 @@ import (
 type Config struct {
 	// ID finds the source and the ID of a message. Default: IDFromTransport.
 	//
-	// If ID, Scope or the consumer's name changes, every message is new again.
+	// If ID, Scope or the consumer's name changes, every message is new again. A worker
+	// refuses such a change or warns of it, where it can tell.
 	ID IDFunc
 	// Scope returns a further part of the identity, such as a topic or a tenant.
 	// Default: none. It is required if a source covers several topics: use
 	// ScopeTopic, or ScopeGlobal if IDs are unique over all topics.
+	//
+	// A panic fails the attempt. To choose the pause, panic with an error of [RetryAfter].
 	Scope func(*Message) string
+	// IgnoreOrigins says that equal IDs in one scope mean the same message, whatever their
+	// origin; see [ScopeOrigin]. It changes no claim. Default: a second origin is warned of.
+	IgnoreOrigins bool
 	// Fingerprint detects another payload under the same ID. Default:
 	// (*Message).Fingerprint. NoFingerprint turns the comparison off.
 	//
@@ -35,7 +41,7 @@ type Config struct {
 	// Entity names the entity of a message and its version, for messages that can arrive
 	// out of order. A message with a lower version than one that was applied is claimed
 	// without calling the handler: its result is Outdated. An equal version runs the
-	// handler. Default: every new message does. See [EntityFromJSON].
+	// handler: see [Tied]. Default: every new message does. See [EntityFromJSON].
 	//
 	// Use it for messages with the entity's whole state, never for increments. All
 	// workers of the consumer must set it. It needs version 6 of the tables.
@@ -71,9 +77,8 @@ type Config struct {
 	AlwaysShare bool
 	// Observer is told of every attempt, as the operation "process". Default: none.
 	Observer Observer
-	// Logger gets a line at level debug for each retry, and the warnings about a handler
-	// that uses the pool or can't share a transaction. Default: these warnings go to
-	// slog.Default(), and no more.
+	// Logger gets a line at level debug for each retry, and each [Warning] once. Default:
+	// the warnings go to slog.Default(), and no more.
 	Logger *slog.Logger
 }
 
@@ -127,10 +132,9 @@ func (c Config) withDefaults() Config {
 	if c.Fingerprint == nil {
 		c.Fingerprint = (*Message).Fingerprint
 	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
+	if c.Logger != nil {
+		c.Logger = plain.Logger(c.Logger)
 	}
-	c.Logger = plain.Logger(c.Logger)
 	if c.Observer != nil {
 		c.Observer = plainObserver{c.Observer}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/yekbar-go/yekbar/internal/handling"
 	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
@@ -18,6 +19,7 @@ import (
 //	identity.go       finds the ID that the claim is stored under
 //	process.go        tries the message until an attempt succeeds
 //	process_batch.go  does the same for many messages in one transaction; see also process_conflict.go
+//	process_held.go   does it for a parked message, whose ID may have changed
 //	attempt.go        has the store claim the message, calls the handler, commits
 //	attempt_entity.go keeps a message with an old version from the handler
 //	attempt_guard.go  deals with a handler that is slow, panics or leaves its transaction
@@ -38,10 +40,13 @@ type Consumer[Tx any] struct {
 	// oneOfKey: a batch has at most one message of each ordering key, because a
 	// failed message can't be removed from a transaction of statements.
 	oneOfKey bool
+	// oneOfEntity: a batch has at most one message of each entity; see applyInRounds.
+	oneOfEntity bool
 
 	warnings    warning.Set
-	outside     outsidePolicy
-	sharing     sharing
+	origins     originWatch
+	useful      usefulTypes
+	alone       atomic.Pointer[SharingError] // see WhyAlone
 	locks       messageLocks
 	turns       batchTurns
 	escaped     escapedClaims
@@ -81,7 +86,11 @@ func NewBatchConsumer[Tx any](name string, s Store[Tx], h BatchHandler[Tx], c Co
 		return newConsumer(name, s, nil, c)
 	}
 	c.AlwaysShare = true // h knows that its messages share the transaction
-	return newConsumer(name, s, transactBatch(s, h), c)
+	consumer, err := newConsumer(name, s, transactBatch(s, h), c)
+	if err == nil {
+		consumer.oneOfEntity = c.Entity != nil
+	}
+	return consumer, err
 }
 
 // NewStatementConsumer is NewConsumer for a [StatementHandler]. It returns
@@ -97,7 +106,7 @@ func NewStatementConsumer[Tx any](name string, s Store[Tx], h StatementHandler, 
 	if h == nil {
 		return newConsumer(name, s, nil, c)
 	}
-	consumer, err := newConsumer(name, s, transactStatements(ss, h), c)
+	consumer, err := newConsumer(name, s, transactStatements(s, ss, h), c)
 	if err == nil {
 		consumer.oneOfKey = true
 	}
@@ -133,7 +142,6 @@ func newConsumer[Tx any](name string, s Store[Tx], transact transactFunc, c Conf
 	standby, _ := Find[StandbyStore](s)
 	return &Consumer[Tx]{
 		name: name, store: s, config: c.withDefaults(), transact: transact,
-		outside: outsidePolicy{refuse: c.RefuseOutside, log: c.Logger}, sharing: sharing{log: c.Logger},
 		turns: newBatchTurns(), claimReader: claimReader, standby: standby, checking: make(chan struct{}, 1),
 	}, nil
 }
@@ -179,7 +187,7 @@ func (c *Consumer[Tx]) Warnings() []Warning { return c.warnings.All() }
 
 // Identify returns the claim that Process would write for m. Its error is the
 // *IdentityError that Process would return, or a *PanicError if a function of the
-// Config panics.
+// Config panics. An error that Config.ID has marked with RetryAfter is neither.
 func (c *Consumer[Tx]) Identify(m *Message) (claim Claim, err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -195,6 +203,9 @@ func (c *Consumer[Tx]) Identify(m *Message) (claim Claim, err error) {
 		id, err = identity(scope, source, id)
 	}
 	if err != nil {
+		if asksForRetry(err) {
+			return Claim{}, fmt.Errorf("yekbar: consumer %q: Config.ID has failed: %w", c.name, err)
+		}
 		bad := &IdentityError{Problem: err.Error(), Err: err}
 		if known := (*IdentityError)(nil); errors.As(err, &known) {
 			bad.Problem, bad.Err = known.Problem, known.Err
@@ -277,6 +288,9 @@ func (c *Consumer[Tx]) checkStore(ctx context.Context) error {
 	switch {
 	case err == nil:
 		c.checked.Store(true)
+		if w, hidden := HiddenFeatures(c.store); hidden && handling.WatcherOf(ctx) == nil { // a worker warns itself
+			c.warnings.Raise(c.config.Logger, w, "consumer", c.name)
+		}
 	case ctx.Err() != nil:
 		err = callerDone(ctx, err)
 	case limited.Err() != nil:

@@ -1,6 +1,7 @@
 package yekbar
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -31,12 +32,27 @@ type Entity struct {
 }
 
 // An EntityFunc finds the entity of a message. If it returns an error other than
-// [ErrNoEntity], the message fails with a permanent error.
+// [ErrNoEntity], the message fails with a permanent error, unless [RetryAfter] marks it.
 type EntityFunc func(*Message) (Entity, error)
 
 // ErrNoEntity is for an EntityFunc. It says that this message needs no version, so its
 // handler always runs.
 var ErrNoEntity = errors.New("yekbar: the message has no entity")
+
+// Tied is for a handler. It reports whether another message with the same entity and version
+// as m was applied before. Either of them may be the newer one, for example if versions are
+// whole seconds. So compare m with your row, and return [ErrIgnored] if it is older. The
+// entity is locked meanwhile.
+//
+// The consumer warns if a handler applies such a message without having called Tied.
+func Tied(ctx context.Context, m *Message) bool {
+	_, it := running(ctx, m)
+	if it == nil || it.tiedWith == "" {
+		return false
+	}
+	it.knowsTie.Store(true)
+	return true
+}
 
 // EntityAt returns an entity whose version is a time from 1970 to 2261.
 func EntityAt(name string, t time.Time) (Entity, error) {
@@ -109,6 +125,8 @@ func (f EntityFunc) read(m *Message) (Entity, error) {
 	switch problem := nameProblem(e.Name); {
 	case errors.Is(err, ErrNoEntity):
 		return Entity{}, nil
+	case err != nil && asksForRetry(err):
+		return Entity{}, fmt.Errorf("yekbar: Config.Entity has failed: %w", err)
 	case err != nil:
 	case problem != "":
 		err = errors.New("the entity's name " + problem)

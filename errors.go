@@ -254,13 +254,19 @@ func callerDone(ctx context.Context, err error) error {
 	return fmt.Errorf("%w: %w: %w", errCallerDone, context.Cause(ctx), err)
 }
 
-// RetryAfter marks err with the pause before the next attempt.
-// RetryAfter(nil, d) is nil.
+// RetryAfter marks err with the pause before the next attempt. It works for handlers,
+// Config.ID and Config.Entity. RetryAfter(nil, d) is nil.
 func RetryAfter(err error, d time.Duration) error {
 	if err == nil {
 		return nil
 	}
 	return &retryAfterError{err, d}
+}
+
+// asksForRetry reports whether err is marked by RetryAfter, and not as permanent.
+func asksForRetry(err error) bool {
+	_, marked := RetryPause(err)
+	return marked && !IsPermanent(err)
 }
 
 // RetryPause returns the pause that RetryAfter marked err with.

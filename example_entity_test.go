@@ -33,3 +33,28 @@ func ExampleEntityFromJSON() {
 	// applied <nil> Shiraz
 	// outdated <nil> Shiraz
 }
+
+// An invoice is opened and paid within one second, and the two events arrive in the wrong order.
+func ExampleTied() {
+	store := memstore.New()
+	saveInvoice := func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
+		if yekbar.Tied(ctx, m) && m.Type == "invoice.opened" {
+			return yekbar.ErrIgnored // every other event is newer
+		}
+		return tx.Put("state", []byte(m.Type))
+	}
+	consumer, err := yekbar.NewConsumer("invoices", store, saveInvoice, yekbar.Config{Entity: yekbar.EntityFromJSON("id", "created")})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	for _, event := range []string{"invoice.paid", "invoice.opened"} {
+		m := &yekbar.Message{ID: event, Type: event, Payload: []byte(`{"id": "in_1", "created": 1700000000}`)}
+		result, err := consumer.Process(context.Background(), m)
+		state, _ := store.Get("state")
+		fmt.Println(result.Ignored, err, string(state))
+	}
+	// Output:
+	// false <nil> invoice.paid
+	// true <nil> invoice.paid
+}

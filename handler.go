@@ -1,7 +1,6 @@
 package yekbar
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,8 +9,6 @@ import (
 	"maps"
 	"runtime/debug"
 	"slices"
-	"sync"
-	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar/internal/mark"
 	"github.com/yekbar-go/yekbar/internal/messageids"
@@ -21,7 +18,7 @@ import (
 // A Handler makes the change that a message asks for, with statements in tx. If it
 // returns nil, Yekbar commits; if it returns an error, Yekbar rolls back. After a
 // failure it is called again, in a new transaction, unless the error is
-// [Permanent].
+// [Permanent]. [ErrIgnored] is no failure.
 type Handler[Tx any] func(ctx context.Context, tx Tx, m *Message) error
 
 // A ResultHandler is a Handler that also returns a result. It is stored with the
@@ -32,6 +29,9 @@ type ResultHandler[Tx any] func(ctx context.Context, tx Tx, m *Message) (result 
 // messages are sorted by OrderingKey; those of one key are in the order in
 // which they were received. If one fails, return a *BatchError with its index:
 // the handler is then called again without it.
+//
+// With Config.Entity, it gets at most one message of each entity. The others follow in
+// further transactions.
 type BatchHandler[Tx any] func(ctx context.Context, tx Tx, ms []*Message) error
 
 // A StatementHandler returns the statements that make the change, instead of
@@ -65,18 +65,20 @@ func JSON[Tx, T any](h func(ctx context.Context, tx Tx, m *Message, v T) error) 
 // ByType returns a Handler that passes each message to the handler for its
 // Type. Types are compared exactly. The handler for "" gets all other types; if
 // there is none, an unknown type is a permanent error.
+//
+// To ignore types, use [Ignore]. It doesn't cover a message without a type, which may be one
+// that you want: that is a permanent error too.
 func ByType[Tx any](handlers map[string]Handler[Tx]) Handler[Tx] {
 	handlers = maps.Clone(handlers)
 	known := slices.Sorted(maps.Keys(handlers))
 	return func(ctx context.Context, tx Tx, m *Message) error {
-		h := handlers[m.Type]
-		if h == nil {
-			h = handlers[""]
+		if h := handlers[m.Type]; h != nil && (m.Type != "" || len(handlers) == 1) {
+			return h(ctx, tx, m)
 		}
-		if h == nil {
-			return unreadable(fmt.Errorf("yekbar: there is no handler for type %q, only for %q", m.Type, known))
+		if h := handlers[""]; h != nil {
+			return callFallback(ctx, m, func() error { return h(ctx, tx, m) })
 		}
-		return h(ctx, tx, m)
+		return unreadable(fmt.Errorf("yekbar: there is no handler for type %q, only for %q", m.Type, known))
 	}
 }
 
@@ -134,24 +136,31 @@ func Outside(ctx context.Context) context.Context {
 // and refuses that use if there is an error. It does nothing unless ctx belongs to a
 // running handler.
 func CheckOutside(ctx context.Context) error {
-	w, ok := ctx.Value(poolWatchKey{}).(*poolWatch)
+	a, ok := ctx.Value(poolWatchKey{}).(*attempt)
 	switch {
-	case !ok || w.ended.Load():
+	case !ok || a.ended.Load():
 		return nil
-	case w.refuse:
-		w.refused.Store(true)
+	case a.config.RefuseOutside:
+		a.refused.Store(true)
 		return errRefusedOutside
 	}
-	w.warn.Do(func() {
-		log := plain.Logger(cmp.Or(w.log, slog.Default()))
-		cause, _ := ctx.Value(causeKey{}).(Cause)
-		log.WarnContext(ctx, errRefusedOutside.Error()+". A change through the pool can happen twice. This is logged once",
-			"consumer", cause.Consumer, "message", cause.MessageID, "stack", string(debug.Stack()))
-	})
+	cause, _ := ctx.Value(causeKey{}).(Cause)
+	a.warnings.Saw(a.config.Logger, usedPool, "consumer", cause.Consumer, "message", cause.MessageID, "stack", lazyStack{})
 	return nil
 }
 
-var errRefusedOutside = fmt.Errorf("%w: use the transaction that it gets, or pass yekbar.Outside(ctx) if this is on purpose", ErrOutside)
+var (
+	usedPool = Warning{
+		Text: "the handler used the pool instead of its transaction, and a change made there can happen twice",
+		Mend: "use the transaction that it gets, or pass yekbar.Outside(ctx) if this is on purpose",
+	}
+	errRefusedOutside = fmt.Errorf("%w: %s", ErrOutside, usedPool.Mend)
+)
+
+// A lazyStack reads the goroutine's stack only if it is logged.
+type lazyStack struct{}
+
+func (lazyStack) LogValue() slog.Value { return slog.StringValue(plain.Cut(string(debug.Stack()))) }
 
 // A PoolGuard is a store over a pool that may have a guard, which calls CheckOutside.
 type PoolGuard interface {
@@ -159,30 +168,45 @@ type PoolGuard interface {
 	PoolGuarded() error
 }
 
-// An outsidePolicy is a consumer's answer to a handler that uses the pool.
-type outsidePolicy struct {
-	refuse bool
-	log    *slog.Logger // nil: the default one
-	warn   sync.Once
-}
-
-// A poolWatch applies the policy to the handlers of one attempt.
-type poolWatch struct {
-	*outsidePolicy
-	refused, ended atomic.Bool
-}
-
-type poolWatchKey struct{}
-
-func (w *poolWatch) begin(ctx context.Context) context.Context {
-	return context.WithValue(ctx, poolWatchKey{}, w)
-}
-
-// result returns the error of a handler that has returned err. A handler that has hidden
+// checkRefusal returns the error of a handler that has returned err. A handler that has hidden
 // a refusal fails too, because a part of its change is missing.
-func (w *poolWatch) result(err error) error {
-	if w.refused.Swap(false) && err == nil {
+func (a *attempt) checkRefusal(err error) error {
+	if a.refused.Swap(false) && err == nil {
 		return errRefusedOutside
 	}
 	return err
+}
+
+// An attemptContext leads from a handler to its attempt. It has two keys, because Outside
+// hides the attempt only from the pool.
+type attemptContext struct {
+	context.Context
+	attempt *attempt
+}
+
+type (
+	attemptKey   struct{}
+	poolWatchKey struct{}
+)
+
+func (c *attemptContext) Value(key any) any {
+	switch key.(type) {
+	case attemptKey, poolWatchKey:
+		return c.attempt
+	}
+	return c.Context.Value(key)
+}
+
+// running returns the attempt whose handler has ctx, and the item of the handler's message m.
+// Each is nil if there is none.
+func running(ctx context.Context, m *Message) (*attempt, *item) {
+	a, ok := ctx.Value(attemptKey{}).(*attempt)
+	if !ok || a.ended.Load() {
+		return nil, nil
+	}
+	cause, _ := CauseFrom(ctx) // m may be the handler's own copy
+	if i := slices.IndexFunc(a.items, func(it *item) bool { return it.given != nil && it.given == m || it.message == cause.Message }); i >= 0 {
+		return a, a.items[i]
+	}
+	return a, nil
 }

@@ -72,7 +72,8 @@ func identityProblem(scope, source, id string) string {
 }
 
 // An IDFunc finds the source and the ID of a message. If it returns an empty id or
-// an error, the message has no usable ID and becomes a dead letter.
+// an error, the message has no usable ID and becomes a dead letter. Mark an error that
+// may pass with [RetryAfter]: the message is then tried again.
 type IDFunc func(*Message) (source, id string, err error)
 
 // IDFromTransport uses the ID that the broker adapter found: the CloudEvents

@@ -30,21 +30,6 @@ func (c *Consumer[Tx]) Process(ctx context.Context, m *Message) (Result, error) 
 	return it.answer()
 }
 
-// ProcessHeld is Process for a parked message. It changes the message's claim
-// from parked to applied and deletes the held message. The result is Duplicate if
-// the message is not parked any more. The error is ErrNotHeld if it has no claim,
-// and ErrChanged if it is parked in another version than h.Version.
-func (c *Consumer[Tx]) ProcessHeld(ctx context.Context, h *HeldMessage) (Result, error) {
-	if h.Consumer != c.name {
-		return Result{}, fmt.Errorf("yekbar: consumer %q was given message %q, which is held for consumer %q", c.name, h.MessageID, h.Consumer)
-	}
-	it := &item{message: &h.Message, claim: Claim{
-		Consumer: c.name, MessageID: h.MessageID, Fingerprint: h.Fingerprint, FromParked: true, Version: h.Version, Wait: c.config.ClaimWait,
-	}}
-	c.processOne(ctx, it)
-	return it.answer()
-}
-
 // An Outcome says whether a message took effect now or before. The zero value is
 // not an outcome.
 type Outcome uint8
@@ -75,6 +60,8 @@ type Result struct {
 	AppliedAt time.Time // by the database's clock
 	State     State     // of the claim; parked or dead if a duplicate's original is held
 	Why       string    // for Outdated: the message's version and the entity's, as a sentence
+	Ignored   bool      // for Applied: the handler returned ErrIgnored
+	Tied      bool      // for Applied: another message has the same entity and version; see [Tied]
 }
 
 // A BatchResult is the Result or the error of one message of a batch.
@@ -90,8 +77,26 @@ type item struct {
 	claim    Claim
 	position int    // in the caller's batch
 	key      string // the ordering key, if the order must be kept; otherwise ""
-	entity   Entity // once an attempt has read it; zero: it has none
-	result   BatchResult
+	held     *item  // the same message, if it is held under another ID than that of claim
+
+	entity    Entity // once it was read; zero: it has none
+	entityErr error  // why it can't be read
+	readAhead bool   // both were read before the first attempt
+	unguarded bool   // the handler has ignored it, so the next transaction leaves its entity alone
+	treatment
+
+	claimed Claimed // the database's answer
+	result  BatchResult
+}
+
+// A treatment is what one transaction has done with an item.
+type treatment struct {
+	given    *Message    // the handler's copy
+	raised   bool        // it has raised its entity's version
+	outdated string      // why the handler was skipped
+	tiedWith string      // the ID of another message with its entity and version
+	knowsTie atomic.Bool // the handler has called Tied
+	ignored  bool
 }
 
 func (c *Consumer[Tx]) newItem(m *Message) (*item, error) {
@@ -101,6 +106,9 @@ func (c *Consumer[Tx]) newItem(m *Message) (*item, error) {
 	claim, err := c.Identify(m)
 	if err != nil {
 		return nil, err
+	}
+	if !c.config.IgnoreOrigins {
+		c.origins.note(m, claim, &c.config, &c.warnings)
 	}
 	return &item{message: m, claim: claim}, nil
 }
@@ -156,7 +164,9 @@ func (c *Consumer[Tx]) apply(ctx context.Context, items []*item) error {
 		if try >= c.config.Retry.Tries || !canRetry(err, len(items)) {
 			return stillUnknown(unknown, err)
 		}
-		c.config.Logger.DebugContext(ctx, "yekbar: trying again", "consumer", c.name, "messages", len(items), "try", try, "error", err)
+		if log := c.config.Logger; log != nil {
+			log.DebugContext(ctx, "yekbar: trying again", "consumer", c.name, "messages", len(items), "try", try, "error", err)
+		}
 		if !wait.For(ctx, c.config.Retry.Pause(try)) {
 			return stillUnknown(unknown, callerDone(ctx, err))
 		}
@@ -192,20 +202,16 @@ func canRetry(err error, items int) bool {
 // *BatchError with the index of its item.
 func (c *Consumer[Tx]) runAttempt(ctx context.Context, try int, items []*item) (*attempt, error) {
 	ctx = Outside(ctx) // a handler that calls Process wants another transaction
-	a := newAttempt(items, c.config.Timeout)
-	a.pool.outsidePolicy, a.entityOf = &c.outside, c.config.Entity
-	defer a.pool.ended.Store(true)
 	if err := c.declareDead(ctx, items); err != nil {
-		return a, err // the claim of the escaped attempt would make the message a duplicate
+		return c.newAttempt(items), err // the claim of the escaped attempt would make the message a duplicate
 	}
 	observed, end := c.observe(ctx, try, items)
-	a.timer = newAttemptTimer(observed, a.timeout, a.limit())
-	defer a.timer.stop()
-
-	claimed, found := c.findDuplicate(a.timer.ctx, a)
-	var err error
-	if !found {
-		claimed, err = c.transact(a.timer.ctx, a)
+	for _, it := range items {
+		it.unguarded = false
+	}
+	a, claimed, err := c.runTransaction(observed, items)
+	for a.takesBack && !errors.Is(err, ErrBoundary) { // each time, one more item is unguarded
+		a, claimed, err = c.runTransaction(observed, items)
 	}
 	if err == nil && len(claimed) != len(items) {
 		err = fmt.Errorf("yekbar: %T returned %d answers to %d claims", c.store, len(claimed), len(items))
@@ -225,15 +231,25 @@ func (c *Consumer[Tx]) runAttempt(ctx context.Context, try int, items []*item) (
 		} else {
 			c.setResult(it, claimed[i], a.results[i])
 		}
-		if why, ok := a.outdated[i]; ok {
-			it.result.Outcome, it.result.Why = Outdated, why
-		}
+		a.report(it)
 	}
 	if len(items) == 1 {
 		c.duplicates.add(!claimed[0].Fresh)
 	}
 	end(nil)
 	return a, nil
+}
+
+func (c *Consumer[Tx]) runTransaction(ctx context.Context, items []*item) (*attempt, []Claimed, error) {
+	a := c.newAttempt(items)
+	defer a.ended.Store(true)
+	a.timer = newAttemptTimer(ctx, a.timeout, a.limit())
+	defer a.timer.stop()
+	if claimed, found := c.findDuplicate(a.timer.ctx, a); found {
+		return a, claimed, nil
+	}
+	claimed, err := c.transact(a.timer.ctx, a)
+	return a, claimed, err
 }
 
 // observe tells Config.Observer that an attempt begins. The caller must call end
@@ -264,6 +280,7 @@ func (c *Consumer[Tx]) observe(ctx context.Context, try int, items []*item) (obs
 // setResult turns the database's answer to the item's claim into its result.
 // value is what a ResultHandler has returned.
 func (c *Consumer[Tx]) setResult(it *item, got Claimed, value []byte) {
+	it.claimed = got
 	conflict := error(nil)
 	if !it.claim.FromParked && c.config.OnConflict == SetAside {
 		conflict = it.claim.Conflict(got)

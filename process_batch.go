@@ -4,11 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"log/slog"
 	"slices"
-	"sync/atomic"
-
-	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
 // ProcessBatch processes many messages in as few transactions as possible.
@@ -95,6 +91,10 @@ func sortByClaim(items []*item) {
 	slices.SortFunc(items, func(x, y *item) int { return cmp.Compare(x.claim.MessageID, y.claim.MessageID) })
 }
 
+func sortedByPosition(items []*item) []*item {
+	return slices.SortedFunc(slices.Values(items), func(x, y *item) int { return cmp.Compare(x.position, y.position) })
+}
+
 // processLocked sets the results of items whose locks are held, and unlocks them.
 func (c *Consumer[Tx]) processLocked(ctx context.Context, items []*item) {
 	defer func() {
@@ -109,7 +109,38 @@ func (c *Consumer[Tx]) processLocked(ctx context.Context, items []*item) {
 		c.fail(err, items...)
 		return
 	}
-	c.applyBatch(ctx, items)
+	if c.oneOfEntity {
+		c.applyInRounds(ctx, items)
+	} else {
+		c.applyBatch(ctx, items)
+	}
+}
+
+// applyInRounds is applyBatch with at most one message of each entity in a transaction. A
+// statement that joins two versions to one row would store either of them. Two calls in one
+// transaction won't do: a handler may keep its rows in a temporary table until COMMIT.
+func (c *Consumer[Tx]) applyInRounds(ctx context.Context, items []*item) {
+	var rounds [][]*item
+	ofEntity, ofKey := map[string]int{}, map[string]int{} // the first round that each may use
+	for _, it := range sortedByPosition(items) {
+		it.entityErr = it.readEntity(ctx, &c.config) // it counts only if the claim is new
+		it.readAhead = true
+		n := max(ofEntity[it.entity.Name], ofKey[it.message.OrderingKey])
+		if n == len(rounds) {
+			rounds = append(rounds, nil)
+		}
+		rounds[n] = append(rounds[n], it)
+		ofEntity[it.entity.Name], ofKey[it.message.OrderingKey] = n+1, n
+		ofEntity[""], ofKey[""] = 0, 0
+	}
+	for n, round := range rounds {
+		sortByClaim(round)
+		c.applyAfter(ctx, slices.Concat(rounds[:n]...), round)
+		if err := round[0].result.Err; errors.Is(err, ErrUnavailable) { // don't wait for it in each round
+			c.fail(errors.Unwrap(err), slices.Concat(rounds[n+1:]...)...)
+			return
+		}
+	}
 }
 
 // applyBatch sets the results of all items. It tries them in one transaction. If
@@ -125,7 +156,7 @@ func (c *Consumer[Tx]) applyBatch(ctx context.Context, items []*item) {
 	err := c.WhyAlone()
 	if err == nil {
 		err = c.applyShared(ctx, items)
-		c.sharing.stopAfter(ctx, c.name, err)
+		c.stopSharingAfter(err)
 	}
 	ofOne := (*BatchError)(nil)
 	switch {
@@ -159,7 +190,7 @@ func (c *Consumer[Tx]) applyBatch(ctx context.Context, items []*item) {
 	default:
 		// No single message is known to have failed: divide the batch by position, which
 		// keeps the order of keys.
-		items = slices.SortedFunc(slices.Values(items), func(x, y *item) int { return cmp.Compare(x.position, y.position) })
+		items = sortedByPosition(items)
 		first, second := items[:len(items)/2], items[len(items)/2:]
 		sortByClaim(first)
 		sortByClaim(second)
@@ -249,23 +280,20 @@ func (e *SharingError) Error() string {
 // WhyAlone returns nil while the consumer lets messages share transactions. After that
 // it returns the *SharingError that has ended it.
 func (c *Consumer[Tx]) WhyAlone() error {
-	if err := c.sharing.stopped.Load(); err != nil {
+	if err := c.alone.Load(); err != nil {
 		return err
 	}
 	return nil
 }
 
-// A sharing remembers whether a consumer's messages may share transactions.
-type sharing struct {
-	log     *slog.Logger // nil: the default one
-	stopped atomic.Pointer[SharingError]
+var stoppedSharing = Warning{
+	Text: "each message now gets its own transaction, because state of the transaction would pass to the next message of a batch",
+	Mend: "if that can't change a result, set Config.AlwaysShare. Otherwise remove worker.Config.Batch",
 }
 
-// stopAfter stops the sharing if err, the error of a batch, is a *SharingError.
-func (s *sharing) stopAfter(ctx context.Context, consumer string, err error) {
-	if why := (*SharingError)(nil); errors.As(err, &why) && s.stopped.CompareAndSwap(nil, why) {
-		plain.Logger(cmp.Or(s.log, slog.Default())).WarnContext(ctx,
-			"yekbar: each message now gets its own transaction, because state of the transaction would pass to the next message of a batch. If that can't change a result, set Config.AlwaysShare",
-			"consumer", consumer, "state", why.What)
+// stopSharingAfter stops the sharing if err, the error of a batch, is a *SharingError.
+func (c *Consumer[Tx]) stopSharingAfter(err error) {
+	if why := (*SharingError)(nil); errors.As(err, &why) && c.alone.CompareAndSwap(nil, why) {
+		c.warnings.Raise(c.config.Logger, stoppedSharing, "consumer", c.name, "state", why.What)
 	}
 }

@@ -27,7 +27,8 @@ type EntitySession interface {
 	Session
 	// RaiseVersions locks entities until the transaction ends, also new ones. It stores
 	// each that is new, or has a higher version of the same kind. It returns the versions
-	// that are stored then, in any order.
+	// that are stored then, in any order. It also sets the MessageID of each of es to the
+	// stored one. A store that leaves that out hides ties: see [Tied].
 	//
 	// The caller has sorted the entities by name, and names each once. wait is as
 	// Claim.Wait.

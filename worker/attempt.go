@@ -104,7 +104,11 @@ func (a *attempt) admit() bool {
 		case j.lost():
 			continue
 		case j.isNext():
-			if v, decided := a.w.check(a.ctx, j, a.alone); decided {
+			v, decided := a.w.check(a.ctx, j, a.alone)
+			if err := j.identityFailure(); err != nil && !decided { // the checks need the ID, so the consumer must not find one now
+				v, decided = a.failed(j, j.withAdvice(err)), true
+			}
+			if decided {
 				if !a.decide(j, v) {
 					return false
 				}
@@ -265,6 +269,9 @@ func (a *attempt) release() {
 		if j.started {
 			j.started = false
 			_ = w.clearStart(a.ctx, j.id()) // it is logged, and tried again
+		}
+		if j.identityFailure() != nil {
+			j.claim.Store(nil)
 		}
 	}
 	if a.connected {

@@ -46,7 +46,7 @@ var stored = verdict{decision: acknowledge, database: dbAnswered}
 func (w *Worker) succeeded(ctx context.Context, j *job, r yekbar.Result) verdict {
 	w.connections.gotOne()
 	w.noteHeldKey(j, r.State)
-	if r.State != yekbar.StateParked { // otherwise the record is that of the parked message
+	if r.State != yekbar.StateParked || j.parked != nil { // otherwise the record is that of the parked message
 		w.clearAttempts(ctx, j)
 	}
 	if r.Outcome == yekbar.Outdated { // no handler has run, so a pause for a broken one goes on
@@ -59,6 +59,13 @@ func (w *Worker) succeeded(ctx context.Context, j *job, r yekbar.Result) verdict
 		return stored
 	}
 	w.counters.applied.Add(1)
+	w.warnOfHiddenAge(j)
+	if r.Ignored {
+		w.counters.ignored.Add(1)
+	}
+	if r.Tied {
+		w.counters.ties.Add(1)
+	}
 	w.endSelfPause(ctx)
 	return verdict{decision: acknowledge, database: dbApplied}
 }
@@ -140,7 +147,9 @@ func (w *Worker) noteFailure(ctx context.Context, j *job, failure error, counts 
 	case !counts || j.parked != nil:
 	case w.attempts == nil:
 		now.Failed = max(now.Failed, j.deliveries())
-	case j.id() != "":
+	case j.id() == "":
+		now.Failed = max(now.Failed, w.counters.unidentified.add(w.placeID(j, j.d.Raw())))
+	default:
 		ctx, cancel := recordContext(ctx)
 		defer cancel()
 		j.seenBefore = true
@@ -166,9 +175,11 @@ func appendError(texts []string, failure error) []string {
 // often it has lost its connection.
 func (w *Worker) enforce(ctx context.Context, j *job, r ruling, err error, losses int) (v verdict) {
 	delay, asked := yekbar.RetryPause(err)
-	if !asked {
+	// A message without an ID pauses no consumer. A short delay must not use up its attempts
+	// while Config.ID fails for all messages.
+	if !asked || j.id() == "" {
 		// Failures that don't count make the delay grow too.
-		delay = w.config.Backoff.Pause(max(j.failures.Failed, len(j.failures.Errors), losses))
+		delay = max(delay, w.config.Backoff.Pause(max(j.failures.Failed, len(j.failures.Errors), losses)))
 	}
 	waits := min(pausedRetry, w.config.Backoff.Max)
 	switch {
@@ -180,6 +191,8 @@ func (w *Worker) enforce(ctx context.Context, j *job, r ruling, err error, losse
 		// pause slows down a handler that does this always.
 		w.logFailure(j, "the handler left its transaction", err, w.config.Backoff.Min)
 		v = verdict{decision: w.postpone(j, w.config.Backoff.Min), database: dbAnswered}
+	case j.id() == "" && j.urgent.Load() && !r.atOnce: // the broker may give it up, and it can't be parked
+		v = w.setAside(ctx, j, yekbar.ReasonIdentity, err, j.failures)
 	case r.atOnce || r.reason != "" && j.failures.Failed >= w.config.MaxAttempts:
 		v = w.setAside(ctx, j, r.reason, err, yekbar.Attempts{Failed: max(1, j.failures.Failed), Errors: j.failures.Errors})
 		if v.tooLarge && errors.Is(err, errStuck) {
@@ -220,6 +233,8 @@ func (w *Worker) retryLater(ctx context.Context, j *job, delay time.Duration) ve
 		return verdict{decision: retryHere(delay), database: dbAnswered}
 	case w.holding == nil:
 		return verdict{decision: giveBack(delay), database: dbAnswered}
+	case j.id() == "":
+		return verdict{decision: w.retryUnidentified(j, delay), database: dbAnswered}
 	case j.parked == nil && delay <= w.config.ParkAfter && w.mayRetryHere():
 		return verdict{decision: retryHere(delay), database: dbAnswered}
 	}

@@ -30,7 +30,7 @@ type job struct {
 	tookTurn    atomic.Bool // it has asked for a turn of the rate limit
 
 	identify func(*yekbar.Message) (yekbar.Claim, error)
-	claim    atomic.Pointer[yekbar.Claim] // set by the first call of storedClaim, because it costs a hash
+	claim    atomic.Pointer[identity] // set by the first call of storedClaim, because it costs a hash
 
 	// The queue and the attempt that has the job use these.
 	next     decision // what becomes of it
@@ -57,6 +57,12 @@ type job struct {
 	letExpire    atomic.Bool // its lease isn't extended, so that the broker delivers it again: the broker didn't answer Ack or Nack
 }
 
+// An identity is the answer of Processor.Identify.
+type identity struct {
+	yekbar.Claim
+	err error
+}
+
 // newJob makes a job of a delivery.
 func (w *Worker) newJob(d broker.Delivery) *job {
 	j := &job{d: d, gone: d.Lost(), identify: w.p.Identify}
@@ -75,8 +81,6 @@ func (w *Worker) newJob(d broker.Delivery) *job {
 		j.key = "strict"
 	case w.order == ByKey && j.m != nil:
 		j.key = j.m.OrderingKey
-	case w.config.Order == OrderAuto && j.m != nil && j.m.OrderingKey != "":
-		w.warnedOfOrder.Do(w.warnOfOrder)
 	}
 	j.suspect = j.seenBefore && j.undecodable == nil && w.attempts != nil
 	j.urgent.Store(w.nearsLimit(d))
@@ -88,21 +92,11 @@ func (w *Worker) newJob(d broker.Delivery) *job {
 	return j
 }
 
-// warnOfOrder says why OrderAuto has become Unordered.
-func (w *Worker) warnOfOrder() {
-	why := "the broker may give them to several processes. Use a subscription that keeps the order, or set Config.SingleProcess if only one process consumes"
-	if w.holding == nil {
-		why = "the store can't keep messages that must wait. Use a yekbar.HoldingStore"
-	}
-	w.log.Warn("messages have an ordering key, but are handled in any order: "+why+". If the handler needs no order, set Config.Order to Unordered. This is logged once",
-		"subscription", w.caps.Subscription)
-}
-
 // newParkedJob makes a job of a parked message.
 func newParkedJob(h *yekbar.HeldMessage) *job {
 	j := &job{parked: h, m: &h.Message, solo: true, failures: yekbar.Attempts{Failed: h.Attempts, Errors: h.Errors}}
 	j.suspect = h.Reason == yekbar.ReasonNearLimit // as its delivery was
-	j.claim.Store(&yekbar.Claim{Consumer: h.Consumer, MessageID: h.MessageID, Fingerprint: h.Fingerprint})
+	j.claim.Store(&identity{Claim: yekbar.Claim{Consumer: h.Consumer, MessageID: h.MessageID, Fingerprint: h.Fingerprint}})
 	return j
 }
 
@@ -110,16 +104,16 @@ func newParkedJob(h *yekbar.HeldMessage) *job {
 // is zero if the message has no usable ID.
 func (j *job) storedClaim() yekbar.Claim {
 	if c := j.claim.Load(); c != nil {
-		return *c
+		return c.Claim
 	}
-	var c yekbar.Claim
+	var c identity
 	if j.m != nil {
-		if found, err := j.identify(j.m); err == nil {
-			c = found
+		if c.Claim, c.err = j.identify(j.m); c.err != nil {
+			c.Claim = yekbar.Claim{}
 		}
 	}
 	j.claim.Store(&c)
-	return c
+	return c.Claim
 }
 
 // id returns the message ID as the database stores it, or "" without a usable

@@ -22,6 +22,7 @@ const copiedKeys = 256
 type heldKeys struct {
 	reading chan struct{} // full during a read; serializes reads, so that an older result never replaces a newer one
 	partial atomic.Bool   // there are many
+	count   keyCount
 
 	mu      sync.Mutex
 	version uint64            // grows with each added key

@@ -103,11 +103,12 @@ func (w *Worker) enqueue(ctx context.Context, ds []broker.Delivery) (bytes int) 
 	jobs := make([]*job, len(ds))
 	for i, d := range ds {
 		jobs[i] = w.newJob(d)
+		w.checkOrder(jobs[i], &w.keys.count)
 		bytes += jobs[i].size
 		w.jobs.add(jobs[i])
 		w.counters.received.Add(1)
 	}
-	if !w.readMovedKeys(ctx, jobs) {
+	if !w.fitsImport(ctx, jobs) || !w.readMovedKeys(ctx, jobs) {
 		w.carryOut(w.queue.close()) // the worker is stopping, and these must not run
 	}
 	for _, j := range jobs {

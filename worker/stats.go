@@ -17,6 +17,8 @@ const countHeldEvery = 30 * time.Second
 type Stats struct {
 	Received   int64 // deliveries
 	Applied    int64 // messages that this worker applied
+	Ignored    int64 // of the applied, those for which the handler returned yekbar.ErrIgnored
+	Ties       int64 // of the applied, those with the entity and version of another one: see yekbar.Tied
 	Duplicates int64 // messages that had been applied, parked or set aside before
 	Outdated   int64 // messages whose handler was skipped: see yekbar.Config.Entity
 	Failed     int64 // failed attempts that will be repeated
@@ -78,6 +80,8 @@ func (w *Worker) Stats() Stats {
 	s := Stats{
 		Received:    c.received.Load(),
 		Applied:     c.applied.Load(),
+		Ignored:     c.ignored.Load(),
+		Ties:        c.ties.Load(),
 		Duplicates:  c.duplicates.Load(),
 		Outdated:    c.outdated.Load(),
 		Failed:      c.failed.Load(),
@@ -114,9 +118,10 @@ func (w *Worker) Stats() Stats {
 
 type counters struct {
 	received, applied, duplicates, failed, parked, setAside, acked, givenBack, lost, abandoned atomic.Int64
-	outdated, stuck, stuckNow, pauses, processed, processTime, lag                             atomic.Int64
+	outdated, ignored, ties, stuck, stuckNow, pauses, processed, processTime, lag              atomic.Int64
 
-	settleError atomic.Pointer[error]
+	unidentified placeFailures
+	settleError  atomic.Pointer[error]
 }
 
 // countHeld reads the numbers of parked and dead messages.

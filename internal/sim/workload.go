@@ -33,6 +33,8 @@ type item struct {
 	sent          int    // how often the broker has delivered it, with a delivery limit
 	spent         bool   // that limit is reached, so it may be lost
 	entity        yekbar.Entity
+	ignored       bool  // by its handler
+	idError       error // of Config.ID, until a person replays it
 	state
 	calls // of an effect
 }
@@ -112,6 +114,9 @@ func (w *world) publish() {
 	}
 	m := &yekbar.Message{ID: it.id, Topic: "orders", OrderingKey: it.key, Payload: []byte(it.name)}
 	switch {
+	case it.kind == "nameless" && w.on["registry"]:
+		it.idError = pick(w.random, errFails, yekbar.RetryAfter(errFails, time.Second))
+		w.add(it, w.worker.Order.String())
 	case it.kind == "nameless" && pick(w.random, true, false):
 		it.key = ""
 		w.add(it, w.worker.Order.String())
@@ -130,6 +135,24 @@ func (w *world) publish() {
 		w.last["newest"] = it
 	}
 	w.orders.send(m)
+}
+
+// idOf is Config.ID of the consumer "orders". It takes the lock.
+func (w *world) idOf(m *yekbar.Message) (source, id string, err error) {
+	w.locked(func() {
+		if it := w.itemOfMessage(m); it.idError != nil && !it.replayed {
+			w.about(it.id).failures++
+			err = it.idError
+		}
+	})
+	return m.Source, m.ID, err
+}
+
+// sendLateCopy repeats a message that was dead without its ID, and is applied now.
+func (w *world) sendLateCopy(it *item, corrected bool) {
+	if it.idError != nil && !corrected && !w.on["retention"] {
+		w.orders.send(&yekbar.Message{ID: it.id, Topic: "orders", OrderingKey: it.key, Payload: []byte(it.name)})
+	}
 }
 
 func (s *subscription) send(m *yekbar.Message) {
@@ -169,6 +192,7 @@ func (w *world) failure(it *item) (kind string, err error) {
 // handle is the handler of messages and requests.
 func (p *process) handle(ctx context.Context, tx any, m *yekbar.Message) (err error) {
 	name, corrected := strings.CutSuffix(string(m.Payload), "+")
+	tied := yekbar.Tied(ctx, m)
 	var it *item
 	var kind string
 	var takes time.Duration
@@ -176,7 +200,11 @@ func (p *process) handle(ctx context.Context, tx any, m *yekbar.Message) (err er
 	p.locked(func() {
 		it, takes, failsEarly = p.items[name], p.upTo(pick(p.random, time.Millisecond, time.Millisecond, time.Second/2)), pick(p.random, true, false)
 		p.checkFarFromLimit(it)
+		if it.ignored {
+			return
+		}
 		p.noteHandled(ctx, it)
+		p.atCommit(tx, func() { p.checkTie(it, tied) })
 		if p.about(it.id).failures++; !corrected { // until the handler has ended well
 			kind, err = p.failure(it)
 		}
@@ -184,6 +212,9 @@ func (p *process) handle(ctx context.Context, tx any, m *yekbar.Message) (err er
 			p.suffer("kill")
 		}
 	})
+	if it.ignored {
+		return yekbar.ErrIgnored
+	}
 	own := yekbar.CountsAsAttempt(err)
 	if err == nil || !failsEarly {
 		changeErr := p.change(ctx, tx, it, corrected)
@@ -214,6 +245,7 @@ func (p *process) change(ctx context.Context, tx any, it *item, corrected bool) 
 	p.locked(func() {
 		bySQL = p.on["sql"] && p.db.bySQL != nil && pick(p.random, true, false)
 		p.atCommit(tx, func() { p.checkApplied(it, corrected) })
+		p.atCommit(tx, func() { p.sendLateCopy(it, corrected) })
 		for n := pick(p.random, 1, 2, 5); n > 0 && p.on["outbox"] && !it.is("c"); n-- {
 			r, topic, line := p.newItem("r", it.key, "flaky", "flaky", "permanent", "poison", ""), pick(p.random, "a", "b"), "rows"
 			if rows = append(rows, &yekbar.Message{ID: r.id, Topic: topic, OrderingKey: r.key, Payload: []byte(r.name)}); p.routes {

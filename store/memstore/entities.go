@@ -52,10 +52,11 @@ func (s session) RaiseVersions(ctx context.Context, consumer string, es []yekbar
 	if t.entities == nil {
 		t.entities = map[entityKey]yekbar.StoredEntity{}
 	}
-	for _, e := range es {
+	for i, e := range es {
 		k := entityKey{consumer, e.Name}
 		e.At = t.s.now()
 		t.entities[k] = higher(cmp.Or(t.entities[k], t.s.entities[k]), e)
+		es[i].MessageID = t.entities[k].MessageID
 		stored = append(stored, t.entities[k].Entity)
 	}
 	return stored, nil

@@ -64,6 +64,13 @@ func (s session) Undoable(_ context.Context, c yekbar.Claim, fn func() error) (u
 	return true, err
 }
 
+// WatchUse returns a function that reports whether the transaction was used since. The
+// consumer finds handlers with it that ignore a message without saying so.
+func (s session) WatchUse() func() bool {
+	before := s.t.usesSoFar()
+	return func() bool { return s.t.usesSoFar() != before }
+}
+
 func (t *Tx) usesSoFar() int {
 	t.s.mu.Lock()
 	defer t.s.mu.Unlock()

@@ -2,6 +2,7 @@ package pgxstore
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -18,7 +19,11 @@ func (se *session) RaiseVersions(ctx context.Context, consumer string, es []yekb
 	rows, err := se.tx.Query(ctx, se.s.sql.raiseVersions, schema.RaiseVersionsArgs(consumer, es, wait)...)
 	if err == nil {
 		stored, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (e yekbar.Entity, err error) {
-			err = row.Scan(&e.Name, &e.Version, &e.IsTime, nil)
+			var raisedBy string
+			err = row.Scan(&e.Name, &e.Version, &e.IsTime, &raisedBy)
+			if i := slices.IndexFunc(es, func(asked yekbar.StoredEntity) bool { return asked.Name == e.Name }); i >= 0 {
+				es[i].MessageID = raisedBy
+			}
 			return e, err
 		})
 	}

@@ -50,6 +50,7 @@ func paymentsByType() yekbar.Handler[pgx.Tx] {
 	handler := yekbar.ByType(map[string]yekbar.Handler[pgx.Tx]{
 		"payment.received": yekbar.JSON(book),
 		"payment.refunded": yekbar.JSON(refund),
+		"":                 yekbar.Ignore[pgx.Tx],
 	})
 	return handler
 }

@@ -91,3 +91,28 @@ func (se *session) SetResult(ctx context.Context, c yekbar.Claim, result []byte)
 	err := queue(ctx, se.tx, se.s.sql.setResult, c.Consumer, c.MessageID, result)
 	return statementError(ctx, "store a result", err)
 }
+
+// WatchUse returns a function that reports whether the transaction was used since. The
+// consumer finds handlers with it that ignore a message without saying so.
+func (se *session) WatchUse() func() bool {
+	tx := storeTx(se.tx)
+	count := func() (sentAndQueued [2]int) {
+		if tx == nil || tx.lock() != nil {
+			return sentAndQueued
+		}
+		defer tx.mu.Unlock()
+		return [2]int{tx.uses, len(tx.queue)}
+	}
+	before := count()
+	return func() bool { return count() != before || tx != nil && tx.connUsed.Load() }
+}
+
+// Execute runs the statements of a StatementHandler, for a held message that has two claims.
+func (se *session) Execute(ctx context.Context, ss []yekbar.Statement) error {
+	for _, s := range ss {
+		if err := enqueue(ctx, se.tx, s, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}

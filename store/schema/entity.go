@@ -8,7 +8,7 @@ import (
 )
 
 // RaiseVersionsSQL returns PostgreSQL's statement for yekbar.EntitySession.RaiseVersions.
-// It takes RaiseVersionsArgs. Its columns are entity, version, is_time, and a text to ignore.
+// It takes RaiseVersionsArgs. Its columns are entity, version, is_time, and message_id.
 func (n Names) RaiseVersionsSQL() string {
 	const ifHigher = "CASE WHEN excluded.is_time = e.is_time AND excluded.version > e.version"
 	// cfg sets lock_timeout before the first lock. The outermost SELECT puts it back after
@@ -27,9 +27,10 @@ func (n Names) RaiseVersionsSQL() string {
   SET version = ` + ifHigher + ` THEN excluded.version ELSE e.version END,
     message_id = ` + ifHigher + ` THEN excluded.message_id ELSE e.message_id END,
     raised_at = ` + ifHigher + ` THEN excluded.raised_at ELSE e.raised_at END
-  RETURNING e.entity, e.version, e.is_time
+  RETURNING e.entity, e.version, e.is_time, e.message_id
 )
-SELECT q.entity, q.version, q.is_time, pg_catalog.set_config('lock_timeout', q.old, true)
+SELECT q.entity, q.version, q.is_time,
+  CASE WHEN pg_catalog.set_config('lock_timeout', q.old, true) IS NOT NULL THEN q.message_id END
 FROM (SELECT raised.*, cfg.old FROM raised, cfg ORDER BY raised.entity) q`
 }
 

@@ -41,7 +41,11 @@ func (s *Store) raiseVersions(ctx context.Context, tx *sql.Tx, consumer string, 
 		rows, err := tx.QueryContext(ctx, text, args...)
 		return each(rows, err, func(rows *sql.Rows) error {
 			var e yekbar.Entity
-			err := rows.Scan(&e.Name, &e.Version, &e.IsTime, new(any))
+			var raisedBy string
+			err := rows.Scan(&e.Name, &e.Version, &e.IsTime, &raisedBy)
+			if i := slices.IndexFunc(es, func(asked yekbar.StoredEntity) bool { return asked.Name == e.Name }); i >= 0 {
+				es[i].MessageID = raisedBy
+			}
 			stored = append(stored, e)
 			return err
 		})
@@ -57,7 +61,7 @@ func (s *Store) raiseVersions(ctx context.Context, tx *sql.Tx, consumer string, 
 			}
 			// MySQL has no RETURNING. FOR UPDATE reads the newest row, not the snapshot's.
 			among, args := amongEntities(consumer, some)
-			if err := read(clauses("SELECT entity, version, is_time, NULL", "FROM "+s.table(schema.EntityVersions), s.dialect.byID(), among, s.dialect.forUpdate()), args); err != nil {
+			if err := read(clauses("SELECT entity, version, is_time, message_id", "FROM "+s.table(schema.EntityVersions), s.dialect.byID(), among, s.dialect.forUpdate()), args); err != nil {
 				return err
 			}
 		}

@@ -79,9 +79,13 @@ func private(ctx context.Context) context.Context { return context.WithValue(ctx
 func isPrivate(ctx context.Context) bool { return ctx.Value(privateKey{}) != nil }
 
 // examiner returns the guard if it has to examine a statement with this context:
-// one that a handler sends.
+// one that a handler sends. It counts every statement.
 func (c *guardConn) examiner(ctx context.Context) *txGuard {
-	if c.guard == nil || isPrivate(ctx) {
+	if c.guard == nil {
+		return nil
+	}
+	c.guard.uses.Add(1)
+	if isPrivate(ctx) {
 		return nil
 	}
 	return c.guard

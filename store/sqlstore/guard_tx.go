@@ -39,6 +39,7 @@ type txGuard struct {
 
 	sharing     *sqlscan.Sharing // nil: no message must be kept apart from another
 	mayHaveRole atomic.Bool      // PostgreSQL: a statement may have changed the role
+	uses        atomic.Int64     // grows with each statement, also with the store's own
 }
 
 // A statementError is the first statement that failed and that no ROLLBACK TO

@@ -49,6 +49,25 @@ func (s *txSession) SetResult(ctx context.Context, c yekbar.Claim, result []byte
 	return nil
 }
 
+// WatchUse returns a function that reports whether the transaction was used since. The
+// consumer finds handlers with it that ignore a message without saying so.
+func (s *txSession) WatchUse() func() bool {
+	t := s.store.transactionOf(s.tx)
+	if t == nil || t.guard == nil {
+		return func() bool { return false } // only the guard sees statements
+	}
+	before := t.guard.uses.Load()
+	return func() bool { return t.guard.uses.Load() != before }
+}
+
+// Execute runs the statements of a StatementHandler, for a held message that has two claims.
+func (s *txSession) Execute(_ context.Context, ss []yekbar.Statement) error {
+	if t := s.store.transactionOf(s.tx); t != nil {
+		return t.execute(ss)
+	}
+	return yekbar.ErrUnsupported
+}
+
 // exec executes a statement whose placeholders are written as ?.
 func (s *txSession) exec(ctx context.Context, text string, args ...any) error {
 	_, err := s.store.execIn(ctx, s.tx, s.store.rebind(text), args...)

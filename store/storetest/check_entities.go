@@ -3,6 +3,7 @@ package storetest
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"math"
 	"slices"
 	"strings"
@@ -27,14 +28,15 @@ func versioned(id string) *yekbar.Message {
 	return &yekbar.Message{ID: strings.ReplaceAll(id, " ", "/"), Payload: []byte(id)}
 }
 
+func entityOfWords(m *yekbar.Message) (yekbar.Entity, error) {
+	words := strings.Fields(string(m.Payload))
+	return yekbar.ParseEntity(words[0], words[1])
+}
+
 // guarded returns a consumer with Config.Entity. Its handler counts in "handled", unless the
 // payload ends with "fails". It calls pause, if that is not nil.
 func (e *env[Tx]) guarded(name string, wait time.Duration, pause func() error) *yekbar.Consumer[Tx] {
 	optional[yekbar.EntityStore](e)
-	entity := func(m *yekbar.Message) (yekbar.Entity, error) {
-		words := strings.Fields(string(m.Payload))
-		return yekbar.ParseEntity(words[0], words[1])
-	}
 	return get(e, "NewConsumer", func() (*yekbar.Consumer[Tx], error) {
 		return yekbar.NewConsumer(name, e.Store, func(ctx context.Context, tx Tx, m *yekbar.Message) error {
 			if pause != nil {
@@ -44,7 +46,7 @@ func (e *env[Tx]) guarded(name string, wait time.Duration, pause func() error) *
 				return errBusiness
 			}
 			return e.Add(ctx, tx, "handled", 1)
-		}, yekbar.Config{Entity: entity, ClaimWait: wait, Timeout: patience, AlwaysShare: true}) // the fixture may have a deferred constraint
+		}, yekbar.Config{Entity: entityOfWords, Logger: slog.New(slog.DiscardHandler), ClaimWait: wait, Timeout: patience, AlwaysShare: true}) // the fixture may have a deferred constraint
 	})
 }
 

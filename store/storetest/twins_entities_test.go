@@ -2,6 +2,7 @@ package storetest_test
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -18,6 +19,8 @@ func (r *right) ResetEntity(ctx context.Context, consumer string, from yekbar.En
 const (
 	raisesApart   = "raises versions in a transaction of their own"
 	roundsVersion = "keeps versions as floating-point numbers"
+	hidesTies     = "doesn't say which message has raised a version"
+	takesNoHeld   = "claims no parked message in a session"
 	recordsNone   = "doesn't record a skipped replay"
 	prunesEntity  = "prunes entities with the claims"
 	resetsAny     = "resets any version"
@@ -51,12 +54,25 @@ func (s wrongEntitySession) RaiseVersions(ctx context.Context, consumer string, 
 			return err
 		})
 		return stored, err
+	case hidesTies:
+		es = slices.Clone(es)
 	case roundsVersion:
 		for i := range es {
 			es[i].Version = int64(float64(es[i].Version))
 		}
 	}
 	return s.EntitySession.RaiseVersions(ctx, consumer, es, wait)
+}
+
+func (s wrongEntitySession) WatchUse() func() bool {
+	return s.EntitySession.(interface{ WatchUse() func() bool }).WatchUse()
+}
+
+func (s wrongEntitySession) Claim(ctx context.Context, c yekbar.Claim) (yekbar.Claimed, error) {
+	if s.store.mistake == takesNoHeld {
+		return yekbar.Claimed{Fresh: true}, nil
+	}
+	return s.EntitySession.Claim(ctx, c)
 }
 
 func (s wrongEntitySession) Record(ctx context.Context, e yekbar.AuditEntry) error {
@@ -107,6 +123,9 @@ const (
 
 var entityTwins = []twin{
 	entityTwin(raisesApart, skipsOlder, "a batch skips the same messages as one transaction each", "a message waits for a running one of its entity, at no cost"),
+	entityTwin(raisesApart, "handlers: an ignored message raises no version"),
+	entityTwin(hidesTies, "handlers: a session shows ties, and whether it was used"),
+	entityTwin(takesNoHeld, "handlers: a held message also claims the ID that it has now"),
 	entityTwin(roundsVersion, skipsOlder),
 	entityTwin(recordsNone, skipsReplays),
 	entityTwin(prunesEntity, skipsReplays),

@@ -1,0 +1,68 @@
+package worker_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+func TestByKeyWithoutKeysIsWarnedOf(t *testing.T) {
+	keyed := keyMessages("a", 1)
+	for name, c := range map[string]struct {
+		ms            []*yekbar.Message
+		order         worker.Order
+		logged, lasts int
+	}{
+		"no keys":             {messages(50), worker.ByKey, 1, 1},
+		"the keys have come":  {slices.Concat(messages(50), keyed), worker.ByKey, 1, 0},
+		"the keys have ended": {slices.Concat(keyed, messages(1000)), worker.ByKey, 1, 1},
+		"some have a key":     {slices.Concat(messages(5), keyed, messages(100)), worker.ByKey, 0, 0},
+		"the default order":   {messages(50), worker.OrderAuto, 0, 0},
+		"unordered":           {messages(50), worker.Unordered, 0, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLab(t, withKeyAffinity)
+			publish(t, l.broker, c.ms...)
+			var log strings.Builder
+			p := l.start(applyAll, yekbar.Config{}, worker.Config{Order: c.order, Logger: logTo(&log)})
+			runFor(time.Minute)
+			if n := strings.Count(log.String(), "no ordering key"); n != c.logged || len(p.w.Warnings()) != c.lasts {
+				t.Errorf("%s: logged %d times, with the warnings %q; want %d and %d", name, n, p.w.Warnings(), c.logged, c.lasts)
+			}
+		})
+	}
+}
+
+func TestTheWorkerShowsTheMistakesOfItsHandler(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, nil)
+		l.changeDatabase = func(d *database) { d.lasting = "a-5" }
+		publish(t, l.broker, keyMessages("a", 9)...)
+		p := l.start(func(ctx context.Context, _ *memstore.Tx, m *yekbar.Message) error {
+			sleep(time.Millisecond) // the next batch fills
+			if m.ID == "a-1" {
+				return yekbar.ErrIgnored
+			}
+			return yekbar.CheckOutside(ctx)
+		}, yekbar.Config{
+			Entity: func(*yekbar.Message) (yekbar.Entity, error) { return yekbar.Entity{Name: "e"}, nil },
+			Logger: logTo(new(strings.Builder)),
+		}, worker.Config{Batch: 10, Concurrency: 1})
+		runFor(time.Minute)
+		for _, want := range []string{"any order", "the pool", "own transaction", "same version"} {
+			if !slices.ContainsFunc(p.w.Warnings(), func(w yekbar.Warning) bool { return strings.Contains(w.Text, want) }) {
+				t.Errorf("no warning has %q: %q", want, p.w.Warnings())
+			}
+		}
+		if s := p.w.Stats(); s.Applied != 9 || s.Ignored != 1 || s.Ties != 7 {
+			t.Errorf("got %+v, want 9 applied, 1 ignored and 7 ties", s)
+		}
+	})
+}
