@@ -169,6 +169,15 @@ func NewPublisher(c PublisherConfig) (*Publisher, error) {
 	return p, nil
 }
 
+// Addresses implements broker.Addressed. It names the URL, without its user and its query.
+func (p *Publisher) Addresses() []string {
+	u, err := url.Parse(p.config.URL)
+	if err != nil {
+		return nil
+	}
+	return []string{u.Host + u.Path}
+}
+
 // MaxSize returns PublisherConfig.MaxSize.
 func (p *Publisher) MaxSize() int { return p.config.MaxSize }
 

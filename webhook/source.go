@@ -97,8 +97,9 @@ func (s *Source) Risks(context.Context) ([]broker.Risk, error) {
 		return nil, nil
 	}
 	return []broker.Risk{{
-		Text: "GitHub never repeats a request by itself: one that comes during a crash or an outage is lost",
-		Mend: "redeliver failed deliveries within 3 days, in the webhook's settings or with GitHub's API",
+		Text:   "GitHub never repeats a request by itself: one that comes during a crash or an outage is lost",
+		Mend:   "redeliver failed deliveries within 3 days, in the webhook's settings or with GitHub's API",
+		Always: true,
 	}}, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -30,6 +31,7 @@ type Publisher struct {
 	admin      *kadm.Client
 	closeAdmin func() // closes the connections of admin
 	limits     *limits
+	addresses  []string
 	calls      adapter.Calls  // of Publish, and refreshes of the limits
 	retiring   sync.WaitGroup // replaced senders that are not closed yet
 
@@ -58,6 +60,11 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 		client.Close()
 		return nil, err
 	}
+	asking, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if m, err := p.admin.BrokerMetadata(asking); err == nil && m.Cluster != "" { // publishing doesn't need it
+		p.addresses = append([]string{m.Cluster}, c.Brokers...)
+	}
 	if p.sender, err = p.newSender(); err != nil {
 		client.Close()
 		return nil, err
@@ -65,6 +72,9 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 	p.refreshCtx, p.stopRefresh = context.WithCancel(context.Background())
 	return p, nil
 }
+
+// Addresses implements broker.Addressed. It names the brokers and the cluster's ID.
+func (p *Publisher) Addresses() []string { return slices.Clone(p.addresses) }
 
 // MaxSize returns the smallest limit of the topics (max.message.bytes, or the broker's
 // message.max.bytes) minus 4 KiB, because the limit includes key and headers. If a limit

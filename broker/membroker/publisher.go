@@ -82,3 +82,6 @@ func (p *publisher) Close(context.Context) error {
 	p.closed.Store(true)
 	return nil
 }
+
+// Addresses implements broker.Addressed.
+func (p *publisher) Addresses() []string { return []string{fmt.Sprintf("memory %p", p.broker)} }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -179,6 +180,9 @@ func (p *Publisher) onDisconnected() bool {
 	}
 	return !p.session.takenOver()
 }
+
+// Addresses implements broker.Addressed. It names the servers.
+func (p *Publisher) Addresses() []string { return slices.Clone(p.config.Servers) }
 
 // MaxSize returns the server's limit for a packet, less 4 KiB for topic and
 // headers. It returns 0 if the server has no limit.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -53,6 +54,12 @@ func NewPublisher(js jetstream.JetStream, c PublisherConfig) (*Publisher, error)
 	}
 	c.Window = cmp.Or(c.Window, defaultWindow)
 	return &Publisher{nc: js.Conn(), js: js, config: c, confirmations: newConfirmations(c.Window), streams: new(streamCache), calls: adapter.Calls{Cancel: true}}, nil
+}
+
+// Addresses implements broker.Addressed. It names the servers and their cluster.
+func (p *Publisher) Addresses() []string {
+	names := append(p.nc.Servers(), p.nc.ConnectedServerId(), p.nc.ConnectedClusterName())
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
 }
 
 // MaxSize returns the server's limit minus 4 KiB, because the server counts the headers

@@ -83,6 +83,7 @@ func (c *PublisherConfig) setDefaults() {
 type Publisher struct {
 	config  PublisherConfig
 	maxSize int
+	cluster string            // its name; "": unknown
 	turn    chan struct{}     // has one token; whoever holds it may use channel and phase
 	channel *publisherChannel // the channel for all messages
 	phase   phase             // starting, then publishing
@@ -106,6 +107,7 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 		p.abort()
 		return nil, err
 	}
+	p.cluster, _ = p.channel.conn.client.Properties["cluster_name"].(string)
 	if p.maxSize == 0 {
 		p.maxSize = 128 << 20
 		if major, _ := p.channel.conn.version(); major >= 4 {
@@ -114,6 +116,16 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 	}
 	p.turn <- struct{}{}
 	return p, nil
+}
+
+// Addresses implements broker.Addressed. It names the exchange on each host, and in the cluster.
+func (p *Publisher) Addresses() (all []string) {
+	for _, server := range append([]string{p.cluster}, p.config.Connection.Hosts...) {
+		if server != "" {
+			all = append(all, fmt.Sprintf("amqp %s %q %q", server, p.config.Connection.VHost, p.config.Exchange))
+		}
+	}
+	return all
 }
 
 // MaxSize returns the size of the largest payload; see

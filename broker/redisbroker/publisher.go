@@ -49,6 +49,16 @@ func NewPublisher(ctx context.Context, client redis.UniversalClient, c Publisher
 	return p, nil
 }
 
+// Addresses implements broker.Addressed. It names the server and its database. With Sentinel or
+// Cluster it returns nil, because any of their servers leads to the same streams.
+func (p *Publisher) Addresses() []string {
+	c, ok := p.client.(*redis.Client)
+	if !ok || c.Options().Addr == "FailoverClient" {
+		return nil
+	}
+	return []string{fmt.Sprintf("redis %s %d", c.Options().Addr, c.Options().DB)}
+}
+
 // MaxSize returns the largest payload, in bytes. Other fields don't count, because the
 // server's limit is for each value.
 func (p *Publisher) MaxSize() int { return p.maxValue }

@@ -37,6 +37,7 @@ type Source struct {
 	client       redis.UniversalClient
 	ownedClient  io.Closer // the client, if Close closes it; else nil
 	config       SourceConfig
+	queueIDs     []string
 	consumer     string
 	trimmedCount atomic.Int64
 
@@ -81,9 +82,15 @@ func NewSource(ctx context.Context, client redis.UniversalClient, c SourceConfig
 	if _, err := s.position(ctx); err != nil {
 		return nil, err
 	}
+	s.queueIDs = s.readQueueIDs(ctx)
 	s.ctx = s.receiving.Context()
 	s.nextCleanup = time.Now().Add(s.cleanupInterval())
 	return s, nil
+}
+
+// SharedSettings implements broker.Agreeing.
+func (s *Source) SharedSettings() map[string]string {
+	return map[string]string{"lease": s.config.Lease.String()}
 }
 
 // Capabilities returns what the server does with this group's messages. Redelivery is

@@ -67,6 +67,9 @@ func NewPublisher(b *Broker, c PublisherConfig) (*Publisher, error) {
 	return &Publisher{broker: b, config: c}, nil
 }
 
+// Addresses implements broker.Addressed. It names the table, but can't tell two databases apart.
+func (p *Publisher) Addresses() []string { return []string{"sql " + p.broker.table} }
+
 // MaxSize returns PublisherConfig.MaxSize.
 func (p *Publisher) MaxSize() int { return p.config.MaxSize }
 

@@ -108,6 +108,7 @@ func (c SourceConfig) withDefaults() SourceConfig {
 type Source struct {
 	broker     *Broker
 	config     SourceConfig
+	queueIDs   []string
 	statements statements
 
 	receiving *adapter.ReceiveLock
@@ -146,8 +147,14 @@ func NewSource(ctx context.Context, b *Broker, c SourceConfig) (*Source, error) 
 		}
 		return nil, problem(err, "the queue %q", c.Queue)
 	}
+	s.queueIDs = b.readQueueIDs(ctx, c.Queue)
 	b.addSource(s)
 	return s, nil
+}
+
+// SharedSettings implements broker.Agreeing.
+func (s *Source) SharedSettings() map[string]string {
+	return map[string]string{"by_key": fmt.Sprint(s.config.ByKey)}
 }
 
 // Capabilities declares what the queue can do. Redelivery is 0, which means
