@@ -80,6 +80,7 @@ func (v *visit) outbox() error {
 var actions = map[string]string{
 	"replay": tr("Replayed"), "stop": tr("Replay stopped"), "due": tr("Made due"), "discard": tr("Discarded"), "restore": tr("Restored"),
 	"forget": tr("Claim deleted"), "pause": tr("Paused"), "resume": tr("Resumed"), "confirm": tr("Subscription confirmed"),
+	"pause-all": tr("Pause of everything"), "recover": tr("Recovery"),
 	"outdated": tr("Skipped as outdated"), "reset": tr("Version reset"),
 	"done": tr("Call settled as made"), "again": tr("Call repeated"), "restored": tr("Calls assumed after a restore"),
 	"show": tr("Values shown"), "rewind": tr("Broker rewound"), "prune": tr("Claims pruned"), "import": tr("Claims imported"),

@@ -169,6 +169,8 @@ func (v *visit) overview() error {
 		p.Heading = v.t("One thing needs a person|{0} things need a person", len(p.Needs))
 	case unsure:
 		p.Heading = v.t("Some figures are missing")
+	case p.Checks.Worst != nil:
+		p.Heading = v.t("Nothing needs a person now, but the checks have warnings")
 	case p.Checks.Pending:
 		p.Heading = v.t("Nothing needs a person so far")
 	default:

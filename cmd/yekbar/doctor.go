@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"time"
+
+	"github.com/alecthomas/kong"
 
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
@@ -27,7 +30,15 @@ type doctorCommand struct {
 type checkedBrokerFlags struct {
 	Broker    string        `env:"YEKBAR_BROKER" placeholder:"URL" help:"Also check the subscription that the workers read: ${subscriptions}."`
 	Consumer  string        `placeholder:"NAME" help:"With --broker: the consumer that reads the subscription. Default: the one that registered it."`
-	Retention time.Duration `default:"720h" placeholder:"TIME" help:"With --broker: the consumer's Config.Retention. Default: ${default}."`
+	Retention time.Duration `default:"720h" placeholder:"TIME" help:"With --broker: the consumer's Config.Retention. Default: the one that its workers have stored, or else ${default}."`
+
+	retentionGiven bool
+}
+
+// AfterApply is called by kong. It tells --retention 720h from the default.
+func (f *checkedBrokerFlags) AfterApply(parsed *kong.Context) error {
+	f.retentionGiven = slices.ContainsFunc(parsed.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "retention" })
+	return nil
 }
 
 // Help returns what --help prints below the summary.
@@ -53,8 +64,7 @@ JSON: worst, findings[]: check, level (ok, warning, problem), text, mend. Skippe
 Examples:
 
     yekbar doctor
-    yekbar doctor --broker nats://127.0.0.1:4222/ORDERS/inventory \
-        --consumer inventory --retention 720h
+    yekbar doctor --broker nats://127.0.0.1:4222/ORDERS/inventory
     yekbar doctor --json | jq '.findings[] | select(.level != "ok")'
 
 Exit status:
@@ -134,6 +144,9 @@ func (f *checkedBrokerFlags) patient(ctx context.Context, store any, b *brokers.
 	p := doctor.Patient{Store: store, ProcessID: database.ProcessID}
 	if b != nil {
 		p.Broker = doctor.AskBroker(ctx, b, store, f.Consumer, f.Retention)
+		if !f.retentionGiven {
+			p.Broker.AssumeRetention(ctx, store)
+		}
 	}
 	return p
 }

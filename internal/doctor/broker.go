@@ -1,13 +1,16 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/survey"
 )
 
@@ -35,6 +38,10 @@ type Broker struct {
 	Redelivery, Longest time.Duration
 	// Retention is how long the consumer keeps claims; yekbar.KeepForever: forever.
 	Retention time.Duration
+	// Assumed says that Retention is only the default. Then Stored counts instead, which is
+	// that of the consumer's last start; 0: unknown.
+	Assumed bool
+	Stored  time.Duration
 
 	// DeliveryLimit is after how many deliveries the broker gives a message up; 0: never.
 	DeliveryLimit int
@@ -74,6 +81,12 @@ func AskBroker(ctx context.Context, b Subscription, store any, consumer string, 
 	}
 	r.Err = r.ask(ctx, b, store)
 	return r
+}
+
+// AssumeRetention says that nobody has named the retention, and looks for the stored one.
+func (r *Broker) AssumeRetention(ctx context.Context, store any) {
+	all, _, _ := settings.Read(ctx, store) // the check of the consumers reports this error
+	r.Assumed, r.Stored = true, all[r.Consumer].Retention
 }
 
 func (r *Broker) ask(ctx context.Context, b Subscription, store any) error {
@@ -139,9 +152,12 @@ func (e *examination) broker(b *Broker) {
 		})
 		e.add("messages", Warning, risk.Mend, "%s", risk.Text)
 	}
-	if b.RisksErr != nil {
+	switch {
+	case errors.Is(b.RisksErr, errors.ErrUnsupported):
+		e.skipped("messages", "", "%v", b.RisksErr)
+	case b.RisksErr != nil:
 		e.failed("messages", b.RisksErr)
-	} else if !b.Examined && !b.Listens {
+	case !b.Examined && !b.Listens:
 		e.skipped("messages", "", "this adapter doesn't look for settings that can lose messages")
 	}
 	if b.CannotRewind != "" {
@@ -150,6 +166,10 @@ func (e *examination) broker(b *Broker) {
 		e.restored(b)
 	}
 	e.retention(b)
+	if b.Redelivery > 0 && e.pausedFor > b.Redelivery/2 {
+		e.add("messages", Warning, "resume it, or have the broker keep messages longer", "%s has been paused for %s, and the broker may drop a message after %s",
+			b.Consumer, shortDuration(e.pausedFor.Round(time.Second)), shortDuration(b.Redelivery))
+	}
 }
 
 // deliveryLimit says what a worker can't keep from the broker's limit. The adapter's risks
@@ -169,9 +189,13 @@ func (e *examination) deliveryLimit(limit int) {
 // message again.
 func (e *examination) retention(b *Broker) {
 	const mend = "set Config.Retention to more than that, or have the broker keep messages for a shorter time"
-	kept := shortDuration(b.Retention)
+	retention := cmp.Or(b.Stored, b.Retention)
+	kept, unknown := shortDuration(retention), b.Assumed && b.Stored == 0
+	if unknown {
+		kept += " (if the consumer has the default)"
+	}
 	switch {
-	case b.Retention == yekbar.KeepForever:
+	case retention == yekbar.KeepForever:
 		e.ok("retention", "claims are kept forever")
 	case b.Redelivery == 0 && b.Listens:
 		e.add("retention", Warning, "set yekbar.Config.Retention to more than the sender's longest retry",
@@ -179,10 +203,16 @@ func (e *examination) retention(b *Broker) {
 	case b.Redelivery == 0:
 		e.add("retention", Warning, "limit how long the broker keeps messages (JetStream: the stream's MaxAge)",
 			"claims are kept for %v, but the broker may deliver a message again at any time. An older message becomes dead if the broker tells its age; otherwise it is applied again", kept)
-	case b.Redelivery > b.Retention:
-		e.add("retention", Problem, mend, "claims are kept for %v, but the broker may deliver a message again for %v", kept, shortDuration(b.Redelivery))
-	case b.Longest > b.Retention:
+	case b.Redelivery > retention:
+		level := Problem
+		if b.Redelivery <= b.Retention { // a worker has accepted the stored one, perhaps with AllowShortRetention
+			level = Warning
+		}
+		e.add("retention", level, mend, "claims are kept for %v, but the broker may deliver a message again for %v", kept, shortDuration(b.Redelivery))
+	case b.Longest > retention:
 		e.add("retention", Warning, mend, "claims are kept for %v, but in rare cases the broker may deliver a message again for %v", kept, shortDuration(b.Longest))
+	case unknown:
+		e.skipped("retention", "name it with --retention", "the consumer's retention is not stored; the broker may deliver a message again for %v", shortDuration(b.Redelivery))
 	default:
 		e.ok("retention", "claims are kept for %v; the broker may deliver a message again for %v", kept, shortDuration(b.Redelivery))
 	}

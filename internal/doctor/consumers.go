@@ -16,6 +16,7 @@ const silentAfter = 3 * time.Minute
 func (e *examination) consumers() {
 	o, err := operate.New(e.Store)
 	if err != nil { // it is no OperatorStore
+		e.skipped("consumers", "", "the store doesn't list its consumers")
 		return
 	}
 	all, counted, now, err := o.Consumers(e.ctx, operate.StatusOptions{Exact: e.Exact})
@@ -25,6 +26,12 @@ func (e *examination) consumers() {
 	}
 	e.remembered(all)
 	for i, c := range all {
+		if now.Sub(c.SeenAt) <= silentAfter && c.Subscription != "" {
+			e.running = append(e.running, c.Name)
+		}
+		if c.Paused && e.Broker != nil && e.Broker.Consumer == c.Name {
+			e.pausedFor = now.Sub(c.PausedAt)
+		}
 		if counted[i].Effect {
 			e.effects = append(e.effects, c.Name)
 			e.effect(c, counted[i], now)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
@@ -64,6 +65,7 @@ func (e *examination) store() {
 		e.tables()
 		e.indexes()
 		e.outbox()
+		e.standstills()
 		e.consumers()
 		e.workers()
 	} else {
@@ -81,8 +83,10 @@ type examination struct {
 	ctx           context.Context
 	findings      Findings
 	tablesVersion int
-	damaged       bool     // tables has found that the tables differ from their version
-	effects       []string // the names of all effects
+	damaged       bool          // tables has found that the tables differ from their version
+	effects       []string      // the names of all effects
+	running       []string      // the consumers and effects with a recent sign of life
+	pausedFor     time.Duration // of Broker.Consumer
 }
 
 func (e *examination) add(check string, level Level, mend, format string, args ...any) {

@@ -44,6 +44,8 @@ func (e *examination) postgresql() {
 	}
 	if e.ProcessID != nil {
 		e.pooler()
+	} else {
+		e.skipped("pooler", "run yekbar doctor", "only the command looks for a pooler")
 	}
 	e.searchPath()
 	e.oldestPostgreSQL()
@@ -85,9 +87,9 @@ func (e *examination) oldestPostgreSQL() {
 	var pid sql.NullInt64
 	var age sql.NullFloat64
 	var state sql.NullString
-	var hidden int
+	var hidden int // their backend_type is hidden too, but only clients have a database and a user
 	if !e.ask("transactions", []any{&hidden}, `SELECT count(*) FROM pg_catalog.pg_stat_activity
-		WHERE backend_type = 'client backend' AND state IS NULL AND query = '<insufficient privilege>'`) {
+		WHERE datid IS NOT NULL AND usesysid IS NOT NULL AND query = '<insufficient privilege>'`) {
 		return
 	}
 	err := e.SQL.QueryRowContext(e.ctx, `SELECT pid, EXTRACT(epoch FROM clock_timestamp() - xact_start)::float8, state
@@ -100,7 +102,8 @@ func (e *examination) oldestPostgreSQL() {
 	}
 	note := ""
 	if hidden > 0 {
-		note = fmt.Sprintf("; this user can't see %d %s of other users (GRANT pg_read_all_stats)", hidden, words.Form(hidden, "session", "sessions"))
+		note = " (among the sessions that this user sees)"
+		e.skipped("transactions", "run yekbar doctor as a member of pg_read_all_stats", "this user can't see %s of other users", words.Plural(hidden, "session", "sessions"))
 	}
 	open := time.Duration(age.Float64 * float64(time.Second)).Round(time.Second)
 	if !pid.Valid {

@@ -38,7 +38,10 @@ func (e *examination) version() bool {
 	case have < oldest:
 		e.add("schema", Problem, "run yekbar migrate", "the tables have version %d; this release needs version %d", have, oldest)
 	case have < want:
-		missing := "no versions of entities, no rate limits of effects, and no outbox from SQL"
+		missing := "no remembered settings, no stored alarm after a restore, and no warnings of workers"
+		if have < 6 {
+			missing += "; also no versions of entities, no rate limits of effects, and no outbox from SQL"
+		}
 		if have < 5 {
 			missing += "; also no rates and health of workers, no links between messages, no history, progress or stop of replays, and lists of dead messages are slower"
 		}

@@ -12,8 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
-// workers reports the workers and relays that call themselves unhealthy. It says nothing
-// about those that write no figures.
+// workers reports the workers and relays that call themselves unhealthy.
 func (e *examination) workers() {
 	o, err := operate.New(e.Store)
 	var a *operate.Activity
@@ -21,7 +20,8 @@ func (e *examination) workers() {
 		a, err = o.Activity(e.ctx, time.Minute)
 	}
 	switch {
-	case errors.Is(err, yekbar.ErrUnsupported), errors.Is(err, yekbar.ErrNotMigrated): // the check of the version says so
+	case errors.Is(err, yekbar.ErrUnsupported), errors.Is(err, yekbar.ErrNotMigrated):
+		e.skipped("workers", "", "these tables keep neither the health nor the warnings of workers")
 		return
 	case errors.Is(err, yekbar.ErrSchema):
 		e.unreadable("workers", err)
@@ -34,6 +34,14 @@ func (e *examination) workers() {
 		e.health(name, "worker", a.Consumers[name])
 	}
 	e.health("outbox", "relay", a.Outbox)
+	for _, name := range e.running {
+		if a.Consumers[name] == nil {
+			e.skipped("workers", "", "%s: no worker reports its health and warnings. It has just started, has NoMinutes, or is of an early release", name)
+		}
+	}
+	if e.SQL != nil && e.tablesVersion < 7 {
+		e.skipped("warnings", "run yekbar migrate", "with these tables, the warnings of workers are only in their logs")
+	}
 }
 
 func (e *examination) health(name, noun string, s *operate.Series) {
