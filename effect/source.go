@@ -40,6 +40,14 @@ func (s *source) OnPlanned(look func()) { s.look = look }
 // RateLimit tells the worker about Config.Rate.
 func (s *source) RateLimit() (yekbar.RateStore, time.Duration) { return s.rates, s.interval }
 
+// SharedSettings implements broker.Agreeing.
+func (s *source) SharedSettings() map[string]string {
+	if s.rates == nil {
+		return map[string]string{"Rate": "off"}
+	}
+	return map[string]string{"Rate": "one call in " + s.interval.String()}
+}
+
 func (s *source) Receive(ctx context.Context, _ int) ([]broker.Delivery, error) {
 	for {
 		rung := s.bell.Rung()

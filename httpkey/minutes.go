@@ -19,7 +19,10 @@ func (f *figures) init(name string, store any, c Config, warnings func() []yekba
 	f.writer = minutes.New(minutes.Config{
 		Store: store, Off: c.NoMinutes, Kind: minutes.HTTP, Consumer: name, Release: c.Release, Logger: c.Logger.With("handler", name),
 		Read: func() minutes.Reading {
-			return minutes.Reading{Applied: f.applied.Load(), Duplicates: f.duplicates.Load(), Failed: f.failed.Load(), Died: f.died.Load(), Warnings: warnings()}
+			return minutes.Reading{
+				Applied: f.applied.Load(), Duplicates: f.duplicates.Load(), Failed: f.failed.Load(), Died: f.died.Load(),
+				Warnings: warnings(), Setup: minutes.Setup{Shared: map[string]string{"Retention": c.Retention.String()}},
+			}
 		},
 	})
 }

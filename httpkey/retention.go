@@ -10,6 +10,11 @@ import (
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
+var (
+	slowPruning   = yekbar.Warning{Text: "deleting old idempotency keys doesn't keep up", Mend: "give the database more capacity, unless you have just lowered Retention"}
+	failedPruning = yekbar.Warning{Text: "old idempotency keys can't be deleted", Mend: "repair the error in the log; the handler tries again every minute"}
+)
+
 // Run deletes keys that are older than Config.Retention, with their answers, until
 // ctx ends. Run it in at least one process; several don't disturb each other.
 // Without it, keys are kept for ever.
@@ -22,7 +27,7 @@ import (
 //
 // A Handler is a worker.Runner, so worker.RunAll can run it beside your workers. If
 // the database is unavailable, Run logs that and tries again a minute later. It also
-// logs a warning each minute while deleting has not caught up for an hour.
+// warns while deleting has not caught up for an hour.
 func (h *Handler[Tx]) Run(ctx context.Context) error {
 	store, ok := yekbar.Find[yekbar.RetentionStore](h.store)
 	if !ok {
@@ -34,7 +39,7 @@ func (h *Handler[Tx]) Run(ctx context.Context) error {
 	for _, p := range []*prune.Pruner{keys, marks} {
 		p.Advance = func(ctx context.Context) (mayPrune bool, err error) {
 			if err := p.Problem(); err != nil {
-				h.config.Logger.WarnContext(ctx, "deleting old idempotency keys doesn't keep up", "handler", h.consumer.Name(), "error", err)
+				h.warnings.Raise(h.config.Logger, slowPruning, "handler", h.consumer.Name(), "error", err)
 			}
 			return h.advanceWatermarks(ctx, store)
 		}
@@ -45,7 +50,12 @@ func (h *Handler[Tx]) Run(ctx context.Context) error {
 			err = marks.Pass(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
-			h.config.Logger.WarnContext(ctx, "old idempotency keys can't be deleted; the next try is in a minute", "handler", h.consumer.Name(), "error", err)
+			h.warnings.Raise(h.config.Logger, failedPruning, "handler", h.consumer.Name(), "error", err)
+		} else {
+			h.warnings.Clear(failedPruning)
+		}
+		if keys.Problem() == nil && marks.Problem() == nil {
+			h.warnings.Clear(slowPruning)
 		}
 		if !wait.For(ctx, prune.Every) {
 			return nil

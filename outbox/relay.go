@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/trail"
+	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
 // A Relay publishes committed messages. Any number of relays may run, in any
@@ -27,6 +28,7 @@ type Relay struct {
 	all      []*destination // each once
 	ran      atomic.Bool
 	figures  figures
+	warnings warning.Set
 }
 
 // NewRelay returns a relay for the outbox of b. Messages whose topic matches no
@@ -49,7 +51,7 @@ func NewRelay(b Backend, pub broker.Publisher, c RelayConfig) (*Relay, error) {
 	if err := (erasure.Expiry{Copies: c.ExpireCopies}).Check(b); err != nil {
 		return nil, fmt.Errorf("yekbar/outbox: NewRelay: RelayConfig.ExpireCopies is set: %w", err)
 	}
-	r.figures.init(b, r.config)
+	r.figures.writer = r.newMinutes()
 	// Routes to one publisher are one destination.
 	to := func(p broker.Publisher, name string) *destination {
 		for _, d := range r.all {
@@ -103,19 +105,25 @@ func (r *Relay) Run(ctx context.Context) error {
 	return l.run(ctx)
 }
 
+var cannotListen = yekbar.Warning{
+	Text: "the relay can't listen for messages of other processes; it finds them by polling",
+	Mend: "connect it to the server without a pooler, or switch Listen off",
+}
+
 // listen rings the bell when other processes add messages.
 func (r *Relay) listen(ctx context.Context) {
 	var t trouble
 	for ctx.Err() == nil {
 		err := r.queue.(Listener).Listen(ctx, func() {
 			t = trouble{}
+			r.warnings.Clear(cannotListen)
 			r.bell.Ring()
 		})
 		if ctx.Err() != nil {
 			return
 		}
 		if t.failed(time.Now()) {
-			r.config.Logger.Warn("yekbar/outbox: the relay can't listen for messages of other processes; it finds them by polling", "relay", r.config.Name, "error", err)
+			r.warnings.Raise(r.config.Logger, cannotListen, "relay", r.config.Name, "error", err)
 		}
 		wait := time.NewTimer(time.Until(t.until))
 		select {

@@ -54,16 +54,16 @@ type RelayConfig struct {
 	// Grace is how long Run waits for running calls of Publish and of the
 	// database after ctx has ended. Default: 20 s.
 	Grace time.Duration
-	// Name is the relay's name. No two relays may run with the same one. Default:
-	// a random one.
+	// Name is the relay's name. Relays that run with the same one send messages twice,
+	// and warn of that. Default: a random one.
 	Name string
 	// Release names the version of your program, such as "v1.42.0". yekbar status and
 	// the console show it, and when it changed. Default: the program's version or
 	// commit, from its build information.
 	Release string
 	// NoMinutes switches off the relay's figures in the table worker_minutes. Then
-	// yekbar status and the console show neither the relay nor its rates. Default:
-	// false; they are written every 15 s.
+	// yekbar status and the console show neither the relay nor its rates, and it is not
+	// compared with other relays. Default: false; they are written every 15 s.
 	NoMinutes bool
 	// Observer sees each call of Publish as the operation "publish". Default:
 	// none.

@@ -15,9 +15,11 @@ type figures struct {
 	databaseDown, destinationDown atomic.Bool
 }
 
-func (f *figures) init(b Backend, c RelayConfig) {
-	f.writer = minutes.New(minutes.Config{
-		Store: b, Off: c.NoMinutes, Kind: minutes.Relay, Release: c.Release, Read: f.reading, Logger: c.Logger.With("relay", c.Name),
+func (r *Relay) newMinutes() *minutes.Writer {
+	c := r.config
+	return minutes.New(minutes.Config{
+		Store: r.backend, Off: c.NoMinutes, Kind: minutes.Relay, Release: c.Release,
+		Read: r.reading, Compare: compareRelays, Logger: c.Logger.With("relay", c.Name),
 	})
 }
 
@@ -40,13 +42,14 @@ func (l *loop) noteHealth() {
 	l.figures.destinationDown.Store(slices.ContainsFunc(l.all, func(d *destination) bool { return !d.reported.IsZero() }))
 }
 
-func (f *figures) reading() minutes.Reading {
-	r := minutes.Reading{Applied: f.confirmed.Load(), Failed: f.failed.Load(), Died: f.died.Load()}
+func (r *Relay) reading() minutes.Reading {
+	f := &r.figures
+	now := minutes.Reading{Applied: f.confirmed.Load(), Failed: f.failed.Load(), Died: f.died.Load(), Warnings: r.warnings.All(), Setup: r.setup()}
 	if f.databaseDown.Load() {
-		r.Problems = append(r.Problems, "calls of the database fail")
+		now.Problems = append(now.Problems, "calls of the database fail")
 	}
 	if f.destinationDown.Load() {
-		r.Problems = append(r.Problems, "a destination is unavailable")
+		now.Problems = append(now.Problems, "a destination is unavailable")
 	}
-	return r
+	return now
 }

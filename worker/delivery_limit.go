@@ -102,28 +102,3 @@ func (w *Worker) logLastDelivery(j *job) {
 			"message", j.name(), "place", j.d.Coordinates(), "limit", w.caps.MaxAttempts)
 	}
 }
-
-// logRisks says what the broker can still lose. Nothing that it finds stops the worker.
-func (w *Worker) logRisks(ctx context.Context) {
-	switch limit := w.caps.MaxAttempts; {
-	case w.guardsLimit():
-		w.log.Warn("the broker has a delivery limit. The worker parks a message that is near it. A message can still be lost if it is too large for the database, "+
-			"or if each of its remaining deliveries ends before it is stored. Remove the limit, or give the broker a place for dead letters", "limit", limit)
-	case limit > 0:
-		w.log.Error("the broker has a delivery limit, and a crash loop loses messages: with Strict order, or a store that can't hold messages, the worker can't park them. "+
-			"Remove the limit, or give the broker a place for dead letters", "limit", limit)
-	}
-	examined, ok := w.source.(broker.Examined)
-	if !ok {
-		return
-	}
-	asking, cancel := context.WithTimeout(ctx, risksTimeout)
-	defer cancel()
-	risks, err := examined.Risks(asking)
-	if err != nil && ctx.Err() == nil {
-		w.log.Info("the broker's settings could not be checked for ways to lose messages; yekbar doctor --broker tries that too", "error", err)
-	}
-	for _, r := range risks {
-		w.log.Warn("the broker can lose messages", "risk", r.Text, "repair", r.Mend)
-	}
-}

@@ -16,7 +16,7 @@ import (
 func (w *Worker) newMinutes() *minutes.Writer {
 	return minutes.New(minutes.Config{
 		Store: w.p.Unwrap(), Off: w.config.NoMinutes, Kind: minutes.Worker, Consumer: w.p.Name(),
-		Release: w.config.Release, Read: w.reading, Logger: w.log,
+		Release: w.config.Release, Read: w.reading, Compare: w.comparePeer, Logger: w.log,
 	})
 }
 
@@ -56,7 +56,7 @@ func (w *Worker) reading() minutes.Reading {
 	case problems["handler"] != nil || problems["environment"] != nil:
 		r.State = minutes.SelfPaused
 	}
-	r.Warnings = w.Warnings()
+	r.Warnings, r.Setup = w.Warnings(), w.setup()
 	r.Lag, r.HasLag = w.lag(w.paused.now() || w.gate.shut() != nil || problems["broker"] != nil)
 	return r
 }
@@ -64,7 +64,7 @@ func (w *Worker) reading() minutes.Reading {
 // Warnings returns the warnings of the worker and its consumer whose causes last. Each was
 // logged once, and shows in yekbar doctor and the console. They don't affect Health.
 func (w *Worker) Warnings() []yekbar.Warning {
-	all := w.warnings.All()
+	all := slices.Concat(w.warnings.All(), w.risks.All(), w.minutes.Warnings())
 	if c, ok := yekbar.Find[interface{ Warnings() []yekbar.Warning }](w.p); ok {
 		all = append(all, c.Warnings()...)
 	}

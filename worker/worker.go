@@ -78,6 +78,7 @@ type Worker struct {
 
 	warnedOfOrder sync.Once
 	warnings      warning.Set
+	risks         warning.Set // of the broker
 
 	// Optional abilities of the consumer, the source and the store. Each is nil if missing.
 	looker     looker
@@ -323,6 +324,7 @@ func (w *Worker) startLoops(ctx context.Context) (stop, await func()) {
 	}{
 		{true, catchUpEvery, catchUpEvery, w.catchUp},
 		{true, moveLateEvery, moveLateEvery, w.followRenames},
+		{true, risksEvery, risksEvery, func(ctx context.Context) { _, _ = w.askRisks(ctx) }}, // it is asked again
 		{w.holding != nil, 0, 0, w.poll},
 		{w.retention != nil, 0, prune.Every, w.prune},
 		{w.operator != nil, askPausedEvery, askPausedEvery, func(ctx context.Context) { _ = w.askPaused(ctx) }}, // it is asked again

@@ -14,6 +14,7 @@ type Reading struct {
 	// Problems are fixed sentences. The text of an error could have a payload or a password.
 	Problems []string
 	Warnings []yekbar.Warning
+	Setup    Setup
 	Lag      time.Duration
 	HasLag   bool
 
@@ -62,6 +63,7 @@ func (t *totals) add(r Reading, now time.Time) {
 	}
 	before := t.last
 	t.last = s
+	s.Setup = Setup{} // only the last one is written
 	s.Applied, s.Duplicates = r.Applied-before.Applied, r.Duplicates-before.Duplicates
 	s.Failed, s.Died = r.Failed-before.Failed, r.Died-before.Died
 	for len(t.samples) > 0 && now.Sub(t.samples[0].to) > Keep {
@@ -93,6 +95,7 @@ func (t *totals) minuteEnds() (at time.Time, known bool) {
 // machine's showed here.
 func (t *totals) fold(here, there time.Time, topics []string) {
 	t.here, t.there = here, there
+	setup := t.last.Setup.text()
 	if t.own.StartedAt.IsZero() {
 		t.own.StartedAt = t.inDatabase(t.started)
 	}
@@ -103,7 +106,7 @@ func (t *totals) fold(here, there time.Time, topics []string) {
 			r := t.row(i, middle)
 			r.Applied, r.Duplicates, r.Failed, r.Died = r.Applied+s.Applied, r.Duplicates+s.Duplicates, r.Failed+s.Failed, r.Died+s.Died
 			r.State, r.StateAt, r.Problems, r.Topics = s.State, t.inDatabase(s.stateAt), s.Problems, topics
-			r.Warnings = s.Warnings
+			r.Warnings, r.Setup = s.Warnings, setup
 			r.Lag, r.HasLag = s.Lag.Truncate(time.Millisecond), s.HasLag
 			r.MaxLag = max(r.MaxLag, r.Lag)
 			// The store tells a newer row by SeenAt, also if its clock was set back.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -35,6 +36,8 @@ type Config struct {
 	Release  string // default: from the build information
 	Read     func() Reading
 	Logger   *slog.Logger
+	// Compare returns what is wrong about another running owner of this name. It may be nil.
+	Compare func(own, other Peer) []yekbar.Warning
 }
 
 // A Writer writes the rows of one owner. It is safe for concurrent use. The methods of a
@@ -51,6 +54,7 @@ type Writer struct {
 
 	turn     chan struct{} // has a value while somebody uses the fields below
 	totals   totals
+	reviews  reviews // but its warnings may be read at any time
 	writeAt  time.Time
 	pruneAt  time.Time
 	failures int  // writes in a row
@@ -65,6 +69,8 @@ func New(c Config) *Writer {
 	}
 	host, _ := os.Hostname() // a row without it is still useful
 	w := &Writer{store: store, read: c.Read, log: c.Logger, turn: make(chan struct{}, 1)}
+	w.reviews.compare = c.Compare
+	w.reviews.store, _ = yekbar.Find[riskyStore](c.Store)
 	w.totals.started = time.Now()
 	w.totals.own = yekbar.WorkerMinute{
 		Consumer: c.Consumer, Worker: strings.ToLower(rand.Text()[:12]), Kind: c.Kind,
@@ -177,10 +183,19 @@ func (w *Writer) step(ctx context.Context, state string) time.Duration {
 	default:
 		r.State = state
 	}
+	for _, found := range w.Warnings() {
+		if !slices.Contains(r.Warnings, found) { // the owner may have included it
+			r.Warnings = append(r.Warnings, found)
+		}
+	}
 	w.totals.add(r, now)
 	if state == Stopped || !now.Before(w.writeAt) {
 		w.writeAt = now.Add(Every)
-		if log := w.judge(w.write(ctx)); onDemand && log != nil {
+		err := w.write(ctx)
+		if err == nil && state != Stopped {
+			w.review(ctx)
+		}
+		if log := w.judge(err); onDemand && log != nil {
 			w.unlogged.Store(&log)
 		} else if log != nil && ctx.Err() == nil {
 			log()

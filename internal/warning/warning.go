@@ -53,7 +53,7 @@ func (s *Set) put(log *slog.Logger, e entry, attrs []any) {
 	}
 	s.mu.Unlock()
 	if !known {
-		cmp.Or(log, plain.Logger(slog.Default())).Warn(e.Text+": "+e.Mend, attrs...)
+		write(log, e.Warning, attrs...)
 	}
 }
 
@@ -70,6 +70,41 @@ func (s *Set) Clear(w Warning) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.replace(entry{Warning: w})
+}
+
+// Keep is for a set that one repeated check fills: it raises the warnings found, and ends all
+// others. A figure in a text may change, so a warning is logged only if its Mend is new.
+func (s *Set) Keep(log *slog.Logger, found []Warning) {
+	var fresh []Warning
+	var next []entry
+	s.mu.Lock()
+	for i, w := range found {
+		if slices.Contains(found[:i], w) {
+			continue
+		}
+		next = append(next, entry{Warning: w, raised: true})
+		if !hasMend(s.logged, w.Mend) {
+			fresh = append(fresh, w)
+		}
+	}
+	for _, old := range s.logged {
+		if !hasMend(next, old.Mend) {
+			next = append(next, entry{Warning: old.Warning})
+		}
+	}
+	s.logged = next
+	s.mu.Unlock()
+	for _, w := range fresh {
+		write(log, w)
+	}
+}
+
+func hasMend(all []entry, mend string) bool {
+	return slices.ContainsFunc(all, func(e entry) bool { return e.Mend == mend })
+}
+
+func write(log *slog.Logger, w Warning, attrs ...any) {
+	cmp.Or(log, plain.Logger(slog.Default())).Warn(w.Text+": "+w.Mend, attrs...)
 }
 
 // All returns the warnings whose causes last, the oldest first.

@@ -5,14 +5,26 @@ import (
 	"runtime/debug"
 	"slices"
 	"sync"
+	"sync/atomic"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+var (
+	usesResolver    atomic.Bool
+	resolverWarning = yekbar.Warning{
+		Text: "this program uses sqlstore.DB and GORM's plugin dbresolver. If sqlstore.DB is GORM's ConnPool, " +
+			"dbresolver sends changes past the handler's transaction, and they can happen twice",
+		Mend: "use gormyekbar.Session(ctx, root, tx) instead",
+	}
 )
 
 // warnOfResolver is called by DB. The statements that GORM's plugin dbresolver takes away
 // never come here, and its own pools have no guard. Only the program's modules show the risk.
 var warnOfResolver = sync.OnceFunc(func() {
 	if build, ok := debug.ReadBuildInfo(); ok && resolverMayEscape(build.Deps) {
-		slog.Warn("sqlstore: this program uses sqlstore.DB and GORM's plugin dbresolver. If sqlstore.DB is GORM's ConnPool, " +
-			"dbresolver sends changes past the handler's transaction, and they can happen twice. Use gormyekbar.Session(ctx, root, tx) instead. This is logged once")
+		usesResolver.Store(true)
+		slog.Warn("sqlstore: " + resolverWarning.Text + ": " + resolverWarning.Mend)
 	}
 })
 

@@ -1,0 +1,33 @@
+package sqlstore
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+// Risks returns the settings of this program that can lose or double a change. Workers, relays
+// and HTTP handlers ask every few minutes, and warn of them. yekbar doctor can't see these
+// settings over its own connection, because they may come from a role or a URL.
+func (s *Store) Risks(ctx context.Context) (risks []yekbar.Warning, err error) {
+	if usesResolver.Load() {
+		risks = append(risks, resolverWarning)
+	}
+	var query, mend string
+	switch {
+	case s.dialect == PostgreSQL:
+		query = "SELECT 1 FROM pg_catalog.current_setting('synchronous_commit') s WHERE s = 'off' OR s = 'local' AND " + hasStandby
+		mend = "set synchronous_commit to on, in the program's URL, for its role and for the database"
+	case s.dialect == SQLite && s.db != nil && guardDriverOf(s.db) == nil: // the guard sets FULL
+		query = "SELECT 1 FROM pragma_synchronous WHERE synchronous < 2"
+		mend = "open the file with sqlstore.Open, or with synchronous=FULL"
+	default: // the settings of MariaDB are global
+		return risks, nil
+	}
+	err = s.read(ctx, func(*sql.Rows) error {
+		risks = append(risks, yekbar.Warning{Text: "this program's commits are not durable, so a failure of the database can lose acknowledged work", Mend: mend})
+		return nil
+	}, query)
+	return risks, err
+}
