@@ -33,7 +33,7 @@ var mixedOrigins = Warning{
 }
 
 // randomID matches an ID that no other producer makes by chance: a UUID, a ULID or a hash.
-var randomID = regexp.MustCompile(`[[:xdigit:]]{8}(-[[:xdigit:]]{4}){4}|[[:alpha:]]\d[[:alnum:]]{14}|[[:alnum:]]{14}\d[[:alpha:]]`)
+var randomID = regexp.MustCompile(`[[:xdigit:]]{8}(-[[:xdigit:]]{4}){4}|[[:alnum:]]{22}`)
 
 // An originWatch notices origins whose IDs can collide. The zero value is ready.
 type originWatch struct {

@@ -24,15 +24,21 @@ func ClaimTx[Tx any](ctx context.Context, s Store[Tx], tx Tx, consumer string, m
 		return Result{}, fmt.Errorf("yekbar: the consumer's name %s", p)
 	}
 	c := &Consumer[Tx]{name: consumer, store: s, config: Config{}.withDefaults()}
+	return c.ClaimTx(ctx, tx, m)
+}
+
+// ClaimTx is the function [ClaimTx] with the consumer's name, store and Config, such as its ID
+// and Scope. It doesn't call the handler, and ignores Config.Entity.
+func (c *Consumer[Tx]) ClaimTx(ctx context.Context, tx Tx, m *Message) (Result, error) {
 	it, err := c.newItem(m)
 	if err != nil {
 		return Result{}, err
 	}
-	session, err := s.Bind(tx)
+	session, err := c.store.Bind(tx)
 	if err != nil {
 		return Result{}, c.explain(it, err)
 	}
-	got, err := session.Claim(ctx, it.claim)
+	got, err := claimFormer(ctx, session, it.claim)
 	if err != nil {
 		return Result{}, c.explain(it, err)
 	}
