@@ -56,7 +56,7 @@ func (w *Worker) awaitFormer(ctx context.Context) error {
 			w.log.Info("the worker waits until those with its former name have stopped; then it moves their claims", "former", all[i].Name)
 		}
 		if !wait.For(ctx, askFormerEvery) {
-			return nil
+			return ctx.Err()
 		}
 	}
 }

@@ -18,7 +18,6 @@ func (w *Worker) prepare(ctx context.Context) error {
 		w.checkRate,
 		w.checkSettings, // before the wait, so that a refusal stops a rollout
 		w.checkRivals,
-		w.awaitFormer,
 		w.reportLoss,
 		w.register,
 		w.checkPositions,
@@ -89,6 +88,9 @@ func (w *Worker) checkStore(ctx context.Context) error {
 func (w *Worker) register(ctx context.Context) error {
 	if w.registry == nil {
 		return nil
+	}
+	if err := w.awaitFormer(ctx); err != nil { // in this step, so that it looks again after an outage
+		return err
 	}
 	if err := w.findOtherConsumers(ctx); err != nil {
 		return err

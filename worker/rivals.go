@@ -49,6 +49,9 @@ func (w *Worker) checkRivals(ctx context.Context) error {
 	if len(all) == 0 {
 		return nil
 	}
+	if by, _, err := w.operator.Paused(ctx, w.p.Name()); err != nil || by == settings.Renamed() {
+		return err // the other one is this consumer under its new name, as register will say
+	}
 	signs, err := w.readSigns(ctx)
 	if err != nil {
 		return err

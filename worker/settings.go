@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/settings"
+	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
 // This file compares the worker with what the database remembers of its consumer.
@@ -17,6 +18,8 @@ type remembered struct {
 	all map[string]settings.Settings
 	own settings.Settings // or those of a former name
 	at  time.Time
+
+	logged warning.Set // changes; yekbar doctor reads them from the settings
 }
 
 // ownConfig returns the settings to remember. They are unknown if a wrapper hides them.
@@ -81,7 +84,7 @@ func (w *Worker) storeSettings(ctx context.Context) error {
 	}
 	unclaimed := w.lastAreUnclaimed(ctx)
 	own := w.remembered.own
-	changes := new(settings.Settings).Start(name, c, unclaimed, time.Now()) // if the tables keep no settings
+	var changes []yekbar.Warning
 	err := settings.Change(ctx, store, name, func(s *settings.Settings, now time.Time) {
 		if !keysMatter {
 			s.Scope, s.OwnID = c.Scope, c.OwnID
@@ -92,14 +95,16 @@ func (w *Worker) storeSettings(ctx context.Context) error {
 		}
 		own = *s
 	})
-	if err != nil {
-		return err
+	if err == nil {
+		w.remembered.own = own
+		if changes == nil && own.Scope == "" { // the tables keep no settings
+			changes = own.Start(name, c, unclaimed, time.Now())
+		}
 	}
-	w.remembered.own = own
-	for _, change := range changes {
-		w.log.Warn(change.Text + ": " + change.Mend)
+	for _, change := range changes { // also after an error: the next try may find them committed
+		w.remembered.logged.Raise(w.log, change)
 	}
-	return nil
+	return err
 }
 
 // fitsImport compares the first message after an import with the imported claims. If it

@@ -3,6 +3,9 @@ package main
 import (
 	"context"
 	"errors"
+	"slices"
+
+	"github.com/alecthomas/kong"
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 	"github.com/yekbar-go/yekbar/internal/operate"
@@ -14,9 +17,9 @@ type consumersCommands struct {
 
 type consumersConfirmCommand struct {
 	changeFlags
-	Identity     bool    `help:"Accept another Config.Scope or Config.ID, and end the warnings about changed settings."`
-	Subscription *string `placeholder:"NAME" help:"The new subscription, as the worker's error names it, such as 'nats ORDERS/inventory'."`
-	Consumer     string  `arg:"" help:"The consumer's name."`
+	Identity     bool   `help:"Accept another Config.Scope or Config.ID, and end the warnings about changed settings."`
+	Subscription string `placeholder:"NAME" help:"The new subscription, as the worker's error names it, such as 'nats ORDERS/inventory'."`
+	Consumer     string `arg:"" help:"The consumer's name."`
 }
 
 // Help returns what --help prints below the summary.
@@ -39,14 +42,18 @@ Examples:
 }
 
 // Run confirms the change.
-func (c *consumersConfirmCommand) Run(p *program) error {
-	if c.Subscription == nil && !c.Identity {
+func (c *consumersConfirmCommand) Run(p *program, parsed *kong.Context) error {
+	var subscription *string // it may be given, and empty
+	if slices.ContainsFunc(parsed.Path, func(at *kong.Path) bool { return at.Flag != nil && at.Flag.Name == "subscription" }) {
+		subscription = &c.Subscription
+	}
+	if subscription == nil && !c.Identity {
 		return &statusError{exitUsage, errors.New("what has changed? Use --subscription NAME or --identity")}
 	}
 	return carryOut(p, &c.changeFlags, terminal.Decision{}, func(ctx context.Context, s *session) (*operate.Plan[operate.Change], error) {
 		if c.Identity {
-			return s.PlanConfirmIdentity(ctx, c.Consumer, c.Subscription)
+			return s.PlanConfirmIdentity(ctx, c.Consumer, subscription)
 		}
-		return s.PlanConfirm(ctx, c.Consumer, *c.Subscription)
+		return s.PlanConfirm(ctx, c.Consumer, c.Subscription)
 	})
 }

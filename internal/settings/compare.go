@@ -32,7 +32,7 @@ var risks = []risk{
 }
 
 func (r risk) warning(consumer string) yekbar.Warning {
-	return yekbar.Warning{Text: r.text, Mend: "undo the change. If it is intended, run " + confirm(consumer)}
+	return yekbar.Warning{Text: r.text, Mend: "undo the change, unless it is intended. To end this warning, run " + confirm(consumer)}
 }
 
 func confirm(consumer string) string {

@@ -34,7 +34,7 @@ func TestARollingRename(t *testing.T) {
 					s.pass(20 * time.Second)
 				}
 				s.wantExact(orders)
-				s.wantRefusal(s.run(release{consumer: next.worker.FormerNames[0]}), `FormerNames: []string{"`+next.consumer)
+				s.wantRefusal(s.run(release{consumer: next.worker.FormerNames[0]}), `take the rename back, start them with worker.Config{FormerNames: []string{"`+next.consumer)
 				old = p
 			}
 			s.wantLog(old, "")
