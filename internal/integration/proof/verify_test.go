@@ -76,6 +76,7 @@ func TestVerifyOtherLanguages(t *testing.T) {
 				t.Fatalf("%s: %v; is %s installed?\n%s", row[1], err, w.kind, out)
 			}
 			v.wantHeld([]string{"sh", "-c", row[2]})
+			v.wantShutdownAndConflictHeld(row[2])
 			v.wantBroken([]string{"sh", "-c", row[3]}, w.check, w.likely)
 		})
 	}

@@ -2,8 +2,12 @@
 public class Right {
   public static void main(String[] args) throws Exception {
     Worker.run((db, id, order) -> {
-      if (Worker.update(db, "INSERT INTO inbox VALUES (?) ON CONFLICT DO NOTHING", id) == 1) {
+      int claims = Worker.update(db, "INSERT INTO inbox VALUES (?) ON CONFLICT DO NOTHING", id);
+      int contents = Worker.update(db, "INSERT INTO received VALUES (?, ?, ?) ON CONFLICT DO NOTHING", id, order.sku(), order.units());
+      if (claims == 1) {
         Worker.update(db, "UPDATE stock SET units = units - ? WHERE sku = ?", order.units(), order.sku());
+      } else if (contents == 1) {
+        System.err.println("another order has the ID " + id + "; see the table received");
       }
     });
   }
