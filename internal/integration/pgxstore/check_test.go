@@ -24,7 +24,7 @@ func TestPgxStoreCheckFindsWhatIsWrong(t *testing.T) {
 		advice    string
 	}{
 		{"nothing", "SELECT 1", nil, ""},
-		{"newer, compatible", "UPDATE yekbar.schema_version SET version = 7", nil, ""},
+		{"newer, compatible", "UPDATE yekbar.schema_version SET version = 100", nil, ""},
 		{"newer", "UPDATE yekbar.schema_version SET version = 99, min_compatible = 99", yekbar.ErrSchema, "upgrade"},
 		{"older", "UPDATE yekbar.schema_version SET version = 0", yekbar.ErrSchema, "run yekbar migrate"},
 		{"missing", "DROP TABLE yekbar.schema_version", yekbar.ErrSchema, "run yekbar migrate"},

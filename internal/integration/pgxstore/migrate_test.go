@@ -57,14 +57,14 @@ func TestPgxStoreMigrate(t *testing.T) {
 func TestPgxStoreMigrateNeverGoesBack(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	s.exec("UPDATE yekbar.schema_version SET version = 7")
+	s.exec("UPDATE yekbar.schema_version SET version = 100")
 	if err := s.store.Migrate(t.Context()); err != nil {
 		t.Errorf("newer and compatible: %v", err)
 	}
-	s.exec("UPDATE yekbar.schema_version SET min_compatible = 7")
+	s.exec("UPDATE yekbar.schema_version SET min_compatible = 100")
 	wantIs(t, s.store.Migrate(t.Context()), yekbar.ErrSchema)
 	wantIs(t, s.store.MigrateTo(t.Context(), 1), yekbar.ErrSchema)
-	if s.number("SELECT version FROM yekbar.schema_version") != 7 {
+	if s.number("SELECT version FROM yekbar.schema_version") != 100 {
 		t.Error("the version was lowered")
 	}
 }

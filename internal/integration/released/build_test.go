@@ -31,35 +31,68 @@ func main() {
 }
 `
 
+const billingMain = `package main
+
+import (
+	"os"
+
+	"github.com/yekbar-go/yekbar/internal/integration/released/billing"
+)
+
+func main() { os.Exit(billing.Main()) }
+`
+
 // A release has the paths of programs that were built from a released commit.
 type release struct{ shop, yekbar string }
 
-// buildRelease needs git, and a clone that has the commit.
 func buildRelease(t *testing.T, commit string) release {
 	t.Helper()
-	tree, bin := t.TempDir(), t.TempDir()
-	run := func(dir, program string, args ...string) {
-		t.Helper()
-		cmd := exec.CommandContext(t.Context(), program, args...)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOWORK="+filepath.Join(tree, "go.work"))
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("build commit %s: %s %q: %v\n%s", commit, program, args, err, out)
-		}
+	c := checkOut(t, commit)
+	return release{shop: c.buildService("shop", shopMain), yekbar: c.build("yekbar", filepath.Join(c.tree, "cmd", "yekbar"))}
+}
+
+// A checkout has the files of a commit.
+type checkout struct {
+	*testing.T
+	commit, tree string
+}
+
+// checkOut needs git, and a clone that has the commit.
+func checkOut(t *testing.T, commit string) checkout {
+	t.Helper()
+	c, archive := checkout{t, commit, t.TempDir()}, filepath.Join(t.TempDir(), "tree.tar")
+	c.run(filepath.Join("..", "..", ".."), "git", "archive", "--output", archive, commit)
+	c.run(c.tree, "tar", "-xf", archive)
+	return c
+}
+
+func (c checkout) run(dir, program string, args ...string) {
+	c.Helper()
+	cmd := exec.CommandContext(c.Context(), program, args...)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOWORK="+filepath.Join(c.tree, "go.work"))
+	if out, err := cmd.CombinedOutput(); err != nil {
+		c.Fatalf("build commit %s: %s %q: %v\n%s", c.commit, program, args, err, out)
 	}
-	archive := filepath.Join(bin, "tree.tar")
-	run(filepath.Join("..", "..", ".."), "git", "archive", "--output", archive, commit)
-	run(tree, "tar", "-xf", archive)
-	folder := filepath.Join(tree, "internal", "integration", "released", "shop")
+}
+
+func (c checkout) build(name, folder string) (program string) {
+	c.Helper()
+	program = filepath.Join(c.TempDir(), name)
+	c.run(folder, "go", "build", "-ldflags=-w", "-o", program)
+	return program
+}
+
+// buildService copies a package of this folder into the checkout, and builds it there.
+func (c checkout) buildService(name, main string) (program string) {
+	c.Helper()
+	folder := filepath.Join(c.tree, "internal", "integration", "released", name)
 	if err := os.MkdirAll(filepath.Join(folder, "main"), 0o755); err != nil {
-		t.Fatal(err)
+		c.Fatal(err)
 	}
-	for file, text := range map[string]string{"shop.go": read(t, "shop", "shop.go"), filepath.Join("main", "main.go"): shopMain} {
+	for file, text := range map[string]string{name + ".go": read(c.T, name, name+".go"), filepath.Join("main", "main.go"): main} {
 		if err := os.WriteFile(filepath.Join(folder, file), []byte(text), 0o644); err != nil {
-			t.Fatal(err)
+			c.Fatal(err)
 		}
 	}
-	r := release{shop: filepath.Join(bin, "shop"), yekbar: filepath.Join(bin, "yekbar")}
-	run(filepath.Join(folder, "main"), "go", "build", "-ldflags=-w", "-o", r.shop)
-	run(filepath.Join(tree, "cmd", "yekbar"), "go", "build", "-ldflags=-w", "-o", r.yekbar)
-	return r
+	return c.build(name, filepath.Join(folder, "main"))
 }

@@ -3,6 +3,7 @@ package released
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -67,7 +68,7 @@ func TestReleasesGoOnDuringTheMigration(t *testing.T) {
 					user := upgrade(s, r.shop, driver, c.claims)
 					for command, want := range map[string]string{
 						"migrate":                  "already",
-						"doctor":                   "version 6",
+						"doctor":                   fmt.Sprint("version ", schema.Version),
 						"status":                   "shop",
 						"dead list shop --limit 2": "old-",
 						"audit shop --limit 1":     "night",
