@@ -119,12 +119,14 @@ func NewShareSource(ctx context.Context, c ShareConfig) (*ShareSource, error) {
 func (s *ShareSource) Capabilities() broker.Capabilities { return s.caps }
 
 // Risks implements broker.Examined. It names the group's delivery limit, as it was when the
-// source was opened. Every share group has one.
-func (s *ShareSource) Risks(context.Context) ([]broker.Risk, error) {
-	return []broker.Risk{{
-		Text: fmt.Sprintf("the share group %q gives a message up after %d deliveries, and each crash counts. The message is then lost, unless the group has a dead letter topic", s.config.Group, s.caps.MaxAttempts),
-		Mend: "use a consumer group, which has no limit. Or raise the limit (deliveries=10&ensure=true; before Kafka 4.4, group.share.delivery.count.limit on the brokers), and from 4.4 on set the group's errors.deadletterqueue.topic.name",
-	}}, nil
+// source was opened. Every share group has one. It also has the risks of [Source.Risks].
+func (s *ShareSource) Risks(ctx context.Context) ([]broker.Risk, error) {
+	risks, err := topicRisks(ctx, s.admin, s.config.Topics)
+	return append(risks, broker.Risk{
+		Text:   fmt.Sprintf("the share group %q gives a message up after %d deliveries, and each crash counts. The message is then lost, unless the group has a dead letter topic", s.config.Group, s.caps.MaxAttempts),
+		Mend:   "use a consumer group, which has no limit. Or raise the limit (deliveries=10&ensure=true; before Kafka 4.4, group.share.delivery.count.limit on the brokers), and from 4.4 on set the group's errors.deadletterqueue.topic.name",
+		Always: true,
+	}), err
 }
 
 // Receive waits for a message, and returns those that have arrived, at most limit.
