@@ -177,6 +177,9 @@ func (s *site) restore(backup servers.Backup) {
 	s.db, s.store = s.driver.Open(s.T, s.dsn, true), s.newStore()
 }
 
+// sameMessages is in the one line that a new consumer logs, because it looks like a renamed one.
+const sameMessages = "this consumer is new, and another one has handled its messages"
+
 // The new consumer has a durable of its own, and reads the stream from its beginning.
 func TestANewConsumerIsHarmless(t *testing.T) {
 	t.Parallel()
@@ -192,6 +195,6 @@ func TestANewConsumerIsHarmless(t *testing.T) {
 		f.exec(fmt.Sprintf("DELETE FROM booked WHERE pid = %d", second.Pid))
 		f.config = before
 		f.finish(first)
-		second.stop()
+		second.stop(sameMessages)
 	})
 }
