@@ -178,6 +178,7 @@ func (s *Source) readCloudEvent(r *http.Request, m *yekbar.Message) error {
 	}
 	if !binding.Encoded(m) {
 		s.warnUnencoded.Do(func() {
+			s.unencoded.Store(true)
 			s.config.Logger.Warn("a sender of CloudEvents doesn't percent-encode attributes, so two of its IDs may be read as the same one; see Config.Verbatim",
 				"subscription", s.config.Name, "source", m.Source)
 		})

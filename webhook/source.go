@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -42,6 +43,7 @@ type Source struct {
 	bodies            bodyLimit
 	longestRedelivery time.Duration // Capabilities.LongestRedelivery
 	warnUnencoded     sync.Once     // warns of the first event whose attributes are not percent-encoded
+	unencoded         atomic.Bool   // such an event has come
 
 	mu         sync.Mutex
 	closed     bool
@@ -91,8 +93,14 @@ func New(c Config) (*Source, error) {
 }
 
 // Risks implements broker.Examined. It warns of GitHub, which never repeats a request. How
-// often other senders do is unknown.
+// often other senders do is unknown. It also warns after an event that needs Config.Verbatim.
 func (s *Source) Risks(context.Context) ([]broker.Risk, error) {
+	if s.unencoded.Load() {
+		return []broker.Risk{{
+			Text: "a sender doesn't percent-encode its IDs, so two of them may be read as the same one",
+			Mend: "set verbatim=true, with a time after the rollout as verbatim_from",
+		}}, nil
+	}
 	if s.config.Format != GitHub {
 		return nil, nil
 	}

@@ -61,6 +61,9 @@ func TestVerbatim(t *testing.T) {
 				t.Fatal(err)
 			}
 			wantStatus(t, <-got, http.StatusNoContent)
+			if risks, err := s.Risks(t.Context()); err != nil || (len(risks) > 0) != test.warned {
+				t.Errorf("Risks returned %v, %v", risks, err)
+			}
 			if warned := strings.Contains(log.String(), "Config.Verbatim"); warned != test.warned {
 				t.Errorf("the log is %q", &log)
 			}

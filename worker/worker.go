@@ -76,9 +76,8 @@ type Worker struct {
 	order  Order // never OrderAuto
 	log    *slog.Logger
 
-	warnedOfOrder sync.Once
-	warnings      warning.Set
-	risks         warning.Set // of the broker
+	warnings warning.Set
+	risks    warning.Set // of the broker
 
 	// Optional abilities of the consumer, the source and the store. Each is nil if missing.
 	looker     looker

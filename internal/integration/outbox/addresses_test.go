@@ -8,7 +8,8 @@ import (
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 )
 
-func TestPublishersShareAnAddressOnlyOnOneServer(t *testing.T) {
+func TestPublishersShareAnAddressOnlyInOneCluster(t *testing.T) {
+	servers.Long(t)
 	for _, s := range sites {
 		t.Run(s.name, func(t *testing.T) {
 			addresses := func(t *testing.T, p place) []string {
@@ -32,8 +33,8 @@ func TestPublishersShareAnAddressOnlyOnOneServer(t *testing.T) {
 				return
 			}
 			t.Run("another server", func(t *testing.T) {
-				servers.Long(t)
-				if other := addresses(t, s.prepare(t, s.start(t).URL())); slices.ContainsFunc(other, known) {
+				oneCluster := s.name == "Kafka" || s.name == "RabbitMQ" // their test servers all have one ID
+				if other := addresses(t, s.prepare(t, s.start(t).URL())); slices.ContainsFunc(other, known) != oneCluster {
 					t.Errorf("two servers have the addresses %q and %q", first, other)
 				}
 			})
