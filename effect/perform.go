@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/handling"
 	"github.com/yekbar-go/yekbar/internal/mark"
 	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/warning"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -40,7 +41,7 @@ type performer[Tx any] struct {
 	log     *slog.Logger
 	unsaved sync.Map // by message ID: answers that the database doesn't have yet
 
-	warnedOfRate sync.Once
+	warnings warning.Set
 }
 
 var _ worker.Processor = (*performer[int])(nil)

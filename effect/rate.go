@@ -59,8 +59,8 @@ func (p *performer[Tx]) pauseAll(ctx context.Context, err error) error {
 		return err
 	}
 	if p.effect.rates == nil {
-		p.warnedOfRate.Do(func() {
-			p.log.Warn("the destination asks all calls to wait, but only the refused ones do: set effect.Config.Rate. This is logged once")
+		p.warnings.Saw(p.log, yekbar.Warning{
+			Text: "the destination asks all calls to wait, but only the refused ones do", Mend: "set effect.Config.Rate",
 		})
 		return err
 	}
@@ -77,4 +77,9 @@ func (p *performer[Tx]) pauseAll(ctx context.Context, err error) error {
 		err = yekbar.RetryAfter(err, pause)
 	}
 	return err
+}
+
+// Warnings adds the performer's warnings to those of its consumer.
+func (p *performer[Tx]) Warnings() []yekbar.Warning {
+	return append(p.Consumer.Warnings(), p.warnings.All()...)
 }
