@@ -39,6 +39,11 @@ const connectTimeout = 5 * time.Second
 // The options verbatim, verbatim_from (such as 2026-02-03T04:05:06Z) and structured say how
 // events are read; see SourceConfig.
 func OpenSource(ctx context.Context, rawURL string) (*Source, error) {
+	return openSource(ctx, rawURL, nil)
+}
+
+// openSource calls prepare, which may be nil, before it looks for the consumer.
+func openSource(ctx context.Context, rawURL string, prepare func(context.Context, jetstream.JetStream, SourceConfig) error) (*Source, error) {
 	u, err := brokerurl.Parse(rawURL, "nats", "tls")
 	if err != nil {
 		return nil, fmt.Errorf("yekbar/broker/natsbroker: %w", err)
@@ -64,8 +69,11 @@ func OpenSource(ctx context.Context, rawURL string) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
+	if prepare != nil {
+		err = prepare(ctx, js, c)
+	}
 	created := false
-	if ensure {
+	if ensure && err == nil {
 		created, err = ensureConsumer(ctx, js, c)
 	}
 	var s *Source

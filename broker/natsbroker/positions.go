@@ -113,6 +113,7 @@ func (s *Source) storedMessage(ctx context.Context, stream jetstream.Stream, c j
 // the same configuration and another start. A stream that deletes acknowledged messages
 // (retention work queue or interest) can't go back: Rewind returns an error. If the
 // stream was created again after the positions were saved, the consumer gets all of it.
+// [OpenToRewind] completes a Rewind that was interrupted.
 func (s *Source) Rewind(ctx context.Context, positions map[string]string) error {
 	_, known := positions[s.config.Stream]
 	if _, former := positions[createdKey(s.config.Stream)]; !known && !former {
@@ -131,12 +132,16 @@ func (s *Source) Rewind(ctx context.Context, positions map[string]string) error 
 	}
 	c := now.consumer.Config
 	c.DeliverPolicy, c.OptStartSeq, c.OptStartTime = jetstream.DeliverByStartSequencePolicy, max(seq, 1), nil
+	hasSpare := createSpare(ctx, s.js, s.config, c)
 	if err := s.js.DeleteConsumer(ctx, s.config.Stream, s.config.Durable); err != nil {
 		return problem(s.js, err, "consumer %q of the stream %q can't be deleted", s.config.Durable, s.config.Stream)
 	}
 	if _, err := s.js.CreateConsumer(ctx, s.config.Stream, c); err != nil {
 		return problem(s.js, err, "consumer %q of the stream %q was deleted, and can't be created again; create it with the start sequence %d, because EnsureConsumer would create one that delivers all of the stream",
 			s.config.Durable, s.config.Stream, c.OptStartSeq)
+	}
+	if hasSpare {
+		deleteSpare(ctx, s.js, s.config)
 	}
 	return nil
 }

@@ -57,8 +57,6 @@ A call that the ThenFunc of a marked call plans is marked too. Use --keep-paused
 
 The backlog is in the outbox, in parked messages, in those that died during the recovery, and in JetStream, Kafka, Redis or a queue table. Look into other brokers yourself. New traffic counts too, so hold it back if you can.
 
-On JetStream a rewind deletes the durable consumer, and creates it again. After a kill between the two, create it yourself, at the position in yekbar audit --json.
-
 JSON: action, by, reason, warnings[], dry_run, stage (rewound, finished or cancelled), paused[], rewound{consumer}{partition}: from, to; backlog[], unknown{effect}, unclear{effect}, resumed[], to_do[].
 
 Examples:
@@ -83,7 +81,7 @@ func (c *recoverCommand) Run(p *program) error {
 	}
 	return c.connect(p, c.JSON, c.checkTables, func(ctx context.Context, s *session) error {
 		for _, b := range named {
-			source, err := b.Open(ctx)
+			source, err := b.OpenToRewind(ctx, c.DryRun)
 			if err != nil {
 				return openError(ctx, err)
 			}

@@ -65,7 +65,7 @@ func (c *rewindCommand) Run(p *program) error {
 		if err != nil {
 			return err
 		}
-		source, err := b.Open(ctx)
+		source, err := b.OpenToRewind(ctx, c.DryRun)
 		if err != nil {
 			return openError(ctx, err)
 		}

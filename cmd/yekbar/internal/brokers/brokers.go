@@ -22,6 +22,8 @@ type kind struct {
 	// open opens a subscription. If via is not empty, all connections go to
 	// this address.
 	open func(ctx context.Context, rawURL, via string) (broker.Source, error)
+	// openToRewind is open, and completes an interrupted rewind. Nil: a rewind is one step.
+	openToRewind func(ctx context.Context, rawURL, via string) (broker.Source, error)
 	// makeQueue makes a queue for a run of the demo.
 	makeQueue func(ctx context.Context, u *brokerurl.URL, run Run) (*Queue, error)
 	// parse reads URLs that brokerurl can't read. It returns the name for
@@ -105,11 +107,23 @@ func (b *Broker) Clean(err error) error { return b.clean(err) }
 // the URL has ensure=true: the URL may be copied from the workers'
 // configuration.
 func (b *Broker) Open(ctx context.Context) (broker.Source, error) {
+	return b.openWith(ctx, b.open)
+}
+
+// OpenToRewind is Open. Except in a dry run, it completes a rewind that was interrupted.
+func (b *Broker) OpenToRewind(ctx context.Context, dryRun bool) (broker.Source, error) {
+	if dryRun || b.openToRewind == nil {
+		return b.Open(ctx)
+	}
+	return b.openWith(ctx, b.openToRewind)
+}
+
+func (b *Broker) openWith(ctx context.Context, open func(ctx context.Context, rawURL, via string) (broker.Source, error)) (broker.Source, error) {
 	rawURL := b.raw
 	if b.url != nil && b.url.Has("ensure") && b.url.String("ensure", "") == "true" {
 		rawURL = withoutOptions(b.raw, append([]string{"ensure"}, b.ensureOptions...)...)
 	}
-	s, err := b.open(ctx, rawURL, "")
+	s, err := open(ctx, rawURL, "")
 	return s, b.Clean(err)
 }
 

@@ -20,6 +20,9 @@ var natsKind = &kind{
 	open: func(ctx context.Context, rawURL, _ string) (broker.Source, error) {
 		return natsbroker.OpenSource(ctx, rawURL)
 	},
+	openToRewind: func(ctx context.Context, rawURL, _ string) (broker.Source, error) {
+		return natsbroker.OpenToRewind(ctx, rawURL)
+	},
 	makeQueue:     makeNATSQueue,
 	ensureOptions: []string{"subjects", "ack_wait", "max_deliver", "max_ack_pending", "stream_subjects", "stream_max_age", "stream_replicas"},
 }

@@ -1,0 +1,120 @@
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/store/schema"
+)
+
+func recoverWith(flags string) []string {
+	return strings.Fields("recover --reason restore --by ada " + flags)
+}
+
+// newRestoredShop returns a shop with one waiting call.
+func newRestoredShop(t *testing.T) *shop {
+	s := newShop(t)
+	if err := s.store.Register(t.Context(), yekbar.Registration{Consumer: "charge", Subscription: effect.Subscription}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.store.Hold(t.Context(), &yekbar.HeldMessage{Consumer: "charge", MessageID: "1", State: yekbar.StateParked, Reason: yekbar.ReasonPlanned}); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func TestRecoverFromEachVersionOfTheTables(t *testing.T) {
+	for _, version := range []int{3, 4, 6} {
+		s := newRestoredShop(t)
+		if err := s.store.MigrateTo(t.Context(), version); err != nil {
+			t.Fatal(err)
+		}
+		if version >= schema.MinVersion {
+			s.want(0, "charge: would be paused", recoverWith("--dry-run")...)
+		}
+		s.want(0, fmt.Sprint("migrated the tables from version ", version), recoverWith("--effect mail")...)
+		s.want(0, "a recovery is not finished", "status")
+		s.want(0, "yekbar recover --finish", "doctor", "--json")
+		s.want(3, "inventory has parked messages", recoverWith("--finish --wait 0s")...)
+		s.want(0, "1 call would be marked as unknown", recoverWith("--finish --dry-run")...)
+		o := s.object(0, recoverWith("--finish --ignore-backlog")...)
+		if got := fmt.Sprintln(o["stage"], o["unknown"], o["resumed"]); got != "finished map[charge:1] [charge mail]\n" {
+			t.Errorf("version %d: %s", version, got)
+		}
+		s.want(0, "by customer", "effects", "show", "charge", "1")
+	}
+}
+
+func TestRecoverRefusesWrongFlags(t *testing.T) {
+	s := newRestoredShop(t)
+	queue := "sql:" + s.url + "?topic=other"
+	for flags, want := range map[string]string{
+		"--finish":                               "no recovery has begun",
+		"--cancel":                               "no recovery is under way",
+		"--finish --cancel":                      "can't be used together",
+		"--ignore-backlog":                       "require --finish",
+		"--same-keys-since 2026-03-01T12:00:00":  "with its zone",
+		"--same-keys-since 2200-01-01T00:00:00Z": "give the time of the backup",
+		"--to ORDERS=1":                          "CONSUMER:PARTITION=POSITION",
+		"--to inventory:ORDERS=1":                "no such consumer has a --broker",
+		"--effect inventory":                     "is a consumer",
+		"--broker nonsense":                      "not the URL of a known broker",
+		"--broker " + queue:                      "CONSUMER=URL",
+		"--broker inventory=" + queue:            "but its --broker is",
+	} {
+		s.want(2, want, recoverWith(flags)...)
+	}
+	s.want(5, `did you mean "inventory"`, recoverWith("--no-rewind inventroy")...)
+	if entries := fmt.Sprint(s.object(0, "audit")["entries"]); entries != "[]" {
+		t.Errorf("something was changed: %s", entries)
+	}
+}
+
+func TestCtrlCLeavesTheRecoveryOpen(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("a process can't be interrupted")
+	}
+	s := newRestoredShop(t)
+	s.want(0, "charge: paused", recoverWith("")...)
+	c := command(t, append(recoverWith("--finish"), "--database", s.url)...)
+	stderr, err := c.StderrPipe()
+	if err == nil {
+		err = c.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for lines := bufio.NewScanner(stderr); lines.Scan(); {
+		if strings.HasPrefix(lines.Text(), "waiting:") {
+			break
+		}
+	}
+	if err := c.Process.Signal(os.Interrupt); err != nil {
+		t.Error(err)
+	}
+	rest, _ := io.ReadAll(stderr)
+	if err := c.Wait(); c.ProcessState.ExitCode() != exitInterrupted || !strings.Contains(string(rest), "run the same command again") {
+		t.Errorf("%v: %s", err, rest)
+	}
+	s.want(0, "charge: resumed", recoverWith("--cancel")...)
+}
+
+func TestPauseAllIsVisible(t *testing.T) {
+	s := newRestoredShop(t)
+	s.want(2, "--all", "pause", "--reason", "copy")
+	s.want(2, "--all", "pause", "inventory", "--all", "--reason", "copy")
+	s.want(0, "relays are paused", "pause", "--all", "--reason", "copy")
+	s.want(0, "yekbar resume --all", "status")
+	s.want(0, "yekbar resume --all", "doctor", "--json")
+	s.want(0, "has ended", "resume", "--all", "--reason", "copy")
+	if r := s.want(0, "", "status"); strings.Contains(strings.ToLower(r.stdout), "paused") {
+		t.Error("something is still paused")
+	}
+}
