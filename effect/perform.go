@@ -93,6 +93,9 @@ func (e *Effect[Tx]) apply(ctx context.Context, tx Tx, m *yekbar.Message) ([]byt
 	a := ctx.Value(answeredKey{}).(*answered)
 	if e.then != nil {
 		if err := e.then(ctx, tx, &Call{Message: m, Key: a.call.Key}, a.answer); err != nil {
+			if errors.Is(err, yekbar.ErrIgnored) { // the consumer would commit without the rest
+				return nil, errors.New("yekbar/effect: a ThenFunc can't ignore a call that was made: return nil, not yekbar.ErrIgnored")
+			}
 			return nil, err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
@@ -108,6 +109,13 @@ func (c *recoverCommand) plan(ctx context.Context, s *session, o operate.Recover
 		o.Waiting = func(backlog string) { s.out.Note("waiting: %s", backlog) }
 		return s.PlanFinishRecovery(ctx, o)
 	}
+	known, err := s.store.ListConsumers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if o.To, err = c.positions(known); err != nil {
+		return nil, err
+	}
 	o.Watching = s.out.Watching
 	o.Migrate = func(ctx context.Context) error { return c.migrate(ctx, s, schema.Version) }
 	return s.PlanRecover(ctx, o)
@@ -117,7 +125,7 @@ func (c *recoverCommand) plan(ctx context.Context, s *session, o operate.Recover
 // can repeat the command line.
 func (c *recoverCommand) options() (operate.RecoverOptions, error) {
 	o := operate.RecoverOptions{
-		NoRewind: c.NoRewind, Effects: c.Effect, To: map[string]map[string]string{}, WorkersStopped: c.WorkersStopped, ApplyAgain: c.ApplyAgain,
+		NoRewind: c.NoRewind, Effects: c.Effect, WorkersStopped: c.WorkersStopped, ApplyAgain: c.ApplyAgain,
 		KeepPaused: c.KeepPaused, Wait: c.Wait, IgnoreBacklog: c.IgnoreBacklog,
 	}
 	var errs []error
@@ -133,20 +141,31 @@ func (c *recoverCommand) options() (operate.RecoverOptions, error) {
 			errs = append(errs, fmt.Errorf("--same-keys-since is %q: give the time of the backup with its zone, such as 2026-03-01T12:00:00Z", c.SameKeysSince))
 		}
 	}
+	return o, errors.Join(errs...)
+}
+
+// positions reads --to. It needs the consumers' names, because these may contain a colon.
+func (c *recoverCommand) positions(known []yekbar.ConsumerStatus) (map[string]map[string]string, error) {
+	all := map[string]map[string]string{}
 	for _, to := range c.To {
 		consumer, positions, _ := strings.Cut(to, ":")
-		if o.To[consumer] == nil {
-			o.To[consumer] = map[string]string{}
+		for _, k := range known { // sorted, so the longest name wins
+			if rest, ok := strings.CutPrefix(to, k.Name+":"); ok {
+				consumer, positions = k.Name, rest
+			}
+		}
+		if all[consumer] == nil {
+			all[consumer] = map[string]string{}
 		}
 		for one := range strings.SplitSeq(positions, ";") {
 			partition, position, _ := strings.Cut(one, "=")
-			if partition == "" || position == "" || o.To[consumer][partition] != "" {
-				errs = append(errs, fmt.Errorf("--to is %q: use CONSUMER:PARTITION=POSITION, once for a partition", to))
+			if partition == "" || position == "" || all[consumer][partition] != "" {
+				return nil, operate.Refused("--to is %q: use CONSUMER:PARTITION=POSITION, once for a partition", to)
 			}
-			o.To[consumer][partition] = position
+			all[consumer][partition] = position
 		}
 	}
-	return o, errors.Join(errs...)
+	return all, nil
 }
 
 // A namedBroker is a value of --broker.
@@ -163,7 +182,7 @@ func (c *recoverCommand) parseBrokers() (all []namedBroker, err error) {
 			continue
 		}
 		consumer, url, ok := strings.Cut(text, "=")
-		if !ok || strings.Contains(consumer, ":") { // the = is that of an option
+		if !ok || strings.Contains(consumer, "?") || strings.Contains(consumer, "://") || strings.HasPrefix(consumer, "sql:") { // the = belongs to the URL
 			consumer, url = "", text
 		}
 		b, err := brokers.Parse(url)

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
@@ -113,6 +114,9 @@ func TestPauseAllIsVisible(t *testing.T) {
 	s.want(0, "relays are paused", "pause", "--all", "--reason", "copy")
 	s.want(0, "yekbar resume --all", "status")
 	s.want(0, "yekbar resume --all", "doctor", "--json")
+	if got, err := s.store.OutboxQueue().Lease(t.Context(), "relay", nil, time.Hour); err != nil || len(got.Lanes) > 0 {
+		t.Errorf("a relay gets %d lanes: %v", len(got.Lanes), err)
+	}
 	s.want(0, "has ended", "resume", "--all", "--reason", "copy")
 	if r := s.want(0, "", "status"); strings.Contains(strings.ToLower(r.stdout), "paused") {
 		t.Error("something is still paused")

@@ -38,7 +38,7 @@ The command refuses to go back to messages that this consumer may never have had
 
 The broker must still have the messages. On JetStream, the stream's retention must be limits. A queue table keeps acknowledged messages only with keep=TIME. Kafka share groups, RabbitMQ, SQS, MQTT and webhooks can't deliver again: there, the producers must send the messages again.
 
-JSON: action, consumer, by, reason, dry_run, partitions{}: from, to.
+JSON: action, consumer, by, reason, dry_run, in_place, partitions{}: from, to.
 
 Examples:
 

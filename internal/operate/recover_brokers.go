@@ -106,7 +106,7 @@ func (b RecoverBroker) consumer(all []yekbar.ConsumerStatus) (string, error) {
 }
 
 // rewindable returns nil if the broker can't deliver again.
-func rewindable(ctx context.Context, s broker.Source) (broker.Positioner, error) {
+func rewindable(ctx context.Context, s any) (broker.Positioner, error) {
 	if k, ok := s.(keeper); ok {
 		if keeps, err := k.KeepsAcknowledged(ctx); err != nil || !keeps {
 			return nil, err
@@ -116,7 +116,7 @@ func rewindable(ctx context.Context, s broker.Source) (broker.Positioner, error)
 	return p, nil
 }
 
-// planRewinds returns a plan for each consumer whose broker is ahead of the database.
+// planRewinds returns a plan for each consumer whose broker may be ahead of the database.
 func (x *recoverer) planRewinds(ctx context.Context) (plans []*Plan[Rewound], err error) {
 	for _, name := range sortedKeys(x.To) {
 		if !slices.ContainsFunc(x.readers, func(c reader) bool { return c.Name == name && c.positioner != nil }) {
@@ -135,7 +135,7 @@ func (x *recoverer) planRewinds(ctx context.Context) (plans []*Plan[Rewound], er
 		if err != nil {
 			return nil, err
 		}
-		if len(p.result.Partitions) > 0 {
+		if !p.result.idle() {
 			plans = append(plans, p)
 		}
 	}
@@ -163,7 +163,15 @@ func (x *recoverer) rewindTarget(ctx context.Context, c reader) (map[string]stri
 			to[partition] = position
 		}
 	}
-	return to, c.checkUnsaved(ctx, now, to)
+	if err := c.checkUnsaved(ctx, now, to); err != nil {
+		return nil, err
+	}
+	for partition, position := range now {
+		if _, numeric := parsePosition(position); numeric && to[partition] == "" {
+			to[partition] = position // see RewindOptions.inPlace
+		}
+	}
+	return to, nil
 }
 
 // checkUnsaved refuses if messages are acknowledged in a partition that has no target. Its

@@ -224,6 +224,7 @@ func (x *recoverer) markCall(ctx context.Context, e *heldEffect) error {
 	h.Message.Header.Set(recovery.Header, recovery.Mark(x.SameKeysSince))
 	if x.SameKeysSince.IsZero() && h.State == yekbar.StateParked && e.calls.Answer == nil {
 		h.State, h.Reason, h.Errors = yekbar.StateDead, yekbar.ReasonUnknown, append(h.Errors, recovery.ErrUnknown.Error())
+		h.Attempts++ // each error has one
 	}
 	_, err = holding.Hold(yekbar.IfVersion(ctx, h.Version), h)
 	if errors.Is(err, yekbar.ErrChanged) {

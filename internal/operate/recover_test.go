@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -282,6 +283,16 @@ func TestRecoverNeedsEveryBroker(t *testing.T) {
 		s.options.To = map[string]map[string]string{"orders": {"orders": "3"}} // later than the saved one
 		s.recoverAll()
 		s.wantExact(4)
+	})
+}
+
+func TestAWorkerEndsAPauseThatCameTooLate(t *testing.T) {
+	withTill(t, "after the finish", func(s *till) {
+		s.lose()
+		s.recoverAll()
+		s.must(recovery.Recover.Pause(s.Context(), s.store, "charge", onCall))
+		s.start()
+		s.wantExact(2)
 	})
 }
 

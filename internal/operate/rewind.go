@@ -3,6 +3,7 @@ package operate
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,10 +38,14 @@ type Rewound struct {
 	Change
 	DryRun     bool            `json:"dry_run"`
 	Partitions map[string]Move `json:"partitions"` // only those that go back
+	// InPlace is set if a partition keeps its position, but forgets the acknowledgements after it.
+	InPlace bool `json:"in_place,omitempty"`
 	// HasEffects is set if the database has effects, which also need a step after a
 	// restore; see PlanRestored.
 	HasEffects bool `json:"-"`
 }
+
+func (r *Rewound) idle() bool { return len(r.Partitions) == 0 && !r.InPlace }
 
 // A Move is the rewind of one partition.
 type Move struct {
@@ -100,11 +105,15 @@ func (o *Operator) planRewind(ctx context.Context, c yekbar.ConsumerStatus, all 
 	if r.Partitions, err = w.compare(ctx, to); err != nil {
 		return nil, err
 	}
-	to = targets(r.Partitions)
+	inPlace, err := w.inPlace(ctx, to, r.Partitions)
+	if err != nil {
+		return nil, err
+	}
+	r.InPlace = len(inPlace) > 0
 	r.Outcome = "Messages without a claim will be applied, even if they were applied before."
 	if !w.ApplyAgain {
 		r.Outcome = "Messages that have a claim are duplicates, and are not applied again."
-		if err := o.checkClaims(ctx, c, all, saved, to); err != nil {
+		if err := o.checkClaims(ctx, c, all, saved, targets(r.Partitions)); err != nil {
 			return nil, err
 		}
 	}
@@ -112,7 +121,7 @@ func (o *Operator) planRewind(ctx context.Context, c yekbar.ConsumerStatus, all 
 		result: r,
 		preview: func(ctx context.Context, r *Rewound) error {
 			r.DryRun = true
-			if len(to) == 0 || w.WorkersStopped {
+			if r.idle() || w.WorkersStopped {
 				return nil
 			}
 			now, err := o.Now(ctx)
@@ -122,24 +131,30 @@ func (o *Operator) planRewind(ctx context.Context, c yekbar.ConsumerStatus, all 
 			return err
 		},
 		apply: func(ctx context.Context, r *Rewound, by yekbar.Actor) (err error) {
-			if len(to) == 0 {
+			if r.idle() {
 				return nil
 			}
 			if err := o.checkStopped(ctx, c, w); err != nil {
 				return err
 			}
 			// Somebody else may have rewound further since, and going forward would skip messages.
-			if r.Partitions, err = w.compare(ctx, to); err != nil || len(r.Partitions) == 0 {
+			if r.Partitions, err = w.compare(ctx, to); err != nil {
 				return err
 			}
-			detail, err := json.Marshal(r.Partitions)
+			moves, err := w.inPlace(ctx, to, r.Partitions)
+			r.InPlace = len(moves) > 0
+			if err != nil || r.idle() {
+				return err
+			}
+			maps.Copy(moves, r.Partitions)
+			detail, err := json.Marshal(moves)
 			if err != nil {
 				return err
 			}
 			if err := o.store.Record(ctx, yekbar.AuditEntry{Action: "rewind", Consumer: c.Name, By: by, Detail: detail}); err != nil {
 				return err
 			}
-			return w.Broker.Rewind(ctx, targets(r.Partitions))
+			return w.Broker.Rewind(ctx, targets(moves))
 		},
 	}, nil
 }
@@ -167,6 +182,28 @@ func (w *RewindOptions) compare(ctx context.Context, to map[string]string) (map[
 		}
 	}
 	return back, nil
+}
+
+// inPlace returns the partitions that don't go back, but need a rewind all the same. A position
+// stays at the first unacknowledged message, and later ones may be acknowledged and lost.
+func (w *RewindOptions) inPlace(ctx context.Context, to map[string]string, back map[string]Move) (map[string]Move, error) {
+	moves := map[string]Move{}
+	p, err := rewindable(ctx, w.Broker)
+	d, ok := p.(drainer)
+	if !ok {
+		return moves, err
+	}
+	if drained, err := d.Drained(ctx); err != nil || drained {
+		return moves, err
+	}
+	now, err := p.Positions(ctx)
+	for partition := range to {
+		_, numeric := parsePosition(now[partition]) // other entries only say for which log a position is
+		if _, goesBack := back[partition]; numeric && !goesBack {
+			moves[partition] = Move{now[partition], now[partition]}
+		}
+	}
+	return moves, err
 }
 
 // isAhead reports whether position a is after position b. It compares numbers,

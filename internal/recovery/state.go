@@ -93,29 +93,38 @@ func (j Subject) prefix() string { return "[yekbar " + string(j) + "] " }
 // because the database did not know it yet.
 func (j Subject) Join(ctx context.Context, store yekbar.OperatorStore, consumer string) error {
 	s, err := j.Read(ctx, store)
-	if err != nil || !s.Holds(consumer) {
+	if err != nil || s.Stage == "" {
 		return err
 	}
-	if _, paused, err := store.Paused(ctx, consumer); err != nil || paused {
+	by, paused, err := store.Paused(ctx, consumer)
+	switch {
+	case err != nil, paused && !j.Paused(by), !paused && !s.Holds(consumer):
 		return err
-	}
-	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: consumer, NoDetail: true}) {
-		if err != nil {
+	case !paused:
+		if resumed, err := resumedAfter(ctx, store, consumer, s.Entry.ID); err != nil || resumed {
 			return err
 		}
-		if e.ID < s.Entry.ID {
-			break
-		}
-		if e.Action == "resume" { // a person wants this one to run
-			return nil
+		if err := j.Pause(ctx, store, consumer, s.Entry.By); err != nil {
+			return err
 		}
 	}
-	if err := j.Pause(ctx, store, consumer, s.Entry.By); err != nil {
-		return err
-	}
-	// The command may have ended meanwhile, and nobody else would end this pause.
+	// The command may have ended before this pause, or that of an earlier Join, was written.
+	// Nobody else would end it.
 	if s, err = j.Read(ctx, store); err != nil || s.Holds(consumer) {
 		return err
 	}
 	return store.SetPaused(ctx, consumer, false, s.Entry.By)
+}
+
+// resumedAfter reports whether a person has resumed a consumer after an entry of the audit log.
+func resumedAfter(ctx context.Context, store yekbar.OperatorStore, consumer string, entry int64) (bool, error) {
+	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: consumer, NoDetail: true}) {
+		if err != nil || e.ID < entry {
+			return false, err
+		}
+		if e.Action == "resume" {
+			return true, nil
+		}
+	}
+	return false, nil
 }

@@ -119,7 +119,7 @@ func (p *Printer) effectAdvice(e *operate.EffectDetails) {
 		p.sentences("next", "repair what made the change fail. Then have a worker make the change, without a call:")
 		resolve("", "--done")
 	case operate.AdviceFindOut:
-		p.sentences("next", "ask the destination whether the call was made, for example by its key. Then:")
+		p.sentences("next", "ask the destination whether the call was made, for example by its key; after a restore, by customer. Then:")
 		resolve("it was made", "--done")
 		p.field("", "(add --answer FILE if the change that follows needs the answer)")
 		resolve("it was not", "--again")

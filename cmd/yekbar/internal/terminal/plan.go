@@ -51,7 +51,7 @@ func CarryOut[R any](ctx context.Context, p *Printer, plan *operate.Plan[R], d D
 	case operate.Erased:
 		return p.erased(r, err)
 	case operate.Rewound:
-		if err = p.Print(r, err); err == nil && r.HasEffects && len(r.Partitions) > 0 && !r.DryRun {
+		if err = p.Print(r, err); err == nil && r.HasEffects && (len(r.Partitions) > 0 || r.InPlace) && !r.DryRun {
 			p.Note("The database may not know of all calls of its effects. Before their workers start, read: yekbar recover --help")
 		}
 		return err
@@ -96,6 +96,11 @@ func (p *Printer) Watching(age, limit time.Duration) error {
 
 func (p *Printer) rewound(r operate.Rewound) {
 	name := words.ShellQuote(r.Consumer)
+	if len(r.Partitions) == 0 && r.InPlace {
+		p.warn(r.Warnings...)
+		p.Say("%s: nothing to do about the position; the rewind brings back only messages that were acknowledged after a waiting one", name)
+		return
+	}
 	if len(r.Partitions) == 0 {
 		p.Say("%s: nothing to do; the broker is already at this position, or before it", name)
 		return

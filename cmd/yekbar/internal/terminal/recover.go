@@ -19,6 +19,9 @@ func (p *Printer) recovery(r operate.Recovery) {
 		p.Say("%s: %spaused", words.ShellQuote(name), would)
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Rewound)) {
+		if len(r.Rewound[name]) == 0 {
+			p.Say("%s: %srewound to its first waiting message", words.ShellQuote(name), would)
+		}
 		p.moves(name, r.Rewound[name], would+"rewound")
 	}
 	for _, part := range r.Backlog {
