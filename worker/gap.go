@@ -71,25 +71,25 @@ func (w *Worker) olderHaveClaims(ctx context.Context, saved map[string]string, f
 		reach, tries = firstLook, olderLook
 	}
 	newer, length := map[string]bool{}, 0
-	for id, err := range w.acknowledged(ctx, saved, reach) {
+	for k, err := range w.acknowledged(ctx, saved, reach) {
 		if err != nil {
 			return false, err
 		}
-		newer[id] = true
+		newer[k.id] = true
 		if length++; length == reach {
 			return true, nil
 		}
 	}
 	tried := 0
-	for id, err := range w.acknowledged(ctx, nil, length+olderLook) {
+	for k, err := range w.acknowledged(ctx, nil, length+olderLook) {
 		if err != nil || tried == tries {
 			return false, err
 		}
-		if newer[id] {
+		if newer[k.id] {
 			continue
 		}
 		tried++
-		if known, err := w.hasClaim(ctx, id); known || err != nil {
+		if known, err := w.hasClaim(ctx, k.id); known || err != nil {
 			return known, err
 		}
 	}
@@ -130,10 +130,10 @@ func (w *Worker) lastAreUnclaimed(ctx context.Context) (unclaimed bool) {
 		return false
 	}
 	isStored := w.storedFunc(ctx)
-	for id, err := range w.acknowledged(ctx, nil, olderLook) {
+	for k, err := range w.acknowledged(ctx, nil, olderLook) {
 		known := false
 		if err == nil {
-			known, err = isStored(id)
+			known, err = isStored(k)
 		}
 		if err != nil {
 			w.log.Info("whether the last acknowledged messages have claims can't be checked", "error", err)

@@ -4,14 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"maps"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/messageids"
 )
 
 const (
@@ -61,26 +57,6 @@ func (w *Worker) checkPositions(ctx context.Context) error {
 	return w.explainGap(ctx, id, saved)
 }
 
-func (w *Worker) seesAcknowledged() bool {
-	return w.positioner != nil && w.positions != nil && w.operator != nil
-}
-
-// acknowledged is Positioner.Acknowledged with the keys of claims. It leaves out messages
-// without a usable ID, which are stored under another one.
-func (w *Worker) acknowledged(ctx context.Context, from map[string]string, limit int) iter.Seq2[string, error] {
-	return func(yield func(string, error) bool) {
-		for m, err := range w.positioner.Acknowledged(ctx, from, limit) {
-			if err != nil {
-				yield("", err)
-				return
-			}
-			if claim, err := w.p.Identify(m); err == nil && !yield(claim.MessageID, nil) {
-				return
-			}
-		}
-	}
-}
-
 // firstUnclaimed returns a message without a claim that was acknowledged after saved, or "".
 func (w *Worker) firstUnclaimed(ctx context.Context, saved map[string]string) (string, error) {
 	now, err := w.positioner.Positions(ctx)
@@ -92,42 +68,15 @@ func (w *Worker) firstUnclaimed(ctx context.Context, saved map[string]string) (s
 		look = firstLook
 	}
 	isStored := w.storedFunc(ctx)
-	for id, err := range w.acknowledged(ctx, saved, look) {
+	for k, err := range w.acknowledged(ctx, saved, look) {
 		if err != nil {
 			return "", err
 		}
-		if known, err := isStored(id); err != nil || !known {
-			return id, err
+		if known, err := isStored(k); err != nil || !known {
+			return k.id, err
 		}
 	}
 	return "", nil
-}
-
-// storedFunc returns a function that reports whether the database has a message. One that was
-// held while Config.ID failed has no claim under the ID that it has now.
-func (w *Worker) storedFunc(ctx context.Context) func(id string) (bool, error) {
-	held := sync.OnceValues(func() (map[string]bool, error) {
-		ids := map[string]bool{}
-		for h, err := range w.operator.Held(ctx, yekbar.HeldFilter{Consumer: w.p.Name(), Limit: positionsLook}) {
-			if err != nil {
-				return nil, err
-			}
-			if !strings.HasPrefix(h.MessageID, messageids.HashPrefix) { // see yekbar.HeldID
-				continue
-			}
-			if claim, err := w.p.Identify(&h.Message); err == nil {
-				ids[claim.MessageID] = true
-			}
-		}
-		return ids, nil
-	})
-	return func(id string) (bool, error) {
-		if known, err := w.hasClaim(ctx, id); known || err != nil {
-			return known, err
-		}
-		ids, err := held()
-		return ids[id], err
-	}
 }
 
 // savePosition stores how far the consumer has acknowledged, if that has changed. If the

@@ -155,6 +155,10 @@ func TestOtherGapsPauseNothing(t *testing.T) {
 		"messages that died while their IDs were unknown": func(s *site) {
 			s.order(4, 5)
 			s.run(release{config: yekbar.Config{ID: func(*yekbar.Message) (string, string, error) { return "", "", errors.New("no registry") }}})
+			for h, err := range s.store.Held(s.Context(), yekbar.HeldFilter{Consumer: "stock", Limit: 1}) {
+				s.must(err)
+				s.must(s.store.Discard(s.Context(), "stock", h.MessageID, ada))
+			}
 			s.must(s.store.SavePositions(s.Context(), "stock", map[string]string{"orders": "3"}))
 			s.wantLog(s.run(first), "")
 		},

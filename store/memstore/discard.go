@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/store/internal/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/heldcopy"
 )
 
 // Discard implements yekbar.OperatorStore. The audit log keeps a copy of the

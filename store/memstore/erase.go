@@ -8,8 +8,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/outbox"
-	"github.com/yekbar-go/yekbar/store/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 

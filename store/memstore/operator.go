@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/store/internal/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/heldcopy"
 )
 
 // act runs an operator's change of a message, and writes it to the audit log. It

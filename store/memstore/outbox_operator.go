@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/outbox"
-	"github.com/yekbar-go/yekbar/store/internal/heldcopy"
 )
 
 func (q *outboxQueue) Rows(ctx context.Context, f outbox.Filter) iter.Seq2[*outbox.Row, error] {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/store/internal/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
-	"github.com/yekbar-go/yekbar/store/internal/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 

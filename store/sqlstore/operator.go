@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/store/internal/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/store/internal/replays"
 	"github.com/yekbar-go/yekbar/store/schema"
 )

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/internal/sqlsize"
-	"github.com/yekbar-go/yekbar/store/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 

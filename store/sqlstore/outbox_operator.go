@@ -7,8 +7,8 @@ import (
 	"iter"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/outbox"
-	"github.com/yekbar-go/yekbar/store/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 

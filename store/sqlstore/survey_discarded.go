@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/store/internal/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 

@@ -1,0 +1,84 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"strings"
+	"sync"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/messageids"
+)
+
+// This file looks for acknowledged messages in the database.
+
+// A keyed is a message with the key of its claim.
+type keyed struct {
+	id string
+	m  *yekbar.Message
+}
+
+func (w *Worker) seesAcknowledged() bool {
+	return w.positioner != nil && w.positions != nil && w.operator != nil
+}
+
+// acknowledged is Positioner.Acknowledged, without the messages that have no usable ID.
+func (w *Worker) acknowledged(ctx context.Context, from map[string]string, limit int) iter.Seq2[keyed, error] {
+	return func(yield func(keyed, error) bool) {
+		for m, err := range w.positioner.Acknowledged(ctx, from, limit) {
+			if err != nil {
+				yield(keyed{}, err)
+				return
+			}
+			if claim, err := w.p.Identify(m); err == nil && !yield(keyed{claim.MessageID, m}, nil) {
+				return
+			}
+		}
+	}
+}
+
+// storedFunc returns a function that reports whether the database has a message. One that was
+// held while Config.ID failed has no claim under the ID that it has now.
+func (w *Worker) storedFunc(ctx context.Context) func(keyed) (bool, error) {
+	standIns := sync.OnceValues(func() (map[string]bool, error) { return w.standIns(ctx) })
+	return func(k keyed) (bool, error) {
+		if known, err := w.hasClaim(ctx, k.id); known || err != nil {
+			return known, err
+		}
+		if held, err := standIns(); err != nil || held[contentHash(k.m)] {
+			return err == nil, err
+		}
+		return w.hasClaim(ctx, k.id) // a replay may have claimed it meanwhile
+	}
+}
+
+// standIns returns the contents of the newest messages that are held under a yekbar.HeldID,
+// or were until a person discarded them.
+func (w *Worker) standIns(ctx context.Context) (map[string]bool, error) {
+	contents := map[string]bool{}
+	for h, err := range w.operator.Held(ctx, yekbar.HeldFilter{Consumer: w.p.Name(), Limit: positionsLook}) {
+		if err != nil {
+			return nil, err
+		}
+		if strings.HasPrefix(h.MessageID, messageids.HashPrefix) {
+			contents[contentHash(&h.Message)] = true
+		}
+	}
+	for _, name := range append([]string{w.p.Name()}, w.config.FormerNames...) { // the audit log keeps old names
+		for e, err := range w.operator.Audit(ctx, yekbar.AuditFilter{Consumer: name, Limit: firstLook}) {
+			if err != nil {
+				return nil, err
+			}
+			if h, err := heldcopy.Decode(e.Detail); err == nil && strings.HasPrefix(e.MessageID, messageids.HashPrefix) {
+				contents[contentHash(&h.Message)] = true
+			}
+		}
+	}
+	return contents, nil
+}
+
+func contentHash(m *yekbar.Message) string {
+	return shortHash(fmt.Sprintf("%q %q %q %s", m.Topic, m.Source, m.ID, m.Payload))
+}
