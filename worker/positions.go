@@ -99,14 +99,17 @@ func (w *Worker) savePosition(ctx context.Context) {
 	if err == nil && w.positions != nil && !maps.Equal(now, w.saved) {
 		err = w.positions.SavePositions(ctx, w.p.Name(), now)
 	}
-	w.noteChore(ctx, "positions", "how far the consumer has acknowledged can't be stored", err)
 	switch {
 	case wasRenamed(err):
 		w.fail(err)
 	case errors.Is(err, yekbar.ErrBehindBroker):
+		w.noteChore(ctx, "positions", "the database has lost claims, so the worker stops", err)
 		w.endReceiving(err) // at once, because the alarm may take time
 		w.fail(errors.Join(err, w.raiseAlarm(ctx)))
 	case err == nil:
+		w.health.clear("positions")
 		w.saved = now
+	default:
+		w.noteChore(ctx, "positions", problemTexts["positions"], err)
 	}
 }

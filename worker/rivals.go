@@ -28,7 +28,7 @@ func (w *Worker) queueHashes() (hashes []string) {
 // anything. It is called again after that, so that one of two simultaneous starts sees the other.
 func (w *Worker) checkRivals(ctx context.Context) error {
 	queues := w.queueHashes()
-	if len(queues) == 0 || w.operator == nil {
+	if _, canShare := w.source.(broker.Distinct); !canShare || w.operator == nil {
 		return nil
 	}
 	stored, _, err := settings.Read(ctx, w.p.Unwrap())
@@ -43,7 +43,7 @@ func (w *Worker) checkRivals(ctx context.Context) error {
 		return slices.ContainsFunc(stored[name].Queues, func(q string) bool { return slices.Contains(queues, q) })
 	}
 	all = slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool {
-		unknown := len(stored[c.Name].Queues) == 0 && c.Subscription != "" && c.Subscription == w.caps.Subscription
+		unknown := (len(queues) == 0 || len(stored[c.Name].Queues) == 0) && c.Subscription != "" && c.Subscription == w.caps.Subscription
 		return c.Name == w.p.Name() || slices.Contains(w.config.FormerNames, c.Name) || !shares(c.Name) && !unknown
 	})
 	if len(all) == 0 {
@@ -63,7 +63,7 @@ func (w *Worker) checkRivals(ctx context.Context) error {
 		case l < stirring || l == stirring && !cameFirst: // that one may be refused right now
 		case shares(c.Name) && w.config.TakesOver == "":
 			return w.yieldTo(ctx, c.Name, shares(w.p.Name()))
-		default: // an earlier release, or older tables, don't tell which broker it is
+		default: // an earlier release, older tables and some servers don't tell which broker it is
 			w.warnings.Saw(w.log, yekbar.Warning{
 				Text: fmt.Sprintf("consumer %q reads a subscription of the same name. If it is on the same broker, each gets only a part of the messages", c.Name),
 				Mend: "give each consumer a subscription of its own",

@@ -173,6 +173,9 @@ func (w *Worker) wasForgotten(ctx context.Context, id string) (bool, error) {
 // the earlier one. The database's is too late if another worker has stored one since the
 // failover. This worker's is too late if the database has lost that one too.
 func (w *Worker) rewindAdvice(ctx context.Context, before, now map[string]string) string {
+	if w.performsEffects() {
+		return "Stop all workers, and run yekbar recover"
+	}
 	if w.positioner == nil {
 		return "This broker can't deliver acknowledged messages again: stop all workers, run yekbar recover, and have their senders send them again. Claims keep them from taking effect twice"
 	}

@@ -1,12 +1,14 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -26,6 +28,8 @@ type Comparison struct {
 	// Otherwise the consumer may take its IDs from elsewhere (Config.ID,
 	// Config.Scope), so that this program looks for the wrong ones.
 	OthersHaveClaims bool
+	// OwnKeys is set if the consumer is known to do that.
+	OwnKeys bool
 }
 
 // Compare looks for the claims of acknowledged messages, as a worker does when it
@@ -38,7 +42,9 @@ func Compare(ctx context.Context, consumer string, source broker.Source, store a
 		return Comparison{}
 	}
 	c := &comparing{Comparison: Comparison{Done: true}, consumer: consumer, claims: claims}
-	c.Err = c.compare(ctx, positioner, positions)
+	stored, _, err := settings.Read(ctx, store)
+	c.OwnKeys = stored[consumer].OwnID || stored[consumer].Scope == settings.OwnScope
+	c.Err = cmp.Or(err, c.compare(ctx, positioner, positions))
 	return c.Comparison
 }
 
@@ -124,22 +130,25 @@ func (c *comparing) hasClaim(ctx context.Context, m *yekbar.Message) (bool, erro
 // restored judges the comparison: was the database restored to an earlier moment?
 func (e *examination) restored(b *Broker) {
 	const later = "after a restore of the database, yekbar recover has the broker deliver again, but only if it keeps acknowledged messages"
+	const askWorker = "start a worker: it knows how the IDs are made, and says what is wrong"
 	c := b.Compared
 	switch {
 	case !c.Done:
 		e.skipped("restore", "name the consumer with --consumer, once a worker has run", "the acknowledged messages were not compared with the claims; %s", later)
 	case c.Err != nil:
 		e.unreadable("restore", c.Err)
-	case c.Missing == "" && !c.OthersHaveClaims:
+	case (c.Missing == "" || c.OwnKeys) && !c.OthersHaveClaims:
 		e.skipped("restore", "if the database was restored, run yekbar recover", "no acknowledged message could be compared with a claim: the broker keeps none, their claims are pruned, or only the workers know their IDs")
 	case c.Missing == "":
 		e.ok("restore", "the acknowledged messages have claims; %s", later)
+	case c.OwnKeys:
+		e.add("restore", Warning, askWorker, "consumer %q has no claim of the acknowledged message %q. Maybe the database was restored, or Config.ID or Config.Scope gave it another key", b.Consumer, c.Missing)
 	case c.OthersHaveClaims:
 		e.add("restore", Problem, "stop all workers, then run yekbar recover --broker URL --reason TEXT",
 			"the database was restored to an earlier moment, and workers refuse to start: the broker counts message %q as acknowledged, but consumer %q has no claim of it, only of other messages", c.Missing, b.Consumer)
 		e.restoredEffects()
 	default:
-		e.add("restore", Warning, "start a worker: it knows how the IDs are made, and says what is wrong",
+		e.add("restore", Warning, askWorker,
 			"consumer %q has no claim of any message that the broker counts as acknowledged, such as %q. Maybe the consumer was renamed, the database was restored, or the IDs come from elsewhere (Config.ID, Config.Scope)", b.Consumer, c.Missing)
 	}
 }

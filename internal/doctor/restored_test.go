@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -46,12 +47,14 @@ func TestARestoredDatabaseIsNoticed(t *testing.T) {
 		want   Level
 		text   string
 	}{
-		"as far as the broker": {5, 5, nil, OK, "have claims"},
-		"a little behind":      {5, 3, nil, OK, "have claims"},
-		"restored":             {3, 3, nil, Problem, `message "m-5"`},
-		"restored, with topic": {3, 3, yekbar.ScopeTopic, Problem, `message "m-5"`},
-		"other IDs":            {5, 3, func(*yekbar.Message) string { return "eu" }, Warning, "Config.Scope"},
-		"renamed":              {0, 0, nil, Warning, "was renamed"},
+		"as far as the broker":    {5, 5, nil, OK, "have claims"},
+		"a little behind":         {5, 3, nil, OK, "have claims"},
+		"restored":                {3, 3, nil, Problem, `message "m-5"`},
+		"restored, with topic":    {3, 3, yekbar.ScopeTopic, Problem, `message "m-5"`},
+		"other IDs":               {5, 3, func(*yekbar.Message) string { return "eu" }, Warning, "Config.Scope"},
+		"nothing to compare":      {0, 5, nil, Skipped, "could be compared"},
+		"known to have other IDs": {5, 3, func(*yekbar.Message) string { return "eu" }, Skipped, "only the workers know"},
+		"renamed":                 {0, 0, nil, Warning, "was renamed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := memstore.New()
@@ -66,6 +69,11 @@ func TestARestoredDatabaseIsNoticed(t *testing.T) {
 			}
 			if c.saved > 0 {
 				if err := s.SavePositions(t.Context(), "c", map[string]string{"orders": strconv.Itoa(c.saved)}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if strings.HasPrefix(name, "known") {
+				if err := s.ChangeSettings(t.Context(), "c", func(s *settings.Settings, _ time.Time) { s.Scope = settings.OwnScope }); err != nil {
 					t.Fatal(err)
 				}
 			}
