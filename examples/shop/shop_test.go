@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -30,6 +31,24 @@ func TestInventory(t *testing.T) {
 		},
 		New: newInstance,
 	})
+}
+
+// After a restore, a message can arrive before its order is placed again.
+func TestMessagesWaitForTheirOrder(t *testing.T) {
+	in := newInstance(t)
+	if err := in.Store.(*pgxstore.Store).Migrate(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	inventory, err := in.Consumer(in.Store)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, kind := range []string{"orders.placed", "orders.cancelled"} {
+		_, err := inventory.Process(t.Context(), &yekbar.Message{ID: kind, Type: kind, Payload: []byte(`{"order": "lost"}`)})
+		if err == nil || !strings.Contains(err.Error(), "is missing") {
+			t.Errorf("%s: got %v, want an error for the missing order", kind, err)
+		}
+	}
 }
 
 func newInstance(t testing.TB) yekbartest.Instance[pgx.Tx] {

@@ -111,16 +111,21 @@ func (u *user) wantWorkingProgram() {
 	}
 }
 
-var commandBlock = regexp.MustCompile(`(?m)(?:^    .*\n)+`)
-
-// commands returns the first block of commands that follows some words on a page.
-func commands(t *testing.T, page, words string) string {
+func readPage(t *testing.T, page string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, page))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, _ := strings.Cut(string(text), words)
+	return string(text)
+}
+
+var commandBlock = regexp.MustCompile(`(?m)(?:^    .*\n)+`)
+
+// commands returns the first block of commands that follows some words on a page.
+func commands(t *testing.T, page, words string) string {
+	t.Helper()
+	_, rest, _ := strings.Cut(readPage(t, page), words)
 	block := commandBlock.FindString(rest)
 	if block == "" {
 		t.Fatalf("%s has no commands after %q", page, words)

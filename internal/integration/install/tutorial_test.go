@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,15 +21,11 @@ func TestTutorial(t *testing.T) {
 		t.Skip("NOT TESTED: curl is missing")
 	}
 	servers.Slot(t) // for the browser
-	text, err := os.ReadFile(filepath.Join(root, "docs/tutorial.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	r := &reader{user: newUser(t), running: map[string]func(){}}
 	// This repository is a clone too, and its packages are compiled already.
-	page := strings.ReplaceAll(withFreePorts(t, string(text)), "../yekbar", "'"+r.origin+"'")
+	page := strings.ReplaceAll(withFreePorts(t, readPage(t, "docs/tutorial.md")), "../yekbar", "'"+r.origin+"'")
 	for _, step := range r.parse(page) {
-		step()
+		step.follow()
 	}
 	if unformatted := r.shell(`go vet; "$(go env GOROOT)/bin/gofmt" -d .`); unformatted != "" {
 		t.Errorf("the code is not formatted:\n%s", unformatted)
@@ -58,16 +54,24 @@ func withFreePorts(t *testing.T, page string) string {
 // Only an instruction may have a block, a file's name, a button or a URL.
 var notProse = regexp.MustCompile("(?m)^(    |\t)|```|~~~|\\.go`|\\*\\*|<http")
 
+type step struct {
+	follow func()
+	edits  bool // it only changes a file
+}
+
 // parse returns a step for each instruction of the page.
-func (r *reader) parse(page string) (steps []func()) {
+func (r *reader) parse(page string) (steps []step) {
 	const code, fenced = "`([^`\n]+)`", "\n((?s:.*?))```\n"
-	instructions := []struct {
+	type instruction struct {
 		pattern string
 		follow  func(m []string)
-	}{
+	}
+	edits := []instruction{
 		{"(?:Create|Overwrite) " + code + ":\n\n```go" + fenced, func(m []string) { r.write(m[1], m[2]) }},
 		{"In " + code + ", replace " + code + " with " + code, func(m []string) { r.replace(m[1], m[2], m[3]) }},
 		{"In " + code + ", add " + code + " below " + code, func(m []string) { r.replace(m[1], m[3], m[3]+"\n\t"+m[2]) }},
+	}
+	actions := []instruction{
 		{"\n((?:    .*\n)+)(?:\n```text" + fenced + ")?", func(m []string) { r.enter(m[1], m[2]) }},
 		{"Restart the shop", func([]string) { r.stop(runShop); r.start(runShop) }},
 		{"Stop both programs with Ctrl-C", func([]string) { r.stopAll() }},
@@ -75,20 +79,20 @@ func (r *reader) parse(page string) (steps []func()) {
 		{"Type " + code + ` as the reason, and press \*\*(.+?)\*\*\. The page soon shows ` + code, func(m []string) { r.submit(m[1], m[2], m[3]) }},
 	}
 	for {
-		prose, rest, step := page, "", (func())(nil)
-		for _, in := range instructions {
+		prose, rest, next := page, "", step{}
+		for i, in := range slices.Concat(edits, actions) {
 			pattern := regexp.MustCompile(in.pattern)
 			if at := pattern.FindStringIndex(page); at != nil && at[0] < len(prose) {
 				m := pattern.FindStringSubmatch(page)
-				prose, rest, step = page[:at[0]], page[at[1]:], func() { in.follow(m) }
+				prose, rest, next = page[:at[0]], page[at[1]:], step{func() { in.follow(m) }, i < len(edits)}
 			}
 		}
 		if notProse.MatchString(prose) {
 			r.t.Fatalf("this part of the page matches none of the test's instructions:\n%s", prose)
 		}
-		if step == nil {
+		if next.follow == nil {
 			return steps
 		}
-		page, steps = rest, append(steps, step)
+		page, steps = rest, append(steps, next)
 	}
 }
