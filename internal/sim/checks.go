@@ -24,7 +24,7 @@ type evidence struct {
 }
 
 func (w *world) about(id string) *evidence {
-	if w.evidence[id] == nil {
+	if id = bare(id); w.evidence[id] == nil {
 		w.evidence[id] = new(evidence)
 	}
 	return w.evidence[id]
@@ -101,7 +101,11 @@ func (w *world) checkAttempts(it *item, n int, errors []string) {
 // checkHeld checks a message that a worker has stored. The reason of a dead one must be
 // true.
 func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
-	p.evidence[h.MessageID] = p.about(it.id) // it may be stored under its place
+	if p.isCommand {
+		p.noteMarked(it, h)
+		return
+	}
+	p.evidence[bare(h.MessageID)] = p.about(it.id) // it may be stored under its place
 	if it.corrected && string(h.Message.Payload) == it.name && h.Reason != yekbar.ReasonConflict && it.done == 0 {
 		p.violate("correction", "%s was stored with the payload that a person had replaced", it.name)
 	}
@@ -136,7 +140,7 @@ func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
 	}
 	// Another process may have begun a call after this one had looked.
 	if it.is("e") && it.caller == p && h.Reason != yekbar.ReasonUnknown {
-		if c := must(p.db.FindCalls(background, h.Consumer, []string{it.id}))[it.id]; it.performed > 0 && c.Unclear() > 0 && c.Answer == nil {
+		if c := must(p.db.FindCalls(background, h.Consumer, []string{it.id}))[it.id]; it.customer.performed > 0 && c.Unclear() > 0 && c.Answer == nil {
 			p.violate("dead", "%s is dead as %s, although its call may have taken effect", it.name, h.Reason)
 		}
 	}
@@ -163,7 +167,7 @@ func (p *process) checkCall(e *effect.Call) *item {
 	switch {
 	case it == nil:
 		p.violate("uncommitted", "%s was called", e.ID)
-		return &item{}
+		return &item{calls: calls{customer: new(customer)}}
 	case it.callKey == "":
 		it.callKey = e.Key
 		p.checkOrder(it)
@@ -176,14 +180,20 @@ func (p *process) checkCall(e *effect.Call) *item {
 	return it
 }
 
-// checkPerformed checks a call that takes effect. The provider remembers its key for
-// as long as Config.Repeat, and the time for which a request may be late.
-func (w *world) checkPerformed(it *item) {
-	if it.performed++; it.firstPerformed.IsZero() {
-		it.firstPerformed = time.Now()
-	} else if since := time.Since(it.firstPerformed); it.permitted == 0 && (w.effect.Repeat == 0 || since-provider.late > w.effect.Repeat) {
-		w.violate("repeat", "%s took effect again after %v", it.name, since)
+// checkPerformed checks a call that takes effect. A customer pays once, also if the effect was
+// planned again after a restore.
+func (w *world) checkPerformed(it *item, key string) {
+	c := it.customer
+	switch c.performed++; {
+	case c.firstPerformed.IsZero():
+		c.firstPerformed = time.Now()
+	case it.permitted > 0:
+	case !slices.Contains(c.keys, key):
+		w.violate("repeat", "%s took effect again for %s, with another key", it.name, c.name)
+	case !w.remembersKey(c):
+		w.violate("repeat", "%s took effect again for %s after %v", it.name, c.name, time.Since(c.firstPerformed))
 	}
+	c.keys = append(c.keys, key)
 }
 
 // checkAnswer checks the final answer to an HTTP request.

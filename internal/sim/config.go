@@ -32,6 +32,14 @@ var features = map[string]string{
 	"restore":  "the database goes back to a backup",
 	"limit":    "the broker gives a message up after some deliveries",
 
+	"settings":  "releases with other settings are rolled out, and back",
+	"rename":    "the consumer and the effect are renamed in a rollout, and back",
+	"mistakes":  "wrong releases are started",
+	"pause":     "a person pauses everything for a while",
+	"survivor":  "a worker keeps running through the restore",
+	"generated": "an effect gets another ID when its handler runs again",
+	"topic":     "the keys of claims contain the topic",
+
 	"copy":      "a message is published again",
 	"conflict":  "an ID is used for another payload",
 	"nameless":  "a message has no ID, or can't be decoded",
@@ -82,6 +90,7 @@ type config struct {
 	effect   effect.Config
 
 	asks       bool // the provider can be asked about a call
+	sameKeys   bool // a recovery may rely on the keys of calls
 	routes     bool // the relay has two destinations
 	keepsOrder bool // the relay's publishers do
 }
@@ -129,12 +138,15 @@ func newConfig(r *rand.Rand) config {
 	if c.on["rate"] {
 		c.effect.Rate = pick(r, 0.2, 2, 50)
 	}
+	c.caps.Subscription = "orders"
+	c.on["generated"] = c.on["generated"] && pick(r, true, false) // or seeds with many features would never keep their keys
+	c.sameKeys = c.on["restore"] && !c.on["generated"] && pick(r, true, true, false)
 	return c
 }
 
 func (c *config) describe() string {
 	on := slices.DeleteFunc(slices.Sorted(maps.Keys(c.on)), func(f string) bool { return !c.on[f] })
 	w := c.worker
-	return fmt.Sprintf("features: %s\n%d processes, order %v, dead messages hold keys: %v, concurrency %d, batch %d, %d attempts, delivery limit %d, key affinity: %v, leases can be extended: %v, calls repeat for %v, the provider can be asked: %v",
-		strings.Join(on, ","), c.processes, w.Order, w.DeadKeys == worker.HoldKey, w.Concurrency, w.Batch, w.MaxAttempts, c.caps.MaxAttempts, c.caps.KeyAffinity, c.caps.Extendable, c.effect.Repeat, c.asks)
+	return fmt.Sprintf("features: %s\n%d processes, order %v, dead messages hold keys: %v, concurrency %d, batch %d, %d attempts, delivery limit %d, key affinity: %v, leases can be extended: %v, calls repeat for %v, the provider can be asked: %v, a recovery relies on keys: %v",
+		strings.Join(on, ","), c.processes, w.Order, w.DeadKeys == worker.HoldKey, w.Concurrency, w.Batch, w.MaxAttempts, c.caps.MaxAttempts, c.caps.KeyAffinity, c.caps.Extendable, c.effect.Repeat, c.asks, c.sameKeys)
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/keyfilter"
+	"github.com/yekbar-go/yekbar/internal/recovery"
+	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -36,6 +38,9 @@ type Store interface {
 	outbox.Backend
 	trail.Store
 	erasure.Store
+	settings.Store
+	recovery.CallStore
+	recovery.RelayStore
 	Features() yekbar.Features
 }
 
@@ -169,7 +174,7 @@ func (s store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(conte
 func (p *process) sharingError(claims []yekbar.Claim, fresh []int) (err error) {
 	p.locked(func() {
 		for _, i := range fresh {
-			if it := p.items[claims[i].MessageID]; len(fresh) > 1 && claims[i].Apart && it != nil && it.kind == "lasting" {
+			if it := p.items[bare(claims[i].MessageID)]; len(fresh) > 1 && claims[i].Apart && it != nil && it.kind == "lasting" {
 				err = &yekbar.SharingError{What: it.name}
 			}
 		}
@@ -229,7 +234,10 @@ func (s store) TakeDue(ctx context.Context, consumer string, limit int, lease ti
 	return call(ctx, s.p, writes, "take-parked", func(ctx context.Context) ([]*yekbar.HeldMessage, error) {
 		due, err := s.Database.TakeDue(ctx, consumer, limit, lease)
 		for _, h := range due {
-			s.p.locked(func() { s.p.log("%s: takes %s from the database", s.p.name, s.p.itemOf(h).name) })
+			s.p.locked(func() {
+				s.p.log("%s: takes %s from the database", s.p.name, s.p.itemOf(h).name)
+				s.p.checkNotPaused(s.p.itemOf(h))
+			})
 		}
 		return due, err
 	})
@@ -238,19 +246,19 @@ func (s store) TakeDue(ctx context.Context, consumer string, limit int, lease ti
 func (s store) AddFailure(ctx context.Context, consumer, id, failure string) (yekbar.Attempts, error) {
 	return call(ctx, s.p, writes, "count-failure "+id, func(ctx context.Context) (yekbar.Attempts, error) {
 		a, err := s.Database.AddFailure(ctx, consumer, id, failure)
-		s.p.locked(func() { s.p.checkAttempts(s.p.items[id], a.Failed, a.Errors) })
+		s.p.locked(func() { s.p.checkAttempts(s.p.items[bare(id)], a.Failed, a.Errors) })
 		return a, err
 	})
 }
 
 func (s store) Start(ctx context.Context, consumer, id string, within time.Duration) (yekbar.Attempts, error) {
 	p, answered := s.p, false
-	p.locked(func() { p.started[id] = true })
+	p.locked(func() { p.started[bare(id)] = true })
 	a, err := call(ctx, p, writes, "record-start "+id, func(ctx context.Context) (yekbar.Attempts, error) {
 		p.locked(func() {
 			// A late record can't be told from a death, because its process doesn't know of it.
 			// Neither can the record of a live process that has another copy of the message.
-			if answered || within == 0 && p.hasCopyElsewhere(id) {
+			if answered || within == 0 && p.hasCopyElsewhere(bare(id)) {
 				p.about(id).deaths++
 			}
 		})
@@ -273,25 +281,27 @@ func (s store) Claim(ctx context.Context, consumer, id string) (yekbar.Claimed, 
 }
 
 func (s store) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar.HeldMessage, error] {
-	return func(yield func(*yekbar.HeldMessage, error) bool) {
-		all, err := call(ctx, s.p, reads, "list-held", func(ctx context.Context) ([]*yekbar.HeldMessage, error) { return collect(s.Database.Held(ctx, f)) })
-		if err != nil {
-			yield(nil, err)
-		}
-		for _, h := range all {
-			if !yield(h, nil) {
-				return
-			}
-		}
-	}
+	return list(ctx, s.p, reads, "list-held", func(ctx context.Context) iter.Seq2[*yekbar.HeldMessage, error] { return s.Database.Held(ctx, f) })
+}
+
+func (s store) Audit(ctx context.Context, f yekbar.AuditFilter) iter.Seq2[*yekbar.AuditEntry, error] {
+	return list(ctx, s.p, reads, "read-audit", func(ctx context.Context) iter.Seq2[*yekbar.AuditEntry, error] { return s.Database.Audit(ctx, f) })
+}
+
+func (s store) Record(ctx context.Context, e yekbar.AuditEntry) error {
+	return do(ctx, s.p, writes, "record "+e.Action, func(ctx context.Context) error { return s.Database.Record(ctx, e) })
+}
+
+func (s store) Consumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
+	return call(ctx, s.p, reads, "list-consumers", func(ctx context.Context) ([]yekbar.ConsumerStatus, error) { return s.Database.Consumers(ctx) })
 }
 
 func (s store) Paused(ctx context.Context, consumer string) (yekbar.Actor, bool, error) {
 	return call2(ctx, s.p, reads, "read-pause", func(ctx context.Context) (yekbar.Actor, bool, error) { return s.Database.Paused(ctx, consumer) })
 }
 
-func (s store) Register(ctx context.Context, r yekbar.Registration) error {
-	return do(ctx, s.p, writes, "register", func(ctx context.Context) error { return s.Database.Register(ctx, r) })
+func (s store) Positions(ctx context.Context, consumer string) (map[string]string, error) {
+	return call(ctx, s.p, reads, "read-positions", func(ctx context.Context) (map[string]string, error) { return s.Database.Positions(ctx, consumer) })
 }
 
 func (s store) Watermark(ctx context.Context, consumer string, retention time.Duration) (yekbar.Window, error) {

@@ -3,19 +3,46 @@ package sim
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 )
 
-// calls is the provider's record of an effect.
+// calls is the record of an effect's calls.
 type calls struct {
+	customer           *customer // also of the message or request that plans it
 	callKey            string    // of the first call
 	caller             *process  // of the last call
-	performed          int       // calls that took effect
-	firstPerformed     time.Time // since a person last allowed another call
 	unclear, permitted int       // calls that may have taken effect; further calls that a person has allowed
+}
+
+// A customer is the provider's record of a message or a request. It outlives a restore.
+type customer struct {
+	name           string
+	performed      int       // calls that took effect
+	keys           []string  // of these calls
+	firstPerformed time.Time // since a person last allowed another call
+}
+
+// newEffect returns the effect that a handler plans. It needs the lock.
+func (w *world) newEffect(cause *item) *item {
+	e := w.newItem("e", cause.key, "flaky", "flaky", "permanent", "poison", "panic")
+	if !w.on["generated"] {
+		e.name = "e" + cause.name[1:]
+	}
+	if cause.customer == nil {
+		cause.customer = &customer{name: cause.name}
+	}
+	e.id, e.customer = e.name, cause.customer
+	return e
+}
+
+// remembersKey reports whether the provider still knows a repeated call. It does for as long
+// as Config.Repeat, and the time for which a request may be late. It needs the lock.
+func (w *world) remembersKey(c *customer) bool {
+	return w.effect.Repeat > 0 && time.Since(c.firstPerformed)-provider.late <= w.effect.Repeat
 }
 
 // Bind lets the transaction after a call delete the record of its start, in every other
@@ -54,11 +81,19 @@ func (s store) SetAnswer(ctx context.Context, consumer, id string, answer []byte
 	return do(ctx, s.p, writes, "record-answer "+id, func(ctx context.Context) error { return s.Database.SetAnswer(ctx, consumer, id, answer) })
 }
 
+func (s store) FindCalls(ctx context.Context, consumer string, ids []string) (map[string]yekbar.EffectCalls, error) {
+	return call(ctx, s.p, reads, "read-calls", func(ctx context.Context) (map[string]yekbar.EffectCalls, error) {
+		return s.Database.FindCalls(ctx, consumer, ids)
+	})
+}
+
 // charge calls the provider.
 func (p *process) charge(ctx context.Context, e *effect.Call) (_ []byte, err error) {
 	var it *item
 	p.locked(func() {
-		if it, err = p.checkCall(e), p.useTurn(e.ID); err != nil {
+		if p.callsTooEarly(e.ID) {
+			err = provider.refused
+		} else if it, err = p.checkCall(e), p.useTurn(e.ID); err != nil {
 			it.unclear--
 		}
 	})
@@ -71,7 +106,7 @@ func (p *process) charge(ctx context.Context, e *effect.Call) (_ []byte, err err
 				_, err = p.failure(it)
 			}
 			if err == nil {
-				p.checkPerformed(it)
+				p.checkPerformed(it, e.Key)
 			}
 		})
 		return effect.NotDone(err)
@@ -93,7 +128,7 @@ func (p *process) ask(ctx context.Context, e *effect.Call) (answer []byte, done 
 		return nil, false, err
 	}
 	answer, done, err = call2(ctx, p, provider, "ask "+e.ID, func(context.Context) (_ []byte, done bool, _ error) {
-		p.locked(func() { done = p.items[e.ID].performed > 0 })
+		p.locked(func() { done = slices.Contains(p.items[e.ID].customer.keys, e.Key) })
 		return []byte("paid"), done, nil
 	})
 	if err != nil && !errors.Is(err, provider.refused) {
@@ -106,7 +141,7 @@ func (p *process) ask(ctx context.Context, e *effect.Call) (answer []byte, done 
 func (p *process) charged(ctx context.Context, tx any, e *effect.Call, _ []byte) (err error) {
 	p.locked(func() {
 		it := p.items[e.ID]
-		if it.performed == 0 {
+		if it.customer.performed == 0 {
 			p.violate("unperformed", "the change after %s is made, but no call took effect", it.name)
 		}
 		if it.kind == "panic" {

@@ -28,7 +28,7 @@ func (w *world) erase() {
 			it, t = w.itemOf(h), erasure.Trace{Place: erasure.InConsumer, Consumer: h.Consumer, MessageID: h.MessageID}
 		} else if len(w.items) > 0 {
 			if m := w.items[pick(w.random, slices.Sorted(maps.Keys(w.items))...)]; m.is("m") && (m.done > 0 || m.discarded) && m.twin == nil && m.kind != "nameless" {
-				it, t = m, erasure.Trace{Place: erasure.InConsumer, Consumer: "orders", MessageID: m.id}
+				it, t = m, erasure.Trace{Place: erasure.InConsumer, Consumer: w.storedName(consumerRole), MessageID: w.claimKey(m.id)}
 			}
 		}
 	}, func(ctx context.Context, db *Database) {
@@ -58,7 +58,7 @@ func (w *world) expire() {
 	var held []*yekbar.HeldMessage
 	step := erasure.Step{Age: 2 * time.Second, Limit: 1, By: person}
 	w.onTables(func(db *Database) {
-		held, step.Consumer = db.held(), pick(w.random, "orders", "orders", "charges")
+		held, step.Consumer = db.held(), w.storedName(pick(w.random, consumerRole, consumerRole, effectRole))
 	}, func(ctx context.Context, db *Database) {
 		positions, _ := db.Eraser().ExpireDead(ctx, step) // it returns those before an error
 		w.locked(func() {

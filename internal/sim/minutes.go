@@ -20,12 +20,30 @@ func (s store) MinuteClock(ctx context.Context) (time.Time, error) {
 }
 
 func (s store) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) error {
+	last := rows[len(rows)-1]
 	s.p.locked(func() {
 		if f := (figureWriter{s, rows[0].Worker, rows[0].Consumer}); !slices.Contains(s.p.figureWriters, f) {
 			s.p.figureWriters = append(s.p.figureWriters, f)
 		}
+		s.p.checkWarnings(last)
 	})
-	return do(ctx, s.p, writes, "save-minutes", func(ctx context.Context) error { return s.Database.SaveMinutes(ctx, rows) })
+	return do(ctx, s.p, writes, "save-minutes", func(ctx context.Context) error {
+		err := s.Database.SaveMinutes(ctx, rows)
+		if of, ok := roleOf(last.Consumer); ok && err == nil {
+			s.p.locked(func() {
+				if s.p.heard[of] = last.SeenAt; last.State == minutes.Stopped || s.p.ctx.Err() != nil {
+					s.p.heard[of] = time.Time{}
+				}
+			})
+		}
+		return err
+	})
+}
+
+func (s store) LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
+	return call(ctx, s.p, reads, "read-minutes", func(ctx context.Context) ([]yekbar.WorkerMinute, error) {
+		return s.Database.LastMinutes(ctx, width, from)
+	})
 }
 
 func (s store) PruneMinutes(ctx context.Context, before time.Time) (bool, error) {
@@ -48,9 +66,6 @@ func (w *world) checkMinutes() {
 			got := sums[f.id]
 			if commits := f.p.commits[f.consumer]; f.consumer != "" && got[0] > commits {
 				w.violate("minutes", "%s has counted %d messages of %s, but committed %d", f.p.name, got[0], f.consumer, commits)
-			}
-			if f.p.app == nil { // the worker after a restore, which should not have started
-				continue
 			}
 			for _, worker := range f.p.app.Workers() {
 				if worker.Name() == f.consumer {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"strings"
 	"time"
 
@@ -31,10 +32,15 @@ var (
 
 // chooseFault returns the fault that a call meets, or "". It needs the lock.
 func (p *process) chooseFault(to server, operation string) string {
+	if p.writesLeft > 0 && to != reads && to != receives {
+		if p.writesLeft--; p.writesLeft == 0 {
+			return "kill"
+		}
+	}
 	if _, ok := p.hot[operation]; !ok {
 		p.hot[operation] = p.random.IntN(8) == 0
 	}
-	if rate := p.random.Float64(); p.calm() || p.halted || rate > p.rate && (!p.hot[operation] || rate > 0.6) {
+	if rate := p.random.Float64(); p.sheltered || (p.calm() || p.halted) && !p.exposed || rate > p.rate && (!p.hot[operation] || rate > 0.6) {
 		return ""
 	}
 	f := pick(p.random, "refuse", "refuse", "lose request", "lose answer", "lose answer", "slow request", "slow answer", "late", "deadlock", "kill", "freeze", "stop")
@@ -42,6 +48,7 @@ func (p *process) chooseFault(to server, operation string) string {
 	if !p.on[feature] || f == "late" && to.late == 0 || f == "deadlock" && !errors.Is(to.unknown, yekbar.ErrCommitUnknown) || hitsProcess(f) && p.random.IntN(4) > 0 {
 		return ""
 	}
+	p.troubledAt = time.Now()
 	return f
 }
 
@@ -127,4 +134,19 @@ func call2[A, B any](ctx context.Context, p *process, to server, what string, se
 		return v, err
 	})
 	return v.a, v.b, err
+}
+
+// list is call for a request that returns a list.
+func list[T any](ctx context.Context, p *process, to server, what string, serve func(context.Context) iter.Seq2[T, error]) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		all, err := call(ctx, p, to, what, func(ctx context.Context) ([]T, error) { return collect(serve(ctx)) })
+		if err != nil {
+			yield(*new(T), err)
+		}
+		for _, v := range all {
+			if !yield(v, nil) {
+				return
+			}
+		}
+	}
 }

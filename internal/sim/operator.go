@@ -31,8 +31,8 @@ func (w *world) operate() {
 			changes = append(w.lookAtRows(db), append(w.lookAtHeld(db), w.lookAtHeld(w.ledger.db)...)...)
 		}
 	})
-	for _, consumer := range []string{"orders", "charges"} {
-		changes = append(changes, change{do: func(ctx context.Context) error { return db.SetPaused(ctx, consumer, paused, person) }})
+	for _, of := range []role{consumerRole, effectRole} {
+		changes = append(changes, change{do: func(ctx context.Context) error { return w.setPaused(ctx, db, of, paused) }})
 	}
 	w.pause(3 * time.Second)
 	for _, c := range changes {
@@ -84,11 +84,11 @@ func (w *world) lookAtHeld(db *Database) (changes []change) {
 				changes = append(changes, c)
 				c = change{action: "restore", it: it, do: func(ctx context.Context) error { return db.Restore(ctx, consumer, id, person) }}
 			}
-		case h.Reason == yekbar.ReasonUnknown && it.performed > 0:
+		case h.Reason == yekbar.ReasonUnknown && it.customer.performed > 0:
 			c.action, c.do = "settle", func(ctx context.Context) error { return db.EffectDone(ctx, consumer, id, nil, person) }
 		case h.Reason == yekbar.ReasonUnknown:
 			c.action, c.do = "repeat", func(ctx context.Context) error { return db.RepeatEffect(ctx, consumer, id, "", person) }
-		case c.action == "correct" && consumer != "charges" || h.Reason == yekbar.ReasonUndecodable:
+		case c.action == "correct" && !it.is("e") || h.Reason == yekbar.ReasonUndecodable:
 			c.action, c.do = "correct", func(ctx context.Context) error {
 				return db.ReplayAnyway(ctx, consumer, id, []byte(it.name+"+"), person)
 			}
@@ -152,7 +152,7 @@ func (w *world) changed(c change) {
 	case "discard":
 		it.discarded, it.excused = true, true
 	case "repeat":
-		it.permitted, it.firstPerformed = it.permitted+1, time.Time{}
+		it.permitted, it.customer.firstPerformed = it.permitted+1, time.Time{}
 		fallthrough
 	default: // the person has also removed the cause
 		it.failures, it.deadAs, it.corrected = 0, "", it.corrected || c.action == "correct"

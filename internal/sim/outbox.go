@@ -114,6 +114,7 @@ func (p *process) arrives(m *yekbar.Message) error {
 	case m.Topic == "b" && p.down("topic"):
 		return broker.ErrOutage
 	}
+	p.checkNotPaused(it)
 	if _, err := p.failure(it); err != nil {
 		p.about(it.id).failures++
 		return err

@@ -22,12 +22,16 @@ import (
 // through call.
 type process struct {
 	*world
-	slot int
-	name string
+	slot      int
+	name      string
+	release   release
+	startedAt time.Time
+	isCommand bool
 
 	ctx    context.Context
 	stop   context.CancelFunc
 	killed chan struct{}
+	logger *slog.Logger
 	app    *service.Service[any]
 	failed bool // see Run
 
@@ -45,7 +49,21 @@ type process struct {
 	started   map[string]bool  // IDs of the messages whose start it may have recorded
 	afterCall map[any]bool     // transactions that a ThenFunc has had
 	commits   map[string]int64 // messages that it has applied, by consumer
+	err       error            // with which it has ended
+	mistake   *mistake         // nil: it is right to run
+
+	sheltered, exposed bool      // it meets no faults; it meets them even in a halt or in the calm
+	writesLeft         int       // until it is killed; 0: no limit
+	troubledAt         time.Time // of its last fault
+
+	heard       [2]time.Time        // by role: its last stored row of minutes; zero after a stop
+	outdated    [2]bool             // by role: a rename has taken its name
+	foundClaims bool                // the consumer had some when the process started
+	owed        map[string][]string // by consumer: the settings whose change it has stored
+	logged      []string            // the settings whose change it has logged
 }
+
+const longestFreeze = 100 * time.Second
 
 // supervise starts a process again whenever it has ended, until end is closed.
 func (w *world) supervise(slot int, end <-chan struct{}) {
@@ -54,7 +72,7 @@ func (w *world) supervise(slot int, end <-chan struct{}) {
 		needed := false
 		w.locked(func() {
 			if needed = slot < w.slots; needed && !w.halted {
-				p = w.newProcess(slot, fmt.Sprintf("p%d.%d", slot, n))
+				p = w.newProcess(slot, fmt.Sprintf("p%d.%d", slot, n), w.releases[slot])
 				w.live[slot] = p
 			}
 		})
@@ -62,10 +80,8 @@ func (w *world) supervise(slot int, end <-chan struct{}) {
 			return
 		}
 		if p != nil {
-			ended := make(chan struct{})
-			go func() { p.run(); close(ended) }()
 			select {
-			case <-ended:
+			case <-p.start():
 				w.locked(func() { p.suffer("exit") })
 			case <-p.killed:
 			case <-end:
@@ -81,16 +97,37 @@ func (w *world) supervise(slot int, end <-chan struct{}) {
 	}
 }
 
-// newProcess needs the lock.
-func (w *world) newProcess(slot int, name string) *process {
-	p := &process{world: w, slot: slot, name: name, killed: make(chan struct{}), db: w.orders.db, started: map[string]bool{}, afterCall: map[any]bool{}, commits: map[string]int64{}}
+// nextName returns the name of a process that has no slot of its own. It needs the lock.
+func (w *world) nextName(prefix string) string { return fmt.Sprint(prefix, ".", len(w.all)) }
+
+// newBareProcess returns a process without parts. It needs the lock.
+func (w *world) newBareProcess(slot int, name string) *process {
+	p := &process{
+		world: w, slot: slot, name: name, startedAt: time.Now(), killed: make(chan struct{}), db: w.orders.db,
+		started: map[string]bool{}, afterCall: map[any]bool{}, commits: map[string]int64{}, owed: map[string][]string{},
+	}
 	p.ctx, p.stop = context.WithCancel(background)
-	log := slog.New(slog.DiscardHandler)
+	lines := slog.DiscardHandler
 	if *show != "" {
-		log = slog.New(slog.NewTextHandler(p, nil))
+		lines = slog.NewTextHandler(p, nil)
+	}
+	p.logger = slog.New(logReader{lines, p})
+	w.all = append(w.all, p)
+	return p
+}
+
+// newProcess needs the lock.
+func (w *world) newProcess(slot int, name string, r release) *process {
+	p := w.newBareProcess(slot, name)
+	p.release, p.foundClaims = r, w.hasLastingClaim()
+	for of, former := range w.memory.former {
+		p.outdated[of] = former == r.name[of] && !r.renamed[of]
 	}
 	s, yc, wc, rc, ec := store{p.db, p}, w.consumer, w.worker, w.relay, w.effect
-	p.app, yc.Logger, rc.Name = service.New(s, service.Config{Logger: log}), log, name
+	p.app, yc.Logger, rc.Name = service.New(s, service.Config{Logger: p.logger}), p.logger, name
+	if !r.rated {
+		ec.Rate = 0
+	}
 	if w.routes {
 		rc.Routes = []outbox.Route{{Pattern: "b", To: publisher{p}}}
 	}
@@ -99,18 +136,17 @@ func (w *world) newProcess(slot int, name string) *process {
 	}
 	p.shop = p.app.Keyed("shop", p.serve, httpkey.Config{Caller: httpkey.Anyone, Timeout: timeout})
 	if slot == 0 || !wc.SingleProcess {
-		yc, wc := yc, wc
-		if w.on["retention"] {
-			yc.Retention, wc.AllowShortRetention = retention, "the simulation wants late duplicates"
-		}
-		if w.on["versions"] {
-			yc.Entity, yc.Observer = w.entityOf, unhandled{}
+		wc := wc
+		if wc.FormerNames = r.formerNames(consumerRole); w.on["retention"] {
+			wc.AllowShortRetention = "the simulation wants late duplicates"
 		}
 		p.orders = p.subscribe(w.orders)
-		p.app.Consume("orders", p.orders, p.handle, yc, wc)
+		p.app.Consume(r.name[consumerRole], p.orders, p.handle, p.consumerConfig(yc), wc)
 	}
-	if wc.Order = worker.ByKey; w.on["effects"] {
-		p.charges = p.app.Effect("charges", p.charge, p.charged, ec, wc)
+	if w.on["effects"] {
+		wc := wc
+		wc.Order, wc.FormerNames = worker.ByKey, r.formerNames(effectRole)
+		p.charges = p.app.Effect(r.name[effectRole], p.charge, p.charged, ec, wc)
 	}
 	if w.on["outbox"] {
 		p.box = p.app.Outbox(publisher{p}, outbox.Config{}, rc)
@@ -128,11 +164,24 @@ func (p *process) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func (p *process) run() {
+// start runs the service. The channel is closed at its end.
+func (p *process) start() <-chan struct{} {
+	ended := make(chan struct{})
 	p.app.Add(p)
-	if err := p.app.Run(p.ctx); p.ctx.Err() == nil || p.failed {
-		p.locked(func() { p.violate("ended", "a part of %s ended by itself: %v", p.name, err) })
-	}
+	go func() {
+		defer close(ended)
+		err := p.app.Run(p.ctx)
+		p.locked(func() {
+			if p.ctx.Err() != nil && !p.failed {
+				return
+			}
+			p.log("*** %s%s", p.name, outcome(":", "", err))
+			if p.err = err; !p.refusedRightly(err) && !p.endedByRename(err) {
+				p.violate("ended", "a part of %s ended by itself: %v", p.name, err)
+			}
+		})
+	}()
+	return ended
 }
 
 // Run notices a shutdown that a part has caused, even if the process is killed before its end.
@@ -148,6 +197,7 @@ func (p *process) suffer(fault string) {
 		return
 	}
 	p.log("*** %s: %s", p.name, fault)
+	p.troubledAt = time.Now()
 	switch fault {
 	case "stop":
 		p.stop()
@@ -157,7 +207,7 @@ func (p *process) suffer(fault string) {
 		close(p.killed)
 		p.stop()
 	case "freeze":
-		p.thaw = time.Now().Add(p.upTo(100 * time.Second))
+		p.thaw = time.Now().Add(p.upTo(longestFreeze))
 	}
 	for id := range p.started {
 		if p.about(id).deaths++; fault == "freeze" { // its handler exceeds its timeout
@@ -202,7 +252,11 @@ func (w *world) disturb() {
 
 // down reports an outage of a server. It needs the lock.
 func (p *process) down(what string) bool {
-	return time.Now().Before(p.downUntil[fmt.Sprint(what, p.slot)])
+	down := !p.sheltered && time.Now().Before(p.downUntil[fmt.Sprint(what, p.slot)])
+	if down {
+		p.troubledAt = time.Now()
+	}
+	return down
 }
 
 var errKilled = errors.Join(yekbar.ErrUnavailable, broker.ErrClosed)

@@ -30,9 +30,9 @@ func (s store) PauseCalls(ctx context.Context, consumer string, d time.Duration)
 		until := time.Now().Add(d - time.Millisecond) // SQLite's clock has no finer steps
 		err := s.Database.PauseCalls(ctx, consumer, d)
 		s.p.locked(func() {
-			for _, p := range s.p.live {
+			for _, p := range s.p.all {
 				for i, turn := range p.turns {
-					if err == nil && p.db == s.Database && turn.After(time.Now()) && turn.Before(until) {
+					if err == nil && p.db == s.Database && p.release.name[effectRole] == consumer && turn.After(time.Now()) && turn.Before(until) {
 						p.turns[i] = until
 					}
 				}
@@ -45,7 +45,7 @@ func (s store) PauseCalls(ctx context.Context, consumer string, d time.Duration)
 // useTurn checks that a request to the provider has a turn of its own. The error is the
 // provider's wish for a pause. It needs the lock.
 func (p *process) useTurn(id string) error {
-	if p.effect.Rate == 0 {
+	if !p.release.rated {
 		return nil
 	}
 	if i := slices.IndexFunc(p.turns, func(turn time.Time) bool { return !turn.After(time.Now()) }); i >= 0 {

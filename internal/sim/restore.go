@@ -1,123 +1,112 @@
 package sim
 
 import (
-	"context"
-	"errors"
-	"log/slog"
+	"slices"
 	"time"
-
-	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
-// restore makes a backup, and later loses the database. A person then follows
-// docs/restore.md.
+// A restoration is the course of a run's only restore.
+type restoration struct {
+	backupAt        time.Time
+	backupHasEffect bool
+	lostClaims      bool
+	restored        bool // until the first part of the recovery has succeeded
+	recovering      bool // until the second part has
+}
+
+// A backup has a copy of the database, and what the checks knew of it.
+type backup struct {
+	db     *Database
+	memory memory
+	items  map[*item]item
+}
+
+// restore makes a backup, and later loses the database. The recovery may end in the calm.
 func (w *world) restore() {
-	var backup *Database
-	states := map[*item]state{}
+	var s survivor
+	if w.on["survivor"] && w.oneIn(2) {
+		s = w.startSurvivor()
+		w.pause(20 * w.latency) // its claim is made before the backup, or after it
+	}
+	b := backup{items: map[*item]item{}}
 	w.locked(func() {
 		w.log("*** a backup is made")
-		backup = w.orders.db.backup()
+		b.db, b.memory, w.backupAt, w.backupHasEffect = w.orders.db.backup(), w.memory, time.Now(), w.memory.started[effectRole] != nil
 		for _, it := range w.items {
-			states[it] = it.state
+			b.items[it] = *it
 		}
+		w.publish()
 	})
 	w.pause(30 * time.Second)
+	var requests []*item
+	var restoredAt time.Time
 	w.whileHalted(func() {
+		var lost *Database
 		w.locked(func() {
-			w.log("*** the database is restored")
-			w.orders.db.close()
-			w.orders.db = backup
-			for _, it := range w.items {
-				it.goBack(states)
-			}
+			lost, restoredAt = w.orders.db, time.Now()
+			requests = w.goBack(b)
 		})
-		saved := must(backup.Positions(background, "orders"))
-		w.checkRefusal(saved)
-		must(backup.AssumeCalled(background, "charges", person))
-		w.rewind(saved["orders"])
+		if s.process != nil {
+			s.outlive()
+		}
+		lost.close()
+		w.startTooEarly()
+		w.beginRecovery()
+		w.locked(func() { w.restored = false })
 	})
-}
-
-// goBack gives an item the state that it has in the backup.
-func (it *item) goBack(states map[*item]state) {
-	was, known := states[it]
-	switch {
-	case it.is("c"): // the ledger has its own database
-		return
-	case it.is("r"): // it stays published
-		was.done = it.done
-	}
-	// The broker has only messages. Rows, effects and requests that the backup lacks are gone.
-	if it.state = was; it.is("h") || !known && !it.is("m") {
-		it.discarded, it.excused = true, true
-	}
-}
-
-// checkRefusal checks rule 16: a worker refuses a database that lacks the claim of a
-// message between its stored position and the broker's.
-func (w *world) checkRefusal(saved map[string]string) {
-	var missing *item
 	w.locked(func() {
-		for _, m := range must(collect(w.orders.positioner().Acknowledged(background, saved, 1000))) {
-			if it := w.items[string(m.Payload)]; m.ID != "" && it.twin == nil && it.done == 0 && !it.held {
-				missing = it
-			}
+		for _, it := range requests {
+			w.occurred("a client repeats a lost request")
+			it.discarded = false
+			w.clients++
+			go w.client(it)
 		}
 	})
-	if missing == nil {
-		return
+	if w.on["pause"] && w.oneIn(4) {
+		w.pauseAll()
 	}
-	ctx, cancel := context.WithTimeout(background, 10*time.Minute)
-	defer cancel()
-	p := &process{world: w, name: "the first process", stop: func() {}, killed: make(chan struct{}), started: map[string]bool{}, commits: map[string]int64{}}
-	from := refused{p.subscribe(w.orders), missing, cancel}
-	consumer := must(yekbar.NewConsumer("orders", store{w.orders.db, p}, func(context.Context, any, *yekbar.Message) error { return yekbar.ErrUnavailable }, yekbar.Config{}))
-	err := must(worker.New(from, consumer, worker.Config{Logger: slog.New(slog.DiscardHandler)})).Run(ctx)
-	w.locked(func() {
-		if !errors.Is(err, yekbar.ErrBehindBroker) {
-			w.violate("restore", "the backup lacks %s, which is acknowledged, but Run returned %v", missing.name, err)
+	go w.finishRecovery(restoredAt)
+}
+
+// goBack restores the backup. It returns the requests that are lost. It needs the lock.
+func (w *world) goBack(b backup) (requests []*item) {
+	w.log("*** the database is restored")
+	w.orders.db, w.memory, w.restored, w.recovering = b.db, b.memory, true, true
+	for _, it := range slices.DeleteFunc(w.sortedItems(), func(it *item) bool { return it.is("c") }) { // the ledger has its own database
+		was, known := b.items[it]
+		switch {
+		case it.is("r"): // it stays published
+			was.done = it.done
+		case it.is("h") && it.done > was.done:
+			requests = append(requests, it)
+		case it.is("m") && (it.done > was.done || it.held && !was.held):
+			w.lostClaims = true
 		}
-	})
-}
-
-// A refused source is one that a worker must not ask for messages.
-type refused struct {
-	*source
-	missing *item
-	stop    func()
-}
-
-func (s refused) Receive(ctx context.Context, _ int) ([]broker.Delivery, error) {
-	s.p.locked(func() {
-		s.p.violate("restore", "the backup lacks %s, which is acknowledged, but a worker asks for messages", s.missing.name)
-	})
-	s.stop()
-	return nil, ctx.Err()
+		it.state, it.permitted, it.unclear = was.state, was.permitted, min(it.unclear, 1+was.permitted)
+		// The broker has only messages. Rows, effects and requests that the backup lacks are gone.
+		if it.is("h") || !known && !it.is("m") {
+			it.discarded, it.excused = true, true
+		}
+	}
+	return requests
 }
 
 // deliverAgain waits until some claims are deleted. Then the broker delivers all messages
 // again, and none may take effect twice.
 func (w *world) deliverAgain() {
 	w.pause(2 * retention)
-	w.whileHalted(func() { w.rewind("") })
+	w.whileHalted(func() {
+		w.locked(func() { w.log("*** the broker is rewound to its beginning") })
+		must(0, w.orders.positioner().Rewind(background, map[string]string{"orders": "0"}))
+	})
 }
 
-func (w *world) rewind(position string) {
-	if position == "" {
-		position = "0"
-	}
-	w.locked(func() { w.log("*** the broker is rewound to position %s", position) })
-	must(0, w.orders.positioner().Rewind(background, map[string]string{"orders": position}))
-}
-
-// whileHalted kills all processes, and calls f when nothing is on its way any more.
+// whileHalted kills all processes but a survivor, and calls f when nothing is on its way any more.
 func (w *world) whileHalted(f func()) {
 	w.locked(func() {
 		w.halted = true
-		for slot := range w.processes {
-			if p := w.live[slot]; p != nil {
+		for _, p := range w.all {
+			if !p.sheltered {
 				p.suffer("kill")
 			}
 		}

@@ -46,12 +46,17 @@ func Run(t *testing.T, n uint64, open func(links bool) *Database) {
 		debug.SetGCPercent(-1) // a collection would reorder goroutines
 		memstore.New()         // the first use of crypto/rand sets a timer
 	}
+	reached := map[string]int{}
+	defer checkOccasions(t, n, reached)
 	for seed, failures := *firstSeed, 0; seed < *firstSeed+n && failures < *maxFailures; seed++ {
 		if *exact {
 			runtime.GC()
 		}
 		w := newWorld(seed)
 		w.runInVirtualTime(t, open)
+		for occasion := range w.reached {
+			reached[occasion]++
+		}
 		if w.violation != "" {
 			failures++
 			t.Errorf("seed %d: %s\n%s\n%s\n%s", seed, w.violation, w.describe(), w.story(), howToRepeat(seed))

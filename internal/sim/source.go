@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 )
@@ -47,6 +49,24 @@ func (p *process) subscribe(to *subscription) *source {
 }
 
 func (s *source) Capabilities() broker.Capabilities { return s.caps }
+
+func (s *source) QueueIDs() []string { return s.Positioner.(broker.Distinct).QueueIDs() }
+
+func (s *source) Acknowledged(ctx context.Context, from map[string]string, limit int) iter.Seq2[*yekbar.Message, error] {
+	return list(ctx, s.p, receives, "list-acknowledged", func(ctx context.Context) iter.Seq2[*yekbar.Message, error] {
+		return s.Positioner.Acknowledged(ctx, from, limit)
+	})
+}
+
+func (s *source) Rewind(ctx context.Context, to map[string]string) error {
+	return do(ctx, s.p, sends, fmt.Sprint("rewind ", to), func(ctx context.Context) error { return s.Positioner.Rewind(ctx, to) })
+}
+
+func (s *source) Drained(ctx context.Context) (bool, error) {
+	return call(ctx, s.p, receives, "read-backlog", s.Positioner.(interface {
+		Drained(context.Context) (bool, error)
+	}).Drained)
+}
 
 func (s *source) Close(context.Context) (err error) {
 	s.p.locked(func() {
@@ -135,6 +155,7 @@ func (s *source) delivered(inner broker.Delivery) *delivery {
 	d := &delivery{Delivery: inner, Stamped: inner.(broker.Stamped), from: s, it: p.itemIn(inner), at: time.Now()}
 	s.received = d.at
 	p.log("%s: receives %s", p.name, d.it.name)
+	p.checkNotPaused(d.it)
 	p.deliveries[d.it.id] = append(p.deliveries[d.it.id], d)
 	for a := d.it.before; a != nil; a = a.before {
 		overtaken := !a.held && a.done == 0 && !a.excused

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -42,10 +43,21 @@ type world struct {
 	onCommit   map[any][]func()       // by transaction
 	evidence   map[string]*evidence   // by ID
 
+	all       []*process // that were ever started
+	releases  []release  // by slot
+	memory    memory
+	renames   int
+	confirmed bool // a person may have allowed a switch of the scope
+
+	pausing  bool      // from pause --all until resume --all has succeeded
+	pausedAt time.Time // zero unless everything is surely paused
+	restoration
+
 	figureWriters []figureWriter
 
 	manyKeys bool // in every second minute, more keys are held than a worker copies
 
+	reached    map[string]bool // by occasion
 	events     []string
 	violation  string
 	violatedAt int // the number of events up to it
@@ -56,13 +68,14 @@ func newWorld(seed uint64) *world {
 	return &world{
 		config: newConfig(random), random: random, manyKeys: seed%2 == 1,
 		live: map[int]*process{}, downUntil: map[string]time.Time{}, hot: map[string]bool{}, items: map[string]*item{}, last: map[string]*item{},
-		deliveries: map[string][]*delivery{}, onCommit: map[any][]func(){}, evidence: map[string]*evidence{},
+		deliveries: map[string][]*delivery{}, onCommit: map[any][]func(){}, evidence: map[string]*evidence{}, reached: map[string]bool{},
 	}
 }
 
 // run has a storm of faults, then a calm in which everything must get done.
 func (w *world) run(db *Database) {
 	w.began, w.slots = time.Now(), w.processes
+	w.releases = slices.Repeat([]release{w.firstRelease()}, w.slots)
 	w.orders, w.ledger = w.newSubscription("orders", w.caps, db), w.newSubscription("ledger", membroker.Typical(), Memory(false))
 	storm, messages, burst := pick(w.random, 30*time.Second, 2*time.Minute), pick(w.random, 4, 15, 50), pick(w.random, 2, 8)
 	var supervisors sync.WaitGroup
@@ -74,6 +87,11 @@ func (w *world) run(db *Database) {
 	w.repeat(true, 12, 1, storm, func() { w.locked(w.disturb) })
 	w.repeat(w.on["requests"], 6, 2, storm, w.request)
 	w.repeat(w.on["restore"], 1, 1, storm, w.restore)
+	w.repeat(w.on["pause"] && !w.on["restore"], 1, 1, storm, w.pauseAll)
+	w.repeat(true, 3, 1, storm, func() {
+		w.deploy()
+		w.deployMistake()
+	})
 	w.repeat(w.on["erase"], 6, 1, storm, w.erase)
 	w.repeat(w.on["erase"], 4, 1, storm, w.expire)
 	for range 2 {
@@ -157,9 +175,15 @@ func (w *world) unfinished() string {
 	if s := must(w.orders.db.OutboxQueue().Stats(background)); s.Waiting+s.Scheduled+s.Dead > 0 {
 		return fmt.Sprintf("the outbox has %+v", s)
 	}
-	for _, name := range slices.Sorted(maps.Keys(w.items)) {
-		if it := w.items[name]; it.done == 0 && !it.discarded && !it.spent {
-			w.violate("lost", "%s is neither done nor discarded, and nobody has it", name)
+	if w.recovering {
+		return "the recovery is not finished"
+	}
+	if c := w.stillPaused(); c != nil {
+		return fmt.Sprintf("%s is paused by %v", c.Name, c.PausedBy)
+	}
+	for _, it := range w.sortedItems() {
+		if it.done == 0 && !it.discarded && !it.spent {
+			w.violate("lost", "%s is neither done nor discarded, and nobody has it", it.name)
 		}
 	}
 	for slot := range w.slots {
@@ -182,6 +206,11 @@ func (w *world) pause(d time.Duration) {
 	sleep(d)
 }
 
+func (w *world) oneIn(n int) (yes bool) {
+	w.locked(func() { yes = w.random.IntN(n) == 0 })
+	return yes
+}
+
 func sleep(d time.Duration) {
 	time.Sleep(d) //nolint:forbidigo // the clock is testing/synctest's
 }
@@ -198,6 +227,10 @@ var person = yekbar.Actor{Name: "operator", Reason: "simulation"}
 // The following methods need the lock.
 
 func (w *world) calm() bool { return !w.calmSince.IsZero() }
+
+func (w *world) sortedItems() []*item {
+	return slices.SortedFunc(maps.Values(w.items), func(a, b *item) int { return strings.Compare(a.name, b.name) })
+}
 
 func (w *world) upTo(d time.Duration) time.Duration {
 	return 1 + time.Duration(w.random.Int64N(int64(d)))

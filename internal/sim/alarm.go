@@ -1,0 +1,161 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/settings"
+	"github.com/yekbar-go/yekbar/service"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+// Two workers can find a restore before a person runs yekbar recover: one that starts too
+// early, and one that has survived.
+
+func isGap(err error) bool { return errors.Is(err, yekbar.ErrBehindBroker) }
+
+// startTooEarly checks rule 16: a worker refuses a database that lacks the claim of a
+// message between its stored position and the broker's.
+func (w *world) startTooEarly() {
+	var p *process
+	var evident bool
+	w.locked(func() {
+		saved := must(w.orders.db.Positions(background, w.storedName(consumerRole)))
+		acknowledged := must(collect(w.orders.positioner().Acknowledged(background, saved, 1000)))
+		i := slices.IndexFunc(acknowledged, func(m *yekbar.Message) bool {
+			it := w.itemOfMessage(m)
+			return it.kind != "nameless" && it.twin == nil && it.done == 0 && !it.held
+		})
+		if i < 0 {
+			return
+		}
+		w.log("*** the backup lacks %s, which is acknowledged", acknowledged[i].Payload)
+		p = w.newMistaken(&mistake{"a start before the recovery", w.releases[0], consumerRole, yekbar.ErrBehindBroker.Error(), func() bool { return true }})
+		p.exposed = pick(w.random, true, false)
+		// With a function of the user, the gap may also come from other keys.
+		evident = len(saved) > 0 && !w.scopeIsFree() && !slices.ContainsFunc(w.all, func(p *process) bool { return p.release.ownID })
+	})
+	if p == nil {
+		return
+	}
+	p.runChecks()
+	w.locked(func() {
+		if evident && isGap(p.err) {
+			p.checkAlarmed("alarm: at a start")
+		}
+	})
+	sleep(time.Minute) // its requests end
+}
+
+// callsTooEarly reports whether the process calls the provider between a restore and its
+// recovery. That can't be prevented once the service has stopped waiting for its consumer's
+// checks, so the provider is out of reach then. It needs the lock.
+func (p *process) callsTooEarly(id string) bool {
+	if p.restored && time.Since(p.startedAt) < 10*time.Second {
+		p.violate("no alarm", "%s calls %s before its consumer has checked the database", p.name, id)
+	}
+	return p.restored
+}
+
+// A survivor is a process that nobody stops for the restore. Its only consumer has applied
+// one message, from a broker that can't deliver it again.
+type survivor struct {
+	*process
+	ended <-chan struct{}
+}
+
+const survivorName = "stock"
+
+func (w *world) startSurvivor() (s survivor) {
+	w.locked(func() {
+		s.process = w.newBareProcess(0, "survivor")
+		db := *s.db // outlive replaces it
+		s.db, s.sheltered = &db, true
+	})
+	b := membroker.New(membroker.Config{Capabilities: membroker.Typical()})
+	must(0, b.Publisher().Publish(background, []*yekbar.Message{{ID: "s1", Topic: survivorName}}))
+	s.app = service.New(store{s.db, s.process}, service.Config{Logger: s.logger})
+	s.app.Consume(survivorName, struct{ broker.Source }{b.Source(survivorName)}, doNothing, yekbar.Config{}, worker.Config{NoMinutes: true, Concurrency: 1})
+	s.ended = s.start()
+	return s
+}
+
+// outlive connects the survivor to the restored database. It must raise the alarm if, and only
+// if, its claim is gone.
+func (s survivor) outlive() {
+	var lost bool
+	s.locked(func() {
+		*s.db = *s.world.orders.db
+		lost = s.commits[survivorName] > 0 && !must(s.db.HasClaims(background, survivorName, time.Time{}))
+		if lost {
+			s.lostClaims = true
+			s.mistake = &mistake{name: "a survivor", release: release{name: [2]string{survivorName}}, refusal: "the claim is gone"}
+		}
+		s.sheltered, s.exposed = false, pick(s.random, true, false)
+	})
+	select {
+	case <-s.ended:
+	case <-time.After(30 * time.Second):
+	}
+	s.locked(func() {
+		if lost && (isGap(s.err) || s.troubledAt.IsZero()) {
+			s.checkAlarmed("alarm: by a survivor")
+		}
+		s.suffer("kill")
+	})
+	sleep(writes.late)
+}
+
+func (s store) SetPaused(ctx context.Context, consumer string, paused bool, by yekbar.Actor) error {
+	what := "resume "
+	if paused {
+		what = "pause "
+	}
+	if by == settings.Alarm() {
+		s.p.locked(func() { s.p.checkAlarm("pauses an effect for") })
+	}
+	return do(ctx, s.p, writes, what+consumer, func(ctx context.Context) error { return s.Database.SetPaused(ctx, consumer, paused, by) })
+}
+
+// The following methods need the lock.
+
+func (p *process) checkAlarm(does string) {
+	if p.log("*** %s: %s the alarm", p.name, does); !p.lostClaims || does == "stores" && !p.restored {
+		p.violate("false alarm", "%s %s the alarm, but no claim is missing", p.name, does)
+	}
+}
+
+// checkAlarmed checks that the alarm is stored and the effects are paused, unless the process
+// has said that faults have prevented it.
+func (p *process) checkAlarmed(occasion string) {
+	if !p.troubledAt.IsZero() && strings.Contains(p.err.Error(), "may not be paused") {
+		return
+	}
+	if p.occurred(occasion); p.openAlarm() == "" {
+		p.violate("no alarm", "%s has not stored the alarm; its error is: %v", p.name, p.err)
+	}
+	for _, c := range must(p.db.Consumers(background)) {
+		if c.Subscription == effect.Subscription && !c.Paused && p.backupHasEffect {
+			p.violate("no alarm", "%s has not paused %s", p.name, c.Name)
+		}
+	}
+}
+
+// openAlarm returns a consumer whose loss of claims is not recovered, or "".
+func (w *world) openAlarm() string {
+	all, _, err := w.orders.db.ReadSettings(background)
+	for _, name := range slices.Sorted(maps.Keys(must(all, err))) {
+		if s := all[name]; !s.LostAt.IsZero() && s.RecoveredAt.IsZero() {
+			return name
+		}
+	}
+	return ""
+}

@@ -1,0 +1,82 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+// deploy rolls a new release out. Calls must not overlap.
+func (w *world) deploy() {
+	var before, next release
+	w.locked(func() { before, next = w.releases[0], w.nextRelease(w.releases[0]) })
+	if next == before {
+		return
+	}
+	w.rollOut(next)
+	if next.name == before.name && w.oneIn(3) {
+		w.pause(10 * time.Second)
+		w.rollOut(before)
+	}
+	if w.on["settings"] && w.oneIn(8) {
+		w.confirm()
+	}
+}
+
+// nextRelease changes a name or a setting. It needs the lock.
+func (w *world) nextRelease(r release) release {
+	if of := pick(w.random, consumerRole, effectRole); w.on["rename"] && pick(w.random, true, !w.on["settings"]) {
+		if !w.on["effects"] || w.sameKeys { // the keys of calls contain the effect's name
+			of = consumerRole
+		}
+		r.name[of], r.renamed[of] = otherName(r.name[of]), true
+		return r
+	}
+	for i := 0; i < 2 && w.on["settings"]; i++ {
+		switch first := w.firstRelease(); pick(w.random, "ID", "Scope", "Retention", "Entity", "Rate") {
+		case "ID":
+			r.ownID = !r.ownID || first.ownID
+		case "Scope":
+			if r.scope = pick(w.random, "own", "global", first.scope); r.scope == "global" && w.on["topic"] {
+				r.scope = "topic"
+			}
+		case "Retention":
+			r.keepsLong = !r.keepsLong
+		case "Entity": // messages with versions always need it
+			r.entity = !r.entity || first.entity
+		case "Rate":
+			r.rated = !r.rated && first.rated
+		}
+	}
+	return r
+}
+
+// rollOut replaces one process after the other, while messages arrive. A process that ends
+// before its turn starts again with its old release.
+func (w *world) rollOut(r release) {
+	w.locked(func() { w.log("*** a rollout begins: %+v", r) })
+	for slot := range w.processes {
+		w.locked(func() {
+			w.releases[slot] = r
+			if p := w.live[slot]; p != nil {
+				p.suffer("stop")
+			}
+			w.publish()
+			w.publishOldCopy()
+		})
+		w.pause(10 * time.Second)
+	}
+}
+
+// publishOldCopy repeats a message that is applied. It needs the lock.
+func (w *world) publishOldCopy() {
+	applied := slices.DeleteFunc(w.sortedItems(), func(it *item) bool {
+		return !it.is("m") || it.done == 0 || it.twin != nil || it.kind == "nameless" || it.corrected
+	})
+	if len(applied) > 0 && !w.on["retention"] { // see publish
+		it := pick(w.random, applied...)
+		w.log("%s is published again", it.name)
+		w.orders.send(&yekbar.Message{ID: it.id, Topic: "orders", OrderingKey: it.key, Payload: []byte(it.name)})
+	}
+}

@@ -1,0 +1,79 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operate"
+)
+
+// This file is a person who follows docs/restore.md.
+
+// recoverOptions returns the person's flags for both parts of the recovery.
+func (p *process) recoverOptions() (o operate.RecoverOptions) {
+	p.locked(func() {
+		o.Brokers = []operate.RecoverBroker{{Consumer: p.storedName(consumerRole), Source: p.subscribe(p.world.orders)}}
+		o.WorkersStopped, o.Wait = pick(p.random, true, false), pick(p.random, 0, 3*time.Second)
+		if p.sameKeys {
+			o.SameKeysSince = p.backupAt
+		}
+		if slices.ContainsFunc(must(p.db.Consumers(background)), func(c yekbar.ConsumerStatus) bool { return c.Name == rival }) {
+			o.NoRewind = []string{rival}
+		}
+	})
+	return o
+}
+
+// beginRecovery runs the first part. All workers are stopped.
+func (w *world) beginRecovery() {
+	insist(w, "recover", func(p *process, o *operate.Operator) (*operate.Plan[operate.Recovery], error) {
+		options := p.recoverOptions()
+		if consumer := options.Brokers[0].Consumer; len(must(p.db.Positions(background, consumer))) == 0 {
+			options.To, options.ApplyAgain = map[string]map[string]string{consumer: {"orders": "0"}}, true
+		}
+		return o.PlanRecover(p.ctx, options)
+	})
+}
+
+// finishRecovery runs the second part, when the person has done what the command asks for.
+func (w *world) finishRecovery(restoredAt time.Time) {
+	w.await(func() bool {
+		return w.clients == 0 && !slices.ContainsFunc(w.orders.db.held(), func(h *yekbar.HeldMessage) bool {
+			return h.State == yekbar.StateDead && h.At.Before(restoredAt) && w.itemOf(h).is("m")
+		})
+	})
+	insist(w, "recover --finish", func(p *process, o *operate.Operator) (*operate.Plan[operate.Recovery], error) {
+		return o.PlanFinishRecovery(p.ctx, p.recoverOptions())
+	})
+	w.locked(func() {
+		if name := w.openAlarm(); name != "" {
+			w.violate("false alarm", "the recovery is finished, but the alarm of %s stays", name)
+		}
+		w.recovering, w.progress = false, time.Now()
+		w.occurred("a recovery is finished")
+	})
+}
+
+func (s store) AssumeCalledSince(ctx context.Context, consumer, id string, since time.Time) error {
+	return do(ctx, s.p, writes, "assume-call "+id, func(ctx context.Context) error { return s.Database.AssumeCalledSince(ctx, consumer, id, since) })
+}
+
+// noteMarked notes an effect that the recovery has stored again. It needs the lock.
+func (w *world) noteMarked(it *item, h *yekbar.HeldMessage) {
+	if h.State == yekbar.StateDead {
+		it.deadAs = h.Reason
+	}
+	switch c := it.customer; {
+	case c.performed == 0:
+	case !w.sameKeys && it.callKey == "" && w.on["generated"]:
+		w.occurred("marked: a lost call with another ID")
+	case !w.sameKeys:
+		w.occurred("marked: a lost call, for a person")
+	case w.remembersKey(c):
+		w.occurred("marked: a lost call whose key is remembered")
+	default:
+		w.occurred("marked: a lost call whose key is forgotten")
+	}
+}

@@ -1,0 +1,68 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/minutes"
+)
+
+// heardFor is how long a worker's row of minutes shows that it runs.
+const heardFor = 4*minutes.Every - time.Second
+
+func (s store) Register(ctx context.Context, r yekbar.Registration) error {
+	return do(ctx, s.p, writes, "register "+r.Consumer, func(ctx context.Context) error {
+		err := s.Database.Register(ctx, r)
+		if err == nil && len(r.FormerNames) > 0 {
+			s.p.locked(func() { s.p.noteRename(r.FormerNames[0]) })
+		}
+		return err
+	})
+}
+
+// The following methods need the lock.
+
+// noteRename notes that the process has made a name a former one, or found it so.
+func (p *process) noteRename(former string) {
+	of, _ := roleOf(former)
+	if p.memory.former[of] == former {
+		return
+	}
+	p.log("*** %s: renames %s", p.name, former)
+	if p.memory.started[of] != nil {
+		p.occurred([...]string{"a consumer is renamed", "an effect is renamed"}[of])
+	}
+	if p.memory.former[of] != "" {
+		p.occurred("a rename is reversed")
+	}
+	p.memory.former[of] = former
+	p.renames++
+	for _, old := range p.all {
+		if old.release.name[of] == former {
+			old.outdated[of] = true
+		}
+	}
+}
+
+// storedName returns the name under which the database has the claims of a role.
+func (w *world) storedName(of role) string {
+	if former := w.memory.former[of]; former != "" {
+		return otherName(former)
+	}
+	return names[of][0]
+}
+
+// isHeard reports whether the database shows that the process's worker runs.
+func (p *process) isHeard(of role) bool { return !p.dead && time.Since(p.heard[of]) < heardFor }
+
+// endedByRename reports whether err tells of a rename that has taken a name from the process.
+func (p *process) endedByRename(err error) bool {
+	var renamed *yekbar.RenamedError
+	if !errors.As(err, &renamed) {
+		return false
+	}
+	of, ok := roleOf(renamed.Consumer)
+	return ok && p.outdated[of]
+}

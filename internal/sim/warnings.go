@@ -1,0 +1,69 @@
+package sim
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+// A logReader checks the warnings and errors that a process logs.
+type logReader struct {
+	slog.Handler
+	p *process
+}
+
+func (l logReader) Enabled(ctx context.Context, level slog.Level) bool {
+	return level >= slog.LevelWarn || l.Handler.Enabled(ctx, level)
+}
+
+func (l logReader) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return logReader{l.Handler.WithAttrs(attrs), l.p}
+}
+
+func (l logReader) Handle(ctx context.Context, r slog.Record) error {
+	if r.Level >= slog.LevelWarn {
+		l.p.locked(func() { l.p.checkLogged(r.Message) })
+	}
+	return l.Handler.Handle(ctx, r)
+}
+
+// The following methods need the lock.
+
+func (p *process) checkLogged(line string) {
+	switch {
+	case strings.Contains(line, "was restored") && !p.lostClaims, strings.Contains(line, "this consumer is new"):
+		p.violate("false warning", "%s logs: %s", p.name, line)
+	case strings.HasPrefix(line, "Config.") && strings.Contains(line, "--identity"):
+		field, _, _ := strings.Cut(strings.TrimPrefix(line, "Config."), " ")
+		if slices.Contains(p.logged, field) {
+			p.violate("false warning", "%s logs twice: %s", p.name, line)
+		}
+		p.logged = append(p.logged, field)
+	}
+}
+
+// checkWarnings checks the warnings in a row of minutes. A worker that writes one has passed
+// its checks, so it must also have logged the changes that it has stored.
+func (p *process) checkWarnings(row yekbar.WorkerMinute) {
+	for _, field := range p.owed[row.Consumer] {
+		if !slices.Contains(p.logged, field) {
+			p.violate("no warning", "%s has not logged the change of %s", p.name, field)
+		}
+	}
+	for _, warning := range row.Warnings {
+		if !p.hasCause(warning.Text) {
+			p.violate("false warning", "%s reports for %q: %s", p.name, row.Consumer, warning.Text)
+		}
+	}
+}
+
+func (p *process) hasCause(warning string) bool {
+	switch {
+	case strings.Contains(warning, `"`+rival+`"`):
+		return true
+	}
+	return false
+}
