@@ -43,6 +43,7 @@ var features = map[string]string{
 	"copy":      "a message is published again",
 	"conflict":  "an ID is used for another payload",
 	"nameless":  "a message has no ID, or can't be decoded",
+	"registry":  "Config.ID fails for a message until a person replays it; then a copy comes",
 	"flaky":     "it fails a few times",
 	"permanent": "it fails with a permanent error",
 	"poison":    "it always fails",
@@ -139,7 +140,9 @@ func newConfig(r *rand.Rand) config {
 		c.effect.Rate = pick(r, 0.2, 2, 50)
 	}
 	c.caps.Subscription = "orders"
-	c.on["generated"] = c.on["generated"] && pick(r, true, false) // or seeds with many features would never keep their keys
+	for _, f := range []string{"generated", "registry", "topic"} { // each hides a case, which seeds with all features need too
+		c.on[f] = c.on[f] && pick(r, true, false)
+	}
 	c.sameKeys = c.on["restore"] && !c.on["generated"] && pick(r, true, true, false)
 	return c
 }

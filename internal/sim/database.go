@@ -321,7 +321,7 @@ func (s store) Prune(ctx context.Context, consumer string, limit int) (int, bool
 }
 
 func (s store) SavePositions(ctx context.Context, consumer string, positions map[string]string) error {
-	return do(ctx, s.p, writes, "save-positions", func(ctx context.Context) error { return s.Database.SavePositions(ctx, consumer, positions) })
+	return do(ctx, s.p, writes, fmt.Sprint("save-positions ", positions), func(ctx context.Context) error { return s.Database.SavePositions(ctx, consumer, positions) })
 }
 
 // transactionFailed notes which failures of a transaction rule 10 lets count, after a

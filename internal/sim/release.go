@@ -48,7 +48,7 @@ type release struct {
 }
 
 func (c *config) firstRelease() release {
-	r := release{name: [2]string{names[consumerRole][0], names[effectRole][0]}, rated: c.on["rate"], entity: c.on["versions"]}
+	r := release{name: [2]string{names[consumerRole][0], names[effectRole][0]}, ownID: c.on["registry"], rated: c.on["rate"], entity: c.on["versions"]}
 	if c.on["topic"] {
 		r.scope = "topic"
 	}
@@ -96,7 +96,7 @@ func (p *process) consumerConfig(c yekbar.Config) yekbar.Config {
 	case r.otherKeys:
 		c.ID = func(m *yekbar.Message) (string, string, error) { return "other", m.ID, nil }
 	case r.ownID:
-		c.ID = yekbar.FirstID(yekbar.IDFromTransport)
+		c.ID = p.idOf
 	}
 	switch {
 	case p.on["retention"] && r.keepsLong:

@@ -60,10 +60,15 @@ func (p *process) checkWarnings(row yekbar.WorkerMinute) {
 	}
 }
 
+// hasCause reports whether the run has given a cause for a warning.
 func (p *process) hasCause(warning string) bool {
-	switch {
-	case strings.Contains(warning, `"`+rival+`"`):
-		return true
+	switch about := func(text string) bool { return strings.Contains(warning, text) }; {
+	case about("can't be deleted"):
+		return !p.troubledAt.IsZero() || p.db.bySQL != nil // SQLite's only writer may be busy
+	case about("its own transaction"):
+		return p.on["lasting"]
+	case about("the same version"):
+		return p.on["versions"]
 	}
 	return false
 }

@@ -257,9 +257,9 @@ func (p *process) change(ctx context.Context, tx any, it *item, corrected bool) 
 			}
 		}
 		if p.on["effects"] && !it.is("c") {
-			e = p.newItem("e", it.key, "flaky", "flaky", "permanent", "poison", "panic")
+			e = p.newEffect(it)
 			p.atCommit(tx, func() { p.add(e, "effects") })
-			p.expectLink(ctx, tx, e, "charges")
+			p.expectLink(ctx, tx, e, p.release.name[effectRole])
 		}
 	})
 	if it.is("c") {
