@@ -110,7 +110,8 @@ func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
 		p.violate("correction", "%s was stored with the payload that a person had replaced", it.name)
 	}
 	if it.held = true; h.State == yekbar.StateParked {
-		if it.deadAs != "" && it.deadAs != yekbar.ReasonAttempts && it.deadAs != yekbar.ReasonPermanent && !it.is("e") && it.done == 0 {
+		hasIDNow := it.idError != nil && it.replayed // so a new delivery is not the dead message
+		if it.deadAs != "" && it.deadAs != yekbar.ReasonAttempts && it.deadAs != yekbar.ReasonPermanent && !it.is("e") && it.done == 0 && !hasIDNow {
 			p.violate("revived", "%s was parked again, although it was dead as %s", it.name, it.deadAs)
 		}
 		it.deadAs = ""

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -55,8 +56,15 @@ func (w *world) nextRelease(r release) release {
 // rollOut replaces one process after the other, while messages arrive. A process that ends
 // before its turn starts again with its old release.
 func (w *world) rollOut(r release) {
-	w.locked(func() { w.log("*** a rollout begins: %+v", r) })
+	var renames bool
+	w.locked(func() {
+		w.log("*** a rollout begins: %+v", r)
+		renames = r.name != w.releases[0].name
+	})
 	for slot := range w.processes {
+		if slot > 0 && slot == w.processes-1 && renames && w.oneIn(5) {
+			w.stall(slot)
+		}
 		w.locked(func() {
 			w.releases[slot] = r
 			if p := w.live[slot]; p != nil {
@@ -66,6 +74,27 @@ func (w *world) rollOut(r release) {
 			w.publishOldCopy()
 		})
 		w.pause(10 * time.Second)
+	}
+}
+
+// stall lets the last old process run on. It may be cut off for so long that it seems dead.
+func (w *world) stall(slot int) {
+	const step = 10 * time.Second
+	for i := range 10 {
+		w.locked(func() {
+			w.publish()
+			w.publishOldCopy()
+			switch p, fault := w.live[slot], pick(w.random, "freeze", "outage", ""); {
+			case i > 0 || p == nil || !w.on[fault]:
+			case fault == "freeze":
+				p.suffer(fault)
+			default:
+				w.log("*** %s: the database is down for %v", p.name, 8*step)
+				w.downUntil[fmt.Sprint("database", slot)] = time.Now().Add(8 * step)
+				w.outages++
+			}
+		})
+		sleep(step)
 	}
 }
 

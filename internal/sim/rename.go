@@ -42,6 +42,9 @@ func (p *process) noteRename(former string) {
 	for _, old := range p.all {
 		if old.release.name[of] == former {
 			old.outdated[of] = true
+			if old.ctx.Err() == nil && !old.heard[of].IsZero() {
+				p.occurred("a silent worker loses its name")
+			}
 		}
 	}
 }

@@ -67,8 +67,19 @@ func (p *process) hasCause(warning string) bool {
 		return !p.troubledAt.IsZero() || p.db.bySQL != nil // SQLite's only writer may be busy
 	case about("its own transaction"):
 		return p.on["lasting"]
+	case about("Retention is"):
+		return p.ranBeside(func(r release) bool { return r.keepsLong != p.release.keepsLong })
+	case about("Entity is"):
+		return p.ranBeside(func(r release) bool { return r.entity != p.release.entity })
 	case about("the same version"):
 		return p.on["versions"]
 	}
 	return false
+}
+
+// ranBeside reports whether a process with such a release has run since this one started.
+func (p *process) ranBeside(such func(release) bool) bool {
+	return slices.ContainsFunc(p.all, func(other *process) bool {
+		return other.orders != nil && such(other.release) && (!other.dead || other.troubledAt.After(p.startedAt))
+	})
 }
