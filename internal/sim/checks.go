@@ -53,7 +53,7 @@ func (w *world) checkApplied(it *item, corrected bool) {
 func (w *world) checkOrder(it *item) {
 	w.progress = time.Now()
 	for a := it.before; a != nil && !it.outOfLine; a = a.before {
-		if a.done == 0 && !a.excused {
+		if a.done == 0 && !a.excused && a.plannedAs == it.plannedAs {
 			w.violate("order", "%s came before %s", it.name, a.name)
 		}
 	}
@@ -110,8 +110,7 @@ func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
 		p.violate("correction", "%s was stored with the payload that a person had replaced", it.name)
 	}
 	if it.held = true; h.State == yekbar.StateParked {
-		hasIDNow := it.idError != nil && it.replayed // so a new delivery is not the dead message
-		if it.deadAs != "" && it.deadAs != yekbar.ReasonAttempts && it.deadAs != yekbar.ReasonPermanent && !it.is("e") && it.done == 0 && !hasIDNow {
+		if it.deadAs != "" && it.deadAs != yekbar.ReasonAttempts && it.deadAs != yekbar.ReasonPermanent && !it.is("e") && it.done == 0 {
 			p.violate("revived", "%s was parked again, although it was dead as %s", it.name, it.deadAs)
 		}
 		it.deadAs = ""

@@ -234,9 +234,12 @@ func (s store) TakeDue(ctx context.Context, consumer string, limit int, lease ti
 	return call(ctx, s.p, writes, "take-parked", func(ctx context.Context) ([]*yekbar.HeldMessage, error) {
 		due, err := s.Database.TakeDue(ctx, consumer, limit, lease)
 		for _, h := range due {
+			h.Message.Resend = notDelivered
 			s.p.locked(func() {
-				s.p.log("%s: takes %s from the database", s.p.name, s.p.itemOf(h).name)
-				s.p.checkNotPaused(s.p.itemOf(h))
+				it := s.p.itemOf(h)
+				it.taken = true
+				s.p.log("%s: takes %s from the database", s.p.name, it.name)
+				s.p.checkNotPaused(it)
 			})
 		}
 		return due, err

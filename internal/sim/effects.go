@@ -13,6 +13,7 @@ import (
 // calls is the record of an effect's calls.
 type calls struct {
 	customer           *customer // also of the message or request that plans it
+	taken              bool      // by a worker, at some time
 	callKey            string    // of the first call
 	caller             *process  // of the last call
 	unclear, permitted int       // calls that may have taken effect; further calls that a person has allowed
@@ -27,15 +28,15 @@ type customer struct {
 }
 
 // newEffect returns the effect that a handler plans. It needs the lock.
-func (w *world) newEffect(cause *item) *item {
-	e := w.newItem("e", cause.key, "flaky", "flaky", "permanent", "poison", "panic")
-	if !w.on["generated"] {
+func (p *process) newEffect(cause *item) *item {
+	e := p.newItem("e", cause.key, "flaky", "flaky", "permanent", "poison", "panic")
+	if !p.on["generated"] {
 		e.name = "e" + cause.name[1:]
 	}
 	if cause.customer == nil {
 		cause.customer = &customer{name: cause.name}
 	}
-	e.id, e.customer = e.name, cause.customer
+	e.id, e.customer, e.plannedAs = e.name, cause.customer, p.release.name[effectRole]
 	return e
 }
 

@@ -88,7 +88,7 @@ func (w *world) lookAtHeld(db *Database) (changes []change) {
 			c.action, c.do = "settle", func(ctx context.Context) error { return db.EffectDone(ctx, consumer, id, nil, person) }
 		case h.Reason == yekbar.ReasonUnknown:
 			c.action, c.do = "repeat", func(ctx context.Context) error { return db.RepeatEffect(ctx, consumer, id, "", person) }
-		case c.action == "correct" && !it.is("e") || h.Reason == yekbar.ReasonUndecodable:
+		case c.action == "correct" && !it.is("e") && (it.idError == nil || !w.keepsContents()) || h.Reason == yekbar.ReasonUndecodable:
 			c.action, c.do = "correct", func(ctx context.Context) error {
 				return db.ReplayAnyway(ctx, consumer, id, []byte(it.name+"+"), person)
 			}

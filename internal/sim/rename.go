@@ -15,9 +15,14 @@ const heardFor = 4*minutes.Every - time.Second
 func (s store) Register(ctx context.Context, r yekbar.Registration) error {
 	return do(ctx, s.p, writes, "register "+r.Consumer, func(ctx context.Context) error {
 		err := s.Database.Register(ctx, r)
-		if err == nil && len(r.FormerNames) > 0 {
-			s.p.locked(func() { s.p.noteRename(r.FormerNames[0]) })
-		}
+		s.p.locked(func() {
+			if err == nil && len(r.FormerNames) > 0 {
+				s.p.noteRename(r.FormerNames[0])
+			}
+			if err == nil && s.p.renames > 0 && r.Consumer == s.p.storedName(effectRole) {
+				s.p.noteMoved(r.Consumer)
+			}
+		})
 		return err
 	})
 }
@@ -44,6 +49,23 @@ func (p *process) noteRename(former string) {
 			old.outdated[of] = true
 			if old.ctx.Err() == nil && !old.heard[of].IsZero() {
 				p.occurred("a silent worker loses its name")
+			}
+		}
+	}
+}
+
+// noteMoved notes that all effects now wait under one name. An effect that a worker has taken
+// already can't wait for those that have joined its line.
+func (w *world) noteMoved(name string) {
+	for _, it := range w.items {
+		for a := it.before; it.taken && a != nil; a = a.before {
+			it.outOfLine = it.outOfLine || a.done == 0 && a.plannedAs != it.plannedAs
+		}
+	}
+	for _, it := range w.items {
+		if it.is("e") && it.plannedAs != name {
+			if it.plannedAs = name; it.done == 0 && !it.discarded {
+				w.occurred("a waiting effect moves")
 			}
 		}
 	}

@@ -53,10 +53,24 @@ func (s *source) Capabilities() broker.Capabilities { return s.caps }
 func (s *source) QueueIDs() []string { return s.Positioner.(broker.Distinct).QueueIDs() }
 
 func (s *source) Acknowledged(ctx context.Context, from map[string]string, limit int) iter.Seq2[*yekbar.Message, error] {
-	return list(ctx, s.p, receives, "list-acknowledged", func(ctx context.Context) iter.Seq2[*yekbar.Message, error] {
+	read := func(ctx context.Context) iter.Seq2[*yekbar.Message, error] {
 		return s.Positioner.Acknowledged(ctx, from, limit)
-	})
+	}
+	return func(yield func(*yekbar.Message, error) bool) {
+		for m, err := range list(ctx, s.p, receives, "list-acknowledged", read) {
+			if err == nil && s.p.keepsContents() {
+				m.Resend = notDelivered
+			}
+			if !yield(m, err) {
+				return
+			}
+		}
+	}
 }
+
+// keepsContents reports whether nobody erases or corrects a message whose Config.ID has failed.
+// A worker that starts can recognise it only by its content.
+func (c *config) keepsContents() bool { return !c.on["erase"] }
 
 func (s *source) Rewind(ctx context.Context, to map[string]string) error {
 	return do(ctx, s.p, sends, fmt.Sprint("rewind ", to), func(ctx context.Context) error { return s.Positioner.Rewind(ctx, to) })

@@ -48,6 +48,7 @@ type state struct {
 	discarded bool
 	erased    bool // or expired, before it was applied
 	corrected bool
+	plannedAs string        // the name under which an effect waits; two names have no common order
 	answer    string        // to a request
 	links     []schema.Link // of a row or an effect
 }
@@ -137,10 +138,14 @@ func (w *world) publish() {
 	w.orders.send(m)
 }
 
-// idOf is Config.ID of the consumer "orders". It takes the lock.
+// notDelivered is Message.Resend of a message that a worker reads, but has not received.
+const notDelivered = "not delivered"
+
+// idOf is Config.ID of the consumer "orders". A delivery gets its ID only when the held message
+// is applied, because the checks know only one held message for each item. It takes the lock.
 func (w *world) idOf(m *yekbar.Message) (source, id string, err error) {
 	w.locked(func() {
-		if it := w.itemOfMessage(m); it.idError != nil && !it.replayed {
+		if it := w.itemOfMessage(m); it.idError != nil && m.Resend != notDelivered && (it.done == 0 || it.corrected) {
 			w.about(it.id).failures++
 			err = it.idError
 		}
@@ -150,7 +155,7 @@ func (w *world) idOf(m *yekbar.Message) (source, id string, err error) {
 
 // sendLateCopy repeats a message that was dead without its ID, and is applied now.
 func (w *world) sendLateCopy(it *item, corrected bool) {
-	if it.idError != nil && !corrected && !w.on["retention"] {
+	if it.idError != nil && !corrected && !w.on["retention"] && !w.on["restore"] {
 		w.orders.send(&yekbar.Message{ID: it.id, Topic: "orders", OrderingKey: it.key, Payload: []byte(it.name)})
 	}
 }
