@@ -30,7 +30,12 @@ func (s *Source) Positions(ctx context.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	at := map[string]string{s.config.Stream: strconv.FormatUint(now.consumer.AckFloor.Stream+1, 10)}
+	// Older servers report a floor of 0 until the first acknowledgement, wherever the consumer starts.
+	first := max(now.consumer.AckFloor.Stream+1, now.consumer.Config.OptStartSeq)
+	if now.consumer.Delivered.Consumer == 0 {
+		first = max(first, now.consumer.Delivered.Stream+1)
+	}
+	at := map[string]string{s.config.Stream: strconv.FormatUint(first, 10)}
 	if !now.streamUnknown() {
 		at[createdKey(s.config.Stream)] = now.created()
 	}

@@ -49,7 +49,7 @@ func TestRecoverFromEachVersionOfTheTables(t *testing.T) {
 		if got := fmt.Sprintln(o["stage"], o["unknown"], o["resumed"]); got != "finished map[charge:1] [charge mail]\n" {
 			t.Errorf("version %d: %s", version, got)
 		}
-		s.want(0, "by customer", "effects", "show", "charge", "1")
+		s.want(0, "at any time before the restore", "effects", "show", "charge", "1")
 	}
 }
 

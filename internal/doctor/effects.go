@@ -33,7 +33,7 @@ func (e *examination) effect(c yekbar.ConsumerStatus, counted *operate.Consumer,
 	if c.Parked > 0 && waits > oldEffect {
 		mend := "look at the errors: yekbar effects list " + name + " --all"
 		if c.Paused {
-			mend = "run yekbar resume " + name + " when its calls may be made: " + c.PausedBy.Name + " has paused it"
+			mend = c.PausedBy.Name + " has paused it; " + operate.HowToResume(c)
 		}
 		e.add("effects", Warning, mend, "%s: the oldest parked effect has waited for %v", c.Name, age)
 	} else if sampled {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/recovery"
+	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -30,6 +31,8 @@ func (o *Operator) PlanPause(ctx context.Context, consumer string, paused bool) 
 		c.Action, c.Outcome = "pause", "paused; within seconds its workers stop starting messages, and finish those that they are handling"
 	}
 	switch {
+	case !paused && before.PausedBy == settings.Alarm():
+		c.warn("a worker had paused it, because claims were lost. If the database was restored, calls are now made twice: stop the workers, and run yekbar recover")
 	case paused != before.Paused:
 	case paused:
 		c.warn("it was already paused, by %s since %s: %s", words.Safe(before.PausedBy.Name), words.Time(before.PausedAt), words.Safe(before.PausedBy.Reason))
@@ -39,6 +42,14 @@ func (o *Operator) PlanPause(ctx context.Context, consumer string, paused bool) 
 		c.warn("it was not paused")
 	}
 	return planOne(c, func(ctx context.Context, by yekbar.Actor) error { return o.store.SetPaused(ctx, consumer, paused, by) }), nil
+}
+
+// HowToResume says how the pause of a consumer is ended safely.
+func HowToResume(c yekbar.ConsumerStatus) string {
+	if pausedForRestore(c) {
+		return "complete the steps of yekbar recover --help; its --finish ends the pause"
+	}
+	return "when it may go on, run yekbar resume " + words.ShellQuote(c.Name) + " --reason TEXT"
 }
 
 // PlanConfirm registers another subscription for a consumer.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/recovery"
 )
 
 // IsEffect reports whether the messages of a consumer are effects: calls to other
@@ -50,6 +51,9 @@ type Progress struct {
 	BegunAt      Time        `json:"first_unclear_call_at"`
 	CalledAt     Time        `json:"last_call_at"`
 	Answered     bool        `json:"answered"`
+	// Restored says that the call may have been made before a restore, at another time and
+	// with another key. Lists don't know it.
+	Restored bool `json:"restored,omitempty"`
 	// Text explains the state. For a failed effect, it says why it was given up.
 	Text string `json:"-"`
 }
@@ -75,9 +79,11 @@ func (e *heldEffect) state() EffectState {
 	return EffectWaiting
 }
 
+func (e *heldEffect) restored() bool { return e.Message.Header.Get(recovery.Header) != "" }
+
 func (e *heldEffect) progress() Progress {
 	s, c := e.state(), e.calls
-	p := Progress{s, c.Calls, c.Unclear(), Time{c.BegunAt}, Time{c.CalledAt}, c.Answer != nil, s.Text()}
+	p := Progress{s, c.Calls, c.Unclear(), Time{c.BegunAt}, Time{c.CalledAt}, c.Answer != nil, e.restored(), s.Text()}
 	switch {
 	case s != EffectFailed:
 	case p.Answered:

@@ -68,6 +68,8 @@ func (o *Operator) PlanAgain(ctx context.Context, c Choice, a AgainOptions) (*Pl
 				return err
 			case e.calls.Answer != nil && !a.EvenIfAnswered:
 				return answered(ErrRefused, h.Consumer, h.MessageID).Then(". To make the call again as well, add ", Option("even-if-answered"))
+			case e.restored():
+				m.warn("if the call was made before the restore, it can take effect twice: it may have had another key")
 			case e.calls.Unclear() == 0:
 			case a.NewKey:
 				m.warn("if an earlier call was made, it takes effect twice: the destination can't recognise the repetition by its new key")

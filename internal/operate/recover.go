@@ -252,4 +252,7 @@ func (x *recoverer) adviseStart(r *Recovery) {
 	}
 	r.toDo("Have HTTP clients repeat their requests since the backup, with the same keys. Have producers resend the messages that a broker has deleted since.")
 	r.toDo("Only then run this command again with --finish. It protects the calls that are planned by then.")
+	if x.SameKeysSince.IsZero() {
+		r.toDo("Settle each of these calls yourself. If all effects keep their keys, finish with --same-keys-since instead, and workers do it; see --help.")
+	}
 }

@@ -65,7 +65,7 @@ func (b *backlog) await(ctx context.Context) error {
 		case len(left) == 0:
 			quiet++
 		case time.Since(began) >= b.Wait:
-			return Partly("the recovery is not finished, and the effects stay paused: %s. Run the command again when that is over. If none of these messages is from before the restore or repeats one, add ",
+			return Partly("the recovery is not finished, and the effects stay paused: %s. Run the command again when that is over. If workers refuse to start, stop all of them and run it without --finish. If none of these messages is from before the restore or repeats one, add ",
 				strings.Join(left, "; ")).Then(Option("ignore-backlog"))
 		default:
 			quiet = 0
@@ -169,7 +169,7 @@ func (b *backlog) inBroker(ctx context.Context, c reader) (string, error) {
 	saved, err := b.savedPositions(ctx, c.Name)
 	for partition, first := range b.acknowledged[c.Name] {
 		if isUnsaved(first, saved[partition]) && isUnsaved(now[partition], saved[partition]) {
-			return "has not saved its broker's position (if its workers refuse to start, run this command without --finish)", err
+			return "has not saved its broker's position yet", err
 		}
 	}
 	return "", err

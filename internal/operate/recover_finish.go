@@ -133,7 +133,7 @@ func (x *recoverer) finish(ctx context.Context, r *Recovery, by yekbar.Actor) (e
 		return err
 	}
 	if len(x.KeepPaused) > 0 {
-		r.toDo("Settle the unknown calls: yekbar effects list. Search each destination by customer, not by key.")
+		r.toDo("Settle the unknown calls: yekbar effects list. Search each destination by customer, not by key or order number.")
 		r.toDo("Then run this command again without --keep-paused.")
 		return nil
 	}
@@ -259,7 +259,7 @@ func (o *Operator) resumeWhere(ctx context.Context, r *Recovery, by yekbar.Actor
 
 func (x *recoverer) adviseEnd(r *Recovery) {
 	if slices.ContainsFunc(x.all, IsEffect) {
-		r.toDo("Settle the unknown calls as they appear: yekbar effects list. Search each destination by customer, not by key: a lost call may have had another key. Orders taken during the recovery are among them.")
+		r.toDo("Settle the unknown calls as they appear: yekbar effects list. Search each destination by customer, not by key or order number: both may have changed. Orders taken during the recovery are among them.")
 	}
 	r.toDo("Compare with the other systems: a lost transaction that nobody has repeated may have left messages and charges there.")
 	r.toDo("Erase personal data again, then run yekbar doctor and yekbar dead causes.")

@@ -216,7 +216,7 @@ func TestRecoverWaitsForTheBacklog(t *testing.T) {
 		s.recoverAll()
 		s.restore(backup)
 		s.start()
-		s.fails(s.finish, operate.ErrPartly, "without --finish")
+		s.fails(s.finish, operate.ErrPartly, "has not saved")
 	})
 }
 

@@ -193,13 +193,13 @@ func TestRecoverBringsBackWhatWasAcknowledgedOutOfOrder(t *testing.T) {
 				for _, id := range []string{"waits", "lost"} {
 					s.must(b.publisher.Publish(ctx, []*yekbar.Message{{Topic: b.topic, ID: id, Payload: []byte(id)}}))
 				}
-				_, err = source.Receive(ctx, 1)
+				waiting, err := source.Receive(ctx, 1)
 				s.must(err)
 				if command[0] == "rewind" { // recover needs no position here
 					s.must(s.store.SavePositions(ctx, "inventory", s.positions(source)))
 				}
 				takeAll(t, source, 1)
-				s.must(source.Close(ctx))
+				s.must(waiting[0].Nack(ctx, 0), source.Close(ctx))
 				s.call(0, "waiting", append(command, "--broker", b.url, "--reason", "restore")...)
 				source, err = b.open(ctx)
 				s.must(err)

@@ -77,6 +77,8 @@ func (p *Printer) Effect(e *operate.EffectDetails, raw, answer string) error {
 	f.addf("state", "%s: %s", e.EffectState, e.Text)
 	f.addHeld(e.Details)
 	switch {
+	case e.Restored && !e.Answered:
+		f.add("calls", "one may have been made at any time before the restore")
 	case e.Calls == 0:
 		f.add("calls", "none has begun")
 	case e.Answered:
@@ -86,10 +88,10 @@ func (p *Printer) Effect(e *operate.EffectDetails, raw, answer string) error {
 	default:
 		f.addf("calls", "%d begun; %d of them may have taken effect", e.Calls, e.UnclearCalls)
 	}
-	if !e.BegunAt.IsZero() && !e.BegunAt.Equal(e.CalledAt.Time) {
+	if !e.Restored && !e.BegunAt.IsZero() && !e.BegunAt.Equal(e.CalledAt.Time) {
 		f.add("first call", ago(e.Now, e.BegunAt)) // without those that certainly did nothing
 	}
-	if !e.CalledAt.IsZero() {
+	if !e.Restored && !e.CalledAt.IsZero() {
 		f.add("last call", ago(e.Now, e.CalledAt))
 	}
 	f.add("key", words.OrNone(e.Key))
@@ -119,7 +121,11 @@ func (p *Printer) effectAdvice(e *operate.EffectDetails) {
 		p.sentences("next", "repair what made the change fail. Then have a worker make the change, without a call:")
 		resolve("", "--done")
 	case operate.AdviceFindOut:
-		p.sentences("next", "ask the destination whether the call was made, for example by its key; after a restore, by customer. Then:")
+		how := "for example by its key"
+		if e.Restored {
+			how = "by customer: its key and its order number may have changed"
+		}
+		p.sentences("next", "ask the destination whether the call was made, "+how+". Then:")
 		resolve("it was made", "--done")
 		p.field("", "(add --answer FILE if the change that follows needs the answer)")
 		resolve("it was not", "--again")
