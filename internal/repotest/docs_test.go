@@ -191,7 +191,7 @@ func TestTheDocsLinkWhatExists(t *testing.T) {
 	t.Chdir(top)
 	links := 0
 	for page, text := range sources(t, ".md") {
-		for _, link := range markdownLink.FindAllStringSubmatch(text, -1) {
+		for _, link := range markdownLink.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {
 			if strings.Contains(link[2], "://") {
 				continue
 			}
