@@ -40,7 +40,7 @@ integration = $(addprefix ./internal/integration/,$(1))
 # Each package is in one of the four lists below, the slowest first. A new one is in PLAIN or in DATABASES.
 SERVERS   = ./internal/integration/... ./examples/orm ./examples/shop
 PLAIN     = $(call except,./cmd/yekbar ./internal/sim ./worker ./webhook ./broker/brokertest work,$(SERVERS))
-BROKERS   = $(call integration,sqlbroker kafka nats redis sqs outbox rabbit mqtt webhook endtoend proxy servers)
+BROKERS   = $(call integration,sqlbroker kafka nats recipes redis sqs outbox rabbit mqtt webhook endtoend proxy servers)
 PROGRAM   = $(call integration,install program proof console examples peers cmd/...)
 DATABASES = $(call except,$(call integration,sqlstore pgxstore) $(SERVERS),$(BROKERS) $(PROGRAM))
 

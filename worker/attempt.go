@@ -137,6 +137,9 @@ func (w *Worker) check(ctx context.Context, j *job, alone bool) (v verdict, deci
 	if j.urgent.Load() && j.id() != "" {
 		return w.parkUrgent(ctx, j)
 	}
+	if v, decided := w.waitsForPause(ctx, j); decided {
+		return v, true
+	}
 	if v, decided := w.parkBehindKey(ctx, j); decided {
 		return v, true
 	}

@@ -55,9 +55,26 @@ func (w *Worker) awaitFormer(ctx context.Context) error {
 		if !logged {
 			w.log.Info("the worker waits until those with its former name have stopped; then it moves their claims", "former", all[i].Name)
 		}
+		if !all[i].Paused {
+			w.warnOfTwoLines(ctx)
+		}
 		if !wait.For(ctx, askFormerEvery) {
 			return ctx.Err()
 		}
+	}
+}
+
+// warnOfTwoLines warns if ordered effects wait under the new name. The old workers don't see them.
+func (w *Worker) warnOfTwoLines(ctx context.Context) {
+	twoLines := yekbar.Warning{
+		Text: "effects with an ordering key were planned during a rolling rename, and later ones under the former name can overtake them",
+		Mend: "stop the old release, and check the order of these calls. Next time, run yekbar pause on the former name first",
+	}
+	if !w.performsEffects() || w.holding == nil || slices.Contains(w.warnings.All(), twoLines) {
+		return
+	}
+	if keys, err := w.holding.HeldKeys(ctx, w.p.Name()); err == nil && len(keys) > 0 { // after an error it is asked again
+		w.warnings.Saw(w.log, twoLines)
 	}
 }
 

@@ -143,5 +143,5 @@ func (w *Worker) lastAreUnclaimed(ctx context.Context) (unclaimed bool) {
 		}
 		unclaimed = true
 	}
-	return unclaimed
+	return unclaimed && w.confirmName(ctx) == nil // a rename may have taken the claims just now
 }

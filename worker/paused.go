@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/recovery"
@@ -12,8 +13,14 @@ import (
 // paused its consumer.
 const askPausedEvery = 2 * time.Second
 
+// pauseTrusted is how long an answer counts. A rename waits twice as long for a silent worker.
+const pauseTrusted = 30 * time.Second
+
 // operatorPause knows whether an operator has paused the consumer.
 type operatorPause struct {
+	answering sync.Mutex                // held while an answer is carried out
+	askedAt   atomic.Pointer[time.Time] // for the newest answer
+
 	mu            sync.Mutex
 	paused        bool
 	cancelReceive context.CancelFunc // ends the running call of Receive
@@ -79,7 +86,16 @@ func (w *Worker) readPaused(ctx context.Context) error {
 func (w *Worker) askPaused(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
+	asked := time.Now()
 	by, paused, err := w.operator.Paused(ctx, w.p.Name())
+	w.paused.answering.Lock()
+	defer w.paused.answering.Unlock()
+	if newest := w.paused.askedAt.Load(); newest != nil && asked.Before(*newest) {
+		return nil
+	}
+	if !outage(err) {
+		defer w.paused.askedAt.Store(&asked) // last, so that waitsForPause sees the answer
+	}
 	if err != nil {
 		if ctx.Err() == nil {
 			w.log.Debug("whether the consumer is paused could not be read", "error", err)
@@ -99,4 +115,23 @@ func (w *Worker) askPaused(ctx context.Context) error {
 	signal(w.poller.wake)
 	w.log.Info("the consumer was resumed")
 	return nil
+}
+
+// waitsForPause leaves a job untried while the consumer is paused. A worker that was frozen,
+// or cut off from the database, asks first: a rename may have moved its claims meanwhile.
+func (w *Worker) waitsForPause(ctx context.Context, j *job) (v verdict, decided bool) {
+	if asked := w.paused.askedAt.Load(); asked == nil || time.Since(*asked) <= pauseTrusted {
+		return verdict{}, w.paused.now()
+	}
+	if w.looker != nil { // a claim that is rolled back tells why the database is unavailable, as an attempt does
+		looking, cancel := context.WithTimeout(ctx, recordTimeout)
+		defer cancel()
+		if _, err := w.looker.Look(looking, j.m); err != nil && unavailable(err) {
+			return verdict{outage: err}, true
+		}
+	}
+	if err := w.askPaused(ctx); outage(err) {
+		return verdict{outage: err}, true
+	}
+	return verdict{}, w.paused.now()
 }

@@ -53,18 +53,19 @@ type comparing struct {
 	Comparison
 	consumer string
 	claims   yekbar.OperatorStore
-	// byID and byTopicAndID give a message the ID of its claim: without a
-	// scope, and with the topic as the scope. They are used for nothing else.
-	byID, byTopicAndID *yekbar.Consumer[*memstore.Tx]
+	// byScope give a message the ID of its claim, with each ready scope. They are used
+	// for nothing else.
+	byScope []*yekbar.Consumer[*memstore.Tx]
 }
 
 func (c *comparing) compare(ctx context.Context, positioner broker.Positioner, positions yekbar.PositionStore) (err error) {
 	handle := func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }
-	if c.byID, err = yekbar.NewConsumer(c.consumer, memstore.New(), handle, yekbar.Config{}); err != nil {
-		return err
-	}
-	if c.byTopicAndID, err = yekbar.NewConsumer(c.consumer, memstore.New(), handle, yekbar.Config{Scope: yekbar.ScopeTopic}); err != nil {
-		return err
+	for _, scope := range []func(*yekbar.Message) string{nil, yekbar.ScopeTopic, yekbar.ScopeOrigin} {
+		ids, err := yekbar.NewConsumer(c.consumer, memstore.New(), handle, yekbar.Config{Scope: scope})
+		if err != nil {
+			return err
+		}
+		c.byScope = append(c.byScope, ids)
 	}
 	saved, err := positions.Positions(ctx, c.consumer)
 	if err != nil {
@@ -111,7 +112,7 @@ func (c *comparing) look(ctx context.Context, positioner broker.Positioner, afte
 }
 
 func (c *comparing) hasClaim(ctx context.Context, m *yekbar.Message) (bool, error) {
-	for _, ids := range []*yekbar.Consumer[*memstore.Tx]{c.byID, c.byTopicAndID} {
+	for _, ids := range c.byScope {
 		claim, err := ids.Identify(m)
 		if err != nil {
 			continue // the message has no usable ID; it was set aside under another one

@@ -2,14 +2,17 @@ package settings_test
 
 import (
 	"bytes"
+	"context"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/service"
+	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -59,6 +62,33 @@ func TestARollingRename(t *testing.T) {
 		}
 		s.wantLog(p, "")
 	})
+	for name, pauses := range map[string]bool{"of ordered effects is warned of": false, "unless they are paused": true} {
+		onSite(t, name, func(s *site) {
+			s.must(s.store.SetPaused(s.Context(), "charge", pauses, ada))
+			s.start(release{})
+			s.pass(time.Minute)
+			p := s.start(release{effect: "pay", caller: worker.Config{FormerNames: []string{"charge"}}})
+			s.must(s.store.InTx(s.Context(), func(ctx context.Context, tx tx) error {
+				return p.charges.Plan(ctx, tx, &yekbar.Message{ID: "1", OrderingKey: "ann"})
+			}))
+			s.pass(time.Minute)
+			s.wantLog(p, map[bool]string{false: "can overtake them"}[pauses])
+		})
+	}
+	onSite(t, "stops a worker that was cut off, before its first claim", func(s *site) {
+		s.order(1, 1)
+		s.run(release{})
+		store := &cutOff{Store: s.store}
+		s.start(release{store: store})
+		s.pass(time.Second)
+		store.cut.Store(true)
+		s.pass(61500 * time.Millisecond)
+		s.must(s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
+		store.cut.Store(false)
+		s.order(1, 1)
+		s.pass(time.Minute)
+		s.wantExact(1)
+	})
 	for name, orders := range map[string]int{"stops a busy worker that it has overlooked": 3, "and an idle one": 0} {
 		onSite(t, name, func(s *site) {
 			s.order(1, 3)
@@ -75,6 +105,18 @@ func TestARollingRename(t *testing.T) {
 			s.wantPaused("charge", false)
 		})
 	}
+}
+
+type cutOff struct {
+	*memstore.Store
+	cut atomic.Bool
+}
+
+func (s *cutOff) Paused(ctx context.Context, consumer string) (yekbar.Actor, bool, error) {
+	if s.cut.Load() {
+		return yekbar.Actor{}, false, yekbar.ErrUnavailable
+	}
+	return s.Store.Paused(ctx, consumer)
 }
 
 func TestTwoConsumersOfOneQueue(t *testing.T) {
