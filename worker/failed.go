@@ -82,7 +82,7 @@ func (a *attempt) failed(j *job, err error) verdict {
 	}
 	e := a.collectEvidence(j, err)
 	r := blame(err, e)
-	if r.inARow {
+	if r.inARow && j.id() != "" { // without an ID it can't be parked, and would stay the only probe of a pause
 		e.releaseBroken = w.handlerFailed(ctx, j, err)
 		r = blame(err, e)
 	}

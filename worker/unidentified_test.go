@@ -120,3 +120,29 @@ func TestAnIDThatFailsOnceKeepsTheOrder(t *testing.T) {
 		}
 	})
 }
+
+func TestAMessageWithoutItsIDDoesNotKeepAConsumerPaused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, nil)
+		publish(t, l.broker, keyMessages("bad", 2)...)
+		l.start(func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
+			if m.OrderingKey == "bad" {
+				return errors.New("bad")
+			}
+			return apply(tx, m)
+		}, yekbar.Config{ID: func(m *yekbar.Message) (string, string, error) {
+			if m.ID == "" {
+				return "", "", yekbar.RetryAfter(errRegistry, time.Second)
+			}
+			return "", m.ID, nil
+		}}, worker.Config{FailureLimit: 2, MaxAttempts: 3})
+		for _, m := range []*yekbar.Message{withoutID("x"), {ID: "good"}} {
+			runFor(time.Minute)
+			publish(t, l.broker, m)
+		}
+		runFor(10 * time.Minute)
+		if err := l.appliedOnce("good"); err != nil {
+			t.Error(err)
+		}
+	})
+}
