@@ -191,7 +191,8 @@ func (w *Worker) enforce(ctx context.Context, j *job, r ruling, err error, losse
 		// pause slows down a handler that does this always.
 		w.logFailure(j, "the handler left its transaction", err, w.config.Backoff.Min)
 		v = verdict{decision: w.postpone(j, w.config.Backoff.Min), database: dbAnswered}
-	case j.id() == "" && j.urgent.Load() && !r.atOnce: // the broker may give it up, and it can't be parked
+	case j.id() == "" && !r.atOnce && (j.urgent.Load() || j.failures.Failed >= w.config.MaxAttempts):
+		// An urgent one can't wait, or be parked. With this reason, revive doesn't park it either.
 		v = w.setAside(ctx, j, yekbar.ReasonIdentity, err, j.failures)
 	case r.atOnce || r.reason != "" && j.failures.Failed >= w.config.MaxAttempts:
 		v = w.setAside(ctx, j, r.reason, err, yekbar.Attempts{Failed: max(1, j.failures.Failed), Errors: j.failures.Errors})
