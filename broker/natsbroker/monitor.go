@@ -29,7 +29,8 @@ type snapshot struct {
 // A monitor compares each snapshot with the previous one, to find messages that the
 // stream removed before the consumer got them, and changes of the consumer.
 type monitor struct {
-	start sync.Once // runs with the first Receive
+	start     sync.Once   // runs with the first Receive
+	unencoded atomic.Bool // a message has come that needs SourceConfig.Verbatim
 
 	mu       sync.Mutex // held while a snapshot is read and compared
 	last     snapshot

@@ -31,6 +31,9 @@ func (s *Source) Risks(context.Context) ([]broker.Risk, error) {
 			"the consumer %q gives a message up after %d deliveries (max_deliver), and each crash, restart or lost lease counts. "+
 				"A message is lost if they are used up before a worker has stored it, for example while the database is down", durable, consumer.MaxDeliver)
 	}
+	if s.monitor.unencoded.Load() {
+		add("set verbatim=true, with a time after the rollout as verbatim_from", "a sender doesn't percent-encode its IDs, so two of them may be read as the same one")
+	}
 	if now.streamUnknown() {
 		return risks, fmt.Errorf("yekbar/broker/natsbroker: the settings of the stream %q can't be read: allow the user to publish to $JS.API.STREAM.INFO.%[1]s", name)
 	}

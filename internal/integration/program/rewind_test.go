@@ -165,7 +165,7 @@ func (o *installation) rewind(b rewindable) {
 	o.call(0, "nothing to do", args...)
 	o.call(0, "rewind inventory", "audit")
 	// The exit status is 1 because the test server doesn't fsync.
-	o.call(1, "yekbar rewind has the broker deliver again", "doctor", "--json", "--broker", b.url, "--consumer", "inventory", "--retention", "2160h")
+	o.call(1, "the acknowledged messages have claims", "doctor", "--json", "--broker", b.url, "--consumer", "inventory", "--retention", "2160h")
 	source, err = b.open(ctx)
 	fatal(err)
 	if got := takeAll(t, source, 3); got != "2 3 4" {
