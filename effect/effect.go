@@ -60,6 +60,7 @@ type Effect[Tx any] struct {
 	do     DoFunc
 	then   ThenFunc[Tx]
 	config Config
+	sent   sentKeys
 	// consumer applies a planned message. Its handler is the ThenFunc.
 	consumer *yekbar.Consumer[Tx]
 }
