@@ -45,7 +45,7 @@ func (e *examination) consumer(c yekbar.ConsumerStatus, now time.Time) {
 	name := words.ShellQuote(c.Name)
 	switch {
 	case c.Paused:
-		e.add("consumers", Warning, "when it may go on, run yekbar resume "+name+" --reason TEXT", "%s: paused by %s: %s", c.Name, c.PausedBy.Name, c.PausedBy.Reason)
+		e.add("consumers", Warning, operate.HowToResume(c), "%s: paused by %s: %s", c.Name, c.PausedBy.Name, c.PausedBy.Reason)
 	case operate.SelfPaused(now, c):
 		e.add("consumers", Problem, "remove the cause, and it goes on by itself. The errors are in the workers' log, and in yekbar parked list "+name,
 			"%s has paused itself: %s", c.Name, c.SelfPauseReason)
