@@ -153,6 +153,7 @@ func (d *delivery) Message() (*yekbar.Message, error) {
 	}
 	if s := d.source; !s.config.Verbatim && !binding.Encoded(m) {
 		s.warnEncoding.Do(func() {
+			s.monitor.unencoded.Store(true)
 			s.config.Logger.Warn("a sender of CloudEvents does not percent-encode attributes, so two different IDs may be read as the same one; see SourceConfig.Verbatim",
 				"stream", s.config.Stream, "subject", m.Topic, "source", m.Source)
 		})

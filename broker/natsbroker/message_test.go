@@ -186,6 +186,9 @@ func TestWarningAboutPercentEncoding(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		if s.monitor.unencoded.Load() != (test.want > 0) {
+			t.Errorf("%+v: Risks and the log disagree", test)
+		}
 		if got := strings.Count(log.String(), "percent-encode"); got != test.want {
 			t.Errorf("%+v: %d warnings: %s", test, got, &log)
 		}
