@@ -152,6 +152,9 @@ func (h *Handler[Tx]) call(ctx context.Context, tx Tx, m *yekbar.Message) ([]byt
 	acceptOnlyGzip(r.Header)
 	w := newRecorder(h.config.MaxBody)
 	if err := h.serve(w, r, tx); err != nil {
+		if errors.Is(err, yekbar.ErrIgnored) { // the consumer would commit without an answer
+			return nil, errors.New("yekbar/httpkey: a request needs an answer: write one, and don't return yekbar.ErrIgnored")
+		}
 		return nil, err
 	}
 	a, err := w.finish()

@@ -187,6 +187,7 @@ func TestAFailureLeavesTheKeyFree(t *testing.T) {
 		serve  memFunc
 		status int
 	}{
+		"ErrIgnored": {func(http.ResponseWriter, *http.Request, *memstore.Tx) error { return yekbar.ErrIgnored }, http.StatusInternalServerError},
 		"status 409": {func(w http.ResponseWriter, _ *http.Request, _ *memstore.Tx) error {
 			http.Error(w, "sold out", http.StatusConflict)
 			return nil
