@@ -53,7 +53,8 @@ func insist[R any](w *world, name string, makePlan planner[R]) {
 			p.dead, over = true, err == nil || w.violation != ""
 		})
 		if !over {
-			sleep(writes.late + time.Second) // a person is slower than a late request
+			sleep(writes.late) // a person is slower than a late request
+			w.pause(10 * time.Second)
 		}
 	}
 }

@@ -71,6 +71,10 @@ var features = map[string]string{
 	"requests":  "clients send HTTP requests with keys",
 }
 
+// rareFeatures are on half as often. They make a run long, or hide a case that seeds with all
+// other features need too.
+var rareFeatures = []string{"restore", "settings", "rename", "pause", "survivor", "generated", "registry", "topic"}
+
 const (
 	timeout   = 10 * time.Second // of a handler, and of a call
 	retention = 4 * time.Minute  // with the feature of this name
@@ -103,6 +107,9 @@ func newConfig(r *rand.Rand) config {
 	share := pick(r, 0.25, 0.5, 0.75, 1)
 	for _, f := range slices.Sorted(maps.Keys(features)) {
 		c.on[f] = r.Float64() < share && !slices.Contains(strings.Split(*without, ","), f)
+	}
+	for _, f := range rareFeatures {
+		c.on[f] = c.on[f] && pick(r, true, false)
 	}
 	backoff := yekbar.Backoff{Min: pick(r, 100*time.Millisecond, time.Second), Max: pick(r, 2*time.Second, 20*time.Second)}
 	c.consumer = yekbar.Config{Timeout: timeout, Retry: yekbar.Backoff{Tries: pick(r, 1, 2, 5)}}
@@ -140,9 +147,6 @@ func newConfig(r *rand.Rand) config {
 		c.effect.Rate = pick(r, 0.2, 2, 50)
 	}
 	c.caps.Subscription = "orders"
-	for _, f := range []string{"generated", "registry", "topic"} { // each hides a case, which seeds with all features need too
-		c.on[f] = c.on[f] && pick(r, true, false)
-	}
 	c.sameKeys = c.on["restore"] && !c.on["generated"] && pick(r, true, true, false)
 	return c
 }

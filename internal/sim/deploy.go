@@ -62,7 +62,7 @@ func (w *world) rollOut(r release) {
 		renames = r.name != w.releases[0].name
 	})
 	for slot := range w.processes {
-		if slot > 0 && slot == w.processes-1 && renames && w.oneIn(5) {
+		if slot > 0 && slot == w.processes-1 && renames && w.oneIn(3) {
 			w.stall(slot)
 		}
 		w.locked(func() {
@@ -80,14 +80,15 @@ func (w *world) rollOut(r release) {
 // stall lets the last old process run on. It may be cut off for so long that it seems dead.
 func (w *world) stall(slot int) {
 	const step = 10 * time.Second
-	for i := range 10 {
+	for i := range 9 {
 		w.locked(func() {
 			w.publish()
 			w.publishOldCopy()
-			switch p, fault := w.live[slot], pick(w.random, "freeze", "outage", ""); {
+			switch p, fault := w.live[slot], pick(w.random, "freeze", "outage", "outage", ""); {
 			case i > 0 || p == nil || !w.on[fault]:
 			case fault == "freeze":
 				p.suffer(fault)
+				p.thaw = time.Now().Add(8 * step)
 			default:
 				w.log("*** %s: the database is down for %v", p.name, 8*step)
 				w.downUntil[fmt.Sprint("database", slot)] = time.Now().Add(8 * step)

@@ -3,11 +3,13 @@
 //
 // One seed chooses a configuration, a workload and faults. One to four processes run a
 // worker, a worker of effects, a relay, a consumer of the relay's output, and an HTTP
-// handler with keys. Two operators change held messages. First comes a storm of faults,
-// then a calm in which everything must get done. The checks run at each commit,
-// acknowledgement, publication and call. Only exported API is used.
+// handler with keys. People change held messages, deploy releases and restore the database.
+// First comes a storm of faults, then a calm in which everything must get done. The checks
+// run at each commit, acknowledgement, publication and call. Each refusal, warning and alarm
+// must come when it is due, and never without a cause.
 //
 //	seeds.go      runs seeds, and tells the story of one that fails
+//	occasions.go  counts the seeds that reach a rare case
 //	config.go     the configuration of a seed
 //	world.go      the course of one run
 //	checks.go     the guarantees
@@ -19,6 +21,16 @@
 //	operator.go   people who replay, correct, discard and restore messages
 //	erase.go      messages that are erased, or expire
 //	restore.go    a database that goes back to a backup; a broker that is rewound
+//	alarm.go      workers that find the restore
+//	recover.go    a person who runs yekbar recover
+//	pause.go      people who pause one consumer, or everything
+//	command.go    commands, which fail and are repeated
+//	release.go    the names and settings of a release
+//	deploy.go     rollouts and rollbacks
+//	mistakes.go   wrong releases, which must be refused
+//	rename.go     claims that move to another name
+//	settings.go   the settings that the database remembers
+//	warnings.go   the causes of warnings
 //	limit.go      a broker that gives a message up after some deliveries
 //	process.go    processes, which are killed, frozen and stopped
 //	network.go    the faults of a call
@@ -29,6 +41,7 @@
 //
 // Name it in features. Let its calls pass through call, so that they meet faults. Give it
 // items, check them in checks.go, and plant a bug in planted_test.go that the check finds.
+// A new warning needs its cause in warnings.go.
 //
 // # Why the checks have no races
 //
@@ -39,7 +52,10 @@
 // # Not covered
 //
 //   - PostgreSQL, MariaDB, real adapters, and clocks that differ.
-//   - Workers of earlier releases.
+//   - Workers of earlier releases of Yekbar, imports, and a second restore.
+//   - A release that makes other keys runs only its checks. It would apply copies again.
+//   - During the rename of an effect, calls that wait under different names have no order.
+//   - Only an idle worker survives a restore.
 //   - A message may be lost after its last delivery, because faults can keep every process
 //     from storing it. The check is that no worker runs it without having tried that.
 //   - A frozen process reaches nothing, but its timers run.

@@ -11,10 +11,39 @@ import (
 // An occasion is something that a check needs, and that only some seeds reach. Without a count,
 // a change could end it unnoticed.
 
-// occasions has for each one the number of seeds among which it must occur. About 20 of
-// them reach it.
+// occasions has for each one the number of seeds among which it must occur. On average,
+// 15 or more of them reach it.
 var occasions = map[string]uint64{
-	"a consumer is renamed": 200,
+	"a client repeats a lost request":             200,
+	"a consumer is renamed":                       200,
+	"a recovery is finished":                      200,
+	"a rename is reversed":                        200,
+	"a rollback ends a warning":                   1000,
+	"a silent worker loses its name":              5000,
+	"a waiting effect moves":                      200,
+	"alarm: at a start":                           1000,
+	"alarm: by a survivor":                        200,
+	"an effect is renamed":                        200,
+	"everything is paused":                        200,
+	"killed: pause --all":                         200,
+	"killed: recover":                             200,
+	"killed: recover --finish":                    200,
+	"killed: resume --all":                        200,
+	"marked: a lost call whose key is forgotten":  1000,
+	"marked: a lost call whose key is remembered": 5000,
+	"marked: a lost call with another ID":         5000,
+	"marked: a lost call, for a person":           1000,
+	"refused: a second consumer":                  200,
+	"refused: a start before the recovery":        1000,
+	"refused: a survivor":                         200,
+	"refused: a switched scope":                   200,
+	"refused: an edited ID":                       1000,
+	"refused: an old binary":                      200,
+	"warned: Entity":                              1000,
+	"warned: ID":                                  200,
+	"warned: Rate":                                200,
+	"warned: Retention":                           1000,
+	"warned: Scope":                               1000,
 }
 
 // occurred needs the lock.

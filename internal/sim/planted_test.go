@@ -51,18 +51,41 @@ var plantedBugs = []plantedBug{
 	{"a follower is parked before the message in front of it", "order: m", "worker/queue.go", "return j.before == nil || j.before.next == acknowledge", "return true"},
 	{"a stuck handler keeps what its attempt took", "liveness|leak", "worker/stuck.go", "\tdefer a.release()\n", ""},
 	{"a message is applied although its claim may be deleted", "twice|revived", "worker/retention.go", `if !w.mayBeTooOld(j) || j.id() == "" {`, "if true {"},
-	{"a restored database is not noticed", "restore", "worker/positions.go", "if maps.Equal(saved, now) {\n\t\treturn nil", "if maps.Equal(saved, now) || true {\n\t\treturn nil"},
+	{"a restored database is not noticed", "refusal", "worker/positions.go", "|| maps.Equal(saved, now) {", "|| maps.Equal(saved, now) || true {"},
 	{"a message that is too large to be stored is acknowledged", "early ack", "worker/too_large.go", "return verdict{decision: d, database: dbAnswered}", "return stored"},
 	{"a message near the broker's delivery limit runs before it is stored", "limit", "worker/attempt.go", `if j.urgent.Load() && j.id() != "" {`, "if false {"},
 	{"a message near the delivery limit is stored before the one in front of it", "order: m", "worker/queue.go", "\tif j.key == \"\" {\n\t\treturn q.move(j, nil)", "\tif j.urgent.Load() && j.key != \"\" && len(q.lines[j.key]) > 1 {\nq.lines[j.key] = slices.Insert(q.lines[j.key], 1, j)\nq.behind++\nreturn nil\n}\n\tif j.key == \"\" {\n\t\treturn q.move(j, nil)"},
 	{"a message without an ID gets one", "guessed", "consumer.go", "\tsource, id, err := c.config.ID(m)\n", "\tsource, id, err := c.config.ID(m)\nif id == \"\" {\nid, err = string(m.Payload), nil\n}\n"},
 	{"a request is answered although its COMMIT failed", "answer", "httpkey/handler.go", "\tcase err != nil:\n\t\th.answerError(w, x, err)\n", "\tcase err != nil && x.answer != nil:\nx.answer.send(w)\ncase err != nil:\n\t\th.answerError(w, x, err)\n"},
+
+	{"a switched scope is accepted", "refusal", "worker/settings.go", "\t\t\tcase has:", "\t\t\tcase has && false:"},
+	{"ScopeGlobal counts as another scope", "false warning|refusal|no warning", "worker/settings.go", " || same(c.Scope, yekbar.ScopeGlobal)", ""},
+	{"a dropped rate gets no warning", "no warning", "internal/settings/compare.go", "before.Rate && !now.Rate", "false"},
+	{"a warning outlasts its rollback", "false warning", "internal/settings/compare.go", "delete(s.Changed, r.field)", ""},
+	{"a rename doesn't wait for the old workers", "twice|repeat|order|version", "worker/former.go", "if i < 0 {", "if true {"},
+	{"a worker that was cut off goes on under its former name", "twice|repeat|order|version", "worker/paused.go", "pauseTrusted = 30 * time.Second", "pauseTrusted = time.Hour"},
+	{"late rows stay under a former name", "liveness", "worker/worker.go", "{true, moveLateEvery,", "{false, moveLateEvery,"},
+	{"a rename forgets the settings", "no warning|refusal", "store/memstore/registry.go", "cmp.Or(c.settings, f.settings)", "cmp.Or(c.settings)"},
+	{"a rename can't be reversed", "ended", "store/memstore/registry.go", "slices.Contains(r.FormerNames, c.renamedTo)", "false"},
+	{"an old binary is accepted", "refusal|ended", "store/memstore/registry.go", `case c.renamedTo != "":`, "case false:"},
+	{"a second consumer shares the queue", "refusal", "worker/rivals.go", "!canShare ||", "!canShare || true ||"},
+	{"other keys raise the alarm", "false alarm", "worker/gap.go", "case !restored || before.OtherKeys(c):", "case !restored && false:"},
+	{"the alarm pauses no effect", "no alarm", "worker/alarm.go", "if c.Subscription == effectsSubscription && !c.Paused {", "if false {"},
+	{"a surviving worker raises no alarm", "no alarm", "worker/positions.go", "errors.Join(err, w.raiseAlarm(ctx))", "err"},
+	{"effects start before the consumer's checks", "no alarm", "service/run.go", "s.awaitConsumers(ctx)", ""},
+	{"a recovery leaves the acknowledgements behind a position", "lost|false alarm|ended|order", "internal/operate/rewind.go", "numeric && !goesBack", "numeric && !goesBack && false"},
+	{"a recovery doesn't wait for the backlog", "repeat", "internal/operate/recover_finish.go", "case r.DryRun || x.IgnoreBacklog:", "case true:"},
+	{"a recovery trusts keys that may have changed", "repeat", "internal/operate/recover_finish.go", " && h.State == yekbar.StateParked && ", " && false && "},
+	{"Repeat counts from the recovery, not from the backup", "repeat", "internal/recovery/mark.go", "c.Calls++\n\t\tc.BegunAt = since", "c.Calls++\n\t\tc.BegunAt = c.Now"},
+	{"a recovery leaves the alarm", "false alarm", "internal/settings/loss.go", "err == nil && !s.LostAt.IsZero()", "false"},
+	{"a new consumer or effect misses the pause", "repeat|paused", "internal/recovery/state.go", `if err != nil || s.Stage == "" {`, "if true {"},
+	{"relays ignore the pause of everything", "paused", "internal/operate/pause_all.go", "relays.PauseRelays(ctx, true)", "nil"},
 }
 
 func (b plantedBug) plant(t *testing.T) string {
 	path, err := overlay.Write(t.TempDir(), "../..", overlay.Edit{File: b.file, Old: b.right, New: b.wrong})
 	if err != nil {
-		t.Fatalf("%s: %v", b.name, err)
+		t.Errorf("%s: %v", b.name, err)
 	}
 	return path
 }

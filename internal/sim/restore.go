@@ -24,7 +24,7 @@ type backup struct {
 // restore makes a backup, and later loses the database. The recovery may end in the calm.
 func (w *world) restore() {
 	var s survivor
-	if w.on["survivor"] && w.oneIn(2) {
+	if w.on["survivor"] {
 		s = w.startSurvivor()
 		w.pause(20 * w.latency) // its claim is made before the backup, or after it
 	}
@@ -62,7 +62,7 @@ func (w *world) restore() {
 			go w.client(it)
 		}
 	})
-	if w.on["pause"] && w.oneIn(4) {
+	if w.on["pause"] && w.oneIn(2) {
 		w.pauseAll()
 	}
 	go w.finishRecovery(restoredAt)

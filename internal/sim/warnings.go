@@ -71,6 +71,8 @@ func (p *process) hasCause(warning string) bool {
 		return p.ranBeside(func(r release) bool { return r.keepsLong != p.release.keepsLong })
 	case about("Entity is"):
 		return p.ranBeside(func(r release) bool { return r.entity != p.release.entity })
+	case about("can overtake them"):
+		return p.release.renamed[effectRole]
 	case about("the same version"):
 		return p.on["versions"]
 	}
