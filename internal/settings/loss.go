@@ -20,7 +20,7 @@ func Alarm() yekbar.Actor {
 func (s *Settings) Loss(now time.Time) (report yekbar.Warning, lost bool) {
 	return yekbar.Warning{
 		Text: fmt.Sprintf("at %s a worker found that the database was restored, or failed over, to an earlier moment, and had lost claims", words.Time(s.LostAt)),
-		Mend: "stop all workers and run yekbar recover, which gets the lost messages back and keeps calls from being made twice",
+		Mend: "stop all workers and run yekbar recover. If you have done that, complete it with --finish",
 	}, recent(s.LostAt, now)
 }
 
