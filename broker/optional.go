@@ -88,7 +88,11 @@ type Examined interface {
 type Risk struct {
 	Text string // what is lost, and when
 	Mend string // what to do
-	// Always says that the adapter names this risk whatever the settings are. No repair ends
-	// it, so a worker only logs it.
-	Always bool
+}
+
+// Inherent is an optional interface of an Examined source.
+type Inherent interface {
+	// IsInherent reports whether Risks names a risk whatever the settings are. No repair
+	// ends it, so a worker only logs it.
+	IsInherent(r Risk) bool
 }

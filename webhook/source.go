@@ -104,11 +104,15 @@ func (s *Source) Risks(context.Context) ([]broker.Risk, error) {
 	if s.config.Format != GitHub {
 		return nil, nil
 	}
-	return []broker.Risk{{
-		Text:   "GitHub never repeats a request by itself: one that comes during a crash or an outage is lost",
-		Mend:   "redeliver failed deliveries within 3 days, in the webhook's settings or with GitHub's API",
-		Always: true,
-	}}, nil
+	return []broker.Risk{gitHubRisk}, nil
+}
+
+// IsInherent implements broker.Inherent.
+func (s *Source) IsInherent(r broker.Risk) bool { return r == gitHubRisk }
+
+var gitHubRisk = broker.Risk{
+	Text: "GitHub never repeats a request by itself: one that comes during a crash or an outage is lost",
+	Mend: "redeliver failed deliveries within 3 days, in the webhook's settings or with GitHub's API",
 }
 
 // Capabilities declares what HTTP can do. The lease is Config.Wait, and it can't be

@@ -234,7 +234,7 @@ func TestOnlyGitHubIsARisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		if risks, err := s.Risks(t.Context()); errors.Join(err, s.Close(t.Context())) != nil || len(risks) != want {
-			t.Errorf("with %v, Risks returned %v, %v; want %d risks", format, risks, err, want)
+			t.Errorf("with %v, Risks returned %q, %v; want %d risks", format, risks, err, want)
 		}
 	}
 }

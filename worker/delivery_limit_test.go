@@ -272,7 +272,7 @@ func TestWhatADeliveryLimitCanStillLose(t *testing.T) {
 				if c, held := l.broker.Counts(topic), heldMessages(t, l.store); c.Exhausted != 1 || len(held) > 0 {
 					t.Errorf("the broker's counts are %+v, and the database holds %v; want the message lost", c, held)
 				}
-				for _, want := range []string{test.warning, "the broker has a delivery limit", "neither applied nor stored"} {
+				for _, want := range []string{test.warning, "Remove the limit", "neither applied nor stored"} {
 					if !strings.Contains(log.String(), want) {
 						t.Errorf("the log lacks %q:\n%.2000s", want, &log)
 					}
@@ -299,7 +299,7 @@ func (s examinedSource) Risks(ctx context.Context) ([]broker.Risk, error) {
 }
 
 func TestTheBrokersRisksAreLoggedAtTheStart(t *testing.T) {
-	for hangs, want := range map[bool]string{false: "it forgets: remind it", true: "could not be checked"} {
+	for hangs, want := range map[bool]string{false: `risk="it forgets" repair="remind it"`, true: "could not be checked"} {
 		synctest.Test(t, func(t *testing.T) {
 			var log strings.Builder
 			var handled atomic.Int64

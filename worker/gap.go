@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
 // A gap is a run of acknowledged messages without claims. A restore makes one, but so does a
@@ -113,7 +113,7 @@ func (w *Worker) logHiddenGap(ctx context.Context, saved map[string]string) {
 			Mend: "remove Config.TakesOver. After a restore, follow the advice in the worker's log",
 		}
 		w.log.Error(hidden.Text+". "+w.recoverAdvice(saved), "message", id)
-		w.warnings.Raise(slog.New(slog.DiscardHandler), hidden)
+		w.warnings.Raise(warning.Unlogged, hidden)
 	}
 }
 

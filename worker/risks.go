@@ -2,14 +2,18 @@ package worker
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
 // risksEvery is the pause between two looks at the broker's settings.
 const risksEvery = 5 * time.Minute
+
+const brokerCanLose = "the broker can lose messages"
 
 // logRisks says what the broker can still lose. Nothing that it finds stops the worker.
 func (w *Worker) logRisks(ctx context.Context) {
@@ -18,18 +22,17 @@ func (w *Worker) logRisks(ctx context.Context) {
 		w.log.Warn("the broker has a delivery limit. The worker parks a message that is near it. A message can still be lost if it is too large for the database, "+
 			"or if each of its remaining deliveries ends before it is stored. Remove the limit, or give the broker a place for dead letters", "limit", limit)
 	case limit > 0:
-		w.warnings.Raise(w.log, yekbar.Warning{
-			Text: "the broker has a delivery limit, and a crash loop loses messages. With Strict order, or a store that can't hold messages, the worker can't park them",
-			Mend: "remove the limit, and restart the worker",
-		}, "limit", limit)
+		const text = "the broker has a delivery limit, and a crash loop loses messages: with Strict order, or a store that can't hold messages, the worker can't park them"
+		w.log.Error(text+". Remove the limit, or give the broker a place for dead letters", "limit", limit)
+		w.warnings.Raise(warning.Unlogged, yekbar.Warning{Text: text, Mend: "remove the limit, and restart the worker"})
 	}
 	risks, err := w.askRisks(ctx)
 	if err != nil && ctx.Err() == nil {
 		w.log.Info("the broker's settings could not be checked for ways to lose messages; yekbar doctor --broker tries that too", "error", err)
 	}
 	for _, r := range risks {
-		if r.Always {
-			w.log.Warn("the broker can lose messages", "risk", r.Text, "repair", r.Mend)
+		if w.isInherent(r) {
+			w.log.Warn(brokerCanLose, "risk", r.Text, "repair", r.Mend)
 		}
 	}
 }
@@ -45,12 +48,19 @@ func (w *Worker) askRisks(ctx context.Context) ([]broker.Risk, error) {
 	risks, err := examined.Risks(ctx)
 	var found []yekbar.Warning
 	for _, r := range risks {
-		if !r.Always {
-			found = append(found, yekbar.Warning{Text: "the broker can lose messages: " + r.Text, Mend: r.Mend})
+		if !w.isInherent(r) {
+			found = append(found, yekbar.Warning{Text: brokerCanLose + ": " + r.Text, Mend: r.Mend})
 		}
 	}
 	if ctx.Err() == nil && !outage(err) { // no answer is no repair
-		w.risks.Keep(w.log, found)
+		for _, fresh := range w.risks.Keep(warning.Unlogged, found) {
+			w.log.Warn(brokerCanLose, "risk", strings.TrimPrefix(fresh.Text, brokerCanLose+": "), "repair", fresh.Mend)
+		}
 	}
 	return risks, err
+}
+
+func (w *Worker) isInherent(r broker.Risk) bool {
+	s, ok := w.source.(broker.Inherent)
+	return ok && s.IsInherent(r)
 }

@@ -49,8 +49,10 @@ func (w *Worker) checkRivals(ctx context.Context) error {
 	if len(all) == 0 {
 		return nil
 	}
-	if by, _, err := w.operator.Paused(ctx, w.p.Name()); err != nil || by == settings.Renamed() {
-		return err // the other one is this consumer under its new name, as register will say
+	for _, c := range append([]yekbar.ConsumerStatus{{Name: w.p.Name()}}, all...) {
+		if by, _, err := w.operator.Paused(ctx, c.Name); err != nil || by == settings.Renamed() {
+			return err // they are two names of one consumer, and register refuses the former one
+		}
 	}
 	signs, err := w.readSigns(ctx)
 	if err != nil {

@@ -122,11 +122,17 @@ func (s *ShareSource) Capabilities() broker.Capabilities { return s.caps }
 // source was opened. Every share group has one. It also has the risks of [Source.Risks].
 func (s *ShareSource) Risks(ctx context.Context) ([]broker.Risk, error) {
 	risks, err := topicRisks(ctx, s.admin, s.config.Topics)
-	return append(risks, broker.Risk{
-		Text:   fmt.Sprintf("the share group %q gives a message up after %d deliveries, and each crash counts. The message is then lost, unless the group has a dead letter topic", s.config.Group, s.caps.MaxAttempts),
-		Mend:   "use a consumer group, which has no limit. Or raise the limit (deliveries=10&ensure=true; before Kafka 4.4, group.share.delivery.count.limit on the brokers), and from 4.4 on set the group's errors.deadletterqueue.topic.name",
-		Always: true,
-	}), err
+	return append(risks, s.limitRisk()), err
+}
+
+// IsInherent implements broker.Inherent.
+func (s *ShareSource) IsInherent(r broker.Risk) bool { return r == s.limitRisk() }
+
+func (s *ShareSource) limitRisk() broker.Risk {
+	return broker.Risk{
+		Text: fmt.Sprintf("the share group %q gives a message up after %d deliveries, and each crash counts. The message is then lost, unless the group has a dead letter topic", s.config.Group, s.caps.MaxAttempts),
+		Mend: "use a consumer group, which has no limit. Or raise the limit (deliveries=10&ensure=true; before Kafka 4.4, group.share.delivery.count.limit on the brokers), and from 4.4 on set the group's errors.deadletterqueue.topic.name",
+	}
 }
 
 // Receive waits for a message, and returns those that have arrived, at most limit.

@@ -129,11 +129,13 @@ const retainedRedelivery = 100 * 365 * 24 * time.Hour
 // messages, so it always names that limit.
 func (s *Source) Risks(context.Context) ([]broker.Risk, error) {
 	return []broker.Risk{{
-		Text:   "while a worker is down or behind, an MQTT server drops the messages above its limit for one session, and tells no subscriber. Mosquitto's default is 1000; the limit can't be read from here",
-		Mend:   "set the limit (Mosquitto: max_queued_messages) above the number of messages that arrive during your longest outage",
-		Always: true,
+		Text: "while a worker is down or behind, an MQTT server drops the messages above its limit for one session, and tells no subscriber. Mosquitto's default is 1000; the limit can't be read from here",
+		Mend: "set the limit (Mosquitto: max_queued_messages) above the number of messages that arrive during your longest outage",
 	}}, nil
 }
+
+// IsInherent implements broker.Inherent.
+func (s *Source) IsInherent(broker.Risk) bool { return true }
 
 // Capabilities declares what MQTT can do. Redelivery is how long the server keeps
 // the session. When the session ends, the server doesn't deliver its messages any

@@ -161,7 +161,7 @@ func TestEachEntryHasItsOwnAnswer(t *testing.T) {
 		t.Errorf("capabilities: %+v", got)
 	}
 	if risks, err := source.Risks(t.Context()); err != nil || len(risks) != 2 || !strings.Contains(risks[0].Text, "7 deliveries") || !strings.Contains(risks[1].Text, "after 1m0s") {
-		t.Errorf("Risks returned %v, %v; want the redrive policy and the retention", risks, err)
+		t.Errorf("Risks returned %q, %v; want the redrive policy and the retention", risks, err)
 	}
 	errs := make([]error, n)
 	var group sync.WaitGroup

@@ -182,8 +182,10 @@ func (riskyStore) Risks(context.Context) ([]yekbar.Warning, error) {
 
 type riskySource struct{ broker.Source }
 
+func (riskySource) IsInherent(r broker.Risk) bool { return r.Mend == "" }
+
 func (riskySource) Risks(context.Context) ([]broker.Risk, error) {
-	risks := []broker.Risk{{Text: "protocol forgets", Always: true}}
+	risks := []broker.Risk{{Text: "protocol forgets"}}
 	for _, w := range untilRepaired("broker") {
 		risks = append(risks, broker.Risk{Text: w.Text, Mend: w.Mend})
 	}

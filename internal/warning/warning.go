@@ -21,6 +21,9 @@ type Warning = struct{ Text, Mend string }
 // Lasts is how long the cause of an event counts as lasting; see [Set.Saw].
 const Lasts = 24 * time.Hour
 
+// Unlogged is the logger for a warning whose owner writes a log line of its own.
+var Unlogged = slog.New(slog.DiscardHandler)
+
 // A Set has the warnings of one owner. The zero value is empty. It is safe for concurrent use.
 type Set struct {
 	mu     sync.Mutex
@@ -74,8 +77,8 @@ func (s *Set) Clear(w Warning) {
 
 // Keep is for a set that one repeated check fills: it raises the warnings found, and ends all
 // others. A figure in a text may change, so a warning is logged only if its Mend is new.
-func (s *Set) Keep(log *slog.Logger, found []Warning) {
-	var fresh []Warning
+// Keep returns those.
+func (s *Set) Keep(log *slog.Logger, found []Warning) (fresh []Warning) {
 	var next []entry
 	s.mu.Lock()
 	for i, w := range found {
@@ -97,6 +100,7 @@ func (s *Set) Keep(log *slog.Logger, found []Warning) {
 	for _, w := range fresh {
 		write(log, w)
 	}
+	return fresh
 }
 
 func hasMend(all []entry, mend string) bool {

@@ -345,7 +345,7 @@ func TestShareGroupSettings(t *testing.T) {
 	}
 	caps := source.Capabilities()
 	if risks, err := source.(broker.Examined).Risks(t.Context()); err != nil || len(risks) != 1 || !strings.Contains(risks[0].Text, "after 10 deliveries") {
-		t.Errorf("Risks returned %v, %v; want the delivery limit", risks, err)
+		t.Errorf("Risks returned %q, %v; want the delivery limit", risks, err)
 	}
 	brokersuite.CloseSource(t, source)
 	if caps.MaxAttempts != 10 || caps.Lease != shortLock || !caps.Extendable || caps.NackDelay || caps.KeyAffinity || caps.Order != broker.Unordered {

@@ -65,7 +65,7 @@ func TestFullSessionDropsMessages(t *testing.T) {
 		t.Errorf("the sixth delivery is %q, want m-11", got)
 	}
 	if risks, err := s.Risks(t.Context()); err != nil || len(risks) != 1 || !strings.Contains(risks[0].Mend, "max_queued_messages") {
-		t.Errorf("Risks returned %v, %v; want the limit", risks, err)
+		t.Errorf("Risks returned %q, %v; want the limit", risks, err)
 	}
 }
 

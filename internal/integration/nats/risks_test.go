@@ -25,7 +25,7 @@ func (s *subscription) expectRisk(t testing.TB, want string) {
 	}
 	risks, err := examined.Risks(t.Context())
 	if err != nil || len(risks) != min(len(want), 1) || want != "" && (!strings.Contains(risks[0].Text, want) || risks[0].Mend == "") {
-		t.Errorf("Risks returned %v, %v; want %q", risks, err, want)
+		t.Errorf("Risks returned %q, %v; want %q", risks, err, want)
 	}
 }
 

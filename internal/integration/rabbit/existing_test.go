@@ -46,11 +46,11 @@ func wantRisks(t testing.TB, s broker.Source, words ...string) {
 	t.Helper()
 	found := risks(t, s)
 	if len(found) != len(words) {
-		t.Fatalf("the risks are %v, want %q", found, words)
+		t.Fatalf("the risks are %q, want %q", found, words)
 	}
 	for i, r := range found {
 		if !strings.Contains(r.Text, words[i]) || r.Mend == "" {
-			t.Errorf("a risk is %v, want one with %q and a repair", r, words[i])
+			t.Errorf("a risk is %q, want one with %q and a repair", r, words[i])
 		}
 	}
 }

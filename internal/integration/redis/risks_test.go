@@ -58,7 +58,7 @@ func TestRedisRisks(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(risks) != len(step.want) {
-			t.Errorf("the risks are %v, want %q", risks, step.want)
+			t.Errorf("the risks are %q, want %q", risks, step.want)
 			continue
 		}
 		for i, r := range risks {

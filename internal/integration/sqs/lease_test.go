@@ -132,7 +132,7 @@ func TestRedrivePolicy(t *testing.T) {
 		t.Errorf("capabilities: %+v", c)
 	}
 	if risks, err := s.Risks(t.Context()); err != nil || len(risks) == 0 || !strings.Contains(risks[0].Text, dead.name) || !strings.Contains(risks[0].Mend, "RedrivePolicy") {
-		t.Errorf("Risks returned %v, %v; want the redrive policy first", risks, err)
+		t.Errorf("Risks returned %q, %v; want the redrive policy first", risks, err)
 	}
 	q.publish(t, messages(1)...)
 	for range 3 {
