@@ -145,6 +145,7 @@ func (p *performer[Tx]) answer(ctx context.Context, h *yekbar.HeldMessage) (*ans
 			return nil, err
 		}
 	}
+	p.checkKey(c)
 	answer, err := p.call(ctx, "call", c, before, p.effect.do)
 	if err != nil {
 		return nil, p.explain(ctx, h.MessageID, calls, err)
