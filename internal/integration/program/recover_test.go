@@ -195,12 +195,12 @@ func TestRecoverBringsBackWhatWasAcknowledgedOutOfOrder(t *testing.T) {
 				}
 				waiting, err := source.Receive(ctx, 1)
 				s.must(err)
-				if command[0] == "rewind" { // recover needs no position here
+				if command[0] == "rewind" || kind.name == "SQL" { // otherwise recover needs no position
 					s.must(s.store.SavePositions(ctx, "inventory", s.positions(source)))
 				}
 				takeAll(t, source, 1)
 				s.must(waiting[0].Nack(ctx, 0), source.Close(ctx))
-				s.call(0, "waiting", append(command, "--broker", b.url, "--reason", "restore")...)
+				s.call(0, "waiting", append(command, "--broker", b.url, "--reason", "restore", "--workers-stopped")...)
 				source, err = b.open(ctx)
 				s.must(err)
 				if got := takeAll(t, source, 2); !strings.Contains(got, "lost") {
