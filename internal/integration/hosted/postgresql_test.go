@@ -47,7 +47,7 @@ func newSite(t *testing.T) *site {
 	t.Parallel()
 	c := servers.NewCertificates(t)
 	rules := filepath.Join(filepath.Dir(c.CA), "pg_hba.conf")
-	err := os.WriteFile(rules, []byte(`host all yekbar 127.0.0.1/32 scram-sha-256
+	err := os.WriteFile(rules, []byte(`host all tester 127.0.0.1/32 scram-sha-256
 hostssl shop shop_owner 127.0.0.1/32 scram-sha-256
 hostssl shop shop 127.0.0.1/32 scram-sha-256 clientcert=verify-full
 `), 0o600)
