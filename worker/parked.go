@@ -129,6 +129,9 @@ func (w *Worker) takeParked(ctx context.Context, limit int) (n int) {
 	if err == nil && limit > 0 {
 		hs, err = w.takeDue(ctx, limit)
 	}
+	if err == nil {
+		hs, err = w.unlessRevived(ctx, hs)
+	}
 	if w.noteChore(ctx, "parked", "parked messages can't be read", err); err != nil {
 		return 0
 	}

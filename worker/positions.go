@@ -103,13 +103,18 @@ func (w *Worker) savePosition(ctx context.Context) {
 	case wasRenamed(err):
 		w.fail(err)
 	case errors.Is(err, yekbar.ErrBehindBroker):
-		w.noteChore(ctx, "positions", "the database has lost claims, so the worker stops", err)
-		w.endReceiving(err) // at once, because the alarm may take time
-		w.fail(errors.Join(err, w.raiseAlarm(ctx)))
+		w.stopForLoss(ctx, err)
 	case err == nil:
 		w.health.clear("positions")
 		w.saved = now
 	default:
 		w.noteChore(ctx, "positions", problemTexts["positions"], err)
 	}
+}
+
+// stopForLoss ends the worker with an ErrBehindBroker of checkWitnesses, and raises the alarm.
+func (w *Worker) stopForLoss(ctx context.Context, err error) {
+	w.noteChore(ctx, "positions", "the database has lost claims, so the worker stops", err)
+	w.endReceiving(err) // at once, because the alarm may take time
+	w.fail(errors.Join(err, w.raiseAlarm(ctx)))
 }

@@ -32,6 +32,7 @@ type witness struct {
 	id      func() string // the stored message ID; a function, because it costs a hash
 	began   time.Time     // its transaction; retention counts from then on
 	at      time.Time     // when it was committed
+	applied bool          // a claim that is parked again is lost, too
 	deleted bool          // by retention or by an operator
 }
 
@@ -39,21 +40,36 @@ type witness struct {
 type witnesses struct {
 	concurrent int // how many COMMITs may run at once; their order is unknown
 
+	looking chan struct{} // has a value during firstMissing; a mutex would stop virtual time
+
 	mu      sync.Mutex
 	last    []*witness // the newest claims
 	earlier []*witness // the last claims before each earlier pause
 	added   bool       // a claim was added since the last look
 	broken  bool       // a connection was lost after the newest claim
+
+	newestCall int64 // the highest position of the calls taken so far
 }
 
-func newWitnesses(concurrent int) *witnesses { return &witnesses{concurrent: concurrent} }
+func newWitnesses(concurrent int) *witnesses {
+	return &witnesses{concurrent: concurrent, looking: make(chan struct{}, 1)}
+}
 
-// add notes a claim that was just committed.
-func (x *witnesses) add(id func() string, began time.Time) {
+// inPause reports whether a failover may have happened since the newest claim. mu is held.
+func (x *witnesses) inPause() bool {
+	n := len(x.last)
+	return n > 0 && (x.broken || time.Since(x.last[n-1].at) >= failoverTime)
+}
+
+// add notes the claim of a message that was just held.
+func (x *witnesses) add(id func() string, began time.Time) { x.note(&witness{id: id, began: began}) }
+
+// note adds a claim that was just committed.
+func (x *witnesses) note(newest *witness) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	now := time.Now()
-	if n := len(x.last); n > 0 && (x.broken || now.Sub(x.last[n-1].at) >= failoverTime) {
+	newest.at = time.Now()
+	if x.inPause() {
 		for _, v := range x.last {
 			id := v.id()
 			v.id = func() string { return id } // so that the message itself is freed
@@ -62,7 +78,7 @@ func (x *witnesses) add(id func() string, began time.Time) {
 		x.earlier = x.earlier[max(0, len(x.earlier)-maxWitnesses):]
 		x.last = nil
 	}
-	x.last = append(x.last[max(0, len(x.last)+1-x.concurrent):], &witness{id: id, began: began, at: now})
+	x.last = append(x.last[max(0, len(x.last)+1-x.concurrent):], newest)
 	x.added, x.broken = true, false
 }
 
@@ -77,6 +93,8 @@ func (a *attempt) DatabaseLost() {
 // firstMissing looks for the witnesses and returns the ID of one that isMissing,
 // or "". If no claim was added since the last look, one witness is enough.
 func (x *witnesses) firstMissing(isMissing func(id string, v *witness) (bool, error)) (string, error) {
+	x.looking <- struct{}{}
+	defer func() { <-x.looking }()
 	x.mu.Lock()
 	x.last = slices.DeleteFunc(x.last, func(v *witness) bool { return v.deleted })
 	earlier, last := x.earlier, x.last
@@ -111,7 +129,7 @@ func (x *witnesses) putBack(earlier []*witness) {
 func (w *Worker) witness(jobs []*job, results []yekbar.BatchResult, began time.Time) {
 	for i, r := range slices.Backward(results) {
 		if r.Err == nil && (r.Outcome == yekbar.Applied || r.Outcome == yekbar.Outdated) {
-			w.witnesses.add(jobs[i].id, began)
+			w.witnesses.note(&witness{id: jobs[i].id, began: began, applied: true})
 			return
 		}
 	}
@@ -138,7 +156,7 @@ func (w *Worker) checkWitnesses(ctx context.Context, before, now map[string]stri
 // claimIsMissing reports whether a claim is gone although neither retention nor
 // an operator has deleted it.
 func (w *Worker) claimIsMissing(ctx context.Context, id string, v *witness) (bool, error) {
-	if known, err := w.hasClaim(ctx, id); known || err != nil {
+	if c, known, err := w.findClaim(ctx, id); known && (!v.applied || c.State == yekbar.StateApplied) || err != nil {
 		return false, err
 	}
 	if w.retention != nil {

@@ -1,0 +1,77 @@
+package effect_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/settings"
+	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+// A restorable is a store that a test replaces while its worker is idle.
+type restorable struct {
+	*memstore.Store
+	failures atomic.Int32 // so many reads of a claim fail
+}
+
+func (r *restorable) Claim(ctx context.Context, consumer, id string) (yekbar.Claimed, error) {
+	if r.failures.Add(-1) >= 0 {
+		return yekbar.Claimed{}, yekbar.ErrUnavailable
+	}
+	return r.Store.Claim(ctx, consumer, id)
+}
+
+// In the backup the calls wait, so they have claims. The restore comes at each moment between
+// two regular looks for lost claims.
+func TestAWorkerThatSurvivesARestoreRepeatsNoCall(t *testing.T) {
+	for after := 50 * time.Millisecond; after < 4*time.Second; after += 300 * time.Millisecond {
+		for _, failures := range []int32{0, 2} {
+			t.Run(fmt.Sprint(after, " ", failures), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { surviveRestore(newLab(t), after, failures) })
+			})
+		}
+	}
+}
+
+func surviveRestore(l lab, after time.Duration, failures int32) {
+	must := func(err error) {
+		l.Helper()
+		if err != nil {
+			l.Fatal(err)
+		}
+	}
+	b, store := &bank{}, &restorable{Store: l.store}
+	e, err := effect.New(name, store, b.charge, put, effect.Config{})
+	must(err)
+	must(store.Register(l.Context(), yekbar.Registration{Consumer: name, Subscription: effect.Subscription}))
+	l.plan(e, order("o1"), order("o2"), order("o3"))
+	backup := store.Backup()
+	w, err := e.Worker(worker.Config{Logger: slog.New(slog.DiscardHandler)})
+	must(err)
+	ctx, cancel := context.WithTimeout(l.Context(), time.Minute)
+	defer cancel()
+	ended := make(chan error)
+	go func() { ended <- w.Run(ctx) }()
+
+	wait.For(ctx, after)
+	synctest.Wait()
+	store.Store = backup
+	store.failures.Store(failures)
+	if err := <-ended; !errors.Is(err, yekbar.ErrBehindBroker) {
+		l.Errorf("the worker ended with error %v, want ErrBehindBroker", err)
+	}
+	b.wantCalls(l.T, 3, 3)
+	if by, _, err := backup.Paused(l.Context(), name); by != settings.Alarm() {
+		l.Errorf("the effect is paused by %v, with error %v; want the alarm", by, err)
+	}
+}
