@@ -120,16 +120,20 @@ func (s store) SetPaused(ctx context.Context, consumer string, paused bool, by y
 		what = "pause "
 	}
 	if by == settings.Alarm() {
-		s.p.locked(func() { s.p.checkAlarm("pauses an effect for") })
+		s.p.locked(func() {
+			if !s.p.lostClaims { // after a loss, an effect that is new may also pause itself
+				s.p.checkAlarm()
+			}
+		})
 	}
 	return do(ctx, s.p, writes, what+consumer, func(ctx context.Context) error { return s.Database.SetPaused(ctx, consumer, paused, by) })
 }
 
 // The following methods need the lock.
 
-func (p *process) checkAlarm(does string) {
-	if p.log("*** %s: %s the alarm", p.name, does); !p.lostClaims || does == "stores" && !p.restored {
-		p.violate("false alarm", "%s %s the alarm, but no claim is missing", p.name, does)
+func (p *process) checkAlarm() {
+	if p.log("*** %s: raises the alarm", p.name); !p.lostClaims || !p.restored {
+		p.violate("false alarm", "%s raises the alarm, but no claim is missing", p.name)
 	}
 }
 

@@ -130,6 +130,8 @@ func (s store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(conte
 		ids = append(ids, claim.MessageID)
 	}
 	what := strings.Join(ids, " ")
+	var wasAway bool
+	p.locked(func() { wasAway = time.Since(p.askedAt) > heardFor })
 	claimed, err := call(ctx, p, transactions, "claim "+what, func(ctx context.Context) ([]yekbar.Claimed, error) {
 		claimed, err := s.attempt(ctx, claims, func(ctx context.Context, tx any, fresh []int) error {
 			own = tx
@@ -156,6 +158,7 @@ func (s store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(conte
 			for i, c := range claimed {
 				if c.Fresh {
 					p.commits[claims[i].Consumer]++
+					p.checkName(claims[i], wasAway)
 				}
 			}
 		})
@@ -300,7 +303,12 @@ func (s store) Consumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
 }
 
 func (s store) Paused(ctx context.Context, consumer string) (yekbar.Actor, bool, error) {
-	return call2(ctx, s.p, reads, "read-pause", func(ctx context.Context) (yekbar.Actor, bool, error) { return s.Database.Paused(ctx, consumer) })
+	return call2(ctx, s.p, reads, "read-pause", func(ctx context.Context) (yekbar.Actor, bool, error) {
+		if consumer == s.p.release.name[consumerRole] {
+			s.p.locked(func() { s.p.askedAt = time.Now() })
+		}
+		return s.Database.Paused(ctx, consumer)
+	})
 }
 
 func (s store) Positions(ctx context.Context, consumer string) (map[string]string, error) {

@@ -30,11 +30,7 @@ func (s store) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) erro
 	return do(ctx, s.p, writes, "save-minutes", func(ctx context.Context) error {
 		err := s.Database.SaveMinutes(ctx, rows)
 		if of, ok := roleOf(last.Consumer); ok && err == nil {
-			s.p.locked(func() {
-				if s.p.heard[of] = last.SeenAt; last.State == minutes.Stopped || s.p.ctx.Err() != nil {
-					s.p.heard[of] = time.Time{}
-				}
-			})
+			s.p.locked(func() { s.p.noteHeard(of, last) })
 		}
 		return err
 	})

@@ -57,6 +57,8 @@ type process struct {
 	troubledAt         time.Time // of its last fault
 
 	heard       [2]time.Time        // by role: its last stored row of minutes; zero after a stop
+	heardSince  [2]time.Time        // by role: since then, its rows have shown that it runs
+	askedAt     time.Time           // whether its consumer is paused
 	outdated    [2]bool             // by role: a rename has taken its name
 	foundClaims bool                // the consumer had some when the process started
 	owed        map[string][]string // by consumer: the settings whose change it has stored

@@ -51,6 +51,12 @@ func (w *world) finishRecovery(restoredAt time.Time) {
 		if name := w.openAlarm(); name != "" {
 			w.violate("false alarm", "the recovery is finished, but the alarm of %s stays", name)
 		}
+		// No recovery protects a message that was given up, and comes again after its end.
+		for _, it := range w.items {
+			if it.is("m") && it.done == 0 && (it.discarded || it.spent && !it.held) {
+				it.customer = nil
+			}
+		}
 		w.recovering, w.progress = false, time.Now()
 		w.occurred("a recovery is finished")
 	})

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"errors"
+	"net/http"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -27,6 +28,28 @@ func (s store) Register(ctx context.Context, r yekbar.Registration) error {
 	})
 }
 
+// planUnderFormerName lets an old binary without workers serve a request, if the effect was
+// renamed. No worker starts after it, so a running one must move the call.
+func (w *world) planUnderFormerName() bool {
+	var p *process
+	var it *item
+	w.locked(func() {
+		if old := w.oldBinary(effectRole); old != nil {
+			p, it = w.newMistaken(old), w.newItem("h", "", "")
+			w.add(it, "unordered")
+		}
+	})
+	if p == nil {
+		return false
+	}
+	answer := p.post(background, it)
+	w.locked(func() {
+		it.discarded = answer.Code != http.StatusCreated // an outage has lasted into the calm
+		p.suffer("kill")
+	})
+	return true
+}
+
 // The following methods need the lock.
 
 // noteRename notes that the process has made a name a former one, or found it so.
@@ -46,6 +69,9 @@ func (p *process) noteRename(former string) {
 	p.renames++
 	for _, old := range p.all {
 		if old.release.name[of] == former {
+			if old.isHeard(of) && old.heardSince[of].Before(p.startedAt) && !old.outdated[of] {
+				p.violate("rename", "%s takes the name %s from %s, which has been running all the time", p.name, former, old.name)
+			}
 			old.outdated[of] = true
 			if old.ctx.Err() == nil && !old.heard[of].IsZero() {
 				p.occurred("a silent worker loses its name")
@@ -77,6 +103,24 @@ func (w *world) storedName(of role) string {
 		return otherName(former)
 	}
 	return names[of][0]
+}
+
+// checkName checks a committed claim. A worker that was away for long enough to seem dead must
+// find out first whether it still has its name.
+func (p *process) checkName(c yekbar.Claim, wasAway bool) {
+	if wasAway && c.Consumer == p.memory.former[consumerRole] {
+		p.violate("rename", "%s comes back, and applies %s under the former name %s", p.name, c.MessageID, c.Consumer)
+	}
+}
+
+// noteHeard notes a stored row of minutes.
+func (p *process) noteHeard(of role, row yekbar.WorkerMinute) {
+	if !p.isHeard(of) {
+		p.heardSince[of] = time.Now()
+	}
+	if p.heard[of] = row.SeenAt; row.State == minutes.Stopped || p.ctx.Err() != nil {
+		p.heard[of] = time.Time{}
+	}
 }
 
 // isHeard reports whether the database shows that the process's worker runs.

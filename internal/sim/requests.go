@@ -45,17 +45,21 @@ func (w *world) client(it *item) {
 			continue
 		}
 		answer, err := call(background, p, web, "request "+it.name, func(ctx context.Context) (*httptest.ResponseRecorder, error) {
-			r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/orders", strings.NewReader(it.name))
-			r.Header.Set("Idempotency-Key", it.id)
-			answer := httptest.NewRecorder()
-			p.shop.ServeHTTP(answer, r)
-			return answer, nil
+			return p.post(ctx, it), nil
 		})
 		if err == nil && answer.Code < http.StatusInternalServerError && answer.Code != http.StatusConflict {
 			w.locked(func() { w.checkAnswer(it, answer.Code, answer.Body.String()) })
 			return
 		}
 	}
+}
+
+func (p *process) post(ctx context.Context, it *item) *httptest.ResponseRecorder {
+	r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/orders", strings.NewReader(it.name))
+	r.Header.Set("Idempotency-Key", it.id)
+	answer := httptest.NewRecorder()
+	p.shop.ServeHTTP(answer, r)
+	return answer
 }
 
 // serve is the function behind httpkey. Each of its calls gives another answer.

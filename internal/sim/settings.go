@@ -40,7 +40,7 @@ func (s store) ChangeSettings(ctx context.Context, consumer string, change setti
 			switch {
 			case err != nil || p.isCommand:
 			case after.LostAt.Equal(at):
-				p.checkAlarm("stores")
+				p.checkAlarm()
 			default:
 				p.checkStart(consumer, before.Changed, after.Changed, at)
 			}

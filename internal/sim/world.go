@@ -103,6 +103,9 @@ func (w *world) run(db *Database) {
 	w.locked(func() { w.calmSince = time.Now(); w.log("*** the faults end") })
 	defer time.AfterFunc(30*time.Second, func() { w.locked(w.scaleDown) }).Stop()
 	w.finish()
+	if w.planUnderFormerName() {
+		w.finish()
+	}
 	if w.on["retention"] {
 		w.deliverAgain()
 		w.finish()
