@@ -88,6 +88,8 @@ func (w *world) startSurvivor() (s survivor) {
 	return s
 }
 
+func doNothing(context.Context, any, *yekbar.Message) error { return nil }
+
 // outlive connects the survivor to the restored database. It must raise the alarm if, and only
 // if, its claim is gone.
 func (s survivor) outlive() {

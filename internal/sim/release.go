@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"context"
 	"strings"
 	"time"
 
@@ -114,5 +113,3 @@ func (p *process) consumerConfig(c yekbar.Config) yekbar.Config {
 	}
 	return c
 }
-
-func doNothing(context.Context, any, *yekbar.Message) error { return nil }

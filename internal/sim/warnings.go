@@ -24,24 +24,28 @@ func (l logReader) WithAttrs(attrs []slog.Attr) slog.Handler {
 }
 
 func (l logReader) Handle(ctx context.Context, r slog.Record) error {
-	if r.Level >= slog.LevelWarn {
-		l.p.locked(func() { l.p.checkLogged(r.Message) })
+	switch p, line := l.p, r.Message; {
+	case r.Level < slog.LevelWarn:
+	case strings.Contains(line, "was restored"):
+		p.locked(func() { p.checkLogged(line, p.lostClaims) })
+	case strings.Contains(line, "this consumer is new"):
+		p.locked(func() { p.checkLogged(line, false) })
+	case strings.HasPrefix(line, "Config.") && strings.Contains(line, "--identity"):
+		field, _, _ := strings.Cut(strings.TrimPrefix(line, "Config."), " ")
+		p.locked(func() {
+			stored := slices.Concat(p.owed[p.release.name[consumerRole]], p.owed[p.release.name[effectRole]])
+			p.checkLogged(line, slices.Contains(stored, field) && !slices.Contains(p.logged, field))
+			p.logged = append(p.logged, field)
+		})
 	}
 	return l.Handler.Handle(ctx, r)
 }
 
 // The following methods need the lock.
 
-func (p *process) checkLogged(line string) {
-	switch {
-	case strings.Contains(line, "was restored") && !p.lostClaims, strings.Contains(line, "this consumer is new"):
+func (p *process) checkLogged(line string, due bool) {
+	if !due {
 		p.violate("false warning", "%s logs: %s", p.name, line)
-	case strings.HasPrefix(line, "Config.") && strings.Contains(line, "--identity"):
-		field, _, _ := strings.Cut(strings.TrimPrefix(line, "Config."), " ")
-		if slices.Contains(p.logged, field) {
-			p.violate("false warning", "%s logs twice: %s", p.name, line)
-		}
-		p.logged = append(p.logged, field)
 	}
 }
 
