@@ -68,12 +68,13 @@ type Database struct {
 	backup  func() *Database
 	close   func()
 	bySQL   func(ctx context.Context, tx any, topic, key, payload, options string) error
+	turn    chan struct{} // see inTurn
 }
 
 // Database returns the tables for Run.
 func (t Tables[Tx]) Database() *Database {
 	return &Database{
-		Store: t.Store, count: t.Count, backup: t.Backup, close: t.Close, bySQL: t.OutboxSQL,
+		Store: t.Store, count: t.Count, backup: t.Backup, close: t.Close, bySQL: t.OutboxSQL, turn: make(chan struct{}, 1),
 		attempt: func(ctx context.Context, claims []yekbar.Claim, fn func(context.Context, any, []int) error) ([]yekbar.Claimed, error) {
 			return t.Store.Attempt(ctx, claims, func(ctx context.Context, tx Tx, fresh []int) error { return fn(ctx, tx, fresh) })
 		},
@@ -120,6 +121,21 @@ func collect[T any](list iter.Seq2[T, error]) (all []T, _ error) {
 type store struct {
 	*Database
 	p *process
+}
+
+// inTurn is do for a change of a consumer's row. The checks learn of these in the order of
+// their commits, also if several have waited for SQLite's writer.
+func (s store) inTurn(ctx context.Context, to server, what string, serve func(context.Context) error) error {
+	return do(ctx, s.p, to, what, func(ctx context.Context) error {
+		turn := s.turn
+		select {
+		case turn <- struct{}{}:
+			defer func() { <-turn }()
+			return serve(ctx)
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	})
 }
 
 // Attempt meets faults before BEGIN, before COMMIT and after it.

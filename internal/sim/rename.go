@@ -14,7 +14,7 @@ import (
 const heardFor = 4*minutes.Every - time.Second
 
 func (s store) Register(ctx context.Context, r yekbar.Registration) error {
-	return do(ctx, s.p, writes, "register "+r.Consumer, func(ctx context.Context) error {
+	return s.inTurn(ctx, writes, "register "+r.Consumer, func(ctx context.Context) error {
 		err := s.Database.Register(ctx, r)
 		s.p.locked(func() {
 			if err == nil && len(r.FormerNames) > 0 {

@@ -27,7 +27,7 @@ func (s store) HasClaims(ctx context.Context, consumer string, since time.Time) 
 
 func (s store) ChangeSettings(ctx context.Context, consumer string, change settings.ChangeFunc) error {
 	p := s.p
-	return do(ctx, p, transactions, "change-settings "+consumer, func(ctx context.Context) error {
+	return s.inTurn(ctx, transactions, "change-settings "+consumer, func(ctx context.Context) error {
 		var before, after settings.Settings
 		var at time.Time
 		err := s.Database.ChangeSettings(ctx, consumer, func(s *settings.Settings, now time.Time) {
