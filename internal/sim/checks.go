@@ -105,6 +105,9 @@ func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
 		p.noteMarked(it, h)
 		return
 	}
+	if p.isShadow(h) {
+		return
+	}
 	p.evidence[bare(h.MessageID)] = p.about(it.id) // it may be stored under its place
 	if it.corrected && string(h.Message.Payload) == it.name && h.Reason != yekbar.ReasonConflict && it.done == 0 {
 		p.violate("correction", "%s was stored with the payload that a person had replaced", it.name)

@@ -113,6 +113,17 @@ func (p *process) checkName(c yekbar.Claim, wasAway bool) {
 	}
 }
 
+// isShadow reports whether a worker has held a message under the former name, although the new
+// name has its claim. A worker that froze in the middle of an attempt can do that. The next
+// move must drop the row, so the checks and people leave it alone.
+func (w *world) isShadow(h *yekbar.HeldMessage) bool {
+	if h.Consumer != w.memory.former[consumerRole] {
+		return false
+	}
+	_, err := w.orders.db.Claim(background, w.storedName(consumerRole), h.MessageID)
+	return err == nil
+}
+
 // noteHeard notes a stored row of minutes.
 func (p *process) noteHeard(of role, row yekbar.WorkerMinute) {
 	if !p.isHeard(of) {
