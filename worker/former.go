@@ -30,7 +30,8 @@ func (w *Worker) awaitFormer(ctx context.Context) error {
 	if len(w.config.FormerNames) == 0 || w.operator == nil {
 		return nil
 	}
-	for began, logged := time.Now(), false; ; logged = true {
+	for began, logged := time.Now(), false; ; {
+		looked := time.Now()
 		all, err := survey.Consumers(ctx, w.operator)
 		if err != nil {
 			return err
@@ -49,10 +50,14 @@ func (w *Worker) awaitFormer(ctx context.Context) error {
 			return c.Name != w.p.Name() && slices.Contains(w.config.FormerNames, c.Name) &&
 				(signs.of(c) >= mayRun || signs.now.Sub(c.SeenAt) < firstRowWithin)
 		})
+		if i < 0 && time.Since(looked) > firstRowWithin {
+			continue // a worker may have started during so slow a look
+		}
 		if i < 0 {
 			return nil
 		}
 		if !logged {
+			logged = true
 			w.log.Info("the worker waits until those with its former name have stopped; then it moves their claims", "former", all[i].Name)
 		}
 		if !all[i].Paused {

@@ -89,10 +89,10 @@ func (w *Worker) register(ctx context.Context) error {
 	if w.registry == nil {
 		return nil
 	}
-	if err := w.awaitFormer(ctx); err != nil { // in this step, so that it looks again after an outage
+	if err := w.findOtherConsumers(ctx); err != nil {
 		return err
 	}
-	if err := w.findOtherConsumers(ctx); err != nil {
+	if err := w.awaitFormer(ctx); err != nil { // in this step, so that it looks again after an outage
 		return err
 	}
 	return w.registry.Register(ctx, yekbar.Registration{
