@@ -96,7 +96,7 @@ func (c *Consumer[Tx]) processUnder(ctx context.Context, present Claim, held *it
 		_, err := c.claimAlone(ctx, held.claim, nil)
 		return err
 	}
-	return nil
+	return nil //nolint:nilerr // the attempt's error is in held.result
 }
 
 // claimAlone makes an attempt without a handler, and reports whether the claim was new. end is

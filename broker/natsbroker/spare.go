@@ -28,7 +28,7 @@ func completeRewind(ctx context.Context, js jetstream.JetStream, c SourceConfig)
 	defer cancel()
 	spare, err := js.Consumer(asking, c.Stream, c.spare())
 	if err != nil {
-		return nil //nolint:nilerr // usually there is none; NewSource reports a missing consumer
+		return nil // usually there is none; NewSource reports a missing consumer
 	}
 	if _, err = js.Consumer(ctx, c.Stream, c.Durable); errors.Is(err, jetstream.ErrConsumerNotFound) {
 		config := spare.CachedInfo().Config

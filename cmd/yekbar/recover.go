@@ -86,7 +86,7 @@ func (c *recoverCommand) Run(p *program) error {
 			if err != nil {
 				return openError(ctx, err)
 			}
-			defer func() { _ = source.Close(context.WithoutCancel(ctx)) }() //nolint:revive // all stay open until the end; none receives a message
+			defer func() { _ = source.Close(context.WithoutCancel(ctx)) }() // all stay open until the end; none receives a message
 			options.Brokers = append(options.Brokers, operate.RecoverBroker{Consumer: b.consumer, Source: source})
 		}
 		plan, err := c.plan(ctx, s, options)

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	wnats "github.com/ThreeDotsLabs/watermill-nats/v2/pkg/nats"
+	wmnats "github.com/ThreeDotsLabs/watermill-nats/v2/pkg/nats"
 	"github.com/ThreeDotsLabs/watermill-redisstream/pkg/redisstream"
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5"
@@ -141,7 +141,7 @@ func (p *process) route(consumer *yekbar.Consumer[*sql.Tx]) error {
 		if strings.HasSuffix(p.Recipe, "without ManualAck") {
 			config.JetStream.SubscribeOptions = []nats.SubOpt{nats.Bind(p.Topic, name)}
 		}
-		in = must(wnats.NewSubscriber(config, nil))
+		in = must(wmnats.NewSubscriber(config, nil))
 	}
 	router := must(message.NewRouter(message.RouterConfig{}, nil))
 	must(0, addConsumer(router, p.Topic, in, p.publisher(), consumer))
@@ -156,7 +156,7 @@ func (s setup) publisher() message.Publisher {
 	if s.onRedis() {
 		return must(redisstream.NewPublisher(redisstream.PublisherConfig{Client: s.redis()}, nil))
 	}
-	return must(wnats.NewPublisher(wnats.PublisherConfig{URL: s.Broker}, nil))
+	return must(wmnats.NewPublisher(wmnats.PublisherConfig{URL: s.Broker}, nil))
 }
 
 type processor interface {

@@ -3,7 +3,7 @@ package recipes
 import (
 	"time"
 
-	wnats "github.com/ThreeDotsLabs/watermill-nats/v2/pkg/nats"
+	wmnats "github.com/ThreeDotsLabs/watermill-nats/v2/pkg/nats"
 	"github.com/ThreeDotsLabs/watermill-redisstream/pkg/redisstream"
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
@@ -41,13 +41,13 @@ func createDurable(js nats.JetStreamContext, stream, durable string, lease time.
 	return err
 }
 
-func natsSubscriber(url, stream, durable string) wnats.SubscriberConfig {
-	return wnats.SubscriberConfig{
+func natsSubscriber(url, stream, durable string) wmnats.SubscriberConfig {
+	return wmnats.SubscriberConfig{
 		URL:              url,
 		NatsOptions:      []nats.Option{nats.MaxReconnects(-1)},
 		QueueGroupPrefix: durable,
-		NakDelay:         wnats.NewStaticDelay(time.Second),
-		JetStream: wnats.JetStreamConfig{
+		NakDelay:         wmnats.NewStaticDelay(time.Second),
+		JetStream: wmnats.JetStreamConfig{
 			DurablePrefix: durable,
 			// Without ManualAck, the client acknowledges the messages that Watermill drops
 			// at a shutdown or a timeout.
