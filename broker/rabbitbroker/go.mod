@@ -4,5 +4,5 @@ go 1.25.0
 
 require (
 	github.com/rabbitmq/amqp091-go v1.16.0
-	github.com/yekbar-go/yekbar v0.0.0-20261229132017-c7c7434eddfd
+	github.com/yekbar-go/yekbar v0.0.0-20261230041923-e09301637c42
 )

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/yekbar-go/yekbar v0.0.0-20261229132017-c7c7434eddfd
+	github.com/yekbar-go/yekbar v0.0.0-20261230041923-e09301637c42
 )
 
 require (
