@@ -18,13 +18,12 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-// A restorable is a store that a test replaces while its worker is idle.
-type restorable struct {
+type flakyReads struct {
 	*memstore.Store
 	failures atomic.Int32 // so many reads of a claim fail
 }
 
-func (r *restorable) Claim(ctx context.Context, consumer, id string) (yekbar.Claimed, error) {
+func (r *flakyReads) Claim(ctx context.Context, consumer, id string) (yekbar.Claimed, error) {
 	if r.failures.Add(-1) >= 0 {
 		return yekbar.Claimed{}, yekbar.ErrUnavailable
 	}
@@ -50,7 +49,7 @@ func surviveRestore(l lab, after time.Duration, failures int32) {
 			l.Fatal(err)
 		}
 	}
-	b, store := &bank{}, &restorable{Store: l.store}
+	b, store := &bank{}, &flakyReads{Store: l.store}
 	e, err := effect.New(name, store, b.charge, put, effect.Config{})
 	must(err)
 	must(store.Register(l.Context(), yekbar.Registration{Consumer: name, Subscription: effect.Subscription}))
@@ -65,13 +64,13 @@ func surviveRestore(l lab, after time.Duration, failures int32) {
 
 	wait.For(ctx, after)
 	synctest.Wait()
-	store.Store = backup
+	store.GoBackTo(backup)
 	store.failures.Store(failures)
 	if err := <-ended; !errors.Is(err, yekbar.ErrBehindBroker) {
 		l.Errorf("the worker ended with error %v, want ErrBehindBroker", err)
 	}
 	b.wantCalls(l.T, 3, 3)
-	if by, _, err := backup.Paused(l.Context(), name); by != settings.Alarm() {
+	if by, _, err := store.Paused(l.Context(), name); by != settings.Alarm() {
 		l.Errorf("the effect is paused by %v, with error %v; want the alarm", by, err)
 	}
 }

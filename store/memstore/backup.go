@@ -8,13 +8,29 @@ import (
 // Backup returns a new store with all that is committed now. Use it in place of s to test
 // a database that was restored to this moment.
 func (s *Store) Backup() *Store {
+	b := NewWith(s.config)
+	s.copyTo(b)
+	return b
+}
+
+// GoBackTo restores a Backup in place, also under running workers. No transaction may be open.
+func (s *Store) GoBackTo(backup *Store) {
+	backup = backup.Backup() // nobody else waits for this one's lock
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.attempts)
+	clear(s.positions)
+	clear(s.outbox.rows)
+	clear(s.outbox.keys)
+	backup.copyTo(s)
+}
+
+func (s *Store) copyTo(b *Store) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// The values of these maps are replaced, never changed, so both stores can share them.
-	b := NewWith(s.config)
 	b.links, b.entities = slices.Clone(s.links), maps.Clone(s.entities)
 	b.rates = maps.Clone(s.rates)
-	b.links = slices.Clone(s.links)
 	b.data, b.claims, b.held, b.effects, b.consumers = maps.Clone(s.data), maps.Clone(s.claims), maps.Clone(s.held), maps.Clone(s.effects), maps.Clone(s.consumers)
 	b.audit, b.position, b.ahead, b.installation = slices.Clone(s.audit), s.position, s.ahead, s.installation
 	b.minutes = maps.Clone(s.minutes)
@@ -36,5 +52,4 @@ func (s *Store) Backup() *Store {
 		own := *key
 		to.keys[name] = &own
 	}
-	return b
 }
