@@ -24,7 +24,8 @@ type attempt struct {
 	removed []error  // why an item was removed from the transaction; nil: it was not
 	timeout time.Duration
 	timer   *attemptTimer
-	bind    func() (Session, error) // nil until a claim is new
+	tx      any                           // nil until a claim is new
+	bindTx  func(tx any) (Session, error) // the store's Bind
 	// fresh has the indices of the new claims. It is nil until the database has
 	// answered, and always nil for a StatementHandler.
 	fresh     []int
@@ -63,6 +64,8 @@ func (c *Consumer[Tx]) newAttempt(items []*item) *attempt {
 
 // limit returns the longest time for the transaction up to COMMIT.
 func (a *attempt) limit() time.Duration { return a.timeout * time.Duration(len(a.items)) }
+
+func (a *attempt) bind() (Session, error) { return a.bindTx(a.tx) }
 
 // warn reports a mistake that an item has shown.
 func (a *attempt) warn(w Warning, it *item, attrs ...any) {
@@ -132,6 +135,10 @@ type transactFunc func(ctx context.Context, a *attempt) ([]Claimed, error)
 
 // transactWith returns a transactFunc that calls handle if a claim is new.
 func transactWith[Tx any](s Store[Tx], handle func(context.Context, Tx, *attempt) error) transactFunc {
+	bindTx := func(tx any) (Session, error) {
+		own, _ := tx.(Tx) // a nil interface stays nil
+		return s.Bind(own)
+	}
 	return func(ctx context.Context, a *attempt) ([]Claimed, error) {
 		return s.Attempt(ctx, a.claims, func(ctx context.Context, tx Tx, fresh []int) error {
 			ctx, cancel := a.timer.handlerContext(ctx)
@@ -139,7 +146,7 @@ func transactWith[Tx any](s Store[Tx], handle func(context.Context, Tx, *attempt
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			a.fresh, a.bind = fresh, func() (Session, error) { return s.Bind(tx) }
+			a.fresh, a.tx, a.bindTx = fresh, tx, bindTx
 			if err := a.claimHeld(ctx); err != nil {
 				return err
 			}
