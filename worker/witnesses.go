@@ -224,9 +224,9 @@ func (w *Worker) recoverAdvice(to map[string]string) string {
 	}
 	forAll, forOne := "", ""
 	if list := strings.Join(positions, ";"); list != "" {
-		forAll, forOne = fmt.Sprintf(" --to '%s:%s'", w.p.Name(), list), fmt.Sprintf(" --to '%s'", list)
+		forAll, forOne = fmt.Sprintf(" --to='%s:%s'", w.p.Name(), list), fmt.Sprintf(" --to '%s'", list)
 	}
-	return fmt.Sprintf("Stop all workers, and run: yekbar recover --broker URL%s --reason TEXT. It protects the effects, and has the broker deliver the later messages again, as this would: yekbar rewind %s --broker URL%s --reason TEXT",
+	return fmt.Sprintf("Stop all workers, and run: yekbar recover --reason TEXT --broker URL%s (see its --help). If you have no effects, it is enough that the broker delivers the later messages again; claims keep them from taking effect twice: yekbar rewind %s --broker URL%s --reason TEXT",
 		forAll, w.p.Name(), forOne)
 }
 
