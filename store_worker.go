@@ -253,6 +253,10 @@ type Registration struct {
 	// FormerNames are earlier names of the consumer. Everything that is stored
 	// under them moves to Consumer.
 	FormerNames []string
+	// PauseFirst gives the workers of a former name time to stop. Register pauses the name,
+	// moves nothing, and returns ErrTransient. A later call without PauseFirst moves the
+	// rows, once those workers have no open claims. A store may ignore it.
+	PauseFirst bool
 }
 
 // A RegistryStore knows all consumers and what they read.

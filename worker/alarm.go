@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/survey"
 )
@@ -52,7 +53,7 @@ func (w *Worker) storeAlarm(ctx context.Context) error {
 		return err
 	}
 	for _, c := range all {
-		if c.Subscription == effectsSubscription && !c.Paused {
+		if mayCall(c) {
 			if err := w.operator.SetPaused(ctx, c.Name, true, settings.Alarm()); err != nil {
 				return err
 			}
@@ -62,6 +63,11 @@ func (w *Worker) storeAlarm(ctx context.Context) error {
 	return settings.Change(ctx, w.p.Unwrap(), w.p.Name(), func(s *settings.Settings, now time.Time) {
 		s.LostAt, s.LostAfter, s.RecoveredAt = now, after, time.Time{}
 	})
+}
+
+// mayCall reports whether c is an effect without a lasting pause. That of a reversed rename ends by itself.
+func mayCall(c yekbar.ConsumerStatus) bool {
+	return c.Subscription == recovery.Effects && (!c.Paused || c.PausedBy == settings.Renamed())
 }
 
 func shortHash(text string) string {
@@ -83,7 +89,7 @@ func (w *Worker) reportLoss(ctx context.Context) error {
 			return nil
 		}
 		all, err := survey.Consumers(ctx, w.operator)
-		if err != nil || slices.ContainsFunc(all, func(c yekbar.ConsumerStatus) bool { return c.Subscription == effectsSubscription && !c.Paused }) {
+		if err != nil || slices.ContainsFunc(all, mayCall) {
 			return err
 		}
 		return w.operator.SetPaused(ctx, w.p.Name(), true, settings.Alarm())

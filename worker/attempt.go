@@ -124,6 +124,9 @@ func (a *attempt) admit() bool {
 
 // check decides about a job whose handler must not run, or not yet.
 func (w *Worker) check(ctx context.Context, j *job, alone bool) (v verdict, decided bool) {
+	if v, decided := w.checkName(ctx, j); decided {
+		return v, true
+	}
 	switch {
 	case j.undecodable != nil:
 		return w.setAside(ctx, j, yekbar.ReasonUndecodable, j.undecodable, yekbar.Attempts{Failed: j.deliveries()}), true
@@ -137,8 +140,8 @@ func (w *Worker) check(ctx context.Context, j *job, alone bool) (v verdict, deci
 	if j.urgent.Load() && j.id() != "" {
 		return w.parkUrgent(ctx, j)
 	}
-	if v, decided := w.waitsForPause(ctx, j); decided {
-		return v, true
+	if w.paused.now() {
+		return verdict{}, true
 	}
 	if v, decided := w.parkBehindKey(ctx, j); decided {
 		return v, true

@@ -8,18 +8,26 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/minutes"
+	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/survey"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
 // This file makes Config.FormerNames safe in a rolling deploy. A worker with the old name
-// would not find claims that have moved, so they move only after it has ended.
+// would not find claims that have moved, so a rename has three steps:
+//
+//  1. It waits until those workers seem to have ended.
+//  2. It pauses the old name, for longer than any worker relies on its last look at the pause.
+//     That stops a worker that the first step has overlooked.
+//  3. It moves the claims, once none is open.
 
 const (
 	// askFormerEvery is the pause between two looks at the workers of former names.
 	askFormerEvery = time.Second
 	// firstRowWithin is how long a worker that has just started needs to write its first row.
 	firstRowWithin = 3 * time.Second
+	// openClaimsWithin is how long a move waits for open claims before it reports them.
+	openClaimsWithin = 2 * time.Minute
 	// moveLateEvery is how often rows move that came under a former name after the rename.
 	moveLateEvery = time.Minute
 )
@@ -31,7 +39,6 @@ func (w *Worker) awaitFormer(ctx context.Context) error {
 		return nil
 	}
 	for began, logged := time.Now(), false; ; {
-		looked := time.Now()
 		all, err := survey.Consumers(ctx, w.operator)
 		if err != nil {
 			return err
@@ -50,9 +57,6 @@ func (w *Worker) awaitFormer(ctx context.Context) error {
 			return c.Name != w.p.Name() && slices.Contains(w.config.FormerNames, c.Name) &&
 				(signs.of(c) >= mayRun || signs.now.Sub(c.SeenAt) < firstRowWithin)
 		})
-		if i < 0 && time.Since(looked) > firstRowWithin {
-			continue // a worker may have started during so slow a look
-		}
 		if i < 0 {
 			return nil
 		}
@@ -83,24 +87,44 @@ func (w *Worker) warnOfTwoLines(ctx context.Context) {
 	}
 }
 
-// confirmName returns a *yekbar.RenamedError if the consumer has another name now. Otherwise it
-// moves late rows, such as effects that a process of the old release has planned. It passes
-// no FormerNames, which would reverse a rename.
+// takeName registers the consumer, and makes the second and third step of a rename. Only its
+// first call passes FormerNames: a later one could reverse a newer rename.
+func (w *Worker) takeName(ctx context.Context, r yekbar.Registration) error {
+	r.Consumer, r.PauseFirst = w.p.Name(), true
+	err := w.registry.Register(ctx, r)
+	for began, pause := time.Now(), settings.RenameNotice; errors.Is(err, settings.ErrMoveWaits); pause = askFormerEvery {
+		if time.Since(began) > openClaimsWithin && w.health.set("rename", err) {
+			w.log.Error("the rename still waits for open transactions", "error", err)
+		}
+		if !wait.For(ctx, pause) {
+			return ctx.Err()
+		}
+		err = w.registry.Register(ctx, yekbar.Registration{Consumer: r.Consumer})
+	}
+	if err == nil {
+		w.health.clear("rename")
+	}
+	return err
+}
+
+// confirmName returns a *yekbar.RenamedError if the consumer has another name now, and
+// settings.ErrMoveWaits if its claims may still have another.
 func (w *Worker) confirmName(ctx context.Context) error {
 	if w.registry == nil {
 		return nil
 	}
-	return w.registry.Register(ctx, yekbar.Registration{Consumer: w.p.Name()})
+	return w.registry.Register(ctx, yekbar.Registration{Consumer: w.p.Name(), PauseFirst: true})
 }
 
 func wasRenamed(err error) bool { return errors.As(err, new(*yekbar.RenamedError)) }
 
-// followRenames moves late rows. It also ends a worker that a rename has paused.
+// followRenames moves late rows, such as effects that a process of the old release has planned.
+// It also ends a worker that a rename has paused.
 func (w *Worker) followRenames(ctx context.Context) {
-	if len(w.config.FormerNames) == 0 && !w.paused.now() {
+	if w.registry == nil || len(w.config.FormerNames) == 0 && !w.paused.now() {
 		return
 	}
-	if err := w.confirmName(ctx); wasRenamed(err) {
+	if err := w.takeName(ctx, yekbar.Registration{}); wasRenamed(err) {
 		w.fail(err)
 	} else {
 		w.noteChore(ctx, "rename", problemTexts["rename"], err)

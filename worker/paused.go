@@ -7,19 +7,21 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/recovery"
+	"github.com/yekbar-go/yekbar/internal/settings"
 )
 
 // askPausedEvery is how often a worker asks the database whether an operator has
 // paused its consumer.
 const askPausedEvery = 2 * time.Second
 
-// pauseTrusted is how long an answer counts. A rename waits twice as long for a silent worker.
-const pauseTrusted = 30 * time.Second
+// pauseTrusted is how long an answer counts. The other second is for the claim to reach the database.
+const pauseTrusted = settings.RenameNotice - time.Second
 
 // operatorPause knows whether an operator has paused the consumer.
 type operatorPause struct {
 	answering sync.Mutex                // held while an answer is carried out
 	askedAt   atomic.Pointer[time.Time] // for the newest answer
+	renamed   atomic.Bool               // a rename has made the pause
 
 	mu            sync.Mutex
 	paused        bool
@@ -64,7 +66,7 @@ func (w *Worker) readPaused(ctx context.Context) error {
 		return nil
 	}
 	subjects := []recovery.Subject{recovery.PauseAll}
-	if w.caps.Subscription == recovery.Effects {
+	if w.performsEffects() {
 		subjects = []recovery.Subject{recovery.Recover, recovery.PauseAll}
 	}
 	for _, s := range subjects {
@@ -94,7 +96,7 @@ func (w *Worker) askPaused(ctx context.Context) error {
 		return nil
 	}
 	if !outage(err) {
-		defer w.paused.askedAt.Store(&asked) // last, so that waitsForPause sees the answer
+		defer w.paused.askedAt.Store(&asked) // last, so that checkName sees the answer
 	}
 	if err != nil {
 		if ctx.Err() == nil {
@@ -102,6 +104,7 @@ func (w *Worker) askPaused(ctx context.Context) error {
 		}
 		return err
 	}
+	w.paused.renamed.Store(paused && by == settings.Renamed())
 	if !w.paused.set(paused) {
 		return nil
 	}
@@ -117,21 +120,33 @@ func (w *Worker) askPaused(ctx context.Context) error {
 	return nil
 }
 
-// waitsForPause leaves a job untried while the consumer is paused. A worker that was frozen,
-// or cut off from the database, asks first: a rename may have moved its claims meanwhile.
-func (w *Worker) waitsForPause(ctx context.Context, j *job) (v verdict, decided bool) {
-	if asked := w.paused.askedAt.Load(); asked == nil || time.Since(*asked) <= pauseTrusted {
-		return verdict{}, w.paused.now()
+// checkName leaves a job untried if a rename has taken the consumer's name. Unlike other pauses,
+// that one allows no write at all.
+func (w *Worker) checkName(ctx context.Context, j *job) (v verdict, decided bool) {
+	if err := w.refreshPause(ctx, j); err != nil {
+		return verdict{outage: err}, true
 	}
-	if w.looker != nil { // a claim that is rolled back tells why the database is unavailable, as an attempt does
+	if decided = w.paused.renamed.Load(); decided {
+		j.urgent.Store(false) // the queue hands out urgent jobs even in a pause
+	}
+	return verdict{}, decided
+}
+
+// refreshPause asks again if the last answer is old, as after a freeze or an outage. It returns
+// only an outage.
+func (w *Worker) refreshPause(ctx context.Context, j *job) error {
+	if asked := w.paused.askedAt.Load(); asked == nil || time.Since(*asked) <= pauseTrusted {
+		return nil
+	}
+	if w.looker != nil && j.undecodable == nil { // a claim that is rolled back tells why the database is unavailable, as an attempt does
 		looking, cancel := context.WithTimeout(ctx, recordTimeout)
 		defer cancel()
 		if _, err := w.looker.Look(looking, j.m); err != nil && unavailable(err) {
-			return verdict{outage: err}, true
+			return err
 		}
 	}
 	if err := w.askPaused(ctx); outage(err) {
-		return verdict{outage: err}, true
+		return err
 	}
-	return verdict{}, w.paused.now()
+	return nil
 }

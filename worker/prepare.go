@@ -95,7 +95,5 @@ func (w *Worker) register(ctx context.Context) error {
 	if err := w.awaitFormer(ctx); err != nil { // in this step, so that it looks again after an outage
 		return err
 	}
-	return w.registry.Register(ctx, yekbar.Registration{
-		Consumer: w.p.Name(), Subscription: w.caps.Subscription, FormerNames: w.config.FormerNames,
-	})
+	return w.takeName(ctx, yekbar.Registration{Subscription: w.caps.Subscription, FormerNames: w.config.FormerNames})
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/internal/survey"
 )
 
@@ -17,11 +18,7 @@ import (
 // renamedLooks is how many messages a new consumer looks up under other names.
 const renamedLooks = 20
 
-// effectsSubscription is effect.Subscription. An effect often has the ID of the message
-// that planned it, so its claims are no sign of a new name.
-const effectsSubscription = "effects"
-
-func (w *Worker) performsEffects() bool { return w.caps.Subscription == effectsSubscription }
+func (w *Worker) performsEffects() bool { return w.caps.Subscription == recovery.Effects }
 
 // renamedCheck is what a worker needs to notice that its consumer was renamed.
 type renamedCheck struct {
@@ -30,8 +27,8 @@ type renamedCheck struct {
 	warned atomic.Bool
 }
 
-// findOtherConsumers lists the other consumers of the database if this one is
-// new.
+// findOtherConsumers lists the other consumers of the database if this one is new. An effect
+// often has the ID of the message that planned it, so its claims are no sign of a new name.
 func (w *Worker) findOtherConsumers(ctx context.Context) error {
 	if w.operator == nil || w.performsEffects() {
 		return nil
@@ -47,7 +44,7 @@ func (w *Worker) findOtherConsumers(ctx context.Context) error {
 		return nil
 	}
 	w.renamed.others = slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool {
-		return c.Subscription == effectsSubscription || slices.Contains(w.config.FormerNames, c.Name)
+		return c.Subscription == recovery.Effects || slices.Contains(w.config.FormerNames, c.Name)
 	})
 	if len(w.renamed.others) > 0 {
 		w.renamed.looks.Store(renamedLooks)

@@ -49,7 +49,8 @@ func (w *Worker) checkSettings(ctx context.Context) (err error) {
 	if r.all, r.at, err = settings.Read(ctx, w.p.Unwrap()); err != nil {
 		return err
 	}
-	for _, name := range append(slices.Clone(w.config.FormerNames), w.p.Name()) {
+	names := append(slices.Clone(w.config.FormerNames), w.p.Name())
+	for _, name := range names {
 		s, stored := r.all[name]
 		if !stored || s.Scope == "" && s.Import == (settings.Import{}) {
 			continue
@@ -59,8 +60,12 @@ func (w *Worker) checkSettings(ctx context.Context) (err error) {
 			// Another look at a message would use up one of its deliveries at each restart.
 			return settings.ImportRefusal(name, s.Import.Mismatch)
 		}
-		if refusal := s.Refusal(name, c, r.at); refusal != nil {
-			switch has, err := settings.HasClaims(ctx, w.p.Unwrap(), name, time.Time{}); {
+		refusal := s.Refusal(name, c, r.at)
+		if refusal == nil {
+			continue
+		}
+		for _, claimant := range names { // a rename moves the settings before the claims
+			switch has, err := settings.HasClaims(ctx, w.p.Unwrap(), claimant, time.Time{}); {
 			case err != nil:
 				return err
 			case has:

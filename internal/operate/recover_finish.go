@@ -152,7 +152,9 @@ func (x *recoverer) finish(ctx context.Context, r *Recovery, by yekbar.Actor) (e
 // from the names of consumers and effects.
 func (x *recoverer) doubtKeys(all []yekbar.ConsumerStatus, r *Recovery) {
 	for _, name := range x.state.Names {
-		if _, err := named("consumer", name, all); err != nil && !x.SameKeysSince.IsZero() {
+		// A former name is listed until its rows have moved, but has no SeenAt.
+		kept := slices.ContainsFunc(all, func(c yekbar.ConsumerStatus) bool { return c.Name == name && !c.SeenAt.IsZero() })
+		if !kept && !x.SameKeysSince.IsZero() {
 			r.warn("--same-keys-since is ignored: %s was renamed since the backup, and that changes keys", words.ShellQuote(name))
 			x.SameKeysSince = time.Time{}
 		}
@@ -190,6 +192,12 @@ func (x *recoverer) markCalls(ctx context.Context, effect string, r *Recovery, b
 	}
 	if r.DryRun {
 		return nil
+	}
+	switch pausedBy, _, err := x.store.Paused(ctx, effect); {
+	case err != nil:
+		return err
+	case pausedBy == settings.Renamed(): // a call may have moved away before it was marked
+		return Partly("the recovery is not finished: effect %q is being renamed. Let a worker with the new name run for a minute, or restart one, and run this command again", effect)
 	}
 	return x.store.Record(ctx, yekbar.AuditEntry{Action: "restored", Consumer: effect, By: by})
 }

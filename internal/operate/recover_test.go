@@ -60,6 +60,26 @@ func TestRecoverChargesOnceWhenKeysDontHelp(t *testing.T) {
 	}
 }
 
+func TestRecoverInTheMiddleOfARename(t *testing.T) {
+	withTill(t, "waits for the move", func(s *till) {
+		s.options.SameKeysSince = s.lose()
+		s.ok(s.begin())
+		s.start()
+		s.pass(time.Minute)
+		s.stop()
+		s.charge, s.formerNames = "charge-card", []string{"charge"}
+		err := s.store.Register(s.Context(), yekbar.Registration{Consumer: s.charge, FormerNames: s.formerNames, PauseFirst: true})
+		if !errors.Is(err, settings.ErrMoveWaits) {
+			s.Fatal(err)
+		}
+		s.fails(s.finish, operate.ErrPartly, "is being renamed")
+		s.start()
+		s.pass(time.Minute)
+		s.ok(s.finish())
+		s.wantExact(2)
+	})
+}
+
 func TestRecoverWithSameKeysNeedsNoPerson(t *testing.T) {
 	withTill(t, "Repeat", func(s *till) {
 		s.options.SameKeysSince = s.lose()

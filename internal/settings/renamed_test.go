@@ -2,7 +2,9 @@ package settings_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"strings"
 	"sync/atomic"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -105,6 +108,87 @@ func TestARollingRename(t *testing.T) {
 			s.wantPaused("charge", false)
 		})
 	}
+}
+
+// The old worker gives no sign of life, so only the pause of its name can stop it.
+func TestARenameStopsAnOverlookedWorkerBeforeTheMove(t *testing.T) {
+	for after := 100 * time.Millisecond; after < 2*time.Second; after += 600 * time.Millisecond {
+		for _, cut := range []bool{false, true} {
+			onSite(t, fmt.Sprint(after, ", cut off: ", cut), func(s *site) {
+				store := &cutOff{Store: s.store}
+				old := s.start(release{store: store})
+				s.order(1, 3)
+				s.pass(time.Minute + after)
+				store.cut.Store(cut)
+				next := renaming("inventory", "stock")
+				next.store = blind{s.store}
+				p := s.start(next)
+				for range 100 {
+					s.pass(100 * time.Millisecond)
+					s.order(1, 3)
+				}
+				store.cut.Store(false)
+				s.pass(2 * time.Minute)
+				s.wantRefusal(old, "was renamed")
+				s.order(4, 4)
+				s.pass(time.Minute)
+				s.wantExact(4)
+				s.wantLog(p, "")
+			})
+		}
+	}
+}
+
+func TestNothingIsParkedUnderAFormerName(t *testing.T) {
+	onSite(t, "not even at the delivery limit", func(s *site) {
+		caps := membroker.Typical()
+		caps.MaxAttempts = 1
+		s.broker = membroker.New(membroker.Config{Capabilities: caps})
+		store := &cutOff{Store: s.store}
+		old := s.start(release{store: store})
+		s.pass(time.Second)
+		store.cut.Store(true)
+		s.pass(10 * time.Second)
+		s.must(s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
+		store.cut.Store(false)
+		s.order(1, 1)
+		s.pass(time.Minute)
+		s.wantRefusal(old, "was renamed")
+		for h, err := range s.store.Held(s.Context(), yekbar.HeldFilter{}) {
+			s.Errorf("held: %+v, %v", h, err)
+		}
+		if !strings.Contains(old.log.String(), "neither applied nor stored") {
+			s.Errorf("the log doesn't report the last delivery:\n%s", &old.log)
+		}
+	})
+}
+
+func TestARenameWaitsForAnOpenClaim(t *testing.T) {
+	onSite(t, "and reports a long wait", func(s *site) {
+		s.run(release{})
+		var p *pod
+		_, err := s.store.Attempt(s.Context(), []yekbar.Claim{{Consumer: "stock", MessageID: "1"}}, func(ctx context.Context, tx tx, _ []int) error {
+			p = s.start(renaming("inventory", "stock"))
+			s.order(1, 2)
+			s.pass(time.Minute)
+			s.must(p.app.Workers()[1].Health())
+			s.pass(2 * time.Minute)
+			m := &yekbar.Message{ID: "1"}
+			return cmp.Or(book(ctx, tx, m), p.charges.Plan(ctx, tx, m))
+		})
+		s.must(err)
+		s.pass(time.Minute)
+		s.must(p.app.Workers()[1].Health())
+		s.wantExact(2)
+		s.wantLog(p, "waits for open transactions")
+	})
+}
+
+// To a blind store, all workers seem to have ended a day ago.
+type blind struct{ *memstore.Store }
+
+func (blind) MinuteClock(context.Context) (time.Time, error) {
+	return time.Now().Add(24 * time.Hour), nil
 }
 
 type cutOff struct {

@@ -134,7 +134,8 @@ func (s store) SetPaused(ctx context.Context, consumer string, paused bool, by y
 // The following methods need the lock.
 
 func (p *process) checkAlarm() {
-	if p.log("*** %s: raises the alarm", p.name); !p.lostClaims || !p.restored {
+	p.log("*** %s: raises the alarm", p.name)
+	if !p.lostClaims || !p.restored {
 		p.violate("false alarm", "%s raises the alarm, but no claim is missing", p.name)
 	}
 }
@@ -145,7 +146,8 @@ func (p *process) checkAlarmed(occasion string) {
 	if !p.troubledAt.IsZero() && strings.Contains(p.err.Error(), "may not be paused") {
 		return
 	}
-	if p.occurred(occasion); p.openAlarm() == "" {
+	p.occurred(occasion)
+	if p.openAlarm() == "" {
 		p.violate("no alarm", "%s has not stored the alarm; its error is: %v", p.name, p.err)
 	}
 	for _, c := range must(p.db.Consumers(background)) {

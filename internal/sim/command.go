@@ -33,11 +33,12 @@ func runCommand[R any](p *process, makePlan planner[R]) error {
 	return err
 }
 
-// insist repeats a command until it succeeds. Only a fault or a backlog may keep it from that.
+// insist repeats a command until it succeeds. Only a fault, a rename or a backlog may keep it from that.
 func insist[R any](w *world, name string, makePlan planner[R]) {
 	for faults, over := 0, false; !over; {
 		var p *process
-		w.locked(func() { p = w.newCommand(name, faults >= 3) })
+		var consumer string
+		w.locked(func() { p, consumer = w.newCommand(name, faults >= 3), w.storedName(consumerRole) })
 		err := runCommand(p, makePlan)
 		w.locked(func() {
 			switch {
@@ -45,6 +46,7 @@ func insist[R any](w *world, name string, makePlan planner[R]) {
 			case p.dead:
 				w.occurred("killed: " + name)
 				faults++
+			case consumer != w.storedName(consumerRole): // the person's --broker has the former name
 			case p.troubledAt.IsZero():
 				w.violate("command", "yekbar %s fails: %v", name, err)
 			default:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/minutes"
+	"github.com/yekbar-go/yekbar/internal/settings"
 )
 
 // heardFor is how long a worker's row of minutes shows that it runs.
@@ -17,7 +18,7 @@ func (s store) Register(ctx context.Context, r yekbar.Registration) error {
 	return s.inTurn(ctx, writes, "register "+r.Consumer, func(ctx context.Context) error {
 		err := s.Database.Register(ctx, r)
 		s.p.locked(func() {
-			if err == nil && len(r.FormerNames) > 0 {
+			if (err == nil || errors.Is(err, settings.ErrMoveWaits)) && len(r.FormerNames) > 0 {
 				s.p.noteRename(r.FormerNames[0])
 			}
 			if err == nil && s.p.renames > 0 && r.Consumer == s.p.storedName(effectRole) {

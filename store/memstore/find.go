@@ -63,6 +63,9 @@ func (s *Store) Consumers(context.Context) ([]yekbar.ConsumerStatus, error) {
 			return st
 		}
 		c := s.consumers[name]
+		if c.renamedTo != "" { // only its rows are left
+			return yekbar.ConsumerStatus{Name: name, Reasons: map[string]int64{}}
+		}
 		st := yekbar.ConsumerStatus{
 			Name: name, Subscription: c.subscription, Watermark: c.pruning.Watermark, Reasons: map[string]int64{},
 			Paused: c.paused, PausedBy: c.pausedBy, PausedAt: c.pausedAt, SeenAt: latest(c.pruning.CalledAt, c.savedAt),

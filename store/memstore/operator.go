@@ -125,7 +125,9 @@ func (s *Store) SetPaused(_ context.Context, consumer string, paused bool, by ye
 		c.paused, c.pausedBy, c.pausedAt = true, by, s.now()
 		action = "pause"
 	}
-	s.consumers[consumer] = c
+	if c.renamedTo == "" { // a former name stays paused
+		s.consumers[consumer] = c
+	}
 	s.log(yekbar.AuditEntry{Action: action, Consumer: consumer, By: by})
 	return nil
 }

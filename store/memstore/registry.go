@@ -17,6 +17,7 @@ import (
 type consumerRow struct {
 	subscription string
 	renamedTo    string // "" unless this is a former name
+	moveWaits    bool   // see yekbar.Registration.PauseFirst
 	settings     string
 	pruning      schema.Pruning
 	paused       bool
@@ -42,7 +43,7 @@ func (s *Store) Register(ctx context.Context, r yekbar.Registration) error {
 	defer s.mu.Unlock()
 	c := s.consumer(r.Consumer)
 	if c.renamedTo != "" && slices.Contains(r.FormerNames, c.renamedTo) { // the rename is reversed
-		c = consumerRow{subscription: c.subscription, pruning: c.pruning}
+		c.renamedTo, c.settings, c.paused, c.pausedBy = "", "", true, settings.Renamed() // until its claims are back
 	}
 	switch {
 	case c.renamedTo != "":
@@ -59,16 +60,41 @@ func (s *Store) Register(ctx context.Context, r yekbar.Registration) error {
 	}
 	for _, former := range r.FormerNames {
 		if former != r.Consumer && s.consumers[former].renamedTo == "" {
-			c = s.rename(former, r.Consumer, c)
+			c = s.rename(former, r, c)
 		}
 	}
 	s.consumers[r.Consumer] = c
+	return s.finishRenames(r)
+}
+
+// finishRenames moves the rows of all former names.
+func (s *Store) finishRenames(r yekbar.Registration) error {
 	for _, former := range slices.Sorted(maps.Keys(s.consumers)) {
-		if s.consumers[former].renamedTo == r.Consumer {
-			s.moveAll(former, r.Consumer)
+		f := s.consumers[former]
+		if f.renamedTo != r.Consumer {
+			continue
 		}
+		if f.moveWaits && (r.PauseFirst || s.hasOpenClaims(former)) {
+			return fmt.Errorf("memstore: register consumer %q: %w", r.Consumer, settings.ErrMoveWaits)
+		}
+		f.moveWaits = false
+		s.consumers[former] = f
+		s.moveAll(former, r.Consumer)
+	}
+	if c := s.consumers[r.Consumer]; c.pausedBy == settings.Renamed() {
+		c.paused, c.pausedBy, c.pausedAt = false, yekbar.Actor{}, time.Time{}
+		s.consumers[r.Consumer] = c
 	}
 	return nil
+}
+
+func (s *Store) hasOpenClaims(consumer string) bool {
+	for k := range s.flying {
+		if k.consumer == consumer {
+			return true
+		}
+	}
+	return false
 }
 
 // moveAll moves the rows of a former name to the new one, by the rules of
@@ -111,6 +137,10 @@ func (s *Store) moveAll(former, name string) {
 		}
 	}
 	s.moveEntities(former, name)
+	s.movePositions(former, name)
+}
+
+func (s *Store) movePositions(former, name string) {
 	positions := maps.Clone(s.positions[former])
 	if positions == nil {
 		positions = map[string]string{}
@@ -122,10 +152,11 @@ func (s *Store) moveAll(former, name string) {
 
 // rename marks a former name. It returns c, the new name's row, with what the former
 // name's row adds to it.
-func (s *Store) rename(former, name string, c consumerRow) consumerRow {
-	f := s.consumer(former)
+func (s *Store) rename(former string, r yekbar.Registration, c consumerRow) consumerRow {
+	f, name := s.consumer(former), r.Consumer
+	f.moveWaits = r.PauseFirst && (f.subscription != "" || !f.pruning.CalledAt.IsZero()) // else no worker has used it
 	c.pruning = c.pruning.Merge(f.pruning)
-	if f.paused && !c.paused {
+	if f.paused && (!c.paused || c.pausedBy == settings.Renamed()) {
 		c.paused, c.pausedBy, c.pausedAt = true, f.pausedBy, f.pausedAt
 	}
 	for n, other := range s.consumers {
@@ -134,6 +165,7 @@ func (s *Store) rename(former, name string, c consumerRow) consumerRow {
 			s.consumers[n] = other
 		}
 	}
+	s.movePositions(former, name)
 	c.settings, f.settings = cmp.Or(c.settings, f.settings), ""
 	f.renamedTo, f.paused, f.pausedBy, f.pausedAt = name, true, settings.Renamed(), s.now()
 	s.consumers[former] = f

@@ -142,13 +142,13 @@ func (s *Store) SetPaused(ctx context.Context, consumer string, paused bool, by 
 	}
 	return s.act(ctx, yekbar.AuditEntry{Action: action, Consumer: consumer, By: by}, func(t *transaction, _ *yekbar.AuditEntry) error {
 		c, err := t.lockConsumer(consumer)
-		if err != nil {
+		if err != nil || c.renamedTo != "" { // a former name stays paused
 			return err
 		}
 		if paused {
 			return t.pause(consumer, by, c.now)
 		}
-		return t.setConsumer(consumer, "paused = ?, paused_by = NULL, paused_reason = NULL, paused_at = NULL", false)
+		return t.resume(consumer)
 	})
 }
 

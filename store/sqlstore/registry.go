@@ -22,7 +22,7 @@ type consumerRow struct {
 	pruneAfter   string // the message ID where Prune goes on
 	paused       bool
 	pausedBy     yekbar.Actor
-	pausedAt     time.Time
+	pausedAt     time.Time // of a former name: set only while the move of its rows waits
 	now          time.Time // the database's clock
 }
 
@@ -84,22 +84,8 @@ func (s *Store) Register(ctx context.Context, r yekbar.Registration) error {
 	if err := s.ownTx(ctx, func(t *transaction) (commit bool, err error) { return true, t.register(r, hasSettings) }); err != nil {
 		return explain(err)
 	}
-	var former []string
-	err = s.read(ctx, func(rows *sql.Rows) error {
-		var name string
-		if err := rows.Scan(&name); err != nil {
-			return err
-		}
-		former = append(former, name)
-		return nil
-	}, clauses("SELECT consumer_name", "FROM "+s.table(schema.Consumers), "WHERE renamed_to = ?"), r.Consumer)
-	if err != nil {
+	if err := s.finishRenames(ctx, r); err != nil {
 		return explain(err)
-	}
-	for _, name := range former {
-		if err := s.moveAll(ctx, name, r.Consumer); err != nil {
-			return fmt.Errorf("%w (while moving the rows of its former name %q)", explain(err), name)
-		}
 	}
 	return nil
 }
@@ -119,7 +105,10 @@ func (t *transaction) register(r yekbar.Registration, hasSettings bool) error {
 	c := all[r.Consumer]
 	if slices.Contains(r.FormerNames, c.renamedTo) { // the rename is reversed
 		c.renamedTo, c.paused = "", false
-		if err := t.setConsumer(r.Consumer, "renamed_to = NULL, paused = ?, paused_by = NULL, paused_reason = NULL, paused_at = NULL", false); err != nil {
+		if err := t.setConsumer(r.Consumer, "renamed_to = NULL"); err != nil {
+			return err
+		}
+		if err := t.pause(r.Consumer, settings.Renamed(), c.now); err != nil { // until its claims are back
 			return err
 		}
 	}
@@ -138,19 +127,26 @@ func (t *transaction) register(r yekbar.Registration, hasSettings bool) error {
 			return &yekbar.RenamedError{Consumer: name, Now: to}
 		}
 	}
-	return t.renameAll(r.Consumer, c, all, hasSettings)
+	return t.renameAll(r, c, all, hasSettings)
 }
 
 // renameAll marks the other names of all as former names. The consumer, whose row is c, gets
-// their pause, watermark and settings.
-func (t *transaction) renameAll(consumer string, c consumerRow, all map[string]consumerRow, hasSettings bool) error {
-	p, pause := c.pruning, c
+// their pause, watermark, positions and settings.
+func (t *transaction) renameAll(r yekbar.Registration, c consumerRow, all map[string]consumerRow, hasSettings bool) error {
+	consumer, p, pause := r.Consumer, c.pruning, c
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		f := all[name]
 		if name == consumer || f.renamedTo != "" {
 			continue
 		}
+		hadWorkers := f.subscription != "" || !f.pruning.CalledAt.IsZero()
 		err := t.rename(name, consumer, c.now)
+		if err == nil && (!r.PauseFirst || !hadWorkers) {
+			err = t.allowMove(name, consumer)
+		}
+		if err == nil { // now, so that a backup from the middle of the move has them where a recovery looks
+			_, err = t.movePositions(name, consumer)
+		}
 		if err == nil && hasSettings {
 			err = t.moveSettings(name, consumer)
 		}
@@ -190,6 +186,10 @@ func (t *transaction) setConsumer(name, set string, args ...any) error {
 func (t *transaction) pause(name string, by yekbar.Actor, at time.Time) error {
 	return t.setConsumer(name, "paused = ?, paused_by = ?, paused_reason = ?, paused_at = ?",
 		true, schema.EncodeText(by.Name), schema.EncodeText(by.Reason), t.store.timeValue(at))
+}
+
+func (t *transaction) resume(name string) error {
+	return t.setConsumer(name, "paused = ?, paused_by = NULL, paused_reason = NULL, paused_at = NULL", false)
 }
 
 // ConfirmSubscription implements yekbar.RegistryStore.

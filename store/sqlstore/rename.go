@@ -125,7 +125,7 @@ func (t *transaction) onlyFormerCalled(former, name, id string) (bool, error) {
 	return slices.Equal(callers, []string{former}), err
 }
 
-// firstMessages returns the message IDs of the next batch.
+// firstMessages locks the next batch, and returns its message IDs.
 func (t *transaction) firstMessages(table, consumer string) ([]string, error) {
 	return t.queryStrings(clauses(
 		"SELECT message_id",
@@ -133,6 +133,7 @@ func (t *transaction) firstMessages(table, consumer string) ([]string, error) {
 		ofConsumer,
 		"ORDER BY message_id",
 		"LIMIT ?",
+		t.store.dialect.forUpdate(),
 	), consumer, moveBatch)
 }
 

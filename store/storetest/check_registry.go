@@ -18,6 +18,8 @@ func registryChecks[Tx any]() []check[Tx] {
 		{name: "a consumer's former name is refused", run: formerNames[Tx], single: true},
 		{name: "if both names of a renamed consumer have a claim, the applied one stays", run: renamesBoth[Tx]},
 		{name: "a rename pauses the former name, moves late rows, and can be reversed", run: renamesBack[Tx], single: true},
+		{name: "a rename with PauseFirst moves nothing yet", run: renamesInSteps[Tx], single: true},
+		{name: "a rename with PauseFirst misses no open claim", run: renamesOpenClaim[Tx]},
 		{name: "of an effect under both names, the one whose call has begun stays", run: renamesCall[Tx], single: true},
 		{name: "a consumer's settings are changed in turn, and follow a rename", run: settingsKept[Tx], single: true},
 		{name: "positions are stored by partition", run: positionsKept[Tx], single: true},

@@ -33,6 +33,60 @@ func renamesBack[Tx any](e *env[Tx]) {
 	wantRenamed("new", suite)
 }
 
+// renamesInSteps is for Yekbar's own stores.
+func renamesInSteps[Tx any](e *env[Tx]) {
+	optional[settings.Store](e)
+	pauseFirst := func(name, former string, want error) {
+		e.Helper()
+		err := e.registry().Register(e.ctx, yekbar.Registration{Consumer: name, Subscription: "s", FormerNames: []string{former}, PauseFirst: true})
+		if !errors.Is(err, want) {
+			e.Fatalf("Register of %q with the former name %q returned error %v, want %v", name, former, err, want)
+		}
+	}
+	wantPaused := func(want bool) {
+		e.Helper()
+		if _, paused, err := e.operator().Paused(e.ctx, suite); paused != want || err != nil {
+			e.Errorf("Paused returned %v, %v; want %v", paused, err, want)
+		}
+	}
+	pauseFirst(suite, "never used", nil)
+	e.apply("early", e.adds("n"))
+	for range 2 {
+		pauseFirst("new", suite, settings.ErrMoveWaits)
+	}
+	e.done("SetPaused", func() error {
+		return e.operator().SetPaused(e.ctx, suite, false, yekbar.Actor{Name: "test", Reason: "a mistake"})
+	})
+	wantPaused(true)
+	e.wantState("early", yekbar.StateApplied)
+	e.mustRegister("new", "")
+
+	pauseFirst(suite, "new", settings.ErrMoveWaits)
+	wantPaused(true) // its claims are not back yet
+	e.mustRegister(suite, "")
+	wantPaused(false)
+}
+
+// renamesOpenClaim is for Yekbar's own stores.
+func renamesOpenClaim[Tx any](e *env[Tx]) {
+	optional[settings.Store](e)
+	e.needLockWait()
+	e.mustRegister(suite, "s")
+	open := e.startInFlight("open", "n")
+	e.wantError(e.registry().Register(e.ctx, yekbar.Registration{Consumer: "new", FormerNames: []string{suite}, PauseFirst: true}), settings.ErrMoveWaits)
+	moving := e.start(func() ([]yekbar.Claimed, error) {
+		return nil, e.registry().Register(e.ctx, yekbar.Registration{Consumer: "new"})
+	})
+	e.blocked(moving)
+	open.release <- nil
+	e.await(open.running, "Attempt")
+	e.await(moving, "Register")
+	if moving.err != nil { // it may refuse instead of waiting
+		e.mustRegister("new", "")
+	}
+	e.wantStateBy("new", "open", yekbar.StateApplied)
+}
+
 func renamesCall[Tx any](e *env[Tx]) {
 	calls := optional[yekbar.EffectStore](e)
 	for _, consumer := range []string{"old", suite} {

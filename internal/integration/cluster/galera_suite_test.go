@@ -23,6 +23,7 @@ var needLocks = []string{
 	"effects: ordered effects keep the order of the calls and of the commits",
 	"if a copy in flight commits, a waiting copy is a duplicate",
 	"if a copy in flight commits, five waiting copies are duplicates",
+	"a rename with PauseFirst misses no open claim",
 	"Hold waits for an attempt in flight",
 	"an operator's change waits for an attempt in flight",
 	"effects: a call begins only while the message is parked",

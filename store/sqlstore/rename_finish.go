@@ -1,0 +1,86 @@
+package sqlstore
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/settings"
+	"github.com/yekbar-go/yekbar/store/schema"
+)
+
+// finishRenames moves the rows of all former names, unless their workers may still need them.
+func (s *Store) finishRenames(ctx context.Context, r yekbar.Registration) error {
+	waitsSince := map[string]time.Time{}
+	err := s.read(ctx, func(rows *sql.Rows) error {
+		var name string
+		var at instant
+		err := rows.Scan(&name, &at)
+		waitsSince[name] = at.Time
+		return err
+	}, clauses("SELECT consumer_name, "+s.dialect.micros("paused_at"), "FROM "+s.table(schema.Consumers), "WHERE renamed_to = ?"), r.Consumer)
+	if err != nil || len(waitsSince) == 0 {
+		return err
+	}
+	for _, former := range slices.Sorted(maps.Keys(waitsSince)) {
+		if since := waitsSince[former]; !since.IsZero() {
+			err = s.endWait(ctx, former, r, since)
+		}
+		if err == nil {
+			err = s.moveAll(ctx, former, r.Consumer)
+		}
+		if err != nil {
+			return fmt.Errorf("%w (while moving the rows of its former name %q)", err, former)
+		}
+	}
+	return s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
+		c, err := t.lockConsumer(r.Consumer)
+		if err != nil || c.renamedTo != "" || c.pausedBy != settings.Renamed() {
+			return false, err
+		}
+		return true, t.resume(r.Consumer) // a reversed rename is complete
+	})
+}
+
+// endWait allows the move from a name that was paused at since, or returns settings.ErrMoveWaits.
+func (s *Store) endWait(ctx context.Context, former string, r yekbar.Registration, since time.Time) error {
+	if r.PauseFirst {
+		return settings.ErrMoveWaits
+	}
+	return s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
+		if err := t.refuseOpenClaims(since.Add(settings.RenameNotice)); err != nil {
+			return false, err
+		}
+		return true, t.allowMove(former, r.Consumer)
+	})
+}
+
+func (t *transaction) allowMove(former, name string) error {
+	return t.exec(clauses("UPDATE "+t.store.table(schema.Consumers), "SET paused_at = NULL", ofConsumer+" AND renamed_to = ?"), former, name)
+}
+
+// refuseOpenClaims fails while a transaction that began before a time has claims: the move would
+// miss them. Only PostgreSQL needs this. SQLite has one writer, and in MariaDB the move's locking
+// read waits. PostgreSQL hides when other users' transactions began; they count as a minute old.
+func (t *transaction) refuseOpenClaims(before time.Time) error {
+	if t.store.dialect != PostgreSQL {
+		return nil
+	}
+	pids, err := t.queryStrings(clauses(
+		"SELECT l.pid::text",
+		fromSchema,
+		"JOIN pg_catalog.pg_locks l ON l.relation = c.oid AND l.mode = 'RowExclusiveLock'",
+		"JOIN pg_catalog.pg_stat_activity a ON a.pid = l.pid AND a.datname = pg_catalog.current_database()",
+		"WHERE c.relname = $2 AND COALESCE(a.xact_start, pg_catalog.now() - INTERVAL '1 minute') < $3",
+	), t.store.names.SchemaName(), schema.ProcessedMessages, t.store.timeValue(before))
+	if err != nil || len(pids) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: older transactions with claims are open, in the server processes %s; if their clients are gone, end them with pg_terminate_backend",
+		settings.ErrMoveWaits, strings.Join(pids, ", "))
+}
