@@ -119,7 +119,7 @@ var (
 	errUndecided = mark.As(ErrTransient, errors.New("yekbar: the handler ignored a message, but not when it got it again"))
 )
 
-// checkIgnored fails the transaction if its versions don't fit what the handler has ignored.
+// checkIgnored fails the transaction if its versions don't fit the ignored messages.
 func (a *attempt) checkIgnored() (err error) {
 	if slices.ContainsFunc(a.items, func(it *item) bool { return it.unguarded && it.given != nil && !it.ignored }) {
 		return errUndecided // nobody has compared its version

@@ -177,6 +177,9 @@ func (c *Consumer[Tx]) Timeout() time.Duration { return c.config.Timeout }
 // Retention returns Config.Retention or its default.
 func (c *Consumer[Tx]) Retention() time.Duration { return c.config.Retention }
 
+// Config returns the consumer's configuration, with its defaults filled in.
+func (c *Consumer[Tx]) Config() Config { return c.config }
+
 // A Warning reports a mistake that can lose or double work, but stops nothing. Text says
 // what is wrong, and Mend what to do. They contain nothing from a message.
 type Warning = struct{ Text, Mend string }

@@ -53,7 +53,7 @@ func (w *Worker) storeAlarm(ctx context.Context) error {
 		return err
 	}
 	for _, c := range all {
-		if mayCall(c) {
+		if needsPause(c) {
 			if err := w.operator.SetPaused(ctx, c.Name, true, settings.Alarm()); err != nil {
 				return err
 			}
@@ -65,9 +65,10 @@ func (w *Worker) storeAlarm(ctx context.Context) error {
 	})
 }
 
-// mayCall reports whether c is an effect without a lasting pause. That of a reversed rename ends by itself.
-func mayCall(c yekbar.ConsumerStatus) bool {
-	return c.Subscription == recovery.Effects && (!c.Paused || c.PausedBy == settings.Renamed())
+// needsPause reports whether c is an effect that could call before a person has decided about it.
+// The pauses of a reversed rename and of yekbar pause --all end without that decision.
+func needsPause(c yekbar.ConsumerStatus) bool {
+	return c.Subscription == recovery.Effects && (!c.Paused || c.PausedBy == settings.Renamed() || recovery.PauseAll.Paused(c.PausedBy))
 }
 
 func shortHash(text string) string {
@@ -89,7 +90,7 @@ func (w *Worker) reportLoss(ctx context.Context) error {
 			return nil
 		}
 		all, err := survey.Consumers(ctx, w.operator)
-		if err != nil || slices.ContainsFunc(all, mayCall) {
+		if err != nil || slices.ContainsFunc(all, func(c yekbar.ConsumerStatus) bool { return c.Subscription == recovery.Effects && !c.Paused }) {
 			return err
 		}
 		return w.operator.SetPaused(ctx, w.p.Name(), true, settings.Alarm())

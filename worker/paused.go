@@ -120,9 +120,12 @@ func (w *Worker) askPaused(ctx context.Context) error {
 	return nil
 }
 
-// checkName leaves a job untried if a rename has taken the consumer's name. Unlike other pauses,
-// that one allows no write at all.
+// checkName leaves a job untried if a rename has taken the consumer's name. Only a last delivery
+// is still parked, and moves later: out of order is better than lost.
 func (w *Worker) checkName(ctx context.Context, j *job) (v verdict, decided bool) {
+	if j.last && j.urgent.Load() && !j.claimed {
+		return verdict{}, false
+	}
 	if err := w.refreshPause(ctx, j); err != nil {
 		return verdict{outage: err}, true
 	}

@@ -27,11 +27,11 @@ type recoverCommand struct {
 	Cancel        bool     `xor:"end" help:"Nothing was restored after all: resume the effects, and mark no call."`
 
 	To             []string `group:"The first run:" sep:"none" placeholder:"CONSUMER:PARTITION=POSITION" help:"Go back at least this far; see yekbar rewind --help. Default: the positions in the database."`
-	ApplyAgain     bool     `group:"The first run:" help:"Rewind even if a consumer has no claims. What another program or name has applied is then applied again."`
+	ApplyAgain     bool     `group:"The first run:" help:"Rewind even if a consumer has no claims. Messages that another program or name has applied are then applied again."`
 	Effect         []string `group:"The first run:" sep:"none" placeholder:"NAME" help:"Also pause this effect, which is newer than the backup. Only workers of earlier releases need that."`
 	WorkersStopped bool     `group:"The first run:" help:"All workers are stopped: don't watch up to 70 s for one that still runs."`
 
-	Finish        bool          `group:"The second run:" xor:"end" help:"Clients and producers have repeated what was lost: mark the calls, and resume the effects."`
+	Finish        bool          `group:"The second run:" xor:"end" help:"Clients and producers have repeated the lost work: mark the calls, and resume the effects."`
 	Wait          time.Duration `group:"The second run:" default:"10m" placeholder:"TIME" help:"How long to wait for the backlog. Default: ${default}."`
 	IgnoreBacklog bool          `group:"The second run:" help:"Don't wait. The calls that the backlog plans are not protected."`
 	KeepPaused    []string      `group:"The second run:" sep:"none" placeholder:"EFFECT" help:"Leave this effect to a later --finish, because another effect leads to it."`
@@ -45,12 +45,12 @@ func (recoverCommand) Help() string {
     2. Run yekbar recover. It pauses all effects, migrates the tables, and
        rewinds the brokers.
     3. Start everything. Have clients repeat their requests, and producers
-       resend what no broker can deliver again.
+       resend the messages that no broker can deliver again.
     4. Run the same command with --finish. It waits for the backlog, marks the
        calls, and resumes the effects. A person's pause stays.
     5. Settle the unknown calls: yekbar effects list.
 
-Both runs print what only you can do. If one is interrupted, repeat it. After another restore, begin with step 1.
+Both runs print the steps that are left to you. If one is interrupted, repeat it. After another restore, begin with step 1.
 
 Every waiting call without an answer becomes unknown, because it may have been made with another key. Use --same-keys-since only if no effect's ID comes from a sequence, a clock or chance, and if no effect's name, ID or Config.Key has changed since the backup.
 

@@ -66,7 +66,7 @@ type reviews struct {
 	ofPeers, ofStore warning.Set
 }
 
-// Warnings returns what the last review has found.
+// Warnings returns the findings of the last review.
 func (w *Writer) Warnings() []yekbar.Warning {
 	if w == nil {
 		return nil

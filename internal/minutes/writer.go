@@ -36,7 +36,7 @@ type Config struct {
 	Release  string // default: from the build information
 	Read     func() Reading
 	Logger   *slog.Logger
-	// Compare returns what is wrong about another running owner of this name. It may be nil.
+	// Compare returns warnings about another running owner of this name. It may be nil.
 	Compare func(own, other Peer) []yekbar.Warning
 }
 

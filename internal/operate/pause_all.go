@@ -54,6 +54,17 @@ func (o *Operator) resumeAll(ctx context.Context, relays recovery.RelayStore, c 
 	if !s.Open() {
 		c.Outcome = "yekbar pause --all was not in force"
 	}
+	all, err := o.store.Consumers(ctx)
+	if err != nil {
+		return err
+	}
+	for _, e := range all {
+		if IsEffect(e) && recovery.PauseAll.Paused(e.PausedBy) { // an open recovery still needs the pause
+			if err := recovery.Recover.Join(ctx, o.store, e.Name); err != nil {
+				return err
+			}
+		}
+	}
 	if err := relays.PauseRelays(ctx, false); err != nil {
 		return err
 	}
@@ -91,7 +102,7 @@ func (o *Operator) Standstills(ctx context.Context) (all []Standstill, err error
 		case s.Stage == recovery.Begun:
 			text, mend = "a recovery has not rewound the brokers yet", "keep the workers stopped, and run yekbar recover again"
 		default:
-			text, mend = "a recovery is not finished", "when clients and producers have repeated what was lost, run yekbar recover --finish"
+			text, mend = "a recovery is not finished", "when clients and producers have repeated the lost work, run yekbar recover --finish"
 		}
 		by := s.Entry.By
 		text += fmt.Sprintf(" (since %s, by %s: %s)", words.Time(s.Began), words.Safe(by.Name), words.Safe(by.Reason))

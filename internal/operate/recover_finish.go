@@ -13,7 +13,7 @@ import (
 )
 
 // PlanFinishRecovery waits for the backlog, marks the calls of all effects and resumes them.
-// By applying it, a person says that clients and producers have repeated what was lost.
+// By applying it, a person says that clients and producers have repeated the lost work.
 func (o *Operator) PlanFinishRecovery(ctx context.Context, options RecoverOptions) (*Plan[Recovery], error) {
 	x, err := o.newRecoverer(ctx, options)
 	if err != nil {
@@ -44,7 +44,7 @@ func (o *Operator) PlanFinishRecovery(ctx context.Context, options RecoverOption
 			p.Warnings = append(p.Warnings, words.ShellQuote(c.Name)+" has dead messages. If one was replayed since the backup, replay it before you finish: afterwards it would repeat its calls")
 		}
 	}
-	p.Question = "finish the recovery, because clients and producers have repeated all that was lost"
+	p.Question = "finish the recovery, because clients and producers have repeated all lost work"
 	return p, nil
 }
 

@@ -348,3 +348,26 @@ func TestPauseAllStopsACopy(t *testing.T) {
 		})
 	}
 }
+
+func TestResumeAllLeavesEffectsPausedAfterARestore(t *testing.T) {
+	pauseAll := func(s *till, paused bool) { s.ok(apply(s.operator().PlanPauseAll(s.Context(), paused))) }
+	withTill(t, "with an alarm", func(s *till) {
+		s.lose()
+		pauseAll(s, true)
+		s.start()
+		s.pass(time.Minute)
+		pauseAll(s, false)
+		s.wantPaused("charge", "receipt")
+	})
+	withTill(t, "that the recovery has not seen", func(s *till) {
+		s.lose()
+		s.ok(s.begin())
+		s.must(s.store.Register(s.Context(), yekbar.Registration{Consumer: "refund", Subscription: recovery.Effects}))
+		pauseAll(s, true)
+		pauseAll(s, false)
+		s.wantPaused("charge", "receipt", "refund")
+		s.start()
+		s.ok(s.finish())
+		s.wantExact(2)
+	})
+}

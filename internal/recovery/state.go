@@ -89,14 +89,17 @@ func (j Subject) Paused(by yekbar.Actor) bool { return strings.HasPrefix(by.Reas
 
 func (j Subject) prefix() string { return "[yekbar " + string(j) + "] " }
 
-// Join is for a worker that starts. It pauses a consumer that the command could not pause,
-// because the database did not know it yet.
+// Join pauses a consumer that the command could not pause, because the database did not
+// know it yet. Every worker calls it at its start.
 func (j Subject) Join(ctx context.Context, store yekbar.OperatorStore, consumer string) error {
 	s, err := j.Read(ctx, store)
 	if err != nil || s.Stage == "" {
 		return err
 	}
 	by, paused, err := store.Paused(ctx, consumer)
+	if j == Recover && PauseAll.Paused(by) { // that pause ends before the recovery can
+		paused = false
+	}
 	switch {
 	case err != nil, paused && !j.Paused(by), !paused && !s.Holds(consumer):
 		return err

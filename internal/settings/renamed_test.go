@@ -139,28 +139,33 @@ func TestARenameStopsAnOverlookedWorkerBeforeTheMove(t *testing.T) {
 	}
 }
 
-func TestNothingIsParkedUnderAFormerName(t *testing.T) {
-	onSite(t, "not even at the delivery limit", func(s *site) {
-		caps := membroker.Typical()
-		caps.MaxAttempts = 1
-		s.broker = membroker.New(membroker.Config{Capabilities: caps})
-		store := &cutOff{Store: s.store}
-		old := s.start(release{store: store})
-		s.pass(time.Second)
-		store.cut.Store(true)
-		s.pass(10 * time.Second)
-		s.must(s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
-		store.cut.Store(false)
-		s.order(1, 1)
-		s.pass(time.Minute)
-		s.wantRefusal(old, "was renamed")
-		for h, err := range s.store.Held(s.Context(), yekbar.HeldFilter{}) {
-			s.Errorf("held: %+v, %v", h, err)
-		}
-		if !strings.Contains(old.log.String(), "neither applied nor stored") {
-			s.Errorf("the log doesn't report the last delivery:\n%s", &old.log)
-		}
-	})
+func TestOnlyALastDeliveryIsParkedUnderAFormerName(t *testing.T) {
+	for limit, parked := range map[int]bool{2: true, 4: false} {
+		onSite(t, fmt.Sprint("delivery 2 of ", limit), func(s *site) {
+			caps := membroker.Typical()
+			caps.MaxAttempts = limit
+			s.broker = membroker.New(membroker.Config{Capabilities: caps})
+			s.order(1, 1)
+			other := s.broker.Source("orders")
+			_, err := other.Receive(s.Context(), 1)
+			s.must(err)
+			store := &cutOff{Store: s.store}
+			old := s.start(release{store: store})
+			s.pass(time.Second)
+			store.cut.Store(true)
+			s.pass(10 * time.Second)
+			s.must(s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
+			store.cut.Store(false)
+			s.must(other.Close(s.Context()))
+			s.pass(time.Minute)
+			s.wantRefusal(old, "was renamed")
+			if _, err := s.store.Claim(s.Context(), "stock", "1"); (err == nil) != parked {
+				s.Errorf("the claim under the former name: %v; want one: %v", err, parked)
+			}
+			s.run(renaming("inventory", "stock"))
+			s.wantExact(1)
+		})
+	}
 }
 
 func TestARenameWaitsForAnOpenClaim(t *testing.T) {

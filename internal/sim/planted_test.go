@@ -70,7 +70,7 @@ var plantedBugs = []plantedBug{
 	{"an old binary is accepted", "refusal|ended", "store/memstore/registry.go", `case c.renamedTo != "":`, "case false:"},
 	{"a second consumer shares the queue", "refusal", "worker/rivals.go", "!canShare ||", "!canShare || true ||"},
 	{"other keys raise the alarm", "false alarm", "worker/gap.go", "case !restored || before.OtherKeys(c):", "case !restored && false:"},
-	{"the alarm pauses no effect", "no alarm", "worker/alarm.go", "if mayCall(c) {", "if false {"},
+	{"the alarm pauses no effect", "no alarm", "worker/alarm.go", "if needsPause(c) {", "if false {"},
 	{"a surviving worker raises no alarm", "no alarm", "worker/positions.go", "errors.Join(err, w.raiseAlarm(ctx))", "err"},
 	{"effects start before the consumer's checks", "no alarm", "service/run.go", "s.awaitConsumers(ctx)", ""},
 	{"a recovery leaves the acknowledgements behind a position", "lost|false alarm|ended|order", "internal/operate/rewind.go", "numeric && !goesBack", "numeric && !goesBack && false"},

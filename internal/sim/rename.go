@@ -21,7 +21,7 @@ func (s store) Register(ctx context.Context, r yekbar.Registration) error {
 			if (err == nil || errors.Is(err, settings.ErrMoveWaits)) && len(r.FormerNames) > 0 {
 				s.p.noteRename(r.FormerNames[0])
 			}
-			if err == nil && s.p.renames > 0 && r.Consumer == s.p.storedName(effectRole) {
+			if err == nil && s.p.memory.former[effectRole] != "" && r.Consumer == s.p.storedName(effectRole) {
 				s.p.noteMoved(r.Consumer)
 			}
 		})
