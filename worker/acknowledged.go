@@ -66,7 +66,7 @@ func (w *Worker) standIns(ctx context.Context) (map[string]bool, error) {
 			contents[contentHash(&h.Message)] = true
 		}
 	}
-	for _, name := range append([]string{w.p.Name()}, w.config.FormerNames...) { // the audit log keeps old names
+	for _, name := range w.names() { // the audit log keeps old names
 		for e, err := range w.operator.Audit(ctx, yekbar.AuditFilter{Consumer: name, Limit: firstLook}) {
 			if err != nil {
 				return nil, err

@@ -32,6 +32,9 @@ const (
 	moveLateEvery = time.Minute
 )
 
+// names returns the former names, and then the present one.
+func (w *Worker) names() []string { return append(slices.Clone(w.config.FormerNames), w.p.Name()) }
+
 // awaitFormer waits while a worker with a former name lives. The worker is healthy
 // meanwhile: otherwise a rollout would never stop the old ones.
 func (w *Worker) awaitFormer(ctx context.Context) error {

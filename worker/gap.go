@@ -33,6 +33,13 @@ func (w *Worker) explainGap(ctx context.Context, id string, saved map[string]str
 			return err
 		}
 	}
+	switch stood, err := w.positionStood(ctx, saved); {
+	case err != nil:
+		return err
+	case stood:
+		w.log.Warn("an acknowledged message has no claim. It was probably pruned, because an earlier message has waited for longer than the retention. But if the database was restored: "+w.recoverAdvice(saved), "message", id)
+		return nil
+	}
 	gap := fmt.Errorf("%w: the broker counts message %q as acknowledged, but it has no claim", yekbar.ErrBehindBroker, id)
 	forgotten, err := w.wasForgotten(ctx, id)
 	if err != nil {
@@ -60,6 +67,37 @@ func (w *Worker) positionsMove(ctx context.Context, saved map[string]string) (bo
 	}
 	now, err := w.positions.Positions(ctx, w.p.Name())
 	return err == nil && !maps.Equal(saved, now), err
+}
+
+// positionStood reports whether a message after the positions saved was set aside for its age.
+// It has held the position back while the claims of later messages were pruned.
+func (w *Worker) positionStood(ctx context.Context, saved map[string]string) (bool, error) {
+	old := map[string]bool{}
+	for h, err := range w.operator.Held(ctx, yekbar.HeldFilter{Consumer: w.p.Name(), Reason: yekbar.ReasonBeyond, Limit: firstLook}) {
+		if err != nil {
+			return false, err
+		}
+		old[h.MessageID] = true
+	}
+	for _, name := range w.names() { // a person may have dealt with it, and the audit log keeps old names
+		for e, err := range w.operator.Audit(ctx, yekbar.AuditFilter{Consumer: name, NoDetail: true, Limit: firstLook}) {
+			if err != nil {
+				return false, err
+			}
+			if e.HeldAs == yekbar.ReasonBeyond {
+				old[e.MessageID] = true
+			}
+		}
+	}
+	if len(old) == 0 {
+		return false, nil
+	}
+	for k, err := range w.acknowledged(ctx, saved, positionsLook) {
+		if err != nil || old[k.id] {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
 
 // olderHaveClaims reports whether the last messages before the positions saved have claims. If

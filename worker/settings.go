@@ -49,8 +49,7 @@ func (w *Worker) checkSettings(ctx context.Context) (err error) {
 	if r.all, r.at, err = settings.Read(ctx, w.p.Unwrap()); err != nil {
 		return err
 	}
-	names := append(slices.Clone(w.config.FormerNames), w.p.Name())
-	for _, name := range names {
+	for _, name := range w.names() {
 		s, stored := r.all[name]
 		if !stored || s.Scope == "" && s.Import == (settings.Import{}) {
 			continue
@@ -64,7 +63,7 @@ func (w *Worker) checkSettings(ctx context.Context) (err error) {
 		if refusal == nil {
 			continue
 		}
-		for _, claimant := range names { // a rename moves the settings before the claims
+		for _, claimant := range w.names() { // a rename moves the settings before the claims
 			switch has, err := settings.HasClaims(ctx, w.p.Unwrap(), claimant, time.Time{}); {
 			case err != nil:
 				return err

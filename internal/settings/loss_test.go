@@ -3,6 +3,7 @@ package settings_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -170,6 +171,38 @@ func TestOtherGapsPauseNothing(t *testing.T) {
 			s.order(1, 3)
 			s.run(first)
 			test(s)
+			s.wantPaused("charge", false)
+		})
+	}
+}
+
+// Message 2 holds the position back until the claim of message 3 is pruned. The worker that
+// settles it is killed before it stores the new position.
+func TestPrunedClaimsBehindAWaitingMessageAreNoLoss(t *testing.T) {
+	for _, replayed := range []bool{false, true} {
+		onSite(t, fmt.Sprint("replayed: ", replayed), func(s *site) {
+			short := release{config: yekbar.Config{Retention: 4 * time.Minute}, worker: worker.Config{AllowShortRetention: "a test"}}
+			s.order(1, 1)
+			s.run(short)
+			s.order(2, 3)
+			other := s.broker.Source("orders")
+			waiting, err := other.Receive(s.Context(), 1)
+			s.must(err)
+			p := s.start(short)
+			for range 120 {
+				s.pass(5 * time.Second)
+				s.must(waiting[0].Extend(s.Context()))
+			}
+			saved, err := s.store.Positions(s.Context(), "stock")
+			s.must(err)
+			s.must(other.Close(s.Context()))
+			s.pass(time.Minute)
+			s.must(p.stop())
+			s.must(s.store.SavePositions(s.Context(), "stock", saved))
+			if replayed {
+				s.must(s.store.ReplayAnyway(s.Context(), "stock", "2", nil, ada))
+			}
+			s.wantLog(s.run(short), "probably pruned")
 			s.wantPaused("charge", false)
 		})
 	}
