@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -71,6 +72,13 @@ func (x *recoverer) findReaders(ctx context.Context) error {
 		case slices.Contains(x.NoRewind, c.Name):
 			r.whyNot = "--no-rewind names it"
 		case len(saved) > 0:
+			by, _, err := x.store.Paused(ctx, c.Name)
+			if err != nil {
+				return err
+			}
+			if by == settings.Renamed() && c.SeenAt.IsZero() { // a former name, whose last worker has stored a position late
+				continue
+			}
 			return Refused("no --broker is that of consumer %q, which reads %q. Add --broker URL. If the consumer no longer runs, or you rewind it yourself, add --no-rewind %[1]q", c.Name, c.Subscription)
 		case c.Subscription == "": // such as an HTTP handler
 			continue
