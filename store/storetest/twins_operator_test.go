@@ -395,6 +395,11 @@ var registryTwins = []twin{
 			reg.FormerNames = nil
 			return r.Register(ctx, reg)
 		})},
+	{"moves the claims of a former name at once", []string{"a rename with PauseFirst moves nothing yet", "a rename with PauseFirst misses no open claim"},
+		registers(func(r *right, ctx context.Context, reg yekbar.Registration) error {
+			reg.PauseFirst = false
+			return r.Register(ctx, reg)
+		})},
 	{"ignores the case of partitions", []string{"positions are stored by partition"},
 		func(r *right, _ *instance) yekbar.Store[tx] { return folding{r} }},
 }
