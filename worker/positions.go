@@ -83,7 +83,8 @@ func (w *Worker) firstUnclaimed(ctx context.Context, saved map[string]string) (s
 // database went back to an earlier moment, it ends the worker. The positions stored before
 // then show where messages are missing.
 func (w *Worker) savePosition(ctx context.Context) {
-	if w.gate.shut() != nil || w.failure.Load() != nil {
+	// A healthy worker's gate can stay shut for lack of messages, and yekbar recover waits for the position.
+	if w.gate.shut() != nil && w.Health() != nil || w.failure.Load() != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)

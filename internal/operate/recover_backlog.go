@@ -169,8 +169,7 @@ func (b *backlog) inBroker(ctx context.Context, c reader) (string, error) {
 	saved, err := b.savedPositions(ctx, c.Name)
 	for partition, first := range b.acknowledged[c.Name] {
 		if isUnsaved(first, saved[partition]) && isUnsaved(now[partition], saved[partition]) {
-			// A slow worker may have overwritten it. An idle one doesn't save it again, which could hide a restore.
-			return "has not saved its broker's position yet (if that lasts, restart one of its workers)", err
+			return "has not saved its broker's position yet", err
 		}
 	}
 	return "", err
