@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261230074122-e4a9ccdc5a73
+	github.com/yekbar-go/yekbar v0.0.0-20261230074705-2f65ac02ce15
 	gorm.io/gorm v1.31.2
 )
 
