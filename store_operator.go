@@ -77,7 +77,7 @@ type OperatorStore interface {
 	// index by time.
 	LastApplied(ctx context.Context, consumer string) (time.Time, error)
 	// SetPaused pauses or resumes a consumer. All its workers follow within
-	// seconds.
+	// seconds. A former name of a renamed consumer stays paused.
 	SetPaused(ctx context.Context, consumer string, paused bool, by Actor) error
 	// Paused reports whether the consumer is paused, and by whom.
 	Paused(ctx context.Context, consumer string) (by Actor, paused bool, err error)

@@ -124,8 +124,11 @@ func (a *attempt) admit() bool {
 
 // check decides about a job whose handler must not run, or not yet.
 func (w *Worker) check(ctx context.Context, j *job, alone bool) (v verdict, decided bool) {
-	if v, decided := w.checkName(ctx, j); decided {
-		return v, true
+	// A last delivery is parked even under a former name, and moves later: out of order is better than lost.
+	if mustPark := j.last && j.urgent.Load() && !j.claimed; !mustPark {
+		if v, decided := w.checkName(ctx, j); decided {
+			return v, true
+		}
 	}
 	switch {
 	case j.undecodable != nil:
@@ -138,7 +141,10 @@ func (w *Worker) check(ctx context.Context, j *job, alone bool) (v verdict, deci
 		return v, true
 	}
 	if j.urgent.Load() && j.id() != "" {
-		return w.parkUrgent(ctx, j)
+		if v, decided := w.parkUrgent(ctx, j); decided {
+			return v, true
+		}
+		return w.checkName(ctx, j) // a rename may take the claim that was found
 	}
 	if w.paused.now() {
 		return verdict{}, true

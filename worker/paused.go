@@ -120,12 +120,8 @@ func (w *Worker) askPaused(ctx context.Context) error {
 	return nil
 }
 
-// checkName leaves a job untried if a rename has taken the consumer's name. Only a last delivery
-// is still parked, and moves later: out of order is better than lost.
+// checkName leaves a job untried if a rename has taken the consumer's name.
 func (w *Worker) checkName(ctx context.Context, j *job) (v verdict, decided bool) {
-	if j.last && j.urgent.Load() && !j.claimed {
-		return verdict{}, false
-	}
 	if err := w.refreshPause(ctx, j); err != nil {
 		return verdict{outage: err}, true
 	}

@@ -168,6 +168,39 @@ func TestOnlyALastDeliveryIsParkedUnderAFormerName(t *testing.T) {
 	}
 }
 
+func TestALastDeliveryWhoseClaimMovesAfterTheLookIsNotApplied(t *testing.T) {
+	onSite(t, "delivery 2 of 2", func(s *site) {
+		caps := membroker.Typical()
+		caps.MaxAttempts = 2
+		s.broker = membroker.New(membroker.Config{Capabilities: caps})
+		s.order(1, 1)
+		s.run(release{})
+		s.order(1, 1)
+		other := s.broker.Source("orders")
+		_, err := other.Receive(s.Context(), 1)
+		s.must(err)
+		store := &movesAfterAttempt{cutOff: cutOff{Store: s.store}}
+		old := s.start(release{store: store})
+		s.pass(time.Second)
+		store.cut.Store(true)
+		s.pass(10 * time.Second)
+		s.must(other.Close(s.Context()))
+		s.pass(2 * time.Minute)
+		s.wantRefusal(old, "was renamed")
+		s.wantExact(1)
+	})
+}
+
+type movesAfterAttempt struct{ cutOff }
+
+func (s *movesAfterAttempt) Attempt(ctx context.Context, claims []yekbar.Claim, f func(context.Context, tx, []int) error) ([]yekbar.Claimed, error) {
+	found, err := s.Store.Attempt(ctx, claims, f)
+	if err == nil && s.cut.Swap(false) {
+		err = s.Register(ctx, yekbar.Registration{Consumer: "inventory", FormerNames: []string{"stock"}})
+	}
+	return found, err
+}
+
 func TestARenameWaitsForAnOpenClaim(t *testing.T) {
 	onSite(t, "and reports a long wait", func(s *site) {
 		s.run(release{})

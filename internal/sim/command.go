@@ -2,6 +2,7 @@ package sim
 
 import (
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/operate"
@@ -46,7 +47,7 @@ func insist[R any](w *world, name string, makePlan planner[R]) {
 			case p.dead:
 				w.occurred("killed: " + name)
 				faults++
-			case consumer != w.storedName(consumerRole): // the person's --broker has the former name
+			case consumer != w.storedName(consumerRole) && strings.Contains(err.Error(), "no --broker is that of"): // the person's --broker has the former name
 			case p.troubledAt.IsZero():
 				w.violate("command", "yekbar %s fails: %v", name, err)
 			default:
