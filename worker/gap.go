@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/prune"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/internal/warning"
@@ -32,13 +33,6 @@ func (w *Worker) explainGap(ctx context.Context, id string, saved map[string]str
 		if moves, err := w.positionsMove(ctx, saved); moves || err != nil {
 			return err
 		}
-	}
-	switch stood, err := w.positionStood(ctx, saved); {
-	case err != nil:
-		return err
-	case stood:
-		w.log.Warn("an acknowledged message has no claim. It was probably pruned, because an earlier message has waited for longer than the retention. But if the database was restored: "+w.recoverAdvice(saved), "message", id)
-		return nil
 	}
 	gap := fmt.Errorf("%w: the broker counts message %q as acknowledged, but it has no claim", yekbar.ErrBehindBroker, id)
 	forgotten, err := w.wasForgotten(ctx, id)
@@ -67,37 +61,6 @@ func (w *Worker) positionsMove(ctx context.Context, saved map[string]string) (bo
 	}
 	now, err := w.positions.Positions(ctx, w.p.Name())
 	return err == nil && !maps.Equal(saved, now), err
-}
-
-// positionStood reports whether a message after the positions saved was set aside for its age.
-// It has held the position back while the claims of later messages were pruned.
-func (w *Worker) positionStood(ctx context.Context, saved map[string]string) (bool, error) {
-	old := map[string]bool{}
-	for h, err := range w.operator.Held(ctx, yekbar.HeldFilter{Consumer: w.p.Name(), Reason: yekbar.ReasonBeyond, Limit: firstLook}) {
-		if err != nil {
-			return false, err
-		}
-		old[h.MessageID] = true
-	}
-	for _, name := range w.names() { // a person may have dealt with it, and the audit log keeps old names
-		for e, err := range w.operator.Audit(ctx, yekbar.AuditFilter{Consumer: name, NoDetail: true, Limit: firstLook}) {
-			if err != nil {
-				return false, err
-			}
-			if e.HeldAs == yekbar.ReasonBeyond {
-				old[e.MessageID] = true
-			}
-		}
-	}
-	if len(old) == 0 {
-		return false, nil
-	}
-	for k, err := range w.acknowledged(ctx, saved, positionsLook) {
-		if err != nil || old[k.id] {
-			return err == nil, err
-		}
-	}
-	return false, nil
 }
 
 // olderHaveClaims reports whether the last messages before the positions saved have claims. If
@@ -155,8 +118,8 @@ func (w *Worker) logHiddenGap(ctx context.Context, saved map[string]string) {
 	}
 }
 
-// lastAreUnclaimed reports whether none of the last acknowledged messages has a claim, although
-// the consumer has applied messages within its retention. That finds an edited Config.ID.
+// lastAreUnclaimed reports whether none of the last acknowledged messages within the retention has
+// a claim, although the consumer has applied messages in that time. That finds an edited Config.ID.
 func (w *Worker) lastAreUnclaimed(ctx context.Context) (unclaimed bool) {
 	if !w.seesAcknowledged() || w.config.TakesOver != "" || w.remembered.own.Import != (settings.Import{}) {
 		return false
@@ -168,7 +131,7 @@ func (w *Worker) lastAreUnclaimed(ctx context.Context) (unclaimed bool) {
 		return false
 	}
 	isStored := w.storedFunc(ctx)
-	for k, err := range w.acknowledged(ctx, nil, olderLook) {
+	for k, err := range w.acknowledged(prune.WithWatermark(ctx, watermark), nil, olderLook) {
 		known := false
 		if err == nil {
 			known, err = isStored(k)

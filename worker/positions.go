@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/prune"
 )
 
 const (
@@ -33,6 +34,11 @@ func (w *Worker) checkPositions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	watermark, err := prune.ReadWatermark(ctx, w.operator, w.p.Name())
+	if err != nil {
+		return err
+	}
+	ctx = prune.WithWatermark(ctx, watermark) // a waiting message can hold the position back for so long
 	if w.config.TakesOver != "" {
 		w.logHiddenGap(ctx, saved)
 		return nil

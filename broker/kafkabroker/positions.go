@@ -17,6 +17,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/prune"
 )
 
 var _ broker.Positioner = (*Source)(nil)
@@ -142,6 +143,9 @@ func (s *Source) readBack(ctx context.Context, at topicPartition, first, to int6
 				return
 			}
 			for _, r := range slices.Backward(rs) {
+				if prune.TooOld(ctx, receivedAt(r)) {
+					return
+				}
 				m, err := decode(r)
 				if err != nil {
 					continue // the worker declared it dead, because it can't be decoded

@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/prune"
 )
 
 var _ broker.Positioner = (*Source)(nil)
@@ -94,7 +95,7 @@ func (s *Source) Acknowledged(ctx context.Context, from map[string]string, limit
 }
 
 // storedMessage returns the message at a sequence, or nil if the stream has none there
-// that the consumer gets.
+// that the consumer gets, or it is too old.
 func (s *Source) storedMessage(ctx context.Context, stream jetstream.Stream, c jetstream.ConsumerConfig, seq uint64) (*yekbar.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -104,7 +105,7 @@ func (s *Source) storedMessage(ctx context.Context, stream jetstream.Stream, c j
 		return nil, nil
 	case err != nil:
 		return nil, problem(s.js, err, "message %d of the stream %q", seq, s.config.Stream)
-	case !delivers(c, raw.Subject):
+	case !delivers(c, raw.Subject), prune.TooOld(ctx, raw.Time):
 		return nil, nil
 	}
 	m, err := s.config.decode(&nats.Msg{Subject: raw.Subject, Header: raw.Header, Data: raw.Data})

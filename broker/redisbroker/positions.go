@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/prune"
 )
 
 // gapFactor limits how many entries Acknowledged looks at: this many for each message that
@@ -123,6 +124,9 @@ func (s *Source) Acknowledged(ctx context.Context, from map[string]string, limit
 			for _, e := range entries {
 				if at, err = parseID(e.id); err != nil {
 					yield(nil, err)
+					return
+				}
+				if prune.TooOld(ctx, receivedAt(e.id)) {
 					return
 				}
 				m, err := s.config.decode(e)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/prune"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
 )
 
@@ -65,7 +66,7 @@ func (s *Source) Acknowledged(ctx context.Context, from map[string]string, limit
 				if err != nil {
 					continue // the worker has set it aside, because it can't be decoded
 				}
-				if !yield(m, nil) {
+				if !prune.TooOld(ctx, r.enqueued) && !yield(m, nil) {
 					return
 				}
 			}

@@ -3,13 +3,13 @@ package settings_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/doctor"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -176,34 +176,46 @@ func TestOtherGapsPauseNothing(t *testing.T) {
 	}
 }
 
-// Message 2 holds the position back until the claim of message 3 is pruned. The worker that
-// settles it is killed before it stores the new position.
-func TestPrunedClaimsBehindAWaitingMessageAreNoLoss(t *testing.T) {
-	for _, replayed := range []bool{false, true} {
-		onSite(t, fmt.Sprint("replayed: ", replayed), func(s *site) {
-			short := release{config: yekbar.Config{Retention: 4 * time.Minute}, worker: worker.Config{AllowShortRetention: "a test"}}
+// Message 2 holds the position back until the claims of messages 1 and 3 are pruned.
+func TestPrunedClaimsAreNoLoss(t *testing.T) {
+	short := release{config: yekbar.Config{Retention: 4 * time.Minute}, worker: worker.Config{AllowShortRetention: "a test"}}
+	for name, test := range map[string]func(s *site, waiting broker.Delivery){
+		"before the position": func(s *site, _ broker.Delivery) {
+			s.wantLog(s.run(short), "")
+			s.wantDoctor("")
+		},
+		"after the position, which a killed worker has not stored": func(s *site, waiting broker.Delivery) {
+			s.must(waiting.Ack(s.Context()))
+			if c := doctor.Compare(s.Context(), "stock", s.broker.Source("orders"), s.store); c.Missing != "" || !c.OthersHaveClaims {
+				s.Errorf("doctor finds %+v", c)
+			}
+			s.wantLog(s.run(short), "")
+			s.wantPaused("charge", false)
+		},
+		"but a newer message without a claim is one": func(s *site, waiting broker.Delivery) {
+			s.order(5, 5)
+			lost, err := s.broker.Source("orders").Receive(s.Context(), 1)
+			s.must(err)
+			s.must(errors.Join(waiting.Ack(s.Context()), lost[0].Ack(s.Context())))
+			s.wantRefusal(s.run(short), "probably restored")
+			s.wantPaused("charge", true)
+		},
+	} {
+		onSite(t, name, func(s *site) {
 			s.order(1, 1)
 			s.run(short)
 			s.order(2, 3)
-			other := s.broker.Source("orders")
-			waiting, err := other.Receive(s.Context(), 1)
+			waiting, err := s.broker.Source("orders").Receive(s.Context(), 1)
 			s.must(err)
 			p := s.start(short)
 			for range 120 {
 				s.pass(5 * time.Second)
 				s.must(waiting[0].Extend(s.Context()))
 			}
-			saved, err := s.store.Positions(s.Context(), "stock")
-			s.must(err)
-			s.must(other.Close(s.Context()))
-			s.pass(time.Minute)
+			s.order(4, 4)
+			s.pass(time.Second)
 			s.must(p.stop())
-			s.must(s.store.SavePositions(s.Context(), "stock", saved))
-			if replayed {
-				s.must(s.store.ReplayAnyway(s.Context(), "stock", "2", nil, ada))
-			}
-			s.wantLog(s.run(short), "probably pruned")
-			s.wantPaused("charge", false)
+			test(s, waiting[0])
 		})
 	}
 }

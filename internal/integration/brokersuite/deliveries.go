@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/prune"
 	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
@@ -98,3 +99,26 @@ func (l *Log) Has(words string) bool { return l.Count(words) > 0 }
 
 // Count returns how often the log has the words.
 func (l *Log) Count(words string) int { return strings.Count(l.String(), words) }
+
+// CheckWatermark checks that Acknowledged leaves out the messages from before a watermark, and no
+// others. newest is the last acknowledged delivery.
+func CheckWatermark(t testing.TB, p broker.Positioner, newest broker.Delivery) {
+	t.Helper()
+	at := newest.(broker.Stamped).ReceivedAt()
+	stamped := !at.IsZero()
+	if !stamped {
+		at = time.Now()
+	}
+	for later, want := range map[time.Duration]bool{0: true, time.Nanosecond: !stamped} {
+		found := false
+		for m, err := range p.Acknowledged(prune.WithWatermark(t.Context(), at.Add(later)), nil, 100) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			found = found || m.ID == ID(t, newest)
+		}
+		if found != want {
+			t.Errorf("with a watermark %v after the message, Acknowledged yields it: %v, want %v", later, found, want)
+		}
+	}
+}

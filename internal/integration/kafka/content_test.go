@@ -86,6 +86,21 @@ func TestHeadersKeepBytesAndOrder(t *testing.T) {
 	brokersuite.Ack(t, d)
 }
 
+func TestOnlyTheBrokersTimeMakesAnAcknowledgedRecordTooOld(t *testing.T) {
+	t.Parallel()
+	for _, clock := range []string{"CreateTime", "LogAppendTime"} {
+		s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{Settings: map[string]string{"message.timestamp.type": clock}})
+		if err := s.publisher(t).Publish(t.Context(), []*yekbar.Message{{ID: "m-1", Topic: s.topic, Payload: []byte("x")}}); err != nil {
+			t.Fatal(err)
+		}
+		source := s.source(t)
+		d := brokersuite.Receive(t, source, 1)[0]
+		brokersuite.Ack(t, d)
+		brokersuite.CloseSource(t, source)
+		brokersuite.CheckWatermark(t, s.source(t), d)
+	}
+}
+
 func TestAbortedRecordsAreNotDelivered(t *testing.T) {
 	t.Parallel()
 	s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{})

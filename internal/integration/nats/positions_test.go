@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/integration/brokersuite"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -128,6 +129,7 @@ func TestNATSBrokerPositions(t *testing.T) {
 			}
 			got++
 		}
+		brokersuite.CheckWatermark(t, source, ds[len(ds)-1])
 	}
 	at, err := source.Positions(ctx)
 	if err != nil || at[name] != "18" { // orders-9 is at 17

@@ -91,6 +91,7 @@ func TestRedisPositions(t *testing.T) {
 		t.Errorf("acknowledged are %v", ids)
 	}
 	brokersuite.Ack(t, ds[2], ds[4])
+	brokersuite.CheckWatermark(t, source, ds[4])
 	second := strings.TrimPrefix(ds[1].Coordinates(), stream+" ")
 	if ids := acknowledged(second, 10); !slices.Equal(ids, []string{"m-5", "m-4", "m-3", "m-2"}) {
 		t.Errorf("acknowledged from %s on are %v", second, ids)

@@ -60,6 +60,7 @@ func TestPositionsAndRewind(t *testing.T) {
 		if got := acknowledged("6", 100); len(got) != 2 || !slices.Contains(got, "m-5") {
 			t.Errorf("from position 6: %q", got)
 		}
+		brokersuite.CheckWatermark(t, s, ds[4])
 		wantNoDelivery(t, s, "all are acknowledged")
 		if err := s.Rewind(t.Context(), map[string]string{"orders": "5"}); err != nil {
 			t.Fatal(err)
