@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/yekbar-go/yekbar v0.0.0-20261230074705-2f65ac02ce15
+	github.com/yekbar-go/yekbar v0.0.0-20261230085058-3cc1d187566d
 )
 
 require (
