@@ -42,3 +42,21 @@ func TestASelfPauseIsReportedWhileItLasts(t *testing.T) {
 		})
 	}
 }
+
+// No message comes that could end the pause, and yekbar recover waits for the position.
+func TestAnIdleWorkerStoresPositionsAfterASelfPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, nil)
+		publish(t, l.broker, messages(50)...)
+		p := l.start(func(context.Context, *memstore.Tx, *yekbar.Message) error { return errors.New("a broken release") }, yekbar.Config{}, worker.Config{})
+		runFor(time.Hour)
+		err := errors.Join(p.stop(), l.store.SetPaused(t.Context(), "inventory", true, operator),
+			l.store.SavePositions(t.Context(), "inventory", map[string]string{topic: "0"}))
+		p = l.start(applyAll, yekbar.Config{}, worker.Config{})
+		runFor(time.Minute)
+		saved, unread := l.store.Positions(t.Context(), "inventory")
+		if err := errors.Join(err, unread, p.stop()); err != nil || saved[topic] != "50" {
+			t.Errorf("the stored positions are %v, %v; want 50", saved, err)
+		}
+	})
+}
