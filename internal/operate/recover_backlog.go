@@ -169,7 +169,8 @@ func (b *backlog) inBroker(ctx context.Context, c reader) (string, error) {
 	saved, err := b.savedPositions(ctx, c.Name)
 	for partition, first := range b.acknowledged[c.Name] {
 		if isUnsaved(first, saved[partition]) && isUnsaved(now[partition], saved[partition]) {
-			return "has not saved its broker's position yet", err
+			// A late write may have replaced it. An idle worker doesn't save it again, which could hide a restore.
+			return "has not saved its broker's position yet (if that lasts, restart one of its workers)", err
 		}
 	}
 	return "", err

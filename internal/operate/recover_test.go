@@ -229,6 +229,17 @@ func TestRecoverWaitsForTheBacklog(t *testing.T) {
 		s.says(s.ok(s.begin()), "Have its producers resend")
 		s.fails(s.finish, operate.ErrPartly, "orders has had no worker")
 	})
+	withTill(t, "a killed worker's position arrives late", func(s *till) {
+		s.lose()
+		s.ok(s.begin())
+		s.start()
+		s.pass(time.Minute)
+		s.must(s.store.SavePositions(s.Context(), "orders", map[string]string{"orders": "3"}))
+		s.fails(s.finish, operate.ErrPartly, "restart one of its workers")
+		s.start()
+		s.ok(s.finish())
+		s.wantExact(2)
+	})
 	withTill(t, "restored again", func(s *till) {
 		s.lose()
 		s.ok(s.begin())

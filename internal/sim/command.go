@@ -36,7 +36,7 @@ func runCommand[R any](p *process, makePlan planner[R]) error {
 
 // insist repeats a command until it succeeds. Only a fault, a rename or a backlog may keep it from that.
 func insist[R any](w *world, name string, makePlan planner[R]) {
-	for faults, over := 0, false; !over; {
+	for faults, advised, over := 0, 0, false; !over; {
 		var p *process
 		var consumer string
 		w.locked(func() { p, consumer = w.newCommand(name, faults >= 3), w.storedName(consumerRole) })
@@ -55,6 +55,11 @@ func insist[R any](w *world, name string, makePlan planner[R]) {
 			}
 			p.dead, over = true, err == nil || w.violation != ""
 		})
+		if err != nil && strings.Contains(err.Error(), "restart one of its workers") {
+			if advised++; advised%10 == 0 {
+				w.whileHalted(func() {})
+			}
+		}
 		if !over {
 			sleep(writes.late) // a person is slower than a late request
 			w.pause(10 * time.Second)
