@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261230085058-3cc1d187566d
+	github.com/yekbar-go/yekbar v0.0.0-20261230092150-375e89c84e29
 	gorm.io/gorm v1.31.2
 )
 

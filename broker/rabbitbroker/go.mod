@@ -4,5 +4,5 @@ go 1.25.0
 
 require (
 	github.com/rabbitmq/amqp091-go v1.16.0
-	github.com/yekbar-go/yekbar v0.0.0-20261230085058-3cc1d187566d
+	github.com/yekbar-go/yekbar v0.0.0-20261230092150-375e89c84e29
 )

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/yekbar-go/yekbar v0.0.0-20261230085058-3cc1d187566d
+	github.com/yekbar-go/yekbar v0.0.0-20261230092150-375e89c84e29
 )
 
 require (
