@@ -65,16 +65,15 @@ func databaseURL(t testing.TB, database string) *url.URL {
 }
 
 // copySQLite also replaces the files beside a database, which can hold its last commits.
+// Another process copies: closing a file here would release the locks of this one's connections.
 func copySQLite(t testing.TB, from, to string) {
 	t.Helper()
 	for _, suffix := range []string{"", "-wal", "-shm", "-journal"} {
 		need(t, os.RemoveAll(to+suffix))
-		data, err := os.ReadFile(from + suffix)
-		if suffix != "" && errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(from + suffix); suffix != "" && errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		need(t, err)
-		need(t, os.WriteFile(to+suffix, data, 0o600))
+		need(t, finish(exec.Command("cp", from+suffix, to+suffix), initBound))
 	}
 }
 
