@@ -161,7 +161,7 @@ func TestRestoreOfManyOrders(t *testing.T) {
 	s.shutDown()
 	backup.Restore(t, s.database)
 	s.followRestore(recovery{flags: "--same-keys-since " + time.Now().Add(-time.Hour).Format(time.RFC3339), clients: func() {
-		s.await("SELECT count(*) > 15 FROM yekbar.attempts", true)
+		s.await("SELECT count(*) FROM yekbar.attempts WHERE errors LIKE '%failed for every message%'", 1)
 		s.order(many)
 	}})
 	s.wantBooks(41, 41)
