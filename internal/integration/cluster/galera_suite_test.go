@@ -30,6 +30,9 @@ var needLocks = []string{
 	"if the context ends, the wait for a copy in flight ends",
 	"statements: a delivery waits for a copy in flight",
 	"outbox: adding in order waits for other transactions of the key",
+	// No subtest shows these two across nodes.
+	"replays: a stop leaves out messages that workers still handle",
+	"a message waits for a running one of its entity, at no cost",
 }
 
 // needsOneCounter expects that the first of two open transactions gets the lower position.
