@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/prune"
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/internal/warning"
@@ -131,7 +131,7 @@ func (w *Worker) lastAreUnclaimed(ctx context.Context) (unclaimed bool) {
 		return false
 	}
 	isStored := w.storedFunc(ctx)
-	for k, err := range w.acknowledged(prune.WithWatermark(ctx, watermark), nil, olderLook) {
+	for k, err := range w.acknowledged(broker.WithWatermark(ctx, watermark), nil, olderLook) {
 		known := false
 		if err == nil {
 			known, err = isStored(k)

@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/prune"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/survey"
 )
 
 const (
@@ -34,11 +35,11 @@ func (w *Worker) checkPositions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	watermark, err := prune.ReadWatermark(ctx, w.operator, w.p.Name())
+	watermark, err := survey.Watermark(ctx, w.operator, w.p.Name())
 	if err != nil {
 		return err
 	}
-	ctx = prune.WithWatermark(ctx, watermark) // a waiting message can hold the position back for so long
+	ctx = broker.WithWatermark(ctx, watermark) // a waiting message can hold the position back for so long
 	if w.config.TakesOver != "" {
 		w.logHiddenGap(ctx, saved)
 		return nil

@@ -17,7 +17,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/prune"
 )
 
 var _ broker.Positioner = (*Source)(nil)
@@ -143,7 +142,7 @@ func (s *Source) readBack(ctx context.Context, at topicPartition, first, to int6
 				return
 			}
 			for _, r := range slices.Backward(rs) {
-				if prune.TooOld(ctx, receivedAt(r)) {
+				if broker.BeforeWatermark(ctx, receivedAt(r)) {
 					return
 				}
 				m, err := decode(r)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/prune"
 )
 
 var _ broker.Positioner = (*source)(nil)
@@ -70,7 +69,7 @@ func (s *source) acknowledged(ctx context.Context, t *topic, from string, limit 
 		return nil, err
 	}
 	for i := t.done - 1; i >= first && len(ms) < limit; i-- {
-		if e := t.all[i]; e.state == acked && e.message != nil && !prune.TooOld(ctx, e.published) {
+		if e := t.all[i]; e.state == acked && e.message != nil && !broker.BeforeWatermark(ctx, e.published) {
 			ms = append(ms, clone(e.message))
 		}
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/prune"
 )
 
 var _ broker.Positioner = (*Source)(nil)
@@ -105,7 +104,7 @@ func (s *Source) storedMessage(ctx context.Context, stream jetstream.Stream, c j
 		return nil, nil
 	case err != nil:
 		return nil, problem(s.js, err, "message %d of the stream %q", seq, s.config.Stream)
-	case !delivers(c, raw.Subject), prune.TooOld(ctx, raw.Time):
+	case !delivers(c, raw.Subject), broker.BeforeWatermark(ctx, raw.Time):
 		return nil, nil
 	}
 	m, err := s.config.decode(&nats.Msg{Subject: raw.Subject, Header: raw.Header, Data: raw.Data})

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/prune"
+	"github.com/yekbar-go/yekbar/broker"
 )
 
 // gapFactor limits how many entries Acknowledged looks at: this many for each message that
@@ -126,7 +126,7 @@ func (s *Source) Acknowledged(ctx context.Context, from map[string]string, limit
 					yield(nil, err)
 					return
 				}
-				if prune.TooOld(ctx, receivedAt(e.id)) {
+				if broker.BeforeWatermark(ctx, receivedAt(e.id)) {
 					return
 				}
 				m, err := s.config.decode(e)

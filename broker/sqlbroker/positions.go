@@ -9,7 +9,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/prune"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
 )
 
@@ -66,7 +65,7 @@ func (s *Source) Acknowledged(ctx context.Context, from map[string]string, limit
 				if err != nil {
 					continue // the worker has set it aside, because it can't be decoded
 				}
-				if !prune.TooOld(ctx, r.enqueued) && !yield(m, nil) {
+				if !broker.BeforeWatermark(ctx, r.enqueued) && !yield(m, nil) {
 					return
 				}
 			}

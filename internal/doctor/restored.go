@@ -8,8 +8,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/prune"
 	"github.com/yekbar-go/yekbar/internal/settings"
+	"github.com/yekbar-go/yekbar/internal/survey"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -72,11 +72,11 @@ func (c *comparing) compare(ctx context.Context, positioner broker.Positioner, p
 	if err != nil {
 		return err
 	}
-	watermark, err := prune.ReadWatermark(ctx, c.claims, c.consumer)
+	watermark, err := survey.Watermark(ctx, c.claims, c.consumer)
 	if err != nil {
 		return err
 	}
-	ctx = prune.WithWatermark(ctx, watermark)
+	ctx = broker.WithWatermark(ctx, watermark)
 	acknowledged, err := positioner.Positions(ctx)
 	if err == nil && !maps.Equal(saved, acknowledged) {
 		err = c.look(ctx, positioner, saved, compareLimit)

@@ -7,6 +7,7 @@ package survey
 
 import (
 	"context"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 )
@@ -17,4 +18,15 @@ func Consumers(ctx context.Context, store yekbar.OperatorStore) ([]yekbar.Consum
 		return s.ListConsumers(ctx)
 	}
 	return store.Consumers(ctx)
+}
+
+// Watermark returns a consumer's watermark, and doesn't advance it.
+func Watermark(ctx context.Context, store yekbar.OperatorStore, consumer string) (time.Time, error) {
+	all, err := Consumers(ctx, store)
+	for _, c := range all {
+		if c.Name == consumer {
+			return c.Watermark, err
+		}
+	}
+	return time.Time{}, err
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/prune"
 	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
@@ -111,7 +110,7 @@ func CheckWatermark(t testing.TB, p broker.Positioner, newest broker.Delivery) {
 	}
 	for later, want := range map[time.Duration]bool{0: true, time.Nanosecond: !stamped} {
 		found := false
-		for m, err := range p.Acknowledged(prune.WithWatermark(t.Context(), at.Add(later)), nil, 100) {
+		for m, err := range p.Acknowledged(broker.WithWatermark(t.Context(), at.Add(later)), nil, 100) {
 			if err != nil {
 				t.Fatal(err)
 			}
