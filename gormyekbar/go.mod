@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261230092150-375e89c84e29
+	github.com/yekbar-go/yekbar v0.0.0-20261230102731-b7931d2e23c7
 	gorm.io/gorm v1.31.2
 )
 

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/redis/go-redis/v9 v9.23.0
-	github.com/yekbar-go/yekbar v0.0.0-20261230092150-375e89c84e29
+	github.com/yekbar-go/yekbar v0.0.0-20261230102731-b7931d2e23c7
 )
 
 require (
