@@ -195,7 +195,11 @@ func TestRepeatedPublish(t *testing.T) {
 			}
 		}
 	}
-	if _, waiting := unacknowledged(t, s); waiting != 1+3 {
-		t.Errorf("%d messages are stored, want 1 and 3", waiting)
+	stream, err := s.js.Stream(t.Context(), s.config.Stream) // a consumer counts a message only after its confirmation
+	if err != nil {
+		t.Fatal(err)
+	}
+	if stored := stream.CachedInfo().State.Msgs; stored != 1+3 {
+		t.Errorf("%d messages are stored, want 1 and 3", stored)
 	}
 }
