@@ -8,11 +8,19 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
+// ReceiveBytes limits the size of the messages that one call of Source.Receive
+// returns. The last message may pass the limit, so that one of any size arrives.
+const ReceiveBytes = 16 << 20
+
 // A Source receives messages from a broker, each at least once. It is safe for
 // concurrent use.
 type Source interface {
 	// Receive waits until there are messages, and returns 1 to limit deliveries.
 	// Otherwise it returns ctx.Err(), ErrClosed or ErrOutage.
+	//
+	// The deliveries have at most about ReceiveBytes together, but there is always
+	// one, however large. The source loads no more than that from the broker, if
+	// the protocol lets it choose.
 	//
 	// During an outage every call returns ErrOutage within 15 s. The source
 	// reconnects by itself, so that Receive can be called again. After the outage

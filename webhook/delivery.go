@@ -64,6 +64,9 @@ func (req *request) markAnswered() {
 	defer req.source.mu.Unlock()
 	req.releaseKeys()
 	delete(req.source.requests, req)
+	if req.failed { // its bodies must not pile up while nobody calls Receive
+		req.source.queue = slices.DeleteFunc(req.source.queue, func(d *delivery) bool { return d.request == req })
+	}
 	close(req.answered)
 }
 

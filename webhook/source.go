@@ -158,13 +158,14 @@ func (s *Source) takeQueued(ctx context.Context, limit int) ([]broker.Delivery, 
 		return nil, nil, ctx.Err()
 	}
 	var ds []broker.Delivery
-	for len(s.queue) > 0 && len(ds) < limit {
+	for bytes := 0; len(s.queue) > 0 && len(ds) < limit && bytes < broker.ReceiveBytes; {
 		d := s.queue[0]
 		s.queue[0] = nil
 		s.queue = s.queue[1:]
 		if d.state != stateQueued {
 			continue
 		}
+		bytes += len(d.raw)
 		d.state = stateReceived
 		d.lease = time.AfterFunc(s.config.Wait, func() {
 			s.mu.Lock()

@@ -18,6 +18,8 @@ type check struct {
 	outage bool
 	// lease marks a check that may wait until a lease has ended.
 	lease bool
+	// alone marks a check whose load would let the short leases of others end.
+	alone bool
 }
 
 // checkLimit is how long a check may take.

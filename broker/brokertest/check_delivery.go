@@ -1,6 +1,8 @@
 package brokertest
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +17,7 @@ var deliveryChecks = []check{
 	{name: "every message is delivered", run: allDelivered},
 	{name: "messages come in the declared order", needs: needOrder, run: ordered},
 	{name: "Receive returns no more deliveries than its limit", run: receiveLimit},
+	{name: "Receive returns no more than ReceiveBytes", run: receiveBytes, alone: true},
 	{name: "Receive leaves all other messages to other sources", needs: needShared, run: receiveShares},
 	{name: "Receive ends with its context and loses no message", run: receiveContext},
 	{name: "Receive ends when the source closes", run: receiveClosed},
@@ -78,6 +81,41 @@ func receiveLimit(e *env) {
 		}
 		n += len(ds)
 		e.ack(ds...)
+	}
+}
+
+// receiveBytes sends a small message first, which misleads sources that guess sizes.
+func receiveBytes(e *env) {
+	size := min(cmp.Or(e.openPublisher().MaxSize(), 1<<20), 1<<20) * 15 / 16 // leaves room for headers
+	if size < 100<<10 {
+		panic(skipped("Publisher.MaxSize is small"))
+	}
+	e.publishNumbered(1)
+	e.ack(e.one())
+	most := broker.ReceiveBytes/size + 1
+	payload, n := bytes.Repeat([]byte("x"), size), most+3
+	for i := range n {
+		id := fmt.Sprintf("large-%d", i)
+		e.publish(&yekbar.Message{ID: id, OrderingKey: id, Payload: payload})
+	}
+	ctx, cancel := context.WithTimeout(e.ctx, e.patience())
+	defer cancel()
+	for seen := map[string]bool{}; len(seen) < n; {
+		ds, err := receive(ctx, e.sources[0], n)
+		e.must(err, "Receive")
+		if len(ds) > most {
+			e.fail("Receive returned %d messages of %d bytes, want at most %d: see broker.ReceiveBytes", len(ds), size, most)
+		}
+		for _, d := range ds {
+			m := e.decode(d)
+			if !bytes.Equal(m.Payload, payload) {
+				e.fail("message %q arrived with %d of %d bytes or with other content, want it unchanged", m.ID, len(m.Payload), size)
+			}
+			seen[m.ID] = true
+			if err := d.Ack(ctx); !errors.Is(err, broker.ErrLost) { // so many bytes can outlast a short lease
+				e.must(err, "Ack")
+			}
+		}
 	}
 }
 

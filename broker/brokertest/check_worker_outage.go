@@ -25,8 +25,10 @@ var workerOutageChecks = []check{
 func databaseOutage(e *env) {
 	db := newDatabase()
 	const prefetch = 4
-	w := e.startWorker(e.sources[0], db, applyAlways,
-		func(c *worker.Config) { c.Concurrency, c.Prefetch, c.MaxAttempts = 2, prefetch, 1 })
+	w := e.startWorker(e.sources[0], db, applyAlways, func(c *worker.Config) {
+		c.Concurrency, c.Prefetch, c.MaxAttempts = 2, prefetch, 1
+		c.SingleProcess = true // it gives nothing back, however long the lease is
+	})
 	e.publish(&yekbar.Message{ID: "first"})
 	w.until("the first message is acknowledged", func(s worker.Stats) bool { return s.Acked == 1 })
 	db.down.Store(true)

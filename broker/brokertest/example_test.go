@@ -126,6 +126,7 @@ func (s *folderSource) take(ctx context.Context, limit int) ([]broker.Delivery, 
 		return nil, fmt.Errorf("folder %s: %w: %w", s.folder.path, broker.ErrOutage, err)
 	}
 	var ds []broker.Delivery
+	size := 0
 	for _, file := range files {
 		was, ok := parsePlace(file.Name())
 		if !ok || was.due.After(time.Now()) {
@@ -141,7 +142,9 @@ func (s *folderSource) take(ctx context.Context, limit int) ([]broker.Delivery, 
 		if err != nil {
 			return ds, s.folder.problem(err) // the message is due again after its lease
 		}
-		if ds = append(ds, s.hold(is, raw)); len(ds) == limit {
+		ds = append(ds, s.hold(is, raw))
+		size += len(raw)
+		if len(ds) == limit || size >= broker.ReceiveBytes {
 			break
 		}
 	}

@@ -62,7 +62,9 @@ func Run(t *testing.T, open func(t *testing.T) *Fixture) {
 	t.Run("suite", func(t *testing.T) {
 		for _, c := range parallelChecks() {
 			t.Run(c.name, func(t *testing.T) {
-				t.Parallel()
+				if !c.alone {
+					t.Parallel()
+				}
 				runCheck(t, c, open)
 			})
 		}

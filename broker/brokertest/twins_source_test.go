@@ -22,6 +22,16 @@ var sourceTwins = []twin{
 	{name: "gives each source another queue ID", check: "only sources of one subscription share a queue ID", source: func() *wrongSource {
 		return &wrongSource{queueID: rand.Text()}
 	}},
+	{name: "fills its limit with messages of any size", check: "Receive returns no more than ReceiveBytes", source: func() *wrongSource {
+		return &wrongSource{receive: func(s broker.Source, ctx context.Context, limit int) ([]broker.Delivery, error) {
+			ds, err := s.Receive(ctx, limit)
+			if err != nil || len(ds) == limit {
+				return ds, err
+			}
+			more, err := s.Receive(ctx, limit-len(ds))
+			return append(ds, more...), err
+		}}
+	}},
 	{name: "acknowledges messages when it receives them", check: "an unsettled message is delivered again after its lease", source: deliveries(func(d broker.Delivery) *wrongDelivery {
 		_ = d.Ack(context.Background())
 		return &wrongDelivery{lost: closed()}

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/yekbar-go/yekbar"
 )
 
 // connect returns a client of the client library. It connects when it is used.
@@ -17,6 +19,8 @@ func connect(brokers []string, options []kgo.Opt) (*kgo.Client, error) {
 		kgo.DisableClientMetrics(),
 		// A broker that is restarting closes new connections at once.
 		kgo.AlwaysRetryEOF(),
+		// The library's own pauses grow to 5 s, and several follow each other after an outage.
+		kgo.RetryBackoffFn(yekbar.Backoff{Min: 250 * time.Millisecond, Max: maxBackoff}.Pause),
 	}
 	client, err := kgo.NewClient(append(defaults, options...)...)
 	if err != nil {

@@ -176,7 +176,7 @@ func (d *delivery) await(ctx context.Context, answer <-chan error) error {
 		d.settled = true
 		d.partition.noteSettled()
 		if d.entry.done {
-			d.entry.record = nil
+			d.entry.record, d.entry.delivery = nil, nil
 		}
 	}
 	return err

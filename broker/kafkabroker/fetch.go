@@ -26,12 +26,17 @@ func (s *Source) takeReady(limit int) (ds []broker.Delivery, due time.Duration, 
 		return nil, 0, s.takePendingErr()
 	}
 	var next time.Time
+	room := broker.ReceiveBytes
 	for _, p := range s.assigned {
 		if limit == len(ds) {
 			break
 		}
 		es, at := p.dueEntries(limit-len(ds), time.Now())
 		for _, e := range es {
+			if room <= 0 {
+				return ds, 0, nil
+			}
+			room -= recordSize(e.record)
 			p.redeliver--
 			ds = append(ds, s.deliver(p, e))
 		}
@@ -39,9 +44,7 @@ func (s *Source) takeReady(limit int) (ds []broker.Delivery, due time.Duration, 
 			next = earlier(next, at)
 		}
 	}
-	if len(ds) < limit {
-		ds = append(ds, s.pollClient(limit-len(ds))...)
-	}
+	ds = append(ds, s.pollClient(limit-len(ds), room)...)
 	due = maxPollPause
 	if !next.IsZero() {
 		due = time.Until(next)
@@ -70,11 +73,17 @@ func (s *Source) noteError(err error) {
 	}
 }
 
-// pollClient takes the records that the client library has fetched. s.pollLock and s.mu are
-// held.
-func (s *Source) pollClient(limit int) (ds []broker.Delivery) {
-	for {
-		fetches := s.client.PollRecords(nil, limit) //nolint:staticcheck // nil: don't wait
+// pollClient takes the records that the client library has fetched, at most limit, until they
+// have room bytes. s.pollLock and s.mu are held.
+func (s *Source) pollClient(limit, room int) (ds []broker.Delivery) {
+	for len(ds) < limit && room > 0 {
+		// A poll has no limit in bytes. So take single records, unless all of them fit.
+		n := min(limit-len(ds), int(s.client.BufferedFetchRecords()))
+		if n < 1 || s.client.BufferedFetchBytes() > int64(room) {
+			n = 1
+		}
+		fetches := s.client.PollRecords(nil, n) //nolint:staticcheck // nil: don't wait
+		fetches.EachRecord(func(r *kgo.Record) { room -= recordSize(r) })
 		for _, f := range fetches {
 			for _, t := range f.Topics {
 				for i := range t.Partitions {
@@ -82,11 +91,19 @@ func (s *Source) pollClient(limit int) (ds []broker.Delivery) {
 				}
 			}
 		}
-		// Ends of transactions count as records, but are no deliveries.
-		if len(ds) > 0 || fetches.NumRecords() == 0 {
-			return ds
+		if fetches.NumRecords() == 0 || len(ds) > 0 && s.pendingErr != nil {
+			break
 		}
 	}
+	return ds
+}
+
+func recordSize(r *kgo.Record) int {
+	size := len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += len(h.Key) + len(h.Value)
+	}
+	return size
 }
 
 // newDeliveries makes deliveries of the records that were fetched from a partition. s.mu is

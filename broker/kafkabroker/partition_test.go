@@ -1,7 +1,9 @@
 package kafkabroker
 
 import (
+	"runtime"
 	"testing"
+	"weak"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -54,4 +56,21 @@ func permutations(n int) (all [][]int) {
 		}
 	}
 	return all
+}
+
+// Up to MaxAhead acknowledged messages wait for their commit behind an unsettled one.
+func TestAcknowledgedRecordIsFreed(t *testing.T) {
+	t.Parallel()
+	p := newPartition(topicPartition{"orders", 0}, kadm.TopicID{})
+	p.add(&kgo.Record{Offset: 1})
+	e, _ := p.add(&kgo.Record{Offset: 2})
+	record := weak.Make(e.record)
+	if err := new(Source).deliver(p, e).Ack(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	runtime.GC()
+	if record.Value() != nil {
+		t.Error("the partition keeps the record in memory")
+	}
+	runtime.KeepAlive(p)
 }

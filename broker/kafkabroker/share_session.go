@@ -96,7 +96,13 @@ func (sess *session) next() (acks []*acknowledgement, records int) {
 		acks, sess.acks = sess.acks, nil
 		return acks, 0
 	}
-	if len(sess.assigned) == 0 {
+	bytes := 0
+	for _, d := range s.ready {
+		if !d.isLost {
+			bytes += recordSize(d.record)
+		}
+	}
+	if len(sess.assigned) == 0 || bytes >= broker.ReceiveBytes {
 		return nil, 0
 	}
 	fetching := 0

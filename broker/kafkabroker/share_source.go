@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -240,16 +241,14 @@ func (s *ShareSource) setDemand(n int) {
 func (s *ShareSource) takeReady(limit int) (ds []broker.Delivery, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(s.ready) > 0 && len(ds) < limit {
-		d := s.ready[0]
-		s.ready = s.ready[1:]
-		if d.isLost {
-			continue
-		}
+	s.ready = slices.DeleteFunc(s.ready, func(d *shareDelivery) bool { return d.isLost })
+	n := adapter.Fitting(s.ready, limit, func(d *shareDelivery) int { return recordSize(d.record) })
+	for _, d := range s.ready[:n] {
 		d.timer.Reset(time.Until(d.lockEnd))
 		d.received = true
 		ds = append(ds, d)
 	}
+	s.ready = slices.Delete(s.ready, 0, n)
 	if len(ds) == 0 {
 		err, s.pendingErr = s.pendingErr, nil
 	}

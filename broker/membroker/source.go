@@ -100,10 +100,15 @@ func (s *source) take(ctx context.Context, limit int) ([]broker.Delivery, <-chan
 	}
 	now := time.Now()
 	var ds []broker.Delivery
+	bytes := 0
 	for i := range s.topics {
 		t := s.topics[(s.next+i)%len(s.topics)]
 		for _, e := range b.next(t, limit-len(ds), now) {
+			if bytes >= broker.ReceiveBytes {
+				break
+			}
 			ds = append(ds, b.deliver(s, e))
+			bytes += len(e.raw)
 		}
 		if len(ds) == limit {
 			break

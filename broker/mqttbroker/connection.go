@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/eclipse/paho.golang/paho"
+
+	"github.com/yekbar-go/yekbar/broker"
 )
 
 // A sourceConnection is one connection of a source. Source.mu protects its fields.
@@ -58,9 +60,24 @@ func (s *Source) onPublish(p paho.PublishReceived) (bool, error) {
 			"client_id", s.config.ClientID, "topic", packet.Topic)
 	}
 	s.deliveries++
-	s.queue = append(s.queue, &delivery{source: s, conn: conn, number: s.deliveries, packet: packet, redelivered: packet.Duplicate(), lost: make(chan struct{})})
+	d := &delivery{source: s, conn: conn, number: s.deliveries, packet: packet, redelivered: packet.Duplicate(), lost: make(chan struct{})}
+	s.queue = append(s.queue, d)
+	s.queuedBytes += d.size()
+	s.warnOfFlood()
 	s.wake()
 	return true, nil
+}
+
+// warnOfFlood logs once if far more bytes wait for Receive than it returns. MQTT has no
+// limit in bytes. A client that stopped reading would miss the answers to its pings, and
+// would go on with its keys after another client has taken over the session. s.mu is held.
+func (s *Source) warnOfFlood() {
+	if s.loggedFlood || s.queuedBytes <= 4*broker.ReceiveBytes {
+		return
+	}
+	s.loggedFlood = true
+	s.config.Logger.Warn("the MQTT server has sent many bytes ahead, which wait in memory: lower receive_maximum. If there are more messages than that, the server ignores it or they have QoS 0",
+		"client_id", s.config.ClientID, "bytes", s.queuedBytes, "messages", len(s.queue), "receive_maximum", s.config.ReceiveMaximum)
 }
 
 // sendAcks sends the acknowledgements for the first messages of the connection, up
@@ -108,7 +125,7 @@ func (s *Source) loseAll() {
 	for d := range s.held {
 		d.lose()
 	}
-	s.queue = nil
+	s.queue, s.queuedBytes = nil, 0
 	s.wake()
 }
 
@@ -125,5 +142,6 @@ func (s *Source) requeue(d *delivery) {
 		return 1
 	})
 	s.queue = slices.Insert(s.queue, at, d)
+	s.queuedBytes += d.size()
 	s.wake()
 }

@@ -124,6 +124,16 @@ func (d *delivery) Coordinates() string { return "" }
 // Attempt returns no count. redelivered is MQTT's flag DUP, or true after a Nack.
 func (d *delivery) Attempt() (int, bool) { return 0, d.redelivered }
 
+func (d *delivery) size() int {
+	size := len(d.packet.Payload)
+	if p := d.packet.Properties; p != nil {
+		for _, u := range p.User {
+			size += len(u.Key) + len(u.Value)
+		}
+	}
+	return size
+}
+
 func (d *delivery) Raw() []byte { return raw(d.packet.Publish) }
 
 func (d *delivery) Message() (*yekbar.Message, error) {

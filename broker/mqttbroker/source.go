@@ -12,6 +12,7 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // A Source receives from a subscription, as one client of the server.
@@ -32,7 +33,8 @@ import (
 //
 // At most ReceiveMaximum messages are unacknowledged, as MQTT 5 demands of the
 // server. Mosquitto 2.0.11 breaks this rule while it has a backlog: it sends as
-// many more for each acknowledgement. These wait in memory.
+// many more for each acknowledgement. These wait in memory, and the source warns if
+// they are large.
 //
 // # Headers
 //
@@ -49,11 +51,12 @@ type Source struct {
 
 	ackLock sync.Mutex // held while acknowledgements are sent; lock it before mu
 
-	mu      sync.Mutex
-	closed  bool
-	changed chan struct{}          // closed and replaced when Receive must look again
-	queue   []*delivery            // for Receive, in the order of the server
-	held    map[*delivery]struct{} // unsettled deliveries that Receive has returned
+	mu          sync.Mutex
+	closed      bool
+	changed     chan struct{} // closed and replaced when Receive must look again
+	queue       []*delivery   // for Receive, in the order of the server
+	queuedBytes int
+	held        map[*delivery]struct{} // unsettled deliveries that Receive has returned
 
 	fatal           error // Receive returns it from now on
 	disconnected    bool
@@ -69,6 +72,7 @@ type Source struct {
 
 	hadSession    bool          // the source has had a session on the server
 	sessionExpiry time.Duration // as granted by the server
+	loggedFlood   bool          // see warnOfFlood
 	loggedStray   bool          // a message of a former subscription was logged
 
 	firstConnect *firstConnect
@@ -261,10 +265,11 @@ func (s *Source) takeQueued(ctx context.Context, limit int) ([]broker.Delivery, 
 	if s.subscribeError != nil && len(s.queue) == 0 {
 		return nil, nil, s.subscribeError
 	}
-	n := min(limit, len(s.queue))
+	n := adapter.Fitting(s.queue, limit, (*delivery).size)
 	ds := make([]broker.Delivery, n)
 	for i, d := range s.queue[:n] {
 		s.held[d] = struct{}{}
+		s.queuedBytes -= d.size()
 		ds[i] = d
 	}
 	clear(s.queue[:n])

@@ -142,6 +142,8 @@ func (d *delivery) ReceivedAt() time.Time { return d.meta.Timestamp }
 // Attempt returns how often the server has delivered the message.
 func (d *delivery) Attempt() (int, bool) { return int(d.meta.NumDelivered), d.meta.NumDelivered > 1 }
 
+func (d *delivery) size() int { return d.msg.Size() }
+
 // Raw returns the message's headers and payload as NATS transmits them.
 func (d *delivery) Raw() []byte { return rawBytes(d.msg) }
 

@@ -13,11 +13,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 const (
-	// pullExpires is how long the server keeps a request for messages open.
-	pullExpires = 30 * time.Second
+	// pullExpires is how long the server keeps a request for messages open. So long, a
+	// frozen process still takes messages from the others. It must be two heartbeats or more.
+	pullExpires = 10 * time.Second
 	// pullHeartbeat is how often the server shows that it still has the request.
 	pullHeartbeat = 5 * time.Second
 	// pullMaxMessages is how many requested messages may be outstanding.
@@ -29,24 +31,29 @@ const (
 const (
 	statusHeartbeat  = "100"
 	statusExpired    = "408" // the request has expired
+	statusConflict   = "409" // with headerBytesLeft: the request is complete, or the next message doesn't fit
 	statusBadRequest = "400"
+
+	headerMessagesLeft = "Nats-Pending-Messages"
+	headerBytesLeft    = "Nats-Pending-Bytes"
 )
 
-// A pull requests messages from the server. They arrive over one subscription,
-// which lasts as long as the connection. Hold Source.receiving to use it.
+// A pull requests messages from the server. Hold Source.receiving to use it.
 type pull struct {
 	nc           *nats.Conn
 	subject      string // where requests are sent
 	maxRequested int    // how many messages may be outstanding
+	maxBytes     int    // of one request
 	expires      time.Duration
 	heartbeat    time.Duration
 
-	msgs      chan *nats.Msg // messages that arrived, also for earlier subscriptions
-	sub       *nats.Subscription
-	connLost  <-chan struct{} // closed when the connection of sub is lost
-	requested int             // how many messages the server may still send to sub
-	lastEmpty time.Time       // when msgs was last seen empty
-	buffered  []*delivery     // deliveries that Receive has not returned yet
+	msgs        chan *nats.Msg // messages that arrived, also for earlier subscriptions
+	requests    [maxRequests]request
+	connLost    <-chan struct{} // closed when the connection of the requests is lost
+	oldServer   bool            // see limitsBytes
+	nextIsLarge bool            // the next message alone has more than maxBytes
+	lastEmpty   time.Time       // when msgs was last seen empty
+	buffered    []*delivery     // deliveries that Receive has not returned yet
 }
 
 func newPull(js jetstream.JetStream, c SourceConfig, info jetstream.ConsumerConfig) pull {
@@ -69,7 +76,10 @@ func newPull(js jetstream.JetStream, c SourceConfig, info jetstream.ConsumerConf
 
 // applyLimits keeps the requests within the limits of the consumer.
 func (p *pull) applyLimits(info jetstream.ConsumerConfig) {
-	p.maxRequested, p.expires = pullMaxMessages, pullExpires
+	p.maxRequested, p.maxBytes, p.expires = pullMaxMessages, requestBytes, pullExpires
+	if info.MaxRequestMaxBytes > 0 {
+		p.maxBytes = min(p.maxBytes, info.MaxRequestMaxBytes)
+	}
 	if info.MaxRequestBatch > 0 {
 		p.maxRequested = min(p.maxRequested, info.MaxRequestBatch)
 	}
@@ -92,14 +102,15 @@ func (s *Source) fetch(ctx context.Context, limit int) ([]broker.Delivery, error
 	if s.pull.connLost != connCtx.Done() {
 		s.pull.unsubscribe() // the server dropped the requests of the earlier connection
 		s.pull.connLost = connCtx.Done()
+		s.pull.oldServer = !limitsBytes(s.nc.ConnectedServerVersion())
 	}
 	for {
 		err := s.readArrived()
-		if err == nil {
-			err = s.pull.request(limit - len(s.pull.buffered))
-		}
 		s.pull.buffered = slices.DeleteFunc(s.pull.buffered, func(d *delivery) bool { return d.Err() != nil })
-		if n := min(limit, len(s.pull.buffered)); n > 0 {
+		if err == nil {
+			err = s.pull.request(limit)
+		}
+		if n := adapter.Fitting(s.pull.buffered, limit, (*delivery).size); n > 0 {
 			ds := make([]broker.Delivery, n)
 			for i, d := range s.pull.buffered[:n] {
 				ds[i] = d
@@ -114,28 +125,6 @@ func (s *Source) fetch(ctx context.Context, limit int) ([]broker.Delivery, error
 			return nil, err
 		}
 	}
-}
-
-// request asks the server for as many messages as are needed so that room of them are
-// outstanding. It sends nothing while at least half of room are.
-func (p *pull) request(room int) error {
-	room = min(room, p.maxRequested)
-	if 2*p.requested >= room {
-		return nil
-	}
-	if p.sub == nil {
-		sub, err := p.nc.ChanSubscribe(p.nc.NewInbox(), p.msgs)
-		if err != nil {
-			return err
-		}
-		p.sub = sub
-	}
-	request := fmt.Appendf(nil, `{"batch":%d,"expires":%d,"idle_heartbeat":%d}`, room-p.requested, p.expires, p.heartbeat)
-	if err := p.nc.PublishRequest(p.subject, p.sub.Subject, request); err != nil {
-		return err
-	}
-	p.requested = room
-	return nil
 }
 
 // waitForMessage waits for a message and handles it.
@@ -177,19 +166,19 @@ func (s *Source) handle(m *nats.Msg) error {
 	if m.Reply == "" { // a message has a subject for its acknowledgement
 		status = m.Header.Get("Status")
 	}
+	r := p.requestOf(m)
 	switch {
 	case status == "":
-		if m.Sub == p.sub {
-			p.requested--
+		if r != nil {
+			r.noteMessage(m.Size())
 		}
 		p.buffered = append(p.buffered, s.newDelivery(m, p.lastEmpty))
-	case m.Sub != p.sub, status == statusHeartbeat:
+	case r == nil, status == statusHeartbeat:
 	case status == statusExpired:
-		left, err := strconv.Atoi(m.Header.Get("Nats-Pending-Messages"))
-		if err != nil {
-			left = p.requested
-		}
-		p.requested = max(0, p.requested-left)
+		r.noteEnd(m.Header)
+	case status == statusConflict && m.Header.Get(headerBytesLeft) != "":
+		r.noteEnd(m.Header)
+		p.nextIsLarge = p.nextIsLarge || m.Header.Get(headerBytesLeft) == strconv.Itoa(r.maxBytes)
 	default:
 		p.unsubscribe()
 		return &requestEndedError{status, m.Header.Get("Description")}
@@ -197,18 +186,20 @@ func (s *Source) handle(m *nats.Msg) error {
 	return nil
 }
 
-// unsubscribe ends the subscription and its requests. Messages that the server sends
-// before it knows this still arrive.
-func (p *pull) unsubscribe() {
-	if p.sub == nil {
+var _ broker.Buffering = (*Source)(nil)
+
+// GiveBackBuffer implements broker.Buffering. It also ends the requests, which would fetch
+// the messages again.
+func (s *Source) GiveBackBuffer() {
+	if !s.receiving.TryLock() {
 		return
 	}
-	end := p.sub.Drain
-	if !p.nc.IsConnected() {
-		end = p.sub.Unsubscribe // Drain would renew the subscription when the connection is back
-	}
-	_ = end() // fails if the subscription has already ended
-	p.sub, p.requested = nil, 0
+	defer s.receiving.Unlock()
+	s.pull.unsubscribe()
+	_ = s.readArrived() // an error is about a request that has just been ended
+	s.pull.buffered = slices.DeleteFunc(s.pull.buffered, func(d *delivery) bool {
+		return d.Nack(s.ctx, 0) == nil
+	})
 }
 
 // maintainBuffer takes over while nobody calls Receive: it stops requesting messages,

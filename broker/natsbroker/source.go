@@ -19,7 +19,8 @@ import (
 
 // This file opens and closes a source. A received message passes through these files:
 //
-//	pull.go       asks the server for messages, and waits for them
+//	request.go    asks the server for messages
+//	pull.go       waits for them
 //	delivery.go   acknowledges a message, gives it back, or extends its lease
 //	message.go    decodes it
 //

@@ -105,9 +105,13 @@ func connect(ctx context.Context, c *ConnectionConfig, in phase) (*connection, e
 			return conn, nil
 		}
 		errs = append(errs, problem(err, in, "connecting to %s", host))
-		if ctx.Err() != nil {
-			return nil, ctx.Err()
+		if ctx.Err() == nil {
+			continue
 		}
+		if all := errors.Join(errs...); in == starting && errors.Is(all, broker.ErrCredentials) { // each host takes 3 s to refuse
+			return nil, errors.Join(ctx.Err(), all)
+		}
+		return nil, ctx.Err()
 	}
 	return nil, errors.Join(errs...)
 }
@@ -152,6 +156,8 @@ func connectTo(ctx context.Context, c *ConnectionConfig, host string) (*connecti
 		raw.Close()
 		if refusal := alert.Load(); refusal != nil {
 			err = fmt.Errorf("TLS: the server refuses the client's certificate, or demands one: %w", refusal)
+		} else if errors.Is(err, amqp.ErrCredentials) && ctx.Err() == nil { // the server has closed the connection at the login
+			err = fmt.Errorf("%w: %w", broker.ErrCredentials, err)
 		}
 		return nil, err
 	}

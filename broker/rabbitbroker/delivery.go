@@ -114,14 +114,18 @@ func (d *delivery) Nack(ctx context.Context, _ time.Duration) error {
 			d.channel.requeue(again)
 			return nil
 		}
-		// Don't use basic.reject: since RabbitMQ 4.3 it counts as a failure of the
-		// message, and basic.nack doesn't. The worker counts failures.
-		err := d.msg.Nack(false, true)
-		if err == nil {
-			d.releasePrefetch()
-		}
-		return err
+		return d.sendNack()
 	})
+}
+
+func (d *delivery) sendNack() error {
+	// Don't use basic.reject: since RabbitMQ 4.3 it counts as a failure of the
+	// message, and basic.nack doesn't. The worker counts failures.
+	err := d.msg.Nack(false, true)
+	if err == nil {
+		d.releasePrefetch()
+	}
+	return err
 }
 
 var errNoExtend = fmt.Errorf("yekbar/broker/rabbitbroker: the lease can't be extended: raise the server's consumer_timeout: %w", errors.ErrUnsupported)

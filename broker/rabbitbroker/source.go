@@ -20,7 +20,8 @@ const idleAfter = 50 * time.Millisecond
 // # When messages are delivered
 //
 // The server delivers only as many messages as Receive asks for. If the limit rises
-// above the consumer's prefetch (basic.qos), the consumer is replaced by a new one.
+// above the consumer's prefetch (basic.qos), or falls far below it, the consumer is
+// replaced by a new one. RabbitMQ has no prefetch in bytes.
 // If a delivery is settled and nobody has called Receive for a while, the consumer
 // is cancelled, so that the server doesn't deliver a message that nobody waits for.
 // A quorum queue takes back a message that is on its way at that moment, and counts it
@@ -89,6 +90,7 @@ type Source struct {
 var (
 	_ broker.Source     = (*Source)(nil)
 	_ broker.Reassigned = (*Source)(nil)
+	_ broker.Buffering  = (*Source)(nil)
 	_ broker.Examined   = (*Source)(nil)
 )
 
@@ -247,6 +249,20 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 	return out, nil
 }
 
+// GiveBackBuffer implements broker.Buffering. It also cancels the consumer, which would get
+// the messages again. With SingleActive it does nothing.
+func (s *Source) GiveBackBuffer() {
+	select {
+	case <-s.turn:
+		defer func() { s.turn <- struct{}{} }()
+	default:
+		return
+	}
+	if s.channel != nil && !s.config.SingleActive && s.channel.cancelConsumer() == nil {
+		s.channel.giveBackReady()
+	}
+}
+
 // receive is Receive for the holder of the token.
 func (s *Source) receive(ctx context.Context, limit int) ([]*delivery, error) {
 	for {
@@ -255,6 +271,9 @@ func (s *Source) receive(ctx context.Context, limit int) ([]*delivery, error) {
 		}
 		if err := s.ensureChannel(ctx); err != nil {
 			return nil, err
+		}
+		if s.channel.oversized(limit) && s.channel.cancelConsumer() != nil {
+			continue // the channel is gone
 		}
 		if ds := s.channel.takeArrived(limit); len(ds) > 0 {
 			return ds, nil
@@ -273,11 +292,13 @@ func (s *Source) receive(ctx context.Context, limit int) ([]*delivery, error) {
 		select {
 		case m, ok := <-c.messages:
 			if !ok {
-				<-s.channel.lost // see takeArrived
+				<-s.channel.lost // see readArrived
 				continue
 			}
-			ds := []*delivery{s.channel.deliver(c, m)}
-			return append(ds, s.channel.takeArrived(limit-1)...), nil
+			s.channel.deliver(c, m)
+			if ds := s.channel.takeArrived(limit); len(ds) > 0 {
+				return ds, nil
+			}
 		case <-s.channel.requeued:
 		case <-s.channel.lost:
 		case <-ctx.Done():

@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // A sourceChannel is one AMQP channel of a source. A delivery tag is valid only on
@@ -148,6 +150,15 @@ func (ch *sourceChannel) exhausted(c *consumer) bool {
 	return c.unsettled >= c.prefetch
 }
 
+// oversized reports whether the consumer's prefetch is far more than the caller of Receive
+// wants by now. The server would keep filling it with messages that nobody asks for.
+func (ch *sourceChannel) oversized(limit int) bool {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	c := ch.consumer
+	return c != nil && !ch.source.config.SingleActive && c.prefetch/2-max(0, c.unsettled-len(ch.ready)) > limit
+}
+
 // hasReady reports whether deliveries can be received without the server.
 func (ch *sourceChannel) hasReady() bool {
 	ch.mu.Lock()
@@ -167,16 +178,13 @@ func (ch *sourceChannel) cancelConsumer() error {
 		return err
 	}
 	for m := range c.messages { // ends, because the client library has closed it
-		d := ch.deliver(c, m)
-		ch.mu.Lock()
-		ch.ready = append(ch.ready, d)
-		ch.mu.Unlock()
+		ch.deliver(c, m)
 	}
 	return nil
 }
 
-// deliver makes a delivery of a message that the consumer received.
-func (ch *sourceChannel) deliver(c *consumer, m amqp.Delivery) *delivery {
+// deliver makes a delivery of a message that the consumer received, and adds it to ready.
+func (ch *sourceChannel) deliver(c *consumer, m amqp.Delivery) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	c.unsettled++
@@ -184,30 +192,47 @@ func (ch *sourceChannel) deliver(c *consumer, m amqp.Delivery) *delivery {
 		c.received = true
 		ch.source.assignments.Add(1)
 	}
-	return newDelivery(ch, c, m)
+	ch.ready = append(ch.ready, newDelivery(ch, c, m))
 }
 
-// takeArrived returns up to limit deliveries that have already arrived.
+// takeArrived returns deliveries that have already arrived, as many as Receive may.
 func (ch *sourceChannel) takeArrived(limit int) []*delivery {
+	if c := ch.consumer; c != nil {
+		ch.readArrived(c, limit)
+	}
 	ch.mu.Lock()
-	n := min(limit, len(ch.ready))
+	defer ch.mu.Unlock()
+	n := adapter.Fitting(ch.ready, limit, func(d *delivery) int { return len(d.msg.Body) })
 	ds := slices.Clone(ch.ready[:n])
 	ch.ready = slices.Delete(ch.ready, 0, n)
-	ch.mu.Unlock()
-	for len(ds) < limit && ch.consumer != nil {
+	return ds
+}
+
+// readArrived moves up to limit messages from the client library to ready.
+func (ch *sourceChannel) readArrived(c *consumer, limit int) {
+	for range limit {
 		select {
-		case m, ok := <-ch.consumer.messages:
+		case m, ok := <-c.messages:
 			if !ok {
 				<-ch.lost // wait for watch: the server cancelled the consumer, or the channel is gone
-				return ds
+				return
 			}
-			ds = append(ds, ch.deliver(ch.consumer, m))
-			continue
+			ch.deliver(c, m)
 		default:
+			return
 		}
-		break
 	}
-	return ds
+}
+
+// giveBackReady gives back the deliveries of ready.
+func (ch *sourceChannel) giveBackReady() {
+	ch.mu.Lock()
+	surplus := ch.ready
+	ch.ready = nil
+	ch.mu.Unlock()
+	for _, d := range surplus {
+		_ = d.sendNack() // fails only if the channel is gone, which also gives them back
+	}
 }
 
 // requeue gives a delivery back to this source, in front of later ones.

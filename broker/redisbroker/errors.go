@@ -124,6 +124,9 @@ func classify(err error) error {
 	case noGroup:
 		return fmt.Errorf("%w: %w", ErrNoGroup, err)
 	case outage:
+		if code := codeOf(err); code == "WRONGPASS" || code == "NOAUTH" {
+			err = fmt.Errorf("%w: %w", broker.ErrCredentials, err)
+		}
 		return fmt.Errorf("%w: %w", broker.ErrOutage, err)
 	}
 	return err

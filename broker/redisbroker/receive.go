@@ -14,12 +14,12 @@ import (
 // because an entry that arrives then would otherwise have to wait for a lease.
 type blockingRead struct {
 	done chan struct{}
-	ds   []broker.Delivery
+	ds   []*delivery
 	err  error
 }
 
 // fetch returns the next deliveries. s.receiving is locked.
-func (s *Source) fetch(ctx context.Context, limit int) (ds []broker.Delivery, err error) {
+func (s *Source) fetch(ctx context.Context, limit int) (ds []*delivery, err error) {
 	select {
 	case <-s.wake:
 		s.nextClaim = time.Time{}
@@ -38,15 +38,15 @@ func (s *Source) fetch(ctx context.Context, limit int) (ds []broker.Delivery, er
 			default:
 			}
 		}
-		if len(ds) < limit && !time.Now().Before(s.nextClaim) {
-			claimed, err := s.claim(ctx, limit-len(ds))
+		if room := broker.ReceiveBytes - sizeOf(ds); room > 0 && len(ds) < limit && !time.Now().Before(s.nextClaim) {
+			claimed, err := s.claim(ctx, limit-len(ds), room)
 			ds = append(ds, claimed...)
 			if err != nil {
 				return ds, err
 			}
 		}
-		if len(ds) < limit && readNew {
-			read, err := s.read(ctx, limit-len(ds), -1)
+		if room := broker.ReceiveBytes - sizeOf(ds); room > 0 && len(ds) < limit && readNew {
+			read, err := s.read(ctx, limit-len(ds), room)
 			ds = append(ds, s.newDeliveries(read)...)
 			if err != nil {
 				return ds, err
@@ -63,6 +63,16 @@ func (s *Source) fetch(ctx context.Context, limit int) (ds []broker.Delivery, er
 			return nil, err
 		}
 	}
+}
+
+// sizeOf returns the bytes of the deliveries' fields, as the scripts count them.
+func sizeOf(ds []*delivery) (size int) {
+	for _, d := range ds {
+		for _, text := range d.entry.fields {
+			size += len(text)
+		}
+	}
+	return size
 }
 
 // waitForEntries waits until the blocking read ends, or until it is time to claim entries.
@@ -98,17 +108,17 @@ func (s *Source) startBlockingRead() {
 	s.blockingRead = w
 	go func() {
 		defer close(w.done)
-		entries, err := s.read(s.ctx, 1, s.claimInterval())
+		entries, err := s.readOne(s.ctx, s.claimInterval())
 		w.ds, w.err = s.newDeliveries(entries), err
 	}()
 }
 
 // finishBlockingRead returns the result of the blocking read, which has ended. It leaves
 // out an entry that has waited here for longer than its lease.
-func (s *Source) finishBlockingRead() ([]broker.Delivery, error) {
+func (s *Source) finishBlockingRead() ([]*delivery, error) {
 	w := s.blockingRead
 	s.blockingRead = nil
-	return slices.DeleteFunc(w.ds, func(d broker.Delivery) bool {
+	return slices.DeleteFunc(w.ds, func(d *delivery) bool {
 		select {
 		case <-d.Lost():
 			return true
@@ -118,13 +128,19 @@ func (s *Source) finishBlockingRead() ([]broker.Delivery, error) {
 	}), w.err
 }
 
-// read reads new entries. If block is not negative, it waits that long for the first one.
-func (s *Source) read(ctx context.Context, limit int, block time.Duration) ([]entry, error) {
-	args := []any{"XREADGROUP", "GROUP", s.config.Group, s.consumer, "COUNT", limit}
-	if block >= 0 {
-		args = append(args, "BLOCK", max(block.Milliseconds(), 1))
+// read reads new entries, at most limit, until they have room bytes. It doesn't wait.
+func (s *Source) read(ctx context.Context, limit, room int) ([]entry, error) {
+	v, err := s.script(ctx, readScript, s.consumer, limit, room)
+	if err != nil {
+		return nil, err
 	}
-	v, err := call(ctx, s.client, append(args, "STREAMS", s.config.Stream, ">")...)
+	return parseEntries(v)
+}
+
+// readOne waits for a new entry, at most for block.
+func (s *Source) readOne(ctx context.Context, block time.Duration) ([]entry, error) {
+	v, err := call(ctx, s.client, "XREADGROUP", "GROUP", s.config.Group, s.consumer, "COUNT", 1,
+		"BLOCK", max(block.Milliseconds(), 1), "STREAMS", s.config.Stream, ">")
 	if err != nil || v == nil {
 		return nil, err
 	}
@@ -148,18 +164,19 @@ func (s *Source) read(ctx context.Context, limit int, block time.Duration) ([]en
 	return parseEntries(stream[1])
 }
 
-func (s *Source) newDeliveries(entries []entry) []broker.Delivery {
-	ds := make([]broker.Delivery, 0, len(entries))
+func (s *Source) newDeliveries(entries []entry) []*delivery {
+	ds := make([]*delivery, 0, len(entries))
 	for _, e := range entries {
 		ds = append(ds, s.newDelivery(e, 1))
 	}
 	return ds
 }
 
-// claim takes entries that were not settled or extended for a lease, at most limit.
-func (s *Source) claim(ctx context.Context, limit int) ([]broker.Delivery, error) {
+// claim takes entries that were not settled or extended for a lease, at most limit, until
+// they have room bytes.
+func (s *Source) claim(ctx context.Context, limit, room int) ([]*delivery, error) {
 	s.mu.Lock()
-	args := []any{s.consumer, s.config.Lease.Milliseconds(), limit + len(s.trimmedIDs), limit}
+	args := []any{s.consumer, s.config.Lease.Milliseconds(), limit + len(s.trimmedIDs), limit, room}
 	for id := range s.trimmedIDs {
 		args = append(args, id)
 	}
@@ -172,7 +189,7 @@ func (s *Source) claim(ctx context.Context, limit int) ([]broker.Delivery, error
 	if err != nil {
 		return nil, err
 	}
-	ds := make([]broker.Delivery, 0, len(claimed))
+	ds := make([]*delivery, 0, len(claimed))
 	for _, c := range claimed {
 		d, err := s.newClaimedDelivery(c)
 		if err != nil {
@@ -180,7 +197,7 @@ func (s *Source) claim(ctx context.Context, limit int) ([]broker.Delivery, error
 		}
 		ds = append(ds, d)
 	}
-	if len(ds) < limit {
+	if len(ds) < limit && sizeOf(ds) < room {
 		s.nextClaim = time.Now().Add(s.claimInterval())
 	}
 	return ds, nil

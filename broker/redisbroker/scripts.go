@@ -68,7 +68,31 @@ local function group()
 end
 `
 
+// luaSize returns the bytes of an entry's fields.
+const luaSize = `
+local function size(entry)
+  local n = 0
+  for _, text in ipairs(entry[2]) do n = n + #text end
+  return n
+end
+`
+
 var (
+	// readScript reads new entries until they have a number of bytes. XREADGROUP has no such
+	// limit, so it gets one at a time. Arguments: group, consumer, how many, bytes.
+	readScript = newScript(luaSize + `
+local out, most, room = {}, tonumber(ARGV[3]), tonumber(ARGV[4])
+while #out < most and room > 0 do
+  local streams = redis.pcall('XREADGROUP', 'GROUP', ARGV[1], ARGV[2], 'COUNT', '1', 'STREAMS', KEYS[1], '>')
+  if not streams then break end
+  if streams.err then return streams end
+  local entry = streams[1][2][1]
+  if not entry then break end
+  out[#out+1] = entry
+  room = room - size(entry)
+end
+return out`)
+
 	// ackScript acknowledges an entry. Arguments: group, consumer, entry ID, count of
 	// deliveries.
 	ackScript = newScript(luaNotOwned + `
@@ -107,23 +131,24 @@ end
 return answers`)
 
 	// claimScript claims entries that were idle for a lease. Arguments: group, consumer,
-	// lease in ms, how many to look at, how many to return, then IDs to skip. It returns
-	// the ID, the count of deliveries and the fields of each. A trimmed entry has no
+	// lease in ms, how many to look at, how many to return, bytes, then IDs to skip. It
+	// returns the ID, the count of deliveries and the fields of each. A trimmed entry has no
 	// fields, and is not changed.
-	claimScript = newScript(luaNoGroup + `
+	claimScript = newScript(luaNoGroup + luaSize + `
 local due = redis.pcall('XPENDING', KEYS[1], ARGV[1], 'IDLE', ARGV[3], '-', '+', ARGV[4])
 if due.err then return noGroup(due) end
 local skip = {}
-for i = 6, #ARGV do skip[ARGV[i]] = true end
-local out = {}
+for i = 7, #ARGV do skip[ARGV[i]] = true end
+local out, room = {}, tonumber(ARGV[6])
 for _, p in ipairs(due) do
-  if #out < tonumber(ARGV[5]) and not skip[p[1]] then
+  if #out < tonumber(ARGV[5]) and room > 0 and not skip[p[1]] then
     local entry = redis.call('XRANGE', KEYS[1], p[1], p[1])
     if #entry == 0 then
       out[#out+1] = {p[1], p[4]}
     else
       redis.call('XCLAIM', KEYS[1], ARGV[1], ARGV[2], 0, p[1], 'RETRYCOUNT', p[4]+1, 'JUSTID')
       out[#out+1] = {p[1], p[4]+1, entry[1][2]}
+      room = room - size(entry[1])
     end
   end
 end

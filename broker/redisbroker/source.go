@@ -129,7 +129,11 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 	ds, err := s.fetch(ctx, limit)
 	switch {
 	case len(ds) > 0:
-		return ds, nil // an error that lasts comes back with the next call
+		out := make([]broker.Delivery, len(ds))
+		for i, d := range ds {
+			out[i] = d
+		}
+		return out, nil // an error that lasts comes back with the next call
 	case s.ctx.Err() != nil:
 		return nil, broker.ErrClosed
 	case ctx.Err() != nil:

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -35,11 +36,7 @@ func (s *Source) claim(ctx context.Context, limit int) (rs []*row, token string,
 	args := []any{token, sqltext.DurationUp(d, s.config.Lease)}
 	err = s.broker.write(ctx, func(ctx context.Context) error {
 		rs = nil
-		row := func(rows *sql.Rows) error {
-			r, err := scan(rows)
-			rs = append(rs, r)
-			return err
-		}
+		row := appendTo(&rs)
 		if d != schema.MariaDB {
 			find := []any{s.config.Queue, limit}
 			if d == schema.PostgreSQL {
@@ -47,8 +44,8 @@ func (s *Source) claim(ctx context.Context, limit int) (rs []*row, token string,
 			}
 			return s.broker.query(ctx, s.broker.db, row, s.statements.claim, append(slices.Clone(args), find...)...)
 		}
-		return s.broker.inTx(ctx, func(tx *sql.Tx) error {
-			if err := s.broker.query(ctx, tx, row, s.statements.lock, s.config.Queue, limit); err != nil || len(rs) == 0 {
+		return s.broker.inTx(ctx, func(tx *sql.Tx) (err error) {
+			if rs, err = s.lock(ctx, tx, limit); err != nil || len(rs) == 0 {
 				return err
 			}
 			args := slices.Clone(args)
@@ -56,7 +53,7 @@ func (s *Source) claim(ctx context.Context, limit int) (rs []*row, token string,
 				r.deliveries++ // the row was read before the update
 				args = append(args, r.position)
 			}
-			_, err := s.broker.exec(ctx, tx, s.statements.lease+"("+sqltext.Marks(len(rs))+")", args...)
+			_, err = s.broker.exec(ctx, tx, s.statements.lease+"("+sqltext.Marks(len(rs))+")", args...)
 			return err
 		})
 	})
@@ -65,6 +62,40 @@ func (s *Source) claim(ctx context.Context, limit int) (rs []*row, token string,
 	}
 	slices.SortFunc(rs, func(a, b *row) int { return cmp.Compare(a.position, b.position) })
 	return rs, token, nil
+}
+
+// lock locks messages that are due on MariaDB, and returns them until they have
+// broker.ReceiveBytes. Only large messages need a second statement.
+func (s *Source) lock(ctx context.Context, tx *sql.Tx, limit int) (rs []*row, err error) {
+	var large []any // positions
+	room := broker.ReceiveBytes
+	err = s.broker.query(ctx, tx, func(rows *sql.Rows) error {
+		var size int
+		r, err := scan(rows, &size)
+		switch {
+		case err != nil || room <= 0:
+			return err
+		case size > smallRow:
+			large = append(large, r.position)
+		default:
+			rs = append(rs, r)
+		}
+		room -= size
+		return nil
+	}, s.statements.lock, s.config.Queue, limit)
+	if err == nil && len(large) > 0 {
+		err = s.broker.query(ctx, tx, appendTo(&rs), s.statements.read+"("+sqltext.Marks(len(large))+")", large...)
+	}
+	return rs, err
+}
+
+// appendTo returns a function that scans a row and appends it to rs.
+func appendTo(rs *[]*row) func(*sql.Rows) error {
+	return func(rows *sql.Rows) error {
+		r, err := scan(rows)
+		*rs = append(*rs, r)
+		return err
+	}
 }
 
 // maxPrune is how many acknowledged messages one statement deletes.

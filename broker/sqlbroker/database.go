@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqlconn"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/internal/wait"
@@ -114,15 +115,47 @@ func (b *Broker) inTx(ctx context.Context, fn func(*sql.Tx) error) error {
 	if b.dialect == schema.SQLite {
 		o = nil // SQLite's transactions are always serializable
 	}
-	tx, err := b.db.BeginTx(ctx, o)
+	conn, err := b.db.Conn(ctx)
 	if err != nil {
 		return err
 	}
-	if err := fn(tx); err != nil {
+	defer b.release(ctx, conn)
+	tx, err := conn.BeginTx(ctx, o)
+	if err != nil {
+		return err
+	}
+	if err = b.limitIdle(ctx, tx); err == nil {
+		err = fn(tx)
+	}
+	if err != nil {
 		if err2 := tx.Rollback(); err2 != nil && !errors.Is(err2, sql.ErrTxDone) {
 			return errors.Join(err, err2)
 		}
 		return err
 	}
 	return tx.Commit()
+}
+
+// limitIdle has the server end the transaction if this process freezes or vanishes. The rows
+// that it has locked would otherwise not be delivered for hours.
+func (b *Broker) limitIdle(ctx context.Context, tx *sql.Tx) (err error) {
+	switch b.dialect {
+	case schema.PostgreSQL:
+		_, err = tx.ExecContext(ctx, sqltext.LimitOwnTransaction())
+	case schema.MariaDB:
+		_, err = tx.ExecContext(ctx, "SET "+sqltext.LimitIdle(schema.OwnIdleLimit))
+	}
+	return err
+}
+
+// release returns a connection to the pool with the settings that it had, or closes it.
+func (b *Broker) release(ctx context.Context, conn *sql.Conn) {
+	if b.dialect == schema.MariaDB {
+		if ctx.Err() != nil {
+			sqlconn.Discard(conn)
+		} else if _, err := conn.ExecContext(ctx, sqltext.RestoreIdle); err != nil {
+			sqlconn.Discard(conn)
+		}
+	}
+	_ = conn.Close() // fails only if it is closed already
 }

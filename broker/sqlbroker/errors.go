@@ -18,6 +18,9 @@ func problem(err error, format string, args ...any) error {
 		return nil
 	}
 	class, fromServer := sqlerror.FromServer(err)
+	if state, _ := sqlerror.State(err); state == "25P03" { // this process stood still; see limitIdle
+		class = yekbar.ErrUnavailable
+	}
 	advice := ""
 	switch {
 	case errors.Is(err, broker.ErrClosed), errors.Is(err, broker.ErrTooLarge):

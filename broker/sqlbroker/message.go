@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"database/sql"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/cloudevents"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -31,8 +33,23 @@ func columns(d schema.Dialect) string {
 	return "position, " + textColumns + ", event_time, payload, deliveries, " + sqltext.Micros(d, "enqueued_at")
 }
 
-// scan reads a row with the columns that the method columns lists.
-func scan(rows *sql.Rows) (*row, error) {
+// smallRow is the size up to which any claim's messages fit into broker.ReceiveBytes.
+const smallRow = broker.ReceiveBytes / maxClaim
+
+// smallColumns is columns, followed by the message's size. Above smallRow, the headers and
+// the payload are empty.
+func smallColumns(d schema.Dialect) string {
+	list := strings.Split(columns(d), ", ")
+	for i, name := range list {
+		if name == "headers" || name == "payload" {
+			list[i] = fmt.Sprintf("IF(%s > %d, '', %s)", rowSize(d), smallRow, name)
+		}
+	}
+	return strings.Join(append(list, rowSize(d)), ", ")
+}
+
+// scan reads a row with the columns that the method columns lists, and further ones into more.
+func scan(rows *sql.Rows, more ...any) (*row, error) {
 	var (
 		r      row
 		micros int64
@@ -41,7 +58,8 @@ func scan(rows *sql.Rows) (*row, error) {
 	for i := range r.text {
 		dest = append(dest, &r.text[i])
 	}
-	if err := rows.Scan(append(dest, &r.time, &r.payload, &r.deliveries, &micros)...); err != nil {
+	dest = append(dest, &r.time, &r.payload, &r.deliveries, &micros)
+	if err := rows.Scan(append(dest, more...)...); err != nil {
 		return nil, fmt.Errorf("reading a row of the queue: %w", err)
 	}
 	r.enqueued = time.UnixMicro(micros).UTC()

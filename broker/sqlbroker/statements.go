@@ -1,6 +1,9 @@
 package sqlbroker
 
 import (
+	"strconv"
+
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -10,7 +13,8 @@ import (
 type statements struct {
 	hasDue string // queue, limit. Returns a row for each message that is due, and locks nothing.
 	claim  string // PostgreSQL: queue, limit, token, lease. SQLite: token, lease, queue, limit. Leases messages and returns them.
-	lock   string // MariaDB: queue, limit. Locks the messages to lease and returns them.
+	lock   string // MariaDB: queue, limit. Locks the messages to lease and returns their smallColumns.
+	read   string // MariaDB: positions. Returns whole messages; the list of positions must be added.
 	lease  string // MariaDB: token, lease, positions. Leases the locked messages; the list of positions must be added.
 	prune  string // queue, negative age, limit. Deletes acknowledged messages.
 }
@@ -55,29 +59,49 @@ func (b *Broker) statements(c SourceConfig) statements {
 		ORDER BY acknowledged_at
 		LIMIT ?`
 
+	sizes := `SELECT q.position AS p, ` + rowSize(d) + ` AS size` + due
+
 	s := statements{hasDue: `SELECT 1` + due}
 	switch d {
 	case schema.PostgreSQL:
-		s.claim = `WITH c (p) AS MATERIALIZED (SELECT q.position` + due + ` FOR UPDATE OF q SKIP LOCKED)
+		s.claim = `WITH due AS MATERIALIZED (` + sizes + ` FOR UPDATE OF q SKIP LOCKED)
 		UPDATE ` + table + setLease + `
-		FROM c
-		WHERE position = c.p
+		WHERE position = ANY (ARRAY(` + fitting("due") + `))
 		RETURNING ` + columns(d)
 		s.prune = `DELETE FROM ` + table + `
 		WHERE position IN (SELECT position FROM ` + table + old + ` FOR UPDATE SKIP LOCKED)`
 	case schema.MariaDB:
-		s.lock = `SELECT ` + columns(d) + due + ` FOR UPDATE SKIP LOCKED`
+		s.lock = `SELECT ` + smallColumns(d) + due + ` FOR UPDATE SKIP LOCKED`
+		s.read = `SELECT ` + columns(d) + ` FROM ` + table + ` WHERE position IN `
 		s.lease = `UPDATE ` + table + setLease + `
 		WHERE position IN `
 		s.prune = `DELETE FROM ` + table + old
 	default:
 		s.claim = `UPDATE ` + table + setLease + `
-		WHERE position IN (SELECT q.position` + due + `)
+		WHERE position IN (` + fitting("("+sizes+")") + `)
 		RETURNING ` + columns(d)
 		s.prune = `DELETE FROM ` + table + `
 		WHERE position IN (SELECT position FROM ` + table + old + `)`
 	}
 	return s
+}
+
+// rowSize returns the expression for the bytes of a message. PostgreSQL and SQLite know the
+// size of a payload without reading it.
+func rowSize(d schema.Dialect) string {
+	if d == schema.SQLite {
+		return "length(payload) + length(headers)"
+	}
+	return "octet_length(payload) + octet_length(headers)"
+}
+
+// fitting returns a query for the first positions of a table (p, size), until their messages
+// have broker.ReceiveBytes.
+func fitting(table string) string {
+	return `
+		SELECT p
+		FROM (SELECT p, sum(size) OVER (ORDER BY p) - size AS earlier FROM ` + table + `) sums
+		WHERE earlier < ` + strconv.Itoa(broker.ReceiveBytes)
 }
 
 // leaseID returns the expression for a lease ID: a placeholder for the token, "-"

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -112,11 +113,21 @@ var codes = map[string]meaning{
 	"TooManyEntriesInBatchRequest": failure,
 }
 
+// wrongKey has the codes of outages that are broker.ErrCredentials.
+var wrongKey = []string{
+	"InvalidAccessKeyId", "InvalidClientTokenId", "UnrecognizedClientException", "InvalidSignatureException", "SignatureDoesNotMatch",
+	"ExpiredToken", "ExpiredTokenException", "UnauthorizedException",
+}
+
+func bareCode(code string) string {
+	return strings.TrimPrefix(code[strings.Index(code, "#")+1:], "AWS.SimpleQueueService.")
+}
+
 // codeMeaning accepts a code in its present form and in those of the query
 // protocol, which SQS still uses: AWS.SimpleQueueService.NAME and
 // KMS.NAMEException. ElasticMQ puts a namespace before the code.
 func codeMeaning(code string) meaning {
-	code = strings.TrimPrefix(code[strings.Index(code, "#")+1:], "AWS.SimpleQueueService.")
+	code = bareCode(code)
 	if kms, ok := strings.CutPrefix(code, "KMS."); ok {
 		if kms == "ThrottlingException" {
 			return outage
@@ -170,6 +181,8 @@ func problem(err error, format string, args ...any) error {
 			var api smithy.APIError
 			if !errors.As(err, &api) || api.ErrorCode() == codeUnknown {
 				advice = "; are endpoint, region and credentials right, and is the network up?"
+			} else if slices.Contains(wrongKey, bareCode(api.ErrorCode())) {
+				err = fmt.Errorf("%w: %w", broker.ErrCredentials, err)
 			}
 			err = fmt.Errorf("%w: %w", broker.ErrOutage, err)
 		}

@@ -257,10 +257,16 @@ func (s *Source) receive(ctx context.Context, limit int) ([]broker.Delivery, err
 // returns at most ten for one request. If there are ten, there are probably more,
 // and several requests run at the same time. For a FIFO queue there is only one,
 // because its servers look through all groups for each request.
+//
+// A request has no limit in bytes. So the largest of the first ten messages decides how
+// many more fit into broker.ReceiveBytes.
 func (s *Source) receiveNow(limit int) ([]broker.Delivery, error) {
 	ds, err := s.request(limit, 0)
 	if err != nil || len(ds) < batchSize || isFIFO(s.queue.name) {
 		return ds, err
+	}
+	for _, d := range ds {
+		limit = min(limit, broker.ReceiveBytes/max(1, len(d.Raw())))
 	}
 	var (
 		calls sync.WaitGroup

@@ -301,3 +301,34 @@ func TestAckTimeout(t *testing.T) {
 		return subscribe(t, server.URL(), rabbitbroker.SourceConfig{AckTimeout: 2 * time.Second}).fixture()
 	})
 }
+
+// TestPrefetchFollowsALowerLimit checks that a source which once asked for many messages
+// leaves later ones to others.
+func TestPrefetchFollowsALowerLimit(t *testing.T) {
+	t.Parallel()
+	s := subscribe(t, servers.RabbitMQ(t), rabbitbroker.SourceConfig{})
+	source := s.source(t)
+	for i, limit := range []int{100, 1} {
+		s.publish(t, i+1, i+1)
+		if _, err := source.Receive(t.Context(), limit); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.publish(t, 3, 10)
+	receive(t, s.source(t), 8)
+}
+
+// TestGiveBackBuffer lets messages arrive for a Receive that has returned.
+func TestGiveBackBuffer(t *testing.T) {
+	t.Parallel()
+	s := subscribe(t, servers.RabbitMQ(t), rabbitbroker.SourceConfig{Type: rabbitbroker.Classic})
+	source := s.source(t)
+	s.publish(t, 1, 1)
+	if _, err := source.Receive(t.Context(), 100); err != nil {
+		t.Fatal(err)
+	}
+	s.publish(t, 2, 10)
+	receive(t, source, 1)
+	source.GiveBackBuffer()
+	receive(t, s.source(t), 8)
+}

@@ -1,6 +1,7 @@
 package sqs_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +16,9 @@ func TestSuite(t *testing.T) {
 		server := servers.ElasticMQ(t)
 		brokersuite.RunChecks(t, shortLease, func(t *testing.T, lease time.Duration) *brokertest.Fixture {
 			brokersuite.LongRedeliveries(t)
+			if strings.HasSuffix(t.Name(), "ReceiveBytes") {
+				servers.Long(t) // ElasticMQ is slow with large messages
+			}
 			return newQueue(t, server, suffix, sqsbroker.QueueConfig{Visibility: lease}).fixture(t)
 		})
 	})
