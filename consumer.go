@@ -6,17 +6,18 @@ import (
 	"fmt"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
-	"github.com/yekbar-go/yekbar/internal/handling"
 	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
 // This file makes a consumer. A message passes through these files:
 //
 //	identity.go       finds the ID that the claim is stored under
+//	check.go          checks the database before the first message
 //	process.go        tries the message until an attempt succeeds
 //	process_batch.go  does the same for many messages in one transaction; see also process_conflict.go
 //	process_held.go   does it for a parked message, whose ID may have changed
@@ -54,8 +55,9 @@ type Consumer[Tx any] struct {
 	claimReader OperatorStore // nil: the store is none
 	standby     StandbyStore  // nil: the store is none
 
-	checked  atomic.Bool   // the store has passed its own checks
-	checking chan struct{} // full while a caller checks the store
+	checked  atomic.Bool   // Check has succeeded
+	checking chan struct{} // full while a check runs for a message
+	firstUse sync.Once     // warns of the store's hidden features
 }
 
 // NewConsumer returns a consumer that calls h for each new message. It reports
@@ -246,58 +248,4 @@ func (c *Consumer[Tx]) Look(ctx context.Context, m *Message) (claimed bool, err 
 		return false, nil
 	}
 	return false, fmt.Errorf("yekbar: consumer %q: looking for the claim of message %q: %w", c.name, claim.MessageID, err)
-}
-
-// Check reports whether the database has all that the consumer needs; see [Checker]. A worker
-// calls it when it starts, and Process before the first message.
-func (c *Consumer[Tx]) Check(ctx context.Context) error {
-	if checker, ok := Find[Checker](c.store); ok {
-		if err := checker.Check(ctx); err != nil {
-			return err
-		}
-	}
-	if s, ok := Find[EntityStore](c.store); ok && c.config.Entity != nil {
-		if _, err := s.Entities(ctx, c.name, "any", 1); err != nil {
-			return fmt.Errorf("yekbar: Config.Entity: %w", err)
-		}
-	}
-	return nil
-}
-
-// minCheckTimeout is the least time that the store's checks get. They ask the
-// database many questions, and Config.Timeout, which is meant for a handler, may
-// be too short for them.
-const minCheckTimeout = 15 * time.Second
-
-// checkStore lets the store check the database until it has succeeded once. One
-// caller checks; the others wait for it.
-func (c *Consumer[Tx]) checkStore(ctx context.Context) error {
-	if c.checked.Load() {
-		return nil
-	}
-	select {
-	case c.checking <- struct{}{}:
-	case <-ctx.Done():
-		return callerDone(ctx, ctx.Err())
-	}
-	defer func() { <-c.checking }()
-	if c.checked.Load() {
-		return nil
-	}
-	limit := max(c.config.Timeout, minCheckTimeout)
-	limited, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	err := c.Check(limited)
-	switch {
-	case err == nil:
-		c.checked.Store(true)
-		if w, hidden := HiddenFeatures(c.store); hidden && handling.WatcherOf(ctx) == nil { // a worker warns itself
-			c.warnings.Raise(c.config.Logger, w, "consumer", c.name)
-		}
-	case ctx.Err() != nil:
-		err = callerDone(ctx, err)
-	case limited.Err() != nil:
-		err = fmt.Errorf("%w: the checks of the database did not finish within %v: %w", ErrUnavailable, limit, err)
-	}
-	return err
 }

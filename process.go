@@ -241,6 +241,9 @@ func (c *Consumer[Tx]) runAttempt(ctx context.Context, try int, items []*item) (
 }
 
 func (c *Consumer[Tx]) runTransaction(ctx context.Context, items []*item) (*attempt, []Claimed, error) {
+	if w, ok := handling.WatcherOf(ctx).(handling.NameWatcher); ok {
+		w.TransactionBegins(c.name)
+	}
 	a := c.newAttempt(items)
 	defer a.ended.Store(true)
 	a.timer = newAttemptTimer(ctx, a.timeout, a.limit())

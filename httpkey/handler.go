@@ -67,6 +67,10 @@ func New[Tx any](name string, s yekbar.Store[Tx], serve HandlerFunc[Tx], c Confi
 	return h, nil
 }
 
+// Check reports whether the database has all that the handler needs. Call it before the
+// process reports that it is ready. Otherwise the first requests wait for this check.
+func (h *Handler[Tx]) Check(ctx context.Context) error { return h.consumer.Check(ctx) }
+
 // Warnings returns the handler's warnings whose causes last. Each was logged once, and shows
 // in yekbar doctor and the console.
 func (h *Handler[Tx]) Warnings() []yekbar.Warning {

@@ -85,6 +85,7 @@ func (l *loop) problems(idle bool) (problems []string) {
 	}
 	if idle {
 		equal("entries", len(l.entries), 0)
+		equal("bytes of results", l.resultBytes, 0)
 		equal("failing keys", len(l.failing), 0)
 	}
 	return problems

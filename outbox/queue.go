@@ -53,7 +53,8 @@ type Queue interface {
 	// thousand rows at most, and returns which.
 	//
 	// It releases a key only while the lease of its lane lasts, because the next relay
-	// would not learn of it. A lane with Token 0 is not checked.
+	// would not learn of it. A lane with Token 0 is not checked. Without lanes it
+	// releases nothing, and only sets Woken.FreeLanes.
 	Wake(ctx context.Context, lanes []Lane) (Woken, error)
 	// Next lists rows to publish, without their content. They are those of the
 	// lanes after a position, in the order of their positions. Next examines at
@@ -166,6 +167,9 @@ type Page struct {
 type Woken struct {
 	Rows []*Row // that were scheduled
 	Keys []*Row // the first waiting row of each key that goes on
+	// FreeLanes says that some lane of the outbox has no valid lease. The relay then calls
+	// Lease at once. If a store never sets it, such lanes wait for the next renewal.
+	FreeLanes bool
 }
 
 // A Row is a message in the table.

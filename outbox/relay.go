@@ -23,10 +23,13 @@ type Relay struct {
 	queue    Queue
 	bell     *Bell
 	config   RelayConfig
+	glances  bool           // see poll
 	routes   []*destination // of config.Routes
 	fallback *destination   // of topics that no route matches
 	all      []*destination // each once
 	ran      atomic.Bool
+	prepared chan struct{}
+	health   health
 	figures  figures
 	warnings warning.Set
 }
@@ -51,6 +54,7 @@ func NewRelay(b Backend, pub broker.Publisher, c RelayConfig) (*Relay, error) {
 	if err := (erasure.Expiry{Copies: c.ExpireCopies}).Check(b); err != nil {
 		return nil, fmt.Errorf("yekbar/outbox: NewRelay: RelayConfig.ExpireCopies is set: %w", err)
 	}
+	r.prepared, r.glances = make(chan struct{}), c.PollMax == 0
 	r.figures.writer = r.newMinutes()
 	// Routes to one publisher are one destination.
 	to := func(p broker.Publisher, name string) *destination {

@@ -29,6 +29,12 @@ type RelayConfig struct {
 	// PollMin and PollMax bound the pause between two looks for new messages. It
 	// doubles as long as there are none. Default: 10 ms and 1 s. When this process
 	// commits a transaction that adds messages, the pause ends at once.
+	//
+	// Unless PollMax is set, the relay also makes one quick read every 100 ms, for the
+	// messages of other processes. After 20 s without a message or a new lane, it makes one every 500 ms.
+	// These reads keep to PollMin, and become rarer if the database is slow.
+	//
+	// Delayed messages, and the lanes of a relay that has ended, are found within PollMax.
 	PollMin, PollMax time.Duration
 	// Listen ends the pause also when another process adds messages. It needs
 	// PostgreSQL, pgxstore.Config.Announce in the other process, and a connection

@@ -20,14 +20,11 @@ const (
 // could overtake an earlier one of its key that the other fetch has found. The kinds
 // of fetches take turns, so that no backlog holds up the others.
 func (l *loop) fetch(now time.Time) {
-	if l.fetching || len(l.results) >= resultsMost {
+	if l.fetching || len(l.results) >= resultsMost || l.resultBytes >= resultBytesMost {
 		return
 	}
 	if len(l.unread) > 0 {
 		l.readContent()
-		return
-	}
-	if !slices.ContainsFunc(l.all, (*destination).hasRoom) {
 		return
 	}
 	var lanes []Lane
@@ -36,7 +33,11 @@ func (l *loop) fetch(now time.Time) {
 			lanes = append(lanes, lane.Lane)
 		}
 	}
-	if len(lanes) == 0 {
+	if len(lanes) == 0 || !slices.ContainsFunc(l.all, (*destination).hasRoom) {
+		// These calls are not repeated now, so no success would end their problems.
+		l.health.end(callNext)
+		l.health.end(callWake)
+		l.lookForLanes(now)
 		return
 	}
 	slices.SortFunc(lanes, func(a, b Lane) int { return a.Number - b.Number })
@@ -51,7 +52,8 @@ func (l *loop) fetch(now time.Time) {
 
 // scanNew reads the rows after the front: those that no scan has listed yet.
 func (l *loop) scanNew(lanes []Lane, now time.Time) bool {
-	if !l.poll.due(now) || !slices.ContainsFunc(l.all, func(d *destination) bool { return d.hasRoom() && d.cursor >= l.front }) {
+	polls := l.poll.due(now)
+	if !polls && !l.poll.glanceDue(now) || !slices.ContainsFunc(l.all, func(d *destination) bool { return d.hasRoom() && d.cursor >= l.front }) {
 		return false
 	}
 	l.poll.now = false
@@ -60,8 +62,11 @@ func (l *loop) scanNew(lanes []Lane, now time.Time) bool {
 			l.poll.now = true
 			return
 		}
-		l.poll.listed(len(p.Rows), p.More, time.Now())
-		l.recheck.listed(l.front, time.Now())
+		if polls || len(p.Rows) > 0 || p.More {
+			l.poll.listed(len(p.Rows), p.More, time.Now())
+			l.recheck.listed(l.front, time.Now())
+		}
+		l.poll.planGlance(time.Since(now), time.Now())
 	})
 	return true
 }
@@ -203,7 +208,7 @@ func (l *loop) nextWanting() *sequence {
 		d := l.all[(l.turn+i)%len(l.all)]
 		for d.hasRoom() && len(d.wanting) > 0 {
 			s := d.wanting[0]
-			d.wanting = d.wanting[1:]
+			d.wanting = shift(d.wanting, 1)
 			if s.wanting = false; l.needsFetch(s) {
 				return s
 			}
@@ -252,16 +257,18 @@ func (l *loop) wakeDue(lanes []Lane, now time.Time) bool {
 	l.fetching = true
 	l.call(func() func() {
 		var woken Woken
-		err := l.ask(func(ctx context.Context) (err error) {
+		err := l.ask(callWake, func(ctx context.Context) (err error) {
 			woken, err = l.queue.Wake(ctx, lanes)
 			return err
 		})
 		return func() {
 			l.wakeAt = time.Now().Add(l.poll.pause)
-			if !l.answered("wake", err) {
+			if !l.answered(callWake, err) {
+				l.wakeBy(time.Now().Add(repeatAfter))
 				l.startOver() // some may have been released all the same
 				l.lateWakeUntil = time.Now().Add(l.config.Lease)
 			}
+			l.noteFreeLanes(woken)
 			if len(woken.Rows)+len(woken.Keys) > 0 {
 				l.wakeAt = time.Now() // there may be more
 			}
@@ -284,13 +291,13 @@ func (l *loop) list(next func(context.Context) (Page, error), place func(Page, t
 	l.call(func() func() {
 		began := time.Now()
 		var p Page
-		err := l.ask(func(ctx context.Context) (err error) {
+		err := l.ask(callNext, func(ctx context.Context) (err error) {
 			p, err = next(ctx)
 			return err
 		})
 		took := time.Since(began)
 		return func() {
-			l.answered("next", err)
+			l.answered(callNext, err)
 			place(p, took, err)
 			l.fetched()
 		}
@@ -308,12 +315,12 @@ func (l *loop) readContent() {
 			listed[i] = e.Row
 		}
 		var rows []*Row
-		err := l.ask(func(ctx context.Context) (err error) {
+		err := l.ask(callRead, func(ctx context.Context) (err error) {
 			rows, err = l.queue.Read(ctx, listed)
 			return err
 		})
 		return func() {
-			if l.answered("read", err) { // else it is tried again
+			if l.answered(callRead, err) { // else it is tried again
 				l.unread = nil
 				for _, e := range unread {
 					_, found := slices.BinarySearchFunc(rows, e.Position, func(row *Row, position int64) int { return int(row.Position - position) })

@@ -25,7 +25,8 @@ func (l *loop) lease(now time.Time) {
 	if l.leasing || now.Before(l.leaseAt) {
 		return
 	}
-	l.leasing = true
+	l.leasing, l.leaseBegan = true, now
+	l.leaseAt = now.Add(l.config.Lease / 3)
 	var release []int
 	if len(l.lanes) > l.share && l.share > 0 {
 		release = l.surplus()
@@ -33,18 +34,63 @@ func (l *loop) lease(now time.Time) {
 	l.call(func() func() {
 		began := time.Now()
 		var got Leases
-		err := l.askWithin(l.config.Lease/3, func(ctx context.Context) (err error) {
+		err := l.askWithin(callLease, l.config.Lease/3, func(ctx context.Context) (err error) {
 			got, err = l.queue.Lease(ctx, l.config.Name, release, l.config.Lease)
 			return err
 		})
 		return func() {
 			l.leasing = false
-			l.leaseAt = began.Add(l.config.Lease / 3)
-			if l.answered("lease", err) {
+			if l.answered(callLease, err) {
 				l.leased(got, began)
+			} else {
+				l.leaseBy(began.Add(repeatAfter))
 			}
 		}
 	})
+}
+
+// leaseBy lets the next call of Lease begin at t or before.
+func (l *loop) leaseBy(t time.Time) {
+	if t.Before(l.leaseAt) {
+		l.leaseAt = t
+	}
+}
+
+// noteFreeLanes brings the next lease forward if lanes have no relay. Only that call tells
+// whether this relay's share has grown. It may not have: a killed relay has a share until
+// its lease ends. So the calls keep their distance.
+func (l *loop) noteFreeLanes(w Woken) {
+	if w.FreeLanes {
+		l.leaseBy(l.leaseBegan.Add(repeatAfter))
+	}
+}
+
+// lookForLanes stands in for wakeDue in a relay that has no lanes yet.
+func (l *loop) lookForLanes(now time.Time) {
+	if len(l.lanes) > 0 || l.leasing || now.Before(l.wakeAt) {
+		return
+	}
+	l.wakeAt = now.Add(l.config.PollMax)
+	l.fetching = true
+	l.call(func() func() {
+		ctx, cancel := context.WithTimeout(l.ctx, repeatAfter)
+		defer cancel()
+		woken, _ := l.queue.Wake(ctx, nil) // the next lease reports an outage
+		return func() {
+			l.noteFreeLanes(woken)
+			l.fetched()
+		}
+	})
+}
+
+// endPublishing counts a message whose call of Publish has ended. A lane that has only waited
+// for that is given back at once.
+func (l *loop) endPublishing(e *entry) {
+	number := e.Lane.Number
+	l.publishing[number]--
+	if lane := l.lanes[number]; lane != nil && lane.leaving && l.publishing[number] == 0 {
+		l.leaseBy(time.Now())
+	}
 }
 
 // surplus returns the lanes to give back now. If messages of a surplus lane are still
@@ -70,6 +116,11 @@ func (l *loop) surplus() (release []int) {
 
 // leased updates the relay's lanes after a call of Lease that began at that time.
 func (l *loop) leased(got Leases, began time.Time) {
+	select {
+	case <-l.prepared:
+	default:
+		close(l.prepared)
+	}
 	// By this clock the lease ends a little early, so that no other relay has the
 	// lane yet.
 	until := began.Add(l.config.Lease - l.config.Lease/10)
@@ -81,6 +132,7 @@ func (l *loop) leased(got Leases, began time.Time) {
 		switch {
 		case have == nil || have.Lane != g:
 			have = &lane{Lane: g}
+			l.poll.now, l.poll.busyAt, l.wakeAt = true, began, began
 			l.startOver()
 		case have.leaving && len(got.Lanes) <= got.Share:
 			have.leaving = false
@@ -95,7 +147,7 @@ func (l *loop) leased(got Leases, began time.Time) {
 		}
 	}
 	if len(l.lanes) > l.share {
-		l.leaseAt = time.Now().Add(min(l.config.Lease/10, time.Second))
+		l.leaseBy(time.Now().Add(min(l.config.Lease/10, time.Second)))
 	}
 }
 

@@ -77,6 +77,7 @@ type loop struct {
 	publishing [Lanes]int    // messages being published, by lane, those of an earlier lease included
 	share      int           // how many lanes are this relay's fair part
 	leaseAt    time.Time     // when to renew
+	leaseBegan time.Time     // of the last call of Lease
 	leasing    bool
 
 	entries map[int64]*entry // by position: the rows in memory
@@ -96,11 +97,12 @@ type loop struct {
 	// Until then a call of Wake that got no answer may still release rows.
 	lateWakeUntil time.Time
 
-	results   []Settled // to be recorded
-	recording bool
-	cleanAt   time.Time // when to delete old sent rows
-	cleaning  bool
-	trouble   trouble // of the database
+	results     []Settled // to be recorded
+	resultBytes int       // of their rows, and of those that are being recorded
+	recording   bool
+	cleanAt     time.Time // when to delete old sent rows
+	cleaning    bool
+	trouble     trouble // of the database
 }
 
 func newLoop(r *Relay) *loop {
@@ -108,13 +110,14 @@ func newLoop(r *Relay) *loop {
 		Relay: r, events: make(chan func(), 16),
 		lanes: map[int]*lane{}, entries: map[int64]*entry{}, left: positions{}, failing: map[string]int{},
 		backlogEnd: unknown,
-		poll:       poll{pause: r.config.PollMin, min: r.config.PollMin, max: r.config.PollMax},
+		poll:       poll{pause: r.config.PollMin, min: r.config.PollMin, max: r.config.PollMax, glances: r.glances},
 	}
 }
 
 func (l *loop) run(ctx context.Context) error {
 	l.ctx, l.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	defer l.cancel()
+	defer l.health.endAll()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	ended, rung := ctx.Done(), l.bell.Rung()
@@ -122,7 +125,6 @@ func (l *loop) run(ctx context.Context) error {
 	for {
 		now := time.Now()
 		l.step(now)
-		l.noteHealth()
 		if l.stopping && l.calls == 0 && len(l.results) == 0 {
 			break
 		}
@@ -177,6 +179,7 @@ func (l *loop) next(now time.Time) time.Time {
 	notAfter(l.wakeAt)
 	notAfter(l.cleanAt)
 	notAfter(l.poll.at)
+	notAfter(l.poll.glanceAt)
 	l.recheck.times(notAfter)
 	for _, d := range l.all {
 		for _, t := range d.topics {
@@ -213,9 +216,10 @@ func (l *loop) giveUp() error {
 // leave gives back the relay's lanes. A transient error is tried again after a pause:
 // on a cluster with several writers, relays that stop together conflict with each other.
 func (l *loop) leave() error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(l.ctx), maxPause)
+	const longest = 5 * time.Second
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(l.ctx), longest)
 	defer cancel()
-	pauses := yekbar.Backoff{Min: minPause, Max: maxPause / 10}
+	pauses := yekbar.Backoff{Min: minPause, Max: longest / 10}
 	err := l.queue.Leave(ctx, l.config.Name)
 	for n := 1; errors.Is(err, yekbar.ErrTransient) && wait.For(ctx, pauses.Pause(n)); n++ {
 		err = l.queue.Leave(ctx, l.config.Name)
@@ -235,32 +239,38 @@ func (l *loop) clean(now time.Time) {
 	l.cleaning = true
 	l.call(func() func() {
 		var more bool
-		err := l.ask(func(ctx context.Context) (err error) {
+		err := l.ask(callClean, func(ctx context.Context) (err error) {
 			_, more, err = l.queue.Clean(ctx, l.config.Keep, most)
 			return err
 		})
 		return func() {
 			l.cleaning = false
 			l.cleanAt = time.Now().Add(every)
-			if l.answered("clean", err) && more {
+			if !l.answered(callClean, err) {
+				l.cleanAt = time.Now().Add(repeatAfter)
+			} else if more {
 				l.cleanAt = time.Now().Add(minPause)
 			}
 		}
 	})
 }
 
+// repeatAfter is how soon a periodic call is due again after it has failed.
+const repeatAfter = time.Second
+
 // leastAnswerTime is how long the database may take at least to answer.
 const leastAnswerTime = 5 * time.Second
 
 // ask calls the database. The time is bounded, for a connection whose other end
 // is gone may stay silent for ever.
-func (l *loop) ask(f func(context.Context) error) error {
-	return l.askWithin(max(l.config.Lease/3, leastAnswerTime), f)
+func (l *loop) ask(call databaseCall, f func(context.Context) error) error {
+	return l.askWithin(call, max(l.config.Lease/3, leastAnswerTime), f)
 }
 
 // askWithin is ask with a time of its own for each try. A transient error, such
 // as a deadlock, is tried again at once, twice at most.
-func (l *loop) askWithin(longest time.Duration, f func(context.Context) error) error {
+func (l *loop) askWithin(call databaseCall, longest time.Duration, f func(context.Context) error) error {
+	l.health.asking(call)
 	try := func() error {
 		ctx, cancel := context.WithTimeout(l.ctx, longest)
 		defer cancel()
@@ -275,16 +285,18 @@ func (l *loop) askWithin(longest time.Duration, f func(context.Context) error) e
 
 // answered handles the result of a call of the database, and reports whether it
 // succeeded. After a failure the relay pauses before it calls the database again.
-func (l *loop) answered(call string, err error) bool {
+func (l *loop) answered(call databaseCall, err error) bool {
 	if err == nil {
+		l.health.end(call)
 		if l.trouble.n > 0 {
 			l.config.Logger.Info("yekbar/outbox: the database answers again", "relay", l.config.Name, "after", time.Since(l.trouble.since).Round(time.Millisecond))
 		}
 		l.trouble = trouble{}
 		return true
 	}
+	l.health.explain(call, fmt.Errorf("%s: %w", call, err))
 	if l.trouble.failed(time.Now()) {
-		l.config.Logger.Warn("yekbar/outbox: a call of the database failed; the relay tries again until it succeeds", "relay", l.config.Name, "call", call, "error", err)
+		l.config.Logger.Warn("yekbar/outbox: a call of the database failed; the relay tries again until it succeeds", "relay", l.config.Name, "call", string(call), "error", err)
 	}
 	return false
 }
@@ -299,7 +311,7 @@ type trouble struct {
 // The pauses of a trouble double from the one to the other.
 const (
 	minPause = 50 * time.Millisecond
-	maxPause = 5 * time.Second
+	maxPause = 3 * time.Second
 )
 
 // failed counts a failed call, and reports whether it is the first one.

@@ -11,11 +11,10 @@ import (
 // destination has its own room there, so that a slow or unavailable one holds
 // up no other.
 type destination struct {
-	publisher  broker.Publisher // nil: no publisher takes these topics
-	name       string
-	keepsOrder bool
-	capacity   int // rows that may wait in memory
-	batch      int // messages of one Publish at the moment
+	publisher broker.Publisher // nil: no publisher takes these topics
+	name      string
+	capacity  int // rows that may wait in memory
+	batch     int // messages of one Publish at the moment
 
 	// The scan has dealt with all of the destination's rows up to the cursor, and
 	// reads on from there. See loop.
@@ -82,12 +81,17 @@ const (
 )
 
 func newDestination(p broker.Publisher, name string, c RelayConfig) *destination {
-	k, ok := p.(broker.KeepingOrder)
 	return &destination{
-		publisher: p, name: name, keepsOrder: ok && k.KeepsOrder(),
+		publisher: p, name: name,
 		capacity: batchesInMemory * c.InFlight * c.Batch, batch: min(c.Batch, firstBatch),
 		sequences: map[string]*sequence{}, topics: map[string]*topic{},
 	}
+}
+
+// keepsOrder asks the publisher each time, because one that connects later learns it only then.
+func (d *destination) keepsOrder() bool {
+	k, ok := d.publisher.(broker.KeepingOrder)
+	return ok && k.KeepsOrder()
 }
 
 // full reports whether no more rows may come into memory.
@@ -105,6 +109,13 @@ func (d *destination) share() int { return max(d.capacity/sequenceShare, 1) }
 
 // rewind lets the scan read the rows from the position on again.
 func (d *destination) rewind(position int64) { d.cursor = min(d.cursor, position-1) }
+
+// shift removes the first n elements of a list. With s[n:] alone, the list's array would
+// keep their messages alive.
+func shift[T any](s []T, n int) []T {
+	clear(s[:n])
+	return s[n:]
+}
 
 // lower returns the lower of two positions, where 0 stands for none.
 func lower(a, b int64) int64 {

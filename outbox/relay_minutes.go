@@ -1,8 +1,8 @@
 package outbox
 
 import (
-	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/yekbar-go/yekbar/internal/minutes"
 )
@@ -10,9 +10,8 @@ import (
 // figures are the loop's counts for the package minutes. They have no lag, because a relay
 // doesn't read when a row was added.
 type figures struct {
-	writer                        *minutes.Writer
-	confirmed, failed, died       atomic.Int64
-	databaseDown, destinationDown atomic.Bool
+	writer                  *minutes.Writer
+	confirmed, failed, died atomic.Int64
 }
 
 func (r *Relay) newMinutes() *minutes.Writer {
@@ -36,20 +35,11 @@ func (f *figures) notSent(s Settled) {
 	}
 }
 
-// noteHealth copies the loop's troubles to where another goroutine may read them.
-func (l *loop) noteHealth() {
-	l.figures.databaseDown.Store(l.trouble.n > 1) // one failed call is normal on a cluster
-	l.figures.destinationDown.Store(slices.ContainsFunc(l.all, func(d *destination) bool { return !d.reported.IsZero() }))
-}
-
 func (r *Relay) reading() minutes.Reading {
 	f := &r.figures
 	now := minutes.Reading{Applied: f.confirmed.Load(), Failed: f.failed.Load(), Died: f.died.Load(), Warnings: r.warnings.All(), Setup: r.setup()}
-	if f.databaseDown.Load() {
-		now.Problems = append(now.Problems, "calls of the database fail")
-	}
-	if f.destinationDown.Load() {
-		now.Problems = append(now.Problems, "a destination is unavailable")
+	for _, p := range r.health.problems(time.Now()) {
+		now.Problems = append(now.Problems, p.summary)
 	}
 	return now
 }

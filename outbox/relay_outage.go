@@ -19,6 +19,8 @@ type topic struct {
 	tryNew  bool    // one more row may come into memory, to try with
 	empty   bool    // there is no row in memory to try with
 
+	silentSince time.Time // when the first of the calls began that got no answer; zero: there are none
+
 	// A message that meets outages again and again, while others get through,
 	// breaks the receiver itself.
 	answered time.Time           // when the last call began that got an answer for others
@@ -37,11 +39,14 @@ func (t *topic) unavailable() bool { return t != nil && t.trouble.n > 0 }
 func (t *topic) hasRoom() bool { return !t.unavailable() || t.tryNew }
 
 // accepted is called when a row of the topic has come into memory.
-func (t *topic) accepted() {
+func (t *topic) accepted() { t.tryNew = false }
+
+// completed is called when the content of such a row has been read.
+func (t *topic) completed() {
 	if t.empty {
 		t.trouble.until = time.Time{} // it is tried at once
 	}
-	t.tryNew, t.empty = false, false
+	t.empty = false
 }
 
 // leave remembers that a row was left in the table.
@@ -87,15 +92,22 @@ func resultsByTopic(es []*entry, errs []error) map[string]*topicResult {
 }
 
 // noteAnswers remembers which topics got an answer in a call that began at that time.
-func (d *destination) noteAnswers(results map[string]*topicResult, began time.Time) {
+func (l *loop) noteAnswers(d *destination, results map[string]*topicResult, began time.Time) {
 	for name, r := range results {
 		t := d.topics[name]
 		if t == nil && r.outage != nil {
 			t = &topic{outages: map[int64]time.Time{}}
 			d.topics[name] = t
 		}
-		if t != nil && r.answered && began.After(t.answered) {
-			t.answered = began
+		switch {
+		case t == nil:
+		case r.answered:
+			l.endOutage(t)
+			if began.After(t.answered) {
+				t.answered = began
+			}
+		default:
+			l.noteOutage(d, name, t, began, r.outage)
 		}
 	}
 }
@@ -239,6 +251,9 @@ func (l *loop) probe(d *destination, now time.Time) {
 		return ok
 	})
 	for _, t := range due { // no row of these is in memory
+		if t.empty { // nor has the scan found one: they were discarded, or another relay has them
+			l.endOutage(t)
+		}
 		t.tryNew, t.empty, t.trouble.until = true, true, now.Add(maxPause)
 		d.readTopicAgain(t)
 	}

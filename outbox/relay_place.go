@@ -107,6 +107,9 @@ func (l *loop) accept(row *Row, d *destination) {
 // completed is called when the content of an entry has been read.
 func (l *loop) completed(e *entry) {
 	e.complete, e.readAt = true, time.Now()
+	if t := e.to.topics[e.Message.Topic]; t != nil {
+		t.completed()
+	}
 	switch {
 	case e.to.publisher == nil || e.Unreadable != nil:
 		l.refuse(e)

@@ -36,21 +36,24 @@ func (l *loop) take(d *destination, most, ofKey int, may func(*Row) bool) []*ent
 		l.publishing[e.Lane.Number]++
 		taken = append(taken, e)
 	}
+	if len(d.ready) > 0 && !d.keepsOrder() {
+		ofKey = 1
+	}
 	var passed []*sequence
 	for more() && len(d.ready) > 0 {
 		s := d.ready[0]
-		d.ready = d.ready[1:]
+		d.ready = shift(d.ready, 1)
 		if !may(s.entries[0].Row) {
 			passed = append(passed, s)
 			continue
 		}
 		s.ready, s.publishing = false, true
 		n := 0
-		for n == 0 || d.keepsOrder && n < min(ofKey, len(s.entries)) && more() && s.entries[n].complete && may(s.entries[n].Row) {
+		for n == 0 || n < min(ofKey, len(s.entries)) && more() && s.entries[n].complete && may(s.entries[n].Row) {
 			take(s.entries[n])
 			n++
 		}
-		s.entries = s.entries[n:]
+		s.entries = shift(s.entries, n)
 		l.want(s)
 	}
 	if len(passed) > 0 {
@@ -65,7 +68,7 @@ func (l *loop) take(d *destination, most, ofKey int, may func(*Row) bool) []*ent
 			stay = append(stay, e)
 		}
 	}
-	if d.keyless = d.keyless[n:]; len(stay) > 0 {
+	if d.keyless = shift(d.keyless, n); len(stay) > 0 {
 		d.keyless = append(stay, d.keyless...)
 	}
 	return taken
@@ -79,6 +82,8 @@ func (l *loop) send(d *destination, es []*entry, ended func()) {
 		ms[i] = fromStore(e.Message) // a copy, which the publisher may change
 	}
 	l.call(func() func() {
+		l.health.publishing(es[0], l.config.Lease)
+		defer l.health.end(es[0])
 		ctx, cancel := context.WithTimeout(l.ctx, l.config.Lease)
 		defer cancel()
 		if gone := l.findGone(ctx, es); len(gone) > 0 {
@@ -166,13 +171,13 @@ func (l *loop) published(d *destination, es []*entry, began time.Time, err error
 	var results map[string]*topicResult
 	if err != nil || len(d.topics) > 0 {
 		results = resultsByTopic(es, errs)
-		d.noteAnswers(results, began)
+		l.noteAnswers(d, results, began)
 	}
 	// The last one comes first: a failure drops the later messages of its key, which
 	// must have been put back by then.
 	for i := len(es) - 1; i >= 0; i-- {
 		e, err := es[i], errs[i]
-		l.publishing[e.Lane.Number]--
+		l.endPublishing(e)
 		first, failed := firstFailed[e.sequence]
 		switch {
 		case err == nil:
@@ -180,7 +185,7 @@ func (l *loop) published(d *destination, es []*entry, began time.Time, err error
 				delete(t.outages, e.Position)
 			}
 			l.figures.sent(e.Row)
-			l.results = append(l.results, Settled{Row: e.Row, Sent: true})
+			l.addResult(Settled{Row: e.Row, Sent: true})
 		case !l.ours(e.Lane):
 			l.abandon(e)
 		case failed && first < i, isOutage(err) && !d.breaksReceiver(e, err, len(es)):

@@ -14,11 +14,14 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
+// quietLists is how often a relay may list rows in 10 s. Half of that is for glances.
+const quietLists = 200
+
 // staysQuiet checks that a relay with nothing to do lists rows rarely.
 func (w *watched) staysQuiet(t *testing.T) {
 	t.Helper()
 	pass(10 * time.Second)
-	if lists := w.lists.Load(); lists > 100 {
+	if lists := w.lists.Load(); lists > quietLists {
 		t.Errorf("in 10 s rows were listed %d times", lists)
 	}
 }

@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -11,6 +12,8 @@ const (
 	// resultsMost is how many results may wait for that. With more the relay
 	// reads no new rows.
 	resultsMost = 5 * recordMost
+	// resultBytesMost is the same limit for the bytes of their rows.
+	resultBytesMost = bytesInMemory / 4
 )
 
 // notSent lets the table know that a message was not sent. Until that is
@@ -27,6 +30,12 @@ func (l *loop) notSent(s Settled) {
 		}
 	}
 	l.figures.notSent(s)
+	l.addResult(s)
+}
+
+// addResult lets a result wait until it is recorded.
+func (l *loop) addResult(s Settled) {
+	l.resultBytes += s.Size
 	l.results = append(l.results, s)
 }
 
@@ -38,17 +47,17 @@ func (l *loop) record() {
 	}
 	l.recording = true
 	n := min(len(l.results), recordMost)
-	batch := l.results[:n:n]
-	l.results = l.results[n:]
+	batch := slices.Clone(l.results[:n])
+	l.results = shift(l.results, n)
 	l.call(func() func() {
 		var lost int
-		err := l.ask(func(ctx context.Context) (err error) {
+		err := l.ask(callSettle, func(ctx context.Context) (err error) {
 			lost, err = l.queue.Settle(ctx, batch, l.config.Keep > 0)
 			return err
 		})
 		return func() {
 			l.recording = false
-			if !l.answered("settle", err) {
+			if !l.answered(callSettle, err) {
 				l.results = append(batch, l.results...)
 				return
 			}
@@ -56,6 +65,7 @@ func (l *loop) record() {
 				l.config.Logger.Warn("yekbar/outbox: some results were not recorded: the relay's lease had ended, or a person had changed the messages", "relay", l.config.Name, "messages", lost)
 			}
 			for _, s := range batch {
+				l.resultBytes -= s.Size
 				if l.fetching {
 					l.finished = append(l.finished, s)
 				} else {

@@ -199,7 +199,7 @@ func TestRefusedRowIsNoHotLoop(t *testing.T) {
 		if got := p.payloads(); len(got) != 99 {
 			t.Errorf("arrived %d: %v", len(got), got)
 		}
-		if lists := w.lists.Load(); refused.Load() < 2 || refused.Load() > 6 || lists > 100 {
+		if lists := w.lists.Load(); refused.Load() < 2 || refused.Load() > 6 || lists > quietLists {
 			t.Errorf("in 10 s the message was tried %d times, and rows were listed %d times", refused.Load(), lists)
 		}
 		if s := l.stats(); s.Waiting+s.Scheduled != 1 || s.HeldKeys != 1 {

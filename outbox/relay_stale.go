@@ -38,7 +38,8 @@ func (l *loop) findGone(ctx context.Context, es []*entry) map[int64]bool {
 // callOff forgets the entries that are gone, and lets the others of their call wait again.
 func (l *loop) callOff(es []*entry, gone map[int64]bool) {
 	for _, e := range slices.Backward(es) { // as in published
-		if l.publishing[e.Lane.Number]--; gone[e.Position] || !l.ours(e.Lane) {
+		l.endPublishing(e)
+		if gone[e.Position] || !l.ours(e.Lane) {
 			l.abandon(e)
 		} else {
 			l.putBack(e)

@@ -356,7 +356,7 @@ func (s *storm) check() {
 	s.look(true)
 	before := s.calls.Load()
 	pass(10 * time.Minute)
-	if n := s.calls.Load() - before; n > int64(len(s.relays))*3000 {
+	if n := s.calls.Load() - before; n > int64(len(s.relays))*3700 {
 		s.t.Errorf("ten idle minutes took %d calls of the database by %d relays", n, len(s.relays))
 	}
 	s.look(true)

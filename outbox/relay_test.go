@@ -371,6 +371,24 @@ func TestOutageCountsNoAttemptAndHoldsUpNoOtherDestination(t *testing.T) {
 	})
 }
 
+// A connecting publisher keeps the order after its first call.
+type connecting struct{ recorder }
+
+func (c *connecting) KeepsOrder() bool { return len(c.payloads()) > 0 }
+
+func TestPublisherLearnsThatItKeepsTheOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, p := newLab(t), &connecting{}
+		l.add("k", "k", "k")
+		stop := l.relay(p, outbox.RelayConfig{})
+		l.drain(time.Minute)
+		stop()
+		if p.together != 2 {
+			t.Errorf("a call had up to %d messages of the key, want 2", p.together)
+		}
+	})
+}
+
 // checkOrder checks that all messages arrived that add(keys...) committed, and
 // those of each key in order, apart from repeats.
 func checkOrder(t *testing.T, p *recorder, keys []string) {

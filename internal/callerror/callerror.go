@@ -12,6 +12,9 @@ import (
 // all calls.
 var ErrThrottled = errors.New("all calls wait, and this counts as no attempt")
 
+// ErrNoRequest marks the error of an unclear effect whose attempt has sent nothing.
+var ErrNoRequest = errors.New("this attempt has sent no request")
+
 // UnreachableError says that the destination gets no calls at all. The worker keeps its messages,
 // as if the database were unavailable.
 type UnreachableError struct{ Err error }
@@ -28,6 +31,7 @@ func (e *UnreachableError) Is(target error) bool { return target == yekbar.ErrUn
 type UnclearError struct {
 	Err   error
 	Retry Retry
+	Brief bool // the effect becomes unknown unless a try succeeds within an hour
 }
 
 func (e *UnclearError) Error() string { return e.Err.Error() }

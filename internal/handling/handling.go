@@ -30,6 +30,13 @@ type AttemptWatcher interface {
 	AttemptsCleared()
 }
 
+// A NameWatcher is a Watcher that knows whether a rename has taken the consumer's name.
+type NameWatcher interface {
+	// TransactionBegins is called before each transaction. It ends the context if the
+	// claims may have another name now.
+	TransactionBegins(consumer string)
+}
+
 type key struct{}
 
 // WithWatcher returns a context for Consumer.Process, which then tells w about

@@ -13,6 +13,8 @@ var (
 	ErrConnectionLost = errors.New("the connection was lost while the handler ran")
 	// ErrOwnRecord marks the error of reading or writing one of Yekbar's own records.
 	ErrOwnRecord = errors.New("a record of Yekbar's own failed")
+	// ErrStarting marks the error of a part that is not ready because it is still starting.
+	ErrStarting = errors.New("the checks of the start have not passed yet")
 )
 
 // As returns err with a mark, which errors.Is finds. The text stays the same.

@@ -97,26 +97,33 @@ func (s *Store) TakeDue(ctx context.Context, consumer string, limit int, lease t
 	defer s.mu.Unlock()
 	now := s.now()
 	firstOf := map[string]int64{} // by ordering key, the first position
-	var due []yekbar.HeldMessage
+	type candidate struct {
+		id, key  string
+		ordered  bool
+		due      time.Time
+		position int64
+	}
+	var due []*candidate
 	for _, h := range s.held {
 		if h.Consumer != consumer {
 			continue
 		}
 		if first, ok := firstOf[h.Message.OrderingKey]; h.Ordered && (!ok || h.Position < first) {
 			firstOf[h.Message.OrderingKey] = h.Position
+		} else if h.Ordered {
+			continue
 		}
 		if h.State == yekbar.StateParked && !h.Due.After(now) {
-			due = append(due, h)
+			due = append(due, &candidate{h.MessageID, h.Message.OrderingKey, h.Ordered, h.Due, h.Position})
 		}
 	}
-	due = slices.DeleteFunc(due, func(h yekbar.HeldMessage) bool {
-		return h.Ordered && firstOf[h.Message.OrderingKey] != h.Position
-	})
-	slices.SortFunc(due, func(a, b yekbar.HeldMessage) int {
-		return cmp.Or(a.Due.Compare(b.Due), cmp.Compare(a.Position, b.Position))
+	due = slices.DeleteFunc(due, func(c *candidate) bool { return c.ordered && firstOf[c.key] != c.position })
+	slices.SortFunc(due, func(a, b *candidate) int {
+		return cmp.Or(a.due.Compare(b.due), cmp.Compare(a.position, b.position))
 	})
 	var taken []*yekbar.HeldMessage
-	for _, h := range due[:min(limit, len(due))] {
+	for _, c := range due[:min(limit, len(due))] {
+		h := s.held[claimKey{consumer, c.id}]
 		h.Due, h.Version = now.Add(lease), "" // see mark
 		s.held[claimKey{h.Consumer, h.MessageID}] = h
 		h = copyHeld(h)

@@ -208,17 +208,27 @@ func (q *outboxQueue) LastPosition(ctx context.Context) (int64, error) {
 	return 0, nil
 }
 
-// NextComplete implements outbox.BacklogQueue. All rows come with their content.
+// smallRow is the size up to which rows are listed with their content. A page of such
+// rows is small enough for memory.
+const smallRow = 4 << 10
+
+// NextComplete implements outbox.BacklogQueue.
 func (q *outboxQueue) NextComplete(ctx context.Context, lanes []outbox.Lane, after, last int64, limit int) (outbox.Page, error) {
 	p, err := q.list(ctx, lanes, after, limit, func(row *outboxRow) bool { return row.Position <= last })
 	if err != nil {
 		return p, err
 	}
-	rows, err := q.Read(ctx, p.Rows)
-	for _, row := range rows {
-		row.Before, row.Complete = 0, true
+	var small []*outbox.Row
+	for _, row := range p.Rows {
+		row.Before = 0
+		if row.Size <= smallRow {
+			small = append(small, row)
+		}
 	}
-	p.Rows = rows
+	small, err = q.Read(ctx, small)
+	for _, row := range small {
+		row.Complete = true
+	}
 	return p, err
 }
 
@@ -325,7 +335,7 @@ func (q *outboxQueue) Wake(ctx context.Context, lanes []outbox.Lane) (outbox.Wok
 	}
 	defer q.mu.Unlock()
 	now, ours := q.now(), byNumber(lanes)
-	var woken outbox.Woken
+	woken := outbox.Woken{FreeLanes: slices.ContainsFunc(o.lanes[:], func(l outboxLane) bool { return !l.until.After(now) })}
 	due := map[int64]bool{}
 	held := map[string][]*outboxRow{}
 	dead := map[string]int64{} // the first dead row of keys that wait for it

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 // Check implements yekbar.Checker.
@@ -25,14 +26,11 @@ func environment(problem string) error {
 	return fmt.Errorf("%w: pgxstore: %s", yekbar.ErrEnvironment, problem)
 }
 
-// checkPooler returns an error if the pool uses prepared statements, and a
-// pooler in front of the server loses them. With transaction pooling, a
+// checkPooler notices a pooler in front of the server. It returns an error if the pool uses
+// prepared statements, and the pooler loses them. With transaction pooling, a
 // statement that was prepared on one server connection can be missing on the
 // next, or exist there already.
 func (s *Store) checkPooler(ctx context.Context) error {
-	if s.mode != pgx.QueryExecModeCacheStatement {
-		return nil
-	}
 	conn, err := s.pool.Acquire(ctx)
 	if err != nil {
 		return connectError(ctx, err)
@@ -46,6 +44,10 @@ func (s *Store) checkPooler(ctx context.Context) error {
 	}
 	if first == int64(conn.Conn().PgConn().PID()) {
 		return nil // there is no pooler
+	}
+	s.waits.behindPooler.Store(true)
+	if s.mode != pgx.QueryExecModeCacheStatement {
+		return nil
 	}
 	// With session pooling, no two clients have the same server connection.
 	second, ok, err := s.secondBackend(ctx)
@@ -96,7 +98,8 @@ const probeName = "yekbar_probe"
 // statements of the server connection. It does so in one transaction, which stays
 // on one server connection.
 func (s *Store) serverPreparedNames(ctx context.Context, conn *pgxpool.Conn) (names []string, err error) {
-	tx, err := conn.Begin(ctx)
+	limit := schema.LimitIdleSQL(fmt.Sprintf("'%d'", schema.OwnIdleLimit.Milliseconds()))
+	tx, err := conn.BeginTx(ctx, pgx.TxOptions{BeginQuery: "BEGIN; SELECT " + limit})
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"runtime"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
@@ -72,9 +73,41 @@ func (c poolConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	}
 	if conn, ok := conn.(*stdlib.Conn); ok {
 		_ = c.lost.end(ctx, conn.Conn()) // after an error the next transaction tries again
+		return &poolConn{Conn: conn}, nil
 	}
 	return conn, err
 }
+
+// A poolConn lets sqlstore send a transaction's idle limit together with BEGIN.
+type poolConn struct {
+	*stdlib.Conn
+	begin string
+}
+
+// BeginWith sets the text that the next BeginTx sends.
+func (c *poolConn) BeginWith(text string) { c.begin = text }
+
+// BeginTx implements driver.ConnBeginTx.
+func (c *poolConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
+	conn, begin := c.Conn.Conn(), c.begin
+	c.begin = ""
+	if begin == "" || conn.IsClosed() {
+		return c.Conn.BeginTx(ctx, o)
+	}
+	tx, err := conn.BeginTx(ctx, pgx.TxOptions{BeginQuery: begin})
+	if err != nil {
+		return nil, err
+	}
+	return poolTx{ctx, tx}, nil
+}
+
+type poolTx struct {
+	ctx context.Context
+	tx  pgx.Tx
+}
+
+func (t poolTx) Commit() error   { return t.tx.Commit(t.ctx) }
+func (t poolTx) Rollback() error { return t.tx.Rollback(t.ctx) }
 
 // AddFailure implements yekbar.AttemptStore.
 func (s *Store) AddFailure(ctx context.Context, consumer, messageID, failure string) (yekbar.Attempts, error) {

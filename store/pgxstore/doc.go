@@ -16,7 +16,8 @@
 // A worker with a backlog saves one more: the next message's BEGIN and claim
 // travel with COMMIT. Each message still has a transaction of its own. The
 // connection then stays out of the pool, for 100 ms at most, and less if others
-// need it. That is not done if the pool has a PrepareConn, BeforeAcquire or
+// need it. Behind a pooler it stays out for 5 ms. That is not done if
+// the pool has a PrepareConn, BeforeAcquire or
 // AfterRelease of yours, or with [Config].NoClaimAhead.
 //
 // # The handler's transaction
@@ -51,13 +52,11 @@
 // PgBouncer's max_prepared_statements (1.21 and newer). Check reports a wrong
 // setting where it can detect it.
 //
-// When the network fails silently, the server keeps the claims of the lost
-// connection locked until it notices. To make it notice within seconds instead
-// of hours, set tcp_keepalives_idle, tcp_keepalives_interval and
-// tcp_user_timeout, on the server or in the connection string's options
-// parameter. If the context has a deadline and the session has no
-// idle_in_transaction_session_timeout, the store sets one for the transaction:
-// the server then ends an idle session shortly after the deadline.
+// The store sets idle_in_transaction_session_timeout for each transaction, so that a frozen
+// or vanished process loses its locks: see [schema.IdleLimit]. That limit doesn't count while a
+// request or an answer is half sent. For that case set tcp_keepalives_idle,
+// tcp_keepalives_interval and tcp_user_timeout, on the server or in the connection string's
+// options parameter.
 //
 // # COMMIT
 //

@@ -2,12 +2,15 @@ package pgxstore
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 // The functions here send statements about Yekbar's own tables, without a
@@ -17,7 +20,11 @@ import (
 // Config.Isolation is: fn locks rows, and must see them as they are after the
 // lock was granted.
 func (s *Store) ownTx(ctx context.Context, fn func(ctx context.Context, tx pgx.Tx) error) error {
-	return s.inTx(ctx, pgx.ReadCommitted, fn)
+	err := s.inTx(ctx, pgx.ReadCommitted, func(context.Context) time.Duration { return schema.OwnIdleLimit }, fn)
+	if pgErr := (*pgconn.PgError)(nil); errors.As(err, &pgErr) && isFatal(pgErr) {
+		return mark(yekbar.ErrUnavailable, err) // also at the idle limit: no handler is to blame
+	}
+	return err
 }
 
 // queue keeps a statement, and sends it together with COMMIT.

@@ -71,6 +71,8 @@ type poolWaits struct {
 	waiting  atomic.Int64 // transactions that wait for a connection
 	acquired atomic.Int64 // transactions that got one
 
+	behindPooler atomic.Bool // set by Check
+
 	mu         sync.Mutex
 	own        int64     // how often a store gave up
 	others     int64     // how often others had given up at the last look
@@ -85,6 +87,8 @@ const (
 	// keepFor is how much longer anybody waits for a connection because transactions
 	// pass theirs on. The pool also ends old connections only when they return.
 	keepFor = 100 * time.Millisecond
+	// keepBehindPooler is shorter, because the store can't see a pooler's other clients wait.
+	keepBehindPooler = 5 * time.Millisecond
 	// yieldsEach is how many transactions return their connections to a full pool after
 	// somebody else has used it.
 	yieldsEach = 16
@@ -94,6 +98,9 @@ const (
 // one more transaction. Others who use a full pool often, such as a relay or the service's
 // requests, get their turns as if no connection were kept.
 func (w *poolWaits) mayKeep(stat *pgxpool.Stat, out time.Duration) bool {
+	if w.behindPooler.Load() && out >= keepBehindPooler {
+		return false
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if others := stat.AcquireCount() - w.acquired.Load(); others > w.othersAcquired {

@@ -19,7 +19,7 @@ import (
 //  2. It takes an advisory lock whose key is the transaction's token. If the
 //     connection is lost, the lock shows which backend to terminate.
 //  3. It sets idle_in_transaction_session_timeout, in case this process vanishes.
-//     A limit that the session has already is left alone.
+//     A shorter limit of the session stays.
 //  4. It inserts the claims.
 //  5. It sets lock_timeout back for the handler's statements, or to Claim.Yield.
 //
@@ -32,6 +32,7 @@ type statements struct {
 	claimPlain  string // as claim, for a message without BEGIN and COMMIT
 	claimParked string // consumer, ID, lock_timeout, idle timeout, token
 	planEffect  string // heldArgs, lock_timeout; with links, schema.Link.Values
+	markAndID   string // token, idle timeout
 	fetch       string // consumer, ID
 	fetchAll    string // the same as arrays
 	setResult   string // consumer, ID, result
@@ -55,11 +56,6 @@ const (
 	// duplicate. A new claim does that itself, in RETURNING.
 	restoreLockTimeout = `SELECT ` + lockTimeoutBack
 	lockTimeoutBack    = `set_config('lock_timeout', current_setting('yekbar.lock_timeout'), true)`
-
-	// markAndID takes the advisory lock, and returns the transaction's ID, in a
-	// transaction without claims.
-	markAndID = `SELECT pg_current_xact_id()::text
-FROM pg_try_advisory_xact_lock($1::bigint)`
 
 	// proof comes right before COMMIT, and proves that the handler has not ended
 	// the transaction. It fails, with division_by_zero, if the transaction is not
@@ -96,6 +92,7 @@ func newStatements(n schema.Names, links bool) statements {
 		"{effects}", table(schema.EffectCalls),
 		"{installation}", table(schema.Installation),
 		"{outbox}", table(schema.OutboxMessages),
+		"{limit idle}", schema.LimitIdleSQL("$5"),
 		"{links}", table(schema.MessageLinks),
 	)
 	deleteFrom := func(name string) string {
@@ -103,6 +100,11 @@ func newStatements(n schema.Names, links bool) statements {
 WHERE consumer_name = $1::text AND message_id = $2::text`
 	}
 	s := statements{
+		// A transaction without claims takes only the steps 2 and 3, and returns its ID.
+		markAndID: `SELECT pg_current_xact_id()::text
+FROM pg_try_advisory_xact_lock($1::bigint)
+WHERE ` + schema.LimitIdleSQL("$2") + ` IS NOT NULL`,
+
 		fetch: r.Replace(`SELECT 1::bigint, p.state, p.fingerprint, r.result, p.processed_at
 FROM {processed} p
 LEFT JOIN {results} r ON r.consumer_name = p.consumer_name AND r.message_id = p.message_id
@@ -177,9 +179,7 @@ VALUES (
     WHEN set_config('yekbar.lock_timeout', current_setting('lock_timeout'), true) IS NULL THEN NULL
     WHEN set_config('lock_timeout', $4::text, true) IS NULL THEN NULL
     WHEN pg_try_advisory_xact_lock($6::bigint) IS NULL THEN NULL
-    WHEN $5::text = '0' THEN 'applied'
-    WHEN current_setting('idle_in_transaction_session_timeout') <> '0' THEN 'applied'
-    WHEN set_config('idle_in_transaction_session_timeout', $5::text, true) IS NULL THEN NULL
+    WHEN {limit idle} IS NULL THEN NULL
     ELSE 'applied'
   END,
   $3::bytea
@@ -219,12 +219,9 @@ FROM (SELECT (SELECT processed_at FROM ins) AS at OFFSET 0) ins`)
     o.lock,
     set_config('lock_timeout', ` + lockTimeout + `::text, true),
     pg_try_advisory_xact_lock(` + token + `::bigint),
-    CASE
-      WHEN o.idle = '0' AND ` + idleTimeout + `::text <> '0'
-      THEN set_config('idle_in_transaction_session_timeout', ` + idleTimeout + `::text, true)
-    END
+    ` + schema.LimitIdleSQL(idleTimeout) + `
   FROM (
-    SELECT current_setting('lock_timeout') AS lock, current_setting('idle_in_transaction_session_timeout') AS idle
+    SELECT current_setting('lock_timeout') AS lock
     OFFSET 0
   ) o
 ),

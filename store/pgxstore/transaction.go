@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -50,7 +51,7 @@ func (s *Store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(ctx 
 	if len(claims) == 0 {
 		return nil, nil
 	}
-	ctx, t, err := s.begin(ctx, s.config.Isolation, claims)
+	ctx, t, err := s.begin(ctx, s.config.Isolation, schema.IdleLimit, claims)
 	if err != nil {
 		return nil, err
 	}
@@ -81,11 +82,14 @@ func (s *Store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(ctx 
 // If InTx returns an error, nothing is stored. There are two exceptions:
 // yekbar.ErrCommitUnknown, and a *yekbar.BoundaryError whose Escaped is true.
 func (s *Store) InTx(ctx context.Context, fn func(ctx context.Context, tx pgx.Tx) error) error {
-	return s.inTx(ctx, s.config.Isolation, fn)
+	return s.inTx(ctx, s.config.Isolation, schema.IdleLimit, fn)
 }
 
-func (s *Store) inTx(ctx context.Context, level pgx.TxIsoLevel, fn func(ctx context.Context, tx pgx.Tx) error) error {
-	ctx, t, err := s.begin(ctx, level, nil)
+// An idleFunc returns how long this process may be silent in a transaction with this context.
+type idleFunc func(context.Context) time.Duration
+
+func (s *Store) inTx(ctx context.Context, level pgx.TxIsoLevel, idleLimit idleFunc, fn func(ctx context.Context, tx pgx.Tx) error) error {
+	ctx, t, err := s.begin(ctx, level, idleLimit, nil)
 	if err != nil {
 		return err
 	}
@@ -97,7 +101,7 @@ func (s *Store) inTx(ctx context.Context, level pgx.TxIsoLevel, fn func(ctx cont
 // begin takes a connection and sends BEGIN and the claims in one round trip.
 // Before that, it ends the transactions of lost connections, which may hold the
 // same claims. The returned context is that of the transaction.
-func (s *Store) begin(ctx context.Context, level pgx.TxIsoLevel, claims []yekbar.Claim) (context.Context, *transaction, error) {
+func (s *Store) begin(ctx context.Context, level pgx.TxIsoLevel, idleLimit idleFunc, claims []yekbar.Claim) (context.Context, *transaction, error) {
 	var err error
 	t := s.ahead.take(claims)
 	if t != nil {
@@ -146,7 +150,7 @@ func (t *transaction) addOpening(ctx context.Context, level pgx.TxIsoLevel) {
 		c.send(ctx, &t.opening, st)
 	}
 	if len(c.claims) == 0 {
-		t.opening.add(ctx, markAndID, c.token)
+		t.opening.add(ctx, t.store.sql.markAndID, c.token, strconv.FormatInt(c.idle, 10))
 	}
 }
 
@@ -176,17 +180,6 @@ func (t *transaction) completeClaims(ctx context.Context) error {
 		}
 	}
 	return c.deleteParked(ctx, t.conn)
-}
-
-// idleLimit is how long the session may idle in the transaction before the
-// server ends it. By then the handler and COMMIT have used up all their time,
-// so this process must be gone. 0 sets no limit.
-func idleLimit(ctx context.Context) time.Duration {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		return 0
-	}
-	return max(time.Until(deadline), 0) + 2*commitTimeout
 }
 
 // readExisting reads the claims that exist already. If none is new, ROLLBACK

@@ -20,7 +20,7 @@ func (s *Store) briefTx(ctx context.Context, fn func(*transaction) (commit bool,
 	}
 	var xid string // not in transaction.xid: without a handler, COMMIT needs no proof
 	err := s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
-		if xid, err = readXID(private(t.ctx), t.tx); err != nil {
+		if xid, err = readXID(private(t.ctx), t.tx, 0); err != nil {
 			err = s.ownError(t, "", err)
 		} else {
 			commit, err = fn(t)

@@ -25,17 +25,18 @@ type claimer struct {
 	claimed []yekbar.Claimed // the answers, in the order of claims
 	state   yekbar.State     // of the new claims
 	wait    time.Duration    // for each lock
-	xid     string           // PostgreSQL: the transaction's ID, if a claim is new
+	idle    time.Duration    // PostgreSQL: the idle limit to set; 0: none
+	xid     string           // PostgreSQL: the transaction's ID, if a claim is new or was parked
 }
 
 // claim writes the claims in their order.
-func (s *Store) claim(ctx context.Context, tx *sql.Tx, claims []yekbar.Claim, state yekbar.State) (*claimer, error) {
+func (s *Store) claim(ctx context.Context, tx *sql.Tx, claims []yekbar.Claim, state yekbar.State, idle time.Duration) (*claimer, error) {
 	if err := checkClaims(claims); err != nil {
 		return nil, err
 	}
 	c := &claimer{
 		Store: s, ctx: private(ctx), tx: tx,
-		claims: claims, claimed: make([]yekbar.Claimed, len(claims)), state: state, wait: longestWait(claims),
+		claims: claims, claimed: make([]yekbar.Claimed, len(claims)), state: state, wait: longestWait(claims), idle: idle,
 	}
 	return c, c.run()
 }
@@ -57,6 +58,9 @@ func (c *claimer) run() error {
 		err = c.claimMariaDB(inserts)
 	default:
 		err = c.claimSQLite(inserts)
+	}
+	if err == nil && c.dialect == PostgreSQL && c.xid == "" && len(inserts) < len(c.claims) {
+		c.xid, err = readXID(c.ctx, c.tx, c.idle)
 	}
 	for i, claim := range c.claims {
 		if err == nil && claim.FromParked {
@@ -94,10 +98,7 @@ func (c *claimer) takeOver(claim yekbar.Claim) (yekbar.Claimed, error) {
 	if _, err = c.tx.ExecContext(c.ctx, c.sql.deleteHeld, claim.Consumer, claim.MessageID); err != nil {
 		return yekbar.Claimed{}, err
 	}
-	if c.dialect == PostgreSQL && c.xid == "" {
-		c.xid, err = readXID(c.ctx, c.tx)
-	}
-	return yekbar.Claimed{Fresh: true}, err
+	return yekbar.Claimed{Fresh: true}, nil
 }
 
 // checkVersion checks the version of a parked message whose claim is locked.

@@ -92,6 +92,7 @@ package sqlstore
 //	unguarded.go                        the same for PostgreSQL over a plain *sql.DB
 //	outcome.go, errors.go               why a message failed, and whether it or the database is to blame
 //	orphans.go                          how the next transaction ends one whose connection was lost
+//	idle.go                             how the server ends the transaction of a silent process
 //	db.go, db_conn.go, db_rows.go       a *sql.DB over the handler's transaction
 //	galera.go, standby.go               databases on several machines
 //	query.go                            statements that are not sent for each message

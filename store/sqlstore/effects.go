@@ -33,7 +33,7 @@ func (s *txSession) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait 
 		}
 	}
 	claim := yekbar.Claim{Consumer: h.Consumer, MessageID: h.MessageID, Fingerprint: h.Fingerprint, Wait: wait}
-	got, err := s.store.claim(ctx, s.tx, []yekbar.Claim{claim}, yekbar.StateParked)
+	got, err := s.store.claim(ctx, s.tx, []yekbar.Claim{claim}, yekbar.StateParked, 0)
 	if err != nil {
 		return failed(schema.ProcessedMessages, err)
 	}

@@ -25,6 +25,7 @@ const (
 	uniqueViolation     = "23505"
 	readOnlyTransaction = "25006"
 	inFailedTransaction = "25P02"
+	idleTooLong         = "25P03"
 	notSerializable     = "40001"
 	permissionDenied    = "42501"
 	lockNotAvailable    = "55P03"

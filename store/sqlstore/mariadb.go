@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/dbserver"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 )
 
 // What a message costs on MariaDB, one round trip a line:
@@ -28,7 +29,8 @@ import (
 // That is safe, because only the INSERT decides that a claim is new.
 //
 // MySQL knows neither BEGIN NOT ATOMIC nor SET STATEMENT nor RETURNING. There
-// START TRANSACTION is a round trip, and so are the settings around the INSERT.
+// START TRANSACTION is a round trip, and so are the settings before it, after the INSERT,
+// and after COMMIT.
 
 // A flavor says which of the two servers it is, and whether it is a node of a cluster.
 type flavor struct{ mariadb, galera bool }
@@ -91,26 +93,46 @@ func (c *guardConn) clientAddress(ctx context.Context, id int64) (string, error)
 	return text(row[hostColumn]), nil
 }
 
-// beginMariaDB begins a transaction. On MariaDB, delay leaves BEGIN to the first
-// statement, which saves a round trip.
-func (c *guardConn) beginMariaDB(ctx context.Context, level sql.IsolationLevel, delay bool) error {
+// beginMariaDB begins a transaction. On MariaDB, a claim takes BEGIN along, which saves a
+// round trip.
+func (t *transaction) beginMariaDB(ctx context.Context, c *guardConn) error {
+	if !c.info.mariaDB.flavor.mariadb {
+		return t.beginMySQL(ctx, c)
+	}
 	begin := []string{"START TRANSACTION"}
-	if name := isolationName(level); c.info.mariaDB.isolation != name {
+	if name := isolationName(t.isolation); c.info.mariaDB.isolation != name {
 		begin = []string{"SET TRANSACTION ISOLATION LEVEL " + name, begin[0]}
 	}
-	if c.info.mariaDB.flavor.mariadb {
-		c.guard.delayedBegin = begin
-		if delay {
-			return nil
-		}
-		return c.sendDelayedBegin(ctx)
+	if t.idle > 0 {
+		begin, t.restore = append(begin, "SET "+sqltext.LimitIdle(t.idle)), sqltext.RestoreIdle
 	}
-	for _, text := range begin {
-		if err := c.exec(ctx, text); err != nil {
+	c.guard.delayedBegin = begin
+	if t.claimsFirst {
+		return nil
+	}
+	return c.sendDelayedBegin(ctx)
+}
+
+// beginMySQL makes all settings in one statement, because each statement is a round trip.
+func (t *transaction) beginMySQL(ctx context.Context, c *guardConn) error {
+	var set []string
+	if name := isolationName(t.isolation); c.info.mariaDB.isolation != name {
+		// With @@ and without SESSION, it is the level of the next transaction only.
+		set = append(set, "@@transaction_isolation = '"+strings.ReplaceAll(name, " ", "-")+"'")
+	}
+	if t.idle > 0 {
+		set, t.restore = append(set, sqltext.LimitIdle(t.idle)), sqltext.RestoreIdle
+		if t.claimsFirst {
+			set, t.lockWaitSet = append(set, limitLockWait(t.wait)), true
+			t.restore += ", " + restoreLockWait // a batch of duplicates inserts nothing
+		}
+	}
+	if len(set) > 0 {
+		if err := c.exec(ctx, "SET "+strings.Join(set, ", ")); err != nil {
 			return err
 		}
 	}
-	return nil
+	return c.exec(ctx, "START TRANSACTION")
 }
 
 // sendDelayedBegin sends BEGIN if it was delayed until now.
@@ -312,19 +334,26 @@ func (s *Store) flavorOver(ctx context.Context, q querier) (flavor, error) {
 // withLockTimeoutMariaDB bounds the lock waits of fn. It takes two more round
 // trips.
 func withLockTimeoutMariaDB(ctx context.Context, tx *sql.Tx, wait time.Duration, fn func() error) error {
-	const set = "SET @yekbar_lock_wait = @@innodb_lock_wait_timeout, SESSION innodb_lock_wait_timeout = %d"
-	if _, err := tx.ExecContext(ctx, fmt.Sprintf(set, wholeSeconds(wait))); err != nil {
+	if t := runningTransaction(tx); t != nil && t.lockWaitSet {
+		t.lockWaitSet = false
+	} else if _, err := tx.ExecContext(ctx, "SET "+limitLockWait(wait)); err != nil {
 		return sqlerror.OfSetting(err)
 	}
 	err := fn()
 	if _, alive := sqlerror.Number(err); err != nil && !alive {
 		return err // the connection is gone, and its settings are too
 	}
-	if _, resetErr := tx.ExecContext(ctx, "SET SESSION innodb_lock_wait_timeout = @yekbar_lock_wait"); resetErr != nil {
+	if _, resetErr := tx.ExecContext(ctx, "SET "+restoreLockWait); resetErr != nil {
 		return errors.Join(err, sqlerror.OfSetting(resetErr))
 	}
 	return err
 }
+
+func limitLockWait(wait time.Duration) string {
+	return fmt.Sprintf("@yekbar_lock_wait = @@innodb_lock_wait_timeout, SESSION innodb_lock_wait_timeout = %d", wholeSeconds(wait))
+}
+
+const restoreLockWait = "SESSION innodb_lock_wait_timeout = @yekbar_lock_wait"
 
 // wholeSeconds rounds up, because MariaDB and MySQL measure the wait for a lock
 // in whole seconds.

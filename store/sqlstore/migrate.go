@@ -24,6 +24,9 @@ func (s *Store) MigrationSQL(from, to int) (string, error) {
 // Workers may run meanwhile. On a server, Migrate waits for their open transactions
 // and lets new ones pass, until ctx ends. On SQLite, and on a Galera cluster, all
 // writers wait while it builds an index. The next call finishes an interrupted one.
+//
+// Migrate needs no lock of yours. On PostgreSQL it can't index a table above 8 MiB while any
+// session waits for an advisory lock. It fails when that wait has lasted 15 s.
 func (s *Store) Migrate(ctx context.Context) error {
 	have, minCompatible, err := s.readVersion(ctx)
 	if err != nil {
@@ -96,7 +99,7 @@ func (s *Store) migrateOnce(ctx context.Context, target targetFunc) (begun bool,
 	for {
 		var next *step
 		err := whileTableInUse(ctx, tableWaitPostgreSQL, func() error {
-			err := s.inTx(ctx, beginOptions{isolation: sql.LevelReadCommitted, wait: 4 * defaultWait}, func(t *transaction) (_ bool, err error) {
+			err := s.inTx(ctx, beginOptions{isolation: sql.LevelReadCommitted, wait: 4 * defaultWait, own: true}, func(t *transaction) (_ bool, err error) {
 				begun = true
 				next, err = t.migrate(target)
 				return true, err

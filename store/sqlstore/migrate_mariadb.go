@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqlconn"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
+	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 // MariaDB and MySQL add columns and build indexes while others write to the table. But
@@ -31,6 +34,10 @@ func (s *Store) migrateMariaDB(ctx context.Context, target targetFunc) (begun bo
 	defer giveBack(conn)
 	if err := s.settings(ctx, conn); err != nil {
 		return false, err
+	}
+	defer undoOrDiscard(ctx, conn, sqltext.RestoreIdle) // the lock lasts as long as the session
+	if _, err := conn.ExecContext(ctx, "SET "+sqltext.LimitIdle(schema.OwnIdleLimit)); err != nil {
+		return false, fmt.Errorf("sqlstore: limit the session's idle time: %w", s.explainQuery(ctx, conn, err))
 	}
 	unlock, err := s.lockMigrationMariaDB(ctx, conn)
 	if err != nil {
@@ -87,7 +94,7 @@ func undoOrDiscard(ctx context.Context, conn *sql.Conn, undo string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	if _, err := conn.ExecContext(ctx, undo); err != nil {
-		discard(conn)
+		sqlconn.Discard(conn)
 	}
 }
 

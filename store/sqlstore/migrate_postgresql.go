@@ -46,6 +46,8 @@ var (
 // from the schema's name.
 const migrationLock = 0x79656b626172 // "yekbar"
 
+func (s *Store) migrationLockName() string { return "yekbar migrate " + s.names.SchemaName() }
+
 // lockMigration waits for other processes that migrate. On PostgreSQL it takes
 // the locks of both stores, in this order, because released versions can run at
 // the same time during a deploy. On SQLite the transaction is the lock.
@@ -54,7 +56,7 @@ func (t *transaction) lockMigration() error {
 		return nil
 	}
 	const lockName = "SELECT pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended($1::pg_catalog.text, 0))"
-	_, err := t.tx.ExecContext(private(t.ctx), lockName, "yekbar migrate "+t.store.names.SchemaName())
+	_, err := t.tx.ExecContext(private(t.ctx), lockName, t.store.migrationLockName())
 	if err == nil {
 		_, err = t.tx.ExecContext(private(t.ctx), fmt.Sprintf("SELECT pg_catalog.pg_advisory_xact_lock(%d)", migrationLock))
 	}
@@ -66,7 +68,9 @@ type step struct {
 	table   string // in SQL
 	inside  string // a statement for a transaction with the migration's lock
 	outside string // a statement for after that transaction
-	// With neither statement, the step is to wait for the build of another process.
+	// With neither statement, the step is to wait for another session.
+
+	patience time.Duration // of a build with a waiter; see migrate_waiter.go
 }
 
 // nextStep returns nil if no step is left. It has then marked their statements as done.
@@ -145,7 +149,7 @@ func (t *transaction) stepFor(table, text string) (*step, error) {
 	case valid:
 		return nil, nil
 	}
-	return &step{outside: "CREATE INDEX CONCURRENTLY " + index[1]}, nil
+	return t.buildStep(s.table(table), index[1])
 }
 
 // building reports whether a session builds or drops an index of Yekbar's tables, or
@@ -182,7 +186,7 @@ func (p *step) begin(t *transaction) error {
 func (p *step) finish(ctx context.Context, s *Store) error {
 	if p.outside == "" {
 		if p.inside == "" && !wait.For(ctx, buildPoll) {
-			return fmt.Errorf("sqlstore: wait for another session, which builds an index of Yekbar's tables or vacuums one: %w", ctx.Err())
+			return fmt.Errorf("sqlstore: wait for another session, which builds an index of Yekbar's tables, vacuums one, or waits for an advisory lock: %w", ctx.Err())
 		}
 		return nil
 	}
@@ -192,7 +196,9 @@ func (p *step) finish(ctx context.Context, s *Store) error {
 		return s.connectError(ctx, err)
 	}
 	defer giveBack(conn)
-	if _, err := conn.ExecContext(ctx, p.outside); err != nil {
+	stop := p.watch(ctx, s)
+	_, err = conn.ExecContext(ctx, p.outside)
+	if cancelled := stop(); err != nil && !cancelled { // after a cancellation, the next step decides
 		return fmt.Errorf("sqlstore: %w", p.failed(ctx, s, err))
 	}
 	return nil

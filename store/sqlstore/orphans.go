@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/sqlconn"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 )
 
@@ -108,7 +109,7 @@ func (t *transaction) endOrphanMariaDB(ctx context.Context, o orphan) error {
 	if o.id == t.info.mariaDB.id { // the server was restarted
 		return nil
 	}
-	err := withDriverConn(t.conn, func(any) error {
+	err := sqlconn.WithDriver(t.conn, func(any) error {
 		host, err := t.guard.conn.clientAddress(ctx, o.id)
 		if err != nil || host != o.host {
 			return err

@@ -45,7 +45,7 @@ func (t *transaction) leaseLanes(relay string, release []int, d time.Duration) (
 		return got, err
 	}
 	released, args := in(dialect, "lane", append([]int{-1}, release...)) // a list can't be empty
-	free, err := t.lanes("WHERE (leased_until IS NULL OR leased_until <= "+dialect.now()+") AND NOT ("+released+") ORDER BY lane LIMIT ?"+dialect.skipLocked(),
+	free, err := t.lanes("WHERE "+dialect.laneIsFree()+" AND NOT ("+released+") ORDER BY lane LIMIT ?"+dialect.skipLocked(),
 		append(args, got.Share-len(got.Lanes))...)
 	if err != nil {
 		return got, err
@@ -54,6 +54,11 @@ func (t *transaction) leaseLanes(relay string, release []int, d time.Duration) (
 		got.Lanes = append(got.Lanes, outbox.Lane{Number: lane.Number, Token: lane.Token + 1})
 	}
 	return got, t.setLanes(laneNumbers(free), "token = token + 1, owner = ?, leased_until = "+dialect.later()+" WHERE", relay, dialect.duration(d))
+}
+
+// laneIsFree returns the condition for a lane that any relay may lease.
+func (d Dialect) laneIsFree() string {
+	return "(leased_until IS NULL OR leased_until <= " + d.now() + ")"
 }
 
 // lanes selects lanes. rest follows the statement's FROM clause.

@@ -59,8 +59,11 @@ ORDER BY l.position`,
 
 // ofLanes returns a condition and its arguments. It is empty for all lanes.
 func (d Dialect) ofLanes(column string, lanes []outbox.Lane) (condition string, args []any) {
-	if len(lanes) == outbox.Lanes {
+	switch len(lanes) {
+	case outbox.Lanes:
 		return "", nil
+	case 0: // a list can't be empty
+		return " AND 1 = 0", nil
 	}
 	condition, args = in(d, column, laneNumbers(lanes))
 	return " AND " + condition, args

@@ -34,17 +34,16 @@ func (d Dialect) wakeLimits() (rows, keys int) {
 
 // Wake implements outbox.Queue. It begins a transaction only if something is due.
 func (q outboxQueue) Wake(ctx context.Context, lanes []outbox.Lane) (woken outbox.Woken, err error) {
-	if len(lanes) == 0 {
-		return woken, nil
-	}
 	s, d := q.s, q.s.dialect
 	var rowsDue, keysDue bool
 	inLanes, args := d.ofLanes("lane", lanes)
 	// With ORDER BY, PostgreSQL uses the index. For EXISTS it may read the whole table.
 	dueRows := "SELECT position FROM " + s.table(schema.OutboxMessages) + " WHERE state = 'scheduled' AND due_at <= " + d.clock() + inLanes + " ORDER BY due_at LIMIT "
 	dueKeys := " FROM " + s.table(schema.OutboxKeys) + " WHERE (released" + d.isTrue() + " OR due_at <= " + d.clock() + ")"
-	err = s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&rowsDue, &keysDue) },
-		"SELECT ("+dueRows+"1) IS NOT NULL, EXISTS (SELECT 1"+dueKeys+inLanes+")", slices.Concat(args, args)...)
+	// Asking for free lanes here saves an idle relay a statement.
+	freeLanes := "SELECT 1 FROM " + s.table(schema.OutboxLanes) + " WHERE " + d.laneIsFree()
+	err = s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&rowsDue, &keysDue, &woken.FreeLanes) },
+		"SELECT ("+dueRows+"1) IS NOT NULL, EXISTS (SELECT 1"+dueKeys+inLanes+"), EXISTS ("+freeLanes+")", slices.Concat(args, args)...)
 	if err != nil {
 		return woken, fmt.Errorf("sqlstore: outbox: look for due messages: %w", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqlconn"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 )
 
@@ -108,7 +109,7 @@ func (t *transaction) noteOwnFailure(err error) {
 			class = c
 		}
 	}
-	_ = withDriverConn(t.conn, func(any) error { // it fails if the connection is gone, and then the transaction is too
+	_ = sqlconn.WithDriver(t.conn, func(any) error { // it fails if the connection is gone, and then the transaction is too
 		if t.guard.failure == nil {
 			t.guard.failure = &statementError{what: "of Yekbar's own", err: err, class: class}
 		}
@@ -173,7 +174,7 @@ func (t *transaction) isReadOnly(err error) bool {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.ctx), cleanupTimeout)
 	defer cancel()
-	err = withDriverConn(t.conn, func(driverConn any) error {
+	err = sqlconn.WithDriver(t.conn, func(driverConn any) error {
 		c, ok := driverConn.(*guardConn)
 		if !ok {
 			c = &guardConn{raw: driverConn.(driver.Conn)}

@@ -3,7 +3,6 @@ package sqlstore
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -56,28 +55,3 @@ func (s *Store) connectError(ctx context.Context, err error) error {
 // giveBack returns a connection to the pool. (*sql.Conn).Close has no other error
 // than that this was done before.
 func giveBack(c *sql.Conn) { _ = c.Close() }
-
-// discard closes a connection and keeps it out of the pool. database/sql does
-// so when Raw's function returns ErrBadConn. The error of Raw says no more than
-// that, or that the connection was closed before.
-func discard(c *sql.Conn) { _ = withDriverConn(c, func(any) error { return driver.ErrBadConn }) }
-
-// withDriverConn is c.Raw without its panic. When the context of a *sql.Tx
-// ends, a goroutine of database/sql may close the connection while Raw begins.
-// Raw then finds no connection and panics (Go 1.26). withDriverConn returns
-// sql.ErrConnDone.
-func withDriverConn(c *sql.Conn, f func(driverConn any) error) (err error) {
-	called := false
-	defer func() {
-		if called {
-			return // a panic of f goes on
-		}
-		if recover() != nil {
-			err = sql.ErrConnDone
-		}
-	}()
-	return c.Raw(func(driverConn any) error {
-		called = true
-		return f(driverConn)
-	})
-}

@@ -6,10 +6,12 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+
+	"github.com/yekbar-go/yekbar/internal/sqlconn"
 )
 
 // (*sql.Conn).Raw can panic while another goroutine closes the connection.
-// withDriverConn returns an error instead.
+// sqlconn.WithDriver returns an error instead.
 func TestWithDriverConnWhileItCloses(t *testing.T) {
 	// The two goroutines must really run at the same time, also with -cpu 1.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
@@ -25,7 +27,7 @@ func TestWithDriverConnWhileItCloses(t *testing.T) {
 		group.Go(func() {
 			close(using)
 			for {
-				if err := withDriverConn(c, func(any) error { return nil }); err != nil {
+				if err := sqlconn.WithDriver(c, func(any) error { return nil }); err != nil {
 					if !errors.Is(err, sql.ErrConnDone) {
 						t.Error(err)
 					}
@@ -41,7 +43,7 @@ func TestWithDriverConnWhileItCloses(t *testing.T) {
 	}
 }
 
-// withDriverConn doesn't hide a panic of its function.
+// sqlconn.WithDriver doesn't hide a panic of its function.
 func TestWithDriverConnPassesPanics(t *testing.T) {
 	db := sql.OpenDB(&fake{})
 	defer db.Close()
@@ -54,5 +56,5 @@ func TestWithDriverConnPassesPanics(t *testing.T) {
 			t.Errorf("recovered %v", v)
 		}
 	}()
-	_ = withDriverConn(c, func(any) error { panic("mine") })
+	_ = sqlconn.WithDriver(c, func(any) error { panic("mine") })
 }

@@ -11,6 +11,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqlconn"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
+	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 // What a message costs on PostgreSQL, one round trip a line:
@@ -24,8 +27,13 @@ import (
 // with a proof that it didn't. Over a plain *sql.DB, BEGIN is the driver's, and
 // the proof is a round trip of its own: see unguarded.go.
 
-func (c *guardConn) beginPostgreSQL(ctx context.Context, isolation sql.IsolationLevel) error {
-	return c.exec(ctx, "BEGIN ISOLATION LEVEL "+isolationName(isolation))
+// beginPostgreSQL returns the text that begins the transaction.
+func (t *transaction) beginPostgreSQL() string {
+	begin := "BEGIN ISOLATION LEVEL " + isolationName(t.isolation)
+	if t.own {
+		begin += "; " + sqltext.LimitOwnTransaction()
+	}
+	return begin
 }
 
 // A claim bounds its wait for another transaction's claim by lock_timeout,
@@ -47,7 +55,7 @@ const resetLockTimeout = `pg_catalog.set_config('lock_timeout', pg_catalog.curre
 
 // claimOneTextPostgreSQL is a statement that claims one message: $1 is the
 // lock_timeout, $2 the consumer, $3 the message ID, $4 the fingerprint, $5 the
-// state.
+// state, $6 the idle limit.
 //
 // CASE fixes the order of what happens in VALUES (section 4.2.14 of the
 // manual), and RETURNING is computed later. For an old claim there is no row,
@@ -60,6 +68,7 @@ func claimOneTextPostgreSQL(s statements) string {
 VALUES ($2::pg_catalog.text, $3::pg_catalog.text, $4::pg_catalog.bytea, CASE
   WHEN pg_catalog.set_config('yekbar.lock_timeout', pg_catalog.current_setting('lock_timeout'), true) IS NULL THEN NULL
   WHEN pg_catalog.set_config('lock_timeout', $1::pg_catalog.text, true) IS NULL THEN NULL
+  WHEN ` + schema.LimitIdleSQL("$6") + ` IS NULL THEN NULL
   ELSE $5::pg_catalog.text END)
 ON CONFLICT (consumer_name, message_id) DO NOTHING
 RETURNING ` + PostgreSQL.micros("processed_at") + `,
@@ -80,16 +89,17 @@ LEFT JOIN ` + s.results + ` r ON r.consumer_name = p.consumer_name AND r.message
 
 // claimManyTextPostgreSQL is a statement that claims many messages in the order
 // given: $1 is the lock_timeout, $2 a JSON array of [consumer, message ID,
-// fingerprint in hex or null], $3 the state, $4 Claim.Yield in milliseconds.
+// fingerprint in hex or null], $3 the state, $4 Claim.Yield in milliseconds, $5 the idle limit.
 //
 // cfg sets lock_timeout before ins inserts the claims, and the outermost SELECT
 // puts it back afterwards: each of them needs the rows of the one before. old
 // reads the claims that were there already. The handlers get $4 as their
 // lock_timeout, unless it is 0 or the session's is shorter.
 func claimManyTextPostgreSQL(s statements) string {
-	const cfg = `cfg AS MATERIALIZED (
+	cfg := `cfg AS MATERIALIZED (
   SELECT pg_catalog.current_setting('lock_timeout') AS old,
-    pg_catalog.set_config('lock_timeout', $1::pg_catalog.text, true) AS new
+    pg_catalog.set_config('lock_timeout', $1::pg_catalog.text, true) AS new,
+    ` + schema.LimitIdleSQL("$5") + ` AS idle
 )`
 	const keys = `keys AS MATERIALIZED (
   SELECT j.ord, j.k->>0 AS consumer, j.k->>1 AS id, pg_catalog.decode(j.k->>2, 'hex') AS fingerprint
@@ -156,7 +166,7 @@ func (c *claimer) claimPostgreSQL(indices []int) error {
 	}
 	n := 0
 	yield := strconv.FormatInt(max(c.claims[0].Yield.Milliseconds(), 0), 10)
-	rows, err := c.tx.QueryContext(c.ctx, c.sql.claimMany, lockTimeout(c.wait), string(list), string(c.state), yield)
+	rows, err := c.tx.QueryContext(c.ctx, c.sql.claimMany, lockTimeout(c.wait), string(list), string(c.state), yield, millis(c.idle))
 	err = each(rows, err, func(rows *sql.Rows) error {
 		var (
 			got          yekbar.Claimed
@@ -200,7 +210,7 @@ func (c *claimer) claimOnePostgreSQL(i int) error {
 		at           instant
 		resetTimeout string
 	)
-	err := c.tx.QueryRowContext(c.ctx, c.sql.claimOne, lockTimeout(c.wait), claim.Consumer, claim.MessageID, bytesOrNull(claim.Fingerprint), string(c.state)).
+	err := c.tx.QueryRowContext(c.ctx, c.sql.claimOne, lockTimeout(c.wait), claim.Consumer, claim.MessageID, bytesOrNull(claim.Fingerprint), string(c.state), millis(c.idle)).
 		Scan(&at, &c.xid, &resetTimeout)
 	if errors.Is(err, sql.ErrNoRows) {
 		var state sql.NullString
@@ -234,9 +244,14 @@ func withLockTimeoutPostgreSQL(ctx context.Context, tx *sql.Tx, wait time.Durati
 	return err
 }
 
-// readXID returns the transaction's ID. The transaction gets one if it has none.
-func readXID(ctx context.Context, tx *sql.Tx) (xid string, err error) {
-	err = tx.QueryRowContext(ctx, "SELECT pg_catalog.pg_current_xact_id()::pg_catalog.text").Scan(&xid)
+// readXID returns the transaction's ID. The transaction gets one if it has none. It also
+// gets the idle limit, unless that is 0.
+func readXID(ctx context.Context, tx *sql.Tx, idle time.Duration) (xid string, err error) {
+	text, args := "SELECT pg_catalog.pg_current_xact_id()::pg_catalog.text", []any(nil)
+	if idle > 0 {
+		text, args = text+" WHERE "+schema.LimitIdleSQL("$1")+" IS NOT NULL", []any{millis(idle)}
+	}
+	err = tx.QueryRowContext(ctx, text, args...).Scan(&xid)
 	return xid, err
 }
 
@@ -268,7 +283,7 @@ func (t *transaction) spoilPostgreSQL() {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.ctx), cleanupTimeout)
 	defer cancel()
-	_ = withDriverConn(t.conn, func(driverConn any) error { // it fails if the connection is dead already
+	_ = sqlconn.WithDriver(t.conn, func(driverConn any) error { // it fails if the connection is dead already
 		_, err := execConn(ctx, Unwrap(driverConn).(driver.Conn), "BEGIN", nil)
 		return err
 	})

@@ -32,7 +32,7 @@ func (s *Store) table(name string) string { return s.names.Table(s.dialect.schem
 // COMMITTED, whatever that of the handlers is: it locks rows, and needs to see
 // their newest version.
 func (s *Store) ownTx(ctx context.Context, fn func(*transaction) (commit bool, err error)) error {
-	err := s.inTx(ctx, beginOptions{isolation: sql.LevelReadCommitted, wait: defaultWait}, fn)
+	err := s.inTx(ctx, beginOptions{isolation: sql.LevelReadCommitted, wait: defaultWait, own: true}, fn)
 	if tooLarge := (*sqlsize.Error)(nil); errors.As(err, &tooLarge) {
 		return tooLarge // if the server has closed the connection for that, it is no outage
 	}

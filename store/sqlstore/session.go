@@ -30,7 +30,7 @@ type txSession struct {
 
 func (s *txSession) Claim(ctx context.Context, c yekbar.Claim) (yekbar.Claimed, error) {
 	defer s.ownRole(ctx)()
-	got, err := s.store.claim(ctx, s.tx, []yekbar.Claim{c}, yekbar.StateApplied)
+	got, err := s.store.claim(ctx, s.tx, []yekbar.Claim{c}, yekbar.StateApplied, 0)
 	if err != nil {
 		return yekbar.Claimed{}, s.failed(fmt.Sprintf("claim message %q", c.MessageID), schema.ProcessedMessages, err)
 	}

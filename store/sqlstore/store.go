@@ -222,5 +222,9 @@ func (s *Store) inTx(ctx context.Context, o beginOptions, fn func(*transaction) 
 	}()
 	commit, err := fn(t)
 	returned = true
-	return t.finish(commit, err)
+	err = t.finish(commit, err)
+	if o.own {
+		return outageIfIdle(err)
+	}
+	return err
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqlconn"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
@@ -43,6 +44,10 @@ type transaction struct {
 	guard  *txGuard                 // nil over a plain *sql.DB
 	tx     *sql.Tx                  // what the handler gets
 	shared atomic.Pointer[sharedTx] // nil until DB is called
+
+	idle        time.Duration // see idle.go; 0: no limit
+	restore     string        // MariaDB, MySQL: puts the session's settings back; "": none is changed
+	lockWaitSet bool          // MySQL: BEGIN has set the lock timeout for the first claim
 
 	claims     []yekbar.Claim
 	newClaim   *yekbar.Claim // one that this transaction wrote; nil if it wrote none
@@ -81,6 +86,7 @@ type beginOptions struct {
 	// claimsFirst: a claim is the first statement. On MariaDB it can take BEGIN
 	// along, which saves a round trip.
 	claimsFirst bool
+	own         bool // no code of a user runs in the transaction
 }
 
 // begin takes a connection from the pool and begins a transaction on it.
@@ -100,6 +106,7 @@ func (s *Store) begin(ctx context.Context, o beginOptions) (_ *transaction, err 
 		return nil, s.connectError(ctx, err)
 	}
 	t.ctx = yekbar.Connected(ctx)
+	t.idle = t.idleLimit()
 	err = t.watchConn()
 	if err == nil {
 		s.endOrphans(t)
@@ -117,7 +124,7 @@ func (s *Store) begin(ctx context.Context, o beginOptions) (_ *transaction, err 
 // transaction.
 func (t *transaction) watchConn() error {
 	s := t.store
-	err := withDriverConn(t.conn, func(driverConn any) error {
+	err := sqlconn.WithDriver(t.conn, func(driverConn any) error {
 		c, ok := driverConn.(*guardConn)
 		if !ok {
 			return nil
@@ -143,7 +150,11 @@ func (t *transaction) watchConn() error {
 
 // beginTx begins the *sql.Tx. Over a guarded connection, BeginTx calls sendBegin.
 // Over a plain one, the driver sends its own BEGIN.
-func (t *transaction) beginTx() (err error) {
+func (t *transaction) beginTx() error {
+	after, err := t.limitUnguarded()
+	if err != nil {
+		return err
+	}
 	isolation := t.isolation
 	if t.store.dialect == SQLite {
 		isolation = sql.LevelDefault // SQLite's drivers refuse every other level
@@ -154,6 +165,9 @@ func (t *transaction) beginTx() (err error) {
 	t.alive, t.cancel = ctx, cancel
 	t.detach = context.AfterFunc(t.ctx, cancel)
 	t.tx, err = t.conn.BeginTx(ctx, &sql.TxOptions{Isolation: isolation})
+	if err == nil && after != "" {
+		_, err = t.tx.ExecContext(ctx, after)
+	}
 	if err != nil {
 		t.detach()
 		t.cancel()
@@ -168,9 +182,9 @@ func (t *transaction) beginTx() (err error) {
 func (t *transaction) sendBegin(ctx context.Context, c *guardConn) error {
 	switch t.store.dialect {
 	case PostgreSQL:
-		return c.beginPostgreSQL(ctx, t.isolation)
+		return c.exec(ctx, t.beginPostgreSQL())
 	case MariaDB:
-		return c.beginMariaDB(ctx, t.isolation, t.claimsFirst)
+		return t.beginMariaDB(ctx, c)
 	default:
 		return c.beginSQLite(ctx, t.wait)
 	}
@@ -189,7 +203,7 @@ func isolationName(l sql.IsolationLevel) string {
 
 // claim writes the claims as the transaction's first statements.
 func (t *transaction) claim(claims []yekbar.Claim, state yekbar.State) ([]yekbar.Claimed, error) {
-	c, err := t.store.claim(t.ctx, t.tx, claims, state)
+	c, err := t.store.claim(t.ctx, t.tx, claims, state, t.idle)
 	if err != nil {
 		return nil, t.store.ownError(t, "", err)
 	}
@@ -204,7 +218,7 @@ func (t *transaction) claim(claims []yekbar.Claim, state yekbar.State) ([]yekbar
 // claims. COMMIT needs it to prove that the transaction is still the same.
 func (t *transaction) identify() (err error) {
 	if t.store.dialect == PostgreSQL {
-		if t.xid, err = readXID(private(t.ctx), t.tx); err != nil {
+		if t.xid, err = readXID(private(t.ctx), t.tx, t.idle); err != nil {
 			return t.store.ownError(t, "", err)
 		}
 	}
@@ -249,7 +263,7 @@ func (t *transaction) closeTx(commit bool) error {
 	if t.guard == nil {
 		return nil
 	}
-	if err := withDriverConn(t.conn, func(any) error { t.guard.handlerDone = true; return nil }); err != nil {
+	if err := sqlconn.WithDriver(t.conn, func(any) error { t.guard.handlerDone = true; return nil }); err != nil {
 		return err
 	}
 	if commit {
@@ -314,8 +328,8 @@ func (t *transaction) sendCommit() error {
 		text = t.commitPostgreSQL()
 	}
 	var err error
-	connErr := withDriverConn(t.conn, func(any) error {
-		err = t.guard.conn.exec(ctx, text)
+	connErr := sqlconn.WithDriver(t.conn, func(any) error {
+		err = t.sendEnd(ctx, text)
 		return nil
 	})
 	return errors.Join(err, connErr)
@@ -368,11 +382,11 @@ func (t *transaction) sendRollback() (broken, dead bool) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.ctx), cleanupTimeout)
 	defer cancel()
-	err := withDriverConn(t.conn, func(any) error {
+	err := sqlconn.WithDriver(t.conn, func(any) error {
 		if t.guard.conn.broken || !t.guard.begun {
 			return driver.ErrBadConn
 		}
-		return t.guard.conn.exec(ctx, "ROLLBACK")
+		return t.sendEnd(ctx, "ROLLBACK")
 	})
 	escaped := t.guard.boundary != nil && t.guard.boundary.Escaped
 	return err != nil || escaped, err != nil && !fromServer(err)
@@ -411,7 +425,8 @@ func (t *transaction) closeConn(broken bool) {
 			broken = true
 		}
 	}
-	err := withDriverConn(t.conn, func(any) error {
+	err := sqlconn.WithDriver(t.conn, func(driverConn any) error {
+		broken = broken || t.restoreSession(driverConn.(driver.Conn)) != nil
 		if t.guard != nil {
 			broken = broken || t.guard.conn.broken
 			t.guard.conn.guard, t.guard.conn.broken = nil, broken
@@ -420,7 +435,7 @@ func (t *transaction) closeConn(broken bool) {
 	})
 	if broken || err != nil {
 		t.spoilPostgreSQL()
-		discard(t.conn)
+		sqlconn.Discard(t.conn)
 	} else {
 		giveBack(t.conn)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/renewal"
 )
 
 func attemptChecks[Tx any]() []check[Tx] {
@@ -17,6 +18,7 @@ func attemptChecks[Tx any]() []check[Tx] {
 		{name: "failures are counted until they are cleared", run: failuresCounted[Tx], single: true},
 		{name: "a start without an end counts as a crash", run: crashesCounted[Tx], single: true},
 		{name: "simultaneous failures are all counted, and of simultaneous starts one begins", run: attemptsRace[Tx]},
+		{name: "only its owner renews a lease, and with it the start", run: leaseRenewed[Tx], single: true},
 		{name: "Hold deletes the message's counted attempts", run: holdClears[Tx]},
 		{name: "a session deletes attempts with COMMIT, and only those of its own store", run: sessionClears[Tx], single: true},
 	}
@@ -183,4 +185,32 @@ func sessionClears[Tx any](e *env[Tx]) {
 		}
 		e.wantAttempts("a start after "+c.id, e.begin(c.id, time.Hour), 0, 0, !cleared || err != nil)
 	}
+}
+
+func leaseRenewed[Tx any](e *env[Tx]) {
+	s := optional[renewal.Store](e)
+	renew := func(due time.Time, started, want bool) time.Time {
+		e.Helper()
+		l := renewal.Lease{Consumer: suite, MessageID: "m-1", Due: due, Started: started}
+		due = get(e, "RenewLease", func() (time.Time, error) { return s.RenewLease(e.ctx, l, time.Hour) })
+		if due.IsZero() == want {
+			e.Errorf("RenewLease returned the time %v; want a renewal: %v", due, want)
+		}
+		return due
+	}
+	e.park("m-1", time.Minute)
+	e.later(2 * time.Minute)
+	first := e.takeOne().Due
+	due := renew(first, true, true)
+	e.wantAttempts("a start after a renewal", e.begin("m-1", 10*time.Minute), 0, 0, false)
+	renew(first, true, false)
+	renew(due, true, true)
+	e.later(30 * time.Minute)
+	e.wantDue(1, time.Hour)
+	e.wantAttempts("a start while a renewed one runs", e.begin("m-1", 10*time.Minute), 0, 0, true)
+	e.later(31 * time.Minute)
+	due = renew(e.takeOne().Due, false, true)
+	e.wantAttempts("a start after only the lease was renewed", e.begin("m-1", 10*time.Minute), 0, 1, false)
+	e.applyParked("m-1", "a")
+	renew(due, true, false)
 }

@@ -14,6 +14,7 @@ func outboxQueueChecks[Tx any]() []check[Tx] {
 	return []check[Tx]{
 		{name: "outbox: a backlog is listed with its content", run: outboxBacklog[Tx]},
 		{name: "outbox: each lane has one relay, and each relay its share", run: outboxLeases[Tx], single: true},
+		{name: "outbox: Wake tells whether lanes are free", run: outboxFreeLanes[Tx]},
 		{name: "outbox: sent rows are deleted, or kept for a while", run: outboxSent[Tx]},
 		{name: "outbox: without a lease only sent rows are recorded", run: outboxFenced[Tx]},
 		{name: "outbox: without a lease no key is released", run: outboxWakeFenced[Tx]},
@@ -180,6 +181,26 @@ func outboxLeases[Tx any](e *env[Tx]) {
 	if got := e.lease("d"); got.Share != outbox.Lanes || len(got.Lanes) != outbox.Lanes {
 		e.Errorf("after the others left a relay has %d lanes, its share is %d", len(got.Lanes), got.Share)
 	}
+}
+
+func outboxFreeLanes[Tx any](e *env[Tx]) {
+	if !get(e, "Wake", func() (outbox.Woken, error) { return e.backend().OutboxQueue().Wake(e.ctx, allLanes()) }).FreeLanes {
+		e.Skipf("%T does not set Woken.FreeLanes", e.backend().OutboxQueue())
+	}
+	want := func(free bool, when string, lanes ...outbox.Lane) {
+		e.Helper()
+		woken := get(e, "Wake", func() (outbox.Woken, error) { return e.backend().OutboxQueue().Wake(e.ctx, lanes) })
+		if woken.FreeLanes != free || len(woken.Rows) > 0 {
+			e.Errorf("%s, FreeLanes is %v and %d rows are released; want %v and none", when, woken.FreeLanes, len(woken.Rows), free)
+		}
+	}
+	want(false, "when one relay has all lanes", e.lease("relay").Lanes...)
+	want(true, "when it has given one back", e.lease("relay", 7).Lanes...)
+	e.mail("m-1", letter("a", ""))
+	e.settleRows(0, false, outbox.Settled{Row: e.row("a", e.leased()), Next: time.Hour, Err: "refused"})
+	want(false, "for a relay without lanes")
+	e.later(2 * time.Hour)
+	want(true, "for a relay without lanes, after all leases have ended")
 }
 
 func sent(rows ...*outbox.Row) []outbox.Settled {

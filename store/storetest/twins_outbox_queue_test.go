@@ -76,6 +76,10 @@ var outboxQueueTwins = []twin{
 		posts(func(_ *right, p *post) {
 			p.wake = func(w outbox.Woken) outbox.Woken { return outbox.Woken{Keys: w.Keys} }
 		})},
+	{"always sees free lanes", []string{"outbox: Wake tells whether lanes are free"},
+		posts(func(_ *right, p *post) {
+			p.wake = func(w outbox.Woken) outbox.Woken { return outbox.Woken{Rows: w.Rows, Keys: w.Keys, FreeLanes: true} }
+		})},
 	{"does not know what waits before a row", []string{"outbox: a listed row names the previous one of its key"},
 		posts(func(_ *right, p *post) {
 			p.next = func(q fullQueue, ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {

@@ -252,6 +252,22 @@ func TestPgxStoreReturnsTheConnectionInsteadOfClaimingAhead(t *testing.T) {
 	}
 }
 
+// Others may wait in a pooler, where the store can't see them.
+func TestPgxStoreKeepsAPoolersConnectionOnlyBriefly(t *testing.T) {
+	t.Parallel()
+	s := openAheadShop(t, servers.PgBouncer(t), func(c *pgxpool.Config) { c.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec })
+	if err := s.store.Check(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	s.applyFirst(func(ctx context.Context, tx pgx.Tx, _ []int) error {
+		_, err := tx.Exec(ctx, "SELECT pg_sleep(0.005)")
+		return err
+	})
+	if s.claims.ahead.Load() > 0 {
+		t.Error("the next message was claimed ahead")
+	}
+}
+
 // A worker with more handlers than connections claims ahead, and applies each message once.
 // Some come twice, and some fail at COMMIT the first time.
 func TestWorkerClaimsAhead(t *testing.T) {

@@ -123,7 +123,7 @@ func TestMySQLRefusesASideQuery(t *testing.T) {
 	db.SetMaxIdleConns(0)
 	store := sqlstore.New(db, d.Dialect, sqlstore.Config{})
 	s.Store = store
-	for _, part := range []string{"CONNECTION_ID", "isolation", "wsrep_on", "SET @yekbar_lock_wait", "= @yekbar_lock_wait"} {
+	for _, part := range []string{"CONNECTION_ID", "isolation", "wsrep_on", "@yekbar_lock_wait =", "@yekbar_idle =", "= @yekbar_lock_wait"} {
 		r.part = part
 		_, err := s.attempt(s.ctx, "m-1", nil)
 		s.wantError(err, yekbar.ErrEnvironment, errRefused)

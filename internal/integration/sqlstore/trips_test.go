@@ -30,7 +30,7 @@ func TestMariaDBRoundTrips(t *testing.T) {
 			onMySQL     int64
 		}{
 			{"one statement", true, sql.LevelDefault, 1, 3, 7},
-			{"one statement, at the server's own isolation", true, sql.LevelRepeatableRead, 1, 3, 6},
+			{"one statement, at the server's own isolation", true, sql.LevelRepeatableRead, 1, 3, 7},
 			{"one statement that the driver prepares", false, sql.LevelDefault, 1, 4, 8},
 			{"a hundred messages, one statement", true, sql.LevelDefault, 100, 4, 8},
 		} {

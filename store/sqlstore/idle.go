@@ -1,0 +1,87 @@
+package sqlstore
+
+import (
+	"context"
+	"database/sql/driver"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqlconn"
+	"github.com/yekbar-go/yekbar/internal/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
+	"github.com/yekbar-go/yekbar/store/schema"
+)
+
+// The server ends a transaction whose client stays silent: see schema.IdleLimit. Where it can,
+// the limit travels with a statement that is sent anyway.
+//
+//   - PostgreSQL: with BEGIN in the store's own transactions, else with the claim or readXID.
+//   - MariaDB and MySQL: with BEGIN. The session gets its old limit back with COMMIT or
+//     ROLLBACK on MariaDB, and after them on MySQL and Galera.
+//   - SQLite has no server. Only the end of the process frees its lock.
+
+func (t *transaction) idleLimit() time.Duration {
+	if t.own {
+		return schema.OwnIdleLimit
+	}
+	return schema.IdleLimit(t.ctx)
+}
+
+func millis(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
+
+// A customBeginner is a connection of pgxstore. Its next BeginTx sends the given text.
+type customBeginner interface{ BeginWith(text string) }
+
+// limitUnguarded comes before the driver's own BEGIN. It returns a statement that must follow
+// BEGIN, or "".
+func (t *transaction) limitUnguarded() (after string, err error) {
+	switch {
+	case t.guard != nil || t.idle == 0:
+	case t.store.dialect == MariaDB:
+		t.restore = sqltext.RestoreIdle
+		_, err = t.conn.ExecContext(t.ctx, "SET "+sqltext.LimitIdle(t.idle))
+	case t.store.dialect == PostgreSQL && t.own:
+		err = sqlconn.WithDriver(t.conn, func(driverConn any) error {
+			if c, ok := driverConn.(customBeginner); ok {
+				c.BeginWith(t.beginPostgreSQL())
+			} else {
+				after = sqltext.LimitOwnTransaction()
+			}
+			return nil
+		})
+	}
+	return after, err
+}
+
+// sendEnd sends COMMIT or ROLLBACK over a guarded connection. A Galera node may have to replay
+// a transaction at COMMIT, so there it stays a plain statement.
+func (t *transaction) sendEnd(ctx context.Context, text string) error {
+	if f := t.info.mariaDB.flavor; t.restore == "" || !f.mariadb || f.galera {
+		return t.guard.conn.exec(ctx, text)
+	}
+	err := t.guard.conn.exec(ctx, compound([]string{t.restore, text})) // nothing may fail after COMMIT
+	if err == nil {
+		t.restore = ""
+	}
+	return err
+}
+
+// restoreSession gives the session its settings back, unless sendEnd has done so.
+func (t *transaction) restoreSession(c driver.Conn) error {
+	if t.restore == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.ctx), cleanupTimeout)
+	defer cancel()
+	return (&guardConn{raw: Unwrap(c).(driver.Conn)}).exec(ctx, t.restore)
+}
+
+// outageIfIdle is for the store's own transactions, where no handler is to blame for silence.
+func outageIfIdle(err error) error {
+	if state, _ := sqlerror.State(err); state == idleTooLong {
+		return fmt.Errorf("%w: this process or its network stood still: %w", yekbar.ErrUnavailable, err)
+	}
+	return err
+}

@@ -1,0 +1,104 @@
+package sqlstore
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/wait"
+)
+
+// CREATE INDEX CONCURRENTLY waits for all older statements of the database. One of them may
+// wait for an advisory lock that the caller of Migrate holds, as migration tools do. That is
+// a deadlock which the server can't see. Here, a waiter is a session with such a statement.
+//
+// If there is a waiter, a small table gets a plain CREATE INDEX. A large one would stop its
+// writers for too long, so the migration fails and names the waiter.
+
+const (
+	// smallTable is the size in bytes up to which an index takes a fraction of a second.
+	smallTable = 8 << 20
+	// usualWait is ignored for a large table. A busy service may always have such waiters.
+	usualWait = time.Second
+	// stuckWait is longer than a handler waits by default.
+	stuckWait = 15 * time.Second
+
+	// waiters has the columns pid, key and waited, which is in milliseconds. PostgreSQL 13
+	// lacks waitstart, and shows query_start only for the user's own sessions.
+	waiters = `(
+  SELECT l.pid, (l.classid::pg_catalog.int8 << 32) | l.objid::pg_catalog.int8 AS key,
+    (1000 * pg_catalog.date_part('epoch', pg_catalog.clock_timestamp() - COALESCE(
+      (pg_catalog.to_jsonb(l)->>'waitstart')::pg_catalog.timestamptz, a.query_start, pg_catalog.clock_timestamp())))::pg_catalog.int8 AS waited
+  FROM pg_catalog.pg_locks l
+  JOIN pg_catalog.pg_stat_activity a ON a.pid = l.pid AND a.datname = pg_catalog.current_database()
+  WHERE l.locktype = 'advisory' AND NOT l.granted
+) w`
+)
+
+// buildStep returns the step that builds an index. index is the text after CREATE INDEX.
+func (t *transaction) buildStep(table, index string) (*step, error) {
+	var size, pid, ms int64
+	if _, err := t.queryOne([]any{&size}, "SELECT COALESCE(pg_catalog.pg_relation_size(pg_catalog.to_regclass(?)), 0)", table); err != nil {
+		return nil, err
+	}
+	found, err := t.queryOne([]any{&pid, &ms}, clauses(
+		"SELECT w.pid, w.waited",
+		"FROM "+waiters,
+		"WHERE w.key NOT IN (?, pg_catalog.hashtextextended(?::pg_catalog.text, 0))", // these two are free during a build
+		"ORDER BY w.waited DESC",
+		"LIMIT 1",
+	), int64(migrationLock), t.store.migrationLockName())
+	build := &step{outside: "CREATE INDEX CONCURRENTLY " + index, patience: stuckWait}
+	switch waited := time.Duration(ms) * time.Millisecond; {
+	case err != nil:
+		return nil, err
+	case size <= smallTable && found:
+		return &step{inside: "CREATE INDEX " + index}, nil
+	case size <= smallTable:
+		build.patience = usualWait
+	case waited >= stuckWait:
+		return nil, fmt.Errorf("%w: can't build an index of table %s while session %d waits for an advisory lock, as it has for %v: "+
+			"call Migrate outside your own lock, or end that wait with SELECT pg_cancel_backend(%[3]d), and migrate again",
+			yekbar.ErrEnvironment, table, pid, waited.Round(time.Second))
+	case waited >= usualWait:
+		return &step{}, nil
+	}
+	return build, nil
+}
+
+// watch cancels the step's build if it hangs behind a waiter that came after buildStep. For
+// that it needs a second connection. stop reports whether it has cancelled the build.
+func (p *step) watch(ctx context.Context, s *Store) (stop func() bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	result := make(chan bool, 1)
+	go func() {
+		cancelled := false
+		for p.patience > 0 && !cancelled && wait.For(ctx, usualWait) {
+			cancelled = p.cancelIfStuck(ctx, s)
+		}
+		result <- cancelled
+	}()
+	return func() bool {
+		cancel()
+		return <-result
+	}
+}
+
+// cancelIfStuck ignores errors: the build goes on, and watch asks again.
+func (p *step) cancelIfStuck(ctx context.Context, s *Store) (cancelled bool) {
+	conn, err := s.connect(ctx)
+	if err != nil {
+		return false
+	}
+	defer giveBack(conn)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout) // the build may end before this answer comes
+	defer cancel()
+	err = conn.QueryRowContext(ctx, clauses(
+		"SELECT pg_catalog.pg_cancel_backend(b.pid)",
+		"FROM pg_catalog.pg_stat_activity b",
+		"JOIN "+waiters+" ON w.pid = ANY (pg_catalog.pg_blocking_pids(b.pid))",
+		"WHERE b.datname = pg_catalog.current_database() AND b.query = $1 AND w.waited >= $2",
+	), p.outside, p.patience.Milliseconds()).Scan(&cancelled)
+	return err == nil && cancelled
+}
