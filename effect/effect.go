@@ -129,8 +129,9 @@ func (e *Effect[Tx]) Name() string { return e.consumer.Name() }
 //   - Config.MaxAttempts counts calls that did nothing, and failures of the ThenFunc
 //     and of Ask. Unclear calls count only with Repeat: Forever.
 //   - Config.StartTimeout is how long the effects of a process that died wait for
-//     another one: up to 135 s with the default timeouts. Below twice the sum of the
-//     call's and the ThenFunc's timeouts, the worker leases no effects ahead.
+//     another one. By default that is the call's and the ThenFunc's timeouts plus 5 s, which
+//     makes 45 s, and a long call renews its lease. A value that you set is not renewed.
+//     Below twice the sum of those timeouts, the worker leases no effects ahead.
 //   - Config.Grace is by default long enough for a call and its ThenFunc to end. Give
 //     the process as long before it is killed: a call that is cut off is unclear.
 //   - Config.DeadKeys says whether later effects of an ordering key wait for one that

@@ -235,7 +235,8 @@ func (p *performer[Tx]) explain(ctx context.Context, messageID string, calls yek
 // unclear marks err as that of an effect that may have taken effect.
 func (p *performer[Tx]) unclear(calls yekbar.EffectCalls, err error, retry callerror.Retry) error {
 	err = fmt.Errorf("a call that began at %s may have taken effect: %w", calls.BegunAt.UTC().Format(time.RFC3339), err)
-	return &callerror.UnclearError{Err: err, Retry: retry}
+	c := p.effect.config
+	return &callerror.UnclearError{Err: err, Retry: retry, Brief: c.Ask == nil && c.Repeat < time.Hour}
 }
 
 var errNoRepeat = errors.New("no answer is known, and the call must not be repeated: find out whether it took effect, then run yekbar effects resolve")
@@ -244,10 +245,10 @@ var errNoRepeat = errors.New("no answer is known, and the call must not be repea
 func (p *performer[Tx]) ask(ctx context.Context, c *Call, calls yekbar.EffectCalls) (answer []byte, done bool, err error) {
 	config := p.effect.config
 	if config.Ask == nil {
-		return nil, false, p.unclear(calls, errNoRepeat, callerror.Never)
+		return nil, false, p.unclear(calls, mark.As(callerror.ErrNoRequest, errNoRepeat), callerror.Never)
 	}
 	if early := 2*config.Timeout - calls.Now.Sub(calls.CalledAt); early > 0 {
-		err := errors.New("the destination is asked when the call has had time to arrive")
+		err := mark.As(callerror.ErrNoRequest, errors.New("the destination is asked when the call has had time to arrive"))
 		return nil, false, yekbar.RetryAfter(p.unclear(calls, err, callerror.Unlimited), early)
 	}
 	answer, err = p.call(ctx, "ask", c, time.Now(), func(ctx context.Context, c *Call) (answer []byte, err error) {

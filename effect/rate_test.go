@@ -17,6 +17,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/renewal"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -29,6 +30,7 @@ type rateLab struct {
 	worker         worker.Config
 	key            string // the ordering key of all effects
 	leases, starts atomic.Int32
+	rateReads      atomic.Int32
 	leasedUntil    sync.Map // by ID
 	stop           func()
 
@@ -52,6 +54,17 @@ func (l *rateLab) TakeDue(ctx context.Context, consumer string, limit int, lease
 		l.leasedUntil.Store(h.MessageID, time.Now().Add(lease))
 	}
 	return hs, err
+}
+
+func (l *rateLab) RenewLease(ctx context.Context, lease renewal.Lease, d time.Duration) (time.Time, error) {
+	due, err := l.store.RenewLease(ctx, lease, d)
+	l.leasedUntil.Store(lease.MessageID, due)
+	return due, err
+}
+
+func (l *rateLab) ReadRate(ctx context.Context, consumer string) (yekbar.EffectRate, error) {
+	l.rateReads.Add(1)
+	return l.store.ReadRate(ctx, consumer)
 }
 
 func (l *rateLab) Start(ctx context.Context, consumer, id string, within time.Duration) (yekbar.Attempts, error) {
@@ -137,6 +150,18 @@ func TestWorkersShareTheRate(t *testing.T) {
 	}
 }
 
+func TestIdleWorkersDoNotReadTheRate(t *testing.T) {
+	inRateLab(t, func(l *rateLab) {
+		l.perform(5, effect.Config{Rate: 10})
+		wait.For(l.Context(), 5*time.Second)
+		l.rateReads.Store(0)
+		l.finish(time.Minute, 5, 100*time.Millisecond)
+		if l.rateReads.Load() > 0 {
+			l.Errorf("%d reads in an idle minute", l.rateReads.Load())
+		}
+	})
+}
+
 func TestAPauseHoldsUpAllWorkers(t *testing.T) {
 	for asked, want := range map[time.Duration]time.Duration{-1: time.Second, 5 * time.Second: 5 * time.Second, effect.Forever: 15 * time.Minute} {
 		inRateLab(t, func(l *rateLab) {
@@ -153,7 +178,8 @@ func TestPausesCostNoAttemptAndKeepTheOrder(t *testing.T) {
 	inRateLab(t, func(l *rateLab) {
 		l.key = "ann"
 		l.perform(5, effect.Config{Rate: 1}, slices.Repeat([]error{tooMany(2 * time.Second)}, 30)...)
-		if l.finish(2*time.Minute, 35, time.Second); !slices.IsSorted(l.ids) {
+		l.finish(2*time.Minute, 35, time.Second)
+		if !slices.IsSorted(l.ids) {
 			l.Errorf("the order is %v", l.ids)
 		}
 	})
@@ -174,7 +200,8 @@ func TestQuestionsTakeTurns(t *testing.T) {
 		l.perform(1, effect.Config{Rate: 0.1, Ask: func(_ context.Context, c *effect.Call) ([]byte, bool, error) {
 			return nil, false, failures(nil, effect.RetryAllAfter(errTimeout, time.Minute))(l.request(c))
 		}}, errTimeout)
-		if l.finish(2*time.Minute, 4, 10*time.Second); l.times[2] < l.times[1]+time.Minute {
+		l.finish(2*time.Minute, 4, 10*time.Second)
+		if l.times[2] < l.times[1]+time.Minute {
 			l.Errorf("requests at %v", l.times)
 		}
 	})
@@ -192,7 +219,7 @@ func TestWaitingRepeatsNoCallWhoseKeyIsForgotten(t *testing.T) {
 
 func TestWaitingEffectsStopAtOnce(t *testing.T) {
 	inRateLab(t, func(l *rateLab) {
-		l.perform(5, effect.Config{Rate: 10}, tooMany(20*time.Second))
+		l.perform(5, effect.Config{Rate: 10}, tooMany(10*time.Second))
 		wait.For(l.Context(), 5*time.Second)
 		l.stop()
 		due, err := l.TakeDue(l.Context(), name, 9, time.Minute)
@@ -211,7 +238,8 @@ func TestWaitingEffectsObeyTheOperator(t *testing.T) {
 		if err := errors.Join(err, l.SetPaused(l.Context(), name, false, person)); err != nil {
 			l.Fatal(err)
 		}
-		if l.finish(time.Minute, 6, 100*time.Millisecond); l.times[1] < 35*time.Second {
+		l.finish(time.Minute, 6, 100*time.Millisecond)
+		if l.times[1] < 35*time.Second {
 			l.Errorf("requests at %v", l.times)
 		}
 	})

@@ -14,7 +14,7 @@ import (
 )
 
 // An attempt is one try of a batch. It owns all that the try takes: its place in the
-// queue, a connection, the gate's token, and the record of its start. It ends once, and
+// queue, a connection, the gate's token, and the records of its start. It ends once, and
 // release returns all of that, whether its handlers return, exit or are stuck.
 type attempt struct {
 	batch
@@ -32,6 +32,7 @@ type attempt struct {
 	exited       error        // a handler has called runtime.Goexit
 
 	database dbState // what the attempt showed
+	burst    burst   // see probeResult
 	outage   error
 
 	mu    sync.Mutex
@@ -76,7 +77,7 @@ func (a *attempt) run() bool {
 }
 
 // enter waits until the attempt may be made. It returns false if the worker is
-// stopping, or if a single job has lost its lease.
+// stopping, if a single job has lost its lease, or if the gate turns the jobs away.
 //
 // Another limit belongs here too, because room sees only new deliveries, not parked or
 // repeated ones.
@@ -86,7 +87,15 @@ func (a *attempt) enter() (ok bool) {
 		lost = a.jobs[0].leaseEnd()
 	}
 	if a.connected = a.w.connections.enter(a.w.stopping, lost); a.connected {
-		a.probing, ok = a.w.gate.enter(a.w.stopping, lost)
+		mayLeave := slices.ContainsFunc(a.jobs, (*job).mayLeave)
+		a.probing, ok = a.w.gate.enter(a.w.stopping, lost, mayLeave)
+	}
+	if !ok && a.w.gate.turnsAway() {
+		for _, j := range a.jobs {
+			if j.mayLeave() {
+				j.next = toOthers
+			}
+		}
 	}
 	return ok
 }
@@ -104,7 +113,7 @@ func (a *attempt) admit() bool {
 		case j.lost():
 			continue
 		case j.isNext():
-			v, decided := a.w.check(a.ctx, j, a.alone)
+			v, decided := a.check(j)
 			if err := j.identityFailure(); err != nil && !decided { // the checks need the ID, so the consumer must not find one now
 				v, decided = a.failed(j, j.withAdvice(err)), true
 			}
@@ -123,7 +132,8 @@ func (a *attempt) admit() bool {
 }
 
 // check decides about a job whose handler must not run, or not yet.
-func (w *Worker) check(ctx context.Context, j *job, alone bool) (v verdict, decided bool) {
+func (a *attempt) check(j *job) (v verdict, decided bool) {
+	w, ctx := a.w, a.ctx
 	// A last delivery is parked even under a former name, and moves later: out of order is better than lost.
 	if mustPark := j.last && j.urgent.Load() && !j.claimed; !mustPark {
 		if v, decided := w.checkName(ctx, j); decided {
@@ -158,7 +168,10 @@ func (w *Worker) check(ctx context.Context, j *job, alone bool) (v verdict, deci
 	if v, decided := w.awaitTurn(ctx, j); decided {
 		return v, true
 	}
-	return w.recordStart(ctx, j, alone)
+	if v, decided := a.confirmLease(j); decided {
+		return v, true
+	}
+	return a.recordStart(j)
 }
 
 // watchLeaseAfter is how long handlers run before their leases are watched. Most end
@@ -178,6 +191,9 @@ func (a *attempt) process() (results []yekbar.BatchResult) {
 		}
 		a.cancel(broker.ErrLost)
 	}).Stop()
+	if a.renews() {
+		defer a.keepLease(a.tried[0])()
+	}
 	w, ctx := a.w, handling.WithWatcher(a.ctx, a)
 	a.began = time.Now()
 	if j := a.tried[0]; len(a.tried) > 1 {
@@ -202,9 +218,8 @@ func (a *attempt) process() (results []yekbar.BatchResult) {
 	took := time.Since(a.began)
 	w.counters.processed.Add(int64(len(results)))
 	w.counters.processTime.Add(int64(took))
-	w.batchSize.learn(results, errors.Is(context.Cause(a.ctx), broker.ErrLost), took, time.Duration(a.handlerNanos.Load()))
-	w.poller.ahead.learn(took)
-	w.growth.learn(took / time.Duration(len(results)))
+	w.pace.learn(len(results), took, time.Duration(a.handlerNanos.Load()))
+	w.batchSize.learn(results, errors.Is(context.Cause(a.ctx), broker.ErrLost), took, w.pace.now())
 	w.witness(a.tried, results, a.began)
 	return results
 }
@@ -265,7 +280,7 @@ func (a *attempt) interrupted(m *yekbar.Message, err error) {
 // decide notes the verdict about a job. It returns false after an outage.
 func (a *attempt) decide(j *job, v verdict) bool {
 	j.noteUnstored(v)
-	j.next, a.database = v.decision, max(a.database, v.database)
+	j.next, a.database, a.burst = v.decision, max(a.database, v.database), v.burst
 	if v.outage != nil {
 		a.outage, a.database = v.outage, max(a.database, dbUnavailable)
 	}
@@ -280,8 +295,10 @@ func (a *attempt) release() {
 	for _, j := range a.jobs {
 		if j.started {
 			j.started = false
-			_ = w.clearStart(a.ctx, j.id()) // it is logged, and tried again
+			w.clearStart(a.ctx, j.id())
 		}
+		w.flagIfSpent(a.ctx, j)
+		w.releaseFlag(a.ctx, j)
 		if j.identityFailure() != nil {
 			j.claim.Store(nil)
 		}
@@ -292,7 +309,7 @@ func (a *attempt) release() {
 	if a.database == dbSelfPaused && !w.selfPaused() {
 		a.database = dbApplied // another message succeeded in the meantime
 	}
-	if w.gate.leave(a.database, a.probing) {
+	if w.gate.leave(probeResult{a.database, a.burst}, a.probing) {
 		w.noteDatabase(a.database, a.outage)
 	}
 	w.carryOut(w.queue.finish(a.batch))

@@ -65,6 +65,9 @@ func TestAnAttemptReturnsAllThatItTook(t *testing.T) {
 		var p *process
 		var calls atomic.Int64
 		p = l.start(func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
+			if m.ID == "new" { // it may be the first probe
+				return apply(tx, m)
+			}
 			switch calls.Add(1) {
 			case 1:
 				return yekbar.RetryAfter(errors.New("later"), time.Minute)

@@ -111,13 +111,14 @@ func (a *attempt) BatchWay(consumer string) (handling.Way, time.Duration) {
 	if !b.adaptive || consumer != a.w.p.Name() {
 		return handling.Fixed, 0
 	}
+	p := a.w.pace.now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
 	if b.conflicts.together.IsZero() {
 		b.conflicts.together = now
 	}
-	return b.conflicts.way(now, b.handler.value()), min(max(yieldFactor*b.whole.value(), shortestYield), longestYield)
+	return b.conflicts.way(now, p.handler), min(max(yieldFactor*p.attempt, shortestYield), longestYield)
 }
 
 // BatchConflict implements handling.BatchWatcher.

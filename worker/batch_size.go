@@ -47,12 +47,7 @@ type batchSize struct {
 	size     atomic.Int64
 	consumer interface{ WhyAlone() error } // nil: the Processor doesn't tell
 
-	mu       sync.Mutex // guards the rest
-	handler  average    // how long the handler of one message takes
-	message  average    // how long a batch takes for each message
-	overhead average    // how long a batch takes without its handlers
-	whole    average    // how long a batch takes
-
+	mu        sync.Mutex // guards the rest
 	conflicts conflicts
 	singly    bool // the size is 1 because of conflicts
 }
@@ -79,21 +74,16 @@ func (b *batchSize) LogValue() slog.Value {
 	return slog.IntValue(b.largest)
 }
 
-// learn adjusts the size after a batch. total is how long the batch took,
-// handlers is the part of it in which handlers ran.
-func (b *batchSize) learn(results []yekbar.BatchResult, leaseLost bool, total, handlers time.Duration) {
+// learn adjusts the size after a batch that took so long.
+func (b *batchSize) learn(results []yekbar.BatchResult, leaseLost bool, took time.Duration, p pace) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	n := len(results)
-	b.handler.add(handlers / time.Duration(n))
-	b.message.add(total / time.Duration(n))
-	b.overhead.add(total - handlers)
-	b.whole.add(total)
 	wasSingly := b.singly
 	if b.adaptive {
 		at := time.Now()
-		b.conflicts.learn(at, n, total)
-		b.singly = b.conflicts.way(at, b.handler.value()) == handling.Singly
+		b.conflicts.learn(at, n, took)
+		b.singly = b.conflicts.way(at, p.handler) == handling.Singly
 	}
 	now := b.now()
 	next := now
@@ -110,17 +100,17 @@ func (b *batchSize) learn(results []yekbar.BatchResult, leaseLost bool, total, h
 		next = 2 * now
 	}
 	if b.adaptive {
-		next = min(next, b.fits())
+		next = min(next, fitsBatch(p))
 	}
 	b.size.Store(int64(min(max(next, 1), b.largest)))
 }
 
-// fits returns how many messages a batch may have in the time it may take.
-func (b *batchSize) fits() int {
-	forHandlers := min(max(adaptiveTime, adaptiveOverhead*b.overhead.value()), adaptiveMaxTime)
+// fitsBatch returns how many messages an adaptive batch may have in the time it may take.
+func fitsBatch(p pace) int {
+	forHandlers := min(max(adaptiveTime, adaptiveOverhead*p.overhead), adaptiveMaxTime)
 	return min(
-		int(forHandlers/max(b.handler.value(), 1)),
-		int(adaptiveMaxTime/max(b.message.value(), 1)), // statements may run after the handlers, as with pgxstore.Queue
+		int(forHandlers/max(p.handler, 1)),
+		int(adaptiveMaxTime/max(p.message, 1)), // statements may run after the handlers, as with pgxstore.Queue
 	)
 }
 
@@ -134,16 +124,3 @@ func (b *batchSize) failed(results []yekbar.BatchResult) bool {
 	}
 	return false
 }
-
-// An average is a duration's moving average. A new value counts for a quarter.
-type average float64
-
-func (a *average) add(d time.Duration) {
-	if *a == 0 {
-		*a = average(d)
-		return
-	}
-	*a += (average(d) - *a) / 4
-}
-
-func (a *average) value() time.Duration { return time.Duration(*a) }

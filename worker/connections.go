@@ -29,6 +29,7 @@ type connectionLimit struct {
 	secondAt   time.Time // when that was
 	none       error     // why an attempt last got no connection at all
 	noneBefore time.Time // when attempts began to get none; zero: the last one got one
+	noneAt     time.Time // when the last one got none
 }
 
 func newConnectionLimit(timeout time.Duration) *connectionLimit {
@@ -76,8 +77,10 @@ func (l *connectionLimit) busy(err *yekbar.BusyError, began time.Time) (news boo
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !err.Handler {
+		l.forgetNone()
+		l.noneAt = time.Now()
 		if l.noneBefore.IsZero() {
-			l.noneBefore = time.Now()
+			l.noneBefore = l.noneAt
 		}
 		news = l.none == nil && time.Since(l.noneBefore) > l.patience
 		if news {
@@ -105,10 +108,19 @@ func (l *connectionLimit) gotOne() {
 	l.noneBefore, l.none = time.Time{}, nil
 }
 
+// forgetNone ends the report if no attempt renews it: the messages may have gone to another
+// worker. It needs l.mu.
+func (l *connectionLimit) forgetNone() {
+	if time.Since(l.noneAt) > l.patience+retriedWithin {
+		l.noneBefore, l.none = time.Time{}, nil
+	}
+}
+
 // problem returns what Health reports about the pool, or nil.
 func (l *connectionLimit) problem() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.forgetNone()
 	if time.Since(l.secondAt) > l.reportFor {
 		return l.none
 	}

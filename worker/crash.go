@@ -12,28 +12,34 @@ import (
 // memory. To find them, the worker records in the database that such a suspect
 // has begun. If the record is still there later, the process that wrote it has
 // ended. A suspect runs alone, so that no other message can be blamed.
-//
-// A delivery is a suspect if it was delivered before and nothing explains why.
-// A parked message becomes one when the database shows that it began before and
-// never finished.
+// suspect.go says who is one.
 
-// recordStart records that a suspect or a parked message begins. It decides
+// recordStart records that a redelivered or a parked message begins. It decides
 // about messages that must not begin: too many crashes, or another process that
 // may still be running it.
-func (w *Worker) recordStart(ctx context.Context, j *job, alone bool) (v verdict, decided bool) {
-	if w.attempts == nil || !j.suspect && j.parked == nil || j.id() == "" {
+func (a *attempt) recordStart(j *job) (v verdict, decided bool) {
+	w, ctx := a.w, a.ctx
+	switch {
+	case w.attempts == nil || j.suspicion == trusted && j.parked == nil || j.id() == "":
 		return verdict{}, false
+	case j.suspicion == watched:
+		return w.setFlag(ctx, j)
 	}
-	was, err := w.start(ctx, j)
+	was, err := w.start(ctx, j, a.startTime())
 	if err != nil {
 		return w.notRecorded(j, "record the start of a message", err), true
 	}
 	if was.Running {
-		return verdict{decision: w.postpone(j, min(5*time.Second, w.config.StartTimeout/3)), database: dbAnswered}, true
+		pause := min(5*time.Second, w.config.StartTimeout/3)
+		if j.parked != nil { // the record ends soon after the lease did
+			pause = min(pause, inFlightPause)
+		}
+		return verdict{decision: w.postpone(j, pause), database: dbAnswered}, true
 	}
 	maxCrashes := w.config.MaxCrashes
 	if j.parked != nil {
 		maxCrashes++ // other messages ran beside it at the first crash
+		j.mayHaveFlag = j.mayHaveFlag || was.Crashed > 0
 	} else if was.Failed > j.failures.Failed {
 		j.failures = was
 	}
@@ -46,9 +52,8 @@ func (w *Worker) recordStart(ctx context.Context, j *job, alone bool) (v verdict
 			v = w.setAside(ctx, j, yekbar.ReasonAttempts, why, j.failures)
 			return v, !v.tooLarge // nobody can replay such a message, so the handler gets it again
 		}
-	case was.Crashed > 0 && !alone:
-		j.suspect = true
-		return verdict{database: dbAnswered}, true
+	case was.Crashed > 0 && !a.alone && j.parked != nil:
+		return a.afterCrash(j, was.Crashed)
 	}
 	return verdict{}, false
 }
@@ -61,11 +66,9 @@ func (w *Worker) recordStart(ctx context.Context, j *job, alone bool) (v verdict
 //     apply to a parked message, which always has a claim.
 //   - Nobody has a claim, and no transaction is writing one: that is a crash.
 //   - Otherwise Running is set. The message waits, until StartTimeout at the latest.
-func (w *Worker) start(ctx context.Context, j *job) (was yekbar.Attempts, err error) {
-	if _, left := w.leftStarts.Load(j.id()); left {
-		if err := w.clearStart(ctx, j.id()); err != nil {
-			return was, err
-		}
+func (w *Worker) start(ctx context.Context, j *job, lasts time.Duration) (was yekbar.Attempts, err error) {
+	if err := w.left.retry(ctx, j.id()); err != nil {
+		return was, err
 	}
 	ctx, cancel := recordContext(ctx)
 	defer cancel()
@@ -75,7 +78,8 @@ func (w *Worker) start(ctx context.Context, j *job) (was yekbar.Attempts, err er
 		// Without an answer the record may be there too, or may still come.
 		j.seenBefore, j.started, j.startUnanswered = true, !was.Running, err != nil
 	}
-	if begin(w.config.StartTimeout); err != nil || !was.Running {
+	begin(lasts)
+	if err != nil || !was.Running {
 		return was, err
 	}
 	switch c, known, err := w.findClaim(ctx, j.id()); {
@@ -90,7 +94,7 @@ func (w *Worker) start(ctx context.Context, j *job) (was yekbar.Attempts, err er
 		begin(0)
 	}
 	if err == nil {
-		begin(w.config.StartTimeout)
+		begin(lasts)
 	}
 	return was, err
 }
@@ -106,23 +110,12 @@ func (w *Worker) abandoned(ctx context.Context, j *job) bool {
 	return err == nil && !claimed
 }
 
-// clearStart removes the record of a start. If that fails, the worker tries again until it
-// ends, whatever becomes of the message: the record would count as a crash.
-func (w *Worker) clearStart(ctx context.Context, id string) error {
-	ctx, cancel := recordContext(ctx)
-	defer cancel()
-	err := w.attempts.ClearStart(ctx, w.p.Name(), id)
-	if err == nil {
-		w.leftStarts.Delete(id)
-	} else if _, again := w.leftStarts.Swap(id, nil); !again {
+// clearStart removes the record of a start, now or later.
+func (w *Worker) clearStart(ctx context.Context, id string) {
+	again, err := w.left.remove(ctx, id, func(ctx context.Context) error { return w.attempts.ClearStart(ctx, w.p.Name(), id) })
+	if err != nil && !again {
 		w.log.Warn("the end of an attempt can't be recorded yet; another process may count it as a crash", "message", id, "error", err)
 	}
-	return err
-}
-
-// clearLeftStarts tries again to remove such records, until one fails.
-func (w *Worker) clearLeftStarts(ctx context.Context) {
-	w.leftStarts.Range(func(id, _ any) bool { return w.clearStart(ctx, id.(string)) == nil })
 }
 
 // AttemptsCleared implements handling.AttemptWatcher.

@@ -19,6 +19,9 @@ import (
 func TestCrashes(t *testing.T) {
 	prove(t, []guarantee{
 		{"a message that kills its process, among 15 good ones", poisonAmongGoodMessages},
+		{"the same, if the broker doesn't count deliveries", func(t *testing.T, twin bool) error {
+			return poisonIn(newLab(t, func(c *broker.Capabilities) { c.Counts = false }), twin)
+		}},
 		{"a parked message that kills its process", func(t *testing.T, twin bool) error {
 			l := newLab(t, nil)
 			if twin {
@@ -80,6 +83,7 @@ func TestCrashes(t *testing.T) {
 		{"a database outage while a suspect runs is no crash", func(t *testing.T, twin bool) error {
 			l := newLab(t, nil)
 			publish(t, l.broker, messages(1)...)
+			l.useUp(1)
 			first := l.start(untilCancelled, yekbar.Config{}, worker.Config{})
 			runFor(time.Second)
 			first.kill()
@@ -109,7 +113,8 @@ func TestCrashes(t *testing.T) {
 			l.hideLook = twin
 			defer sleep(5 * time.Minute) // until the killed processes have ended
 			publish(t, l.broker, messages(1)...)
-			for range 2 { // the first delivery is no suspect, the second one is
+			l.useUp(1)
+			for range 2 { // the first kill makes a redelivered message a suspect
 				p := l.start(untilCancelled, yekbar.Config{}, worker.Config{Grace: time.Second})
 				runFor(time.Second)
 				p.kill()
@@ -152,7 +157,7 @@ func TestCrashes(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			_, stopQuick := startWorker(t, l.broker.Source(topic), look(quick), worker.Config{MaxCrashes: 1})
+			_, stopQuick := startWorker(t, l.broker.Source(topic), look(quick), worker.Config{MaxCrashes: 1, Concurrency: 1})
 			l.broker.LoseLeases(topic)
 			runFor(10 * time.Minute)
 			return errors.Join(stop(), stopQuick(), l.appliedOnce("m-1"))
@@ -161,12 +166,13 @@ func TestCrashes(t *testing.T) {
 			l := newLab(t, nil)
 			l.hideLook = true
 			publish(t, l.broker, messages(1)...)
+			l.useUp(1)
 			yc := yekbar.Config{Timeout: 30 * time.Second}
 			wc := worker.Config{MaxCrashes: 1, StartTimeout: 40 * time.Second}
 			if twin {
 				wc.StartTimeout = 0 // the default, 105 s
 			}
-			for range 2 { // the first delivery is no suspect, the second one is
+			for range 2 { // the first kill makes a redelivered message a suspect
 				p := l.start(untilCancelled, yc, wc)
 				runFor(time.Second)
 				p.kill()
@@ -188,6 +194,7 @@ func TestCrashes(t *testing.T) {
 			l.hideLook = true
 			defer sleep(5 * time.Minute) // until the killed processes have ended
 			publish(t, l.broker, messages(1)...)
+			l.useUp(1)
 			first := l.start(untilCancelled, yekbar.Config{}, worker.Config{})
 			runFor(time.Second)
 			first.kill()
@@ -242,8 +249,10 @@ func TestCrashes(t *testing.T) {
 
 // poisonAmongGoodMessages publishes 16 messages. One of them kills each process
 // that handles it.
-func poisonAmongGoodMessages(t *testing.T, twin bool) error {
-	l := newLab(t, nil)
+func poisonAmongGoodMessages(t *testing.T, twin bool) error { return poisonIn(newLab(t, nil), twin) }
+
+func poisonIn(l *lab, twin bool) error {
+	t := l.t
 	if twin {
 		l.changeDatabase = func(d *database) { d.forgetsStarts = true }
 	}
@@ -258,8 +267,8 @@ func poisonAmongGoodMessages(t *testing.T, twin bool) error {
 	if len(held) != 1 || held[0].MessageID != "m-5" || held[0].Reason != yekbar.ReasonCrash || held[0].State != yekbar.StateDead {
 		return fmt.Errorf("after %d kills, the database holds %v", kills, held)
 	}
-	if kills != 4 { // at the first one other messages ran too; then the message ran alone three times
-		return fmt.Errorf("the message killed %d processes, want 4", kills)
+	if kills != 5 { // at the first two other messages ran too; then the message ran alone three times
+		return fmt.Errorf("the message killed %d processes, want 5", kills)
 	}
 	if c := l.broker.Counts(topic); c.Acked != 16 {
 		return fmt.Errorf("the broker's counts are %+v", c)

@@ -212,7 +212,7 @@ func TestMessagesNearTheDeliveryLimit(t *testing.T) {
 			return errors.Join(p.stop(), stored(l, p, 0, "a near-limit 0", "b near-limit 0", "c near-limit 0"))
 		}},
 		{"a long outage of the database, while leases end again and again", func(t *testing.T, twin bool) error {
-			l, ms := limitedLab(t, 5, twin, func(c *broker.Capabilities) { c.Extendable = false }), messages(100)
+			l, ms := limitedLab(t, 5, twin, func(c *broker.Capabilities) { c.Extendable, c.KeyAffinity = false, true }), messages(100)
 			p, q := l.start(applyAll, yekbar.Config{}, worker.Config{}), l.start(applyAll, yekbar.Config{}, worker.Config{})
 			runFor(time.Second)
 			for _, down := range []bool{true, false} {
@@ -347,8 +347,7 @@ func (s *bufferingSource) Receive(ctx context.Context, _ int) (ds []broker.Deliv
 }
 
 // TestNoHandlerBeginsBeforeTheAdaptersBufferIsStored has a parked message that is due at the
-// start, and may kill the process. The database is fast or slow. Each stored message must run alone,
-// as its delivery would have.
+// start, and may kill the process. The database is fast or slow.
 func TestNoHandlerBeginsBeforeTheAdaptersBufferIsStored(t *testing.T) {
 	for _, hold := range []time.Duration{0, 5 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
@@ -361,11 +360,9 @@ func TestNoHandlerBeginsBeforeTheAdaptersBufferIsStored(t *testing.T) {
 			}
 			db := &database{Store: l.store, killed: new(atomic.Bool)}
 			db.holdAnswerTime.Store(int64(hold))
-			var running atomic.Int64
 			consumer, err := yekbar.NewConsumer("inventory", db, func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
-				defer running.Add(-1)
-				if n, c := running.Add(1), l.broker.Counts(topic); n > 1 || c.Acked != 8 {
-					t.Errorf("the handler of %s begins as one of %d, while the broker's counts are %+v", m.ID, n, c)
+				if c := l.broker.Counts(topic); c.Acked != 8 {
+					t.Errorf("the handler of %s begins while the broker's counts are %+v", m.ID, c)
 				}
 				sleep(time.Millisecond)
 				return apply(tx, m)

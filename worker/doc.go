@@ -27,18 +27,18 @@
 //
 // # Crashes
 //
-// A message that the broker delivers again without a known reason may have
-// killed its process. The worker handles such a message alone, and records in
-// the database that it began. After Config.MaxCrashes processes that ended
-// without finishing it, the message is dead. So a message that kills processes
-// delays the others, but never makes them dead.
+// A message that the broker delivers again may have killed its process. It runs
+// beside others, but the database records that it began. If its process ends then,
+// the message is a suspect, and runs alone from now on. After Config.MaxCrashes
+// processes that ended while it ran alone, it is dead. So by default such a message
+// ends five processes. It delays the others, but never makes them dead.
 //
 // # Delivery limits
 //
 // Some brokers give a message up after a number of deliveries
 // (broker.Capabilities.MaxAttempts), and each crash counts for every message that
 // the process had. So the worker parks a redelivered message that has used up half
-// of the limit, and acknowledges it. The message is due at once, and runs alone.
+// of the limit, and acknowledges it. The message is due at once.
 // No handler begins until such messages are stored. After that, and after the
 // start, handlers wait for more of them: up to half a second, or up to three
 // seconds if the broker delivers nothing. After 30 seconds of such waits, they take
@@ -55,12 +55,20 @@
 // When the first one must be tried again later, it is parked, and so are the
 // messages behind it. So no other key waits.
 //
+// The worker also parks the messages of a key that fill it, if their handler takes
+// 20 ms or more. Beyond about 5,000 it parks them only as they get done, and other
+// keys wait again.
+//
 // # Outages
 //
 // While the database is unavailable, the worker fetches nothing. It keeps its
 // messages, extends their leases, and tries one message at a time until the
 // database answers. While the broker is unavailable, the worker tries again to
 // receive. [Worker.Health] reports both.
+//
+// After 30 s of a database outage or a self-pause, the worker gives its deliveries
+// back, once: other processes may be well. It doesn't if the broker limits deliveries,
+// acknowledges in order or assigns keys to processes, or with Config.SingleProcess.
 //
 // # When every message fails
 //
@@ -78,7 +86,10 @@
 //
 // Up to 5,000 messages with permanent errors are parked at full speed. After a
 // success, each is dead at its next permanent error. Other errors slow the worker
-// down, because a service that the handler needs may be overloaded. For messages
+// down, because a service that the handler needs may be overloaded. But the more
+// messages have failed, the faster it tries the next, up to about 70 a second and 5,000
+// messages. It stays slow after yekbar.RetryAfter, and for unclear calls of effects that
+// may be repeated for less than an hour. For messages
 // that yekbar.JSON or yekbar.ByType can't read, see Config.FailureLimit.
 //
 // In a pause, a bad message holds up its ordering key until a message of another

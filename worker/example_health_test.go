@@ -7,13 +7,13 @@ import (
 )
 
 // An HTTP handler for a readiness probe.
-func ExampleWorker_Health() {
+func ExampleWorker_Ready() {
 	_ = ready // needs a worker that runs
 }
 
 func ready(w *worker.Worker) http.HandlerFunc {
 	return func(rw http.ResponseWriter, _ *http.Request) {
-		if err := w.Health(); err != nil {
+		if err := w.Ready(); err != nil {
 			http.Error(rw, err.Error(), http.StatusServiceUnavailable)
 		}
 	}

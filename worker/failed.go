@@ -16,9 +16,6 @@ const (
 	// inFlightPause is the delay of a message whose copy is being handled
 	// elsewhere. Most handlers end within that time.
 	inFlightPause = time.Second
-	// pausedRetry is the delay of a message that failed because of the database or
-	// the release.
-	pausedRetry = 30 * time.Second
 	// recordTimeout limits a write about a message. The end of the handlers'
 	// grace time doesn't interrupt it.
 	recordTimeout = 15 * time.Second
@@ -35,6 +32,7 @@ func recordContext(ctx context.Context) (context.Context, context.CancelFunc) {
 type verdict struct {
 	decision
 	database dbState
+	burst    burst // see probeResult
 	outage   error // the gate shuts, and the job stays untried
 }
 
@@ -108,7 +106,7 @@ func (a *attempt) failed(j *job, err error) verdict {
 	if e.cancelled {
 		return verdict{}
 	}
-	j.suspect = false // its handler has ended, and the process lives
+	j.suspicion = trusted // its handler has ended, and the process lives
 	return w.enforce(ctx, j, r, err, e.losses)
 }
 
@@ -181,7 +179,7 @@ func (w *Worker) enforce(ctx context.Context, j *job, r ruling, err error, losse
 		// Failures that don't count make the delay grow too.
 		delay = max(delay, w.config.Backoff.Pause(max(j.failures.Failed, len(j.failures.Errors), losses)))
 	}
-	waits := min(pausedRetry, w.config.Backoff.Max)
+	waits := w.uncountedDelay()
 	switch {
 	case r.reason == yekbar.ReasonBoundary && errors.Is(err, yekbar.ErrTooLarge) && j.parked == nil:
 		j.solo = true // keeps it here: another process would take it for a duplicate
@@ -200,18 +198,18 @@ func (w *Worker) enforce(ctx context.Context, j *job, r ruling, err error, losse
 			w.tooLarge.stuck.Store(j.id(), j.failures)
 		}
 	case r.fault == theDatabase:
-		w.logFailure(j, "the database doesn't fit this message", err, waits)
-		return w.parkUncounted(ctx, j, waits, w.databaseUnfit(j, err))
+		w.logUncounted(w.unfit, j, "the database doesn't fit this message", err, waits)
+		return w.parkUncounted(ctx, j, err, waits, w.databaseUnfit(j, err))
 	case r.fault == theRelease:
 		if asked {
 			waits = max(waits, delay)
 		}
 		w.counters.failed.Add(1)
-		w.logFailure(j, "the message failed, like all others; this counts as no attempt", err, waits)
+		w.logUncounted(w.broken, j, "the message failed, like all others; this counts as no attempt", err, waits)
 		if yekbar.IsPermanent(err) && w.broken.hurry() {
-			return w.parkUncounted(ctx, j, waits, dbApplied)
+			return w.parkUncounted(ctx, j, err, waits, dbApplied)
 		}
-		return w.parkUncounted(ctx, j, waits, dbSelfPaused)
+		return w.parkUncounted(ctx, j, err, waits, dbSelfPaused)
 	default:
 		w.counters.failed.Add(1)
 		w.logFailure(j, "the message failed", err, delay)
@@ -222,6 +220,9 @@ func (w *Worker) enforce(ctx context.Context, j *job, r ruling, err error, losse
 	}
 	if r.fault == theRelease && v.outage == nil {
 		v.database = dbSelfPaused
+		if harmless(err) {
+			v.burst = w.countProbe(false)
+		}
 	}
 	return v
 }
@@ -242,10 +243,13 @@ func (w *Worker) retryLater(ctx context.Context, j *job, delay time.Duration) ve
 	return w.park(ctx, j, yekbar.ReasonDelayed, delay)
 }
 
+// uncountedDelay is the delay of a message that failed because of the database or the release.
+func (w *Worker) uncountedDelay() time.Duration { return min(pausedRetry, w.config.Backoff.Max) }
+
 // parkUncounted parks a message that failed because of the database or the release. So
 // the next attempt is that of another message: this one may also be bad in itself. state
 // is for the gate.
-func (w *Worker) parkUncounted(ctx context.Context, j *job, delay time.Duration, state dbState) (v verdict) {
+func (w *Worker) parkUncounted(ctx context.Context, j *job, err error, delay time.Duration, state dbState) (v verdict) {
 	if w.holding != nil && j.id() != "" && (w.order != Strict || j.parked != nil) {
 		v = w.park(ctx, j, yekbar.ReasonDelayed, delay)
 	}
@@ -253,6 +257,9 @@ func (w *Worker) parkUncounted(ctx context.Context, j *job, delay time.Duration,
 	case v.outage != nil:
 	case v.decision == acknowledge, v.tooLarge:
 		v.database = state
+		if harmless(err) && !v.tooLarge {
+			v.burst = w.countProbe(false)
+		}
 	case w.selfPaused(): // the message stays, and the gate sets the pace
 		v = verdict{database: dbSelfPaused}
 	default:
@@ -275,11 +282,7 @@ func (w *Worker) notRecorded(j *job, what string, err error) verdict {
 	return verdict{decision: w.postpone(j, delay)}
 }
 
-// mayRetryHere reports whether one more message may wait in the worker. Waiting
-// messages take the place of others.
-func (w *Worker) mayRetryHere() bool {
-	return !w.stopped() && w.retrying.Load() < int64(max(1, w.config.Prefetch/4))
-}
+func (w *Worker) mayRetryHere() bool { return !w.stopped() && w.prefetch.mayRetryHere(w.load()) }
 
 // postpone keeps a message that was not tried away from the handlers for a short
 // time. It stays in the worker if the next message of its key would otherwise run first,
@@ -293,4 +296,14 @@ func (w *Worker) postpone(j *job, delay time.Duration) decision {
 
 func (w *Worker) logFailure(j *job, what string, err error, delay time.Duration) {
 	w.log.Warn(what, "message", j.name(), "attempt", j.failures.Failed, "again_in", delay, "error", err)
+}
+
+// logUncounted is logFailure for the failures of a streak. In a pause they can be many, so
+// most get the level Debug. Each error is also stored with its message.
+func (w *Worker) logUncounted(s *failureStreak, j *job, what string, err error, delay time.Duration) {
+	if n := s.countForLog(); n > 0 {
+		w.log.Warn(what, "message", j.name(), "attempt", j.failures.Failed, "again_in", delay, "failures", n, "error", err)
+	} else {
+		w.log.Debug(what, "message", j.name(), "attempt", j.failures.Failed, "again_in", delay, "error", err)
+	}
 }

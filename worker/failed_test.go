@@ -167,7 +167,7 @@ func TestStaysBelowTheBrokersDeliveryLimit(t *testing.T) {
 			l.hideLook = true
 			publish(t, l.broker, messages(1)...)
 			yc := yekbar.Config{Timeout: time.Minute}
-			for range 2 {
+			for range 3 {
 				p := l.start(untilCancelled, yc, worker.Config{})
 				runFor(10 * time.Second)
 				p.kill()
@@ -204,7 +204,7 @@ func TestStaysBelowTheBrokersDeliveryLimit(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			_, stop := startWorker(t, &killableSource{l.broker.Source(topic), new(atomic.Bool), twin}, consumer, worker.Config{Concurrency: 4, FailureLimit: -1})
+			_, stop := startWorker(t, &killableSource{l.broker.Source(topic), new(atomic.Bool), twin}, consumer, worker.Config{Concurrency: 4, Prefetch: 8, FailureLimit: -1})
 			runFor(3 * time.Hour)
 			store.setError(nil)
 			runFor(time.Hour)

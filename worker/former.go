@@ -30,12 +30,16 @@ const (
 	openClaimsWithin = 2 * time.Minute
 	// moveLateEvery is how often rows move that came under a former name after the rename.
 	moveLateEvery = time.Minute
+	// moveWithin is how long a move may take before it counts as blocked. It is one call for all claims.
+	moveWithin = 10 * time.Minute
+
+	movingClaims = "moving the rows of former names"
 )
 
 // names returns the former names, and then the present one.
 func (w *Worker) names() []string { return append(slices.Clone(w.config.FormerNames), w.p.Name()) }
 
-// awaitFormer waits while a worker with a former name lives. The worker is healthy
+// awaitFormer waits while a worker with a former name lives. The worker is ready
 // meanwhile: otherwise a rollout would never stop the old ones.
 func (w *Worker) awaitFormer(ctx context.Context) error {
 	if len(w.config.FormerNames) == 0 || w.operator == nil {
@@ -50,7 +54,7 @@ func (w *Worker) awaitFormer(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		w.health.clear("database")
+		w.startGoesOn("the look at the workers of former names", startPatience)
 		mayRun := silent // an outage may just have ended, so silent workers get time to write again
 		if time.Since(began) > 2*minutes.Every {
 			mayRun = stirring
@@ -65,6 +69,7 @@ func (w *Worker) awaitFormer(ctx context.Context) error {
 		}
 		if !logged {
 			logged = true
+			w.health.awaitedFormer.Store(true)
 			w.log.Info("the worker waits until those with its former name have stopped; then it moves their claims", "former", all[i].Name)
 		}
 		if !all[i].Paused {
@@ -127,6 +132,8 @@ func (w *Worker) followRenames(ctx context.Context) {
 	if w.registry == nil || len(w.config.FormerNames) == 0 && !w.paused.now() {
 		return
 	}
+	w.health.watch("rename", movingClaims, moveWithin)
+	defer w.health.unwatch("rename")
 	if err := w.takeName(ctx, yekbar.Registration{}); wasRenamed(err) {
 		w.fail(err)
 	} else {

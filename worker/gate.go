@@ -3,8 +3,6 @@ package worker
 import (
 	"sync"
 	"time"
-
-	"github.com/yekbar-go/yekbar"
 )
 
 // A dbState is what an attempt showed about the database. A larger value
@@ -19,18 +17,9 @@ const (
 	dbSelfPaused                 // the database answered, but every message fails and the consumer has paused itself
 )
 
-// After a failure, probeBackoff is the pause before the next single attempt. It
-// stays short, because the end of an outage may go unnoticed for that long.
-// While the consumer has paused itself the pause is shorter, because an attempt
-// may then fail for a reason of its own message.
-var (
-	probeBackoff     = yekbar.Backoff{Min: 500 * time.Millisecond, Max: 15 * time.Second}
-	selfPauseBackoff = yekbar.Backoff{Min: 500 * time.Millisecond, Max: 5 * time.Second}
-)
-
 // A gate is a circuit breaker. It is open while the database works. It is shut
 // while the database is unavailable or the consumer has paused itself. Then one
-// attempt at a time may pass as a probe, after a pause that grows.
+// attempt at a time may pass as a probe, after the pause of probe.go.
 type gate struct {
 	probe chan struct{} // holds one token; the owner of the token may probe
 
@@ -38,11 +27,13 @@ type gate struct {
 	reopened chan struct{} // closed when the gate opens again; nil while it is open
 	opensAt  dbState       // the least that a probe must show to open the gate
 	failures int
-	next     time.Time // when the next probe may begin
+	shutAt   time.Time
+	away     chan struct{} // closed while deliveries must go back to the broker
+	next     time.Time     // when the next probe may begin
 }
 
 func newGate() *gate {
-	g := &gate{probe: make(chan struct{}, 1)}
+	g := &gate{probe: make(chan struct{}, 1), away: make(chan struct{})}
 	g.probe <- struct{}{}
 	return g
 }
@@ -57,8 +48,8 @@ func (g *gate) shut() <-chan struct{} {
 
 // leave tells the gate what the attempt showed. It returns whether that is news: the gate
 // has opened or shut, or the attempt was a probe.
-func (g *gate) leave(s dbState, probing bool) (news bool) {
-	news = g.learn(s, probing) || probing
+func (g *gate) leave(r probeResult, probing bool) (news bool) {
+	news = g.learn(r, probing) || probing
 	if probing {
 		g.probe <- struct{}{}
 	}
@@ -66,15 +57,21 @@ func (g *gate) leave(s dbState, probing bool) (news bool) {
 }
 
 // enter waits until an attempt may be made. It returns false if stop was
-// closed, or if lost was closed while it waited. probing says that the caller has the
-// token. It must call leave in any case.
-func (g *gate) enter(stop, lost <-chan struct{}) (probing, ok bool) {
+// closed, or if lost was closed while it waited. With mayLeave, turnAway ends the wait too.
+// probing says that the caller has the token. It must call leave in any case.
+func (g *gate) enter(stop, lost <-chan struct{}, mayLeave bool) (probing, ok bool) {
 	for token, due := g.probe, (<-chan time.Time)(nil); !isClosed(stop); {
 		reopened := g.shut()
 		if reopened == nil {
 			return probing, true
 		}
+		var away <-chan struct{}
+		if mayLeave {
+			away = g.whenAway()
+		}
 		select {
+		case <-away:
+			return probing, false
 		case <-token:
 			// The pause began with the last failure, not here. Otherwise each job
 			// that loses its lease while it waits would restart the pause.
@@ -97,22 +94,21 @@ func (g *gate) enter(stop, lost <-chan struct{}) (probing, ok bool) {
 }
 
 // learn opens or shuts the gate. It returns whether that was a change.
-func (g *gate) learn(s dbState, probing bool) (changed bool) {
+func (g *gate) learn(r probeResult, probing bool) (changed bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	switch {
+	switch s := r.state; {
 	case s >= dbUnavailable:
 		changed = g.reopened == nil
 		if changed {
-			g.reopened, g.opensAt, g.failures = make(chan struct{}), dbAnswered, 0
+			g.reopened, g.opensAt, g.failures, g.shutAt = make(chan struct{}), dbAnswered, 0, time.Now()
 		}
-		backoff := probeBackoff
 		if s == dbSelfPaused {
-			g.opensAt, backoff = dbApplied, selfPauseBackoff
+			g.opensAt = dbApplied
 		}
 		if changed || probing {
 			g.failures++
-			g.next = time.Now().Add(backoff.Pause(g.failures))
+			g.next = time.Now().Add(probePause(r, g.failures))
 		}
 	case g.reopened != nil && s >= g.opensAt:
 		close(g.reopened)
@@ -121,3 +117,31 @@ func (g *gate) learn(s dbState, probing bool) (changed bool) {
 	}
 	return changed
 }
+
+// shutFor returns how long ago the gate last shut.
+func (g *gate) shutFor() time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return time.Since(g.shutAt)
+}
+
+// turnAway lets no delivery wait at the shut gate, until end is called.
+func (g *gate) turnAway() (end func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	close(g.away)
+	return func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.away = make(chan struct{})
+	}
+}
+
+// whenAway returns a channel that turnAway closes.
+func (g *gate) whenAway() <-chan struct{} {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.away
+}
+
+func (g *gate) turnsAway() bool { return isClosed(g.whenAway()) }

@@ -15,9 +15,11 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
+// TestDatabaseOutageCostsNoDelivery has a broker with a delivery limit.
 func TestDatabaseOutageCostsNoDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBroker(t, messages(200)...)
+		b := limitedLab(t, 20, false).broker
+		publish(t, b, messages(200)...)
 		var down atomic.Bool
 		down.Store(true)
 		var tries atomic.Int64
@@ -32,11 +34,11 @@ func TestDatabaseOutageCostsNoDelivery(t *testing.T) {
 		if c := b.Counts(topic); c.Deliveries != 8 || c.Held != 8 {
 			t.Errorf("during an outage of an hour, the broker's counts are %+v, want 8 deliveries, all held", c)
 		}
-		if n := tries.Load(); n > 4+500 {
-			t.Errorf("messages were tried %d times in an hour, want about one every 11 s", n)
+		if n := tries.Load(); n > 4+1100 {
+			t.Errorf("messages were tried %d times in an hour, want about one every 4 s", n)
 		}
 		down.Store(false)
-		runFor(20 * time.Second)
+		runFor(6 * time.Second)
 		if c := b.Counts(topic); c.Acked != 200 || c.Deliveries != 200 {
 			t.Errorf("after the outage, the broker's counts are %+v, want 200 deliveries, all acknowledged", c)
 		}

@@ -7,37 +7,15 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/callerror"
+	"github.com/yekbar-go/yekbar/internal/mark"
 	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/sqlerror"
 )
-
-// problems are what is wrong at the moment, by topic.
-type problems struct {
-	mu      sync.Mutex
-	byTopic map[string]error
-}
-
-func newProblems() *problems { return &problems{byTopic: map[string]error{}} }
-
-// set notes a problem. It returns whether the topic had none before.
-func (p *problems) set(topic string, err error) (first bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	first = p.byTopic[topic] == nil
-	p.byTopic[topic] = err
-	return first
-}
-
-// clear removes a problem. It returns whether there was one.
-func (p *problems) clear(topic string) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	was := p.byTopic[topic] != nil
-	delete(p.byTopic, topic)
-	return was
-}
 
 // Health returns nil if the worker is healthy, otherwise all its problems:
 //
@@ -50,15 +28,21 @@ func (p *problems) clear(topic string) bool {
 //   - the database can't store a message that must be set aside, for example
 //     because it is too large (yekbar.ErrTooLarge)
 //   - old claims can't be deleted, or deleting has not caught up for an hour
+//   - a check of the start, or the worker's bookkeeping, waits for a lock or a silent server
 //
 // Each problem has a word after the consumer's name. These are about the worker's
 // own bookkeeping:
 //
+//   - start: a check before the first message has had no answer for 15 s
 //   - hold: a message can't be parked or made dead, so it is not acknowledged
 //   - parked: parked messages can't be read
 //   - keys: their ordering keys can't be read, so new messages wait too
 //   - positions: the acknowledged position can't be stored, or the database went back
 //   - prune: old claims can't be deleted
+//
+// A problem ends with the first try that succeeds. If the worker has nothing left to try, it
+// ends within about a minute. A message that is too large is reported for two minutes after its
+// last try, and a fault of the handler for about five, so that it stops a rollout.
 //
 // A consumer that an operator has paused is healthy. Health asks neither the
 // database nor the broker, so it may be called often.
@@ -71,11 +55,23 @@ func (w *Worker) Health() error {
 	return errors.Join(errs...)
 }
 
+// Ready is Health for a readiness probe: it also fails until the checks of the start have passed.
+// A worker that waits for those of its Config.FormerNames is ready, because a rollout would
+// otherwise never stop them.
+func (w *Worker) Ready() error {
+	if isClosed(w.prepared) || w.health.awaitedFormer.Load() {
+		return w.Health()
+	}
+	return errors.Join(fmt.Errorf("yekbar/worker: consumer %q: %w", w.p.Name(), mark.ErrStarting), w.Health())
+}
+
 // problems returns the present problems, by topic. A new topic also needs an entry in problemTexts.
 func (w *Worker) problems() map[string]error {
-	w.health.mu.Lock()
-	all := maps.Clone(w.health.byTopic)
-	w.health.mu.Unlock()
+	a := w.activity()
+	all := w.health.now(a)
+	if silence := time.Since(a.answeredAt); a.running && !a.answeredAt.IsZero() && silence > w.patience() && all["database"] == nil {
+		all["database"] = fmt.Errorf("%w: no answer for %v: %s", yekbar.ErrUnavailable, silence.Round(time.Second), blockedAdvice)
+	}
 	for topic, s := range map[string]interface{ problem() error }{"environment": w.unfit, "handler": w.broken, "pool": w.connections, "connection": &w.losses, "size": &w.tooLarge} {
 		if err := s.problem(); err != nil {
 			all[topic] = err
@@ -87,15 +83,70 @@ func (w *Worker) problems() map[string]error {
 	return all
 }
 
-// noteChore reports the result of work that no message waits for. It leaves out outages,
-// which the messages themselves notice. what is the text for the log.
+func (w *Worker) activity() activity {
+	waiting := w.queue.waitingBehind() + int(w.retrying.Load()+w.tooLarge.waiting.Load())
+	jobs := sync.OnceValue(w.allJobs)
+	a := activity{
+		running: isClosed(w.prepared) && !w.stopped(),
+		paused:  w.paused.now(),
+		idle:    w.jobs.len()+w.poller.len() <= waiting && !w.gate.turnsAway(), // standAside probes without a message
+		done:    w.counters.applied.Load() + w.counters.duplicates.Load(),
+		has:     func(j *job) bool { return slices.Contains(jobs(), j) },
+	}
+	if at := w.paused.askedAt.Load(); at != nil {
+		a.answeredAt = *at
+	}
+	return a
+}
+
+// allJobs returns the parked messages and the deliveries in the worker.
+func (w *Worker) allJobs() []*job {
+	deliveries := w.jobs.all()
+	w.poller.mu.Lock()
+	defer w.poller.mu.Unlock()
+	return slices.AppendSeq(deliveries, maps.Values(w.poller.taken))
+}
+
+// patience is how long a running worker's own requests may go without an answer. They may wait
+// for the connection or the locks of a handler.
+func (w *Worker) patience() time.Duration { return recordTimeout + max(recordTimeout, w.p.Timeout()) }
+
+// heldUp reports whether the gate is shut for a cause that lasts. It can also stay shut for lack
+// of messages.
+func (w *Worker) heldUp() bool {
+	if w.gate.shut() == nil {
+		return false
+	}
+	all := w.problems()
+	return errors.Join(all["database"], all["destination"], all["environment"], all["handler"]) != nil
+}
+
+// noteChore reports the result of work that no message waits for. It leaves out outages, which
+// have topics of their own. what is the text for the log.
 func (w *Worker) noteChore(ctx context.Context, topic, what string, err error) {
-	switch {
-	case err == nil:
+	if err == nil {
 		w.health.clear(topic)
-	case ctx.Err() == nil && !outage(err) && !lostConflict(err) && w.health.set(topic, err):
+		return
+	}
+	databaseAnswers := time.Since(w.activity().answeredAt) < pauseTrusted
+	timedOut := gaveUpWaiting(err) || errors.Is(err, context.Canceled) && errors.Is(ctx.Err(), context.DeadlineExceeded) // see takeDue
+	if blocked := w.health.blockedFor(topic, databaseAnswers && timedOut); blocked >= w.patience() {
+		err = fmt.Errorf("%w; no try has got through for %v: %s", err, blocked.Round(time.Second), blockedAdvice)
+	} else if ctx.Err() != nil || outage(err) || lostConflict(err) {
+		return
+	}
+	if w.health.set(topic, err) {
 		w.log.Error(what, "error", err)
 	}
+}
+
+// gaveUpWaiting reports whether the worker or the database has ended the wait of a statement.
+func gaveUpWaiting(err error) bool {
+	switch sqlerror.StateOrNumber(err) {
+	case "55P03", "1205": // a lock timeout
+		return true
+	}
+	return errors.Is(err, yekbar.ErrInFlight) || errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, broker.ErrOutage)
 }
 
 // noteDatabase logs the beginning and the end of an outage, of the database or of
@@ -104,6 +155,7 @@ func (w *Worker) noteDatabase(state dbState, outage error) {
 	switch {
 	case state == dbUnknown:
 	case state == dbUnavailable && errors.As(outage, new(*callerror.UnreachableError)):
+		w.health.clear("database") // it has recorded the call
 		if w.health.set("destination", outage) {
 			w.log.Error("the destination can't be reached; the worker keeps its effects, and tries one at a time", "error", outage)
 		}
@@ -113,7 +165,7 @@ func (w *Worker) noteDatabase(state dbState, outage error) {
 			if busy := (*yekbar.BusyError)(nil); errors.As(outage, &busy) && busy.Connections > 0 {
 				what = "the database pool has no free connection"
 			}
-			w.log.Error(what+"; the worker keeps its messages, fetches nothing, and tries one message at a time", "error", outage)
+			w.log.Error(what+"; the worker fetches nothing, and tries one message at a time", "error", outage)
 		}
 	default:
 		if w.health.clear("database") {

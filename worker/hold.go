@@ -87,7 +87,7 @@ func (w *Worker) hold(ctx context.Context, j *job, h *yekbar.HeldMessage) (v ver
 		return w.tooLargeToHold(ctx, j, h, err), false
 	case err != nil && !errors.Is(err, yekbar.ErrChanged):
 		if !outage(err) && !lostConflict(err) {
-			w.health.set("hold", err)
+			w.health.cannotHold(j, err, w.activity())
 		}
 		return w.notRecorded(j, "store the message as "+h.Reason, err), false
 	case j.parked != nil:
@@ -112,7 +112,7 @@ func (w *Worker) store(ctx context.Context, h *yekbar.HeldMessage, version yekba
 	began := time.Now()
 	if held, err = w.holding.Hold(yekbar.IfVersion(ctx, version), h); held && err == nil {
 		w.health.clear("hold")
-		w.witnesses.add(func() string { return h.MessageID }, began)
+		w.witnesses.add(h.MessageID, began)
 		if h.State == yekbar.StateParked {
 			w.poller.expect(h.Delay)
 		}

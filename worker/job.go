@@ -26,19 +26,20 @@ type job struct {
 	since       time.Time           // from when on it counts as lag; zero: it doesn't
 	gone        <-chan struct{}     // closed when the lease is lost; nil for a parked message
 
-	leasedUntil time.Time   // of a parked message
-	tookTurn    atomic.Bool // it has asked for a turn of the rate limit
+	arrived  time.Time                   // of a delivery
+	lease    atomic.Pointer[parkedLease] // of a parked message
+	tookTurn atomic.Bool                 // it has asked for a turn of the rate limit
 
 	identify func(*yekbar.Message) (yekbar.Claim, error)
 	claim    atomic.Pointer[identity] // set by the first call of storedClaim, because it costs a hash
 
 	// The queue and the attempt that has the job use these.
-	next     decision // what becomes of it
-	before   *job     // the previous job of its key in its batch
-	outdated bool     // its whole line had lost its leases when another job came
-	suspect  bool     // it may have killed a process, so nothing runs beside it
-	solo     bool     // it shares no batch: it is parked, was claimed ahead, or may have made a batch fail
-	wasAhead bool     // takeAhead has returned it
+	next      decision  // what becomes of it
+	before    *job      // the previous job of its key in its batch
+	outdated  bool      // its whole line had lost its leases when another job came
+	suspicion suspicion // whether it may have killed a process
+	solo      bool      // it shares no batch: for example, it is parked, or may have made a batch fail
+	wasAhead  bool      // takeAhead has returned it
 
 	// urgent: it must be stored before the broker gives it up, see delivery_limit.go.
 	urgent   atomic.Bool
@@ -51,6 +52,7 @@ type job struct {
 	seenBefore      bool            // it was delivered or tried before, so the database may have a record of it
 	started         bool            // the database may have a record that this attempt has begun
 	startUnanswered bool            // the last request for that record got no answer
+	mayHaveFlag     bool            // see suspect.go
 	crashProven     bool            // the crash of its last process is recorded; done once
 
 	extendFailed atomic.Bool // the broker didn't confirm the last extension of its lease
@@ -82,8 +84,9 @@ func (w *Worker) newJob(d broker.Delivery) *job {
 	case w.order == ByKey && j.m != nil:
 		j.key = j.m.OrderingKey
 	}
-	j.suspect = j.seenBefore && j.undecodable == nil && w.attempts != nil
 	j.urgent.Store(w.nearsLimit(d))
+	j.suspicion = w.firstSuspicion(j)
+	j.mayHaveFlag = j.suspicion != trusted && n != 2 // a first delivery hardly ever sets one
 	j.last = w.caps.MaxAttempts > 0 && n >= w.caps.MaxAttempts
 	if s, ok := d.(broker.Stamped); ok {
 		j.since = s.ReceivedAt()
@@ -93,9 +96,9 @@ func (w *Worker) newJob(d broker.Delivery) *job {
 }
 
 // newParkedJob makes a job of a parked message.
-func newParkedJob(h *yekbar.HeldMessage) *job {
+func newParkedJob(h *yekbar.HeldMessage, leasedUntil time.Time) *job {
 	j := &job{parked: h, m: &h.Message, solo: true, failures: yekbar.Attempts{Failed: h.Attempts, Errors: h.Errors}}
-	j.suspect = h.Reason == yekbar.ReasonNearLimit // as its delivery was
+	j.lease.Store(&parkedLease{due: h.Due, until: leasedUntil})
 	j.claim.Store(&identity{Claim: yekbar.Claim{Consumer: h.Consumer, MessageID: h.MessageID, Fingerprint: h.Fingerprint}})
 	return j
 }
@@ -153,7 +156,7 @@ func (j *job) deliveries() int {
 }
 
 // joinsBatch reports whether the job may share a batch with others.
-func (j *job) joinsBatch() bool { return !j.solo && !j.suspect && !j.urgent.Load() }
+func (j *job) joinsBatch() bool { return !j.solo && j.suspicion == trusted && !j.urgent.Load() }
 
 // name returns the ID by which a log names the message.
 func (j *job) name() string {
@@ -202,11 +205,11 @@ func (s *jobSet) len() int {
 	return len(s.jobs)
 }
 
-// size returns the bytes of all jobs.
-func (s *jobSet) size() int {
+// size returns the number of jobs, and their bytes.
+func (s *jobSet) size() (n, bytes int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.bytes
+	return len(s.jobs), s.bytes
 }
 
 // all returns the jobs, the oldest first.

@@ -23,6 +23,7 @@ type heldKeys struct {
 	reading chan struct{} // full during a read; serializes reads, so that an older result never replaces a newer one
 	partial atomic.Bool   // there are many
 	count   keyCount
+	hot     hotKeys
 
 	mu      sync.Mutex
 	version uint64            // grows with each added key
@@ -30,7 +31,7 @@ type heldKeys struct {
 }
 
 func newHeldKeys() *heldKeys {
-	return &heldKeys{reading: make(chan struct{}, 1), added: map[string]uint64{}}
+	return &heldKeys{reading: make(chan struct{}, 1), added: map[string]uint64{}, hot: hotKeys{byKey: map[string]hotKey{}}}
 }
 
 func (k *heldKeys) add(key string) {
@@ -171,9 +172,9 @@ func (w *Worker) keyIsHeld(j *job) bool {
 	return w.order == ByKey && j.key != "" && w.keys.has(j.key)
 }
 
-// parkBehindKey parks a message whose ordering key is held.
+// parkBehindKey parks a message whose ordering key is held, or hot.
 func (w *Worker) parkBehindKey(ctx context.Context, j *job) (v verdict, decided bool) {
-	if !w.keyIsHeld(j) || j.id() == "" {
+	if !w.keyIsHeld(j) && !w.becomesHot(j) || j.id() == "" {
 		return verdict{}, false
 	}
 	switch known, err := w.hasClaim(ctx, j.id()); {
@@ -182,9 +183,13 @@ func (w *Worker) parkBehindKey(ctx context.Context, j *job) (v verdict, decided 
 	case known:
 		return verdict{}, false // a duplicate: the consumer finds that out
 	}
+	if wait := w.keys.hot.take(j.key); wait > 0 {
+		return verdict{decision: retryHere(wait), database: dbAnswered}, true
+	}
 	v = w.park(ctx, j, yekbar.ReasonBehindKey, 0)
 	if v.outage == nil && w.selfPaused() && (w.gate.shut() != nil || !w.broken.hurry()) {
-		v.database = dbSelfPaused // keeps the pace slow; otherwise the key's whole backlog would be parked
+		// It counts as a probe. Otherwise the key's whole backlog would be parked.
+		v.database, v.burst = dbSelfPaused, w.countProbe(true)
 	}
 	return v, true
 }

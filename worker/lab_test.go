@@ -181,6 +181,7 @@ type database struct {
 	down   atomic.Bool // no call reaches the database
 
 	holdHangs        atomic.Bool  // Hold doesn't answer
+	hidesPause       atomic.Bool  // Paused finds the database unavailable
 	forgetsStarts    bool         // Start records nothing
 	forgetsFailures  bool         // AddFailure records nothing
 	forgetsPositions bool         // SavePositions records nothing
@@ -310,6 +311,9 @@ func (d *database) Claim(ctx context.Context, consumer, id string) (yekbar.Claim
 func (d *database) Paused(ctx context.Context, consumer string) (yekbar.Actor, bool, error) {
 	if err := d.unavailable(); err != nil {
 		return yekbar.Actor{}, false, err
+	}
+	if d.hidesPause.Load() {
+		return yekbar.Actor{}, false, yekbar.ErrUnavailable
 	}
 	return d.Store.Paused(ctx, consumer)
 }

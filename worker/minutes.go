@@ -38,6 +38,7 @@ var problemTexts = map[string]string{
 	"rename":      "rows of a former name can't be moved",
 	"retention":   "deleting old claims doesn't keep up",
 	"size":        "a message is too large for the database",
+	"start":       "a check of the start gets no answer",
 	"stuck":       "handlers are stuck",
 }
 
@@ -122,10 +123,7 @@ func (w *Worker) lag(heldUp bool) (lag time.Duration, known bool) {
 	if time.Since(time.Unix(0, at)) <= recent {
 		lag, known = time.Duration(w.arrival.age.Load()), true
 	}
-	w.poller.mu.Lock()
-	jobs := slices.Collect(maps.Values(w.poller.taken))
-	w.poller.mu.Unlock()
-	for _, j := range append(jobs, w.jobs.all()...) {
+	for _, j := range w.allJobs() {
 		if !j.since.IsZero() {
 			lag, known = max(lag, time.Since(j.since)), true
 		}

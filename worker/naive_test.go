@@ -190,14 +190,14 @@ var requirements = []requirement{
 		}
 		return nil
 	}},
-	{"a database outage costs no delivery", nackInOutage, func(start startFunc) error {
+	{"a database outage costs one delivery at most", nackInOutage, func(start startFunc) error {
 		b := brokerWithOneMessage()
 		stop := start(b.Source(topic), func(context.Context, *yekbar.Message) error { return yekbar.ErrUnavailable })
 		runFor(10 * time.Minute)
 		n := b.Counts(topic).Deliveries
 		stop()
-		if n != 1 {
-			return fmt.Errorf("the message was delivered %d times, want once", n)
+		if n > 2 {
+			return fmt.Errorf("the message was delivered %d times, want twice at most", n)
 		}
 		return nil
 	}},

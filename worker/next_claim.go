@@ -56,7 +56,8 @@ func (q *queue) takeAhead() *job {
 		return nil
 	}
 	copy(q.ready[1:], q.ready[:i])
-	q.ready, j.solo, j.wasAhead = q.ready[1:], true, true
+	pop(&q.ready)
+	j.solo, j.wasAhead = true, true
 	return j
 }
 

@@ -29,8 +29,7 @@ const (
 
 // A poller takes parked messages from the database when they are due.
 type poller struct {
-	few    int // look again as soon as no more than this many are in the worker, beside those taken ahead
-	ahead  lookahead
+	few    int           // look again as soon as no more than this many are in the worker, beside those taken ahead
 	pause  time.Duration // the longest pause between two looks
 	wake   chan struct{} // look at once
 	keysAt time.Time     // when the held keys are read next; only poll uses it
@@ -64,21 +63,25 @@ func (p *poller) expect(delay time.Duration) {
 	}
 }
 
-// take returns false if the message is in this worker already.
+// take returns false if the message is in this worker already. That job gets the new lease.
 func (p *poller) take(j *job) (ok bool) {
 	j.taken = j.id() + string(j.parked.ContentVersion()) // a user's store may leave Version empty
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if ok = p.taken[j.taken] == nil; ok {
-		p.taken[j.taken] = j
+	if first := p.taken[j.taken]; first != nil {
+		first.lease.Store(j.lease.Load())
+		return false
 	}
-	return ok
+	p.taken[j.taken] = j
+	return true
 }
 
-func (p *poller) release(j *job) {
+// release forgets a job. ahead is how many the worker takes ahead.
+func (p *poller) release(j *job, ahead int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if delete(p.taken, j.taken); len(p.taken) <= p.few+p.ahead.now() {
+	delete(p.taken, j.taken)
+	if len(p.taken) <= p.few+ahead {
 		signal(p.wake)
 	}
 }
@@ -93,7 +96,7 @@ func (p *poller) len() int {
 func (w *Worker) poll(ctx context.Context) {
 	idle := pollMin
 	for {
-		room := w.config.Concurrency + w.poller.ahead.now() - w.poller.len()
+		room := w.config.Concurrency + w.prefetch.effectsAhead(w.pace.now()) - w.poller.len()
 		switch {
 		case w.paused.now():
 			room = 0
@@ -103,8 +106,12 @@ func (w *Worker) poll(ctx context.Context) {
 			room = min(room, 1-min(1, w.jobs.len()+w.poller.len()))
 		}
 		idle = min(2*idle, w.poller.pause)
-		if room > 0 && w.takeParked(ctx, room) > 0 {
+		switch {
+		case room <= 0:
+		case w.takeParked(ctx, room) > 0:
 			idle = pollMin
+		case w.letOthersLook(ctx):
+			continue
 		}
 		select {
 		case <-time.After(idle):
@@ -116,6 +123,21 @@ func (w *Worker) poll(ctx context.Context) {
 	}
 }
 
+// letOthersLook waits for standBack if this worker's messages all fail. It reports whether
+// it has, and ctx goes on.
+func (w *Worker) letOthersLook(ctx context.Context) bool {
+	reopened := w.gate.shut()
+	if reopened == nil || w.config.SingleProcess || w.broken.problem() == nil && w.unfit.problem() == nil {
+		return false
+	}
+	select {
+	case <-time.After(standBack(w.performsEffects(), w.uncountedDelay())):
+	case <-reopened:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
 // takeParked puts up to limit due messages into the queue, and returns how many.
 func (w *Worker) takeParked(ctx context.Context, limit int) (n int) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
@@ -125,19 +147,20 @@ func (w *Worker) takeParked(ctx context.Context, limit int) (n int) {
 		limit, err = w.nearTurns(ctx, limit)
 	}
 	var hs []*yekbar.HeldMessage
-	leasedUntil := time.Now().Add(w.parkedLease())
+	leasedUntil := time.Now().Add(w.leaseTime())
 	if err == nil && limit > 0 {
+		had := w.poller.len()
 		hs, err = w.takeDue(ctx, limit)
+		w.rate.idle = had+len(hs) == 0
 	}
 	if err == nil {
-		hs, err = w.unlessRevived(ctx, hs)
+		hs, err = w.unlessRevived(ctx, hs, leasedUntil)
 	}
 	if w.noteChore(ctx, "parked", "parked messages can't be read", err); err != nil {
 		return 0
 	}
 	for _, h := range hs {
-		j := newParkedJob(h)
-		j.leasedUntil = leasedUntil
+		j := newParkedJob(h, leasedUntil)
 		if j.since = w.plannedAt(h); w.poller.take(j) {
 			w.noteArrival(j)
 			w.carryOut(w.queue.add(j))
@@ -159,15 +182,15 @@ func (w *Worker) takeDue(ctx context.Context, limit int) ([]*yekbar.HeldMessage,
 		wait.For(taking, takeGrace)
 		cancel()
 	})()
-	return w.holding.TakeDue(taking, w.p.Name(), limit, w.parkedLease())
+	return w.holding.TakeDue(taking, w.p.Name(), limit, w.leaseTime())
 }
 
 // releaseParked ends the job of a parked message. A stopping worker makes the message due
-// again. Otherwise other workers would wait for StartTimeout.
+// again. Otherwise other workers would wait for the end of its lease.
 func (w *Worker) releaseParked(j *job) {
-	w.poller.release(j)
-	signal(w.jobs.freed) // room counts parked messages too
-	if j.next == acknowledge {
+	w.poller.release(j, w.prefetch.effectsAhead(w.pace.now()))
+	signal(w.jobs.freed)                             // room counts parked messages too
+	if j.next == acknowledge || j.leaseLeft() <= 0 { // after its lease it is due, or another worker's
 		return
 	}
 	again := w.heldMessage(j, j.parked.Reason, nil)
@@ -175,7 +198,7 @@ func (w *Worker) releaseParked(j *job) {
 		ctx, cancel := context.WithTimeout(w.settleContext, recordTimeout)
 		defer cancel()
 		if _, err := w.holding.Hold(yekbar.IfVersion(ctx, again.Version), again); err != nil && !errors.Is(err, yekbar.ErrChanged) {
-			w.log.Warn("a parked message could not be put back; other workers take it after StartTimeout", "message", again.MessageID, "error", err)
+			w.log.Warn("a parked message could not be put back; other workers take it when its lease ends", "message", again.MessageID, "error", err)
 		}
 	})
 }

@@ -49,6 +49,13 @@ func (p *operatorPause) receiveContext(ctx context.Context) (context.Context, co
 	return ctx, cancel
 }
 
+// endReceive ends the running call of Receive, as a pause does.
+func (p *operatorPause) endReceive() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.cancelReceive()
+}
+
 func (p *operatorPause) set(paused bool) (changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -131,10 +138,27 @@ func (w *Worker) checkName(ctx context.Context, j *job) (v verdict, decided bool
 	return verdict{}, decided
 }
 
-// refreshPause asks again if the last answer is old, as after a freeze or an outage. It returns
-// only an outage.
+// TransactionBegins implements handling.NameWatcher. A retry, or the rest of a batch, may come
+// long after checkName. Cancelled jobs stay untried, so checkName decides about them again.
+func (a *attempt) TransactionBegins(consumer string) {
+	w := a.w
+	if consumer != w.p.Name() || w.performsEffects() { // a call that was made must be recorded
+		return
+	}
+	if w.paused.isOld() && outage(w.askPaused(a.ctx)) || w.paused.renamed.Load() {
+		a.cancel(nil)
+	}
+}
+
+// isOld reports whether the last answer counts no more, as after a freeze or an outage.
+func (p *operatorPause) isOld() bool {
+	asked := p.askedAt.Load()
+	return asked != nil && time.Since(*asked) > pauseTrusted
+}
+
+// refreshPause asks again if the last answer is old. It returns only an outage.
 func (w *Worker) refreshPause(ctx context.Context, j *job) error {
-	if asked := w.paused.askedAt.Load(); asked == nil || time.Since(*asked) <= pauseTrusted {
+	if !w.paused.isOld() {
 		return nil
 	}
 	if w.looker != nil && j.undecodable == nil { // a claim that is rolled back tells why the database is unavailable, as an attempt does

@@ -22,6 +22,8 @@ const (
 	positionsLook = 20_000
 	// firstLook is that number if no position is stored.
 	firstLook = 1000
+
+	lookingForRestore = "the look for a restored database"
 )
 
 // checkPositions returns ErrBehindBroker if the database was restored, or failed
@@ -31,6 +33,7 @@ func (w *Worker) checkPositions(ctx context.Context) error {
 	if !w.seesAcknowledged() {
 		return nil
 	}
+	w.health.watch("start", lookingForRestore, startPatience)
 	saved, err := w.positions.Positions(ctx, w.p.Name())
 	if err != nil {
 		return err
@@ -39,6 +42,7 @@ func (w *Worker) checkPositions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	w.health.watch("start", lookingForRestore, longStep)
 	ctx = broker.WithWatermark(ctx, watermark) // a waiting message can hold the position back for so long
 	if w.config.TakesOver != "" {
 		w.logHiddenGap(ctx, saved)
@@ -79,6 +83,7 @@ func (w *Worker) firstUnclaimed(ctx context.Context, saved map[string]string) (s
 		if err != nil {
 			return "", err
 		}
+		w.startGoesOn(lookingForRestore, longStep)
 		if known, err := isStored(k); err != nil || !known {
 			return k.id, err
 		}
@@ -91,7 +96,7 @@ func (w *Worker) firstUnclaimed(ctx context.Context, saved map[string]string) (s
 // then show where messages are missing.
 func (w *Worker) savePosition(ctx context.Context) {
 	// A healthy worker's gate can stay shut for lack of messages, and yekbar recover waits for the position.
-	if w.gate.shut() != nil && w.Health() != nil || w.failure.Load() != nil {
+	if w.heldUp() || w.failure.Load() != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)

@@ -4,29 +4,40 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/late"
 	"github.com/yekbar-go/yekbar/internal/wait"
+)
+
+const (
+	// startPatience is how long a few statements of the start may take before Health reports them.
+	startPatience = 15 * time.Second
+	// longStep is that time for a step that reads many messages. A quick one is repeated after it,
+	// because its connection may be dead.
+	longStep = time.Minute
 )
 
 // prepare makes the checks that must pass before the first message. While the
 // database or the broker is unavailable, it waits.
 func (w *Worker) prepare(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{
-		w.checkStore,
-		w.checkRate,
-		w.checkSettings, // before the wait, so that a refusal stops a rollout
-		w.checkRivals,
-		w.reportLoss,
+		w.quick("the check of the tables", w.checkStore),
+		w.quick("the check of the rate limit", w.checkRate),
+		w.openSource,
+		w.quick("the check of the settings", w.checkSettings), // before the wait, so that a refusal stops a rollout
+		w.quick("the look for other consumers", w.checkRivals),
+		w.quick("the look for a noted loss", w.reportLoss),
 		w.register,
 		w.checkPositions,
-		w.readWindow,
-		w.storeSettings,
-		w.checkRivals,
-		w.readKeys,
-		w.resumeSelfPause,
-		w.readPaused,
+		w.quick("moving the watermark", w.readWindow),
+		w.quick("storing the settings", w.storeSettings),
+		w.quick("the look for other consumers", w.checkRivals),
+		w.quick("reading the held keys", w.readKeys),
+		w.quick("the look for a pause", w.resumeSelfPause),
+		w.quick("the look for a pause", w.readPaused),
 	} {
 		if err := w.untilAnswered(ctx, step); err != nil || ctx.Err() != nil {
 			return err
@@ -40,24 +51,54 @@ func (w *Worker) prepare(ctx context.Context) error {
 // passed. One of them looks for a restored database, so start the workers of effects after it.
 func (w *Worker) Prepared() <-chan struct{} { return w.prepared }
 
+// quick returns a step of a few statements, which Health watches.
+func (w *Worker) quick(what string, step func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		w.health.watch("start", what, startPatience)
+		limited, cancel := context.WithTimeout(ctx, longStep)
+		defer cancel()
+		err := step(limited)
+		if err != nil && limited.Err() != nil {
+			return fmt.Errorf("%s: %w: %s", what, limited.Err(), blockedAdvice)
+		}
+		return err
+	}
+}
+
+// startGoesOn notes that a long step has got an answer.
+func (w *Worker) startGoesOn(what string, patience time.Duration) {
+	w.health.clear("database")
+	w.health.clear("broker")
+	w.health.watch("start", what, patience)
+}
+
 // untilAnswered repeats a step while the database or the broker is unavailable.
 // Every step may be repeated, also after a COMMIT without an answer. It returns
 // nil if ctx has ended.
 func (w *Worker) untilAnswered(ctx context.Context, step func(context.Context) error) error {
 	for failures := 1; ; failures++ {
 		err := step(ctx)
+		w.health.unwatch("start")
+		down, up := "database", "broker"
+		if errors.Is(err, broker.ErrOutage) {
+			down, up = up, down
+		}
+		w.health.clear(up)
 		switch {
 		case err == nil || ctx.Err() != nil:
-			w.health.clear("database")
+			w.health.clear(down)
 			return nil //nolint:nilerr // the worker is stopping, so an unfinished check doesn't matter
 		case lostConflict(err):
+			if w.health.blockedFor(down, true) >= startPatience || gaveUpWaiting(err) {
+				w.health.set(down, err)
+			}
 			w.log.Info("a step before the first message met another transaction; it is tried again", "error", err)
 		case !outage(err):
 			return fmt.Errorf("yekbar/worker: consumer %q: %w", w.p.Name(), err)
-		case w.health.set("database", err):
-			w.log.Error("the database or the broker is unavailable; the worker waits for it before the first message", "error", err)
+		case w.health.set(down, err):
+			w.log.Error("the "+down+" is unavailable; the worker waits for it before the first message", "error", err)
 		}
-		if !wait.For(ctx, probeBackoff.Pause(failures)) {
+		if !wait.For(ctx, late.Backoff.Pause(failures)) {
 			return nil
 		}
 	}
@@ -83,17 +124,37 @@ func (w *Worker) checkStore(ctx context.Context) error {
 	return nil
 }
 
+// openSource replaces the stand-in of a source whose broker was down at the start.
+func (w *Worker) openSource(ctx context.Context) error {
+	standIn, ok := w.source.(*late.Source)
+	if !ok {
+		return nil
+	}
+	if err := standIn.Problem(); err != nil { // before the try, which may take long
+		w.health.set("broker", err)
+	}
+	source, err := standIn.Try(ctx)
+	if err != nil {
+		return err
+	}
+	return errors.Join(w.useSource(source), standIn.Accept())
+}
+
 // register stores which consumer reads which subscription, and moves the claims
 // of former names.
 func (w *Worker) register(ctx context.Context) error {
 	if w.registry == nil {
 		return nil
 	}
+	w.health.watch("start", "the registration", startPatience)
 	if err := w.findOtherConsumers(ctx); err != nil {
 		return err
 	}
 	if err := w.awaitFormer(ctx); err != nil { // in this step, so that it looks again after an outage
 		return err
+	}
+	if len(w.config.FormerNames) > 0 {
+		w.health.watch("start", movingClaims, moveWithin)
 	}
 	return w.takeName(ctx, yekbar.Registration{Subscription: w.caps.Subscription, FormerNames: w.config.FormerNames})
 }

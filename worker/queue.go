@@ -54,15 +54,29 @@ func newQueue(shareKey bool) *queue {
 }
 
 // arriving says that received jobs are not added yet, until done is called. If a job goes
-// back to the broker meanwhile, those of its key follow it, as they would in its line.
-func (q *queue) arriving() (done func()) {
-	set := func(keys map[string]bool) {
+// back to the broker meanwhile, or loses its lease, those of its key follow it, as they would
+// in its line.
+func (q *queue) arriving(jobs ...*job) (done func()) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.givenBack = map[string]bool{}
+	for _, j := range jobs {
+		outdateIfLost(q.lines[j.key])
+	}
+	return func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		q.givenBack = keys
+		q.givenBack = nil
 	}
-	set(map[string]bool{})
-	return func() { set(nil) }
+}
+
+// outdateIfLost is called for a line when another job of its key arrives; see mayGoOnWithout.
+func outdateIfLost(line []*job) {
+	if !slices.ContainsFunc(line, func(j *job) bool { return !j.lost() }) {
+		for _, lost := range line {
+			lost.outdated = true
+		}
+	}
 }
 
 // The methods add, finish, retry and close return the jobs that leave the queue or must
@@ -85,10 +99,8 @@ func (q *queue) add(j *job) []*job {
 	if q.lines[j.key] = append(line, j); len(line) == 0 {
 		return q.move(j, nil)
 	}
-	if !slices.ContainsFunc(line, func(j *job) bool { return !j.lost() }) {
-		for _, lost := range line {
-			lost.outdated = true
-		}
+	if q.givenBack == nil || j.parked != nil { // otherwise it has arrived earlier
+		outdateIfLost(line)
 	}
 	if q.behind++; j.urgent.Load() {
 		return q.hurry(line)
@@ -107,9 +119,8 @@ func (q *queue) take(n int) batch {
 		case len(q.suspects) > 0:
 			// No other batch begins, so the suspect soon runs alone.
 			if q.running == 0 {
-				b := batch{jobs: q.suspects[:1:1], alone: true}
-				q.suspects, q.running, q.alone = q.suspects[1:], 1, true
-				return b
+				q.running, q.alone = 1, true
+				return batch{jobs: []*job{pop(&q.suspects)}, alone: true}
 			}
 		case len(q.ready) > 0:
 			q.running++
@@ -118,6 +129,14 @@ func (q *queue) take(n int) batch {
 		q.changed.Wait()
 	}
 	return batch{}
+}
+
+// pop removes the first job of a list. It clears the slot, which would keep the payload alive.
+func pop(jobs *[]*job) *job {
+	j := (*jobs)[0]
+	(*jobs)[0] = nil
+	*jobs = (*jobs)[1:]
+	return j
 }
 
 // halted reports whether no batch may begin. It needs q.mu.
@@ -130,7 +149,7 @@ func (q *queue) takeReady(n int) (jobs []*job) {
 		if !j.joinsBatch() && len(jobs) > 0 {
 			break
 		}
-		if jobs, q.ready = append(jobs, j), q.ready[1:]; !j.joinsBatch() {
+		if jobs = append(jobs, pop(&q.ready)); !j.joinsBatch() {
 			break
 		}
 		line := q.lines[j.key]
@@ -206,7 +225,7 @@ func (q *queue) move(j *job, out []*job) []*job {
 			q.urgentChanged.Broadcast()
 			return out
 		default:
-			if j.suspect {
+			if j.suspicion == suspect {
 				q.suspects = append(q.suspects, j)
 			} else {
 				q.ready = append(q.ready, j)
@@ -224,7 +243,7 @@ func (q *queue) move(j *job, out []*job) []*job {
 					f.next = drop
 				}
 			}
-			if q.givenBack != nil && slices.ContainsFunc(q.lines[j.key], func(j *job) bool { return j.next != drop }) {
+			if q.givenBack != nil {
 				q.givenBack[j.key] = true
 			}
 			out, q.behind, followers = append(out, followers...), q.behind-len(followers), nil
@@ -233,6 +252,7 @@ func (q *queue) move(j *job, out []*job) []*job {
 			delete(q.lines, j.key)
 			return out
 		}
+		q.lines[j.key][0] = nil // see pop
 		q.lines[j.key], j = followers, followers[0]
 		q.behind--
 	}
@@ -269,6 +289,13 @@ func (q *queue) waitingBehind() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.behind
+}
+
+// lineLength returns how many jobs a key has.
+func (q *queue) lineLength(key string) int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.lines[key])
 }
 
 // pause keeps new batches from starting, or allows them again.

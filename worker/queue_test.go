@@ -2,6 +2,7 @@ package worker
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
@@ -126,5 +127,34 @@ func TestAnArrivingJobFollowsItsKeyBackToTheBroker(t *testing.T) {
 	}
 	if done(); len(q.add(&job{key: "k"})) > 0 {
 		t.Error("the next delivery of the key goes back too")
+	}
+}
+
+// Only a job that was received after the loss of its line has the broker's new order.
+func TestALeaseEndsWhileTheNextJobOfItsKeyArrives(t *testing.T) {
+	for events, stays := range map[string]bool{
+		"lose arrive add end": true,
+		"lose arrive end add": true,
+		"arrive lose add end": false,
+		"arrive lose end add": false,
+	} {
+		q, gone, second := newQueue(false), make(chan struct{}), &job{key: "k"}
+		q.add(&job{key: "k", gone: gone})
+		running := q.take(1)
+		for event := range strings.FieldsSeq(events) {
+			switch event {
+			case "lose":
+				close(gone)
+			case "arrive":
+				q.arriving(second)
+			case "add":
+				q.add(second)
+			case "end":
+				q.finish(running)
+			}
+		}
+		if got := second.next == untried; got != stays {
+			t.Errorf("%s: the second job stays: %v, want %v", events, got, stays)
+		}
 	}
 }

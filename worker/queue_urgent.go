@@ -20,9 +20,7 @@ func (q *queue) takeUrgent() batch {
 		}
 		q.urgentChanged.Wait()
 	}
-	b := batch{jobs: q.urgent[:1:1], urgent: true}
-	q.urgent = q.urgent[1:]
-	return b
+	return batch{jobs: []*job{pop(&q.urgent)}, urgent: true}
 }
 
 // hurry makes the jobs in front of an urgent one urgent too, because they must be stored

@@ -9,7 +9,7 @@ import (
 
 // An effect with a rate limit needs a turn for each attempt. The backlog stays in the
 // database, untouched: the poller leases only the effects whose turns are near. These wait
-// before their start is recorded, so they have nothing but a lease, like those of ahead.go.
+// before their start is recorded, so they have nothing but a lease, like those taken ahead.
 
 // turnWithin is the least time that a lease leaves for that wait.
 const turnWithin = 10 * time.Second
@@ -24,6 +24,7 @@ type rateLimit struct {
 	store    yekbar.RateStore // nil: no limit
 	interval time.Duration
 	paused   bool // as last logged; only poll uses it
+	idle     bool // at the last look no effect was due, and the worker had none; only poll uses it
 }
 
 // checkRate makes sure that the tables can keep the rate limit.
@@ -40,19 +41,14 @@ func (w *Worker) readRate(ctx context.Context) (yekbar.EffectRate, error) {
 	return w.rate.store.ReadRate(ctx, w.p.Name())
 }
 
-// parkedLease returns for how long the worker leases a parked message.
-func (w *Worker) parkedLease() time.Duration {
-	if w.rate.store == nil {
-		return w.config.StartTimeout
-	}
-	return max(w.config.StartTimeout, turnWithin+w.p.Timeout())
-}
-
 // nearTurns lowers limit to the number of effects that can get a turn before the
 // poller's next look.
 func (w *Worker) nearTurns(ctx context.Context, limit int) (int, error) {
 	if w.rate.store == nil {
 		return limit, nil
+	}
+	if w.rate.idle && !w.rate.paused { // saves a read each second; one effect can wait for its turn here
+		return 1, nil
 	}
 	unserved := w.poller.withoutTurn()
 	r, err := w.readRate(ctx)
@@ -110,10 +106,14 @@ func (w *Worker) awaitTurn(ctx context.Context, j *job) (v verdict, decided bool
 }
 
 // takeTurn takes the next turn if it is free now, or if an attempt that begins then ends
-// within the job's lease.
+// within the job's lease. A lease that is renewed must only last until the turn.
 func (w *Worker) takeTurn(ctx context.Context, j *job) (wait time.Duration, taken bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	defer j.tookTurn.Store(true)
-	return w.rate.store.TakeTurn(ctx, w.p.Name(), w.rate.interval, max(0, time.Until(j.leasedUntil)-w.p.Timeout()))
+	within := j.leaseLeft() - w.p.Timeout()
+	if w.renewing != nil {
+		within = j.leaseLeft() - time.Second
+	}
+	return w.rate.store.TakeTurn(ctx, w.p.Name(), w.rate.interval, max(0, within))
 }

@@ -7,28 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
-
-// behindFactor limits the deliveries that wait behind another one of their
-// ordering key, as a multiple of Config.Prefetch.
-const behindFactor = 8
-
-const (
-	// prefetchBytes is how many bytes of deliveries a worker fetches ahead. Beyond
-	// that it fetches only one for each handler that has nothing to do.
-	prefetchBytes = 256 << 20
-	// maxHeldBytes is where that ends too, if most of the deliveries are waiting.
-	maxHeldBytes = 1 << 30
-	// firstSize is the size that deliveries are assumed to have before the first one.
-	firstSize = 1 << 20
-)
-
-// receiveBackoff is the pause between calls of Receive while the broker is
-// unavailable.
-var receiveBackoff = yekbar.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.Second}
 
 // quietReceive is how long Receive may wait for a message after an outage. If it
 // then returns neither a message nor an outage, the broker is available again.
@@ -48,14 +29,17 @@ func (w *Worker) receive(ctx context.Context) error {
 		failures = 0
 	}
 	for {
-		limit := w.room(ctx, size)
+		limit, grown := w.room(ctx, size)
 		if limit == 0 {
 			return nil
 		}
 		untilPause, cancel := w.paused.receiveContext(ctx)
 		receiving, stop := untilPause, cancel
-		if failures > 0 {
+		switch {
+		case failures > 0:
 			receiving, stop = context.WithTimeout(untilPause, quietReceive)
+		case grown: // what comes after a rest may be slow
+			receiving, stop = context.WithTimeout(untilPause, paceLasts)
 		}
 		enqueued := func() {}
 		if urgent {
@@ -97,16 +81,19 @@ func (w *Worker) receive(ctx context.Context) error {
 
 // enqueue puts deliveries into the queue, and returns their size.
 func (w *Worker) enqueue(ctx context.Context, ds []broker.Delivery) (bytes int) {
-	if w.order == ByKey {
-		defer w.queue.arriving()() // reading the keys takes time
-	}
-	jobs := make([]*job, len(ds))
+	jobs, now := make([]*job, len(ds)), time.Now()
+	// After a rest the size of adaptive batches is outdated, and one handler would get all.
+	rested := w.batchSize.adaptive && w.batchSize.now() > 1 && !w.pace.now().fresh
 	for i, d := range ds {
 		jobs[i] = w.newJob(d)
+		jobs[i].arrived, jobs[i].solo = now, rested
 		w.checkOrder(jobs[i], &w.keys.count)
 		bytes += jobs[i].size
 		w.jobs.add(jobs[i])
 		w.counters.received.Add(1)
+	}
+	if w.order == ByKey {
+		defer w.queue.arriving(jobs...)() // reading the keys takes time
 	}
 	if !w.fitsImport(ctx, jobs) || !w.readMovedKeys(ctx, jobs) {
 		w.carryOut(w.queue.close()) // the worker is stopping, and these must not run
@@ -117,34 +104,23 @@ func (w *Worker) enqueue(ctx context.Context, ds []broker.Delivery) (bytes int) 
 	return bytes
 }
 
-// room waits until more deliveries may be received. It returns how many, or 0 if
-// ctx has ended. size is how many bytes each of them probably has.
+// room waits until more deliveries may be received. It returns how many, or 0 if ctx has
+// ended. size is how many bytes each of them probably has. grown says that so many fit only
+// at the present pace.
 //
-//   - While the handlers have enough to do, it waits until a quarter of the
-//     prefetch is free, because each Receive can be a request to the broker.
 //   - While the database is unavailable, it asks for one delivery, and only if
 //     the worker has no message to probe with.
 //   - While the consumer has paused itself, new and parked messages take turns
 //     as probes: the new ones may all be bad, or wait behind parked ones.
-func (w *Worker) room(ctx context.Context, size int) int {
+func (w *Worker) room(ctx context.Context, size int) (n int, grown bool) {
 	for ctx.Err() == nil {
-		reopened := w.gate.shut()
-		held := w.jobs.len()
-		active := held - w.queue.waitingBehind() - int(w.tooLarge.waiting.Load())
-		prefetch, enough := w.prefetch()
-		n := min(prefetch-active, max(prefetch, (1+behindFactor)*w.config.Prefetch)-held)
-		switch {
-		case held >= enough && n < prefetch/4:
-			n = 0
-		case w.paused.now():
-			n = 0
-		case reopened != nil && (active > 0 || w.poller.len() > 0 && !w.selfPaused()):
-			n = 0
-		case reopened != nil:
-			n = min(n, 1)
-		}
-		if n = min(n, w.roomInBytes(held, active, size)); n > 0 {
-			return n
+		reopened, l := w.gate.shut(), w.load()
+		switch n = w.prefetch.room(l, size); {
+		case n == 0, w.paused.now():
+		case reopened == nil:
+			return n, l.active()+n > w.prefetch.atRest(l)
+		case l.active() <= 0 && (w.poller.len() == 0 || w.selfPaused()) && !w.gate.turnsAway():
+			return 1, false
 		}
 		select {
 		case <-w.jobs.freed:
@@ -152,15 +128,5 @@ func (w *Worker) room(ctx context.Context, size int) int {
 		case <-ctx.Done():
 		}
 	}
-	return 0
-}
-
-// roomInBytes returns how many more deliveries of a size fit into the worker's memory. Of
-// those that it holds, the active ones wait neither behind their key nor for being too large.
-func (w *Worker) roomInBytes(held, active, size int) int {
-	bytes := w.jobs.size()
-	if bytes >= maxHeldBytes && held > 2*w.config.Concurrency {
-		return 0
-	}
-	return max((prefetchBytes-bytes)/size, w.config.Concurrency-active+int(w.retrying.Load()))
+	return 0, false
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -105,4 +106,32 @@ func (l *lab) consumeAs(name string, ms ...*yekbar.Message) error {
 	_, stop := startWorker(l.t, l.broker.Source(topic), consumer, worker.Config{TakesOver: "a test"})
 	runFor(time.Minute)
 	return stop()
+}
+
+// The worker has checked its name before the first try, but the second one comes after a rename.
+func TestARetryStopsAfterARename(t *testing.T) {
+	for _, cutOff := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLab(t, nil)
+			publish(t, l.broker, messages(1)...)
+			r := &faultyHandler{fails: func(*yekbar.Message) error { return yekbar.ErrTransient }}
+			var config yekbar.Config
+			config.Retry.Min, config.Retry.Max = time.Minute, time.Minute
+			old := l.start(r.handle, config, worker.Config{})
+			runFor(time.Second)
+			r.repaired.Store(true)
+			old.db.hidesPause.Store(cutOff)
+			if err := l.store.Register(t.Context(), yekbar.Registration{Consumer: "stock", FormerNames: []string{"inventory"}}); err != nil {
+				t.Fatal(err)
+			}
+			renamed, err := yekbar.NewConsumer("stock", l.store, applyAll, yekbar.Config{})
+			if err == nil {
+				_, err = renamed.Process(t.Context(), messages(1)[0])
+			}
+			runFor(2 * time.Minute)
+			if err := errors.Join(err, l.appliedOnce(ids(messages(1))...)); err != nil {
+				t.Errorf("cut off: %v: %v", cutOff, err)
+			}
+		})
+	}
 }

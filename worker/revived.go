@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 )
@@ -12,7 +13,7 @@ import (
 // an old call after a pause. Calls that come in their order cost no query.
 
 // unlessRevived returns the parked messages that may run. It puts the others back. Only poll calls it.
-func (w *Worker) unlessRevived(ctx context.Context, hs []*yekbar.HeldMessage) ([]*yekbar.HeldMessage, error) {
+func (w *Worker) unlessRevived(ctx context.Context, hs []*yekbar.HeldMessage, leasedUntil time.Time) ([]*yekbar.HeldMessage, error) {
 	if !w.performsEffects() || !w.witnesses.inDoubt(hs) {
 		return hs, nil
 	}
@@ -21,7 +22,7 @@ func (w *Worker) unlessRevived(ctx context.Context, hs []*yekbar.HeldMessage) ([
 		return hs, nil
 	}
 	for _, h := range hs {
-		if j := newParkedJob(h); w.poller.take(j) {
+		if j := newParkedJob(h, leasedUntil); w.poller.take(j) {
 			w.releaseParked(j)
 		}
 	}

@@ -20,17 +20,31 @@ import (
 // Config.FailureLimit messages for which the handler failed.
 //
 // A burst of bad messages looks the same, and good ones may wait behind it. So messages
-// with permanent errors are parked at full speed, up to longestBurst of them.
+// with permanent errors are parked at full speed, up to longestBurst of them. For other
+// errors, see probePause.
 
 // selfPaused reports whether the consumer has paused itself.
 func (w *Worker) selfPaused() bool { return w.unfit.isPaused() || w.broken.isPaused() }
+
+// countProbe counts a harmless probe of a self-pause. A follower was parked behind its key.
+func (w *Worker) countProbe(follower bool) burst {
+	s := w.broken
+	if !s.isPaused() {
+		s = w.unfit
+	}
+	b := s.countProbe(follower)
+	if w.performsEffects() {
+		b.probes = 0
+	}
+	return b
+}
 
 // databaseUnfit counts a message for which the database doesn't fit the handler. The cause
 // may concern this message alone, such as the missing table of one message type. It
 // returns the database's state, for the gate.
 func (w *Worker) databaseUnfit(j *job, err error) dbState {
 	id, class := "", ""
-	if j.parked == nil { // a parked message was counted before
+	if j.parked == nil || w.unfit.isPaused() { // a parked message has had its chance to begin a pause
 		id = j.id()
 	}
 	if state := interface{ SQLState() string }(nil); errors.As(err, &state) {
@@ -117,7 +131,7 @@ func (w *Worker) resumeSelfPause(ctx context.Context) error {
 	w.log.Warn("the handler failed for every message when this consumer last ran; the worker tries one message at a time until one succeeds")
 	w.broken.resume()
 	w.reportedAt = time.Now().Add(-reportSelfPauseEvery) // by the last process
-	w.gate.learn(dbSelfPaused, false)
+	w.gate.learn(probeResult{state: dbSelfPaused}, false)
 	w.victims.add(nil) // the last process may have ended before it brought them back
 	w.revive(ctx)
 	return nil
@@ -193,7 +207,7 @@ func (w *Worker) revive(ctx context.Context) {
 	}
 	dead, err := w.findVictims(ctx, ids)
 	for _, h := range slices.Backward(dead) {
-		h.State, h.Reason, h.Attempts, h.Delay = yekbar.StateParked, yekbar.ReasonDelayed, 0, min(pausedRetry, w.config.Backoff.Max)
+		h.State, h.Reason, h.Attempts, h.Delay = yekbar.StateParked, yekbar.ReasonDelayed, 0, w.uncountedDelay()
 		h.Ordered = w.order == ByKey && h.Message.OrderingKey != ""
 		if _, e := w.store(ctx, h, h.Version); e == nil {
 			w.log.Warn("the message died of a broken release; it is parked again", "message", h.MessageID)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -41,7 +42,7 @@ func TestDatabaseDoesNotFit(t *testing.T) {
 			if s.Pauses != 1 || unhealthy == nil || !strings.Contains(unhealthy.Error(), "no table stock") || p.w.Health() != nil {
 				return fmt.Errorf("the worker's stats were %+v; Health returned %v before the migration and %v after it", s, unhealthy, p.w.Health()) //nolint:errorlint // the errors are shown, not wrapped
 			}
-			if during.Deliveries > 200 || during.MostHeld > 8 {
+			if during.Deliveries > 200+8 || during.MostHeld > 8 {
 				return fmt.Errorf("after an hour without the migration, the broker's counts are %+v", during)
 			}
 			if held := heldMessages(t, l.store); len(held) > 0 {
@@ -187,7 +188,7 @@ func TestHandlerFailsForEveryMessage(t *testing.T) {
 			}
 			return p.stop()
 		}},
-		{"the backlog of a held key is not parked, and is handled when the handler works again", func(t *testing.T, twin bool) error {
+		{"the backlog of a held key is parked at the pace of probes, and is handled when the handler works again", func(t *testing.T, twin bool) error {
 			l := newLab(t, withKeyAffinity)
 			var ms []*yekbar.Message
 			for i := range 20 {
@@ -200,7 +201,11 @@ func TestHandlerFailsForEveryMessage(t *testing.T) {
 			backlog := keyMessages("A", 300)
 			publish(t, l.broker, backlog...)
 			ms = append(ms, backlog...)
-			runFor(10 * time.Minute)
+			isHeld := func(h *yekbar.HeldMessage) bool { return h.Message.OrderingKey == "A" }
+			for i := 0; i < 600 && !slices.ContainsFunc(heldMessages(t, l.store), isHeld); i++ {
+				runFor(time.Second)
+			}
+			runFor(2 * time.Second)
 			parked := len(heldMessages(t, l.store))
 			r.repaired.Store(true)
 			runFor(5 * time.Minute)

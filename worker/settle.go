@@ -16,6 +16,7 @@ import (
 type decision struct {
 	action   action
 	delay    time.Duration // before the next attempt
+	waitHere bool          // the delay of doGiveBack passes in the worker
 	tooLarge bool          // it waits because the database can't store it
 }
 
@@ -103,7 +104,7 @@ func (w *Worker) settle(j *job, d decision) {
 		w.counters.lost.Add(1)
 		return
 	}
-	if d.delay > 0 && !w.caps.NackDelay { // the broker can't wait, so the worker does
+	if d.delay > 0 && (d.waitHere || !w.caps.NackDelay) {
 		w.wait(j, d.delay)
 		d.delay = 0
 	}

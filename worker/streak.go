@@ -20,6 +20,8 @@ const (
 	// burstFor is how long a burst of unreadable messages may wait for a good one, before
 	// it counts as a broken release.
 	burstFor = 10 * time.Second
+	// logPausedEvery is the least time between two warnings about failures in a pause.
+	logPausedEvery = 5 * time.Second
 )
 
 // A failureStreak counts the different messages that failed in a row, without
@@ -36,14 +38,18 @@ type failureStreak struct {
 
 // A failureRun is the failures since the last success.
 type failureRun struct {
-	class    string          // what kind of failure is counted
-	failed   map[string]bool // by message ID
-	readable int             // how many of them were not unreadable
-	fullAt   time.Time       // when failed reached the limit
-	paused   bool
-	hurried  int // calls of hurry
-	last     error
-	lastAt   time.Time
+	class     string          // what kind of failure is counted
+	failed    map[string]bool // by message ID
+	readable  int             // how many of them were not unreadable
+	fullAt    time.Time       // when failed reached the limit
+	paused    bool
+	hurried   int // calls of hurry
+	last      error
+	lastAt    time.Time
+	followers int // messages that were parked behind their keys in the pause
+	probes    int // see burst
+	unlogged  int // failures since loggedAt
+	loggedAt  time.Time
 }
 
 func newFailureStreak(limit int, timeout time.Duration) *failureStreak {
@@ -133,6 +139,30 @@ func (s *failureStreak) hurry() bool {
 	defer s.mu.Unlock()
 	s.run.hurried++
 	return s.run.hurried <= longestBurst
+}
+
+// countProbe counts a probe of a pause. Slow ones don't use up the quick probes of later messages.
+func (s *failureStreak) countProbe(follower bool) burst {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := &s.run
+	if follower {
+		r.followers++
+	}
+	messages := len(r.failed) + r.followers
+	r.probes = min(r.probes+1, quickProbes*messages)
+	return burst{messages: messages, probes: r.probes}
+}
+
+// countForLog counts a failure. It returns how many a warning stands for, or 0 if none is due.
+func (s *failureStreak) countForLog() (n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := &s.run
+	if r.unlogged++; !r.paused || time.Since(r.loggedAt) >= logPausedEvery {
+		n, r.unlogged, r.loggedAt = r.unlogged, 0, time.Now()
+	}
+	return n
 }
 
 // members returns the IDs of the messages that have failed in a row.

@@ -86,7 +86,7 @@ func (w *Worker) tooLargeToHold(ctx context.Context, j *job, h *yekbar.HeldMessa
 		_ = w.readKeys(reading)
 	}
 	if j.parked != nil {
-		w.log.Error("a parked message is too large to be stored again; it stays parked, and is tried again", "message", j.name(), "again_in", w.config.StartTimeout, "error", err)
+		w.log.Error("a parked message is too large to be stored again; it stays parked, and is tried again", "message", j.name(), "again_in", w.leaseTime(), "error", err)
 		w.tooLarge.report(nil, err)
 		return stored
 	}
@@ -111,7 +111,7 @@ func (w *Worker) tooLargeToSetAside(j *job, err error) verdict {
 }
 
 // leaveWithBroker lets a message wait for at least delay. The first few wait in the
-// worker, because a message that is delivered again runs alone, which delays the others.
+// worker, because each delivery sends all of its bytes again.
 func (w *Worker) leaveWithBroker(j *job, delay time.Duration) verdict {
 	j.refusals++
 	delay = max(delay, tooLargeBackoff.Pause(max(j.refusals, j.deliveries())))

@@ -198,7 +198,7 @@ func TestAMessageThatIsTooLargeKillsNoMoreProcesses(t *testing.T) {
 		}
 		publish(t, l.broker, messages(1)...)
 		runFor(time.Minute)
-		if err := l.appliedOnce("m-1"); err != nil || kills != 4 || l.broker.Counts(topic).Acked != 1 {
+		if err := l.appliedOnce("m-1"); err != nil || kills != 5 || l.broker.Counts(topic).Acked != 1 {
 			t.Errorf("%d processes were killed, and the broker counts %+v: %v", kills, l.broker.Counts(topic), err)
 		}
 		limit.Store(1000)

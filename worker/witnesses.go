@@ -36,6 +36,12 @@ type witness struct {
 	deleted bool          // by retention or by an operator
 }
 
+// freeMessage computes the ID, so that the witness no longer keeps its message in memory.
+func (v *witness) freeMessage() {
+	id := v.id()
+	v.id = func() string { return id }
+}
+
 // witnesses are the claims to look for.
 type witnesses struct {
 	concurrent int // how many COMMITs may run at once; their order is unknown
@@ -62,7 +68,9 @@ func (x *witnesses) inPause() bool {
 }
 
 // add notes the claim of a message that was just held.
-func (x *witnesses) add(id func() string, began time.Time) { x.note(&witness{id: id, began: began}) }
+func (x *witnesses) add(id string, began time.Time) {
+	x.note(&witness{id: func() string { return id }, began: began})
+}
 
 // note adds a claim that was just committed.
 func (x *witnesses) note(newest *witness) {
@@ -71,8 +79,7 @@ func (x *witnesses) note(newest *witness) {
 	newest.at = time.Now()
 	if x.inPause() {
 		for _, v := range x.last {
-			id := v.id()
-			v.id = func() string { return id } // so that the message itself is freed
+			v.freeMessage()
 		}
 		x.earlier = append(x.earlier, x.last...)
 		x.earlier = x.earlier[max(0, len(x.earlier)-maxWitnesses):]
@@ -129,7 +136,11 @@ func (x *witnesses) putBack(earlier []*witness) {
 func (w *Worker) witness(jobs []*job, results []yekbar.BatchResult, began time.Time) {
 	for i, r := range slices.Backward(results) {
 		if r.Err == nil && (r.Outcome == yekbar.Applied || r.Outcome == yekbar.Outdated) {
-			w.witnesses.note(&witness{id: jobs[i].id, began: began, applied: true})
+			v := &witness{id: jobs[i].id, began: began, applied: true}
+			if jobs[i].size > largestAhead || jobs[i].parked != nil {
+				v.freeMessage()
+			}
+			w.witnesses.note(v)
 			return
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/minutes"
 	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/prune"
+	"github.com/yekbar-go/yekbar/internal/renewal"
 	"github.com/yekbar-go/yekbar/internal/survey"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/internal/wait"
@@ -26,7 +27,6 @@ import (
 //
 //	receive.go     takes deliveries from the broker; prefetch.go says how many
 //	parked.go      takes parked messages from the database when they are due
-//	ahead.go       takes the next effects while calls run
 //	rate.go        lets effects wait for their rate limit
 //	queue.go       decides which messages may run, and keeps the order of keys
 //	attempt.go     tries them in batches, and returns all that it took
@@ -37,14 +37,17 @@ import (
 //
 // These files protect it when something goes wrong:
 //
-//	gate.go            tries one message at a time during an outage
+//	gate.go            tries one message at a time during an outage; probe.go says when
+//	give_back.go       leaves deliveries to other processes if they can't start soon
+//	hot_key.go         parks the line of a key that fills the worker
 //	self_pause.go      does the same while every message fails; streak.go counts them
 //	batch_conflict.go  keeps adaptive batches apart while they need the same rows
-//	crash.go           finds messages that kill their process
+//	crash.go           finds messages that kill their process; suspect.go says which may
 //	delivery_limit.go  stores a message before the broker gives it up
 //	too_large.go       leaves a message with the broker if the database can't store it
 //	stuck.go           finds handlers that don't return, and keeps them from committing
 //	leases.go          extends the leases of all deliveries that the worker has
+//	effect_lease.go    renews the leases of effects while their calls run
 //
 // These files protect it from deploys and restores. prepare.go calls them at the start:
 //
@@ -69,12 +72,13 @@ var errShutdown = errors.New("yekbar/worker: shutting down")
 
 // A Worker runs one consumer over one source. Make it with New.
 type Worker struct {
-	source broker.Source
-	caps   broker.Capabilities
-	p      Processor
-	config Config
-	order  Order // never OrderAuto
-	log    *slog.Logger
+	source  broker.Source
+	caps    broker.Capabilities
+	p       Processor
+	config  Config
+	asGiven Config // without defaults
+	order   Order  // never OrderAuto
+	log     *slog.Logger
 
 	warnings warning.Set
 	risks    warning.Set // of the broker
@@ -91,12 +95,14 @@ type Worker struct {
 	registry   yekbar.RegistryStore
 	positions  yekbar.PositionStore
 	calls      yekbar.EffectOperator // only for a plannedSource
+	renewing   renewal.Store         // likewise, and only with the default Config.StartTimeout
 
 	// A message's way through the worker.
 	jobs        *jobSet          // all deliveries that are not settled
 	queue       *queue           // what may run
 	batchSize   *batchSize       // how many messages run together
-	growth      *prefetchGrowth  // how many deliveries fast handlers may hold
+	prefetch    prefetchRule     // how many deliveries the worker may hold
+	pace        paceMeter        // how fast the handlers are
 	connections *connectionLimit // how many handlers run, if the database pool is too small
 	gate        *gate            // lets one attempt at a time pass while the database is unavailable
 	rate        rateLimit        // of an effect
@@ -113,7 +119,8 @@ type Worker struct {
 	victims     victims          // dead messages that a broken release may have killed
 	losses      connectionLosses // messages whose handlers lost their connections
 	tooLarge    tooLargeMessages // messages that the database can't store
-	leftStarts  sync.Map         // IDs of the messages whose start records could not be removed yet
+	left        leftRecords      // starts and flags that could not be removed yet
+	flagged     sync.Map         // the *job that runs with each flag, by flagID
 	window      claimWindow      // from when on the database has all claims
 	pruner      prune.Pruner     // deletes the older ones
 	witnesses   *witnesses       // committed claims; a missing one means that the database went back
@@ -153,11 +160,10 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 	c.StartTimeout = cmp.Or(c.StartTimeout, 3*p.Timeout()+recordTimeout)
 	c.FormerNames = slices.Clone(c.FormerNames)
 	w := &Worker{
-		source:      src,
-		caps:        src.Capabilities(),
 		p:           p,
 		config:      c,
-		order:       c.Order,
+		asGiven:     asGiven,
+		queue:       newQueue(false),
 		log:         plain.Logger(c.Logger).With("consumer", p.Name()),
 		jobs:        newJobSet(),
 		batchSize:   newBatchSize(c, p),
@@ -173,29 +179,41 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 		prepared:    make(chan struct{}),
 		stopping:    make(chan struct{}),
 	}
-	w.growth = newPrefetchGrowth(asGiven, c, w.caps)
 	w.losses.applied = &w.counters.applied
-	w.findAbilities()
-	w.pruner = prune.Pruner{Store: w.retention, Consumer: p.Name(), Advance: w.advanceWatermark}
-	w.poller.ahead.most = w.mayTakeAhead()
-	w.minutes = w.newMinutes()
-	if err := w.checkFit(); err != nil {
+	if err := w.useSource(src); err != nil {
 		return nil, err
 	}
-	if w.order == OrderAuto {
-		w.order = Unordered
-		if w.holding != nil && (w.caps.KeyAffinity || c.SingleProcess) {
-			w.order = ByKey
-		}
-	}
-	// With HoldKey, a message may run only after the one before it is decided:
-	// if that one is dead, this one must wait.
-	w.queue = newQueue(w.order == ByKey && c.DeadKeys != HoldKey)
+	w.pruner = prune.Pruner{Store: watchedPruning{w.retention, w}, Consumer: p.Name(), Advance: w.advanceWatermark}
+	w.minutes = w.newMinutes()
 	w.acks = &ackBuffer{
-		full: func() int { most, _ := w.prefetch(); return most / 4 },
+		full: func() int {
+			most, _ := w.prefetch.limit(load{pace: w.pace.now(), batch: w.batchSize.now()})
+			return most / 4
+		},
 		send: func(j *job) { w.settling.Go(func() { w.settle(j, acknowledge) }) },
 	}
 	return w, nil
+}
+
+// useSource sets all that depends on the source. It runs again when a source opens late, so it
+// must not replace anything that Stats or Health read.
+func (w *Worker) useSource(src broker.Source) error {
+	w.source, w.caps, w.order = src, src.Capabilities(), w.config.Order
+	w.findAbilities()
+	if err := w.checkFit(); err != nil {
+		return err
+	}
+	if w.order == OrderAuto {
+		w.order = Unordered
+		if w.holding != nil && (w.caps.KeyAffinity || w.config.SingleProcess) {
+			w.order = ByKey
+		}
+	}
+	w.prefetch = w.newPrefetchRule()
+	// With HoldKey, a message may run only after the one before it is decided:
+	// if that one is dead, this one must wait.
+	w.queue.shareKey = w.order == ByKey && w.config.DeadKeys != HoldKey
+	return nil
 }
 
 // findAbilities looks for the optional abilities of consumer, source and store.
@@ -207,6 +225,9 @@ func (w *Worker) findAbilities() {
 	if s, ok := w.source.(plannedSource); ok {
 		w.poller.pause = pollPlanned
 		w.calls, _ = yekbar.Find[yekbar.EffectOperator](store)
+		if w.asGiven.StartTimeout == 0 {
+			w.renewing, _ = yekbar.Find[renewal.Store](store)
+		}
 		s.OnPlanned(func() { signal(w.poller.wake) })
 	}
 	if s, ok := w.source.(limitedSource); ok {
@@ -324,6 +345,7 @@ func (w *Worker) startLoops(ctx context.Context) (stop, await func()) {
 		{true, catchUpEvery, catchUpEvery, w.catchUp},
 		{true, moveLateEvery, moveLateEvery, w.followRenames},
 		{true, risksEvery, risksEvery, func(ctx context.Context) { _, _ = w.askRisks(ctx) }}, // it is asked again
+		{w.mayGiveBack(), giveBackEvery, giveBackEvery, w.giveBackWaiting},
 		{w.holding != nil, 0, 0, w.poll},
 		{w.retention != nil, 0, prune.Every, w.prune},
 		{w.operator != nil, askPausedEvery, askPausedEvery, func(ctx context.Context) { _ = w.askPaused(ctx) }}, // it is asked again
@@ -344,7 +366,7 @@ func (w *Worker) catchUp(ctx context.Context) {
 	if err := w.broken.overdue(); err != nil {
 		w.beginSelfPause(ctx, errors.Unwrap(err))
 	}
-	w.clearLeftStarts(ctx)
+	w.left.retryAll(ctx)
 	w.revive(ctx)
 	w.reportSelfPause(ctx)
 }

@@ -186,7 +186,7 @@ func TestLag(t *testing.T) {
 		}
 		l.publish(slices.Repeat([]string{"slow"}, 10)...)
 		pass(20 * time.Minute)
-		l.start(l.newProcess(), worker.Config{Concurrency: 1})
+		l.start(l.newProcess(), worker.Config{Concurrency: 1, Prefetch: 2})
 		pass(20 * time.Second)
 		l.want("the lag of a backlog", lag(), 20*time.Minute)
 		pause(true)

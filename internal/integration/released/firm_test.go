@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -176,6 +177,8 @@ func (d durable) Open(ctx context.Context) (broker.Source, error) {
 type provider struct {
 	mu    sync.Mutex
 	calls map[string]int // by each NAME=VALUE of the query
+	// victim is killed in its next call, after the charge.
+	victim atomic.Pointer[process]
 }
 
 func (p *provider) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
@@ -183,6 +186,9 @@ func (p *provider) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	defer p.mu.Unlock()
 	for pair := range strings.SplitSeq(r.URL.RawQuery, "&") {
 		p.calls[pair]++
+	}
+	if victim := p.victim.Load(); victim != nil && r.FormValue("pid") == strconv.Itoa(victim.Pid) {
+		_ = victim.Kill() // the test waits for its end
 	}
 }
 

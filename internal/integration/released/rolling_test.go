@@ -33,6 +33,20 @@ func TestARollingUpgradeAndItsRollbackAreHarmless(t *testing.T) {
 	})
 }
 
+// The release knows neither the short leases of effects nor their renewal.
+func TestTheReleaseTakesOverFromAProcessThatIsKilledInACall(t *testing.T) {
+	besideRelease(t, func(f *firm, old string) {
+		earlier, later := f.launch(old).works(), f.launch(current).works()
+		f.provider.victim.Store(later)
+		earlier.until("outlive the other process", later.end.ended)
+		earlier.works()
+		f.wantExact()
+		if all, unknown := f.number("SELECT COUNT(*) FROM {held_messages}"), f.number("SELECT COUNT(*) FROM {held_messages} WHERE reason = 'unknown'"); all != 1 || unknown != 1 {
+			f.Errorf("%d messages are dead, %d of them as unknown; want only the interrupted call", all, unknown)
+		}
+	})
+}
+
 func TestBothReleasesWorkWhileTheTablesGoUpAndDown(t *testing.T) {
 	besideRelease(t, func(f *firm, old string) {
 		earlier, later := f.launch(old).works(), f.launch(current).works()

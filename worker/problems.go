@@ -1,0 +1,152 @@
+package worker
+
+import (
+	"fmt"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// problems are what is wrong at the moment, by topic.
+type problems struct {
+	awaitedFormer atomic.Bool // the worker has waited for those of a former name
+
+	mu      sync.Mutex
+	byTopic map[string]problem
+	steps   map[string]step      // that are running
+	blocked map[string]time.Time // since when each try of a chore has run out of time
+	unheld  map[*job]bool        // the jobs of the topic "hold"
+	done    int64                // how many messages were done at the last failure of that topic
+}
+
+type problem struct {
+	err error
+	at  time.Time // when it was last seen
+}
+
+// A step is work that becomes a problem if it takes longer than its patience.
+type step struct {
+	what     string
+	began    time.Time
+	patience time.Duration
+}
+
+func newProblems() *problems {
+	return &problems{byTopic: map[string]problem{}, steps: map[string]step{}, blocked: map[string]time.Time{}, unheld: map[*job]bool{}}
+}
+
+// set notes a problem. It returns whether the topic had none before.
+func (p *problems) set(topic string, err error) (first bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	first = p.byTopic[topic].err == nil
+	p.byTopic[topic] = problem{err, time.Now()}
+	return first
+}
+
+// clear removes a problem. It returns whether there was one.
+func (p *problems) clear(topic string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	was := p.byTopic[topic].err != nil
+	delete(p.byTopic, topic)
+	delete(p.blocked, topic)
+	return was
+}
+
+// watch begins a step, in place of the topic's last one.
+func (p *problems) watch(topic, what string, patience time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.steps[topic] = step{what, time.Now(), patience}
+}
+
+func (p *problems) unwatch(topic string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.steps, topic)
+}
+
+// blockedFor notes whether a try of a chore has run out of time. It returns for how long all have.
+func (p *problems) blockedFor(topic string, blocked bool) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !blocked {
+		delete(p.blocked, topic)
+		return 0
+	}
+	if p.blocked[topic].IsZero() {
+		p.blocked[topic] = time.Now()
+	}
+	return time.Since(p.blocked[topic])
+}
+
+// cannotHold notes that a job's message could not be stored.
+func (p *problems) cannotHold(j *job, err error, a activity) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.forgetSettled(a)
+	p.byTopic["hold"], p.unheld[j], p.done = problem{err, time.Now()}, true, a.done
+}
+
+// forgetSettled needs p.mu.
+func (p *problems) forgetSettled(a activity) {
+	maps.DeleteFunc(p.unheld, func(j *job, _ bool) bool { return !a.has(j) })
+}
+
+// now ends the problems that have lapsed, and returns the others.
+func (p *problems) now(a activity) map[string]error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.forgetSettled(a)
+	all := map[string]error{}
+	for topic, s := range p.steps {
+		if took := time.Since(s.began); took > s.patience {
+			all[topic] = fmt.Errorf("%s has waited for %v: %s", s.what, took.Round(time.Second), blockedAdvice)
+		}
+	}
+	for topic, found := range p.byTopic {
+		if a.running && p.lapsed(topic, found.at, a) {
+			delete(p.byTopic, topic)
+		} else {
+			all[topic] = found.err
+		}
+	}
+	return all
+}
+
+const blockedAdvice = "another transaction has a lock, or the server doesn't answer. yekbar doctor names long transactions"
+
+// An activity is what a worker does at the moment.
+type activity struct {
+	running    bool      // it has passed the checks of its start, and is not stopping
+	paused     bool      // by an operator
+	idle       bool      // it has no message to try
+	answeredAt time.Time // when it last asked the database, and got an answer
+	done       int64     // how many messages it has found applied, or applied itself
+	has        func(*job) bool
+}
+
+// retriedWithin is longer than a failed request and the pause before its next try.
+const retriedWithin = 30 * time.Second
+
+// lapsed reports whether a problem ends that was last seen at a time. Usually a try that succeeds
+// ends it. But none comes if the message has gone to another worker, or if the consumer is
+// paused. If the cause lasts, the next try brings the problem back. It needs p.mu.
+func (p *problems) lapsed(topic string, at time.Time, a activity) bool {
+	quiet := time.Since(at)
+	switch topic {
+	case "database":
+		return (a.idle || a.paused) && (a.answeredAt.After(at) || a.answeredAt.IsZero() && quiet > retriedWithin)
+	case "destination":
+		return a.paused || a.idle && quiet > retriedWithin
+	case "broker", "parked":
+		return a.paused || quiet > retriedWithin
+	case "hold": // a message that was given back returns after pausedRetry
+		return a.paused || len(p.unheld) == 0 && (a.done > p.done || quiet > pausedRetry+retriedWithin)
+	case "rename":
+		return quiet > moveLateEvery+retriedWithin
+	}
+	return false // the worker never stops trying
+}
