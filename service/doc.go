@@ -1,8 +1,8 @@
 // Package service puts the parts of one process together, and runs all that it has made.
 //
 //	app := service.New(store, service.Config{Observer: telemetry})
-//	from := app.Source(natsbroker.OpenSource(ctx, sourceURL))
-//	to := app.Publisher(natsbroker.OpenPublisher(ctx, serverURL))
+//	from := service.OpenSource(ctx, app, natsbroker.OpenSource, sourceURL)
+//	to := service.OpenPublisher(ctx, app, natsbroker.OpenPublisher, serverURL)
 //	s := shop{box: app.Outbox(to, outbox.Config{}, outbox.RelayConfig{})}
 //	app.Consume("inventory", from, yekbar.JSON(s.takeStock), yekbar.Config{}, worker.Config{})
 //	mux.Handle("POST /orders", app.Keyed("shop", s.placeOrder, httpkey.Config{Caller: user}))

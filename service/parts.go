@@ -71,13 +71,14 @@ func (s *Service[Tx]) Outbox(to broker.Publisher, c outbox.Config, r outbox.Rela
 	s.share(&r.Observer, &r.Logger, &r.Release)
 	switch {
 	case !s.Check(r.Validate()):
-	case len(s.parts[relay]) > 0:
+	case s.relay != nil:
 		s.Check(errors.New("yekbar/service: Outbox is called twice, and each relay would also publish the other's messages: use RelayConfig.Routes for several destinations"))
 	case to == nil && len(r.Routes) == 0:
 		s.noBroker = append(s.noBroker, errors.New("yekbar/service: the outbox has no publisher: open one, or use OutboxWithoutRelay if another process runs the relay"))
 	case box != nil:
 		if made, err := outbox.NewRelay(s.box, to, r); s.Check(err) {
 			s.add(relay, made)
+			s.relay = made
 		}
 	}
 	return box
@@ -105,6 +106,7 @@ func (s *Service[Tx]) Keyed(name string, serve httpkey.HandlerFunc[Tx], c httpke
 		return notMade
 	}
 	s.add(consumers, h) // its last figures include the last requests
+	s.checks.all = append(s.checks.all, h.Check)
 	return h
 }
 

@@ -1,9 +1,8 @@
 package service
 
 import (
-	"cmp"
+	"errors"
 	"fmt"
-	"log/slog"
 	"reflect"
 	"slices"
 
@@ -18,17 +17,34 @@ type reader struct {
 
 // addReader refuses two consumers of one queue. Workers find them too, but only in one database.
 func (s *Service[Tx]) addReader(r reader) {
-	for _, other := range s.readers {
+	s.Check(s.checkReader(r, s.readers))
+	s.readers = append(s.readers, r)
+}
+
+// checkLateReaders repeats that for a source that has opened late, and only now knows its queues.
+func (s *Service[Tx]) checkLateReaders(source broker.Source) error {
+	var errs []error
+	others := slices.DeleteFunc(slices.Clone(s.readers), func(r reader) bool { return r.source == source })
+	for _, r := range s.readers {
+		if r.source == source {
+			errs = append(errs, s.checkReader(r, others))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (s *Service[Tx]) checkReader(r reader, others []reader) error {
+	for _, other := range others {
 		switch {
 		case !sameQueue(other.source, r.source):
 		case other.consumer == r.consumer: // right if both have the same handler, which can't be compared
-			cmp.Or(s.config.Logger, slog.Default()).Warn("a consumer was added twice with one subscription, so each of its handlers gets only a part of the messages: add it once, and use yekbar.ByType or worker.Config.Concurrency", "consumer", r.consumer)
+			s.log().Warn("a consumer was added twice with one subscription, so each of its handlers gets only a part of the messages: add it once, and use yekbar.ByType or worker.Config.Concurrency", "consumer", r.consumer)
 		default:
-			s.Check(fmt.Errorf("yekbar/service: the consumers %q and %q read the same source or subscription, and each would get only a part of the messages: open a source for each, with a durable, group or queue of its own. Or join the handlers with yekbar.ByType",
-				other.consumer, r.consumer))
+			return fmt.Errorf("yekbar/service: the consumers %q and %q read the same source or subscription, and each would get only a part of the messages: open a source for each, with a durable, group or queue of its own. Or join the handlers with yekbar.ByType",
+				other.consumer, r.consumer)
 		}
 	}
-	s.readers = append(s.readers, r)
+	return nil
 }
 
 func sameQueue(a, b broker.Source) bool {

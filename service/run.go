@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/yekbar-go/yekbar/worker"
+	"github.com/yekbar-go/yekbar/internal/late"
 )
 
 // A stage is a group of parts that stop together.
@@ -38,7 +38,8 @@ const checksTimeout = 10 * time.Second
 // Run runs all parts until ctx ends or one of them fails. If the set-up has errors, or a
 // port is taken, it starts nothing and returns all these errors. Run may be called once.
 //
-// Effects start when the consumers have found no sign of a restore, or after ten seconds.
+// Effects start when the consumers have found no sign of a restore, or ten seconds after their
+// sources have opened.
 //
 // The parts stop in this order, each within its own grace time:
 //
@@ -62,6 +63,7 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 		err = fmt.Errorf("yekbar/service: nothing was started: %w", err)
 	} else if ctx.Err() == nil {
 		s.unused = nil
+		s.started.Store(true)
 		err = s.runParts(stop)
 	}
 	for _, closeOne := range append(s.unused, s.closers...) {
@@ -128,14 +130,21 @@ func (s *Service[Tx]) runParts(stop func()) error {
 
 // awaitConsumers waits for the checks of the consumers. One that fails ends ctx.
 func (s *Service[Tx]) awaitConsumers(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, checksTimeout)
-	defer cancel()
-	for _, part := range s.parts[consumers] {
-		if w, ok := part.(*worker.Worker); ok {
+	// After a disaster the broker may return later than the restored database.
+	for _, r := range s.readers {
+		if source, ok := r.source.(*late.Source); ok {
 			select {
-			case <-w.Prepared():
+			case <-source.Opened():
 			case <-ctx.Done():
 			}
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, checksTimeout)
+	defer cancel()
+	for _, w := range s.workersOf(consumers) {
+		select {
+		case <-w.Prepared():
+		case <-ctx.Done():
 		}
 	}
 }

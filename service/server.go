@@ -1,7 +1,6 @@
 package service
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,16 +18,17 @@ func (s *Service[Tx]) Serve(h *http.Server) { s.serve(requests, h) }
 //
 //	/livez    200, because a restart repairs neither a database nor a broker
 //	/healthz  503 with the text of Health, or 200
-//	/readyz   503 during the shutdown; otherwise as /healthz
+//	/readyz   503 until the checks of the start have passed, while a worker is unhealthy,
+//	          and during the shutdown
 //
-// If the service has a server of Serve, /readyz doesn't ask Health: an outage of the broker
-// must not take your API away.
+// If the service has a server of Serve, or Config.HasAPI, /readyz ignores unhealthy workers, and
+// doesn't wait for a broker that is down. The outbox still takes messages, so your API must stay.
 //
 // h.Handler gets all other paths, such as those of metrics and the console. It may be nil.
 // Keep this port private, because the text of Health can quote a handler's error.
 func (s *Service[Tx]) ServeProbes(h *http.Server) {
 	mux := http.NewServeMux()
-	for path, probe := range map[string]func() error{"/livez": func() error { return nil }, "/healthz": s.Health, "/readyz": s.ready} {
+	for path, probe := range map[string]func() error{"/livez": func() error { return nil }, "/healthz": s.Health, "/readyz": s.Ready} {
 		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
 			if err := probe(); err != nil {
 				http.Error(w, err.Error(), http.StatusServiceUnavailable)
@@ -42,28 +42,8 @@ func (s *Service[Tx]) ServeProbes(h *http.Server) {
 	s.serve(probes, h)
 }
 
-// Health returns the problems of all consumers and effects, or nil: see worker.Worker.Health.
-// It may be called while Run runs.
-func (s *Service[Tx]) Health() error {
-	var errs []error
-	for _, w := range s.workers {
-		errs = append(errs, w.Health())
-	}
-	return errors.Join(errs...)
-}
-
-func (s *Service[Tx]) ready() error {
-	if s.running == nil || s.running.Err() != nil {
-		return errors.New("yekbar/service: the service has not started, or is stopping")
-	}
-	if len(s.servers) > len(s.parts[probes]) {
-		return nil
-	}
-	return s.Health()
-}
-
 func (s *Service[Tx]) serve(at stage, h *http.Server) {
-	made := &server{Server: h, grace: s.config.RequestGrace, log: cmp.Or(s.config.Logger, slog.Default())}
+	made := &server{Server: h, grace: s.config.RequestGrace, log: s.log()}
 	s.add(at, made)
 	s.servers = append(s.servers, made)
 }

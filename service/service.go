@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/late"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -27,6 +29,9 @@ type Config struct {
 	// RequestGrace is how long running HTTP requests may continue when their server
 	// stops. After that their connections are closed. Default: 20 s.
 	RequestGrace time.Duration
+	// HasAPI says that the process takes requests without Serve, for example with a gRPC
+	// server. It is then ready while its broker is down: see ServeProbes.
+	HasAPI bool
 }
 
 // A Telemetry is an Observer with traces and gauges, such as that of otelyekbar.
@@ -52,6 +57,12 @@ type Service[Tx any] struct {
 	box     outbox.Backend    // nil: the service has no outbox
 	names   map[string]string // the kind of part that stores its claims under each name
 
+	relay          *outbox.Relay // nil: it has none
+	lateSources    []*late.Source
+	latePublishers []*late.Publisher
+	checks         startChecks
+	apiReady       atomic.Bool // see workersChecked
+
 	closers []closer // for the end of Run
 	unused  []closer // sources and ports, until the parts run: then these close them
 
@@ -60,6 +71,7 @@ type Service[Tx any] struct {
 	openFailed bool    // errs explains why a source or a publisher is nil
 
 	running context.Context // nil before Run; ends when the shutdown begins
+	started atomic.Bool     // the parts run
 }
 
 type closer = func(context.Context) error
@@ -68,6 +80,9 @@ type closer = func(context.Context) error
 func New[Tx any](store yekbar.Store[Tx], c Config) *Service[Tx] {
 	c.RequestGrace = cmp.Or(c.RequestGrace, 20*time.Second)
 	s := &Service[Tx]{store: store, config: c, names: map[string]string{}}
+	s.checks.log = s.log()
+	s.checks.all = append(s.checks.all, func(ctx context.Context) error { return late.Ping(ctx, store) })
+	s.add(consumers, &s.checks)
 	if c.RequestGrace < 0 {
 		s.Check(fmt.Errorf("yekbar/service: Config.RequestGrace is %v: use a positive time, or 0 for 20 s", c.RequestGrace))
 	}
@@ -87,6 +102,7 @@ func (s *Service[Tx]) Err() error { return errors.Join(s.errs...) }
 
 // Source takes the results of an adapter's OpenSource or NewSource, and returns the source.
 // Run returns the error. The source's worker closes it, or Run does if nothing starts.
+// To start while the broker is down, use [OpenSource].
 func (s *Service[Tx]) Source(source broker.Source, err error) broker.Source {
 	return opened(s, &s.unused, source, err)
 }
@@ -118,3 +134,5 @@ func (s *Service[Tx]) add(at stage, r worker.Runner) {
 	}
 	s.parts[at] = append(s.parts[at], r)
 }
+
+func (s *Service[Tx]) log() *slog.Logger { return cmp.Or(s.config.Logger, slog.Default()) }

@@ -259,6 +259,7 @@ func TestRelayRefusesWrongFlags(t *testing.T) {
 		{"--route a..b=nats://127.0.0.1:1", 2, "empty part"}, {"--to nats://127.0.0.1:1 --batch=-1", 2, "Batch"},
 		{"--to nats://127.0.0.1:1 --lease 1ms", 2, "Lease"}, {"--to nats://127.0.0.1:1 --listen", 2, "PostgreSQL"},
 		{"--to nats://ada:s3cr3t@127.0.0.1:1", 4, "127.0.0.1:1"}, {"--to nats://ada:s3cr3t@127.0.0.1:1?windw=3", 2, "did you mean window?"},
+		{"--wait --to nats://ada:s3cr3t@127.0.0.1:1?windw=3", 2, "did you mean window?"}, {"--to nats://127.0.0.1:1 --probes x", 2, "HOST:PORT"},
 		{"--to https://ada:s3cr3t@h/x", 2, "takes none"}, {"--to sql:", 2, "postgres://"},
 	} {
 		r := s.want(test.status, test.want, append([]string{"relay"}, strings.Fields(test.args)...)...)

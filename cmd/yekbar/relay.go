@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/progress"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
+	"github.com/yekbar-go/yekbar/internal/late"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -28,7 +29,7 @@ type relayCommand struct {
 	InFlight    int           `placeholder:"N" help:"Calls at the same time to each destination. Default: 4."`
 	Lease       time.Duration `placeholder:"TIME" help:"If a relay is killed, another one takes over its messages after this time. Default: 30s."`
 	PollMin     time.Duration `placeholder:"TIME" help:"Shortest pause before looking at an empty outbox again. Default: 10ms."`
-	PollMax     time.Duration `placeholder:"TIME" help:"Longest pause before looking at an empty outbox again. Default: 1s."`
+	PollMax     time.Duration `placeholder:"TIME" help:"Longest pause before looking at an empty outbox again. Default: 1s, with quick reads in between: every 100ms, or 500ms when idle."`
 	Listen      bool          `help:"PostgreSQL: let processes with pgxstore.Config.Announce wake this relay. Doesn't work through a pooler in transaction mode."`
 	MaxAttempts int           `placeholder:"N" help:"A message is dead after this many failed attempts. Default: 20."`
 	BackoffMin  time.Duration `placeholder:"TIME" help:"Pause after the first failed attempt. Default: 1s."`
@@ -37,6 +38,8 @@ type relayCommand struct {
 	Keep        time.Duration `placeholder:"TIME" help:"Keep sent messages in the table for this long. Default: delete them."`
 	Grace       time.Duration `placeholder:"TIME" help:"When the relay is stopped, finish the messages being sent within this time. Default: 20s."`
 	NoMinutes   bool          `help:"Write no figures for yekbar status and the console. Default: write them every 15s."`
+	Wait        bool          `help:"Start although the database or a broker is down, and connect when it answers. A malformed URL or a refused password still ends the program. Default: end with status 4."`
+	Probes      string        `placeholder:"HOST:PORT" help:"Answer /livez, /readyz (it has reached the database and all brokers once) and /healthz (its present problems) at this private address."`
 	JSON        bool          `name:"json" help:"Log JSON objects, one per line, instead of text."`
 }
 
@@ -61,27 +64,47 @@ Exit status:
 
     0    stopped as asked; the database has recorded every sent message
     2    wrong flags; nothing was sent
-    4    the database or a broker can't be reached, or refused
+    4    the database or a broker refused, or is down without --wait
     130  stopped as asked; the last messages may be sent a second time`
 }
 
 // Run publishes messages until it is stopped.
-func (c *relayCommand) Run(p *program) error {
+func (c *relayCommand) Run(p *program) (err error) {
 	destinations, err := c.destinations()
 	if err != nil {
 		return &statusError{exitUsage, err}
 	}
 	c.LockWait = 0 // a relay keeps running, and retries by itself
-	return c.withSession(p, false, func(ctx context.Context, s *session) (err error) {
+	d, err := c.parse()
+	if err != nil {
+		return &statusError{exitUsage, err}
+	}
+	shown := progress.New(p.stderr, terminal.Columns(p.stderr))
+	defer shown.End()
+	probes := &relayProbes{destinations: destinations, clean: func(err error) error { return destinations.clean(d.Clean(err)) }}
+	log := relayLogger(shown, c.JSON, probes.clean)
+	if c.Probes != "" {
+		stop, listenErr := probes.serve(c.Probes, log)
+		if listenErr != nil {
+			return &statusError{exitUsage, listenErr}
+		}
+		defer func() { err = errors.Join(err, stop()) }()
+	}
+	check := func(ctx context.Context, s *session) error {
+		if c.Wait {
+			_ = late.AwaitDatabase(ctx, log, s.store) // checkTables explains a refusal
+		}
+		return checkTables(ctx, s)
+	}
+	return c.connectTo(d, p, false, check, func(ctx context.Context, s *session) (err error) {
 		// A second Ctrl-C ends the program at once.
 		context.AfterFunc(ctx, func() { signal.Reset(os.Interrupt, syscall.SIGTERM) })
-		shown := progress.New(p.stderr, terminal.Columns(p.stderr))
-		defer shown.End()
 		defer destinations.close(ctx)
-		if err := destinations.open(ctx); err != nil {
+		if err := destinations.open(ctx, c.Wait, log); err != nil {
 			return err
 		}
-		config := c.config(relayLogger(shown, c.JSON, func(err error) error { return destinations.clean(s.database.Clean(err)) }))
+		defer destinations.connectLater(ctx)()
+		config := c.config(log)
 		config.Routes = destinations.routes()
 		for _, d := range destinations {
 			shown.Say("yekbar relay: %s → %s", destinations.topics(d), d.broker)
@@ -97,6 +120,7 @@ func (c *relayCommand) Run(p *program) error {
 		if err != nil {
 			return &statusError{exitUsage, err}
 		}
+		probes.relay.Store(relay)
 		stopShowing := sent.show(ctx, shown, terminal.Columns(p.stderr) > 0)
 		err = relay.Run(ctx)
 		stopShowing()

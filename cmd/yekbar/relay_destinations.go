@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
+	"github.com/yekbar-go/yekbar/internal/late"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -71,12 +74,12 @@ func (all relayDestinations) topics(d *relayDestination) string {
 // validated.
 type unopened struct{ broker.Publisher }
 
-// open connects to each URL once.
-func (all relayDestinations) open(ctx context.Context) error {
+// open connects to each URL once. With wait, it leaves a broker that is down to connectLater.
+func (all relayDestinations) open(ctx context.Context, wait bool, log *slog.Logger) error {
 	opened := map[string]broker.Publisher{}
 	for _, d := range all {
 		if opened[d.url] == nil {
-			publisher, err := d.broker.OpenPublisher(ctx)
+			publisher, err := d.open(ctx, wait, log)
 			if err != nil {
 				return openError(ctx, fmt.Errorf("%s: %w", d.broker, err))
 			}
@@ -85,6 +88,39 @@ func (all relayDestinations) open(ctx context.Context) error {
 		d.publisher = opened[d.url]
 	}
 	return nil
+}
+
+func (d *relayDestination) open(ctx context.Context, wait bool, log *slog.Logger) (broker.Publisher, error) {
+	if wait {
+		return late.OpenPublisher(ctx, log.With("destination", d.broker.String()), d.broker.OpenPublisher)
+	}
+	return d.broker.OpenPublisher(ctx)
+}
+
+// connectLater tries the brokers that were down, until they answer or stop is called.
+func (all relayDestinations) connectLater(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var tries sync.WaitGroup
+	for _, d := range all {
+		if p, ok := d.publisher.(*late.Publisher); ok {
+			tries.Go(func() { _ = p.Run(ctx) }) // it is always nil
+		}
+	}
+	return func() {
+		cancel()
+		tries.Wait()
+	}
+}
+
+// problem names the destinations that are not open yet.
+func (all relayDestinations) problem() error {
+	var errs []error
+	for _, d := range all {
+		if p, ok := d.publisher.(*late.Publisher); ok {
+			errs = append(errs, p.Problem())
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // close closes the publishers that open has opened. That can fail for a lost connection,

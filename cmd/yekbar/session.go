@@ -41,6 +41,11 @@ func (f *databaseFlags) connect(p *program, json bool, check, do func(ctx contex
 	if err != nil {
 		return &statusError{exitUsage, err}
 	}
+	return f.connectTo(d, p, json, check, do)
+}
+
+// connectTo is connect for a command that has parsed the flags itself.
+func (f *databaseFlags) connectTo(d *database.Database, p *program, json bool, check, do func(ctx context.Context, s *session) error) (err error) {
 	if d.File != "" {
 		// SQLite would create a missing file.
 		if _, err := os.Stat(d.File); err != nil {

@@ -57,6 +57,10 @@ func run() error {
 	}
 	defer pool.Close()
 	store := pgxstore.New(pool, pgxstore.Config{})
+	app := service.New(store, service.Config{Observer: telemetry})
+	if err := app.AwaitDatabase(ctx); err != nil {
+		return err
+	}
 	if err := store.Migrate(ctx); err != nil {
 		return err
 	}
@@ -66,10 +70,9 @@ func run() error {
 
 	// The streams keep messages for less time than the consumer keeps claims, which is 30 days.
 	const ensure = "?ensure=true&stream_max_age=168h&stream_subjects="
-	app := service.New(store, service.Config{Observer: telemetry})
-	source := app.Source(natsbroker.OpenSource(ctx, natsURL+"/ORDERS/inventory"+ensure+"orders.>"))
-	stock := app.Publisher(natsbroker.OpenPublisher(ctx, natsURL+"/STOCK"+ensure+"stock.>"))
-	others := app.Publisher(natsbroker.OpenPublisher(ctx, natsURL)) // for placeOrder
+	source := service.OpenSource(ctx, app, natsbroker.OpenSource, natsURL+"/ORDERS/inventory"+ensure+"orders.>")
+	stock := service.OpenPublisher(ctx, app, natsbroker.OpenPublisher, natsURL+"/STOCK"+ensure+"stock.>")
+	others := service.OpenPublisher(ctx, app, natsbroker.OpenPublisher, natsURL) // for placeOrder
 
 	box := app.Outbox(others, outbox.Config{}, outbox.RelayConfig{Routes: []outbox.Route{{Pattern: "stock.>", To: stock}}})
 	app.Consume("inventory", source, yekbar.JSON(inventory{box}.takeStock), yekbar.Config{

@@ -54,10 +54,13 @@ func run() error {
 	payments := effect.HTTP{URL: os.Getenv("PAYMENTS_URL"), Statuses: effect.Statuses{402: effect.AsAnswer}}
 
 	app := service.New(store, service.Config{Observer: telemetry})
+	if err := app.AwaitDatabase(ctx); err != nil {
+		return err
+	}
 	_, err = pool.Exec(ctx, schema)
 	app.Check(errors.Join(err, store.Migrate(ctx), payments.Validate(), exportMetrics(admin)))
-	from := app.Source(natsbroker.OpenSource(ctx, os.Getenv("NATS_URL")+"/ORDERS/inventory?ensure=true&stream_subjects=orders.>&stream_max_age=168h"))
-	to := app.Publisher(natsbroker.OpenPublisher(ctx, os.Getenv("NATS_URL")))
+	from := service.OpenSource(ctx, app, natsbroker.OpenSource, os.Getenv("NATS_URL")+"/ORDERS/inventory?ensure=true&stream_subjects=orders.>&stream_max_age=168h")
+	to := service.OpenPublisher(ctx, app, natsbroker.OpenPublisher, os.Getenv("NATS_URL"))
 	s, _ := newShop(app, from, to, payments)
 
 	api.Handle("POST /orders", app.Keyed("shop", s.placeOrder, httpkey.Config{Caller: customer}))

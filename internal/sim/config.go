@@ -40,6 +40,7 @@ var features = map[string]string{
 	"generated": "an effect gets another ID when its handler runs again",
 	"topic":     "the keys of claims contain the topic",
 
+	"burst":     "many messages come at once: of one key, of a tenant that fails, or quick ones before slow ones",
 	"copy":      "a message is published again",
 	"conflict":  "an ID is used for another payload",
 	"nameless":  "a message has no ID, or can't be decoded",
@@ -73,7 +74,7 @@ var features = map[string]string{
 
 // rareFeatures are on half as often. They make a run long, or hide a case that seeds with all
 // other features need too.
-var rareFeatures = []string{"restore", "settings", "rename", "pause", "survivor", "generated", "registry", "topic"}
+var rareFeatures = []string{"burst", "restore", "settings", "rename", "pause", "survivor", "generated", "registry", "topic"}
 
 const (
 	timeout   = 10 * time.Second // of a handler, and of a call
@@ -140,6 +141,9 @@ func newConfig(r *rand.Rand) config {
 	c.relay = outbox.RelayConfig{
 		Batch: pick(r, 1, 3, 1000), InFlight: pick(r, 1, 4), Lease: pick(r, 6*time.Second, 30*time.Second), Backoff: backoff,
 		MaxAttempts: pick(r, 3, 20), HoldDead: pick(r, true, false), Keep: pick(r, 0, time.Minute), PollMax: 8 * time.Second,
+	}
+	if r.IntN(8) == 0 { // the default makes a run slow
+		c.relay.PollMax = 0
 	}
 	c.routes, c.keepsOrder, c.asks = pick(r, true, false), pick(r, true, false), pick(r, true, false)
 	c.effect = effect.Config{Timeout: timeout, Repeat: pick(r, 0, 0, 2*time.Minute, effect.Forever), Consumer: c.consumer}

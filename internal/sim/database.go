@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/keyfilter"
 	"github.com/yekbar-go/yekbar/internal/recovery"
+	"github.com/yekbar-go/yekbar/internal/renewal"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -37,6 +38,7 @@ type Store interface {
 	yekbar.RateStore
 	outbox.Backend
 	trail.Store
+	renewal.Store
 	erasure.Store
 	settings.Store
 	recovery.CallStore
@@ -222,6 +224,7 @@ func (s store) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
 		var tooLarge bool
 		s.p.locked(func() { tooLarge = it.large && (!s.p.calm() || time.Since(s.p.calmSince) < patience/10) })
 		if tooLarge {
+			s.p.locked(func() { s.p.noteFault(0) }) // its line may fill the worker
 			return false, yekbar.ErrTooLarge
 		}
 		held, err := s.Database.Hold(ctx, h)
@@ -262,6 +265,13 @@ func (s store) TakeDue(ctx context.Context, consumer string, limit int, lease ti
 			})
 		}
 		return due, err
+	})
+}
+
+func (s store) RenewLease(ctx context.Context, l renewal.Lease, d time.Duration) (time.Time, error) {
+	return call(ctx, s.p, writes, "renew-lease "+l.MessageID, func(ctx context.Context) (time.Time, error) {
+		s.p.locked(func() { s.p.occurred("the lease of an effect is renewed") })
+		return s.Database.RenewLease(ctx, l, d)
 	})
 }
 

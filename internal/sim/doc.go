@@ -13,6 +13,7 @@
 //	config.go     the configuration of a seed
 //	world.go      the course of one run
 //	checks.go     the guarantees
+//	progress.go   how soon healthy items must get done; bursts that could hold them up
 //	workload.go   messages, and the handler
 //	outbox.go     the relay's table and destination
 //	effects.go    the payment provider

@@ -73,8 +73,12 @@ func (w *world) newMistaken(m *mistake) *process {
 	return p
 }
 
-// refusedRightly reports whether err is the refusal of the process's mistake.
+// refusedRightly reports whether err is the refusal of the process's mistake, or follows from
+// a second consumer that Yekbar had to accept.
 func (p *process) refusedRightly(err error) bool {
+	if p.rivalCameFirst && err != nil && strings.Contains(err.Error(), `consumer "`+rival+`" already reads`) {
+		return true
+	}
 	m := p.mistake
 	if m == nil || err == nil || !strings.Contains(err.Error(), `consumer "`+m.release.name[m.of]+`"`) {
 		return false

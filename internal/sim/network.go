@@ -44,6 +44,9 @@ func (p *process) chooseFault(to server, operation string) string {
 		return ""
 	}
 	f := pick(p.random, "refuse", "refuse", "lose request", "lose answer", "lose answer", "slow request", "slow answer", "late", "deadlock", "kill", "freeze", "stop")
+	if f == "stop" && operation == "call" && p.on["late"] {
+		f = "stop in a late call" // the next process gets the effect while the request is on its way
+	}
 	feature, _, _ := strings.Cut(f, " ")
 	if !p.on[feature] || f == "late" && to.late == 0 || f == "deadlock" && !errors.Is(to.unknown, yekbar.ErrCommitUnknown) || hitsProcess(f) && p.random.IntN(4) > 0 {
 		return ""
@@ -75,6 +78,7 @@ func call[T any](ctx context.Context, p *process, to server, what string, serve 
 	case "slow answer":
 		back = long
 	}
+	hangs := false
 	if err = p.wait(ctx, there); err == nil {
 		p.locked(func() {
 			switch {
@@ -82,6 +86,11 @@ func call[T any](ctx context.Context, p *process, to server, what string, serve 
 				err = to.refused
 			case fault == "deadlock":
 				err = yekbar.ErrTransient
+			case fault == "stop in a late call":
+				p.suffer("stop")
+				p.occurred("a process stops in a late call")
+				hangs = true
+				fallthrough
 			case fault == "late":
 				time.AfterFunc(p.upTo(to.late), func() {
 					_, err := serve(context.WithoutCancel(ctx))
@@ -92,6 +101,9 @@ func call[T any](ctx context.Context, p *process, to server, what string, serve 
 				err = to.unknown
 			}
 		})
+	}
+	if hangs {
+		err = errors.Join(err, p.wait(ctx, timeout))
 	}
 	if err != nil {
 		note("", err)

@@ -8,18 +8,23 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/minutes"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
-func (s store) OutboxQueue() outbox.Queue { return queue{s.Database.OutboxQueue(), s.p} }
+func (s store) OutboxQueue() outbox.Queue {
+	return queue{s.Database.OutboxQueue(), s.p, new(time.Time)}
+}
 
 // A queue is the outbox's table as one process reaches it.
 type queue struct {
 	outbox.Queue
-	p *process
+	p         *process
+	freeSince *time.Time // the relay has known of a free lane, and not called Lease; it needs the lock
 }
 
 func (q queue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (outbox.Leases, error) {
+	q.p.locked(func() { *q.freeSince = time.Time{} })
 	return call(ctx, q.p, writes, "lease-lanes", func(ctx context.Context) (outbox.Leases, error) { return q.Queue.Lease(ctx, relay, release, d) })
 }
 
@@ -28,7 +33,30 @@ func (q queue) Leave(ctx context.Context, relay string) error {
 }
 
 func (q queue) Wake(ctx context.Context, lanes []outbox.Lane) (outbox.Woken, error) {
-	return call(ctx, q.p, writes, "wake-rows", func(ctx context.Context) (outbox.Woken, error) { return q.Queue.Wake(ctx, lanes) })
+	woken, err := call(ctx, q.p, writes, "wake-rows", func(ctx context.Context) (outbox.Woken, error) { return q.Queue.Wake(ctx, lanes) })
+	q.p.locked(func() {
+		switch since := *q.freeSince; {
+		case since.IsZero() && woken.FreeLanes:
+			*q.freeSince = time.Now()
+		case !since.IsZero() && time.Since(since) > 2*time.Second && q.p.relayAtEase():
+			q.p.violate("free lane", "%s has known of one for %v", q.p.name, time.Since(since))
+		}
+	})
+	return woken, err
+}
+
+// relayAtEase reports whether the relay has got over its last fault. A slow call can last
+// for a Lease. On SQLite, a handler can block it at any time. It needs the lock.
+func (p *process) relayAtEase() bool {
+	awake := p.thaw.Add(longestFreeze) // calls may still wait for an earlier, longer freeze
+	return p.db.bySQL == nil && min(time.Since(p.troubledAt), time.Since(awake)) > p.relay.Lease+20*time.Second
+}
+
+// checkRelayHealth checks that a relay's problems end with their cause. It needs the lock.
+func (p *process) checkRelayHealth(row yekbar.WorkerMinute) {
+	if row.Kind == minutes.Relay && len(row.Problems) > 0 && p.relayAtEase() {
+		p.violate("relay's health", "%s reports %q without a cause", p.name, row.Problems)
+	}
 }
 
 func (q queue) Next(ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {

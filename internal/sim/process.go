@@ -136,6 +136,7 @@ func (w *world) newProcess(slot int, name string, r release) *process {
 	if w.asks {
 		ec.Ask = p.ask
 	}
+	brokerDown := w.on["outage"] && pick(w.random, true, false)
 	p.shop = p.app.Keyed("shop", p.serve, httpkey.Config{Caller: httpkey.Anyone, Timeout: timeout})
 	if slot == 0 || !wc.SingleProcess {
 		wc := wc
@@ -143,7 +144,7 @@ func (w *world) newProcess(slot int, name string, r release) *process {
 			wc.AllowShortRetention = "the simulation wants late duplicates"
 		}
 		p.orders = p.subscribe(w.orders)
-		p.app.Consume(r.name[consumerRole], p.orders, p.handle, p.consumerConfig(yc), wc)
+		p.app.Consume(r.name[consumerRole], service.OpenSource(p.ctx, p.app, opener[*source](p, brokerDown), p.orders), p.handle, p.consumerConfig(yc), wc)
 	}
 	if w.on["effects"] {
 		wc := wc
@@ -151,7 +152,7 @@ func (w *world) newProcess(slot int, name string, r release) *process {
 		p.charges = p.app.Effect(r.name[effectRole], p.charge, p.charged, ec, wc)
 	}
 	if w.on["outbox"] {
-		p.box = p.app.Outbox(publisher{p}, outbox.Config{}, rc)
+		p.box = p.app.Outbox(service.OpenPublisher(p.ctx, p.app, opener[publisher](p, brokerDown), publisher{p}), outbox.Config{}, rc)
 	}
 	if wc.Order, wc.DeadKeys = worker.Unordered, worker.GoOn; w.on["outbox"] && w.on["ledger"] {
 		p.app.Worker(p.subscribe(w.ledger), must(yekbar.NewConsumer("ledger", store{w.ledger.db, p}, p.handle, yc)), wc)

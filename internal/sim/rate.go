@@ -30,6 +30,7 @@ func (s store) PauseCalls(ctx context.Context, consumer string, d time.Duration)
 		until := time.Now().Add(d - time.Millisecond) // SQLite's clock has no finer steps
 		err := s.Database.PauseCalls(ctx, consumer, d)
 		s.p.locked(func() {
+			s.p.noteFault(d)
 			for _, p := range s.p.all {
 				for i, turn := range p.turns {
 					if err == nil && p.db == s.Database && p.release.name[effectRole] == consumer && turn.After(time.Now()) && turn.Before(until) {

@@ -21,6 +21,9 @@ func (s store) Register(ctx context.Context, r yekbar.Registration) error {
 			if (err == nil || errors.Is(err, settings.ErrMoveWaits)) && len(r.FormerNames) > 0 {
 				s.p.noteRename(r.FormerNames[0])
 			}
+			if err == nil && r.Consumer == rival && !s.p.mistake.visible() {
+				s.p.rivalCameFirst = true
+			}
 			if err == nil && s.p.memory.former[effectRole] != "" && r.Consumer == s.p.storedName(effectRole) {
 				s.p.noteMoved(r.Consumer)
 			}
@@ -68,6 +71,7 @@ func (p *process) noteRename(former string) {
 	}
 	p.memory.former[of] = former
 	p.renames++
+	p.noteFault(settings.RenameNotice)
 	for _, old := range p.all {
 		if old.release.name[of] == former {
 			if old.isHeard(of) && old.heardSince[of].Before(p.startedAt) && !old.outdated[of] {

@@ -17,6 +17,7 @@ var (
 	firstSeed   = flag.Uint64("seed", 1, "the first seed")
 	seeds       = flag.Uint64("seeds", 0, "how many seeds to run (default: as many as the test says)")
 	maxFailures = flag.Int("failures", 5, "end after so many failed seeds")
+	onlyRules   = flag.String("rules", "", "count only violations of these rules towards -failures, such as twice|order")
 	without     = flag.String("without", "", "switch these features off, such as stuck,conflict")
 	show        = flag.String("show", "", "print the events and log lines that match this expression")
 	exact       = flag.Bool("exact", false, "the runtime is that of ./internal/sim/exact: repeat each seed exactly")
@@ -33,6 +34,10 @@ func Run(t *testing.T, n uint64, open func(links bool) *Database) {
 	shown, err := regexp.Compile(*show)
 	if err != nil {
 		t.Fatalf("-show: %v", err)
+	}
+	counted, err := regexp.Compile("^(" + *onlyRules + ")")
+	if err != nil {
+		t.Fatalf("-rules: %v", err)
 	}
 	for name := range strings.SplitSeq(*without, ",") {
 		if _, ok := features[name]; !ok && name != "" {
@@ -58,7 +63,9 @@ func Run(t *testing.T, n uint64, open func(links bool) *Database) {
 			reached[occasion]++
 		}
 		if w.violation != "" {
-			failures++
+			if counted.MatchString(w.violation) {
+				failures++
+			}
 			t.Errorf("seed %d: %s\n%s\n%s\n%s", seed, w.violation, w.describe(), w.story(), howToRepeat(seed))
 		}
 		if *show != "" {

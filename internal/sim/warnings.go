@@ -16,7 +16,7 @@ type logReader struct {
 }
 
 func (l logReader) Enabled(ctx context.Context, level slog.Level) bool {
-	return level >= slog.LevelWarn || l.Handler.Enabled(ctx, level)
+	return level >= slog.LevelInfo || l.Handler.Enabled(ctx, level)
 }
 
 func (l logReader) WithAttrs(attrs []slog.Attr) slog.Handler {
@@ -25,6 +25,10 @@ func (l logReader) WithAttrs(attrs []slog.Attr) slog.Handler {
 
 func (l logReader) Handle(ctx context.Context, r slog.Record) error {
 	switch p, line := l.p, r.Message; {
+	case strings.Contains(line, "ordering key fill the worker"):
+		p.locked(func() { p.occurred("a hot key is parked") })
+	case strings.Contains(line, "gives its deliveries back"):
+		p.locked(func() { p.occurred("a worker stands aside") })
 	case r.Level < slog.LevelWarn:
 	case strings.Contains(line, "was restored"):
 		p.locked(func() { p.checkLogged(line, p.lostClaims) })
@@ -57,6 +61,7 @@ func (p *process) checkWarnings(row yekbar.WorkerMinute) {
 			p.violate("no warning", "%s has not logged the change of %s", p.name, field)
 		}
 	}
+	p.checkRelayHealth(row)
 	for _, warning := range row.Warnings {
 		if !p.hasCause(warning.Text) {
 			p.violate("false warning", "%s reports for %q: %s", p.name, row.Consumer, warning.Text)

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,16 +23,18 @@ import (
 // Its payload is its name. A person who corrects it adds a "+".
 type item struct {
 	name, id, key string
-	kind          string // the feature that says how it fails; "": it is healthy
-	failures      int    // how often it still fails; below 0: always
-	before, twin  *item  // the previous one of its line; one with the same ID and another payload
-	large         bool   // see the feature of this name
-	excused       bool   // later ones need not wait for it
-	outOfLine     bool   // it was dead and its key went on, so it need not wait for earlier ones
-	permanent     bool   // it has failed with a permanent error
-	replayed      bool   // by a person
-	sent          int    // how often the broker has delivered it, with a delivery limit
-	spent         bool   // that limit is reached, so it may be lost
+	kind          string        // the feature that says how it fails; "": it is healthy
+	failures      int           // how often it still fails; below 0: always
+	before, twin  *item         // the previous one of its line; one with the same ID and another payload
+	large         bool          // see the feature of this name
+	excused       bool          // later ones need not wait for it
+	outOfLine     bool          // it was dead and its key went on, so it need not wait for earlier ones
+	permanent     bool          // it has failed with a permanent error
+	replayed      bool          // by a person
+	sent          int           // how often the broker has delivered it, with a delivery limit
+	spent         bool          // that limit is reached, so it may be lost
+	takes         time.Duration // in its handler; 0: a random time
+	freeSince     time.Time     // see checkProgress
 	entity        yekbar.Entity
 	ignored       bool  // by its handler
 	idError       error // of Config.ID, until a person replays it
@@ -213,8 +216,13 @@ func (p *process) handle(ctx context.Context, tx any, m *yekbar.Message) (err er
 		if p.about(it.id).failures++; !corrected { // until the handler has ended well
 			kind, err = p.failure(it)
 		}
-		if kind == "killer" {
+		switch takes = cmp.Or(it.takes, takes); kind {
+		case "killer":
 			p.suffer("kill")
+		case "long", "timeout":
+			p.noteFault(timeout)
+		case "stuck":
+			p.noteFault(5 * timeout)
 		}
 	})
 	if it.ignored {

@@ -34,7 +34,8 @@ type world struct {
 	brokenUntil time.Time            // the consumer's release is broken
 	hot         map[string]bool      // by operation: it meets far more faults than others
 	outages     int
-	clients     int // that have no answer yet
+	faultyUntil time.Time // see noteFault
+	clients     int       // that have no answer yet
 
 	items      map[string]*item       // by name
 	last       map[string]*item       // by line
@@ -48,6 +49,8 @@ type world struct {
 	memory    memory
 	renames   int
 	confirmed bool // a person may have allowed a switch of the scope
+
+	rivalCameFirst bool // a second consumer has registered while the right one may have seemed dead
 
 	pausing  bool      // from pause --all until resume --all has succeeded
 	pausedAt time.Time // zero unless everything is surely paused
@@ -85,6 +88,7 @@ func (w *world) run(db *Database) {
 	}
 	w.repeat(true, messages, burst, storm, func() { w.locked(w.publish) })
 	w.repeat(true, 12, 1, storm, func() { w.locked(w.disturb) })
+	w.repeat(w.on["burst"], 1, 1, storm, func() { w.locked(w.publishBurst) })
 	w.repeat(w.on["requests"], 6, 2, storm, w.request)
 	w.repeat(w.on["restore"], 1, 1, storm, w.restore)
 	w.repeat(w.on["pause"] && !w.on["restore"], 1, 1, storm, w.pauseAll)
@@ -143,6 +147,7 @@ func (w *world) finish() {
 		w.pause(10 * time.Second)
 		w.operate()
 		w.locked(func() {
+			w.checkProgress()
 			why := w.unfinished()
 			if why != "" && time.Since(w.progress) > patience {
 				w.violate("liveness", "nothing has got done for %v, and %s", patience, why)

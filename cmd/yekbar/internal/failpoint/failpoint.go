@@ -73,9 +73,9 @@ func (c *conn) ExecContext(ctx context.Context, query string, args []driver.Name
 	if !ok {
 		return nil, errors.New("failpoint: the driver has no ExecContext")
 	}
-	if text := normal(query); text == "COMMIT" || strings.HasSuffix(text, "; COMMIT") {
+	if text := strings.TrimSuffix(normal(query), "; END"); text == "COMMIT" || strings.HasSuffix(text, "; COMMIT") {
 		// Yekbar's stores send COMMIT as SQL. On PostgreSQL a check comes
-		// before it.
+		// before it, and on MariaDB it ends a block.
 		err = c.commit(func() error {
 			result, err = e.ExecContext(ctx, query, args)
 			return err

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync/atomic"
+
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/web"
+	"github.com/yekbar-go/yekbar/internal/mark"
+	"github.com/yekbar-go/yekbar/outbox"
+)
+
+// relayProbes answer as those of a service without an API do.
+type relayProbes struct {
+	destinations relayDestinations
+	clean        func(error) error
+	relay        atomic.Pointer[outbox.Relay] // nil until the database has answered
+}
+
+// serve answers at an address until stop is called.
+func (p *relayProbes) serve(address string, log *slog.Logger) (stop func() error, err error) {
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, fmt.Errorf("--probes: %w; use a free HOST:PORT", err)
+	}
+	mux := http.NewServeMux()
+	for path, probe := range map[string]func() error{"/livez": func() error { return nil }, "/healthz": p.health, "/readyz": p.ready} {
+		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
+			if err := probe(); err != nil {
+				http.Error(w, database.Mask(p.clean(err).Error()), http.StatusServiceUnavailable)
+			}
+		})
+	}
+	log.Info("listening", "address", l.Addr().String())
+	ctx, cancel := context.WithCancel(context.Background())
+	served := make(chan error, 1)
+	go func() { served <- web.Serve(ctx, l, mux, log) }()
+	return func() error {
+		cancel()
+		return <-served
+	}, nil
+}
+
+func (p *relayProbes) health() error {
+	if relay := p.relay.Load(); relay != nil {
+		return errors.Join(p.destinations.problem(), relay.Health())
+	}
+	return mark.ErrStarting
+}
+
+func (p *relayProbes) ready() error {
+	if relay := p.relay.Load(); relay != nil {
+		select {
+		case <-relay.Prepared():
+			return p.destinations.problem()
+		default:
+		}
+	}
+	return mark.ErrStarting
+}

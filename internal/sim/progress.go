@@ -1,0 +1,93 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+// recoveryTime is how soon a healthy item must get done: after the last fault, and after the
+// items in front of it in its line. Other items may keep failing meanwhile. Only those that
+// kill a process, occupy a handler for its whole timeout, or are too large to be stored count
+// as faults.
+const recoveryTime = 90 * time.Second
+
+// The methods of this file need the world's lock.
+
+// noteFault notes a fault that lasts for d.
+func (w *world) noteFault(d time.Duration) {
+	if until := time.Now().Add(d); until.After(w.faultyUntil) {
+		w.faultyUntil = until
+	}
+}
+
+// checkProgress checks recoveryTime. It is called every few seconds of the calm.
+func (w *world) checkProgress() {
+	ends := []time.Time{w.calmSince, w.faultyUntil, w.brokenUntil}
+	for _, p := range w.all {
+		ends = append(ends, p.troubledAt, p.thaw)
+	}
+	if w.recovering || w.stillPaused() != nil {
+		w.noteFault(0)
+		return
+	}
+	quiet := time.Since(slices.MaxFunc(ends, time.Time.Compare))
+	for _, it := range w.sortedItems() {
+		if !w.mustProgress(it) {
+			it.freeSince = time.Time{}
+			continue
+		}
+		it.freeSince = cmp.Or(it.freeSince, time.Now())
+		if waited := min(quiet, time.Since(it.freeSince)); waited > recoveryTime {
+			w.violate("progress", "%s is healthy, and has waited for %v without a fault", it.name, waited)
+		}
+	}
+}
+
+// mustProgress reports whether an item is healthy, and waits neither for a person, nor for its
+// line, nor for a low rate limit.
+func (w *world) mustProgress(it *item) bool {
+	open := func(it *item) bool { return it.done == 0 && !it.discarded }
+	if !open(it) || it.kind != "" || it.large || it.twin != nil || it.spent || it.deadAs != "" || it.is("e") && w.effect.Rate > 0 && w.effect.Rate < 1 {
+		return false
+	}
+	// Copies, conflicts and replays can put a later item in front.
+	for _, other := range w.items {
+		sameLine := other.name[0] == it.name[0] && (it.key != "" && other.key == it.key && w.keepsKeys(it) || it.is("m") && w.last["strict"] != nil)
+		if sameLine && other != it && open(other) && (other.kind != "" || other.large || other.twin != nil || other.deadAs != "") {
+			return false
+		}
+	}
+	return it.before == nil || !open(it.before)
+}
+
+// keepsKeys reports whether items like this one wait for others of their key.
+func (w *world) keepsKeys(it *item) bool {
+	return it.is("r") || it.is("e") || it.is("m") && w.worker.Order != worker.Unordered
+}
+
+// publishBurst sends 40 messages at once, and a healthy one behind them.
+func (w *world) publishBurst() {
+	how := pick(w.random, "hot", "tenant", "slower")
+	if c := w.worker; c.Order == worker.ByKey && c.Concurrency == 2 && c.Batch == 1 {
+		how = "hot" // only such a small worker is filled
+	}
+	for i := range 41 {
+		it := w.newItem("m", fmt.Sprint("b", i), "")
+		switch it.takes = time.Millisecond; {
+		case i == 40:
+		case how == "hot":
+			it.key, it.takes = "k1", 300*time.Millisecond
+		case how == "tenant":
+			it.kind, it.failures = "poison", 2
+		case i >= 28:
+			it.takes = 2500 * time.Millisecond
+		}
+		w.add(it, w.worker.Order.String())
+		w.orders.send(&yekbar.Message{ID: it.id, Topic: "orders", OrderingKey: it.key, Payload: []byte(it.name)})
+	}
+}
