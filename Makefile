@@ -17,7 +17,7 @@ GOLANGCI_LINT         := $(CURDIR)/bin/golangci-lint-$(GOLANGCI_LINT_VERSION)
 MODULES := $(shell $(GO) work edit -json | sed -n 's/^.*"DiskPath": "\(.*\)".*$$/\1/p')
 
 .DEFAULT_GOAL := help
-.PHONY: help test test-race test-databases test-brokers test-program test-servers test-long sim bench bench-brokers bench-peers bench-pairs \
+.PHONY: help test test-race test-databases test-brokers test-program test-servers test-long sim bench bench-brokers bench-memory bench-peers bench-pairs soak \
 	services example shop package fmt fuzz vulncheck clean pin release bin/services \
 	lint lint-format lint-vet lint-golangci lint-errortext lint-modules lint-workflows
 
@@ -111,6 +111,9 @@ bench: bin/services ## Measure what a claim costs, beside pgbench, with durable 
 bench-brokers: ## Measure how many messages a second go from each broker into PostgreSQL (BENCHFLAGS="-brokers nats,kafka -rounds 5 -scale 0.5")
 	$(GO) test -run '^$$' -bench EndToEnd -benchtime 1x -timeout 0 ./internal/integration/endtoend $(BENCHFLAGS)
 
+bench-memory: ## Measure the memory of workers and a relay with mixed sizes; fails above the example pod's limit (BENCHFLAGS="-brokers nats,relay")
+	$(GO) test -run '^$$' -bench Memory -benchtime 1x -timeout 30m ./internal/integration/endtoend $(BENCHFLAGS)
+
 # Only PostgreSQL gets durable commits. NATS keeps its default, because publishing is not measured.
 bench-peers: ## Compare with other libraries and hand-written code (BENCHFLAGS=--help)
 bench-pairs: ## Run ten rounds of bench-peers, and print the medians of rate and processor time (BENCHFLAGS="--only hand-written,yekbar")
@@ -118,6 +121,12 @@ bench-pairs: PAIRS = --rounds 10 --clients 8 --steady 0
 bench-peers bench-pairs: bin/services
 	YEKBAR_SERVICES_FSYNC=1 bin/services run --only PostgreSQL -- env -u YEKBAR_SERVICES_FSYNC \
 		bin/services run --only NATS -- $(GO) run ./bench/peers $(PAIRS) $(BENCHFLAGS)
+
+# The soak kills its servers, so it never uses one of yours.
+soak: bin/services ## Measure how a shop of three processes recovers from faults, in 20 minutes (BENCHFLAGS=--help)
+	@YEKBAR_TEST_POSTGRES= bin/services install --only PostgreSQL
+	@$(GO) build -o bin/soak ./internal/integration/cmd/soak
+	bin/soak $(BENCHFLAGS)
 
 services: bin/services ## Keep the servers running until Ctrl-C, and print their URLs
 	bin/services run

@@ -24,6 +24,8 @@ type contestant struct {
 	// broken contestants make mistakes, which proves that the benchmark finds lost
 	// and doubled orders. They run only if --only names them.
 	broken bool
+	// program is the path of this benchmark as an earlier commit has it; "": this program.
+	program string
 }
 
 // A queue holds the orders of one turn.

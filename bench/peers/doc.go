@@ -5,6 +5,7 @@
 //	make bench-peers
 //	make bench-peers BENCHFLAGS="--kills 10"
 //	make bench-pairs BENCHFLAGS="--only hand-written,yekbar"
+//	make bench-pairs BENCHFLAGS="--only yekbar --against c8e3f5d"
 //
 // For each message a contestant records that it was handled, changes rows,
 // commits and acknowledges. All have the same number of database connections.
@@ -20,7 +21,9 @@
 // half the contestant's own if that is less. Watermill's consumer has the hand-written
 // transaction. A turn with --work includes the first batches, which give way to each other.
 //
-// With --kills, every tenth message is published twice, and the handler fails once for one
-// in a hundred. SIGKILL comes at a random message, and a lease is 5 s. Each message has its
-// own row, so the counts are exact.
+// With --kills, every tenth message is published twice, and the handler fails for one in a
+// hundred, once in each process. SIGKILL comes at a random message, and a lease is 5 s. Each
+// message has its own row, so the counts are exact. The time includes the last process's start.
+//
+// With --against, the worker of an earlier commit takes turns with the others, on today's tables.
 package main

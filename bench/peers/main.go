@@ -20,7 +20,7 @@ const usage = `peers compares ways to take messages into PostgreSQL.
 Usage:
     peers [--rounds N] [--messages N] [--clients N,N] [--steady TIME] [--rate N]
           [--only NAME,NAME] [--work NAME,NAME] [--latency TIME,TIME]
-          [--json] [--chart FILE]
+          [--against COMMIT] [--json] [--chart FILE]
         Measures the contestants in turns, over several rounds. First each takes
         the messages that wait in its queue: that gives its rate and its
         processor time. Then orders come at half load: that gives the time from
@@ -30,8 +30,8 @@ Usage:
         Measures nothing. It shows the results that runs with --json printed.
     peers --kills N [--messages N] [--clients N] [--only NAME,NAME] [--json]
         Kills each contestant N times with SIGKILL and counts lost and doubled
-        orders. Every tenth order is published twice, and the handler fails once
-        for one in a hundred.
+        orders. Every tenth order is published twice, and the handler fails for
+        one in a hundred, once in each process.
 
 YEKBAR_TEST_POSTGRES and YEKBAR_TEST_NATS are the servers' URLs. Each turn
 creates a database and a stream, so the user needs the right to create databases.
@@ -67,6 +67,7 @@ type options struct {
 	workloads               []workload
 	latencies               []time.Duration
 	from                    []string // files with the results of earlier runs
+	against                 string   // a commit
 	profile, chart          string
 	json                    bool
 }
@@ -98,6 +99,14 @@ func measure(ctx context.Context, s servers, o options, stdout, stderr io.Writer
 		report interface{ markdown(io.Writer) error }
 		err    error
 	)
+	if o.against != "" {
+		earlier, remove, err := buildEarlier(ctx, o.against)
+		if err != nil {
+			return fmt.Errorf("--against %s: %w", o.against, err)
+		}
+		defer remove()
+		o.contestants = append(o.contestants, earlier)
+	}
 	switch {
 	case o.kills > 0:
 		report, err = killAll(ctx, s, o, stderr)
@@ -136,6 +145,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.Float64Var(&o.rate, "rate", 0, "orders a second of that part; 0: half load")
 	flags.IntVar(&o.kills, "kills", 0, "how often to kill each contestant, instead of measuring")
 	flags.StringVar(&only, "only", "", "comma-separated `names` of contestants")
+	flags.StringVar(&o.against, "against", "", "add the contestant yekbar as this `commit` has it, c8e3f5d or later; it needs git and a clone")
 	flags.StringVar(&work, "work", workloads[0].name, "comma-separated `names` of workloads")
 	flags.StringVar(&latencies, "latency", "0", "comma-separated `times` that a proxy adds to each round trip to PostgreSQL, such as 0,1ms; 0: no proxy")
 	flags.Func("from", "comma-separated `files` with the output of --json, to show instead of measuring", func(files string) error {
@@ -181,6 +191,8 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		return o, fmt.Errorf("--kills is %d, want 0 to a tenth of --messages", o.kills)
 	case o.kills > 0 && (o.chart != "" || o.from != nil || latencies != "0" || work != workloads[0].name):
 		return o, errors.New("--kills can't be combined with --chart, --from, --latency or --work")
+	case o.against != "" && o.from != nil:
+		return o, errors.New("--against can't be combined with --from, which measures nothing")
 	case o.chart != "" && !slices.ContainsFunc(o.contestants, func(c contestant) bool { return c.name == reference }):
 		return o, fmt.Errorf("--chart shows ratios to %s: add it to --only", reference)
 	}

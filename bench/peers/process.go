@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
+	"strings"
 )
 
 // workerVariable is the environment variable that makes this program a contestant's
@@ -27,7 +29,8 @@ type process struct {
 }
 
 func (s *site) start(c contestant, j job) (*process, error) {
-	j.Contestant, j.Postgres, j.NATS, j.Queue, j.AckWait = c.name, s.via, s.nats, s.name, s.ackWait
+	j.Contestant, _, _ = strings.Cut(c.name, atCommit)
+	j.Postgres, j.NATS, j.Queue, j.AckWait = s.via, s.nats, s.name, s.ackWait
 	text, err := json.Marshal(j)
 	if err != nil {
 		return nil, err
@@ -36,7 +39,7 @@ func (s *site) start(c contestant, j job) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &process{cmd: exec.Command(self), lines: make(chan string, len(j.Marks)+1)}
+	p := &process{cmd: exec.Command(cmp.Or(c.program, self)), lines: make(chan string, len(j.Marks)+1)}
 	p.cmd.Env = append(os.Environ(), workerVariable+"="+string(text))
 	p.cmd.Stderr = &p.stderr
 	if p.in, err = p.cmd.StdinPipe(); err != nil {

@@ -127,6 +127,11 @@ func (r *raceReport) markdown(w io.Writer) error {
 			}
 			b.WriteString("\n")
 		}
+		for _, l := range lines {
+			if _, commit, earlier := strings.Cut(l.Name, atCommit); earlier && l.ToUnbatched > 0 {
+				fmt.Fprintf(&b, "\n%s has %.2f of its rate at %s.\n", unbatched, 1/l.ToUnbatched, commit)
+			}
+		}
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -147,12 +152,21 @@ type killReport struct {
 	Tolls   []toll `json:"tolls"`
 }
 
+// ratio compares a contestant's time with the reference's. It is 0 if that did not run.
+func (r *killReport) ratio(t toll) float64 {
+	i := slices.IndexFunc(r.Tolls, func(other toll) bool { return other.Name == reference })
+	if i < 0 {
+		return 0
+	}
+	return t.Seconds / r.Tolls[i].Seconds
+}
+
 func (r *killReport) markdown(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s. %d orders, every tenth published twice, one in a hundred failing once; %d times SIGKILL, %d orders at once\n\n", versions(), r.Orders, r.Kills, r.Clients)
-	b.WriteString("| | lost | doubled | unfinished | seconds after the last kill |\n|---|--:|--:|--:|--:|\n")
+	b.WriteString("| | lost | doubled | unfinished | seconds after the last kill | ratio to hand-written |\n|---|--:|--:|--:|--:|--:|\n")
 	for _, t := range r.Tolls {
-		fmt.Fprintf(&b, "| %s | %d | %d | %d | %.1f |\n", t.Name, t.Lost, t.Doubled, t.Unfinished, t.Seconds)
+		fmt.Fprintf(&b, "| %s | %d | %d | %d | %.1f | %s |\n", t.Name, t.Lost, t.Doubled, t.Unfinished, t.Seconds, known("%.2f", r.ratio(t)))
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

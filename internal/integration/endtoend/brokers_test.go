@@ -55,7 +55,7 @@ func targets() []target {
 		{name: "rabbit-quorum", messages: 20_000, server: servers.KindRabbitMQ, open: openRabbit("quorum")},
 		{name: "rabbit-classic", messages: 20_000, server: servers.KindRabbitMQ, open: openRabbit("classic")},
 		{name: "redis", messages: 20_000, server: servers.KindRedis, open: openRedis},
-		{name: "mqtt", messages: 20_000, server: servers.KindMosquitto, open: openMQTT},
+		{name: "mqtt", messages: 20_000, server: servers.KindMosquitto, open: openMQTT(prefetch)},
 		{name: "sqs-standard", messages: 2000, server: servers.KindElasticMQ, open: openSQS("")},
 		{name: "sqs-fifo", messages: 2000, server: servers.KindElasticMQ, open: openSQS(".fifo")},
 		{name: "sql", messages: 20_000, server: servers.KindPostgreSQL, open: openSQL},
@@ -116,10 +116,12 @@ func openRedis(ctx context.Context, server, name string) (*subscription, error) 
 	return opened(ctx, name, s, sourceErr, p, publisherErr)
 }
 
-func openMQTT(ctx context.Context, server, name string) (*subscription, error) {
-	s, sourceErr := mqttbroker.OpenSource(ctx, fmt.Sprintf("%s/%s?client_id=%s&group=bench&receive_maximum=%d", server, name, name, prefetch))
-	p, publisherErr := mqttbroker.OpenPublisher(ctx, server)
-	return opened(ctx, name, s, sourceErr, p, publisherErr)
+func openMQTT(receiveMaximum int) func(ctx context.Context, server, name string) (*subscription, error) {
+	return func(ctx context.Context, server, name string) (*subscription, error) {
+		s, sourceErr := mqttbroker.OpenSource(ctx, fmt.Sprintf("%s/%s?client_id=%s&group=bench&receive_maximum=%d", server, name, name, receiveMaximum))
+		p, publisherErr := mqttbroker.OpenPublisher(ctx, server)
+		return opened(ctx, name, s, sourceErr, p, publisherErr)
+	}
 }
 
 func openSQS(suffix string) func(ctx context.Context, server, name string) (*subscription, error) {

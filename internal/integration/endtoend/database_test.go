@@ -36,12 +36,8 @@ type database struct {
 func newDatabase(t testing.TB) *database {
 	t.Helper()
 	d := &database{url: servers.StartPostgreSQL(t, servers.Options{Fsync: true}).URL()}
-	config, err := pgxpool.ParseConfig(d.url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	config.MaxConns = concurrency + 4 // some for the worker's own queries
-	if d.pool, err = pgxpool.NewWithConfig(t.Context(), config); err != nil {
+	var err error
+	if d.pool, err = openPool(t.Context(), d.url); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(d.pool.Close)
@@ -57,6 +53,15 @@ func newDatabase(t testing.TB) *database {
 		}
 	}
 	return d
+}
+
+func openPool(ctx context.Context, url string) (*pgxpool.Pool, error) {
+	config, err := pgxpool.ParseConfig(url)
+	if err != nil {
+		return nil, err
+	}
+	config.MaxConns = concurrency + 4 // some for the worker's own queries
+	return pgxpool.NewWithConfig(ctx, config)
 }
 
 // reset empties the tables, so that every measurement begins with the same ones.

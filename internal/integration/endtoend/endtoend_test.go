@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
+	"github.com/yekbar-go/yekbar/internal/integration/subprocess"
 )
 
 var (
@@ -29,7 +30,15 @@ func TestMain(m *testing.M) {
 	if err := os.Setenv("AWS_EC2_METADATA_DISABLED", "true"); err != nil {
 		panic(err)
 	}
+	subprocess.Role("worker", runMemoryWorker)
+	subprocess.Role("membroker", runMembroker)
+	subprocess.Role("relay", runMemoryRelay)
 	os.Exit(servers.Main(m))
+}
+
+// chosen reports whether the flag -brokers includes a name.
+func chosen(name string) bool {
+	return slices.ContainsFunc(strings.Split(*brokers, ","), func(start string) bool { return strings.HasPrefix(name, start) })
 }
 
 // A bench has a database and the targets whose servers have started.
@@ -80,6 +89,14 @@ func newBench(t testing.TB, wanted func(target) bool) *bench {
 	return b
 }
 
+// printMissing names the servers that a benchmark leaves out. Without -v, go test would drop
+// the log of a benchmark that has sub-benchmarks.
+func (b *bench) printMissing() {
+	for _, err := range b.missing {
+		fmt.Println("NOT TESTED:", err)
+	}
+}
+
 // TestEndToEnd runs every measurement with a few messages.
 func TestEndToEnd(t *testing.T) {
 	servers.Long(t)
@@ -109,12 +126,8 @@ func TestEndToEnd(t *testing.T) {
 // and acknowledges. pgbench has 32 clients, and runs before each broker. SQS gives at most
 // ten messages in a request.
 func BenchmarkEndToEnd(b *testing.B) {
-	of := newBench(b, func(t target) bool {
-		return *brokers == "" || slices.ContainsFunc(strings.Split(*brokers, ","), func(name string) bool { return strings.HasPrefix(t.name, name) })
-	})
-	for _, err := range of.missing {
-		b.Log(err)
-	}
+	of := newBench(b, func(t target) bool { return chosen(t.name) })
+	of.printMissing()
 	var all results
 	for round := range *rounds {
 		if err := of.round(b.Context(), round, &all); err != nil {

@@ -3,6 +3,10 @@ package servers
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
 	"sync"
 
 	"github.com/jackc/pgx/v5"
@@ -93,16 +97,23 @@ END $$`)
 }
 
 // dropIdle drops the idle databases. A server that this package did not start would
-// keep them.
+// keep them. Each DROP DATABASE waits for a checkpoint and for the sessions of all other test
+// packages, so they wait together.
 func dropIdle(ctx context.Context) error {
 	idle.Lock()
 	defer idle.Unlock()
-	var errs []error
-	for kind, all := range idle.of {
-		for _, d := range all {
-			errs = append(errs, d.drop(ctx))
-		}
-		delete(idle.of, kind)
+	all := slices.Concat(slices.Collect(maps.Values(idle.of))...)
+	clear(idle.of)
+	errs := make([]error, len(all))
+	var wait sync.WaitGroup
+	for i, d := range all {
+		wait.Go(func() { errs[i] = d.drop(ctx) })
 	}
-	return errors.Join(errs...)
+	wait.Wait()
+	err := errors.Join(errs...)
+	if err != nil && ctx.Err() != nil { // that says nothing about this package's tests
+		fmt.Fprintln(os.Stderr, "PostgreSQL is busy, so empty databases named yekbar_… may be left in it:", err)
+		return nil
+	}
+	return err
 }

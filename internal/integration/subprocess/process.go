@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 	"syscall"
-	"testing"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/testrun"
@@ -22,9 +21,18 @@ import (
 // endBound is how long a process may take to end after SIGTERM.
 const endBound = time.Minute
 
+// Test is the part of testing.TB that Start needs. The soak is no test, and has its own.
+type Test interface {
+	Helper()
+	Cleanup(func())
+	Fatal(...any)
+	Failed() bool
+	Logf(string, ...any)
+}
+
 // A Process is a running role.
 type Process struct {
-	t      testing.TB
+	t      Test
 	cmd    *exec.Cmd
 	stdin  io.WriteCloser
 	stderr bytes.Buffer  // to be read after ended
@@ -40,7 +48,7 @@ type Process struct {
 // Start runs a role in a new process, with a configuration that JSON can carry.
 // The process is killed when the test ends. If the test failed, its log then
 // shows what the process printed.
-func Start(t testing.TB, role string, config any) *Process {
+func Start(t Test, role string, config any) *Process {
 	t.Helper()
 	encoded, err := json.Marshal(config)
 	if err != nil {

@@ -30,7 +30,7 @@ Usage:
         more, alone, and is named as flaky if it passes. A folder or a part of
         -run that matches no test is a failure. With -v or -json among the
         FLAGS, you get go test's own output and none of this.
-    services install
+    services install [--only KIND,KIND...]
         Installs what is missing, and does nothing else.
     services clean
         Removes the servers' data, also that of killed runs.
@@ -87,6 +87,13 @@ func dispatch(args []string, stdout, stderr io.Writer) (int, error) {
 	if len(rest) == 1 && isHelp(rest[0]) {
 		name, rest = "help", nil
 	}
+	wanted := servers.Kinds()
+	if name == "install" {
+		var err error
+		if wanted, rest, err = chosen(rest); err != nil {
+			return exitUsage, fmt.Errorf("install: %w", err)
+		}
+	}
 	if name != "run" && name != "test" && len(rest) > 0 {
 		return exitUsage, fmt.Errorf("%s takes no arguments, got %q", name, strings.Join(rest, " "))
 	}
@@ -123,7 +130,7 @@ func dispatch(args []string, stdout, stderr io.Writer) (int, error) {
 		}
 		return withServers(kinds, stderr, func(s *session) (int, error) { return s.runTests(calls, stdout) })
 	case "install":
-		return 0, install(stderr, missing(servers.Kinds()))
+		return 0, install(stderr, missing(wanted))
 	case "clean":
 		return 0, servers.Clean()
 	}
