@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/freeport"
 )
 
 // A Proxy listens on a port of 127.0.0.1 and passes connections on to a server.
@@ -19,6 +21,7 @@ type Proxy struct {
 	servers []string // host and port
 	url     url.URL
 	wires   func() wire
+	release func() error // gives the port up
 	reset   bool         // see TCP.Reset
 	latency atomic.Int64 // see SetLatency
 	wait    sync.WaitGroup
@@ -91,9 +94,14 @@ func New(serverURL string) (*Proxy, error) {
 }
 
 func (p *Proxy) open() (*Proxy, error) {
-	p.url.Host, p.links = "127.0.0.1:0", map[*link]struct{}{}
+	port, err := freeport.Take("127.0.0.1") // it must stay free while the proxy refuses
+	if err != nil {
+		return nil, fmt.Errorf("proxy: find a port: %w", err)
+	}
+	p.release = sync.OnceValue(func() error { return freeport.Release(port) })
+	p.url.Host, p.links = fmt.Sprint("127.0.0.1:", port), map[*link]struct{}{}
 	if err := p.Accept(); err != nil {
-		return nil, err
+		return nil, errors.Join(err, p.release())
 	}
 	return p, nil
 }
@@ -172,7 +180,7 @@ func (p *Proxy) Accept() error {
 	if err != nil {
 		return fmt.Errorf("proxy: open port %s: %w", p.url.Host, err)
 	}
-	p.listener, p.url.Host = l, l.Addr().String()
+	p.listener = l
 	p.wait.Go(func() { p.serve(l) })
 	return nil
 }
@@ -346,5 +354,5 @@ func (p *Proxy) Close() error {
 	p.wait.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return errors.Join(append(p.problems, err)...)
+	return errors.Join(append(p.problems, err, p.release())...)
 }

@@ -2,21 +2,18 @@ package servers
 
 import (
 	"bytes"
-	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"math/big"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
-	"syscall"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/freeport"
 )
 
 // initBound is how long it may take to initialise data or to build a program.
@@ -76,61 +73,9 @@ func copyTree(from, to string) error {
 	return finish(exec.Command("cp", "-Rp", from, to), initBound)
 }
 
-// taken has the ports that FreePort has returned, each with an open UDP socket. The
-// servers use TCP only, so the socket tells other processes that the port is taken.
-// The kernel closes it when this process ends.
-var taken struct {
-	sync.Mutex
-	marks []net.PacketConn
-}
-
-// FreePort returns a free port, for a server that can't choose one itself. It
-// returns each port only once while this process lives, also to other processes.
-// The port is below the usual ephemeral range (on Linux from 32768). A client gets
-// its own port from that range, so while the server is down, a client that
-// reconnects could otherwise occupy the server's port.
-func FreePort() (int, error) {
-	const low, high = 15000, 32000
-	taken.Lock()
-	defer taken.Unlock()
-	var tried error
-	for range 100 {
-		n, err := rand.Int(rand.Reader, big.NewInt(high-low))
-		if err != nil {
-			return 0, err
-		}
-		port := low + int(n.Int64())
-		at := fmt.Sprintf("127.0.0.1:%d", port)
-		mark, err := (&net.ListenConfig{}).ListenPacket(context.Background(), "udp4", at)
-		if err != nil {
-			tried = err
-			continue
-		}
-		if err := tryPort(port); err != nil {
-			tried = errors.Join(err, mark.Close())
-			continue
-		}
-		taken.marks = append(taken.marks, mark)
-		return port, nil
-	}
-	return 0, fmt.Errorf("no free port of 127.0.0.1 after 100 tries between %d and %d: %w", low, high, tried)
-}
-
-// tryPort returns an error if a TCP server can't have the port. It binds, but doesn't
-// listen: a process that another test is starting has a copy of the socket for a
-// moment, and a copy that listens would block the port.
-func tryPort(port int) error {
-	socket, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
-	if err != nil {
-		return err
-	}
-	syscall.CloseOnExec(socket)
-	err = syscall.SetsockoptInt(socket, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)
-	if err == nil {
-		err = syscall.Bind(socket, &syscall.SockaddrInet4{Port: port, Addr: [4]byte{127, 0, 0, 1}})
-	}
-	return errors.Join(err, syscall.Close(socket))
-}
+// FreePort returns a free port of 127.0.0.1, for a server that can't choose one itself. No
+// other test gets it while this process lives.
+func FreePort() (int, error) { return freeport.Take("127.0.0.1") }
 
 // secret returns a random password.
 func secret() string { return strings.ToLower(rand.Text()) }

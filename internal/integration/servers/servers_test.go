@@ -4,12 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
-	"net"
 	"os"
-	"os/exec"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -324,47 +320,5 @@ func TestAServerThatCannotStartShowsItsLog(t *testing.T) {
 	}
 	if err != nil && strings.Contains(err.Error(), "60s") {
 		t.Errorf("Start waited for a server that had ended: %v", err)
-	}
-}
-
-// TestFreePortWhileProcessesStart listens on ports at once. A process that is being
-// started has a copy of each socket for a moment, which must not block the port.
-func TestFreePortWhileProcessesStart(t *testing.T) {
-	ctx, stop := context.WithCancel(t.Context())
-	var starters sync.WaitGroup
-	defer starters.Wait()
-	defer stop()
-	for range 4 {
-		starters.Go(func() {
-			for ctx.Err() == nil {
-				if err := exec.Command("true").Run(); err != nil {
-					t.Error(err)
-					return
-				}
-			}
-		})
-	}
-	for range 1000 {
-		port, err := servers.FreePort()
-		ok(t, err)
-		l, err := net.Listen("tcp4", fmt.Sprint("127.0.0.1:", port))
-		ok(t, err)
-		ok(t, l.Close())
-	}
-}
-
-// TestFreePortIsNobodyElses takes 500 of 17,000 ports. If they were random, about
-// seven of them would come twice.
-func TestFreePortIsNobodyElses(t *testing.T) {
-	seen := map[int]bool{}
-	for range 500 {
-		port, err := servers.FreePort()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if seen[port] {
-			t.Errorf("FreePort returned port %d twice", port)
-		}
-		seen[port] = true
 	}
 }

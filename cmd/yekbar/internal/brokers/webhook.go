@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strconv"
 	"sync"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/adapter"
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
+	"github.com/yekbar-go/yekbar/internal/freeport"
 	"github.com/yekbar-go/yekbar/webhook"
 )
 
@@ -76,11 +78,11 @@ func makeWebhookQueue(_ context.Context, u *brokerurl.URL, run Run) (*Queue, err
 		Backlog: func(context.Context) (Backlog, error) { return Backlog{Whole: true}, nil },
 	}
 	for range run.Workers {
-		address, err := freeAddress(host)
+		port, err := freeport.Take(host)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("find a port for a worker: %w", err)
 		}
-		p.Targets = append(p.Targets, address)
+		p.Targets = append(p.Targets, net.JoinHostPort(host, strconv.Itoa(port)))
 	}
 	spread := &spreadPublisher{path: path, secret: secret, addresses: p.Targets}
 	p.Publisher = spread
@@ -90,18 +92,6 @@ func makeWebhookQueue(_ context.Context, u *brokerurl.URL, run Run) (*Queue, err
 			"wait", (2 * run.Lease).String(), "retry_after", "1s"), ""
 	}
 	return p, nil
-}
-
-func freeAddress(host string) (string, error) {
-	l, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
-	if err != nil {
-		return "", fmt.Errorf("find a port for a worker: %w", err)
-	}
-	address := l.Addr().String()
-	if err := l.Close(); err != nil {
-		return "", fmt.Errorf("find a port for a worker: %w", err)
-	}
-	return address, nil
 }
 
 // A spreadPublisher posts the messages to several addresses in turn. If one address

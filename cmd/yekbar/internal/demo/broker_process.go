@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/orders"
+	"github.com/yekbar-go/yekbar/internal/freeport"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
@@ -38,9 +39,9 @@ type brokerProcess struct {
 
 // startBroker starts a broker process on a free port.
 func startBroker(ctx context.Context, c Config, dir string) (*brokerProcess, error) {
-	port, err := freePort()
+	port, err := freeport.Take("127.0.0.1")
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("find a port for the broker: %w", err)
 	}
 	b := &brokerProcess{serverProcess: newServerProcess(isBroker, c.Executable, c.BrokerArgs), config: brokerConfig{dir, port}}
 	if err := b.start(ctx); err != nil {
@@ -48,18 +49,6 @@ func startBroker(ctx context.Context, c Config, dir string) (*brokerProcess, err
 		return nil, err
 	}
 	return b, nil
-}
-
-func freePort() (int, error) {
-	l, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		return 0, fmt.Errorf("find a port for the broker: %w", err)
-	}
-	port := l.Addr().(*net.TCPAddr).Port
-	if err := l.Close(); err != nil {
-		return 0, fmt.Errorf("find a port for the broker: %w", err)
-	}
-	return port, nil
 }
 
 func (b *brokerProcess) url() string {

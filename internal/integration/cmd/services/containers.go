@@ -6,12 +6,12 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"net"
 	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -31,7 +31,7 @@ type containers struct {
 	file     string
 	project  string
 	password string
-	kafka    string // Kafka's port on this machine, which the broker tells its clients
+	kafka    int // Kafka's port on this machine, which the broker tells its clients
 	urls     map[servers.Kind]string
 }
 
@@ -67,7 +67,7 @@ func startContainers(ctx context.Context, kinds []servers.Kind) (*containers, er
 		password: strings.ToLower(rand.Text()),
 		urls:     map[servers.Kind]string{},
 	}
-	if c.kafka, err = freePort(ctx); err != nil {
+	if c.kafka, err = servers.FreePort(); err != nil {
 		return nil, err
 	}
 	if _, err := c.docker(ctx, engineBound, "info", "--format", "{{.ServerVersion}}"); err != nil {
@@ -135,7 +135,7 @@ func (c *containers) docker(ctx context.Context, bound time.Duration, args ...st
 	ctx, cancel := context.WithTimeout(ctx, bound)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "docker", args...)
-	cmd.Env = append(os.Environ(), "YEKBAR_COMPOSE_PASSWORD="+c.password, "YEKBAR_COMPOSE_KAFKA_PORT="+c.kafka)
+	cmd.Env = append(os.Environ(), "YEKBAR_COMPOSE_PASSWORD="+c.password, "YEKBAR_COMPOSE_KAFKA_PORT="+strconv.Itoa(c.kafka))
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -143,16 +143,6 @@ func (c *containers) docker(ctx context.Context, bound time.Duration, args ...st
 		return nil, fmt.Errorf("docker %s: %w: %s", strings.Join(args, " "), err, bytes.TrimSpace(stderr.Bytes()))
 	}
 	return out, nil
-}
-
-// freePort returns a free port for a container.
-func freePort(ctx context.Context) (string, error) {
-	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp4", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	_, port, err := net.SplitHostPort(l.Addr().String())
-	return port, errors.Join(err, l.Close())
 }
 
 // moduleRoot returns the folder with compose.yaml: this one or one above it.
