@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -207,22 +208,32 @@ func workNearThePacket(s *site, _ *sql.DB) {
 	}
 }
 
-type refusing struct{ broker.Publisher }
+type refusing struct {
+	broker.Publisher
+	calls atomic.Int64
+}
 
 // Publish returns an error that takes six times its length in JSON.
-func (refusing) Publish(context.Context, []*yekbar.Message) error {
+func (r *refusing) Publish(context.Context, []*yekbar.Message) error {
+	r.calls.Add(1)
 	return errors.New(string(zeros(packet)))
 }
 
 func relayNearThePacket(s *site, _ *sql.DB) {
 	must(0, s.add("m-1", several(1, 1)...))
 	store, _ := yekbar.Find[outbox.Backend](s.store)
-	relay := must(outbox.NewRelay(store, refusing{s.broker.Publisher()}, outbox.RelayConfig{
-		MaxAttempts: 25, Backoff: yekbar.Backoff{Min: 1, Max: 1}, PollMax: 10 * time.Millisecond, Grace: time.Second, Logger: slog.New(slog.DiscardHandler),
+	const attempts = 25
+	publisher := &refusing{Publisher: s.broker.Publisher()}
+	relay := must(outbox.NewRelay(store, publisher, outbox.RelayConfig{
+		MaxAttempts: attempts, Backoff: yekbar.Backoff{Min: 1, Max: 1}, PollMax: 10 * time.Millisecond, Grace: time.Second, Logger: slog.New(slog.DiscardHandler),
 	}))
 	ctx, cancel := context.WithCancel(s.Context())
 	go func() {
 		defer cancel()
+		// Each attempt rewrites half a megabyte of JSON, which takes seconds on a busy machine.
+		for n := int64(1); n <= attempts && !s.Failed(); n++ {
+			s.await(fmt.Sprint("attempt ", n), func() bool { return publisher.calls.Load() >= n })
+		}
 		s.await("a dead message", func() bool { return must(store.OutboxQueue().Stats(ctx)).Dead == 1 })
 	}()
 	if err := relay.Run(ctx); err != nil {
