@@ -277,6 +277,9 @@ func (l *loop) wakeDue(lanes []Lane, now time.Time) bool {
 			}
 			slices.SortFunc(woken.Rows, func(a, b *Row) int { return int(a.Position - b.Position) })
 			for _, row := range woken.Rows {
+				if e := l.entries[row.Position]; e != nil {
+					e.dueAgain = true
+				}
 				l.place(row)
 			}
 			l.fetched()

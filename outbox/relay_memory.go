@@ -43,6 +43,7 @@ type entry struct {
 	sequence *sequence // nil without an ordering key
 	complete bool      // its content has been read
 	readAt   time.Time // when that was
+	dueAgain bool      // Wake has released its row before the answer of Settle came
 }
 
 // A sequence is the messages of one ordering key for one destination. They are

@@ -85,8 +85,11 @@ func (l *loop) record() {
 // finish forgets a message whose result is recorded. If a fetch was running
 // then, this waits until it has ended, for the fetch may have listed the row.
 func (l *loop) finish(s Settled) {
-	delete(l.entries, s.Position)
 	key := s.Message.OrderingKey
+	if e := l.entries[s.Position]; e != nil && e.dueAgain && key == "" { // a key is read again below
+		e.to.rewind(s.Position)
+	}
+	delete(l.entries, s.Position)
 	if s.Sent || key == "" {
 		return
 	}

@@ -144,3 +144,49 @@ func TestAKeyChangesUnnoticed(t *testing.T) {
 		return err
 	})
 }
+
+// A slowAnswers queue answers Settle long after its COMMIT. Its slow lists make rechecks rare.
+type slowAnswers struct {
+	outbox.Backend
+	outbox.Queue
+}
+
+func (q slowAnswers) OutboxQueue() outbox.Queue { return q }
+
+func (q slowAnswers) Next(ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {
+	<-time.After(time.Second)
+	return q.Queue.Next(ctx, lanes, after, limit)
+}
+
+func (q slowAnswers) Settle(ctx context.Context, settled []outbox.Settled, keep bool) (int, error) {
+	lost, err := q.Queue.Settle(ctx, settled, keep)
+	<-time.After(4 * time.Second)
+	return lost, err
+}
+
+// Wake releases a refused message while the relay still waits for the answer of Settle.
+func TestARetryThatIsDueEarlyWaitsForNoRecheck(t *testing.T) {
+	for _, key := range []string{"", "k"} {
+		synctest.Test(t, func(t *testing.T) {
+			const attempts = 8
+			l, last := newLab(t), time.Now()
+			p := &scripted{publish: func(_ context.Context, call int, _ []*yekbar.Message) error {
+				if waited := time.Since(last); waited > 10*time.Second {
+					t.Errorf("key %q: attempt %d came after %v, want at most 10s", key, call, waited)
+				}
+				last = time.Now()
+				if call < attempts {
+					return errors.New("refused")
+				}
+				return nil
+			}}
+			l.add(key)
+			config := outbox.RelayConfig{MaxAttempts: attempts, Backoff: yekbar.Backoff{Min: time.Second, Max: time.Second}}
+			defer l.relayOver(slowAnswers{l.store, l.store.OutboxQueue()}, p, config)()
+			l.drain(time.Hour)
+			if n := len(p.made()); n != attempts {
+				t.Errorf("key %q: %d attempts, want %d", key, n, attempts)
+			}
+		})
+	}
+}
