@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/nats-io/nats.go v1.55.0
-	github.com/yekbar-go/yekbar v0.0.0-20261230102731-b7931d2e23c7
+	github.com/yekbar-go/yekbar v0.0.0-20261231045259-8c6493dc3168
 )
 
 require (
