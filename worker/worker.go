@@ -143,7 +143,7 @@ type Worker struct {
 	processing    context.Context // of the handlers; cancelled when Config.Grace is over
 	handlers      sync.WaitGroup
 	settleContext context.Context // of calls to the broker about deliveries
-	settling      sync.WaitGroup
+	settling      wait.Group      // an attempt that Run has given up on may add to it at any time
 }
 
 // New checks that the configuration, the source and the consumer fit together.

@@ -1,4 +1,4 @@
-// Package wait has pauses that end early when a context does.
+// Package wait has pauses that end early when a context does, and waits for goroutines.
 package wait
 
 import (
