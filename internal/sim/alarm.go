@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"testing/synctest"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -94,6 +95,7 @@ func doNothing(context.Context, any, *yekbar.Message) error { return nil }
 // if, its claim is gone.
 func (s survivor) outlive() {
 	var lost bool
+	synctest.Wait() // its goroutines read the database's fields without the lock
 	s.locked(func() {
 		*s.db = *s.world.orders.db
 		lost = s.commits[survivorName] > 0 && !must(s.db.HasClaims(background, survivorName, time.Time{}))

@@ -8,8 +8,11 @@ import (
 
 func TestSimulation(t *testing.T) {
 	n := uint64(200)
-	if testrun.Race() {
-		n = 20 // the race detector makes a run ten times slower
+	switch {
+	case testrun.Race() && testing.Short():
+		n = 20 // the race detector makes a run slower
+	case testrun.Race():
+		n = 1000 // some races show once in hundreds of seeds
 	}
 	Run(t, n, Memory)
 }
