@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261231045259-8c6493dc3168
+	github.com/yekbar-go/yekbar v0.0.0-20261231062219-f740ab3357ad
 	gorm.io/gorm v1.31.2
 )
 
