@@ -8,6 +8,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/probe"
 )
 
 // Serve has Run listen at h.Addr, serve requests, and shut the server down. With a
@@ -27,14 +29,7 @@ func (s *Service[Tx]) Serve(h *http.Server) { s.serve(requests, h) }
 // h.Handler gets all other paths, such as those of metrics and the console. It may be nil.
 // Keep this port private, because the text of Health can quote a handler's error.
 func (s *Service[Tx]) ServeProbes(h *http.Server) {
-	mux := http.NewServeMux()
-	for path, probe := range map[string]func() error{"/livez": func() error { return nil }, "/healthz": s.Health, "/readyz": s.Ready} {
-		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
-			if err := probe(); err != nil {
-				http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			}
-		})
-	}
+	mux := probe.Mux(s.Health, s.Ready, error.Error)
 	if h.Handler != nil {
 		mux.Handle("/", h.Handler)
 	}

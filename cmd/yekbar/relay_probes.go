@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/http"
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/web"
 	"github.com/yekbar-go/yekbar/internal/mark"
+	"github.com/yekbar-go/yekbar/internal/probe"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -28,14 +28,7 @@ func (p *relayProbes) serve(address string, log *slog.Logger) (stop func() error
 	if err != nil {
 		return nil, fmt.Errorf("--probes: %w; use a free HOST:PORT", err)
 	}
-	mux := http.NewServeMux()
-	for path, probe := range map[string]func() error{"/livez": func() error { return nil }, "/healthz": p.health, "/readyz": p.ready} {
-		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
-			if err := probe(); err != nil {
-				http.Error(w, database.Mask(p.clean(err).Error()), http.StatusServiceUnavailable)
-			}
-		})
-	}
+	mux := probe.Mux(p.health, p.ready, func(err error) string { return database.Mask(p.clean(err).Error()) })
 	log.Info("listening", "address", l.Addr().String())
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan error, 1)
