@@ -93,7 +93,8 @@ func (r prefetchRule) limit(l load) (most, enough int) {
 		most += l.retrying
 	}
 	if r.batch == Adaptive {
-		if enough = r.handlers * l.batch; !l.fresh && !r.set {
+		enough = r.handlers * l.batch
+		if !l.fresh && !r.set {
 			enough = r.handlers
 		}
 		most = min(most, 2*enough+l.retrying)

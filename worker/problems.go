@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// problems are what is wrong at the moment, by topic.
+// problems has the present problems of a worker, by topic.
 type problems struct {
 	awaitedFormer atomic.Bool // the worker has waited for those of a former name
 
@@ -118,7 +118,7 @@ func (p *problems) now(a activity) map[string]error {
 
 const blockedAdvice = "another transaction has a lock, or the server doesn't answer. yekbar doctor names long transactions"
 
-// An activity is what a worker does at the moment.
+// An activity is a snapshot of a worker's state.
 type activity struct {
 	running    bool      // it has passed the checks of its start, and is not stopping
 	paused     bool      // by an operator

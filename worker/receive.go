@@ -38,7 +38,7 @@ func (w *Worker) receive(ctx context.Context) error {
 		switch {
 		case failures > 0:
 			receiving, stop = context.WithTimeout(untilPause, quietReceive)
-		case grown: // what comes after a rest may be slow
+		case grown: // the messages after a rest may be slow
 			receiving, stop = context.WithTimeout(untilPause, paceLasts)
 		}
 		enqueued := func() {}

@@ -159,7 +159,8 @@ func (s *failureStreak) countForLog() (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := &s.run
-	if r.unlogged++; !r.paused || time.Since(r.loggedAt) >= logPausedEvery {
+	r.unlogged++
+	if !r.paused || time.Since(r.loggedAt) >= logPausedEvery {
 		n, r.unlogged, r.loggedAt = r.unlogged, 0, time.Now()
 	}
 	return n

@@ -23,7 +23,7 @@ const (
 	suspect                  // alone
 )
 
-// A history is what the worker knows of a message's earlier processes.
+// A history has the facts about a message's earlier processes.
 type history struct {
 	redelivered bool
 	unfinished  bool // the database shows that it began, and not that it ended
@@ -72,7 +72,8 @@ func (w *Worker) setFlag(ctx context.Context, j *job) (v verdict, decided bool) 
 	if err == nil {
 		was, err = w.attempts.Start(ctx, w.p.Name(), id, 0)
 	}
-	if j.mayHaveFlag = true; err != nil {
+	j.mayHaveFlag = true
+	if err != nil {
 		w.flagged.Delete(id) // a flag that is there may be that of a crash, so it stays
 		return w.notRecorded(j, "record the start of a message", err), true
 	}

@@ -38,9 +38,9 @@ import (
 // These files protect it when something goes wrong:
 //
 //	gate.go            tries one message at a time during an outage; probe.go says when
+//	self_pause.go      does the same while every message fails; streak.go counts them
 //	give_back.go       leaves deliveries to other processes if they can't start soon
 //	hot_key.go         parks the line of a key that fills the worker
-//	self_pause.go      does the same while every message fails; streak.go counts them
 //	batch_conflict.go  keeps adaptive batches apart while they need the same rows
 //	crash.go           finds messages that kill their process; suspect.go says which may
 //	delivery_limit.go  stores a message before the broker gives it up

@@ -14,7 +14,8 @@ func opener[T any](p *process, down bool) func(context.Context, T) (T, error) {
 		if !first {
 			return call(ctx, p, receives, "open", func(context.Context) (T, error) { return v, nil })
 		}
-		if first = false; down {
+		first = false
+		if down {
 			return v, broker.ErrOutage
 		}
 		return v, nil

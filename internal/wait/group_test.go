@@ -17,7 +17,8 @@ func TestGroupWaitsForAll(t *testing.T) {
 				g.Go(func() { For(t.Context(), time.Second) })
 			})
 			go g.Wait()
-			if g.Wait(); time.Since(began) != 2*time.Second {
+			g.Wait()
+			if time.Since(began) != 2*time.Second {
 				t.Errorf("Wait returned after %v, want 2s", time.Since(began))
 			}
 		}
