@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261231062219-f740ab3357ad
+	github.com/yekbar-go/yekbar v0.0.0-20261231081740-53b08fac6581
 	gorm.io/gorm v1.31.2
 )
 
