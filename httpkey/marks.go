@@ -2,6 +2,7 @@ package httpkey
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -43,8 +44,8 @@ func (h *Handler[Tx]) markIfIDsAreDerived(ctx context.Context, tx Tx, x *exchang
 			return 0, err
 		}
 		n, err := generation.Mark(ctx, session, h.marksName(), yekbar.Claim{Consumer: cause.Consumer, MessageID: cause.MessageID, Wait: time.Second})
-		if err != nil {
-			x.markFailed.Store(true)
+		if err != nil && !x.markFailed.Swap(true) && yekbar.CountsAsAttempt(err) {
+			err = fmt.Errorf("%w: %w", yekbar.ErrTransient, err)
 		}
 		return n, err
 	})

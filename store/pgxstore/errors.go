@@ -26,7 +26,8 @@ func classify(err error) error {
 	}
 	pgErr := (*pgconn.PgError)(nil)
 	if !errors.As(err, &pgErr) {
-		if isContextError(err) || errors.Is(err, yekbar.ErrTxDone) || errors.Is(err, yekbar.ErrBoundary) || errors.Is(err, yekbar.ErrTooLarge) {
+		if isContextError(err) || errors.Is(err, yekbar.ErrTxDone) || errors.Is(err, yekbar.ErrBoundary) || errors.Is(err, yekbar.ErrTooLarge) ||
+			errors.Is(err, sqlscan.ErrOpenRows) {
 			return nil
 		}
 		return yekbar.ErrUnavailable
@@ -94,6 +95,9 @@ func withContextError(ctx context.Context, err error) error {
 func statementError(ctx context.Context, what string, err error) error {
 	if err == nil {
 		return nil
+	}
+	if sqlscan.ConnBusy(err) { // in a transaction that the user began
+		err = sqlscan.OpenRows(nil)
 	}
 	err = fmt.Errorf("pgxstore: %s: %w", what, err)
 	if ctx.Err() != nil {

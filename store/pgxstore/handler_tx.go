@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -27,10 +28,11 @@ type handlerTx struct {
 	connUsed   atomic.Bool // Conn was called
 	mu         sync.Mutex  // held while the connection is in use; guards what follows
 
-	uses           int      // counts uses of the connection, and calls of Conn
-	queue          []queued // statements to send with COMMIT, or before the next statement
-	claimDeletions []queued // delete the claims of messages that were taken out of a batch, right before COMMIT
-	savepoints     int      // numbers the savepoints of Begin
+	uses           int        // counts uses of the connection, and calls of Conn
+	queue          []queued   // statements to send with COMMIT, or before the next statement
+	claimDeletions []queued   // delete the claims of messages that were taken out of a batch, right before COMMIT
+	savepoints     int        // numbers the savepoints of Begin
+	openedAt       [6]uintptr // the callers of the last query or batch
 
 	failure      error   // of the first failed statement, until a rollback to a savepoint forgives it
 	forgiven     []error // failures that were forgiven, if the database was the cause
@@ -105,6 +107,7 @@ func (tx *handlerTx) Query(ctx context.Context, sql string, args ...any) (pgx.Ro
 	if err := tx.use(ctx, sql); err != nil {
 		return failedRows{err}, err
 	}
+	tx.noteOpening()
 	in, err := tx.conn.Query(ctx, sql, tx.checkRewriter(args)...)
 	tx.endUse(sql, err)
 	return &rows{Rows: in, tx: tx, what: sql}, err
@@ -144,6 +147,7 @@ func (tx *handlerTx) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResul
 	for _, q := range b.QueuedQueries {
 		q.Arguments = tx.checkRewriter(q.Arguments)
 	}
+	tx.noteOpening()
 	in := tx.conn.SendBatch(ctx, b)
 	tx.endUse("SendBatch", nil)
 	return &batchResults{BatchResults: in, tx: tx}
@@ -219,6 +223,10 @@ func (tx *handlerTx) use(ctx context.Context, sqls ...string) error {
 	}
 	tx.uses++
 	err := tx.allow(sqls)
+	if err == nil && tx.conn.PgConn().IsBusy() {
+		err = tx.openRows()
+		tx.unforgivable = err // the statement is lost
+	}
 	if err == nil {
 		err = tx.flush(ctx)
 	}
@@ -226,6 +234,20 @@ func (tx *handlerTx) use(ctx context.Context, sqls ...string) error {
 		tx.mu.Unlock()
 	}
 	return err
+}
+
+// noteOpening remembers who opens rows. When they turn out to be left open, the handler may
+// have returned.
+func (tx *handlerTx) noteOpening() {
+	clear(tx.openedAt[runtime.Callers(3, tx.openedAt[:]):])
+}
+
+// openRows returns the error for a connection that is busy with rows.
+func (tx *handlerTx) openRows() error {
+	if tx.connUsed.Load() { // the store may not have seen their query
+		return sqlscan.OpenRows(nil)
+	}
+	return sqlscan.OpenRows(tx.openedAt[:])
 }
 
 func (tx *handlerTx) endUse(what string, err error) {
@@ -299,17 +321,20 @@ func (tx *handlerTx) fail(err error, otherwise string) {
 	tx.failure = tx.t.store.handlerError(err)
 }
 
-// end makes every further use fail. It reports whether the transaction was still
+// end makes every further use fail. It returns an error if the transaction was still
 // in use, and waits until it isn't.
-func (tx *handlerTx) end() (inUse bool) {
+func (tx *handlerTx) end() (inUse error) {
 	tx.done.Store(true)
 	if !tx.mu.TryLock() {
 		hangUp(tx.conn) // wakes a goroutine that waits for the server
 		tx.mu.Lock()
-		inUse = true
+		inUse = errors.New("pgxstore: the handler returned while a goroutine still used its transaction: wait for the goroutine")
 	}
 	defer tx.mu.Unlock()
-	return inUse || !tx.conn.IsClosed() && tx.conn.PgConn().IsBusy()
+	if inUse == nil && !tx.conn.IsClosed() && tx.conn.PgConn().IsBusy() {
+		return tx.openRows()
+	}
+	return inUse
 }
 
 // hiddenFailure is the error of a handler that returned nil after a failed
@@ -328,6 +353,11 @@ func (tx *handlerTx) hiddenFailure() error {
 func (tx *handlerTx) explain(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
+	}
+	if errors.Is(tx.unforgivable, sqlscan.ErrOpenRows) {
+		err = sqlscan.WithOpenRows(tx.unforgivable, err)
+	} else if tx.connUsed.Load() && sqlscan.ConnBusy(err) {
+		err = sqlscan.WithOpenRows(tx.openRows(), err)
 	}
 	failure := tx.failure
 	for _, f := range tx.forgiven {

@@ -3,12 +3,14 @@ package pgxstore
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 var (
@@ -64,13 +66,27 @@ func (se *session) Installation(ctx context.Context) (string, error) {
 		return id, nil
 	}
 	defer se.ownRole(ctx)()
-	if err := se.tx.QueryRow(ctx, s.sql.outbox.installation).Scan(&id); err != nil {
+	if err := se.tx.QueryRow(ctx, s.sql.outbox.installation).Scan(&id); errors.Is(err, sqlscan.ErrOpenRows) {
+		s.installationWanted.Store(true)
+		return "", fmt.Errorf("%w: pgxstore: the next try reads the installation's ID first: %w", yekbar.ErrTransient, err)
+	} else if err != nil {
 		return "", statementError(ctx, "read the installation's ID", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.installation = id
 	return id, nil
+}
+
+// readWantedInstallation reads the installation's ID before the handler runs, if open rows
+// have kept an earlier handler from it. With the ID, messages can be added while rows are open.
+func (t *transaction) readWantedInstallation(ctx context.Context) error {
+	if !t.store.installationWanted.Load() {
+		return nil
+	}
+	defer t.store.installationWanted.Store(false)
+	_, err := (&session{t.store, &t.tx}).Installation(ctx)
+	return err
 }
 
 // AddOutbox implements outbox.Session. In a transaction that the store began, the

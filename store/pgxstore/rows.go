@@ -137,7 +137,7 @@ func (b *batchResults) Close() error {
 // observe remembers a failure in the middle of a batch, when the server has not
 // reported the transaction's state yet.
 func (b *batchResults) observe(err error) {
-	if err != nil && b.tx.failure == nil && b.tx.conn.PgConn().IsBusy() {
+	if err != nil && errors.As(err, new(*pgconn.PgError)) && b.tx.failure == nil && b.tx.conn.PgConn().IsBusy() {
 		b.tx.failure = err
 		return
 	}

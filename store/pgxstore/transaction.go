@@ -14,6 +14,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // A transaction is one transaction of the store, with its connection. A message
@@ -211,11 +212,14 @@ func (t *transaction) run(ctx context.Context, handler func() error) error {
 	returned := false
 	defer func() {
 		if !returned { // a panic or runtime.Goexit, which the caller reports
-			t.tx.end()
+			_ = t.tx.end()
 			_ = t.rollback(ctx)
 		}
 	}()
-	err := handler()
+	err := t.readWantedInstallation(ctx)
+	if err == nil {
+		err = handler()
+	}
 	returned = true
 	return t.finish(ctx, err)
 }
@@ -230,10 +234,12 @@ const outsideTx = "through Conn, or by a statement such as CALL or DO"
 // itself, and then nothing may report a rollback.
 func (t *transaction) finish(ctx context.Context, handlerErr error) error {
 	tx := &t.tx
-	if inUse := tx.end(); inUse {
+	if inUse := tx.end(); inUse != nil {
 		t.abandonBeforeCommit()
-		return errors.Join(tx.explain(ctx, handlerErr),
-			errors.New("pgxstore: the handler returned while its transaction was in use: rows not closed, a batch not closed, or a goroutine still at work"))
+		if handlerErr != nil && errors.Is(inUse, sqlscan.ErrOpenRows) {
+			return tx.explain(ctx, handlerErr) // the rows are open because it failed
+		}
+		return errors.Join(tx.explain(ctx, handlerErr), inUse)
 	}
 
 	// The handler ended the transaction.

@@ -29,6 +29,8 @@
 //   - After a failed statement it executes nothing more and refuses COMMIT, as
 //     PostgreSQL does. Only ROLLBACK TO a savepoint that was set before the
 //     failure lets the transaction go on.
+//   - It refuses a statement while rows are open, except on SQLite. That is the
+//     message's failure, although drivers call it a bad connection.
 //
 // # PostgreSQL
 //

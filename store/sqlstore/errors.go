@@ -103,7 +103,7 @@ func fromServer(err error) bool {
 // driverConn is the driver's connection, or nil. A lost connection is an
 // outage, unless a context ended it.
 func classify(custom func(error) error, driverConn any, err error) error {
-	if err == nil {
+	if err == nil || errors.Is(err, sqlscan.ErrOpenRows) {
 		return nil
 	}
 	if custom != nil {

@@ -121,6 +121,9 @@ func (c *guardConn) Prepare(query string) (driver.Stmt, error) {
 }
 
 func (c *guardConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
+	if err := c.checkRowsClosed(); err != nil {
+		return nil, err
+	}
 	defer c.closeIfStuck(ctx)()
 	if err := c.sendDelayedBegin(ctx); err != nil {
 		return nil, err
@@ -142,6 +145,9 @@ func (c *guardConn) PrepareContext(ctx context.Context, query string) (driver.St
 }
 
 func (c *guardConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	if err := c.checkRowsClosed(); err != nil {
+		return nil, err
+	}
 	defer c.closeIfStuck(ctx)()
 	if err := c.sendDelayedBegin(ctx); err != nil {
 		return nil, err
@@ -181,6 +187,9 @@ func (c *guardConn) query(ctx context.Context, query string, send func() (driver
 			return nil, err
 		}
 		return send()
+	}
+	if err := c.checkRowsClosed(); err != nil {
+		return nil, err
 	}
 	stop := c.closeIfStuck(ctx)
 	var (

@@ -1,9 +1,12 @@
 package sqlstore
 
 import (
+	"context"
 	"database/sql/driver"
 	"io"
 	"reflect"
+
+	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // guardRows are the rows of a query in one of the store's transactions. An error
@@ -17,6 +20,12 @@ type guardRows struct {
 	guard      *txGuard // nil: a query of the store's own
 	query      string
 	afterClose []func() // each is called once
+
+	ctx      context.Context // of a handler's query
+	openedAt [14]uintptr     // its callers
+	begun    bool            // Next was called
+	end      error           // if the guard has ended the rows, Next returns this
+	closed   bool
 }
 
 var (
@@ -28,20 +37,36 @@ var (
 	_ driver.RowsColumnTypePrecisionScale   = (*guardRows)(nil)
 )
 
-func (r *guardRows) Next(dest []driver.Value) error { return r.note(r.Rows.Next(dest)) }
+func (r *guardRows) Next(dest []driver.Value) error {
+	if r.end != nil {
+		return r.end
+	}
+	r.begun = true
+	return r.note(r.Rows.Next(dest))
+}
 
 func (r *guardRows) Close() error {
+	if r.closed {
+		return nil
+	}
+	r.closed = true
 	err := r.note(r.Rows.Close())
+	if r.guard != nil {
+		r.guard.reading = nil
+	}
 	for _, f := range r.afterClose {
 		f()
 	}
-	r.afterClose = nil
 	return err
 }
 
 // note tells the guard about an error, and returns it.
 func (r *guardRows) note(err error) error {
-	if err != nil && err != io.EOF && r.guard != nil { //nolint:errorlint // database/sql compares it by identity, too
+	switch {
+	case err == nil || err == io.EOF || r.guard == nil: //nolint:errorlint // database/sql compares it by identity, too
+	case r.abandoned():
+		r.guard.noteFailure(r.query, abandonedError{sqlscan.OpenRows(r.openedAt[:])})
+	default:
 		r.guard.noteFailure(r.query, err)
 	}
 	return err

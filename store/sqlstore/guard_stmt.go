@@ -45,6 +45,9 @@ func (s *guardStmt) Query(args []driver.Value) (driver.Rows, error) {
 }
 
 func (s *guardStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
+	if err := s.conn.checkRowsClosed(); err != nil {
+		return nil, err
+	}
 	defer s.conn.closeIfStuck(ctx)()
 	g := s.conn.examiner(ctx)
 	if g == nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql/driver"
 	"fmt"
+	"runtime"
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
@@ -18,12 +19,14 @@ import (
 // tried to end the transaction, failure if a statement failed.
 type txGuard struct {
 	conn      *guardConn
+	ctx       context.Context // the transaction's
 	dialect   Dialect
 	sendBegin func(ctx context.Context) error
 
-	begun        bool     // BEGIN was sent, or waits in delayedBegin
-	delayedBegin []string // MariaDB: the statements that begin the transaction, to be sent with its first query
-	handlerDone  bool     // the handler has returned
+	begun        bool       // BEGIN was sent, or waits in delayedBegin
+	delayedBegin []string   // MariaDB: the statements that begin the transaction, to be sent with its first query
+	handlerDone  bool       // the handler has returned
+	reading      *guardRows // the handler's rows that occupy the connection; see open_rows.go
 
 	failure    *statementError
 	forgiven   []*statementError // see forgive
@@ -139,7 +142,11 @@ func (g *txGuard) query(ctx context.Context, query string, send func() (driver.R
 		g.releaseFence(i, err)
 		return nil, err
 	}
-	rows := &guardRows{Rows: raw, guard: g, query: query}
+	rows := &guardRows{Rows: raw, guard: g, query: query, ctx: ctx}
+	if g.dialect != SQLite {
+		g.reading = rows
+		runtime.Callers(4, rows.openedAt[:])
+	}
 	if i.needsFence {
 		rows.afterClose = append(rows.afterClose, func() { g.releaseFence(i, nil) })
 	}

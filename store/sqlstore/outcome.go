@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlconn"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
+	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // This file finds the error of a transaction that is not committed: what the
@@ -40,6 +41,8 @@ func (t *transaction) rollbackReason(commit bool, err error, ctxEnded bool, clos
 		return withBoundary(boundary, t.explain(err, t.failureClass(failure, err)))
 	case boundary != nil:
 		return withBoundary(boundary, err)
+	case failure.ofOpenRows() && (err == nil || !errors.As(failure, new(abandonedError))): // else err is why they were abandoned
+		return t.explain(sqlscan.WithOpenRows(failure.err, err), nil)
 	case err != nil && t.handlerCalled():
 		// A handler's own error doesn't get the store's name in front of it.
 		return t.explain(err, t.failureClass(failure, err))
@@ -126,7 +129,7 @@ func (t *transaction) hasNoOtherReason(f *statementError, err error) bool {
 	if f != nil {
 		err = f.err
 	}
-	return !fromServer(err) && contextErr(t.ctx) == nil && !isContextError(err)
+	return !f.ofOpenRows() && !fromServer(err) && contextErr(t.ctx) == nil && !isContextError(err)
 }
 
 // waitedForSecondConn returns a *yekbar.BusyError if a handler ran out of time

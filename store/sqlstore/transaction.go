@@ -134,7 +134,7 @@ func (t *transaction) watchConn() error {
 			return err
 		}
 		t.info = c.info
-		t.guard = &txGuard{conn: c, dialect: s.dialect, savepoints: savepointStack{dialect: s.dialect}}
+		t.guard = &txGuard{conn: c, ctx: t.ctx, dialect: s.dialect, savepoints: savepointStack{dialect: s.dialect}}
 		t.guard.sendBegin = func(ctx context.Context) error { return t.sendBegin(ctx, c) }
 		c.guard = t.guard
 		return nil
@@ -294,6 +294,14 @@ func (t *transaction) commit() error {
 		t.closeConn(true)
 		return boundary
 	}
+	if t.unproven && t.mayBeOpenRows(err) && t.tx.Rollback() == nil {
+		err = sqlscan.OpenRows(nil)
+		if left := t.leftUnguarded(); left != nil {
+			err = withBoundary(left, err)
+		}
+		t.closeConn(false)
+		return err
+	}
 	if !commitRefused(err) {
 		t.rememberOrphan()
 		t.closeConn(true)
@@ -356,6 +364,9 @@ func (t *transaction) rollback(err error) error {
 	broken, dead := t.sendRollback()
 	if dead {
 		t.rememberOrphan()
+	}
+	if !broken && t.mayBeOpenRows(err) {
+		err = sqlscan.OpenRows(nil) // err is dropped, because it claims an outage
 	}
 	if !broken && err != nil && (t.isReadOnly(err) || failure != nil && t.isReadOnly(failure.err)) {
 		broken, err = true, readOnlyError(err)
