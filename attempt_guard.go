@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/handling"
-	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
 // This file guards an attempt against three faults of a handler. attemptTimer ends a
@@ -156,11 +155,11 @@ func callHere(w handling.Watcher, fn func() error) (err error) {
 		if p.Value == nil { // runtime.Goexit: nothing returns to the caller
 			w.HandlerExited(p)
 		}
-		err = p
+		err = handling.Failed(w, p)
 	}()
 	err = fn()
 	returned = true
-	return err
+	return handling.Failed(w, err)
 }
 
 func callInGoroutine(fn func() error) error {
@@ -268,7 +267,7 @@ func (c *Consumer[Tx]) declareDead(ctx context.Context, items []*item) error {
 		escapeErr := c.escaped.err(id)
 		_, holdErr := holder.Hold(ctx, &HeldMessage{
 			Consumer: c.name, MessageID: id, State: StateDead, Message: *it.message,
-			Fingerprint: it.claim.Fingerprint, Reason: ReasonBoundary, Errors: []string{plain.Cut(escapeErr.Error())}, Attempts: 1,
+			Fingerprint: it.claim.Fingerprint, Reason: ReasonBoundary, Errors: []string{handling.Stamped(ctx, escapeErr, it.message)}, Attempts: 1,
 		})
 		switch {
 		case holdErr == nil:

@@ -165,7 +165,7 @@ func (b Backoff) Pause(failures int) time.Duration {
 
 // An Observer is told when an operation begins and ends, for metrics and
 // traces. All packages of Yekbar use it. It must be safe for concurrent use and
-// fast, because the operation waits for it.
+// fast, because the operation waits for it. A panic is logged, and fails no operation.
 type Observer interface {
 	// Observe is called when an operation begins. The operation runs with opCtx.
 	// end is called when it is over, and may be nil.

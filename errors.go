@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/mark"
 	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/stack"
 )
 
 // Compare errors with these by errors.Is. The error that a function returns
@@ -178,17 +179,23 @@ func (e *BoundaryError) Error() string {
 // Is makes every BoundaryError an ErrBoundary.
 func (e *BoundaryError) Is(target error) bool { return target == ErrBoundary }
 
-// A PanicError reports a handler that panicked or called runtime.Goexit.
+// A PanicError reports a handler, or another function of yours, that panicked or called
+// runtime.Goexit. Its text begins with the place in your code. A worker also logs the
+// stack, once for each place.
 type PanicError struct {
 	Value any    // nil for runtime.Goexit
 	Stack []byte // of the handler's goroutine
 }
 
 func (e *PanicError) Error() string {
-	if e.Value == nil {
-		return "yekbar: the handler called runtime.Goexit"
+	text := "yekbar: the handler called runtime.Goexit"
+	if e.Value != nil {
+		text = "yekbar: the handler panicked: " + plain.Cut(fmt.Sprint(e.Value))
 	}
-	return "yekbar: the handler panicked: " + plain.Cut(fmt.Sprint(e.Value))
+	if place := stack.Parse(e.Stack).PanicPlace(); place != "" {
+		return place + ": " + text
+	}
+	return text
 }
 
 // Unwrap returns the panic's value if it is an error.

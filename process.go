@@ -265,7 +265,7 @@ func (c *Consumer[Tx]) observe(ctx context.Context, try int, items []*item) (obs
 	for i, it := range items {
 		op.Messages[i] = it.message
 	}
-	observed, observerEnd := c.config.Observer.Observe(ctx, op)
+	observed, observerEnd := handling.Observe(ctx, c.config.Logger, c.config.Observer.Observe, op)
 	return observed, func(err error) {
 		if observerEnd == nil {
 			return

@@ -45,6 +45,9 @@ const (
 
 // A HeldMessage is a message that the database keeps for a consumer, because it is
 // parked or dead. The broker counts it as acknowledged.
+//
+// A worker ends each of its Errors with the time and the release, in square brackets. A
+// store keeps the texts as they are.
 type HeldMessage struct {
 	Consumer, MessageID string
 	State               State

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
@@ -93,7 +94,7 @@ func (v *visit) failures() error {
 	for _, g := range all.Value.Groups {
 		if since > 0 || text != "" {
 			g = narrow(g, func(m operate.Failure) bool {
-				return (since == 0 || v.now.Sub(m.At) <= since) && operate.Matches(m.Error, text)
+				return (since == 0 || v.now.Sub(m.At) <= since) && errortext.Matches(m.Error, text)
 			})
 		}
 		if len(g.Messages) > 0 && (p.State != "dead" || g.HeldAs != yekbar.ReasonUnknown) { // these are on the page Effects
@@ -102,7 +103,8 @@ func (v *visit) failures() error {
 	}
 	slices.SortStableFunc(groups, func(a, b *operate.Group) int { return len(b.Messages) - len(a.Messages) })
 	chosen := slices.IndexFunc(groups, func(g *operate.Group) bool {
-		return !v.query.Has("cause") || g.Cause == v.query.Get("cause") && g.HeldAs == v.query.Get("held-as") && g.Consumer == v.query.Get("of")
+		return !v.query.Has("cause") || g.HeldAs == v.query.Get("held-as") && g.Consumer == v.query.Get("of") &&
+			errortext.HasCause(g.Messages[0].Error, v.query.Get("cause"))
 	})
 	for i, g := range groups {
 		if i >= pageRows && i != chosen {
@@ -191,7 +193,7 @@ func (v *visit) describe(s *selected, state string, after int64) {
 	s.Form = v.newBulkForm(s, state, filter)
 }
 
-func differing(errorText string) string { return strings.Join(operate.Differing(errorText), " · ") }
+func differing(errorText string) string { return strings.Join(errortext.Differing(errorText), " · ") }
 
 func (s *selected) findValues() {
 	counts := map[string]int{}

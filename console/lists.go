@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
@@ -141,7 +142,7 @@ func (v *visit) newChecks(wait time.Duration) checksPage {
 		if f.Level == "ok" {
 			p.Passed++
 		} else if !v.user.SeeData {
-			c.Text = gaps(template.HTML(escape(operate.Pattern(f.Text))))
+			c.Text = gaps(template.HTML(escape(errortext.Pattern(f.Text))))
 		}
 		c.Text = english(c.Text)
 		p.All = append(p.All, c)

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -49,9 +51,9 @@ func gaps(text template.HTML) template.HTML {
 // fault writes an error as this user may see it. Every error on a page comes through here.
 func (v *visit) fault(text string) template.HTML {
 	if v.user.SeeData {
-		return code(text)
+		return code(plain.Unstamped(text))
 	}
-	return pattern(operate.Pattern(text))
+	return pattern(errortext.Pattern(text))
 }
 
 func (v *visit) command(c operate.Command) template.HTML {

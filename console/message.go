@@ -53,27 +53,15 @@ func (k kept) Message() *yekbar.Message {
 	return nil
 }
 
-// A repeated error is one that several attempts in a row had.
-type repeated struct {
-	Text  string
-	Times int
-}
-
 // Errors returns the errors of its attempts.
-func (k kept) Errors() (all []repeated) {
-	var texts []string
-	if k.Held != nil {
-		texts = k.Held.ShortErrors
-	} else if k.Outgoing != nil {
-		texts = k.Outgoing.Errors
+func (k kept) Errors() []operate.RepeatedError {
+	switch {
+	case k.Held != nil:
+		return operate.RepeatedErrors(k.Held.ShortErrors)
+	case k.Outgoing != nil:
+		return operate.RepeatedErrors(k.Outgoing.StoredErrors)
 	}
-	for i, text := range texts {
-		if i == 0 || text != texts[i-1] {
-			all = append(all, repeated{Text: text})
-		}
-		all[len(all)-1].Times++
-	}
-	return all
+	return nil
 }
 
 // unclear reports whether a held message may have taken effect. A worker may begin the call

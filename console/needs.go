@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/doctor"
+	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
@@ -81,8 +82,8 @@ func (v *visit) needsOf(r row) (all []need) {
 			}
 		}
 		if r.SelfPaused != nil {
-			inner, _ := operate.SplitError(r.SelfPaused.Reason)
-			text += " " + v.t("Last error: {0}", pattern(operate.Pattern(inner)))
+			inner, _ := errortext.Split(r.SelfPaused.Reason)
+			text += " " + v.t("Last error: {0}", pattern(errortext.Pattern(inner)))
 		}
 		add(rankStopped, "dead", "pause", v.t("{0} has paused itself: every message fails", r.Name), text, v.since(began))
 	case r.State == "unhealthy":

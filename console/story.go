@@ -120,6 +120,9 @@ func (v *visit) tell(e operate.Event) template.HTML {
 		}
 		return v.t("{0} by {1}: “{2}”", text, e.By, e.Reason)
 	}
+	if e.Release != "" {
+		text = v.t("{0} in release {1}", text, e.Release)
+	}
 	if e.Error != "" {
 		text += ": " + v.fault(e.Error)
 	}

@@ -175,7 +175,7 @@ func ownRecord(err error) error {
 func (p *performer[Tx]) call(ctx context.Context, operation string, c *Call, before time.Time, fn DoFunc) (answer []byte, err error) {
 	if observer := p.effect.config.Consumer.Observer; observer != nil {
 		var end func(yekbar.OperationEnd)
-		ctx, end = observer.Observe(ctx, yekbar.Operation{Name: operation, Consumer: p.Name(), Messages: []*yekbar.Message{c.Message}})
+		ctx, end = handling.Observe(ctx, p.log, observer.Observe, yekbar.Operation{Name: operation, Consumer: p.Name(), Messages: []*yekbar.Message{c.Message}})
 		if end != nil {
 			defer func() { end(yekbar.OperationEnd{Err: plain.Error(err)}) }()
 		}
@@ -192,6 +192,7 @@ func (p *performer[Tx]) call(ctx context.Context, operation string, c *Call, bef
 		answer, err = fn(ctx, &Call{Message: &m, Key: c.Key})
 		return err
 	}, func(value any, stack []byte) error { return &yekbar.PanicError{Value: value, Stack: stack} })
+	err = handling.Failed(handling.WatcherOf(ctx), err)
 	switch {
 	case err == nil:
 	case IsNotDone(err) && errors.As(err, new(*yekbar.PanicError)):

@@ -7,6 +7,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/errortext"
+	"github.com/yekbar-go/yekbar/internal/handling"
+	"github.com/yekbar-go/yekbar/internal/minutes"
 	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
@@ -125,7 +128,7 @@ func (l *loop) observe(ctx context.Context, ms []*yekbar.Message) (context.Conte
 	if l.config.Observer == nil {
 		return ctx, func(error) {}
 	}
-	opCtx, end := l.config.Observer.Observe(ctx, yekbar.Operation{Name: "publish", Messages: ms})
+	opCtx, end := handling.Observe(ctx, l.config.Logger, l.config.Observer.Observe, yekbar.Operation{Name: "publish", Messages: ms})
 	return opCtx, func(err error) {
 		if end != nil {
 			end(yekbar.OperationEnd{Err: plain.Error(err)})
@@ -236,7 +239,7 @@ func (l *loop) abandon(e *entry) {
 // failed counts a failed attempt of a message. Later messages of its key wait
 // for the next one.
 func (l *loop) failed(e *entry, err error) {
-	s := Settled{Row: e.Row, Err: plain.Cut(err.Error()), Hold: e.sequence != nil}
+	s := Settled{Row: e.Row, Err: l.stamped(e, err), Hold: e.sequence != nil}
 	n := e.Attempts + 1
 	log := l.config.Logger.Warn
 	what := "yekbar/outbox: a message was not sent; it is tried again"
@@ -266,5 +269,10 @@ func (l *loop) refuse(e *entry) {
 	}
 	l.config.Logger.Error("yekbar/outbox: a message is dead; see yekbar outbox list, retry and discard", "relay", l.config.Name, "position", e.Position, "id", e.Message.ID, "error", err)
 	e.withdraw()
-	l.notSent(Settled{Row: e.Row, Dead: true, Hold: l.config.HoldDead && e.sequence != nil, Err: plain.Cut(err.Error())})
+	l.notSent(Settled{Row: e.Row, Dead: true, Hold: l.config.HoldDead && e.sequence != nil, Err: l.stamped(e, err)})
+}
+
+// stamped returns the text to store for the error of a message.
+func (l *loop) stamped(e *entry, err error) string {
+	return errortext.Stamped(err, &e.Message, minutes.Release(l.config.Release))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/handling"
+	"github.com/yekbar-go/yekbar/internal/stack"
 )
 
 // An attempt is one try of a batch. It owns all that the try takes: its place in the
@@ -31,6 +32,9 @@ type attempt struct {
 	cleared      atomic.Bool  // the transaction of its only job has deleted the recorded attempts
 	exited       error        // a handler has called runtime.Goexit
 
+	goroutine stack.Goroutine             // runs the handlers
+	late      atomic.Pointer[stack.Stack] // where the last handler was after its limit
+
 	database dbState // what the attempt showed
 	burst    burst   // see probeResult
 	outage   error
@@ -42,8 +46,11 @@ type attempt struct {
 // handleBatches makes one attempt after the other, until the queue is closed or
 // another goroutine has replaced this one. It takes only urgent jobs, or only others.
 func (w *Worker) handleBatches(urgent bool) {
+	goroutine := stack.Current()
+	w.goroutines.Store(goroutine, true)
+	defer w.goroutines.Delete(goroutine)
 	for {
-		a := &attempt{w: w}
+		a := &attempt{w: w, goroutine: goroutine}
 		if urgent {
 			a.batch = w.queue.takeUrgent()
 		} else {

@@ -46,7 +46,7 @@ func (a *attempt) recordStart(j *job) (v verdict, decided bool) {
 	switch failed := j.failures.Failed; {
 	case was.Crashed >= maxCrashes:
 		why := fmt.Errorf("yekbar/worker: %d processes ended while they handled this message alone", was.Crashed)
-		return w.setAside(ctx, j, yekbar.ReasonCrash, why, yekbar.Attempts{Failed: failed + was.Crashed, Errors: appendError(j.failures.Errors, why)}), true
+		return w.setAside(ctx, j, yekbar.ReasonCrash, why, yekbar.Attempts{Failed: failed + was.Crashed, Errors: w.appendError(j, why)}), true
 	case j.parked == nil && was.Failed >= w.config.MaxAttempts: // it lost its leases, or could not be stored as dead
 		if why := fmt.Errorf("yekbar/worker: the message failed %d times", failed); !w.handlerFailed(ctx, j, why) {
 			v = w.setAside(ctx, j, yekbar.ReasonAttempts, why, j.failures)

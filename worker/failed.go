@@ -3,13 +3,11 @@ package worker
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/mark"
-	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
 const (
@@ -78,6 +76,7 @@ func (a *attempt) failed(j *job, err error) verdict {
 	if busy := (*yekbar.BusyError)(nil); errors.As(err, &busy) && w.connections.busy(busy, a.began) {
 		w.log.Warn("messages wait for a connection of the database pool; this costs them no attempt", "error", err)
 	}
+	w.logPanic(j.name(), err) // that of Config.ID has not passed HandlerFailed
 	e := a.collectEvidence(j, err)
 	r := blame(err, e)
 	if r.inARow && j.id() != "" { // without an ID it can't be parked, and would stay the only probe of a pause
@@ -137,7 +136,7 @@ func (a *attempt) collectEvidence(j *job, err error) (e evidence) {
 // all workers. The failures of a parked message are stored when it is held again.
 func (w *Worker) noteFailure(ctx context.Context, j *job, failure error, counts bool) (outage error) {
 	now := j.failures
-	now.Errors = appendError(now.Errors, failure)
+	now.Errors = w.appendError(j, failure)
 	if counts {
 		now.Failed++
 	}
@@ -151,7 +150,7 @@ func (w *Worker) noteFailure(ctx context.Context, j *job, failure error, counts 
 		ctx, cancel := recordContext(ctx)
 		defer cancel()
 		j.seenBefore = true
-		switch a, err := w.attempts.AddFailure(ctx, w.p.Name(), j.id(), plain.Cut(failure.Error())); {
+		switch a, err := w.attempts.AddFailure(ctx, w.p.Name(), j.id(), now.Errors[len(now.Errors)-1]); {
 		case err == nil:
 			now, j.started = a, false
 		case unavailable(err):
@@ -162,11 +161,6 @@ func (w *Worker) noteFailure(ctx context.Context, j *job, failure error, counts 
 	}
 	j.failures = now
 	return nil
-}
-
-// appendError adds a failure's text and keeps the last ten.
-func appendError(texts []string, failure error) []string {
-	return append(slices.Clone(texts[max(0, len(texts)-9):]), plain.Cut(failure.Error()))
 }
 
 // enforce makes a failed message dead, or lets it wait for its next attempt. losses is how

@@ -33,7 +33,7 @@ func (w *Worker) setAside(ctx context.Context, j *job, reason string, why error,
 	h := w.heldMessage(j, reason, why)
 	h.State, h.Attempts = yekbar.StateDead, a.Failed
 	if h.Errors = a.Errors; len(h.Errors) == 0 {
-		h.Errors = appendError(nil, why)
+		h.Errors = []string{w.stamped(why, j.m)}
 	}
 	h.Ordered = w.config.DeadKeys == HoldKey && w.keepsOrder(j)
 	v, held := w.hold(ctx, j, h)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/handling"
 	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
@@ -162,7 +163,7 @@ func (w *Worker) observeSettle(j *job) (ctx context.Context, end func(yekbar.Ope
 		if op.Attempt, _ = j.d.Attempt(); j.m != nil {
 			op.Messages = []*yekbar.Message{j.m}
 		}
-		ctx, end = w.config.Observer.Observe(ctx, op)
+		ctx, end = handling.Observe(ctx, w.log, w.config.Observer.Observe, op)
 	}
 	return ctx, end
 }

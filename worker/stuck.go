@@ -6,25 +6,47 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/stack"
 )
 
-// stuckAfter is how long a handler may run after its context has ended, before
-// it counts as stuck.
-const stuckAfter = 5 * time.Second
+const (
+	// lateAfter is how long a handler may run after its context has ended, before the worker
+	// looks where it is. One that follows its context has returned by then.
+	lateAfter = 100 * time.Millisecond
+	// stuckAfter is how long it may run before it counts as stuck.
+	stuckAfter = 5 * time.Second
+)
 
 var errStuck = errors.New("yekbar/worker: the handler ignores its context")
 
 // HandlerBegins implements handling.Watcher.
 func (a *attempt) HandlerBegins(message any, limit time.Duration) (end func()) {
-	began := time.Now()
-	t := time.AfterFunc(limit+stuckAfter, func() {
-		if m, _ := message.(*yekbar.Message); !a.w.stopped() { // at the end, endHandlers deals with it
-			a.abandon(m, limit)
-		}
+	began, returned := time.Now(), make(chan struct{})
+	a.late.Store(nil)
+	t := time.AfterFunc(limit+lateAfter, func() {
+		m, _ := message.(*yekbar.Message)
+		a.watchLate(m, limit, returned)
 	})
 	return func() {
 		t.Stop()
+		close(returned)
 		a.handlerNanos.Add(int64(time.Since(began)))
+	}
+}
+
+// watchLate notes where a late handler is, and abandons it unless it returns in time.
+func (a *attempt) watchLate(m *yekbar.Message, limit time.Duration, returned <-chan struct{}) {
+	stuck := time.After(stuckAfter - lateAfter)
+	if s := a.goroutine.Stack(); !isClosed(returned) {
+		a.late.Store(&s)
+	}
+	select {
+	case <-returned:
+	case <-a.w.stopping: // endHandlers deals with it
+	case <-stuck:
+		if s := a.goroutine.Stack(); !isClosed(returned) && !a.w.stopped() {
+			a.abandon(m, limit, s)
+		}
 	}
 }
 
@@ -40,7 +62,7 @@ func (a *attempt) HandlerExited(err error) {
 // abandon ends an attempt whose handler is stuck with the message m. The handler can't
 // commit any more, because its context has ended. Another goroutine takes its place,
 // unless more than Config.Concurrency handlers are stuck.
-func (a *attempt) abandon(m *yekbar.Message, limit time.Duration) {
+func (a *attempt) abandon(m *yekbar.Message, limit time.Duration, where stack.Stack) {
 	w, stuck := a.w, int64(0)
 	if !a.takeEnd(func() { stuck = w.counters.stuckNow.Add(1); w.handlers.Add(1) }) {
 		return
@@ -50,9 +72,10 @@ func (a *attempt) abandon(m *yekbar.Message, limit time.Duration) {
 	a.cancel(errStuck)
 	w.counters.stuck.Add(1)
 	err := fmt.Errorf("%w: %w for %v past its limit of %v; it keeps a goroutine and a connection until it returns", yekbar.ErrTimeout, errStuck, stuckAfter, limit)
+	err = withPlace(where, err)
 	for _, j := range a.tried {
 		if len(a.tried) == 1 || m == nil || j.m == m {
-			w.log.Error("a handler is stuck", "message", j.name(), "error", err)
+			w.logStuck(where, "message", j.name(), "error", err)
 		}
 	}
 	if int(stuck) <= w.config.Concurrency {
@@ -61,6 +84,25 @@ func (a *attempt) abandon(m *yekbar.Message, limit time.Duration) {
 		w.log.Error("too many handlers are stuck; fewer run until they return", "stuck", stuck)
 	}
 	a.interrupted(m, err)
+}
+
+// logStuck logs a stuck handler. The first one at each place gets its stack.
+func (w *Worker) logStuck(where stack.Stack, attrs ...any) {
+	if w.hangs.First(where.Place()) {
+		attrs = append(attrs, "stack", where.String())
+	}
+	w.log.Error("a handler is stuck", attrs...)
+}
+
+// stuckAtEnd logs the handlers that keep Run from ending, and returns the error of one.
+func (w *Worker) stuckAtEnd() error {
+	err := errStuck
+	for g := range w.goroutines.Range {
+		where := g.(stack.Goroutine).Stack()
+		err = withPlace(where, errStuck)
+		w.logStuck(where, "error", err)
+	}
+	return err
 }
 
 // stuckHandlerReturned reports whether the goroutine of that handler goes on, in place of

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
 // A broker may deliver more than the database can store. Such a message is handled like
@@ -92,7 +93,7 @@ func (w *Worker) tooLargeToHold(ctx context.Context, j *job, h *yekbar.HeldMessa
 	}
 	if h.State == yekbar.StateDead {
 		if n := len(h.Errors); n > 0 {
-			err = fmt.Errorf("%w. It must be set aside as %s: %s", err, h.Reason, h.Errors[n-1])
+			err = fmt.Errorf("%w. It must be set aside as %s: %s", err, h.Reason, plain.Unstamped(h.Errors[n-1]))
 		}
 		return w.tooLargeToSetAside(j, err)
 	}

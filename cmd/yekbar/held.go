@@ -11,7 +11,7 @@ import (
 // The commands for dead and for parked messages share these flags and texts.
 
 const (
-	listFields = `JSON: messages[]: consumer, message_id, state, reason, attempts, errors[], held_at, due_at (parked), position, ordered, ordering_key, topic, payload_bytes; next_after if there are more messages.`
+	listFields = `JSON: messages[]: consumer, message_id, state, reason, attempts, errors[], error_stamps[] (at and release of each error, if known), held_at, due_at (parked), position, ordered, ordering_key, topic, payload_bytes; next_after if there are more messages.`
 	showFields = `JSON: the fields of the list, and id, source, type, subject, time, headers[]{name, value}, fingerprint (hex), payload, raw (the delivery, if it could not be decoded), order_notes[]. Values are {text} if they are UTF-8, else {base64}.`
 	eachFields = `JSON: action, consumer, by, reason, done[], not_done[]{message_id, error}, order[]{message_id, warning, notes[]}, left_out{}; with --dry-run also dry_run and chosen[].`
 	showHelp   = `The payload is printed as text if it is text, else in hex. Characters that could control the terminal are escaped.`

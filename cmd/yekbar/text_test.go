@@ -91,8 +91,8 @@ func TestPrintedCommandsNameTheirMessage(t *testing.T) {
 func TestACausesCommandsSelectWhatWasCounted(t *testing.T) {
 	s := newShop(t)
 	for id, text := range map[string]string{
-		"a-1": `no article "A1"`, "a-2": `take: no article "B2"`, "a-3": `no article 3`,
-		"b-1": "no article may be shipped to embargoed country", "b-2": `no article "A1" in this shop`,
+		"a-1": `no article "A1"`, "a-2": `no article "B2"`, "a-3": `no article 3`,
+		"b-1": "no article may be shipped to embargoed country", "b-2": `no article "A1" in this shop`, "b-3": `take: no article "B2"`,
 	} {
 		_, err := s.store.Hold(t.Context(), &yekbar.HeldMessage{
 			Consumer: "inventory", MessageID: id, State: yekbar.StateDead, Reason: yekbar.ReasonPermanent, Errors: []string{text}, Message: yekbar.Message{ID: id},

@@ -6,6 +6,8 @@ package handling
 import (
 	"context"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
 // A Watcher is told about the handlers of one call of Consumer.Process.
@@ -35,6 +37,31 @@ type NameWatcher interface {
 	// TransactionBegins is called before each transaction. It ends the context if the
 	// claims may have another name now.
 	TransactionBegins(consumer string)
+}
+
+// A FailureWatcher is a Watcher that tells people where and when a handler has failed.
+type FailureWatcher interface {
+	// HandlerFailed logs the stack of a panic. It returns err, with the place at which the
+	// handler was if it has run past its limit.
+	HandlerFailed(err error) error
+	// Stamped returns the text to store for the error of a message.
+	Stamped(err error, message any) string
+}
+
+// Failed passes a handler's error through w. Both may be nil.
+func Failed(w Watcher, err error) error {
+	if f, ok := w.(FailureWatcher); ok && err != nil {
+		return f.HandlerFailed(err)
+	}
+	return err
+}
+
+// Stamped returns the text to store for the error of a message. Only a worker knows the release.
+func Stamped(ctx context.Context, err error, message any) string {
+	if f, ok := WatcherOf(ctx).(FailureWatcher); ok {
+		return f.Stamped(err, message)
+	}
+	return plain.Stamp{At: time.Now()}.On(plain.CutForStamp(err.Error()))
 }
 
 type key struct{}

@@ -1,6 +1,7 @@
 package minutes
 
 import (
+	"cmp"
 	"runtime/debug"
 	"strings"
 	"sync"
@@ -12,6 +13,9 @@ const maxName = 128
 func shortened(name string) string {
 	return strings.ToValidUTF8(name[:min(len(name), maxName)], "")
 }
+
+// Release returns the name of this program's release: the configured one, that of its build, or "".
+func Release(configured string) string { return shortened(cmp.Or(configured, builtRelease())) }
 
 var builtRelease = sync.OnceValue(func() string {
 	info, _ := debug.ReadBuildInfo()

@@ -1,7 +1,6 @@
 package minutes
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -74,7 +73,7 @@ func New(c Config) *Writer {
 	w.totals.started = time.Now()
 	w.totals.own = yekbar.WorkerMinute{
 		Consumer: c.Consumer, Worker: strings.ToLower(rand.Text()[:12]), Kind: c.Kind,
-		Release: shortened(cmp.Or(c.Release, builtRelease())), Host: shortened(host),
+		Release: Release(c.Release), Host: shortened(host),
 	}
 	return w
 }

@@ -27,9 +27,10 @@ type AuditEntry struct {
 	Detail    Bytes  `json:"detail"`
 	Batch     string `json:"batch,omitempty"`
 	// These describe the held message before an action that erased its errors.
-	HeldAs string   `json:"held_as,omitempty"`
-	HeldAt Time     `json:"held_at,omitzero"`
-	Errors []string `json:"errors,omitempty"`
+	HeldAs      string       `json:"held_as,omitempty"`
+	HeldAt      Time         `json:"held_at,omitzero"`
+	Errors      []string     `json:"errors,omitempty"`
+	ErrorStamps []ErrorStamp `json:"error_stamps,omitempty"`
 
 	LastError string `json:"-"` // see errorsOf
 }
@@ -72,9 +73,10 @@ func (o *Operator) Audit(ctx context.Context, f ListFilter) (AuditLog, error) {
 }
 
 func newAuditEntry(e *yekbar.AuditEntry) AuditEntry {
+	texts, stamps := unstampAll(e.Errors)
 	return AuditEntry{
 		ID: e.ID, At: Time{e.At}, By: e.By.Name, Reason: e.By.Reason, Action: e.Action, Consumer: e.Consumer, MessageID: e.MessageID,
-		Detail: e.Detail, Batch: e.Batch, HeldAs: e.HeldAs, HeldAt: Time{e.HeldAt}, Errors: e.Errors, LastError: lastErrorBefore(e),
+		Detail: e.Detail, Batch: e.Batch, HeldAs: e.HeldAs, HeldAt: Time{e.HeldAt}, Errors: texts, ErrorStamps: stamps, LastError: lastErrorBefore(e),
 	}
 }
 

@@ -3,11 +3,12 @@ package operate
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/errortext"
+	"github.com/yekbar-go/yekbar/outbox"
 )
 
 // mostCauses is how many causes are kept in memory. Errors with random words can have as
@@ -20,6 +21,10 @@ type Causes struct {
 	// Others counts the messages that are in no cause, because there were more than
 	// mostCauses. Some of them may belong to a listed cause, whose count is then too low.
 	Others int `json:"other_messages,omitempty"`
+	// Some bugs make no dead message: a misspelt column costs no attempt, and a misspelt topic
+	// fails in the outbox. These have the most frequent causes in a sample of such messages.
+	Parked []*Cause `json:"parked_causes,omitempty"`
+	Outbox []*Cause `json:"outbox_causes,omitempty"` // HeldAs is the state
 }
 
 // A Cause counts the dead messages of a consumer that died of the same error.
@@ -27,10 +32,11 @@ type Cause struct {
 	Messages int    `json:"messages"`
 	Consumer string `json:"consumer"`
 	HeldAs   string `json:"held_as"`
-	Error    string `json:"error"`   // made by Pattern
-	Cause    string `json:"cause"`   // made by causeID
-	Example  string `json:"example"` // the message_id of the newest
-	Newest   string `json:"-"`       // the innermost error of the newest
+	Error    string `json:"error"`           // made by errortext.Pattern
+	Cause    string `json:"cause"`           // made by errortext.ID
+	Example  string `json:"example"`         // the message_id of the newest
+	Topic    string `json:"topic,omitempty"` // of the newest, in the outbox
+	Newest   string `json:"-"`               // the last error of the newest
 
 	position int64 // of the newest
 }
@@ -43,8 +49,8 @@ func (o *Operator) Causes(ctx context.Context, consumer string) (Causes, error) 
 	}
 	all, known := Causes{Causes: []*Cause{}}, map[[3]string]*Cause{}
 	count := func(h *yekbar.Head) {
-		inner, _ := SplitError(lastError(&h.HeldMessage))
-		key := [3]string{h.Consumer, h.Reason, Pattern(inner)}
+		text := lastError(&h.HeldMessage)
+		key := [3]string{h.Consumer, h.Reason, errortext.Pattern(text)}
 		c := known[key]
 		if c == nil {
 			if len(known) == mostCauses {
@@ -52,7 +58,7 @@ func (o *Operator) Causes(ctx context.Context, consumer string) (Causes, error) 
 					delete(known, [3]string{rare.Consumer, rare.HeldAs, rare.Error})
 				}
 			}
-			c = &Cause{Consumer: h.Consumer, HeldAs: h.Reason, Error: key[2], Cause: patternID(key[2]), Example: h.MessageID, Newest: inner, position: h.Position}
+			c = &Cause{Consumer: h.Consumer, HeldAs: h.Reason, Error: key[2], Cause: errortext.ID(key[2]), Example: h.MessageID, Newest: text, position: h.Position}
 			known[key], all.Causes = c, append(all.Causes, c)
 		}
 		c.Messages++
@@ -64,7 +70,55 @@ func (o *Operator) Causes(ctx context.Context, consumer string) (Causes, error) 
 		}
 	}
 	all.keep(len(all.Causes))
-	return all, nil
+	if all.Parked, err = o.parkedCauses(ctx, consumer); err == nil && consumer == "" {
+		all.Outbox, err = o.outboxCauses(ctx)
+	}
+	return all, err
+}
+
+const (
+	sampleCauses = 10  // the length of Causes.Parked and of Causes.Outbox, at most
+	sampleRows   = 200 // how many of the oldest dead and waiting messages are read
+)
+
+func (o *Operator) parkedCauses(ctx context.Context, consumer string) (all []*Cause, err error) {
+	parked, err := o.Failures(ctx, yekbar.StateParked, consumer, 0)
+	for _, g := range parked.Groups {
+		if newest := g.Messages[0]; g.Pattern != "" && len(all) < sampleCauses {
+			all = append(all, &Cause{
+				Messages: len(g.Messages), Consumer: g.Consumer, HeldAs: g.HeldAs, Error: g.Pattern, Cause: g.Cause, Example: newest.MessageID, Newest: newest.Error,
+			})
+		}
+	}
+	return all, err
+}
+
+func (o *Operator) outboxCauses(ctx context.Context) ([]*Cause, error) {
+	var all Causes
+	for _, state := range []outbox.State{outbox.Dead, outbox.Waiting} {
+		list, err := o.OutboxList(ctx, OutboxFilter{State: string(state), Limit: sampleRows})
+		if errors.Is(err, yekbar.ErrUnsupported) || errors.Is(err, yekbar.ErrSchema) || errors.Is(err, yekbar.ErrEnvironment) {
+			break // there is no outbox, or this user may not read it
+		}
+		if err != nil {
+			return nil, err
+		}
+		known := map[[2]string]*Cause{}
+		for _, m := range slices.Backward(list.Messages) {
+			pattern := errortext.Pattern(m.LastError)
+			if pattern == "" {
+				continue
+			}
+			key := [2]string{errortext.Pattern(m.Topic), pattern} // a topic can contain an ID
+			if known[key] == nil {
+				known[key] = &Cause{HeldAs: string(state), Error: pattern, Cause: errortext.ID(pattern), Example: m.ClaimID, Topic: m.Topic, Newest: m.LastError, position: m.Position}
+				all.Causes = append(all.Causes, known[key])
+			}
+			known[key].Messages++
+		}
+	}
+	all.keep(min(len(all.Causes), sampleCauses))
+	return all.Causes, nil
 }
 
 // keep sorts the causes, and moves all but the first n to Others. It returns those.
@@ -77,67 +131,4 @@ func (all *Causes) keep(n int) (rare []*Cause) {
 		all.Others += c.Messages
 	}
 	return rare
-}
-
-// errorsOf returns a message's errors without the prefix that names the
-// consumer and the message: the output already says both.
-func errorsOf(h *yekbar.HeldMessage) []string {
-	all := slices.Clone(h.Errors)
-	for i, e := range all {
-		all[i] = withoutNames(h, e)
-	}
-	return all
-}
-
-func withoutNames(h *yekbar.HeldMessage, text string) string {
-	for _, begin := range []string{"yekbar: consumer ", "yekbar/effect: "} {
-		if rest, ok := cutQuoted(text, begin, h.Consumer); ok {
-			if rest, ok = cutQuoted(rest, ": message ", h.MessageID); ok && strings.HasPrefix(rest, ": ") {
-				text = rest[len(": "):]
-			}
-		}
-	}
-	return text
-}
-
-// cutQuoted cuts a prefix from text, and then a name as %q prints it.
-func cutQuoted(text, prefix, name string) (rest string, ok bool) {
-	if rest, ok = strings.CutPrefix(text, prefix); !ok {
-		return "", false
-	}
-	if n := len(name) + 1; len(rest) > n && rest[0] == '"' && rest[1:n] == name && rest[n] == '"' { // most names need no escapes
-		return rest[n+1:], true
-	}
-	return strings.CutPrefix(rest, strconv.Quote(name))
-}
-
-// lastError returns a message's last error as errorsOf does, or "".
-func lastError(h *yekbar.HeldMessage) string { return withoutNames(h, last(h.Errors)) }
-
-func last(errors []string) string {
-	if len(errors) == 0 {
-		return ""
-	}
-	return errors[len(errors)-1]
-}
-
-// hasCause reports whether an error has the cause with this ID. Each has the cause "".
-func hasCause(text, id string) bool { return id == "" || id == causeID(text) }
-
-// Matches reports whether text contains the parts of a pattern in their order. An
-// ellipsis, or three dots, separates the parts. Case is ignored.
-func Matches(text, pattern string) bool {
-	if pattern == "" {
-		return true
-	}
-	text = strings.ToLower(oneLine(text))
-	pattern = strings.ReplaceAll(strings.ToLower(pattern), "...", ellipsis)
-	for part := range strings.SplitSeq(pattern, ellipsis) {
-		_, after, found := strings.Cut(text, strings.TrimSpace(part))
-		if !found {
-			return false
-		}
-		text = after
-	}
-	return true
 }

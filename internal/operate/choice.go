@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/errortext"
 )
 
 // choosePage is how many whole messages are read from the store at a time.
@@ -18,8 +19,8 @@ type Choice struct {
 	IDs      []string
 	All      bool   // instead of IDs
 	HeldAs   string // with All: only those with this reason
-	Error    string // with All: only those whose last error matches; see Matches
-	Cause    string // with All: only those with this cause; see causeID
+	Error    string // with All: only those whose last error matches; see errortext.Matches
+	Cause    string // with All: only those with this cause; see errortext.ID
 	// Positions is for All: only the messages at these positions, which a page has
 	// counted. Nil: any. Empty, but not nil: none.
 	Positions []int64
@@ -53,7 +54,7 @@ func (c Choice) check() error {
 
 // describes reports whether c chooses messages with this reason and last error.
 func (c Choice) describes(reason, lastError string) bool {
-	return (c.HeldAs == "" || c.HeldAs == reason) && Matches(lastError, c.Error) && hasCause(lastError, c.Cause)
+	return (c.HeldAs == "" || c.HeldAs == reason) && errortext.Matches(lastError, c.Error) && errortext.HasCause(lastError, c.Cause)
 }
 
 // filter returns a function that reports whether All chooses a message, apart from Limit.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -20,8 +21,8 @@ type EffectFilter struct {
 	Effect string      // "": all
 	State  EffectState // "": see All
 	All    bool        // effects in every state
-	Error  string      // text of the last error, see Matches; "": any
-	Cause  string      // see causeID; "": any
+	Error  string      // text of the last error, see errortext.Matches; "": any
+	Cause  string      // see errortext.ID; "": any
 	After  int64       // with State: the position at which the previous page ended
 	Limit  int
 	// Bounded limits the cost: counts stop early, see EffectList.More. The effects then
@@ -154,7 +155,7 @@ func (o *Operator) searchEffects(ctx context.Context, effect string, search effe
 			break
 		}
 		s := e.state()
-		if text := lastError(&e.HeldMessage); !slices.Contains(search.states, s) || !Matches(text, f.Error) || !hasCause(text, f.Cause) {
+		if text := lastError(&e.HeldMessage); !slices.Contains(search.states, s) || !errortext.Matches(text, f.Error) || !errortext.HasCause(text, f.Cause) {
 			continue
 		}
 		found++

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/errortext"
 )
 
 // Discarded stands for the messages that were discarded and can still be restored.
@@ -29,8 +30,8 @@ type Failures struct {
 // its Consumer, HeldAs and Cause selects exactly these.
 type Group struct {
 	Consumer, HeldAs string
-	Cause            string    // see causeID
-	Pattern          string    // of the innermost error; see Pattern
+	Cause            string    // see errortext.ID
+	Pattern          string    // see errortext.Pattern
 	Messages         []Failure // the newest position first
 }
 
@@ -135,13 +136,13 @@ type grouping struct {
 
 // of returns the group of a message with this last error. It doesn't add the message.
 func (s *grouping) of(h *yekbar.Head, lastError string) *Group {
-	key := [3]string{h.Consumer, h.Reason, innerPattern(lastError)}
+	key := [3]string{h.Consumer, h.Reason, errortext.Pattern(lastError)}
 	g := s.known[key]
 	if g == nil {
 		if s.known == nil {
 			s.known = map[[3]string]*Group{}
 		}
-		g = &Group{Consumer: h.Consumer, HeldAs: h.Reason, Cause: causeID(lastError), Pattern: key[2]}
+		g = &Group{Consumer: h.Consumer, HeldAs: h.Reason, Cause: errortext.ID(key[2]), Pattern: key[2]}
 		s.known[key], s.all = g, append(s.all, g)
 	}
 	return g

@@ -7,14 +7,15 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/errortext"
 )
 
 // A ListFilter selects parked or dead messages, or entries of the audit log.
 type ListFilter struct {
 	Consumer string // "": all
 	HeldAs   string // the reason; "": any
-	Error    string // text of the last error, see Matches; "": any
-	Cause    string // see causeID; "": any
+	Error    string // text of the last error, see errortext.Matches; "": any
+	Cause    string // see errortext.ID; "": any
 	After    int64  // the position at which the previous page ended; 0: begin
 	Limit    int
 
@@ -47,6 +48,7 @@ type Held struct {
 	Reason       string       `json:"reason"`
 	Attempts     int          `json:"attempts"`
 	Errors       []string     `json:"errors"`
+	ErrorStamps  []ErrorStamp `json:"error_stamps"`
 	HeldAt       Time         `json:"held_at"`
 	DueAt        Time         `json:"due_at,omitzero"` // only if it is parked
 	Position     int64        `json:"position"`
@@ -60,10 +62,11 @@ type Held struct {
 
 func newHeld(h *yekbar.Head) Held {
 	m := Held{
-		Consumer: h.Consumer, MessageID: h.MessageID, State: h.State, Reason: h.Reason, Attempts: h.Attempts, Errors: append([]string{}, h.Errors...),
+		Consumer: h.Consumer, MessageID: h.MessageID, State: h.State, Reason: h.Reason, Attempts: h.Attempts,
 		HeldAt: Time{h.At}, Position: h.Position, Ordered: h.Ordered, OrderingKey: h.Message.OrderingKey, Topic: h.Message.Topic,
 		PayloadBytes: h.PayloadBytes, LastError: lastError(&h.HeldMessage),
 	}
+	m.Errors, m.ErrorStamps = unstampAll(h.Errors)
 	if h.State == yekbar.StateParked {
 		m.DueAt = Time{h.Due}
 	}
@@ -93,7 +96,7 @@ func (o *Operator) List(ctx context.Context, state yekbar.State, f ListFilter) (
 				return list, err
 			}
 			at, _ := slices.BinarySearchFunc(list.Messages, h.Position, func(m Held, position int64) int { return cmp.Compare(position, m.Position) })
-			if m := newHeld(h); Matches(m.LastError, f.Error) && hasCause(m.LastError, f.Cause) {
+			if m := newHeld(h); errortext.Matches(m.LastError, f.Error) && errortext.HasCause(m.LastError, f.Cause) {
 				list.Messages = slices.Insert(list.Messages, at, m)[:min(len(list.Messages), f.Limit)+1]
 			}
 			if at >= f.Limit && len(list.Messages) > f.Limit { // the others are older than the page

@@ -39,22 +39,25 @@ type Outgoing struct {
 	Held         bool         `json:"held"`
 	Attempts     int          `json:"attempts"`
 	Errors       []string     `json:"errors"`
+	ErrorStamps  []ErrorStamp `json:"error_stamps"`
 	AddedAt      Time         `json:"added_at"`
 	DueAt        Time         `json:"due_at"`
 	SentAt       Time         `json:"sent_at"`
 	PayloadBytes int          `json:"payload_bytes"`
 
-	ClaimID   string `json:"-"` // the ID under which a consumer will claim it
-	LastError string `json:"-"`
+	ClaimID      string   `json:"-"` // the ID under which a consumer will claim it
+	LastError    string   `json:"-"`
+	StoredErrors []string `json:"-"`
 }
 
 func newOutgoing(r *outbox.Row) Outgoing {
 	m := &r.Message
+	texts, stamps := unstampAll(r.Errors)
 	return Outgoing{
 		Position: r.Position, ID: m.ID, Source: m.Source, Type: m.Type, Topic: m.Topic, OrderingKey: m.OrderingKey,
-		State: r.State, Held: r.Held, Attempts: r.Attempts, Errors: append([]string{}, r.Errors...),
+		State: r.State, Held: r.Held, Attempts: r.Attempts, Errors: texts, ErrorStamps: stamps,
 		AddedAt: Time{r.AddedAt}, DueAt: Time{r.Due}, SentAt: Time{r.SentAt}, PayloadBytes: len(m.Payload),
-		ClaimID: outboxID(m), LastError: last(r.Errors),
+		ClaimID: outboxID(m), LastError: last(r.Errors), StoredErrors: r.Errors,
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/words"
 	"github.com/yekbar-go/yekbar/outbox"
 )
@@ -16,7 +17,7 @@ type OutboxChoice struct {
 	Positions  []int64
 	All        bool   // instead of Positions
 	Topic, Key string // with All: only those with this topic or ordering key; "": any
-	Error      string // with All: only those whose last error matches; see Matches
+	Error      string // with All: only those whose last error matches; see errortext.Matches
 }
 
 func (c OutboxChoice) check() error {
@@ -80,7 +81,7 @@ func (o *Operator) planOutbox(ctx context.Context, c OutboxChoice, change Change
 			if err != nil {
 				return nil, err
 			}
-			if m := newOutboxChosen(r); Matches(m.LastError, c.Error) {
+			if m := newOutboxChosen(r); errortext.Matches(m.LastError, c.Error) {
 				b.messages = append(b.messages, m)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/words"
@@ -231,7 +232,7 @@ func (x *recoverer) markCall(ctx context.Context, e *heldEffect) error {
 	}
 	h.Message.Header.Set(recovery.Header, recovery.Mark(x.SameKeysSince))
 	if x.SameKeysSince.IsZero() && h.State == yekbar.StateParked && e.calls.Answer == nil {
-		h.State, h.Reason, h.Errors = yekbar.StateDead, yekbar.ReasonUnknown, append(h.Errors, recovery.ErrUnknown.Error())
+		h.State, h.Reason, h.Errors = yekbar.StateDead, yekbar.ReasonUnknown, append(h.Errors, errortext.Stamped(recovery.ErrUnknown, nil, ""))
 		h.Attempts++ // each error has one
 	}
 	_, err = holding.Hold(yekbar.IfVersion(ctx, h.Version), h)

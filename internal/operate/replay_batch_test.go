@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/errortext"
 )
 
 // fail holds a message of "c" with this error.
@@ -22,7 +23,7 @@ func (s *shop) fail(id string, state yekbar.State, text string) {
 // countedCause lets n messages die, and returns the choice of a page that has counted them.
 func (s *shop) countedCause(n int) Choice {
 	s.t.Helper()
-	c := Choice{Consumer: "c", All: true, Cause: causeID("no such article 1")}
+	c := Choice{Consumer: "c", All: true, Cause: errortext.ID(errortext.Pattern("no such article 1"))}
 	for i := range n {
 		id := fmt.Sprint("m-", i)
 		s.fail(id, yekbar.StateDead, fmt.Sprint("no such article ", i))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
@@ -49,7 +50,7 @@ func (b Batch) Err() error {
 func newBatch(p *yekbar.ReplayProgress) Batch {
 	text := lastErrorBefore(&p.First)
 	return Batch{
-		ID: p.First.Batch, Consumer: p.Consumer, HeldAs: p.First.HeldAs, Cause: causeID(text), Pattern: innerPattern(text),
+		ID: p.First.Batch, Consumer: p.Consumer, HeldAs: p.First.HeldAs, Cause: errortext.ID(errortext.Pattern(text)), Pattern: errortext.Pattern(text),
 		By: p.First.By.Name, Reason: p.First.By.Reason, At: Time{p.First.At}, EndsAt: Time{p.EndsAt},
 		Messages: p.Applied + p.Outdated + p.Waiting + p.Retrying + p.Died + p.Stopped + p.Other,
 		Applied:  p.Applied, Outdated: p.Outdated, Waiting: p.Waiting, Retrying: p.Retrying, Died: p.Died, Stopped: p.Stopped, Other: p.Other,

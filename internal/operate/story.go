@@ -93,6 +93,7 @@ type Event struct {
 	// Reason is the person's. For "died" it is the reason for which the message was held.
 	Reason   string
 	Error    string
+	Release  string // in which the error happened, if that is known
 	Attempts int    // for "call", the number of calls
 	Batch    string // of a bulk replay
 }

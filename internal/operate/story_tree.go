@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
@@ -207,17 +208,19 @@ func (n *node) addedBefore(t time.Time) bool {
 }
 
 // failures returns the event of the last error. Each other error that differs stands
-// before it, without a time.
-func failures(errs []string, last Event) (events []Event) {
-	if len(errs) > 0 {
-		last.Error = errs[len(errs)-1]
-	}
-	for _, err := range distinct(errs) {
-		if err != last.Error {
-			events = append(events, Event{Kind: "failed", Error: err})
+// before it, with the time at which it first happened, if that is known.
+func failures(errs []string, newest Event) (events []Event) {
+	newest.Error = last(errs)
+	text, stamp := plain.Unstamp(newest.Error)
+	newest.At, newest.Release = cmp.Or(newest.At, stamp.At), stamp.Release
+	told := []string{text}
+	for _, err := range errs {
+		if text, stamp := plain.Unstamp(err); !slices.Contains(told, text) {
+			told = append(told, text)
+			events = append(events, Event{At: stamp.At, Kind: "failed", Error: err, Release: stamp.Release})
 		}
 	}
-	return append(events, last)
+	return append(events, newest)
 }
 
 // timeline merges audit entries, the failures that they have erased, and the events of the

@@ -110,7 +110,7 @@ func TestFailuresAreWhatTheirCauseChooses(t *testing.T) {
 		if len(f.Groups) != 4 || len(causes.Causes) != 4 || len(f.Cut) != 0 {
 			s.t.Fatalf("%d groups, %d causes, cut: %q; want 4, 4 and none", len(f.Groups), len(causes.Causes), f.Cut)
 		}
-		if g := f.Groups[0]; g.Pattern != "no article … here" || len(g.Messages) != 4 || g.Messages[0].Error != "order 2: no article 'a b' here" {
+		if g := f.Groups[0]; g.Pattern != "order …: no article … here" || len(g.Messages) != 4 || g.Messages[0].Error != "order 2: no article 'a b' here" {
 			s.t.Errorf("the largest group is %+v", g)
 		}
 		for i, g := range f.Groups {

@@ -21,7 +21,7 @@ const (
 
 	// errorsTail is how many bytes from the end of the column errors are read for the
 	// last error. A longer one needs a second query.
-	errorsTail = 512
+	errorsTail = 576
 )
 
 // ListConsumers implements yekbar.Surveyor.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/integration/drivers"
 	"github.com/yekbar-go/yekbar/internal/integration/servers"
 	"github.com/yekbar-go/yekbar/internal/operate"
@@ -236,7 +237,7 @@ func TestTheProgramAcceptsEachPrintedCommand(t *testing.T) {
 	all := map[string]string{} // one of those that differ only in IDs and numbers
 	for _, page := range s.crawl("./", "./message?id=out-2") {
 		for _, line := range printedCommands(page) {
-			all[operate.Pattern(line)] = line
+			all[errortext.Pattern(line)] = line
 		}
 	}
 	if len(all) < 25 {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -53,19 +54,30 @@ func (f *fields) addMessage(m *yekbar.Message) {
 // addErrors adds the errors of the last attempts. attempts is the number of all
 // attempts. Equal errors in a row share a line.
 func (f *fields) addErrors(attempts int, errors []string) {
-	first := attempts - len(errors) + 1
-	for i := 0; i < len(errors); {
-		n := 1
-		for i+n < len(errors) && errors[i+n] == errors[i] {
-			n++
+	first := max(attempts-len(errors), 0) + 1 // some failures count as no attempt
+	for _, e := range operate.RepeatedErrors(errors) {
+		name := fmt.Sprintf("error %d", first)
+		if e.Times > 1 {
+			name += fmt.Sprintf("-%d", first+e.Times-1)
 		}
-		name := fmt.Sprintf("error %d", first+i)
-		if n > 1 {
-			name = fmt.Sprintf("error %d-%d", first+i, first+i+n-1)
+		f.add(name, plain.Unstamped(e.Error))
+		if !e.First.IsZero() {
+			f.add("  when", when(e))
 		}
-		f.add(name, errors[i])
-		i += n
+		first += e.Times
 	}
+}
+
+// when says when an error happened and in which release.
+func when(e operate.RepeatedError) string {
+	text := words.Time(e.First)
+	if last := words.Time(e.Last); last != text {
+		text += " to " + last
+	}
+	if e.Release != "" {
+		text += ", in release " + e.Release
+	}
+	return text
 }
 
 // addHeld adds since when a message is held, and when it is due.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -64,10 +65,7 @@ func (p *Printer) causes(all operate.Causes) {
 			p.Say("")
 		}
 		p.Say("%s of %s held as %s: %s", messages(c.Messages), words.ShellQuote(c.Consumer), c.HeldAs, operate.ReasonText(c.HeldAs))
-		p.detail("", words.Safe(words.OrNone(c.Error)))
-		if c.Newest != c.Error {
-			p.detail("newest: ", words.Safe(c.Newest))
-		}
+		p.cause(c)
 		show := "dead show"
 		if c.HeldAs == yekbar.ReasonUnknown {
 			show = "effects show"
@@ -79,6 +77,32 @@ func (p *Printer) causes(all operate.Causes) {
 	}
 	if all.Others > 0 {
 		p.Say("\n%s not listed, because there are too many different errors; the counts above may be too low", words.Plural(all.Others, "message is", "messages are"))
+	}
+	for _, c := range all.Parked {
+		p.Say("\n%s of %s parked after a failure, for another try", messages(c.Messages), words.ShellQuote(c.Consumer))
+		p.cause(c)
+		p.Say("    see them: %s", p.line(operate.ListFilter{Consumer: c.Consumer, HeldAs: c.HeldAs, Cause: c.Cause}.Command("parked list")))
+	}
+	for _, c := range all.Outbox {
+		p.Say("\n%s of the outbox %s after a failure, the newest for the topic %s", messages(c.Messages), c.HeldAs, words.ShellQuote(c.Topic))
+		p.cause(c)
+		p.Say("    see them: %s", p.line(operate.Run("outbox list").Set("--state", c.HeldAs)))
+	}
+}
+
+// cause prints the pattern of a cause, which is never cut, and its newest error.
+func (p *Printer) cause(c *operate.Cause) {
+	pattern := words.Safe(words.OrNone(c.Error))
+	if width := Columns(p.Out); width > 0 {
+		pattern = wrap(pattern, width-4, "    ")
+	}
+	p.Say("    %s", pattern)
+	text, stamp := plain.Unstamp(c.Newest)
+	if text != c.Error {
+		p.detail("newest: ", words.Safe(text))
+	}
+	if !stamp.At.IsZero() {
+		p.detail("when:   ", words.Safe(when(operate.RepeatedError{First: stamp.At, Last: stamp.At, Release: stamp.Release})))
 	}
 }
 

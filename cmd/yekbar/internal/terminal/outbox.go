@@ -53,7 +53,7 @@ func (p *Printer) Outgoing(d *operate.OutgoingDetails, raw string) error {
 		f.add("sent", ago(d.Now, d.SentAt))
 	}
 	f.addf("attempts", "%d failed", d.Attempts)
-	f.addErrors(d.Attempts, d.Errors)
+	f.addErrors(d.Attempts, d.StoredErrors)
 	f.addMessage(d.Message)
 	p.fields(f)
 	if d.State != outbox.Sent {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"unicode/utf8"
 
+	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
@@ -131,9 +132,15 @@ func (p *Printer) lastError(text string) {
 	if text == "" {
 		return
 	}
-	inner, outer := operate.SplitError(text)
-	if outer != "" {
-		inner += "  (" + outer + ")"
+	inner, outer := errortext.Split(text)
+	both := words.Safe(inner + "  (" + outer + ")")
+	switch width := Columns(p.Out); {
+	case outer == "":
+		p.detail("", words.Safe(inner))
+	case width == 0 || utf8.RuneCountInString(both) <= width-4:
+		p.detail("", both)
+	default: // a cut line would lose the step that has failed
+		p.detail("", words.Safe(inner))
+		p.detail("", words.Safe("("+outer+")"))
 	}
-	p.detail("", words.Safe(inner))
 }

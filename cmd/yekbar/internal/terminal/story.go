@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -108,8 +109,11 @@ func eventText(e operate.Event) string {
 	case e.Attempts > 1:
 		text += fmt.Sprintf(" %d times", e.Attempts)
 	}
-	if inner, _ := operate.SplitError(e.Error); inner != "" {
-		text += ": " + inner
+	if e.Release != "" {
+		text += " in release " + e.Release
+	}
+	if e.Error != "" {
+		text += ": " + strings.Join(strings.Fields(plain.Unstamped(e.Error)), " ")
 	}
 	return text
 }
@@ -137,6 +141,7 @@ func storyJSON(s *operate.Story) any {
 		Error    string       `json:"error"`
 		Attempts int          `json:"attempts"`
 		Batch    string       `json:"batch"`
+		Release  string       `json:"release,omitempty"`
 	}
 	type step struct {
 		Depth     int          `json:"depth"`
@@ -155,7 +160,7 @@ func storyJSON(s *operate.Story) any {
 	for _, t := range s.Steps {
 		events := []event{}
 		for _, e := range t.Events {
-			events = append(events, event{operate.Time{Time: e.At}, e.Kind, e.By, e.Reason, e.Error, e.Attempts, e.Batch})
+			events = append(events, event{operate.Time{Time: e.At}, e.Kind, e.By, e.Reason, plain.Unstamped(e.Error), e.Attempts, e.Batch, e.Release})
 		}
 		steps = append(steps, step{t.Depth, t.Kind, t.Name, t.MessageID, t.ID, t.Asked, t.State, t.HeldAs, operate.Time{Time: t.At}, t.Position, events})
 	}

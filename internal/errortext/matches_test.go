@@ -1,4 +1,4 @@
-package operate
+package errortext
 
 import "testing"
 
@@ -7,7 +7,7 @@ func TestPatternsMatchWhatTheyAreMadeOf(t *testing.T) {
 		`no article "B7" in stock`:                                   "no article … in stock",
 		"order 4711 of 0198c5f2-7a1e-7000-8000-000000000001 is late": "order … of … is late",
 		"duplicate key (SQLSTATE 23505)":                             "duplicate key (SQLSTATE 23505)",
-		"Error 1062 (23000): Duplicate entry '7' for key 'PRIMARY'":  "Error 1062 (23000): Duplicate entry … for key …",
+		"Error 1062 (23000): Duplicate entry '7' for key 'PRIMARY'":  "Error 1062 (23000): Duplicate entry … for key 'PRIMARY'",
 	} {
 		got := Pattern(text)
 		if got != want {

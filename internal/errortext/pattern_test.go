@@ -1,6 +1,7 @@
-package operate
+package errortext
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"regexp"
@@ -20,14 +21,14 @@ func TestPatternHides(t *testing.T) {
 		`near '' at line 1`:                                         "near … at line …",
 		`invalid input: "say "a secret" again" (SQLSTATE 22P02)`:    "invalid input: … (SQLSTATE 22P02)",
 		`invalid input: "{"a":"secret"}" (SQLSTATE 22P02)`:          "invalid input: … (SQLSTATE 22P02)",
-		`a 5" nail is no "/secret"`:                                 "a ……",
+		`a 5" nail is no "/secret"`:                                 "a …",
 		`can't find 'a secret', and it's the user's`:                "can't find …, and it's the user's",
 		`can’t find ‘a user’s secret’ here`:                         "can’t find … here",
 		`l'article n'existe pas`:                                    "l'article n'existe pas",
 		`got b'secret' and entry'secret' and _binary'a secr`:        "got b… and entry… and _binary…",
 		"no column `a secret` here":                                 "no column … here",
 		"no “a “very” secret” here":                                 "no …",
-		"“a secret” „secret“ «secret» »secret« ‹secret› 「秘密」":       "… … … … … …",
+		"“a secret” „secret“ «secret» »secret« ‹secret› 「秘密」":       "…",
 		"用户'张三'不存在":                                                 "用户…不存在",
 		`it was cut in "a secr`:                                     "it was cut in …",
 		`it was cut in 'a secr`:                                     "it was cut in …",
@@ -51,8 +52,8 @@ func TestPatternHides(t *testing.T) {
 
 func pick(r *rand.Rand, all ...string) string { return all[r.IntN(len(all))] }
 
-// Ordinary errors get the pattern and the innermost error that these simple rules give.
-func TestPatternsOfOrdinaryErrors(t *testing.T) {
+// Earlier releases made the ID of an ordinary error by these rules.
+func TestFormerIDsStillSelect(t *testing.T) {
 	differing := regexp.MustCompile(`SQLSTATE \w+|Error \d+(?: \(\w+\))?|"[^"]*"|'[^' ]*'|\b[0-9a-fA-F]{8}-[0-9a-fA-F-]{27}\b|\b\w*\d\w*\b`)
 	colon := regexp.MustCompile(`"[^"]*"|\([^()]*\)|: `)
 	r := rand.New(rand.NewPCG(1, 2))
@@ -67,23 +68,20 @@ func TestPatternsOfOrdinaryErrors(t *testing.T) {
 		if regexp.MustCompile(`Error (4711|10\.|0198)`).MatchString(text) {
 			continue // the expression takes any number for a code
 		}
-		want := differing.ReplaceAllStringFunc(text, func(part string) string {
+		inner := text
+		for _, at := range colon.FindAllStringIndex(text, -1) {
+			if text[at[0]] == ':' && len(strings.Fields(text[at[1]:])) >= 3 {
+				inner = text[at[1]:]
+			}
+		}
+		id := shortHash(differing.ReplaceAllStringFunc(inner, func(part string) string {
 			if strings.HasPrefix(part, "SQLSTATE ") || strings.HasPrefix(part, "Error ") {
 				return part
 			}
 			return ellipsis
-		})
-		if got := Pattern(text); got != want {
-			t.Fatalf("%s\n got %s\nwant %s", text, got, want)
-		}
-		want = text
-		for _, at := range colon.FindAllStringIndex(text, -1) {
-			if text[at[0]] == ':' && len(strings.Fields(text[at[1]:])) >= causeWords {
-				want = text[at[1]:]
-			}
-		}
-		if got, _ := SplitError(raw); got != want {
-			t.Fatalf("%q has the innermost error %q, want %q", raw, got, want)
+		}))
+		if !HasCause(raw, id) || !HasCause(Stamped(errors.New(raw), nil, "v2"), id) || HasCause(raw+" again", id) {
+			t.Fatalf("the former ID of %q selects other errors now", raw)
 		}
 	}
 }
@@ -118,7 +116,7 @@ func TestPatternsShowNoQuotedValue(t *testing.T) {
 		if r.IntN(2) == 0 {
 			text = text[:r.IntN(len(text))]
 		}
-		inner, outer := SplitError(text)
+		inner, outer := Split(text)
 		for _, shown := range []string{Pattern(text), Pattern(inner), Pattern(outer)} {
 			if strings.ContainsAny(shown, "Z۷0123456789") {
 				t.Fatalf("%s\nshows %s", text, shown)
@@ -132,6 +130,6 @@ func TestPatternsShowNoQuotedValue(t *testing.T) {
 
 func BenchmarkPattern(b *testing.B) {
 	for b.Loop() {
-		innerPattern(`reserve the stock of order 4711: update the table: ERROR: warehouse abc has no article "B-17" in stock (SQLSTATE 23503)`)
+		Pattern(`reserve the stock of order 4711: update the table: ERROR: warehouse abc has no article "B-17" in stock (SQLSTATE 23503)`)
 	}
 }
