@@ -24,9 +24,9 @@ import (
 // HEAD, OPTIONS and TRACE, which change nothing, may still be repeated. If c has a
 // Transport of your own, that must not repeat requests either.
 //
-// Give each request the context of the DoFunc. If no connection was made, or an HTTP/2
-// server refused the stream, the error is one of [NotDone], unless the call has sent
-// another request. If all your calls go to one server, pass it on as [Unreachable]:
+// Give each request the context of the DoFunc. If no connection was made, or the server refused
+// the client certificate or the HTTP/2 stream, the error is one of [NotDone], unless the call has
+// sent another request. If all your calls go to one server, pass it on as [Unreachable]:
 //
 //	response, err := client.Do(request)
 //	if effect.IsNotDone(err) {
@@ -66,7 +66,7 @@ func (t *onceTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	enter(r.Context(), sending, r.Header)
 	ctx, cancel := context.WithCancelCause(r.Context())
 	w := &requestWatch{standard: standard, reads: sending.reads, ledger: ledgerFrom(ctx), cancel: cancel}
-	r = r.Clone(httptrace.WithClientTrace(ctx, w.trace()))
+	r = r.Clone(httptrace.WithClientTrace(ctx, w.trace(ctx)))
 	w.watchBody(r)
 	// net/http looks for these names as they are written here, and then repeats the
 	// request. Servers ignore upper and lower case.
@@ -97,6 +97,9 @@ func (t *onceTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, sending.didNothing(ctx, &unsendableError{err}, yekbar.Permanent)
 	case w.nothingSent():
 		return nil, sending.didNothing(ctx, err, NotDone)
+	}
+	if refusal := w.handshakeRefusal(ctx, err); refusal != nil {
+		return nil, sending.didNothing(ctx, refusal, NotDone)
 	}
 	sending.status.Store(delivered)
 	return nil, err
@@ -135,9 +138,10 @@ type requestWatch struct {
 	asked, connected, sentHTTP2, refused atomic.Bool
 	writes, answers                      atomic.Int32
 	conn                                 atomic.Pointer[net.Conn] // the latest
+	sentElsewhere                        atomic.Bool              // an earlier connection may have carried the request
 }
 
-func (w *requestWatch) trace() *httptrace.ClientTrace {
+func (w *requestWatch) trace(ctx context.Context) *httptrace.ClientTrace {
 	return &httptrace.ClientTrace{
 		GetConn: func(string) {
 			w.refuseRepeat()
@@ -150,6 +154,9 @@ func (w *requestWatch) trace() *httptrace.ClientTrace {
 			w.refuseRepeat()
 			w.connected.Store(true)
 			before := w.conn.Swap(&got.Conn)
+			if before != nil && (!w.standard || w.reads || w.sentHTTP2.Load()) {
+				w.sentElsewhere.Store(true)
+			}
 			if w.standard && w.sentHTTP2.Load() && w.writes.Load() == 1 && reflect.ValueOf(got.Conn).Comparable() && *before == got.Conn {
 				w.refused.Store(true)
 			}
@@ -162,7 +169,17 @@ func (w *requestWatch) trace() *httptrace.ClientTrace {
 				w.sentHTTP2.Store(true)
 			}
 		},
-		WroteHeaders:         func() { w.writes.Add(1) },
+		WroteHeaders: func() {
+			w.writes.Add(1)
+			if w.sentHTTP2.Load() { // no other hook follows if that write has failed
+				w.awaitAlert(ctx)
+			}
+		},
+		WroteRequest: func(wrote httptrace.WroteRequestInfo) {
+			if wrote.Err != nil {
+				w.awaitAlert(ctx)
+			}
+		},
 		GotFirstResponseByte: func() { w.answers.Add(1) },
 	}
 }
