@@ -10,6 +10,10 @@ import (
 // NotDone marks the error of a call that certainly did nothing, for example because
 // the destination refused it for the moment. The call is made again. That counts as
 // an attempt. NotDone(nil) is nil.
+//
+// If [HTTPClient] has got 401, 403, 407 or 429, the cause may be an expired key or a quota.
+// Attempts then count only after a later call has succeeded, or if worker.Config.FailureLimit
+// is negative.
 func NotDone(err error) error {
 	if err == nil {
 		return nil
@@ -37,11 +41,11 @@ func IsNotDone(err error) bool {
 // unmarked returns an error with only the text of err, and its pause.
 func unmarked(err error) error {
 	text := errors.New(err.Error())
-	if all := (*retryAllError)(nil); errors.As(err, &all) {
-		return RetryAllAfter(text, all.pause)
-	}
 	if pause, ok := yekbar.RetryPause(err); ok {
-		return yekbar.RetryAfter(text, pause)
+		text = yekbar.RetryAfter(text, pause)
+	}
+	if all := (*retryAllError)(nil); errors.As(err, &all) {
+		return &retryAllError{text, all.pause, all.untimed}
 	}
 	return text
 }

@@ -35,7 +35,7 @@ type HTTP struct {
 	// [HTTP.Do] assumes. For a provider that declines a card with 402, use
 	// Statuses{402: AsAnswer}. The ThenFunc must then tell a refusal by the body.
 	Statuses Statuses
-	// RetryAfterPerCall says that the header Retry-After concerns only the call that got it.
+	// RetryAfterPerCall says that 429 and Retry-After concern only the call that got it.
 	// Set it if the destination has a limit for each customer or card. Default: see [HTTP.Do].
 	RetryAfterPerCall bool
 	// Prepare may change each request before it is sent, for example to put an ID into
@@ -85,6 +85,7 @@ var refusals = Statuses{
 //
 // The header Retry-After sets the pause before the next call. With 429, 503 or a status that
 // is Unreachable, it concerns all calls ([RetryAllAfter]), unless Prepare has changed the host.
+// With Config.Rate, a 429 without it pauses all calls too: for 1 s at first, and up to 30 s.
 //
 // While Validate fails, the destination is Unreachable, so the effects wait for the repair.
 func (h HTTP) Do(ctx context.Context, c *Call) ([]byte, error) {
@@ -175,7 +176,8 @@ func (h HTTP) send(r *http.Request, unreachable func(error) error) ([]byte, erro
 	}
 	defer response.Body.Close()
 	status := response.StatusCode
-	err = fmt.Errorf("the destination answered %d %s", status, http.StatusText(status))
+	_, chosen := h.Statuses[status]
+	err = &statusError{status, chosen}
 	switch h.meaning(status) {
 	case AsAnswer:
 		limit := cmp.Or(h.MaxAnswer, 1<<20)
@@ -199,6 +201,8 @@ func (h HTTP) send(r *http.Request, unreachable func(error) error) ([]byte, erro
 			return nil, RetryAllAfter(err, pause)
 		}
 		err = yekbar.RetryAfter(err, pause)
+	} else if status == http.StatusTooManyRequests && !h.RetryAfterPerCall {
+		err = &retryAllError{error: err, untimed: true}
 	}
 	return nil, err
 }

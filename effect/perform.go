@@ -41,7 +41,8 @@ type performer[Tx any] struct {
 	log     *slog.Logger
 	unsaved sync.Map // by message ID: answers that the database doesn't have yet
 
-	warnings warning.Set
+	untimedPause growingPause
+	warnings     warning.Set
 }
 
 var _ worker.Processor = (*performer[int])(nil)
@@ -148,8 +149,10 @@ func (p *performer[Tx]) answer(ctx context.Context, h *yekbar.HeldMessage) (*ans
 	p.checkKey(c)
 	answer, err := p.call(ctx, "call", c, before, p.effect.do)
 	if err != nil {
+		p.warnOfSameAnswer(h, calls, err)
 		return nil, p.explain(ctx, h.MessageID, calls, err)
 	}
+	p.untimedPause.reset()
 	p.unsaved.Store(h.MessageID, answer)
 	return &answered{call: c, answer: answer}, nil
 }
@@ -203,6 +206,9 @@ func (p *performer[Tx]) call(ctx context.Context, operation string, c *Call, bef
 		}
 	case !yekbar.CountsAsAttempt(err):
 		err = unmarked(err) // otherwise the worker would take it for an error of its own database
+	}
+	if err != nil {
+		err = describe(err, requests.lastStatus())
 	}
 	return append([]byte{}, answer...), err
 }

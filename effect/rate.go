@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -17,6 +18,7 @@ const (
 	minRate, maxRate = 1.0 / (24 * 60 * 60), 1e6
 	// If a destination really wants a longer pause, it says so again to the next call.
 	minPause, maxPause = time.Second, 15 * time.Minute
+	maxUntimedPause    = 30 * time.Second
 )
 
 // RetryAllAfter is yekbar.RetryAfter for a pause that concerns all calls of the effect. With
@@ -31,12 +33,13 @@ func RetryAllAfter(err error, d time.Duration) error {
 	if err == nil {
 		return nil
 	}
-	return &retryAllError{yekbar.RetryAfter(err, d), d}
+	return &retryAllError{error: yekbar.RetryAfter(err, d), pause: d}
 }
 
 type retryAllError struct {
 	error
-	pause time.Duration
+	pause   time.Duration
+	untimed bool // the destination has not said how long
 }
 
 func (e *retryAllError) Unwrap() error { return e.error }
@@ -59,14 +62,19 @@ func (p *performer[Tx]) pauseAll(ctx context.Context, err error) error {
 		return err
 	}
 	if p.effect.rates == nil {
-		p.warnings.Saw(p.log, yekbar.Warning{
-			Text: "the destination asks all calls to wait, but only the refused ones do", Mend: "set effect.Config.Rate",
-		})
+		if !all.untimed {
+			p.warnings.Saw(p.log, yekbar.Warning{
+				Text: "the destination asks all calls to wait, but only the refused ones do", Mend: "set effect.Config.Rate",
+			})
+		}
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
 	pause := min(max(all.pause, minPause), maxPause)
+	if all.untimed {
+		pause = p.untimedPause.next()
+	}
 	if err := p.effect.rates.PauseCalls(ctx, p.Name(), pause); err != nil {
 		p.log.Warn("the destination's pause could not be stored; calls go on until it asks again", "error", err)
 	}
@@ -77,6 +85,28 @@ func (p *performer[Tx]) pauseAll(ctx context.Context, err error) error {
 		err = yekbar.RetryAfter(err, pause)
 	}
 	return err
+}
+
+// A growingPause is for a destination that doesn't say how long to wait. It grows with the
+// time, not with the refusals, because many calls are refused at once.
+type growingPause struct {
+	mu    sync.Mutex
+	first time.Time // refusal since the last answer
+}
+
+func (g *growingPause) next() time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.first.IsZero() {
+		g.first = time.Now()
+	}
+	return min(max(time.Since(g.first)/2, minPause), maxUntimedPause)
+}
+
+func (g *growingPause) reset() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.first = time.Time{}
 }
 
 // Warnings adds the performer's warnings to those of its consumer.

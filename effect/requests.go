@@ -130,6 +130,16 @@ func (l *ledger) own() []entry {
 	})
 }
 
+// lastStatus returns the HTTP status of the call's last request. It is below 1 if there is none.
+func (l *ledger) lastStatus() int {
+	for _, r := range slices.Backward(l.own()) {
+		if !r.stray {
+			return int(r.status.Load())
+		}
+	}
+	return 0
+}
+
 var (
 	errSent  = errors.New("the call had sent a request that may have taken effect (if that one changes nothing, call effect.NothingDone after it)")
 	errStray = errors.New("a request without the context of a call was sent at the same time, and may be this call's (give each request the context of the DoFunc)")

@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
 	"net/smtp"
-	"net/textproto"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -16,9 +14,11 @@ import (
 
 // SMTP sends e-mails in a DoFunc. Its errors say what is known, so return them as they are:
 //
-//   - [Unreachable]: the connection, TLS, the login or the sender failed. So would all e-mails.
+//   - [Unreachable]: the connection, TLS, the greeting, the login or the sender failed, at
+//     whichever step the server says so. So would all e-mails.
 //   - [NotDone]: the server refused this e-mail for the moment, or the connection ended
-//     before the e-mail did.
+//     before the e-mail did. A refusal that may concern all e-mails, such as "relay access
+//     denied", costs attempts only after a later e-mail was sent.
 //   - yekbar.Permanent: the server will never take it, or an address is not valid.
 //   - any other error: the server got the whole e-mail and didn't answer, or the call has
 //     sent something else before.
@@ -103,7 +103,7 @@ func (s SMTP) deliver(ctx context.Context, to []string, text []byte) (mark func(
 	}
 	for i, r := range recipients {
 		if err := client.Rcpt(envelope(r)); err != nil {
-			return markOfRefusal(err), fmt.Errorf("recipient %d: %w", i+1, err)
+			return markOfRefusal(err, false), fmt.Errorf("recipient %d: %w", i+1, err)
 		}
 	}
 	data, err := client.Data()
@@ -111,12 +111,12 @@ func (s SMTP) deliver(ctx context.Context, to []string, text []byte) (mark func(
 		_, err = data.Write(text)
 	}
 	if err != nil {
-		return markOfRefusal(err), fmt.Errorf("DATA: %w", err)
+		return markOfRefusal(err, false), fmt.Errorf("DATA: %w", err)
 	}
 	switch err := data.Close(); { // writes the dot
-	case replyCode(err) >= 400:
-		return markOfRefusal(err), fmt.Errorf("the e-mail was refused: %w", err)
-	case err != nil && replyCode(err)/100 != 2:
+	case replyOf(err).Code >= 400:
+		return markOfRefusal(err, true), fmt.Errorf("the e-mail was refused: %w", err)
+	case err != nil && replyOf(err).Code/100 != 2:
 		return nil, fmt.Errorf("the e-mail was sent, and not confirmed: %w", err)
 	}
 	if conn.SetDeadline(time.Now().Add(quitTimeout)) == nil {
@@ -158,26 +158,6 @@ func (s SMTP) begin(conn net.Conn) (*smtp.Client, error) {
 		return nil, fmt.Errorf("sender: %w", err)
 	}
 	return client, nil
-}
-
-// markOfRefusal returns the mark for the error of an e-mail that was not sent. Codes from 500
-// say that the server will never take it. But 530 asks for a login, whatever the e-mail.
-func markOfRefusal(err error) func(error) error {
-	switch code := replyCode(err); {
-	case code == 530:
-		return Unreachable
-	case code >= 500:
-		return yekbar.Permanent
-	}
-	return NotDone
-}
-
-// replyCode returns the code that the server answered with, or 0 if err is no answer.
-func replyCode(err error) int {
-	if reply := (*textproto.Error)(nil); errors.As(err, &reply) {
-		return reply.Code
-	}
-	return 0
 }
 
 // A limitedConn ends a server that talks without end: net/smtp would keep all of it.

@@ -29,6 +29,10 @@ type evidence struct {
 
 	acquitsRelease bool // it failed while the consumer had paused itself, and another message has succeeded since
 	releaseBroken  bool // Config.FailureLimit messages have failed in a row, with this one
+
+	// These are about an effect, and false while its worker has paused itself.
+	repeated  bool // it has failed before
+	overtaken bool // see overtaking
 }
 
 // A ruling says whose fault a failed attempt is, and what follows for the message.
@@ -80,6 +84,13 @@ func blame(err error, e evidence) ruling {
 		r.counts, r.reason = false, ""
 	case yekbar.IsPermanent(err):
 		r.reason, r.atOnce, r.inARow = yekbar.ReasonPermanent, true, !e.acquitsRelease
+	}
+	switch {
+	case r.atOnce:
+	case e.overtaken, e.repeated && unclear != nil && unclear.Retry == callerror.Unlimited:
+		r.inARow = false // on a quiet day, such repeats are all that a worker sees
+	case is(callerror.ErrDenied):
+		r.counts, r.reason = false, ""
 	}
 	if e.releaseBroken && r.inARow {
 		r.fault = theRelease

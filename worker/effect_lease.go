@@ -53,6 +53,9 @@ func (a *attempt) startTime() time.Duration {
 // confirmLease renews the lease of an effect that has waited, so that it covers the call. It
 // decides about an effect that is no longer this worker's.
 func (a *attempt) confirmLease(j *job) (v verdict, decided bool) {
+	if j.parked != nil {
+		j.admittedAt = time.Now()
+	}
 	if !a.renews() || j.leaseLeft() >= a.w.p.Timeout() {
 		return verdict{}, false
 	}

@@ -62,6 +62,9 @@ func (w *Worker) succeeded(ctx context.Context, j *job, r yekbar.Result) verdict
 	if r.Tied {
 		w.counters.ties.Add(1)
 	}
+	if w.performsEffects() {
+		w.overtaking.succeeded(j.id(), j.admittedAt)
+	}
 	w.endSelfPause(ctx)
 	return verdict{decision: acknowledge, database: dbApplied}
 }
@@ -129,6 +132,7 @@ func (a *attempt) collectEvidence(j *job, err error) (e evidence) {
 	case yekbar.IsPermanent(err):
 		e.acquitsRelease = w.broken.failedInLastPause(j.id())
 	}
+	w.addEffectEvidence(&e, j, err)
 	return e
 }
 

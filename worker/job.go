@@ -26,9 +26,10 @@ type job struct {
 	since       time.Time           // from when on it counts as lag; zero: it doesn't
 	gone        <-chan struct{}     // closed when the lease is lost; nil for a parked message
 
-	arrived  time.Time                   // of a delivery
-	lease    atomic.Pointer[parkedLease] // of a parked message
-	tookTurn atomic.Bool                 // it has asked for a turn of the rate limit
+	arrived    time.Time                   // of a delivery
+	lease      atomic.Pointer[parkedLease] // of a parked message
+	tookTurn   atomic.Bool                 // it has asked for a turn of the rate limit
+	admittedAt time.Time                   // to its last attempt, if it is parked; see overtaking
 
 	identify func(*yekbar.Message) (yekbar.Claim, error)
 	claim    atomic.Pointer[identity] // set by the first call of storedClaim, because it costs a hash

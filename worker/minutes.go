@@ -49,7 +49,7 @@ func (w *Worker) reading() minutes.Reading {
 		problems["stuck"] = errStuck
 	}
 	for _, topic := range slices.Sorted(maps.Keys(problems)) {
-		r.Problems = append(r.Problems, cmp.Or(problemTexts[topic], topic))
+		r.Problems = append(r.Problems, minutes.Problem(cmp.Or(problemTexts[topic], topic), problems[topic]))
 	}
 	switch {
 	case w.paused.now():
@@ -115,10 +115,11 @@ func (w *Worker) lag(heldUp bool) (lag time.Duration, known bool) {
 		return 0, false
 	}
 	// A busy worker can be empty between two calls of Receive, and one that probes is
-	// empty most of the time. So the last message counts for a while.
-	recent := time.Second
+	// empty most of the time. So the last message counts for a while. With a low rate limit,
+	// the next one may come a turn later.
+	recent := time.Second + min(w.rate.interval, time.Minute)
 	if heldUp {
-		recent = minutes.Every
+		recent = max(recent, minutes.Every)
 	}
 	if time.Since(time.Unix(0, at)) <= recent {
 		lag, known = time.Duration(w.arrival.age.Load()), true

@@ -117,6 +117,7 @@ type Worker struct {
 	unfit       *failureStreak   // messages in a row for which the database didn't fit
 	broken      *failureStreak   // messages in a row for which the handler failed
 	reportedAt  time.Time        // of a self-pause; see reportSelfPause
+	overtaking  overtaking       // effects that fail while others succeed
 	victims     victims          // dead messages that a broken release may have killed
 	losses      connectionLosses // messages whose handlers lost their connections
 	tooLarge    tooLargeMessages // messages that the database can't store

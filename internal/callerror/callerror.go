@@ -12,6 +12,9 @@ import (
 // all calls.
 var ErrThrottled = errors.New("all calls wait, and this counts as no attempt")
 
+// ErrDenied marks a refusal that may concern one call or all, such as the HTTP status 403.
+var ErrDenied = errors.New("the destination may deny all calls")
+
 // ErrNoRequest marks the error of an unclear effect whose attempt has sent nothing.
 var ErrNoRequest = errors.New("this attempt has sent no request")
 

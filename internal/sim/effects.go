@@ -8,6 +8,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/callerror"
+	"github.com/yekbar-go/yekbar/internal/mark"
 )
 
 // calls is the record of an effect's calls.
@@ -108,6 +110,8 @@ func (p *process) charge(ctx context.Context, e *effect.Call) (_ []byte, err err
 			}
 			if err == nil {
 				p.checkPerformed(it, e.Key)
+			} else if it.kind == "flaky" && p.random.IntN(2) == 0 {
+				err = mark.As(callerror.ErrDenied, err)
 			}
 		})
 		return effect.NotDone(err)
