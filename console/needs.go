@@ -8,7 +8,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/doctor"
-	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
@@ -47,6 +46,9 @@ func (v *visit) needs(rows []row, p overviewPage, dead operate.Failures, replays
 			v.s("oldest {0}", v.duration(time.Duration(o.Oldest))), v.s("See the outbox"), href("outbox", "state", "waiting")})
 	} else if w := (row{Series: p.Relays}).worker(operate.WorkerUnhealthy); w != nil {
 		all = append(all, need{rankStopped, "dead", "mail", v.t("A relay of the outbox is unhealthy"), problems(w), v.since(w.Since), v.s("See the outbox"), href("outbox", "state", "waiting")})
+	} else if p.recent != nil && p.recent.OutboxStalls(o) || time.Duration(o.Oldest) >= behindAfter {
+		all = append(all, need{rankNotice, "wait", "mail", v.t("Messages of the outbox are late"),
+			v.t("A relay runs, but they have waited for more than five minutes."), "", v.s("See the outbox"), href("outbox", "state", "waiting")})
 	}
 	if o.Dead > 0 {
 		all = append(all, need{rankDead, "dead", "mail", v.t("{0} message of the outbox was not sent|{0} messages of the outbox were not sent", count{o.Dead, o.MoreDead}),
@@ -81,11 +83,7 @@ func (v *visit) needsOf(r row) (all []need) {
 				text = v.t("It began with release {0}.", r.Series.Releases[n-1].Name) + " " + text
 			}
 		}
-		if r.SelfPaused != nil {
-			inner, _ := errortext.Split(r.SelfPaused.Reason)
-			text += " " + v.t("Last error: {0}", pattern(errortext.Pattern(inner)))
-		}
-		add(rankStopped, "dead", "pause", v.t("{0} has paused itself: every message fails", r.Name), text, v.since(began))
+		add(rankStopped, "dead", "pause", v.t("{0} has paused itself: every message fails", r.Name), text+v.lastError(r), v.since(began))
 	case r.State == "unhealthy":
 		w := r.worker(operate.WorkerUnhealthy)
 		add(rankStopped, "dead", "warn", v.t("A worker of {0} is unhealthy", r.Name), problems(w), v.since(w.Since))
@@ -94,6 +92,9 @@ func (v *visit) needsOf(r row) (all []need) {
 	case r.State == "paused":
 		add(rankNotice, "wait", "pause", v.t("{0} is paused", r.Name), v.t("Paused by {0}: “{1}”", r.Paused.By, r.Paused.Reason), v.since(r.Paused.At.Time))
 		all[0].Button = v.s("See the pause")
+	case r.Stall != nil:
+		all = append(all, need{rankStopped, "wait", "clock", v.t("{0} makes no progress", r.Name), v.t("Attempts fail, and none succeeds.") + v.lastError(r),
+			v.since(r.Stall.Since.Time), v.s("See why they fail"), href("failures", "state", "parked", "consumer", r.Name)})
 	case r.Behind():
 		add(rankNotice, "wait", "clock", v.t("{0} is {1} behind", r.Name, v.duration(r.Series.Lag)), v.t("Its messages are that old when a worker gets them."), "")
 	}
@@ -102,6 +103,14 @@ func (v *visit) needsOf(r row) (all []need) {
 			v.t("No answer came, so Yekbar doesn’t call again. Look at the other system, then decide."), v.oldest(r.OldestUnknown), v.s("Decide"), v.firstUnknown(r.Name)})
 	}
 	return all
+}
+
+// lastError returns a sentence to append, or nothing.
+func (v *visit) lastError(r row) template.HTML {
+	if text := r.LastError(); text != "" {
+		return " " + v.t("Last error: {0}", v.fault(text))
+	}
+	return ""
 }
 
 // firstUnknown returns the address at which a person decides about an effect's unknown calls.

@@ -20,6 +20,8 @@ type overviewPage struct {
 	Relays  *operate.Series // nil: there are no figures
 	Checks  checksPage
 	Groups  []rowGroup
+
+	recent *operate.Activity // by the minute; may be nil
 }
 
 // A flowPanel is the chart of the overview or of a consumer.
@@ -41,6 +43,9 @@ type row struct {
 	State  string
 	Series *operate.Series // nil: its workers report no figures
 	Spark  band
+
+	Stall     *operate.Stall      // nil: it advances, or has another problem
+	lastError func() part[string] // nil: none was asked for
 }
 
 // HTTP reports whether it answers requests, so that it has no worker and can't be paused.
@@ -62,9 +67,12 @@ func (r row) Duplicates() float64 {
 	return 100 * r.Series.DuplicatesPerMinute / (r.Series.DuplicatesPerMinute + r.Series.PerMinute)
 }
 
+// behindAfter is the wait of a message that is worth a look.
+const behindAfter = 5 * time.Minute
+
 // Behind reports whether its lag is worth a look.
 func (r row) Behind() bool {
-	return r.Series != nil && r.Series.HasLag && r.Series.Lag >= 5*time.Minute
+	return r.Series != nil && r.Series.HasLag && r.Series.Lag >= behindAfter
 }
 
 // worker returns one of its workers in this state, or nil.
@@ -100,6 +108,36 @@ func newRow(c *operate.Counted, a *operate.Activity) row {
 	return r
 }
 
+// withProgress finds out whether a row advances, and begins to read why not. recent may be nil.
+func (v *visit) withProgress(r row, recent *operate.Activity) row {
+	if recent != nil && r.State == "running" {
+		r.Stall = recent.Stall(r.Consumer)
+	}
+	if name := r.Name; r.Stall != nil || r.State == "self-paused" {
+		r.lastError = read(v, usual, func(ctx context.Context) (string, error) { return v.op.LastError(ctx, name) }, "last error", name)
+	}
+	return r
+}
+
+// LastError returns the error that keeps it from advancing, or "".
+func (r row) LastError() (text string) {
+	if r.lastError != nil {
+		text = r.lastError().Value
+	}
+	if text == "" && r.SelfPaused != nil {
+		return r.SelfPaused.Reason
+	}
+	return text
+}
+
+// byMinute returns a, unless its steps are too wide to show a stall. Both may be nil.
+func (v *visit) byMinute(a *operate.Activity) *operate.Activity {
+	if a == nil || a.Step == time.Minute {
+		return a
+	}
+	return v.readActivity(operate.StallSpan)().Value
+}
+
 // stopped reports whether its last sign of life came from a worker that has ended. A worker
 // that reports no figures would have given another one within a minute.
 func (r row) stopped(now time.Time) bool {
@@ -133,12 +171,12 @@ func (v *visit) overview() error {
 	readActivity, readOutbox := v.readActivity(span), v.readOutbox()
 	activity := readActivity()
 	a := activity.Value
-	p := overviewPage{Flow: flowPanel{Err: activity.Err, Hours: hours}, Outbox: readOutbox()}
+	p := overviewPage{Flow: flowPanel{Err: activity.Err, Hours: hours}, Outbox: readOutbox(), recent: v.byMinute(a)}
 	p.Groups = []rowGroup{{Name: v.s("Consumers")}, {Name: v.s("Effects")}}
 	var rows []row
 	var releases []operate.Release
 	for _, c := range v.summary.Consumers {
-		r := newRow(c, a)
+		r := v.withProgress(newRow(c, a), p.recent)
 		group := &p.Groups[0]
 		if c.Effect {
 			group = &p.Groups[1]
@@ -198,7 +236,7 @@ func (v *visit) consumer() error {
 		return v.refuse(v.t("{0} is missing.", code("name")))
 	}
 	a := v.readActivity(span)()
-	p := consumerPage{newRow(c, a.Value), flowPanel{Err: a.Err, Hours: hours}}
+	p := consumerPage{v.withProgress(newRow(c, a.Value), v.byMinute(a.Value)), flowPanel{Err: a.Err, Hours: hours}}
 	if s := p.Series; s != nil {
 		p.Flow.WithLag = s.HasLag
 		p.Flow.Chart = v.flowChart(a.Value, s.Releases, s.HasLag, s)

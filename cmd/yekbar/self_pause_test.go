@@ -45,6 +45,8 @@ func TestAConsumerThatHasPausedItselfIsShown(t *testing.T) {
 	stop()
 	t.Log(<-ended)
 	s.want(0, "the database doesn't fit the handler", "status", "billing")
+	s.want(0, "no such table: missing", "status")
+	s.want(0, "missing", "status", "billing")
 	s.want(0, `"self_paused":{"reason":"the database`, "status", "--json")
 	s.want(1, "billing has paused itself", "doctor")
 

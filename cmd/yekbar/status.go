@@ -35,11 +35,11 @@ With a consumer's name, its workers are listed. A stopped worker has ended clean
 
 Without --exact, counts stop at 100000, and a + says that there are more. Reasons and OLDEST then come from the first 10000 parked and dead messages; a + marks them too.
 
-PAUSED ITSELF means that every message fails. The consumer then tries one message at a time and makes none dead, until one succeeds.
+PAUSED ITSELF means that every message fails. The consumer then tries one message at a time and makes none dead, until one succeeds. NO PROGRESS means that messages wait, attempts fail, and none has succeeded for five minutes; for an effect, two. Both come with the last error of a parked message.
 
 More lines show the effects (planned calls to other systems), and the outbox if it was ever used. Ages are measured with the database's clock.
 
-JSON: now, consumers[]: consumer, subscription, parked, dead, reasons{}, oldest_parked_at, last_applied_at (with --applied), watermark, worker_seen_at, paused{by, reason, at} or null, self_paused{reason, reported_at} or null, figures{running, per_minute, duplicates_per_minute, failed_per_minute, lag_seconds, workers[]{id, host, release, state, state_since, problems[], started_at, seen_at, per_minute, lag_seconds}, releases[]{name, at}} or null; effects{unknown, failed, parked, oldest_parked_at}, or null if there are none; outbox{waiting, scheduled, dead, held_keys, oldest_seconds, relays}, or null if it was never used; relays, like figures; no_figures, if they could not be read. A rate or a lag that is unknown is null. Beside a count that has stopped, more_parked, more_dead, more_waiting, more_scheduled or more_held_keys is true. If sampled is true, reasons{} and oldest_parked_at come from the first 10000.
+JSON: now, consumers[]: consumer, subscription, parked, dead, reasons{}, oldest_parked_at, last_applied_at (with --applied), watermark, worker_seen_at, paused{by, reason, at} or null, self_paused{reason, reported_at, last_error} or null, stalled{since, last_error} with NO PROGRESS, figures{running, per_minute, duplicates_per_minute, failed_per_minute, lag_seconds, workers[]{id, host, release, state, state_since, problems[], started_at, seen_at, per_minute, lag_seconds}, releases[]{name, at}} or null; effects{unknown, failed, parked, oldest_parked_at}, or null if there are none; outbox{waiting, scheduled, dead, held_keys, oldest_seconds, relays}, or null if it was never used; relays, like figures; no_figures, if they could not be read. A rate or a lag that is unknown is null. Beside a count that has stopped, more_parked, more_dead, more_waiting, more_scheduled or more_held_keys is true. If sampled is true, reasons{} and oldest_parked_at come from the first 10000.
 
 Examples:
 

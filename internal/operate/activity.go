@@ -79,7 +79,7 @@ type Worker struct {
 	ID, Host, Release string
 	StartedAt, SeenAt time.Time
 	State             string    // one of the Worker constants
-	Problems          []string  // fixed sentences, which every viewer may see
+	Problems          []string  // fixed sentences and error codes, which every viewer may see
 	Since             time.Time // when State began
 	PerMinute         float64
 	Lag               time.Duration

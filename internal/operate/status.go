@@ -73,6 +73,7 @@ type Consumer struct {
 	SeenAt       Time             `json:"worker_seen_at"`
 	Paused       *Pause           `json:"paused"`
 	SelfPaused   *SelfPause       `json:"self_paused"`
+	Stalled      *Stall           `json:"stalled,omitempty"`
 	Figures      *Figures         `json:"figures"` // nil: no worker has written any lately
 
 	MoreParked bool `json:"more_parked,omitempty"` // there are more than were counted
@@ -98,6 +99,7 @@ type Pause struct {
 type SelfPause struct {
 	Reason     string `json:"reason"`
 	ReportedAt Time   `json:"reported_at"`
+	LastError  string `json:"last_error,omitempty"` // only in a Status
 }
 
 func newConsumer(now time.Time, s yekbar.ConsumerStatus) *Consumer {
@@ -111,7 +113,7 @@ func newConsumer(now time.Time, s yekbar.ConsumerStatus) *Consumer {
 		c.Paused = &Pause{s.PausedBy.Name, s.PausedBy.Reason, Time{s.PausedAt}}
 	}
 	if SelfPaused(now, s) {
-		c.SelfPaused = &SelfPause{s.SelfPauseReason, Time{s.SelfPausedAt}}
+		c.SelfPaused = &SelfPause{Reason: s.SelfPauseReason, ReportedAt: Time{s.SelfPausedAt}}
 	}
 	return c
 }
@@ -161,6 +163,7 @@ func (o *Operator) Status(ctx context.Context, options StatusOptions) (s Status,
 		}
 	}
 	o.addFigures(ctx, &s)
+	o.addLastErrors(ctx, s.Consumers)
 	s.Standstills, _ = o.Standstills(ctx) // the doctor reports the error
 	b, ok := yekbar.Find[outbox.Backend](o.whole)
 	if !ok || !options.Outbox {

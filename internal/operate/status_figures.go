@@ -53,7 +53,7 @@ func (o *Operator) addFigures(ctx context.Context, s *Status) {
 		s.NoFigures = err.Error()
 	default:
 		for _, c := range s.Consumers {
-			c.Figures = newFigures(a.Consumers[c.Name])
+			c.Figures, c.Stalled = newFigures(a.Consumers[c.Name]), a.Stall(c)
 		}
 		if s.Options.Outbox {
 			s.Relays = newFigures(a.Outbox)

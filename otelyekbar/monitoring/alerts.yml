@@ -55,6 +55,19 @@ groups:
           summary: "A message of {{ $labels.messaging_consumer_group_name }} has been parked for {{ $value | humanizeDuration }}."
           description: "Run: yekbar parked list"
 
+      # Messages wait, attempts have failed repeatedly, and none succeeds. A destination can ask
+      # for 15 minutes between two attempts. The parked age is no help: each attempt resets it.
+      - alert: YekbarNoProgress
+        expr: >-
+          max without (instance, pod, node, pod_template_hash, yekbar_state, yekbar_reason) (yekbar_held_messages{yekbar_reason="delayed"}) > 0
+          and sum without (instance, pod, node, pod_template_hash, yekbar_outcome) (changes(yekbar_worker_messages_total{yekbar_outcome="failed"}[35m])) > 1
+          unless sum without (instance, pod, node, pod_template_hash, yekbar_outcome) (increase(yekbar_worker_messages_total{yekbar_outcome="applied"}[3m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Attempts of {{ $labels.messaging_consumer_group_name }} fail, and none has succeeded for ten minutes."
+          description: "Run: yekbar status"
+
       # The lag is that of the last delivery, so it counts only while deliveries come.
       - alert: YekbarConsumerLag
         expr: max without (instance, pod, node, pod_template_hash) (yekbar_worker_lag_seconds and changes(yekbar_worker_lag_seconds[5m]) != 0) > 300

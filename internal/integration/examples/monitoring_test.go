@@ -104,10 +104,13 @@ func (p prometheus) rules() []rule {
 	return data.Groups[0].Rules
 }
 
-// ruleQueries returns the rules without their limits, so that each has a result.
+// ruleQueries returns the conditions of the rules without their limits, so that each has a result.
 func (p prometheus) ruleQueries() (all []query) {
 	for _, r := range p.rules() {
-		all = append(all, query{regexp.MustCompile(` [<>] \d+$`).ReplaceAllString(r.Query, ""), fmt.Sprint(r.Annotations)})
+		conditions := regexp.MustCompile(` [<>] \d+( and | unless |$)`).Split(r.Query, -1)
+		for _, condition := range conditions[:len(conditions)-1] {
+			all = append(all, query{condition, fmt.Sprint(r.Annotations)})
+		}
 	}
 	return all
 }

@@ -65,6 +65,7 @@ var faults = map[string]struct{ metric, healthy, faulty string }{
 	"YekbarDeadMessages":       {`yekbar_held_messages yekbar_state="dead", yekbar_reason="permanent"`, "0x30", "1x30"},
 	"YekbarUnknownEffects":     {`yekbar_held_messages yekbar_state="dead", yekbar_reason="unknown"`, "0x30", "1x30"},
 	"YekbarParkedTooLong":      {"yekbar_parked_age_seconds", "0x30", "4000x30"},
+	"YekbarNoProgress":         {`yekbar_worker_messages_total yekbar_outcome="applied"`, "0+1x30", "0+1x15 15x14"},
 	"YekbarConsumerLag":        {"yekbar_worker_lag_seconds", "0+1x30", "400+1x30"},
 	"YekbarClaimsPileUp":       {"yekbar_prune_behind_seconds", "0x30", "30000x30"},
 	"YekbarOutboxStuck":        {"yekbar_outbox_age_seconds", "0x30", "100x30"},
@@ -87,6 +88,12 @@ func TestServicesThatShareAJobHaveTheirOwnAlerts(t *testing.T) {
 			s.add(f.metric, label+`="production"`, "a", f.faulty)
 			s.add(f.metric, label+`="staging"`, "b", f.healthy)
 			s.add(f.metric, label+`="test"`, "c", f.faulty)
+			if alert[1] == "YekbarNoProgress" { // in each service, another pod has only failures
+				for _, service := range []string{`="production"`, `="staging"`, `="test"`} {
+					s.add(`yekbar_held_messages yekbar_state="parked", yekbar_reason="delayed"`, label+service, "d", "10x30")
+					s.add(`yekbar_worker_messages_total yekbar_outcome="failed"`, label+service, "d", "0 1x14 2x14")
+				}
+			}
 			s.want(fmt.Sprintf(`count(ALERTS{alertstate="firing", alertname=%q, %s=~"production|test"})`, alert[1], label), 2)
 			s.want(`count(ALERTS)`, 2)
 			stories = append(stories, s)

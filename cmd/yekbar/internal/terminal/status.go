@@ -73,6 +73,9 @@ func (p *Printer) consumers(now time.Time, all []*operate.Consumer, applied bool
 		if c.SelfPaused != nil {
 			name += "  PAUSED ITSELF: " + words.Safe(c.SelfPaused.Reason)
 		}
+		if c.Stalled != nil {
+			name += "  NO PROGRESS for " + words.Age(now, c.Stalled.Since.Time)
+		}
 		row := []string{words.Count(c.Parked, c.MoreParked), words.Age(now, c.OldestParked.Time) + plusIf(c.MayBeOlder()), words.Count(c.Dead, c.MoreDead), age(c.SeenAt), age(c.LastApplied)}
 		rows = append(rows, slices.Concat(row, figureCells(c.Figures), []string{name}))
 	}
@@ -97,6 +100,22 @@ func (p *Printer) consumers(now time.Time, all []*operate.Consumer, applied bool
 		}
 		p.Say("%s", strings.TrimRight(line+row[len(row)-1], " "))
 	}
+	for _, c := range all {
+		if text := lastErrorOf(c); text != "" {
+			p.Say("last error of %s: %s", words.Safe(c.Name), words.Safe(text))
+		}
+	}
+}
+
+// lastErrorOf returns the error that keeps a consumer from advancing, or "".
+func lastErrorOf(c *operate.Consumer) string {
+	switch {
+	case c.SelfPaused != nil:
+		return c.SelfPaused.LastError
+	case c.Stalled != nil:
+		return c.Stalled.LastError
+	}
+	return ""
 }
 
 func (p *Printer) consumer(now time.Time, c *operate.Consumer, applied bool) {
@@ -108,6 +127,12 @@ func (p *Printer) consumer(now time.Time, c *operate.Consumer, applied bool) {
 	}
 	if c.SelfPaused != nil {
 		f.addf("paused itself", "%s (reported %s ago). It tries one message at a time until one succeeds", c.SelfPaused.Reason, age(c.SelfPaused.ReportedAt))
+	}
+	if c.Stalled != nil {
+		f.addf("no progress", "attempts fail, and none has succeeded for %s", age(c.Stalled.Since))
+	}
+	if text := lastErrorOf(c); text != "" {
+		f.add("last error", text)
 	}
 	f.add("subscription", words.OrNone(c.Subscription))
 	switch {
@@ -149,7 +174,7 @@ func (p *Printer) consumer(now time.Time, c *operate.Consumer, applied bool) {
 	}
 	p.fields(f)
 	switch {
-	case c.SelfPaused != nil && c.Parked > 0:
+	case c.SelfPaused != nil && c.Parked > 0, c.Stalled != nil:
 		p.next("why do the messages fail?", operate.Run("parked list", c.Name))
 	case c.Dead > 0 && c.Effect:
 		p.next("which ones need a person?", operate.Run("effects list", c.Name))
