@@ -13,8 +13,8 @@ import (
 // docs/outbox.md describes. Execute them over one connection. They have no semicolon at the end.
 //
 // They are in no migration: MariaDB and MySQL want the right CREATE ROUTINE, and on SQLite each
-// connection of each program has to parse them. PostgreSQL has none, because migration 6
-// creates its functions.
+// connection of each program has to parse them. PostgreSQL has none, because migrations
+// create its functions.
 func OutboxStatements(d Dialect, n Names) ([]string, error) {
 	if err := n.Validate(d); err != nil || d == PostgreSQL {
 		return nil, err

@@ -370,3 +370,6 @@ ALTER TABLE `Shop1_worker_minutes`
   ADD COLUMN `setup`    LONGTEXT;
 
 UPDATE `Shop1_schema_version` SET `version` = 7, `migrated_at` = UTC_TIMESTAMP(6);
+
+-- Version 8 changes only PostgreSQL.
+UPDATE `Shop1_schema_version` SET `version` = 8, `migrated_at` = UTC_TIMESTAMP(6);

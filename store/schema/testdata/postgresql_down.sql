@@ -1,3 +1,17 @@
+DROP FUNCTION IF EXISTS
+  "Msg-1 ""it's"""."outbox_add"(text, text, text, text),
+  "Msg-1 ""it's"""."outbox_add"(text, text, text, json),
+  "Msg-1 ""it's"""."outbox_add"(text, text, json, text),
+  "Msg-1 ""it's"""."outbox_add"(text, text, json, json),
+  "Msg-1 ""it's"""."outbox_add"(text, text, json, jsonb),
+  "Msg-1 ""it's"""."outbox_add"(text, text, jsonb, text),
+  "Msg-1 ""it's"""."outbox_add"(text, text, jsonb, json),
+  "Msg-1 ""it's"""."outbox_add"(text, text, jsonb, jsonb),
+  "Msg-1 ""it's"""."outbox_add_bytes"(text, text, bytea, text),
+  "Msg-1 ""it's"""."outbox_add_bytes"(text, text, bytea, json);
+
+UPDATE "Msg-1 ""it's"""."schema_version" SET version = 7, migrated_at = clock_timestamp();
+
 ALTER TABLE "Msg-1 ""it's"""."worker_minutes" DROP COLUMN warnings, DROP COLUMN setup;
 
 ALTER TABLE "Msg-1 ""it's"""."consumers" DROP COLUMN settings;

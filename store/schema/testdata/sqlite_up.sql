@@ -380,3 +380,6 @@ ALTER TABLE "main"."Shop1_worker_minutes" ADD COLUMN warnings TEXT;
 ALTER TABLE "main"."Shop1_worker_minutes" ADD COLUMN setup TEXT;
 
 UPDATE "main"."Shop1_schema_version" SET version = 7, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');
+
+-- Version 8 changes only PostgreSQL.
+UPDATE "main"."Shop1_schema_version" SET version = 8, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');

@@ -1,0 +1,2 @@
+-- Version 8 changes only PostgreSQL.
+UPDATE {{table "schema_version"}} SET `version` = 8, `migrated_at` = UTC_TIMESTAMP(6);
