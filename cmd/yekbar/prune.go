@@ -29,17 +29,17 @@ It deletes the claims of messages that were applied before the consumer's waterm
     a new watermark is published a minute before claims are deleted by it, and
     between two calls it moves at most twice as fast as time passes.
 
-So call the command every few minutes, or use --for. In the seven days after an import, --retention does nothing: the broker may still deliver the imported messages again.
+Of a longer gap between two calls, only ten minutes count. So call the command every ten minutes, or each day with --for 13h. It warns if the watermark ends more than an hour behind. In the seven days after an import, --retention does nothing: the broker may still deliver the imported messages again.
 
 In times, m means minutes; a month is 30d.
 
-JSON: action, consumer, by, reason, warnings[], deleted, watermark; with --dry-run dry_run, would_delete, would_delete_at_once and before instead of the last two.
+JSON: action, consumer, by, reason, warnings[], deleted, watermark, behind_seconds; with --dry-run dry_run, would_delete, would_delete_at_once and before instead of the last three.
 
 Examples:
 
     yekbar prune inventory --reason 'disk is filling up'
     yekbar prune inventory --retention 30d --dry-run --reason 'disk is filling up'
-    yekbar prune inventory --retention 30d --for 1h --by cron --reason nightly
+    yekbar prune inventory --retention 30d --for 13h --by cron --reason nightly
 
 ` + exitStatuses
 }

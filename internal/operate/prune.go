@@ -18,6 +18,9 @@ const (
 	// shortRetention is a retention that is probably a mistake: brokers deliver
 	// messages again after a longer time.
 	shortRetention = time.Hour
+	// toleratedLag is how far the watermark may be behind without a warning. A few missed calls
+	// stay below it.
+	toleratedLag = time.Hour
 	// importGrace is how long after an import the watermark is not moved by
 	// hand. Imported claims are as old as their messages. They would be deleted
 	// at once, while the broker may still deliver again what the old consumer
@@ -45,6 +48,8 @@ type Pruned struct {
 type PruneRun struct {
 	Deleted   int  `json:"deleted"`
 	Watermark Time `json:"watermark"`
+	// Behind is how much longer than PruneOptions.Retention claims are kept.
+	Behind Seconds `json:"behind_seconds"`
 }
 
 // A PruneTrial says what would be deleted.
@@ -97,6 +102,10 @@ func (o *Operator) PlanPrune(ctx context.Context, consumer string, p PruneOption
 		switch err := p.run(ctx, s, consumer, r.PruneRun); {
 		case err != nil:
 			return fmt.Errorf("%s deleted, then: %w", words.Plural(r.Deleted, "claim", "claims"), err)
+		case time.Duration(r.Behind) > toleratedLag:
+			behind := time.Duration(r.Behind)
+			r.warn("claims are kept %s longer than --retention, because the watermark moves only while this command or a worker runs. "+
+				"To catch up, use --for %dh once. To keep up, run the command every ten minutes, or each day with --for 13h", words.Duration(behind), behind/time.Hour+1)
 		case r.Deleted > 0:
 		case r.Watermark.IsZero():
 			r.warn("the consumer has no watermark yet. With --retention it gets one, but not before one retention has passed since the consumer was first seen. The watermark moves only from call to call: call the command again, or use --for")
@@ -153,6 +162,9 @@ func (p PruneOptions) run(ctx context.Context, s yekbar.RetentionStore, consumer
 				return err
 			}
 			r.Watermark = Time{w.Watermark}
+			if !w.Watermark.IsZero() {
+				r.Behind = Seconds(max(0, w.Now.Sub(w.Watermark)-p.Retention))
+			}
 		}
 		n, more, err := s.Prune(ctx, consumer, p.Batch)
 		r.Deleted += n

@@ -2,6 +2,7 @@ package operate
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,4 +33,36 @@ func TestPruningForATimeMovesTheWatermarkDuringAPass(t *testing.T) {
 			t.Errorf("the watermark is %v late, and the error is %v; want at most %v, and none", late, err, watermarkInterval)
 		}
 	})
+}
+
+func TestPruneKeepsUpOrSaysThatItDoesNot(t *testing.T) {
+	const day = 24 * time.Hour
+	for name, c := range map[string]struct {
+		every, runs time.Duration
+		behind      bool
+	}{
+		"an hour each night":  {day, time.Hour, true},
+		"once each night":     {day, 0, true},
+		"every hour":          {time.Hour, 0, true},
+		"13 hours each night": {day, 13 * time.Hour, false},
+		"every ten minutes":   {10 * time.Minute, 0, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShop(t)
+			warns := func(r Pruned, err error) bool {
+				s.must(err)
+				return strings.Contains(strings.Join(r.Warnings, " "), "To catch up")
+			}
+			warned := false
+			for range 4 * day / c.every {
+				plan, err := s.PlanPrune(t.Context(), "c", PruneOptions{Retention: day, For: c.runs, Batch: 100})
+				s.must(err)
+				warned = warns(plan.Apply(t.Context(), ada)) || warned
+				time.Sleep(c.every - c.runs)
+			}
+			if warned != c.behind {
+				t.Errorf("%s: warned = %v, want %v", name, warned, c.behind)
+			}
+		})
+	}
 }
