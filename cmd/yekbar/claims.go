@@ -49,7 +49,7 @@ func (c *claimsShowCommand) Run(p *program) error {
 type claimsForgetCommand struct {
 	changeFlags
 	Consumer  string `arg:"" help:"The consumer's name."`
-	MessageID string `arg:"" help:"As the column processed_messages.message_id has it: the ID, or 'SOURCE ID'."`
+	MessageID string `arg:"" help:"The message's ID, or 'SOURCE ID'. An ID that fits several messages is refused."`
 }
 
 // Help returns what --help prints below the summary.

@@ -212,7 +212,7 @@ type deadRestoreCommand struct {
 	restoreFlags
 	whichFlags
 	Consumer  string   `arg:"" help:"The consumer's name."`
-	MessageID []string `arg:"" optional:"" help:"The IDs, as yekbar audit prints them."`
+	MessageID []string `arg:"" optional:"" help:"The IDs, as sent or as yekbar audit prints them."`
 }
 
 // Help returns what --help prints below the summary.

@@ -66,7 +66,7 @@ type effectsShowCommand struct {
 	Raw       string `placeholder:"FILE" help:"Write the payload to this new file instead of the terminal. - writes it to standard output, and prints nothing else."`
 	Answer    string `placeholder:"FILE" help:"Write the stored answer to this new file, in the same way."`
 	Effect    string `arg:"" help:"The effect's name."`
-	MessageID string `arg:"" help:"The ID, as the list prints it."`
+	MessageID string `arg:"" help:"The ID, as sent or as the list prints it."`
 }
 
 // Help returns what --help prints below the summary.
@@ -118,7 +118,7 @@ type effectsResolveCommand struct {
 	DryRun         bool     `help:"List the effects that would be changed, with the dangers, and change nothing."`
 	Yes            bool     `help:"With --all: don't ask before the change."`
 	Effect         string   `arg:"" help:"The effect's name."`
-	MessageID      []string `arg:"" optional:"" help:"The IDs, as the list prints them."`
+	MessageID      []string `arg:"" optional:"" help:"The IDs, as sent or as the list prints them."`
 }
 
 // Help returns what --help prints below the summary.

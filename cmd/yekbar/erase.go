@@ -15,12 +15,16 @@ type eraseCommand struct {
 	Force     bool   `help:"Discard and erase messages that are not yet applied or sent. Default: refuse, and erase nothing."`
 	DryRun    bool   `help:"Print what would be erased, and change nothing."`
 	Yes       bool   `help:"Don't ask on a terminal."`
-	MessageID string `arg:"" optional:"" help:"The message's ID, or 'SOURCE ID'."`
+	MessageID string `arg:"" optional:"" help:"The message's ID, or any name that a command prints for it."`
 }
 
 // Help returns what --help prints below the summary.
 func (eraseCommand) Help() string {
 	return `Removes payloads, headers, ordering keys, errors and results from all of Yekbar's tables, with their copies in the audit log. You can't undo it. The search reads whole tables, without locks.
+
+It also erases copies under the message's other names: with another scope, or with the sender's ID. It lists those as left that may belong to another message. An applied or failing message with Config.ID keeps no sender's ID: its copies are searched by their content, and only listed. A message that was replayed under a name with sha256:raw: keeps its errors under that name.
+
+An ID that fits different messages is refused. Then write 'SOURCE ID', 'SCOPE|ID', or '|ID' for a claim without a scope. In the outbox and the queues, the topic stands for the scope.
 
 The claim stays, so a late copy is still a duplicate. yekbar claims forget refuses to delete it. A repeat whose result was erased gets an error that says so, over HTTP the status 410. A worker acknowledges such a repeat, and sends no reply.
 
@@ -32,7 +36,7 @@ Erasing doesn't stop a call or a publication that has begun, or a message that a
 
 Upgrade all processes first. Releases without this command neither run nor restore an erased message. But their relays send the rows in their memory, and their claims forget deletes the claim. They answer a repeat with the text "yekbar: this result was erased", or over HTTP with the status 500.
 
-JSON: action, consumer, message_id, by, reason, warnings[], dry_run, messages[]{place, consumer, message_id, discarded}; with --key not_searched{results, attempts, audit_log}, each at most 10000.
+JSON: action, consumer, message_id, by, reason, warnings[], dry_run, messages[]{place, consumer, message_id, discarded}, left[] with the same fields; with --key not_searched{results, attempts, audit_log}, each at most 10000.
 
 Examples:
 

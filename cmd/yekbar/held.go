@@ -58,7 +58,7 @@ type showFlags struct {
 	jsonFlag
 	Raw       string `placeholder:"FILE" help:"Write the payload to this new file instead of the terminal. - writes it to standard output, and prints nothing else; on a terminal it is escaped."`
 	Consumer  string `arg:"" help:"The consumer's name."`
-	MessageID string `arg:"" help:"The ID, as the list prints it."`
+	MessageID string `arg:"" help:"The ID, as sent or as the list prints it."`
 }
 
 func (c *showFlags) show(p *program, state yekbar.State) error {
@@ -83,7 +83,7 @@ type chooseFlags struct {
 	DryRun    bool     `help:"List the messages that would be changed, and change nothing."`
 	Yes       bool     `help:"With --all: don't ask before the change."`
 	Consumer  string   `arg:"" help:"The consumer's name."`
-	MessageID []string `arg:"" optional:"" help:"The IDs, as the list prints them."`
+	MessageID []string `arg:"" optional:"" help:"The IDs, as sent or as the list prints them."`
 }
 
 func (c *chooseFlags) choice() operate.Choice {

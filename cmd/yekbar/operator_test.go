@@ -132,7 +132,7 @@ func TestOperatorsReadCommands(t *testing.T) {
 	s.want(0, "due in", "parked", "list")
 	s.want(0, `{"invoice":"536365"}`, "dead", "show", "inventory", "/shop 536365")
 	s.want(0, "|.]0;owned", "dead", "show", "inventory", "bell")
-	s.want(5, "did you mean '/shop 536365'?", "dead", "show", "inventory", "536365")
+	s.want(0, "/shop 536365", "dead", "show", "inventory", "536365")
 	s.want(5, "it was applied", "dead", "show", "inventory", "done")
 	s.want(5, "parked show inventory waits", "dead", "show", "inventory", "waits")
 	s.want(0, "it took effect", "claims", "show", "inventory", "done")

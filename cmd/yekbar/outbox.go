@@ -164,7 +164,7 @@ func (c *outboxDiscardCommand) Run(p *program) error {
 
 type outboxRestoreCommand struct {
 	restoreFlags
-	MessageID []string `arg:"" optional:"" help:"The IDs, as yekbar audit prints them."`
+	MessageID []string `arg:"" optional:"" help:"The IDs, as sent or as yekbar audit prints them."`
 }
 
 // Help returns what --help prints below the summary.

@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -105,6 +106,16 @@ type Trace struct {
 	Source, ID, Key string
 	HeldAs          string
 	Errors          []string
+	Topic           string
+	Fingerprint     []byte
+	Content         []byte // payload and headers, in the outbox and the queues
+
+	Unhashed Name // of a MessageID that is a hash; stores don't know it
+}
+
+// SetContent sets Content and Fingerprint.
+func (t *Trace) SetContent(payload []byte, headers string) {
+	t.Content, t.Fingerprint = slices.Concat(payload, []byte(headers)), (&yekbar.Message{Payload: payload}).Fingerprint()
 }
 
 // A Step is a bounded part of an expiry.

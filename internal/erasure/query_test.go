@@ -23,7 +23,7 @@ func TestAQueryMatchesItsMessageAndNoOther(t *testing.T) {
 		{conflict, []string{`"42"`, `eu|"42"`, conflict.MessageID}, []string{`us|"42"`, "c"}},
 	} {
 		for i, id := range append(c.yes, c.no...) {
-			if _, got := (Query{ID: id}).Match(c.trace); got != (i < len(c.yes)) {
+			if got := (Query{ID: id}).Match(c.trace); got != (i < len(c.yes)) {
 				t.Errorf("the ID %.20q matches %+v: %v", id, c.trace, got)
 			}
 		}

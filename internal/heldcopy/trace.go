@@ -19,9 +19,10 @@ func Trace(e *yekbar.AuditEntry) erasure.Trace {
 	}
 	line, _, _ := bytes.Cut(e.Detail, []byte("\n"))
 	if c := (head{}); slices.Contains(erasure.WithCopy, e.Action) && json.Unmarshal(line, &c) == nil {
-		m := yekbar.Message{Source: c.Source, ID: c.ID, OrderingKey: c.OrderingKey}
+		m := yekbar.Message{Source: c.Source, ID: c.ID, Topic: c.Topic, OrderingKey: c.OrderingKey}
 		_ = schema.DecodeMessage(&m, nil, "[]") // a damaged text stays as it is stored
 		t.Source, t.ID, t.Key, t.HeldAs, t.Errors = m.Source, m.ID, m.OrderingKey, c.Reason, c.Errors
+		t.Topic, t.Fingerprint = m.Topic, c.Fingerprint
 	}
 	return t
 }

@@ -1,7 +1,9 @@
 package operate
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -44,13 +46,37 @@ func (o *Operator) Audit(ctx context.Context, f ListFilter) (AuditLog, error) {
 	if names := f.MessageID + " " + f.Batch; !utf8.ValidString(names) || strings.ContainsRune(names, 0) {
 		return log, Refused("--id and --batch take UTF-8 text without NUL bytes")
 	}
+	keys, err := o.auditKeys(ctx, f.Consumer, f.MessageID)
+	if err != nil {
+		return log, err
+	}
+	for _, f.MessageID = range keys {
+		entries, err := o.auditEntries(ctx, f)
+		if err != nil {
+			return log, err
+		}
+		log.Entries = append(log.Entries, entries...)
+	}
+	slices.SortStableFunc(log.Entries, func(a, b AuditEntry) int { return cmp.Compare(b.ID, a.ID) })
+	log.Entries = slices.CompactFunc(log.Entries, func(a, b AuditEntry) bool { return a.ID == b.ID })
+	if len(log.Entries) == 0 {
+		// The log keeps entries of consumers that no longer exist. So an
+		// unknown name is an error only if it has no entries.
+		return log, o.knownOrAll(ctx, f.Consumer)
+	}
+	log.Entries, log.Next = page(log.Entries, f.Limit, func(e AuditEntry) int64 { return e.ID })
+	return log, nil
+}
+
+// auditEntries returns up to one entry more than f.Limit. f.MessageID is a key.
+func (o *Operator) auditEntries(ctx context.Context, f ListFilter) (entries []AuditEntry, _ error) {
 	filter := yekbar.AuditFilter{Consumer: f.Consumer, MessageID: f.MessageID, Batch: f.Batch, NoDetail: f.NoDetail, After: f.After}
 	if f.MessageID == "" && f.Batch == "" { // a store may ignore these two, so they are checked here as well
 		filter.Limit = f.Limit + 1
 	}
 	for e, err := range o.store.Audit(ctx, filter) {
 		if err != nil {
-			return log, err
+			return nil, err
 		}
 		if f.MessageID != "" && e.MessageID != f.MessageID || f.Batch != "" && e.Batch != f.Batch {
 			continue
@@ -59,17 +85,12 @@ func (o *Operator) Audit(ctx context.Context, f ListFilter) (AuditLog, error) {
 		if f.NoDetail {
 			entry.Detail = nil
 		}
-		if log.Entries = append(log.Entries, entry); len(log.Entries) > f.Limit {
+		entries = append(entries, entry)
+		if len(entries) > f.Limit {
 			break
 		}
 	}
-	if len(log.Entries) == 0 {
-		// The log keeps entries of consumers that no longer exist. So an
-		// unknown name is an error only if it has no entries.
-		return log, o.knownOrAll(ctx, f.Consumer)
-	}
-	log.Entries, log.Next = page(log.Entries, f.Limit, func(e AuditEntry) int64 { return e.ID })
-	return log, nil
+	return entries, nil
 }
 
 func newAuditEntry(e *yekbar.AuditEntry) AuditEntry {

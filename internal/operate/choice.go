@@ -89,6 +89,7 @@ func newChosen(h *yekbar.HeldMessage, v yekbar.Version) Chosen {
 // chooseNamed adds the named messages to b. It skips a message that doesn't exist. If a
 // message must not be changed, it returns an error, so that none is changed.
 func (o *Operator) chooseNamed(ctx context.Context, c Choice, ch heldChange, b *bulk) error {
+	chosen := map[string]bool{}
 	for _, id := range distinct(c.IDs) {
 		h, err := o.held(ctx, ch.state, c.Consumer, id)
 		switch {
@@ -101,7 +102,10 @@ func (o *Operator) chooseNamed(ctx context.Context, c Choice, ch heldChange, b *
 			continue
 		case c.Version != "" && c.Version != seenVersion(h):
 			return changedSince("you saw it", h)
+		case chosen[h.MessageID]: // by another of its names
+			continue
 		}
+		chosen[h.MessageID] = true
 		m := newChosen(h, h.Version)
 		if o.knowsHoldVersions() {
 			m.version = seenVersion(h)

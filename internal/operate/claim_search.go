@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
@@ -103,4 +104,80 @@ func (s *claimSearch) candidates(ws []wanted, guesses []string) map[string]ident
 		}
 	}
 	return keys
+}
+
+// searchKeys returns the keys of the messages' claims.
+func (o *Operator) searchKeys(ctx context.Context, consumer string, ws []wanted) (found map[string]identity, complete bool, err error) {
+	searches, err := newClaimSearches(ctx, o.trail(), consumer)
+	if err != nil {
+		return nil, false, err
+	}
+	guessed, err := o.guessHashed(ctx, consumer, ws)
+	if err != nil {
+		return nil, false, err
+	}
+	candidates := searches[0].candidates(slices.Concat(ws, guessed), nil)
+	records, err := o.trail().Records(ctx, consumer, sortedKeys(candidates))
+	if err != nil {
+		return nil, false, err
+	}
+	found = map[string]identity{}
+	for key := range records {
+		found[key] = candidates[key]
+	}
+	if _, jumps := trail.Of(o.whole); jumps && !o.Thorough {
+		return found, searches[0].Complete, nil
+	}
+	return found, true, o.addAllKeys(ctx, consumer, idsOf(ws), found)
+}
+
+// guessHashed returns the long IDs with each source and topic that the tables know. Their hashes
+// reveal neither.
+func (o *Operator) guessHashed(ctx context.Context, consumer string, ws []wanted) (guessed []wanted, _ error) {
+	if !slices.ContainsFunc(idsOf(ws), mayBeHashed) {
+		return nil, nil
+	}
+	s := &storyteller{o: o, reader: o.trail(), story: &Story{}}
+	if err := s.readConsumers(ctx); err != nil {
+		return nil, err
+	}
+	for _, w := range ws {
+		for _, w.Source = range append(s.guesses(), w.Source) {
+			for _, w.topic = range append([]string{""}, s.consumer(consumer).topics...) {
+				guessed = append(guessed, w)
+			}
+		}
+	}
+	return guessed, nil
+}
+
+// addAllKeys adds the keys that the store finds for IDs. It may read all claims of the consumer.
+func (o *Operator) addAllKeys(ctx context.Context, consumer string, ids []string, found map[string]identity) error {
+	finder, ok := yekbar.Find[yekbar.ClaimFinder](o.whole)
+	if !ok {
+		return nil
+	}
+	for _, id := range ids {
+		keys, err := finder.FindClaims(ctx, consumer, id)
+		if err != nil {
+			return err
+		}
+		for _, key := range keys {
+			if _, known := found[key]; known {
+				continue
+			}
+			found[key] = identityOf(key)
+			if found[key].id == id {
+				continue
+			}
+			h, err := o.findHeld(ctx, consumer, key) // it is held under another ID than its sender's
+			if err != nil {
+				return err
+			}
+			if h != nil {
+				found[key] = identity{trail.Prefix{Source: h.Message.Source}, id}
+			}
+		}
+	}
+	return nil
 }

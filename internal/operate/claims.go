@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
+	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
@@ -22,6 +23,9 @@ type Claim struct {
 	ClaimedAt   Time         `json:"claimed_at"`
 	Fingerprint string       `json:"fingerprint"` // in hex
 	Result      Bytes        `json:"result"`
+
+	name        erasure.Name // by which it was found
+	fingerprint []byte
 }
 
 // Claims has the claims of all messages with one ID.
@@ -54,7 +58,11 @@ func (o *Operator) Claims(ctx context.Context, consumer, id string) (Claims, err
 
 // PlanForget deletes a claim. It refuses to do that for a parked or dead message,
 // because the message's only copy would be deleted too.
-func (o *Operator) PlanForget(ctx context.Context, consumer, messageID string) (*Plan[Change], error) {
+func (o *Operator) PlanForget(ctx context.Context, consumer, id string) (*Plan[Change], error) {
+	messageID, err := o.keyOf(ctx, consumer, id)
+	if err != nil {
+		return nil, err
+	}
 	claim, err := o.claim(ctx, consumer, messageID)
 	if err != nil {
 		return nil, err
@@ -104,7 +112,7 @@ func (o *Operator) claim(ctx context.Context, consumer, id string) (claim yekbar
 	if err != nil {
 		return claim, err
 	}
-	if claim, err = o.store.Claim(ctx, consumer, id); !errors.Is(err, yekbar.ErrNoClaim) {
+	if claim, err = o.readClaim(ctx, consumer, id); !errors.Is(err, yekbar.ErrNoClaim) {
 		return claim, err
 	}
 	all, err := o.findClaims(ctx, consumer, id)
@@ -121,6 +129,14 @@ func (o *Operator) claim(ctx context.Context, consumer, id string) (claim yekbar
 	return claim, NotFound("consumer %q has no message %q; did you mean %s? (the source is part of the ID)", consumer, id, strings.Join(names, " or "))
 }
 
+// readClaim is the store's Claim for any text.
+func (o *Operator) readClaim(ctx context.Context, consumer, key string) (yekbar.Claimed, error) {
+	if !canBeKey(key) {
+		return yekbar.Claimed{}, yekbar.ErrNoClaim
+	}
+	return o.store.Claim(ctx, consumer, key)
+}
+
 // noClaim returns an error that says why a message may have no claim.
 func (o *Operator) noClaim(ctx context.Context, c yekbar.ConsumerStatus, id string) error {
 	var held []string
@@ -130,6 +146,8 @@ func (o *Operator) noClaim(ctx context.Context, c yekbar.ConsumerStatus, id stri
 	switch near := nearest(id, held); {
 	case near != "":
 		return NotFound("consumer %q has no message %q; did you mean %s?", c.Name, id, words.ShellQuote(near))
+	case mayBeHashed(id):
+		return NotFound("no claim of message %q of consumer %q was found%s", id, c.Name, hashAdvice(id))
 	case !c.Watermark.IsZero():
 		return NotFound("consumer %q has no claim of message %q. Claims from before %s may have been deleted: if the message is older, it may have been applied", c.Name, id, words.Time(c.Watermark))
 	}
@@ -140,60 +158,33 @@ func (o *Operator) noClaim(ctx context.Context, c yekbar.ConsumerStatus, id stri
 // claim that is stored under exactly this ID, then those with a source or a scope
 // before the ID. If it finds none, and may have missed one, it returns an error.
 func (o *Operator) findClaims(ctx context.Context, consumer, id string) ([]Claim, error) {
-	return o.findClaimsOf(ctx, consumer, id, meanings(id))
+	all, err := o.findClaimsOf(ctx, consumer, id, meanings(id))
+	return slices.DeleteFunc(all, func(c Claim) bool {
+		return !queryFor(id).Match(erasure.Trace{MessageID: c.MessageID, Source: c.name.Source, ID: c.name.ID})
+	}), err
 }
 
 func (o *Operator) findClaimsOf(ctx context.Context, consumer, id string, ws []wanted) ([]Claim, error) {
-	names := []string{id}
-	scope, source, bare := yekbar.SplitIdentity(id)
-	if stored, err := (&yekbar.Message{Source: source, ID: bare}).Identity(); err == nil && scope == "" {
-		names = append(names, stored) // a long ID is stored as its hash
-	}
-	more, complete, err := o.searchKeys(ctx, consumer, ws)
+	found, complete, err := o.searchKeys(ctx, consumer, ws)
 	if err != nil {
 		return nil, err
 	}
-	names = append(names, more...)
 	var all []Claim
-	for _, name := range distinct(names) {
-		c, err := o.store.Claim(ctx, consumer, name)
+	for _, key := range distinct(append([]string{id, erasure.NameOf(id).Key()}, sortedKeys(found)...)) {
+		c, err := o.readClaim(ctx, consumer, key)
 		switch {
 		case errors.Is(err, yekbar.ErrNoClaim):
 		case err != nil:
 			return nil, err
 		default:
-			all = append(all, Claim{consumer, name, c.State, Time{c.At}, hex.EncodeToString(c.Fingerprint), c.Result})
+			name := erasure.Name{Scope: found[key].Scope, Source: found[key].Source, ID: found[key].id}
+			all = append(all, Claim{consumer, key, c.State, Time{c.At}, hex.EncodeToString(c.Fingerprint), c.Result, name, c.Fingerprint})
 		}
 	}
 	if len(all) == 0 && !complete {
 		return nil, NotFound("no claim of message %q was found, but not all claims of consumer %q were searched. To search all: ", id, consumer).Then(Run("claims show", consumer, id))
 	}
 	return all, nil
-}
-
-// searchKeys returns the keys of the messages' claims.
-func (o *Operator) searchKeys(ctx context.Context, consumer string, ws []wanted) (keys []string, complete bool, err error) {
-	reader, jumps := trail.Of(o.whole)
-	if jumps && !o.Thorough {
-		searches, err := newClaimSearches(ctx, reader, consumer)
-		if err != nil {
-			return nil, false, err
-		}
-		records, err := reader.Records(ctx, consumer, sortedKeys(searches[0].candidates(ws, nil)))
-		return sortedKeys(records), searches[0].Complete, err
-	}
-	finder, ok := yekbar.Find[yekbar.ClaimFinder](o.whole)
-	for i, w := range ws {
-		if !ok || i > 0 && w.Prefix != (trail.Prefix{}) {
-			continue // a whole key needs no search
-		}
-		more, err := finder.FindClaims(ctx, consumer, w.id)
-		if err != nil {
-			return nil, false, err
-		}
-		keys = append(keys, more...)
-	}
-	return keys, true, nil
 }
 
 // originals returns the claims of the applied messages that h is in conflict with. It

@@ -11,7 +11,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
-	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -27,6 +26,8 @@ type Erased struct {
 	Change
 	DryRun   bool            `json:"dry_run"`
 	Messages []ErasedMessage `json:"messages"`
+	// Left may have content of the message too, but may also belong to other messages.
+	Left []ErasedMessage `json:"left,omitempty"`
 	// Keyless counts the rows that a search by key can't judge; see erasure.Eraser.
 	Keyless map[string]int `json:"not_searched,omitempty"`
 }
@@ -60,19 +61,22 @@ func (o *Operator) PlanErase(ctx context.Context, x EraseOptions) (*Plan[Erased]
 	if (x.ID == "") == (x.Key == "") {
 		return nil, Refused("name either one message ID, or an ordering key with --key")
 	}
-	e, err := erasure.Of(o.whole)
+	s, err := o.searchTraces(ctx, x)
 	if err != nil {
 		return nil, err
 	}
-	traces, err := o.chooseTraces(ctx, e, x)
-	if err != nil {
-		return nil, err
-	}
+	// The last trace goes first. Erasing the first message of a key lets the next one run, and
+	// after an error the named trace must still lead to its copies.
+	e, traces := s.eraser, slices.Clone(s.chosen)
+	slices.Reverse(traces)
 	plan := &Plan[Erased]{result: Erased{Change: Change{Action: erasure.ActionErase, Consumer: x.Consumer, MessageID: x.ID}, Messages: []ErasedMessage{}}}
 	pending := slices.DeleteFunc(slices.Clone(traces), func(t erasure.Trace) bool { return t.Pending == "" })
 	if len(pending) > 0 && !x.Force {
 		return nil, Refused("%s not yet applied or sent: %s. Nothing was erased. Wait or repair the cause, or add --force to discard and erase",
 			words.Plural(len(pending), "message is", "messages are"), listPending(pending))
+	}
+	if err := s.reportLeft(ctx, &plan.result); err != nil {
+		return nil, err
 	}
 	if unclear := slices.DeleteFunc(slices.Clone(pending), func(t erasure.Trace) bool { return !yekbar.MayRepeat(t.HeldAs) }); len(unclear) > 0 {
 		plan.Warnings = []string{"these may have taken effect, and can't be examined afterwards: " + listPending(unclear)}
@@ -92,6 +96,9 @@ func (o *Operator) PlanErase(ctx context.Context, x EraseOptions) (*Plan[Erased]
 			return Refused("--reason contains the ordering key, and the audit log would keep it: name a ticket instead. Nothing was erased")
 		}
 		if err := x.erase(ctx, e, traces, r, by); err != nil {
+			return err
+		}
+		if err := s.checkGone(ctx); err != nil {
 			return err
 		}
 		return x.countKeyless(ctx, e, r)
@@ -115,7 +122,7 @@ func (x EraseOptions) erase(ctx context.Context, e erasure.Eraser, traces []eras
 	for _, t := range traces {
 		discarded, err := e.Erase(ctx, t, x.Force, by)
 		if errors.Is(err, erasure.ErrPending) {
-			continue // somebody has restored it; the search below reports it
+			continue // somebody has restored it; checkGone reports it
 		} else if err != nil {
 			return fmt.Errorf("%d of %d messages are erased; run the command again for the others: %w", len(r.Messages), len(traces), err)
 		}
@@ -126,12 +133,7 @@ func (x EraseOptions) erase(ctx context.Context, e erasure.Eraser, traces []eras
 			r.warn("%v can still go out, if a process has just read it", m)
 		}
 	}
-	// Messages move between the tables, and no lock covers them all.
-	left, err := x.find(ctx, e)
-	if len(left) > 0 {
-		return Partly("%v was stored again, or has arrived meanwhile: run the command again", erasedMessage(left[0], false))
-	}
-	return err
+	return nil
 }
 
 func (x EraseOptions) countKeyless(ctx context.Context, e erasure.Eraser, r *Erased) (err error) {
@@ -139,84 +141,6 @@ func (x EraseOptions) countKeyless(ctx context.Context, e erasure.Eraser, r *Era
 		r.Keyless, err = e.Keyless(ctx)
 	}
 	return err
-}
-
-func (x EraseOptions) find(ctx context.Context, e erasure.Eraser) ([]erasure.Trace, error) {
-	all, err := e.Find(ctx, x.Query)
-	return slices.DeleteFunc(all, func(t erasure.Trace) bool { return x.Consumer != "" && t.Consumer != x.Consumer }), err
-}
-
-// chooseTraces returns one trace for each message and place. The newest comes first: erasing
-// the first message of a key lets the next one run.
-func (o *Operator) chooseTraces(ctx context.Context, e erasure.Eraser, x EraseOptions) ([]erasure.Trace, error) {
-	consumers, err := o.consumersNamed(ctx, x.Consumer)
-	if err != nil {
-		return nil, err
-	}
-	all, err := x.find(ctx, e)
-	if err != nil {
-		return nil, err
-	}
-	if x.ID != "" {
-		claims, err := o.claimTraces(ctx, consumers, x.Query)
-		if all = append(all, claims...); err != nil {
-			return nil, err
-		}
-		if err := x.checkOneMessage(all); err != nil {
-			return nil, err
-		}
-	}
-	seen := map[[2]string]bool{}
-	all = slices.DeleteFunc(all, func(t erasure.Trace) (again bool) {
-		k := [2]string{t.Consumer, t.MessageID}
-		again, seen[k] = seen[k] && t.Place == erasure.InConsumer, true
-		return again
-	})
-	slices.Reverse(all)
-	return all, nil
-}
-
-// claimTraces returns the claims of an ID, because they may have results.
-func (o *Operator) claimTraces(ctx context.Context, consumers []yekbar.ConsumerStatus, q erasure.Query) (all []erasure.Trace, _ error) {
-	if !trail.Storable(q.ID) {
-		return nil, nil
-	}
-	ws := []wanted{{identity: identity{id: q.ID}}}
-	if bare := erasure.NameOf(q.ID).ID; bare != q.ID {
-		ws = append(ws, wanted{identity: identity{id: bare}})
-	}
-	for _, c := range consumers {
-		claims, err := o.findClaimsOf(ctx, c.Name, q.ID, ws)
-		if err != nil {
-			return nil, err
-		}
-		for _, claim := range claims {
-			t := erasure.Trace{Place: erasure.InConsumer, Consumer: c.Name, MessageID: claim.MessageID}
-			if _, ok := q.Match(t); ok {
-				all = append(all, t)
-			}
-		}
-	}
-	return all, nil
-}
-
-// checkOneMessage refuses an ID that several sources use, or several scopes of a consumer.
-func (x EraseOptions) checkOneMessage(traces []erasure.Trace) error {
-	if len(traces) == 0 {
-		return NotFound("these tables have neither a claim nor a copy of message %q; nothing was erased", x.ID)
-	}
-	var names []string
-	sources, scopes, several := map[string]bool{}, map[string]string{}, false
-	for _, t := range traces {
-		n, _ := x.Match(t)
-		names, sources[n.Source] = append(names, words.ShellQuote(n.String())), true
-		scopes[t.Consumer] = cmp.Or(scopes[t.Consumer], n.Scope)
-		several = several || len(sources) > 1 || n.Scope != "" && n.Scope != scopes[t.Consumer]
-	}
-	if names = distinct(names); several {
-		return Refused("several messages have the ID %q. Nothing was erased. Name one of them, such as: %s", x.ID, strings.Join(names[:min(len(names), 10)], ", "))
-	}
-	return nil
 }
 
 // erasedSince reports whether the audit log says that a message was erased since a time.

@@ -64,7 +64,7 @@ func (o *Operator) choose(ctx context.Context, c Choice, ch heldChange) (*bulk, 
 			if err := ch.do(yekbar.IfVersion(ctx, m.version), c.Consumer, m.ID, by); !errors.Is(err, yekbar.ErrNotHeld) {
 				return err
 			}
-			h, err := o.held(ctx, ch.state, c.Consumer, m.ID)
+			h, err := o.heldUnder(ctx, ch.state, c.Consumer, m.ID)
 			if err != nil {
 				return err
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
+	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -24,7 +25,8 @@ func (o *Operator) PlanRestore(ctx context.Context, c Choice, since string) (*Pl
 	}
 	return o.planRestore(ctx, c, since, restoration{
 		action: "restore", discardAction: "discard", outcome: "restored, as it was before it was discarded",
-		do: func(ctx context.Context, id string, by yekbar.Actor) error { return s.Restore(ctx, c.Consumer, id, by) },
+		key: func(ctx context.Context, id string) (string, error) { return o.discardedKey(ctx, c.Consumer, id) },
+		do:  func(ctx context.Context, id string, by yekbar.Actor) error { return s.Restore(ctx, c.Consumer, id, by) },
 		refusals: func(ctx context.Context, ids []string) (map[string]string, error) {
 			return o.restoreRefusals(ctx, c.Consumer, ids)
 		},
@@ -39,7 +41,7 @@ func (o *Operator) PlanOutboxRestore(ctx context.Context, c Choice, since string
 	}
 	return o.planRestore(ctx, c, since, restoration{
 		action: "outbox-restore", discardAction: "outbox-discard", outcome: "restored; a relay sends it within seconds",
-		do: s.Restore,
+		key: o.discardedOutgoing, do: s.Restore,
 		refusals: func(ctx context.Context, ids []string) (map[string]string, error) {
 			return o.withoutCopy(ctx, []string{""}, ids, func(e *yekbar.AuditEntry) bool { return e.Action == "outbox-discard" || e.Action == "outbox-restore" })
 		},
@@ -50,6 +52,7 @@ func (o *Operator) PlanOutboxRestore(ctx context.Context, c Choice, since string
 type restoration struct {
 	action, discardAction string // their names in the audit log
 	outcome               string
+	key                   func(ctx context.Context, id string) (string, error) // of a named message
 	do                    func(ctx context.Context, id string, by yekbar.Actor) error
 	// refusals says, by ID, why do would refuse messages. It changes nothing.
 	refusals func(ctx context.Context, ids []string) (map[string]string, error)
@@ -65,7 +68,16 @@ func (o *Operator) planRestore(ctx context.Context, c Choice, since string, how 
 	if c.Version != "" {
 		return nil, Refused("a discarded message has no version")
 	}
-	ids := distinct(c.IDs)
+	ids := make([]string, len(c.IDs))
+	for i, id := range c.IDs {
+		if !trail.Storable(id) {
+			return nil, NotFound("no message has the ID %q", id)
+		}
+		if ids[i], err = how.key(ctx, id); err != nil {
+			return nil, err
+		}
+	}
+	ids = distinct(ids)
 	if c.All {
 		if ids, err = o.chooseDiscarded(ctx, c, how.discardAction, since); err != nil {
 			return nil, err

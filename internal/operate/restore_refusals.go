@@ -31,7 +31,7 @@ func (o *Operator) restoreRefusals(ctx context.Context, consumer string, ids []s
 		return nil, err
 	}
 	for _, id := range ids {
-		switch c, err := o.store.Claim(ctx, consumer, id); {
+		switch c, err := o.readClaim(ctx, consumer, id); {
 		case errors.Is(err, yekbar.ErrNoClaim):
 		case err != nil:
 			return nil, err

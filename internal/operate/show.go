@@ -112,15 +112,18 @@ func ShowCommand(state yekbar.State, consumer, messageID string) Command {
 
 // findHeld returns a parked or dead message, or nil.
 func (o *Operator) findHeld(ctx context.Context, consumer, messageID string) (*yekbar.HeldMessage, error) {
+	if !canBeKey(messageID) {
+		return nil, nil
+	}
 	for h, err := range o.store.Held(ctx, yekbar.HeldFilter{Consumer: consumer, MessageID: messageID, Limit: 1}) {
 		return h, err
 	}
 	return nil, nil
 }
 
-// held returns a message in the given state; "": parked or dead. If there is none, the
+// heldUnder returns a message in the given state; "": parked or dead. If there is none, the
 // error says what became of the message.
-func (o *Operator) held(ctx context.Context, state yekbar.State, consumer, messageID string) (*yekbar.HeldMessage, error) {
+func (o *Operator) heldUnder(ctx context.Context, state yekbar.State, consumer, messageID string) (*yekbar.HeldMessage, error) {
 	if h, err := o.findHeld(ctx, consumer, messageID); err != nil || h != nil && (state == "" || h.State == state) {
 		return h, err
 	}

@@ -29,8 +29,8 @@ func (s *storyteller) findAsked(ctx context.Context, id string, options StoryOpt
 			return err
 		}
 	}
-	if options.SearchAll {
-		if err := s.searchAll(ctx); err != nil {
+	if options.SearchAll || s.o.Thorough && len(s.nodes) == 0 {
+		if err := s.searchAll(ctx, options); err != nil {
 			return err
 		}
 	}
@@ -101,14 +101,15 @@ func (n *node) setRecord(r trail.Record) {
 	}
 }
 
-// searchAll reads all claims of the consumers whose layouts are incomplete.
-func (s *storyteller) searchAll(ctx context.Context) error {
+// searchAll reads all claims of the consumers whose layouts are incomplete, if the options ask
+// for that. In the others it finds messages that are held under another ID than their sender's.
+func (s *storyteller) searchAll(ctx context.Context, options StoryOptions) error {
 	finder, ok := yekbar.Find[yekbar.ClaimFinder](s.o.whole)
 	if !ok {
 		return nil
 	}
 	for _, c := range s.consumers {
-		if c.Complete {
+		if !c.Complete && !options.SearchAll {
 			continue
 		}
 		found := map[string]identity{}

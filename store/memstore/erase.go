@@ -22,13 +22,14 @@ func (s eraser) Find(_ context.Context, q erasure.Query) (found []erasure.Trace,
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	add := func(t erasure.Trace) {
-		if _, ok := q.Match(t); ok {
+		if q.Match(t) {
 			found = append(found, t)
 		}
 	}
 	for _, position := range slices.Sorted(maps.Keys(s.outbox.rows)) {
 		r := s.outbox.rows[position]
-		t := erasure.Trace{Place: erasure.InOutbox, Position: position, Source: r.Message.Source, ID: r.Message.ID, Key: r.Message.OrderingKey}
+		t := erasure.Trace{Place: erasure.InOutbox, Position: position, Source: r.Message.Source, ID: r.Message.ID, Key: r.Message.OrderingKey, Topic: r.Message.Topic}
+		t.SetContent(r.Message.Payload, schema.EncodeHeader(r.Message.Header))
 		if r.State != outbox.Sent {
 			t.Pending = string(r.State)
 		}
@@ -38,6 +39,7 @@ func (s eraser) Find(_ context.Context, q erasure.Query) (found []erasure.Trace,
 		add(erasure.Trace{
 			Place: erasure.InConsumer, Consumer: h.Consumer, MessageID: h.MessageID, Pending: string(h.State),
 			Source: h.Message.Source, ID: h.Message.ID, Key: h.Message.OrderingKey, HeldAs: h.Reason, Errors: slices.Clone(h.Errors),
+			Topic: h.Message.Topic, Fingerprint: slices.Clone(h.Fingerprint),
 		})
 	}
 	for k := range s.attempts {

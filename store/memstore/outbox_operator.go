@@ -82,7 +82,7 @@ func (q *outboxQueue) Retry(ctx context.Context, position int64, by yekbar.Actor
 
 func (q *outboxQueue) Discard(ctx context.Context, position int64, by yekbar.Actor) error {
 	return q.change(ctx, "outbox-discard", position, by, func(o *outboxTables, row *outboxRow, e *yekbar.AuditEntry) (err error) {
-		if e.Detail, err = heldcopy.Encode(&yekbar.HeldMessage{MessageID: row.Message.ID, Message: row.Message}); err != nil {
+		if e.Detail, err = heldcopy.Encode(&yekbar.HeldMessage{MessageID: row.Message.ID, Message: row.Message, Fingerprint: row.Message.Fingerprint()}); err != nil {
 			return err
 		}
 		o.release(row)

@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"iter"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/messageids"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -38,7 +40,7 @@ func (t *transaction) log(e *yekbar.AuditEntry, history bool) error {
 
 func (s *Store) auditRow(e *yekbar.AuditEntry, history bool) (r newRow) {
 	r.set("actor, reason", marks(2), schema.EncodeText(e.By.Name), schema.EncodeText(e.By.Reason))
-	r.set("action, consumer_name, message_id, detail", marks(4), e.Action, e.Consumer, e.MessageID, bytesOrNull(e.Detail))
+	r.set("action, consumer_name, message_id, detail", marks(4), e.Action, e.Consumer, loggedID(e.MessageID), bytesOrNull(e.Detail))
 	if history && e.Batch != "" {
 		r.set("batch", "?", e.Batch)
 	}
@@ -46,6 +48,15 @@ func (s *Store) auditRow(e *yekbar.AuditEntry, history bool) (r newRow) {
 		r.set("errors, attempts, held_at, held_as", marks(4), schema.EncodeErrors(e.Errors), e.Attempts, s.timeValue(e.HeldAt), e.HeldAs)
 	}
 	return r
+}
+
+// loggedID returns an ID as the audit log stores it. An ID of the outbox can be too long for
+// the column or its index. Readers look for both forms: earlier releases stored it whole if it fitted.
+func loggedID(id string) string {
+	if len(id) > maxMessageID {
+		return messageids.Key("", "", id)
+	}
+	return id
 }
 
 // namesOf returns the name of a consumer and its former names, which the audit log keeps.
@@ -82,7 +93,11 @@ func (s *Store) auditPage(ctx context.Context, f yekbar.AuditFilter, n int) (es 
 	}
 	var w where
 	w.equal("consumer_name", f.Consumer)
-	w.equal("message_id", f.MessageID)
+	if hash := loggedID(f.MessageID); hash != f.MessageID {
+		w.conditions, w.args = append(w.conditions, "message_id IN (?, ?)"), append(w.args, f.MessageID, hash)
+	} else {
+		w.equal("message_id", f.MessageID)
+	}
 	w.equal("batch", f.Batch)
 	w.before("id", f.After)
 	hint := ""
@@ -91,6 +106,7 @@ func (s *Store) auditPage(ctx context.Context, f yekbar.AuditFilter, n int) (es 
 	}
 	err = s.read(ctx, func(rows *sql.Rows) error {
 		e, err := scanAudit(rows)
+		e.MessageID = cmp.Or(f.MessageID, e.MessageID)
 		es = append(es, e)
 		return err
 	}, clauses(

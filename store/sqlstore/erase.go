@@ -5,7 +5,6 @@ import (
 	"context"
 	"database/sql"
 	"slices"
-	"strings"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
@@ -23,9 +22,6 @@ func (r eraser) Erase(ctx context.Context, x erasure.Trace, force bool, by yekba
 		return false, err
 	}
 	e := yekbar.AuditEntry{Action: erasure.ActionErase, Consumer: x.Consumer, MessageID: cmp.Or(x.MessageID, schema.EncodeText(x.ID)), By: by}
-	if x.Place != erasure.InConsumer {
-		e.MessageID = strings.ToValidUTF8(e.MessageID[:min(len(e.MessageID), maxMessageID)], "")
-	}
 	err = r.s.act(ctx, e, func(t *transaction, e *yekbar.AuditEntry) (err error) {
 		switch x.Place {
 		case erasure.InConsumer:

@@ -19,10 +19,10 @@ func (r eraser) Find(ctx context.Context, q erasure.Query) (found []erasure.Trac
 	if err != nil {
 		return nil, err
 	}
-	asked, held, args := "WHERE ordering_key = ?", "", []any{schema.EncodeText(q.Key)}
-	if q.ID != "" {
-		asked, held = "WHERE event_id IN (?, ?)", "OR message_id <> event_id"
-		args = []any{schema.EncodeText(q.ID), schema.EncodeText(erasure.NameOf(q.ID).ID)}
+	asked, held, args := narrow(q)
+	content := s.dialect.bytes("payload") + ", headers, "
+	if q.Key != "" { // it compares no content
+		content = "NULL, '', "
 	}
 	const names = "SELECT event_source, event_id, ordering_key, "
 	auditErrors := "'', '[]'"
@@ -35,17 +35,17 @@ func (r eraser) Find(ctx context.Context, q erasure.Query) (found []erasure.Trac
 		scan                func(*sql.Rows) (erasure.Trace, error)
 	}{
 		{
-			schema.OutboxMessages, names + "position, CASE state WHEN 'sent' THEN '' WHEN 'dead' THEN 'dead' ELSE 'waiting' END",
+			schema.OutboxMessages, names + content + "topic, position, CASE state WHEN 'sent' THEN '' WHEN 'dead' THEN 'dead' ELSE 'waiting' END",
 			clauses(asked, "ORDER BY position"), args, scanRowTrace(erasure.InOutbox),
 		}, {
-			schema.QueueMessages, names + "position, CASE WHEN acknowledged_at IS NULL THEN 'waiting' ELSE '' END",
+			schema.QueueMessages, names + content + "queue, position, CASE WHEN acknowledged_at IS NULL THEN 'waiting' ELSE '' END",
 			clauses(asked, "ORDER BY position"), args, scanRowTrace(erasure.InQueue),
 		}, {
-			schema.HeldMessages, names + "consumer_name, message_id, state, reason, " + conflictErrors("reason"),
+			schema.HeldMessages, names + "topic, " + s.dialect.bytes("fingerprint") + ", consumer_name, message_id, state, reason, " + conflictErrors("reason"),
 			clauses(asked, held, "ORDER BY position"), args, scanHeldTrace,
 		}, {
 			schema.Attempts, clauses(
-				"SELECT '', '', '', consumer_name, message_id,",
+				"SELECT '', '', '', '', NULL, consumer_name, message_id,",
 				"  COALESCE((SELECT '' FROM "+s.sql.claims+" c WHERE c.consumer_name = x.consumer_name AND c.message_id = x.message_id), 'failing'), '', '[]'",
 			), "WHERE message_id <> ?", []any{yekbar.SelfPauseID}, scanHeldTrace,
 		}, {
@@ -58,7 +58,7 @@ func (r eraser) Find(ctx context.Context, q erasure.Query) (found []erasure.Trac
 	} {
 		err := s.read(ctx, func(rows *sql.Rows) error {
 			t, err := table.scan(rows)
-			if _, ok := q.Match(t); ok {
+			if q.Match(t) {
 				found = append(found, t)
 			}
 			return err
@@ -70,6 +70,20 @@ func (r eraser) Find(ctx context.Context, q erasure.Query) (found []erasure.Trac
 	return found, nil
 }
 
+// narrow returns the condition for rows that q may match, and its continuation for held messages.
+func narrow(q erasure.Query) (asked, held string, args []any) {
+	if q.Key != "" {
+		return "WHERE ordering_key = ?", "", []any{schema.EncodeText(q.Key)}
+	}
+	for _, id := range q.SentIDs() {
+		args = append(args, schema.EncodeText(id))
+	}
+	if args == nil {
+		return "", "", nil
+	}
+	return "WHERE event_id IN (" + marks(len(args)) + ")", "OR message_id <> event_id", args
+}
+
 // conflictErrors selects the only errors that Query.Match reads.
 func conflictErrors(reason string) string {
 	return "CASE WHEN " + reason + " = '" + yekbar.ReasonConflict + "' THEN errors ELSE '[]' END"
@@ -78,14 +92,17 @@ func conflictErrors(reason string) string {
 func scanRowTrace(p erasure.Place) func(*sql.Rows) (erasure.Trace, error) {
 	return func(rows *sql.Rows) (erasure.Trace, error) {
 		t := erasure.Trace{Place: p}
-		err := rows.Scan(encoded{&t.Source}, encoded{&t.ID}, encoded{&t.Key}, &t.Position, &t.Pending)
+		var payload []byte
+		var headers string
+		err := rows.Scan(encoded{&t.Source}, encoded{&t.ID}, encoded{&t.Key}, &payload, &headers, encoded{&t.Topic}, &t.Position, &t.Pending)
+		t.SetContent(payload, headers)
 		return t, err
 	}
 }
 
 func scanHeldTrace(rows *sql.Rows) (erasure.Trace, error) {
 	t, errs := erasure.Trace{Place: erasure.InConsumer}, ""
-	err := rows.Scan(encoded{&t.Source}, encoded{&t.ID}, encoded{&t.Key}, &t.Consumer, &t.MessageID, &t.Pending, &t.HeldAs, &errs)
+	err := rows.Scan(encoded{&t.Source}, encoded{&t.ID}, encoded{&t.Key}, encoded{&t.Topic}, &t.Fingerprint, &t.Consumer, &t.MessageID, &t.Pending, &t.HeldAs, &errs)
 	if err == nil {
 		t.Errors, err = schema.DecodeErrors(errs)
 	}

@@ -109,7 +109,7 @@ func (t *transaction) outboxCopy(position int64) (detail []byte, err error) {
 		var row outbox.Row
 		err := scanOutbox(&row)(rows)
 		if err == nil && row.Unreadable == nil {
-			detail, err = heldcopy.Encode(&yekbar.HeldMessage{MessageID: row.Message.ID, Message: row.Message})
+			detail, err = heldcopy.Encode(&yekbar.HeldMessage{MessageID: row.Message.ID, Message: row.Message, Fingerprint: row.Message.Fingerprint()})
 		}
 		return err
 	}, "SELECT "+t.store.dialect.outboxColumns()+" FROM "+t.store.table(schema.OutboxMessages)+" m WHERE m.position = ?", position)
@@ -121,8 +121,8 @@ func (q outboxQueue) Restore(ctx context.Context, messageID string, by yekbar.Ac
 	err := q.s.act(ctx, yekbar.AuditEntry{Action: "outbox-restore", MessageID: messageID, By: by}, func(t *transaction, _ *yekbar.AuditEntry) error {
 		var detail []byte
 		_, err := t.queryOne([]any{&detail}, "SELECT CASE WHEN action = 'outbox-discard' THEN "+t.store.dialect.bytes("detail")+" END FROM "+t.store.table(schema.AuditLog)+
-			" WHERE consumer_name = '' AND message_id = ? AND action IN ('outbox-discard', 'outbox-restore') ORDER BY id DESC LIMIT 1"+
-			t.store.dialect.forUpdate(), messageID) // so that the copy is not erased meanwhile
+			" WHERE consumer_name = '' AND message_id IN (?, ?) AND action IN ('outbox-discard', 'outbox-restore') ORDER BY id DESC LIMIT 1"+
+			t.store.dialect.forUpdate(), messageID, loggedID(messageID)) // so that the copy is not erased meanwhile
 		if err == nil && detail == nil {
 			err = yekbar.ErrNotDiscarded
 		}

@@ -209,9 +209,14 @@ func (r trailReader) History(ctx context.Context, consumer string, keys []string
 	if len(keys) == 0 {
 		return nil, nil
 	}
-	among, ids := r.s.dialect.among(keys)
+	asked := map[string]string{}
+	for _, key := range keys {
+		asked[key], asked[loggedID(key)] = key, key
+	}
+	among, ids := r.s.dialect.among(slices.Sorted(maps.Keys(asked)))
 	err = r.read(ctx, "the history of messages", func(rows *sql.Rows) error {
 		e, err := scanAudit(rows)
+		e.MessageID = asked[e.MessageID]
 		es = append(es, *e)
 		return err
 	}, clauses(

@@ -20,12 +20,16 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
-func TestEraseLeavesTheAddressInNoColumn(t *testing.T) {
-	t.Parallel()
+func erasingServers() []databaseServer {
 	onSQLite := databaseServer{"SQLite", "sqlite", sqlstore.SQLite,
 		func(t testing.TB) string { return "sqlite:" + filepath.Join(t.TempDir(), "shop.db") },
 		func(_ testing.TB, url string) string { return strings.TrimPrefix(url, "sqlite:") }}
-	for _, server := range []databaseServer{onSQLite, onPostgreSQL, onMariaDB, onMySQL} {
+	return []databaseServer{onSQLite, onPostgreSQL, onMariaDB, onMySQL}
+}
+
+func TestEraseLeavesTheAddressInNoColumn(t *testing.T) {
+	t.Parallel()
+	for _, server := range erasingServers() {
 		for _, version := range []int{schema.Version, 4} {
 			t.Run(fmt.Sprint(server.name, "/", version), func(t *testing.T) {
 				if t.Parallel(); version == 4 && server.name != "SQLite" {

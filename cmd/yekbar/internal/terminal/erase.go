@@ -22,6 +22,12 @@ func (p *Printer) erased(r operate.Erased, err error) error {
 		}
 		p.Say("%v: %s", m, wouldBe(r.DryRun, done))
 	}
+	for _, m := range r.Left {
+		p.Say("%v: left; it may be a copy, or another message", m)
+	}
+	if len(r.Left) > 0 {
+		p.Say("To erase a copy that is left, run the command with its ID.")
+	}
 	if len(r.Messages) == 0 {
 		p.Say("no stored message has this ordering key")
 	}
