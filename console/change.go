@@ -19,7 +19,7 @@ const changeLimit = 2 * time.Minute
 
 // write runs a change. It goes on if the browser leaves, so that a replay is not cut in two.
 func (v *visit) write(f func(context.Context) error) error {
-	defer v.reads.forget()
+	defer v.afterChange()
 	return v.reads.inTurn(context.WithoutCancel(v.r.Context()), changeLimit, func(ctx context.Context) error {
 		v.wrote = true
 		return f(ctx)
@@ -231,8 +231,7 @@ func (v *visit) planOutbox() (planner, error) {
 	switch {
 	case action == "restore":
 		return func(ctx context.Context) (*operate.Plan[operate.Changes], error) {
-			_, _, id := yekbar.SplitIdentity(v.query.Get("id"))
-			return v.op.PlanOutboxRestore(ctx, operate.Choice{IDs: []string{id}}, "")
+			return v.op.PlanOutboxRestore(ctx, operate.Choice{IDs: []string{v.query.Get("id")}}, "")
 		}, nil
 	case v.query.Has("position"):
 	case action == "retry" && v.form.Get("count") == "all" && !v.form.Has("selected"):

@@ -15,7 +15,8 @@
 // rights. Values in payloads are hidden until a person with the right asks for them.
 //
 // It uses at most two connections of the store's pool, and only while somebody looks.
-// Viewers share results for five seconds. The pages work without JavaScript.
+// Viewers share results for five seconds. But a person sees their own change at once, also on
+// another console behind a balancer. The pages work without JavaScript.
 // The key / leads to the search field.
 //
 // # Limits

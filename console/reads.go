@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -60,7 +61,7 @@ type part[T any] struct {
 // function that waits for the result, which must not be changed.
 func read[T any](v *visit, p timing, f func(context.Context) (T, error), key ...any) func() part[T] {
 	p.limit = max(p.limit, v.config.ReadTimeout)
-	r := v.reads.begin(fmt.Sprintf("%#v", key), p, func(ctx context.Context) (any, error) { return f(ctx) })
+	r := v.reads.begin(fmt.Sprintf("%q %#v", v.stamp, key), p, func(ctx context.Context) (any, error) { return f(ctx) })
 	return func() part[T] {
 		select {
 		case <-r.done:
@@ -130,7 +131,33 @@ func lacking(err error) bool {
 // checksKey is the only key that a change doesn't forget.
 const checksKey = "checks"
 
-// forget drops the shared results, so that a person sees their own change.
+// A stamp is a random text that a browser gets after a change. It is part of the keys of that
+// browser's reads. So no console behind a balancer answers with a result from before the change,
+// and their clocks need not agree.
+const (
+	stampCookie = "yekbar-changed"
+	stampLife   = 2 * time.Minute // longer than a read runs and is shared
+)
+
+// readStamp returns the browser's stamp, or "".
+func (v *visit) readStamp() string {
+	if v.query.Has("done") { // the page after a change needs no cookie
+		return rand.Text()
+	}
+	if c, err := v.r.Cookie(stampCookie); err == nil {
+		return c.Value
+	}
+	return ""
+}
+
+// afterChange makes the next pages show a change.
+func (v *visit) afterChange() {
+	v.reads.forget()
+	v.stamp = rand.Text()
+	v.setCookie(stampCookie, v.stamp, stampLife)
+}
+
+// forget drops the shared results, so that the other viewers of this console see a change too.
 func (s *reads) forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -140,8 +167,11 @@ func (s *reads) forget() {
 // findings runs the checks if they are due, and waits for them for some time. Then it
 // returns the last findings.
 func (v *visit) findings(wait time.Duration) part[[]Finding] {
-	s := v.reads
-	r := s.begin(checksKey, checking, func(ctx context.Context) (any, error) {
+	s, key := v.reads, checksKey
+	if v.page == "checks" { // they are too slow to run after each change unasked
+		key += v.stamp
+	}
+	r := s.begin(key, checking, func(ctx context.Context) (any, error) {
 		all := append([]Finding{}, v.config.Checks(ctx)...)
 		s.mu.Lock()
 		defer s.mu.Unlock()

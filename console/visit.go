@@ -32,6 +32,7 @@ type visit struct {
 	page  string // the name of the route
 	tab   string
 	theme string
+	stamp string // see stampCookie
 	query url.Values
 	form  url.Values // the fields of a POST, without those of its address
 	user  User       // zero until the user is let in
@@ -47,6 +48,7 @@ func newVisit(c *console, w http.ResponseWriter, r *http.Request, page string) *
 	v := &visit{console: c, w: w, r: r, page: page, query: query}
 	v.language = languages[cmp.Or(v.preference("lang", "en", "fa"), accepted(r.Header.Get("Accept-Language")))]
 	v.theme = v.preference("theme", "auto", "light", "dark")
+	v.stamp = v.readStamp()
 	if err != nil {
 		v.wrong = v.refuse(v.t("The address is damaged. Was it copied in full?"))
 	}
@@ -63,14 +65,18 @@ func newVisit(c *console, w http.ResponseWriter, r *http.Request, page string) *
 // preference returns a choice from the address, which a cookie then keeps, or from that cookie.
 func (v *visit) preference(name string, allowed ...string) string {
 	if value := v.query.Get(name); slices.Contains(allowed, value) {
-		// Without a Path, the browser uses the folder of the page: the path of the console.
-		http.SetCookie(v.w, &http.Cookie{Name: "yekbar-" + name, Value: value, MaxAge: 365 * 24 * 3600, HttpOnly: true, SameSite: http.SameSiteLaxMode})
+		v.setCookie("yekbar-"+name, value, 365*24*time.Hour)
 		return value
 	}
 	if c, err := v.r.Cookie("yekbar-" + name); err == nil && slices.Contains(allowed, c.Value) {
 		return c.Value
 	}
 	return ""
+}
+
+func (v *visit) setCookie(name, value string, life time.Duration) {
+	// Without a Path, the browser uses the folder of the page: the path of the console.
+	http.SetCookie(v.w, &http.Cookie{Name: name, Value: value, MaxAge: int(life.Seconds()), HttpOnly: true, SameSite: http.SameSiteLaxMode})
 }
 
 func (v *visit) readForm() error {
