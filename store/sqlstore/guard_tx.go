@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime"
 	"sync/atomic"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
@@ -18,14 +19,16 @@ import (
 // The handler's first mistake decides how the transaction ends: boundary if it
 // tried to end the transaction, failure if a statement failed.
 type txGuard struct {
-	conn      *guardConn
-	ctx       context.Context // the transaction's
-	dialect   Dialect
-	sendBegin func(ctx context.Context) error
+	conn         *guardConn
+	ctx          context.Context // the transaction's
+	dialect      Dialect
+	sendBegin    func(ctx context.Context) error
+	rollBackLate func()
 
 	begun        bool       // BEGIN was sent, or waits in delayedBegin
 	delayedBegin []string   // MariaDB: the statements that begin the transaction, to be sent with its first query
 	handlerDone  bool       // the handler has returned
+	rolledBack   bool       // by rollBackLate
 	reading      *guardRows // the handler's rows that occupy the connection; see open_rows.go
 
 	failure    *statementError
@@ -96,10 +99,14 @@ func (t guardedTx) Commit() error {
 // Rollback is also called by database/sql when the context ends. That is no
 // mistake of the handler.
 func (t guardedTx) Rollback() error {
-	if t.g.handlerDone || t.ctx.Err() != nil {
-		return nil //nolint:nilerr // the store rolls back and reports the context's error
+	switch {
+	case t.g.handlerDone:
+	case t.ctx.Err() == nil:
+		return t.g.refuse("Tx.Rollback")
+	default:
+		time.AfterFunc(lateHandler, t.g.rollBackLate)
 	}
-	return t.g.refuse("Tx.Rollback")
+	return nil
 }
 
 // refuse notes that the handler tried to end the transaction. The first try

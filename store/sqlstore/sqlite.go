@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -33,7 +34,7 @@ func newWriter() *writer { return &writer{make(chan struct{}, 1)} }
 func (w *writer) enter(ctx context.Context) (leave func(), err error) {
 	select {
 	case w.turn <- struct{}{}:
-		return func() { <-w.turn }, nil
+		return sync.OnceFunc(func() { <-w.turn }), nil
 	case <-ctx.Done():
 		return nil, fmt.Errorf("sqlstore: the context ended before BEGIN: %w: %w", &yekbar.BusyError{}, ctx.Err())
 	}

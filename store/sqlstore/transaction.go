@@ -136,6 +136,7 @@ func (t *transaction) watchConn() error {
 		t.info = c.info
 		t.guard = &txGuard{conn: c, ctx: t.ctx, dialect: s.dialect, savepoints: savepointStack{dialect: s.dialect}}
 		t.guard.sendBegin = func(ctx context.Context) error { return t.sendBegin(ctx, c) }
+		t.guard.rollBackLate = t.rollBackLate
 		c.guard = t.guard
 		return nil
 	})
@@ -396,6 +397,9 @@ func (t *transaction) sendRollback() (broken, dead bool) {
 	err := sqlconn.WithDriver(t.conn, func(any) error {
 		if t.guard.conn.broken || !t.guard.begun {
 			return driver.ErrBadConn
+		}
+		if t.guard.rolledBack {
+			return nil
 		}
 		return t.sendEnd(ctx, "ROLLBACK")
 	})
