@@ -17,6 +17,13 @@ func TestWordsThatSayWhatFailedStay(t *testing.T) {
 		"load customer: sql: no rows in result set",
 		"load article: sql: no rows in result set",
 		"call Stripe: EOF",
+		"[billing] load: EOF",
+		"provider returned 401: the key has expired",
+		"Error:Field validation for 'Email' failed on the 'required' tag",
+		"FEHLER: doppelter Schlüsselwert verletzt Unique-Constraint »one_email« (SQLSTATE 23505)",
+		`ERROR: duplicate key value violates unique constraint "one_email" (SQLSTATE=23505)`,
+		"constraint failed: UNIQUE constraint failed: orders.line1 (2067)",
+		"Checkout: Charge: Bad Gateway",
 		"failed to call Adyen: EOF",
 		"Der Kunde hat kein Konto",
 		"shop.reserve.func1 (stock_v2.go:42): yekbar: the handler panicked: assignment to entry in nil map",
@@ -51,7 +58,7 @@ func TestValuesAreKnownByTheirShape(t *testing.T) {
 	for _, value := range []string{
 		"ann@customer.example", "ann.o'brien+shop@mail.customer.example", "jürgen@bücher.example", "@ann", "a@b.example, c@d.example",
 		"Ann", "Ann Lee", "Jean-Luc O'Brien", "Élodie", "https://customer.example/ann?token=abc", "SKU-AB-17", "-1.5", "+1 (555) 010-0199",
-		"DE89 3704 0044 0532", "2026-12-31T09:00:00+01:00", "192.0.2.7:5432", "2001:db8::beef:a", "deadbeef", "qZx/AbCdEf+ghIjk7LmnOp/Qrs==",
+		"DE89 3704 0044 0532", "2026-12-31T09:00:00+01:00", "192.0.2.7:5432", "2001:db8::beef:a", "deadbeef", "key_****abcd", "qZx/AbCdEf+ghIjk7LmnOp/Qrs==",
 	} {
 		for _, format := range []string{"no customer %s", "load customer %s: sql: no rows in result set"} {
 			if got := Pattern(fmt.Sprintf(format, value)); got != fmt.Sprintf(format, ellipsis) {
@@ -60,6 +67,9 @@ func TestValuesAreKnownByTheirShape(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
+		"no such customer: Ann Lee":                                               "no such customer: …",
+		`charge: {"error":{"code":"api_key_expired","user":"ann"}}`:               "charge: {…api_key_expired…}",
+		"FEHLER: ungültige Eingabesyntax für Typ integer: »ann« (SQLSTATE 22P02)": "FEHLER: ungültige Eingabesyntax für Typ integer: … (SQLSTATE 22P02)",
 		"customer Ann Lee is unknown":                                             "customer … is unknown",
 		"bad order {Name:ann Lines:[tea milk]} in map[ann:tea]":                   "bad order {…} in map[…]",
 		"bad order: user=ann, city=bonn":                                          "bad order: user=…, city=…",
@@ -92,6 +102,8 @@ func TestValuesAreKnownFromTheirMessage(t *testing.T) {
 		{`<order><user>ann</user></order>`, "user ann is blocked", "user … is blocked"},
 		{"\x0a\x03ann\x10\x07", "no customer ann", "no customer …"},
 		{`{"a": "ann"}`, `ERROR: column "ann" does not exist (SQLSTATE 42703)`, `ERROR: column "…" does not exist (SQLSTATE 42703)`},
+		{`{"code": "summer_sale"}`, `bad order {"code": "summer_sale"}`, "bad order {…}"},
+		{`"Q"`, strings.Repeat("Q is ", maxMatches), "…"},
 		// These words are in the message by chance.
 		{`{"a": "customer"}`, "failed to load the customer: EOF", ""},
 		{`{"object": "invoice"}`, "update total of invoice: EOF", ""},
@@ -130,6 +142,14 @@ func FuzzStamped(f *testing.F) {
 	f.Add(`ERROR: column "a" {[ x=y a@b ://c (SQLSTATE 42703)`, `{"a": ["a", {"b": "y"}]}`, `v1 [beta], release "2"`)
 	f.Add(strings.Repeat("Q is ", 3000), `"Q"`, strings.Repeat("\xff", 300))
 	f.Add("x [2026-12-31T09:00:00.000Z, data 99-0 1-0]", "]", "")
+	r, parts := rand.New(rand.NewPCG(7, 8)), strings.Split("a|Ann|7|404|.go|:|: | |.|-|@|://|=|(|)|[|]|{|\"|'|`|\n|é|pq: |column |code |Error 1062", "|")
+	for range 30 {
+		var text string
+		for range 200 {
+			text += pick(r, parts...)
+		}
+		f.Add(text, `["a", "Ann"]`, "")
+	}
 	f.Fuzz(func(t *testing.T, text, payload, release string) {
 		stored := Stamped(errors.New(text), &yekbar.Message{Payload: []byte(payload)}, release)
 		got, stamp := plain.Unstamp(stored)

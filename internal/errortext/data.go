@@ -16,8 +16,12 @@ import (
 	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
-// maxSearched is how many bytes of a payload are compared with an error.
-const maxSearched = 256 << 10
+const (
+	// maxSearched is how many bytes of a payload are compared with an error.
+	maxSearched = 256 << 10
+	// maxMatches limits the work. An error that matches its message more often is data as a whole.
+	maxMatches = 1000
+)
 
 // Stamped returns the text to store for an error that has just happened. Its stamp also says
 // where the text has data of m, which may be nil.
@@ -32,10 +36,11 @@ func Stamped(err error, m *yekbar.Message, release string) string {
 
 // A search finds the texts of a message in an error.
 type search struct {
-	text   string
-	shaped []plain.Span // these values need no note, because their shape shows them
-	found  []plain.Span
-	tried  map[[2]string]bool // fields and their values
+	text    string
+	shaped  []plain.Span // these values need no note, because their shape shows them
+	found   []plain.Span
+	tried   map[[2]string]bool // fields and their values
+	matches int
 }
 
 func findData(text string, m *yekbar.Message) []plain.Span {
@@ -47,6 +52,9 @@ func findData(text string, m *yekbar.Message) []plain.Span {
 		s.find(h.Name, string(h.Value))
 	}
 	s.findPayload(m.Payload[:min(len(m.Payload), maxSearched)])
+	if s.matches == maxMatches {
+		return []plain.Span{{End: len(text)}}
+	}
 	return join(text, s.found)
 }
 
@@ -97,17 +105,21 @@ func (s *search) find(field, value string) {
 		return
 	}
 	s.tried[[2]string{field, value}] = true
-	for at := 0; ; {
+	for at := 0; s.matches < maxMatches; {
 		n := strings.Index(s.text[at:], value)
 		if n < 0 {
 			return
 		}
 		part := plain.Span{Begin: at + n, End: at + n + len(value)}
 		covers := func(other plain.Span) bool { return other.Begin <= part.Begin && part.End <= other.End }
-		if s.standsAlone(part) && !slices.ContainsFunc(s.shaped, covers) && !slices.ContainsFunc(s.found, covers) && s.isData(strings.ToLower(field), part) {
+		at = part.End
+		if !s.standsAlone(part) || slices.ContainsFunc(s.shaped, covers) || slices.ContainsFunc(s.found, covers) {
+			continue
+		}
+		s.matches++
+		if s.isData(strings.ToLower(field), part) {
 			s.found = append(s.found, part)
 		}
-		at = part.End
 	}
 }
 

@@ -1,6 +1,11 @@
 package errortext
 
-import "strings"
+import (
+	"strings"
+	"unicode/utf8"
+
+	"github.com/yekbar-go/yekbar/internal/plain"
+)
 
 // This file knows the names and codes that have the shape of a value, but say what failed.
 
@@ -16,11 +21,6 @@ const (
 // authorAfter returns the author of the rest of an error, which follows a step.
 func authorAfter(step, rest string) author {
 	switch step {
-	case "ERROR", "FATAL", "pq":
-		if strings.Contains(rest, "P0001)") || step != "pq" && !strings.Contains(rest, "(SQLSTATE ") { // RAISE, or not PostgreSQL
-			return programmer
-		}
-		return database
 	case "sql", "SQL logic error", "no such column", "no such table", "constraint failed",
 		"UNIQUE constraint failed", "NOT NULL constraint failed", "CHECK constraint failed":
 		return database
@@ -28,6 +28,10 @@ func authorAfter(step, rest string) author {
 		return library
 	}
 	switch {
+	case step == "pq", isSeverity(step) && strings.Contains(rest, "(SQLSTATE"):
+		if !strings.Contains(rest, "P0001)") { // RAISE
+			return database
+		}
 	case hasForm(step, "Error 9999") && !strings.HasPrefix(step, "Error 1644"): // 1644 is SIGNAL
 		return database
 	case strings.HasPrefix(step, "yekbar"):
@@ -36,31 +40,54 @@ func authorAfter(step, rest string) author {
 	return programmer
 }
 
+// isSeverity reports whether a step is the first word of PostgreSQL's errors, in the server's language.
+func isSeverity(step string) bool {
+	switch step {
+	case "ERROR", "FATAL", "FEHLER", "ERREUR", "ERRORE", "ERRO", "FEL", "BŁĄD", "HATA", "ОШИБКА", "ПОМИЛКА":
+		return true
+	}
+	return false
+}
+
 // quotedNameEnd returns the end of the quoted name of a table, column, constraint or the like
 // that begins at i, or i.
 func (r *reader) quotedNameEnd(i int) int {
-	if r.author == programmer {
+	before := r.text[:i]
+	if r.author == programmer && !hasAnySuffix(before, "Field validation for ", "' failed on the ") { // of go-playground/validator
 		return i
 	}
-	before, mark := r.text[:i], r.text[i:i+1]
-	name, rest, closed := strings.Cut(r.text[i+1:], mark)
-	if !closed || !strings.Contains("\"'`", mark) || rest != "" && !strings.Contains(" .,:;)\n", rest[:1]) {
+	mark, size := utf8.DecodeRuneInString(r.text[i:])
+	length := strings.IndexAny(r.text[i+size:], closingMarks(mark))
+	if length < 0 {
+		return i
+	}
+	name, rest := strings.TrimSpace(r.text[i+size:][:length]), r.text[i+size+length+size:]
+	if rest != "" && !strings.Contains(" .,:;)\n", rest[:1]) {
 		return i
 	}
 	end, digits := tokenEnd(name, 0)
 	isName := end == len(name)
 	switch {
+	case r.author == programmer:
 	case r.author == library:
 		isName = isName && (strings.HasSuffix(before, "no handler for type ") || !digits && strings.HasSuffix(before, "json: unknown field "))
 	case strings.HasSuffix(before, "' in "): // the clause of an unknown column
 		isName = name == "field list" || strings.HasSuffix(name, " clause") || !digits && name == strings.ToUpper(name)
-	case mark != "`":
+	case !strings.HasPrefix(r.text[r.databaseAt:], "ERROR:") && quotesOnlyNames(rest): // in another language
+	case mark != '`':
 		isName = isName && (namesObject(before) || hasAnySuffix(before, " for key ", ", name "))
 	}
 	if !isName {
 		return i
 	}
 	return len(r.text) - len(rest)
+}
+
+// quotesOnlyNames reports whether the rest of an error has PostgreSQL's code for a violated
+// constraint, a missing column or a missing table.
+func quotesOnlyNames(rest string) bool {
+	_, code, _ := strings.Cut(rest, "(SQLSTATE ")
+	return hasForm(code, "23") || hasForm(code, "42703") || hasForm(code, "42P01")
 }
 
 // namesObject reports whether the name of an object of the database follows a text.
@@ -86,7 +113,7 @@ func (r *reader) codeEnd(begin, end int) int {
 		isCode := after == ")" && len(word) <= len("22P02") // of lib/pq or SQLite
 		kept = isCode || hasAnySuffix(before, "character varying(", "character(")
 	case isDigit(word[0]):
-		kept = hasAnySuffix(before, "dest[", "args[", "argument $", "parameter $", "column index ", "yekbar: statement ", "HTTP/")
+		kept = hasAnySuffix(before, "dest[", "args[", "argument $", "parameter $", "column index ", "yekbar: statement ", "HTTP/", "(SQLSTATE=")
 	default:
 		kept = isKnownWord(word) || beginsPlace(after) || hasAnySuffix(before, "Go struct field ", "Go struct field .", "(col: ") ||
 			r.author == library && strings.HasSuffix(before, "of type ") ||
@@ -113,6 +140,10 @@ func isStatus(before, after string) bool {
 	switch lastWord(before) {
 	case "status", "Status", "StatusCode", "HTTP", "http", "answered", "responded":
 		return true
+	case "returned", "replied", "said", "API":
+		if after == "" || after[0] == ':' {
+			return true
+		}
 	case "code":
 		return strings.EqualFold(lastWord(strings.TrimRight(before[:strings.LastIndex(before, "code")], "_")), "status")
 	}
@@ -144,6 +175,28 @@ func isTypeOrIndex(before, after string) bool {
 	return hasAnySuffix(before, "dest", "args") && hasForm(after, "9") || strings.HasSuffix(before, "map") && strings.HasPrefix(after, "string]")
 }
 
+// isTag reports whether a text begins like "[billing] ".
+func isTag(text string) bool {
+	end, digits := tokenEnd(text, 1)
+	return !digits && strings.HasPrefix(text[end:], "] ") && isLower(text[1])
+}
+
+// appendAroundCode appends a value. If that is a provider's answer in JSON, it leaves out the
+// error code, such as api_key_expired.
+func appendAroundCode(found []plain.Span, text string, value plain.Span) []plain.Span {
+	if !strings.HasSuffix(text[:value.Begin], "{") {
+		return append(found, value)
+	}
+	for _, field := range []string{`"code":"`, `"code": "`, `"error":"`, `"error": "`} {
+		_, rest, _ := strings.Cut(text[value.Begin:value.End], field)
+		if code, _, closed := strings.Cut(rest, `"`); closed && isProse(code) && strings.Contains(code, "_") && !strings.Contains(code, " ") {
+			at := value.End - len(rest)
+			return append(found, plain.Span{Begin: value.Begin, End: at}, plain.Span{Begin: at + len(code), End: value.End})
+		}
+	}
+	return append(found, value)
+}
+
 // namesError reports whether the words of an error follow "name=".
 func namesError(name string) bool {
 	return name == "err" || name == "error" || name == "op" || name == "step"
@@ -156,6 +209,7 @@ func isKnownWord(word string) bool {
 		"UTF-8", "UTF8", "utf8", "utf8mb4", "base64", "sha256", "x509", "oauth2", "http2", "s3", "S3",
 		"ERROR", "Error", "NULL", "JSON", "EOF", "GET", "POST", "PUT", "Retry-After", "Idempotency-Key", "Content-Type",
 		"Go", "Yekbar", "Kafka", "Redis", "Galera", "Config", "Close", "Scan", "Next", "Commit", "Rollback", "Run", "Rate", "Timeout",
+		"Invalid", "Denied", "Expired", "Failed",
 		"Unauthenticated", "Unavailable", "Internal", "Unknown", "Canceled", "Aborted", "Unimplemented": // of gRPC
 		return true
 	}

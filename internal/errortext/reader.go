@@ -33,7 +33,7 @@ func (r *reader) read(found []plain.Span) []plain.Span {
 		}
 		part, isValue := r.next(i)
 		if isValue {
-			found = append(found, part)
+			found = appendAroundCode(found, text, part)
 		}
 		i = part.End
 	}
@@ -84,6 +84,9 @@ func (r *reader) token(begin, end int, digits bool) (part plain.Span, isValue bo
 		end, _ = wordEnd(text, end+1)
 		return plain.Span{Begin: begin, End: end}, false
 	}
+	if begin == r.stepAt && r.endsWithName() {
+		return plain.Span{Begin: begin, End: len(text)}, true
+	}
 	if !digits {
 		return plain.Span{Begin: begin, End: end}, r.isHexValue(begin, end) || r.isProperName(begin, end)
 	}
@@ -125,12 +128,16 @@ func (r *reader) valueAtSign(i int) plain.Span {
 		if strings.HasPrefix(after, "//") {
 			return plain.Span{Begin: len(strings.TrimRightFunc(before, spaced)), End: fieldEnd(text, i)}
 		}
+	case '*': // a masked key or card
+		if strings.HasPrefix(after, "**") {
+			return plain.Span{Begin: len(strings.TrimRightFunc(before, spaced)), End: fieldEnd(text, i)}
+		}
 	case '=':
 		if end, _ := wordEnd(text, i+1); end > i+1 && r.codeEnd(i+1, end) == i+1 && !namesError(lastWord(before)) {
 			return plain.Span{Begin: i + 1, End: fieldEnd(text, end)}
 		}
 	case '[', '{':
-		if !isTypeOrIndex(before, after) {
+		if !isTypeOrIndex(before, after) && (i > r.stepAt || !isTag(text[i:])) {
 			return plain.Span{Begin: i + 1, End: closingBracket(text, i)}
 		}
 	case '(':
@@ -215,7 +222,7 @@ func (r *reader) isProperName(begin, end int) bool {
 		return false
 	}
 	before := text[r.stepAt:begin]
-	if !isLower(before[0]) || !strings.HasSuffix(before, " ") && !strings.HasSuffix(before, "'") || strings.Contains(before, ". ") {
+	if !isLower(before[0]) || !hasAnySuffix(before, " ", "'", "(") || strings.Contains(before, ". ") {
 		return false
 	}
 	if isStepName(before) {
@@ -226,6 +233,19 @@ func (r *reader) isProperName(begin, end int) bool {
 	}
 	next, _ := tokenEnd(text, end+1)
 	return isCapitalized(text[end+1 : next])
+}
+
+// endsWithName reports whether the present step is like the last one of "no such customer: Ann Lee".
+func (r *reader) endsWithName() bool {
+	if r.author != programmer || r.stepAt == 0 || isLower(r.text[r.stepAt]) {
+		return false
+	}
+	for word := range strings.FieldsSeq(r.text[r.stepAt:]) {
+		if !isCapitalized(word) || isKnownWord(word) {
+			return false
+		}
+	}
+	return statusTextLength(r.text[r.stepAt-1:]) == 0
 }
 
 // isCapitalized reports whether a word is like Ann or Jean-Luc, and not like JSON, QueryRow

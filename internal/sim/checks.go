@@ -4,10 +4,14 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/errortext"
+	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -98,6 +102,22 @@ func (w *world) checkAttempts(it *item, n int, errors []string) {
 	}
 }
 
+// checkErrors checks that stored errors say when they happened, in which release, and where
+// a handler has panicked or was stuck.
+func (w *world) checkErrors(it *item, stored []string) {
+	for _, e := range stored {
+		text, stamp := plain.Unstamp(e)
+		ofCommand := text == recovery.ErrUnknown.Error()
+		if stamp.At.IsZero() || stamp.At.After(time.Now()) || stamp.Release != w.worker.Release && !ofCommand {
+			w.violate("explained", "an error of %s lacks its time or release: %s", it.name, e)
+		}
+		needsPlace := strings.Contains(text, "the handler panicked") || strings.Contains(text, "ignores its context")
+		if needsPlace && !strings.Contains(errortext.Pattern(e), ".go:") {
+			w.violate("explained", "an error of %s lacks its place: %s", it.name, e)
+		}
+	}
+}
+
 // checkHeld checks a message that a worker has stored. The reason of a dead one must be
 // true.
 func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
@@ -108,6 +128,7 @@ func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
 	if p.isShadow(h) {
 		return
 	}
+	p.checkErrors(it, h.Errors)
 	p.evidence[bare(h.MessageID)] = p.about(it.id) // it may be stored under its place
 	if it.corrected && string(h.Message.Payload) == it.name && h.Reason != yekbar.ReasonConflict && it.done == 0 {
 		p.violate("correction", "%s was stored with the payload that a person had replaced", it.name)

@@ -118,6 +118,7 @@ func newConfig(r *rand.Rand) config {
 		Concurrency: pick(r, 1, 2, 4, 8), Batch: pick(r, 1, 1, 3, 10, worker.Adaptive), Backoff: backoff,
 		Order: pick(r, worker.Unordered, worker.ByKey, worker.ByKey, worker.Strict), MaxAttempts: pick(r, 2, 4, 10), MaxCrashes: 3,
 		ParkAfter: pick(r, time.Millisecond, 5*time.Second), Grace: pick(r, time.Second, 20*time.Second), FailureLimit: -1,
+		Release: "v1",
 	}
 	if c.on["selfpause"] {
 		c.worker.FailureLimit = 3

@@ -46,6 +46,8 @@ var plantedBugs = []plantedBug{
 	{"two transactions have the same entity", "version", "store/memstore/entities.go", "if ended == nil {", "if ended == nil || true {"},
 	{"erasing leaves the copies", "erased", "store/memstore/erase.go", "if s.keyOf(e) == k && hasContent(e) {", "if s.keyOf(e) == k && false {"},
 	{"a message that holds its key expires", "expired", "store/memstore/erase.go", "case h.Ordered, ", "case "},
+	{"the table of attempts gets errors without their time", "explained", "worker/failed.go", "now.Errors[len(now.Errors)-1])", "failure.Error())"},
+	{"a stuck handler has no place", "explained", "worker/stuck.go", "\terr = withPlace(where, err)\n", ""},
 	{"a goroutine is left", "leak", "worker/worker.go", "\tdefer stopExtending()\n", "\tdefer stopExtending()\ngo func() { select {} }()\n"},
 
 	{"a delivery is stored over another one's claim", "early ack|lost|correction|twice|unseen|revived", "worker/hold.go", "version := yekbar.Unclaimed", `version := yekbar.Version("")`},
