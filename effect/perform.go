@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -138,6 +139,9 @@ func (p *performer[Tx]) answer(ctx context.Context, h *yekbar.HeldMessage) (*ans
 		return &answered{call: c, answer: calls.Answer}, nil
 	case !begun:
 		answer, done, err := p.ask(ctx, c, calls)
+		if errors.Is(err, errNoRepeat) {
+			return nil, withLastFailure(err, h)
+		}
 		if err != nil || done {
 			return &answered{call: c, answer: answer}, err
 		}
@@ -247,6 +251,19 @@ func (p *performer[Tx]) unclear(calls yekbar.EffectCalls, err error, retry calle
 }
 
 var errNoRepeat = errors.New("no answer is known, and the call must not be repeated: find out whether it took effect, then run yekbar effects resolve")
+
+// withLastFailure adds why the last call has failed. Otherwise all effects whose repeats have
+// run out would have the same cause.
+func withLastFailure(err error, h *yekbar.HeldMessage) error {
+	if len(h.Errors) == 0 {
+		return err
+	}
+	text := plain.Unstamped(h.Errors[len(h.Errors)-1])
+	if _, own, wrapped := strings.Cut(text, " may have taken effect: "); wrapped {
+		text = own
+	}
+	return fmt.Errorf("%s; %w", text, err)
+}
 
 // ask finds out whether a call took effect that must not be repeated.
 func (p *performer[Tx]) ask(ctx context.Context, c *Call, calls yekbar.EffectCalls) (answer []byte, done bool, err error) {

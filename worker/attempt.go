@@ -47,8 +47,8 @@ type attempt struct {
 // another goroutine has replaced this one. It takes only urgent jobs, or only others.
 func (w *Worker) handleBatches(urgent bool) {
 	goroutine := stack.Current()
-	w.goroutines.Store(goroutine, true)
-	defer w.goroutines.Delete(goroutine)
+	w.stacks.goroutines.Store(goroutine, true)
+	defer w.stacks.goroutines.Delete(goroutine)
 	for {
 		a := &attempt{w: w, goroutine: goroutine}
 		if urgent {

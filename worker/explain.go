@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/errortext"
@@ -13,6 +15,13 @@ import (
 )
 
 // This file tells people where and when a message has failed.
+
+// stacks finds the stacks of a worker's handlers, and knows which were logged.
+type stacks struct {
+	goroutines    sync.Map // its keys are the stack.Goroutine of each handleBatches
+	panics, hangs stack.Seen
+	lastStuck     atomic.Pointer[stack.Stack]
+}
 
 var _ handling.FailureWatcher = (*attempt)(nil)
 
@@ -41,7 +50,7 @@ func (w *Worker) logPanic(message string, err error) bool {
 	if !errors.As(err, &p) {
 		return false
 	}
-	if s := stack.Parse(p.Stack); w.panics.First(s.PanicPlace()) {
+	if s := stack.Parse(p.Stack); w.stacks.panics.First(s.PanicPlace()) {
 		w.log.Error("a function has panicked; the stack is logged once for this place", "message", message, "error", p, "stack", s.String())
 	}
 	return true

@@ -87,12 +87,15 @@ func TestFailuresNameTheirPlace(t *testing.T) {
 	}
 }
 
-func TestRunNamesTheHandlerThatOutlastsIt(t *testing.T) {
+func TestHealthAndRunNameAStuckHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, nil)
 		publish(t, l.broker, messages(1)...)
 		p := l.start(doing(func() { hang(time.Hour) }), yekbar.Config{}, worker.Config{})
-		runFor(time.Second)
+		runFor(20 * time.Second)
+		if err := p.w.Health(); !placeOf("hang").MatchString(fmt.Sprint(err)) {
+			t.Errorf("Health returned %v", err)
+		}
 		if err := p.stop(); !placeOf("hang").MatchString(fmt.Sprint(err)) {
 			t.Errorf("Run returned %v", err)
 		}

@@ -78,7 +78,7 @@ func (w *Worker) problems() map[string]error {
 		}
 	}
 	if n := w.counters.stuckNow.Load(); n > 0 {
-		all["stuck"] = fmt.Errorf("%d handlers: %w", n, errStuck)
+		all["stuck"] = w.stuckProblem(n)
 	}
 	return all
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/minutes"
 	"github.com/yekbar-go/yekbar/internal/stack"
 )
 
@@ -64,6 +65,7 @@ func (a *attempt) HandlerExited(err error) {
 // unless more than Config.Concurrency handlers are stuck.
 func (a *attempt) abandon(m *yekbar.Message, limit time.Duration, where stack.Stack) {
 	w, stuck := a.w, int64(0)
+	w.stacks.lastStuck.Store(&where)
 	if !a.takeEnd(func() { stuck = w.counters.stuckNow.Add(1); w.handlers.Add(1) }) {
 		return
 	}
@@ -88,16 +90,23 @@ func (a *attempt) abandon(m *yekbar.Message, limit time.Duration, where stack.St
 
 // logStuck logs a stuck handler. The first one at each place gets its stack.
 func (w *Worker) logStuck(where stack.Stack, attrs ...any) {
-	if w.hangs.First(where.Place()) {
+	if w.stacks.hangs.First(where.Place()) {
 		attrs = append(attrs, "stack", where.String())
 	}
 	w.log.Error("a handler is stuck", attrs...)
 }
 
+// stuckProblem is the problem of Health while n handlers are stuck. It names the place of the
+// last one, whose message may be in no list: a statement that hangs keeps the claim locked.
+func (w *Worker) stuckProblem(n int64) error {
+	where := *w.stacks.lastStuck.Load()
+	return minutes.WithKind(withPlace(where, fmt.Errorf("%d handlers: %w", n, errStuck)), where.Place())
+}
+
 // stuckAtEnd logs the handlers that keep Run from ending, and returns the error of one.
 func (w *Worker) stuckAtEnd() error {
 	err := errStuck
-	for g := range w.goroutines.Range {
+	for g := range w.stacks.goroutines.Range {
 		where := g.(stack.Goroutine).Stack()
 		err = withPlace(where, errStuck)
 		w.logStuck(where, "error", err)

@@ -17,7 +17,6 @@ import (
 	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/prune"
 	"github.com/yekbar-go/yekbar/internal/renewal"
-	"github.com/yekbar-go/yekbar/internal/stack"
 	"github.com/yekbar-go/yekbar/internal/survey"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/internal/wait"
@@ -121,14 +120,12 @@ type Worker struct {
 	victims     victims          // dead messages that a broken release may have killed
 	losses      connectionLosses // messages whose handlers lost their connections
 	tooLarge    tooLargeMessages // messages that the database can't store
-	goroutines  sync.Map         // its keys are the stack.Goroutine of each handleBatches
-	panics      stack.Seen
-	hangs       stack.Seen
-	left        leftRecords  // starts and flags that could not be removed yet
-	flagged     sync.Map     // the *job that runs with each flag, by flagID
-	window      claimWindow  // from when on the database has all claims
-	pruner      prune.Pruner // deletes the older ones
-	witnesses   *witnesses   // committed claims; a missing one means that the database went back
+	stacks      stacks           // of handlers that panic or hang
+	left        leftRecords      // starts and flags that could not be removed yet
+	flagged     sync.Map         // the *job that runs with each flag, by flagID
+	window      claimWindow      // from when on the database has all claims
+	pruner      prune.Pruner     // deletes the older ones
+	witnesses   *witnesses       // committed claims; a missing one means that the database went back
 	renamed     renamedCheck
 	saved       map[string]string // the positions last stored; only savePosition uses it
 	remembered  remembered

@@ -35,11 +35,11 @@ type deadCausesCommand struct {
 func (deadCausesCommand) Help() string {
 	return `Begin here when many messages died. Messages with the same last error are counted together, the most frequent error first. The values in an error, such as IDs, numbers and addresses, are printed as … and ignored. Its steps count, and so does the place of a panic. The printed command selects exactly these messages, with --cause; --error would also find other errors that contain the same words. A --cause that an earlier release has printed still selects the same messages.
 
-Some bugs make no dead message, such as a misspelt column or topic. So the ten most frequent errors of parked messages follow, and those of the outbox. They count only the newest 2000 parked messages of each consumer, and the oldest 200 dead and 200 waiting ones of the outbox.
+Some bugs make no dead message, such as a misspelt column or an expired API key. So the ten most frequent errors of parked messages follow, then those of the outbox, and the problems of workers. These counts cover only the newest 2000 parked messages of each consumer, and the oldest 200 dead and 200 waiting ones of the outbox.
 
 ` + deadReasons + `
 
-JSON: causes[]: messages (how many), consumer, held_as, error, cause (for --cause), example (a message_id). With more than 20000 causes, the rarest are left out, and other_messages counts their messages; the counts of the listed causes may then be too low. parked_causes[] and outbox_causes[] have the same fields. In the outbox, held_as is the state, and topic is that of the example.
+JSON: causes[]: messages (how many), consumer, held_as, error, cause (for --cause), example (a message_id). With more than 20000 causes, the rarest are left out, and other_messages counts their messages; the counts of the listed causes may then be too low. parked_causes[] and outbox_causes[] have the same fields. In the outbox, held_as is the state, and topic is that of the example. worker_problems[]: consumer, text.
 
 Examples:
 

@@ -3,12 +3,10 @@ package operate
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/errortext"
-	"github.com/yekbar-go/yekbar/outbox"
 )
 
 // mostCauses is how many causes are kept in memory. Errors with random words can have as
@@ -25,6 +23,8 @@ type Causes struct {
 	// fails in the outbox. These have the most frequent causes in a sample of such messages.
 	Parked []*Cause `json:"parked_causes,omitempty"`
 	Outbox []*Cause `json:"outbox_causes,omitempty"` // HeldAs is the state
+	// Problems has failures such as an expired API key.
+	Problems []Problem `json:"worker_problems,omitempty"`
 }
 
 // A Cause counts the dead messages of a consumer that died of the same error.
@@ -70,55 +70,13 @@ func (o *Operator) Causes(ctx context.Context, consumer string) (Causes, error) 
 		}
 	}
 	all.keep(len(all.Causes))
+	if all.Problems, err = o.workerProblems(ctx, consumer); err != nil {
+		return Causes{}, err
+	}
 	if all.Parked, err = o.parkedCauses(ctx, consumer); err == nil && consumer == "" {
 		all.Outbox, err = o.outboxCauses(ctx)
 	}
 	return all, err
-}
-
-const (
-	sampleCauses = 10  // the length of Causes.Parked and of Causes.Outbox, at most
-	sampleRows   = 200 // how many of the oldest dead and waiting messages are read
-)
-
-func (o *Operator) parkedCauses(ctx context.Context, consumer string) (all []*Cause, err error) {
-	parked, err := o.Failures(ctx, yekbar.StateParked, consumer, 0)
-	for _, g := range parked.Groups {
-		if newest := g.Messages[0]; g.Pattern != "" && len(all) < sampleCauses {
-			all = append(all, &Cause{
-				Messages: len(g.Messages), Consumer: g.Consumer, HeldAs: g.HeldAs, Error: g.Pattern, Cause: g.Cause, Example: newest.MessageID, Newest: newest.Error,
-			})
-		}
-	}
-	return all, err
-}
-
-func (o *Operator) outboxCauses(ctx context.Context) ([]*Cause, error) {
-	var all Causes
-	for _, state := range []outbox.State{outbox.Dead, outbox.Waiting} {
-		list, err := o.OutboxList(ctx, OutboxFilter{State: string(state), Limit: sampleRows})
-		if errors.Is(err, yekbar.ErrUnsupported) || errors.Is(err, yekbar.ErrSchema) || errors.Is(err, yekbar.ErrEnvironment) {
-			break // there is no outbox, or this user may not read it
-		}
-		if err != nil {
-			return nil, err
-		}
-		known := map[[2]string]*Cause{}
-		for _, m := range slices.Backward(list.Messages) {
-			pattern := errortext.Pattern(m.LastError)
-			if pattern == "" {
-				continue
-			}
-			key := [2]string{errortext.Pattern(m.Topic), pattern} // a topic can contain an ID
-			if known[key] == nil {
-				known[key] = &Cause{HeldAs: string(state), Error: pattern, Cause: errortext.ID(pattern), Example: m.ClaimID, Topic: m.Topic, Newest: m.LastError, position: m.Position}
-				all.Causes = append(all.Causes, known[key])
-			}
-			known[key].Messages++
-		}
-	}
-	all.keep(min(len(all.Causes), sampleCauses))
-	return all.Causes, nil
 }
 
 // keep sorts the causes, and moves all but the first n to Others. It returns those.

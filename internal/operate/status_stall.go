@@ -88,7 +88,7 @@ func (o *Operator) LastError(ctx context.Context, consumer string) (string, erro
 			return "", err
 		}
 		if len(h.Errors) > 0 {
-			return last(h.Errors), nil
+			return lastError(&h.HeldMessage), nil
 		}
 	}
 	return "", nil

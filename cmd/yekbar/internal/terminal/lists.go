@@ -88,6 +88,9 @@ func (p *Printer) causes(all operate.Causes) {
 		p.cause(c)
 		p.Say("    see them: %s", p.line(operate.Run("outbox list").Set("--state", c.HeldAs)))
 	}
+	for _, problem := range all.Problems {
+		p.Say("\na worker of %s is unhealthy\n    %s", words.ShellQuote(problem.Consumer), words.Safe(problem.Text))
+	}
 }
 
 // cause prints the pattern of a cause, which is never cut, and its newest error.
