@@ -126,9 +126,8 @@ func (r *Relay) listen(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if t.failed(time.Now()) {
-			r.warnings.Raise(r.config.Logger, cannotListen, "relay", r.config.Name, "error", err)
-		}
+		t.failed(time.Now())
+		r.warnings.Raise(r.config.Logger, cannotListen, "relay", r.config.Name, "error", err)
 		wait := time.NewTimer(time.Until(t.until))
 		select {
 		case <-wait.C:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
 // A loop is one run of a relay. It reads rows into memory, publishes them and
@@ -102,7 +103,8 @@ type loop struct {
 	recording   bool
 	cleanAt     time.Time // when to delete old sent rows
 	cleaning    bool
-	trouble     trouble // of the database
+	trouble     trouble        // of the database
+	causes      warning.Causes // of that trouble
 }
 
 func newLoop(r *Relay) *loop {
@@ -291,11 +293,12 @@ func (l *loop) answered(call databaseCall, err error) bool {
 		if l.trouble.n > 0 {
 			l.config.Logger.Info("yekbar/outbox: the database answers again", "relay", l.config.Name, "after", time.Since(l.trouble.since).Round(time.Millisecond))
 		}
-		l.trouble = trouble{}
+		l.trouble, l.causes = trouble{}, warning.Causes{}
 		return true
 	}
 	l.health.explain(call, fmt.Errorf("%s: %w", call, err))
-	if l.trouble.failed(time.Now()) {
+	l.trouble.failed(time.Now())
+	if l.causes.IsNew(err) {
 		l.config.Logger.Warn("yekbar/outbox: a call of the database failed; the relay tries again until it succeeds", "relay", l.config.Name, "call", string(call), "error", err)
 	}
 	return false

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
 // A destination is a publisher and the rows that wait for it in memory. Each
@@ -32,6 +33,7 @@ type destination struct {
 	topics      map[string]*topic // those that had an outage
 	unavailable int               // how many of them are unavailable
 	reported    time.Time         // when the outage was logged; zero: there is none
+	causes      warning.Causes    // of that outage
 	probing     bool
 }
 

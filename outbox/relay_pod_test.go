@@ -1,7 +1,9 @@
 package outbox_test
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"strings"
 	"sync/atomic"
@@ -35,7 +37,7 @@ const databaseCalls = "lease next wake read settle clean"
 
 func (l *lab) pod(to broker.Publisher, c outbox.RelayConfig) *pod {
 	p := &pod{Queue: l.store.OutboxQueue(), Publisher: to, t: l.t}
-	c.Logger = slog.New(slog.DiscardHandler)
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	var err error
 	if p.relay, err = outbox.NewRelay(p, p, c); err != nil {
 		l.t.Fatal(err)
@@ -55,7 +57,7 @@ func (l *lab) pod(to broker.Publisher, c outbox.RelayConfig) *pod {
 	return p
 }
 
-// let makes calls "fail", "hang" until their context ends, or "block" beyond that.
+// let makes calls "hang" until their context ends, "block" beyond that, or fail with another text.
 func (p *pod) let(calls, how string) { p.fault.Store(&podFault{calls, how, make(chan struct{})}) }
 
 func (p *pod) mend() {
@@ -77,9 +79,9 @@ func (p *pod) meet(ctx context.Context, call string) error {
 		case <-ctx.Done():
 		}
 	case call == "publish":
-		return broker.ErrOutage
+		return fmt.Errorf("%w: %s", broker.ErrOutage, f.how)
 	default:
-		return yekbar.ErrUnavailable
+		return fmt.Errorf("%w: %s", yekbar.ErrUnavailable, f.how)
 	}
 	return ctx.Err()
 }

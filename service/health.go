@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/late"
 	"github.com/yekbar-go/yekbar/internal/mark"
 	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/warning"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -119,6 +120,7 @@ type startChecks struct {
 
 	passed  atomic.Bool
 	failure atomic.Pointer[error]
+	causes  warning.Causes
 }
 
 // Run implements worker.Runner.
@@ -140,8 +142,12 @@ func (c *startChecks) try(ctx context.Context, check func(context.Context) error
 	err := check(limited)
 	if err == nil {
 		c.failure.Store(nil)
-	} else if ctx.Err() == nil && c.failure.Swap(&err) == nil {
-		c.log.Error("the check of the database has failed; the service is not ready, and tries again", "error", err)
+		c.causes = warning.Causes{}
+	} else if ctx.Err() == nil {
+		c.failure.Store(&err)
+		if c.causes.IsNew(err) {
+			c.log.Error("the check of the database has failed; the service is not ready, and tries again", "error", err)
+		}
 	}
 	return err == nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
 // pingTimeout leaves time for a database that wakes up at its first connection.
@@ -34,12 +35,13 @@ func Ping(ctx context.Context, store any) error {
 
 // AwaitDatabase repeats Ping while the database is down.
 func AwaitDatabase(ctx context.Context, log *slog.Logger, store any) error {
+	var causes warning.Causes
 	for failures := 1; ; failures++ {
 		err := Ping(ctx, store)
 		if !databaseIsDown(err) {
 			return err
 		}
-		if failures == 1 && ctx.Err() == nil {
+		if ctx.Err() == nil && causes.IsNew(err) {
 			log.Error("the database is unavailable; the process waits for it", "error", err)
 		}
 		if !wait.For(ctx, Backoff.Pause(failures)) {

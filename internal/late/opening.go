@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/mark"
 	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
 const (
@@ -39,10 +40,10 @@ type opening[T closer] struct {
 	log  *slog.Logger
 	done chan struct{}
 
-	turn    chan struct{} // full during a try; guards the next three fields
-	closed  bool
-	logged  bool // the outage
-	refused bool // by the last try
+	turn   chan struct{} // full during a try; guards the next three fields
+	closed bool
+	logged bool // the outage
+	causes warning.Causes
 
 	mu     sync.Mutex
 	opened T
@@ -57,7 +58,9 @@ func begin[T closer](ctx context.Context, log *slog.Logger, open func(context.Co
 	if ctx.Err() != nil || !brokerIsDown(err) {
 		return opened, nil, err
 	}
-	return opened, &opening[T]{open: open, log: log, done: make(chan struct{}), turn: make(chan struct{}, 1), err: notOpen(err)}, nil
+	o := &opening[T]{open: open, log: log, done: make(chan struct{}), turn: make(chan struct{}, 1), err: notOpen(err)}
+	o.causes.IsNew(err) // the next try logs it
+	return opened, o, nil
 }
 
 // Problem returns why it is not open, as a broker.ErrOutage, or nil.
@@ -134,10 +137,10 @@ func (o *opening[T]) connect(ctx context.Context) {
 		defer close(o.done)
 	case ctx.Err() != nil:
 		return
+	case !o.causes.IsNew(err):
 	case brokerIsDown(err):
-		o.refused = false
-	case !o.refused:
-		o.refused = true
+		o.log.Error("the broker is still unavailable, for another reason", "error", err)
+	default:
 		o.log.Error("the broker answers now, but refuses; the process tries again until that is repaired", "error", err)
 	}
 	o.mu.Lock()

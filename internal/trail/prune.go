@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
 const (
@@ -29,13 +30,14 @@ func StartPruning(ctx context.Context, store any, log *slog.Logger) (stop func()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for warned := false; wait.For(ctx, pruneEvery); {
+		var causes warning.Causes
+		for wait.For(ctx, pruneEvery) {
 			err := prune(ctx, r)
-			failed := err != nil && ctx.Err() == nil && !errors.Is(err, yekbar.ErrNotMigrated)
-			if failed && !warned {
+			if err == nil || ctx.Err() != nil || errors.Is(err, yekbar.ErrNotMigrated) {
+				causes = warning.Causes{}
+			} else if causes.IsNew(err) {
 				log.WarnContext(ctx, "old links between messages can't be deleted; it is tried again every minute", "error", err)
 			}
-			warned = failed
 		}
 	}()
 	return func() {

@@ -28,6 +28,7 @@ var Unlogged = slog.New(slog.DiscardHandler)
 type Set struct {
 	mu     sync.Mutex
 	logged []entry
+	causes map[Warning]*Causes // of those that were raised with an error
 }
 
 type entry struct {
@@ -37,7 +38,7 @@ type entry struct {
 }
 
 // Raise warns of a state, such as a setting. The warning lasts until Clear. A nil log
-// stands for slog.Default().
+// stands for slog.Default(). An error among attrs with a new cause is logged again.
 func (s *Set) Raise(log *slog.Logger, w Warning, attrs ...any) {
 	s.put(log, entry{Warning: w, raised: true}, attrs)
 }
@@ -54,10 +55,26 @@ func (s *Set) put(log *slog.Logger, e entry, attrs []any) {
 	if !known {
 		s.logged = append(s.logged, e)
 	}
+	newCause := e.raised && s.hasNewCause(e.Warning, attrs)
 	s.mu.Unlock()
-	if !known {
+	if !known || newCause {
 		write(log, e.Warning, attrs...)
 	}
+}
+
+func (s *Set) hasNewCause(w Warning, attrs []any) bool {
+	for _, a := range attrs {
+		err, ok := a.(error)
+		if !ok {
+			continue
+		}
+		if s.causes == nil {
+			s.causes = map[Warning]*Causes{}
+		}
+		s.causes[w] = cmp.Or(s.causes[w], new(Causes))
+		return s.causes[w].IsNew(err)
+	}
+	return false
 }
 
 func (s *Set) replace(e entry) (known bool) {
