@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // State returns the SQLSTATE code of PostgreSQL. It understands every driver whose
@@ -126,15 +127,23 @@ func field(err error, name string) reflect.Value {
 	return reflect.Value{}
 }
 
+// detail returns a text field of the database's own error, or "".
+func detail(err error, name string) string {
+	if f := field(Cause(err), name); f.Kind() == reflect.String {
+		return f.String()
+	}
+	return ""
+}
+
 // FromServer returns ok if err comes from the database itself and not from the
 // driver. class is then yekbar.ErrTransient, ErrUnavailable or ErrEnvironment,
 // or nil if the message caused the error.
 func FromServer(err error) (class error, ok bool) { //nolint:revive // class is a result, not a failure
 	if state, ok := State(err); ok {
-		return schema.ClassifySQLState(state), true
+		return sqlscan.ClassifyPostgreSQL(state, detail(err, "Routine"), detail(err, "Message")), true
 	}
 	if number, ok := Number(err); ok {
-		return schema.ClassifyMySQL(number), true
+		return sqlscan.ClassifyMySQL(number, detail(err, "Message")), true
 	}
 	if code, ok := Code(err); ok {
 		return schema.ClassifySQLite(code), true

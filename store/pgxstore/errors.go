@@ -32,7 +32,7 @@ func classify(err error) error {
 		}
 		return yekbar.ErrUnavailable
 	}
-	class := schema.ClassifySQLState(pgErr.Code)
+	class := sqlscan.ClassifyPostgreSQL(pgErr.Code, pgErr.Routine, pgErr.Message)
 	switch {
 	case class != nil:
 		return class

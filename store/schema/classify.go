@@ -27,10 +27,13 @@ var sqlStateClasses = map[string]error{
 	"08": yekbar.ErrUnavailable, // connection exception
 	"28": yekbar.ErrEnvironment, // invalid authorization: the password is wrong or has expired, or the role may not log in
 	"F0": yekbar.ErrEnvironment, // configuration file error
+	"HV": yekbar.ErrEnvironment, // foreign data wrapper error
 }
 
 var sqlStates = map[string]error{
 	"08P01": nil, // protocol_violation: also a wrong number of arguments, which the handler caused
+
+	"2200H": yekbar.ErrEnvironment, // sequence_generator_limit_exceeded
 
 	"25006": yekbar.ErrEnvironment, // read_only_sql_transaction: a standby, or default_transaction_read_only
 
@@ -47,8 +50,10 @@ var sqlStates = map[string]error{
 	"42501": yekbar.ErrEnvironment, // insufficient_privilege
 	"42703": yekbar.ErrEnvironment, // undefined_column
 	"42704": yekbar.ErrEnvironment, // undefined_object: a type is missing
+	"42846": yekbar.ErrEnvironment, // cannot_coerce: a cast is missing
 	"42883": yekbar.ErrEnvironment, // undefined_function
 	"42P01": yekbar.ErrEnvironment, // undefined_table
+	"42P10": yekbar.ErrEnvironment, // invalid_column_reference: the unique index for ON CONFLICT is missing
 
 	"53000": yekbar.ErrUnavailable, // insufficient_resources
 	"53100": yekbar.ErrEnvironment, // disk_full
@@ -65,6 +70,7 @@ var sqlStates = map[string]error{
 
 	"58000": yekbar.ErrEnvironment, // system_error
 	"58030": yekbar.ErrEnvironment, // io_error
+	"58P01": yekbar.ErrEnvironment, // undefined_file: the library of an extension
 
 	"XX001": yekbar.ErrEnvironment, // data_corrupted
 	"XX002": yekbar.ErrEnvironment, // index_corrupted
@@ -140,6 +146,35 @@ var mysqlNumbers = map[uint16]error{
 	3161: yekbar.ErrEnvironment, // MySQL ER_DISABLED_STORAGE_ENGINE
 	3750: yekbar.ErrEnvironment, // MySQL ER_TABLE_WITHOUT_PK: sql_require_primary_key
 	4151: yekbar.ErrEnvironment, // MariaDB ER_ACCOUNT_HAS_BEEN_LOCKED
+
+	// A restore can leave these out. For routines, see sqlscan.ClassifyMySQL.
+	1017: yekbar.ErrEnvironment, // ER_FILE_NOT_FOUND
+	1033: yekbar.ErrEnvironment, // ER_NOT_FORM_FILE
+	1115: yekbar.ErrEnvironment, // ER_UNKNOWN_CHARACTER_SET
+	1126: yekbar.ErrEnvironment, // ER_CANT_OPEN_LIBRARY
+	1128: yekbar.ErrEnvironment, // ER_FUNCTION_NOT_DEFINED
+	1176: yekbar.ErrEnvironment, // ER_KEY_DOES_NOT_EXITS: an index in a hint
+	1191: yekbar.ErrEnvironment, // ER_FT_MATCHING_KEY_NOT_FOUND
+	1273: yekbar.ErrEnvironment, // ER_UNKNOWN_COLLATION
+	1286: yekbar.ErrEnvironment, // ER_UNKNOWN_STORAGE_ENGINE
+	1298: yekbar.ErrEnvironment, // ER_UNKNOWN_TIME_ZONE: the tables of time zones are empty
+	1356: yekbar.ErrEnvironment, // ER_VIEW_INVALID
+	1446: yekbar.ErrEnvironment, // MariaDB ER_MALFORMED_DEFINER
+	1449: yekbar.ErrEnvironment, // ER_NO_SUCH_USER: a definer
+	1457: yekbar.ErrEnvironment, // ER_SP_PROC_TABLE_CORRUPT
+	1477: yekbar.ErrEnvironment, // ER_FOREIGN_SERVER_DOESNT_EXIST
+	1526: yekbar.ErrEnvironment, // ER_NO_PARTITION_FOR_GIVEN_VALUE
+	1558: yekbar.ErrEnvironment, // ER_COL_COUNT_DOESNT_MATCH_PLEASE_UPDATE: system tables of another version
+	1630: yekbar.ErrEnvironment, // ER_FUNC_INEXISTENT_NAME_COLLISION
+	1728: yekbar.ErrEnvironment, // ER_CANNOT_LOAD_FROM_TABLE_V2
+	1735: yekbar.ErrEnvironment, // ER_UNKNOWN_PARTITION
+	1812: yekbar.ErrEnvironment, // ER_TABLESPACE_MISSING
+	1814: yekbar.ErrEnvironment, // ER_TABLESPACE_DISCARDED
+	1959: yekbar.ErrEnvironment, // MariaDB ER_INVALID_ROLE
+	3530: yekbar.ErrEnvironment, // MySQL ER_ROLE_NOT_GRANTED
+	4084: yekbar.ErrEnvironment, // MariaDB ER_SEQUENCE_RUN_OUT
+	4089: yekbar.ErrEnvironment, // MariaDB ER_NOT_SEQUENCE: it was restored as a table
+	4091: yekbar.ErrEnvironment, // MariaDB ER_UNKNOWN_SEQUENCES
 }
 
 // ClassifySQLite is ClassifySQLState for SQLite's result codes, primary or
@@ -170,5 +205,6 @@ var sqliteCodes = map[int]error{
 	22:  yekbar.ErrEnvironment, // SQLITE_NOLFS
 	23:  yekbar.ErrEnvironment, // SQLITE_AUTH
 	26:  yekbar.ErrEnvironment, // SQLITE_NOTADB
+	257: yekbar.ErrEnvironment, // SQLITE_ERROR_MISSING_COLLSEQ
 	517: yekbar.ErrTransient,   // SQLITE_BUSY_SNAPSHOT: another transaction wrote; begin again
 }

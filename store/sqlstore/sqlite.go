@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
+	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // What a message takes on SQLite:
@@ -148,11 +149,17 @@ func cannotCompileSQLite(raw driver.Conn, query string, err error) bool {
 	if !isSQLiteError(err) {
 		return false
 	}
-	s, err := raw.Prepare(query)
-	if err == nil {
-		err = s.Close()
+	for i, statement := range sqlscan.Statements(SQLite.schema(), query) {
+		s, again := raw.Prepare(statement.Text)
+		if again == nil {
+			again = s.Close()
+		}
+		// A later statement may only lack a table that the failed one should have made.
+		if isSQLiteError(again) && (i == 0 || again.Error() == err.Error()) {
+			return true
+		}
 	}
-	return isSQLiteError(err)
+	return false
 }
 
 // isSQLiteError reports whether err has the code SQLITE_ERROR, and no extended
