@@ -47,6 +47,7 @@ func (doctorCommand) Help() string {
 
     the connection, and the rights of this user,
     Yekbar's tables: version, columns, keys, indexes, triggers, size,
+    your triggers, views and sequences: whether a restore has left something out,
     the server: durability, isolation, pooler, clock, old transactions,
     the outbox: how many messages wait, and whether a relay runs,
     the workers: when each consumer's workers gave their last sign of life,

@@ -65,5 +65,5 @@ func IsDenied(err error) bool {
 	case "42501", "1142", "1143", "1044":
 		return true
 	}
-	return false
+	return errors.Is(err, errDenied)
 }

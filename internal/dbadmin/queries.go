@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/sqltext"
+	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 // Now returns the time of the database's clock. For a store without SQL, whose DB is
@@ -40,6 +41,11 @@ func (db DB) FormerNames(ctx context.Context, consumer string) (former []string,
 // HasEntities reports whether a consumer has versions of entities. It is false if the table
 // is missing or can't be read.
 func (db DB) HasEntities(ctx context.Context, consumer string) bool {
+	var version int
+	err := db.SQL.QueryRowContext(ctx, db.statement(`SELECT version FROM {schema_version}`)).Scan(&version)
+	if err != nil || version < 6 || db.Allowed(ctx, schema.EntityVersions, "SELECT") != nil {
+		return false // the server would log the error
+	}
 	return db.SQL.QueryRowContext(ctx, db.statement(`SELECT 1 FROM {entity_versions} WHERE consumer_name = ? LIMIT 1`), consumer).Scan(new(int)) == nil
 }
 

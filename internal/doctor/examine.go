@@ -43,10 +43,13 @@ func Examine(ctx context.Context, p Patient) Findings {
 		switch db.Dialect {
 		case schema.PostgreSQL:
 			e.postgresql()
+			e.objectsPostgreSQL()
 		case schema.MariaDB:
 			e.mariadb()
+			e.objectsMariaDB()
 		case schema.SQLite:
 			e.sqlite()
+			e.objectsSQLite()
 		}
 	default:
 		e.skipped("database", repairFirst, "nothing else in the database was checked")
@@ -61,16 +64,20 @@ func Examine(ctx context.Context, p Patient) Findings {
 
 // store checks Yekbar's tables and what is in them.
 func (e *examination) store() {
-	if e.version() && e.rights() {
-		e.tables()
-		e.indexes()
-		e.outbox()
-		e.standstills()
-		e.consumers()
-		e.workers()
-	} else {
+	if !e.version() || !e.rights() {
 		e.skipped("tables", repairFirst, "the tables, the outbox, the consumers and their workers were not checked")
+		return
 	}
+	e.tables()
+	e.indexes()
+	if !e.complete() {
+		e.skipped("consumers", repairFirst, "the outbox, the consumers and their workers were not checked")
+		return
+	}
+	e.outbox()
+	e.standstills()
+	e.consumers()
+	e.workers()
 }
 
 const repairFirst = "repair the other findings, and check again"
@@ -140,6 +147,15 @@ func (e *examination) ask(check string, dest []any, text string, args ...any) bo
 		e.failed(check, err)
 	}
 	return err == nil
+}
+
+// list returns the rows of a query. If that fails, it adds a finding and returns none.
+func (e *examination) list(check, text string, args ...any) (rows [][]string) {
+	if err := dbadmin.EachRow(e.ctx, e.SQL, text, func(row []string) { rows = append(rows, row) }, args...); err != nil {
+		e.failed(check, err)
+		return nil
+	}
+	return rows
 }
 
 func (e *examination) connect() bool {

@@ -1,11 +1,11 @@
 package doctor
 
 import (
-	"database/sql"
 	"strings"
 
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
+	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 func (e *examination) mariadb() {
@@ -43,23 +43,26 @@ func (e *examination) mariadb() {
 
 // engines looks for tables that ignore ROLLBACK.
 func (e *examination) engines() {
-	var tables sql.NullString
-	if e.ask("engines", []any{&tables}, `SELECT GROUP_CONCAT(TABLE_NAME ORDER BY TABLE_NAME SEPARATOR ', ')
-		FROM information_schema.TABLES
-		WHERE TABLE_SCHEMA = DATABASE() AND ENGINE IN ('MyISAM', 'MRG_MyISAM', 'Aria', 'MEMORY', 'CSV', 'ARCHIVE')`) && tables.Valid {
-		e.add("engines", Warning, "if handlers change them, run ALTER TABLE … ENGINE=InnoDB",
-			"these tables can't roll back, so each retry of a message would change them again: %s", tables.String)
+	var tables, repairs []string
+	for _, row := range e.list("engines", `SELECT TABLE_NAME FROM information_schema.TABLES
+		WHERE TABLE_SCHEMA = DATABASE() AND ENGINE IN ('MyISAM', 'MRG_MyISAM', 'Aria', 'MEMORY', 'CSV', 'ARCHIVE') ORDER BY 1`) {
+		tables = append(tables, row[0])
+		repairs = append(repairs, "ALTER TABLE "+schema.Quote(e.Dialect, row[0])+" ENGINE=InnoDB")
+	}
+	if len(tables) > 0 {
+		e.add("engines", Warning, "if handlers change them, run "+strings.Join(repairs, "; "),
+			"these tables can't roll back, so each retry of a message would change them again: %s", strings.Join(tables, ", "))
 	}
 }
 
-// seesTriggers reports whether the user certainly has the right TRIGGER in this database. The
+// hasRight reports whether the user certainly has a right in the whole database. The
 // catalog doesn't list the rights that come from roles.
-func (e *examination) seesTriggers() bool {
+func (e *examination) hasRight(right string) bool {
 	var n int
 	err := e.SQL.QueryRowContext(e.ctx, `SELECT COUNT(*) FROM (
 			SELECT GRANTEE, PRIVILEGE_TYPE FROM information_schema.USER_PRIVILEGES
 			UNION ALL SELECT GRANTEE, PRIVILEGE_TYPE FROM information_schema.SCHEMA_PRIVILEGES WHERE DATABASE() LIKE TABLE_SCHEMA
-		) p WHERE PRIVILEGE_TYPE = 'TRIGGER' AND REPLACE(GRANTEE, '''', '') = CURRENT_USER()`).Scan(&n)
+		) p WHERE PRIVILEGE_TYPE = ? AND REPLACE(GRANTEE, '''', '') = CURRENT_USER()`, right).Scan(&n)
 	return err == nil && n > 0
 }
 

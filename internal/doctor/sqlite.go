@@ -13,6 +13,6 @@ func (e *examination) sqlite() {
 			"journal_mode is %s; workers check synchronous on their own connections", journal)
 	}
 	if e.ask("size", []any{&pages, &free, &page}, "SELECT (SELECT page_count FROM pragma_page_count), (SELECT freelist_count FROM pragma_freelist_count), (SELECT page_size FROM pragma_page_size)") {
-		e.judge(free*page > 64<<20 && free > pages/2, "size", Warning, "run VACUUM at a quiet time to return the free space", "%s; %s of free space", bytesText(pages*page), bytesText(free*page))
+		e.judge(free*page > 64<<20 && free > pages/2, "size", Warning, "to return the free space, choose a quiet time and run VACUUM", "%s; %s of free space", bytesText(pages*page), bytesText(free*page))
 	}
 }

@@ -10,12 +10,16 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 // workers reports the workers and relays that call themselves unhealthy.
 func (e *examination) workers() {
 	o, err := operate.New(e.Store)
 	var a *operate.Activity
+	if err == nil && e.tablesVersion >= 5 {
+		err = e.Allowed(e.ctx, schema.WorkerMinutes, "SELECT")
+	}
 	if err == nil {
 		a, err = o.Activity(e.ctx, time.Minute)
 	}

@@ -72,7 +72,7 @@ func (c *checker) enginesMariaDB() error {
 		if err != nil {
 			return c.failed("engines", err)
 		}
-		c.demand(len(engines) == 1 && engines[0] == "InnoDB", yekbar.ErrSchema, "table %s has engine %q: InnoDB is needed (ALTER TABLE … ENGINE=InnoDB)", c.table(table), engines)
+		c.demand(len(engines) == 1 && engines[0] == "InnoDB", yekbar.ErrSchema, "table %s has engine %q, and InnoDB is needed: ALTER TABLE %[1]s ENGINE=InnoDB", c.table(table), engines)
 	}
 	return nil
 }
