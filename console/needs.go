@@ -39,21 +39,7 @@ func (v *visit) needs(rows []row, p overviewPage, dead operate.Failures, replays
 	if total, _, _ := v.totals(); total.N > 0 {
 		all = append(all, v.deadNeed(total, dead, replays))
 	}
-	o := p.Outbox.Value
-	if o.Stuck() {
-		all = append(all, need{rankStopped, "dead", "mail", v.t("No relay sends the outbox"),
-			v.t("{0} message waits. Start a relay.|{0} messages wait. Start a relay.", count{o.Waiting, o.MoreWaiting}),
-			v.s("oldest {0}", v.duration(time.Duration(o.Oldest))), v.s("See the outbox"), href("outbox", "state", "waiting")})
-	} else if w := (row{Series: p.Relays}).worker(operate.WorkerUnhealthy); w != nil {
-		all = append(all, need{rankStopped, "dead", "mail", v.t("A relay of the outbox is unhealthy"), problems(w), v.since(w.Since), v.s("See the outbox"), href("outbox", "state", "waiting")})
-	} else if p.recent != nil && p.recent.OutboxStalls(o) || time.Duration(o.Oldest) >= behindAfter {
-		all = append(all, need{rankNotice, "wait", "mail", v.t("Messages of the outbox are late"),
-			v.t("A relay runs, but they have waited for more than five minutes."), "", v.s("See the outbox"), href("outbox", "state", "waiting")})
-	}
-	if o.Dead > 0 {
-		all = append(all, need{rankDead, "dead", "mail", v.t("{0} message of the outbox was not sent|{0} messages of the outbox were not sent", count{o.Dead, o.MoreDead}),
-			v.t("The relay has given up. Repair the cause, then retry."), "", v.s("See the outbox"), href("outbox", "state", "dead")})
-	}
+	all = append(all, v.outboxNeeds(p)...)
 	for _, c := range p.Checks.All {
 		switch {
 		case c.Check == doctor.CheckLoss && c.Level == "problem":
@@ -97,6 +83,12 @@ func (v *visit) needsOf(r row) (all []need) {
 			v.since(r.Stall.Since.Time), v.s("See why they fail"), href("failures", "state", "parked", "consumer", r.Name)})
 	case r.Behind():
 		add(rankNotice, "wait", "clock", v.t("{0} is {1} behind", r.Name, v.duration(r.Series.Lag)), v.t("Its messages are that old when a worker gets them."), "")
+	}
+	if r.unfit != nil {
+		if text := r.unfit().Value; text != "" {
+			all = append(all, need{rankDead, "wait", "warn", v.t("Messages of {0} don’t fit the database", r.Name), v.t("Last error: {0}", v.fault(text)),
+				"", v.s("See why they fail"), href("failures", "state", "parked", "consumer", r.Name)})
+		}
 	}
 	if r.Unknown > 0 {
 		all = append(all, need{rankUnknown, "doubt", "ask", v.t("{0} call of {1} may have been made|{0} calls of {1} may have been made", r.Unknown, r.Name),

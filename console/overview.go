@@ -46,6 +46,7 @@ type row struct {
 
 	Stall     *operate.Stall      // nil: it advances, or has another problem
 	lastError func() part[string] // nil: none was asked for
+	unfit     func() part[string] // likewise; see operate.Operator.Unfit
 }
 
 // HTTP reports whether it answers requests, so that it has no worker and can't be paused.
@@ -115,6 +116,8 @@ func (v *visit) withProgress(r row, recent *operate.Activity) row {
 	}
 	if name := r.Name; r.Stall != nil || r.State == "self-paused" {
 		r.lastError = read(v, usual, func(ctx context.Context) (string, error) { return v.op.LastError(ctx, name) }, "last error", name)
+	} else if c := r.Consumer; r.State == "running" && c.Retries() {
+		r.unfit = read(v, usual, func(ctx context.Context) (string, error) { return v.op.Unfit(ctx, c) }, "unfit", name)
 	}
 	return r
 }

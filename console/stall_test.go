@@ -85,3 +85,31 @@ func TestABacklogBehindALowRateIsReportedSteadily(t *testing.T) {
 		}
 	})
 }
+
+func TestTheChecksReportAStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, Config{})
+		l.perform(10, effect.Config{Rate: 1}, func() error { return effect.RetryAllAfter(effect.NotDone(errors.New("slow down")), time.Second) })
+		wait.For(t.Context(), 5*time.Minute)
+		l.get("checks?wait=yes").says("charge makes no progress", "slow down")
+	})
+}
+
+func TestTheOverviewShowsFailuresWithoutADeadMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, Config{})
+		l.user = viewer
+		l.perform(0, effect.Config{}, nil)
+		park := func(id, failure string) {
+			l.hold(yekbar.HeldMessage{Consumer: "charge", MessageID: id, State: yekbar.StateParked, Reason: yekbar.ReasonDelayed, Errors: []string{failure}})
+			wait.For(t.Context(), 2*time.Minute)
+		}
+		park("1", "not yet")
+		l.get("").lacks("not yet")
+		park("2", yekbar.ErrEnvironment.Error()+": no such column: emial")
+		park("3", "not yet")
+		l.undeliverable(yekbar.Message{ID: "4", Topic: "ordres"}, "no queue for ann@customer.example")
+		l.get("").says("don’t fit the database", "emial", "ordres", "no queue for").lacks("ann@")
+		l.get("checks?wait=yes").says("messages wait", "emial")
+	})
+}

@@ -39,7 +39,7 @@ func (r *Relay) reading() minutes.Reading {
 	f := &r.figures
 	now := minutes.Reading{Applied: f.confirmed.Load(), Failed: f.failed.Load(), Died: f.died.Load(), Warnings: r.warnings.All(), Setup: r.setup()}
 	for _, p := range r.health.problems(time.Now()) {
-		now.Problems = append(now.Problems, p.summary)
+		now.Problems = append(now.Problems, minutes.Problem(p.summary, p.cause))
 	}
 	return now
 }

@@ -1,9 +1,12 @@
 package doctor
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
@@ -37,6 +40,26 @@ func (e *examination) consumers() {
 			e.effect(c, counted[i], now)
 		} else {
 			e.consumer(c, now)
+		}
+	}
+	e.progress(o, counted)
+}
+
+// progress reports messages that fail again and again under healthy workers. It ignores errors:
+// the check of the workers reports missing figures, and a large backlog may take too long to search.
+func (e *examination) progress(o *operate.Operator, all []*operate.Consumer) {
+	var recent *operate.Activity
+	if slices.ContainsFunc(all, (*operate.Consumer).Retries) {
+		recent, _ = e.activity(o, operate.StallSpan)
+	}
+	for _, c := range all {
+		see := "yekbar parked list " + words.ShellQuote(c.Name)
+		if unfit, _ := o.Unfit(e.ctx, c); unfit != "" {
+			e.add("consumers", Warning, "correct the handler or the database, and they go on by themselves; see "+see,
+				"%s: messages wait: %s", c.Name, errortext.Pattern(unfit))
+		} else if recent != nil && recent.Stall(c) != nil {
+			last, _ := o.LastError(e.ctx, c.Name)
+			e.add("consumers", Warning, "remove the cause; see "+see, "%s makes no progress: %s", c.Name, cmp.Or(errortext.Pattern(last), "its attempts fail"))
 		}
 	}
 }

@@ -17,11 +17,8 @@ import (
 func (e *examination) workers() {
 	o, err := operate.New(e.Store)
 	var a *operate.Activity
-	if err == nil && e.tablesVersion >= 5 {
-		err = e.Allowed(e.ctx, schema.WorkerMinutes, "SELECT")
-	}
 	if err == nil {
-		a, err = o.Activity(e.ctx, time.Minute)
+		a, err = e.activity(o, time.Minute)
 	}
 	switch {
 	case errors.Is(err, yekbar.ErrUnsupported), errors.Is(err, yekbar.ErrNotMigrated):
@@ -46,6 +43,15 @@ func (e *examination) workers() {
 	if e.SQL != nil && e.tablesVersion < 7 {
 		e.skipped("warnings", "run yekbar migrate", "with these tables, the warnings of workers are only in their logs")
 	}
+}
+
+func (e *examination) activity(o *operate.Operator, span time.Duration) (*operate.Activity, error) {
+	if e.tablesVersion >= 5 {
+		if err := e.Allowed(e.ctx, schema.WorkerMinutes, "SELECT"); err != nil {
+			return nil, err
+		}
+	}
+	return o.Activity(e.ctx, span)
 }
 
 func (e *examination) health(name, noun string, s *operate.Series) {

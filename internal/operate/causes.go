@@ -74,7 +74,7 @@ func (o *Operator) Causes(ctx context.Context, consumer string) (Causes, error) 
 		return Causes{}, err
 	}
 	if all.Parked, err = o.parkedCauses(ctx, consumer); err == nil && consumer == "" {
-		all.Outbox, err = o.outboxCauses(ctx)
+		all.Outbox, err = o.OutboxCauses(ctx)
 	}
 	return all, err
 }

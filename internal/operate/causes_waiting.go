@@ -16,7 +16,7 @@ import (
 
 const (
 	sampleCauses = 10  // the length of Causes.Parked and of Causes.Outbox, at most
-	sampleRows   = 200 // how many of the oldest dead and waiting messages are read
+	sampleRows   = 200 // how many messages of one state are read
 )
 
 func (o *Operator) parkedCauses(ctx context.Context, consumer string) (all []*Cause, err error) {
@@ -31,7 +31,8 @@ func (o *Operator) parkedCauses(ctx context.Context, consumer string) (all []*Ca
 	return all, err
 }
 
-func (o *Operator) outboxCauses(ctx context.Context) ([]*Cause, error) {
+// OutboxCauses returns Causes.Outbox. It reads the oldest dead and waiting messages.
+func (o *Operator) OutboxCauses(ctx context.Context) ([]*Cause, error) {
 	var all Causes
 	for _, state := range []outbox.State{outbox.Dead, outbox.Waiting} {
 		list, err := o.OutboxList(ctx, OutboxFilter{State: string(state), Limit: sampleRows})

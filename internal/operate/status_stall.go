@@ -3,6 +3,7 @@ package operate
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -36,7 +37,7 @@ type Stall struct {
 
 // Stall returns the stall of a consumer, without its error, or nil. A pause is no stall.
 func (a *Activity) Stall(c *Consumer) *Stall {
-	if c.Paused != nil || c.SelfPaused != nil || c.Parked == 0 || c.Reasons[yekbar.ReasonDelayed] == 0 && !c.Sampled {
+	if !c.Retries() {
 		return nil
 	}
 	since, failing := a.onlyFailures(a.Consumers[c.Name], c.OldestParked.Time)
@@ -80,15 +81,34 @@ func (a *Activity) onlyFailures(s *Series, waitsSince time.Time) (since time.Tim
 // LastError returns the last error of the newest message that waits for a retry, or "". Workers
 // don't copy it into their reports, where erasing the message would miss it.
 func (o *Operator) LastError(ctx context.Context, consumer string) (string, error) {
+	return o.newestError(ctx, consumer, 1, "")
+}
+
+// Unfit returns the newest error which says that the database doesn't fit a consumer's handler,
+// or "". Such a message never dies, and while others succeed, no worker pauses for it.
+func (o *Operator) Unfit(ctx context.Context, c *Consumer) (string, error) {
+	if !c.Retries() {
+		return "", nil
+	}
+	return o.newestError(ctx, c.Name, sampleRows, yekbar.ErrEnvironment.Error())
+}
+
+// Retries reports whether the consumer is not paused, and may have messages that wait for a retry.
+func (c *Consumer) Retries() bool {
+	return c.Paused == nil && c.SelfPaused == nil && c.Parked > 0 && (c.Reasons[yekbar.ReasonDelayed] > 0 || c.Sampled)
+}
+
+// newestError searches the last errors of the newest n messages that wait for a retry.
+func (o *Operator) newestError(ctx context.Context, consumer string, n int, containing string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, lastErrorTimeout)
 	defer cancel()
-	f := yekbar.HeldFilter{Consumer: consumer, State: yekbar.StateParked, Reason: yekbar.ReasonDelayed, Limit: 1}
+	f := yekbar.HeldFilter{Consumer: consumer, State: yekbar.StateParked, Reason: yekbar.ReasonDelayed, Limit: n}
 	for h, err := range o.survey.Heads(ctx, yekbar.HeadFilter{HeldFilter: f, OnlyCause: true}) {
 		if err != nil {
 			return "", err
 		}
-		if len(h.Errors) > 0 {
-			return lastError(&h.HeldMessage), nil
+		if text := lastError(&h.HeldMessage); strings.Contains(text, containing) {
+			return text, nil
 		}
 	}
 	return "", nil

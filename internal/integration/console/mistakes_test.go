@@ -47,6 +47,9 @@ var recordErrors = flag.Bool("record", false, "write the errors of TestCommonMis
 func TestCommonMistakes(t *testing.T) {
 	t.Parallel()
 	drivers.These(t, []string{"pgx", "pq", "mysql", "MySQL"}, func(t *testing.T, d drivers.Driver) {
+		if d.Dialect == sqlstore.PostgreSQL {
+			servers.Long(t) // pgxstore is the short test
+		}
 		s, store := newFaultySite(t, d)
 		spell := strings.NewReplacer()
 		if d.Dialect == sqlstore.MariaDB {
@@ -243,6 +246,15 @@ func (s *site) wantShown(causes []*operate.Cause) {
 	}
 	tags, lists, addresses := regexp.MustCompile(`<[^>]*>`), "", []string{"./"}
 	textOf := func(page answer) string { return html.UnescapeString(tags.ReplaceAllString(page.html, "")) }
+	servers.Until(s, func() error { // the relay reports its failures some seconds later
+		overview := textOf(s.get("./"))
+		for _, word := range []string{"emial", "ordres", "401 Unauthorized", "fetchRate"} {
+			if !strings.Contains(overview, word) {
+				return fmt.Errorf("the overview lacks %q: %s", word, overview)
+			}
+		}
+		return nil
+	})
 	for _, v := range views {
 		lists += textOf(s.get(v.address))
 	}
