@@ -105,6 +105,9 @@ func (w *Worker) takesClaim(ctx context.Context, m *yekbar.Message) bool {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	_, err := w.looker.Look(ctx, m)
+	if unavailable(err) && ctx.Err() == nil && w.gate.shut() != nil {
+		w.noteDatabase(dbUnavailable, err) // the cause may have changed
+	}
 	return errors.Is(err, yekbar.ErrInFlight) || !unavailable(err) && ctx.Err() == nil
 }
 

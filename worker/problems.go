@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
 // problems has the present problems of a worker, by topic.
@@ -21,8 +23,9 @@ type problems struct {
 }
 
 type problem struct {
-	err error
-	at  time.Time // when it was last seen
+	err    error
+	at     time.Time // when it was last seen
+	causes warning.Causes
 }
 
 // A step is work that becomes a problem if it takes longer than its patience.
@@ -36,13 +39,14 @@ func newProblems() *problems {
 	return &problems{byTopic: map[string]problem{}, steps: map[string]step{}, blocked: map[string]time.Time{}, unheld: map[*job]bool{}}
 }
 
-// set notes a problem. It returns whether the topic had none before.
-func (p *problems) set(topic string, err error) (first bool) {
+// set notes a problem. It returns whether its cause is new, and should be logged.
+func (p *problems) set(topic string, err error) (news bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	first = p.byTopic[topic].err == nil
-	p.byTopic[topic] = problem{err, time.Now()}
-	return first
+	causes := p.byTopic[topic].causes
+	news = causes.IsNew(err)
+	p.byTopic[topic] = problem{err, time.Now(), causes}
+	return news
 }
 
 // clear removes a problem. It returns whether there was one.
@@ -87,7 +91,7 @@ func (p *problems) cannotHold(j *job, err error, a activity) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.forgetSettled(a)
-	p.byTopic["hold"], p.unheld[j], p.done = problem{err, time.Now()}, true, a.done
+	p.byTopic["hold"], p.unheld[j], p.done = problem{err: err, at: time.Now()}, true, a.done
 }
 
 // forgetSettled needs p.mu.

@@ -63,8 +63,7 @@ func (w *Worker) receive(ctx context.Context) error {
 			return nil //nolint:nilerr // Run was asked to end
 		case errors.Is(err, broker.ErrOutage):
 			failures++
-			w.health.set("broker", err)
-			if failures == 1 {
+			if w.health.set("broker", err) {
 				w.log.Error("the broker is unavailable; the worker tries again until it answers", "error", err)
 			}
 			if !wait.For(ctx, receiveBackoff.Pause(failures)) {

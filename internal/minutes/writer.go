@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
 const (
@@ -56,8 +57,9 @@ type Writer struct {
 	reviews  reviews // but its warnings may be read at any time
 	writeAt  time.Time
 	pruneAt  time.Time
-	failures int  // writes in a row
-	tooOld   bool // the last write found tables without worker_minutes
+	failures int            // writes in a row
+	causes   warning.Causes // of those
+	tooOld   bool           // the last write found tables without worker_minutes
 }
 
 // New returns nil if c.Off is set, or if the store keeps no minutes.
@@ -233,17 +235,18 @@ func (w *Writer) write(ctx context.Context) error {
 }
 
 // judge counts the result of a write. It returns a function that logs it, or nil. A series
-// of failures is logged once. A single one isn't, because the next write repairs it.
+// of failures is logged once for each cause. A single one isn't: the next write repairs it.
 func (w *Writer) judge(err error) (log func()) {
 	// The migration ends a series: the new table may lack a right.
 	if tooOld := errors.Is(err, yekbar.ErrNotMigrated); err == nil || tooOld != w.tooOld {
-		w.failures, w.tooOld = 0, tooOld
+		w.failures, w.causes, w.tooOld = 0, warning.Causes{}, tooOld
 	}
 	if err == nil {
 		return nil
 	}
-	switch w.failures++; {
-	case w.failures != 2:
+	w.failures++
+	switch {
+	case w.failures < 2 || !w.causes.IsNew(err):
 		return nil
 	case w.tooOld:
 		return func() {
@@ -251,6 +254,6 @@ func (w *Writer) judge(err error) (log func()) {
 		}
 	}
 	return func() {
-		w.log.Warn("the table worker_minutes can't be written; messages are not affected, and their counts are written later", "error", err)
+		w.log.Warn("the table worker_minutes can't be written; the counts are written later", "error", err)
 	}
 }
