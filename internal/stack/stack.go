@@ -3,8 +3,10 @@ package stack
 
 import (
 	"path"
+	"runtime"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 )
@@ -37,6 +39,15 @@ func Parse(text []byte) (s Stack) {
 	return s
 }
 
+// OfCallers reads a result of runtime.Callers.
+func OfCallers(callers []uintptr) (s Stack) {
+	frames := runtime.CallersFrames(callers)
+	for f, _ := frames.Next(); f.Function != ""; f, _ = frames.Next() {
+		s = append(s, call{f.Function, f.File + ":" + strconv.Itoa(f.Line)})
+	}
+	return s
+}
+
 // String prints the stack as Go does, but without arguments: they can be a message's numbers.
 func (s Stack) String() string {
 	var b strings.Builder
@@ -62,6 +73,18 @@ func (s Stack) PanicPlace() string {
 		return place + " in " + s[i].String()
 	}
 	return place
+}
+
+// HandlersPlace is Place for the calls within a store's transaction. It returns "" if none is
+// the user's, because the stack may be cut before the handler.
+func (s Stack) HandlersPlace() string {
+	if i := slices.IndexFunc(s, call.runsTransaction); i >= 0 {
+		s = s[:i]
+	}
+	if !slices.ContainsFunc(s, func(c call) bool { return c.owner() == user }) {
+		return ""
+	}
+	return s.Place()
 }
 
 var withoutSigns = strings.NewReplacer("(*", "", ")", "", "[...]", "", "%2e", ".")
@@ -95,6 +118,10 @@ func (c call) owner() owner {
 		return library
 	}
 	return standardLibrary
+}
+
+func (c call) runsTransaction() bool {
+	return c.isIn(yekbarModule+"/store") && strings.Contains(c.function, ".(*transaction).")
 }
 
 func (c call) isIn(module string) bool {

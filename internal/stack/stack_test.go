@@ -28,3 +28,16 @@ func TestThePlaceIsInTheUsersCode(t *testing.T) {
 		}
 	}
 }
+
+func TestTheCallerOfAStoreIsNotItsHandler(t *testing.T) {
+	driver := call{"lib.example/orm.Rows", "orm.go:9"}
+	handler := call{"main.reserve", "shop.go:42"}
+	store := call{yekbarModule + "/store/sqlstore.(*transaction).run", "transaction.go:5"}
+	caller := call{"main.main", "main.go:1"}
+	if got := (Stack{driver, handler, store, caller}).HandlersPlace(); got != "main.reserve (shop.go:42)" {
+		t.Errorf("the place is %q, want the handler's", got)
+	}
+	if got := (Stack{driver, store, caller}).HandlersPlace(); got != "" {
+		t.Errorf("the place is %q, want none", got)
+	}
+}

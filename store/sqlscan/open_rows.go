@@ -3,10 +3,9 @@ package sqlscan
 import (
 	"errors"
 	"fmt"
-	"path"
-	"runtime"
-	"slices"
 	"strings"
+
+	"github.com/yekbar-go/yekbar/internal/stack"
 )
 
 // ErrOpenRows reports a transaction that was used or ended while it had unread rows. Drivers
@@ -16,7 +15,11 @@ var ErrOpenRows = errors.New("rows are still open")
 // OpenRows returns an ErrOpenRows with its cure, and with the user's place among callers.
 // These come from runtime.Callers in the query that opened the rows, and may be nil.
 func OpenRows(callers []uintptr) error {
-	return fmt.Errorf("%w%s; close rows and batch results, and scan each QueryRow, before the next statement and before the handler returns", ErrOpenRows, usersPlace(callers))
+	place := stack.OfCallers(callers).HandlersPlace()
+	if place != "" {
+		place = " at " + place
+	}
+	return fmt.Errorf("%w%s; close rows and batch results, and scan each QueryRow, before the next statement and before the handler returns", ErrOpenRows, place)
 }
 
 // WithOpenRows returns the error of a handler that has met the error open, and may have
@@ -39,28 +42,4 @@ func ConnBusy(err error) bool {
 	}
 	text := err.Error()
 	return strings.HasSuffix(text, "conn busy") || strings.HasSuffix(text, "already a query being processed on this connection")
-}
-
-const ourModule = "github.com/yekbar-go/yekbar"
-
-// libraries are the beginnings of the functions between a handler and its driver.
-var libraries = []string{
-	"runtime.", "database/sql.", "github.com/jackc/", "github.com/jmoiron/", "github.com/georgysavva/",
-	"github.com/Masterminds/", "github.com/uptrace/", "gorm.io/", "entgo.io/",
-}
-
-// usersPlace returns " at pkg.Func (file.go:42)", or "" if the handler is not among callers.
-func usersPlace(callers []uintptr) string {
-	frames := runtime.CallersFrames(callers)
-	for f, _ := frames.Next(); f.Function != ""; f, _ = frames.Next() {
-		in := func(prefix string) bool { return strings.HasPrefix(f.Function, prefix) }
-		switch {
-		case in(ourModule + "/store/sqlstore.(*transaction)."), in(ourModule + "/store/pgxstore.(*transaction)."):
-			return "" // the rest has called the store
-		case slices.ContainsFunc(libraries, in):
-		case !in(ourModule), in(ourModule + "/examples/"), strings.HasSuffix(f.File, "_test.go"):
-			return fmt.Sprintf(" at %s (%s:%d)", path.Base(f.Function), path.Base(f.File), f.Line)
-		}
-	}
-	return ""
 }
