@@ -123,6 +123,17 @@ func TestValuesAreKnownFromTheirMessage(t *testing.T) {
 	}
 }
 
+func TestARecoveredPanicKeepsItsWords(t *testing.T) {
+	defer func() {
+		m := &yekbar.Message{Payload: []byte(`["ann", "channel"]`)}
+		stored := Stamped(fmt.Errorf("notify customer ann: %w", recover().(error)), m, "")
+		if got := Pattern(stored); got != "notify customer …: close of nil channel" {
+			t.Errorf("%s has the pattern %s", stored, got)
+		}
+	}()
+	close(chan int(nil))
+}
+
 func TestAThousandValuesAreOneCause(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
 	for range 1000 {

@@ -28,9 +28,14 @@ const (
 func Stamped(err error, m *yekbar.Message, release string) string {
 	text := plain.CutForStamp(err.Error())
 	stamp := plain.Stamp{At: time.Now(), Release: release}
-	if m != nil && !errors.As(err, new(runtime.Error)) { // the runtime's errors have only numbers
-		stamp.Data = findData(text, m)
+	if m == nil {
+		return stamp.On(text)
 	}
+	searched := text
+	if bug := runtime.Error(nil); errors.As(err, &bug) { // its only values are numbers
+		searched = strings.TrimSuffix(text, bug.Error())
+	}
+	stamp.Data = findData(searched, m)
 	return stamp.On(text)
 }
 

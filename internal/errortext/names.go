@@ -7,7 +7,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/plain"
 )
 
-// This file knows the names and codes that have the shape of a value, but say what failed.
+// This file knows the names and codes that have the shape of a value, but identify a failure.
 
 // An author is the writer of a step of an error.
 type author uint8

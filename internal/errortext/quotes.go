@@ -49,8 +49,8 @@ func closingMarks(r rune) string {
 // quotedEnd returns the end of the quoted text that begins at i, or i if none does. A
 // quotation that is never closed ends with the text, which may have been cut.
 //
-// The text is read in two ways: with escaped quotes, as Go writes them, and without. What
-// either way takes for quoted, is quoted.
+// The text is read in two ways: with escaped quotes, as Go writes them, and without. A part
+// counts as quoted if either reading says so.
 func quotedEnd(text string, i int) int {
 	for end := unescapedEnd(text, i); i < end; {
 		i = max(i+1, escapedEnd(text, i))
@@ -80,7 +80,7 @@ func escapedEnd(text string, i int) int {
 }
 
 // unescapedEnd is quotedEnd for the texts of databases, which don't escape quotes in
-// values: 'O'Brien', "a 5" nail". The characters around a mark decide what it is.
+// values: 'O'Brien', "a 5" nail". The characters around a mark decide whether it opens or closes.
 func unescapedEnd(text string, i int) int {
 	open, size := utf8.DecodeRuneInString(text[i:])
 	closing := closingMarks(open)
