@@ -34,6 +34,7 @@ func TestPostgreSQLTakesTextAndJSONArguments(t *testing.T) {
 			}
 		}
 	}
+	add("placed", "SELECT "+oddNames.Table(w.dialect, "outbox_add")+"('orders', NULL, $1, $2::jsonb)", payload, map[string]string{"type": "placed"})
 	w.ok(w.store.MigrateTo(t.Context(), 7))
 	add("placed", w.add, "orders", "ann", payload, options)
 	w.ok(w.store.Migrate(t.Context()))
