@@ -61,7 +61,7 @@ type part[T any] struct {
 // function that waits for the result, which must not be changed.
 func read[T any](v *visit, p timing, f func(context.Context) (T, error), key ...any) func() part[T] {
 	p.limit = max(p.limit, v.config.ReadTimeout)
-	r := v.reads.begin(fmt.Sprintf("%q %#v", v.stamp, key), p, func(ctx context.Context) (any, error) { return f(ctx) })
+	r := v.reads.begin(fmt.Sprintf("%q %#v", v.epoch, key), p, func(ctx context.Context) (any, error) { return f(ctx) })
 	return func() part[T] {
 		select {
 		case <-r.done:
@@ -131,20 +131,20 @@ func lacking(err error) bool {
 // checksKey is the only key that a change doesn't forget.
 const checksKey = "checks"
 
-// A stamp is a random text that a browser gets after a change. It is part of the keys of that
+// An epoch is a random text that a browser gets after a change. It is part of the keys of that
 // browser's reads. So no console behind a balancer answers with a result from before the change,
 // and their clocks need not agree.
 const (
-	stampCookie = "yekbar-changed"
-	stampLife   = 2 * time.Minute // longer than a read runs and is shared
+	epochCookie = "yekbar-changed"
+	epochLife   = 2 * time.Minute // longer than a read runs and is shared
 )
 
-// readStamp returns the browser's stamp, or "".
-func (v *visit) readStamp() string {
+// readEpoch returns the browser's epoch, or "".
+func (v *visit) readEpoch() string {
 	if v.query.Has("done") { // the page after a change needs no cookie
 		return rand.Text()
 	}
-	if c, err := v.r.Cookie(stampCookie); err == nil {
+	if c, err := v.r.Cookie(epochCookie); err == nil {
 		return c.Value
 	}
 	return ""
@@ -153,8 +153,8 @@ func (v *visit) readStamp() string {
 // afterChange makes the next pages show a change.
 func (v *visit) afterChange() {
 	v.reads.forget()
-	v.stamp = rand.Text()
-	v.setCookie(stampCookie, v.stamp, stampLife)
+	v.epoch = rand.Text()
+	v.setCookie(epochCookie, v.epoch, epochLife)
 }
 
 // forget drops the shared results, so that the other viewers of this console see a change too.
@@ -169,7 +169,7 @@ func (s *reads) forget() {
 func (v *visit) findings(wait time.Duration) part[[]Finding] {
 	s, key := v.reads, checksKey
 	if v.page == "checks" { // they are too slow to run after each change unasked
-		key += v.stamp
+		key += v.epoch
 	}
 	r := s.begin(key, checking, func(ctx context.Context) (any, error) {
 		all := append([]Finding{}, v.config.Checks(ctx)...)

@@ -32,7 +32,7 @@ type visit struct {
 	page  string // the name of the route
 	tab   string
 	theme string
-	stamp string // see stampCookie
+	epoch string // see epochCookie
 	query url.Values
 	form  url.Values // the fields of a POST, without those of its address
 	user  User       // zero until the user is let in
@@ -48,7 +48,7 @@ func newVisit(c *console, w http.ResponseWriter, r *http.Request, page string) *
 	v := &visit{console: c, w: w, r: r, page: page, query: query}
 	v.language = languages[cmp.Or(v.preference("lang", "en", "fa"), accepted(r.Header.Get("Accept-Language")))]
 	v.theme = v.preference("theme", "auto", "light", "dark")
-	v.stamp = v.readStamp()
+	v.epoch = v.readEpoch()
 	if err != nil {
 		v.wrong = v.refuse(v.t("The address is damaged. Was it copied in full?"))
 	}

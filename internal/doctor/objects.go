@@ -9,7 +9,7 @@ import (
 )
 
 // The check "objects" looks for things of the service that a restore has left out. It can't see
-// the SQL of handlers, so it follows what the database itself refers to.
+// the SQL of handlers, so it follows the database's own references.
 const (
 	checkObjects = "objects"
 	restoreIt    = "restore it from a backup, or run the migration that creates it"
