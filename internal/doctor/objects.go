@@ -33,6 +33,7 @@ func (e *examination) names(query string) map[string]bool {
 // rather miss a name than take a wrong one.
 type references struct {
 	tables     []string // that it changes
+	read       []string // tables that it selects from
 	procedures []string
 	functions  []string // also built-in ones, and keywords before a parenthesis
 }
@@ -51,11 +52,13 @@ var (
 	plainQuoted  = regexp.MustCompile("^[\"`]\\w+[\"`]$")
 	changedTable = regexp.MustCompile(`\b(?:insert\s+into|delete\s+from(?:\s+only)?)\s+` + qualifiedName + `[\s(;]`)
 	updatedTable = regexp.MustCompile(`\bupdate\s+` + qualifiedName + `\s+set\b`)
+	readTable    = regexp.MustCompile(`\b(?:from|join)\s+` + qualifiedName + `(?:[\s,)]|$)`)
 	calledByCall = regexp.MustCompile(`\bcall\s+` + qualifiedName + `\s*(?:[(;]|$)`)
 	calledInline = regexp.MustCompile(`(?:[-+*/=<>|,(]|\b(?:select|perform|return|if|and|or|not|where|when)\s)\s*` + qualifiedName + `\(`)
 	// These declare names that no catalog has.
 	commonTable = regexp.MustCompile(`\w+\([\w\s,]*\)\s*as\s*(?:\(|not\b|materialized\b)`)
 	ownTables   = regexp.MustCompile(`\bcreate\s+(?:\w+\s+){0,3}table\b|\busing\b`)
+	otherFrom   = regexp.MustCompile(`\bwith\b|\bdistinct\s+from\b`)
 )
 
 // referencesIn leaves out the names of other schemas than home.
@@ -81,6 +84,9 @@ func referencesIn(d schema.Dialect, home, code string) (r references) {
 	if !ownTables.MatchString(code) {
 		r.tables = find(changedTable, updatedTable)
 	}
+	if !otherFrom.MatchString(code) {
+		r.read = find(readTable)
+	}
 	r.procedures, r.functions = find(calledByCall), find(calledInline)
 	return r
 }
@@ -97,5 +103,6 @@ func (e *examination) compile(query string) error {
 	if err != nil {
 		return err
 	}
-	return stmt.Close()
+	defer stmt.Close()
+	return nil
 }

@@ -1,10 +1,6 @@
 package doctor
 
-import (
-	"strings"
-
-	"github.com/yekbar-go/yekbar/store/schema"
-)
+import "github.com/yekbar-go/yekbar/store/schema"
 
 // objectsSQLite looks only for tables: each program may bring its own functions and collations.
 func (e *examination) objectsSQLite() {
@@ -14,10 +10,13 @@ func (e *examination) objectsSQLite() {
 			e.lacks(Problem, restoreIt, "trigger "+trigger[0], "table", name)
 		}
 	}
-	for _, view := range e.list(checkObjects, "SELECT name FROM sqlite_schema WHERE type = 'view' ORDER BY 1") {
-		// All errors of a text have the same code.
-		if err := e.compile("SELECT * FROM " + schema.Quote(e.Dialect, view[0])); err != nil && strings.Contains(err.Error(), "no such table") {
-			e.add(checkObjects, Warning, restoreIt, "view %s needs a table that doesn't exist: %v", view[0], err)
+	for _, view := range e.list(checkObjects, "SELECT name, sql FROM sqlite_schema WHERE type = 'view' ORDER BY 1") {
+		if e.compile("SELECT * FROM "+schema.Quote(e.Dialect, view[0])) == nil {
+			continue
+		}
+		// A missing function has the same code as a missing table, so the catalog decides.
+		for _, name := range missing(referencesIn(e.Dialect, "main", view[1]).read, tables) {
+			e.lacks(Warning, restoreIt, "view "+view[0], "table", name)
 		}
 	}
 	for _, key := range e.list(checkObjects, `SELECT DISTINCT t.name, k."table"

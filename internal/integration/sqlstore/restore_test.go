@@ -84,6 +84,7 @@ var gaps = map[sqlstore.Dialect][]gap{
 	sqlstore.SQLite: {
 		{damage: beforeSale + "BEGIN UPDATE notes SET n = 1; END", handler: sell, doctor: "table notes", repair: "CREATE TABLE notes (n int)"},
 		{damage: dropTrigger + "\n" + beforeSale + "BEGIN SELECT of_the_program(); END", handler: sell},
+		{damage: "CREATE VIEW sums AS SELECT of_the_program(n) FROM sales JOIN json_each('[]')", handler: "SELECT * FROM sums"},
 		{damage: brokenView, handler: "SELECT * FROM totals", doctor: "view totals", repair: "CREATE TABLE gone (n int)"},
 		{damage: "CREATE TABLE items (n int REFERENCES orders)", handler: "INSERT INTO items VALUES (1)", doctor: "table orders", repair: "CREATE TABLE orders (n int PRIMARY KEY)"},
 		{handler: "SELECT n FROM sales ORDER BY n COLLATE gone"},
