@@ -17,7 +17,7 @@ import (
 func panickingCall(context.Context, *effect.Call) ([]byte, error) { panic("no client") }
 
 func hangingCall(context.Context, *effect.Call) ([]byte, error) {
-	time.Sleep(10 * time.Second)
+	time.Sleep(10 * time.Second) //nolint:forbidigo // the clock is testing/synctest's
 	return nil, errors.New("too late")
 }
 

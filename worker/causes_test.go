@@ -29,7 +29,7 @@ func TestANewCauseOfAnOutageIsLoggedOnce(t *testing.T) {
 			var log strings.Builder
 			var cause atomic.Value
 			cause.Store("connection refused")
-			var source broker.Source = newBroker(t, messages(20)...).Source(topic)
+			source := newBroker(t, messages(20)...).Source(topic)
 			if ofBroker {
 				source = absentSource{source, &cause}
 			}

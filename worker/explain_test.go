@@ -22,7 +22,7 @@ var nowhere *yekbar.Message
 
 func readNil() string      { return nowhere.ID }
 func exit()                { runtime.Goexit() }
-func hang(d time.Duration) { time.Sleep(d) }
+func hang(d time.Duration) { time.Sleep(d) } //nolint:forbidigo // the clock is testing/synctest's
 
 func doing(f func()) yekbar.Handler[*memstore.Tx] {
 	return func(context.Context, *memstore.Tx, *yekbar.Message) error {

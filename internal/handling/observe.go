@@ -18,7 +18,7 @@ var observerPanics stack.Seen
 // operation goes on, and the stack is logged once. Otherwise a fault in telemetry would end
 // the process, and good messages would be blamed for the crash. log may be nil.
 func Observe[Op, End any](ctx context.Context, log *slog.Logger, observe func(context.Context, Op) (context.Context, func(End)), op Op) (observed context.Context, end func(End)) {
-	observed = ctx
+	observed = ctx //nolint:wastedassign // it is the result after a panic
 	defer survive(log)
 	observed, unguarded := observe(ctx, op)
 	if unguarded == nil {

@@ -58,7 +58,7 @@ func TestPruneKeepsUpOrSaysThatItDoesNot(t *testing.T) {
 				plan, err := s.PlanPrune(t.Context(), "c", PruneOptions{Retention: day, For: c.runs, Batch: 100})
 				s.must(err)
 				warned = warns(plan.Apply(t.Context(), ada)) || warned
-				time.Sleep(c.every - c.runs)
+				time.Sleep(c.every - c.runs) //nolint:forbidigo // the clock is testing/synctest's
 			}
 			if warned != c.behind {
 				t.Errorf("%s: warned = %v, want %v", name, warned, c.behind)

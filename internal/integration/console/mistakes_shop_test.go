@@ -134,7 +134,7 @@ func weigh(s *sale) error {
 
 func fetchRate(s *sale) error {
 	r, _ := http.NewRequestWithContext(context.Background(), http.MethodGet, s.provider, nil)
-	answer, err := http.DefaultClient.Do(r)
+	answer, err := http.DefaultClient.Do(r) //nolint:forbidigo // the mistake under test
 	if err != nil {
 		return err
 	}

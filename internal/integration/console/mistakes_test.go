@@ -62,7 +62,7 @@ func TestCommonMistakes(t *testing.T) {
 			x.scan = func(into any, query string, args ...any) error {
 				return tx.QueryRowContext(ctx, spell.Replace(query), args...).Scan(into)
 			}
-			x.query = func(query string) (interface{ Next() bool }, error) { return tx.QueryContext(ctx, query) }
+			x.query = func(query string) (interface{ Next() bool }, error) { return tx.QueryContext(ctx, query) } //nolint:rowserrcheck,sqlclosecheck // the mistake under test
 		})
 	})
 	t.Run("pgxstore", func(t *testing.T) {
@@ -74,7 +74,7 @@ func TestCommonMistakes(t *testing.T) {
 		makeMistakes(s, pgxstore.New(pool, pgxstore.Config{}), func(ctx context.Context, tx pgx.Tx, x *sale) {
 			x.exec = func(query string, args ...any) error { return onlyError(tx.Exec(ctx, query, args...)) }
 			x.scan = func(into any, query string, args ...any) error { return tx.QueryRow(ctx, query, args...).Scan(into) }
-			x.query = func(query string) (interface{ Next() bool }, error) { return tx.Query(ctx, query) }
+			x.query = func(query string) (interface{ Next() bool }, error) { return tx.Query(ctx, query) } //nolint:sqlclosecheck // the mistake under test
 		})
 	})
 }
@@ -113,7 +113,7 @@ func makeMistakes[Tx any](s *site, store yekbar.Store[Tx], bind func(context.Con
 	s.must(err)
 	publisher, err := natsbroker.OpenPublisher(running, servers.NATS(s))
 	s.must(err)
-	defer publisher.Close(s.Context())
+	defer func() { _ = publisher.Close(s.Context()) }()
 	relay, err := outbox.NewRelay(store.(outbox.Backend), publisher, outbox.RelayConfig{Backoff: never, Release: config.Release, Logger: config.Logger})
 	s.must(err)
 	charges, err := effect.New("charge", store, (&effect.HTTP{URL: provider.URL}).Do, nil, effect.Config{})
