@@ -117,7 +117,7 @@ func (v *visit) withProgress(r row, recent *operate.Activity) row {
 	if name := r.Name; r.Stall != nil || r.State == "self-paused" {
 		r.lastError = read(v, usual, func(ctx context.Context) (string, error) { return v.op.LastError(ctx, name) }, "last error", name)
 	} else if c := r.Consumer; r.State == "running" && c.Retries() {
-		r.unfit = read(v, usual, func(ctx context.Context) (string, error) { return v.op.Unfit(ctx, c) }, "unfit", name)
+		r.unfit = read(v, sampling, func(ctx context.Context) (string, error) { return v.op.Unfit(ctx, c) }, "unfit", name)
 	}
 	return r
 }

@@ -24,7 +24,8 @@ type timing struct{ limit, shared time.Duration }
 
 var (
 	usual     = timing{0, 5 * time.Second}
-	following = timing{0, time.Second} // for the pages that show a repair's progress
+	following = timing{0, time.Second}      // for the pages that show a repair's progress
+	sampling  = timing{0, 30 * time.Second} // for a look into a backlog that no index helps
 	searching = timing{30 * time.Second, 30 * time.Second}
 	checking  = timing{10 * time.Second, time.Minute}
 )
