@@ -23,13 +23,22 @@ func Pattern(stored string) string {
 		at = value.End
 	}
 	pattern := string(append(b, text[at:]...))
-	if strings.Contains(pattern, "\n") {
-		pattern = withoutRepeats(pattern)
-	}
-	if strings.Contains(pattern, "  ") || strings.Contains(pattern, "\t") || strings.Contains(pattern, "\r") {
-		return oneLine(pattern)
+	if hasOddSpace(pattern) {
+		return oneLine(withoutRepeats(pattern))
 	}
 	return strings.TrimSpace(pattern)
+}
+
+// hasOddSpace reports whether a text has a control character, or two spaces in a row.
+func hasOddSpace(text string) bool {
+	var before byte
+	for _, c := range []byte(text) {
+		if c < ' ' || c == ' ' && before == ' ' {
+			return true
+		}
+		before = c
+	}
+	return false
 }
 
 // withoutRepeats joins the lines that differ. An errors.Join has the same cause with two

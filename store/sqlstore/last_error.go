@@ -3,7 +3,6 @@ package sqlstore
 import (
 	"bytes"
 	"encoding/json"
-	"strings"
 	"unicode/utf8"
 )
 
@@ -18,36 +17,36 @@ func lastOfErrors(tail []byte) (last []string, ok bool) {
 	if !ok {
 		return nil, false
 	}
-	// A quote within a string follows a backslash. The quote that begins it never does.
-	begin := len(body)
-	for {
-		if begin = bytes.LastIndexByte(body[:begin], '"'); begin < 1 {
-			return nil, false
+	// Most errors escape only quotes. They are decoded on the way to their beginning, because
+	// encoding/json takes ten times as long.
+	var room [longestTail]byte
+	at, simple := len(room), true
+	for i := len(body) - 1; i > 0; i-- {
+		c := body[i]
+		if c == '"' {
+			// A quote within a string follows a backslash. The quote that begins it never does.
+			if body[i-1] != '\\' {
+				if simple && utf8.Valid(room[at:]) {
+					return []string{string(room[at:])}, true
+				}
+				return decodeError(tail[i : len(tail)-1])
+			}
+			i--
 		}
-		if body[begin-1] != '\\' {
-			break
+		if c == '\\' || at == 0 {
+			simple = false
+			continue
 		}
+		at--
+		room[at] = c
 	}
-	text, ok := unquote(body[begin+1:])
-	if !ok && json.Unmarshal(tail[begin:len(tail)-1], &text) != nil {
+	return nil, false
+}
+
+func decodeError(quoted []byte) (last []string, ok bool) {
+	var text string
+	if json.Unmarshal(quoted, &text) != nil {
 		return nil, false
 	}
 	return []string{text}, true
-}
-
-// unquote decodes the inside of a JSON string whose only escapes are quotes. Most errors
-// are such, and encoding/json takes ten times as long.
-func unquote(inside []byte) (text string, ok bool) {
-	var b strings.Builder
-	b.Grow(len(inside))
-	for rest := inside; ; {
-		before, after, escaped := bytes.Cut(rest, []byte(`\`))
-		b.Write(before)
-		if !escaped {
-			return b.String(), utf8.Valid(inside)
-		}
-		if rest = after; !bytes.HasPrefix(rest, []byte(`"`)) {
-			return "", false
-		}
-	}
 }

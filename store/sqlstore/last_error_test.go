@@ -3,8 +3,10 @@ package sqlstore
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -24,6 +26,20 @@ func TestLastOfErrors(t *testing.T) {
 			if got, ok := lastOfErrors(column[i:]); ok && !slices.Equal(got, want) || !ok && i == 0 {
 				t.Fatalf("the end %s of %s gives %q, %v; want %q", column[i:], column, got, ok, want)
 			}
+		}
+	}
+}
+
+func TestTheNextTailFitsTheErrorsOfAPage(t *testing.T) {
+	for n := range longestTail {
+		text := strings.Repeat(`a"`, n)
+		column := []byte(schema.EncodeErrors([]string{"earlier", text}))
+		tail := tailFor([]*yekbar.Head{{}, {HeldMessage: yekbar.HeldMessage{Errors: []string{text}}}})
+		if tail < longestTail { // otherwise the whole column may be needed
+			column = column[max(0, len(column)-tail):]
+		}
+		if got, ok := lastOfErrors(column); !ok || got[0] != text || tail > longestTail {
+			t.Fatalf("a tail of %d bytes gives %q for an error of %d", tail, got, len(text))
 		}
 	}
 }

@@ -19,9 +19,11 @@ const (
 	briefHeadPage = 1280 // heads with the last error
 	deadHeadPage  = 2560 // the same of dead messages; for much more, PostgreSQL would sort all rows
 
-	// errorsTail is how many bytes from the end of the column errors are read for the
-	// last error. A longer one needs a second query.
-	errorsTail = 576
+	// A tail is how many bytes from the end of the column errors are read for the last
+	// error. A longer one needs a second query.
+	firstTail   = 640
+	longestTail = 1024
+	tailStep    = 128 // each length is another prepared statement
 )
 
 // ListConsumers implements yekbar.Surveyor.
@@ -66,7 +68,7 @@ func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yek
 
 // Heads implements yekbar.Surveyor.
 func (s *Store) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekbar.Head, error] {
-	page := headPage
+	page, tail := headPage, firstTail
 	f.Brief = f.Brief || f.NoErrors || f.OnlyCause
 	if f.Brief && f.State == yekbar.StateDead {
 		page = deadHeadPage
@@ -74,24 +76,37 @@ func (s *Store) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekba
 		page = briefHeadPage
 	}
 	return list(f.Limit, page, func(n int) ([]*yekbar.Head, error) {
-		hs, err := s.headPage(ctx, f, n)
+		hs, err := s.headPage(ctx, f, n, tail)
 		if err != nil {
 			return nil, fmt.Errorf("sqlstore: list the held messages: %w", err)
 		}
 		if len(hs) > 0 {
 			f.After = hs[len(hs)-1].Position
+			tail = tailFor(hs)
 		}
 		return hs, nil
 	})
 }
 
-func (s *Store) headPage(ctx context.Context, f yekbar.HeadFilter, n int) (hs []*yekbar.Head, err error) {
+// tailFor returns the tail for the page after hs, whose errors are likely to be similar.
+func tailFor(hs []*yekbar.Head) int {
+	longest := ""
+	for _, h := range hs {
+		if len(h.Errors) > 0 && len(h.Errors[0]) > len(longest) {
+			longest = h.Errors[0]
+		}
+	}
+	stored := len(schema.EncodeErrors([]string{longest}))
+	return min((stored/tailStep+1)*tailStep, longestTail)
+}
+
+func (s *Store) headPage(ctx context.Context, f yekbar.HeadFilter, n, tail int) (hs []*yekbar.Head, err error) {
 	var (
 		d       = s.dialect
 		h       yekbar.Head
 		at, due instant
 		errors  sql.RawBytes
-		cut     = map[int64]*yekbar.Head{} // their last error is longer than errorsTail
+		cut     = map[int64]*yekbar.Head{} // their last error is longer than tail
 
 		columns = "h.message_id, h.reason, h.position"
 		dest    = []any{&h.MessageID, &h.Reason, &h.Position}
@@ -110,7 +125,7 @@ func (s *Store) headPage(ctx context.Context, f yekbar.HeadFilter, n int) (hs []
 	add(!f.OnlyCause, "h.ordering_key", encoded{&h.Message.OrderingKey})
 	add(!f.OnlyCause, d.micros("h.held_at"), &at)
 	add(f.State != yekbar.StateDead, d.micros("h.due_at"), &due)
-	add(f.Brief && !f.NoErrors, d.tail("h.errors", errorsTail), &errors)
+	add(f.Brief && !f.NoErrors, d.tail("h.errors", tail), &errors)
 	add(!f.Brief, "h.errors", &errors)
 	add(!f.Brief, "h.topic", encoded{&h.Message.Topic})
 	add(!f.Brief, d.size("h.payload"), (*integer)(&h.PayloadBytes))

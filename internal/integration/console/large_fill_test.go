@@ -101,7 +101,7 @@ func (f *filler) held(n int) {
 	var errors []string
 	for attempt := range 10 {
 		errors = append(errors, fmt.Sprintf(`'"yekbar: consumer ', q, name, q, ': message ', q, id, q, ': reserve the stock of order ', i + %d, ': ', `+
-			`'warehouse ', SUBSTR('abcdefghijklmnopqrstuvwxyz', 1 + i %% 120 %% 23, 3), ' has no article ', q, 'B-', i %% 977, q, ' (SQLSTATE 23503)"'`, attempt))
+			`'warehouse ', SUBSTR('abcdefghijklmnopqrstuvwxyz', 1 + i %% 120 %% 23, 3), ' has no article ', q, 'B-', i %% 977, q, ' (SQLSTATE 23503) [2026-12-31T09:14:32.000Z, release ', q, 'v1.4.0', q, ']"'`, attempt))
 	}
 	text := strings.NewReplacer(" q,", " "+f.text(`\"`)+",", " name,", " "+consumer+",", " id,", " "+id+",").Replace(strings.Join(errors, ", ',', "))
 	f.insert(n, schema.ProcessedMessages, "consumer_name", consumer, "message_id", id, "state", state, "fingerprint", "hash")
