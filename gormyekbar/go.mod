@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261231081740-53b08fac6581
+	github.com/yekbar-go/yekbar v0.0.0-20261231115052-d701488280b7
 	gorm.io/gorm v1.31.2
 )
 

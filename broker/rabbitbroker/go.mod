@@ -4,5 +4,5 @@ go 1.25.0
 
 require (
 	github.com/rabbitmq/amqp091-go v1.16.0
-	github.com/yekbar-go/yekbar v0.0.0-20261231081740-53b08fac6581
+	github.com/yekbar-go/yekbar v0.0.0-20261231115052-d701488280b7
 )
