@@ -62,7 +62,7 @@ func TestCommonMistakes(t *testing.T) {
 			x.scan = func(into any, query string, args ...any) error {
 				return tx.QueryRowContext(ctx, spell.Replace(query), args...).Scan(into)
 			}
-			x.query = func(query string) (interface{ Next() bool }, error) { return tx.QueryContext(ctx, query) } //nolint:rowserrcheck,sqlclosecheck // the mistake under test
+			x.query = func(query string) (interface{ Next() bool }, error) { return tx.QueryContext(ctx, query) } //nolint:rowserrcheck // the mistake under test
 		})
 	})
 	t.Run("pgxstore", func(t *testing.T) {
