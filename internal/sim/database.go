@@ -185,6 +185,9 @@ func (s store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(conte
 	if errors.Is(err, yekbar.ErrInFlight) || errors.Is(err, yekbar.ErrTransient) || errors.Is(err, yekbar.ErrUnavailable) || ctx.Err() != nil {
 		p.locked(func() { p.about(ids[0]).unstored++ })
 	}
+	if errors.Is(err, errCrowded) && time.Since(began) >= timeout { // it has occupied a handler in vain
+		p.locked(func() { p.noteFault(0) })
+	}
 	if own != nil && err != nil && !errors.Is(err, errCrowded) {
 		p.locked(func() { p.transactionFailed(ids, err, time.Since(began)) })
 	}
