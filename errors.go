@@ -292,3 +292,18 @@ type retryAfterError struct {
 
 func (e *retryAfterError) Error() string { return e.err.Error() }
 func (e *retryAfterError) Unwrap() error { return e.err }
+
+// ErasedResult is the Claimed.Result of a message whose result yekbar erase has removed.
+// It stands in the result's place, so that a repeat needs no further query.
+const ErasedResult = "yekbar: this result was erased"
+
+// An ErasedError reports a repeat whose result yekbar erase has removed. The message has
+// taken effect, and the Result beside the error is Duplicate, without a Value. It is permanent.
+//
+// Acknowledge the message if Consumer and MessageID are its own, as a worker does. A handler
+// may also return the error of another consumer.
+type ErasedError struct{ Consumer, MessageID string }
+
+func (e *ErasedError) Error() string {
+	return fmt.Sprintf("yekbar: consumer %q: message %q has taken effect before, and its result was erased: don't send it again", e.Consumer, e.MessageID)
+}

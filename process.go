@@ -405,3 +405,14 @@ func (c *Consumer[Tx]) findDuplicate(ctx context.Context, a *attempt) (claimed [
 	}
 	return []Claimed{got}, true
 }
+
+// answer returns the item's result for the caller. Up to here a repeat whose result was
+// erased is an ordinary duplicate, so that it holds up no later message of its key.
+func (it *item) answer() (Result, error) {
+	r := it.result.Result
+	if r.Outcome == Duplicate && string(r.Value) == ErasedResult {
+		r.Value = nil
+		return r, Permanent(&ErasedError{it.claim.Consumer, it.claim.MessageID})
+	}
+	return r, it.result.Err
+}
