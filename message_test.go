@@ -134,7 +134,8 @@ func randomJSON(r *rand.Rand, depth int) string {
 	}
 	parts := make([]string, r.IntN(1+r.IntN(16)))
 	for i := range parts {
-		if parts[i] = randomJSON(r, depth-1); kind > 2 {
+		parts[i] = randomJSON(r, depth-1)
+		if kind > 2 {
 			parts[i] = space() + text() + space() + ":" + parts[i]
 		}
 	}

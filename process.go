@@ -272,7 +272,8 @@ func (c *Consumer[Tx]) observe(ctx context.Context, try int, items []*item) (obs
 		}
 		results := make([]BatchResult, len(items))
 		for i, it := range items {
-			if results[i] = it.result; err != nil {
+			results[i] = it.result
+			if err != nil {
 				results[i] = BatchResult{Err: err}
 			}
 		}

@@ -433,7 +433,8 @@ func (t *batchTurns) join() bool {
 func (t *batchTurns) leave(deadlock bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.together--; t.together == 0 {
+	t.together--
+	if t.together == 0 {
 		close(t.idle)
 	}
 	if !deadlock {
