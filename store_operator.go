@@ -6,6 +6,8 @@ import (
 	"iter"
 	"strings"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/reasons"
 )
 
 // This file has the optional interfaces that the commands and the console need of a store:
@@ -186,9 +188,7 @@ type AuditFilter struct {
 //     may be committed.
 //   - ReasonBeyond: the message is so old that its claim may have been deleted.
 //   - ReasonUnknown: an effect's call may have been made.
-func MayRepeat(reason string) bool {
-	return reason == ReasonConflict || reason == ReasonBoundary || reason == ReasonBeyond || reason == ReasonUnknown
-}
+func MayRepeat(reason string) bool { return reasons.Of(reason).MayRepeat() }
 
 // A RepeatStore replays messages that OperatorStore.Replay refuses with
 // ErrMayRepeat.

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/reasons"
 )
 
 // This file has the optional interfaces that the package worker needs of a store:
@@ -22,8 +24,7 @@ const (
 	StateDead    State = "dead"    // a dead letter: the database keeps the message until a person decides
 )
 
-// A new reason also needs an entry in worker/stats.go and in
-// internal/operate/reasons.go.
+// A new reason also needs a row in the internal package reasons.
 
 // Why a message is held.
 const (
@@ -42,6 +43,15 @@ const (
 	ReasonBeyond      = "beyond-window" // dead: it is so old that its claim may have been deleted
 	ReasonUnknown     = "unknown"       // dead: an effect whose call may have been made, and must not be repeated
 )
+
+// StateOf returns the state of a message that is held for this reason: StateParked or
+// StateDead. A reason that this release doesn't know counts as dead.
+func StateOf(reason string) State {
+	if reasons.Of(reason).Parked {
+		return StateParked
+	}
+	return StateDead
+}
 
 // A HeldMessage is a message that the database keeps for a consumer, because it is
 // parked or dead. The broker counts it as acknowledged.

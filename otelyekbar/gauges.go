@@ -60,7 +60,7 @@ func (t *Telemetry) Watch(w *worker.Worker, attributes ...attribute.KeyValue) (s
 			report(workerMessages, float64(n), keyOutcome.String(outcome))
 		}
 		for reason, n := range s.Reasons {
-			report(heldMessages, float64(n), keyReason.String(reason), keyState.String(string(stateOf(reason))))
+			report(heldMessages, float64(n), keyReason.String(reason), keyState.String(string(yekbar.StateOf(reason))))
 		}
 		var age time.Duration
 		if !s.OldestParked.IsZero() {
@@ -73,14 +73,6 @@ func (t *Telemetry) Watch(w *worker.Worker, attributes ...attribute.KeyValue) (s
 		report(workerHeld, float64(s.Held))
 		report(pruneBehind, s.PruneBehind.Seconds())
 	})
-}
-
-func stateOf(reason string) yekbar.State {
-	switch reason {
-	case yekbar.ReasonDelayed, yekbar.ReasonBehindKey, yekbar.ReasonReplayed, yekbar.ReasonPlanned, yekbar.ReasonNearLimit:
-		return yekbar.StateParked
-	}
-	return yekbar.StateDead
 }
 
 // statsTimeout is well below the 10 s after which Prometheus gives up all metrics.
