@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/handling"
 	"github.com/yekbar-go/yekbar/internal/mark"
 )
@@ -79,7 +80,7 @@ func (a *attempt) removeOutdated(ctx context.Context, order []int) (current []in
 	}
 	if claim := a.heldClaim(); claim.FromParked && len(current) == 0 { // it is alone, and a person may wait for it
 		by := Actor{Name: "yekbar", Reason: "the handler was skipped: " + a.items[0].outdated}
-		err = session.Record(ctx, AuditEntry{By: by, Action: "outdated", Consumer: claim.Consumer, MessageID: claim.MessageID})
+		err = session.Record(ctx, AuditEntry{By: by, Action: audit.Outdated, Consumer: claim.Consumer, MessageID: claim.MessageID})
 	} else {
 		_, err = a.raise(ctx, session, further)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/handling"
 	"github.com/yekbar-go/yekbar/internal/mark"
 )
@@ -134,7 +135,7 @@ func (c *Consumer[Tx]) appliesAnyway(ctx context.Context, held Claim, conflict b
 		if err != nil {
 			return false, mark.As(mark.ErrOwnRecord, err)
 		}
-		if e.MessageID == held.MessageID && e.Action == "replay" && e.HeldAs == ReasonConflict {
+		if e.MessageID == held.MessageID && e.Action == audit.Replay && e.HeldAs == ReasonConflict {
 			return true, nil
 		}
 	}
