@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/mark"
+	"github.com/yekbar-go/yekbar/internal/messageids"
 	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/stack"
 )
@@ -72,8 +73,8 @@ type ConflictError struct {
 }
 
 func (e *ConflictError) Error() string {
-	return fmt.Sprintf("yekbar: consumer %q: message %q was already claimed at %s with another payload (fingerprint %s; this one has %s): the producer used an ID twice, or changed the payload when it sent the message again (for that, see Config.OnConflict and JSONFingerprint)",
-		e.Consumer, e.MessageID, e.AppliedAt.UTC().Format(time.RFC3339Nano), hex.EncodeToString(e.Stored), hex.EncodeToString(e.Received))
+	return fmt.Sprintf("%s was already claimed at %s with another payload (fingerprint %s; this one has %s): the producer used an ID twice, or changed the payload when it sent the message again (for that, see Config.OnConflict and JSONFingerprint)",
+		messageids.ConflictPrefix(e.Consumer, e.MessageID), e.AppliedAt.UTC().Format(time.RFC3339Nano), hex.EncodeToString(e.Stored), hex.EncodeToString(e.Received))
 }
 
 // An IdentityError reports a message without a usable ID. It is permanent.

@@ -3,7 +3,6 @@ package erasure
 import (
 	"bytes"
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -118,10 +117,7 @@ func (t Trace) claimKey() string {
 	if t.HeldAs != yekbar.ReasonConflict || len(t.Errors) == 0 {
 		return t.MessageID
 	}
-	_, text, _ := strings.Cut(t.Errors[len(t.Errors)-1], "yekbar: consumer ")
-	key := t.MessageID
-	_, _ = fmt.Sscanf(text, "%q: message %q", new(string), &key) // another text leaves it alone
-	return key
+	return cmp.Or(messageids.OriginalOf(t.Errors[len(t.Errors)-1]), t.MessageID)
 }
 
 // isStandIn reports whether a MessageID comes from yekbar.HeldID.
