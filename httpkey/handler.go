@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/warning"
 )
 
@@ -34,6 +35,7 @@ type HandlerFunc[Tx any] func(w http.ResponseWriter, r *http.Request, tx Tx) err
 type Handler[Tx any] struct {
 	consumer *yekbar.Consumer[Tx]
 	store    yekbar.Store[Tx]
+	can      *abilities.Set
 	serve    HandlerFunc[Tx]
 	config   Config
 	figures  figures
@@ -53,7 +55,7 @@ func New[Tx any](name string, s yekbar.Store[Tx], serve HandlerFunc[Tx], c Confi
 		problems = errors.Join(problems, errors.New("yekbar/httpkey: the HandlerFunc is nil"))
 	}
 	c = c.withDefaults()
-	h := &Handler[Tx]{store: s, serve: serve, config: c}
+	h := &Handler[Tx]{store: s, can: abilities.Of(s), serve: serve, config: c}
 	consumer, err := yekbar.NewResultConsumer(name, s, h.call, yekbar.Config{
 		Scope: callerOf, Fingerprint: fingerprint,
 		Timeout: c.Timeout, ClaimWait: c.ClaimWait, Retention: c.Retention, Observer: c.Observer,

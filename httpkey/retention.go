@@ -29,8 +29,8 @@ var (
 // the database is unavailable, Run logs that and tries again a minute later. It also
 // warns while deleting has not caught up for an hour.
 func (h *Handler[Tx]) Run(ctx context.Context) error {
-	store, ok := yekbar.Find[yekbar.RetentionStore](h.store)
-	if !ok {
+	store := h.can.Retention
+	if store == nil {
 		return fmt.Errorf("yekbar/httpkey: handler %q: %T can't delete old keys: %w", h.consumer.Name(), h.store, yekbar.ErrUnsupported)
 	}
 	defer h.figures.writer.Start(ctx)()

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/handling"
 )
 
@@ -100,8 +101,8 @@ func (s *faultyStore[Tx]) Attempt(ctx context.Context, claims []yekbar.Claim, fn
 
 // AttemptStatements implements yekbar.StatementStore. The handler has returned already.
 func (s *faultyStore[Tx]) AttemptStatements(ctx context.Context, claims []yekbar.Claim, ss [][]yekbar.Statement) ([]yekbar.Claimed, error) {
-	store, ok := yekbar.Find[yekbar.StatementStore](s.Store)
-	if !ok {
+	store := abilities.Of(s.Store).Statements
+	if store == nil {
 		return nil, fmt.Errorf("yekbartest: %T can't run a StatementHandler: %w", s.Store, yekbar.ErrUnsupported)
 	}
 	return withFault(ctx, claims, func(f *fault) ([]yekbar.Claimed, error) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -55,7 +56,7 @@ func oneLine(text string) string {
 // A store of your own shows them if it is a yekbar.OperatorStore, and if its queue is an
 // outbox.OperatorQueue.
 func Outputs[Tx any](ctx context.Context, store yekbar.Store[Tx]) (all []Output, err error) {
-	if operator, ok := yekbar.Find[yekbar.OperatorStore](store); ok && store.Features().Effects {
+	if operator := abilities.Of(store).Operator; operator != nil && store.Features().Effects {
 		for h, err := range operator.Held(ctx, yekbar.HeldFilter{State: yekbar.StateParked, Reason: yekbar.ReasonPlanned}) {
 			if err != nil {
 				return nil, fmt.Errorf("yekbartest: read the planned effects: %w", err)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 )
 
 // A trial is one check on its own database.
@@ -26,7 +27,7 @@ func newTrial[Tx any](t testing.TB, p *proof[Tx], c check[Tx]) (r *trial[Tx], er
 	if r.Store == nil || r.Consumer == nil {
 		return nil, errors.New("yekbartest: the Instance needs Store and Consumer")
 	}
-	if m, ok := yekbar.Find[yekbar.Migrator](r.Store); ok {
+	if m := abilities.Of(r.Store).Migrator; m != nil {
 		if err := m.Migrate(r.ctx); err != nil {
 			return nil, fmt.Errorf("yekbartest: create Yekbar's tables: %w", err)
 		}

@@ -10,6 +10,7 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -21,14 +22,10 @@ type DB struct {
 	Names   schema.Names
 }
 
-// Of returns the database of a store, also behind pgxstore and wrappers. It returns
-// false for a store without SQL. Keep the store while you use the result: pgxstore
-// closes its *sql.DB when the store is garbage.
-func Of(store any) (db DB, ok bool) {
-	s, ok := yekbar.Find[interface {
-		Database() (*sql.DB, schema.Dialect, schema.Names)
-	}](store)
-	if ok {
+// Of returns the database of a store, or false if s is nil. Keep the whole store, or its
+// abilities.Set, while you use the result: pgxstore closes its *sql.DB when the store is garbage.
+func Of(s abilities.SQLStore) (db DB, ok bool) {
+	if s != nil {
 		db.SQL, db.Dialect, db.Names = s.Database()
 	}
 	return db, db.SQL != nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/survey"
 )
@@ -79,17 +80,17 @@ func AskBroker(ctx context.Context, b Subscription, store any, consumer string, 
 		r.Redelivery, r.Longest = b.SenderRetries()
 		return r
 	}
-	r.Err = r.ask(ctx, b, store)
+	r.Err = r.ask(ctx, b, abilities.Of(store))
 	return r
 }
 
 // AssumeRetention says that nobody has named the retention, and looks for the stored one.
 func (r *Broker) AssumeRetention(ctx context.Context, store any) {
-	all, _, _ := settings.Read(ctx, store) // the check of the consumers reports this error
+	all, _, _ := settings.Read(ctx, abilities.Of(store).Settings) // the check of the consumers reports this error
 	r.Assumed, r.Stored = true, all[r.Consumer].Retention
 }
 
-func (r *Broker) ask(ctx context.Context, b Subscription, store any) error {
+func (r *Broker) ask(ctx context.Context, b Subscription, can *abilities.Set) error {
 	source, err := b.Open(ctx)
 	if err != nil {
 		return err
@@ -101,9 +102,9 @@ func (r *Broker) ask(ctx context.Context, b Subscription, store any) error {
 		r.Examined = true
 		r.Risks, r.RisksErr = examined.Risks(ctx)
 	}
-	r.findConsumer(ctx, store)
+	r.findConsumer(ctx, can.Operator)
 	if r.Consumer != "" && r.CannotRewind == "" {
-		r.Compared = Compare(ctx, r.Consumer, source, store)
+		r.Compared = Compare(ctx, r.Consumer, source, can)
 	}
 	r.Redelivery, err = b.Redelivery(ctx, source)
 	return err
@@ -111,9 +112,8 @@ func (r *Broker) ask(ctx context.Context, b Subscription, store any) error {
 
 // findConsumer finds the consumer's registration. If no consumer was named, it
 // finds the one that registered the subscription.
-func (r *Broker) findConsumer(ctx context.Context, store any) {
-	s, ok := yekbar.Find[yekbar.OperatorStore](store)
-	if !ok {
+func (r *Broker) findConsumer(ctx context.Context, s yekbar.OperatorStore) {
+	if s == nil {
 		return
 	}
 	all, err := survey.Consumers(ctx, s)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/dbserver"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
@@ -31,8 +32,9 @@ type Patient struct {
 // Examine runs all checks. It never fails: if a question can't be answered, that is
 // a finding too.
 func Examine(ctx context.Context, p Patient) Findings {
-	db, hasSQL := dbadmin.Of(p.Store)
-	e := &examination{Patient: p, DB: db, ctx: ctx}
+	can := abilities.Of(p.Store)
+	db, hasSQL := dbadmin.Of(can.SQL)
+	e := &examination{Patient: p, DB: db, can: can, ctx: ctx}
 	switch {
 	case !hasSQL:
 		e.store()
@@ -87,6 +89,7 @@ type examination struct {
 	Patient
 	dbadmin.DB // zero for a store without SQL
 
+	can           *abilities.Set
 	ctx           context.Context
 	findings      Findings
 	tablesVersion int

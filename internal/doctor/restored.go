@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/survey"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -35,17 +36,15 @@ type Comparison struct {
 
 // Compare looks for the claims of acknowledged messages, as a worker does when it
 // starts.
-func Compare(ctx context.Context, consumer string, source broker.Source, store any) Comparison {
-	positioner, ok1 := source.(broker.Positioner)
-	positions, ok2 := yekbar.Find[yekbar.PositionStore](store)
-	claims, ok3 := yekbar.Find[yekbar.OperatorStore](store)
-	if !ok1 || !ok2 || !ok3 {
+func Compare(ctx context.Context, consumer string, source broker.Source, can *abilities.Set) Comparison {
+	positioner, ok := source.(broker.Positioner)
+	if !ok || can.Positions == nil || can.Operator == nil {
 		return Comparison{}
 	}
-	c := &comparing{Comparison: Comparison{Done: true}, consumer: consumer, claims: claims}
-	stored, _, err := settings.Read(ctx, store)
+	c := &comparing{Comparison: Comparison{Done: true}, consumer: consumer, claims: can.Operator}
+	stored, _, err := settings.Read(ctx, can.Settings)
 	c.OwnKeys = stored[consumer].OwnID || stored[consumer].Scope == settings.OwnScope
-	c.Err = cmp.Or(err, c.compare(ctx, positioner, positions))
+	c.Err = cmp.Or(err, c.compare(ctx, positioner, can.Positions))
 	return c.Comparison
 }
 

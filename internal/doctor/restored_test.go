@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -78,7 +79,7 @@ func TestARestoredDatabaseIsNoticed(t *testing.T) {
 				}
 			}
 			e := &examination{}
-			e.restored(&Broker{Consumer: "c", Compared: Compare(t.Context(), "c", acknowledged{n: 5}, s)})
+			e.restored(&Broker{Consumer: "c", Compared: Compare(t.Context(), "c", acknowledged{n: 5}, abilities.Of(s))})
 			if f := e.findings[0]; f.Level != c.want || !strings.Contains(f.Text, c.text) {
 				t.Errorf("%+v, want %s and %q", f, c.want, c.text)
 			}

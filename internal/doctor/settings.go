@@ -18,8 +18,8 @@ const (
 
 // remembered reports what workers have stored about losses and changed settings.
 func (e *examination) remembered(consumers []yekbar.ConsumerStatus) {
-	store, ok := yekbar.Find[settings.Store](e.Store)
-	if !ok {
+	store := e.can.Settings
+	if store == nil {
 		e.skipped(CheckSettings, "", "this store remembers neither settings nor a restore")
 		return
 	}
@@ -52,8 +52,7 @@ func (e *examination) remembered(consumers []yekbar.ConsumerStatus) {
 }
 
 func (e *examination) rewoundAfterLoss(consumer string, s *settings.Settings) bool {
-	store, _ := yekbar.Find[yekbar.OperatorStore](e.Store)
-	for entry, err := range store.Audit(e.ctx, yekbar.AuditFilter{Consumer: consumer, NoDetail: true, Limit: 1000}) { // newest first
+	for entry, err := range e.can.Operator.Audit(e.ctx, yekbar.AuditFilter{Consumer: consumer, NoDetail: true, Limit: 1000}) { // newest first
 		if err != nil || entry.At.Before(s.LostAt) {
 			break
 		}

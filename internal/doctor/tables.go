@@ -14,8 +14,8 @@ import (
 // version checks the version of the tables, and reports whether this release can
 // read them.
 func (e *examination) version() bool {
-	m, ok := yekbar.Find[yekbar.Migrator](e.Store)
-	if !ok {
+	m := e.can.Migrator
+	if m == nil {
 		return true
 	}
 	if e.Dialect == schema.PostgreSQL {
@@ -65,8 +65,8 @@ func (e *examination) version() bool {
 
 // tables has the store compare its tables with what their version should have.
 func (e *examination) tables() {
-	c, ok := yekbar.Find[yekbar.Checker](e.Store)
-	if !ok {
+	c := e.can.Checker
+	if c == nil {
 		return
 	}
 	err := c.Check(e.ctx)

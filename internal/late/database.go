@@ -17,15 +17,14 @@ import (
 const pingTimeout = 15 * time.Second
 
 // Ping returns nil if the store's database answers. It needs neither Yekbar's tables nor a
-// right to them. A store that is no yekbar.Migrator can't be asked, and passes.
-func Ping(ctx context.Context, store any) error {
-	m, ok := yekbar.Find[yekbar.Migrator](store)
-	if !ok {
+// right to them. If store is nil, nobody can be asked, and it passes.
+func Ping(ctx context.Context, store yekbar.Migrator) error {
+	if store == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
-	_, _, err := m.SchemaVersion(ctx)
+	_, _, err := store.SchemaVersion(ctx)
 	switch sqlerror.StateOrNumber(err) {
 	case "42501", "1142", "1143": // permission denied
 		return nil
@@ -34,7 +33,7 @@ func Ping(ctx context.Context, store any) error {
 }
 
 // AwaitDatabase repeats Ping while the database is down.
-func AwaitDatabase(ctx context.Context, log *slog.Logger, store any) error {
+func AwaitDatabase(ctx context.Context, log *slog.Logger, store yekbar.Migrator) error {
 	var causes warning.Causes
 	for failures := 1; ; failures++ {
 		err := Ping(ctx, store)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/minutes"
 )
 
@@ -97,7 +98,7 @@ func (o *Operator) Activity(ctx context.Context, span time.Duration) (*Activity,
 	if span <= 0 || span > minutes.Keep {
 		return nil, Refused("the span is %v: figures are kept for up to %v", span, minutes.Keep)
 	}
-	store, err := find[yekbar.MinuteStore](o, "keeps no figures of workers")
+	store, err := abilities.Need(o.can.Minutes)
 	if err != nil {
 		return nil, err
 	}

@@ -77,10 +77,7 @@ func oldest[T any](all []T, limit int) []T {
 func seenVersion(h *yekbar.HeldMessage) yekbar.Version { return h.ContentVersion() + h.HoldVersion() }
 
 // knowsHoldVersions reports whether the store is known to check a HoldVersion.
-func (o *Operator) knowsHoldVersions() bool {
-	_, ok := yekbar.Find[yekbar.ReplayStore](o.whole)
-	return ok
-}
+func (o *Operator) knowsHoldVersions() bool { return o.can.Replays != nil }
 
 func newChosen(h *yekbar.HeldMessage, v yekbar.Version) Chosen {
 	return Chosen{ID: h.MessageID, Reason: h.Reason, LastError: lastError(h), version: v, held: heldPlace{h.Position, h.At, h.Message.OrderingKey, h.Ordered}}

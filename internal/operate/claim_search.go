@@ -5,7 +5,6 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
@@ -108,7 +107,7 @@ func (s *claimSearch) candidates(ws []wanted, guesses []string) map[string]ident
 
 // searchKeys returns the keys of the messages' claims.
 func (o *Operator) searchKeys(ctx context.Context, consumer string, ws []wanted) (found map[string]identity, complete bool, err error) {
-	searches, err := newClaimSearches(ctx, o.trail(), consumer)
+	searches, err := newClaimSearches(ctx, o.can.Trail(), consumer)
 	if err != nil {
 		return nil, false, err
 	}
@@ -117,7 +116,7 @@ func (o *Operator) searchKeys(ctx context.Context, consumer string, ws []wanted)
 		return nil, false, err
 	}
 	candidates := searches[0].candidates(slices.Concat(ws, guessed), nil)
-	records, err := o.trail().Records(ctx, consumer, sortedKeys(candidates))
+	records, err := o.can.Trail().Records(ctx, consumer, sortedKeys(candidates))
 	if err != nil {
 		return nil, false, err
 	}
@@ -125,7 +124,7 @@ func (o *Operator) searchKeys(ctx context.Context, consumer string, ws []wanted)
 	for key := range records {
 		found[key] = candidates[key]
 	}
-	if _, jumps := trail.Of(o.whole); jumps && !o.Thorough {
+	if o.can.Links != nil && !o.Thorough {
 		return found, searches[0].Complete, nil
 	}
 	return found, true, o.addAllKeys(ctx, consumer, idsOf(ws), found)
@@ -137,7 +136,7 @@ func (o *Operator) guessHashed(ctx context.Context, consumer string, ws []wanted
 	if !slices.ContainsFunc(idsOf(ws), mayBeHashed) {
 		return nil, nil
 	}
-	s := &storyteller{o: o, reader: o.trail(), story: &Story{}}
+	s := &storyteller{o: o, reader: o.can.Trail(), story: &Story{}}
 	if err := s.readConsumers(ctx); err != nil {
 		return nil, err
 	}
@@ -153,8 +152,8 @@ func (o *Operator) guessHashed(ctx context.Context, consumer string, ws []wanted
 
 // addAllKeys adds the keys that the store finds for IDs. It may read all claims of the consumer.
 func (o *Operator) addAllKeys(ctx context.Context, consumer string, ids []string, found map[string]identity) error {
-	finder, ok := yekbar.Find[yekbar.ClaimFinder](o.whole)
-	if !ok {
+	finder := o.can.Finder
+	if finder == nil {
 		return nil
 	}
 	for _, id := range ids {

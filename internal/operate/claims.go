@@ -52,7 +52,7 @@ func (o *Operator) Claims(ctx context.Context, consumer, id string) (Claims, err
 	case len(all) == 0:
 		return Claims{}, o.noClaim(ctx, c, id)
 	}
-	db, ok := dbadmin.Of(o.whole)
+	db, ok := dbadmin.Of(o.can.SQL)
 	return Claims{all[0], all[1:], id, now, ok && db.HasEntities(ctx, consumer)}, nil
 }
 

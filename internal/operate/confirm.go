@@ -5,13 +5,14 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/settings"
 )
 
 // PlanConfirmIdentity accepts a consumer's changed settings. If subscription is not nil, it
 // also does the work of PlanConfirm.
 func (o *Operator) PlanConfirmIdentity(ctx context.Context, consumer string, subscription *string) (*Plan[Change], error) {
-	s, err := find[settings.Store](o, "doesn't remember the consumers' settings")
+	s, err := abilities.Need(o.can.Settings)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +44,7 @@ func (o *Operator) PlanConfirmIdentity(ctx context.Context, consumer string, sub
 
 // warnOfTopics warns that the claims may not be valid for another subscription.
 func (o *Operator) warnOfTopics(ctx context.Context, c *Change) error {
-	all, _, err := settings.Read(ctx, o.whole)
+	all, _, err := settings.Read(ctx, o.can.Settings)
 	why := map[string]string{settings.TopicScope: "contain the topic (ScopeTopic)", settings.OwnScope: "may contain the topic (Config.Scope)"}[all[c.Consumer].Scope]
 	if why != "" {
 		c.warn("its claims %s: a message that comes under another topic finds no claim, and takes effect again. If the topics differ, let Config.Scope return their old names", why)

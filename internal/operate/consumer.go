@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/words"
@@ -54,7 +55,7 @@ func HowToResume(c yekbar.ConsumerStatus) string {
 
 // PlanConfirm registers another subscription for a consumer.
 func (o *Operator) PlanConfirm(ctx context.Context, consumer, subscription string) (*Plan[Change], error) {
-	s, err := find[yekbar.RegistryStore](o, "doesn't know the consumers' subscriptions")
+	s, err := abilities.Need(o.can.Registry)
 	if err != nil {
 		return nil, err
 	}

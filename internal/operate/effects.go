@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/recovery"
 )
 
@@ -182,13 +183,9 @@ func (o *Operator) withCalls(ctx context.Context, h *yekbar.HeldMessage) (*heldE
 }
 
 func (o *Operator) findCalls(ctx context.Context, name string, ids ...string) (map[string]yekbar.EffectCalls, error) {
-	s, err := o.effectOperator()
+	s, err := abilities.Need(o.can.Calls)
 	if err != nil || len(ids) == 0 {
 		return nil, err
 	}
 	return s.FindCalls(ctx, name, ids)
-}
-
-func (o *Operator) effectOperator() (yekbar.EffectOperator, error) {
-	return find[yekbar.EffectOperator](o, "doesn't support effects")
 }

@@ -18,8 +18,8 @@ type RateWait struct {
 
 // rateWaits returns those of the effects that have no free turn at the moment.
 func (o *Operator) rateWaits(ctx context.Context, effects []string) (waits []RateWait, _ error) {
-	s, ok := yekbar.Find[yekbar.RateStore](o.whole)
-	if !ok {
+	s := o.can.Rates
+	if s == nil {
 		return nil, nil
 	}
 	for _, name := range effects {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 )
 
 // PlanDone settles effects whose calls were made. A worker then makes the change that
@@ -16,7 +17,7 @@ func (o *Operator) PlanDone(ctx context.Context, c Choice, answer []byte) (*Plan
 	if answer != nil && len(c.IDs) != 1 {
 		return nil, Refused("--answer is the answer to one effect: name its ID")
 	}
-	s, err := o.effectOperator()
+	s, err := abilities.Need(o.can.Calls)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +49,7 @@ func (o *Operator) PlanAgain(ctx context.Context, c Choice, a AgainOptions) (*Pl
 	if c.All && (a.NewKey || a.EvenIfAnswered) {
 		return nil, Refused("--new-key and --even-if-answered are for effects that you have looked at: name their IDs")
 	}
-	s, err := o.effectOperator()
+	s, err := abilities.Need(o.can.Calls)
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +156,7 @@ type Assumed struct {
 // PlanRestored records, after a restore of the database, that the calls of held
 // effects may have been made.
 func (o *Operator) PlanRestored(ctx context.Context, effect string) (*Plan[Assumed], error) {
-	s, err := o.effectOperator()
+	s, err := abilities.Need(o.can.Calls)
 	if err != nil {
 		return nil, err
 	}

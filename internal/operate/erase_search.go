@@ -42,7 +42,7 @@ func spotOf(t erasure.Trace) spot { return spot{t.Place, t.Consumer, t.MessageID
 
 func (o *Operator) searchTraces(ctx context.Context, x EraseOptions) (s *eraseSearch, err error) {
 	s = &eraseSearch{EraseOptions: x, o: o, unhashed: map[string]erasure.Name{}, index: map[spot]int{}, content: map[spot]bool{}}
-	if s.eraser, err = erasure.Of(o.whole); err != nil {
+	if s.eraser, err = o.can.Eraser(); err != nil {
 		return nil, err
 	}
 	if s.consumers, err = o.survey.ListConsumers(ctx); err != nil {
@@ -203,7 +203,7 @@ func (s *eraseSearch) reportLeft(ctx context.Context, r *Erased) error {
 	if s.Key != "" {
 		return nil
 	}
-	all, _, err := settings.Read(ctx, s.o.whole)
+	all, _, err := settings.Read(ctx, s.o.can.Settings)
 	if err != nil {
 		return err
 	}

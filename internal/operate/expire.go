@@ -24,7 +24,7 @@ func (o *Operator) PlanExpire(ctx context.Context, x erasure.Expiry) (*Plan[Expi
 	if x.Copies < 0 || x.Dead < 0 || x.Copies == 0 && x.Dead == 0 {
 		return nil, Refused("give --copies, --dead or both a positive age, such as 90d")
 	}
-	e, err := erasure.Of(o.whole)
+	e, err := o.can.Eraser()
 	if err != nil {
 		return nil, err
 	}

@@ -77,7 +77,7 @@ func (o *Operator) choose(ctx context.Context, c Choice, ch heldChange) (*bulk, 
 	if !c.All {
 		return b, o.chooseNamed(ctx, c, ch, b)
 	}
-	if s, ok := yekbar.Find[yekbar.BulkStore](o.whole); ok && ch.doMany != nil && o.knowsHoldVersions() {
+	if s := o.can.Bulk; s != nil && ch.doMany != nil && o.knowsHoldVersions() {
 		b.doMany = func(ctx context.Context, part []Chosen, by yekbar.Actor) ([]string, error) {
 			return ch.doMany(s, ctx, c.Consumer, versionsOf(part), by)
 		}

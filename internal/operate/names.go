@@ -94,7 +94,7 @@ func (o *Operator) held(ctx context.Context, state yekbar.State, consumer, text 
 	if missing == nil || state == "" {
 		return h, err
 	}
-	strays, err := o.trail().Strays(ctx, consumer, maxStrays)
+	strays, err := o.can.Trail().Strays(ctx, consumer, maxStrays)
 	if err != nil {
 		return nil, err
 	}

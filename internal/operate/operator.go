@@ -2,14 +2,16 @@ package operate
 
 import (
 	"context"
-	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/outbox"
 )
 
 // An Operator reads and changes one store.
@@ -20,7 +22,8 @@ type Operator struct {
 	// Commands set it. A page that must answer at once doesn't.
 	Thorough bool
 
-	whole  any // the store with all its optional interfaces; see yekbar.Find
+	can    *abilities.Set
+	box    outbox.Backend // nil: the store has no outbox
 	store  yekbar.OperatorStore
 	survey yekbar.Surveyor // never nil
 }
@@ -28,22 +31,13 @@ type Operator struct {
 // New returns the Operator of a store. A store without an SQL database is assumed to
 // use this machine's clock.
 func New(store any) (*Operator, error) {
-	db, _ := dbadmin.Of(store) // the zero DB has that clock
-	o := &Operator{whole: store, Now: db.Now}
+	can := abilities.Of(store)
+	db, _ := dbadmin.Of(can.SQL) // the zero DB has that clock
+	o := &Operator{Now: db.Now, can: can, survey: can.Survey()}
+	o.box, _ = yekbar.Find[outbox.Backend](store)
 	var err error
-	o.store, err = find[yekbar.OperatorStore](o, "doesn't support operators")
-	o.survey = surveyorOf(store, o.store)
+	o.store, err = abilities.Need(can.Operator)
 	return o, err
-}
-
-// find returns an optional interface of the store. lacks says what the store
-// can't do without it.
-func find[T any](o *Operator, lacks string) (T, error) {
-	t, ok := yekbar.Find[T](o.whole)
-	if !ok {
-		return t, fmt.Errorf("%w: this store %s", yekbar.ErrUnsupported, lacks)
-	}
-	return t, nil
 }
 
 // Known returns the status of a consumer, without the counts of its held messages. If
@@ -101,6 +95,11 @@ func only(kind, name string, all []yekbar.ConsumerStatus) ([]yekbar.ConsumerStat
 	}
 	c, err := named(kind, name, all)
 	return []yekbar.ConsumerStatus{c}, err
+}
+
+// brief lists held messages, newest first, with only their last error.
+func (o *Operator) brief(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar.Head, error] {
+	return o.survey.Heads(ctx, yekbar.HeadFilter{HeldFilter: f, Brief: true})
 }
 
 // checkPage checks the position after which a page begins, and its length.

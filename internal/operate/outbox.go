@@ -166,14 +166,15 @@ func CountOutbox(ctx context.Context, q outbox.Queue, limit int64) (OutboxStats,
 	}, err
 }
 
+var errNoOutbox = fmt.Errorf("%w: this store has no outbox", yekbar.ErrUnsupported)
+
 // outboxQueue returns the outbox's queue as a Q. lacks says what it can't do if it is
 // none.
 func outboxQueue[Q any](o *Operator, lacks string) (q Q, err error) {
-	b, err := find[outbox.Backend](o, "has no outbox")
-	if err != nil {
-		return q, err
+	if o.box == nil {
+		return q, errNoOutbox
 	}
-	q, ok := b.OutboxQueue().(Q)
+	q, ok := o.box.OutboxQueue().(Q)
 	if !ok {
 		err = fmt.Errorf("%w: this store's outbox %s", yekbar.ErrUnsupported, lacks)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
@@ -12,7 +13,7 @@ import (
 // PlanPauseAll pauses all consumers, effects and relays, or ends that pause. It leaves
 // other pauses as they are.
 func (o *Operator) PlanPauseAll(ctx context.Context, paused bool) (*Plan[Change], error) {
-	relays, err := find[recovery.RelayStore](o, "can't pause relays")
+	relays, err := abilities.Need(o.can.RelayPause)
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/wait"
@@ -68,7 +69,7 @@ func (o *Operator) PlanPrune(ctx context.Context, consumer string, p PruneOption
 	if p.Retention < 0 || p.For < 0 || p.Rest < 0 || p.Batch < 1 || p.Batch > 10_000 {
 		return nil, Refused("--retention is %v, --for is %v, --rest is %v, --batch is %d: times can't be negative, and --batch takes 1 to 10000", p.Retention, p.For, p.Rest, p.Batch)
 	}
-	s, err := find[yekbar.RetentionStore](o, "can't prune claims")
+	s, err := abilities.Need(o.can.Retention)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +82,7 @@ func (o *Operator) PlanPrune(ctx context.Context, consumer string, p PruneOption
 		return nil, err
 	}
 	plan.preview = func(ctx context.Context, r *Pruned) (err error) {
-		db, ok := dbadmin.Of(o.whole)
+		db, ok := dbadmin.Of(o.can.SQL)
 		if !ok {
 			return fmt.Errorf("%w: this store can't count claims", yekbar.ErrUnsupported)
 		}
@@ -138,7 +139,7 @@ func (o *Operator) checkRetention(ctx context.Context, consumer string, retentio
 	if retention < shortRetention {
 		warnings = []string{fmt.Sprintf("--retention is only %v (m means minutes; a month is 30d): if the broker delivers an older message again, it is set aside as dead, and not recognised as a duplicate", retention)}
 	}
-	all, _, err := settings.Read(ctx, o.whole)
+	all, _, err := settings.Read(ctx, o.can.Settings)
 	if c := all[consumer].Config; c.KeepsLongerThan(retention) {
 		kept := "for " + c.Retention.String()
 		if c.Retention == yekbar.KeepForever {

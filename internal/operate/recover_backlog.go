@@ -128,12 +128,11 @@ func (b *backlog) diedMeanwhile(ctx context.Context, c yekbar.ConsumerStatus) (b
 }
 
 func (b *backlog) outboxWaits(ctx context.Context) (bool, error) {
-	backend, ok := yekbar.Find[outbox.Backend](b.whole)
-	if !ok {
+	if b.box == nil {
 		return false, nil
 	}
-	stats, err := CountOutbox(ctx, backend.OutboxQueue(), 1)
-	queue, ok := backend.OutboxQueue().(outbox.SurveyQueue)
+	stats, err := CountOutbox(ctx, b.box.OutboxQueue(), 1)
+	queue, ok := b.box.OutboxQueue().(outbox.SurveyQueue)
 	if err != nil || stats.Waiting > 0 || stats.Scheduled == 0 || !ok {
 		return stats.Waiting > 0, err
 	}

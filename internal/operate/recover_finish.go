@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/internal/settings"
@@ -142,7 +143,7 @@ func (x *recoverer) finish(ctx context.Context, r *Recovery, by yekbar.Actor) (e
 	if r.DryRun {
 		return nil
 	}
-	if err := settings.Recovered(ctx, x.whole); err != nil {
+	if err := settings.Recovered(ctx, x.can.Settings); err != nil {
 		return err
 	}
 	s.Stage = recovery.Finished
@@ -206,11 +207,11 @@ func (x *recoverer) markCalls(ctx context.Context, effect string, r *Recovery, b
 // markCall records an unclear call, and adds recovery.Header. If the keys may have changed,
 // a waiting call dies: Config.Repeat and Config.Ask would both use the new key.
 func (x *recoverer) markCall(ctx context.Context, e *heldEffect) error {
-	calls, err := find[recovery.CallStore](x.Operator, "can't mark calls")
+	calls, err := abilities.Need(x.can.CallMarks)
 	if err != nil {
 		return err
 	}
-	holding, err := find[yekbar.HoldingStore](x.Operator, "holds no messages")
+	holding, err := abilities.Need(x.can.Holding)
 	if err != nil {
 		return err
 	}

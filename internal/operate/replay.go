@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/textfile"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
@@ -41,7 +42,7 @@ func (o *Operator) PlanReplay(ctx context.Context, c Choice, r ReplayOptions) (*
 	}
 	replay := o.store.Replay
 	if r.EvenIfApplied {
-		s, err := find[yekbar.RepeatStore](o, "can't replay messages that may have taken effect already")
+		s, err := abilities.Need(o.can.Repeats)
 		if err != nil {
 			return nil, err
 		}

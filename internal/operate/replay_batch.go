@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -29,10 +30,6 @@ func checkBatch(id string) error {
 		return Refused("%.80q is not the ID of a batch, which has 1 to 64 letters, digits, - and _. To list the batches: ", id).Then(Mention("dead progress"))
 	}
 	return nil
-}
-
-func (o *Operator) replayStore() (yekbar.ReplayStore, error) {
-	return find[yekbar.ReplayStore](o, "can't pace, follow or stop a replay")
 }
 
 // A batchReplay replays the messages of a bulk as one batch.
@@ -67,7 +64,7 @@ func (o *Operator) planBatch(ctx context.Context, c Choice, ch heldChange, optio
 // it keeps only the messages that were left over that time. It runs after the messages
 // were read, so that it knows of each replay that has changed them.
 func (r *batchReplay) join(ctx context.Context, b *bulk) error {
-	s, err := r.replayStore()
+	s, err := abilities.Need(r.can.Replays)
 	var found []yekbar.ReplayProgress
 	if err == nil {
 		found, err = s.Replays(ctx, yekbar.ReplayFilter{Batch: r.id})

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
@@ -129,7 +130,7 @@ func (o *Operator) Batches(ctx context.Context, consumer string, limit int) ([]B
 }
 
 func (o *Operator) batches(ctx context.Context, f yekbar.ReplayFilter) ([]Batch, error) {
-	s, err := o.replayStore()
+	s, err := abilities.Need(o.can.Replays)
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
@@ -23,7 +24,7 @@ const (
 // those that are untried then: workers may have taken some since the plan was made, and the
 // replay may have added some.
 func (o *Operator) PlanStop(ctx context.Context, batch string) (*Plan[Changes], error) {
-	s, err := o.replayStore()
+	s, err := abilities.Need(o.can.Replays)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/outbox"
 )
@@ -16,7 +17,7 @@ import (
 // PlanRestore takes discarded messages of a consumer back. With c.All, since selects
 // those that were discarded after a time; see parseSince.
 func (o *Operator) PlanRestore(ctx context.Context, c Choice, since string) (*Plan[Changes], error) {
-	s, err := find[yekbar.RestoreStore](o, "keeps no discarded messages")
+	s, err := abilities.Need(o.can.Restores)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +96,7 @@ func (o *Operator) planRestore(ctx context.Context, c Choice, since string, how 
 		}
 		return err
 	}
-	if s, ok := yekbar.Find[yekbar.BulkStore](o.whole); ok && c.All && c.Consumer != "" { // not the outbox
+	if s := o.can.Bulk; s != nil && c.All && c.Consumer != "" { // not the outbox
 		b.doMany = func(ctx context.Context, part []Chosen, by yekbar.Actor) ([]string, error) {
 			ids := make([]string, len(part))
 			for i, m := range part {
@@ -128,7 +129,7 @@ func (o *Operator) chooseDiscarded(ctx context.Context, c Choice, action, since 
 	if c.HeldAs == "" && c.Error == "" && c.Cause == "" && c.Positions == nil {
 		return o.discardedSince(ctx, c.Consumer, action, from)
 	}
-	s, err := find[yekbar.Surveyor](o, "can't choose discarded messages by their errors")
+	s, err := abilities.Need(o.can.Surveyor)
 	if err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 
 // auditNames returns a consumer's name and its former ones, which the audit log keeps.
 func (o *Operator) auditNames(ctx context.Context, consumer string) (names []string, err error) {
-	if db, ok := dbadmin.Of(o.whole); ok {
+	if db, ok := dbadmin.Of(o.can.SQL); ok {
 		names, err = db.FormerNames(ctx, consumer)
 	}
 	return append(names, consumer), err

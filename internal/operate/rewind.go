@@ -93,7 +93,7 @@ func (o *Operator) PlanRewind(ctx context.Context, consumer string, w RewindOpti
 
 // savedPositions returns how far the workers of a consumer have acknowledged.
 func (o *Operator) savedPositions(ctx context.Context, consumer string) (map[string]string, error) {
-	if s, ok := yekbar.Find[yekbar.PositionStore](o.whole); ok {
+	if s := o.can.Positions; s != nil {
 		return s.Positions(ctx, consumer)
 	}
 	return nil, nil

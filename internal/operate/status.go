@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/outbox"
 )
 
 // aliveFor is how long after its last sign of life a worker is assumed to run. A
@@ -165,11 +164,10 @@ func (o *Operator) Status(ctx context.Context, options StatusOptions) (s Status,
 	o.addFigures(ctx, &s)
 	o.addLastErrors(ctx, s.Consumers)
 	s.Standstills, _ = o.Standstills(ctx) // the doctor reports the error
-	b, ok := yekbar.Find[outbox.Backend](o.whole)
-	if !ok || !options.Outbox {
+	if o.box == nil || !options.Outbox {
 		return s, nil
 	}
-	stats, err := CountOutbox(ctx, b.OutboxQueue(), options.OutboxLimit())
+	stats, err := CountOutbox(ctx, o.box.OutboxQueue(), options.OutboxLimit())
 	if stats != (OutboxStats{}) {
 		s.Outbox = &stats
 	}

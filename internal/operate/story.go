@@ -101,7 +101,7 @@ type Event struct {
 // Story returns the story of a bare ID, or of a claim's whole message_id. If nothing is
 // found, Steps is empty. Don't conclude that there is no claim unless Incomplete is empty too.
 func (o *Operator) Story(ctx context.Context, id string, options StoryOptions) (*Story, error) {
-	s := &storyteller{o: o, reader: o.trail(), story: &Story{ID: id}, byKey: map[nodeKey]*node{}}
+	s := &storyteller{o: o, reader: o.can.Trail(), story: &Story{ID: id}, byKey: map[nodeKey]*node{}}
 	var err error
 	if s.story.Now, err = o.Now(ctx); err != nil {
 		return nil, err
@@ -128,13 +128,6 @@ func (o *Operator) Story(ctx context.Context, id string, options StoryOptions) (
 		}
 	}
 	return s.story, nil
-}
-
-func (o *Operator) trail() trail.Reader {
-	if r, ok := trail.Of(o.whole); ok {
-		return r
-	}
-	return trail.Basic(o.store)
 }
 
 // A storyteller collects the nodes of one story.

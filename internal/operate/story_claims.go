@@ -5,7 +5,6 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
@@ -104,8 +103,8 @@ func (n *node) setRecord(r trail.Record) {
 // searchAll reads all claims of the consumers whose layouts are incomplete, if the options ask
 // for that. In the others it finds messages that are held under another ID than their sender's.
 func (s *storyteller) searchAll(ctx context.Context, options StoryOptions) error {
-	finder, ok := yekbar.Find[yekbar.ClaimFinder](s.o.whole)
-	if !ok {
+	finder := s.o.can.Finder
+	if finder == nil {
 		return nil
 	}
 	for _, c := range s.consumers {

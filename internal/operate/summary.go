@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/outbox"
 )
 
 // bounds are the numbers at which the counts of a consumer stop, so that their cost is bounded.
@@ -111,9 +110,8 @@ func (o *Operator) tally(ctx context.Context, c *yekbar.ConsumerStatus, b bounds
 // OutboxSummary is OutboxStats with each count stopped at 10,000. Without an outbox, the
 // error is yekbar.ErrUnsupported.
 func (o *Operator) OutboxSummary(ctx context.Context) (OutboxStats, error) {
-	b, err := find[outbox.Backend](o, "has no outbox")
-	if err != nil {
-		return OutboxStats{}, err
+	if o.box == nil {
+		return OutboxStats{}, errNoOutbox
 	}
-	return CountOutbox(ctx, b.OutboxQueue(), mostOutgoing)
+	return CountOutbox(ctx, o.box.OutboxQueue(), mostOutgoing)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -41,7 +42,7 @@ func (o *Operator) Versions(ctx context.Context, consumer, name string, limit in
 
 // entities returns ErrNotFound if an entity is named, and has no version.
 func (o *Operator) entities(ctx context.Context, consumer, name string, limit int) (yekbar.EntityStore, []yekbar.StoredEntity, error) {
-	s, err := find[yekbar.EntityStore](o, "keeps no versions of entities")
+	s, err := abilities.Need(o.can.Entities)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/doctor"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/wait"
@@ -186,7 +187,7 @@ func TestPrunedClaimsAreNoLoss(t *testing.T) {
 		},
 		"after the position, which a killed worker has not stored": func(s *site, waiting broker.Delivery) {
 			s.must(waiting.Ack(s.Context()))
-			if c := doctor.Compare(s.Context(), "stock", s.broker.Source("orders"), s.store); c.Missing != "" || !c.OthersHaveClaims {
+			if c := doctor.Compare(s.Context(), "stock", s.broker.Source("orders"), abilities.Of(s.store)); c.Missing != "" || !c.OthersHaveClaims {
 				s.Errorf("doctor finds %+v", c)
 			}
 			s.wantLog(s.run(short), "")

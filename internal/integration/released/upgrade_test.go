@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/doctor"
 	"github.com/yekbar-go/yekbar/internal/integration/drivers"
@@ -275,7 +276,7 @@ func TestRightsToTheNewTablesAreOptional(t *testing.T) {
 			t.Helper()
 			s.exec(strings.Split(strings.TrimSuffix(grants, ";"), ";")...)
 		}
-		admin, _ := dbadmin.Of(user.store)
+		admin, _ := dbadmin.Of(abilities.Of(user.store).SQL)
 		s.must(admin.CheckTables(t.Context(), user.store))
 		grants, err := admin.Grant(t.Context())
 		s.must(err)
@@ -299,7 +300,7 @@ func TestRightsToTheNewTablesAreOptional(t *testing.T) {
 func TestVersion3IsRefused(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, drivers.Named(t, "modernc"), 3)
-	admin, _ := dbadmin.Of(s.store)
+	admin, _ := dbadmin.Of(abilities.Of(s.store).SQL)
 	if err := s.store.Check(t.Context()); !errors.Is(err, yekbar.ErrSchema) || admin.CheckTables(t.Context(), s.store) == nil || s.finding("schema").Level != doctor.Problem {
 		t.Errorf("Check, CheckTables or doctor accepts version 3; Check returned error %v", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/doctor"
 	"github.com/yekbar-go/yekbar/internal/integration/drivers"
@@ -54,7 +55,7 @@ func TestAStoreIsEnoughForTheOperatorsTools(t *testing.T) {
 // askDatabase wants the database of store to have the one claim of the ID "a", and the
 // former name "old".
 func askDatabase(s *sqlTest, store any) {
-	db, ok := dbadmin.Of(store)
+	db, ok := dbadmin.Of(abilities.Of(store).SQL)
 	if !ok {
 		s.Fatalf("%T has no database", store)
 	}

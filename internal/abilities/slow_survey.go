@@ -1,4 +1,4 @@
-package operate
+package abilities
 
 import (
 	"context"
@@ -8,15 +8,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-// surveyorOf returns the store's Surveyor, or one that gets the same answers from whole
-// messages.
-func surveyorOf(whole any, store yekbar.OperatorStore) yekbar.Surveyor {
-	if s, ok := yekbar.Find[yekbar.Surveyor](whole); ok {
-		return s
-	}
-	_, restores := yekbar.Find[yekbar.RestoreStore](whole)
-	return slowSurveyor{store, restores}
-}
+// pageSize is how many whole messages are read from the store at a time.
+const pageSize = 200
 
 // A slowSurveyor is the Surveyor of a store that has none.
 type slowSurveyor struct {
@@ -49,14 +42,14 @@ func (s slowSurveyor) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[
 	return func(yield func(*yekbar.Head, error) bool) {
 		// A store may hold a connection while it lists, and the caller may need it.
 		for all, left := f.HeldFilter, f.Limit; ; {
-			all.Limit = choosePage
+			all.Limit = pageSize
 			var page []*yekbar.Head
 			for h, err := range s.store.Held(ctx, all) {
 				if err != nil {
 					yield(nil, err)
 					return
 				}
-				page, all.After = append(page, headOf(h)), h.Position
+				page, all.After = append(page, HeadOf(h)), h.Position
 			}
 			for _, h := range page {
 				if f.OrderingKey != "" && (!h.Ordered || h.Message.OrderingKey != f.OrderingKey) {
@@ -66,7 +59,7 @@ func (s slowSurveyor) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[
 					return
 				}
 			}
-			if len(page) < choosePage {
+			if len(page) < pageSize {
 				return
 			}
 		}
@@ -109,15 +102,10 @@ func (s slowSurveyor) Discarded(ctx context.Context, consumer string, limit int)
 	return hs, nil
 }
 
-// headOf returns a message without its content.
-func headOf(h *yekbar.HeldMessage) *yekbar.Head {
+// HeadOf returns a message without its content.
+func HeadOf(h *yekbar.HeldMessage) *yekbar.Head {
 	head := &yekbar.Head{HeldMessage: *h, PayloadBytes: len(h.Message.Payload)}
 	head.Message = yekbar.Message{Topic: h.Message.Topic, OrderingKey: h.Message.OrderingKey}
 	head.Raw, head.Fingerprint, head.Version = nil, nil, ""
 	return head
-}
-
-// brief lists held messages, newest first, with only their last error.
-func (o *Operator) brief(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar.Head, error] {
-	return o.survey.Heads(ctx, yekbar.HeadFilter{HeldFilter: f, Brief: true})
 }

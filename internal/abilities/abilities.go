@@ -1,0 +1,118 @@
+// Package abilities finds the optional interfaces of a store. A worker, a relay or an operator
+// calls [Of] once, and gives each of its parts the interface that the part needs.
+//
+// To add an ability, declare its interface in internal/, and give it a field in [Set] and a
+// line in [Of]. Package storetest then fails for each of Yekbar's own stores that lacks it.
+// Pass its arguments as arguments, not in the context.
+//
+// Two kinds of lookups stay outside, because the imports would form a cycle: those of the root
+// package, and the one for outbox.Backend.
+package abilities
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/recovery"
+	"github.com/yekbar-go/yekbar/internal/renewal"
+	"github.com/yekbar-go/yekbar/internal/settings"
+	"github.com/yekbar-go/yekbar/internal/trail"
+	"github.com/yekbar-go/yekbar/store/schema"
+)
+
+// A Set has the abilities of one store. A field is nil if the store lacks the ability.
+type Set struct {
+	// The database.
+	Migrator   yekbar.Migrator
+	Checker    yekbar.Checker
+	Standby    yekbar.StandbyStore
+	Statements yekbar.StatementStore
+	Risks      RiskStore
+	SQL        SQLStore
+
+	// For workers.
+	Holding   yekbar.HoldingStore
+	Attempts  yekbar.AttemptStore
+	Retention yekbar.RetentionStore
+	Registry  yekbar.RegistryStore
+	Positions yekbar.PositionStore
+	Entities  yekbar.EntityStore
+	Minutes   yekbar.MinuteStore
+	Counter   yekbar.HeldCounter
+	Settings  settings.Store
+
+	// For effects.
+	Effects yekbar.EffectStore
+	Calls   yekbar.EffectOperator
+	Rates   yekbar.RateStore
+	Renewal renewal.Store
+
+	// For operators.
+	Operator   yekbar.OperatorStore
+	Finder     yekbar.ClaimFinder
+	Surveyor   yekbar.Surveyor // Set.Survey has a fallback
+	Bulk       yekbar.BulkStore
+	Replays    yekbar.ReplayStore
+	Repeats    yekbar.RepeatStore
+	Restores   yekbar.RestoreStore
+	CallMarks  recovery.CallStore
+	RelayPause recovery.RelayStore
+	Erasure    erasure.Store // Set.Eraser has an error for its lack
+	Links      trail.Store   // Set.Trail has a fallback
+
+	store any // errors name its type
+}
+
+// A RiskStore knows the settings of its database that endanger the guarantees.
+type RiskStore interface {
+	Risks(context.Context) ([]yekbar.Warning, error)
+}
+
+// An SQLStore keeps its tables in an SQL database.
+type SQLStore interface {
+	Database() (*sql.DB, schema.Dialect, schema.Names)
+}
+
+// Of returns the abilities of a store. Each comes from the outermost wrapper that has it, as
+// with [yekbar.Find]. Of calls no method but Unwrap. A nil store has no abilities.
+func Of(store any) *Set {
+	s := &Set{store: store}
+	find(store, &s.Migrator)
+	find(store, &s.Checker)
+	find(store, &s.Standby)
+	find(store, &s.Statements)
+	find(store, &s.Risks)
+	find(store, &s.SQL)
+
+	find(store, &s.Holding)
+	find(store, &s.Attempts)
+	find(store, &s.Retention)
+	find(store, &s.Registry)
+	find(store, &s.Positions)
+	find(store, &s.Entities)
+	find(store, &s.Minutes)
+	find(store, &s.Counter)
+	find(store, &s.Settings)
+
+	find(store, &s.Effects)
+	find(store, &s.Calls)
+	find(store, &s.Rates)
+	find(store, &s.Renewal)
+
+	find(store, &s.Operator)
+	find(store, &s.Finder)
+	find(store, &s.Surveyor)
+	find(store, &s.Bulk)
+	find(store, &s.Replays)
+	find(store, &s.Repeats)
+	find(store, &s.Restores)
+	find(store, &s.CallMarks)
+	find(store, &s.RelayPause)
+	find(store, &s.Erasure)
+	find(store, &s.Links)
+	return s
+}
+
+func find[T any](store any, ability *T) { *ability, _ = yekbar.Find[T](store) }
