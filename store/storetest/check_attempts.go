@@ -179,7 +179,7 @@ func sessionClears[Tx any](e *env[Tx]) {
 		case !errors.Is(err, c.result):
 			e.Fatalf("%s: the attempt returned error %v, want %v", c.id, err, c.result)
 		case !able:
-			e.Skip("the store's sessions do not implement yekbar.AttemptSession")
+			e.lacks("yekbar.AttemptSession")
 		case cleared && c.id == "wrapped":
 			e.Errorf("ClearAttempts returned true for a store that wraps the session's own, want false")
 		}

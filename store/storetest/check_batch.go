@@ -199,7 +199,7 @@ func undoneInBatch[Tx any](e *env[Tx]) {
 			return nil
 		})
 		if !supported {
-			e.Skip("the store's sessions do not implement yekbar.UndoSession")
+			e.lacks("yekbar.UndoSession")
 		}
 		others := 1
 		if !anyUndone { // the store may refuse, and then the whole batch fails

@@ -115,7 +115,7 @@ func restores[Tx any](e *env[Tx]) {
 func outboxRestores[Tx any](e *env[Tx]) {
 	q, ok := e.backend().OutboxQueue().(outbox.RestoreQueue)
 	if !ok {
-		e.Skipf("%T does not implement outbox.RestoreQueue", e.backend().OutboxQueue())
+		e.lacks("outbox.RestoreQueue")
 	}
 	restore := func(id string) func() error {
 		return func() error { return q.Restore(e.ctx, id, someone) }

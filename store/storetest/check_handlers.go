@@ -123,7 +123,7 @@ func sessionShowsMistakes[Tx any](e *env[Tx]) {
 		return err
 	})
 	if errors.Is(err, yekbar.ErrUnsupported) {
-		e.Skip("the store's sessions have no method WatchUse")
+		e.lacks("sessions with the method WatchUse")
 	}
 	e.eachHandler(yekbar.Config{Entity: entityOfWords}, func(c *yekbar.Consumer[Tx]) {
 		for _, payload := range []string{"a 1", "a 1", "b 1", "a 2", "a 1 late", "a 2 ignored", "a 2 tied"} {

@@ -77,7 +77,7 @@ func (e *env[Tx]) row(id string, lanes map[int]outbox.Lane) *outbox.Row {
 func outboxBacklog[Tx any](e *env[Tx]) {
 	q, ok := e.backend().OutboxQueue().(outbox.BacklogQueue)
 	if !ok {
-		e.Skipf("%T is no outbox.BacklogQueue", e.backend().OutboxQueue())
+		e.lacks("outbox.BacklogQueue")
 	}
 	lastPosition := func() int64 {
 		e.Helper()
@@ -185,7 +185,7 @@ func outboxLeases[Tx any](e *env[Tx]) {
 
 func outboxFreeLanes[Tx any](e *env[Tx]) {
 	if !get(e, "Wake", func() (outbox.Woken, error) { return e.backend().OutboxQueue().Wake(e.ctx, allLanes()) }).FreeLanes {
-		e.Skipf("%T does not set Woken.FreeLanes", e.backend().OutboxQueue())
+		e.lacks("Woken.FreeLanes")
 	}
 	want := func(free bool, when string, lanes ...outbox.Lane) {
 		e.Helper()

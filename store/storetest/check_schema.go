@@ -18,7 +18,7 @@ func (e *env[Tx]) migrator() yekbar.Migrator {
 	e.Helper()
 	m, ok := yekbar.Find[yekbar.Migrator](e.Store)
 	if !ok {
-		e.Skip("the store does not implement yekbar.Migrator")
+		e.lacks("yekbar.Migrator")
 	}
 	return m
 }

@@ -189,7 +189,7 @@ func listsDiscarded[Tx any](e *env[Tx]) {
 func surveysOutbox[Tx any](e *env[Tx]) {
 	q, ok := e.backend().OutboxQueue().(outbox.SurveyQueue)
 	if !ok {
-		e.Skipf("%T does not implement outbox.SurveyQueue", e.backend().OutboxQueue())
+		e.lacks("outbox.SurveyQueue")
 	}
 	first := letter("a-1", "a")
 	first.Header.Add("secret", "header")

@@ -36,14 +36,14 @@ func newEnv[Tx any](t testing.TB, f Fixture[Tx], open func(testing.TB) *Instance
 func (e *env[Tx]) need(declared bool, feature string) {
 	e.Helper()
 	if !declared {
-		e.Skipf("the store does not declare Features.%s", feature)
+		e.lacks("Features." + feature)
 	}
 }
 
 // needLockWait skips a check that has two transactions open at the same time.
 func (e *env[Tx]) needLockWait() {
 	e.Helper()
-	e.need(e.features.LockWait, "LockWait, so it may allow only one open transaction")
+	e.need(e.features.LockWait, "LockWait")
 }
 
 const suite = "suite" // the name of the consumer in most checks

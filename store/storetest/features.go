@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"errors"
+	"reflect"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -25,7 +26,7 @@ func optional[T any, Tx any](e *env[Tx]) T {
 	e.Helper()
 	s, ok := yekbar.Find[T](e.Store)
 	if !ok {
-		e.Skipf("the store does not implement %T", new(T))
+		e.lacks(reflect.TypeFor[T]().String())
 	}
 	return s
 }
@@ -65,6 +66,7 @@ func featureChecks[Tx any]() []check[Tx] {
 }
 
 func declaredFeatures[Tx any](e *env[Tx]) {
+	e.wantAllAbilities()
 	f := e.features
 	wantDeclared(e, f.Attempts, "Attempts", func(s yekbar.AttemptStore) error {
 		_, err := s.AddFailure(e.ctx, suite, "m-1", "failure")
