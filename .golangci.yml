@@ -99,7 +99,7 @@ linters:
               desc: use testing, and print what the test got and what it wanted
         library:
           list-mode: lax
-          files: ["!$test", "!**/cmd/**", "!**/internal/**"]
+          files: ["!$test", "!**/cmd/**", "!**/internal/**", "!**/test/**"]
           deny:
             - pkg: log$
               desc: return the error, or report it to the observer; programs log with log/slog

@@ -25,7 +25,7 @@ help: ## Print this list
 	@sed -n 's/^\([a-z][a-z-]*\):.*## \(.*\)$$/\1	\2/p' $(MAKEFILE_LIST) | while IFS='	' read -r name what; do printf '  %-15s %s\n' "$$name" "$$what"; done
 
 bin/services:
-	@$(GO) build -o $@ ./internal/integration/cmd/services
+	@$(GO) build -o $@ ./test/cmd/services
 
 # bin/services ends when its parent process ends. So the lines below call it without a shell in between: its
 # parent is make.
@@ -33,22 +33,22 @@ bin/services:
 SHORT = -short -vet=off -p $(TEST_AT_ONCE) -parallel $(TEST_PARALLEL) -timeout 30m $(TESTFLAGS)
 
 # $(call tested,PATTERNS) returns the packages that have tests, and those that don't exist, at which go test fails.
-tested      = $(shell $(GO) list -e -find -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}' $(1))
-except      = $(filter-out $(call tested,$(2)),$(call tested,$(1)))
-integration = $(addprefix ./internal/integration/,$(1))
+tested = $(shell $(GO) list -e -find -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}' $(1))
+except = $(filter-out $(call tested,$(2)),$(call tested,$(1)))
+# $(call group,FOLDER,NAMES) returns patterns for all packages in a folder of test, the named ones first.
+group  = $(addprefix ./test/$(1)/,$(2) ...)
 
-# Each package is in one of the four lists below, the slowest first. A new one is in PLAIN or in DATABASES.
-SERVERS   = ./internal/integration/... ./examples/orm ./examples/shop
-PLAIN     = $(call except,./cmd/yekbar ./internal/sim ./worker ./webhook ./broker/brokertest work,$(SERVERS))
-BROKERS   = $(call integration,sqlbroker kafka nats recipes redis sqs outbox rabbit mqtt webhook endtoend proxy servers)
-PROGRAM   = $(call integration,install program proof console examples peers cmd/...)
-DATABASES = $(call except,$(call integration,sqlstore pgxstore) $(SERVERS),$(BROKERS) $(PROGRAM))
+# Each package is in one of these four lists, by its folder. The slowest are named, so that they start first.
+DATABASES = $(call tested,$(call group,databases,sqlstore pgxstore) ./test/sim/sqlite ./examples/orm ./examples/shop)
+BROKERS   = $(call tested,$(call group,brokers,sqlbroker kafka nats recipes redis sqs outbox rabbit mqtt) ./test/harness/...)
+PROGRAM   = $(call tested,$(call group,program,install commands proof console) ./test/cmd/...)
+PLAIN     = $(call except,./cmd/yekbar ./test/sim ./worker ./webhook ./broker/brokertest work,$(DATABASES) $(BROKERS) $(PROGRAM))
 
 # make test has five minutes on two cores, and compiling takes half of them. So it has no race detector, no SQLite in C,
-# and compiles only packages with tests. Of SERVERS it runs only BASIC. Each part of -run must match a test.
+# and compiles only packages with tests. Of the lists with servers it runs only BASIC. Each part of -run must match a test.
 STORES = ^TestPgxStoreSuite$$|^TestSQLStoreSuite$$/modernc
 kills  = ^TestProcesses$$/before_COMMIT/$(1)|^TestProcesses$$/after_COMMIT/$(1)|^TestProcesses$$/at_once/$(1)
-BASIC  = $(call integration,pgxstore sqlstore nats sim) -tags nomattn \
+BASIC  = ./test/databases/pgxstore ./test/databases/sqlstore ./test/brokers/nats ./test/sim/sqlite -tags nomattn \
 	-run '$(STORES)|$(call kills,pgxstore)|$(call kills,modernc)|^TestSQLite/modernc|^TestSQLiteSimulation$$'
 
 test: bin/services ## Run the tests without a server, the store suite and the kills, in five minutes (PACKAGES=./worker TESTFLAGS=-v)
@@ -65,7 +65,7 @@ test-brokers: ## Run the short tests of every broker and of the outbox
 test-brokers: STAGE = --only PostgreSQL,MariaDB,MySQL,NATS,Kafka,RabbitMQ,Redis,Mosquitto,ElasticMQ $(or $(PACKAGES),$(BROKERS))
 test-program: ## Run the short tests of the program, the console, the examples, the installation and a release
 test-program: STAGE = --only PostgreSQL,MariaDB,MySQL,NATS,Kafka,RabbitMQ $(or $(PACKAGES),$(PROGRAM))
-test-servers: ## Run these three together, with all servers (PACKAGES=./internal/integration/kafka)
+test-servers: ## Run these three together, with all servers (PACKAGES=./test/brokers/kafka)
 test-servers: STAGE = $(or $(PACKAGES),$(BROKERS) $(PROGRAM) $(DATABASES) -skip '$(STORES)')
 
 # --only names the servers that several packages share. A package starts any other one itself, so all are installed.
@@ -79,16 +79,17 @@ test-databases test-brokers test-program test-servers: bin/services
 # with one, too.
 RACE = -race -cpu 1
 
-# The race detector needs every dependency compiled a second time. The root module has none. The slowest packages come first.
-test-race: bin/services ## Run the short tests of the root module with the race detector (PACKAGES=./worker)
-	bin/services test --only none $(or $(PACKAGES),./worker ./outbox ./...) $(RACE) $(SHORT)
+# The race detector needs every dependency compiled a second time. The root module and the simulation have none.
+# The slowest packages come first.
+test-race: bin/services ## Run the short tests of the root module and the simulation with the race detector (PACKAGES=./worker)
+	bin/services test --only none $(or $(PACKAGES),./test/sim ./worker ./outbox ./...) $(RACE) $(SHORT)
 
 # The folders of PART: its package, and the folder of its tests with real servers.
-LONG = $(patsubst %,./%/...,$(wildcard $(PART) internal/$(PART) store/$(PART) broker/$(PART)broker internal/integration/$(PART) $(if $(filter program,$(PART)),cmd/yekbar)))
+LONG = $(patsubst %,./%/...,$(wildcard $(PART) internal/$(PART) store/$(PART) broker/$(PART)broker test/$(PART) test/*/$(PART) $(if $(filter program,$(PART)),cmd/yekbar)))
 
 test-long: export YEKBAR_TEST_VERSIONS ?= oldest
 test-long: bin/services ## Run all tests, or those of one part (PART=kafka), on the oldest servers, with the race detector; all of them take hours
-	$(if $(PART),$(if $(LONG),,$(error there is no part $(PART); use the name of a folder in internal/integration, or worker, outbox, webhook)))
+	$(if $(PART),$(if $(LONG),,$(error there is no part $(PART); use the name of a folder in test, or worker, outbox, webhook)))
 	bin/services run -- $(GO) test $(RACE) -parallel $(TEST_PARALLEL) -timeout 3h $(TESTFLAGS) $(if $(PART),$(LONG),work)
 
 SEEDS ?= 5000
@@ -97,8 +98,8 @@ SIM    = bin/sim/test -test.v -test.run 'Simulation$$' -test.timeout 0 -without 
 
 # Each core gets a process with its share of the seeds, because a run uses one core.
 sim: ## Run the simulation (SEEDS=50000 FIRST=1 STORE=sqlite WITHOUT=stuck), or repeat one seed (SEED=43 SHOW=m2)
-	@exact=-exact; overlay=$$($(GO) run ./internal/sim/exact "$$($(GO) env GOROOT)" bin/sim) || $(if $(SEED),exit,exact=); \
-	$(GO) test -c -o bin/sim/test -overlay="$$overlay" ./internal/$(if $(filter sqlite,$(STORE)),integration/)sim || exit; \
+	@exact=-exact; overlay=$$($(GO) run ./test/sim/exact "$$($(GO) env GOROOT)" bin/sim) || $(if $(SEED),exit,exact=); \
+	$(GO) test -c -o bin/sim/test -overlay="$$overlay" ./test/sim$(if $(filter sqlite,$(STORE)),/sqlite) || exit; \
 	if [ -n "$(SEED)" ]; then $(SIM) -seed '$(SEED)' -seeds 1 -show '$(SHOW)'; exit; fi; \
 	cores=$$(getconf _NPROCESSORS_ONLN); share=$$(( ($(SEEDS) + cores - 1) / cores )); pids=; status=0; \
 	for first in $$(seq $(FIRST) $$share $$(( $(FIRST) + $(SEEDS) - 1 ))); do $(SIM) -seed $$first -seeds $$share & pids="$$pids $$!"; done; \
@@ -109,10 +110,10 @@ bench: bin/services ## Measure what a claim costs, beside pgbench, with durable 
 
 # It has no timeout, because -rounds and -scale decide how long it takes.
 bench-brokers: ## Measure how many messages a second go from each broker into PostgreSQL (BENCHFLAGS="-brokers nats,kafka -rounds 5 -scale 0.5")
-	$(GO) test -run '^$$' -bench EndToEnd -benchtime 1x -timeout 0 ./internal/integration/endtoend $(BENCHFLAGS)
+	$(GO) test -run '^$$' -bench EndToEnd -benchtime 1x -timeout 0 ./test/brokers/endtoend $(BENCHFLAGS)
 
 bench-memory: ## Measure the memory of workers and a relay with mixed sizes; fails above the example pod's limit (BENCHFLAGS="-brokers nats,relay")
-	$(GO) test -run '^$$' -bench Memory -benchtime 1x -timeout 30m ./internal/integration/endtoend $(BENCHFLAGS)
+	$(GO) test -run '^$$' -bench Memory -benchtime 1x -timeout 30m ./test/brokers/endtoend $(BENCHFLAGS)
 
 # Only PostgreSQL gets durable commits. NATS keeps its default, because publishing is not measured.
 bench-peers: ## Compare with other libraries and hand-written code (BENCHFLAGS=--help)
@@ -125,7 +126,7 @@ bench-peers bench-pairs: bin/services
 # The soak kills its servers, so it never uses one of yours.
 soak: bin/services ## Measure how a shop of three processes recovers from faults, in 20 minutes (BENCHFLAGS=--help)
 	@YEKBAR_TEST_POSTGRES= bin/services install --only PostgreSQL
-	@$(GO) build -o bin/soak ./internal/integration/cmd/soak
+	@$(GO) build -o bin/soak ./test/cmd/soak
 	bin/soak $(BENCHFLAGS)
 
 services: bin/services ## Keep the servers running until Ctrl-C, and print their URLs
@@ -152,7 +153,7 @@ lint-format:
 # go vet finds most uses of the standard library that are newer than a module's Go version. The test finds the rest.
 lint-vet:
 	$(GO) vet work
-	$(GO) test -run GoVersion ./internal/repotest
+	$(GO) test -run GoVersion ./test/repo
 
 # With GOGC=300 it needs more memory and less time.
 lint-golangci: $(GOLANGCI_LINT)
@@ -171,7 +172,7 @@ lint-errortext:
 
 lint-modules:
 	@! grep -n '^require' go.mod || { echo "the root module may use only the standard library; remove these requirements from go.mod"; exit 1; }
-	@sh internal/integration/cmd/pin/alone.sh
+	@sh test/cmd/pin/alone.sh
 	@$(GO) mod download && git diff --exit-code go.work.sum || { echo "go.work.sum has changed; commit it"; exit 1; }
 
 ACTIONLINT_VERSION  := v1.7.12
@@ -184,10 +185,10 @@ vulncheck: ## Look for known vulnerabilities in the code that Yekbar calls; it n
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@$(GOVULNCHECK_VERSION) work
 
 pin: ## Make all modules require the libraries at HEAD, and commit that; users get the required commits
-	@sh internal/integration/cmd/pin/pin.sh commit
+	@sh test/cmd/pin/pin.sh commit
 
 release: ## Write a version into the modules and the changelog, commit, and tag each public module (VERSION=v0.3.0)
-	@sh internal/integration/cmd/pin/release.sh "$$VERSION"
+	@sh test/cmd/pin/release.sh "$$VERSION"
 
 # The exported API must stay compatible with the release. The first command tests the check itself: it must find
 # changes that break users' programs.
@@ -196,8 +197,8 @@ APIDIFF         := $(CURDIR)/bin/apidiff-$(APIDIFF_VERSION)
 
 .PHONY: lint-api
 lint-api: $(APIDIFF)
-	YEKBAR_APIDIFF=$(APIDIFF) $(GO) test ./internal/integration/cmd/apicheck
-	$(GO) run ./internal/integration/cmd/apicheck -apidiff $(APIDIFF) -cache $(CURDIR)/bin
+	YEKBAR_APIDIFF=$(APIDIFF) $(GO) test ./test/cmd/apicheck
+	$(GO) run ./test/cmd/apicheck -apidiff $(APIDIFF) -cache $(CURDIR)/bin
 	$(GO) test -run Released ./cmd/yekbar # flags, URL options, exit statuses
 
 $(APIDIFF):

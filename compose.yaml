@@ -1,5 +1,5 @@
 # Containers for the tests, for machines where the servers can't be installed. The
-# program internal/integration/cmd/services starts them, with a new password and
+# program test/cmd/services starts them, with a new password and
 # on free ports of 127.0.0.1. Don't use these settings in production: for speed,
 # commits don't survive a power cut.
 services:

@@ -11,7 +11,7 @@ import (
 
 // Orders over HTTP, in an SQL database. docs/http-idempotency.md shows this code.
 func Example_sql() {
-	_ = addOrders // it needs a database, like the tests in internal/integration
+	_ = addOrders // it needs a database, like the tests in test/databases
 }
 
 func addOrders(mux *http.ServeMux, store *sqlstore.Store) (run func(context.Context) error, err error) {

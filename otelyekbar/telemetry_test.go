@@ -29,8 +29,8 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-// The tests with brokers are in internal/integration/endtoend, and those with Prometheus
-// in internal/integration/examples.
+// The tests with brokers are in test/brokers/endtoend, and those with Prometheus
+// in test/program/examples.
 
 func must[T any](v T, err error) T {
 	if err != nil {

@@ -30,7 +30,7 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-// Each process of internal/sim is a service, too. That tries it with outages and kills.
+// Each process of test/sim is a service, too. That tries it with outages and kills.
 
 type tx = *memstore.Tx
 

@@ -15,7 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/yekbartest"
 )
 
-// These tests use memstore. Those with SQL are in internal/integration/proof.
+// These tests use memstore. Those with SQL are in test/program/proof.
 
 type (
 	tx       = *memstore.Tx

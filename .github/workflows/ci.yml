@@ -45,4 +45,4 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
-      - run: sh internal/integration/cmd/pin/pin.sh check
+      - run: sh test/cmd/pin/pin.sh check

@@ -13,7 +13,7 @@ import (
 )
 
 // TestEveryReply checks each reply code in each phase. None may end a worker that has
-// worked before. internal/integration/rabbit makes a server send the usual ones.
+// worked before. test/brokers/rabbit makes a server send the usual ones.
 func TestEveryReply(t *testing.T) {
 	passes := []int{amqp.ConnectionForced, amqp.FrameError, amqp.ChannelError, amqp.UnexpectedFrame, amqp.ResourceError, amqp.InternalError}
 	noFaultOfAMessage := append([]int{amqp.InvalidPath, amqp.AccessRefused, amqp.ResourceLocked, amqp.NotAllowed}, passes...)

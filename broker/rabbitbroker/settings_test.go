@@ -10,7 +10,7 @@ import (
 )
 
 // This file has what depends on the server's version, also for versions that the tests
-// can't start. internal/integration/rabbit has the rest.
+// can't start. test/brokers/rabbit has the rest.
 
 func TestArguments(t *testing.T) {
 	c := SourceConfig{

@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 }
 
 // long skips a test in make test. make test-servers runs the same demo with real
-// servers, in internal/integration/program.
+// servers, in test/program/commands.
 func long(t *testing.T) {
 	t.Helper()
 	if testing.Short() {

@@ -10,7 +10,7 @@ import (
 // Each entry of testdata has a mistake, its stored error, and its cause. They come from real
 // servers. Read the difference after you have recorded them again:
 //
-//	go test ./internal/integration/console -run CommonMistakes -record
+//	go test ./test/program/console -run CommonMistakes -record
 func TestErrorsOfRealDrivers(t *testing.T) {
 	for _, driver := range []string{"pgxstore", "pgx", "pq", "mariadb", "mysql"} {
 		table, err := os.ReadFile(filepath.Join("testdata", driver+".txt"))

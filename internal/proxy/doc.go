@@ -16,5 +16,5 @@
 // any protocol. [Proxy.SetLatency] puts the server across a network, for benchmarks.
 //
 // Our tests, bench/peers, yekbar verify and yekbar demo use it; libraries must not. Its
-// tests with real servers are in internal/integration/proxy.
+// tests with real servers are in test/brokers/proxy.
 package proxy

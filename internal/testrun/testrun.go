@@ -1,4 +1,4 @@
-// Package testrun connects tests with the program that runs them, internal/integration/cmd/services.
+// Package testrun connects tests with the program that runs them, test/cmd/services.
 //
 // That program gives a failed test one second try if it has used a real server, and has
 // printed nothing but time limits and notes. Every other failure is final.

@@ -14,7 +14,7 @@ import (
 // The outbox, as in docs/outbox.md. Messages that a handler adds are published only
 // if its transaction commits.
 func Example_outbox() {
-	_, _ = newAccept, relay // they need a database and a broker, like the tests in internal/integration
+	_, _ = newAccept, relay // they need a database and a broker, like the tests in test/databases
 }
 
 func newAccept(store *pgxstore.Store) (yekbar.Handler[pgx.Tx], error) {

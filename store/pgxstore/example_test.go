@@ -15,7 +15,7 @@ import (
 // The first consumer of the README. Each program writes its own takeStock; the
 // rest is always the same.
 func Example() {
-	_ = run // it needs a database and a broker, like the tests in internal/integration
+	_ = run // it needs a database and a broker, like the tests in test/databases
 }
 
 func takeStock(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error {

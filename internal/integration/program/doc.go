@@ -1,3 +1,0 @@
-// Package program builds the program yekbar and runs it as its users do, with
-// real servers. Some tests kill the servers meanwhile.
-package program

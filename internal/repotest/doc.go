@@ -1,3 +1,0 @@
-// Package repotest has only tests. They check the repository itself: that the documents
-// fit the code, and that each package imports only what docs/architecture.md allows.
-package repotest

@@ -1,0 +1,223 @@
+package nats
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+// clusterTimeout limits each wait. An election takes up to ten seconds.
+const clusterTimeout = time.Minute
+
+// eventually waits until ok returns no error.
+func eventually(t *testing.T, what string, ok func() error) {
+	t.Helper()
+	tick := time.NewTicker(50 * time.Millisecond)
+	defer tick.Stop()
+	err := ok()
+	for end := time.Now().Add(clusterTimeout); err != nil; err = ok() {
+		if time.Now().After(end) {
+			t.Fatalf("%s: not within %v: %v", what, clusterTimeout, err)
+		}
+		<-tick.C
+	}
+}
+
+// TestClusterLosesServers kills the leader of a stream with three replicas, and then the
+// leader of its consumer, while messages are published and consumed. No message may be lost,
+// take effect twice, or fail as unroutable.
+func TestClusterLosesServers(t *testing.T) {
+	servers.Long(t)
+	t.Parallel()
+	all := servers.StartNATSCluster(t, 3)
+	byName, hosts := map[string]*servers.Server{}, []string{}
+	for i, s := range all {
+		byName[fmt.Sprintf("yekbar%d", i+1)] = s
+		hosts = append(hosts, strings.TrimPrefix(s.URL(), "nats://"))
+	}
+	url := "nats://" + strings.Join(hosts, ",")
+	js := connectNATS(t, url)
+	name := servers.UniqueName("orders")
+	config := natsbroker.SourceConfig{Stream: name, Durable: "inventory", AckWait: 2 * time.Second}
+	eventually(t, "a stream of three replicas", func() error {
+		return natsbroker.EnsureStream(t.Context(), js, jetstream.StreamConfig{Name: name, Subjects: []string{name}, Replicas: 3})
+	})
+	eventually(t, "its consumer", func() error { return natsbroker.EnsureConsumer(t.Context(), js, config) })
+
+	source, err := natsbroker.OpenSource(t.Context(), url+"/"+name+"/inventory")
+	if err != nil {
+		t.Fatal(err)
+	}
+	publisher, err := natsbroker.OpenPublisher(t.Context(), url+"/"+name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	effects := &effects{of: map[string]int{}}
+	consumer, err := yekbar.NewConsumer("inventory", memstore.New(), func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
+		effects.add(m.ID)
+		return nil
+	}, yekbar.Config{Retention: yekbar.KeepForever})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w, err := worker.New(source, consumer, worker.Config{Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() { ended <- w.Run(ctx) }()
+
+	published := make(chan int, 1)
+	stopPublishing := make(chan struct{})
+	go func() { published <- publishUntil(t, publisher, name, stopPublishing) }()
+
+	for _, leader := range []func() (string, error){
+		func() (string, error) {
+			s, err := js.Stream(t.Context(), name)
+			if err != nil {
+				return "", err
+			}
+			return s.CachedInfo().Cluster.Leader, nil
+		},
+		func() (string, error) {
+			c, err := js.Consumer(t.Context(), name, "inventory")
+			if err != nil {
+				return "", err
+			}
+			return c.CachedInfo().Cluster.Leader, nil
+		},
+	} {
+		more := effects.len() + 200
+		eventually(t, "messages take effect", func() error { return effects.reach(more) })
+		var victim *servers.Server
+		eventually(t, "a leader", func() error {
+			is, err := leader()
+			if victim = byName[is]; err == nil && victim == nil {
+				err = errors.New("there is none")
+			}
+			return err
+		})
+		if err := victim.Kill(); err != nil {
+			t.Fatal(err)
+		}
+		more = effects.len() + 200
+		eventually(t, "messages take effect without the server", func() error { return effects.reach(more) })
+		if err := victim.Restart(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	close(stopPublishing)
+	n := <-published
+	eventually(t, "all messages take effect", func() error { return effects.reach(n) })
+	eventually(t, "all are acknowledged", func() error {
+		c, err := js.Consumer(t.Context(), name, "inventory")
+		if err != nil {
+			return err
+		}
+		if i := c.CachedInfo(); i.NumAckPending > 0 || i.NumPending > 0 {
+			return fmt.Errorf("%d are not acknowledged, %d not delivered", i.NumAckPending, i.NumPending)
+		}
+		return nil
+	})
+	cancel()
+	if err := errors.Join(<-ended, source.Close(t.Context()), publisher.Close(t.Context())); err != nil {
+		t.Error(err)
+	}
+	effects.check(t, n)
+	t.Logf("%d messages; %+v", n, w.Stats())
+}
+
+// publishUntil publishes batches until stop is closed. It repeats each batch until it is
+// confirmed, and returns the number of messages.
+func publishUntil(t *testing.T, p broker.Publisher, topic string, stop <-chan struct{}) int {
+	n := 0
+	for {
+		select {
+		case <-stop:
+			return n
+		case <-t.Context().Done():
+			return n
+		default:
+		}
+		ms := make([]*yekbar.Message, 20)
+		for i := range ms {
+			ms[i] = &yekbar.Message{ID: fmt.Sprintf("m-%d", n+i), Topic: topic}
+		}
+		n += len(ms)
+		for end := time.Now().Add(clusterTimeout); len(ms) > 0; {
+			err := p.Publish(t.Context(), ms)
+			if err == nil {
+				break
+			}
+			if !errors.Is(err, broker.ErrOutage) || errors.Is(err, broker.ErrUnroutable) || time.Now().After(end) {
+				t.Errorf("publishing: %v", err)
+				return n
+			}
+			var part *broker.PublishError
+			if errors.As(err, &part) {
+				var rest []*yekbar.Message
+				for i, m := range ms {
+					if _, failed := part.Failed[i]; failed {
+						rest = append(rest, m)
+					}
+				}
+				ms = rest
+			}
+			<-time.After(50 * time.Millisecond)
+		}
+		<-time.After(20 * time.Millisecond)
+	}
+}
+
+// effects counts how often each message took effect.
+type effects struct {
+	mu sync.Mutex
+	of map[string]int
+}
+
+func (e *effects) add(id string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.of[id]++
+}
+
+func (e *effects) len() int {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return len(e.of)
+}
+
+func (e *effects) reach(n int) error {
+	if have := e.len(); have < n {
+		return fmt.Errorf("%d messages took effect, want %d", have, n)
+	}
+	return nil
+}
+
+func (e *effects) check(t *testing.T, n int) {
+	t.Helper()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for i := range n {
+		id := fmt.Sprintf("m-%d", i)
+		if k := e.of[id]; k != 1 {
+			t.Errorf("%s took effect %d times", id, k)
+		}
+	}
+}

@@ -1,0 +1,77 @@
+package recipes
+
+import (
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/riverqueue/river/riverdriver/riverpgxv5"
+	"github.com/riverqueue/river/rivermigrate"
+
+	"github.com/yekbar-go/yekbar/store/pgxstore"
+	"github.com/yekbar-go/yekbar/test/harness/drivers"
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+)
+
+func TestRecipes(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		recipe, driver string
+		long           bool
+	}{
+		{"Watermill on NATS", "pgx", false},
+		{"Watermill on Redis", "pgx", false},
+		{"Process", "pgx", false},
+		{"ClaimTx", "pgx", false},
+		{"ClaimTx", "mysql", true},
+		{"ClaimTx", "modernc", true},
+		{"inbox", "modernc", true},
+	} {
+		t.Run(c.recipe+"/"+c.driver, func(t *testing.T) {
+			if c.long {
+				servers.Long(t)
+			}
+			t.Parallel()
+			newSite(t, drivers.Named(t, c.driver), c.recipe).endure()
+		})
+	}
+}
+
+func TestRiverGetsOneJobForEachMessage(t *testing.T) {
+	servers.Long(t)
+	t.Parallel()
+	s := newSite(t, drivers.Named(t, "pgx"), "River")
+	pool := must(pgxstore.Open(t.Context(), s.DSN))
+	defer pool.Close()
+	must(must(rivermigrate.New(riverpgxv5.New(pool), nil)).Migrate(t.Context(), rivermigrate.DirectionUp, nil))
+	s.endure()
+	if got, want := s.count("river_job"), s.count("stock"); got != want {
+		t.Errorf("River has %d jobs, want %d", got, want)
+	}
+}
+
+// The loss is a race between the acknowledgement and the closing connection.
+func TestWatermillLosesAMessageWithoutManualAck(t *testing.T) {
+	servers.Long(t)
+	t.Parallel()
+	s := newSite(t, drivers.Named(t, "pgx"), "Watermill without ManualAck")
+	for range 5 {
+		s.interrupt(servers.UniqueName("tea"), "before", syscall.SIGTERM)
+	}
+	s.settle(s.start(s.Recipe, ""))
+	if s.count("stock WHERE units > 0") == 0 {
+		t.Error("nothing was lost, so the shutdown of these tests shows nothing")
+	}
+}
+
+// The package test/repo compares the other code with the manual. This loop also has a copy in
+// an example, with which that test is content.
+func TestTheLoopIsTheManuals(t *testing.T) {
+	text := func(file string) string { return strings.ReplaceAll(string(must(os.ReadFile(file))), "\t", "") }
+	_, section, _ := strings.Cut(text("../../../docs/consume.md"), "## Without a worker")
+	_, code, _ := strings.Cut(section, "```go\n")
+	if code, _, _ = strings.Cut(code, "```"); code == "" || !strings.Contains(text("process_test.go"), code) {
+		t.Errorf("the tests don't run this code:\n%s", code)
+	}
+}

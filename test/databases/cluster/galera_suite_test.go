@@ -1,0 +1,63 @@
+package cluster_test
+
+import (
+	"database/sql"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/store/storetest"
+	"github.com/yekbar-go/yekbar/test/harness/drivers"
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+)
+
+// needLocks are the checks that expect a transaction to wait for another one. Across nodes
+// it doesn't wait, and one of the two fails with a transient error. So these run on one node,
+// and the other subtests of TestGalera show the same rules across nodes.
+var needLocks = []string{
+	"Claim.Wait limits the wait for a copy in flight",
+	"a claim in a caller's own transaction makes other deliveries wait",
+	"effects: of two transactions that plan the same ID, one waits",
+	"effects: ordered effects keep the order of the calls and of the commits",
+	"if a copy in flight commits, a waiting copy is a duplicate",
+	"if a copy in flight commits, five waiting copies are duplicates",
+	"a rename with PauseFirst misses no open claim",
+	"Hold waits for an attempt in flight",
+	"an operator's change waits for an attempt in flight",
+	"effects: a call begins only while the message is parked",
+	"if the context ends, the wait for a copy in flight ends",
+	"statements: a delivery waits for a copy in flight",
+	"outbox: adding in order waits for other transactions of the key",
+	// No subtest shows these two across nodes.
+	"replays: a stop leaves out messages that workers still handle",
+	"a message waits for a running one of its entity, at no cost",
+}
+
+// needsOneCounter expects that the first of two open transactions gets the lower position.
+// Each node counts by itself until COMMIT, and the outbox promises no order in that case.
+const needsOneCounter = "outbox: a lower position that commits later is found"
+
+// testSuite runs the suite of all stores with a pool whose connections go to all nodes.
+func (g galera) testSuite(t *testing.T) {
+	servers.Long(t)
+	d := drivers.Named(t, "mysql")
+	storetest.Run(t, storetest.Fixture[*sql.Tx]{Dialect: "mariadb", New: func(t testing.TB) *storetest.Instance[*sql.Tx] {
+		url := g.newDatabase(t)
+		name := strings.ReplaceAll(path.Base(t.Name()), "_", " ")
+		oneNode := slices.Contains(needLocks, name) || name == needsOneCounter
+		if oneNode {
+			url = g.on(len(t.Name())%len(g.nodes), url)
+		}
+		dsn := drivers.MariaDSN(t, url) + "&wsrep_sync_wait=1" // for the suite's own statements
+		db := d.Open(t, dsn, true)
+		db.SetMaxOpenConns(8)
+		db.SetMaxIdleConns(0) // each transaction goes to the next node
+		instance := d.Instance(t, db, dsn, sqlstore.Config{})
+		if !oneNode {
+			instance.Blocked = nil
+		}
+		return instance
+	}})
+}

@@ -1,0 +1,144 @@
+// Package keys_test tests and measures how parked messages with many ordering keys drain.
+package keys_test
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
+	"github.com/yekbar-go/yekbar/store/pgxstore"
+	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/drivers"
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+)
+
+func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
+
+const consumer = "shop"
+
+// A site is a store with a new database. It fills the tables in SQL, which is much faster.
+type site struct {
+	testing.TB
+	store   yekbar.Store[any]
+	holding yekbar.HoldingStore
+	db      *sql.DB // has the store's connections
+	dialect schema.Dialect
+	filled  int // how many messages
+}
+
+// newSite opens pgxstore, or sqlstore with the driver of this name.
+func newSite(t testing.TB, name string, conns int) *site {
+	s := &site{TB: t}
+	if name == "pgxstore" {
+		c, err := pgxpool.ParseConfig(servers.PostgreSQL(t))
+		s.must(err)
+		c.MaxConns = int32(conns)
+		pool, err := pgxpool.NewWithConfig(t.Context(), c)
+		s.must(err)
+		t.Cleanup(pool.Close)
+		s.store = anyTx(pgxstore.New(pool, pgxstore.Config{}))
+	} else {
+		d := drivers.Named(t, name)
+		var c sqlstore.Config
+		if conns == 1 && d.Dialect == sqlstore.SQLite {
+			c.AllowUnguarded = "the guard would hide SQLite's counters"
+		}
+		db := d.Open(t, d.DSN(t), c.AllowUnguarded == "")
+		db.SetMaxOpenConns(conns)
+		db.SetMaxIdleConns(conns)
+		s.store = anyTx(sqlstore.New(db, d.Dialect, c))
+	}
+	s.holding, _ = yekbar.Find[yekbar.HoldingStore](s.store)
+	common, _ := yekbar.Find[*sqlstore.Store](s.store)
+	s.db, s.dialect, _ = common.Database()
+	s.must(common.Migrate(t.Context()))
+	rows := make([]string, 1000)
+	for n := range rows {
+		rows[n] = fmt.Sprintf("(%d)", n)
+	}
+	s.exec("CREATE TABLE numbers (n INTEGER PRIMARY KEY)")
+	s.exec("INSERT INTO numbers (n) VALUES " + strings.Join(rows, ", "))
+	return s
+}
+
+func anyTx[Tx any](s yekbar.Store[Tx]) yekbar.Store[any] {
+	return yekbar.MapTx(s, func(_ context.Context, tx Tx) (any, error) { return tx, nil }, func(tx any) (Tx, error) { return tx.(Tx), nil })
+}
+
+func (s *site) must(err error) {
+	if s.Helper(); err != nil {
+		s.Fatal(err)
+	}
+}
+
+func (s *site) exec(text string) {
+	s.Helper()
+	_, err := s.db.ExecContext(s.Context(), sqltext.Statement(s.dialect, schema.Names{}, text))
+	s.must(err)
+}
+
+// The years in which a batch is due.
+const (
+	oldest = 2001
+	old    = 2002
+	notDue = 2200
+	dead   = 0
+)
+
+// A batch is n held messages, which are due a millisecond after each other.
+type batch struct {
+	name string // their IDs begin with it
+	n    int
+	key  string // SQL for the ordering key of message i, counted from 0; "": they keep no order
+	year int
+}
+
+// fill inserts held messages, and their claims if asked to.
+func (s *site) fill(claims bool, batches ...batch) {
+	for _, b := range batches {
+		key, state, hash := b.key, "'parked'", "NULL"
+		due := map[schema.Dialect]string{
+			schema.PostgreSQL: "timestamptz '%d-01-01Z' + (i + %d) * interval '1 ms'",
+			schema.MariaDB:    "TIMESTAMP '%d-01-01 00:00:00' + INTERVAL (i + %d) * 1000 MICROSECOND",
+			schema.SQLite:     "strftime('%%Y-%%m-%%dT%%H:%%M:%%fZ', '%d-01-01', ((i + %d) / 1000.0) || ' seconds')",
+		}[s.dialect]
+		if due = fmt.Sprintf(due, b.year, s.filled); b.year == dead {
+			due, state = "NULL", "'dead'"
+		}
+		if key == "" {
+			key = "''"
+		} else {
+			hash = fmt.Sprintf(map[schema.Dialect]string{
+				schema.PostgreSQL: "substr(sha256(convert_to(%s, 'UTF8')), 1, 16)",
+				schema.MariaDB:    "UNHEX(LEFT(SHA2(%s, 256), 32))",
+				schema.SQLite:     "hash_key(%s)",
+			}[s.dialect], key)
+		}
+		id := fmt.Sprintf("CONCAT('%s-', i + %d)", b.name, s.filled)
+		from := fmt.Sprintf(" FROM (SELECT a.n * 1000 + b.n AS i FROM numbers a, numbers b WHERE a.n * 1000 < %d) x WHERE i < %[1]d ORDER BY i", b.n)
+		s.exec("INSERT INTO {held_messages} (consumer_name, message_id, event_id, state, due_at, ordering_key, ordered, key_hash, " +
+			"reason, attempts, errors, topic, event_source, event_type, event_subject, headers) SELECT " +
+			strings.Join([]string{"'" + consumer + "'", id, id, state, due, key, fmt.Sprint(b.key != ""), hash}, ", ") +
+			", 'planned', 0, '[]', 'orders', '', '', '', '[]'" + from)
+		if claims {
+			s.exec("INSERT INTO {processed_messages} (consumer_name, message_id, state) SELECT '" + consumer + "', " + id + ", " + state + from)
+		}
+		s.filled += b.n
+	}
+}
+
+func (s *site) analyze() {
+	s.exec(map[schema.Dialect]string{
+		schema.PostgreSQL: "VACUUM ANALYZE {held_messages}, {processed_messages}",
+		schema.MariaDB:    "ANALYZE TABLE {held_messages}, {processed_messages}",
+		schema.SQLite:     "ANALYZE",
+	}[s.dialect])
+}

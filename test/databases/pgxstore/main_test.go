@@ -1,0 +1,11 @@
+// Package pgxstore_test tests pgxstore with real servers.
+package pgxstore_test
+
+import (
+	"os"
+	"testing"
+
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+)
+
+func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }

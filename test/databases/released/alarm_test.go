@@ -1,0 +1,103 @@
+package released
+
+import (
+	"fmt"
+	"slices"
+	"syscall"
+	"testing"
+
+	"github.com/yekbar-go/yekbar/internal/doctor"
+	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/test/harness/drivers"
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+)
+
+const pausesEffect = "an effect is paused until you run yekbar recover"
+
+// onEachVersion runs a test with a new firm on each database, with tables of version 6 and
+// with the present ones.
+func onEachVersion(t *testing.T, run func(f *firm)) {
+	for _, version := range []int{6, schema.Version} {
+		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
+			t.Parallel()
+			onEachDatabase(t, func(t *testing.T, d drivers.Driver) { run(newFirm(t, d, version)) })
+		})
+	}
+}
+
+// outdatedBackup makes a backup with waiting calls. Then it migrates, makes these calls, and
+// handles more orders.
+func (f *firm) outdatedBackup(program string) servers.Backup {
+	f.Helper()
+	f.leaveCallsWaiting(program)
+	backup := servers.Dump(f.T, f.url)
+	f.must(f.store.Migrate(f.Context()))
+	p := f.launch(program).works()
+	f.wantExact()
+	p.stop()
+	return backup
+}
+
+// wantAlarm checks that doctor reports the loss, and that a program repeats none of the calls
+// for the first orders.
+func (f *firm) wantAlarm(program string, orders int) {
+	f.Helper()
+	check := doctor.CheckLoss
+	if f.number("SELECT version FROM {schema_version}") == 6 { // these tables store only the pause
+		check = "restore"
+	}
+	if all := f.complaints(); !slices.ContainsFunc(all, func(x doctor.Finding) bool { return x.Check == check && x.Level == doctor.Problem }) {
+		f.Errorf("doctor has no problem in the check %q: %v", check, all)
+	}
+	f.config.Consumer, f.config.NoCalls = nil, false
+	f.launch(program).logs("paused").stop("paused", "restored")
+	if f.number("SELECT COUNT(*) FROM {held_messages} WHERE consumer_name = 'charge' AND state = 'parked'") == 0 {
+		f.Error("no call waits")
+	}
+	f.wantChargedOnce(orders)
+}
+
+func TestARealRestoreRaisesTheAlarmAtTheStart(t *testing.T) {
+	t.Parallel()
+	onEachVersion(t, func(f *firm) {
+		f.restore(f.outdatedBackup(current))
+		f.launch(current).fails(pausesEffect)
+		f.wantAlarm(current, f.orders)
+	})
+}
+
+func TestARealRestoreRaisesTheAlarmInARunningWorker(t *testing.T) {
+	servers.Long(t)
+	t.Parallel()
+	onEachVersion(t, func(f *firm) {
+		if f.dialect == schema.SQLite {
+			f.Skip("an open file can't be replaced")
+		}
+		backup := f.outdatedBackup(current)
+		charged := f.orders
+		f.config.NoCalls = true
+		p := f.launch(current).books()
+		f.untilAcknowledged()
+		f.must(p.Signal(syscall.SIGSTOP)) // so that it sees no half-restored tables
+		f.restore(backup)
+		f.must(p.Signal(syscall.SIGCONT))
+		p.fails(pausesEffect)
+		f.wantAlarm(current, charged)
+	})
+}
+
+func TestALossyFailoverRaisesTheAlarm(t *testing.T) {
+	servers.Long(t)
+	t.Parallel()
+	f, primary, standby := withStandby(t)
+	f.leaveCallsWaiting(current)
+	standby.CatchUp(t)
+	standby.Cut(t)
+	p := f.launch(current).works()
+	f.wantExact()
+	f.must(primary.Kill())
+	standby.Promote(t)
+	f.site = siteAt(t, f.driver, f.url)
+	p.fails(pausesEffect)
+	f.wantAlarm(current, f.orders)
+}

@@ -1,0 +1,335 @@
+package released
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/dbadmin"
+	"github.com/yekbar-go/yekbar/internal/doctor"
+	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/drivers"
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+)
+
+var onServers = []string{"pgx", "mysql", "MySQL"}
+
+// longOnMariaDB is for tests that sit through several waits for a lock, of a second each.
+func longOnMariaDB(t *testing.T, d drivers.Driver) {
+	if d.Dialect == sqlstore.MariaDB {
+		servers.Long(t)
+	}
+}
+
+// buildsIndex returns a part of the statement that builds the index of held_messages.
+func (s *site) buildsIndex() string {
+	if s.dialect == schema.MariaDB {
+		return "ADD INDEX `dead`"
+	}
+	return "CREATE INDEX"
+}
+
+// This release's worker and relay run on tables of version 4, and while these are migrated.
+func TestWorkGoesOnDuringTheMigration(t *testing.T) {
+	t.Parallel()
+	drivers.These(t, append(onServers, "modernc"), func(t *testing.T, d drivers.Driver) {
+		longOnMariaDB(t, d)
+		upgrade(newSite(t, d, 4), "", d.SQL, 1000)
+	})
+}
+
+// So do the workers and relays of released commits. Their programs accept the new tables.
+//
+// docs/benchmarks.md has the longest times without a commit for 02aeab4.
+func TestReleasesGoOnDuringTheMigration(t *testing.T) {
+	servers.Long(t)
+	for _, c := range []struct {
+		commit          string
+		version, claims int
+	}{{"c8e3f5d", 6, 10_000}, {"02aeab4", 4, 1_000_000}, {"b5ea703", 3, 10_000}} {
+		t.Run(c.commit, func(t *testing.T) {
+			r := buildRelease(t, c.commit)
+			for _, name := range append(onServers, "modernc", "pgxstore") {
+				t.Run(name, func(t *testing.T) { // one after the other, so that the gaps say something
+					d := drivers.Named(t, strings.TrimSuffix(name, "store"))
+					driver := d.SQL
+					if name == "pgxstore" {
+						driver = name
+					}
+					s := newSite(t, d, c.version)
+					user := upgrade(s, r.shop, driver, c.claims)
+					for command, want := range map[string]string{
+						"migrate":                  "already",
+						"doctor":                   fmt.Sprint("version ", schema.Version),
+						"status":                   "shop",
+						"dead list shop --limit 2": "old-",
+						"audit shop --limit 1":     "night",
+					} {
+						out, err := exec.CommandContext(t.Context(), r.yekbar, append(strings.Fields(command), "--database", user.url)...).CombinedOutput()
+						// Exit status 1: something needs a person, such as the dead messages.
+						if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && exit.ExitCode() == 1 {
+							err = nil
+						}
+						if err != nil || !strings.Contains(string(out), want) || strings.Contains(string(out), "GRANT SELECT") {
+							t.Errorf("yekbar %s: %v, want %q and no lack of rights in:\n%s", command, err, want, out)
+						}
+					}
+				})
+			}
+		})
+	}
+}
+
+// upgrade migrates a site while the package shop runs there. It returns the site of the shop's
+// user, who has no rights to the new tables.
+func upgrade(s *site, program, driver string, claims int) (user *site) {
+	s.fill(claims)
+	old, user, version := s.oldRows(), s, s.number("SELECT version FROM {schema_version}")
+	if s.dialect != schema.SQLite {
+		user = s.asClerk(version)
+	}
+	service := user.startShop(program, driver)
+	s.mustGoOn(service)
+
+	start := time.Now()
+	free := start
+	var migration *job
+	// On SQLite an open transaction would itself stop the workers. The statements that the
+	// transactions hold up are those that follow version 4.
+	if s.dialect == schema.SQLite || version > 4 {
+		migration = s.start(s.store.Migrate)
+	} else {
+		// Each server gets the transactions in the order in which its migration meets them.
+		holds := [][2]string{{writeHeld, s.buildsIndex()}, {readAudit, "ALTER TABLE"}}
+		if s.dialect == schema.MariaDB {
+			holds[0], holds[1] = holds[1], holds[0]
+		}
+		ends := []func(){s.holdOpen(holds[0][0]), s.holdOpen(holds[1][0])}
+		migration = s.start(s.store.Migrate)
+		for i, hold := range holds {
+			s.untilWaiting(hold[1])
+			s.mustGoOn(service)
+			if migration.ended() {
+				s.Fatalf("the migration has ended while a transaction was open: %v", migration.err)
+			}
+			free = time.Now()
+			ends[i]()
+		}
+	}
+	s.must(migration.wait())
+	end := time.Now()
+	s.mustGoOn(service)
+	s.must(service.stop())
+
+	service = user.startShop(program, driver) // at its start a consumer checks the tables
+	s.mustGoOn(service)
+	s.must(service.stop())
+
+	s.wantMigrated()
+	s.wantEachStepOnce()
+	if s.dialect == schema.MariaDB { // the index dead also has parked messages; with it, a poll would lock them all
+		var plan string
+		s.must(s.db.QueryRowContext(s.Context(), s.sql("EXPLAIN FORMAT=JSON SELECT * FROM {held_messages} "+
+			"WHERE consumer_name = 'shop' AND state = 'parked' AND due_at <= {now} ORDER BY due_at LIMIT 10 FOR UPDATE SKIP LOCKED")).Scan(&plan))
+		if !regexp.MustCompile(`"(key|index_name)": "due"`).MatchString(plan) {
+			s.Errorf("the poll for due messages doesn't use the index due: %s", plan)
+		}
+	}
+	equal(s, "the old claims, held messages, audit entries and outbox rows", s.oldRows(), old)
+	for _, part := range []struct {
+		name     string
+		from, to time.Time
+	}{{"with open transactions", start, free}, {"without", free, end}} {
+		if part.from.Equal(part.to) {
+			continue
+		}
+		gap, commits := s.longestGap(part.from, part.to)
+		s.Logf("%d claims, %s: the migration ran for %v, with %d commits; longest gap %v", claims, part.name, part.to.Sub(part.from).Round(time.Millisecond), commits, gap)
+	}
+	return user
+}
+
+// The wrong twin: a tool executes the printed SQL as it is. The workers then stand still behind it.
+func TestPlainMigrationStallsTheWork(t *testing.T) {
+	t.Parallel()
+	drivers.These(t, onServers, func(t *testing.T, d drivers.Driver) {
+		longOnMariaDB(t, d)
+		s := newSite(t, d, 4)
+		service := s.startShop("", d.SQL)
+		s.mustGoOn(service)
+		statements, err := schema.Statements(s.dialect, schema.Names{}, 4, schema.Version)
+		s.must(err)
+		end := s.holdOpen(writeHeld)
+		migration := s.start(func(ctx context.Context) error {
+			for _, text := range statements {
+				if _, err := s.db.ExecContext(ctx, text); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		s.untilWaiting("-- Dead messages")
+		if s.goesOn(service, time.Second) {
+			t.Error("the work went on, so the test of the real migration proves nothing")
+		}
+		end()
+		s.must(migration.wait())
+		s.wantMigrated()
+	})
+}
+
+// A migration is interrupted at each place where it can wait. Several processes then finish it together.
+func TestInterruptedMigrationIsFinished(t *testing.T) {
+	t.Parallel()
+	run := func(t *testing.T, d drivers.Driver) {
+		s := newSite(t, d, 4)
+		s.fill(1000)
+		end := s.holdOpen(writeHeld)
+		first := s.start(s.store.Migrate)
+		s.untilWaiting(s.buildsIndex())
+		if s.dialect == schema.PostgreSQL { // as --lock-wait does it; this leaves an invalid index
+			s.exec("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND query LIKE 'CREATE INDEX%'")
+		} else {
+			first.cancel()
+		}
+		if first.wait() == nil {
+			t.Fatal("the interrupted migration returned no error")
+		}
+		if f := s.finding("schema"); f.Level != doctor.Warning || !strings.Contains(f.Text, "have version 4") || !strings.Contains(f.Mend, "yekbar migrate") {
+			t.Errorf("after the interruption doctor says: %v", f)
+		}
+		s.must(s.store.Check(t.Context()))
+		var all []*job
+		for range 4 {
+			all = append(all, s.start(s.newStore().Migrate))
+		}
+		s.untilWaiting(" INDEX ")
+		end()
+		for _, j := range all {
+			s.must(j.wait())
+		}
+		s.wantMigrated()
+	}
+	drivers.These(t, append(onServers, "pq"), run)
+	t.Run("PgBouncer", func(t *testing.T) {
+		servers.Long(t)
+		t.Parallel()
+		run(t, drivers.Named(t, "pgx").On(func(t testing.TB) string { return servers.PgBouncer(t) + "&default_query_exec_mode=exec" }))
+	})
+}
+
+// A released program waits for the migration's lock in a statement, and a build waits for older
+// statements. So the lock must be free during a build.
+func TestReleasedMigrationPassesABuild(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, drivers.Named(t, "pgx"), 3)
+	end := s.holdOpen(writeHeld)
+	migration := s.start(s.store.Migrate)
+	s.untilWaiting("CREATE INDEX")
+	s.must(s.newStore().MigrateTo(t.Context(), 4)) // takes the same locks as 02aeab4
+	end()
+	s.must(migration.wait())
+	s.wantMigrated()
+}
+
+// With --lock-wait, the migration gives up on a transaction that stays open.
+func TestMigrationGivesUp(t *testing.T) {
+	t.Parallel()
+	drivers.These(t, onServers, func(t *testing.T, d drivers.Driver) {
+		s := newSite(t, d, 4)
+		db, _, _ := s.store.Database()
+		setting := func() (value string) {
+			text := map[schema.Dialect]string{schema.PostgreSQL: "SHOW lock_timeout", schema.MariaDB: "SELECT @@lock_wait_timeout"}[s.dialect]
+			s.must(db.QueryRowContext(t.Context(), text).Scan(&value))
+			return value
+		}
+		before, end := setting(), s.holdOpen(readAudit)
+		if err := s.store.Migrate(wait.WithLimit(t.Context(), time.Millisecond)); err == nil || !strings.Contains(err.Error(), "an open transaction uses the table") {
+			t.Errorf("Migrate returned error %v, want one that names the open transaction", err)
+		}
+		end()
+		if after := setting(); after != before {
+			t.Errorf("the pool's connection now waits %s for locks, want %s as before", after, before)
+		}
+	})
+}
+
+// A user with rights to the tables of version 4 is told what to grant, and is not refused.
+func TestRightsToTheNewTablesAreOptional(t *testing.T) {
+	t.Parallel()
+	drivers.These(t, onServers, func(t *testing.T, d drivers.Driver) {
+		s := newSite(t, d, 4)
+		user := s.asClerk(4)
+		if s.dialect == schema.PostgreSQL {
+			s.exec("CREATE TABLE yekbar.other (i INT)") // so that the GRANT names each table
+		}
+		paste := func(grants string) {
+			t.Helper()
+			s.exec(strings.Split(strings.TrimSuffix(grants, ";"), ";")...)
+		}
+		admin, _ := dbadmin.Of(abilities.Of(user.store).SQL)
+		s.must(admin.CheckTables(t.Context(), user.store))
+		grants, err := admin.Grant(t.Context())
+		s.must(err)
+		paste(grants) // fails if it names a table that version 4 lacks
+		if f := user.finding("rights"); f.Level != doctor.OK {
+			t.Errorf("before the migration doctor says: %v", f)
+		}
+		s.must(s.store.Migrate(t.Context()))
+		s.must(user.store.Check(t.Context()))
+		f := user.finding("rights")
+		if f.Level != doctor.Warning || !strings.Contains(f.Text, schema.WorkerMinutes) || !strings.Contains(f.Text, schema.MessageLinks) {
+			t.Fatalf("after the migration doctor says: %v", f)
+		}
+		paste(f.Mend)
+		if f := user.finding("rights"); f.Level != doctor.OK {
+			t.Errorf("after its GRANT doctor says: %v", f)
+		}
+	})
+}
+
+func TestVersion3IsRefused(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, drivers.Named(t, "modernc"), 3)
+	admin, _ := dbadmin.Of(abilities.Of(s.store).SQL)
+	if err := s.store.Check(t.Context()); !errors.Is(err, yekbar.ErrSchema) || admin.CheckTables(t.Context(), s.store) == nil || s.finding("schema").Level != doctor.Problem {
+		t.Errorf("Check, CheckTables or doctor accepts version 3; Check returned error %v", err)
+	}
+}
+
+// A running store notices when the tables go up or down, also with one connection.
+func TestStoreFollowsTheVersion(t *testing.T) {
+	t.Parallel()
+	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
+		s := newSite(t, d, 4)
+		use := func() error { _, err := s.store.PruneMinutes(t.Context(), time.Now()); return err }
+		wantNotMigrated := func(when string) {
+			t.Helper()
+			if err := use(); !errors.Is(err, yekbar.ErrNotMigrated) || !errors.Is(err, yekbar.ErrSchema) || !strings.Contains(err.Error(), "yekbar migrate") {
+				t.Errorf("%s: error %v, want ErrNotMigrated", when, err)
+			}
+		}
+		other := s.newStore()
+		wantNotMigrated("on version 4")
+		s.must(other.Migrate(t.Context()))
+		s.must(use())
+		s.must(s.store.MigrateTo(t.Context(), 4))
+		wantNotMigrated("after the store has migrated down")
+		s.must(s.store.Migrate(t.Context()))
+		s.must(use())
+		s.must(other.MigrateTo(t.Context(), 4))
+		if err := use(); !errors.Is(err, yekbar.ErrSchema) {
+			t.Errorf("the first use after another process has migrated down: error %v, want ErrSchema", err)
+		}
+		wantNotMigrated("the second use")
+	})
+}

@@ -1,0 +1,89 @@
+package sqlstore_test
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/proxy"
+	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/drivers"
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+)
+
+// If the connection is lost at the end of a migration, Migrate goes on by
+// itself: the version of the tables says whether the migration was done.
+func TestSQLStoreMigrateGoesOn(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name string
+		do   proxy.Action
+		long bool // the test waits for COMMIT's timeout
+	}{
+		{"cut before it is done", proxy.CutBefore, false},
+		{"cut after it was done", proxy.CutAfterReply, false},
+		{"silent before it is done", proxy.SilentBefore, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			if c.long {
+				servers.Long(t)
+			}
+			t.Parallel()
+			onServers(t, func(t *testing.T, d drivers.Driver) {
+				last := proxy.Match(proxy.Commit)
+				if d.Dialect == sqlstore.MariaDB {
+					if c.long {
+						t.Skip("the server waits a minute for the lost connection's lock")
+					}
+					last = proxy.Contains("SET `version` = 3") // each statement commits
+				}
+				p := proxy.Start(t, d.URL(t))
+				d = d.On(func(testing.TB) string { return p.URL() })
+				s := sqlstore.New(d.Open(t, d.DSN(t), true), d.Dialect, sqlstore.Config{})
+				fault := p.Arm(proxy.Fault{On: last, Do: c.do})
+				if err := s.Migrate(t.Context()); err != nil {
+					t.Errorf("Migrate: %v", err)
+				}
+				if err := fault.Wait(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				if have, want, err := s.SchemaVersion(t.Context()); have != want || err != nil {
+					t.Errorf("version %d, want %d: %v", have, want, err)
+				}
+				if err := s.Check(t.Context()); err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
+}
+
+// Migrate doesn't change the tables of a newer release. It returns an error if
+// this release can't use them.
+func TestSQLStoreMigrateNeverGoesBack(t *testing.T) {
+	t.Parallel()
+	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
+		s, db := d.Store(t, sqlstore.Config{})
+		table := schema.Names{}.Table(schema.Dialect(d.Dialect.String()), schema.SchemaVersion)
+		exec := func(text string) {
+			t.Helper()
+			if _, err := db.ExecContext(t.Context(), text); err != nil {
+				t.Fatal(err)
+			}
+		}
+		exec("UPDATE " + table + " SET version = 99")
+		if err := s.Migrate(t.Context()); err != nil {
+			t.Errorf("newer and compatible: %v", err)
+		}
+		exec("UPDATE " + table + " SET min_compatible = 99")
+		for name, err := range map[string]error{"Migrate": s.Migrate(t.Context()), "MigrateTo": s.MigrateTo(t.Context(), 1)} {
+			if !errors.Is(err, yekbar.ErrSchema) {
+				t.Errorf("%s: error %v, want ErrSchema", name, err)
+			}
+		}
+		if have, _, err := s.SchemaVersion(t.Context()); have != 99 || err != nil {
+			t.Errorf("version %d, %v; want 99", have, err)
+		}
+	})
+}

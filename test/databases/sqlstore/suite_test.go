@@ -1,0 +1,82 @@
+// Package sqlstore_test tests sqlstore with real servers.
+package sqlstore_test
+
+import (
+	"database/sql"
+	"os"
+	"testing"
+
+	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/store/storetest"
+	"github.com/yekbar-go/yekbar/test/harness/drivers"
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+)
+
+func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
+
+// Every driver passes the suite that every store must pass.
+func TestSQLStoreSuite(t *testing.T) {
+	t.Parallel()
+	drivers.EachWithMySQL(t, func(t *testing.T, d drivers.Driver) { storetest.Run(t, sqlFixture{Driver: d}.suite()) })
+}
+
+// The suite passes at the isolation levels that are not the default.
+func TestSQLStoreSuiteIsolation(t *testing.T) {
+	servers.Long(t)
+	t.Parallel()
+	for _, name := range []string{"pgx", "mysql", "MySQL"} {
+		for _, level := range []sql.IsolationLevel{sql.LevelRepeatableRead, sql.LevelSerializable} {
+			t.Run(name+", "+level.String(), func(t *testing.T) {
+				t.Parallel()
+				storetest.Run(t, sqlFixture{Driver: drivers.Named(t, name), config: sqlstore.Config{Isolation: level}}.suite())
+			})
+		}
+	}
+}
+
+// Since 11.6.2, MariaDB by default fails a transaction that locks a row which is newer than
+// its snapshot. Older ones have the setting too.
+func TestSQLStoreSuiteSnapshotIsolation(t *testing.T) {
+	servers.Long(t)
+	t.Parallel()
+	d := drivers.Named(t, "mysql")
+	d = d.On(d.Start(t, servers.Options{Steady: true, Settings: map[string]string{"loose-innodb-snapshot-isolation": "ON"}}).NewDatabase)
+	for _, level := range []sql.IsolationLevel{sql.LevelReadCommitted, sql.LevelRepeatableRead} {
+		t.Run(level.String(), func(t *testing.T) {
+			storetest.Run(t, sqlFixture{Driver: d, config: sqlstore.Config{Isolation: level}}.suite())
+		})
+	}
+}
+
+// The suite passes on MySQL with the settings of hosted servers.
+func TestSQLStoreSuiteWithGTIDs(t *testing.T) {
+	t.Parallel()
+	servers.EachStrictMySQL(t, func(t *testing.T, server *servers.Server) {
+		storetest.Run(t, sqlFixture{Driver: drivers.Named(t, "MySQL").On(server.NewDatabase)}.suite())
+	})
+}
+
+// The suite passes without the guard on PostgreSQL, which aborts a transaction
+// after a failed statement by itself.
+func TestSQLStoreSuiteUnguarded(t *testing.T) {
+	servers.Long(t)
+	t.Parallel()
+	for _, name := range []string{"pgx", "pq"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			storetest.Run(t, sqlFixture{Driver: drivers.Named(t, name), unguarded: true}.suite())
+		})
+	}
+}
+
+// The suite passes with another schema and another prefix.
+func TestSQLStoreSuiteNames(t *testing.T) {
+	servers.Long(t)
+	t.Parallel()
+	for _, name := range []string{"pgx", "mysql", "MySQL", "modernc"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			storetest.Run(t, sqlFixture{Driver: drivers.Named(t, name), config: sqlstore.Config{Schema: `Odd "schema"`, Prefix: "odd_"}}.suite())
+		})
+	}
+}

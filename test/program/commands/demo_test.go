@@ -1,0 +1,149 @@
+package commands
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+)
+
+func TestDemo(t *testing.T) {
+	t.Parallel()
+	program := buildProgram(t)
+	t.Run("orders made up", program.testMadeUp)
+	t.Run("real orders", program.testRealOrders)
+	t.Run("passwords", program.testPasswords)
+}
+
+// The program works on MySQL with the settings of hosted servers.
+func TestWithGTIDs(t *testing.T) {
+	t.Parallel()
+	servers.EachStrictMySQL(t, func(t *testing.T, server *servers.Server) {
+		on := onMySQL
+		on.url = server.NewDatabase
+		o := on.install(t)
+		o.call(0, "version", "migrate")
+		if said := o.call(0, "MySQL", "doctor"); strings.Contains(said, "can't check this") {
+			t.Error("the doctor could not check something")
+		}
+		o.call(0, "minimal loop", "bench", "--clients", "2", "--rounds", "1", "--time", "200ms")
+		for _, flags := range [][]string{{"--effects"}, {"--broker", "sql:", "--two-services", "--second-database", o.url}} {
+			r, status := demoProgram(o.program).demo(t, 5*time.Minute, nil, append(flags, "--database", o.url, "--orders", "200", "--kills", "6")...)
+			if status != 0 || !r.Exact || r.Applied != 200 {
+				t.Errorf("%v: exit status %d, %+v", flags, status, r)
+			}
+		}
+		o.url = server.NewDatabase(t)
+		o.exec("SET GLOBAL super_read_only = ON")
+		o.call(4, "can't make tables yekbar_demo_*: Error 1290", "demo", "--database", o.url) // no right is missing
+	})
+}
+
+var demoDatabases = []struct {
+	name string
+	url  func(testing.TB) string
+}{
+	{"PostgreSQL", servers.PostgreSQL},
+	{"MariaDB", servers.MariaDB},
+	{"MySQL", servers.MySQL},
+}
+
+func (program demoProgram) testMadeUp(t *testing.T) {
+	for _, d := range demoDatabases {
+		t.Run(d.name, func(t *testing.T) {
+			if d.name != "MySQL" {
+				servers.Long(t) // TestMatrix has short tests on the others
+			}
+			database, broker := d.url(t), servers.NATS(t)
+			rounds, orders := 2, int64(1000) // the second round replaces the tables of the first one
+			if testing.Short() {
+				rounds, orders = 1, 300
+			}
+			for range rounds {
+				r, status := program.demo(t, 3*time.Minute, nil, "--database", database, "--broker", broker, "--orders", strconv.FormatInt(orders, 10), "--kills", "9")
+				if status != 0 || !r.Exact || r.Applied != orders || r.Kills != 9 || r.Duplicates == 0 || r.UnitsFound != r.UnitsExpected {
+					t.Errorf("exit status %d, %+v", status, r)
+				}
+			}
+			if testing.Short() {
+				return // the tests in cmd/yekbar run the wrong consumers
+			}
+			for _, kind := range []string{"exists-check", "ack-first"} {
+				r, status := program.demo(t, 3*time.Minute, nil, "--database", database, "--orders", "600", "--kills", "6", "--naive", kind)
+				if status != 1 || r.Exact || r.UnitsFound == r.UnitsExpected {
+					t.Errorf("%s: exit status %d, %+v", kind, status, r)
+				}
+			}
+		})
+	}
+}
+
+// realYear is an environment variable. If it is set, tests use the orders of a
+// year, not of a day.
+const realYear = "YEKBAR_TEST_REAL_YEAR"
+
+// A realInput has the orders of a real shop. The file is not in the repository,
+// but may be beside it.
+type realInput struct {
+	file, totals string // name, and SHA-256 of the totals
+	orders       int64
+}
+
+var (
+	realDay    = realInput{"retail-2010-12-01.ndjson.gz", "4562c36a31b329bb5716b44ff735eea7340aed6a9388f98cbc861808ab2e1f9a", 143}
+	realOrders = realInput{"retail-year.ndjson.gz", "a072260acdedbe06213ce8605ab0486d55501d738e5b4984eb48be5ff400af2d", 25_900}
+)
+
+func (r realInput) input() string {
+	return filepath.Join("..", "..", "..", "..", "shared", "data", r.file)
+}
+
+// In the short tests, TestMatrix checks the totals of the real day on each database.
+func (program demoProgram) testRealOrders(t *testing.T) {
+	servers.Long(t)
+	day := realDay
+	if os.Getenv(realYear) != "" {
+		day = realOrders
+	}
+	if _, err := os.Stat(day.input()); err != nil {
+		t.Skipf("the real orders are not here: %v", err)
+	}
+	for _, d := range matrixDatabases {
+		t.Run(d.name, func(t *testing.T) {
+			totals := filepath.Join(t.TempDir(), "totals.tsv")
+			r, status := program.demo(t, 10*time.Minute, nil, "--database", d.url(t), "--input", day.input(), "--totals", totals, "--kills", "24")
+			if status != 0 || !r.Exact || r.Applied != day.orders || r.Kills != 24 {
+				t.Errorf("exit status %d, %+v", status, r)
+			}
+			text, err := os.ReadFile(totals)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := sha256.Sum256(text); hex.EncodeToString(got[:]) != day.totals {
+				t.Errorf("the totals have the SHA-256 %x, want %s", got, day.totals)
+			}
+		})
+	}
+}
+
+// A database that refuses is named, its password is not.
+func (program demoProgram) testPasswords(t *testing.T) {
+	for _, d := range demoDatabases {
+		right := d.url(t)
+		scheme, _, _ := strings.Cut(right, "://")
+		wrong := scheme + "://nobody:s3cr3t-w0rd" + right[strings.Index(right, "@"):]
+		c := exec.CommandContext(t.Context(), string(program), "demo", "--database", wrong)
+		out, err := c.CombinedOutput()
+		if c.ProcessState.ExitCode() != 4 || bytes.Contains(out, []byte("s3cr3t")) || !bytes.Contains(out, []byte(strings.Replace(d.name, "MySQL", "MariaDB", 1))) {
+			t.Errorf("%s: exit status %d, %v: %s", d.name, c.ProcessState.ExitCode(), err, out)
+		}
+	}
+}

@@ -1,0 +1,79 @@
+// Package examples_test runs the services of the folder examples, with the commands that
+// their READMEs show.
+package examples_test
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+)
+
+func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func freeAddress() string { return fmt.Sprintf("127.0.0.1:%d", must(servers.FreePort())) }
+
+// start starts an example in an empty folder. stop sends SIGTERM, and wants the exit status 0.
+func start(t *testing.T, name string, env []string, args ...string) (stop func()) {
+	var output bytes.Buffer
+	cmd := exec.Command(servers.Build(t, "examples/"+name), args...)
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = t.TempDir(), append([]string{}, env...), &output, &output
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	stop = sync.OnceFunc(func() {
+		_ = cmd.Process.Signal(syscall.SIGTERM)
+		defer time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() }).Stop()
+		if err := cmd.Wait(); err != nil || t.Failed() {
+			t.Errorf("%s ended with %v, and printed:\n%s", name, err, &output)
+		}
+	})
+	t.Cleanup(stop)
+	return stop
+}
+
+// request returns the status and the body of the answer, or the error. With a body it is a
+// POST. Names and values alternate in header.
+func request(url, body string, header ...string) string {
+	r := must(http.NewRequest(http.MethodGet, url, strings.NewReader(body)))
+	if body != "" {
+		r.Method = http.MethodPost
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded") // as curl -d does
+	}
+	for i := 0; i < len(header); i += 2 {
+		r.Header.Set(header[i], header[i+1])
+	}
+	answer, err := (&http.Client{Timeout: time.Minute}).Do(r)
+	if err != nil {
+		return err.Error()
+	}
+	defer answer.Body.Close()
+	return fmt.Sprintf("%d %s", answer.StatusCode, must(io.ReadAll(answer.Body)))
+}
+
+// await repeats a request until its answer begins with want.
+func await(t *testing.T, want, url, body string, header ...string) {
+	t.Helper()
+	servers.Until(t, func() error {
+		if got := request(url, body, header...); !strings.HasPrefix(got, want) {
+			return fmt.Errorf("%s answers %q, want %q", url, got, want)
+		}
+		return nil
+	})
+}

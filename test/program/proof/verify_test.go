@@ -1,0 +1,83 @@
+package proof_test
+
+import (
+	"os/exec"
+	"regexp"
+	"testing"
+
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+)
+
+// eachPair runs a subtest with each broker and each database. Only the pairs that match
+// short belong to the short tests.
+func eachPair(t *testing.T, name, short string, run func(*verifier)) {
+	type urls = map[string]func(testing.TB) string
+	for b, broker := range (urls{"NATS": servers.NATS, "Kafka": servers.Kafka, "RabbitMQ": servers.RabbitMQ}) {
+		for d, database := range (urls{"PostgreSQL": servers.PostgreSQL, "MariaDB": servers.MariaDB, "MySQL": servers.MySQL}) {
+			t.Run(name+"/"+b+"+"+d, func(t *testing.T) {
+				if !regexp.MustCompile(short).MatchString(b + "+" + d) {
+					servers.Long(t)
+				}
+				t.Parallel()
+				v := newVerifier(t, database(t))
+				v.broker = broker(t)
+				run(v)
+			})
+		}
+	}
+}
+
+// With -count=20 this shows that there are no false alarms.
+func TestVerifyPassesRightWorkers(t *testing.T) {
+	t.Parallel()
+	short := []string{"NATS.(PostgreSQL|MySQL)", "Kafka.PostgreSQL", "RabbitMQ.MariaDB"}
+	for i, kind := range rightWorkers {
+		eachPair(t, kind, short[i], func(v *verifier) { v.wantHeld(goWorker(kind)) })
+	}
+}
+
+// The errors that verify raises must work on MySQL with the settings of hosted servers.
+func TestVerifyWithGTIDs(t *testing.T) {
+	t.Parallel()
+	servers.EachStrictMySQL(t, func(t *testing.T, server *servers.Server) {
+		v := newVerifier(t, server.URL())
+		v.wantHeld(goWorker("yekbar"))
+		for _, w := range wrongWorkers {
+			if w.check == "transient-error" || w.check == "unique-violation" {
+				v.wantBroken(goWorker(w.kind), w.check, w.likely)
+			}
+		}
+	})
+}
+
+func TestVerifyCatchesWrongWorkers(t *testing.T) {
+	t.Parallel()
+	for _, w := range wrongWorkers {
+		eachPair(t, w.kind+", "+w.check, "NATS.PostgreSQL", func(v *verifier) { v.wantBroken(goWorker(w.kind), w.check, w.likely) })
+	}
+}
+
+// The commands are those in the table of the examples' README.
+func TestVerifyOtherLanguages(t *testing.T) {
+	servers.Long(t)
+	t.Parallel()
+	for _, w := range []wrongWorker{
+		{"Python", "kill-before-commit", "one transaction"},
+		{"Node.js", "two-workers", "stores it later"},
+		{"Java", "unique-violation", "every unique violation"},
+	} {
+		t.Run(w.kind, func(t *testing.T) {
+			t.Parallel()
+			v := newVerifier(t, servers.PostgreSQL(t))
+			row := regexp.MustCompile("(?m)^. " + w.kind + ".*`(.+)`.*`(.+)`.*`(.+)`").FindStringSubmatch(v.read("README.md"))
+			install := exec.CommandContext(t.Context(), "sh", "-c", row[1])
+			install.Dir = v.dir
+			if out, err := install.CombinedOutput(); err != nil {
+				t.Fatalf("%s: %v; is %s installed?\n%s", row[1], err, w.kind, out)
+			}
+			v.wantHeld([]string{"sh", "-c", row[2]})
+			v.wantShutdownAndConflictHeld(row[2])
+			v.wantBroken([]string{"sh", "-c", row[3]}, w.check, w.likely)
+		})
+	}
+}

@@ -1,0 +1,97 @@
+package repo
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// The real script runs here, with stand-ins for make and for the check of the pin.
+func TestCIRunsItsStages(t *testing.T) {
+	t.Chdir(top)
+	clone := t.TempDir()
+	writeFiles(t, clone, map[string]string{
+		".ci/run":             readFile(t, ".ci/run"),
+		"test/cmd/pin/pin.sh": `test "$PLANTED" != pin || { echo NOT PINNED; exit 1; }`,
+		"make": `#!/bin/sh
+			test "$PLANTED" != "$2" || { printf 'FAILED: TestSum\n    wrong\nnoise\n    noise\n'; exit 2; }
+			test "$PLANTED" != "Ctrl-C in $2" || { kill -INT $PPID; echo 'FAILED: TestWithoutItsServer'; exit 2; }
+			test "$2" != test-brokers || echo 'FLAKY: TestSlow'`,
+	})
+	for _, test := range []struct {
+		args, planted string
+		status        int
+		want          string
+	}{
+		{"", "", 0, `program +passed in \d+ s\nci: passed in \d+ s\n$`},
+		{"", "test", 1, `lint +passed.*\ntest +FAILED in \d+ s\n +FAILED: TestSum\n +wrong\nrace +passed.*\ndatabases +passed.*\n` +
+			`brokers +passed.*\n +FLAKY: TestSlow\nprogram +passed.*\nci: FAILED.*\.ci/run test\n$`},
+		{"", "Ctrl-C in test", 130, `lint +passed.*\ntest +interrupted\nci: interrupted after \d+ s\n$`},
+		{"", "pin", 1, `^NOT PINNED\n$`},
+		{"race", "pin", 0, `summary.*\nrace +passed.*\nci: passed`},
+		{"race tests", "", 2, `^ci: there is no stage "tests"`},
+	} {
+		run := exec.CommandContext(t.Context(), "bash", append([]string{filepath.Join(clone, ".ci/run")}, strings.Fields(test.args)...)...)
+		run.Env = append(os.Environ(), "PATH="+clone+":"+os.Getenv("PATH"), "CC=true", "PLANTED="+test.planted)
+		out, err := run.CombinedOutput()
+		if run.ProcessState.ExitCode() != test.status || !regexp.MustCompile(test.want).Match(out) {
+			t.Errorf("%+v: it ended with %v:\n%s", test, err, out)
+		}
+	}
+}
+
+func TestTheWorkflowHasEveryStage(t *testing.T) {
+	t.Chdir(top)
+	stages := regexp.MustCompile(`stages="(.*)"`).FindStringSubmatch(readFile(t, ".ci/run"))[1]
+	if want := "stage: [" + strings.ReplaceAll(stages, " ", ", ") + "]"; !strings.Contains(readFile(t, ".github/workflows/ci.yml"), want) {
+		t.Errorf("the workflow lacks the line %s", want)
+	}
+}
+
+// bin/services checks the patterns that it runs. This test is for the others.
+func TestThePatternsOfTheMakefileMatchTests(t *testing.T) {
+	t.Chdir(top)
+	makefile := regexp.MustCompile(`(?m)^#.*`).ReplaceAllString(readFile(t, "Makefile"), "")
+	// A test that -skip leaves out prints nothing, so only make test can check that pattern.
+	if strings.Count(makefile, " -skip") != strings.Count(makefile, " -skip '$(STORES)'") {
+		t.Error("nothing would notice if a new -skip matched no test; use -run")
+	}
+	patterns := regexp.MustCompile(` -(?:test\.)?(?:run|bench) '?(\^?\w[\w|]*\$?)(?:.* \./(\S+))?`).FindAllStringSubmatch(makefile, -1)
+	if len(patterns) < 4 {
+		t.Fatalf("found only %q: this test looks for the wrong thing", patterns)
+	}
+	files, declared := sources(t, ".go"), regexp.MustCompile(`\nfunc ((?:Test|Benchmark)\w+)`)
+	for _, p := range patterns {
+		var names []string
+		for file, source := range files {
+			if p[2] == "" || filepath.Dir(file) == p[2] {
+				for _, m := range declared.FindAllStringSubmatch(source, -1) {
+					names = append(names, m[1])
+				}
+			}
+		}
+		for alternative := range strings.SplitSeq(p[1], "|") {
+			if !slices.ContainsFunc(names, regexp.MustCompile(alternative).MatchString) {
+				t.Errorf("%s matches no test, in%s", alternative, p[0])
+			}
+		}
+	}
+}
+
+// writeFiles writes executable files below a folder.
+func writeFiles(t *testing.T, folder string, files map[string]string) {
+	t.Helper()
+	for name, text := range files {
+		file := filepath.Join(folder, name)
+		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(file, []byte(text), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package sim
+
+import (
+	"os/exec"
+	"regexp"
+	"testing"
+
+	"github.com/yekbar-go/yekbar/test/sim/overlay"
+)
+
+// A plantedBug is a mistake in the product's code that the simulation must find.
+type plantedBug struct {
+	name  string
+	rules string // how the violations that show it begin, as a regular expression
+	file  string
+	right string
+	wrong string
+}
+
+var plantedBugs = []plantedBug{
+	{"an unclear call is repeated", "repeat", "effect/perform.go", "case !begun:", "case !begun && false:"},
+	{"the provider is asked while a call is on its way", "repeat", "effect/perform.go", "early > 0 {", "early > 0 && false {"},
+	{"a worker that has a turn ignores a pause", "rate", "worker/rate.go", "r.Pause() > 0 || w.stopped()", "r.Pause() < 0 || w.stopped()"},
+	{"a question and a call share a turn", "rate", "effect/perform.go", "undone && p.effect.rates == nil", "undone"},
+	{"a pause of all calls costs an attempt", "attempts", "worker/blame.go", "case is(callerror.ErrThrottled):", "case false:"},
+	{"the relay doesn't look for rows that were committed late", "liveness", "outbox/relay_fetch.go", "l.recheck.next(l.front, now)\n\tif !due {", "l.recheck.next(l.front, now)\n\tif !due || true {"},
+	{"a publication that timed out counts as sent", "early sent", "outbox/relay_publish.go",
+		"\t\t\terrs[i] = err\n", "\t\t\tif !errors.Is(err, context.DeadlineExceeded) {\n errs[i] = err\n}\n"},
+	{"free lanes wait for the next renewal", "free lane", "outbox/relay_lease.go", "if w.FreeLanes {", "if false {"},
+	{"a relay stays unhealthy after an outage", "relay's health", "outbox/relay_health.go", "\tl.health.end(t)\n", ""},
+	{"a failed row doesn't hold its key", "order: r", "outbox/relay_publish.go", "Hold: e.sequence != nil}", "Hold: false}"},
+	{"Hold overwrites an applied message", "twice|repeat", "store/memstore/hold.go", `want == yekbar.Unclaimed && state == "":`, `want == yekbar.Unclaimed && state == "", state == yekbar.StateApplied:`},
+	{"a message is acknowledged before its handler runs", "early ack", "worker/attempt.go", "\ta.began = time.Now()\n", "\ta.began = time.Now()\nif d := a.tried[0].d; d != nil {\n_ = d.Ack(ctx)\n}\n"},
+	{"an unknown COMMIT counts as done", "early ack", "worker/attempt.go", "case r.Err == nil:", "case r.Err == nil || errors.Is(r.Err, yekbar.ErrCommitUnknown):"},
+	{"an outage counts as an attempt", "attempts", "worker/blame.go", "case unavailable(err) && !lostConnection:", "case unavailable(err) && false:"},
+	{"the held keys are not read again when keys move", "order: m", "worker/keys.go", "if w.order != ByKey || !slices.ContainsFunc(jobs,", "if true || !slices.ContainsFunc(jobs,"},
+	{"with many held keys, those of new deliveries are not read", "order: m", "worker/keys.go", " && !w.keys.partial.Load() {\n\t\treturn true", " {\n\t\treturn true"},
+	{"no message is parked behind its key", "order: m", "worker/keys.go", `return w.order == ByKey && j.key != "" && w.keys.has(j.key)`, "return false"},
+	{"messages fail because they can't share a transaction", "attempts", "process_batch.go", "case concernsAll(err):", "case concernsAll(err), c.WhyAlone() != nil:"},
+	{"messages fail because their adaptive batch gave way", "attempts", "process_batch.go", "case concernsAll(err):", "case concernsAll(err), items[0].claim.Yield > 0 && errors.Is(err, ErrTransient):"},
+	{"counts are added again after a failed write", "minutes", "internal/minutes/totals.go", "\t\tif err := save(some); err != nil {\n", "\t\tif err := save(some); err != nil {\nt.samples = append(t.samples, t.last)\n"},
+	{"a link outlives its transaction", "links", "store/memstore/trail.go", "t.links = append(t.links,", "t.s.links = append(t.s.links,"},
+	{"a message that was claimed ahead is forgotten", "progress|liveness|leak", "worker/queue.go", "if b.ahead != nil {", "if false {"},
+	{"a batch stores only the first version of an entity", "version", "attempt_entity.go", "a.raise(ctx, session, further)", "a.raise(ctx, session, nil)"},
+	{"a message that fails in a batch leaves its version", "version", "attempt.go", "return order, handlerCalls{attempt: a}, err", "return order, newHandlerCalls(a), err"},
+	{"two transactions have the same entity", "version", "store/memstore/entities.go", "if ended == nil {", "if ended == nil || true {"},
+	{"erasing leaves the copies", "erased", "store/memstore/erase.go", "if s.keyOf(e) == k && hasContent(e) {", "if s.keyOf(e) == k && false {"},
+	{"a message that holds its key expires", "expired", "store/memstore/erase.go", "case h.Ordered, ", "case "},
+	{"the table of attempts gets errors without their time", "explained", "worker/failed.go", "now.Errors[len(now.Errors)-1])", "failure.Error())"},
+	{"a stuck handler has no place", "explained", "worker/stuck.go", "\terr = withPlace(where, err)\n", ""},
+	{"a goroutine is left", "leak", "worker/worker.go", "\tdefer stopExtending()\n", "\tdefer stopExtending()\ngo func() { select {} }()\n"},
+
+	{"a delivery is stored over another one's claim", "early ack|lost|correction|twice|unseen|revived", "worker/hold.go", "version := yekbar.Unclaimed", `version := yekbar.Version("")`},
+	{"a person changes what a colleague has replayed", "unseen", "store/memstore/operator.go", "s.checkVersion(k, yekbar.WantedVersion(ctx))", `s.checkVersion(k, "")`},
+	{"a follower is parked before the message in front of it", "order: m", "worker/queue.go", "return j.before == nil || j.before.next == acknowledge", "return true"},
+	{"a stuck handler keeps what its attempt took", "progress|liveness|leak", "worker/stuck.go", "\tdefer a.release()\n", ""},
+	{"a message is applied although its claim may be deleted", "twice|revived", "worker/retention.go", `if !w.mayBeTooOld(j) || j.id() == "" {`, "if true {"},
+	{"a restored database is not noticed", "refusal", "worker/positions.go", "|| maps.Equal(saved, now) {", "|| maps.Equal(saved, now) || true {"},
+	{"a message that is too large to be stored is acknowledged", "early ack", "worker/too_large.go", "return verdict{decision: d, database: dbAnswered}", "return stored"},
+	{"a message near the broker's delivery limit runs before it is stored", "limit", "worker/attempt.go", `if j.urgent.Load() && j.id() != "" {`, "if false {"},
+	{"a message near the delivery limit is stored before the one in front of it", "order: m", "worker/queue.go", "\tif j.key == \"\" {\n\t\treturn q.move(j, nil)", "\tif j.urgent.Load() && j.key != \"\" && len(q.lines[j.key]) > 1 {\nq.lines[j.key] = slices.Insert(q.lines[j.key], 1, j)\nq.behind++\nreturn nil\n}\n\tif j.key == \"\" {\n\t\treturn q.move(j, nil)"},
+	{"a message without an ID gets one", "guessed", "consumer.go", "\tsource, id, err := c.config.ID(m)\n", "\tsource, id, err := c.config.ID(m)\nif id == \"\" {\nid, err = string(m.Payload), nil\n}\n"},
+	{"a request is answered although its COMMIT failed", "answer", "httpkey/handler.go", "\tcase err != nil:\n\t\th.answerError(w, x, err)\n", "\tcase err != nil && x.answer != nil:\nx.answer.send(w)\ncase err != nil:\n\t\th.answerError(w, x, err)\n"},
+
+	{"a redelivery never becomes a suspect", "liveness", "worker/suspect.go", "unfinished: was.Running || was.Crashed > 0", "unfinished: was.Crashed < 0"},
+	{"probes stay slow in a burst of failures", "progress", "worker/probe.go", "r.state == dbSelfPaused && n < longestBurst", "false"},
+	{"the effects of a dead process wait for minutes", "progress", "worker/effect_lease.go", "renewEvery + time.Second", "3*time.Minute"},
+	{"a worker that has stood aside never receives again", "progress|liveness", "worker/give_back.go", "if w.takesClaim(ctx, sample) {", "if w.takesClaim(ctx, sample) && false {"},
+
+	{"a switched scope is accepted", "refusal|false warning: x.* Scope", "worker/settings.go", "\t\t\tcase has:", "\t\t\tcase has && false:"},
+	{"ScopeGlobal counts as another scope", "false warning|refusal|no warning", "worker/settings.go", " || same(c.Scope, yekbar.ScopeGlobal)", ""},
+	{"a dropped rate gets no warning", "no warning", "internal/settings/compare.go", "before.Rate && !now.Rate", "false"},
+	{"a warning outlasts its rollback", "false warning", "internal/settings/compare.go", "delete(s.Changed, r.field)", ""},
+	{"a rename doesn't wait for the old workers", "rename|twice|repeat|order|version", "worker/former.go", "if i < 0 {", "if true {"},
+	{"a worker that was cut off goes on under its former name", "rename|twice|repeat|order|version", "worker/paused.go", "pauseTrusted = settings.RenameNotice - time.Second", "pauseTrusted = time.Hour"},
+	{"late rows stay under a former name", "progress|liveness", "worker/worker.go", "{true, moveLateEvery,", "{false, moveLateEvery,"},
+	{"a rename forgets the settings", "no warning|false warning|refusal", "store/memstore/registry.go", "cmp.Or(c.settings, f.settings)", "cmp.Or(c.settings)"},
+	{"a rename can't be reversed", "ended", "store/memstore/registry.go", "slices.Contains(r.FormerNames, c.renamedTo)", "false"},
+	{"an old binary is accepted", "refusal|ended", "store/memstore/registry.go", `case c.renamedTo != "":`, "case false:"},
+	{"a second consumer shares the queue", "refusal", "worker/rivals.go", "!canShare ||", "!canShare || true ||"},
+	{"other keys raise the alarm", "false alarm", "worker/gap.go", "case !restored || before.OtherKeys(c):", "case !restored && false:"},
+	{"the alarm pauses no effect", "no alarm", "worker/alarm.go", "if needsPause(c) {", "if false {"},
+	{"a surviving worker raises no alarm", "no alarm", "worker/positions.go", "errors.Join(err, w.raiseAlarm(ctx))", "err"},
+	{"effects start before the consumer's checks", "no alarm", "service/run.go", "s.awaitConsumers(ctx)", ""},
+	{"a recovery leaves the acknowledgements behind a position", "lost|false alarm|ended|order", "internal/operate/rewind.go", "numeric && !goesBack", "numeric && !goesBack && false"},
+	{"a recovery doesn't wait for the backlog", "repeat", "internal/operate/recover_finish.go", "case r.DryRun || x.IgnoreBacklog:", "case true:"},
+	{"a recovery trusts keys that may have changed", "repeat", "internal/operate/recover_finish.go", " && h.State == yekbar.StateParked && ", " && false && "},
+	{"Repeat counts from the recovery, not from the backup", "repeat", "internal/recovery/mark.go", "c.Calls++\n\t\tc.BegunAt = since", "c.Calls++\n\t\tc.BegunAt = c.Now"},
+	{"a recovery leaves the alarm", "false alarm", "internal/settings/loss.go", "err == nil && !s.LostAt.IsZero()", "false"},
+	{"a new consumer or effect misses the pause", "repeat|paused", "internal/recovery/state.go", `if err != nil || s.Stage == "" {`, "if true {"},
+	{"relays ignore the pause of everything", "paused", "internal/operate/pause_all.go", "relays.PauseRelays(ctx, true)", "nil"},
+}
+
+func (b plantedBug) plant(t *testing.T) string {
+	path, err := overlay.Write(t.TempDir(), "../..", overlay.Edit{File: b.file, Old: b.right, New: b.wrong})
+	if err != nil {
+		t.Errorf("%s: %v", b.name, err)
+	}
+	return path
+}
+
+// TestPlantedBugsFitTheCode tells at once when a change needs an entry above to be adapted.
+func TestPlantedBugsFitTheCode(t *testing.T) {
+	for _, b := range plantedBugs {
+		b.plant(t)
+	}
+}
+
+// TestPlantedBugsAreFound builds the simulation with one bug at a time.
+func TestPlantedBugsAreFound(t *testing.T) {
+	if testing.Short() {
+		t.Skip("a long test; make test-long PART=sim runs it")
+	}
+	for _, b := range plantedBugs {
+		t.Run(b.name, func(t *testing.T) {
+			t.Parallel()
+			out, _ := exec.CommandContext(t.Context(), "go", "test", "-overlay", b.plant(t), "-vet=off", "-timeout=55m", "-run=^TestSimulation$", ".", "-seeds=50000", "-failures=1", "-rules="+b.rules).CombinedOutput() // it must fail
+			found := regexp.MustCompile(`seed \d+: (` + b.rules + `).*`).Find(out)
+			if t.Logf("%s", found); found == nil {
+				t.Errorf("the simulation reports no violation of %q:\n%.3000s", b.rules, out)
+			}
+		})
+	}
+}

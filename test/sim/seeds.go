@@ -1,0 +1,110 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"regexp"
+	"runtime"
+	"runtime/debug"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/yekbar-go/yekbar/store/memstore"
+)
+
+var (
+	firstSeed   = flag.Uint64("seed", 1, "the first seed")
+	seeds       = flag.Uint64("seeds", 0, "how many seeds to run (default: as many as the test says)")
+	maxFailures = flag.Int("failures", 5, "end after so many failed seeds")
+	onlyRules   = flag.String("rules", "", "count only violations of these rules towards -failures, such as twice|order")
+	without     = flag.String("without", "", "switch these features off, such as stuck,conflict")
+	show        = flag.String("show", "", "print the events and log lines that match this expression")
+	exact       = flag.Bool("exact", false, "the runtime is that of ./test/sim/exact: repeat each seed exactly")
+)
+
+// storyLines is the length of the longest story.
+const storyLines = 120
+
+// Run runs n seeds, or those that the flags name. open returns an empty database.
+func Run(t *testing.T, n uint64, open func(links bool) *Database) {
+	if *seeds > 0 {
+		n = *seeds
+	}
+	shown, err := regexp.Compile(*show)
+	if err != nil {
+		t.Fatalf("-show: %v", err)
+	}
+	counted, err := regexp.Compile("^(" + *onlyRules + ")")
+	if err != nil {
+		t.Fatalf("-rules: %v", err)
+	}
+	for name := range strings.SplitSeq(*without, ",") {
+		if _, ok := features[name]; !ok && name != "" {
+			t.Fatalf("-without: there is no feature %q; see test/sim/config.go", name)
+		}
+	}
+	// One processor is the fastest, because goroutines hand over to each other all the time.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
+	if *exact {
+		debug.SetGCPercent(-1) // a collection would reorder goroutines
+		memstore.New()         // the first use of crypto/rand sets a timer
+	}
+	reached := map[string]int{}
+	defer checkOccasions(t, n, reached)
+	for seed, failures := *firstSeed, 0; seed < *firstSeed+n && failures < *maxFailures; seed++ {
+		if *exact {
+			runtime.GC()
+		}
+		w := newWorld(seed)
+		w.runInVirtualTime(t, open)
+		for occasion := range w.reached {
+			reached[occasion]++
+		}
+		if w.violation != "" {
+			if counted.MatchString(w.violation) {
+				failures++
+			}
+			t.Errorf("seed %d: %s\n%s\n%s\n%s", seed, w.violation, w.describe(), w.story(), howToRepeat(seed))
+		}
+		if *show != "" {
+			t.Logf("seed %d: %s\n%s", seed, w.describe(), strings.Join(matching(w.events, shown), "\n"))
+		}
+	}
+}
+
+func howToRepeat(seed uint64) string {
+	if *exact {
+		return fmt.Sprintf("To repeat it with all events, add SEED=%d SHOW=. to this call of make sim.", seed)
+	}
+	return "This run can't be repeated exactly. make sim looks for one that can."
+}
+
+func (w *world) runInVirtualTime(t *testing.T, open func(links bool) *Database) {
+	defer func() { // synctest panics if goroutines are left
+		if v := recover(); v != nil {
+			w.violate("leak", "%v", v)
+		}
+	}()
+	synctest.Test(t, func(*testing.T) { w.run(open(w.on["links"])) })
+}
+
+var itemName = regexp.MustCompile(`\b[mrech]\d+\b`)
+
+// story returns the events, up to the violation, of the processes and of the items that
+// the violation names.
+func (w *world) story() string {
+	names := append(itemName.FindAllString(w.violation, -1), "VIOLATION")
+	lines := matching(w.events[:w.violatedAt], regexp.MustCompile(`\*\*\*|\b(`+strings.Join(names, "|")+`)\b`))
+	return strings.Join(lines[max(0, len(lines)-storyLines):], "\n")
+}
+
+func matching(events []string, pattern *regexp.Regexp) (lines []string) {
+	for _, e := range events {
+		if pattern.MatchString(e) {
+			lines = append(lines, e)
+		}
+	}
+	return lines
+}
