@@ -4,12 +4,7 @@ import (
 	"errors"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/erasure"
 )
-
-func (w *Worker) expiry() erasure.Expiry {
-	return erasure.Expiry{Consumer: w.p.Name(), Copies: w.config.ExpireCopies, Dead: w.config.ExpireDead}
-}
 
 // acceptErased turns the repeats whose results were erased into ordinary duplicates. The same
 // error about another message comes from a handler, and stays a failure.

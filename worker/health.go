@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,11 +9,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/callerror"
 	"github.com/yekbar-go/yekbar/internal/mark"
 	"github.com/yekbar-go/yekbar/internal/plain"
-	"github.com/yekbar-go/yekbar/internal/sqlerror"
 )
 
 // Health returns nil if the worker is healthy, otherwise all its problems:
@@ -119,34 +116,6 @@ func (w *Worker) heldUp() bool {
 	}
 	all := w.problems()
 	return errors.Join(all["database"], all["destination"], all["environment"], all["handler"]) != nil
-}
-
-// noteChore reports the result of work that no message waits for. It leaves out outages, which
-// have topics of their own. what is the text for the log.
-func (w *Worker) noteChore(ctx context.Context, topic, what string, err error) {
-	if err == nil {
-		w.health.clear(topic)
-		return
-	}
-	databaseAnswers := time.Since(w.activity().answeredAt) < pauseTrusted
-	timedOut := gaveUpWaiting(err) || errors.Is(err, context.Canceled) && errors.Is(ctx.Err(), context.DeadlineExceeded) // see takeDue
-	if blocked := w.health.blockedFor(topic, databaseAnswers && timedOut); blocked >= w.patience() {
-		err = fmt.Errorf("%w; no try has got through for %v: %s", err, blocked.Round(time.Second), blockedAdvice)
-	} else if ctx.Err() != nil || outage(err) || lostConflict(err) {
-		return
-	}
-	if w.health.set(topic, err) {
-		w.log.Error(what, "error", err)
-	}
-}
-
-// gaveUpWaiting reports whether the worker or the database has ended the wait of a statement.
-func gaveUpWaiting(err error) bool {
-	switch sqlerror.StateOrNumber(err) {
-	case "55P03", "1205": // a lock timeout
-		return true
-	}
-	return errors.Is(err, yekbar.ErrInFlight) || errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, broker.ErrOutage)
 }
 
 // noteDatabase logs the beginning and the end of an outage, of the database or of

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -192,24 +191,4 @@ func (w *Worker) parkBehindKey(ctx context.Context, j *job) (v verdict, decided 
 		v.database, v.burst = dbSelfPaused, w.countProbe(true)
 	}
 	return v, true
-}
-
-// hasClaim reports whether the consumer has a claim of a message.
-func (w *Worker) hasClaim(ctx context.Context, id string) (bool, error) {
-	_, known, err := w.findClaim(ctx, id)
-	return known, err
-}
-
-// findClaim reads the consumer's claim of a message.
-func (w *Worker) findClaim(ctx context.Context, id string) (c yekbar.Claimed, known bool, err error) {
-	if w.operator == nil {
-		return c, false, nil
-	}
-	ctx, cancel := recordContext(ctx)
-	defer cancel()
-	c, err = w.operator.Claim(ctx, w.p.Name(), id)
-	if errors.Is(err, yekbar.ErrNoClaim) {
-		return c, false, nil
-	}
-	return c, err == nil, err
 }

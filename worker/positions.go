@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"time"
@@ -89,45 +88,4 @@ func (w *Worker) firstUnclaimed(ctx context.Context, saved map[string]string) (s
 		}
 	}
 	return "", nil
-}
-
-// savePosition stores how far the consumer has acknowledged, if that has changed. If the
-// database went back to an earlier moment, it ends the worker. The positions stored before
-// then show where messages are missing.
-func (w *Worker) savePosition(ctx context.Context) {
-	// A healthy worker's gate can stay shut for lack of messages, and yekbar recover waits for the position.
-	if w.heldUp() || w.failure.Load() != nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
-	defer cancel()
-	var now map[string]string
-	var err error
-	if w.positioner != nil {
-		now, err = w.positioner.Positions(ctx)
-	}
-	if err == nil {
-		err = w.checkWitnesses(ctx, w.saved, now) // after the broker was asked
-	}
-	if err == nil && w.positions != nil && !maps.Equal(now, w.saved) {
-		err = w.positions.SavePositions(ctx, w.p.Name(), now)
-	}
-	switch {
-	case wasRenamed(err):
-		w.fail(err)
-	case errors.Is(err, yekbar.ErrBehindBroker):
-		w.stopForLoss(ctx, err)
-	case err == nil:
-		w.health.clear("positions")
-		w.saved = now
-	default:
-		w.noteChore(ctx, "positions", problemTexts["positions"], err)
-	}
-}
-
-// stopForLoss ends the worker with an ErrBehindBroker of checkWitnesses, and raises the alarm.
-func (w *Worker) stopForLoss(ctx context.Context, err error) {
-	w.noteChore(ctx, "positions", "the database has lost claims, so the worker stops", err)
-	w.endReceiving(err) // at once, because the alarm may take time
-	w.fail(errors.Join(err, w.raiseAlarm(ctx)))
 }

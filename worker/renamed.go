@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync/atomic"
 
@@ -17,8 +16,6 @@ import (
 
 // renamedLooks is how many messages a new consumer looks up under other names.
 const renamedLooks = 20
-
-func (w *Worker) performsEffects() bool { return w.caps.Subscription == recovery.Effects }
 
 // renamedCheck is what a worker needs to notice that its consumer was renamed.
 type renamedCheck struct {
@@ -67,33 +64,4 @@ func (w *Worker) warnIfRenamed(ctx context.Context, j *job) {
 		w.renamed.looks.Store(0)
 		w.log.Warn("this consumer is new, and another one has handled its messages before. If that is its former name, stop now and set worker.Config.FormerNames; otherwise each message takes effect again. If both consumers should handle the messages, ignore this", "message", j.name(), "other", other)
 	}
-}
-
-// handledUnder returns another consumer of this subscription that has a claim
-// of a message, or "". A consumer without a registered subscription may be one
-// too.
-func (w *Worker) handledUnder(ctx context.Context, id string) (string, error) {
-	all, err := survey.Consumers(ctx, w.operator)
-	if err != nil {
-		return "", err
-	}
-	all = slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool {
-		return c.Subscription != "" && c.Subscription != w.caps.Subscription
-	})
-	return w.claimedByOther(ctx, all, id)
-}
-
-func (w *Worker) claimedByOther(ctx context.Context, all []yekbar.ConsumerStatus, id string) (string, error) {
-	for _, c := range all {
-		if c.Name == w.p.Name() {
-			continue
-		}
-		switch _, err := w.operator.Claim(ctx, c.Name, id); {
-		case err == nil:
-			return c.Name, nil
-		case !errors.Is(err, yekbar.ErrNoClaim):
-			return "", err
-		}
-	}
-	return "", nil
 }

@@ -1,16 +1,11 @@
 package worker
 
 import (
-	"context"
 	"sync/atomic"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 )
-
-// countHeldEvery is how often a worker asks the database how many messages are
-// parked or dead.
-const countHeldEvery = 30 * time.Second
 
 // Stats has a Worker's counters since Run began, and its present state. The set
 // of values never changes, so a metrics system gets a constant number of series.
@@ -122,17 +117,4 @@ type counters struct {
 
 	unidentified placeFailures
 	settleError  atomic.Pointer[error]
-}
-
-// countHeld reads the numbers of parked and dead messages.
-func (w *Worker) countHeld(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
-	defer cancel()
-	now, err := w.heldCount.Count(ctx)
-	switch {
-	case err == nil:
-		w.heldStatus.Store(&now)
-	case ctx.Err() == nil:
-		w.log.Debug("the number of parked and dead messages can't be read", "error", err)
-	}
 }
