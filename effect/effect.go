@@ -145,9 +145,5 @@ func (e *Effect[Tx]) Worker(c worker.Config) (*worker.Worker, error) {
 	if c.Grace == 0 {
 		c.Grace = p.Timeout()
 	}
-	s := newSource(e.store)
-	if e.rates != nil {
-		s.rates, s.interval = e.rates, e.config.interval()
-	}
-	return worker.New(s, p, c)
+	return worker.New(e.newSource(), p, c)
 }

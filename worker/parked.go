@@ -42,12 +42,6 @@ type poller struct {
 	timer *time.Timer // fires then
 }
 
-// A plannedSource delivers nothing. Transactions park its messages in the database,
-// and it calls look after each COMMIT in this process that has done so.
-type plannedSource interface {
-	OnPlanned(look func())
-}
-
 func newPoller(few int) *poller {
 	return &poller{few: few, pause: pollMax, wake: make(chan struct{}, 1), taken: map[string]*job{}, timer: time.NewTimer(math.MaxInt64)}
 }

@@ -1,6 +1,10 @@
 package worker
 
-import "time"
+import (
+	"time"
+
+	"github.com/yekbar-go/yekbar/internal/planned"
+)
 
 // This file decides how much a worker may hold, without I/O. A worker holds only what it can
 // start soon: the rest stays with the broker, for other processes.
@@ -52,7 +56,7 @@ func (w *Worker) newPrefetchRule() prefetchRule {
 	// An effect that is taken ahead waits for one attempt at most. Its lease must cover that
 	// attempt and its own. If a pause or an outage outlasts the lease, the record of the start
 	// keeps two workers apart.
-	_, planned := w.source.(plannedSource)
+	_, planned := w.source.(*planned.Source)
 	r.takesAhead = planned && w.attempts != nil && c.StartTimeout/2 >= w.p.Timeout()
 	return r
 }

@@ -14,12 +14,6 @@ import (
 // turnWithin is the least time that a lease leaves for that wait.
 const turnWithin = 10 * time.Second
 
-// A limitedSource is a plannedSource whose effect may have a rate limit.
-type limitedSource interface {
-	// RateLimit returns the time between two turns. The store is nil without a limit.
-	RateLimit() (yekbar.RateStore, time.Duration)
-}
-
 type rateLimit struct {
 	store    yekbar.RateStore // nil: no limit
 	interval time.Duration

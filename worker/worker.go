@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/minutes"
 	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/planned"
 	"github.com/yekbar-go/yekbar/internal/prune"
 	"github.com/yekbar-go/yekbar/internal/renewal"
 	"github.com/yekbar-go/yekbar/internal/survey"
@@ -94,7 +95,7 @@ type Worker struct {
 	retention  yekbar.RetentionStore
 	registry   yekbar.RegistryStore
 	positions  yekbar.PositionStore
-	calls      yekbar.EffectOperator // only for a plannedSource
+	calls      yekbar.EffectOperator // only for a planned.Source
 	renewing   renewal.Store         // likewise, and only with the default Config.StartTimeout
 
 	// A message's way through the worker.
@@ -224,16 +225,16 @@ func (w *Worker) findAbilities() {
 	w.positioner, _ = w.source.(broker.Positioner)
 	w.reassigned, _ = w.source.(broker.Reassigned)
 	store := w.p.Unwrap()
-	if s, ok := w.source.(plannedSource); ok {
+	if s, ok := w.source.(*planned.Source); ok {
 		w.poller.pause = pollPlanned
 		w.calls, _ = yekbar.Find[yekbar.EffectOperator](store)
 		if w.asGiven.StartTimeout == 0 {
 			w.renewing, _ = yekbar.Find[renewal.Store](store)
 		}
-		s.OnPlanned(func() { signal(w.poller.wake) })
+		s.Wake = func() { signal(w.poller.wake) }
 	}
-	if s, ok := w.source.(limitedSource); ok {
-		w.rate.store, w.rate.interval = s.RateLimit()
+	if s, ok := w.source.(*planned.Source); ok {
+		w.rate.store, w.rate.interval = s.Rates, s.Interval
 	}
 	w.holding, _ = yekbar.Find[yekbar.HoldingStore](store)
 	w.attempts, _ = yekbar.Find[yekbar.AttemptStore](store)
