@@ -31,16 +31,16 @@ func (j *job) leaseLeft() time.Duration { return time.Until(j.lease.Load().until
 // leaseTime returns for how long the worker leases a parked message.
 func (w *Worker) leaseTime() time.Duration {
 	switch {
-	case w.renewing != nil:
-		return w.p.Timeout() + renewEvery + time.Second
-	case w.rate.store != nil:
+	case w.effects.renewer != nil:
+		return w.effects.renewer.lasts
+	case w.effects.rate.store != nil:
 		return max(w.config.StartTimeout, turnWithin+w.p.Timeout())
 	}
 	return w.config.StartTimeout
 }
 
 // renews reports whether the attempt keeps the lease of its only job.
-func (a *attempt) renews() bool { return a.w.renewing != nil && !a.probing }
+func (a *attempt) renews() bool { return a.w.effects.renewer != nil && !a.probing }
 
 // startTime returns for how long the record of the attempt's start counts as running.
 func (a *attempt) startTime() time.Duration {
@@ -61,7 +61,7 @@ func (a *attempt) confirmLease(j *job) (v verdict, decided bool) {
 	}
 	ctx, cancel := recordContext(a.ctx)
 	defer cancel()
-	renewed, err := a.w.renew(ctx, j, false)
+	renewed, err := a.w.effects.renewer.renew(ctx, j, false)
 	if err != nil {
 		return a.w.notRecorded(j, "renew the lease of an effect", err), true
 	}
@@ -76,7 +76,7 @@ func (a *attempt) keepLease(j *job) (stop func()) {
 	renewing.Go(func() {
 		for wait.For(ctx, renewEvery) {
 			one, cancel := context.WithTimeout(context.WithoutCancel(ctx), renewEvery)
-			if _, err := a.w.renew(one, j, started); err != nil {
+			if _, err := a.w.effects.renewer.renew(one, j, started); err != nil {
 				a.w.log.Debug("the lease of an effect could not be renewed", "message", j.name(), "error", err)
 			}
 			cancel()
@@ -88,10 +88,21 @@ func (a *attempt) keepLease(j *job) (stop func()) {
 	}
 }
 
+// A leaseRenewer renews the leases of one consumer's effects.
+type leaseRenewer struct {
+	store    renewal.Store
+	consumer string
+	lasts    time.Duration // each lease
+}
+
+func newLeaseRenewer(store renewal.Store, p Processor) *leaseRenewer {
+	return &leaseRenewer{store: store, consumer: p.Name(), lasts: p.Timeout() + renewEvery + time.Second}
+}
+
 // renew renews a lease once. started says that the record of the start is this attempt's.
-func (w *Worker) renew(ctx context.Context, j *job, started bool) (renewed bool, err error) {
-	old, until := j.lease.Load(), time.Now().Add(w.leaseTime())
-	due, err := w.renewing.RenewLease(ctx, renewal.Lease{Consumer: w.p.Name(), MessageID: j.id(), Due: old.due, Started: started}, w.leaseTime())
+func (r *leaseRenewer) renew(ctx context.Context, j *job, started bool) (renewed bool, err error) {
+	old, until := j.lease.Load(), time.Now().Add(r.lasts)
+	due, err := r.store.RenewLease(ctx, renewal.Lease{Consumer: r.consumer, MessageID: j.id(), Due: old.due, Started: started}, r.lasts)
 	if err == nil && !due.IsZero() {
 		j.lease.Store(&parkedLease{due: due, until: until})
 	}

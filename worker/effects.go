@@ -1,5 +1,78 @@
 package worker
 
-import "github.com/yekbar-go/yekbar/internal/recovery"
+import (
+	"context"
 
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/planned"
+	"github.com/yekbar-go/yekbar/internal/recovery"
+	"github.com/yekbar-go/yekbar/internal/renewal"
+)
+
+// effects holds all that only the worker of an effect needs. Other workers have an empty one,
+// which limits nothing, renews nothing and takes nothing ahead.
+type effects struct {
+	planned    bool // the source is a planned.Source, so there are no deliveries
+	rate       rateLimit
+	renewer    *leaseRenewer // nil if the user has set Config.StartTimeout, or the store can't renew
+	mostAhead  int           // see ahead
+	calls      yekbar.EffectOperator
+	overtaking overtaking
+}
+
+// newEffects returns the effects of a source, and lets that source wake the poller.
+func (w *Worker) newEffects(src broker.Source) *effects {
+	s, ok := src.(*planned.Source)
+	if !ok {
+		return &effects{}
+	}
+	s.Wake = func() { signal(w.poller.wake) }
+	w.poller.pause = pollPlanned
+	e := &effects{
+		planned: true,
+		rate:    rateLimit{store: s.Rates, interval: s.Interval, consumer: w.p.Name(), log: w.log},
+	}
+	e.calls, _ = yekbar.Find[yekbar.EffectOperator](w.p.Unwrap())
+	if store, ok := yekbar.Find[renewal.Store](w.p.Unwrap()); ok && w.asGiven.StartTimeout == 0 {
+		e.renewer = newLeaseRenewer(store, w.p)
+	}
+	// An effect that is taken ahead waits for one attempt at most. Its lease must cover that
+	// attempt and its own. If a pause or an outage outlasts the lease, the record of the start
+	// keeps two workers apart.
+	if w.attempts != nil && w.config.StartTimeout/2 >= w.p.Timeout() {
+		e.mostAhead = w.config.Concurrency
+	}
+	return e
+}
+
+// performsEffects judges by the subscription, as the commands for operators do.
 func (w *Worker) performsEffects() bool { return w.caps.Subscription == recovery.Effects }
+
+// ahead returns how many more effects the worker leases than it can run. So a goroutine
+// that has finished one finds the next in the queue, and doesn't wait for the poller. Beside
+// a slow call that wait doesn't matter, and another process may be idle.
+//
+// An effect in the queue has nothing but its lease. It has no record of a start or of a
+// call, and its timeout hasn't begun. So a crash makes it neither a suspect nor unclear.
+func (e *effects) ahead(p pace) int {
+	if p.attempts > 0 && p.last <= slowMessage {
+		return e.mostAhead
+	}
+	return 0
+}
+
+// hasUnclearCall reports whether the job is an effect with a call that may have taken effect.
+func (e *effects) hasUnclearCall(ctx context.Context, consumer string, j *job) (bool, error) {
+	if j.parked == nil || e.calls == nil {
+		return false, nil
+	}
+	ctx, cancel := recordContext(ctx)
+	defer cancel()
+	calls, err := e.calls.FindCalls(ctx, consumer, []string{j.id()})
+	if err != nil {
+		return false, err
+	}
+	c := calls[j.id()]
+	return c.Unclear() > 0 && c.Answer == nil, nil
+}

@@ -63,7 +63,7 @@ func (w *Worker) succeeded(ctx context.Context, j *job, r yekbar.Result) verdict
 		w.counters.ties.Add(1)
 	}
 	if w.performsEffects() {
-		w.overtaking.succeeded(j.id(), j.admittedAt)
+		w.effects.overtaking.succeeded(j.id(), j.admittedAt)
 	}
 	w.endSelfPause(ctx)
 	return verdict{decision: acknowledge, database: dbApplied}

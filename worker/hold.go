@@ -20,15 +20,11 @@ func (w *Worker) setAside(ctx context.Context, j *job, reason string, why error,
 			"reason", reason, "attempt", a.Failed, "again_in", delay, "error", why)
 		return verdict{decision: giveBack(delay)}
 	}
-	if j.parked != nil && w.calls != nil { // an unclear call dies only as unknown
-		reading, cancel := recordContext(ctx)
-		calls, err := w.calls.FindCalls(reading, w.p.Name(), []string{j.id()})
-		if cancel(); err != nil {
-			return w.notRecorded(j, "read the calls of an effect", err)
-		}
-		if c := calls[j.id()]; c.Unclear() > 0 && c.Answer == nil {
-			reason = yekbar.ReasonUnknown
-		}
+	switch unclear, err := w.effects.hasUnclearCall(ctx, w.p.Name(), j); {
+	case err != nil:
+		return w.notRecorded(j, "read the calls of an effect", err)
+	case unclear: // such an effect dies only as unknown
+		reason = yekbar.ReasonUnknown
 	}
 	h := w.heldMessage(j, reason, why)
 	h.State, h.Attempts = yekbar.StateDead, a.Failed

@@ -8,7 +8,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/keyfilter"
-	"github.com/yekbar-go/yekbar/internal/planned"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
@@ -83,8 +82,7 @@ func (w *Worker) copyKeys(ctx context.Context, tryAll bool) (err error) {
 	w.keys.reading <- struct{}{}
 	defer func() { <-w.keys.reading }()
 	before := w.keys.now()
-	_, planned := w.source.(*planned.Source) // it has no deliveries, so no key matters
-	if !planned && (tryAll || !w.keys.partial.Load()) {
+	if !w.effects.planned && (tryAll || !w.keys.partial.Load()) { // without deliveries, no key matters
 		keys, err := w.holding.HeldKeys(keyfilter.With(ctx, keyfilter.Filter{Limit: copiedKeys}), w.p.Name())
 		if err != nil {
 			return err

@@ -117,7 +117,7 @@ func (w *Worker) lag(heldUp bool) (lag time.Duration, known bool) {
 	// A busy worker can be empty between two calls of Receive, and one that probes is
 	// empty most of the time. So the last message counts for a while. With a low rate limit,
 	// the next one may come a turn later.
-	recent := time.Second + min(w.rate.interval, time.Minute)
+	recent := time.Second + min(w.effects.rate.interval, time.Minute)
 	if heldUp {
 		recent = max(recent, minutes.Every)
 	}

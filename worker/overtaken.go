@@ -44,5 +44,5 @@ func (w *Worker) addEffectEvidence(e *evidence, j *job, err error) {
 	}
 	e.repeated = len(j.failures.Errors) > 0
 	// Without a FailureLimit, the user wants every failure to count.
-	e.overtaken = w.overtaking.failed(j.id(), !e.repeated) || w.config.FailureLimit < 1
+	e.overtaken = w.effects.overtaking.failed(j.id(), !e.repeated) || w.config.FailureLimit < 1
 }

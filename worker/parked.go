@@ -90,7 +90,7 @@ func (p *poller) len() int {
 func (w *Worker) poll(ctx context.Context) {
 	idle := pollMin
 	for {
-		room := w.config.Concurrency + w.prefetch.effectsAhead(w.pace.now()) - w.poller.len()
+		room := w.config.Concurrency + w.effects.ahead(w.pace.now()) - w.poller.len()
 		switch {
 		case w.paused.now():
 			room = 0
@@ -138,14 +138,14 @@ func (w *Worker) takeParked(ctx context.Context, limit int) (n int) {
 	defer cancel()
 	err := w.refreshKeys(ctx)
 	if err == nil {
-		limit, err = w.nearTurns(ctx, limit)
+		limit, err = w.effects.rate.nearTurns(ctx, limit, w.poller)
 	}
 	var hs []*yekbar.HeldMessage
 	leasedUntil := time.Now().Add(w.leaseTime())
 	if err == nil && limit > 0 {
 		had := w.poller.len()
 		hs, err = w.takeDue(ctx, limit)
-		w.rate.idle = had+len(hs) == 0
+		w.effects.rate.idle = had+len(hs) == 0
 	}
 	if err == nil {
 		hs, err = w.unlessRevived(ctx, hs, leasedUntil)
@@ -182,7 +182,7 @@ func (w *Worker) takeDue(ctx context.Context, limit int) ([]*yekbar.HeldMessage,
 // releaseParked ends the job of a parked message. A stopping worker makes the message due
 // again. Otherwise other workers would wait for the end of its lease.
 func (w *Worker) releaseParked(j *job) {
-	w.poller.release(j, w.prefetch.effectsAhead(w.pace.now()))
+	w.poller.release(j, w.effects.ahead(w.pace.now()))
 	signal(w.jobs.freed)                             // room counts parked messages too
 	if j.next == acknowledge || j.leaseLeft() <= 0 { // after its lease it is due, or another worker's
 		return

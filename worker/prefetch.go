@@ -1,10 +1,6 @@
 package worker
 
-import (
-	"time"
-
-	"github.com/yekbar-go/yekbar/internal/planned"
-)
+import "time"
 
 // This file decides how much a worker may hold, without I/O. A worker holds only what it can
 // start soon: the rest stays with the broker, for other processes.
@@ -42,7 +38,6 @@ type prefetchRule struct {
 	set          bool // by the user: it neither grows nor shrinks with the handlers' pace
 	grows        bool
 	extraRetries bool // messages that wait for their next attempt come on top
-	takesAhead   bool // see effectsAhead
 }
 
 // newPrefetchRule lets no prefetch grow if holding a message has a price: a crash uses up one
@@ -53,25 +48,7 @@ func (w *Worker) newPrefetchRule() prefetchRule {
 	r := prefetchRule{handlers: c.Concurrency, batch: c.Batch, prefetch: c.Prefetch, set: w.asGiven.Prefetch > 0}
 	r.grows = !r.set && caps.MaxAttempts == 0 && (caps.Extendable || caps.Lease <= 0 && caps.AckInOrder)
 	r.extraRetries = r.grows && w.order == Unordered // otherwise whole lines would wait
-	// An effect that is taken ahead waits for one attempt at most. Its lease must cover that
-	// attempt and its own. If a pause or an outage outlasts the lease, the record of the start
-	// keeps two workers apart.
-	_, planned := w.source.(*planned.Source)
-	r.takesAhead = planned && w.attempts != nil && c.StartTimeout/2 >= w.p.Timeout()
 	return r
-}
-
-// effectsAhead returns how many more effects the worker leases than it can run. So a goroutine
-// that has finished one finds the next in the queue, and doesn't wait for the poller. Beside
-// a slow call that wait doesn't matter, and another process may be idle.
-//
-// An effect in the queue has nothing but its lease. It has no record of a start or of a
-// call, and its timeout hasn't begun. So a crash makes it neither a suspect nor unclear.
-func (r prefetchRule) effectsAhead(p pace) int {
-	if r.takesAhead && p.attempts > 0 && p.last <= slowMessage {
-		return r.handlers
-	}
-	return 0
 }
 
 // A load counts a worker's deliveries, and has its pace.

@@ -25,7 +25,7 @@ const (
 func (w *Worker) prepare(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{
 		w.quick("the check of the tables", w.checkStore),
-		w.quick("the check of the rate limit", w.checkRate),
+		w.quick("the check of the rate limit", w.effects.rate.check),
 		w.openSource,
 		w.quick("the check of the settings", w.checkSettings), // before the wait, so that a refusal stops a rollout
 		w.quick("the look for other consumers", w.checkRivals),

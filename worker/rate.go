@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -14,50 +15,54 @@ import (
 // turnWithin is the least time that a lease leaves for that wait.
 const turnWithin = 10 * time.Second
 
+// A rateLimit gives an effect its turns. All workers share them through the database.
 type rateLimit struct {
 	store    yekbar.RateStore // nil: no limit
-	interval time.Duration
-	paused   bool // as last logged; only poll uses it
-	idle     bool // at the last look no effect was due, and the worker had none; only poll uses it
+	interval time.Duration    // between two turns
+	consumer string
+	log      *slog.Logger
+
+	paused bool // as last logged; only poll uses it
+	idle   bool // at the last look no effect was due, and the worker had none; only poll uses it
 }
 
-// checkRate makes sure that the tables can keep the rate limit.
-func (w *Worker) checkRate(ctx context.Context) (err error) {
-	if w.rate.store != nil {
-		_, err = w.readRate(ctx)
+// check makes sure that the tables can keep the rate limit.
+func (l *rateLimit) check(ctx context.Context) (err error) {
+	if l.store != nil {
+		_, err = l.read(ctx)
 	}
 	return err
 }
 
-func (w *Worker) readRate(ctx context.Context) (yekbar.EffectRate, error) {
+func (l *rateLimit) read(ctx context.Context) (yekbar.EffectRate, error) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
-	return w.rate.store.ReadRate(ctx, w.p.Name())
+	return l.store.ReadRate(ctx, l.consumer)
 }
 
 // nearTurns lowers limit to the number of effects that can get a turn before the
 // poller's next look.
-func (w *Worker) nearTurns(ctx context.Context, limit int) (int, error) {
-	if w.rate.store == nil {
+func (l *rateLimit) nearTurns(ctx context.Context, limit int, p *poller) (int, error) {
+	if l.store == nil {
 		return limit, nil
 	}
-	if w.rate.idle && !w.rate.paused { // saves a read each second; one effect can wait for its turn here
+	if l.idle && !l.paused { // saves a read each second; one effect can wait for its turn here
 		return 1, nil
 	}
-	unserved := w.poller.withoutTurn()
-	r, err := w.readRate(ctx)
+	unserved := p.withoutTurn()
+	r, err := l.read(ctx)
 	if err != nil {
 		return 0, err
 	}
 	switch paused := r.Pause() > 0; {
-	case paused && !w.rate.paused:
-		w.log.Warn("the destination has asked for a pause; all effects wait, which costs them no attempt", "again_in", r.Pause())
-	case !paused && w.rate.paused:
-		w.log.Info("the destination's pause is over")
+	case paused && !l.paused:
+		l.log.Warn("the destination has asked for a pause; all effects wait, which costs them no attempt", "again_in", r.Pause())
+	case !paused && l.paused:
+		l.log.Info("the destination's pause is over")
 	}
-	w.rate.paused = r.Pause() > 0
-	if left := pollPlanned - r.Wait(w.rate.interval); left >= 0 {
-		return min(limit, 1+int(left/w.rate.interval)-unserved), nil
+	l.paused = r.Pause() > 0
+	if left := pollPlanned - r.Wait(l.interval); left >= 0 {
+		return min(limit, 1+int(left/l.interval)-unserved), nil
 	}
 	return 0, nil
 }
@@ -76,14 +81,14 @@ func (p *poller) withoutTurn() (n int) {
 
 // awaitTurn waits until an effect may begin. It decides about one that may not.
 func (w *Worker) awaitTurn(ctx context.Context, j *job) (v verdict, decided bool) {
-	if w.rate.store == nil {
+	if w.effects.rate.store == nil {
 		return verdict{}, false
 	}
-	wait, taken, err := w.takeTurn(ctx, j)
+	wait, taken, err := w.effects.takeTurn(ctx, j, w.p.Timeout())
 	var r yekbar.EffectRate
 	if taken && wait > 0 {
 		if w.wait(j, wait); !w.stopped() {
-			r, err = w.readRate(ctx) // a pause may have begun meanwhile
+			r, err = w.effects.rate.read(ctx) // a pause may have begun meanwhile
 		}
 	}
 	switch {
@@ -101,13 +106,13 @@ func (w *Worker) awaitTurn(ctx context.Context, j *job) (v verdict, decided bool
 
 // takeTurn takes the next turn if it is free now, or if an attempt that begins then ends
 // within the job's lease. A lease that is renewed must only last until the turn.
-func (w *Worker) takeTurn(ctx context.Context, j *job) (wait time.Duration, taken bool, err error) {
+func (e *effects) takeTurn(ctx context.Context, j *job, timeout time.Duration) (wait time.Duration, taken bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	defer j.tookTurn.Store(true)
-	within := j.leaseLeft() - w.p.Timeout()
-	if w.renewing != nil {
+	within := j.leaseLeft() - timeout
+	if e.renewer != nil {
 		within = j.leaseLeft() - time.Second
 	}
-	return w.rate.store.TakeTurn(ctx, w.p.Name(), w.rate.interval, max(0, within))
+	return e.rate.store.TakeTurn(ctx, e.rate.consumer, e.rate.interval, max(0, within))
 }

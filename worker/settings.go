@@ -38,7 +38,7 @@ func (w *Worker) ownConfig() settings.Config {
 	}
 	return settings.Config{
 		Scope: scope, OwnID: !same(c.ID, yekbar.IDFromTransport) && !same(c.ID, yekbar.IDFromCloudEvents),
-		Entity: c.Entity != nil, Rate: w.rate.store != nil, Retention: w.p.Retention(),
+		Entity: c.Entity != nil, Rate: w.effects.rate.store != nil, Retention: w.p.Retention(),
 	}
 }
 

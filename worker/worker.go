@@ -15,9 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/minutes"
 	"github.com/yekbar-go/yekbar/internal/plain"
-	"github.com/yekbar-go/yekbar/internal/planned"
 	"github.com/yekbar-go/yekbar/internal/prune"
-	"github.com/yekbar-go/yekbar/internal/renewal"
 	"github.com/yekbar-go/yekbar/internal/survey"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/internal/wait"
@@ -28,7 +26,7 @@ import (
 //
 //	receive.go     takes deliveries from the broker; prefetch.go says how many
 //	parked.go      takes parked messages from the database when they are due
-//	rate.go        lets effects wait for their rate limit
+//	effects.go     has the parts that only effects need; rate.go lets them wait for a turn
 //	queue.go       decides which messages may run, and keeps the order of keys
 //	attempt.go     tries them in batches, and returns all that it took
 //	next_claim.go  tells a store which claim to send together with COMMIT
@@ -95,8 +93,6 @@ type Worker struct {
 	retention  yekbar.RetentionStore
 	registry   yekbar.RegistryStore
 	positions  yekbar.PositionStore
-	calls      yekbar.EffectOperator // only for a planned.Source
-	renewing   renewal.Store         // likewise, and only with the default Config.StartTimeout
 
 	// A message's way through the worker.
 	jobs        *jobSet          // all deliveries that are not settled
@@ -106,7 +102,7 @@ type Worker struct {
 	pace        paceMeter        // how fast the handlers are
 	connections *connectionLimit // how many handlers run, if the database pool is too small
 	gate        *gate            // lets one attempt at a time pass while the database is unavailable
-	rate        rateLimit        // of an effect
+	effects     *effects         // rate limit, look-ahead, calls and renewal of leases
 	acks        *ackBuffer       // acknowledgements that leave together
 	retrying    atomic.Int64     // jobs that wait in the worker for their next attempt
 
@@ -117,7 +113,6 @@ type Worker struct {
 	unfit       *failureStreak   // messages in a row for which the database didn't fit
 	broken      *failureStreak   // messages in a row for which the handler failed
 	reportedAt  time.Time        // of a self-pause; see reportSelfPause
-	overtaking  overtaking       // effects that fail while others succeed
 	victims     victims          // dead messages that a broken release may have killed
 	losses      connectionLosses // messages whose handlers lost their connections
 	tooLarge    tooLargeMessages // messages that the database can't store
@@ -186,6 +181,7 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 	if err := w.useSource(src); err != nil {
 		return nil, err
 	}
+	w.effects = w.newEffects(src)
 	w.pruner = prune.Pruner{Store: watchedPruning{w.retention, w}, Consumer: p.Name(), Advance: w.advanceWatermark}
 	w.minutes = w.newMinutes()
 	w.acks = &ackBuffer{
@@ -225,17 +221,6 @@ func (w *Worker) findAbilities() {
 	w.positioner, _ = w.source.(broker.Positioner)
 	w.reassigned, _ = w.source.(broker.Reassigned)
 	store := w.p.Unwrap()
-	if s, ok := w.source.(*planned.Source); ok {
-		w.poller.pause = pollPlanned
-		w.calls, _ = yekbar.Find[yekbar.EffectOperator](store)
-		if w.asGiven.StartTimeout == 0 {
-			w.renewing, _ = yekbar.Find[renewal.Store](store)
-		}
-		s.Wake = func() { signal(w.poller.wake) }
-	}
-	if s, ok := w.source.(*planned.Source); ok {
-		w.rate.store, w.rate.interval = s.Rates, s.Interval
-	}
 	w.holding, _ = yekbar.Find[yekbar.HoldingStore](store)
 	w.attempts, _ = yekbar.Find[yekbar.AttemptStore](store)
 	w.operator, _ = yekbar.Find[yekbar.OperatorStore](store)
