@@ -20,19 +20,19 @@ type keyed struct {
 	m  *yekbar.Message
 }
 
-func (w *Worker) seesAcknowledged() bool {
-	return w.positioner != nil && w.positions != nil && w.operator != nil
+func (k *positionKeeper) seesAcknowledged() bool {
+	return k.positioner != nil && k.store != nil && k.claims.store != nil
 }
 
 // acknowledged is Positioner.Acknowledged, without the messages that have no usable ID.
-func (w *Worker) acknowledged(ctx context.Context, from map[string]string, limit int) iter.Seq2[keyed, error] {
+func (k *positionKeeper) acknowledged(ctx context.Context, from map[string]string, limit int) iter.Seq2[keyed, error] {
 	return func(yield func(keyed, error) bool) {
-		for m, err := range w.positioner.Acknowledged(ctx, from, limit) {
+		for m, err := range k.positioner.Acknowledged(ctx, from, limit) {
 			if err != nil {
 				yield(keyed{}, err)
 				return
 			}
-			if claim, err := w.p.Identify(m); err == nil && !yield(keyed{claim.MessageID, m}, nil) {
+			if claim, err := k.p.Identify(m); err == nil && !yield(keyed{claim.MessageID, m}, nil) {
 				return
 			}
 		}
@@ -41,24 +41,24 @@ func (w *Worker) acknowledged(ctx context.Context, from map[string]string, limit
 
 // storedFunc returns a function that reports whether the database has a message. One that was
 // held while Config.ID failed has no claim under the ID that it has now.
-func (w *Worker) storedFunc(ctx context.Context) func(keyed) (bool, error) {
-	standIns := sync.OnceValues(func() (map[string]bool, error) { return w.standIns(ctx) })
+func (r claimReader) storedFunc(ctx context.Context) func(keyed) (bool, error) {
+	standIns := sync.OnceValues(func() (map[string]bool, error) { return r.standIns(ctx) })
 	return func(k keyed) (bool, error) {
-		if known, err := w.hasClaim(ctx, k.id); known || err != nil {
+		if known, err := r.has(ctx, k.id); known || err != nil {
 			return known, err
 		}
 		if held, err := standIns(); err != nil || held[contentHash(k.m)] {
 			return err == nil, err
 		}
-		return w.hasClaim(ctx, k.id) // a replay may have claimed it meanwhile
+		return r.has(ctx, k.id) // a replay may have claimed it meanwhile
 	}
 }
 
 // standIns returns the contents of the newest messages that are held under a yekbar.HeldID,
 // or were until a person discarded them.
-func (w *Worker) standIns(ctx context.Context) (map[string]bool, error) {
+func (r claimReader) standIns(ctx context.Context) (map[string]bool, error) {
 	contents := map[string]bool{}
-	for h, err := range w.operator.Held(ctx, yekbar.HeldFilter{Consumer: w.p.Name(), Limit: positionsLook}) {
+	for h, err := range r.store.Held(ctx, yekbar.HeldFilter{Consumer: r.consumer, Limit: positionsLook}) {
 		if err != nil {
 			return nil, err
 		}
@@ -66,8 +66,8 @@ func (w *Worker) standIns(ctx context.Context) (map[string]bool, error) {
 			contents[contentHash(&h.Message)] = true
 		}
 	}
-	for _, name := range w.names() { // the audit log keeps old names
-		for e, err := range w.operator.Audit(ctx, yekbar.AuditFilter{Consumer: name, Limit: firstLook}) {
+	for _, name := range r.names { // the audit log keeps old names
+		for e, err := range r.store.Audit(ctx, yekbar.AuditFilter{Consumer: name, Limit: firstLook}) {
 			if err != nil {
 				return nil, err
 			}

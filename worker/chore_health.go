@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -11,22 +12,32 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 )
 
-// noteChore reports the result of work that no message waits for. It leaves out outages, which
+// A choreHealth reports the failures of chores to Worker.Health and to the log.
+type choreHealth struct {
+	*problems
+	log    *slog.Logger
+	paused *operatorPause // its regular question shows whether the database answers
+	// patience is how long a running worker's own requests may go without an answer. They may wait
+	// for the connection or the locks of a handler.
+	patience time.Duration
+}
+
+// note reports the result of work that no message waits for. It leaves out outages, which
 // have topics of their own. what is the text for the log.
-func (w *Worker) noteChore(ctx context.Context, topic, what string, err error) {
+func (h choreHealth) note(ctx context.Context, topic, what string, err error) {
 	if err == nil {
-		w.health.clear(topic)
+		h.clear(topic)
 		return
 	}
-	databaseAnswers := time.Since(w.activity().answeredAt) < pauseTrusted
+	databaseAnswers := time.Since(h.paused.answeredAt()) < pauseTrusted
 	timedOut := gaveUpWaiting(err) || errors.Is(err, context.Canceled) && errors.Is(ctx.Err(), context.DeadlineExceeded) // see takeDue
-	if blocked := w.health.blockedFor(topic, databaseAnswers && timedOut); blocked >= w.patience() {
+	if blocked := h.blockedFor(topic, databaseAnswers && timedOut); blocked >= h.patience {
 		err = fmt.Errorf("%w; no try has got through for %v: %s", err, blocked.Round(time.Second), blockedAdvice)
 	} else if ctx.Err() != nil || outage(err) || lostConflict(err) {
 		return
 	}
-	if w.health.set(topic, err) {
-		w.log.Error(what, "error", err)
+	if h.set(topic, err) {
+		h.log.Error(what, "error", err)
 	}
 }
 

@@ -3,40 +3,80 @@ package worker
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/minutes"
 	"github.com/yekbar-go/yekbar/internal/prune"
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/survey"
+	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
-// startLoops starts the goroutines that work beside the messages.
-func (w *Worker) startLoops(ctx context.Context) (stop, await func()) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	var loops sync.WaitGroup
-	for _, loop := range []struct {
-		able         bool
-		first, every time.Duration // the pauses before the first call and before the others
-		call         func(context.Context)
-	}{
-		{true, catchUpEvery, catchUpEvery, w.catchUp},
-		{true, moveLateEvery, moveLateEvery, w.followRenames},
-		{true, risksEvery, risksEvery, func(ctx context.Context) { _, _ = w.askRisks(ctx) }}, // it is asked again
-		{w.mayGiveBack(), giveBackEvery, giveBackEvery, w.giveBackWaiting},
-		{w.holding != nil, 0, 0, w.poll},
-		{w.retention != nil, 0, prune.Every, w.prune},
-		{w.operator != nil, askPausedEvery, askPausedEvery, func(ctx context.Context) { _ = w.askPaused(ctx) }}, // it is asked again
-		{w.heldCount != nil, 0, countHeldEvery, w.countHeld},
-		{w.operator != nil || w.positioner != nil && w.positions != nil, positionsEvery, positionsEvery, w.savePosition},
-	} {
-		loops.Go(func() {
-			for pause := loop.first; loop.able && ctx.Err() == nil && wait.For(ctx, pause); pause = loop.every {
-				loop.call(ctx)
-			}
-		})
+// A chore is work that runs beside the messages. To add one, give it a type that gets only the
+// parts that it needs, make it in newChores, and add a line to schedule.
+
+// catchUpEvery is the pause between two calls of catchUp.
+const catchUpEvery = 2 * time.Second
+
+// chores has the state of a worker's chores.
+type chores struct {
+	health    choreHealth
+	figures   *figures
+	expiry    erasure.Expiry
+	selfPause *selfPauseReport
+	naming    *naming
+	risks     *riskWatch
+	pruning   *pruning
+	heldCount *heldCount
+	positions *positionKeeper
+}
+
+// newChores gives each chore its parts of the worker. useSource adds those of the source.
+func (w *Worker) newChores() chores {
+	name, c := w.p.Name(), w.config
+	health := choreHealth{problems: w.health, log: w.log, paused: w.paused, patience: recordTimeout + max(recordTimeout, w.p.Timeout())}
+	names := &naming{
+		registry: w.registry, consumer: name, hasFormer: len(c.FormerNames) > 0,
+		paused: w.paused, health: health, log: w.log, fail: w.fail,
 	}
-	return cancel, loops.Wait
+	return chores{
+		health: health,
+		figures: &figures{writer: minutes.New(minutes.Config{
+			Store: w.p.Unwrap(), Off: c.NoMinutes, Kind: minutes.Worker, Consumer: name,
+			Release: c.Release, Read: w.reading, Compare: w.comparePeer, Logger: w.log,
+		})},
+		expiry:    erasure.Expiry{Consumer: name, Copies: c.ExpireCopies, Dead: c.ExpireDead},
+		selfPause: &selfPauseReport{attempts: w.attempts, consumer: name, unfit: w.unfit, broken: w.broken, log: w.log},
+		naming:    names,
+		risks:     &riskWatch{log: w.log},
+		pruning:   newPruning(w.p, w.window, w.gate, w.heldUp, health),
+		heldCount: &heldCount{counter: survey.NewCounter(w.p.Unwrap(), name), log: w.log},
+		positions: &positionKeeper{
+			store: w.positions, p: w.p, claims: w.claims, window: w.window,
+			naming: names, witnesses: newWitnesses(c.Concurrency),
+		},
+	}
+}
+
+// schedule lists all chores.
+func (w *Worker) schedule() schedule {
+	c, store := w.chores, w.p.Unwrap()
+	return schedule{
+		{untilClosed, true, c.figures.writer.Start},
+
+		{untilCancelled, true, func(ctx context.Context) func() { return trail.StartPruning(ctx, store, w.log) }},
+		{untilCancelled, true, func(ctx context.Context) func() { return c.expiry.Start(ctx, store, w.log) }},
+
+		{whileReceiving, true, every(catchUpEvery, w.catchUp)},
+		{whileReceiving, true, every(moveLateEvery, c.naming.follow)},
+		{whileReceiving, true, every(risksEvery, c.risks.again)},
+		{whileReceiving, w.mayGiveBack(), every(giveBackEvery, w.giveBackWaiting)},
+		{whileReceiving, w.holding != nil, nowAndEvery(0, w.poll)},
+		{whileReceiving, w.retention != nil, nowAndEvery(prune.Every, c.pruning.pass)},
+		{whileReceiving, w.operator != nil, every(askPausedEvery, func(ctx context.Context) { _ = w.askPaused(ctx) })}, // it is asked again
+		{whileReceiving, c.heldCount.counter != nil, nowAndEvery(countHeldEvery, c.heldCount.read)},
+		{whileReceiving, c.positions.able(), every(positionsEvery, w.savePosition)},
+	}
 }
 
 // catchUp does what no message waits for, but what must not be forgotten in an outage.
@@ -46,9 +86,5 @@ func (w *Worker) catchUp(ctx context.Context) {
 	}
 	w.left.retryAll(ctx)
 	w.revive(ctx)
-	w.reportSelfPause(ctx)
-}
-
-func (w *Worker) expiry() erasure.Expiry {
-	return erasure.Expiry{Consumer: w.p.Name(), Copies: w.config.ExpireCopies, Dead: w.config.ExpireDead}
+	w.chores.selfPause.write(ctx)
 }

@@ -9,20 +9,27 @@ import (
 	"github.com/yekbar-go/yekbar/internal/survey"
 )
 
-// hasClaim reports whether the consumer has a claim of a message.
-func (w *Worker) hasClaim(ctx context.Context, id string) (bool, error) {
-	_, known, err := w.findClaim(ctx, id)
+// A claimReader looks for messages in the database, outside the transactions of handlers.
+type claimReader struct {
+	store    yekbar.OperatorStore // if it is nil, only has and find may be called
+	consumer string
+	names    []string // the former names, and then the present one
+}
+
+// has reports whether the consumer has a claim of a message.
+func (r claimReader) has(ctx context.Context, id string) (bool, error) {
+	_, known, err := r.find(ctx, id)
 	return known, err
 }
 
-// findClaim reads the consumer's claim of a message.
-func (w *Worker) findClaim(ctx context.Context, id string) (c yekbar.Claimed, known bool, err error) {
-	if w.operator == nil {
+// find reads the consumer's claim of a message.
+func (r claimReader) find(ctx context.Context, id string) (c yekbar.Claimed, known bool, err error) {
+	if r.store == nil {
 		return c, false, nil
 	}
 	ctx, cancel := recordContext(ctx)
 	defer cancel()
-	c, err = w.operator.Claim(ctx, w.p.Name(), id)
+	c, err = r.store.Claim(ctx, r.consumer, id)
 	if errors.Is(err, yekbar.ErrNoClaim) {
 		return c, false, nil
 	}
@@ -30,8 +37,8 @@ func (w *Worker) findClaim(ctx context.Context, id string) (c yekbar.Claimed, kn
 }
 
 // wasForgotten reports whether an operator has deleted a claim.
-func (w *Worker) wasForgotten(ctx context.Context, id string) (bool, error) {
-	for e, err := range w.operator.Audit(ctx, yekbar.AuditFilter{Consumer: w.p.Name(), MessageID: id, NoDetail: true, Limit: maxWitnesses}) {
+func (r claimReader) wasForgotten(ctx context.Context, id string) (bool, error) {
+	for e, err := range r.store.Audit(ctx, yekbar.AuditFilter{Consumer: r.consumer, MessageID: id, NoDetail: true, Limit: maxWitnesses}) {
 		if err != nil {
 			return false, err
 		}
@@ -42,26 +49,26 @@ func (w *Worker) wasForgotten(ctx context.Context, id string) (bool, error) {
 	return false, nil
 }
 
-// handledUnder returns another consumer of this subscription that has a claim
+// handledUnder returns another consumer of a subscription that has a claim
 // of a message, or "". A consumer without a registered subscription may be one
 // too.
-func (w *Worker) handledUnder(ctx context.Context, id string) (string, error) {
-	all, err := survey.Consumers(ctx, w.operator)
+func (r claimReader) handledUnder(ctx context.Context, subscription, id string) (string, error) {
+	all, err := survey.Consumers(ctx, r.store)
 	if err != nil {
 		return "", err
 	}
 	all = slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool {
-		return c.Subscription != "" && c.Subscription != w.caps.Subscription
+		return c.Subscription != "" && c.Subscription != subscription
 	})
-	return w.claimedByOther(ctx, all, id)
+	return r.claimedByOther(ctx, all, id)
 }
 
-func (w *Worker) claimedByOther(ctx context.Context, all []yekbar.ConsumerStatus, id string) (string, error) {
+func (r claimReader) claimedByOther(ctx context.Context, all []yekbar.ConsumerStatus, id string) (string, error) {
 	for _, c := range all {
-		if c.Name == w.p.Name() {
+		if c.Name == r.consumer {
 			continue
 		}
-		switch _, err := w.operator.Claim(ctx, c.Name, id); {
+		switch _, err := r.store.Claim(ctx, c.Name, id); {
 		case err == nil:
 			return c.Name, nil
 		case !errors.Is(err, yekbar.ErrNoClaim):

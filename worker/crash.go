@@ -82,7 +82,7 @@ func (w *Worker) start(ctx context.Context, j *job, lasts time.Duration) (was ye
 	if err != nil || !was.Running {
 		return was, err
 	}
-	switch c, known, err := w.findClaim(ctx, j.id()); {
+	switch c, known, err := w.claims.find(ctx, j.id()); {
 	case err != nil || known && (j.parked == nil || c.State != yekbar.StateParked):
 		return yekbar.Attempts{}, err
 	case !w.abandoned(ctx, j):

@@ -115,5 +115,8 @@
 // # Housekeeping
 //
 // The worker also deletes claims that are older than the consumer's retention,
-// in small steps, and stores how far the consumer has acknowledged.
+// in small steps, and stores how far the consumer has acknowledged. It counts
+// parked and dead messages for [Worker.Stats], writes its figures unless
+// Config.NoMinutes is set, deletes old links between messages, and carries out
+// Config.ExpireCopies and Config.ExpireDead.
 package worker

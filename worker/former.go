@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -35,9 +36,6 @@ const (
 
 	movingClaims = "moving the rows of former names"
 )
-
-// names returns the former names, and then the present one.
-func (w *Worker) names() []string { return append(slices.Clone(w.config.FormerNames), w.p.Name()) }
 
 // awaitFormer waits while a worker with a former name lives. The worker is ready
 // meanwhile: otherwise a rollout would never stop the old ones.
@@ -95,48 +93,59 @@ func (w *Worker) warnOfTwoLines(ctx context.Context) {
 	}
 }
 
-// takeName registers the consumer, and makes the second and third step of a rename. Only its
+// naming registers the consumer's name. As a chore, it follows renames while the worker runs.
+type naming struct {
+	registry  yekbar.RegistryStore // nil: the store keeps no names
+	consumer  string
+	hasFormer bool // Config.FormerNames is set
+	paused    *operatorPause
+	health    choreHealth
+	log       *slog.Logger
+	fail      func(error) // ends the worker
+}
+
+// take registers the consumer, and makes the second and third step of a rename. Only its
 // first call passes FormerNames: a later one could reverse a newer rename.
-func (w *Worker) takeName(ctx context.Context, r yekbar.Registration) error {
-	r.Consumer, r.PauseFirst = w.p.Name(), true
-	err := w.registry.Register(ctx, r)
+func (n *naming) take(ctx context.Context, r yekbar.Registration) error {
+	r.Consumer, r.PauseFirst = n.consumer, true
+	err := n.registry.Register(ctx, r)
 	for began, pause := time.Now(), settings.RenameNotice; errors.Is(err, settings.ErrMoveWaits); pause = askFormerEvery {
-		if time.Since(began) > openClaimsWithin && w.health.set("rename", err) {
-			w.log.Error("the rename still waits for open transactions", "error", err)
+		if time.Since(began) > openClaimsWithin && n.health.set("rename", err) {
+			n.log.Error("the rename still waits for open transactions", "error", err)
 		}
 		if !wait.For(ctx, pause) {
 			return ctx.Err()
 		}
-		err = w.registry.Register(ctx, yekbar.Registration{Consumer: r.Consumer})
+		err = n.registry.Register(ctx, yekbar.Registration{Consumer: r.Consumer})
 	}
 	if err == nil {
-		w.health.clear("rename")
+		n.health.clear("rename")
 	}
 	return err
 }
 
-// confirmName returns a *yekbar.RenamedError if the consumer has another name now, and
+// confirm returns a *yekbar.RenamedError if the consumer has another name now, and
 // settings.ErrMoveWaits if its claims may still have another.
-func (w *Worker) confirmName(ctx context.Context) error {
-	if w.registry == nil {
+func (n *naming) confirm(ctx context.Context) error {
+	if n.registry == nil {
 		return nil
 	}
-	return w.registry.Register(ctx, yekbar.Registration{Consumer: w.p.Name(), PauseFirst: true})
+	return n.registry.Register(ctx, yekbar.Registration{Consumer: n.consumer, PauseFirst: true})
 }
 
 func wasRenamed(err error) bool { return errors.As(err, new(*yekbar.RenamedError)) }
 
-// followRenames moves late rows, such as effects that a process of the old release has planned.
+// follow moves late rows, such as effects that a process of the old release has planned.
 // It also ends a worker that a rename has paused.
-func (w *Worker) followRenames(ctx context.Context) {
-	if w.registry == nil || len(w.config.FormerNames) == 0 && !w.paused.now() {
+func (n *naming) follow(ctx context.Context) {
+	if n.registry == nil || !n.hasFormer && !n.paused.now() {
 		return
 	}
-	w.health.watch("rename", movingClaims, moveWithin)
-	defer w.health.unwatch("rename")
-	if err := w.takeName(ctx, yekbar.Registration{}); wasRenamed(err) {
-		w.fail(err)
+	n.health.watch("rename", movingClaims, moveWithin)
+	defer n.health.unwatch("rename")
+	if err := n.take(ctx, yekbar.Registration{}); wasRenamed(err) {
+		n.fail(err)
 	} else {
-		w.noteChore(ctx, "rename", problemTexts["rename"], err)
+		n.health.note(ctx, "rename", problemTexts["rename"], err)
 	}
 }

@@ -30,19 +30,19 @@ func (w *Worker) explainGap(ctx context.Context, id string, saved map[string]str
 	before, c := &w.remembered.own, w.ownConfig()
 	fixed := before.FixedKeys(c, w.remembered.at)
 	if !fixed {
-		if moves, err := w.positionsMove(ctx, saved); moves || err != nil {
+		if moves, err := w.chores.positions.positionsMove(ctx, saved); moves || err != nil {
 			return err
 		}
 	}
 	gap := fmt.Errorf("%w: the broker counts message %q as acknowledged, but it has no claim", yekbar.ErrBehindBroker, id)
-	forgotten, err := w.wasForgotten(ctx, id)
+	forgotten, err := w.claims.wasForgotten(ctx, id)
 	if err != nil {
 		return err
 	}
 	if forgotten {
 		return fmt.Errorf("%w, because a person has deleted it: start once with a reason in Config.TakesOver", gap)
 	}
-	restored, err := w.olderHaveClaims(ctx, saved, fixed)
+	restored, err := w.chores.positions.olderHaveClaims(ctx, saved, fixed)
 	switch {
 	case err != nil:
 		return err
@@ -50,47 +50,47 @@ func (w *Worker) explainGap(ctx context.Context, id string, saved map[string]str
 		return fmt.Errorf("%w, and the worker may be looking under other keys. Has Config.ID or Config.Scope changed? Then a rewind would apply messages twice: undo the change, or start once with a reason in Config.TakesOver. Was the database restored? Stop all workers, and run yekbar recover", gap)
 	}
 	return errors.Join(fmt.Errorf("%w: the database was probably restored, or failed over, to an earlier moment. %s (if another program has consumed these messages, say so in Config.TakesOver instead)",
-		gap, w.recoverAdvice(nil)), w.raiseAlarm(ctx))
+		gap, w.chores.positions.recoverAdvice(nil)), w.raiseAlarm(ctx))
 }
 
 // positionsMove reports whether another worker stores newer positions. It does that only while
 // it finds its own claims. So it makes other keys, as in the rollout of a new Config.ID.
-func (w *Worker) positionsMove(ctx context.Context, saved map[string]string) (bool, error) {
+func (k *positionKeeper) positionsMove(ctx context.Context, saved map[string]string) (bool, error) {
 	if !wait.For(ctx, 2*positionsEvery) {
 		return false, ctx.Err()
 	}
-	now, err := w.positions.Positions(ctx, w.p.Name())
+	now, err := k.store.Positions(ctx, k.p.Name())
 	return err == nil && !maps.Equal(saved, now), err
 }
 
 // olderHaveClaims reports whether the last messages before the positions saved have claims. If
 // they are out of reach, it needs other evidence: the keys are fixed, or the gap is longer than
 // the work that a killed worker leaves without a position.
-func (w *Worker) olderHaveClaims(ctx context.Context, saved map[string]string, fixed bool) (bool, error) {
+func (k *positionKeeper) olderHaveClaims(ctx context.Context, saved map[string]string, fixed bool) (bool, error) {
 	reach, tries := positionsLook, 1 // still older claims may be from before a rollback
 	if fixed {
 		reach, tries = firstLook, olderLook
 	}
 	newer, length := map[string]bool{}, 0
-	for k, err := range w.acknowledged(ctx, saved, reach) {
+	for m, err := range k.acknowledged(ctx, saved, reach) {
 		if err != nil {
 			return false, err
 		}
-		newer[k.id] = true
+		newer[m.id] = true
 		if length++; length == reach {
 			return true, nil
 		}
 	}
 	tried := 0
-	for k, err := range w.acknowledged(ctx, nil, length+olderLook) {
+	for m, err := range k.acknowledged(ctx, nil, length+olderLook) {
 		if err != nil || tried == tries {
 			return false, err
 		}
-		if newer[k.id] {
+		if newer[m.id] {
 			continue
 		}
 		tried++
-		if known, err := w.hasClaim(ctx, k.id); known || err != nil {
+		if known, err := k.claims.has(ctx, m.id); known || err != nil {
 			return known, err
 		}
 	}
@@ -113,7 +113,7 @@ func (w *Worker) logHiddenGap(ctx context.Context, saved map[string]string) {
 			Text: "messages were acknowledged after the stored position, but have no claims. Config.TakesOver lets the worker go on. If the database was restored, they are lost",
 			Mend: "remove Config.TakesOver. After a restore, follow the advice in the worker's log",
 		}
-		w.log.Error(hidden.Text+". "+w.recoverAdvice(saved), "message", id)
+		w.log.Error(hidden.Text+". "+w.chores.positions.recoverAdvice(saved), "message", id)
 		w.warnings.Raise(warning.Unlogged, hidden)
 	}
 }
@@ -121,7 +121,7 @@ func (w *Worker) logHiddenGap(ctx context.Context, saved map[string]string) {
 // lastAreUnclaimed reports whether none of the last acknowledged messages within the retention has
 // a claim, although the consumer has applied messages in that time. That finds an edited Config.ID.
 func (w *Worker) lastAreUnclaimed(ctx context.Context) (unclaimed bool) {
-	if !w.seesAcknowledged() || w.config.TakesOver != "" || w.remembered.own.Import != (settings.Import{}) {
+	if !w.chores.positions.seesAcknowledged() || w.config.TakesOver != "" || w.remembered.own.Import != (settings.Import{}) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
@@ -130,8 +130,8 @@ func (w *Worker) lastAreUnclaimed(ctx context.Context) (unclaimed bool) {
 	if has, err := settings.HasClaims(ctx, w.p.Unwrap(), w.p.Name(), watermark); !has || err != nil {
 		return false
 	}
-	isStored := w.storedFunc(ctx)
-	for k, err := range w.acknowledged(broker.WithWatermark(ctx, watermark), nil, olderLook) {
+	isStored := w.claims.storedFunc(ctx)
+	for k, err := range w.chores.positions.acknowledged(broker.WithWatermark(ctx, watermark), nil, olderLook) {
 		known := false
 		if err == nil {
 			known, err = isStored(k)
@@ -144,5 +144,5 @@ func (w *Worker) lastAreUnclaimed(ctx context.Context) (unclaimed bool) {
 		}
 		unclaimed = true
 	}
-	return unclaimed && w.confirmName(ctx) == nil // a rename may have taken the claims just now
+	return unclaimed && w.chores.naming.confirm(ctx) == nil // a rename may have taken the claims just now
 }

@@ -66,7 +66,7 @@ func (w *Worker) Ready() error {
 func (w *Worker) problems() map[string]error {
 	a := w.activity()
 	all := w.health.now(a)
-	if silence := time.Since(a.answeredAt); a.running && !a.answeredAt.IsZero() && silence > w.patience() && all["database"] == nil {
+	if silence := time.Since(a.answeredAt); a.running && !a.answeredAt.IsZero() && silence > w.chores.health.patience && all["database"] == nil {
 		all["database"] = fmt.Errorf("%w: no answer for %v: %s", yekbar.ErrUnavailable, silence.Round(time.Second), blockedAdvice)
 	}
 	for topic, s := range map[string]interface{ problem() error }{"environment": w.unfit, "handler": w.broken, "pool": w.connections, "connection": &w.losses, "size": &w.tooLarge} {
@@ -83,17 +83,14 @@ func (w *Worker) problems() map[string]error {
 func (w *Worker) activity() activity {
 	waiting := w.queue.waitingBehind() + int(w.retrying.Load()+w.tooLarge.waiting.Load())
 	jobs := sync.OnceValue(w.allJobs)
-	a := activity{
-		running: isClosed(w.prepared) && !w.stopped(),
-		paused:  w.paused.now(),
-		idle:    w.jobs.len()+w.poller.len() <= waiting && !w.gate.turnsAway(), // standAside probes without a message
-		done:    w.counters.applied.Load() + w.counters.duplicates.Load(),
-		has:     func(j *job) bool { return slices.Contains(jobs(), j) },
+	return activity{
+		running:    isClosed(w.prepared) && !w.stopped(),
+		paused:     w.paused.now(),
+		idle:       w.jobs.len()+w.poller.len() <= waiting && !w.gate.turnsAway(), // standAside probes without a message
+		done:       w.counters.applied.Load() + w.counters.duplicates.Load(),
+		has:        func(j *job) bool { return slices.Contains(jobs(), j) },
+		answeredAt: w.paused.answeredAt(),
 	}
-	if at := w.paused.askedAt.Load(); at != nil {
-		a.answeredAt = *at
-	}
-	return a
 }
 
 // allJobs returns the parked messages and the deliveries in the worker.
@@ -103,10 +100,6 @@ func (w *Worker) allJobs() []*job {
 	defer w.poller.mu.Unlock()
 	return slices.AppendSeq(deliveries, maps.Values(w.poller.taken))
 }
-
-// patience is how long a running worker's own requests may go without an answer. They may wait
-// for the connection or the locks of a handler.
-func (w *Worker) patience() time.Duration { return recordTimeout + max(recordTimeout, w.p.Timeout()) }
 
 // heldUp reports whether the gate is shut for a cause that lasts. It can also stay shut for lack
 // of messages.

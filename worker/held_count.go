@@ -2,22 +2,33 @@ package worker
 
 import (
 	"context"
+	"log/slog"
+	"sync/atomic"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/survey"
 )
 
 // countHeldEvery is how often a worker asks the database how many messages are
 // parked or dead.
 const countHeldEvery = 30 * time.Second
 
-// countHeld reads the numbers of parked and dead messages.
-func (w *Worker) countHeld(ctx context.Context) {
+// heldCount is the chore that counts parked and dead messages for Stats.
+type heldCount struct {
+	counter *survey.Counter // nil if the store can't count
+	log     *slog.Logger
+	last    atomic.Pointer[survey.Counts] // nil before the first answer
+}
+
+// read reads the numbers of parked and dead messages.
+func (c *heldCount) read(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
-	now, err := w.heldCount.Count(ctx)
+	now, err := c.counter.Count(ctx)
 	switch {
 	case err == nil:
-		w.heldStatus.Store(&now)
+		c.last.Store(&now)
 	case ctx.Err() == nil:
-		w.log.Debug("the number of parked and dead messages can't be read", "error", err)
+		c.log.Debug("the number of parked and dead messages can't be read", "error", err)
 	}
 }

@@ -38,7 +38,7 @@ func (w *Worker) setAside(ctx context.Context, j *job, reason string, why error,
 	}
 	if held {
 		w.counters.setAside.Add(1)
-		w.heldCount.Died(reason)
+		w.chores.heldCount.counter.Died(reason)
 		w.log.Error("the message was set aside as dead", "message", j.name(), "reason", reason, "attempt", a.Failed, "error", why)
 		if w.keepsOrder(j) && !h.Ordered {
 			w.log.Warn("later messages of its ordering key go on without it (Config.DeadKeys)", "message", j.name())
@@ -108,7 +108,7 @@ func (w *Worker) store(ctx context.Context, h *yekbar.HeldMessage, version yekba
 	began := time.Now()
 	if held, err = w.holding.Hold(yekbar.IfVersion(ctx, version), h); held && err == nil {
 		w.health.clear("hold")
-		w.witnesses.add(h.MessageID, began)
+		w.chores.positions.witnesses.add(h.MessageID, began)
 		if h.State == yekbar.StateParked {
 			w.poller.expect(h.Delay)
 		}
@@ -164,7 +164,7 @@ func (w *Worker) placeID(j *job, raw []byte) string {
 
 // isHeldByPlace reports whether an earlier delivery of a message was stored under its place.
 func (w *Worker) isHeldByPlace(ctx context.Context, j *job, h *yekbar.HeldMessage) (bool, error) {
-	known, err := w.hasClaim(ctx, h.MessageID)
+	known, err := w.claims.has(ctx, h.MessageID)
 	if err == nil && !known {
 		return w.heldByFormerID(ctx, j, h.Raw)
 	}

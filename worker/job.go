@@ -92,7 +92,7 @@ func (w *Worker) newJob(d broker.Delivery) *job {
 	if s, ok := d.(broker.Stamped); ok {
 		j.since = s.ReceivedAt()
 	}
-	w.noteArrival(j)
+	w.chores.figures.noteArrival(j)
 	return j
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/keyfilter"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
@@ -23,6 +24,9 @@ type heldKeys struct {
 	partial atomic.Bool   // there are many
 	count   keyCount
 	hot     hotKeys
+
+	reassigned  broker.Reassigned // nil if the source is none
+	assignments uint64            // the source's assignments at the last read; only receive uses it
 
 	mu      sync.Mutex
 	version uint64            // grows with each added key
@@ -126,14 +130,14 @@ func (w *Worker) readMovedKeys(ctx context.Context, jobs []*job) bool {
 	if w.order != ByKey || !slices.ContainsFunc(jobs, func(j *job) bool { return j.key != "" }) {
 		return true
 	}
-	n := w.assignments
+	n := w.keys.assignments
 	switch {
-	case w.reassigned != nil:
-		n = w.reassigned.Assignments()
+	case w.keys.reassigned != nil:
+		n = w.keys.reassigned.Assignments()
 	case !w.config.SingleProcess:
 		n++
 	}
-	if n == w.assignments && !w.keys.partial.Load() {
+	if n == w.keys.assignments && !w.keys.partial.Load() {
 		return true
 	}
 	for failures := 1; ; failures++ {
@@ -142,7 +146,7 @@ func (w *Worker) readMovedKeys(ctx context.Context, jobs []*job) bool {
 		cancel()
 		switch {
 		case err == nil:
-			w.assignments = n
+			w.keys.assignments = n
 			w.health.clear("keys")
 			return true
 		case ctx.Err() != nil:
@@ -175,7 +179,7 @@ func (w *Worker) parkBehindKey(ctx context.Context, j *job) (v verdict, decided 
 	if !w.keyIsHeld(j) && !w.becomesHot(j) || j.id() == "" {
 		return verdict{}, false
 	}
-	switch known, err := w.hasClaim(ctx, j.id()); {
+	switch known, err := w.claims.has(ctx, j.id()); {
 	case err != nil:
 		return w.notRecorded(j, "read the claim of a message whose ordering key is held", err), true
 	case known:

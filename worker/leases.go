@@ -2,30 +2,39 @@ package worker
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
 // extendAtOnce is how many leases are extended at the same time.
 const extendAtOnce = 16
 
-// startExtending extends the leases of all held deliveries, whether their
+// A leaseExtender keeps the broker from giving a worker's deliveries to another one.
+type leaseExtender struct {
+	caps broker.Capabilities
+	jobs *jobSet
+	log  *slog.Logger
+}
+
+// start extends the leases of all held deliveries, whether their
 // handlers run or not, each time a third of the lease has passed. If an
 // extension fails, it tries again ten times as often. The returned function
 // stops it and waits for its end.
-func (w *Worker) startExtending(ctx context.Context) (stop func()) {
-	if w.caps.Lease <= 0 || !w.caps.Extendable {
+func (x leaseExtender) start(ctx context.Context) (stop func()) {
+	if x.caps.Lease <= 0 || !x.caps.Extendable {
 		return func() {}
 	}
-	every := max(w.caps.Lease/3, time.Millisecond)
+	every := max(x.caps.Lease/3, time.Millisecond)
 	ctx, cancel := context.WithCancel(ctx)
 	var done sync.WaitGroup
 	done.Go(func() {
 		for pause := every; wait.For(ctx, pause); {
-			if pause = every; !w.extendAll(ctx, every) {
+			if pause = every; !x.extendAll(ctx, every) {
 				pause = max(every/10, time.Millisecond)
 			}
 		}
@@ -38,7 +47,7 @@ func (w *Worker) startExtending(ctx context.Context) (stop func()) {
 
 // extendAll extends each lease once and returns whether all succeeded. A lease
 // that can't be extended ends; then the delivery's Lost channel is closed.
-func (w *Worker) extendAll(ctx context.Context, limit time.Duration) (ok bool) {
+func (x leaseExtender) extendAll(ctx context.Context, limit time.Duration) (ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	todo := make(chan *job)
@@ -49,13 +58,13 @@ func (w *Worker) extendAll(ctx context.Context, limit time.Duration) (ok bool) {
 			for j := range todo {
 				if err := j.extend(ctx); err != nil {
 					if failed.Store(true); ctx.Err() == nil {
-						w.log.Debug("a lease could not be extended", "message", j.name(), "error", err)
+						x.log.Debug("a lease could not be extended", "message", j.name(), "error", err)
 					}
 				}
 			}
 		})
 	}
-	for _, j := range w.jobs.all() {
+	for _, j := range x.jobs.all() {
 		if !j.letExpire.Load() {
 			todo <- j
 		}

@@ -13,11 +13,11 @@ import (
 
 // This file tells the package minutes how the worker is doing.
 
-func (w *Worker) newMinutes() *minutes.Writer {
-	return minutes.New(minutes.Config{
-		Store: w.p.Unwrap(), Off: w.config.NoMinutes, Kind: minutes.Worker, Consumer: w.p.Name(),
-		Release: w.config.Release, Read: w.reading, Compare: w.comparePeer, Logger: w.log,
-	})
+// figures is the chore that writes the worker's minutes. It also keeps track of the lag.
+type figures struct {
+	writer      *minutes.Writer // nil: no figures are written
+	arrival     lastArrival
+	deliveryAge atomic.Int64 // for Stats.Lag
 }
 
 // problemTexts stand for the errors of Health in the database, by topic. The errors
@@ -58,14 +58,15 @@ func (w *Worker) reading() minutes.Reading {
 		r.State = minutes.SelfPaused
 	}
 	r.Warnings, r.Setup = w.Warnings(), w.setup()
-	r.Lag, r.HasLag = w.lag(w.paused.now() || w.gate.shut() != nil || problems["broker"] != nil)
+	heldUp := w.paused.now() || w.gate.shut() != nil || problems["broker"] != nil
+	r.Lag, r.HasLag = w.chores.figures.lag(w.allJobs(), w.effects.rate.interval, heldUp)
 	return r
 }
 
 // Warnings returns the warnings of the worker and its consumer whose causes last. Each was
 // logged once, and shows in yekbar doctor and the console. They don't affect Health.
 func (w *Worker) Warnings() []yekbar.Warning {
-	all := slices.Concat(w.warnings.All(), w.risks.All(), w.minutes.Warnings())
+	all := slices.Concat(w.warnings.All(), w.chores.risks.warnings.All(), w.chores.figures.writer.Warnings())
 	if c, ok := yekbar.Find[interface{ Warnings() []yekbar.Warning }](w.p); ok {
 		all = append(all, c.Warnings()...)
 	}
@@ -79,19 +80,19 @@ type lastArrival struct {
 }
 
 // noteArrival notes the topic and the age of a new job.
-func (w *Worker) noteArrival(j *job) {
+func (f *figures) noteArrival(j *job) {
 	if j.m != nil {
-		w.minutes.Saw(j.m.Topic)
+		f.writer.Saw(j.m.Topic)
 	}
 	if j.since.IsZero() {
 		return
 	}
 	now := time.Now()
 	age := int64(max(0, now.Sub(j.since)))
-	w.arrival.age.Store(age)
-	w.arrival.at.Store(now.UnixNano())
+	f.arrival.age.Store(age)
+	f.arrival.at.Store(now.UnixNano())
 	if j.d != nil {
-		w.counters.lag.Store(age)
+		f.deliveryAge.Store(age)
 	}
 }
 
@@ -105,26 +106,27 @@ func (w *Worker) plannedAt(h *yekbar.HeldMessage) time.Time {
 }
 
 // lag returns the age of the oldest message that waits for this worker. Unlike Stats.Lag,
-// it is 0 for an idle worker, and grows while a paused one has messages.
+// it is 0 for an idle worker, and grows while a paused one has messages. turn is the
+// interval of the rate limit.
 //
 // A worker that is held up fetches little or nothing. If it has no message, it doesn't know
 // what waits in the broker.
-func (w *Worker) lag(heldUp bool) (lag time.Duration, known bool) {
-	at := w.arrival.at.Load()
+func (f *figures) lag(jobs []*job, turn time.Duration, heldUp bool) (lag time.Duration, known bool) {
+	at := f.arrival.at.Load()
 	if at == 0 {
 		return 0, false
 	}
 	// A busy worker can be empty between two calls of Receive, and one that probes is
 	// empty most of the time. So the last message counts for a while. With a low rate limit,
 	// the next one may come a turn later.
-	recent := time.Second + min(w.effects.rate.interval, time.Minute)
+	recent := time.Second + min(turn, time.Minute)
 	if heldUp {
 		recent = max(recent, minutes.Every)
 	}
 	if time.Since(time.Unix(0, at)) <= recent {
-		lag, known = time.Duration(w.arrival.age.Load()), true
+		lag, known = time.Duration(f.arrival.age.Load()), true
 	}
-	for _, j := range w.allJobs() {
+	for _, j := range jobs {
 		if !j.since.IsZero() {
 			lag, known = max(lag, time.Since(j.since)), true
 		}

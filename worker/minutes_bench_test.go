@@ -13,12 +13,12 @@ import (
 // BenchmarkMinutesForAMessage measures all that a worker does for its figures when a message
 // arrives, with as many topics as it keeps. Stats.Lag needs a part of that anyway.
 func BenchmarkMinutesForAMessage(b *testing.B) {
-	w := &Worker{minutes: minutes.New(minutes.Config{Store: memstore.New()})}
+	f := &figures{writer: minutes.New(minutes.Config{Store: memstore.New()})}
 	var jobs [16]*job
 	for i := range jobs {
 		jobs[i] = &job{m: &yekbar.Message{Topic: fmt.Sprintf("shop.orders.%02d", i)}, since: time.Now()}
 	}
 	for i := 0; b.Loop(); i++ {
-		w.noteArrival(jobs[i%len(jobs)])
+		f.noteArrival(jobs[i%len(jobs)])
 	}
 }

@@ -150,6 +150,14 @@ func (a *attempt) TransactionBegins(consumer string) {
 	}
 }
 
+// answeredAt returns when the newest answer was asked for, or the zero time.
+func (p *operatorPause) answeredAt() time.Time {
+	if at := p.askedAt.Load(); at != nil {
+		return *at
+	}
+	return time.Time{}
+}
+
 // isOld reports whether the last answer counts no more, as after a freeze or an outage.
 func (p *operatorPause) isOld() bool {
 	asked := p.askedAt.Load()

@@ -29,7 +29,7 @@ const (
 // over, to an earlier moment. It reads the messages that were acknowledged after
 // the stored position: each of them must have a claim.
 func (w *Worker) checkPositions(ctx context.Context) error {
-	if !w.seesAcknowledged() {
+	if !w.chores.positions.seesAcknowledged() {
 		return nil
 	}
 	w.health.watch("start", lookingForRestore, startPatience)
@@ -51,9 +51,9 @@ func (w *Worker) checkPositions(ctx context.Context) error {
 	if err != nil || id == "" {
 		return err
 	}
-	former, err := w.handledUnder(ctx, id)
+	former, err := w.claims.handledUnder(ctx, w.caps.Subscription, id)
 	if err == nil {
-		err = w.confirmName(ctx) // a rename may have taken the claims just now
+		err = w.chores.naming.confirm(ctx) // a rename may have taken the claims just now
 	}
 	switch {
 	case err != nil:
@@ -69,7 +69,7 @@ func (w *Worker) checkPositions(ctx context.Context) error {
 
 // firstUnclaimed returns a message without a claim that was acknowledged after saved, or "".
 func (w *Worker) firstUnclaimed(ctx context.Context, saved map[string]string) (string, error) {
-	now, err := w.positioner.Positions(ctx)
+	now, err := w.chores.positions.positioner.Positions(ctx)
 	if err != nil || maps.Equal(saved, now) {
 		return "", err
 	}
@@ -77,8 +77,8 @@ func (w *Worker) firstUnclaimed(ctx context.Context, saved map[string]string) (s
 	if len(saved) == 0 {
 		look = firstLook
 	}
-	isStored := w.storedFunc(ctx)
-	for k, err := range w.acknowledged(ctx, saved, look) {
+	isStored := w.claims.storedFunc(ctx)
+	for k, err := range w.chores.positions.acknowledged(ctx, saved, look) {
 		if err != nil {
 			return "", err
 		}

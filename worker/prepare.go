@@ -32,7 +32,7 @@ func (w *Worker) prepare(ctx context.Context) error {
 		w.quick("the look for a noted loss", w.reportLoss),
 		w.register,
 		w.checkPositions,
-		w.quick("moving the watermark", w.readWindow),
+		w.quick("moving the watermark", w.window.read),
 		w.quick("storing the settings", w.storeSettings),
 		w.quick("the look for other consumers", w.checkRivals),
 		w.quick("reading the held keys", w.readKeys),
@@ -156,5 +156,5 @@ func (w *Worker) register(ctx context.Context) error {
 	if len(w.config.FormerNames) > 0 {
 		w.health.watch("start", movingClaims, moveWithin)
 	}
-	return w.takeName(ctx, yekbar.Registration{Subscription: w.caps.Subscription, FormerNames: w.config.FormerNames})
+	return w.chores.naming.take(ctx, yekbar.Registration{Subscription: w.caps.Subscription, FormerNames: w.config.FormerNames})
 }

@@ -53,7 +53,7 @@ func (w *Worker) checkFit() error {
 	bad := func(format string, args ...any) {
 		errs = append(errs, fmt.Errorf("yekbar/worker: consumer %q: "+format, append([]any{p.Name()}, args...)...))
 	}
-	if err := w.expiry().Check(p.Unwrap()); err != nil {
+	if err := w.chores.expiry.Check(p.Unwrap()); err != nil {
 		bad("ExpireCopies or ExpireDead is set: %w", err)
 	}
 	if len(c.FormerNames) > 0 && w.registry == nil {

@@ -56,7 +56,7 @@ func (w *Worker) warnIfRenamed(ctx context.Context, j *job) {
 	}
 	ctx, cancel := recordContext(ctx)
 	defer cancel()
-	other, err := w.claimedByOther(ctx, w.renamed.others, j.id())
+	other, err := w.claims.claimedByOther(ctx, w.renamed.others, j.id())
 	switch {
 	case err != nil:
 		w.log.Debug("whether another consumer has handled a message can't be read", "message", j.name(), "error", err)

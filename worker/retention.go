@@ -13,6 +13,9 @@ import (
 // claimWindow is a copy of what the database says about deleted claims. It has
 // all claims since the watermark. Older ones may have been deleted.
 type claimWindow struct {
+	store yekbar.RetentionStore // nil: no claims are deleted
+	p     Processor
+
 	mu     sync.Mutex
 	last   yekbar.Window
 	readAt time.Time // by this machine's clock
@@ -32,15 +35,15 @@ func (x *claimWindow) now() (watermark, now time.Time, ok bool) {
 	return x.last.Watermark, x.last.Now.Add(time.Since(x.readAt)), !x.readAt.IsZero()
 }
 
-// readWindow moves the watermark forward, as the retention says, and reads the
+// read moves the watermark forward, as the retention says, and reads the
 // one that is in force.
-func (w *Worker) readWindow(ctx context.Context) error {
-	if w.retention == nil {
+func (x *claimWindow) read(ctx context.Context) error {
+	if x.store == nil {
 		return nil
 	}
-	v, err := w.retention.Watermark(ctx, w.p.Name(), w.p.Retention())
+	v, err := x.store.Watermark(ctx, x.p.Name(), x.p.Retention())
 	if err == nil {
-		w.window.set(v)
+		x.set(v)
 	}
 	return err
 }
@@ -66,7 +69,7 @@ func (w *Worker) setAsideIfTooOld(ctx context.Context, j *job) (v verdict, decid
 	}
 	reading, cancel := recordContext(ctx)
 	defer cancel()
-	err := w.readWindow(reading)
+	err := w.window.read(reading)
 	received := j.d.(broker.Stamped).ReceivedAt()
 	watermark, _, _ := w.window.now()
 	if err == nil && !received.Before(watermark) {
@@ -74,7 +77,7 @@ func (w *Worker) setAsideIfTooOld(ctx context.Context, j *job) (v verdict, decid
 	}
 	c, known := yekbar.Claimed{}, false
 	if err == nil {
-		c, known, err = w.findClaim(ctx, j.id())
+		c, known, err = w.claims.find(ctx, j.id())
 	}
 	switch conflict := j.storedClaim().Conflict(c); {
 	case err != nil:

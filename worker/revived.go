@@ -14,10 +14,10 @@ import (
 
 // unlessRevived returns the parked messages that may run. It puts the others back. Only poll calls it.
 func (w *Worker) unlessRevived(ctx context.Context, hs []*yekbar.HeldMessage, leasedUntil time.Time) ([]*yekbar.HeldMessage, error) {
-	if !w.performsEffects() || !w.witnesses.inDoubt(hs) {
+	if !w.performsEffects() || !w.chores.positions.witnesses.inDoubt(hs) {
 		return hs, nil
 	}
-	err := w.checkWitnesses(ctx, nil, nil)
+	err := w.chores.positions.checkWitnesses(ctx, nil, nil)
 	if err == nil {
 		return hs, nil
 	}

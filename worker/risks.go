@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -26,20 +27,37 @@ func (w *Worker) logRisks(ctx context.Context) {
 		w.log.Error(text+". Remove the limit, or give the broker a place for dead letters", "limit", limit)
 		w.warnings.Raise(warning.Unlogged, yekbar.Warning{Text: text, Mend: "remove the limit, and restart the worker"})
 	}
-	risks, err := w.askRisks(ctx)
+	w.chores.risks.first(ctx)
+}
+
+// riskWatch is the chore that looks for settings with which the broker can lose messages.
+type riskWatch struct {
+	source   broker.Source
+	log      *slog.Logger
+	warnings warning.Set
+}
+
+// first is the look at the start. It also logs the risks that no person can end.
+func (c *riskWatch) first(ctx context.Context) {
+	risks, err := c.ask(ctx)
 	if err != nil && ctx.Err() == nil {
-		w.log.Info("the broker's settings could not be checked for ways to lose messages; yekbar doctor --broker tries that too", "error", err)
+		c.log.Info("the broker's settings could not be checked for ways to lose messages; yekbar doctor --broker tries that too", "error", err)
 	}
 	for _, r := range risks {
-		if w.isInherent(r) {
-			w.log.Warn(brokerCanLose, "risk", r.Text, "repair", r.Mend)
+		if c.isInherent(r) {
+			c.log.Warn(brokerCanLose, "risk", r.Text, "repair", r.Mend)
 		}
 	}
 }
 
-// askRisks returns the broker's risks, and warns of those that a person can end.
-func (w *Worker) askRisks(ctx context.Context) ([]broker.Risk, error) {
-	examined, ok := w.source.(broker.Examined)
+// again is each later look.
+func (c *riskWatch) again(ctx context.Context) {
+	_, _ = c.ask(ctx) // after an error it is asked again
+}
+
+// ask returns the broker's risks, and warns of those that a person can end.
+func (c *riskWatch) ask(ctx context.Context) ([]broker.Risk, error) {
+	examined, ok := c.source.(broker.Examined)
 	if !ok {
 		return nil, nil
 	}
@@ -48,19 +66,19 @@ func (w *Worker) askRisks(ctx context.Context) ([]broker.Risk, error) {
 	risks, err := examined.Risks(ctx)
 	var found []yekbar.Warning
 	for _, r := range risks {
-		if !w.isInherent(r) {
+		if !c.isInherent(r) {
 			found = append(found, yekbar.Warning{Text: brokerCanLose + ": " + r.Text, Mend: r.Mend})
 		}
 	}
 	if ctx.Err() == nil && !outage(err) { // no answer is no repair
-		for _, fresh := range w.risks.Keep(warning.Unlogged, found) {
-			w.log.Warn(brokerCanLose, "risk", strings.TrimPrefix(fresh.Text, brokerCanLose+": "), "repair", fresh.Mend)
+		for _, fresh := range c.warnings.Keep(warning.Unlogged, found) {
+			c.log.Warn(brokerCanLose, "risk", strings.TrimPrefix(fresh.Text, brokerCanLose+": "), "repair", fresh.Mend)
 		}
 	}
 	return risks, err
 }
 
-func (w *Worker) isInherent(r broker.Risk) bool {
-	s, ok := w.source.(broker.Inherent)
+func (c *riskWatch) isInherent(r broker.Risk) bool {
+	s, ok := c.source.(broker.Inherent)
 	return ok && s.IsInherent(r)
 }

@@ -44,7 +44,7 @@ func (w *Worker) checkRivals(ctx context.Context) error {
 	}
 	all = slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool {
 		unknown := (len(queues) == 0 || len(stored[c.Name].Queues) == 0) && c.Subscription != "" && c.Subscription == w.caps.Subscription
-		return slices.Contains(w.names(), c.Name) || !shares(c.Name) && !unknown
+		return slices.Contains(w.claims.names, c.Name) || !shares(c.Name) && !unknown
 	})
 	if len(all) == 0 {
 		return nil

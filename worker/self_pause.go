@@ -130,7 +130,7 @@ func (w *Worker) resumeSelfPause(ctx context.Context) error {
 	}
 	w.log.Warn("the handler failed for every message when this consumer last ran; the worker tries one message at a time until one succeeds")
 	w.broken.resume()
-	w.reportedAt = time.Now().Add(-reportSelfPauseEvery) // by the last process
+	w.chores.selfPause.inherit()
 	w.gate.learn(probeResult{state: dbSelfPaused}, false)
 	w.victims.add(nil) // the last process may have ended before it brought them back
 	w.revive(ctx)

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -10,33 +11,45 @@ import (
 // reportSelfPauseEvery is how often a worker repeats that its consumer has paused itself.
 const reportSelfPauseEvery = 30 * time.Second
 
-// reportSelfPause lets yekbar status and yekbar doctor see what Health says. The record
+// selfPauseReport is the chore that tells the database whether the consumer has paused itself.
+type selfPauseReport struct {
+	attempts      yekbar.AttemptStore // nil: nothing is reported
+	consumer      string
+	unfit, broken *failureStreak
+	log           *slog.Logger
+	reportedAt    time.Time // zero: there is no report to remove
+}
+
+// inherit takes over the report of the last process. The next write repeats or removes it.
+func (r *selfPauseReport) inherit() { r.reportedAt = time.Now().Add(-reportSelfPauseEvery) }
+
+// write lets yekbar status and yekbar doctor see what Health says. The record
 // under selfPauseID can't: it outlives a broken release while other workers are well. If
 // a write fails, the next call repeats it.
-func (w *Worker) reportSelfPause(ctx context.Context) {
+func (r *selfPauseReport) write(ctx context.Context) {
 	var reason string
 	switch {
-	case w.attempts == nil:
+	case r.attempts == nil:
 		return
-	case w.unfit.problem() != nil:
+	case r.unfit.problem() != nil:
 		reason = "the database doesn't fit the handler"
-	case w.broken.problem() != nil:
+	case r.broken.problem() != nil:
 		reason = "the handler fails for every message"
 	}
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	var err error
 	switch {
-	case reason != "" && time.Since(w.reportedAt) >= reportSelfPauseEvery:
-		if _, err = w.attempts.AddFailure(ctx, w.p.Name(), yekbar.SelfPauseID, reason); err == nil {
-			w.reportedAt = time.Now()
+	case reason != "" && time.Since(r.reportedAt) >= reportSelfPauseEvery:
+		if _, err = r.attempts.AddFailure(ctx, r.consumer, yekbar.SelfPauseID, reason); err == nil {
+			r.reportedAt = time.Now()
 		}
-	case reason == "" && !w.reportedAt.IsZero():
-		if err = w.attempts.ClearAttempts(ctx, w.p.Name(), yekbar.SelfPauseID); err == nil {
-			w.reportedAt = time.Time{}
+	case reason == "" && !r.reportedAt.IsZero():
+		if err = r.attempts.ClearAttempts(ctx, r.consumer, yekbar.SelfPauseID); err == nil {
+			r.reportedAt = time.Time{}
 		}
 	}
 	if err != nil {
-		w.log.Debug("the consumer's pause could not be reported to the database", "error", err)
+		r.log.Debug("the consumer's pause could not be reported to the database", "error", err)
 	}
 }

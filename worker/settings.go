@@ -49,7 +49,7 @@ func (w *Worker) checkSettings(ctx context.Context) (err error) {
 	if r.all, r.at, err = settings.Read(ctx, w.p.Unwrap()); err != nil {
 		return err
 	}
-	for _, name := range w.names() {
+	for _, name := range w.claims.names {
 		s, stored := r.all[name]
 		if !stored || s.Scope == "" && s.Import == (settings.Import{}) {
 			continue
@@ -63,7 +63,7 @@ func (w *Worker) checkSettings(ctx context.Context) (err error) {
 		if refusal == nil {
 			continue
 		}
-		for _, claimant := range w.names() { // a rename moves the settings before the claims
+		for _, claimant := range w.claims.names { // a rename moves the settings before the claims
 			switch has, err := settings.HasClaims(ctx, w.p.Unwrap(), claimant, time.Time{}); {
 			case err != nil:
 				return err

@@ -88,18 +88,18 @@ func (w *Worker) Stats() Stats {
 		Abandoned:   c.abandoned.Load(),
 		Stuck:       c.stuck.Load(),
 		Pauses:      c.pauses.Load(),
-		Pruned:      w.pruner.Deleted(),
+		Pruned:      w.chores.pruning.pruner.Deleted(),
 		Processed:   c.processed.Load(),
 		ProcessTime: time.Duration(c.processTime.Load()),
 		Held:        w.jobs.len(),
 		Waiting:     w.queue.waitingBehind(),
 		StuckNow:    int(c.stuckNow.Load()),
 		Batch:       w.batchSize.now(),
-		PruneBehind: w.pruner.Behind(),
-		Lag:         time.Duration(c.lag.Load()),
+		PruneBehind: w.chores.pruning.pruner.Behind(),
+		Lag:         time.Duration(w.chores.figures.deliveryAge.Load()),
 		Reasons:     make(map[string]int64, len(reasons)),
 	}
-	held := w.heldStatus.Load()
+	held := w.chores.heldCount.last.Load()
 	for _, r := range reasons {
 		if s.Reasons[r] = 0; held != nil {
 			s.Reasons[r] = held.Reasons[r]
@@ -113,7 +113,7 @@ func (w *Worker) Stats() Stats {
 
 type counters struct {
 	received, applied, duplicates, failed, parked, setAside, acked, givenBack, lost, abandoned atomic.Int64
-	outdated, ignored, ties, stuck, stuckNow, pauses, processed, processTime, lag              atomic.Int64
+	outdated, ignored, ties, stuck, stuckNow, pauses, processed, processTime                   atomic.Int64
 
 	unidentified placeFailures
 	settleError  atomic.Pointer[error]

@@ -86,7 +86,7 @@ func (x *witnesses) note(newest *witness) {
 
 // DatabaseLost implements handling.Watcher. The next claim may be in another database.
 func (a *attempt) DatabaseLost() {
-	x := a.w.witnesses
+	x := a.w.chores.positions.witnesses
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.broken = true
@@ -135,7 +135,7 @@ func (w *Worker) witness(jobs []*job, results []yekbar.BatchResult, began time.T
 			if jobs[i].size > largestAhead || jobs[i].parked != nil {
 				v.freeMessage()
 			}
-			w.witnesses.note(v)
+			w.chores.positions.witnesses.note(v)
 			return
 		}
 	}

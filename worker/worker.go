@@ -13,11 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/minutes"
 	"github.com/yekbar-go/yekbar/internal/plain"
-	"github.com/yekbar-go/yekbar/internal/prune"
-	"github.com/yekbar-go/yekbar/internal/survey"
-	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/internal/warning"
 )
@@ -55,6 +51,15 @@ import (
 //	former.go     renames a consumer in a rolling deploy
 //	positions.go  finds acknowledged messages without claims; witnesses.go finds lost COMMITs
 //	alarm.go      pauses the effects then
+//
+// These files work beside the messages. chores.go lists all such work, and schedule.go runs it:
+//
+//	pruning.go            deletes old claims
+//	held_count.go         counts parked and dead messages
+//	minutes.go            writes the worker's figures
+//	risks.go              warns if the broker can lose messages
+//	position_keeper.go    stores how far the consumer has acknowledged
+//	self_pause_report.go  shows a self-pause to operators
 
 const (
 	// settleGrace is how long the last acknowledgements may take after the last
@@ -63,8 +68,6 @@ const (
 	// commitGrace is how long a cancelled handler may take to end. It is long
 	// because nothing cancels a COMMIT.
 	commitGrace = 30 * time.Second
-	// catchUpEvery is the pause between two calls of catchUp.
-	catchUpEvery = 2 * time.Second
 )
 
 var errShutdown = errors.New("yekbar/worker: shutting down")
@@ -80,19 +83,15 @@ type Worker struct {
 	log     *slog.Logger
 
 	warnings warning.Set
-	risks    warning.Set // of the broker
 
-	// Optional abilities of the consumer, the source and the store. Each is nil if missing.
-	looker     looker
-	positioner broker.Positioner
-	reassigned broker.Reassigned
-	holding    yekbar.HoldingStore
-	attempts   yekbar.AttemptStore
-	operator   yekbar.OperatorStore
-	heldCount  *survey.Counter
-	retention  yekbar.RetentionStore
-	registry   yekbar.RegistryStore
-	positions  yekbar.PositionStore
+	// Optional abilities of the consumer and the store. Each is nil if missing.
+	looker    looker
+	holding   yekbar.HoldingStore
+	attempts  yekbar.AttemptStore
+	operator  yekbar.OperatorStore
+	retention yekbar.RetentionStore
+	registry  yekbar.RegistryStore
+	positions yekbar.PositionStore
 
 	// A message's way through the worker.
 	jobs        *jobSet          // all deliveries that are not settled
@@ -106,30 +105,24 @@ type Worker struct {
 	acks        *ackBuffer       // acknowledgements that leave together
 	retrying    atomic.Int64     // jobs that wait in the worker for their next attempt
 
-	poller      *poller          // takes parked messages
-	keys        *heldKeys        // ordering keys with parked messages
-	assignments uint64           // the source's assignments when the held keys were last read; only receive uses it
-	paused      *operatorPause   // an operator has paused the consumer
-	unfit       *failureStreak   // messages in a row for which the database didn't fit
-	broken      *failureStreak   // messages in a row for which the handler failed
-	reportedAt  time.Time        // of a self-pause; see reportSelfPause
-	victims     victims          // dead messages that a broken release may have killed
-	losses      connectionLosses // messages whose handlers lost their connections
-	tooLarge    tooLargeMessages // messages that the database can't store
-	stacks      stacks           // of handlers that panic or hang
-	left        leftRecords      // starts and flags that could not be removed yet
-	flagged     sync.Map         // the *job that runs with each flag, by flagID
-	window      claimWindow      // from when on the database has all claims
-	pruner      prune.Pruner     // deletes the older ones
-	witnesses   *witnesses       // committed claims; a missing one means that the database went back
-	renamed     renamedCheck
-	saved       map[string]string // the positions last stored; only savePosition uses it
-	remembered  remembered
-	health      *problems
-	counters    counters
-	minutes     *minutes.Writer // nil: no figures are written
-	arrival     lastArrival
-	heldStatus  atomic.Pointer[survey.Counts] // how many messages are parked or dead, as last read
+	poller     *poller          // takes parked messages
+	keys       *heldKeys        // ordering keys with parked messages
+	paused     *operatorPause   // an operator has paused the consumer
+	unfit      *failureStreak   // messages in a row for which the database didn't fit
+	broken     *failureStreak   // messages in a row for which the handler failed
+	victims    victims          // dead messages that a broken release may have killed
+	losses     connectionLosses // messages whose handlers lost their connections
+	tooLarge   tooLargeMessages // messages that the database can't store
+	stacks     stacks           // of handlers that panic or hang
+	left       leftRecords      // starts and flags that could not be removed yet
+	flagged    sync.Map         // the *job that runs with each flag, by flagID
+	claims     claimReader      // looks for single claims
+	window     *claimWindow     // from when on the database has all claims
+	renamed    renamedCheck
+	remembered remembered
+	health     *problems
+	counters   counters
+	chores     chores
 
 	// The life of Run.
 	begun         atomic.Bool
@@ -172,18 +165,19 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 		paused:      newOperatorPause(),
 		unfit:       newFailureStreak(c.EnvironmentLimit, p.Timeout()),
 		broken:      newFailureStreak(c.FailureLimit, p.Timeout()),
-		witnesses:   newWitnesses(c.Concurrency),
 		health:      newProblems(),
 		prepared:    make(chan struct{}),
 		stopping:    make(chan struct{}),
 	}
 	w.losses.applied = &w.counters.applied
+	w.findAbilities()
+	w.claims = claimReader{store: w.operator, consumer: p.Name(), names: append(slices.Clone(c.FormerNames), p.Name())}
+	w.window = &claimWindow{store: w.retention, p: p}
+	w.effects = w.newEffects(src)
+	w.chores = w.newChores()
 	if err := w.useSource(src); err != nil {
 		return nil, err
 	}
-	w.effects = w.newEffects(src)
-	w.pruner = prune.Pruner{Store: watchedPruning{w.retention, w}, Consumer: p.Name(), Advance: w.advanceWatermark}
-	w.minutes = w.newMinutes()
 	w.acks = &ackBuffer{
 		full: func() int {
 			most, _ := w.prefetch.limit(load{pace: w.pace.now(), batch: w.batchSize.now()})
@@ -198,7 +192,10 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 // must not replace anything that Stats or Health read.
 func (w *Worker) useSource(src broker.Source) error {
 	w.source, w.caps, w.order = src, src.Capabilities(), w.config.Order
-	w.findAbilities()
+	w.keys.reassigned, _ = src.(broker.Reassigned)
+	w.chores.risks.source = src
+	w.chores.positions.positioner, _ = src.(broker.Positioner)
+	w.chores.positions.forEffects = w.performsEffects()
 	if err := w.checkFit(); err != nil {
 		return err
 	}
@@ -215,16 +212,13 @@ func (w *Worker) useSource(src broker.Source) error {
 	return nil
 }
 
-// findAbilities looks for the optional abilities of consumer, source and store.
+// findAbilities looks for the optional abilities of consumer and store.
 func (w *Worker) findAbilities() {
 	w.looker, _ = w.p.(looker)
-	w.positioner, _ = w.source.(broker.Positioner)
-	w.reassigned, _ = w.source.(broker.Reassigned)
 	store := w.p.Unwrap()
 	w.holding, _ = yekbar.Find[yekbar.HoldingStore](store)
 	w.attempts, _ = yekbar.Find[yekbar.AttemptStore](store)
 	w.operator, _ = yekbar.Find[yekbar.OperatorStore](store)
-	w.heldCount = survey.NewCounter(store, w.p.Name())
 	w.registry, _ = yekbar.Find[yekbar.RegistryStore](store)
 	w.positions, _ = yekbar.Find[yekbar.PositionStore](store)
 	w.retention, _ = yekbar.Find[yekbar.RetentionStore](store)
@@ -246,8 +240,9 @@ func (w *Worker) Run(ctx context.Context) error {
 	err := w.prepare(ctx)
 	if err == nil && ctx.Err() == nil {
 		w.logRisks(ctx)
-		defer w.minutes.Start(ctx)()
-		err = w.run(ctx)
+		scheduled := w.schedule()
+		defer scheduled.start(ctx, untilClosed)()
+		err = w.run(ctx, scheduled)
 	}
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleGrace)
 	defer cancel()
@@ -261,7 +256,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	return err
 }
 
-func (w *Worker) run(ctx context.Context) error {
+func (w *Worker) run(ctx context.Context, scheduled schedule) error {
 	// Handlers and acknowledgements outlive ctx. Each has a grace time of its
 	// own.
 	var cancelProcessing context.CancelCauseFunc
@@ -275,15 +270,15 @@ func (w *Worker) run(ctx context.Context) error {
 	w.endReceiving = endReceiving
 
 	w.log.Info("consuming", "subscription", w.caps.Subscription, "order", w.order, "concurrency", w.config.Concurrency, "batch", w.batchSize)
-	defer trail.StartPruning(ctx, w.p.Unwrap(), w.log)()
-	defer w.expiry().Start(ctx, w.p.Unwrap(), w.log)()
-	stopExtending := w.startExtending(w.settleContext)
+	defer scheduled.start(ctx, untilCancelled)()
+	stopExtending := leaseExtender{caps: w.caps, jobs: w.jobs, log: w.log}.start(w.settleContext)
 	defer stopExtending()
 	if w.guardsLimit() {
 		w.queue.delay(handlersWait)
 		w.handlers.Go(func() { w.handleBatches(true) })
 	}
-	stopLoops, awaitLoops := w.startLoops(ctx)
+	choresContext, cancelChores := context.WithCancel(context.WithoutCancel(ctx))
+	awaitChores := scheduled.start(choresContext, whileReceiving)
 	for range w.config.Concurrency {
 		w.handlers.Go(func() { w.handleBatches(false) })
 	}
@@ -292,10 +287,10 @@ func (w *Worker) run(ctx context.Context) error {
 	w.queue.awaitUrgent(urgentGrace)
 	w.carryOut(w.queue.close())
 	close(w.stopping)
-	stopLoops()
+	cancelChores()
 
 	err = errors.Join(err, w.endHandlers(cancelProcessing))
-	awaitLoops()
+	awaitChores()
 
 	grace := time.AfterFunc(settleGrace, cancelSettling)
 	w.acks.flush()

@@ -73,7 +73,7 @@ var plantedBugs = []plantedBug{
 	{"a warning outlasts its rollback", "false warning", "internal/settings/compare.go", "delete(s.Changed, r.field)", ""},
 	{"a rename doesn't wait for the old workers", "rename|twice|repeat|order|version", "worker/former.go", "if i < 0 {", "if true {"},
 	{"a worker that was cut off goes on under its former name", "rename|twice|repeat|order|version", "worker/paused.go", "pauseTrusted = settings.RenameNotice - time.Second", "pauseTrusted = time.Hour"},
-	{"late rows stay under a former name", "progress|liveness", "worker/chores.go", "{true, moveLateEvery,", "{false, moveLateEvery,"},
+	{"late rows stay under a former name", "progress|liveness", "worker/chores.go", "true, every(moveLateEvery,", "false, every(moveLateEvery,"},
 	{"a rename forgets the settings", "no warning|false warning|refusal", "store/memstore/registry.go", "cmp.Or(c.settings, f.settings)", "cmp.Or(c.settings)"},
 	{"a rename can't be reversed", "ended", "store/memstore/registry.go", "slices.Contains(r.FormerNames, c.renamedTo)", "false"},
 	{"an old binary is accepted", "refusal|ended", "store/memstore/registry.go", `case c.renamedTo != "":`, "case false:"},
