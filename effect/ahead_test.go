@@ -100,7 +100,8 @@ func (b *backlog) start(c worker.Config) (stop func()) {
 	ended := make(chan error, 1)
 	go func() { ended <- w.Run(ctx) }()
 	return func() {
-		if cancel(); <-ended != nil {
+		cancel()
+		if <-ended != nil {
 			b.Error("the worker ended with an error")
 		}
 	}
@@ -175,7 +176,8 @@ func TestWaitingEffectsOutlastAPause(t *testing.T) {
 		if err := b.store.SetPaused(t.Context(), name, true, person); err != nil {
 			t.Fatal(err)
 		}
-		if b.pass(5 * time.Minute); b.calls.Load() != 2*places {
+		b.pass(5 * time.Minute)
+		if b.calls.Load() != 2*places {
 			t.Errorf("%d calls were made, want only the %d from before the pause", b.calls.Load(), 2*places)
 		}
 		if err := b.store.SetPaused(t.Context(), name, false, person); err != nil {
@@ -194,7 +196,8 @@ func TestWaitingEffectsOutlastAnOutage(t *testing.T) {
 		defer b.stop()
 		b.counts.down.Store(true)
 		defer b.start(worker.Config{})()
-		if b.pass(5 * time.Minute); b.calls.Load() != 2*places {
+		b.pass(5 * time.Minute)
+		if b.calls.Load() != 2*places {
 			t.Errorf("%d calls were made, want only the %d from before the outage", b.calls.Load(), 2*places)
 		}
 		b.counts.down.Store(false)
@@ -221,7 +224,8 @@ func TestWaitingEffectsOutlastStuckCalls(t *testing.T) {
 		for _, kind := range []string{"first", "stuck", "waiting"} {
 			for i := range places {
 				id := fmt.Sprint(kind, i)
-				if b.plan(b.effect, order(id)); kind != "stuck" {
+				b.plan(b.effect, order(id))
+				if kind != "stuck" {
 					b.ids = append(b.ids, id)
 				}
 				b.pass(time.Millisecond)

@@ -21,7 +21,8 @@ type deadlocking struct {
 }
 
 func (s *deadlocking) BeginCall(ctx context.Context, consumer, id string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
-	if s.left--; s.left >= 0 {
+	s.left--
+	if s.left >= 0 {
 		return yekbar.EffectCalls{}, false, yekbar.ErrTransient
 	}
 	return s.Store.BeginCall(ctx, consumer, id, repeat)

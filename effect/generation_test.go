@@ -69,7 +69,8 @@ func (s *till) request(body string) []string {
 	s.Helper()
 	r, w := httptest.NewRequest(http.MethodPost, "/orders", strings.NewReader(body)), httptest.NewRecorder()
 	r.Header.Set("Idempotency-Key", "k")
-	if s.shop.ServeHTTP(w, r); w.Code != http.StatusOK || w.Header().Get("Idempotency-Replayed") != "" {
+	s.shop.ServeHTTP(w, r)
+	if w.Code != http.StatusOK || w.Header().Get("Idempotency-Replayed") != "" {
 		s.Fatalf("the request did not take effect: %d %v %s", w.Code, w.Header(), w.Body)
 	}
 	return s.ids

@@ -81,7 +81,8 @@ func (t *onceTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		if response.Body == nil { // http.Client allows that of other transports
 			response.Body = http.NoBody
 		}
-		if sending.status.Store(int32(response.StatusCode)); !standard && w.writes.Load() > 1 {
+		sending.status.Store(int32(response.StatusCode))
+		if !standard && w.writes.Load() > 1 {
 			sending.status.Store(delivered) // the answer is only that to the last try
 		}
 		response.Body = cancelingBody{response.Body, cancel}

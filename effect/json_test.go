@@ -23,7 +23,8 @@ func TestAnAnswerOfAnotherTypeCausesNoSecondCall(t *testing.T) {
 	l.run(l.effect(do, effect.ThenJSON(func(ctx context.Context, tx tx, c *effect.Call, _ charge, answer string) error {
 		return put(ctx, tx, c, []byte(answer))
 	}), effect.Config{}), "1")
-	if l.wantPaid("1", "4242"); calls != 1 {
+	l.wantPaid("1", "4242")
+	if calls != 1 {
 		t.Errorf("%d calls, want 1", calls)
 	}
 }

@@ -121,7 +121,8 @@ func TestEmailWithImplicitTLS(t *testing.T) {
 	m.server.Encryption = effect.ImplicitTLS
 	m.server.Dial = func(context.Context, string, string) (net.Conn, error) { return client, nil }
 	_, err = m.send(t.Context(), someCall())
-	if <-ended; err != nil || len(s.taken) != 1 {
+	<-ended
+	if err != nil || len(s.taken) != 1 {
 		t.Errorf("the server has %d e-mails: %v", len(s.taken), err)
 	}
 }

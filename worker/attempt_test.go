@@ -169,7 +169,8 @@ func TestFollowersWait(t *testing.T) {
 		l.broker.LoseLeases(topic)
 		runFor(time.Millisecond)
 		l.broker.SlowReceive(time.Second / 2)
-		if runFor(5 * time.Second); l.broker.Counts(topic).Deliveries != 2 {
+		runFor(5 * time.Second)
+		if l.broker.Counts(topic).Deliveries != 2 {
 			return fmt.Errorf("the broker's counts are %+v, want 2 deliveries: a copy that is given back can be overtaken", l.broker.Counts(topic))
 		}
 		publish(t, l.broker, ms[1])

@@ -33,14 +33,16 @@ type contended struct {
 func (d *contended) Attempt(ctx context.Context, cs []yekbar.Claim, fn func(context.Context, *memstore.Tx, []int) error) ([]yekbar.Claimed, error) {
 	yield := cs[0].Yield
 	if yield > 0 {
-		if d.yielding.Add(1); len(cs) == 1 {
+		d.yielding.Add(1)
+		if len(cs) == 1 {
 			d.singlesYielding.Add(1)
 		}
 	}
 	if len(cs) > 1 {
 		defer d.batches.Add(-1)
 		if d.batches.Add(1) > 1 && !d.calm.Load() {
-			if d.deadlocks.Add(1); d.ignoresYield {
+			d.deadlocks.Add(1)
+			if d.ignoresYield {
 				yield = 0
 			}
 			sleep(cmp.Or(yield, time.Second))
@@ -61,7 +63,8 @@ func (d *contended) start(t *testing.T, ms []*yekbar.Message, batch int) (*lab, 
 	d.Store = l.store
 	publish(t, l.broker, ms...)
 	c, err := yekbar.NewConsumer("inventory", d, func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
-		if sleep(d.handler); m.OrderingKey == "" {
+		sleep(d.handler)
+		if m.OrderingKey == "" {
 			return nil
 		}
 		return appendToKeyLog(tx, m)

@@ -88,7 +88,8 @@ func (w *Worker) parkUrgent(ctx context.Context, j *job) (v verdict, decided boo
 // noteUnstored counts a try that has not settled an urgent job.
 func (j *job) noteUnstored(v verdict) {
 	if j.urgent.Load() && v.outage == nil && v.decision != acknowledge {
-		if j.unstored++; j.unstored >= urgentTries || v.tooLarge {
+		j.unstored++
+		if j.unstored >= urgentTries || v.tooLarge {
 			j.urgent.Store(false)
 		}
 	}

@@ -48,7 +48,8 @@ func (l *lab) crashLoop(crashes func(*yekbar.Message) bool, wc worker.Config) {
 		var p *process
 		ready, died := make(chan struct{}), make(chan struct{})
 		p = l.start(func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
-			if <-ready; crashes(m) && !p.killed.Swap(true) {
+			<-ready
+			if crashes(m) && !p.killed.Swap(true) {
 				p.kill()
 				close(died)
 			}
@@ -217,7 +218,8 @@ func TestMessagesNearTheDeliveryLimit(t *testing.T) {
 			runFor(time.Second)
 			for _, down := range []bool{true, false} {
 				p.db.down.Store(down)
-				if q.db.down.Store(down); down {
+				q.db.down.Store(down)
+				if down {
 					publish(t, l.broker, ms...)
 				}
 				runFor(2 * time.Hour)

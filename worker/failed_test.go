@@ -138,7 +138,8 @@ func TestAttempts(t *testing.T) {
 			publish(t, l.broker, messages(1)...)
 			tries := 0
 			p := l.start(func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
-				if tries++; tries < 9 || twin {
+				tries++
+				if tries < 9 || twin {
 					return errors.New("not yet")
 				}
 				return apply(tx, m)

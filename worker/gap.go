@@ -77,7 +77,8 @@ func (k *positionKeeper) olderHaveClaims(ctx context.Context, saved map[string]s
 			return false, err
 		}
 		newer[m.id] = true
-		if length++; length == reach {
+		length++
+		if length == reach {
 			return true, nil
 		}
 	}

@@ -24,7 +24,8 @@ func TestDatabaseOutageCostsNoDelivery(t *testing.T) {
 		down.Store(true)
 		var tries atomic.Int64
 		p := &fakeConsumer{process: func(context.Context, *yekbar.Message) error {
-			if tries.Add(1); down.Load() {
+			tries.Add(1)
+			if down.Load() {
 				return fmt.Errorf("%w: connection refused", yekbar.ErrUnavailable)
 			}
 			return nil

@@ -305,7 +305,8 @@ func TestCopiesOfHeldMessages(t *testing.T) {
 			publish(t, l.broker, messages(1)...)
 			tries := 0
 			h := func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
-				if tries++; tries == 1 {
+				tries++
+				if tries == 1 {
 					return yekbar.RetryAfter(errors.New("later"), time.Minute)
 				}
 				sleep(time.Second)

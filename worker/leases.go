@@ -34,7 +34,8 @@ func (x leaseExtender) start(ctx context.Context) (stop func()) {
 	var done sync.WaitGroup
 	done.Go(func() {
 		for pause := every; wait.For(ctx, pause); {
-			if pause = every; !x.extendAll(ctx, every) {
+			pause = every
+			if !x.extendAll(ctx, every) {
 				pause = max(every/10, time.Millisecond)
 			}
 		}
@@ -57,7 +58,8 @@ func (x leaseExtender) extendAll(ctx context.Context, limit time.Duration) (ok b
 		group.Go(func() {
 			for j := range todo {
 				if err := j.extend(ctx); err != nil {
-					if failed.Store(true); ctx.Err() == nil {
+					failed.Store(true)
+					if ctx.Err() == nil {
 						x.log.Debug("a lease could not be extended", "message", j.name(), "error", err)
 					}
 				}

@@ -36,7 +36,8 @@ func (s *askingStore) Attempt(ctx context.Context, claims []yekbar.Claim, fn fun
 		} else {
 			s.commits = append(s.commits, id)
 		}
-		if sleep(time.Millisecond); id == s.refuse {
+		sleep(time.Millisecond)
+		if id == s.refuse {
 			s.refuse = ""
 			return errors.New("a deferred constraint is violated")
 		}

@@ -20,7 +20,8 @@ func TestOutdatedMessages(t *testing.T) {
 			for i, version := range []string{"7", "8", "6", "none"} {
 				ms[i].Payload, ms[i].OrderingKey = []byte(version), ""
 			}
-			if publish(t, l.broker, ms...); !twin {
+			publish(t, l.broker, ms...)
+			if !twin {
 				c.Entity = func(m *yekbar.Message) (yekbar.Entity, error) { return yekbar.ParseEntity("e", string(m.Payload)) }
 			}
 			began := time.Now()

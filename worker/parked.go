@@ -150,12 +150,14 @@ func (w *Worker) takeParked(ctx context.Context, limit int) (n int) {
 	if err == nil {
 		hs, err = w.unlessRevived(ctx, hs, leasedUntil)
 	}
-	if w.chores.health.note(ctx, "parked", "parked messages can't be read", err); err != nil {
+	w.chores.health.note(ctx, "parked", "parked messages can't be read", err)
+	if err != nil {
 		return 0
 	}
 	for _, h := range hs {
 		j := newParkedJob(h, leasedUntil)
-		if j.since = w.plannedAt(h); w.poller.take(j) {
+		j.since = w.plannedAt(h)
+		if w.poller.take(j) {
 			w.chores.figures.noteArrival(j)
 			w.carryOut(w.queue.add(j))
 			n++

@@ -60,7 +60,8 @@ func (p *operatorPause) set(paused bool) (changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	changed = p.paused != paused
-	if p.paused = paused; paused {
+	p.paused = paused
+	if paused {
 		p.cancelReceive()
 	}
 	return changed

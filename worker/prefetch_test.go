@@ -53,7 +53,8 @@ func TestPrefetchShrinksWhenHandlersBecomeSlow(t *testing.T) {
 		b := newBroker(t, messages(2000)...)
 		var calls atomic.Int64
 		p := &fakeConsumer{process: func(context.Context, *yekbar.Message) error {
-			if sleep(time.Millisecond); calls.Add(1) > 1000 {
+			sleep(time.Millisecond)
+			if calls.Add(1) > 1000 {
 				sleep(time.Second)
 			}
 			return nil

@@ -56,7 +56,8 @@ type failingRegister struct {
 }
 
 func (s *failingRegister) Register(ctx context.Context, r yekbar.Registration) error {
-	if s.calls++; s.calls == 1 {
+	s.calls++
+	if s.calls == 1 {
 		return fmt.Errorf("register: %w", s.err)
 	}
 	return s.Store.Register(ctx, r)

@@ -125,7 +125,8 @@ func TestAnArrivingJobFollowsItsKeyBackToTheBroker(t *testing.T) {
 	if len(q.add(&job{key: "other"})) > 0 {
 		t.Error("a job of another key goes back")
 	}
-	if done(); len(q.add(&job{key: "k"})) > 0 {
+	done()
+	if len(q.add(&job{key: "k"})) > 0 {
 		t.Error("the next delivery of the key goes back too")
 	}
 }

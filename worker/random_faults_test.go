@@ -153,7 +153,8 @@ func randomFaults(t *testing.T, order worker.Order, seed uint64) {
 	}
 	dead := map[string]int{}
 	for _, h := range heldMessages(t, l.store) {
-		if dead[h.MessageID]++; h.State != yekbar.StateDead || plans[h.MessageID].never == nil {
+		dead[h.MessageID]++
+		if h.State != yekbar.StateDead || plans[h.MessageID].never == nil {
 			t.Errorf("%s is %s with the errors %q, but can succeed", h.MessageID, h.State, h.Errors)
 		}
 	}

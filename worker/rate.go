@@ -87,7 +87,8 @@ func (w *Worker) awaitTurn(ctx context.Context, j *job) (v verdict, decided bool
 	wait, taken, err := w.effects.takeTurn(ctx, j, w.p.Timeout())
 	var r yekbar.EffectRate
 	if taken && wait > 0 {
-		if w.wait(j, wait); !w.stopped() {
+		w.wait(j, wait)
+		if !w.stopped() {
 			r, err = w.effects.rate.read(ctx) // a pause may have begun meanwhile
 		}
 	}

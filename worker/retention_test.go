@@ -162,7 +162,8 @@ func TestAnOutageHidesNoProblemOfPruning(t *testing.T) {
 			store.down.Store(true)
 			l.redeliver(&yekbar.Message{ID: "a", Topic: topic})
 			for second := range 600 {
-				if runFor(time.Second); !strings.Contains(fmt.Sprint(w.Health()), want) {
+				runFor(time.Second)
+				if !strings.Contains(fmt.Sprint(w.Health()), want) {
 					t.Fatalf("%d s after the beginning of an outage of 300 s, Health is %v; want %q", second, w.Health(), want)
 				}
 				store.down.Store(second < 300)

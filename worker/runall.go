@@ -23,7 +23,8 @@ func RunAll(ctx context.Context, rs ...Runner) error {
 	var group sync.WaitGroup
 	for i, r := range rs {
 		group.Go(func() {
-			if errs[i] = r.Run(ctx); errs[i] != nil {
+			errs[i] = r.Run(ctx)
+			if errs[i] != nil {
 				cancel()
 			}
 		})

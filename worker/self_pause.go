@@ -103,7 +103,8 @@ func (w *Worker) endSelfPause(ctx context.Context) {
 	if !w.broken.end() {
 		return
 	}
-	if w.log.Info("a message has succeeded: the handler works again"); w.attempts == nil {
+	w.log.Info("a message has succeeded: the handler works again")
+	if w.attempts == nil {
 		return
 	}
 	ctx, cancel := recordContext(ctx)

@@ -123,7 +123,8 @@ func (w *Worker) fitsImport(ctx context.Context, jobs []*job) bool {
 		if !tells {
 			continue
 		}
-		if imported.Mismatch = mismatch; mismatch == "" {
+		imported.Mismatch = mismatch
+		if mismatch == "" {
 			*imported = settings.Import{}
 		}
 		storing, cancel := recordContext(ctx)

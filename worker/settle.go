@@ -158,9 +158,11 @@ func nothingToSettle(err error) bool {
 }
 
 func (w *Worker) observeSettle(j *job) (ctx context.Context, end func(yekbar.OperationEnd)) {
-	if ctx = w.settleContext; w.config.Observer != nil {
+	ctx = w.settleContext
+	if w.config.Observer != nil {
 		op := yekbar.Operation{Name: "settle", Consumer: w.p.Name()}
-		if op.Attempt, _ = j.d.Attempt(); j.m != nil {
+		op.Attempt, _ = j.d.Attempt()
+		if j.m != nil {
 			op.Messages = []*yekbar.Message{j.m}
 		}
 		ctx, end = handling.Observe(ctx, w.log, w.config.Observer.Observe, op)

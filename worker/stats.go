@@ -101,7 +101,8 @@ func (w *Worker) Stats() Stats {
 	}
 	held := w.chores.heldCount.last.Load()
 	for _, r := range reasons {
-		if s.Reasons[r] = 0; held != nil {
+		s.Reasons[r] = 0
+		if held != nil {
 			s.Reasons[r] = held.Reasons[r]
 		}
 	}

@@ -72,7 +72,8 @@ func (s *failureStreak) add(class, id string, unreadable bool, why error) (pause
 	}
 	r.last, r.lastAt = why, time.Now()
 	if id != "" && !r.failed[id] && len(r.failed) < max(s.limit, longestBurst) {
-		if r.failed[id] = true; !unreadable {
+		r.failed[id] = true
+		if !unreadable {
 			r.readable++
 		}
 		if len(r.failed) == s.limit {

@@ -48,7 +48,8 @@ func TestStuckHandlersReturnAsRunEnds(t *testing.T) {
 			publish(t, l.broker, messages(8)...)
 			stuck, release := context.WithCancel(t.Context())
 			consumer, err := yekbar.NewConsumer("inventory", l.store, func(ctx context.Context, _ *memstore.Tx, m *yekbar.Message) error {
-				if <-ctx.Done(); m.ID != "m-1" {
+				<-ctx.Done()
+				if m.ID != "m-1" {
 					<-stuck.Done()
 				}
 				return ctx.Err()

@@ -152,7 +152,8 @@ func TestAMessageThatIsTooLargeWaitsBehindAParkedOne(t *testing.T) {
 		if err := p.w.Health(); err != nil {
 			t.Errorf("nobody needs to act, but Health returned %v", err)
 		}
-		if runFor(3 * time.Minute); l.keyLog("A") != "A-1 A-2 A-3" {
+		runFor(3 * time.Minute)
+		if l.keyLog("A") != "A-1 A-2 A-3" {
 			t.Errorf("the messages were applied as %q", l.keyLog("A"))
 		}
 	})
@@ -187,7 +188,8 @@ func TestAMessageThatIsTooLargeKillsNoMoreProcesses(t *testing.T) {
 		for range 10 {
 			if p := running.Load(); p == nil || p.killed.Load() {
 				running.Store(l.start(func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
-					if sleep(time.Second); m.ID == "large" {
+					sleep(time.Second)
+					if m.ID == "large" {
 						running.Load().kill()
 						kills++
 					}

@@ -77,7 +77,8 @@ func TestLostConnections(t *testing.T) {
 	}
 	inLab(t, "while nothing succeeds none dies, and Health tells", func(l *lab) error {
 		p, _ := run(l, 1, broke, 0)
-		if runFor(5 * time.Minute); l.countDead() != 0 || !errors.Is(p.w.Health(), broke) {
+		runFor(5 * time.Minute)
+		if l.countDead() != 0 || !errors.Is(p.w.Health(), broke) {
 			return fmt.Errorf("%d messages are dead, want none; Health returned %w", l.countDead(), p.w.Health())
 		}
 		return nil
@@ -89,7 +90,8 @@ func TestLostConnections(t *testing.T) {
 		err = errors.Join(err, first.Close(t.Context()))
 		publish(t, l.broker, &yekbar.Message{ID: "good"})
 		l.start(func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
-			if sleep(time.Second); m.ID != "good" {
+			sleep(time.Second)
+			if m.ID != "good" {
 				return broke
 			}
 			return apply(tx, m)
@@ -135,7 +137,8 @@ func TestABurstOfBadMessages(t *testing.T) {
 			p := l.start(handle, yekbar.Config{}, worker.Config{Order: test.order, SingleProcess: true})
 			runFor(10 * time.Second)
 			err := l.appliedOnce("A-1001")
-			if runFor(2 * time.Minute); l.countDead() != 1000 || p.w.Stats().Pauses != test.pauses {
+			runFor(2 * time.Minute)
+			if l.countDead() != 1000 || p.w.Stats().Pauses != test.pauses {
 				return errors.Join(err, fmt.Errorf("%d messages are dead, want 1000; the worker's stats are %+v", l.countDead(), p.w.Stats()))
 			}
 			return errors.Join(err, p.w.Health())
@@ -162,12 +165,14 @@ func TestVictimsOfABrokenRelease(t *testing.T) {
 			ms := keyMessages("A", 40)
 			publish(t, l.broker, ms...)
 			p := l.start(broken, yekbar.Config{}, byKey)
-			if runFor(time.Minute); l.countDead() != 0 || p.w.Health() == nil {
+			runFor(time.Minute)
+			if l.countDead() != 0 || p.w.Health() == nil {
 				return fmt.Errorf("%d messages are dead, want none; Health returned %w", l.countDead(), p.w.Health())
 			}
 			err := p.stop()
 			l.start(logged, yekbar.Config{}, byKey)
-			if runFor(5 * time.Minute); l.keyLog("A") != strings.Join(ids(ms), " ") {
+			runFor(5 * time.Minute)
+			if l.keyLog("A") != strings.Join(ids(ms), " ") {
 				return fmt.Errorf("the messages took effect as %q", l.keyLog("A"))
 			}
 			return err
