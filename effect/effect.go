@@ -7,6 +7,7 @@ import (
 	"log/slog"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -55,7 +56,7 @@ type ThenFunc[Tx any] func(ctx context.Context, tx Tx, c *Call, answer []byte) e
 // any number of workers make them. It is safe for concurrent use.
 type Effect[Tx any] struct {
 	store  yekbar.Store[Tx]
-	calls  callStores
+	can    *abilities.Set   // of the store; Effects, Calls and Operator are never nil
 	rates  yekbar.RateStore // nil without Config.Rate
 	do     DoFunc
 	then   ThenFunc[Tx]
@@ -63,23 +64,6 @@ type Effect[Tx any] struct {
 	sent   sentKeys
 	// consumer applies a planned message. Its handler is the ThenFunc.
 	consumer *yekbar.Consumer[Tx]
-}
-
-// callStores are the abilities of the store that a worker needs.
-type callStores struct {
-	yekbar.EffectStore
-	yekbar.EffectOperator
-	claims   yekbar.OperatorStore
-	attempts yekbar.AttemptStore // may be nil
-}
-
-func findCallStores(s any) (c callStores, ok bool) {
-	var has [3]bool
-	c.EffectStore, has[0] = yekbar.Find[yekbar.EffectStore](s)
-	c.EffectOperator, has[1] = yekbar.Find[yekbar.EffectOperator](s)
-	c.claims, has[2] = yekbar.Find[yekbar.OperatorStore](s)
-	c.attempts, _ = yekbar.Find[yekbar.AttemptStore](s)
-	return c, has == [3]bool{true, true, true}
 }
 
 // New returns an effect. It reports all problems of the configuration at once, and
@@ -94,14 +78,14 @@ func New[Tx any](name string, s yekbar.Store[Tx], do DoFunc, then ThenFunc[Tx], 
 	if do == nil {
 		problems = append(problems, errors.New("yekbar/effect: the DoFunc is nil"))
 	}
-	e := &Effect[Tx]{store: s, do: do, then: then, config: c}
+	e := &Effect[Tx]{store: s, can: abilities.Of(s), do: do, then: then, config: c}
 	if s != nil {
-		var ok bool
-		if e.calls, ok = findCallStores(s); !ok || !s.Features().Effects {
+		if e.can.Effects == nil || e.can.Calls == nil || e.can.Operator == nil || !s.Features().Effects {
 			problems = append(problems, fmt.Errorf("yekbar/effect: %T can't keep effects: %w", s, yekbar.ErrUnsupported))
 		}
 		if c.Rate > 0 {
-			if e.rates, ok = yekbar.Find[yekbar.RateStore](s); !ok {
+			e.rates = e.can.Rates
+			if e.rates == nil {
 				problems = append(problems, fmt.Errorf("yekbar/effect: Config.Rate needs a yekbar.RateStore, and %T is none: %w", s, yekbar.ErrUnsupported))
 			}
 		}

@@ -109,8 +109,8 @@ func (e *Effect[Tx]) apply(ctx context.Context, tx Tx, m *yekbar.Message) ([]byt
 	if err := bound.(yekbar.EffectSession).EndEffect(ctx, e.Name(), cause.MessageID); err != nil {
 		return nil, err
 	}
-	if session, ok := bound.(yekbar.AttemptSession); ok && e.calls.attempts != nil {
-		if a.cleared, err = session.ClearAttempts(ctx, e.calls.attempts, e.Name(), cause.MessageID); err != nil {
+	if session, ok := bound.(yekbar.AttemptSession); ok && e.can.Attempts != nil {
+		if a.cleared, err = session.ClearAttempts(ctx, e.can.Attempts, e.Name(), cause.MessageID); err != nil {
 			return nil, err
 		}
 	}
@@ -164,7 +164,7 @@ func (p *performer[Tx]) answer(ctx context.Context, h *yekbar.HeldMessage) (*ans
 // beginCall records that a call begins, unless somebody has changed the effect since h
 // was read.
 func (p *performer[Tx]) beginCall(ctx context.Context, h *yekbar.HeldMessage, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
-	calls, begun, err := p.effect.calls.BeginCall(yekbar.IfVersion(ctx, h.Version), p.Name(), h.MessageID, repeat)
+	calls, begun, err := p.effect.can.Effects.BeginCall(yekbar.IfVersion(ctx, h.Version), p.Name(), h.MessageID, repeat)
 	return calls, begun, ownRecord(err)
 }
 
@@ -225,7 +225,7 @@ func (p *performer[Tx]) explain(ctx context.Context, messageID string, calls yek
 	case IsNotDone(err) && !earlier:
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 		defer cancel()
-		if _, undoErr := p.effect.calls.UndoCalls(ctx, p.Name(), messageID, calls); undoErr != nil {
+		if _, undoErr := p.effect.can.Effects.UndoCalls(ctx, p.Name(), messageID, calls); undoErr != nil {
 			p.log.Warn("that a call did nothing could not be recorded; the effect counts as unclear", "message", messageID, "error", undoErr)
 		}
 		return err
@@ -289,7 +289,7 @@ func (p *performer[Tx]) ask(ctx context.Context, c *Call, calls yekbar.EffectCal
 // several processes have found that out, one of them begins. Under a rate limit the question
 // has used this turn, so the call is left to the next attempt.
 func (p *performer[Tx]) beginAgain(ctx context.Context, h *yekbar.HeldMessage, calls yekbar.EffectCalls) (yekbar.EffectCalls, error) {
-	undone, err := p.effect.calls.UndoCalls(ctx, p.Name(), h.MessageID, calls)
+	undone, err := p.effect.can.Effects.UndoCalls(ctx, p.Name(), h.MessageID, calls)
 	if err != nil {
 		return calls, ownRecord(err)
 	}
@@ -309,16 +309,16 @@ func (p *performer[Tx]) beginAgain(ctx context.Context, h *yekbar.HeldMessage, c
 func (p *performer[Tx]) keepAnswer(ctx context.Context, messageID string, answer []byte) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
-	stores := p.effect.calls
-	err := stores.SetAnswer(ctx, p.Name(), messageID, answer)
+	can := p.effect.can
+	err := can.Effects.SetAnswer(ctx, p.Name(), messageID, answer)
 	var claim yekbar.Claimed
 	if err == nil {
 		p.unsaved.Delete(messageID)
-		claim, err = stores.claims.Claim(ctx, p.Name(), messageID)
+		claim, err = can.Operator.Claim(ctx, p.Name(), messageID)
 	}
 	if err == nil && claim.State == yekbar.StateDead {
 		by := yekbar.Actor{Name: "yekbar", Reason: "the destination's answer came after the effect was set aside"}
-		err = stores.EffectDone(ctx, p.Name(), messageID, nil, by)
+		err = can.Calls.EffectDone(ctx, p.Name(), messageID, nil, by)
 	}
 	if err != nil && !errors.Is(err, yekbar.ErrNotHeld) && !errors.Is(err, yekbar.ErrNoClaim) {
 		p.log.Warn("the destination's answer could not be stored; if this process ends now, the effect is unclear", "message", messageID, "error", err)

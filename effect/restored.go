@@ -26,15 +26,15 @@ func (p *performer[Tx]) markedAnswer(ctx context.Context, h *yekbar.HeldMessage)
 	if mark == "" {
 		return p.answer(ctx, h)
 	}
-	found, err := p.effect.calls.FindCalls(ctx, p.Name(), []string{h.MessageID})
+	found, err := p.effect.can.Calls.FindCalls(ctx, p.Name(), []string{h.MessageID})
 	if err != nil {
 		return nil, ownRecord(err)
 	}
 	calls, recorded := found[h.MessageID]
 	if !recorded { // it has inherited the mark, and nobody has decided yet
 		since, sameKeys := recovery.SameKeysSince(mark)
-		store, ok := yekbar.Find[recovery.CallStore](p.effect.store)
-		if !sameKeys || !ok {
+		store := p.effect.can.CallMarks
+		if !sameKeys || store == nil {
 			return nil, &callerror.UnclearError{Err: recovery.ErrUnknown, Retry: callerror.Never}
 		}
 		if err := store.AssumeCalledSince(ctx, p.Name(), h.MessageID, since); err != nil {

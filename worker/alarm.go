@@ -39,28 +39,28 @@ func (w *Worker) raiseAlarm(ctx context.Context) error {
 
 // storeAlarm pauses first, so that the next start finishes the work after a kill.
 func (w *Worker) storeAlarm(ctx context.Context) error {
-	stored, _, err := settings.Read(ctx, w.p.Unwrap())
+	stored, _, err := settings.Read(ctx, w.can.Settings)
 	var saved map[string]string
-	if err == nil && w.positions != nil {
-		saved, err = w.positions.Positions(ctx, w.p.Name())
+	if err == nil && w.can.Positions != nil {
+		saved, err = w.can.Positions.Positions(ctx, w.p.Name())
 	}
 	after := shortHash(fmt.Sprint(saved))
 	if err != nil || !isClosed(w.prepared) && stored[w.p.Name()].LostAfter == after {
 		return err // a worker that is refused again and again must not undo a person's resume
 	}
-	all, err := survey.Consumers(ctx, w.operator)
+	all, err := survey.Consumers(ctx, w.can.Operator)
 	if err != nil {
 		return err
 	}
 	for _, c := range all {
 		if needsPause(c) {
-			if err := w.operator.SetPaused(ctx, c.Name, true, settings.Alarm()); err != nil {
+			if err := w.can.Operator.SetPaused(ctx, c.Name, true, settings.Alarm()); err != nil {
 				return err
 			}
 			w.log.Error("the database has lost claims, so an effect is paused until you run yekbar recover", "effect", c.Name)
 		}
 	}
-	return settings.Change(ctx, w.p.Unwrap(), w.p.Name(), func(s *settings.Settings, now time.Time) {
+	return settings.Change(ctx, w.can.Settings, w.p.Name(), func(s *settings.Settings, now time.Time) {
 		s.LostAt, s.LostAfter, s.RecoveredAt = now, after, time.Time{}
 	})
 }
@@ -89,11 +89,11 @@ func (w *Worker) reportLoss(ctx context.Context) error {
 		if _, known := w.remembered.all[w.p.Name()]; known || !w.performsEffects() {
 			return nil
 		}
-		all, err := survey.Consumers(ctx, w.operator)
+		all, err := survey.Consumers(ctx, w.can.Operator)
 		if err != nil || slices.ContainsFunc(all, func(c yekbar.ConsumerStatus) bool { return c.Subscription == recovery.Effects && !c.Paused }) {
 			return err
 		}
-		return w.operator.SetPaused(ctx, w.p.Name(), true, settings.Alarm())
+		return w.can.Operator.SetPaused(ctx, w.p.Name(), true, settings.Alarm())
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ type signsOfLife struct {
 
 // readSigns returns only an outage. Workers need neither the table of minutes nor a right to it.
 func (w *Worker) readSigns(ctx context.Context) (s signsOfLife, err error) {
-	if store, ok := yekbar.Find[yekbar.MinuteStore](w.p.Unwrap()); ok {
+	if store := w.can.Minutes; store != nil {
 		if s.now, err = store.MinuteClock(ctx); err == nil {
 			s.rows, err = store.LastMinutes(ctx, minutes.Wide, s.now.Add(-silenceCounts-minutes.Wide))
 		}

@@ -36,7 +36,7 @@ func (w *Worker) newChores() chores {
 	name, c := w.p.Name(), w.config
 	health := choreHealth{problems: w.health, log: w.log, paused: w.paused, patience: recordTimeout + max(recordTimeout, w.p.Timeout())}
 	names := &naming{
-		registry: w.registry, consumer: name, hasFormer: len(c.FormerNames) > 0,
+		registry: w.can.Registry, consumer: name, hasFormer: len(c.FormerNames) > 0,
 		paused: w.paused, health: health, log: w.log, fail: w.fail,
 	}
 	return chores{
@@ -46,13 +46,13 @@ func (w *Worker) newChores() chores {
 			Release: c.Release, Read: w.reading, Compare: w.comparePeer, Logger: w.log,
 		})},
 		expiry:    erasure.Expiry{Consumer: name, Copies: c.ExpireCopies, Dead: c.ExpireDead},
-		selfPause: &selfPauseReport{attempts: w.attempts, consumer: name, unfit: w.unfit, broken: w.broken, log: w.log},
+		selfPause: &selfPauseReport{attempts: w.can.Attempts, consumer: name, unfit: w.unfit, broken: w.broken, log: w.log},
 		naming:    names,
 		risks:     &riskWatch{log: w.log},
 		pruning:   newPruning(w.p, w.window, w.gate, w.heldUp, health),
-		heldCount: &heldCount{counter: survey.NewCounter(w.p.Unwrap(), name), log: w.log},
+		heldCount: &heldCount{counter: survey.NewCounter(w.can.Counter, name), log: w.log},
 		positions: &positionKeeper{
-			store: w.positions, p: w.p, claims: w.claims, window: w.window,
+			store: w.can.Positions, p: w.p, claims: w.claims, window: w.window,
 			naming: names, witnesses: newWitnesses(c.Concurrency),
 		},
 	}
@@ -60,20 +60,20 @@ func (w *Worker) newChores() chores {
 
 // schedule lists all chores.
 func (w *Worker) schedule() schedule {
-	c, store := w.chores, w.p.Unwrap()
+	c := w.chores
 	return schedule{
 		{untilClosed, true, c.figures.writer.Start},
 
-		{untilCancelled, true, func(ctx context.Context) func() { return trail.StartPruning(ctx, store, w.log) }},
-		{untilCancelled, true, func(ctx context.Context) func() { return c.expiry.Start(ctx, store, w.log) }},
+		{untilCancelled, true, func(ctx context.Context) func() { return trail.StartPruning(ctx, w.can.Links, w.log) }},
+		{untilCancelled, true, func(ctx context.Context) func() { return c.expiry.Start(ctx, w.can.Erasure, w.log) }},
 
 		{whileReceiving, true, every(catchUpEvery, w.catchUp)},
 		{whileReceiving, true, every(moveLateEvery, c.naming.follow)},
 		{whileReceiving, true, every(risksEvery, c.risks.again)},
 		{whileReceiving, w.mayGiveBack(), every(giveBackEvery, w.giveBackWaiting)},
-		{whileReceiving, w.holding != nil, nowAndEvery(0, w.poll)},
-		{whileReceiving, w.retention != nil, nowAndEvery(prune.Every, c.pruning.pass)},
-		{whileReceiving, w.operator != nil, every(askPausedEvery, func(ctx context.Context) { _ = w.askPaused(ctx) })}, // it is asked again
+		{whileReceiving, w.can.Holding != nil, nowAndEvery(0, w.poll)},
+		{whileReceiving, w.can.Retention != nil, nowAndEvery(prune.Every, c.pruning.pass)},
+		{whileReceiving, w.can.Operator != nil, every(askPausedEvery, func(ctx context.Context) { _ = w.askPaused(ctx) })}, // it is asked again
 		{whileReceiving, c.heldCount.counter != nil, nowAndEvery(countHeldEvery, c.heldCount.read)},
 		{whileReceiving, c.positions.able(), every(positionsEvery, w.savePosition)},
 	}

@@ -20,7 +20,7 @@ import (
 func (a *attempt) recordStart(j *job) (v verdict, decided bool) {
 	w, ctx := a.w, a.ctx
 	switch {
-	case w.attempts == nil || j.suspicion == trusted && j.parked == nil || j.id() == "":
+	case w.can.Attempts == nil || j.suspicion == trusted && j.parked == nil || j.id() == "":
 		return verdict{}, false
 	case j.suspicion == watched:
 		return w.setFlag(ctx, j)
@@ -74,7 +74,7 @@ func (w *Worker) start(ctx context.Context, j *job, lasts time.Duration) (was ye
 	defer cancel()
 	unanswered := j.startUnanswered
 	begin := func(within time.Duration) {
-		was, err = w.attempts.Start(ctx, w.p.Name(), j.id(), within)
+		was, err = w.can.Attempts.Start(ctx, w.p.Name(), j.id(), within)
 		// Without an answer the record may be there too, or may still come.
 		j.seenBefore, j.started, j.startUnanswered = true, !was.Running, err != nil
 	}
@@ -89,7 +89,7 @@ func (w *Worker) start(ctx context.Context, j *job, lasts time.Duration) (was ye
 		return was, nil
 	}
 	// A start whose time is over counts as a crash.
-	if err = w.attempts.ClearStart(ctx, w.p.Name(), j.id()); err == nil && !unanswered {
+	if err = w.can.Attempts.ClearStart(ctx, w.p.Name(), j.id()); err == nil && !unanswered {
 		j.crashProven = true
 		begin(0)
 	}
@@ -112,7 +112,7 @@ func (w *Worker) abandoned(ctx context.Context, j *job) bool {
 
 // clearStart removes the record of a start, now or later.
 func (w *Worker) clearStart(ctx context.Context, id string) {
-	again, err := w.left.remove(ctx, id, func(ctx context.Context) error { return w.attempts.ClearStart(ctx, w.p.Name(), id) })
+	again, err := w.left.remove(ctx, id, func(ctx context.Context) error { return w.can.Attempts.ClearStart(ctx, w.p.Name(), id) })
 	if err != nil && !again {
 		w.log.Warn("the end of an attempt can't be recorded yet; another process may count it as a crash", "message", id, "error", err)
 	}
@@ -123,13 +123,13 @@ func (a *attempt) AttemptsCleared() { a.cleared.Store(true) }
 
 // clearAttempts removes the recorded attempts of a message that succeeded.
 func (w *Worker) clearAttempts(ctx context.Context, j *job) {
-	if w.attempts == nil || !j.seenBefore || j.id() == "" {
+	if w.can.Attempts == nil || !j.seenBefore || j.id() == "" {
 		return
 	}
 	ctx, cancel := recordContext(ctx)
 	defer cancel()
 	j.started = false // a message with a claim can't crash any more
-	if err := w.attempts.ClearAttempts(ctx, w.p.Name(), j.id()); err != nil {
+	if err := w.can.Attempts.ClearAttempts(ctx, w.p.Name(), j.id()); err != nil {
 		w.log.Debug("the recorded attempts of a message that succeeded could not be removed", "message", j.name(), "error", err)
 	}
 }

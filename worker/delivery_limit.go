@@ -54,7 +54,7 @@ const (
 // guardsLimit reports whether the worker parks messages near the broker's delivery limit.
 // Strict can't: parked messages keep only the order of their keys.
 func (w *Worker) guardsLimit() bool {
-	return w.caps.MaxAttempts > 1 && w.holding != nil && w.order != Strict
+	return w.caps.MaxAttempts > 1 && w.can.Holding != nil && w.order != Strict
 }
 
 // nearsLimit reports whether a redelivery has used up half of the limit. The other half is

@@ -7,7 +7,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/planned"
 	"github.com/yekbar-go/yekbar/internal/recovery"
-	"github.com/yekbar-go/yekbar/internal/renewal"
 )
 
 // effects holds all that only the worker of an effect needs. Other workers have an empty one,
@@ -32,15 +31,15 @@ func (w *Worker) newEffects(src broker.Source) *effects {
 	e := &effects{
 		planned: true,
 		rate:    rateLimit{store: s.Rates, interval: s.Interval, consumer: w.p.Name(), log: w.log},
+		calls:   w.can.Calls,
 	}
-	e.calls, _ = yekbar.Find[yekbar.EffectOperator](w.p.Unwrap())
-	if store, ok := yekbar.Find[renewal.Store](w.p.Unwrap()); ok && w.asGiven.StartTimeout == 0 {
-		e.renewer = newLeaseRenewer(store, w.p)
+	if w.can.Renewal != nil && w.asGiven.StartTimeout == 0 {
+		e.renewer = newLeaseRenewer(w.can.Renewal, w.p)
 	}
 	// An effect that is taken ahead waits for one attempt at most. Its lease must cover that
 	// attempt and its own. If a pause or an outage outlasts the lease, the record of the start
 	// keeps two workers apart.
-	if w.attempts != nil && w.config.StartTimeout/2 >= w.p.Timeout() {
+	if w.can.Attempts != nil && w.config.StartTimeout/2 >= w.p.Timeout() {
 		e.mostAhead = w.config.Concurrency
 	}
 	return e

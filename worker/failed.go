@@ -146,7 +146,7 @@ func (w *Worker) noteFailure(ctx context.Context, j *job, failure error, counts 
 	}
 	switch {
 	case !counts || j.parked != nil:
-	case w.attempts == nil:
+	case w.can.Attempts == nil:
 		now.Failed = max(now.Failed, j.deliveries())
 	case j.id() == "":
 		now.Failed = max(now.Failed, w.counters.unidentified.add(w.placeID(j, j.d.Raw())))
@@ -154,7 +154,7 @@ func (w *Worker) noteFailure(ctx context.Context, j *job, failure error, counts 
 		ctx, cancel := recordContext(ctx)
 		defer cancel()
 		j.seenBefore = true
-		switch a, err := w.attempts.AddFailure(ctx, w.p.Name(), j.id(), now.Errors[len(now.Errors)-1]); {
+		switch a, err := w.can.Attempts.AddFailure(ctx, w.p.Name(), j.id(), now.Errors[len(now.Errors)-1]); {
 		case err == nil:
 			now, j.started = a, false
 		case unavailable(err):
@@ -231,7 +231,7 @@ func (w *Worker) retryLater(ctx context.Context, j *job, delay time.Duration) ve
 	switch {
 	case w.order == Strict && j.parked == nil:
 		return verdict{decision: retryHere(delay), database: dbAnswered}
-	case w.holding == nil:
+	case w.can.Holding == nil:
 		return verdict{decision: giveBack(delay), database: dbAnswered}
 	case j.id() == "":
 		return verdict{decision: w.retryUnidentified(j, delay), database: dbAnswered}
@@ -248,7 +248,7 @@ func (w *Worker) uncountedDelay() time.Duration { return min(pausedRetry, w.conf
 // the next attempt is that of another message: this one may also be bad in itself. state
 // is for the gate.
 func (w *Worker) parkUncounted(ctx context.Context, j *job, err error, delay time.Duration, state dbState) (v verdict) {
-	if w.holding != nil && j.id() != "" && (w.order != Strict || j.parked != nil) {
+	if w.can.Holding != nil && j.id() != "" && (w.order != Strict || j.parked != nil) {
 		v = w.park(ctx, j, yekbar.ReasonDelayed, delay)
 	}
 	switch {

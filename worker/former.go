@@ -40,11 +40,11 @@ const (
 // awaitFormer waits while a worker with a former name lives. The worker is ready
 // meanwhile: otherwise a rollout would never stop the old ones.
 func (w *Worker) awaitFormer(ctx context.Context) error {
-	if len(w.config.FormerNames) == 0 || w.operator == nil {
+	if len(w.config.FormerNames) == 0 || w.can.Operator == nil {
 		return nil
 	}
 	for began, logged := time.Now(), false; ; {
-		all, err := survey.Consumers(ctx, w.operator)
+		all, err := survey.Consumers(ctx, w.can.Operator)
 		if err != nil {
 			return err
 		}
@@ -85,10 +85,10 @@ func (w *Worker) warnOfTwoLines(ctx context.Context) {
 		Text: "effects with an ordering key were planned during a rolling rename, and later ones under the former name can overtake them",
 		Mend: "stop the old release, and check the order of these calls. Next time, run yekbar pause on the former name first",
 	}
-	if !w.performsEffects() || w.holding == nil || slices.Contains(w.warnings.All(), twoLines) {
+	if !w.performsEffects() || w.can.Holding == nil || slices.Contains(w.warnings.All(), twoLines) {
 		return
 	}
-	if keys, err := w.holding.HeldKeys(ctx, w.p.Name()); err == nil && len(keys) > 0 { // after an error it is asked again
+	if keys, err := w.can.Holding.HeldKeys(ctx, w.p.Name()); err == nil && len(keys) > 0 { // after an error it is asked again
 		w.warnings.Saw(w.log, twoLines)
 	}
 }

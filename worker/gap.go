@@ -128,7 +128,7 @@ func (w *Worker) lastAreUnclaimed(ctx context.Context) (unclaimed bool) {
 	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
 	watermark, _, _ := w.window.now()
-	if has, err := settings.HasClaims(ctx, w.p.Unwrap(), w.p.Name(), watermark); !has || err != nil {
+	if has, err := settings.HasClaims(ctx, w.can.Settings, w.p.Name(), watermark); !has || err != nil {
 		return false
 	}
 	isStored := w.claims.storedFunc(ctx)

@@ -30,7 +30,7 @@ var toOthers = decision{action: doGiveBack, delay: 100 * time.Millisecond, waitH
 // If the store can't count attempts, deliveries count instead, and could make a message dead.
 func (w *Worker) mayGiveBack() bool {
 	othersGetThem := !w.caps.KeyAffinity && !w.caps.AckInOrder && !w.config.SingleProcess
-	return othersGetThem && w.order == Unordered && w.caps.MaxAttempts == 0 && (w.attempts != nil || w.holding == nil)
+	return othersGetThem && w.order == Unordered && w.caps.MaxAttempts == 0 && (w.can.Attempts != nil || w.can.Holding == nil)
 }
 
 // mayLeave reports whether another process could take over the job. Only this one knows why a

@@ -14,7 +14,7 @@ import (
 // setAside stores a message as dead. It is acknowledged only after that is
 // committed.
 func (w *Worker) setAside(ctx context.Context, j *job, reason string, why error, a yekbar.Attempts) verdict {
-	if w.holding == nil {
+	if w.can.Holding == nil {
 		delay := w.config.Backoff.Max
 		w.log.Error("the message can't be handled, and this store can't keep dead messages; it is given back to the broker", "message", j.name(),
 			"reason", reason, "attempt", a.Failed, "again_in", delay, "error", why)
@@ -106,7 +106,7 @@ func (w *Worker) store(ctx context.Context, h *yekbar.HeldMessage, version yekba
 		defer w.keys.add(h.Message.OrderingKey)
 	}
 	began := time.Now()
-	if held, err = w.holding.Hold(yekbar.IfVersion(ctx, version), h); held && err == nil {
+	if held, err = w.can.Holding.Hold(yekbar.IfVersion(ctx, version), h); held && err == nil {
 		w.health.clear("hold")
 		w.chores.positions.witnesses.add(h.MessageID, began)
 		if h.State == yekbar.StateParked {
@@ -168,10 +168,10 @@ func (w *Worker) isHeldByPlace(ctx context.Context, j *job, h *yekbar.HeldMessag
 	if err == nil && !known {
 		return w.heldByFormerID(ctx, j, h.Raw)
 	}
-	if standby, ok := yekbar.Find[yekbar.StandbyStore](w.p.Unwrap()); ok && err == nil {
+	if w.can.Standby != nil && err == nil {
 		ctx, cancel := recordContext(ctx)
 		defer cancel()
-		err = standby.AwaitStandby(ctx, []yekbar.Claim{{Consumer: h.Consumer, MessageID: h.MessageID}})
+		err = w.can.Standby.AwaitStandby(ctx, []yekbar.Claim{{Consumer: h.Consumer, MessageID: h.MessageID}})
 	}
 	return known, err
 }
@@ -186,12 +186,12 @@ func (w *Worker) heldByFormerID(ctx context.Context, j *job, raw []byte) (bool, 
 	if former, ok := j.d.(broker.Renamed); ok {
 		at = former.FormerCoordinates()
 	}
-	if w.operator == nil || !w.caps.StableID || at == "" {
+	if w.can.Operator == nil || !w.caps.StableID || at == "" {
 		return false, nil
 	}
 	ctx, cancel := recordContext(ctx)
 	defer cancel()
-	for h, err := range w.operator.Held(ctx, yekbar.HeldFilter{Consumer: w.p.Name(), MessageID: yekbar.HeldID([]byte(at))}) {
+	for h, err := range w.can.Operator.Held(ctx, yekbar.HeldFilter{Consumer: w.p.Name(), MessageID: yekbar.HeldID([]byte(at))}) {
 		if err != nil {
 			return false, err
 		}

@@ -46,7 +46,7 @@ func (w *Worker) whyUnordered() yekbar.Warning {
 		text = "messages have an ordering key, but are handled in any order, because "
 		or   = ". If the handler needs no order, set worker.Config.Order to Unordered"
 	)
-	if w.holding == nil {
+	if w.can.Holding == nil {
 		return yekbar.Warning{Text: text + "the store can't keep messages that must wait", Mend: "use a yekbar.HoldingStore" + or}
 	}
 	return yekbar.Warning{

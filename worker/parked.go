@@ -178,7 +178,7 @@ func (w *Worker) takeDue(ctx context.Context, limit int) ([]*yekbar.HeldMessage,
 		wait.For(taking, takeGrace)
 		cancel()
 	})()
-	return w.holding.TakeDue(taking, w.p.Name(), limit, w.leaseTime())
+	return w.can.Holding.TakeDue(taking, w.p.Name(), limit, w.leaseTime())
 }
 
 // releaseParked ends the job of a parked message. A stopping worker makes the message due
@@ -193,7 +193,7 @@ func (w *Worker) releaseParked(j *job) {
 	w.settling.Go(func() { // not here: an unavailable database must not delay the end of the handlers
 		ctx, cancel := context.WithTimeout(w.settleContext, recordTimeout)
 		defer cancel()
-		if _, err := w.holding.Hold(yekbar.IfVersion(ctx, again.Version), again); err != nil && !errors.Is(err, yekbar.ErrChanged) {
+		if _, err := w.can.Holding.Hold(yekbar.IfVersion(ctx, again.Version), again); err != nil && !errors.Is(err, yekbar.ErrChanged) {
 			w.log.Warn("a parked message could not be put back; other workers take it when its lease ends", "message", again.MessageID, "error", err)
 		}
 	})

@@ -70,7 +70,7 @@ func (p *operatorPause) set(paused bool) (changed bool) {
 // readPaused asks before the first message. It returns only errors that the worker
 // waits out, so that a lost connection can't make a paused consumer begin.
 func (w *Worker) readPaused(ctx context.Context) error {
-	if w.operator == nil {
+	if w.can.Operator == nil {
 		return nil
 	}
 	subjects := []recovery.Subject{recovery.PauseAll}
@@ -78,7 +78,7 @@ func (w *Worker) readPaused(ctx context.Context) error {
 		subjects = []recovery.Subject{recovery.Recover, recovery.PauseAll}
 	}
 	for _, s := range subjects {
-		if err := s.Join(ctx, w.operator, w.p.Name()); outage(err) || lostConflict(err) {
+		if err := s.Join(ctx, w.can.Operator, w.p.Name()); outage(err) || lostConflict(err) {
 			return err
 		} else if err != nil {
 			w.log.Debug("whether a new consumer has to wait could not be read", "error", err)
@@ -97,7 +97,7 @@ func (w *Worker) askPaused(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	asked := time.Now()
-	by, paused, err := w.operator.Paused(ctx, w.p.Name())
+	by, paused, err := w.can.Operator.Paused(ctx, w.p.Name())
 	w.paused.answering.Lock()
 	defer w.paused.answering.Unlock()
 	if newest := w.paused.askedAt.Load(); newest != nil && asked.Before(*newest) {

@@ -33,11 +33,11 @@ func (w *Worker) checkPositions(ctx context.Context) error {
 		return nil
 	}
 	w.health.watch("start", lookingForRestore, startPatience)
-	saved, err := w.positions.Positions(ctx, w.p.Name())
+	saved, err := w.can.Positions.Positions(ctx, w.p.Name())
 	if err != nil {
 		return err
 	}
-	watermark, err := survey.Watermark(ctx, w.operator, w.p.Name())
+	watermark, err := survey.Watermark(ctx, w.can.Operator, w.p.Name())
 	if err != nil {
 		return err
 	}

@@ -143,7 +143,7 @@ func (w *Worker) openSource(ctx context.Context) error {
 // register stores which consumer reads which subscription, and moves the claims
 // of former names.
 func (w *Worker) register(ctx context.Context) error {
-	if w.registry == nil {
+	if w.can.Registry == nil {
 		return nil
 	}
 	w.health.watch("start", "the registration", startPatience)

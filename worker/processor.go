@@ -56,7 +56,7 @@ func (w *Worker) checkFit() error {
 	if err := w.chores.expiry.Check(p.Unwrap()); err != nil {
 		bad("ExpireCopies or ExpireDead is set: %w", err)
 	}
-	if len(c.FormerNames) > 0 && w.registry == nil {
+	if len(c.FormerNames) > 0 && w.can.Registry == nil {
 		bad("Config.FormerNames is set, but the store, a %T, can't move claims, so each copy of a message would take effect again. If it wraps a store, give it a method Unwrap() any that returns that store", p.Unwrap())
 	} else if warning, hidden := yekbar.HiddenFeatures(p.Unwrap()); hidden {
 		w.warnings.Raise(w.log, warning)
@@ -89,7 +89,7 @@ func (w *Worker) checkFit() error {
 	switch {
 	case c.Order == ByKey && !affinity:
 		bad("Order is ByKey, but the broker may give messages of one key to several processes: set Config.SingleProcess if there is only one, use a subscription with key affinity, or use Unordered")
-	case c.Order == ByKey && w.holding == nil:
+	case c.Order == ByKey && w.can.Holding == nil:
 		bad("Order is ByKey, but the store, a %T, can't keep messages that must wait: use a yekbar.HoldingStore, or Unordered", p.Unwrap())
 	case c.Order == Strict && (!affinity || caps.Order != broker.Total):
 		bad("Order is Strict, which needs a broker that keeps all messages in order, and Config.SingleProcess to say that no other process consumes them")

@@ -27,10 +27,10 @@ type renamedCheck struct {
 // findOtherConsumers lists the other consumers of the database if this one is new. An effect
 // often has the ID of the message that planned it, so its claims are no sign of a new name.
 func (w *Worker) findOtherConsumers(ctx context.Context) error {
-	if w.operator == nil || w.performsEffects() {
+	if w.can.Operator == nil || w.performsEffects() {
 		return nil
 	}
-	all, err := survey.Consumers(ctx, w.operator)
+	all, err := survey.Consumers(ctx, w.can.Operator)
 	switch {
 	case err != nil && unavailable(err):
 		return err

@@ -52,7 +52,7 @@ func (x *claimWindow) read(ctx context.Context) error {
 // younger than half the retention is not, and needs no query.
 func (w *Worker) mayBeTooOld(j *job) bool {
 	stamped, ok := j.d.(broker.Stamped)
-	if !ok || w.retention == nil || w.operator == nil || stamped.ReceivedAt().IsZero() {
+	if !ok || w.can.Retention == nil || w.can.Operator == nil || stamped.ReceivedAt().IsZero() {
 		return false
 	}
 	received, keep := stamped.ReceivedAt(), w.p.Retention()

@@ -28,14 +28,14 @@ func (w *Worker) queueHashes() (hashes []string) {
 // anything. It is called again after that, so that one of two simultaneous starts sees the other.
 func (w *Worker) checkRivals(ctx context.Context) error {
 	queues := w.queueHashes()
-	if _, canShare := w.source.(broker.Distinct); !canShare || w.operator == nil {
+	if _, canShare := w.source.(broker.Distinct); !canShare || w.can.Operator == nil {
 		return nil
 	}
-	stored, _, err := settings.Read(ctx, w.p.Unwrap())
+	stored, _, err := settings.Read(ctx, w.can.Settings)
 	if err != nil {
 		return err
 	}
-	all, err := survey.Consumers(ctx, w.operator)
+	all, err := survey.Consumers(ctx, w.can.Operator)
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (w *Worker) checkRivals(ctx context.Context) error {
 		return nil
 	}
 	for _, c := range append([]yekbar.ConsumerStatus{{Name: w.p.Name()}}, all...) {
-		if by, _, err := w.operator.Paused(ctx, c.Name); err != nil || by == settings.Renamed() {
+		if by, _, err := w.can.Operator.Paused(ctx, c.Name); err != nil || by == settings.Renamed() {
 			return err // they are two names of one consumer, and register refuses the former one
 		}
 	}
@@ -80,8 +80,8 @@ func (w *Worker) checkRivals(ctx context.Context) error {
 func (w *Worker) yieldTo(ctx context.Context, rival string, registered bool) error {
 	refusal := fmt.Errorf("consumer %q already reads the subscription %q, and each would get only a part of the messages: give each consumer a durable, group or queue of its own. If that is this consumer's former name, set worker.Config{FormerNames: []string{%[1]q}}",
 		rival, w.caps.Subscription)
-	if _, known := w.remembered.all[w.p.Name()]; known || !registered || w.registry == nil {
+	if _, known := w.remembered.all[w.p.Name()]; known || !registered || w.can.Registry == nil {
 		return refusal
 	}
-	return errors.Join(refusal, w.registry.ConfirmSubscription(ctx, w.p.Name(), "", yekbar.Actor{Name: "yekbar", Reason: "another consumer reads its subscription"}))
+	return errors.Join(refusal, w.can.Registry.ConfirmSubscription(ctx, w.p.Name(), "", yekbar.Actor{Name: "yekbar", Reason: "another consumer reads its subscription"}))
 }

@@ -85,12 +85,12 @@ func (w *Worker) beginSelfPause(ctx context.Context, err error) {
 	w.counters.pauses.Add(1)
 	w.log.Error("the handler fails for every message; the consumer pauses itself, and makes no message dead", "messages", w.config.FailureLimit, "error", err)
 	w.victims.add(w.broken.members())
-	if w.attempts == nil {
+	if w.can.Attempts == nil {
 		return
 	}
 	ctx, cancel := recordContext(ctx)
 	defer cancel()
-	if _, err := w.attempts.AddFailure(ctx, w.p.Name(), selfPauseID, "the handler failed for every message"); err != nil {
+	if _, err := w.can.Attempts.AddFailure(ctx, w.p.Name(), selfPauseID, "the handler failed for every message"); err != nil {
 		w.log.Warn("the consumer's pause can't be recorded; after a restart it counts failures from zero", "error", err)
 	}
 }
@@ -104,12 +104,12 @@ func (w *Worker) endSelfPause(ctx context.Context) {
 		return
 	}
 	w.log.Info("a message has succeeded: the handler works again")
-	if w.attempts == nil {
+	if w.can.Attempts == nil {
 		return
 	}
 	ctx, cancel := recordContext(ctx)
 	defer cancel()
-	if err := w.attempts.ClearAttempts(ctx, w.p.Name(), selfPauseID); err != nil {
+	if err := w.can.Attempts.ClearAttempts(ctx, w.p.Name(), selfPauseID); err != nil {
 		w.log.Warn("the end of the consumer's pause can't be recorded; after a restart it begins with one message at a time", "error", err)
 	}
 }
@@ -118,13 +118,13 @@ func (w *Worker) endSelfPause(ctx context.Context) {
 // handler failed for every message before. If the handler works, the first
 // message ends that.
 func (w *Worker) resumeSelfPause(ctx context.Context) error {
-	if w.attempts == nil || w.config.FailureLimit < 1 {
+	if w.can.Attempts == nil || w.config.FailureLimit < 1 {
 		return nil
 	}
 	// An AttemptStore has no method to read a record. Start returns it.
-	a, err := w.attempts.Start(ctx, w.p.Name(), selfPauseID, time.Second)
+	a, err := w.can.Attempts.Start(ctx, w.p.Name(), selfPauseID, time.Second)
 	if err == nil && !a.Running {
-		err = w.attempts.ClearStart(ctx, w.p.Name(), selfPauseID)
+		err = w.can.Attempts.ClearStart(ctx, w.p.Name(), selfPauseID)
 	}
 	if err != nil || a.Failed == 0 {
 		return err
@@ -169,7 +169,7 @@ const reviveWithin = time.Hour
 // call does it.
 func (w *Worker) revive(ctx context.Context) {
 	ids := w.victims.take()
-	if ids == nil || w.operator == nil || w.holding == nil {
+	if ids == nil || w.can.Operator == nil || w.can.Holding == nil {
 		return
 	}
 	dead, err := w.findVictims(ctx, ids)
@@ -197,7 +197,7 @@ func (w *Worker) revive(ctx context.Context) {
 func (w *Worker) findVictims(ctx context.Context, ids map[string]bool) (dead []*yekbar.HeldMessage, err error) {
 	_, now, known := w.window.now()
 	fresh := known && w.counters.applied.Load() == 0
-	for h, err := range w.operator.Held(ctx, yekbar.HeldFilter{Consumer: w.p.Name(), State: yekbar.StateDead}) {
+	for h, err := range w.can.Operator.Held(ctx, yekbar.HeldFilter{Consumer: w.p.Name(), State: yekbar.StateDead}) {
 		if err != nil {
 			return nil, err
 		}
@@ -207,7 +207,7 @@ func (w *Worker) findVictims(ctx context.Context, ids map[string]bool) (dead []*
 	}
 	var last time.Time
 	if slices.ContainsFunc(dead, func(h *yekbar.HeldMessage) bool { return !ids[h.MessageID] }) {
-		last, err = w.operator.LastApplied(ctx, w.p.Name()) // it reads all claims
+		last, err = w.can.Operator.LastApplied(ctx, w.p.Name()) // it reads all claims
 	}
 	return slices.DeleteFunc(dead, func(h *yekbar.HeldMessage) bool { return !ids[h.MessageID] && (err != nil || !h.At.After(last)) }), err
 }

@@ -46,7 +46,7 @@ func (w *Worker) ownConfig() settings.Config {
 // nothing, so the previous release can still start.
 func (w *Worker) checkSettings(ctx context.Context) (err error) {
 	r, c := &w.remembered, w.ownConfig()
-	if r.all, r.at, err = settings.Read(ctx, w.p.Unwrap()); err != nil {
+	if r.all, r.at, err = settings.Read(ctx, w.can.Settings); err != nil {
 		return err
 	}
 	for _, name := range w.claims.names {
@@ -64,7 +64,7 @@ func (w *Worker) checkSettings(ctx context.Context) (err error) {
 			continue
 		}
 		for _, claimant := range w.claims.names { // a rename moves the settings before the claims
-			switch has, err := settings.HasClaims(ctx, w.p.Unwrap(), claimant, time.Time{}); {
+			switch has, err := settings.HasClaims(ctx, w.can.Settings, claimant, time.Time{}); {
 			case err != nil:
 				return err
 			case has:
@@ -78,7 +78,7 @@ func (w *Worker) checkSettings(ctx context.Context) (err error) {
 // storeSettings remembers this start, and warns of what has changed. yekbar doctor finds these
 // warnings in the settings, so a restart doesn't end them.
 func (w *Worker) storeSettings(ctx context.Context) error {
-	store, name, c := w.p.Unwrap(), w.p.Name(), w.ownConfig()
+	store, name, c := w.can.Settings, w.p.Name(), w.ownConfig()
 	keysMatter := w.remembered.own.Import.Mismatch == "" // a refused worker has made no claims
 	if keysMatter && w.remembered.own.OtherKeys(c) {
 		var err error
@@ -128,7 +128,7 @@ func (w *Worker) fitsImport(ctx context.Context, jobs []*job) bool {
 			*imported = settings.Import{}
 		}
 		storing, cancel := recordContext(ctx)
-		err := settings.Change(storing, w.p.Unwrap(), w.p.Name(), func(s *settings.Settings, _ time.Time) {
+		err := settings.Change(storing, w.can.Settings, w.p.Name(), func(s *settings.Settings, _ time.Time) {
 			if s.Import == (settings.Import{}) { // another worker or a person has settled it since the start
 				*imported = s.Import
 			}

@@ -44,7 +44,7 @@ func suspicionOf(h history) suspicion {
 
 // firstSuspicion judges a delivery that has just arrived.
 func (w *Worker) firstSuspicion(j *job) suspicion {
-	if w.attempts == nil || j.undecodable != nil {
+	if w.can.Attempts == nil || j.undecodable != nil {
 		return trusted
 	}
 	return suspicionOf(history{
@@ -70,7 +70,7 @@ func (w *Worker) setFlag(ctx context.Context, j *job) (v verdict, decided bool) 
 	var was yekbar.Attempts
 	err := w.left.retry(ctx, id)
 	if err == nil {
-		was, err = w.attempts.Start(ctx, w.p.Name(), id, 0)
+		was, err = w.can.Attempts.Start(ctx, w.p.Name(), id, 0)
 	}
 	j.mayHaveFlag = true
 	if err != nil {
@@ -96,7 +96,7 @@ func (a *attempt) afterCrash(j *job, crashes int) (v verdict, decided bool) {
 	j.suspicion = trusted
 	ctx, cancel := recordContext(a.ctx)
 	defer cancel()
-	if err := w.attempts.ClearAttempts(ctx, w.p.Name(), j.id()); err != nil {
+	if err := w.can.Attempts.ClearAttempts(ctx, w.p.Name(), j.id()); err != nil {
 		return w.notRecorded(j, "record the start of a message", err), true
 	}
 	return a.recordStart(j)
@@ -115,18 +115,18 @@ func (w *Worker) releaseFlag(ctx context.Context, j *job) {
 	if j.next == acknowledge || owner == j && j.suspicion != suspect && j.failures.Failed < w.config.MaxAttempts {
 		j.mayHaveFlag = false
 		// A flag that stays for now lets its message run alone, but counts as no crash.
-		_, _ = w.left.remove(ctx, id, func(ctx context.Context) error { return w.attempts.ClearAttempts(ctx, w.p.Name(), id) })
+		_, _ = w.left.remove(ctx, id, func(ctx context.Context) error { return w.can.Attempts.ClearAttempts(ctx, w.p.Name(), id) })
 	}
 }
 
 // flagIfSpent makes the next delivery of a message a suspect if it has no attempts left, and
 // is not stored as dead. That happens when it loses its lease.
 func (w *Worker) flagIfSpent(ctx context.Context, j *job) {
-	if j.failures.Failed < w.config.MaxAttempts || j.next == acknowledge || j.mayHaveFlag || j.parked != nil || w.attempts == nil || j.id() == "" {
+	if j.failures.Failed < w.config.MaxAttempts || j.next == acknowledge || j.mayHaveFlag || j.parked != nil || w.can.Attempts == nil || j.id() == "" {
 		return
 	}
 	ctx, cancel := recordContext(ctx)
 	defer cancel()
 	j.mayHaveFlag = true
-	_, _ = w.attempts.Start(ctx, w.p.Name(), flagID(j), 0) // without the flag it gets one more attempt
+	_, _ = w.can.Attempts.Start(ctx, w.p.Name(), flagID(j), 0) // without the flag it gets one more attempt
 }

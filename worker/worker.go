@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/internal/warning"
@@ -84,14 +85,8 @@ type Worker struct {
 
 	warnings warning.Set
 
-	// Optional abilities of the consumer and the store. Each is nil if missing.
-	looker    looker
-	holding   yekbar.HoldingStore
-	attempts  yekbar.AttemptStore
-	operator  yekbar.OperatorStore
-	retention yekbar.RetentionStore
-	registry  yekbar.RegistryStore
-	positions yekbar.PositionStore
+	can    *abilities.Set // of the store
+	looker looker         // nil if the consumer is none
 
 	// A message's way through the worker.
 	jobs        *jobSet          // all deliveries that are not settled
@@ -152,6 +147,7 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 	c.FormerNames = slices.Clone(c.FormerNames)
 	w := &Worker{
 		p:           p,
+		can:         abilities.Of(p.Unwrap()),
 		config:      c,
 		asGiven:     asGiven,
 		queue:       newQueue(false),
@@ -170,9 +166,9 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 		stopping:    make(chan struct{}),
 	}
 	w.losses.applied = &w.counters.applied
-	w.findAbilities()
-	w.claims = claimReader{store: w.operator, consumer: p.Name(), names: append(slices.Clone(c.FormerNames), p.Name())}
-	w.window = &claimWindow{store: w.retention, p: p}
+	w.looker, _ = p.(looker)
+	w.claims = claimReader{store: w.can.Operator, consumer: p.Name(), names: append(slices.Clone(c.FormerNames), p.Name())}
+	w.window = &claimWindow{store: w.can.Retention, p: p}
 	w.effects = w.newEffects(src)
 	w.chores = w.newChores()
 	if err := w.useSource(src); err != nil {
@@ -201,7 +197,7 @@ func (w *Worker) useSource(src broker.Source) error {
 	}
 	if w.order == OrderAuto {
 		w.order = Unordered
-		if w.holding != nil && (w.caps.KeyAffinity || w.config.SingleProcess) {
+		if w.can.Holding != nil && (w.caps.KeyAffinity || w.config.SingleProcess) {
 			w.order = ByKey
 		}
 	}
@@ -210,18 +206,6 @@ func (w *Worker) useSource(src broker.Source) error {
 	// if that one is dead, this one must wait.
 	w.queue.shareKey = w.order == ByKey && w.config.DeadKeys != HoldKey
 	return nil
-}
-
-// findAbilities looks for the optional abilities of consumer and store.
-func (w *Worker) findAbilities() {
-	w.looker, _ = w.p.(looker)
-	store := w.p.Unwrap()
-	w.holding, _ = yekbar.Find[yekbar.HoldingStore](store)
-	w.attempts, _ = yekbar.Find[yekbar.AttemptStore](store)
-	w.operator, _ = yekbar.Find[yekbar.OperatorStore](store)
-	w.registry, _ = yekbar.Find[yekbar.RegistryStore](store)
-	w.positions, _ = yekbar.Find[yekbar.PositionStore](store)
-	w.retention, _ = yekbar.Find[yekbar.RetentionStore](store)
 }
 
 // Run handles messages until ctx ends. Then it stops receiving, gives back
