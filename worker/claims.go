@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/survey"
 )
 
@@ -42,7 +43,7 @@ func (r claimReader) wasForgotten(ctx context.Context, id string) (bool, error) 
 		if err != nil {
 			return false, err
 		}
-		if e.Action == "forget" && e.MessageID == id {
+		if e.Action == audit.Forget && e.MessageID == id {
 			return true, nil
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/reasons"
 )
 
 // Stats has a Worker's counters since Run began, and its present state. The set
@@ -60,12 +60,6 @@ type Stats struct {
 	Estimated bool
 }
 
-var reasons = []string{
-	yekbar.ReasonDelayed, yekbar.ReasonBehindKey, yekbar.ReasonReplayed, yekbar.ReasonAttempts, yekbar.ReasonPermanent, yekbar.ReasonConflict,
-	yekbar.ReasonIdentity, yekbar.ReasonUndecodable, yekbar.ReasonCrash, yekbar.ReasonBoundary, yekbar.ReasonBeyond,
-	yekbar.ReasonPlanned, yekbar.ReasonUnknown, yekbar.ReasonNearLimit,
-}
-
 // Name returns the name of the worker's consumer.
 func (w *Worker) Name() string { return w.p.Name() }
 
@@ -97,10 +91,10 @@ func (w *Worker) Stats() Stats {
 		Batch:       w.batchSize.now(),
 		PruneBehind: w.chores.pruning.pruner.Behind(),
 		Lag:         time.Duration(w.chores.figures.deliveryAge.Load()),
-		Reasons:     make(map[string]int64, len(reasons)),
+		Reasons:     map[string]int64{},
 	}
 	held := w.chores.heldCount.last.Load()
-	for _, r := range reasons {
+	for _, r := range reasons.Names() {
 		s.Reasons[r] = 0
 		if held != nil {
 			s.Reasons[r] = held.Reasons[r]
