@@ -45,9 +45,13 @@ func (h *Handler[Tx]) readBody(w http.ResponseWriter, r *http.Request) ([]byte, 
 // returned. begun says that somebody had begun to read it before.
 //
 // A length alone doesn't tell. Middleware that decompresses seldom corrects it, and a body
-// without one may be empty for good reasons. net/http has no way to ask whether a body was
-// read, so this looks at the fields of its readers. If a release of Go renames them, the
-// tests of this package fail, and the last line decides.
+// without one may be empty for good reasons.
+//
+// net/http has no public way to tell either. Without a length, a drained body looks like an
+// empty one, and the rest of a body looks like a short one: its readers export only Read and
+// Close, and a server sets no GetBody. A wrapper that counts would have to run before all
+// middleware. So this looks at private fields of the readers. If a release of Go renames them,
+// the tests of this package fail, and the last line decides.
 func lacksBytes(r *http.Request, reader io.Reader, n int64, begun bool) bool {
 	switch {
 	case n == 0 && (r.ContentLength > 0 || len(r.PostForm) > 0 || r.MultipartForm != nil):
