@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 var _ yekbar.AttemptSession = (*txSession)(nil)
@@ -46,8 +47,8 @@ func (s *Store) Start(ctx context.Context, consumer, messageID string, within ti
 		if crashed {
 			a.Crashed++
 		}
-		d := s.dialect
-		return true, t.setAttempts(consumer, messageID, "crashed = ?, started_at = "+d.now()+", start_until = "+d.later(), a.Crashed, d.duration(within))
+		d := s.sql
+		return true, t.setAttempts(consumer, messageID, "crashed = ?, started_at = "+d.Now()+", start_until = "+d.Later(), a.Crashed, d.Duration(within))
 	})
 	if err != nil {
 		return yekbar.Attempts{}, attemptsError(consumer, messageID, err)
@@ -59,16 +60,16 @@ func (s *Store) Start(ctx context.Context, consumer, messageID string, within ti
 // did. It is for PostgreSQL, where that takes one statement. The setting lasts for that
 // statement's transaction, whose commit then doesn't wait for the disk.
 func (s *Store) firstStart(ctx context.Context, consumer, messageID string, within time.Duration) (first bool, err error) {
-	d := s.dialect
-	if d != PostgreSQL {
+	d := s.sql
+	if d.Kind != schema.PostgreSQL {
 		return false, nil
 	}
-	err = s.writeOne(ctx, func(*sql.Rows) error { first = true; return nil }, clauses(
-		"INSERT INTO "+s.table(schema.Attempts)+" (consumer_name, message_id, started_at, start_until)",
-		"VALUES (?, ?, "+d.now()+", "+d.later()+")",
+	err = s.writeOne(ctx, func(*sql.Rows) error { first = true; return nil }, query.Clauses(
+		"INSERT INTO "+s.sql.Table(schema.Attempts)+" (consumer_name, message_id, started_at, start_until)",
+		"VALUES (?, ?, "+d.Now()+", "+d.Later()+")",
 		"ON CONFLICT (consumer_name, message_id) DO NOTHING",
 		"RETURNING set_config('synchronous_commit', 'off', true)",
-	), consumer, messageID, d.duration(within))
+	), consumer, messageID, d.Duration(within))
 	return first, err
 }
 
@@ -78,14 +79,14 @@ func (s *Store) ClearStart(ctx context.Context, consumer, messageID string) erro
 		if err := t.setAttempts(consumer, messageID, "started_at = NULL, start_until = NULL"); err != nil {
 			return false, err
 		}
-		return true, t.exec(clauses("DELETE FROM "+s.table(schema.Attempts), ofMessage+" AND failed = 0 AND crashed = 0"), consumer, messageID)
+		return true, t.Exec(query.Clauses("DELETE FROM "+s.sql.Table(schema.Attempts), query.OfMessage+" AND failed = 0 AND crashed = 0"), consumer, messageID)
 	}))
 }
 
 // ClearAttempts implements yekbar.AttemptStore.
 func (s *Store) ClearAttempts(ctx context.Context, consumer, messageID string) error {
 	if s.dialect == PostgreSQL {
-		return attemptsError(consumer, messageID, s.writeOne(ctx, nil, clauses("DELETE FROM "+s.table(schema.Attempts), ofMessage), consumer, messageID))
+		return attemptsError(consumer, messageID, s.writeOne(ctx, nil, query.Clauses("DELETE FROM "+s.sql.Table(schema.Attempts), query.OfMessage), consumer, messageID))
 	}
 	return attemptsError(consumer, messageID, s.briefTx(ctx, func(t *transaction) (commit bool, err error) {
 		return true, t.deleteAttempts(consumer, messageID)
@@ -98,7 +99,7 @@ func (s *txSession) ClearAttempts(ctx context.Context, in yekbar.AttemptStore, c
 		return false, nil
 	}
 	defer s.ownRole(ctx)()
-	if err := s.exec(ctx, clauses("DELETE FROM "+s.store.table(schema.Attempts), ofMessage), consumer, messageID); err != nil {
+	if err := s.exec(ctx, query.Clauses("DELETE FROM "+s.store.sql.Table(schema.Attempts), query.OfMessage), consumer, messageID); err != nil {
 		return false, s.failed(fmt.Sprintf("delete the attempts of message %q of %q", messageID, consumer), schema.Attempts, err)
 	}
 	return true, nil
@@ -118,31 +119,31 @@ func (t *transaction) lockAttempts(consumer, messageID string) (a yekbar.Attempt
 	if err := t.ensureRow(schema.Attempts, []string{"consumer_name", "message_id"}, consumer, messageID); err != nil {
 		return a, false, err
 	}
-	var until, now instant
+	var until, now query.Instant
 	var errors string
-	d := t.store.dialect
-	err = t.query(func(rows *sql.Rows) (err error) {
+	d := t.store.sql
+	err = t.Query(func(rows *sql.Rows) (err error) {
 		if err = rows.Scan(&a.Failed, &a.Crashed, &errors, &until, &now); err == nil {
 			a.Errors, err = schema.DecodeErrors(errors)
 		}
 		return err
-	}, clauses(
-		"SELECT failed, crashed, errors, "+d.micros("start_until")+", "+d.micros(d.clock()),
-		"FROM "+t.store.table(schema.Attempts),
-		ofMessage,
+	}, query.Clauses(
+		"SELECT failed, crashed, errors, "+d.Micros("start_until")+", "+d.Micros(d.Clock()),
+		"FROM "+t.store.sql.Table(schema.Attempts),
+		query.OfMessage,
 	), consumer, messageID)
 	a.Running = until.After(now.Time)
 	return a, !until.IsZero() && !a.Running, err
 }
 
 func (t *transaction) setAttempts(consumer, messageID, set string, args ...any) error {
-	return t.exec(clauses(
-		"UPDATE "+t.store.table(schema.Attempts),
-		"SET changed_at = "+t.store.dialect.now()+", "+set,
-		ofMessage,
+	return t.Exec(query.Clauses(
+		"UPDATE "+t.store.sql.Table(schema.Attempts),
+		"SET changed_at = "+t.store.sql.Now()+", "+set,
+		query.OfMessage,
 	), append(args, consumer, messageID)...)
 }
 
 func (t *transaction) deleteAttempts(consumer, messageID string) error {
-	return t.exec(clauses("DELETE FROM "+t.store.table(schema.Attempts), ofMessage), consumer, messageID)
+	return t.Exec(query.Clauses("DELETE FROM "+t.store.sql.Table(schema.Attempts), query.OfMessage), consumer, messageID)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // This file runs the writes of relays, and those that count attempts. Other relays and
@@ -51,8 +52,8 @@ func (s *Store) writeOne(ctx context.Context, row func(*sql.Rows) error, text st
 	}
 	t := &transaction{store: s, ctx: ctx, conn: conn}
 	s.endOrphans(t)
-	rows, err := conn.QueryContext(yekbar.Outside(ctx), s.rebind(text), args...)
-	if err = each(rows, err, row); err != nil {
+	rows, err := conn.QueryContext(yekbar.Outside(ctx), s.sql.Rebind(text), args...)
+	if err = query.Each(rows, err, row); err != nil {
 		err = t.explain(s.ownError(nil, s.tableIn(text), err), s.classifyOutage(ctx, nil, err))
 	}
 	readOnly := t.isReadOnly(err)
@@ -61,7 +62,7 @@ func (s *Store) writeOne(ctx context.Context, row func(*sql.Rows) error, text st
 		return readOnlyError(err)
 	}
 	if state, _ := sqlerror.State(err); state == notSerializable {
-		return s.briefTx(ctx, func(t *transaction) (bool, error) { return true, t.query(row, text, args...) })
+		return s.briefTx(ctx, func(t *transaction) (bool, error) { return true, t.Query(row, text, args...) })
 	}
 	return transientIfLocked(err)
 }

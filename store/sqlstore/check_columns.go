@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // columns reports each table and column that a migration made and that is
@@ -43,9 +44,9 @@ func (c *checker) columns(version int) (complete bool, err error) {
 // by the version, and must not put an empty table in the place of one that had
 // claims.
 func (c *checker) missingTable(table string, version int) error {
-	name := c.table(table)
+	name := c.sql.Table(table)
 	if c.dialect == MariaDB {
-		_, err := c.list(clauses("SELECT 1", "FROM "+name, "LIMIT 0"))
+		_, err := c.list(query.Clauses("SELECT 1", "FROM "+name, "LIMIT 0"))
 		switch number, _ := sqlerror.Number(err); {
 		case err == nil || number == accessDenied && !slices.Contains(schema.StoreTables(), table):
 			return nil // the table exists, or not every program needs it
@@ -70,7 +71,7 @@ func (c *checker) missingTable(table string, version int) error {
 // hiddenTable reports missing rights, with the GRANT for this user:
 // 'name'@'host', in quotes.
 func (c *checker) hiddenTable(name string) error {
-	user, err := c.list(clauses(
+	user, err := c.list(query.Clauses(
 		"SELECT CONCAT(QUOTE(LEFT(CURRENT_USER(), CHAR_LENGTH(CURRENT_USER()) - CHAR_LENGTH(host) - 1)), '@', QUOTE(host))",
 		"FROM (SELECT SUBSTRING_INDEX(CURRENT_USER(), '@', -1) AS host) h",
 	))
@@ -88,7 +89,7 @@ func (c *checker) missingColumns(table string, want, have []string) error {
 	without := func(list, others []string) []string {
 		return slices.DeleteFunc(slices.Clone(list), func(name string) bool { return slices.Contains(others, name) })
 	}
-	name, d := c.table(table), c.dialect.schema()
+	name, d := c.sql.Table(table), c.dialect.schema()
 	missing, unknown := without(want, have), without(have, want)
 	if len(missing) == 1 && len(unknown) == 1 {
 		c.problem(yekbar.ErrSchema, "table %s has no column %s, but one called %s: ALTER TABLE %[1]s RENAME COLUMN %[4]s TO %[5]s",
@@ -122,7 +123,7 @@ func (c *checker) existingColumns() (map[string][]string, error) {
 	var args []any
 	switch c.dialect {
 	case PostgreSQL:
-		text = clauses(
+		text = query.Clauses(
 			"SELECT c.relname, a.attname",
 			fromSchema,
 			"JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped",
@@ -130,13 +131,13 @@ func (c *checker) existingColumns() (map[string][]string, error) {
 		)
 		args = []any{c.names.SchemaName()}
 	case MariaDB:
-		text = clauses(
+		text = query.Clauses(
 			"SELECT TABLE_NAME, COLUMN_NAME",
 			"FROM information_schema.COLUMNS",
 			"WHERE TABLE_SCHEMA = DATABASE()",
 		)
 	case SQLite:
-		text = clauses(
+		text = query.Clauses(
 			"SELECT m.name, t.name",
 			"FROM main.sqlite_master m",
 			"JOIN pragma_table_info(m.name, 'main') t",

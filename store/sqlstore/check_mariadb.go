@@ -6,6 +6,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlsize"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // serverMariaDB checks the server's settings, and that it takes writes.
@@ -35,7 +36,7 @@ func (c *checker) tablesMariaDB() error {
 	claims := c.names.Bare(schema.MariaDB, schema.ProcessedMessages)
 	return firstError(
 		func() error {
-			return c.equal("key columns (name, type)", []string{"consumer_name varbinary(255)", "message_id varbinary(512)"}, clauses(
+			return c.equal("key columns (name, type)", []string{"consumer_name varbinary(255)", "message_id varbinary(512)"}, query.Clauses(
 				"SELECT CONCAT(COLUMN_NAME, ' ', COLUMN_TYPE)",
 				"FROM information_schema.COLUMNS",
 				"WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = ? AND COLUMN_NAME IN ('consumer_name', 'message_id')",
@@ -43,7 +44,7 @@ func (c *checker) tablesMariaDB() error {
 			), claims)
 		},
 		func() error {
-			return c.equal("unique keys", []string{"PRIMARY consumer_name,message_id"}, clauses(
+			return c.equal("unique keys", []string{"PRIMARY consumer_name,message_id"}, query.Clauses(
 				"SELECT CONCAT(INDEX_NAME, ' ', GROUP_CONCAT(COLUMN_NAME ORDER BY SEQ_IN_INDEX))",
 				"FROM information_schema.STATISTICS",
 				"WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = ? AND NON_UNIQUE = 0",
@@ -52,7 +53,7 @@ func (c *checker) tablesMariaDB() error {
 			), claims)
 		},
 		func() error {
-			return c.equal("triggers, which can change a claim", nil, clauses(
+			return c.equal("triggers, which can change a claim", nil, query.Clauses(
 				"SELECT TRIGGER_NAME",
 				"FROM information_schema.TRIGGERS",
 				"WHERE EVENT_OBJECT_SCHEMA = DATABASE() AND EVENT_OBJECT_TABLE = ?",
@@ -64,7 +65,7 @@ func (c *checker) tablesMariaDB() error {
 
 func (c *checker) enginesMariaDB() error {
 	for _, table := range schema.StoreTables() {
-		engines, err := c.list(clauses(
+		engines, err := c.list(query.Clauses(
 			"SELECT COALESCE(ENGINE, '')",
 			"FROM information_schema.TABLES",
 			"WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = ?",
@@ -72,7 +73,7 @@ func (c *checker) enginesMariaDB() error {
 		if err != nil {
 			return c.failed("engines", err)
 		}
-		c.demand(len(engines) == 1 && engines[0] == "InnoDB", yekbar.ErrSchema, "table %s has engine %q, and InnoDB is needed: ALTER TABLE %[1]s ENGINE=InnoDB", c.table(table), engines)
+		c.demand(len(engines) == 1 && engines[0] == "InnoDB", yekbar.ErrSchema, "table %s has engine %q, and InnoDB is needed: ALTER TABLE %[1]s ENGINE=InnoDB", c.sql.Table(table), engines)
 	}
 	return nil
 }

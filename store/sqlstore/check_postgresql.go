@@ -2,10 +2,10 @@ package sqlstore
 
 import (
 	"database/sql"
-	"strings"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // fromSchema selects the tables c of the schema $1, n.
@@ -15,7 +15,7 @@ JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace AND n.nspname = $1`
 // serverPostgreSQL checks that the server takes writes.
 func (c *checker) serverPostgreSQL() error {
 	var inRecovery, readOnlyDefault, standby bool
-	err := c.row(clauses(
+	err := c.row(query.Clauses(
 		"SELECT pg_catalog.pg_is_in_recovery(),",
 		"  pg_catalog.current_setting('default_transaction_read_only')::pg_catalog.bool,",
 		"  "+hasStandby,
@@ -49,7 +49,7 @@ func (c *checker) apply(rules ...rule) error {
 			}
 			c.problem(r.class, "%s: %s", problem, repair)
 			return nil
-		}, clauses("SELECT "+r.problem+",", "  "+r.repair, r.from), c.names.SchemaName())
+		}, query.Clauses("SELECT "+r.problem+",", "  "+r.repair, r.from), c.names.SchemaName())
 		if err != nil {
 			return err
 		}
@@ -72,7 +72,7 @@ WHERE n.nspname = $1 AND NOT pg_catalog.has_schema_privilege(n.oid, 'USAGE')`,
 		repair:  `pg_catalog.format('GRANT %s ON %I.%I TO %I', pg_catalog.string_agg(p.p, ', ' ORDER BY p.n), n.nspname, c.relname, CURRENT_USER)`,
 		from: fromSchema + `
 CROSS JOIN pg_catalog.unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) WITH ORDINALITY AS p(p, n)
-WHERE (c.relname IN (` + quoted(schema.StoreTables()) + `) OR c.relname = '` + schema.SchemaVersion + `' AND p.n = 1)
+WHERE (c.relname IN (` + query.Quoted(schema.StoreTables()) + `) OR c.relname = '` + schema.SchemaVersion + `' AND p.n = 1)
   AND NOT pg_catalog.has_table_privilege(c.oid, p.p)
 GROUP BY n.nspname, c.relname
 ORDER BY 1`,
@@ -92,7 +92,7 @@ func (c *checker) tablesPostgreSQL() error {
 		from: fromSchema + `
 JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid AND a.attname IN ('consumer_name', 'message_id', 'partition_name')
 LEFT JOIN pg_catalog.pg_collation l ON l.oid = a.attcollation
-WHERE c.relname IN (` + quoted(schema.Tables()) + `)
+WHERE c.relname IN (` + query.Quoted(schema.Tables()) + `)
   AND NOT (a.atttypid IN ('pg_catalog.text'::pg_catalog.regtype, 'pg_catalog.varchar'::pg_catalog.regtype)
     AND (a.atttypmod < 0 OR a.atttypmod >= 4 + 512) AND COALESCE(l.collisdeterministic, true))
 ORDER BY 1`,
@@ -102,8 +102,8 @@ ORDER BY 1`,
 		problem: `pg_catalog.format('table %I.%I is not logged, so that a crash of the server empties it', n.nspname, c.relname)`,
 		repair:  `pg_catalog.format('ALTER TABLE %I.%I SET LOGGED', n.nspname, c.relname)`,
 		from: fromSchema + `
-WHERE c.relname IN (` + quoted(schema.Tables()) + `)
-  AND c.relname NOT IN (` + quoted([]string{schema.Attempts, schema.OutboxRelays, schema.WorkerMinutes}) + `) AND c.relpersistence <> 'p'
+WHERE c.relname IN (` + query.Quoted(schema.Tables()) + `)
+  AND c.relname NOT IN (` + query.Quoted([]string{schema.Attempts, schema.OutboxRelays, schema.WorkerMinutes}) + `) AND c.relpersistence <> 'p'
 ORDER BY 1`,
 	}, rule{
 		class:   yekbar.ErrSchema,
@@ -199,7 +199,7 @@ JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid AND a.attidentity <> ''
 JOIN pg_catalog.pg_depend d ON d.refobjid = c.oid AND d.refobjsubid = a.attnum AND d.deptype = 'i'
 JOIN pg_catalog.pg_class s ON s.oid = d.objid AND s.relkind = 'S'
 JOIN pg_catalog.pg_namespace sn ON sn.oid = s.relnamespace
-WHERE c.relname IN (`+quoted(schema.Tables())+`)
+WHERE c.relname IN (`+query.Quoted(schema.Tables())+`)
   AND pg_catalog.has_table_privilege(c.oid, 'SELECT')
   AND CASE WHEN s.relkind = 'S' THEN pg_catalog.has_sequence_privilege(s.oid, 'SELECT') END
 ORDER BY c.relname`, c.names.SchemaName())
@@ -212,10 +212,10 @@ ORDER BY c.relname`, c.names.SchemaName())
 		// Rows that are inserted at the same time do no harm: a row takes its
 		// number before the query can see it, and the query reads the
 		// sequence's latest state.
-		taken, err := c.list(clauses(
+		taken, err := c.list(query.Clauses(
 			"SELECT ''",
 			"FROM "+sequence,
-			"WHERE last_value + is_called::pg_catalog.int4 <= (SELECT max("+quote(i.column)+") FROM "+c.table(i.table)+")",
+			"WHERE last_value + is_called::pg_catalog.int4 <= (SELECT max("+quote(i.column)+") FROM "+c.sql.Table(i.table)+")",
 		))
 		if err != nil {
 			return c.failed("sequence "+sequence, err)
@@ -226,7 +226,3 @@ ORDER BY c.relname`, c.names.SchemaName())
 	}
 	return nil
 }
-
-// quoted makes a list of SQL strings. The names are Yekbar's own and need no
-// escaping.
-func quoted(names []string) string { return "'" + strings.Join(names, "', '") + "'" }

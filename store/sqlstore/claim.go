@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // A claimer writes claims in an open transaction, and reads those that exist
@@ -107,8 +107,8 @@ func (c *claimer) checkVersion(claim yekbar.Claim) error {
 		return nil
 	}
 	var stored *yekbar.HeldMessage
-	rows, err := c.tx.QueryContext(c.ctx, c.rebind(c.lockHeldSQL()), claim.Consumer, claim.MessageID)
-	err = each(rows, err, func(rows *sql.Rows) (err error) {
+	rows, err := c.tx.QueryContext(c.ctx, c.sql.Rebind(c.lockHeldSQL()), claim.Consumer, claim.MessageID)
+	err = query.Each(rows, err, func(rows *sql.Rows) (err error) {
 		stored, err = scanHeld(rows)
 		return err
 	})
@@ -142,7 +142,7 @@ func (c *claimer) readExisting(claim yekbar.Claim) (yekbar.Claimed, error) {
 func scanClaimed(row interface{ Scan(...any) error }) (yekbar.Claimed, error) {
 	var (
 		old yekbar.Claimed
-		at  instant
+		at  query.Instant
 	)
 	err := row.Scan(&old.State, &old.Fingerprint, &at, &old.Result)
 	old.At = at.Time
@@ -172,10 +172,10 @@ func (c *claimer) index() map[[2]string]int {
 // there is no claim.
 func (t *transaction) lockClaim(consumer, messageID string) (state yekbar.State, err error) {
 	var text string
-	ctx, d := private(t.ctx), t.store.dialect
-	query := t.store.rebind(clauses("SELECT state", "FROM "+t.store.sql.claims, ofMessage, d.forUpdate()))
+	ctx, d := private(t.ctx), t.store.sql
+	lock := t.store.sql.Rebind(query.Clauses("SELECT state", "FROM "+t.store.sql.claims, query.OfMessage, d.ForUpdate()))
 	err = t.store.withLockTimeout(ctx, t.tx, defaultWait, func() error {
-		err := t.tx.QueryRowContext(ctx, query, consumer, messageID).Scan(&text)
+		err := t.tx.QueryRowContext(ctx, lock, consumer, messageID).Scan(&text)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil
 		}
@@ -230,6 +230,8 @@ func checkName(what, s string, longest int) error {
 
 // statements are the texts that are sent for each message. They are built once.
 type statements struct {
+	query.Dialect // writes all other statements
+
 	claims, results, held string // tables
 
 	claimOne    string // PostgreSQL, SQLite
@@ -245,27 +247,27 @@ type statements struct {
 
 func newStatements(d Dialect, n schema.Names) statements {
 	s := statements{
+		Dialect: query.Dialect{Kind: d.schema(), Names: n},
 		claims:  n.Table(d.schema(), schema.ProcessedMessages),
 		results: n.Table(d.schema(), schema.Results),
 		held:    n.Table(d.schema(), schema.HeldMessages),
 	}
-	number := func(clause string) string { return sqltext.Number(d.schema(), clause) }
-	key := number("consumer_name = ? AND message_id = ?")
-	s.readClaim = clauses(
-		"SELECT p.state, p.fingerprint, "+d.micros("p.processed_at")+", "+d.bytes("r.result"),
+	key := s.Rebind("consumer_name = ? AND message_id = ?")
+	s.readClaim = query.Clauses(
+		"SELECT p.state, p.fingerprint, "+s.Micros("p.processed_at")+", "+s.Bytes("r.result"),
 		s.from(),
-		number("WHERE p.consumer_name = ? AND p.message_id = ?"),
+		s.Rebind("WHERE p.consumer_name = ? AND p.message_id = ?"),
 	)
-	s.applyParked = clauses(
+	s.applyParked = query.Clauses(
 		"UPDATE "+s.claims,
-		"SET state = 'applied', processed_at = "+d.now(),
+		"SET state = 'applied', processed_at = "+s.Now(),
 		"WHERE "+key+" AND state = 'parked'",
 	)
-	s.deleteHeld = clauses("DELETE FROM "+s.held, "WHERE "+key)
-	s.setResult = clauses(
+	s.deleteHeld = query.Clauses("DELETE FROM "+s.held, "WHERE "+key)
+	s.setResult = query.Clauses(
 		"INSERT INTO "+s.results+" (consumer_name, message_id, result)",
-		number("VALUES (?, ?, ?)"),
-		d.onConflict("consumer_name, message_id")+"result = "+d.newValue("result"),
+		s.Rebind("VALUES (?, ?, ?)"),
+		s.OnConflict("consumer_name, message_id")+"result = "+s.NewValue("result"),
 	)
 	switch d {
 	case PostgreSQL:
@@ -279,7 +281,7 @@ func newStatements(d Dialect, n schema.Names) statements {
 
 // from joins the claims, p, and their results, r.
 func (s statements) from() string {
-	return clauses(
+	return query.Clauses(
 		"FROM "+s.claims+" p",
 		"LEFT JOIN "+s.results+" r ON r.consumer_name = p.consumer_name AND r.message_id = p.message_id",
 	)

@@ -8,28 +8,25 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 var _ settings.Store = (*Store)(nil)
 
-// settingsVersion is the version of the tables that has consumers.settings and
-// worker_minutes.warnings.
-const settingsVersion = 7
-
 // ReadSettings is for Yekbar's own packages. It returns what the consumers' rows remember.
 func (s *Store) ReadSettings(ctx context.Context) (map[string]settings.Settings, time.Time, error) {
 	all := map[string]settings.Settings{}
-	var now instant
-	err := s.needVersion(ctx, settingsVersion)
+	var now query.Instant
+	err := s.needVersion(ctx, query.SettingsVersion)
 	if err == nil {
 		err = s.read(ctx, func(rows *sql.Rows) error {
 			var name, column string
 			err := rows.Scan(&name, &column, &now)
 			all[name] = settings.Parse(column)
 			return err
-		}, clauses(
-			"SELECT consumer_name, COALESCE(settings, ''), "+s.dialect.micros(s.dialect.now()),
-			"FROM "+s.table(schema.Consumers),
+		}, query.Clauses(
+			"SELECT consumer_name, COALESCE(settings, ''), "+s.sql.Micros(s.sql.Now()),
+			"FROM "+s.sql.Table(schema.Consumers),
 			"WHERE renamed_to IS NULL",
 		))
 	}
@@ -41,7 +38,7 @@ func (s *Store) ReadSettings(ctx context.Context) (map[string]settings.Settings,
 
 // ChangeSettings is for Yekbar's own packages. It changes what a consumer's row remembers.
 func (s *Store) ChangeSettings(ctx context.Context, consumer string, change settings.ChangeFunc) error {
-	err := s.needVersion(ctx, settingsVersion)
+	err := s.needVersion(ctx, query.SettingsVersion)
 	if err == nil {
 		err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
 			c, err := t.lockConsumer(consumer)
@@ -65,7 +62,7 @@ func (s *Store) ChangeSettings(ctx context.Context, consumer string, change sett
 }
 
 func (t *transaction) readSettings(consumer string) (column sql.NullString, err error) {
-	_, err = t.queryOne([]any{&column}, clauses("SELECT settings", "FROM "+t.store.table(schema.Consumers), ofConsumer), consumer)
+	_, err = query.One(t.Query, []any{&column}, query.Clauses("SELECT settings", "FROM "+t.store.sql.Table(schema.Consumers), query.OfConsumer), consumer)
 	return column, err
 }
 
@@ -84,14 +81,14 @@ func (t *transaction) moveSettings(former, name string) error {
 // HasClaims is for Yekbar's own packages. It reports whether a consumer has applied a message
 // since a time. For the zero time, a claim in any state counts.
 func (s *Store) HasClaims(ctx context.Context, consumer string, since time.Time) (found bool, err error) {
-	where, args := ofConsumer, []any{consumer}
+	where, args := query.OfConsumer, []any{consumer}
 	if !since.IsZero() {
-		where, args = where+" AND state = 'applied' AND processed_at >= ?", append(args, s.timeValue(since))
+		where, args = where+" AND state = 'applied' AND processed_at >= ?", append(args, s.sql.TimeValue(since))
 	}
 	err = s.read(ctx, func(*sql.Rows) error {
 		found = true
 		return nil
-	}, clauses("SELECT 1", "FROM "+s.sql.claims, where, "ORDER BY message_id", "LIMIT 1"), args...)
+	}, query.Clauses("SELECT 1", "FROM "+s.sql.claims, where, "ORDER BY message_id", "LIMIT 1"), args...)
 	if err != nil {
 		return false, fmt.Errorf("sqlstore: look for claims of consumer %q: %w", consumer, err)
 	}

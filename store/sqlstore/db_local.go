@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar/store/sqlscan"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // On PostgreSQL, COMMIT ends SET LOCAL and a table with ON COMMIT, but RELEASE doesn't. So
@@ -93,7 +94,7 @@ func (c *txConn) endLocals(ctx context.Context) error {
 // endTable leaves a table alone if it is gone, or belongs to a SECURITY DEFINER function.
 func (l local) endTable(ctx context.Context, tx *sql.Tx) error {
 	var ours bool
-	err := tx.QueryRowContext(ctx, clauses(
+	err := tx.QueryRowContext(ctx, query.Clauses(
 		"SELECT count(*) > 0",
 		"FROM pg_catalog.pg_class",
 		"WHERE oid = pg_catalog.to_regclass($1) AND pg_catalog.pg_has_role(relowner, 'USAGE')",
@@ -112,7 +113,7 @@ func (l local) endTable(ctx context.Context, tx *sql.Tx) error {
 // settings. Without its tenant, a trigger that checks a balance would see no rows, and pass.
 func fireDeferredTriggers(ctx context.Context, tx *sql.Tx) error {
 	var names sql.NullString
-	err := tx.QueryRowContext(ctx, clauses(
+	err := tx.QueryRowContext(ctx, query.Clauses(
 		"SELECT pg_catalog.string_agg(DISTINCT pg_catalog.format('%s.%I', connamespace::pg_catalog.regnamespace, conname), ', ')",
 		"FROM pg_catalog.pg_constraint",
 		"WHERE contype = 't' AND condeferred AND pg_catalog.has_schema_privilege(connamespace, 'USAGE')",

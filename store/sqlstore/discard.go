@@ -7,7 +7,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // Discard implements yekbar.OperatorStore. The audit log keeps a copy of the
@@ -18,7 +20,7 @@ func (s *Store) Discard(ctx context.Context, consumer, messageID string, by yekb
 		if e.Detail, err = heldcopy.Encode(h); err != nil {
 			return err
 		}
-		return errors.Join(t.exec(clauses("DELETE FROM "+s.sql.held, ofMessage), consumer, messageID), t.setState(e, yekbar.StateDead))
+		return errors.Join(t.Exec(query.Clauses("DELETE FROM "+s.sql.held, query.OfMessage), consumer, messageID), t.setState(e, yekbar.StateDead))
 	})
 }
 
@@ -80,20 +82,20 @@ func (s *Store) Restore(ctx context.Context, consumer, messageID string, by yekb
 }
 
 // hasCopy selects the entries of the audit log by which Restore goes.
-var hasCopy = unindexed("action") + " IN ('discard', 'forget') AND (action <> 'forget' OR detail IS NOT NULL)"
+var hasCopy = query.Unindexed("action") + " IN ('discard', 'forget') AND (action <> 'forget' OR detail IS NOT NULL)"
 
 // discarded reads the copy of a message from the audit log: the newest one. The
 // entries of a consumer that was renamed keep its former name.
 func (t *transaction) discarded(consumer, messageID string) (*yekbar.HeldMessage, error) {
-	names, err := t.store.namesOf(t.query, consumer)
+	names, err := t.store.sql.NamesOf(t.Query, consumer)
 	if err != nil {
 		return nil, err
 	}
 	var detail []byte
-	_, err = t.queryOne([]any{&detail}, clauses(
-		"SELECT "+t.store.dialect.bytes("detail"),
-		"FROM "+t.store.table(schema.AuditLog),
-		"WHERE consumer_name IN ("+marks(len(names))+") AND message_id = ? AND "+hasCopy,
+	_, err = query.One(t.Query, []any{&detail}, query.Clauses(
+		"SELECT "+t.store.sql.Bytes("detail"),
+		"FROM "+t.store.sql.Table(schema.AuditLog),
+		"WHERE consumer_name IN ("+sqltext.Marks(len(names))+") AND message_id = ? AND "+hasCopy,
 		"ORDER BY id DESC",
 		"LIMIT 1",
 	), append(names, messageID)...)
@@ -127,7 +129,7 @@ func (t *transaction) claimAgain(h *yekbar.HeldMessage) error {
 func (t *transaction) holdAgain(h *yekbar.HeldMessage) error {
 	var taken int64
 	position := &h.Position
-	switch found, err := t.queryOne([]any{&taken}, clauses("SELECT position", "FROM "+t.store.sql.held, "WHERE position = ?"), h.Position); {
+	switch found, err := query.One(t.Query, []any{&taken}, query.Clauses("SELECT position", "FROM "+t.store.sql.held, "WHERE position = ?"), h.Position); {
 	case err != nil:
 		return err
 	case found:
@@ -136,5 +138,5 @@ func (t *transaction) holdAgain(h *yekbar.HeldMessage) error {
 	if err := t.writeHeld(h, position); err != nil {
 		return err
 	}
-	return t.exec(clauses("UPDATE "+t.store.sql.held, "SET held_at = ?", ofMessage), t.store.timeValue(h.At), h.Consumer, h.MessageID)
+	return t.Exec(query.Clauses("UPDATE "+t.store.sql.held, "SET held_at = ?", query.OfMessage), t.store.sql.TimeValue(h.At), h.Consumer, h.MessageID)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // This file has the statements of TakeDue. due_search.go decides where they look.
@@ -57,9 +58,9 @@ func (s *Store) isFirst(consumer string) string {
 // oldestDue is the part of a query that selects the messages of a page as h. Its
 // arguments are the consumer and the start of the page.
 func (s *Store) oldestDue(limit string) string {
-	return clauses(
+	return query.Clauses(
 		"FROM "+s.sql.held+" h "+s.heldIndex("due"),
-		"WHERE h.consumer_name = ? AND h.state = 'parked' AND h.due_at > ? AND h.due_at <= "+s.dialect.clock(),
+		"WHERE h.consumer_name = ? AND h.state = 'parked' AND h.due_at > ? AND h.due_at <= "+s.sql.Clock(),
 		"ORDER BY h.due_at", // the order of the index; with any other the database would sort all due messages
 		"LIMIT "+limit,
 	)
@@ -67,14 +68,14 @@ func (s *Store) oldestDue(limit string) string {
 
 // pageStart is dueRequest.after as an argument.
 func (s *Store) pageStart(r dueRequest) any {
-	return s.timeValue(cmp.Or(r.after, time.Date(1000, 1, 1, 0, 0, 0, 0, time.UTC))) // the earliest time of MariaDB
+	return s.sql.TimeValue(cmp.Or(r.after, time.Date(1000, 1, 1, 0, 0, 0, 0, time.UTC))) // the earliest time of MariaDB
 }
 
 // A dueScan has the columns that say what a dueRow is.
 type dueScan struct {
 	dueRow
 	head     bool
-	due, now instant
+	due, now query.Instant
 	hash     []byte
 }
 
@@ -100,17 +101,17 @@ func (p *duePage) sort() {
 
 // readPage reads a page on MariaDB or SQLite. It locks nothing.
 func (t *transaction) readPage(consumer string, r dueRequest) (page duePage, err error) {
-	s, d := t.store, t.store.dialect
+	s, d := t.store, t.store.sql
 	add := func(rows *sql.Rows) error {
 		var c dueScan
 		err := rows.Scan(c.columns()...)
 		page.add(&c)
 		return err
 	}
-	due, now := d.micros("h.due_at"), d.micros(d.clock())
+	due, now := d.Micros("h.due_at"), d.Micros(d.Clock())
 	for keys := range slices.Chunk(r.keys, keysInStatement) {
 		heads, args := s.headsOf(consumer, keys)
-		err := t.query(add, clauses(
+		err := t.Query(add, query.Clauses(
 			"SELECT 1, h.position, "+due+", h.key_hash, h.state = 'parked' AND h.due_at <= ?, "+now,
 			heads,
 		), append([]any{s.pageStart(r)}, args...)...)
@@ -118,7 +119,7 @@ func (t *transaction) readPage(consumer string, r dueRequest) (page duePage, err
 			return page, err
 		}
 	}
-	err = t.query(add, clauses(
+	err = t.Query(add, query.Clauses(
 		"SELECT 0, h.position, "+due+", CASE WHEN h.ordered THEN h.key_hash END,",
 		"  CASE WHEN h.ordered THEN "+s.isFirst("?")+" ELSE 1 END, "+now,
 		s.oldestDue(strconv.Itoa(r.rows)),
@@ -161,31 +162,31 @@ func (t *transaction) leasePage(consumer string, page duePage, limit int, lease 
 	if len(positions) == 0 {
 		return false, nil
 	}
-	return true, t.exec(clauses(
+	return true, t.Exec(query.Clauses(
 		"UPDATE "+t.store.sql.held,
-		t.store.dialect.byPlace(),
+		t.store.sql.ByPlace(),
 		"SET due_at = ?, owner = ?",
-		"WHERE position IN ("+numbers(positions)+")",
-	), t.store.timeValue(until), t.store.owner)
+		"WHERE position IN ("+query.Numbers(positions)+")",
+	), t.store.sql.TimeValue(until), t.store.owner)
 }
 
 // stillDue is the condition that h is parked and due. It doesn't name the state parked,
 // so that no planner prefers the index of the due messages to that of the positions.
-func (d Dialect) stillDue() string { return "h.state <> 'dead' AND h.due_at <= " + d.clock() }
+func (s statements) stillDue() string { return "h.state <> 'dead' AND h.due_at <= " + s.Clock() }
 
 // lockDue locks and reads those of some messages that are still free.
-func (t *transaction) lockDue(consumer string, positions []int64) (locked []*yekbar.HeldMessage, now instant, err error) {
-	d := t.store.dialect
-	err = t.query(func(rows *sql.Rows) error {
+func (t *transaction) lockDue(consumer string, positions []int64) (locked []*yekbar.HeldMessage, now query.Instant, err error) {
+	d := t.store.sql
+	err = t.Query(func(rows *sql.Rows) error {
 		h, err := scanHeld(rows, &now)
 		locked = append(locked, h)
 		return err
-	}, clauses(
-		"SELECT "+d.heldColumns()+", "+d.micros(d.clock()),
-		"FROM "+t.store.sql.held+" h "+d.byPlace(),
-		"WHERE h.position IN ("+numbers(positions)+") AND "+d.stillDue(),
+	}, query.Clauses(
+		"SELECT "+d.heldColumns()+", "+d.Micros(d.Clock()),
+		"FROM "+t.store.sql.held+" h "+d.ByPlace(),
+		"WHERE h.position IN ("+query.Numbers(positions)+") AND "+d.stillDue(),
 		"  AND (NOT h.ordered OR "+t.store.isFirst("?")+")",
-		d.skipLocked(),
+		d.SkipLocked(),
 	), consumer)
 	return locked, now, err
 }
@@ -196,7 +197,7 @@ func (t *transaction) lockDue(consumer string, positions []int64) (locked []*yek
 // mislead the planner. The limits are subqueries: it would otherwise plan each call anew.
 func (s *Store) leasePagePostgreSQL(ctx context.Context, consumer string, r dueRequest, lease time.Duration) (page duePage, err error) {
 	const limit = "(SELECT ?::pg_catalog.int8)"
-	d := s.dialect
+	d := s.sql
 	heads, headArgs := s.headsOf(consumer, r.keys)
 	text := `WITH seen AS MATERIALIZED (
   SELECT true AS head, h.position, h.due_at, h.key_hash, h.state = 'parked' AND h.due_at <= ? AS free
@@ -223,16 +224,16 @@ locked AS MATERIALIZED (
 ),
 taken AS (
   UPDATE ` + s.sql.held + `
-  SET due_at = ` + d.later() + `, owner = ?
+  SET due_at = ` + d.Later() + `, owner = ?
   WHERE position = ANY (ARRAY(SELECT position FROM locked))
   RETURNING *
 )
 SELECT ` + d.heldColumns() + `,
-  s.head, s.position, ` + d.micros("s.due_at") + `, s.key_hash, s.free, ` + d.micros(d.clock()) + `
+  s.head, s.position, ` + d.Micros("s.due_at") + `, s.key_hash, s.free, ` + d.Micros(d.Clock()) + `
 FROM seen s
 LEFT JOIN taken h ON h.position = s.position AND s.free`
 	start := s.pageStart(r)
-	args := slices.Concat([]any{start}, headArgs, []any{consumer, start, r.rows, r.limit, d.duration(lease), s.owner})
+	args := slices.Concat([]any{start}, headArgs, []any{consumer, start, r.rows, r.limit, d.Duration(lease), s.owner})
 
 	add := func(rows *sql.Rows) (err error) {
 		var c dueScan
@@ -250,7 +251,7 @@ LEFT JOIN taken h ON h.position = s.position AND s.free`
 		}
 	}
 	page = duePage{}
-	err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) { return true, t.query(add, text, args...) })
+	err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) { return true, t.Query(add, text, args...) })
 	page.sort()
 	return page, err
 }
@@ -264,7 +265,7 @@ func scanHeldOrNull(rows *sql.Rows, more []any) (*yekbar.HeldMessage, error) {
 	return scanHeld(rows, more...)
 }
 
-// otherHeldColumns skips all of Dialect.heldColumns but the first.
+// otherHeldColumns skips all of heldColumns but the first.
 var otherHeldColumns = slices.Repeat([]any{skipped{}}, 20)
 
 type skipped struct{}

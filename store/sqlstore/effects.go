@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 var (
@@ -50,7 +52,7 @@ func (s *txSession) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait 
 // EndEffect implements yekbar.EffectSession.
 func (s *txSession) EndEffect(ctx context.Context, consumer, messageID string) error {
 	defer s.ownRole(ctx)()
-	err := s.exec(ctx, clauses("DELETE FROM "+s.store.table(schema.EffectCalls), ofMessage), consumer, messageID)
+	err := s.exec(ctx, query.Clauses("DELETE FROM "+s.store.sql.Table(schema.EffectCalls), query.OfMessage), consumer, messageID)
 	if err != nil {
 		return s.failed(fmt.Sprintf("delete the calls of effect %q of %q", messageID, consumer), schema.EffectCalls, err)
 	}
@@ -60,9 +62,9 @@ func (s *txSession) EndEffect(ctx context.Context, consumer, messageID string) e
 // ReadWatermark implements yekbar.WatermarkSession.
 func (s *txSession) ReadWatermark(ctx context.Context, consumer string) (time.Time, error) {
 	defer s.ownRole(ctx)()
-	var watermark instant
-	text := clauses("SELECT "+s.store.dialect.micros("MAX(watermark)"), "FROM "+s.store.table(schema.Consumers), ofConsumer)
-	if err := s.tx.QueryRowContext(private(ctx), s.store.rebind(text), consumer).Scan(&watermark); err != nil {
+	var watermark query.Instant
+	text := query.Clauses("SELECT "+s.store.sql.Micros("MAX(watermark)"), "FROM "+s.store.sql.Table(schema.Consumers), query.OfConsumer)
+	if err := s.tx.QueryRowContext(private(ctx), s.store.sql.Rebind(text), consumer).Scan(&watermark); err != nil {
 		return time.Time{}, s.failed(fmt.Sprintf("read the watermark of consumer %q", consumer), schema.Consumers, err)
 	}
 	return watermark.Time, nil
@@ -120,7 +122,7 @@ func undo(c yekbar.EffectCalls) yekbar.EffectCalls {
 // SetAnswer implements yekbar.EffectStore.
 func (s *Store) SetAnswer(ctx context.Context, consumer, messageID string, answer []byte) error {
 	err := s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
-		return true, t.exec(clauses("UPDATE "+s.table(schema.EffectCalls), "SET answer = ?", ofMessage), notNull(answer), consumer, messageID)
+		return true, t.Exec(query.Clauses("UPDATE "+s.sql.Table(schema.EffectCalls), "SET answer = ?", query.OfMessage), notNull(answer), consumer, messageID)
 	})
 	if err != nil {
 		return fmt.Errorf("sqlstore: store the answer to effect %q of %q: %w", messageID, consumer, err)
@@ -139,17 +141,17 @@ func notNull(b []byte) []byte {
 // lockCalls reads the record of an effect's calls, if there is one, and keeps others
 // from changing it until the transaction ends.
 func (t *transaction) lockCalls(consumer, messageID string) (c yekbar.EffectCalls, found bool, err error) {
-	d := t.store.dialect
-	err = t.query(func(rows *sql.Rows) error {
+	d := t.store.sql
+	err = t.Query(func(rows *sql.Rows) error {
 		found = true
 		return scanCalls(rows, &c)
-	}, clauses("SELECT "+d.callColumns(), "FROM "+t.store.table(schema.EffectCalls), ofMessage, d.forUpdate()), consumer, messageID)
+	}, query.Clauses("SELECT "+d.callColumns(), "FROM "+t.store.sql.Table(schema.EffectCalls), query.OfMessage, d.ForUpdate()), consumer, messageID)
 	return c, found, err
 }
 
 // setCalls writes the record that lockCalls has read.
 func (t *transaction) setCalls(consumer, messageID string, c yekbar.EffectCalls) error {
-	d, value := t.store.dialect, t.store.timeValue
+	d, value := t.store.sql, t.store.sql.TimeValue
 	var key any // NULL
 	if c.Key != "" {
 		key = schema.EncodeText(c.Key)
@@ -157,24 +159,24 @@ func (t *transaction) setCalls(consumer, messageID string, c yekbar.EffectCalls)
 	columns := []string{"calls", "undone", "begun_at", "called_at", "answer", "call_key"}
 	set := make([]string, len(columns))
 	for i, column := range columns {
-		set[i] = column + " = " + d.newValue(column)
+		set[i] = column + " = " + d.NewValue(column)
 	}
-	return t.exec(clauses(
-		"INSERT INTO "+t.store.table(schema.EffectCalls)+" (consumer_name, message_id, "+strings.Join(columns, ", ")+")",
-		"VALUES ("+marks(2+len(columns))+")",
-		d.onConflict("consumer_name, message_id")+strings.Join(set, ", "),
-	), consumer, messageID, c.Calls, c.Undone, value(c.BegunAt), value(c.CalledAt), bytesOrNull(c.Answer), key)
+	return t.Exec(query.Clauses(
+		"INSERT INTO "+t.store.sql.Table(schema.EffectCalls)+" (consumer_name, message_id, "+strings.Join(columns, ", ")+")",
+		"VALUES ("+sqltext.Marks(2+len(columns))+")",
+		d.OnConflict("consumer_name, message_id")+strings.Join(set, ", "),
+	), consumer, messageID, c.Calls, c.Undone, value(c.BegunAt), value(c.CalledAt), query.BytesOrNull(c.Answer), key)
 }
 
 // callColumns are the columns that scanCalls reads.
-func (d Dialect) callColumns() string {
-	return "calls, undone, " + d.micros("begun_at") + ", " + d.micros("called_at") + ", " + d.micros(d.clock()) + ", " + d.bytes("answer") + ", call_key"
+func (s statements) callColumns() string {
+	return "calls, undone, " + s.Micros("begun_at") + ", " + s.Micros("called_at") + ", " + s.Micros(s.Clock()) + ", " + s.Bytes("answer") + ", call_key"
 }
 
 // scanCalls scans callColumns, and the columns after them into more.
 func scanCalls(rows *sql.Rows, c *yekbar.EffectCalls, more ...any) error {
-	var begun, called, now instant
-	err := rows.Scan(append([]any{&c.Calls, &c.Undone, &begun, &called, &now, &c.Answer, encoded{&c.Key}}, more...)...)
+	var begun, called, now query.Instant
+	err := rows.Scan(append([]any{&c.Calls, &c.Undone, &begun, &called, &now, &c.Answer, query.Encoded(&c.Key)}, more...)...)
 	c.BegunAt, c.CalledAt, c.Now = begun.Time, called.Time, now.Time
 	return err
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 var _ yekbar.EffectOperator = (*Store)(nil)
@@ -18,17 +19,17 @@ func (s *Store) FindCalls(ctx context.Context, consumer string, messageIDs []str
 	if len(messageIDs) == 0 {
 		return found, nil
 	}
-	among, args := s.dialect.among(messageIDs)
+	among, args := s.sql.Among(messageIDs)
 	err := s.read(ctx, func(rows *sql.Rows) error {
 		var c yekbar.EffectCalls
 		var id string
 		err := scanCalls(rows, &c, &id)
 		found[id] = c
 		return err
-	}, clauses(
-		"SELECT "+s.dialect.callColumns()+", message_id",
-		"FROM "+s.table(schema.EffectCalls),
-		ofConsumer+" AND "+among,
+	}, query.Clauses(
+		"SELECT "+s.sql.callColumns()+", message_id",
+		"FROM "+s.sql.Table(schema.EffectCalls),
+		query.OfConsumer+" AND "+among,
 	), append([]any{consumer}, args...)...)
 	if err != nil {
 		return nil, fmt.Errorf("sqlstore: read the calls of the effects of %q: %w", consumer, err)
@@ -75,22 +76,22 @@ const maxCallKey = 255
 // AssumeCalled implements yekbar.EffectOperator. It first makes sure that each held
 // message has a record, which it also locks. Then one statement counts the calls.
 func (s *Store) AssumeCalled(ctx context.Context, consumer string, by yekbar.Actor) (int, error) {
-	d, effects, n := s.dialect, s.table(schema.EffectCalls), int64(0)
+	d, effects, n := s.sql, s.sql.Table(schema.EffectCalls), int64(0)
 	err := s.act(ctx, yekbar.AuditEntry{Action: "restored", Consumer: consumer, By: by}, func(t *transaction, _ *yekbar.AuditEntry) error {
-		err := t.exec(clauses(
+		err := t.Exec(query.Clauses(
 			"INSERT INTO "+effects+" (consumer_name, message_id)",
 			"SELECT consumer_name, message_id",
 			"FROM "+s.sql.held,
-			ofConsumer,
-			d.onConflict("consumer_name, message_id")+"consumer_name = "+d.newValue("consumer_name"),
+			query.OfConsumer,
+			d.OnConflict("consumer_name, message_id")+"consumer_name = "+d.NewValue("consumer_name"),
 		), consumer)
 		if err != nil {
 			return err
 		}
-		held := clauses("FROM "+s.sql.held+" h", "WHERE h.consumer_name = e.consumer_name AND h.message_id = e.message_id")
-		result, err := t.execResult(clauses(
+		held := query.Clauses("FROM "+s.sql.held+" h", "WHERE h.consumer_name = e.consumer_name AND h.message_id = e.message_id")
+		result, err := t.ExecResult(query.Clauses(
 			"UPDATE "+effects+" AS e",
-			"SET calls = calls + 1, begun_at = (SELECT h.held_at "+held+"), called_at = "+d.now(),
+			"SET calls = calls + 1, begun_at = (SELECT h.held_at "+held+"), called_at = "+d.Now(),
 			"WHERE e.consumer_name = ? AND e.calls = e.undone AND e.answer IS NULL AND EXISTS (SELECT 1 "+held+")",
 		), consumer)
 		if err != nil {

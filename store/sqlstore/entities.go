@@ -11,15 +11,14 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // This file keeps the rows of entity_versions: see yekbar.Config.Entity.
 
-const (
-	entitiesVersion = 6
-	ofEntity        = "WHERE consumer_name = ? AND entity = ?"
-)
+const ofEntity = "WHERE consumer_name = ? AND entity = ?"
 
 var (
 	_ yekbar.EntityStore   = (*Store)(nil)
@@ -39,7 +38,7 @@ func (s *txSession) RaiseVersions(ctx context.Context, consumer string, es []yek
 func (s *Store) raiseVersions(ctx context.Context, tx *sql.Tx, consumer string, es []yekbar.StoredEntity, wait time.Duration) (stored []yekbar.Entity, err error) {
 	read := func(text string, args []any) error {
 		rows, err := tx.QueryContext(ctx, text, args...)
-		return each(rows, err, func(rows *sql.Rows) error {
+		return query.Each(rows, err, func(rows *sql.Rows) error {
 			var e yekbar.Entity
 			var raisedBy string
 			err := rows.Scan(&e.Name, &e.Version, &e.IsTime, &raisedBy)
@@ -61,7 +60,7 @@ func (s *Store) raiseVersions(ctx context.Context, tx *sql.Tx, consumer string, 
 			}
 			// MySQL has no RETURNING. FOR UPDATE reads the newest row, not the snapshot's.
 			among, args := amongEntities(consumer, some)
-			if err := read(clauses("SELECT entity, version, is_time, message_id", "FROM "+s.table(schema.EntityVersions), s.dialect.byID(), among, s.dialect.forUpdate()), args); err != nil {
+			if err := read(query.Clauses("SELECT entity, version, is_time, message_id", "FROM "+s.sql.Table(schema.EntityVersions), s.sql.ByID(), among, s.sql.ForUpdate()), args); err != nil {
 				return err
 			}
 		}
@@ -72,20 +71,20 @@ func (s *Store) raiseVersions(ctx context.Context, tx *sql.Tx, consumer string, 
 
 // upsertEntities raises versions on MariaDB and SQLite.
 func (s *Store) upsertEntities(ctx context.Context, tx *sql.Tx, consumer string, es []yekbar.StoredEntity) error {
-	d := s.dialect
+	d := s.sql
 	var rows, set []string
 	var args []any
 	for _, e := range es {
-		rows, args = append(rows, "("+marks(5)+", "+d.now()+")"), append(args, consumer, e.Name, e.Version, e.IsTime, e.MessageID)
+		rows, args = append(rows, "("+sqltext.Marks(5)+", "+d.Now()+")"), append(args, consumer, e.Name, e.Version, e.IsTime, e.MessageID)
 	}
-	higher := d.newValue("is_time") + " = is_time AND " + d.newValue("version") + " > version"
+	higher := d.NewValue("is_time") + " = is_time AND " + d.NewValue("version") + " > version"
 	for _, column := range []string{"message_id", "raised_at", "version"} { // version comes last: MariaDB assigns one after the other
-		set = append(set, column+" = CASE WHEN "+higher+" THEN "+d.newValue(column)+" ELSE "+column+" END")
+		set = append(set, column+" = CASE WHEN "+higher+" THEN "+d.NewValue(column)+" ELSE "+column+" END")
 	}
-	_, err := tx.ExecContext(ctx, clauses(
-		"INSERT INTO "+s.table(schema.EntityVersions)+" (consumer_name, entity, version, is_time, message_id, raised_at)",
+	_, err := tx.ExecContext(ctx, query.Clauses(
+		"INSERT INTO "+s.sql.Table(schema.EntityVersions)+" (consumer_name, entity, version, is_time, message_id, raised_at)",
 		"VALUES "+strings.Join(rows, ", "),
-		d.onConflict("consumer_name, entity")+strings.Join(set, ",\n  "),
+		d.OnConflict("consumer_name, entity")+strings.Join(set, ",\n  "),
 	), args...)
 	return err
 }
@@ -95,14 +94,14 @@ func amongEntities(consumer string, es []yekbar.StoredEntity) (clause string, ar
 	for _, e := range es {
 		args = append(args, e.Name)
 	}
-	return ofConsumer + " AND entity IN (" + marks(len(es)) + ")", args
+	return query.OfConsumer + " AND entity IN (" + sqltext.Marks(len(es)) + ")", args
 }
 
 // Record implements yekbar.EntitySession.
 func (s *txSession) Record(ctx context.Context, e yekbar.AuditEntry) error {
 	defer s.ownRole(ctx)()
 	r := s.store.auditRow(&e, false)
-	if err := s.exec(ctx, r.insert(s.store.table(schema.AuditLog), 1), r.args...); err != nil {
+	if err := s.exec(ctx, r.insert(s.store.sql.Table(schema.AuditLog), 1), r.args...); err != nil {
 		return s.failed("write to the audit log", schema.AuditLog, err)
 	}
 	return nil
@@ -110,10 +109,10 @@ func (s *txSession) Record(ctx context.Context, e yekbar.AuditEntry) error {
 
 // Entities implements yekbar.EntityStore. Without a name it reads all rows of the consumer.
 func (s *Store) Entities(ctx context.Context, consumer, name string, limit int) (es []yekbar.StoredEntity, err error) {
-	w := where{conditions: []string{"consumer_name = ?"}, args: []any{consumer}}
-	w.equal("entity", name)
-	if err = s.needVersion(ctx, entitiesVersion); err == nil {
-		es, err = s.entities(s.reader(ctx), clauses(w.text(), "ORDER BY version DESC, entity", "LIMIT ?"), append(w.args, limit)...)
+	w := query.Where{Conditions: []string{"consumer_name = ?"}, Args: []any{consumer}}
+	w.Equal("entity", name)
+	if err = s.needVersion(ctx, query.EntitiesVersion); err == nil {
+		es, err = s.entities(s.reader(ctx), query.Clauses(w.Text(), "ORDER BY version DESC, entity", "LIMIT ?"), append(w.Args, limit)...)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("sqlstore: read the versions of entities: %w", err)
@@ -122,28 +121,28 @@ func (s *Store) Entities(ctx context.Context, consumer, name string, limit int) 
 }
 
 // entities reads rows. rest has the clauses after FROM.
-func (s *Store) entities(query queryFunc, rest string, args ...any) (es []yekbar.StoredEntity, err error) {
-	err = query(func(rows *sql.Rows) error {
+func (s *Store) entities(run query.Func, rest string, args ...any) (es []yekbar.StoredEntity, err error) {
+	err = run(func(rows *sql.Rows) error {
 		var e yekbar.StoredEntity
-		var at instant
+		var at query.Instant
 		err := rows.Scan(&e.Name, &e.Version, &e.IsTime, &e.MessageID, &at)
 		e.At = at.Time
 		es = append(es, e)
 		return err
-	}, clauses("SELECT entity, version, is_time, message_id, "+s.dialect.micros("raised_at"), "FROM "+s.table(schema.EntityVersions), rest), args...)
+	}, query.Clauses("SELECT entity, version, is_time, message_id, "+s.sql.Micros("raised_at"), "FROM "+s.sql.Table(schema.EntityVersions), rest), args...)
 	return es, err
 }
 
 // ResetEntity implements yekbar.EntityStore. It waits up to 5 s for a handler of the entity.
 func (s *Store) ResetEntity(ctx context.Context, consumer string, from yekbar.Entity, to *yekbar.Entity, by yekbar.Actor) error {
-	if err := s.needVersion(ctx, entitiesVersion); err != nil {
+	if err := s.needVersion(ctx, query.EntitiesVersion); err != nil {
 		return fmt.Errorf("sqlstore: reset an entity: %w", err)
 	}
-	table, entry := s.table(schema.EntityVersions), yekbar.AuditEntry{Action: "reset", Consumer: consumer, By: by, Detail: schema.ResetDetail(from, to)}
+	table, entry := s.sql.Table(schema.EntityVersions), yekbar.AuditEntry{Action: "reset", Consumer: consumer, By: by, Detail: schema.ResetDetail(from, to)}
 	return s.act(ctx, entry, func(t *transaction, e *yekbar.AuditEntry) error {
 		var found []yekbar.StoredEntity
 		err := s.withLockTimeout(private(t.ctx), t.tx, defaultWait, func() (err error) {
-			found, err = s.entities(t.query, ofEntity+s.dialect.forUpdate(), consumer, from.Name)
+			found, err = s.entities(t.Query, ofEntity+s.sql.ForUpdate(), consumer, from.Name)
 			return err
 		})
 		if err != nil {
@@ -153,11 +152,11 @@ func (s *Store) ResetEntity(ctx context.Context, consumer string, from yekbar.En
 			return yekbar.ErrChanged
 		}
 		if e.MessageID = found[0].MessageID; to == nil {
-			return t.exec(clauses("DELETE FROM "+table, ofEntity), consumer, from.Name)
+			return t.Exec(query.Clauses("DELETE FROM "+table, ofEntity), consumer, from.Name)
 		}
-		return t.exec(clauses(
+		return t.Exec(query.Clauses(
 			"UPDATE "+table,
-			"SET version = ?, is_time = ?, message_id = '', raised_at = "+s.dialect.now(),
+			"SET version = ?, is_time = ?, message_id = '', raised_at = "+s.sql.Now(),
 			ofEntity,
 		), to.Version, to.IsTime, consumer, from.Name)
 	})
@@ -177,7 +176,7 @@ func (s *Store) reachesEntities(ctx context.Context) (bool, error) {
 // moveEntities moves some entities to a consumer's new name.
 func (t *transaction) moveEntities(former, name string) (int, error) {
 	s := t.store
-	es, err := s.entities(t.query, clauses(ofConsumer, "ORDER BY entity", "LIMIT ?", s.dialect.forUpdate()), former, moveBatch)
+	es, err := s.entities(t.Query, query.Clauses(query.OfConsumer, "ORDER BY entity", "LIMIT ?", s.sql.ForUpdate()), former, moveBatch)
 	if err != nil || len(es) == 0 {
 		return 0, err
 	}
@@ -185,5 +184,5 @@ func (t *transaction) moveEntities(former, name string) (int, error) {
 		return 0, s.ownError(t, schema.EntityVersions, err)
 	}
 	among, args := amongEntities(former, es)
-	return len(es), t.exec(clauses("DELETE FROM "+s.table(schema.EntityVersions), among), args...)
+	return len(es), t.Exec(query.Clauses("DELETE FROM "+s.sql.Table(schema.EntityVersions), among), args...)
 }

@@ -8,7 +8,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // Eraser is for Yekbar's own packages.
@@ -56,7 +58,7 @@ func (t *transaction) eraseMessage(e yekbar.AuditEntry, history bool) (pending b
 	if claimed[0].Fresh {
 		waitsIn = schema.Attempts // the broker still has it
 	}
-	if pending, err = t.queryOne([]any{new(int)}, clauses("SELECT 1", "FROM "+s.table(waitsIn), ofMessage), consumer, id); err != nil {
+	if pending, err = query.One(t.Query, []any{new(int)}, query.Clauses("SELECT 1", "FROM "+s.sql.Table(waitsIn), query.OfMessage), consumer, id); err != nil {
 		return false, err
 	}
 	if e.Action = "discard"; pending {
@@ -70,10 +72,10 @@ func (t *transaction) eraseMessage(e yekbar.AuditEntry, history bool) (pending b
 	if err := t.deleteMessages(consumer, []string{id}, schema.HeldMessages, schema.Attempts, schema.EffectCalls); err != nil {
 		return false, err
 	}
-	if err := t.exec(clauses("UPDATE "+s.sql.results, "SET result = ?", ofMessage), []byte(yekbar.ErasedResult), consumer, id); err != nil {
+	if err := t.Exec(query.Clauses("UPDATE "+s.sql.results, "SET result = ?", query.OfMessage), []byte(yekbar.ErasedResult), consumer, id); err != nil {
 		return false, err
 	}
-	entries, err := s.entriesWithContent(t.query, consumer, history, "AND message_id = ?", id)
+	entries, err := s.entriesWithContent(t.Query, consumer, history, "AND message_id = ?", id)
 	if err != nil {
 		return false, err
 	}
@@ -83,7 +85,7 @@ func (t *transaction) eraseMessage(e yekbar.AuditEntry, history bool) (pending b
 // eraseOutgoing deletes a row of the outbox. It locks the ordering key first, as a relay does.
 func (t *transaction) eraseOutgoing(x erasure.Trace, e yekbar.AuditEntry) (pending bool, err error) {
 	s, key := t.store, schema.HashKey(x.Key)
-	if _, err := t.queryOne([]any{new(int)}, clauses("SELECT 1", "FROM "+s.table(schema.OutboxKeys), "WHERE key_hash = ?", s.dialect.forUpdate()), key); err != nil {
+	if _, err := query.One(t.Query, []any{new(int)}, query.Clauses("SELECT 1", "FROM "+s.sql.Table(schema.OutboxKeys), "WHERE key_hash = ?", s.sql.ForUpdate()), key); err != nil {
 		return false, err
 	}
 	if pending, err = t.eraseRow(schema.OutboxMessages, "state <> 'sent'", x); err != nil || !pending {
@@ -99,11 +101,11 @@ func (t *transaction) eraseOutgoing(x erasure.Trace, e yekbar.AuditEntry) (pendi
 // eraseRow deletes a row of the outbox or of a queue. It compares the ID, because a position
 // can be used again.
 func (t *transaction) eraseRow(table, isPending string, x erasure.Trace) (pending bool, err error) {
-	row, id := clauses("FROM "+t.store.table(table), "WHERE position = ? AND event_id = ?"), schema.EncodeText(x.ID)
-	if _, err := t.queryOne([]any{&pending}, clauses("SELECT "+isPending, row, t.store.dialect.forUpdate()), x.Position, id); err != nil {
+	row, id := query.Clauses("FROM "+t.store.sql.Table(table), "WHERE position = ? AND event_id = ?"), schema.EncodeText(x.ID)
+	if _, err := query.One(t.Query, []any{&pending}, query.Clauses("SELECT "+isPending, row, t.store.sql.ForUpdate()), x.Position, id); err != nil {
 		return false, err
 	}
-	return pending, t.exec("DELETE "+row, x.Position, id)
+	return pending, t.Exec("DELETE "+row, x.Position, id)
 }
 
 // hasContent selects the entries of the audit log that have content of a message.
@@ -115,21 +117,23 @@ func hasContent(history bool) string {
 	return actions + " AND detail IS NOT NULL"
 }
 
-func actionIn(actions []string) string { return unindexed("action") + " IN (" + quoted(actions) + ")" }
+func actionIn(actions []string) string {
+	return query.Unindexed("action") + " IN (" + query.Quoted(actions) + ")"
+}
 
 // entriesWithContent returns the IDs of such entries of a consumer. rest ends the query.
-func (s *Store) entriesWithContent(query queryFunc, consumer string, history bool, rest string, args ...any) (ids []int64, err error) {
-	names, err := s.namesOf(query, consumer)
+func (s *Store) entriesWithContent(run query.Func, consumer string, history bool, rest string, args ...any) (ids []int64, err error) {
+	names, err := s.sql.NamesOf(run, consumer)
 	if err != nil {
 		return nil, err
 	}
-	err = query(func(rows *sql.Rows) error {
+	err = run(func(rows *sql.Rows) error {
 		ids = append(ids, 0)
 		return rows.Scan(&ids[len(ids)-1])
-	}, clauses(
+	}, query.Clauses(
 		"SELECT id",
-		"FROM "+s.table(schema.AuditLog),
-		"WHERE consumer_name IN ("+marks(len(names))+") AND "+hasContent(history),
+		"FROM "+s.sql.Table(schema.AuditLog),
+		"WHERE consumer_name IN ("+sqltext.Marks(len(names))+") AND "+hasContent(history),
 		rest,
 	), append(names, args...)...)
 	return ids, err
@@ -144,6 +148,6 @@ func (t *transaction) clearEntries(ids []int64, history bool) error {
 	if history {
 		set += ", errors = '[]'" // not NULL: stopReplay copies it back to the held message
 	}
-	among, args := in(t.store.dialect, "id", ids)
-	return t.exec(clauses("UPDATE "+t.store.table(schema.AuditLog), t.store.dialect.byID(), set, "WHERE "+among), args...)
+	among, args := t.store.sql.In("id", ids)
+	return t.Exec(query.Clauses("UPDATE "+t.store.sql.Table(schema.AuditLog), t.store.sql.ByID(), set, "WHERE "+among), args...)
 }

@@ -9,7 +9,9 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // Find lets the database leave out the rows that it can. Query.Match decides about the others.
@@ -20,7 +22,7 @@ func (r eraser) Find(ctx context.Context, q erasure.Query) (found []erasure.Trac
 		return nil, err
 	}
 	asked, held, args := narrow(q)
-	content := s.dialect.bytes("payload") + ", headers, "
+	content := s.sql.Bytes("payload") + ", headers, "
 	if q.Key != "" { // it compares no content
 		content = "NULL, '', "
 	}
@@ -36,24 +38,24 @@ func (r eraser) Find(ctx context.Context, q erasure.Query) (found []erasure.Trac
 	}{
 		{
 			schema.OutboxMessages, names + content + "topic, position, CASE state WHEN 'sent' THEN '' WHEN 'dead' THEN 'dead' ELSE 'waiting' END",
-			clauses(asked, "ORDER BY position"), args, scanRowTrace(erasure.InOutbox),
+			query.Clauses(asked, "ORDER BY position"), args, scanRowTrace(erasure.InOutbox),
 		}, {
 			schema.QueueMessages, names + content + "queue, position, CASE WHEN acknowledged_at IS NULL THEN 'waiting' ELSE '' END",
-			clauses(asked, "ORDER BY position"), args, scanRowTrace(erasure.InQueue),
+			query.Clauses(asked, "ORDER BY position"), args, scanRowTrace(erasure.InQueue),
 		}, {
-			schema.HeldMessages, names + "topic, " + s.dialect.bytes("fingerprint") + ", consumer_name, message_id, state, reason, " + conflictErrors("reason"),
-			clauses(asked, held, "ORDER BY position"), args, scanHeldTrace,
+			schema.HeldMessages, names + "topic, " + s.sql.Bytes("fingerprint") + ", consumer_name, message_id, state, reason, " + conflictErrors("reason"),
+			query.Clauses(asked, held, "ORDER BY position"), args, scanHeldTrace,
 		}, {
-			schema.Attempts, clauses(
+			schema.Attempts, query.Clauses(
 				"SELECT '', '', '', '', NULL, consumer_name, message_id,",
 				"  COALESCE((SELECT '' FROM "+s.sql.claims+" c WHERE c.consumer_name = x.consumer_name AND c.message_id = x.message_id), 'failing'), '', '[]'",
 			), "WHERE message_id <> ?", []any{yekbar.SelfPauseID}, scanHeldTrace,
 		}, {
-			schema.AuditLog, clauses(
+			schema.AuditLog, query.Clauses(
 				"SELECT id, action, message_id, "+auditErrors+",",
-				"  COALESCE((SELECT c.renamed_to FROM "+s.table(schema.Consumers)+" c WHERE c.consumer_name = x.consumer_name), x.consumer_name),",
-				"  CASE WHEN "+actionIn(erasure.WithCopy)+" THEN "+s.dialect.firstLine("detail")+" END",
-			), clauses("WHERE "+hasContent(history), "ORDER BY id"), nil, scanEntryTrace,
+				"  COALESCE((SELECT c.renamed_to FROM "+s.sql.Table(schema.Consumers)+" c WHERE c.consumer_name = x.consumer_name), x.consumer_name),",
+				"  CASE WHEN "+actionIn(erasure.WithCopy)+" THEN "+s.sql.FirstLine("detail")+" END",
+			), query.Clauses("WHERE "+hasContent(history), "ORDER BY id"), nil, scanEntryTrace,
 		},
 	} {
 		err := s.read(ctx, func(rows *sql.Rows) error {
@@ -62,7 +64,7 @@ func (r eraser) Find(ctx context.Context, q erasure.Query) (found []erasure.Trac
 				found = append(found, t)
 			}
 			return err
-		}, clauses(table.columns, "FROM "+s.table(table.name)+" x", table.rest), table.args...)
+		}, query.Clauses(table.columns, "FROM "+s.sql.Table(table.name)+" x", table.rest), table.args...)
 		if err != nil {
 			return nil, fmt.Errorf("sqlstore: erase: search %s: %w", table.name, err)
 		}
@@ -81,7 +83,7 @@ func narrow(q erasure.Query) (asked, held string, args []any) {
 	if args == nil {
 		return "", "", nil
 	}
-	return "WHERE event_id IN (" + marks(len(args)) + ")", "OR message_id <> event_id", args
+	return "WHERE event_id IN (" + sqltext.Marks(len(args)) + ")", "OR message_id <> event_id", args
 }
 
 // conflictErrors selects the only errors that Query.Match reads.
@@ -94,7 +96,7 @@ func scanRowTrace(p erasure.Place) func(*sql.Rows) (erasure.Trace, error) {
 		t := erasure.Trace{Place: p}
 		var payload []byte
 		var headers string
-		err := rows.Scan(encoded{&t.Source}, encoded{&t.ID}, encoded{&t.Key}, &payload, &headers, encoded{&t.Topic}, &t.Position, &t.Pending)
+		err := rows.Scan(query.Encoded(&t.Source), query.Encoded(&t.ID), query.Encoded(&t.Key), &payload, &headers, query.Encoded(&t.Topic), &t.Position, &t.Pending)
 		t.SetContent(payload, headers)
 		return t, err
 	}
@@ -102,7 +104,7 @@ func scanRowTrace(p erasure.Place) func(*sql.Rows) (erasure.Trace, error) {
 
 func scanHeldTrace(rows *sql.Rows) (erasure.Trace, error) {
 	t, errs := erasure.Trace{Place: erasure.InConsumer}, ""
-	err := rows.Scan(encoded{&t.Source}, encoded{&t.ID}, encoded{&t.Key}, encoded{&t.Topic}, &t.Fingerprint, &t.Consumer, &t.MessageID, &t.Pending, &t.HeldAs, &errs)
+	err := rows.Scan(query.Encoded(&t.Source), query.Encoded(&t.ID), query.Encoded(&t.Key), query.Encoded(&t.Topic), &t.Fingerprint, &t.Consumer, &t.MessageID, &t.Pending, &t.HeldAs, &errs)
 	if err == nil {
 		t.Errors, err = schema.DecodeErrors(errs)
 	}
@@ -124,16 +126,16 @@ func (r eraser) Keyless(ctx context.Context) (map[string]int, error) {
 		return nil, err
 	}
 	counts := map[string]int{}
-	for table, w := range map[string]where{
-		schema.Results:  {[]string{"result <> ?"}, []any{[]byte(yekbar.ErasedResult)}},
-		schema.Attempts: {[]string{"errors <> '[]'", "message_id <> ?"}, []any{yekbar.SelfPauseID}},
-		schema.AuditLog: {[]string{hasContent(history), actionIn(erasure.WithParts)}, nil},
+	for table, w := range map[string]query.Where{
+		schema.Results:  {Conditions: []string{"result <> ?"}, Args: []any{[]byte(yekbar.ErasedResult)}},
+		schema.Attempts: {Conditions: []string{"errors <> '[]'", "message_id <> ?"}, Args: []any{yekbar.SelfPauseID}},
+		schema.AuditLog: {Conditions: []string{hasContent(history), actionIn(erasure.WithParts)}},
 	} {
 		n := 0
-		err := r.s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&n) }, clauses(
+		err := r.s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&n) }, query.Clauses(
 			"SELECT COUNT(*)",
-			"FROM (SELECT 1 FROM "+r.s.table(table)+w.text()+" LIMIT "+strconv.Itoa(erasure.MostKeyless)+") x",
-		), w.args...)
+			"FROM (SELECT 1 FROM "+r.s.sql.Table(table)+w.Text()+" LIMIT "+strconv.Itoa(erasure.MostKeyless)+") x",
+		), w.Args...)
 		if counts[table] = n; err != nil {
 			return nil, fmt.Errorf("sqlstore: erase: count the rows of %s: %w", table, err)
 		}

@@ -279,7 +279,7 @@ func writeRefused(err error) bool {
 func (s *Store) tableIn(text string) string {
 	first, name := len(text), ""
 	for _, table := range schema.Tables() {
-		if at := strings.Index(text, s.table(table)); at >= 0 && at < first {
+		if at := strings.Index(text, s.sql.Table(table)); at >= 0 && at < first {
 			first, name = at, table
 		}
 	}

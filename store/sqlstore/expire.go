@@ -10,24 +10,26 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // begin returns the time before which rows have expired, as an argument, and the result of
 // keepsHistory.
 func (r eraser) begin(ctx context.Context, step erasure.Step) (before any, history bool, err error) {
-	var now instant
-	d := r.s.dialect
-	if err = r.s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&now) }, "SELECT "+d.micros(d.clock())); err == nil {
+	var now query.Instant
+	d := r.s.sql
+	if err = r.s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&now) }, "SELECT "+d.Micros(d.Clock())); err == nil {
 		history, err = r.s.keepsHistory(ctx)
 	}
-	return r.s.timeValue(now.Add(-step.Age)), history, err
+	return r.s.sql.TimeValue(now.Add(-step.Age)), history, err
 }
 
 func (r eraser) ExpireCopies(ctx context.Context, step erasure.Step) (ids []int64, err error) {
 	before, history, err := r.begin(ctx, step)
 	if err == nil {
-		ids, err = r.s.entriesWithContent(r.s.reader(ctx), step.Consumer, history, clauses("AND id > ? AND acted_at < ?", "ORDER BY id", "LIMIT ?"), step.After, before, step.Limit)
+		ids, err = r.s.entriesWithContent(r.s.reader(ctx), step.Consumer, history, query.Clauses("AND id > ? AND acted_at < ?", "ORDER BY id", "LIMIT ?"), step.After, before, step.Limit)
 	}
 	if err == nil && len(ids) > 0 && !step.DryRun {
 		err = r.s.ownTx(ctx, func(t *transaction) (commit bool, err error) { return true, t.clearEntries(ids, history) })
@@ -42,7 +44,7 @@ func (r eraser) ExpireDead(ctx context.Context, step erasure.Step) (positions []
 	var hs []yekbar.HeldMessage
 	before, history, err := r.begin(ctx, step)
 	if err == nil {
-		hs, err = r.expired(r.s.reader(ctx), step.Consumer, before, history, clauses("AND position > ?", "ORDER BY position", "LIMIT ?"), step.After, step.Limit)
+		hs, err = r.expired(r.s.reader(ctx), step.Consumer, before, history, query.Clauses("AND position > ?", "ORDER BY position", "LIMIT ?"), step.After, step.Limit)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("sqlstore: find the expired messages of consumer %q: %w", step.Consumer, err)
@@ -51,7 +53,7 @@ func (r eraser) ExpireDead(ctx context.Context, step erasure.Step) (positions []
 		if _, err := t.lockClaim(e.Consumer, e.MessageID); err != nil {
 			return err
 		}
-		if still, err := r.expired(t.query, e.Consumer, before, history, "AND message_id = ?", e.MessageID); err != nil || len(still) == 0 {
+		if still, err := r.expired(t.Query, e.Consumer, before, history, "AND message_id = ?", e.MessageID); err != nil || len(still) == 0 {
 			return cmp.Or(err, yekbar.ErrChanged)
 		}
 		_, err := t.eraseMessage(*e, history)
@@ -71,29 +73,29 @@ func (r eraser) ExpireDead(ctx context.Context, step erasure.Step) (positions []
 }
 
 // expired returns the IDs and positions of dead messages that may be removed. rest ends the query.
-func (r eraser) expired(query queryFunc, consumer string, before any, history bool, rest string, args ...any) (hs []yekbar.HeldMessage, err error) {
+func (r eraser) expired(run query.Func, consumer string, before any, history bool, rest string, args ...any) (hs []yekbar.HeldMessage, err error) {
 	s, hint := r.s, ""
 	if history {
-		hint = s.dialect.forceIndex("`message`") // with old statistics, MariaDB reads all entries for each message
+		hint = s.sql.ForceIndex("`message`") // with old statistics, MariaDB reads all entries for each message
 	}
-	names, err := s.namesOf(query, consumer)
+	names, err := s.sql.NamesOf(run, consumer)
 	if err != nil {
 		return nil, err
 	}
-	err = query(func(rows *sql.Rows) error {
+	err = run(func(rows *sql.Rows) error {
 		var h yekbar.HeldMessage
 		err := rows.Scan(&h.MessageID, &h.Position)
 		hs = append(hs, h)
 		return err
-	}, clauses( // unlike EXISTS, a subquery for a value never becomes a join that reads a whole table
+	}, query.Clauses( // unlike EXISTS, a subquery for a value never becomes a join that reads a whole table
 		"SELECT message_id, position",
 		"FROM "+s.sql.held+" h",
-		ofConsumer+" AND state = 'dead' AND held_at < ? AND NOT ordered AND reason IN ("+quoted(erasure.Harmless)+")",
-		"AND (SELECT 1 FROM "+s.table(schema.EffectCalls)+" c",
+		query.OfConsumer+" AND state = 'dead' AND held_at < ? AND NOT ordered AND reason IN ("+query.Quoted(erasure.Harmless)+")",
+		"AND (SELECT 1 FROM "+s.sql.Table(schema.EffectCalls)+" c",
 		"  WHERE c.consumer_name = h.consumer_name AND c.message_id = h.message_id AND (c.calls > c.undone OR c.answer IS NOT NULL)) IS NULL",
-		"AND (SELECT 1 FROM "+s.table(schema.AuditLog)+" a",
+		"AND (SELECT 1 FROM "+s.sql.Table(schema.AuditLog)+" a",
 		hint,
-		"  WHERE a.acted_at >= ? AND a.consumer_name IN ("+marks(len(names))+") AND a.message_id = h.message_id AND "+actionIn(erasure.BringBack)+" LIMIT 1) IS NULL",
+		"  WHERE a.acted_at >= ? AND a.consumer_name IN ("+sqltext.Marks(len(names))+") AND a.message_id = h.message_id AND "+actionIn(erasure.BringBack)+" LIMIT 1) IS NULL",
 		rest,
 	), slices.Concat([]any{consumer, before, before}, names, args)...)
 	return hs, err

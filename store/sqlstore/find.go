@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // Claim implements yekbar.OperatorStore.
@@ -51,7 +52,7 @@ func (s *Store) FindClaims(ctx context.Context, consumer, id string) ([]string, 
 				found = append(found, messageID)
 			}
 			return err
-		}, clauses("SELECT message_id", "FROM "+from, where), args...)
+		}, query.Clauses("SELECT message_id", "FROM "+from, where), args...)
 	}
 	layouts, err := trail.Layouts(ctx, s.Trail(), consumer)
 	hasID := func(messageID string) bool {
@@ -65,16 +66,16 @@ func (s *Store) FindClaims(ctx context.Context, consumer, id string) ([]string, 
 		for _, p := range layouts[0].Prefixes {
 			keys = append(keys, p.Key(id))
 		}
-		among, ids := s.dialect.among(keys)
-		err = find(hasID, s.sql.claims, ofConsumer+" AND "+among, append([]any{consumer}, ids...)...)
+		among, ids := s.sql.Among(keys)
+		err = find(hasID, s.sql.claims, query.OfConsumer+" AND "+among, append([]any{consumer}, ids...)...)
 	default:
-		end := s.dialect.ending("message_id", " "+id)
-		err = find(hasID, s.sql.claims, ofConsumer+" AND (message_id = ? OR "+end+" = ? OR "+end+" = ?)", consumer, id, " "+id, "|"+id)
+		end := s.sql.Ending("message_id", " "+id)
+		err = find(hasID, s.sql.claims, query.OfConsumer+" AND (message_id = ? OR "+end+" = ? OR "+end+" = ?)", consumer, id, " "+id, "|"+id)
 	}
 	if err == nil {
 		// Held messages are also found by the ID that they came with. Their
 		// claim can have a hash in its place, or another identity.
-		err = find(func(string) bool { return true }, s.sql.held, ofConsumer+" AND event_id = ?", consumer, schema.EncodeText(id))
+		err = find(func(string) bool { return true }, s.sql.held, query.OfConsumer+" AND event_id = ?", consumer, schema.EncodeText(id))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("sqlstore: find the claims of message ID %q of consumer %q: %w", id, consumer, err)
@@ -85,11 +86,11 @@ func (s *Store) FindClaims(ctx context.Context, consumer, id string) ([]string, 
 
 // LastApplied implements yekbar.OperatorStore.
 func (s *Store) LastApplied(ctx context.Context, consumer string) (time.Time, error) {
-	var at instant
-	err := s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&at) }, clauses(
-		"SELECT "+s.dialect.micros("MAX(processed_at)"),
+	var at query.Instant
+	err := s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&at) }, query.Clauses(
+		"SELECT "+s.sql.Micros("MAX(processed_at)"),
 		"FROM "+s.sql.claims,
-		ofConsumer+" AND state = 'applied'",
+		query.OfConsumer+" AND state = 'applied'",
 	), consumer)
 	if err != nil {
 		return time.Time{}, fmt.Errorf("sqlstore: find the last applied message of consumer %q: %w", consumer, err)

@@ -119,7 +119,7 @@ func (s *txSession) writeSlots(ctx context.Context, slots string) error {
 	if err != nil || !f.galera {
 		return err
 	}
-	table := s.store.table(schema.OutboxLocks)
+	table := s.store.sql.Table(schema.OutboxLocks)
 	if err := s.exec(ctx, "DELETE FROM "+table+" WHERE slot IN ("+slots+")"); err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/keyfilter"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // keysInStatement is how many ordering keys one statement looks up.
@@ -21,7 +22,7 @@ const keysInStatement = 500
 func (s *Store) HeldKeys(ctx context.Context, consumer string) (keys []string, err error) {
 	add := func(rows *sql.Rows) error {
 		var key string
-		err := rows.Scan(encoded{&key})
+		err := rows.Scan(query.Encoded(&key))
 		keys = append(keys, key)
 		return err
 	}
@@ -36,7 +37,7 @@ func (s *Store) HeldKeys(ctx context.Context, consumer string) (keys []string, e
 			hashes[i] = string(schema.HashKey(key))
 		}
 		heads, args := s.headsOf(consumer, hashes)
-		if err = s.read(ctx, add, clauses("SELECT h.ordering_key", heads), args...); err != nil {
+		if err = s.read(ctx, add, query.Clauses("SELECT h.ordering_key", heads), args...); err != nil {
 			break
 		}
 	}
@@ -50,20 +51,20 @@ func (s *Store) HeldKeys(ctx context.Context, consumer string) (keys []string, e
 // doesn't read the messages that wait. MariaDB can do that only for GROUP BY.
 func (s *Store) firstKeys(consumer string, limit int) (text string, args []any) {
 	if s.dialect == MariaDB {
-		return clauses(
+		return query.Clauses(
 			"SELECT h.ordering_key",
 			"FROM (",
 			"  SELECT MIN(e.position) AS position "+s.orderedOf("?"),
 			"  GROUP BY e.key_hash",
 			"  LIMIT "+strconv.Itoa(limit),
 			") k",
-			"STRAIGHT_JOIN "+s.sql.held+" h "+s.dialect.byPlace()+" ON h.position = k.position",
+			"STRAIGHT_JOIN "+s.sql.held+" h "+s.sql.ByPlace()+" ON h.position = k.position",
 		), []any{consumer}
 	}
 	next := func(condition string) string {
 		return "(SELECT e.key_hash " + s.orderedOf("?") + condition + " ORDER BY e.key_hash LIMIT 1)"
 	}
-	return clauses(
+	return query.Clauses(
 		"WITH RECURSIVE k (n, key_hash) AS (",
 		"  SELECT 1, "+next(""),
 		"  UNION ALL",
@@ -79,7 +80,7 @@ func (s *Store) firstKeys(consumer string, limit int) (text string, args []any) 
 
 // orderedOf is the part of a query that selects a consumer's ordered messages as e.
 func (s *Store) orderedOf(consumer string) string {
-	return "FROM " + s.sql.held + " e " + s.heldIndex("order") + " WHERE e.consumer_name = " + consumer + " AND e." + s.dialect.isOrdered()
+	return "FROM " + s.sql.held + " e " + s.heldIndex("order") + " WHERE e.consumer_name = " + consumer + " AND e." + s.sql.IsOrdered()
 }
 
 // heldIndex follows the table of held messages, and names the index that a query must use.
@@ -88,7 +89,7 @@ func (s *Store) heldIndex(name string) string {
 	if s.dialect == SQLite {
 		return `INDEXED BY "` + s.names.Bare(schema.SQLite, schema.HeldMessages) + "_" + name + `"`
 	}
-	return s.dialect.forceIndex("`" + name + "`")
+	return s.sql.ForceIndex("`" + name + "`")
 }
 
 // firstOfKey is a subquery for columns of the first held message of a key. It reads one
@@ -114,21 +115,21 @@ func (s *Store) headsOf(consumer string, hashes []string) (from string, args []a
 		for i, hash := range hashes {
 			values[i] = []byte(hash)
 		}
-		return clauses(
+		return query.Clauses(
 			"FROM pg_catalog.unnest((SELECT ?::pg_catalog.bytea[])) AS k (key_hash)",
 			"CROSS JOIN LATERAL "+s.firstOfKey("e.*", "?", "k.key_hash")+" h",
-		), []any{array(values), consumer}
+		), []any{query.Array(values), consumer}
 	}
 	rows := make([]string, len(hashes))
 	for i, hash := range hashes {
-		rows[i] = "SELECT " + hexText(hash) + " AS key_hash"
+		rows[i] = "SELECT " + query.HexText(hash) + " AS key_hash"
 	}
 	join := "CROSS JOIN "
 	if s.dialect == MariaDB {
 		join = "STRAIGHT_JOIN "
 	}
-	return clauses(
+	return query.Clauses(
 		"FROM ("+strings.Join(rows, " UNION ALL ")+") k",
-		join+s.sql.held+" h "+s.dialect.byPlace()+" ON h.position = "+s.firstOfKey("e.position", "?", "k.key_hash"),
+		join+s.sql.held+" h "+s.sql.ByPlace()+" ON h.position = "+s.firstOfKey("e.position", "?", "k.key_hash"),
 	), []any{consumer}
 }

@@ -7,13 +7,14 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // writeHeld inserts the row of a held message. A position of nil is the next
 // free one.
 func (t *transaction) writeHeld(h *yekbar.HeldMessage, position *int64) error {
 	text, args := t.store.insertHeld(h, position)
-	return t.exec(text, args...)
+	return t.Exec(text, args...)
 }
 
 // insertHeld returns the statement of writeHeld.
@@ -23,12 +24,12 @@ func (s *Store) insertHeld(h *yekbar.HeldMessage, position *int64) (text string,
 }
 
 func (s *Store) heldRow(h *yekbar.HeldMessage, position *int64) (r newRow) {
-	m, d, set := &h.Message, s.dialect, r.set
+	m, d, set := &h.Message, s.sql, r.set
 	if position != nil {
 		set("position", "?", *position)
 	}
 	if h.State == yekbar.StateParked {
-		set("due_at", d.later(), d.duration(h.Delay))
+		set("due_at", d.Later(), d.Duration(h.Delay))
 	}
 	if h.Ordered {
 		set("key_hash", "?", schema.HashKey(m.OrderingKey))
@@ -52,9 +53,9 @@ func (s *Store) heldRow(h *yekbar.HeldMessage, position *int64) (r newRow) {
 		{"event_subject", schema.EncodeText(m.Subject)},
 		{"event_time", schema.EncodeTime(m.Time)},
 		{"headers", schema.EncodeHeader(m.Header)},
-		{"payload", bytesOrNull(m.Payload)},
-		{"raw", bytesOrNull(h.Raw)},
-		{"fingerprint", bytesOrNull(h.Fingerprint)},
+		{"payload", query.BytesOrNull(m.Payload)},
+		{"raw", query.BytesOrNull(h.Raw)},
+		{"fingerprint", query.BytesOrNull(h.Fingerprint)},
 	} {
 		set(c.name, "?", c.value)
 	}
@@ -63,12 +64,12 @@ func (s *Store) heldRow(h *yekbar.HeldMessage, position *int64) (r newRow) {
 
 // heldColumns are the columns that scanHeld reads, of the table of held
 // messages as h.
-func (d Dialect) heldColumns() string {
+func (s statements) heldColumns() string {
 	return strings.Join([]string{
 		"h.consumer_name, h.message_id, h.state, h.reason, h.attempts, h.errors, h.ordered, h.position",
-		d.micros("h.held_at") + ", " + d.micros("h.due_at"),
+		s.Micros("h.held_at") + ", " + s.Micros("h.due_at"),
 		"h.topic, h.ordering_key, h.event_id, h.event_source, h.event_type, h.event_subject, h.event_time, h.headers",
-		d.bytes("h.payload") + ", " + d.bytes("h.raw") + ", h.fingerprint",
+		s.Bytes("h.payload") + ", " + s.Bytes("h.raw") + ", h.fingerprint",
 	}, ",\n  ")
 }
 
@@ -76,7 +77,7 @@ func (d Dialect) heldColumns() string {
 func scanHeld(rows *sql.Rows, more ...any) (*yekbar.HeldMessage, error) {
 	var (
 		h              yekbar.HeldMessage
-		at, due        instant
+		at, due        query.Instant
 		errors, header string
 		eventTime      *string
 	)
@@ -84,7 +85,7 @@ func scanHeld(rows *sql.Rows, more ...any) (*yekbar.HeldMessage, error) {
 	err := rows.Scan(append([]any{
 		&h.Consumer, &h.MessageID, &h.State, &h.Reason, &h.Attempts, &errors, &h.Ordered, &h.Position,
 		&at, &due,
-		encoded{&m.Topic}, encoded{&m.OrderingKey}, encoded{&m.ID}, encoded{&m.Source}, encoded{&m.Type}, encoded{&m.Subject}, &eventTime, &header,
+		query.Encoded(&m.Topic), query.Encoded(&m.OrderingKey), query.Encoded(&m.ID), query.Encoded(&m.Source), query.Encoded(&m.Type), query.Encoded(&m.Subject), &eventTime, &header,
 		&m.Payload, &h.Raw, &h.Fingerprint,
 	}, more...)...)
 	if err == nil {

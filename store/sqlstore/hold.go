@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // A held message is one that the database keeps: it is parked until its next
@@ -72,19 +73,19 @@ func (t *transaction) hold(h *yekbar.HeldMessage) (held bool, err error) {
 // replaceHeld changes an old claim to that of h, and deletes what was stored
 // with it. It returns the position of the held message that it deleted, or nil.
 func (t *transaction) replaceHeld(h *yekbar.HeldMessage) (position *int64, err error) {
-	err = t.exec(clauses(
+	err = t.Exec(query.Clauses(
 		"UPDATE "+t.store.sql.claims,
-		"SET state = ?, fingerprint = ?, processed_at = "+t.store.dialect.now(),
-		ofMessage,
-	), string(h.State), bytesOrNull(h.Fingerprint), h.Consumer, h.MessageID)
+		"SET state = ?, fingerprint = ?, processed_at = "+t.store.sql.Now(),
+		query.OfMessage,
+	), string(h.State), query.BytesOrNull(h.Fingerprint), h.Consumer, h.MessageID)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := t.queryOne([]any{&position}, clauses("SELECT position", "FROM "+t.store.sql.held, ofMessage), h.Consumer, h.MessageID); err != nil {
+	if _, err := query.One(t.Query, []any{&position}, query.Clauses("SELECT position", "FROM "+t.store.sql.held, query.OfMessage), h.Consumer, h.MessageID); err != nil {
 		return nil, err
 	}
 	for _, table := range []string{t.store.sql.held, t.store.sql.results} {
-		if err := t.exec(clauses("DELETE FROM "+table, ofMessage), h.Consumer, h.MessageID); err != nil {
+		if err := t.Exec(query.Clauses("DELETE FROM "+table, query.OfMessage), h.Consumer, h.MessageID); err != nil {
 			return nil, err
 		}
 	}

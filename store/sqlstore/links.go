@@ -9,15 +9,15 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sqlsize"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // This file writes, reads and deletes the rows of message_links: see Config.Links.
 
 const (
-	// linksVersion is the first version of the tables that has links.
-	linksVersion = 5
 	// linkColumns are those of schema.Link.Values.
 	linkColumns = "id_hash, cause_hash, kind, name, message_id, cause_consumer, cause_id"
 	linkValues  = 7
@@ -30,7 +30,7 @@ const (
 func (s *txSession) addLinked(ctx context.Context, insert string, part sqlsize.Chunk[*yekbar.Message]) error {
 	const what = "add messages to the outbox"
 	d, n := s.store.dialect, len(part.Rows)
-	into := "INSERT INTO " + s.store.table(schema.MessageLinks) + " (" + linkColumns + ", outbox_position)"
+	into := "INSERT INTO " + s.store.sql.Table(schema.MessageLinks) + " (" + linkColumns + ", outbox_position)"
 	rows := func(row string) string { return strings.TrimSuffix(strings.Repeat("("+row+"), ", n), ", ") }
 	argsWith := func(last func(i int64) []any) (args []any) {
 		for i, m := range part.Rows {
@@ -39,7 +39,7 @@ func (s *txSession) addLinked(ctx context.Context, insert string, part sqlsize.C
 		return args
 	}
 	if d == PostgreSQL { // one statement, and so one round trip
-		err := s.exec(ctx, clauses(
+		err := s.exec(ctx, query.Clauses(
 			"WITH added AS ("+insert+" RETURNING position)",
 			into,
 			"SELECT "+linkColumns+", m.position",
@@ -66,7 +66,7 @@ func (s *txSession) addLinked(ctx context.Context, insert string, part sqlsize.C
 	if d == SQLite {
 		offset, position = "? + ?", position-int64(n-1)
 	}
-	err = s.exec(ctx, clauses(into, "VALUES "+rows(marks(linkValues)+", "+offset)), argsWith(func(i int64) []any { return []any{position, i} })...)
+	err = s.exec(ctx, query.Clauses(into, "VALUES "+rows(sqltext.Marks(linkValues)+", "+offset)), argsWith(func(i int64) []any { return []any{position, i} })...)
 	if err != nil {
 		return s.failed(what+", with their links (Config.Links)", schema.MessageLinks, err)
 	}
@@ -79,10 +79,10 @@ func (s *txSession) insertPlanned(ctx context.Context, h *yekbar.HeldMessage) (f
 	if !s.store.cfg.Links {
 		return schema.HeldMessages, s.exec(ctx, insert, args...)
 	}
-	link := clauses("INSERT INTO "+s.store.table(schema.MessageLinks)+" ("+linkColumns+")", "VALUES ("+marks(linkValues)+")")
+	link := query.Clauses("INSERT INTO "+s.store.sql.Table(schema.MessageLinks)+" ("+linkColumns+")", "VALUES ("+sqltext.Marks(linkValues)+")")
 	values := schema.EffectLink(ctx, h).Values()
 	if s.store.dialect == PostgreSQL { // one statement, and so one round trip
-		return schema.HeldMessages, s.exec(ctx, clauses("WITH link AS (", link, ")", insert), append(values, args...)...)
+		return schema.HeldMessages, s.exec(ctx, query.Clauses("WITH link AS (", link, ")", insert), append(values, args...)...)
 	}
 	if err := s.exec(ctx, insert, args...); err != nil {
 		return schema.HeldMessages, err
@@ -101,7 +101,7 @@ func (r trailReader) Consequences(ctx context.Context, ids []string, limit int) 
 // links reads the links that have the hash of one of ids in a column. They are not sorted,
 // because the database would have to read all of them first.
 func (r trailReader) links(ctx context.Context, column string, ids []string, limit int) (links []trail.Link, err error) {
-	if err := r.s.needVersion(ctx, linksVersion); err != nil {
+	if err := r.s.needVersion(ctx, query.LinksVersion); err != nil {
 		return nil, fmt.Errorf("sqlstore: read the links between messages: %w", err)
 	}
 	if len(ids) == 0 {
@@ -114,15 +114,15 @@ func (r trailReader) links(ctx context.Context, column string, ids []string, lim
 	err = r.read(ctx, "the links between messages", func(rows *sql.Rows) error {
 		var l trail.Link
 		var kind string
-		var at instant
-		err := rows.Scan(&kind, encoded{&l.Name}, encoded{&l.MessageID}, encoded{&l.CauseConsumer}, encoded{&l.CauseID}, &at, &l.Position)
+		var at query.Instant
+		err := rows.Scan(&kind, query.Encoded(&l.Name), query.Encoded(&l.MessageID), query.Encoded(&l.CauseConsumer), query.Encoded(&l.CauseID), &at, &l.Position)
 		l.Effect, l.At = kind == "effect", at.Time
 		links = append(links, l)
 		return err
-	}, clauses(
-		"SELECT kind, name, message_id, cause_consumer, cause_id, "+r.s.dialect.micros("added_at")+", COALESCE(outbox_position, 0)",
-		"FROM "+r.s.table(schema.MessageLinks),
-		"WHERE "+column+" IN ("+marks(len(ids))+")",
+	}, query.Clauses(
+		"SELECT kind, name, message_id, cause_consumer, cause_id, "+r.s.sql.Micros("added_at")+", COALESCE(outbox_position, 0)",
+		"FROM "+r.s.sql.Table(schema.MessageLinks),
+		"WHERE "+column+" IN ("+sqltext.Marks(len(ids))+")",
 		"LIMIT ?",
 	), append(hashes, limit)...)
 	return links, err
@@ -132,25 +132,25 @@ func (r trailReader) WritesLinks() bool { return r.s.cfg.Links }
 
 // PruneLinks looks only at the first links by position, which are the oldest.
 func (r trailReader) PruneLinks(ctx context.Context, limit int) (deleted int, err error) {
-	s, table := r.s, r.s.table(schema.MessageLinks)
+	s, table := r.s, r.s.sql.Table(schema.MessageLinks)
 	var old []int64
-	if err = s.needVersion(ctx, linksVersion); err == nil {
+	if err = s.needVersion(ctx, query.LinksVersion); err == nil {
 		err = s.read(ctx, func(rows *sql.Rows) error {
 			old = append(old, 0)
 			return rows.Scan(&old[len(old)-1])
-		}, clauses(
+		}, query.Clauses(
 			"SELECT position",
 			"FROM (SELECT position, added_at FROM "+table+" ORDER BY position LIMIT ?) l",
-			"WHERE added_at < "+s.dialect.later(),
-		), limit, s.dialect.duration(-trail.KeepLinks))
+			"WHERE added_at < "+s.sql.Later(),
+		), limit, s.sql.Duration(-trail.KeepLinks))
 	}
 	if err == nil && len(old) > 0 {
 		// If another process was faster, this one deletes fewer rows, and so leaves the rest to it.
 		err = s.briefTx(ctx, func(t *transaction) (bool, error) {
-			result, err := t.execResult(clauses(
+			result, err := t.ExecResult(query.Clauses(
 				"DELETE FROM "+table,
-				"WHERE position IN ("+numbers(old)+") AND added_at < "+s.dialect.later(), // SQLite uses positions again
-			), s.dialect.duration(-trail.KeepLinks))
+				"WHERE position IN ("+query.Numbers(old)+") AND added_at < "+s.sql.Later(), // SQLite uses positions again
+			), s.sql.Duration(-trail.KeepLinks))
 			if err != nil {
 				return false, err
 			}
@@ -167,11 +167,11 @@ func (r trailReader) PruneLinks(ctx context.Context, limit int) (deleted int, er
 
 // links checks that transactions can write links, so that none of them fails for that.
 func (c *checker) links(version int) error {
-	if version < linksVersion {
-		c.problems = append(c.problems, fmt.Errorf("sqlstore: Config.Links: %w (they have version %d, and it needs %d)", yekbar.ErrNotMigrated, version, linksVersion))
+	if version < query.LinksVersion {
+		c.problems = append(c.problems, fmt.Errorf("sqlstore: Config.Links: %w (they have version %d, and it needs %d)", yekbar.ErrNotMigrated, version, query.LinksVersion))
 		return nil
 	}
-	table := c.table(schema.MessageLinks)
+	table := c.sql.Table(schema.MessageLinks)
 	switch c.dialect {
 	case PostgreSQL:
 		return c.apply(rule{

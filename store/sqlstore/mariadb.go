@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/dbserver"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // What a message costs on MariaDB, one round trip a line:
@@ -221,9 +221,9 @@ func (c *claimer) insertMariaDB(indices []int) error {
 	rows := make([]string, len(indices))
 	for n, i := range indices {
 		claim := c.claims[i]
-		rows[n] = fmt.Sprintf("(%s, %s, '%s', %s)", hexText(claim.Consumer), hexText(claim.MessageID), c.state, hexLiteral(claim.Fingerprint))
+		rows[n] = fmt.Sprintf("(%s, %s, '%s', %s)", query.HexText(claim.Consumer), query.HexText(claim.MessageID), c.state, query.HexLiteral(claim.Fingerprint))
 	}
-	insert := clauses(
+	insert := query.Clauses(
 		"INSERT INTO "+c.sql.claims+" (consumer_name, message_id, state, fingerprint)",
 		"VALUES "+strings.Join(rows, ", "),
 	)
@@ -244,15 +244,15 @@ func (c *claimer) insertMariaDB(indices []int) error {
 	// SET STATEMENT bounds the wait for this statement alone, in the same round
 	// trip.
 	index := c.index()
-	result, err := c.tx.QueryContext(c.ctx, clauses(
+	result, err := c.tx.QueryContext(c.ctx, query.Clauses(
 		fmt.Sprintf("SET STATEMENT innodb_lock_wait_timeout=%d FOR", wholeSeconds(c.wait)),
 		insert,
-		"RETURNING consumer_name, message_id, "+MariaDB.micros("processed_at"),
+		"RETURNING consumer_name, message_id, "+c.sql.Micros("processed_at"),
 	))
-	return each(result, err, func(rows *sql.Rows) error {
+	return query.Each(result, err, func(rows *sql.Rows) error {
 		var (
 			key [2]string
-			at  instant
+			at  query.Instant
 		)
 		if err := rows.Scan(&key[0], &key[1], &at); err != nil {
 			return err
@@ -268,20 +268,20 @@ func (c *claimer) readOldMariaDB(indices []int) (rest []int, err error) {
 	byConsumer := make(map[string][]string)
 	for _, i := range indices {
 		claim := c.claims[i]
-		byConsumer[claim.Consumer] = append(byConsumer[claim.Consumer], hexText(claim.MessageID))
+		byConsumer[claim.Consumer] = append(byConsumer[claim.Consumer], query.HexText(claim.MessageID))
 	}
 	index, old := c.index(), make(map[int]bool)
 	for consumer, ids := range byConsumer {
-		rows, err := c.tx.QueryContext(c.ctx, clauses(
-			"SELECT p.consumer_name, p.message_id, p.state, p.fingerprint, "+MariaDB.micros("p.processed_at")+", r.result",
+		rows, err := c.tx.QueryContext(c.ctx, query.Clauses(
+			"SELECT p.consumer_name, p.message_id, p.state, p.fingerprint, "+c.sql.Micros("p.processed_at")+", r.result",
 			c.sql.from(),
-			"WHERE p.consumer_name = "+hexText(consumer)+" AND p.message_id IN ("+strings.Join(ids, ", ")+")",
+			"WHERE p.consumer_name = "+query.HexText(consumer)+" AND p.message_id IN ("+strings.Join(ids, ", ")+")",
 		))
-		err = each(rows, err, func(rows *sql.Rows) error {
+		err = query.Each(rows, err, func(rows *sql.Rows) error {
 			var (
 				key [2]string
 				got yekbar.Claimed
-				at  instant
+				at  query.Instant
 			)
 			if err := rows.Scan(&key[0], &key[1], &got.State, &got.Fingerprint, &at, &got.Result); err != nil {
 				return err
@@ -305,10 +305,10 @@ func (c *claimer) readOldMariaDB(indices []int) (rest []int, err error) {
 // readDuplicateMariaDB reads a claim after error 1062. LOCK IN SHARE MODE reads
 // the newest committed row, which the transaction's own snapshot may not have.
 func (c *claimer) readDuplicateMariaDB(claim yekbar.Claim) (yekbar.Claimed, error) {
-	return orClaimGone(scanClaimed(c.tx.QueryRowContext(c.ctx, clauses(
-		"SELECT p.state, p.fingerprint, "+MariaDB.micros("p.processed_at")+", r.result",
+	return orClaimGone(scanClaimed(c.tx.QueryRowContext(c.ctx, query.Clauses(
+		"SELECT p.state, p.fingerprint, "+c.sql.Micros("p.processed_at")+", r.result",
 		c.sql.from(),
-		"WHERE p.consumer_name = "+hexText(claim.Consumer)+" AND p.message_id = "+hexText(claim.MessageID),
+		"WHERE p.consumer_name = "+query.HexText(claim.Consumer)+" AND p.message_id = "+query.HexText(claim.MessageID),
 		"LOCK IN SHARE MODE",
 	))))
 }
@@ -358,18 +358,6 @@ const restoreLockWait = "SESSION innodb_lock_wait_timeout = @yekbar_lock_wait"
 // wholeSeconds rounds up, because MariaDB and MySQL measure the wait for a lock
 // in whole seconds.
 func wholeSeconds(wait time.Duration) int64 { return int64((wait + time.Second - 1) / time.Second) }
-
-// hexLiteral is b as a binary string in SQL. No character set and no SQL mode
-// changes it. A text with literals needs no prepared statement, which saves a
-// round trip.
-func hexLiteral(b []byte) string {
-	if b == nil {
-		return "NULL"
-	}
-	return "X'" + hex.EncodeToString(b) + "'"
-}
-
-func hexText(s string) string { return hexLiteral([]byte(s)) }
 
 // readOnlyQueryMariaDB has a row if the server or the session is read-only. Each server
 // knows only some of these names.

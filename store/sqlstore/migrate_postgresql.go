@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // On PostgreSQL a migration is one transaction, which keeps its locks until COMMIT. That
@@ -108,7 +109,7 @@ func (t *transaction) nextStep(m *migration) (*step, error) {
 		if busy || next == nil {
 			next = &step{}
 		}
-		next.table = t.store.table(table)
+		next.table = t.store.sql.Table(table)
 		return next, err
 	}
 	return nil, nil
@@ -119,11 +120,11 @@ func (t *transaction) stepFor(table, text string) (*step, error) {
 	s := t.store
 	index := addsIndex.FindStringSubmatch(text)
 	if index == nil { // the statement adds all its columns or none
-		found, err := t.queryStrings(clauses(
+		found, err := t.queryStrings(query.Clauses(
 			"SELECT a.attname",
 			"FROM pg_catalog.pg_attribute a",
 			"WHERE a.attrelid = pg_catalog.to_regclass(?) AND a.attname = ?",
-		), s.table(table), addsColumn.FindStringSubmatch(text)[1])
+		), s.sql.Table(table), addsColumn.FindStringSubmatch(text)[1])
 		if err != nil || len(found) > 0 {
 			return nil, err
 		}
@@ -134,22 +135,22 @@ func (t *transaction) stepFor(table, text string) (*step, error) {
 	// that another process has built in the meantime.
 	name, leftover := index[2], index[2]+"_unfinished"
 	var valid, invalid, renamed bool
-	_, err := t.queryOne([]any{&valid, &invalid, &renamed}, clauses(
+	_, err := query.One(t.Query, []any{&valid, &invalid, &renamed}, query.Clauses(
 		"SELECT x.indisvalid IS TRUE, x.indisvalid IS FALSE, pg_catalog.to_regclass(?) IS NOT NULL",
 		"FROM (SELECT 1) one",
 		"LEFT JOIN pg_catalog.pg_index x ON x.indexrelid = pg_catalog.to_regclass(?)",
-	), s.table(leftover), s.table(name))
+	), s.sql.Table(leftover), s.sql.Table(name))
 	switch {
 	case err != nil:
 		return nil, err
 	case renamed:
-		return &step{outside: "DROP INDEX CONCURRENTLY IF EXISTS " + s.table(leftover)}, nil
+		return &step{outside: "DROP INDEX CONCURRENTLY IF EXISTS " + s.sql.Table(leftover)}, nil
 	case invalid:
-		return &step{inside: "ALTER INDEX " + s.table(name) + " RENAME TO " + leftover}, nil
+		return &step{inside: "ALTER INDEX " + s.sql.Table(name) + " RENAME TO " + leftover}, nil
 	case valid:
 		return nil, nil
 	}
-	return t.buildStep(s.table(table), index[1])
+	return t.buildStep(s.sql.Table(table), index[1])
 }
 
 // building reports whether a session builds or drops an index of Yekbar's tables, or
@@ -157,15 +158,15 @@ func (t *transaction) stepFor(table, text string) (*step, error) {
 // count: it makes way.
 func (t *transaction) building() (busy bool, err error) {
 	// Without this, pg_stat_activity would stay as it was at its first use in the transaction.
-	if err := t.exec("SELECT pg_catalog.pg_stat_clear_snapshot()"); err != nil {
+	if err := t.Exec("SELECT pg_catalog.pg_stat_clear_snapshot()"); err != nil {
 		return false, err
 	}
-	_, err = t.queryOne([]any{&busy}, clauses(
+	_, err = query.One(t.Query, []any{&busy}, query.Clauses(
 		"SELECT COUNT(*) > 0",
 		fromSchema,
 		"JOIN pg_catalog.pg_locks l ON l.relation = c.oid AND l.mode = 'ShareUpdateExclusiveLock'",
 		"JOIN pg_catalog.pg_stat_activity a ON a.pid = l.pid AND a.datname = pg_catalog.current_database() AND a.usesysid IS NOT NULL",
-		"WHERE c.relname IN ("+quoted(schema.StoreTables())+")",
+		"WHERE c.relname IN ("+query.Quoted(schema.StoreTables())+")",
 	), t.store.names.SchemaName())
 	return busy, err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // CREATE INDEX CONCURRENTLY waits for all older statements of the database. One of them may
@@ -39,10 +40,10 @@ const (
 // buildStep returns the step that builds an index. index is the text after CREATE INDEX.
 func (t *transaction) buildStep(table, index string) (*step, error) {
 	var size, pid, ms int64
-	if _, err := t.queryOne([]any{&size}, "SELECT COALESCE(pg_catalog.pg_relation_size(pg_catalog.to_regclass(?)), 0)", table); err != nil {
+	if _, err := query.One(t.Query, []any{&size}, "SELECT COALESCE(pg_catalog.pg_relation_size(pg_catalog.to_regclass(?)), 0)", table); err != nil {
 		return nil, err
 	}
-	found, err := t.queryOne([]any{&pid, &ms}, clauses(
+	found, err := query.One(t.Query, []any{&pid, &ms}, query.Clauses(
 		"SELECT w.pid, w.waited",
 		"FROM "+waiters,
 		"WHERE w.key NOT IN (?, pg_catalog.hashtextextended(?::pg_catalog.text, 0))", // these two are free during a build
@@ -94,7 +95,7 @@ func (p *step) cancelIfStuck(ctx context.Context, s *Store) (cancelled bool) {
 	defer giveBack(conn)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout) // the build may end before this answer comes
 	defer cancel()
-	err = conn.QueryRowContext(ctx, clauses(
+	err = conn.QueryRowContext(ctx, query.Clauses(
 		"SELECT pg_catalog.pg_cancel_backend(b.pid)",
 		"FROM pg_catalog.pg_stat_activity b",
 		"JOIN "+waiters+" ON w.pid = ANY (pg_catalog.pg_blocking_pids(b.pid))",

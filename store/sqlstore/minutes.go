@@ -9,14 +9,14 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/minutes"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 var _ yekbar.MinuteStore = (*Store)(nil)
 
 const (
-	// minutesVersion is the version of the tables that has worker_minutes.
-	minutesVersion = 5
 	// asideTimeout is how long a statement about minutes may keep a connection from the
 	// messages, for example while the table is locked.
 	asideTimeout = 2 * time.Second
@@ -30,18 +30,18 @@ const (
 
 // MinuteClock implements yekbar.MinuteStore.
 func (s *Store) MinuteClock(ctx context.Context) (time.Time, error) {
-	var now instant
-	err := s.readMinutes(ctx, func(rows *sql.Rows) error { return rows.Scan(&now) }, "SELECT "+s.dialect.micros(s.dialect.now()))
+	var now query.Instant
+	err := s.readMinutes(ctx, func(rows *sql.Rows) error { return rows.Scan(&now) }, "SELECT "+s.sql.Micros(s.sql.Now()))
 	return now.Time, err
 }
 
 // SaveMinutes implements yekbar.MinuteStore. Workers never write the same row, so the nodes
 // of a Galera cluster have no conflict.
 func (s *Store) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) error {
-	if err := s.needVersion(ctx, minutesVersion); err != nil || len(rows) == 0 {
+	if err := s.needVersion(ctx, query.MinutesVersion); err != nil || len(rows) == 0 {
 		return err
 	}
-	warns, err := s.hasVersion(ctx, settingsVersion)
+	warns, err := s.hasVersion(ctx, query.SettingsVersion)
 	if err != nil {
 		return err
 	}
@@ -51,32 +51,32 @@ func (s *Store) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) err
 	}
 	var args []any
 	for _, r := range rows {
-		args = append(args, widthValue(r.Width), s.timeValue(r.Minute), r.Consumer, r.Worker)
+		args = append(args, widthValue(r.Width), s.sql.TimeValue(r.Minute), r.Consumer, r.Worker)
 		if warns {
 			args = append(args, encodeWarnings(r.Warnings), schema.EncodeText(r.Setup))
 		}
 		args = append(args,
 			r.Kind, schema.EncodeText(r.Release), schema.EncodeText(r.Host), r.State, schema.EncodeErrors(r.Problems), schema.EncodeErrors(r.Topics),
 			r.Applied, r.Duplicates, r.Failed, r.Died, sql.NullInt64{Int64: r.Lag.Milliseconds(), Valid: r.HasLag}, r.MaxLag.Milliseconds(),
-			s.timeValue(r.StartedAt), s.timeValue(r.StateAt), s.timeValue(r.SeenAt))
+			s.sql.TimeValue(r.StartedAt), s.sql.TimeValue(r.StateAt), s.sql.TimeValue(r.SeenAt))
 	}
-	d, table := s.dialect, s.table(schema.WorkerMinutes)
+	d, table := s.sql, s.sql.Table(schema.WorkerMinutes)
 	var set []string
 	for column := range strings.SplitSeq(values, ", ") {
-		value := d.newValue(column)
-		if d == MariaDB {
+		value := d.NewValue(column)
+		if d.Kind == schema.MariaDB {
 			value = "IF(VALUES(seen_at) >= seen_at, " + value + ", " + column + ")"
 		}
 		set = append(set, column+" = "+value)
 	}
 	as, notOlder := " AS m", "WHERE excluded.seen_at >= m.seen_at"
-	if d == MariaDB {
+	if d.Kind == schema.MariaDB {
 		as, notOlder = "", ""
 	}
-	err = s.aside(ctx, nil, clauses(
+	err = s.aside(ctx, nil, query.Clauses(
 		"INSERT INTO "+table+as+" ("+minuteKey+", "+values+")",
-		"VALUES "+strings.TrimSuffix(strings.Repeat("("+marks(len(args)/len(rows))+"), ", len(rows)), ", "),
-		d.onConflict(minuteKey)+strings.Join(set, ", "),
+		"VALUES "+strings.TrimSuffix(strings.Repeat("("+sqltext.Marks(len(args)/len(rows))+"), ", len(rows)), ", "),
+		d.OnConflict(minuteKey)+strings.Join(set, ", "),
 		notOlder,
 	), args...)
 	if err != nil {
@@ -88,20 +88,20 @@ func (s *Store) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) err
 // PruneMinutes implements yekbar.MinuteStore. It deletes the oldest half hour, a range of
 // the primary key. If no row is old enough, it locks and writes nothing.
 func (s *Store) PruneMinutes(ctx context.Context, before time.Time) (more bool, err error) {
-	if err := s.needVersion(ctx, minutesVersion); err != nil {
+	if err := s.needVersion(ctx, query.MinutesVersion); err != nil {
 		return false, err
 	}
-	table := s.table(schema.WorkerMinutes)
+	table := s.sql.Table(schema.WorkerMinutes)
 	for _, width := range []time.Duration{minutes.Narrow, minutes.Wide} {
-		var oldest instant
+		var oldest query.Instant
 		err := s.aside(ctx, func(rows *sql.Rows) error { return rows.Scan(&oldest) },
-			clauses("SELECT "+s.dialect.micros("MIN(minute)"), "FROM "+table, "WHERE width = ?"), widthValue(width))
+			query.Clauses("SELECT "+s.sql.Micros("MIN(minute)"), "FROM "+table, "WHERE width = ?"), widthValue(width))
 		if err == nil && !oldest.IsZero() && oldest.Before(before) {
 			until := before
 			if end := oldest.Add(prunedAtOnce); end.Before(before) {
 				until, more = end, true
 			}
-			err = s.aside(ctx, nil, clauses("DELETE FROM "+table, "WHERE width = ? AND minute < ?"), widthValue(width), s.timeValue(until))
+			err = s.aside(ctx, nil, query.Clauses("DELETE FROM "+table, "WHERE width = ? AND minute < ?"), widthValue(width), s.sql.TimeValue(until))
 		}
 		if err != nil {
 			return false, fmt.Errorf("sqlstore: delete old figures of workers: %w", err)
@@ -114,7 +114,7 @@ func (s *Store) PruneMinutes(ctx context.Context, before time.Time) (more bool, 
 // sends no BEGIN, so a lost connection leaves no lock behind. row is nil for a write.
 func (s *Store) aside(ctx context.Context, row func(*sql.Rows) error, text string, args ...any) error {
 	if s.dialect == SQLite && row == nil { // it must wait for its turn as the writer
-		return s.ownTx(ctx, func(t *transaction) (commit bool, err error) { return true, t.exec(text, args...) })
+		return s.ownTx(ctx, func(t *transaction) (commit bool, err error) { return true, t.Exec(text, args...) })
 	}
 	conn, err := s.connect(ctx)
 	if err != nil {
@@ -129,10 +129,10 @@ func (s *Store) aside(ctx context.Context, row func(*sql.Rows) error, text strin
 		}
 	}
 	if row == nil {
-		_, err = conn.ExecContext(ctx, s.rebind(text), args...)
+		_, err = conn.ExecContext(ctx, s.sql.Rebind(text), args...)
 	} else {
-		rows, e := conn.QueryContext(ctx, s.rebind(text), args...)
-		err = each(rows, e, row)
+		rows, e := conn.QueryContext(ctx, s.sql.Rebind(text), args...)
+		err = query.Each(rows, e, row)
 	}
 	if err != nil {
 		return transientIfLocked(with(contextErr(ctx), s.ownError(nil, s.tableIn(text), s.noteLoss(conn, err))))
@@ -147,26 +147,26 @@ func (s *Store) Minutes(ctx context.Context, width time.Duration, from time.Time
 
 // LastMinutes implements yekbar.MinuteStore.
 func (s *Store) LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
-	return s.wholeMinutes(ctx, width, from, clauses(
+	return s.wholeMinutes(ctx, width, from, query.Clauses(
 		"(",
 		"  SELECT consumer_name, worker, MAX(minute) AS minute",
-		"  FROM "+s.table(schema.WorkerMinutes),
+		"  FROM "+s.sql.Table(schema.WorkerMinutes),
 		"  WHERE width = ? AND minute >= ?",
 		"  GROUP BY consumer_name, worker",
 		") k",
-	), widthValue(width), s.timeValue(from))
+	), widthValue(width), s.sql.TimeValue(from))
 }
 
 // wholeMinutes reads rows with all their columns. If keys is not "", it reads only the rows
 // that this subquery names.
 func (s *Store) wholeMinutes(ctx context.Context, width time.Duration, from time.Time, keys string, args ...any) (all []yekbar.WorkerMinute, err error) {
-	d, tables, matches := s.dialect, s.table(schema.WorkerMinutes)+" m", ""
+	d, tables, matches := s.sql, s.sql.Table(schema.WorkerMinutes)+" m", ""
 	if keys != "" {
 		// CROSS JOIN makes SQLite look up each key, instead of reading all rows again.
 		tables, matches = keys+" CROSS JOIN "+tables, "AND m.minute = k.minute AND m.consumer_name = k.consumer_name AND m.worker = k.worker"
 	}
 	warnings := "'[]', ''"
-	if warns, err := s.hasVersion(ctx, settingsVersion); err != nil {
+	if warns, err := s.hasVersion(ctx, query.SettingsVersion); err != nil {
 		return nil, fmt.Errorf("sqlstore: read the figures of the workers: %w", err)
 	} else if warns {
 		warnings = "COALESCE(m.warnings, '[]'), COALESCE(m.setup, '')"
@@ -174,11 +174,11 @@ func (s *Store) wholeMinutes(ctx context.Context, width time.Duration, from time
 	err = s.readMinutes(ctx, func(rows *sql.Rows) error {
 		var texts []string
 		r := yekbar.WorkerMinute{Width: width}
-		var minute, started, state, seen instant
+		var minute, started, state, seen query.Instant
 		var lag sql.NullInt64
 		var maxLag int64
-		err := rows.Scan(&minute, &r.Consumer, &r.Worker, &r.Kind, encoded{&r.Release}, encoded{&r.Host}, &r.State,
-			encodedList{&r.Problems}, encodedList{&r.Topics}, &r.Applied, &r.Duplicates, &r.Failed, &r.Died, &lag, &maxLag, &started, &state, &seen, encodedList{&texts}, encoded{&r.Setup})
+		err := rows.Scan(&minute, &r.Consumer, &r.Worker, &r.Kind, query.Encoded(&r.Release), query.Encoded(&r.Host), &r.State,
+			encodedList{&r.Problems}, encodedList{&r.Topics}, &r.Applied, &r.Duplicates, &r.Failed, &r.Died, &lag, &maxLag, &started, &state, &seen, encodedList{&texts}, query.Encoded(&r.Setup))
 		for ; len(texts) >= 2; texts = texts[2:] {
 			r.Warnings = append(r.Warnings, yekbar.Warning{Text: texts[0], Mend: texts[1]})
 		}
@@ -186,15 +186,15 @@ func (s *Store) wholeMinutes(ctx context.Context, width time.Duration, from time
 		r.Lag, r.HasLag, r.MaxLag = time.Duration(lag.Int64)*time.Millisecond, lag.Valid, time.Duration(maxLag)*time.Millisecond
 		all = append(all, r)
 		return err
-	}, clauses(
-		"SELECT "+d.micros("m.minute")+", "+presentName+", m.worker, m.kind, m.release_name, m.host, m.state,",
+	}, query.Clauses(
+		"SELECT "+d.Micros("m.minute")+", "+presentName+", m.worker, m.kind, m.release_name, m.host, m.state,",
 		"  m.problems, m.topics, m.applied, m.duplicates, m.failed, m.died, m.lag_ms, m.max_lag_ms,",
-		"  "+d.micros("m.started_at")+", "+d.micros("m.state_at")+", "+d.micros("m.seen_at")+", "+warnings,
+		"  "+d.Micros("m.started_at")+", "+d.Micros("m.state_at")+", "+d.Micros("m.seen_at")+", "+warnings,
 		"FROM "+tables,
 		s.joinConsumers(),
 		"WHERE m.width = ? AND m.minute >= ?",
 		matches,
-	), append(args, widthValue(width), s.timeValue(from))...)
+	), append(args, widthValue(width), s.sql.TimeValue(from))...)
 	return all, err
 }
 
@@ -203,23 +203,23 @@ func (s *Store) wholeMinutes(ctx context.Context, width time.Duration, from time
 func (s *Store) SumMinutes(ctx context.Context, width time.Duration, from time.Time) (sums []yekbar.WorkerMinute, err error) {
 	err = s.readMinutes(ctx, func(rows *sql.Rows) error {
 		var r yekbar.WorkerMinute
-		var minute instant
+		var minute query.Instant
 		var maxLag int64
 		err := rows.Scan(&minute, &r.Consumer, &r.Applied, &r.Duplicates, &r.Failed, &r.Died, &maxLag)
 		r.Minute, r.MaxLag = minute.Time, time.Duration(maxLag)*time.Millisecond
 		sums = append(sums, r)
 		return err
-	}, clauses(
-		"SELECT "+s.dialect.micros("m.minute")+", "+presentName+", m.applied, m.duplicates, m.failed, m.died, m.max_lag_ms",
+	}, query.Clauses(
+		"SELECT "+s.sql.Micros("m.minute")+", "+presentName+", m.applied, m.duplicates, m.failed, m.died, m.max_lag_ms",
 		"FROM (",
 		"  SELECT minute, consumer_name, SUM(applied) AS applied, SUM(duplicates) AS duplicates,",
 		"    SUM(failed) AS failed, SUM(died) AS died, MAX(max_lag_ms) AS max_lag_ms",
-		"  FROM "+s.table(schema.WorkerMinutes),
+		"  FROM "+s.sql.Table(schema.WorkerMinutes),
 		"  WHERE width = ? AND minute >= ?",
 		"  GROUP BY minute, consumer_name",
 		") m",
 		s.joinConsumers(),
-	), widthValue(width), s.timeValue(from))
+	), widthValue(width), s.sql.TimeValue(from))
 	return sums, err
 }
 
@@ -227,11 +227,11 @@ func (s *Store) SumMinutes(ctx context.Context, width time.Duration, from time.T
 const presentName = "COALESCE(c.renamed_to, m.consumer_name)"
 
 func (s *Store) joinConsumers() string {
-	return "LEFT JOIN " + s.table(schema.Consumers) + " c ON c.consumer_name = m.consumer_name"
+	return "LEFT JOIN " + s.sql.Table(schema.Consumers) + " c ON c.consumer_name = m.consumer_name"
 }
 
 func (s *Store) readMinutes(ctx context.Context, row func(*sql.Rows) error, text string, args ...any) error {
-	err := s.needVersion(ctx, minutesVersion)
+	err := s.needVersion(ctx, query.MinutesVersion)
 	if err == nil {
 		err = s.read(ctx, row, text, args...)
 	}

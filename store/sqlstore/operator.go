@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/store/internal/replays"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // act runs an operator's change, and writes it to the audit log, in one
@@ -62,7 +63,7 @@ func (s *Store) actOnHeld(ctx context.Context, e yekbar.AuditEntry, states []yek
 // lockHeld reads a held message and keeps others from changing it until the
 // transaction ends. It returns nil if there is none.
 func (t *transaction) lockHeld(consumer, messageID string) (h *yekbar.HeldMessage, err error) {
-	err = t.query(func(rows *sql.Rows) (err error) {
+	err = t.Query(func(rows *sql.Rows) (err error) {
 		h, err = scanHeld(rows)
 		return err
 	}, t.store.lockHeldSQL(), consumer, messageID)
@@ -70,33 +71,33 @@ func (t *transaction) lockHeld(consumer, messageID string) (h *yekbar.HeldMessag
 }
 
 func (s *Store) lockHeldSQL() string {
-	return clauses("SELECT "+s.dialect.heldColumns(), "FROM "+s.sql.held+" h", ofMessage, s.dialect.forUpdate())
+	return query.Clauses("SELECT "+s.sql.heldColumns(), "FROM "+s.sql.held+" h", query.OfMessage, s.sql.ForUpdate())
 }
 
 // tryAgain parks a held message, due now, and forgets its attempts and errors. It ends a
 // worker's lease of it. set has more columns to change, each after a comma.
 func (t *transaction) tryAgain(e *yekbar.AuditEntry, set string, args ...any) error {
-	return errors.Join(t.exec(clauses(
+	return errors.Join(t.Exec(query.Clauses(
 		"UPDATE "+t.store.sql.held,
-		"SET state = 'parked', reason = ?, attempts = 0, errors = ?, owner = NULL, due_at = "+t.store.dialect.now()+set,
-		ofMessage,
+		"SET state = 'parked', reason = ?, attempts = 0, errors = ?, owner = NULL, due_at = "+t.store.sql.Now()+set,
+		query.OfMessage,
 	), slices.Concat([]any{yekbar.ReasonReplayed, schema.EncodeErrors(nil)}, args, []any{e.Consumer, e.MessageID})...), t.setState(e, yekbar.StateParked))
 }
 
 // makeDue makes parked messages due now. It ends workers' leases of them, but keeps the
 // mark of a bulk replay, which can then still be stopped.
 func (t *transaction) makeDue(positions []int64) error {
-	at, args := in(t.store.dialect, "position", positions)
-	return t.exec(clauses(
+	at, args := t.store.sql.In("position", positions)
+	return t.Exec(query.Clauses(
 		"UPDATE "+t.store.sql.held,
-		t.store.dialect.byPlace(),
-		"SET due_at = "+t.store.dialect.now()+", owner = CASE WHEN owner LIKE '"+replays.Mark("%")+"' THEN owner END",
+		t.store.sql.ByPlace(),
+		"SET due_at = "+t.store.sql.Now()+", owner = CASE WHEN owner LIKE '"+replays.Mark("%")+"' THEN owner END",
 		"WHERE "+at,
 	), args...)
 }
 
 func (t *transaction) setState(e *yekbar.AuditEntry, state yekbar.State) error {
-	return t.exec(clauses("UPDATE "+t.store.sql.claims, "SET state = ?", ofMessage), string(state), e.Consumer, e.MessageID)
+	return t.Exec(query.Clauses("UPDATE "+t.store.sql.claims, "SET state = ?", query.OfMessage), string(state), e.Consumer, e.MessageID)
 }
 
 // Replay implements yekbar.OperatorStore.
@@ -155,8 +156,8 @@ func (s *Store) SetPaused(ctx context.Context, consumer string, paused bool, by 
 // Paused implements yekbar.OperatorStore.
 func (s *Store) Paused(ctx context.Context, consumer string) (by yekbar.Actor, paused bool, err error) {
 	err = s.read(ctx, func(rows *sql.Rows) error {
-		return rows.Scan(&paused, encoded{&by.Name}, encoded{&by.Reason})
-	}, clauses("SELECT paused, paused_by, paused_reason", "FROM "+s.table(schema.Consumers), ofConsumer), consumer)
+		return rows.Scan(&paused, query.Encoded(&by.Name), query.Encoded(&by.Reason))
+	}, query.Clauses("SELECT paused, paused_by, paused_reason", "FROM "+s.sql.Table(schema.Consumers), query.OfConsumer), consumer)
 	if err != nil {
 		return yekbar.Actor{}, false, fmt.Errorf("sqlstore: read whether consumer %q is paused: %w", consumer, err)
 	}

@@ -12,7 +12,9 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/internal/sqlsize"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 var _ yekbar.BulkStore = (*Store)(nil)
@@ -26,7 +28,7 @@ const (
 )
 
 // changeMany runs a change of a yekbar.BulkStore. change gets the messages whose claims it
-// could lock without waiting. On tables before historyVersion it leaves out all messages.
+// could lock without waiting. On tables before query.HistoryVersion it leaves out all messages.
 func (s *Store) changeMany(ctx context.Context, e yekbar.AuditEntry, ids []string, change func(t *transaction, locked []string) ([]*yekbar.HeldMessage, error)) ([]string, error) {
 	if err := e.By.Validate(); err != nil {
 		return nil, err
@@ -35,7 +37,7 @@ func (s *Store) changeMany(ctx context.Context, e yekbar.AuditEntry, ids []strin
 	history, err := s.keepsHistory(ctx)
 	if history {
 		err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
-			locked, err := t.lockRows(s.sql.claims, e.Consumer, ids, s.dialect.skipLocked())
+			locked, err := t.lockRows(s.sql.claims, e.Consumer, ids, s.sql.SkipLocked())
 			if len(locked) > 0 && err == nil {
 				changed, err = change(t, locked)
 			}
@@ -52,7 +54,7 @@ func (s *Store) changeMany(ctx context.Context, e yekbar.AuditEntry, ids []strin
 func (s *Store) MakeDueMany(ctx context.Context, consumer string, messages map[string]yekbar.Version, by yekbar.Actor) ([]string, error) {
 	e := yekbar.AuditEntry{Action: "due", Consumer: consumer, By: by}
 	return s.changeMany(ctx, e, slices.Sorted(maps.Keys(messages)), func(t *transaction, ids []string) ([]*yekbar.HeldMessage, error) {
-		hs, err := t.readHoldsOf(consumer, ids, s.dialect.forUpdate(), func(h *yekbar.HeldMessage) bool {
+		hs, err := t.readHoldsOf(consumer, ids, s.sql.ForUpdate(), func(h *yekbar.HeldMessage) bool {
 			return h.State == yekbar.StateParked && messages[h.MessageID] == h.HoldVersion()
 		})
 		if err != nil || len(hs) == 0 {
@@ -67,22 +69,22 @@ func (s *Store) MakeDueMany(ctx context.Context, consumer string, messages map[s
 
 // DiscardMany implements yekbar.BulkStore.
 func (s *Store) DiscardMany(ctx context.Context, consumer string, messages map[string]yekbar.Version, by yekbar.Actor) ([]string, error) {
-	e, d := yekbar.AuditEntry{Action: "discard", Consumer: consumer, By: by}, s.dialect
+	e, d := yekbar.AuditEntry{Action: "discard", Consumer: consumer, By: by}, s.sql
 	return s.changeMany(ctx, e, slices.Sorted(maps.Keys(messages)), func(t *transaction, ids []string) (hs []*yekbar.HeldMessage, err error) {
-		among, args := d.among(ids)
-		err = t.query(func(rows *sql.Rows) error {
+		among, args := d.Among(ids)
+		err = t.Query(func(rows *sql.Rows) error {
 			h, err := scanHeld(rows)
 			if err == nil && messages[h.MessageID] == h.HoldVersion() {
 				hs = append(hs, h)
 			}
 			return err
-		}, clauses(
+		}, query.Clauses(
 			"SELECT "+d.heldColumns(),
 			"FROM "+s.sql.held+" h",
-			d.byID(),
-			ofConsumer+" AND "+among,
-			"  AND COALESCE("+d.size("h.payload")+", 0) + COALESCE("+d.size("h.raw")+", 0) <= "+strconv.Itoa(smallMessage),
-			d.forUpdate(),
+			d.ByID(),
+			query.OfConsumer+" AND "+among,
+			"  AND COALESCE("+d.Size("h.payload")+", 0) + COALESCE("+d.Size("h.raw")+", 0) <= "+strconv.Itoa(smallMessage),
+			d.ForUpdate(),
 		), append([]any{consumer}, args...)...)
 		if err != nil || len(hs) == 0 {
 			return nil, err
@@ -97,7 +99,7 @@ func (s *Store) DiscardMany(ctx context.Context, consumer string, messages map[s
 			e.MessageID = h.MessageID
 			entries = append(entries, s.auditRow(&e, true))
 		}
-		if err := t.insertAll(s.table(schema.AuditLog), entries); err != nil {
+		if err := t.insertAll(s.sql.Table(schema.AuditLog), entries); err != nil {
 			return nil, err
 		}
 		if err := t.deleteMessages(consumer, idsOf(hs), schema.HeldMessages); err != nil {
@@ -130,7 +132,7 @@ func (s *Store) RestoreMany(ctx context.Context, consumer string, messageIDs []s
 		rows := make([]newRow, len(hs))
 		for i, h := range hs {
 			rows[i] = s.heldRow(h, &h.Position)
-			rows[i].set("held_at", "?", s.timeValue(h.At))
+			rows[i].set("held_at", "?", s.sql.TimeValue(h.At))
 		}
 		if err := t.insertAll(s.sql.held, rows); err != nil {
 			return nil, err
@@ -145,13 +147,13 @@ func (t *transaction) copiesOf(consumer string, ids []string) (hs []*yekbar.Held
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	names, err := t.store.namesOf(t.query, consumer)
+	names, err := t.store.sql.NamesOf(t.Query, consumer)
 	if err != nil {
 		return nil, err
 	}
-	d, newest, copies := t.store.dialect, map[string]int64{}, map[string][]byte{}
-	among, args := d.among(ids)
-	err = t.query(func(rows *sql.Rows) error {
+	d, newest, copies := t.store.sql, map[string]int64{}, map[string][]byte{}
+	among, args := d.Among(ids)
+	err = t.Query(func(rows *sql.Rows) error {
 		var entry int64
 		var id string
 		var detail []byte
@@ -160,10 +162,10 @@ func (t *transaction) copiesOf(consumer string, ids []string) (hs []*yekbar.Held
 			newest[id], copies[id] = entry, detail
 		}
 		return err
-	}, clauses(
-		"SELECT id, message_id, CASE WHEN "+d.size("detail")+" <= "+strconv.Itoa(smallMessage)+" THEN detail END",
-		"FROM "+t.store.table(schema.AuditLog),
-		"WHERE consumer_name IN ("+marks(len(names))+") AND "+among+" AND "+hasCopy,
+	}, query.Clauses(
+		"SELECT id, message_id, CASE WHEN "+d.Size("detail")+" <= "+strconv.Itoa(smallMessage)+" THEN detail END",
+		"FROM "+t.store.sql.Table(schema.AuditLog),
+		"WHERE consumer_name IN ("+sqltext.Marks(len(names))+") AND "+among+" AND "+hasCopy,
 	), append(names, args...)...)
 	for id, detail := range copies {
 		if h, err := heldcopy.Decode(detail); err == nil && h.State == yekbar.StateDead {
@@ -177,13 +179,13 @@ func (t *transaction) copiesOf(consumer string, ids []string) (hs []*yekbar.Held
 // withFreePositions leaves out the messages whose positions others have: see holdAgain.
 func (t *transaction) withFreePositions(hs []*yekbar.HeldMessage) ([]*yekbar.HeldMessage, error) {
 	taken := map[int64]bool{}
-	at, args := in(t.store.dialect, "position", positionsOf(hs))
-	err := t.query(func(rows *sql.Rows) error {
+	at, args := t.store.sql.In("position", positionsOf(hs))
+	err := t.Query(func(rows *sql.Rows) error {
 		var position int64
 		err := rows.Scan(&position)
 		taken[position] = true
 		return err
-	}, clauses("SELECT position", "FROM "+t.store.sql.held, "WHERE "+at), args...)
+	}, query.Clauses("SELECT position", "FROM "+t.store.sql.held, "WHERE "+at), args...)
 	return slices.DeleteFunc(hs, func(h *yekbar.HeldMessage) bool {
 		again := taken[h.Position]
 		taken[h.Position] = true
@@ -204,7 +206,7 @@ func (r *newRow) set(column, value string, args ...any) {
 // insert returns the statement that inserts n rows with the same columns and values as r.
 func (r *newRow) insert(table string, n int) string {
 	values := slices.Repeat([]string{"(" + strings.Join(r.values, ", ") + ")"}, n)
-	return clauses("INSERT INTO "+table+" ("+strings.Join(r.columns, ", ")+")", "VALUES "+strings.Join(values, ", "))
+	return query.Clauses("INSERT INTO "+table+" ("+strings.Join(r.columns, ", ")+")", "VALUES "+strings.Join(values, ", "))
 }
 
 // insertAll inserts rows with few statements. Rows with the same columns keep their order.
@@ -216,7 +218,7 @@ func (t *transaction) insertAll(table string, rows []newRow) error {
 	}
 	for _, text := range slices.Sorted(maps.Keys(alike)) {
 		for _, c := range sqlsize.Chunks(alike[text], rowsPerInsert, func(r newRow) []any { return r.args }) {
-			if err := t.exec(c.Rows[0].insert(table, len(c.Rows)), c.Args...); err != nil {
+			if err := t.Exec(c.Rows[0].insert(table, len(c.Rows)), c.Args...); err != nil {
 				return err
 			}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/sqlconn"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // An orphan is a server process whose connection was lost before the transaction
@@ -92,7 +93,7 @@ func (s *Store) endOrphans(t *transaction) {
 }
 
 func (t *transaction) endOrphanPostgreSQL(ctx context.Context, o orphan) error {
-	_, err := t.conn.ExecContext(ctx, clauses(
+	_, err := t.conn.ExecContext(ctx, query.Clauses(
 		"SELECT pg_catalog.pg_terminate_backend(pid)",
 		"FROM pg_catalog.pg_stat_activity",
 		"WHERE backend_xid = '"+o.xid+"'::pg_catalog.xid8::pg_catalog.xid AND pid <> pg_catalog.pg_backend_pid()",

@@ -11,8 +11,10 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlsize"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 var (
@@ -46,7 +48,7 @@ func (s *txSession) Installation(ctx context.Context) (string, error) {
 	}
 	defer s.ownRole(ctx)()
 	var id string
-	err := s.tx.QueryRowContext(private(ctx), "SELECT id FROM "+s.store.table(schema.Installation)).Scan(&id)
+	err := s.tx.QueryRowContext(private(ctx), "SELECT id FROM "+s.store.sql.Table(schema.Installation)).Scan(&id)
 	if err != nil {
 		return "", s.failed("the installation's ID is not read", schema.Installation, err)
 	}
@@ -98,27 +100,27 @@ func (s *Store) outboxInsert(a outbox.Addition) (text func(n int) string, argsOf
 	state, due, when := "'waiting'", "NULL", []any(nil)
 	switch {
 	case a.After > 0:
-		state, due, when = "'scheduled'", s.dialect.later(), []any{s.dialect.duration(a.After)}
+		state, due, when = "'scheduled'", s.sql.Later(), []any{s.sql.Duration(a.After)}
 	case !a.NotBefore.IsZero():
 		at := "?"
 		if s.dialect == PostgreSQL {
 			at = "?::pg_catalog.timestamptz"
 		}
-		state, due = "CASE WHEN "+at+" > "+s.dialect.now()+" THEN 'scheduled' ELSE 'waiting' END", at
-		when = []any{s.timeValue(a.NotBefore), s.timeValue(a.NotBefore)}
+		state, due = "CASE WHEN "+at+" > "+s.sql.Now()+" THEN 'scheduled' ELSE 'waiting' END", at
+		when = []any{s.sql.TimeValue(a.NotBefore), s.sql.TimeValue(a.NotBefore)}
 	}
 	text = func(n int) string {
-		row := "(" + state + ", " + due + ", " + marks(len(outboxAdded)) + "), "
+		row := "(" + state + ", " + due + ", " + sqltext.Marks(len(outboxAdded)) + "), "
 		rows := strings.TrimSuffix(strings.Repeat(row, n), ", ")
-		return "INSERT INTO " + s.table(schema.OutboxMessages) + " (state, due_at, " + strings.Join(outboxAdded, ", ") + ") VALUES " + rows
+		return "INSERT INTO " + s.sql.Table(schema.OutboxMessages) + " (state, due_at, " + strings.Join(outboxAdded, ", ") + ") VALUES " + rows
 	}
 	return text, func(m *yekbar.Message) []any {
 		args := append(make([]any, 0, len(when)+len(outboxAdded)), when...)
-		args = append(args, outbox.LaneOf(m), bytesOrNull(schema.HashKeyOrNil(m.OrderingKey)))
+		args = append(args, outbox.LaneOf(m), query.BytesOrNull(schema.HashKeyOrNil(m.OrderingKey)))
 		for _, v := range []string{m.Topic, m.OrderingKey, m.ID, m.Source, m.Type, m.Subject} {
 			args = append(args, schema.EncodeText(v))
 		}
-		return append(args, schema.EncodeTime(m.Time), schema.EncodeHeader(m.Header), bytesOrNull(m.Payload))
+		return append(args, schema.EncodeTime(m.Time), schema.EncodeHeader(m.Header), query.BytesOrNull(m.Payload))
 	}
 }
 
@@ -152,8 +154,8 @@ func (s *txSession) lockKeys(ctx context.Context, ms []*yekbar.Message) error {
 			slots[i] = int64(uint64(k) % lockSlots)
 		}
 		slices.Sort(slots)
-		list := numbers(slices.Compact(slots))
-		if err := s.drain(ctx, "SELECT slot FROM "+s.store.table(schema.OutboxLocks)+" WHERE slot IN ("+list+") ORDER BY slot FOR UPDATE"); err != nil {
+		list := query.Numbers(slices.Compact(slots))
+		if err := s.drain(ctx, "SELECT slot FROM "+s.store.sql.Table(schema.OutboxLocks)+" WHERE slot IN ("+list+") ORDER BY slot FOR UPDATE"); err != nil {
 			return err
 		}
 		return s.writeSlots(ctx, list)
@@ -163,7 +165,7 @@ func (s *txSession) lockKeys(ctx context.Context, ms []*yekbar.Message) error {
 
 func (s *txSession) drain(ctx context.Context, text string, args ...any) error {
 	rows, err := s.tx.QueryContext(private(ctx), text, args...)
-	return each(rows, err, func(*sql.Rows) error { return nil })
+	return query.Each(rows, err, func(*sql.Rows) error { return nil })
 }
 
 // own runs fn in a transaction. what describes it in errors.
@@ -179,8 +181,8 @@ func (q outboxQueue) own(ctx context.Context, what string, fn func(*transaction)
 }
 
 // outboxColumns returns the columns of table m that scanOutbox scans.
-func (d Dialect) outboxColumns() string {
-	return outboxHeadColumns + ", m.headers, " + d.bytes("m.payload")
+func (d statements) outboxColumns() string {
+	return outboxHeadColumns + ", m.headers, " + d.Bytes("m.payload")
 }
 
 const outboxHeadColumns = "m.position, m.lane, m.attempts, m.topic, m.ordering_key, m.event_id, m.event_source, m.event_type, m.event_subject, m.event_time"
@@ -194,7 +196,7 @@ func scanOutbox(row *outbox.Row, more ...any) func(*sql.Rows) error {
 	)
 	m := &row.Message
 	dest := append([]any{
-		&row.Position, (*integer)(&row.Lane.Number), (*integer)(&row.Attempts), &m.Topic, &m.OrderingKey,
+		&row.Position, (*query.Integer)(&row.Lane.Number), (*query.Integer)(&row.Attempts), &m.Topic, &m.OrderingKey,
 		&m.ID, &m.Source, &m.Type, &m.Subject, &event, &header, &m.Payload,
 	}, more...)
 	return func(rows *sql.Rows) error {
@@ -204,19 +206,4 @@ func scanOutbox(row *outbox.Row, more ...any) func(*sql.Rows) error {
 		row.Unreadable = schema.DecodeMessage(m, event, header)
 		return nil
 	}
-}
-
-// An integer scans an int. database/sql would format the number, and parse it again.
-type integer int
-
-// Scan implements sql.Scanner. NULL is 0.
-func (i *integer) Scan(v any) error {
-	if n, ok := v.(int64); ok {
-		*i = integer(n)
-		return nil
-	}
-	var n sql.NullInt64
-	err := n.Scan(v)
-	*i = integer(n.Int64)
-	return err
 }

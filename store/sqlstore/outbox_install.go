@@ -41,7 +41,7 @@ func (s *Store) installOutboxSQL(ctx context.Context) error {
 	if s.dialect != MariaDB {
 		return s.briefTx(ctx, func(t *transaction) (bool, error) {
 			for _, text := range statements {
-				if err := t.exec(text); err != nil {
+				if err := t.Exec(text); err != nil {
 					return false, err
 				}
 			}

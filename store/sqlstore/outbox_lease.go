@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // Lease implements outbox.Queue.
@@ -22,30 +23,30 @@ func (q outboxQueue) Lease(ctx context.Context, relay string, release []int, d t
 // leaseLanes waits for no lane of another relay on PostgreSQL. So a relay that hangs in
 // its transaction doesn't cost the others their leases.
 func (t *transaction) leaseLanes(relay string, release []int, d time.Duration) (got outbox.Leases, err error) {
-	dialect := t.store.dialect
+	dialect := t.store.sql
 	relays, err := t.countRelays(relay, d)
 	if err != nil {
 		return got, err
 	}
 	got.Share = (outbox.Lanes + relays - 1) / relays
-	if dialect == MariaDB { // its searches wait for every locked row that they pass, so relays take turns
+	if dialect.Kind == schema.MariaDB { // its searches wait for every locked row that they pass, so relays take turns
 		if _, err := t.lanes("ORDER BY lane FOR UPDATE"); err != nil {
 			return got, err
 		}
 	}
-	own, err := t.lanes("WHERE owner = ? AND leased_until > "+dialect.now()+" ORDER BY lane"+dialect.forUpdate(), relay)
+	own, err := t.lanes("WHERE owner = ? AND leased_until > "+dialect.Now()+" ORDER BY lane"+dialect.ForUpdate(), relay)
 	if err != nil {
 		return got, err
 	}
 	got.Lanes = slices.DeleteFunc(own, func(l outbox.Lane) bool { return slices.Contains(release, l.Number) })
-	if err := t.setLanes(laneNumbers(got.Lanes), "leased_until = "+dialect.later()+" WHERE", dialect.duration(d)); err != nil {
+	if err := t.setLanes(laneNumbers(got.Lanes), "leased_until = "+dialect.Later()+" WHERE", dialect.Duration(d)); err != nil {
 		return got, err
 	}
 	if err := t.setLanes(release, "owner = NULL, leased_until = NULL WHERE owner = ? AND", relay); err != nil || len(got.Lanes) >= got.Share {
 		return got, err
 	}
-	released, args := in(dialect, "lane", append([]int{-1}, release...)) // a list can't be empty
-	free, err := t.lanes("WHERE "+dialect.laneIsFree()+" AND NOT ("+released+") ORDER BY lane LIMIT ?"+dialect.skipLocked(),
+	released, args := laneIn(t.store.sql.Dialect, "lane", append([]int{-1}, release...)) // a list can't be empty
+	free, err := t.lanes("WHERE "+dialect.laneIsFree()+" AND NOT ("+released+") ORDER BY lane LIMIT ?"+dialect.SkipLocked(),
 		append(args, got.Share-len(got.Lanes))...)
 	if err != nil {
 		return got, err
@@ -53,22 +54,22 @@ func (t *transaction) leaseLanes(relay string, release []int, d time.Duration) (
 	for _, lane := range free {
 		got.Lanes = append(got.Lanes, outbox.Lane{Number: lane.Number, Token: lane.Token + 1})
 	}
-	return got, t.setLanes(laneNumbers(free), "token = token + 1, owner = ?, leased_until = "+dialect.later()+" WHERE", relay, dialect.duration(d))
+	return got, t.setLanes(laneNumbers(free), "token = token + 1, owner = ?, leased_until = "+dialect.Later()+" WHERE", relay, dialect.Duration(d))
 }
 
 // laneIsFree returns the condition for a lane that any relay may lease.
-func (d Dialect) laneIsFree() string {
-	return "(leased_until IS NULL OR leased_until <= " + d.now() + ")"
+func (d statements) laneIsFree() string {
+	return "(leased_until IS NULL OR leased_until <= " + d.Now() + ")"
 }
 
 // lanes selects lanes. rest follows the statement's FROM clause.
 func (t *transaction) lanes(rest string, args ...any) (lanes []outbox.Lane, err error) {
-	err = t.query(func(rows *sql.Rows) error {
+	err = t.Query(func(rows *sql.Rows) error {
 		var lane outbox.Lane
 		err := rows.Scan(&lane.Number, &lane.Token)
 		lanes = append(lanes, lane)
 		return err
-	}, "SELECT lane, token FROM "+t.store.table(schema.OutboxLanes)+" "+rest, args...)
+	}, "SELECT lane, token FROM "+t.store.sql.Table(schema.OutboxLanes)+" "+rest, args...)
 	return lanes, err
 }
 
@@ -77,23 +78,23 @@ func (t *transaction) setLanes(lanes []int, set string, args ...any) error {
 	if len(lanes) == 0 {
 		return nil
 	}
-	among, more := in(t.store.dialect, "lane", lanes)
-	return t.exec("UPDATE "+t.store.table(schema.OutboxLanes)+" SET "+set+" "+among, append(args, more...)...)
+	among, more := laneIn(t.store.sql.Dialect, "lane", lanes)
+	return t.Exec("UPDATE "+t.store.sql.Table(schema.OutboxLanes)+" SET "+set+" "+among, append(args, more...)...)
 }
 
 // lockLeases returns those of the lanes that are leased, with their current tokens. No
 // other relay gets them until the transaction ends. Unless it must wait, PostgreSQL leaves
 // out a lane that is just being renewed.
 func (t *transaction) lockLeases(lanes []outbox.Lane, wait bool) ([]outbox.Lane, error) {
-	d := t.store.dialect
-	lock := d.forUpdate()
-	if d == PostgreSQL {
+	d := t.store.sql
+	lock := d.ForUpdate()
+	if d.Kind == schema.PostgreSQL {
 		if lock = " FOR SHARE"; !wait {
 			lock += " SKIP LOCKED"
 		}
 	}
-	among, args := in(d, "lane", laneNumbers(lanes))
-	return t.lanes("WHERE leased_until > "+d.now()+" AND "+among+" ORDER BY lane"+lock, args...)
+	among, args := laneIn(t.store.sql.Dialect, "lane", laneNumbers(lanes))
+	return t.lanes("WHERE leased_until > "+d.Now()+" AND "+among+" ORDER BY lane"+lock, args...)
 }
 
 func laneNumbers(lanes []outbox.Lane) []int {
@@ -104,31 +105,40 @@ func laneNumbers(lanes []outbox.Lane) []int {
 	return ns
 }
 
+// laneIn returns the condition that a column has one of the lanes' numbers, and its arguments.
+func laneIn(d query.Dialect, column string, lanes []int) (condition string, args []any) {
+	ns := make([]int64, len(lanes))
+	for i, lane := range lanes {
+		ns[i] = int64(lane)
+	}
+	return d.In(column, ns)
+}
+
 // countRelays records that a relay is running for d, and counts all that are.
 func (t *transaction) countRelays(relay string, d time.Duration) (n int, err error) {
-	dialect, table := t.store.dialect, t.store.table(schema.OutboxRelays)
-	text := "INSERT INTO " + table + " (relay, seen_until) VALUES (?, " + dialect.later() + ")"
-	if dialect == MariaDB {
+	dialect, table := t.store.sql, t.store.sql.Table(schema.OutboxRelays)
+	text := "INSERT INTO " + table + " (relay, seen_until) VALUES (?, " + dialect.Later() + ")"
+	if dialect.Kind == schema.MariaDB {
 		text += " ON DUPLICATE KEY UPDATE seen_until = VALUES(seen_until)"
 	} else {
 		text += " ON CONFLICT (relay) DO UPDATE SET seen_until = excluded.seen_until"
 	}
-	if err := t.exec(text, relay, dialect.duration(d)); err != nil {
+	if err := t.Exec(text, relay, dialect.Duration(d)); err != nil {
 		return 0, err
 	}
-	if err := t.exec("DELETE FROM "+table+" WHERE seen_until < "+dialect.later(), dialect.duration(-time.Hour)); err != nil {
+	if err := t.Exec("DELETE FROM "+table+" WHERE seen_until < "+dialect.Later(), dialect.Duration(-time.Hour)); err != nil {
 		return 0, err
 	}
-	_, err = t.queryOne([]any{&n}, "SELECT COUNT(*) FROM "+table+" WHERE seen_until > "+dialect.now())
+	_, err = query.One(t.Query, []any{&n}, "SELECT COUNT(*) FROM "+table+" WHERE seen_until > "+dialect.Now())
 	return max(n, 1), err
 }
 
 // Leave implements outbox.Queue. Like Lease, it locks the relay's row before the lanes.
 func (q outboxQueue) Leave(ctx context.Context, relay string) error {
 	return q.own(ctx, "give back lanes", func(t *transaction) error {
-		if err := t.exec("DELETE FROM "+t.store.table(schema.OutboxRelays)+" WHERE relay = ?", relay); err != nil {
+		if err := t.Exec("DELETE FROM "+t.store.sql.Table(schema.OutboxRelays)+" WHERE relay = ?", relay); err != nil {
 			return err
 		}
-		return t.exec("UPDATE "+t.store.table(schema.OutboxLanes)+" SET owner = NULL, leased_until = NULL WHERE owner = ?", relay)
+		return t.Exec("UPDATE "+t.store.sql.Table(schema.OutboxLanes)+" SET owner = NULL, leased_until = NULL WHERE owner = ?", relay)
 	})
 }

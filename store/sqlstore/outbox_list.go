@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // Next implements outbox.Queue.
@@ -29,12 +30,12 @@ func (q outboxQueue) listPage(ctx context.Context, lanes []outbox.Lane, after in
 	if len(lanes) == 0 || limit <= 0 {
 		return p, nil
 	}
-	s, d := q.s, q.s.dialect
+	s, d := q.s, q.s.sql
 	examined, last := 0, sql.NullInt64{}
 	inLanes, args := d.ofLanes("o.lane", lanes)
-	err := s.read(ctx, scanListed(lanes, &p.Rows, (*integer)(&examined), &last), `WITH m AS (
+	err := s.read(ctx, scanListed(lanes, &p.Rows, (*query.Integer)(&examined), &last), `WITH m AS (
   SELECT `+d.listedColumns("o")+`
-  FROM `+s.table(schema.OutboxMessages)+` o
+  FROM `+s.sql.Table(schema.OutboxMessages)+` o
   WHERE o.state = 'waiting' AND o.position > ?`+inLanes+condition+`
   ORDER BY o.position LIMIT ?
 )
@@ -42,7 +43,7 @@ SELECT examined.n, examined.last, l.position, l.lane, l.topic, l.ordering_key, l
 FROM (SELECT COUNT(*) AS n, MAX(position) AS last FROM m) examined
 LEFT JOIN (
   SELECT m.*, `+s.previous("LAG(m.position) OVER (PARTITION BY m.key_hash ORDER BY m.position), ")+` AS preceding
-  FROM m LEFT JOIN `+s.table(schema.OutboxKeys)+` k ON k.key_hash = m.key_hash
+  FROM m LEFT JOIN `+s.sql.Table(schema.OutboxKeys)+` k ON k.key_hash = m.key_hash
   WHERE k.key_hash IS NULL OR m.position <= k.allowed
 ) l ON 1 = 1
 ORDER BY l.position`,
@@ -58,14 +59,14 @@ ORDER BY l.position`,
 }
 
 // ofLanes returns a condition and its arguments. It is empty for all lanes.
-func (d Dialect) ofLanes(column string, lanes []outbox.Lane) (condition string, args []any) {
+func (d statements) ofLanes(column string, lanes []outbox.Lane) (condition string, args []any) {
 	switch len(lanes) {
 	case outbox.Lanes:
 		return "", nil
 	case 0: // a list can't be empty
 		return " AND 1 = 0", nil
 	}
-	condition, args = in(d, column, laneNumbers(lanes))
+	condition, args = laneIn(d.Dialect, column, laneNumbers(lanes))
 	return " AND " + condition, args
 }
 
@@ -73,18 +74,18 @@ func (d Dialect) ofLanes(column string, lanes []outbox.Lane) (condition string, 
 // first: an expression that may find it without a search.
 func (s *Store) previous(known string) string {
 	return "CASE WHEN m.key_hash IS NULL THEN 0 ELSE COALESCE(" + known +
-		"(SELECT MAX(b.position) FROM " + s.table(schema.OutboxMessages) + " b WHERE b.key_hash = m.key_hash AND b.state = 'waiting' AND b.position < m.position), 0) END"
+		"(SELECT MAX(b.position) FROM " + s.sql.Table(schema.OutboxMessages) + " b WHERE b.key_hash = m.key_hash AND b.state = 'waiting' AND b.position < m.position), 0) END"
 }
 
 // listedColumns returns the columns of a row of table t without its content.
-func (d Dialect) listedColumns(t string) string {
+func (d statements) listedColumns(t string) string {
 	return t + ".position, " + t + ".lane, " + t + ".topic, " + t + ".ordering_key, " + d.rowSize(t) + " AS size, " + t + ".key_hash"
 }
 
 // rowSize returns the SQL for the bytes of a row's headers and payload.
-func (d Dialect) rowSize(t string) string {
+func (d statements) rowSize(t string) string {
 	length := func(column string) string {
-		if d == SQLite {
+		if d.Kind == schema.SQLite {
 			return "length(CAST(" + t + "." + column + " AS BLOB))"
 		}
 		return "OCTET_LENGTH(" + t + "." + column + ")"
@@ -99,7 +100,7 @@ func scanListed(lanes []outbox.Lane, to *[]*outbox.Row, others ...any) func(*sql
 	byNumber := lanesByNumber(lanes)
 	var (
 		position, before sql.NullInt64
-		lane, size       integer
+		lane, size       query.Integer
 		topic, key       sql.NullString
 	)
 	dest := append(others, &position, &lane, &topic, &key, &size, &before)
@@ -133,7 +134,7 @@ func lanesByNumber(lanes []outbox.Lane) map[int]outbox.Lane {
 
 // LastPosition implements outbox.BacklogQueue.
 func (q outboxQueue) LastPosition(ctx context.Context) (last int64, err error) {
-	err = q.s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&last) }, "SELECT COALESCE(MAX(position), 0) FROM "+q.s.table(schema.OutboxMessages))
+	err = q.s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&last) }, "SELECT COALESCE(MAX(position), 0) FROM "+q.s.sql.Table(schema.OutboxMessages))
 	if err != nil {
 		return 0, fmt.Errorf("sqlstore: outbox: find the last message: %w", err)
 	}
@@ -151,21 +152,21 @@ func (q outboxQueue) NextComplete(ctx context.Context, lanes []outbox.Lane, afte
 	if len(lanes) == 0 || limit <= 0 {
 		return p, nil
 	}
-	s, d := q.s, q.s.dialect
+	s, d := q.s, q.s.sql
 	byNumber, examined := lanesByNumber(lanes), 0
 	small := d.rowSize("m") + " <= " + fmt.Sprint(smallRow) + " AND (k.key_hash IS NULL OR m.position <= k.allowed)"
 	inLanes, args := d.ofLanes("m.lane", lanes)
-	table, keys := s.table(schema.OutboxMessages)+" m", "LEFT JOIN "+s.table(schema.OutboxKeys)+" k ON k.key_hash = m.key_hash"
+	table, keys := s.sql.Table(schema.OutboxMessages)+" m", "LEFT JOIN "+s.sql.Table(schema.OutboxKeys)+" k ON k.key_hash = m.key_hash"
 	page := "WHERE m.state = 'waiting' AND m.position > ? AND m.position <= ?" + inLanes + " ORDER BY m.position LIMIT ?"
-	from := clauses("FROM "+table, keys, page)
-	if d == PostgreSQL { // otherwise it may join and sort the whole backlog for each page
-		from = clauses("FROM (SELECT * FROM "+table+" "+page+") m", keys)
+	from := query.Clauses("FROM "+table, keys, page)
+	if d.Kind == schema.PostgreSQL { // otherwise it may join and sort the whole backlog for each page
+		from = query.Clauses("FROM (SELECT * FROM "+table+" "+page+") m", keys)
 	}
 	var (
 		stored outbox.Row
-		held   integer
+		held   query.Integer
 	)
-	scan := scanOutbox(&stored, &held, (*integer)(&stored.Size))
+	scan := scanOutbox(&stored, &held, (*query.Integer)(&stored.Size))
 	err := s.read(ctx, func(rows *sql.Rows) error {
 		err := scan(rows)
 		examined++
@@ -176,7 +177,7 @@ func (q outboxQueue) NextComplete(ctx context.Context, lanes []outbox.Lane, afte
 		}
 		return err
 	}, "SELECT m.position, m.lane, m.attempts, m.topic, m.ordering_key, m.event_id, m.event_source, m.event_type, m.event_subject, m.event_time"+
-		", CASE WHEN "+small+" THEN m.headers ELSE '[]' END, CASE WHEN "+small+" THEN "+d.bytes("m.payload")+" END"+
+		", CASE WHEN "+small+" THEN m.headers ELSE '[]' END, CASE WHEN "+small+" THEN "+d.Bytes("m.payload")+" END"+
 		", CASE WHEN m.position > k.allowed THEN 1 ELSE 0 END, "+d.rowSize("m")+"\n"+from,
 		slices.Concat([]any{after, last}, args, []any{limit})...)
 	if err != nil {
@@ -186,9 +187,6 @@ func (q outboxQueue) NextComplete(ctx context.Context, lanes []outbox.Lane, afte
 	p.More = examined == limit
 	return p, nil
 }
-
-// readAtOnce is how many positions the text of one statement has at most.
-const readAtOnce = 1000
 
 // Read implements outbox.Queue.
 func (q outboxQueue) Read(ctx context.Context, listed []*outbox.Row) ([]*outbox.Row, error) {
@@ -201,12 +199,12 @@ func (q outboxQueue) Read(ctx context.Context, listed []*outbox.Row) ([]*outbox.
 		stored outbox.Row
 	)
 	scan := scanOutbox(&stored)
-	d, table, atOnce := q.s.dialect, q.s.table(schema.OutboxMessages), readAtOnce
-	if d == PostgreSQL {
+	d, table, atOnce := q.s.sql, q.s.sql.Table(schema.OutboxMessages), query.ReadAtOnce
+	if d.Kind == schema.PostgreSQL {
 		atOnce = max(len(positions), 1)
 	}
 	for some := range slices.Chunk(positions, atOnce) {
-		among, args := in(d, "m.position", some)
+		among, args := d.In("m.position", some)
 		err := q.s.read(ctx, func(rows *sql.Rows) error {
 			err := scan(rows)
 			if row := byPosition[stored.Position]; row != nil {

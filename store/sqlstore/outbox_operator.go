@@ -10,16 +10,17 @@ import (
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // Rows implements outbox.OperatorQueue. It reads pages of 20 rows.
 func (q outboxQueue) Rows(ctx context.Context, f outbox.Filter) iter.Seq2[*outbox.Row, error] {
-	return q.rows(ctx, f, heldPage, true)
+	return q.rows(ctx, f, query.MessagePage, true)
 }
 
 // rows lists rows in pages, with or without their content.
 func (q outboxQueue) rows(ctx context.Context, f outbox.Filter, page int, content bool) iter.Seq2[*outbox.Row, error] {
-	return list(f.Limit, page, func(n int) ([]*outbox.Row, error) {
+	return query.Pages(f.Limit, page, func(n int) ([]*outbox.Row, error) {
 		rows, err := q.page(ctx, f, n, content)
 		if err != nil {
 			return nil, fmt.Errorf("sqlstore: outbox: list rows: %w", err)
@@ -36,18 +37,18 @@ func (q outboxQueue) page(ctx context.Context, f outbox.Filter, n int, content b
 	if err != nil {
 		return nil, err
 	}
-	d := q.s.dialect
+	d := q.s.sql
 	columns := d.outboxColumns() + ", 0"
 	if !content {
-		columns = outboxHeadColumns + ", '[]', NULL, " + d.size("m.payload")
+		columns = outboxHeadColumns + ", '[]', NULL, " + d.Size("m.payload")
 	}
 	err = q.s.read(ctx, func(rows *sql.Rows) error {
 		var (
 			row              outbox.Row
 			errors           string
-			due, added, sent instant
+			due, added, sent query.Instant
 		)
-		err := scanOutbox(&row, (*integer)(&row.Size), &row.State, &errors, &due, &added, &sent, &row.Held)(rows)
+		err := scanOutbox(&row, (*query.Integer)(&row.Size), &row.State, &errors, &due, &added, &sent, &row.Held)(rows)
 		if err == nil {
 			row.Errors, err = schema.DecodeErrors(errors)
 		}
@@ -57,9 +58,9 @@ func (q outboxQueue) page(ctx context.Context, f outbox.Filter, n int, content b
 		row.Due, row.AddedAt, row.SentAt = due.Time, added.Time, sent.Time
 		list = append(list, &row)
 		return err
-	}, "SELECT "+columns+", m.state, m.errors, "+d.micros("COALESCE(m.due_at, CASE WHEN m.state = 'held' THEN k.due_at END)")+", "+d.micros("m.added_at")+", "+d.micros("m.sent_at")+
+	}, "SELECT "+columns+", m.state, m.errors, "+d.Micros("COALESCE(m.due_at, CASE WHEN m.state = 'held' THEN k.due_at END)")+", "+d.Micros("m.added_at")+", "+d.Micros("m.sent_at")+
 		", CASE WHEN m.state = 'held' OR m.state = 'waiting' AND m.position > k.allowed THEN 1 ELSE 0 END"+
-		" FROM ("+from+") listed CROSS JOIN "+q.s.table(schema.OutboxMessages)+" m LEFT JOIN "+q.s.table(schema.OutboxKeys)+" k ON k.key_hash = m.key_hash"+
+		" FROM ("+from+") listed CROSS JOIN "+q.s.sql.Table(schema.OutboxMessages)+" m LEFT JOIN "+q.s.sql.Table(schema.OutboxKeys)+" k ON k.key_hash = m.key_hash"+
 		" WHERE m.position = listed.position ORDER BY m.position", args...)
 	return list, err
 }
@@ -69,20 +70,20 @@ func (q outboxQueue) Retry(ctx context.Context, position int64, by yekbar.Actor)
 	return q.act(ctx, "outbox-retry", position, by, func(t *transaction, _ *yekbar.AuditEntry, key []byte) error {
 		state, n := "'scheduled'", 0
 		if key != nil {
-			held, err := t.queryOne([]any{&n}, "SELECT 1 FROM "+t.store.table(schema.OutboxKeys)+" WHERE key_hash = ?"+t.store.dialect.forUpdate(), key)
+			held, err := query.One(t.Query, []any{&n}, "SELECT 1 FROM "+t.store.sql.Table(schema.OutboxKeys)+" WHERE key_hash = ?"+t.store.sql.ForUpdate(), key)
 			if err != nil {
 				return err
 			}
 			if held {
 				state = "'held'" // the key's later rows wait for it
-				err = t.exec("UPDATE "+t.store.table(schema.OutboxKeys)+" SET due_at = "+t.store.dialect.now()+", released = ?, allowed = CASE WHEN allowed < ? THEN allowed ELSE ? END WHERE key_hash = ?", false, position, position, key)
+				err = t.Exec("UPDATE "+t.store.sql.Table(schema.OutboxKeys)+" SET due_at = "+t.store.sql.Now()+", released = ?, allowed = CASE WHEN allowed < ? THEN allowed ELSE ? END WHERE key_hash = ?", false, position, position, key)
 				if err != nil {
 					return err
 				}
 			}
 		}
 		// A waiting row keeps its state. A relay may have listed it, and would go on without it.
-		return t.exec("UPDATE "+t.store.table(schema.OutboxMessages)+" SET state = CASE WHEN state = 'waiting' THEN state ELSE "+state+" END, attempts = 0, errors = ?, due_at = "+t.store.dialect.now()+" WHERE position = ?", schema.EncodeErrors(nil), position)
+		return t.Exec("UPDATE "+t.store.sql.Table(schema.OutboxMessages)+" SET state = CASE WHEN state = 'waiting' THEN state ELSE "+state+" END, attempts = 0, errors = ?, due_at = "+t.store.sql.Now()+" WHERE position = ?", schema.EncodeErrors(nil), position)
 	})
 }
 
@@ -98,21 +99,21 @@ func (q outboxQueue) Discard(ctx context.Context, position int64, by yekbar.Acto
 				return err
 			}
 		}
-		return t.exec("DELETE FROM "+t.store.table(schema.OutboxMessages)+" WHERE position = ?", position)
+		return t.Exec("DELETE FROM "+t.store.sql.Table(schema.OutboxMessages)+" WHERE position = ?", position)
 	})
 }
 
 // outboxCopy returns a message as the audit log keeps it. It is nil for one that
 // can't be decoded.
 func (t *transaction) outboxCopy(position int64) (detail []byte, err error) {
-	err = t.query(func(rows *sql.Rows) error {
+	err = t.Query(func(rows *sql.Rows) error {
 		var row outbox.Row
 		err := scanOutbox(&row)(rows)
 		if err == nil && row.Unreadable == nil {
 			detail, err = heldcopy.Encode(&yekbar.HeldMessage{MessageID: row.Message.ID, Message: row.Message, Fingerprint: row.Message.Fingerprint()})
 		}
 		return err
-	}, "SELECT "+t.store.dialect.outboxColumns()+" FROM "+t.store.table(schema.OutboxMessages)+" m WHERE m.position = ?", position)
+	}, "SELECT "+t.store.sql.outboxColumns()+" FROM "+t.store.sql.Table(schema.OutboxMessages)+" m WHERE m.position = ?", position)
 	return detail, err
 }
 
@@ -120,9 +121,9 @@ func (t *transaction) outboxCopy(position int64) (detail []byte, err error) {
 func (q outboxQueue) Restore(ctx context.Context, messageID string, by yekbar.Actor) error {
 	err := q.s.act(ctx, yekbar.AuditEntry{Action: "outbox-restore", MessageID: messageID, By: by}, func(t *transaction, _ *yekbar.AuditEntry) error {
 		var detail []byte
-		_, err := t.queryOne([]any{&detail}, "SELECT CASE WHEN action = 'outbox-discard' THEN "+t.store.dialect.bytes("detail")+" END FROM "+t.store.table(schema.AuditLog)+
+		_, err := query.One(t.Query, []any{&detail}, "SELECT CASE WHEN action = 'outbox-discard' THEN "+t.store.sql.Bytes("detail")+" END FROM "+t.store.sql.Table(schema.AuditLog)+
 			" WHERE consumer_name = '' AND message_id IN (?, ?) AND action IN ('outbox-discard', 'outbox-restore') ORDER BY id DESC LIMIT 1"+
-			t.store.dialect.forUpdate(), messageID, loggedID(messageID)) // so that the copy is not erased meanwhile
+			t.store.sql.ForUpdate(), messageID, query.LoggedID(messageID)) // so that the copy is not erased meanwhile
 		if err == nil && detail == nil {
 			err = yekbar.ErrNotDiscarded
 		}
@@ -134,7 +135,7 @@ func (q outboxQueue) Restore(ctx context.Context, messageID string, by yekbar.Ac
 			return err
 		}
 		insert, argsOf := q.s.outboxInsert(outbox.Addition{})
-		return t.exec(insert(1), argsOf(&h.Message)...)
+		return t.Exec(insert(1), argsOf(&h.Message)...)
 	})
 	if err == nil {
 		q.s.bell.Ring()
@@ -149,8 +150,8 @@ func (q outboxQueue) act(ctx context.Context, action string, position int64, by 
 			key  []byte
 			text string
 		)
-		find := "SELECT key_hash, event_id FROM " + t.store.table(schema.OutboxMessages) + " WHERE position = ? AND state <> 'sent'"
-		found, err := t.queryOne([]any{&key, encoded{&text}}, find, position)
+		find := "SELECT key_hash, event_id FROM " + t.store.sql.Table(schema.OutboxMessages) + " WHERE position = ? AND state <> 'sent'"
+		found, err := query.One(t.Query, []any{&key, query.Encoded(&text)}, find, position)
 		if err == nil && !found {
 			err = outbox.ErrNoRow
 		}
@@ -174,13 +175,13 @@ func (q outboxQueue) act(ctx context.Context, action string, position int64, by 
 // first, as a relay does.
 func (t *transaction) checkOutboxVersion(position int64, key []byte, want yekbar.Version) error {
 	s, row := t.store, outbox.Row{}
-	_, err := t.queryOne([]any{new(int)}, clauses("SELECT 1", "FROM "+s.table(schema.OutboxKeys), "WHERE key_hash = ?", s.dialect.forUpdate()), bytesOrNull(key))
+	_, err := query.One(t.Query, []any{new(int)}, query.Clauses("SELECT 1", "FROM "+s.sql.Table(schema.OutboxKeys), "WHERE key_hash = ?", s.sql.ForUpdate()), query.BytesOrNull(key))
 	if err == nil {
-		_, err = t.queryOne([]any{&row.State}, clauses(
+		_, err = query.One(t.Query, []any{&row.State}, query.Clauses(
 			"SELECT CASE WHEN state IN ('held', 'scheduled') THEN 'waiting' ELSE state END",
-			"FROM "+s.table(schema.OutboxMessages),
+			"FROM "+s.sql.Table(schema.OutboxMessages),
 			"WHERE position = ?",
-			s.dialect.forUpdate(),
+			s.sql.ForUpdate(),
 		), position)
 	}
 	if err == nil && row.Version() != want {

@@ -9,8 +9,10 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/sqlsize"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // Settle implements outbox.Queue. It records all results or none: otherwise a
@@ -55,10 +57,10 @@ func (s *Store) sentPostgreSQL(sent []outbox.Settled, keep bool) (text string, a
 	for i, row := range sent {
 		positions[i], ids[i] = row.Position, schema.EncodeText(row.Message.ID)
 	}
-	table, keys := s.table(schema.OutboxMessages), s.table(schema.OutboxKeys)
+	table, keys := s.sql.Table(schema.OutboxMessages), s.sql.Table(schema.OutboxKeys)
 	change := "DELETE FROM " + table + " m USING"
 	if keep {
-		change = "UPDATE " + table + " m SET state = 'sent', due_at = NULL, sent_at = " + s.dialect.now() + " FROM"
+		change = "UPDATE " + table + " m SET state = 'sent', due_at = NULL, sent_at = " + s.sql.Now() + " FROM"
 	}
 	return `WITH sent AS (
   ` + change + `
@@ -70,7 +72,7 @@ func (s *Store) sentPostgreSQL(sent []outbox.Settled, keep bool) (text string, a
   FROM sent
   WHERE (SELECT EXISTS (SELECT FROM ` + keys + `)) AND k.key_hash = sent.key_hash AND k.allowed = sent.position AND NOT k.released
 )
-SELECT pg_catalog.count(*) FROM sent`, []any{"{" + numbers(positions) + "}", array(ids)}
+SELECT pg_catalog.count(*) FROM sent`, []any{"{" + query.Numbers(positions) + "}", query.Array(ids)}
 }
 
 // sent deletes sent rows, or keeps them. Keys that waited for one of the rows are
@@ -78,45 +80,45 @@ SELECT pg_catalog.count(*) FROM sent`, []any{"{" + numbers(positions) + "}", arr
 func (t *transaction) sent(sent []outbox.Settled, keep bool) (n int, err error) {
 	if t.store.dialect == PostgreSQL {
 		text, args := t.store.sentPostgreSQL(sent, keep)
-		_, err := t.queryOne([]any{&n}, text, args...)
+		_, err := query.One(t.Query, []any{&n}, text, args...)
 		return n, err
 	}
 	all, ids := make([]int64, len(sent)), map[int64]string{}
 	for i, s := range sent {
 		all[i], ids[s.Position] = s.Position, s.Message.ID
 	}
-	table, keyTable := t.store.table(schema.OutboxMessages), t.store.table(schema.OutboxKeys)
+	table, keyTable := t.store.sql.Table(schema.OutboxMessages), t.store.sql.Table(schema.OutboxKeys)
 	var (
 		gone []int64
 		keys = map[int64][]byte{}
 		each []any
 		held bool // some keys are
 	)
-	err = t.query(func(rows *sql.Rows) error {
+	err = t.Query(func(rows *sql.Rows) error {
 		var (
 			position int64
 			id       string
 			key      []byte
 		)
-		err := rows.Scan(&position, encoded{&id}, &key, &held)
+		err := rows.Scan(&position, query.Encoded(&id), &key, &held)
 		if id == ids[position] {
 			gone = append(gone, position)
 			keys[position], each = key, append(each, key)
 		}
 		return err
-	}, "SELECT position, event_id, key_hash, EXISTS (SELECT 1 FROM "+keyTable+") FROM "+table+" WHERE position IN ("+numbers(all)+") AND state <> 'sent' ORDER BY position"+t.store.dialect.forUpdate())
+	}, "SELECT position, event_id, key_hash, EXISTS (SELECT 1 FROM "+keyTable+") FROM "+table+" WHERE position IN ("+query.Numbers(all)+") AND state <> 'sent' ORDER BY position"+t.store.sql.ForUpdate())
 	if err != nil || len(gone) == 0 {
 		return 0, err
 	}
 	if keep {
-		err = t.execAt("UPDATE "+table+" SET state = 'sent', due_at = NULL, sent_at = "+t.store.dialect.now(), gone)
+		err = t.execAt("UPDATE "+table+" SET state = 'sent', due_at = NULL, sent_at = "+t.store.sql.Now(), gone)
 	} else {
 		err = t.execAt("DELETE FROM "+table, gone)
 	}
 	if err != nil || !held {
 		return len(gone), err
 	}
-	waiting, err := t.positionsOf("SELECT allowed FROM "+keyTable+" WHERE key_hash IN ("+marks(len(each))+") AND allowed IN ("+numbers(gone)+") ORDER BY key_hash", each...)
+	waiting, err := t.positionsOf("SELECT allowed FROM "+keyTable+" WHERE key_hash IN ("+sqltext.Marks(len(each))+") AND allowed IN ("+query.Numbers(gone)+") ORDER BY key_hash", each...)
 	for _, position := range waiting {
 		if err == nil {
 			err = t.releaseKeys([]any{keys[position], position})
@@ -135,7 +137,7 @@ func (t *transaction) notSent(settled []outbox.Settled) (n int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	d, rows := t.store.dialect, make([][]any, len(ours))
+	d, rows := t.store.sql, make([][]any, len(ours))
 	for i, s := range ours {
 		all, err := schema.DecodeErrors(errors[s.Position])
 		if err != nil { // another program wrote them; that must not hold up the other rows
@@ -145,7 +147,7 @@ func (t *transaction) notSent(settled []outbox.Settled) (n int, err error) {
 		if s.Err != "" {
 			all, failed = newestErrors(append(all, s.Err)), 1
 		}
-		state, next := "scheduled", d.duration(s.Next)
+		state, next := "scheduled", d.Duration(s.Next)
 		switch {
 		case s.Dead:
 			state, next = "dead", nil
@@ -154,7 +156,7 @@ func (t *transaction) notSent(settled []outbox.Settled) (n int, err error) {
 		}
 		rows[i] = []any{state, schema.EncodeErrors(all), failed, next, s.Position}
 	}
-	return len(ours), t.execEach("UPDATE "+t.store.table(schema.OutboxMessages)+" SET state = ?, errors = ?, attempts = attempts + ?, due_at = "+d.later(), "WHERE position = ?", rows)
+	return len(ours), t.store.sql.ExecEach(t, "UPDATE "+t.store.sql.Table(schema.OutboxMessages)+" SET state = ?, errors = ?, attempts = attempts + ?, due_at = "+d.Later(), "WHERE position = ?", rows)
 }
 
 // lockNotSent returns the results whose rows are still waiting in a lane of the relay, and
@@ -162,7 +164,7 @@ func (t *transaction) notSent(settled []outbox.Settled) (n int, err error) {
 // that the two can't deadlock.
 func (t *transaction) lockNotSent(settled []outbox.Settled) (ours []outbox.Settled, errors map[int64]string, err error) {
 	var (
-		d         = t.store.dialect
+		d         = t.store.sql
 		positions []int64
 		lanes     []outbox.Lane
 		keys      []any
@@ -174,13 +176,13 @@ func (t *transaction) lockNotSent(settled []outbox.Settled) (ours []outbox.Settl
 	if err != nil || len(leased) == 0 {
 		return nil, nil, err
 	}
-	among, args := keyIn(d, keys)
-	if _, err := t.positionsOf("SELECT allowed FROM "+t.store.table(schema.OutboxKeys)+" WHERE "+among+" ORDER BY key_hash"+d.forUpdate(), args...); err != nil {
+	among, args := d.KeyIn(keys)
+	if _, err := t.positionsOf("SELECT allowed FROM "+t.store.sql.Table(schema.OutboxKeys)+" WHERE "+among+" ORDER BY key_hash"+d.ForUpdate(), args...); err != nil {
 		return nil, nil, err
 	}
 	ids, errors := map[int64]string{}, map[int64]string{}
-	among, args = in(d, "position", positions)
-	err = t.query(func(rows *sql.Rows) error {
+	among, args = d.In("position", positions)
+	err = t.Query(func(rows *sql.Rows) error {
 		var (
 			position   int64
 			id, stored string
@@ -188,7 +190,7 @@ func (t *transaction) lockNotSent(settled []outbox.Settled) (ours []outbox.Settl
 		err := rows.Scan(&position, &id, &stored)
 		ids[position], errors[position] = readable(id), stored
 		return err
-	}, "SELECT position, event_id, errors FROM "+t.store.table(schema.OutboxMessages)+" WHERE "+among+" AND state = 'waiting' ORDER BY position"+d.forUpdate(), args...)
+	}, "SELECT position, event_id, errors FROM "+t.store.sql.Table(schema.OutboxMessages)+" WHERE "+among+" AND state = 'waiting' ORDER BY position"+d.ForUpdate(), args...)
 	for _, s := range settled {
 		if id, waiting := ids[s.Position]; waiting && id == s.Message.ID && slices.Contains(leased, s.Lane) {
 			ours = append(ours, s)
@@ -229,7 +231,7 @@ func (t *transaction) changeKeys(settled []outbox.Settled) error {
 			case s.Hold && s.Dead:
 				hold = append(hold, []any{key, s.Lane.Number, s.Position, true, nil})
 			case s.Hold:
-				hold = append(hold, []any{key, s.Lane.Number, s.Position, false, t.store.dialect.duration(s.Next)})
+				hold = append(hold, []any{key, s.Lane.Number, s.Position, false, t.store.sql.Duration(s.Next)})
 			case s.Dead:
 				release = append(release, []any{key, s.Position})
 			}
@@ -250,18 +252,18 @@ func (t *transaction) changeKeys(settled []outbox.Settled) error {
 // dead, until a person has decided. Each list has the key, its lane, the row's position,
 // whether it is dead, and the time until its next attempt.
 func (t *transaction) holdKeys(lists ...[]any) error {
-	d := t.store.dialect
-	as, old, values := " AS k", "k.", "VALUES (?, ?, ?, ?, "+d.later()+")"
-	switch d {
-	case PostgreSQL:
-		values = "SELECT ?, ?, ?, ?, " + d.later()
-	case MariaDB:
+	d := t.store.sql
+	as, old, values := " AS k", "k.", "VALUES (?, ?, ?, ?, "+d.Later()+")"
+	switch d.Kind {
+	case schema.PostgreSQL:
+		values = "SELECT ?, ?, ?, ?, " + d.Later()
+	case schema.MariaDB:
 		as, old = "", ""
 	}
-	dead, allowed := d.newValue("dead"), d.newValue("allowed")
+	dead, allowed := d.NewValue("dead"), d.NewValue("allowed")
 	// MariaDB assigns one column after the other, and later ones see the new values.
-	return t.execEach("INSERT INTO "+t.store.table(schema.OutboxKeys)+as+" (key_hash, lane, allowed, dead, due_at) "+values, d.onConflict("key_hash")+
-		"due_at = CASE WHEN "+dead+" THEN "+old+"due_at ELSE "+d.newValue("due_at")+" END"+
+	return t.store.sql.ExecEach(t, "INSERT INTO "+t.store.sql.Table(schema.OutboxKeys)+as+" (key_hash, lane, allowed, dead, due_at) "+values, d.OnConflict("key_hash")+
+		"due_at = CASE WHEN "+dead+" THEN "+old+"due_at ELSE "+d.NewValue("due_at")+" END"+
 		", released = "+dead+" AND ("+old+"released OR "+old+"allowed = "+allowed+")"+
 		", allowed = CASE WHEN "+old+"allowed < "+allowed+" THEN "+old+"allowed ELSE "+allowed+" END"+
 		", dead = "+old+"dead OR "+dead, lists)
@@ -270,18 +272,18 @@ func (t *transaction) holdKeys(lists ...[]any) error {
 // releaseKeys lets keys go on if they wait for a certain row. Each list has the key and
 // the row's position.
 func (t *transaction) releaseKeys(lists ...[]any) error {
-	return t.execEach("UPDATE "+t.store.table(schema.OutboxKeys)+" SET released = TRUE", "WHERE key_hash = ? AND allowed = ?", lists)
+	return t.store.sql.ExecEach(t, "UPDATE "+t.store.sql.Table(schema.OutboxKeys)+" SET released = TRUE", "WHERE key_hash = ? AND allowed = ?", lists)
 }
 
 // Clean implements outbox.Queue.
 func (q outboxQueue) Clean(ctx context.Context, keep time.Duration, limit int) (deleted int, more bool, err error) {
-	d, table := q.s.dialect, q.s.table(schema.OutboxMessages)
-	before := d.later()
-	if d == PostgreSQL {
-		before = "(SELECT " + before + ")" // see Dialect.clock
+	d, table := q.s.sql, q.s.sql.Table(schema.OutboxMessages)
+	before := d.Later()
+	if d.Kind == schema.PostgreSQL {
+		before = "(SELECT " + before + ")" // see query.Dialect.Clock
 	}
 	err = q.own(ctx, "delete old sent messages", func(t *transaction) error {
-		old, err := t.positionsOf("SELECT position FROM "+table+" WHERE state = 'sent' AND sent_at < "+before+" ORDER BY sent_at LIMIT ?"+d.skipLocked(), d.duration(-keep), limit)
+		old, err := t.positionsOf("SELECT position FROM "+table+" WHERE state = 'sent' AND sent_at < "+before+" ORDER BY sent_at LIMIT ?"+d.SkipLocked(), d.Duration(-keep), limit)
 		if err != nil || len(old) == 0 {
 			return err
 		}
@@ -296,23 +298,23 @@ func (q outboxQueue) Clean(ctx context.Context, keep time.Duration, limit int) (
 
 // Stats implements outbox.Queue.
 func (q outboxQueue) Stats(ctx context.Context) (s outbox.Stats, err error) {
-	d, table := q.s.dialect, q.s.table(schema.OutboxMessages)
+	d, table := q.s.sql, q.s.sql.Table(schema.OutboxMessages)
 	count := func(state string) string { return "(SELECT COUNT(*) FROM " + table + " WHERE state = '" + state + "')" }
 	first := func(state string) string {
-		return "(SELECT " + d.micros("added_at") + " FROM " + table + " WHERE state = '" + state + "' ORDER BY position LIMIT 1)"
+		return "(SELECT " + d.Micros("added_at") + " FROM " + table + " WHERE state = '" + state + "' ORDER BY position LIMIT 1)"
 	}
-	var waiting, held, now instant
+	var waiting, held, now query.Instant
 	var heldRows int64
 	err = q.s.read(ctx, func(rows *sql.Rows) error {
 		return rows.Scan(&s.Waiting, &heldRows, &s.Scheduled, &s.Dead, &s.HeldKeys, &s.Relays, &waiting, &held, &now)
 	}, "SELECT "+count("waiting")+", "+count("held")+", "+count("scheduled")+", "+count("dead")+
-		", (SELECT COUNT(*) FROM "+q.s.table(schema.OutboxKeys)+"), (SELECT COUNT(*) FROM "+q.s.table(schema.OutboxRelays)+" WHERE seen_until > "+d.now()+")"+
-		", "+first("waiting")+", "+first("held")+", "+d.micros(d.clock()))
+		", (SELECT COUNT(*) FROM "+q.s.sql.Table(schema.OutboxKeys)+"), (SELECT COUNT(*) FROM "+q.s.sql.Table(schema.OutboxRelays)+" WHERE seen_until > "+d.Now()+")"+
+		", "+first("waiting")+", "+first("held")+", "+d.Micros(d.Clock()))
 	if err != nil {
 		return outbox.Stats{}, fmt.Errorf("sqlstore: outbox: count messages: %w", err)
 	}
 	s.Waiting += heldRows
-	for _, at := range []instant{waiting, held} {
+	for _, at := range []query.Instant{waiting, held} {
 		if !at.IsZero() {
 			s.Oldest = max(s.Oldest, now.Sub(at.Time))
 		}

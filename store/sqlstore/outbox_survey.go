@@ -11,13 +11,14 @@ import (
 
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 var _ outbox.SurveyQueue = outboxQueue{}
 
 // Heads implements outbox.SurveyQueue.
 func (q outboxQueue) Heads(ctx context.Context, f outbox.Filter) iter.Seq2[*outbox.Row, error] {
-	return q.rows(ctx, f, headPage, false)
+	return q.rows(ctx, f, query.HeadPage, false)
 }
 
 // manyKeys is the number of held keys from which a search of the table is cheaper than a
@@ -26,14 +27,14 @@ const manyKeys = 10_000
 
 // StatsUpTo implements outbox.SurveyQueue.
 func (q outboxQueue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, err error) {
-	d, table, keys := q.s.dialect, q.s.table(schema.OutboxMessages)+" m", q.s.table(schema.OutboxKeys)
+	d, table, keys := q.s.sql, q.s.sql.Table(schema.OutboxMessages)+" m", q.s.sql.Table(schema.OutboxKeys)
 	count := func(from string) string {
 		return "(SELECT COUNT(*) FROM (SELECT 1 AS one FROM " + from + " LIMIT " + strconv.Itoa(limit) + ") some_rows)"
 	}
 	inState := func(state, index string) string {
-		return table + " " + d.forceIndex(index) + " WHERE m.state = '" + state + "'"
+		return table + " " + d.ForceIndex(index) + " WHERE m.state = '" + state + "'"
 	}
-	firstAdded := func(from string) string { return "(SELECT " + d.micros("m.added_at") + " FROM " + from + " LIMIT 1)" }
+	firstAdded := func(from string) string { return "(SELECT " + d.Micros("m.added_at") + " FROM " + from + " LIMIT 1)" }
 
 	err = q.s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&s.HeldKeys) }, "SELECT "+count(keys))
 	if err != nil {
@@ -42,34 +43,34 @@ func (q outboxQueue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, 
 	// Each order is that of the state's index.
 	waitingRows, heldRows := inState("waiting", "`waiting`")+" ORDER BY m.position", inState("held", "`waiting`")
 	firstHeld := heldRows + " ORDER BY m.position"
-	if d != MariaDB && s.HeldKeys < int64(min(limit, manyKeys)) {
+	if d.Kind != schema.MariaDB && s.HeldKeys < int64(min(limit, manyKeys)) {
 		// For "=", PostgreSQL may walk through the primary key. Only the index of keys has this order.
 		ofKey := "m.key_hash BETWEEN k.key_hash AND k.key_hash ORDER BY m.key_hash, m.position"
-		if d == SQLite {
+		if d.Kind == schema.SQLite {
 			ofKey = "m.key_hash = k.key_hash ORDER BY m.position"
 		}
 		firstOfKey := "(SELECT m.position FROM " + heldRows + " AND " + ofKey + " LIMIT 1)"
 		heldRows, firstHeld = q.heldRows(), table+" WHERE m.position = (SELECT MIN("+firstOfKey+") FROM "+keys+" k)"
 	}
-	var waiting, held, now instant
+	var waiting, held, now query.Instant
 	var heldCount int64
 	err = q.s.read(ctx, func(rows *sql.Rows) error {
 		return rows.Scan(&s.Waiting, &s.Scheduled, &s.Dead, &heldCount, &s.Relays, &waiting, &held, &now)
-	}, clauses(
+	}, query.Clauses(
 		"SELECT "+count(waitingRows)+",",
 		"  "+count(inState("scheduled", "`scheduled`")+" ORDER BY m.due_at")+",",
 		"  "+count(inState("dead", "`waiting`")+" ORDER BY m.position")+",",
 		"  "+count(heldRows)+",",
-		"  (SELECT COUNT(*) FROM "+q.s.table(schema.OutboxRelays)+" WHERE seen_until > "+d.now()+"),",
+		"  (SELECT COUNT(*) FROM "+q.s.sql.Table(schema.OutboxRelays)+" WHERE seen_until > "+d.Now()+"),",
 		"  "+firstAdded(waitingRows)+",",
 		"  "+firstAdded(firstHeld)+",",
-		"  "+d.micros(d.clock()),
+		"  "+d.Micros(d.Clock()),
 	))
 	if err != nil {
 		return outbox.Stats{}, fmt.Errorf("sqlstore: outbox: count messages: %w", err)
 	}
 	s.Waiting = min(s.Waiting+heldCount, int64(limit))
-	for _, at := range []instant{waiting, held} {
+	for _, at := range []query.Instant{waiting, held} {
 		if !at.IsZero() {
 			s.Oldest = max(s.Oldest, now.Sub(at.Time))
 		}
@@ -79,21 +80,21 @@ func (q outboxQueue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, 
 
 // listedRows selects the positions of the first n rows of a filter.
 func (q outboxQueue) listedRows(ctx context.Context, f outbox.Filter, n int) (text string, args []any, err error) {
-	d, table := q.s.dialect, q.s.table(schema.OutboxMessages)+" m"
-	var w where
-	w.equal("m.topic", schema.EncodeText(f.Topic))
+	d, table := q.s.sql, q.s.sql.Table(schema.OutboxMessages)+" m"
+	var w query.Where
+	w.Equal("m.topic", schema.EncodeText(f.Topic))
 	if f.OrderingKey != "" {
-		w.equal("m.ordering_key", schema.EncodeText(f.OrderingKey))
-		w.conditions, w.args = append(w.conditions, "m.key_hash = ?"), append(w.args, schema.HashKey(f.OrderingKey))
+		w.Equal("m.ordering_key", schema.EncodeText(f.OrderingKey))
+		w.Conditions, w.Args = append(w.Conditions, "m.key_hash = ?"), append(w.Args, schema.HashKey(f.OrderingKey))
 	}
 	heldRows := q.heldRows()
-	if d == MariaDB && f.State != "" && f.OrderingKey == "" { // it would walk through the primary key
-		table += " " + d.forceIndex("`waiting`")
+	if d.Kind == schema.MariaDB && f.State != "" && f.OrderingKey == "" { // it would walk through the primary key
+		table += " " + d.ForceIndex("`waiting`")
 		heldRows = table + " WHERE m.state = 'held'"
 	}
 	first := func(rows, position string) string {
-		args = append(append(args, w.args...), f.After)
-		conditions := strings.Join(slices.Concat([]string{rows}, w.conditions, []string{position + " > ?"}), " AND ")
+		args = append(append(args, w.Args...), f.After)
+		conditions := strings.Join(slices.Concat([]string{rows}, w.Conditions, []string{position + " > ?"}), " AND ")
 		return "SELECT m.position FROM " + conditions + " ORDER BY " + position + " LIMIT " + strconv.Itoa(n)
 	}
 	switch f.State {
@@ -114,7 +115,7 @@ func (q outboxQueue) listedRows(ctx context.Context, f outbox.Filter, n int) (te
 	// sort the scheduled rows, unless these are many and the sent ones are few. An
 	// expression makes them do so.
 	held, scheduled := "m.position", "m.position"
-	if d != MariaDB {
+	if d.Kind != schema.MariaDB {
 		many := func(state, order string) string { // in the order of the state's index
 			return "EXISTS (SELECT 1 FROM " + table + " WHERE m.state = '" + state + "' ORDER BY " + order + " LIMIT 1 OFFSET " + strconv.Itoa(manyRows) + ")"
 		}
@@ -125,7 +126,7 @@ func (q outboxQueue) listedRows(ctx context.Context, f outbox.Filter, n int) (te
 			scheduled = held
 		}
 	}
-	text = clauses(
+	text = query.Clauses(
 		"SELECT position FROM ("+first(table+" WHERE m.state = 'waiting'", "m.position")+") waiting",
 		"UNION ALL SELECT position FROM ("+first(heldRows, held)+") held",
 		"UNION ALL SELECT position FROM ("+first(table+" WHERE m.state = 'scheduled'", scheduled)+") scheduled",
@@ -140,7 +141,7 @@ const manyRows = 50_000
 // heldRows selects the rows m that are held, from the table on. Only MariaDB has an index
 // of them. The others find them by their keys: a key stays as long as it has held rows.
 func (q outboxQueue) heldRows() string {
-	table, keys := q.s.table(schema.OutboxMessages)+" m", q.s.table(schema.OutboxKeys)+" k"
+	table, keys := q.s.sql.Table(schema.OutboxMessages)+" m", q.s.sql.Table(schema.OutboxKeys)+" k"
 	switch q.s.dialect {
 	case PostgreSQL: // OFFSET keeps the planner from reading the whole table for a join
 		return keys + ", LATERAL (SELECT * FROM " + table + " WHERE m.key_hash = k.key_hash AND m.state = 'held' OFFSET 0) m WHERE TRUE"

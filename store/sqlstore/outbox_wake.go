@@ -25,8 +25,8 @@ const headTime = time.Minute
 
 // wakeLimits returns how many rows and how many keys Wake releases at once. Except on
 // PostgreSQL, each key takes some round trips.
-func (d Dialect) wakeLimits() (rows, keys int) {
-	if d == PostgreSQL {
+func (d statements) wakeLimits() (rows, keys int) {
+	if d.Kind == schema.PostgreSQL {
 		return 5000, 1000
 	}
 	return 1000, 100
@@ -34,14 +34,14 @@ func (d Dialect) wakeLimits() (rows, keys int) {
 
 // Wake implements outbox.Queue. It begins a transaction only if something is due.
 func (q outboxQueue) Wake(ctx context.Context, lanes []outbox.Lane) (woken outbox.Woken, err error) {
-	s, d := q.s, q.s.dialect
+	s, d := q.s, q.s.sql
 	var rowsDue, keysDue bool
 	inLanes, args := d.ofLanes("lane", lanes)
 	// With ORDER BY, PostgreSQL uses the index. For EXISTS it may read the whole table.
-	dueRows := "SELECT position FROM " + s.table(schema.OutboxMessages) + " WHERE state = 'scheduled' AND due_at <= " + d.clock() + inLanes + " ORDER BY due_at LIMIT "
-	dueKeys := " FROM " + s.table(schema.OutboxKeys) + " WHERE (released" + d.isTrue() + " OR due_at <= " + d.clock() + ")"
+	dueRows := "SELECT position FROM " + s.sql.Table(schema.OutboxMessages) + " WHERE state = 'scheduled' AND due_at <= " + d.Clock() + inLanes + " ORDER BY due_at LIMIT "
+	dueKeys := " FROM " + s.sql.Table(schema.OutboxKeys) + " WHERE (released" + d.isTrue() + " OR due_at <= " + d.Clock() + ")"
 	// Asking for free lanes here saves an idle relay a statement.
-	freeLanes := "SELECT 1 FROM " + s.table(schema.OutboxLanes) + " WHERE " + d.laneIsFree()
+	freeLanes := "SELECT 1 FROM " + s.sql.Table(schema.OutboxLanes) + " WHERE " + d.laneIsFree()
 	err = s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&rowsDue, &keysDue, &woken.FreeLanes) },
 		"SELECT ("+dueRows+"1) IS NOT NULL, EXISTS (SELECT 1"+dueKeys+inLanes+"), EXISTS ("+freeLanes+")", slices.Concat(args, args)...)
 	if err != nil {
@@ -50,7 +50,7 @@ func (q outboxQueue) Wake(ctx context.Context, lanes []outbox.Lane) (woken outbo
 	if rowsDue {
 		err = q.own(ctx, "release scheduled messages", func(t *transaction) error {
 			limit, _ := d.wakeLimits()
-			positions, err := t.positionsOf(dueRows+strconv.Itoa(limit)+d.skipLocked(), args...)
+			positions, err := t.positionsOf(dueRows+strconv.Itoa(limit)+d.SkipLocked(), args...)
 			if err == nil {
 				err = t.makeWaiting(positions)
 			}
@@ -81,13 +81,13 @@ func (t *transaction) execAt(text string, positions []int64) error {
 	if len(positions) == 0 {
 		return nil
 	}
-	among, args := in(t.store.dialect, "position", positions)
-	return t.exec(text+" WHERE "+among, args...)
+	among, args := t.store.sql.In("position", positions)
+	return t.Exec(text+" WHERE "+among, args...)
 }
 
 // makeWaiting lets rows be published.
 func (t *transaction) makeWaiting(positions []int64) error {
-	return t.execAt("UPDATE "+t.store.table(schema.OutboxMessages)+" SET due_at = NULL, state = 'waiting'", positions)
+	return t.execAt("UPDATE "+t.store.sql.Table(schema.OutboxMessages)+" SET due_at = NULL, state = 'waiting'", positions)
 }
 
 // list adds the rows at the positions to a list, without those of held keys.
@@ -96,24 +96,24 @@ func (t *transaction) list(lanes []outbox.Lane, positions []int64, to *[]*outbox
 		return nil
 	}
 	s := t.store
-	among, args := in(s.dialect, "o.position", positions)
-	return t.query(scanListed(lanes, to), "SELECT m.position, m.lane, m.topic, m.ordering_key, m.size, "+s.previous("")+`
-FROM (SELECT `+s.dialect.listedColumns("o")+" FROM "+s.table(schema.OutboxMessages)+" o WHERE "+among+`) m
-LEFT JOIN `+s.table(schema.OutboxKeys)+` k ON k.key_hash = m.key_hash
+	among, args := s.sql.In("o.position", positions)
+	return t.Query(scanListed(lanes, to), "SELECT m.position, m.lane, m.topic, m.ordering_key, m.size, "+s.previous("")+`
+FROM (SELECT `+s.sql.listedColumns("o")+" FROM "+s.sql.Table(schema.OutboxMessages)+" o WHERE "+among+`) m
+LEFT JOIN `+s.sql.Table(schema.OutboxKeys)+` k ON k.key_hash = m.key_hash
 WHERE k.key_hash IS NULL OR m.position <= k.allowed
 ORDER BY m.position`, args...)
 }
 
 // isTrue returns what makes a condition of a boolean column.
-func (d Dialect) isTrue() string {
-	if d == PostgreSQL {
+func (d statements) isTrue() string {
+	if d.Kind == schema.PostgreSQL {
 		return ""
 	}
 	return " = 1"
 }
 
 func (t *transaction) positionsOf(text string, args ...any) (positions []int64, err error) {
-	err = t.query(func(rows *sql.Rows) error {
+	err = t.Query(func(rows *sql.Rows) error {
 		var p int64
 		err := rows.Scan(&p)
 		positions = append(positions, p)
@@ -137,15 +137,15 @@ func (t *transaction) lockDueKeys(lanes []outbox.Lane, due string) (keys []heldK
 	if err != nil || len(lanes) == 0 {
 		return nil, err
 	}
-	d := t.store.dialect
+	d := t.store.sql
 	inLanes, args := d.ofLanes("lane", lanes)
 	_, limit := d.wakeLimits()
-	err = t.query(func(rows *sql.Rows) error {
+	err = t.Query(func(rows *sql.Rows) error {
 		var k heldKey
 		err := rows.Scan(&k.hash, &k.released, &k.dead)
 		keys = append(keys, k)
 		return err
-	}, "SELECT key_hash, released, dead"+due+inLanes+" ORDER BY key_hash LIMIT "+strconv.Itoa(limit)+d.skipLocked(), args...)
+	}, "SELECT key_hash, released, dead"+due+inLanes+" ORDER BY key_hash LIMIT "+strconv.Itoa(limit)+d.SkipLocked(), args...)
 	return keys, err
 }
 
@@ -165,7 +165,7 @@ func (t *transaction) wakeKeys(keys []heldKey) (firsts []int64, err error) {
 	if err != nil {
 		return nil, err
 	}
-	d, search := t.store.dialect, make([][]any, len(keys))
+	d, search := t.store.sql, make([][]any, len(keys))
 	share, _ := d.wakeLimits()
 	share /= max(released, 1) // of rows, for each released key
 	for i, k := range keys {
@@ -178,7 +178,7 @@ func (t *transaction) wakeKeys(keys []heldKey) (firsts []int64, err error) {
 		}
 		search[i] = []any{k.hash, end, limit}
 	}
-	held, err := t.rowsOfKeys("state = 'held' AND position < ? ORDER BY position LIMIT ?"+d.forUpdate(), search)
+	held, err := t.rowsOfKeys("state = 'held' AND position < ? ORDER BY position LIMIT ?"+d.ForUpdate(), search)
 	if err == nil {
 		err = t.makeWaiting(allPositions(held))
 	}
@@ -197,34 +197,34 @@ func (t *transaction) wakeKeys(keys []heldKey) (firsts []int64, err error) {
 // or waits for a person if a dead row holds it.
 func (t *transaction) advanceKeys(keys []heldKey, woken, firstDead map[string][]int64, share int) error {
 	var (
-		d, table   = t.store.dialect, t.store.table(schema.OutboxKeys)
+		d, table   = t.store.sql, t.store.sql.Table(schema.OutboxKeys)
 		goOn, wait [][]any
 		done       []any
 	)
 	for _, k := range keys {
 		switch rows, dead := woken[string(k.hash)], firstDead[string(k.hash)]; {
 		case len(rows) > 0 && (!k.released || len(rows) == share):
-			goOn = append(goOn, []any{slices.Max(rows), d.duration(headTime), k.hash})
+			goOn = append(goOn, []any{slices.Max(rows), d.Duration(headTime), k.hash})
 		case dead != nil:
 			wait = append(wait, []any{dead[0], k.hash})
 		default:
 			done = append(done, k.hash)
 		}
 	}
-	err := t.execEach("UPDATE "+table+" SET allowed = ?, due_at = "+d.later(), "WHERE key_hash = ?", goOn)
+	err := t.store.sql.ExecEach(t, "UPDATE "+table+" SET allowed = ?, due_at = "+d.Later(), "WHERE key_hash = ?", goOn)
 	if err == nil {
-		err = t.execEach("UPDATE "+table+" SET allowed = ?, due_at = NULL, released = FALSE", "WHERE key_hash = ?", wait)
+		err = t.store.sql.ExecEach(t, "UPDATE "+table+" SET allowed = ?, due_at = NULL, released = FALSE", "WHERE key_hash = ?", wait)
 	}
 	if err != nil || len(done) == 0 {
 		return err
 	}
 	atOnce := len(done)
-	if d == MariaDB { // for a list it may read the whole table, and wait for the keys of other relays
+	if d.Kind == schema.MariaDB { // for a list it may read the whole table, and wait for the keys of other relays
 		atOnce = 1
 	}
 	for some := range slices.Chunk(done, atOnce) {
-		among, args := keyIn(d, some)
-		if err := t.exec("DELETE FROM "+table+" WHERE "+among, args...); err != nil {
+		among, args := d.KeyIn(some)
+		if err := t.Exec("DELETE FROM "+table+" WHERE "+among, args...); err != nil {
 			return err
 		}
 	}
@@ -235,7 +235,7 @@ func (t *transaction) advanceKeys(keys []heldKey, woken, firstDead map[string][]
 // list has a key, and the condition's arguments.
 func (t *transaction) rowsOfKeys(condition string, lists [][]any) (map[string][]int64, error) {
 	byKey := map[string][]int64{}
-	return byKey, t.queryEach(func(rows *sql.Rows) error {
+	return byKey, t.store.sql.QueryEach(t, func(rows *sql.Rows) error {
 		var (
 			key      []byte
 			position int64
@@ -243,7 +243,7 @@ func (t *transaction) rowsOfKeys(condition string, lists [][]any) (map[string][]
 		err := rows.Scan(&key, &position)
 		byKey[string(key)] = append(byKey[string(key)], position)
 		return err
-	}, "SELECT key_hash, position FROM "+t.store.table(schema.OutboxMessages)+" WHERE key_hash = ? AND "+condition, lists)
+	}, "SELECT key_hash, position FROM "+t.store.sql.Table(schema.OutboxMessages)+" WHERE key_hash = ? AND "+condition, lists)
 }
 
 func allPositions(byKey map[string][]int64) []int64 {

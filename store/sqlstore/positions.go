@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // savedAtOnce is how many positions one statement saves at most.
@@ -39,11 +40,11 @@ func (t *transaction) savePositions(consumer string, partitions []string, positi
 	for _, p := range partitions {
 		args = append(args, consumer, schema.EncodeText(p), schema.EncodeText(positions[p]))
 	}
-	d := t.store.dialect
-	return t.exec(clauses(
-		"INSERT INTO "+t.store.table(schema.Positions)+" (consumer_name, partition_name, position)",
+	d := t.store.sql
+	return t.Exec(query.Clauses(
+		"INSERT INTO "+t.store.sql.Table(schema.Positions)+" (consumer_name, partition_name, position)",
 		"VALUES "+strings.TrimSuffix(strings.Repeat("(?, ?, ?), ", len(partitions)), ", "),
-		d.onConflict("consumer_name, partition_name")+"position = "+d.newValue("position")+", saved_at = "+d.now(),
+		d.OnConflict("consumer_name, partition_name")+"position = "+d.NewValue("position")+", saved_at = "+d.Now(),
 	), args...)
 }
 
@@ -52,10 +53,10 @@ func (s *Store) Positions(ctx context.Context, consumer string) (map[string]stri
 	positions := make(map[string]string)
 	err := s.read(ctx, func(rows *sql.Rows) error {
 		var partition, position string
-		err := rows.Scan(encoded{&partition}, encoded{&position})
+		err := rows.Scan(query.Encoded(&partition), query.Encoded(&position))
 		positions[partition] = position
 		return err
-	}, clauses("SELECT partition_name, position", "FROM "+s.table(schema.Positions), ofConsumer), consumer)
+	}, query.Clauses("SELECT partition_name, position", "FROM "+s.sql.Table(schema.Positions), query.OfConsumer), consumer)
 	if err != nil {
 		return nil, fmt.Errorf("sqlstore: read the positions of consumer %q: %w", consumer, err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sqlconn"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // What a message costs on PostgreSQL, one round trip a line:
@@ -71,7 +72,7 @@ VALUES ($2::pg_catalog.text, $3::pg_catalog.text, $4::pg_catalog.bytea, CASE
   WHEN ` + schema.LimitIdleSQL("$6") + ` IS NULL THEN NULL
   ELSE $5::pg_catalog.text END)
 ON CONFLICT (consumer_name, message_id) DO NOTHING
-RETURNING ` + PostgreSQL.micros("processed_at") + `,
+RETURNING ` + s.Micros("processed_at") + `,
   pg_catalog.pg_current_xact_id_if_assigned()::pg_catalog.text,
   ` + resetLockTimeout
 }
@@ -80,7 +81,7 @@ RETURNING ` + PostgreSQL.micros("processed_at") + `,
 // back. If the claim is gone, it returns a row of nulls, because lock_timeout must be
 // put back in any case.
 func readOneTextPostgreSQL(s statements) string {
-	return `SELECT p.state, p.fingerprint, ` + PostgreSQL.micros("p.processed_at") + `, r.result,
+	return `SELECT p.state, p.fingerprint, ` + s.Micros("p.processed_at") + `, r.result,
   ` + resetLockTimeout + `
 FROM (SELECT 1) one
 LEFT JOIN ` + s.claims + ` p ON p.consumer_name = $1::pg_catalog.text AND p.message_id = $2::pg_catalog.text
@@ -130,7 +131,7 @@ SELECT q.*,
     ELSE $4::pg_catalog.text END, true)
 FROM (
   SELECT ins.processed_at IS NOT NULL,
-    ` + PostgreSQL.micros("COALESCE(ins.processed_at, old.processed_at)") + `,
+    ` + s.Micros("COALESCE(ins.processed_at, old.processed_at)") + `,
     old.state, old.fingerprint, old.result, cfg.old AS lock_timeout
   FROM cfg
   CROSS JOIN keys
@@ -167,10 +168,10 @@ func (c *claimer) claimPostgreSQL(indices []int) error {
 	n := 0
 	yield := strconv.FormatInt(max(c.claims[0].Yield.Milliseconds(), 0), 10)
 	rows, err := c.tx.QueryContext(c.ctx, c.sql.claimMany, lockTimeout(c.wait), string(list), string(c.state), yield, millis(c.idle))
-	err = each(rows, err, func(rows *sql.Rows) error {
+	err = query.Each(rows, err, func(rows *sql.Rows) error {
 		var (
 			got          yekbar.Claimed
-			at           instant
+			at           query.Instant
 			state, xid   sql.NullString
 			oldTimeout   string
 			resetTimeout string
@@ -207,10 +208,10 @@ func (c *claimer) claimOnePostgreSQL(i int) error {
 	var (
 		claim        = c.claims[i]
 		got          = yekbar.Claimed{Fresh: true}
-		at           instant
+		at           query.Instant
 		resetTimeout string
 	)
-	err := c.tx.QueryRowContext(c.ctx, c.sql.claimOne, lockTimeout(c.wait), claim.Consumer, claim.MessageID, bytesOrNull(claim.Fingerprint), string(c.state), millis(c.idle)).
+	err := c.tx.QueryRowContext(c.ctx, c.sql.claimOne, lockTimeout(c.wait), claim.Consumer, claim.MessageID, query.BytesOrNull(claim.Fingerprint), string(c.state), millis(c.idle)).
 		Scan(&at, &c.xid, &resetTimeout)
 	if errors.Is(err, sql.ErrNoRows) {
 		var state sql.NullString

@@ -8,16 +8,14 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 var _ yekbar.RateStore = (*Store)(nil)
 
-// ratesVersion is the first version with the table effect_rates.
-const ratesVersion = 6
-
 // ReadRate implements yekbar.RateStore.
 func (s *Store) ReadRate(ctx context.Context, consumer string) (r yekbar.EffectRate, err error) {
-	if err = s.needVersion(ctx, ratesVersion); err == nil {
+	if err = s.needVersion(ctx, query.RatesVersion); err == nil {
 		err = s.read(ctx, scanRate(&r), s.selectRate(), consumer)
 	}
 	return r, rateError(consumer, err)
@@ -25,7 +23,7 @@ func (s *Store) ReadRate(ctx context.Context, consumer string) (r yekbar.EffectR
 
 // TakeTurn implements yekbar.RateStore.
 func (s *Store) TakeTurn(ctx context.Context, consumer string, interval, within time.Duration) (wait time.Duration, taken bool, err error) {
-	if err = s.needVersion(ctx, ratesVersion); err == nil && s.dialect == PostgreSQL {
+	if err = s.needVersion(ctx, query.RatesVersion); err == nil && s.dialect == PostgreSQL {
 		wait, taken, err = s.quickTurn(ctx, consumer, interval, within)
 	}
 	if err == nil && !taken {
@@ -37,15 +35,15 @@ func (s *Store) TakeTurn(ctx context.Context, consumer string, interval, within 
 // quickTurn takes a turn on PostgreSQL if the effect has a row. All its workers need that
 // row, so the lock lasts for no round trip, and the commit doesn't wait for the disk.
 func (s *Store) quickTurn(ctx context.Context, consumer string, interval, within time.Duration) (wait time.Duration, taken bool, err error) {
-	now, step := s.dialect.micros(s.dialect.now()), interval.Microseconds()
+	now, step := s.sql.Micros(s.sql.Now()), interval.Microseconds()
 	var micros int64
 	err = s.writeOne(ctx, func(rows *sql.Rows) error {
 		taken = true
 		return rows.Scan(&micros, new(string))
-	}, clauses(
-		"UPDATE "+s.table(schema.EffectRates),
+	}, query.Clauses(
+		"UPDATE "+s.sql.Table(schema.EffectRates),
 		"SET last_us = GREATEST(last_us + ?, paused_until_us, "+now+"), interval_us = ?",
-		ofConsumer+" AND GREATEST(last_us + ?, paused_until_us) <= "+now+" + ?",
+		query.OfConsumer+" AND GREATEST(last_us + ?, paused_until_us) <= "+now+" + ?",
 		"RETURNING last_us - "+now+", pg_catalog.set_config('synchronous_commit', 'off', true)",
 	), step, step, consumer, step, within.Microseconds())
 	return time.Duration(max(0, micros)) * time.Microsecond, taken, err
@@ -53,7 +51,7 @@ func (s *Store) quickTurn(ctx context.Context, consumer string, interval, within
 
 // PauseCalls implements yekbar.RateStore.
 func (s *Store) PauseCalls(ctx context.Context, consumer string, d time.Duration) error {
-	err := s.needVersion(ctx, ratesVersion)
+	err := s.needVersion(ctx, query.RatesVersion)
 	if err == nil {
 		err = s.changeRate(ctx, consumer, func(r *yekbar.EffectRate) { r.PausedUntil = r.Now.Add(max(d, r.Pause())) })
 	}
@@ -67,27 +65,27 @@ func (s *Store) changeRate(ctx context.Context, consumer string, change func(*ye
 			return false, err
 		}
 		var r yekbar.EffectRate
-		if err := t.query(scanRate(&r), s.selectRate(), consumer); err != nil {
+		if err := t.Query(scanRate(&r), s.selectRate(), consumer); err != nil {
 			return false, err
 		}
 		change(&r)
-		return true, t.exec(clauses("UPDATE "+s.table(schema.EffectRates), "SET last_us = ?, interval_us = ?, paused_until_us = ?", ofConsumer),
+		return true, t.Exec(query.Clauses("UPDATE "+s.sql.Table(schema.EffectRates), "SET last_us = ?, interval_us = ?, paused_until_us = ?", query.OfConsumer),
 			max(0, r.LastTurn.UnixMicro()), r.Interval.Microseconds(), max(0, r.PausedUntil.UnixMicro()), consumer)
 	})
 }
 
 // selectRate uses MAX so that it returns the clock also if the effect has no row.
 func (s *Store) selectRate() string {
-	return clauses(
-		"SELECT NULLIF(MAX(last_us), 0), COALESCE(MAX(interval_us), 0) * 1000, NULLIF(MAX(paused_until_us), 0), "+s.dialect.micros(s.dialect.clock()),
-		"FROM "+s.table(schema.EffectRates),
-		ofConsumer,
+	return query.Clauses(
+		"SELECT NULLIF(MAX(last_us), 0), COALESCE(MAX(interval_us), 0) * 1000, NULLIF(MAX(paused_until_us), 0), "+s.sql.Micros(s.sql.Clock()),
+		"FROM "+s.sql.Table(schema.EffectRates),
+		query.OfConsumer,
 	)
 }
 
 func scanRate(r *yekbar.EffectRate) func(*sql.Rows) error {
 	return func(rows *sql.Rows) error {
-		var last, paused, now instant
+		var last, paused, now query.Instant
 		err := rows.Scan(&last, &r.Interval, &paused, &now)
 		r.LastTurn, r.PausedUntil, r.Now = last.Time, paused.Time, now.Time
 		return err

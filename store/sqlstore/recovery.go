@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // AssumeCalledSince is for yekbar recover. It records that the call of a held effect may
@@ -23,8 +24,8 @@ func (s *Store) AssumeCalledSince(ctx context.Context, consumer, messageID strin
 		if err != nil {
 			return false, err
 		}
-		var now instant
-		if _, err := t.queryOne([]any{&now}, "SELECT "+s.dialect.micros(s.dialect.clock())); err != nil {
+		var now query.Instant
+		if _, err := query.One(t.Query, []any{&now}, "SELECT "+s.sql.Micros(s.sql.Clock())); err != nil {
 			return false, err
 		}
 		c.Now = now.Time
@@ -44,9 +45,9 @@ func (s *Store) PauseRelays(ctx context.Context, paused bool) error {
 		return q.Leave(ctx, recovery.NoRelay)
 	}
 	return q.own(ctx, "pause the relays", func(t *transaction) error {
-		return t.exec(clauses(
-			"UPDATE "+s.table(schema.OutboxLanes),
-			"SET token = token + 1, owner = ?, leased_until = "+s.dialect.later(),
-		), recovery.NoRelay, s.dialect.duration(recovery.ForGood))
+		return t.Exec(query.Clauses(
+			"UPDATE "+s.sql.Table(schema.OutboxLanes),
+			"SET token = token + 1, owner = ?, leased_until = "+s.sql.Later(),
+		), recovery.NoRelay, s.sql.Duration(recovery.ForGood))
 	})
 }

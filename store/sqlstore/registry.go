@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // A consumerRow is a row of the table of consumers.
@@ -44,24 +45,24 @@ func (t *transaction) lockConsumer(name string) (consumerRow, error) {
 
 // readConsumer reads a consumer's row. lock is a locking clause, or "".
 func (t *transaction) readConsumer(name, lock string) (c consumerRow, found bool, err error) {
-	d := t.store.dialect
+	d := t.store.sql
 	micros := func(columns ...string) string {
 		for i, column := range columns {
-			columns[i] = d.micros(column)
+			columns[i] = d.Micros(column)
 		}
 		return strings.Join(columns, ", ")
 	}
-	var firstSeen, watermark, calledAt, published, publishedAt, prunable, pausedAt, now instant
+	var firstSeen, watermark, calledAt, published, publishedAt, prunable, pausedAt, now query.Instant
 	var renamedTo, after sql.NullString
-	found, err = t.queryOne([]any{
-		encoded{&c.subscription}, &renamedTo, &firstSeen, &watermark, &calledAt, &published, &publishedAt, &prunable, &after,
-		&c.paused, encoded{&c.pausedBy.Name}, encoded{&c.pausedBy.Reason}, &pausedAt, &now,
-	}, clauses(
+	found, err = query.One(t.Query, []any{
+		query.Encoded(&c.subscription), &renamedTo, &firstSeen, &watermark, &calledAt, &published, &publishedAt, &prunable, &after,
+		&c.paused, query.Encoded(&c.pausedBy.Name), query.Encoded(&c.pausedBy.Reason), &pausedAt, &now,
+	}, query.Clauses(
 		"SELECT subscription, renamed_to, "+micros("first_seen", "watermark", "watermark_called_at")+",",
 		"  "+micros("published_watermark", "published_at", "prunable_watermark")+", prune_after,",
-		"  paused, paused_by, paused_reason, "+micros("paused_at", d.clock()),
-		"FROM "+t.store.table(schema.Consumers),
-		ofConsumer,
+		"  paused, paused_by, paused_reason, "+micros("paused_at", d.Clock()),
+		"FROM "+t.store.sql.Table(schema.Consumers),
+		query.OfConsumer,
 		lock,
 	), name)
 	c.renamedTo, c.pruneAfter, c.pausedAt, c.now = renamedTo.String, after.String, pausedAt.Time, now.Time
@@ -77,7 +78,7 @@ func (t *transaction) readConsumer(name, lock string) (c consumerRow, found bool
 // interrupted, the next call goes on.
 func (s *Store) Register(ctx context.Context, r yekbar.Registration) error {
 	explain := func(err error) error { return fmt.Errorf("sqlstore: register consumer %q: %w", r.Consumer, err) }
-	hasSettings, err := s.hasVersion(ctx, settingsVersion)
+	hasSettings, err := s.hasVersion(ctx, query.SettingsVersion)
 	if err != nil {
 		return explain(err)
 	}
@@ -173,19 +174,19 @@ func (t *transaction) rename(former, name string, now time.Time) error {
 	if err := t.pause(former, settings.Renamed(), now); err != nil {
 		return err
 	}
-	if err := t.exec(clauses("UPDATE "+t.store.table(schema.Consumers), "SET renamed_to = ?", "WHERE renamed_to = ?"), name, former); err != nil {
+	if err := t.Exec(query.Clauses("UPDATE "+t.store.sql.Table(schema.Consumers), "SET renamed_to = ?", "WHERE renamed_to = ?"), name, former); err != nil {
 		return err
 	}
 	return t.setConsumer(former, "renamed_to = ?", name)
 }
 
 func (t *transaction) setConsumer(name, set string, args ...any) error {
-	return t.exec(clauses("UPDATE "+t.store.table(schema.Consumers), "SET "+set, ofConsumer), append(args, name)...)
+	return t.Exec(query.Clauses("UPDATE "+t.store.sql.Table(schema.Consumers), "SET "+set, query.OfConsumer), append(args, name)...)
 }
 
 func (t *transaction) pause(name string, by yekbar.Actor, at time.Time) error {
 	return t.setConsumer(name, "paused = ?, paused_by = ?, paused_reason = ?, paused_at = ?",
-		true, schema.EncodeText(by.Name), schema.EncodeText(by.Reason), t.store.timeValue(at))
+		true, schema.EncodeText(by.Name), schema.EncodeText(by.Reason), t.store.sql.TimeValue(at))
 }
 
 func (t *transaction) resume(name string) error {

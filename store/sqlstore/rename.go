@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 const (
@@ -117,9 +118,9 @@ func (t *transaction) moveClaims(former, name string) (int, error) {
 }
 
 func (t *transaction) onlyFormerCalled(former, name, id string) (bool, error) {
-	callers, err := t.queryStrings(clauses(
+	callers, err := t.queryStrings(query.Clauses(
 		"SELECT consumer_name",
-		"FROM "+t.store.table(schema.EffectCalls),
+		"FROM "+t.store.sql.Table(schema.EffectCalls),
 		"WHERE consumer_name IN (?, ?) AND message_id = ?",
 	), former, name, id)
 	return slices.Equal(callers, []string{former}), err
@@ -127,13 +128,13 @@ func (t *transaction) onlyFormerCalled(former, name, id string) (bool, error) {
 
 // firstMessages locks the next batch, and returns its message IDs.
 func (t *transaction) firstMessages(table, consumer string) ([]string, error) {
-	return t.queryStrings(clauses(
+	return t.queryStrings(query.Clauses(
 		"SELECT message_id",
 		"FROM "+table,
-		ofConsumer,
+		query.OfConsumer,
 		"ORDER BY message_id",
 		"LIMIT ?",
-		t.store.dialect.forUpdate(),
+		t.store.sql.ForUpdate(),
 	), consumer, moveBatch)
 }
 
@@ -142,21 +143,21 @@ var messageTables = []string{schema.ProcessedMessages, schema.Results, schema.He
 
 // lockStates locks claims and returns their states by message ID.
 func (t *transaction) lockStates(consumer string, ids []string) (map[string]yekbar.State, error) {
-	among, args := t.store.dialect.among(ids)
+	among, args := t.store.sql.Among(ids)
 	states := make(map[string]yekbar.State)
-	err := t.query(func(rows *sql.Rows) error {
+	err := t.Query(func(rows *sql.Rows) error {
 		var id string
 		var state yekbar.State
 		err := rows.Scan(&id, &state)
 		states[id] = state
 		return err
-	}, clauses(
+	}, query.Clauses(
 		"SELECT message_id, state",
 		"FROM "+t.store.sql.claims,
-		t.store.dialect.byID(),
-		ofConsumer+" AND "+among,
+		t.store.sql.ByID(),
+		query.OfConsumer+" AND "+among,
 		"ORDER BY message_id",
-		t.store.dialect.forUpdate(),
+		t.store.sql.ForUpdate(),
 	), append([]any{consumer}, args...)...)
 	return states, err
 }
@@ -164,13 +165,13 @@ func (t *transaction) lockStates(consumer string, ids []string) (map[string]yekb
 // moveAttempts moves the counted attempts of messages without a claim. If both
 // names have counted attempts of a message, the new name's stay.
 func (t *transaction) moveAttempts(former, name string) (int, error) {
-	attempts := t.store.table(schema.Attempts)
+	attempts := t.store.sql.Table(schema.Attempts)
 	ids, err := t.firstMessages(attempts, former)
 	if err != nil || len(ids) == 0 {
 		return 0, err
 	}
-	among, args := t.store.dialect.among(ids)
-	both, err := t.queryStrings(clauses("SELECT message_id", "FROM "+attempts, ofConsumer+" AND "+among), append([]any{name}, args...)...)
+	among, args := t.store.sql.Among(ids)
+	both, err := t.queryStrings(query.Clauses("SELECT message_id", "FROM "+attempts, query.OfConsumer+" AND "+among), append([]any{name}, args...)...)
 	if err != nil {
 		return 0, err
 	}
@@ -186,10 +187,10 @@ func (t *transaction) moveMessages(former, name string, ids []string, tables ...
 	if len(ids) == 0 {
 		return nil
 	}
-	among, args := t.store.dialect.among(ids)
+	among, args := t.store.sql.Among(ids)
 	for _, table := range tables {
-		text := clauses("UPDATE "+t.store.table(table), "SET consumer_name = ?", ofConsumer+" AND "+among)
-		if err := t.exec(text, append([]any{name, former}, args...)...); err != nil {
+		text := query.Clauses("UPDATE "+t.store.sql.Table(table), "SET consumer_name = ?", query.OfConsumer+" AND "+among)
+		if err := t.Exec(text, append([]any{name, former}, args...)...); err != nil {
 			return fmt.Errorf("table %s: %w", table, err)
 		}
 	}
@@ -199,8 +200,8 @@ func (t *transaction) moveMessages(former, name string, ids []string, tables ...
 // movePositions moves all positions at once. If both names have a position in a
 // partition, the new name's stays.
 func (t *transaction) movePositions(former, name string) (int, error) {
-	positions := t.store.table(schema.Positions)
-	partitionsOf := clauses("SELECT partition_name", "FROM "+positions, ofConsumer)
+	positions := t.store.sql.Table(schema.Positions)
+	partitionsOf := query.Clauses("SELECT partition_name", "FROM "+positions, query.OfConsumer)
 	newPartitions, err := t.queryStrings(partitionsOf, name)
 	if err != nil {
 		return 0, err
@@ -210,11 +211,11 @@ func (t *transaction) movePositions(former, name string) (int, error) {
 		return 0, err
 	}
 	for _, partition := range partitions {
-		text, args := clauses("UPDATE "+positions, "SET consumer_name = ?"), []any{name, former, partition}
+		text, args := query.Clauses("UPDATE "+positions, "SET consumer_name = ?"), []any{name, former, partition}
 		if slices.Contains(newPartitions, partition) {
 			text, args = "DELETE FROM "+positions, args[1:]
 		}
-		if err := t.exec(clauses(text, ofConsumer+" AND partition_name = ?"), args...); err != nil {
+		if err := t.Exec(query.Clauses(text, query.OfConsumer+" AND partition_name = ?"), args...); err != nil {
 			return 0, err
 		}
 	}

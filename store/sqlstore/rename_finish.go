@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // finishRenames moves the rows of all former names, unless their workers may still need them.
@@ -19,11 +20,11 @@ func (s *Store) finishRenames(ctx context.Context, r yekbar.Registration) error 
 	waitsSince := map[string]time.Time{}
 	err := s.read(ctx, func(rows *sql.Rows) error {
 		var name string
-		var at instant
+		var at query.Instant
 		err := rows.Scan(&name, &at)
 		waitsSince[name] = at.Time
 		return err
-	}, clauses("SELECT consumer_name, "+s.dialect.micros("paused_at"), "FROM "+s.table(schema.Consumers), "WHERE renamed_to = ?"), r.Consumer)
+	}, query.Clauses("SELECT consumer_name, "+s.sql.Micros("paused_at"), "FROM "+s.sql.Table(schema.Consumers), "WHERE renamed_to = ?"), r.Consumer)
 	if err != nil || len(waitsSince) == 0 {
 		return err
 	}
@@ -61,7 +62,7 @@ func (s *Store) endWait(ctx context.Context, former string, r yekbar.Registratio
 }
 
 func (t *transaction) allowMove(former, name string) error {
-	return t.exec(clauses("UPDATE "+t.store.table(schema.Consumers), "SET paused_at = NULL", ofConsumer+" AND renamed_to = ?"), former, name)
+	return t.Exec(query.Clauses("UPDATE "+t.store.sql.Table(schema.Consumers), "SET paused_at = NULL", query.OfConsumer+" AND renamed_to = ?"), former, name)
 }
 
 // refuseOpenClaims fails while a transaction that began before a time has claims: the move would
@@ -71,13 +72,13 @@ func (t *transaction) refuseOpenClaims(before time.Time) error {
 	if t.store.dialect != PostgreSQL {
 		return nil
 	}
-	pids, err := t.queryStrings(clauses(
+	pids, err := t.queryStrings(query.Clauses(
 		"SELECT l.pid::text",
 		fromSchema,
 		"JOIN pg_catalog.pg_locks l ON l.relation = c.oid AND l.mode = 'RowExclusiveLock'",
 		"JOIN pg_catalog.pg_stat_activity a ON a.pid = l.pid AND a.datname = pg_catalog.current_database()",
 		"WHERE c.relname = $2 AND COALESCE(a.xact_start, pg_catalog.now() - INTERVAL '1 minute') < $3",
-	), t.store.names.SchemaName(), schema.ProcessedMessages, t.store.timeValue(before))
+	), t.store.names.SchemaName(), schema.ProcessedMessages, t.store.sql.TimeValue(before))
 	if err != nil || len(pids) == 0 {
 		return err
 	}

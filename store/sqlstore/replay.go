@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/internal/replays"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // A bulk replay writes the mark of its batch into held_messages.owner. Workers of every
@@ -26,7 +28,7 @@ var _ yekbar.ReplayStore = (*Store)(nil)
 // ReplayMany implements yekbar.ReplayStore.
 func (s *Store) ReplayMany(ctx context.Context, r yekbar.BulkReplay, by yekbar.Actor) (replayed []string, err error) {
 	if err = replays.Validate(r, by); err == nil {
-		err = s.needVersion(ctx, historyVersion)
+		err = s.needVersion(ctx, query.HistoryVersion)
 	}
 	if err == nil {
 		err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
@@ -45,7 +47,7 @@ func (t *transaction) replayMany(r yekbar.BulkReplay, by yekbar.Actor) ([]string
 	if err != nil || c.renamedTo != "" {
 		return nil, err
 	}
-	b, err := t.store.findBatch(t.query, r.Batch)
+	b, err := t.store.findBatch(t.Query, r.Batch)
 	if err != nil {
 		return nil, err
 	}
@@ -94,9 +96,9 @@ func (t *transaction) replayMany(r yekbar.BulkReplay, by yekbar.Actor) ([]string
 // is zero if a worker has taken the message.
 func (t *transaction) lastOf(b *batch) (stopped bool, due time.Time, err error) {
 	var action, id string
-	_, err = t.queryOne([]any{&action, &id}, clauses(
+	_, err = query.One(t.Query, []any{&action, &id}, query.Clauses(
 		"SELECT action, message_id",
-		"FROM "+t.store.table(schema.AuditLog),
+		"FROM "+t.store.sql.Table(schema.AuditLog),
 		"WHERE batch = ?",
 		"ORDER BY id DESC",
 		"LIMIT 1",
@@ -104,8 +106,8 @@ func (t *transaction) lastOf(b *batch) (stopped bool, due time.Time, err error) 
 	if err != nil || action == "stop" {
 		return true, due, err
 	}
-	var at instant
-	_, err = t.queryOne([]any{&at}, clauses("SELECT "+t.store.dialect.micros("due_at"), "FROM "+t.store.sql.held, ofMessage+" AND owner = ?"),
+	var at query.Instant
+	_, err = query.One(t.Query, []any{&at}, query.Clauses("SELECT "+t.store.sql.Micros("due_at"), "FROM "+t.store.sql.held, query.OfMessage+" AND owner = ?"),
 		b.Consumer, id, replays.Mark(b.First.Batch))
 	return false, at.Time, err
 }
@@ -117,34 +119,34 @@ func (t *transaction) entriesOf(b *batch, ids []string) (map[string]int64, error
 	if len(ids) == 0 {
 		return entries, nil
 	}
-	among, args := t.store.dialect.among(ids)
-	err := t.query(func(rows *sql.Rows) error {
+	among, args := t.store.sql.Among(ids)
+	err := t.Query(func(rows *sql.Rows) error {
 		var entry int64
 		var id string
 		err := rows.Scan(&entry, &id)
 		entries[id] = entry
 		return err
-	}, clauses(
+	}, query.Clauses(
 		"SELECT id, message_id",
-		"FROM "+t.store.table(schema.AuditLog),
-		"WHERE consumer_name IN ("+marks(len(b.names))+") AND "+among,
-		"  AND batch = ? AND "+unindexed("action")+" = 'replay'",
+		"FROM "+t.store.sql.Table(schema.AuditLog),
+		"WHERE consumer_name IN ("+sqltext.Marks(len(b.names))+") AND "+among,
+		"  AND batch = ? AND "+query.Unindexed("action")+" = 'replay'",
 	), slices.Concat(b.names, args, []any{b.First.Batch})...)
 	return entries, err
 }
 
 // parkEach is tryAgain for many messages. The first is due at the given time.
 func (t *transaction) parkEach(positions []int64, due time.Time, every time.Duration, mark string) error {
-	d, micros := t.store.dialect, make([]int64, len(positions))
+	d, micros := t.store.sql, make([]int64, len(positions))
 	for i := range micros {
 		micros[i] = due.Add(time.Duration(i) * every).UnixMicro()
 	}
-	dueAt, dueArgs := d.byPosition(positions, micros)
-	at, atArgs := in(d, "position", positions)
-	return t.exec(clauses(
+	dueAt, dueArgs := d.ByPosition(positions, micros)
+	at, atArgs := d.In("position", positions)
+	return t.Exec(query.Clauses(
 		"UPDATE "+t.store.sql.held+" AS h",
-		d.byPlace(),
-		"SET state = 'parked', reason = ?, attempts = 0, errors = ?, owner = ?, due_at = "+d.fromMicros(dueAt),
+		d.ByPlace(),
+		"SET state = 'parked', reason = ?, attempts = 0, errors = ?, owner = ?, due_at = "+d.FromMicros(dueAt),
 		"WHERE "+at,
 	), slices.Concat([]any{yekbar.ReasonReplayed, schema.EncodeErrors(nil), mark}, dueArgs, atArgs)...)
 }
@@ -167,14 +169,14 @@ func (s *Store) Untried(ctx context.Context, batch string) (ids []string, err er
 //
 // A call can begin without a new lease: a worker that has stalled since before the
 // message died may still have an old one.
-func (s *Store) untried(query queryFunc, b *batch, condition string, args []any) ([]*yekbar.HeldMessage, error) {
-	return s.readHolds(query, clauses(
+func (s *Store) untried(run query.Func, b *batch, condition string, args []any) ([]*yekbar.HeldMessage, error) {
+	return s.readHolds(run, query.Clauses(
 		"WHERE consumer_name = ? AND "+condition+" AND owner = ? AND NOT EXISTS (",
 		"  SELECT 1",
-		"  FROM "+s.table(schema.EffectCalls)+" c",
+		"  FROM "+s.sql.Table(schema.EffectCalls)+" c",
 		"  WHERE c.consumer_name = h.consumer_name AND c.message_id = h.message_id AND c.called_at >= ?",
 		")",
-	), slices.Concat([]any{b.Consumer}, args, []any{replays.Mark(b.First.Batch), s.timeValue(b.First.At)})...)
+	), slices.Concat([]any{b.Consumer}, args, []any{replays.Mark(b.First.Batch), s.sql.TimeValue(b.First.At)})...)
 }
 
 // StopReplay implements yekbar.ReplayStore.
@@ -202,18 +204,18 @@ func (t *transaction) stopReplay(b *batch, ids []string, by yekbar.Actor) ([]str
 	if hs = slices.DeleteFunc(hs, func(h *yekbar.HeldMessage) bool { return entries[h.MessageID] == 0 }); err != nil || len(hs) == 0 {
 		return nil, err
 	}
-	d, positions, entryIDs := t.store.dialect, positionsOf(hs), make([]int64, len(hs))
+	d, positions, entryIDs := t.store.sql, positionsOf(hs), make([]int64, len(hs))
 	for i, h := range hs {
 		entryIDs[i] = entries[h.MessageID]
 	}
-	entry, entryArgs := d.byPosition(positions, entryIDs)
+	entry, entryArgs := d.ByPosition(positions, entryIDs)
 	old := func(column string) string {
-		return "(SELECT a." + column + " FROM " + t.store.table(schema.AuditLog) + " a WHERE a.id = " + entry + ")"
+		return "(SELECT a." + column + " FROM " + t.store.sql.Table(schema.AuditLog) + " a WHERE a.id = " + entry + ")"
 	}
-	at, atArgs := in(d, "position", positions)
-	err = t.exec(clauses( // the replay has left held_at as it was
+	at, atArgs := d.In("position", positions)
+	err = t.Exec(query.Clauses( // the replay has left held_at as it was
 		"UPDATE "+t.store.sql.held+" AS h",
-		d.byPlace(),
+		d.ByPlace(),
 		"SET state = 'dead', due_at = NULL, owner = NULL,",
 		"  reason = "+old("held_as")+",",
 		"  attempts = "+old("attempts")+",",
@@ -236,14 +238,14 @@ func (t *transaction) lockUntried(b *batch, ids []string) ([]*yekbar.HeldMessage
 	if _, err := t.lockConsumer(b.Consumer); err != nil {
 		return nil, err
 	}
-	d := t.store.dialect
-	ids, err := t.lockRows(t.store.sql.claims, b.Consumer, ids, d.skipLocked())
+	d := t.store.sql
+	ids, err := t.lockRows(t.store.sql.claims, b.Consumer, ids, d.SkipLocked())
 	if err == nil {
-		ids, err = t.lockRows(t.store.sql.held, b.Consumer, ids, d.forUpdate())
+		ids, err = t.lockRows(t.store.sql.held, b.Consumer, ids, d.ForUpdate())
 	}
 	if err != nil || len(ids) == 0 {
 		return nil, err
 	}
-	among, args := d.among(ids)
-	return t.store.untried(t.query, b, among, args)
+	among, args := d.Among(ids)
+	return t.store.untried(t.Query, b, among, args)
 }

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/internal/replays"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // A batch is a bulk replay. Only its first entry in the audit log has a batch_end.
@@ -19,26 +21,17 @@ type batch struct {
 	names []any // all names that its consumer has had; the audit log keeps the former ones
 }
 
-// A queryFunc is transaction.query, or the result of reader.
-type queryFunc = func(row func(*sql.Rows) error, text string, args ...any) error
-
-func (s *Store) reader(ctx context.Context) queryFunc {
-	return func(row func(*sql.Rows) error, text string, args ...any) error {
-		return s.read(ctx, row, text, args...)
-	}
-}
-
 // readBatch is findBatch without a transaction.
 func (s *Store) readBatch(ctx context.Context, id string) (*batch, error) {
-	if err := s.needVersion(ctx, historyVersion); err != nil {
+	if err := s.needVersion(ctx, query.HistoryVersion); err != nil {
 		return nil, err
 	}
 	return s.findBatch(s.reader(ctx), id)
 }
 
 // findBatch returns a batch without its counts, or nil.
-func (s *Store) findBatch(query queryFunc, id string) (*batch, error) {
-	bs, err := s.batches(query, yekbar.ReplayFilter{Batch: id})
+func (s *Store) findBatch(run query.Func, id string) (*batch, error) {
+	bs, err := s.batches(run, yekbar.ReplayFilter{Batch: id})
 	if err != nil || id == "" || len(bs) == 0 {
 		return nil, err
 	}
@@ -46,31 +39,31 @@ func (s *Store) findBatch(query queryFunc, id string) (*batch, error) {
 }
 
 // batches returns batches without their counts.
-func (s *Store) batches(query queryFunc, f yekbar.ReplayFilter) (bs []*batch, err error) {
-	consumers := s.table(schema.Consumers)
-	w, order := where{conditions: []string{"batch_end IS NOT NULL"}}, "ORDER BY id DESC"
-	if w.equal("batch", f.Batch); f.Batch != "" {
+func (s *Store) batches(run query.Func, f yekbar.ReplayFilter) (bs []*batch, err error) {
+	consumers := s.sql.Table(schema.Consumers)
+	w, order := query.Where{Conditions: []string{"batch_end IS NOT NULL"}}, "ORDER BY id DESC"
+	if w.Equal("batch", f.Batch); f.Batch != "" {
 		order, f.Limit = "ORDER BY id", 1 // so the search ends at the batch's first entry
 	}
 	if f.Limit > 0 {
 		order += " LIMIT " + strconv.Itoa(f.Limit)
 	}
 	present := "COALESCE((SELECT c.renamed_to FROM " + consumers + " c WHERE c.consumer_name = a.consumer_name), a.consumer_name)"
-	w.equal(present, f.Consumer)
-	err = query(func(rows *sql.Rows) error {
+	w.Equal(present, f.Consumer)
+	err = run(func(rows *sql.Rows) error {
 		b := &batch{}
-		first, err := scanAudit(rows, &b.End, &b.Consumer)
+		first, err := query.ScanAudit(rows, &b.End, &b.Consumer)
 		b.First, bs = *first, append(bs, b)
 		return err
-	}, clauses(
-		"SELECT "+s.dialect.auditColumns(false, true)+", batch_end, "+present,
-		"FROM "+s.table(schema.AuditLog)+" a",
-		w.text(),
+	}, query.Clauses(
+		"SELECT "+s.sql.AuditColumns(false, true)+", batch_end, "+present,
+		"FROM "+s.sql.Table(schema.AuditLog)+" a",
+		w.Text(),
 		order,
-	), w.args...)
+	), w.Args...)
 	for _, b := range bs {
 		if b.names = []any{b.Consumer}; err == nil && b.Consumer != b.First.Consumer {
-			b.names, err = s.namesOf(query, b.Consumer)
+			b.names, err = s.sql.NamesOf(run, b.Consumer)
 		}
 	}
 	return bs, err
@@ -80,7 +73,7 @@ func (s *Store) batches(query queryFunc, f yekbar.ReplayFilter) (bs []*batch, er
 // held ones, and reads no claims.
 func (s *Store) Replays(ctx context.Context, f yekbar.ReplayFilter) (all []yekbar.ReplayProgress, err error) {
 	var bs []*batch
-	if err = s.needVersion(ctx, historyVersion); err == nil {
+	if err = s.needVersion(ctx, query.HistoryVersion); err == nil {
 		bs, err = s.batches(s.reader(ctx), f)
 	}
 	for i := 0; err == nil && i < len(bs); i++ {
@@ -99,21 +92,21 @@ const clockStep = 5 * time.Minute
 
 // count fills in the counts of a batch, by one statement, so that they add up.
 func (s *Store) count(ctx context.Context, b *batch) error {
-	d, audit, names := s.dialect, s.table(schema.AuditLog), marks(len(b.names))
+	d, audit, names := s.sql, s.sql.Table(schema.AuditLog), sqltext.Marks(len(b.names))
 	ofEntry := "h.consumer_name IN (" + names + ") AND h.message_id = a.message_id"
 	held := "LEFT JOIN " + s.sql.held + " h ON " + ofEntry
 	later, sameID, order := audit+" l", "l.message_id = a.message_id", "l.id"
 	// Right after a large replay the statistics are wrong. These forms leave the planners
 	// only one good way, an index lookup for each entry.
-	switch d {
-	case PostgreSQL:
+	switch d.Kind {
+	case schema.PostgreSQL:
 		held = "LEFT JOIN LATERAL (SELECT h.state, h.reason, h.owner, h.due_at FROM " + s.sql.held + " h WHERE " + ofEntry + " LIMIT 1) h ON true"
 		sameID, order = "l.message_id BETWEEN a.message_id AND a.message_id", "l.message_id, l.id"
-	case MariaDB:
-		later += " " + d.forceIndex("`message`")
+	case schema.MariaDB:
+		later += " " + d.ForceIndex("`message`")
 	}
-	isEnding := " AND " + unindexed("l.action") + " IN (" + quoted(replays.Endings) + ")"
-	ending := clauses(
+	isEnding := " AND " + query.Unindexed("l.action") + " IN (" + query.Quoted(replays.Endings) + ")"
+	ending := query.Clauses(
 		"SELECT l.action",
 		"FROM "+later,
 		"WHERE l.consumer_name IN ("+names+") AND "+sameID+" AND l.id > a.id"+isEnding,
@@ -123,7 +116,7 @@ func (s *Store) count(ctx context.Context, b *batch) error {
 	// Most batches have no ending at all. One look at the later entries tells that, and
 	// saves a lookup for each message. A later replay can be a message's first ending only
 	// if the message died after the batch began.
-	anyEnding := clauses(
+	anyEnding := query.Clauses(
 		"EXISTS (",
 		"SELECT 1",
 		"FROM "+audit+" l",
@@ -132,18 +125,18 @@ func (s *Store) count(ctx context.Context, b *batch) error {
 		")",
 	)
 	mark, first := replays.Mark(b.First.Batch), &b.First
-	args := slices.Concat([]any{mark, mark}, b.names, []any{first.ID, first.Batch, s.timeValue(first.At.Add(-clockStep))}, b.names, b.names, []any{first.Batch})
+	args := slices.Concat([]any{mark, mark}, b.names, []any{first.ID, first.Batch, s.sql.TimeValue(first.At.Add(-clockStep))}, b.names, b.names, []any{first.Batch})
 	return s.read(ctx, func(rows *sql.Rows) error {
 		var ending, state, reason sql.NullString
 		var n int
-		var due instant
+		var due query.Instant
 		err := rows.Scan(&ending, &state, &reason, &n, &due)
 		if replays.Count(&b.ReplayProgress, n, ending.String, yekbar.State(state.String), reason.String); due.After(b.EndsAt) {
 			b.EndsAt = due.Time
 		}
 		return err
-	}, clauses(
-		"SELECT ending, state, reason, COUNT(*), "+d.micros("MAX(due_at)"),
+	}, query.Clauses(
+		"SELECT ending, state, reason, COUNT(*), "+d.Micros("MAX(due_at)"),
 		"FROM (",
 		"  SELECT h.state, h.reason, CASE WHEN h.owner = ? THEN h.due_at END AS due_at,",
 		"    CASE WHEN h.owner = ? THEN NULL WHEN "+anyEnding+" THEN ("+ending+") END AS ending",

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // Watermark implements yekbar.RetentionStore.
@@ -29,7 +30,7 @@ func (s *Store) Watermark(ctx context.Context, consumer string, retention time.D
 }
 
 func (t *transaction) setPruning(consumer string, p schema.Pruning) error {
-	value := t.store.timeValue
+	value := t.store.sql.TimeValue
 	return t.setConsumer(consumer,
 		"first_seen = ?, watermark = ?, watermark_called_at = ?, published_watermark = ?, published_at = ?, prunable_watermark = ?",
 		value(p.FirstSeen), value(p.Watermark), value(p.CalledAt), value(p.Published), value(p.PublishedAt), value(p.Prunable))
@@ -58,7 +59,7 @@ func (s *Store) Prune(ctx context.Context, consumer string, limit int) (deleted 
 		if alone, err := t.tryPruneLock(consumer); err != nil || !alone {
 			return false, err
 		}
-		c, found, err := t.readConsumer(consumer, s.dialect.skipLocked())
+		c, found, err := t.readConsumer(consumer, s.sql.SkipLocked())
 		until := c.pruning.Limit(c.now)
 		if err != nil || !found || until.IsZero() {
 			return false, err
@@ -80,7 +81,7 @@ func (t *transaction) tryPruneLock(consumer string) (alone bool, err error) {
 		return true, nil
 	}
 	key := "yekbar prune " + t.store.names.SchemaName() + " " + consumer
-	_, err = t.queryOne([]any{&alone}, "SELECT pg_catalog.pg_try_advisory_xact_lock(pg_catalog.hashtextextended(?::pg_catalog.text, 0))", key)
+	_, err = query.One(t.Query, []any{&alone}, "SELECT pg_catalog.pg_try_advisory_xact_lock(pg_catalog.hashtextextended(?::pg_catalog.text, 0))", key)
 	return alone, err
 }
 
@@ -90,12 +91,12 @@ func (t *transaction) prune(consumer, after string, until time.Time, limit int) 
 	claims, most := t.store.sql.claims, readPerPruned*limit
 	var end sql.NullString // the last message ID of this call
 	var seen int
-	_, err = t.queryOne([]any{&end, &seen}, clauses(
+	_, err = query.One(t.Query, []any{&end, &seen}, query.Clauses(
 		"SELECT MAX(w.message_id), COUNT(*)",
 		"FROM (",
 		"  SELECT message_id",
 		"  FROM "+claims,
-		"  "+ofConsumer+" AND message_id > ?",
+		"  "+query.OfConsumer+" AND message_id > ?",
 		"  ORDER BY message_id",
 		"  LIMIT ?",
 		") w",
@@ -103,14 +104,14 @@ func (t *transaction) prune(consumer, after string, until time.Time, limit int) 
 	if err != nil {
 		return 0, false, err
 	}
-	old, err := t.queryStrings(clauses(
+	old, err := t.queryStrings(query.Clauses(
 		"SELECT message_id",
 		"FROM "+claims,
-		ofConsumer+" AND message_id > ? AND message_id <= ? AND state = 'applied' AND processed_at < ?",
+		query.OfConsumer+" AND message_id > ? AND message_id <= ? AND state = 'applied' AND processed_at < ?",
 		"ORDER BY message_id",
 		"LIMIT ?",
-		t.store.dialect.skipLocked(),
-	), consumer, after, end.String, t.store.timeValue(until), limit)
+		t.store.sql.SkipLocked(),
+	), consumer, after, end.String, t.store.sql.TimeValue(until), limit)
 	if err != nil {
 		return 0, false, err
 	}
@@ -135,9 +136,9 @@ func (t *transaction) pruneAfter(consumer string, id any) error {
 // deleteMessages deletes the rows of messages from tables.
 func (t *transaction) deleteMessages(consumer string, ids []string, tables ...string) error {
 	for some := range slices.Chunk(ids, deletedAtOnce) {
-		among, args := t.store.dialect.among(some)
+		among, args := t.store.sql.Among(some)
 		for _, table := range tables {
-			if err := t.exec(clauses("DELETE FROM "+t.store.table(table), ofConsumer+" AND "+among), append([]any{consumer}, args...)...); err != nil {
+			if err := t.Exec(query.Clauses("DELETE FROM "+t.store.sql.Table(table), query.OfConsumer+" AND "+among), append([]any{consumer}, args...)...); err != nil {
 				return err
 			}
 		}

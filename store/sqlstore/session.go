@@ -70,7 +70,7 @@ func (s *txSession) Execute(_ context.Context, ss []yekbar.Statement) error {
 
 // exec executes a statement whose placeholders are written as ?.
 func (s *txSession) exec(ctx context.Context, text string, args ...any) error {
-	_, err := s.store.execIn(ctx, s.tx, s.store.rebind(text), args...)
+	_, err := s.store.execIn(ctx, s.tx, s.store.sql.Rebind(text), args...)
 	return err
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/store/sqlscan"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // What a message takes on SQLite:
@@ -126,8 +127,8 @@ RETURNING processed_at`
 func (c *claimer) claimSQLite(indices []int) error {
 	for _, i := range indices {
 		claim := c.claims[i]
-		var at instant
-		err := c.tx.QueryRowContext(c.ctx, c.sql.claimOne, claim.Consumer, claim.MessageID, string(c.state), bytesOrNull(claim.Fingerprint)).Scan(&at)
+		var at query.Instant
+		err := c.tx.QueryRowContext(c.ctx, c.sql.claimOne, claim.Consumer, claim.MessageID, string(c.state), query.BytesOrNull(claim.Fingerprint)).Scan(&at)
 		switch {
 		case err == nil:
 			c.claimed[i] = yekbar.Claimed{Fresh: true, At: at.Time}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 var _ yekbar.StandbyStore = (*Store)(nil)
@@ -41,7 +42,7 @@ func (s *Store) AwaitStandby(ctx context.Context, claims []yekbar.Claim) error {
 		return err
 	}
 	has, locked := false, 0
-	err = s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&has, &locked) }, clauses(
+	err = s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&has, &locked) }, query.Clauses(
 		"SELECT "+hasStandby+", pg_catalog.count(*)",
 		"FROM (",
 		"  SELECT FROM "+s.sql.claims,

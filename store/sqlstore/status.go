@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // A statusFunc returns the status of a consumer, to be filled in.
@@ -42,13 +43,13 @@ func (s *Store) consumers(ctx context.Context, reads ...func(context.Context, st
 }
 
 func (s *Store) readRegistered(ctx context.Context, statusOf statusFunc) error {
-	d := s.dialect
-	lastSaved := "(SELECT MAX(p.saved_at) FROM " + s.table(schema.Positions) + " p WHERE p.consumer_name = c.consumer_name)"
+	d := s.sql
+	lastSaved := "(SELECT MAX(p.saved_at) FROM " + s.sql.Table(schema.Positions) + " p WHERE p.consumer_name = c.consumer_name)"
 	return s.read(ctx, func(rows *sql.Rows) error {
 		var c yekbar.ConsumerStatus
-		var watermark, pausedAt, called, saved, selfPaused instant
+		var watermark, pausedAt, called, saved, selfPaused query.Instant
 		var reasons string
-		err := rows.Scan(&c.Name, encoded{&c.Subscription}, &watermark, &c.Paused, encoded{&c.PausedBy.Name}, encoded{&c.PausedBy.Reason}, &pausedAt, &called, &saved, &selfPaused, &reasons)
+		err := rows.Scan(&c.Name, query.Encoded(&c.Subscription), &watermark, &c.Paused, query.Encoded(&c.PausedBy.Name), query.Encoded(&c.PausedBy.Reason), &pausedAt, &called, &saved, &selfPaused, &reasons)
 		if err != nil {
 			return err
 		}
@@ -60,13 +61,13 @@ func (s *Store) readRegistered(ctx context.Context, statusOf statusFunc) error {
 			to.SelfPausedAt, to.SelfPauseReason = selfPaused.Time, all[len(all)-1]
 		}
 		return err
-	}, clauses(
-		"SELECT c.consumer_name, c.subscription, "+d.micros("c.watermark")+",",
-		"  c.paused, c.paused_by, c.paused_reason, "+d.micros("c.paused_at")+",",
-		"  "+d.micros("c.watermark_called_at")+", "+d.micros(lastSaved)+",",
-		"  "+d.micros("a.changed_at")+", COALESCE(a.errors, '[]')",
-		"FROM "+s.table(schema.Consumers)+" c",
-		"LEFT JOIN "+s.table(schema.Attempts)+" a ON a.consumer_name = c.consumer_name AND a.message_id = ?",
+	}, query.Clauses(
+		"SELECT c.consumer_name, c.subscription, "+d.Micros("c.watermark")+",",
+		"  c.paused, c.paused_by, c.paused_reason, "+d.Micros("c.paused_at")+",",
+		"  "+d.Micros("c.watermark_called_at")+", "+d.Micros(lastSaved)+",",
+		"  "+d.Micros("a.changed_at")+", COALESCE(a.errors, '[]')",
+		"FROM "+s.sql.Table(schema.Consumers)+" c",
+		"LEFT JOIN "+s.sql.Table(schema.Attempts)+" a ON a.consumer_name = c.consumer_name AND a.message_id = ?",
 		"WHERE c.renamed_to IS NULL",
 	), yekbar.SelfPauseID)
 }
@@ -89,7 +90,7 @@ func (s *Store) findClaimants(ctx context.Context, statusOf statusFunc) error {
 			err := rows.Scan(&name)
 			statusOf(name)
 			return err
-		}, clauses(
+		}, query.Clauses(
 			"SELECT consumer_name",
 			"FROM "+s.sql.claims,
 			"WHERE consumer_name > ?",
@@ -124,7 +125,7 @@ func (s *Store) countHeld(ctx context.Context, statusOf statusFunc) error {
 		var name, reason string
 		var state yekbar.State
 		var n int64
-		var oldest instant
+		var oldest query.Instant
 		if err := rows.Scan(&name, &state, &reason, &n, &oldest); err != nil {
 			return err
 		}
@@ -138,8 +139,8 @@ func (s *Store) countHeld(ctx context.Context, statusOf statusFunc) error {
 			c.OldestParked = oldest.Time
 		}
 		return nil
-	}, clauses(
-		"SELECT consumer_name, state, reason, COUNT(*), "+s.dialect.micros("MIN(held_at)"),
+	}, query.Clauses(
+		"SELECT consumer_name, state, reason, COUNT(*), "+s.sql.Micros("MIN(held_at)"),
 		"FROM "+s.sql.held,
 		"GROUP BY consumer_name, state, reason",
 	))

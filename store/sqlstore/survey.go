@@ -10,12 +10,12 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 var _ yekbar.Surveyor = (*Store)(nil)
 
 const (
-	headPage      = 200  // heads with all errors
 	briefHeadPage = 1280 // heads with the last error
 	deadHeadPage  = 2560 // the same of dead messages; for much more, PostgreSQL would sort all rows
 
@@ -34,31 +34,31 @@ func (s *Store) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, err
 // Tally implements yekbar.Surveyor. It reads the rows of a sample, and counts the
 // others in an index.
 func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yekbar.Tally, error) {
-	d, w, order := s.dialect, heldWhere(f), "h.position"
+	d, w, order := s.sql, query.HeldWhere(f), "h.position"
 	if f.State == yekbar.StateParked {
 		order = "h.due_at"
 	}
 	first := func(columns string, n int) string { // in the order of the state's index
-		return "(" + clauses("SELECT "+columns, "FROM "+s.sql.held+" h", w.text(), "ORDER BY "+order, "LIMIT "+strconv.Itoa(n)) + ") first_rows"
+		return "(" + query.Clauses("SELECT "+columns, "FROM "+s.sql.held+" h", w.Text(), "ORDER BY "+order, "LIMIT "+strconv.Itoa(n)) + ") first_rows"
 	}
 	t := yekbar.Tally{Reasons: map[string]int64{}}
 	err := s.read(ctx, func(rows *sql.Rows) error {
 		var reason string
 		var n int64
-		var at instant
+		var at query.Instant
 		err := rows.Scan(&reason, &n, &at)
 		if t.Count == 0 || at.Before(t.Oldest) {
 			t.Oldest = at.Time
 		}
 		t.Reasons[reason], t.Count = n, t.Count+n
 		return err
-	}, clauses(
-		"SELECT reason, COUNT(*), "+d.micros("MIN(held_at)"),
+	}, query.Clauses(
+		"SELECT reason, COUNT(*), "+d.Micros("MIN(held_at)"),
 		"FROM "+first("h.reason, h.held_at", min(f.Limit, sample)),
 		"GROUP BY reason",
-	), w.args...)
+	), w.Args...)
 	if err == nil && t.Count == int64(sample) && f.Limit > sample {
-		err = s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&t.Count) }, "SELECT COUNT(*) FROM "+first("1 AS one", f.Limit), w.args...)
+		err = s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&t.Count) }, "SELECT COUNT(*) FROM "+first("1 AS one", f.Limit), w.Args...)
 	}
 	if err != nil {
 		return yekbar.Tally{}, fmt.Errorf("sqlstore: count the %s messages of consumer %q: %w", f.State, f.Consumer, err)
@@ -68,14 +68,14 @@ func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yek
 
 // Heads implements yekbar.Surveyor.
 func (s *Store) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekbar.Head, error] {
-	page, tail := headPage, firstTail
+	page, tail := query.HeadPage, firstTail
 	f.Brief = f.Brief || f.NoErrors || f.OnlyCause
 	if f.Brief && f.State == yekbar.StateDead {
 		page = deadHeadPage
 	} else if f.Brief {
 		page = briefHeadPage
 	}
-	return list(f.Limit, page, func(n int) ([]*yekbar.Head, error) {
+	return query.Pages(f.Limit, page, func(n int) ([]*yekbar.Head, error) {
 		hs, err := s.headPage(ctx, f, n, tail)
 		if err != nil {
 			return nil, fmt.Errorf("sqlstore: list the held messages: %w", err)
@@ -102,9 +102,9 @@ func tailFor(hs []*yekbar.Head) int {
 
 func (s *Store) headPage(ctx context.Context, f yekbar.HeadFilter, n, tail int) (hs []*yekbar.Head, err error) {
 	var (
-		d       = s.dialect
+		d       = s.sql
 		h       yekbar.Head
-		at, due instant
+		at, due query.Instant
 		errors  sql.RawBytes
 		cut     = map[int64]*yekbar.Head{} // their last error is longer than tail
 
@@ -120,15 +120,15 @@ func (s *Store) headPage(ctx context.Context, f yekbar.HeadFilter, n, tail int) 
 	h.Consumer, h.State = f.Consumer, f.State
 	add(f.Consumer == "", "h.consumer_name", &h.Consumer)
 	add(f.State == "", "h.state", &h.State)
-	add(!f.OnlyCause, "h.attempts", (*integer)(&h.Attempts))
+	add(!f.OnlyCause, "h.attempts", (*query.Integer)(&h.Attempts))
 	add(!f.OnlyCause, "h.ordered", &h.Ordered)
-	add(!f.OnlyCause, "h.ordering_key", encoded{&h.Message.OrderingKey})
-	add(!f.OnlyCause, d.micros("h.held_at"), &at)
-	add(f.State != yekbar.StateDead, d.micros("h.due_at"), &due)
-	add(f.Brief && !f.NoErrors, d.tail("h.errors", tail), &errors)
+	add(!f.OnlyCause, "h.ordering_key", query.Encoded(&h.Message.OrderingKey))
+	add(!f.OnlyCause, d.Micros("h.held_at"), &at)
+	add(f.State != yekbar.StateDead, d.Micros("h.due_at"), &due)
+	add(f.Brief && !f.NoErrors, d.Tail("h.errors", tail), &errors)
 	add(!f.Brief, "h.errors", &errors)
-	add(!f.Brief, "h.topic", encoded{&h.Message.Topic})
-	add(!f.Brief, d.size("h.payload"), (*integer)(&h.PayloadBytes))
+	add(!f.Brief, "h.topic", query.Encoded(&h.Message.Topic))
+	add(!f.Brief, d.Size("h.payload"), (*query.Integer)(&h.PayloadBytes))
 
 	from, args := s.headRows(f, n)
 	err = s.read(ctx, func(rows *sql.Rows) (err error) {
@@ -147,7 +147,7 @@ func (s *Store) headPage(ctx context.Context, f yekbar.HeadFilter, n, tail int) 
 			}
 		}
 		return err
-	}, clauses("SELECT "+columns, from), args...)
+	}, query.Clauses("SELECT "+columns, from), args...)
 	if err != nil {
 		return nil, err
 	}
@@ -156,22 +156,22 @@ func (s *Store) headPage(ctx context.Context, f yekbar.HeadFilter, n, tail int) 
 
 // headRows returns the clauses that select the newest n rows of a filter, from FROM on.
 func (s *Store) headRows(f yekbar.HeadFilter, n int) (text string, args []any) {
-	d, w, held := s.dialect, heldWhere(f.HeldFilter), s.sql.held+" h"
+	d, w, held := s.sql, query.HeldWhere(f.HeldFilter), s.sql.held+" h"
 	from := held
 	if f.OrderingKey != "" {
-		w.conditions, w.args = append(w.conditions, "h."+d.isOrdered(), "h.key_hash = ?"), append(w.args, schema.HashKey(f.OrderingKey))
+		w.Conditions, w.Args = append(w.Conditions, "h."+d.IsOrdered(), "h.key_hash = ?"), append(w.Args, schema.HashKey(f.OrderingKey))
 	}
 	if f.Called { // on SQLite, CROSS JOIN begins with the calls, which are few
-		from = s.table(schema.EffectCalls) + " e CROSS JOIN " + held
-		w.conditions = append(w.conditions, "e.consumer_name = h.consumer_name AND e.message_id = h.message_id AND (e.calls > e.undone OR e.answer IS NOT NULL)")
+		from = s.sql.Table(schema.EffectCalls) + " e CROSS JOIN " + held
+		w.Conditions = append(w.Conditions, "e.consumer_name = h.consumer_name AND e.message_id = h.message_id AND (e.calls > e.undone OR e.answer IS NOT NULL)")
 	}
-	text = clauses("FROM "+from, w.text(), "ORDER BY h.position DESC", "LIMIT "+strconv.Itoa(n))
-	if d == SQLite && f.State != yekbar.StateDead {
+	text = query.Clauses("FROM "+from, w.Text(), "ORDER BY h.position DESC", "LIMIT "+strconv.Itoa(n))
+	if d.Kind == schema.SQLite && f.State != yekbar.StateDead {
 		// No index has this order. SQLite would read every row of the consumer to sort
 		// them, but each of its indexes has the positions.
-		text = clauses("FROM "+held, "WHERE h.position IN (SELECT h.position "+text+")", "ORDER BY h.position DESC")
+		text = query.Clauses("FROM "+held, "WHERE h.position IN (SELECT h.position "+text+")", "ORDER BY h.position DESC")
 	}
-	return text, w.args
+	return text, w.Args
 }
 
 // readLastErrors sets the last error of heads, by their positions.
@@ -180,7 +180,7 @@ func (s *Store) readLastErrors(ctx context.Context, heads map[int64]*yekbar.Head
 	for position := range heads {
 		positions = append(positions, position)
 	}
-	for some := range slices.Chunk(positions, readAtOnce) {
+	for some := range slices.Chunk(positions, query.ReadAtOnce) {
 		err := s.read(ctx, func(rows *sql.Rows) error {
 			var position int64
 			var errors sql.RawBytes
@@ -195,30 +195,10 @@ func (s *Store) readLastErrors(ctx context.Context, heads map[int64]*yekbar.Head
 			all, err := schema.DecodeErrors(string(errors))
 			h.Errors = all[max(len(all)-1, 0):]
 			return err
-		}, clauses("SELECT position, errors", "FROM "+s.sql.held, "WHERE position IN ("+numbers(some)+")"))
+		}, query.Clauses("SELECT position, errors", "FROM "+s.sql.held, "WHERE position IN ("+query.Numbers(some)+")"))
 		if err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// tail selects the last n bytes of a text. It may begin within a character. To count
-// characters, the database would walk through the whole text.
-func (d Dialect) tail(column string, n int) string {
-	switch d {
-	case PostgreSQL:
-		return fmt.Sprintf("pg_catalog.substr(pg_catalog.textsend(%s), pg_catalog.octet_length(%[1]s) - %d)", column, n-1)
-	case MariaDB: // CAST takes twice as long
-		return fmt.Sprintf("RIGHT(CONVERT(%s USING binary), %d)", column, n)
-	}
-	return fmt.Sprintf("substr(CAST(%s AS BLOB), -%d)", column, n)
-}
-
-// size selects the length of a column of bytes.
-func (d Dialect) size(column string) string {
-	if d == SQLite {
-		return "length(" + column + ")"
-	}
-	return "OCTET_LENGTH(" + column + ")"
 }

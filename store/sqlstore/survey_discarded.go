@@ -11,13 +11,14 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // A discardEntry is an entry of the audit log that discards or restores a message.
 type discardEntry struct {
 	id        int64
 	messageID string
-	at        instant
+	at        query.Instant
 	head      []byte // of the copy; empty if this entry doesn't let the message be restored
 }
 
@@ -29,14 +30,14 @@ func (s *Store) Discarded(ctx context.Context, consumer string, limit int) (hs [
 			hs, err = nil, fmt.Errorf("sqlstore: list the discarded messages of consumer %q: %w", consumer, err)
 		}
 	}()
-	names, err := s.namesOf(s.reader(ctx), consumer)
+	names, err := s.sql.NamesOf(s.reader(ctx), consumer)
 	if err != nil {
 		return nil, err
 	}
 	seen := map[string]bool{} // the newest entry of a message decides
 	for before, more := int64(0), true; more && len(hs) < limit; {
 		var page []discardEntry
-		n := max(limit-len(hs), auditPage)
+		n := max(limit-len(hs), query.AuditPage)
 		for _, name := range names {
 			// Asked for together, the actions would not come from their index in order.
 			for _, action := range []string{"a.action = 'discard'", "a.action = 'restore'", "a.action = 'forget' AND a.detail IS NOT NULL"} {
@@ -67,12 +68,12 @@ func (s *Store) Discarded(ctx context.Context, consumer string, limit int) (hs [
 // discardEntries reads the newest n entries that were written under a name of the consumer.
 // action is a condition.
 func (s *Store) discardEntries(ctx context.Context, consumer string, name any, action string, before int64, n int) (es []discardEntry, err error) {
-	w := where{conditions: []string{"a.consumer_name = ?", action}, args: []any{name}}
-	w.before("a.id", before)
+	w := query.Where{Conditions: []string{"a.consumer_name = ?", action}, Args: []any{name}}
+	w.Before("a.id", before)
 	// Only a claim that is dead can be that of a discarded message. Unlike EXISTS, a
 	// subquery for a value never becomes a join that reads all claims.
 	ofEntry := " x WHERE x.consumer_name = ? AND x.message_id = a.message_id)"
-	restorable := clauses(
+	restorable := query.Clauses(
 		"COALESCE((SELECT x.state FROM "+s.sql.claims+ofEntry+", 'dead') = 'dead'",
 		"AND (SELECT 1 FROM "+s.sql.held+ofEntry+" IS NULL",
 	)
@@ -81,24 +82,13 @@ func (s *Store) discardEntries(ctx context.Context, consumer string, name any, a
 		err := rows.Scan(&e.id, &e.messageID, &e.at, &e.head)
 		es = append(es, e)
 		return err
-	}, clauses(
-		"SELECT a.id, a.message_id, "+s.dialect.micros("a.acted_at")+",",
-		"  CASE WHEN a.action <> 'restore' AND "+restorable+" THEN "+s.dialect.firstLine("a.detail")+" END",
-		"FROM "+s.table(schema.AuditLog)+" a",
-		w.text(),
+	}, query.Clauses(
+		"SELECT a.id, a.message_id, "+s.sql.Micros("a.acted_at")+",",
+		"  CASE WHEN a.action <> 'restore' AND "+restorable+" THEN "+s.sql.FirstLine("a.detail")+" END",
+		"FROM "+s.sql.Table(schema.AuditLog)+" a",
+		w.Text(),
 		"ORDER BY a.id DESC",
 		"LIMIT "+strconv.Itoa(n),
-	), append([]any{consumer, consumer}, w.args...)...)
+	), append([]any{consumer, consumer}, w.Args...)...)
 	return es, err
-}
-
-// firstLine selects a column of bytes up to its first line feed.
-func (d Dialect) firstLine(column string) string {
-	switch d {
-	case PostgreSQL:
-		return fmt.Sprintf("pg_catalog.substr(%s, 1, POSITION(pg_catalog.decode('0a', 'hex') IN %[1]s))", column)
-	case MariaDB:
-		return fmt.Sprintf("SUBSTRING_INDEX(%s, X'0A', 1)", column)
-	}
-	return fmt.Sprintf("substr(%s, 1, instr(%[1]s, X'0A'))", column)
 }

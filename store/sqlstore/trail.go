@@ -10,8 +10,10 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // Trail is for Yekbar's own tools, which read a message's story with it. Its result can
@@ -42,9 +44,9 @@ func withLiterals(text string, args []any) (string, []any) {
 	for i, arg := range args {
 		switch arg := arg.(type) {
 		case string:
-			parts[i] += hexText(arg)
+			parts[i] += query.HexText(arg)
 		case []byte:
-			parts[i] += hexLiteral(arg)
+			parts[i] += query.HexLiteral(arg)
 		case int:
 			parts[i] += strconv.Itoa(arg)
 		default:
@@ -59,8 +61,8 @@ func (r trailReader) Consumers(ctx context.Context) ([]trail.Consumer, error) {
 	err := r.read(ctx, "the consumers", func(rows *sql.Rows) error {
 		var name, subscription string
 		var renamedTo sql.NullString
-		var watermark instant
-		if err := rows.Scan(&name, encoded{&subscription}, &watermark, &renamedTo); err != nil {
+		var watermark query.Instant
+		if err := rows.Scan(&name, query.Encoded(&subscription), &watermark, &renamedTo); err != nil {
 			return err
 		}
 		if renamedTo.Valid {
@@ -71,9 +73,9 @@ func (r trailReader) Consumers(ctx context.Context) ([]trail.Consumer, error) {
 			all[name] = trail.Consumer{Name: name, Subscription: subscription, Watermark: watermark.Time, FormerNames: all[name].FormerNames}
 		}
 		return nil
-	}, clauses(
-		"SELECT consumer_name, subscription, "+r.s.dialect.micros("watermark")+", renamed_to",
-		"FROM "+r.s.table(schema.Consumers),
+	}, query.Clauses(
+		"SELECT consumer_name, subscription, "+r.s.sql.Micros("watermark")+", renamed_to",
+		"FROM "+r.s.sql.Table(schema.Consumers),
 		"ORDER BY consumer_name",
 	))
 	if err != nil {
@@ -99,10 +101,10 @@ func (r trailReader) Keys(ctx context.Context, consumer, from string, limit int)
 	err = r.read(ctx, fmt.Sprintf("the claims of consumer %q", consumer), func(rows *sql.Rows) error {
 		keys = append(keys, "")
 		return rows.Scan(&keys[len(keys)-1])
-	}, clauses(
+	}, query.Clauses(
 		"SELECT message_id",
 		"FROM "+r.s.sql.claims,
-		ofConsumer+" AND message_id >= ?",
+		query.OfConsumer+" AND message_id >= ?",
 		"ORDER BY message_id",
 		fmt.Sprintf("LIMIT %d", limit), // as an argument, it would keep PostgreSQL from using one plan for all jumps
 	), consumer, from)
@@ -113,21 +115,21 @@ func (r trailReader) Strays(ctx context.Context, consumer string, limit int) (st
 	first := fmt.Sprintf("  ORDER BY message_id LIMIT %d", limit)
 	err = r.read(ctx, fmt.Sprintf("the conflicts and failed attempts of consumer %q", consumer), func(rows *sql.Rows) error {
 		var s trail.Stray
-		err := rows.Scan(&s.Key, &s.Held, encoded{&s.Source}, encoded{&s.ID})
+		err := rows.Scan(&s.Key, &s.Held, query.Encoded(&s.Source), query.Encoded(&s.ID))
 		strays = append(strays, s)
 		return err
-	}, clauses(
+	}, query.Clauses(
 		"SELECT h.message_id, 1, h.event_source, h.event_id FROM (",
 		"  SELECT message_id, event_source, event_id",
 		"  FROM "+r.s.sql.held,
-		"  "+ofConsumer+" AND message_id > 'sha256:' AND message_id < 'sha256;'",
+		"  "+query.OfConsumer+" AND message_id > 'sha256:' AND message_id < 'sha256;'",
 		first,
 		") h",
 		"UNION ALL",
 		"SELECT a.message_id, 0, NULL, NULL FROM (",
 		"  SELECT message_id, failed, crashed",
-		"  FROM "+r.s.table(schema.Attempts),
-		"  "+ofConsumer,
+		"  FROM "+r.s.sql.Table(schema.Attempts),
+		"  "+query.OfConsumer,
 		first,
 		") a WHERE a.failed + a.crashed > 0",
 	), consumer, consumer)
@@ -139,13 +141,13 @@ func (r trailReader) Records(ctx context.Context, consumer string, keys []string
 	if len(keys) == 0 {
 		return records, nil
 	}
-	d, what := r.s.dialect, fmt.Sprintf("the claims of consumer %q", consumer)
-	among, ids := d.among(keys)
+	d, what := r.s.sql, fmt.Sprintf("the claims of consumer %q", consumer)
+	among, ids := d.Among(keys)
 	args := append([]any{consumer}, ids...)
 	var held []string
 	err := r.read(ctx, what, func(rows *sql.Rows) (err error) {
 		var key, errors string
-		var at instant
+		var at query.Instant
 		var row trail.Record
 		if err := rows.Scan(&key, &row.State, &at, &row.Attempts, &errors); err != nil {
 			return err
@@ -162,14 +164,14 @@ func (r trailReader) Records(ctx context.Context, consumer string, keys []string
 		}
 		records[key] = record
 		return err
-	}, clauses(
-		"SELECT message_id, state, "+d.micros("processed_at")+", 0, '[]'",
+	}, query.Clauses(
+		"SELECT message_id, state, "+d.Micros("processed_at")+", 0, '[]'",
 		"FROM "+r.s.sql.claims,
-		ofConsumer+" AND "+among,
+		query.OfConsumer+" AND "+among,
 		"UNION ALL",
-		"SELECT message_id, '', "+d.micros("changed_at")+", failed + crashed, errors",
-		"FROM "+r.s.table(schema.Attempts),
-		ofConsumer+" AND "+among+" AND failed + crashed > 0",
+		"SELECT message_id, '', "+d.Micros("changed_at")+", failed + crashed, errors",
+		"FROM "+r.s.sql.Table(schema.Attempts),
+		query.OfConsumer+" AND "+among+" AND failed + crashed > 0",
 	), slices.Concat(args, args)...)
 	if err != nil || len(held) == 0 {
 		return records, err
@@ -177,12 +179,12 @@ func (r trailReader) Records(ctx context.Context, consumer string, keys []string
 
 	// One statement reads the claim again, so that a message that was just applied
 	// doesn't look like a discarded one.
-	among, ids = d.among(held)
+	among, ids = d.Among(held)
 	err = r.read(ctx, what, func(rows *sql.Rows) (err error) {
 		var key, errors string
-		var at, heldAt instant
+		var at, heldAt query.Instant
 		var row trail.Record
-		err = rows.Scan(&key, &row.State, &at, &row.HeldAs, &heldAt, &row.Attempts, &errors, encoded{&row.Source}, encoded{&row.ID})
+		err = rows.Scan(&key, &row.State, &at, &row.HeldAs, &heldAt, &row.Attempts, &errors, query.Encoded(&row.Source), query.Encoded(&row.ID))
 		if err == nil {
 			row.Errors, err = schema.DecodeErrors(errors)
 		}
@@ -192,18 +194,18 @@ func (r trailReader) Records(ctx context.Context, consumer string, keys []string
 		row.At, row.HeldAt = at.Time, heldAt.Time
 		records[key] = row
 		return err
-	}, clauses(
-		"SELECT c.message_id, c.state, "+d.micros("c.processed_at")+",",
-		"  COALESCE(h.reason, ''), "+d.micros("h.held_at")+", COALESCE(h.attempts, 0), COALESCE(h.errors, '[]'), h.event_source, h.event_id",
+	}, query.Clauses(
+		"SELECT c.message_id, c.state, "+d.Micros("c.processed_at")+",",
+		"  COALESCE(h.reason, ''), "+d.Micros("h.held_at")+", COALESCE(h.attempts, 0), COALESCE(h.errors, '[]'), h.event_source, h.event_id",
 		"FROM "+r.s.sql.claims+" c",
 		"LEFT JOIN "+r.s.sql.held+" h USING (consumer_name, message_id)",
-		ofConsumer+" AND "+among,
+		query.OfConsumer+" AND "+among,
 	), append([]any{consumer}, ids...)...)
 	return records, err
 }
 
 func (r trailReader) History(ctx context.Context, consumer string, keys []string, limit int) (es []yekbar.AuditEntry, err error) {
-	if err := r.s.needVersion(ctx, historyVersion); err != nil {
+	if err := r.s.needVersion(ctx, query.HistoryVersion); err != nil {
 		return nil, fmt.Errorf("sqlstore: read the history of messages: %w", err)
 	}
 	if len(keys) == 0 {
@@ -211,18 +213,18 @@ func (r trailReader) History(ctx context.Context, consumer string, keys []string
 	}
 	asked := map[string]string{}
 	for _, key := range keys {
-		asked[key], asked[loggedID(key)] = key, key
+		asked[key], asked[query.LoggedID(key)] = key, key
 	}
-	among, ids := r.s.dialect.among(slices.Sorted(maps.Keys(asked)))
+	among, ids := r.s.sql.Among(slices.Sorted(maps.Keys(asked)))
 	err = r.read(ctx, "the history of messages", func(rows *sql.Rows) error {
-		e, err := scanAudit(rows)
+		e, err := query.ScanAudit(rows)
 		e.MessageID = asked[e.MessageID]
 		es = append(es, *e)
 		return err
-	}, clauses(
-		"SELECT "+r.s.dialect.auditColumns(false, true),
-		"FROM "+r.s.table(schema.AuditLog),
-		ofConsumer+" AND "+among,
+	}, query.Clauses(
+		"SELECT "+r.s.sql.AuditColumns(false, true),
+		"FROM "+r.s.sql.Table(schema.AuditLog),
+		query.OfConsumer+" AND "+among,
 		"ORDER BY id + 0 DESC", // with the column alone, the database might read the whole log in that order
 		"LIMIT ?",
 	), slices.Concat([]any{consumer}, ids, []any{limit})...)
@@ -230,7 +232,7 @@ func (r trailReader) History(ctx context.Context, consumer string, keys []string
 }
 
 func (r trailReader) Outbox(ctx context.Context, positions []int64, ids []string) (list []trail.OutboxRow, err error) {
-	table := r.s.table(schema.OutboxMessages)
+	table := r.s.sql.Table(schema.OutboxMessages)
 	positions = slices.Clone(positions)
 	if len(ids) > 0 {
 		var args []any
@@ -239,12 +241,12 @@ func (r trailReader) Outbox(ctx context.Context, positions []int64, ids []string
 		}
 		newest := func(where string) string {
 			return fmt.Sprintf("SELECT position FROM (SELECT position, event_id FROM %s%s ORDER BY position DESC LIMIT %d) m WHERE event_id IN (%s)",
-				table, where, trail.OutboxSearched, marks(len(ids)))
+				table, where, trail.OutboxSearched, sqltext.Marks(len(ids)))
 		}
 		err := r.read(ctx, "the outbox", func(rows *sql.Rows) error {
 			positions = append(positions, 0)
 			return rows.Scan(&positions[len(positions)-1])
-		}, clauses(newest(""), "UNION ALL", newest(" WHERE state = 'dead'")), slices.Concat(args, args)...)
+		}, query.Clauses(newest(""), "UNION ALL", newest(" WHERE state = 'dead'")), slices.Concat(args, args)...)
 		if err != nil {
 			return nil, err
 		}
@@ -255,19 +257,19 @@ func (r trailReader) Outbox(ctx context.Context, positions []int64, ids []string
 	err = r.read(ctx, "the outbox", func(rows *sql.Rows) error {
 		var row trail.OutboxRow
 		var errors string
-		var added instant
-		err := rows.Scan(&row.Position, encoded{&row.Topic}, encoded{&row.Source}, encoded{&row.ID}, &row.State, &row.Attempts, &errors, &added)
+		var added query.Instant
+		err := rows.Scan(&row.Position, query.Encoded(&row.Topic), query.Encoded(&row.Source), query.Encoded(&row.ID), &row.State, &row.Attempts, &errors, &added)
 		if err == nil {
 			row.Errors, err = schema.DecodeErrors(errors)
 		}
 		row.AddedAt = added.Time
 		list = append(list, row)
 		return err
-	}, clauses(
+	}, query.Clauses(
 		"SELECT position, topic, event_source, event_id, CASE WHEN state IN ('held', 'scheduled') THEN 'waiting' ELSE state END,",
-		"  attempts, errors, "+r.s.dialect.micros("added_at"),
+		"  attempts, errors, "+r.s.sql.Micros("added_at"),
 		"FROM "+table,
-		"WHERE position IN ("+numbers(positions)+")",
+		"WHERE position IN ("+query.Numbers(positions)+")",
 		"ORDER BY position",
 	))
 	return list, err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // Over a plain *sql.DB a handler can end its transaction and begin another one,
@@ -117,7 +118,7 @@ func (t *transaction) checkUnresolved(claimed []yekbar.Claimed) error {
 		// 'unknown'. It has never had an ID above its newest one. Then another
 		// server, which had not received that transaction, has taken over.
 		status := ""
-		err := t.tx.QueryRowContext(private(t.ctx), clauses(
+		err := t.tx.QueryRowContext(private(t.ctx), query.Clauses(
 			"SELECT CASE WHEN x.id < pg_catalog.pg_snapshot_xmax(pg_catalog.pg_current_snapshot())",
 			"  THEN coalesce(pg_catalog.pg_xact_status(x.id), 'unknown')",
 			"  ELSE 'aborted' END",

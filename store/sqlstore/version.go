@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // SchemaVersion implements yekbar.Migrator. Like Migrate and Check, it returns
@@ -34,12 +35,12 @@ func (s *Store) readVersion(ctx context.Context) (have, minCompatible int, err e
 // version reads the version of the tables. It is 0 if there are none.
 func (s *Store) version(ctx context.Context, conn querier) (have, minCompatible int, err error) {
 	bare := s.names.Bare(s.dialect.schema(), schema.SchemaVersion)
-	text, args := clauses("SELECT COUNT(*)", "FROM main.sqlite_master", "WHERE type = 'table' AND name = ?"), []any{bare}
+	text, args := query.Clauses("SELECT COUNT(*)", "FROM main.sqlite_master", "WHERE type = 'table' AND name = ?"), []any{bare}
 	switch s.dialect {
 	case PostgreSQL:
-		text, args = clauses("SELECT COUNT(*)", fromSchema, "WHERE c.relname = $2 AND c.relkind IN ('r', 'p')"), []any{s.names.SchemaName(), bare}
+		text, args = query.Clauses("SELECT COUNT(*)", fromSchema, "WHERE c.relname = $2 AND c.relkind IN ('r', 'p')"), []any{s.names.SchemaName(), bare}
 	case MariaDB:
-		text = clauses("SELECT COUNT(*)", "FROM information_schema.TABLES", "WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = ?")
+		text = query.Clauses("SELECT COUNT(*)", "FROM information_schema.TABLES", "WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = ?")
 	}
 	var n int
 	if err := conn.QueryRowContext(ctx, text, args...).Scan(&n); err != nil {
@@ -48,8 +49,8 @@ func (s *Store) version(ctx context.Context, conn querier) (have, minCompatible 
 	if n == 0 {
 		return 0, 0, nil
 	}
-	table := s.table(schema.SchemaVersion)
-	err = conn.QueryRowContext(ctx, clauses("SELECT version, min_compatible", "FROM "+table)).Scan(&have, &minCompatible)
+	table := s.sql.Table(schema.SchemaVersion)
+	err = conn.QueryRowContext(ctx, query.Clauses("SELECT version, min_compatible", "FROM "+table)).Scan(&have, &minCompatible)
 	switch {
 	case errors.Is(err, sql.ErrNoRows) && s.dialect == MariaDB:
 		return 0, 0, nil // a migration is running, or broke off
@@ -70,7 +71,7 @@ func (s *Store) needVersion(ctx context.Context, version int) error {
 	}
 	var have int64
 	err := s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&have) },
-		clauses("SELECT version", "FROM "+s.table(schema.SchemaVersion)))
+		query.Clauses("SELECT version", "FROM "+s.sql.Table(schema.SchemaVersion)))
 	if err != nil {
 		return fmt.Errorf("read the schema version: %w", err)
 	}

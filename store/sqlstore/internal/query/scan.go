@@ -1,4 +1,4 @@
-package sqlstore
+package query
 
 import (
 	"database/sql"
@@ -9,8 +9,8 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-// each calls row for each row of a query and closes the rows. err is the query's.
-func each(rows *sql.Rows, err error, row func(*sql.Rows) error) error {
+// Each calls row for each row of a query and closes the rows. err is the query's.
+func Each(rows *sql.Rows, err error, row func(*sql.Rows) error) error {
 	if err != nil {
 		return err
 	}
@@ -23,11 +23,11 @@ func each(rows *sql.Rows, err error, row func(*sql.Rows) error) error {
 	return errors.Join(rows.Err(), rows.Close())
 }
 
-// An instant scans a time that [Dialect.micros] selected. NULL is the zero time.
-type instant struct{ time.Time }
+// An Instant scans a time that [Dialect.Micros] selected. NULL is the zero time.
+type Instant struct{ time.Time }
 
 // Scan implements sql.Scanner.
-func (t *instant) Scan(v any) error {
+func (t *Instant) Scan(v any) error {
 	switch v := v.(type) {
 	case nil:
 		t.Time = time.Time{}
@@ -46,7 +46,7 @@ func (t *instant) Scan(v any) error {
 	return fmt.Errorf("sqlstore: the driver returned a time as %T", v)
 }
 
-func (t *instant) parse(s string) error {
+func (t *Instant) parse(s string) error {
 	if parsed, err := time.Parse(time.RFC3339Nano, s); err == nil {
 		t.Time = parsed.UTC()
 		return nil
@@ -59,7 +59,9 @@ func (t *instant) parse(s string) error {
 	return nil
 }
 
-// encoded scans text that schema.EncodeText wrote. NULL is "".
+// Encoded scans text that schema.EncodeText wrote. NULL is "".
+func Encoded(to *string) sql.Scanner { return encoded{to} }
+
 type encoded struct{ to *string }
 
 // Scan implements sql.Scanner.
@@ -69,5 +71,20 @@ func (e encoded) Scan(v any) error {
 	if err == nil {
 		*e.to, err = schema.DecodeText(text.String)
 	}
+	return err
+}
+
+// An Integer scans an int. database/sql would format the number, and parse it again.
+type Integer int
+
+// Scan implements sql.Scanner. NULL is 0.
+func (i *Integer) Scan(v any) error {
+	if n, ok := v.(int64); ok {
+		*i = Integer(n)
+		return nil
+	}
+	var n sql.NullInt64
+	err := n.Scan(v)
+	*i = Integer(n.Int64)
 	return err
 }

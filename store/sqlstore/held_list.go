@@ -1,0 +1,41 @@
+package sqlstore
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"iter"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
+)
+
+// Held implements yekbar.OperatorStore. It reads in pages of 20.
+func (s *Store) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar.HeldMessage, error] {
+	return query.Pages(f.Limit, query.MessagePage, func(n int) ([]*yekbar.HeldMessage, error) {
+		hs, err := s.heldPage(ctx, f, n)
+		if err != nil {
+			return nil, fmt.Errorf("sqlstore: list the held messages: %w", err)
+		}
+		if len(hs) > 0 {
+			f.After = hs[len(hs)-1].Position
+		}
+		return hs, nil
+	})
+}
+
+func (s *Store) heldPage(ctx context.Context, f yekbar.HeldFilter, n int) (hs []*yekbar.HeldMessage, err error) {
+	w := query.HeldWhere(f)
+	err = s.read(ctx, func(rows *sql.Rows) error {
+		h, err := scanHeld(rows)
+		hs = append(hs, h)
+		return err
+	}, query.Clauses(
+		"SELECT "+s.sql.heldColumns(),
+		"FROM "+s.sql.held+" h",
+		w.Text(),
+		"ORDER BY h.position DESC",
+		"LIMIT ?",
+	), append(w.Args, n)...)
+	return hs, err
+}
