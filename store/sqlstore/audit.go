@@ -57,8 +57,8 @@ func (s *Store) Audit(ctx context.Context, f yekbar.AuditFilter) iter.Seq2[*yekb
 	})
 }
 
-func (s *Store) auditPage(ctx context.Context, f yekbar.AuditFilter, n int) (es []*yekbar.AuditEntry, err error) {
-	err = s.needVersion(ctx, query.HistoryVersion)
+func (s *Store) auditPage(ctx context.Context, f yekbar.AuditFilter, n int) ([]*yekbar.AuditEntry, error) {
+	err := s.needVersion(ctx, query.HistoryVersion)
 	history := err == nil
 	if !history && (f.Batch != "" || !errors.Is(err, yekbar.ErrNotMigrated)) {
 		return nil, err
@@ -76,11 +76,10 @@ func (s *Store) auditPage(ctx context.Context, f yekbar.AuditFilter, n int) (es 
 	if f.Consumer != "" && f.After > 0 && f.MessageID+f.Batch == "" {
 		hint = s.sql.ForceIndex("`consumer`") // otherwise each page begins at the newest entry
 	}
-	err = s.read(ctx, func(rows *sql.Rows) error {
+	return query.All(s.reader(ctx), func(rows *sql.Rows) (*yekbar.AuditEntry, error) {
 		e, err := query.ScanAudit(rows)
 		e.MessageID = cmp.Or(f.MessageID, e.MessageID)
-		es = append(es, e)
-		return err
+		return e, err
 	}, query.Clauses(
 		"SELECT "+s.sql.AuditColumns(!f.NoDetail, history),
 		"FROM "+s.sql.Table(schema.AuditLog),
@@ -89,5 +88,4 @@ func (s *Store) auditPage(ctx context.Context, f yekbar.AuditFilter, n int) (es 
 		"ORDER BY id DESC",
 		"LIMIT ?",
 	), append(w.Args, n)...)
-	return es, err
 }

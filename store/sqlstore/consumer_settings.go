@@ -85,10 +85,7 @@ func (s *Store) HasClaims(ctx context.Context, consumer string, since time.Time)
 	if !since.IsZero() {
 		where, args = where+" AND state = 'applied' AND processed_at >= ?", append(args, s.sql.TimeValue(since))
 	}
-	err = s.read(ctx, func(*sql.Rows) error {
-		found = true
-		return nil
-	}, query.Clauses("SELECT 1", "FROM "+s.sql.claims, where, "ORDER BY message_id", "LIMIT 1"), args...)
+	found, err = query.One(s.reader(ctx), []any{new(int)}, query.Clauses("SELECT 1", "FROM "+s.sql.claims, where, "ORDER BY message_id", "LIMIT 1"), args...)
 	if err != nil {
 		return false, fmt.Errorf("sqlstore: look for claims of consumer %q: %w", consumer, err)
 	}

@@ -177,10 +177,8 @@ func (s statements) stillDue() string { return "h.state <> 'dead' AND h.due_at <
 // lockDue locks and reads those of some messages that are still free.
 func (t *transaction) lockDue(consumer string, positions []int64) (locked []*yekbar.HeldMessage, now query.Instant, err error) {
 	d := t.store.sql
-	err = t.Query(func(rows *sql.Rows) error {
-		h, err := scanHeld(rows, &now)
-		locked = append(locked, h)
-		return err
+	locked, err = query.All(t.Query, func(rows *sql.Rows) (*yekbar.HeldMessage, error) {
+		return scanHeld(rows, &now)
 	}, query.Clauses(
 		"SELECT "+d.heldColumns()+", "+d.Micros(d.Clock()),
 		"FROM "+t.store.sql.held+" h "+d.ByPlace(),

@@ -121,16 +121,14 @@ func (s *Store) Entities(ctx context.Context, consumer, name string, limit int) 
 }
 
 // entities reads rows. rest has the clauses after FROM.
-func (s *Store) entities(run query.Func, rest string, args ...any) (es []yekbar.StoredEntity, err error) {
-	err = run(func(rows *sql.Rows) error {
+func (s *Store) entities(run query.Func, rest string, args ...any) ([]yekbar.StoredEntity, error) {
+	return query.All(run, func(rows *sql.Rows) (yekbar.StoredEntity, error) {
 		var e yekbar.StoredEntity
 		var at query.Instant
 		err := rows.Scan(&e.Name, &e.Version, &e.IsTime, &e.MessageID, &at)
 		e.At = at.Time
-		es = append(es, e)
-		return err
+		return e, err
 	}, query.Clauses("SELECT entity, version, is_time, message_id, "+s.sql.Micros("raised_at"), "FROM "+s.sql.Table(schema.EntityVersions), rest), args...)
-	return es, err
 }
 
 // ResetEntity implements yekbar.EntityStore. It waits up to 5 s for a handler of the entity.

@@ -3,7 +3,6 @@ package sqlstore
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
@@ -122,21 +121,17 @@ func actionIn(actions []string) string {
 }
 
 // entriesWithContent returns the IDs of such entries of a consumer. rest ends the query.
-func (s *Store) entriesWithContent(run query.Func, consumer string, history bool, rest string, args ...any) (ids []int64, err error) {
+func (s *Store) entriesWithContent(run query.Func, consumer string, history bool, rest string, args ...any) ([]int64, error) {
 	names, err := s.sql.NamesOf(run, consumer)
 	if err != nil {
 		return nil, err
 	}
-	err = run(func(rows *sql.Rows) error {
-		ids = append(ids, 0)
-		return rows.Scan(&ids[len(ids)-1])
-	}, query.Clauses(
+	return query.Column[int64](run, query.Clauses(
 		"SELECT id",
 		"FROM "+s.sql.Table(schema.AuditLog),
 		"WHERE consumer_name IN ("+sqltext.Marks(len(names))+") AND "+hasContent(history),
 		rest,
 	), append(names, args...)...)
-	return ids, err
 }
 
 // clearEntries removes the content of entries of the audit log.

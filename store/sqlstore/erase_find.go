@@ -132,7 +132,7 @@ func (r eraser) Keyless(ctx context.Context) (map[string]int, error) {
 		schema.AuditLog: {Conditions: []string{hasContent(history), actionIn(erasure.WithParts)}},
 	} {
 		n := 0
-		err := r.s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&n) }, query.Clauses(
+		err := r.s.read(ctx, query.Into(&n), query.Clauses(
 			"SELECT COUNT(*)",
 			"FROM (SELECT 1 FROM "+r.s.sql.Table(table)+w.Text()+" LIMIT "+strconv.Itoa(erasure.MostKeyless)+") x",
 		), w.Args...)

@@ -20,7 +20,7 @@ import (
 func (r eraser) begin(ctx context.Context, step erasure.Step) (before any, history bool, err error) {
 	var now query.Instant
 	d := r.s.sql
-	if err = r.s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&now) }, "SELECT "+d.Micros(d.Clock())); err == nil {
+	if err = r.s.read(ctx, query.Into(&now), "SELECT "+d.Micros(d.Clock())); err == nil {
 		history, err = r.s.keepsHistory(ctx)
 	}
 	return r.s.sql.TimeValue(now.Add(-step.Age)), history, err
@@ -73,7 +73,7 @@ func (r eraser) ExpireDead(ctx context.Context, step erasure.Step) (positions []
 }
 
 // expired returns the IDs and positions of dead messages that may be removed. rest ends the query.
-func (r eraser) expired(run query.Func, consumer string, before any, history bool, rest string, args ...any) (hs []yekbar.HeldMessage, err error) {
+func (r eraser) expired(run query.Func, consumer string, before any, history bool, rest string, args ...any) ([]yekbar.HeldMessage, error) {
 	s, hint := r.s, ""
 	if history {
 		hint = s.sql.ForceIndex("`message`") // with old statistics, MariaDB reads all entries for each message
@@ -82,11 +82,10 @@ func (r eraser) expired(run query.Func, consumer string, before any, history boo
 	if err != nil {
 		return nil, err
 	}
-	err = run(func(rows *sql.Rows) error {
+	return query.All(run, func(rows *sql.Rows) (yekbar.HeldMessage, error) {
 		var h yekbar.HeldMessage
 		err := rows.Scan(&h.MessageID, &h.Position)
-		hs = append(hs, h)
-		return err
+		return h, err
 	}, query.Clauses( // unlike EXISTS, a subquery for a value never becomes a join that reads a whole table
 		"SELECT message_id, position",
 		"FROM "+s.sql.held+" h",
@@ -98,5 +97,4 @@ func (r eraser) expired(run query.Func, consumer string, before any, history boo
 		"  WHERE a.acted_at >= ? AND a.consumer_name IN ("+sqltext.Marks(len(names))+") AND a.message_id = h.message_id AND "+actionIn(erasure.BringBack)+" LIMIT 1) IS NULL",
 		rest,
 	), slices.Concat([]any{consumer, before, before}, names, args)...)
-	return hs, err
 }

@@ -87,7 +87,7 @@ func (s *Store) FindClaims(ctx context.Context, consumer, id string) ([]string, 
 // LastApplied implements yekbar.OperatorStore.
 func (s *Store) LastApplied(ctx context.Context, consumer string) (time.Time, error) {
 	var at query.Instant
-	err := s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&at) }, query.Clauses(
+	err := s.read(ctx, query.Into(&at), query.Clauses(
 		"SELECT "+s.sql.Micros("MAX(processed_at)"),
 		"FROM "+s.sql.claims,
 		query.OfConsumer+" AND state = 'applied'",

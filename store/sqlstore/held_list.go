@@ -24,12 +24,10 @@ func (s *Store) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar
 	})
 }
 
-func (s *Store) heldPage(ctx context.Context, f yekbar.HeldFilter, n int) (hs []*yekbar.HeldMessage, err error) {
+func (s *Store) heldPage(ctx context.Context, f yekbar.HeldFilter, n int) ([]*yekbar.HeldMessage, error) {
 	w := query.HeldWhere(f)
-	err = s.read(ctx, func(rows *sql.Rows) error {
-		h, err := scanHeld(rows)
-		hs = append(hs, h)
-		return err
+	return query.All(s.reader(ctx), func(rows *sql.Rows) (*yekbar.HeldMessage, error) {
+		return scanHeld(rows)
 	}, query.Clauses(
 		"SELECT "+s.sql.heldColumns(),
 		"FROM "+s.sql.held+" h",
@@ -37,5 +35,4 @@ func (s *Store) heldPage(ctx context.Context, f yekbar.HeldFilter, n int) (hs []
 		"ORDER BY h.position DESC",
 		"LIMIT ?",
 	), append(w.Args, n)...)
-	return hs, err
 }

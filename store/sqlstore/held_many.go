@@ -16,12 +16,12 @@ import (
 // readHolds returns held messages with their IDs and the fields of HoldVersion, oldest
 // first. In the clause, the table is h.
 func (s *Store) readHolds(run query.Func, clause string, args ...any) (hs []*yekbar.HeldMessage, err error) {
-	err = run(func(rows *sql.Rows) error {
+	hs, err = query.All(run, func(rows *sql.Rows) (*yekbar.HeldMessage, error) {
 		var h yekbar.HeldMessage
 		var at query.Instant
 		err := rows.Scan(&h.MessageID, &h.State, &h.Reason, &h.Attempts, &h.Position, &at)
-		h.At, hs = at.Time, append(hs, &h)
-		return err
+		h.At = at.Time
+		return &h, err
 	}, query.Clauses("SELECT message_id, state, reason, attempts, position, "+s.sql.Micros("held_at"), "FROM "+s.sql.held+" h", clause), args...)
 	sortByPosition(hs)
 	return hs, err
@@ -59,14 +59,15 @@ func (t *transaction) lockUnchanged(consumer string, ids []string, unchanged fun
 }
 
 // lockRows locks the rows of messages in a table, and returns their IDs.
-func (t *transaction) lockRows(table, consumer string, ids []string, lock string) (locked []string, err error) {
+func (t *transaction) lockRows(table, consumer string, ids []string, lock string) ([]string, error) {
 	if len(ids) == 0 {
 		return nil, nil
 	}
 	among, args := t.store.sql.Among(ids)
-	err = t.Query(func(rows *sql.Rows) error {
-		locked = append(locked, "")
-		return rows.Scan(&locked[len(locked)-1], new(string))
+	return query.All(t.Query, func(rows *sql.Rows) (string, error) {
+		var id string
+		err := rows.Scan(&id, new(string))
+		return id, err
 	}, query.Clauses(
 		"SELECT message_id, state", // for columns of the key alone, MariaDB scans in spite of ByID
 		"FROM "+table,
@@ -75,7 +76,6 @@ func (t *transaction) lockRows(table, consumer string, ids []string, lock string
 		"ORDER BY message_id",
 		lock,
 	), append([]any{consumer}, args...)...)
-	return locked, err
 }
 
 func (t *transaction) setStates(consumer string, ids []string, state yekbar.State) error {

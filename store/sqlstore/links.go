@@ -100,7 +100,7 @@ func (r trailReader) Consequences(ctx context.Context, ids []string, limit int) 
 
 // links reads the links that have the hash of one of ids in a column. They are not sorted,
 // because the database would have to read all of them first.
-func (r trailReader) links(ctx context.Context, column string, ids []string, limit int) (links []trail.Link, err error) {
+func (r trailReader) links(ctx context.Context, column string, ids []string, limit int) ([]trail.Link, error) {
 	if err := r.s.needVersion(ctx, query.LinksVersion); err != nil {
 		return nil, fmt.Errorf("sqlstore: read the links between messages: %w", err)
 	}
@@ -111,21 +111,19 @@ func (r trailReader) links(ctx context.Context, column string, ids []string, lim
 	for _, id := range ids {
 		hashes = append(hashes, schema.HashKey(id))
 	}
-	err = r.read(ctx, "the links between messages", func(rows *sql.Rows) error {
+	return query.All(r.reader(ctx, "the links between messages"), func(rows *sql.Rows) (trail.Link, error) {
 		var l trail.Link
 		var kind string
 		var at query.Instant
 		err := rows.Scan(&kind, query.Encoded(&l.Name), query.Encoded(&l.MessageID), query.Encoded(&l.CauseConsumer), query.Encoded(&l.CauseID), &at, &l.Position)
 		l.Effect, l.At = kind == "effect", at.Time
-		links = append(links, l)
-		return err
+		return l, err
 	}, query.Clauses(
 		"SELECT kind, name, message_id, cause_consumer, cause_id, "+r.s.sql.Micros("added_at")+", COALESCE(outbox_position, 0)",
 		"FROM "+r.s.sql.Table(schema.MessageLinks),
 		"WHERE "+column+" IN ("+sqltext.Marks(len(ids))+")",
 		"LIMIT ?",
 	), append(hashes, limit)...)
-	return links, err
 }
 
 func (r trailReader) WritesLinks() bool { return r.s.cfg.Links }
@@ -135,10 +133,7 @@ func (r trailReader) PruneLinks(ctx context.Context, limit int) (deleted int, er
 	s, table := r.s, r.s.sql.Table(schema.MessageLinks)
 	var old []int64
 	if err = s.needVersion(ctx, query.LinksVersion); err == nil {
-		err = s.read(ctx, func(rows *sql.Rows) error {
-			old = append(old, 0)
-			return rows.Scan(&old[len(old)-1])
-		}, query.Clauses(
+		old, err = query.Column[int64](s.reader(ctx), query.Clauses(
 			"SELECT position",
 			"FROM (SELECT position, added_at FROM "+table+" ORDER BY position LIMIT ?) l",
 			"WHERE added_at < "+s.sql.Later(),

@@ -120,7 +120,7 @@ func (t *transaction) stepFor(table, text string) (*step, error) {
 	s := t.store
 	index := addsIndex.FindStringSubmatch(text)
 	if index == nil { // the statement adds all its columns or none
-		found, err := t.queryStrings(query.Clauses(
+		found, err := query.Column[string](t.Query, query.Clauses(
 			"SELECT a.attname",
 			"FROM pg_catalog.pg_attribute a",
 			"WHERE a.attrelid = pg_catalog.to_regclass(?) AND a.attname = ?",

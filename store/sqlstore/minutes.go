@@ -31,7 +31,7 @@ const (
 // MinuteClock implements yekbar.MinuteStore.
 func (s *Store) MinuteClock(ctx context.Context) (time.Time, error) {
 	var now query.Instant
-	err := s.readMinutes(ctx, func(rows *sql.Rows) error { return rows.Scan(&now) }, "SELECT "+s.sql.Micros(s.sql.Now()))
+	_, err := query.One(s.minutesReader(ctx), []any{&now}, "SELECT "+s.sql.Micros(s.sql.Now()))
 	return now.Time, err
 }
 
@@ -94,7 +94,7 @@ func (s *Store) PruneMinutes(ctx context.Context, before time.Time) (more bool, 
 	table := s.sql.Table(schema.WorkerMinutes)
 	for _, width := range []time.Duration{minutes.Narrow, minutes.Wide} {
 		var oldest query.Instant
-		err := s.aside(ctx, func(rows *sql.Rows) error { return rows.Scan(&oldest) },
+		err := s.aside(ctx, query.Into(&oldest),
 			query.Clauses("SELECT "+s.sql.Micros("MIN(minute)"), "FROM "+table, "WHERE width = ?"), widthValue(width))
 		if err == nil && !oldest.IsZero() && oldest.Before(before) {
 			until := before
@@ -159,7 +159,7 @@ func (s *Store) LastMinutes(ctx context.Context, width time.Duration, from time.
 
 // wholeMinutes reads rows with all their columns. If keys is not "", it reads only the rows
 // that this subquery names.
-func (s *Store) wholeMinutes(ctx context.Context, width time.Duration, from time.Time, keys string, args ...any) (all []yekbar.WorkerMinute, err error) {
+func (s *Store) wholeMinutes(ctx context.Context, width time.Duration, from time.Time, keys string, args ...any) ([]yekbar.WorkerMinute, error) {
 	d, tables, matches := s.sql, s.sql.Table(schema.WorkerMinutes)+" m", ""
 	if keys != "" {
 		// CROSS JOIN makes SQLite look up each key, instead of reading all rows again.
@@ -171,7 +171,7 @@ func (s *Store) wholeMinutes(ctx context.Context, width time.Duration, from time
 	} else if warns {
 		warnings = "COALESCE(m.warnings, '[]'), COALESCE(m.setup, '')"
 	}
-	err = s.readMinutes(ctx, func(rows *sql.Rows) error {
+	return query.All(s.minutesReader(ctx), func(rows *sql.Rows) (yekbar.WorkerMinute, error) {
 		var texts []string
 		r := yekbar.WorkerMinute{Width: width}
 		var minute, started, state, seen query.Instant
@@ -184,8 +184,7 @@ func (s *Store) wholeMinutes(ctx context.Context, width time.Duration, from time
 		}
 		r.Minute, r.StartedAt, r.StateAt, r.SeenAt = minute.Time, started.Time, state.Time, seen.Time
 		r.Lag, r.HasLag, r.MaxLag = time.Duration(lag.Int64)*time.Millisecond, lag.Valid, time.Duration(maxLag)*time.Millisecond
-		all = append(all, r)
-		return err
+		return r, err
 	}, query.Clauses(
 		"SELECT "+d.Micros("m.minute")+", "+presentName+", m.worker, m.kind, m.release_name, m.host, m.state,",
 		"  m.problems, m.topics, m.applied, m.duplicates, m.failed, m.died, m.lag_ms, m.max_lag_ms,",
@@ -195,20 +194,18 @@ func (s *Store) wholeMinutes(ctx context.Context, width time.Duration, from time
 		"WHERE m.width = ? AND m.minute >= ?",
 		matches,
 	), append(args, widthValue(width), s.sql.TimeValue(from))...)
-	return all, err
 }
 
 // SumMinutes implements yekbar.MinuteStore. It groups in the order of the primary key, which
 // needs no sorting.
 func (s *Store) SumMinutes(ctx context.Context, width time.Duration, from time.Time) (sums []yekbar.WorkerMinute, err error) {
-	err = s.readMinutes(ctx, func(rows *sql.Rows) error {
+	return query.All(s.minutesReader(ctx), func(rows *sql.Rows) (yekbar.WorkerMinute, error) {
 		var r yekbar.WorkerMinute
 		var minute query.Instant
 		var maxLag int64
 		err := rows.Scan(&minute, &r.Consumer, &r.Applied, &r.Duplicates, &r.Failed, &r.Died, &maxLag)
 		r.Minute, r.MaxLag = minute.Time, time.Duration(maxLag)*time.Millisecond
-		sums = append(sums, r)
-		return err
+		return r, err
 	}, query.Clauses(
 		"SELECT "+s.sql.Micros("m.minute")+", "+presentName+", m.applied, m.duplicates, m.failed, m.died, m.max_lag_ms",
 		"FROM (",
@@ -220,7 +217,6 @@ func (s *Store) SumMinutes(ctx context.Context, width time.Duration, from time.T
 		") m",
 		s.joinConsumers(),
 	), widthValue(width), s.sql.TimeValue(from))
-	return sums, err
 }
 
 // presentName selects the name that the consumer of the row m has now. It needs joinConsumers.
@@ -230,15 +226,18 @@ func (s *Store) joinConsumers() string {
 	return "LEFT JOIN " + s.sql.Table(schema.Consumers) + " c ON c.consumer_name = m.consumer_name"
 }
 
-func (s *Store) readMinutes(ctx context.Context, row func(*sql.Rows) error, text string, args ...any) error {
-	err := s.needVersion(ctx, query.MinutesVersion)
-	if err == nil {
-		err = s.read(ctx, row, text, args...)
+// minutesReader runs queries about minutes, if the tables have them.
+func (s *Store) minutesReader(ctx context.Context) query.Func {
+	return func(row func(*sql.Rows) error, text string, args ...any) error {
+		err := s.needVersion(ctx, query.MinutesVersion)
+		if err == nil {
+			err = s.read(ctx, row, text, args...)
+		}
+		if err != nil {
+			return fmt.Errorf("sqlstore: read the figures of the workers: %w", err)
+		}
+		return nil
 	}
-	if err != nil {
-		return fmt.Errorf("sqlstore: read the figures of the workers: %w", err)
-	}
-	return nil
 }
 
 func encodeWarnings(all []yekbar.Warning) string {

@@ -63,14 +63,12 @@ func (d statements) laneIsFree() string {
 }
 
 // lanes selects lanes. rest follows the statement's FROM clause.
-func (t *transaction) lanes(rest string, args ...any) (lanes []outbox.Lane, err error) {
-	err = t.Query(func(rows *sql.Rows) error {
+func (t *transaction) lanes(rest string, args ...any) ([]outbox.Lane, error) {
+	return query.All(t.Query, func(rows *sql.Rows) (outbox.Lane, error) {
 		var lane outbox.Lane
 		err := rows.Scan(&lane.Number, &lane.Token)
-		lanes = append(lanes, lane)
-		return err
+		return lane, err
 	}, "SELECT lane, token FROM "+t.store.sql.Table(schema.OutboxLanes)+" "+rest, args...)
-	return lanes, err
 }
 
 // setLanes updates lanes. set ends where the condition for the lanes follows.

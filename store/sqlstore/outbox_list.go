@@ -134,7 +134,7 @@ func lanesByNumber(lanes []outbox.Lane) map[int]outbox.Lane {
 
 // LastPosition implements outbox.BacklogQueue.
 func (q outboxQueue) LastPosition(ctx context.Context) (last int64, err error) {
-	err = q.s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&last) }, "SELECT COALESCE(MAX(position), 0) FROM "+q.s.sql.Table(schema.OutboxMessages))
+	err = q.s.read(ctx, query.Into(&last), "SELECT COALESCE(MAX(position), 0) FROM "+q.s.sql.Table(schema.OutboxMessages))
 	if err != nil {
 		return 0, fmt.Errorf("sqlstore: outbox: find the last message: %w", err)
 	}

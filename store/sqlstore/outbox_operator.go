@@ -32,7 +32,7 @@ func (q outboxQueue) rows(ctx context.Context, f outbox.Filter, page int, conten
 	})
 }
 
-func (q outboxQueue) page(ctx context.Context, f outbox.Filter, n int, content bool) (list []*outbox.Row, err error) {
+func (q outboxQueue) page(ctx context.Context, f outbox.Filter, n int, content bool) ([]*outbox.Row, error) {
 	from, args, err := q.listedRows(ctx, f, n)
 	if err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func (q outboxQueue) page(ctx context.Context, f outbox.Filter, n int, content b
 	if !content {
 		columns = outboxHeadColumns + ", '[]', NULL, " + d.Size("m.payload")
 	}
-	err = q.s.read(ctx, func(rows *sql.Rows) error {
+	return query.All(q.s.reader(ctx), func(rows *sql.Rows) (*outbox.Row, error) {
 		var (
 			row              outbox.Row
 			errors           string
@@ -56,13 +56,11 @@ func (q outboxQueue) page(ctx context.Context, f outbox.Filter, n int, content b
 			row.State = outbox.Waiting
 		}
 		row.Due, row.AddedAt, row.SentAt = due.Time, added.Time, sent.Time
-		list = append(list, &row)
-		return err
+		return &row, err
 	}, "SELECT "+columns+", m.state, m.errors, "+d.Micros("COALESCE(m.due_at, CASE WHEN m.state = 'held' THEN k.due_at END)")+", "+d.Micros("m.added_at")+", "+d.Micros("m.sent_at")+
 		", CASE WHEN m.state = 'held' OR m.state = 'waiting' AND m.position > k.allowed THEN 1 ELSE 0 END"+
 		" FROM ("+from+") listed CROSS JOIN "+q.s.sql.Table(schema.OutboxMessages)+" m LEFT JOIN "+q.s.sql.Table(schema.OutboxKeys)+" k ON k.key_hash = m.key_hash"+
 		" WHERE m.position = listed.position ORDER BY m.position", args...)
-	return list, err
 }
 
 // Retry implements outbox.OperatorQueue.

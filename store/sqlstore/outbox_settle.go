@@ -30,7 +30,7 @@ func (q outboxQueue) Settle(ctx context.Context, settled []outbox.Settled, keep 
 	var nSent, nNotSent int
 	if q.s.dialect == PostgreSQL && len(notSent) == 0 {
 		text, args := q.s.sentPostgreSQL(sent, keep)
-		if err := q.s.writeOne(ctx, func(rows *sql.Rows) error { return rows.Scan(&nSent) }, text, args...); err != nil {
+		if err := q.s.writeOne(ctx, query.Into(&nSent), text, args...); err != nil {
 			return 0, fmt.Errorf("sqlstore: outbox: %s: %w", what, err)
 		}
 		return len(settled) - nSent, nil
@@ -118,7 +118,7 @@ func (t *transaction) sent(sent []outbox.Settled, keep bool) (n int, err error) 
 	if err != nil || !held {
 		return len(gone), err
 	}
-	waiting, err := t.positionsOf("SELECT allowed FROM "+keyTable+" WHERE key_hash IN ("+sqltext.Marks(len(each))+") AND allowed IN ("+query.Numbers(gone)+") ORDER BY key_hash", each...)
+	waiting, err := query.Column[int64](t.Query, "SELECT allowed FROM "+keyTable+" WHERE key_hash IN ("+sqltext.Marks(len(each))+") AND allowed IN ("+query.Numbers(gone)+") ORDER BY key_hash", each...)
 	for _, position := range waiting {
 		if err == nil {
 			err = t.releaseKeys([]any{keys[position], position})
@@ -177,7 +177,7 @@ func (t *transaction) lockNotSent(settled []outbox.Settled) (ours []outbox.Settl
 		return nil, nil, err
 	}
 	among, args := d.KeyIn(keys)
-	if _, err := t.positionsOf("SELECT allowed FROM "+t.store.sql.Table(schema.OutboxKeys)+" WHERE "+among+" ORDER BY key_hash"+d.ForUpdate(), args...); err != nil {
+	if _, err := query.Column[int64](t.Query, "SELECT allowed FROM "+t.store.sql.Table(schema.OutboxKeys)+" WHERE "+among+" ORDER BY key_hash"+d.ForUpdate(), args...); err != nil {
 		return nil, nil, err
 	}
 	ids, errors := map[int64]string{}, map[int64]string{}
@@ -283,7 +283,7 @@ func (q outboxQueue) Clean(ctx context.Context, keep time.Duration, limit int) (
 		before = "(SELECT " + before + ")" // see query.Dialect.Clock
 	}
 	err = q.own(ctx, "delete old sent messages", func(t *transaction) error {
-		old, err := t.positionsOf("SELECT position FROM "+table+" WHERE state = 'sent' AND sent_at < "+before+" ORDER BY sent_at LIMIT ?"+d.SkipLocked(), d.Duration(-keep), limit)
+		old, err := query.Column[int64](t.Query, "SELECT position FROM "+table+" WHERE state = 'sent' AND sent_at < "+before+" ORDER BY sent_at LIMIT ?"+d.SkipLocked(), d.Duration(-keep), limit)
 		if err != nil || len(old) == 0 {
 			return err
 		}
@@ -305,9 +305,7 @@ func (q outboxQueue) Stats(ctx context.Context) (s outbox.Stats, err error) {
 	}
 	var waiting, held, now query.Instant
 	var heldRows int64
-	err = q.s.read(ctx, func(rows *sql.Rows) error {
-		return rows.Scan(&s.Waiting, &heldRows, &s.Scheduled, &s.Dead, &s.HeldKeys, &s.Relays, &waiting, &held, &now)
-	}, "SELECT "+count("waiting")+", "+count("held")+", "+count("scheduled")+", "+count("dead")+
+	err = q.s.read(ctx, query.Into(&s.Waiting, &heldRows, &s.Scheduled, &s.Dead, &s.HeldKeys, &s.Relays, &waiting, &held, &now), "SELECT "+count("waiting")+", "+count("held")+", "+count("scheduled")+", "+count("dead")+
 		", (SELECT COUNT(*) FROM "+q.s.sql.Table(schema.OutboxKeys)+"), (SELECT COUNT(*) FROM "+q.s.sql.Table(schema.OutboxRelays)+" WHERE seen_until > "+d.Now()+")"+
 		", "+first("waiting")+", "+first("held")+", "+d.Micros(d.Clock()))
 	if err != nil {

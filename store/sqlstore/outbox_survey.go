@@ -2,7 +2,6 @@ package sqlstore
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"iter"
 	"slices"
@@ -36,7 +35,7 @@ func (q outboxQueue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, 
 	}
 	firstAdded := func(from string) string { return "(SELECT " + d.Micros("m.added_at") + " FROM " + from + " LIMIT 1)" }
 
-	err = q.s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&s.HeldKeys) }, "SELECT "+count(keys))
+	err = q.s.read(ctx, query.Into(&s.HeldKeys), "SELECT "+count(keys))
 	if err != nil {
 		return outbox.Stats{}, fmt.Errorf("sqlstore: outbox: count held keys: %w", err)
 	}
@@ -54,9 +53,7 @@ func (q outboxQueue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, 
 	}
 	var waiting, held, now query.Instant
 	var heldCount int64
-	err = q.s.read(ctx, func(rows *sql.Rows) error {
-		return rows.Scan(&s.Waiting, &s.Scheduled, &s.Dead, &heldCount, &s.Relays, &waiting, &held, &now)
-	}, query.Clauses(
+	err = q.s.read(ctx, query.Into(&s.Waiting, &s.Scheduled, &s.Dead, &heldCount, &s.Relays, &waiting, &held, &now), query.Clauses(
 		"SELECT "+count(waitingRows)+",",
 		"  "+count(inState("scheduled", "`scheduled`")+" ORDER BY m.due_at")+",",
 		"  "+count(inState("dead", "`waiting`")+" ORDER BY m.position")+",",
@@ -120,7 +117,7 @@ func (q outboxQueue) listedRows(ctx context.Context, f outbox.Filter, n int) (te
 			return "EXISTS (SELECT 1 FROM " + table + " WHERE m.state = '" + state + "' ORDER BY " + order + " LIMIT 1 OFFSET " + strconv.Itoa(manyRows) + ")"
 		}
 		walk := false
-		err = q.s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&walk) },
+		err = q.s.read(ctx, query.Into(&walk),
 			"SELECT CASE WHEN "+many("scheduled", "m.due_at")+" THEN NOT "+many("sent", "m.sent_at")+" ELSE FALSE END")
 		if held = "m.position + 0"; !walk {
 			scheduled = held

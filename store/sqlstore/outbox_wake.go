@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // A failed message with an ordering key holds the key: outbox_keys has a row for
@@ -42,7 +43,7 @@ func (q outboxQueue) Wake(ctx context.Context, lanes []outbox.Lane) (woken outbo
 	dueKeys := " FROM " + s.sql.Table(schema.OutboxKeys) + " WHERE (released" + d.isTrue() + " OR due_at <= " + d.Clock() + ")"
 	// Asking for free lanes here saves an idle relay a statement.
 	freeLanes := "SELECT 1 FROM " + s.sql.Table(schema.OutboxLanes) + " WHERE " + d.laneIsFree()
-	err = s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&rowsDue, &keysDue, &woken.FreeLanes) },
+	err = s.read(ctx, query.Into(&rowsDue, &keysDue, &woken.FreeLanes),
 		"SELECT ("+dueRows+"1) IS NOT NULL, EXISTS (SELECT 1"+dueKeys+inLanes+"), EXISTS ("+freeLanes+")", slices.Concat(args, args)...)
 	if err != nil {
 		return woken, fmt.Errorf("sqlstore: outbox: look for due messages: %w", err)
@@ -50,7 +51,7 @@ func (q outboxQueue) Wake(ctx context.Context, lanes []outbox.Lane) (woken outbo
 	if rowsDue {
 		err = q.own(ctx, "release scheduled messages", func(t *transaction) error {
 			limit, _ := d.wakeLimits()
-			positions, err := t.positionsOf(dueRows+strconv.Itoa(limit)+d.SkipLocked(), args...)
+			positions, err := query.Column[int64](t.Query, dueRows+strconv.Itoa(limit)+d.SkipLocked(), args...)
 			if err == nil {
 				err = t.makeWaiting(positions)
 			}
@@ -112,16 +113,6 @@ func (d statements) isTrue() string {
 	return " = 1"
 }
 
-func (t *transaction) positionsOf(text string, args ...any) (positions []int64, err error) {
-	err = t.Query(func(rows *sql.Rows) error {
-		var p int64
-		err := rows.Scan(&p)
-		positions = append(positions, p)
-		return err
-	}, text, args...)
-	return positions, err
-}
-
 // A heldKey is a row of outbox_keys.
 type heldKey struct {
 	hash     []byte
@@ -131,7 +122,7 @@ type heldKey struct {
 
 // lockDueKeys locks the keys whose time has come, in those lanes whose lease still lasts.
 // due has the statement's FROM and WHERE clauses.
-func (t *transaction) lockDueKeys(lanes []outbox.Lane, due string) (keys []heldKey, err error) {
+func (t *transaction) lockDueKeys(lanes []outbox.Lane, due string) ([]heldKey, error) {
 	leased, err := t.lockLeases(lanes, false)
 	lanes = slices.DeleteFunc(slices.Clone(lanes), func(l outbox.Lane) bool { return l.Token != 0 && !slices.Contains(leased, l) })
 	if err != nil || len(lanes) == 0 {
@@ -140,13 +131,11 @@ func (t *transaction) lockDueKeys(lanes []outbox.Lane, due string) (keys []heldK
 	d := t.store.sql
 	inLanes, args := d.ofLanes("lane", lanes)
 	_, limit := d.wakeLimits()
-	err = t.Query(func(rows *sql.Rows) error {
+	return query.All(t.Query, func(rows *sql.Rows) (heldKey, error) {
 		var k heldKey
 		err := rows.Scan(&k.hash, &k.released, &k.dead)
-		keys = append(keys, k)
-		return err
+		return k, err
 	}, "SELECT key_hash, released, dead"+due+inLanes+" ORDER BY key_hash LIMIT "+strconv.Itoa(limit)+d.SkipLocked(), args...)
-	return keys, err
 }
 
 // wakeKeys lets locked keys go on. It returns the first waiting row of each.

@@ -98,19 +98,6 @@ func (t *transaction) Query(row func(*sql.Rows) error, text string, args ...any)
 	return nil
 }
 
-// queryStrings returns the only column of a query.
-func (t *transaction) queryStrings(text string, args ...any) (list []string, err error) {
-	err = t.Query(func(rows *sql.Rows) error {
-		var v string
-		if err := rows.Scan(&v); err != nil {
-			return err
-		}
-		list = append(list, v)
-		return nil
-	}, text, args...)
-	return list, err
-}
-
 // ensureRow inserts a row, or finds the one that is there, and locks it in both
 // cases.
 func (t *transaction) ensureRow(table string, key []string, values ...any) error {

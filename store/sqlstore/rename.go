@@ -118,7 +118,7 @@ func (t *transaction) moveClaims(former, name string) (int, error) {
 }
 
 func (t *transaction) onlyFormerCalled(former, name, id string) (bool, error) {
-	callers, err := t.queryStrings(query.Clauses(
+	callers, err := query.Column[string](t.Query, query.Clauses(
 		"SELECT consumer_name",
 		"FROM "+t.store.sql.Table(schema.EffectCalls),
 		"WHERE consumer_name IN (?, ?) AND message_id = ?",
@@ -128,7 +128,7 @@ func (t *transaction) onlyFormerCalled(former, name, id string) (bool, error) {
 
 // firstMessages locks the next batch, and returns its message IDs.
 func (t *transaction) firstMessages(table, consumer string) ([]string, error) {
-	return t.queryStrings(query.Clauses(
+	return query.Column[string](t.Query, query.Clauses(
 		"SELECT message_id",
 		"FROM "+table,
 		query.OfConsumer,
@@ -171,7 +171,7 @@ func (t *transaction) moveAttempts(former, name string) (int, error) {
 		return 0, err
 	}
 	among, args := t.store.sql.Among(ids)
-	both, err := t.queryStrings(query.Clauses("SELECT message_id", "FROM "+attempts, query.OfConsumer+" AND "+among), append([]any{name}, args...)...)
+	both, err := query.Column[string](t.Query, query.Clauses("SELECT message_id", "FROM "+attempts, query.OfConsumer+" AND "+among), append([]any{name}, args...)...)
 	if err != nil {
 		return 0, err
 	}
@@ -202,11 +202,11 @@ func (t *transaction) moveMessages(former, name string, ids []string, tables ...
 func (t *transaction) movePositions(former, name string) (int, error) {
 	positions := t.store.sql.Table(schema.Positions)
 	partitionsOf := query.Clauses("SELECT partition_name", "FROM "+positions, query.OfConsumer)
-	newPartitions, err := t.queryStrings(partitionsOf, name)
+	newPartitions, err := query.Column[string](t.Query, partitionsOf, name)
 	if err != nil {
 		return 0, err
 	}
-	partitions, err := t.queryStrings(partitionsOf, former)
+	partitions, err := query.Column[string](t.Query, partitionsOf, former)
 	if err != nil {
 		return 0, err
 	}

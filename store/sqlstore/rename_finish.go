@@ -72,7 +72,7 @@ func (t *transaction) refuseOpenClaims(before time.Time) error {
 	if t.store.dialect != PostgreSQL {
 		return nil
 	}
-	pids, err := t.queryStrings(query.Clauses(
+	pids, err := query.Column[string](t.Query, query.Clauses(
 		"SELECT l.pid::text",
 		fromSchema,
 		"JOIN pg_catalog.pg_locks l ON l.relation = c.oid AND l.mode = 'RowExclusiveLock'",

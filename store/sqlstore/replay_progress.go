@@ -50,11 +50,11 @@ func (s *Store) batches(run query.Func, f yekbar.ReplayFilter) (bs []*batch, err
 	}
 	present := "COALESCE((SELECT c.renamed_to FROM " + consumers + " c WHERE c.consumer_name = a.consumer_name), a.consumer_name)"
 	w.Equal(present, f.Consumer)
-	err = run(func(rows *sql.Rows) error {
+	bs, err = query.All(run, func(rows *sql.Rows) (*batch, error) {
 		b := &batch{}
 		first, err := query.ScanAudit(rows, &b.End, &b.Consumer)
-		b.First, bs = *first, append(bs, b)
-		return err
+		b.First = *first
+		return b, err
 	}, query.Clauses(
 		"SELECT "+s.sql.AuditColumns(false, true)+", batch_end, "+present,
 		"FROM "+s.sql.Table(schema.AuditLog)+" a",

@@ -104,7 +104,7 @@ func (t *transaction) prune(consumer, after string, until time.Time, limit int) 
 	if err != nil {
 		return 0, false, err
 	}
-	old, err := t.queryStrings(query.Clauses(
+	old, err := query.Column[string](t.Query, query.Clauses(
 		"SELECT message_id",
 		"FROM "+claims,
 		query.OfConsumer+" AND message_id > ? AND message_id <= ? AND state = 'applied' AND processed_at < ?",

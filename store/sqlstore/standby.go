@@ -2,7 +2,6 @@ package sqlstore
 
 import (
 	"context"
-	"database/sql"
 	"encoding/json"
 	"fmt"
 	"time"
@@ -42,7 +41,7 @@ func (s *Store) AwaitStandby(ctx context.Context, claims []yekbar.Claim) error {
 		return err
 	}
 	has, locked := false, 0
-	err = s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&has, &locked) }, query.Clauses(
+	err = s.read(ctx, query.Into(&has, &locked), query.Clauses(
 		"SELECT "+hasStandby+", pg_catalog.count(*)",
 		"FROM (",
 		"  SELECT FROM "+s.sql.claims,

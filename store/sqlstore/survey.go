@@ -58,7 +58,7 @@ func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yek
 		"GROUP BY reason",
 	), w.Args...)
 	if err == nil && t.Count == int64(sample) && f.Limit > sample {
-		err = s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&t.Count) }, "SELECT COUNT(*) FROM "+first("1 AS one", f.Limit), w.Args...)
+		err = s.read(ctx, query.Into(&t.Count), "SELECT COUNT(*) FROM "+first("1 AS one", f.Limit), w.Args...)
 	}
 	if err != nil {
 		return yekbar.Tally{}, fmt.Errorf("sqlstore: count the %s messages of consumer %q: %w", f.State, f.Consumer, err)

@@ -67,7 +67,7 @@ func (s *Store) Discarded(ctx context.Context, consumer string, limit int) (hs [
 
 // discardEntries reads the newest n entries that were written under a name of the consumer.
 // action is a condition.
-func (s *Store) discardEntries(ctx context.Context, consumer string, name any, action string, before int64, n int) (es []discardEntry, err error) {
+func (s *Store) discardEntries(ctx context.Context, consumer string, name any, action string, before int64, n int) ([]discardEntry, error) {
 	w := query.Where{Conditions: []string{"a.consumer_name = ?", action}, Args: []any{name}}
 	w.Before("a.id", before)
 	// Only a claim that is dead can be that of a discarded message. Unlike EXISTS, a
@@ -77,11 +77,10 @@ func (s *Store) discardEntries(ctx context.Context, consumer string, name any, a
 		"COALESCE((SELECT x.state FROM "+s.sql.claims+ofEntry+", 'dead') = 'dead'",
 		"AND (SELECT 1 FROM "+s.sql.held+ofEntry+" IS NULL",
 	)
-	err = s.read(ctx, func(rows *sql.Rows) error {
+	return query.All(s.reader(ctx), func(rows *sql.Rows) (discardEntry, error) {
 		var e discardEntry
 		err := rows.Scan(&e.id, &e.messageID, &e.at, &e.head)
-		es = append(es, e)
-		return err
+		return e, err
 	}, query.Clauses(
 		"SELECT a.id, a.message_id, "+s.sql.Micros("a.acted_at")+",",
 		"  CASE WHEN a.action <> 'restore' AND "+restorable+" THEN "+s.sql.FirstLine("a.detail")+" END",
@@ -90,5 +89,4 @@ func (s *Store) discardEntries(ctx context.Context, consumer string, name any, a
 		"ORDER BY a.id DESC",
 		"LIMIT "+strconv.Itoa(n),
 	), append([]any{consumer, consumer}, w.Args...)...)
-	return es, err
 }

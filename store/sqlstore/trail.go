@@ -23,15 +23,17 @@ func (s *Store) Trail() trail.Reader { return trailReader{s} }
 // A trailReader implements trail.Reader. links.go has its methods for links.
 type trailReader struct{ s *Store }
 
-// read is Store.read. what describes the query in errors.
-func (r trailReader) read(ctx context.Context, what string, row func(*sql.Rows) error, text string, args ...any) error {
-	if r.s.dialect == MariaDB {
-		text, args = withLiterals(text, args)
+// reader runs the queries of a story. what describes them in errors.
+func (r trailReader) reader(ctx context.Context, what string) query.Func {
+	return func(row func(*sql.Rows) error, text string, args ...any) error {
+		if r.s.dialect == MariaDB {
+			text, args = withLiterals(text, args)
+		}
+		if err := r.s.read(ctx, row, text, args...); err != nil {
+			return fmt.Errorf("sqlstore: read %s: %w", what, err)
+		}
+		return nil
 	}
-	if err := r.s.read(ctx, row, text, args...); err != nil {
-		return fmt.Errorf("sqlstore: read %s: %w", what, err)
-	}
-	return nil
 }
 
 // withLiterals writes the arguments into a query for MariaDB, if it can. The driver would
@@ -58,7 +60,8 @@ func withLiterals(text string, args []any) (string, []any) {
 
 func (r trailReader) Consumers(ctx context.Context) ([]trail.Consumer, error) {
 	all := map[string]trail.Consumer{}
-	err := r.read(ctx, "the consumers", func(rows *sql.Rows) error {
+	read := r.reader(ctx, "the consumers")
+	err := read(func(rows *sql.Rows) error {
 		var name, subscription string
 		var renamedTo sql.NullString
 		var watermark query.Instant
@@ -97,27 +100,22 @@ func (r trailReader) Consumers(ctx context.Context) ([]trail.Consumer, error) {
 	return list, nil
 }
 
-func (r trailReader) Keys(ctx context.Context, consumer, from string, limit int) (keys []string, err error) {
-	err = r.read(ctx, fmt.Sprintf("the claims of consumer %q", consumer), func(rows *sql.Rows) error {
-		keys = append(keys, "")
-		return rows.Scan(&keys[len(keys)-1])
-	}, query.Clauses(
+func (r trailReader) Keys(ctx context.Context, consumer, from string, limit int) ([]string, error) {
+	return query.Column[string](r.reader(ctx, fmt.Sprintf("the claims of consumer %q", consumer)), query.Clauses(
 		"SELECT message_id",
 		"FROM "+r.s.sql.claims,
 		query.OfConsumer+" AND message_id >= ?",
 		"ORDER BY message_id",
 		fmt.Sprintf("LIMIT %d", limit), // as an argument, it would keep PostgreSQL from using one plan for all jumps
 	), consumer, from)
-	return keys, err
 }
 
-func (r trailReader) Strays(ctx context.Context, consumer string, limit int) (strays []trail.Stray, err error) {
+func (r trailReader) Strays(ctx context.Context, consumer string, limit int) ([]trail.Stray, error) {
 	first := fmt.Sprintf("  ORDER BY message_id LIMIT %d", limit)
-	err = r.read(ctx, fmt.Sprintf("the conflicts and failed attempts of consumer %q", consumer), func(rows *sql.Rows) error {
+	return query.All(r.reader(ctx, fmt.Sprintf("the conflicts and failed attempts of consumer %q", consumer)), func(rows *sql.Rows) (trail.Stray, error) {
 		var s trail.Stray
 		err := rows.Scan(&s.Key, &s.Held, query.Encoded(&s.Source), query.Encoded(&s.ID))
-		strays = append(strays, s)
-		return err
+		return s, err
 	}, query.Clauses(
 		"SELECT h.message_id, 1, h.event_source, h.event_id FROM (",
 		"  SELECT message_id, event_source, event_id",
@@ -133,7 +131,6 @@ func (r trailReader) Strays(ctx context.Context, consumer string, limit int) (st
 		first,
 		") a WHERE a.failed + a.crashed > 0",
 	), consumer, consumer)
-	return strays, err
 }
 
 func (r trailReader) Records(ctx context.Context, consumer string, keys []string) (map[string]trail.Record, error) {
@@ -141,11 +138,11 @@ func (r trailReader) Records(ctx context.Context, consumer string, keys []string
 	if len(keys) == 0 {
 		return records, nil
 	}
-	d, what := r.s.sql, fmt.Sprintf("the claims of consumer %q", consumer)
+	d, read := r.s.sql, r.reader(ctx, fmt.Sprintf("the claims of consumer %q", consumer))
 	among, ids := d.Among(keys)
 	args := append([]any{consumer}, ids...)
 	var held []string
-	err := r.read(ctx, what, func(rows *sql.Rows) (err error) {
+	err := read(func(rows *sql.Rows) (err error) {
 		var key, errors string
 		var at query.Instant
 		var row trail.Record
@@ -180,7 +177,7 @@ func (r trailReader) Records(ctx context.Context, consumer string, keys []string
 	// One statement reads the claim again, so that a message that was just applied
 	// doesn't look like a discarded one.
 	among, ids = d.Among(held)
-	err = r.read(ctx, what, func(rows *sql.Rows) (err error) {
+	err = read(func(rows *sql.Rows) (err error) {
 		var key, errors string
 		var at, heldAt query.Instant
 		var row trail.Record
@@ -204,7 +201,7 @@ func (r trailReader) Records(ctx context.Context, consumer string, keys []string
 	return records, err
 }
 
-func (r trailReader) History(ctx context.Context, consumer string, keys []string, limit int) (es []yekbar.AuditEntry, err error) {
+func (r trailReader) History(ctx context.Context, consumer string, keys []string, limit int) ([]yekbar.AuditEntry, error) {
 	if err := r.s.needVersion(ctx, query.HistoryVersion); err != nil {
 		return nil, fmt.Errorf("sqlstore: read the history of messages: %w", err)
 	}
@@ -216,11 +213,10 @@ func (r trailReader) History(ctx context.Context, consumer string, keys []string
 		asked[key], asked[query.LoggedID(key)] = key, key
 	}
 	among, ids := r.s.sql.Among(slices.Sorted(maps.Keys(asked)))
-	err = r.read(ctx, "the history of messages", func(rows *sql.Rows) error {
+	return query.All(r.reader(ctx, "the history of messages"), func(rows *sql.Rows) (yekbar.AuditEntry, error) {
 		e, err := query.ScanAudit(rows)
 		e.MessageID = asked[e.MessageID]
-		es = append(es, *e)
-		return err
+		return *e, err
 	}, query.Clauses(
 		"SELECT "+r.s.sql.AuditColumns(false, true),
 		"FROM "+r.s.sql.Table(schema.AuditLog),
@@ -228,12 +224,10 @@ func (r trailReader) History(ctx context.Context, consumer string, keys []string
 		"ORDER BY id + 0 DESC", // with the column alone, the database might read the whole log in that order
 		"LIMIT ?",
 	), slices.Concat([]any{consumer}, ids, []any{limit})...)
-	return es, err
 }
 
-func (r trailReader) Outbox(ctx context.Context, positions []int64, ids []string) (list []trail.OutboxRow, err error) {
+func (r trailReader) Outbox(ctx context.Context, positions []int64, ids []string) ([]trail.OutboxRow, error) {
 	table := r.s.sql.Table(schema.OutboxMessages)
-	positions = slices.Clone(positions)
 	if len(ids) > 0 {
 		var args []any
 		for _, id := range ids {
@@ -243,18 +237,16 @@ func (r trailReader) Outbox(ctx context.Context, positions []int64, ids []string
 			return fmt.Sprintf("SELECT position FROM (SELECT position, event_id FROM %s%s ORDER BY position DESC LIMIT %d) m WHERE event_id IN (%s)",
 				table, where, trail.OutboxSearched, sqltext.Marks(len(ids)))
 		}
-		err := r.read(ctx, "the outbox", func(rows *sql.Rows) error {
-			positions = append(positions, 0)
-			return rows.Scan(&positions[len(positions)-1])
-		}, query.Clauses(newest(""), "UNION ALL", newest(" WHERE state = 'dead'")), slices.Concat(args, args)...)
+		found, err := query.Column[int64](r.reader(ctx, "the outbox"), query.Clauses(newest(""), "UNION ALL", newest(" WHERE state = 'dead'")), slices.Concat(args, args)...)
 		if err != nil {
 			return nil, err
 		}
+		positions = slices.Concat(positions, found)
 	}
 	if len(positions) == 0 {
 		return nil, nil
 	}
-	err = r.read(ctx, "the outbox", func(rows *sql.Rows) error {
+	return query.All(r.reader(ctx, "the outbox"), func(rows *sql.Rows) (trail.OutboxRow, error) {
 		var row trail.OutboxRow
 		var errors string
 		var added query.Instant
@@ -263,8 +255,7 @@ func (r trailReader) Outbox(ctx context.Context, positions []int64, ids []string
 			row.Errors, err = schema.DecodeErrors(errors)
 		}
 		row.AddedAt = added.Time
-		list = append(list, row)
-		return err
+		return row, err
 	}, query.Clauses(
 		"SELECT position, topic, event_source, event_id, CASE WHEN state IN ('held', 'scheduled') THEN 'waiting' ELSE state END,",
 		"  attempts, errors, "+r.s.sql.Micros("added_at"),
@@ -272,5 +263,4 @@ func (r trailReader) Outbox(ctx context.Context, positions []int64, ids []string
 		"WHERE position IN ("+query.Numbers(positions)+")",
 		"ORDER BY position",
 	))
-	return list, err
 }

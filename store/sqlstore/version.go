@@ -70,7 +70,7 @@ func (s *Store) needVersion(ctx context.Context, version int) error {
 		return nil
 	}
 	var have int64
-	err := s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&have) },
+	err := s.read(ctx, query.Into(&have),
 		query.Clauses("SELECT version", "FROM "+s.sql.Table(schema.SchemaVersion)))
 	if err != nil {
 		return fmt.Errorf("read the schema version: %w", err)

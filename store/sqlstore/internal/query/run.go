@@ -23,3 +23,25 @@ func One(run Func, dest []any, text string, args ...any) (found bool, err error)
 	}, text, args...)
 	return found, err
 }
+
+// All returns the result of scan for each row of a query. After an error it returns no rows.
+func All[T any](run Func, scan func(*sql.Rows) (T, error), text string, args ...any) ([]T, error) {
+	var all []T
+	err := run(func(rows *sql.Rows) error {
+		v, err := scan(rows)
+		all = append(all, v)
+		return err
+	}, text, args...)
+	if err != nil {
+		return nil, err
+	}
+	return all, nil
+}
+
+// Column is All for a query that has one column.
+func Column[T any](run Func, text string, args ...any) ([]T, error) {
+	return All(run, func(rows *sql.Rows) (v T, err error) {
+		err = rows.Scan(&v)
+		return v, err
+	}, text, args...)
+}

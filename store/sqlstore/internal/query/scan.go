@@ -23,6 +23,11 @@ func Each(rows *sql.Rows, err error, row func(*sql.Rows) error) error {
 	return errors.Join(rows.Err(), rows.Close())
 }
 
+// Into returns a function that scans a row into dest.
+func Into(dest ...any) func(*sql.Rows) error {
+	return func(rows *sql.Rows) error { return rows.Scan(dest...) }
+}
+
 // An Instant scans a time that [Dialect.Micros] selected. NULL is the zero time.
 type Instant struct{ time.Time }
 
