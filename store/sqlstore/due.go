@@ -195,43 +195,47 @@ func (t *transaction) lockDue(consumer string, positions []int64) (locked []*yek
 // mislead the planner. The limits are subqueries: it would otherwise plan each call anew.
 func (s *Store) leasePagePostgreSQL(ctx context.Context, consumer string, r dueRequest, lease time.Duration) (page duePage, err error) {
 	const limit = "(SELECT ?::pg_catalog.int8)"
-	d := s.sql
-	heads, headArgs := s.headsOf(consumer, r.keys)
-	text := `WITH seen AS MATERIALIZED (
-  SELECT true AS head, h.position, h.due_at, h.key_hash, h.state = 'parked' AND h.due_at <= ? AS free
-  ` + heads + `
+	d, start := s.sql, s.pageStart(r)
+	text, args := query.Named(`WITH seen AS MATERIALIZED (
+  SELECT true AS head, h.position, h.due_at, h.key_hash, h.state = 'parked' AND h.due_at <= {start} AS free
+  {heads}
   UNION ALL
   SELECT false, h.position, h.due_at, CASE WHEN h.ordered THEN h.key_hash END,
     CASE
       WHEN NOT h.ordered THEN true
       WHEN h.position > pg_catalog.min(h.position) OVER (PARTITION BY h.ordered, h.key_hash) THEN false
-      ELSE ` + s.isFirst("h.consumer_name") + `
+      ELSE `+s.isFirst("h.consumer_name")+`
     END
-  FROM (SELECT h.consumer_name, h.position, h.due_at, h.ordered, h.key_hash ` + s.oldestDue(limit) + `) h
+  FROM (SELECT h.consumer_name, h.position, h.due_at, h.ordered, h.key_hash {oldest}) h
 ),
 locked AS MATERIALIZED (
   SELECT h.position
   FROM (SELECT position FROM seen WHERE free ORDER BY due_at, position) s
   CROSS JOIN LATERAL (
     SELECT h.position
-    FROM ` + s.sql.held + ` h
-    WHERE h.position = s.position AND ` + d.stillDue() + `
+    FROM `+s.sql.held+` h
+    WHERE h.position = s.position AND `+d.stillDue()+`
     FOR UPDATE SKIP LOCKED
   ) h
-  LIMIT ` + limit + `
+  LIMIT {limit}
 ),
 taken AS (
-  UPDATE ` + s.sql.held + `
-  SET due_at = ` + d.Later() + `, owner = ?
+  UPDATE `+s.sql.held+`
+  SET due_at = {leaseEnd}, owner = {owner}
   WHERE position = ANY (ARRAY(SELECT position FROM locked))
   RETURNING *
 )
-SELECT ` + d.heldColumns() + `,
-  s.head, s.position, ` + d.Micros("s.due_at") + `, s.key_hash, s.free, ` + d.Micros(d.Clock()) + `
+SELECT `+d.heldColumns()+`,
+  s.head, s.position, `+d.Micros("s.due_at")+`, s.key_hash, s.free, `+d.Micros(d.Clock())+`
 FROM seen s
-LEFT JOIN taken h ON h.position = s.position AND s.free`
-	start := s.pageStart(r)
-	args := slices.Concat([]any{start}, headArgs, []any{consumer, start, r.rows, r.limit, d.Duration(lease), s.owner})
+LEFT JOIN taken h ON h.position = s.position AND s.free`, query.Args{
+		"start":    start,
+		"heads":    query.Part(s.headsOf(consumer, r.keys)),
+		"oldest":   query.Part(s.oldestDue(limit), []any{consumer, start, r.rows}),
+		"limit":    query.Part(limit, []any{r.limit}),
+		"leaseEnd": query.Part(d.Later(), []any{d.Duration(lease)}),
+		"owner":    s.owner,
+	})
 
 	add := func(rows *sql.Rows) (err error) {
 		var c dueScan

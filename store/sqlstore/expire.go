@@ -6,11 +6,9 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
-	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -73,7 +71,7 @@ func (r eraser) ExpireDead(ctx context.Context, step erasure.Step) (positions []
 }
 
 // expired returns the IDs and positions of dead messages that may be removed. rest ends the query.
-func (r eraser) expired(run query.Func, consumer string, before any, history bool, rest string, args ...any) ([]yekbar.HeldMessage, error) {
+func (r eraser) expired(run query.Func, consumer string, before any, history bool, rest string, restArgs ...any) ([]yekbar.HeldMessage, error) {
 	s, hint := r.s, ""
 	if history {
 		hint = s.sql.ForceIndex("`message`") // with old statistics, MariaDB reads all entries for each message
@@ -82,19 +80,20 @@ func (r eraser) expired(run query.Func, consumer string, before any, history boo
 	if err != nil {
 		return nil, err
 	}
-	return query.All(run, func(rows *sql.Rows) (yekbar.HeldMessage, error) {
-		var h yekbar.HeldMessage
-		err := rows.Scan(&h.MessageID, &h.Position)
-		return h, err
-	}, query.Clauses( // unlike EXISTS, a subquery for a value never becomes a join that reads a whole table
+	text, args := query.Named(query.Clauses( // unlike EXISTS, a subquery for a value never becomes a join that reads a whole table
 		"SELECT message_id, position",
 		"FROM "+s.sql.held+" h",
-		query.OfConsumer+" AND state = 'dead' AND held_at < ? AND NOT ordered AND reason IN ("+query.Quoted(erasure.Harmless)+")",
+		"WHERE consumer_name = {consumer} AND state = 'dead' AND held_at < {before} AND NOT ordered AND reason IN ("+query.Quoted(erasure.Harmless)+")",
 		"AND (SELECT 1 FROM "+s.sql.Table(schema.EffectCalls)+" c",
 		"  WHERE c.consumer_name = h.consumer_name AND c.message_id = h.message_id AND (c.calls > c.undone OR c.answer IS NOT NULL)) IS NULL",
 		"AND (SELECT 1 FROM "+s.sql.Table(schema.AuditLog)+" a",
 		hint,
-		"  WHERE a.acted_at >= ? AND a.consumer_name IN ("+sqltext.Marks(len(names))+") AND a.message_id = h.message_id AND "+actionIn(erasure.BringBack)+" LIMIT 1) IS NULL",
-		rest,
-	), slices.Concat([]any{consumer, before, before}, names, args)...)
+		"  WHERE a.acted_at >= {before} AND a.consumer_name IN ({names}) AND a.message_id = h.message_id AND "+actionIn(erasure.BringBack)+" LIMIT 1) IS NULL",
+		"{rest}",
+	), query.Args{"consumer": consumer, "before": before, "names": names, "rest": query.Part(rest, restArgs)})
+	return query.All(run, func(rows *sql.Rows) (yekbar.HeldMessage, error) {
+		var h yekbar.HeldMessage
+		err := rows.Scan(&h.MessageID, &h.Position)
+		return h, err
+	}, text, args...)
 }

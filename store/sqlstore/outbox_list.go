@@ -32,12 +32,11 @@ func (q outboxQueue) listPage(ctx context.Context, lanes []outbox.Lane, after in
 	}
 	s, d := q.s, q.s.sql
 	examined, last := 0, sql.NullInt64{}
-	inLanes, args := d.ofLanes("o.lane", lanes)
-	err := s.read(ctx, scanListed(lanes, &p.Rows, (*query.Integer)(&examined), &last), `WITH m AS (
+	text, args := query.Named(`WITH m AS (
   SELECT `+d.listedColumns("o")+`
   FROM `+s.sql.Table(schema.OutboxMessages)+` o
-  WHERE o.state = 'waiting' AND o.position > ?`+inLanes+condition+`
-  ORDER BY o.position LIMIT ?
+  WHERE o.state = 'waiting' AND o.position > {after}{andLanes}{andKey}
+  ORDER BY o.position LIMIT {limit}
 )
 SELECT examined.n, examined.last, l.position, l.lane, l.topic, l.ordering_key, l.size, l.preceding
 FROM (SELECT COUNT(*) AS n, MAX(position) AS last FROM m) examined
@@ -46,8 +45,13 @@ LEFT JOIN (
   FROM m LEFT JOIN `+s.sql.Table(schema.OutboxKeys)+` k ON k.key_hash = m.key_hash
   WHERE k.key_hash IS NULL OR m.position <= k.allowed
 ) l ON 1 = 1
-ORDER BY l.position`,
-		slices.Concat([]any{after}, args, key, []any{limit})...)
+ORDER BY l.position`, query.Args{
+		"after":    after,
+		"andLanes": query.Part(d.ofLanes("o.lane", lanes)),
+		"andKey":   query.Part(condition, key),
+		"limit":    limit,
+	})
+	err := s.read(ctx, scanListed(lanes, &p.Rows, (*query.Integer)(&examined), &last), text, args...)
 	if err != nil {
 		return outbox.Page{}, fmt.Errorf("sqlstore: outbox: list messages: %w", err)
 	}

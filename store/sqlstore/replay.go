@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/internal/replays"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
@@ -119,19 +118,19 @@ func (t *transaction) entriesOf(b *batch, ids []string) (map[string]int64, error
 	if len(ids) == 0 {
 		return entries, nil
 	}
-	among, args := t.store.sql.Among(ids)
+	text, args := query.Named(query.Clauses(
+		"SELECT id, message_id",
+		"FROM "+t.store.sql.Table(schema.AuditLog),
+		"WHERE consumer_name IN ({names}) AND {among}",
+		"  AND batch = {batch} AND "+query.Unindexed("action")+" = 'replay'",
+	), query.Args{"names": b.names, "among": query.Part(t.store.sql.Among(ids)), "batch": b.First.Batch})
 	err := t.Query(func(rows *sql.Rows) error {
 		var entry int64
 		var id string
 		err := rows.Scan(&entry, &id)
 		entries[id] = entry
 		return err
-	}, query.Clauses(
-		"SELECT id, message_id",
-		"FROM "+t.store.sql.Table(schema.AuditLog),
-		"WHERE consumer_name IN ("+sqltext.Marks(len(b.names))+") AND "+among,
-		"  AND batch = ? AND "+query.Unindexed("action")+" = 'replay'",
-	), slices.Concat(b.names, args, []any{b.First.Batch})...)
+	}, text, args...)
 	return entries, err
 }
 
@@ -141,14 +140,19 @@ func (t *transaction) parkEach(positions []int64, due time.Time, every time.Dura
 	for i := range micros {
 		micros[i] = due.Add(time.Duration(i) * every).UnixMicro()
 	}
-	dueAt, dueArgs := d.ByPosition(positions, micros)
-	at, atArgs := d.In("position", positions)
-	return t.Exec(query.Clauses(
+	text, args := query.Named(query.Clauses(
 		"UPDATE "+t.store.sql.held+" AS h",
 		d.ByPlace(),
-		"SET state = 'parked', reason = ?, attempts = 0, errors = ?, owner = ?, due_at = "+d.FromMicros(dueAt),
-		"WHERE "+at,
-	), slices.Concat([]any{yekbar.ReasonReplayed, schema.EncodeErrors(nil), mark}, dueArgs, atArgs)...)
+		"SET state = 'parked', reason = {reason}, attempts = 0, errors = {errors}, owner = {mark}, due_at = "+d.FromMicros("{due}"),
+		"WHERE {positions}",
+	), query.Args{
+		"reason":    yekbar.ReasonReplayed,
+		"errors":    schema.EncodeErrors(nil),
+		"mark":      mark,
+		"due":       query.Part(d.ByPosition(positions, micros)),
+		"positions": query.Part(d.In("position", positions)),
+	})
+	return t.Exec(text, args...)
 }
 
 // Untried implements yekbar.ReplayStore. It reads all parked messages of the consumer.
@@ -169,14 +173,20 @@ func (s *Store) Untried(ctx context.Context, batch string) (ids []string, err er
 //
 // A call can begin without a new lease: a worker that has stalled since before the
 // message died may still have an old one.
-func (s *Store) untried(run query.Func, b *batch, condition string, args []any) ([]*yekbar.HeldMessage, error) {
-	return s.readHolds(run, query.Clauses(
-		"WHERE consumer_name = ? AND "+condition+" AND owner = ? AND NOT EXISTS (",
+func (s *Store) untried(run query.Func, b *batch, condition string, conditionArgs []any) ([]*yekbar.HeldMessage, error) {
+	text, args := query.Named(query.Clauses(
+		"WHERE consumer_name = {consumer} AND {condition} AND owner = {mark} AND NOT EXISTS (",
 		"  SELECT 1",
 		"  FROM "+s.sql.Table(schema.EffectCalls)+" c",
-		"  WHERE c.consumer_name = h.consumer_name AND c.message_id = h.message_id AND c.called_at >= ?",
+		"  WHERE c.consumer_name = h.consumer_name AND c.message_id = h.message_id AND c.called_at >= {began}",
 		")",
-	), slices.Concat([]any{b.Consumer}, args, []any{replays.Mark(b.First.Batch), s.sql.TimeValue(b.First.At)})...)
+	), query.Args{
+		"consumer":  b.Consumer,
+		"condition": query.Part(condition, conditionArgs),
+		"mark":      replays.Mark(b.First.Batch),
+		"began":     s.sql.TimeValue(b.First.At),
+	})
+	return s.readHolds(run, text, args...)
 }
 
 // StopReplay implements yekbar.ReplayStore.
@@ -208,20 +218,19 @@ func (t *transaction) stopReplay(b *batch, ids []string, by yekbar.Actor) ([]str
 	for i, h := range hs {
 		entryIDs[i] = entries[h.MessageID]
 	}
-	entry, entryArgs := d.ByPosition(positions, entryIDs)
 	old := func(column string) string {
-		return "(SELECT a." + column + " FROM " + t.store.sql.Table(schema.AuditLog) + " a WHERE a.id = " + entry + ")"
+		return "(SELECT a." + column + " FROM " + t.store.sql.Table(schema.AuditLog) + " a WHERE a.id = {entry})"
 	}
-	at, atArgs := d.In("position", positions)
-	err = t.Exec(query.Clauses( // the replay has left held_at as it was
+	text, args := query.Named(query.Clauses( // the replay has left held_at as it was
 		"UPDATE "+t.store.sql.held+" AS h",
 		d.ByPlace(),
 		"SET state = 'dead', due_at = NULL, owner = NULL,",
 		"  reason = "+old("held_as")+",",
 		"  attempts = "+old("attempts")+",",
 		"  errors = "+old("errors"),
-		"WHERE "+at,
-	), slices.Concat(entryArgs, entryArgs, entryArgs, atArgs)...)
+		"WHERE {positions}",
+	), query.Args{"entry": query.Part(d.ByPosition(positions, entryIDs)), "positions": query.Part(d.In("position", positions))})
+	err = t.Exec(text, args...)
 	if err == nil {
 		err = t.logEach(yekbar.AuditEntry{Action: "stop", By: by, Batch: b.First.Batch}, positions, "NULL")
 	}

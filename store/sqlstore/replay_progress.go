@@ -4,12 +4,10 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"slices"
 	"strconv"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/internal/replays"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
@@ -92,8 +90,8 @@ const clockStep = 5 * time.Minute
 
 // count fills in the counts of a batch, by one statement, so that they add up.
 func (s *Store) count(ctx context.Context, b *batch) error {
-	d, audit, names := s.sql, s.sql.Table(schema.AuditLog), sqltext.Marks(len(b.names))
-	ofEntry := "h.consumer_name IN (" + names + ") AND h.message_id = a.message_id"
+	d, audit := s.sql, s.sql.Table(schema.AuditLog)
+	ofEntry := "h.consumer_name IN ({names}) AND h.message_id = a.message_id"
 	held := "LEFT JOIN " + s.sql.held + " h ON " + ofEntry
 	later, sameID, order := audit+" l", "l.message_id = a.message_id", "l.id"
 	// Right after a large replay the statistics are wrong. These forms leave the planners
@@ -109,7 +107,7 @@ func (s *Store) count(ctx context.Context, b *batch) error {
 	ending := query.Clauses(
 		"SELECT l.action",
 		"FROM "+later,
-		"WHERE l.consumer_name IN ("+names+") AND "+sameID+" AND l.id > a.id"+isEnding,
+		"WHERE l.consumer_name IN ({names}) AND "+sameID+" AND l.id > a.id"+isEnding,
 		"ORDER BY "+order,
 		"LIMIT 1",
 	)
@@ -120,12 +118,27 @@ func (s *Store) count(ctx context.Context, b *batch) error {
 		"EXISTS (",
 		"SELECT 1",
 		"FROM "+audit+" l",
-		"WHERE l.consumer_name IN ("+names+") AND l.id > ?"+isEnding,
-		"  AND (l.action <> 'replay' OR COALESCE(l.batch, '') <> ? AND (l.held_at IS NULL OR l.held_at >= ?))",
+		"WHERE l.consumer_name IN ({names}) AND l.id > {firstEntry}"+isEnding,
+		"  AND (l.action <> 'replay' OR COALESCE(l.batch, '') <> {batch} AND (l.held_at IS NULL OR l.held_at >= {began}))",
 		")",
 	)
-	mark, first := replays.Mark(b.First.Batch), &b.First
-	args := slices.Concat([]any{mark, mark}, b.names, []any{first.ID, first.Batch, s.sql.TimeValue(first.At.Add(-clockStep))}, b.names, b.names, []any{first.Batch})
+	text, args := query.Named(query.Clauses(
+		"SELECT ending, state, reason, COUNT(*), "+d.Micros("MAX(due_at)"),
+		"FROM (",
+		"  SELECT h.state, h.reason, CASE WHEN h.owner = {mark} THEN h.due_at END AS due_at,",
+		"    CASE WHEN h.owner = {mark} THEN NULL WHEN "+anyEnding+" THEN ("+ending+") END AS ending",
+		"  FROM "+audit+" a",
+		"  "+held,
+		"  WHERE a.batch = {batch} AND a.action = 'replay'",
+		") m",
+		"GROUP BY ending, state, reason",
+	), query.Args{
+		"names":      b.names,
+		"batch":      b.First.Batch,
+		"mark":       replays.Mark(b.First.Batch),
+		"firstEntry": b.First.ID,
+		"began":      d.TimeValue(b.First.At.Add(-clockStep)),
+	})
 	return s.read(ctx, func(rows *sql.Rows) error {
 		var ending, state, reason sql.NullString
 		var n int
@@ -135,15 +148,5 @@ func (s *Store) count(ctx context.Context, b *batch) error {
 			b.EndsAt = due.Time
 		}
 		return err
-	}, query.Clauses(
-		"SELECT ending, state, reason, COUNT(*), "+d.Micros("MAX(due_at)"),
-		"FROM (",
-		"  SELECT h.state, h.reason, CASE WHEN h.owner = ? THEN h.due_at END AS due_at,",
-		"    CASE WHEN h.owner = ? THEN NULL WHEN "+anyEnding+" THEN ("+ending+") END AS ending",
-		"  FROM "+audit+" a",
-		"  "+held,
-		"  WHERE a.batch = ? AND a.action = 'replay'",
-		") m",
-		"GROUP BY ending, state, reason",
-	), args...)
+	}, text, args...)
 }

@@ -212,18 +212,18 @@ func (r trailReader) History(ctx context.Context, consumer string, keys []string
 	for _, key := range keys {
 		asked[key], asked[query.LoggedID(key)] = key, key
 	}
-	among, ids := r.s.sql.Among(slices.Sorted(maps.Keys(asked)))
+	text, args := query.Named(query.Clauses(
+		"SELECT "+r.s.sql.AuditColumns(false, true),
+		"FROM "+r.s.sql.Table(schema.AuditLog),
+		"WHERE consumer_name = {consumer} AND {among}",
+		"ORDER BY id + 0 DESC", // with the column alone, the database might read the whole log in that order
+		"LIMIT {limit}",
+	), query.Args{"consumer": consumer, "among": query.Part(r.s.sql.Among(slices.Sorted(maps.Keys(asked)))), "limit": limit})
 	return query.All(r.reader(ctx, "the history of messages"), func(rows *sql.Rows) (yekbar.AuditEntry, error) {
 		e, err := query.ScanAudit(rows)
 		e.MessageID = asked[e.MessageID]
 		return *e, err
-	}, query.Clauses(
-		"SELECT "+r.s.sql.AuditColumns(false, true),
-		"FROM "+r.s.sql.Table(schema.AuditLog),
-		query.OfConsumer+" AND "+among,
-		"ORDER BY id + 0 DESC", // with the column alone, the database might read the whole log in that order
-		"LIMIT ?",
-	), slices.Concat([]any{consumer}, ids, []any{limit})...)
+	}, text, args...)
 }
 
 func (r trailReader) Outbox(ctx context.Context, positions []int64, ids []string) ([]trail.OutboxRow, error) {
