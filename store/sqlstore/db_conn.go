@@ -45,7 +45,8 @@ func inTurn[T any](ctx context.Context, c *txConn, send func(context.Context) (T
 func runStatement[T any](ctx context.Context, c *txConn, query string, args []driver.NamedValue, send func(context.Context, []any) (T, error)) (T, error) {
 	values := make([]any, len(args))
 	for i, a := range args {
-		if values[i] = a.Value; a.Name != "" {
+		values[i] = a.Value
+		if a.Name != "" {
 			values[i] = sql.Named(a.Name, a.Value)
 		}
 	}

@@ -137,13 +137,15 @@ func (s *dueSearch) take(ctx context.Context, limit int, ask func(dueRequest) (d
 			if row.taken == nil {
 				continue
 			}
-			if taken = append(taken, row.taken); row.key != "" {
+			taken = append(taken, row.taken)
+			if row.key != "" {
 				s.leased[row.key] = row.taken.Due
 			}
 		}
 		enough, more := len(taken) == limit, len(page.rows) == r.rows
 		s.pass(passedRows(page.rows, enough, more), time.Since(asked)/time.Duration(max(1, len(page.rows))))
-		if s.cut = more && !enough; !s.cut || time.Since(began) > longCall {
+		s.cut = more && !enough
+		if !s.cut || time.Since(began) > longCall {
 			return taken, nil
 		}
 		if r.rows < largePage || s.after.Equal(r.after) { // a whole page may have the same due time

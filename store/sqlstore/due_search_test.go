@@ -56,11 +56,13 @@ func (d *dueTable) page(r dueRequest) (p duePage) {
 	now, seen := time.Now(), map[string]bool{}
 	for _, row := range d.rows {
 		first := row.key == "" || !seen[row.key]
-		if seen[row.key] = true; first && slices.Contains(r.keys, row.key) {
+		seen[row.key] = true
+		if first && slices.Contains(r.keys, row.key) {
 			row.free = !row.due.After(r.after)
 			p.heads = append(p.heads, row)
 		}
-		if row.free = first; row.due.After(r.after) && !row.due.After(now) {
+		row.free = first
+		if row.due.After(r.after) && !row.due.After(now) {
 			p.rows = append(p.rows, row)
 		}
 	}
@@ -69,7 +71,8 @@ func (d *dueTable) page(r dueRequest) (p duePage) {
 	<-time.After(time.Duration(len(p.rows)) * d.each)
 	for _, rows := range [][]dueRow{p.heads, p.rows} {
 		for i, row := range rows {
-			if d.read, p.now = d.read+1, now; row.free && r.limit > 0 {
+			d.read, p.now = d.read+1, now
+			if row.free && r.limit > 0 {
 				r.limit--
 				rows[i].taken = &yekbar.HeldMessage{Position: row.position, Due: now.Add(100 * time.Hour)}
 				at, _ := slices.BinarySearchFunc(d.rows, row, func(a, b dueRow) int { return cmp.Compare(a.position, b.position) })
@@ -83,7 +86,8 @@ func (d *dueTable) page(r dueRequest) (p duePage) {
 func (d *dueTable) take(limit int) (positions []int64) {
 	pages := 0
 	taken, _ := d.search.take(d.Context(), limit, func(r dueRequest) (duePage, error) {
-		if pages++; d.fail > 0 && pages > d.fail {
+		pages++
+		if d.fail > 0 && pages > d.fail {
 			return duePage{}, errors.New("the time is over")
 		}
 		return d.page(r), nil
@@ -98,7 +102,8 @@ func (d *dueTable) take(limit int) (positions []int64) {
 func (d *dueTable) await(position int64, within time.Duration, between func()) {
 	d.Helper()
 	for end := time.Now().Add(within); !slices.Contains(d.take(4), position); <-time.After(50 * time.Millisecond) {
-		if between(); !time.Now().Before(end) {
+		between()
+		if !time.Now().Before(end) {
 			d.Fatalf("message %d was not taken within %v", position, within)
 		}
 	}
@@ -171,7 +176,8 @@ func TestDueSearch(t *testing.T) {
 		d.block(blocked, time.Hour)
 		free, began := d.add("", 0), time.Now()
 		d.delay = 4 * time.Second
-		if d.take(4); time.Since(began) >= 15*time.Second {
+		d.take(4)
+		if time.Since(began) >= 15*time.Second {
 			d.Errorf("the call took %v", time.Since(began))
 		}
 		d.delay = 0

@@ -63,7 +63,8 @@ func (s *Store) RepeatEffect(ctx context.Context, consumer, messageID, key strin
 		if err != nil {
 			return err
 		}
-		if c.Answer = nil; key != "" {
+		c.Answer = nil
+		if key != "" {
 			c.Key = key
 		}
 		return errors.Join(t.setCalls(consumer, messageID, undo(c)), t.tryAgain(e, ""))

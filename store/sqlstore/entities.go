@@ -149,7 +149,8 @@ func (s *Store) ResetEntity(ctx context.Context, consumer string, from yekbar.En
 		if len(found) == 0 || found[0].Entity != from {
 			return yekbar.ErrChanged
 		}
-		if e.MessageID = found[0].MessageID; to == nil {
+		e.MessageID = found[0].MessageID
+		if to == nil {
 			return t.Exec(query.Clauses("DELETE FROM "+table, ofEntity), consumer, from.Name)
 		}
 		return t.Exec(query.Clauses(

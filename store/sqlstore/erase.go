@@ -60,7 +60,8 @@ func (t *transaction) eraseMessage(e yekbar.AuditEntry, history bool) (pending b
 	if pending, err = query.One(t.Query, []any{new(int)}, query.Clauses("SELECT 1", "FROM "+s.sql.Table(waitsIn), query.OfMessage), consumer, id); err != nil {
 		return false, err
 	}
-	if e.Action = "discard"; pending {
+	e.Action = "discard"
+	if pending {
 		if err := t.setState(&e, yekbar.StateDead); err != nil {
 			return false, err
 		}

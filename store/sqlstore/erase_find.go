@@ -136,7 +136,8 @@ func (r eraser) Keyless(ctx context.Context) (map[string]int, error) {
 			"SELECT COUNT(*)",
 			"FROM (SELECT 1 FROM "+r.s.sql.Table(table)+w.Text()+" LIMIT "+strconv.Itoa(erasure.MostKeyless)+") x",
 		), w.Args...)
-		if counts[table] = n; err != nil {
+		counts[table] = n
+		if err != nil {
 			return nil, fmt.Errorf("sqlstore: erase: count the rows of %s: %w", table, err)
 		}
 	}

@@ -87,7 +87,8 @@ func (t *transaction) lockLeases(lanes []outbox.Lane, wait bool) ([]outbox.Lane,
 	d := t.store.sql
 	lock := d.ForUpdate()
 	if d.Kind == schema.PostgreSQL {
-		if lock = " FOR SHARE"; !wait {
+		lock = " FOR SHARE"
+		if !wait {
 			lock += " SKIP LOCKED"
 		}
 	}

@@ -174,7 +174,8 @@ func (q outboxQueue) NextComplete(ctx context.Context, lanes []outbox.Lane, afte
 	err := s.read(ctx, func(rows *sql.Rows) error {
 		err := scan(rows)
 		examined++
-		if p.Last = max(p.Last, stored.Position); held == 0 {
+		p.Last = max(p.Last, stored.Position)
+		if held == 0 {
 			row := stored
 			row.Lane, row.Complete = byNumber[row.Lane.Number], row.Size <= smallRow
 			p.Rows = append(p.Rows, &row)

@@ -204,7 +204,8 @@ func (t *transaction) lockNotSent(settled []outbox.Settled) (ours []outbox.Settl
 func newestErrors(all []string) []string {
 	all, size := plain.CutAll(all), 0
 	for i, text := range slices.Backward(all) {
-		if size += len(schema.EncodeErrors([]string{text})); size > sqlsize.MinPacket/2 {
+		size += len(schema.EncodeErrors([]string{text}))
+		if size > sqlsize.MinPacket/2 {
 			return all[i+1:]
 		}
 	}

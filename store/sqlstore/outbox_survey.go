@@ -119,7 +119,8 @@ func (q outboxQueue) listedRows(ctx context.Context, f outbox.Filter, n int) (te
 		walk := false
 		err = q.s.read(ctx, query.Into(&walk),
 			"SELECT CASE WHEN "+many("scheduled", "m.due_at")+" THEN NOT "+many("sent", "m.sent_at")+" ELSE FALSE END")
-		if held = "m.position + 0"; !walk {
+		held = "m.position + 0"
+		if !walk {
 			scheduled = held
 		}
 	}

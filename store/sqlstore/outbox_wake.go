@@ -143,7 +143,8 @@ func (t *transaction) wakeKeys(keys []heldKey) (firsts []int64, err error) {
 	var all, dead [][]any
 	released := 0
 	for _, k := range keys {
-		if all = append(all, []any{k.hash}); k.dead {
+		all = append(all, []any{k.hash})
+		if k.dead {
 			dead = append(dead, []any{k.hash})
 		}
 		if k.released {

@@ -53,7 +53,8 @@ func (s *Store) read(ctx context.Context, row func(*sql.Rows) error, text string
 		}
 	}
 	rows, err := conn.QueryContext(yekbar.Outside(ctx), s.sql.Rebind(text), args...)
-	if err = query.Each(rows, err, row); s.dialect == MariaDB && lockTimedOut(err) { // a read waits for no claim
+	err = query.Each(rows, err, row)
+	if s.dialect == MariaDB && lockTimedOut(err) { // a read waits for no claim
 		return fmt.Errorf("%w: a table is locked, or this Galera node can't catch up with the others: %w", yekbar.ErrUnavailable, err)
 	} else if err != nil {
 		return with(contextErr(ctx), s.ownError(nil, "", s.noteLoss(conn, err)))

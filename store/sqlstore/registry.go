@@ -154,7 +154,8 @@ func (t *transaction) renameAll(r yekbar.Registration, c consumerRow, all map[st
 		if err != nil {
 			return err
 		}
-		if p = p.Merge(f.pruning); f.paused && !pause.paused {
+		p = p.Merge(f.pruning)
+		if f.paused && !pause.paused {
 			pause = f
 		}
 	}

@@ -211,7 +211,8 @@ func (t *transaction) stopReplay(b *batch, ids []string, by yekbar.Actor) ([]str
 	}
 	entries, err := t.entriesOf(b, idsOf(hs))
 	// Without its entry, which somebody may have deleted, a message has no old errors.
-	if hs = slices.DeleteFunc(hs, func(h *yekbar.HeldMessage) bool { return entries[h.MessageID] == 0 }); err != nil || len(hs) == 0 {
+	hs = slices.DeleteFunc(hs, func(h *yekbar.HeldMessage) bool { return entries[h.MessageID] == 0 })
+	if err != nil || len(hs) == 0 {
 		return nil, err
 	}
 	d, positions, entryIDs := t.store.sql, positionsOf(hs), make([]int64, len(hs))

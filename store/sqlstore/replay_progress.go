@@ -40,7 +40,8 @@ func (s *Store) findBatch(run query.Func, id string) (*batch, error) {
 func (s *Store) batches(run query.Func, f yekbar.ReplayFilter) (bs []*batch, err error) {
 	consumers := s.sql.Table(schema.Consumers)
 	w, order := query.Where{Conditions: []string{"batch_end IS NOT NULL"}}, "ORDER BY id DESC"
-	if w.Equal("batch", f.Batch); f.Batch != "" {
+	w.Equal("batch", f.Batch)
+	if f.Batch != "" {
 		order, f.Limit = "ORDER BY id", 1 // so the search ends at the batch's first entry
 	}
 	if f.Limit > 0 {
@@ -60,7 +61,8 @@ func (s *Store) batches(run query.Func, f yekbar.ReplayFilter) (bs []*batch, err
 		order,
 	), w.Args...)
 	for _, b := range bs {
-		if b.names = []any{b.Consumer}; err == nil && b.Consumer != b.First.Consumer {
+		b.names = []any{b.Consumer}
+		if err == nil && b.Consumer != b.First.Consumer {
 			b.names, err = s.sql.NamesOf(run, b.Consumer)
 		}
 	}
@@ -144,7 +146,8 @@ func (s *Store) count(ctx context.Context, b *batch) error {
 		var n int
 		var due query.Instant
 		err := rows.Scan(&ending, &state, &reason, &n, &due)
-		if replays.Count(&b.ReplayProgress, n, ending.String, yekbar.State(state.String), reason.String); due.After(b.EndsAt) {
+		replays.Count(&b.ReplayProgress, n, ending.String, yekbar.State(state.String), reason.String)
+		if due.After(b.EndsAt) {
 			b.EndsAt = due.Time
 		}
 		return err

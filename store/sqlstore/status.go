@@ -135,7 +135,8 @@ func (s *Store) countHeld(ctx context.Context, statusOf statusFunc) error {
 			c.Dead += n
 			return nil
 		}
-		if c.Parked += n; c.OldestParked.IsZero() || oldest.Before(c.OldestParked) {
+		c.Parked += n
+		if c.OldestParked.IsZero() || oldest.Before(c.OldestParked) {
 			c.OldestParked = oldest.Time
 		}
 		return nil

@@ -51,7 +51,8 @@ func (s *Store) Discarded(ctx context.Context, consumer string, limit int) (hs [
 		slices.SortFunc(page, func(a, b discardEntry) int { return cmp.Compare(b.id, a.id) })
 		more = len(page) >= n
 		for _, e := range page[:min(len(page), n)] {
-			if before = e.id; !seen[e.messageID] && len(e.head) > 0 && len(hs) < limit {
+			before = e.id
+			if !seen[e.messageID] && len(e.head) > 0 && len(hs) < limit {
 				h, err := heldcopy.DecodeHead(e.head)
 				if err != nil {
 					return nil, fmt.Errorf("message %q: %w", e.messageID, err)
