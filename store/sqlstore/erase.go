@@ -91,7 +91,7 @@ func (t *transaction) eraseOutgoing(x erasure.Trace, e yekbar.AuditEntry) (pendi
 	if pending, err = t.eraseRow(schema.OutboxMessages, "state <> 'sent'", x); err != nil || !pending {
 		return false, err
 	}
-	if err := t.releaseKeys([]any{key, x.Position}); err != nil {
+	if err := releaseKey(t, s.sql.Dialect, key, x.Position); err != nil {
 		return false, err
 	}
 	e.Action = "outbox-discard"

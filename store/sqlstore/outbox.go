@@ -30,10 +30,27 @@ func (s *Store) OutboxAdded() { s.bell.Ring() }
 
 // OutboxQueue implements outbox.Backend. The queue is also an
 // outbox.BacklogQueue, an outbox.OperatorQueue and an outbox.RestoreQueue.
-func (s *Store) OutboxQueue() outbox.Queue { return outboxQueue{s} }
+func (s *Store) OutboxQueue() outbox.Queue { return s.queue() }
 
-// outboxQueue is a Store's table of messages.
-type outboxQueue struct{ s *Store }
+func (s *Store) queue() outboxQueue { return newQueue(runner{s}, s.sql.Dialect, &s.bell) }
+
+// An outboxQueue is a store's table of outgoing messages.
+type outboxQueue struct {
+	db   query.DB
+	sql  query.Dialect
+	bell *outbox.Bell
+}
+
+// newQueue returns the queue in a store's tables. It rings bell after each change by an operator.
+func newQueue(db query.DB, d query.Dialect, bell *outbox.Bell) outboxQueue {
+	return outboxQueue{db, d, bell}
+}
+
+// A queueTx is a transaction in the tables of the queue.
+type queueTx struct {
+	query.Tx
+	sql query.Dialect
+}
 
 var (
 	_ outbox.BacklogQueue  = outboxQueue{}
@@ -68,7 +85,7 @@ func (s *txSession) AddOutbox(ctx context.Context, a outbox.Addition) error {
 			return s.failed("wait for other transactions that add to the same ordering keys", schema.OutboxLocks, err)
 		}
 	}
-	insert, argsOf := s.store.outboxInsert(a)
+	insert, argsOf := outboxInsert(s.store.sql.Dialect, a)
 	for _, part := range sqlsize.Chunks(a.Messages, addedAtOnce, argsOf) {
 		if s.store.cfg.Links {
 			if err := s.addLinked(ctx, insert(len(part.Rows)), part); err != nil {
@@ -96,23 +113,23 @@ var outboxAdded = []string{
 }
 
 // outboxInsert returns the statement that adds n messages, and the arguments for each.
-func (s *Store) outboxInsert(a outbox.Addition) (text func(n int) string, argsOf func(*yekbar.Message) []any) {
+func outboxInsert(d query.Dialect, a outbox.Addition) (text func(n int) string, argsOf func(*yekbar.Message) []any) {
 	state, due, when := "'waiting'", "NULL", []any(nil)
 	switch {
 	case a.After > 0:
-		state, due, when = "'scheduled'", s.sql.Later(), []any{s.sql.Duration(a.After)}
+		state, due, when = "'scheduled'", d.Later(), []any{d.Duration(a.After)}
 	case !a.NotBefore.IsZero():
 		at := "?"
-		if s.dialect == PostgreSQL {
+		if d.Kind == schema.PostgreSQL {
 			at = "?::pg_catalog.timestamptz"
 		}
-		state, due = "CASE WHEN "+at+" > "+s.sql.Now()+" THEN 'scheduled' ELSE 'waiting' END", at
-		when = []any{s.sql.TimeValue(a.NotBefore), s.sql.TimeValue(a.NotBefore)}
+		state, due = "CASE WHEN "+at+" > "+d.Now()+" THEN 'scheduled' ELSE 'waiting' END", at
+		when = []any{d.TimeValue(a.NotBefore), d.TimeValue(a.NotBefore)}
 	}
 	text = func(n int) string {
 		row := "(" + state + ", " + due + ", " + sqltext.Marks(len(outboxAdded)) + "), "
 		rows := strings.TrimSuffix(strings.Repeat(row, n), ", ")
-		return "INSERT INTO " + s.sql.Table(schema.OutboxMessages) + " (state, due_at, " + strings.Join(outboxAdded, ", ") + ") VALUES " + rows
+		return "INSERT INTO " + d.Table(schema.OutboxMessages) + " (state, due_at, " + strings.Join(outboxAdded, ", ") + ") VALUES " + rows
 	}
 	return text, func(m *yekbar.Message) []any {
 		args := append(make([]any, 0, len(when)+len(outboxAdded)), when...)
@@ -169,11 +186,8 @@ func (s *txSession) drain(ctx context.Context, text string, args ...any) error {
 }
 
 // own runs fn in a transaction. what describes it in errors.
-func (q outboxQueue) own(ctx context.Context, what string, fn func(*transaction) error) error {
-	err := q.s.briefTx(ctx, func(t *transaction) (bool, error) {
-		err := fn(t)
-		return err == nil, err
-	})
+func (q outboxQueue) own(ctx context.Context, what string, fn func(queueTx) error) error {
+	err := q.db.Write(ctx, func(tx query.Tx) error { return fn(queueTx{tx, q.sql}) })
 	if err != nil {
 		return fmt.Errorf("sqlstore: outbox: %s: %w", what, err)
 	}
@@ -181,7 +195,7 @@ func (q outboxQueue) own(ctx context.Context, what string, fn func(*transaction)
 }
 
 // outboxColumns returns the columns of table m that scanOutbox scans.
-func (d statements) outboxColumns() string {
+func outboxColumns(d query.Dialect) string {
 	return outboxHeadColumns + ", m.headers, " + d.Bytes("m.payload")
 }
 

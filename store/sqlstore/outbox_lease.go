@@ -13,7 +13,7 @@ import (
 
 // Lease implements outbox.Queue.
 func (q outboxQueue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (got outbox.Leases, err error) {
-	err = q.own(ctx, "lease lanes", func(t *transaction) (err error) {
+	err = q.own(ctx, "lease lanes", func(t queueTx) (err error) {
 		got, err = t.leaseLanes(relay, release, d)
 		return err
 	})
@@ -22,8 +22,8 @@ func (q outboxQueue) Lease(ctx context.Context, relay string, release []int, d t
 
 // leaseLanes waits for no lane of another relay on PostgreSQL. So a relay that hangs in
 // its transaction doesn't cost the others their leases.
-func (t *transaction) leaseLanes(relay string, release []int, d time.Duration) (got outbox.Leases, err error) {
-	dialect := t.store.sql
+func (t queueTx) leaseLanes(relay string, release []int, d time.Duration) (got outbox.Leases, err error) {
+	dialect := t.sql
 	relays, err := t.countRelays(relay, d)
 	if err != nil {
 		return got, err
@@ -45,8 +45,8 @@ func (t *transaction) leaseLanes(relay string, release []int, d time.Duration) (
 	if err := t.setLanes(release, "owner = NULL, leased_until = NULL WHERE owner = ? AND", relay); err != nil || len(got.Lanes) >= got.Share {
 		return got, err
 	}
-	released, args := laneIn(t.store.sql.Dialect, "lane", append([]int{-1}, release...)) // a list can't be empty
-	free, err := t.lanes("WHERE "+dialect.laneIsFree()+" AND NOT ("+released+") ORDER BY lane LIMIT ?"+dialect.SkipLocked(),
+	released, args := laneIn(t.sql, "lane", append([]int{-1}, release...)) // a list can't be empty
+	free, err := t.lanes("WHERE "+laneIsFree(dialect)+" AND NOT ("+released+") ORDER BY lane LIMIT ?"+dialect.SkipLocked(),
 		append(args, got.Share-len(got.Lanes))...)
 	if err != nil {
 		return got, err
@@ -58,33 +58,33 @@ func (t *transaction) leaseLanes(relay string, release []int, d time.Duration) (
 }
 
 // laneIsFree returns the condition for a lane that any relay may lease.
-func (d statements) laneIsFree() string {
+func laneIsFree(d query.Dialect) string {
 	return "(leased_until IS NULL OR leased_until <= " + d.Now() + ")"
 }
 
 // lanes selects lanes. rest follows the statement's FROM clause.
-func (t *transaction) lanes(rest string, args ...any) ([]outbox.Lane, error) {
+func (t queueTx) lanes(rest string, args ...any) ([]outbox.Lane, error) {
 	return query.All(t.Query, func(rows *sql.Rows) (outbox.Lane, error) {
 		var lane outbox.Lane
 		err := rows.Scan(&lane.Number, &lane.Token)
 		return lane, err
-	}, "SELECT lane, token FROM "+t.store.sql.Table(schema.OutboxLanes)+" "+rest, args...)
+	}, "SELECT lane, token FROM "+t.sql.Table(schema.OutboxLanes)+" "+rest, args...)
 }
 
 // setLanes updates lanes. set ends where the condition for the lanes follows.
-func (t *transaction) setLanes(lanes []int, set string, args ...any) error {
+func (t queueTx) setLanes(lanes []int, set string, args ...any) error {
 	if len(lanes) == 0 {
 		return nil
 	}
-	among, more := laneIn(t.store.sql.Dialect, "lane", lanes)
-	return t.Exec("UPDATE "+t.store.sql.Table(schema.OutboxLanes)+" SET "+set+" "+among, append(args, more...)...)
+	among, more := laneIn(t.sql, "lane", lanes)
+	return t.Exec("UPDATE "+t.sql.Table(schema.OutboxLanes)+" SET "+set+" "+among, append(args, more...)...)
 }
 
 // lockLeases returns those of the lanes that are leased, with their current tokens. No
 // other relay gets them until the transaction ends. Unless it must wait, PostgreSQL leaves
 // out a lane that is just being renewed.
-func (t *transaction) lockLeases(lanes []outbox.Lane, wait bool) ([]outbox.Lane, error) {
-	d := t.store.sql
+func (t queueTx) lockLeases(lanes []outbox.Lane, wait bool) ([]outbox.Lane, error) {
+	d := t.sql
 	lock := d.ForUpdate()
 	if d.Kind == schema.PostgreSQL {
 		lock = " FOR SHARE"
@@ -92,7 +92,7 @@ func (t *transaction) lockLeases(lanes []outbox.Lane, wait bool) ([]outbox.Lane,
 			lock += " SKIP LOCKED"
 		}
 	}
-	among, args := laneIn(t.store.sql.Dialect, "lane", laneNumbers(lanes))
+	among, args := laneIn(t.sql, "lane", laneNumbers(lanes))
 	return t.lanes("WHERE leased_until > "+d.Now()+" AND "+among+" ORDER BY lane"+lock, args...)
 }
 
@@ -114,8 +114,8 @@ func laneIn(d query.Dialect, column string, lanes []int) (condition string, args
 }
 
 // countRelays records that a relay is running for d, and counts all that are.
-func (t *transaction) countRelays(relay string, d time.Duration) (n int, err error) {
-	dialect, table := t.store.sql, t.store.sql.Table(schema.OutboxRelays)
+func (t queueTx) countRelays(relay string, d time.Duration) (n int, err error) {
+	dialect, table := t.sql, t.sql.Table(schema.OutboxRelays)
 	text := "INSERT INTO " + table + " (relay, seen_until) VALUES (?, " + dialect.Later() + ")"
 	if dialect.Kind == schema.MariaDB {
 		text += " ON DUPLICATE KEY UPDATE seen_until = VALUES(seen_until)"
@@ -134,10 +134,21 @@ func (t *transaction) countRelays(relay string, d time.Duration) (n int, err err
 
 // Leave implements outbox.Queue. Like Lease, it locks the relay's row before the lanes.
 func (q outboxQueue) Leave(ctx context.Context, relay string) error {
-	return q.own(ctx, "give back lanes", func(t *transaction) error {
-		if err := t.Exec("DELETE FROM "+t.store.sql.Table(schema.OutboxRelays)+" WHERE relay = ?", relay); err != nil {
+	return q.own(ctx, "give back lanes", func(t queueTx) error {
+		if err := t.Exec("DELETE FROM "+t.sql.Table(schema.OutboxRelays)+" WHERE relay = ?", relay); err != nil {
 			return err
 		}
-		return t.Exec("UPDATE "+t.store.sql.Table(schema.OutboxLanes)+" SET owner = NULL, leased_until = NULL WHERE owner = ?", relay)
+		return t.Exec("UPDATE "+t.sql.Table(schema.OutboxLanes)+" SET owner = NULL, leased_until = NULL WHERE owner = ?", relay)
+	})
+}
+
+// SeizeLanes pauses the relays: it takes all lanes from them, and leases them to owner for d.
+// Leave frees them again.
+func (q outboxQueue) SeizeLanes(ctx context.Context, owner string, d time.Duration) error {
+	return q.own(ctx, "pause the relays", func(t queueTx) error {
+		return t.Exec(query.Clauses(
+			"UPDATE "+q.sql.Table(schema.OutboxLanes),
+			"SET token = token + 1, owner = ?, leased_until = "+q.sql.Later(),
+		), owner, q.sql.Duration(d))
 	})
 }

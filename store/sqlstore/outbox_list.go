@@ -30,28 +30,28 @@ func (q outboxQueue) listPage(ctx context.Context, lanes []outbox.Lane, after in
 	if len(lanes) == 0 || limit <= 0 {
 		return p, nil
 	}
-	s, d := q.s, q.s.sql
+	d := q.sql
 	examined, last := 0, sql.NullInt64{}
 	text, args := query.Named(`WITH m AS (
-  SELECT `+d.listedColumns("o")+`
-  FROM `+s.sql.Table(schema.OutboxMessages)+` o
+  SELECT `+listedColumns(d, "o")+`
+  FROM `+d.Table(schema.OutboxMessages)+` o
   WHERE o.state = 'waiting' AND o.position > {after}{andLanes}{andKey}
   ORDER BY o.position LIMIT {limit}
 )
 SELECT examined.n, examined.last, l.position, l.lane, l.topic, l.ordering_key, l.size, l.preceding
 FROM (SELECT COUNT(*) AS n, MAX(position) AS last FROM m) examined
 LEFT JOIN (
-  SELECT m.*, `+s.previous("LAG(m.position) OVER (PARTITION BY m.key_hash ORDER BY m.position), ")+` AS preceding
-  FROM m LEFT JOIN `+s.sql.Table(schema.OutboxKeys)+` k ON k.key_hash = m.key_hash
+  SELECT m.*, `+previous(d, "LAG(m.position) OVER (PARTITION BY m.key_hash ORDER BY m.position), ")+` AS preceding
+  FROM m LEFT JOIN `+d.Table(schema.OutboxKeys)+` k ON k.key_hash = m.key_hash
   WHERE k.key_hash IS NULL OR m.position <= k.allowed
 ) l ON 1 = 1
 ORDER BY l.position`, query.Args{
 		"after":    after,
-		"andLanes": query.Part(d.ofLanes("o.lane", lanes)),
+		"andLanes": query.Part(ofLanes(d, "o.lane", lanes)),
 		"andKey":   query.Part(condition, key),
 		"limit":    limit,
 	})
-	err := s.read(ctx, scanListed(lanes, &p.Rows, (*query.Integer)(&examined), &last), text, args...)
+	err := q.db.Read(ctx, scanListed(lanes, &p.Rows, (*query.Integer)(&examined), &last), text, args...)
 	if err != nil {
 		return outbox.Page{}, fmt.Errorf("sqlstore: outbox: list messages: %w", err)
 	}
@@ -63,31 +63,31 @@ ORDER BY l.position`, query.Args{
 }
 
 // ofLanes returns a condition and its arguments. It is empty for all lanes.
-func (d statements) ofLanes(column string, lanes []outbox.Lane) (condition string, args []any) {
+func ofLanes(d query.Dialect, column string, lanes []outbox.Lane) (condition string, args []any) {
 	switch len(lanes) {
 	case outbox.Lanes:
 		return "", nil
 	case 0: // a list can't be empty
 		return " AND 1 = 0", nil
 	}
-	condition, args = laneIn(d.Dialect, column, laneNumbers(lanes))
+	condition, args = laneIn(d, column, laneNumbers(lanes))
 	return " AND " + condition, args
 }
 
 // previous returns the SQL for the previous waiting row of m's key. known comes
 // first: an expression that may find it without a search.
-func (s *Store) previous(known string) string {
+func previous(d query.Dialect, known string) string {
 	return "CASE WHEN m.key_hash IS NULL THEN 0 ELSE COALESCE(" + known +
-		"(SELECT MAX(b.position) FROM " + s.sql.Table(schema.OutboxMessages) + " b WHERE b.key_hash = m.key_hash AND b.state = 'waiting' AND b.position < m.position), 0) END"
+		"(SELECT MAX(b.position) FROM " + d.Table(schema.OutboxMessages) + " b WHERE b.key_hash = m.key_hash AND b.state = 'waiting' AND b.position < m.position), 0) END"
 }
 
 // listedColumns returns the columns of a row of table t without its content.
-func (d statements) listedColumns(t string) string {
-	return t + ".position, " + t + ".lane, " + t + ".topic, " + t + ".ordering_key, " + d.rowSize(t) + " AS size, " + t + ".key_hash"
+func listedColumns(d query.Dialect, t string) string {
+	return t + ".position, " + t + ".lane, " + t + ".topic, " + t + ".ordering_key, " + rowSize(d, t) + " AS size, " + t + ".key_hash"
 }
 
 // rowSize returns the SQL for the bytes of a row's headers and payload.
-func (d statements) rowSize(t string) string {
+func rowSize(d query.Dialect, t string) string {
 	length := func(column string) string {
 		if d.Kind == schema.SQLite {
 			return "length(CAST(" + t + "." + column + " AS BLOB))"
@@ -138,7 +138,7 @@ func lanesByNumber(lanes []outbox.Lane) map[int]outbox.Lane {
 
 // LastPosition implements outbox.BacklogQueue.
 func (q outboxQueue) LastPosition(ctx context.Context) (last int64, err error) {
-	err = q.s.read(ctx, query.Into(&last), "SELECT COALESCE(MAX(position), 0) FROM "+q.s.sql.Table(schema.OutboxMessages))
+	err = q.db.Read(ctx, query.Into(&last), "SELECT COALESCE(MAX(position), 0) FROM "+q.sql.Table(schema.OutboxMessages))
 	if err != nil {
 		return 0, fmt.Errorf("sqlstore: outbox: find the last message: %w", err)
 	}
@@ -156,11 +156,11 @@ func (q outboxQueue) NextComplete(ctx context.Context, lanes []outbox.Lane, afte
 	if len(lanes) == 0 || limit <= 0 {
 		return p, nil
 	}
-	s, d := q.s, q.s.sql
+	d := q.sql
 	byNumber, examined := lanesByNumber(lanes), 0
-	small := d.rowSize("m") + " <= " + fmt.Sprint(smallRow) + " AND (k.key_hash IS NULL OR m.position <= k.allowed)"
-	inLanes, args := d.ofLanes("m.lane", lanes)
-	table, keys := s.sql.Table(schema.OutboxMessages)+" m", "LEFT JOIN "+s.sql.Table(schema.OutboxKeys)+" k ON k.key_hash = m.key_hash"
+	small := rowSize(d, "m") + " <= " + fmt.Sprint(smallRow) + " AND (k.key_hash IS NULL OR m.position <= k.allowed)"
+	inLanes, args := ofLanes(d, "m.lane", lanes)
+	table, keys := d.Table(schema.OutboxMessages)+" m", "LEFT JOIN "+d.Table(schema.OutboxKeys)+" k ON k.key_hash = m.key_hash"
 	page := "WHERE m.state = 'waiting' AND m.position > ? AND m.position <= ?" + inLanes + " ORDER BY m.position LIMIT ?"
 	from := query.Clauses("FROM "+table, keys, page)
 	if d.Kind == schema.PostgreSQL { // otherwise it may join and sort the whole backlog for each page
@@ -171,7 +171,7 @@ func (q outboxQueue) NextComplete(ctx context.Context, lanes []outbox.Lane, afte
 		held   query.Integer
 	)
 	scan := scanOutbox(&stored, &held, (*query.Integer)(&stored.Size))
-	err := s.read(ctx, func(rows *sql.Rows) error {
+	err := q.db.Read(ctx, func(rows *sql.Rows) error {
 		err := scan(rows)
 		examined++
 		p.Last = max(p.Last, stored.Position)
@@ -183,7 +183,7 @@ func (q outboxQueue) NextComplete(ctx context.Context, lanes []outbox.Lane, afte
 		return err
 	}, "SELECT m.position, m.lane, m.attempts, m.topic, m.ordering_key, m.event_id, m.event_source, m.event_type, m.event_subject, m.event_time"+
 		", CASE WHEN "+small+" THEN m.headers ELSE '[]' END, CASE WHEN "+small+" THEN "+d.Bytes("m.payload")+" END"+
-		", CASE WHEN m.position > k.allowed THEN 1 ELSE 0 END, "+d.rowSize("m")+"\n"+from,
+		", CASE WHEN m.position > k.allowed THEN 1 ELSE 0 END, "+rowSize(d, "m")+"\n"+from,
 		slices.Concat([]any{after, last}, args, []any{limit})...)
 	if err != nil {
 		return outbox.Page{}, fmt.Errorf("sqlstore: outbox: list messages: %w", err)
@@ -204,20 +204,20 @@ func (q outboxQueue) Read(ctx context.Context, listed []*outbox.Row) ([]*outbox.
 		stored outbox.Row
 	)
 	scan := scanOutbox(&stored)
-	d, table, atOnce := q.s.sql, q.s.sql.Table(schema.OutboxMessages), query.ReadAtOnce
+	d, table, atOnce := q.sql, q.sql.Table(schema.OutboxMessages), query.ReadAtOnce
 	if d.Kind == schema.PostgreSQL {
 		atOnce = max(len(positions), 1)
 	}
 	for some := range slices.Chunk(positions, atOnce) {
 		among, args := d.In("m.position", some)
-		err := q.s.read(ctx, func(rows *sql.Rows) error {
+		err := q.db.Read(ctx, func(rows *sql.Rows) error {
 			err := scan(rows)
 			if row := byPosition[stored.Position]; row != nil {
 				row.Attempts, row.Message, row.Unreadable = stored.Attempts, stored.Message, stored.Unreadable
 				read = append(read, row)
 			}
 			return err
-		}, "SELECT "+d.outboxColumns()+" FROM "+table+" m WHERE "+among+" AND m.state = 'waiting' ORDER BY m.position", args...)
+		}, "SELECT "+outboxColumns(d)+" FROM "+table+" m WHERE "+among+" AND m.state = 'waiting' ORDER BY m.position", args...)
 		if err != nil {
 			return nil, fmt.Errorf("sqlstore: outbox: read messages: %w", err)
 		}

@@ -37,12 +37,12 @@ func (q outboxQueue) page(ctx context.Context, f outbox.Filter, n int, content b
 	if err != nil {
 		return nil, err
 	}
-	d := q.s.sql
-	columns := d.outboxColumns() + ", 0"
+	d := q.sql
+	columns := outboxColumns(d) + ", 0"
 	if !content {
 		columns = outboxHeadColumns + ", '[]', NULL, " + d.Size("m.payload")
 	}
-	return query.All(q.s.reader(ctx), func(rows *sql.Rows) (*outbox.Row, error) {
+	return query.All(query.Reader(ctx, q.db), func(rows *sql.Rows) (*outbox.Row, error) {
 		var (
 			row              outbox.Row
 			errors           string
@@ -59,36 +59,36 @@ func (q outboxQueue) page(ctx context.Context, f outbox.Filter, n int, content b
 		return &row, err
 	}, "SELECT "+columns+", m.state, m.errors, "+d.Micros("COALESCE(m.due_at, CASE WHEN m.state = 'held' THEN k.due_at END)")+", "+d.Micros("m.added_at")+", "+d.Micros("m.sent_at")+
 		", CASE WHEN m.state = 'held' OR m.state = 'waiting' AND m.position > k.allowed THEN 1 ELSE 0 END"+
-		" FROM ("+from+") listed CROSS JOIN "+q.s.sql.Table(schema.OutboxMessages)+" m LEFT JOIN "+q.s.sql.Table(schema.OutboxKeys)+" k ON k.key_hash = m.key_hash"+
+		" FROM ("+from+") listed CROSS JOIN "+q.sql.Table(schema.OutboxMessages)+" m LEFT JOIN "+q.sql.Table(schema.OutboxKeys)+" k ON k.key_hash = m.key_hash"+
 		" WHERE m.position = listed.position ORDER BY m.position", args...)
 }
 
 // Retry implements outbox.OperatorQueue.
 func (q outboxQueue) Retry(ctx context.Context, position int64, by yekbar.Actor) error {
-	return q.act(ctx, "outbox-retry", position, by, func(t *transaction, _ *yekbar.AuditEntry, key []byte) error {
+	return q.act(ctx, "outbox-retry", position, by, func(t queueTx, _ *yekbar.AuditEntry, key []byte) error {
 		state, n := "'scheduled'", 0
 		if key != nil {
-			held, err := query.One(t.Query, []any{&n}, "SELECT 1 FROM "+t.store.sql.Table(schema.OutboxKeys)+" WHERE key_hash = ?"+t.store.sql.ForUpdate(), key)
+			held, err := query.One(t.Query, []any{&n}, "SELECT 1 FROM "+t.sql.Table(schema.OutboxKeys)+" WHERE key_hash = ?"+t.sql.ForUpdate(), key)
 			if err != nil {
 				return err
 			}
 			if held {
 				state = "'held'" // the key's later rows wait for it
-				err = t.Exec("UPDATE "+t.store.sql.Table(schema.OutboxKeys)+" SET due_at = "+t.store.sql.Now()+", released = ?, allowed = CASE WHEN allowed < ? THEN allowed ELSE ? END WHERE key_hash = ?", false, position, position, key)
+				err = t.Exec("UPDATE "+t.sql.Table(schema.OutboxKeys)+" SET due_at = "+t.sql.Now()+", released = ?, allowed = CASE WHEN allowed < ? THEN allowed ELSE ? END WHERE key_hash = ?", false, position, position, key)
 				if err != nil {
 					return err
 				}
 			}
 		}
 		// A waiting row keeps its state. A relay may have listed it, and would go on without it.
-		return t.Exec("UPDATE "+t.store.sql.Table(schema.OutboxMessages)+" SET state = CASE WHEN state = 'waiting' THEN state ELSE "+state+" END, attempts = 0, errors = ?, due_at = "+t.store.sql.Now()+" WHERE position = ?", schema.EncodeErrors(nil), position)
+		return t.Exec("UPDATE "+t.sql.Table(schema.OutboxMessages)+" SET state = CASE WHEN state = 'waiting' THEN state ELSE "+state+" END, attempts = 0, errors = ?, due_at = "+t.sql.Now()+" WHERE position = ?", schema.EncodeErrors(nil), position)
 	})
 }
 
 // Discard implements outbox.OperatorQueue. The audit log keeps a copy of the
 // message, for Restore.
 func (q outboxQueue) Discard(ctx context.Context, position int64, by yekbar.Actor) error {
-	return q.act(ctx, "outbox-discard", position, by, func(t *transaction, e *yekbar.AuditEntry, key []byte) (err error) {
+	return q.act(ctx, "outbox-discard", position, by, func(t queueTx, e *yekbar.AuditEntry, key []byte) (err error) {
 		if e.Detail, err = t.outboxCopy(position); err != nil {
 			return err
 		}
@@ -97,13 +97,13 @@ func (q outboxQueue) Discard(ctx context.Context, position int64, by yekbar.Acto
 				return err
 			}
 		}
-		return t.Exec("DELETE FROM "+t.store.sql.Table(schema.OutboxMessages)+" WHERE position = ?", position)
+		return t.Exec("DELETE FROM "+t.sql.Table(schema.OutboxMessages)+" WHERE position = ?", position)
 	})
 }
 
 // outboxCopy returns a message as the audit log keeps it. It is nil for one that
 // can't be decoded.
-func (t *transaction) outboxCopy(position int64) (detail []byte, err error) {
+func (t queueTx) outboxCopy(position int64) (detail []byte, err error) {
 	err = t.Query(func(rows *sql.Rows) error {
 		var row outbox.Row
 		err := scanOutbox(&row)(rows)
@@ -111,17 +111,17 @@ func (t *transaction) outboxCopy(position int64) (detail []byte, err error) {
 			detail, err = heldcopy.Encode(&yekbar.HeldMessage{MessageID: row.Message.ID, Message: row.Message, Fingerprint: row.Message.Fingerprint()})
 		}
 		return err
-	}, "SELECT "+t.store.sql.outboxColumns()+" FROM "+t.store.sql.Table(schema.OutboxMessages)+" m WHERE m.position = ?", position)
+	}, "SELECT "+outboxColumns(t.sql)+" FROM "+t.sql.Table(schema.OutboxMessages)+" m WHERE m.position = ?", position)
 	return detail, err
 }
 
 // Restore implements outbox.RestoreQueue.
 func (q outboxQueue) Restore(ctx context.Context, messageID string, by yekbar.Actor) error {
-	err := q.s.act(ctx, yekbar.AuditEntry{Action: "outbox-restore", MessageID: messageID, By: by}, func(t *transaction, _ *yekbar.AuditEntry) error {
+	err := q.db.Act(ctx, yekbar.AuditEntry{Action: "outbox-restore", MessageID: messageID, By: by}, func(t query.Tx, _ *yekbar.AuditEntry) error {
 		var detail []byte
-		_, err := query.One(t.Query, []any{&detail}, "SELECT CASE WHEN action = 'outbox-discard' THEN "+t.store.sql.Bytes("detail")+" END FROM "+t.store.sql.Table(schema.AuditLog)+
+		_, err := query.One(t.Query, []any{&detail}, "SELECT CASE WHEN action = 'outbox-discard' THEN "+q.sql.Bytes("detail")+" END FROM "+q.sql.Table(schema.AuditLog)+
 			" WHERE consumer_name = '' AND message_id IN (?, ?) AND action IN ('outbox-discard', 'outbox-restore') ORDER BY id DESC LIMIT 1"+
-			t.store.sql.ForUpdate(), messageID, query.LoggedID(messageID)) // so that the copy is not erased meanwhile
+			q.sql.ForUpdate(), messageID, query.LoggedID(messageID)) // so that the copy is not erased meanwhile
 		if err == nil && detail == nil {
 			err = yekbar.ErrNotDiscarded
 		}
@@ -132,23 +132,24 @@ func (q outboxQueue) Restore(ctx context.Context, messageID string, by yekbar.Ac
 		if err != nil {
 			return err
 		}
-		insert, argsOf := q.s.outboxInsert(outbox.Addition{})
+		insert, argsOf := outboxInsert(q.sql, outbox.Addition{})
 		return t.Exec(insert(1), argsOf(&h.Message)...)
 	})
 	if err == nil {
-		q.s.bell.Ring()
+		q.bell.Ring()
 	}
 	return err
 }
 
 // act changes a row that was not sent, and records that in the audit log.
-func (q outboxQueue) act(ctx context.Context, action string, position int64, by yekbar.Actor, change func(*transaction, *yekbar.AuditEntry, []byte) error) error {
-	err := q.s.act(ctx, yekbar.AuditEntry{Action: action, By: by}, func(t *transaction, e *yekbar.AuditEntry) error {
+func (q outboxQueue) act(ctx context.Context, action string, position int64, by yekbar.Actor, change func(queueTx, *yekbar.AuditEntry, []byte) error) error {
+	err := q.db.Act(ctx, yekbar.AuditEntry{Action: action, By: by}, func(tx query.Tx, e *yekbar.AuditEntry) error {
+		t := queueTx{tx, q.sql}
 		var (
 			key  []byte
 			text string
 		)
-		find := "SELECT key_hash, event_id FROM " + t.store.sql.Table(schema.OutboxMessages) + " WHERE position = ? AND state <> 'sent'"
+		find := "SELECT key_hash, event_id FROM " + t.sql.Table(schema.OutboxMessages) + " WHERE position = ? AND state <> 'sent'"
 		found, err := query.One(t.Query, []any{&key, query.Encoded(&text)}, find, position)
 		if err == nil && !found {
 			err = outbox.ErrNoRow
@@ -165,21 +166,21 @@ func (q outboxQueue) act(ctx context.Context, action string, position int64, by 
 	if err != nil {
 		return fmt.Errorf("position %d: %w", position, err)
 	}
-	q.s.bell.Ring()
+	q.bell.Ring()
 	return nil
 }
 
 // checkOutboxVersion locks a row and checks its version. It locks the row's ordering key
 // first, as a relay does.
-func (t *transaction) checkOutboxVersion(position int64, key []byte, want yekbar.Version) error {
-	s, row := t.store, outbox.Row{}
-	_, err := query.One(t.Query, []any{new(int)}, query.Clauses("SELECT 1", "FROM "+s.sql.Table(schema.OutboxKeys), "WHERE key_hash = ?", s.sql.ForUpdate()), query.BytesOrNull(key))
+func (t queueTx) checkOutboxVersion(position int64, key []byte, want yekbar.Version) error {
+	d, row := t.sql, outbox.Row{}
+	_, err := query.One(t.Query, []any{new(int)}, query.Clauses("SELECT 1", "FROM "+d.Table(schema.OutboxKeys), "WHERE key_hash = ?", d.ForUpdate()), query.BytesOrNull(key))
 	if err == nil {
 		_, err = query.One(t.Query, []any{&row.State}, query.Clauses(
 			"SELECT CASE WHEN state IN ('held', 'scheduled') THEN 'waiting' ELSE state END",
-			"FROM "+s.sql.Table(schema.OutboxMessages),
+			"FROM "+d.Table(schema.OutboxMessages),
 			"WHERE position = ?",
-			s.sql.ForUpdate(),
+			d.ForUpdate(),
 		), position)
 	}
 	if err == nil && row.Version() != want {

@@ -28,14 +28,14 @@ func (q outboxQueue) Settle(ctx context.Context, settled []outbox.Settled, keep 
 	}
 	const what = "record the results of messages"
 	var nSent, nNotSent int
-	if q.s.dialect == PostgreSQL && len(notSent) == 0 {
-		text, args := q.s.sentPostgreSQL(sent, keep)
-		if err := q.s.writeOne(ctx, query.Into(&nSent), text, args...); err != nil {
+	if q.sql.Kind == schema.PostgreSQL && len(notSent) == 0 {
+		text, args := sentPostgreSQL(q.sql, sent, keep)
+		if err := q.db.WriteOne(ctx, query.Into(&nSent), text, args...); err != nil {
 			return 0, fmt.Errorf("sqlstore: outbox: %s: %w", what, err)
 		}
 		return len(settled) - nSent, nil
 	}
-	err = q.own(ctx, what, func(t *transaction) (err error) {
+	err = q.own(ctx, what, func(t queueTx) (err error) {
 		if len(notSent) > 0 {
 			nNotSent, err = t.notSent(notSent)
 		}
@@ -50,17 +50,17 @@ func (q outboxQueue) Settle(ctx context.Context, settled []outbox.Settled, keep 
 	return len(settled) - nSent - nNotSent, nil
 }
 
-// sentPostgreSQL returns the one statement that does what [transaction.sent] does, and
+// sentPostgreSQL returns the one statement that does what [queueTx.sent] does, and
 // its arguments. EXISTS saves a search for each row as long as no key is held.
-func (s *Store) sentPostgreSQL(sent []outbox.Settled, keep bool) (text string, args []any) {
+func sentPostgreSQL(d query.Dialect, sent []outbox.Settled, keep bool) (text string, args []any) {
 	positions, ids := make([]int64, len(sent)), make([]any, len(sent))
 	for i, row := range sent {
 		positions[i], ids[i] = row.Position, schema.EncodeText(row.Message.ID)
 	}
-	table, keys := s.sql.Table(schema.OutboxMessages), s.sql.Table(schema.OutboxKeys)
+	table, keys := d.Table(schema.OutboxMessages), d.Table(schema.OutboxKeys)
 	change := "DELETE FROM " + table + " m USING"
 	if keep {
-		change = "UPDATE " + table + " m SET state = 'sent', due_at = NULL, sent_at = " + s.sql.Now() + " FROM"
+		change = "UPDATE " + table + " m SET state = 'sent', due_at = NULL, sent_at = " + d.Now() + " FROM"
 	}
 	return `WITH sent AS (
   ` + change + `
@@ -77,9 +77,9 @@ SELECT pg_catalog.count(*) FROM sent`, []any{"{" + query.Numbers(positions) + "}
 
 // sent deletes sent rows, or keeps them. Keys that waited for one of the rows are
 // released. It returns how many rows matched.
-func (t *transaction) sent(sent []outbox.Settled, keep bool) (n int, err error) {
-	if t.store.dialect == PostgreSQL {
-		text, args := t.store.sentPostgreSQL(sent, keep)
+func (t queueTx) sent(sent []outbox.Settled, keep bool) (n int, err error) {
+	if t.sql.Kind == schema.PostgreSQL {
+		text, args := sentPostgreSQL(t.sql, sent, keep)
 		_, err := query.One(t.Query, []any{&n}, text, args...)
 		return n, err
 	}
@@ -87,7 +87,7 @@ func (t *transaction) sent(sent []outbox.Settled, keep bool) (n int, err error) 
 	for i, s := range sent {
 		all[i], ids[s.Position] = s.Position, s.Message.ID
 	}
-	table, keyTable := t.store.sql.Table(schema.OutboxMessages), t.store.sql.Table(schema.OutboxKeys)
+	table, keyTable := t.sql.Table(schema.OutboxMessages), t.sql.Table(schema.OutboxKeys)
 	var (
 		gone []int64
 		keys = map[int64][]byte{}
@@ -106,12 +106,12 @@ func (t *transaction) sent(sent []outbox.Settled, keep bool) (n int, err error) 
 			keys[position], each = key, append(each, key)
 		}
 		return err
-	}, "SELECT position, event_id, key_hash, EXISTS (SELECT 1 FROM "+keyTable+") FROM "+table+" WHERE position IN ("+query.Numbers(all)+") AND state <> 'sent' ORDER BY position"+t.store.sql.ForUpdate())
+	}, "SELECT position, event_id, key_hash, EXISTS (SELECT 1 FROM "+keyTable+") FROM "+table+" WHERE position IN ("+query.Numbers(all)+") AND state <> 'sent' ORDER BY position"+t.sql.ForUpdate())
 	if err != nil || len(gone) == 0 {
 		return 0, err
 	}
 	if keep {
-		err = t.execAt("UPDATE "+table+" SET state = 'sent', due_at = NULL, sent_at = "+t.store.sql.Now(), gone)
+		err = t.execAt("UPDATE "+table+" SET state = 'sent', due_at = NULL, sent_at = "+t.sql.Now(), gone)
 	} else {
 		err = t.execAt("DELETE FROM "+table, gone)
 	}
@@ -129,7 +129,7 @@ func (t *transaction) sent(sent []outbox.Settled, keep bool) (n int, err error) 
 
 // notSent records the results of rows that were not sent, if the relay still has
 // their lane. It returns how many it recorded.
-func (t *transaction) notSent(settled []outbox.Settled) (n int, err error) {
+func (t queueTx) notSent(settled []outbox.Settled) (n int, err error) {
 	ours, errors, err := t.lockNotSent(settled)
 	if err == nil {
 		err = t.changeKeys(ours)
@@ -137,7 +137,7 @@ func (t *transaction) notSent(settled []outbox.Settled) (n int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	d, rows := t.store.sql, make([][]any, len(ours))
+	d, rows := t.sql, make([][]any, len(ours))
 	for i, s := range ours {
 		all, err := schema.DecodeErrors(errors[s.Position])
 		if err != nil { // another program wrote them; that must not hold up the other rows
@@ -156,15 +156,15 @@ func (t *transaction) notSent(settled []outbox.Settled) (n int, err error) {
 		}
 		rows[i] = []any{state, schema.EncodeErrors(all), failed, next, s.Position}
 	}
-	return len(ours), t.store.sql.ExecEach(t, "UPDATE "+t.store.sql.Table(schema.OutboxMessages)+" SET state = ?, errors = ?, attempts = attempts + ?, due_at = "+d.Later(), "WHERE position = ?", rows)
+	return len(ours), t.sql.ExecEach(t, "UPDATE "+t.sql.Table(schema.OutboxMessages)+" SET state = ?, errors = ?, attempts = attempts + ?, due_at = "+d.Later(), "WHERE position = ?", rows)
 }
 
 // lockNotSent returns the results whose rows are still waiting in a lane of the relay, and
 // the rows' stored errors by position. It locks keys before their rows, as Wake does, so
 // that the two can't deadlock.
-func (t *transaction) lockNotSent(settled []outbox.Settled) (ours []outbox.Settled, errors map[int64]string, err error) {
+func (t queueTx) lockNotSent(settled []outbox.Settled) (ours []outbox.Settled, errors map[int64]string, err error) {
 	var (
-		d         = t.store.sql
+		d         = t.sql
 		positions []int64
 		lanes     []outbox.Lane
 		keys      []any
@@ -177,7 +177,7 @@ func (t *transaction) lockNotSent(settled []outbox.Settled) (ours []outbox.Settl
 		return nil, nil, err
 	}
 	among, args := d.KeyIn(keys)
-	if _, err := query.Column[int64](t.Query, "SELECT allowed FROM "+t.store.sql.Table(schema.OutboxKeys)+" WHERE "+among+" ORDER BY key_hash"+d.ForUpdate(), args...); err != nil {
+	if _, err := query.Column[int64](t.Query, "SELECT allowed FROM "+t.sql.Table(schema.OutboxKeys)+" WHERE "+among+" ORDER BY key_hash"+d.ForUpdate(), args...); err != nil {
 		return nil, nil, err
 	}
 	ids, errors := map[int64]string{}, map[int64]string{}
@@ -190,7 +190,7 @@ func (t *transaction) lockNotSent(settled []outbox.Settled) (ours []outbox.Settl
 		err := rows.Scan(&position, &id, &stored)
 		ids[position], errors[position] = readable(id), stored
 		return err
-	}, "SELECT position, event_id, errors FROM "+t.store.sql.Table(schema.OutboxMessages)+" WHERE "+among+" AND state = 'waiting' ORDER BY position"+d.ForUpdate(), args...)
+	}, "SELECT position, event_id, errors FROM "+t.sql.Table(schema.OutboxMessages)+" WHERE "+among+" AND state = 'waiting' ORDER BY position"+d.ForUpdate(), args...)
 	for _, s := range settled {
 		if id, waiting := ids[s.Position]; waiting && id == s.Message.ID && slices.Contains(leased, s.Lane) {
 			ours = append(ours, s)
@@ -216,7 +216,7 @@ func holdsKey(s outbox.Settled) bool { return s.Hold && s.Message.OrderingKey !=
 
 // changeKeys holds the keys of rows that were not sent, or releases them. It does so in
 // rounds with one row of each key, because one statement can't change a key twice.
-func (t *transaction) changeKeys(settled []outbox.Settled) error {
+func (t queueTx) changeKeys(settled []outbox.Settled) error {
 	for len(settled) > 0 {
 		var (
 			hold, release [][]any
@@ -232,7 +232,7 @@ func (t *transaction) changeKeys(settled []outbox.Settled) error {
 			case s.Hold && s.Dead:
 				hold = append(hold, []any{key, s.Lane.Number, s.Position, true, nil})
 			case s.Hold:
-				hold = append(hold, []any{key, s.Lane.Number, s.Position, false, t.store.sql.Duration(s.Next)})
+				hold = append(hold, []any{key, s.Lane.Number, s.Position, false, t.sql.Duration(s.Next)})
 			case s.Dead:
 				release = append(release, []any{key, s.Position})
 			}
@@ -252,8 +252,8 @@ func (t *transaction) changeKeys(settled []outbox.Settled) error {
 // holdKeys holds back the later rows of keys: until the next attempt, or, if the row is
 // dead, until a person has decided. Each list has the key, its lane, the row's position,
 // whether it is dead, and the time until its next attempt.
-func (t *transaction) holdKeys(lists ...[]any) error {
-	d := t.store.sql
+func (t queueTx) holdKeys(lists ...[]any) error {
+	d := t.sql
 	as, old, values := " AS k", "k.", "VALUES (?, ?, ?, ?, "+d.Later()+")"
 	switch d.Kind {
 	case schema.PostgreSQL:
@@ -263,7 +263,7 @@ func (t *transaction) holdKeys(lists ...[]any) error {
 	}
 	dead, allowed := d.NewValue("dead"), d.NewValue("allowed")
 	// MariaDB assigns one column after the other, and later ones see the new values.
-	return t.store.sql.ExecEach(t, "INSERT INTO "+t.store.sql.Table(schema.OutboxKeys)+as+" (key_hash, lane, allowed, dead, due_at) "+values, d.OnConflict("key_hash")+
+	return t.sql.ExecEach(t, "INSERT INTO "+t.sql.Table(schema.OutboxKeys)+as+" (key_hash, lane, allowed, dead, due_at) "+values, d.OnConflict("key_hash")+
 		"due_at = CASE WHEN "+dead+" THEN "+old+"due_at ELSE "+d.NewValue("due_at")+" END"+
 		", released = "+dead+" AND ("+old+"released OR "+old+"allowed = "+allowed+")"+
 		", allowed = CASE WHEN "+old+"allowed < "+allowed+" THEN "+old+"allowed ELSE "+allowed+" END"+
@@ -272,18 +272,24 @@ func (t *transaction) holdKeys(lists ...[]any) error {
 
 // releaseKeys lets keys go on if they wait for a certain row. Each list has the key and
 // the row's position.
-func (t *transaction) releaseKeys(lists ...[]any) error {
-	return t.store.sql.ExecEach(t, "UPDATE "+t.store.sql.Table(schema.OutboxKeys)+" SET released = TRUE", "WHERE key_hash = ? AND allowed = ?", lists)
+func (t queueTx) releaseKeys(lists ...[]any) error {
+	return t.sql.ExecEach(t, "UPDATE "+t.sql.Table(schema.OutboxKeys)+" SET released = TRUE", "WHERE key_hash = ? AND allowed = ?", lists)
+}
+
+// releaseKey lets an ordering key go on if it waits for the row at a position. Call it in the
+// transaction that deletes the row.
+func releaseKey(tx query.Tx, d query.Dialect, keyHash []byte, position int64) error {
+	return queueTx{tx, d}.releaseKeys([]any{keyHash, position})
 }
 
 // Clean implements outbox.Queue.
 func (q outboxQueue) Clean(ctx context.Context, keep time.Duration, limit int) (deleted int, more bool, err error) {
-	d, table := q.s.sql, q.s.sql.Table(schema.OutboxMessages)
+	d, table := q.sql, q.sql.Table(schema.OutboxMessages)
 	before := d.Later()
 	if d.Kind == schema.PostgreSQL {
 		before = "(SELECT " + before + ")" // see query.Dialect.Clock
 	}
-	err = q.own(ctx, "delete old sent messages", func(t *transaction) error {
+	err = q.own(ctx, "delete old sent messages", func(t queueTx) error {
 		old, err := query.Column[int64](t.Query, "SELECT position FROM "+table+" WHERE state = 'sent' AND sent_at < "+before+" ORDER BY sent_at LIMIT ?"+d.SkipLocked(), d.Duration(-keep), limit)
 		if err != nil || len(old) == 0 {
 			return err
@@ -299,15 +305,15 @@ func (q outboxQueue) Clean(ctx context.Context, keep time.Duration, limit int) (
 
 // Stats implements outbox.Queue.
 func (q outboxQueue) Stats(ctx context.Context) (s outbox.Stats, err error) {
-	d, table := q.s.sql, q.s.sql.Table(schema.OutboxMessages)
+	d, table := q.sql, q.sql.Table(schema.OutboxMessages)
 	count := func(state string) string { return "(SELECT COUNT(*) FROM " + table + " WHERE state = '" + state + "')" }
 	first := func(state string) string {
 		return "(SELECT " + d.Micros("added_at") + " FROM " + table + " WHERE state = '" + state + "' ORDER BY position LIMIT 1)"
 	}
 	var waiting, held, now query.Instant
 	var heldRows int64
-	err = q.s.read(ctx, query.Into(&s.Waiting, &heldRows, &s.Scheduled, &s.Dead, &s.HeldKeys, &s.Relays, &waiting, &held, &now), "SELECT "+count("waiting")+", "+count("held")+", "+count("scheduled")+", "+count("dead")+
-		", (SELECT COUNT(*) FROM "+q.s.sql.Table(schema.OutboxKeys)+"), (SELECT COUNT(*) FROM "+q.s.sql.Table(schema.OutboxRelays)+" WHERE seen_until > "+d.Now()+")"+
+	err = q.db.Read(ctx, query.Into(&s.Waiting, &heldRows, &s.Scheduled, &s.Dead, &s.HeldKeys, &s.Relays, &waiting, &held, &now), "SELECT "+count("waiting")+", "+count("held")+", "+count("scheduled")+", "+count("dead")+
+		", (SELECT COUNT(*) FROM "+q.sql.Table(schema.OutboxKeys)+"), (SELECT COUNT(*) FROM "+q.sql.Table(schema.OutboxRelays)+" WHERE seen_until > "+d.Now()+")"+
 		", "+first("waiting")+", "+first("held")+", "+d.Micros(d.Clock()))
 	if err != nil {
 		return outbox.Stats{}, fmt.Errorf("sqlstore: outbox: count messages: %w", err)

@@ -26,7 +26,7 @@ const manyKeys = 10_000
 
 // StatsUpTo implements outbox.SurveyQueue.
 func (q outboxQueue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, err error) {
-	d, table, keys := q.s.sql, q.s.sql.Table(schema.OutboxMessages)+" m", q.s.sql.Table(schema.OutboxKeys)
+	d, table, keys := q.sql, q.sql.Table(schema.OutboxMessages)+" m", q.sql.Table(schema.OutboxKeys)
 	count := func(from string) string {
 		return "(SELECT COUNT(*) FROM (SELECT 1 AS one FROM " + from + " LIMIT " + strconv.Itoa(limit) + ") some_rows)"
 	}
@@ -35,7 +35,7 @@ func (q outboxQueue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, 
 	}
 	firstAdded := func(from string) string { return "(SELECT " + d.Micros("m.added_at") + " FROM " + from + " LIMIT 1)" }
 
-	err = q.s.read(ctx, query.Into(&s.HeldKeys), "SELECT "+count(keys))
+	err = q.db.Read(ctx, query.Into(&s.HeldKeys), "SELECT "+count(keys))
 	if err != nil {
 		return outbox.Stats{}, fmt.Errorf("sqlstore: outbox: count held keys: %w", err)
 	}
@@ -53,12 +53,12 @@ func (q outboxQueue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, 
 	}
 	var waiting, held, now query.Instant
 	var heldCount int64
-	err = q.s.read(ctx, query.Into(&s.Waiting, &s.Scheduled, &s.Dead, &heldCount, &s.Relays, &waiting, &held, &now), query.Clauses(
+	err = q.db.Read(ctx, query.Into(&s.Waiting, &s.Scheduled, &s.Dead, &heldCount, &s.Relays, &waiting, &held, &now), query.Clauses(
 		"SELECT "+count(waitingRows)+",",
 		"  "+count(inState("scheduled", "`scheduled`")+" ORDER BY m.due_at")+",",
 		"  "+count(inState("dead", "`waiting`")+" ORDER BY m.position")+",",
 		"  "+count(heldRows)+",",
-		"  (SELECT COUNT(*) FROM "+q.s.sql.Table(schema.OutboxRelays)+" WHERE seen_until > "+d.Now()+"),",
+		"  (SELECT COUNT(*) FROM "+q.sql.Table(schema.OutboxRelays)+" WHERE seen_until > "+d.Now()+"),",
 		"  "+firstAdded(waitingRows)+",",
 		"  "+firstAdded(firstHeld)+",",
 		"  "+d.Micros(d.Clock()),
@@ -77,7 +77,7 @@ func (q outboxQueue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, 
 
 // listedRows selects the positions of the first n rows of a filter.
 func (q outboxQueue) listedRows(ctx context.Context, f outbox.Filter, n int) (text string, args []any, err error) {
-	d, table := q.s.sql, q.s.sql.Table(schema.OutboxMessages)+" m"
+	d, table := q.sql, q.sql.Table(schema.OutboxMessages)+" m"
 	var w query.Where
 	w.Equal("m.topic", schema.EncodeText(f.Topic))
 	if f.OrderingKey != "" {
@@ -117,7 +117,7 @@ func (q outboxQueue) listedRows(ctx context.Context, f outbox.Filter, n int) (te
 			return "EXISTS (SELECT 1 FROM " + table + " WHERE m.state = '" + state + "' ORDER BY " + order + " LIMIT 1 OFFSET " + strconv.Itoa(manyRows) + ")"
 		}
 		walk := false
-		err = q.s.read(ctx, query.Into(&walk),
+		err = q.db.Read(ctx, query.Into(&walk),
 			"SELECT CASE WHEN "+many("scheduled", "m.due_at")+" THEN NOT "+many("sent", "m.sent_at")+" ELSE FALSE END")
 		held = "m.position + 0"
 		if !walk {
@@ -139,11 +139,11 @@ const manyRows = 50_000
 // heldRows selects the rows m that are held, from the table on. Only MariaDB has an index
 // of them. The others find them by their keys: a key stays as long as it has held rows.
 func (q outboxQueue) heldRows() string {
-	table, keys := q.s.sql.Table(schema.OutboxMessages)+" m", q.s.sql.Table(schema.OutboxKeys)+" k"
-	switch q.s.dialect {
-	case PostgreSQL: // OFFSET keeps the planner from reading the whole table for a join
+	table, keys := q.sql.Table(schema.OutboxMessages)+" m", q.sql.Table(schema.OutboxKeys)+" k"
+	switch q.sql.Kind {
+	case schema.PostgreSQL: // OFFSET keeps the planner from reading the whole table for a join
 		return keys + ", LATERAL (SELECT * FROM " + table + " WHERE m.key_hash = k.key_hash AND m.state = 'held' OFFSET 0) m WHERE TRUE"
-	case SQLite:
+	case schema.SQLite:
 		return keys + " CROSS JOIN " + table + " WHERE m.key_hash = k.key_hash AND m.state = 'held'"
 	}
 	return table + " WHERE m.state = 'held'"

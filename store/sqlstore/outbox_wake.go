@@ -26,7 +26,7 @@ const headTime = time.Minute
 
 // wakeLimits returns how many rows and how many keys Wake releases at once. Except on
 // PostgreSQL, each key takes some round trips.
-func (d statements) wakeLimits() (rows, keys int) {
+func wakeLimits(d query.Dialect) (rows, keys int) {
 	if d.Kind == schema.PostgreSQL {
 		return 5000, 1000
 	}
@@ -35,22 +35,22 @@ func (d statements) wakeLimits() (rows, keys int) {
 
 // Wake implements outbox.Queue. It begins a transaction only if something is due.
 func (q outboxQueue) Wake(ctx context.Context, lanes []outbox.Lane) (woken outbox.Woken, err error) {
-	s, d := q.s, q.s.sql
+	d := q.sql
 	var rowsDue, keysDue bool
-	inLanes, args := d.ofLanes("lane", lanes)
+	inLanes, args := ofLanes(d, "lane", lanes)
 	// With ORDER BY, PostgreSQL uses the index. For EXISTS it may read the whole table.
-	dueRows := "SELECT position FROM " + s.sql.Table(schema.OutboxMessages) + " WHERE state = 'scheduled' AND due_at <= " + d.Clock() + inLanes + " ORDER BY due_at LIMIT "
-	dueKeys := " FROM " + s.sql.Table(schema.OutboxKeys) + " WHERE (released" + d.isTrue() + " OR due_at <= " + d.Clock() + ")"
+	dueRows := "SELECT position FROM " + d.Table(schema.OutboxMessages) + " WHERE state = 'scheduled' AND due_at <= " + d.Clock() + inLanes + " ORDER BY due_at LIMIT "
+	dueKeys := " FROM " + d.Table(schema.OutboxKeys) + " WHERE (released" + isTrue(d) + " OR due_at <= " + d.Clock() + ")"
 	// Asking for free lanes here saves an idle relay a statement.
-	freeLanes := "SELECT 1 FROM " + s.sql.Table(schema.OutboxLanes) + " WHERE " + d.laneIsFree()
-	err = s.read(ctx, query.Into(&rowsDue, &keysDue, &woken.FreeLanes),
+	freeLanes := "SELECT 1 FROM " + d.Table(schema.OutboxLanes) + " WHERE " + laneIsFree(d)
+	err = q.db.Read(ctx, query.Into(&rowsDue, &keysDue, &woken.FreeLanes),
 		"SELECT ("+dueRows+"1) IS NOT NULL, EXISTS (SELECT 1"+dueKeys+inLanes+"), EXISTS ("+freeLanes+")", slices.Concat(args, args)...)
 	if err != nil {
 		return woken, fmt.Errorf("sqlstore: outbox: look for due messages: %w", err)
 	}
 	if rowsDue {
-		err = q.own(ctx, "release scheduled messages", func(t *transaction) error {
-			limit, _ := d.wakeLimits()
+		err = q.own(ctx, "release scheduled messages", func(t queueTx) error {
+			limit, _ := wakeLimits(d)
 			positions, err := query.Column[int64](t.Query, dueRows+strconv.Itoa(limit)+d.SkipLocked(), args...)
 			if err == nil {
 				err = t.makeWaiting(positions)
@@ -62,7 +62,7 @@ func (q outboxQueue) Wake(ctx context.Context, lanes []outbox.Lane) (woken outbo
 		})
 	}
 	if err == nil && keysDue {
-		err = q.own(ctx, "release held keys", func(t *transaction) error {
+		err = q.own(ctx, "release held keys", func(t queueTx) error {
 			keys, err := t.lockDueKeys(lanes, dueKeys)
 			if err != nil {
 				return err
@@ -78,35 +78,35 @@ func (q outboxQueue) Wake(ctx context.Context, lanes []outbox.Lane) (woken outbo
 }
 
 // execAt executes an UPDATE or a DELETE for the messages at the positions.
-func (t *transaction) execAt(text string, positions []int64) error {
+func (t queueTx) execAt(text string, positions []int64) error {
 	if len(positions) == 0 {
 		return nil
 	}
-	among, args := t.store.sql.In("position", positions)
+	among, args := t.sql.In("position", positions)
 	return t.Exec(text+" WHERE "+among, args...)
 }
 
 // makeWaiting lets rows be published.
-func (t *transaction) makeWaiting(positions []int64) error {
-	return t.execAt("UPDATE "+t.store.sql.Table(schema.OutboxMessages)+" SET due_at = NULL, state = 'waiting'", positions)
+func (t queueTx) makeWaiting(positions []int64) error {
+	return t.execAt("UPDATE "+t.sql.Table(schema.OutboxMessages)+" SET due_at = NULL, state = 'waiting'", positions)
 }
 
 // list adds the rows at the positions to a list, without those of held keys.
-func (t *transaction) list(lanes []outbox.Lane, positions []int64, to *[]*outbox.Row) error {
+func (t queueTx) list(lanes []outbox.Lane, positions []int64, to *[]*outbox.Row) error {
 	if len(positions) == 0 {
 		return nil
 	}
-	s := t.store
-	among, args := s.sql.In("o.position", positions)
-	return t.Query(scanListed(lanes, to), "SELECT m.position, m.lane, m.topic, m.ordering_key, m.size, "+s.previous("")+`
-FROM (SELECT `+s.sql.listedColumns("o")+" FROM "+s.sql.Table(schema.OutboxMessages)+" o WHERE "+among+`) m
-LEFT JOIN `+s.sql.Table(schema.OutboxKeys)+` k ON k.key_hash = m.key_hash
+	d := t.sql
+	among, args := d.In("o.position", positions)
+	return t.Query(scanListed(lanes, to), "SELECT m.position, m.lane, m.topic, m.ordering_key, m.size, "+previous(d, "")+`
+FROM (SELECT `+listedColumns(d, "o")+" FROM "+d.Table(schema.OutboxMessages)+" o WHERE "+among+`) m
+LEFT JOIN `+d.Table(schema.OutboxKeys)+` k ON k.key_hash = m.key_hash
 WHERE k.key_hash IS NULL OR m.position <= k.allowed
 ORDER BY m.position`, args...)
 }
 
 // isTrue returns what makes a condition of a boolean column.
-func (d statements) isTrue() string {
+func isTrue(d query.Dialect) string {
 	if d.Kind == schema.PostgreSQL {
 		return ""
 	}
@@ -122,15 +122,15 @@ type heldKey struct {
 
 // lockDueKeys locks the keys whose time has come, in those lanes whose lease still lasts.
 // due has the statement's FROM and WHERE clauses.
-func (t *transaction) lockDueKeys(lanes []outbox.Lane, due string) ([]heldKey, error) {
+func (t queueTx) lockDueKeys(lanes []outbox.Lane, due string) ([]heldKey, error) {
 	leased, err := t.lockLeases(lanes, false)
 	lanes = slices.DeleteFunc(slices.Clone(lanes), func(l outbox.Lane) bool { return l.Token != 0 && !slices.Contains(leased, l) })
 	if err != nil || len(lanes) == 0 {
 		return nil, err
 	}
-	d := t.store.sql
-	inLanes, args := d.ofLanes("lane", lanes)
-	_, limit := d.wakeLimits()
+	d := t.sql
+	inLanes, args := ofLanes(d, "lane", lanes)
+	_, limit := wakeLimits(d)
 	return query.All(t.Query, func(rows *sql.Rows) (heldKey, error) {
 		var k heldKey
 		err := rows.Scan(&k.hash, &k.released, &k.dead)
@@ -139,7 +139,7 @@ func (t *transaction) lockDueKeys(lanes []outbox.Lane, due string) ([]heldKey, e
 }
 
 // wakeKeys lets locked keys go on. It returns the first waiting row of each.
-func (t *transaction) wakeKeys(keys []heldKey) (firsts []int64, err error) {
+func (t queueTx) wakeKeys(keys []heldKey) (firsts []int64, err error) {
 	var all, dead [][]any
 	released := 0
 	for _, k := range keys {
@@ -155,8 +155,8 @@ func (t *transaction) wakeKeys(keys []heldKey) (firsts []int64, err error) {
 	if err != nil {
 		return nil, err
 	}
-	d, search := t.store.sql, make([][]any, len(keys))
-	share, _ := d.wakeLimits()
+	d, search := t.sql, make([][]any, len(keys))
+	share, _ := wakeLimits(d)
 	share /= max(released, 1) // of rows, for each released key
 	for i, k := range keys {
 		end, limit := int64(math.MaxInt64), 1
@@ -185,9 +185,9 @@ func (t *transaction) wakeKeys(keys []heldKey) (firsts []int64, err error) {
 // advanceKeys records up to which position the rows of each key may be published. woken
 // are its rows that were just made waiting. A key that has no more held rows is deleted,
 // or waits for a person if a dead row holds it.
-func (t *transaction) advanceKeys(keys []heldKey, woken, firstDead map[string][]int64, share int) error {
+func (t queueTx) advanceKeys(keys []heldKey, woken, firstDead map[string][]int64, share int) error {
 	var (
-		d, table   = t.store.sql, t.store.sql.Table(schema.OutboxKeys)
+		d, table   = t.sql, t.sql.Table(schema.OutboxKeys)
 		goOn, wait [][]any
 		done       []any
 	)
@@ -201,9 +201,9 @@ func (t *transaction) advanceKeys(keys []heldKey, woken, firstDead map[string][]
 			done = append(done, k.hash)
 		}
 	}
-	err := t.store.sql.ExecEach(t, "UPDATE "+table+" SET allowed = ?, due_at = "+d.Later(), "WHERE key_hash = ?", goOn)
+	err := t.sql.ExecEach(t, "UPDATE "+table+" SET allowed = ?, due_at = "+d.Later(), "WHERE key_hash = ?", goOn)
 	if err == nil {
-		err = t.store.sql.ExecEach(t, "UPDATE "+table+" SET allowed = ?, due_at = NULL, released = FALSE", "WHERE key_hash = ?", wait)
+		err = t.sql.ExecEach(t, "UPDATE "+table+" SET allowed = ?, due_at = NULL, released = FALSE", "WHERE key_hash = ?", wait)
 	}
 	if err != nil || len(done) == 0 {
 		return err
@@ -223,9 +223,9 @@ func (t *transaction) advanceKeys(keys []heldKey, woken, firstDead map[string][]
 
 // rowsOfKeys returns the positions of the messages that match a condition, by key. Each
 // list has a key, and the condition's arguments.
-func (t *transaction) rowsOfKeys(condition string, lists [][]any) (map[string][]int64, error) {
+func (t queueTx) rowsOfKeys(condition string, lists [][]any) (map[string][]int64, error) {
 	byKey := map[string][]int64{}
-	return byKey, t.store.sql.QueryEach(t, func(rows *sql.Rows) error {
+	return byKey, t.sql.QueryEach(t, func(rows *sql.Rows) error {
 		var (
 			key      []byte
 			position int64
@@ -233,7 +233,7 @@ func (t *transaction) rowsOfKeys(condition string, lists [][]any) (map[string][]
 		err := rows.Scan(&key, &position)
 		byKey[string(key)] = append(byKey[string(key)], position)
 		return err
-	}, "SELECT key_hash, position FROM "+t.store.sql.Table(schema.OutboxMessages)+" WHERE key_hash = ? AND "+condition, lists)
+	}, "SELECT key_hash, position FROM "+t.sql.Table(schema.OutboxMessages)+" WHERE key_hash = ? AND "+condition, lists)
 }
 
 func allPositions(byKey map[string][]int64) []int64 {

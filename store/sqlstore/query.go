@@ -63,11 +63,7 @@ func (s *Store) read(ctx context.Context, row func(*sql.Rows) error, text string
 }
 
 // reader returns read as a query.Func.
-func (s *Store) reader(ctx context.Context) query.Func {
-	return func(row func(*sql.Rows) error, text string, args ...any) error {
-		return s.read(ctx, row, text, args...)
-	}
-}
+func (s *Store) reader(ctx context.Context) query.Func { return query.Reader(ctx, runner{s}) }
 
 // execIn executes one of the store's statements. The error is yekbar.ErrTooLarge if the
 // database can't take its arguments.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/recovery"
-	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -40,14 +39,8 @@ func (s *Store) AssumeCalledSince(ctx context.Context, consumer, messageID strin
 // PauseRelays is for yekbar pause --all. It takes all lanes of the outbox from the relays,
 // or frees them again. A running relay notices that when it renews its lease.
 func (s *Store) PauseRelays(ctx context.Context, paused bool) error {
-	q := outboxQueue{s}
 	if !paused {
-		return q.Leave(ctx, recovery.NoRelay)
+		return s.queue().Leave(ctx, recovery.NoRelay)
 	}
-	return q.own(ctx, "pause the relays", func(t *transaction) error {
-		return t.Exec(query.Clauses(
-			"UPDATE "+s.sql.Table(schema.OutboxLanes),
-			"SET token = token + 1, owner = ?, leased_until = "+s.sql.Later(),
-		), recovery.NoRelay, s.sql.Duration(recovery.ForGood))
-	})
+	return s.queue().SeizeLanes(ctx, recovery.NoRelay, recovery.ForGood)
 }
