@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/relayqueue"
 )
 
 // Eraser is for Yekbar's own packages.
@@ -91,7 +92,7 @@ func (t *transaction) eraseOutgoing(x erasure.Trace, e yekbar.AuditEntry) (pendi
 	if pending, err = t.eraseRow(schema.OutboxMessages, "state <> 'sent'", x); err != nil || !pending {
 		return false, err
 	}
-	if err := releaseKey(t, s.sql.Dialect, key, x.Position); err != nil {
+	if err := relayqueue.ReleaseKey(t, s.sql.Dialect, key, x.Position); err != nil {
 		return false, err
 	}
 	e.Action = "outbox-discard"

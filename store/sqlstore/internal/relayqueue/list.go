@@ -1,4 +1,4 @@
-package sqlstore
+package relayqueue
 
 import (
 	"cmp"
@@ -13,19 +13,19 @@ import (
 )
 
 // Next implements outbox.Queue.
-func (q outboxQueue) Next(ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {
+func (q Queue) Next(ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {
 	return q.listPage(ctx, lanes, after, limit, "")
 }
 
 // NextOf implements outbox.Queue.
-func (q outboxQueue) NextOf(ctx context.Context, lane outbox.Lane, key string, after int64, limit int) (outbox.Page, error) {
+func (q Queue) NextOf(ctx context.Context, lane outbox.Lane, key string, after int64, limit int) (outbox.Page, error) {
 	return q.listPage(ctx, []outbox.Lane{lane}, after, limit, " AND o.key_hash = ?", schema.HashKey(key))
 }
 
 // listPage lists waiting rows, without those of held keys. The number of examined rows
 // and the last one's position come with each row. If all rows were left out, they
 // come alone.
-func (q outboxQueue) listPage(ctx context.Context, lanes []outbox.Lane, after int64, limit int, condition string, key ...any) (outbox.Page, error) {
+func (q Queue) listPage(ctx context.Context, lanes []outbox.Lane, after int64, limit int, condition string, key ...any) (outbox.Page, error) {
 	p := outbox.Page{Last: after}
 	if len(lanes) == 0 || limit <= 0 {
 		return p, nil
@@ -137,7 +137,7 @@ func lanesByNumber(lanes []outbox.Lane) map[int]outbox.Lane {
 }
 
 // LastPosition implements outbox.BacklogQueue.
-func (q outboxQueue) LastPosition(ctx context.Context) (last int64, err error) {
+func (q Queue) LastPosition(ctx context.Context) (last int64, err error) {
 	err = q.db.Read(ctx, query.Into(&last), "SELECT COALESCE(MAX(position), 0) FROM "+q.sql.Table(schema.OutboxMessages))
 	if err != nil {
 		return 0, fmt.Errorf("sqlstore: outbox: find the last message: %w", err)
@@ -151,7 +151,7 @@ const smallRow = 4 << 10
 
 // NextComplete implements outbox.BacklogQueue. Rows of held keys are listed too,
 // without their content: so the page's last row is the last one that was examined.
-func (q outboxQueue) NextComplete(ctx context.Context, lanes []outbox.Lane, after, last int64, limit int) (outbox.Page, error) {
+func (q Queue) NextComplete(ctx context.Context, lanes []outbox.Lane, after, last int64, limit int) (outbox.Page, error) {
 	p := outbox.Page{Last: after}
 	if len(lanes) == 0 || limit <= 0 {
 		return p, nil
@@ -170,7 +170,7 @@ func (q outboxQueue) NextComplete(ctx context.Context, lanes []outbox.Lane, afte
 		stored outbox.Row
 		held   query.Integer
 	)
-	scan := scanOutbox(&stored, &held, (*query.Integer)(&stored.Size))
+	scan := scanRow(&stored, &held, (*query.Integer)(&stored.Size))
 	err := q.db.Read(ctx, func(rows *sql.Rows) error {
 		err := scan(rows)
 		examined++
@@ -194,7 +194,7 @@ func (q outboxQueue) NextComplete(ctx context.Context, lanes []outbox.Lane, afte
 }
 
 // Read implements outbox.Queue.
-func (q outboxQueue) Read(ctx context.Context, listed []*outbox.Row) ([]*outbox.Row, error) {
+func (q Queue) Read(ctx context.Context, listed []*outbox.Row) ([]*outbox.Row, error) {
 	positions, byPosition := make([]int64, len(listed)), map[int64]*outbox.Row{}
 	for i, row := range listed {
 		positions[i], byPosition[row.Position] = row.Position, row
@@ -203,7 +203,7 @@ func (q outboxQueue) Read(ctx context.Context, listed []*outbox.Row) ([]*outbox.
 		read   []*outbox.Row
 		stored outbox.Row
 	)
-	scan := scanOutbox(&stored)
+	scan := scanRow(&stored)
 	d, table, atOnce := q.sql, q.sql.Table(schema.OutboxMessages), query.ReadAtOnce
 	if d.Kind == schema.PostgreSQL {
 		atOnce = max(len(positions), 1)
@@ -217,7 +217,7 @@ func (q outboxQueue) Read(ctx context.Context, listed []*outbox.Row) ([]*outbox.
 				read = append(read, row)
 			}
 			return err
-		}, "SELECT "+outboxColumns(d)+" FROM "+table+" m WHERE "+among+" AND m.state = 'waiting' ORDER BY m.position", args...)
+		}, "SELECT "+rowColumns(d)+" FROM "+table+" m WHERE "+among+" AND m.state = 'waiting' ORDER BY m.position", args...)
 		if err != nil {
 			return nil, fmt.Errorf("sqlstore: outbox: read messages: %w", err)
 		}

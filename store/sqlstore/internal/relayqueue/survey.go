@@ -1,4 +1,4 @@
-package sqlstore
+package relayqueue
 
 import (
 	"context"
@@ -13,11 +13,35 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-var _ outbox.SurveyQueue = outboxQueue{}
+var _ outbox.SurveyQueue = Queue{}
 
 // Heads implements outbox.SurveyQueue.
-func (q outboxQueue) Heads(ctx context.Context, f outbox.Filter) iter.Seq2[*outbox.Row, error] {
+func (q Queue) Heads(ctx context.Context, f outbox.Filter) iter.Seq2[*outbox.Row, error] {
 	return q.rows(ctx, f, query.HeadPage, false)
+}
+
+// Stats implements outbox.Queue.
+func (q Queue) Stats(ctx context.Context) (s outbox.Stats, err error) {
+	d, table := q.sql, q.sql.Table(schema.OutboxMessages)
+	count := func(state string) string { return "(SELECT COUNT(*) FROM " + table + " WHERE state = '" + state + "')" }
+	first := func(state string) string {
+		return "(SELECT " + d.Micros("added_at") + " FROM " + table + " WHERE state = '" + state + "' ORDER BY position LIMIT 1)"
+	}
+	var waiting, held, now query.Instant
+	var heldRows int64
+	err = q.db.Read(ctx, query.Into(&s.Waiting, &heldRows, &s.Scheduled, &s.Dead, &s.HeldKeys, &s.Relays, &waiting, &held, &now), "SELECT "+count("waiting")+", "+count("held")+", "+count("scheduled")+", "+count("dead")+
+		", (SELECT COUNT(*) FROM "+q.sql.Table(schema.OutboxKeys)+"), (SELECT COUNT(*) FROM "+q.sql.Table(schema.OutboxRelays)+" WHERE seen_until > "+d.Now()+")"+
+		", "+first("waiting")+", "+first("held")+", "+d.Micros(d.Clock()))
+	if err != nil {
+		return outbox.Stats{}, fmt.Errorf("sqlstore: outbox: count messages: %w", err)
+	}
+	s.Waiting += heldRows
+	for _, at := range []query.Instant{waiting, held} {
+		if !at.IsZero() {
+			s.Oldest = max(s.Oldest, now.Sub(at.Time))
+		}
+	}
+	return s, nil
 }
 
 // manyKeys is the number of held keys from which a search of the table is cheaper than a
@@ -25,7 +49,7 @@ func (q outboxQueue) Heads(ctx context.Context, f outbox.Filter) iter.Seq2[*outb
 const manyKeys = 10_000
 
 // StatsUpTo implements outbox.SurveyQueue.
-func (q outboxQueue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, err error) {
+func (q Queue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, err error) {
 	d, table, keys := q.sql, q.sql.Table(schema.OutboxMessages)+" m", q.sql.Table(schema.OutboxKeys)
 	count := func(from string) string {
 		return "(SELECT COUNT(*) FROM (SELECT 1 AS one FROM " + from + " LIMIT " + strconv.Itoa(limit) + ") some_rows)"
@@ -76,7 +100,7 @@ func (q outboxQueue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, 
 }
 
 // listedRows selects the positions of the first n rows of a filter.
-func (q outboxQueue) listedRows(ctx context.Context, f outbox.Filter, n int) (text string, args []any, err error) {
+func (q Queue) listedRows(ctx context.Context, f outbox.Filter, n int) (text string, args []any, err error) {
 	d, table := q.sql, q.sql.Table(schema.OutboxMessages)+" m"
 	var w query.Where
 	w.Equal("m.topic", schema.EncodeText(f.Topic))
@@ -138,7 +162,7 @@ const manyRows = 50_000
 
 // heldRows selects the rows m that are held, from the table on. Only MariaDB has an index
 // of them. The others find them by their keys: a key stays as long as it has held rows.
-func (q outboxQueue) heldRows() string {
+func (q Queue) heldRows() string {
 	table, keys := q.sql.Table(schema.OutboxMessages)+" m", q.sql.Table(schema.OutboxKeys)+" k"
 	switch q.sql.Kind {
 	case schema.PostgreSQL: // OFFSET keeps the planner from reading the whole table for a join

@@ -1,4 +1,4 @@
-package sqlstore
+package relayqueue
 
 import (
 	"context"
@@ -14,12 +14,12 @@ import (
 )
 
 // Rows implements outbox.OperatorQueue. It reads pages of 20 rows.
-func (q outboxQueue) Rows(ctx context.Context, f outbox.Filter) iter.Seq2[*outbox.Row, error] {
+func (q Queue) Rows(ctx context.Context, f outbox.Filter) iter.Seq2[*outbox.Row, error] {
 	return q.rows(ctx, f, query.MessagePage, true)
 }
 
 // rows lists rows in pages, with or without their content.
-func (q outboxQueue) rows(ctx context.Context, f outbox.Filter, page int, content bool) iter.Seq2[*outbox.Row, error] {
+func (q Queue) rows(ctx context.Context, f outbox.Filter, page int, content bool) iter.Seq2[*outbox.Row, error] {
 	return query.Pages(f.Limit, page, func(n int) ([]*outbox.Row, error) {
 		rows, err := q.page(ctx, f, n, content)
 		if err != nil {
@@ -32,15 +32,15 @@ func (q outboxQueue) rows(ctx context.Context, f outbox.Filter, page int, conten
 	})
 }
 
-func (q outboxQueue) page(ctx context.Context, f outbox.Filter, n int, content bool) ([]*outbox.Row, error) {
+func (q Queue) page(ctx context.Context, f outbox.Filter, n int, content bool) ([]*outbox.Row, error) {
 	from, args, err := q.listedRows(ctx, f, n)
 	if err != nil {
 		return nil, err
 	}
 	d := q.sql
-	columns := outboxColumns(d) + ", 0"
+	columns := rowColumns(d) + ", 0"
 	if !content {
-		columns = outboxHeadColumns + ", '[]', NULL, " + d.Size("m.payload")
+		columns = headColumns + ", '[]', NULL, " + d.Size("m.payload")
 	}
 	return query.All(query.Reader(ctx, q.db), func(rows *sql.Rows) (*outbox.Row, error) {
 		var (
@@ -48,7 +48,7 @@ func (q outboxQueue) page(ctx context.Context, f outbox.Filter, n int, content b
 			errors           string
 			due, added, sent query.Instant
 		)
-		err := scanOutbox(&row, (*query.Integer)(&row.Size), &row.State, &errors, &due, &added, &sent, &row.Held)(rows)
+		err := scanRow(&row, (*query.Integer)(&row.Size), &row.State, &errors, &due, &added, &sent, &row.Held)(rows)
 		if err == nil {
 			row.Errors, err = schema.DecodeErrors(errors)
 		}
@@ -64,7 +64,7 @@ func (q outboxQueue) page(ctx context.Context, f outbox.Filter, n int, content b
 }
 
 // Retry implements outbox.OperatorQueue.
-func (q outboxQueue) Retry(ctx context.Context, position int64, by yekbar.Actor) error {
+func (q Queue) Retry(ctx context.Context, position int64, by yekbar.Actor) error {
 	return q.act(ctx, "outbox-retry", position, by, func(t queueTx, _ *yekbar.AuditEntry, key []byte) error {
 		state, n := "'scheduled'", 0
 		if key != nil {
@@ -87,9 +87,9 @@ func (q outboxQueue) Retry(ctx context.Context, position int64, by yekbar.Actor)
 
 // Discard implements outbox.OperatorQueue. The audit log keeps a copy of the
 // message, for Restore.
-func (q outboxQueue) Discard(ctx context.Context, position int64, by yekbar.Actor) error {
+func (q Queue) Discard(ctx context.Context, position int64, by yekbar.Actor) error {
 	return q.act(ctx, "outbox-discard", position, by, func(t queueTx, e *yekbar.AuditEntry, key []byte) (err error) {
-		if e.Detail, err = t.outboxCopy(position); err != nil {
+		if e.Detail, err = t.copyOf(position); err != nil {
 			return err
 		}
 		if key != nil {
@@ -101,22 +101,22 @@ func (q outboxQueue) Discard(ctx context.Context, position int64, by yekbar.Acto
 	})
 }
 
-// outboxCopy returns a message as the audit log keeps it. It is nil for one that
+// copyOf returns a message as the audit log keeps it. It is nil for one that
 // can't be decoded.
-func (t queueTx) outboxCopy(position int64) (detail []byte, err error) {
+func (t queueTx) copyOf(position int64) (detail []byte, err error) {
 	err = t.Query(func(rows *sql.Rows) error {
 		var row outbox.Row
-		err := scanOutbox(&row)(rows)
+		err := scanRow(&row)(rows)
 		if err == nil && row.Unreadable == nil {
 			detail, err = heldcopy.Encode(&yekbar.HeldMessage{MessageID: row.Message.ID, Message: row.Message, Fingerprint: row.Message.Fingerprint()})
 		}
 		return err
-	}, "SELECT "+outboxColumns(t.sql)+" FROM "+t.sql.Table(schema.OutboxMessages)+" m WHERE m.position = ?", position)
+	}, "SELECT "+rowColumns(t.sql)+" FROM "+t.sql.Table(schema.OutboxMessages)+" m WHERE m.position = ?", position)
 	return detail, err
 }
 
 // Restore implements outbox.RestoreQueue.
-func (q outboxQueue) Restore(ctx context.Context, messageID string, by yekbar.Actor) error {
+func (q Queue) Restore(ctx context.Context, messageID string, by yekbar.Actor) error {
 	err := q.db.Act(ctx, yekbar.AuditEntry{Action: "outbox-restore", MessageID: messageID, By: by}, func(t query.Tx, _ *yekbar.AuditEntry) error {
 		var detail []byte
 		_, err := query.One(t.Query, []any{&detail}, "SELECT CASE WHEN action = 'outbox-discard' THEN "+q.sql.Bytes("detail")+" END FROM "+q.sql.Table(schema.AuditLog)+
@@ -132,7 +132,7 @@ func (q outboxQueue) Restore(ctx context.Context, messageID string, by yekbar.Ac
 		if err != nil {
 			return err
 		}
-		insert, argsOf := outboxInsert(q.sql, outbox.Addition{})
+		insert, argsOf := Insert(q.sql, outbox.Addition{})
 		return t.Exec(insert(1), argsOf(&h.Message)...)
 	})
 	if err == nil {
@@ -142,7 +142,7 @@ func (q outboxQueue) Restore(ctx context.Context, messageID string, by yekbar.Ac
 }
 
 // act changes a row that was not sent, and records that in the audit log.
-func (q outboxQueue) act(ctx context.Context, action string, position int64, by yekbar.Actor, change func(queueTx, *yekbar.AuditEntry, []byte) error) error {
+func (q Queue) act(ctx context.Context, action string, position int64, by yekbar.Actor, change func(queueTx, *yekbar.AuditEntry, []byte) error) error {
 	err := q.db.Act(ctx, yekbar.AuditEntry{Action: action, By: by}, func(tx query.Tx, e *yekbar.AuditEntry) error {
 		t := queueTx{tx, q.sql}
 		var (
@@ -155,7 +155,7 @@ func (q outboxQueue) act(ctx context.Context, action string, position int64, by 
 			err = outbox.ErrNoRow
 		}
 		if want := yekbar.WantedVersion(ctx); err == nil && want != "" {
-			err = t.checkOutboxVersion(position, key, want)
+			err = t.checkVersion(position, key, want)
 		}
 		if err != nil {
 			return err
@@ -170,9 +170,9 @@ func (q outboxQueue) act(ctx context.Context, action string, position int64, by 
 	return nil
 }
 
-// checkOutboxVersion locks a row and checks its version. It locks the row's ordering key
+// checkVersion locks a row and checks its version. It locks the row's ordering key
 // first, as a relay does.
-func (t queueTx) checkOutboxVersion(position int64, key []byte, want yekbar.Version) error {
+func (t queueTx) checkVersion(position int64, key []byte, want yekbar.Version) error {
 	d, row := t.sql, outbox.Row{}
 	_, err := query.One(t.Query, []any{new(int)}, query.Clauses("SELECT 1", "FROM "+d.Table(schema.OutboxKeys), "WHERE key_hash = ?", d.ForUpdate()), query.BytesOrNull(key))
 	if err == nil {

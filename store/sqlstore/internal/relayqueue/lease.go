@@ -1,4 +1,4 @@
-package sqlstore
+package relayqueue
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 )
 
 // Lease implements outbox.Queue.
-func (q outboxQueue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (got outbox.Leases, err error) {
+func (q Queue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (got outbox.Leases, err error) {
 	err = q.own(ctx, "lease lanes", func(t queueTx) (err error) {
 		got, err = t.leaseLanes(relay, release, d)
 		return err
@@ -133,7 +133,7 @@ func (t queueTx) countRelays(relay string, d time.Duration) (n int, err error) {
 }
 
 // Leave implements outbox.Queue. Like Lease, it locks the relay's row before the lanes.
-func (q outboxQueue) Leave(ctx context.Context, relay string) error {
+func (q Queue) Leave(ctx context.Context, relay string) error {
 	return q.own(ctx, "give back lanes", func(t queueTx) error {
 		if err := t.Exec("DELETE FROM "+t.sql.Table(schema.OutboxRelays)+" WHERE relay = ?", relay); err != nil {
 			return err
@@ -144,7 +144,7 @@ func (q outboxQueue) Leave(ctx context.Context, relay string) error {
 
 // SeizeLanes pauses the relays: it takes all lanes from them, and leases them to owner for d.
 // Leave frees them again.
-func (q outboxQueue) SeizeLanes(ctx context.Context, owner string, d time.Duration) error {
+func (q Queue) SeizeLanes(ctx context.Context, owner string, d time.Duration) error {
 	return q.own(ctx, "pause the relays", func(t queueTx) error {
 		return t.Exec(query.Clauses(
 			"UPDATE "+q.sql.Table(schema.OutboxLanes),

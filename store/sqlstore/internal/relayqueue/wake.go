@@ -1,4 +1,4 @@
-package sqlstore
+package relayqueue
 
 import (
 	"context"
@@ -34,7 +34,7 @@ func wakeLimits(d query.Dialect) (rows, keys int) {
 }
 
 // Wake implements outbox.Queue. It begins a transaction only if something is due.
-func (q outboxQueue) Wake(ctx context.Context, lanes []outbox.Lane) (woken outbox.Woken, err error) {
+func (q Queue) Wake(ctx context.Context, lanes []outbox.Lane) (woken outbox.Woken, err error) {
 	d := q.sql
 	var rowsDue, keysDue bool
 	inLanes, args := ofLanes(d, "lane", lanes)

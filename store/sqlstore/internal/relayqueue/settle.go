@@ -1,4 +1,4 @@
-package sqlstore
+package relayqueue
 
 import (
 	"context"
@@ -17,7 +17,7 @@ import (
 
 // Settle implements outbox.Queue. It records all results or none: otherwise a
 // second try after an error would count some as lost.
-func (q outboxQueue) Settle(ctx context.Context, settled []outbox.Settled, keep bool) (lost int, err error) {
+func (q Queue) Settle(ctx context.Context, settled []outbox.Settled, keep bool) (lost int, err error) {
 	var sent, notSent []outbox.Settled
 	for _, s := range settled {
 		if s.Sent {
@@ -276,14 +276,14 @@ func (t queueTx) releaseKeys(lists ...[]any) error {
 	return t.sql.ExecEach(t, "UPDATE "+t.sql.Table(schema.OutboxKeys)+" SET released = TRUE", "WHERE key_hash = ? AND allowed = ?", lists)
 }
 
-// releaseKey lets an ordering key go on if it waits for the row at a position. Call it in the
+// ReleaseKey lets an ordering key go on if it waits for the row at a position. Call it in the
 // transaction that deletes the row.
-func releaseKey(tx query.Tx, d query.Dialect, keyHash []byte, position int64) error {
+func ReleaseKey(tx query.Tx, d query.Dialect, keyHash []byte, position int64) error {
 	return queueTx{tx, d}.releaseKeys([]any{keyHash, position})
 }
 
 // Clean implements outbox.Queue.
-func (q outboxQueue) Clean(ctx context.Context, keep time.Duration, limit int) (deleted int, more bool, err error) {
+func (q Queue) Clean(ctx context.Context, keep time.Duration, limit int) (deleted int, more bool, err error) {
 	d, table := q.sql, q.sql.Table(schema.OutboxMessages)
 	before := d.Later()
 	if d.Kind == schema.PostgreSQL {
@@ -301,28 +301,4 @@ func (q outboxQueue) Clean(ctx context.Context, keep time.Duration, limit int) (
 		return 0, false, err
 	}
 	return deleted, more, nil
-}
-
-// Stats implements outbox.Queue.
-func (q outboxQueue) Stats(ctx context.Context) (s outbox.Stats, err error) {
-	d, table := q.sql, q.sql.Table(schema.OutboxMessages)
-	count := func(state string) string { return "(SELECT COUNT(*) FROM " + table + " WHERE state = '" + state + "')" }
-	first := func(state string) string {
-		return "(SELECT " + d.Micros("added_at") + " FROM " + table + " WHERE state = '" + state + "' ORDER BY position LIMIT 1)"
-	}
-	var waiting, held, now query.Instant
-	var heldRows int64
-	err = q.db.Read(ctx, query.Into(&s.Waiting, &heldRows, &s.Scheduled, &s.Dead, &s.HeldKeys, &s.Relays, &waiting, &held, &now), "SELECT "+count("waiting")+", "+count("held")+", "+count("scheduled")+", "+count("dead")+
-		", (SELECT COUNT(*) FROM "+q.sql.Table(schema.OutboxKeys)+"), (SELECT COUNT(*) FROM "+q.sql.Table(schema.OutboxRelays)+" WHERE seen_until > "+d.Now()+")"+
-		", "+first("waiting")+", "+first("held")+", "+d.Micros(d.Clock()))
-	if err != nil {
-		return outbox.Stats{}, fmt.Errorf("sqlstore: outbox: count messages: %w", err)
-	}
-	s.Waiting += heldRows
-	for _, at := range []query.Instant{waiting, held} {
-		if !at.IsZero() {
-			s.Oldest = max(s.Oldest, now.Sub(at.Time))
-		}
-	}
-	return s, nil
 }
