@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/worker"
@@ -29,8 +30,8 @@ func (w *world) startTooEarly() {
 	var p *process
 	var evident bool
 	w.locked(func() {
-		saved := must(w.orders.db.Positions(background, w.storedName(consumerRole)))
-		acknowledged := must(collect(w.orders.positioner().Acknowledged(background, saved, 1000)))
+		saved := must.Get(w.orders.db.Positions(background, w.storedName(consumerRole)))
+		acknowledged := must.Get(collect(w.orders.positioner().Acknowledged(background, saved, 1000)))
 		i := slices.IndexFunc(acknowledged, func(m *yekbar.Message) bool {
 			it := w.itemOfMessage(m)
 			return it.kind != "nameless" && it.twin == nil && it.done == 0 && !it.held
@@ -82,7 +83,7 @@ func (w *world) startSurvivor() (s survivor) {
 		s.db, s.sheltered = &db, true
 	})
 	b := membroker.New(membroker.Config{Capabilities: membroker.Typical()})
-	must(0, b.Publisher().Publish(background, []*yekbar.Message{{ID: "s1", Topic: survivorName}}))
+	must.Get(0, b.Publisher().Publish(background, []*yekbar.Message{{ID: "s1", Topic: survivorName}}))
 	s.app = service.New(store{s.db, s.process}, service.Config{Logger: s.logger})
 	s.app.Consume(survivorName, struct{ broker.Source }{b.Source(survivorName)}, doNothing, yekbar.Config{}, worker.Config{NoMinutes: true, Concurrency: 1})
 	s.ended = s.start()
@@ -98,7 +99,7 @@ func (s survivor) outlive() {
 	synctest.Wait() // its goroutines read the database's fields without the lock
 	s.locked(func() {
 		*s.db = *s.world.orders.db
-		lost = s.commits[survivorName] > 0 && !must(s.db.HasClaims(background, survivorName, time.Time{}))
+		lost = s.commits[survivorName] > 0 && !must.Get(s.db.HasClaims(background, survivorName, time.Time{}))
 		if lost {
 			s.lostClaims = true
 			s.mistake = &mistake{name: "a survivor", release: release{name: [2]string{survivorName}}, refusal: "the claim is gone"}
@@ -152,7 +153,7 @@ func (p *process) checkAlarmed(occasion string) {
 	if p.openAlarm() == "" {
 		p.violate("no alarm", "%s has not stored the alarm; its error is: %v", p.name, p.err)
 	}
-	for _, c := range must(p.db.Consumers(background)) {
+	for _, c := range must.Get(p.db.Consumers(background)) {
 		if c.Subscription == effect.Subscription && !c.Paused && p.backupHasEffect {
 			p.violate("no alarm", "%s has not paused %s", p.name, c.Name)
 		}
@@ -162,7 +163,7 @@ func (p *process) checkAlarmed(occasion string) {
 // openAlarm returns a consumer whose loss of claims is not recovered, or "".
 func (w *world) openAlarm() string {
 	all, _, err := w.orders.db.ReadSettings(background)
-	for _, name := range slices.Sorted(maps.Keys(must(all, err))) {
+	for _, name := range slices.Sorted(maps.Keys(must.Get(all, err))) {
 		if s := all[name]; !s.LostAt.IsZero() && s.RecoveredAt.IsZero() {
 			return name
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/worker"
@@ -164,7 +165,7 @@ func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
 	}
 	// Another process may have begun a call after this one had looked.
 	if it.is("e") && it.caller == p && h.Reason != yekbar.ReasonUnknown {
-		if c := must(p.db.FindCalls(background, h.Consumer, []string{it.id}))[it.id]; it.customer.performed > 0 && c.Unclear() > 0 && c.Answer == nil {
+		if c := must.Get(p.db.FindCalls(background, h.Consumer, []string{it.id}))[it.id]; it.customer.performed > 0 && c.Unclear() > 0 && c.Answer == nil {
 			p.violate("dead", "%s is dead as %s, although its call may have taken effect", it.name, h.Reason)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
 // A command of the program yekbar is a process too. It has the faults of the storm, also
@@ -26,7 +27,7 @@ func (w *world) newCommand(name string, sheltered bool) *process {
 }
 
 func runCommand[R any](p *process, makePlan planner[R]) error {
-	plan, err := makePlan(p, must(operate.New(store{p.db, p})))
+	plan, err := makePlan(p, must.Get(operate.New(store{p.db, p})))
 	if err == nil {
 		_, err = plan.Apply(p.ctx, person)
 	}

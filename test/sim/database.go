@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/keyfilter"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/internal/renewal"
 	"github.com/yekbar-go/yekbar/internal/settings"
@@ -106,7 +107,7 @@ func inMemory(s *memstore.Store) *Database {
 
 // held returns all parked and dead messages.
 func (db *Database) held() []*yekbar.HeldMessage {
-	return must(collect(db.Held(background, yekbar.HeldFilter{})))
+	return must.Get(collect(db.Held(background, yekbar.HeldFilter{})))
 }
 
 func collect[T any](list iter.Seq2[T, error]) (all []T, _ error) {

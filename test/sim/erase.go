@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -19,7 +20,7 @@ func (w *world) erase() {
 	var force bool
 	w.onTables(func(db *Database) {
 		force = pick(w.random, true, true, false)
-		rows := must(collect(db.OutboxQueue().(outbox.OperatorQueue).Rows(background, outbox.Filter{})))
+		rows := must.Get(collect(db.OutboxQueue().(outbox.OperatorQueue).Rows(background, outbox.Filter{})))
 		if len(rows) > 0 && w.random.IntN(3) == 0 { // a relay may be sending it; its key must go on in order
 			r := pick(w.random, rows...)
 			it, t = w.items[string(r.Message.Payload)], erasure.Trace{Place: erasure.InOutbox, Position: r.Position, ID: r.Message.ID, Key: r.Message.OrderingKey}

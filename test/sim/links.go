@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -44,7 +45,7 @@ func (w *world) checkLinks() {
 	}
 	got := map[string][]schema.Link{}
 	for some := range slices.Chunk(ids, 1000) {
-		for _, l := range must(w.orders.db.Trail().Links(background, some, 2*len(some))) {
+		for _, l := range must.Get(w.orders.db.Trail().Links(background, some, 2*len(some))) {
 			_, _, id := yekbar.SplitIdentity(l.MessageID)
 			got[id] = append(got[id], l.Link)
 		}

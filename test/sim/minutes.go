@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/minutes"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
 // A figureWriter is the owner of rows of worker_minutes.
@@ -52,7 +53,7 @@ func (w *world) checkMinutes() {
 	for _, width := range []time.Duration{minutes.Narrow, minutes.Wide} {
 		sums, stopped := map[string][4]int64{}, map[string]bool{}
 		for _, db := range []*Database{w.orders.db, w.ledger.db} {
-			for _, r := range must(db.Minutes(background, width, w.began.Add(-width))) {
+			for _, r := range must.Get(db.Minutes(background, width, w.began.Add(-width))) {
 				n := sums[r.Worker]
 				sums[r.Worker] = [4]int64{n[0] + r.Applied, n[1] + r.Duplicates, n[2] + r.Failed, n[3] + r.Died}
 				stopped[r.Worker] = stopped[r.Worker] || r.State == minutes.Stopped

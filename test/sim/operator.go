@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -119,7 +120,7 @@ func changedOne(ids []string, err error) error {
 
 func (w *world) lookAtRows(db *Database) (changes []change) {
 	q := db.OutboxQueue().(outbox.OperatorQueue)
-	for _, r := range must(collect(q.Rows(background, outbox.Filter{}))) {
+	for _, r := range must.Get(collect(q.Rows(background, outbox.Filter{}))) {
 		c := change{action: w.decide(r.State == outbox.Dead), it: w.items[string(r.Message.Payload)], version: r.Version()}
 		switch c.action {
 		case "discard":

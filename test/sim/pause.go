@@ -6,6 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
 // obeyWithin is how long a running process may need to notice a pause. A relay does that when
@@ -65,7 +66,7 @@ func (w *world) setPaused(ctx context.Context, db *Database, of role, paused boo
 
 // stillPaused returns a consumer or an effect that is paused, or nil. It needs the lock.
 func (w *world) stillPaused() *yekbar.ConsumerStatus {
-	for _, c := range must(w.orders.db.Consumers(background)) {
+	for _, c := range must.Get(w.orders.db.Consumers(background)) {
 		if of, ok := roleOf(c.Name); ok && c.Paused && c.Name == w.storedName(of) {
 			return &c
 		}

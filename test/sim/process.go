@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/worker"
@@ -155,7 +156,7 @@ func (w *world) newProcess(slot int, name string, r release) *process {
 		p.box = p.app.Outbox(service.OpenPublisher(p.ctx, p.app, opener[publisher](p, brokerDown), publisher{p}), outbox.Config{}, rc)
 	}
 	if wc.Order, wc.DeadKeys = worker.Unordered, worker.GoOn; w.on["outbox"] && w.on["ledger"] {
-		p.app.Worker(p.subscribe(w.ledger), must(yekbar.NewConsumer("ledger", store{w.ledger.db, p}, p.handle, yc)), wc)
+		p.app.Worker(p.subscribe(w.ledger), must.Get(yekbar.NewConsumer("ledger", store{w.ledger.db, p}, p.handle, yc)), wc)
 	}
 	return p
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
 // This file is a person who follows docs/restore.md.
@@ -19,7 +20,7 @@ func (p *process) recoverOptions() (o operate.RecoverOptions) {
 		if p.sameKeys {
 			o.SameKeysSince = p.backupAt
 		}
-		if slices.ContainsFunc(must(p.db.Consumers(background)), func(c yekbar.ConsumerStatus) bool { return c.Name == rival }) {
+		if slices.ContainsFunc(must.Get(p.db.Consumers(background)), func(c yekbar.ConsumerStatus) bool { return c.Name == rival }) {
 			o.NoRewind = []string{rival}
 		}
 	})
@@ -30,7 +31,7 @@ func (p *process) recoverOptions() (o operate.RecoverOptions) {
 func (w *world) beginRecovery() {
 	insist(w, "recover", func(p *process, o *operate.Operator) (*operate.Plan[operate.Recovery], error) {
 		options := p.recoverOptions()
-		if consumer := options.Brokers[0].Consumer; len(must(p.db.Positions(background, consumer))) == 0 {
+		if consumer := options.Brokers[0].Consumer; len(must.Get(p.db.Positions(background, consumer))) == 0 {
 			options.To, options.ApplyAgain = map[string]map[string]string{consumer: {"orders": "0"}}, true
 		}
 		return o.PlanRecover(p.ctx, options)

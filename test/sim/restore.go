@@ -3,6 +3,8 @@ package sim
 import (
 	"slices"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
 // A restoration is the course of a run's only restore.
@@ -97,7 +99,7 @@ func (w *world) deliverAgain() {
 	w.pause(2 * retention)
 	w.whileHalted(func() {
 		w.locked(func() { w.log("*** the broker is rewound to its beginning") })
-		must(0, w.orders.positioner().Rewind(background, map[string]string{"orders": "0"}))
+		must.Get(0, w.orders.positioner().Rewind(background, map[string]string{"orders": "0"}))
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -164,7 +165,7 @@ func (w *world) sendLateCopy(it *item, corrected bool) {
 }
 
 func (s *subscription) send(m *yekbar.Message) {
-	must(0, s.broker.Publisher().Publish(background, []*yekbar.Message{m}))
+	must.Get(0, s.broker.Publisher().Publish(background, []*yekbar.Message{m}))
 }
 
 var errFails = errors.New("it fails")

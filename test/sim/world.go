@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
 var background = context.Background()
@@ -180,7 +181,7 @@ func (w *world) unfinished() string {
 			return fmt.Sprintf("the broker has %s: %+v", s.name, c)
 		}
 	}
-	if s := must(w.orders.db.OutboxQueue().Stats(background)); s.Waiting+s.Scheduled+s.Dead > 0 {
+	if s := must.Get(w.orders.db.OutboxQueue().Stats(background)); s.Waiting+s.Scheduled+s.Dead > 0 {
 		return fmt.Sprintf("the outbox has %+v", s)
 	}
 	if w.recovering {
@@ -221,13 +222,6 @@ func (w *world) oneIn(n int) (yes bool) {
 
 func sleep(d time.Duration) {
 	time.Sleep(d) //nolint:forbidigo // the clock is testing/synctest's
-}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
 }
 
 var person = yekbar.Actor{Name: "operator", Reason: "simulation"}

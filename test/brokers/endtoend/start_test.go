@@ -29,6 +29,7 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -114,7 +115,7 @@ func TestAServiceStartsBeforeItsBroker(t *testing.T) {
 			ended := make(chan error, 1)
 			go func() { ended <- s.Run(t.Context()) }()
 			t.Cleanup(func() { succeed(t, <-ended) })
-			servers.Until(t, s.Ready)
+			await.Success(t, s.Ready)
 			ready := time.Since(began)
 			succeed(t, store.InTx(t.Context(), func(ctx context.Context, tx *memstore.Tx) error { return box.AddJSON(ctx, tx, queue, "", 1) }))
 			if err := s.Health(); !errors.Is(err, broker.ErrOutage) {
@@ -123,9 +124,9 @@ func TestAServiceStartsBeforeItsBroker(t *testing.T) {
 
 			way.Up()
 			began = time.Now()
-			servers.Until(t, s.Health)
+			await.Success(t, s.Health)
 			t.Logf(testrun.Note+"ready after %v, and connected %v after the outage", ready, time.Since(began))
-			servers.Until(t, func() error {
+			await.Success(t, func() error {
 				if n := s.Workers()[0].Stats().Applied; n != 1 {
 					return fmt.Errorf("%d messages were applied, want 1", n)
 				}

@@ -20,6 +20,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/otelyekbar"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
@@ -49,13 +50,6 @@ func TestOneTraceOverEveryBroker(t *testing.T) {
 	})
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 // traceOver returns the kinds of the last handler's span and its ancestors.
 func traceOver(t *testing.T, target target, onAdd bool) string {
 	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -64,16 +58,16 @@ func traceOver(t *testing.T, target target, onAdd bool) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pool := must(pgxstore.Open(ctx, migrated(t)))
+	pool := must.Get(pgxstore.Open(ctx, migrated(t)))
 	defer pool.Close()
 	store, spans := pgxstore.New(pool, pgxstore.Config{}), tracetest.NewSpanRecorder()
 	tracing := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))
-	telemetry := must(otelyekbar.New(otelyekbar.Config{TracerProvider: tracing}))
+	telemetry := must.Get(otelyekbar.New(otelyekbar.Config{TracerProvider: tracing}))
 	config := outbox.Config{Source: "/shop"}
 	if onAdd {
 		config.OnAdd = telemetry.OnAdd
 	}
-	box := must(outbox.New(store, config))
+	box := must.Get(outbox.New(store, config))
 	add := func(ctx context.Context, tx pgx.Tx, kind string) error {
 		return box.Add(ctx, tx, &yekbar.Message{Topic: s.topic, Type: kind, OrderingKey: kind, Payload: []byte("{}")})
 	}
@@ -82,7 +76,7 @@ func traceOver(t *testing.T, target target, onAdd bool) string {
 	}), "order", otelhttp.WithTracerProvider(tracing)).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil))
 
 	var last trace.SpanID
-	consumer := must(yekbar.NewConsumer("inventory", store, func(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error {
+	consumer := must.Get(yekbar.NewConsumer("inventory", store, func(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error {
 		if m.Type == "first" {
 			return add(ctx, tx, "second")
 		}
@@ -90,8 +84,8 @@ func traceOver(t *testing.T, target target, onAdd bool) string {
 		stop()
 		return nil
 	}, yekbar.Config{Observer: telemetry, Scope: yekbar.ScopeGlobal, Retention: yekbar.KeepForever}))
-	w := must(worker.New(s.source, consumer, worker.Config{Observer: telemetry}))
-	relay := must(outbox.NewRelay(store, s.publisher, outbox.RelayConfig{Observer: telemetry}))
+	w := must.Get(worker.New(s.source, consumer, worker.Config{Observer: telemetry}))
+	relay := must.Get(outbox.NewRelay(store, s.publisher, outbox.RelayConfig{Observer: telemetry}))
 	if err := errors.Join(err, worker.RunAll(ctx, w, relay), s.publisher.Close(t.Context())); err != nil {
 		t.Fatal(err)
 	}
@@ -104,11 +98,11 @@ func TestOneTraceFromARequestToAnEffect(t *testing.T) {
 	t.Parallel()
 	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer stop()
-	pool := must(pgxstore.Open(ctx, migrated(t)))
+	pool := must.Get(pgxstore.Open(ctx, migrated(t)))
 	defer pool.Close()
 	store, spans := pgxstore.New(pool, pgxstore.Config{}), tracetest.NewSpanRecorder()
 	tracing := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))
-	telemetry := must(otelyekbar.New(otelyekbar.Config{TracerProvider: tracing}))
+	telemetry := must.Get(otelyekbar.New(otelyekbar.Config{TracerProvider: tracing}))
 	traced := func(name string, h http.Handler) *httptest.Server {
 		s := httptest.NewServer(otelhttp.NewHandler(h, name, otelhttp.WithTracerProvider(tracing), otelhttp.WithPropagators(propagation.TraceContext{}),
 			otelhttp.WithSpanNameFormatter(func(string, *http.Request) string { return name })))
@@ -120,8 +114,8 @@ func TestOneTraceFromARequestToAnEffect(t *testing.T) {
 	bank := traced("bank", http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		last = trace.SpanContextFromContext(r.Context()).SpanID()
 	}))
-	charge := must(effect.New("charge", store, func(ctx context.Context, _ *effect.Call) ([]byte, error) {
-		r := must(http.NewRequestWithContext(ctx, http.MethodPost, bank.URL, nil))
+	charge := must.Get(effect.New("charge", store, func(ctx context.Context, _ *effect.Call) ([]byte, error) {
+		r := must.Get(http.NewRequestWithContext(ctx, http.MethodPost, bank.URL, nil))
 		propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(r.Header))
 		answer, err := bank.Client().Do(r)
 		if err != nil {
@@ -132,7 +126,7 @@ func TestOneTraceFromARequestToAnEffect(t *testing.T) {
 		stop()
 		return nil
 	}, effect.Config{Consumer: yekbar.Config{Observer: telemetry}}))
-	orders := must(httpkey.New("shop", store, func(_ http.ResponseWriter, r *http.Request, tx pgx.Tx) error {
+	orders := must.Get(httpkey.New("shop", store, func(_ http.ResponseWriter, r *http.Request, tx pgx.Tx) error {
 		return charge.Plan(r.Context(), tx, &yekbar.Message{})
 	}, httpkey.Config{Caller: httpkey.Anyone, Observer: telemetry, Logger: slog.New(slog.DiscardHandler)}))
 	mux := http.NewServeMux()
@@ -144,14 +138,14 @@ func TestOneTraceFromARequestToAnEffect(t *testing.T) {
 	shop := traced("shop", mux)
 	// The body's wrapper of otelhttp doesn't hide that a byte is missing.
 	for path, want := range map[string]int{"/orders/1017": http.StatusOK, "/read": http.StatusInternalServerError} {
-		r := must(http.NewRequestWithContext(ctx, http.MethodPost, shop.URL+path, strings.NewReader("tea")))
+		r := must.Get(http.NewRequestWithContext(ctx, http.MethodPost, shop.URL+path, strings.NewReader("tea")))
 		r.Header.Set("Idempotency-Key", "k")
-		answer := must(shop.Client().Do(r))
+		answer := must.Get(shop.Client().Do(r))
 		if _ = answer.Body.Close(); answer.StatusCode != want {
 			t.Fatalf("%s answers %d, want %d", path, answer.StatusCode, want)
 		}
 	}
-	if err := must(charge.Worker(worker.Config{})).Run(ctx); err != nil {
+	if err := must.Get(charge.Worker(worker.Config{})).Run(ctx); err != nil {
 		t.Fatal(err)
 	}
 	shop.Close() // these wait for the ends of their spans

@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -142,7 +143,7 @@ func TestALateAckOfAMemberThatWasForgottenIsRefused(t *testing.T) {
 // delivery was lost by it.
 func ackOverOutages(t testing.TB, d broker.Delivery) (err error) {
 	t.Helper()
-	waitFor(t, "an answer to Ack", func() bool {
+	await.True(t, waitTimeout, "an answer to Ack", func() bool {
 		err = d.Ack(t.Context())
 		return errors.Is(err, broker.ErrLost) || !errors.Is(err, broker.ErrOutage)
 	})
@@ -162,7 +163,7 @@ func TestTheTwinThatCommitsInANewGenerationsName(t *testing.T) {
 	b := s.source(t)
 	brokersuite.Ack(t, brokersuite.Receive(t, b, 50)...)
 	network.thaw()
-	waitFor(t, "the faulty member's commit", func() bool {
+	await.True(t, waitTimeout, "the faulty member's commit", func() bool {
 		a.PollRecords(nil, 100) //nolint:staticcheck // nil: don't wait
 		return a.CommitRecords(t.Context(), late) == nil
 	})

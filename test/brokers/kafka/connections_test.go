@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -35,7 +36,7 @@ func TestLostAckAnswer(t *testing.T) {
 	network.dropAnswers()
 	answer := make(chan error, 1)
 	go func() { answer <- ds[0].Ack(t.Context()) }()
-	waitFor(t, "the group's offset", func() bool { return s.committedOffset(t, 0) == 1 })
+	await.True(t, waitTimeout, "the group's offset", func() bool { return s.committedOffset(t, 0) == 1 })
 	cutConnections(t, network)
 	if err := <-answer; err != nil {
 		if err := ackOverOutages(t, ds[0]); err != nil {
@@ -78,7 +79,7 @@ func TestTwentyCuts(t *testing.T) {
 	if err := ackOverOutages(t, brokersuite.Receive(t, source, 1)[0]); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "closed connections", func() bool { return network.openConnections() <= before })
+	await.True(t, waitTimeout, "closed connections", func() bool { return network.openConnections() <= before })
 	groups, err := s.admin(t).DescribeGroups(t.Context(), s.config.Group)
 	if err != nil {
 		t.Fatal(err)

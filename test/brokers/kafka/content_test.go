@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -316,7 +317,7 @@ func deleteRecordsBefore(t testing.TB, s *subscription, to int64) {
 
 func expectLoss(t testing.TB, s *subscription, want kafkabroker.Loss) {
 	t.Helper()
-	waitFor(t, "the reported loss", func() bool { return len(s.losses.list()) > 0 })
+	await.True(t, waitTimeout, "the reported loss", func() bool { return len(s.losses.list()) > 0 })
 	if all := s.losses.list(); !slices.Equal(all, []kafkabroker.Loss{want}) {
 		t.Errorf("the losses are %v, want %v", all, want)
 	}
@@ -354,7 +355,7 @@ func TestLatestStartsOnce(t *testing.T) {
 	if _, err := s.admin(t).CreatePartitions(t.Context(), 1, s.topic); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the new partition", func() bool {
+	await.True(t, waitTimeout, "the new partition", func() bool {
 		client.ForceMetadataRefresh() // otherwise the client keeps its list of partitions for five minutes
 		return client.ProduceSync(t.Context(), r).FirstErr() == nil
 	})

@@ -196,18 +196,6 @@ func expectNone(t testing.TB, s broker.Source, d time.Duration) {
 	}
 }
 
-// waitFor waits until done returns true.
-func waitFor(t testing.TB, what string, done func() bool) {
-	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(waitTimeout); !done(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatalf("%s: not within %v", what, waitTimeout)
-		}
-	}
-}
-
 // losses collects the losses that sources report.
 type losses struct {
 	mu  sync.Mutex

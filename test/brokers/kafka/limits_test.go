@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -26,7 +27,7 @@ func (s *subscription) setConfig(t testing.TB, name, value string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the new setting", func() bool {
+	await.True(t, waitTimeout, "the new setting", func() bool {
 		configs, err := s.admin(t).DescribeTopicConfigs(t.Context(), s.topic)
 		return err == nil && slices.ContainsFunc(configs[0].Configs, func(c kadm.Config) bool { return c.Key == name && c.MaybeValue() == value })
 	})
@@ -104,7 +105,7 @@ func TestPublishWithFewRights(t *testing.T) {
 	if answer, err := s.admin(t).CreateACLs(t.Context(), acls); err != nil || answer[0].Err != nil {
 		t.Fatal(err, answer)
 	}
-	waitFor(t, "the missing right", func() bool {
+	await.True(t, waitTimeout, "the missing right", func() bool {
 		_, err := s.admin(t).DescribeTopicConfigs(t.Context(), s.topic)
 		return err != nil
 	})

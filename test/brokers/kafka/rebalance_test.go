@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -110,21 +111,21 @@ func TestRebalanceWithWorkInFlight(t *testing.T) {
 			l := newEffects()
 			stopA := startHandlers(t, s.source(t), l, "a")
 			defer stopA()
-			waitFor(t, "effects of A", func() bool { return l.share("a") > 300 })
+			await.True(t, waitTimeout, "effects of A", func() bool { return l.share("a") > 300 })
 			stopB := startHandlers(t, s.source(t), l, "b")
 			defer stopB()
-			waitFor(t, "effects of B", func() bool { return l.share("b") > 300 })
+			await.True(t, waitTimeout, "effects of B", func() bool { return l.share("b") > 300 })
 			stopC := startHandlers(t, s.source(t), l, "c")
 			defer stopC()
-			waitFor(t, "effects of C", func() bool { return l.share("c") > 100 })
+			await.True(t, waitTimeout, "effects of C", func() bool { return l.share("c") > 100 })
 			stopA()
 			for _, name := range []string{"b", "c"} {
 				before := l.share(name)
-				waitFor(t, name+" works on", func() bool { return l.share(name) > before+100 })
+				await.True(t, waitTimeout, name+" works on", func() bool { return l.share(name) > before+100 })
 			}
 			close(over)
 			n := <-published
-			waitFor(t, "all effects", func() bool { return l.distinct() == n })
+			await.True(t, waitTimeout, "all effects", func() bool { return l.distinct() == n })
 			stopB()
 			stopC()
 			for id, times := range l.counts {
@@ -227,8 +228,8 @@ func TestFailover(t *testing.T) {
 		}
 	}
 	publishing.Wait()
-	waitFor(t, "all effects", func() bool { return l.distinct() == n })
-	waitFor(t, "all effects in the share group", func() bool { return shared.distinct() == n })
+	await.True(t, waitTimeout, "all effects", func() bool { return l.distinct() == n })
+	await.True(t, waitTimeout, "all effects in the share group", func() bool { return shared.distinct() == n })
 	stop()
 	stopShared()
 	for i := range n {
@@ -241,7 +242,7 @@ func TestFailover(t *testing.T) {
 func leaderOf(t testing.TB, s *subscription, partition int32) int32 {
 	t.Helper()
 	leader := int32(-1)
-	waitFor(t, "the partition's leader", func() bool {
+	await.True(t, waitTimeout, "the partition's leader", func() bool {
 		topics, err := s.admin(t).ListTopics(t.Context(), s.topic)
 		if err != nil {
 			t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -136,7 +137,7 @@ func (s *subscription) recreate(t testing.TB) {
 		t.Fatal(err, answer.Error())
 	}
 	topics := kafkabroker.TopicConfig{Brokers: s.config.Brokers, Topics: []string{s.topic}, Partitions: 1}
-	waitFor(t, "the topic's deletion", func() bool {
+	await.True(t, waitTimeout, "the topic's deletion", func() bool {
 		found, err := s.admin(t).ListTopics(t.Context(), s.topic)
 		return err == nil && !found.Has(s.topic)
 	})

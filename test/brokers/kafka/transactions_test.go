@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -41,7 +42,7 @@ func TestLatestWaitsForAnOpenTransaction(t *testing.T) {
 	commit := s.beginTransaction(t, "open")
 	source := s.source(t)
 	expectNone(t, source, time.Second)
-	waitFor(t, "the group's first offset", func() bool { return s.committedOffset(t, 0) >= 0 })
+	await.True(t, waitTimeout, "the group's first offset", func() bool { return s.committedOffset(t, 0) >= 0 })
 	commit()
 	if d := brokersuite.Receive(t, source, 1)[0]; brokersuite.ID(t, d) != "open" {
 		t.Errorf("received %s, want the message of the transaction", brokersuite.ID(t, d))
@@ -63,7 +64,7 @@ func TestEndOfTransactionIsNoMessage(t *testing.T) {
 	source := s.source(t)
 	brokersuite.Ack(t, brokersuite.Receive(t, source, 1)...)
 	expectNone(t, source, time.Second)
-	waitFor(t, "the offset after the transaction", func() bool { return s.committedOffset(t, 0) == 2 })
+	await.True(t, waitTimeout, "the offset after the transaction", func() bool { return s.committedOffset(t, 0) == 2 })
 	deleteRecordsBefore(t, s, 2)
 	s.beginTransaction(t, "m-1")()
 	d := brokersuite.Receive(t, source, 1)[0]

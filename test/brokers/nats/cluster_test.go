@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -26,14 +27,8 @@ const clusterTimeout = time.Minute
 // eventually waits until ok returns no error.
 func eventually(t *testing.T, what string, ok func() error) {
 	t.Helper()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	err := ok()
-	for end := time.Now().Add(clusterTimeout); err != nil; err = ok() {
-		if time.Now().After(end) {
-			t.Fatalf("%s: not within %v: %v", what, clusterTimeout, err)
-		}
-		<-tick.C
+	if err := await.Poll(context.Background(), clusterTimeout, func(context.Context) error { return ok() }); err != nil {
+		t.Fatalf("%s: %v", what, err)
 	}
 }
 

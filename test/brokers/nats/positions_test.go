@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
@@ -44,19 +45,12 @@ func (s *subscription) consumeAll(t testing.TB, p worker.Processor, c worker.Con
 	t.Helper()
 	source := s.source(t)
 	_, stop := startWorker(t, source, p, c)
-	deadline := time.Now().Add(30 * time.Second)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		held, waiting := unacknowledged(t, s)
-		if held == 0 && waiting == 0 {
-			break
+	await.Success(t, func() error {
+		if held, waiting := unacknowledged(t, s); held > 0 || waiting > 0 {
+			return fmt.Errorf("%d are unacknowledged and %d wait", held, waiting)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%d are unacknowledged and %d wait", held, waiting)
-		}
-		<-tick.C
-	}
+		return nil
+	})
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,9 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -141,15 +143,10 @@ func TestGiveBackBuffer(t *testing.T) {
 // waitUntil waits for a state of the consumer.
 func (s *subscription) waitUntil(t *testing.T, what string, holds func(*jetstream.ConsumerInfo) bool) {
 	t.Helper()
-	for range 2000 {
-		wait.For(t.Context(), 10*time.Millisecond)
+	await.True(t, waitTimeout, what, func() bool {
+		wait.For(t.Context(), 10*time.Millisecond) // a request that was just sent is not in the state yet
 		c, err := s.js.Consumer(t.Context(), s.config.Stream, s.config.Durable)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if holds(c.CachedInfo()) {
-			return
-		}
-	}
-	t.Fatalf("this did not happen: %s", what)
+		must.Succeed(t, err)
+		return holds(c.CachedInfo())
+	})
 }

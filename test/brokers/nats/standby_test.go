@@ -14,6 +14,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -104,16 +105,6 @@ func TestFailoverUnderARunningWorker(t *testing.T) {
 	if _, err := pool.Exec(t.Context(), "CREATE TABLE taken (id text NOT NULL)"); err != nil {
 		t.Fatal(err)
 	}
-	until := func(what string, done func() bool) {
-		t.Helper()
-		tick := time.NewTicker(20 * time.Millisecond)
-		defer tick.Stop()
-		for deadline := time.Now().Add(30 * time.Second); !done(); <-tick.C {
-			if time.Now().After(deadline) {
-				t.Fatalf("waited too long for %s", what)
-			}
-		}
-	}
 	have := func(n int) func() bool {
 		return func() bool { rows, _ := countTaken(t, pool); return rows == n }
 	}
@@ -125,14 +116,14 @@ func TestFailoverUnderARunningWorker(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- w.Run(t.Context()) }()
 	s.publish(t, before)
-	until("the first messages' position", func() bool {
+	await.True(t, 30*time.Second, "the first messages' position", func() bool {
 		at, err := store.Positions(t.Context(), "inventory")
 		return err == nil && at[s.config.Stream] == fmt.Sprint(before+1)
 	})
 	standby.CatchUp(t)
 	standby.Cut(t)
 	s.publish(t, before+lost)
-	until("the messages that will be lost", have(before+lost))
+	await.True(t, 30*time.Second, "the messages that will be lost", have(before+lost))
 	if err := primary.Kill(); err != nil {
 		t.Fatal(err)
 	}

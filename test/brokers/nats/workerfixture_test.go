@@ -6,6 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/test/harness/subprocess"
@@ -70,12 +71,8 @@ func (p *workerFixture) consumer(h brokersuite.Handler) worker.Processor {
 // waitFor waits until done returns true.
 func (p *workerFixture) waitFor(what string, done func() bool) {
 	p.t.Helper()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(waitTimeout); !done(); <-tick.C {
-		if time.Now().After(deadline) {
-			p.t.Fatalf("after %v, still waiting for: %s; effects are %v, held %d", waitTimeout, what, p.effects(), len(p.held()))
-		}
+	if !await.Within(waitTimeout, done) {
+		p.t.Fatalf("after %v, still waiting for: %s; effects are %v, held %d", waitTimeout, what, p.effects(), len(p.held()))
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
 	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -68,18 +69,6 @@ func (n *numbering) addEach(t testing.TB, keys int) {
 	n.add(t, all...)
 }
 
-// within waits until done returns true. what describes that.
-func within(t testing.TB, longest time.Duration, what string, done func() bool) {
-	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(longest); !done(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatalf("%s: not within %v", what, longest)
-		}
-	}
-}
-
 // TestBrokerIsKilled kills a broker while a relay is publishing, and starts it again.
 // That must count no attempts. Everything must arrive, in order. Messages for another
 // destination must not wait.
@@ -102,7 +91,7 @@ func TestBrokerIsKilled(t *testing.T) {
 			for range 5 {
 				n.addEach(t, 10)
 			}
-			within(t, time.Minute, "the first are sent", func() bool {
+			await.True(t, time.Minute, "the first are sent", func() bool {
 				s, err := db.backend.OutboxQueue().Stats(t.Context())
 				return err == nil && s.Waiting < 50
 			})
@@ -118,13 +107,13 @@ func TestBrokerIsKilled(t *testing.T) {
 			if err := <-ended; err != nil {
 				t.Fatal(err)
 			}
-			within(t, time.Minute, "the relay logs the outage", func() bool { return len(log.having("a destination is unavailable")) > 0 })
+			await.True(t, time.Minute, "the relay logs the outage", func() bool { return len(log.having("a destination is unavailable")) > 0 })
 			n.addEach(t, 10)
 			before := other.total()
 			if err := db.add(t.Context(), true, &yekbar.Message{Topic: "elsewhere"}, &yekbar.Message{Topic: "elsewhere", OrderingKey: "key-1"}); err != nil {
 				t.Fatal(err)
 			}
-			within(t, time.Minute, "the other destination", func() bool { return other.total() == before+2 })
+			await.True(t, time.Minute, "the other destination", func() bool { return other.total() == before+2 })
 			if err := server.Restart(); err != nil {
 				t.Fatal(err)
 			}
@@ -164,7 +153,7 @@ func TestTooLargeForTheBroker(t *testing.T) {
 				}
 				run(t, db, s.publisherTo(t, to), outbox.RelayConfig{PollMax: 50 * time.Millisecond, HoldDead: hold})
 				to.arrivals.check(t, want)
-				within(t, time.Minute, "one dead row", func() bool { // the relay records it after the others have arrived
+				await.True(t, time.Minute, "one dead row", func() bool { // the relay records it after the others have arrived
 					stats, err := db.backend.OutboxQueue().Stats(t.Context())
 					return err == nil && stats.Dead == 1
 				})
@@ -214,7 +203,7 @@ func TestUnroutableArrivesAfterTheBind(t *testing.T) {
 	})
 	early.check(t, m.count)
 	attempts := 0
-	within(t, time.Minute, "three attempts", func() bool {
+	await.True(t, time.Minute, "three attempts", func() bool {
 		for row, err := range db.backend.OutboxQueue().(outbox.OperatorQueue).Rows(t.Context(), outbox.Filter{Topic: "late", OrderingKey: "b"}) {
 			if err != nil {
 				t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 )
 
 // TestNudgeTellsOtherProcesses calls Nudge after transactions that the store did not
@@ -33,13 +34,13 @@ func TestNudgeTellsOtherProcesses(t *testing.T) {
 		err := pool.QueryRow(t.Context(), "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND query LIKE 'LISTEN%'").Scan(&n)
 		return err == nil && n == 1
 	}
-	within(t, time.Minute, "the relay listens", listens)
+	await.True(t, time.Minute, "the relay listens", listens)
 	for n := range 3 {
 		err := pgx.BeginFunc(t.Context(), pool, func(tx pgx.Tx) error { return box.Add(t.Context(), tx, &yekbar.Message{Topic: "orders"}) })
 		if err != nil {
 			t.Fatal(err)
 		}
 		box.Nudge()
-		within(t, time.Minute, "the relay publishes the message", func() bool { return p.total() == n+1 })
+		await.True(t, time.Minute, "the relay publishes the message", func() bool { return p.total() == n+1 })
 	}
 }

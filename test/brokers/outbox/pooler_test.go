@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -64,7 +65,7 @@ func TestRelaysThroughPgBouncer(t *testing.T) {
 	for range 10 {
 		n.addEach(t, 30)
 	}
-	within(t, time.Minute, fmt.Sprintf("each relay has its share, of %v", lanes), share)
+	await.True(t, time.Minute, fmt.Sprintf("each relay has its share, of %v", lanes), share)
 	for range 10 {
 		n.addEach(t, 30)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -114,7 +115,7 @@ func testReplies(t *testing.T, db *database, handled *atomic.Int64, p worker.Pro
 			t.Fatal(err)
 		}
 	}
-	within(t, time.Minute, "a reply to each request", func() bool {
+	await.True(t, time.Minute, "a reply to each request", func() bool {
 		all, err := replies.arrivals.list()
 		if err != nil {
 			t.Fatal(err)

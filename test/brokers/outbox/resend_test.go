@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 )
 
 // TestResentOnPurpose publishes messages with Message.Resend to brokers that drop
@@ -27,7 +28,7 @@ func TestResentOnPurpose(t *testing.T) {
 				to.arrivals.begin()
 			}
 			var ids string
-			within(t, time.Minute, "the last message", func() bool {
+			await.True(t, time.Minute, "the last message", func() bool {
 				all, err := to.arrivals.list()
 				if err != nil {
 					t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -106,7 +107,7 @@ func TestSQLKeepsItsLockInAutocommit(t *testing.T) {
 			defer cancel()
 			w.ok(drivers.Blocked(d.Dialect, w.db)(limit, 1))
 			if d.Dialect == sqlstore.MariaDB { // there, Blocked also counts a statement that is only slow
-				servers.Until(t, func() error {
+				await.Success(t, func() error {
 					return w.db.QueryRow("SELECT 1 FROM information_schema.PROCESSLIST WHERE DB = DATABASE() AND INFO = ?", stop).Scan(new(int))
 				})
 			}

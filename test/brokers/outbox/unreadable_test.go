@@ -6,6 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 )
 
 // TestUnreadableRowHoldsUpNoOther changes a row in the table so that its message
@@ -36,7 +37,7 @@ func TestUnreadableRowHoldsUpNoOther(t *testing.T) {
 			p := &sink{counts: map[string]int{}}
 			run(t, db, p, outbox.RelayConfig{})
 			q := db.backend.OutboxQueue()
-			within(t, time.Minute, "one sent, one dead", func() bool {
+			await.True(t, time.Minute, "one sent, one dead", func() bool {
 				s, err := q.Stats(t.Context())
 				return err == nil && s.Dead == 1 && s.Waiting == 0 && p.total() == 1
 			})

@@ -9,11 +9,11 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -250,14 +250,5 @@ func backends(t *testing.T, url, state string) (n int) {
 
 func untilNoBackend(t *testing.T, url, state string) {
 	t.Helper()
-	ctx := within(t, bound)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for backends(t, url, state) > 0 {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("the server still has a session in the state %s", state)
-		}
-	}
+	await.True(t, bound, "no session is in the state "+state, func() bool { return backends(t, url, state) == 0 })
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -41,7 +42,7 @@ func TestOriginAndAge(t *testing.T) {
 				return err
 			}
 			if c.rejected {
-				servers.Until(t, func() error {
+				await.Success(t, func() error {
 					d, _, err := ch.Get(detour, false)
 					return errors.Join(err, d.Reject(false)) // fails if there was no message
 				})

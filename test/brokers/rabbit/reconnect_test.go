@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -20,15 +21,9 @@ import (
 // eventually calls try until it succeeds, up to waitLimit.
 func eventually(t testing.TB, try func() error) {
 	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	var err error
-	for end := time.Now().Add(waitLimit); time.Now().Before(end); <-tick.C {
-		if err = try(); err == nil {
-			return
-		}
+	if err := await.Poll(context.Background(), waitLimit, func(context.Context) error { return try() }); err != nil {
+		t.Error(err)
 	}
-	t.Error(err)
 }
 
 // awaitConsumers waits until the server counts so many consumers of the queue.

@@ -8,9 +8,11 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -40,7 +42,7 @@ func TestChangingTheIDsInARollingDeploy(t *testing.T) {
 			confirm()
 			s.TakesOver = "the IDs change"
 			next := s.start(release, "")
-			servers.Until(t, func() error {
+			await.Success(t, func() error {
 				s.order(servers.UniqueName("tea"), 2)
 				s.settle(old, next)
 				if !slices.Contains(next.Lines(), "processed") {
@@ -49,11 +51,11 @@ func TestChangingTheIDsInARollingDeploy(t *testing.T) {
 				return nil
 			})
 			s.copiesAndAConflict(old, next)
-			must(0, old.Kill())
+			must.Get(0, old.Kill())
 			s.send("early", "early")
 			s.order("late", 1)
 			s.wantEachOnce(next)
-			must(0, next.Terminate())
+			must.Get(0, next.Terminate())
 
 			s.TakesOver = ""
 			s.endure()
@@ -74,10 +76,10 @@ func TestTheOldKeyDecides(t *testing.T) {
 		store, _ := d.Store(t, sqlstore.Config{})
 		checkOldKey(t, store)
 	})
-	pool := must(pgxstore.Open(t.Context(), servers.PostgreSQL(t)))
+	pool := must.Get(pgxstore.Open(t.Context(), servers.PostgreSQL(t)))
 	defer pool.Close()
 	store := pgxstore.New(pool, pgxstore.Config{})
-	must(0, store.Migrate(t.Context()))
+	must.Get(0, store.Migrate(t.Context()))
 	checkOldKey(t, store)
 }
 
@@ -86,10 +88,10 @@ func TestTheOldKeyDecides(t *testing.T) {
 func checkOldKey[Tx any](t *testing.T, store yekbar.Store[Tx]) {
 	ctx, calls := t.Context(), map[string]int{}
 	count := func(_ context.Context, _ Tx, m *yekbar.Message) error { calls[m.ID]++; return nil }
-	old := must(yekbar.NewConsumer(name, store, count, yekbar.Config{Scope: yekbar.ScopeTopic}))
+	old := must.Get(yekbar.NewConsumer(name, store, count, yekbar.Config{Scope: yekbar.ScopeTopic}))
 	releases := []*yekbar.Consumer[Tx]{
-		must(yekbar.NewConsumer(name, store, withOldKey(old, count), yekbar.Config{Scope: yekbar.ScopeTopic})),
-		must(yekbar.NewConsumer(name, store, withOldKey(old, count), yekbar.Config{Scope: yekbar.ScopeOrigin})),
+		must.Get(yekbar.NewConsumer(name, store, withOldKey(old, count), yekbar.Config{Scope: yekbar.ScopeTopic})),
+		must.Get(yekbar.NewConsumer(name, store, withOldKey(old, count), yekbar.Config{Scope: yekbar.ScopeOrigin})),
 	}
 	newMessage := func() *yekbar.Message {
 		return &yekbar.Message{ID: servers.UniqueName("m"), Topic: "orders", Header: yekbar.Header{{Name: yekbar.OriginHeader, Value: []byte("eu")}}}
@@ -99,18 +101,18 @@ func checkOldKey[Tx any](t *testing.T, store yekbar.Store[Tx]) {
 		first, second, runner := releases[way&1], releases[way>>1&1], releases[way>>2]
 		direct, parked, twice := newMessage(), newMessage(), newMessage()
 		park := func(by *yekbar.Consumer[Tx], m *yekbar.Message) {
-			claim := must(by.Identify(m))
-			must(holding.Hold(ctx, &yekbar.HeldMessage{Consumer: name, MessageID: claim.MessageID, Fingerprint: claim.Fingerprint, Message: *m, State: yekbar.StateParked, Reason: yekbar.ReasonNearLimit}))
+			claim := must.Get(by.Identify(m))
+			must.Get(holding.Hold(ctx, &yekbar.HeldMessage{Consumer: name, MessageID: claim.MessageID, Fingerprint: claim.Fingerprint, Message: *m, State: yekbar.StateParked, Reason: yekbar.ReasonNearLimit}))
 		}
 		park(first, parked)
 		park(first, twice)
 		park(second, twice)
-		must(first.Process(ctx, direct))
+		must.Get(first.Process(ctx, direct))
 		for _, r := range second.ProcessBatch(ctx, []*yekbar.Message{direct, parked}) {
-			must(0, r.Err)
+			must.Get(0, r.Err)
 		}
-		for _, h := range must(holding.TakeDue(ctx, name, 3, servers.LongLease)) {
-			must(runner.ProcessHeld(ctx, h))
+		for _, h := range must.Get(holding.TakeDue(ctx, name, 3, servers.LongLease)) {
+			must.Get(runner.ProcessHeld(ctx, h))
 		}
 		if calls[direct.ID] != 1 || calls[parked.ID] != 1 || calls[twice.ID] != 1 {
 			t.Errorf("%T, way %03b: a message was applied %d times, a parked one %d, and one with two parked copies %d", store, way, calls[direct.ID], calls[parked.ID], calls[twice.ID])

@@ -21,6 +21,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -38,13 +39,6 @@ const (
 	name  = "inventory" // of the consumer, the durable and the group
 	lease = time.Second
 )
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 // A setup tells a process what to run.
 type setup struct {
@@ -64,11 +58,11 @@ type process struct {
 func runRecipe(ctx context.Context, s setup, _ <-chan string) error {
 	p := &process{setup: s, ctx: ctx}
 	driver, _ := drivers.Find(s.Driver)
-	db := must(sqlstore.Open(driver.SQL, s.DSN))
+	db := must.Get(sqlstore.Open(driver.SQL, s.DSN))
 	store := sqlstore.New(db, driver.Dialect, sqlstore.Config{})
 	consumer := func(h yekbar.Handler[*sql.Tx], c yekbar.Config) *yekbar.Consumer[*sql.Tx] {
 		c.Observer = p
-		return must(yekbar.NewConsumer(name, store, h, c))
+		return must.Get(yekbar.NewConsumer(name, store, h, c))
 	}
 	plain := consumer(p.take, yekbar.Config{})
 	switch s.Recipe {
@@ -129,34 +123,34 @@ func (p *process) Observe(ctx context.Context, op yekbar.Operation) (context.Con
 }
 
 func (p *process) work(consumer worker.Processor) error {
-	source := must(natsbroker.OpenSource(p.ctx, p.Broker+"/"+p.Topic+"/"+name))
-	return must(worker.New(source, consumer, worker.Config{TakesOver: p.TakesOver})).Run(p.ctx)
+	source := must.Get(natsbroker.OpenSource(p.ctx, p.Broker+"/"+p.Topic+"/"+name))
+	return must.Get(worker.New(source, consumer, worker.Config{TakesOver: p.TakesOver})).Run(p.ctx)
 }
 
 func (p *process) route(consumer *yekbar.Consumer[*sql.Tx]) error {
 	var in message.Subscriber
 	if config := natsSubscriber(p.Broker, p.Topic, name); p.onRedis() {
-		in = must(redisstream.NewSubscriber(redisSubscriber(p.redis(), name, lease), nil))
+		in = must.Get(redisstream.NewSubscriber(redisSubscriber(p.redis(), name, lease), nil))
 	} else {
 		if strings.HasSuffix(p.Recipe, "without ManualAck") {
 			config.JetStream.SubscribeOptions = []nats.SubOpt{nats.Bind(p.Topic, name)}
 		}
-		in = must(wmnats.NewSubscriber(config, nil))
+		in = must.Get(wmnats.NewSubscriber(config, nil))
 	}
-	router := must(message.NewRouter(message.RouterConfig{}, nil))
-	must(0, addConsumer(router, p.Topic, in, p.publisher(), consumer))
+	router := must.Get(message.NewRouter(message.RouterConfig{}, nil))
+	must.Get(0, addConsumer(router, p.Topic, in, p.publisher(), consumer))
 	return router.Run(p.ctx)
 }
 
 func (s setup) onRedis() bool { return strings.Contains(s.Recipe, "Redis") }
 
-func (s setup) redis() *redis.Client { return redis.NewClient(must(redis.ParseURL(s.Broker))) }
+func (s setup) redis() *redis.Client { return redis.NewClient(must.Get(redis.ParseURL(s.Broker))) }
 
 func (s setup) publisher() message.Publisher {
 	if s.onRedis() {
-		return must(redisstream.NewPublisher(redisstream.PublisherConfig{Client: s.redis()}, nil))
+		return must.Get(redisstream.NewPublisher(redisstream.PublisherConfig{Client: s.redis()}, nil))
 	}
-	return must(wmnats.NewPublisher(wmnats.PublisherConfig{URL: s.Broker}, nil))
+	return must.Get(wmnats.NewPublisher(wmnats.PublisherConfig{URL: s.Broker}, nil))
 }
 
 type processor interface {
@@ -166,8 +160,8 @@ type processor interface {
 // loop is the code of docs/consume.md#without-a-worker. If a call of the broker fails, the
 // message comes again.
 func (p *process) loop(ctx context.Context, consumer processor) error {
-	js := must(must(nats.Connect(p.Broker)).JetStream())
-	subscription := must(js.PullSubscribe("", name, nats.Bind(p.Topic, name)))
+	js := must.Get(must.Get(nats.Connect(p.Broker)).JetStream())
+	subscription := must.Get(js.PullSubscribe("", name, nats.Bind(p.Topic, name)))
 	for ctx.Err() == nil {
 		fetched, _ := subscription.Fetch(1, nats.MaxWait(lease))
 		if len(fetched) == 0 {
@@ -178,7 +172,7 @@ func (p *process) loop(ctx context.Context, consumer processor) error {
 		acknowledge := func() { _ = msg.Ack() }
 		retryLater := func() { _ = msg.NakWithDelay(lease) }
 		deadLetter := func() {
-			must(js.Publish(p.Topic+"_dead", body))
+			must.Get(js.Publish(p.Topic+"_dead", body))
 			acknowledge()
 		}
 		_, err := consumer.Process(ctx, &yekbar.Message{ID: id, Payload: body})
@@ -213,9 +207,9 @@ type shipment struct{}
 func (shipment) Kind() string { return "shipment" }
 
 func (p *process) riverConsumer() processor {
-	pool := must(pgxstore.Open(p.ctx, p.DSN))
-	jobs := must(river.NewClient(riverpgxv5.New(pool), &river.Config{}))
-	return must(yekbar.NewConsumer(name, pgxstore.New(pool, pgxstore.Config{}), func(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error {
+	pool := must.Get(pgxstore.Open(p.ctx, p.DSN))
+	jobs := must.Get(river.NewClient(riverpgxv5.New(pool), &river.Config{}))
+	return must.Get(yekbar.NewConsumer(name, pgxstore.New(pool, pgxstore.Config{}), func(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error {
 		_, err := tx.Exec(ctx, takeOne(m))
 		_, jobErr := jobs.InsertTx(ctx, tx, shipment{}, nil)
 		return errors.Join(err, jobErr, p.beforeCommit(m))

@@ -9,6 +9,7 @@ import (
 	"github.com/riverqueue/river/riverdriver/riverpgxv5"
 	"github.com/riverqueue/river/rivermigrate"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -42,9 +43,9 @@ func TestRiverGetsOneJobForEachMessage(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
 	s := newSite(t, drivers.Named(t, "pgx"), "River")
-	pool := must(pgxstore.Open(t.Context(), s.DSN))
+	pool := must.Get(pgxstore.Open(t.Context(), s.DSN))
 	defer pool.Close()
-	must(must(rivermigrate.New(riverpgxv5.New(pool), nil)).Migrate(t.Context(), rivermigrate.DirectionUp, nil))
+	must.Get(must.Get(rivermigrate.New(riverpgxv5.New(pool), nil)).Migrate(t.Context(), rivermigrate.DirectionUp, nil))
 	s.endure()
 	if got, want := s.count("river_job"), s.count("stock"); got != want {
 		t.Errorf("River has %d jobs, want %d", got, want)
@@ -68,7 +69,7 @@ func TestWatermillLosesAMessageWithoutManualAck(t *testing.T) {
 // The package test/repo compares the other code with the manual. This loop also has a copy in
 // an example, with which that test is content.
 func TestTheLoopIsTheManuals(t *testing.T) {
-	text := func(file string) string { return strings.ReplaceAll(string(must(os.ReadFile(file))), "\t", "") }
+	text := func(file string) string { return strings.ReplaceAll(string(must.Get(os.ReadFile(file))), "\t", "") }
 	_, section, _ := strings.Cut(text("../../../docs/consume.md"), "## Without a worker")
 	_, code, _ := strings.Cut(section, "```go\n")
 	if code, _, _ = strings.Cut(code, "```"); code == "" || !strings.Contains(text("process_test.go"), code) {

@@ -12,7 +12,9 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/test/harness/subprocess"
@@ -34,9 +36,9 @@ func newSite(t *testing.T, driver drivers.Driver, recipe string) *site {
 	s := &site{T: t, setup: setup{Recipe: recipe, Driver: driver.Name, DSN: driver.DSN(t), Topic: servers.UniqueName("orders")}}
 	s.db = driver.Open(t, s.DSN, true)
 	s.store = sqlstore.New(s.db, driver.Dialect, sqlstore.Config{})
-	must(0, s.store.Migrate(t.Context()))
-	must(s.db.Exec(`CREATE TABLE stock (sku VARCHAR(40) PRIMARY KEY, units INT)`))
-	must(s.db.Exec(`CREATE TABLE inbox (message_id VARCHAR(40) PRIMARY KEY)`))
+	must.Get(0, s.store.Migrate(t.Context()))
+	must.Get(s.db.Exec(`CREATE TABLE stock (sku VARCHAR(40) PRIMARY KEY, units INT)`))
+	must.Get(s.db.Exec(`CREATE TABLE inbox (message_id VARCHAR(40) PRIMARY KEY)`))
 	if s.onRedis() {
 		s.useRedis()
 	} else {
@@ -52,41 +54,41 @@ func (s *site) useRedis() {
 	client := s.redis()
 	s.Cleanup(func() { _ = client.Close() })
 	s.unsettled = func() int {
-		group := must(client.XInfoGroups(s.Context(), s.Topic).Result())[0]
-		return int(group.Pending) + len(must(client.XRange(s.Context(), s.Topic, "("+group.LastDeliveredID, "+").Result()))
+		group := must.Get(client.XInfoGroups(s.Context(), s.Topic).Result())[0]
+		return int(group.Pending) + len(must.Get(client.XRange(s.Context(), s.Topic, "("+group.LastDeliveredID, "+").Result()))
 	}
-	s.deadTopic = func() int { return int(must(client.XLen(s.Context(), s.Topic+"_dead").Result())) }
+	s.deadTopic = func() int { return int(must.Get(client.XLen(s.Context(), s.Topic+"_dead").Result())) }
 }
 
 func (s *site) useNATS() {
 	s.Broker = servers.NATS(s)
-	conn := must(nats.Connect(s.Broker))
+	conn := must.Get(nats.Connect(s.Broker))
 	s.Cleanup(conn.Close)
-	js := must(conn.JetStream(nats.MaxWait(time.Minute)))
+	js := must.Get(conn.JetStream(nats.MaxWait(time.Minute)))
 	for _, stream := range []string{s.Topic, s.Topic + "_dead"} {
-		must(js.AddStream(&nats.StreamConfig{Name: stream}))
+		must.Get(js.AddStream(&nats.StreamConfig{Name: stream}))
 		s.Cleanup(func() { _ = js.DeleteStream(stream) })
 	}
 	if strings.HasPrefix(s.Recipe, "Watermill") {
-		must(0, createDurable(js, s.Topic, name, lease))
+		must.Get(0, createDurable(js, s.Topic, name, lease))
 	} else {
-		must(js.AddConsumer(s.Topic, &nats.ConsumerConfig{Durable: name, AckPolicy: nats.AckExplicitPolicy, AckWait: lease}))
+		must.Get(js.AddConsumer(s.Topic, &nats.ConsumerConfig{Durable: name, AckPolicy: nats.AckExplicitPolicy, AckWait: lease}))
 	}
 	s.unsettled = func() int {
-		return int(must(js.StreamInfo(s.Topic)).State.LastSeq - must(js.ConsumerInfo(s.Topic, name)).AckFloor.Stream)
+		return int(must.Get(js.StreamInfo(s.Topic)).State.LastSeq - must.Get(js.ConsumerInfo(s.Topic, name)).AckFloor.Stream)
 	}
-	s.deadTopic = func() int { return int(must(js.StreamInfo(s.Topic + "_dead")).State.Msgs) }
+	s.deadTopic = func() int { return int(must.Get(js.StreamInfo(s.Topic + "_dead")).State.Msgs) }
 }
 
 func (s *site) send(id, sku string) {
 	m := message.NewMessage(id, []byte(sku))
 	m.Metadata = message.Metadata{"ce-id": id, "event-id": "event-" + id}
-	must(0, s.out.Publish(s.Topic, m))
+	must.Get(0, s.out.Publish(s.Topic, m))
 }
 
 // order adds an article with one unit, and sends copies of a message that takes it.
 func (s *site) order(sku string, copies int) {
-	must(s.db.Exec(`INSERT INTO stock VALUES ('` + sku + `', 1)`))
+	must.Get(s.db.Exec(`INSERT INTO stock VALUES ('` + sku + `', 1)`))
 	for range copies {
 		s.send(sku, sku)
 	}
@@ -115,13 +117,13 @@ func (s *site) interrupt(sku, when string, signal syscall.Signal) {
 }
 
 func (s *site) count(rows string) (n int) {
-	must(0, s.db.QueryRow("SELECT count(*) FROM "+rows).Scan(&n))
+	must.Get(0, s.db.QueryRow("SELECT count(*) FROM "+rows).Scan(&n))
 	return n
 }
 
 func (s *site) held(state yekbar.State) (n int) {
 	for h, err := range s.store.Held(s.Context(), yekbar.HeldFilter{}) {
-		if must(h, err).State == state {
+		if must.Get(h, err).State == state {
 			n++
 		}
 	}
@@ -131,7 +133,7 @@ func (s *site) held(state yekbar.State) (n int) {
 // settle waits until the processes have dealt with all messages.
 func (s *site) settle(running ...*subprocess.Process) {
 	s.Helper()
-	servers.Until(s, func() error {
+	await.Success(s, func() error {
 		for _, p := range running {
 			select {
 			case <-p.Ended():
@@ -164,8 +166,8 @@ func (s *site) endure() {
 	first, second := s.start(s.Recipe, ""), s.start(s.Recipe, "")
 	s.wantEachOnce(first, second)
 	s.copiesAndAConflict(first, second)
-	must(0, first.Kill())
-	must(0, second.Kill())
+	must.Get(0, first.Kill())
+	must.Get(0, second.Kill())
 }
 
 func (s *site) copiesAndAConflict(running ...*subprocess.Process) {

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -92,13 +93,13 @@ func TestRedisTLS(t *testing.T) {
 	if err := admin.Do(t.Context(), "CLIENT", "KILL", "USER", "shop").Err(); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the refusal of the old password", func() bool {
+	await.True(t, waitTimeout, "the refusal of the old password", func() bool {
 		err := send("m-2")
 		return err != nil && !strings.Contains(err.Error(), "sesame") && errors.Is(err, broker.ErrOutage)
 	})
 	write("second\n")
-	waitFor(t, "a message that is published with the new password", func() bool { return send("m-2") == nil })
-	waitFor(t, "its delivery", func() bool {
+	await.True(t, waitTimeout, "a message that is published with the new password", func() bool { return send("m-2") == nil })
+	await.True(t, waitTimeout, "its delivery", func() bool {
 		ds, err := source.Receive(t.Context(), 1)
 		if err != nil && !errors.Is(err, broker.ErrOutage) {
 			t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -59,7 +60,7 @@ func TestRedisPlannedFailover(t *testing.T) {
 	master := &masterAddress{}
 	master.set(first.URL())
 	s := newSubscriptionWith(t, master.client(t), time.Minute)
-	waitFor(t, "the group on the replica", func() bool {
+	await.True(t, waitTimeout, "the group on the replica", func() bool {
 		groups, err := next.XInfoGroups(t.Context(), s.config.Stream).Result()
 		return err == nil && len(groups) == 1
 	})
@@ -74,13 +75,13 @@ func TestRedisPlannedFailover(t *testing.T) {
 		came <- result{ds, err}
 	}
 	go receive()
-	waitFor(t, "the source's blocking read", func() bool {
+	await.True(t, waitTimeout, "the source's blocking read", func() bool {
 		return strings.Contains(old.Info(t.Context(), "clients").Val(), "blocked_clients:1")
 	})
 	if err := old.Do(t.Context(), "FAILOVER").Err(); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the new master", func() bool {
+	await.True(t, waitTimeout, "the new master", func() bool {
 		return strings.Contains(next.Info(t.Context(), "replication").Val(), "role:master")
 	})
 	// The source still connects to the old master.

@@ -113,18 +113,6 @@ func (s *subscription) publish(t testing.TB, n int) {
 	}
 }
 
-// waitFor waits until ok returns true.
-func waitFor(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(waitTimeout); !ok(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", waitTimeout, what)
-		}
-	}
-}
-
 // recreate deletes the stream, and creates it again in a later millisecond of the server's
 // clock. Within the same one, new entries would get the IDs of deleted ones, and nothing in
 // Redis tells the two streams apart.

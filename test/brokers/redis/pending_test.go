@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -106,7 +107,7 @@ func TestRedisDeadConsumer(t *testing.T) {
 		t.Fatalf("a consumer with a pending entry was removed")
 	}
 	brokersuite.Ack(t, brokersuite.Receive(t, source, 1)...)
-	waitFor(t, "the removal of the dead consumer", func() bool {
+	await.True(t, waitTimeout, "the removal of the dead consumer", func() bool {
 		expectNone(t, source, 100*time.Millisecond)
 		_, there := s.pendingByConsumer(t)[dead]
 		return !there

@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
 	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -92,7 +93,7 @@ func (d *deployment) killMaster(t *testing.T) {
 		t.Fatal(err)
 	}
 	replica := connect(t, d.replica.URL())
-	waitFor(t, "the new master", func() bool {
+	await.True(t, waitTimeout, "the new master", func() bool {
 		if cluster, ok := d.client.(*redis.ClusterClient); ok {
 			cluster.ReloadState(t.Context())
 		}
@@ -106,7 +107,7 @@ func (d *deployment) waitForReplica(t *testing.T) {
 	t.Helper()
 	master := connect(t, d.master.URL()).Conn()
 	defer func() { _ = master.Close() }()
-	waitFor(t, "the replica", func() bool { // WAIT covers the writes up to this connection's last one
+	await.True(t, waitTimeout, "the replica", func() bool { // WAIT covers the writes up to this connection's last one
 		return master.Publish(t.Context(), "yekbar", "").Err() == nil && master.Wait(t.Context(), 1, time.Second).Val() == 1
 	})
 }
@@ -170,7 +171,7 @@ func (d *deployment) startWorkers(t *testing.T, e *effects) (stop func()) {
 // messages must be applied, each once.
 func (d *deployment) expectOnce(t *testing.T, e *effects, ms []*yekbar.Message) {
 	t.Helper()
-	waitFor(t, "all acknowledgements", func() bool {
+	await.True(t, waitTimeout, "all acknowledgements", func() bool {
 		n, err := d.left(t.Context())
 		return n == 0 && err == nil
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -158,7 +159,7 @@ func TestRedisNoLossAfterRestart(t *testing.T) {
 	source := s.source(t)
 	brokersuite.Ack(t, brokersuite.Receive(t, source, 2)...)
 	do(t, s.client, "BGREWRITEAOF")
-	waitFor(t, "the new log", func() bool {
+	await.True(t, waitTimeout, "the new log", func() bool {
 		return strings.Contains(s.client.Info(t.Context(), "persistence").Val(), "aof_rewrite_in_progress:0")
 	})
 	brokersuite.Ack(t, brokersuite.Receive(t, source, 6)...)

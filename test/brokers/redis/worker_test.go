@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
 	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
@@ -73,8 +74,8 @@ func TestRedisTwoSlowWorkers(t *testing.T) {
 		w, stop := handler.worker(t, s.source(t), worker.Config{Concurrency: 2, Prefetch: 4})
 		ws, stops = append(ws, w), append(stops, stop)
 	}
-	waitFor(t, "all effects", func() bool { return handler.applied.Load() == 8 })
-	waitFor(t, "all acknowledgements", func() bool { return s.pendingEntries(t) == 0 })
+	await.True(t, waitTimeout, "all effects", func() bool { return handler.applied.Load() == 8 })
+	await.True(t, waitTimeout, "all acknowledgements", func() bool { return s.pendingEntries(t) == 0 })
 	for i, stop := range stops {
 		if err := stop(); err != nil {
 			t.Error(err)
@@ -102,7 +103,7 @@ func TestRedisWorkerSetsTrimmedAside(t *testing.T) {
 	handler := &countingHandler{store: memstore.New()}
 	source := s.source(t)
 	w, stop := handler.worker(t, source, worker.Config{})
-	waitFor(t, "an empty pending list", func() bool { return s.pendingEntries(t) == 0 })
+	await.True(t, waitTimeout, "an empty pending list", func() bool { return s.pendingEntries(t) == 0 })
 	if err := stop(); err != nil {
 		t.Error(err)
 	}
@@ -140,13 +141,13 @@ func TestRedisRestarts(t *testing.T) {
 	const rounds, each = 20, 50
 	for round := range rounds {
 		publishOverOutages(t, p, s.messages(round, each))
-		waitFor(t, "an effect of this round", func() bool { return handler.applied.Load() > int64(round*each) })
+		await.True(t, waitTimeout, "an effect of this round", func() bool { return handler.applied.Load() > int64(round*each) })
 		if err := errors.Join(server.Kill(), server.Restart()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	waitFor(t, "all effects", func() bool { return handler.applied.Load() >= rounds*each })
-	waitFor(t, "all acknowledgements", func() bool { return s.pendingEntries(t) == 0 })
+	await.True(t, waitTimeout, "all effects", func() bool { return handler.applied.Load() >= rounds*each })
+	await.True(t, waitTimeout, "all acknowledgements", func() bool { return s.pendingEntries(t) == 0 })
 	if n := handler.applied.Load(); n != rounds*each {
 		t.Errorf("%d effects, want %d", n, rounds*each)
 	}
@@ -155,7 +156,7 @@ func TestRedisRestarts(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
-	waitFor(t, "the end of all other connections", func() bool {
+	await.True(t, waitTimeout, "the end of all other connections", func() bool {
 		list, err := s.client.ClientList(t.Context()).Result()
 		return err == nil && !strings.Contains(list, "name=yekbar")
 	})
@@ -192,13 +193,13 @@ func TestRedisCloseEndsGoroutines(t *testing.T) { // not parallel, because it co
 	for range 3 {
 		use()
 	}
-	waitFor(t, "the end of the goroutines", func() bool { return runtime.NumGoroutine() <= before })
+	await.True(t, waitTimeout, "the end of the goroutines", func() bool { return runtime.NumGoroutine() <= before })
 }
 
 // publishOverOutages publishes messages, and tries again after outages.
 func publishOverOutages(t testing.TB, p broker.Publisher, ms []*yekbar.Message) {
 	t.Helper()
-	waitFor(t, "all confirmations", func() bool {
+	await.True(t, waitTimeout, "all confirmations", func() bool {
 		err := p.Publish(t.Context(), ms)
 		if err == nil {
 			return true

@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/console"
 	"github.com/yekbar-go/yekbar/internal/doctor"
 	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -53,7 +54,7 @@ func TestTwoSNSTopicsSendTheSameID(t *testing.T) {
 			go func() { ended <- w.Run(t.Context()) }()
 			t.Cleanup(func() { check(<-ended) })
 
-			servers.Until(t, func() error {
+			await.Success(t, func() error {
 				if stats := w.Stats(); stats.Acked < 2 || (stats.Applied == 2) == mixed {
 					return fmt.Errorf("the worker has %+v", stats)
 				}

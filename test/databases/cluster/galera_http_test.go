@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
 // While a request runs on one node, its repeat is answered on another. The first one must
@@ -15,7 +16,7 @@ import (
 func (g galera) testRequests(t *testing.T) {
 	shops, _ := g.newShops(t)
 	post := func(node int, meanwhile func()) *httptest.ResponseRecorder {
-		h := must(httpkey.New("shop", shops[node].store, func(w http.ResponseWriter, r *http.Request, tx *sql.Tx) error {
+		h := must.Get(httpkey.New("shop", shops[node].store, func(w http.ResponseWriter, r *http.Request, tx *sql.Tx) error {
 			_, err := tx.ExecContext(r.Context(), insertSale("order"))
 			meanwhile()
 			_, _ = fmt.Fprint(w, "sold on node ", node) // the answer is checked below

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -19,7 +20,7 @@ func (g galera) testOrderedSQL(t *testing.T) {
 	shops[1].exec(t, "CREATE TRIGGER sold AFTER INSERT ON sales FOR EACH ROW "+ordered)
 	overtake := func(statement string) error {
 		return shops[0].store.InTx(t.Context(), func(ctx context.Context, tx *sql.Tx) error {
-			check(t, must(outbox.New(shops[0].store, outbox.Config{})).AddOrdered(ctx, tx, &yekbar.Message{Topic: "orders", OrderingKey: "ann"}))
+			check(t, must.Get(outbox.New(shops[0].store, outbox.Config{})).AddOrdered(ctx, tx, &yekbar.Message{Topic: "orders", OrderingKey: "ann"}))
 			shops[1].exec(t, statement)
 			return nil
 		})

@@ -10,6 +10,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -30,7 +31,7 @@ func readAndSell(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
 // Here that rollback comes each time. testRaces has real conflicts.
 func (g galera) testSilentRollback(t *testing.T) {
 	shops, url := g.newShops(t)
-	connector := losingConnector{must(mysql.NewConnector(must(servers.MariaDBConfig(g.on(0, url)))))}
+	connector := losingConnector{must.Get(mysql.NewConnector(must.Get(servers.MariaDBConfig(g.on(0, url)))))}
 	open := func(c driver.Connector) (*sql.DB, *sqlstore.Store) {
 		db := sql.OpenDB(c)
 		t.Cleanup(func() { db.Close() })
@@ -39,8 +40,8 @@ func (g galera) testSilentRollback(t *testing.T) {
 	m := &yekbar.Message{ID: "order"}
 	inOwnTx := func(c driver.Connector, first string) error {
 		db, _ := open(c)
-		tx := must(db.BeginTx(t.Context(), nil))
-		must(tx.Exec(first))
+		tx := must.Get(db.BeginTx(t.Context(), nil))
+		must.Get(tx.Exec(first))
 		return errors.Join(readAndSell(t.Context(), tx, m), tx.Rollback())
 	}
 
@@ -53,7 +54,7 @@ func (g galera) testSilentRollback(t *testing.T) {
 			return nil
 		},
 	} {
-		if _, err := must(yekbar.NewConsumer("inventory", store, handler, yekbar.Config{})).Process(t.Context(), m); !errors.Is(err, yekbar.ErrTransient) {
+		if _, err := must.Get(yekbar.NewConsumer("inventory", store, handler, yekbar.Config{})).Process(t.Context(), m); !errors.Is(err, yekbar.ErrTransient) {
 			t.Errorf("a handler that %s: got %v, want a transient error", name, err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -19,9 +20,9 @@ func (g galera) testQueue(t *testing.T) {
 	shops, _ := g.newShops(t)
 	publishers := map[*shop]*sqlbroker.Publisher{}
 	for _, s := range shops {
-		b := must(sqlbroker.New(s.db, schema.MariaDB, sqlbroker.Config{}))
-		publishers[s] = must(sqlbroker.NewPublisher(b, sqlbroker.PublisherConfig{}))
-		s.work(t, must(sqlbroker.NewSource(t.Context(), b, sqlbroker.SourceConfig{Queue: "orders", Lease: 5 * time.Second})))
+		b := must.Get(sqlbroker.New(s.db, schema.MariaDB, sqlbroker.Config{}))
+		publishers[s] = must.Get(sqlbroker.NewPublisher(b, sqlbroker.PublisherConfig{}))
+		s.work(t, must.Get(sqlbroker.NewSource(t.Context(), b, sqlbroker.SourceConfig{Queue: "orders", Lease: 5 * time.Second})))
 	}
 	together(t, shops, func(s *shop) (err error) {
 		for i := 0; i < orders && err == nil; i++ {

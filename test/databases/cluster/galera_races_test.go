@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -66,7 +67,7 @@ func (g galera) testRaces(t *testing.T) {
 			shops, _ := g.newShops(t)
 			shops[0].exec(t, "CREATE PROCEDURE read_total(which INT) SELECT n FROM total WHERE id = which")
 			for _, s := range shops {
-				s.Processor = must(yekbar.NewConsumer("inventory", s.store, func(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
+				s.Processor = must.Get(yekbar.NewConsumer("inventory", s.store, func(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
 					if err := step(ctx, tx); err != nil {
 						return err
 					}
@@ -89,7 +90,7 @@ func (g galera) testRaces(t *testing.T) {
 	t.Run("batches", func(t *testing.T) {
 		shops, _ := g.newShops(t)
 		for _, s := range shops {
-			s.Processor = must(yekbar.NewConsumer("inventory", s.store, readAndSell, yekbar.Config{}))
+			s.Processor = must.Get(yekbar.NewConsumer("inventory", s.store, readAndSell, yekbar.Config{}))
 		}
 		race(t, shops, func(s *shop, id string) error {
 			results := s.ProcessBatch(t.Context(), []*yekbar.Message{{ID: id + "a"}, {ID: id + "b"}})
@@ -107,7 +108,7 @@ func (g galera) testRaces(t *testing.T) {
 	})
 	t.Run("one call of an effect begins", func(t *testing.T) {
 		shops, _ := g.newShops(t)
-		charges := must(effect.New("charges", shops[0].store, func(context.Context, *effect.Call) ([]byte, error) { return nil, nil }, nil, effect.Config{}))
+		charges := must.Get(effect.New("charges", shops[0].store, func(context.Context, *effect.Call) ([]byte, error) { return nil, nil }, nil, effect.Config{}))
 		for i := range races {
 			check(t, shops[0].store.InTx(t.Context(), func(ctx context.Context, tx *sql.Tx) error {
 				return charges.Plan(ctx, tx, &yekbar.Message{ID: strconv.Itoa(i)})

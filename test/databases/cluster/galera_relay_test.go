@@ -14,8 +14,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
-	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -29,7 +30,7 @@ func (g galera) testRelays(t *testing.T) {
 	for range 3 {
 		s := openShop(t, "mysql", url, yekbar.Config{})
 		s.db.SetConnMaxLifetime(200 * time.Millisecond)
-		relays = append(relays, must(outbox.NewRelay(s.store, p, outbox.RelayConfig{
+		relays = append(relays, must.Get(outbox.NewRelay(s.store, p, outbox.RelayConfig{
 			Lease: 3 * time.Second, PollMax: 50 * time.Millisecond, Backoff: yekbar.Backoff{Min: 10 * time.Millisecond, Max: 20 * time.Millisecond},
 			Logger: slog.New(slog.DiscardHandler),
 		})))
@@ -38,7 +39,7 @@ func (g galera) testRelays(t *testing.T) {
 	go func() { ended <- worker.RunAll(t.Context(), relays...) }()
 	t.Cleanup(func() { check(t, <-ended) })
 	together(t, shops, func(s *shop) (err error) {
-		box := must(outbox.New(s.store, outbox.Config{}))
+		box := must.Get(outbox.New(s.store, outbox.Config{}))
 		for i := 0; i < each && err == nil; i++ {
 			key := strconv.Itoa(i % keys)
 			err = again(func() error {
@@ -54,7 +55,7 @@ func (g galera) testRelays(t *testing.T) {
 		}
 		return err
 	})
-	servers.Until(t, func() error {
+	await.Success(t, func() error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if p.published != len(shops)*each {
@@ -82,7 +83,7 @@ func (p *orderWatch) Publish(_ context.Context, ms []*yekbar.Message) error {
 	defer p.mu.Unlock()
 	result := &broker.PublishError{Failed: map[int]error{}}
 	for i, m := range ms {
-		switch number, next := must(strconv.Atoi(string(m.Payload))), p.next[m.OrderingKey]; {
+		switch number, next := must.Get(strconv.Atoi(string(m.Payload))), p.next[m.OrderingKey]; {
 		case p.random.IntN(10) == 0:
 			result.Failed[i] = errors.New("not now")
 			continue

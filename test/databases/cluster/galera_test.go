@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/proxy"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -40,7 +42,7 @@ func (g galera) newDatabase(t testing.TB) string {
 	url := g.nodes[0].NewDatabase(t)
 	for i := range g.nodes {
 		db := drivers.Named(t, "mysql").Open(t, drivers.MariaDSN(t, g.on(i, url)), false)
-		servers.Until(t, db.Ping)
+		await.Success(t, db.Ping)
 		db.Close()
 	}
 	return withHost(url, g.balancer)
@@ -119,9 +121,9 @@ func (g galera) testConflict(t *testing.T) {
 	}
 	for id, ending := range endings {
 		m := &yekbar.Message{ID: id}
-		_, err := shops[0].store.Attempt(t.Context(), []yekbar.Claim{must(shops[0].Identify(m))}, func(ctx context.Context, tx *sql.Tx, _ []int) error {
-			must(tx.Exec(insertSale(id)))
-			must(tx.Exec("SAVEPOINT early"))
+		_, err := shops[0].store.Attempt(t.Context(), []yekbar.Claim{must.Get(shops[0].Identify(m))}, func(ctx context.Context, tx *sql.Tx, _ []int) error {
+			must.Get(tx.Exec(insertSale(id)))
+			must.Get(tx.Exec("SAVEPOINT early"))
 			if r, err := shops[1].Process(t.Context(), m); r.Outcome != yekbar.Applied {
 				t.Errorf("%s: on the other node: %v, %v", id, r.Outcome, err)
 			}
@@ -168,7 +170,7 @@ func (g galera) testLag(t *testing.T) {
 	shops[1].await(t, "SELECT n = 0 FROM total")
 	plain := drivers.Named(t, "mysql").Open(t, drivers.MariaDSN(t, g.on(1, url)), false)
 	plain.SetMaxOpenConns(1)
-	must(plain.Exec("FLUSH TABLES WITH READ LOCK")) // the node applies nothing more
+	must.Get(plain.Exec("FLUSH TABLES WITH READ LOCK")) // the node applies nothing more
 	m := &yekbar.Message{ID: "order"}
 	_, err := shops[0].Process(t.Context(), m)
 	check(t, err)
@@ -181,8 +183,8 @@ func (g galera) testLag(t *testing.T) {
 	if _, err := moved.store.Claim(ctx, "inventory", m.ID); err == nil || errors.Is(err, yekbar.ErrNoClaim) {
 		t.Errorf("the store got %v from the node, and should have waited for it", err)
 	}
-	must(plain.Exec("UNLOCK TABLES"))
-	own, waits := must(openShop(t, "mysql", url, yekbar.Config{}).db.BeginTx(t.Context(), nil)), false
+	must.Get(plain.Exec("UNLOCK TABLES"))
+	own, waits := must.Get(openShop(t, "mysql", url, yekbar.Config{}).db.BeginTx(t.Context(), nil)), false
 	if err := errors.Join(own.QueryRow("SELECT @@wsrep_sync_wait").Scan(&waits), own.Rollback()); !waits {
 		t.Errorf("a user's own transaction doesn't wait for its node; error: %v", err)
 	}
@@ -199,7 +201,7 @@ func (g galera) testOrderedAdd(t *testing.T) {
 	overtake := func(add func(box, context.Context, *sql.Tx, ...*yekbar.Message) error) error {
 		addAnd := func(s *shop, then func() error) error {
 			return s.store.InTx(t.Context(), func(ctx context.Context, tx *sql.Tx) error {
-				check(t, add(must(outbox.New(s.store, outbox.Config{})), ctx, tx, &yekbar.Message{Topic: "orders", OrderingKey: "ann"}))
+				check(t, add(must.Get(outbox.New(s.store, outbox.Config{})), ctx, tx, &yekbar.Message{Topic: "orders", OrderingKey: "ann"}))
 				return then()
 			})
 		}

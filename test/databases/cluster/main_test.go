@@ -9,18 +9,11 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
 func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
-
-// must panics, because it has no test. Use it where only a mistake in the test can fail.
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 func check(t testing.TB, err error) {
 	t.Helper()
@@ -29,10 +22,10 @@ func check(t testing.TB, err error) {
 	}
 }
 
-func hostOf(rawURL string) string { return must(url.Parse(rawURL)).Host }
+func hostOf(rawURL string) string { return must.Get(url.Parse(rawURL)).Host }
 
 func withHost(rawURL, host string) string {
-	u := must(url.Parse(rawURL))
+	u := must.Get(url.Parse(rawURL))
 	u.Host = host
 	return u.String()
 }

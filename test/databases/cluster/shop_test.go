@@ -16,8 +16,10 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
@@ -45,12 +47,12 @@ func openShop(t testing.TB, kind, url string, c yekbar.Config) *shop {
 	s.db.SetMaxIdleConns(clients)
 	s.store = sqlstore.New(s.db, d.Dialect, sqlstore.Config{})
 	if isDriver {
-		s.Processor = must(yekbar.NewConsumer("inventory", s.store, sell((*sql.Tx).ExecContext), c))
+		s.Processor = must.Get(yekbar.NewConsumer("inventory", s.store, sell((*sql.Tx).ExecContext), c))
 		return s
 	}
-	pool := must(pgxstore.Open(t.Context(), fmt.Sprint(url, "&pool_max_conns=", clients)))
+	pool := must.Get(pgxstore.Open(t.Context(), fmt.Sprint(url, "&pool_max_conns=", clients)))
 	t.Cleanup(pool.Close)
-	s.Processor = must(yekbar.NewConsumer("inventory", pgxstore.New(pool, pgxstore.Config{}), sell(pgx.Tx.Exec), c))
+	s.Processor = must.Get(yekbar.NewConsumer("inventory", pgxstore.New(pool, pgxstore.Config{}), sell(pgx.Tx.Exec), c))
 	return s
 }
 
@@ -85,7 +87,7 @@ func (s *shop) exec(t testing.TB, texts ...string) {
 // await waits until a query returns true.
 func (s *shop) await(t testing.TB, query string) {
 	t.Helper()
-	servers.Until(t, func() error {
+	await.Success(t, func() error {
 		var yes bool
 		if err := s.db.QueryRowContext(t.Context(), query).Scan(&yes); !yes {
 			return fmt.Errorf("%s is not true: %w", query, err)
@@ -98,7 +100,7 @@ func (s *shop) await(t testing.TB, query string) {
 func (s *shop) awaitMore(t testing.TB, n int) {
 	t.Helper()
 	var before int
-	servers.Until(t, func() error { return s.db.QueryRow("SELECT COUNT(*) FROM sales").Scan(&before) })
+	await.Success(t, func() error { return s.db.QueryRow("SELECT COUNT(*) FROM sales").Scan(&before) })
 	s.await(t, fmt.Sprint("SELECT COUNT(*) >= ", before+n, " FROM sales"))
 }
 
@@ -124,9 +126,9 @@ func startLoad(t *testing.T) load {
 	conn, err := natsbroker.Connect(server)
 	check(t, err)
 	t.Cleanup(conn.Close)
-	js := must(jetstream.New(conn))
+	js := must.Get(jetstream.New(conn))
 	check(t, natsbroker.EnsureStream(t.Context(), js, jetstream.StreamConfig{Name: name, Subjects: []string{name}}))
-	publisher := must(natsbroker.NewPublisher(js, natsbroker.PublisherConfig{AcceptRepeats: true}))
+	publisher := must.Get(natsbroker.NewPublisher(js, natsbroker.PublisherConfig{AcceptRepeats: true}))
 	ctx, stop := context.WithTimeout(t.Context(), 10*time.Minute)
 	orders := 0
 	var publishing sync.WaitGroup
@@ -142,8 +144,8 @@ func startLoad(t *testing.T) load {
 	return load{server + "/" + name + "/inventory?ensure=true&ack_wait=5s", func() int {
 		stop()
 		publishing.Wait()
-		last := must(js.Stream(t.Context(), name)).CachedInfo().State.LastSeq // NumPending counts a new order late
-		servers.Until(t, func() error {
+		last := must.Get(js.Stream(t.Context(), name)).CachedInfo().State.LastSeq // NumPending counts a new order late
+		await.Success(t, func() error {
 			c, err := js.Consumer(t.Context(), name, "inventory")
 			if err == nil && (c.CachedInfo().Delivered.Stream < last || c.CachedInfo().NumAckPending > 0) {
 				err = fmt.Errorf("orders are left: %+v", c.CachedInfo())
@@ -163,7 +165,7 @@ func (l load) work(t *testing.T, s *shop) <-chan error {
 // work runs a worker until the test ends. The test fails if Run returns an error that it
 // has not taken from the channel.
 func (s *shop) work(t *testing.T, source broker.Source) <-chan error {
-	w := must(worker.New(source, s.Processor, worker.Config{Concurrency: 4, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}))
+	w := must.Get(worker.New(source, s.Processor, worker.Config{Concurrency: 4, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}))
 	ended := make(chan error, 1)
 	go func() {
 		defer close(ended)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -118,7 +119,7 @@ func TestAClaimThatTheStandbyLacksIsNotADuplicate(t *testing.T) {
 		})
 	}
 	all.Wait()
-	wrong := must(yekbar.NewConsumer("inventory", trustingStore{p.store}, sell((*sql.Tx).ExecContext), config))
+	wrong := must.Get(yekbar.NewConsumer("inventory", trustingStore{p.store}, sell((*sql.Tx).ExecContext), config))
 	if r, err := wrong.Process(t.Context(), &yekbar.Message{ID: kinds[0]}); r.Outcome != yekbar.Duplicate {
 		t.Errorf("a store that doesn't wait returned %v, %v; so this test shows nothing", r.Outcome, err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/proxy"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/trips"
 )
 
@@ -133,5 +134,5 @@ func (p *process) performMany(n, atOnce int) {
 			p.Error(err)
 		}
 	}()
-	p.wait("all effects are performed", func() bool { return w.Stats().Applied == int64(n) })
+	await.True(p, patience, "all effects are performed", func() bool { return w.Stats().Applied == int64(n) })
 }

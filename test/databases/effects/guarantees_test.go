@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/test/harness/subprocess"
@@ -89,7 +90,7 @@ var guarantees = []guarantee{
 		p.place("o1", nil)
 		s.TakesOnce = true
 		other := subprocess.Start(s, workerRole, s.service)
-		s.wait("the bank gets a call", bank.got(1))
+		await.True(s, patience, "the bank gets a call", bank.got(1))
 		if err := other.Kill(); err != nil {
 			s.Fatal(err)
 		}
@@ -201,12 +202,12 @@ func oneOfTwoCalls(s *site) error {
 	for i := range waits {
 		s.later(time.Hour) // now another process may take the charge, and ask
 		stop, wait := s.start(nil, c).run()
-		s.wait("another process asks", func() bool { return int(asked.Load()) > i })
+		await.True(s, patience, "another process asks", func() bool { return int(asked.Load()) > i })
 		stop()
 		waits[i] = wait
 	}
 	close(learns[0])
-	s.wait("the bank gets another call", bank.got(2))
+	await.True(s, patience, "the bank gets another call", bank.got(2))
 	close(learns[1])
 	waits[1]()
 	close(answer)

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/store/storetest"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 )
 
@@ -63,18 +64,6 @@ func (s *site) later(d time.Duration) {
 	s.Helper()
 	if err := s.database.Later(s.Context(), d); err != nil {
 		s.Fatal(err)
-	}
-}
-
-// wait waits until done returns true.
-func (s *site) wait(what string, done func() bool) {
-	s.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(patience); !done(); <-tick.C {
-		if time.Now().After(deadline) {
-			s.Fatalf("%v have passed, and still not: %s", patience, what)
-		}
 	}
 }
 
@@ -151,7 +140,7 @@ func (p *process) runUntil(what string, done func() bool) {
 	stop, wait := p.run()
 	defer wait()
 	defer stop()
-	p.wait(what, done)
+	await.True(p, patience, what, done)
 }
 
 // settle runs a worker until no charge is parked.

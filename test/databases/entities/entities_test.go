@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -23,13 +24,6 @@ import (
 )
 
 func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 type consumer interface {
 	ProcessBatch(context.Context, []*yekbar.Message) []yekbar.BatchResult
@@ -57,7 +51,7 @@ func newDatabase(t testing.TB, store string) database {
 	dsn := d.DSN(t)
 	db := database{TB: t, DB: d.Open(t, dsn, true)}
 	db.store = sqlstore.New(db.DB, d.Dialect, sqlstore.Config{})
-	must(t, db.store.Migrate(t.Context()))
+	must.Succeed(t, db.store.Migrate(t.Context()))
 	db.exec("CREATE TABLE states (id INT PRIMARY KEY, version INT, back INT)")
 	for id := range states {
 		db.exec(fmt.Sprintf("INSERT INTO states VALUES (%d, 0, 0)", id))
@@ -76,7 +70,7 @@ func newDatabase(t testing.TB, store string) database {
 				}), c)
 		}
 		pool, err := pgxstore.Open(t.Context(), dsn)
-		must(t, err)
+		must.Succeed(t, err)
 		t.Cleanup(pool.Close)
 		return yekbar.NewConsumer("addresses", pgxstore.New(pool, pgxstore.Config{}),
 			yekbar.JSON(func(ctx context.Context, tx pgx.Tx, _ *yekbar.Message, s state) error {
@@ -89,11 +83,11 @@ func newDatabase(t testing.TB, store string) database {
 
 func (db database) exec(text string) {
 	_, err := db.ExecContext(db.Context(), text)
-	must(db, err)
+	must.Succeed(db, err)
 }
 
 func (db database) number(text string) (n int) {
-	must(db, db.QueryRowContext(db.Context(), text).Scan(&n))
+	must.Succeed(db, db.QueryRowContext(db.Context(), text).Scan(&n))
 	return n
 }
 
@@ -130,7 +124,7 @@ func TestNoStateGoesBack(t *testing.T) {
 		var wg sync.WaitGroup
 		for i, batch := range batches {
 			c, err := db.newConsumer(config)
-			must(t, err)
+			must.Succeed(t, err)
 			wg.Go(func() {
 				for ms := range slices.Chunk(shares[i], batch) {
 					deliver(t, c, ms)
@@ -170,15 +164,15 @@ func TestASkippedMessageSendsNothing(t *testing.T) {
 			case "modernc":
 				action = "BEGIN INSERT INTO yekbar_outbox_add VALUES " + args + "; END"
 			}
-			must(t, db.store.InstallOutboxSQL(t.Context()))
+			must.Succeed(t, db.store.InstallOutboxSQL(t.Context()))
 			db.exec("CREATE TRIGGER announce AFTER UPDATE ON states FOR EACH ROW " + action)
 			c, err := db.newConsumer(guard)
-			must(t, err)
+			must.Succeed(t, err)
 			deliver(t, c, []*yekbar.Message{message(1, 8), message(1, 7), message(1, 9), message(1, 8)})
 			if n := db.number("SELECT COUNT(*) FROM " + outbox); n != 2 {
 				t.Errorf("the outbox has %d messages, want those of versions 8 and 9", n)
 			}
-			must(t, c.WhyAlone())
+			must.Succeed(t, c.WhyAlone())
 		})
 	}
 }
@@ -212,7 +206,7 @@ func TestTheHandlerKeepsItsLockTimeout(t *testing.T) {
 	c, err := yekbar.NewConsumer("addresses", s, func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message) error {
 		return tx.QueryRowContext(ctx, "SHOW lock_timeout").Scan(&got)
 	}, guard)
-	must(t, err)
+	must.Succeed(t, err)
 	if deliver(t, c, []*yekbar.Message{message(1, 1), message(2, 1)}); got != "0" {
 		t.Errorf("the handler's lock_timeout is %q, want the server's 0", got)
 	}
@@ -229,9 +223,9 @@ func BenchmarkGuard(b *testing.B) {
 			b.Run(fmt.Sprint(store, "/batch=", batch), func(b *testing.B) {
 				db, took := newDatabase(b, store), [2]time.Duration{}
 				without, err := db.newConsumer(yekbar.Config{})
-				must(b, err)
+				must.Succeed(b, err)
 				with, err := db.newConsumer(guard)
-				must(b, err)
+				must.Succeed(b, err)
 				for b.Loop() {
 					for i, c := range []consumer{without, with} {
 						ms := make([]*yekbar.Message, batch)

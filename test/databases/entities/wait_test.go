@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
 // Each handler is shorter than ClaimWait, but the queue in front of the entity is longer.
@@ -24,8 +25,8 @@ func TestClaimWaitLimitsTheWholeWaitForAnEntity(t *testing.T) {
 			var consumers [8]consumer
 			for i := range consumers {
 				c, err := db.newConsumer(guard)
-				must(t, err)
-				must(t, c.(yekbar.Checker).Check(t.Context()))
+				must.Succeed(t, err)
+				must.Succeed(t, c.(yekbar.Checker).Check(t.Context()))
 				consumers[i] = c
 			}
 			var all sync.WaitGroup

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -21,14 +22,6 @@ func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
 
 // password is that of every user that the tests create. A URL must escape it.
 const password = "s3cr3t&/ #1"
-
-// must panics, because it has no test. Use it where only a mistake in the test can fail.
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 func open(t *testing.T, rawURL string) *sql.DB {
 	if strings.HasPrefix(rawURL, "mysql:") {
@@ -48,7 +41,7 @@ func execute(t *testing.T, db *sql.DB, texts ...string) {
 
 // urlOf returns the URL of a database on a server, for a user without a password.
 func urlOf(server *servers.Server, user, database string, options ...string) string {
-	u := must(url.Parse(server.URL()))
+	u := must.Get(url.Parse(server.URL()))
 	u.User, u.Path, u.RawQuery = url.User(user), database, strings.Join(options, "&")
 	return u.String()
 }

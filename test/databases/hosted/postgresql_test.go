@@ -24,10 +24,12 @@ import (
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -75,7 +77,7 @@ hostssl shop shop 127.0.0.1/32 scram-sha-256 clientcert=verify-full
 
 // documentedGrants returns the statements of docs/deploy.md that grant rights to a user.
 func documentedGrants(t *testing.T, user string) []string {
-	page := must(os.ReadFile("../../../docs/deploy.md"))
+	page := must.Get(os.ReadFile("../../../docs/deploy.md"))
 	grants := regexp.MustCompile(`(?m)^    GRANT .* TO `+user+`;$`).FindAllString(string(page), -1)
 	if grants == nil {
 		t.Fatalf("docs/deploy.md grants nothing to %s", user)
@@ -89,7 +91,7 @@ func (s *site) await(n int, from string) {
 	if s.Failed() {
 		s.FailNow() // it would wait in vain
 	}
-	servers.Until(s, func() error {
+	await.Success(s, func() error {
 		var got int
 		if err := s.admin.QueryRow("SELECT count(*) FROM " + from).Scan(&got); err != nil || got == n {
 			return err
@@ -102,7 +104,7 @@ func TestPostgreSQLWithTLSAndTheDocumentedRights(t *testing.T) {
 	t.Parallel()
 	t.Run("pgxstore", func(t *testing.T) {
 		s := newSite(t)
-		pool := must(pgxstore.Open(t.Context(), s.serviceURL))
+		pool := must.Get(pgxstore.Open(t.Context(), s.serviceURL))
 		defer pool.Close()
 		runShop(s, pgxstore.New(pool, pgxstore.Config{Announce: true}), pgx.Tx.Exec)
 	})
@@ -116,8 +118,8 @@ func TestPostgreSQLWithTLSAndTheDocumentedRights(t *testing.T) {
 // invoice in the outbox, and a call that charges a card.
 func runShop[Tx, Result any](s *site, store yekbar.Store[Tx], exec func(Tx, context.Context, string, ...any) (Result, error)) {
 	var repaired atomic.Bool
-	box := must(outbox.New(store, outbox.Config{}))
-	charge := must(effect.New("charge-card", store, func(_ context.Context, c *effect.Call) ([]byte, error) {
+	box := must.Get(outbox.New(store, outbox.Config{}))
+	charge := must.Get(effect.New("charge-card", store, func(_ context.Context, c *effect.Call) ([]byte, error) {
 		if c.ID == "card-unclear" {
 			return nil, errors.New("no answer")
 		}
@@ -134,22 +136,22 @@ func runShop[Tx, Result any](s *site, store yekbar.Store[Tx], exec func(Tx, cont
 		return errors.Join(err, box.AddOrdered(ctx, tx, &yekbar.Message{Topic: "invoices", OrderingKey: "ann"}), charge.Plan(ctx, tx, &yekbar.Message{ID: "card-" + m.ID}))
 	}
 
-	queue := must(sqlbroker.New(open(s.T, s.serviceURL), schema.PostgreSQL, sqlbroker.Config{}))
-	publisher := must(sqlbroker.NewPublisher(queue, sqlbroker.PublisherConfig{}))
+	queue := must.Get(sqlbroker.New(open(s.T, s.serviceURL), schema.PostgreSQL, sqlbroker.Config{}))
+	publisher := must.Get(sqlbroker.NewPublisher(queue, sqlbroker.PublisherConfig{}))
 	for _, id := range []string{"plain", "plain", "unclear", "dead", "parked"} {
 		if err := publisher.Publish(s.Context(), []*yekbar.Message{{ID: id, Topic: "orders"}}); err != nil {
 			s.Fatal(err)
 		}
 	}
-	source := must(sqlbroker.NewSource(s.Context(), queue, sqlbroker.SourceConfig{Queue: "orders", Keep: time.Hour}))
+	source := must.Get(sqlbroker.NewSource(s.Context(), queue, sqlbroker.SourceConfig{Queue: "orders", Keep: time.Hour}))
 	config := worker.Config{Logger: slog.New(slog.NewTextHandler(s.Output(), nil))}
-	inventory := must(worker.New(source, must(yekbar.NewConsumer("inventory", store, sell, yekbar.Config{})), config))
+	inventory := must.Get(worker.New(source, must.Get(yekbar.NewConsumer("inventory", store, sell, yekbar.Config{})), config))
 	ctx, cancel := context.WithCancel(s.Context())
 	var running sync.WaitGroup
 	stop := func() { cancel(); running.Wait() }
 	defer stop()
 	running.Go(func() {
-		if err := worker.RunAll(ctx, inventory, must(charge.Worker(config))); err != nil {
+		if err := worker.RunAll(ctx, inventory, must.Get(charge.Worker(config))); err != nil {
 			s.Error(err)
 		}
 	})
@@ -193,7 +195,7 @@ func runShop[Tx, Result any](s *site, store yekbar.Store[Tx], exec func(Tx, cont
 		s.Error("relay:", err)
 	}
 
-	orders := must(httpkey.New("shop", store, func(_ http.ResponseWriter, r *http.Request, tx Tx) error {
+	orders := must.Get(httpkey.New("shop", store, func(_ http.ResponseWriter, r *http.Request, tx Tx) error {
 		_, err := exec(tx, r.Context(), "INSERT INTO sales VALUES ('request')")
 		return err
 	}, httpkey.Config{Caller: func(*http.Request) string { return "ann" }}))

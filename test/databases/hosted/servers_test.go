@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -21,7 +22,7 @@ func wantRefused(t *testing.T, url, reason string) {
 }
 
 func column(t *testing.T, db *sql.DB, query string) (values []string) {
-	rows := must(db.QueryContext(t.Context(), query))
+	rows := must.Get(db.QueryContext(t.Context(), query))
 	defer rows.Close()
 	for rows.Next() {
 		var value string

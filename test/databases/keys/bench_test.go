@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -108,15 +109,15 @@ func (s *site) newWorker(kind string, handle func()) (w *worker.Worker) {
 	config := worker.Config{Concurrency: 16, Logger: slog.New(slog.DiscardHandler)}
 	if kind == "effects" {
 		e, err := effect.New(consumer, s.store, func(context.Context, *effect.Call) ([]byte, error) { handle(); return nil, nil }, nil, effect.Config{})
-		s.must(err)
+		must.Succeed(s, err)
 		w, err = e.Worker(config)
-		s.must(err)
+		must.Succeed(s, err)
 	} else {
 		c, err := yekbar.NewConsumer(consumer, s.store, func(context.Context, any, *yekbar.Message) error { handle(); return nil }, yekbar.Config{})
-		s.must(err)
+		must.Succeed(s, err)
 		config.Order, config.SingleProcess = worker.ByKey, true
 		w, err = worker.New(membroker.New(membroker.Config{Capabilities: membroker.Typical()}).Source("orders"), c, config)
-		s.must(err)
+		must.Succeed(s, err)
 	}
 	s.exec("DELETE FROM {consumers}") // the other kind has another subscription
 	return w

@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/keyfilter"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -102,7 +103,7 @@ func newCountingSite(t *testing.T, store, statistics string) *site {
 }
 
 func (s *site) number(query string) (n int) {
-	s.must(s.db.QueryRowContext(s.Context(), query).Scan(&n))
+	must.Succeed(s, s.db.QueryRowContext(s.Context(), query).Scan(&n))
 	return n
 }
 
@@ -121,19 +122,19 @@ func (s *site) readSoFar() (n int) {
   + (SELECT sum(idx_tup_read) FROM pg_stat_user_indexes WHERE relname = 'held_messages')`)
 	case schema.MariaDB:
 		rows, err := s.db.QueryContext(s.Context(), "SHOW SESSION STATUS LIKE 'Handler_read%'")
-		s.must(err)
+		must.Succeed(s, err)
 		defer rows.Close()
 		for rows.Next() {
 			var count int
-			s.must(rows.Scan(new(string), &count))
+			must.Succeed(s, rows.Scan(new(string), &count))
 			n += count
 		}
-		s.must(rows.Err())
+		must.Succeed(s, rows.Err())
 	case schema.SQLite:
 		conn, err := s.db.Conn(s.Context())
-		s.must(err)
+		must.Succeed(s, err)
 		defer conn.Close()
-		s.must(conn.Raw(func(c any) (err error) {
+		must.Succeed(s, conn.Raw(func(c any) (err error) {
 			n, _, err = c.(sqlite.DBStatus).Status(sqlite.DBStatusCacheHit, false)
 			return err
 		}))
@@ -149,7 +150,7 @@ func (s *site) drain(each int) {
 		var ids []string
 		reads = append(reads, s.reads(func() {
 			hs, err := s.holding.TakeDue(s.Context(), consumer, limit, time.Hour)
-			s.must(err)
+			must.Succeed(s, err)
 			keys := map[string]bool{}
 			for _, h := range hs {
 				key := h.Message.OrderingKey
@@ -179,7 +180,7 @@ func (s *site) readKeys() {
 		reads := s.reads(func() {
 			var err error
 			keys, err = s.holding.HeldKeys(keyfilter.With(s.Context(), f), consumer)
-			s.must(err)
+			must.Succeed(s, err)
 		})
 		most := mostReads
 		if f.Limit > 0 && s.dialect == schema.MariaDB { // its statistics decide whether it reads the waiting messages of these keys
@@ -208,10 +209,10 @@ func TestOneMessageIsFoundByItsID(t *testing.T) {
 				for _, h := range hs {
 					reads := s.reads(func() {
 						_, _, err := effects.BeginCall(yekbar.IfVersion(s.Context(), h.Version), consumer, h.MessageID, 0)
-						s.must(err)
+						must.Succeed(s, err)
 						_, err = s.store.Attempt(s.Context(), []yekbar.Claim{{Consumer: consumer, MessageID: h.MessageID, FromParked: true}},
 							func(context.Context, any, []int) error { return nil })
-						s.must(err)
+						must.Succeed(s, err)
 					})
 					if reads > mostReads {
 						t.Fatalf("performing %s read %d, want at most %d", h.MessageID, reads, mostReads)

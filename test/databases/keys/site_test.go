@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -39,10 +40,10 @@ func newSite(t testing.TB, name string, conns int) *site {
 	s := &site{TB: t}
 	if name == "pgxstore" {
 		c, err := pgxpool.ParseConfig(servers.PostgreSQL(t))
-		s.must(err)
+		must.Succeed(s, err)
 		c.MaxConns = int32(conns)
 		pool, err := pgxpool.NewWithConfig(t.Context(), c)
-		s.must(err)
+		must.Succeed(s, err)
 		t.Cleanup(pool.Close)
 		s.store = anyTx(pgxstore.New(pool, pgxstore.Config{}))
 	} else {
@@ -59,7 +60,7 @@ func newSite(t testing.TB, name string, conns int) *site {
 	s.holding, _ = yekbar.Find[yekbar.HoldingStore](s.store)
 	common, _ := yekbar.Find[*sqlstore.Store](s.store)
 	s.db, s.dialect, _ = common.Database()
-	s.must(common.Migrate(t.Context()))
+	must.Succeed(s, common.Migrate(t.Context()))
 	rows := make([]string, 1000)
 	for n := range rows {
 		rows[n] = fmt.Sprintf("(%d)", n)
@@ -73,16 +74,10 @@ func anyTx[Tx any](s yekbar.Store[Tx]) yekbar.Store[any] {
 	return yekbar.MapTx(s, func(_ context.Context, tx Tx) (any, error) { return tx, nil }, func(tx any) (Tx, error) { return tx.(Tx), nil })
 }
 
-func (s *site) must(err error) {
-	if s.Helper(); err != nil {
-		s.Fatal(err)
-	}
-}
-
 func (s *site) exec(text string) {
 	s.Helper()
 	_, err := s.db.ExecContext(s.Context(), sqltext.Statement(s.dialect, schema.Names{}, text))
-	s.must(err)
+	must.Succeed(s, err)
 }
 
 // The years in which a batch is due.

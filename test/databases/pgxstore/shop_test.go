@@ -3,6 +3,7 @@ package pgxstore_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -115,15 +117,7 @@ func (s *shop) number(sql string, args ...any) (n int) {
 // waitFor waits until a query over the observer returns n.
 func (s *shop) waitFor(sql string, n int) {
 	s.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.After(20 * time.Second); s.number(sql) != n; {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			s.Fatalf("%s is not %d after 20 s", sql, n)
-		}
-	}
+	await.True(s, 20*time.Second, fmt.Sprintf("%s is %d", sql, n), func() bool { return s.number(sql) == n })
 }
 
 // wantStored checks that n messages took effect: each has a claim, and took one

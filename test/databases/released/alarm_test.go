@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar/internal/doctor"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -31,7 +32,7 @@ func (f *firm) outdatedBackup(program string) servers.Backup {
 	f.Helper()
 	f.leaveCallsWaiting(program)
 	backup := servers.Dump(f.T, f.url)
-	f.must(f.store.Migrate(f.Context()))
+	must.Succeed(f, f.store.Migrate(f.Context()))
 	p := f.launch(program).works()
 	f.wantExact()
 	p.stop()
@@ -78,9 +79,9 @@ func TestARealRestoreRaisesTheAlarmInARunningWorker(t *testing.T) {
 		f.config.NoCalls = true
 		p := f.launch(current).books()
 		f.untilAcknowledged()
-		f.must(p.Signal(syscall.SIGSTOP)) // so that it sees no half-restored tables
+		must.Succeed(f, p.Signal(syscall.SIGSTOP)) // so that it sees no half-restored tables
 		f.restore(backup)
-		f.must(p.Signal(syscall.SIGCONT))
+		must.Succeed(f, p.Signal(syscall.SIGCONT))
 		p.fails(pausesEffect)
 		f.wantAlarm(current, charged)
 	})
@@ -95,7 +96,7 @@ func TestALossyFailoverRaisesTheAlarm(t *testing.T) {
 	standby.Cut(t)
 	p := f.launch(current).works()
 	f.wantExact()
-	f.must(primary.Kill())
+	must.Succeed(f, primary.Kill())
 	standby.Promote(t)
 	f.site = siteAt(t, f.driver, f.url)
 	p.fails(pausesEffect)

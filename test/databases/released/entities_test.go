@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -21,20 +22,20 @@ func TestOnlyTheGuardNeedsItsTable(t *testing.T) {
 		user := s.asClerk(4)
 		c, err := yekbar.NewConsumer("addresses", user.store, func(context.Context, *sql.Tx, *yekbar.Message) error { return nil },
 			yekbar.Config{Entity: yekbar.EntityFromJSON("id", "v")})
-		s.must(err)
+		must.Succeed(s, err)
 		for _, want := range []error{yekbar.ErrNotMigrated, yekbar.ErrEnvironment} {
 			if _, err := c.Process(t.Context(), &yekbar.Message{ID: "m", Payload: []byte(`{"id": 1, "v": 1}`)}); !errors.Is(err, want) {
 				t.Errorf("Process returned error %v, want %v", err, want)
 			}
 			w, err := worker.New(membroker.New(membroker.Config{}).Source("t"), c, worker.Config{})
-			s.must(err)
+			must.Succeed(s, err)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			if err := w.Run(ctx); !errors.Is(err, want) {
 				t.Errorf("the worker ended with error %v, want %v", err, want)
 			}
 			cancel()
-			s.must(user.store.Register(t.Context(), yekbar.Registration{Consumer: "new", FormerNames: []string{"old"}}))
-			s.must(s.store.Migrate(t.Context()))
+			must.Succeed(s, user.store.Register(t.Context(), yekbar.Registration{Consumer: "new", FormerNames: []string{"old"}}))
+			must.Succeed(s, s.store.Migrate(t.Context()))
 		}
 	})
 }

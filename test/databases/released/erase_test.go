@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -31,15 +32,15 @@ func TestAReleaseCannotRestoreAnErasedMessage(t *testing.T) {
 			}
 		}
 		o, err := operate.New(s.store)
-		s.must(err)
+		must.Succeed(s, err)
 		o.Thorough = true
 		old("discard", "old-0-101", "discarded")
 		for _, id := range []string{"old-0-101", "old-0-102"} {
 			began := time.Now()
 			plan, err := o.PlanErase(ctx, operate.EraseOptions{Query: erasure.Query{ID: id}, Force: true})
-			s.must(err)
+			must.Succeed(s, err)
 			_, err = plan.Apply(ctx, by)
-			s.must(err)
+			must.Succeed(s, err)
 			t.Logf("erasing took %v", time.Since(began))
 			old("restore", id, "no discarded message")
 		}
@@ -49,7 +50,7 @@ func TestAReleaseCannotRestoreAnErasedMessage(t *testing.T) {
 			t.Errorf("%d messages expired, with error %v; want 100", len(expired), err)
 		}
 		s.mustGoOn(service)
-		s.must(service.stop())
+		must.Succeed(s, service.stop())
 		s.wantEachStepOnce()
 	})
 }

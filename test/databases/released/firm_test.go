@@ -21,7 +21,9 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/internal/doctor"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/test/databases/released/billing"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -62,8 +64,8 @@ func newFirm(t *testing.T, d drivers.Driver, version int) *firm {
 func (f *firm) useBroker(server string) {
 	f.Helper()
 	p, err := natsbroker.OpenPublisher(f.Context(), server+"/"+f.stream+"?accept_repeats=true&ensure=true&stream_subjects="+f.stream)
-	f.must(err)
-	f.Cleanup(func() { f.must(p.Close(context.Background())) })
+	must.Succeed(f, err)
+	f.Cleanup(func() { must.Succeed(f, p.Close(context.Background())) })
 	f.publisher, f.config.Source = p, server+"/"+f.stream+"/orders?ensure=true"
 }
 
@@ -71,7 +73,7 @@ func (f *firm) useBroker(server string) {
 func (f *firm) send(numbers ...int) {
 	f.Helper()
 	for _, n := range numbers {
-		f.must(f.publisher.Publish(f.Context(), []*yekbar.Message{{ID: strconv.Itoa(n), Topic: f.stream}}))
+		must.Succeed(f, f.publisher.Publish(f.Context(), []*yekbar.Message{{ID: strconv.Itoa(n), Topic: f.stream}}))
 	}
 }
 
@@ -87,7 +89,7 @@ func (f *firm) trickle() {
 // untilNumber waits until a query returns at least n.
 func (f *firm) untilNumber(n int, text string) {
 	f.Helper()
-	servers.Until(f.T, func() error {
+	await.Success(f.T, func() error {
 		if got := f.number(text); got < n {
 			return fmt.Errorf("%s returns %d, want %d", text, got, n)
 		}
@@ -100,11 +102,11 @@ func (f *firm) untilAcknowledged() {
 	f.Helper()
 	server, _, _ := strings.Cut(f.config.Source, "/"+f.stream)
 	conn, err := nats.Connect(server)
-	f.must(err)
+	must.Succeed(f, err)
 	defer conn.Close()
 	js, err := jetstream.New(conn)
-	f.must(err)
-	servers.Until(f.T, func() error {
+	must.Succeed(f, err)
+	await.Success(f.T, func() error {
 		c, err := js.Consumer(f.Context(), f.stream, "orders")
 		if err == nil && (c.CachedInfo().NumPending > 0 || c.CachedInfo().NumAckPending > 0) {
 			return errors.New("the durable has messages left")

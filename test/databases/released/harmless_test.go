@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -66,7 +67,7 @@ func TestAKillIsHarmless(t *testing.T) {
 		f.whileOff(func() {
 			p := f.launch(current).works()
 			f.wantExact()
-			f.must(p.Kill())
+			must.Succeed(f, p.Kill())
 			p.fails("")
 		})
 	})
@@ -79,9 +80,9 @@ func TestACrashOfTheDatabaseIsHarmless(t *testing.T) {
 		server := d.Start(t, servers.Options{})
 		f := newFirm(t, d.On(server.NewDatabase), schema.Version)
 		f.whileRunning(func() {
-			f.must(server.Kill())
+			must.Succeed(f, server.Kill())
 			f.trickle()
-			f.must(server.Restart())
+			must.Succeed(f, server.Restart())
 		})
 	})
 }
@@ -105,7 +106,7 @@ func (s *site) age(hours int) {
 		schema.SQLite:     "strftime('%%Y-%%m-%%dT%%H:%%M:%%fZ', %s, '-%d hours')",
 	}[s.dialect]
 	tables, err := schema.ColumnsAt(s.dialect, schema.Version)
-	s.must(err)
+	must.Succeed(s, err)
 	for table, columns := range tables {
 		for _, column := range columns {
 			if timeColumn.MatchString(column) {
@@ -135,7 +136,7 @@ func TestALosslessFailoverIsHarmless(t *testing.T) {
 	f, primary, standby := withStandby(t)
 	f.whileRunning(func() {
 		standby.CatchUp(t)
-		f.must(primary.Kill())
+		must.Succeed(f, primary.Kill())
 		f.trickle()
 		standby.Promote(t)
 	})
@@ -172,7 +173,7 @@ func TestAMoveByDumpIsHarmless(t *testing.T) {
 func (s *site) restore(backup servers.Backup) {
 	s.Helper()
 	ofStore, _, _ := s.store.Database()
-	s.must(errors.Join(s.db.Close(), ofStore.Close()))
+	must.Succeed(s, errors.Join(s.db.Close(), ofStore.Close()))
 	backup.Restore(s.T, s.url)
 	s.db, s.store = s.driver.Open(s.T, s.dsn, true), s.newStore()
 }

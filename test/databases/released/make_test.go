@@ -18,10 +18,12 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 )
 
 var (
@@ -163,20 +165,14 @@ func conflicting(consumer string) *yekbar.HeldMessage {
 func fill[Tx any](t testing.TB, s yekbar.Store[Tx], consumer string) {
 	t.Helper()
 	ctx := t.Context()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	apply := func(consumer, id string) {
 		t.Helper()
 		c, err := yekbar.NewResultConsumer(consumer, s, func(_ context.Context, _ Tx, m *yekbar.Message) ([]byte, error) {
 			return []byte("result of " + m.ID), nil
 		}, yekbar.Config{})
-		must(err)
+		must.Succeed(t, err)
 		r, err := c.Process(ctx, order(id, ""))
-		must(err)
+		must.Succeed(t, err)
 		if r.Outcome != yekbar.Applied {
 			t.Fatalf("message %q has the outcome %v, want applied", id, r.Outcome)
 		}
@@ -184,7 +180,7 @@ func fill[Tx any](t testing.TB, s yekbar.Store[Tx], consumer string) {
 
 	apply(consumer+"-former", "renamed")
 	registry := need[yekbar.RegistryStore](t, s)
-	must(registry.Register(ctx, yekbar.Registration{Consumer: consumer, Subscription: "nats ORDERS/" + consumer, FormerNames: []string{consumer + "-former"}}))
+	must.Succeed(t, registry.Register(ctx, yekbar.Registration{Consumer: consumer, Subscription: "nats ORDERS/" + consumer, FormerNames: []string{consumer + "-former"}}))
 	apply(consumer, "applied")
 	apply(consumer, "forgotten")
 
@@ -213,34 +209,34 @@ func fill[Tx any](t testing.TB, s yekbar.Store[Tx], consumer string) {
 		hold(h)
 	}
 	hold(held(consumer, "replayed", "", yekbar.StateDead, yekbar.ReasonPermanent))
-	must(operator.Replay(ctx, consumer, identity("replayed"), []byte("mended"), someone))
+	must.Succeed(t, operator.Replay(ctx, consumer, identity("replayed"), []byte("mended"), someone))
 	hold(held(consumer, "discarded", "", yekbar.StateDead, yekbar.ReasonPermanent))
-	must(operator.Discard(ctx, consumer, identity("discarded"), someone))
-	must(operator.MakeDue(ctx, consumer, identity("parked"), someone))
-	must(operator.Forget(ctx, consumer, identity("forgotten"), someone))
-	must(operator.SetPaused(ctx, consumer+"-paused", true, someone))
-	must(operator.Record(ctx, yekbar.AuditEntry{By: someone, Action: "rewind", Consumer: consumer, Detail: []byte("7\x00")}))
+	must.Succeed(t, operator.Discard(ctx, consumer, identity("discarded"), someone))
+	must.Succeed(t, operator.MakeDue(ctx, consumer, identity("parked"), someone))
+	must.Succeed(t, operator.Forget(ctx, consumer, identity("forgotten"), someone))
+	must.Succeed(t, operator.SetPaused(ctx, consumer+"-paused", true, someone))
+	must.Succeed(t, operator.Record(ctx, yekbar.AuditEntry{By: someone, Action: "rewind", Consumer: consumer, Detail: []byte("7\x00")}))
 
 	attempts := need[yekbar.AttemptStore](t, s)
 	for _, text := range []string{"it's full", "still\nfull"} {
 		_, err := attempts.AddFailure(ctx, consumer, identity("failing"), text)
-		must(err)
+		must.Succeed(t, err)
 	}
 	_, err := attempts.Start(ctx, consumer, identity("crashed"), time.Microsecond)
-	must(err)
+	must.Succeed(t, err)
 	_, err = attempts.Start(ctx, consumer, identity("running"), decades)
-	must(err)
+	must.Succeed(t, err)
 
-	must(need[yekbar.PositionStore](t, s).SavePositions(ctx, consumer, map[string]string{"ORDERS/0": "41", "ORDERS/1": "42"}))
+	must.Succeed(t, need[yekbar.PositionStore](t, s).SavePositions(ctx, consumer, map[string]string{"ORDERS/0": "41", "ORDERS/1": "42"}))
 	apply(consumer+"-pruned", "old")
 	window := need[yekbar.RetentionStore](t, s)
 	claim, err := operator.Claim(ctx, consumer+"-pruned", identity("old"))
-	must(err)
+	must.Succeed(t, err)
 	// With a retention of 0 the watermark moves towards the present, twice as fast
 	// as the clock.
-	eventually(t, "a watermark behind the claim", func() bool {
+	await.True(t, 30*time.Second, "a watermark behind the claim", func() bool {
 		w, err := window.Watermark(ctx, consumer+"-pruned", 0)
-		must(err)
+		must.Succeed(t, err)
 		return w.Watermark.After(claim.At)
 	})
 	fillOutbox(t, s, consumer)
@@ -253,21 +249,6 @@ func need[T any](t testing.TB, s any) T {
 		t.Fatalf("%T does not implement %T", s, *new(T))
 	}
 	return found
-}
-
-// eventually waits up to half a minute until a condition is true.
-func eventually(t testing.TB, what string, ask func() bool) {
-	t.Helper()
-	end := time.After(30 * time.Second)
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for !ask() {
-		select {
-		case <-tick.C:
-		case <-end:
-			t.Fatalf("this did not happen within half a minute: %s", what)
-		}
-	}
 }
 
 // sent has the messages of the filled outbox that a relay publishes at once, by key

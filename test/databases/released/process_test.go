@@ -13,9 +13,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/testrun"
 	"github.com/yekbar-go/yekbar/test/databases/released/billing"
-	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 )
 
 // current stands for the package billing of this tree. Its program is the test binary.
@@ -44,15 +45,15 @@ func (f *firm) launch(program string) *process {
 	p := &process{firm: f, config: f.config}
 	p.config.Driver, p.config.DSN = f.driver.SQL, f.dsn
 	config, err := json.Marshal(p.config)
-	f.must(err)
+	must.Succeed(f, err)
 	log, err := os.CreateTemp(f.TempDir(), "log")
-	f.must(err)
+	must.Succeed(f, err)
 	defer log.Close()
 	cmd := exec.CommandContext(f.Context(), cmp.Or(program, os.Args[0]))
 	cmd.Env, cmd.Stderr = append(os.Environ(), billing.Variable+"="+string(config)), log
 	p.input, err = cmd.StdinPipe()
-	f.must(err)
-	f.must(cmd.Start())
+	must.Succeed(f, err)
+	must.Succeed(f, cmd.Start())
 	p.Process, p.logFile = cmd.Process, log.Name()
 	p.end = f.start(func(context.Context) error { return cmd.Wait() })
 	f.Cleanup(func() {
@@ -68,7 +69,7 @@ func (p *process) log() string { return read(p.firm.T, p.logFile) }
 // until sends orders until done returns true. The process must keep running.
 func (p *process) until(what string, done func() bool) {
 	p.firm.Helper()
-	servers.Until(p.firm.T, func() error {
+	await.Success(p.firm.T, func() error {
 		if p.end.ended() {
 			p.firm.Fatalf("process %d has ended, want it to %s", p.Pid, what)
 		}
@@ -105,7 +106,7 @@ func (p *process) logs(text string) *process {
 
 func (p *process) wait() error {
 	p.firm.Helper()
-	servers.Until(p.firm.T, func() error {
+	await.Success(p.firm.T, func() error {
 		if !p.end.ended() {
 			return errors.New("the process still runs")
 		}
@@ -128,7 +129,7 @@ var complaint = regexp.MustCompile(`(?m)^\S+ \S+ (WARN|ERROR) .*`)
 func (p *process) stop(expected ...string) {
 	p.firm.Helper()
 	p.input.Close()
-	p.firm.must(p.wait())
+	must.Succeed(p.firm, p.wait())
 	for _, line := range complaint.FindAllString(p.log(), -1) {
 		if !slices.ContainsFunc(expected, func(text string) bool { return strings.Contains(line, text) }) {
 			p.firm.Errorf("process %d has logged: %s", p.Pid, line)

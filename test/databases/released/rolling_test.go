@@ -3,6 +3,7 @@ package released
 import (
 	"testing"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -51,7 +52,7 @@ func TestBothReleasesWorkWhileTheTablesGoUpAndDown(t *testing.T) {
 	besideRelease(t, func(f *firm, old string) {
 		earlier, later := f.launch(old).works(), f.launch(current).works()
 		for _, version := range []int{7, 6, 7} {
-			f.must(f.store.MigrateTo(f.Context(), version))
+			must.Succeed(f, f.store.MigrateTo(f.Context(), version))
 			earlier.works()
 			later = f.roll(later, current)
 		}

@@ -12,10 +12,12 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/doctor"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/databases/released/shop"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -34,7 +36,7 @@ func newSite(t *testing.T, d drivers.Driver, version int) *site {
 	t.Helper()
 	s := siteAt(t, d, "")
 	s.exec(shop.Table) // first: a user called yekbar would later create it in Yekbar's schema
-	s.must(s.store.MigrateTo(t.Context(), version))
+	must.Succeed(s, s.store.MigrateTo(t.Context(), version))
 	return s
 }
 
@@ -81,23 +83,16 @@ func (s *site) asClerk(version int) *site {
 		}
 	})
 	tables, err := schema.ColumnsAt(s.dialect, version)
-	s.must(err)
+	must.Succeed(s, err)
 	const grant = "GRANT SELECT, INSERT, UPDATE, DELETE ON %s TO %s"
 	s.exec(fmt.Sprintf(grant, "applied", user))
 	for table := range tables {
 		s.exec(fmt.Sprintf(grant, "{"+table+"}", user))
 	}
 	u, err := url.Parse(s.url)
-	s.must(err)
+	must.Succeed(s, err)
 	u.User = url.UserPassword(user, password)
 	return siteAt(s.T, s.driver, u.String())
-}
-
-func (s *site) must(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
 }
 
 // sql replaces names such as {audit_log} by the tables' full names.
@@ -225,7 +220,7 @@ func (s *site) steps() (all [shop.Chains]int) {
 func (s *site) goesOn(service *job, within time.Duration) bool {
 	s.Helper()
 	before, end, all := s.steps(), time.Now().Add(within), false
-	servers.Until(s.T, func() error {
+	await.Success(s.T, func() error {
 		if service.ended() {
 			s.Fatalf("the service has ended: %v", service.err)
 		}
@@ -263,14 +258,14 @@ func (s *site) wantEachStepOnce() {
 func (s *site) longestGap(from, to time.Time) (gap time.Duration, commits int) {
 	s.Helper()
 	rows, err := s.db.QueryContext(s.Context(), fmt.Sprintf("SELECT micros FROM applied WHERE micros BETWEEN %d AND %d ORDER BY 1", from.UnixMicro(), to.UnixMicro()))
-	s.must(err)
+	must.Succeed(s, err)
 	defer rows.Close()
 	for ; rows.Next(); commits++ {
 		var micros int64
-		s.must(rows.Scan(&micros))
+		must.Succeed(s, rows.Scan(&micros))
 		gap, from = max(gap, time.UnixMicro(micros).Sub(from)), time.UnixMicro(micros)
 	}
-	s.must(rows.Err())
+	must.Succeed(s, rows.Err())
 	return max(gap, to.Sub(from)).Round(time.Millisecond), commits
 }
 
@@ -278,10 +273,10 @@ func (s *site) longestGap(from, to time.Time) (gap time.Duration, commits int) {
 func (s *site) holdOpen(text string) (end func()) {
 	s.Helper()
 	tx, err := s.db.BeginTx(s.Context(), &sql.TxOptions{Isolation: sql.LevelReadCommitted})
-	s.must(err)
+	must.Succeed(s, err)
 	_, err = tx.ExecContext(s.Context(), s.sql(text))
-	s.must(err)
-	return func() { s.must(tx.Rollback()) }
+	must.Succeed(s, err)
+	return func() { must.Succeed(s, tx.Rollback()) }
 }
 
 // These keep a migration waiting: it can't build the index of held_messages, or add the columns
@@ -294,7 +289,7 @@ const (
 // untilWaiting waits until a statement with this text waits for a lock.
 func (s *site) untilWaiting(text string) {
 	s.Helper()
-	servers.Until(s.T, func() error {
+	await.Success(s.T, func() error {
 		if !s.waiting(text) {
 			return fmt.Errorf("no statement with %q waits for a lock", text)
 		}
@@ -309,9 +304,9 @@ func (s *site) waiting(text string) bool {
 	}
 	// information_schema.PROCESSLIST fails on MySQL 9 while a statement has binary bytes.
 	var database string
-	s.must(s.db.QueryRowContext(s.Context(), "SELECT DATABASE()").Scan(&database))
+	must.Succeed(s, s.db.QueryRowContext(s.Context(), "SELECT DATABASE()").Scan(&database))
 	found := false
-	s.must(dbadmin.EachRow(s.Context(), s.db, "SHOW FULL PROCESSLIST", func(row []string) {
+	must.Succeed(s, dbadmin.EachRow(s.Context(), s.db, "SHOW FULL PROCESSLIST", func(row []string) {
 		found = found || row[3] == database && strings.Contains(row[6], "metadata lock") && strings.Contains(row[7], text)
 	}))
 	return found
@@ -336,7 +331,7 @@ func (s *site) wantMigrated() {
 	if have, want, err := s.store.SchemaVersion(s.Context()); have != want || err != nil {
 		s.Fatalf("the tables have version %d, want %d: %v", have, want, err)
 	}
-	s.must(s.store.Check(s.Context()))
+	must.Succeed(s, s.store.Check(s.Context()))
 	if f := s.finding("indexes"); f.Level != doctor.OK {
 		s.Errorf("after the migration doctor says: %v", f)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/doctor"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -125,20 +126,20 @@ func upgrade(s *site, program, driver string, claims int) (user *site) {
 			ends[i]()
 		}
 	}
-	s.must(migration.wait())
+	must.Succeed(s, migration.wait())
 	end := time.Now()
 	s.mustGoOn(service)
-	s.must(service.stop())
+	must.Succeed(s, service.stop())
 
 	service = user.startShop(program, driver) // at its start a consumer checks the tables
 	s.mustGoOn(service)
-	s.must(service.stop())
+	must.Succeed(s, service.stop())
 
 	s.wantMigrated()
 	s.wantEachStepOnce()
 	if s.dialect == schema.MariaDB { // the index dead also has parked messages; with it, a poll would lock them all
 		var plan string
-		s.must(s.db.QueryRowContext(s.Context(), s.sql("EXPLAIN FORMAT=JSON SELECT * FROM {held_messages} "+
+		must.Succeed(s, s.db.QueryRowContext(s.Context(), s.sql("EXPLAIN FORMAT=JSON SELECT * FROM {held_messages} "+
 			"WHERE consumer_name = 'shop' AND state = 'parked' AND due_at <= {now} ORDER BY due_at LIMIT 10 FOR UPDATE SKIP LOCKED")).Scan(&plan))
 		if !regexp.MustCompile(`"(key|index_name)": "due"`).MatchString(plan) {
 			s.Errorf("the poll for due messages doesn't use the index due: %s", plan)
@@ -167,7 +168,7 @@ func TestPlainMigrationStallsTheWork(t *testing.T) {
 		service := s.startShop("", d.SQL)
 		s.mustGoOn(service)
 		statements, err := schema.Statements(s.dialect, schema.Names{}, 4, schema.Version)
-		s.must(err)
+		must.Succeed(s, err)
 		end := s.holdOpen(writeHeld)
 		migration := s.start(func(ctx context.Context) error {
 			for _, text := range statements {
@@ -182,7 +183,7 @@ func TestPlainMigrationStallsTheWork(t *testing.T) {
 			t.Error("the work went on, so the test of the real migration proves nothing")
 		}
 		end()
-		s.must(migration.wait())
+		must.Succeed(s, migration.wait())
 		s.wantMigrated()
 	})
 }
@@ -207,7 +208,7 @@ func TestInterruptedMigrationIsFinished(t *testing.T) {
 		if f := s.finding("schema"); f.Level != doctor.Warning || !strings.Contains(f.Text, "have version 4") || !strings.Contains(f.Mend, "yekbar migrate") {
 			t.Errorf("after the interruption doctor says: %v", f)
 		}
-		s.must(s.store.Check(t.Context()))
+		must.Succeed(s, s.store.Check(t.Context()))
 		var all []*job
 		for range 4 {
 			all = append(all, s.start(s.newStore().Migrate))
@@ -215,7 +216,7 @@ func TestInterruptedMigrationIsFinished(t *testing.T) {
 		s.untilWaiting(" INDEX ")
 		end()
 		for _, j := range all {
-			s.must(j.wait())
+			must.Succeed(s, j.wait())
 		}
 		s.wantMigrated()
 	}
@@ -235,9 +236,9 @@ func TestReleasedMigrationPassesABuild(t *testing.T) {
 	end := s.holdOpen(writeHeld)
 	migration := s.start(s.store.Migrate)
 	s.untilWaiting("CREATE INDEX")
-	s.must(s.newStore().MigrateTo(t.Context(), 4)) // takes the same locks as 02aeab4
+	must.Succeed(s, s.newStore().MigrateTo(t.Context(), 4)) // takes the same locks as 02aeab4
 	end()
-	s.must(migration.wait())
+	must.Succeed(s, migration.wait())
 	s.wantMigrated()
 }
 
@@ -249,7 +250,7 @@ func TestMigrationGivesUp(t *testing.T) {
 		db, _, _ := s.store.Database()
 		setting := func() (value string) {
 			text := map[schema.Dialect]string{schema.PostgreSQL: "SHOW lock_timeout", schema.MariaDB: "SELECT @@lock_wait_timeout"}[s.dialect]
-			s.must(db.QueryRowContext(t.Context(), text).Scan(&value))
+			must.Succeed(s, db.QueryRowContext(t.Context(), text).Scan(&value))
 			return value
 		}
 		before, end := setting(), s.holdOpen(readAudit)
@@ -277,15 +278,15 @@ func TestRightsToTheNewTablesAreOptional(t *testing.T) {
 			s.exec(strings.Split(strings.TrimSuffix(grants, ";"), ";")...)
 		}
 		admin, _ := dbadmin.Of(abilities.Of(user.store).SQL)
-		s.must(admin.CheckTables(t.Context(), user.store))
+		must.Succeed(s, admin.CheckTables(t.Context(), user.store))
 		grants, err := admin.Grant(t.Context())
-		s.must(err)
+		must.Succeed(s, err)
 		paste(grants) // fails if it names a table that version 4 lacks
 		if f := user.finding("rights"); f.Level != doctor.OK {
 			t.Errorf("before the migration doctor says: %v", f)
 		}
-		s.must(s.store.Migrate(t.Context()))
-		s.must(user.store.Check(t.Context()))
+		must.Succeed(s, s.store.Migrate(t.Context()))
+		must.Succeed(s, user.store.Check(t.Context()))
 		f := user.finding("rights")
 		if f.Level != doctor.Warning || !strings.Contains(f.Text, schema.WorkerMinutes) || !strings.Contains(f.Text, schema.MessageLinks) {
 			t.Fatalf("after the migration doctor says: %v", f)
@@ -320,13 +321,13 @@ func TestStoreFollowsTheVersion(t *testing.T) {
 		}
 		other := s.newStore()
 		wantNotMigrated("on version 4")
-		s.must(other.Migrate(t.Context()))
-		s.must(use())
-		s.must(s.store.MigrateTo(t.Context(), 4))
+		must.Succeed(s, other.Migrate(t.Context()))
+		must.Succeed(s, use())
+		must.Succeed(s, s.store.MigrateTo(t.Context(), 4))
 		wantNotMigrated("after the store has migrated down")
-		s.must(s.store.Migrate(t.Context()))
-		s.must(use())
-		s.must(other.MigrateTo(t.Context(), 4))
+		must.Succeed(s, s.store.Migrate(t.Context()))
+		must.Succeed(s, use())
+		must.Succeed(s, other.MigrateTo(t.Context(), 4))
 		if err := use(); !errors.Is(err, yekbar.ErrSchema) {
 			t.Errorf("the first use after another process has migrated down: error %v, want ErrSchema", err)
 		}

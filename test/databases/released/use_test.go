@@ -13,10 +13,12 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 )
 
 // stores has the stores that use a filled database.
@@ -122,20 +124,13 @@ type user[Tx any] struct {
 	handled  []string
 }
 
-func (u *user[Tx]) must(err error) {
-	u.Helper()
-	if err != nil {
-		u.Fatal(err)
-	}
-}
-
 func (u *user[Tx]) consumer() *yekbar.Consumer[Tx] {
 	u.Helper()
 	c, err := yekbar.NewConsumer(u.name, u.store, func(_ context.Context, _ Tx, m *yekbar.Message) error {
 		u.handled = append(u.handled, m.ID)
 		return nil
 	}, yekbar.Config{})
-	u.must(err)
+	must.Succeed(u, err)
 	return c
 }
 
@@ -144,7 +139,7 @@ func (u *user[Tx]) held(f yekbar.HeldFilter) (all []*yekbar.HeldMessage) {
 	u.Helper()
 	f.Consumer = u.name
 	for h, err := range u.operator.Held(u.Context(), f) {
-		u.must(err)
+		must.Succeed(u, err)
 		all = append(all, h)
 	}
 	slices.Reverse(all)
@@ -172,7 +167,7 @@ func (u *user[Tx]) lists() {
 	equal(u, "dead", dead, reasons)
 
 	all, err := u.operator.Consumers(u.Context())
-	u.must(err)
+	must.Succeed(u, err)
 	status := map[string]yekbar.ConsumerStatus{}
 	for _, s := range all {
 		status[s.Name] = s
@@ -195,7 +190,7 @@ func (u *user[Tx]) lists() {
 	}
 	var actions []string
 	for e, err := range u.operator.Audit(u.Context(), yekbar.AuditFilter{Consumer: u.name}) {
-		u.must(err)
+		must.Succeed(u, err)
 		actions = append(actions, e.Action)
 		if e.By != someone || e.Action == "rewind" && string(e.Detail) != "7\x00" {
 			u.Errorf("the audit log has a wrong entry: %+v", e)
@@ -246,7 +241,7 @@ func (u *user[Tx]) take() (ids []string) {
 	c := u.consumer()
 	for {
 		hs, err := need[yekbar.HoldingStore](u, u.store).TakeDue(u.Context(), u.name, 100, time.Minute)
-		u.must(err)
+		must.Succeed(u, err)
 		if len(hs) == 0 {
 			return ids
 		}
@@ -264,7 +259,7 @@ func (u *user[Tx]) take() (ids []string) {
 func (u *user[Tx]) parked() {
 	holding := need[yekbar.HoldingStore](u, u.store)
 	keys, err := holding.HeldKeys(u.Context(), u.name)
-	u.must(err)
+	must.Succeed(u, err)
 	equal(u, "keys that wait", keys, []string{"k"})
 	c := u.consumer()
 	if r, err := c.Process(u.Context(), order("parked", "")); err != nil || r.State != yekbar.StateParked {
@@ -284,9 +279,9 @@ func (u *user[Tx]) parked() {
 // dead replays one dead message and discards another. The others stay dead, and a
 // conflict stays a conflict.
 func (u *user[Tx]) dead() {
-	u.must(u.operator.Replay(u.Context(), u.name, identity(yekbar.ReasonPermanent), nil, someone))
+	must.Succeed(u, u.operator.Replay(u.Context(), u.name, identity(yekbar.ReasonPermanent), nil, someone))
 	equal(u, "taken after a replay", u.take(), []string{yekbar.ReasonPermanent})
-	u.must(u.operator.Discard(u.Context(), u.name, identity(yekbar.ReasonCrash), someone))
+	must.Succeed(u, u.operator.Discard(u.Context(), u.name, identity(yekbar.ReasonCrash), someone))
 	var left []string
 	for _, h := range u.held(yekbar.HeldFilter{State: yekbar.StateDead}) {
 		left = append(left, h.Reason)
@@ -314,8 +309,8 @@ func (u *user[Tx]) attempts() {
 	if a, err := s.Start(u.Context(), u.name, identity("crashed"), time.Minute); err != nil || a.Crashed != 1 {
 		u.Errorf("Start after a crash returned %+v and error %v, want a counted crash", a, err)
 	}
-	u.must(s.ClearStart(u.Context(), u.name, identity("crashed")))
-	u.must(s.ClearAttempts(u.Context(), u.name, identity("failing")))
+	must.Succeed(u, s.ClearStart(u.Context(), u.name, identity("crashed")))
+	must.Succeed(u, s.ClearAttempts(u.Context(), u.name, identity("failing")))
 }
 
 func (u *user[Tx]) registry() {
@@ -323,17 +318,17 @@ func (u *user[Tx]) registry() {
 	register := func(name, subscription string) error {
 		return s.Register(u.Context(), yekbar.Registration{Consumer: name, Subscription: subscription})
 	}
-	u.must(register(u.name, "nats ORDERS/"+u.name))
+	must.Succeed(u, register(u.name, "nats ORDERS/"+u.name))
 	if other := (*yekbar.SubscriptionError)(nil); !errors.As(register(u.name, "nats INVOICES/x"), &other) {
 		u.Error("Register accepted another subscription, want a *SubscriptionError")
 	}
 	if renamed := (*yekbar.RenamedError)(nil); !errors.As(register(u.name+"-former", ""), &renamed) || renamed.Now != u.name {
 		u.Error("Register accepted a former name, want a *RenamedError")
 	}
-	u.must(s.ConfirmSubscription(u.Context(), u.name, "nats INVOICES/x", someone))
-	u.must(register(u.name, "nats INVOICES/x"))
-	u.must(u.operator.SetPaused(u.Context(), u.name+"-paused", false, someone))
-	u.must(need[yekbar.PositionStore](u, u.store).SavePositions(u.Context(), u.name, map[string]string{"ORDERS/0": "43"}))
+	must.Succeed(u, s.ConfirmSubscription(u.Context(), u.name, "nats INVOICES/x", someone))
+	must.Succeed(u, register(u.name, "nats INVOICES/x"))
+	must.Succeed(u, u.operator.SetPaused(u.Context(), u.name+"-paused", false, someone))
+	must.Succeed(u, need[yekbar.PositionStore](u, u.store).SavePositions(u.Context(), u.name, map[string]string{"ORDERS/0": "43"}))
 }
 
 func (u *user[Tx]) retention() {
@@ -343,7 +338,7 @@ func (u *user[Tx]) retention() {
 		u.Errorf("Watermark returned %+v and error %v, want the stored watermark", w, err)
 	}
 	claim, err := u.operator.Claim(u.Context(), name, identity("old"))
-	u.must(err)
+	must.Succeed(u, err)
 	n, more, err := s.Prune(u.Context(), name, 100)
 	if err != nil || more {
 		u.Errorf("Prune returned more %v and error %v, want false and none", more, err)
@@ -416,7 +411,7 @@ func publish[Tx any](t *testing.T, s yekbar.Store[Tx], consumers []string) {
 		defer stop()
 		done := make(chan error, 1)
 		go func() { done <- r.Run(ctx) }()
-		eventually(t, fmt.Sprint(want, " published messages"), func() bool { return p.count() >= want })
+		await.True(t, 30*time.Second, fmt.Sprint(want, " published messages"), func() bool { return p.count() >= want })
 		stop()
 		if err := <-done; err != nil {
 			t.Errorf("Relay.Run returned error %v, want none", err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
@@ -58,12 +59,12 @@ func (u *user[Tx]) version6() {
 	if calls, begun, err := effects.BeginCall(ctx, letters, "letter-7", 0); err != nil || begun || calls.Unclear() != 1 {
 		u.Errorf("BeginCall after an unclear call returned %+v, begun %v, and error %v; want no second call", calls, begun, err)
 	}
-	u.must(effects.SetAnswer(ctx, letters, "letter-7", []byte("sent")))
+	must.Succeed(u, effects.SetAnswer(ctx, letters, "letter-7", []byte("sent")))
 	if rate, err := need[yekbar.RateStore](u, u.store).ReadRate(ctx, letters); err != nil || rate.Interval != time.Hour || rate.LastTurn.IsZero() {
 		u.Errorf("ReadRate returned %+v and error %v, want the last turn", rate, err)
 	}
 	rows, err := need[yekbar.MinuteStore](u, u.store).Minutes(ctx, time.Minute, minute)
-	u.must(err)
+	must.Succeed(u, err)
 	var applied []int64
 	for _, row := range rows {
 		if row.Consumer == u.name {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -60,7 +61,7 @@ func TestMigrateBehindAWaiterForAnAdvisoryLock(t *testing.T) {
 				}
 				err = store.Migrate(ctx)
 			}
-			s.must(err)
+			must.Succeed(s, err)
 			s.wantMigrated()
 		})
 	}

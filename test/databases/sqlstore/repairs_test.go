@@ -18,6 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/doctor"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -43,7 +44,7 @@ func (s *sqlTest) repair(store any, check, byHand string) {
 			}
 		}
 	}
-	servers.Until(s.TB, func() error { // before version 15, PostgreSQL's statistics come late
+	await.Success(s.TB, func() error { // before version 15, PostgreSQL's statistics come late
 		if left := s.complaints(store, check); len(left) > 0 {
 			return fmt.Errorf("after the repair: %v", left)
 		}
@@ -89,7 +90,7 @@ func TestDoctorsRepairsEndItsFindings(t *testing.T) {
 			for _, text := range texts {
 				alter(t, d, s.direct, text)
 			}
-			servers.Until(t, func() error {
+			await.Success(t, func() error {
 				if len(s.complaints(s.Store, c.check)) == 0 {
 					return errors.New("no finding after " + c.sql)
 				}

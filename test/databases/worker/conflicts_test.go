@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -29,21 +30,21 @@ func onPostgreSQL(t *testing.T, test func(s *site, db *sql.DB)) {
 		t.Parallel()
 		dsn = d.DSN(t)
 		db = d.Open(t, dsn, false)
-		must(db.ExecContext(t.Context(), "CREATE TABLE stock AS SELECT id, 0 AS units FROM generate_series(0, 2) id"))
+		must.Get(db.ExecContext(t.Context(), "CREATE TABLE stock AS SELECT id, 0 AS units FROM generate_series(0, 2) id"))
 		return dsn + "&lock_timeout=1min", db
 	}
 	t.Run("pgxstore", func(t *testing.T) {
 		dsn, db := open(t)
-		pool := must(pgxpool.New(t.Context(), dsn))
+		pool := must.Get(pgxpool.New(t.Context(), dsn))
 		t.Cleanup(pool.Close)
 		store := pgxstore.New(pool, pgxstore.Config{})
-		must(0, store.Migrate(t.Context()))
+		must.Get(0, store.Migrate(t.Context()))
 		test(newSite[pgx.Tx](t, store), db)
 	})
 	t.Run("sqlstore", func(t *testing.T) {
 		dsn, db := open(t)
 		store := sqlstore.New(d.Open(t, dsn, true), sqlstore.PostgreSQL, sqlstore.Config{})
-		must(0, store.Migrate(t.Context()))
+		must.Get(0, store.Migrate(t.Context()))
 		test(newSite[*sql.Tx](t, store), db)
 	})
 }
@@ -101,9 +102,9 @@ func TestYieldLimitsOnlyItsBatch(t *testing.T) {
 // A batch that committed here would have left its change out.
 func TestABatchCannotHideThatItYielded(t *testing.T) {
 	onPostgreSQL(t, func(s *site, db *sql.DB) {
-		other := must(db.BeginTx(s.Context(), nil))
-		defer func() { must(0, other.Rollback()) }()
-		must(0, exec(s.Context(), other, take(1)))
+		other := must.Get(db.BeginTx(s.Context(), nil))
+		defer func() { must.Get(0, other.Rollback()) }()
+		must.Get(0, exec(s.Context(), other, take(1)))
 		want := func(what string, fn func(ctx context.Context, tx any) error) {
 			if err := s.attempt(2, 20*time.Millisecond, fn); !errors.Is(err, yekbar.ErrTransient) {
 				s.Errorf("a batch with %s returned %v, want ErrTransient", what, err)
@@ -111,11 +112,11 @@ func TestABatchCannotHideThatItYielded(t *testing.T) {
 		}
 		want("a locked row", func(ctx context.Context, tx any) error { return exec(ctx, tx, take(1)) })
 		want("a savepoint", func(ctx context.Context, tx any) error {
-			must(0, exec(ctx, tx, "SAVEPOINT optional"))
+			must.Get(0, exec(ctx, tx, "SAVEPOINT optional"))
 			_ = exec(ctx, tx, take(1)) // the handler goes on without it
 			return exec(ctx, tx, "ROLLBACK TO optional")
 		})
-		must(db.ExecContext(s.Context(), "CREATE FUNCTION careless() RETURNS void LANGUAGE plpgsql AS 'BEGIN "+take(1)+"; EXCEPTION WHEN OTHERS THEN NULL; END'"))
+		must.Get(db.ExecContext(s.Context(), "CREATE FUNCTION careless() RETURNS void LANGUAGE plpgsql AS 'BEGIN "+take(1)+"; EXCEPTION WHEN OTHERS THEN NULL; END'"))
 		want("a function that catches all errors", func(ctx context.Context, tx any) error {
 			if p, ok := tx.(pgx.Tx); ok {
 				return pgxstore.Queue(ctx, p, yekbar.Statement{SQL: "SELECT careless()"})
@@ -132,8 +133,8 @@ func TestABatchCannotHideThatItYielded(t *testing.T) {
 func TestAnAdaptiveBatchGivesWay(t *testing.T) {
 	onPostgreSQL(t, func(s *site, db *sql.DB) {
 		const n = 20
-		other := must(db.BeginTx(s.Context(), nil))
-		must(0, exec(s.Context(), other, "SELECT FROM stock WHERE id = 1 FOR UPDATE"))
+		other := must.Get(db.BeginTx(s.Context(), nil))
+		must.Get(0, exec(s.Context(), other, "SELECT FROM stock WHERE id = 1 FOR UPDATE"))
 		var gaveWay atomic.Bool
 		s.work(func(ctx context.Context, tx any, _ *yekbar.Message) error {
 			if limit, err := showLockTimeout(ctx, tx); err != nil || limit == "1min" {
@@ -141,7 +142,7 @@ func TestAnAdaptiveBatchGivesWay(t *testing.T) {
 			}
 			err := exec(ctx, tx, take(1)) // in a batch
 			if err != nil && !gaveWay.Swap(true) {
-				must(0, other.Rollback())
+				must.Get(0, other.Rollback())
 			}
 			return err
 		}, yekbar.Config{Retry: yekbar.Backoff{Tries: 1}}, worker.Config{Batch: worker.Adaptive, Concurrency: 1, MaxAttempts: 1})
@@ -155,7 +156,7 @@ func TestAnAdaptiveBatchGivesWay(t *testing.T) {
 		})
 		s.awaitAcknowledged(published)
 		var units int
-		must(0, db.QueryRowContext(s.Context(), "SELECT sum(units) FROM stock").Scan(&units))
+		must.Get(0, db.QueryRowContext(s.Context(), "SELECT sum(units) FROM stock").Scan(&units))
 		if units != published || len(s.held()) > 0 {
 			s.Errorf("%d messages took %d units, and the database holds %q; want one unit each", published, units, s.held())
 		}

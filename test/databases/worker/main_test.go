@@ -16,10 +16,11 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
@@ -65,10 +66,10 @@ func onEachStore(t *testing.T, test func(s *site)) {
 	t.Parallel()
 	t.Run("memstore", func(t *testing.T) { test(newSite[*memstore.Tx](t, memstore.New())) })
 	t.Run("pgxstore", func(t *testing.T) {
-		pool := must(pgxpool.New(t.Context(), drivers.Named(t, "pgx").DSN(t)))
+		pool := must.Get(pgxpool.New(t.Context(), drivers.Named(t, "pgx").DSN(t)))
 		t.Cleanup(pool.Close)
 		store := pgxstore.New(pool, pgxstore.Config{})
-		must(0, store.Migrate(t.Context()))
+		must.Get(0, store.Migrate(t.Context()))
 		test(newSite[pgx.Tx](t, store))
 	})
 	drivers.Each(t, func(t *testing.T, d drivers.Driver) { test(sqlSite(t, d)) })
@@ -100,7 +101,7 @@ func (h hooked) TakeDue(ctx context.Context, consumer string, limit int, lease t
 
 // work runs a worker until the test ends.
 func (s *site) work(h yekbar.Handler[any], yc yekbar.Config, wc worker.Config) {
-	c := must(yekbar.NewResultConsumer(consumer, hooked{s.store, s.records, s}, func(ctx context.Context, tx any, m *yekbar.Message) ([]byte, error) {
+	c := must.Get(yekbar.NewResultConsumer(consumer, hooked{s.store, s.records, s}, func(ctx context.Context, tx any, m *yekbar.Message) ([]byte, error) {
 		return m.Payload, h(ctx, tx, m)
 	}, yc))
 	s.run(c, wc)
@@ -109,7 +110,7 @@ func (s *site) work(h yekbar.Handler[any], yc yekbar.Config, wc worker.Config) {
 // run runs a worker for a consumer until the test ends.
 func (s *site) run(c worker.Processor, wc worker.Config) *worker.Worker {
 	wc.Logger = slog.New(slog.DiscardHandler)
-	w, ended := must(worker.New(s.broker.Source("orders"), c, wc)), make(chan error)
+	w, ended := must.Get(worker.New(s.broker.Source("orders"), c, wc)), make(chan error)
 	go func() { ended <- w.Run(s.Context()) }()
 	s.Cleanup(func() {
 		if err := <-ended; err != nil {
@@ -124,18 +125,13 @@ func message(id, payload string) *yekbar.Message {
 }
 
 func (s *site) publish(id, payload string) {
-	must(0, s.broker.Publisher().Publish(s.Context(), []*yekbar.Message{message(id, payload)}))
+	must.Get(0, s.broker.Publisher().Publish(s.Context(), []*yekbar.Message{message(id, payload)}))
 }
 
 // await waits until done returns true. It may be called in any goroutine.
 func (s *site) await(what string, done func() bool) {
-	ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
-	defer cancel()
-	for !done() {
-		if !wait.For(ctx, 10*time.Millisecond) {
-			s.Errorf("after a minute, the test still waits for %s; the database holds %q", what, s.held())
-			return
-		}
+	if !await.Within(time.Minute, done) {
+		s.Errorf("after a minute, the test still waits for %s; the database holds %q", what, s.held())
 	}
 }
 
@@ -146,7 +142,7 @@ func (s *site) awaitAcknowledged(n int) {
 // held describes the held messages: payload, state and reason.
 func (s *site) held() (all []string) {
 	for h, err := range s.Held(context.Background(), yekbar.HeldFilter{}) {
-		all = append(all, string(must(h, err).Message.Payload)+" "+string(h.State)+" "+h.Reason)
+		all = append(all, string(must.Get(h, err).Message.Payload)+" "+string(h.State)+" "+h.Reason)
 	}
 	slices.Sort(all)
 	return all
@@ -155,14 +151,7 @@ func (s *site) held() (all []string) {
 // want checks the payload that was applied as m-1, or "", and the held messages.
 func (s *site) want(applied string, held ...string) {
 	s.Helper()
-	if c := must(s.Claim(s.Context(), consumer, "m-1")); string(c.Result) != applied || !slices.Equal(s.held(), held) {
+	if c := must.Get(s.Claim(s.Context(), consumer, "m-1")); string(c.Result) != applied || !slices.Equal(s.held(), held) {
 		s.Errorf("the payload %q was applied, and the database holds %q; want %q and %q", c.Result, s.held(), applied, held)
 	}
-}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
 }

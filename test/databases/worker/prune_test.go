@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/prune"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -20,7 +21,7 @@ import (
 func fillClaims(t testing.TB, s *sqlstore.Store, consumer string, thousands, oneIn int) {
 	db, dialect, _ := s.Database()
 	exec := func(text string, args ...any) {
-		must(db.ExecContext(t.Context(), sqltext.Statement(dialect, schema.Names{}, text), args...))
+		must.Get(db.ExecContext(t.Context(), sqltext.Statement(dialect, schema.Names{}, text), args...))
 	}
 	ago := func(days int) any { return sqltext.Time(dialect, time.Now().AddDate(0, 0, -days)) }
 	numbers := make([]string, 1000)
@@ -42,7 +43,7 @@ FROM numbers a, numbers b WHERE a.n < %d AND a.n %% %d %s ORDER BY a.n`, consume
 	if dialect == schema.PostgreSQL {
 		exec("VACUUM ANALYZE {processed_messages}")
 	}
-	must(s.Watermark(t.Context(), consumer, 48*time.Hour))
+	must.Get(s.Watermark(t.Context(), consumer, 48*time.Hour))
 	exec("UPDATE {consumers} SET watermark = ?, prunable_watermark = ? WHERE consumer_name = ?", ago(2), ago(2), consumer)
 }
 
@@ -56,7 +57,7 @@ func TestOneTransactionPrunesThousandsOfClaims(t *testing.T) {
 			deleted, more, err := s.Prune(t.Context(), "old", 5000)
 			_, dialect, _ := s.Database()
 			var left int
-			must(0, db.QueryRowContext(t.Context(), sqltext.Statement(dialect, schema.Names{}, "SELECT COUNT(*) FROM {processed_messages}")).Scan(&left))
+			must.Get(0, db.QueryRowContext(t.Context(), sqltext.Statement(dialect, schema.Names{}, "SELECT COUNT(*) FROM {processed_messages}")).Scan(&left))
 			if deleted != 2000 || more || err != nil || left != 2000 {
 				t.Errorf("Prune = %d, %v, %v, and %d claims are left; want 2000, false, nil, and 2000", deleted, more, err, left)
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -42,7 +43,7 @@ func dead(m yekbar.Message, raw []byte) *yekbar.HeldMessage {
 
 // add adds messages to the outbox in the transaction of a new message.
 func (s *site) add(id string, ms ...*yekbar.Message) error {
-	box := must(outbox.New(s.store, outbox.Config{}))
+	box := must.Get(outbox.New(s.store, outbox.Config{}))
 	_, err := s.store.Attempt(s.Context(), []yekbar.Claim{{Consumer: consumer, MessageID: id}}, func(ctx context.Context, tx any, _ []int) error {
 		return box.Add(ctx, tx, ms...)
 	})
@@ -51,7 +52,7 @@ func (s *site) add(id string, ms ...*yekbar.Message) error {
 
 // answer stores a result with the claim of a new message.
 func (s *site) answer(id string, result []byte) error {
-	c := must(yekbar.NewResultConsumer(consumer, s.store, func(context.Context, any, *yekbar.Message) ([]byte, error) { return result, nil }, yekbar.Config{}))
+	c := must.Get(yekbar.NewResultConsumer(consumer, s.store, func(context.Context, any, *yekbar.Message) ([]byte, error) { return result, nil }, yekbar.Config{}))
 	_, err := c.Process(s.Context(), message(id, ""))
 	return err
 }
@@ -87,7 +88,7 @@ func TestMaxAllowedPacket(t *testing.T) {
 				t.Run(fmt.Sprintf("%s, interpolateParams=%v", name, interpolate), func(t *testing.T) {
 					d := d
 					d.DSN = func(t testing.TB) string {
-						c := must(servers.MariaDBConfig(server.NewDatabase(t)))
+						c := must.Get(servers.MariaDBConfig(server.NewDatabase(t)))
 						c.InterpolateParams = interpolate
 						return c.FormatDSN()
 					}
@@ -110,7 +111,7 @@ func TestALargeDeadLetterIsDiscardedAndRestored(t *testing.T) {
 		for id, raw := range map[string][]byte{"failed": nil, "conflict": slices.Concat([]byte("header\r\n"), payload, []byte("\r\n"))} {
 			h := dead(yekbar.Message{Payload: payload}, raw)
 			h.MessageID = id
-			must(store.Hold(t.Context(), h))
+			must.Get(store.Hold(t.Context(), h))
 			if err := errors.Join(store.Discard(t.Context(), consumer, id, by), store.Restore(t.Context(), consumer, id, by)); err != nil {
 				t.Errorf("%s: %v", id, err)
 			}
@@ -170,7 +171,7 @@ func addNearThePacket(s *site, _ *sql.DB) {
 }
 
 func publishNearThePacket(s *site, db *sql.DB) {
-	p := must(sqlbroker.NewPublisher(must(sqlbroker.New(db, schema.MariaDB, sqlbroker.Config{})), sqlbroker.PublisherConfig{}))
+	p := must.Get(sqlbroker.NewPublisher(must.Get(sqlbroker.New(db, schema.MariaDB, sqlbroker.Config{})), sqlbroker.PublisherConfig{}))
 	ms := several(5, packet*2/3)
 	ms[1].Header.Add("a", strings.Repeat("x", packet))
 	ms[1].OrderingKey, ms[2].OrderingKey = "k", "k"
@@ -193,7 +194,7 @@ func workNearThePacket(s *site, _ *sql.DB) {
 	s.publish("quoted", strings.Repeat("x", packet/2))
 	s.publish("applied", strings.Repeat("x", packet+1))
 	s.publish("small", "x")
-	c := must(yekbar.NewConsumer(consumer, s.store, func(_ context.Context, _ any, m *yekbar.Message) error {
+	c := must.Get(yekbar.NewConsumer(consumer, s.store, func(_ context.Context, _ any, m *yekbar.Message) error {
 		if m.ID == "refused" || m.ID == "quoted" {
 			return fmt.Errorf("no article %s", m.Payload)
 		}
@@ -220,11 +221,11 @@ func (r *refusing) Publish(context.Context, []*yekbar.Message) error {
 }
 
 func relayNearThePacket(s *site, _ *sql.DB) {
-	must(0, s.add("m-1", several(1, 1)...))
+	must.Get(0, s.add("m-1", several(1, 1)...))
 	store, _ := yekbar.Find[outbox.Backend](s.store)
 	const attempts = 25
 	publisher := &refusing{Publisher: s.broker.Publisher()}
-	relay := must(outbox.NewRelay(store, publisher, outbox.RelayConfig{
+	relay := must.Get(outbox.NewRelay(store, publisher, outbox.RelayConfig{
 		MaxAttempts: attempts, Backoff: yekbar.Backoff{Min: 1, Max: 1}, PollMax: 10 * time.Millisecond, Grace: time.Second, Logger: slog.New(slog.DiscardHandler),
 	}))
 	ctx, cancel := context.WithCancel(s.Context())
@@ -234,7 +235,7 @@ func relayNearThePacket(s *site, _ *sql.DB) {
 		for n := int64(1); n <= attempts && !s.Failed(); n++ {
 			s.await(fmt.Sprint("attempt ", n), func() bool { return publisher.calls.Load() >= n })
 		}
-		s.await("a dead message", func() bool { return must(store.OutboxQueue().Stats(ctx)).Dead == 1 })
+		s.await("a dead message", func() bool { return must.Get(store.OutboxQueue().Stats(ctx)).Dead == 1 })
 	}()
 	if err := relay.Run(ctx); err != nil {
 		s.Error(err)

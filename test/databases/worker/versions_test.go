@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -27,7 +28,7 @@ func failsFor(payloads ...string) yekbar.Handler[any] {
 // hold stores m-1 as a worker of an earlier release does.
 func (s *site) hold(payload string, state yekbar.State, reason string, delay time.Duration) {
 	m := message("m-1", payload)
-	must(s.Hold(s.Context(), &yekbar.HeldMessage{Consumer: consumer, MessageID: m.ID, Message: *m, Fingerprint: m.Fingerprint(), State: state, Reason: reason, Delay: delay}))
+	must.Get(s.Hold(s.Context(), &yekbar.HeldMessage{Consumer: consumer, MessageID: m.ID, Message: *m, Fingerprint: m.Fingerprint(), State: state, Reason: reason, Delay: delay}))
 }
 
 // meet has two messages with one ID. The first has failed, and the second gets the claim
@@ -65,7 +66,7 @@ func (s *site) correctMeanwhile(h yekbar.Handler[any]) {
 	s.hold("old", yekbar.StateParked, yekbar.ReasonDelayed, 0)
 	s.afterTake = sync.OnceFunc(func() {
 		s.hold("old", yekbar.StateDead, yekbar.ReasonAttempts, 0)
-		must(0, s.Replay(s.Context(), consumer, "m-1", []byte("corrected"), yekbar.Actor{Name: "ada", Reason: "wrong amount"}))
+		must.Get(0, s.Replay(s.Context(), consumer, "m-1", []byte("corrected"), yekbar.Actor{Name: "ada", Reason: "wrong amount"}))
 	})
 	s.work(h, yekbar.Config{}, worker.Config{})
 	s.await("the end of the parked message", func() bool { return len(s.held()) == 0 })
@@ -87,15 +88,15 @@ func TestARedeliveredConflictSparesTheOriginal(t *testing.T) {
 		s.hold("original", yekbar.StateParked, yekbar.ReasonDelayed, time.Hour)
 		s.publish("m-1", "other")
 		first := s.broker.Source("orders")
-		must(first.Receive(s.Context(), 1))
-		must(0, first.Close(s.Context()))
+		must.Get(first.Receive(s.Context(), 1))
+		must.Get(0, first.Close(s.Context()))
 		for range 4 {
-			must(s.Start(s.Context(), consumer, "m-1", -time.Second))
+			must.Get(s.Start(s.Context(), consumer, "m-1", -time.Second))
 		}
 		s.work(failsFor(), yekbar.Config{}, worker.Config{})
 		s.awaitAcknowledged(1)
 		s.want("", "original parked delayed", "other dead conflict")
-		if a := must(s.Start(s.Context(), consumer, "m-1", time.Second)); a.Running {
+		if a := must.Get(s.Start(s.Context(), consumer, "m-1", time.Second)); a.Running {
 			s.Error("the start of the conflict is still recorded, and would count as a crash of the original")
 		}
 	})

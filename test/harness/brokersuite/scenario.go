@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/proxy"
 	"github.com/yekbar-go/yekbar/internal/testrun"
 	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -235,16 +236,13 @@ func (s *scenario) wantNoFailures() {
 // eventually waits until condition returns nil. If that takes too long, the scenario ends
 // with its last error.
 func (s *scenario) eventually(condition func() error) {
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(s.patience()); ; <-tick.C {
-		err := condition()
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			s.fail("after %v: %w", s.patience(), err)
-		}
+	var err error
+	met := await.Within(s.patience(), func() bool {
+		err = condition()
+		return err == nil
+	})
+	if !met {
+		s.fail("after %v: %w", s.patience(), err)
 	}
 }
 

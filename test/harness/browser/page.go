@@ -7,9 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 )
 
 // Options say how a page is shown. The zero value is a light window of 1440 by 900, with scripts.
@@ -134,16 +133,7 @@ func (p *Page) load(begin func()) {
 	}
 	before := loads()
 	begin()
-	p.until("a new page", func() bool { return loads() > before })
-}
-
-func (p *Page) until(what string, done func() bool) {
-	p.t.Helper()
-	for end := time.Now().Add(bound); !done(); {
-		if time.Now().After(end) || !wait.For(p.t.Context(), 10*time.Millisecond) {
-			p.t.Fatalf("waited %v for %s", bound, what)
-		}
-	}
+	await.True(p.t, bound, "a new page", func() bool { return loads() > before })
 }
 
 // An exception is an error that a script has thrown.
@@ -189,7 +179,7 @@ func (p *Page) Is(expression string) (yes bool) {
 // Wait waits until a JavaScript expression is true. The browser may go to other pages meanwhile.
 func (p *Page) Wait(expression string) {
 	p.t.Helper()
-	p.until(expression, func() (yes bool) {
+	await.True(p.t, bound, expression, func() (yes bool) {
 		return p.eval(`document.readyState == "complete" && Boolean(`+expression+`)`, &yes) == nil && yes
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -32,7 +33,7 @@ func RunUnreadable(t testing.TB, dsn string) {
 		_, _ = conn.ExecContext(ctx, "DO '😀', _binary'\xff\xfe', GET_LOCK('"+lock+"', 0), SLEEP(600)") // KILL ends it
 	})
 	var id sql.NullInt64
-	servers.Until(t, func() error {
+	await.Success(t, func() error {
 		if err := db.QueryRowContext(ctx, "SELECT IS_USED_LOCK(?)", lock).Scan(&id); err != nil || id.Valid {
 			return err
 		}

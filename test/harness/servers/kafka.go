@@ -16,6 +16,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/yekbar-go/yekbar/test/harness/await"
 )
 
 // KindKafka is Apache Kafka in KRaft mode, broker and controller in one.
@@ -201,7 +203,7 @@ func prepareKafka(ctx context.Context, who account, dir, java, classpath string)
 	if err != nil {
 		return err
 	}
-	err = poll(ctx, initBound, func(ctx context.Context) error { return pingKafka(ctx, nodes[0].port, 1) })
+	err = await.Poll(ctx, initBound, func(ctx context.Context) error { return pingKafka(ctx, nodes[0].port, 1) })
 	err = errors.Join(err, p.stop([]stopStep{{syscall.SIGTERM, initBound}}))
 	return errors.Join(err, os.RemoveAll(home), os.Rename(home+"-new", home))
 }

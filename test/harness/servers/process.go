@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/yekbar-go/yekbar/test/harness/await"
 )
 
 // A process is a child process.
@@ -139,7 +141,7 @@ func killPID(pid int, s syscall.Signal) error {
 // waitGone waits until none of the processes runs. They are not children of this
 // process, so it has to poll.
 func waitGone(pids []int, bound time.Duration) error {
-	return poll(context.Background(), bound, func(context.Context) error {
+	return await.Poll(context.Background(), bound, func(context.Context) error {
 		for _, pid := range pids {
 			if Running(pid) {
 				return fmt.Errorf("process %d still runs", pid)
@@ -147,30 +149,6 @@ func waitGone(pids []int, bound time.Duration) error {
 		}
 		return nil
 	})
-}
-
-// poll calls try until it returns nil. If that takes longer than bound, it returns the last
-// error.
-func poll(ctx context.Context, bound time.Duration, try func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, bound)
-	defer cancel()
-	ticker := time.NewTicker(20 * time.Millisecond)
-	defer ticker.Stop()
-	var last error
-	for {
-		err := try(ctx)
-		if err == nil {
-			return nil
-		}
-		if last == nil || ctx.Err() == nil {
-			last = err
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("still failing after %v (%w): %w", bound, context.Cause(ctx), last)
-		case <-ticker.C:
-		}
-	}
 }
 
 // tail returns the end of a log file, for an error text.

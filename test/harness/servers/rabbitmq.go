@@ -19,6 +19,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/yekbar-go/yekbar/test/harness/await"
 )
 
 // KindRabbitMQ is a single node of RabbitMQ.
@@ -116,7 +118,7 @@ func planRabbitMQ(_ context.Context, f *folder, dir string, o Options) (plan, er
 		if err != nil {
 			return err
 		}
-		return errors.Join(poll(context.Background(), readyBound, p.ready), process.stop(p.stop))
+		return errors.Join(await.Poll(context.Background(), readyBound, p.ready), process.stop(p.stop))
 	})
 	if err != nil {
 		return plan{}, err

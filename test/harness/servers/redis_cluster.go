@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/yekbar-go/yekbar/test/harness/await"
 )
 
 // redisSlots is the number of hash slots in a Redis Cluster.
@@ -108,7 +110,7 @@ func askRedis(t testing.TB, s *Server, args ...any) string {
 // untilRedis waits until the answer to a command contains a text n times or more.
 func untilRedis(t testing.TB, s *Server, text string, n int, args ...any) {
 	t.Helper()
-	Until(t, func() error {
+	await.Success(t, func() error {
 		if answer := askRedis(t, s, args...); strings.Count(answer, text) < n {
 			return fmt.Errorf("%s answers %v with %q, want %d times %q", s.URL(), args, answer, n, text)
 		}

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/yekbar-go/yekbar/test/harness/await"
 )
 
 const killSignal = syscall.SIGKILL
@@ -174,7 +176,7 @@ func (s *Server) start(ctx context.Context) error {
 	if bound == 0 {
 		bound = readyBound
 	}
-	if err := poll(ctx, bound, s.plan.ready); err != nil {
+	if err := await.Poll(ctx, bound, s.plan.ready); err != nil {
 		return errors.Join(fmt.Errorf("%s does not answer: %w; the end of its log:\n%s", s.kind, err, tail(s.log)), p.kill())
 	}
 	family, err := Descendants(p.pid())

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/yekbar-go/yekbar/test/harness/await"
 )
 
 // replicationBound is how long a standby may take to catch up or to be promoted.
@@ -95,7 +97,7 @@ func (s *Standby) Promote(t testing.TB) {
 
 func (s *Standby) until(t testing.TB, question string) {
 	t.Helper()
-	err := poll(t.Context(), replicationBound, func(ctx context.Context) error {
+	err := await.Poll(t.Context(), replicationBound, func(ctx context.Context) error {
 		var yes bool
 		err := queryRow(ctx, s.Server, &yes, question)
 		if err == nil && !yes {

@@ -267,11 +267,3 @@ func UntilGone(t testing.TB, pids ...int) {
 		t.Fatal(err)
 	}
 }
-
-// Until waits until check returns nil. After two minutes it ends the test with the last error.
-func Until(t testing.TB, check func() error) {
-	t.Helper()
-	if err := poll(t.Context(), 2*time.Minute, func(context.Context) error { return check() }); err != nil {
-		t.Fatal(err)
-	}
-}

@@ -19,8 +19,10 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/proxy"
 	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -66,13 +68,6 @@ type till struct {
 	orders        []string
 }
 
-func (s *till) must(errs ...error) {
-	s.t.Helper()
-	if err := errors.Join(errs...); err != nil {
-		s.t.Fatal(err)
-	}
-}
-
 func (s *till) buildFrom(commit string) {
 	tree := s.t.TempDir()
 	s.binary = filepath.Join(tree, "till")
@@ -87,7 +82,7 @@ func (s *till) start() (stop func()) {
 	c := exec.Command(s.binary, s.server.driver, s.server.dsn(s.t, s.url), s.broker.url, s.calls)
 	c.Stderr = s.t.Output()
 	input, err := c.StdinPipe()
-	s.must(err, c.Start())
+	must.Succeed(s.t, err, c.Start())
 	stop = sync.OnceFunc(func() {
 		if err := errors.Join(input.Close(), c.Wait()); err != nil {
 			s.t.Error(err)
@@ -102,9 +97,9 @@ func (s *till) order() {
 	for range 2 {
 		id := strconv.Itoa(len(s.orders))
 		s.orders = append(s.orders, id)
-		s.must(s.broker.publisher.Publish(s.t.Context(), []*yekbar.Message{{Topic: s.broker.topic, ID: id, Payload: []byte(id)}}))
+		must.Succeed(s.t, s.broker.publisher.Publish(s.t.Context(), []*yekbar.Message{{Topic: s.broker.topic, ID: id, Payload: []byte(id)}}))
 	}
-	servers.Until(s.t, func() error {
+	await.Success(s.t, func() error {
 		text, err := os.ReadFile(s.calls)
 		if got := slices.Sorted(strings.FieldsSeq(string(text))); !slices.Equal(got, s.orders) {
 			return errors.Join(err, fmt.Errorf("charged %v, want %v", got, s.orders))
@@ -114,7 +109,7 @@ func (s *till) order() {
 }
 
 func (s *till) awaitUnknown(n int64) {
-	servers.Until(s.t, func() error {
+	await.Success(s.t, func() error {
 		c, err := s.store.CountHeld(s.t.Context(), "charge")
 		if err == nil && (c.Parked > 0 || c.Reasons[yekbar.ReasonUnknown] != n) {
 			err = fmt.Errorf("the charges are held as %v, want %d unknown ones", c.Reasons, n)
@@ -126,8 +121,8 @@ func (s *till) awaitUnknown(n int64) {
 func (s *till) loseAndRecover(args []string) {
 	ctx := s.t.Context()
 	source, err := s.broker.open(ctx) // creates the subscription
-	s.must(err)
-	s.must(source.Close(ctx), s.store.MigrateTo(ctx, 6))
+	must.Succeed(s.t, err)
+	must.Succeed(s.t, source.Close(ctx), s.store.MigrateTo(ctx, 6))
 	stop := s.start()
 	s.order()
 	stop() // saves the positions
@@ -145,7 +140,7 @@ func (s *till) loseAndRecover(args []string) {
 	s.call(0, "", "effects", "resolve", "charge", "--all", "--done", "--reason", "found by customer")
 	s.awaitUnknown(0)
 	s.order()
-	s.must(s.broker.publisher.Close(ctx))
+	must.Succeed(s.t, s.broker.publisher.Close(ctx))
 }
 
 // killAtEachCommit kills the program at its first COMMIT, then at its second one, and so
@@ -154,7 +149,7 @@ func (s *till) killAtEachCommit(args []string) {
 	const most = 40
 	for n := range int64(most) {
 		p, err := proxy.New(s.url)
-		s.must(err)
+		must.Succeed(s.t, err)
 		ctx, kill := context.WithCancel(s.t.Context())
 		var commits atomic.Int64
 		p.Watch(func(m proxy.Message) {
@@ -164,7 +159,7 @@ func (s *till) killAtEachCommit(args []string) {
 		})
 		out, err := exec.CommandContext(ctx, s.program, append(args, "--database", p.URL())...).CombinedOutput()
 		kill()
-		s.must(p.Close())
+		must.Succeed(s.t, p.Close())
 		if commits.Load() <= n {
 			s.t.Logf("after %d kills:\n%s", n, out)
 			if err != nil || n < 2 {
@@ -185,28 +180,28 @@ func TestRecoverBringsBackWhatWasAcknowledgedOutOfOrder(t *testing.T) {
 		for _, command := range [][]string{{"recover"}, {"rewind", "inventory"}} {
 			t.Run(kind.name+","+command[0], func(t *testing.T) {
 				s, ctx := &till{installation: onPostgreSQL.install(t)}, t.Context()
-				s.must(s.store.Migrate(ctx))
+				must.Succeed(s.t, s.store.Migrate(ctx))
 				b := kind.setUp(t, s.installation)
 				source, err := b.open(ctx)
-				s.must(err)
-				s.must(s.store.Register(ctx, yekbar.Registration{Consumer: "inventory", Subscription: source.Capabilities().Subscription}))
+				must.Succeed(s.t, err)
+				must.Succeed(s.t, s.store.Register(ctx, yekbar.Registration{Consumer: "inventory", Subscription: source.Capabilities().Subscription}))
 				for _, id := range []string{"waits", "lost"} {
-					s.must(b.publisher.Publish(ctx, []*yekbar.Message{{Topic: b.topic, ID: id, Payload: []byte(id)}}))
+					must.Succeed(s.t, b.publisher.Publish(ctx, []*yekbar.Message{{Topic: b.topic, ID: id, Payload: []byte(id)}}))
 				}
 				waiting, err := source.Receive(ctx, 1)
-				s.must(err)
+				must.Succeed(s.t, err)
 				if command[0] == "rewind" || kind.name == "SQL" { // otherwise recover needs no position
-					s.must(s.store.SavePositions(ctx, "inventory", s.positions(source)))
+					must.Succeed(s.t, s.store.SavePositions(ctx, "inventory", s.positions(source)))
 				}
 				takeAll(t, source, 1)
-				s.must(waiting[0].Nack(ctx, 0), source.Close(ctx))
+				must.Succeed(s.t, waiting[0].Nack(ctx, 0), source.Close(ctx))
 				s.call(0, "waiting", append(command, "--broker", b.url, "--reason", "restore", "--workers-stopped")...)
 				source, err = b.open(ctx)
-				s.must(err)
+				must.Succeed(s.t, err)
 				if got := takeAll(t, source, 2); !strings.Contains(got, "lost") {
 					t.Errorf("delivered %s", got)
 				}
-				s.must(source.Close(ctx), b.publisher.Close(ctx))
+				must.Succeed(s.t, source.Close(ctx), b.publisher.Close(ctx))
 			})
 		}
 	}
@@ -226,30 +221,30 @@ func TestRecoverCompletesARewindOfJetStream(t *testing.T) {
 	s, ctx := &till{installation: onPostgreSQL.install(t)}, t.Context()
 	b := rewindables[0].setUp(t, s.installation)
 	source, err := b.open(ctx)
-	s.must(err, s.store.Migrate(ctx))
-	s.must(b.publisher.Publish(ctx, []*yekbar.Message{{Topic: b.topic, ID: "1", Payload: []byte("kept")}, {Topic: b.topic, ID: "2", Payload: []byte("lost")}}))
+	must.Succeed(s.t, err, s.store.Migrate(ctx))
+	must.Succeed(s.t, b.publisher.Publish(ctx, []*yekbar.Message{{Topic: b.topic, ID: "1", Payload: []byte("kept")}, {Topic: b.topic, ID: "2", Payload: []byte("lost")}}))
 	takeAll(t, source, 2)
 	saved := map[string]string{b.topic: "2"}
-	s.must(source.Close(ctx), s.store.SavePositions(ctx, "inventory", saved))
+	must.Succeed(s.t, source.Close(ctx), s.store.SavePositions(ctx, "inventory", saved))
 
 	nc, err := natsbroker.Connect(servers.NATS(t))
-	s.must(err)
+	must.Succeed(s.t, err)
 	defer nc.Close()
 	js, err := jetstream.New(nc)
-	s.must(err)
+	must.Succeed(s.t, err)
 	killed, err := natsbroker.NewSource(ctx, killedJetStream{js}, natsbroker.SourceConfig{Stream: b.topic, Durable: "inventory"})
-	s.must(err)
+	must.Succeed(s.t, err)
 	if killed.Rewind(ctx, saved) == nil {
 		t.Fatal("the rewind was not interrupted")
 	}
-	s.must(killed.Close(ctx))
+	must.Succeed(s.t, killed.Close(ctx))
 
 	s.call(0, "--finish", "recover", "--broker", "inventory="+b.url, "--reason", "restore")
 	source, err = b.open(ctx)
-	s.must(err)
+	must.Succeed(s.t, err)
 	got := takeAll(t, source, 1)
 	stream, err := js.Stream(ctx, b.topic)
-	s.must(err, source.Close(ctx))
+	must.Succeed(s.t, err, source.Close(ctx))
 	if consumers := stream.CachedInfo().State.Consumers; got != "lost" || consumers != 1 {
 		t.Errorf("delivered %q, want the lost one; %d consumers, want 1", got, consumers)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -22,15 +23,9 @@ func TestAKilledReplayIsCompleted(t *testing.T) {
 		t.Run(server.name, func(t *testing.T) {
 			t.Parallel()
 			o, ctx := server.install(t), t.Context()
-			must := func(err error) {
-				t.Helper()
-				if err != nil {
-					t.Fatal(err)
-				}
-			}
 			table := func(name string) string { return schema.Names{}.Table(schema.Dialect(server.dialect.String()), name) }
 			count := func(name, condition string) (n int) {
-				must(o.db.QueryRowContext(ctx, "SELECT COUNT(*) FROM "+table(name)+" WHERE "+condition).Scan(&n))
+				must.Succeed(t, o.db.QueryRowContext(ctx, "SELECT COUNT(*) FROM "+table(name)+" WHERE "+condition).Scan(&n))
 				return n
 			}
 			wantReplayed := func(n int) {
@@ -43,28 +38,28 @@ func TestAKilledReplayIsCompleted(t *testing.T) {
 					t.Errorf("the entries, parked messages, parked claims and changed messages are %v, want %d each", got, n)
 				}
 			}
-			must(o.store.Migrate(ctx))
+			must.Succeed(t, o.store.Migrate(ctx))
 			for i := range messages {
 				o.hold(fmt.Sprintf("m-%03d", i), yekbar.StateDead, yekbar.ReasonAttempts)
 			}
 			// This lock keeps the second transaction from ending.
 			lock, err := o.db.BeginTx(ctx, nil)
-			must(err)
-			must(lock.QueryRowContext(ctx, "SELECT state FROM "+table(schema.HeldMessages)+" WHERE consumer_name = 'inventory' AND message_id = 'm-509' FOR UPDATE").Scan(new(string)))
+			must.Succeed(t, err)
+			must.Succeed(t, lock.QueryRowContext(ctx, "SELECT state FROM "+table(schema.HeldMessages)+" WHERE consumer_name = 'inventory' AND message_id = 'm-509' FOR UPDATE").Scan(new(string)))
 			// A handler of another message runs meanwhile. The replay must not wait for its claim.
 			_, err = lock.ExecContext(ctx, "INSERT INTO "+table(schema.ProcessedMessages)+" (consumer_name, message_id, state) VALUES ('inventory', 'm-250-new', 'applied')")
-			must(err)
+			must.Succeed(t, err)
 			args := []string{"dead", "replay", "inventory", "--all", "--batch", "b", "--by", "ada", "--reason", "a test"}
 			c := exec.CommandContext(ctx, o.program, append(args, "--database", o.url)...)
-			must(c.Start())
+			must.Succeed(t, c.Start())
 			for end := time.Now().Add(time.Minute); count(schema.AuditLog, "batch = 'b'") == 0 && time.Now().Before(end); {
 				wait.For(ctx, 10*time.Millisecond)
 			}
-			must(c.Process.Kill())
+			must.Succeed(t, c.Process.Kill())
 			if c.Wait() == nil {
 				t.Error("the replay ended before the kill")
 			}
-			must(lock.Rollback())
+			must.Succeed(t, lock.Rollback())
 			wantReplayed(firstPart)
 			o.call(0, "replay: 10 messages", args...)
 			o.call(0, "replay: 0 messages", args...)

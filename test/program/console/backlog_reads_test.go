@@ -8,6 +8,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/doctor"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -23,7 +24,7 @@ func (b backlog) rowsReadBy(r reading) int {
 		}
 		for _, name := range []string{"next", "prev", "rnd_next"} {
 			var one int
-			b.must(b.db.QueryRowContext(b.Context(), "SHOW SESSION STATUS LIKE 'Handler_read_"+name+"'").Scan(new(string), &one))
+			must.Succeed(b, b.db.QueryRowContext(b.Context(), "SHOW SESSION STATUS LIKE 'Handler_read_"+name+"'").Scan(new(string), &one))
 			n += one
 		}
 		return n
@@ -61,7 +62,7 @@ func TestReadsDoNotGrowWithABacklog(t *testing.T) {
 				}
 			}
 			s, err := b.op.Status(t.Context(), operate.StatusOptions{Outbox: true})
-			b.must(err)
+			must.Succeed(b, err)
 			if c := s.Consumers[0]; c.Parked != operate.MostCounted || !c.MoreParked || !c.Sampled || c.Dead != 10 || c.MoreDead || !s.Outbox.MoreWaiting || s.Outbox.MoreDead {
 				t.Errorf("the status has %+v and %+v; want marks on exactly the counts that stopped", c, s.Outbox)
 			}
@@ -82,14 +83,14 @@ func TestALargeBacklogHidesNothingSilently(t *testing.T) {
 	b.analyze()
 
 	s, err := b.op.Status(t.Context(), operate.StatusOptions{})
-	if b.must(err); s.Effects.Unknown != 1 || s.Effects.Failed != dead-1 || !s.Consumers[0].Sampled || s.Consumers[0].MoreDead {
+	if must.Succeed(b, err); s.Effects.Unknown != 1 || s.Effects.Failed != dead-1 || !s.Consumers[0].Sampled || s.Consumers[0].MoreDead {
 		t.Errorf("the status has %+v and %+v", s.Effects, s.Consumers[0])
 	}
 	if !slices.ContainsFunc(doctor.Examine(t.Context(), doctor.Patient{Store: store}), func(f doctor.Finding) bool { return strings.Contains(f.Text, ": 1 unknown") }) {
 		t.Error("the doctor has missed the unknown effect")
 	}
 	all, err := b.op.Causes(t.Context(), "")
-	b.must(err)
+	must.Succeed(b, err)
 	sum := all.Others
 	for _, c := range all.Causes {
 		sum += c.Messages

@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/doctor"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/survey"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -31,9 +32,9 @@ func newBacklog(t testing.TB, store *sqlstore.Store) backlog {
 	f := &filler{TB: t, store: store, now: time.Now().Truncate(time.Second)}
 	f.db, f.dialect, f.names = store.Database()
 	f.numbers()
-	f.must(store.Register(t.Context(), yekbar.Registration{Consumer: "inventory", Subscription: "orders"}))
+	must.Succeed(f, store.Register(t.Context(), yekbar.Registration{Consumer: "inventory", Subscription: "orders"}))
 	op, err := operate.New(store)
-	f.must(err)
+	must.Succeed(f, err)
 	return backlog{f, op}
 }
 
@@ -82,16 +83,16 @@ func (b backlog) readings() []reading {
 	return []reading{
 		{"status", func() {
 			_, err := b.op.Status(ctx, operate.StatusOptions{Outbox: true})
-			b.must(err)
+			must.Succeed(b, err)
 		}},
 		{"doctor", func() { doctor.Examine(ctx, doctor.Patient{Store: b.store}) }},
 		{"worker", func() {
 			_, err := counter.Count(ctx)
-			b.must(err)
+			must.Succeed(b, err)
 		}},
 		{"dead-list", func() {
 			l, err := b.op.List(ctx, yekbar.StateDead, operate.ListFilter{Limit: 20})
-			if b.must(err); len(l.Messages) < 10 {
+			if must.Succeed(b, err); len(l.Messages) < 10 {
 				b.Fatalf("dead list has %d messages, want at least 10", len(l.Messages))
 			}
 		}},
@@ -102,7 +103,7 @@ func (b backlog) readings() []reading {
 func (b backlog) exactStatus() reading {
 	return reading{"--exact", func() {
 		_, err := b.op.Status(b.Context(), operate.StatusOptions{Outbox: true, Exact: true})
-		b.must(err)
+		must.Succeed(b, err)
 	}}
 }
 
@@ -131,7 +132,7 @@ func BenchmarkBacklog(b *testing.B) {
 				l.analyze()
 				causes := reading{"causes", func() {
 					all, err := l.op.Causes(b.Context(), "")
-					if l.must(err); kind == "dead" && len(all.Causes) != 23 {
+					if must.Succeed(l, err); kind == "dead" && len(all.Causes) != 23 {
 						l.Fatalf("%d causes, want 23", len(all.Causes))
 					}
 				}}

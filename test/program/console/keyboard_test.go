@@ -6,8 +6,10 @@ import (
 	"net/url"
 	"testing"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/proxy"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/browser"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -108,7 +110,7 @@ func TestTheProgramServesThroughAnOutage(t *testing.T) {
 	t.Parallel()
 	database := proxy.Start(t, servers.PostgreSQL(t))
 	store := sqlstore.New(drivers.Named(t, "pgx").Open(t, database.URL(), true), sqlstore.PostgreSQL, sqlstore.Config{})
-	must(t, store.Migrate(t.Context()))
+	must.Succeed(t, store.Migrate(t.Context()))
 	program := startProgram(t, "console", "--database", database.URL(), "--read-timeout", patience.String())
 	link := program.says(linkPattern)
 	database.Down()
@@ -122,13 +124,13 @@ func TestTheProgramServesThroughAnOutage(t *testing.T) {
 	follow(p, "a", "See the checks")
 	p.WaitText("can't connect")
 	u, err := url.Parse(database.URL())
-	must(t, err)
+	must.Succeed(t, err)
 	if password, _ := u.User.Password(); password != "" && p.Is(fmt.Sprintf("document.body.innerText.includes(%q)", password)) {
 		t.Error("the page shows the password")
 	}
 
 	database.Up()
-	servers.Until(t, func() error {
+	await.Success(t, func() error {
 		if p.Open(overview); p.Is(`document.querySelector(".refusal")`) {
 			return errors.New("the console still says that the database is down")
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -50,9 +51,9 @@ func fillTables(t testing.TB, store *sqlstore.Store, n tableSizes) {
 	f.db, f.dialect, f.names = store.Database()
 	f.numbers()
 	for i := range 10 {
-		f.must(store.Register(t.Context(), yekbar.Registration{Consumer: filledConsumer(i), Subscription: "orders"}))
+		must.Succeed(f, store.Register(t.Context(), yekbar.Registration{Consumer: filledConsumer(i), Subscription: "orders"}))
 	}
-	f.must(store.Register(t.Context(), yekbar.Registration{Consumer: "charge", Subscription: effect.Subscription}))
+	must.Succeed(f, store.Register(t.Context(), yekbar.Registration{Consumer: "charge", Subscription: effect.Subscription}))
 
 	// Half of the claims are those of "inventory". They come from five sources.
 	f.insert(n.claims, schema.ProcessedMessages,
@@ -121,10 +122,10 @@ func (f *filler) audit(n tableSizes) {
 		h.Errors = append(h.Errors, `yekbar: consumer "inventory": message "discarded": reserve the stock of order 7: warehouse abc has no article "B-7" (SQLSTATE 23503)`)
 	}
 	_, err := f.store.Hold(f.Context(), h)
-	f.must(err)
-	f.must(f.store.Discard(f.Context(), h.Consumer, h.MessageID, yekbar.Actor{Name: "ada", Reason: "a test"}))
+	must.Succeed(f, err)
+	must.Succeed(f, f.store.Discard(f.Context(), h.Consumer, h.MessageID, yekbar.Actor{Name: "ada", Reason: "a test"}))
 	var detail []byte
-	f.must(f.db.QueryRowContext(f.Context(), "SELECT detail FROM "+f.names.Table(f.dialect, schema.AuditLog)+" WHERE action = 'discard'").Scan(&detail))
+	must.Succeed(f, f.db.QueryRowContext(f.Context(), "SELECT detail FROM "+f.names.Table(f.dialect, schema.AuditLog)+" WHERE action = 'discard'").Scan(&detail))
 	entry := []string{"actor", "'ada'", "reason", "'a test'", "consumer_name", "'inventory'"}
 	f.insert(n.discarded, schema.ProcessedMessages, "consumer_name", "'inventory'", "message_id", "CONCAT('discarded-', i)", "state", "'dead'")
 	f.insert(n.discarded, schema.AuditLog, append(entry, "action", "'discard'", "message_id", "CONCAT('discarded-', i)", "detail", f.bytes(detail))...)
@@ -226,12 +227,5 @@ func (f *filler) exec(text string) {
 	text = tableInBraces.ReplaceAllStringFunc(text, func(name string) string { return f.names.Table(f.dialect, strings.Trim(name, "{}")) })
 	if _, err := f.db.ExecContext(f.Context(), text); err != nil {
 		f.Fatalf("%.200s: %v", text, err)
-	}
-}
-
-func (f *filler) must(err error) {
-	f.Helper()
-	if err != nil {
-		f.Fatal(err)
 	}
 }

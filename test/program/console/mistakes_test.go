@@ -31,9 +31,11 @@ import (
 	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/browser"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -69,7 +71,7 @@ func TestCommonMistakes(t *testing.T) {
 		t.Parallel()
 		s, _ := newFaultySite(t, drivers.Named(t, "pgx"))
 		pool, err := pgxstore.Open(t.Context(), s.url)
-		s.must(err)
+		must.Succeed(s, err)
 		t.Cleanup(pool.Close)
 		makeMistakes(s, pgxstore.New(pool, pgxstore.Config{}), func(ctx context.Context, tx pgx.Tx, x *sale) {
 			x.exec = func(query string, args ...any) error { return onlyError(tx.Exec(ctx, query, args...)) }
@@ -85,9 +87,9 @@ func newFaultySite(t *testing.T, d drivers.Driver) (*site, *sqlstore.Store) {
 	s := &site{T: t, driver: d, url: d.URL(t)}
 	store := s.connect(s.url)
 	s.store = store
-	s.must(store.Migrate(t.Context()))
+	must.Succeed(s, store.Migrate(t.Context()))
 	for _, statement := range faultyTables {
-		s.must(onlyError(s.db.ExecContext(t.Context(), statement)))
+		must.Succeed(s, onlyError(s.db.ExecContext(t.Context(), statement)))
 	}
 	return s, store
 }
@@ -104,22 +106,22 @@ func makeMistakes[Tx any](s *site, store yekbar.Store[Tx], bind func(context.Con
 	defer provider.Close()
 	defer stop()
 	logFile, err := os.Create(filepath.Join(s.TempDir(), "log"))
-	s.must(err)
+	must.Succeed(s, err)
 	defer logFile.Close()
 	never := yekbar.Backoff{Min: time.Hour, Max: time.Hour}
 	config := worker.Config{MaxAttempts: 1, FailureLimit: -1, Concurrency: 2, Backoff: never, Release: "v7.1", Logger: slog.New(slog.NewJSONHandler(logFile, nil))}
 
 	out, err := outbox.New(store, outbox.Config{})
-	s.must(err)
+	must.Succeed(s, err)
 	publisher, err := natsbroker.OpenPublisher(running, servers.NATS(s))
-	s.must(err)
+	must.Succeed(s, err)
 	defer func() { _ = publisher.Close(s.Context()) }()
 	relay, err := outbox.NewRelay(store.(outbox.Backend), publisher, outbox.RelayConfig{Backoff: never, Release: config.Release, Logger: config.Logger})
-	s.must(err)
+	must.Succeed(s, err)
 	charges, err := effect.New("charge", store, (&effect.HTTP{URL: provider.URL}).Do, nil, effect.Config{})
-	s.must(err)
+	must.Succeed(s, err)
 	calls, err := charges.Worker(config)
-	s.must(err)
+	must.Succeed(s, err)
 
 	b := membroker.New(membroker.Config{Capabilities: membroker.Typical(), Topics: []string{"shop", "rates"}})
 	handlers := map[string]yekbar.Handler[Tx]{}
@@ -136,25 +138,25 @@ func makeMistakes[Tx any](s *site, store yekbar.Store[Tx], bind func(context.Con
 			if mistake.name == "call without ctx" {
 				m.Topic = "rates"
 			}
-			s.must(b.Publisher().Publish(running, []*yekbar.Message{m}))
+			must.Succeed(s, b.Publisher().Publish(running, []*yekbar.Message{m}))
 		}
 	}
 	consume := func(name string, timeout time.Duration) *worker.Worker {
 		consumer, err := yekbar.NewConsumer(name, store, yekbar.ByType(handlers), yekbar.Config{Timeout: timeout})
-		s.must(err)
+		must.Succeed(s, err)
 		w, err := worker.New(b.Source(name), consumer, config)
-		s.must(err)
+		must.Succeed(s, err)
 		return w
 	}
 	shop, rates, ended := consume("shop", patience), consume("rates", time.Second), make(chan error, 1)
 	go func() { ended <- worker.RunAll(running, shop, rates, calls, relay) }()
 	defer func() {
 		stop()
-		s.must(<-ended)
+		must.Succeed(s, <-ended)
 	}()
 	causes := s.awaitCauses()
 	s.wantPrinted(causes)
-	servers.Until(s, func() error { return missingInLog(logFile.Name(), causes) })
+	await.Success(s, func() error { return missingInLog(logFile.Name(), causes) })
 	s.wantShown(causes)
 	if *recordErrors {
 		s.record(causes)
@@ -164,8 +166,8 @@ func makeMistakes[Tx any](s *site, store yekbar.Store[Tx], bind func(context.Con
 // awaitCauses returns the cause of each mistake, once that has both of its messages.
 func (s *site) awaitCauses() (causes []*operate.Cause) {
 	op, err := operate.New(s.store)
-	s.must(err)
-	servers.Until(s, func() error {
+	must.Succeed(s, err)
+	await.Success(s, func() error {
 		found, err := op.Causes(s.Context(), "")
 		rest := slices.Concat(found.Causes, found.Parked, found.Outbox)
 		for _, p := range found.Problems {
@@ -196,7 +198,7 @@ func (s *site) awaitCauses() (causes []*operate.Cause) {
 func (s *site) wantPrinted(causes []*operate.Cause) {
 	out, err := exec.CommandContext(s.Context(), servers.Build(s, "cmd/yekbar"), "dead", "causes", "--database", s.url).CombinedOutput()
 	s.Logf("%s", out)
-	s.must(err)
+	must.Succeed(s, err)
 	for _, c := range causes {
 		want := c.Topic + `\n +` + regexp.QuoteMeta(c.Error)
 		if c.Newest != "" {
@@ -235,7 +237,7 @@ func (s *site) wantShown(causes []*operate.Cause) {
 		Logger: quiet, ReadTimeout: patience,
 		User: func(*http.Request) (console.User, bool) { return console.User{Name: "viewer", View: true}, true },
 	})
-	s.must(err)
+	must.Succeed(s, err)
 	views := []view{
 		{name: "overview", shows: "#flow"},
 		{name: "dead", address: "failures", shows: ".causes"},
@@ -246,7 +248,7 @@ func (s *site) wantShown(causes []*operate.Cause) {
 	}
 	tags, lists, addresses := regexp.MustCompile(`<[^>]*>`), "", []string{"./"}
 	textOf := func(page answer) string { return html.UnescapeString(tags.ReplaceAllString(page.html, "")) }
-	servers.Until(s, func() error { // the relay reports its failures some seconds later
+	await.Success(s, func() error { // the relay reports its failures some seconds later
 		overview := textOf(s.get("./"))
 		for _, word := range []string{"emial", "ordres", "401 Unauthorized", "fetchRate"} {
 			if !strings.Contains(overview, word) {
@@ -285,5 +287,5 @@ func (s *site) record(causes []*operate.Cause) {
 		entries = append(entries, mistakes[i].name+"\n"+stamp.On(text)+"\n"+c.Error+"\n")
 	}
 	name := strings.NewReplacer("mysql", "mariadb", "MySQL", "mysql").Replace(filepath.Base(s.Name()))
-	s.must(os.WriteFile("../../../internal/errortext/testdata/"+name+".txt", []byte(strings.Join(entries, "\n")), 0o644))
+	must.Succeed(s, os.WriteFile("../../../internal/errortext/testdata/"+name+".txt", []byte(strings.Join(entries, "\n")), 0o644))
 }

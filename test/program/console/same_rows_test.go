@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/webform"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -145,20 +146,20 @@ func actOnBoth(a, b *site) {
 // open returns the page of an action, and the messages that it is about.
 func (s *site) open(act twinAction) (answer, operate.Choice) {
 	op, err := operate.New(s.store)
-	s.must(err)
+	must.Succeed(s, err)
 	if act.page == "replay" {
 		newest, err := op.Batches(s.Context(), "", 1)
-		s.must(err)
+		must.Succeed(s, err)
 		return s.get("replay?batch=" + newest[0].ID), operate.Choice{Cause: newest[0].ID}
 	}
 	state, pattern, isCause := strings.Cut(act.page, ": ")
 	if !isCause {
 		r, err := http.NewRequestWithContext(s.Context(), http.MethodGet, act.page, nil)
-		s.must(err)
+		must.Succeed(s, err)
 		return s.get(act.page), operate.Choice{Consumer: r.FormValue("consumer"), IDs: []string{r.FormValue("id")}}
 	}
 	all, err := op.Failures(s.Context(), yekbar.State(state), "inventory", 0)
-	s.must(err)
+	must.Succeed(s, err)
 	g := all.Groups[slices.IndexFunc(all.Groups, func(g *operate.Group) bool { return g.Pattern == pattern })]
 	return s.get(fmt.Sprintf("failures?state=%s&of=inventory&held-as=%s&cause=%s", state, g.HeldAs, g.Cause)),
 		operate.Choice{Consumer: "inventory", All: true, HeldAs: g.HeldAs, Cause: g.Cause}
@@ -179,22 +180,22 @@ func (s *site) actByCommand(act twinAction) {
 	s.serve(s.store) // the console doesn't know what the commands have changed
 	page, c := s.open(act)
 	op, err := operate.New(s.store)
-	s.must(err)
+	must.Succeed(s, err)
 	if act.action == "correct" {
-		s.must(op.RecordLook(s.Context(), c.Consumer, c.IDs[0], yekbar.Actor{Name: "ada", Reason: "shown in the console"}))
+		must.Succeed(s, op.RecordLook(s.Context(), c.Consumer, c.IDs[0], yekbar.Actor{Name: "ada", Reason: "shown in the console"}))
 	}
 	by, line := yekbar.Actor{Name: "ada", Reason: "TEXT"}, "yekbar "+strings.ReplaceAll(act.command, "{cause}", c.Cause)
 	switch {
 	case s.db == nil && act.plan == nil:
 		p, err := op.PlanPause(s.Context(), "inventory", act.action == "pause")
-		s.must(err)
+		must.Succeed(s, err)
 		_, err = p.Apply(s.Context(), by)
-		s.must(err)
+		must.Succeed(s, err)
 	case s.db == nil:
 		p, err := act.plan(op, c)
-		s.must(err)
+		must.Succeed(s, err)
 		_, err = p.Apply(s.Context(), by)
-		s.must(err)
+		must.Succeed(s, err)
 	case strings.Contains(line, "*"):
 		printed := printedCommands(page)
 		i := slices.IndexFunc(printed, regexp.MustCompile(strings.ReplaceAll(line, "*", ".*")).MatchString)
@@ -260,7 +261,7 @@ func (s *site) rows() (all []string) {
 	}
 	var next *yekbar.HeldMessage
 	for h, err := range s.store.Held(ctx, yekbar.HeldFilter{}) {
-		s.must(err)
+		must.Succeed(s, err)
 		add("held", h.Position, h.MessageID, h.State, h.Reason, h.Attempts, h.Errors, string(h.Message.Payload), time.Until(h.Due) < time.Minute)
 		// The first ten are the trial, and the others a batch of their own.
 		if strings.HasPrefix(h.MessageID, "sku-") && h.Position != 10 && h.State == yekbar.StateParked && next.State == h.State {
@@ -270,13 +271,13 @@ func (s *site) rows() (all []string) {
 	}
 	if s.db == nil {
 		for e, err := range s.store.Audit(ctx, yekbar.AuditFilter{}) {
-			s.must(err)
+			must.Succeed(s, err)
 			detail := string(e.Detail)
 			e.Detail = nil
 			add("audit", *e, detail)
 		}
 		for r, err := range s.store.OutboxQueue().(outbox.OperatorQueue).Rows(ctx, outbox.Filter{}) {
-			s.must(err)
+			must.Succeed(s, err)
 			add("outbox", r.Position, r.State, r.Message, r.Errors)
 		}
 	} else {
@@ -292,16 +293,16 @@ func (s *site) rows() (all []string) {
 
 func (s *site) eachRow(table string, add func(string, ...any)) {
 	rows, err := s.db.QueryContext(s.Context(), "SELECT * FROM "+schema.Names{}.Table(schema.Dialect(s.driver.Dialect.String()), table))
-	s.must(err)
+	must.Succeed(s, err)
 	defer rows.Close()
 	names, err := rows.Columns()
-	s.must(err)
+	must.Succeed(s, err)
 	for rows.Next() {
 		values, targets := make([]any, len(names)), make([]any, len(names))
 		for i := range values {
 			targets[i] = &values[i]
 		}
-		s.must(rows.Scan(targets...))
+		must.Succeed(s, rows.Scan(targets...))
 		for i, v := range values {
 			if b, ok := v.([]byte); ok {
 				v = string(b)
@@ -310,7 +311,7 @@ func (s *site) eachRow(table string, add func(string, ...any)) {
 		}
 		add(table, values...)
 	}
-	s.must(rows.Err())
+	must.Succeed(s, rows.Err())
 }
 
 // differentRows returns "" if both have the same rows.

@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/console"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/webform"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -56,7 +57,7 @@ func newSite(t *testing.T, d drivers.Driver, version int) *site {
 		s.url = d.URL(t)
 	}
 	store := s.connect(s.url)
-	s.must(store.MigrateTo(t.Context(), version))
+	must.Succeed(s, store.MigrateTo(t.Context(), version))
 	s.store, s.add = store, outboxAdder[*sql.Tx](s, store)
 	s.seed()
 	s.serve(store)
@@ -87,7 +88,7 @@ func (s *site) connect(url string) *sqlstore.Store {
 // withPgxstore has the console use pgxstore.
 func (s *site) withPgxstore() *site {
 	pool, err := pgxstore.Open(s.Context(), s.url)
-	s.must(err)
+	must.Succeed(s, err)
 	s.Cleanup(pool.Close)
 	s.serve(pgxstore.New(pool, pgxstore.Config{}))
 	return s
@@ -99,7 +100,7 @@ func outboxAdder[Tx any](s *site, store interface {
 },
 ) func(*yekbar.Message) error {
 	box, err := outbox.New(store, outbox.Config{})
-	s.must(err)
+	must.Succeed(s, err)
 	return func(m *yekbar.Message) error {
 		return store.InTx(s.Context(), func(ctx context.Context, tx Tx) error { return box.Add(ctx, tx, m) })
 	}
@@ -114,19 +115,12 @@ func (s *site) serve(store any) {
 			return console.User{Name: "ada", View: true, SeeData: true, Act: true, ActOnUnclear: true}, true
 		},
 	})
-	s.must(err)
-}
-
-func (s *site) must(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
+	must.Succeed(s, err)
 }
 
 func (s *site) seed() {
-	s.must(s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", Subscription: "orders"}))
-	s.must(s.store.Register(s.Context(), yekbar.Registration{Consumer: "charge", Subscription: effect.Subscription}))
+	must.Succeed(s, s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", Subscription: "orders"}))
+	must.Succeed(s, s.store.Register(s.Context(), yekbar.Registration{Consumer: "charge", Subscription: effect.Subscription}))
 	for i := range 14 {
 		s.hold("inventory", fmt.Sprint("sku-", i), yekbar.ReasonAttempts, fmt.Sprintf("no article %d", i))
 	}
@@ -141,7 +135,7 @@ func (s *site) seed() {
 		id := fmt.Sprint("call-", i)
 		s.hold("charge", id, yekbar.ReasonPlanned, "")
 		_, _, err := s.store.BeginCall(s.Context(), "charge", id, 0)
-		s.must(err)
+		must.Succeed(s, err)
 		s.hold("charge", id, yekbar.ReasonUnknown, "connection reset by peer")
 	}
 	s.undeliverable("no such queue", yekbar.Message{ID: "out-1", Topic: "mail"}, yekbar.Message{ID: "out-2", Topic: "mail"},
@@ -159,27 +153,27 @@ func (s *site) hold(consumer, id, reason, failure string) {
 		h.State, h.Delay = yekbar.StateParked, time.Hour
 	}
 	_, err := s.store.Hold(s.Context(), h)
-	s.must(err)
+	must.Succeed(s, err)
 }
 
 // undeliverable adds messages to the outbox that a relay has given up.
 func (s *site) undeliverable(failure string, messages ...yekbar.Message) {
 	for _, m := range messages {
 		m.Time, m.Payload = time.Unix(1e9, 0), []byte("{}")
-		s.must(s.add(&m))
+		must.Succeed(s, s.add(&m))
 	}
 	q := s.store.OutboxQueue()
 	leases, err := q.Lease(s.Context(), "relay", nil, time.Minute)
-	s.must(err)
+	must.Succeed(s, err)
 	var all []outbox.Settled
 	for r, err := range q.(outbox.OperatorQueue).Rows(s.Context(), outbox.Filter{State: outbox.Waiting}) {
-		s.must(err)
+		must.Succeed(s, err)
 		r.Lane = leases.Lanes[outbox.LaneOf(&r.Message)]
 		all = append(all, outbox.Settled{Row: r, Dead: true, Err: failure})
 	}
 	_, err = q.Settle(s.Context(), all, false)
-	s.must(err)
-	s.must(q.Leave(s.Context(), "relay"))
+	must.Succeed(s, err)
+	must.Succeed(s, q.Leave(s.Context(), "relay"))
 }
 
 // An answer is a page of the console.

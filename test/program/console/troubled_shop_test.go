@@ -12,23 +12,24 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
-	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
 // runTroubledShop runs real workers until each page has something to show, with long texts among it.
 func runTroubledShop(t *testing.T, store *sqlstore.Store) {
 	t.Helper()
-	must(t, store.SaveMinutes(t.Context(), earlierMinutes()))
+	must.Succeed(t, store.SaveMinutes(t.Context(), earlierMinutes()))
 	b := membroker.New(membroker.Config{Capabilities: membroker.Typical(), Topics: []string{"orders"}})
 	out, err := outbox.New(store, outbox.Config{})
-	must(t, err)
+	must.Succeed(t, err)
 	charges, err := effect.New("charge-card", store, func(context.Context, *effect.Call) ([]byte, error) {
 		return nil, errors.New("read tcp: connection reset by peer")
 	}, nil, effect.Config{})
-	must(t, err)
+	must.Succeed(t, err)
 	inventory, err := yekbar.NewConsumer("inventory", store, func(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
 		switch m.Type {
 		case "good":
@@ -42,12 +43,12 @@ func runTroubledShop(t *testing.T, store *sqlstore.Store) {
 		}
 		return yekbar.Permanent(errors.New(m.Type))
 	}, yekbar.Config{})
-	must(t, err)
+	must.Succeed(t, err)
 
 	publish := func(id, kind, note string) {
 		m := &yekbar.Message{ID: id, Topic: "orders", Type: kind, OrderingKey: "of-" + id, Payload: fmt.Appendf(nil, `{"order":%q,"note":%q,"email":"ada@mail.example"}`, id, note)}
 		m.Header.Add("X-"+long, long)
-		must(t, b.Publisher().Publish(t.Context(), []*yekbar.Message{m}))
+		must.Succeed(t, b.Publisher().Publish(t.Context(), []*yekbar.Message{m}))
 	}
 	for i := range 20 {
 		publish(fmt.Sprint("order-", i), fmt.Sprintf(`no article "WX-204%d"`, i%3), "")
@@ -61,19 +62,19 @@ func runTroubledShop(t *testing.T, store *sqlstore.Store) {
 
 	config := worker.Config{FailureLimit: -1, Release: "v1.42.0-" + long[:40], Logger: quiet}
 	orders, err := worker.New(b.Source("orders"), inventory, config)
-	must(t, err)
+	must.Succeed(t, err)
 	calls, err := charges.Worker(config)
-	must(t, err)
+	must.Succeed(t, err)
 	relay, err := outbox.NewRelay(store, b.Publisher(), outbox.RelayConfig{MaxAttempts: 1, Logger: quiet})
-	must(t, err)
+	must.Succeed(t, err)
 	running, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- worker.RunAll(running, orders, calls, relay) }()
 	defer func() {
 		stop()
-		must(t, <-ended)
+		must.Succeed(t, <-ended)
 	}()
-	servers.Until(t, func() error {
+	await.Success(t, func() error {
 		held, heldErr := store.CountHeld(running, "inventory")
 		unknown, unknownErr := store.CountHeld(running, "charge-card")
 		sent, sentErr := store.OutboxQueue().Stats(running)
@@ -97,11 +98,4 @@ func earlierMinutes() (rows []yekbar.WorkerMinute) {
 		})
 	}
 	return rows
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -7,12 +7,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
 // The rules are those of https://kubernetes.io/docs/concepts/security/pod-security-standards/.
 func TestTheDeploymentMeetsPodSecurityRestricted(t *testing.T) {
 	t.Parallel()
-	deployment := string(must(os.ReadFile("../../../examples/consumer/deployment.yaml")))
+	deployment := string(must.Get(os.ReadFile("../../../examples/consumer/deployment.yaml")))
 	context := regexp.MustCompile(`(?m)^ {10}securityContext:.*\n(?: {12}.*\n)+`).FindString(deployment)
 	for _, required := range []string{
 		"runAsNonRoot: true", "allowPrivilegeEscalation: false", "capabilities: {drop: [ALL]}", "seccompProfile: {type: RuntimeDefault}",
@@ -31,8 +33,8 @@ func TestTheDeploymentMeetsPodSecurityRestricted(t *testing.T) {
 // settings name. A relay without these files must start too.
 func TestTheSystemdUnitHandsOverSecrets(t *testing.T) {
 	t.Parallel()
-	unit := string(must(os.ReadFile("../../../packaging/yekbar-relay.service")))
-	files := regexp.MustCompile(`(?:_file|passfile)=(\S+)`).FindAllStringSubmatch(string(must(os.ReadFile("../../../packaging/relay.env"))), -1)
+	unit := string(must.Get(os.ReadFile("../../../packaging/yekbar-relay.service")))
+	files := regexp.MustCompile(`(?:_file|passfile)=(\S+)`).FindAllStringSubmatch(string(must.Get(os.ReadFile("../../../packaging/relay.env"))), -1)
 	if len(files) == 0 {
 		t.Error("relay.env doesn't show how to give a password in a file")
 	}

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -22,10 +24,10 @@ func TestQuickstart(t *testing.T) {
 	address := freeAddress()
 	start(t, "quickstart", nil, "-listen", address)
 	for _, key := range []string{"1", "1", "2"} {
-		await(t, "200 order "+key+"\n", "http://"+address+"/orders", "sku=tea", "Idempotency-Key", key)
+		awaitAnswer(t, "200 order "+key+"\n", "http://"+address+"/orders", "sku=tea", "Idempotency-Key", key)
 	}
-	await(t, "400 no such article", "http://"+address+"/orders", "sku=coffee", "Idempotency-Key", "3")
-	await(t, "200 98", "http://"+address+"/stock/tea", "")
+	awaitAnswer(t, "400 no such article", "http://"+address+"/orders", "sku=coffee", "Idempotency-Key", "3")
+	awaitAnswer(t, "200 98", "http://"+address+"/stock/tea", "")
 }
 
 // A consumer is the example of that name, with a NATS server of its own.
@@ -43,27 +45,27 @@ func startConsumer(t *testing.T, env ...string) consumer {
 
 func (c consumer) order(t *testing.T, id string, units int) {
 	t.Helper()
-	await(t, "202", "http://"+c.address+"/orders/"+id, fmt.Sprintf(`{"sku": "tea", "units": %d}`, units))
+	awaitAnswer(t, "202", "http://"+c.address+"/orders/"+id, fmt.Sprintf(`{"sku": "tea", "units": %d}`, units))
 }
 
 func TestConsumer(t *testing.T) {
 	t.Parallel()
 	var traced atomic.Bool
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		if bytes.Contains(must(io.ReadAll(r.Body)), []byte("create stock.taken")) {
+		if bytes.Contains(must.Get(io.ReadAll(r.Body)), []byte("create stock.taken")) {
 			traced.Store(true)
 		}
 	}))
 	defer collector.Close()
 	c := startConsumer(t, "OTEL_EXPORTER_OTLP_ENDPOINT="+collector.URL)
-	deployment := string(must(os.ReadFile("../../../examples/consumer/deployment.yaml")))
+	deployment := string(must.Get(os.ReadFile("../../../examples/consumer/deployment.yaml")))
 	probe := func(name string) string {
 		return "http://" + c.address + regexp.MustCompile(name + `Probe:.*\n.*path: ([^,]+)`).FindStringSubmatch(deployment)[1]
 	}
-	await(t, "200", probe("startup"), "")
+	awaitAnswer(t, "200", probe("startup"), "")
 	db := drivers.Named(t, "pgx").Open(t, c.database, false)
 	wantStock := func(want int) {
-		servers.Until(t, func() error {
+		await.Success(t, func() error {
 			var units int
 			if err := db.QueryRow("SELECT units FROM stock").Scan(&units); units != want {
 				return fmt.Errorf("the stock is %d, want %d: %w", units, want, err)
@@ -77,15 +79,15 @@ func TestConsumer(t *testing.T) {
 	wantStock(993)
 
 	// A handler that fails for every message makes the pod unready, and loses nothing.
-	must(db.Exec("ALTER TABLE stock ADD CONSTRAINT broken CHECK (units = 993)"))
+	must.Get(db.Exec("ALTER TABLE stock ADD CONSTRAINT broken CHECK (units = 993)"))
 	for i := range 25 {
 		c.order(t, fmt.Sprint("more-", i), 1)
 	}
-	await(t, `503 yekbar/worker: consumer "inventory": handler`, probe("readiness"), "")
-	await(t, "200", probe("liveness"), "")
-	must(db.Exec("ALTER TABLE stock DROP CONSTRAINT broken"))
+	awaitAnswer(t, `503 yekbar/worker: consumer "inventory": handler`, probe("readiness"), "")
+	awaitAnswer(t, "200", probe("liveness"), "")
+	must.Get(db.Exec("ALTER TABLE stock DROP CONSTRAINT broken"))
 	wantStock(968)
-	await(t, "200", probe("readiness"), "")
+	awaitAnswer(t, "200", probe("readiness"), "")
 
 	if _, err := natsbroker.OpenSource(t.Context(), c.nats.URL()+"/ORDERS/another"); !strings.Contains(fmt.Sprint(err), "ensure=true") {
 		t.Errorf("the error for a missing consumer doesn't name ensure=true: %v", err)
@@ -104,15 +106,15 @@ func TestShop(t *testing.T) {
 		"LISTEN=" + shop, "ADMIN_LISTEN=" + admin, "PAYMENTS_URL=http://" + provider + "/charges",
 		"DATABASE_URL=" + database, "NATS_URL=" + servers.StartNATS(t, servers.Options{}).URL(),
 	})
-	await(t, "200", "http://"+admin+"/readyz", "")
+	awaitAnswer(t, "200", "http://"+admin+"/readyz", "")
 	for i := range 20 {
 		card := map[bool]string{true: "0002", false: "4242"}[i%10 == 0]
-		await(t, "202", "http://"+shop+"/orders", `{"sku": "tea", "units": 2, "card": "`+card+`"}`, "X-Customer", "ada", "Idempotency-Key", fmt.Sprint(i%10))
+		awaitAnswer(t, "202", "http://"+shop+"/orders", `{"sku": "tea", "units": 2, "card": "`+card+`"}`, "X-Customer", "ada", "Idempotency-Key", fmt.Sprint(i%10))
 	}
 	db := drivers.Named(t, "pgx").Open(t, database, false)
 	var declined string
 	wantBooks := func(want string) {
-		servers.Until(t, func() error {
+		await.Success(t, func() error {
 			var got string
 			err := db.QueryRow(`SELECT format('%s paid, %s left', (SELECT count(*) FROM orders WHERE payment = 'paid'), stock.units), id
 				FROM stock, orders WHERE payment = 'declined'`).Scan(&got, &declined)
@@ -123,11 +125,11 @@ func TestShop(t *testing.T) {
 		})
 	}
 	wantBooks("9 paid, 980 left")
-	await(t, "200 charges=9 ", "http://"+provider, "")
-	await(t, "404", "http://"+shop+"/orders/"+declined+"/cancel", "{}", "X-Customer", "bob", "Idempotency-Key", "c")
-	await(t, "202", "http://"+shop+"/orders/"+declined+"/cancel", "{}", "X-Customer", "ada", "Idempotency-Key", "c")
+	awaitAnswer(t, "200 charges=9 ", "http://"+provider, "")
+	awaitAnswer(t, "404", "http://"+shop+"/orders/"+declined+"/cancel", "{}", "X-Customer", "bob", "Idempotency-Key", "c")
+	awaitAnswer(t, "202", "http://"+shop+"/orders/"+declined+"/cancel", "{}", "X-Customer", "ada", "Idempotency-Key", "c")
 	wantBooks("9 paid, 982 left")
-	await(t, "200", "http://"+admin+"/console/", "")
+	awaitAnswer(t, "200", "http://"+admin+"/console/", "")
 	metrics := request("http://"+admin+"/metrics", "")
 	for _, want := range []string{`yekbar_worker_healthy.*"inventory"`, `yekbar_worker_healthy.*"charge-card"`, `yekbar_outbox_relays`, `process_duration.*"shop"`, `"send"`, `"settle"`, `"call"`} {
 		if !regexp.MustCompile(want).MatchString(metrics) {

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -27,13 +29,13 @@ func TestDashboardAndAlerts(t *testing.T) {
 global: {scrape_interval: 1s, evaluation_interval: 1s}
 rule_files: [%q]
 scrape_configs: [{job_name: inventory, static_configs: [{targets: [%q]}]}]
-`, must(filepath.Abs(monitoring+"alerts.yml")), c.address)).URL()}
+`, must.Get(filepath.Abs(monitoring+"alerts.yml")), c.address)).URL()}
 
 	c.order(t, "bad", 0)
 	queries := append(dashboardQueries(t), p.ruleQueries()...)
 	orders, pace := 0, time.Tick(200*time.Millisecond)
 	for _, q := range queries {
-		servers.Until(t, func() error {
+		await.Success(t, func() error {
 			<-pace
 			orders++
 			c.order(t, fmt.Sprint(orders), 1)
@@ -45,7 +47,7 @@ scrape_configs: [{job_name: inventory, static_configs: [{targets: [%q]}]}]
 			t.Errorf("a wrong name was not noticed in %v", wrong)
 		}
 	}
-	manual := string(must(os.ReadFile("../../../docs/telemetry.md")))
+	manual := string(must.Get(os.ReadFile("../../../docs/telemetry.md")))
 	for _, m := range regexp.MustCompile(`# TYPE ((?:yekbar|messaging)_\w+)`).FindAllStringSubmatch(request("http://"+c.address+"/metrics", ""), -1) {
 		if !strings.Contains(fmt.Sprint(queries), m[1]) || !strings.Contains(manual, m[1]) {
 			t.Errorf("the exporter has %s, which the queries or the manual lack", m[1])
@@ -71,7 +73,7 @@ type query struct{ Expr, LegendFormat string }
 func dashboardQueries(t *testing.T) (all []query) {
 	var dashboard struct{ Panels []struct{ Targets []query } }
 	variables := strings.NewReplacer("$job", "inventory", "$consumer", "inventory", "$__rate_interval", "1m")
-	text := variables.Replace(string(must(os.ReadFile(monitoring + "dashboard.json"))))
+	text := variables.Replace(string(must.Get(os.ReadFile(monitoring + "dashboard.json"))))
 	if err := json.Unmarshal([]byte(text), &dashboard); err != nil || len(dashboard.Panels) == 0 {
 		t.Fatalf("the dashboard has no panels: %v", err)
 	}
@@ -140,7 +142,7 @@ func (p prometheus) check(q query) error {
 // awaitAlerts waits until exactly these alerts are pending or firing.
 func (p prometheus) awaitAlerts(want ...string) {
 	p.Helper()
-	servers.Until(p, func() error {
+	await.Success(p, func() error {
 		var got []string
 		for _, r := range p.rules() {
 			if r.State != "inactive" {

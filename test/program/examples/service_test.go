@@ -15,19 +15,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
 func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
-func freeAddress() string { return fmt.Sprintf("127.0.0.1:%d", must(servers.FreePort())) }
+func freeAddress() string { return fmt.Sprintf("127.0.0.1:%d", must.Get(servers.FreePort())) }
 
 // start starts an example in an empty folder. stop sends SIGTERM, and wants the exit status 0.
 func start(t *testing.T, name string, env []string, args ...string) (stop func()) {
@@ -51,7 +46,7 @@ func start(t *testing.T, name string, env []string, args ...string) (stop func()
 // request returns the status and the body of the answer, or the error. With a body it is a
 // POST. Names and values alternate in header.
 func request(url, body string, header ...string) string {
-	r := must(http.NewRequest(http.MethodGet, url, strings.NewReader(body)))
+	r := must.Get(http.NewRequest(http.MethodGet, url, strings.NewReader(body)))
 	if body != "" {
 		r.Method = http.MethodPost
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded") // as curl -d does
@@ -64,13 +59,13 @@ func request(url, body string, header ...string) string {
 		return err.Error()
 	}
 	defer answer.Body.Close()
-	return fmt.Sprintf("%d %s", answer.StatusCode, must(io.ReadAll(answer.Body)))
+	return fmt.Sprintf("%d %s", answer.StatusCode, must.Get(io.ReadAll(answer.Body)))
 }
 
-// await repeats a request until its answer begins with want.
-func await(t *testing.T, want, url, body string, header ...string) {
+// awaitAnswer repeats a request until its answer begins with want.
+func awaitAnswer(t *testing.T, want, url, body string, header ...string) {
 	t.Helper()
-	servers.Until(t, func() error {
+	await.Success(t, func() error {
 		if got := request(url, body, header...); !strings.HasPrefix(got, want) {
 			return fmt.Errorf("%s answers %q, want %q", url, got, want)
 		}

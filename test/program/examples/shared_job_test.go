@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -49,7 +50,7 @@ func promtool(t *testing.T, stories []*story) {
 		tests = append(tests, object{"interval": "1m", "input_series": s.series, "promql_expr_test": s.checks})
 	}
 	path := filepath.Join(t.TempDir(), "test.yml")
-	text := must(json.Marshal(object{"rule_files": []string{must(filepath.Abs(monitoring + "alerts.yml"))}, "tests": tests}))
+	text := must.Get(json.Marshal(object{"rule_files": []string{must.Get(filepath.Abs(monitoring + "alerts.yml"))}, "tests": tests}))
 	if err := os.WriteFile(path, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +79,7 @@ var faults = map[string]struct{ metric, healthy, faulty string }{
 func TestServicesThatShareAJobHaveTheirOwnAlerts(t *testing.T) {
 	t.Parallel()
 	var stories []*story
-	for _, alert := range regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(string(must(os.ReadFile(monitoring+"alerts.yml"))), -1) {
+	for _, alert := range regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(string(must.Get(os.ReadFile(monitoring+"alerts.yml"))), -1) {
 		f, ok := faults[alert[1]]
 		if !ok {
 			t.Fatalf("add %s to faults", alert[1])
@@ -123,7 +124,7 @@ func TestTheDashboardCountsEachServiceOfAJobOnce(t *testing.T) {
 		s.add("yekbar_outbox_relays", service, pod, c.relays+"x30")
 	}
 	lists := regexp.MustCompile(`without \([^)]*kubernetes[^)]*\)`)
-	all := lists.FindAllString(strings.Join(strings.Fields(string(must(os.ReadFile(monitoring+"alerts.yml")))), " "), -1)
+	all := lists.FindAllString(strings.Join(strings.Fields(string(must.Get(os.ReadFile(monitoring+"alerts.yml")))), " "), -1)
 	for _, q := range dashboardQueries(t) {
 		all = append(all, lists.FindAllString(q.Expr, -1)...)
 		query := "min(" + strings.ReplaceAll(q.Expr, `job=~"inventory"`, `job=~"pods"`) + ")"

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar/internal/testrun"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -89,7 +90,7 @@ func (s *shop) settle(unknown int) {
 			ID string `json:"message_id"`
 		}
 	}
-	servers.Until(s.t, func() error {
+	await.Success(s.t, func() error {
 		s.ok(json.Unmarshal([]byte(s.ask("yekbar effects list --state unknown --json")), &list))
 		if len(list.Effects) != unknown {
 			return fmt.Errorf("%d calls are unknown, want %d", len(list.Effects), unknown)

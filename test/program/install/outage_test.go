@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/proxy"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -28,7 +29,7 @@ func (s *shop) cutOff(server string) (*proxy.Proxy, string) {
 
 func (s *shop) awaitProbe(address string, status int, text string) {
 	s.t.Helper()
-	servers.Until(s.t, func() error {
+	await.Success(s.t, func() error {
 		answer, err := (&http.Client{Timeout: time.Minute}).Get("http://" + address)
 		if err != nil {
 			return err

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/testrun"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/browser"
-	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
 const (
@@ -82,7 +82,7 @@ func (r *reader) enter(block, want string) {
 		return nil
 	}
 	if onlyReads.MatchString(block) {
-		servers.Until(r.t, check)
+		await.Success(r.t, check)
 	} else if err := check(); err != nil {
 		r.t.Fatal(err)
 	}
@@ -164,7 +164,7 @@ func (r *reader) stopAll() {
 // open loads a page of the console until it shows a text.
 func (r *reader) open(url, text string) {
 	r.tab = browser.Start(r.t).NewPage(r.t, browser.Options{})
-	servers.Until(r.t, func() error {
+	await.Success(r.t, func() error {
 		var shown string
 		r.tab.Open(url)
 		if r.tab.Eval("document.body.innerText", &shown); !strings.Contains(shown, text) {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/testrun"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -150,7 +151,7 @@ func (s *shop) launch() {
 		s.t.Logf(testrun.Note+"the shop printed:\n%s", &output)
 	})
 	s.t.Cleanup(s.shutDown)
-	servers.Until(s.t, func() error {
+	await.Success(s.t, func() error {
 		conn, err := net.Dial("tcp", s.address)
 		if err != nil {
 			return err
@@ -163,7 +164,7 @@ func (s *shop) launch() {
 func (s *shop) order(customers string) {
 	s.t.Helper()
 	for customer := range strings.SplitSeq(customers, "") {
-		servers.Until(s.t, func() error {
+		await.Success(s.t, func() error {
 			if status, body := s.post("/orders", customer); status >= 300 {
 				return fmt.Errorf("the order of %s got %d %s", customer, status, body)
 			}
@@ -205,7 +206,7 @@ func (s *shop) execute(statement string) {
 
 func (s *shop) await(query string, want any) {
 	s.t.Helper()
-	servers.Until(s.t, func() error {
+	await.Success(s.t, func() error {
 		if got := s.value(query); got != fmt.Sprint(want) {
 			return fmt.Errorf("%s: got %s, want %v", query, got, want)
 		}

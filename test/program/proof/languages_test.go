@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -48,7 +49,7 @@ func (v *verifier) wantShutdownAndConflictHeld(command string) {
 		}
 	}
 	send := func(id string, units int) {
-		servers.Until(v, func() error {
+		await.Success(v, func() error {
 			ack, err := js.Publish(stream, fmt.Appendf(nil, `{"sku":"tea","units":%d}`, units), nats.MsgId(id))
 			if err == nil && ack.Duplicate {
 				return fmt.Errorf("the stream still drops the ID %s", id)
@@ -58,7 +59,7 @@ func (v *verifier) wantShutdownAndConflictHeld(command string) {
 	}
 	until := func(rows string) {
 		v.Helper()
-		servers.Until(v, func() error { return db.QueryRow("SELECT 1 FROM " + rows).Scan(new(int)) })
+		await.Success(v, func() error { return db.QueryRow("SELECT 1 FROM " + rows).Scan(new(int)) })
 	}
 
 	lock, err := db.Begin()

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -26,7 +27,7 @@ const (
 
 // handle processes these messages in one batch, and returns their errors.
 func (s shop[Tx]) handle(t *testing.T, h func(context.Context, Tx) error, ids ...string) (err error) {
-	consumer := must(yekbar.NewConsumer("inventory", s.store, func(ctx context.Context, tx Tx, _ *yekbar.Message) error {
+	consumer := must.Get(yekbar.NewConsumer("inventory", s.store, func(ctx context.Context, tx Tx, _ *yekbar.Message) error {
 		return h(ctx, tx)
 	}, yekbar.Config{Timeout: 30 * time.Second}))
 	var ms []*yekbar.Message
@@ -69,7 +70,7 @@ func TestOpenRowsOfSQLStoreAreTheMessagesFailure(t *testing.T) {
 	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
 		s := sqlShop(t, d, true)
 		check(t, s.pool.exec(t.Context(), "CREATE TABLE booked (n VARCHAR(9))"))
-		box := must(outbox.New(s.store, outbox.Config{}))
+		box := must.Get(outbox.New(s.store, outbox.Config{}))
 		unscanned := func(query string) func(context.Context, *sql.Tx) error {
 			return func(ctx context.Context, tx *sql.Tx) error {
 				tx.QueryRowContext(ctx, query)
@@ -97,7 +98,7 @@ func TestOpenRowsOfSQLStoreAreTheMessagesFailure(t *testing.T) {
 				return nil
 			}),
 			"a prepared statement": func(ctx context.Context, tx *sql.Tx) error {
-				stmt := must(tx.PrepareContext(ctx, book))
+				stmt := must.Get(tx.PrepareContext(ctx, book))
 				defer stmt.Close()
 				return whileReading(twoRows, func(ctx context.Context, _ *sql.Tx) error {
 					_, err := stmt.ExecContext(ctx)
@@ -140,7 +141,7 @@ func TestOpenRowsWithoutTheGuardAreTheMessagesFailure(t *testing.T) {
 	t.Parallel()
 	drivers.These(t, []string{"pgx", "pq"}, func(t *testing.T, d drivers.Driver) {
 		s := sqlShop(t, d, false)
-		box := must(outbox.New(s.store, outbox.Config{}))
+		box := must.Get(outbox.New(s.store, outbox.Config{}))
 		for name, h := range map[string]func(context.Context, *sql.Tx) error{
 			"a write": whileReading(twoRows, bookInSQLTx),
 			"the outbox": whileReading(twoRows, func(ctx context.Context, tx *sql.Tx) error {
@@ -192,7 +193,7 @@ func TestOpenRowsOfPgxStoreAreTheMessagesFailure(t *testing.T) {
 			return nil
 		}),
 		"a claim": reading(func(ctx context.Context, tx pgx.Tx) error {
-			_, err := must(s.store.Bind(tx)).Claim(ctx, yekbar.Claim{Consumer: "other", MessageID: "1"})
+			_, err := must.Get(s.store.Bind(tx)).Claim(ctx, yekbar.Claim{Consumer: "other", MessageID: "1"})
 			return err
 		}),
 		"an unscanned row": func(ctx context.Context, tx pgx.Tx) error {
@@ -200,7 +201,7 @@ func TestOpenRowsOfPgxStoreAreTheMessagesFailure(t *testing.T) {
 			return write(ctx, tx)
 		},
 		"a row left open": func(ctx context.Context, tx pgx.Tx) error {
-			must(tx.Begin(ctx)).QueryRow(ctx, "SELECT 1")
+			must.Get(tx.Begin(ctx)).QueryRow(ctx, "SELECT 1")
 			return nil
 		},
 		"a batch left open": func(ctx context.Context, tx pgx.Tx) error {
@@ -214,7 +215,7 @@ func TestOpenRowsOfPgxStoreAreTheMessagesFailure(t *testing.T) {
 	}
 
 	// The messages wait for COMMIT. That also works for the first one of a process.
-	box := must(outbox.New(s.store, outbox.Config{}))
+	box := must.Get(outbox.New(s.store, outbox.Config{}))
 	check(t, s.handle(t, reading(func(ctx context.Context, tx pgx.Tx) error {
 		return box.Add(ctx, tx, &yekbar.Message{Topic: "stock"})
 	}), "the outbox"))

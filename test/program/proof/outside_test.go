@@ -13,19 +13,13 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 type use = func(context.Context) error
 
@@ -34,7 +28,7 @@ func TestAHandlerThatUsesThePoolIsNoticed(t *testing.T) {
 	const query = "SELECT 'sec' = 'ret'"
 	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
 		store, db := d.Store(t, sqlstore.Config{})
-		prepared := must(db.Prepare(query))
+		prepared := must.Get(db.Prepare(query))
 		defer prepared.Close()
 		checkOutside(t, store, map[string]use{
 			"Exec":           func(ctx context.Context) error { _, err := db.ExecContext(ctx, query); return err },
@@ -45,7 +39,7 @@ func TestAHandlerThatUsesThePoolIsNoticed(t *testing.T) {
 		})
 	})
 	t.Run("pgxstore", func(t *testing.T) {
-		pool := must(pgxstore.Open(t.Context(), servers.PostgreSQL(t)))
+		pool := must.Get(pgxstore.Open(t.Context(), servers.PostgreSQL(t)))
 		defer pool.Close()
 		store := pgxstore.New(pool, pgxstore.Config{})
 		if err := store.Migrate(t.Context()); err != nil {
@@ -59,9 +53,9 @@ func checkOutside[Tx any](t *testing.T, store yekbar.Store[Tx], uses map[string]
 	for _, batch := range []bool{false, true} {
 		// handle lets a new consumer process two messages.
 		handle := func(ctx context.Context, c yekbar.Config, u use) error {
-			consumer := must(yekbar.NewConsumer("inventory", store, func(ctx context.Context, _ Tx, _ *yekbar.Message) error { return u(ctx) }, c))
+			consumer := must.Get(yekbar.NewConsumer("inventory", store, func(ctx context.Context, _ Tx, _ *yekbar.Message) error { return u(ctx) }, c))
 			if batch {
-				consumer = must(yekbar.NewBatchConsumer("inventory", store, func(ctx context.Context, _ Tx, _ []*yekbar.Message) error { return u(ctx) }, c))
+				consumer = must.Get(yekbar.NewBatchConsumer("inventory", store, func(ctx context.Context, _ Tx, _ []*yekbar.Message) error { return u(ctx) }, c))
 			}
 			results := consumer.ProcessBatch(ctx, []*yekbar.Message{{ID: rand.Text()}, {ID: rand.Text()}})
 			return errors.Join(results[0].Err, results[1].Err)
@@ -99,7 +93,7 @@ func checkOutside[Tx any](t *testing.T, store yekbar.Store[Tx], uses map[string]
 // Without a guard the option would refuse nothing.
 func TestRefuseOutsideNeedsAGuard(t *testing.T) {
 	url, c := servers.PostgreSQL(t), yekbar.Config{RefuseOutside: true}
-	pool := must(pgxpool.New(t.Context(), url))
+	pool := must.Get(pgxpool.New(t.Context(), url))
 	defer pool.Close()
 	_, pgxErr := yekbar.NewConsumer("inventory", pgxstore.New(pool, pgxstore.Config{}), nil, c)
 	_, sqlErr := yekbar.NewConsumer("inventory", sqlstore.New(drivers.Named(t, "pgx").Open(t, url, false), sqlstore.PostgreSQL, sqlstore.Config{}), nil, c)

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -35,9 +36,9 @@ func TestOwnStatementsDoNotRunWithTheHandlersRole(t *testing.T) {
 }
 
 func (s shop[Tx]) checkRoles(t *testing.T) {
-	box := must(outbox.New(s.store, outbox.Config{}))
-	charge := must(effect.New("charge", s.store, func(context.Context, *effect.Call) ([]byte, error) { return nil, nil }, nil, effect.Config{}))
-	consumer := must(yekbar.NewResultConsumer("inventory", s.store, func(ctx context.Context, tx Tx, m *yekbar.Message) ([]byte, error) {
+	box := must.Get(outbox.New(s.store, outbox.Config{}))
+	charge := must.Get(effect.New("charge", s.store, func(context.Context, *effect.Call) ([]byte, error) { return nil, nil }, nil, effect.Config{}))
+	consumer := must.Get(yekbar.NewResultConsumer("inventory", s.store, func(ctx context.Context, tx Tx, m *yekbar.Message) ([]byte, error) {
 		in := s.inTx(tx)
 		err := errors.Join(in.exec(ctx, string(m.Payload)),
 			box.AddOrdered(ctx, tx, &yekbar.Message{Topic: "stock", OrderingKey: "tea"}),
@@ -54,7 +55,7 @@ func (s shop[Tx]) checkRoles(t *testing.T) {
 		}
 	}
 	for _, table := range []string{"outbox_messages", "held_messages", "results"} {
-		if n := must(s.pool.number(t.Context(), "SELECT count(*) FROM yekbar."+table)); n != 3 {
+		if n := must.Get(s.pool.number(t.Context(), "SELECT count(*) FROM yekbar."+table)); n != 3 {
 			t.Errorf("%s has %d rows, want 3", table, n)
 		}
 	}
@@ -70,8 +71,8 @@ func (s shop[Tx]) checkRoles(t *testing.T) {
 func TestAHandlerWithASettingAddsMessagesWhileItReadsRows(t *testing.T) {
 	t.Parallel()
 	s := pgxShop(t, servers.PostgreSQL(t), pgx.QueryExecModeCacheStatement)
-	box := must(outbox.New(s.store, outbox.Config{}))
-	consumer := must(yekbar.NewConsumer("inventory", s.store, func(ctx context.Context, tx pgx.Tx, _ *yekbar.Message) error {
+	box := must.Get(outbox.New(s.store, outbox.Config{}))
+	consumer := must.Get(yekbar.NewConsumer("inventory", s.store, func(ctx context.Context, tx pgx.Tx, _ *yekbar.Message) error {
 		add := func() error { return box.Add(ctx, tx, &yekbar.Message{Topic: "stock"}) }
 		_, err := tx.Exec(ctx, "SET LOCAL app.tenant = 'a'")
 		if err = errors.Join(err, add()); err != nil {
@@ -83,7 +84,7 @@ func TestAHandlerWithASettingAddsMessagesWhileItReadsRows(t *testing.T) {
 	}, yekbar.Config{Timeout: 30 * time.Second}))
 	_, err := consumer.Process(t.Context(), &yekbar.Message{ID: "1"})
 	check(t, err)
-	if n := must(s.pool.number(t.Context(), "SELECT count(*) FROM yekbar.outbox_messages")); n != 4 {
+	if n := must.Get(s.pool.number(t.Context(), "SELECT count(*) FROM yekbar.outbox_messages")); n != 4 {
 		t.Errorf("the outbox has %d messages, want 4", n)
 	}
 }
@@ -92,8 +93,8 @@ func TestAHandlerWithASettingAddsMessagesWhileItReadsRows(t *testing.T) {
 func TestARequestAddsItsFirstMessageWhileItReadsRows(t *testing.T) {
 	t.Parallel()
 	s := pgxShop(t, servers.PostgreSQL(t), pgx.QueryExecModeCacheStatement)
-	box := must(outbox.New(s.store, outbox.Config{}))
-	h := must(httpkey.New("shop", s.store, func(_ http.ResponseWriter, r *http.Request, tx pgx.Tx) error {
+	box := must.Get(outbox.New(s.store, outbox.Config{}))
+	h := must.Get(httpkey.New("shop", s.store, func(_ http.ResponseWriter, r *http.Request, tx pgx.Tx) error {
 		add := func() error { return box.Add(r.Context(), tx, &yekbar.Message{Topic: "stock"}) }
 		if r.URL.Path == "/plain" {
 			return add()
@@ -110,7 +111,7 @@ func TestARequestAddsItsFirstMessageWhileItReadsRows(t *testing.T) {
 		}
 	}
 	for _, rows := range []string{"outbox_messages", "processed_messages WHERE consumer_name = 'shop/used-keys'"} {
-		if n := must(s.pool.number(t.Context(), "SELECT count(*) FROM yekbar."+rows)); n != 2 {
+		if n := must.Get(s.pool.number(t.Context(), "SELECT count(*) FROM yekbar."+rows)); n != 2 {
 			t.Errorf("%s has %d rows, want 2", rows, n)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"modernc.org/sqlite"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/sim"
 )
@@ -56,12 +57,12 @@ func (f *files) next() string {
 
 func (f *files) open(path string, links bool) *sim.Database {
 	ctx := context.Background()
-	db := must(sqlstore.Open("sqlite", path))
+	db := must.Get(sqlstore.Open("sqlite", path))
 	db.SetMaxIdleConns(8)
 	store := sqlstore.New(db, sqlstore.SQLite, sqlstore.Config{Links: links})
-	must(0, store.Migrate(ctx))
-	must(0, store.InstallOutboxSQL(ctx))
-	must(db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS changes (name TEXT NOT NULL)"))
+	must.Get(0, store.Migrate(ctx))
+	must.Get(0, store.InstallOutboxSQL(ctx))
+	must.Get(db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS changes (name TEXT NOT NULL)"))
 	return sim.Tables[*sql.Tx]{
 		Store: store,
 		Insert: func(ctx context.Context, tx *sql.Tx, name string) error {
@@ -73,24 +74,17 @@ func (f *files) open(path string, links bool) *sim.Database {
 			return err
 		},
 		Count: func(name string) (n int) {
-			must(0, db.QueryRowContext(ctx, "SELECT count(*) FROM changes WHERE name = ?", name).Scan(&n))
+			must.Get(0, db.QueryRowContext(ctx, "SELECT count(*) FROM changes WHERE name = ?", name).Scan(&n))
 			return n
 		},
 		Backup: func() *sim.Database {
 			backup := f.next()
-			must(db.ExecContext(ctx, "VACUUM INTO ?", backup))
+			must.Get(db.ExecContext(ctx, "VACUUM INTO ?", backup))
 			return f.open(backup, links)
 		},
 		Close: func() {
-			must(0, db.Close())
-			must(0, os.Remove(path))
+			must.Get(0, db.Close())
+			must.Get(0, os.Remove(path))
 		},
 	}.Database()
-}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
 }
