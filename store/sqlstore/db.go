@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 // DB returns a *sql.DB whose statements all run in tx. Give it to an ORM, or to code of
@@ -47,29 +48,23 @@ import (
 // tx may also be a transaction that you have begun. Then call DB once for it, and close
 // the result. Nothing checks that Commit or Rollback was called.
 func DB(ctx context.Context, tx *sql.Tx) *sql.DB {
-	c := &txConnector{ctx: ctx}
-	c.open, c.close = context.WithCancel(ctx)
-	if t := runningTransaction(tx); t != nil {
-		warnOfResolver()
-		isolation := t.isolation
-		if t.store.dialect == SQLite {
-			isolation = sql.LevelSerializable
-		}
-		t.shared.CompareAndSwap(nil, newSharedTx(tx, t.store.dialect, isolation))
-		c.sharedTx = t.shared.Load()
-		context.AfterFunc(t.alive, c.close)
-	} else {
-		c.sharedTx = newSharedTx(tx, 0, sql.LevelReadCommitted)
+	t := runningTransaction(tx)
+	if t == nil {
+		return newSharedTx(tx, "", sql.LevelReadCommitted).OpenDB(ctx, context.Background())
 	}
-	db := sql.OpenDB(c)
-	context.AfterFunc(c.open, func() { db.Close() })
-	return db
+	warnOfResolver()
+	isolation := t.isolation
+	if t.store.dialect == SQLite {
+		isolation = sql.LevelSerializable
+	}
+	t.shared.CompareAndSwap(nil, newSharedTx(tx, t.store.dialect.schema(), isolation))
+	return t.shared.Load().OpenDB(ctx, t.alive)
 }
 
 // A sharedTx is a transaction that the connections of DB share.
 type sharedTx struct {
 	tx        *sql.Tx
-	dialect   Dialect // 0 if no store has begun tx
+	dialect   schema.Dialect // "" if no store has begun tx
 	isolation sql.IsolationLevel
 	// turn is full during a statement, and from Begin to its end. So a Rollback never
 	// undoes the statement of another goroutine.
@@ -82,8 +77,31 @@ type sharedTx struct {
 	leakRefused atomic.Bool
 }
 
-func newSharedTx(tx *sql.Tx, d Dialect, isolation sql.IsolationLevel) *sharedTx {
+// newSharedTx shares tx. d is "" if the database is not known.
+func newSharedTx(tx *sql.Tx, d schema.Dialect, isolation sql.IsolationLevel) *sharedTx {
 	return &sharedTx{tx: tx, dialect: d, isolation: isolation, turn: make(chan struct{}, 1)}
+}
+
+// OpenDB returns a *sql.DB over the transaction. It is closed when ctx or alive ends.
+// Statements without a context of their own get ctx.
+func (s *sharedTx) OpenDB(ctx, alive context.Context) *sql.DB {
+	c := &txConnector{sharedTx: s, ctx: ctx}
+	c.open, c.close = context.WithCancel(ctx)
+	context.AfterFunc(alive, c.close)
+	db := sql.OpenDB(c)
+	context.AfterFunc(c.open, func() { db.Close() })
+	return db
+}
+
+// Err returns a mistake of the handler that forbids COMMIT, or nil.
+func (s *sharedTx) Err() error {
+	switch {
+	case s.leakRefused.Load():
+		return errLeakedSetting
+	case s.unended.Load() > 0:
+		return errors.New("sqlstore: the handler began a transaction on sqlstore.DB and did not end it: call Commit or Rollback before its context ends, and return the error of Commit")
+	}
+	return nil
 }
 
 // A txConnector is the connector and the driver of DB.
@@ -124,12 +142,8 @@ func (t *transaction) checkDB(err error) error {
 	if err != nil {
 		return adviseDB(err)
 	}
-	switch s := t.shared.Load(); {
-	case s == nil:
-	case s.leakRefused.Load():
-		return errLeakedSetting
-	case s.unended.Load() > 0:
-		return errors.New("sqlstore: the handler began a transaction on sqlstore.DB and did not end it: call Commit or Rollback before its context ends, and return the error of Commit")
+	if s := t.shared.Load(); s != nil {
+		return s.Err()
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"fmt"
+	"time"
 )
 
 // A txConn is a connection of DB. After BeginTx it is also its own driver.Tx.
@@ -24,6 +25,9 @@ var (
 
 // dbSavepoint needs no number, because there is one at a time.
 const dbSavepoint = "SAVEPOINT yekbar_db"
+
+// endTimeout bounds Commit and Rollback, which the caller's context can't cancel.
+const endTimeout = 15 * time.Second
 
 // inTurn calls send while nobody else uses the transaction.
 func inTurn[T any](ctx context.Context, c *txConn, send func(context.Context) (T, error)) (result T, err error) {
@@ -114,7 +118,7 @@ func (c *txConn) end(verbs ...string) error {
 	// When its context ends, database/sql rolls back in another goroutine. That can also
 	// undo later changes of the handler, so the attempt must fail.
 	interrupted := c.begun.Err() != nil
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.db.ctx), commitTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.db.ctx), endTimeout)
 	defer cancel()
 	for _, verb := range verbs {
 		if _, err := c.ExecContext(ctx, verb+dbSavepoint, nil); err != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlscan"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -29,13 +30,13 @@ func (c *txConn) noteLocals(ctx context.Context, query string, args []any) error
 		c.db.leakRefused.Store(true)
 		return errLeakedSetting
 	}
-	if c.begun == nil || c.db.dialect == MariaDB || c.db.dialect == SQLite {
+	if c.begun == nil || c.db.dialect == schema.MariaDB || c.db.dialect == schema.SQLite {
 		return nil
 	}
 	err := c.addLocals(ctx, sqlscan.Locals(query, args))
 	// In the user's own transaction, the database may be another one. If it is PostgreSQL,
 	// the statement fails next.
-	if err != nil && c.db.dialect == PostgreSQL {
+	if err != nil && c.db.dialect == schema.PostgreSQL {
 		return fmt.Errorf("sqlstore: DB can't read which settings the statement changes: %w", err)
 	}
 	return nil
