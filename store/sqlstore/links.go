@@ -101,7 +101,7 @@ func (r trailReader) Consequences(ctx context.Context, ids []string, limit int) 
 // links reads the links that have the hash of one of ids in a column. They are not sorted,
 // because the database would have to read all of them first.
 func (r trailReader) links(ctx context.Context, column string, ids []string, limit int) ([]trail.Link, error) {
-	if err := r.s.needVersion(ctx, query.LinksVersion); err != nil {
+	if err := r.db.NeedVersion(ctx, query.LinksVersion); err != nil {
 		return nil, fmt.Errorf("sqlstore: read the links between messages: %w", err)
 	}
 	if len(ids) == 0 {
@@ -119,39 +119,39 @@ func (r trailReader) links(ctx context.Context, column string, ids []string, lim
 		l.Effect, l.At = kind == "effect", at.Time
 		return l, err
 	}, query.Clauses(
-		"SELECT kind, name, message_id, cause_consumer, cause_id, "+r.s.sql.Micros("added_at")+", COALESCE(outbox_position, 0)",
-		"FROM "+r.s.sql.Table(schema.MessageLinks),
+		"SELECT kind, name, message_id, cause_consumer, cause_id, "+r.sql.Micros("added_at")+", COALESCE(outbox_position, 0)",
+		"FROM "+r.sql.Table(schema.MessageLinks),
 		"WHERE "+column+" IN ("+sqltext.Marks(len(ids))+")",
 		"LIMIT ?",
 	), append(hashes, limit)...)
 }
 
-func (r trailReader) WritesLinks() bool { return r.s.cfg.Links }
+func (r trailReader) WritesLinks() bool { return r.writesLinks }
 
 // PruneLinks looks only at the first links by position, which are the oldest.
 func (r trailReader) PruneLinks(ctx context.Context, limit int) (deleted int, err error) {
-	s, table := r.s, r.s.sql.Table(schema.MessageLinks)
+	table := r.sql.Table(schema.MessageLinks)
 	var old []int64
-	if err = s.needVersion(ctx, query.LinksVersion); err == nil {
-		old, err = query.Column[int64](s.reader(ctx), query.Clauses(
+	if err = r.db.NeedVersion(ctx, query.LinksVersion); err == nil {
+		old, err = query.Column[int64](query.Reader(ctx, r.db), query.Clauses(
 			"SELECT position",
 			"FROM (SELECT position, added_at FROM "+table+" ORDER BY position LIMIT ?) l",
-			"WHERE added_at < "+s.sql.Later(),
-		), limit, s.sql.Duration(-trail.KeepLinks))
+			"WHERE added_at < "+r.sql.Later(),
+		), limit, r.sql.Duration(-trail.KeepLinks))
 	}
 	if err == nil && len(old) > 0 {
 		// If another process was faster, this one deletes fewer rows, and so leaves the rest to it.
-		err = s.briefTx(ctx, func(t *transaction) (bool, error) {
+		err = r.db.Write(ctx, func(t query.Tx) error {
 			result, err := t.ExecResult(query.Clauses(
 				"DELETE FROM "+table,
-				"WHERE position IN ("+query.Numbers(old)+") AND added_at < "+s.sql.Later(), // SQLite uses positions again
-			), s.sql.Duration(-trail.KeepLinks))
+				"WHERE position IN ("+query.Numbers(old)+") AND added_at < "+r.sql.Later(), // SQLite uses positions again
+			), r.sql.Duration(-trail.KeepLinks))
 			if err != nil {
-				return false, err
+				return err
 			}
 			n, err := result.RowsAffected()
 			deleted = int(n)
-			return true, err
+			return err
 		})
 	}
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sqlsize"
@@ -64,6 +65,40 @@ func (s *Store) read(ctx context.Context, row func(*sql.Rows) error, text string
 
 // reader returns read as a query.Func.
 func (s *Store) reader(ctx context.Context) query.Func { return query.Reader(ctx, runner{s}) }
+
+// asideTimeout is how long a statement about minutes may keep a connection from the
+// messages, for example while the table is locked.
+const asideTimeout = 2 * time.Second
+
+// aside runs one statement that must not keep a connection from the messages for long. It
+// sends no BEGIN, so a lost connection leaves no lock behind. row is nil for a write.
+func (s *Store) aside(ctx context.Context, row func(*sql.Rows) error, text string, args ...any) error {
+	if s.dialect == SQLite && row == nil { // it must wait for its turn as the writer
+		return s.ownTx(ctx, func(t *transaction) (commit bool, err error) { return true, t.Exec(text, args...) })
+	}
+	conn, err := s.connect(ctx)
+	if err != nil {
+		return s.connectError(ctx, err)
+	}
+	defer giveBack(conn)
+	ctx, cancel := context.WithTimeout(yekbar.Outside(ctx), asideTimeout)
+	defer cancel()
+	if s.dialect == MariaDB { // see setUpGalera
+		if err := s.settings(ctx, conn); err != nil {
+			return err
+		}
+	}
+	if row == nil {
+		_, err = conn.ExecContext(ctx, s.sql.Rebind(text), args...)
+	} else {
+		rows, e := conn.QueryContext(ctx, s.sql.Rebind(text), args...)
+		err = query.Each(rows, e, row)
+	}
+	if err != nil {
+		return transientIfLocked(with(contextErr(ctx), s.ownError(nil, s.tableIn(text), s.noteLoss(conn, err))))
+	}
+	return nil
+}
 
 // execIn executes one of the store's statements. The error is yekbar.ErrTooLarge if the
 // database can't take its arguments.

@@ -27,6 +27,18 @@ func (r runner) WriteOne(ctx context.Context, row func(*sql.Rows) error, text st
 	return r.s.writeOne(ctx, row, text, args...)
 }
 
+func (r runner) Aside(ctx context.Context, row func(*sql.Rows) error, text string, args ...any) error {
+	return r.s.aside(ctx, row, text, args...)
+}
+
 func (r runner) Act(ctx context.Context, e yekbar.AuditEntry, change func(query.Tx, *yekbar.AuditEntry) error) error {
 	return r.s.act(ctx, e, func(t *transaction, e *yekbar.AuditEntry) error { return change(t, e) })
+}
+
+func (r runner) NeedVersion(ctx context.Context, version int) error {
+	return r.s.needVersion(ctx, version)
+}
+
+func (r runner) HasVersion(ctx context.Context, version int) (bool, error) {
+	return r.s.hasVersion(ctx, version)
 }

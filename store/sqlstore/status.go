@@ -16,13 +16,13 @@ import (
 // A statusFunc returns the status of a consumer, to be filled in.
 type statusFunc func(consumer string) *yekbar.ConsumerStatus
 
-// Consumers implements yekbar.OperatorStore.
-func (s *Store) Consumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
-	return s.consumers(ctx, s.readRegistered, s.findClaimants, s.countHeld)
+// Consumers returns the status of all consumers, sorted by name.
+func (r reporter) Consumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
+	return r.consumers(ctx, r.readRegistered, r.findClaimants, r.countHeld)
 }
 
 // consumers returns the consumers that the reads fill in, sorted by name.
-func (s *Store) consumers(ctx context.Context, reads ...func(context.Context, statusFunc) error) ([]yekbar.ConsumerStatus, error) {
+func (r reporter) consumers(ctx context.Context, reads ...func(context.Context, statusFunc) error) ([]yekbar.ConsumerStatus, error) {
 	all := make(map[string]*yekbar.ConsumerStatus)
 	statusOf := func(name string) *yekbar.ConsumerStatus {
 		if all[name] == nil {
@@ -42,10 +42,10 @@ func (s *Store) consumers(ctx context.Context, reads ...func(context.Context, st
 	return list, nil
 }
 
-func (s *Store) readRegistered(ctx context.Context, statusOf statusFunc) error {
-	d := s.sql
-	lastSaved := "(SELECT MAX(p.saved_at) FROM " + s.sql.Table(schema.Positions) + " p WHERE p.consumer_name = c.consumer_name)"
-	return s.read(ctx, func(rows *sql.Rows) error {
+func (r reporter) readRegistered(ctx context.Context, statusOf statusFunc) error {
+	d := r.sql
+	lastSaved := "(SELECT MAX(p.saved_at) FROM " + r.sql.Table(schema.Positions) + " p WHERE p.consumer_name = c.consumer_name)"
+	return r.db.Read(ctx, func(rows *sql.Rows) error {
 		var c yekbar.ConsumerStatus
 		var watermark, pausedAt, called, saved, selfPaused query.Instant
 		var reasons string
@@ -66,8 +66,8 @@ func (s *Store) readRegistered(ctx context.Context, statusOf statusFunc) error {
 		"  c.paused, c.paused_by, c.paused_reason, "+d.Micros("c.paused_at")+",",
 		"  "+d.Micros("c.watermark_called_at")+", "+d.Micros(lastSaved)+",",
 		"  "+d.Micros("a.changed_at")+", COALESCE(a.errors, '[]')",
-		"FROM "+s.sql.Table(schema.Consumers)+" c",
-		"LEFT JOIN "+s.sql.Table(schema.Attempts)+" a ON a.consumer_name = c.consumer_name AND a.message_id = ?",
+		"FROM "+r.sql.Table(schema.Consumers)+" c",
+		"LEFT JOIN "+r.sql.Table(schema.Attempts)+" a ON a.consumer_name = c.consumer_name AND a.message_id = ?",
 		"WHERE c.renamed_to IS NULL",
 	), yekbar.SelfPauseID)
 }
@@ -82,17 +82,17 @@ func latest(a, b time.Time) time.Time {
 // findClaimants finds the consumers that have claims, registered or not. Each
 // query jumps to the next name in the primary key, so it reads one claim for
 // each consumer.
-func (s *Store) findClaimants(ctx context.Context, statusOf statusFunc) error {
+func (r reporter) findClaimants(ctx context.Context, statusOf statusFunc) error {
 	for name, found := "", true; found; {
 		found = false
-		err := s.read(ctx, func(rows *sql.Rows) error {
+		err := r.db.Read(ctx, func(rows *sql.Rows) error {
 			found = true
 			err := rows.Scan(&name)
 			statusOf(name)
 			return err
 		}, query.Clauses(
 			"SELECT consumer_name",
-			"FROM "+s.sql.claims,
+			"FROM "+r.sql.Table(schema.ProcessedMessages),
 			"WHERE consumer_name > ?",
 			"ORDER BY consumer_name",
 			"LIMIT 1",
@@ -104,11 +104,11 @@ func (s *Store) findClaimants(ctx context.Context, statusOf statusFunc) error {
 	return nil
 }
 
-// CountHeld implements yekbar.HeldCounter.
-func (s *Store) CountHeld(ctx context.Context, consumer string) (yekbar.ConsumerStatus, error) {
+// CountHeld counts the parked and the dead messages of a consumer.
+func (r reporter) CountHeld(ctx context.Context, consumer string) (yekbar.ConsumerStatus, error) {
 	c := &yekbar.ConsumerStatus{Name: consumer, Reasons: map[string]int64{}}
 	others := &yekbar.ConsumerStatus{Reasons: map[string]int64{}}
-	err := s.countHeld(ctx, func(name string) *yekbar.ConsumerStatus {
+	err := r.countHeld(ctx, func(name string) *yekbar.ConsumerStatus {
 		if name == consumer {
 			return c
 		}
@@ -120,8 +120,8 @@ func (s *Store) CountHeld(ctx context.Context, consumer string) (yekbar.Consumer
 	return *c, nil
 }
 
-func (s *Store) countHeld(ctx context.Context, statusOf statusFunc) error {
-	return s.read(ctx, func(rows *sql.Rows) error {
+func (r reporter) countHeld(ctx context.Context, statusOf statusFunc) error {
+	return r.db.Read(ctx, func(rows *sql.Rows) error {
 		var name, reason string
 		var state yekbar.State
 		var n int64
@@ -141,8 +141,8 @@ func (s *Store) countHeld(ctx context.Context, statusOf statusFunc) error {
 		}
 		return nil
 	}, query.Clauses(
-		"SELECT consumer_name, state, reason, COUNT(*), "+s.sql.Micros("MIN(held_at)"),
-		"FROM "+s.sql.held,
+		"SELECT consumer_name, state, reason, COUNT(*), "+r.sql.Micros("MIN(held_at)"),
+		"FROM "+r.sql.Table(schema.HeldMessages),
 		"GROUP BY consumer_name, state, reason",
 	))
 }

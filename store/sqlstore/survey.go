@@ -13,8 +13,6 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-var _ yekbar.Surveyor = (*Store)(nil)
-
 const (
 	briefHeadPage = 1280 // heads with the last error
 	deadHeadPage  = 2560 // the same of dead messages; for much more, PostgreSQL would sort all rows
@@ -26,23 +24,22 @@ const (
 	tailStep    = 128 // each length is another prepared statement
 )
 
-// ListConsumers implements yekbar.Surveyor.
-func (s *Store) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
-	return s.consumers(ctx, s.readRegistered, s.findClaimants)
+// ListConsumers is Consumers without the counts of held messages.
+func (r reporter) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
+	return r.consumers(ctx, r.readRegistered, r.findClaimants)
 }
 
-// Tally implements yekbar.Surveyor. It reads the rows of a sample, and counts the
-// others in an index.
-func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yekbar.Tally, error) {
-	d, w, order := s.sql, query.HeldWhere(f), "h.position"
+// Tally counts held messages. Only the first sample of them are counted by reason.
+func (r reporter) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yekbar.Tally, error) {
+	d, w, order := r.sql, query.HeldWhere(f), "h.position"
 	if f.State == yekbar.StateParked {
 		order = "h.due_at"
 	}
 	first := func(columns string, n int) string { // in the order of the state's index
-		return "(" + query.Clauses("SELECT "+columns, "FROM "+s.sql.held+" h", w.Text(), "ORDER BY "+order, "LIMIT "+strconv.Itoa(n)) + ") first_rows"
+		return "(" + query.Clauses("SELECT "+columns, "FROM "+r.sql.Table(schema.HeldMessages)+" h", w.Text(), "ORDER BY "+order, "LIMIT "+strconv.Itoa(n)) + ") first_rows"
 	}
 	t := yekbar.Tally{Reasons: map[string]int64{}}
-	err := s.read(ctx, func(rows *sql.Rows) error {
+	err := r.db.Read(ctx, func(rows *sql.Rows) error {
 		var reason string
 		var n int64
 		var at query.Instant
@@ -58,7 +55,7 @@ func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yek
 		"GROUP BY reason",
 	), w.Args...)
 	if err == nil && t.Count == int64(sample) && f.Limit > sample {
-		err = s.read(ctx, query.Into(&t.Count), "SELECT COUNT(*) FROM "+first("1 AS one", f.Limit), w.Args...)
+		err = r.db.Read(ctx, query.Into(&t.Count), "SELECT COUNT(*) FROM "+first("1 AS one", f.Limit), w.Args...)
 	}
 	if err != nil {
 		return yekbar.Tally{}, fmt.Errorf("sqlstore: count the %s messages of consumer %q: %w", f.State, f.Consumer, err)
@@ -66,8 +63,8 @@ func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yek
 	return t, nil
 }
 
-// Heads implements yekbar.Surveyor.
-func (s *Store) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekbar.Head, error] {
+// Heads lists held messages without their content, newest first.
+func (r reporter) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekbar.Head, error] {
 	page, tail := query.HeadPage, firstTail
 	f.Brief = f.Brief || f.NoErrors || f.OnlyCause
 	if f.Brief && f.State == yekbar.StateDead {
@@ -76,7 +73,7 @@ func (s *Store) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekba
 		page = briefHeadPage
 	}
 	return query.Pages(f.Limit, page, func(n int) ([]*yekbar.Head, error) {
-		hs, err := s.headPage(ctx, f, n, tail)
+		hs, err := r.headPage(ctx, f, n, tail)
 		if err != nil {
 			return nil, fmt.Errorf("sqlstore: list the held messages: %w", err)
 		}
@@ -100,9 +97,9 @@ func tailFor(hs []*yekbar.Head) int {
 	return min((stored/tailStep+1)*tailStep, longestTail)
 }
 
-func (s *Store) headPage(ctx context.Context, f yekbar.HeadFilter, n, tail int) (hs []*yekbar.Head, err error) {
+func (r reporter) headPage(ctx context.Context, f yekbar.HeadFilter, n, tail int) (hs []*yekbar.Head, err error) {
 	var (
-		d       = s.sql
+		d       = r.sql
 		h       yekbar.Head
 		at, due query.Instant
 		errors  sql.RawBytes
@@ -130,8 +127,8 @@ func (s *Store) headPage(ctx context.Context, f yekbar.HeadFilter, n, tail int) 
 	add(!f.Brief, "h.topic", query.Encoded(&h.Message.Topic))
 	add(!f.Brief, d.Size("h.payload"), (*query.Integer)(&h.PayloadBytes))
 
-	from, args := s.headRows(f, n)
-	err = s.read(ctx, func(rows *sql.Rows) (err error) {
+	from, args := r.headRows(f, n)
+	err = r.db.Read(ctx, func(rows *sql.Rows) (err error) {
 		if err := rows.Scan(dest...); err != nil {
 			return err
 		}
@@ -151,18 +148,18 @@ func (s *Store) headPage(ctx context.Context, f yekbar.HeadFilter, n, tail int) 
 	if err != nil {
 		return nil, err
 	}
-	return hs, s.readLastErrors(ctx, cut)
+	return hs, r.readLastErrors(ctx, cut)
 }
 
 // headRows returns the clauses that select the newest n rows of a filter, from FROM on.
-func (s *Store) headRows(f yekbar.HeadFilter, n int) (text string, args []any) {
-	d, w, held := s.sql, query.HeldWhere(f.HeldFilter), s.sql.held+" h"
+func (r reporter) headRows(f yekbar.HeadFilter, n int) (text string, args []any) {
+	d, w, held := r.sql, query.HeldWhere(f.HeldFilter), r.sql.Table(schema.HeldMessages)+" h"
 	from := held
 	if f.OrderingKey != "" {
 		w.Conditions, w.Args = append(w.Conditions, "h."+d.IsOrdered(), "h.key_hash = ?"), append(w.Args, schema.HashKey(f.OrderingKey))
 	}
 	if f.Called { // on SQLite, CROSS JOIN begins with the calls, which are few
-		from = s.sql.Table(schema.EffectCalls) + " e CROSS JOIN " + held
+		from = r.sql.Table(schema.EffectCalls) + " e CROSS JOIN " + held
 		w.Conditions = append(w.Conditions, "e.consumer_name = h.consumer_name AND e.message_id = h.message_id AND (e.calls > e.undone OR e.answer IS NOT NULL)")
 	}
 	text = query.Clauses("FROM "+from, w.Text(), "ORDER BY h.position DESC", "LIMIT "+strconv.Itoa(n))
@@ -175,13 +172,13 @@ func (s *Store) headRows(f yekbar.HeadFilter, n int) (text string, args []any) {
 }
 
 // readLastErrors sets the last error of heads, by their positions.
-func (s *Store) readLastErrors(ctx context.Context, heads map[int64]*yekbar.Head) error {
+func (r reporter) readLastErrors(ctx context.Context, heads map[int64]*yekbar.Head) error {
 	var positions []int64
 	for position := range heads {
 		positions = append(positions, position)
 	}
 	for some := range slices.Chunk(positions, query.ReadAtOnce) {
-		err := s.read(ctx, func(rows *sql.Rows) error {
+		err := r.db.Read(ctx, func(rows *sql.Rows) error {
 			var position int64
 			var errors sql.RawBytes
 			if err := rows.Scan(&position, &errors); err != nil {
@@ -195,7 +192,7 @@ func (s *Store) readLastErrors(ctx context.Context, heads map[int64]*yekbar.Head
 			all, err := schema.DecodeErrors(string(errors))
 			h.Errors = all[max(len(all)-1, 0):]
 			return err
-		}, query.Clauses("SELECT position, errors", "FROM "+s.sql.held, "WHERE position IN ("+query.Numbers(some)+")"))
+		}, query.Clauses("SELECT position, errors", "FROM "+r.sql.Table(schema.HeldMessages), "WHERE position IN ("+query.Numbers(some)+")"))
 		if err != nil {
 			return err
 		}

@@ -22,15 +22,14 @@ type discardEntry struct {
 	head      []byte // of the copy; empty if this entry doesn't let the message be restored
 }
 
-// Discarded implements yekbar.Surveyor. It walks through the consumer's discards and
-// restores until it has enough.
-func (s *Store) Discarded(ctx context.Context, consumer string, limit int) (hs []*yekbar.Head, err error) {
+// Discarded lists the discarded messages that can be restored, newest first.
+func (r reporter) Discarded(ctx context.Context, consumer string, limit int) (hs []*yekbar.Head, err error) {
 	defer func() {
 		if err != nil {
 			hs, err = nil, fmt.Errorf("sqlstore: list the discarded messages of consumer %q: %w", consumer, err)
 		}
 	}()
-	names, err := s.sql.NamesOf(s.reader(ctx), consumer)
+	names, err := r.sql.NamesOf(query.Reader(ctx, r.db), consumer)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +40,7 @@ func (s *Store) Discarded(ctx context.Context, consumer string, limit int) (hs [
 		for _, name := range names {
 			// Asked for together, the actions would not come from their index in order.
 			for _, action := range []string{"a.action = 'discard'", "a.action = 'restore'", "a.action = 'forget' AND a.detail IS NOT NULL"} {
-				some, err := s.discardEntries(ctx, consumer, name, action, before, n)
+				some, err := r.discardEntries(ctx, consumer, name, action, before, n)
 				if err != nil {
 					return nil, err
 				}
@@ -68,24 +67,24 @@ func (s *Store) Discarded(ctx context.Context, consumer string, limit int) (hs [
 
 // discardEntries reads the newest n entries that were written under a name of the consumer.
 // action is a condition.
-func (s *Store) discardEntries(ctx context.Context, consumer string, name any, action string, before int64, n int) ([]discardEntry, error) {
+func (r reporter) discardEntries(ctx context.Context, consumer string, name any, action string, before int64, n int) ([]discardEntry, error) {
 	w := query.Where{Conditions: []string{"a.consumer_name = ?", action}, Args: []any{name}}
 	w.Before("a.id", before)
 	// Only a claim that is dead can be that of a discarded message. Unlike EXISTS, a
 	// subquery for a value never becomes a join that reads all claims.
 	ofEntry := " x WHERE x.consumer_name = ? AND x.message_id = a.message_id)"
 	restorable := query.Clauses(
-		"COALESCE((SELECT x.state FROM "+s.sql.claims+ofEntry+", 'dead') = 'dead'",
-		"AND (SELECT 1 FROM "+s.sql.held+ofEntry+" IS NULL",
+		"COALESCE((SELECT x.state FROM "+r.sql.Table(schema.ProcessedMessages)+ofEntry+", 'dead') = 'dead'",
+		"AND (SELECT 1 FROM "+r.sql.Table(schema.HeldMessages)+ofEntry+" IS NULL",
 	)
-	return query.All(s.reader(ctx), func(rows *sql.Rows) (discardEntry, error) {
+	return query.All(query.Reader(ctx, r.db), func(rows *sql.Rows) (discardEntry, error) {
 		var e discardEntry
 		err := rows.Scan(&e.id, &e.messageID, &e.at, &e.head)
 		return e, err
 	}, query.Clauses(
-		"SELECT a.id, a.message_id, "+s.sql.Micros("a.acted_at")+",",
-		"  CASE WHEN a.action <> 'restore' AND "+restorable+" THEN "+s.sql.FirstLine("a.detail")+" END",
-		"FROM "+s.sql.Table(schema.AuditLog)+" a",
+		"SELECT a.id, a.message_id, "+r.sql.Micros("a.acted_at")+",",
+		"  CASE WHEN a.action <> 'restore' AND "+restorable+" THEN "+r.sql.FirstLine("a.detail")+" END",
+		"FROM "+r.sql.Table(schema.AuditLog)+" a",
 		w.Text(),
 		"ORDER BY a.id DESC",
 		"LIMIT "+strconv.Itoa(n),

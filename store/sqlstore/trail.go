@@ -16,20 +16,22 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-// Trail is for Yekbar's own tools, which read a message's story with it. Its result can
-// change with each release.
-func (s *Store) Trail() trail.Reader { return trailReader{s} }
+// Trail returns the reader of messages' stories. writesLinks is the store's Config.Links.
+func (r reporter) Trail(writesLinks bool) trail.Reader { return trailReader{r, writesLinks} }
 
 // A trailReader implements trail.Reader. links.go has its methods for links.
-type trailReader struct{ s *Store }
+type trailReader struct {
+	reporter
+	writesLinks bool
+}
 
 // reader runs the queries of a story. what describes them in errors.
 func (r trailReader) reader(ctx context.Context, what string) query.Func {
 	return func(row func(*sql.Rows) error, text string, args ...any) error {
-		if r.s.dialect == MariaDB {
+		if r.sql.Kind == schema.MariaDB {
 			text, args = withLiterals(text, args)
 		}
-		if err := r.s.read(ctx, row, text, args...); err != nil {
+		if err := r.db.Read(ctx, row, text, args...); err != nil {
 			return fmt.Errorf("sqlstore: read %s: %w", what, err)
 		}
 		return nil
@@ -77,14 +79,14 @@ func (r trailReader) Consumers(ctx context.Context) ([]trail.Consumer, error) {
 		}
 		return nil
 	}, query.Clauses(
-		"SELECT consumer_name, subscription, "+r.s.sql.Micros("watermark")+", renamed_to",
-		"FROM "+r.s.sql.Table(schema.Consumers),
+		"SELECT consumer_name, subscription, "+r.sql.Micros("watermark")+", renamed_to",
+		"FROM "+r.sql.Table(schema.Consumers),
 		"ORDER BY consumer_name",
 	))
 	if err != nil {
 		return nil, err
 	}
-	err = r.s.findClaimants(ctx, func(name string) *yekbar.ConsumerStatus {
+	err = r.findClaimants(ctx, func(name string) *yekbar.ConsumerStatus {
 		if _, registered := all[name]; !registered {
 			all[name] = trail.Consumer{Name: name}
 		}
@@ -103,7 +105,7 @@ func (r trailReader) Consumers(ctx context.Context) ([]trail.Consumer, error) {
 func (r trailReader) Keys(ctx context.Context, consumer, from string, limit int) ([]string, error) {
 	return query.Column[string](r.reader(ctx, fmt.Sprintf("the claims of consumer %q", consumer)), query.Clauses(
 		"SELECT message_id",
-		"FROM "+r.s.sql.claims,
+		"FROM "+r.sql.Table(schema.ProcessedMessages),
 		query.OfConsumer+" AND message_id >= ?",
 		"ORDER BY message_id",
 		fmt.Sprintf("LIMIT %d", limit), // as an argument, it would keep PostgreSQL from using one plan for all jumps
@@ -119,14 +121,14 @@ func (r trailReader) Strays(ctx context.Context, consumer string, limit int) ([]
 	}, query.Clauses(
 		"SELECT h.message_id, 1, h.event_source, h.event_id FROM (",
 		"  SELECT message_id, event_source, event_id",
-		"  FROM "+r.s.sql.held,
+		"  FROM "+r.sql.Table(schema.HeldMessages),
 		"  "+query.OfConsumer+" AND message_id > 'sha256:' AND message_id < 'sha256;'",
 		first,
 		") h",
 		"UNION ALL",
 		"SELECT a.message_id, 0, NULL, NULL FROM (",
 		"  SELECT message_id, failed, crashed",
-		"  FROM "+r.s.sql.Table(schema.Attempts),
+		"  FROM "+r.sql.Table(schema.Attempts),
 		"  "+query.OfConsumer,
 		first,
 		") a WHERE a.failed + a.crashed > 0",
@@ -138,7 +140,7 @@ func (r trailReader) Records(ctx context.Context, consumer string, keys []string
 	if len(keys) == 0 {
 		return records, nil
 	}
-	d, read := r.s.sql, r.reader(ctx, fmt.Sprintf("the claims of consumer %q", consumer))
+	d, read := r.sql, r.reader(ctx, fmt.Sprintf("the claims of consumer %q", consumer))
 	among, ids := d.Among(keys)
 	args := append([]any{consumer}, ids...)
 	var held []string
@@ -163,11 +165,11 @@ func (r trailReader) Records(ctx context.Context, consumer string, keys []string
 		return err
 	}, query.Clauses(
 		"SELECT message_id, state, "+d.Micros("processed_at")+", 0, '[]'",
-		"FROM "+r.s.sql.claims,
+		"FROM "+r.sql.Table(schema.ProcessedMessages),
 		query.OfConsumer+" AND "+among,
 		"UNION ALL",
 		"SELECT message_id, '', "+d.Micros("changed_at")+", failed + crashed, errors",
-		"FROM "+r.s.sql.Table(schema.Attempts),
+		"FROM "+r.sql.Table(schema.Attempts),
 		query.OfConsumer+" AND "+among+" AND failed + crashed > 0",
 	), slices.Concat(args, args)...)
 	if err != nil || len(held) == 0 {
@@ -194,15 +196,15 @@ func (r trailReader) Records(ctx context.Context, consumer string, keys []string
 	}, query.Clauses(
 		"SELECT c.message_id, c.state, "+d.Micros("c.processed_at")+",",
 		"  COALESCE(h.reason, ''), "+d.Micros("h.held_at")+", COALESCE(h.attempts, 0), COALESCE(h.errors, '[]'), h.event_source, h.event_id",
-		"FROM "+r.s.sql.claims+" c",
-		"LEFT JOIN "+r.s.sql.held+" h USING (consumer_name, message_id)",
+		"FROM "+r.sql.Table(schema.ProcessedMessages)+" c",
+		"LEFT JOIN "+r.sql.Table(schema.HeldMessages)+" h USING (consumer_name, message_id)",
 		query.OfConsumer+" AND "+among,
 	), append([]any{consumer}, ids...)...)
 	return records, err
 }
 
 func (r trailReader) History(ctx context.Context, consumer string, keys []string, limit int) ([]yekbar.AuditEntry, error) {
-	if err := r.s.needVersion(ctx, query.HistoryVersion); err != nil {
+	if err := r.db.NeedVersion(ctx, query.HistoryVersion); err != nil {
 		return nil, fmt.Errorf("sqlstore: read the history of messages: %w", err)
 	}
 	if len(keys) == 0 {
@@ -213,12 +215,12 @@ func (r trailReader) History(ctx context.Context, consumer string, keys []string
 		asked[key], asked[query.LoggedID(key)] = key, key
 	}
 	text, args := query.Named(query.Clauses(
-		"SELECT "+r.s.sql.AuditColumns(false, true),
-		"FROM "+r.s.sql.Table(schema.AuditLog),
+		"SELECT "+r.sql.AuditColumns(false, true),
+		"FROM "+r.sql.Table(schema.AuditLog),
 		"WHERE consumer_name = {consumer} AND {among}",
 		"ORDER BY id + 0 DESC", // with the column alone, the database might read the whole log in that order
 		"LIMIT {limit}",
-	), query.Args{"consumer": consumer, "among": query.Part(r.s.sql.Among(slices.Sorted(maps.Keys(asked)))), "limit": limit})
+	), query.Args{"consumer": consumer, "among": query.Part(r.sql.Among(slices.Sorted(maps.Keys(asked)))), "limit": limit})
 	return query.All(r.reader(ctx, "the history of messages"), func(rows *sql.Rows) (yekbar.AuditEntry, error) {
 		e, err := query.ScanAudit(rows)
 		e.MessageID = asked[e.MessageID]
@@ -227,7 +229,7 @@ func (r trailReader) History(ctx context.Context, consumer string, keys []string
 }
 
 func (r trailReader) Outbox(ctx context.Context, positions []int64, ids []string) ([]trail.OutboxRow, error) {
-	table := r.s.sql.Table(schema.OutboxMessages)
+	table := r.sql.Table(schema.OutboxMessages)
 	if len(ids) > 0 {
 		var args []any
 		for _, id := range ids {
@@ -258,7 +260,7 @@ func (r trailReader) Outbox(ctx context.Context, positions []int64, ids []string
 		return row, err
 	}, query.Clauses(
 		"SELECT position, topic, event_source, event_id, CASE WHEN state IN ('held', 'scheduled') THEN 'waiting' ELSE state END,",
-		"  attempts, errors, "+r.s.sql.Micros("added_at"),
+		"  attempts, errors, "+r.sql.Micros("added_at"),
 		"FROM "+table,
 		"WHERE position IN ("+query.Numbers(positions)+")",
 		"ORDER BY position",

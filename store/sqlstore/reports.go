@@ -1,0 +1,98 @@
+package sqlstore
+
+import (
+	"context"
+	"iter"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/trail"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
+)
+
+// The package reports has the statements of these methods.
+
+var (
+	_ yekbar.Surveyor    = (*Store)(nil)
+	_ yekbar.MinuteStore = (*Store)(nil)
+)
+
+// A reporter makes the reports of one store.
+type reporter struct {
+	db  query.DB
+	sql query.Dialect
+}
+
+// newReporter returns the reporter for a store's tables.
+func newReporter(db query.DB, d query.Dialect) reporter { return reporter{db, d} }
+
+func (s *Store) reports() reporter { return newReporter(runner{s}, s.sql.Dialect) }
+
+// Consumers implements yekbar.OperatorStore.
+func (s *Store) Consumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
+	return s.reports().Consumers(ctx)
+}
+
+// CountHeld implements yekbar.HeldCounter.
+func (s *Store) CountHeld(ctx context.Context, consumer string) (yekbar.ConsumerStatus, error) {
+	return s.reports().CountHeld(ctx, consumer)
+}
+
+// ListConsumers implements yekbar.Surveyor.
+func (s *Store) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
+	return s.reports().ListConsumers(ctx)
+}
+
+// Tally implements yekbar.Surveyor. It reads the rows of a sample, and counts the
+// others in an index.
+func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yekbar.Tally, error) {
+	return s.reports().Tally(ctx, f, sample)
+}
+
+// Heads implements yekbar.Surveyor.
+func (s *Store) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekbar.Head, error] {
+	return s.reports().Heads(ctx, f)
+}
+
+// Discarded implements yekbar.Surveyor. It walks through the consumer's discards and
+// restores until it has enough.
+func (s *Store) Discarded(ctx context.Context, consumer string, limit int) (hs []*yekbar.Head, err error) {
+	return s.reports().Discarded(ctx, consumer, limit)
+}
+
+// MinuteClock implements yekbar.MinuteStore.
+func (s *Store) MinuteClock(ctx context.Context) (time.Time, error) {
+	return s.reports().MinuteClock(ctx)
+}
+
+// SaveMinutes implements yekbar.MinuteStore. Workers never write the same row, so the nodes
+// of a Galera cluster have no conflict.
+func (s *Store) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) error {
+	return s.reports().SaveMinutes(ctx, rows)
+}
+
+// PruneMinutes implements yekbar.MinuteStore. It deletes the oldest half hour, a range of
+// the primary key. If no row is old enough, it locks and writes nothing.
+func (s *Store) PruneMinutes(ctx context.Context, before time.Time) (more bool, err error) {
+	return s.reports().PruneMinutes(ctx, before)
+}
+
+// Minutes implements yekbar.MinuteStore.
+func (s *Store) Minutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
+	return s.reports().Minutes(ctx, width, from)
+}
+
+// LastMinutes implements yekbar.MinuteStore.
+func (s *Store) LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
+	return s.reports().LastMinutes(ctx, width, from)
+}
+
+// SumMinutes implements yekbar.MinuteStore. It groups in the order of the primary key, which
+// needs no sorting.
+func (s *Store) SumMinutes(ctx context.Context, width time.Duration, from time.Time) (sums []yekbar.WorkerMinute, err error) {
+	return s.reports().SumMinutes(ctx, width, from)
+}
+
+// Trail is for Yekbar's own tools, which read a message's story with it. Its result can
+// change with each release.
+func (s *Store) Trail() trail.Reader { return s.reports().Trail(s.cfg.Links) }
