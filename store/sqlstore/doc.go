@@ -95,6 +95,12 @@ package sqlstore
 //	outcome.go, errors.go               why a message failed, and whether it or the database is to blame
 //	orphans.go                          how the next transaction ends one whose connection was lost
 //	idle.go                             how the server ends the transaction of a silent process
-//	db.go, db_conn.go, db_rows.go       a *sql.DB over the handler's transaction
 //	galera.go, standby.go               databases on several machines
-//	query.go                            statements that are not sent for each message
+//	query.go, brief.go                  statements that are not sent for each message
+//
+// These packages don't need the store's transaction or its guard:
+//
+//	internal/query                      the SQL of each database, and the scanning of rows
+//	internal/relayqueue                 the outbox's queue
+//	internal/reports                    status, surveys, stories and the figures of workers
+//	internal/txdb                       a *sql.DB over the handler's transaction

@@ -7,7 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/trail"
-	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/reports"
 )
 
 // The package reports has the statements of these methods.
@@ -17,16 +17,7 @@ var (
 	_ yekbar.MinuteStore = (*Store)(nil)
 )
 
-// A reporter makes the reports of one store.
-type reporter struct {
-	db  query.DB
-	sql query.Dialect
-}
-
-// newReporter returns the reporter for a store's tables.
-func newReporter(db query.DB, d query.Dialect) reporter { return reporter{db, d} }
-
-func (s *Store) reports() reporter { return newReporter(runner{s}, s.sql.Dialect) }
+func (s *Store) reports() reports.Reporter { return reports.New(runner{s}, s.sql.Dialect) }
 
 // Consumers implements yekbar.OperatorStore.
 func (s *Store) Consumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sqlconn"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/store/sqlscan"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/txdb"
 )
 
 const (
@@ -40,10 +41,10 @@ type transaction struct {
 	beginOptions
 
 	conn   *sql.Conn
-	info   connInfo                 // the connection's, as it was at BEGIN
-	guard  *txGuard                 // nil over a plain *sql.DB
-	tx     *sql.Tx                  // what the handler gets
-	shared atomic.Pointer[sharedTx] // nil until DB is called
+	info   connInfo                      // the connection's, as it was at BEGIN
+	guard  *txGuard                      // nil over a plain *sql.DB
+	tx     *sql.Tx                       // what the handler gets
+	shared atomic.Pointer[txdb.SharedTx] // nil until DB is called
 
 	idle        time.Duration // see idle.go; 0: no limit
 	restore     string        // MariaDB, MySQL: puts the session's settings back; "": none is changed

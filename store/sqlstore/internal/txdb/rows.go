@@ -1,4 +1,4 @@
-package sqlstore
+package txdb
 
 import (
 	"database/sql"

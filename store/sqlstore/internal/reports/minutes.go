@@ -1,4 +1,4 @@
-package sqlstore
+package reports
 
 import (
 	"context"
@@ -24,14 +24,14 @@ const (
 )
 
 // MinuteClock returns the database's time.
-func (r reporter) MinuteClock(ctx context.Context) (time.Time, error) {
+func (r Reporter) MinuteClock(ctx context.Context) (time.Time, error) {
 	var now query.Instant
 	_, err := query.One(r.minutesReader(ctx), []any{&now}, "SELECT "+r.sql.Micros(r.sql.Now()))
 	return now.Time, err
 }
 
 // SaveMinutes stores the figures of workers. A row never replaces one that was seen later.
-func (r reporter) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) error {
+func (r Reporter) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) error {
 	if err := r.db.NeedVersion(ctx, query.MinutesVersion); err != nil || len(rows) == 0 {
 		return err
 	}
@@ -80,7 +80,7 @@ func (r reporter) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) e
 }
 
 // PruneMinutes deletes the oldest figures before a time, and reports whether more are left.
-func (r reporter) PruneMinutes(ctx context.Context, before time.Time) (more bool, err error) {
+func (r Reporter) PruneMinutes(ctx context.Context, before time.Time) (more bool, err error) {
 	if err := r.db.NeedVersion(ctx, query.MinutesVersion); err != nil {
 		return false, err
 	}
@@ -104,12 +104,12 @@ func (r reporter) PruneMinutes(ctx context.Context, before time.Time) (more bool
 }
 
 // Minutes returns the figures of each worker and minute from a time on.
-func (r reporter) Minutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
+func (r Reporter) Minutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
 	return r.wholeMinutes(ctx, width, from, "")
 }
 
 // LastMinutes is like Minutes, but returns only the newest row of each worker.
-func (r reporter) LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
+func (r Reporter) LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
 	return r.wholeMinutes(ctx, width, from, query.Clauses(
 		"(",
 		"  SELECT consumer_name, worker, MAX(minute) AS minute",
@@ -122,7 +122,7 @@ func (r reporter) LastMinutes(ctx context.Context, width time.Duration, from tim
 
 // wholeMinutes reads rows with all their columns. If keys is not "", it reads only the rows
 // that this subquery names.
-func (r reporter) wholeMinutes(ctx context.Context, width time.Duration, from time.Time, keys string, args ...any) ([]yekbar.WorkerMinute, error) {
+func (r Reporter) wholeMinutes(ctx context.Context, width time.Duration, from time.Time, keys string, args ...any) ([]yekbar.WorkerMinute, error) {
 	d, tables, matches := r.sql, r.sql.Table(schema.WorkerMinutes)+" m", ""
 	if keys != "" {
 		// CROSS JOIN makes SQLite look up each key, instead of reading all rows again.
@@ -160,7 +160,7 @@ func (r reporter) wholeMinutes(ctx context.Context, width time.Duration, from ti
 }
 
 // SumMinutes adds up the figures of all workers, by minute and consumer.
-func (r reporter) SumMinutes(ctx context.Context, width time.Duration, from time.Time) (sums []yekbar.WorkerMinute, err error) {
+func (r Reporter) SumMinutes(ctx context.Context, width time.Duration, from time.Time) (sums []yekbar.WorkerMinute, err error) {
 	return query.All(r.minutesReader(ctx), func(rows *sql.Rows) (yekbar.WorkerMinute, error) {
 		var m yekbar.WorkerMinute
 		var minute query.Instant
@@ -184,12 +184,12 @@ func (r reporter) SumMinutes(ctx context.Context, width time.Duration, from time
 // presentName selects the name that the consumer of the row m has now. It needs joinConsumers.
 const presentName = "COALESCE(c.renamed_to, m.consumer_name)"
 
-func (r reporter) joinConsumers() string {
+func (r Reporter) joinConsumers() string {
 	return "LEFT JOIN " + r.sql.Table(schema.Consumers) + " c ON c.consumer_name = m.consumer_name"
 }
 
 // minutesReader runs queries about minutes, if the tables have them.
-func (r reporter) minutesReader(ctx context.Context) query.Func {
+func (r Reporter) minutesReader(ctx context.Context) query.Func {
 	return func(row func(*sql.Rows) error, text string, args ...any) error {
 		err := r.db.NeedVersion(ctx, query.MinutesVersion)
 		if err == nil {

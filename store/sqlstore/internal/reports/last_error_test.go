@@ -1,4 +1,4 @@
-package sqlstore
+package reports
 
 import (
 	"math/rand/v2"

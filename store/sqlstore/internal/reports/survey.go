@@ -1,4 +1,4 @@
-package sqlstore
+package reports
 
 import (
 	"context"
@@ -25,12 +25,12 @@ const (
 )
 
 // ListConsumers is Consumers without the counts of held messages.
-func (r reporter) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
+func (r Reporter) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
 	return r.consumers(ctx, r.readRegistered, r.findClaimants)
 }
 
 // Tally counts held messages. Only the first sample of them are counted by reason.
-func (r reporter) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yekbar.Tally, error) {
+func (r Reporter) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yekbar.Tally, error) {
 	d, w, order := r.sql, query.HeldWhere(f), "h.position"
 	if f.State == yekbar.StateParked {
 		order = "h.due_at"
@@ -64,7 +64,7 @@ func (r reporter) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (y
 }
 
 // Heads lists held messages without their content, newest first.
-func (r reporter) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekbar.Head, error] {
+func (r Reporter) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekbar.Head, error] {
 	page, tail := query.HeadPage, firstTail
 	f.Brief = f.Brief || f.NoErrors || f.OnlyCause
 	if f.Brief && f.State == yekbar.StateDead {
@@ -97,7 +97,7 @@ func tailFor(hs []*yekbar.Head) int {
 	return min((stored/tailStep+1)*tailStep, longestTail)
 }
 
-func (r reporter) headPage(ctx context.Context, f yekbar.HeadFilter, n, tail int) (hs []*yekbar.Head, err error) {
+func (r Reporter) headPage(ctx context.Context, f yekbar.HeadFilter, n, tail int) (hs []*yekbar.Head, err error) {
 	var (
 		d       = r.sql
 		h       yekbar.Head
@@ -152,7 +152,7 @@ func (r reporter) headPage(ctx context.Context, f yekbar.HeadFilter, n, tail int
 }
 
 // headRows returns the clauses that select the newest n rows of a filter, from FROM on.
-func (r reporter) headRows(f yekbar.HeadFilter, n int) (text string, args []any) {
+func (r Reporter) headRows(f yekbar.HeadFilter, n int) (text string, args []any) {
 	d, w, held := r.sql, query.HeldWhere(f.HeldFilter), r.sql.Table(schema.HeldMessages)+" h"
 	from := held
 	if f.OrderingKey != "" {
@@ -172,7 +172,7 @@ func (r reporter) headRows(f yekbar.HeadFilter, n int) (text string, args []any)
 }
 
 // readLastErrors sets the last error of heads, by their positions.
-func (r reporter) readLastErrors(ctx context.Context, heads map[int64]*yekbar.Head) error {
+func (r Reporter) readLastErrors(ctx context.Context, heads map[int64]*yekbar.Head) error {
 	var positions []int64
 	for position := range heads {
 		positions = append(positions, position)

@@ -1,4 +1,4 @@
-package sqlstore
+package reports
 
 import (
 	"cmp"
@@ -23,7 +23,7 @@ type discardEntry struct {
 }
 
 // Discarded lists the discarded messages that can be restored, newest first.
-func (r reporter) Discarded(ctx context.Context, consumer string, limit int) (hs []*yekbar.Head, err error) {
+func (r Reporter) Discarded(ctx context.Context, consumer string, limit int) (hs []*yekbar.Head, err error) {
 	defer func() {
 		if err != nil {
 			hs, err = nil, fmt.Errorf("sqlstore: list the discarded messages of consumer %q: %w", consumer, err)
@@ -67,7 +67,7 @@ func (r reporter) Discarded(ctx context.Context, consumer string, limit int) (hs
 
 // discardEntries reads the newest n entries that were written under a name of the consumer.
 // action is a condition.
-func (r reporter) discardEntries(ctx context.Context, consumer string, name any, action string, before int64, n int) ([]discardEntry, error) {
+func (r Reporter) discardEntries(ctx context.Context, consumer string, name any, action string, before int64, n int) ([]discardEntry, error) {
 	w := query.Where{Conditions: []string{"a.consumer_name = ?", action}, Args: []any{name}}
 	w.Before("a.id", before)
 	// Only a claim that is dead can be that of a discarded message. Unlike EXISTS, a

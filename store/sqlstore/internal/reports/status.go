@@ -1,4 +1,4 @@
-package sqlstore
+package reports
 
 import (
 	"context"
@@ -17,12 +17,12 @@ import (
 type statusFunc func(consumer string) *yekbar.ConsumerStatus
 
 // Consumers returns the status of all consumers, sorted by name.
-func (r reporter) Consumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
+func (r Reporter) Consumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
 	return r.consumers(ctx, r.readRegistered, r.findClaimants, r.countHeld)
 }
 
 // consumers returns the consumers that the reads fill in, sorted by name.
-func (r reporter) consumers(ctx context.Context, reads ...func(context.Context, statusFunc) error) ([]yekbar.ConsumerStatus, error) {
+func (r Reporter) consumers(ctx context.Context, reads ...func(context.Context, statusFunc) error) ([]yekbar.ConsumerStatus, error) {
 	all := make(map[string]*yekbar.ConsumerStatus)
 	statusOf := func(name string) *yekbar.ConsumerStatus {
 		if all[name] == nil {
@@ -42,7 +42,7 @@ func (r reporter) consumers(ctx context.Context, reads ...func(context.Context, 
 	return list, nil
 }
 
-func (r reporter) readRegistered(ctx context.Context, statusOf statusFunc) error {
+func (r Reporter) readRegistered(ctx context.Context, statusOf statusFunc) error {
 	d := r.sql
 	lastSaved := "(SELECT MAX(p.saved_at) FROM " + r.sql.Table(schema.Positions) + " p WHERE p.consumer_name = c.consumer_name)"
 	return r.db.Read(ctx, func(rows *sql.Rows) error {
@@ -82,7 +82,7 @@ func latest(a, b time.Time) time.Time {
 // findClaimants finds the consumers that have claims, registered or not. Each
 // query jumps to the next name in the primary key, so it reads one claim for
 // each consumer.
-func (r reporter) findClaimants(ctx context.Context, statusOf statusFunc) error {
+func (r Reporter) findClaimants(ctx context.Context, statusOf statusFunc) error {
 	for name, found := "", true; found; {
 		found = false
 		err := r.db.Read(ctx, func(rows *sql.Rows) error {
@@ -105,7 +105,7 @@ func (r reporter) findClaimants(ctx context.Context, statusOf statusFunc) error 
 }
 
 // CountHeld counts the parked and the dead messages of a consumer.
-func (r reporter) CountHeld(ctx context.Context, consumer string) (yekbar.ConsumerStatus, error) {
+func (r Reporter) CountHeld(ctx context.Context, consumer string) (yekbar.ConsumerStatus, error) {
 	c := &yekbar.ConsumerStatus{Name: consumer, Reasons: map[string]int64{}}
 	others := &yekbar.ConsumerStatus{Reasons: map[string]int64{}}
 	err := r.countHeld(ctx, func(name string) *yekbar.ConsumerStatus {
@@ -120,7 +120,7 @@ func (r reporter) CountHeld(ctx context.Context, consumer string) (yekbar.Consum
 	return *c, nil
 }
 
-func (r reporter) countHeld(ctx context.Context, statusOf statusFunc) error {
+func (r Reporter) countHeld(ctx context.Context, statusOf statusFunc) error {
 	return r.db.Read(ctx, func(rows *sql.Rows) error {
 		var name, reason string
 		var state yekbar.State

@@ -1,4 +1,4 @@
-package sqlstore
+package reports
 
 import (
 	"context"
@@ -17,11 +17,11 @@ import (
 )
 
 // Trail returns the reader of messages' stories. writesLinks is the store's Config.Links.
-func (r reporter) Trail(writesLinks bool) trail.Reader { return trailReader{r, writesLinks} }
+func (r Reporter) Trail(writesLinks bool) trail.Reader { return trailReader{r, writesLinks} }
 
 // A trailReader implements trail.Reader. links.go has its methods for links.
 type trailReader struct {
-	reporter
+	Reporter
 	writesLinks bool
 }
 

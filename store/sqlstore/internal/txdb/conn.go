@@ -1,4 +1,4 @@
-package sqlstore
+package txdb
 
 import (
 	"context"
@@ -172,4 +172,13 @@ func (s txStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (dri
 	return runStatement(ctx, s.conn, s.query, args, func(ctx context.Context, args []any) (driver.Rows, error) {
 		return readRows(s.stmt.QueryContext(ctx, args...))
 	})
+}
+
+// named converts arguments of the old interfaces for the new ones.
+func named(args []driver.Value) []driver.NamedValue {
+	nvs := make([]driver.NamedValue, len(args))
+	for i, v := range args {
+		nvs[i] = driver.NamedValue{Ordinal: i + 1, Value: v}
+	}
+	return nvs
 }
