@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/store/internal/replays"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
@@ -92,10 +93,10 @@ const clockStep = 5 * time.Minute
 
 // count fills in the counts of a batch, by one statement, so that they add up.
 func (s *Store) count(ctx context.Context, b *batch) error {
-	d, audit := s.sql, s.sql.Table(schema.AuditLog)
+	d, log := s.sql, s.sql.Table(schema.AuditLog)
 	ofEntry := "h.consumer_name IN ({names}) AND h.message_id = a.message_id"
 	held := "LEFT JOIN " + s.sql.held + " h ON " + ofEntry
-	later, sameID, order := audit+" l", "l.message_id = a.message_id", "l.id"
+	later, sameID, order := log+" l", "l.message_id = a.message_id", "l.id"
 	// Right after a large replay the statistics are wrong. These forms leave the planners
 	// only one good way, an index lookup for each entry.
 	switch d.Kind {
@@ -105,7 +106,8 @@ func (s *Store) count(ctx context.Context, b *batch) error {
 	case schema.MariaDB:
 		later += " " + d.ForceIndex("`message`")
 	}
-	isEnding := " AND " + query.Unindexed("l.action") + " IN (" + query.Quoted(replays.Endings) + ")"
+	endings := audit.Where(func(a audit.Action) bool { return a.EndsReplay })
+	isEnding := " AND " + query.Unindexed("l.action") + " IN (" + query.Quoted(endings) + ")"
 	ending := query.Clauses(
 		"SELECT l.action",
 		"FROM "+later,
@@ -119,9 +121,9 @@ func (s *Store) count(ctx context.Context, b *batch) error {
 	anyEnding := query.Clauses(
 		"EXISTS (",
 		"SELECT 1",
-		"FROM "+audit+" l",
+		"FROM "+log+" l",
 		"WHERE l.consumer_name IN ({names}) AND l.id > {firstEntry}"+isEnding,
-		"  AND (l.action <> 'replay' OR COALESCE(l.batch, '') <> {batch} AND (l.held_at IS NULL OR l.held_at >= {began}))",
+		"  AND (l.action <> '"+audit.Replay+"' OR COALESCE(l.batch, '') <> {batch} AND (l.held_at IS NULL OR l.held_at >= {began}))",
 		")",
 	)
 	text, args := query.Named(query.Clauses(
@@ -129,9 +131,9 @@ func (s *Store) count(ctx context.Context, b *batch) error {
 		"FROM (",
 		"  SELECT h.state, h.reason, CASE WHEN h.owner = {mark} THEN h.due_at END AS due_at,",
 		"    CASE WHEN h.owner = {mark} THEN NULL WHEN "+anyEnding+" THEN ("+ending+") END AS ending",
-		"  FROM "+audit+" a",
+		"  FROM "+log+" a",
 		"  "+held,
-		"  WHERE a.batch = {batch} AND a.action = 'replay'",
+		"  WHERE a.batch = {batch} AND a.action = '"+audit.Replay+"'",
 		") m",
 		"GROUP BY ending, state, reason",
 	), query.Args{

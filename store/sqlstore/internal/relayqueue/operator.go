@@ -7,6 +7,7 @@ import (
 	"iter"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -65,7 +66,7 @@ func (q Queue) page(ctx context.Context, f outbox.Filter, n int, content bool) (
 
 // Retry implements outbox.OperatorQueue.
 func (q Queue) Retry(ctx context.Context, position int64, by yekbar.Actor) error {
-	return q.act(ctx, "outbox-retry", position, by, func(t queueTx, _ *yekbar.AuditEntry, key []byte) error {
+	return q.act(ctx, audit.OutboxRetry, position, by, func(t queueTx, _ *yekbar.AuditEntry, key []byte) error {
 		state, n := "'scheduled'", 0
 		if key != nil {
 			held, err := query.One(t.Query, []any{&n}, "SELECT 1 FROM "+t.sql.Table(schema.OutboxKeys)+" WHERE key_hash = ?"+t.sql.ForUpdate(), key)
@@ -88,7 +89,7 @@ func (q Queue) Retry(ctx context.Context, position int64, by yekbar.Actor) error
 // Discard implements outbox.OperatorQueue. The audit log keeps a copy of the
 // message, for Restore.
 func (q Queue) Discard(ctx context.Context, position int64, by yekbar.Actor) error {
-	return q.act(ctx, "outbox-discard", position, by, func(t queueTx, e *yekbar.AuditEntry, key []byte) (err error) {
+	return q.act(ctx, audit.OutboxDiscard, position, by, func(t queueTx, e *yekbar.AuditEntry, key []byte) (err error) {
 		if e.Detail, err = t.copyOf(position); err != nil {
 			return err
 		}
@@ -117,10 +118,10 @@ func (t queueTx) copyOf(position int64) (detail []byte, err error) {
 
 // Restore implements outbox.RestoreQueue.
 func (q Queue) Restore(ctx context.Context, messageID string, by yekbar.Actor) error {
-	err := q.db.Act(ctx, yekbar.AuditEntry{Action: "outbox-restore", MessageID: messageID, By: by}, func(t query.Tx, _ *yekbar.AuditEntry) error {
+	err := q.db.Act(ctx, yekbar.AuditEntry{Action: audit.OutboxRestore, MessageID: messageID, By: by}, func(t query.Tx, _ *yekbar.AuditEntry) error {
 		var detail []byte
-		_, err := query.One(t.Query, []any{&detail}, "SELECT CASE WHEN action = 'outbox-discard' THEN "+q.sql.Bytes("detail")+" END FROM "+q.sql.Table(schema.AuditLog)+
-			" WHERE consumer_name = '' AND message_id IN (?, ?) AND action IN ('outbox-discard', 'outbox-restore') ORDER BY id DESC LIMIT 1"+
+		_, err := query.One(t.Query, []any{&detail}, "SELECT CASE WHEN action = '"+audit.OutboxDiscard+"' THEN "+q.sql.Bytes("detail")+" END FROM "+q.sql.Table(schema.AuditLog)+
+			" WHERE consumer_name = '' AND message_id IN (?, ?) AND action IN ('"+audit.OutboxDiscard+"', '"+audit.OutboxRestore+"') ORDER BY id DESC LIMIT 1"+
 			q.sql.ForUpdate(), messageID, query.LoggedID(messageID)) // so that the copy is not erased meanwhile
 		if err == nil && detail == nil {
 			err = yekbar.ErrNotDiscarded

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
@@ -39,7 +40,7 @@ func (r Reporter) Discarded(ctx context.Context, consumer string, limit int) (hs
 		n := max(limit-len(hs), query.AuditPage)
 		for _, name := range names {
 			// Asked for together, the actions would not come from their index in order.
-			for _, action := range []string{"a.action = 'discard'", "a.action = 'restore'", "a.action = 'forget' AND a.detail IS NOT NULL"} {
+			for _, action := range discardActions() {
 				some, err := r.discardEntries(ctx, consumer, name, action, before, n)
 				if err != nil {
 					return nil, err
@@ -65,6 +66,17 @@ func (r Reporter) Discarded(ctx context.Context, consumer string, limit int) (hs
 	return hs, nil
 }
 
+// discardActions returns a condition for each action that discards or restores a message.
+func discardActions() (conditions []string) {
+	for _, action := range append(audit.With(audit.Copy), audit.Restore) {
+		conditions = append(conditions, "a.action = '"+action+"'")
+	}
+	for _, action := range audit.With(audit.CopyIfHeld) {
+		conditions = append(conditions, "a.action = '"+action+"' AND a.detail IS NOT NULL")
+	}
+	return conditions
+}
+
 // discardEntries reads the newest n entries that were written under a name of the consumer.
 // action is a condition.
 func (r Reporter) discardEntries(ctx context.Context, consumer string, name any, action string, before int64, n int) ([]discardEntry, error) {
@@ -83,7 +95,7 @@ func (r Reporter) discardEntries(ctx context.Context, consumer string, name any,
 		return e, err
 	}, query.Clauses(
 		"SELECT a.id, a.message_id, "+r.sql.Micros("a.acted_at")+",",
-		"  CASE WHEN a.action <> 'restore' AND "+restorable+" THEN "+r.sql.FirstLine("a.detail")+" END",
+		"  CASE WHEN a.action <> '"+audit.Restore+"' AND "+restorable+" THEN "+r.sql.FirstLine("a.detail")+" END",
 		"FROM "+r.sql.Table(schema.AuditLog)+" a",
 		w.Text(),
 		"ORDER BY a.id DESC",
