@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
+	"github.com/yekbar-go/yekbar/internal/tables"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -22,12 +23,12 @@ func (e *examination) rights() bool {
 		}
 	}
 	var lacking []string
-	for _, o := range optionalTables {
-		if e.tablesVersion < o.since {
+	for _, table := range tables.All() {
+		if table.NeededTo == "" || e.tablesVersion < table.Since {
 			continue
 		}
-		if err := e.denied(o.table); dbadmin.IsDenied(err) {
-			lacking = append(lacking, e.Names.Bare(e.Dialect, o.table)+", so "+o.loss)
+		if err := e.denied(table.Name); dbadmin.IsDenied(err) {
+			lacking = append(lacking, e.Names.Bare(e.Dialect, table.Name)+", so it can't "+table.NeededTo)
 		} else if err != nil {
 			e.failed("rights", err)
 			return true
@@ -41,18 +42,6 @@ func (e *examination) rights() bool {
 		e.add("rights", Warning, grant, "this user lacks rights to %s", strings.Join(lacking, "; and to "))
 	}
 	return true
-}
-
-// optionalTables are the tables that a user needs no rights to in order to handle messages.
-var optionalTables = []struct {
-	table string
-	since int // the version that added it
-	loss  string
-}{
-	{schema.WorkerMinutes, 5, "it can't record or show the rates and health of workers"},
-	{schema.MessageLinks, 5, "it can't record or show links between messages"},
-	{schema.EntityVersions, 6, "it can't run consumers with Config.Entity"},
-	{schema.EffectRates, 6, "it can't share the rate limit of an effect"},
 }
 
 func (e *examination) denied(table string) error {

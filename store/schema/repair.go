@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/yekbar-go/yekbar/internal/tables"
 )
 
 // The columns of a table, and the SQL that repairs one, come from the texts of the
@@ -26,13 +28,13 @@ func Columns(d Dialect) (map[string][]string, error) { return ColumnsAt(d, Versi
 // ColumnsAt is Columns for the tables of one version.
 func ColumnsAt(d Dialect, version int) (map[string][]string, error) {
 	columns := map[string][]string{}
-	for _, table := range append(Tables(), OutboxLocks) {
-		ss, err := Names{}.statementsFor(d, table, version)
+	for _, table := range tables.All() {
+		ss, err := Names{}.statementsFor(d, table.Name, version)
 		if err != nil {
 			return nil, err
 		}
 		for _, column := range declarations(ss) {
-			columns[table] = append(columns[table], column.name)
+			columns[table.Name] = append(columns[table.Name], column.name)
 		}
 	}
 	return columns, nil
@@ -46,7 +48,7 @@ func (n Names) Repair(d Dialect, table string, duplicate bool) string {
 	if table != "" {
 		what = "Yekbar's own table " + n.Table(d, table) + " is not as Yekbar made it"
 	}
-	if column := identityOf(table); d == PostgreSQL && duplicate && column != "" {
+	if column := tables.Of(table).Sequence; d == PostgreSQL && duplicate && column != "" {
 		name := n.Table(d, table)
 		return fmt.Sprintf("%s: its sequence is behind its rows, as after a restore by logical replication: SELECT setval(pg_get_serial_sequence(%s, '%s'), (SELECT max(%s) FROM %s))",
 			what, literal(name), column, column, name)
@@ -128,15 +130,4 @@ func (n Names) statementsFor(d Dialect, table string, version int) ([]string, er
 		}
 	}
 	return found, nil
-}
-
-// identityOf returns the column that a sequence numbers, or "".
-func identityOf(table string) string {
-	switch table {
-	case HeldMessages, OutboxMessages, QueueMessages, MessageLinks:
-		return "position"
-	case AuditLog:
-		return "id"
-	}
-	return ""
 }

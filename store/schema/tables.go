@@ -1,5 +1,7 @@
 package schema
 
+import "github.com/yekbar-go/yekbar/internal/tables"
+
 // A Dialect is a database's variant of SQL.
 type Dialect string
 
@@ -39,15 +41,12 @@ const (
 
 // Tables returns the tables that exist in all dialects.
 func Tables() []string {
-	return append(StoreTables(), WorkerMinutes, MessageLinks, EntityVersions, EffectRates, Installation, QueueMessages, SchemaVersion)
+	return tables.Where(func(t tables.Table) bool { return !t.OnlyMariaDB })
 }
 
 // StoreTables returns the tables that a store must be able to write to. It works
 // without those of versions 5 and 6. The package sqlbroker writes to
 // QueueMessages, and only migrations write to Installation and SchemaVersion.
 func StoreTables() []string {
-	return []string{
-		ProcessedMessages, HeldMessages, Results, Attempts, Consumers, Positions, AuditLog,
-		OutboxMessages, OutboxKeys, OutboxLanes, OutboxRelays, EffectCalls,
-	}
+	return tables.Where(func(t tables.Table) bool { return t.Required })
 }
