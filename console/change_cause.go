@@ -3,13 +3,12 @@ package console
 import (
 	"cmp"
 	"context"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/reasons"
 )
 
 // planCause changes messages of one cause: those that the form's page has counted. It
@@ -18,7 +17,7 @@ func (v *visit) planCause() (planner, error) {
 	form := v.form
 	action := v.oneOf(form, "action", "replay", "discard", "due", "restore")
 	c := operate.Choice{Consumer: v.query.Get("of"), All: true, Cause: v.query.Get("cause"), Positions: v.positions()}
-	c.HeldAs = v.oneOf(v.query, "held-as", slices.Sorted(maps.Keys(reasons))...)
+	c.HeldAs = v.oneOf(v.query, "held-as", reasons.Names()...)
 	pace, _ := strconv.Atoi(v.oneOf(form, "pace", "0", "5", "20")) // each of the three is valid
 	if v.knownConsumer("of"); v.wrong != nil {
 		return nil, v.wrong

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/reasons"
 )
 
 type failuresPage struct {
@@ -76,7 +77,7 @@ func (v *visit) failures() error {
 	p := failuresPage{State: v.oneOf(v.query, "state", "dead", "parked", "discarded"), Consumers: v.summary.Consumers}
 	since, text, value, after := ages[v.oneOf(v.query, "since", "", "1h", "24h", "7d")], v.query.Get("error"), v.query.Get("value"), v.number("after")
 	v.knownConsumer("consumer")
-	v.oneOf(v.query, "held-as", append([]string{""}, slices.Sorted(maps.Keys(reasons))...)...)
+	v.oneOf(v.query, "held-as", append([]string{""}, reasons.Names()...)...)
 	if v.wrong != nil {
 		return v.wrong
 	}

@@ -10,8 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/reasons"
 )
 
 func TestEveryTextIsTranslated(t *testing.T) {
@@ -37,9 +36,12 @@ func TestEveryTextIsTranslated(t *testing.T) {
 			t.Errorf("%q is not used, or its translation has other arguments", english)
 		}
 	}
-	for _, reason := range append(operate.Reasons(yekbar.StateDead), operate.Reasons(yekbar.StateParked)...) {
-		if reasons[reason] == "" {
-			t.Errorf("the reason %s has no text", reason)
+}
+
+func TestEachReasonHasAText(t *testing.T) {
+	for _, reason := range reasons.Names() {
+		if reasonTexts[reason] == "" {
+			t.Errorf("reasonTexts in markup.go lacks the reason %q", reason)
 		}
 	}
 }

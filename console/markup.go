@@ -119,8 +119,8 @@ func (v *visit) state(name string) template.HTML {
 	return template.HTML(`<span class="state `+l.class+`">`) + icon(l.icon) + template.HTML(escape(v.s(l.word))) + "</span>"
 }
 
-// reasons explain why a message is held.
-var reasons = map[string]string{
+// reasonTexts explain why a message is held.
+var reasonTexts = map[string]string{
 	yekbar.ReasonDelayed:     tr("It failed, and waits for its next attempt"),
 	yekbar.ReasonBehindKey:   tr("It waits for an earlier message of its ordering key"),
 	yekbar.ReasonReplayed:    tr("A person has replayed it"),
@@ -138,7 +138,7 @@ var reasons = map[string]string{
 }
 
 func (v *visit) reason(heldAs string) string {
-	if text, ok := reasons[heldAs]; ok {
+	if text, ok := reasonTexts[heldAs]; ok {
 		return v.s(text)
 	}
 	return heldAs

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/reasons"
 	"github.com/yekbar-go/yekbar/internal/textfile"
 )
 
@@ -110,7 +112,7 @@ type deadReplayCommand struct {
 func (deadReplayCommand) Help() string {
 	return `A worker handles the messages again, with the same IDs and headers. Their attempts and errors are reset, and each keeps its place in its ordering key. If the broker delivers a copy meanwhile, the copy is not applied.
 
---all replays the oldest message first. It leaves out messages that may have taken effect already (conflict, boundary, beyond-window, unknown). Look at each of them with yekbar dead show, then name its ID and add --even-if-applied. For unknown, use yekbar effects resolve instead: a replay doesn't repeat a call that may have been made.
+--all replays the oldest message first. It leaves out messages that may have taken effect already (` + strings.Join(reasons.Where(reasons.Reason.MayRepeat), ", ") + `). Look at each of them with yekbar dead show, then name its ID and add --even-if-applied. For unknown, use yekbar effects resolve instead: a replay doesn't repeat a call that may have been made.
 
 Try a repair on a few messages first, with --limit 10 --wait. Then replay the rest at a --pace that the handler's database and services can take. Each replay with --all is a batch: yekbar dead progress shows what became of it, and yekbar dead stop takes its untried messages back. --pace, --wait and --batch need version 5 of the tables.
 

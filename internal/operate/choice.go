@@ -7,6 +7,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/errortext"
+	"github.com/yekbar-go/yekbar/internal/reasons"
+	"github.com/yekbar-go/yekbar/internal/words"
 )
 
 // choosePage is how many whole messages are read from the store at a time.
@@ -152,4 +154,11 @@ func (o *Operator) candidates(ctx context.Context, f yekbar.HeldFilter) iter.Seq
 			}
 		}
 	}
+}
+
+func checkReason(reason string) error {
+	if names := reasons.Names(); reason != "" && !slices.Contains(names, reason) {
+		return Refused("--held-as is %q; the reasons are %s", reason, words.Quoted(names))
+	}
+	return nil
 }

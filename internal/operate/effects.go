@@ -8,6 +8,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/reasons"
 	"github.com/yekbar-go/yekbar/internal/recovery"
 )
 
@@ -92,7 +93,7 @@ func (e *heldEffect) progress() Progress {
 	case p.UnclearCalls > 0: // after a restore, or by an earlier release
 		p.Text = EffectUnknown.Text()
 	default:
-		p.Text = reasons[e.Reason]
+		p.Text = reasons.Of(e.Reason).Text
 	}
 	return p
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/reasons"
 	"github.com/yekbar-go/yekbar/internal/textfile"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
@@ -57,7 +58,7 @@ func (o *Operator) PlanReplay(ctx context.Context, c Choice, r ReplayOptions) (*
 				if !r.EvenIfApplied {
 					return o.mayRepeat(ctx, h)
 				}
-				m.warn(doubts[h.Reason])
+				m.warn(reasons.Of(h.Reason).Doubt)
 			}
 			if h.Reason == yekbar.ReasonUndecodable && r.Correction == nil {
 				return Refused("message %q could not be decoded, so it has no payload to apply. Have the producer send it again. Or give the handler a payload with ", h.MessageID).
@@ -91,7 +92,7 @@ func NeedsALook(reason string) bool {
 // mayRepeat returns an error that refuses to replay a message that may have taken
 // effect already, and says what is known about that.
 func (o *Operator) mayRepeat(ctx context.Context, h *yekbar.HeldMessage) error {
-	e := Refused("message %q is held as %s: %s", h.MessageID, h.Reason, doubts[h.Reason])
+	e := Refused("message %q is held as %s: %s", h.MessageID, h.Reason, reasons.Of(h.Reason).Doubt)
 	if h.Reason == yekbar.ReasonUnknown {
 		return e.Then(", and a replay does not repeat it. Find out whether it was made, then use ", Mention("effects resolve"),
 			". All about this one: ", Run("effects show", h.Consumer, h.MessageID))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/reasons"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -90,7 +91,7 @@ func (o *Operator) details(ctx context.Context, h *yekbar.HeldMessage, with Rela
 	d = &Details{
 		Held: newHeld(abilities.HeadOf(h)), ID: m.ID, Source: m.Source, Type: m.Type, Subject: m.Subject, Time: Time{m.Time}, Headers: newHeaders(m.Header),
 		Version: seenVersion(h), Fingerprint: hex.EncodeToString(h.Fingerprint), Payload: m.Payload, Raw: h.Raw, OrderNotes: []string{},
-		Message: m, ShortErrors: errorsOf(h), Doubt: doubts[h.Reason], Advice: advise(h),
+		Message: m, ShortErrors: errorsOf(h), Doubt: reasons.Of(h.Reason).Doubt, Advice: advise(h),
 	}
 	if with.Order {
 		n, err := o.neighboursOf(ctx, h)

@@ -235,7 +235,7 @@ func timeline(history []yekbar.AuditEntry, now []Event) (events []Event) {
 		}
 	}
 	for _, e := range history {
-		if wasDead := !slices.Contains(parkedReasons, e.HeldAs); e.HeldAs != "" && wasDead {
+		if e.HeldAs != "" && yekbar.StateOf(e.HeldAs) == yekbar.StateDead {
 			addFailures(failures(e.Errors, Event{At: e.HeldAt, Kind: "died", Reason: e.HeldAs, Attempts: e.Attempts}))
 		} else if len(e.Errors) > 0 {
 			addFailures(failures(e.Errors, Event{At: e.HeldAt, Kind: "failed", Attempts: e.Attempts}))
@@ -247,8 +247,6 @@ func timeline(history []yekbar.AuditEntry, now []Event) (events []Event) {
 	}
 	return events
 }
-
-var parkedReasons = []string{yekbar.ReasonDelayed, yekbar.ReasonBehindKey, yekbar.ReasonReplayed, yekbar.ReasonPlanned, yekbar.ReasonNearLimit}
 
 // insertByTime inserts events together, at the time of the last one. Events without a time
 // stay right before the event that follows them.

@@ -4,6 +4,8 @@
 // the pages that must explain it.
 package reasons
 
+import "slices"
+
 // A Reason is a row of the table.
 type Reason struct {
 	// Name is the value of a constant of the root package, which imports this one.
@@ -65,8 +67,12 @@ func Of(name string) Reason {
 	return Reason{}
 }
 
-// Names returns the names of all reasons.
-func Names() []string { return Where(func(Reason) bool { return true }) }
+// Names returns the names of all reasons, in alphabetical order.
+func Names() []string {
+	names := Where(func(Reason) bool { return true })
+	slices.Sort(names)
+	return names
+}
 
 // Where returns the names of the reasons that meet a condition, in the order of the table.
 func Where(meets func(Reason) bool) (names []string) {

@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/reasons"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -129,7 +130,7 @@ func (s eraser) ExpireDead(_ context.Context, step erasure.Step) (positions []in
 		switch calls := s.effects[k]; {
 		case len(positions) == step.Limit, h.Position <= step.After, h.Consumer != step.Consumer, h.State != yekbar.StateDead:
 		case s.now().Sub(h.At) <= step.Age, slices.ContainsFunc(s.audit, broughtBack):
-		case h.Ordered, !slices.Contains(erasure.Harmless, h.Reason), calls.Unclear() > 0, calls.Answer != nil:
+		case h.Ordered, !reasons.Of(h.Reason).MayExpire, calls.Unclear() > 0, calls.Answer != nil:
 		default:
 			if positions = append(positions, h.Position); !step.DryRun {
 				s.eraseMessage(k, true, step.By)

@@ -2,19 +2,23 @@ package terminal
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/reasons"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
 // ReasonsHelp lists the reasons for which messages are in a state, for help texts.
 func ReasonsHelp(state yekbar.State) string {
 	text := "Reasons:\n"
-	for _, r := range operate.Reasons(state) {
-		text += fmt.Sprintf("\n    %-13s  %s", r, operate.ReasonText(r))
+	names := reasons.Where(func(r reasons.Reason) bool { return yekbar.StateOf(r.Name) == state })
+	slices.Sort(names)
+	for _, r := range names {
+		text += fmt.Sprintf("\n    %-13s  %s", r, reasons.Of(r).Text)
 	}
 	return text
 }
@@ -64,7 +68,7 @@ func (p *Printer) causes(all operate.Causes) {
 		if i > 0 {
 			p.Say("")
 		}
-		p.Say("%s of %s held as %s: %s", messages(c.Messages), words.ShellQuote(c.Consumer), c.HeldAs, operate.ReasonText(c.HeldAs))
+		p.Say("%s of %s held as %s: %s", messages(c.Messages), words.ShellQuote(c.Consumer), c.HeldAs, reasons.Of(c.HeldAs).Text)
 		p.cause(c)
 		show := "dead show"
 		if c.HeldAs == yekbar.ReasonUnknown {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/reasons"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -22,7 +23,7 @@ func (p *Printer) Message(d *operate.Details, raw string) error {
 	var f fields
 	f.add("consumer", d.Consumer)
 	f.add("message", d.MessageID)
-	f.addf("state", "%s, %s: %s", d.State, d.Reason, operate.ReasonText(d.Reason))
+	f.addf("state", "%s, %s: %s", d.State, d.Reason, reasons.Of(d.Reason).Text)
 	f.addHeld(d)
 	f.addf("attempts", "%d", d.Attempts)
 	f.addErrors(d.Attempts, d.ShortErrors)
