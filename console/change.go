@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
@@ -123,9 +124,9 @@ func (v *visit) done() template.HTML {
 	switch _, known := actions[action]; {
 	case !known:
 		return ""
-	case action == "pause":
+	case action == audit.Pause:
 		return v.t("Paused. Within seconds its workers start no more messages.")
-	case action == "resume":
+	case action == audit.Resume:
 		return v.t("Resumed. Within seconds its workers go on.")
 	case changed == 0:
 		return v.t("No message was left to change.")

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/reasons"
 )
 
@@ -42,6 +43,14 @@ func TestEachReasonHasAText(t *testing.T) {
 	for _, reason := range reasons.Names() {
 		if reasonTexts[reason] == "" {
 			t.Errorf("reasonTexts in markup.go lacks the reason %q", reason)
+		}
+	}
+}
+
+func TestEachActionHasAName(t *testing.T) {
+	for _, action := range audit.Names() {
+		if actions[action] == "" {
+			t.Errorf("actions in lists.go lacks the action %q", action)
 		}
 	}
 }

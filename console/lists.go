@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/operate"
 )
@@ -79,14 +80,31 @@ func (v *visit) outbox() error {
 
 // actions names the actions of the audit log.
 var actions = map[string]string{
-	"replay": tr("Replayed"), "stop": tr("Replay stopped"), "due": tr("Made due"), "discard": tr("Discarded"), "restore": tr("Restored"),
-	"forget": tr("Claim deleted"), "pause": tr("Paused"), "resume": tr("Resumed"), "confirm": tr("Subscription confirmed"),
-	"pause-all": tr("Pause of everything"), "recover": tr("Recovery"),
-	"outdated": tr("Skipped as outdated"), "reset": tr("Version reset"),
-	"done": tr("Call settled as made"), "again": tr("Call repeated"), "restored": tr("Calls assumed after a restore"),
-	"show": tr("Values shown"), "rewind": tr("Broker rewound"), "prune": tr("Claims pruned"), "import": tr("Claims imported"),
-	"erase": tr("Erased"), "expire": tr("Expired"),
-	"outbox-retry": tr("Retried in the outbox"), "outbox-discard": tr("Discarded from the outbox"), "outbox-restore": tr("Restored to the outbox"),
+	audit.Replay:        tr("Replayed"),
+	audit.Stop:          tr("Replay stopped"),
+	audit.Due:           tr("Made due"),
+	audit.Discard:       tr("Discarded"),
+	audit.Restore:       tr("Restored"),
+	audit.Forget:        tr("Claim deleted"),
+	audit.Pause:         tr("Paused"),
+	audit.Resume:        tr("Resumed"),
+	audit.Confirm:       tr("Subscription confirmed"),
+	audit.PauseAll:      tr("Pause of everything"),
+	audit.Recover:       tr("Recovery"),
+	audit.Outdated:      tr("Skipped as outdated"),
+	audit.Reset:         tr("Version reset"),
+	audit.Done:          tr("Call settled as made"),
+	audit.Again:         tr("Call repeated"),
+	audit.Restored:      tr("Calls assumed after a restore"),
+	audit.Show:          tr("Values shown"),
+	audit.Rewind:        tr("Broker rewound"),
+	audit.Prune:         tr("Claims pruned"),
+	audit.Import:        tr("Claims imported"),
+	audit.Erase:         tr("Erased"),
+	audit.Expire:        tr("Expired"),
+	audit.OutboxRetry:   tr("Retried in the outbox"),
+	audit.OutboxDiscard: tr("Discarded from the outbox"),
+	audit.OutboxRestore: tr("Restored to the outbox"),
 }
 
 func (v *visit) actionName(action string) string {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/operate"
 )
 
@@ -115,7 +116,7 @@ func (v *visit) tell(e operate.Event) template.HTML {
 		if e.Batch != "" {
 			text = link(href("replay", "batch", e.Batch), v.actionName(e.Kind))
 		}
-		if e.Kind == "show" {
+		if e.Kind == audit.Show {
 			return v.t("{0} by {1}", text, e.By)
 		}
 		return v.t("{0} by {1}: “{2}”", text, e.By, e.Reason)

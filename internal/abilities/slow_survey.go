@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 )
 
 // pageSize is how many whole messages are read from the store at a time.
@@ -77,10 +78,11 @@ func (s slowSurveyor) Discarded(ctx context.Context, consumer string, limit int)
 		if err != nil {
 			return nil, err
 		}
-		if seen[e.MessageID] || e.Action != "discard" && e.Action != "restore" {
+		discards := audit.Of(e.Action).Content == audit.Copy
+		if seen[e.MessageID] || !discards && e.Action != audit.Restore {
 			continue
 		}
-		if seen[e.MessageID] = true; e.Action == "discard" && e.Detail != nil {
+		if seen[e.MessageID] = true; discards && e.Detail != nil {
 			found = append(found, &yekbar.Head{HeldMessage: yekbar.HeldMessage{Consumer: consumer, MessageID: e.MessageID, At: e.At, Position: e.ID}})
 		}
 	}

@@ -95,6 +95,16 @@ var table = []Action{
 // KeepsCopy reports whether an entry's Detail can be a whole message.
 func (a Action) KeepsCopy() bool { return a.Content != None && a.Content != Parts }
 
+// Discards reports whether an entry with this Detail has removed a held message. Restore goes by
+// the newest such entry of a message, and refuses if that one has lost its copy.
+func (a Action) Discards(detail []byte) bool {
+	return a.Content == Copy || a.Content == CopyIfHeld && detail != nil
+}
+
+// MovesOutgoing reports whether the action removes a row from the outbox, or restores one. The
+// outbox's Restore goes by the newest such entry of a message, and refuses if it has no copy.
+func (a Action) MovesOutgoing() bool { return a.Content == OutboxCopy || a.Name == OutboxRestore }
+
 // Of returns the row of an action. An action of a later release or of a user gets the zero row.
 func Of(name string) Action {
 	for _, a := range table {

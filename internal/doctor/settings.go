@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
@@ -56,7 +57,7 @@ func (e *examination) rewoundAfterLoss(consumer string, s *settings.Settings) bo
 		if err != nil || entry.At.Before(s.LostAt) {
 			break
 		}
-		if entry.Action == "rewind" {
+		if entry.Action == audit.Rewind {
 			return true
 		}
 	}

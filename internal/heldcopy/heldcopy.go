@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -45,9 +46,22 @@ type head struct {
 // for both. Smaller copies keep the form that earlier releases can restore.
 const shareFrom = 15 << 20
 
-// Remember keeps in e what an action is about to erase of h.
+// Remember keeps in e the errors and attempts that its action is about to remove from h. It keeps
+// nothing for an action without content, because erasing skips such entries.
 func Remember(e *yekbar.AuditEntry, h *yekbar.HeldMessage) {
-	e.Errors, e.Attempts, e.HeldAt, e.HeldAs = h.Errors, h.Attempts, h.At, h.Reason
+	if audit.Of(e.Action).Content != audit.None {
+		e.Errors, e.Attempts, e.HeldAt, e.HeldAs = h.Errors, h.Attempts, h.At, h.Reason
+	}
+}
+
+// Keep is Remember, and also makes e.Detail a copy of h. It fails if erasing would miss that copy.
+func Keep(e *yekbar.AuditEntry, h *yekbar.HeldMessage) (err error) {
+	if !audit.Of(e.Action).KeepsCopy() {
+		return fmt.Errorf("yekbar: the action %q keeps a copy, but its row in the package audit doesn't say so", e.Action)
+	}
+	Remember(e, h)
+	e.Detail, err = Encode(h)
+	return err
 }
 
 // Encode returns a copy of h. Its consumer and its MessageID are the audit

@@ -3,9 +3,9 @@ package heldcopy
 import (
 	"bytes"
 	"encoding/json"
-	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -18,7 +18,7 @@ func Trace(e *yekbar.AuditEntry) erasure.Trace {
 		t = erasure.Trace{Place: erasure.InOutboxLog, Position: e.ID, ID: e.MessageID}
 	}
 	line, _, _ := bytes.Cut(e.Detail, []byte("\n"))
-	if c := (head{}); slices.Contains(erasure.WithCopy, e.Action) && json.Unmarshal(line, &c) == nil {
+	if c := (head{}); audit.Of(e.Action).KeepsCopy() && json.Unmarshal(line, &c) == nil {
 		m := yekbar.Message{Source: c.Source, ID: c.ID, Topic: c.Topic, OrderingKey: c.OrderingKey}
 		_ = schema.DecodeMessage(&m, nil, "[]") // a damaged text stays as it is stored
 		t.Source, t.ID, t.Key, t.HeldAs, t.Errors = m.Source, m.ID, m.OrderingKey, c.Reason, c.Errors

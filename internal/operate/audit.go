@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 )
 
 // An AuditLog is a page of the changes that people made by hand.
@@ -101,11 +102,8 @@ func newAuditEntry(e *yekbar.AuditEntry) AuditEntry {
 	}
 }
 
-// actionShow is the only action of the audit log that changes nothing.
-const actionShow = "show"
-
 // RecordLook writes to the audit log that a person looks at the values of a message.
 // Show them only if it succeeds.
 func (o *Operator) RecordLook(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
-	return o.store.Record(ctx, yekbar.AuditEntry{Action: actionShow, Consumer: consumer, MessageID: messageID, By: by})
+	return o.store.Record(ctx, yekbar.AuditEntry{Action: audit.Show, Consumer: consumer, MessageID: messageID, By: by})
 }

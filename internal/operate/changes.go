@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -143,7 +144,7 @@ func (b *bulk) apply(ctx context.Context, r *Changes, by yekbar.Actor) error {
 	} else {
 		err = b.doEach(ctx, r, by)
 	}
-	if r.All && r.Action == "replay" && slices.ContainsFunc(r.Done, func(m Chosen) bool { return m.held.key != "" }) {
+	if r.All && r.Action == audit.Replay && slices.ContainsFunc(r.Done, func(m Chosen) bool { return m.held.key != "" }) {
 		r.warn("some of them have an ordering key, and later messages of it may have been applied already; claims don't store the key")
 	}
 	if b.undo == "" || len(r.Done) == 0 {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/trail"
@@ -83,7 +84,7 @@ func (o *Operator) PlanForget(ctx context.Context, consumer, id string) (*Plan[C
 	} else if erased {
 		return nil, Refused("message %q was erased, and its claim keeps a late copy from bringing it back. Nothing was changed. To apply it anyway, send it with a new ID", messageID)
 	}
-	c := Change{Action: "forget", Consumer: consumer, MessageID: messageID, Outcome: "claim deleted; if the broker delivers the message again, it is treated as new"}
+	c := Change{Action: audit.Forget, Consumer: consumer, MessageID: messageID, Outcome: "claim deleted; if the broker delivers the message again, it is treated as new"}
 	if claim.State == yekbar.StateApplied {
 		c.warn("the message was applied: if the broker delivers it again, it takes effect a second time")
 	}

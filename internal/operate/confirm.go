@@ -6,6 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/settings"
 )
 
@@ -22,8 +23,8 @@ func (o *Operator) PlanConfirmIdentity(ctx context.Context, consumer string, sub
 	if _, _, err := s.ReadSettings(ctx); err != nil { // the tables may be too old
 		return nil, err
 	}
-	plan := planOne(Change{Action: "confirm", Consumer: consumer}, func(ctx context.Context, by yekbar.Actor) error {
-		return o.store.Record(ctx, yekbar.AuditEntry{Action: "confirm", Consumer: consumer, By: by})
+	plan := planOne(Change{Action: audit.Confirm, Consumer: consumer}, func(ctx context.Context, by yekbar.Actor) error {
+		return o.store.Record(ctx, yekbar.AuditEntry{Action: audit.Confirm, Consumer: consumer, By: by})
 	})
 	if subscription != nil {
 		if plan, err = o.PlanConfirm(ctx, consumer, *subscription); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/words"
@@ -27,9 +28,9 @@ func (o *Operator) PlanPause(ctx context.Context, consumer string, paused bool) 
 			return nil, Refused("the recovery has not marked the calls of %q yet, so its workers would repeat them. First run ", consumer).Then(Mention("recover --finish"))
 		}
 	}
-	c := Change{Action: "resume", Consumer: consumer, Outcome: "resumed; its workers start messages again within seconds"}
+	c := Change{Action: audit.Resume, Consumer: consumer, Outcome: "resumed; its workers start messages again within seconds"}
 	if paused {
-		c.Action, c.Outcome = "pause", "paused; within seconds its workers stop starting messages, and finish those that they are handling"
+		c.Action, c.Outcome = audit.Pause, "paused; within seconds its workers stop starting messages, and finish those that they are handling"
 	}
 	switch {
 	case !paused && before.PausedBy == settings.Alarm():
@@ -65,7 +66,7 @@ func (o *Operator) PlanConfirm(ctx context.Context, consumer, subscription strin
 	}
 	outcome := fmt.Sprintf("changed its subscription from %s to %s; its claims stay valid, so a message with an ID that has a claim is a duplicate",
 		words.ShellQuote(words.OrNone(before.Subscription)), words.ShellQuote(subscription))
-	c := Change{Action: "confirm", Consumer: consumer, Outcome: outcome}
+	c := Change{Action: audit.Confirm, Consumer: consumer, Outcome: outcome}
 	if err := o.warnOfTopics(ctx, &c); err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/audit"
 )
 
 // PlanDone settles effects whose calls were made. A worker then makes the change that
@@ -22,7 +23,7 @@ func (o *Operator) PlanDone(ctx context.Context, c Choice, answer []byte) (*Plan
 		return nil, err
 	}
 	return o.planEffects(ctx, c, heldChange{
-		action: "done", question: "settle as done", outcome: "done; a worker makes the change that follows, without a call", due: true,
+		action: audit.Done, question: "settle as done", outcome: "done; a worker makes the change that follows, without a call", due: true,
 		check: func(ctx context.Context, h *yekbar.HeldMessage, m *Chosen) error {
 			e, err := o.withCalls(ctx, h)
 			if answer == nil && e.calls.Answer == nil {
@@ -62,7 +63,7 @@ func (o *Operator) PlanAgain(ctx context.Context, c Choice, a AgainOptions) (*Pl
 		return err
 	}
 	return o.planEffects(ctx, c, heldChange{
-		action: "again", state: yekbar.StateDead, question: "repeat the calls of", outcome: "a worker makes the call again", due: true,
+		action: audit.Again, state: yekbar.StateDead, question: "repeat the calls of", outcome: "a worker makes the call again", due: true,
 		check: func(ctx context.Context, h *yekbar.HeldMessage, m *Chosen) error {
 			switch e, err := o.withCalls(ctx, h); {
 			case err != nil:
@@ -120,7 +121,7 @@ func newUUID() string {
 // PlanDrop gives up on effects. The audit log keeps copies.
 func (o *Operator) PlanDrop(ctx context.Context, c Choice) (*Plan[Changes], error) {
 	return o.planEffects(ctx, c, heldChange{
-		action: "discard", outcome: "given up; a worker makes neither the call nor the change that follows",
+		action: audit.Discard, outcome: "given up; a worker makes neither the call nor the change that follows",
 		check: warnIfParked, do: o.store.Discard, doMany: yekbar.BulkStore.DiscardMany, undo: "dead restore",
 	})
 }
@@ -172,7 +173,7 @@ func (o *Operator) PlanRestored(ctx context.Context, effect string) (*Plan[Assum
 	if err != nil {
 		return nil, err
 	}
-	c := Change{Action: "restored", Consumer: effect}
+	c := Change{Action: audit.Restored, Consumer: effect}
 	if e := newConsumer(now, status); e.Paused == nil && !e.Silent {
 		c.warn("a worker seems to run, so it may have repeated calls already; see yekbar effects restored --help")
 	}

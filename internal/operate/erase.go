@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
@@ -69,7 +70,7 @@ func (o *Operator) PlanErase(ctx context.Context, x EraseOptions) (*Plan[Erased]
 	// after an error the named trace must still lead to its copies.
 	e, traces := s.eraser, slices.Clone(s.chosen)
 	slices.Reverse(traces)
-	plan := &Plan[Erased]{result: Erased{Change: Change{Action: erasure.ActionErase, Consumer: x.Consumer, MessageID: x.ID}, Messages: []ErasedMessage{}}}
+	plan := &Plan[Erased]{result: Erased{Change: Change{Action: audit.Erase, Consumer: x.Consumer, MessageID: x.ID}, Messages: []ErasedMessage{}}}
 	pending := slices.DeleteFunc(slices.Clone(traces), func(t erasure.Trace) bool { return t.Pending == "" })
 	if len(pending) > 0 && !x.Force {
 		return nil, Refused("%s not yet applied or sent: %s. Nothing was erased. Wait or repair the cause, or add --force to discard and erase",
@@ -148,7 +149,7 @@ func (o *Operator) erasedSince(ctx context.Context, consumer, messageID string, 
 	names, err := o.auditNames(ctx, consumer)
 	for _, name := range names {
 		for e, err := range o.store.Audit(ctx, yekbar.AuditFilter{Consumer: name, MessageID: messageID, NoDetail: true}) {
-			if err != nil || e.MessageID == messageID && e.Action == erasure.ActionErase && !e.At.Before(since) {
+			if err != nil || e.MessageID == messageID && e.Action == audit.Erase && !e.At.Before(since) {
 				return err == nil, err
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
@@ -53,7 +54,7 @@ func (o *Operator) PlanExpire(ctx context.Context, x erasure.Expiry) (*Plan[Expi
 	}
 	return &Plan[Expired]{
 		Question: "remove " + strings.Join(what, " and ") + " for good",
-		result:   Expired{Change: Change{Action: erasure.ActionExpire, Consumer: x.Consumer}},
+		result:   Expired{Change: Change{Action: audit.Expire, Consumer: x.Consumer}},
 		preview: func(ctx context.Context, r *Expired) error {
 			r.DryRun = true
 			return run(ctx, r, yekbar.Actor{})

@@ -5,20 +5,21 @@ import (
 	"errors"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 )
 
 // PlanDiscard gives up on dead messages. Their claims stay, and the audit log keeps
 // copies.
 func (o *Operator) PlanDiscard(ctx context.Context, c Choice) (*Plan[Changes], error) {
 	return o.planHeld(ctx, c, heldChange{
-		action: "discard", state: yekbar.StateDead, outcome: "discarded", do: o.store.Discard, doMany: yekbar.BulkStore.DiscardMany, undo: "dead restore",
+		action: audit.Discard, state: yekbar.StateDead, outcome: "discarded", do: o.store.Discard, doMany: yekbar.BulkStore.DiscardMany, undo: "dead restore",
 	})
 }
 
 // PlanDue makes parked messages due now.
 func (o *Operator) PlanDue(ctx context.Context, c Choice) (*Plan[Changes], error) {
 	return o.planHeld(ctx, c, heldChange{
-		action: "due", state: yekbar.StateParked, outcome: "due now", due: true, do: o.store.MakeDue, doMany: yekbar.BulkStore.MakeDueMany,
+		action: audit.Due, state: yekbar.StateParked, outcome: "due now", due: true, do: o.store.MakeDue, doMany: yekbar.BulkStore.MakeDueMany,
 	})
 }
 

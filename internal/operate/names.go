@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/internal/messageids"
@@ -179,9 +180,9 @@ func (o *Operator) outgoingCopies(ctx context.Context, id string) (copies []eras
 		case err != nil:
 			return nil, err
 		case e.MessageID != id:
-		case e.Action == "outbox-restore":
+		case e.Action == audit.OutboxRestore:
 			return copies, nil
-		case e.Action == "outbox-discard" && e.Detail != nil:
+		case audit.Of(e.Action).Content == audit.OutboxCopy && e.Detail != nil:
 			copies = append(copies, heldcopy.Trace(e))
 		}
 	}

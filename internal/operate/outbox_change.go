@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/words"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -34,12 +35,12 @@ func (c OutboxChoice) check() error {
 
 // PlanOutboxRetry has messages sent now, and resets their attempts.
 func (o *Operator) PlanOutboxRetry(ctx context.Context, c OutboxChoice) (*Plan[Changes], error) {
-	return o.planOutbox(ctx, c, Change{Action: "outbox-retry", Outcome: "a relay sends it within seconds"}, outbox.OperatorQueue.Retry, "")
+	return o.planOutbox(ctx, c, Change{Action: audit.OutboxRetry, Outcome: "a relay sends it within seconds"}, outbox.OperatorQueue.Retry, "")
 }
 
 // PlanOutboxDiscard deletes messages that were not sent. The audit log keeps copies.
 func (o *Operator) PlanOutboxDiscard(ctx context.Context, c OutboxChoice) (*Plan[Changes], error) {
-	return o.planOutbox(ctx, c, Change{Action: "outbox-discard", Outcome: "discarded; it is never sent"}, outbox.OperatorQueue.Discard, "outbox restore")
+	return o.planOutbox(ctx, c, Change{Action: audit.OutboxDiscard, Outcome: "discarded; it is never sent"}, outbox.OperatorQueue.Discard, "outbox restore")
 }
 
 func (o *Operator) planOutbox(ctx context.Context, c OutboxChoice, change Change, do func(outbox.OperatorQueue, context.Context, int64, yekbar.Actor) error, undo string) (*Plan[Changes], error) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
@@ -18,14 +19,14 @@ func (o *Operator) PlanPauseAll(ctx context.Context, paused bool) (*Plan[Change]
 		return nil, err
 	}
 	if !paused {
-		c := Change{Action: "resume", Outcome: "the pause of all consumers, effects and relays has ended"}
+		c := Change{Action: audit.Resume, Outcome: "the pause of all consumers, effects and relays has ended"}
 		return &Plan[Change]{result: c, apply: func(ctx context.Context, c *Change, by yekbar.Actor) error { return o.resumeAll(ctx, relays, c, by) }}, nil
 	}
 	now, err := o.Now(ctx)
 	if err != nil {
 		return nil, err
 	}
-	c := Change{Action: "pause", Outcome: "all consumers, effects and relays are paused; those that run stop within seconds"}
+	c := Change{Action: audit.Pause, Outcome: "all consumers, effects and relays are paused; those that run stop within seconds"}
 	return planOne(c, func(ctx context.Context, by yekbar.Actor) error {
 		// First, so that a consumer which is missing from the list pauses itself.
 		if err := recovery.PauseAll.Write(ctx, o.store, recovery.State{Stage: recovery.Begun, Began: now}, by); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/wait"
@@ -77,7 +78,7 @@ func (o *Operator) PlanPrune(ctx context.Context, consumer string, p PruneOption
 	if err != nil {
 		return nil, err
 	}
-	plan := &Plan[Pruned]{result: Pruned{Change: Change{Action: "prune", Consumer: consumer}}}
+	plan := &Plan[Pruned]{result: Pruned{Change: Change{Action: audit.Prune, Consumer: consumer}}}
 	if p.Retention, plan.Warnings, err = o.checkRetention(ctx, consumer, p.Retention, now); err != nil {
 		return nil, err
 	}
@@ -96,7 +97,7 @@ func (o *Operator) PlanPrune(ctx context.Context, consumer string, p PruneOption
 		return err
 	}
 	plan.apply = func(ctx context.Context, r *Pruned, by yekbar.Actor) error {
-		if err := o.store.Record(ctx, yekbar.AuditEntry{Action: "prune", Consumer: consumer, By: by}); err != nil {
+		if err := o.store.Record(ctx, yekbar.AuditEntry{Action: audit.Prune, Consumer: consumer, By: by}); err != nil {
 			return err
 		}
 		r.PruneRun = &PruneRun{Watermark: Time{c.Watermark}}
@@ -131,7 +132,7 @@ func (o *Operator) checkRetention(ctx context.Context, consumer string, retentio
 		if now.Sub(e.At) > importGrace {
 			break
 		}
-		if e.Action == "import" {
+		if e.Action == audit.Import {
 			return 0, []string{fmt.Sprintf("--retention does nothing until %s: claims were imported on %s, and the broker may still deliver their messages again",
 				e.At.Add(importGrace).UTC().Format(time.DateOnly), e.At.UTC().Format(time.DateOnly))}, nil
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
@@ -131,7 +132,7 @@ func (o *Operator) PlanRecover(ctx context.Context, options RecoverOptions) (*Pl
 	if err := x.findReaders(ctx); err != nil {
 		return nil, err
 	}
-	r := Recovery{Change: Change{Action: "recover"}, Stage: recovery.Rewound, Rewound: map[string]map[string]Move{}}
+	r := Recovery{Change: Change{Action: audit.Recover}, Stage: recovery.Rewound, Rewound: map[string]map[string]Move{}}
 	if r.Paused, err = x.effectsToPause(); err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/internal/settings"
@@ -21,7 +22,7 @@ func (o *Operator) PlanFinishRecovery(ctx context.Context, options RecoverOption
 	if err != nil {
 		return nil, err
 	}
-	r := Recovery{Change: Change{Action: "recover"}, Stage: recovery.Finished}
+	r := Recovery{Change: Change{Action: audit.Recover}, Stage: recovery.Finished}
 	switch x.state.Stage {
 	case recovery.Rewound:
 	case recovery.Finished:
@@ -201,7 +202,7 @@ func (x *recoverer) markCalls(ctx context.Context, effect string, r *Recovery, b
 	case pausedBy == settings.Renamed(): // a call may have moved away before it was marked
 		return Partly("the recovery is not finished: effect %q is being renamed. Let a worker with the new name run for a minute, or restart one, and run this command again", effect)
 	}
-	return x.store.Record(ctx, yekbar.AuditEntry{Action: "restored", Consumer: effect, By: by})
+	return x.store.Record(ctx, yekbar.AuditEntry{Action: audit.Restored, Consumer: effect, By: by})
 }
 
 // markCall records an unclear call, and adds recovery.Header. If the keys may have changed,
@@ -284,7 +285,7 @@ func (o *Operator) PlanCancelRecovery(ctx context.Context) (*Plan[Recovery], err
 	if !x.state.Open() {
 		return nil, Refused("no recovery is under way in this database")
 	}
-	r := Recovery{Change: Change{Action: "recover"}, Stage: recovery.Cancelled}
+	r := Recovery{Change: Change{Action: audit.Recover}, Stage: recovery.Cancelled}
 	p := planRecovery(r, func(ctx context.Context, r *Recovery, by yekbar.Actor) error {
 		if err := o.resumeWhere(ctx, r, by, func(c yekbar.ConsumerStatus) bool { return recovery.Recover.Paused(c.PausedBy) }); err != nil {
 			return err

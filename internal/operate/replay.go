@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/reasons"
 	"github.com/yekbar-go/yekbar/internal/textfile"
 	"github.com/yekbar-go/yekbar/internal/words"
@@ -51,7 +52,7 @@ func (o *Operator) PlanReplay(ctx context.Context, c Choice, r ReplayOptions) (*
 	}
 	var payload []byte
 	ch := heldChange{
-		action: "replay", state: yekbar.StateDead, outcome: "replayed", due: true,
+		action: audit.Replay, state: yekbar.StateDead, outcome: "replayed", due: true,
 		leaveOut: NeedsALook,
 		check: func(ctx context.Context, h *yekbar.HeldMessage, m *Chosen) (err error) {
 			if yekbar.MayRepeat(h.Reason) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -97,7 +98,7 @@ func (r *batchReplay) members(ctx context.Context) (ids map[string]bool, stopped
 		if err != nil {
 			return nil, false, err
 		}
-		ids[e.MessageID], stopped = true, stopped || e.Action == actionStop
+		ids[e.MessageID], stopped = true, stopped || e.Action == audit.Stop
 	}
 	return ids, stopped, nil
 }

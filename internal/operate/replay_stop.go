@@ -7,13 +7,12 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
 const (
-	actionStop = "stop"
-
 	// A message can't be stopped while its claim is locked. A copy from the broker locks
 	// it for a moment, so Stop tries again.
 	stopRounds = 5
@@ -38,7 +37,7 @@ func (o *Operator) PlanStop(ctx context.Context, batch string) (*Plan[Changes], 
 	}
 	return o.planBulk(ctx, &bulk{
 		Changes: Changes{
-			Change: Change{Action: actionStop, Consumer: found.Consumer, Outcome: "dead again, as before the replay"},
+			Change: Change{Action: audit.Stop, Consumer: found.Consumer, Outcome: "dead again, as before the replay"},
 			All:    true, Batch: batch, LeftOut: map[string]int{},
 		},
 		messages: untried(ids), question: "stop the replay of",

@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/outbox"
 )
@@ -25,7 +26,7 @@ func (o *Operator) PlanRestore(ctx context.Context, c Choice, since string) (*Pl
 		return nil, err
 	}
 	return o.planRestore(ctx, c, since, restoration{
-		action: "restore", discardAction: "discard", outcome: "restored, as it was before it was discarded",
+		action: audit.Restore, copies: audit.Copy, outcome: "restored, as it was before it was discarded",
 		key: func(ctx context.Context, id string) (string, error) { return o.discardedKey(ctx, c.Consumer, id) },
 		do:  func(ctx context.Context, id string, by yekbar.Actor) error { return s.Restore(ctx, c.Consumer, id, by) },
 		refusals: func(ctx context.Context, ids []string) (map[string]string, error) {
@@ -41,20 +42,21 @@ func (o *Operator) PlanOutboxRestore(ctx context.Context, c Choice, since string
 		return nil, err
 	}
 	return o.planRestore(ctx, c, since, restoration{
-		action: "outbox-restore", discardAction: "outbox-discard", outcome: "restored; a relay sends it within seconds",
+		action: audit.OutboxRestore, copies: audit.OutboxCopy, outcome: "restored; a relay sends it within seconds",
 		key: o.discardedOutgoing, do: s.Restore,
 		refusals: func(ctx context.Context, ids []string) (map[string]string, error) {
-			return o.withoutCopy(ctx, []string{""}, ids, func(e *yekbar.AuditEntry) bool { return e.Action == "outbox-discard" || e.Action == "outbox-restore" })
+			return o.withoutCopy(ctx, []string{""}, ids, func(e *yekbar.AuditEntry) bool { return audit.Of(e.Action).MovesOutgoing() })
 		},
 	})
 }
 
 // A restoration says how to take back messages that were discarded.
 type restoration struct {
-	action, discardAction string // their names in the audit log
-	outcome               string
-	key                   func(ctx context.Context, id string) (string, error) // of a named message
-	do                    func(ctx context.Context, id string, by yekbar.Actor) error
+	action  string        // its name in the audit log
+	copies  audit.Content // of the entries that Choice.All takes back
+	outcome string
+	key     func(ctx context.Context, id string) (string, error) // of a named message
+	do      func(ctx context.Context, id string, by yekbar.Actor) error
 	// refusals says, by ID, why do would refuse messages. It changes nothing.
 	refusals func(ctx context.Context, ids []string) (map[string]string, error)
 }
@@ -80,7 +82,7 @@ func (o *Operator) planRestore(ctx context.Context, c Choice, since string, how 
 	}
 	ids = distinct(ids)
 	if c.All {
-		if ids, err = o.chooseDiscarded(ctx, c, how.discardAction, since); err != nil {
+		if ids, err = o.chooseDiscarded(ctx, c, how.copies, since); err != nil {
 			return nil, err
 		}
 		ids = oldest(ids, c.Limit)
@@ -117,7 +119,7 @@ func (o *Operator) planRestore(ctx context.Context, c Choice, since string, how 
 }
 
 // chooseDiscarded returns the discarded messages that c.All chooses, the oldest first.
-func (o *Operator) chooseDiscarded(ctx context.Context, c Choice, action, since string) (ids []string, err error) {
+func (o *Operator) chooseDiscarded(ctx context.Context, c Choice, copies audit.Content, since string) (ids []string, err error) {
 	now, err := o.Now(ctx)
 	if err != nil {
 		return nil, err
@@ -127,7 +129,7 @@ func (o *Operator) chooseDiscarded(ctx context.Context, c Choice, action, since 
 		return nil, err
 	}
 	if c.HeldAs == "" && c.Error == "" && c.Cause == "" && c.Positions == nil {
-		return o.discardedSince(ctx, c.Consumer, action, from)
+		return o.discardedSince(ctx, c.Consumer, copies, from)
 	}
 	s, err := abilities.Need(o.can.Surveyor)
 	if err != nil {
@@ -145,8 +147,8 @@ func (o *Operator) chooseDiscarded(ctx context.Context, c Choice, action, since 
 
 // discardedSince returns the messages that the audit log says were discarded
 // since a time, the oldest first. It leaves out messages that were changed
-// after that. action is the name of the discard in the audit log.
-func (o *Operator) discardedSince(ctx context.Context, consumer, action string, from time.Time) ([]string, error) {
+// after that. copies tells the discards of a consumer from those of the outbox.
+func (o *Operator) discardedSince(ctx context.Context, consumer string, copies audit.Content, from time.Time) ([]string, error) {
 	var ids []string
 	seen := map[string]bool{}
 	for e, err := range o.store.Audit(ctx, yekbar.AuditFilter{Consumer: consumer}) { // newest first
@@ -156,10 +158,10 @@ func (o *Operator) discardedSince(ctx context.Context, consumer, action string, 
 		if e.At.Before(from) {
 			break
 		}
-		if e.Consumer != consumer || e.MessageID == "" || e.Action == actionShow {
+		if e.Consumer != consumer || e.MessageID == "" || e.Action == audit.Show {
 			continue
 		}
-		if !seen[e.MessageID] && e.Action == action && e.Detail != nil {
+		if !seen[e.MessageID] && audit.Of(e.Action).Content == copies && e.Detail != nil {
 			ids = append(ids, e.MessageID)
 		}
 		seen[e.MessageID] = true

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
 )
 
@@ -25,7 +26,7 @@ func (o *Operator) restoreRefusals(ctx context.Context, consumer string, ids []s
 		return nil, err
 	}
 	refusals, err := o.withoutCopy(ctx, names, ids, func(e *yekbar.AuditEntry) bool {
-		return slices.Contains(names, e.Consumer) && (e.Action == "discard" || e.Action == "forget" && e.Detail != nil)
+		return slices.Contains(names, e.Consumer) && audit.Of(e.Action).Discards(e.Detail)
 	})
 	if err != nil {
 		return nil, err

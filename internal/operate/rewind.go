@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -101,7 +102,7 @@ func (o *Operator) savedPositions(ctx context.Context, consumer string) (map[str
 
 // planRewind is PlanRewind when the target is known.
 func (o *Operator) planRewind(ctx context.Context, c yekbar.ConsumerStatus, all []yekbar.ConsumerStatus, saved, to map[string]string, w RewindOptions) (_ *Plan[Rewound], err error) {
-	r := Rewound{Change: Change{Action: "rewind", Consumer: c.Name}, HasEffects: slices.ContainsFunc(all, IsEffect)}
+	r := Rewound{Change: Change{Action: audit.Rewind, Consumer: c.Name}, HasEffects: slices.ContainsFunc(all, IsEffect)}
 	if r.Partitions, err = w.compare(ctx, to); err != nil {
 		return nil, err
 	}
@@ -151,7 +152,7 @@ func (o *Operator) planRewind(ctx context.Context, c yekbar.ConsumerStatus, all 
 			if err != nil {
 				return err
 			}
-			if err := o.store.Record(ctx, yekbar.AuditEntry{Action: "rewind", Consumer: c.Name, By: by, Detail: detail}); err != nil {
+			if err := o.store.Record(ctx, yekbar.AuditEntry{Action: audit.Rewind, Consumer: c.Name, By: by, Detail: detail}); err != nil {
 				return err
 			}
 			return w.Broker.Rewind(ctx, targets(moves))

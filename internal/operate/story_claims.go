@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
@@ -216,7 +217,7 @@ func (s *storyteller) readHistory(ctx context.Context) error {
 			}
 			for _, e := range entries {
 				k := nodeKey{name: c.Name, key: e.MessageID}
-				if s.byKey[k] == nil && e.Action != "forget" {
+				if s.byKey[k] == nil && e.Action != audit.Forget {
 					continue // its claim may have been pruned, or be among the steps that were left out
 				}
 				if n := s.add(k, keys[k.key]); n != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
@@ -164,7 +165,7 @@ func (s *storyteller) readOutbox(ctx context.Context) error {
 		return err
 	}
 	for _, e := range history {
-		if e.Action == "outbox-restore" { // it has a new position
+		if e.Action == audit.OutboxRestore { // it has a new position
 			unlinked = append(unlinked, e.MessageID)
 		}
 	}
@@ -180,7 +181,7 @@ func (s *storyteller) readOutbox(ctx context.Context) error {
 	}
 	for _, e := range history {
 		has := func(n *node) bool { return n.message && n.id == e.MessageID }
-		if e.Action == "outbox-discard" && !slices.ContainsFunc(s.nodes, has) {
+		if audit.Of(e.Action).Content == audit.OutboxCopy && !slices.ContainsFunc(s.nodes, has) {
 			s.add(nodeKey{message: true, key: e.MessageID}, identity{id: e.MessageID}) // only its copy has the topic
 		}
 		for _, n := range s.nodes {

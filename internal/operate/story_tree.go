@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
@@ -132,8 +132,8 @@ func (s *storyteller) step(n *node) *Step {
 	} else {
 		now = n.describeClaim(step, s.consumer(n.name).Watermark)
 	}
-	last := n.lastOf(erasure.ActionErase, erasure.ActionExpire, "discard", "outbox-discard")
-	step.Erased = last == erasure.ActionErase || last == erasure.ActionExpire
+	last := n.lastOf(append(audit.With(audit.Copy, audit.OutboxCopy), audit.Erase, audit.Expire)...)
+	step.Erased = last == audit.Erase || last == audit.Expire
 	step.Events = timeline(n.history, now)
 	if step.State == StepApplied && len(step.Events) > 0 {
 		step.Events = insertByTime(step.Events, Event{At: step.At, Kind: "applied"})
@@ -155,7 +155,7 @@ func (n *node) describeMessage(step *Step) []Event {
 		} else if len(row.Errors) > 0 {
 			return failures(row.Errors, Event{Kind: "failed", Attempts: row.Attempts})
 		}
-	case n.lastOf("outbox-discard", "outbox-restore") == "outbox-discard":
+	case audit.Of(n.lastOf(audit.Where(audit.Action.MovesOutgoing)...)).Content == audit.OutboxCopy:
 		step.State = StepDiscarded
 	default:
 		step.State = StepSent // the relay deletes what it has sent
@@ -179,13 +179,13 @@ func (n *node) describeClaim(step *Step, watermark time.Time) (events []Event) {
 	switch {
 	case r.State == "" && r.Attempts > 0:
 		step.State = StepFailing
-	case n.expected && n.lastOf("forget") == "" && !n.parent.addedBefore(watermark):
+	case n.expected && n.lastOf(audit.Forget) == "" && !n.parent.addedBefore(watermark):
 		step.State = StepUnclaimed
 	case r.State == "":
 		step.State = StepGone
 	case r.State == yekbar.StateDead && r.HeldAs == "":
 		step.State = StepDiscarded
-	case r.State == yekbar.StateApplied && n.lastOf("outdated", "forget") == "outdated":
+	case r.State == yekbar.StateApplied && n.lastOf(audit.Outdated, audit.Forget) == audit.Outdated:
 		step.State = StepOutdated
 	case r.HeldAs == yekbar.ReasonUnknown:
 		step.State = StepUnknown

@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -66,7 +67,7 @@ func (o *Operator) PlanResetVersion(ctx context.Context, consumer, name string, 
 		return nil, err
 	}
 	from, to, now := es[0].Entity, (*yekbar.Entity)(nil), "none, so its next message runs, however old it is"
-	c := Change{Action: "reset", Consumer: consumer}
+	c := Change{Action: audit.Reset, Consumer: consumer}
 	if version != nil {
 		e, err := yekbar.ParseEntity(name, *version)
 		if err != nil {

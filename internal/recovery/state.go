@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 )
 
 // A Subject has a state. It is the message ID of its entries in the audit log.
@@ -16,8 +17,8 @@ type Subject string
 
 // The subjects.
 const (
-	Recover  Subject = "recover"
-	PauseAll Subject = "pause-all"
+	Recover  Subject = audit.Recover
+	PauseAll Subject = audit.PauseAll
 )
 
 // Effects is effect.Subscription, which the worker can't import.
@@ -125,7 +126,7 @@ func resumedAfter(ctx context.Context, store yekbar.OperatorStore, consumer stri
 		if err != nil || e.ID < entry {
 			return false, err
 		}
-		if e.Action == "resume" {
+		if e.Action == audit.Resume {
 			return true, nil
 		}
 	}

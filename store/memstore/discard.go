@@ -6,19 +6,19 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
 )
 
 // Discard implements yekbar.OperatorStore. The audit log keeps a copy of the
 // message for Restore.
 func (s *Store) Discard(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
-	return s.act(ctx, yekbar.AuditEntry{Action: "discard", Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, e *yekbar.AuditEntry) (err error) {
+	return s.act(ctx, yekbar.AuditEntry{Action: audit.Discard, Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, e *yekbar.AuditEntry) error {
 		h, ok := s.held[k]
 		if !ok {
 			return yekbar.ErrNotHeld
 		}
-		heldcopy.Remember(e, &h)
-		if e.Detail, err = heldcopy.Encode(&h); err != nil {
+		if err := heldcopy.Keep(e, &h); err != nil {
 			return err
 		}
 		delete(s.held, k)
@@ -30,13 +30,12 @@ func (s *Store) Discard(ctx context.Context, consumer, messageID string, by yekb
 // Forget implements yekbar.OperatorStore. If the message is held, the audit log
 // keeps a copy of it for Restore.
 func (s *Store) Forget(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
-	return s.act(ctx, yekbar.AuditEntry{Action: "forget", Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, e *yekbar.AuditEntry) (err error) {
+	return s.act(ctx, yekbar.AuditEntry{Action: audit.Forget, Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, e *yekbar.AuditEntry) error {
 		if _, ok := s.claims[k]; !ok {
 			return yekbar.ErrNoClaim
 		}
 		if h, ok := s.held[k]; ok {
-			heldcopy.Remember(e, &h)
-			if e.Detail, err = heldcopy.Encode(&h); err != nil {
+			if err := heldcopy.Keep(e, &h); err != nil {
 				return err
 			}
 		}
@@ -50,7 +49,7 @@ func (s *Store) Forget(ctx context.Context, consumer, messageID string, by yekba
 
 // Restore implements yekbar.RestoreStore.
 func (s *Store) Restore(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
-	return s.act(ctx, yekbar.AuditEntry{Action: "restore", Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, _ *yekbar.AuditEntry) error {
+	return s.act(ctx, yekbar.AuditEntry{Action: audit.Restore, Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, _ *yekbar.AuditEntry) error {
 		old, claimed := s.claims[k]
 		if _, ok := s.held[k]; ok || old.state == yekbar.StateApplied {
 			return fmt.Errorf("%w: it is %s", yekbar.ErrNotDiscarded, old.state)
@@ -76,7 +75,7 @@ func (s *Store) Restore(ctx context.Context, consumer, messageID string, by yekb
 func (s *Store) discarded(k claimKey) (*yekbar.HeldMessage, error) {
 	for _, e := range slices.Backward(s.audit) {
 		if e.MessageID != k.messageID || e.Consumer != k.consumer && s.consumers[e.Consumer].renamedTo != k.consumer ||
-			e.Action != "discard" && (e.Action != "forget" || e.Detail == nil) {
+			!audit.Of(e.Action).Discards(e.Detail) {
 			continue
 		}
 		if e.Detail == nil { // erased or expired

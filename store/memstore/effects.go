@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -167,7 +168,7 @@ func (s *Store) hasCalls(k claimKey) bool {
 
 // EffectDone implements yekbar.EffectOperator.
 func (s *Store) EffectDone(ctx context.Context, consumer, messageID string, answer []byte, by yekbar.Actor) error {
-	return s.act(ctx, yekbar.AuditEntry{Action: "done", Consumer: consumer, MessageID: messageID, By: by, Detail: slices.Clone(answer)}, func(k claimKey, e *yekbar.AuditEntry) error {
+	return s.act(ctx, yekbar.AuditEntry{Action: audit.Done, Consumer: consumer, MessageID: messageID, By: by, Detail: slices.Clone(answer)}, func(k claimKey, e *yekbar.AuditEntry) error {
 		if _, ok := s.held[k]; !ok {
 			return yekbar.ErrNotHeld
 		}
@@ -181,7 +182,7 @@ func (s *Store) EffectDone(ctx context.Context, consumer, messageID string, answ
 
 // RepeatEffect implements yekbar.EffectOperator.
 func (s *Store) RepeatEffect(ctx context.Context, consumer, messageID, key string, by yekbar.Actor) error {
-	return s.act(ctx, yekbar.AuditEntry{Action: "again", Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, e *yekbar.AuditEntry) error {
+	return s.act(ctx, yekbar.AuditEntry{Action: audit.Again, Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, e *yekbar.AuditEntry) error {
 		if s.held[k].State != yekbar.StateDead {
 			return yekbar.ErrNotHeld
 		}
@@ -213,7 +214,7 @@ func (s *Store) AssumeCalled(ctx context.Context, consumer string, by yekbar.Act
 		s.effects[k] = c
 		n++
 	}
-	s.log(yekbar.AuditEntry{Action: "restored", Consumer: consumer, By: by})
+	s.log(yekbar.AuditEntry{Action: audit.Restored, Consumer: consumer, By: by})
 	return n, nil
 }
 

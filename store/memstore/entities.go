@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -108,7 +109,7 @@ func (s *Store) ResetEntity(ctx context.Context, consumer string, from yekbar.En
 	if delete(s.entities, k); to != nil {
 		s.entities[k] = yekbar.StoredEntity{Entity: yekbar.Entity{Name: k.name, Version: to.Version, IsTime: to.IsTime}, At: s.now()}
 	}
-	s.log(yekbar.AuditEntry{Action: "reset", Consumer: consumer, MessageID: old.MessageID, By: by, Detail: schema.ResetDetail(from, to)})
+	s.log(yekbar.AuditEntry{Action: audit.Reset, Consumer: consumer, MessageID: old.MessageID, By: by, Detail: schema.ResetDetail(from, to)})
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/internal/reasons"
@@ -74,13 +75,13 @@ func (s eraser) Keyless(context.Context) (map[string]int, error) {
 		count(schema.Attempts, len(a.errors) > 0 && k.messageID != yekbar.SelfPauseID)
 	}
 	for _, e := range s.audit {
-		count(schema.AuditLog, hasContent(e) && slices.Contains(erasure.WithParts, e.Action))
+		count(schema.AuditLog, hasContent(e) && audit.Of(e.Action).Content == audit.Parts)
 	}
 	return counts, nil
 }
 
 func (s eraser) Erase(ctx context.Context, t erasure.Trace, force bool, by yekbar.Actor) (discarded bool, err error) {
-	e := yekbar.AuditEntry{Action: erasure.ActionErase, Consumer: t.Consumer, MessageID: cmp.Or(t.MessageID, t.ID), By: by}
+	e := yekbar.AuditEntry{Action: audit.Erase, Consumer: t.Consumer, MessageID: cmp.Or(t.MessageID, t.ID), By: by}
 	err = s.act(ctx, e, func(k claimKey, _ *yekbar.AuditEntry) error {
 		switch row := s.outbox.rows[t.Position]; {
 		case t.Place == erasure.InConsumer:
@@ -97,7 +98,7 @@ func (s eraser) Erase(ctx context.Context, t erasure.Trace, force bool, by yekba
 				return erasure.ErrPending
 			} else if discarded {
 				s.outbox.release(row)
-				s.log(yekbar.AuditEntry{Action: "outbox-discard", MessageID: t.ID, By: by})
+				s.log(yekbar.AuditEntry{Action: audit.OutboxDiscard, MessageID: t.ID, By: by})
 			}
 			s.outbox.remove(t.Position)
 		}
@@ -125,7 +126,7 @@ func (s eraser) ExpireDead(_ context.Context, step erasure.Step) (positions []in
 	for _, h := range s.heldInOrder() {
 		k := claimKey{h.Consumer, h.MessageID}
 		broughtBack := func(e yekbar.AuditEntry) bool {
-			return s.keyOf(e) == k && slices.Contains(erasure.BringBack, e.Action) && s.now().Sub(e.At) <= step.Age
+			return s.keyOf(e) == k && audit.Of(e.Action).BringsBack && s.now().Sub(e.At) <= step.Age
 		}
 		switch calls := s.effects[k]; {
 		case len(positions) == step.Limit, h.Position <= step.After, h.Consumer != step.Consumer, h.State != yekbar.StateDead:
@@ -134,7 +135,7 @@ func (s eraser) ExpireDead(_ context.Context, step erasure.Step) (positions []in
 		default:
 			if positions = append(positions, h.Position); !step.DryRun {
 				s.eraseMessage(k, true, step.By)
-				s.log(yekbar.AuditEntry{Action: erasure.ActionExpire, Consumer: k.consumer, MessageID: k.messageID, By: step.By})
+				s.log(yekbar.AuditEntry{Action: audit.Expire, Consumer: k.consumer, MessageID: k.messageID, By: step.By})
 			}
 		}
 	}
@@ -150,7 +151,7 @@ func (s eraser) eraseMessage(k claimKey, pending bool, by yekbar.Actor) {
 	}
 	if pending {
 		c.state = yekbar.StateDead
-		s.log(yekbar.AuditEntry{Action: "discard", Consumer: k.consumer, MessageID: k.messageID, By: by})
+		s.log(yekbar.AuditEntry{Action: audit.Discard, Consumer: k.consumer, MessageID: k.messageID, By: by})
 	}
 	if c.result != nil {
 		c.result = []byte(yekbar.ErasedResult)
@@ -176,5 +177,5 @@ func (s eraser) keyOf(e yekbar.AuditEntry) claimKey {
 }
 
 func hasContent(e yekbar.AuditEntry) bool {
-	return (e.Detail != nil || len(e.Errors) > 0) && (slices.Contains(erasure.WithCopy, e.Action) || slices.Contains(erasure.WithParts, e.Action))
+	return (e.Detail != nil || len(e.Errors) > 0) && audit.Of(e.Action).Content != audit.None
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
 )
 
@@ -66,7 +67,7 @@ func (s *Store) ReplayAnyway(ctx context.Context, consumer, messageID string, pa
 }
 
 func (s *Store) replay(ctx context.Context, consumer, messageID string, payload []byte, by yekbar.Actor, anyway bool) error {
-	return s.act(ctx, yekbar.AuditEntry{Action: "replay", Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, e *yekbar.AuditEntry) error {
+	return s.act(ctx, yekbar.AuditEntry{Action: audit.Replay, Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, e *yekbar.AuditEntry) error {
 		h, ok := s.held[k]
 		switch {
 		case !ok || h.State != yekbar.StateDead:
@@ -100,7 +101,7 @@ func (s *Store) tryAgain(k claimKey, e *yekbar.AuditEntry, due time.Time) {
 
 // MakeDue implements yekbar.OperatorStore.
 func (s *Store) MakeDue(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
-	return s.act(ctx, yekbar.AuditEntry{Action: "due", Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, _ *yekbar.AuditEntry) error {
+	return s.act(ctx, yekbar.AuditEntry{Action: audit.Due, Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, _ *yekbar.AuditEntry) error {
 		h, ok := s.held[k]
 		if !ok || h.State != yekbar.StateParked {
 			return yekbar.ErrNotHeld
@@ -120,10 +121,10 @@ func (s *Store) SetPaused(_ context.Context, consumer string, paused bool, by ye
 	defer s.mu.Unlock()
 	c := s.consumer(consumer)
 	c.paused, c.pausedBy, c.pausedAt = false, yekbar.Actor{}, time.Time{}
-	action := "resume"
+	action := audit.Resume
 	if paused {
 		c.paused, c.pausedBy, c.pausedAt = true, by, s.now()
-		action = "pause"
+		action = audit.Pause
 	}
 	if c.renamedTo == "" { // a former name stays paused
 		s.consumers[consumer] = c

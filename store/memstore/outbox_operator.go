@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/outbox"
 )
@@ -65,7 +66,7 @@ func (q *outboxQueue) StatsUpTo(ctx context.Context, limit int) (outbox.Stats, e
 }
 
 func (q *outboxQueue) Retry(ctx context.Context, position int64, by yekbar.Actor) error {
-	return q.change(ctx, "outbox-retry", position, by, func(o *outboxTables, row *outboxRow, _ *yekbar.AuditEntry) error {
+	return q.change(ctx, audit.OutboxRetry, position, by, func(o *outboxTables, row *outboxRow, _ *yekbar.AuditEntry) error {
 		due := row.State == outbox.Waiting && !row.scheduled()
 		row.State, row.Attempts, row.Errors, row.Due = outbox.Waiting, 0, nil, time.Time{}
 		switch {
@@ -81,8 +82,8 @@ func (q *outboxQueue) Retry(ctx context.Context, position int64, by yekbar.Actor
 }
 
 func (q *outboxQueue) Discard(ctx context.Context, position int64, by yekbar.Actor) error {
-	return q.change(ctx, "outbox-discard", position, by, func(o *outboxTables, row *outboxRow, e *yekbar.AuditEntry) (err error) {
-		if e.Detail, err = heldcopy.Encode(&yekbar.HeldMessage{MessageID: row.Message.ID, Message: row.Message, Fingerprint: row.Message.Fingerprint()}); err != nil {
+	return q.change(ctx, audit.OutboxDiscard, position, by, func(o *outboxTables, row *outboxRow, e *yekbar.AuditEntry) error {
+		if err := heldcopy.Keep(e, &yekbar.HeldMessage{MessageID: row.Message.ID, Message: row.Message, Fingerprint: row.Message.Fingerprint()}); err != nil {
 			return err
 		}
 		o.release(row)
@@ -96,13 +97,13 @@ func (q *outboxQueue) Restore(ctx context.Context, messageID string, by yekbar.A
 	if err := by.Validate(); err != nil {
 		return err
 	}
-	o, err := q.lock(ctx, "outbox-restore")
+	o, err := q.lock(ctx, audit.OutboxRestore)
 	if err != nil {
 		return err
 	}
 	defer q.mu.Unlock()
 	for _, e := range slices.Backward(q.audit) {
-		if e.MessageID != messageID || e.Action != "outbox-discard" && e.Action != "outbox-restore" {
+		if e.MessageID != messageID || !audit.Of(e.Action).MovesOutgoing() {
 			continue
 		}
 		if e.Detail == nil { // restored, erased or expired
@@ -116,7 +117,7 @@ func (q *outboxQueue) Restore(ctx context.Context, messageID string, by yekbar.A
 		o.insert([]*outboxRow{{Row: outbox.Row{
 			Position: o.last, Lane: outbox.Lane{Number: outbox.LaneOf(&h.Message)}, Message: h.Message, State: outbox.Waiting, AddedAt: q.now(),
 		}}}, q.now())
-		(*Store)(q).log(yekbar.AuditEntry{Action: "outbox-restore", MessageID: messageID, By: by})
+		(*Store)(q).log(yekbar.AuditEntry{Action: audit.OutboxRestore, MessageID: messageID, By: by})
 		q.outbox.bell.Ring()
 		return nil
 	}

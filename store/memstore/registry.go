@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -182,7 +183,7 @@ func (s *Store) ConfirmSubscription(_ context.Context, consumer, subscription st
 	c := s.consumer(consumer)
 	c.subscription = subscription
 	s.consumers[consumer] = c
-	s.log(yekbar.AuditEntry{Action: "confirm", Consumer: consumer, By: by})
+	s.log(yekbar.AuditEntry{Action: audit.Confirm, Consumer: consumer, By: by})
 	return nil
 }
 

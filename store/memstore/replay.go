@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/store/internal/replays"
 )
 
@@ -65,7 +66,7 @@ func (s *Store) ReplayMany(ctx context.Context, r yekbar.BulkReplay, by yekbar.A
 		var last *yekbar.AuditEntry
 		if entries, last = s.entriesOf(b); consumer != r.Consumer {
 			return nil, failed(replays.OtherConsumer(consumer))
-		} else if last.Action == "stop" {
+		} else if last.Action == audit.Stop {
 			return nil, nil
 		}
 		if h := s.held[claimKey{consumer, last.MessageID}]; h.Version == mark(r.Batch) {
@@ -80,7 +81,7 @@ func (s *Store) ReplayMany(ctx context.Context, r yekbar.BulkReplay, by yekbar.A
 		}
 	}
 	for i, id := range oldestFirst(taken) {
-		k, e := claimKey{r.Consumer, id}, yekbar.AuditEntry{Action: "replay", Consumer: r.Consumer, MessageID: id, By: by, Batch: r.Batch}
+		k, e := claimKey{r.Consumer, id}, yekbar.AuditEntry{Action: audit.Replay, Consumer: r.Consumer, MessageID: id, By: by, Batch: r.Batch}
 		s.tryAgain(k, &e, due.Add(time.Duration(i)*r.Every))
 		if s.log(e); i == 0 && !begun {
 			s.batches = append(s.batches, batch{s.audit[len(s.audit)-1], r.End})
@@ -136,7 +137,7 @@ func (s *Store) StopReplay(ctx context.Context, batch string, messageIDs []strin
 		h.State, h.Reason, h.Attempts, h.Errors, h.Due, h.Version = yekbar.StateDead, e.HeldAs, e.Attempts, e.Errors, time.Time{}, ""
 		s.held[k] = h
 		s.setState(k, yekbar.StateDead)
-		s.log(yekbar.AuditEntry{Action: "stop", Consumer: consumer, MessageID: id, By: by, Batch: batch})
+		s.log(yekbar.AuditEntry{Action: audit.Stop, Consumer: consumer, MessageID: id, By: by, Batch: batch})
 		stopped = append(stopped, id)
 	}
 	return stopped, nil
@@ -164,9 +165,9 @@ func (s *Store) progress(b batch) yekbar.ReplayProgress {
 	for i := b.first.ID - 1; i < int64(len(s.audit)); i++ {
 		e := &s.audit[i]
 		switch ending, ours := endings[e.MessageID]; {
-		case e.Batch == b.first.Batch && e.Action == "replay":
+		case e.Batch == b.first.Batch && e.Action == audit.Replay:
 			endings[e.MessageID] = ""
-		case ours && ending == "" && slices.Contains(replays.Endings, e.Action) && s.presentName(e.Consumer) == p.Consumer:
+		case ours && ending == "" && audit.Of(e.Action).EndsReplay && s.presentName(e.Consumer) == p.Consumer:
 			endings[e.MessageID] = e.Action
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
 )
 
@@ -74,12 +75,12 @@ func (s *Store) Discarded(_ context.Context, consumer string, limit int) (hs []*
 	seen := map[string]bool{} // the newest entry of a message decides
 	for _, e := range slices.Backward(s.audit) {
 		if seen[e.MessageID] || e.Consumer != consumer && s.consumers[e.Consumer].renamedTo != consumer ||
-			e.Action != "discard" && e.Action != "restore" && (e.Action != "forget" || e.Detail == nil) {
+			e.Action != audit.Restore && !audit.Of(e.Action).Discards(e.Detail) {
 			continue
 		}
 		seen[e.MessageID] = true
 		k := claimKey{consumer, e.MessageID}
-		if _, held := s.held[k]; held || e.Action == "restore" || len(e.Detail) == 0 || s.claims[k].state == yekbar.StateApplied || len(hs) >= limit {
+		if _, held := s.held[k]; held || e.Action == audit.Restore || len(e.Detail) == 0 || s.claims[k].state == yekbar.StateApplied || len(hs) >= limit {
 			continue
 		}
 		h, err := heldcopy.DecodeHead(e.Detail)

@@ -6,6 +6,7 @@ import (
 	"regexp"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 )
 
 var validBatch = regexp.MustCompile(`^[\w-]{1,64}$`)
@@ -38,7 +39,7 @@ func Mark(batch string) string { return "batch:" + batch }
 
 // Endings are the actions of the audit log after which a message's state says nothing
 // about an earlier replay.
-var Endings = []string{"replay", "again", "stop", "done", "discard", "forget", "outdated"}
+var Endings = []string{audit.Replay, audit.Again, audit.Stop, audit.Done, audit.Discard, audit.Forget, audit.Outdated}
 
 // Count adds n messages to p. ending is the first of the Endings after their replay, or
 // "". state and reason are those of the held messages, or "".
@@ -47,11 +48,11 @@ var Endings = []string{"replay", "again", "stop", "done", "discard", "forget", "
 // is applied, or with an entry in the audit log.
 func Count(p *yekbar.ReplayProgress, n int, ending string, state yekbar.State, reason string) {
 	switch {
-	case ending == "stop":
+	case ending == audit.Stop:
 		p.Stopped += n
-	case ending == "replay", ending == "again": // both take only dead messages
+	case ending == audit.Replay, ending == audit.Again: // both take only dead messages
 		p.Died += n
-	case ending == "outdated":
+	case ending == audit.Outdated:
 		p.Outdated += n
 	case ending != "":
 		p.Other += n

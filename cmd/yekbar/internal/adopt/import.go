@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/internal/words"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -88,7 +89,7 @@ func (i *Import) Run(ctx context.Context, by yekbar.Actor) error {
 	}
 	if i.DryRun {
 		config.TrialClaim = i.Store.Claim
-	} else if err := i.Store.Record(ctx, yekbar.AuditEntry{Action: "import", Consumer: i.Consumer, By: by, Detail: []byte("from " + table.Name)}); err != nil {
+	} else if err := i.Store.Record(ctx, yekbar.AuditEntry{Action: audit.Import, Consumer: i.Consumer, By: by, Detail: []byte("from " + table.Name)}); err != nil {
 		return err
 	}
 	report, err := Run(ctx, i.Store, i.remembering(ctx, table.Rows(ctx, db, dialect)), config)
@@ -140,7 +141,7 @@ func (i *Import) progress(r Report) {
 }
 
 func (i *Import) print(r Report, by yekbar.Actor) {
-	j := importJSON{"import", i.Consumer, by.Name, by.Reason, r.Read, r.New, r.Old, []refusedJSON{}, i.DryRun}
+	j := importJSON{audit.Import, i.Consumer, by.Name, by.Reason, r.Read, r.New, r.Old, []refusedJSON{}, i.DryRun}
 	for why, f := range r.Refused {
 		j.Refused = append(j.Refused, refusedJSON{why, f.Rows, f.First})
 	}

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
@@ -17,7 +17,7 @@ import (
 // error that stopped it. It returns the error that decides the exit status.
 func (p *Printer) changes(r *operate.Changes, failed error) error {
 	// A restore names its messages by their IDs, also in the outbox.
-	restore := strings.HasSuffix(r.Action, "restore")
+	restore := r.Action == audit.Restore || r.Action == audit.OutboxRestore
 	byPosition := r.Consumer == "" && !restore
 	switch {
 	case failed != nil && r.DryRun:
