@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/errortext"
 	"github.com/yekbar-go/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/internal/reasons"
+	"github.com/yekbar-go/yekbar/internal/refuse"
 )
 
 type failuresPage struct {
@@ -113,7 +114,7 @@ func (v *visit) failures() error {
 			continue
 		}
 		c, section := v.newCause(g, i == chosen), 0
-		if p.State == "dead" && operate.NeedsALook(g.HeldAs) {
+		if p.State == "dead" && refuse.BulkReplay(g.HeldAs) {
 			section = 1
 		}
 		if p.Sections[section] = append(p.Sections[section], c); c.Current {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"unicode/utf8"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/reasons"
+	"github.com/yekbar-go/yekbar/internal/refuse"
 	"github.com/yekbar-go/yekbar/internal/textfile"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
@@ -53,17 +55,18 @@ func (o *Operator) PlanReplay(ctx context.Context, c Choice, r ReplayOptions) (*
 	var payload []byte
 	ch := heldChange{
 		action: audit.Replay, state: yekbar.StateDead, outcome: "replayed", due: true,
-		leaveOut: NeedsALook,
+		leaveOut: refuse.BulkReplay,
 		check: func(ctx context.Context, h *yekbar.HeldMessage, m *Chosen) (err error) {
-			if yekbar.MayRepeat(h.Reason) {
-				if !r.EvenIfApplied {
-					return o.mayRepeat(ctx, h)
-				}
-				m.warn(reasons.Of(h.Reason).Doubt)
-			}
-			if h.Reason == yekbar.ReasonUndecodable && r.Correction == nil {
+			switch refusal := refuse.Replay(h.Reason, r.Correction != nil, r.EvenIfApplied); {
+			case errors.Is(refusal, yekbar.ErrMayRepeat):
+				return o.mayRepeat(ctx, h)
+			case errors.Is(refusal, yekbar.ErrUndecoded):
 				return Refused("message %q could not be decoded, so it has no payload to apply. Have the producer send it again. Or give the handler a payload with ", h.MessageID).
 					Then(Option("payload"), " FILE; it then gets no headers and no ID")
+			case refusal != nil:
+				return refusal
+			case yekbar.MayRepeat(h.Reason):
+				m.warn(reasons.Of(h.Reason).Doubt)
 			}
 			if r.Correction != nil {
 				if payload, err = r.Correction.replace(h.Message.Payload); err != nil {
@@ -82,12 +85,6 @@ func (o *Operator) PlanReplay(ctx context.Context, c Choice, r ReplayOptions) (*
 		return o.planBatch(ctx, c, ch, r)
 	}
 	return o.planHeld(ctx, c, ch)
-}
-
-// NeedsALook reports whether a replay of all messages leaves out those with this
-// reason: a person must look at each of them.
-func NeedsALook(reason string) bool {
-	return yekbar.MayRepeat(reason) || reason == yekbar.ReasonUndecodable
 }
 
 // mayRepeat returns an error that refuses to replay a message that may have taken

@@ -8,6 +8,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/dbadmin"
+	"github.com/yekbar-go/yekbar/internal/refuse"
 )
 
 // This file finds out, by reading alone, what the stores' Restore would refuse.
@@ -32,17 +33,16 @@ func (o *Operator) restoreRefusals(ctx context.Context, consumer string, ids []s
 		return nil, err
 	}
 	for _, id := range ids {
-		switch c, err := o.readClaim(ctx, consumer, id); {
-		case errors.Is(err, yekbar.ErrNoClaim):
-		case err != nil:
+		c, err := o.readClaim(ctx, consumer, id)
+		if err != nil && !errors.Is(err, yekbar.ErrNoClaim) {
 			return nil, err
-		case c.State == yekbar.StateApplied:
-			refusals[id] = "a message with this ID was applied"
 		}
-		if h, err := o.findHeld(ctx, consumer, id); err != nil {
+		h, err := o.findHeld(ctx, consumer, id)
+		if err != nil {
 			return nil, err
-		} else if h != nil {
-			refusals[id] = "it is " + string(h.State)
+		}
+		if why := refuse.Restore(c.State, h); why != "" {
+			refusals[id] = why
 		}
 	}
 	return refusals, nil

@@ -61,7 +61,7 @@ func advise(h *yekbar.HeldMessage) Advice {
 		return AdviceRetry
 	case h.Reason == yekbar.ReasonUnknown:
 		return AdviceSeeEffect
-	case h.Reason == yekbar.ReasonUndecodable:
+	case reasons.Of(h.Reason).NoPayload:
 		return AdviceResend
 	case h.Reason == yekbar.ReasonConflict:
 		return AdviceCompare

@@ -8,6 +8,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/refuse"
 )
 
 // Discard implements yekbar.OperatorStore. The audit log keeps a copy of the
@@ -51,7 +52,7 @@ func (s *Store) Forget(ctx context.Context, consumer, messageID string, by yekba
 func (s *Store) Restore(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
 	return s.act(ctx, yekbar.AuditEntry{Action: audit.Restore, Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, _ *yekbar.AuditEntry) error {
 		old, claimed := s.claims[k]
-		if _, ok := s.held[k]; ok || old.state == yekbar.StateApplied {
+		if s.refusesRestore(k) {
 			return fmt.Errorf("%w: it is %s", yekbar.ErrNotDiscarded, old.state)
 		}
 		h, err := s.discarded(k)
@@ -68,6 +69,15 @@ func (s *Store) Restore(ctx context.Context, consumer, messageID string, by yekb
 		s.claims[k], s.held[k] = old, *h
 		return nil
 	})
+}
+
+// refusesRestore needs the lock.
+func (s *Store) refusesRestore(k claimKey) bool {
+	var held *yekbar.HeldMessage
+	if h, ok := s.held[k]; ok {
+		held = &h
+	}
+	return refuse.Restore(s.claims[k].state, held) != ""
 }
 
 // discarded reads the copy of a message from the audit log: the newest one. The

@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/refuse"
 )
 
 // act runs an operator's change of a message, and writes it to the audit log. It
@@ -69,13 +70,11 @@ func (s *Store) ReplayAnyway(ctx context.Context, consumer, messageID string, pa
 func (s *Store) replay(ctx context.Context, consumer, messageID string, payload []byte, by yekbar.Actor, anyway bool) error {
 	return s.act(ctx, yekbar.AuditEntry{Action: audit.Replay, Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, e *yekbar.AuditEntry) error {
 		h, ok := s.held[k]
-		switch {
-		case !ok || h.State != yekbar.StateDead:
+		if !ok || h.State != yekbar.StateDead {
 			return yekbar.ErrNotHeld
-		case yekbar.MayRepeat(h.Reason) && !anyway:
-			return fmt.Errorf("%w: it is held as %s", yekbar.ErrMayRepeat, h.Reason)
-		case h.Reason == yekbar.ReasonUndecodable && payload == nil:
-			return yekbar.ErrUndecoded
+		}
+		if err := refuse.Replay(h.Reason, payload != nil, anyway); err != nil {
+			return err
 		}
 		if payload != nil {
 			e.Detail, h.Message.Payload = h.Message.Payload, slices.Clone(payload)

@@ -79,8 +79,7 @@ func (s *Store) Discarded(_ context.Context, consumer string, limit int) (hs []*
 			continue
 		}
 		seen[e.MessageID] = true
-		k := claimKey{consumer, e.MessageID}
-		if _, held := s.held[k]; held || e.Action == audit.Restore || len(e.Detail) == 0 || s.claims[k].state == yekbar.StateApplied || len(hs) >= limit {
+		if e.Action == audit.Restore || len(e.Detail) == 0 || s.refusesRestore(claimKey{consumer, e.MessageID}) || len(hs) >= limit {
 			continue
 		}
 		h, err := heldcopy.DecodeHead(e.Detail)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/audit"
+	"github.com/yekbar-go/yekbar/internal/refuse"
 )
 
 var validBatch = regexp.MustCompile(`^[\w-]{1,64}$`)
@@ -26,7 +27,7 @@ func Validate(r yekbar.BulkReplay, by yekbar.Actor) error {
 // only its MessageID and the fields of its HoldVersion.
 func Takes(r yekbar.BulkReplay, h *yekbar.HeldMessage) bool {
 	return h.State == yekbar.StateDead && h.Position <= r.End && r.Messages[h.MessageID] == h.HoldVersion() &&
-		!yekbar.MayRepeat(h.Reason) && h.Reason != yekbar.ReasonUndecodable
+		!refuse.BulkReplay(h.Reason)
 }
 
 // OtherConsumer returns the error for a batch that was begun for another consumer.

@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operate"
 	"github.com/yekbar-go/yekbar/internal/plain"
 	"github.com/yekbar-go/yekbar/internal/reasons"
+	"github.com/yekbar-go/yekbar/internal/refuse"
 	"github.com/yekbar-go/yekbar/internal/words"
 )
 
@@ -55,7 +56,7 @@ func (p *Printer) heldList(l operate.HeldList) {
 	if l.Next > 0 {
 		p.next("next:", f.Command(string(l.State)+" list").Page(f.Limit, l.Next))
 	}
-	if l.State == yekbar.StateDead && f.Consumer != "" && f.HeldAs+f.Error+f.Cause != "" && !operate.NeedsALook(f.HeldAs) {
+	if l.State == yekbar.StateDead && f.Consumer != "" && f.HeldAs+f.Error+f.Cause != "" && !refuse.BulkReplay(f.HeldAs) {
 		p.next("replay all of these:", f.Command("dead replay").With("--all").WithReason())
 	}
 }
