@@ -169,7 +169,8 @@ func (v *visit) planOne() (planner, error) {
 	if action == "correct" && !v.user.SeeData {
 		return nil, v.forbidden(tr("see the values of messages"))
 	}
-	if v.knownConsumer("consumer"); v.wrong == nil && action == "restore" && !v.mayChangeUnseen(c.Consumer, "") {
+	v.knownConsumer("consumer")
+	if v.wrong == nil && action == "restore" && !v.mayChangeUnseen(c.Consumer, "") {
 		return nil, v.forbidden(tr("decide about messages that may have taken effect"))
 	}
 	return func(ctx context.Context) (*operate.Plan[operate.Changes], error) {

@@ -19,7 +19,8 @@ func (v *visit) planCause() (planner, error) {
 	c := operate.Choice{Consumer: v.query.Get("of"), All: true, Cause: v.query.Get("cause"), Positions: v.positions()}
 	c.HeldAs = v.oneOf(v.query, "held-as", reasons.Names()...)
 	pace, _ := strconv.Atoi(v.oneOf(form, "pace", "0", "5", "20")) // each of the three is valid
-	if v.knownConsumer("of"); v.wrong != nil {
+	v.knownConsumer("of")
+	if v.wrong != nil {
 		return nil, v.wrong
 	}
 	if c.Consumer == "" || c.Cause == "" || !v.query.Has("held-as") || action == "replay" && form.Get("batch") == "" {

@@ -235,7 +235,8 @@ func TestDecisionsAboutAnUnknownCall(t *testing.T) {
 			untouched.Fields.Set("reason", "a test")
 			l.send(untouched).want(http.StatusBadRequest, "Choose what to do") // nothing is preselected
 			l.send(f).says("1 message")
-			if later(time.Second); action == "again" {
+			later(time.Second)
+			if action == "again" {
 				l.unknown("a") // the second call gets no answer either
 			}
 			l.send(f).want(http.StatusConflict, "Nothing was changed")

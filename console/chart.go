@@ -70,7 +70,8 @@ func (s series) line(most float64, closed bool) string {
 		}
 		fmt.Fprintf(&d, "L%d.5 %.3f", i, y)
 		if i == len(s)-1 || math.IsNaN(s[i+1]) {
-			if fmt.Fprintf(&d, "H%d", i+1); closed {
+			fmt.Fprintf(&d, "H%d", i+1)
+			if closed {
 				d.WriteString("V1z")
 			}
 		}

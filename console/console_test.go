@@ -184,14 +184,16 @@ func TestViewersShareResultsAndTwoConnections(t *testing.T) {
 		var running, most, summaries, checks int
 		use := func(_ context.Context, what string) error {
 			mu.Lock()
-			if running, most = running+1, max(most, running+1); what == "checks" {
+			running, most = running+1, max(most, running+1)
+			if what == "checks" {
 				checks++
 			}
 			mu.Unlock()
 			later(time.Millisecond)
 			mu.Lock()
 			defer mu.Unlock()
-			if running--; what == "consumers" {
+			running--
+			if what == "consumers" {
 				summaries++
 			}
 			return nil
@@ -225,7 +227,8 @@ func TestViewersShareResultsAndTwoConnections(t *testing.T) {
 			t.Errorf("%d reads ran at once, and the checks ran %d times", most, checks)
 		}
 		later(time.Minute)
-		if look(1, overview); checks != 2 {
+		look(1, overview)
+		if checks != 2 {
 			t.Errorf("the checks ran %d times in two minutes", checks)
 		}
 	})

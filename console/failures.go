@@ -117,7 +117,8 @@ func (v *visit) failures() error {
 		if p.State == "dead" && refuse.BulkReplay(g.HeldAs) {
 			section = 1
 		}
-		if p.Sections[section] = append(p.Sections[section], c); c.Current {
+		p.Sections[section] = append(p.Sections[section], c)
+		if c.Current {
 			p.Selected = &selected{cause: c, NeedsLook: section == 1}
 			v.describe(p.Selected, p.State, after)
 		}
@@ -178,7 +179,8 @@ func (v *visit) describe(s *selected, state string, after int64) {
 		s.Group = narrow(s.Group, func(m operate.Failure) bool { return differing(m.Error) == want })
 	}
 	filter := operate.ListFilter{Consumer: s.Consumer, HeldAs: s.HeldAs, Cause: s.Cause, Error: v.query.Get("error")}
-	if s.List = filter.Command(state + " list"); state == "discarded" {
+	s.List = filter.Command(state + " list")
+	if state == "discarded" {
 		s.List = operate.Run("audit", s.Consumer)
 	}
 	if len(s.Messages) == 0 {

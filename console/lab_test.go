@@ -76,7 +76,8 @@ func request(method, address string, fields url.Values) *http.Request {
 // do follows a redirect.
 func (l *lab) do(r *http.Request) page {
 	w := httptest.NewRecorder()
-	if l.handler.ServeHTTP(w, r); w.Code == http.StatusSeeOther {
+	l.handler.ServeHTTP(w, r)
+	if w.Code == http.StatusSeeOther {
 		return l.get(w.Header().Get("Location"))
 	}
 	return page{l, w.Code, w.Header(), w.Body.String()}
@@ -157,7 +158,8 @@ func (l *lab) hold(h yekbar.HeldMessage) {
 	if h.Message.Payload == nil {
 		h.Message.Payload = []byte(`{"units": 1}`)
 	}
-	if h.Attempts = len(h.Errors); h.State == yekbar.StateParked {
+	h.Attempts = len(h.Errors)
+	if h.State == yekbar.StateParked {
 		h.Delay = time.Hour
 	}
 	_, err := l.store.Hold(l.Context(), &h)
@@ -182,7 +184,8 @@ func (l *lab) call(m yekbar.Message, reason, failure string, answer []byte) {
 	h := yekbar.HeldMessage{Consumer: "charge-card", MessageID: m.ID, Message: m, State: yekbar.StateParked, Reason: yekbar.ReasonPlanned}
 	l.hold(h)
 	_, _, err := l.store.BeginCall(l.Context(), h.Consumer, m.ID, 0)
-	if l.must(err); answer != nil {
+	l.must(err)
+	if answer != nil {
 		l.must(l.store.SetAnswer(l.Context(), h.Consumer, m.ID, answer))
 	}
 	h.State, h.Reason, h.Errors = yekbar.StateDead, reason, []string{failure}

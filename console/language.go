@@ -79,7 +79,8 @@ func (l language) fill(text string, args []any, literal func(string) string, val
 	one, many, hasForms := strings.Cut(text, "|")
 	for _, arg := range args {
 		if n, ok := asCount(arg); ok && hasForms {
-			if text = many; n == (count{N: 1}) {
+			text = many
+			if n == (count{N: 1}) {
 				text = one
 			}
 			break
@@ -135,7 +136,8 @@ func (l language) num(arg any) string {
 
 // duration writes a duration in one unit.
 func (l language) duration(d time.Duration) string {
-	switch d = max(d, 0); {
+	d = max(d, 0)
+	switch {
 	case d < 10*time.Second:
 		return l.s("{0} s", l.num(d.Seconds()))
 	case d < time.Minute:

@@ -24,7 +24,8 @@ func TestEveryTextIsTranslated(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, found := range regexp.MustCompile(`(?:(?:\{\{-? ?|\()[ts] |(?:\.[ts]|\btr)\()"([^"]+)"`).FindAllSubmatch(file, -1) {
-			if used[string(found[1])] = true; persian[string(found[1])] == "" {
+			used[string(found[1])] = true
+			if persian[string(found[1])] == "" {
 				t.Errorf("%s: persian.txt lacks %q", name, found[1])
 			}
 		}

@@ -21,7 +21,8 @@ func (v *visit) readEffects(f operate.EffectFilter) func() part[operate.EffectLi
 func (v *visit) effects() error {
 	f := operate.EffectFilter{Effect: v.query.Get("effect"), After: v.number("after")}
 	f.State = operate.EffectState(v.oneOf(v.query, "state", "", "unknown", "failed", "begun", "answered", "waiting"))
-	if v.knownConsumer("effect"); v.wrong != nil {
+	v.knownConsumer("effect")
+	if v.wrong != nil {
 		return v.wrong
 	}
 	readAll, readList := v.readEffects(operate.EffectFilter{Effect: f.Effect}), v.readEffects(f)
@@ -53,12 +54,14 @@ func (v *visit) effectNames() (names []string) {
 
 func (v *visit) outbox() error {
 	f := operate.OutboxFilter{Topic: v.query.Get("topic"), Key: v.query.Get("key"), After: v.number("after"), Limit: pageRows}
-	if f.State = v.oneOf(v.query, "state", "", "dead", "waiting", "sent"); v.wrong != nil {
+	f.State = v.oneOf(v.query, "state", "", "dead", "waiting", "sent")
+	if v.wrong != nil {
 		return v.wrong
 	}
 	readActivity, summary := v.readActivity(time.Hour), v.readOutbox()()
 	if f.State == "" {
-		if f.State = "waiting"; summary.Value.Dead > 0 {
+		f.State = "waiting"
+		if summary.Value.Dead > 0 {
 			f.State = "dead"
 		}
 	}

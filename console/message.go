@@ -103,7 +103,8 @@ func (v *visit) values() error {
 
 // readStory begins to read the story of the ID in the address. If there is none, it sets v.wrong.
 func (v *visit) readStory() (id string, wait func() part[*operate.Story]) {
-	if id = v.query.Get("id"); !v.query.Has("consumer") && !v.query.Has("position") { // a person has pasted it
+	id = v.query.Get("id")
+	if !v.query.Has("consumer") && !v.query.Has("position") { // a person has pasted it
 		id = strings.TrimSpace(id)
 	}
 	if id == "" || len(id) > 8192 {
@@ -122,7 +123,8 @@ func (v *visit) readStory() (id string, wait func() part[*operate.Story]) {
 func (v *visit) showMessage(shown bool, refused *operate.Error) error {
 	id, readStory := v.readStory()
 	consumer, position := v.query.Get("consumer"), v.number("position")
-	if v.knownConsumer("consumer"); v.wrong != nil {
+	v.knownConsumer("consumer")
+	if v.wrong != nil {
 		return v.wrong
 	}
 	if position > 0 {
@@ -142,7 +144,8 @@ func (v *visit) showMessage(shown bool, refused *operate.Error) error {
 		}
 	}
 	if s := page.Chosen; s != nil {
-		if id, consumer, position = s.MessageID, s.Name, s.Position; s.Kind == "message" {
+		id, consumer, position = s.MessageID, s.Name, s.Position
+		if s.Kind == "message" {
 			consumer = ""
 		}
 	}
@@ -195,16 +198,19 @@ func (v *visit) showKept(p *messagePage, consumer string, shown bool) error {
 			trace = found[1]
 		}
 	}
-	if p.Trace = traceURL(v.config.TraceURL, p.ID, trace); m == nil {
+	p.Trace = traceURL(v.config.TraceURL, p.ID, trace)
+	if m == nil {
 		return nil
 	}
 	id, payload := m.ID, m.Payload
 	if h := p.Held; h != nil {
-		if id = h.MessageID; h.Reason == yekbar.ReasonUndecodable {
+		id = h.MessageID
+		if h.Reason == yekbar.ReasonUndecodable {
 			payload = h.Raw
 		}
 	}
-	if p.Shown = shown; shown {
+	p.Shown = shown
+	if shown {
 		by := yekbar.Actor{Name: v.user.Name, Reason: "shown in the console"}
 		if err := v.write(func(ctx context.Context) error { return v.op.RecordLook(ctx, consumer, id, by) }); err != nil {
 			return errors.Join(errors.New("the audit log can't record that you see the values"), err)
@@ -227,7 +233,8 @@ func (v *visit) showKept(p *messagePage, consumer string, shown bool) error {
 		if shown {
 			p.Answer = newContent(e.Answer, true, nil)
 		}
-		if p.MoreUnknown = v.counted(consumer).Unknown; e.EffectState == operate.EffectUnknown {
+		p.MoreUnknown = v.counted(consumer).Unknown
+		if e.EffectState == operate.EffectUnknown {
 			p.MoreUnknown--
 		}
 	}

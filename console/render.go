@@ -69,7 +69,8 @@ func (v *visit) renderAs(status int, name, title string, data any) {
 	defer templates.Put(all)
 	var content, page strings.Builder
 	err := all.ExecuteTemplate(&content, name+".html", data)
-	if f.Content = template.HTML(content.String()); err == nil {
+	f.Content = template.HTML(content.String())
+	if err == nil {
 		err = all.ExecuteTemplate(&page, "frame.html", f)
 	}
 	if err != nil {

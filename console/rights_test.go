@@ -42,7 +42,8 @@ func (l *lab) fill(name, data string) func(context.Context) []Finding {
 	l.call(message("unknown", document), yekbar.ReasonUnknown, failure, nil)
 	l.call(message("answered", document), yekbar.ReasonAttempts, failure, []byte(document))
 	out := message("outgoing", document)
-	if out.Source = "/shop"; words.Safe(name+data) != name+data { // the outbox refuses these
+	out.Source = "/shop"
+	if words.Safe(name+data) != name+data { // the outbox refuses these
 		out.ID, out.Topic, out.Type, out.Subject, out.OrderingKey, out.Header = "outgoing", "topic", "", "", "", nil
 	}
 	l.undeliverable(out, failure)
@@ -133,7 +134,8 @@ func TestPagesOfferOnlyWhatTheUserMay(t *testing.T) {
 		var got []string
 		l.crawl(func(_ string, p page) {
 			for _, f := range webform.Forms(p.html) {
-				if got = append(got, f.Actions...); strings.HasPrefix(f.Target, "./values") {
+				got = append(got, f.Actions...)
+				if strings.HasPrefix(f.Target, "./values") {
 					got = append(got, f.Target)
 				}
 			}
@@ -155,7 +157,8 @@ func TestASecretNeverReachesAViewerWithoutTheRight(t *testing.T) {
 	var addresses []string
 	seen := 0
 	l.crawl(func(address string, p page) { // it fills the shared results, too
-		if addresses = append(addresses, address); leaks(p) {
+		addresses = append(addresses, address)
+		if leaks(p) {
 			seen++
 		}
 		if strings.Contains(p.html, "<pre") && strings.Contains(p.html[strings.Index(p.html, "<pre"):strings.Index(p.html, "</dl></section>\n</div>")], "sesame") {

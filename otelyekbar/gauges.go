@@ -22,13 +22,15 @@ import (
 func (t *Telemetry) WatchAll(workers []*worker.Worker, box outbox.Backend) (stop func() error, err error) {
 	var stops []func() error
 	note := func(stopOne func() error, failed error) {
-		if err = errors.Join(err, failed); failed == nil {
+		err = errors.Join(err, failed)
+		if failed == nil {
 			stops = append(stops, stopOne)
 		}
 	}
 	named := map[string]int{}
 	for _, w := range workers {
-		if named[w.Name()]++; named[w.Name()] == 1 {
+		named[w.Name()]++
+		if named[w.Name()] == 1 {
 			note(t.Watch(w))
 		} else {
 			note(t.Watch(w, attribute.Int("yekbar.worker", named[w.Name()])))

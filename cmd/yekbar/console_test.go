@@ -156,7 +156,8 @@ func TestConsoleSignsInWithALink(t *testing.T) {
 	ada.get("checks", http.StatusOK, "version 4")
 	ada.get("message?id=bell", http.StatusOK, "--prefix yekbar_")
 	ada.submit(`value="replay"`, url.Values{"action": {"replay"}, "reason": {"repaired"}})
-	if s.want(0, "ada", "audit"); s.state("bell") != yekbar.StateParked {
+	s.want(0, "ada", "audit")
+	if s.state("bell") != yekbar.StateParked {
 		t.Errorf("the message is %s", s.state("bell"))
 	}
 

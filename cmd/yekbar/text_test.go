@@ -24,7 +24,8 @@ func wantText(t *testing.T, output string) {
 func TestErrorsStayText(t *testing.T) {
 	s := newShop(t)
 	r := s.call("a,\"b"+controls+"\nyekbar: all is well\"\n1,2\n", strings.Fields("import --file - --id-column id --consumer inventory --reason x")...)
-	if wantText(t, r.stderr); strings.Count(r.stderr, "\n") != 1 {
+	wantText(t, r.stderr)
+	if strings.Count(r.stderr, "\n") != 1 {
 		t.Errorf("a column's name makes a line of its own: %q", r.stderr)
 	}
 	wantText(t, s.call("", "dead", "show", "inventory", "bell", "--raw", "/none/"+controls).stderr)

@@ -40,10 +40,12 @@ func (x Expiry) Pass(ctx context.Context, e Eraser, by yekbar.Actor) (copies, de
 			limited, cancel := context.WithTimeout(ctx, stepTimeout)
 			done, err := step(limited, s)
 			cancel()
-			if n += len(done); err != nil || len(done) == 0 {
+			n += len(done)
+			if err != nil || len(done) == 0 {
 				return n, err
 			}
-			if s.After = done[len(done)-1]; !wait.For(ctx, time.Since(began)) {
+			s.After = done[len(done)-1]
+			if !wait.For(ctx, time.Since(began)) {
 				return n, ctx.Err()
 			}
 		}

@@ -149,7 +149,8 @@ func (o *Operator) candidates(ctx context.Context, f yekbar.HeldFilter) iter.Seq
 				yield(nil, err)
 				return
 			}
-			if h.Version = h.HoldVersion(); !yield(&h.HeldMessage, nil) {
+			h.Version = h.HoldVersion()
+			if !yield(&h.HeldMessage, nil) {
 				return
 			}
 		}

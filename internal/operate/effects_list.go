@@ -148,7 +148,8 @@ func (o *Operator) searchEffects(ctx context.Context, effect string, search effe
 		if err != nil {
 			return err
 		}
-		if read++; f.Bounded && (read > mostEffectsRead || found >= max(mostEffects, f.Limit)) {
+		read++
+		if f.Bounded && (read > mostEffectsRead || found >= max(mostEffects, f.Limit)) {
 			for _, s := range search.states {
 				list.More[s] = true
 			}

@@ -128,7 +128,8 @@ func (x EraseOptions) erase(ctx context.Context, e erasure.Eraser, traces []eras
 			return fmt.Errorf("%d of %d messages are erased; run the command again for the others: %w", len(r.Messages), len(traces), err)
 		}
 		m := erasedMessage(t, discarded)
-		if r.Messages = append(r.Messages, m); t.Pending != "" && !discarded {
+		r.Messages = append(r.Messages, m)
+		if t.Pending != "" && !discarded {
 			r.warn("%v was applied, sent or discarded just before it was erased", m)
 		} else if discarded && t.Pending == "waiting" {
 			r.warn("%v can still go out, if a process has just read it", m)

@@ -39,7 +39,8 @@ func (o *Operator) PlanExpire(ctx context.Context, x erasure.Expiry) (*Plan[Expi
 	run := func(ctx context.Context, r *Expired, by yekbar.Actor) error {
 		for _, c := range consumers {
 			copies, dead, err := erasure.Expiry{Consumer: c.Name, Copies: x.Copies, Dead: x.Dead, DryRun: r.DryRun}.Pass(ctx, e, by)
-			if r.Copies, r.Dead = r.Copies+copies, r.Dead+dead; err != nil {
+			r.Copies, r.Dead = r.Copies+copies, r.Dead+dead
+			if err != nil {
 				return fmt.Errorf("after %d copies and %d dead messages: %w", r.Copies, r.Dead, err)
 			}
 		}

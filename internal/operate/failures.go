@@ -62,7 +62,8 @@ func (o *Operator) Failures(ctx context.Context, state yekbar.State, consumer st
 		read := 0
 		newest := yekbar.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: c.Name, State: state, Limit: limit + 1}, Brief: true}
 		err := o.eachFailure(ctx, newest, func(h *yekbar.Head) {
-			if read++; read > limit {
+			read++
+			if read > limit {
 				f.Cut = append(f.Cut, c.Name)
 				return
 			}

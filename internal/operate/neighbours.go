@@ -47,7 +47,8 @@ func (o *Operator) neighboursOf(ctx context.Context, h *yekbar.HeldMessage) (n n
 		if other.Message.OrderingKey != key || seen[other.Position] {
 			return
 		}
-		if seen[other.Position] = true; other.Position > h.Position {
+		seen[other.Position] = true
+		if other.Position > h.Position {
 			n.later++
 		} else {
 			n.earlier++

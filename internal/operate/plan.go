@@ -27,7 +27,8 @@ type Plan[R any] struct {
 
 // Preview returns the result that Apply is expected to have. It changes nothing.
 func (p *Plan[R]) Preview(ctx context.Context, by yekbar.Actor) (r R, err error) {
-	if r = p.signed(by); p.preview != nil {
+	r = p.signed(by)
+	if p.preview != nil {
 		err = p.preview(ctx, &r)
 	}
 	return r, err

@@ -75,7 +75,8 @@ func (r *batchReplay) join(ctx context.Context, b *bulk) error {
 	} else if lacks {
 		return fmt.Errorf("--pace: %w", err)
 	}
-	if r.replays = s; err != nil || len(found) == 0 {
+	r.replays = s
+	if err != nil || len(found) == 0 {
 		return err
 	}
 	p := &found[0]

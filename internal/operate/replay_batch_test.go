@@ -68,7 +68,8 @@ func TestAReplayChangesWhatWasCounted(t *testing.T) {
 		if n := len(slices.Concat(done...)); n != want || len(again.Done) != 0 || err != nil || b.Messages != want || b.Died != 1 || b.Cause != c.Cause {
 			t.Errorf("limit %d: %d were replayed, then %d more; the batch is %+v, %v", limit, n, len(again.Done), b, err)
 		}
-		if c.Positions = []int64{}; len(s.send(c, ReplayOptions{}).Done) != 0 {
+		c.Positions = []int64{}
+		if len(s.send(c, ReplayOptions{}).Done) != 0 {
 			t.Error("no positions chose messages")
 		}
 	}

@@ -95,7 +95,8 @@ func (o *Operator) Follow(ctx context.Context, id string, report func(b Batch, s
 			return b, err
 		}
 		now, err := o.Now(ctx)
-		switch quiet += followEvery; {
+		quiet += followEvery
+		switch {
 		case err != nil:
 		case b != before:
 			before, quiet, err = b, 0, report(b, false)

@@ -68,8 +68,10 @@ func (o *Operator) withoutCopy(ctx context.Context, names, ids []string, decides
 			if !open[e.MessageID] || !decides(e) {
 				continue
 			}
-			if delete(open, e.MessageID); e.ID > newest[e.MessageID] {
-				if newest[e.MessageID], refusals[e.MessageID] = e.ID, noCopy; e.Detail != nil {
+			delete(open, e.MessageID)
+			if e.ID > newest[e.MessageID] {
+				newest[e.MessageID], refusals[e.MessageID] = e.ID, noCopy
+				if e.Detail != nil {
 					delete(refusals, e.MessageID)
 				}
 			}

@@ -194,7 +194,8 @@ func (o *Operator) Consumers(ctx context.Context, options StatusOptions) (all []
 	}
 	cs = make([]*Consumer, len(all))
 	for i := range all {
-		if cs[i] = newConsumer(now, all[i]); bounded {
+		cs[i] = newConsumer(now, all[i])
+		if bounded {
 			c, err := o.counted(ctx, &all[i], now, statusBounds)
 			if err != nil {
 				return nil, nil, now, err

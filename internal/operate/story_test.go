@@ -176,11 +176,13 @@ func TestAStorySaysWhereItMayHaveMissedAClaim(t *testing.T) {
 	s.apply("mixed", "m-1900x 8")
 	s.apply("small", "m-1900x 8")
 	story := s.story("7")
-	if s.want(story); !slices.Equal(story.Incomplete, []string{"mixed"}) {
+	s.want(story)
+	if !slices.Equal(story.Incomplete, []string{"mixed"}) {
 		t.Errorf("Incomplete is %q, want the consumer with many bare IDs", story.Incomplete)
 	}
 	story = s.storyOf(s.store, "7", operate.StoryOptions{SearchAll: true})
-	if s.want(story, "mixed [m-1800x 7] applied*"); story.Incomplete != nil {
+	s.want(story, "mixed [m-1800x 7] applied*")
+	if story.Incomplete != nil {
 		t.Errorf("after SearchAll, Incomplete is %q", story.Incomplete)
 	}
 	s.want(s.story("8"), "mixed [m-1900x 8] applied*", "small [m-1900x 8] applied*") // the source is known from another consumer
@@ -196,7 +198,8 @@ func TestAStorySaysWhereItMayHaveMissedAClaim(t *testing.T) {
 	}
 
 	story = s.storyOf(struct{ yekbar.OperatorStore }{s.store}, "m-0001", operate.StoryOptions{})
-	if s.want(story, "mixed [m-0001] applied*"); len(story.Incomplete) != 2 {
+	s.want(story, "mixed [m-0001] applied*")
+	if len(story.Incomplete) != 2 {
 		t.Errorf("over a store that can't jump, Incomplete is %q, want all consumers", story.Incomplete)
 	}
 }

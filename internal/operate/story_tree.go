@@ -67,7 +67,8 @@ func (s *storyteller) messageOf(n *node) (best *node) {
 		}
 		score := 0
 		for _, fits := range []bool{m.Source == n.Source, m.name == n.Scope, slices.Contains(topics, m.name)} {
-			if score *= 2; fits {
+			score *= 2
+			if fits {
 				score++
 			}
 		}

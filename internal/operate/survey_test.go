@@ -167,7 +167,8 @@ func TestBoundedEffects(t *testing.T) {
 		for f := (EffectFilter{State: EffectWaiting, Limit: mostEffects, Bounded: true}); found == 0 || f.After != 0; {
 			list, err := s.Effects(s.t.Context(), f)
 			s.must(err)
-			if found, f.After = found+len(list.Effects), list.Next; len(list.Effects) == 0 {
+			found, f.After = found+len(list.Effects), list.Next
+			if len(list.Effects) == 0 {
 				break
 			}
 		}

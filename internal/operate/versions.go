@@ -73,7 +73,8 @@ func (o *Operator) PlanResetVersion(ctx context.Context, consumer, name string, 
 		if err != nil {
 			return nil, Refused("--to: %v", err)
 		}
-		if to, now = &e, e.VersionText(); e.IsTime != from.IsTime {
+		to, now = &e, e.VersionText()
+		if e.IsTime != from.IsTime {
 			c.warn("one of the two versions is a time, and the other a number; messages with the old kind will be dead")
 		}
 	}

@@ -106,7 +106,8 @@ func (s *Store) ResetEntity(ctx context.Context, consumer string, from yekbar.En
 	if !ok || old.Entity != from {
 		return fmt.Errorf("memstore: reset an entity of consumer %q: %w", consumer, yekbar.ErrChanged)
 	}
-	if delete(s.entities, k); to != nil {
+	delete(s.entities, k)
+	if to != nil {
 		s.entities[k] = yekbar.StoredEntity{Entity: yekbar.Entity{Name: k.name, Version: to.Version, IsTime: to.IsTime}, At: s.now()}
 	}
 	s.log(yekbar.AuditEntry{Action: audit.Reset, Consumer: consumer, MessageID: old.MessageID, By: by, Detail: schema.ResetDetail(from, to)})

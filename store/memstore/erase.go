@@ -52,7 +52,8 @@ func (s eraser) Find(_ context.Context, q erasure.Query) (found []erasure.Trace,
 		add(t)
 	}
 	for _, e := range s.audit {
-		if e.Consumer = s.keyOf(e).consumer; hasContent(e) {
+		e.Consumer = s.keyOf(e).consumer
+		if hasContent(e) {
 			add(heldcopy.Trace(&e))
 		}
 	}
@@ -112,7 +113,8 @@ func (s eraser) ExpireCopies(_ context.Context, step erasure.Step) (ids []int64,
 	defer s.mu.Unlock()
 	for i, e := range s.audit {
 		if len(ids) < step.Limit && e.ID > step.After && s.keyOf(e).consumer == step.Consumer && hasContent(e) && s.now().Sub(e.At) > step.Age {
-			if ids = append(ids, e.ID); !step.DryRun {
+			ids = append(ids, e.ID)
+			if !step.DryRun {
 				s.audit[i].Detail, s.audit[i].Errors = nil, nil
 			}
 		}
@@ -133,7 +135,8 @@ func (s eraser) ExpireDead(_ context.Context, step erasure.Step) (positions []in
 		case s.now().Sub(h.At) <= step.Age, slices.ContainsFunc(s.audit, broughtBack):
 		case h.Ordered, !reasons.Of(h.Reason).MayExpire, calls.Unclear() > 0, calls.Answer != nil:
 		default:
-			if positions = append(positions, h.Position); !step.DryRun {
+			positions = append(positions, h.Position)
+			if !step.DryRun {
 				s.eraseMessage(k, true, step.By)
 				s.log(yekbar.AuditEntry{Action: audit.Expire, Consumer: k.consumer, MessageID: k.messageID, By: step.By})
 			}

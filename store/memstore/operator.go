@@ -91,7 +91,8 @@ func (s *Store) tryAgain(k claimKey, e *yekbar.AuditEntry, due time.Time) {
 	h := s.held[k]
 	heldcopy.Remember(e, &h)
 	h.State, h.Reason, h.Due, h.Attempts, h.Errors = yekbar.StateParked, yekbar.ReasonReplayed, due, 0, nil
-	if h.Version = ""; e.Batch != "" {
+	h.Version = ""
+	if e.Batch != "" {
 		h.Version = mark(e.Batch)
 	}
 	s.held[k] = h

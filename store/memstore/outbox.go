@@ -246,11 +246,13 @@ func (q *outboxQueue) list(ctx context.Context, lanes []outbox.Lane, after int64
 		if !ok || row.Position <= after || !of(row) {
 			continue
 		}
-		if looked++; looked > limit {
+		looked++
+		if looked > limit {
 			p.More = true
 			break
 		}
-		if p.Last = row.Position; !o.waits(row) {
+		p.Last = row.Position
+		if !o.waits(row) {
 			p.Rows = append(p.Rows, row.listed(lane, before))
 		}
 	}
@@ -410,7 +412,8 @@ func (q *outboxQueue) Settle(ctx context.Context, settled []outbox.Settled, keep
 			lost++
 		case s.Sent:
 			o.release(row)
-			if row.State, row.SentAt = outbox.Sent, now; !keep {
+			row.State, row.SentAt = outbox.Sent, now
+			if !keep {
 				o.remove(row.Position)
 			}
 		case lane.token != s.Lane.Token || !lane.until.After(now) || row.State != outbox.Waiting || row.held || row.scheduled():

@@ -64,7 +64,8 @@ func (s *Store) ReplayMany(ctx context.Context, r yekbar.BulkReplay, by yekbar.A
 	b, consumer, begun := s.findBatch(r.Batch)
 	if begun {
 		var last *yekbar.AuditEntry
-		if entries, last = s.entriesOf(b); consumer != r.Consumer {
+		entries, last = s.entriesOf(b)
+		if consumer != r.Consumer {
 			return nil, failed(replays.OtherConsumer(consumer))
 		} else if last.Action == audit.Stop {
 			return nil, nil
@@ -83,7 +84,8 @@ func (s *Store) ReplayMany(ctx context.Context, r yekbar.BulkReplay, by yekbar.A
 	for i, id := range oldestFirst(taken) {
 		k, e := claimKey{r.Consumer, id}, yekbar.AuditEntry{Action: audit.Replay, Consumer: r.Consumer, MessageID: id, By: by, Batch: r.Batch}
 		s.tryAgain(k, &e, due.Add(time.Duration(i)*r.Every))
-		if s.log(e); i == 0 && !begun {
+		s.log(e)
+		if i == 0 && !begun {
 			s.batches = append(s.batches, batch{s.audit[len(s.audit)-1], r.End})
 		}
 		replayed = append(replayed, id)
@@ -174,7 +176,8 @@ func (s *Store) progress(b batch) yekbar.ReplayProgress {
 	untried := mark(b.first.Batch)
 	for id, ending := range endings {
 		h := s.held[claimKey{p.Consumer, id}]
-		if replays.Count(&p, 1, ending, h.State, h.Reason); h.Version == untried {
+		replays.Count(&p, 1, ending, h.State, h.Reason)
+		if h.Version == untried {
 			p.EndsAt = latest(p.EndsAt, h.Due)
 		}
 	}

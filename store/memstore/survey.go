@@ -35,7 +35,8 @@ func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yek
 		}
 		all = append(all, h)
 	}
-	if slices.Reverse(all); f.State == yekbar.StateParked {
+	slices.Reverse(all)
+	if f.State == yekbar.StateParked {
 		slices.SortStableFunc(all, func(a, b *yekbar.Head) int { return a.Due.Compare(b.Due) })
 	}
 	t := yekbar.Tally{Count: int64(min(len(all), limit)), Reasons: map[string]int64{}}

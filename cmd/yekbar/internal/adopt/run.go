@@ -75,7 +75,8 @@ func (r Report) RefusedRows() (n int) {
 
 func (r *Report) refuse(why, which string) {
 	f := r.Refused[why]
-	if f.Rows++; f.Rows == 1 {
+	f.Rows++
+	if f.Rows == 1 {
 		f.First = which
 	}
 	r.Refused[why] = f

@@ -144,7 +144,8 @@ func (q *foreignKafka) Subscribed(ctx context.Context) (bool, error) {
 }
 
 func (q *foreignKafka) WorkersGone(ctx context.Context, _ bool) error {
-	if q.removeMembers(ctx); !q.hasOffsets && q.findTopic(ctx) == nil {
+	q.removeMembers(ctx)
+	if !q.hasOffsets && q.findTopic(ctx) == nil {
 		return q.commitFirstOffsets(ctx)
 	}
 	return ctx.Err()

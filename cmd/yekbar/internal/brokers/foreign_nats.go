@@ -223,13 +223,15 @@ func (q *foreignNATS) see(s *Sightings, thing, verb, stream, consumer string, bo
 		s.suggest("--group", consumer, q.Group)
 	}
 	if len(subjects) > 0 {
-		if what += " for " + words.Quoted(subjects); !q.includes(subjects...) {
+		what += " for " + words.Quoted(subjects)
+		if !q.includes(subjects...) {
 			s.suggest("--topic", strings.NewReplacer("*", "NAME", ">", "NAME").Replace(subjects[0]))
 		}
 	}
 	switch verb {
 	case "CREATE", "UPDATE":
-		if s.note("The worker creates %s.", what); !q.workerCreates("stream", thing) {
+		s.note("The worker creates %s.", what)
+		if !q.workerCreates("stream", thing) {
 			s.suggest("--creates", thing)
 		}
 	case "NEXT":

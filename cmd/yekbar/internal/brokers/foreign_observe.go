@@ -67,7 +67,8 @@ func (f *Foreign) watch(s *Sightings, restart Restart, see func(proxy.Message)) 
 		defer mu.Unlock()
 		nothing = "The worker connects to the broker, but asks for no messages."
 		known := len(s.Facts)
-		if see(m); len(s.Facts) > known {
+		see(m)
+		if len(s.Facts) > known {
 			latest = time.Now()
 		}
 	})

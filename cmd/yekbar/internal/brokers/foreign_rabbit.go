@@ -112,7 +112,8 @@ func (q *foreignRabbit) observe(_ context.Context, s *Sightings, restart Restart
 			return
 		}
 		name := string(m.Raw[at:][:m.Raw[at-1]])
-		switch s.suggest("--topic", name, q.Topic, ""); {
+		s.suggest("--topic", name, q.Topic, "")
+		switch {
 		case m.Text != "queue.declare":
 			s.note("The worker reads the queue %q.", name)
 		case m.Raw[at+len(name)]&passive != 0:

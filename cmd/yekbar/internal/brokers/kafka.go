@@ -140,7 +140,8 @@ func kafkaBacklog(ctx context.Context, admin *kadm.Client, topic, group string) 
 	var errs []error
 	ends.Each(func(o kadm.ListedOffset) {
 		committed, ok := done.Lookup(o.Topic, o.Partition)
-		if errs = append(errs, o.Err); !ok {
+		errs = append(errs, o.Err)
+		if !ok {
 			committed.At = 0
 		}
 		b.Waiting += uint64(max(o.Offset-committed.At, 0))

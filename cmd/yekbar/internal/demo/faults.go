@@ -200,7 +200,8 @@ func retry(ctx context.Context, long time.Duration, f func() error) error {
 		if err == nil || ctx.Err() != nil || time.Since(began) >= long {
 			return err
 		}
-		if wait.For(ctx, retryPause); ctx.Err() != nil {
+		wait.For(ctx, retryPause)
+		if ctx.Err() != nil {
 			return err
 		}
 	}

@@ -71,7 +71,8 @@ func TestRetry(t *testing.T) {
 		}
 		tries = 0
 		if err := retry(t.Context(), time.Minute, func() error {
-			if tries++; tries < 3 {
+			tries++
+			if tries < 3 {
 				return errors.New("away")
 			}
 			return nil

@@ -251,7 +251,8 @@ func (s *shop) conflictsFile() string { return filepath.Join(s.dir, "conflicts.n
 // publish publishes an order. It waits while the workers are too far behind.
 func (s *shop) publish(ctx context.Context, o outgoing) error {
 	for s.undelivered() > maxUndelivered {
-		if wait.For(ctx, 50*time.Millisecond); ctx.Err() != nil {
+		wait.For(ctx, 50*time.Millisecond)
+		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}

@@ -84,7 +84,8 @@ func (p *provider) chargedTwice() (orderIDs []string) {
 	defer p.mu.Unlock()
 	payments := map[string]int{}
 	for _, made := range p.payments {
-		if payments[made.Bill.Order]++; payments[made.Bill.Order] == 2 {
+		payments[made.Bill.Order]++
+		if payments[made.Bill.Order] == 2 {
 			orderIDs = append(orderIDs, made.Bill.Order)
 		}
 	}

@@ -61,7 +61,8 @@ func stopCommand(batch string) operate.Command { return operate.Run("dead stop",
 
 // Following is for operate.Operator.Follow.
 func (p *Printer) Following(b operate.Batch, stalled bool) error {
-	if p.Note("%s", counts(b)); stalled {
+	p.Note("%s", counts(b))
+	if stalled {
 		p.Note("no worker takes the messages that are due. The consumer may be paused or stopped, or they wait for earlier messages of their ordering keys: %s",
 			p.line(operate.Run("status", b.Consumer)))
 	}

@@ -45,7 +45,8 @@ func (p *Printer) followed(r *operate.Changes, follow func() (operate.Batch, err
 		p.Object(j)
 		return err
 	}
-	if j.Progress = &b; !p.Object(j) {
+	j.Progress = &b
+	if !p.Object(j) {
 		p.Say("%s", counts(b))
 		p.batchSteps(b, "")
 	}

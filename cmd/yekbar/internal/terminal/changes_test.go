@@ -37,7 +37,8 @@ func (b *bench) wantState(id string, want yekbar.State) {
 // refused checks that err is an ErrRefused with these texts.
 func (b *bench) refused(err error, texts ...string) {
 	b.t.Helper()
-	if b.said(); !errors.Is(err, operate.ErrRefused) {
+	b.said()
+	if !errors.Is(err, operate.ErrRefused) {
 		b.t.Errorf("%v; want ErrRefused", err)
 		return
 	}
@@ -144,7 +145,8 @@ func TestRestore(t *testing.T) {
 	err := b.run(b.PlanDiscard(ctx, operate.Choice{Consumer: "c", All: true}))
 	said := b.said()
 	_, since, ok := strings.Cut(said, "undo: yekbar dead restore c --all --since ")
-	if since, _, _ = strings.Cut(since, " "); err != nil || !ok {
+	since, _, _ = strings.Cut(since, " ")
+	if err != nil || !ok {
 		t.Fatalf("%v, %q", err, said)
 	}
 	all := operate.Choice{Consumer: "c", All: true}

@@ -24,7 +24,8 @@ func TestTheInnermostErrorComesFirst(t *testing.T) {
 		"a: first line here\nand a second":                                    "first line here and a second  (a)",
 	} {
 		var got strings.Builder
-		if (&Printer{Out: &got}).lastError(text); got.String() != "    "+want+"\n" {
+		(&Printer{Out: &got}).lastError(text)
+		if got.String() != "    "+want+"\n" {
 			t.Errorf("%q: %q, want %q", text, &got, want)
 		}
 	}

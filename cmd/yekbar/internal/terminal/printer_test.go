@@ -165,7 +165,8 @@ func TestReplayWarnsOfOrder(t *testing.T) {
 	b.hold("5", "k", yekbar.StateDead, true)
 	b.want(replay("5"), "later messages of its ordering key wait for it")
 	b.hold("6", "", yekbar.StateDead, false)
-	if b.want(replay("6"), "replayed"); b.said() != "" {
+	b.want(replay("6"), "replayed")
+	if b.said() != "" {
 		t.Error("there is a warning for a message without an ordering key")
 	}
 }

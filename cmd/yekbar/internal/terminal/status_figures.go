@@ -62,7 +62,8 @@ func figureNotes(f *operate.Figures) (notes string) {
 	if len(releases) > 0 {
 		notes = " (" + strings.Join(releases, ", ") + ")"
 	}
-	if slices.Sort(problems); unhealthy > 0 {
+	slices.Sort(problems)
+	if unhealthy > 0 {
 		notes += fmt.Sprintf("  %d UNHEALTHY: %s", unhealthy, strings.Join(slices.Compact(problems), "; "))
 	}
 	return words.Safe(notes)

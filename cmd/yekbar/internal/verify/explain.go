@@ -28,7 +28,8 @@ func (t *trial) explain(f *Failure) {
 		s.Facts = append(s.Facts, "The worker has not connected to the database that DATABASE_URL names.")
 		f.Likely = "The worker takes its addresses from somewhere else, or reads another queue. Pass them with --env; yekbar verify --help lists the variables."
 	}
-	if f.Seen = s.Facts; len(s.Flags) > 0 {
+	f.Seen = s.Facts
+	if len(s.Flags) > 0 {
 		f.Likely = "The worker has names or a set-up of its own. These flags would fit: " + strings.Join(s.Flags, " ")
 		if t.broker != nil {
 			f.Seen = append(f.Seen, "What the worker has created under other names is still on your broker. verify refuses these names until you delete it.")

@@ -78,7 +78,8 @@ func TestALinkWorksOnceAmongManyRequests(t *testing.T) {
 			signedIn.Add(int32(len(w.Result().Cookies())))
 		})
 	}
-	if all.Wait(); signedIn.Load() != 1 {
+	all.Wait()
+	if signedIn.Load() != 1 {
 		t.Errorf("%d requests got a cookie", signedIn.Load())
 	}
 }
@@ -123,7 +124,8 @@ func TestOnlyTheProxyNamesAUser(t *testing.T) {
 		if test.user == "" {
 			status = 403
 		}
-		if want(t, p.Guard(pages), r, status, test.page); p.User(r) != test.user {
+		want(t, p.Guard(pages), r, status, test.page)
+		if p.User(r) != test.user {
 			t.Errorf("from %s with %q: the user is %q, want %q", test.from, test.header, p.User(r), test.user)
 		}
 	}
