@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -84,13 +85,22 @@ func (e *examination) tables() {
 	}
 	e.damaged = errors.Is(err, yekbar.ErrSchema)
 	for _, one := range split(err) {
-		text := strings.TrimPrefix(one.Error(), "sqlstore: ")
-		for _, class := range []error{yekbar.ErrSchema, yekbar.ErrEnvironment} {
-			text = strings.TrimPrefix(text, class.Error()+": ")
-		}
 		// The store's errors say themselves how to fix the tables.
-		e.add("tables", Problem, "do what the line above says; until then workers refuse to start", "%s", text)
+		e.add("tables", Problem, "do what the line above says; until then workers refuse to start", "%s", detail(one))
 	}
+}
+
+// detail returns the text of one error of Check, without sqlstore's name and the error's class.
+func detail(err error) string {
+	if own, ok := err.(*sqlerror.StoreError); ok { //nolint:errorlint // the words of a wrapper must stay
+		err = own.Detail
+	}
+	// Any store may begin with a class. pgxstore and the stores of users can't use an internal type.
+	text := err.Error()
+	for _, class := range []error{yekbar.ErrSchema, yekbar.ErrEnvironment} {
+		text = strings.TrimPrefix(text, class.Error()+": ")
+	}
+	return text
 }
 
 // complete reports whether the other checks can read the tables. PostgreSQL would log an error

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/dbserver"
+	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -41,9 +42,9 @@ func (s *Store) connectAccepted(ctx context.Context) (*sql.Conn, error) {
 	server, err := dbserver.Identify(ctx, conn, s.dialect.schema())
 	switch {
 	case err != nil:
-		err = fmt.Errorf("sqlstore: ask the server for its version: %w", s.explainQuery(ctx, conn, err))
+		err = sqlerror.StoreErrorf("ask the server for its version: %w", s.explainQuery(ctx, conn, err))
 	case server.Refusal != "":
-		err = fmt.Errorf("sqlstore: %w: %s; %s", yekbar.ErrEnvironment, server.Refusal, server.Mend)
+		err = sqlerror.StoreErrorf("%w: %s; %s", yekbar.ErrEnvironment, server.Refusal, server.Mend)
 	default:
 		return conn, nil
 	}
@@ -75,7 +76,7 @@ func (c *checker) all() error {
 	case err != nil && len(c.problems) > 0: // the problems are the reason
 		return errors.Join(c.problems...)
 	case err != nil:
-		return fmt.Errorf("sqlstore: %w", err)
+		return sqlerror.StoreErrorf("%w", err)
 	}
 	complete, err := c.columns(min(have, schema.Version))
 	if err == nil && complete { // the other checks would fail without the columns
@@ -117,7 +118,7 @@ func (s *Store) settings(ctx context.Context, conn *sql.Conn) error {
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("sqlstore: set up a connection: %w", s.explainQuery(ctx, conn, err))
+		return sqlerror.StoreErrorf("set up a connection: %w", s.explainQuery(ctx, conn, err))
 	}
 	return nil
 }
@@ -128,7 +129,7 @@ func (c *checker) row(text string, args ...any) *sql.Row {
 
 // failed is the error of a check that could not be made.
 func (c *checker) failed(what string, err error) error {
-	return fmt.Errorf("sqlstore: check the %s: %w", what, with(contextErr(c.ctx), with(c.classifyOutage(c.ctx, nil, err), err)))
+	return sqlerror.StoreErrorf("check the %s: %w", what, with(contextErr(c.ctx), with(c.classifyOutage(c.ctx, nil, err), err)))
 }
 
 // demand adds a problem unless ok.
@@ -141,7 +142,7 @@ func (c *checker) demand(ok bool, class error, format string, args ...any) {
 // problem adds a problem. SQL that repairs it stands at the end of the text, so
 // that it can be copied.
 func (c *checker) problem(class error, format string, args ...any) {
-	c.problems = append(c.problems, fmt.Errorf("sqlstore: %w: %s", class, fmt.Sprintf(format, args...)))
+	c.problems = append(c.problems, sqlerror.StoreErrorf("%w: %s", class, fmt.Sprintf(format, args...)))
 }
 
 // find calls row for each row of a query.

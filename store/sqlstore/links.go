@@ -2,7 +2,6 @@ package sqlstore
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
@@ -91,7 +90,7 @@ func (s *txSession) insertPlanned(ctx context.Context, h *yekbar.HeldMessage) (f
 // links checks that transactions can write links, so that none of them fails for that.
 func (c *checker) links(version int) error {
 	if version < query.LinksVersion {
-		c.problems = append(c.problems, fmt.Errorf("sqlstore: Config.Links: %w (they have version %d, and it needs %d)", yekbar.ErrNotMigrated, version, query.LinksVersion))
+		c.problems = append(c.problems, sqlerror.StoreErrorf("Config.Links: %w (they have version %d, and it needs %d)", yekbar.ErrNotMigrated, version, query.LinksVersion))
 		return nil
 	}
 	table := c.sql.Table(schema.MessageLinks)

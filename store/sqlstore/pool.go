@@ -3,11 +3,11 @@ package sqlstore
 import (
 	"context"
 	"database/sql"
-	"fmt"
 	"sync/atomic"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sqlerror"
 )
 
 // A poolWait is how long the stores over a *sql.DB have waited for its
@@ -49,7 +49,7 @@ func (s *Store) connectError(ctx context.Context, err error) error {
 	if busy := s.exhausted(); busy != nil && contextErr(ctx) != nil {
 		class = busy
 	}
-	return fmt.Errorf("sqlstore: no connection: %w", with(contextErr(ctx), with(class, err)))
+	return sqlerror.StoreErrorf("no connection: %w", with(contextErr(ctx), with(class, err)))
 }
 
 // giveBack returns a connection to the pool. (*sql.Conn).Close has no other error
