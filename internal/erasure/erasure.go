@@ -38,7 +38,7 @@ type Eraser interface {
 	// Keyless counts the rows that have content but no ordering key, by table. Each count stops
 	// at MostKeyless.
 	Keyless(ctx context.Context) (map[string]int, error)
-	// Erase removes a trace in one transaction, and writes that to the audit log.
+	// Erase removes a trace in one transaction, and writes audit.Erase to the audit log.
 	//
 	// InConsumer it waits for a running attempt, and removes all that the consumer has of the
 	// message. A result becomes yekbar.ErasedResult. The claim stays, and a missing one is
@@ -60,26 +60,6 @@ var ErrPending = errors.New("it is not yet applied or sent")
 
 // MostKeyless bounds the counts of Eraser.Keyless.
 const MostKeyless = 10_000
-
-// The actions that an Eraser writes to the audit log. If the message was pending, a discard
-// comes first.
-const (
-	ActionErase  = "erase"
-	ActionExpire = "expire"
-)
-
-// The actions whose entries in the audit log can have content.
-var (
-	WithCopy  = []string{"discard", "forget", "outbox-discard"} // the whole message
-	WithParts = []string{"replay", "again", "done", "reset"}    // errors, a replaced payload, an answer, an entity's name
-)
-
-// BringBack has the actions that make a message dead again, with the time at which it died.
-var BringBack = []string{"restore", "stop"}
-
-// Harmless has the reasons of dead messages that have not taken effect. It names these and
-// not the others, so that a reason of a later release never expires.
-var Harmless = []string{yekbar.ReasonAttempts, yekbar.ReasonPermanent, yekbar.ReasonIdentity, yekbar.ReasonUndecodable, yekbar.ReasonCrash}
 
 // A Place says where a trace is.
 type Place string

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/refuse"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
@@ -15,9 +18,9 @@ import (
 // Discard implements yekbar.OperatorStore. The audit log keeps a copy of the
 // message for Restore.
 func (s *Store) Discard(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
-	e := yekbar.AuditEntry{Action: "discard", Consumer: consumer, MessageID: messageID, By: by}
-	return s.actOnHeld(ctx, e, []yekbar.State{yekbar.StateParked, yekbar.StateDead}, func(t *transaction, e *yekbar.AuditEntry, h *yekbar.HeldMessage) (err error) {
-		if e.Detail, err = heldcopy.Encode(h); err != nil {
+	e := yekbar.AuditEntry{Action: audit.Discard, Consumer: consumer, MessageID: messageID, By: by}
+	return s.actOnHeld(ctx, e, []yekbar.State{yekbar.StateParked, yekbar.StateDead}, func(t *transaction, e *yekbar.AuditEntry, h *yekbar.HeldMessage) error {
+		if err := heldcopy.Keep(e, h); err != nil {
 			return err
 		}
 		return errors.Join(t.Exec(query.Clauses("DELETE FROM "+s.sql.held, query.OfMessage), consumer, messageID), t.setState(e, yekbar.StateDead))
@@ -27,7 +30,7 @@ func (s *Store) Discard(ctx context.Context, consumer, messageID string, by yekb
 // Forget implements yekbar.OperatorStore. If the message is held, the audit log
 // keeps a copy of it for Restore.
 func (s *Store) Forget(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
-	e := yekbar.AuditEntry{Action: "forget", Consumer: consumer, MessageID: messageID, By: by}
+	e := yekbar.AuditEntry{Action: audit.Forget, Consumer: consumer, MessageID: messageID, By: by}
 	return s.act(ctx, e, func(t *transaction, e *yekbar.AuditEntry) error {
 		state, err := t.lockClaim(consumer, messageID)
 		if err == nil && state == "" {
@@ -38,8 +41,7 @@ func (s *Store) Forget(ctx context.Context, consumer, messageID string, by yekba
 		}
 		h, err := t.lockHeld(consumer, messageID)
 		if err == nil && h != nil {
-			heldcopy.Remember(e, h)
-			e.Detail, err = heldcopy.Encode(h)
+			err = heldcopy.Keep(e, h)
 		}
 		if err != nil {
 			return err
@@ -50,20 +52,18 @@ func (s *Store) Forget(ctx context.Context, consumer, messageID string, by yekba
 
 // Restore implements yekbar.RestoreStore.
 func (s *Store) Restore(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
-	e := yekbar.AuditEntry{Action: "restore", Consumer: consumer, MessageID: messageID, By: by}
+	e := yekbar.AuditEntry{Action: audit.Restore, Consumer: consumer, MessageID: messageID, By: by}
 	return s.act(ctx, e, func(t *transaction, e *yekbar.AuditEntry) error {
 		state, err := t.lockClaim(consumer, messageID)
 		if err != nil {
 			return err
 		}
 		held, err := t.lockHeld(consumer, messageID)
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
-		case held != nil:
-			return fmt.Errorf("%w: it is %s", yekbar.ErrNotDiscarded, held.State)
-		case state == yekbar.StateApplied:
-			return fmt.Errorf("%w: a message with this ID was applied", yekbar.ErrNotDiscarded)
+		}
+		if why := refuse.Restore(state, held); why != "" {
+			return fmt.Errorf("%w: %s", yekbar.ErrNotDiscarded, why)
 		}
 		h, err := t.discarded(consumer, messageID)
 		if err != nil {
@@ -81,8 +81,14 @@ func (s *Store) Restore(ctx context.Context, consumer, messageID string, by yekb
 	})
 }
 
-// hasCopy selects the entries of the audit log by which Restore goes.
-var hasCopy = query.Unindexed("action") + " IN ('discard', 'forget') AND (action <> 'forget' OR detail IS NOT NULL)"
+// isDiscard is audit.Action.Discards as a condition in SQL.
+func isDiscard() string {
+	conditions := []string{actionIn(audit.With(audit.Copy, audit.CopyIfHeld))}
+	for _, action := range audit.With(audit.CopyIfHeld) {
+		conditions = append(conditions, "(action <> '"+action+"' OR detail IS NOT NULL)")
+	}
+	return strings.Join(conditions, " AND ")
+}
 
 // discarded reads the copy of a message from the audit log: the newest one. The
 // entries of a consumer that was renamed keep its former name.
@@ -95,7 +101,7 @@ func (t *transaction) discarded(consumer, messageID string) (*yekbar.HeldMessage
 	_, err = query.One(t.Query, []any{&detail}, query.Clauses(
 		"SELECT "+t.store.sql.Bytes("detail"),
 		"FROM "+t.store.sql.Table(schema.AuditLog),
-		"WHERE consumer_name IN ("+sqltext.Marks(len(names))+") AND message_id = ? AND "+hasCopy,
+		"WHERE consumer_name IN ("+sqltext.Marks(len(names))+") AND message_id = ? AND "+isDiscard(),
 		"ORDER BY id DESC",
 		"LIMIT 1",
 	), append(names, messageID)...)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -39,7 +40,7 @@ func (s *Store) FindCalls(ctx context.Context, consumer string, messageIDs []str
 
 // EffectDone implements yekbar.EffectOperator.
 func (s *Store) EffectDone(ctx context.Context, consumer, messageID string, answer []byte, by yekbar.Actor) error {
-	e := yekbar.AuditEntry{Action: "done", Consumer: consumer, MessageID: messageID, By: by, Detail: answer}
+	e := yekbar.AuditEntry{Action: audit.Done, Consumer: consumer, MessageID: messageID, By: by, Detail: answer}
 	return s.actOnHeld(ctx, e, []yekbar.State{yekbar.StateParked, yekbar.StateDead}, func(t *transaction, e *yekbar.AuditEntry, _ *yekbar.HeldMessage) error {
 		c, _, err := t.lockCalls(consumer, messageID)
 		if err != nil {
@@ -57,7 +58,7 @@ func (s *Store) RepeatEffect(ctx context.Context, consumer, messageID, key strin
 	if n := len(schema.EncodeText(key)); n > maxCallKey {
 		return fmt.Errorf("sqlstore: repeat effect %q of %q: the new key has %d bytes; use at most %d", messageID, consumer, n, maxCallKey)
 	}
-	e := yekbar.AuditEntry{Action: "again", Consumer: consumer, MessageID: messageID, By: by}
+	e := yekbar.AuditEntry{Action: audit.Again, Consumer: consumer, MessageID: messageID, By: by}
 	return s.actOnHeld(ctx, e, []yekbar.State{yekbar.StateDead}, func(t *transaction, e *yekbar.AuditEntry, _ *yekbar.HeldMessage) error {
 		c, _, err := t.lockCalls(consumer, messageID)
 		if err != nil {
@@ -78,7 +79,7 @@ const maxCallKey = 255
 // message has a record, which it also locks. Then one statement counts the calls.
 func (s *Store) AssumeCalled(ctx context.Context, consumer string, by yekbar.Actor) (int, error) {
 	d, effects, n := s.sql, s.sql.Table(schema.EffectCalls), int64(0)
-	err := s.act(ctx, yekbar.AuditEntry{Action: "restored", Consumer: consumer, By: by}, func(t *transaction, _ *yekbar.AuditEntry) error {
+	err := s.act(ctx, yekbar.AuditEntry{Action: audit.Restored, Consumer: consumer, By: by}, func(t *transaction, _ *yekbar.AuditEntry) error {
 		err := t.Exec(query.Clauses(
 			"INSERT INTO "+effects+" (consumer_name, message_id)",
 			"SELECT consumer_name, message_id",

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -136,7 +137,7 @@ func (s *Store) ResetEntity(ctx context.Context, consumer string, from yekbar.En
 	if err := s.needVersion(ctx, query.EntitiesVersion); err != nil {
 		return fmt.Errorf("sqlstore: reset an entity: %w", err)
 	}
-	table, entry := s.sql.Table(schema.EntityVersions), yekbar.AuditEntry{Action: "reset", Consumer: consumer, By: by, Detail: schema.ResetDetail(from, to)}
+	table, entry := s.sql.Table(schema.EntityVersions), yekbar.AuditEntry{Action: audit.Reset, Consumer: consumer, By: by, Detail: schema.ResetDetail(from, to)}
 	return s.act(ctx, entry, func(t *transaction, e *yekbar.AuditEntry) error {
 		var found []yekbar.StoredEntity
 		err := s.withLockTimeout(private(t.ctx), t.tx, defaultWait, func() (err error) {

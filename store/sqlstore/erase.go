@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -23,7 +24,7 @@ func (r eraser) Erase(ctx context.Context, x erasure.Trace, force bool, by yekba
 	if err != nil {
 		return false, err
 	}
-	e := yekbar.AuditEntry{Action: erasure.ActionErase, Consumer: x.Consumer, MessageID: cmp.Or(x.MessageID, schema.EncodeText(x.ID)), By: by}
+	e := yekbar.AuditEntry{Action: audit.Erase, Consumer: x.Consumer, MessageID: cmp.Or(x.MessageID, schema.EncodeText(x.ID)), By: by}
 	err = r.s.act(ctx, e, func(t *transaction, e *yekbar.AuditEntry) (err error) {
 		switch x.Place {
 		case erasure.InConsumer:
@@ -61,7 +62,7 @@ func (t *transaction) eraseMessage(e yekbar.AuditEntry, history bool) (pending b
 	if pending, err = query.One(t.Query, []any{new(int)}, query.Clauses("SELECT 1", "FROM "+s.sql.Table(waitsIn), query.OfMessage), consumer, id); err != nil {
 		return false, err
 	}
-	e.Action = "discard"
+	e.Action = audit.Discard
 	if pending {
 		if err := t.setState(&e, yekbar.StateDead); err != nil {
 			return false, err
@@ -95,7 +96,7 @@ func (t *transaction) eraseOutgoing(x erasure.Trace, e yekbar.AuditEntry) (pendi
 	if err := relayqueue.ReleaseKey(t, s.sql.Dialect, key, x.Position); err != nil {
 		return false, err
 	}
-	e.Action = "outbox-discard"
+	e.Action = audit.OutboxDiscard
 	return true, t.log(&e, false)
 }
 
@@ -111,7 +112,7 @@ func (t *transaction) eraseRow(table, isPending string, x erasure.Trace) (pendin
 
 // hasContent selects the entries of the audit log that have content of a message.
 func hasContent(history bool) string {
-	actions := actionIn(slices.Concat(erasure.WithCopy, erasure.WithParts))
+	actions := actionIn(slices.Concat(audit.Where(audit.Action.KeepsCopy), audit.With(audit.Parts)))
 	if history {
 		return actions + " AND (detail IS NOT NULL OR errors <> '[]')"
 	}

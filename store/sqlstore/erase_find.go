@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
@@ -54,7 +55,7 @@ func (r eraser) Find(ctx context.Context, q erasure.Query) (found []erasure.Trac
 			schema.AuditLog, query.Clauses(
 				"SELECT id, action, message_id, "+auditErrors+",",
 				"  COALESCE((SELECT c.renamed_to FROM "+s.sql.Table(schema.Consumers)+" c WHERE c.consumer_name = x.consumer_name), x.consumer_name),",
-				"  CASE WHEN "+actionIn(erasure.WithCopy)+" THEN "+s.sql.FirstLine("detail")+" END",
+				"  CASE WHEN "+actionIn(audit.Where(audit.Action.KeepsCopy))+" THEN "+s.sql.FirstLine("detail")+" END",
 			), query.Clauses("WHERE "+hasContent(history), "ORDER BY id"), nil, scanEntryTrace,
 		},
 	} {
@@ -129,7 +130,7 @@ func (r eraser) Keyless(ctx context.Context) (map[string]int, error) {
 	for table, w := range map[string]query.Where{
 		schema.Results:  {Conditions: []string{"result <> ?"}, Args: []any{[]byte(yekbar.ErasedResult)}},
 		schema.Attempts: {Conditions: []string{"errors <> '[]'", "message_id <> ?"}, Args: []any{yekbar.SelfPauseID}},
-		schema.AuditLog: {Conditions: []string{hasContent(history), actionIn(erasure.WithParts)}},
+		schema.AuditLog: {Conditions: []string{hasContent(history), actionIn(audit.With(audit.Parts))}},
 	} {
 		n := 0
 		err := r.s.read(ctx, query.Into(&n), query.Clauses(

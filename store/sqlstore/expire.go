@@ -8,7 +8,9 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/reasons"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -59,7 +61,7 @@ func (r eraser) ExpireDead(ctx context.Context, step erasure.Step) (positions []
 	}
 	for _, h := range hs {
 		if !step.DryRun {
-			err = r.s.act(ctx, yekbar.AuditEntry{Action: erasure.ActionExpire, Consumer: step.Consumer, MessageID: h.MessageID, By: step.By}, expire)
+			err = r.s.act(ctx, yekbar.AuditEntry{Action: audit.Expire, Consumer: step.Consumer, MessageID: h.MessageID, By: step.By}, expire)
 		}
 		if err == nil {
 			positions = append(positions, h.Position)
@@ -80,15 +82,18 @@ func (r eraser) expired(run query.Func, consumer string, before any, history boo
 	if err != nil {
 		return nil, err
 	}
+	// The statement names the reasons that may expire, so a reason of a later release never does.
+	mayExpire := reasons.Where(func(reason reasons.Reason) bool { return reason.MayExpire })
+	bringBack := audit.Where(func(a audit.Action) bool { return a.BringsBack })
 	text, args := query.Named(query.Clauses( // unlike EXISTS, a subquery for a value never becomes a join that reads a whole table
 		"SELECT message_id, position",
 		"FROM "+s.sql.held+" h",
-		"WHERE consumer_name = {consumer} AND state = 'dead' AND held_at < {before} AND NOT ordered AND reason IN ("+query.Quoted(erasure.Harmless)+")",
+		"WHERE consumer_name = {consumer} AND state = 'dead' AND held_at < {before} AND NOT ordered AND reason IN ("+query.Quoted(mayExpire)+")",
 		"AND (SELECT 1 FROM "+s.sql.Table(schema.EffectCalls)+" c",
 		"  WHERE c.consumer_name = h.consumer_name AND c.message_id = h.message_id AND (c.calls > c.undone OR c.answer IS NOT NULL)) IS NULL",
 		"AND (SELECT 1 FROM "+s.sql.Table(schema.AuditLog)+" a",
 		hint,
-		"  WHERE a.acted_at >= {before} AND a.consumer_name IN ({names}) AND a.message_id = h.message_id AND "+actionIn(erasure.BringBack)+" LIMIT 1) IS NULL",
+		"  WHERE a.acted_at >= {before} AND a.consumer_name IN ({names}) AND a.message_id = h.message_id AND "+actionIn(bringBack)+" LIMIT 1) IS NULL",
 		"{rest}",
 	), query.Args{"consumer": consumer, "before": before, "names": names, "rest": query.Part(rest, restArgs)})
 	return query.All(run, func(rows *sql.Rows) (yekbar.HeldMessage, error) {

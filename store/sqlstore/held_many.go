@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -90,7 +91,7 @@ func (t *transaction) logEach(e yekbar.AuditEntry, positions []int64, end string
 		return nil
 	}
 	erased := "NULL, NULL, NULL, NULL"
-	if e.Action == "replay" {
+	if audit.Of(e.Action).Content != audit.None { // as heldcopy.Remember
 		erased = "errors, attempts, held_at, reason"
 	}
 	at, args := t.store.sql.In("position", positions)

@@ -9,7 +9,9 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/refuse"
 	"github.com/yekbar-go/yekbar/store/internal/replays"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
@@ -53,9 +55,7 @@ func (s *Store) actOnHeld(ctx context.Context, e yekbar.AuditEntry, states []yek
 		if h == nil || !slices.Contains(states, h.State) {
 			return yekbar.ErrNotHeld
 		}
-		if e.Action != "due" { // it erases nothing
-			heldcopy.Remember(e, h)
-		}
+		heldcopy.Remember(e, h)
 		return change(t, e, h)
 	})
 }
@@ -111,13 +111,10 @@ func (s *Store) ReplayAnyway(ctx context.Context, consumer, messageID string, pa
 }
 
 func (s *Store) replay(ctx context.Context, consumer, messageID string, payload []byte, by yekbar.Actor, anyway bool) error {
-	e := yekbar.AuditEntry{Action: "replay", Consumer: consumer, MessageID: messageID, By: by}
+	e := yekbar.AuditEntry{Action: audit.Replay, Consumer: consumer, MessageID: messageID, By: by}
 	return s.actOnHeld(ctx, e, []yekbar.State{yekbar.StateDead}, func(t *transaction, e *yekbar.AuditEntry, h *yekbar.HeldMessage) error {
-		switch {
-		case yekbar.MayRepeat(h.Reason) && !anyway:
-			return fmt.Errorf("%w: it is held as %s", yekbar.ErrMayRepeat, h.Reason)
-		case h.Reason == yekbar.ReasonUndecodable && payload == nil:
-			return yekbar.ErrUndecoded
+		if err := refuse.Replay(h.Reason, payload != nil, anyway); err != nil {
+			return err
 		}
 		if payload == nil {
 			return t.tryAgain(e, "")
@@ -129,7 +126,7 @@ func (s *Store) replay(ctx context.Context, consumer, messageID string, payload 
 
 // MakeDue implements yekbar.OperatorStore.
 func (s *Store) MakeDue(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
-	e := yekbar.AuditEntry{Action: "due", Consumer: consumer, MessageID: messageID, By: by}
+	e := yekbar.AuditEntry{Action: audit.Due, Consumer: consumer, MessageID: messageID, By: by}
 	return s.actOnHeld(ctx, e, []yekbar.State{yekbar.StateParked}, func(t *transaction, _ *yekbar.AuditEntry, h *yekbar.HeldMessage) error {
 		return t.makeDue([]int64{h.Position})
 	})
@@ -137,9 +134,9 @@ func (s *Store) MakeDue(ctx context.Context, consumer, messageID string, by yekb
 
 // SetPaused implements yekbar.OperatorStore.
 func (s *Store) SetPaused(ctx context.Context, consumer string, paused bool, by yekbar.Actor) error {
-	action := "resume"
+	action := audit.Resume
 	if paused {
-		action = "pause"
+		action = audit.Pause
 	}
 	return s.act(ctx, yekbar.AuditEntry{Action: action, Consumer: consumer, By: by}, func(t *transaction, _ *yekbar.AuditEntry) error {
 		c, err := t.lockConsumer(consumer)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/heldcopy"
 	"github.com/yekbar-go/yekbar/internal/sqlsize"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
@@ -52,7 +53,7 @@ func (s *Store) changeMany(ctx context.Context, e yekbar.AuditEntry, ids []strin
 
 // MakeDueMany implements yekbar.BulkStore.
 func (s *Store) MakeDueMany(ctx context.Context, consumer string, messages map[string]yekbar.Version, by yekbar.Actor) ([]string, error) {
-	e := yekbar.AuditEntry{Action: "due", Consumer: consumer, By: by}
+	e := yekbar.AuditEntry{Action: audit.Due, Consumer: consumer, By: by}
 	return s.changeMany(ctx, e, slices.Sorted(maps.Keys(messages)), func(t *transaction, ids []string) ([]*yekbar.HeldMessage, error) {
 		hs, err := t.readHoldsOf(consumer, ids, s.sql.ForUpdate(), func(h *yekbar.HeldMessage) bool {
 			return h.State == yekbar.StateParked && messages[h.MessageID] == h.HoldVersion()
@@ -69,7 +70,7 @@ func (s *Store) MakeDueMany(ctx context.Context, consumer string, messages map[s
 
 // DiscardMany implements yekbar.BulkStore.
 func (s *Store) DiscardMany(ctx context.Context, consumer string, messages map[string]yekbar.Version, by yekbar.Actor) ([]string, error) {
-	e, d := yekbar.AuditEntry{Action: "discard", Consumer: consumer, By: by}, s.sql
+	e, d := yekbar.AuditEntry{Action: audit.Discard, Consumer: consumer, By: by}, s.sql
 	return s.changeMany(ctx, e, slices.Sorted(maps.Keys(messages)), func(t *transaction, ids []string) (hs []*yekbar.HeldMessage, err error) {
 		among, args := d.Among(ids)
 		err = t.Query(func(rows *sql.Rows) error {
@@ -92,8 +93,7 @@ func (s *Store) DiscardMany(ctx context.Context, consumer string, messages map[s
 		sortByPosition(hs)
 		var entries []newRow
 		for _, h := range hs {
-			heldcopy.Remember(&e, h)
-			if e.Detail, err = heldcopy.Encode(h); err != nil {
+			if err := heldcopy.Keep(&e, h); err != nil {
 				return nil, err
 			}
 			e.MessageID = h.MessageID
@@ -112,7 +112,7 @@ func (s *Store) DiscardMany(ctx context.Context, consumer string, messages map[s
 // RestoreMany implements yekbar.BulkStore. It restores the messages that were dead and get
 // their old positions back. Their claims need no change.
 func (s *Store) RestoreMany(ctx context.Context, consumer string, messageIDs []string, by yekbar.Actor) ([]string, error) {
-	e := yekbar.AuditEntry{Action: "restore", Consumer: consumer, By: by}
+	e := yekbar.AuditEntry{Action: audit.Restore, Consumer: consumer, By: by}
 	return s.changeMany(ctx, e, messageIDs, func(t *transaction, ids []string) ([]*yekbar.HeldMessage, error) {
 		states, err := t.lockStates(consumer, ids)
 		if err != nil {
@@ -165,7 +165,7 @@ func (t *transaction) copiesOf(consumer string, ids []string) (hs []*yekbar.Held
 	}, query.Clauses(
 		"SELECT id, message_id, CASE WHEN "+d.Size("detail")+" <= "+strconv.Itoa(smallMessage)+" THEN detail END",
 		"FROM "+t.store.sql.Table(schema.AuditLog),
-		"WHERE consumer_name IN ("+sqltext.Marks(len(names))+") AND "+among+" AND "+hasCopy,
+		"WHERE consumer_name IN ("+sqltext.Marks(len(names))+") AND "+among+" AND "+isDiscard(),
 	), append(names, args...)...)
 	for id, detail := range copies {
 		if h, err := heldcopy.Decode(detail); err == nil && h.State == yekbar.StateDead {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
@@ -196,7 +197,7 @@ func (t *transaction) resume(name string) error {
 
 // ConfirmSubscription implements yekbar.RegistryStore.
 func (s *Store) ConfirmSubscription(ctx context.Context, consumer, subscription string, by yekbar.Actor) error {
-	return s.act(ctx, yekbar.AuditEntry{Action: "confirm", Consumer: consumer, By: by}, func(t *transaction, _ *yekbar.AuditEntry) error {
+	return s.act(ctx, yekbar.AuditEntry{Action: audit.Confirm, Consumer: consumer, By: by}, func(t *transaction, _ *yekbar.AuditEntry) error {
 		if _, err := t.lockConsumer(consumer); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/store/internal/replays"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
@@ -75,7 +76,7 @@ func (t *transaction) replayMany(r yekbar.BulkReplay, by yekbar.Actor) ([]string
 		return nil, err
 	}
 	ids, positions := idsOf(hs), positionsOf(hs)
-	e, rest := yekbar.AuditEntry{Action: "replay", By: by, Batch: r.Batch}, positions
+	e, rest := yekbar.AuditEntry{Action: audit.Replay, By: by, Batch: r.Batch}, positions
 	if b == nil {
 		if err := t.logEach(e, positions[:1], strconv.FormatInt(r.End, 10)); err != nil {
 			return nil, err
@@ -102,7 +103,7 @@ func (t *transaction) lastOf(b *batch) (stopped bool, due time.Time, err error) 
 		"ORDER BY id DESC",
 		"LIMIT 1",
 	), b.First.Batch)
-	if err != nil || action == "stop" {
+	if err != nil || action == audit.Stop {
 		return true, due, err
 	}
 	var at query.Instant
@@ -122,7 +123,7 @@ func (t *transaction) entriesOf(b *batch, ids []string) (map[string]int64, error
 		"SELECT id, message_id",
 		"FROM "+t.store.sql.Table(schema.AuditLog),
 		"WHERE consumer_name IN ({names}) AND {among}",
-		"  AND batch = {batch} AND "+query.Unindexed("action")+" = 'replay'",
+		"  AND batch = {batch} AND "+query.Unindexed("action")+" = '"+audit.Replay+"'",
 	), query.Args{"names": b.names, "among": query.Part(t.store.sql.Among(ids)), "batch": b.First.Batch})
 	err := t.Query(func(rows *sql.Rows) error {
 		var entry int64
@@ -233,7 +234,7 @@ func (t *transaction) stopReplay(b *batch, ids []string, by yekbar.Actor) ([]str
 	), query.Args{"entry": query.Part(d.ByPosition(positions, entryIDs)), "positions": query.Part(d.In("position", positions))})
 	err = t.Exec(text, args...)
 	if err == nil {
-		err = t.logEach(yekbar.AuditEntry{Action: "stop", By: by, Batch: b.First.Batch}, positions, "NULL")
+		err = t.logEach(yekbar.AuditEntry{Action: audit.Stop, By: by, Batch: b.First.Batch}, positions, "NULL")
 	}
 	if err != nil {
 		return nil, err
