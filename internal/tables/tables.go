@@ -63,6 +63,11 @@ func (t Table) ContentAt(version int) []Column {
 	return slices.DeleteFunc(slices.Clone(t.Content), func(c Column) bool { return max(t.Since, c.Since) > version })
 }
 
+// AddsContent reports whether a version of the schema has added a column with content.
+func AddsContent(version int) bool {
+	return slices.ContainsFunc(all, func(t Table) bool { return len(t.ContentAt(version)) > len(t.ContentAt(version-1)) })
+}
+
 // All returns all tables.
 func All() []Table { return slices.Clone(all) }
 

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/audit"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/sqltext"
+	"github.com/yekbar-go/yekbar/internal/tables"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/relayqueue"
@@ -19,8 +21,22 @@ func (s *Store) Eraser() erasure.Eraser { return eraser{s} }
 
 type eraser struct{ s *Store }
 
+// version returns the version of the tables, rounded down to the last one that added a column with
+// content. Call it outside of transactions.
+func (r eraser) version(ctx context.Context) (int, error) {
+	for version := schema.Version; version > schema.MinVersion; version-- {
+		if !tables.AddsContent(version) {
+			continue
+		}
+		if has, err := r.s.hasVersion(ctx, version); has || err != nil {
+			return version, err
+		}
+	}
+	return schema.MinVersion, nil
+}
+
 func (r eraser) Erase(ctx context.Context, x erasure.Trace, force bool, by yekbar.Actor) (discarded bool, err error) {
-	history, err := r.s.keepsHistory(ctx)
+	version, err := r.version(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -28,13 +44,13 @@ func (r eraser) Erase(ctx context.Context, x erasure.Trace, force bool, by yekba
 	err = r.s.act(ctx, e, func(t *transaction, e *yekbar.AuditEntry) (err error) {
 		switch x.Place {
 		case erasure.InConsumer:
-			discarded, err = t.eraseMessage(*e, history)
+			discarded, err = t.eraseMessage(*e, version)
 		case erasure.InOutbox:
 			discarded, err = t.eraseOutgoing(x, *e)
 		case erasure.InQueue:
 			discarded, err = t.eraseRow(schema.QueueMessages, "acknowledged_at IS NULL", x)
 		case erasure.InOutboxLog:
-			err = t.clearEntries([]int64{x.Position}, history)
+			err = t.clearEntries([]int64{x.Position}, version)
 		}
 		if err == nil && discarded && !force {
 			return erasure.ErrPending // rolls all of it back
@@ -46,7 +62,7 @@ func (r eraser) Erase(ctx context.Context, x erasure.Trace, force bool, by yekba
 
 // eraseMessage removes a consumer's content of a message. Every change of a message locks its
 // claim first, so none can make a new copy meanwhile.
-func (t *transaction) eraseMessage(e yekbar.AuditEntry, history bool) (pending bool, err error) {
+func (t *transaction) eraseMessage(e yekbar.AuditEntry, version int) (pending bool, err error) {
 	s, consumer, id := t.store, e.Consumer, e.MessageID
 	claimed, err := t.claim([]yekbar.Claim{{Consumer: consumer, MessageID: id, Wait: defaultWait}}, yekbar.StateDead)
 	if err != nil {
@@ -67,21 +83,49 @@ func (t *transaction) eraseMessage(e yekbar.AuditEntry, history bool) (pending b
 		if err := t.setState(&e, yekbar.StateDead); err != nil {
 			return false, err
 		}
-		if err := t.log(&e, history); err != nil {
+		if err := t.log(&e, version >= query.HistoryVersion); err != nil {
 			return false, err
 		}
 	}
-	if err := t.deleteMessages(consumer, []string{id}, schema.HeldMessages, schema.Attempts, schema.EffectCalls); err != nil {
+	if err := t.eraseRowsOfClaim(consumer, id, version); err != nil {
 		return false, err
 	}
-	if err := t.Exec(query.Clauses("UPDATE "+s.sql.results, "SET result = ?", query.OfMessage), []byte(yekbar.ErasedResult), consumer, id); err != nil {
-		return false, err
-	}
-	entries, err := s.entriesWithContent(t.Query, consumer, history, "AND message_id = ?", id)
+	entries, err := s.entriesWithContent(t.Query, consumer, version, "AND message_id = ?", id)
 	if err != nil {
 		return false, err
 	}
-	return pending, t.clearEntries(entries, history)
+	return pending, t.clearEntries(entries, version)
+}
+
+// eraseRowsOfClaim removes the content from all tables whose rows belong to a claim.
+func (t *transaction) eraseRowsOfClaim(consumer, id string, version int) error {
+	erasedBy := func(way tables.Erasing) []string {
+		return tables.Where(func(table tables.Table) bool {
+			return table.Rename == tables.WithClaim && table.Erase == way && len(table.ContentAt(version)) > 0
+		})
+	}
+	if err := t.deleteMessages(consumer, []string{id}, erasedBy(tables.DeletesRow)...); err != nil {
+		return err
+	}
+	for _, table := range erasedBy(tables.ClearsColumns) {
+		set, args := clearContent(table, version)
+		if err := t.Exec(query.Clauses("UPDATE "+t.store.sql.Table(table), set, query.OfMessage), append(args, consumer, id)...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// clearContent returns the SET clause that clears a table's columns with content.
+func clearContent(table string, version int) (set string, args []any) {
+	var columns []string
+	for _, c := range tables.Of(table).ContentAt(version) {
+		columns = append(columns, c.Name+" = "+c.Cleared)
+		if c.Cleared == tables.ErasedResult {
+			args = append(args, []byte(yekbar.ErasedResult))
+		}
+	}
+	return "SET " + strings.Join(columns, ", "), args
 }
 
 // eraseOutgoing deletes a row of the outbox. It locks the ordering key first, as a relay does.
@@ -111,12 +155,20 @@ func (t *transaction) eraseRow(table, isPending string, x erasure.Trace) (pendin
 }
 
 // hasContent selects the entries of the audit log that have content of a message.
-func hasContent(history bool) string {
+func hasContent(version int) string {
 	actions := actionIn(slices.Concat(audit.Where(audit.Action.KeepsCopy), audit.With(audit.Parts)))
-	if history {
-		return actions + " AND (detail IS NOT NULL OR errors <> '[]')"
+	var filled []string
+	for _, c := range tables.Of(schema.AuditLog).ContentAt(version) {
+		if c.Cleared == "NULL" {
+			filled = append(filled, c.Name+" IS NOT NULL")
+		} else {
+			filled = append(filled, c.Name+" <> "+c.Cleared)
+		}
 	}
-	return actions + " AND detail IS NOT NULL"
+	if len(filled) == 1 {
+		return actions + " AND " + filled[0]
+	}
+	return actions + " AND (" + strings.Join(filled, " OR ") + ")"
 }
 
 func actionIn(actions []string) string {
@@ -124,7 +176,7 @@ func actionIn(actions []string) string {
 }
 
 // entriesWithContent returns the IDs of such entries of a consumer. rest ends the query.
-func (s *Store) entriesWithContent(run query.Func, consumer string, history bool, rest string, args ...any) ([]int64, error) {
+func (s *Store) entriesWithContent(run query.Func, consumer string, version int, rest string, args ...any) ([]int64, error) {
 	names, err := s.sql.NamesOf(run, consumer)
 	if err != nil {
 		return nil, err
@@ -132,20 +184,17 @@ func (s *Store) entriesWithContent(run query.Func, consumer string, history bool
 	return query.Column[int64](run, query.Clauses(
 		"SELECT id",
 		"FROM "+s.sql.Table(schema.AuditLog),
-		"WHERE consumer_name IN ("+sqltext.Marks(len(names))+") AND "+hasContent(history),
+		"WHERE consumer_name IN ("+sqltext.Marks(len(names))+") AND "+hasContent(version),
 		rest,
 	), append(names, args...)...)
 }
 
 // clearEntries removes the content of entries of the audit log.
-func (t *transaction) clearEntries(ids []int64, history bool) error {
+func (t *transaction) clearEntries(ids []int64, version int) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	set := "SET detail = NULL"
-	if history {
-		set += ", errors = '[]'" // not NULL: stopReplay copies it back to the held message
-	}
+	set, setArgs := clearContent(schema.AuditLog, version)
 	among, args := t.store.sql.In("id", ids)
-	return t.Exec(query.Clauses("UPDATE "+t.store.sql.Table(schema.AuditLog), t.store.sql.ByID(), set, "WHERE "+among), args...)
+	return t.Exec(query.Clauses("UPDATE "+t.store.sql.Table(schema.AuditLog), t.store.sql.ByID(), set, "WHERE "+among), slices.Concat(setArgs, args)...)
 }

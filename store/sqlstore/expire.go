@@ -16,23 +16,23 @@ import (
 )
 
 // begin returns the time before which rows have expired, as an argument, and the result of
-// keepsHistory.
-func (r eraser) begin(ctx context.Context, step erasure.Step) (before any, history bool, err error) {
+// eraser.version.
+func (r eraser) begin(ctx context.Context, step erasure.Step) (before any, version int, err error) {
 	var now query.Instant
 	d := r.s.sql
 	if err = r.s.read(ctx, query.Into(&now), "SELECT "+d.Micros(d.Clock())); err == nil {
-		history, err = r.s.keepsHistory(ctx)
+		version, err = r.version(ctx)
 	}
-	return r.s.sql.TimeValue(now.Add(-step.Age)), history, err
+	return r.s.sql.TimeValue(now.Add(-step.Age)), version, err
 }
 
 func (r eraser) ExpireCopies(ctx context.Context, step erasure.Step) (ids []int64, err error) {
-	before, history, err := r.begin(ctx, step)
+	before, version, err := r.begin(ctx, step)
 	if err == nil {
-		ids, err = r.s.entriesWithContent(r.s.reader(ctx), step.Consumer, history, query.Clauses("AND id > ? AND acted_at < ?", "ORDER BY id", "LIMIT ?"), step.After, before, step.Limit)
+		ids, err = r.s.entriesWithContent(r.s.reader(ctx), step.Consumer, version, query.Clauses("AND id > ? AND acted_at < ?", "ORDER BY id", "LIMIT ?"), step.After, before, step.Limit)
 	}
 	if err == nil && len(ids) > 0 && !step.DryRun {
-		err = r.s.ownTx(ctx, func(t *transaction) (commit bool, err error) { return true, t.clearEntries(ids, history) })
+		err = r.s.ownTx(ctx, func(t *transaction) (commit bool, err error) { return true, t.clearEntries(ids, version) })
 	}
 	if err != nil {
 		return nil, fmt.Errorf("sqlstore: remove old copies from the audit log: %w", err)
@@ -42,9 +42,9 @@ func (r eraser) ExpireCopies(ctx context.Context, step erasure.Step) (ids []int6
 
 func (r eraser) ExpireDead(ctx context.Context, step erasure.Step) (positions []int64, err error) {
 	var hs []yekbar.HeldMessage
-	before, history, err := r.begin(ctx, step)
+	before, version, err := r.begin(ctx, step)
 	if err == nil {
-		hs, err = r.expired(r.s.reader(ctx), step.Consumer, before, history, query.Clauses("AND position > ?", "ORDER BY position", "LIMIT ?"), step.After, step.Limit)
+		hs, err = r.expired(r.s.reader(ctx), step.Consumer, before, version, query.Clauses("AND position > ?", "ORDER BY position", "LIMIT ?"), step.After, step.Limit)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("sqlstore: find the expired messages of consumer %q: %w", step.Consumer, err)
@@ -53,10 +53,10 @@ func (r eraser) ExpireDead(ctx context.Context, step erasure.Step) (positions []
 		if _, err := t.lockClaim(e.Consumer, e.MessageID); err != nil {
 			return err
 		}
-		if still, err := r.expired(t.Query, e.Consumer, before, history, "AND message_id = ?", e.MessageID); err != nil || len(still) == 0 {
+		if still, err := r.expired(t.Query, e.Consumer, before, version, "AND message_id = ?", e.MessageID); err != nil || len(still) == 0 {
 			return cmp.Or(err, yekbar.ErrChanged)
 		}
-		_, err := t.eraseMessage(*e, history)
+		_, err := t.eraseMessage(*e, version)
 		return err
 	}
 	for _, h := range hs {
@@ -73,9 +73,9 @@ func (r eraser) ExpireDead(ctx context.Context, step erasure.Step) (positions []
 }
 
 // expired returns the IDs and positions of dead messages that may be removed. rest ends the query.
-func (r eraser) expired(run query.Func, consumer string, before any, history bool, rest string, restArgs ...any) ([]yekbar.HeldMessage, error) {
+func (r eraser) expired(run query.Func, consumer string, before any, version int, rest string, restArgs ...any) ([]yekbar.HeldMessage, error) {
 	s, hint := r.s, ""
-	if history {
+	if version >= query.HistoryVersion {
 		hint = s.sql.ForceIndex("`message`") // with old statistics, MariaDB reads all entries for each message
 	}
 	names, err := s.sql.NamesOf(run, consumer)

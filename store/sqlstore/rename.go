@@ -138,7 +138,8 @@ func (t *transaction) firstMessages(table, consumer string) ([]string, error) {
 	), consumer, moveBatch)
 }
 
-// messageTables are the tables of claims, and of the rows that belong to a claim.
+// messageTables are the tables of claims, and of the rows that belong to a claim, in the order
+// in which they are locked. A test compares them with tables.WithClaim.
 var messageTables = []string{schema.ProcessedMessages, schema.Results, schema.HeldMessages, schema.Attempts, schema.EffectCalls}
 
 // lockStates locks claims and returns their states by message ID.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
+	"github.com/yekbar-go/yekbar/internal/tables"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -69,9 +70,7 @@ func (c customers) eraseOne() {
 			c.t.Error("the output has the address")
 		}
 	}
-	if n := len(slices.Compact(slices.Clone(everywhere))); n < 18 {
-		c.t.Fatalf("the search finds only %d columns: %q", n, everywhere)
-	}
+	c.wantAllContent(everywhere)
 
 	change(2, "either one message ID", "erase")
 	change(5, "neither a claim nor a copy", "erase", "a-typo")
@@ -110,6 +109,26 @@ func (c customers) eraseOne() {
 	change(0, "5 copies in the audit log and 1 dead message removed", "expire", "--copies", "1ms", "--dead", "1ms")
 	if got := fmt.Sprint(c.search(bob)); strings.Contains(got, schema.AuditLog) {
 		c.t.Errorf("after the expiry the address is in %s", got)
+	}
+}
+
+// wantAllContent checks that plant has filled exactly the columns that are declared to have content.
+func (c customers) wantAllContent(filled []string) {
+	c.t.Helper()
+	declared := map[string]bool{}
+	for _, table := range tables.All() {
+		for _, column := range table.ContentAt(c.version) {
+			name := table.Name + "." + column.Name
+			declared[name] = true
+			if !slices.Contains(filled, name) {
+				c.t.Errorf("plant leaves the address out of %s, so nothing shows that erase removes it", name)
+			}
+		}
+	}
+	for _, name := range filled {
+		if !declared[name] {
+			c.t.Errorf("%s has the address, but the package tables doesn't list it as Content", name)
+		}
 	}
 }
 
@@ -176,11 +195,7 @@ var encodedText = regexp.MustCompile(`base64:[A-Za-z0-9+/=]+`)
 
 // search returns table and column of each value that has the address, sorted.
 func (c customers) search(address string) (found []string) {
-	tables := schema.Tables()
-	if c.version == 4 {
-		tables = append(schema.StoreTables(), schema.QueueMessages)
-	}
-	for _, table := range tables {
+	for _, table := range tables.Where(func(t tables.Table) bool { return t.Since <= c.version && !t.OnlyMariaDB }) {
 		found = append(found, c.searchTable(table, address)...)
 	}
 	slices.Sort(found)
