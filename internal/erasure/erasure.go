@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/messageids"
 )
 
 // A Store has an Eraser.
@@ -85,7 +86,7 @@ type Trace struct {
 
 	Source, ID, Key string
 	HeldAs          string
-	Errors          []string
+	Original        string // of a conflict: the MessageID that it has used again
 	Topic           string
 	Fingerprint     []byte
 	Content         []byte // payload and headers, in the outbox and the queues
@@ -96,6 +97,14 @@ type Trace struct {
 // SetContent sets Content and Fingerprint.
 func (t *Trace) SetContent(payload []byte, headers string) {
 	t.Content, t.Fingerprint = slices.Concat(payload, []byte(headers)), (&yekbar.Message{Payload: payload}).Fingerprint()
+}
+
+// SetHeldAs sets HeldAs and Original from the stored reason and errors of a held message.
+func (t *Trace) SetHeldAs(reason string, errs []string) {
+	t.HeldAs, t.Original = reason, ""
+	if t.isConflict() && len(errs) > 0 {
+		t.Original = messageids.OriginalOf(errs[len(errs)-1])
+	}
 }
 
 // A Step is a bounded part of an expiry.

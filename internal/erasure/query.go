@@ -111,14 +111,8 @@ func (t Trace) Names() (all []Name) {
 	return all
 }
 
-// claimKey returns the MessageID, or for a conflict the one that it has used again. A conflict is
-// stored under a hash. With Config.ID or Config.Scope, only its yekbar.ConflictError has that ID.
-func (t Trace) claimKey() string {
-	if t.HeldAs != yekbar.ReasonConflict || len(t.Errors) == 0 {
-		return t.MessageID
-	}
-	return cmp.Or(messageids.OriginalOf(t.Errors[len(t.Errors)-1]), t.MessageID)
-}
+// claimKey returns the MessageID, or for a conflict the one that it has used again.
+func (t Trace) claimKey() string { return cmp.Or(t.Original, t.MessageID) }
 
 // isStandIn reports whether a MessageID comes from yekbar.HeldID.
 func isStandIn(key string) bool { return strings.HasPrefix(key, messageids.HashPrefix+"raw:") }

@@ -10,8 +10,8 @@ import (
 
 func TestAQueryMatchesItsMessageAndNoOther(t *testing.T) {
 	long := strings.Repeat("x", 600)
-	conflict := Trace{MessageID: yekbar.HeldID(nil), HeldAs: yekbar.ReasonConflict,
-		Errors: []string{(&yekbar.ConflictError{Consumer: "c", MessageID: `eu|"42"`}).Error()}}
+	conflict := Trace{MessageID: yekbar.HeldID(nil)}
+	conflict.SetHeldAs(yekbar.ReasonConflict, []string{(&yekbar.ConflictError{Consumer: "c", MessageID: `eu|"42"`}).Error()})
 	for _, c := range []struct {
 		trace   Trace
 		yes, no []string

@@ -13,7 +13,8 @@ import (
 // Trace describes an entry of the audit log that has content. It needs only the first line
 // of a copy. A damaged copy can still be found by the entry's MessageID.
 func Trace(e *yekbar.AuditEntry) erasure.Trace {
-	t := erasure.Trace{Place: erasure.InConsumer, Consumer: e.Consumer, MessageID: e.MessageID, HeldAs: e.HeldAs, Errors: e.Errors}
+	t := erasure.Trace{Place: erasure.InConsumer, Consumer: e.Consumer, MessageID: e.MessageID}
+	t.SetHeldAs(e.HeldAs, e.Errors)
 	if e.Consumer == "" {
 		t = erasure.Trace{Place: erasure.InOutboxLog, Position: e.ID, ID: e.MessageID}
 	}
@@ -21,7 +22,8 @@ func Trace(e *yekbar.AuditEntry) erasure.Trace {
 	if c := (head{}); audit.Of(e.Action).KeepsCopy() && json.Unmarshal(line, &c) == nil {
 		m := yekbar.Message{Source: c.Source, ID: c.ID, Topic: c.Topic, OrderingKey: c.OrderingKey}
 		_ = schema.DecodeMessage(&m, nil, "[]") // a damaged text stays as it is stored
-		t.Source, t.ID, t.Key, t.HeldAs, t.Errors = m.Source, m.ID, m.OrderingKey, c.Reason, c.Errors
+		t.Source, t.ID, t.Key = m.Source, m.ID, m.OrderingKey
+		t.SetHeldAs(c.Reason, c.Errors)
 		t.Topic, t.Fingerprint = m.Topic, c.Fingerprint
 	}
 	return t

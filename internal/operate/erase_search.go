@@ -145,7 +145,7 @@ func (s *eraseSearch) add(t erasure.Trace, content bool) {
 		known.Fingerprint = t.Fingerprint
 	}
 	if known.HeldAs == "" || t.HeldAs == yekbar.ReasonConflict {
-		known.HeldAs, known.Errors = t.HeldAs, t.Errors
+		known.HeldAs, known.Original = t.HeldAs, t.Original
 	}
 }
 

@@ -38,11 +38,13 @@ func (s eraser) Find(_ context.Context, q erasure.Query) (found []erasure.Trace,
 		add(t)
 	}
 	for _, h := range s.heldInOrder() {
-		add(erasure.Trace{
+		t := erasure.Trace{
 			Place: erasure.InConsumer, Consumer: h.Consumer, MessageID: h.MessageID, Pending: string(h.State),
-			Source: h.Message.Source, ID: h.Message.ID, Key: h.Message.OrderingKey, HeldAs: h.Reason, Errors: slices.Clone(h.Errors),
+			Source: h.Message.Source, ID: h.Message.ID, Key: h.Message.OrderingKey,
 			Topic: h.Message.Topic, Fingerprint: slices.Clone(h.Fingerprint),
-		})
+		}
+		t.SetHeldAs(h.Reason, h.Errors)
+		add(t)
 	}
 	for k := range s.attempts {
 		t := erasure.Trace{Place: erasure.InConsumer, Consumer: k.consumer, MessageID: k.messageID}

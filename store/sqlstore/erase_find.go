@@ -87,7 +87,7 @@ func narrow(q erasure.Query) (asked, held string, args []any) {
 	return "WHERE event_id IN (" + sqltext.Marks(len(args)) + ")", "OR message_id <> event_id", args
 }
 
-// conflictErrors selects the only errors that Query.Match reads.
+// conflictErrors selects the only errors that Trace.SetHeldAs reads.
 func conflictErrors(reason string) string {
 	return "CASE WHEN " + reason + " = '" + yekbar.ReasonConflict + "' THEN errors ELSE '[]' END"
 }
@@ -104,11 +104,14 @@ func scanRowTrace(p erasure.Place) func(*sql.Rows) (erasure.Trace, error) {
 }
 
 func scanHeldTrace(rows *sql.Rows) (erasure.Trace, error) {
-	t, errs := erasure.Trace{Place: erasure.InConsumer}, ""
-	err := rows.Scan(query.Encoded(&t.Source), query.Encoded(&t.ID), query.Encoded(&t.Key), query.Encoded(&t.Topic), &t.Fingerprint, &t.Consumer, &t.MessageID, &t.Pending, &t.HeldAs, &errs)
-	if err == nil {
-		t.Errors, err = schema.DecodeErrors(errs)
+	t := erasure.Trace{Place: erasure.InConsumer}
+	var reason, stored string
+	err := rows.Scan(query.Encoded(&t.Source), query.Encoded(&t.ID), query.Encoded(&t.Key), query.Encoded(&t.Topic), &t.Fingerprint, &t.Consumer, &t.MessageID, &t.Pending, &reason, &stored)
+	if err != nil {
+		return t, err
 	}
+	errs, err := schema.DecodeErrors(stored)
+	t.SetHeldAs(reason, errs)
 	return t, err
 }
 
