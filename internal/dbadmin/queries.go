@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/sqltext"
+	"github.com/yekbar-go/yekbar/internal/tables"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -43,7 +44,7 @@ func (db DB) FormerNames(ctx context.Context, consumer string) (former []string,
 func (db DB) HasEntities(ctx context.Context, consumer string) bool {
 	var version int
 	err := db.SQL.QueryRowContext(ctx, db.statement(`SELECT version FROM {schema_version}`)).Scan(&version)
-	if err != nil || version < 6 || db.Allowed(ctx, schema.EntityVersions, "SELECT") != nil {
+	if err != nil || version < tables.Of(schema.EntityVersions).Since || db.Allowed(ctx, schema.EntityVersions, "SELECT") != nil {
 		return false // the server would log the error
 	}
 	return db.SQL.QueryRowContext(ctx, db.statement(`SELECT 1 FROM {entity_versions} WHERE consumer_name = ? LIMIT 1`), consumer).Scan(new(int)) == nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/tables"
 	"github.com/yekbar-go/yekbar/internal/words"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -46,7 +47,7 @@ func (e *examination) workers() {
 }
 
 func (e *examination) activity(o *operate.Operator, span time.Duration) (*operate.Activity, error) {
-	if e.tablesVersion >= 5 {
+	if e.tablesVersion >= tables.Of(schema.WorkerMinutes).Since {
 		if err := e.Allowed(e.ctx, schema.WorkerMinutes, "SELECT"); err != nil {
 			return nil, err
 		}
