@@ -38,12 +38,8 @@ func OtherConsumer(consumer string) error {
 // Mark is kept beside a message from its replay in a batch until a worker takes it.
 func Mark(batch string) string { return "batch:" + batch }
 
-// Endings are the actions of the audit log after which a message's state says nothing
-// about an earlier replay.
-var Endings = []string{audit.Replay, audit.Again, audit.Stop, audit.Done, audit.Discard, audit.Forget, audit.Outdated}
-
-// Count adds n messages to p. ending is the first of the Endings after their replay, or
-// "". state and reason are those of the held messages, or "".
+// Count adds n messages to p. ending is the first action with EndsReplay after their
+// replay, or "". state and reason are those of the held messages, or "".
 //
 // It needs no claims, which may have been pruned: a held message goes away only when it
 // is applied, or with an entry in the audit log.

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"iter"
+	"strings"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/audit"
@@ -118,10 +119,12 @@ func (t queueTx) copyOf(position int64) (detail []byte, err error) {
 
 // Restore implements outbox.RestoreQueue.
 func (q Queue) Restore(ctx context.Context, messageID string, by yekbar.Actor) error {
+	discards := "action = '" + strings.Join(audit.With(audit.OutboxCopy), "' OR action = '") + "'"
+	moves := query.Quoted(audit.Where(audit.Action.MovesOutgoing))
 	err := q.db.Act(ctx, yekbar.AuditEntry{Action: audit.OutboxRestore, MessageID: messageID, By: by}, func(t query.Tx, _ *yekbar.AuditEntry) error {
 		var detail []byte
-		_, err := query.One(t.Query, []any{&detail}, "SELECT CASE WHEN action = '"+audit.OutboxDiscard+"' THEN "+q.sql.Bytes("detail")+" END FROM "+q.sql.Table(schema.AuditLog)+
-			" WHERE consumer_name = '' AND message_id IN (?, ?) AND action IN ('"+audit.OutboxDiscard+"', '"+audit.OutboxRestore+"') ORDER BY id DESC LIMIT 1"+
+		_, err := query.One(t.Query, []any{&detail}, "SELECT CASE WHEN "+discards+" THEN "+q.sql.Bytes("detail")+" END FROM "+q.sql.Table(schema.AuditLog)+
+			" WHERE consumer_name = '' AND message_id IN (?, ?) AND action IN ("+moves+") ORDER BY id DESC LIMIT 1"+
 			q.sql.ForUpdate(), messageID, query.LoggedID(messageID)) // so that the copy is not erased meanwhile
 		if err == nil && detail == nil {
 			err = yekbar.ErrNotDiscarded
