@@ -277,8 +277,9 @@ type RegistryStore interface {
 	// Register stores a consumer the first time. Later it compares the
 	// subscription, and returns a *SubscriptionError if it is another one.
 	//
-	// Before it returns, it moves the claims, held messages and all other rows
-	// of former names, in batches. Only the audit log stays under the old name.
+	// Before it returns, it moves the claims, held messages and other rows
+	// of former names, in batches. The audit log, the figures of workers, links
+	// and the state of a rate limit stay under the old name.
 	// Of two claims of the same message, the applied one is kept, otherwise
 	// the only one whose effect has begun a call, otherwise that of the new name.
 	// Each call also moves rows that came late, even without r.FormerNames.
