@@ -65,7 +65,7 @@ func New[Tx any](name string, s yekbar.Store[Tx], serve HandlerFunc[Tx], c Confi
 		return nil, fmt.Errorf("yekbar/httpkey: can't create handler %q: %w", name, err)
 	}
 	h.consumer = consumer
-	h.figures.init(name, s, c, h.Warnings)
+	h.figures.init(name, h.can, c, h.Warnings)
 	return h, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/minutes"
 )
 
@@ -15,9 +16,10 @@ type figures struct {
 	applied, duplicates, failed, died atomic.Int64
 }
 
-func (f *figures) init(name string, store any, c Config, warnings func() []yekbar.Warning) {
+func (f *figures) init(name string, can *abilities.Set, c Config, warnings func() []yekbar.Warning) {
 	f.writer = minutes.New(minutes.Config{
-		Store: store, Off: c.NoMinutes, Kind: minutes.HTTP, Consumer: name, Release: c.Release, Logger: c.Logger.With("handler", name),
+		Store: can.Minutes, Risks: can.Risks, Off: c.NoMinutes, Kind: minutes.HTTP,
+		Consumer: name, Release: c.Release, Logger: c.Logger.With("handler", name),
 		Read: func() minutes.Reading {
 			return minutes.Reading{
 				Applied: f.applied.Load(), Duplicates: f.duplicates.Load(), Failed: f.failed.Load(), Died: f.died.Load(),

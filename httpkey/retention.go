@@ -34,7 +34,7 @@ func (h *Handler[Tx]) Run(ctx context.Context) error {
 		return fmt.Errorf("yekbar/httpkey: handler %q: %T can't delete old keys: %w", h.consumer.Name(), h.store, yekbar.ErrUnsupported)
 	}
 	defer h.figures.writer.Start(ctx)()
-	defer trail.StartPruning(ctx, h.store, h.config.Logger)()
+	defer trail.StartPruning(ctx, h.can.Links, h.config.Logger)()
 	keys, marks := &prune.Pruner{Store: store, Consumer: h.consumer.Name()}, &prune.Pruner{Store: store, Consumer: h.marksName()}
 	for _, p := range []*prune.Pruner{keys, marks} {
 		p.Advance = func(ctx context.Context) (mayPrune bool, err error) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/internal/warning"
@@ -19,7 +20,7 @@ import (
 // A Relay publishes committed messages. Any number of relays may run, in any
 // processes: they share the ordering keys among them. Call Run once.
 type Relay struct {
-	backend  Backend
+	can      *abilities.Set
 	queue    Queue
 	bell     *Bell
 	config   RelayConfig
@@ -47,11 +48,11 @@ func NewRelay(b Backend, pub broker.Publisher, c RelayConfig) (*Relay, error) {
 	if pub == nil && len(c.Routes) == 0 {
 		return nil, errors.New("yekbar/outbox: NewRelay: give it a publisher or RelayConfig.Routes; with neither no message could be published")
 	}
-	r := &Relay{backend: b, queue: b.OutboxQueue(), bell: b.OutboxBell(), config: c.withDefaults()}
+	r := &Relay{can: abilities.Of(b), queue: b.OutboxQueue(), bell: b.OutboxBell(), config: c.withDefaults()}
 	if _, ok := r.queue.(Listener); c.Listen && !ok {
 		return nil, fmt.Errorf("yekbar/outbox: NewRelay: RelayConfig.Listen is set, and %T can't listen: %w", b, yekbar.ErrUnsupported)
 	}
-	if err := (erasure.Expiry{Copies: c.ExpireCopies}).Check(b); err != nil {
+	if _, err := r.can.Eraser(); err != nil && c.ExpireCopies > 0 {
 		return nil, fmt.Errorf("yekbar/outbox: NewRelay: RelayConfig.ExpireCopies is set: %w", err)
 	}
 	r.prepared, r.glances = make(chan struct{}), c.PollMax == 0
@@ -95,8 +96,8 @@ func (r *Relay) Run(ctx context.Context) error {
 	if r.ran.Swap(true) {
 		return errors.New("yekbar/outbox: Relay.Run was called before; make a new relay")
 	}
-	defer trail.StartPruning(ctx, r.backend, r.config.Logger)()
-	defer erasure.Expiry{Copies: r.config.ExpireCopies}.Start(ctx, r.backend, r.config.Logger)()
+	defer trail.StartPruning(ctx, r.can.Links, r.config.Logger)()
+	defer erasure.Expiry{Copies: r.config.ExpireCopies}.Start(ctx, r.can.Erasure, r.config.Logger)()
 	l := newLoop(r)
 	defer r.figures.writer.Start(ctx)()
 	if r.config.Listen {

@@ -17,7 +17,7 @@ type figures struct {
 func (r *Relay) newMinutes() *minutes.Writer {
 	c := r.config
 	return minutes.New(minutes.Config{
-		Store: r.backend, Off: c.NoMinutes, Kind: minutes.Relay, Release: c.Release,
+		Store: r.can.Minutes, Risks: r.can.Risks, Off: c.NoMinutes, Kind: minutes.Relay, Release: c.Release,
 		Read: r.reading, Compare: compareRelays, Logger: c.Logger.With("relay", c.Name),
 	})
 }

@@ -42,7 +42,7 @@ func (w *Worker) newChores() chores {
 	return chores{
 		health: health,
 		figures: &figures{writer: minutes.New(minutes.Config{
-			Store: w.p.Unwrap(), Off: c.NoMinutes, Kind: minutes.Worker, Consumer: name,
+			Store: w.can.Minutes, Risks: w.can.Risks, Off: c.NoMinutes, Kind: minutes.Worker, Consumer: name,
 			Release: c.Release, Read: w.reading, Compare: w.comparePeer, Logger: w.log,
 		})},
 		expiry:    erasure.Expiry{Consumer: name, Copies: c.ExpireCopies, Dead: c.ExpireDead},

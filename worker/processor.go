@@ -53,7 +53,7 @@ func (w *Worker) checkFit() error {
 	bad := func(format string, args ...any) {
 		errs = append(errs, fmt.Errorf("yekbar/worker: consumer %q: "+format, append([]any{p.Name()}, args...)...))
 	}
-	if err := w.chores.expiry.Check(p.Unwrap()); err != nil {
+	if _, err := w.can.Eraser(); err != nil && w.chores.expiry.IsSet() {
 		bad("ExpireCopies or ExpireDead is set: %w", err)
 	}
 	if len(c.FormerNames) > 0 && w.can.Registry == nil {

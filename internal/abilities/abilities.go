@@ -10,11 +10,11 @@
 package abilities
 
 import (
-	"context"
 	"database/sql"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/minutes"
 	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/internal/renewal"
 	"github.com/yekbar-go/yekbar/internal/settings"
@@ -29,7 +29,7 @@ type Set struct {
 	Checker    yekbar.Checker
 	Standby    yekbar.StandbyStore
 	Statements yekbar.StatementStore
-	Risks      RiskStore
+	Risks      minutes.RiskStore
 	SQL        SQLStore
 
 	// For workers.
@@ -63,11 +63,6 @@ type Set struct {
 	Links      trail.Store   // Set.Trail has a fallback
 
 	store any // errors name its type
-}
-
-// A RiskStore knows the settings of its database that endanger the guarantees.
-type RiskStore interface {
-	Risks(context.Context) ([]yekbar.Warning, error)
 }
 
 // An SQLStore keeps its tables in an SQL database.

@@ -10,7 +10,6 @@ package erasure
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -20,15 +19,6 @@ import (
 
 // A Store has an Eraser.
 type Store interface{ Eraser() Eraser }
-
-// Of returns the Eraser of a store, or yekbar.ErrUnsupported.
-func Of(store any) (Eraser, error) {
-	s, ok := yekbar.Find[Store](store)
-	if !ok {
-		return nil, fmt.Errorf("%w: %T can't erase messages or let them expire", yekbar.ErrUnsupported, store)
-	}
-	return s.Eraser(), nil
-}
 
 // An Eraser finds and removes content. A consumer's name includes its former names.
 type Eraser interface {

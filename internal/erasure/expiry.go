@@ -23,13 +23,8 @@ type Expiry struct {
 	DryRun       bool
 }
 
-// Check returns yekbar.ErrUnsupported if an age is set that the store would ignore.
-func (x Expiry) Check(store any) (err error) {
-	if x.Copies > 0 || x.Dead > 0 {
-		_, err = Of(store)
-	}
-	return err
-}
+// IsSet reports whether anything expires. The store then needs an Eraser.
+func (x Expiry) IsSet() bool { return x.Copies > 0 || x.Dead > 0 }
 
 // Pass removes all that is too old, and counts it, also after an error. Between its steps,
 // messages get at least half of the time.
@@ -59,11 +54,11 @@ func (x Expiry) Pass(ctx context.Context, e Eraser, by yekbar.Actor) (copies, de
 
 // Start makes a pass after a minute, and then one every hour, until stop is called. Any
 // number of processes may do this at the same time.
-func (x Expiry) Start(ctx context.Context, store any, log *slog.Logger) (stop func()) {
-	e, err := Of(store)
-	if err != nil || x.Copies == 0 && x.Dead == 0 { // Check reports the error
+func (x Expiry) Start(ctx context.Context, store Store, log *slog.Logger) (stop func()) {
+	if store == nil || !x.IsSet() {
 		return func() {}
 	}
+	e := store.Eraser()
 	by := yekbar.Actor{Name: "yekbar", Reason: fmt.Sprintf("it was dead for more than %v (ExpireDead)", x.Dead)}
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup

@@ -29,7 +29,8 @@ const (
 
 // Config describes the owner of a Writer.
 type Config struct {
-	Store    any // the owner's; see yekbar.Find
+	Store    yekbar.MinuteStore // nil: the store keeps no minutes
+	Risks    RiskStore          // may be nil
 	Off      bool
 	Kind     string
 	Consumer string
@@ -64,14 +65,13 @@ type Writer struct {
 
 // New returns nil if c.Off is set, or if the store keeps no minutes.
 func New(c Config) *Writer {
-	store, ok := yekbar.Find[yekbar.MinuteStore](c.Store)
-	if !ok || c.Off {
+	if c.Store == nil || c.Off {
 		return nil
 	}
 	host, _ := os.Hostname() // a row without it is still useful
-	w := &Writer{store: store, read: c.Read, log: c.Logger, turn: make(chan struct{}, 1)}
+	w := &Writer{store: c.Store, read: c.Read, log: c.Logger, turn: make(chan struct{}, 1)}
 	w.reviews.compare = c.Compare
-	w.reviews.store, _ = yekbar.Find[riskyStore](c.Store)
+	w.reviews.store = c.Risks
 	w.totals.started = time.Now()
 	w.totals.own = yekbar.WorkerMinute{
 		Consumer: c.Consumer, Worker: strings.ToLower(rand.Text()[:12]), Kind: c.Kind,

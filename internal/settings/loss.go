@@ -25,7 +25,7 @@ func (s *Settings) Loss(now time.Time) (report yekbar.Warning, lost bool) {
 }
 
 // Recovered notes that yekbar recover has dealt with all losses so far.
-func Recovered(ctx context.Context, store any) error {
+func Recovered(ctx context.Context, store Store) error {
 	all, _, err := Read(ctx, store)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if s := all[name]; err == nil && !s.LostAt.IsZero() && s.RecoveredAt.IsZero() {

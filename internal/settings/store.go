@@ -22,9 +22,9 @@ type Store interface {
 	HasClaims(ctx context.Context, consumer string, since time.Time) (bool, error)
 }
 
-// Read is Store.ReadSettings for any store. One that can't keep settings has none.
-func Read(ctx context.Context, store any) (all map[string]Settings, now time.Time, err error) {
-	if s, ok := yekbar.Find[Store](store); ok {
+// Read is Store.ReadSettings for any store. A nil one, or one with older tables, has no settings.
+func Read(ctx context.Context, s Store) (all map[string]Settings, now time.Time, err error) {
+	if s != nil {
 		all, now, err = s.ReadSettings(ctx)
 	}
 	if now.IsZero() {
@@ -33,17 +33,17 @@ func Read(ctx context.Context, store any) (all map[string]Settings, now time.Tim
 	return all, now, unlessTooOld(err)
 }
 
-// Change is Store.ChangeSettings for any store. One that can't keep settings does nothing.
-func Change(ctx context.Context, store any, consumer string, change ChangeFunc) error {
-	if s, ok := yekbar.Find[Store](store); ok {
+// Change is Store.ChangeSettings for any store. A nil one, or one with older tables, does nothing.
+func Change(ctx context.Context, s Store, consumer string, change ChangeFunc) error {
+	if s != nil {
 		return unlessTooOld(s.ChangeSettings(ctx, consumer, change))
 	}
 	return nil
 }
 
-// HasClaims is Store.HasClaims for any store. It is false if the store can't tell.
-func HasClaims(ctx context.Context, store any, consumer string, since time.Time) (bool, error) {
-	if s, ok := yekbar.Find[Store](store); ok {
+// HasClaims is Store.HasClaims for any store. It is false for a nil one.
+func HasClaims(ctx context.Context, s Store, consumer string, since time.Time) (bool, error) {
+	if s != nil {
 		return s.HasClaims(ctx, consumer, since)
 	}
 	return false, nil

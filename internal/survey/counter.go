@@ -46,14 +46,13 @@ type kind struct {
 	reason string
 }
 
-// NewCounter returns nil if the store is no yekbar.HeldCounter.
-func NewCounter(store any, consumer string) *Counter {
-	whole, ok := yekbar.Find[yekbar.HeldCounter](store)
-	if !ok {
+// NewCounter returns nil for a nil store.
+func NewCounter(store yekbar.HeldCounter, consumer string) *Counter {
+	if store == nil {
 		return nil
 	}
-	c := &Counter{consumer: consumer, whole: whole, limit: rowsAtOnce}
-	c.survey, _ = whole.(yekbar.Surveyor)
+	c := &Counter{consumer: consumer, whole: store, limit: rowsAtOnce}
+	c.survey, _ = store.(yekbar.Surveyor)
 	c.forget()
 	return c
 }

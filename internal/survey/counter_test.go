@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -21,7 +22,7 @@ type lab struct {
 
 func newLab(t *testing.T, wrap func(*memstore.Store) any) lab {
 	store := memstore.New()
-	l := lab{t, NewCounter(wrap(store), "shop"), store}
+	l := lab{t, NewCounter(abilities.Of(wrap(store)).Counter, "shop"), store}
 	l.limit = 10
 	return l
 }

@@ -21,11 +21,11 @@ const (
 
 // StartPruning deletes old links every minute, until stop is called. It does nothing unless
 // the store writes links. Any number of processes may do this at the same time.
-func StartPruning(ctx context.Context, store any, log *slog.Logger) (stop func()) {
-	r, ok := Of(store)
-	if !ok || !r.WritesLinks() {
+func StartPruning(ctx context.Context, store Store, log *slog.Logger) (stop func()) {
+	if store == nil || !store.Trail().WritesLinks() {
 		return func() {}
 	}
+	r := store.Trail()
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {

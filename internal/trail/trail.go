@@ -22,15 +22,6 @@ const KeepLinks = 7 * 24 * time.Hour
 // A Store has a Reader.
 type Store interface{ Trail() Reader }
 
-// Of returns the Reader of a store, if it has one.
-func Of(store any) (Reader, bool) {
-	s, ok := yekbar.Find[Store](store)
-	if !ok {
-		return nil, false
-	}
-	return s.Trail(), true
-}
-
 // A Reader answers each question with a bounded amount of work, however large the tables
 // are. History, Links, Consequences and PruneLinks need tables of version 5, and otherwise
 // return yekbar.ErrNotMigrated.
