@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/webform"
 	"github.com/yekbar-go/yekbar/outbox"
 )
@@ -155,7 +156,7 @@ func TestACauseIsRestoredAfterARename(t *testing.T) {
 	l := newLab(t, Config{})
 	l.manyDead(2)
 	l.get("failures").submit("discard").submit("discard")
-	l.must(l.store.Register(t.Context(), yekbar.Registration{Consumer: "stock", FormerNames: []string{"inventory"}}))
+	must.Succeed(l, l.store.Register(t.Context(), yekbar.Registration{Consumer: "stock", FormerNames: []string{"inventory"}}))
 	l.serve(l.store, Config{})
 	l.get("failures?state=discarded").says("2 messages of stock").submit("restore").says("Restored: 2 messages")
 }
@@ -195,13 +196,13 @@ func TestAFileReplacesAPayloadThatIsNotText(t *testing.T) {
 		var body bytes.Buffer
 		w := multipart.NewWriter(&body)
 		for name := range f.Fields {
-			l.must(w.WriteField(name, f.Fields.Get(name)))
+			must.Succeed(l, w.WriteField(name, f.Fields.Get(name)))
 		}
 		file, err := w.CreateFormFile("file", "payload.bin")
-		l.must(err)
+		must.Succeed(l, err)
 		_, err = file.Write(content)
-		l.must(err)
-		l.must(w.Close())
+		must.Succeed(l, err)
+		must.Succeed(l, w.Close())
 		r := httptest.NewRequest(http.MethodPost, prefix+f.Target[2:], &body)
 		r.Header.Set("Content-Type", w.FormDataContentType())
 		return l.do(r)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/internal/webform"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -295,7 +296,7 @@ func TestAnIncompleteSearchNeverSaysThatThereIsNoClaim(t *testing.T) {
 		claims = append(claims, yekbar.Claim{Consumer: "inventory", MessageID: fmt.Sprintf("/shop-%04d order-%d", i, i)})
 	}
 	_, err := l.store.Attempt(t.Context(), claims, func(context.Context, *memstore.Tx, []int) error { return nil })
-	l.must(err)
+	must.Succeed(l, err)
 	l.get("message?id=order-2999").says("Nothing was found so far", "Search all claims").lacks("No consumer has a claim")
 	l.get("message?id=order-2999&search=all").says("Consumer inventory", "Applied").lacks("Search all claims")
 	l.get("message?id=order-3000&search=all").says("No consumer has a claim")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/webform"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -50,14 +51,7 @@ func (l *lab) serve(store any, c Config) {
 	c.Logger = slog.New(slog.DiscardHandler)
 	var err error
 	l.handler, err = New(store, c)
-	l.must(err)
-}
-
-func (l *lab) must(err error) {
-	l.Helper()
-	if err != nil {
-		l.Fatal(err)
-	}
+	must.Succeed(l, err)
 }
 
 type page struct {
@@ -163,7 +157,7 @@ func (l *lab) hold(h yekbar.HeldMessage) {
 		h.Delay = time.Hour
 	}
 	_, err := l.store.Hold(l.Context(), &h)
-	l.must(err)
+	must.Succeed(l, err)
 }
 
 func (l *lab) dead(id, reason, failure string) {
@@ -179,14 +173,14 @@ func (l *lab) park(id, failure string) {
 // call holds an effect of charge-card whose call has begun. answer may be nil.
 func (l *lab) call(m yekbar.Message, reason, failure string, answer []byte) {
 	l.Helper()
-	l.must(l.store.Register(l.Context(), yekbar.Registration{Consumer: "charge-card", Subscription: effect.Subscription}))
+	must.Succeed(l, l.store.Register(l.Context(), yekbar.Registration{Consumer: "charge-card", Subscription: effect.Subscription}))
 	m.Header.Add("Idempotency-Key", "key-of-"+m.ID)
 	h := yekbar.HeldMessage{Consumer: "charge-card", MessageID: m.ID, Message: m, State: yekbar.StateParked, Reason: yekbar.ReasonPlanned}
 	l.hold(h)
 	_, _, err := l.store.BeginCall(l.Context(), h.Consumer, m.ID, 0)
-	l.must(err)
+	must.Succeed(l, err)
 	if answer != nil {
-		l.must(l.store.SetAnswer(l.Context(), h.Consumer, m.ID, answer))
+		must.Succeed(l, l.store.SetAnswer(l.Context(), h.Consumer, m.ID, answer))
 	}
 	h.State, h.Reason, h.Errors = yekbar.StateDead, reason, []string{failure}
 	l.hold(h)
@@ -201,22 +195,22 @@ func (l *lab) unknown(id string) {
 func (l *lab) undeliverable(m yekbar.Message, failure string) {
 	l.Helper()
 	box, err := outbox.New(l.store, outbox.Config{})
-	l.must(err)
-	l.must(l.store.InTx(l.Context(), func(ctx context.Context, tx *memstore.Tx) error { return box.Add(ctx, tx, &m) }))
+	must.Succeed(l, err)
+	must.Succeed(l, l.store.InTx(l.Context(), func(ctx context.Context, tx *memstore.Tx) error { return box.Add(ctx, tx, &m) }))
 	q := l.store.OutboxQueue()
 	leases, err := q.Lease(l.Context(), "test", nil, time.Minute)
-	l.must(err)
+	must.Succeed(l, err)
 	for _, r := range l.outgoing(outbox.Waiting) {
 		r.Lane = leases.Lanes[outbox.LaneOf(&r.Message)]
 		_, err := q.Settle(l.Context(), []outbox.Settled{{Row: r, Dead: true, Err: failure}}, false)
-		l.must(err)
+		must.Succeed(l, err)
 	}
-	l.must(q.Leave(l.Context(), "test"))
+	must.Succeed(l, q.Leave(l.Context(), "test"))
 }
 
 func (l *lab) outgoing(state outbox.State) (all []*outbox.Row) {
 	for r, err := range l.store.OutboxQueue().(outbox.OperatorQueue).Rows(l.Context(), outbox.Filter{State: state}) {
-		l.must(err)
+		must.Succeed(l, err)
 		all = append(all, r)
 	}
 	return all
@@ -225,7 +219,7 @@ func (l *lab) outgoing(state outbox.State) (all []*outbox.Row) {
 // held returns the messages in a state, the oldest first.
 func (l *lab) held(state yekbar.State) (all []*yekbar.HeldMessage) {
 	for h, err := range l.store.Held(l.Context(), yekbar.HeldFilter{State: state}) {
-		l.must(err)
+		must.Succeed(l, err)
 		all = append(all, h)
 	}
 	slices.Reverse(all)
@@ -235,7 +229,7 @@ func (l *lab) held(state yekbar.State) (all []*yekbar.HeldMessage) {
 // audit returns the audit log, the oldest entry first, each as "who action message".
 func (l *lab) audit() (all []string) {
 	for e, err := range l.store.Audit(l.Context(), yekbar.AuditFilter{}) {
-		l.must(err)
+		must.Succeed(l, err)
 		all = append(all, strings.TrimSpace(e.By.Name+" "+e.Action+" "+e.MessageID))
 	}
 	slices.Reverse(all)
@@ -254,7 +248,7 @@ func (l *lab) wantAudit(want ...string) {
 func (l *lab) work(fails func(id string) string) {
 	l.Helper()
 	due, err := l.store.TakeDue(l.Context(), "inventory", 1000, time.Minute)
-	l.must(err)
+	must.Succeed(l, err)
 	for _, h := range due {
 		if failure := fails(h.MessageID); failure != "" {
 			l.dead(h.MessageID, yekbar.ReasonAttempts, failure)
@@ -262,7 +256,7 @@ func (l *lab) work(fails func(id string) string) {
 		}
 		_, err := l.store.Attempt(l.Context(), []yekbar.Claim{{Consumer: h.Consumer, MessageID: h.MessageID, FromParked: true}},
 			func(context.Context, *memstore.Tx, []int) error { return nil })
-		l.must(err)
+		must.Succeed(l, err)
 	}
 }
 

@@ -4,12 +4,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/settings"
 )
 
 func TestTheOverviewShowsALossAndAChangedSetting(t *testing.T) {
 	l := newLab(t, Config{})
-	l.must(l.store.ChangeSettings(t.Context(), "inventory", func(s *settings.Settings, now time.Time) {
+	must.Succeed(l, l.store.ChangeSettings(t.Context(), "inventory", func(s *settings.Settings, now time.Time) {
 		s.LostAt, s.Changed = now, map[string]time.Time{"Entity": now}
 	}))
 	l.get("checks?wait=1").says("yekbar recover", "--identity")

@@ -3,6 +3,8 @@ package console
 import (
 	"testing"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
 func TestTheEffectsPageSaysWhyEffectsWait(t *testing.T) {
@@ -11,8 +13,8 @@ func TestTheEffectsPageSaysWhyEffectsWait(t *testing.T) {
 		l.unknown("order-1")
 		effect := l.held("dead")[0].Consumer
 		_, _, err := l.store.TakeTurn(t.Context(), effect, time.Hour, 0)
-		l.must(err)
-		l.must(l.store.PauseCalls(t.Context(), effect, pause))
+		must.Succeed(l, err)
+		must.Succeed(l, l.store.PauseCalls(t.Context(), effect, pause))
 		l.get("effects").says(want)
 	}
 }

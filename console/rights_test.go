@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/webform"
 	"github.com/yekbar-go/yekbar/internal/words"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -48,14 +49,14 @@ func (l *lab) fill(name, data string) func(context.Context) []Finding {
 	}
 	l.undeliverable(out, failure)
 	_, err := l.store.AddFailure(l.Context(), "inventory", yekbar.SelfPauseID, failure)
-	l.must(err)
+	must.Succeed(l, err)
 	_, err = l.store.AddFailure(l.Context(), "inventory", "failing"+name, failure)
-	l.must(errors.Join(err, l.store.Register(l.Context(), yekbar.Registration{Consumer: "inventory", Subscription: "nats" + name})))
+	must.Succeed(l, errors.Join(err, l.store.Register(l.Context(), yekbar.Registration{Consumer: "inventory", Subscription: "nats" + name})))
 	by := yekbar.Actor{Name: "ada" + name, Reason: "why" + name}
-	l.must(l.store.Discard(l.Context(), "inventory", "discarded"+name, by))
+	must.Succeed(l, l.store.Discard(l.Context(), "inventory", "discarded"+name, by))
 	l.unknown("dropped" + name)
-	l.must(l.store.Discard(l.Context(), "charge-card", "dropped"+name, by))
-	l.must(l.store.SetPaused(l.Context(), "charge-card", true, by))
+	must.Succeed(l, l.store.Discard(l.Context(), "charge-card", "dropped"+name, by))
+	must.Succeed(l, l.store.SetPaused(l.Context(), "charge-card", true, by))
 	l.serve(l.store, Config{})
 	l.get("failures?held-as=attempts&of=inventory&cause="+regexp.MustCompile(`cause=(\w+)`).FindStringSubmatch(l.get("failures").html)[1]).
 		submit("replay", "count", "selected", "selected", "2")

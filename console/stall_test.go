@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -20,18 +21,18 @@ import (
 // perform plans n calls, and runs two workers until the test ends.
 func (l *lab) perform(n int, c effect.Config, call func() error) {
 	e, err := effect.New("charge", l.store, func(context.Context, *effect.Call) ([]byte, error) { return nil, call() }, nil, c)
-	l.must(err)
+	must.Succeed(l, err)
 	for i := range n {
-		l.must(l.store.InTx(l.Context(), func(ctx context.Context, tx *memstore.Tx) error {
+		must.Succeed(l, l.store.InTx(l.Context(), func(ctx context.Context, tx *memstore.Tx) error {
 			return e.Plan(ctx, tx, &yekbar.Message{ID: fmt.Sprint(i)})
 		}))
 	}
 	for range 2 {
 		w, err := e.Worker(worker.Config{Logger: slog.New(slog.DiscardHandler)})
-		l.must(err)
+		must.Succeed(l, err)
 		ended := make(chan error)
 		go func() { ended <- w.Run(l.Context()) }()
-		l.Cleanup(func() { l.must(<-ended) })
+		l.Cleanup(func() { must.Succeed(l, <-ended) })
 	}
 }
 

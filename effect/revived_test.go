@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -43,20 +44,14 @@ func TestAWorkerThatSurvivesARestoreRepeatsNoCall(t *testing.T) {
 }
 
 func surviveRestore(l lab, after time.Duration, failures int32) {
-	must := func(err error) {
-		l.Helper()
-		if err != nil {
-			l.Fatal(err)
-		}
-	}
 	b, store := &bank{}, &flakyReads{Store: l.store}
 	e, err := effect.New(name, store, b.charge, put, effect.Config{})
-	must(err)
-	must(store.Register(l.Context(), yekbar.Registration{Consumer: name, Subscription: effect.Subscription}))
+	must.Succeed(l, err)
+	must.Succeed(l, store.Register(l.Context(), yekbar.Registration{Consumer: name, Subscription: effect.Subscription}))
 	l.plan(e, order("o1"), order("o2"), order("o3"))
 	backup := store.Backup()
 	w, err := e.Worker(worker.Config{Logger: slog.New(slog.DiscardHandler)})
-	must(err)
+	must.Succeed(l, err)
 	ctx, cancel := context.WithTimeout(l.Context(), time.Minute)
 	defer cancel()
 	ended := make(chan error)

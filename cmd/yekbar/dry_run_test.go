@@ -6,25 +6,20 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
 func TestADryRunSaysWhatTheRealRunDoes(t *testing.T) {
 	s, ctx, ada := newShop(t), t.Context(), yekbar.Actor{Name: "ada", Reason: "a test"}
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	for _, id := range []string{"discarded", "forgotten", "applied-since", "restored"} {
 		s.hold(id, yekbar.StateDead, yekbar.ReasonAttempts, "{}", "")
-		must(s.store.Discard(ctx, "inventory", id, ada))
+		must.Succeed(t, s.store.Discard(ctx, "inventory", id, ada))
 	}
-	must(s.store.Forget(ctx, "inventory", "forgotten", ada))
-	must(s.store.Forget(ctx, "inventory", "applied-since", ada))
+	must.Succeed(t, s.store.Forget(ctx, "inventory", "forgotten", ada))
+	must.Succeed(t, s.store.Forget(ctx, "inventory", "applied-since", ada))
 	s.apply("applied-since")
-	must(s.store.Restore(ctx, "inventory", "restored", ada))
-	must(s.store.Register(ctx, yekbar.Registration{Consumer: "stock", FormerNames: []string{"inventory"}}))
+	must.Succeed(t, s.store.Restore(ctx, "inventory", "restored", ada))
+	must.Succeed(t, s.store.Register(ctx, yekbar.Registration{Consumer: "stock", FormerNames: []string{"inventory"}}))
 	s.add(mail("sent", "orders", ""), mail("waits", "orders", ""))
 	s.exec("UPDATE yekbar_outbox_messages SET state = 'sent', sent_at = added_at WHERE position = 1")
 

@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/minutes"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -34,13 +35,6 @@ func inLab(t *testing.T, test func(*lab)) {
 	synctest.Test(t, func(t *testing.T) {
 		test(&lab{T: t, store: memstore.New(), broker: membroker.New(membroker.Config{Capabilities: membroker.Typical()})})
 	})
-}
-
-func (l *lab) must(err error) {
-	l.Helper()
-	if err != nil {
-		l.Fatal(err)
-	}
 }
 
 func pass(d time.Duration) {
@@ -108,7 +102,7 @@ func (p *process) logged(text string) int {
 
 func (l *lab) run(p *process, r worker.Runner, err error) *process {
 	l.Helper()
-	l.must(err)
+	must.Succeed(l, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error)
 	go func() { ended <- r.Run(ctx) }()
@@ -141,7 +135,7 @@ func handle(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
 func (l *lab) start(p *process, c worker.Config) *process {
 	l.Helper()
 	consumer, err := yekbar.NewConsumer("stock", p, handle, yekbar.Config{})
-	l.must(err)
+	must.Succeed(l, err)
 	c.Logger = p.logger()
 	p.worker, err = worker.New(l.broker.Source("orders"), consumer, c)
 	return l.run(p, p.worker, err)
@@ -155,7 +149,7 @@ func (l *lab) publish(payloads ...string) {
 		} else {
 			payload = "ok"
 		}
-		l.must(l.broker.Publisher().Publish(l.Context(), []*yekbar.Message{{ID: fmt.Sprint("m-", l.sent), Topic: "orders", Payload: []byte(payload)}}))
+		must.Succeed(l, l.broker.Publisher().Publish(l.Context(), []*yekbar.Message{{ID: fmt.Sprint("m-", l.sent), Topic: "orders", Payload: []byte(payload)}}))
 	}
 }
 
@@ -171,9 +165,9 @@ func (l *lab) flow(d time.Duration, payloads ...string) {
 func (l *lab) activity(span time.Duration) *operate.Activity {
 	l.Helper()
 	o, err := operate.New(l.store)
-	l.must(err)
+	must.Succeed(l, err)
 	a, err := o.Activity(l.Context(), span)
-	l.must(err)
+	must.Succeed(l, err)
 	return a
 }
 

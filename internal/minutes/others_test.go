@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/httpkey"
 	"github.com/yekbar-go/yekbar/internal/minutes"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -31,7 +32,7 @@ func (l *lab) shop(p *process) (*httpkey.Handler[*memstore.Tx], func(path, key s
 		}
 		return nil
 	}, httpkey.Config{Caller: httpkey.Anyone, Logger: p.logger()})
-	l.must(err)
+	must.Succeed(l, err)
 	return h, func(path, key string) {
 		r := httptest.NewRequestWithContext(l.Context(), http.MethodPost, path, nil)
 		r.Header.Set("Idempotency-Key", key)
@@ -121,9 +122,9 @@ func TestARelay(t *testing.T) {
 	inLab(t, func(l *lab) {
 		p, to := l.newProcess(), &picky{Publisher: l.broker.Publisher()}
 		box, err := outbox.New(p, outbox.Config{})
-		l.must(err)
+		must.Succeed(l, err)
 		add := func(topic string) {
-			l.must(l.store.InTx(l.Context(), func(ctx context.Context, tx *memstore.Tx) error {
+			must.Succeed(l, l.store.InTx(l.Context(), func(ctx context.Context, tx *memstore.Tx) error {
 				return box.Add(ctx, tx, &yekbar.Message{Topic: topic})
 			}))
 			pass(time.Minute)

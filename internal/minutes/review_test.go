@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
 	"github.com/yekbar-go/yekbar/internal/doctor"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -30,7 +31,7 @@ func aConsumer(c yekbar.Config) part {
 	return func(l *lab) *process {
 		p := l.newProcess()
 		consumer, err := yekbar.NewConsumer("stock", p, handle, c)
-		l.must(err)
+		must.Succeed(l, err)
 		w, err := worker.New(l.broker.Source("orders"), consumer, worker.Config{Logger: p.logger()})
 		return l.run(p, w, err)
 	}
@@ -40,7 +41,7 @@ func anEffect(rate float64) part {
 	return func(l *lab) *process {
 		p := l.newProcess()
 		e, err := effect.New("charge", p, func(context.Context, *effect.Call) ([]byte, error) { return nil, nil }, nil, effect.Config{Rate: rate})
-		l.must(err)
+		must.Succeed(l, err)
 		w, err := e.Worker(worker.Config{Logger: p.logger()})
 		return l.run(p, w, err)
 	}
@@ -68,8 +69,8 @@ func aRelay(name string, to broker.Publisher, routes ...outbox.Route) part {
 	return func(l *lab) *process {
 		p := l.newProcess()
 		box, err := outbox.New(l.store, outbox.Config{})
-		l.must(err)
-		l.must(l.store.InTx(l.Context(), func(ctx context.Context, tx *memstore.Tx) error {
+		must.Succeed(l, err)
+		must.Succeed(l, l.store.InTx(l.Context(), func(ctx context.Context, tx *memstore.Tx) error {
 			return box.Add(ctx, tx, &yekbar.Message{Topic: "orders"})
 		}))
 		r, err := outbox.NewRelay(p, to, outbox.RelayConfig{Name: name, Routes: routes, Logger: p.logger()})
@@ -157,7 +158,7 @@ func TestAnEndedWorkerIsNoSecondOne(t *testing.T) {
 		stopped.stop()
 		// This one was killed, and then the database's clock was set back.
 		ahead := time.Now().Add(time.Minute)
-		l.must(l.store.SaveMinutes(l.Context(), []yekbar.WorkerMinute{
+		must.Succeed(l, l.store.SaveMinutes(l.Context(), []yekbar.WorkerMinute{
 			{Width: time.Minute, Minute: ahead, SeenAt: ahead, Consumer: "stock", Worker: "killed", Kind: "worker", State: "running"},
 		}))
 		p := single(l)
@@ -196,7 +197,7 @@ func TestRisksOfBrokerAndStoreAreReportedUntilTheirRepair(t *testing.T) {
 	inLab(t, func(l *lab) {
 		p := l.newProcess()
 		consumer, err := yekbar.NewConsumer("stock", riskyStore{p}, handle, yekbar.Config{})
-		l.must(err)
+		must.Succeed(l, err)
 		w, err := worker.New(riskySource{l.broker.Source("orders")}, consumer, worker.Config{Logger: p.logger()})
 		l.run(p, w, err)
 		for _, lasts := range []bool{true, false} {

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/minutes"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -85,7 +86,7 @@ func TestCountsOfAnOutageAreWrittenAfterwards(t *testing.T) {
 				l.start(p, worker.Config{})
 				l.flow(25*time.Minute, "ok") // more rows than one call takes
 				l.want("applied during the outage", p.worker.Stats().Applied, 750)
-				l.must(p.worker.Health())
+				must.Succeed(l, p.worker.Health())
 				p.fault.Store(nil)
 				p.lost.Store(false)
 				pass(2 * minutes.Every)
@@ -116,9 +117,9 @@ func TestAHangingWriteDelaysTheEndByASecondAtMost(t *testing.T) {
 func TestAWorkerThatLeavesAHandlerRunningHasNotStopped(t *testing.T) {
 	inLab(t, func(l *lab) {
 		consumer, err := yekbar.NewConsumer("stock", l.store, handle, yekbar.Config{})
-		l.must(err)
+		must.Succeed(l, err)
 		w, err := worker.New(l.broker.Source("orders"), consumer, worker.Config{Logger: l.newProcess().logger()})
-		l.must(err)
+		must.Succeed(l, err)
 		l.publish("ok", "stuck")
 		ctx, cancel := context.WithTimeout(l.Context(), 2*time.Second)
 		defer cancel()
@@ -182,7 +183,7 @@ func TestLag(t *testing.T) {
 			return "unknown"
 		}
 		pause := func(on bool) {
-			l.must(l.store.SetPaused(l.Context(), "stock", on, yekbar.Actor{Name: "ada", Reason: "test"}))
+			must.Succeed(l, l.store.SetPaused(l.Context(), "stock", on, yekbar.Actor{Name: "ada", Reason: "test"}))
 		}
 		l.publish(slices.Repeat([]string{"slow"}, 10)...)
 		pass(20 * time.Minute)
@@ -210,8 +211,8 @@ func TestTheLagOfEffects(t *testing.T) {
 		l.store.Later(time.Hour)
 		p := l.newProcess()
 		e, err := effect.New("charge", p, func(context.Context, *effect.Call) ([]byte, error) { return nil, nil }, nil, effect.Config{})
-		l.must(err)
-		l.must(l.store.InTx(l.Context(), func(ctx context.Context, tx *memstore.Tx) error {
+		must.Succeed(l, err)
+		must.Succeed(l, l.store.InTx(l.Context(), func(ctx context.Context, tx *memstore.Tx) error {
 			return e.Plan(ctx, tx, &yekbar.Message{ID: "c-1"})
 		}))
 		pass(5 * time.Minute)
@@ -272,7 +273,7 @@ func TestOldRowsAreDeleted(t *testing.T) {
 		pass(8 * time.Minute)
 		oldest := func() time.Time {
 			rows, err := l.store.Minutes(l.Context(), minutes.Narrow, time.Time{})
-			l.must(err)
+			must.Succeed(l, err)
 			return slices.MinFunc(rows, func(a, b yekbar.WorkerMinute) int { return a.Minute.Compare(b.Minute) }).Minute
 		}
 		l.want("the age of the oldest row", l.activity(time.Hour).Now.Sub(oldest()), minutes.Keep-time.Minute)

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/messageids"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -39,25 +40,25 @@ func (s *shop) put(all ...stored) {
 	s.t.Helper()
 	ctx := s.t.Context()
 	box, err := outbox.New(s.mem, outbox.Config{})
-	s.must(err)
+	must.Succeed(s.t, err)
 	for _, m := range all {
 		switch scope, source, id := yekbar.SplitIdentity(m.key); {
 		case m.consumer == "":
-			s.must(s.mem.InTx(ctx, func(ctx context.Context, tx *memstore.Tx) error { return box.Add(ctx, tx, &m.Message) }))
+			must.Succeed(s.t, s.mem.InTx(ctx, func(ctx context.Context, tx *memstore.Tx) error { return box.Add(ctx, tx, &m.Message) }))
 		case m.applied:
 			c, err := yekbar.NewResultConsumer(m.consumer, s.mem, func(context.Context, *memstore.Tx, *yekbar.Message) ([]byte, error) { return m.Payload, nil }, yekbar.Config{
 				Scope: func(*yekbar.Message) string { return scope },
 				ID:    func(*yekbar.Message) (string, string, error) { return source, id, nil },
 			})
-			s.must(err)
+			must.Succeed(s.t, err)
 			_, err = c.Process(ctx, &m.Message)
-			s.must(err)
+			must.Succeed(s.t, err)
 		default:
 			_, err := s.mem.Hold(ctx, &yekbar.HeldMessage{
 				Consumer: m.consumer, MessageID: messageids.Key(scope, source, id), State: yekbar.StateDead, Reason: yekbar.ReasonAttempts,
 				Message: m.Message, Fingerprint: m.Fingerprint(),
 			})
-			s.must(err)
+			must.Succeed(s.t, err)
 		}
 	}
 }
@@ -70,12 +71,12 @@ func (s *shop) erase(name, consumer string) string {
 		_, names, _ := strings.Cut(err.Error(), "such as: ")
 		return "refused: " + names
 	}
-	s.must(err)
+	must.Succeed(s.t, err)
 	r, err := plan.Apply(s.t.Context(), ada)
-	s.must(err)
+	must.Succeed(s.t, err)
 	text, err := json.Marshal(r)
 	var printed struct{ Messages, Left []ErasedMessage }
-	s.must(errors.Join(err, json.Unmarshal(text, &printed)))
+	must.Succeed(s.t, errors.Join(err, json.Unmarshal(text, &printed)))
 	places := func(all []ErasedMessage) []string {
 		return slices.Sorted(slices.Values(mapped(all, func(m ErasedMessage) string { return strings.TrimPrefix(string(m.Place)+m.Consumer, "consumer") })))
 	}
@@ -135,9 +136,9 @@ func TestEraseWarnsOfAConsumerWhoseIDItCannotKnow(t *testing.T) {
 	for warnings, received := range []stored{order.deadIn("c", "own"), order.appliedIn("c", "own")} {
 		s, ctx := newShop(t), t.Context()
 		s.put(order, received)
-		s.must(settings.Change(ctx, s.mem, "c", func(c *settings.Settings, _ time.Time) { c.Scope, c.OwnID = settings.NoScope, true }))
+		must.Succeed(s.t, settings.Change(ctx, s.mem, "c", func(c *settings.Settings, _ time.Time) { c.Scope, c.OwnID = settings.NoScope, true }))
 		plan, err := s.PlanErase(ctx, EraseOptions{Query: erasure.Query{ID: "17"}, Force: true})
-		s.must(err)
+		must.Succeed(s.t, err)
 		if r, err := plan.Preview(ctx, ada); err != nil || len(r.Warnings) != warnings {
 			t.Errorf("Preview returned %q, %v; want %d warnings", r.Warnings, err, warnings)
 		}

@@ -6,12 +6,13 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
 func TestEraseReportsAMessageThatWasRestoredMeanwhile(t *testing.T) {
 	s, ctx := newShop(t), t.Context()
 	plan, err := s.PlanErase(ctx, EraseOptions{Query: erasure.Query{ID: "discarded"}})
-	s.must(errors.Join(err, s.mem.Restore(ctx, "c", "discarded", ada)))
+	must.Succeed(s.t, errors.Join(err, s.mem.Restore(ctx, "c", "discarded", ada)))
 	if r, err := plan.Apply(ctx, ada); !errors.Is(err, ErrPartly) || len(r.Messages) > 0 {
 		t.Errorf("Apply returned %+v, %v; want nothing erased, and ErrPartly", r, err)
 	}
@@ -22,10 +23,10 @@ func TestEraseBeginsWithTheLastMessageOfAKey(t *testing.T) {
 	s, ctx := newShop(t), t.Context()
 	for _, m := range [][2]string{{"c", "first"}, {"c", "second"}, {"charge", "of another consumer"}} {
 		_, err := s.mem.Hold(ctx, &yekbar.HeldMessage{Consumer: m[0], MessageID: m[1], State: yekbar.StateParked, Ordered: true, Message: yekbar.Message{OrderingKey: "ann"}})
-		s.must(err)
+		must.Succeed(s.t, err)
 	}
 	plan, err := s.PlanErase(ctx, EraseOptions{Query: erasure.Query{Key: "ann"}, Consumer: "c", Force: true})
-	s.must(err)
+	must.Succeed(s.t, err)
 	if r, err := plan.Apply(ctx, ada); err != nil || len(r.Messages) != 2 || r.Messages[0].MessageID != "second" {
 		t.Errorf("Apply returned %+v, %v; want the second message, and then the first", r, err)
 	}

@@ -3,12 +3,14 @@ package operate
 import (
 	"errors"
 	"testing"
+
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
 // changeOne applies a plan that must change one message.
 func (s *shop) changeOne(p *Plan[Changes], err error) {
 	s.t.Helper()
-	s.must(err)
+	must.Succeed(s.t, err)
 	if r, err := p.Apply(s.t.Context(), ada); err != nil || len(r.Done) != 1 {
 		s.t.Fatalf("Apply returned %+v, %v; want one changed message", r, err)
 	}
@@ -31,9 +33,9 @@ func TestCommandsTakeAnIDAsItWasSent(t *testing.T) {
 			s.Thorough = true
 			s.put(letter("orders", c.source, c.id, "ann").deadIn("c", c.key))
 			_, err := s.Claims(ctx, "c", c.typed)
-			s.must(err)
+			must.Succeed(s.t, err)
 			d, err := s.Show(ctx, "dead", "c", c.typed, Related{})
-			s.must(err)
+			must.Succeed(s.t, err)
 			if story, err := s.Story(ctx, c.typed, StoryOptions{}); err != nil || len(story.Steps) != 1 {
 				t.Errorf("Story returned %+v, %v; want one step", story, err)
 			}
@@ -67,7 +69,7 @@ func TestNoChangeGuessesItsMessage(t *testing.T) {
 			t.Errorf("%q: discard returned %v, and forget %v; want %v", id, err, forget, want)
 		}
 	}
-	s.must(s.mem.Forget(ctx, "d", "17", ada))
+	must.Succeed(s.t, s.mem.Forget(ctx, "d", "17", ada))
 	if _, err := s.PlanForget(ctx, "d", "17"); !errors.Is(err, ErrNotFound) {
 		t.Errorf("a repeated forget returned %v, want it to leave the other message alone", err)
 	}

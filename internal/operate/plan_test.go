@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -32,35 +33,28 @@ func newShop(t *testing.T) *shop {
 	ctx, mem := t.Context(), memstore.New()
 	o, err := New(mem)
 	s := &shop{o, t, mem}
-	s.must(err)
-	s.must(mem.Register(ctx, yekbar.Registration{Consumer: "c", Subscription: "s"}))
-	s.must(mem.Register(ctx, yekbar.Registration{Consumer: "charge", Subscription: effect.Subscription}))
+	must.Succeed(s.t, err)
+	must.Succeed(s.t, mem.Register(ctx, yekbar.Registration{Consumer: "c", Subscription: "s"}))
+	must.Succeed(s.t, mem.Register(ctx, yekbar.Registration{Consumer: "charge", Subscription: effect.Subscription}))
 	s.hold("c", "dead", yekbar.StateDead, yekbar.ReasonAttempts)
 	s.hold("c", "parked", yekbar.StateParked, yekbar.ReasonDelayed)
 	s.hold("charge", "unknown", yekbar.StateDead, yekbar.ReasonUnknown)
 	s.hold("c", "discarded", yekbar.StateDead, yekbar.ReasonAttempts)
-	s.must(mem.Discard(ctx, "c", "discarded", ada))
+	must.Succeed(s.t, mem.Discard(ctx, "c", "discarded", ada))
 	return s
-}
-
-func (s *shop) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
 }
 
 func (s *shop) hold(consumer, id string, state yekbar.State, reason string) {
 	s.t.Helper()
 	_, err := s.mem.Hold(s.t.Context(), &yekbar.HeldMessage{Consumer: consumer, MessageID: id, State: state, Reason: reason, Message: yekbar.Message{ID: id}})
-	s.must(err)
+	must.Succeed(s.t, err)
 }
 
 // changes returns the number of entries in the audit log.
 func (s *shop) changes() int {
 	s.t.Helper()
 	log, err := s.Audit(s.t.Context(), ListFilter{Limit: 100})
-	s.must(err)
+	must.Succeed(s.t, err)
 	return len(log.Entries)
 }
 
@@ -84,7 +78,7 @@ func TestPlansOfMessages(t *testing.T) {
 			s := newShop(t)
 			before := s.changes()
 			p, err := plan(s)
-			s.must(err)
+			must.Succeed(s.t, err)
 			preview, err := p.Preview(ctx, ada)
 			if err != nil || len(preview.Done) != 1 || !preview.DryRun || s.changes() != before {
 				t.Fatalf("the preview is %+v, %v; it made %d changes", preview, err, s.changes()-before)
@@ -105,8 +99,8 @@ func TestPlansOfMessages(t *testing.T) {
 func TestForgetLooksAgain(t *testing.T) {
 	s, ctx := newShop(t), t.Context()
 	p, err := s.PlanForget(ctx, "c", "discarded")
-	s.must(err)
-	s.must(s.mem.Restore(ctx, "c", "discarded", ada))
+	must.Succeed(s.t, err)
+	must.Succeed(s.t, s.mem.Restore(ctx, "c", "discarded", ada))
 	if _, err := p.Apply(ctx, ada); !errors.Is(err, ErrRefused) {
 		t.Errorf("Apply returned %v, want ErrRefused", err)
 	}
@@ -117,11 +111,11 @@ func TestAgainLooksAgain(t *testing.T) {
 	s, ctx := newShop(t), t.Context()
 	s.hold("charge", "late", yekbar.StateParked, yekbar.ReasonPlanned)
 	_, _, err := s.mem.BeginCall(ctx, "charge", "late", time.Hour)
-	s.must(err)
+	must.Succeed(s.t, err)
 	s.hold("charge", "late", yekbar.StateDead, yekbar.ReasonUnknown)
 	p, err := s.PlanAgain(ctx, one("charge", "late"), AgainOptions{})
-	s.must(err)
-	s.must(s.mem.SetAnswer(ctx, "charge", "late", []byte("ok")))
+	must.Succeed(s.t, err)
+	must.Succeed(s.t, s.mem.SetAnswer(ctx, "charge", "late", []byte("ok")))
 	if r, err := p.Apply(ctx, ada); err != nil || len(r.Skipped) != 1 {
 		t.Errorf("Apply returned %+v, %v; want the effect skipped", r, err)
 	}
@@ -158,17 +152,17 @@ func TestANewKeyIsAUUID(t *testing.T) {
 func TestForgetKeepsAChangedClaim(t *testing.T) {
 	s, ctx := newShop(t), t.Context()
 	p, err := s.PlanForget(ctx, "c", "discarded")
-	s.must(err)
-	s.must(s.mem.Forget(ctx, "c", "discarded", ada))
+	must.Succeed(s.t, err)
+	must.Succeed(s.t, s.mem.Forget(ctx, "c", "discarded", ada))
 	c, err := yekbar.NewConsumer("c", s.mem, func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }, yekbar.Config{})
-	s.must(err)
+	must.Succeed(s.t, err)
 	_, err = c.Process(ctx, &yekbar.Message{ID: "discarded"})
-	s.must(err)
+	must.Succeed(s.t, err)
 	if _, err := p.Apply(ctx, ada); !errors.Is(err, ErrNotFound) {
 		t.Errorf("Apply returned %v, want ErrNotFound", err)
 	}
 	_, err = s.mem.Claim(ctx, "c", "discarded")
-	s.must(err)
+	must.Succeed(s.t, err)
 }
 
 // Between a plan and its Apply, somebody else discards a message on purpose.
@@ -177,15 +171,15 @@ func TestUndoLeavesEarlierDiscardsAlone(t *testing.T) {
 		s, ctx := newShop(t), t.Context()
 		<-time.After(time.Minute)
 		p, err := s.PlanDiscard(ctx, Choice{Consumer: "c", All: true})
-		s.must(err)
+		must.Succeed(s.t, err)
 		s.hold("c", "other", yekbar.StateDead, yekbar.ReasonAttempts)
-		s.must(s.mem.Discard(ctx, "c", "other", ada))
+		must.Succeed(s.t, s.mem.Discard(ctx, "c", "other", ada))
 		<-time.After(time.Minute)
 		r, err := p.Apply(ctx, ada)
-		s.must(err)
+		must.Succeed(s.t, err)
 		since := r.Undo.Flags[slices.Index(r.Undo.Flags, "--since")+1]
 		undo, err := s.PlanRestore(ctx, Choice{Consumer: "c", All: true}, since)
-		s.must(err)
+		must.Succeed(s.t, err)
 		if r, err := undo.Apply(ctx, ada); err != nil || len(r.Done) != 1 || r.Done[0].ID != "dead" {
 			t.Errorf("the undo restored %+v, %v; want only the message of the plan", r.Done, err)
 		}
@@ -199,15 +193,15 @@ func TestRewindLooksAgain(t *testing.T) {
 	mem := membroker.New(membroker.Config{Capabilities: membroker.Typical()})
 	source := mem.Source("t")
 	for _, id := range []string{"1", "2", "3"} {
-		s.must(mem.Publisher().Publish(ctx, []*yekbar.Message{{ID: id, Topic: "t"}}))
+		must.Succeed(s.t, mem.Publisher().Publish(ctx, []*yekbar.Message{{ID: id, Topic: "t"}}))
 		ds, err := source.Receive(ctx, 1)
-		s.must(err)
-		s.must(ds[0].Ack(ctx))
+		must.Succeed(s.t, err)
+		must.Succeed(s.t, ds[0].Ack(ctx))
 	}
 	b := source.(broker.Positioner)
 	p, err := s.PlanRewind(ctx, "c", RewindOptions{Broker: b, To: map[string]string{"t": "2"}, WorkersStopped: true, ApplyAgain: true})
-	s.must(err)
-	s.must(b.Rewind(ctx, map[string]string{"t": "1"}))
+	must.Succeed(s.t, err)
+	must.Succeed(s.t, b.Rewind(ctx, map[string]string{"t": "1"}))
 	if _, err := p.Apply(ctx, ada); !errors.Is(err, ErrRefused) {
 		t.Errorf("Apply returned %v, want ErrRefused", err)
 	}

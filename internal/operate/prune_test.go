@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
 // A longTable needs an hour for one pass.
@@ -50,13 +51,13 @@ func TestPruneKeepsUpOrSaysThatItDoesNot(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newShop(t)
 			warns := func(r Pruned, err error) bool {
-				s.must(err)
+				must.Succeed(s.t, err)
 				return strings.Contains(strings.Join(r.Warnings, " "), "To catch up")
 			}
 			warned := false
 			for range 4 * day / c.every {
 				plan, err := s.PlanPrune(t.Context(), "c", PruneOptions{Retention: day, For: c.runs, Batch: 100})
-				s.must(err)
+				must.Succeed(s.t, err)
 				warned = warns(plan.Apply(t.Context(), ada)) || warned
 				time.Sleep(c.every - c.runs) //nolint:forbidigo // the clock is testing/synctest's
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/recovery"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -51,7 +52,7 @@ func TestRecoverChargesOnceWhenKeysDontHelp(t *testing.T) {
 		withTill(t, name+", by hand", func(s *till) {
 			prepare(s)
 			s.ok(apply(s.operator().PlanRestored(s.Context(), s.charge)))
-			s.must(s.store.SetPaused(s.Context(), s.charge, false, onCall))
+			must.Succeed(s, s.store.SetPaused(s.Context(), s.charge, false, onCall))
 			s.settle()
 			if n := s.calls()["charge c4"]; n != 2 {
 				s.Errorf("%d charges, so the case has no hazard", n)
@@ -117,7 +118,7 @@ func TestRecoverProtectsEffectsOfEffects(t *testing.T) {
 		s.receipt = "consumer"
 		s.lose()
 		s.options.NoRewind, s.options.KeepPaused = []string{"paid"}, []string{"receipt"}
-		s.must(s.store.SavePositions(s.Context(), "paid", map[string]string{"paid": "4"})) // as if its broker kept nothing
+		must.Succeed(s, s.store.SavePositions(s.Context(), "paid", map[string]string{"paid": "4"})) // as if its broker kept nothing
 		s.recoverAll()
 		s.wantPaused("receipt")
 		s.options.KeepPaused = nil
@@ -175,7 +176,7 @@ func TestRecoverGoesOnAfterAKillAtEachWrite(t *testing.T) {
 			s.lose()
 			store := &dyingStore{s.store, writes}
 			o, err := operate.New(store)
-			s.must(err)
+			must.Succeed(s, err)
 			backup := s.store.Backup()
 			run := func(plan func(context.Context, operate.RecoverOptions) (*operate.Plan[operate.Recovery], error)) {
 				_, err := apply(plan(s.Context(), s.options))
@@ -184,7 +185,7 @@ func TestRecoverGoesOnAfterAKillAtEachWrite(t *testing.T) {
 					s.pass(time.Minute)
 					_, err = apply(plan(s.Context(), s.options))
 				}
-				s.must(err)
+				must.Succeed(s, err)
 			}
 			run(o.PlanRecover)
 			s.start()
@@ -234,7 +235,7 @@ func TestRecoverWaitsForTheBacklog(t *testing.T) {
 		s.ok(s.begin())
 		s.start()
 		s.pass(time.Minute)
-		s.must(s.store.SavePositions(s.Context(), "orders", map[string]string{"orders": "3"}))
+		must.Succeed(s, s.store.SavePositions(s.Context(), "orders", map[string]string{"orders": "3"}))
 		s.fails(s.finish, operate.ErrPartly, "restart one of its workers")
 		s.start()
 		s.ok(s.finish())
@@ -255,9 +256,9 @@ func TestRecoverEndsOnlyItsOwnPausesAndTheAlarm(t *testing.T) {
 	withTill(t, "pauses", func(s *till) {
 		s.lose()
 		ctx := s.Context()
-		s.must(s.store.SetPaused(ctx, "receipt", true, yekbar.Actor{Name: "yekbar", Reason: "wrong template"}))
-		s.must(s.store.SetPaused(ctx, "charge", true, settings.Alarm()))
-		s.must(settings.Change(ctx, s.store, "orders", func(s *settings.Settings, now time.Time) { s.LostAt = now }))
+		must.Succeed(s, s.store.SetPaused(ctx, "receipt", true, yekbar.Actor{Name: "yekbar", Reason: "wrong template"}))
+		must.Succeed(s, s.store.SetPaused(ctx, "charge", true, settings.Alarm()))
+		must.Succeed(s, settings.Change(ctx, s.store, "orders", func(s *settings.Settings, now time.Time) { s.LostAt = now }))
 		s.says(s.recoverAll(), "receipt stays paused, by yekbar: wrong template")
 		s.wantPaused("receipt")
 		if all, _, err := settings.Read(ctx, s.store); err != nil || all["orders"].RecoveredAt.IsZero() {
@@ -321,7 +322,7 @@ func TestAWorkerEndsAPauseThatCameTooLate(t *testing.T) {
 	withTill(t, "after the finish", func(s *till) {
 		s.lose()
 		s.recoverAll()
-		s.must(recovery.Recover.Pause(s.Context(), s.store, "charge", onCall))
+		must.Succeed(s, recovery.Recover.Pause(s.Context(), s.store, "charge", onCall))
 		s.start()
 		s.wantExact(2)
 	})
@@ -334,7 +335,7 @@ func TestPauseAllStopsACopy(t *testing.T) {
 				s.start()
 				s.pass(time.Minute)
 			}
-			s.must(s.store.SetPaused(s.Context(), "receipt", true, onCall))
+			must.Succeed(s, s.store.SetPaused(s.Context(), "receipt", true, onCall))
 			s.ok(apply(s.operator().PlanPauseAll(s.Context(), true)))
 			if !running {
 				s.start()
@@ -354,7 +355,7 @@ func TestPauseAllStopsACopy(t *testing.T) {
 			s.wantPaused("charge", "receipt")
 
 			s.says(s.ok(apply(s.operator().PlanPauseAll(s.Context(), false))), "receipt stays paused")
-			s.must(s.store.SetPaused(s.Context(), "receipt", false, onCall))
+			must.Succeed(s, s.store.SetPaused(s.Context(), "receipt", false, onCall))
 			s.wantExact(0)
 		})
 	}
@@ -373,7 +374,7 @@ func TestResumeAllLeavesEffectsPausedAfterARestore(t *testing.T) {
 	withTill(t, "that the recovery has not seen", func(s *till) {
 		s.lose()
 		s.ok(s.begin())
-		s.must(s.store.Register(s.Context(), yekbar.Registration{Consumer: "refund", Subscription: recovery.Effects}))
+		must.Succeed(s, s.store.Register(s.Context(), yekbar.Registration{Consumer: "refund", Subscription: recovery.Effects}))
 		pauseAll(s, true)
 		pauseAll(s, false)
 		s.wantPaused("charge", "receipt", "refund")

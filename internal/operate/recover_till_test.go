@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -70,13 +71,6 @@ func (s *till) addBroker(name string) {
 	s.options.Brokers = append(s.options.Brokers, operate.RecoverBroker{Consumer: name, Source: s.broker.Source(name)})
 }
 
-func (s *till) must(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
-}
-
 func (s *till) pass(d time.Duration) { wait.For(s.Context(), d) }
 
 func (s *till) call(kind string) effect.DoFunc {
@@ -110,7 +104,7 @@ func (s *till) start() {
 		parts.Wait()
 	}
 	run := func(part worker.Runner, err error) {
-		s.must(err)
+		must.Succeed(s, err)
 		parts.Go(func() {
 			if err := part.Run(ctx); err != nil && !errors.Is(err, yekbar.ErrBehindBroker) {
 				s.Error(err)
@@ -119,13 +113,13 @@ func (s *till) start() {
 	}
 	consume := func(name string, h yekbar.Handler[*memstore.Tx]) {
 		c, err := yekbar.NewConsumer(name, s.store, h, yekbar.Config{})
-		s.must(err)
+		must.Succeed(s, err)
 		run(worker.New(s.broker.Source(name), c, worker.Config{Logger: unlogged}))
 	}
 	receipts, err := effect.New("receipt", s.store, s.call("receipt"), nil, effect.Config{})
-	s.must(err)
+	must.Succeed(s, err)
 	s.box, err = outbox.New(s.store, outbox.Config{})
-	s.must(err)
+	must.Succeed(s, err)
 	receipt, id, failure := s.receipt, s.id, s.failure
 	charges, err := effect.New(s.charge, s.store, s.call("charge"), func(ctx context.Context, tx *memstore.Tx, c *effect.Call, _ []byte) error {
 		switch receipt {
@@ -136,7 +130,7 @@ func (s *till) start() {
 		}
 		return nil
 	}, s.config)
-	s.must(err)
+	must.Succeed(s, err)
 	consume("orders", func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 		if failure != nil {
 			return failure
@@ -162,13 +156,13 @@ func (s *till) nextOrder() *yekbar.Message {
 // order publishes n orders, and gives the workers time for them.
 func (s *till) order(n int) {
 	for range n {
-		s.must(s.broker.Publisher().Publish(s.Context(), []*yekbar.Message{s.nextOrder()}))
+		must.Succeed(s, s.broker.Publisher().Publish(s.Context(), []*yekbar.Message{s.nextOrder()}))
 	}
 	s.pass(20 * time.Second)
 }
 
 func (s *till) addToOutbox(m *yekbar.Message) {
-	s.must(s.store.InTx(s.Context(), func(ctx context.Context, tx *memstore.Tx) error { return s.box.Add(ctx, tx, m) }))
+	must.Succeed(s, s.store.InTx(s.Context(), func(ctx context.Context, tx *memstore.Tx) error { return s.box.Add(ctx, tx, m) }))
 }
 
 func (s *till) restore(backup *memstore.Store) {
@@ -188,7 +182,7 @@ func (s *till) lose() (backupTime time.Time) {
 
 func (s *till) operator() *operate.Operator {
 	o, err := operate.New(s.store)
-	s.must(err)
+	must.Succeed(s, err)
 	return o
 }
 
@@ -210,7 +204,7 @@ func (s *till) finish() (operate.Recovery, error) {
 // ok returns a result as text.
 func (s *till) ok(result any, err error) string {
 	s.Helper()
-	s.must(err)
+	must.Succeed(s, err)
 	return fmt.Sprintf("%+v", result)
 }
 
@@ -243,12 +237,12 @@ func (s *till) settle() (n int) {
 	for range 3 {
 		s.pass(2 * time.Minute)
 		for h, err := range s.store.Held(s.Context(), yekbar.HeldFilter{Reason: yekbar.ReasonUnknown}) {
-			s.must(err)
+			must.Succeed(s, err)
 			n++
 			if kind, _, _ := strings.Cut(h.Consumer, "-"); s.calls()[kind+" "+string(h.Message.Payload)] > 0 {
-				s.must(s.store.EffectDone(s.Context(), h.Consumer, h.MessageID, nil, onCall))
+				must.Succeed(s, s.store.EffectDone(s.Context(), h.Consumer, h.MessageID, nil, onCall))
 			} else {
-				s.must(s.store.RepeatEffect(s.Context(), h.Consumer, h.MessageID, "", onCall))
+				must.Succeed(s, s.store.RepeatEffect(s.Context(), h.Consumer, h.MessageID, "", onCall))
 			}
 		}
 	}
@@ -286,7 +280,7 @@ func (s *till) wantExact(unknown int) {
 func (s *till) wantPaused(want ...string) {
 	s.Helper()
 	all, err := s.store.Consumers(s.Context())
-	s.must(err)
+	must.Succeed(s, err)
 	var got []string
 	for _, c := range all {
 		if c.Paused {

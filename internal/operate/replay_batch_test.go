@@ -11,13 +11,14 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/errortext"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
 // fail holds a message of "c" with this error.
 func (s *shop) fail(id string, state yekbar.State, text string) {
 	s.t.Helper()
 	_, err := s.mem.Hold(s.t.Context(), &yekbar.HeldMessage{Consumer: "c", MessageID: id, State: state, Reason: yekbar.ReasonAttempts, Errors: []string{text}})
-	s.must(err)
+	must.Succeed(s.t, err)
 }
 
 // countedCause lets n messages die, and returns the choice of a page that has counted them.
@@ -28,7 +29,7 @@ func (s *shop) countedCause(n int) Choice {
 		id := fmt.Sprint("m-", i)
 		s.fail(id, yekbar.StateDead, fmt.Sprint("no such article ", i))
 		h, err := s.findHeld(s.t.Context(), "c", id)
-		s.must(err)
+		must.Succeed(s.t, err)
 		c.Positions = append(c.Positions, h.Position)
 	}
 	return c
@@ -79,15 +80,15 @@ func TestAPacedReplayIsStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, ctx := newShop(t), t.Context()
 		c, r := s.countedCause(600), ReplayOptions{Batch: "b", Pace: 10}
-		s.must(s.mem.Discard(ctx, "c", "parked", ada))
+		must.Succeed(s.t, s.mem.Discard(ctx, "c", "parked", ada))
 		s.send(c, r)
 		<-time.After(time.Second)
 		taken, err := s.mem.TakeDue(ctx, "c", 1000, time.Hour)
-		s.must(err)
+		must.Succeed(s.t, err)
 		p, err := s.PlanStop(ctx, "b")
-		s.must(err)
+		must.Succeed(s.t, err)
 		stopped, err := p.Apply(ctx, ada)
-		s.must(err)
+		must.Succeed(s.t, err)
 		if again := s.send(c, r); len(taken) != 11 || len(stopped.Done) != 589 || len(again.Done) != 0 {
 			t.Errorf("%d were due after a second, %d were stopped, and %d replayed again", len(taken), len(stopped.Done), len(again.Done))
 		}
@@ -101,13 +102,13 @@ func TestAFormRepeatsACallOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, ctx := newShop(t), t.Context()
 		seen, err := s.Show(ctx, yekbar.StateDead, "charge", "unknown", Related{})
-		s.must(err)
+		must.Succeed(s.t, err)
 		c := one("charge", "unknown")
 		c.Version = seen.Version
 		p, err := s.PlanAgain(ctx, c, AgainOptions{})
-		s.must(err)
+		must.Succeed(s.t, err)
 		_, err = p.Apply(ctx, ada)
-		s.must(err)
+		must.Succeed(s.t, err)
 		s.hold("charge", "unknown", yekbar.StateDead, yekbar.ReasonUnknown)
 		if r, err := p.Apply(ctx, ada); err != nil || len(r.Done) != 0 {
 			t.Errorf("the old plan changed %v, %v", r.Done, err)
@@ -123,7 +124,7 @@ func TestAReplayWithoutBatches(t *testing.T) {
 	c := s.countedCause(3)
 	var err error
 	s.Operator, err = New(struct{ yekbar.OperatorStore }{s.mem})
-	s.must(err)
+	must.Succeed(s.t, err)
 	if _, err := s.PlanReplay(t.Context(), c, ReplayOptions{Pace: 1}); !errors.Is(err, yekbar.ErrUnsupported) {
 		t.Errorf("a pace returned %v", err)
 	}
@@ -135,9 +136,9 @@ func TestAReplayWithoutBatches(t *testing.T) {
 
 func TestALookHidesNothingFromRestore(t *testing.T) {
 	s := newShop(t)
-	s.must(s.RecordLook(t.Context(), "c", "discarded", ada))
+	must.Succeed(s.t, s.RecordLook(t.Context(), "c", "discarded", ada))
 	p, err := s.PlanRestore(t.Context(), Choice{Consumer: "c", All: true, HeldAs: yekbar.ReasonAttempts, Limit: 1}, "")
-	s.must(err)
+	must.Succeed(s.t, err)
 	if r, err := p.Apply(t.Context(), ada); err != nil || len(r.Done) != 1 {
 		t.Errorf("the restore returned %+v, %v", r, err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -28,15 +29,8 @@ func newStoryShop(t *testing.T, links bool) *storyShop {
 	s := &storyShop{T: t, store: memstore.NewWith(memstore.Config{Links: links})}
 	var err error
 	s.box, err = outbox.New(s.store, outbox.Config{})
-	s.must(err)
+	must.Succeed(s, err)
 	return s
-}
-
-func (s *storyShop) must(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
 }
 
 // apply claims a key, and adds messages that are given as "topic source id".
@@ -51,7 +45,7 @@ func (s *storyShop) apply(consumer, key string, adds ...string) {
 		}
 		return err
 	})
-	s.must(err)
+	must.Succeed(s, err)
 }
 
 func (s *storyShop) applyMany(consumer, format string, n int) {
@@ -67,15 +61,15 @@ func (s *storyShop) bury(consumer, key, reason, source, id string) {
 		Consumer: consumer, MessageID: key, State: yekbar.StateDead, Reason: reason, Attempts: 3, Errors: []string{"timeout", "no stock", "no stock"},
 		Message: yekbar.Message{Source: source, ID: id},
 	})
-	s.must(err)
+	must.Succeed(s, err)
 }
 
 func (s *storyShop) storyOf(store any, id string, options operate.StoryOptions) *operate.Story {
 	s.Helper()
 	o, err := operate.New(store)
-	s.must(err)
+	must.Succeed(s, err)
 	story, err := o.Story(s.Context(), id, options)
-	s.must(err)
+	must.Succeed(s, err)
 	return story
 }
 
@@ -112,9 +106,9 @@ func TestAStoryWithoutLinksHasEachClaimOfTheID(t *testing.T) {
 	s.apply("scoped", "orders|/store 7")
 	s.bury("dead", "/shop 7", yekbar.ReasonAttempts, "/shop", "7")
 	s.bury("bare", yekbar.HeldID([]byte("p")), yekbar.ReasonConflict, "/shop", "7")
-	s.must(s.store.Register(t.Context(), yekbar.Registration{Consumer: "failing"}))
+	must.Succeed(s, s.store.Register(t.Context(), yekbar.Registration{Consumer: "failing"}))
 	_, err := s.store.AddFailure(t.Context(), "failing", "tenant|/shop 7", "timeout")
-	s.must(err)
+	must.Succeed(s, err)
 	shop := []string{
 		"orders [/shop 7] waiting*",
 		".bare [7] applied*",
@@ -138,20 +132,20 @@ func TestAStoryKeepsWhatPeopleErased(t *testing.T) {
 	s, ctx := newStoryShop(t, true), t.Context()
 	s.apply("checkout", "r-1", "orders /shop 7", "mails /shop 8")
 	s.bury("old", "/shop 7", yekbar.ReasonAttempts, "/shop", "7")
-	s.must(s.store.Replay(ctx, "old", "/shop 7", nil, onCall))
+	must.Succeed(s, s.store.Replay(ctx, "old", "/shop 7", nil, onCall))
 	s.store.Later(time.Second)
 	_, err := s.store.Attempt(ctx, []yekbar.Claim{{Consumer: "old", MessageID: "/shop 7", FromParked: true}}, func(ctx context.Context, tx *memstore.Tx, _ []int) error {
 		return s.box.Add(yekbar.WithCause(ctx, yekbar.Cause{Consumer: "old", Message: &yekbar.Message{}, MessageID: "/shop 7"}), tx, &yekbar.Message{Topic: "stock", ID: "9"})
 	})
-	s.must(err)
-	s.must(s.store.Register(ctx, yekbar.Registration{Consumer: "renamed", FormerNames: []string{"old"}}))
+	must.Succeed(s, err)
+	must.Succeed(s, s.store.Register(ctx, yekbar.Registration{Consumer: "renamed", FormerNames: []string{"old"}}))
 	s.bury("discards", "/shop 7", yekbar.ReasonPermanent, "/shop", "7")
-	s.must(s.store.Discard(ctx, "discards", "/shop 7", onCall))
+	must.Succeed(s, s.store.Discard(ctx, "discards", "/shop 7", onCall))
 	s.apply("forgets", "/shop 6")
 	s.apply("forgets", "/shop 7")
-	s.must(s.store.Forget(ctx, "forgets", "/shop 7", onCall))
-	s.must(s.store.Forget(ctx, "checkout", "r-1", onCall))
-	s.must(s.store.OutboxQueue().(outbox.OperatorQueue).Discard(ctx, 2, onCall))
+	must.Succeed(s, s.store.Forget(ctx, "forgets", "/shop 7", onCall))
+	must.Succeed(s, s.store.Forget(ctx, "checkout", "r-1", onCall))
+	must.Succeed(s, s.store.OutboxQueue().(outbox.OperatorQueue).Discard(ctx, 2, onCall))
 
 	story := s.story("7")
 	s.want(story,
@@ -188,7 +182,7 @@ func TestAStorySaysWhereItMayHaveMissedAClaim(t *testing.T) {
 	s.want(s.story("8"), "mixed [m-1900x 8] applied*", "small [m-1900x 8] applied*") // the source is known from another consumer
 
 	o, err := operate.New(s.store)
-	s.must(err)
+	must.Succeed(s, err)
 	if _, err := o.Claims(t.Context(), "mixed", "7"); err == nil || !strings.Contains(err.Error(), "not all claims") {
 		t.Errorf("a quick search returned %v, want to hear that it is incomplete", err)
 	}
@@ -207,7 +201,7 @@ func TestAStorySaysWhereItMayHaveMissedAClaim(t *testing.T) {
 func TestAStoryFindsLongIdentities(t *testing.T) {
 	s, long := newStoryShop(t, true), strings.Repeat("x", 600)
 	key, err := (&yekbar.Message{Source: "shop", ID: long}).Identity()
-	s.must(err)
+	must.Succeed(s, err)
 	s.apply("shop", "r-1", "orders shop "+long)
 	s.apply("stock", key)
 	for id, asked := range map[string]string{long: "*", key: "*", "shop " + long: "*", "r-1": ""} {

@@ -19,6 +19,7 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -31,7 +32,7 @@ var unlogged = slog.New(slog.DiscardHandler)
 // run runs a part until the test ends.
 func (s *storyShop) run(part worker.Runner, err error) {
 	s.Helper()
-	s.must(err)
+	must.Succeed(s, err)
 	var running sync.WaitGroup
 	running.Go(func() {
 		if err := part.Run(s.Context()); err != nil {
@@ -44,14 +45,14 @@ func (s *storyShop) run(part worker.Runner, err error) {
 func (s *storyShop) consume(b *membroker.Broker, name, topic string, h yekbar.Handler[*memstore.Tx]) {
 	s.Helper()
 	c, err := yekbar.NewConsumer(name, s.store, h, yekbar.Config{})
-	s.must(err)
+	must.Succeed(s, err)
 	s.run(worker.New(b.Source(topic), c, worker.Config{MaxAttempts: 3, Logger: unlogged}))
 }
 
 func (s *storyShop) checkout(serve httpkey.HandlerFunc[*memstore.Tx]) *httpkey.Handler[*memstore.Tx] {
 	s.Helper()
 	h, err := httpkey.New("checkout", s.store, serve, httpkey.Config{Caller: func(*http.Request) string { return "ann" }})
-	s.must(err)
+	must.Succeed(s, err)
 	return h
 }
 
@@ -68,7 +69,7 @@ func TestAStoryFromTheRequestToTheCharge(t *testing.T) {
 			wait.For(ctx, time.Second)
 			return nil, errors.New("connection reset")
 		}, nil, effect.Config{})
-		s.must(err)
+		must.Succeed(s, err)
 		s.run(charge.Worker(worker.Config{Logger: unlogged}))
 		var repaired atomic.Bool
 		s.consume(b, "stock", "placed", func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
@@ -80,7 +81,7 @@ func TestAStoryFromTheRequestToTheCharge(t *testing.T) {
 			return err
 		})
 		s.consume(b, "invoices", "taken", func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil })
-		s.must(b.Publisher().Publish(ctx, []*yekbar.Message{{Topic: "taken", ID: "t-0"}}))
+		must.Succeed(s, b.Publisher().Publish(ctx, []*yekbar.Message{{Topic: "taken", ID: "t-0"}}))
 
 		r := httptest.NewRequest(http.MethodPost, "/orders", nil)
 		r.Header.Set("Idempotency-Key", "k-1")
@@ -89,9 +90,9 @@ func TestAStoryFromTheRequestToTheCharge(t *testing.T) {
 		s.want(s.story("k-1"), "checkout [ann|POST: k-1] applied*", ".placed [checkout order-1] sent", "..stock [checkout order-1] dead died")
 
 		repaired.Store(true)
-		s.must(s.store.SetPaused(ctx, "invoices", true, onCall))
+		must.Succeed(s, s.store.SetPaused(ctx, "invoices", true, onCall))
 		wait.For(ctx, time.Minute)
-		s.must(s.store.Replay(ctx, "stock", "checkout order-1", nil, onCall))
+		must.Succeed(s, s.store.Replay(ctx, "stock", "checkout order-1", nil, onCall))
 		wait.For(ctx, 5*time.Minute)
 		story := s.story("order-1")
 		s.want(story,

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -44,7 +45,7 @@ func withAndWithoutSurveyor(t *testing.T, fill func(*shop), check func(s *shop, 
 		for _, store := range []any{sparingStore{s.mem}, olderStore{s.mem, s.mem, s.mem}} {
 			var err error
 			s.Operator, err = New(store)
-			s.must(err)
+			must.Succeed(s.t, err)
 			t.Logf("with a %T", store)
 			_, surveys := store.(yekbar.Surveyor)
 			check(s, surveys)
@@ -58,7 +59,7 @@ func (s *shop) holdMany(n int, h yekbar.HeldMessage) {
 	for i, prefix := 0, h.MessageID; i < n; i++ {
 		h.MessageID = fmt.Sprint(prefix, i)
 		_, err := s.mem.Hold(s.t.Context(), &h)
-		s.must(err)
+		must.Succeed(s.t, err)
 	}
 }
 
@@ -80,7 +81,7 @@ func TestSummary(t *testing.T) {
 		<-time.After(time.Minute)
 	}, func(s *shop, _ bool) {
 		sum, err := s.Summary(s.t.Context())
-		s.must(err)
+		must.Succeed(s.t, err)
 		age := func(at time.Time) time.Duration { return min(sum.Now.Sub(at), time.Hour) }
 		var got []string
 		for _, c := range sum.Consumers {
@@ -104,9 +105,9 @@ func TestFailuresAreWhatTheirCauseChooses(t *testing.T) {
 	}, func(s *shop, surveys bool) {
 		ctx := s.t.Context()
 		f, err := s.Failures(ctx, yekbar.StateDead, "c", 0)
-		s.must(err)
+		must.Succeed(s.t, err)
 		causes, err := s.Causes(ctx, "c")
-		s.must(err)
+		must.Succeed(s.t, err)
 		if len(f.Groups) != 4 || len(causes.Causes) != 4 || len(f.Cut) != 0 {
 			s.t.Fatalf("%d groups, %d causes, cut: %q; want 4, 4 and none", len(f.Groups), len(causes.Causes), f.Cut)
 		}
@@ -115,7 +116,7 @@ func TestFailuresAreWhatTheirCauseChooses(t *testing.T) {
 		}
 		for i, g := range f.Groups {
 			list, err := s.List(ctx, yekbar.StateDead, ListFilter{Consumer: g.Consumer, HeldAs: g.HeldAs, Cause: g.Cause, Limit: 100})
-			s.must(err)
+			must.Succeed(s.t, err)
 			if !slices.EqualFunc(list.Messages, g.Messages, func(h Held, m Failure) bool { return h.MessageID == m.MessageID }) {
 				s.t.Errorf("the group %+v chooses %+v", g, list.Messages)
 			}
@@ -125,12 +126,12 @@ func TestFailuresAreWhatTheirCauseChooses(t *testing.T) {
 		}
 
 		f, err = s.Failures(ctx, yekbar.StateParked, "", 0)
-		s.must(err)
+		must.Succeed(s.t, err)
 		if len(f.Groups) != 1 || f.Groups[0].HeldAs != yekbar.ReasonReplayed || f.Groups[0].Messages[0].Due.IsZero() || !slices.Equal(f.Cut, []string{"c"}) {
 			s.t.Errorf("parked: %d groups, cut: %q; want only the newest messages, and that c is cut", len(f.Groups), f.Cut)
 		}
 		f, err = s.Failures(ctx, Discarded, "", 0)
-		s.must(err)
+		must.Succeed(s.t, err)
 		if len(f.Groups) != 1 || f.Groups[0].Messages[0].MessageID != "discarded" || surveys && f.Groups[0].HeldAs != yekbar.ReasonAttempts {
 			s.t.Errorf("discarded: %+v", f.Groups)
 		}
@@ -148,13 +149,13 @@ func TestBoundedEffects(t *testing.T) {
 	withAndWithoutSurveyor(t, func(s *shop) {
 		s.holdMany(1, parkedOf("charge", "begun-", yekbar.ReasonPlanned))
 		_, _, err := s.mem.BeginCall(s.t.Context(), "charge", "begun-0", 0)
-		s.must(err)
+		must.Succeed(s.t, err)
 		s.holdMany(mostEffects+1, deadOf("charge", "failed-", yekbar.ReasonAttempts))
 		s.holdMany(mostEffects+1, parkedOf("charge", "waiting-", yekbar.ReasonPlanned))
 	}, func(s *shop, _ bool) {
 		for bounded, n := range map[bool]int{true: mostEffects, false: mostEffects + 1} {
 			list, err := s.Effects(s.t.Context(), EffectFilter{Limit: 50, Bounded: bounded})
-			s.must(err)
+			must.Succeed(s.t, err)
 			more := map[EffectState]bool{}
 			if bounded {
 				more[EffectFailed], more[EffectWaiting] = true, true
@@ -166,7 +167,7 @@ func TestBoundedEffects(t *testing.T) {
 		found := 0
 		for f := (EffectFilter{State: EffectWaiting, Limit: mostEffects, Bounded: true}); found == 0 || f.After != 0; {
 			list, err := s.Effects(s.t.Context(), f)
-			s.must(err)
+			must.Succeed(s.t, err)
 			found, f.After = found+len(list.Effects), list.Next
 			if len(list.Effects) == 0 {
 				break
@@ -192,7 +193,7 @@ func TestNeighboursOfAKey(t *testing.T) {
 			s.holdMany(1, ofKey(parkedOf("c", "last-", yekbar.ReasonBehindKey), true))
 		}, func(s *shop, _ bool) {
 			d, err := s.Show(s.t.Context(), "", "c", "d-1", Related{Order: true})
-			s.must(err)
+			must.Succeed(s.t, err)
 			if d.Earlier != 1 || d.Later != 4 || d.OrderNotes[0] != note {
 				s.t.Errorf("%d earlier and %d later ones, want 1 and 4; notes: %q", d.Earlier, d.Later, d.OrderNotes)
 			}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/settings"
 )
 
@@ -96,7 +97,7 @@ func TestHarmlessStartsAreQuiet(t *testing.T) {
 		"pruned claims": {keeping(time.Minute), func(s *site) {
 			p := s.start(keeping(time.Minute))
 			s.pass(6 * time.Minute)
-			s.must(p.stop())
+			must.Succeed(s, p.stop())
 			if _, err := s.store.Claim(s.Context(), "stock", "3"); err == nil {
 				s.Fatal("the claim was not pruned")
 			}
@@ -127,10 +128,10 @@ func TestTheFirstMessageIsComparedWithAnImport(t *testing.T) {
 	} {
 		onSite(t, name, func(s *site) {
 			old, err := yekbar.NewConsumer("stock", s.store, book, c.right.config)
-			s.must(err)
+			must.Succeed(s, err)
 			_, err = old.Process(s.Context(), &yekbar.Message{ID: "1"})
-			s.must(err)
-			s.must(s.store.ChangeSettings(s.Context(), "stock", func(s *settings.Settings, _ time.Time) {
+			must.Succeed(s, err)
+			must.Succeed(s, s.store.ChangeSettings(s.Context(), "stock", func(s *settings.Settings, _ time.Time) {
 				s.Import = settings.Import{WithSource: c.right.config.ID != nil, WithoutSource: c.right.config.ID == nil}
 			}))
 			s.order(1, 2)

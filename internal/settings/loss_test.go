@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/doctor"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -23,7 +24,7 @@ func (s *site) restore(r release, kept, all int) {
 	s.plan(s.run(r), "late")
 	backup := s.store.Backup()
 	s.order(kept+1, all)
-	s.must(s.run(r).stop())
+	must.Succeed(s, s.run(r).stop())
 	s.store = backup
 }
 
@@ -66,10 +67,10 @@ func TestARestorePausesTheEffects(t *testing.T) {
 			s.run(release{effect: "not in the backup", source: newBroker().Source("orders"), consumer: "mail"})
 			s.wantPaused("not in the backup", true)
 
-			s.must(s.store.SetPaused(s.Context(), "charge", false, ada))
+			must.Succeed(s, s.store.SetPaused(s.Context(), "charge", false, ada))
 			s.wantRefusal(s.run(c.release), "yekbar recover")
 			s.wantPaused("charge", false)
-			s.must(settings.Recovered(s.Context(), s.store))
+			must.Succeed(s, settings.Recovered(s.Context(), s.store))
 			s.wantDoctor("")
 		})
 	}
@@ -118,7 +119,7 @@ func TestALossOutlastsARestart(t *testing.T) {
 		s.pass(settings.ReportedFor - time.Hour)
 		s.wantLog(s.run(release{source: plain()}), "consumer=stock found_by=stock")
 		s.wantDoctor("was restored")
-		s.must(s.store.SetPaused(s.Context(), "charge", false, ada))
+		must.Succeed(s, s.store.SetPaused(s.Context(), "charge", false, ada))
 		s.pass(time.Hour)
 		s.wantLog(s.run(release{source: plain()}), "")
 		s.wantDoctor("")
@@ -129,8 +130,8 @@ func TestOtherGapsPauseNothing(t *testing.T) {
 	// killed leaves the last orders without a stored position.
 	killed := func(s *site, r release) {
 		s.order(4, 9)
-		s.must(s.run(r).stop())
-		s.must(s.store.SavePositions(s.Context(), "stock", map[string]string{"orders": "7"}))
+		must.Succeed(s, s.run(r).stop())
+		must.Succeed(s, s.store.SavePositions(s.Context(), "stock", map[string]string{"orders": "7"}))
 	}
 	first := prefixed("a")
 	for name, test := range map[string]func(*site){
@@ -151,17 +152,17 @@ func TestOtherGapsPauseNothing(t *testing.T) {
 		},
 		"a forgotten claim": func(s *site) {
 			killed(s, first)
-			s.must(s.store.Forget(s.Context(), "stock", "a9", ada))
+			must.Succeed(s, s.store.Forget(s.Context(), "stock", "a9", ada))
 			s.wantRefusal(s.run(first), "a person has deleted it")
 		},
 		"messages that died while their IDs were unknown": func(s *site) {
 			s.order(4, 5)
 			s.run(release{config: yekbar.Config{ID: func(*yekbar.Message) (string, string, error) { return "", "", errors.New("no registry") }}})
 			for h, err := range s.store.Held(s.Context(), yekbar.HeldFilter{Consumer: "stock", Limit: 1}) {
-				s.must(err)
-				s.must(s.store.Discard(s.Context(), "stock", h.MessageID, ada))
+				must.Succeed(s, err)
+				must.Succeed(s, s.store.Discard(s.Context(), "stock", h.MessageID, ada))
 			}
-			s.must(s.store.SavePositions(s.Context(), "stock", map[string]string{"orders": "3"}))
+			must.Succeed(s, s.store.SavePositions(s.Context(), "stock", map[string]string{"orders": "3"}))
 			s.wantLog(s.run(first), "")
 		},
 		"a first takeover": func(s *site) {
@@ -186,7 +187,7 @@ func TestPrunedClaimsAreNoLoss(t *testing.T) {
 			s.wantDoctor("")
 		},
 		"after the position, which a killed worker has not stored": func(s *site, waiting broker.Delivery) {
-			s.must(waiting.Ack(s.Context()))
+			must.Succeed(s, waiting.Ack(s.Context()))
 			if c := doctor.Compare(s.Context(), "stock", s.broker.Source("orders"), abilities.Of(s.store)); c.Missing != "" || !c.OthersHaveClaims {
 				s.Errorf("doctor finds %+v", c)
 			}
@@ -196,8 +197,8 @@ func TestPrunedClaimsAreNoLoss(t *testing.T) {
 		"but a newer message without a claim is one": func(s *site, waiting broker.Delivery) {
 			s.order(5, 5)
 			lost, err := s.broker.Source("orders").Receive(s.Context(), 1)
-			s.must(err)
-			s.must(errors.Join(waiting.Ack(s.Context()), lost[0].Ack(s.Context())))
+			must.Succeed(s, err)
+			must.Succeed(s, errors.Join(waiting.Ack(s.Context()), lost[0].Ack(s.Context())))
 			s.wantRefusal(s.run(short), "probably restored")
 			s.wantPaused("charge", true)
 		},
@@ -207,15 +208,15 @@ func TestPrunedClaimsAreNoLoss(t *testing.T) {
 			s.run(short)
 			s.order(2, 3)
 			waiting, err := s.broker.Source("orders").Receive(s.Context(), 1)
-			s.must(err)
+			must.Succeed(s, err)
 			p := s.start(short)
 			for range 120 {
 				s.pass(5 * time.Second)
-				s.must(waiting[0].Extend(s.Context()))
+				must.Succeed(s, waiting[0].Extend(s.Context()))
 			}
 			s.order(4, 4)
 			s.pass(time.Second)
-			s.must(p.stop())
+			must.Succeed(s, p.stop())
 			test(s, waiting[0])
 		})
 	}

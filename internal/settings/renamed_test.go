@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -32,7 +33,7 @@ func TestARollingRename(t *testing.T) {
 				p := s.start(next)
 				for step := range 12 {
 					if step == 6 {
-						s.must(p.app.Workers()[1].Health())
+						must.Succeed(s, p.app.Workers()[1].Health())
 						s.wantLog(old, "")
 					}
 					orders++
@@ -67,11 +68,11 @@ func TestARollingRename(t *testing.T) {
 	})
 	for name, pauses := range map[string]bool{"of ordered effects is warned of": false, "unless they are paused": true} {
 		onSite(t, name, func(s *site) {
-			s.must(s.store.SetPaused(s.Context(), "charge", pauses, ada))
+			must.Succeed(s, s.store.SetPaused(s.Context(), "charge", pauses, ada))
 			s.start(release{})
 			s.pass(time.Minute)
 			p := s.start(release{effect: "pay", caller: worker.Config{FormerNames: []string{"charge"}}})
-			s.must(s.store.InTx(s.Context(), func(ctx context.Context, tx tx) error {
+			must.Succeed(s, s.store.InTx(s.Context(), func(ctx context.Context, tx tx) error {
 				return p.charges.Plan(ctx, tx, &yekbar.Message{ID: "1", OrderingKey: "ann"})
 			}))
 			s.pass(time.Minute)
@@ -86,7 +87,7 @@ func TestARollingRename(t *testing.T) {
 		s.pass(time.Second)
 		store.cut.Store(true)
 		s.pass(61500 * time.Millisecond)
-		s.must(s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
+		must.Succeed(s, s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
 		store.cut.Store(false)
 		s.order(1, 1)
 		s.pass(time.Minute)
@@ -99,7 +100,7 @@ func TestARollingRename(t *testing.T) {
 			old := s.start(release{})
 			s.order(4, 3+orders)
 			s.pass(5 * time.Second)
-			s.must(s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
+			must.Succeed(s, s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
 			s.pass(2 * time.Second)
 			s.order(1, 3)
 			s.pass(time.Minute)
@@ -148,15 +149,15 @@ func TestOnlyALastDeliveryIsParkedUnderAFormerName(t *testing.T) {
 			s.order(1, 1)
 			other := s.broker.Source("orders")
 			_, err := other.Receive(s.Context(), 1)
-			s.must(err)
+			must.Succeed(s, err)
 			store := &cutOff{Store: s.store}
 			old := s.start(release{store: store})
 			s.pass(time.Second)
 			store.cut.Store(true)
 			s.pass(10 * time.Second)
-			s.must(s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
+			must.Succeed(s, s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
 			store.cut.Store(false)
-			s.must(other.Close(s.Context()))
+			must.Succeed(s, other.Close(s.Context()))
 			s.pass(time.Minute)
 			s.wantRefusal(old, "was renamed")
 			if _, err := s.store.Claim(s.Context(), "stock", "1"); (err == nil) != parked {
@@ -178,13 +179,13 @@ func TestALastDeliveryWhoseClaimMovesAfterTheLookIsNotApplied(t *testing.T) {
 		s.order(1, 1)
 		other := s.broker.Source("orders")
 		_, err := other.Receive(s.Context(), 1)
-		s.must(err)
+		must.Succeed(s, err)
 		store := &movesAfterAttempt{cutOff: cutOff{Store: s.store}}
 		old := s.start(release{store: store})
 		s.pass(time.Second)
 		store.cut.Store(true)
 		s.pass(10 * time.Second)
-		s.must(other.Close(s.Context()))
+		must.Succeed(s, other.Close(s.Context()))
 		s.pass(2 * time.Minute)
 		s.wantRefusal(old, "was renamed")
 		s.wantExact(1)
@@ -209,14 +210,14 @@ func TestARenameWaitsForAnOpenClaim(t *testing.T) {
 			p = s.start(renaming("inventory", "stock"))
 			s.order(1, 2)
 			s.pass(time.Minute)
-			s.must(p.app.Workers()[1].Health())
+			must.Succeed(s, p.app.Workers()[1].Health())
 			s.pass(2 * time.Minute)
 			m := &yekbar.Message{ID: "1"}
 			return cmp.Or(book(ctx, tx, m), p.charges.Plan(ctx, tx, m))
 		})
-		s.must(err)
+		must.Succeed(s, err)
 		s.pass(time.Minute)
-		s.must(p.app.Workers()[1].Health())
+		must.Succeed(s, p.app.Workers()[1].Health())
 		s.wantExact(2)
 		s.wantLog(p, "waits for open transactions")
 	})
@@ -280,7 +281,7 @@ func TestTwoConsumersOfOneQueue(t *testing.T) {
 		s.pass(time.Minute)
 		s.wantRefusal(b, cure)
 		s.wantLog(a, "")
-		s.must(s.store.Register(s.Context(), yekbar.Registration{Consumer: "mail", Subscription: "its own"}))
+		must.Succeed(s, s.store.Register(s.Context(), yekbar.Registration{Consumer: "mail", Subscription: "its own"}))
 	})
 }
 
@@ -296,15 +297,15 @@ func TestAWrapperWithoutUnwrap(t *testing.T) {
 			var log bytes.Buffer
 			logger := slog.New(slog.NewTextHandler(&log, nil))
 			c, err := yekbar.NewConsumer("stock", store, book, yekbar.Config{Logger: logger})
-			s.must(err)
+			must.Succeed(s, err)
 			_, err = worker.New(s.broker.Source("orders"), c, worker.Config{FormerNames: []string{"old"}})
 			if refused := err != nil && strings.Contains(err.Error(), "Unwrap"); refused != (want == 1) {
 				s.Errorf("%T with FormerNames: %v", store, err)
 			}
 			_, err = worker.New(s.broker.Source("orders"), c, worker.Config{Logger: logger})
-			s.must(err)
+			must.Succeed(s, err)
 			_, err = c.Process(s.Context(), &yekbar.Message{ID: "1"})
-			s.must(err)
+			must.Succeed(s, err)
 			for _, text := range []string{"Unwrap", "dead letters", "pauses", "standby"} {
 				if strings.Count(log.String(), text) != 2*want {
 					s.Errorf("%T: want %q from worker and consumer %d times each:\n%s", store, text, want, &log)

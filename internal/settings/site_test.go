@@ -18,6 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/doctor"
 	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -114,23 +115,16 @@ func (s *site) pass(d time.Duration) {
 	synctest.Wait()
 }
 
-func (s *site) must(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
-}
-
 // order publishes the orders from first to last.
 func (s *site) order(first, last int) {
 	for n := first; n <= last; n++ {
-		s.must(s.broker.Publisher().Publish(s.Context(), []*yekbar.Message{{ID: fmt.Sprint(n), Topic: "orders"}}))
+		must.Succeed(s, s.broker.Publisher().Publish(s.Context(), []*yekbar.Message{{ID: fmt.Sprint(n), Topic: "orders"}}))
 	}
 }
 
 // plan plans a charge, as a request to a pod does.
 func (s *site) plan(p *pod, id string) {
-	s.must(s.store.InTx(s.Context(), func(ctx context.Context, tx tx) error { return p.charges.Plan(ctx, tx, &yekbar.Message{ID: id}) }))
+	must.Succeed(s, s.store.InTx(s.Context(), func(ctx context.Context, tx tx) error { return p.charges.Plan(ctx, tx, &yekbar.Message{ID: id}) }))
 }
 
 func (s *site) charged(id string) int {
@@ -156,7 +150,7 @@ func (s *site) wantExact(orders int) {
 // wantLog stops a pod. It must have logged the text once, or nothing if the text is "".
 func (s *site) wantLog(p *pod, text string) {
 	s.Helper()
-	s.must(p.stop())
+	must.Succeed(s, p.stop())
 	if log := p.log.String(); strings.Count(log, text) != 1 {
 		s.Fatalf("want %q once in the log:\n%s", text, log)
 	}
@@ -192,11 +186,11 @@ func (s *site) wantPaused(name string, want bool) {
 
 func (s *site) confirm() {
 	o, err := operate.New(s.store)
-	s.must(err)
+	must.Succeed(s, err)
 	plan, err := o.PlanConfirmIdentity(s.Context(), "stock", nil)
-	s.must(err)
+	must.Succeed(s, err)
 	_, err = plan.Apply(s.Context(), ada)
-	s.must(err)
+	must.Succeed(s, err)
 }
 
 // prefixed returns a release with a Config.ID of its own.
