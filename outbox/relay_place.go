@@ -97,7 +97,8 @@ func (l *loop) accept(row *Row, d *destination) {
 	if t := d.topics[row.Message.Topic]; t != nil {
 		t.accepted()
 	}
-	if l.add(e); row.Complete {
+	l.add(e)
+	if row.Complete {
 		l.completed(e)
 	} else {
 		l.unread = append(l.unread, e)

@@ -215,7 +215,8 @@ func (l *loop) resume(es []*entry) {
 
 // putBack lets a message wait again that was not sent, at its old place.
 func (l *loop) putBack(e *entry) {
-	if l.add(e); e.sequence == nil {
+	l.add(e)
+	if e.sequence == nil {
 		e.to.keyless = append(e.to.keyless, e)
 	}
 }

@@ -52,7 +52,8 @@ func TestProbesInAnOutageOfTheBroker(t *testing.T) {
 		l := newLab(t, service.Config{})
 		l.Consume("inventory", l.broker.Source("orders"), nothing, yekbar.Config{}, worker.Config{})
 		probes, address := newServer(nil)
-		if l.ServeProbes(probes); hasAPI {
+		l.ServeProbes(probes)
+		if hasAPI {
 			l.Serve(&http.Server{Addr: "127.0.0.1:0"})
 		}
 		stop, result := l.start()

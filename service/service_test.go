@@ -133,7 +133,8 @@ func TestFromARequestToACall(t *testing.T) {
 			r.Header.Set("Idempotency-Key", "a")
 			orders.ServeHTTP(httptest.NewRecorder(), r)
 			wait.For(t.Context(), 9*time.Minute)
-			if synctest.Wait(); charged != want {
+			synctest.Wait()
+			if charged != want {
 				t.Errorf("%d cents are charged, want %d", charged, want)
 			}
 		}
@@ -222,11 +223,13 @@ func TestTheOrderOfTheShutdown(t *testing.T) {
 
 			begin := time.Now()
 			stop, result := l.start()
-			if pause(1); cause == nil {
+			pause(1)
+			if cause == nil {
 				stop()
 			}
 			err := result()
-			if l.wantError(err, "ignores its context"); cause != nil && !errors.Is(err, cause) || errors.Is(err, context.Canceled) {
+			l.wantError(err, "ignores its context")
+			if cause != nil && !errors.Is(err, cause) || errors.Is(err, context.Canceled) {
 				t.Errorf("Run returned %v, want %v", err, cause)
 			}
 			if sent := l.broker.Messages("stock"); len(sent) != 1 || time.Since(begin) > 80*time.Second {

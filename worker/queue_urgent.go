@@ -44,7 +44,8 @@ func (q *queue) hurry(line []*job) []*job {
 func (q *queue) delay(pause yekbar.Backoff) (end func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.countWait(); q.waited > longestWait {
+	q.countWait()
+	if q.waited > longestWait {
 		return func() {}
 	}
 	q.delays++

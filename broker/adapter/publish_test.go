@@ -57,11 +57,13 @@ func TestCloseWithARunningCall(t *testing.T) {
 					if _, _, err := c.Begin(t.Context()); !errors.Is(err, broker.ErrClosed) {
 						t.Errorf("while Close waits, Begin returned %v, want ErrClosed", err)
 					}
-					if c.Close(t.Context()); time.Since(start) != test.calls {
+					c.Close(t.Context())
+					if time.Since(start) != test.calls {
 						t.Errorf("a second Close returned after %v, want %v", time.Since(start), test.calls)
 					}
 				})
-				if c.Close(ctx); time.Since(start) != test.closes {
+				c.Close(ctx)
+				if time.Since(start) != test.closes {
 					t.Errorf("Close returned after %v, want %v", time.Since(start), test.closes)
 				}
 			})
@@ -95,7 +97,8 @@ func TestAnEndedCallLeavesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if end(); call.Err() == nil || c.cancels.Len() > 0 {
+	end()
+	if call.Err() == nil || c.cancels.Len() > 0 {
 		t.Errorf("the call's context has the error %v, and %d calls are kept", call.Err(), c.cancels.Len())
 	}
 }
@@ -140,7 +143,8 @@ func TestAKeyStopsAtAFailedMessage(t *testing.T) {
 			mu.Lock()
 			sent[m.ID] = time.Since(start)
 			mu.Unlock()
-			if pass(time.Second); m.ID == "a2" || m.ID == "x" {
+			pass(time.Second)
+			if m.ID == "a2" || m.ID == "x" {
 				return errRefused
 			}
 			return nil

@@ -72,7 +72,8 @@ func largeHeaders(e *env) {
 			}
 			came = append(came, id)
 		}
-		if slices.Sort(came); !slices.Equal(came, want) {
+		slices.Sort(came)
+		if !slices.Equal(came, want) {
 			e.fail("the messages %q were delivered, want %q", came, want)
 		}
 	}

@@ -51,7 +51,8 @@ func recreated(e *env) {
 		e.must(err, "Acknowledged")
 		since = append(since, m.ID)
 	}
-	if slices.Sort(since); !slices.Equal(since, want) {
+	slices.Sort(since)
+	if !slices.Equal(since, want) {
 		e.fail("Acknowledged, from a position in the deleted topic, returned the messages %q; want all of the new topic, %q", since, want)
 	}
 }
@@ -62,7 +63,8 @@ func (e *env) wantMessages(ds []broker.Delivery, want []string) {
 	for _, d := range ds {
 		came = append(came, e.decode(d).ID)
 	}
-	if slices.Sort(came); !slices.Equal(came, want) {
+	slices.Sort(came)
+	if !slices.Equal(came, want) {
 		e.fail("the messages %q were delivered, want %q", came, want)
 	}
 }

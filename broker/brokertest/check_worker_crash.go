@@ -77,7 +77,8 @@ func (e *env) bury(s broker.Source, silent bool) {
 	ctx, cancel := context.WithCancel(e.ctx)
 	defer cancel()
 	if silent {
-		if cancel(); e.caps.Lease <= longestWait {
+		cancel()
+		if e.caps.Lease <= longestWait {
 			<-time.After(e.caps.Lease)
 		}
 	}

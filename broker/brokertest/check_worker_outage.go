@@ -102,7 +102,8 @@ func stopFull(e *env) {
 	var timedOut atomic.Bool
 	first := e.startWorker(e.sources[0], db, func(ctx context.Context, _ *memstore.Tx, _ *yekbar.Message) error {
 		began.Add(1)
-		if <-ctx.Done(); errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		<-ctx.Done()
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			timedOut.Store(true)
 		}
 		return ctx.Err()

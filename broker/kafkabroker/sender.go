@@ -94,7 +94,8 @@ func sendOneByOne(which []int, errs []error, send func(i int)) {
 		case stopped != nil:
 			errs[i] = stopped
 		default:
-			if send(i); errs[i] != nil && meaningsOf(errs[i]).publish == outage {
+			send(i)
+			if errs[i] != nil && meaningsOf(errs[i]).publish == outage {
 				stopped = errs[i]
 			}
 		}

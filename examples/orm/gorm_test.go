@@ -202,7 +202,8 @@ func TestGORMKeepsHandlersApart(t *testing.T) {
 	consumer := newConsumer(l.store, func(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
 		err := book(gormIn(ctx, root, tx).Session(&gorm.Session{PrepareStmt: true}), m.ID)
 		booked.Done()
-		if booked.Wait(); m.ID == "undone" {
+		booked.Wait()
+		if m.ID == "undone" {
 			return errLater
 		}
 		return err
@@ -210,7 +211,8 @@ func TestGORMKeepsHandlersApart(t *testing.T) {
 	for _, id := range []string{"kept", "undone"} {
 		all.Go(func() { _, _ = consumer.Process(t.Context(), &yekbar.Message{ID: id}) })
 	}
-	if all.Wait(); l.state() != "kept" {
+	all.Wait()
+	if l.state() != "kept" {
 		t.Errorf("the bookings are %q, want only that of the handler that succeeded", l.state())
 	}
 }

@@ -97,7 +97,8 @@ func TestPruningKeepsUpOrSaysSo(t *testing.T) {
 func TestFewExpiredClaimsTakeLittleTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &table{expiring: 200, perClaim: perClaim}
-		if s.run(t, 1, time.Hour); s.busy > time.Hour/10 || s.last > 25*time.Millisecond {
+		s.run(t, 1, time.Hour)
+		if s.busy > time.Hour/10 || s.last > 25*time.Millisecond {
 			t.Errorf("deleting took %v of an hour, and the last transaction %v; want at most a tenth, and 25 ms", s.busy, s.last)
 		}
 	})

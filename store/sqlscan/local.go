@@ -54,7 +54,8 @@ type tokenList []token
 func allTokens(sql string) []tokenList {
 	statements := []tokenList{nil}
 	for s := (&scanner{d: schema.PostgreSQL, sql: sql, start: -1}); s.pos < len(sql); s.tokens = s.tokens[:0] {
-		if s.next(); len(s.out) == len(statements) {
+		s.next()
+		if len(s.out) == len(statements) {
 			statements = append(statements, nil)
 		}
 		for _, t := range s.tokens {

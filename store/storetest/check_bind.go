@@ -164,7 +164,8 @@ func bindInFlight[Tx any](e *env[Tx]) {
 		e.Errorf("the rollback of a caller's own transaction returned error %v, want none", err)
 	}
 	first.release <- nil
-	if e.await(first.running, "the first delivery"); first.err != nil {
+	e.await(first.running, "the first delivery")
+	if first.err != nil {
 		e.Errorf("the first delivery returned error %v, want none", first.err)
 	}
 	e.wantCounter("n", 1)

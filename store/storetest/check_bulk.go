@@ -51,7 +51,8 @@ func changeMany[Tx any](e *env[Tx]) {
 	e.wantState("parked", yekbar.StateParked)
 	for _, want := range whole {
 		got := e.one(want.MessageID)
-		if e.wantWhole(got, want); got.HoldVersion() != before[want.MessageID] {
+		e.wantWhole(got, want)
+		if got.HoldVersion() != before[want.MessageID] {
 			e.Errorf("a restored message is %q, want %q as before", got.HoldVersion(), before[want.MessageID])
 		}
 		if log := e.audit(yekbar.AuditFilter{Consumer: suite, MessageID: want.MessageID}); len(log) != 2 || log[0].Action != "restore" || !slices.Equal(log[1].Errors, want.Errors) {

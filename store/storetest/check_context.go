@@ -84,7 +84,8 @@ func cancelledWaiting[Tx any](e *env[Tx]) {
 	e.await(second, "a waiting copy whose context ended")
 	e.wantError(second.err, context.Canceled)
 	first.release <- nil
-	if e.await(first.running, "the first delivery"); first.err != nil {
+	e.await(first.running, "the first delivery")
+	if first.err != nil {
 		e.Errorf("the first delivery returned error %v, want none", first.err)
 	}
 	e.wantClaims(1)

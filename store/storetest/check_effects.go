@@ -227,7 +227,8 @@ func effectOrdered[Tx any](e *env[Tx]) {
 			e.blocked(second)
 			plan("b-2")
 		})
-		if e.await(second, "a transaction that plans an effect of the same key"); second.err != nil {
+		e.await(second, "a transaction that plans an effect of the same key")
+		if second.err != nil {
 			e.Errorf("a transaction that waited for another one that had planned an effect of the same key returned error %v, want none", second.err)
 		}
 		e.wantDue(1, time.Hour, "a-1")

@@ -151,7 +151,8 @@ func eraseInFlight[Tx any](e *env[Tx]) {
 		e.blocked(erasing)
 		attempt.release <- nil
 		e.await(attempt.running, "Attempt")
-		if e.await(erasing, "Erase"); erasing.err != nil || discarded {
+		e.await(erasing, "Erase")
+		if erasing.err != nil || discarded {
 			e.Errorf("Erase of %q returned discarded = %v and error %v, want neither: the message was applied", c.MessageID, discarded, erasing.err)
 		}
 		e.wantState(c.MessageID, yekbar.StateApplied)

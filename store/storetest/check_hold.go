@@ -113,7 +113,8 @@ func holdInFlight[Tx any](e *env[Tx]) {
 		} else {
 			first.release <- errBusiness
 		}
-		if e.await(first.running, "the attempt in flight"); commit && first.err != nil {
+		e.await(first.running, "the attempt in flight")
+		if commit && first.err != nil {
 			e.Errorf("the attempt in flight returned error %v, want none", first.err)
 		}
 		e.await(holding, "Hold")

@@ -200,10 +200,12 @@ func operatorInFlight[Tx any](e *env[Tx]) {
 			} else {
 				first.release <- errBusiness
 			}
-			if e.await(first.running, "the attempt in flight"); commit && first.err != nil {
+			e.await(first.running, "the attempt in flight")
+			if commit && first.err != nil {
 				e.Errorf("the attempt in flight during a %s returned error %v, want none", action.name, first.err)
 			}
-			if e.await(acting, action.name); !errors.Is(acting.err, want) {
+			e.await(acting, action.name)
+			if !errors.Is(acting.err, want) {
 				e.Errorf("a %s that waited for an attempt in flight (which committed: %v) returned error %v, want %v", action.name, commit, acting.err, want)
 			}
 			e.wantCounter(id, map[bool]int{true: 1}[commit])

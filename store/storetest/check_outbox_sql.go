@@ -70,7 +70,8 @@ func outboxSQLOrdered[Tx any](e *env[Tx]) {
 			default:
 			}
 		})
-		if e.await(second, "the second writer"); second.err != nil {
+		e.await(second, "the second writer")
+		if second.err != nil {
 			e.Fatalf("the second writer: %v", second.err)
 		}
 	}

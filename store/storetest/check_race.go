@@ -88,7 +88,8 @@ func limitedWait[Tx any](e *env[Tx]) {
 		e.Errorf("another message, while the first one is in flight, returned %s; want a fresh claim", answer(got, err))
 	}
 	first.release <- nil
-	if e.await(first.running, "the first delivery"); first.err != nil {
+	e.await(first.running, "the first delivery")
+	if first.err != nil {
 		e.Errorf("the first delivery returned error %v, want none", first.err)
 	}
 	e.wantClaims(2)
@@ -129,7 +130,8 @@ func waitEndsAtClaim[Tx any](e *env[Tx]) {
 	if err := end(e.ctx, false); err != nil {
 		e.Fatalf("the rollback of a caller's own transaction returned error %v", err)
 	}
-	if e.await(attempt, "the attempt"); attempt.err != nil || !attempt.fresh() {
+	e.await(attempt, "the attempt")
+	if attempt.err != nil || !attempt.fresh() {
 		e.Errorf("the attempt returned %s, want a fresh claim", attempt.answer())
 	}
 	e.wantCounter("n", 2)
@@ -160,7 +162,8 @@ func deadlock[Tx any](e *env[Tx]) {
 		})
 	}
 	for _, r := range []*running{cross("m-1", "a", "b"), cross("m-2", "b", "a")} {
-		if e.await(r, "one of two attempts that deadlock"); r.err != nil {
+		e.await(r, "one of two attempts that deadlock")
+		if r.err != nil {
 			e.Errorf("an attempt that met a deadlock returned error %q, want one that wraps ErrTransient, so that it is repeated", r.err)
 		}
 	}

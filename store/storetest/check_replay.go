@@ -58,7 +58,8 @@ func (e *env[Tx]) wantReplayed(r yekbar.BulkReplay, want ...string) {
 func (e *env[Tx]) wantStopped(batch string, ids []string, want ...string) {
 	e.Helper()
 	got := get(e, "StopReplay", func() ([]string, error) { return e.replays().StopReplay(e.ctx, batch, ids, someone) })
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		e.Errorf("StopReplay of batch %q returned %q, want %q", batch, got, want)
 	}
 }
@@ -218,7 +219,8 @@ func replayStop[Tx any](e *env[Tx]) {
 	e.wantStopped("b-1", ids)
 	e.wantStopped("no-such-batch", ids)
 	after := e.one("untried")
-	if e.wantWhole(after, before); after.HoldVersion() != before.HoldVersion() {
+	e.wantWhole(after, before)
+	if after.HoldVersion() != before.HoldVersion() {
 		e.Errorf("a stopped message is %q, want %q as before the replay", after.HoldVersion(), before.HoldVersion())
 	}
 	e.wantState("untried", yekbar.StateDead)

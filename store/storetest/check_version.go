@@ -70,7 +70,8 @@ func holdVersion[Tx any](e *env[Tx]) {
 	e.done("Hold over the dead version that was read", e.holdIf(e.one("m-1").Version, parked))
 	e.wantState("m-1", yekbar.StateParked)
 	again := e.one("m-1")
-	if e.wantWhole(again, parked); again.Position != old.Position {
+	e.wantWhole(again, parked)
+	if again.Position != old.Position {
 		e.Errorf("Hold moved the message from position %d to %d, want it to stay", old.Position, again.Position)
 	}
 	e.done("Discard", func() error { return e.operator().Discard(e.ctx, suite, "m-1", someone) })

@@ -129,7 +129,8 @@ func (p *process) charge(ctx context.Context, e *effect.Call) (_ []byte, err err
 
 // ask asks the provider whether a call took effect.
 func (p *process) ask(ctx context.Context, e *effect.Call) (answer []byte, done bool, err error) {
-	if p.locked(func() { err = p.useTurn(e.ID) }); err != nil {
+	p.locked(func() { err = p.useTurn(e.ID) })
+	if err != nil {
 		return nil, false, err
 	}
 	answer, done, err = call2(ctx, p, provider, "ask "+e.ID, func(context.Context) (_ []byte, done bool, _ error) {

@@ -27,7 +27,8 @@ func (w *world) itemOfMessage(m *yekbar.Message) *item {
 }
 
 func (w *world) entityOf(m *yekbar.Message) (e yekbar.Entity, err error) {
-	if w.locked(func() { e = w.itemOfMessage(m).entity }); e.Name == "" {
+	w.locked(func() { e = w.itemOfMessage(m).entity })
+	if e.Name == "" {
 		err = yekbar.ErrNoEntity
 	}
 	return e, err

@@ -41,7 +41,8 @@ func (w *world) erase() {
 			return
 		}
 		w.locked(func() {
-			if w.log("a person: erase %s", it.name); discarded && !force {
+			w.log("a person: erase %s", it.name)
+			if discarded && !force {
 				w.violate("erased", "%s was discarded without force", it.name)
 			} else if discarded {
 				it.discarded, it.excused, it.erased = true, true, it.done == 0
@@ -65,7 +66,8 @@ func (w *world) expire() {
 		w.locked(func() {
 			for _, h := range held {
 				if it := w.itemOf(h); slices.Contains(positions, h.Position) {
-					if w.log("%s expires", it.name); h.Ordered || h.State != yekbar.StateDead || yekbar.MayRepeat(h.Reason) {
+					w.log("%s expires", it.name)
+					if h.Ordered || h.State != yekbar.StateDead || yekbar.MayRepeat(h.Reason) {
 						w.violate("expired", "%s expired, although it is %s as %s, and holds its key: %v", it.name, h.State, h.Reason, h.Ordered)
 					}
 					it.discarded, it.excused, it.erased = true, true, it.done == 0

@@ -110,7 +110,8 @@ func call[T any](ctx context.Context, p *process, to server, what string, serve 
 		return v, err
 	}
 	got, err := serve(ctx)
-	if note("", err); hitsProcess(fault) {
+	note("", err)
+	if hitsProcess(fault) {
 		p.locked(func() { p.suffer(fault) })
 	}
 	if lost := p.wait(ctx, back); err == nil && (lost != nil || fault == "lose answer") {

@@ -38,16 +38,19 @@ func (w *world) operate() {
 	}
 	w.pause(3 * time.Second)
 	for _, c := range changes {
-		if w.pause(time.Millisecond); c.action == "stop" {
+		w.pause(time.Millisecond)
+		if c.action == "stop" {
 			w.pause(2 * time.Second) // so that it meets workers
 		}
 		restored := false
-		if w.locked(func() { restored = w.halted || db != w.orders.db }); restored {
+		w.locked(func() { restored = w.halted || db != w.orders.db })
+		if restored {
 			return
 		}
 		ctx, cancel := context.WithTimeout(yekbar.IfVersion(background, c.version), time.Second)
 		err := c.do(ctx)
-		if cancel(); err == nil && c.it != nil {
+		cancel()
+		if err == nil && c.it != nil {
 			w.locked(func() { w.changed(c) })
 		}
 	}

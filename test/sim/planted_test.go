@@ -116,7 +116,8 @@ func TestPlantedBugsAreFound(t *testing.T) {
 			t.Parallel()
 			out, _ := exec.CommandContext(t.Context(), "go", "test", "-overlay", b.plant(t), "-vet=off", "-timeout=55m", "-run=^TestSimulation$", ".", "-seeds=50000", "-failures=1", "-rules="+b.rules).CombinedOutput() // it must fail
 			found := regexp.MustCompile(`seed \d+: (` + b.rules + `).*`).Find(out)
-			if t.Logf("%s", found); found == nil {
+			t.Logf("%s", found)
+			if found == nil {
 				t.Errorf("the simulation reports no violation of %q:\n%.3000s", b.rules, out)
 			}
 		})

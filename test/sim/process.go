@@ -241,7 +241,8 @@ func (w *world) disturb() {
 	case fault == "leases":
 		w.log("*** %s: its leases are lost", p.name)
 		for _, s := range p.sources {
-			if s.breakConnection(); !s.caps.KeyAffinity {
+			s.breakConnection()
+			if !s.caps.KeyAffinity {
 				s.broker.LoseLeases(s.name)
 			}
 		}

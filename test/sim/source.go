@@ -84,7 +84,8 @@ func (s *source) Drained(ctx context.Context) (bool, error) {
 
 func (s *source) Close(context.Context) (err error) {
 	s.p.locked(func() {
-		if s.breakConnection(); s.connection != nil && !s.p.dead {
+		s.breakConnection()
+		if s.connection != nil && !s.p.dead {
 			err = s.connection.Close(background)
 		}
 	})

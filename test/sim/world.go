@@ -246,7 +246,8 @@ func (w *world) log(format string, args ...any) {
 // violate keeps the first violation. Later ones often follow from it.
 func (w *world) violate(rule, format string, args ...any) {
 	text := rule + ": " + fmt.Sprintf(format, args...)
-	if w.log("VIOLATION %s", text); w.violation == "" {
+	w.log("VIOLATION %s", text)
+	if w.violation == "" {
 		w.violation, w.violatedAt = text, len(w.events)
 	}
 }

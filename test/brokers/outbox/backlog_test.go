@@ -148,7 +148,8 @@ func watch(t testing.TB, longest time.Duration, done func() bool) (took time.Dur
 			t.Fatalf("not done within %v", longest)
 		}
 		<-tick.C
-		if runtime.ReadMemStats(&m); m.HeapInuse > before {
+		runtime.ReadMemStats(&m)
+		if m.HeapInuse > before {
 			grew = max(grew, m.HeapInuse-before)
 		}
 	}

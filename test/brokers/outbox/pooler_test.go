@@ -74,7 +74,8 @@ func TestRelaysThroughPgBouncer(t *testing.T) {
 	for _, stop := range stops {
 		stop() // the relay gives its lanes back
 	}
-	if share(); len(lanes) > 0 {
+	share()
+	if len(lanes) > 0 {
 		t.Errorf("after all relays have ended, these have lanes: %v", lanes)
 	}
 	if said := log.having("can't listen"); len(said) != 1 || !strings.Contains(said[0], "pooler") || !strings.Contains(said[0], "relay=c") {

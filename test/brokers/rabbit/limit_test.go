@@ -52,7 +52,8 @@ func TestCreatedQueueHasNoDeliveryLimit(t *testing.T) {
 			t.Errorf("SingleActive %v: the queue has dropped messages", single)
 		}
 		source := s.source(t)
-		if wantRisks(t, source); source.Capabilities().MaxAttempts != 0 {
+		wantRisks(t, source)
+		if source.Capabilities().MaxAttempts != 0 {
 			t.Errorf("SingleActive %v: the capabilities are %+v", single, source.Capabilities())
 		}
 	}

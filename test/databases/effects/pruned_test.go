@@ -49,7 +49,8 @@ func TestAPrunedKeyIsChargedAgain(t *testing.T) {
 			_, err := retention.Watermark(t.Context(), "shop", time.Minute)
 			r, w := httptest.NewRequest(http.MethodPost, "/orders", strings.NewReader(card)), httptest.NewRecorder()
 			r.Header.Set("Idempotency-Key", "k")
-			if shop.ServeHTTP(w, r); w.Code != http.StatusOK {
+			shop.ServeHTTP(w, r)
+			if w.Code != http.StatusOK {
 				t.Fatalf("the answer is %d %s", w.Code, w.Body)
 			}
 			p.settle()

@@ -207,7 +207,8 @@ func TestTheHandlerKeepsItsLockTimeout(t *testing.T) {
 		return tx.QueryRowContext(ctx, "SHOW lock_timeout").Scan(&got)
 	}, guard)
 	must.Succeed(t, err)
-	if deliver(t, c, []*yekbar.Message{message(1, 1), message(2, 1)}); got != "0" {
+	deliver(t, c, []*yekbar.Message{message(1, 1), message(2, 1)})
+	if got != "0" {
 		t.Errorf("the handler's lock_timeout is %q, want the server's 0", got)
 	}
 }

@@ -202,7 +202,8 @@ func runShop[Tx, Result any](s *site, store yekbar.Store[Tx], exec func(Tx, cont
 	for range 2 {
 		r, answer := httptest.NewRequestWithContext(s.Context(), http.MethodPost, "/orders", nil), httptest.NewRecorder()
 		r.Header.Set("Idempotency-Key", "8e03978e-40d5")
-		if orders.ServeHTTP(answer, r); answer.Code != http.StatusOK {
+		orders.ServeHTTP(answer, r)
+		if answer.Code != http.StatusOK {
 			s.Errorf("the request got %d %s", answer.Code, answer.Body)
 		}
 	}

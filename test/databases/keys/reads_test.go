@@ -66,7 +66,8 @@ func TestReadsDontGrowWithKeys(t *testing.T) {
 					}
 					t.Parallel()
 					s := newCountingSite(t, store, statistics)
-					if s.fill(false, shape.batches...); statistics == "new" {
+					s.fill(false, shape.batches...)
+					if statistics == "new" {
 						s.analyze()
 					}
 					s.drain(shape.each)
@@ -168,7 +169,8 @@ func (s *site) drain(each int) {
 		}
 	}
 	// The first call passes the blocked messages, and on a slow machine a later one does so again.
-	if s.Log("TakeDue read", reads); slices.Sorted(slices.Values(reads))[calls/2] > mostReads {
+	s.Log("TakeDue read", reads)
+	if slices.Sorted(slices.Values(reads))[calls/2] > mostReads {
 		s.Errorf("the calls of TakeDue read %d, want at most %d for most of them", reads, mostReads)
 	}
 }

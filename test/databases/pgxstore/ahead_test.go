@@ -84,7 +84,8 @@ func (s aheadShop) untilAhead(story func(s aheadShop)) {
 		s.store = pgxstore.New(s.pool, pgxstore.Config{})
 		s.claims.ahead.Store(0)
 		s.claims.alone.Store(0)
-		if story(s); s.Failed() || s.claims.ahead.Load() == 1 && s.claims.alone.Load() == 0 {
+		story(s)
+		if s.Failed() || s.claims.ahead.Load() == 1 && s.claims.alone.Load() == 0 {
 			return
 		}
 	}
@@ -163,7 +164,8 @@ var aheadStories = map[string]func(s aheadShop){
 		defer cancel()
 		// A claim that has given up would fail with ErrInFlight.
 		_, err := s.store.Attempt(ctx, shopClaim("next"), takeOne)
-		if wantIs(s, err, context.DeadlineExceeded); errors.Is(err, yekbar.ErrInFlight) {
+		wantIs(s, err, context.DeadlineExceeded)
+		if errors.Is(err, yekbar.ErrInFlight) {
 			s.Errorf("the first message ended only after the next claim's wait: %v", err)
 		}
 		release <- nil
@@ -305,7 +307,8 @@ func TestWorkerClaimsAhead(t *testing.T) {
 			sent++
 		}
 	}
-	if stop(); <-ended != nil || s.claims.ahead.Load() < 100 {
+	stop()
+	if <-ended != nil || s.claims.ahead.Load() < 100 {
 		t.Errorf("%d of %d messages were claimed ahead, or the worker failed", s.claims.ahead.Load(), sent)
 	}
 	s.wantStored(sent)

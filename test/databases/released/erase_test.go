@@ -46,7 +46,8 @@ func TestAReleaseCannotRestoreAnErasedMessage(t *testing.T) {
 		}
 		began := time.Now()
 		expired, err := s.store.Eraser().ExpireDead(ctx, erasure.Step{Consumer: "shop", Age: time.Millisecond, Limit: 100, By: by})
-		if t.Logf("a step of the expiry took %v", time.Since(began)); err != nil || len(expired) != 100 {
+		t.Logf("a step of the expiry took %v", time.Since(began))
+		if err != nil || len(expired) != 100 {
 			t.Errorf("%d messages expired, with error %v; want 100", len(expired), err)
 		}
 		s.mustGoOn(service)

@@ -195,7 +195,8 @@ func BenchmarkMinutesThroughput(b *testing.B) {
 				w, stop := runWorker(b, s, fmt.Sprint("stock-", runs), sourceOf(b, backlog), worker.Config{NoMinutes: off})
 				<-time.After(minutes.Every)
 				n := w.Stats().Applied
-				if stop(); n == backlog {
+				stop()
+				if n == backlog {
 					b.Fatal("the worker has run out of messages; raise the backlog")
 				}
 				applied[off] += float64(n) / minutes.Every.Seconds()

@@ -98,7 +98,8 @@ func BenchmarkPruning(b *testing.B) {
 					n := w.Stats().Applied
 					deleted, applied, seconds = deleted+float64(p.Deleted()), applied+float64(n), seconds+time.Since(began).Seconds()
 					cancel()
-					if stop(); n == backlog {
+					stop()
+					if n == backlog {
 						b.Fatal("the worker has run out of messages; raise the backlog")
 					}
 				}

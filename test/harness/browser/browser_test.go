@@ -42,7 +42,8 @@ func TestTheBrowserFindsFaults(t *testing.T) {
 		t.Errorf("a script has run, or nothing overflows: %q", got)
 	}
 	var result struct{ ErrorText string }
-	if p.call("Page.navigate", fields{"url": strings.Replace(site.URL, "127.0.0.1", "localhost", 1)}, &result); result.ErrorText != "net::ERR_NAME_NOT_RESOLVED" {
+	p.call("Page.navigate", fields{"url": strings.Replace(site.URL, "127.0.0.1", "localhost", 1)}, &result)
+	if result.ErrorText != "net::ERR_NAME_NOT_RESOLVED" {
 		t.Errorf("the browser resolves names: %q", result.ErrorText)
 	}
 }

@@ -117,7 +117,8 @@ func (p *Page) Open(url string) {
 	p.t.Helper()
 	p.load(func() {
 		var result struct{ ErrorText string }
-		if p.call("Page.navigate", fields{"url": url}, &result); result.ErrorText != "" {
+		p.call("Page.navigate", fields{"url": url}, &result)
+		if result.ErrorText != "" {
 			p.t.Fatalf("open %s: %s", url, result.ErrorText)
 		}
 	})

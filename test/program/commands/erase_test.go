@@ -33,7 +33,8 @@ func TestEraseLeavesTheAddressInNoColumn(t *testing.T) {
 	for _, server := range erasingServers() {
 		for _, version := range []int{schema.Version, 4} {
 			t.Run(fmt.Sprint(server.name, "/", version), func(t *testing.T) {
-				if t.Parallel(); version == 4 && server.name != "SQLite" {
+				t.Parallel()
+				if version == 4 && server.name != "SQLite" {
 					servers.Long(t)
 				}
 				c := customers{server.install(t), schema.Dialect(server.dialect.String()), version}

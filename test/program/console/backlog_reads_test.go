@@ -83,7 +83,8 @@ func TestALargeBacklogHidesNothingSilently(t *testing.T) {
 	b.analyze()
 
 	s, err := b.op.Status(t.Context(), operate.StatusOptions{})
-	if must.Succeed(b, err); s.Effects.Unknown != 1 || s.Effects.Failed != dead-1 || !s.Consumers[0].Sampled || s.Consumers[0].MoreDead {
+	must.Succeed(b, err)
+	if s.Effects.Unknown != 1 || s.Effects.Failed != dead-1 || !s.Consumers[0].Sampled || s.Consumers[0].MoreDead {
 		t.Errorf("the status has %+v and %+v", s.Effects, s.Consumers[0])
 	}
 	if !slices.ContainsFunc(doctor.Examine(t.Context(), doctor.Patient{Store: store}), func(f doctor.Finding) bool { return strings.Contains(f.Text, ": 1 unknown") }) {

@@ -92,7 +92,8 @@ func (b backlog) readings() []reading {
 		}},
 		{"dead-list", func() {
 			l, err := b.op.List(ctx, yekbar.StateDead, operate.ListFilter{Limit: 20})
-			if must.Succeed(b, err); len(l.Messages) < 10 {
+			must.Succeed(b, err)
+			if len(l.Messages) < 10 {
 				b.Fatalf("dead list has %d messages, want at least 10", len(l.Messages))
 			}
 		}},
@@ -132,7 +133,8 @@ func BenchmarkBacklog(b *testing.B) {
 				l.analyze()
 				causes := reading{"causes", func() {
 					all, err := l.op.Causes(b.Context(), "")
-					if must.Succeed(l, err); kind == "dead" && len(all.Causes) != 23 {
+					must.Succeed(l, err)
+					if kind == "dead" && len(all.Causes) != 23 {
 						l.Fatalf("%d causes, want 23", len(all.Causes))
 					}
 				}}

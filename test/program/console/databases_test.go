@@ -40,7 +40,8 @@ func TestPagesOnVersion4NameTheMigration(t *testing.T) {
 		}
 		for _, address := range []string{"./", "./consumer?name=inventory", "./failures", "./message?id=half", "./replay?batch=b1", "./audit?batch=b1"} {
 			page := s.get(address)
-			if s.wantWhole(page, http.StatusOK, http.StatusNotImplemented); !slices.Contains(printedCommands(page), "yekbar migrate") {
+			s.wantWhole(page, http.StatusOK, http.StatusNotImplemented)
+			if !slices.Contains(printedCommands(page), "yekbar migrate") {
 				t.Errorf("%s doesn't name yekbar migrate: %s", address, page.text())
 			}
 		}
@@ -65,7 +66,8 @@ func TestOddBytesAreNoOutage(t *testing.T) {
 		}
 		for _, address := range pages {
 			page := s.get(address)
-			if s.wantWhole(page, http.StatusOK, http.StatusBadRequest, http.StatusNotFound); !utf8.ValidString(page.html) || strings.ContainsAny(page.html, "\x00\x1b\u202e") {
+			s.wantWhole(page, http.StatusOK, http.StatusBadRequest, http.StatusNotFound)
+			if !utf8.ValidString(page.html) || strings.ContainsAny(page.html, "\x00\x1b\u202e") {
 				t.Errorf("%s has bytes that are not text", address)
 			}
 		}
@@ -89,7 +91,8 @@ func TestTheConsoleNeedsOneConnectionAndTakesTwo(t *testing.T) {
 		for _, address := range mainPages {
 			viewers.Go(func() { s.get(address) })
 		}
-		if viewers.Wait(); s.db.Stats().OpenConnections > 2 {
+		viewers.Wait()
+		if s.db.Stats().OpenConnections > 2 {
 			t.Errorf("the console has used %d connections", s.db.Stats().OpenConnections)
 		}
 	})

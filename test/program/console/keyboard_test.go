@@ -131,7 +131,8 @@ func TestTheProgramServesThroughAnOutage(t *testing.T) {
 
 	database.Up()
 	await.Success(t, func() error {
-		if p.Open(overview); p.Is(`document.querySelector(".refusal")`) {
+		p.Open(overview)
+		if p.Is(`document.querySelector(".refusal")`) {
 			return errors.New("the console still says that the database is down")
 		}
 		return nil

@@ -64,7 +64,8 @@ func fillTables(t testing.TB, store *sqlstore.Store, n tableSizes) {
 	f.outbox(n.outbox)
 	f.minutes(n.minutes)
 
-	switch f.exec("DROP TABLE numbers"); f.dialect { // as the servers do by themselves; SQLite doesn't
+	f.exec("DROP TABLE numbers")
+	switch f.dialect { // as the servers do by themselves; SQLite doesn't
 	case schema.PostgreSQL:
 		f.exec("VACUUM ANALYZE")
 	case schema.MariaDB:

@@ -134,7 +134,8 @@ func mount(t *testing.T, store any) string {
 func lookAt(t *testing.T, p *browser.Page, base, suffix string, views []view) {
 	t.Helper()
 	for _, v := range views {
-		if p.Open(base + v.address); v.then != nil {
+		p.Open(base + v.address)
+		if v.then != nil {
 			v.then(p)
 		}
 		if !p.Is(fmt.Sprintf("document.querySelector(%q) && document.styleSheets[0].cssRules.length", v.shows)) {

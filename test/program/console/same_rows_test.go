@@ -121,7 +121,8 @@ func TestTheComparisonFindsDifferences(t *testing.T) {
 		d := drivers.Named(t, "modernc")
 		a, b := newSite(t, d, schema.Version), newSite(t, d, schema.Version)
 		a.actInConsole(wrong)
-		if b.actByCommand(wrong); differentRows(a.rows(), b.rows()) == "" {
+		b.actByCommand(wrong)
+		if differentRows(a.rows(), b.rows()) == "" {
 			t.Errorf("%q leaves the same rows as %s", wrong.fields, wrong.command)
 		}
 	}

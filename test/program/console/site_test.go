@@ -188,7 +188,8 @@ func (a answer) text() string { return webform.Text(a.html) }
 func (s *site) ask(method string, f webform.Form) answer {
 	r, w := httptest.NewRequestWithContext(s.Context(), method, "/"+strings.TrimPrefix(f.Target, "./"), strings.NewReader(f.Fields.Encode())), httptest.NewRecorder()
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	if s.handler.ServeHTTP(w, r); w.Code == http.StatusSeeOther {
+	s.handler.ServeHTTP(w, r)
+	if w.Code == http.StatusSeeOther {
 		return s.get(w.Header().Get("Location"))
 	}
 	return answer{w.Code, f.Target, w.Body.String()}

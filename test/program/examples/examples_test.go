@@ -92,7 +92,8 @@ func TestConsumer(t *testing.T) {
 	if _, err := natsbroker.OpenSource(t.Context(), c.nats.URL()+"/ORDERS/another"); !strings.Contains(fmt.Sprint(err), "ensure=true") {
 		t.Errorf("the error for a missing consumer doesn't name ensure=true: %v", err)
 	}
-	if c.stop(); !traced.Load() {
+	c.stop()
+	if !traced.Load() {
 		t.Error("the collector got no span of the consumer's outbox")
 	}
 }

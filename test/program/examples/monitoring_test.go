@@ -127,7 +127,8 @@ func (p prometheus) check(q query) error {
 			Value  [2]any
 		}
 	}
-	if p.get("query?query="+url.QueryEscape(q.Expr), &data); len(data.Result) == 0 || data.Result[0].Value[1] == "NaN" {
+	p.get("query?query="+url.QueryEscape(q.Expr), &data)
+	if len(data.Result) == 0 || data.Result[0].Value[1] == "NaN" {
 		return errors.New("no result for " + q.Expr)
 	}
 	for _, m := range labelName.FindAllStringSubmatch(q.LegendFormat, -1) {
@@ -149,7 +150,8 @@ func (p prometheus) awaitAlerts(want ...string) {
 				got = append(got, r.Name)
 			}
 		}
-		if slices.Sort(got); !slices.Equal(got, want) {
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
 			return fmt.Errorf("the alerts are %v, want %v", got, want)
 		}
 		return nil

@@ -167,7 +167,8 @@ func (r *reader) open(url, text string) {
 	await.Success(r.t, func() error {
 		var shown string
 		r.tab.Open(url)
-		if r.tab.Eval("document.body.innerText", &shown); !strings.Contains(shown, text) {
+		r.tab.Eval("document.body.innerText", &shown)
+		if !strings.Contains(shown, text) {
 			return fmt.Errorf("%s doesn't show %q, but:\n%s", url, text, shown)
 		}
 		return nil

@@ -106,7 +106,8 @@ func TestARequestAddsItsFirstMessageWhileItReadsRows(t *testing.T) {
 	for _, path := range []string{"/plain", "/rows"} {
 		r, w := httptest.NewRequest(http.MethodPost, path, nil), httptest.NewRecorder()
 		r.Header.Set("Idempotency-Key", path)
-		if h.ServeHTTP(w, r); w.Code != http.StatusOK {
+		h.ServeHTTP(w, r)
+		if w.Code != http.StatusOK {
 			t.Errorf("%s: the answer is %d %s", path, w.Code, w.Body)
 		}
 	}
