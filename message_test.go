@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/allocated"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 func TestHeader(t *testing.T) {
@@ -194,7 +194,7 @@ func TestJSONFingerprintNeedsLittleMemory(t *testing.T) {
 	for name, payload := range largeJSON(1 << 20) {
 		m := &yekbar.Message{Payload: []byte(payload)}
 		isJSON := false
-		used := allocated.By(func() { isJSON = yekbar.JSONFingerprint("try")(m)[0] == 2 })
+		used := testrun.Allocated(func() { isJSON = yekbar.JSONFingerprint("try")(m)[0] == 2 })
 		if factor := float64(used) / float64(len(payload)); factor > 5 || !isJSON {
 			t.Errorf("%s: it allocates %.0f times the payload; it is JSON: %v", name, factor, isJSON)
 		}

@@ -17,7 +17,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
-	"github.com/yekbar-go/yekbar/internal/renewal"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -56,7 +56,7 @@ func (l *rateLab) TakeDue(ctx context.Context, consumer string, limit int, lease
 	return hs, err
 }
 
-func (l *rateLab) RenewLease(ctx context.Context, lease renewal.Lease, d time.Duration) (time.Time, error) {
+func (l *rateLab) RenewLease(ctx context.Context, lease abilities.Lease, d time.Duration) (time.Time, error) {
 	due, err := l.store.RenewLease(ctx, lease, d)
 	l.leasedUntil.Store(lease.MessageID, due)
 	return due, err

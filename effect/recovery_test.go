@@ -13,7 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
-	"github.com/yekbar-go/yekbar/internal/renewal"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -35,7 +35,7 @@ func (p *pod) TakeDue(ctx context.Context, consumer string, limit int, lease tim
 	return p.Store.TakeDue(ctx, consumer, limit, lease)
 }
 
-func (p *pod) RenewLease(ctx context.Context, l renewal.Lease, d time.Duration) (time.Time, error) {
+func (p *pod) RenewLease(ctx context.Context, l abilities.Lease, d time.Duration) (time.Time, error) {
 	p.awaitThaw()
 	p.renewals.Add(1)
 	return p.Store.RenewLease(ctx, l, d)

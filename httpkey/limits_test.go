@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar/httpkey"
-	"github.com/yekbar-go/yekbar/internal/allocated"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -64,7 +64,7 @@ func (p part) send(t *testing.T, n int) (got *httptest.ResponseRecorder, log str
 	var own uint64 // allocated by the function
 	store := memstore.New()
 	h, err := httpkey.New("shop", store, func(w http.ResponseWriter, _ *http.Request, tx *memstore.Tx) error {
-		own += allocated.By(func() { maps.Copy(w.Header(), want.Header()) })
+		own += testrun.Allocated(func() { maps.Copy(w.Header(), want.Header()) })
 		_, _ = w.Write(want.Body.Bytes())
 		before, _ := tx.Get("changes")
 		return tx.Put("changes", append(before, '|'))
@@ -77,7 +77,7 @@ func (p part) send(t *testing.T, n int) (got *httptest.ResponseRecorder, log str
 		r.Header = http.Header{"User": {"ann"}, "Idempotency-Key": {"k"}}
 		want, got = httptest.NewRecorder(), httptest.NewRecorder()
 		p.grow(r, want, n)
-		used += allocated.By(func() { h.ServeHTTP(got, r) })
+		used += testrun.Allocated(func() { h.ServeHTTP(got, r) })
 	}
 	if got.Code == http.StatusOK && (got.Body.String() != want.Body.String() || len(got.Header()) <= len(want.Header()) || got.Header().Get("Link") != want.Header().Get("Link")) {
 		t.Error("the repeat got another answer")

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/yekbar-go/yekbar/internal/allocated"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 // For any body, decode returns a message or an error, keeps all bytes, and invents
@@ -70,7 +70,7 @@ func TestABodyIsDecodedWithLittleMemory(t *testing.T) {
 			t.Fatal(err)
 		}
 		r, body := &http.Request{Header: http.Header{"Content-Type": {test.contentType}}}, []byte(test.body)
-		used := allocated.By(func() { _, _ = s.decode(r, "t", body) }) // it may refuse the body
+		used := testrun.Allocated(func() { _, _ = s.decode(r, "t", body) }) // it may refuse the body
 		if n := used >> 20; n > 3 {
 			t.Errorf("%v: a body of 1 MiB took %d MiB", test.format, n)
 		}

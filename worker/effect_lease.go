@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/renewal"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
@@ -90,19 +90,19 @@ func (a *attempt) keepLease(j *job) (stop func()) {
 
 // A leaseRenewer renews the leases of one consumer's effects.
 type leaseRenewer struct {
-	store    renewal.Store
+	store    abilities.RenewalStore
 	consumer string
 	lasts    time.Duration // each lease
 }
 
-func newLeaseRenewer(store renewal.Store, p Processor) *leaseRenewer {
+func newLeaseRenewer(store abilities.RenewalStore, p Processor) *leaseRenewer {
 	return &leaseRenewer{store: store, consumer: p.Name(), lasts: p.Timeout() + renewEvery + time.Second}
 }
 
 // renew renews a lease once. started says that the record of the start is this attempt's.
 func (r *leaseRenewer) renew(ctx context.Context, j *job, started bool) (renewed bool, err error) {
 	old, until := j.lease.Load(), time.Now().Add(r.lasts)
-	due, err := r.store.RenewLease(ctx, renewal.Lease{Consumer: r.consumer, MessageID: j.id(), Due: old.due, Started: started}, r.lasts)
+	due, err := r.store.RenewLease(ctx, abilities.Lease{Consumer: r.consumer, MessageID: j.id(), Due: old.due, Started: started}, r.lasts)
 	if err == nil && !due.IsZero() {
 		j.lease.Store(&parkedLease{due: due, until: until})
 	}

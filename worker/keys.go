@@ -8,7 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/keyfilter"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/wait"
 )
 
@@ -87,7 +87,7 @@ func (w *Worker) copyKeys(ctx context.Context, tryAll bool) (err error) {
 	defer func() { <-w.keys.reading }()
 	before := w.keys.now()
 	if !w.effects.planned && (tryAll || !w.keys.partial.Load()) { // without deliveries, no key matters
-		keys, err := w.can.Holding.HeldKeys(keyfilter.With(ctx, keyfilter.Filter{Limit: copiedKeys}), w.p.Name())
+		keys, err := w.can.Holding.HeldKeys(abilities.WithKeyFilter(ctx, abilities.KeyFilter{Limit: copiedKeys}), w.p.Name())
 		if err != nil {
 			return err
 		}
@@ -101,7 +101,7 @@ func (w *Worker) copyKeys(ctx context.Context, tryAll bool) (err error) {
 	}
 	var keys []string
 	if among := w.keysOfJobs(); len(among) > 0 {
-		keys, err = w.can.Holding.HeldKeys(keyfilter.With(ctx, keyfilter.Filter{Among: among}), w.p.Name())
+		keys, err = w.can.Holding.HeldKeys(abilities.WithKeyFilter(ctx, abilities.KeyFilter{Among: among}), w.p.Name())
 	}
 	if err == nil {
 		w.keys.replace(keys, before)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/keyfilter"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -17,7 +17,7 @@ import (
 // TestManyHeldKeys has more held keys than a worker copies.
 func TestManyHeldKeys(t *testing.T) {
 	const others = 1000
-	run := func(t *testing.T, filter func(keyfilter.Filter) keyfilter.Filter) (mostKeys int64, err error) {
+	run := func(t *testing.T, filter func(abilities.KeyFilter) abilities.KeyFilter) (mostKeys int64, err error) {
 		l := newLab(t, withKeyAffinity)
 		var calls callLog
 		store := &filteringStore{Store: l.store, filter: filter}
@@ -49,7 +49,7 @@ func TestManyHeldKeys(t *testing.T) {
 	}
 	prove(t, []guarantee{
 		{"messages keep their order", func(t *testing.T, twin bool) error {
-			_, err := run(t, func(f keyfilter.Filter) keyfilter.Filter {
+			_, err := run(t, func(f abilities.KeyFilter) abilities.KeyFilter {
 				if twin && f.Among != nil {
 					f.Among = []string{"another key"}
 				}
@@ -58,9 +58,9 @@ func TestManyHeldKeys(t *testing.T) {
 			return err
 		}},
 		{"the worker reads few of them; with a store that returns all, the order holds too", func(t *testing.T, twin bool) error {
-			most, err := run(t, func(f keyfilter.Filter) keyfilter.Filter {
+			most, err := run(t, func(f abilities.KeyFilter) abilities.KeyFilter {
 				if twin {
-					return keyfilter.Filter{}
+					return abilities.KeyFilter{}
 				}
 				return f
 			})
@@ -78,12 +78,12 @@ func TestManyHeldKeys(t *testing.T) {
 // A filteringStore changes the filter of HeldKeys, and notes the longest answer.
 type filteringStore struct {
 	*memstore.Store
-	filter func(keyfilter.Filter) keyfilter.Filter
+	filter func(abilities.KeyFilter) abilities.KeyFilter
 	most   atomic.Int64
 }
 
 func (s *filteringStore) HeldKeys(ctx context.Context, consumer string) ([]string, error) {
-	keys, err := s.Store.HeldKeys(keyfilter.With(ctx, s.filter(keyfilter.From(ctx))), consumer)
+	keys, err := s.Store.HeldKeys(abilities.WithKeyFilter(ctx, s.filter(abilities.KeyFilterOf(ctx))), consumer)
 	s.most.Store(max(s.most.Load(), int64(len(keys))))
 	return keys, err
 }

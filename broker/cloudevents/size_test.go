@@ -7,7 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/cloudevents"
-	"github.com/yekbar-go/yekbar/internal/allocated"
+	"github.com/yekbar-go/yekbar/internal/testrun"
 )
 
 func TestAnEventIsReadWithLittleMemory(t *testing.T) {
@@ -29,7 +29,7 @@ func TestAnEventIsReadWithLittleMemory(t *testing.T) {
 		m := &yekbar.Message{Payload: []byte("{" + test.members + `"specversion":"1.0","id":"m-1"}`)}
 		m.Header.Add("content-type", cloudevents.ContentType)
 		var err error
-		used := allocated.By(func() { _, err = cloudevents.HTTP.ReadMessage(m) })
+		used := testrun.Allocated(func() { _, err = cloudevents.HTTP.ReadMessage(m) })
 		if n := used >> 20; err != nil || m.ID != "m-1" || n > test.factor {
 			t.Errorf("%s: an event of 1 MiB took %d MiB: %v", name, n, err)
 		}

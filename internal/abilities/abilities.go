@@ -16,7 +16,6 @@ import (
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/minutes"
 	"github.com/yekbar-go/yekbar/internal/recovery"
-	"github.com/yekbar-go/yekbar/internal/renewal"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -47,7 +46,7 @@ type Set struct {
 	Effects yekbar.EffectStore
 	Calls   yekbar.EffectOperator
 	Rates   yekbar.RateStore
-	Renewal renewal.Store
+	Renewal RenewalStore
 
 	// For operators.
 	Operator   yekbar.OperatorStore

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/keyfilter"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 )
 
 // Hold implements yekbar.HoldingStore. It waits for an attempt in flight until
@@ -139,7 +139,7 @@ func (s *Store) HeldKeys(ctx context.Context, consumer string) ([]string, error)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	filter, held := keyfilter.From(ctx), map[string]bool{}
+	filter, held := abilities.KeyFilterOf(ctx), map[string]bool{}
 	for _, h := range s.held {
 		if h.Consumer == consumer && h.Ordered && (len(filter.Among) == 0 || slices.Contains(filter.Among, h.Message.OrderingKey)) {
 			held[h.Message.OrderingKey] = true

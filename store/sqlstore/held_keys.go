@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/internal/keyfilter"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -26,7 +26,7 @@ func (s *Store) HeldKeys(ctx context.Context, consumer string) (keys []string, e
 		keys = append(keys, key)
 		return err
 	}
-	filter := keyfilter.From(ctx)
+	filter := abilities.KeyFilterOf(ctx)
 	if len(filter.Among) == 0 {
 		text, args := s.firstKeys(consumer, cmp.Or(filter.Limit, math.MaxInt32))
 		err = s.read(ctx, add, text, args...)

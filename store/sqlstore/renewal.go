@@ -5,15 +5,15 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/renewal"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-var _ renewal.Store = (*Store)(nil)
+var _ abilities.RenewalStore = (*Store)(nil)
 
 // RenewLease is for Yekbar's workers. It extends the lease of a parked message.
-func (s *Store) RenewLease(ctx context.Context, l renewal.Lease, lease time.Duration) (due time.Time, err error) {
+func (s *Store) RenewLease(ctx context.Context, l abilities.Lease, lease time.Duration) (due time.Time, err error) {
 	d := s.sql
 	err = s.briefTx(ctx, func(t *transaction) (commit bool, err error) {
 		var stored, now query.Instant

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/renewal"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 )
 
 func attemptChecks[Tx any]() []check[Tx] {
@@ -188,10 +188,10 @@ func sessionClears[Tx any](e *env[Tx]) {
 }
 
 func leaseRenewed[Tx any](e *env[Tx]) {
-	s := optional[renewal.Store](e)
+	s := optional[abilities.RenewalStore](e)
 	renew := func(due time.Time, started, want bool) time.Time {
 		e.Helper()
-		l := renewal.Lease{Consumer: suite, MessageID: "m-1", Due: due, Started: started}
+		l := abilities.Lease{Consumer: suite, MessageID: "m-1", Due: due, Started: started}
 		due = get(e, "RenewLease", func() (time.Time, error) { return s.RenewLease(e.ctx, l, time.Hour) })
 		if due.IsZero() == want {
 			e.Errorf("RenewLease returned the time %v; want a renewal: %v", due, want)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/keyfilter"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 )
 
 func dueChecks[Tx any]() []check[Tx] {
@@ -157,7 +157,7 @@ func takeDueKeys[Tx any](e *env[Tx]) {
 	}
 	e.wantKeys(keys...)
 	for _, key := range keys { // a worker asks like this; a store may return more keys
-		ctx := keyfilter.With(e.ctx, keyfilter.Filter{Among: []string{"free", key}})
+		ctx := abilities.WithKeyFilter(e.ctx, abilities.KeyFilter{Among: []string{"free", key}})
 		got := get(e, "HeldKeys", func() ([]string, error) { return e.holding().HeldKeys(ctx, suite) })
 		if !slices.Contains(got, key) || slices.Contains(got, "free") {
 			e.Errorf("asked for the held key %.40q and a free one, HeldKeys returned %.40q", key, got)

@@ -10,11 +10,10 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/erasure"
-	"github.com/yekbar-go/yekbar/internal/keyfilter"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/recovery"
-	"github.com/yekbar-go/yekbar/internal/renewal"
 	"github.com/yekbar-go/yekbar/internal/settings"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -39,7 +38,7 @@ type Store interface {
 	yekbar.RateStore
 	outbox.Backend
 	trail.Store
-	renewal.Store
+	abilities.RenewalStore
 	erasure.Store
 	settings.Store
 	recovery.CallStore
@@ -246,7 +245,7 @@ func (s store) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
 func (s store) HeldKeys(ctx context.Context, consumer string) ([]string, error) {
 	return call(ctx, s.p, reads, "read-keys", func(ctx context.Context) ([]string, error) {
 		keys, err := s.Database.HeldKeys(ctx, consumer)
-		if limit := keyfilter.From(ctx).Limit; err == nil && limit > 0 && s.p.manyKeys && time.Now().Minute()%2 == 0 {
+		if limit := abilities.KeyFilterOf(ctx).Limit; err == nil && limit > 0 && s.p.manyKeys && time.Now().Minute()%2 == 0 {
 			keys = make([]string, limit) // there are so many others that the answer has none of the run's keys
 			for i := range keys {
 				keys[i] = fmt.Sprint("crowd-", i)
@@ -272,7 +271,7 @@ func (s store) TakeDue(ctx context.Context, consumer string, limit int, lease ti
 	})
 }
 
-func (s store) RenewLease(ctx context.Context, l renewal.Lease, d time.Duration) (time.Time, error) {
+func (s store) RenewLease(ctx context.Context, l abilities.Lease, d time.Duration) (time.Time, error) {
 	return call(ctx, s.p, writes, "renew-lease "+l.MessageID, func(ctx context.Context) (time.Time, error) {
 		s.p.locked(func() { s.p.occurred("the lease of an effect is renewed") })
 		return s.Database.RenewLease(ctx, l, d)

@@ -12,7 +12,7 @@ import (
 	"modernc.org/sqlite"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/keyfilter"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -177,11 +177,11 @@ func (s *site) drain(each int) {
 
 // readKeys reads the held keys as a worker does.
 func (s *site) readKeys() {
-	for _, f := range []keyfilter.Filter{{Among: []string{"k", "h", "k3000", "h1", "missing"}}, {Limit: 10}} {
+	for _, f := range []abilities.KeyFilter{{Among: []string{"k", "h", "k3000", "h1", "missing"}}, {Limit: 10}} {
 		var keys []string
 		reads := s.reads(func() {
 			var err error
-			keys, err = s.holding.HeldKeys(keyfilter.With(s.Context(), f), consumer)
+			keys, err = s.holding.HeldKeys(abilities.WithKeyFilter(s.Context(), f), consumer)
 			must.Succeed(s, err)
 		})
 		most := mostReads

@@ -1,5 +1,4 @@
-// Package renewal lets a worker keep a parked message for longer than its first lease.
-package renewal
+package abilities
 
 import (
 	"context"
@@ -13,8 +12,9 @@ type Lease struct {
 	Started             bool      // the worker has also recorded a start
 }
 
-// A Store renews leases. With a store that can't, workers take longer ones.
-type Store interface {
+// A RenewalStore lets a worker keep a parked message for longer than its first lease.
+// With a store that can't, workers take longer ones.
+type RenewalStore interface {
 	// RenewLease makes the message due after d, and returns that time. With l.Started, a
 	// start that has not ended lasts as long.
 	//

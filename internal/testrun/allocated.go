@@ -1,23 +1,19 @@
-// Package allocated lets tests measure memory. Such a test must not be parallel.
-package allocated
+package testrun
 
-import (
-	"runtime"
+import "runtime"
 
-	"github.com/yekbar-go/yekbar/internal/testrun"
-)
-
-// By returns how many bytes the process allocates while f runs.
+// Allocated returns how many bytes the process allocates while f runs. The test must not be
+// parallel.
 //
 // Under the race detector it returns a third of them: the compiler then makes more copies,
 // and sync.Pool drops items on purpose.
-func By(f func()) uint64 {
+func Allocated(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	f()
 	runtime.ReadMemStats(&after)
 	n := after.TotalAlloc - before.TotalAlloc
-	if testrun.Race() {
+	if Race() {
 		return n / 3
 	}
 	return n
