@@ -7,9 +7,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/yekbar-go/yekbar/internal/audit"
-	"github.com/yekbar-go/yekbar/internal/handling"
-	"github.com/yekbar-go/yekbar/internal/mark"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/run/handling"
+	"github.com/yekbar-go/yekbar/internal/run/mark"
 )
 
 // This file keeps outdated messages from the handler: see Config.Entity.

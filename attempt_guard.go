@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/handling"
+	"github.com/yekbar-go/yekbar/internal/run/handling"
 )
 
 // This file guards an attempt against three faults of a handler. attemptTimer ends a

@@ -11,8 +11,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/yekbar-go/yekbar/internal/handling"
-	"github.com/yekbar-go/yekbar/internal/warning"
+	"github.com/yekbar-go/yekbar/internal/run/handling"
+	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
 // This file makes a consumer, and checks the database before its first message. A message

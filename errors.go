@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/mark"
-	"github.com/yekbar-go/yekbar/internal/messageids"
-	"github.com/yekbar-go/yekbar/internal/plain"
-	"github.com/yekbar-go/yekbar/internal/stack"
+	"github.com/yekbar-go/yekbar/internal/run/mark"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/run/stack"
+	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
 // Compare errors with these by errors.Is. The error that a function returns

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/yekbar-go/yekbar/internal/mark"
-	"github.com/yekbar-go/yekbar/internal/messageids"
-	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/run/mark"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
 // A Handler makes the change that a message asks for, with statements in tx. If it

@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/yekbar-go/yekbar/internal/jsonscan"
+	"github.com/yekbar-go/yekbar/internal/text/jsonscan"
 )
 
 // A Message is the content of one delivery. Its fields follow CloudEvents 1.0. It

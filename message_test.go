@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/testrun"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 )
 
 func TestHeader(t *testing.T) {

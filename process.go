@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/handling"
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/run/handling"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // Process applies m unless it was applied before, and returns after COMMIT. If

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/internal/audit"
-	"github.com/yekbar-go/yekbar/internal/handling"
-	"github.com/yekbar-go/yekbar/internal/mark"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/run/handling"
+	"github.com/yekbar-go/yekbar/internal/run/mark"
 )
 
 // ProcessHeld is Process for a parked message. It changes the message's claim

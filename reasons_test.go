@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/reasons"
+	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
 )
 
 func readText(t *testing.T, name string) string {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/reasons"
+	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
 )
 
 // This file has the optional interfaces that the commands and the console need of a store:

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/yekbar-go/yekbar/internal/handling"
+	"github.com/yekbar-go/yekbar/internal/run/handling"
 )
 
 // ClaimTx claims m for a consumer in a transaction of your own, without a

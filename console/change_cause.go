@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/internal/reasons"
+	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
 )
 
 // planCause changes messages of one cause: those that the form's page has counted. It

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
 )
 
 // A chart has bands one below the other, which share the axis of time. Distances are pixels.

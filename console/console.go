@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/doctor"
-	"github.com/yekbar-go/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/operator/doctor"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
 //go:embed templates static persian.txt

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/errortext"
-	"github.com/yekbar-go/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/internal/reasons"
-	"github.com/yekbar-go/yekbar/internal/refuse"
+	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/records/errortext"
+	"github.com/yekbar-go/yekbar/internal/records/refuse"
 )
 
 type failuresPage struct {

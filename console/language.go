@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // A language writes texts, numbers and durations. English texts stand in the code and the

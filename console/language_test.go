@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/audit"
-	"github.com/yekbar-go/yekbar/internal/reasons"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
 )
 
 func TestEveryTextIsTranslated(t *testing.T) {

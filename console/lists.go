@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/audit"
-	"github.com/yekbar-go/yekbar/internal/errortext"
-	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/records/errortext"
 )
 
 // This file has the pages that show a list of a command: effects, outbox, audit and doctor.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/doctor"
-	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/doctor"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
 )
 
 // A need is something that waits for a person.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/yekbar-go/yekbar/internal/jsonscan"
+	"github.com/yekbar-go/yekbar/internal/text/jsonscan"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/webform"
+	"github.com/yekbar-go/yekbar/internal/probe/webform"
 )
 
 func TestAPayloadShowsOnlyItsStructureAndTheChosenFields(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
 )
 
 // connections is how many reads and changes run at a time. Each uses one connection.

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // templates has sets of all templates. A visit takes one for itself, and gives it functions

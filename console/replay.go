@@ -3,7 +3,7 @@ package console
 import (
 	"context"
 
-	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
 )
 
 // A replayPage shows the progress of one replay.

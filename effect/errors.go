@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/callerror"
+	"github.com/yekbar-go/yekbar/internal/parts/callerror"
 )
 
 // NotDone marks the error of a call that certainly did nothing, for example because

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // With TLS 1.3 the client's handshake ends before the server has checked the client's

@@ -15,7 +15,7 @@ import (
 	"unicode"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/retryafter"
+	"github.com/yekbar-go/yekbar/internal/text/retryafter"
 )
 
 // HTTP is a destination that takes the planned payload as the body of a request, with the

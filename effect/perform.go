@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/callerror"
-	"github.com/yekbar-go/yekbar/internal/handling"
-	"github.com/yekbar-go/yekbar/internal/mark"
-	"github.com/yekbar-go/yekbar/internal/plain"
-	"github.com/yekbar-go/yekbar/internal/warning"
+	"github.com/yekbar-go/yekbar/internal/parts/callerror"
+	"github.com/yekbar-go/yekbar/internal/run/handling"
+	"github.com/yekbar-go/yekbar/internal/run/mark"
+	"github.com/yekbar-go/yekbar/internal/run/warning"
+	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/worker"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
-	"github.com/yekbar-go/yekbar/internal/errortext"
+	"github.com/yekbar-go/yekbar/internal/records/errortext"
 	"github.com/yekbar-go/yekbar/worker"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/generation"
-	"github.com/yekbar-go/yekbar/internal/messageids"
-	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/parts/generation"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
 // Plan has the call made that m describes, if and only if tx commits. tx is a

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/callerror"
+	"github.com/yekbar-go/yekbar/internal/parts/callerror"
 )
 
 // The worker keeps the rate limit, see worker/rate.go. This file starts the pauses.

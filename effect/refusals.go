@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/callerror"
-	"github.com/yekbar-go/yekbar/internal/mark"
-	"github.com/yekbar-go/yekbar/internal/minutes"
+	"github.com/yekbar-go/yekbar/internal/parts/callerror"
+	"github.com/yekbar-go/yekbar/internal/records/minutes"
+	"github.com/yekbar-go/yekbar/internal/run/mark"
 )
 
 // This file tells the worker and the operator why a destination refuses calls.

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/callerror"
-	"github.com/yekbar-go/yekbar/internal/recovery"
+	"github.com/yekbar-go/yekbar/internal/parts/callerror"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
 )
 
 // yekbar recover marks the effects that are planned when it finishes. Their ThenFuncs run

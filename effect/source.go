@@ -2,7 +2,7 @@ package effect
 
 import (
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/planned"
+	"github.com/yekbar-go/yekbar/internal/parts/planned"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 

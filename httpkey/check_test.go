@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/httpkey"
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar/httpkey"
-	"github.com/yekbar-go/yekbar/internal/testrun"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/generation"
-	"github.com/yekbar-go/yekbar/internal/messageids"
+	"github.com/yekbar-go/yekbar/internal/parts/generation"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
 // Effects and messages of the outbox get IDs that are derived from the request's key. Other

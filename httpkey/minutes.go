@@ -6,7 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
-	"github.com/yekbar-go/yekbar/internal/minutes"
+	"github.com/yekbar-go/yekbar/internal/records/minutes"
 )
 
 // figures are a Handler's counts for the package minutes. A request has failed if its

@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/prune"
-	"github.com/yekbar-go/yekbar/internal/trail"
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/records/prune"
+	"github.com/yekbar-go/yekbar/internal/records/trail"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 var (

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/messageids"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
 // An ids gives IDs to the messages that one call adds.

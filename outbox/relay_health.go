@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
 // Shorter troubles than these are normal: a conflict on a cluster, or a new connection.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/messageids"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
 // A Replier is a consumer of requests that sends a reply to each one. The reply

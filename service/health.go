@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/late"
-	"github.com/yekbar-go/yekbar/internal/mark"
-	"github.com/yekbar-go/yekbar/internal/wait"
-	"github.com/yekbar-go/yekbar/internal/warning"
+	"github.com/yekbar-go/yekbar/internal/parts/late"
+	"github.com/yekbar-go/yekbar/internal/run/mark"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/run/warning"
 	"github.com/yekbar-go/yekbar/worker"
 )
 

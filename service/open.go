@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/late"
+	"github.com/yekbar-go/yekbar/internal/parts/late"
 )
 
 // OpenSource is s.Source(open(ctx, url)) for a service that must start while its broker is down:

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/late"
+	"github.com/yekbar-go/yekbar/internal/parts/late"
 )
 
 // A stage is a group of parts that stop together.

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/probe"
+	"github.com/yekbar-go/yekbar/internal/parts/health"
 )
 
 // Serve has Run listen at h.Addr, serve requests, and shut the server down. With a
@@ -29,7 +29,7 @@ func (s *Service[Tx]) Serve(h *http.Server) { s.serve(requests, h) }
 // h.Handler gets all other paths, such as those of metrics and the console. It may be nil.
 // Keep this port private, because the text of Health can quote a handler's error.
 func (s *Service[Tx]) ServeProbes(h *http.Server) {
-	mux := probe.Mux(s.Health, s.Ready, error.Error)
+	mux := health.Mux(s.Health, s.Ready, error.Error)
 	if h.Handler != nil {
 		mux.Handle("/", h.Handler)
 	}

@@ -16,7 +16,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/cloudevents"
-	"github.com/yekbar-go/yekbar/internal/jsonscan"
+	"github.com/yekbar-go/yekbar/internal/text/jsonscan"
 )
 
 // binding reads and writes the attributes of CloudEvents.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/yekbar-go/yekbar/internal/testrun"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 )
 
 // For any body, decode returns a message or an error, keeps all bytes, and invents

@@ -7,7 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/retryafter"
+	"github.com/yekbar-go/yekbar/internal/text/retryafter"
 )
 
 // A meaning says how the outbox must treat a message that was not published.

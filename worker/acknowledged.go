@@ -8,8 +8,8 @@ import (
 	"sync"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/heldcopy"
-	"github.com/yekbar-go/yekbar/internal/messageids"
+	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
 // This file looks for acknowledged messages in the database.

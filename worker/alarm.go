@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/recovery"
-	"github.com/yekbar-go/yekbar/internal/settings"
-	"github.com/yekbar-go/yekbar/internal/survey"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/records/survey"
 )
 
 // A restored database has also forgotten the calls that effects have made. So a worker with

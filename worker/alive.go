@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/minutes"
-	"github.com/yekbar-go/yekbar/internal/prune"
+	"github.com/yekbar-go/yekbar/internal/records/minutes"
+	"github.com/yekbar-go/yekbar/internal/records/prune"
 )
 
 // A life says whether workers of another consumer run. The values are ordered.

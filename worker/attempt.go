@@ -10,8 +10,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/handling"
-	"github.com/yekbar-go/yekbar/internal/stack"
+	"github.com/yekbar-go/yekbar/internal/run/handling"
+	"github.com/yekbar-go/yekbar/internal/run/stack"
 )
 
 // An attempt is one try of a batch. It owns all that the try takes: its place in the

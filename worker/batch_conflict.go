@@ -3,7 +3,7 @@ package worker
 import (
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/handling"
+	"github.com/yekbar-go/yekbar/internal/run/handling"
 )
 
 // Batches hold many rows, so they can deadlock where single messages can't. An adaptive

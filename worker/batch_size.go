@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/handling"
+	"github.com/yekbar-go/yekbar/internal/run/handling"
 )
 
 // Adaptive, as Config.Batch, lets the worker find the batch size itself. A

@@ -9,7 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 )
 
 // A choreHealth reports the failures of chores to Worker.Health and to the log.

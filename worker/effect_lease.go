@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/abilities"
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // The effects of a process that dies wait until their leases end. So by default a lease

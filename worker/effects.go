@@ -5,8 +5,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/planned"
-	"github.com/yekbar-go/yekbar/internal/recovery"
+	"github.com/yekbar-go/yekbar/internal/parts/planned"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
 )
 
 // effects holds all that only the worker of an effect needs. Other workers have an empty one,

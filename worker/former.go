@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/minutes"
-	"github.com/yekbar-go/yekbar/internal/settings"
-	"github.com/yekbar-go/yekbar/internal/survey"
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/records/minutes"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/records/survey"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // This file makes Config.FormerNames safe in a rolling deploy. A worker with the old name

@@ -9,9 +9,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/settings"
-	"github.com/yekbar-go/yekbar/internal/wait"
-	"github.com/yekbar-go/yekbar/internal/warning"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
 // A gap is a run of acknowledged messages without claims. A restore makes one, but so does a

@@ -8,7 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // A worker gives deliveries back to the broker if it can't start them soon, and another

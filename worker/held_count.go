@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/survey"
+	"github.com/yekbar-go/yekbar/internal/records/survey"
 )
 
 // countHeldEvery is how often a worker asks the database how many messages are

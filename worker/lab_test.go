@@ -61,7 +61,7 @@ func (l *lab) open(h handler, yc yekbar.Config, wc worker.Config) (*process, err
 	if wc.Logger == nil {
 		wc.Logger = slog.New(slog.DiscardHandler)
 	}
-	// A write every 15 s makes hours of virtual time slow. The tests of internal/minutes and
+	// A write every 15 s makes hours of virtual time slow. The tests of internal/records/minutes and
 	// the simulation run workers with these writes.
 	wc.NoMinutes = true
 	var processor worker.Processor = consumer

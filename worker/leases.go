@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // extendAtOnce is how many leases are extended at the same time.

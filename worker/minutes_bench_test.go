@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/minutes"
+	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/minutes"
+	"github.com/yekbar-go/yekbar/internal/records/minutes"
 )
 
 // setup returns the settings that all workers of the consumer must share.

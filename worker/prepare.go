@@ -8,8 +8,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/late"
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/parts/late"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/callerror"
+	"github.com/yekbar-go/yekbar/internal/parts/callerror"
 )
 
 // This file decides when a worker tries again after a fault of its surroundings, without I/O.

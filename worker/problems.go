@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/warning"
+	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
 // problems has the present problems of a worker, by topic.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/prune"
+	"github.com/yekbar-go/yekbar/internal/records/prune"
 )
 
 // pruning is the chore that deletes old claims.

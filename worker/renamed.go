@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/recovery"
-	"github.com/yekbar-go/yekbar/internal/survey"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/internal/records/survey"
 )
 
 // A consumer that gets a new name has no claims. If its subscription is new as

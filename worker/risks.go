@@ -8,7 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/warning"
+	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
 // risksEvery is the pause between two looks at the broker's settings.

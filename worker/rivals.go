@@ -8,8 +8,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/settings"
-	"github.com/yekbar-go/yekbar/internal/survey"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/records/survey"
 )
 
 // A rival is another consumer that reads the same queue. Each would get a part of the messages.

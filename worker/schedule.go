@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // A schedule says when each chore runs. Worker.schedule has the list.

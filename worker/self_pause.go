@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/mark"
+	"github.com/yekbar-go/yekbar/internal/run/mark"
 )
 
 // When every message fails, the messages are not the cause. The consumer then

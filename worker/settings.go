@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/settings"
-	"github.com/yekbar-go/yekbar/internal/warning"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
 // This file compares the worker with what the database remembers of its consumer.

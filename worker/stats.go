@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/reasons"
+	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
 )
 
 // Stats has a Worker's counters since Run began, and its present state. The set

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/snapshot"
+	"github.com/yekbar-go/yekbar/internal/probe/snapshot"
 )
 
 // Rows returns an Instance.State that has a line for each row of the queries:

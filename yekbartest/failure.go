@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/internal/snapshot"
+	"github.com/yekbar-go/yekbar/internal/probe/snapshot"
 )
 
 // A Failure reports a consumer that breaks a guarantee.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
-	"github.com/yekbar-go/yekbar/internal/handling"
+	"github.com/yekbar-go/yekbar/internal/run/handling"
 )
 
 var errOnPurpose = errors.New("yekbartest: the attempt failed on purpose")

@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/jsonscan"
+	"github.com/yekbar-go/yekbar/internal/text/jsonscan"
 )
 
 // ReadStructured sets the fields and the payload of m from an event in the JSON

@@ -12,9 +12,9 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/adapter"
-	"github.com/yekbar-go/yekbar/internal/plain"
-	"github.com/yekbar-go/yekbar/internal/sqlsize"
-	"github.com/yekbar-go/yekbar/internal/sqltext"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlsize"
+	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
 const (

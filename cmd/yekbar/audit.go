@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 
-	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
 )
 
 type auditCommand struct {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/yekbar-go/yekbar/internal/audit"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 )
 
 func TestTheHelpOfAuditListsEachAction(t *testing.T) {

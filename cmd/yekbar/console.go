@@ -21,7 +21,7 @@ import (
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/web"
 	"github.com/yekbar-go/yekbar/console"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 type consoleCommand struct {

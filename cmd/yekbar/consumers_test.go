@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/settings"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
 
 func TestCommandsUseTheRememberedSettings(t *testing.T) {

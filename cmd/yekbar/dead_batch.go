@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 
-	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
 )
 
 const batchFields = `batch, consumer, held_as, cause and error (of its first message), by, reason, at, messages, applied, outdated, waiting, retrying, died, stopped, other, ends_at (when the last untried message is due)`

@@ -15,7 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/liveshop"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/web"
 	"github.com/yekbar-go/yekbar/console"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 

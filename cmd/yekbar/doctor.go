@@ -15,7 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
-	"github.com/yekbar-go/yekbar/internal/doctor"
+	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 

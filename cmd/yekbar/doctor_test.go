@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/settings"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
 
 func TestSkippedChecksAreListedApartInJSON(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
 )
 
 // The commands for dead and for parked messages share these flags and texts.

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/adopt"
-	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
 )
 
 type importCommand struct {

@@ -14,7 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/progress"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
-	"github.com/yekbar-go/yekbar/internal/late"
+	"github.com/yekbar-go/yekbar/internal/parts/late"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
-	"github.com/yekbar-go/yekbar/internal/late"
+	"github.com/yekbar-go/yekbar/internal/parts/late"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 

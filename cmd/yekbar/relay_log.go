@@ -13,7 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/progress"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // relayLogger returns a logger that writes above the line of progress. clean

@@ -10,8 +10,8 @@ import (
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/web"
-	"github.com/yekbar-go/yekbar/internal/mark"
-	"github.com/yekbar-go/yekbar/internal/probe"
+	"github.com/yekbar-go/yekbar/internal/parts/health"
+	"github.com/yekbar-go/yekbar/internal/run/mark"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -28,7 +28,7 @@ func (p *relayProbes) serve(address string, log *slog.Logger) (stop func() error
 	if err != nil {
 		return nil, fmt.Errorf("--probes: %w; use a free HOST:PORT", err)
 	}
-	mux := probe.Mux(p.health, p.ready, func(err error) string { return database.Mask(p.clean(err).Error()) })
+	mux := health.Mux(p.health, p.ready, func(err error) string { return database.Mask(p.clean(err).Error()) })
 	log.Info("listening", "address", l.Addr().String())
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan error, 1)

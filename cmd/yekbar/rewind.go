@@ -9,7 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
-	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
 )
 
 type rewindCommand struct {

@@ -6,7 +6,7 @@ import (
 	"iter"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/audit"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 )
 
 // pageSize is how many whole messages are read from the store at a time.

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/audit"
-	"github.com/yekbar-go/yekbar/internal/heldcopy"
-	"github.com/yekbar-go/yekbar/internal/refuse"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/records/refuse"
 )
 
 // Discard implements yekbar.OperatorStore. The audit log keeps a copy of the

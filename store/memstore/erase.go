@@ -7,10 +7,10 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/audit"
-	"github.com/yekbar-go/yekbar/internal/erasure"
-	"github.com/yekbar-go/yekbar/internal/heldcopy"
-	"github.com/yekbar-go/yekbar/internal/reasons"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
+	"github.com/yekbar-go/yekbar/internal/records/erasure"
+	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 )

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/audit"
-	"github.com/yekbar-go/yekbar/internal/heldcopy"
-	"github.com/yekbar-go/yekbar/internal/refuse"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/records/refuse"
 )
 
 // act runs an operator's change of a message, and writes it to the audit log. It

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/recovery"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
 )
 
 // AssumeCalledSince is for yekbar recover. It records that the call of a held effect may

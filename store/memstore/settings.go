@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/settings"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
 
 var _ settings.Store = (*Store)(nil)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/trail"
+	"github.com/yekbar-go/yekbar/internal/records/trail"
 )
 
 // Config configures a Store. The zero value is ready for use.

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/internal/tables"
+	"github.com/yekbar-go/yekbar/internal/catalog/tables"
 )
 
 // The columns of a table, and the SQL that repairs one, come from the texts of the

@@ -1,6 +1,6 @@
 package schema
 
-import "github.com/yekbar-go/yekbar/internal/tables"
+import "github.com/yekbar-go/yekbar/internal/catalog/tables"
 
 // A Dialect is a database's variant of SQL.
 type Dialect string

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/internal/stack"
+	"github.com/yekbar-go/yekbar/internal/run/stack"
 )
 
 // ErrOpenRows reports a transaction that was used or ended while it had unread rows. Drivers

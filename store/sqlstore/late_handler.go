@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/sqlconn"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlconn"
 )
 
 // lateHandler is how long a handler may keep its locks after its context has ended.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/sqlconn"
-	"github.com/yekbar-go/yekbar/internal/sqlerror"
-	"github.com/yekbar-go/yekbar/internal/sqltext"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlconn"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 

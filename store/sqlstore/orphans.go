@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/sqlconn"
-	"github.com/yekbar-go/yekbar/internal/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlconn"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/sqlsize"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlsize"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"

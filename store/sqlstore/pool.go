@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 )
 
 // A poolWait is how long the stores over a *sql.DB have waited for its

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/yekbar-go/yekbar/internal/sqlconn"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlconn"
 )
 
 // (*sql.Conn).Raw can panic while another goroutine closes the connection.

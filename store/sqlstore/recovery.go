@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/recovery"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 

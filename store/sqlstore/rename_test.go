@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/yekbar-go/yekbar/internal/tables"
+	"github.com/yekbar-go/yekbar/internal/catalog/tables"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/settings"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
 
 func (r *right) ReadSettings(ctx context.Context) (map[string]settings.Settings, time.Time, error) {

@@ -62,16 +62,16 @@ func TestTheArchitectureAllowsEveryImport(t *testing.T) {
 	}
 	// Each rule has patterns for folders. They also match the folders below.
 	for _, rule := range []struct{ packages, except, mustNotImport string }{
-		{`.*`, `bench|cmd/yekbar|test`, `cmd|internal/proxy`},
+		{`.*`, `bench|cmd/yekbar|test`, `cmd|internal/probe/proxy`},
 		{strings.Join(modules, "|"), `bench|cmd/yekbar|test`, `internal`},
 		{`worker|outbox|effect|httpkey|service|yekbartest|otelyekbar`, ``, stores + "|" + adapters},
 		{stores, ``, `worker|` + adapters},
 		{stores, `store/pgxstore`, stores},
 		{adapters, ``, `worker|outbox|` + stores + "|" + adapters},
 		{`console`, ``, stores + "|" + adapters},
-		{`internal/operate`, ``, adapters},
-		{`internal/doctor`, ``, adapters},
-		{`internal/dbadmin`, ``, adapters},
+		{`internal/operator/operate`, ``, adapters},
+		{`internal/operator/doctor`, ``, adapters},
+		{`internal/operator/dbadmin`, ``, adapters},
 	} {
 		packages, except, forbidden := below(rule.packages), below(rule.except), below(rule.mustNotImport)
 		files := 0

@@ -8,8 +8,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
-	"github.com/yekbar-go/yekbar/internal/callerror"
-	"github.com/yekbar-go/yekbar/internal/mark"
+	"github.com/yekbar-go/yekbar/internal/parts/callerror"
+	"github.com/yekbar-go/yekbar/internal/run/mark"
 )
 
 // calls is the record of an effect's calls.

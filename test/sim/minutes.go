@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/minutes"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/records/minutes"
 )
 
 // A figureWriter is the owner of rows of worker_minutes.

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/internal/settings"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
 
 // memory is what the database should remember of each role. A restore takes it back.

@@ -3,7 +3,7 @@ package sim
 import (
 	"testing"
 
-	"github.com/yekbar-go/yekbar/internal/testrun"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 )
 
 func TestSimulation(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/yekbar-go/yekbar/internal/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 

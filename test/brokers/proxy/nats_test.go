@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/yekbar-go/yekbar/internal/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 

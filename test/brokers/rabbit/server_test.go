@@ -12,7 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
-	"github.com/yekbar-go/yekbar/internal/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/internal/testrun"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 )
 
 // notTested matches the reason of a test that is skipped because this machine lacks

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 )
 
 const (

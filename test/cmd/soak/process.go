@@ -6,7 +6,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/yekbar-go/yekbar/internal/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )

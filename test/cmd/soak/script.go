@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // A script is to a series what testing.T is to a test: a failure or Ctrl-C ends it at once,

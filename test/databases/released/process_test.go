@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/internal/testrun"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/test/databases/released/billing"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 )

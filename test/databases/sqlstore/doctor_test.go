@@ -9,8 +9,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
-	"github.com/yekbar-go/yekbar/internal/dbadmin"
-	"github.com/yekbar-go/yekbar/internal/doctor"
+	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
+	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"

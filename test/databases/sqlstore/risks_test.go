@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/yekbar-go/yekbar/internal/doctor"
+	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // The pauses grow, so that a brief state is seen, and a long wait costs the server little.

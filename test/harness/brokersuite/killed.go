@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 )
 
 // oneByOne is a worker that handles one message at a time.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/proxy"
-	"github.com/yekbar-go/yekbar/internal/testrun"
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )

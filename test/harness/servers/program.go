@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/freeport"
+	"github.com/yekbar-go/yekbar/internal/probe/freeport"
 )
 
 // initBound is how long it may take to initialise data or to build a program.

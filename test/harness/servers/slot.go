@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // slotCount is the number of slots that all test processes of a clone share.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/testrun"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 )
 
 // databaseBound is how long it may take to create or drop a database.

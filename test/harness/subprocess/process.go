@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/testrun"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 )
 
 // endBound is how long a process may take to end after SIGTERM.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
-	"github.com/yekbar-go/yekbar/internal/tables"
+	"github.com/yekbar-go/yekbar/internal/catalog/tables"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"

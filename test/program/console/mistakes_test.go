@@ -28,10 +28,10 @@ import (
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/console"
 	"github.com/yekbar-go/yekbar/effect"
-	"github.com/yekbar-go/yekbar/internal/errortext"
-	"github.com/yekbar-go/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/records/errortext"
+	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -42,7 +42,7 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-var recordErrors = flag.Bool("record", false, "write the errors of TestCommonMistakes into internal/errortext/testdata")
+var recordErrors = flag.Bool("record", false, "write the errors of TestCommonMistakes into internal/records/errortext/testdata")
 
 // TestCommonMistakes makes each mistake with two messages, and looks at the log, at dead causes,
 // and at the console of a viewer.
@@ -287,5 +287,5 @@ func (s *site) record(causes []*operate.Cause) {
 		entries = append(entries, mistakes[i].name+"\n"+stamp.On(text)+"\n"+c.Error+"\n")
 	}
 	name := strings.NewReplacer("mysql", "mariadb", "MySQL", "mysql").Replace(filepath.Base(s.Name()))
-	must.Succeed(s, os.WriteFile("../../../internal/errortext/testdata/"+name+".txt", []byte(strings.Join(entries, "\n")), 0o644))
+	must.Succeed(s, os.WriteFile("../../../internal/records/errortext/testdata/"+name+".txt", []byte(strings.Join(entries, "\n")), 0o644))
 }

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/console"
-	"github.com/yekbar-go/yekbar/internal/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/browser"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"

@@ -16,7 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/console"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/internal/webform"
+	"github.com/yekbar-go/yekbar/internal/probe/webform"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/store/pgxstore"

@@ -17,9 +17,9 @@ import (
 	"golang.org/x/text/encoding/htmlindex"
 	_ "modernc.org/sqlite" // the temporary database
 
-	"github.com/yekbar-go/yekbar/internal/sqltext"
-	"github.com/yekbar-go/yekbar/internal/textfile"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/operator/textfile"
+	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 

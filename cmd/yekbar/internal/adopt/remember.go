@@ -6,7 +6,7 @@ import (
 	"iter"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/settings"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
 
 // remembering stores whether rows have a source, before the first of each kind is claimed.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
-	"github.com/yekbar-go/yekbar/internal/wait"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 type foreignKafka struct {

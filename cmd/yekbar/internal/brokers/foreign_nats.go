@@ -19,9 +19,9 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/cloudevents"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
-	"github.com/yekbar-go/yekbar/internal/proxy"
-	"github.com/yekbar-go/yekbar/internal/wait"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // shortestWindow is the shortest time for which a stream drops copies.

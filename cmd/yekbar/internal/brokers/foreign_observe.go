@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/proxy"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // Sightings say what a worker has asked of the broker.

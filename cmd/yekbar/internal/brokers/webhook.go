@@ -15,7 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/adapter"
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
-	"github.com/yekbar-go/yekbar/internal/freeport"
+	"github.com/yekbar-go/yekbar/internal/probe/freeport"
 	"github.com/yekbar-go/yekbar/webhook"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 

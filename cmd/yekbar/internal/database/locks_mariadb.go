@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/yekbar-go/yekbar/internal/dbadmin"
+	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
 )
 
 // ownConnections is a connector that remembers which connections of a MariaDB or MySQL

@@ -16,7 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
-	"github.com/yekbar-go/yekbar/internal/dbadmin"
+	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
 )
 
 func passwordFile(t *testing.T, password string) string {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/orders"
-	"github.com/yekbar-go/yekbar/internal/freeport"
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/probe/freeport"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // brokerConfig is the first line that a broker process reads.

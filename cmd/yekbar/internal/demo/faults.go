@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/proxy"
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // A fault is one of the things that --chaos does, beside killing workers.

@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/orders"
-	"github.com/yekbar-go/yekbar/internal/sqltext"
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
-	"github.com/yekbar-go/yekbar/internal/dbadmin"
+	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/yekbar-go/yekbar/effect"
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // Orders have numbers from 0. These go wrong:

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // Tasks lists the failures with which the shop starts. chargesURL is the address of [Shop.Charges].

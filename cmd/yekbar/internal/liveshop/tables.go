@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // keep is how long the shop keeps claims and its own rows.

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/internal/textfile"
+	"github.com/yekbar-go/yekbar/internal/operator/textfile"
 )
 
 // These fit into the columns of the demo's tables.

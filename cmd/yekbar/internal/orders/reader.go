@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/yekbar-go/yekbar/internal/textfile"
+	"github.com/yekbar-go/yekbar/internal/operator/textfile"
 )
 
 // MaxLine is the maximum length of a line in bytes.

@@ -5,8 +5,8 @@ import (
 	"io"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/internal/doctor"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/operator/doctor"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // WriteFindings writes the doctor's findings for people, below the name of the database.

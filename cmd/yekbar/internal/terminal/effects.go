@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/yekbar-go/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // EffectStatesHelp lists the states of effects, for help texts.

@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // OnEnter calls do for each line that in has, until in or ctx ends. A read of standard input can't

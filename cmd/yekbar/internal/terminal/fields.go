@@ -7,9 +7,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/internal/plain"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/text/plain"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // fieldWidth is the least width of the column with the names.

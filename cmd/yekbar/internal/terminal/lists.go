@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/internal/plain"
-	"github.com/yekbar-go/yekbar/internal/reasons"
-	"github.com/yekbar-go/yekbar/internal/refuse"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/records/refuse"
+	"github.com/yekbar-go/yekbar/internal/text/plain"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // ReasonsHelp lists the reasons for which messages are in a state, for help texts.

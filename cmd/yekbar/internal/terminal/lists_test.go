@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/errortext"
-	"github.com/yekbar-go/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/internal/plain"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/records/errortext"
+	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
 func TestTheInnermostErrorComesFirst(t *testing.T) {

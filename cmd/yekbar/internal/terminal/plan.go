@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // A Decision says whether a plan is applied, and by whom.

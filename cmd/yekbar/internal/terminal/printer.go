@@ -7,9 +7,9 @@ import (
 	"io"
 	"unicode/utf8"
 
-	"github.com/yekbar-go/yekbar/internal/errortext"
-	"github.com/yekbar-go/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/records/errortext"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // A Printer prints the results of package operate. It keeps the first error of a

@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/yekbar-go/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/internal/recovery"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 func (p *Printer) recovery(r operate.Recovery) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
 )
 
 func TestCorrectedPayload(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // status prints one consumer in detail, or all consumers as a table.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/minutes"
-	"github.com/yekbar-go/yekbar/internal/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 

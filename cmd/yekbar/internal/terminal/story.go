@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/internal/plain"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/text/plain"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // Story prints a story as a tree. If it has no steps, Story prints nothing, and returns an

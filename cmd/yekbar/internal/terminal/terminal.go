@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // A Writer escapes all characters that are not printable, except tabs and the

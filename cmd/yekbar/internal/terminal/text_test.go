@@ -7,7 +7,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // FuzzSafe checks that no character that could control a terminal is printed.

@@ -1,8 +1,8 @@
 package terminal
 
 import (
-	"github.com/yekbar-go/yekbar/internal/operate"
-	"github.com/yekbar-go/yekbar/internal/words"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // Versions prints the versions of entities, unless err is set. It returns err.

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/yekbar-go/yekbar/internal/snapshot"
+	"github.com/yekbar-go/yekbar/internal/probe/snapshot"
 )
 
 // A cleanRun has the results of a trial without faults.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/internal/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 )
 
 // A worker also commits when there is no message: migrations, heartbeats, polls. So a

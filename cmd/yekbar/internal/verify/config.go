@@ -11,7 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
-	"github.com/yekbar-go/yekbar/internal/textfile"
+	"github.com/yekbar-go/yekbar/internal/operator/textfile"
 )
 
 // Config has the flags of the command verify. Its help describes them.

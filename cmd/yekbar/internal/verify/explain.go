@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/wait"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 const unfit = "A sample doesn't fit the worker or the rows of --setup, or --state doesn't read the rows that change."

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/textfile"
+	"github.com/yekbar-go/yekbar/internal/operator/textfile"
 )
 
 // maxMessages keeps a run short: each fault is made for each message.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/internal/snapshot"
+	"github.com/yekbar-go/yekbar/internal/probe/snapshot"
 )
 
 // A Verdict is the outcome of a check, or of all.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/plain"
-	"github.com/yekbar-go/yekbar/internal/snapshot"
+	"github.com/yekbar-go/yekbar/internal/probe/snapshot"
+	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
 // Run runs the checks. It always returns a report. After an error, the remaining checks

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/internal/snapshot"
+	"github.com/yekbar-go/yekbar/internal/probe/snapshot"
 )
 
 // Some workers answer an error by recording the failure for a person, and acknowledging the

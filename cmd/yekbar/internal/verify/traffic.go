@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 )
 
 // traffic records what workers send to the database.

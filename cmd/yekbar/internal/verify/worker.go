@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/procgroup"
-	"github.com/yekbar-go/yekbar/internal/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 )
 
 // A worker is a process of the user's program, with its own proxy to the database.

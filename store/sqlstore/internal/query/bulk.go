@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/internal/sqlsize"
-	"github.com/yekbar-go/yekbar/internal/sqltext"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlsize"
+	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 

@@ -3,7 +3,7 @@ package query
 import (
 	"strings"
 
-	"github.com/yekbar-go/yekbar/internal/sqltext"
+	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 )
 
 // Args are the arguments of a statement, by name: see Named.

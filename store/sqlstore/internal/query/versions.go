@@ -1,7 +1,7 @@
 package query
 
 import (
-	"github.com/yekbar-go/yekbar/internal/tables"
+	"github.com/yekbar-go/yekbar/internal/catalog/tables"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 

@@ -1,0 +1,79 @@
+package doctor
+
+import (
+	"database/sql"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/text/words"
+	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/store/schema"
+)
+
+const (
+	// oldMessage is how long a message may wait in the outbox before that is
+	// reported.
+	oldMessage = time.Minute
+	// deadOutboxRows is how many dead rows the outbox table may have before that is
+	// reported. Each look at the table reads the dead rows that VACUUM has not
+	// removed.
+	deadOutboxRows = 100_000
+)
+
+// outbox checks whether messages of the outbox are sent, if the store has an
+// outbox.
+func (e *examination) outbox() {
+	b, ok := yekbar.Find[outbox.Backend](e.Store)
+	if !ok {
+		e.skipped("outbox", "", "the store shows no outbox")
+		return
+	}
+	s, err := operate.CountOutbox(e.ctx, b.OutboxQueue(), operate.StatusOptions{Exact: e.Exact}.OutboxLimit())
+	if err != nil {
+		e.unreadable("outbox", err)
+		return
+	}
+	const startRelay = "run yekbar relay, or outbox.Relay in one of your programs"
+	oldest, backlog := time.Duration(s.Oldest), waiting(s.Waiting, s.MoreWaiting)
+	age := oldest.Round(time.Second)
+	switch {
+	case s.Waiting > 0 && s.Relays == 0 && oldest > oldMessage:
+		e.add("outbox", Problem, startRelay, "no relay runs, and %s, the oldest for %v", backlog, age)
+	case s.Waiting > 0 && s.Relays == 0:
+		e.add("outbox", Warning, startRelay, "no relay runs, and %s", backlog)
+	case oldest > oldMessage:
+		e.add("outbox", Warning, "read the relays' logs and yekbar outbox list: a destination may be down, or an ordering key may wait for an earlier message",
+			"%s, the oldest for %v; ordering keys held: %s, relays: %d", backlog, age, words.Count(s.HeldKeys, s.MoreHeldKeys), s.Relays)
+	default:
+		e.ok("outbox", "%s; scheduled for later: %s, relays: %d", backlog, words.Count(s.Scheduled, s.MoreScheduled), s.Relays)
+	}
+	if s.Dead > 0 {
+		e.add("outbox", Warning, "run yekbar outbox list --state dead, then retry or discard them", "dead messages: %s; they are not sent until a person decides", words.Count(s.Dead, s.MoreDead))
+	}
+	if e.Dialect == schema.PostgreSQL {
+		e.outboxVacuum()
+	}
+}
+
+func waiting(n int64, more bool) string {
+	if n == 1 {
+		return "1 message waits"
+	}
+	return words.Count(n, more) + " messages wait"
+}
+
+// outboxVacuum checks whether VACUUM removes the rows of sent messages fast enough.
+func (e *examination) outboxVacuum() {
+	var dead int64
+	var vacuumed sql.NullTime
+	err := e.SQL.QueryRowContext(e.ctx, `SELECT n_dead_tup, greatest(last_vacuum, last_autovacuum)
+		FROM pg_catalog.pg_stat_user_tables
+		WHERE schemaname = $1 AND relname = $2`, e.Names.SchemaName(), schema.OutboxMessages).Scan(&dead, &vacuumed)
+	if err != nil {
+		e.failed("outbox", err)
+		return
+	}
+	e.judge(dead > deadOutboxRows, "outbox", Warning, vacuumMend+e.Names.Table(e.Dialect, schema.OutboxMessages),
+		"about %d dead rows in its table; last VACUUM: %s", dead, vacuumText(vacuumed))
+}

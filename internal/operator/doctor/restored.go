@@ -1,0 +1,160 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/records/survey"
+	"github.com/yekbar-go/yekbar/store/memstore"
+)
+
+// compareLimit is how many acknowledged messages of each partition Compare reads.
+const compareLimit = 1000
+
+// A Comparison tells whether the messages that the broker counts as acknowledged
+// have claims. Messages without one mean that the database was restored to an
+// earlier moment.
+type Comparison struct {
+	Done bool // false: the broker or the store can't be compared
+	Err  error
+	// Missing is the ID of an acknowledged message without a claim; "": there
+	// is none.
+	Missing string
+	// OthersHaveClaims is set if other acknowledged messages have claims.
+	// Otherwise the consumer may take its IDs from elsewhere (Config.ID,
+	// Config.Scope), so that this program looks for the wrong ones.
+	OthersHaveClaims bool
+	// OwnKeys is set if the consumer is known to do that.
+	OwnKeys bool
+}
+
+// Compare looks for the claims of acknowledged messages, as a worker does when it
+// starts.
+func Compare(ctx context.Context, consumer string, source broker.Source, can *abilities.Set) Comparison {
+	positioner, ok := source.(broker.Positioner)
+	if !ok || can.Positions == nil || can.Operator == nil {
+		return Comparison{}
+	}
+	c := &comparing{Comparison: Comparison{Done: true}, consumer: consumer, claims: can.Operator}
+	stored, _, err := settings.Read(ctx, can.Settings)
+	c.OwnKeys = stored[consumer].OwnID || stored[consumer].Scope == settings.OwnScope
+	c.Err = cmp.Or(err, c.compare(ctx, positioner, can.Positions))
+	return c.Comparison
+}
+
+// comparing is a Comparison that is being made.
+type comparing struct {
+	Comparison
+	consumer string
+	claims   yekbar.OperatorStore
+	// byScope give a message the ID of its claim, with each ready scope. They are used
+	// for nothing else.
+	byScope []*yekbar.Consumer[*memstore.Tx]
+}
+
+func (c *comparing) compare(ctx context.Context, positioner broker.Positioner, positions yekbar.PositionStore) (err error) {
+	handle := func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }
+	for _, scope := range []func(*yekbar.Message) string{nil, yekbar.ScopeTopic, yekbar.ScopeOrigin} {
+		ids, err := yekbar.NewConsumer(c.consumer, memstore.New(), handle, yekbar.Config{Scope: scope})
+		if err != nil {
+			return err
+		}
+		c.byScope = append(c.byScope, ids)
+	}
+	saved, err := positions.Positions(ctx, c.consumer)
+	if err != nil {
+		return err
+	}
+	watermark, err := survey.Watermark(ctx, c.claims, c.consumer)
+	if err != nil {
+		return err
+	}
+	ctx = broker.WithWatermark(ctx, watermark)
+	acknowledged, err := positioner.Positions(ctx)
+	if err == nil && !maps.Equal(saved, acknowledged) {
+		err = c.look(ctx, positioner, saved, compareLimit)
+	}
+	if err != nil {
+		return err
+	}
+	if c.Missing != "" && !c.OthersHaveClaims && len(saved) > 0 {
+		return c.look(ctx, positioner, nil, compareLimit) // also at the messages before the saved positions
+	}
+	if c.Missing == "" && !c.OthersHaveClaims {
+		err = c.look(ctx, positioner, nil, 1)
+		c.Missing = "" // before the saved positions, a claim may have been pruned
+	}
+	return err
+}
+
+// look reads the messages that were acknowledged after the given positions, newest
+// first. It stops when it has found a message with a claim and one without.
+func (c *comparing) look(ctx context.Context, positioner broker.Positioner, after map[string]string, limit int) error {
+	for m, err := range positioner.Acknowledged(ctx, after, limit) {
+		if err != nil {
+			return err
+		}
+		claimed, err := c.hasClaim(ctx, m)
+		switch {
+		case err != nil:
+			return err
+		case claimed:
+			c.OthersHaveClaims = true
+		case c.Missing == "" && m.ID != "":
+			c.Missing = m.ID
+		}
+		if c.OthersHaveClaims && c.Missing != "" {
+			return nil
+		}
+	}
+	return nil
+}
+
+func (c *comparing) hasClaim(ctx context.Context, m *yekbar.Message) (bool, error) {
+	for _, ids := range c.byScope {
+		claim, err := ids.Identify(m)
+		if err != nil {
+			continue // the message has no usable ID; it was set aside under another one
+		}
+		_, err = c.claims.Claim(ctx, c.consumer, claim.MessageID)
+		if err == nil {
+			return true, nil
+		}
+		if !errors.Is(err, yekbar.ErrNoClaim) {
+			return false, err
+		}
+	}
+	return false, nil
+}
+
+// restored judges the comparison: was the database restored to an earlier moment?
+func (e *examination) restored(b *Broker) {
+	const later = "after a restore of the database, yekbar recover has the broker deliver again, but only if it keeps acknowledged messages"
+	const askWorker = "start a worker: it knows how the IDs are made, and says what is wrong"
+	c := b.Compared
+	switch {
+	case !c.Done:
+		e.skipped("restore", "name the consumer with --consumer, once a worker has run", "the acknowledged messages were not compared with the claims; %s", later)
+	case c.Err != nil:
+		e.unreadable("restore", c.Err)
+	case (c.Missing == "" || c.OwnKeys) && !c.OthersHaveClaims:
+		e.skipped("restore", "if the database was restored, run yekbar recover", "no acknowledged message could be compared with a claim: the broker keeps none, their claims are pruned, or only the workers know their IDs")
+	case c.Missing == "":
+		e.ok("restore", "the acknowledged messages have claims; %s", later)
+	case c.OwnKeys:
+		e.add("restore", Warning, askWorker, "consumer %q has no claim of the acknowledged message %q. Maybe the database was restored, or Config.ID or Config.Scope gave it another key", b.Consumer, c.Missing)
+	case c.OthersHaveClaims:
+		e.add("restore", Problem, "stop all workers, then run yekbar recover --broker URL --reason TEXT",
+			"the database was restored to an earlier moment, and workers refuse to start: the broker counts message %q as acknowledged, but consumer %q has no claim of it, only of other messages", c.Missing, b.Consumer)
+		e.restoredEffects()
+	default:
+		e.add("restore", Warning, askWorker,
+			"consumer %q has no claim of any message that the broker counts as acknowledged, such as %q. Maybe the consumer was renamed, the database was restored, or the IDs come from elsewhere (Config.ID, Config.Scope)", b.Consumer, c.Missing)
+	}
+}

@@ -1,0 +1,65 @@
+package doctor
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/text/words"
+)
+
+// The names of the checks that the console also shows on its overview.
+const (
+	CheckLoss     = "loss"
+	CheckSettings = "settings"
+)
+
+// remembered reports what workers have stored about losses and changed settings.
+func (e *examination) remembered(consumers []yekbar.ConsumerStatus) {
+	store := e.can.Settings
+	if store == nil {
+		e.skipped(CheckSettings, "", "this store remembers neither settings nor a restore")
+		return
+	}
+	all, now, err := store.ReadSettings(e.ctx)
+	switch {
+	case errors.Is(err, yekbar.ErrNotMigrated):
+		e.skipped(CheckSettings, "run yekbar migrate", "these tables keep no settings, no warnings of workers, and no note of a restore")
+	case err != nil:
+		e.unreadable(CheckSettings, err)
+	}
+	alarmed := slices.ContainsFunc(consumers, func(c yekbar.ConsumerStatus) bool { return c.Paused && c.PausedBy == settings.Alarm() })
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		s := all[name]
+		switch report, lost := s.Loss(now); {
+		case !lost:
+		case !s.RecoveredAt.IsZero():
+			e.ok(CheckLoss, "%s: %s; yekbar recover finished at %s", name, report.Text, words.Time(s.RecoveredAt))
+		case !alarmed && e.rewoundAfterLoss(name, &s):
+			e.add(CheckLoss, Warning, "compare your data with the other systems", "%s: %s; the consumer was rewound since", name, report.Text)
+		default:
+			e.add(CheckLoss, Problem, report.Mend, "%s: %s", name, report.Text)
+		}
+		for _, w := range s.Warnings(name, now) {
+			e.add(CheckSettings, Warning, w.Mend, "%s: %s", name, w.Text)
+		}
+		if s.Import.Mismatch != "" {
+			e.add(CheckSettings, Problem, "do that, and start its workers again", "%s: %v", name, settings.ImportRefusal(name, s.Import.Mismatch))
+		}
+	}
+}
+
+func (e *examination) rewoundAfterLoss(consumer string, s *settings.Settings) bool {
+	for entry, err := range e.can.Operator.Audit(e.ctx, yekbar.AuditFilter{Consumer: consumer, NoDetail: true, Limit: 1000}) { // newest first
+		if err != nil || entry.At.Before(s.LostAt) {
+			break
+		}
+		if entry.Action == audit.Rewind {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,271 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/records/minutes"
+)
+
+const (
+	maxPoints = 180
+	// listedFor is how long a worker is listed after its last row.
+	listedFor = 10 * time.Minute
+	// silentAfter lets a worker miss three writes.
+	silentAfter = 4 * minutes.Every
+)
+
+// The states of a Worker.
+const (
+	WorkerRunning    = minutes.Running
+	WorkerPaused     = minutes.Paused
+	WorkerSelfPaused = minutes.SelfPaused
+	WorkerUnhealthy  = minutes.Unhealthy
+	WorkerStopped    = minutes.Stopped
+	// WorkerSilent has written no row lately: it was killed, or is cut off from the database.
+	WorkerSilent = "silent"
+	// WorkerIdle is an HTTP handler without Run that has had no request lately. Nobody knows
+	// whether it still runs, and nothing is wrong with it.
+	WorkerIdle = "idle"
+)
+
+// Activity has the recent figures of workers, relays and HTTP handlers. A consumer is
+// missing if none of its workers writes figures: they are of an earlier release, or have
+// Config.NoMinutes. That doesn't mean that none runs.
+type Activity struct {
+	Now, From time.Time
+	Step      time.Duration
+	Consumers map[string]*Series
+	Outbox    *Series // of all relays; never nil. Applied means sent.
+}
+
+// A Series is the activity of one consumer, or of the outbox.
+type Series struct {
+	Kind     string    // "worker", "http" or "relay"
+	Points   []Point   // one for each Step from From; the last one is incomplete
+	Releases []Release // changes within the span, oldest first
+	Workers  []Worker  // seen in the last 10 minutes, running ones first
+	// Running counts the workers that are not stopped, silent or idle. For the kind "http",
+	// 0 is no problem.
+	Running int
+	Topics  []string // sorted; at most 16 from each worker
+	// Warnings are those of the running workers, or else of the last one that ran.
+	Warnings []yekbar.Warning
+	// The rates are those of the last one or two minutes. If Running is 0, they are unknown.
+	PerMinute, DuplicatesPerMinute, FailedPerMinute float64
+
+	Lag    time.Duration // the highest of the running workers
+	HasLag bool
+}
+
+// A Point has the totals of one step.
+type Point struct {
+	Known                             bool // some row exists
+	Applied, Duplicates, Failed, Died int64
+	Lag                               time.Duration // the highest
+}
+
+// A Release is the start of the first worker of a release.
+type Release struct {
+	At   time.Time
+	Name string
+}
+
+// A Worker is one run of a worker, a relay or an HTTP handler.
+type Worker struct {
+	ID, Host, Release string
+	StartedAt, SeenAt time.Time
+	State             string    // one of the Worker constants
+	Problems          []string  // fixed sentences and error codes, which every viewer may see
+	Since             time.Time // when State began
+	PerMinute         float64
+	Lag               time.Duration
+	HasLag            bool
+}
+
+// Runs reports whether the worker is known to run. It may be paused or unhealthy.
+func (w Worker) Runs() bool {
+	return w.State != WorkerStopped && w.State != WorkerSilent && w.State != WorkerIdle
+}
+
+// Activity returns the activity of a span of up to 48 hours, in at most 180 points. The
+// error may be yekbar.ErrNotMigrated or yekbar.ErrUnsupported.
+func (o *Operator) Activity(ctx context.Context, span time.Duration) (*Activity, error) {
+	if span <= 0 || span > minutes.Keep {
+		return nil, Refused("the span is %v: figures are kept for up to %v", span, minutes.Keep)
+	}
+	store, err := abilities.Need(o.can.Minutes)
+	if err != nil {
+		return nil, err
+	}
+	now, err := store.MinuteClock(ctx)
+	if err != nil {
+		return nil, err
+	}
+	width := minutes.Narrow
+	if span > maxPoints*width {
+		width = minutes.Wide
+	}
+	step := ((span - 1) / maxPoints).Truncate(width) + width
+	a := &Activity{Now: now, From: now.Truncate(step).Add(-(span - 1).Truncate(step)), Step: step, Consumers: map[string]*Series{}}
+	a.Outbox = a.newSeries(minutes.Relay)
+
+	sums, err := store.SumMinutes(ctx, width, a.From)
+	if err != nil {
+		return nil, err
+	}
+	// From a little earlier, to know the release at the beginning.
+	last, err := store.LastMinutes(ctx, minutes.Wide, a.From.Add(-listedFor).Truncate(minutes.Wide))
+	if err != nil {
+		return nil, err
+	}
+	recent, err := store.Minutes(ctx, minutes.Narrow, rateFrom(now.Add(-silentAfter)))
+	if err != nil {
+		return nil, err
+	}
+	a.addPoints(sums)
+	a.addWorkers(last, recent)
+	return a, nil
+}
+
+func (a *Activity) newSeries(kind string) *Series {
+	return &Series{Kind: kind, Points: make([]Point, a.Now.Sub(a.From)/a.Step+1)}
+}
+
+// series returns the series of a row's consumer.
+func (a *Activity) series(consumer string) *Series {
+	if consumer == "" {
+		return a.Outbox
+	}
+	if a.Consumers[consumer] == nil {
+		a.Consumers[consumer] = a.newSeries(minutes.Worker)
+	}
+	return a.Consumers[consumer]
+}
+
+func (a *Activity) addPoints(sums []yekbar.WorkerMinute) {
+	for _, r := range sums {
+		points := a.series(r.Consumer).Points
+		p := &points[min(int(r.Minute.Sub(a.From)/a.Step), len(points)-1)] // a row may be newer than Now
+		*p = Point{true, p.Applied + r.Applied, p.Duplicates + r.Duplicates, p.Failed + r.Failed, p.Died + r.Died, max(p.Lag, r.MaxLag)}
+	}
+}
+
+// addWorkers takes the last row of each worker, and all narrow rows of the last minutes.
+func (a *Activity) addWorkers(last, recent []yekbar.WorkerMinute) {
+	slices.SortFunc(last, func(a, b yekbar.WorkerMinute) int {
+		return cmp.Or(a.StartedAt.Compare(b.StartedAt), cmp.Compare(a.Worker, b.Worker))
+	})
+	recentOf, lastOf := map[string][]yekbar.WorkerMinute{}, map[string][]yekbar.WorkerMinute{}
+	for _, r := range recent {
+		recentOf[r.Worker] = append(recentOf[r.Worker], r)
+	}
+	for _, r := range last {
+		lastOf[r.Consumer] = append(lastOf[r.Consumer], r)
+	}
+	for consumer, rows := range lastOf {
+		s := a.series(consumer)
+		s.Kind, s.Releases = rows[len(rows)-1].Kind, releases(rows, a.From)
+		for _, r := range rows {
+			s.Topics = append(s.Topics, r.Topics...)
+			if a.Now.Sub(r.SeenAt) <= listedFor {
+				s.addWorker(a.Now, r, recentOf[r.Worker])
+			}
+		}
+		slices.Sort(s.Topics)
+		s.Topics = slices.Compact(s.Topics)
+		slices.SortStableFunc(s.Workers, func(a, b Worker) int {
+			switch {
+			case a.Runs() && b.Runs():
+				return 0
+			case a.Runs():
+				return -1
+			case b.Runs():
+				return 1
+			}
+			return b.SeenAt.Compare(a.SeenAt)
+		})
+		s.addWarnings(rows)
+	}
+}
+
+func (s *Series) addWarnings(last []yekbar.WorkerMinute) {
+	current := s.Workers[:min(len(s.Workers), max(s.Running, 1))]
+	for _, r := range last {
+		for _, warning := range r.Warnings {
+			if !slices.Contains(s.Warnings, warning) && slices.ContainsFunc(current, func(w Worker) bool { return w.ID == r.Worker }) {
+				s.Warnings = append(s.Warnings, warning)
+			}
+		}
+	}
+}
+
+func (s *Series) addWorker(now time.Time, r yekbar.WorkerMinute, recent []yekbar.WorkerMinute) {
+	w := Worker{ID: r.Worker, Host: r.Host, Release: r.Release, StartedAt: r.StartedAt, SeenAt: r.SeenAt, State: r.State, Since: r.StateAt}
+	until := r.SeenAt
+	switch late := now.Sub(r.SeenAt) > silentAfter; {
+	case r.State == minutes.OnDemand && late:
+		w.State, w.Since = WorkerIdle, r.SeenAt
+	case r.State == minutes.OnDemand:
+		// It would have written about any request up to then.
+		w.State, until = WorkerRunning, later(until, now.Add(-minutes.Every))
+	case late && r.State != minutes.Stopped:
+		w.State, w.Since = WorkerSilent, r.SeenAt
+	}
+	if w.Runs() {
+		w.Problems, w.Lag, w.HasLag = r.Problems, r.Lag, r.HasLag
+		s.Running, s.Lag, s.HasLag = s.Running+1, max(s.Lag, w.Lag), s.HasLag || w.HasLag
+		from := rateFrom(until)
+		for _, m := range recent {
+			until = later(until, m.SeenAt) // it may have written between the two reads
+		}
+		length := max(until.Sub(later(from, r.StartedAt)), time.Second).Minutes()
+		for _, m := range recent {
+			if !m.Minute.Before(from) {
+				w.PerMinute += float64(m.Applied) / length
+				s.DuplicatesPerMinute += float64(m.Duplicates) / length
+				s.FailedPerMinute += float64(m.Failed) / length
+			}
+		}
+		s.PerMinute += w.PerMinute
+	}
+	s.Workers = append(s.Workers, w)
+}
+
+// rateFrom returns the beginning of the rows from which a rate is computed.
+func rateFrom(until time.Time) time.Time { return until.Truncate(time.Minute).Add(-time.Minute) }
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// releases returns the changes of the release from a time on. It takes the last row of each
+// worker, in the order of their starts. A start is no change if that release runs already.
+// So old workers that restart during a deploy are no rollback.
+func releases(workers []yekbar.WorkerMinute, from time.Time) (changes []Release) {
+	current := workers[0].Release
+	ranUntil := map[string]time.Time{}
+	var anyRanUntil time.Time
+	for _, w := range workers {
+		gap := w.StartedAt.Sub(ranUntil[w.Release])
+		withdrawn := gap > listedFor && anyRanUntil.After(ranUntil[w.Release]) // and others went on
+		if gap >= 0 && w.Release != current || withdrawn {
+			if current = w.Release; current != "" && !w.StartedAt.Before(from) {
+				changes = append(changes, Release{w.StartedAt, current})
+			}
+		}
+		until := w.SeenAt
+		if w.State != minutes.Stopped {
+			until = until.Add(minutes.Every) // its next write may be still to come
+		}
+		ranUntil[w.Release], anyRanUntil = later(ranUntil[w.Release], until), later(anyRanUntil, until)
+	}
+	return changes
+}

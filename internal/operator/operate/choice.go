@@ -1,0 +1,165 @@
+package operate
+
+import (
+	"context"
+	"iter"
+	"slices"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
+	"github.com/yekbar-go/yekbar/internal/records/errortext"
+	"github.com/yekbar-go/yekbar/internal/text/words"
+)
+
+// choosePage is how many whole messages are read from the store at a time.
+const choosePage = 200
+
+// A Choice says which parked, dead or discarded messages a plan changes: some by their
+// IDs, or all.
+type Choice struct {
+	Consumer string
+	IDs      []string
+	All      bool   // instead of IDs
+	HeldAs   string // with All: only those with this reason
+	Error    string // with All: only those whose last error matches; see errortext.Matches
+	Cause    string // with All: only those with this cause; see errortext.ID
+	// Positions is for All: only the messages at these positions, which a page has
+	// counted. Nil: any. Empty, but not nil: none.
+	Positions []int64
+	Limit     int // with All: only the oldest so many; 0: no limit
+	// Version is for one ID: the Details.Version that the person has seen. If the message
+	// has changed since, the plan fails with ErrNotFound. "": any.
+	Version yekbar.Version
+}
+
+func (c Choice) check() error {
+	switch {
+	case c.All && len(c.IDs) > 0:
+		return Refused("--all and message IDs exclude each other")
+	case !c.All && len(c.IDs) == 0:
+		return Refused("which messages? Name their IDs, or use --all")
+	case (c.HeldAs != "" || c.Error != "") && !c.All:
+		return Refused("--held-as and --error require --all")
+	case c.Cause != "" && !c.All:
+		return Refused("--cause requires --all")
+	case c.Limit < 0:
+		return Refused("--limit is %d; use a number of messages, or 0 for no limit", c.Limit)
+	case c.Limit > 0 && !c.All:
+		return Refused("--limit requires --all")
+	case c.Positions != nil && !c.All:
+		return Refused("positions and message IDs exclude each other")
+	case c.Version != "" && len(c.IDs) != 1:
+		return Refused("a version belongs to one message: name its ID")
+	}
+	return checkReason(c.HeldAs)
+}
+
+// describes reports whether c chooses messages with this reason and last error.
+func (c Choice) describes(reason, lastError string) bool {
+	return (c.HeldAs == "" || c.HeldAs == reason) && errortext.Matches(lastError, c.Error) && errortext.HasCause(lastError, c.Cause)
+}
+
+// filter returns a function that reports whether All chooses a message, apart from Limit.
+func (c Choice) filter() func(*yekbar.HeldMessage) bool {
+	counted := setOf(c.Positions)
+	return func(h *yekbar.HeldMessage) bool {
+		return (c.Positions == nil || counted[h.Position]) && c.describes(h.Reason, lastError(h))
+	}
+}
+
+// oldest returns the first messages, up to a limit. A limit of 0 is none.
+func oldest[T any](all []T, limit int) []T {
+	if limit > 0 {
+		return all[:min(limit, len(all))]
+	}
+	return all
+}
+
+// seenVersion is Details.Version.
+func seenVersion(h *yekbar.HeldMessage) yekbar.Version { return h.ContentVersion() + h.HoldVersion() }
+
+// knowsHoldVersions reports whether the store is known to check a HoldVersion.
+func (o *Operator) knowsHoldVersions() bool { return o.can.Replays != nil }
+
+func newChosen(h *yekbar.HeldMessage, v yekbar.Version) Chosen {
+	return Chosen{ID: h.MessageID, Reason: h.Reason, LastError: lastError(h), version: v, held: heldPlace{h.Position, h.At, h.Message.OrderingKey, h.Ordered}}
+}
+
+// chooseNamed adds the named messages to b. It skips a message that doesn't exist. If a
+// message must not be changed, it returns an error, so that none is changed.
+func (o *Operator) chooseNamed(ctx context.Context, c Choice, ch heldChange, b *bulk) error {
+	chosen := map[string]bool{}
+	for _, id := range distinct(c.IDs) {
+		h, err := o.held(ctx, ch.state, c.Consumer, id)
+		switch {
+		case err != nil && c.Version != "":
+			return err
+		case err != nil:
+			if err := b.skip(Chosen{ID: id}, err); err != nil {
+				return err
+			}
+			continue
+		case c.Version != "" && c.Version != seenVersion(h):
+			return changedSince("you saw it", h)
+		case chosen[h.MessageID]: // by another of its names
+			continue
+		}
+		chosen[h.MessageID] = true
+		m := newChosen(h, h.Version)
+		if o.knowsHoldVersions() {
+			m.version = seenVersion(h)
+		}
+		if ch.check != nil {
+			if err := ch.check(ctx, h, &m); err != nil {
+				return err
+			}
+		}
+		b.messages = append(b.messages, m)
+	}
+	return nil
+}
+
+// chooseAll adds the messages that match c to b, and counts those that it leaves out.
+func (o *Operator) chooseAll(ctx context.Context, c Choice, ch heldChange, b *bulk) error {
+	chosen := c.filter()
+	for h, err := range o.candidates(ctx, yekbar.HeldFilter{Consumer: c.Consumer, State: ch.state, Reason: c.HeldAs}) {
+		switch {
+		case err != nil:
+			return err
+		case !chosen(h):
+		case ch.leaveOut != nil && ch.leaveOut(h.Reason):
+			b.LeftOut[h.Reason]++
+		default:
+			b.messages = append(b.messages, newChosen(h, h.Version))
+		}
+	}
+	slices.Reverse(b.messages)
+	return nil
+}
+
+// candidates lists held messages, newest first, with a Version that the store checks. It
+// reads their content only if the store needs it for that.
+func (o *Operator) candidates(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar.HeldMessage, error] {
+	if !o.knowsHoldVersions() {
+		return o.store.Held(ctx, f)
+	}
+	return func(yield func(*yekbar.HeldMessage, error) bool) {
+		for h, err := range o.brief(ctx, f) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			h.Version = h.HoldVersion()
+			if !yield(&h.HeldMessage, nil) {
+				return
+			}
+		}
+	}
+}
+
+func checkReason(reason string) error {
+	if names := reasons.Names(); reason != "" && !slices.Contains(names, reason) {
+		return Refused("--held-as is %q; the reasons are %s", reason, words.Quoted(names))
+	}
+	return nil
+}

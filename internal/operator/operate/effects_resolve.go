@@ -1,0 +1,200 @@
+package operate
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+)
+
+// PlanDone settles effects whose calls were made. A worker then makes the change that
+// follows. answer is what the destination answered to the only effect; nil: a stored
+// answer stays.
+func (o *Operator) PlanDone(ctx context.Context, c Choice, answer []byte) (*Plan[Changes], error) {
+	if answer != nil && len(c.IDs) != 1 {
+		return nil, Refused("--answer is the answer to one effect: name its ID")
+	}
+	s, err := abilities.Need(o.can.Calls)
+	if err != nil {
+		return nil, err
+	}
+	return o.planEffects(ctx, c, heldChange{
+		action: audit.Done, question: "settle as done", outcome: "done; a worker makes the change that follows, without a call", due: true,
+		check: func(ctx context.Context, h *yekbar.HeldMessage, m *Chosen) error {
+			e, err := o.withCalls(ctx, h)
+			if answer == nil && e.calls.Answer == nil {
+				m.Notes = append(m.Notes, "no answer is stored, so the change that follows gets an empty one")
+			}
+			return errors.Join(err, warnIfParked(ctx, h, m))
+		},
+		do: func(ctx context.Context, effect, id string, by yekbar.Actor) error {
+			return s.EffectDone(ctx, effect, id, answer, by)
+		},
+	})
+}
+
+// AgainOptions say how calls are made again.
+type AgainOptions struct {
+	// NewKey uses a new idempotency key for each call.
+	NewKey bool
+	// EvenIfAnswered also repeats calls that the destination has answered.
+	EvenIfAnswered bool
+}
+
+// PlanAgain has workers make the calls of dead effects again.
+func (o *Operator) PlanAgain(ctx context.Context, c Choice, a AgainOptions) (*Plan[Changes], error) {
+	if c.All && (a.NewKey || a.EvenIfAnswered) {
+		return nil, Refused("--new-key and --even-if-answered are for effects that you have looked at: name their IDs")
+	}
+	s, err := abilities.Need(o.can.Calls)
+	if err != nil {
+		return nil, err
+	}
+	// An answer can arrive late, and doesn't change the effect's version.
+	skipAnswered := func(ctx context.Context, id string) error {
+		calls, err := s.FindCalls(ctx, c.Consumer, []string{id})
+		if calls[id].Answer != nil && !a.EvenIfAnswered {
+			return answered(ErrNotFound, c.Consumer, id)
+		}
+		return err
+	}
+	return o.planEffects(ctx, c, heldChange{
+		action: audit.Again, state: yekbar.StateDead, question: "repeat the calls of", outcome: "a worker makes the call again", due: true,
+		check: func(ctx context.Context, h *yekbar.HeldMessage, m *Chosen) error {
+			switch e, err := o.withCalls(ctx, h); {
+			case err != nil:
+				return err
+			case e.calls.Answer != nil && !a.EvenIfAnswered:
+				return answered(ErrRefused, h.Consumer, h.MessageID).Then(". To make the call again as well, add ", Option("even-if-answered"))
+			case e.restored():
+				m.warn("if the call was made before the restore, it can take effect twice: it may have had another key")
+			case e.calls.Unclear() == 0:
+			case a.NewKey:
+				m.warn("if an earlier call was made, it takes effect twice: the destination can't recognise the repetition by its new key")
+			default:
+				m.warn(fmt.Sprintf("if an earlier call was made, and the destination has forgotten the key %s, it takes effect twice", e.key()))
+			}
+			return nil
+		},
+		refusals: func(ctx context.Context, messages []Chosen) (map[string]error, error) {
+			all := map[string]error{}
+			for _, m := range messages {
+				if all[m.ID] = skipAnswered(ctx, m.ID); all[m.ID] != nil && asNotFound(all[m.ID]) == nil {
+					return nil, all[m.ID]
+				}
+			}
+			return all, nil
+		},
+		do: func(ctx context.Context, effect, id string, by yekbar.Actor) error {
+			if err := skipAnswered(ctx, id); err != nil {
+				return err
+			}
+			key := ""
+			if a.NewKey {
+				key = newUUID()
+			}
+			return s.RepeatEffect(ctx, effect, id, key, by)
+		},
+	})
+}
+
+// answered says that a call must not be made again, because it was answered.
+func answered(kind error, effect, id string) *Error {
+	return &Error{kind, []any{
+		fmt.Sprintf("the answer to effect %q of %q is stored, so its call was made. To make only the change that follows: ", id, effect),
+		Run("effects resolve", effect, id).With("--done").WithReason(),
+	}}
+}
+
+// newUUID returns a random UUID. Some destinations accept no other kind of key.
+func newUUID() string {
+	var b [16]byte
+	rand.Read(b[:])
+	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // version 4, variant 1
+	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+}
+
+// PlanDrop gives up on effects. The audit log keeps copies.
+func (o *Operator) PlanDrop(ctx context.Context, c Choice) (*Plan[Changes], error) {
+	return o.planEffects(ctx, c, heldChange{
+		action: audit.Discard, outcome: "given up; a worker makes neither the call nor the change that follows",
+		check: warnIfParked, do: o.store.Discard, doMany: yekbar.BulkStore.DiscardMany, undo: "dead restore",
+	})
+}
+
+// warnIfParked warns that a worker may be making the call of a parked effect.
+func warnIfParked(_ context.Context, h *yekbar.HeldMessage, m *Chosen) error {
+	if h.State == yekbar.StateParked {
+		m.warn("it was parked: if a worker was just making its call, the call goes on")
+	}
+	return nil
+}
+
+// planEffects changes effects. All chooses the unknown ones.
+func (o *Operator) planEffects(ctx context.Context, c Choice, ch heldChange) (*Plan[Changes], error) {
+	if _, err := o.effects(ctx, c.Consumer); err != nil {
+		return nil, err
+	}
+	if c.All {
+		c.HeldAs, ch.state = yekbar.ReasonUnknown, yekbar.StateDead
+	} else if c.Error != "" {
+		return nil, Refused("--error requires --all")
+	}
+	return o.planHeld(ctx, c, ch)
+}
+
+// Assumed counts the effects whose calls are assumed to have been made.
+type Assumed struct {
+	Change
+	DryRun  bool `json:"dry_run,omitempty"`
+	Effects int  `json:"effects"`
+}
+
+// PlanRestored records, after a restore of the database, that the calls of held
+// effects may have been made.
+func (o *Operator) PlanRestored(ctx context.Context, effect string) (*Plan[Assumed], error) {
+	s, err := abilities.Need(o.can.Calls)
+	if err != nil {
+		return nil, err
+	}
+	all, err := o.effects(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	status, err := named("effect", effect, all)
+	if err != nil {
+		return nil, err
+	}
+	now, err := o.Now(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c := Change{Action: audit.Restored, Consumer: effect}
+	if e := newConsumer(now, status); e.Paused == nil && !e.Silent {
+		c.warn("a worker seems to run, so it may have repeated calls already; see yekbar effects restored --help")
+	}
+	return &Plan[Assumed]{
+		Warnings: []string{"a call takes effect twice if it was planned again with another key, as with an ID from a sequence. yekbar recover leaves such calls to a person"},
+		result:   Assumed{Change: c},
+		preview: func(ctx context.Context, r *Assumed) error {
+			r.DryRun = true
+			for e, err := range o.heldEffects(ctx, yekbar.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: effect}, Brief: true}) {
+				if err != nil {
+					return err
+				}
+				if e.calls.Answer == nil && e.calls.Unclear() == 0 {
+					r.Effects++
+				}
+			}
+			return nil
+		},
+		apply: func(ctx context.Context, r *Assumed, by yekbar.Actor) (err error) {
+			r.Effects, err = s.AssumeCalled(ctx, effect, by)
+			return err
+		},
+	}, nil
+}

@@ -1,0 +1,159 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/records/erasure"
+	"github.com/yekbar-go/yekbar/internal/text/words"
+)
+
+// EraseOptions say which messages are erased.
+type EraseOptions struct {
+	erasure.Query
+	Consumer string // "": all consumers, the outbox and the queues
+	Force    bool   // discard messages that are not yet applied or sent
+}
+
+// Erased is the result of erasing. It never has the ordering key, which may name a person.
+type Erased struct {
+	Change
+	DryRun   bool            `json:"dry_run"`
+	Messages []ErasedMessage `json:"messages"`
+	// Left may have content of the message too, but may also belong to other messages.
+	Left []ErasedMessage `json:"left,omitempty"`
+	// Keyless counts the rows that a search by key can't judge; see erasure.Eraser.
+	Keyless map[string]int `json:"not_searched,omitempty"`
+}
+
+// An ErasedMessage is one message in one place.
+type ErasedMessage struct {
+	Place     erasure.Place `json:"place"`
+	Consumer  string        `json:"consumer"`
+	MessageID string        `json:"message_id"`
+	Discarded bool          `json:"discarded"` // it was not yet applied or sent
+}
+
+func erasedMessage(t erasure.Trace, discarded bool) ErasedMessage {
+	return ErasedMessage{t.Place, t.Consumer, cmp.Or(t.MessageID, strings.TrimPrefix(t.Source+" "+t.ID, " ")), discarded}
+}
+
+func (m ErasedMessage) String() string {
+	place := string(m.Place)
+	if m.Consumer != "" {
+		place += " " + words.ShellQuote(m.Consumer)
+	}
+	return words.ShellQuote(m.MessageID) + " (" + place + ")"
+}
+
+// shortKey is the length up to which a reason may contain an ordering key by chance.
+const shortKey = 4
+
+// PlanErase removes the content of a message, or of an ordering key's messages, from all
+// tables. The claims stay. It reads whole tables.
+func (o *Operator) PlanErase(ctx context.Context, x EraseOptions) (*Plan[Erased], error) {
+	if (x.ID == "") == (x.Key == "") {
+		return nil, Refused("name either one message ID, or an ordering key with --key")
+	}
+	s, err := o.searchTraces(ctx, x)
+	if err != nil {
+		return nil, err
+	}
+	// The last trace goes first. Erasing the first message of a key lets the next one run, and
+	// after an error the named trace must still lead to its copies.
+	e, traces := s.eraser, slices.Clone(s.chosen)
+	slices.Reverse(traces)
+	plan := &Plan[Erased]{result: Erased{Change: Change{Action: audit.Erase, Consumer: x.Consumer, MessageID: x.ID}, Messages: []ErasedMessage{}}}
+	pending := slices.DeleteFunc(slices.Clone(traces), func(t erasure.Trace) bool { return t.Pending == "" })
+	if len(pending) > 0 && !x.Force {
+		return nil, Refused("%s not yet applied or sent: %s. Nothing was erased. Wait or repair the cause, or add --force to discard and erase",
+			words.Plural(len(pending), "message is", "messages are"), listPending(pending))
+	}
+	if err := s.reportLeft(ctx, &plan.result); err != nil {
+		return nil, err
+	}
+	if unclear := slices.DeleteFunc(slices.Clone(pending), func(t erasure.Trace) bool { return !yekbar.MayRepeat(t.HeldAs) }); len(unclear) > 0 {
+		plan.Warnings = []string{"these may have taken effect, and can't be examined afterwards: " + listPending(unclear)}
+	}
+	if len(traces) > 0 {
+		plan.Question = fmt.Sprintf("erase %s for good, %d of them not yet applied or sent", words.Plural(len(traces), "message", "messages"), len(pending))
+	}
+	plan.preview = func(ctx context.Context, r *Erased) error {
+		r.DryRun = true
+		for _, t := range traces {
+			r.Messages = append(r.Messages, erasedMessage(t, t.Pending != ""))
+		}
+		return x.countKeyless(ctx, e, r)
+	}
+	plan.apply = func(ctx context.Context, r *Erased, by yekbar.Actor) error {
+		if len(x.Key) > shortKey && strings.Contains(by.Reason, x.Key) {
+			return Refused("--reason contains the ordering key, and the audit log would keep it: name a ticket instead. Nothing was erased")
+		}
+		if err := x.erase(ctx, e, traces, r, by); err != nil {
+			return err
+		}
+		if err := s.checkGone(ctx); err != nil {
+			return err
+		}
+		return x.countKeyless(ctx, e, r)
+	}
+	return plan, nil
+}
+
+func listPending(traces []erasure.Trace) string {
+	var list []string
+	for i, t := range traces {
+		if i == 5 {
+			list = append(list, "…")
+			break
+		}
+		list = append(list, fmt.Sprintf("%v is %s", erasedMessage(t, false), t.Pending))
+	}
+	return strings.Join(list, ", ")
+}
+
+func (x EraseOptions) erase(ctx context.Context, e erasure.Eraser, traces []erasure.Trace, r *Erased, by yekbar.Actor) error {
+	for _, t := range traces {
+		discarded, err := e.Erase(ctx, t, x.Force, by)
+		if errors.Is(err, erasure.ErrPending) {
+			continue // somebody has restored it; checkGone reports it
+		} else if err != nil {
+			return fmt.Errorf("%d of %d messages are erased; run the command again for the others: %w", len(r.Messages), len(traces), err)
+		}
+		m := erasedMessage(t, discarded)
+		r.Messages = append(r.Messages, m)
+		if t.Pending != "" && !discarded {
+			r.warn("%v was applied, sent or discarded just before it was erased", m)
+		} else if discarded && t.Pending == "waiting" {
+			r.warn("%v can still go out, if a process has just read it", m)
+		}
+	}
+	return nil
+}
+
+func (x EraseOptions) countKeyless(ctx context.Context, e erasure.Eraser, r *Erased) (err error) {
+	if x.Key != "" {
+		r.Keyless, err = e.Keyless(ctx)
+	}
+	return err
+}
+
+// erasedSince reports whether the audit log says that a message was erased since a time.
+func (o *Operator) erasedSince(ctx context.Context, consumer, messageID string, since time.Time) (bool, error) {
+	names, err := o.auditNames(ctx, consumer)
+	for _, name := range names {
+		for e, err := range o.store.Audit(ctx, yekbar.AuditFilter{Consumer: name, MessageID: messageID, NoDetail: true}) {
+			if err != nil || e.MessageID == messageID && e.Action == audit.Erase && !e.At.Before(since) {
+				return err == nil, err
+			}
+		}
+	}
+	return false, err
+}

@@ -1,0 +1,95 @@
+package operate
+
+import (
+	"context"
+	"errors"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+)
+
+// PlanDiscard gives up on dead messages. Their claims stay, and the audit log keeps
+// copies.
+func (o *Operator) PlanDiscard(ctx context.Context, c Choice) (*Plan[Changes], error) {
+	return o.planHeld(ctx, c, heldChange{
+		action: audit.Discard, state: yekbar.StateDead, outcome: "discarded", do: o.store.Discard, doMany: yekbar.BulkStore.DiscardMany, undo: "dead restore",
+	})
+}
+
+// PlanDue makes parked messages due now.
+func (o *Operator) PlanDue(ctx context.Context, c Choice) (*Plan[Changes], error) {
+	return o.planHeld(ctx, c, heldChange{
+		action: audit.Due, state: yekbar.StateParked, outcome: "due now", due: true, do: o.store.MakeDue, doMany: yekbar.BulkStore.MakeDueMany,
+	})
+}
+
+// A heldChange is what a plan does to each parked or dead message of a Choice.
+type heldChange struct {
+	action, outcome string       // see Change
+	question, undo  string       // see bulk
+	state           yekbar.State // of the messages that it changes; "": parked and dead
+	due             bool         // workers handle the changed messages at once
+	// leaveOut reports whether All leaves out messages with this reason; nil: none.
+	leaveOut func(reason string) bool
+	// check may refuse a message that was named, or add notes; may be nil.
+	check    func(context.Context, *yekbar.HeldMessage, *Chosen) error
+	do       func(ctx context.Context, consumer, id string, by yekbar.Actor) error
+	refusals func(context.Context, []Chosen) (map[string]error, error) // see bulk
+	// doMany is do for a store that can change many messages at once; may be nil.
+	doMany func(s yekbar.BulkStore, ctx context.Context, consumer string, messages map[string]yekbar.Version, by yekbar.Actor) ([]string, error)
+	// narrow may take chosen messages out before Choice.Limit is applied; may be nil.
+	narrow func(context.Context, *bulk) error
+}
+
+func (o *Operator) planHeld(ctx context.Context, c Choice, ch heldChange) (*Plan[Changes], error) {
+	b, err := o.choose(ctx, c, ch)
+	if err != nil {
+		return nil, err
+	}
+	return o.planBulk(ctx, b)
+}
+
+// choose returns the change of the chosen messages, one by one.
+func (o *Operator) choose(ctx context.Context, c Choice, ch heldChange) (*bulk, error) {
+	if err := c.check(); err != nil {
+		return nil, err
+	}
+	consumer, now, err := o.knownNow(ctx, c.Consumer)
+	if err != nil {
+		return nil, err
+	}
+	b := &bulk{
+		Changes:  Changes{Change: Change{Action: ch.action, Consumer: c.Consumer, Outcome: ch.outcome}, All: c.All, LeftOut: map[string]int{}},
+		question: ch.question, undo: ch.undo, refusals: ch.refusals,
+		do: func(ctx context.Context, m Chosen, by yekbar.Actor) error {
+			if err := ch.do(yekbar.IfVersion(ctx, m.version), c.Consumer, m.ID, by); !errors.Is(err, yekbar.ErrNotHeld) {
+				return err
+			}
+			h, err := o.heldUnder(ctx, ch.state, c.Consumer, m.ID)
+			if err != nil {
+				return err
+			}
+			return changedSince("it was chosen", h)
+		},
+	}
+	if ch.due {
+		b.DueFor = newConsumer(now, consumer)
+	}
+	if !c.All {
+		return b, o.chooseNamed(ctx, c, ch, b)
+	}
+	if s := o.can.Bulk; s != nil && ch.doMany != nil && o.knowsHoldVersions() {
+		b.doMany = func(ctx context.Context, part []Chosen, by yekbar.Actor) ([]string, error) {
+			return ch.doMany(s, ctx, c.Consumer, versionsOf(part), by)
+		}
+	}
+	if err = o.chooseAll(ctx, c, ch, b); err == nil && ch.narrow != nil {
+		err = ch.narrow(ctx, b)
+	}
+	b.messages = oldest(b.messages, c.Limit)
+	return b, err
+}
+
+func changedSince(when string, h *yekbar.HeldMessage) *Error {
+	return NotFound("message %q of consumer %q was changed after %s. Look at it again: ", h.MessageID, h.Consumer, when).Then(ShowCommand(h.State, h.Consumer, h.MessageID))
+}

@@ -1,0 +1,184 @@
+package operate
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/text/words"
+)
+
+const (
+	// watermarkInterval is how often Prune moves the watermark while it goes on.
+	watermarkInterval = 30 * time.Second
+	// shortRetention is a retention that is probably a mistake: brokers deliver
+	// messages again after a longer time.
+	shortRetention = time.Hour
+	// toleratedLag is how far the watermark may be behind without a warning. A few missed calls
+	// stay below it.
+	toleratedLag = time.Hour
+	// importGrace is how long after an import the watermark is not moved by
+	// hand. Imported claims are as old as their messages. They would be deleted
+	// at once, while the broker may still deliver again what the old consumer
+	// has handled.
+	importGrace = 7 * 24 * time.Hour
+)
+
+// PruneOptions say how a consumer is pruned by hand.
+type PruneOptions struct {
+	Retention time.Duration // move the watermark to this long ago; 0: don't move it
+	For       time.Duration // how long to keep pruning; 0: go through the claims once
+	Batch     int           // claims in one transaction
+	Rest      time.Duration // pause between two transactions
+}
+
+// Pruned is the result of pruning. A preview has only PruneTrial, and otherwise there
+// is only PruneRun.
+type Pruned struct {
+	Change
+	*PruneRun
+	*PruneTrial
+}
+
+// A PruneRun says what was deleted.
+type PruneRun struct {
+	Deleted   int  `json:"deleted"`
+	Watermark Time `json:"watermark"`
+	// Behind is how much longer than PruneOptions.Retention claims are kept.
+	Behind Seconds `json:"behind_seconds"`
+}
+
+// A PruneTrial says what would be deleted.
+type PruneTrial struct {
+	DryRun      bool  `json:"dry_run"`
+	WouldDelete int64 `json:"would_delete"`
+	Before      Time  `json:"before"`
+	// AtOnce is how many of them are before the watermark already. A run without
+	// PruneOptions.For deletes no more than these.
+	AtOnce int64 `json:"would_delete_at_once"`
+}
+
+// PlanPrune deletes the claims of messages that were applied before the watermark. Its
+// preview reads all claims of the consumer.
+func (o *Operator) PlanPrune(ctx context.Context, consumer string, p PruneOptions) (*Plan[Pruned], error) {
+	if p.Retention < 0 || p.For < 0 || p.Rest < 0 || p.Batch < 1 || p.Batch > 10_000 {
+		return nil, Refused("--retention is %v, --for is %v, --rest is %v, --batch is %d: times can't be negative, and --batch takes 1 to 10000", p.Retention, p.For, p.Rest, p.Batch)
+	}
+	s, err := abilities.Need(o.can.Retention)
+	if err != nil {
+		return nil, err
+	}
+	c, now, err := o.knownNow(ctx, consumer)
+	if err != nil {
+		return nil, err
+	}
+	plan := &Plan[Pruned]{result: Pruned{Change: Change{Action: audit.Prune, Consumer: consumer}}}
+	if p.Retention, plan.Warnings, err = o.checkRetention(ctx, consumer, p.Retention, now); err != nil {
+		return nil, err
+	}
+	plan.preview = func(ctx context.Context, r *Pruned) (err error) {
+		db, ok := dbadmin.Of(o.can.SQL)
+		if !ok {
+			return fmt.Errorf("%w: this store can't count claims", yekbar.ErrUnsupported)
+		}
+		r.PruneTrial = &PruneTrial{DryRun: true, Before: Time{c.Watermark}}
+		r.AtOnce, err = db.CountApplied(ctx, consumer, c.Watermark)
+		r.WouldDelete = r.AtOnce
+		if to := now.Add(-p.Retention); err == nil && p.Retention > 0 && to.After(c.Watermark) {
+			r.Before = Time{to}
+			r.WouldDelete, err = db.CountApplied(ctx, consumer, to)
+		}
+		return err
+	}
+	plan.apply = func(ctx context.Context, r *Pruned, by yekbar.Actor) error {
+		if err := o.store.Record(ctx, yekbar.AuditEntry{Action: audit.Prune, Consumer: consumer, By: by}); err != nil {
+			return err
+		}
+		r.PruneRun = &PruneRun{Watermark: Time{c.Watermark}}
+		switch err := p.run(ctx, s, consumer, r.PruneRun); {
+		case err != nil:
+			return fmt.Errorf("%s deleted, then: %w", words.Plural(r.Deleted, "claim", "claims"), err)
+		case time.Duration(r.Behind) > toleratedLag:
+			behind := time.Duration(r.Behind)
+			r.warn("claims are kept %s longer than --retention, because the watermark moves only while this command or a worker runs. "+
+				"To catch up, use --for %dh once. To keep up, run the command every ten minutes, or each day with --for 13h", words.Duration(behind), behind/time.Hour+1)
+		case r.Deleted > 0:
+		case r.Watermark.IsZero():
+			r.warn("the consumer has no watermark yet. With --retention it gets one, but not before one retention has passed since the consumer was first seen. The watermark moves only from call to call: call the command again, or use --for")
+		default:
+			r.warn("no claim is older than the watermark, or the watermark is younger than a minute, or another process prunes this consumer right now")
+		}
+		return nil
+	}
+	return plan, nil
+}
+
+// checkRetention warns of a short retention. Soon after an import it returns 0, so
+// that the watermark stays.
+func (o *Operator) checkRetention(ctx context.Context, consumer string, retention time.Duration, now time.Time) (_ time.Duration, warnings []string, _ error) {
+	if retention == 0 {
+		return 0, nil, nil
+	}
+	for e, err := range o.store.Audit(ctx, yekbar.AuditFilter{Consumer: consumer, NoDetail: true}) { // newest first
+		if err != nil {
+			return 0, nil, err
+		}
+		if now.Sub(e.At) > importGrace {
+			break
+		}
+		if e.Action == audit.Import {
+			return 0, []string{fmt.Sprintf("--retention does nothing until %s: claims were imported on %s, and the broker may still deliver their messages again",
+				e.At.Add(importGrace).UTC().Format(time.DateOnly), e.At.UTC().Format(time.DateOnly))}, nil
+		}
+	}
+	if retention < shortRetention {
+		warnings = []string{fmt.Sprintf("--retention is only %v (m means minutes; a month is 30d): if the broker delivers an older message again, it is set aside as dead, and not recognised as a duplicate", retention)}
+	}
+	all, _, err := settings.Read(ctx, o.can.Settings)
+	if c := all[consumer].Config; c.KeepsLongerThan(retention) {
+		kept := "for " + c.Retention.String()
+		if c.Retention == yekbar.KeepForever {
+			kept = "forever"
+		}
+		warnings = append(warnings, fmt.Sprintf("--retention is %v, but the workers keep claims %s (Config.Retention): a message that is sent again after its claim was deleted takes effect again", retention, kept))
+	}
+	return retention, warnings, err
+}
+
+// run moves the watermark and goes through all claims, again and again until p.For is
+// over.
+func (p PruneOptions) run(ctx context.Context, s yekbar.RetentionStore, consumer string, r *PruneRun) error {
+	end := time.Now().Add(p.For)
+	var moved time.Time
+	for begins := true; ; {
+		if p.Retention > 0 && (begins || p.For > 0 && time.Since(moved) >= watermarkInterval) {
+			moved = time.Now()
+			w, err := s.Watermark(ctx, consumer, p.Retention)
+			if err != nil {
+				return err
+			}
+			r.Watermark = Time{w.Watermark}
+			if !w.Watermark.IsZero() {
+				r.Behind = Seconds(max(0, w.Now.Sub(w.Watermark)-p.Retention))
+			}
+		}
+		n, more, err := s.Prune(ctx, consumer, p.Batch)
+		r.Deleted += n
+		if err != nil || !more && !time.Now().Before(end) {
+			return err
+		}
+		rest := p.Rest
+		if begins = !more; begins {
+			rest = min(watermarkInterval, time.Until(end))
+		}
+		if !wait.For(ctx, rest) {
+			return ctx.Err()
+		}
+	}
+}

@@ -1,0 +1,186 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker/brokerurl"
+	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/records/trail"
+	"github.com/yekbar-go/yekbar/outbox"
+)
+
+// PlanRestore takes discarded messages of a consumer back. With c.All, since selects
+// those that were discarded after a time; see parseSince.
+func (o *Operator) PlanRestore(ctx context.Context, c Choice, since string) (*Plan[Changes], error) {
+	s, err := abilities.Need(o.can.Restores)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := o.Known(ctx, c.Consumer); err != nil {
+		return nil, err
+	}
+	return o.planRestore(ctx, c, since, restoration{
+		action: audit.Restore, copies: audit.Copy, outcome: "restored, as it was before it was discarded",
+		key: func(ctx context.Context, id string) (string, error) { return o.discardedKey(ctx, c.Consumer, id) },
+		do:  func(ctx context.Context, id string, by yekbar.Actor) error { return s.Restore(ctx, c.Consumer, id, by) },
+		refusals: func(ctx context.Context, ids []string) (map[string]string, error) {
+			return o.restoreRefusals(ctx, c.Consumer, ids)
+		},
+	})
+}
+
+// PlanOutboxRestore takes messages back that were discarded from the outbox.
+func (o *Operator) PlanOutboxRestore(ctx context.Context, c Choice, since string) (*Plan[Changes], error) {
+	s, err := outboxQueue[outbox.RestoreQueue](o, "keeps no discarded messages")
+	if err != nil {
+		return nil, err
+	}
+	return o.planRestore(ctx, c, since, restoration{
+		action: audit.OutboxRestore, copies: audit.OutboxCopy, outcome: "restored; a relay sends it within seconds",
+		key: o.discardedOutgoing, do: s.Restore,
+		refusals: func(ctx context.Context, ids []string) (map[string]string, error) {
+			return o.withoutCopy(ctx, []string{""}, ids, func(e *yekbar.AuditEntry) bool { return audit.Of(e.Action).MovesOutgoing() })
+		},
+	})
+}
+
+// A restoration says how to take back messages that were discarded.
+type restoration struct {
+	action  string        // its name in the audit log
+	copies  audit.Content // of the entries that Choice.All takes back
+	outcome string
+	key     func(ctx context.Context, id string) (string, error) // of a named message
+	do      func(ctx context.Context, id string, by yekbar.Actor) error
+	// refusals says, by ID, why do would refuse messages. It changes nothing.
+	refusals func(ctx context.Context, ids []string) (map[string]string, error)
+}
+
+func (o *Operator) planRestore(ctx context.Context, c Choice, since string, how restoration) (_ *Plan[Changes], err error) {
+	if since != "" && !c.All {
+		return nil, Refused("--since requires --all")
+	}
+	if err := c.check(); err != nil {
+		return nil, err
+	}
+	if c.Version != "" {
+		return nil, Refused("a discarded message has no version")
+	}
+	ids := make([]string, len(c.IDs))
+	for i, id := range c.IDs {
+		if !trail.Storable(id) {
+			return nil, NotFound("no message has the ID %q", id)
+		}
+		if ids[i], err = how.key(ctx, id); err != nil {
+			return nil, err
+		}
+	}
+	ids = distinct(ids)
+	if c.All {
+		if ids, err = o.chooseDiscarded(ctx, c, how.copies, since); err != nil {
+			return nil, err
+		}
+		ids = oldest(ids, c.Limit)
+	}
+	b := &bulk{Changes: Changes{Change: Change{Action: how.action, Consumer: c.Consumer, Outcome: how.outcome}, All: c.All, LeftOut: map[string]int{}}}
+	for _, id := range ids {
+		b.messages = append(b.messages, Chosen{ID: id, Reason: "discarded"})
+	}
+	b.do = func(ctx context.Context, m Chosen, by yekbar.Actor) error {
+		err := how.do(ctx, m.ID, by)
+		if errors.Is(err, yekbar.ErrNotDiscarded) {
+			return NotFound("%v", err)
+		}
+		return err
+	}
+	if s := o.can.Bulk; s != nil && c.All && c.Consumer != "" { // not the outbox
+		b.doMany = func(ctx context.Context, part []Chosen, by yekbar.Actor) ([]string, error) {
+			ids := make([]string, len(part))
+			for i, m := range part {
+				ids[i] = m.ID
+			}
+			return s.RestoreMany(ctx, c.Consumer, ids, by)
+		}
+	}
+	b.refusals = func(ctx context.Context, _ []Chosen) (map[string]error, error) {
+		reasons, err := how.refusals(ctx, ids)
+		all := map[string]error{}
+		for id, why := range reasons {
+			all[id] = NotFound("message %q of %s can't be restored: %s", id, b.of(), why)
+		}
+		return all, err
+	}
+	return o.planBulk(ctx, b)
+}
+
+// chooseDiscarded returns the discarded messages that c.All chooses, the oldest first.
+func (o *Operator) chooseDiscarded(ctx context.Context, c Choice, copies audit.Content, since string) (ids []string, err error) {
+	now, err := o.Now(ctx)
+	if err != nil {
+		return nil, err
+	}
+	from, err := parseSince(since, now)
+	if err != nil {
+		return nil, err
+	}
+	if c.HeldAs == "" && c.Error == "" && c.Cause == "" && c.Positions == nil {
+		return o.discardedSince(ctx, c.Consumer, copies, from)
+	}
+	s, err := abilities.Need(o.can.Surveyor)
+	if err != nil {
+		return nil, err
+	}
+	heads, err := s.Discarded(ctx, c.Consumer, math.MaxInt32)
+	chooses := c.filter()
+	for _, h := range slices.Backward(heads) {
+		if chooses(&h.HeldMessage) && !h.At.Before(from) {
+			ids = append(ids, h.MessageID)
+		}
+	}
+	return ids, err
+}
+
+// discardedSince returns the messages that the audit log says were discarded
+// since a time, the oldest first. It leaves out messages that were changed
+// after that. copies tells the discards of a consumer from those of the outbox.
+func (o *Operator) discardedSince(ctx context.Context, consumer string, copies audit.Content, from time.Time) ([]string, error) {
+	var ids []string
+	seen := map[string]bool{}
+	for e, err := range o.store.Audit(ctx, yekbar.AuditFilter{Consumer: consumer}) { // newest first
+		if err != nil {
+			return nil, err
+		}
+		if e.At.Before(from) {
+			break
+		}
+		if e.Consumer != consumer || e.MessageID == "" || e.Action == audit.Show {
+			continue
+		}
+		if !seen[e.MessageID] && audit.Of(e.Action).Content == copies && e.Detail != nil {
+			ids = append(ids, e.MessageID)
+		}
+		seen[e.MessageID] = true
+	}
+	slices.Reverse(ids)
+	return ids, nil
+}
+
+// parseSince reads an age such as 30m, or a time. "" is the zero time.
+func parseSince(text string, now time.Time) (time.Time, error) {
+	if text == "" {
+		return time.Time{}, nil
+	}
+	if age, err := brokerurl.ParseDuration(text); err == nil && age >= 0 {
+		return now.Add(-age), nil
+	}
+	at, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		return at, Refused("--since %s: use an age such as 30m, or a time such as %s", text, now.UTC().Format(time.RFC3339))
+	}
+	return at, nil
+}

@@ -1,0 +1,245 @@
+package operate
+
+import (
+	"context"
+	"net/url"
+	"slices"
+
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/records/trail"
+)
+
+const (
+	// maxGuesses bounds the sources that are tried in a consumer whose own are not all known.
+	maxGuesses = 100
+	// maxHistory bounds the audit entries of one consumer.
+	maxHistory = 1000
+)
+
+// findAsked adds the claims, links and rows of the outbox that have the ID.
+func (s *storyteller) findAsked(ctx context.Context, id string, options StoryOptions) error {
+	s.asked = meanings(id)
+	if err := s.findClaims(ctx, s.asked, true); err != nil {
+		return err
+	}
+	// A conflict is held under a hash. Its story is that of the ID that it came with.
+	if i := slices.IndexFunc(s.nodes, func(n *node) bool { return n.key == id && n.id != id }); i >= 0 && trail.IsHash(id) {
+		s.asked = append(s.asked, wanted{identity: s.nodes[i].identity})
+		if err := s.findClaims(ctx, s.asked, true); err != nil {
+			return err
+		}
+	}
+	if options.SearchAll || s.o.Thorough && len(s.nodes) == 0 {
+		if err := s.searchAll(ctx, options); err != nil {
+			return err
+		}
+	}
+	if err := s.findLinks(ctx, s.asked, true); err != nil {
+		return err
+	}
+	// The link of a consequence has the key of its cause, even if that is not found otherwise.
+	links, err := s.readLinks(ctx, s.reader.Consequences, idsOf(s.asked))
+	for _, l := range links {
+		if cause := identityOf(l.CauseID); s.isAsked(cause) {
+			s.add(s.causeOf(&l), cause)
+		}
+	}
+	return err
+}
+
+func (s *storyteller) isAsked(id identity) bool {
+	return slices.ContainsFunc(s.asked, func(w wanted) bool { return w.mayBe(id) })
+}
+
+func idsOf(ws []wanted) []string { return distinct(mapped(ws, func(w wanted) string { return w.id })) }
+
+// findClaims adds the claims of messages. Requests and effects come from no broker, so
+// they are searched only for the ID that was asked for.
+func (s *storyteller) findClaims(ctx context.Context, ws []wanted, asked bool) error {
+	var guesses []string
+	if asked {
+		guesses = s.guesses()
+	}
+	for _, c := range s.consumers {
+		if asked || c.kind == StepConsumer && !s.full() {
+			if err := s.addClaims(ctx, c, c.candidates(ws, guesses)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// guesses returns the sources that were seen anywhere, and those that the outbox gives
+// to messages by default.
+func (s *storyteller) guesses() []string {
+	var seen, names []string
+	for _, c := range s.consumers {
+		names = append(names, url.PathEscape(c.Name))
+		if c.kind != StepRequest {
+			seen = append(seen, mapped(c.Prefixes, func(p trail.Prefix) string { return p.Source })...)
+		}
+	}
+	all := distinct(append(seen, names...))
+	return all[:min(len(all), maxGuesses)]
+}
+
+func (s *storyteller) addClaims(ctx context.Context, c *storyConsumer, candidates map[string]identity) error {
+	records, err := s.reader.Records(ctx, c.Name, sortedKeys(candidates))
+	for _, key := range sortedKeys(records) {
+		if n := s.add(nodeKey{name: c.Name, key: key}, candidates[key]); n != nil {
+			n.setRecord(records[key])
+		}
+	}
+	return err
+}
+
+func (n *node) setRecord(r trail.Record) {
+	n.record = &r
+	if trail.IsHash(n.key) && r.ID != "" {
+		n.identity = identity{trail.Prefix{Source: r.Source}, r.ID}
+	}
+}
+
+// searchAll reads all claims of the consumers whose layouts are incomplete, if the options ask
+// for that. In the others it finds messages that are held under another ID than their sender's.
+func (s *storyteller) searchAll(ctx context.Context, options StoryOptions) error {
+	finder := s.o.can.Finder
+	if finder == nil {
+		return nil
+	}
+	for _, c := range s.consumers {
+		if !c.Complete && !options.SearchAll {
+			continue
+		}
+		found := map[string]identity{}
+		for _, w := range s.asked {
+			keys, err := finder.FindClaims(ctx, c.Name, w.id)
+			if err != nil {
+				return err
+			}
+			for _, key := range keys {
+				if id := (identity{identityOf(key).Prefix, w.id}); id.mayBe(w.identity) && len(found) <= maxSteps {
+					found[key] = id
+				}
+			}
+		}
+		if err := s.addClaims(ctx, c, found); err != nil {
+			return err
+		}
+		c.searchedAll = true
+	}
+	return nil
+}
+
+// claimsBy returns the nodes of claims for which keep is true, by consumer and key.
+func (s *storyteller) claimsBy(keep func(*node) bool) map[string]map[string]*node {
+	all := map[string]map[string]*node{}
+	for _, n := range s.nodes {
+		if !n.message && keep(n) {
+			if all[n.name] == nil {
+				all[n.name] = map[string]*node{}
+			}
+			all[n.name][n.key] = n
+		}
+	}
+	return all
+}
+
+// readRecords reads the claims that only links have named so far.
+func (s *storyteller) readRecords(ctx context.Context) error {
+	for name, nodes := range s.claimsBy(func(n *node) bool { return n.record == nil }) {
+		records, err := s.reader.Records(ctx, name, sortedKeys(nodes))
+		if err != nil {
+			return err
+		}
+		for key, n := range nodes {
+			n.setRecord(records[key])
+		}
+	}
+	return nil
+}
+
+// readCalls reads the calls of the effects that are not finished.
+func (s *storyteller) readCalls(ctx context.Context) error {
+	for name, nodes := range s.claimsBy(func(n *node) bool { return n.record.HeldAs != "" && s.kindOf(n) == StepEffect }) {
+		calls, err := s.o.findCalls(ctx, name, sortedKeys(nodes)...)
+		if err != nil {
+			return err
+		}
+		for key, n := range nodes {
+			n.calls = calls[key]
+		}
+	}
+	return nil
+}
+
+// addUnclaimed adds the consumers that read the topic of a message, and certainly have no
+// claim of it.
+func (s *storyteller) addUnclaimed() {
+	if s.story.Cut {
+		return // their claims may be among the steps that were left out
+	}
+	for _, m := range s.nodes {
+		for _, c := range s.consumers {
+			searched := !c.Hashed && (c.Complete || c.searchedAll && s.isAsked(m.identity))
+			if !m.message || !searched || !slices.Contains(c.topics, m.name) ||
+				slices.ContainsFunc(s.nodes, func(n *node) bool { return !n.message && n.name == c.Name && n.isCopyOf(m) }) {
+				continue
+			}
+			key := m.key
+			if p := (trail.Prefix{Scope: m.name, Source: m.Source}); slices.Contains(c.Prefixes, p) {
+				key = p.Key(m.id)
+			}
+			if n := s.add(nodeKey{name: c.Name, key: key}, m.identity); n != nil {
+				n.record, n.expected, n.parent = &trail.Record{}, true, m
+			}
+		}
+	}
+}
+
+// readHistory reads the audit entries of all nodes. They also show claims of the ID that a
+// person has deleted.
+func (s *storyteller) readHistory(ctx context.Context) error {
+	nodes := s.claimsBy(func(*node) bool { return true })
+	for _, c := range s.consumers {
+		keys := c.candidates(s.asked, nil)
+		for key, n := range nodes[c.Name] {
+			keys[key] = n.identity
+		}
+		for _, name := range append([]string{c.Name}, c.FormerNames...) {
+			if s.story.NotMigrated {
+				return nil
+			}
+			entries, err := s.reader.History(ctx, name, sortedKeys(keys), maxHistory)
+			if err = s.unlessNotMigrated(err); err != nil {
+				return err
+			}
+			for _, e := range entries {
+				k := nodeKey{name: c.Name, key: e.MessageID}
+				if s.byKey[k] == nil && e.Action != audit.Forget {
+					continue // its claim may have been pruned, or be among the steps that were left out
+				}
+				if n := s.add(k, keys[k.key]); n != nil {
+					n.history = append(n.history, e)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// incomplete returns the consumers that may have further claims of the ID.
+func (s *storyteller) incomplete() (names []string) {
+	for _, c := range s.consumers {
+		found := slices.ContainsFunc(s.nodes, func(n *node) bool { return !n.message && n.name == c.Name && s.isAskedNode(n) })
+		if !c.Complete && !c.searchedAll || c.Hashed && !found {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}
+
+func (s *storyteller) isAskedNode(n *node) bool {
+	return s.isAsked(n.identity) || s.isAsked(identityOf(n.key))
+}

@@ -1,0 +1,147 @@
+package minutes
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/warning"
+)
+
+// Some mistakes are in no single process, but between two. So a Writer also reads the rows of
+// its peers: the other running owners with the same name. It asks the store for risks, too.
+
+const (
+	// The pause between two reviews doubles from Every up to longestPause. So the process that
+	// brings a mistake notices it soon, and a large fleet reads little.
+	longestPause = 5 * time.Minute
+	// rollout is how long peers may differ in Setup.Shared.
+	rollout = 15 * time.Minute
+)
+
+// A Setup is what an owner tells its peers, as JSON in yekbar.WorkerMinute.Setup. Workers of
+// other releases read it, so the names and the meaning of the values must stay.
+type Setup struct {
+	// Shared are the settings that must be equal, by name.
+	Shared map[string]string `json:"shared,omitempty"`
+	// Name and Routes are those of a relay. Its last route is for all other topics.
+	Name   string  `json:"name,omitempty"`
+	Routes []Route `json:"routes,omitempty"`
+}
+
+// A Route has the hashed addresses to which a relay sends matching topics; none: unknown.
+type Route struct {
+	Pattern string   `json:"pattern,omitempty"`
+	To      []string `json:"to,omitempty"`
+}
+
+// A Peer is what Config.Compare knows of an owner. The Setup of an earlier release is empty.
+type Peer struct {
+	Setup
+	Topics []string
+}
+
+func (s Setup) text() string {
+	b, _ := json.Marshal(s) // it has only strings
+	return string(b)
+}
+
+// A RiskStore knows the settings of its database that endanger the guarantees.
+type RiskStore interface {
+	Risks(context.Context) ([]yekbar.Warning, error)
+}
+
+// reviews are the state of Writer.review.
+type reviews struct {
+	compare func(own, other Peer) []yekbar.Warning // may be nil
+	store   RiskStore                              // may be nil
+
+	at    time.Time
+	pause time.Duration
+	seen  map[string]time.Time // SeenAt by worker, at the last review; nil before the first
+
+	ofPeers, ofStore warning.Set
+}
+
+// Warnings returns the findings of the last review.
+func (w *Writer) Warnings() []yekbar.Warning {
+	if w == nil {
+		return nil
+	}
+	return append(w.reviews.ofPeers.All(), w.reviews.ofStore.All()...)
+}
+
+// review renews the warnings, if that is due. A failed read leaves them as they are.
+func (w *Writer) review(ctx context.Context) {
+	r := &w.reviews
+	if time.Now().Before(r.at) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	if r.store != nil {
+		if risks, err := r.store.Risks(ctx); err == nil {
+			r.ofStore.Keep(w.log, risks)
+		}
+	}
+	if rows, err := w.store.LastMinutes(ctx, Narrow, w.totals.there.Add(-2*Every).Truncate(Narrow)); err == nil {
+		var found []yekbar.Warning
+		for _, row := range r.peers(w.totals.own, rows) {
+			found = append(found, w.conflicts(row)...)
+		}
+		r.ofPeers.Keep(w.log, found)
+	}
+	r.pause = min(max(2*r.pause, Every), longestPause)
+	if len(w.Warnings()) > 0 {
+		r.pause = time.Minute // so that a repair shows soon
+	}
+	r.at = w.totals.last.to.Add(r.pause)
+}
+
+// peers returns the rows that peers have written since the last review. A recent row alone
+// proves nothing: its writer may have been killed, or the database's clock set back.
+func (r *reviews) peers(own yekbar.WorkerMinute, rows []yekbar.WorkerMinute) (alive []yekbar.WorkerMinute) {
+	before := r.seen
+	r.seen = map[string]time.Time{}
+	for _, row := range rows {
+		if row.Consumer != own.Consumer || row.Worker == own.Worker {
+			continue
+		}
+		r.seen[row.Worker] = row.SeenAt
+		if before != nil && row.SeenAt.After(before[row.Worker]) && row.SeenAt.After(own.StartedAt) {
+			alive = append(alive, row)
+		}
+	}
+	return alive
+}
+
+// conflicts compares the owner with one peer.
+func (w *Writer) conflicts(row yekbar.WorkerMinute) (found []yekbar.Warning) {
+	if row.Kind != w.totals.own.Kind {
+		return []yekbar.Warning{{
+			Text: "an HTTP handler has the name of a consumer or an effect, so they delete each other's claims, and a repeat can take effect twice",
+			Mend: "give the newer one another name",
+		}}
+	}
+	own, other := Peer{w.totals.last.Setup, w.topics.all()}, Peer{Topics: row.Topics}
+	_ = json.Unmarshal([]byte(row.Setup), &other.Setup) // without it, there is less to compare
+	if w.reviews.compare != nil {
+		found = w.reviews.compare(own, other)
+	}
+	if min(row.SeenAt.Sub(row.StartedAt), row.SeenAt.Sub(w.totals.own.StartedAt)) < rollout {
+		return found
+	}
+	for _, name := range slices.Sorted(maps.Keys(own.Shared)) {
+		if a, b := own.Shared[name], other.Shared[name]; b != "" && a != b {
+			found = append(found, yekbar.Warning{
+				Text: fmt.Sprintf("%s is %s in one process and %s in another, but works only if all agree", name, min(a, b), max(a, b)),
+				Mend: "give all of them the same " + name,
+			})
+		}
+	}
+	return found
+}

@@ -1,0 +1,134 @@
+package recovery
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+)
+
+// A Subject has a state. It is the message ID of its entries in the audit log.
+type Subject string
+
+// The subjects.
+const (
+	Recover  Subject = audit.Recover
+	PauseAll Subject = audit.PauseAll
+)
+
+// Effects is effect.Subscription, which the worker can't import.
+const Effects = "effects"
+
+// everyone is the consumer of these entries. With a consumer, an index finds them.
+const everyone = "(all)"
+
+// A Stage says how far a subject is. It is "" if the subject has never begun.
+type Stage string
+
+// The stages. PauseAll has only Begun and Finished.
+const (
+	Begun     Stage = "begun"   // the brokers may not be rewound yet
+	Rewound   Stage = "rewound" // the workers may start
+	Finished  Stage = "finished"
+	Cancelled Stage = "cancelled"
+)
+
+// A State is what a command knows when it runs again.
+type State struct {
+	Stage         Stage     `json:"stage"`
+	Began         time.Time `json:"began_at"`
+	SameKeysSince time.Time `json:"same_keys_since,omitzero"`
+	Names         []string  `json:"names,omitempty"`  // the consumers and effects of the backup
+	Marked        []string  `json:"marked,omitempty"` // the effects whose calls are marked
+
+	Entry yekbar.AuditEntry `json:"-"` // from which it was read
+}
+
+// Open reports whether the subject has begun, and not ended.
+func (s State) Open() bool { return s.Stage == Begun || s.Stage == Rewound }
+
+// Holds reports whether the consumer still has to wait.
+func (s State) Holds(consumer string) bool { return s.Open() && !slices.Contains(s.Marked, consumer) }
+
+// Read returns the present state.
+func (j Subject) Read(ctx context.Context, store yekbar.OperatorStore) (s State, err error) {
+	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: everyone, MessageID: string(j), Limit: 1}) {
+		if err != nil || e.Action != string(j) {
+			return s, err
+		}
+		if err := json.Unmarshal(e.Detail, &s); err != nil {
+			return s, fmt.Errorf("entry %d of the audit log, which has the state of %s, is damaged: %w", e.ID, j, err)
+		}
+		s.Entry = *e
+	}
+	return s, nil
+}
+
+// Write replaces the state.
+func (j Subject) Write(ctx context.Context, store yekbar.OperatorStore, s State, by yekbar.Actor) error {
+	detail, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	return store.Record(ctx, yekbar.AuditEntry{Action: string(j), Consumer: everyone, MessageID: string(j), By: by, Detail: detail})
+}
+
+// Pause pauses a consumer. The reason names the subject, and moves with the pause if the
+// consumer is renamed.
+func (j Subject) Pause(ctx context.Context, store yekbar.OperatorStore, consumer string, by yekbar.Actor) error {
+	by.Reason = j.prefix() + by.Reason
+	return store.SetPaused(ctx, consumer, true, by)
+}
+
+// Paused reports whether Pause has made the pause that has this actor.
+func (j Subject) Paused(by yekbar.Actor) bool { return strings.HasPrefix(by.Reason, j.prefix()) }
+
+func (j Subject) prefix() string { return "[yekbar " + string(j) + "] " }
+
+// Join pauses a consumer that the command could not pause, because the database did not
+// know it yet. Every worker calls it at its start.
+func (j Subject) Join(ctx context.Context, store yekbar.OperatorStore, consumer string) error {
+	s, err := j.Read(ctx, store)
+	if err != nil || s.Stage == "" {
+		return err
+	}
+	by, paused, err := store.Paused(ctx, consumer)
+	if j == Recover && PauseAll.Paused(by) { // that pause ends before the recovery can
+		paused = false
+	}
+	switch {
+	case err != nil, paused && !j.Paused(by), !paused && !s.Holds(consumer):
+		return err
+	case !paused:
+		if resumed, err := resumedAfter(ctx, store, consumer, s.Entry.ID); err != nil || resumed {
+			return err
+		}
+		if err := j.Pause(ctx, store, consumer, s.Entry.By); err != nil {
+			return err
+		}
+	}
+	// The command may have ended before this pause, or that of an earlier Join, was written.
+	// Nobody else would end it.
+	if s, err = j.Read(ctx, store); err != nil || s.Holds(consumer) {
+		return err
+	}
+	return store.SetPaused(ctx, consumer, false, s.Entry.By)
+}
+
+// resumedAfter reports whether a person has resumed a consumer after an entry of the audit log.
+func resumedAfter(ctx context.Context, store yekbar.OperatorStore, consumer string, entry int64) (bool, error) {
+	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: consumer, NoDetail: true}) {
+		if err != nil || e.ID < entry {
+			return false, err
+		}
+		if e.Action == audit.Resume {
+			return true, nil
+		}
+	}
+	return false, nil
+}

@@ -1,0 +1,40 @@
+// Package refuse has the rules for refusing a replay or a restore, without I/O. The stores ask it
+// while they hold their locks, and commands ask it for their dry runs.
+package refuse
+
+import (
+	"fmt"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
+)
+
+// Replay returns the error for a dead message that must not be replayed, or nil. corrected says
+// that a person has given a payload. anyway says that the person accepts a second effect.
+func Replay(reason string, corrected, anyway bool) error {
+	switch r := reasons.Of(reason); {
+	case r.MayRepeat() && !anyway:
+		return fmt.Errorf("%w: it is held as %s", yekbar.ErrMayRepeat, reason)
+	case r.NoPayload && !corrected:
+		return yekbar.ErrUndecoded
+	}
+	return nil
+}
+
+// BulkReplay reports whether a replay of many messages leaves out those with this reason. A
+// person must look at each of them.
+func BulkReplay(reason string) bool { return Replay(reason, false, false) != nil }
+
+// Restore says why a message must not be restored, or returns "". claim is the state of its claim,
+// or "". held is the message that is held under its ID, or nil.
+//
+// A restore also needs a copy: see audit.Action.Discards.
+func Restore(claim yekbar.State, held *yekbar.HeldMessage) (why string) {
+	switch {
+	case held != nil:
+		return "it is " + string(held.State)
+	case claim == yekbar.StateApplied:
+		return "a message with this ID was applied"
+	}
+	return ""
+}

@@ -1,0 +1,140 @@
+package settings
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/text/words"
+)
+
+// A risk is a change that gets a warning. A refusal would block rollbacks.
+type risk struct {
+	field, text string
+	between     func(before, now Config) bool
+}
+
+const newAgain = "so a copy of an earlier message finds no claim, and takes effect again"
+
+var risks = []risk{
+	{"ID", "Config.ID or the IDs of the messages have changed, " + newAgain,
+		func(before, now Config) bool { return before.OwnID != now.OwnID }},
+	{"Scope", "Config.Scope has changed, " + newAgain,
+		func(before, now Config) bool { return before.Scope != now.Scope }},
+	{"Retention", "Config.Retention is shorter than before, so claims are deleted that a late copy may need",
+		func(before, now Config) bool { return before.KeepsLongerThan(now.Retention) }},
+	{"Entity", "Config.Entity is no longer set, so an old message can overwrite a newer state",
+		func(before, now Config) bool { return before.Entity && !now.Entity }},
+	{"Rate", "Config.Rate is no longer set, so the calls have no limit",
+		func(before, now Config) bool { return before.Rate && !now.Rate }},
+}
+
+func (r risk) warning(consumer string) yekbar.Warning {
+	return yekbar.Warning{Text: r.text, Mend: "undo the change, unless it is intended. To end this warning, run " + confirm(consumer)}
+}
+
+func confirm(consumer string) string {
+	return "yekbar consumers confirm " + words.ShellQuote(consumer) + " --identity --reason TEXT"
+}
+
+// KeepsLongerThan compares two retentions, either of which may be yekbar.KeepForever.
+func (c Config) KeepsLongerThan(retention time.Duration) bool {
+	return retention != yekbar.KeepForever && (c.Retention == yekbar.KeepForever || c.Retention > retention)
+}
+
+// OtherKeys reports whether a worker with next is known to make its claim keys in another way.
+func (c Config) OtherKeys(next Config) bool {
+	return c.Scope != "" && next.Scope != "" && (c.Scope != next.Scope || c.OwnID != next.OwnID)
+}
+
+// FixedKeys reports whether a worker with c surely makes the same claim keys as the workers
+// before it. A function of the user may have been edited.
+func (s *Settings) FixedKeys(c Config, now time.Time) bool {
+	return (c.Scope == NoScope || c.Scope == TopicScope) && !c.OwnID && !s.OtherKeys(c) &&
+		!recent(s.Changed["ID"], now) && !recent(s.Changed["Scope"], now) && !recent(s.ConfirmedAt, now)
+}
+
+// Refusal returns an error if a worker with c would find none of the consumer's claims.
+func (s *Settings) Refusal(consumer string, c Config, now time.Time) error {
+	var problem string
+	switch {
+	case s.Import != Import{} && c.Scope == TopicScope:
+		return ImportRefusal(consumer, hasScope)
+	case recent(s.ConfirmedAt, now):
+		return nil
+	case s.Scope == NoScope && c.Scope == TopicScope:
+		problem = "its claims have no scope, but Config.Scope is now ScopeTopic, " + newAgain + ". Use ScopeGlobal, which keeps the claims valid"
+	case s.Scope == TopicScope && c.Scope == NoScope:
+		problem = "its claims were made with ScopeTopic, but Config.Scope now adds no scope, " + newAgain + ". Set ScopeTopic again"
+	default:
+		return nil
+	}
+	return fmt.Errorf("%s. If no such copy can come, or the handler claims the old key too, run: %s", problem, confirm(consumer))
+}
+
+// Start notes the start of a worker, and returns the warnings that are new. unclaimed says
+// that the worker finds no claims of the last acknowledged messages.
+func (s *Settings) Start(consumer string, c Config, unclaimed bool, now time.Time) (warnings []yekbar.Warning) {
+	if s.Changed == nil {
+		s.Changed = map[string]time.Time{}
+	}
+	known := s.Scope != "" && c.Scope != ""
+	explained := s.OtherKeys(c) || recent(s.Changed["ID"], now) || recent(s.Changed["Scope"], now) ||
+		recent(s.ConfirmedAt, now) || recent(s.LostAt, now)
+	for _, r := range risks {
+		switch {
+		case known && r.between(s.Config, c), r.field == "ID" && unclaimed && !explained:
+			s.Changed[r.field] = now
+			warnings = append(warnings, r.warning(consumer))
+		case known && r.between(c, s.Config): // it was undone
+			delete(s.Changed, r.field)
+		}
+	}
+	if s.OtherKeys(c) {
+		s.ConfirmedAt = time.Time{}
+	}
+	if c.Scope != "" {
+		s.Config = c
+	}
+	return warnings
+}
+
+// Confirm accepts the changes so far, and the next switch of the scope.
+func (s *Settings) Confirm(now time.Time) {
+	s.Changed, s.Import, s.ConfirmedAt = nil, Import{}, now
+}
+
+// Warnings returns those of the recent changes that were neither undone nor confirmed.
+func (s *Settings) Warnings(consumer string, now time.Time) (all []yekbar.Warning) {
+	for _, r := range risks {
+		if recent(s.Changed[r.field], now) {
+			all = append(all, r.warning(consumer))
+		}
+	}
+	return all
+}
+
+const hasScope = "the imported claims have no scope, but Config.Scope adds one. Use ScopeGlobal"
+
+// Compare says how the claim key of a message disagrees with the imported claims, or "".
+// A key that is missing or hashed tells nothing.
+func (i Import) Compare(key string) (mismatch string, tells bool) {
+	switch scope, source, _ := yekbar.SplitIdentity(key); {
+	case key == "" || strings.HasPrefix(key, messageids.HashPrefix):
+		return "", false
+	case scope != "":
+		mismatch = hasScope
+	case source != "" && !i.WithSource:
+		mismatch = "the imported claims have no source, but the first message has one. Import again with --source-column, or set a Config.ID that returns no source"
+	case source == "" && !i.WithoutSource:
+		mismatch = "the imported claims have a source, but the first message has none. Import again without --source-column, or set a Config.ID that returns the source"
+	}
+	return mismatch, true
+}
+
+// ImportRefusal is the error of a worker that would not find the imported claims.
+func ImportRefusal(consumer, mismatch string) error {
+	return fmt.Errorf("imported messages would take effect again: %s. If none of them can come again, run: %s", mismatch, confirm(consumer))
+}

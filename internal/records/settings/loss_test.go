@@ -1,0 +1,223 @@
+package settings_test
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/operator/doctor"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+// restore loses the orders after kept. The charge "late" waits in the backup, and was made since.
+func (s *site) restore(r release, kept, all int) {
+	s.order(1, kept)
+	s.plan(s.run(r), "late")
+	backup := s.store.Backup()
+	s.order(kept+1, all)
+	must.Succeed(s, s.run(r).stop())
+	s.store = backup
+}
+
+// slowSource takes its time to tell its positions.
+type slowSource struct {
+	broker.Source
+	broker.Positioner
+	takes time.Duration
+}
+
+func (s slowSource) Positions(ctx context.Context) (map[string]string, error) {
+	wait.For(ctx, s.takes)
+	return s.Positioner.Positions(ctx)
+}
+
+func (s *site) slowly(r release, takes time.Duration) release {
+	source := s.broker.Source("orders")
+	r.source = slowSource{source, source.(broker.Positioner), takes}
+	return r
+}
+
+func TestARestorePausesTheEffects(t *testing.T) {
+	for name, c := range map[string]struct {
+		release
+		kept, all int
+	}{
+		"a few messages":          {release{}, 3, 6},
+		"all messages":            {release{}, 0, 6},
+		"more than it looks at":   {release{}, 3, 1100},
+		"with an ID of one's own": {prefixed("a"), 3, 6},
+	} {
+		onSite(t, name, func(s *site) {
+			s.restore(c.release, c.kept, c.all)
+			s.wantRefusal(s.run(s.slowly(c.release, 3*time.Second)), "yekbar recover")
+			s.wantPaused("charge", true)
+			s.wantDoctor("was restored")
+			if n := s.charged("late"); n != 1 {
+				s.Errorf("%d charges", n)
+			}
+			s.run(release{effect: "not in the backup", source: newBroker().Source("orders"), consumer: "mail"})
+			s.wantPaused("not in the backup", true)
+
+			must.Succeed(s, s.store.SetPaused(s.Context(), "charge", false, ada))
+			s.wantRefusal(s.run(c.release), "yekbar recover")
+			s.wantPaused("charge", false)
+			must.Succeed(s, settings.Recovered(s.Context(), s.store))
+			s.wantDoctor("")
+		})
+	}
+	onSite(t, "but they wait only ten seconds for the check", func(s *site) {
+		s.restore(release{}, 3, 6)
+		s.run(s.slowly(release{}, 11*time.Second))
+		if n := s.charged("late"); n != 2 {
+			s.Errorf("%d charges, want the repeat that the wait prevents", n)
+		}
+	})
+	onSite(t, "and TakesOver only logs it", func(s *site) {
+		r := release{worker: worker.Config{TakesOver: "left in"}}
+		s.restore(r, 3, 6)
+		s.wantDoctor("")
+		s.wantLog(s.run(r), "level=ERROR")
+		s.wantDoctor("they are lost")
+		s.wantPaused("charge", false)
+	})
+}
+
+// failingOver loses the consumer's claims under a running worker.
+type failingOver struct {
+	*memstore.Store
+	lost atomic.Bool
+}
+
+func (s *failingOver) Claim(ctx context.Context, consumer, id string) (yekbar.Claimed, error) {
+	if s.lost.Load() && consumer == "stock" {
+		return yekbar.Claimed{}, yekbar.ErrNoClaim
+	}
+	return s.Store.Claim(ctx, consumer, id)
+}
+
+func TestALossOutlastsARestart(t *testing.T) {
+	onSite(t, "over a broker that can't rewind", func(s *site) {
+		plain := func() broker.Source { return struct{ broker.Source }{s.broker.Source("orders")} }
+		store := &failingOver{Store: s.store}
+		p := s.start(release{store: store, source: plain()})
+		s.order(1, 3)
+		s.pass(5 * time.Second)
+		store.lost.Store(true)
+		s.pass(5 * time.Second)
+		s.wantRefusal(p, "the claim is gone")
+		s.wantPaused("charge", true)
+
+		s.pass(settings.ReportedFor - time.Hour)
+		s.wantLog(s.run(release{source: plain()}), "consumer=stock found_by=stock")
+		s.wantDoctor("was restored")
+		must.Succeed(s, s.store.SetPaused(s.Context(), "charge", false, ada))
+		s.pass(time.Hour)
+		s.wantLog(s.run(release{source: plain()}), "")
+		s.wantDoctor("")
+	})
+}
+
+func TestOtherGapsPauseNothing(t *testing.T) {
+	// killed leaves the last orders without a stored position.
+	killed := func(s *site, r release) {
+		s.order(4, 9)
+		must.Succeed(s, s.run(r).stop())
+		must.Succeed(s, s.store.SavePositions(s.Context(), "stock", map[string]string{"orders": "7"}))
+	}
+	first := prefixed("a")
+	for name, test := range map[string]func(*site){
+		"an edited ID after a kill": func(s *site) {
+			killed(s, first)
+			s.wantRefusal(s.run(prefixed("b")), "a rewind would apply messages twice")
+		},
+		"its rollback": func(s *site) {
+			killed(s, prefixed("b"))
+			s.wantRefusal(s.run(first), "a rewind would apply messages twice")
+		},
+		"an edited ID beside a running worker": func(s *site) {
+			s.start(first)
+			s.pass(2500 * time.Millisecond)
+			s.order(4, 6)
+			s.pass(time.Second)
+			s.wantLog(s.run(prefixed("b")), "Config.ID")
+		},
+		"a forgotten claim": func(s *site) {
+			killed(s, first)
+			must.Succeed(s, s.store.Forget(s.Context(), "stock", "a9", ada))
+			s.wantRefusal(s.run(first), "a person has deleted it")
+		},
+		"messages that died while their IDs were unknown": func(s *site) {
+			s.order(4, 5)
+			s.run(release{config: yekbar.Config{ID: func(*yekbar.Message) (string, string, error) { return "", "", errors.New("no registry") }}})
+			for h, err := range s.store.Held(s.Context(), yekbar.HeldFilter{Consumer: "stock", Limit: 1}) {
+				must.Succeed(s, err)
+				must.Succeed(s, s.store.Discard(s.Context(), "stock", h.MessageID, ada))
+			}
+			must.Succeed(s, s.store.SavePositions(s.Context(), "stock", map[string]string{"orders": "3"}))
+			s.wantLog(s.run(first), "")
+		},
+		"a first takeover": func(s *site) {
+			s.wantRefusal(s.run(release{consumer: "mail"}), "TakesOver")
+		},
+	} {
+		onSite(t, name, func(s *site) {
+			s.order(1, 3)
+			s.run(first)
+			test(s)
+			s.wantPaused("charge", false)
+		})
+	}
+}
+
+// Message 2 holds the position back until the claims of messages 1 and 3 are pruned.
+func TestPrunedClaimsAreNoLoss(t *testing.T) {
+	short := release{config: yekbar.Config{Retention: 4 * time.Minute}, worker: worker.Config{AllowShortRetention: "a test"}}
+	for name, test := range map[string]func(s *site, waiting broker.Delivery){
+		"before the position": func(s *site, _ broker.Delivery) {
+			s.wantLog(s.run(short), "")
+			s.wantDoctor("")
+		},
+		"after the position, which a killed worker has not stored": func(s *site, waiting broker.Delivery) {
+			must.Succeed(s, waiting.Ack(s.Context()))
+			if c := doctor.Compare(s.Context(), "stock", s.broker.Source("orders"), abilities.Of(s.store)); c.Missing != "" || !c.OthersHaveClaims {
+				s.Errorf("doctor finds %+v", c)
+			}
+			s.wantLog(s.run(short), "")
+			s.wantPaused("charge", false)
+		},
+		"but a newer message without a claim is one": func(s *site, waiting broker.Delivery) {
+			s.order(5, 5)
+			lost, err := s.broker.Source("orders").Receive(s.Context(), 1)
+			must.Succeed(s, err)
+			must.Succeed(s, errors.Join(waiting.Ack(s.Context()), lost[0].Ack(s.Context())))
+			s.wantRefusal(s.run(short), "probably restored")
+			s.wantPaused("charge", true)
+		},
+	} {
+		onSite(t, name, func(s *site) {
+			s.order(1, 1)
+			s.run(short)
+			s.order(2, 3)
+			waiting, err := s.broker.Source("orders").Receive(s.Context(), 1)
+			must.Succeed(s, err)
+			p := s.start(short)
+			for range 120 {
+				s.pass(5 * time.Second)
+				must.Succeed(s, waiting[0].Extend(s.Context()))
+			}
+			s.order(4, 4)
+			s.pass(time.Second)
+			must.Succeed(s, p.stop())
+			test(s, waiting[0])
+		})
+	}
+}

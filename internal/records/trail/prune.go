@@ -1,0 +1,60 @@
+package trail
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/run/warning"
+)
+
+const (
+	pruneEvery = time.Minute
+	// pruneBatch is how many links one transaction deletes. Messages wait for it on SQLite.
+	pruneBatch   = 500
+	prunePause   = 20 * time.Millisecond
+	pruneTimeout = 15 * time.Second
+)
+
+// StartPruning deletes old links every minute, until stop is called. It does nothing unless
+// the store writes links. Any number of processes may do this at the same time.
+func StartPruning(ctx context.Context, store Store, log *slog.Logger) (stop func()) {
+	if store == nil || !store.Trail().WritesLinks() {
+		return func() {}
+	}
+	r := store.Trail()
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		var causes warning.Causes
+		for wait.For(ctx, pruneEvery) {
+			err := prune(ctx, r)
+			if err == nil || ctx.Err() != nil || errors.Is(err, yekbar.ErrNotMigrated) {
+				causes = warning.Causes{}
+			} else if causes.IsNew(err) {
+				log.WarnContext(ctx, "old links between messages can't be deleted; it is tried again every minute", "error", err)
+			}
+		}
+	}()
+	return func() {
+		cancel()
+		<-done
+	}
+}
+
+// prune deletes all old links in small transactions. Messages get at least half of the time.
+func prune(ctx context.Context, r Reader) error {
+	for {
+		began := time.Now()
+		limited, cancel := context.WithTimeout(ctx, pruneTimeout)
+		n, err := r.PruneLinks(limited, pruneBatch)
+		cancel()
+		if err != nil || n < pruneBatch || !wait.For(ctx, max(prunePause, time.Since(began))) {
+			return err
+		}
+	}
+}
