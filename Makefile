@@ -85,7 +85,7 @@ test-race: bin/services ## Run the short tests of the root module and the simula
 	bin/services test --only none $(or $(PACKAGES),./test/sim ./worker ./outbox ./...) $(RACE) $(SHORT)
 
 # The folders of PART: its package, and the folder of its tests with real servers.
-LONG = $(patsubst %,./%/...,$(wildcard $(PART) internal/$(PART) store/$(PART) broker/$(PART)broker test/$(PART) test/*/$(PART) $(if $(filter program,$(PART)),cmd/yekbar)))
+LONG = $(patsubst %,./%/...,$(wildcard $(PART) internal/$(PART) internal/*/$(PART) store/$(PART) broker/$(PART)broker test/$(PART) test/*/$(PART) $(if $(filter program,$(PART)),cmd/yekbar)))
 
 test-long: export YEKBAR_TEST_VERSIONS ?= oldest
 test-long: bin/services ## Run all tests, or those of one part (PART=kafka), on the oldest servers, with the race detector; all of them take hours

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"regexp"
 	"strings"
 	"testing"
 )
@@ -47,52 +46,6 @@ func TestTheModuleImportsOnlyTheStandardLibraryAndItself(t *testing.T) {
 		}
 	}
 }
-
-// These rules of docs/architecture.md are not kept by the compiler. Tests may import more.
-func TestTheArchitectureAllowsEveryImport(t *testing.T) {
-	t.Chdir(top)
-	const (
-		adapters = `broker/\w+broker|webhook`
-		stores   = `store/\w+store`
-	)
-	imports, nested := readImports(t)
-	var modules []string
-	for module := range nested {
-		modules = append(modules, strings.TrimPrefix(module, rootModule+"/"))
-	}
-	// Each rule has patterns for folders. They also match the folders below.
-	for _, rule := range []struct{ packages, except, mustNotImport string }{
-		{`.*`, `bench|cmd/yekbar|test`, `cmd|internal/probe/proxy`},
-		{strings.Join(modules, "|"), `bench|cmd/yekbar|test`, `internal`},
-		{`worker|outbox|effect|httpkey|service|yekbartest|otelyekbar`, ``, stores + "|" + adapters},
-		{stores, ``, `worker|` + adapters},
-		{stores, `store/pgxstore`, stores},
-		{adapters, ``, `worker|outbox|` + stores + "|" + adapters},
-		{`console`, ``, stores + "|" + adapters},
-		{`internal/operator/operate`, ``, adapters},
-		{`internal/operator/doctor`, ``, adapters},
-		{`internal/operator/dbadmin`, ``, adapters},
-	} {
-		packages, except, forbidden := below(rule.packages), below(rule.except), below(rule.mustNotImport)
-		files := 0
-		for file, imported := range imports {
-			if strings.HasSuffix(file, "_test.go") || !packages.MatchString(file) || except.MatchString(file) {
-				continue
-			}
-			files++
-			for _, other := range imported {
-				if folder, ours := strings.CutPrefix(other, rootModule+"/"); ours && forbidden.MatchString(folder) {
-					t.Errorf("%s imports %s, which docs/architecture.md doesn't allow", file, folder)
-				}
-			}
-		}
-		if files == 0 {
-			t.Errorf("there is no package %s: this test looks for the wrong thing", rule.packages)
-		}
-	}
-}
-
-func below(folders string) *regexp.Regexp { return regexp.MustCompile(`^(` + folders + `)(/|$)`) }
 
 // readImports returns the imports of each Go file, and the paths of all modules but the root.
 func readImports(t *testing.T) (imports map[string][]string, nested map[string]bool) {

@@ -1,0 +1,170 @@
+package repo
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// layers has the folders of each layer, from the top. A package may import the layers below its
+// own, and the folders to its right. It belongs to the longest folder that contains it.
+var layers = []struct{ name, folders string }{
+	{"Proof", "test"},
+	{"Programs", "bench examples cmd"},
+	{"Test kits", "yekbartest store/internal/memfixture store/storetest broker/brokertest internal/probe"},
+	{"Operation", "gormyekbar otelyekbar service console internal/operator"},
+	{"Drivers", "webhook broker/*broker store/*store"},
+	{"Parts", "httpkey effect worker outbox"},
+	{"Shared", "internal/parts internal/abilities internal/records internal/sql"},
+	{"Contracts", "broker store/sqlscan store/schema"},
+	{"Core", rootFolder},
+	{"Ground", "internal/run internal/catalog internal/text"},
+}
+
+const rootFolder = "yekbar"
+
+// placeOf returns the layer of a package, and its position from the top left. That is 0 for a
+// package without a layer.
+func placeOf(folder string) (layer string, position int) {
+	if folder == "." {
+		folder = rootFolder
+	}
+	for ; folder != "."; folder = path.Dir(folder) {
+		position = 0
+		for _, l := range layers {
+			for pattern := range strings.FieldsSeq(l.folders) {
+				position++
+				if found, _ := path.Match(pattern, folder); found { // the patterns are valid
+					return l.name, position
+				}
+			}
+		}
+	}
+	return "", 0
+}
+
+// breach returns why one folder must not import another, or "".
+func breach(importer, imported string) string {
+	own, from := placeOf(importer)
+	other, to := placeOf(imported)
+	if from == 0 || to == 0 || to >= from {
+		return ""
+	}
+	return fmt.Sprintf("%s (%s) stands before %s (%s); move the code that both need to a lower layer", imported, other, importer, own)
+}
+
+// Tests may import upwards.
+func TestNothingImportsUpwards(t *testing.T) {
+	t.Chdir(top)
+	imports, _ := readImports(t)
+	for file, imported := range imports {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+		if _, position := placeOf(path.Dir(file)); position == 0 {
+			t.Errorf("%s is in no layer; move it into one, or add its folder to layers", file)
+		}
+		for _, other := range imported {
+			folder, ours := strings.CutPrefix(other, rootModule)
+			if why := breach(path.Dir(file), path.Clean("."+folder)); ours && why != "" {
+				t.Errorf("%s imports upwards: %s", file, why)
+			}
+		}
+	}
+}
+
+func TestAnImportUpwardsIsFound(t *testing.T) {
+	for lower, upper := range map[string]string{
+		"internal/text/plain":           ".",
+		".":                             "internal/records/trail",
+		"worker":                        "effect",
+		"broker/adapter":                "broker/natsbroker",
+		"store/sqlstore/internal/query": "internal/operator/operate",
+		"cmd/yekbar":                    "test/harness/servers",
+	} {
+		if breach(lower, upper) == "" || breach(upper, lower) != "" {
+			t.Errorf("want that %s may import %s, and not the other way round", upper, lower)
+		}
+	}
+}
+
+// These imports go down or to the right, but docs/architecture.md forbids them, too.
+// Tests may import more.
+func TestIndependentPackagesStayApart(t *testing.T) {
+	t.Chdir(top)
+	const (
+		adapters = `broker/\w+broker|webhook`
+		stores   = `store/\w+store`
+	)
+	imports, nested := readImports(t)
+	var modules []string
+	for module := range nested {
+		modules = append(modules, strings.TrimPrefix(module, rootModule+"/"))
+	}
+	// Each rule has patterns for folders. They also match the folders below.
+	for _, rule := range []struct{ packages, except, mustNotImport string }{
+		{`.*`, `bench|cmd/yekbar|test`, `cmd|internal/probe/proxy`},
+		{strings.Join(modules, "|"), `bench|cmd/yekbar|test`, `internal`},
+		{`service|console|yekbartest|otelyekbar`, ``, stores + "|" + adapters},
+		{stores, ``, `worker`},
+		{stores, `store/pgxstore`, stores + `$`}, // a store may have packages of its own
+		{adapters, ``, `worker|outbox|` + stores + "|" + adapters},
+		{`internal/operator`, ``, adapters},
+	} {
+		packages, except, forbidden := below(rule.packages), below(rule.except), below(rule.mustNotImport)
+		files := 0
+		for file, imported := range imports {
+			if strings.HasSuffix(file, "_test.go") || !packages.MatchString(file) || except.MatchString(file) {
+				continue
+			}
+			files++
+			for _, other := range imported {
+				if folder, ours := strings.CutPrefix(other, rootModule+"/"); ours && forbidden.MatchString(folder) {
+					t.Errorf("%s imports %s, which docs/architecture.md doesn't allow", file, folder)
+				}
+			}
+		}
+		if files == 0 {
+			t.Errorf("there is no package %s: this test looks for the wrong thing", rule.packages)
+		}
+	}
+}
+
+func below(folders string) *regexp.Regexp { return regexp.MustCompile(`^(` + folders + `)(/|$)`) }
+
+func TestThePictureShowsTheLayers(t *testing.T) {
+	picture, err := os.ReadFile(top + "/docs/pictures/layers.svg")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got, want []string
+	for _, text := range regexp.MustCompile(`class="(?:layer|folder)"[^>]*>([^<]+)`).FindAllSubmatch(picture, -1) {
+		got = append(got, string(text[1]))
+	}
+	for _, l := range layers {
+		want = append(append(want, l.name), strings.Fields(l.folders)...)
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("docs/pictures/layers.svg shows\n%q, want\n%q", got, want)
+	}
+}
+
+// The package abilities can't find outbox.Backend, because outbox imports it. The worker's w.p is
+// a consumer, not a store.
+func TestAbilitiesAreFoundInOnePlace(t *testing.T) {
+	t.Chdir(top)
+	finders := below(`internal/abilities|store/storetest|test`)
+	lookup, allowed := regexp.MustCompile(`yekbar\.Find\[.*`), regexp.MustCompile(`\[(outbox\.)?Backend\]|\]\(w\.p\)`)
+	for file, source := range sources(t, ".go") {
+		if strings.HasSuffix(file, "_test.go") || finders.MatchString(file) {
+			continue
+		}
+		for _, call := range slices.DeleteFunc(lookup.FindAllString(source, -1), allowed.MatchString) {
+			t.Errorf("%s calls %s; use a field of abilities.Set", file, call)
+		}
+	}
+}
