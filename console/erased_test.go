@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/internal/records/erasure"
 )
 
 func TestAnErasedMessageHasAStoryButNoRestore(t *testing.T) {

@@ -12,9 +12,9 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/abilities"
-	"github.com/yekbar-go/yekbar/internal/records/erasure"
-	"github.com/yekbar-go/yekbar/internal/records/trail"
+	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
+	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
 // A Relay publishes committed messages. Any number of relays may run, in any

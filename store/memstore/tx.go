@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/records/trail"
+	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
 // ErrExists is the error of Insert for a key that exists. It stands for a unique

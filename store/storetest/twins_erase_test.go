@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/records/erasure"
+	"github.com/yekbar-go/yekbar/internal/erasure"
 )
 
 func (r *right) Eraser() erasure.Eraser { return r.mem.Load().Eraser() }

@@ -1,6 +1,7 @@
 package repo
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path"
@@ -21,19 +22,22 @@ var layers = []struct{ name, folders string }{
 	{"Parts", "httpkey effect worker outbox"},
 	{"Shared", "internal/parts internal/abilities internal/records internal/sql"},
 	{"Contracts", "broker store/sqlscan store/schema"},
-	{"Core", rootFolder},
+	{"Core", "yekbar"},
 	{"Ground", "internal/run internal/catalog internal/text"},
 }
 
-const rootFolder = "yekbar"
+// listedAs has the packages that layers has under another name.
+var listedAs = map[string]string{
+	".": "yekbar",
+	// Released methods of the stores return types of these two, so their paths are part of the API.
+	"internal/erasure": "internal/records",
+	"internal/trail":   "internal/records",
+}
 
 // placeOf returns the layer of a package, and its position from the top left. That is 0 for a
 // package without a layer.
 func placeOf(folder string) (layer string, position int) {
-	if folder == "." {
-		folder = rootFolder
-	}
-	for ; folder != "."; folder = path.Dir(folder) {
+	for folder = cmp.Or(listedAs[folder], folder); folder != "."; folder = path.Dir(folder) {
 		position = 0
 		for _, l := range layers {
 			for pattern := range strings.FieldsSeq(l.folders) {
@@ -80,7 +84,7 @@ func TestNothingImportsUpwards(t *testing.T) {
 func TestAnImportUpwardsIsFound(t *testing.T) {
 	for lower, upper := range map[string]string{
 		"internal/text/plain":           ".",
-		".":                             "internal/records/trail",
+		".":                             "internal/trail",
 		"worker":                        "effect",
 		"broker/adapter":                "broker/natsbroker",
 		"store/sqlstore/internal/query": "internal/operator/operate",

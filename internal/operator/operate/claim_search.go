@@ -5,7 +5,7 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/yekbar-go/yekbar/internal/records/trail"
+	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
 const (

@@ -10,10 +10,10 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
-	"github.com/yekbar-go/yekbar/internal/records/erasure"
-	"github.com/yekbar-go/yekbar/internal/records/trail"
 	"github.com/yekbar-go/yekbar/internal/text/words"
+	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
 // A Claim is the claim of one message.

@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/records/erasure"
+	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
-	"github.com/yekbar-go/yekbar/internal/records/trail"
 	"github.com/yekbar-go/yekbar/internal/text/words"
+	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
 // An eraseSearch finds the traces of a message. Each trace can reveal another name of the

@@ -9,11 +9,11 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
-	"github.com/yekbar-go/yekbar/internal/records/erasure"
+	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
-	"github.com/yekbar-go/yekbar/internal/records/trail"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/text/words"
+	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
 // People name a message by its key, as lists print it, or by the ID that its sender wrote.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
-	"github.com/yekbar-go/yekbar/internal/records/trail"
+	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
 // maxLinks bounds the links that one query reads. Some may belong to other messages with
