@@ -11,7 +11,6 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/dbserver"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
-	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // Check implements yekbar.Checker. It checks the server and its settings, the
@@ -148,7 +147,7 @@ func (c *checker) problem(class error, format string, args ...any) {
 // find calls row for each row of a query.
 func (c *checker) find(what string, row func(*sql.Rows) error, text string, args ...any) error {
 	rows, err := c.conn.QueryContext(c.ctx, text, args...)
-	if err = query.Each(rows, err, row); err != nil {
+	if err = each(rows, err, row); err != nil {
 		return c.failed(what, err)
 	}
 	return nil
@@ -157,7 +156,7 @@ func (c *checker) find(what string, row func(*sql.Rows) error, text string, args
 // list returns the first column of a query.
 func (c *checker) list(text string, args ...any) (list []string, err error) {
 	rows, err := c.conn.QueryContext(c.ctx, text, args...)
-	err = query.Each(rows, err, func(rows *sql.Rows) error {
+	err = each(rows, err, func(rows *sql.Rows) error {
 		var v string
 		if err := rows.Scan(&v); err != nil {
 			return err

@@ -122,5 +122,5 @@ func (s *txSession) lockKeys(ctx context.Context, ms []*yekbar.Message) error {
 
 func (s *txSession) drain(ctx context.Context, text string, args ...any) error {
 	rows, err := s.tx.QueryContext(private(ctx), text, args...)
-	return query.Each(rows, err, func(*sql.Rows) error { return nil })
+	return each(rows, err, func(*sql.Rows) error { return nil })
 }

@@ -2,26 +2,11 @@ package query
 
 import (
 	"database/sql"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/yekbar-go/yekbar/store/schema"
 )
-
-// Each calls row for each row of a query and closes the rows. err is the query's.
-func Each(rows *sql.Rows, err error, row func(*sql.Rows) error) error {
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		if err := row(rows); err != nil {
-			return err
-		}
-	}
-	return errors.Join(rows.Err(), rows.Close())
-}
 
 // Into returns a function that scans a row into dest.
 func Into(dest ...any) func(*sql.Rows) error {
