@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261231124341-f16d98c76573
+	github.com/yekbar-go/yekbar v0.0.0-20261231161200-bc83fe2cf866
 	gorm.io/gorm v1.31.2
 )
 

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/eclipse/paho.golang v0.23.0
-	github.com/yekbar-go/yekbar v0.0.0-20261231124341-f16d98c76573
+	github.com/yekbar-go/yekbar v0.0.0-20261231161200-bc83fe2cf866
 )
 
 require (
