@@ -162,7 +162,8 @@ func TestChecksLeaveNoErrorInTheServersLog(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, page := range []string{"checks", "", "outbox", "effects", "audit", "failures", "message?id=a"} {
+		// Without wait, slow checks would still run while the next migration removes their tables.
+		for _, page := range []string{"checks?wait=yes", "", "outbox", "effects", "audit", "failures", "message?id=a"} {
 			w := httptest.NewRecorder()
 			h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/"+page, nil))
 			if w.Code != http.StatusOK {
