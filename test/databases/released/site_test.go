@@ -237,7 +237,7 @@ func (s *site) goesOn(service *job, within time.Duration) bool {
 	return all
 }
 
-// mustGoOn waits as long as servers.Until does.
+// mustGoOn waits as long as await.Success does.
 func (s *site) mustGoOn(service *job) {
 	s.Helper()
 	s.goesOn(service, time.Hour)
