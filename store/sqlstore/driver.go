@@ -105,15 +105,6 @@ func positional(ctx context.Context, args []driver.NamedValue) ([]driver.Value, 
 	return values, ctx.Err()
 }
 
-// named converts arguments of the old interfaces for the new ones.
-func named(args []driver.Value) []driver.NamedValue {
-	nvs := make([]driver.NamedValue, len(args))
-	for i, v := range args {
-		nvs[i] = driver.NamedValue{Ordinal: i + 1, Value: v}
-	}
-	return nvs
-}
-
 // isAlive reports what the driver says about its connection, and true if the
 // driver can't say.
 func isAlive(raw any) bool {

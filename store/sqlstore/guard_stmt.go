@@ -3,6 +3,8 @@ package sqlstore
 import (
 	"context"
 	"database/sql/driver"
+
+	"github.com/yekbar-go/yekbar/internal/sql/sqlconn"
 )
 
 // A guardStmt is a prepared statement of a guardConn.
@@ -37,11 +39,11 @@ func (s *guardStmt) Close() error  { return s.raw.Close() }
 func (s *guardStmt) NumInput() int { return s.raw.NumInput() }
 
 func (s *guardStmt) Exec(args []driver.Value) (driver.Result, error) {
-	return s.ExecContext(context.Background(), named(args))
+	return s.ExecContext(context.Background(), sqlconn.NamedValues(args))
 }
 
 func (s *guardStmt) Query(args []driver.Value) (driver.Rows, error) {
-	return s.QueryContext(context.Background(), named(args))
+	return s.QueryContext(context.Background(), sqlconn.NamedValues(args))
 }
 
 func (s *guardStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {

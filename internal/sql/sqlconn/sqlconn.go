@@ -30,3 +30,12 @@ func WithDriver(c *sql.Conn, f func(driverConn any) error) (err error) {
 		return f(driverConn)
 	})
 }
+
+// NamedValues numbers the arguments of a statement, for the methods of a driver that take a context.
+func NamedValues(args []driver.Value) []driver.NamedValue {
+	nvs := make([]driver.NamedValue, len(args))
+	for i, v := range args {
+		nvs[i] = driver.NamedValue{Ordinal: i + 1, Value: v}
+	}
+	return nvs
+}

@@ -6,6 +6,8 @@ import (
 	"database/sql/driver"
 	"fmt"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/sql/sqlconn"
 )
 
 // A txConn is a connection of DB. After BeginTx it is also its own driver.Tx.
@@ -155,11 +157,11 @@ func (s txStmt) Close() error {
 }
 
 func (s txStmt) Exec(args []driver.Value) (driver.Result, error) {
-	return s.ExecContext(s.conn.db.ctx, named(args))
+	return s.ExecContext(s.conn.db.ctx, sqlconn.NamedValues(args))
 }
 
 func (s txStmt) Query(args []driver.Value) (driver.Rows, error) {
-	return s.QueryContext(s.conn.db.ctx, named(args))
+	return s.QueryContext(s.conn.db.ctx, sqlconn.NamedValues(args))
 }
 
 func (s txStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
@@ -172,13 +174,4 @@ func (s txStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (dri
 	return runStatement(ctx, s.conn, s.query, args, func(ctx context.Context, args []any) (driver.Rows, error) {
 		return readRows(s.stmt.QueryContext(ctx, args...))
 	})
-}
-
-// named converts arguments of the old interfaces for the new ones.
-func named(args []driver.Value) []driver.NamedValue {
-	nvs := make([]driver.NamedValue, len(args))
-	for i, v := range args {
-		nvs[i] = driver.NamedValue{Ordinal: i + 1, Value: v}
-	}
-	return nvs
 }
