@@ -3,8 +3,8 @@ package schema
 import (
 	"embed"
 	"fmt"
+	"regexp"
 	"strings"
-	"text/template"
 
 	"github.com/yekbar-go/yekbar"
 )
@@ -70,30 +70,37 @@ func Statements(d Dialect, n Names, from, to int) ([]string, error) {
 
 // step returns the statements of one migration.
 func step(d Dialect, n Names, version int, direction string) ([]string, error) {
-	return render(d, n, fmt.Sprintf("migrations/%s/%04d_%s.sql", d, version, direction), nil)
+	return render(d, n, fmt.Sprintf("migrations/%s/%04d_%s.sql", d, version, direction))
 }
 
+// placeholder matches {{kind}} and {{kind "name"}}. The files are not given to text/template:
+// it calls methods by name, so the linker would keep every exported method of a user's program.
+var placeholder = regexp.MustCompile(`\{\{(\w+)(?: "(\w+)")?\}\}`)
+
 // render returns the statements of one file. In a file, each statement ends with a
-// semicolon and an empty line. more has the template's own functions.
-func render(d Dialect, n Names, name string, more template.FuncMap) ([]string, error) {
-	text, err := files.ReadFile(name)
+// semicolon and an empty line.
+func render(d Dialect, n Names, file string) ([]string, error) {
+	source, err := files.ReadFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("yekbar: schema: %w", err)
 	}
-	t, err := template.New(name).Funcs(template.FuncMap{
-		"table":         func(table string) string { return n.Table(d, table) },
-		"bare":          func(table string) string { return Quote(d, n.Bare(d, table)) },
-		"schema":        func() string { return Quote(d, n.schema()) },
-		"schemaLiteral": func() string { return literal(n.schema()) },
-	}).Funcs(more).Parse(string(text))
-	if err != nil {
-		return nil, fmt.Errorf("yekbar: schema: %w", err)
-	}
-	var b strings.Builder
-	if err := t.Execute(&b, nil); err != nil {
-		return nil, fmt.Errorf("yekbar: schema: %w", err)
-	}
-	return strings.Split(strings.TrimSuffix(b.String(), ";\n"), ";\n\n"), nil
+	text := placeholder.ReplaceAllStringFunc(string(source), func(found string) string {
+		parts := placeholder.FindStringSubmatch(found)
+		switch kind, name := parts[1], parts[2]; kind {
+		case "table":
+			return n.Table(d, name)
+		case "bare":
+			return Quote(d, n.Bare(d, name))
+		case "schema":
+			return Quote(d, n.schema())
+		case "schemaLiteral":
+			return literal(n.schema())
+		case "lockPrefix":
+			return fmt.Sprintf("X'%X'", "yekbar outbox\x00"+n.schema()+"\x00")
+		}
+		return found
+	})
+	return strings.Split(strings.TrimSuffix(text, ";\n"), ";\n\n"), nil
 }
 
 // CheckVersion returns nil if this release can use the tables. have is their

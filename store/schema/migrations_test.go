@@ -1,10 +1,13 @@
 package schema_test
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"flag"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -45,6 +48,28 @@ func TestPrintedSQLIsInSync(t *testing.T) {
 	}
 }
 
+// Users' migration tools keep checksums of the SQL that they have executed.
+func TestReleasedSQLNeverChanges(t *testing.T) {
+	const released = 8
+	names := schema.Names{Schema: `Msg-1 "it's" {{schema}} $1`, Prefix: "Shop1_"}
+	for d, want := range map[schema.Dialect]string{
+		schema.PostgreSQL: "6a068d3c575f2aad558f98234b3e0a0c99bbaf6fa2f4db76393b0c2f03280f15",
+		schema.MariaDB:    "3a08eeafbd109b816eed9e9056422c772bc65b25c77a2dbad3816584eb851fa9",
+		schema.SQLite:     "6a6fdeb7e11a940de4e44ac37944cf8a372b95aae3099fb59b44c9ee1012f54e",
+	} {
+		up, upErr := schema.Statements(d, names, 0, released)
+		down, downErr := schema.Statements(d, names, released, 0)
+		outbox, outboxErr := schema.OutboxStatements(d, names)
+		if err := errors.Join(upErr, downErr, outboxErr); err != nil {
+			t.Fatal(err)
+		}
+		sum := sha256.Sum256([]byte(strings.Join(slices.Concat(up, down, outbox), "\x00")))
+		if hex.EncodeToString(sum[:]) != want {
+			t.Errorf("%s: released SQL has changed; write a new migration instead", d)
+		}
+	}
+}
+
 func TestStatementsAreSingle(t *testing.T) {
 	for _, d := range schema.Dialects() {
 		for _, way := range [][2]int{{0, schema.Version}, {schema.Version, 0}} {
@@ -56,6 +81,9 @@ func TestStatementsAreSingle(t *testing.T) {
 				t.Errorf("%s %v: %d statements", d, way, len(ss))
 			}
 			for _, s := range ss {
+				if strings.Contains(s, "{{") {
+					t.Errorf("%s: an unknown placeholder in %s", d, s)
+				}
 				if n := len(sqlscan.Statements(d, s)); n != 1 {
 					t.Errorf("%s: one item has %d statements: %s", d, n, s)
 				}

@@ -1,13 +1,10 @@
 package schema
 
-import (
-	"fmt"
-	"strings"
-	"text/template"
-)
-
 // The procedures and triggers repeat in SQL what package outbox and text.go do. Installed
 // ones stay in users' databases, so a released file never changes.
+//
+// SQLite has no operators to rotate and for XOR. In its SHA-256, (x>>n|(x<<32-n)) rotates x to
+// the right, and (a|b)-(a&b) is a XOR b. Each term is below 2⁶², so the sums stay integers.
 
 // OutboxStatements returns the statements that let plain SQL add messages to the outbox, as
 // docs/outbox.md describes. Execute them over one connection. They have no semicolon at the end.
@@ -19,22 +16,5 @@ func OutboxStatements(d Dialect, n Names) ([]string, error) {
 	if err := n.Validate(d); err != nil || d == PostgreSQL {
 		return nil, err
 	}
-	return render(d, n, "outbox/"+string(d)+".sql", template.FuncMap{
-		"lockPrefix": func() string { return fmt.Sprintf("X'%X'", "yekbar outbox\x00"+n.schema()+"\x00") },
-		"fields":     strings.Fields,
-		"rotate":     rotateSQLite,
-		"xor":        xorSQLite,
-	})
-}
-
-// rotateSQLite rotates a word of 32 bits to the right. The caller drops the bits above the
-// word. For 2 bits or more the result is below 2⁶², so that SHA-256's sums stay integers.
-func rotateSQLite(word string, bits int) string {
-	return fmt.Sprintf("(%[1]s>>%[2]d|(%[1]s<<%[3]d))", word, bits, 32-bits)
-}
-
-// xorSQLite is a XOR b XOR c, for which SQLite has no operator.
-func xorSQLite(a, b, c string) string {
-	const xor = "((%[1]s|%[2]s)-(%[1]s&%[2]s))"
-	return fmt.Sprintf(xor, fmt.Sprintf(xor, a, b), c)
+	return render(d, n, "outbox/"+string(d)+".sql")
 }

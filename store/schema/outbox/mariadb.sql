@@ -90,7 +90,7 @@ BEGIN
     SET val = JSON_EXTRACT(IF(i % 2, value_list, name_list), CONCAT('$[', i DIV 2, ']'));
     SET problem = IF(val LIKE '"%', NULL, 'the option headers must be an object whose values are strings');
     SET item = JSON_UNQUOTE(val);
-    SET item = REPLACE(REPLACE({{template "text" "item"}}, '\\', '\\\\'), '"', '\\"');
+    SET item = REPLACE(REPLACE(IF(item LIKE 'base64:%' OR INSTR(item, X'00'), CONCAT('base64:', REPLACE(TO_BASE64(item), '\n', '')), item), '\\', '\\\\'), '"', '\\"');
     SET item = REPLACE(REPLACE(item, X'E280A8', '\\u2028'), X'E280A9', '\\u2029'), control = IF(INSTR(val, '\\'), 31, 0);
     WHILE control > 0 DO
       SET item = REPLACE(item, CHAR(control), CONCAT('\\', CASE control
@@ -129,10 +129,36 @@ BEGIN
     END IF;
   END IF;
   IF lock_slot IS NULL THEN
-    {{template "insert" ""}};
+    INSERT INTO {{table "outbox_messages"}} SET
+      `lane` = ASCII(UNHEX(SHA2(IF(key_bytes = '', id, key_bytes), 256))) % 64,
+      `key_hash` = IF(key_bytes = '', NULL, LEFT(UNHEX(SHA2(key_bytes, 256)), 16)),
+      `state` = IF(delay_us IS NULL, 'waiting', 'scheduled'),
+      `due_at` = UTC_TIMESTAMP(6) + INTERVAL delay_us MICROSECOND,
+      `topic` = IF(topic_bytes LIKE 'base64:%' OR INSTR(topic_bytes, X'00'), CONCAT('base64:', REPLACE(TO_BASE64(topic_bytes), '\n', '')), topic_bytes),
+      `ordering_key` = IF(key_bytes LIKE 'base64:%' OR INSTR(key_bytes, X'00'), CONCAT('base64:', REPLACE(TO_BASE64(key_bytes), '\n', '')), key_bytes),
+      `event_id` = IF(id LIKE 'base64:%' OR INSTR(id, X'00'), CONCAT('base64:', REPLACE(TO_BASE64(id), '\n', '')), id),
+      `event_source` = IF(origin LIKE 'base64:%' OR INSTR(origin, X'00'), CONCAT('base64:', REPLACE(TO_BASE64(origin), '\n', '')), origin),
+      `event_type` = IF(kind LIKE 'base64:%' OR INSTR(kind, X'00'), CONCAT('base64:', REPLACE(TO_BASE64(kind), '\n', '')), kind),
+      `event_subject` = IF(about LIKE 'base64:%' OR INSTR(about, X'00'), CONCAT('base64:', REPLACE(TO_BASE64(about), '\n', '')), about),
+      `event_time` = moment,
+      `headers` = CONCAT('[', SUBSTR(pairs, 2), ']'),
+      `payload` = payload;
   ELSE
     -- The INSERT itself takes the lock. In autocommit, that of an earlier statement would be gone.
-    {{template "insert" (print " + 0 * (SELECT COUNT(*) FROM " (table "outbox_locks") " WHERE slot = lock_slot FOR UPDATE)")}};
+    INSERT INTO {{table "outbox_messages"}} SET
+      `lane` = ASCII(UNHEX(SHA2(IF(key_bytes = '', id, key_bytes), 256))) % 64 + 0 * (SELECT COUNT(*) FROM {{table "outbox_locks"}} WHERE slot = lock_slot FOR UPDATE),
+      `key_hash` = IF(key_bytes = '', NULL, LEFT(UNHEX(SHA2(key_bytes, 256)), 16)),
+      `state` = IF(delay_us IS NULL, 'waiting', 'scheduled'),
+      `due_at` = UTC_TIMESTAMP(6) + INTERVAL delay_us MICROSECOND,
+      `topic` = IF(topic_bytes LIKE 'base64:%' OR INSTR(topic_bytes, X'00'), CONCAT('base64:', REPLACE(TO_BASE64(topic_bytes), '\n', '')), topic_bytes),
+      `ordering_key` = IF(key_bytes LIKE 'base64:%' OR INSTR(key_bytes, X'00'), CONCAT('base64:', REPLACE(TO_BASE64(key_bytes), '\n', '')), key_bytes),
+      `event_id` = IF(id LIKE 'base64:%' OR INSTR(id, X'00'), CONCAT('base64:', REPLACE(TO_BASE64(id), '\n', '')), id),
+      `event_source` = IF(origin LIKE 'base64:%' OR INSTR(origin, X'00'), CONCAT('base64:', REPLACE(TO_BASE64(origin), '\n', '')), origin),
+      `event_type` = IF(kind LIKE 'base64:%' OR INSTR(kind, X'00'), CONCAT('base64:', REPLACE(TO_BASE64(kind), '\n', '')), kind),
+      `event_subject` = IF(about LIKE 'base64:%' OR INSTR(about, X'00'), CONCAT('base64:', REPLACE(TO_BASE64(about), '\n', '')), about),
+      `event_time` = moment,
+      `headers` = CONCAT('[', SUBSTR(pairs, 2), ']'),
+      `payload` = payload;
   END IF;
   -- The caller may still need the number of its own last row.
   DO LAST_INSERT_ID(callers_insert);
@@ -144,23 +170,3 @@ MODIFIES SQL DATA SQL SECURITY INVOKER
 CALL {{table "outbox_add_bytes"}}(topic, ordering_key, payload, options);
 
 SET SESSION sql_mode = @yekbar_sql_mode;
-
-{{- /* text is schema.EncodeText. */}}
-{{- define "text"}}IF({{.}} LIKE 'base64:%' OR INSTR({{.}}, X'00'), CONCAT('base64:', REPLACE(TO_BASE64({{.}}), '\n', '')), {{.}}){{end}}
-
-{{- define "insert" -}}
-    INSERT INTO {{table "outbox_messages"}} SET
-      `lane` = ASCII(UNHEX(SHA2(IF(key_bytes = '', id, key_bytes), 256))) % 64{{.}},
-      `key_hash` = IF(key_bytes = '', NULL, LEFT(UNHEX(SHA2(key_bytes, 256)), 16)),
-      `state` = IF(delay_us IS NULL, 'waiting', 'scheduled'),
-      `due_at` = UTC_TIMESTAMP(6) + INTERVAL delay_us MICROSECOND,
-      `topic` = {{template "text" "topic_bytes"}},
-      `ordering_key` = {{template "text" "key_bytes"}},
-      `event_id` = {{template "text" "id"}},
-      `event_source` = {{template "text" "origin"}},
-      `event_type` = {{template "text" "kind"}},
-      `event_subject` = {{template "text" "about"}},
-      `event_time` = moment,
-      `headers` = CONCAT('[', SUBSTR(pairs, 2), ']'),
-      `payload` = payload
-{{- end}}

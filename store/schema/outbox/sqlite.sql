@@ -11,34 +11,43 @@ BEGIN
   WITH RECURSIVE
   -- In all 256 bytes, instr turns a byte into a number, and substr a number into a byte.
   input (bytes, data, size, steps) AS MATERIALIZED (
-    SELECT X'{{range 256}}{{printf "%02X" .}}{{end}}',
+    SELECT X'000102030405060708090A0B0C0D0E0F101112131415161718191A1B1C1D1E1F202122232425262728292A2B2C2D2E2F303132333435363738393A3B3C3D3E3F404142434445464748494A4B4C4D4E4F505152535455565758595A5B5C5D5E5F606162636465666768696A6B6C6D6E6F707172737475767778797A7B7C7D7E7F808182838485868788898A8B8C8D8E8F909192939495969798999A9B9C9D9E9FA0A1A2A3A4A5A6A7A8A9AAABACADAEAFB0B1B2B3B4B5B6B7B8B9BABBBCBDBEBFC0C1C2C3C4C5C6C7C8C9CACBCCCDCECFD0D1D2D3D4D5D6D7D8D9DADBDCDDDEDFE0E1E2E3E4E5E6E7E8E9EAEBECEDEEEFF0F1F2F3F4F5F6F7F8F9FAFBFCFDFEFF',
       CAST(data || X'80' AS BLOB), length(data), ((length(data) + 8) / 64 + 1) * 65
     FROM (SELECT CAST(iif(NEW.ordering_key = '', NEW.id, NEW.ordering_key) AS BLOB) AS data)),
   -- SQLite has no SHA-256, so this is FIPS 180-4, section 6.2.2. A block takes 65 steps.
   -- The first one adds the variables a to h to the hash, h0 to h7. The rest are the rounds.
   -- w0 is the word for this round, and w1 to w15 are the words before it.
-  sha (step, a, b, c, d, e, f, g, h{{range 8}}, h{{.}}{{end}}{{range 16}}, w{{.}}{{end}}) AS (
-    SELECT 0{{range 8}}, 0{{end}},
-      0x6a09e667, 0xbb67ae85, 0x3c6ef372, 0xa54ff53a, 0x510e527f, 0x9b05688c, 0x1f83d9ab, 0x5be0cd19{{range 16}}, 0{{end}}
+  sha (step, a, b, c, d, e, f, g, h, h0, h1, h2, h3, h4, h5, h6, h7, w0, w1, w2, w3, w4, w5, w6, w7, w8, w9, w10, w11, w12, w13, w14, w15) AS (
+    SELECT 0, 0, 0, 0, 0, 0, 0, 0, 0,
+      0x6a09e667, 0xbb67ae85, 0x3c6ef372, 0xa54ff53a, 0x510e527f, 0x9b05688c, 0x1f83d9ab, 0x5be0cd19, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0
     UNION ALL
     SELECT step + 1,
-      {{- $t1 := print "h + k.value + w0 + ((e & f) | (~e & g))\n        + " (xor (rotate "e" 6) (rotate "e" 11) (rotate "e" 25))}}
-      iif(step % 65 = 0, h0 + a, {{$t1}}
-        + {{xor (rotate "a" 2) (rotate "a" 13) (rotate "a" 22)}}
+      iif(step % 65 = 0, h0 + a, h + k.value + w0 + ((e & f) | (~e & g))
+        + (((((e>>6|(e<<26))|(e>>11|(e<<21)))-((e>>6|(e<<26))&(e>>11|(e<<21))))|(e>>25|(e<<7)))-((((e>>6|(e<<26))|(e>>11|(e<<21)))-((e>>6|(e<<26))&(e>>11|(e<<21))))&(e>>25|(e<<7))))
+        + (((((a>>2|(a<<30))|(a>>13|(a<<19)))-((a>>2|(a<<30))&(a>>13|(a<<19))))|(a>>22|(a<<10)))-((((a>>2|(a<<30))|(a>>13|(a<<19)))-((a>>2|(a<<30))&(a>>13|(a<<19))))&(a>>22|(a<<10))))
         + ((a & b) | (a & c) | (b & c))) & 0xffffffff,
       iif(step % 65 = 0, h1 + b, a) & 0xffffffff, iif(step % 65 = 0, h2 + c, b) & 0xffffffff, iif(step % 65 = 0, h3 + d, c) & 0xffffffff,
-      iif(step % 65 = 0, h4 + e, d + {{$t1}}) & 0xffffffff,
+      iif(step % 65 = 0, h4 + e, d + h + k.value + w0 + ((e & f) | (~e & g))
+        + (((((e>>6|(e<<26))|(e>>11|(e<<21)))-((e>>6|(e<<26))&(e>>11|(e<<21))))|(e>>25|(e<<7)))-((((e>>6|(e<<26))|(e>>11|(e<<21)))-((e>>6|(e<<26))&(e>>11|(e<<21))))&(e>>25|(e<<7))))) & 0xffffffff,
       iif(step % 65 = 0, h5 + f, e) & 0xffffffff, iif(step % 65 = 0, h6 + g, f) & 0xffffffff, iif(step % 65 = 0, h7 + h, g) & 0xffffffff,
-      {{- range $i := 8}}
-      h{{$i}} + iif(step % 65 = 0, {{index "abcdefgh" $i | printf "%c"}}, 0),
-      {{- end}}
+      h0 + iif(step % 65 = 0, a, 0),
+      h1 + iif(step % 65 = 0, b, 0),
+      h2 + iif(step % 65 = 0, c, 0),
+      h3 + iif(step % 65 = 0, d, 0),
+      h4 + iif(step % 65 = 0, e, 0),
+      h5 + iif(step % 65 = 0, f, 0),
+      h6 + iif(step % 65 = 0, g, 0),
+      h7 + iif(step % 65 = 0, h, 0),
       CASE WHEN step % 65 > 15 THEN w6 + w15
-          + {{xor (rotate "w1" 17) (rotate "w1" 19) "(w1 >> 10)"}}
-          + {{xor (rotate "w14" 7) (rotate "w14" 18) "(w14 >> 3)"}}
+          + (((((w1>>17|(w1<<15))|(w1>>19|(w1<<13)))-((w1>>17|(w1<<15))&(w1>>19|(w1<<13))))|(w1 >> 10))-((((w1>>17|(w1<<15))|(w1>>19|(w1<<13)))-((w1>>17|(w1<<15))&(w1>>19|(w1<<13))))&(w1 >> 10)))
+          + (((((w14>>7|(w14<<25))|(w14>>18|(w14<<14)))-((w14>>7|(w14<<25))&(w14>>18|(w14<<14))))|(w14 >> 3))-((((w14>>7|(w14<<25))|(w14>>18|(w14<<14)))-((w14>>7|(w14<<25))&(w14>>18|(w14<<14))))&(w14 >> 3)))
         WHEN step = steps - 65 + 15 THEN size * 8
-        ELSE 0{{range 4}}
-          + ((instr(bytes, substr(data, step / 65 * 64 + step % 65 * 4 + {{.}} + 1, 1)) - 1) << (24 - 8 * {{.}})){{end}}
-      END & 0xffffffff{{range 15}}, w{{.}}{{end}}
+        ELSE 0
+          + ((instr(bytes, substr(data, step / 65 * 64 + step % 65 * 4 + 0 + 1, 1)) - 1) << (24 - 8 * 0))
+          + ((instr(bytes, substr(data, step / 65 * 64 + step % 65 * 4 + 1 + 1, 1)) - 1) << (24 - 8 * 1))
+          + ((instr(bytes, substr(data, step / 65 * 64 + step % 65 * 4 + 2 + 1, 1)) - 1) << (24 - 8 * 2))
+          + ((instr(bytes, substr(data, step / 65 * 64 + step % 65 * 4 + 3 + 1, 1)) - 1) << (24 - 8 * 3))
+      END & 0xffffffff, w0, w1, w2, w3, w4, w5, w6, w7, w8, w9, w10, w11, w12, w13, w14
     FROM sha CROSS JOIN input CROSS JOIN k
     WHERE step <= steps AND k.round = step % 65),
   k (round, value) AS MATERIALIZED (VALUES (0, 0),
@@ -66,22 +75,32 @@ BEGIN
       SELECT substr(digits, (n >> 18) + 1, 1) || substr(digits, (n >> 12) % 64 + 1, 1)
         || iif(length(rest) > 1, substr(digits, (n >> 6) % 64 + 1, 1), '=') || iif(length(rest) > 2, substr(digits, n % 64 + 1, 1), '=')
       FROM (SELECT 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/' AS digits,
-        0{{range 3}} + ((instr(bytes, substr(rest, {{.}} + 1, 1)) - 1) << (16 - 8 * {{.}})){{end}} AS n)
+        0 + ((instr(bytes, substr(rest, 0 + 1, 1)) - 1) << (16 - 8 * 0)) + ((instr(bytes, substr(rest, 1 + 1, 1)) - 1) << (16 - 8 * 1)) + ((instr(bytes, substr(rest, 2 + 1, 1)) - 1) << (16 - 8 * 2)) AS n)
     ), substr(rest, 4)
     FROM encoding, input
     WHERE length(rest) > 0),
   -- One row has the message's own texts, and one row each header.
   texts AS (
-    SELECT header{{range $name := fields "topic key id source type subject name value"}},
-      max(iif(name = '{{$name}}', done, '')) AS {{$name}}{{end}}
+    SELECT header,
+      max(iif(name = 'topic', done, '')) AS topic,
+      max(iif(name = 'key', done, '')) AS key,
+      max(iif(name = 'id', done, '')) AS id,
+      max(iif(name = 'source', done, '')) AS source,
+      max(iif(name = 'type', done, '')) AS type,
+      max(iif(name = 'subject', done, '')) AS subject,
+      max(iif(name = 'name', done, '')) AS name,
+      max(iif(name = 'value', done, '')) AS value
     FROM encoding
     WHERE length(rest) = 0
     GROUP BY header)
   SELECT iif(delay > 0, 'scheduled', 'waiting'),
     iif(delay > 0, strftime('%Y-%m-%dT%H:%M:%fZ', 'now', printf('%+.3f seconds', delay)), NULL),
     (a >> 24) % 64,
-    iif(NEW.ordering_key = '', NULL, CAST(''{{range $word := fields "a b c d"}}
-     {{range fields "24 16 8 0"}} || substr(bytes, ({{$word}} >> {{.}}) % 256 + 1, 1){{end}}{{end}} AS BLOB)),
+    iif(NEW.ordering_key = '', NULL, CAST(''
+      || substr(bytes, (a >> 24) % 256 + 1, 1) || substr(bytes, (a >> 16) % 256 + 1, 1) || substr(bytes, (a >> 8) % 256 + 1, 1) || substr(bytes, (a >> 0) % 256 + 1, 1)
+      || substr(bytes, (b >> 24) % 256 + 1, 1) || substr(bytes, (b >> 16) % 256 + 1, 1) || substr(bytes, (b >> 8) % 256 + 1, 1) || substr(bytes, (b >> 0) % 256 + 1, 1)
+      || substr(bytes, (c >> 24) % 256 + 1, 1) || substr(bytes, (c >> 16) % 256 + 1, 1) || substr(bytes, (c >> 8) % 256 + 1, 1) || substr(bytes, (c >> 0) % 256 + 1, 1)
+      || substr(bytes, (d >> 24) % 256 + 1, 1) || substr(bytes, (d >> 16) % 256 + 1, 1) || substr(bytes, (d >> 8) % 256 + 1, 1) || substr(bytes, (d >> 0) % 256 + 1, 1) AS BLOB)),
     topic, key, id, source, type, subject,
     substr(moment, 1, 19) || rtrim(substr(moment, 20, length(moment) - 25), '.0') || iif(moment GLOB '*00:00', 'Z', substr(moment, -6)),
     -- Go also escapes U+2028 and U+2029.
@@ -119,9 +138,11 @@ BEGIN
       RAISE(ABORT, 'yekbar outbox: the option delay_seconds must be a number from 0 to 1000000000')
     -- It needs no lock, because SQLite has one writer.
     WHEN key = 'ordered' AND value NOT IN (0, 1) THEN RAISE(ABORT, 'yekbar outbox: the option ordered must be true or false')
-    {{- range fields "id source type subject time"}}
-    WHEN key = '{{.}}' AND type <> 'text' THEN RAISE(ABORT, 'yekbar outbox: the option {{.}} must be a string')
-    {{- end}}
+    WHEN key = 'id' AND type <> 'text' THEN RAISE(ABORT, 'yekbar outbox: the option id must be a string')
+    WHEN key = 'source' AND type <> 'text' THEN RAISE(ABORT, 'yekbar outbox: the option source must be a string')
+    WHEN key = 'type' AND type <> 'text' THEN RAISE(ABORT, 'yekbar outbox: the option type must be a string')
+    WHEN key = 'subject' AND type <> 'text' THEN RAISE(ABORT, 'yekbar outbox: the option subject must be a string')
+    WHEN key = 'time' AND type <> 'text' THEN RAISE(ABORT, 'yekbar outbox: the option time must be a string')
     -- The pattern has the white space of Unicode.
     WHEN key = 'id' AND value NOT GLOB '*[^' || char(9, 45, 13, 32, 0x85, 0xa0, 0x1680, 0x2000, 45, 0x200a, 0x2028, 0x2029, 0x202f, 0x205f, 0x3000) || ']*' THEN
       RAISE(ABORT, 'yekbar outbox: the option id is blank; leave it out to get a random ID')
