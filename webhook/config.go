@@ -18,7 +18,9 @@ type Format uint8
 
 // The formats.
 const (
-	// Standard is Standard Webhooks 1.0. The ID is the header webhook-id.
+	// Standard is Standard Webhooks 1.0. The ID is the header webhook-id. A request
+	// without it may be signed with Svix's headers, and its ID is then svix-id. With
+	// Config.Unsigned or another scheme, read svix-id with yekbar.IDFromHeader.
 	Standard Format = iota
 	// GitHub has the ID in the header X-GitHub-Delivery and the type in
 	// X-GitHub-Event.
@@ -28,13 +30,18 @@ const (
 	// CloudEvents is the HTTP binding of CloudEvents 1.0: binary mode, structured
 	// mode and batches. The content type tells which one a request uses.
 	CloudEvents
+	// Shopify has the ID in the header X-Shopify-Webhook-Id, the type in X-Shopify-Topic,
+	// the subject in X-Shopify-Shop-Domain and the time in X-Shopify-Triggered-At.
+	// X-Shopify-Event-Id is no ID: all webhooks of one action of a merchant share it.
+	// Two subscriptions of one topic give two messages.
+	Shopify
 )
 
-// A new format also needs a case in Source.decode. If its ID is in a header, raw must
-// keep that header.
-var formatNames = map[Format]string{Standard: "standard", GitHub: "github", Stripe: "stripe", CloudEvents: "cloudevents"}
+// A new format also needs a case in Source.decode. If its ID is in a header, pass that
+// header to raw.
+var formatNames = map[Format]string{Standard: "standard", GitHub: "github", Stripe: "stripe", CloudEvents: "cloudevents", Shopify: "shopify"}
 
-// String returns "standard", "github", "stripe" or "cloudevents".
+// String returns "standard", "github", "stripe", "cloudevents" or "shopify".
 func (f Format) String() string { return nameOf(formatNames, f, "Format") }
 
 // A Scheme says how requests are signed, and so which recorded requests an attacker
@@ -42,7 +49,7 @@ func (f Format) String() string { return nameOf(formatNames, f, "Format") }
 //
 // SchemeStandard and SchemeStripe sign the time: a recorded request is accepted
 // only within Config.Tolerance. SchemeStandard also signs the ID, and Stripe's ID
-// is in the signed body, so that such a request is a duplicate. GitHub signs
+// is in the signed body, so that such a request is a duplicate. GitHub and Shopify sign
 // neither the time nor the ID, and no scheme signs the attributes of CloudEvents in
 // binary mode: a recorded request can be sent again under another ID. In structured
 // mode the attributes are in the signed body.
@@ -61,13 +68,16 @@ const (
 	SchemeGitHub
 	// SchemeStripe is HMAC-SHA256 over time and body, in Stripe-Signature.
 	SchemeStripe
+	// SchemeShopify is HMAC-SHA256 over the body, as base64 in X-Shopify-Hmac-Sha256.
+	// It signs no time and no header, not even the shop's name.
+	SchemeShopify
 )
 
 // A new scheme also needs a case in Scheme.readSignatures, and one in parseKey if its
 // secrets are encoded.
-var schemeNames = map[Scheme]string{SchemeOfFormat: "format", SchemeStandard: "standard", SchemeGitHub: "github", SchemeStripe: "stripe"}
+var schemeNames = map[Scheme]string{SchemeOfFormat: "format", SchemeStandard: "standard", SchemeGitHub: "github", SchemeStripe: "stripe", SchemeShopify: "shopify"}
 
-// String returns "standard", "github", "stripe" or "format".
+// String returns "standard", "github", "stripe", "shopify" or "format".
 func (s Scheme) String() string { return nameOf(schemeNames, s, "Scheme") }
 
 func nameOf[T ~uint8](names map[T]string, v T, kind string) string {
@@ -128,8 +138,8 @@ type Config struct {
 	// still a duplicate. Default: Verbatim applies to all events.
 	VerbatimFrom time.Time
 	// Tolerance is the largest difference between the time of a signature and the
-	// current time, in either direction; default 5 minutes. SchemeGitHub signs no
-	// time.
+	// current time, in either direction; default 5 minutes. SchemeGitHub and
+	// SchemeShopify sign no time.
 	Tolerance time.Duration
 	// Now is the clock for Tolerance; default time.Now.
 	Now func() time.Time
@@ -150,22 +160,23 @@ type Config struct {
 	// ReadTimeout is how long reading a body may take; default 10 s.
 	ReadTimeout time.Duration
 	// QueueWait is how long a message waits until a worker receives it; default
-	// 2 s. After that the request is answered 503.
+	// 2 s, and 0.5 s with Format Shopify. After that the request is answered 503.
 	QueueWait time.Duration
 	// Wait is the lease: how long a received message may stay unsettled. After that
-	// its delivery is lost and the request is answered 503. Default 12 s, and 7 s
-	// with Format GitHub. It must be longer than yekbar.Config.Timeout, which is
-	// 10 s unless you set it. QueueWait and Wait together must be shorter than the
-	// sender's own timeout: GitHub has 10 s, Standard Webhooks recommends 15 s to
-	// 30 s.
+	// its delivery is lost and the request is answered 503. Default 12 s; 7 s with
+	// Format GitHub, and 4 s with Shopify. It must be longer than
+	// yekbar.Config.Timeout, which is 10 s unless you set it. QueueWait and Wait
+	// together must be shorter than the sender's own timeout: Shopify has 5 s, GitHub
+	// 10 s, and Standard Webhooks recommends 15 s to 30 s.
 	Wait time.Duration
 	// RetryAfter is the value of the header Retry-After if the worker chose no
 	// delay; default 5 s.
 	RetryAfter time.Duration
 	// Redelivery is how long the sender may repeat a request. Defaults: Standard
 	// 4 days (its recommended schedule ends after 3 days and 4 hours), GitHub
-	// 3 days (by hand), Stripe 3 days, CloudEvents unknown. At Stripe a person can
-	// repeat a request for 30 days; the worker warns if claims are kept for less.
+	// 3 days (by hand), Stripe 3 days, Shopify 4 hours, CloudEvents unknown. At Stripe
+	// a person can repeat a request for 30 days; the worker warns if claims are kept
+	// for less.
 	Redelivery time.Duration
 	// Logger gets the reasons why requests were refused; default slog.Default().
 	Logger *slog.Logger
@@ -180,6 +191,8 @@ func (c *Config) scheme() Scheme {
 		return SchemeGitHub
 	case c.Format == Stripe:
 		return SchemeStripe
+	case c.Format == Shopify:
+		return SchemeShopify
 	}
 	return SchemeStandard
 }
@@ -199,10 +212,10 @@ func (c Config) Validate() error {
 		bad("Name is empty: it is required with TopicOf, because it identifies the subscription")
 	}
 	if _, ok := formatNames[c.Format]; !ok {
-		bad("Format is %d: use Standard, GitHub, Stripe or CloudEvents", c.Format)
+		bad("Format is %d: use Standard, GitHub, Stripe, Shopify or CloudEvents", c.Format)
 	}
 	if _, ok := schemeNames[c.Scheme]; !ok {
-		bad("Scheme is %d: use SchemeStandard, SchemeGitHub or SchemeStripe", c.Scheme)
+		bad("Scheme is %d: use SchemeStandard, SchemeGitHub, SchemeStripe or SchemeShopify", c.Scheme)
 	}
 	c.validateSecrets(bad)
 	if c.Verbatim && c.Format != CloudEvents {
@@ -261,7 +274,7 @@ func (c Config) withDefaults() Config {
 	c.MaxBatch = cmp.Or(c.MaxBatch, 100)
 	c.MaxRequests = cmp.Or(c.MaxRequests, 256)
 	c.ReadTimeout = cmp.Or(c.ReadTimeout, 10*time.Second)
-	c.QueueWait = cmp.Or(c.QueueWait, 2*time.Second)
+	c.QueueWait = cmp.Or(c.QueueWait, c.Format.queueWait())
 	c.MaxBody = cmp.Or(c.MaxBody, c.Format.maxBody())
 	c.Wait = cmp.Or(c.Wait, c.Format.wait())
 	c.RetryAfter = cmp.Or(c.RetryAfter, 5*time.Second)
@@ -283,16 +296,28 @@ func (f Format) maxBody() int64 {
 
 // wait returns the default of Config.Wait.
 func (f Format) wait() time.Duration {
-	if f == GitHub {
+	switch f {
+	case GitHub:
 		return 7 * time.Second
+	case Shopify:
+		return 4 * time.Second
+	default:
+		return 12 * time.Second
 	}
-	return 12 * time.Second
+}
+
+// queueWait returns the default of Config.QueueWait.
+func (f Format) queueWait() time.Duration {
+	if f == Shopify {
+		return 500 * time.Millisecond
+	}
+	return 2 * time.Second
 }
 
 const day = 24 * time.Hour
 
 // defaultRedelivery has the defaults of Config.Redelivery.
-var defaultRedelivery = map[Format]time.Duration{Standard: 4 * day, GitHub: 3 * day, Stripe: 3 * day}
+var defaultRedelivery = map[Format]time.Duration{Standard: 4 * day, GitHub: 3 * day, Stripe: 3 * day, Shopify: 4 * time.Hour}
 
 // longestRedelivery returns Capabilities.LongestRedelivery: how long a person can
 // have an event sent again, if that is longer than the sender repeats it by itself.

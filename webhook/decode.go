@@ -39,20 +39,26 @@ func (s *Source) decode(r *http.Request, topic string, body []byte) ([]decodedMe
 	h := header(r.Header)
 	m := &yekbar.Message{Topic: topic, Header: h, Payload: body}
 	var err error
+	var own []string // further headers that belong to the message
 	switch s.config.Format {
 	case GitHub:
 		err = readGitHubEvent(r, m)
 	case Stripe:
 		err = readStripeEvent(m)
+	case Shopify:
+		own = []string{shopifyID, shopifyTopic, shopifyShop}
+		err = readShopifyEvent(r, m)
 	case CloudEvents:
 		if t, _, e := mime.ParseMediaType(r.Header.Get("Content-Type")); e == nil && t == batchType {
 			return s.decodeBatch(topic, h, body)
 		}
 		err = s.readCloudEvent(r, m)
 	default:
-		err = readStandardEvent(r, m)
+		id := s.standardID(r)
+		own = []string{strings.ToLower(id)}
+		err = readStandardEvent(r, id, m)
 	}
-	return []decodedMessage{newDecoded(m, err, raw(h, body))}, nil
+	return []decodedMessage{newDecoded(m, err, raw(h, body, own...))}, nil
 }
 
 func newDecoded(m *yekbar.Message, err error, raw []byte) decodedMessage {
@@ -90,11 +96,12 @@ func header(in http.Header) yekbar.Header {
 
 // raw returns the headers that belong to the message, an empty line and the body.
 // Headers of the attempt are left out, so that it returns the same for each repeat.
-func raw(h yekbar.Header, body []byte) []byte {
+func raw(h yekbar.Header, body []byte, own ...string) []byte {
 	var b []byte
 	for _, f := range h {
 		switch {
-		case f.Name == "content-type", f.Name == "webhook-id", f.Name == "x-github-delivery", f.Name == "x-github-event", strings.HasPrefix(f.Name, "ce-"):
+		case f.Name == "content-type", f.Name == "webhook-id", f.Name == "x-github-delivery", f.Name == "x-github-event",
+			strings.HasPrefix(f.Name, "ce-"), slices.Contains(own, f.Name):
 			b = fmt.Appendf(b, "%s: %s\r\n", f.Name, f.Value)
 		}
 	}
@@ -110,8 +117,17 @@ func optionalHeader(h http.Header, name string) (string, error) {
 	return h.Get(name), nil
 }
 
-func readStandardEvent(r *http.Request, m *yekbar.Message) (err error) {
-	if m.ID, err = optionalHeader(r.Header, headerID); err != nil {
+// standardID returns the name of the header with the ID. svix-id counts only if it is signed.
+// Other requests with it may already have claims, under an ID that yekbar.FirstID has found.
+func (s *Source) standardID(r *http.Request) string {
+	if s.config.Unsigned != "" || s.config.scheme() != SchemeStandard {
+		return headerID
+	}
+	return standardNamesOf(r.Header).id
+}
+
+func readStandardEvent(r *http.Request, idHeader string, m *yekbar.Message) (err error) {
+	if m.ID, err = optionalHeader(r.Header, idHeader); err != nil {
 		return err
 	}
 	// The standard doesn't prescribe the body. It only recommends the members type
@@ -144,6 +160,28 @@ func readGitHubEvent(r *http.Request, m *yekbar.Message) (err error) {
 	}
 	m.Payload = []byte(form.Get("payload"))
 	return nil
+}
+
+// The headers of https://shopify.dev/docs/apps/build/webhooks/verify-deliveries.
+const (
+	shopifyID    = "x-shopify-webhook-id"
+	shopifyTopic = "x-shopify-topic"
+	shopifyShop  = "x-shopify-shop-domain"
+	shopifyTime  = "x-shopify-triggered-at"
+)
+
+func readShopifyEvent(r *http.Request, m *yekbar.Message) (err error) {
+	if m.ID, err = optionalHeader(r.Header, shopifyID); err != nil {
+		return err
+	}
+	if m.Type, err = optionalHeader(r.Header, shopifyTopic); err != nil {
+		return err
+	}
+	if at, err := time.Parse(time.RFC3339Nano, r.Header.Get(shopifyTime)); err == nil {
+		m.Time = at.UTC()
+	}
+	m.Subject, err = optionalHeader(r.Header, shopifyShop)
+	return err
 }
 
 func readStripeEvent(m *yekbar.Message) error {

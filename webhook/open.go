@@ -40,11 +40,11 @@ func OpenSource(_ context.Context, rawURL string) (*Source, error) {
 		MaxBatch:    u.Int("max_batch", 100),
 		MaxRequests: u.Int("max_requests", 256),
 		ReadTimeout: u.Duration("read_timeout", 10*time.Second),
-		QueueWait:   u.Duration("queue_wait", 2*time.Second),
 		RetryAfter:  u.Duration("retry_after", 5*time.Second),
 		Redelivery:  u.Duration("redelivery", 0),
 	}
 	c.VerbatimFrom = u.Time("verbatim_from")
+	c.QueueWait = u.Duration("queue_wait", c.Format.queueWait())
 	c.Wait = u.Duration("wait", c.Format.wait())
 	if size := u.Size("max_body", c.Format.maxBody()); u.Has("max_body") {
 		c.MaxBody = size // otherwise New also limits all bodies together

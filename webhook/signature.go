@@ -22,6 +22,7 @@ const (
 	headerGitHub    = "X-Hub-Signature-256"
 	headerDelivery  = "X-Github-Delivery"
 	headerStripe    = "Stripe-Signature"
+	headerShopify   = "X-Shopify-Hmac-Sha256"
 )
 
 // maxSignatures is how many signatures of one header are checked.
@@ -43,6 +44,8 @@ func (s Scheme) readSignatures(h http.Header) (*signatures, error) {
 		return readGitHubSignatures(h)
 	case SchemeStripe:
 		return readStripeSignatures(h)
+	case SchemeShopify:
+		return readShopifySignatures(h)
 	default:
 		return readStandardSignatures(h)
 	}
@@ -91,23 +94,36 @@ func requiredHeader(h http.Header, name string) (string, error) {
 	}
 }
 
+// standardNames are the names of the headers of SchemeStandard.
+type standardNames struct{ id, timestamp, signature string }
+
+// standardNamesOf returns the standard's names or those of Svix. It never mixes them, so a
+// message's ID is always the signed one.
+func standardNamesOf(h http.Header) standardNames {
+	if h.Values(headerID) == nil && h.Values("Svix-Id") != nil {
+		return standardNames{"Svix-Id", "Svix-Timestamp", "Svix-Signature"}
+	}
+	return standardNames{headerID, headerTimestamp, headerSignature}
+}
+
 func readStandardSignatures(h http.Header) (*signatures, error) {
-	id, err := requiredHeader(h, headerID)
+	names := standardNamesOf(h)
+	id, err := requiredHeader(h, names.id)
 	if err != nil {
 		return nil, err
 	}
 	if hasTimestampPart(id) {
-		return nil, fmt.Errorf("the header %s has a part that looks like a timestamp, so its signature could belong to another message", headerID)
+		return nil, fmt.Errorf("the header %s has a part that looks like a timestamp, so its signature could belong to another message", names.id)
 	}
-	stamp, err := requiredHeader(h, headerTimestamp)
+	stamp, err := requiredHeader(h, names.timestamp)
 	if err != nil {
 		return nil, err
 	}
 	at, err := parseTimestamp(stamp)
 	if err != nil {
-		return nil, fmt.Errorf("the header %s: %w", headerTimestamp, err)
+		return nil, fmt.Errorf("the header %s: %w", names.timestamp, err)
 	}
-	list, err := requiredHeader(h, headerSignature)
+	list, err := requiredHeader(h, names.signature)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +139,7 @@ func readStandardSignatures(h http.Header) (*signatures, error) {
 			s.ed25519s = append(s.ed25519s, sig)
 		}
 	}
-	return s.checkFound(headerSignature)
+	return s.checkFound(names.signature)
 }
 
 // hasTimestampPart reports whether an ID has, after a full stop, a part that could
@@ -152,6 +168,18 @@ func readGitHubSignatures(h http.Header) (*signatures, error) {
 		s.addHMAC(text)
 	}
 	return s.checkFound(headerGitHub)
+}
+
+func readShopifySignatures(h http.Header) (*signatures, error) {
+	v, err := requiredHeader(h, headerShopify)
+	if err != nil {
+		return nil, err
+	}
+	s := &signatures{}
+	if sig, err := base64.StdEncoding.DecodeString(v); err == nil && len(sig) == sha256.Size {
+		s.hmacs = append(s.hmacs, sig)
+	}
+	return s.checkFound(headerShopify)
 }
 
 func readStripeSignatures(h http.Header) (*signatures, error) {

@@ -17,16 +17,7 @@ import (
 func stripeMessage(t *testing.T, s *site, body string) *yekbar.Message {
 	t.Helper()
 	stamp := fmt.Sprint(time.Now().Unix())
-	got := s.postAsync(t, http.Header{"Stripe-Signature": {"t=" + stamp + ",v1=" + hex.EncodeToString(sign([]byte("whsec_a"), stamp, ".", body))}}, body)
-	d := s.receiveOne(t)
-	m, err := d.Message()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := d.Ack(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	wantStatus(t, <-got, http.StatusNoContent)
+	m, _ := accepted(t, s, http.Header{"Stripe-Signature": {"t=" + stamp + ",v1=" + hex.EncodeToString(sign([]byte("whsec_a"), stamp, ".", body))}}, body)
 	return m
 }
 

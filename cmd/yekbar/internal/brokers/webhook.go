@@ -37,7 +37,7 @@ var webhookKind = &kind{
 func webhookRetries(u *brokerurl.URL) (usual, longest time.Duration) {
 	c := webhook.Config{Topic: "t", Unsigned: "this source is never opened", Redelivery: u.Duration("redelivery", 0)}
 	name := u.String("format", webhook.Standard.String())
-	for _, f := range []webhook.Format{webhook.GitHub, webhook.Stripe, webhook.CloudEvents} {
+	for _, f := range []webhook.Format{webhook.GitHub, webhook.Stripe, webhook.Shopify, webhook.CloudEvents} {
 		if f.String() == name {
 			c.Format = f
 		}
