@@ -14,7 +14,8 @@ import (
 
 // Config configures a Consumer. The zero value is ready for use.
 type Config struct {
-	// ID finds the source and the ID of a message. Default: IDFromTransport.
+	// ID finds the source and the ID of a message. Default: IDFromTransport. For an ID in
+	// the payload, see [Field.ID]. Message.ID stays the transport's; [CauseFrom] has this one.
 	//
 	// If ID, Scope or the consumer's name changes, every message is new again. A worker
 	// refuses such a change or warns of it, where it can tell.
@@ -25,6 +26,21 @@ type Config struct {
 	//
 	// A panic fails the attempt. To choose the pause, panic with an error of [RetryAfter].
 	Scope func(*Message) string
+	// Type reads Message.Type, for example with [FromJSON]. Default, and if it finds none: the
+	// transport's. ID, Scope and Fingerprint always get the transport's type and ordering key,
+	// so these two fields change no claim.
+	Type Field
+	// OrderingKey reads Message.OrderingKey, after Type. Default, and if it finds none: the
+	// transport's. Both are read anew for a parked, replayed or corrected message.
+	//
+	// The broker doesn't know this key. So a worker keeps only the order in which the messages
+	// reach its process, and needs worker.Config.SingleProcess unless the broker gives all
+	// messages to one process. A dead message whose key can't be read doesn't hold that key.
+	OrderingKey Field
+	// Ignore reports messages that the handler must not get, such as tombstones and heartbeats.
+	// Their result is that of [ErrIgnored]. They need no ID, and get no claim without one. It
+	// has the rules of a [Field]. Default: none.
+	Ignore func(*Message) bool
 	// IgnoreOrigins says that equal IDs in one scope mean the same message, whatever their
 	// origin; see [ScopeOrigin]. It changes no claim. Default: a second origin is warned of.
 	IgnoreOrigins bool

@@ -19,6 +19,7 @@ import (
 // passes through these files:
 //
 //	identity.go       finds the ID that the claim is stored under
+//	field.go          reads its type and its ordering key
 //	process.go        tries the message until an attempt succeeds
 //	process_batch.go  does the same for many messages in one transaction
 //	process_held.go   does it for a parked message, whose ID may have changed
@@ -200,7 +201,8 @@ func (c *Consumer[Tx]) Identify(m *Message) (claim Claim, err error) {
 			err = &PanicError{Value: v, Stack: debug.Stack()}
 		}
 	}()
-	source, id, err := c.config.ID(m)
+	m = m.asSent()
+	source, id, err := c.config.ID.find(m)
 	if err == nil {
 		scope := ""
 		if c.config.Scope != nil {
@@ -215,6 +217,9 @@ func (c *Consumer[Tx]) Identify(m *Message) (claim Claim, err error) {
 		bad := &IdentityError{Problem: err.Error(), Err: err}
 		if known := (*IdentityError)(nil); errors.As(err, &known) {
 			bad.Problem, bad.Err = known.Problem, known.Err
+		}
+		if c.config.Ignore != nil && c.config.Ignore(m) {
+			bad.Err = nil // it needs no ID, so nothing has failed
 		}
 		bad.Consumer, bad.Topic = c.name, m.Topic
 		return Claim{}, bad

@@ -2,12 +2,12 @@ package yekbar
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
 // An Entity is the thing whose state a message carries, such as a customer, with the
@@ -21,8 +21,9 @@ import (
 // count it as a duplicate. The worker logs both versions, and counts it in Stats.Outdated.
 // If it was parked or replayed, the audit log also gets the entry "outdated".
 type Entity struct {
-	// Name has 1 to 255 bytes of UTF-8, and is compared byte for byte. Config.Scope doesn't
-	// apply to it: add the tenant or the kind if these have the same numbers.
+	// Name is UTF-8, and is compared byte for byte. Config.Scope doesn't apply to it: add the
+	// tenant or the kind if these have the same numbers. A name of more than 255 bytes is stored
+	// as its beginning and a hash.
 	Name string
 	// Version is 0 or more. A newer state has a higher one.
 	Version int64
@@ -84,44 +85,21 @@ func (e Entity) VersionText() string {
 }
 
 // EntityFromJSON reads the entity's name and version from two fields of a JSON payload.
-// A dot leads into an object: "customer.id". Each field is a string or a number, and the
-// version is read by [ParseEntity].
+// The paths are those of [FromJSON], such as "customer.id". The version is read by [ParseEntity].
 func EntityFromJSON(nameField, versionField string) EntityFunc {
 	return func(m *Message) (Entity, error) {
-		name, err := jsonField(m.Payload, nameField)
+		values, err := jsonValues(m.Payload, nameField, versionField)
 		if err != nil {
 			return Entity{}, err
 		}
-		version, err := jsonField(m.Payload, versionField)
-		if err != nil {
-			return Entity{}, err
-		}
-		return ParseEntity(name, version)
+		return ParseEntity(values[0], values[1])
 	}
-}
-
-// jsonField returns a string's value, or a number as it is written.
-func jsonField(value json.RawMessage, path string) (text string, err error) {
-	for field := range strings.SplitSeq(path, ".") {
-		var object map[string]json.RawMessage
-		if json.Unmarshal(value, &object) != nil || object[field] == nil {
-			return "", fmt.Errorf("the payload is not a JSON object with the field %q", path)
-		}
-		value = object[field]
-	}
-	switch first := value[0]; {
-	case first == '"':
-		err = json.Unmarshal(value, &text)
-		return text, err
-	case first == '-', '0' <= first && first <= '9':
-		return string(value), nil
-	}
-	return "", fmt.Errorf("the field %q is neither a string nor a number", path)
 }
 
 // read returns the entity of m. It has no name if the message needs no version.
 func (f EntityFunc) read(m *Message) (Entity, error) {
 	e, err := f(m)
+	e.Name = messageids.EntityKey(e.Name)
 	switch problem := nameProblem(e.Name); {
 	case errors.Is(err, ErrNoEntity):
 		return Entity{}, nil

@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/run/mark"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/text/jsonscan"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
@@ -52,12 +53,14 @@ type Statement struct {
 }
 
 // JSON returns a Handler that decodes the payload as JSON and passes it to h.
-// If the payload is not one JSON value of type T, the error is permanent.
+// If the payload is not one JSON value of type T, the error is permanent. It skips a
+// byte order mark, or the five bytes of Confluent's format.
 func JSON[Tx, T any](h func(ctx context.Context, tx Tx, m *Message, v T) error) Handler[Tx] {
 	return func(ctx context.Context, tx Tx, m *Message) error {
 		var v T
-		if err := json.Unmarshal(m.Payload, &v); err != nil {
-			return unreadable(fmt.Errorf("yekbar: the payload is not JSON of type %T: %w", v, err))
+		text := jsonscan.Unframe(m.Payload)
+		if err := json.Unmarshal(text, &v); err != nil {
+			return unreadable(fmt.Errorf("yekbar: the payload is not JSON of type %T%s: %w", v, whyNotJSON(text), err))
 		}
 		return h(ctx, tx, m, v)
 	}
@@ -79,7 +82,11 @@ func ByType[Tx any](handlers map[string]Handler[Tx]) Handler[Tx] {
 		if h := handlers[""]; h != nil {
 			return callFallback(ctx, m, func() error { return h(ctx, tx, m) })
 		}
-		return unreadable(fmt.Errorf("yekbar: there is no handler for type %q, only for %q", m.Type, known))
+		err := fmt.Errorf("yekbar: there is no handler for type %q, only for %q", m.Type, known)
+		if m.Type == "" {
+			err = fmt.Errorf("%w: %s", err, setType)
+		}
+		return unreadable(err)
 	}
 }
 
@@ -257,7 +264,7 @@ var (
 	}
 )
 
-const setType = "let the producer send the type in a header such as ce-type, or set m.Type from the payload before ByType gets the message"
+const setType = "let the producer send the type in a header such as ce-type, or read it from the payload with Config.Type"
 
 // callFallback calls ByType's handler for other types.
 func callFallback(ctx context.Context, m *Message, handler func() error) error {

@@ -88,22 +88,35 @@ func IDFromTransport(m *Message) (source, id string, err error) {
 	return m.Source, m.ID, nil
 }
 
-// IDFromHeader uses a header as the ID, without a source. The header's name is
-// compared exactly. If the header occurs twice with different values, the message
-// has no usable ID.
+// IDFromHeader uses a header as the ID, without a source. If the header occurs twice with
+// different values, the message has no usable ID.
+//
+// The name is compared exactly. Only if the consumer finds no ID at all does it accept the name in
+// another case, as webhooks have it. [FromHeader] always does, so prefer it in a new [FirstID].
 func IDFromHeader(name string) IDFunc {
 	return func(m *Message) (source, id string, err error) {
-		vs := m.Header.Values(name)
-		if len(vs) == 0 {
-			return "", "", nil
+		id, ok := m.Header.only(name, len(m.Header) > 0 && m.Header[0].Name == anyCaseMark)
+		if !ok {
+			return "", "", &IdentityError{Topic: m.Topic, Problem: "header " + name + " has several values"}
 		}
-		for _, v := range vs[1:] {
-			if string(v) != string(vs[0]) {
-				return "", "", &IdentityError{Topic: m.Topic, Problem: "header " + name + " has several values"}
-			}
-		}
-		return "", string(vs[0]), nil
+		return "", id, nil
 	}
+}
+
+// anyCaseMark is the name of a first header that tells IDFromHeader to ignore case. Only the
+// message reaches it through a function of the user.
+const anyCaseMark = "\x00any case"
+
+// find calls f, and once more with anyCaseMark if it finds no ID. Ignoring case at once would
+// change the claim key of a message whose ID comes from a fallback.
+func (f IDFunc) find(m *Message) (source, id string, err error) {
+	source, id, err = f(m)
+	if id != "" || err != nil && !isAbsent(err) || len(m.Header) == 0 {
+		return source, id, err
+	}
+	marked := *m
+	marked.Header = append(Header{{Name: anyCaseMark}}, m.Header...)
+	return f(&marked)
 }
 
 // IDFromCloudEvents uses the source and the ID of CloudEvents, and requires both.
@@ -119,12 +132,16 @@ func IDFromCloudEvents(m *Message) (source, id string, err error) {
 // sent again then count as new.
 func FirstID(fs ...IDFunc) IDFunc {
 	return func(m *Message) (source, id string, err error) {
+		var absent error
 		for _, f := range fs {
-			if source, id, err = f(m); err != nil || id != "" {
+			switch source, id, err = f(m); {
+			case isAbsent(err):
+				absent = cmp.Or(absent, err)
+			case err != nil || id != "":
 				return source, id, err
 			}
 		}
-		return "", "", nil
+		return "", "", absent
 	}
 }
 

@@ -43,8 +43,8 @@ type Message struct {
 	Unstable []string
 	// Header has the transport's headers, in the order in which they were sent.
 	Header Header
-	// Payload is the content. Yekbar interprets it only in [JSON] and
-	// [JSONFingerprint].
+	// Payload is the content. Yekbar interprets it only where you say so, as with [JSON]
+	// and [FromJSON].
 	Payload []byte
 }
 
@@ -70,7 +70,7 @@ func (m *Message) SetJSON(v any) error {
 // the original. Both share the payload, which a handler must not change.
 func (m *Message) handlerCopy() *Message {
 	c := *m
-	c.Header = slices.Clone(m.Header)
+	c.Header = slices.DeleteFunc(slices.Clone(m.Header), isSentValue)
 	return &c
 }
 
@@ -103,6 +103,20 @@ func (h Header) Values(name string) [][]byte {
 		}
 	}
 	return vs
+}
+
+// only returns the value of name, or "". ok is false if there are two different values.
+func (h Header) only(name string, anyCase bool) (value string, ok bool) {
+	found := false
+	for _, f := range h {
+		if f.Name == name || anyCase && strings.EqualFold(f.Name, name) {
+			if found && value != string(f.Value) {
+				return "", false
+			}
+			value, found = string(f.Value), true
+		}
+	}
+	return value, true
 }
 
 // Add appends a field, even if there are others of that name.
@@ -146,6 +160,7 @@ const fingerprintHash = 16
 const (
 	tagBytes byte = 1 // hash of the payload's bytes
 	tagJSON  byte = 2 // hash of the payload as canonical JSON; the tag has four more bytes, a hash of the ignored names
+	tagPaths byte = 3 // the same with paths, which earlier releases did not follow; 4 is protoyekbar's
 )
 
 // Fingerprint returns a tag and 16 bytes of the payload's SHA-256. If Unstable is
@@ -168,20 +183,25 @@ func bytesFingerprint(payload []byte) []byte {
 func NoFingerprint(*Message) []byte { return nil }
 
 // JSONFingerprint returns a Config.Fingerprint for JSON payloads. It ignores
-// spaces, the order of members, and the named members of the outermost object.
+// spaces, the order of members, and the values at the given paths (see [FromJSON]).
 // Numbers are compared as they are written: 1.0 is not 1. A payload that is not
 // JSON (RFC 8259) is compared byte for byte.
 func JSONFingerprint(ignore ...string) func(*Message) []byte {
 	ignore = slices.Compact(slices.Sorted(slices.Values(ignore)))
 	names := sha256.Sum256([]byte(strings.Join(ignore, "\x00")))
-	tag := append([]byte{tagJSON}, names[:4]...)
+	paths := slices.DeleteFunc(slices.Clone(ignore), func(name string) bool { return !strings.Contains(name, ".") })
 	return func(m *Message) []byte {
-		if !utf8.Valid(m.Payload) || !json.Valid(m.Payload) {
+		text := jsonscan.Unframe(m.Payload)
+		if !utf8.Valid(text) || !json.Valid(text) {
 			return bytesFingerprint(m.Payload)
 		}
+		tag := tagJSON
+		if slices.ContainsFunc(paths, func(path string) bool { return jsonscan.Child(text, path) == nil }) {
+			tag = tagPaths // it is not just a name with a dot
+		}
 		h := sha256.New()
-		jsonscan.HashCanonical(h, m.Payload, ignore)
-		return slices.Concat(tag, h.Sum(nil)[:fingerprintHash])
+		jsonscan.HashCanonical(h, text, ignore)
+		return slices.Concat([]byte{tag}, names[:4], h.Sum(nil)[:fingerprintHash])
 	}
 }
 

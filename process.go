@@ -24,7 +24,7 @@ import (
 func (c *Consumer[Tx]) Process(ctx context.Context, m *Message) (Result, error) {
 	it, err := c.newItem(m)
 	if err != nil {
-		return Result{}, err
+		return it.unclaimed(err)
 	}
 	c.processOne(ctx, it)
 	return it.answer()
@@ -60,7 +60,7 @@ type Result struct {
 	AppliedAt time.Time // by the database's clock
 	State     State     // of the claim; parked or dead if a duplicate's original is held
 	Why       string    // for Outdated: the message's version and the entity's, as a sentence
-	Ignored   bool      // for Applied: the handler returned ErrIgnored
+	Ignored   bool      // for Applied: by the handler or Config.Ignore; State is "" if it has no ID, and so no claim
 	Tied      bool      // for Applied: another message has the same entity and version; see [Tied]
 }
 
@@ -73,7 +73,7 @@ type BatchResult struct {
 // An item is one message that a caller wants processed, with its claim and, at
 // the end, its result.
 type item struct {
-	message  *Message
+	description
 	claim    Claim
 	position int    // in the caller's batch
 	key      string // the ordering key, if the order must be kept; otherwise ""
@@ -99,18 +99,24 @@ type treatment struct {
 	ignored  bool
 }
 
+// newItem returns an item even with an error, but then without a claim.
 func (c *Consumer[Tx]) newItem(m *Message) (*item, error) {
 	if m == nil {
-		return nil, fmt.Errorf("yekbar: consumer %q: the message is nil", c.name)
+		return &item{}, fmt.Errorf("yekbar: consumer %q: the message is nil", c.name)
 	}
 	claim, err := c.Identify(m)
-	if err != nil {
-		return nil, err
-	}
-	if !c.config.IgnoreOrigins {
+	if err == nil && !c.config.IgnoreOrigins {
 		c.origins.note(m, claim, &c.config, &c.warnings)
 	}
-	return &item{message: m, claim: claim}, nil
+	return &item{description: c.config.describe(m), claim: claim}, err
+}
+
+// unclaimed returns the result of an item for which newItem has returned err.
+func (it *item) unclaimed(err error) (Result, error) {
+	if ignores(it.skip) && errors.As(err, new(*IdentityError)) {
+		return Result{Outcome: Applied, Ignored: true}, nil
+	}
+	return Result{}, err
 }
 
 // explain adds to err which consumer and message it is about.
@@ -232,6 +238,7 @@ func (c *Consumer[Tx]) runAttempt(ctx context.Context, try int, items []*item) (
 			c.setResult(it, claimed[i], a.results[i])
 		}
 		a.report(it)
+		a.warnOfKey(ctx, it)
 	}
 	if len(items) == 1 {
 		c.duplicates.add(!claimed[0].Fresh)
@@ -251,7 +258,11 @@ func (c *Consumer[Tx]) runTransaction(ctx context.Context, items []*item) (*atte
 	if claimed, found := c.findDuplicate(a.timer.ctx, a); found {
 		return a, claimed, nil
 	}
-	claimed, err := c.transact(a.timer.ctx, a)
+	transact := c.transact
+	if items[0].skip != nil { // it is alone
+		transact = transactWith(c.store, skipHandler[Tx])
+	}
+	claimed, err := transact(a.timer.ctx, a)
 	return a, claimed, err
 }
 

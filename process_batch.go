@@ -62,13 +62,13 @@ func (c *Consumer[Tx]) divide(ms []*Message, results []BatchResult, keyOf func(*
 	for i, m := range ms {
 		it, err := c.newItem(m)
 		if err != nil {
-			results[i] = BatchResult{Err: err}
-			if m != nil {
-				failed[keyOf(m)] = true
+			results[i].Result, results[i].Err = it.unclaimed(err)
+			if m != nil && results[i].Err != nil {
+				failed[keyOf(it.message)] = true
 			}
 			continue
 		}
-		it.position, it.key = i, keyOf(m)
+		it.position, it.key = i, keyOf(it.message)
 		ordered := it.key != ""
 		if ordered && failed[it.key] {
 			c.fail(ErrBehind, it)
@@ -76,7 +76,7 @@ func (c *Consumer[Tx]) divide(ms []*Message, results []BatchResult, keyOf func(*
 			continue
 		}
 		mustWait := ordered && (postponed[it.key] || c.oneOfKey && inBatch[it.key])
-		if canBatch && !mustWait && c.escaped.err(it.claim.MessageID) == nil {
+		if canBatch && !mustWait && it.skip == nil && c.escaped.err(it.claim.MessageID) == nil {
 			if _, ok := c.locks.tryLock(it.claim.MessageID); ok {
 				it.claim.Apart = !c.config.AlwaysShare
 				batch = append(batch, it)

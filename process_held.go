@@ -27,7 +27,7 @@ func (c *Consumer[Tx]) ProcessHeld(ctx context.Context, h *HeldMessage) (Result,
 	if h.Consumer != c.name {
 		return Result{}, fmt.Errorf("yekbar: consumer %q was given message %q, which is held for consumer %q", c.name, h.MessageID, h.Consumer)
 	}
-	held := &item{message: &h.Message, claim: Claim{
+	held := &item{description: c.config.describe(&h.Message), claim: Claim{
 		Consumer: c.name, MessageID: h.MessageID, Fingerprint: h.Fingerprint, FromParked: true, Version: h.Version, Wait: c.config.ClaimWait,
 	}}
 	switch present, err := c.presentClaim(ctx, held); {
@@ -70,7 +70,7 @@ func (c *Consumer[Tx]) presentClaim(ctx context.Context, held *item) (Claim, err
 
 // processUnder sets the result of a held item whose identity has changed, or returns an error.
 func (c *Consumer[Tx]) processUnder(ctx context.Context, present Claim, held *item) error {
-	it := &item{message: held.message, claim: present, held: held}
+	it := &item{description: held.description, claim: present, held: held}
 	c.processOne(ctx, it)
 	conflict := present.Conflict(it.claimed)
 	if conflict == nil && it.claimed.State == StateParked && !it.claimed.Fresh { // a copy waits: one transaction ends both

@@ -40,6 +40,10 @@ var stored = verdict{decision: acknowledge, database: dbAnswered}
 // succeeded decides about a message that was applied, or is a duplicate or outdated. Its claim is
 // committed, so it is acknowledged.
 func (w *Worker) succeeded(ctx context.Context, j *job, r yekbar.Result) verdict {
+	if hasNoClaim(r) {
+		w.counters.unclaimed.Add(1)
+		return verdict{decision: acknowledge}
+	}
 	w.connections.gotOne()
 	w.noteHeldKey(j, r.State)
 	if r.State != yekbar.StateParked || j.parked != nil { // otherwise the record is that of the parked message
@@ -68,6 +72,9 @@ func (w *Worker) succeeded(ctx context.Context, j *job, r yekbar.Result) verdict
 	w.endSelfPause(ctx)
 	return verdict{decision: acknowledge, database: dbApplied}
 }
+
+// hasNoClaim reports an ignored message without an ID. It has not reached the database.
+func hasNoClaim(r yekbar.Result) bool { return r.Ignored && r.State == "" }
 
 // failed decides about a message whose attempt failed. It collects the evidence, has
 // blame judge it, and carries out the ruling.

@@ -72,6 +72,7 @@ func (w *Worker) newJob(d broker.Delivery) *job {
 	n, redelivered := d.Attempt()
 	j.seenBefore = n > 1 || redelivered
 	if j.m, j.undecodable = d.Message(); j.m != nil {
+		j.m = w.describe(j.m)
 		j.size = len(j.m.Payload)
 		for _, f := range j.m.Header {
 			j.size += len(f.Name) + len(f.Value)

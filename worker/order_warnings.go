@@ -11,7 +11,7 @@ const (
 
 var noKeys = yekbar.Warning{
 	Text: "worker.Config.Order is ByKey, but the messages have no ordering key, so they are handled in any order",
-	Mend: "let the producer set a key, such as the CloudEvents attribute partitionkey, or use Strict. If the handler needs no order, use Unordered",
+	Mend: "let the producer set a key, such as the CloudEvents attribute partitionkey. Or read it from the payload with yekbar.Config.OrderingKey, or use Strict. If the handler needs no order, use Unordered",
 }
 
 // A keyCount counts deliveries without an ordering key. Only receive uses it.
@@ -26,7 +26,7 @@ func (w *Worker) checkOrder(j *job, c *keyCount) {
 	case j.m == nil:
 	case w.config.Order == OrderAuto && w.order == Unordered && j.m.OrderingKey != "":
 		w.warnings.Saw(w.log, w.whyUnordered(), "subscription", w.caps.Subscription)
-	case w.config.Order != ByKey:
+	case w.config.Order != ByKey && (w.order != ByKey || !w.readsOwnKey()):
 	case j.key != "":
 		if c.keyless >= keylessAtFirst {
 			w.warnings.Clear(noKeys)

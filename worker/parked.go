@@ -154,7 +154,7 @@ func (w *Worker) takeParked(ctx context.Context, limit int) (n int) {
 	if err != nil {
 		return 0
 	}
-	for _, h := range hs {
+	for _, h := range w.underOwnKeys(ctx, hs) {
 		j := newParkedJob(h, leasedUntil)
 		j.since = w.plannedAt(h)
 		if w.poller.take(j) {

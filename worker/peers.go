@@ -17,6 +17,7 @@ func (w *Worker) setup() minutes.Setup {
 	}
 	if c := w.ownConfig(); c.Scope != "" { // otherwise it is unknown
 		shared["Entity"] = onOff(c.Entity)
+		shared["OrderingKey"] = onOff(w.readsOwnKey())
 	}
 	if s, ok := w.source.(broker.Agreeing); ok {
 		maps.Copy(shared, s.SharedSettings())
@@ -33,7 +34,7 @@ func onOff(on bool) string {
 
 // comparePeer is called for each other running worker of the consumer.
 func (w *Worker) comparePeer(_, _ minutes.Peer) []yekbar.Warning {
-	if w.order == Unordered || w.caps.KeyAffinity { // nothing depends on SingleProcess
+	if w.order == Unordered || w.brokerKeepsKeys() { // nothing depends on SingleProcess
 		return nil
 	}
 	return []yekbar.Warning{{

@@ -85,8 +85,10 @@ func (w *Worker) checkFit() error {
 			Mend: "raise yekbar.Config.Retention, or write the reason why that can't happen in Config.AllowShortRetention",
 		}, "retention", p.Retention(), "redelivery", caps.LongestRedelivery)
 	}
-	affinity := caps.KeyAffinity || c.SingleProcess
+	affinity := w.brokerKeepsKeys() || c.SingleProcess
 	switch {
+	case (c.Order == ByKey || c.Order == OrderAuto) && !affinity && w.readsOwnKey():
+		bad("yekbar.Config.OrderingKey is set, but the broker doesn't know that key, and may give its messages to several processes: set Config.SingleProcess if there is only one. Or let the producer give the broker that key, and remove OrderingKey. Or use yekbar.Config.Entity and Unordered")
 	case c.Order == ByKey && !affinity:
 		bad("Order is ByKey, but the broker may give messages of one key to several processes: set Config.SingleProcess if there is only one, use a subscription with key affinity, or use Unordered")
 	case c.Order == ByKey && w.can.Holding == nil:

@@ -130,7 +130,7 @@ func (x *witnesses) putBack(earlier []*witness) {
 // its claims were committed together.
 func (w *Worker) witness(jobs []*job, results []yekbar.BatchResult, began time.Time) {
 	for i, r := range slices.Backward(results) {
-		if r.Err == nil && (r.Outcome == yekbar.Applied || r.Outcome == yekbar.Outdated) {
+		if r.Err == nil && !hasNoClaim(r.Result) && (r.Outcome == yekbar.Applied || r.Outcome == yekbar.Outdated) {
 			v := &witness{id: jobs[i].id, began: began, applied: true}
 			if jobs[i].size > largestAhead || jobs[i].parked != nil {
 				v.freeMessage()

@@ -197,7 +197,7 @@ func (w *Worker) useSource(src broker.Source) error {
 	}
 	if w.order == OrderAuto {
 		w.order = Unordered
-		if w.can.Holding != nil && (w.caps.KeyAffinity || w.config.SingleProcess) {
+		if w.can.Holding != nil && (w.brokerKeepsKeys() || w.config.SingleProcess) {
 			w.order = ByKey
 		}
 	}

@@ -105,7 +105,7 @@ func (r *trial[Tx]) withoutFaults() error {
 			return fmt.Errorf("yekbartest: %s is a duplicate: give each sample its own ID, and let Fixture.New make a new database", r.describe(m))
 		case r.identity(m) != id:
 			return r.failure(r.describe(m)+" has another ID in each delivery", "Config.ID or Config.Scope uses the clock or chance. Take the ID from the message alone.")
-		case !f.used.Load():
+		case !f.used.Load() && !result.Ignored:
 			return errors.New("yekbartest: Instance.Consumer must use the store that it gets; no fault reaches another one")
 		}
 		if clean[i], err = r.state(); err != nil {

@@ -12,7 +12,8 @@ import (
 
 // laneOf returns the index of the first sample in m's lane.
 func (r *trial[Tx]) laneOf(m *yekbar.Message) int {
-	return slices.IndexFunc(r.Messages, func(first *yekbar.Message) bool {
+	m = r.described[slices.Index(r.Messages, m)]
+	return slices.IndexFunc(r.described, func(first *yekbar.Message) bool {
 		return first == m || r.Order == worker.Strict || r.Order == worker.ByKey && m.OrderingKey != "" && m.OrderingKey == first.OrderingKey
 	})
 }
@@ -20,7 +21,9 @@ func (r *trial[Tx]) laneOf(m *yekbar.Message) int {
 func (r *trial[Tx]) lanes() [][]*yekbar.Message {
 	lanes := make([][]*yekbar.Message, len(r.Messages))
 	for _, m := range r.Messages {
-		lanes[r.laneOf(m)] = append(lanes[r.laneOf(m)], m)
+		if r.identity(m) != "" { // otherwise Config.Ignore skips it, without a transaction
+			lanes[r.laneOf(m)] = append(lanes[r.laneOf(m)], m)
+		}
 	}
 	return slices.DeleteFunc(lanes, func(lane []*yekbar.Message) bool { return lane == nil })
 }
@@ -34,7 +37,7 @@ func (r *trial[Tx]) anotherOrder() error {
 	err := r.deliverAndCompare(len(r.Messages)-1, "the messages came in the opposite order", slices.Concat(lanes...)...)
 	// With three messages of a key, the opposite order can hide a mistake: a handler may be
 	// right if "cancelled" comes first, and wrong if it comes between "placed" and "paid".
-	for _, ofKey := range broker.Lanes(r.Messages) {
+	for _, ofKey := range broker.Lanes(r.described) {
 		for i := 1; err == nil && r.Order != worker.ByKey && len(ofKey) > 2 && i < len(ofKey); i++ {
 			err = r.swap(ofKey[i-1], ofKey[i])
 		}

@@ -16,7 +16,8 @@ type Fixture[Tx any] struct {
 	// apply them. Include two that change the same row. Required.
 	Messages []*yekbar.Message
 	// Order is the order that your worker keeps. With worker.ByKey, samples with the same
-	// OrderingKey keep their order in all checks, and with worker.Strict all do. Set
+	// ordering key keep their order in all checks, also if Config.OrderingKey reads it from
+	// the payload. With worker.Strict all samples do. Set
 	// worker.Config.Order to the same value: the worker then refuses a broker that can't
 	// keep it. Default: no order, whatever the keys are, as over NATS, Redis and webhooks.
 	Order worker.Order

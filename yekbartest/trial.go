@@ -19,6 +19,8 @@ type trial[Tx any] struct {
 	check   check[Tx]
 	ctx     context.Context
 	process *yekbar.Consumer[Tx]
+
+	described []*yekbar.Message // the samples, with the ordering keys that the consumer reads
 }
 
 func newTrial[Tx any](t testing.TB, p *proof[Tx], c check[Tx]) (r *trial[Tx], err error) {
@@ -32,8 +34,13 @@ func newTrial[Tx any](t testing.TB, p *proof[Tx], c check[Tx]) (r *trial[Tx], er
 			return nil, fmt.Errorf("yekbartest: create Yekbar's tables: %w", err)
 		}
 	}
-	r.process, err = r.startProcess()
-	return r, err
+	if r.process, err = r.startProcess(); err != nil {
+		return nil, err
+	}
+	for _, m := range r.Messages {
+		r.described = append(r.described, r.process.Describe(m))
+	}
+	return r, nil
 }
 
 // startProcess returns a consumer that remembers nothing of earlier deliveries.

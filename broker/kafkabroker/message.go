@@ -37,6 +37,19 @@ func Tombstone(m *yekbar.Message) bool {
 	return len(m.Payload) == 0 && len(m.Header.Values(TombstoneHeader)) > 0
 }
 
+// IDAdvice implements broker.Advised.
+func (d *delivery) IDAdvice() string { return idAdvice(d.record) }
+
+// IDAdvice implements broker.Advised.
+func (d *shareDelivery) IDAdvice() string { return idAdvice(d.record) }
+
+func idAdvice(r *kgo.Record) string {
+	if r.Value != nil {
+		return ""
+	}
+	return "it is a tombstone: to skip these, set yekbar.Config.Ignore to kafkabroker.Tombstone, and replay it"
+}
+
 // decode returns the message of a record.
 func decode(r *kgo.Record) (*yekbar.Message, error) {
 	m := &yekbar.Message{Topic: r.Topic, Payload: slices.Clone(r.Value)}

@@ -8,6 +8,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
@@ -47,7 +48,7 @@ func (o *Operator) entities(ctx context.Context, consumer, name string, limit in
 	if err != nil {
 		return nil, nil, err
 	}
-	es, err := s.Entities(ctx, consumer, name, limit)
+	es, err := s.Entities(ctx, consumer, messageids.EntityKey(name), limit)
 	if err != nil || len(es) > 0 {
 		return s, es, err
 	}
@@ -69,7 +70,7 @@ func (o *Operator) PlanResetVersion(ctx context.Context, consumer, name string, 
 	from, to, now := es[0].Entity, (*yekbar.Entity)(nil), "none, so its next message runs, however old it is"
 	c := Change{Action: audit.Reset, Consumer: consumer}
 	if version != nil {
-		e, err := yekbar.ParseEntity(name, *version)
+		e, err := yekbar.ParseEntity(from.Name, *version)
 		if err != nil {
 			return nil, Refused("--to: %v", err)
 		}

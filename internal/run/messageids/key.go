@@ -29,3 +29,14 @@ func Key(scope, source, id string) string {
 	}
 	return s
 }
+
+// EntityKey returns the name under which an entity is stored. One that is too long for its
+// column becomes its beginning, for people, and a hash.
+func EntityKey(name string) string {
+	const longest, kept = 255, 160
+	if len(name) <= longest {
+		return name
+	}
+	sum := sha256.Sum256([]byte(name))
+	return strings.ToValidUTF8(name[:kept], "") + " " + HashPrefix + hex.EncodeToString(sum[:])
+}

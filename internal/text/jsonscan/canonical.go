@@ -5,12 +5,13 @@ import (
 	"encoding/hex"
 	"hash"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 )
 
-// HashCanonical writes the canonical form of a text in UTF-8 to h, without the members of
-// the outermost object that ignore names.
+// HashCanonical writes the canonical form of a text in UTF-8 to h, without the values at the
+// paths of ignore; see Find. An ignored element of an array is left empty.
 //
 // The form is what json.Marshal of Go 1.26 makes of the decoded text: no spaces, members
 // sorted by name, only the last member of a name, and numbers as they are written. Stored
@@ -79,7 +80,7 @@ func (c *canonical) value(at int, ignore []string) int {
 	case '{':
 		return c.object(end, ignore)
 	case '[':
-		return c.array(end)
+		return c.array(end, ignore)
 	case '"':
 		c.string(start)
 	default:
@@ -90,8 +91,9 @@ func (c *canonical) value(at int, ignore []string) int {
 	return end
 }
 
-func (c *canonical) array(at int) int {
+func (c *canonical) array(at int, ignore []string) int {
 	c.write('[')
+	var index []byte
 	for n := 0; ; n++ {
 		start, end := token(c.text, at)
 		if c.text[start] == ']' {
@@ -101,7 +103,14 @@ func (c *canonical) array(at int) int {
 		if n > 0 {
 			c.write(',')
 		}
-		at = c.value(start, nil)
+		if len(ignore) > 0 {
+			index = strconv.AppendInt(index[:0], int64(n), 10)
+		}
+		if slices.Contains(ignore, string(index)) {
+			at = valueEnd(c.text, start)
+		} else {
+			at = c.value(start, inside(ignore, string(index)))
+		}
 	}
 }
 
@@ -123,13 +132,16 @@ func (c *canonical) object(at int, ignore []string) int {
 	slices.SortFunc(names, func(a, b int) int { return cmp.Or(compare(c.text, a, b), b-a) }) // the last one first
 	names = slices.CompactFunc(names, func(a, b int) bool { return compare(c.text, a, b) == 0 })
 	c.write('{')
-	for i, name := range names {
+	for i, at := range names {
 		if i > 0 {
 			c.write(',')
 		}
-		after := c.string(name)
+		if len(ignore) > 0 {
+			name = appendText(name[:0], c.text, at)
+		}
+		after := c.string(at)
 		c.write(':')
-		c.value(after, nil)
+		c.value(after, inside(ignore, string(name)))
 	}
 	c.write('}')
 	c.open = c.open[:outer]

@@ -80,21 +80,32 @@ func Elements(array []byte) iter.Seq[[]byte] {
 // names and values in turn.
 func children(text []byte) iter.Seq2[int, int] {
 	return func(yield func(int, int) bool) {
-		_, at := token(text, 0)
-		for depth, first := 0, 0; depth >= 0; {
-			var start int
-			if start, at = token(text, at); depth == 0 {
-				first = start
-			}
-			switch text[start] {
-			case '{', '[':
-				depth++
-			case '}', ']':
-				depth--
-			}
-			if depth == 0 && !yield(first, at) {
+		for _, at := token(text, 0); ; {
+			start, _ := token(text, at)
+			if text[start] == '}' || text[start] == ']' {
 				return
 			}
+			at = valueEnd(text, start)
+			if !yield(start, at) {
+				return
+			}
+		}
+	}
+}
+
+// valueEnd returns where the next value ends.
+func valueEnd(text []byte, at int) int {
+	for depth := 0; ; {
+		var start int
+		start, at = token(text, at)
+		switch text[start] {
+		case '{', '[':
+			depth++
+		case '}', ']':
+			depth--
+		}
+		if depth == 0 {
+			return at
 		}
 	}
 }

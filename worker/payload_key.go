@@ -1,0 +1,78 @@
+package worker
+
+import (
+	"context"
+	"errors"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+)
+
+// This file deals with yekbar.Config.OrderingKey, a key that the broker doesn't know.
+
+// A describer is a Processor that reads types and ordering keys itself.
+type describer interface {
+	Describe(m *yekbar.Message) *yekbar.Message
+}
+
+// describe returns m with the type and the key that its handler gets.
+func (w *Worker) describe(m *yekbar.Message) *yekbar.Message {
+	if d, ok := w.p.(describer); ok {
+		return d.Describe(m)
+	}
+	return m
+}
+
+// readsOwnKey reports whether yekbar.Config.OrderingKey is set.
+func (w *Worker) readsOwnKey() bool {
+	consumer, ok := yekbar.Find[interface{ Config() yekbar.Config }](w.p)
+	return ok && consumer.Config().OrderingKey != nil
+}
+
+// brokerKeepsKeys reports whether the broker gives all messages of a key to one process. For a
+// key that it doesn't know, that is so only if one process gets all messages.
+func (w *Worker) brokerKeepsKeys() bool {
+	return w.caps.KeyAffinity && (w.caps.Order == broker.Total || !w.readsOwnKey())
+}
+
+var keyChanged = yekbar.Warning{
+	Text: "parked messages have another ordering key now, so later messages of that key may have overtaken them",
+	Mend: "check the data of the messages that the log names. Change yekbar.Config.OrderingKey only while no message is parked",
+}
+
+// underOwnKeys returns those of the leased messages that are stored under their present key.
+// It parks the others under that key, at their old positions, so that they wait for their turn.
+// A key changes if a person corrects the payload, or if a release reads another one.
+func (w *Worker) underOwnKeys(ctx context.Context, hs []*yekbar.HeldMessage) (ready []*yekbar.HeldMessage) {
+	failed := false // the others stay leased too, and come again in their order
+	for _, h := range hs {
+		storedKey := h.Message.OrderingKey
+		h.Message = *w.describe(&h.Message)
+		if h.Message.OrderingKey == storedKey {
+			ready = append(ready, h)
+			continue
+		}
+		h.Ordered = w.order == ByKey && h.Message.OrderingKey != ""
+		if !h.Ordered {
+			ready = append(ready, h)
+			continue
+		}
+		if failed {
+			continue
+		}
+		switch _, err := w.store(ctx, h, h.Version); {
+		case err == nil:
+			w.log.Info("the parked message has another ordering key now, and waits under that one", "message", h.MessageID)
+			if h.Reason != yekbar.ReasonReplayed { // a person who replays knows that the message is late
+				w.warnings.Saw(w.log, keyChanged, "message", h.MessageID)
+			}
+		case errors.Is(err, yekbar.ErrTooLarge): // out of order is better than never
+			w.warnings.Saw(w.log, keyChanged, "message", h.MessageID)
+			ready = append(ready, h)
+		case !errors.Is(err, yekbar.ErrChanged):
+			w.log.Warn("a parked message can't be stored under its new ordering key; it is tried again when its lease ends", "message", h.MessageID, "error", err)
+			failed = true
+		}
+	}
+	return ready
+}
