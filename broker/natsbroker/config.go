@@ -31,6 +31,10 @@ type SourceConfig struct {
 	// MaxAckPending is how many deliveries may be unsettled in all processes
 	// together; default the server's, 1000. Only EnsureConsumer uses it.
 	MaxAckPending int
+	// StartAfter names an old push or pull consumer of the stream. EnsureConsumer lets a
+	// new consumer start where that one has stopped. Default: at the stream's first
+	// message. See "Taking over from another consumer" in the package's documentation.
+	StartAfter string
 	// Verbatim reads the attributes of events in binary mode without
 	// percent-decoding them. Set it for senders that don't percent-encode, such as
 	// the official Go SDK of CloudEvents: otherwise their IDs 50% and 50%25 read the
@@ -65,6 +69,9 @@ func (c SourceConfig) Validate() error {
 	}
 	if c.Durable == "" {
 		bad("Durable is empty: name the consumer; the name must stay the same over restarts")
+	}
+	if c.StartAfter != "" && c.StartAfter == c.Durable {
+		bad("StartAfter and Durable are both %q: give the new consumer another name", c.Durable)
 	}
 	if c.AckWait < 0 || c.AckWait > 0 && c.AckWait < 10*time.Millisecond {
 		bad("AckWait is %v: use at least 10 ms, or 0 for %v", c.AckWait, defaultAckWait)

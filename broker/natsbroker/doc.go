@@ -63,6 +63,28 @@
 // A full stream that refuses new messages is an outage: publishing waits until there
 // is room.
 //
+// # Taking over from another consumer
+//
+// With SourceConfig.StartAfter, or start_after in a URL, a new consumer gets the messages
+// that an old one would have got next, including its unacknowledged ones. Messages that
+// the old one has given up after max_deliver, or has received without acknowledgements,
+// don't come again. By default the new consumer has the old one's subjects, and keeps a
+// max_ack_pending of 1. The old one is never changed. The worker needs no TakesOver.
+//
+// These cases are refused, and the error says what to do:
+//
+//   - The old consumer is missing, has a client, or has deliveries within their ack_wait.
+//   - It has acknowledged a message after one that is still unacknowledged.
+//   - It lacks one of the new subjects, or is still skipping to the last message of each.
+//   - The stream is a work queue.
+//   - The new consumer exists with another start.
+//
+// Keep the option for as long as the old consumer exists. If that is used again, Receive
+// fails within about two seconds, and no source opens. Messages that both services have got
+// until then can take effect twice. After the old consumer is deleted, the option may stay.
+// It needs the rights $JS.API.CONSUMER.INFO.STREAM.OLD and $JS.API.STREAM.MSG.GET.STREAM,
+// or $JS.API.DIRECT.GET.STREAM for a stream with allow_direct.
+//
 // # Going back after a restore
 //
 // The subscription's position is a sequence of the stream, together with the

@@ -59,14 +59,20 @@ func ensureConsumer(ctx context.Context, js jetstream.JetStream, c SourceConfig)
 		deliver = -1
 	}
 	// For an existing consumer, compare looks at the same settings.
-	_, err = js.CreateConsumer(ctx, c.Stream, jetstream.ConsumerConfig{
+	config := jetstream.ConsumerConfig{
 		Durable:        c.Durable,
 		AckPolicy:      jetstream.AckExplicitPolicy,
 		AckWait:        wait,
 		MaxDeliver:     deliver,
 		MaxAckPending:  c.MaxAckPending,
 		FilterSubjects: c.Subjects,
-	})
+	}
+	if c.StartAfter != "" {
+		if err := c.setStart(ctx, js, &config); err != nil {
+			return false, err
+		}
+	}
+	_, err = js.CreateConsumer(ctx, c.Stream, config)
 	return err == nil, problem(js, err, "consumer %q of the stream %q can't be created", c.Durable, c.Stream)
 }
 

@@ -167,6 +167,8 @@ func problem(js jetstream.JetStream, err error, format string, args ...any) erro
 		advice = "; create it (ensure=true&stream_subjects=SUBJECTS in the URL, EnsureStream, or nats stream add)"
 	case errors.Is(err, jetstream.ErrConsumerNotFound):
 		advice = "; create it (ensure=true in the URL, EnsureConsumer, or nats consumer add)"
+	case errors.Is(err, jetstream.ErrNotPullConsumer):
+		advice = "; it is a push consumer. Use a new name, and start where this one has stopped (ensure=true&start_after=OLD_NAME in the URL, or SourceConfig.StartAfter)"
 	case errors.As(err, &explained), errors.As(err, &api) && api.ErrorCode != jetstream.JSErrCodeJetStreamNotEnabled:
 		// The server answered, and the error says what is wrong.
 	case errors.Is(mapped, broker.ErrOutage):

@@ -29,8 +29,8 @@ const connectTimeout = 5 * time.Second
 // token_env; creds_file (made by nsc); nkey_file.
 //
 // With ensure=true the durable consumer is created unless it exists,
-// with the options ack_wait (30s), subjects, max_deliver and max_ack_pending (see
-// SourceConfig). An existing consumer is not changed; see EnsureConsumer.
+// with the options ack_wait (30s), subjects, max_deliver, max_ack_pending and start_after
+// (see SourceConfig). An existing consumer is not changed; see EnsureConsumer.
 //
 // With stream_subjects, such as orders.>, ensure=true also creates the stream unless it
 // exists, with the options stream_max_age (no limit) and stream_replicas (1). An existing
@@ -51,15 +51,18 @@ func openSource(ctx context.Context, rawURL string, prepare func(context.Context
 	path := u.PathNames("STREAM", "DURABLE")
 	c := SourceConfig{
 		Stream: path[0], Durable: path[1], Subjects: u.Strings("subjects"), AckWait: u.Duration("ack_wait", defaultAckWait),
-		MaxDeliver: u.Int("max_deliver", 0), MaxAckPending: u.Int("max_ack_pending", 0),
+		MaxDeliver: u.Int("max_deliver", 0), MaxAckPending: u.Int("max_ack_pending", 0), StartAfter: u.String("start_after", ""),
 		Verbatim: u.Bool("verbatim", false), VerbatimFrom: u.Time("verbatim_from"), Structured: u.Bool("structured", false),
 	}
 	if !u.Has("ack_wait") {
 		c.AckWait = 0 // accepts whatever an existing consumer has
 	}
+	if u.Has("start_after") && c.StartAfter == "" { // an unset variable must not mean the whole stream
+		u.Bad("start_after", "is empty: name the old consumer, or leave it out")
+	}
 	ensure := u.Bool("ensure", false)
 	if !ensure { // list every option here that only EnsureConsumer uses
-		for _, name := range []string{"subjects", "ack_wait", "max_deliver", "max_ack_pending"} {
+		for _, name := range []string{"subjects", "ack_wait", "max_deliver", "max_ack_pending", "start_after"} {
 			if u.Has(name) {
 				u.Bad(name, "is for a consumer that is created: add ensure=true, or leave it out")
 			}

@@ -30,16 +30,20 @@ func (s *Source) Positions(ctx context.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Older servers report a floor of 0 until the first acknowledgement, wherever the consumer starts.
-	first := max(now.consumer.AckFloor.Stream+1, now.consumer.Config.OptStartSeq)
-	if now.consumer.Delivered.Consumer == 0 {
-		first = max(first, now.consumer.Delivered.Stream+1)
-	}
-	at := map[string]string{s.config.Stream: strconv.FormatUint(first, 10)}
+	at := map[string]string{s.config.Stream: strconv.FormatUint(firstUnacknowledged(now.consumer), 10)}
 	if !now.streamUnknown() {
 		at[createdKey(s.config.Stream)] = now.created()
 	}
 	return at, nil
+}
+
+func firstUnacknowledged(c *jetstream.ConsumerInfo) uint64 {
+	// Older servers report a floor of 0 until the first acknowledgement, wherever the consumer starts.
+	first := max(c.AckFloor.Stream+1, c.Config.OptStartSeq)
+	if c.Delivered.Consumer == 0 {
+		first = max(first, c.Delivered.Stream+1)
+	}
+	return first
 }
 
 // createdKey names the entry of a stream's creation time among its positions. No
@@ -59,7 +63,7 @@ func (s *Source) position(positions map[string]string, now snapshot) (uint64, er
 }
 
 // Acknowledged implements broker.Positioner. It leaves out messages that the stream no
-// longer has, and those that can't be decoded.
+// longer has, those that can't be decoded, and those of the consumer of SourceConfig.StartAfter.
 func (s *Source) Acknowledged(ctx context.Context, from map[string]string, limit int) iter.Seq2[*yekbar.Message, error] {
 	return func(yield func(*yekbar.Message, error) bool) {
 		now, err := s.refresh(ctx)
@@ -77,7 +81,7 @@ func (s *Source) Acknowledged(ctx context.Context, from map[string]string, limit
 			yield(nil, problem(s.js, err, "stream %q", s.config.Stream))
 			return
 		}
-		first = max(first, now.stream.State.FirstSeq)
+		first = max(first, now.stream.State.FirstSeq, startOf(now.consumer.Config))
 		tries := limit * gapFactor
 		for seq := now.consumer.AckFloor.Stream; seq >= first && seq > 0 && limit > 0 && tries > 0; seq-- {
 			tries--
@@ -118,6 +122,7 @@ func (s *Source) storedMessage(ctx context.Context, stream jetstream.Stream, c j
 // the same configuration and another start. A stream that deletes acknowledged messages
 // (retention work queue or interest) can't go back: Rewind returns an error. If the
 // stream was created again after the positions were saved, the consumer gets all of it.
+// It refuses to go back to the messages of the consumer of SourceConfig.StartAfter.
 // [OpenToRewind] completes a Rewind that was interrupted.
 func (s *Source) Rewind(ctx context.Context, positions map[string]string) error {
 	_, known := positions[s.config.Stream]
@@ -136,7 +141,12 @@ func (s *Source) Rewind(ctx context.Context, positions map[string]string) error 
 		return fmt.Errorf("yekbar/broker/natsbroker: the stream %q has the retention policy %v, which deletes acknowledged messages: there is nothing to rewind to", s.config.Stream, r)
 	}
 	c := now.consumer.Config
-	c.DeliverPolicy, c.OptStartSeq, c.OptStartTime = jetstream.DeliverByStartSequencePolicy, max(seq, 1), nil
+	seq = max(seq, 1)
+	if start := startOf(c); seq < start {
+		return fmt.Errorf("yekbar/broker/natsbroker: the old consumer %q has handled the messages before sequence %d, so they may have no claims and would take effect again: go back to %s=%[2]d at most. If the database has lost that work too, delete %[4]q, %[5]s",
+			c.Metadata[metaOld], start, s.config.Stream, s.config.Durable, s.config.startByHand(seq))
+	}
+	c.DeliverPolicy, c.OptStartSeq, c.OptStartTime = jetstream.DeliverByStartSequencePolicy, seq, nil
 	hasSpare := createSpare(ctx, s.js, s.config, c)
 	if err := s.js.DeleteConsumer(ctx, s.config.Stream, s.config.Durable); err != nil {
 		return problem(s.js, err, "consumer %q of the stream %q can't be deleted", s.config.Durable, s.config.Stream)

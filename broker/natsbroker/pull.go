@@ -140,6 +140,8 @@ func (s *Source) waitForMessage(ctx context.Context) error {
 		return ctx.Err()
 	case <-s.pull.connLost:
 		return broker.ErrOutage
+	case <-s.oldUnused.Done():
+		return context.Cause(s.oldUnused)
 	case <-silence.C:
 		s.pull.unsubscribe()
 		return jetstream.ErrNoHeartbeat

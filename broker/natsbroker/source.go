@@ -56,11 +56,14 @@ type Source struct {
 	receiving    *adapter.ReceiveLock
 	ctx          context.Context // ends when Close is called
 	status       chan nats.Status
-	goroutines   sync.WaitGroup // watchConnection, maintainBuffer and runMonitor
+	goroutines   sync.WaitGroup // watchConnection, maintainBuffer, runMonitor and watchOld
 	pull         pull           // guarded by receiving
 	monitor      monitor
 	ackWait      atomic.Int64 // the consumer's current AckWait
 	warnEncoding sync.Once    // guards the warning about senders that don't percent-encode
+
+	oldUnused  context.Context // ends when the consumer of SourceConfig.StartAfter is used again
+	stopForOld context.CancelCauseFunc
 
 	mu         sync.Mutex
 	unsettled  map[*delivery]struct{}
@@ -86,6 +89,9 @@ func NewSource(ctx context.Context, js jetstream.JetStream, c SourceConfig) (*So
 	if err := checkConsumer(c, info); err != nil {
 		return nil, err
 	}
+	if err := c.checkStart(ctx, js, info); err != nil {
+		return nil, err
+	}
 	s := &Source{
 		nc:        js.Conn(),
 		js:        js,
@@ -100,9 +106,13 @@ func NewSource(ctx context.Context, js jetstream.JetStream, c SourceConfig) (*So
 	s.ackWait.Store(int64(info.AckWait))
 	s.ctx = s.receiving.Context()
 	s.connCtx, s.endConnCtx = context.WithCancel(s.ctx)
+	s.oldUnused, s.stopForOld = context.WithCancelCause(context.Background())
 	s.status = s.nc.StatusChanged(nats.RECONNECTING, nats.DISCONNECTED, nats.CLOSED)
 	s.goroutines.Go(s.watchConnection)
 	s.goroutines.Go(s.maintainBuffer)
+	if c.StartAfter != "" {
+		s.goroutines.Go(func() { s.watchOld(info) })
+	}
 	return s, nil
 }
 
@@ -133,6 +143,9 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 	if s.nc.IsClosed() {
 		return nil, broker.ErrClosed
 	}
+	if err := context.Cause(s.oldUnused); err != nil {
+		return nil, err
+	}
 	s.monitor.start.Do(s.startMonitor)
 	ds, err := s.fetch(ctx, limit)
 	if err != nil {
@@ -149,6 +162,8 @@ func (s *Source) receiveProblem(ctx context.Context, err error) error {
 		return ctx.Err()
 	case s.ctx.Err() != nil || errors.Is(err, broker.ErrClosed):
 		return broker.ErrClosed
+	case s.oldUnused.Err() != nil:
+		return context.Cause(s.oldUnused)
 	case errors.Is(err, broker.ErrOutage):
 		return fmt.Errorf("yekbar/broker/natsbroker: consumer %q of the stream %q: %w", s.config.Durable, s.config.Stream, err)
 	case errors.As(err, &ended):
@@ -271,10 +286,8 @@ func checkConsumer(c SourceConfig, info jetstream.ConsumerConfig) error {
 		return fmt.Errorf("yekbar/broker/natsbroker: the consumer %q of the stream %q "+format, append([]any{c.Durable, c.Stream}, args...)...)
 	}
 	switch {
-	case info.DeliverSubject != "":
-		return bad("is a push consumer: a pull consumer is needed (EnsureConsumer creates one under another name)")
 	case info.AckPolicy != jetstream.AckExplicitPolicy:
-		return bad("has the acknowledgement policy %v: a consumer with explicit acknowledgements is needed (EnsureConsumer creates one)", info.AckPolicy)
+		return bad("has the acknowledgement policy %v: a consumer with explicit acknowledgements is needed. Use a new name, with ensure=true&start_after=%s in the URL, or SourceConfig.StartAfter", info.AckPolicy, c.Durable)
 	case len(info.BackOff) > 0:
 		return bad("has BackOff, which replaces AckWait by a different wait for each delivery: remove it; the worker has its own backoff")
 	case info.HeadersOnly:

@@ -24,7 +24,7 @@ var natsKind = &kind{
 		return natsbroker.OpenToRewind(ctx, rawURL)
 	},
 	makeQueue:     makeNATSQueue,
-	ensureOptions: []string{"subjects", "ack_wait", "max_deliver", "max_ack_pending", "stream_subjects", "stream_max_age", "stream_replicas"},
+	ensureOptions: []string{"subjects", "ack_wait", "max_deliver", "max_ack_pending", "start_after", "stream_subjects", "stream_max_age", "stream_replicas"},
 }
 
 func makeNATSQueue(ctx context.Context, u *brokerurl.URL, run Run) (_ *Queue, err error) {

@@ -1,0 +1,82 @@
+package natsbroker
+
+import (
+	"context"
+	"slices"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+// AcknowledgedByOthers is for a consumer that is about to read its stream from the beginning.
+// For each other consumer of its subjects, it returns the first n and the last n acknowledged
+// messages, the oldest first. After yekbar import, a worker finds with them that the imported
+// inbox was pruned. For a consumer with another position, the map is empty.
+func (s *Source) AcknowledgedByOthers(ctx context.Context, n int) (map[string][]*yekbar.Message, error) {
+	samples := map[string][]*yekbar.Message{}
+	now, err := s.refresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	own := now.consumer.Config
+	if own.DeliverPolicy != jetstream.DeliverAllPolicy || now.consumer.AckFloor.Consumer > 0 {
+		return samples, nil
+	}
+	stream, err := s.js.Stream(ctx, s.config.Stream)
+	if err != nil {
+		return nil, problem(s.js, err, "stream %q", s.config.Stream)
+	}
+	var others []*jetstream.ConsumerInfo
+	list := stream.ListConsumers(ctx)
+	for other := range list.Info() {
+		if other.AckFloor.Consumer > 0 && other.Name != s.config.Durable {
+			others = append(others, other)
+		}
+	}
+	if err := list.Err(); err != nil {
+		return nil, problem(s.js, err, "the consumers of the stream %q", s.config.Stream)
+	}
+	for _, other := range others {
+		// The sample has only subjects that both consumers get.
+		shared := jetstream.ConsumerConfig{FilterSubjects: slices.Concat(filtersOf(own), filtersOf(other.Config))}
+		shared.FilterSubjects = slices.DeleteFunc(shared.FilterSubjects, func(f string) bool { return !delivers(own, f) || !delivers(other.Config, f) })
+		if len(shared.FilterSubjects) == 0 {
+			continue
+		}
+		if samples[other.Name], err = s.bothEnds(ctx, stream, shared, other.AckFloor.Stream, n); err != nil {
+			return nil, err
+		}
+	}
+	return samples, nil
+}
+
+// bothEnds returns the first n and the last n messages up to a sequence.
+func (s *Source) bothEnds(ctx context.Context, stream jetstream.Stream, c jetstream.ConsumerConfig, upTo uint64, n int) ([]*yekbar.Message, error) {
+	var first, last []*yekbar.Message
+	reached, read := upTo, 0
+	for raw, err := range messagesFrom(ctx, stream, c, 1) {
+		if err != nil {
+			return nil, problem(s.js, err, "the first messages of the stream %q", s.config.Stream)
+		}
+		if raw.Sequence > upTo || read == n {
+			break
+		}
+		reached, read = raw.Sequence, read+1
+		if m, err := s.config.decode(&nats.Msg{Subject: raw.Subject, Header: raw.Header, Data: raw.Data}); err == nil {
+			first = append(first, m)
+		}
+	}
+	for seq, tries := upTo, n*gapFactor; seq > reached && len(last) < n && tries > 0; seq, tries = seq-1, tries-1 {
+		m, err := s.storedMessage(ctx, stream, c, seq)
+		if err != nil {
+			return nil, err
+		}
+		if m != nil {
+			last = append(last, m)
+		}
+	}
+	slices.Reverse(last)
+	return append(first, last...), nil
+}
