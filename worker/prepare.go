@@ -30,6 +30,7 @@ func (w *Worker) prepare(ctx context.Context) error {
 		w.quick("the check of the settings", w.checkSettings), // before the wait, so that a refusal stops a rollout
 		w.quick("the look for other consumers", w.checkRivals),
 		w.quick("the look for a noted loss", w.reportLoss),
+		w.quick("the check of the imported inbox", w.checkImportedInbox),
 		w.register,
 		w.checkPositions,
 		w.quick("moving the watermark", w.window.read),

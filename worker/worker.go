@@ -231,7 +231,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleGrace)
 	defer cancel()
 	var other *yekbar.SubscriptionError
-	if created, ok := w.source.(broker.Withdrawer); ok && errors.As(err, &other) {
+	if created, ok := w.source.(broker.Withdrawer); ok && (errors.As(err, &other) || errors.Is(err, errPrunedInbox)) {
 		err = errors.Join(err, created.Withdraw(closing))
 	}
 	if e := w.source.Close(closing); e != nil {
