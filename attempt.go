@@ -204,10 +204,12 @@ func callHandler[Tx any](ctx context.Context, tx Tx, h ResultHandler[Tx], a *att
 		used = a.watchUse()
 	}
 	it.given = m.handlerCopy()
-	value, err := func() ([]byte, error) {
+	var value []byte
+	err := handlerScope(ctx).run(func(ctx context.Context) (err error) {
 		defer handling.Begin(ctx, m, a.timeout)()
-		return h(handling.Wrap(ctx), tx, it.given)
-	}()
+		value, err = h(handling.Wrap(ctx), tx, it.given)
+		return err
+	})
 	if err = a.checkRefusal(it.acceptIgnored(err)); err == nil {
 		err = ctx.Err() // a handler that ignores its context and returns too late must not commit
 	}
@@ -254,7 +256,7 @@ func transactBatch[Tx any](s Store[Tx], h BatchHandler[Tx]) transactFunc {
 		ctx = WithCause(ctx, cause)
 		err = protect(ctx, func() error {
 			defer handling.Begin(ctx, only, a.limit())()
-			err := h(handling.Wrap(ctx), tx, ms)
+			err := handlerScope(ctx).run(func(ctx context.Context) error { return h(handling.Wrap(ctx), tx, ms) })
 			if len(order) > 1 {
 				return err // also ErrIgnored: the handler may not have reached the other messages
 			}
@@ -309,10 +311,12 @@ func transactStatements[Tx any](store Store[Tx], s StatementStore, h StatementHa
 			for index = range ss {
 				m := a.items[index].message
 				ctx := WithCause(handlerCtx, Cause{Consumer: a.claims[index].Consumer, Message: m, MessageID: a.claims[index].MessageID})
-				if ss[index], err = func() ([]Statement, error) {
+				err = statementScope(ctx).run(func(ctx context.Context) (err error) {
 					defer handling.Begin(ctx, m, a.limit())()
-					return h(ctx, m.handlerCopy())
-				}(); a.items[index].acceptIgnored(err) != nil {
+					ss[index], err = h(ctx, m.handlerCopy())
+					return err
+				})
+				if a.items[index].acceptIgnored(err) != nil {
 					return err
 				}
 				if a.items[index].ignored {

@@ -61,6 +61,8 @@ type attemptTimer struct {
 	txLimit  time.Duration
 	txCtx    context.Context // nil while there is no connection
 	cancelTx context.CancelFunc
+
+	offered atomic.Pointer[txScope] // see withOffer
 }
 
 type timerKey struct{}

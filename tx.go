@@ -62,7 +62,7 @@ type mappedStore[A, B any] struct {
 
 func (m *mappedStore[A, B]) Attempt(ctx context.Context, cs []Claim, fn func(context.Context, B, []int) error) ([]Claimed, error) {
 	return m.store.Attempt(ctx, cs, func(ctx context.Context, a A, fresh []int) error {
-		b, err := m.forth(handling.Wrap(ctx), a) // an ORM keeps this context for the handler's statements
+		b, err := m.forth(handling.Wrap(withOffer(ctx)), a) // an ORM keeps this context for the handler's statements
 		if err != nil {
 			return err
 		}

@@ -37,6 +37,8 @@
 // a savepoint. After the handler has returned, every use of the transaction
 // fails with yekbar.ErrTxDone.
 //
+// Repositories that are built once reach the transaction with [From] or [Joining].
+//
 // A pool from [Open], or with [Guard], notices a handler that uses the pool instead of
 // its transaction. Any other pool works too, without that check.
 //
@@ -95,6 +97,7 @@ package pgxstore
 //	sql.go, claim.go                    the claim; only its own key means "duplicate"
 //	handler_tx.go, savepoint.go,
 //	rows.go, queue.go, plan.go          the handler's pgx.Tx, which sees failed statements and refuses COMMIT
+//	from.go, joined_tx.go               the way from a repository to that pgx.Tx
 //	commit.go                           COMMIT, and what its errors mean
 //	ahead.go, pipeline.go               the next message's claim, which travels with COMMIT
 //	unresolved.go, lost_backends.go     how the next transaction finds out about one whose connection was lost, and ends it

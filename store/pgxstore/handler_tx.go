@@ -61,6 +61,8 @@ func storeTx(tx pgx.Tx) *handlerTx {
 		return tx
 	case *savepoint:
 		return tx.tx
+	case *joinedTx:
+		return tx.access.tx
 	}
 	return nil
 }
@@ -172,12 +174,17 @@ func (tx *handlerTx) LargeObjects() pgx.LargeObjects {
 		tx.uses++
 		tx.observe("LargeObjects", err)
 	}
-	if err != nil { // return one whose methods fail with err
-		b := &pgx.Batch{}
-		b.BeginTx(pgx.TxOptions{})
-		return pgx.FailedBatchResults(b, err).Tx().LargeObjects()
+	if err != nil {
+		return failedLargeObjects(err)
 	}
 	return tx.largeObjects.LargeObjects()
+}
+
+// failedLargeObjects returns large objects whose methods fail with err.
+func failedLargeObjects(err error) pgx.LargeObjects {
+	b := &pgx.Batch{}
+	b.BeginTx(pgx.TxOptions{})
+	return pgx.FailedBatchResults(b, err).Tx().LargeObjects()
 }
 
 // closeLargeObjects makes large objects refuse further use.

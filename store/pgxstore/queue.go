@@ -29,6 +29,13 @@ func enqueue(ctx context.Context, to pgx.Tx, s yekbar.Statement, own bool) error
 	if to == nil {
 		return errors.New("pgxstore: Queue: the transaction is nil")
 	}
+	if j, ok := to.(*joinedTx); ok {
+		if err := j.use(); err != nil {
+			return err
+		}
+		defer j.endUse()
+		to = j.target
+	}
 	if sp, ok := to.(*savepoint); ok && sp.closed {
 		return pgx.ErrTxClosed
 	}

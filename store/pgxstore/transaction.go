@@ -70,7 +70,7 @@ func (s *Store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(ctx 
 	if err != nil {
 		return nil, errors.Join(err, t.rollback(ctx))
 	}
-	err = t.run(ctx, func() error { return fn(ctx, &t.tx, t.fresh) })
+	err = t.run(ctx, func(ctx context.Context) error { return fn(ctx, &t.tx, t.fresh) })
 	if err != nil {
 		return nil, t.leaveReadOnlyServer(ctx, err)
 	}
@@ -95,7 +95,7 @@ func (s *Store) inTx(ctx context.Context, level pgx.TxIsoLevel, idleLimit idleFu
 		return err
 	}
 	defer t.release()
-	err = t.run(ctx, func() error { return fn(ctx, &t.tx) })
+	err = t.run(ctx, func(ctx context.Context) error { return fn(ctx, &t.tx) })
 	return t.leaveReadOnlyServer(ctx, err)
 }
 
@@ -208,7 +208,7 @@ func (t *transaction) readExisting(ctx context.Context, existing []int) error {
 }
 
 // run calls the handler, and then commits or rolls back.
-func (t *transaction) run(ctx context.Context, handler func() error) error {
+func (t *transaction) run(ctx context.Context, handler func(context.Context) error) error {
 	returned := false
 	defer func() {
 		if !returned { // a panic or runtime.Goexit, which the caller reports
@@ -218,7 +218,7 @@ func (t *transaction) run(ctx context.Context, handler func() error) error {
 	}()
 	err := t.readWantedInstallation(ctx)
 	if err == nil {
-		err = handler()
+		err = yekbar.OfferTx(ctx, t.store.pool.Pool, t.tx.join, handler)
 	}
 	returned = true
 	return t.finish(ctx, err)

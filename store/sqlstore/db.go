@@ -50,12 +50,17 @@ func DB(ctx context.Context, tx *sql.Tx) *sql.DB {
 		return txdb.New(tx, "", sql.LevelReadCommitted).OpenDB(ctx, context.Background())
 	}
 	warnOfResolver()
+	return t.share().OpenDB(ctx, t.alive)
+}
+
+// share returns the transaction as DB and From use it.
+func (t *transaction) share() *txdb.SharedTx {
 	isolation := t.isolation
 	if t.store.dialect == SQLite {
 		isolation = sql.LevelSerializable
 	}
-	t.shared.CompareAndSwap(nil, txdb.New(tx, t.store.dialect.schema(), isolation))
-	return t.shared.Load().OpenDB(ctx, t.alive)
+	t.shared.CompareAndSwap(nil, txdb.New(t.tx, t.store.dialect.schema(), isolation))
+	return t.shared.Load()
 }
 
 // checkDB adds to a handler's result the mistakes that concern DB.

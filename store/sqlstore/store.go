@@ -107,7 +107,7 @@ func (s *Store) Features() yekbar.Features {
 // too. After fn has returned, every use of it returns sql.ErrTxDone.
 func (s *Store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(ctx context.Context, tx *sql.Tx, fresh []int) error) ([]yekbar.Claimed, error) {
 	return s.attempt(ctx, claims, func(t *transaction, fresh []int) error {
-		return t.call(func() error { return fn(ctx, t.tx, fresh) })
+		return t.offer(ctx, func(ctx context.Context) error { return fn(ctx, t.tx, fresh) })
 	})
 }
 
@@ -196,7 +196,7 @@ func (s *Store) InTx(ctx context.Context, fn func(ctx context.Context, tx *sql.T
 		if err := t.identify(); err != nil {
 			return false, err
 		}
-		return true, t.call(func() error { return fn(ctx, t.tx) })
+		return true, t.offer(ctx, func(ctx context.Context) error { return fn(ctx, t.tx) })
 	})
 }
 

@@ -44,7 +44,7 @@ type transaction struct {
 	info   connInfo                      // the connection's, as it was at BEGIN
 	guard  *txGuard                      // nil over a plain *sql.DB
 	tx     *sql.Tx                       // what the handler gets
-	shared atomic.Pointer[txdb.SharedTx] // nil until DB is called
+	shared atomic.Pointer[txdb.SharedTx] // nil until DB or From is used
 
 	idle        time.Duration // see idle.go; 0: no limit
 	restore     string        // MariaDB, MySQL: puts the session's settings back; "": none is changed

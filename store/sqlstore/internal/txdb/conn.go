@@ -44,6 +44,9 @@ func inTurn[T any](ctx context.Context, c *txConn, send func(context.Context) (T
 	}
 	c.db.wire.Lock()
 	defer c.db.wire.Unlock()
+	if c.db.ended {
+		return result, errEnded
+	}
 	return send(ctx)
 }
 

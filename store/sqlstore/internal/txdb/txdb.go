@@ -55,7 +55,7 @@ func (s *SharedTx) Err() error {
 	case s.leakRefused.Load():
 		return errLeakedSetting
 	case s.unended.Load() > 0:
-		return errors.New("sqlstore: the handler began a transaction on sqlstore.DB and did not end it: call Commit or Rollback before its context ends, and return the error of Commit")
+		return errors.New("sqlstore: the handler began a transaction on sqlstore.DB or sqlstore.From and did not end it: call Commit or Rollback before its context ends, and return the error of Commit")
 	}
 	return nil
 }
@@ -66,6 +66,7 @@ type txConnector struct {
 	ctx   context.Context // given to OpenDB
 	open  context.Context // ends when the *sql.DB is closed
 	close func()
+	ended bool // by Access.Close; wire protects it
 }
 
 func (c *txConnector) Connect(context.Context) (driver.Conn, error) { return c.Open("") }

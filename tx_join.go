@@ -1,0 +1,170 @@
+package yekbar
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"sync"
+)
+
+// OfferTx is for stores. It calls fn with a context in which [JoinTx] finds the store's open
+// transaction. pool is a pointer to the pool that the transaction comes from.
+//
+// A batch has several calls of a handler in one transaction. Each call that asks for the
+// transaction gets an access of its own, which join makes from that call's context. The access
+// is closed when the handler returns, and must send nothing afterwards. An error of Close
+// fails the handler.
+func OfferTx(ctx context.Context, pool any, join func(context.Context) io.Closer, fn func(context.Context) error) error {
+	s := &txScope{Context: ctx, outer: txScopeOf(ctx), pool: pool, join: join}
+	if t, ok := ctx.Value(timerKey{}).(*attemptTimer); ok && t.offered.CompareAndSwap(nil, s) {
+		defer t.offered.Store(nil)
+	}
+	return s.run(fn)
+}
+
+// JoinTx is for stores. It says where a statement of their function From runs. ctx is the
+// statement's context, and from is the one that From got. The first rule that fits counts:
+//
+//  1. Either context comes from [Outside]: on the pool.
+//  2. The handler of either context has returned, or is a StatementHandler: an error.
+//  3. ctx, or else from, has a transaction of this pool: through its access; see [OfferTx].
+//  4. On the pool.
+//
+// For the pool, the access is nil. Send the statement with the returned context.
+func JoinTx(ctx, from context.Context, pool any) (_ context.Context, access io.Closer, err error) {
+	if isOutside(from) || isOutside(ctx) {
+		return Outside(ctx), nil, nil
+	}
+	ofFrom, err := txScopeOf(from).find(pool)
+	if err != nil {
+		return ctx, nil, err
+	}
+	access, err = txScopeOf(ctx).find(pool)
+	if access == nil && err == nil {
+		access = ofFrom
+	}
+	return ctx, access, err
+}
+
+var (
+	errOutlived = fmt.Errorf("%w: the context, or the result of From, belongs to a handler that has returned: "+
+		"let the handler wait for this work, or pass yekbar.Outside(ctx) to use the pool", ErrTxDone)
+	errNoTxYet = fmt.Errorf("%w: a StatementHandler runs before its transaction, and also for duplicates: "+
+		"make changes through a repository in a Handler, or pass yekbar.Outside(ctx) if it only reads", ErrOutside)
+)
+
+// A txScope is the context of a function that may join transactions until it returns. The
+// function is that of OfferTx, or one call of a handler.
+type txScope struct {
+	context.Context
+	outer *txScope // nil behind Outside, and so at the start of each Process
+
+	pool    any // nil for a handler
+	join    func(context.Context) io.Closer
+	refusal error // for a handler without a transaction
+
+	mu       sync.Mutex
+	ended    bool
+	refused  bool
+	accesses []txAccess
+}
+
+type txAccess struct {
+	io.Closer
+	offer *txScope
+}
+
+type txScopeKey struct{}
+
+func txScopeOf(ctx context.Context) *txScope {
+	s, _ := ctx.Value(txScopeKey{}).(*txScope)
+	return s
+}
+
+// withOffer puts the attempt's transaction back into ctx, if a wrapper of the store has passed
+// on its own context instead of the store's.
+func withOffer(ctx context.Context) context.Context {
+	if txScopeOf(ctx) != nil {
+		return ctx
+	}
+	if t, ok := ctx.Value(timerKey{}).(*attemptTimer); ok && t.offered.Load() != nil {
+		return context.WithValue(ctx, txScopeKey{}, t.offered.Load())
+	}
+	return ctx
+}
+
+// handlerScope returns the scope for one call of a handler.
+func handlerScope(ctx context.Context) *txScope {
+	return &txScope{Context: ctx, outer: txScopeOf(withOffer(ctx))}
+}
+
+// statementScope returns the scope for one call of a StatementHandler.
+func statementScope(ctx context.Context) *txScope {
+	return &txScope{Context: ctx, refusal: errNoTxYet}
+}
+
+func (s *txScope) Value(key any) any {
+	if _, ok := key.(txScopeKey); ok {
+		return s
+	}
+	return s.Context.Value(key)
+}
+
+// run calls fn and then ends the scope, also after a panic.
+func (s *txScope) run(fn func(context.Context) error) (err error) {
+	defer func() {
+		if mistake := s.end(); mistake != nil && (err == nil || ignores(err)) {
+			err = mistake
+		}
+	}()
+	return fn(s)
+}
+
+// end closes the accesses. It returns a mistake that forbids COMMIT, or nil.
+func (s *txScope) end() (mistake error) {
+	s.mu.Lock()
+	s.ended = true // so the other fields no longer change
+	s.mu.Unlock()
+	if s.refused {
+		return s.refusal
+	}
+	for _, access := range s.accesses {
+		mistake = cmp.Or(mistake, access.Close())
+	}
+	return mistake
+}
+
+// find returns the access to the innermost transaction of pool, or nil. s may be nil.
+func (s *txScope) find(pool any) (io.Closer, error) {
+	var handler *txScope
+	for at := s; at != nil; at = at.outer {
+		if at.pool == nil {
+			handler = at
+		}
+		if at.pool == pool || at.refusal != nil {
+			return cmp.Or(handler, at).accessTo(at)
+		}
+	}
+	return nil, nil
+}
+
+func (s *txScope) accessTo(offer *txScope) (io.Closer, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ended {
+		return nil, errOutlived
+	}
+	if s.refusal != nil {
+		s.refused = true
+		return nil, s.refusal
+	}
+	for _, access := range s.accesses {
+		if access.offer == offer {
+			return access.Closer, nil
+		}
+	}
+	access := offer.join(s)
+	s.accesses = append(s.accesses, txAccess{access, offer})
+	return access, nil
+}
