@@ -106,6 +106,9 @@ type Capabilities struct {
 	ManyTopics  bool          // the source covers several topics, so that the consumer needs a Config.Scope
 	MaxAttempts int           // how often the broker delivers a message at most; 0: no limit
 	KeyAffinity bool          // messages of one ordering key go to one process at a time
+	// ParkAtOnce says that a failed message should not wait in the worker, for example
+	// because the source delivers no other meanwhile. worker.Config.ParkAfter overrides it.
+	ParkAtOnce bool
 	// LongestRedelivery is the time after which the broker may deliver a message
 	// again in rare cases, if that is longer than Redelivery. The worker refuses to
 	// keep claims for less than Redelivery. If it keeps them for less than

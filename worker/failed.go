@@ -242,6 +242,7 @@ func (w *Worker) retryLater(ctx context.Context, j *job, delay time.Duration) ve
 		return verdict{decision: giveBack(delay), database: dbAnswered}
 	case j.id() == "":
 		return verdict{decision: w.retryUnidentified(j, delay), database: dbAnswered}
+	case w.caps.ParkAtOnce && w.asGiven.ParkAfter == 0:
 	case j.parked == nil && delay <= w.config.ParkAfter && w.mayRetryHere():
 		return verdict{decision: retryHere(delay), database: dbAnswered}
 	}

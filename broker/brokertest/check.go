@@ -65,11 +65,11 @@ func needOrder(_ *Fixture, c broker.Capabilities) string {
 
 // needShared is for checks in which two sources share the messages. A broker that
 // assigns whole partitions without a time limit gives none to the second source.
-func needShared(_ *Fixture, c broker.Capabilities) string {
+func needShared(f *Fixture, c broker.Capabilities) string {
 	if c.KeyAffinity && c.Lease == 0 {
 		return "the source declares KeyAffinity without a lease, so one source may get all messages"
 	}
-	return ""
+	return f.FetchesAhead
 }
 
 func needDelay(_ *Fixture, c broker.Capabilities) string {

@@ -18,7 +18,7 @@ var layers = []struct{ name, folders string }{
 	{"Programs", "bench examples cmd"},
 	{"Test kits", "yekbartest store/internal/memfixture store/storetest broker/brokertest internal/probe"},
 	{"Operation", "gormyekbar otelyekbar service console internal/operator"},
-	{"Drivers", "webhook broker/*broker store/*store"},
+	{"Drivers", "webhook push broker/*broker store/*store"},
 	{"Parts", "httpkey effect worker outbox"},
 	{"Shared", "internal/parts internal/abilities internal/records internal/sql"},
 	{"Contracts", "broker store/sqlscan store/schema"},
@@ -116,7 +116,7 @@ func TestIndependentPackagesStayApart(t *testing.T) {
 		{`service|console|yekbartest|otelyekbar`, ``, stores + "|" + adapters},
 		{stores, ``, `worker`},
 		{stores, `store/pgxstore`, stores + `$`}, // a store may have packages of its own
-		{adapters, ``, `worker|outbox|` + stores + "|" + adapters},
+		{adapters + `|push`, ``, `worker|outbox|` + stores + "|" + adapters},
 		{`internal/operator`, ``, adapters},
 	} {
 		packages, except, forbidden := below(rule.packages), below(rule.except), below(rule.mustNotImport)

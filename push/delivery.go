@@ -1,0 +1,154 @@
+package push
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+)
+
+// watchedAtStart is how many items without an Attempt count as redelivered.
+const watchedAtStart = 1000
+
+// A delivery is one item of a call.
+type delivery struct {
+	call        *call
+	index       int
+	item        Item
+	place       func() string
+	redelivered bool
+	lease       *time.Timer
+	ended       error // nil, broker.ErrSettled or broker.ErrLost
+	lost        chan struct{}
+}
+
+var (
+	_ broker.Stamped = (*delivery)(nil)
+	_ broker.Dated   = (*delivery)(nil)
+)
+
+// begin prepares a delivery for the worker. It needs source.mu.
+func (d *delivery) begin() {
+	c, s := d.call, d.call.source
+	// The worker may still read the item when a cancelled call has returned.
+	d.item.Message, d.item.Raw = cloneMessage(d.item.Message), slices.Clone(d.item.Raw)
+	d.place = sync.OnceValue(d.item.place)
+	d.redelivered = d.item.Attempt > 1
+	if d.item.Attempt < 1 && s.watched < watchedAtStart {
+		s.watched++
+		d.redelivered = true
+	}
+	if s.config.Lease > 0 {
+		d.lease = s.after(s.config.Lease, func() {
+			if d.ended == nil {
+				c.loseFrom(c.taken, errBehind)
+				d.lose(errLease)
+			}
+		})
+	}
+}
+
+// lose takes an open delivery away from the worker. It needs source.mu.
+func (d *delivery) lose(why error) {
+	if d.ended == nil {
+		close(d.lost)
+		d.end(broker.ErrLost, why)
+	}
+}
+
+// end gives an open delivery its result. It needs source.mu.
+func (d *delivery) end(how, result error) {
+	c := d.call
+	d.ended, c.results[d.index] = how, result
+	if d.lease != nil {
+		d.lease.Stop()
+	}
+	c.open--
+	if c.open == 0 {
+		delete(c.source.open, c)
+		close(c.done)
+	}
+}
+
+// settle is Ack and Nack. last says that the call has all its results.
+func (d *delivery) settle(ctx context.Context, result error) (last bool, err error) {
+	c := d.call
+	c.source.mu.Lock()
+	defer c.source.mu.Unlock()
+	if err := cmp.Or(d.ended, ctx.Err()); err != nil {
+		return false, err
+	}
+	if result != nil { // any waiting item may have the same key, in its payload
+		c.loseFrom(c.taken, errBehind)
+	}
+	d.end(broker.ErrSettled, result)
+	return c.open == 0, nil
+}
+
+// Ack of a call's last delivery waits for the answer, or until ctx ends.
+func (d *delivery) Ack(ctx context.Context) error {
+	last, err := d.settle(ctx, nil)
+	if last {
+		select {
+		case <-d.call.answered:
+		case <-ctx.Done():
+		}
+	}
+	return err
+}
+
+func (d *delivery) Nack(ctx context.Context, delay time.Duration) error {
+	result := errGivenBack
+	if delay > 0 {
+		result = yekbar.RetryAfter(result, delay)
+	}
+	_, err := d.settle(ctx, result)
+	return err
+}
+
+var errNoExtend = fmt.Errorf("yekbar/push: the lease can't be extended: %w", errors.ErrUnsupported)
+
+func (d *delivery) Extend(ctx context.Context) error {
+	d.call.source.mu.Lock()
+	defer d.call.source.mu.Unlock()
+	return cmp.Or(d.ended, ctx.Err(), errNoExtend)
+}
+
+func (d *delivery) Message() (*yekbar.Message, error) {
+	if d.item.Err != nil {
+		return nil, d.item.Err
+	}
+	return cloneMessage(d.item.Message), nil
+}
+
+func (d *delivery) Attempt() (int, bool) {
+	if !d.call.source.config.Counts {
+		return 0, d.redelivered
+	}
+	return max(0, d.item.Attempt), d.redelivered
+}
+
+func (d *delivery) Raw() []byte           { return slices.Clone(d.item.raw()) }
+func (d *delivery) Coordinates() string   { return d.place() }
+func (d *delivery) Lost() <-chan struct{} { return d.lost }
+
+func (d *delivery) ReceivedAt() time.Time {
+	if d.item.ReceivedAt.IsZero() {
+		return d.call.arrivedAt
+	}
+	return d.item.ReceivedAt
+}
+
+// ProducedAt lets the worker warn of an old message if the broker doesn't tell its age.
+func (d *delivery) ProducedAt() time.Time {
+	if d.item.Message == nil || !d.item.ReceivedAt.IsZero() {
+		return time.Time{}
+	}
+	return d.item.Message.Time
+}

@@ -1,0 +1,108 @@
+package push
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
+)
+
+// A Publisher is a broker.Publisher made of one function. Only Send is required. Don't change
+// the fields after the first use.
+type Publisher struct {
+	// Send publishes m.Payload to m.Topic, and returns nil only when the broker has confirmed
+	// it. attributes has the ID, the other fields and the headers, for [Decode]. If the
+	// broker drops duplicates by an ID, add m.Resend to that one.
+	//
+	// An error counts as an outage, so the relay waits and makes no message dead. If the
+	// message is the cause, use yekbar.Permanent, or wrap broker.ErrUnroutable or
+	// broker.ErrTooLarge.
+	Send func(ctx context.Context, m *yekbar.Message, attributes map[string]string) error
+	// Concurrency is how many calls of Send run at the same time. Messages of one ordering
+	// key are sent one after the other. Default: 16.
+	Concurrency int
+	// Timeout ends the context of Send, because many clients retry without end. Default: 10 s.
+	Timeout time.Duration
+	// MaxPayload is the largest payload in bytes. Leave room for the attributes.
+	// Default: unknown.
+	MaxPayload int
+
+	calls adapter.Calls
+	setUp sync.Once
+	turns chan struct{}
+}
+
+var (
+	_ broker.Publisher    = (*Publisher)(nil)
+	_ broker.KeepingOrder = (*Publisher)(nil)
+)
+
+// Publish implements broker.Publisher.
+func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
+	if p.Send == nil || p.Concurrency < 0 || p.Timeout < 0 || p.MaxPayload < 0 {
+		return fmt.Errorf("%w: a push.Publisher needs Send, and no field may be negative", broker.ErrOutage)
+	}
+	ctx, end, err := p.calls.Begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	p.setUp.Do(func() { p.turns = make(chan struct{}, cmp.Or(p.Concurrency, 16)) })
+	return adapter.PublishInOrder(ms, func(m *yekbar.Message) error {
+		if m == nil {
+			return yekbar.Permanent(errors.New("yekbar/push: the message is nil"))
+		}
+		if err := p.send(ctx, m); err != nil {
+			return fmt.Errorf("yekbar/push: message %q to %q: %w", m.ID, m.Topic, err)
+		}
+		return nil
+	}, func(m *yekbar.Message, earlier error) error {
+		return fmt.Errorf("yekbar/push: message %q was not sent, because an earlier one of its ordering key failed: %w", m.ID, earlier)
+	})
+}
+
+func (p *Publisher) send(ctx context.Context, m *yekbar.Message) error {
+	if p.MaxPayload > 0 && len(m.Payload) > p.MaxPayload {
+		return yekbar.Permanent(fmt.Errorf("%w: it has %d bytes, and MaxPayload is %d", broker.ErrTooLarge, len(m.Payload), p.MaxPayload))
+	}
+	attributes, err := encode(m)
+	if err != nil {
+		return yekbar.Permanent(err)
+	}
+	select {
+	case p.turns <- struct{}{}:
+		defer func() { <-p.turns }()
+	case <-ctx.Done():
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	sending, cancel := context.WithTimeout(ctx, cmp.Or(p.Timeout, 10*time.Second))
+	defer cancel()
+	switch err := guard(func() error { return p.Send(sending, m, attributes) }); {
+	case err == nil, yekbar.IsPermanent(err), errors.Is(err, broker.ErrUnroutable), errors.Is(err, broker.ErrTooLarge), errors.Is(err, errPanic):
+		return err
+	case ctx.Err() != nil:
+		return ctx.Err()
+	default:
+		return fmt.Errorf("%w: %w", broker.ErrOutage, err)
+	}
+}
+
+// KeepsOrder implements broker.KeepingOrder.
+func (p *Publisher) KeepsOrder() bool { return true }
+
+// MaxSize returns MaxPayload.
+func (p *Publisher) MaxSize() int { return p.MaxPayload }
+
+// Close waits for the running calls of Send. Close your client afterwards.
+func (p *Publisher) Close(ctx context.Context) error {
+	p.calls.Close(ctx)
+	return ctx.Err()
+}
