@@ -55,17 +55,3 @@ func TestLimitOfAllBodiesTogether(t *testing.T) {
 		t.Errorf("%d bytes are still counted after the last request", used)
 	}
 }
-
-// A worker that is paused or has lost its database calls no Receive, while senders go on.
-func TestRefusedBodiesLeaveTheQueue(t *testing.T) {
-	t.Parallel()
-	s, err := New(Config{Topic: "t", Format: GitHub, Unsigned: "a test", QueueWait: time.Millisecond, Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := httptest.NewRecorder()
-	s.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/", strings.NewReader("body")))
-	if w.Code != http.StatusServiceUnavailable || len(s.queue) > 0 {
-		t.Errorf("the answer is %d, and %d messages stay in memory; want 503 and none", w.Code, len(s.queue))
-	}
-}

@@ -17,6 +17,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/cloudevents"
 	"github.com/yekbar-go/yekbar/internal/text/jsonscan"
+	"github.com/yekbar-go/yekbar/push"
 )
 
 // binding reads and writes the attributes of CloudEvents.
@@ -25,17 +26,9 @@ var binding = cloudevents.HTTP
 // batchType is the content type of a batch of CloudEvents.
 const batchType = "application/cloudevents-batch+json"
 
-// A decodedMessage is one message of a request, or the reason why it can't be
-// decoded.
-type decodedMessage struct {
-	message *yekbar.Message
-	err     error
-	raw     []byte
-}
-
 // decode returns the messages of an authentic request, in their order. It fails
 // only if a batch has too many messages.
-func (s *Source) decode(r *http.Request, topic string, body []byte) ([]decodedMessage, error) {
+func (s *Source) decode(r *http.Request, topic string, body []byte) ([]push.Item, error) {
 	h := header(r.Header)
 	m := &yekbar.Message{Topic: topic, Header: h, Payload: body}
 	var err error
@@ -58,14 +51,14 @@ func (s *Source) decode(r *http.Request, topic string, body []byte) ([]decodedMe
 		own = []string{strings.ToLower(id)}
 		err = readStandardEvent(r, id, m)
 	}
-	return []decodedMessage{newDecoded(m, err, raw(h, body, own...))}, nil
+	return []push.Item{newItem(m, err, raw(h, body, own...))}, nil
 }
 
-func newDecoded(m *yekbar.Message, err error, raw []byte) decodedMessage {
+func newItem(m *yekbar.Message, err error, raw []byte) push.Item {
 	if err != nil {
-		return decodedMessage{err: fmt.Errorf("yekbar/webhook: a request for %q: %w", m.Topic, err), raw: raw}
+		return push.Item{Err: fmt.Errorf("yekbar/webhook: a request for %q: %w", m.Topic, err), Raw: raw}
 	}
-	return decodedMessage{message: m, raw: raw}
+	return push.Item{Message: m, Raw: raw}
 }
 
 // droppedHeaders are not passed on to messages. They concern the connection, or are
@@ -228,9 +221,9 @@ var errBatchTooLong = errors.New("the batch has too many messages")
 
 // decodeBatch reads a JSON array of events. An event that can't be decoded doesn't
 // affect the others.
-func (s *Source) decodeBatch(topic string, h yekbar.Header, body []byte) ([]decodedMessage, error) {
+func (s *Source) decodeBatch(topic string, h yekbar.Header, body []byte) ([]push.Item, error) {
 	if err := jsonscan.Check(body, '['); err != nil {
-		return []decodedMessage{newDecoded(&yekbar.Message{Topic: topic}, fmt.Errorf("the batch is not a JSON array: %w", err), raw(h, body))}, nil
+		return []push.Item{newItem(&yekbar.Message{Topic: topic}, fmt.Errorf("the batch is not a JSON array: %w", err), raw(h, body))}, nil
 	}
 	var events [][]byte
 	for event := range jsonscan.Elements(body) {
@@ -246,12 +239,12 @@ func (s *Source) decodeBatch(topic string, h yekbar.Header, body []byte) ([]deco
 			shared = append(shared, f)
 		}
 	}
-	all := make([]decodedMessage, len(events))
+	all := make([]push.Item, len(events))
 	for i, event := range events {
 		m := &yekbar.Message{Topic: topic, Header: slices.Clone(shared), Payload: event}
 		m.Header.Add("content-type", cloudevents.ContentType)
 		_, err := binding.ReadMessage(m)
-		all[i] = newDecoded(m, err, bytes.Clone(event))
+		all[i] = newItem(m, err, bytes.Clone(event))
 	}
 	return all, nil
 }

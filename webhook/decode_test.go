@@ -33,17 +33,17 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		for _, c := range all {
-			if (c.message == nil) == (c.err == nil) {
-				t.Fatalf("message %v, error %v", c.message, c.err)
+			if (c.Message == nil) == (c.Err == nil) {
+				t.Fatalf("message %v, error %v", c.Message, c.Err)
 			}
-			if len(all) == 1 && !bytes.HasSuffix(c.raw, []byte(body)) && contentType != batchType && s.config.Format != CloudEvents {
-				t.Errorf("Raw is %q", c.raw)
+			if len(all) == 1 && !bytes.HasSuffix(c.Raw, []byte(body)) && contentType != batchType && s.config.Format != CloudEvents {
+				t.Errorf("Raw is %q", c.Raw)
 			}
-			if c.message != nil && c.message.ID != "" && !bytes.Contains([]byte(body), []byte(`"`)) {
-				t.Errorf("%q has the ID %q", body, c.message.ID)
+			if c.Message != nil && c.Message.ID != "" && !bytes.Contains([]byte(body), []byte(`"`)) {
+				t.Errorf("%q has the ID %q", body, c.Message.ID)
 			}
-			if c.message != nil {
-				if _, err := c.message.Identity(); err == nil && messageKey(c.message) == "" {
+			if c.Message != nil {
+				if _, err := c.Message.Identity(); err == nil && messageKey(c.Message) == "" {
 					t.Error("a message with an identity has no messageKey")
 				}
 			}

@@ -1,7 +1,7 @@
 package webhook
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -11,7 +11,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/push"
 )
 
 // answerTimeout limits how long writing an answer takes. Answers have a few bytes.
@@ -72,18 +73,20 @@ func (s *Source) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		return
 	}
-	req, refused := s.accept(w, r, body)
+	items, refused := s.accept(w, r, body)
 	if refused != nil {
 		s.refuse(w, r, refused)
 		return
 	}
-	defer req.markAnswered()
-	s.waitUntilSettled(r.Context(), req)
-	if refused := req.result(); refused != nil {
+	free, refused := s.reserve(items)
+	if refused != nil {
 		s.refuse(w, r, refused)
 		return
 	}
-	s.respond(w, r, http.StatusNoContent, "")
+	s.queue.Deliver(r.Context(), items, func(results []error) {
+		free() // first: the sender may send a copy as soon as it has the answer
+		s.answer(w, r, results)
+	})
 }
 
 // setDeadline calls set with the time that is after from now, or with no deadline
@@ -99,10 +102,10 @@ func setDeadline(set func(time.Time) error, after time.Duration) error {
 	return nil
 }
 
-// accept reads a request and queues its messages. It checks the headers before it
+// accept reads a request and returns its messages. It checks the headers before it
 // reads the body. So a client that expects 100 Continue doesn't send a body that
 // would be refused.
-func (s *Source) accept(w http.ResponseWriter, r *http.Request, from io.Reader) (*request, *refusal) {
+func (s *Source) accept(w http.ResponseWriter, r *http.Request, from io.Reader) ([]push.Item, *refusal) {
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
 		return nil, &refusal{status: http.StatusMethodNotAllowed, text: "use POST"}
@@ -130,11 +133,22 @@ func (s *Source) accept(w http.ResponseWriter, r *http.Request, from io.Reader) 
 	if !check(body) {
 		return nil, unauthorized(errors.New("no signature is valid: check that the secret is the sender's, and that no proxy changed the body"))
 	}
-	messages, err := s.decode(r, topic, body)
+	items, err := s.decode(r, topic, body)
 	if err != nil {
 		return nil, &refusal{status: http.StatusRequestEntityTooLarge, text: "at most " + strconv.Itoa(s.config.MaxBatch) + " messages in a batch", err: err}
 	}
-	return s.enqueue(messages, signedAt)
+	for i := range items {
+		items[i].Attempt = attempt(items[i].Message, signedAt)
+	}
+	return items, nil
+}
+
+// attempt guesses that a request is a repeat if it was signed more than 30 s after its event.
+func attempt(m *yekbar.Message, signedAt time.Time) int {
+	if m != nil && !m.Time.IsZero() && !signedAt.IsZero() && signedAt.Sub(m.Time) > 30*time.Second {
+		return 2
+	}
+	return 1
 }
 
 func noTopic() *refusal { return &refusal{status: http.StatusNotFound, text: "no such topic"} }
@@ -209,47 +223,19 @@ func (s *Source) readBody(w http.ResponseWriter, from io.Reader) ([]byte, *refus
 	return body, nil
 }
 
-// waitUntilSettled returns when all messages of the request are settled or lost.
-// They are lost when the client disconnects.
-func (s *Source) waitUntilSettled(ctx context.Context, req *request) {
-	queue := time.NewTimer(s.config.QueueWait)
-	defer queue.Stop()
-	for {
-		select {
-		case <-req.done:
-			return
-		case <-queue.C:
-			req.loseUnreceived()
-		case <-ctx.Done():
-			s.mu.Lock()
-			req.loseAll()
-			s.mu.Unlock()
-			return
-		}
+// answer responds with 204 if all messages of the request were acknowledged.
+func (s *Source) answer(w http.ResponseWriter, r *http.Request, results []error) {
+	failure := cmp.Or(results...)
+	if failure == nil {
+		s.respond(w, r, http.StatusNoContent, "")
+		return
 	}
-}
-
-// result returns nil if all messages were acknowledged. It also permits new copies
-// of them: the sender may get the answer, and send a copy, before this goroutine
-// goes on.
-func (req *request) result() *refusal {
-	req.source.mu.Lock()
-	defer req.source.mu.Unlock()
-	req.releaseKeys()
-	if !req.failed {
-		return nil
+	var longest time.Duration
+	for _, err := range results {
+		delay, _ := yekbar.RetryPause(err)
+		longest = max(longest, delay)
 	}
-	retryAfter := req.retryAfter
-	if retryAfter == 0 {
-		retryAfter = req.source.config.RetryAfter
-	}
-	refused := &refusal{status: http.StatusServiceUnavailable, retryAfter: retryAfter, text: "not done"}
-	for _, d := range req.deliveries {
-		if d.state == stateLost {
-			refused.err = broker.ErrLost
-		}
-	}
-	return refused
+	s.refuse(w, r, &refusal{status: http.StatusServiceUnavailable, retryAfter: cmp.Or(longest, s.config.RetryAfter), text: "not done", err: failure})
 }
 
 // refuse logs a refusal and answers the request with it.

@@ -3,6 +3,7 @@ package webhook
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -10,15 +11,15 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/push"
 )
 
-// This file makes a source and keeps its queue. A request passes through these files:
+// This file makes a source. A request passes through these files:
 //
 //	handler.go    reads the request, and answers it when its messages are settled
 //	signature.go  checks who sent it, with the keys of secret.go
 //	decode.go     makes its messages
-//	source.go     gives them to the worker
-//	delivery.go   notes which ones the worker has acknowledged
+//	source.go     admits them; package push gives them to the worker
 //
 // publisher.go lists the files for sending.
 
@@ -38,6 +39,7 @@ import (
 // its own event.
 type Source struct {
 	config            Config
+	queue             *push.Source
 	keys              []key   // parsed from Config.Secrets
 	server            *server // only with OpenSource
 	bodies            bodyLimit
@@ -47,12 +49,9 @@ type Source struct {
 
 	mu         sync.Mutex
 	closed     bool
-	changed    chan struct{} // closed and replaced when the queue grows or the source closes
-	queue      []*delivery   // in order of arrival; some may have been lost meanwhile
-	requests   map[*request]struct{}
-	inProgress map[string]*request // by messageKey
-	serving    int                 // number of calls of ServeHTTP
-	drained    chan struct{}       // closed when the source is closed and serving is 0
+	inProgress map[string]bool // by messageKey
+	serving    int             // number of calls of ServeHTTP
+	drained    chan struct{}   // closed when the source is closed and serving is 0
 }
 
 var (
@@ -80,14 +79,18 @@ func New(c Config) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The warnings of push name its own settings, which users of webhooks don't have.
+	queue, err := push.New(push.Config{Subscription: "webhook", QueueWait: c.QueueWait, Lease: c.Wait, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		return nil, err
+	}
 	return &Source{
+		queue:             queue,
 		config:            c,
 		keys:              keys,
 		bodies:            bodyLimit{max: totalBodyBytes},
 		longestRedelivery: longestRedelivery,
-		changed:           make(chan struct{}),
-		requests:          map[*request]struct{}{},
-		inProgress:        map[string]*request{},
+		inProgress:        map[string]bool{},
 		drained:           make(chan struct{}),
 	}, nil
 }
@@ -124,66 +127,14 @@ func (s *Source) Capabilities() broker.Capabilities {
 		Redelivery:        s.config.Redelivery,
 		LongestRedelivery: s.longestRedelivery,
 		ManyTopics:        s.config.TopicOf != nil,
+		ParkAtOnce:        s.config.Format == Shopify, // its lease is too short for retries
 		Subscription:      "webhook " + s.config.Name,
 	}
 }
 
 // Receive waits for messages of requests.
 func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
-	if limit < 1 {
-		return nil, fmt.Errorf("yekbar/webhook: Receive with limit %d: at least 1 is needed", limit)
-	}
-	for {
-		ds, changed, err := s.takeQueued(ctx, limit)
-		if err != nil || len(ds) > 0 {
-			return ds, err
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-}
-
-// takeQueued returns up to limit messages of the queue. If the queue is empty, it
-// returns a channel that is closed when Receive must look again.
-func (s *Source) takeQueued(ctx context.Context, limit int) ([]broker.Delivery, <-chan struct{}, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch {
-	case s.closed:
-		return nil, nil, broker.ErrClosed
-	case ctx.Err() != nil:
-		return nil, nil, ctx.Err()
-	}
-	var ds []broker.Delivery
-	for bytes := 0; len(s.queue) > 0 && len(ds) < limit && bytes < broker.ReceiveBytes; {
-		d := s.queue[0]
-		s.queue[0] = nil
-		s.queue = s.queue[1:]
-		if d.state != stateQueued {
-			continue
-		}
-		bytes += len(d.raw)
-		d.state = stateReceived
-		d.lease = time.AfterFunc(s.config.Wait, func() {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			d.finish(stateLost, 0)
-		})
-		ds = append(ds, d)
-	}
-	if len(s.queue) == 0 {
-		s.queue = nil
-	}
-	return ds, s.changed, nil
-}
-
-// wake makes all Receive calls look again. s.mu is held.
-func (s *Source) wake() {
-	close(s.changed)
-	s.changed = make(chan struct{})
+	return s.queue.Receive(ctx, limit)
 }
 
 // admit counts a request that is served, or refuses it. Call release when it is
@@ -210,40 +161,33 @@ func (s *Source) release() {
 	}
 }
 
-// enqueue gives the messages of a request to Receive. It refuses a copy of a
-// message that is still in progress: the sender repeated the request before it was
-// answered.
-func (s *Source) enqueue(messages []decodedMessage, signedAt time.Time) (*request, *refusal) {
+// reserve marks the messages of a request as in progress, until free is called. It refuses
+// a copy of such a message: the sender repeated the request before it was answered.
+func (s *Source) reserve(items []push.Item) (free func(), refused *refusal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return nil, &refusal{status: http.StatusServiceUnavailable, retryAfter: s.config.RetryAfter, text: "shutting down"}
 	}
-	req := &request{source: s, unsettled: len(messages), done: make(chan struct{}), answered: make(chan struct{})}
-	for _, m := range messages {
-		key := messageKey(m.message)
-		if key == "" {
-			continue
-		}
-		if other := s.inProgress[key]; other != nil && other != req {
-			req.releaseKeys()
+	var keys []string
+	for _, it := range items {
+		switch key := messageKey(it.Message); {
+		case s.inProgress[key]:
 			return nil, &refusal{status: http.StatusConflict, retryAfter: s.config.RetryAfter, text: "the message is being handled"}
+		case key != "":
+			keys = append(keys, key)
 		}
-		s.inProgress[key] = req
-		req.keys = append(req.keys, key)
 	}
-	now := time.Now()
-	for _, m := range messages {
-		d := &delivery{request: req, decodedMessage: m, arrivedAt: now, signedAt: signedAt, lost: make(chan struct{})}
-		req.deliveries = append(req.deliveries, d)
-		s.queue = append(s.queue, d)
+	for _, key := range keys {
+		s.inProgress[key] = true
 	}
-	if req.unsettled == 0 {
-		close(req.done) // an empty batch
-	}
-	s.requests[req] = struct{}{}
-	s.wake()
-	return req, nil
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for _, key := range keys {
+			delete(s.inProgress, key)
+		}
+	}, nil
 }
 
 // messageKey identifies a message among those in progress. It is "" for a message
@@ -262,16 +206,12 @@ func (s *Source) Close(ctx context.Context) error {
 	s.mu.Lock()
 	if !s.closed {
 		s.closed = true
-		for req := range s.requests {
-			req.loseAll()
-		}
-		s.queue = nil
-		s.wake()
 		if s.serving == 0 {
 			close(s.drained)
 		}
 	}
 	s.mu.Unlock()
+	_ = s.queue.Close(ctx) // it fails only if ctx ends before the answers, which is reported below
 	if s.server != nil {
 		return s.server.close(ctx)
 	}
