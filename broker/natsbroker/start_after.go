@@ -84,7 +84,7 @@ func (c SourceConfig) setStart(ctx context.Context, js jetstream.JetStream, conf
 		return err
 	}
 	if !exists {
-		return c.refuseStart("that consumer doesn't exist. Check its name (nats consumer ls %s). Unsubscribe and Drain of nats.go delete a consumer that Subscribe has created. Then create it again at its first unhandled message: nats consumer add %[1]s %s --pull --deliver SEQUENCE", c.Stream, c.StartAfter)
+		return c.refuseStart("that consumer doesn't exist. Check its name (nats consumer ls %s). Unsubscribe and Drain of nats.go delete a consumer that Subscribe has created. In that case create it again, with its subjects, at its first unhandled message: nats consumer add %[1]s %s --pull --deliver SEQUENCE", c.Stream, c.StartAfter)
 	}
 	if err := c.checkOld(old); err != nil {
 		return err
@@ -154,7 +154,7 @@ func (c SourceConfig) findStart(ctx context.Context, js jetstream.JetStream, str
 
 // startByHand tells how a person chooses the start.
 func (c SourceConfig) startByHand(seq uint64) string {
-	return fmt.Sprintf("create the consumer yourself (nats consumer add %s %s --pull --deliver %d), remove start_after, and start once with worker.Config.TakesOver", c.Stream, c.Durable, seq)
+	return fmt.Sprintf("create the consumer yourself (nats consumer add %s %s --pull --deliver %d, with its subjects and limits), remove start_after, and start once with worker.Config.TakesOver", c.Stream, c.Durable, seq)
 }
 
 func (c SourceConfig) logStart(old snapshot, start uint64) {
