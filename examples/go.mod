@@ -57,7 +57,7 @@ require (
 	github.com/mattn/go-sqlite3 v1.14.28 // indirect
 	github.com/mitchellh/go-wordwrap v1.0.1 // indirect
 	github.com/munnerz/goautoneg v0.0.0-20191010083416-a7dc8b61c822 // indirect
-	github.com/nats-io/nats.go v1.55.0 // indirect
+	github.com/nats-io/nats.go v1.55.0
 	github.com/nats-io/nkeys v0.4.16 // indirect
 	github.com/nats-io/nuid v1.0.1 // indirect
 	github.com/ncruces/go-strftime v1.1.0 // indirect
@@ -73,6 +73,7 @@ require (
 	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
 	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
 	github.com/yekbar-go/yekbar/gormyekbar v0.0.0-20261231174547-41a32d5e108d
+	github.com/yekbar-go/yekbar/protoyekbar v0.0.0-20261231174547-41a32d5e108d
 	github.com/zclconf/go-cty v1.14.4 // indirect
 	github.com/zclconf/go-cty-yaml v1.1.0 // indirect
 	go.opentelemetry.io/auto/sdk v1.2.2 // indirect
@@ -90,7 +91,7 @@ require (
 	google.golang.org/genproto/googleapis/api v0.0.0-20261202194610-22e8acf14972 // indirect
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20261202194610-22e8acf14972 // indirect
 	google.golang.org/grpc v1.85.0 // indirect
-	google.golang.org/protobuf v1.36.12 // indirect
+	google.golang.org/protobuf v1.36.12
 	gopkg.in/yaml.v3 v3.0.1 // indirect
 	gorm.io/plugin/dbresolver v1.6.2
 	modernc.org/libc v1.80.1 // indirect
@@ -103,5 +104,6 @@ replace (
 	github.com/yekbar-go/yekbar/broker/natsbroker => ../broker/natsbroker
 	github.com/yekbar-go/yekbar/gormyekbar => ../gormyekbar
 	github.com/yekbar-go/yekbar/otelyekbar => ../otelyekbar
+	github.com/yekbar-go/yekbar/protoyekbar => ../protoyekbar
 	github.com/yekbar-go/yekbar/store/pgxstore => ../store/pgxstore
 )

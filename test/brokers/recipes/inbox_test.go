@@ -10,8 +10,9 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
-// docs/moving.md shows this code.
-
+// takeStock keeps the old consumer's inbox, which needs a unique key on the ID. A custom
+// Config.ID doesn't change m.ID, so also call that function for the INSERT. docs/moving.md
+// links to this code.
 func takeStock(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
 	result, err := tx.ExecContext(ctx, `INSERT INTO inbox (message_id) VALUES (?) ON CONFLICT DO NOTHING`, m.ID)
 	if err != nil {
