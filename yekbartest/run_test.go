@@ -183,3 +183,15 @@ func TestAFixtureThatProvesNothingIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestKeysAndIDsFromThePayloadCount(t *testing.T) {
+	for path, keepsOrder := range map[string]bool{"sku": true, "id": false} {
+		f := handledBy(func(_ context.Context, tx tx, m *yekbar.Message) error { return tx.Put("tea", m.Payload) }, yekbar.Config{
+			ID: yekbar.FromJSON("id").ID, OrderingKey: yekbar.FromJSON(path), Ignore: func(m *yekbar.Message) bool { return m.Payload == nil },
+		})
+		f.Order, f.Messages = worker.ByKey, []*yekbar.Message{{Payload: []byte(`{"id": 1, "sku": "tea"}`)}, {}, {Payload: []byte(`{"id": 2, "sku": "tea"}`)}}
+		if err := yekbartest.Try(t, f); keepsOrder && err != nil || !keepsOrder && !errors.As(err, new(*yekbartest.Failure)) {
+			t.Errorf("with the key %q: got %v", path, err)
+		}
+	}
+}
