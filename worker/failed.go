@@ -41,7 +41,7 @@ var stored = verdict{decision: acknowledge, database: dbAnswered}
 // committed, so it is acknowledged.
 func (w *Worker) succeeded(ctx context.Context, j *job, r yekbar.Result) verdict {
 	if hasNoClaim(r) {
-		w.counters.unclaimed.Add(1)
+		w.counters.ignored.Add(1)
 		return verdict{decision: acknowledge}
 	}
 	w.connections.gotOne()

@@ -87,7 +87,7 @@ func (w *Worker) activity() activity {
 		running:    isClosed(w.prepared) && !w.stopped(),
 		paused:     w.paused.now(),
 		idle:       w.jobs.len()+w.poller.len() <= waiting && !w.gate.turnsAway(), // standAside probes without a message
-		done:       w.counters.applied.Load() + w.counters.duplicates.Load() + w.counters.unclaimed.Load(),
+		done:       w.counters.applied.Load() + w.counters.duplicates.Load(),
 		has:        func(j *job) bool { return slices.Contains(jobs(), j) },
 		answeredAt: w.paused.answeredAt(),
 	}

@@ -12,7 +12,7 @@ import (
 type Stats struct {
 	Received   int64 // deliveries
 	Applied    int64 // messages that this worker applied
-	Ignored    int64 // of the applied, those that the handler or yekbar.Config.Ignore ignored
+	Ignored    int64 // by the handler or yekbar.Config.Ignore; those with an ID also count as applied
 	Ties       int64 // of the applied, those with the entity and version of another one: see yekbar.Tied
 	Duplicates int64 // messages that had been applied, parked or set aside before
 	Outdated   int64 // messages whose handler was skipped: see yekbar.Config.Entity
@@ -68,8 +68,8 @@ func (w *Worker) Stats() Stats {
 	c := &w.counters
 	s := Stats{
 		Received:    c.received.Load(),
-		Applied:     c.applied.Load() + c.unclaimed.Load(),
-		Ignored:     c.ignored.Load() + c.unclaimed.Load(),
+		Applied:     c.applied.Load(),
+		Ignored:     c.ignored.Load(),
 		Ties:        c.ties.Load(),
 		Duplicates:  c.duplicates.Load(),
 		Outdated:    c.outdated.Load(),
@@ -107,8 +107,6 @@ func (w *Worker) Stats() Stats {
 }
 
 type counters struct {
-	unclaimed atomic.Int64 // see hasNoClaim; they are not in applied, which shows that the database works
-
 	received, applied, duplicates, failed, parked, setAside, acked, givenBack, lost, abandoned atomic.Int64
 	outdated, ignored, ties, stuck, stuckNow, pauses, processed, processTime                   atomic.Int64
 

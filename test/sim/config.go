@@ -40,6 +40,9 @@ var features = map[string]string{
 	"generated": "an effect gets another ID when its handler runs again",
 	"topic":     "the keys of claims contain the topic",
 
+	"payload":    "only the payload has the ordering key, and a correction changes it",
+	"tombstones": "messages without an ID come in between, and are ignored",
+
 	"burst":     "many messages come at once: of one key, of a tenant that fails, or quick ones before slow ones",
 	"copy":      "a message is published again",
 	"conflict":  "an ID is used for another payload",
@@ -74,7 +77,7 @@ var features = map[string]string{
 
 // rareFeatures are on half as often. They make a run long, or hide a case that seeds with all
 // other features need too.
-var rareFeatures = []string{"burst", "restore", "settings", "rename", "pause", "survivor", "generated", "registry", "topic"}
+var rareFeatures = []string{"burst", "restore", "settings", "rename", "pause", "survivor", "generated", "registry", "topic", "payload", "tombstones"}
 
 const (
 	timeout   = 10 * time.Second // of a handler, and of a call

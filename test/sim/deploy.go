@@ -107,6 +107,6 @@ func (w *world) publishOldCopy() {
 	if len(applied) > 0 && !w.on["retention"] { // see publish
 		it := pick(w.random, applied...)
 		w.log("%s is published again", it.name)
-		w.orders.send(&yekbar.Message{ID: it.id, Topic: "orders", OrderingKey: it.key, Payload: []byte(it.name)})
+		w.sendOrder(&yekbar.Message{ID: it.id, Topic: "orders", OrderingKey: it.key, Payload: []byte(it.name)})
 	}
 }

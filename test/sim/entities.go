@@ -23,7 +23,7 @@ func (w *world) giveVersion(it *item) {
 }
 
 func (w *world) itemOfMessage(m *yekbar.Message) *item {
-	return w.items[strings.TrimSuffix(string(m.Payload), "+")]
+	return w.itemNamed(strings.TrimSuffix(string(m.Payload), "+"))
 }
 
 func (w *world) entityOf(m *yekbar.Message) (e yekbar.Entity, err error) {

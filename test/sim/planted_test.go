@@ -35,6 +35,8 @@ var plantedBugs = []plantedBug{
 	{"an outage counts as an attempt", "attempts", "worker/blame.go", "case unavailable(err) && !lostConnection:", "case unavailable(err) && false:"},
 	{"the held keys are not read again when keys move", "order: m", "worker/keys.go", "if w.order != ByKey || !slices.ContainsFunc(jobs,", "if true || !slices.ContainsFunc(jobs,"},
 	{"with many held keys, those of new deliveries are not read", "order: m", "worker/keys.go", " && !w.keys.partial.Load() {\n\t\treturn true", " {\n\t\treturn true"},
+	{"the worker doesn't read the key of the payload", "order: m|false warning", "worker/job.go", "\t\tj.m = w.describe(j.m)\n", ""},
+	{"an ignored message needs an ID", "ignored", "process.go", "if ignores(it.skip) &&", "if false &&"},
 	{"no message is parked behind its key", "order: m", "worker/keys.go", `return w.order == ByKey && j.key != "" && w.keys.has(j.key)`, "return false"},
 	{"messages fail because they can't share a transaction", "attempts", "process_batch.go", "case concernsAll(err):", "case concernsAll(err), c.WhyAlone() != nil:"},
 	{"messages fail because their adaptive batch gave way", "attempts", "process_batch.go", "case concernsAll(err):", "case concernsAll(err), items[0].claim.Yield > 0 && errors.Is(err, ErrTransient):"},
@@ -59,7 +61,7 @@ var plantedBugs = []plantedBug{
 	{"a message that is too large to be stored is acknowledged", "early ack", "worker/too_large.go", "return verdict{decision: d, database: dbAnswered}", "return stored"},
 	{"a message near the broker's delivery limit runs before it is stored", "limit", "worker/attempt.go", `if j.urgent.Load() && j.id() != "" {`, "if false {"},
 	{"a message near the delivery limit is stored before the one in front of it", "order: m", "worker/queue.go", "\tif j.key == \"\" {\n\t\treturn q.move(j, nil)", "\tif j.urgent.Load() && j.key != \"\" && len(q.lines[j.key]) > 1 {\nq.lines[j.key] = slices.Insert(q.lines[j.key], 1, j)\nq.behind++\nreturn nil\n}\n\tif j.key == \"\" {\n\t\treturn q.move(j, nil)"},
-	{"a message without an ID gets one", "guessed", "consumer.go", "\tsource, id, err := c.config.ID(m)\n", "\tsource, id, err := c.config.ID(m)\nif id == \"\" {\nid, err = string(m.Payload), nil\n}\n"},
+	{"a message without an ID gets one", "guessed", "consumer.go", "\tsource, id, err := c.config.ID.find(m)\n", "\tsource, id, err := c.config.ID.find(m)\nif id == \"\" {\nid, err = string(m.Payload), nil\n}\n"},
 	{"a request is answered although its COMMIT failed", "answer", "httpkey/handler.go", "\tcase err != nil:\n\t\th.answerError(w, x, err)\n", "\tcase err != nil && x.answer != nil:\nx.answer.send(w)\ncase err != nil:\n\t\th.answerError(w, x, err)\n"},
 
 	{"a redelivery never becomes a suspect", "liveness", "worker/suspect.go", "unfinished: was.Running || was.Crashed > 0", "unfinished: was.Crashed < 0"},

@@ -88,6 +88,6 @@ func (w *world) publishBurst() {
 			it.takes = 2500 * time.Millisecond
 		}
 		w.add(it, w.worker.Order.String())
-		w.orders.send(&yekbar.Message{ID: it.id, Topic: "orders", OrderingKey: it.key, Payload: []byte(it.name)})
+		w.sendOrder(&yekbar.Message{ID: it.id, Topic: "orders", OrderingKey: it.key, Payload: []byte(it.name)})
 	}
 }

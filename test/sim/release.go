@@ -111,5 +111,5 @@ func (p *process) consumerConfig(c yekbar.Config) yekbar.Config {
 	if p.on["versions"] {
 		c.Observer = unhandled{}
 	}
-	return c
+	return p.withFields(c)
 }

@@ -158,7 +158,7 @@ func (d *delivery) lost() bool {
 // itemIn needs the lock.
 func (w *world) itemIn(d broker.Delivery) *item {
 	if m, err := d.Message(); err == nil {
-		return w.items[string(m.Payload)]
+		return w.itemNamed(string(m.Payload))
 	}
 	return w.items[string(d.Raw())]
 }

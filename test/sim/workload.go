@@ -103,6 +103,9 @@ func (w *world) itemOf(h *yekbar.HeldMessage) *item {
 	if len(h.Message.Payload) == 0 {
 		return w.items[string(h.Raw)]
 	}
+	if string(h.Message.Payload) == tombstone {
+		w.violate("ignored", "a tombstone is held as %s", h.Reason)
+	}
 	return w.itemOfMessage(&h.Message)
 }
 
@@ -139,7 +142,7 @@ func (w *world) publish() {
 		w.add(it, w.worker.Order.String())
 		w.last["newest"] = it
 	}
-	w.orders.send(m)
+	w.sendOrder(m)
 }
 
 // notDelivered is Message.Resend of a message that a worker reads, but has not received.
@@ -160,7 +163,7 @@ func (w *world) idOf(m *yekbar.Message) (source, id string, err error) {
 // sendLateCopy repeats a message that was dead without its ID, and is applied now.
 func (w *world) sendLateCopy(it *item, corrected bool) {
 	if it.idError != nil && !corrected && !w.on["retention"] && !w.on["restore"] {
-		w.orders.send(&yekbar.Message{ID: it.id, Topic: "orders", OrderingKey: it.key, Payload: []byte(it.name)})
+		w.sendOrder(&yekbar.Message{ID: it.id, Topic: "orders", OrderingKey: it.key, Payload: []byte(it.name)})
 	}
 }
 

@@ -1,0 +1,55 @@
+package sim
+
+import (
+	"strings"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+// This file has the features "payload" and "tombstones".
+
+// sendOrder publishes a message to the consumer "orders". It needs the lock.
+func (w *world) sendOrder(m *yekbar.Message) {
+	key := m.OrderingKey
+	if w.on["payload"] {
+		m.OrderingKey = ""
+	}
+	w.orders.send(m)
+	if w.on["tombstones"] && w.random.IntN(4) == 0 {
+		w.orders.send(&yekbar.Message{Topic: m.Topic, OrderingKey: key, Payload: []byte(tombstone)})
+	}
+}
+
+// tombstone is the payload of a message without an ID, which Config.Ignore skips.
+const tombstone = "tombstone"
+
+// itemNamed needs the lock. Nothing is to be done for a tombstone, so the world keeps none.
+func (w *world) itemNamed(name string) *item {
+	if name == tombstone {
+		return &item{name: name, id: name, kind: "nameless", state: state{discarded: true}}
+	}
+	return w.items[name]
+}
+
+// withFields adds the settings of both features.
+func (w *world) withFields(c yekbar.Config) yekbar.Config {
+	if w.on["payload"] {
+		c.OrderingKey = w.keyOf
+	}
+	if w.on["tombstones"] {
+		c.Ignore = func(m *yekbar.Message) bool { return string(m.Payload) == tombstone }
+	}
+	return c
+}
+
+// keyOf is Config.OrderingKey. A correction gives a message a key of its own. It takes the lock.
+func (w *world) keyOf(m *yekbar.Message) (key string, err error) {
+	w.locked(func() {
+		it := w.itemOfMessage(m)
+		key = it.key
+		if strings.HasSuffix(string(m.Payload), "+") {
+			key, it.excused, it.outOfLine = it.name, true, true
+		}
+	})
+	return key, nil
+}
