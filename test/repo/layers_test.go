@@ -17,7 +17,7 @@ var layers = []struct{ name, folders string }{
 	{"Proof", "test"},
 	{"Programs", "bench examples cmd"},
 	{"Test kits", "yekbartest store/internal/memfixture store/storetest broker/brokertest internal/probe"},
-	{"Operation", "gormyekbar otelyekbar service console internal/operator"},
+	{"Operation", "protoyekbar gormyekbar otelyekbar service console internal/operator"},
 	{"Drivers", "webhook push broker/*broker store/*store"},
 	{"Parts", "httpkey effect worker outbox"},
 	{"Shared", "internal/parts internal/abilities internal/records internal/sql"},
