@@ -29,8 +29,16 @@ const (
 // A reader is a user who follows the tutorial, with an editor, terminals and a browser.
 type reader struct {
 	*user
-	running map[string]func() // Ctrl-C for each program, by its command
+	running map[string]*terminal // by command
+	killed  bool
 	tab     *browser.Page
+}
+
+// A terminal runs one program.
+type terminal struct {
+	group  int
+	ended  <-chan struct{}
+	output *strings.Builder // may be read when the program has ended
 }
 
 func (r *reader) shell(script string) string { return r.run("shop", profile+script, r.origin) }
@@ -116,19 +124,7 @@ func (r *reader) start(command string) {
 		<-ended
 		r.t.Logf(testrun.Note+"%s printed:\n%s", command, &output)
 	})
-	r.running[command] = func() {
-		if err := syscall.Kill(-c.Process.Pid, syscall.SIGINT); err != nil {
-			r.t.Fatalf("Ctrl-C for %s: %v", command, err)
-		}
-		select {
-		case <-ended:
-		case <-time.After(2 * time.Minute):
-			r.t.Fatalf("%s still runs after Ctrl-C", command)
-		}
-		if programFailed.MatchString(output.String()) {
-			r.t.Fatalf("%s failed after Ctrl-C", command)
-		}
-	}
+	r.running[command] = &terminal{c.Process.Pid, ended, &output}
 
 	listens := cmp.Or(address.FindString(command), address.FindString(r.read("main.go")))
 	for timeout := time.After(10 * time.Minute); ; { // it may have to compile SQLite
@@ -146,13 +142,40 @@ func (r *reader) start(command string) {
 	}
 }
 
-func (r *reader) stop(command string) {
-	interrupt, ok := r.running[command]
+// end calls cause, waits until a program has ended, and returns its output.
+func (r *reader) end(command string, cause func(*terminal)) string {
+	program, ok := r.running[command]
 	if !ok {
 		r.t.Fatalf("the page has not started %s", command)
 	}
-	interrupt()
+	cause(program)
+	select {
+	case <-program.ended:
+	case <-time.After(2 * time.Minute):
+		r.t.Fatalf("%s still runs", command)
+	}
 	delete(r.running, command)
+	return program.output.String()
+}
+
+func (r *reader) stop(command string) {
+	output := r.end(command, func(program *terminal) {
+		if err := syscall.Kill(-program.group, syscall.SIGINT); err != nil {
+			r.t.Fatalf("Ctrl-C for %s: %v", command, err)
+		}
+	})
+	if programFailed.MatchString(output) {
+		r.t.Fatalf("%s failed after Ctrl-C", command)
+	}
+}
+
+// kill sends a request that kills the shop, perhaps before it responds.
+func (r *reader) kill(request, want string) {
+	output := r.end(runShop, func(*terminal) { r.shell(request + " || true") })
+	if !strings.Contains(output, want) {
+		r.t.Fatalf("the shop ended without %q", want)
+	}
+	r.killed = true
 }
 
 func (r *reader) stopAll() {

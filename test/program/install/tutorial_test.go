@@ -21,7 +21,7 @@ func TestTutorial(t *testing.T) {
 		t.Skip("NOT TESTED: curl is missing")
 	}
 	servers.Slot(t) // for the browser
-	r := &reader{user: newUser(t), running: map[string]func(){}}
+	r := &reader{user: newUser(t), running: map[string]*terminal{}}
 	// This repository is a clone too, and its packages are compiled already.
 	page := strings.ReplaceAll(withFreePorts(t, readPage(t, "docs/tutorial.md")), "../yekbar", "'"+r.origin+"'")
 	for _, step := range r.parse(page) {
@@ -30,8 +30,8 @@ func TestTutorial(t *testing.T) {
 	if unformatted := r.shell(`go vet; "$(go env GOROOT)/bin/gofmt" -d .`); unformatted != "" {
 		t.Errorf("the code is not formatted:\n%s", unformatted)
 	}
-	if len(r.running) > 0 || r.tab == nil {
-		t.Error("the page must open the console, and stop its programs")
+	if len(r.running) > 0 || r.tab == nil || !r.killed {
+		t.Error("the page must kill the shop, open the console, and stop its programs")
 	}
 }
 
@@ -72,6 +72,7 @@ func (r *reader) parse(page string) (steps []step) {
 		{"In " + code + ", add " + code + " below " + code, func(m []string) { r.replace(m[1], m[3], m[3]+"\n\t"+m[2]) }},
 	}
 	actions := []instruction{
+		{"\n    (.*)\n\nThe shop dies with " + code, func(m []string) { r.kill(m[1], m[2]) }},
 		{"\n((?:    .*\n)+)(?:\n```text" + fenced + ")?", func(m []string) { r.enter(m[1], m[2]) }},
 		{"Restart the shop", func([]string) { r.stop(runShop); r.start(runShop) }},
 		{"Stop both programs with Ctrl-C", func([]string) { r.stopAll() }},
