@@ -12,7 +12,7 @@
 // The store writes a claim, which is a row with the consumer's name and the
 // message's ID, and calls the handler in the same transaction. Handlers get a
 // real *sql.Tx. [DB] makes a *sql.DB of it, for ent, bun, sqlx and code that
-// begins transactions itself.
+// begins transactions itself. Repositories that are built once reach it with [From].
 //
 // database/sql keeps only two idle connections by default, and a worker then spends most
 // of its time connecting. Call db.SetMaxIdleConns with at least the worker's concurrency.
