@@ -3,6 +3,7 @@ package sim
 import (
 	"os/exec"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/yekbar-go/yekbar/test/sim/overlay"
@@ -50,6 +51,7 @@ var plantedBugs = []plantedBug{
 	{"a message that holds its key expires", "expired", "store/memstore/erase.go", "case h.Ordered, ", "case "},
 	{"the table of attempts gets errors without their time", "explained", "worker/failed.go", "now.Errors[len(now.Errors)-1])", "failure.Error())"},
 	{"a stuck handler has no place", "explained", "worker/stuck.go", "\terr = withPlace(where, err)\n", ""},
+	{"on SQLite, a context outlives its handler in a batch", "table", "tx_join.go", "cmp.Or(handler, at)", "cmp.Or(at, handler)"},
 	{"a goroutine is left", "leak", "worker/worker.go", "\tdefer stopExtending()\n", "\tdefer stopExtending()\ngo func() { select {} }()\n"},
 
 	{"a delivery is stored over another one's claim", "early ack|lost|correction|twice|unseen|revived", "worker/hold.go", "version := yekbar.Unclaimed", `version := yekbar.Version("")`},
@@ -116,7 +118,11 @@ func TestPlantedBugsAreFound(t *testing.T) {
 	for _, b := range plantedBugs {
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
-			out, _ := exec.CommandContext(t.Context(), "go", "test", "-overlay", b.plant(t), "-vet=off", "-timeout=55m", "-run=^TestSimulation$", ".", "-seeds=50000", "-failures=1", "-rules="+b.rules).CombinedOutput() // it must fail
+			test, folder := "TestSimulation", "."
+			if strings.HasPrefix(b.name, "on SQLite") { // memstore lacks the feature
+				test, folder = "TestSQLiteSimulation", "./sqlite"
+			}
+			out, _ := exec.CommandContext(t.Context(), "go", "test", "-overlay", b.plant(t), "-vet=off", "-timeout=55m", "-run=^"+test+"$", folder, "-seeds=50000", "-failures=1", "-rules="+b.rules).CombinedOutput() // it must fail
 			found := regexp.MustCompile(`seed \d+: (` + b.rules + `).*`).Find(out)
 			t.Logf("%s", found)
 			if found == nil {

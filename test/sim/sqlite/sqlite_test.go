@@ -64,11 +64,8 @@ func (f *files) open(path string, links bool) *sim.Database {
 	must.Get(0, store.InstallOutboxSQL(ctx))
 	must.Get(db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS changes (name TEXT NOT NULL)"))
 	return sim.Tables[*sql.Tx]{
-		Store: store,
-		Insert: func(ctx context.Context, tx *sql.Tx, name string) error {
-			_, err := tx.ExecContext(ctx, "INSERT INTO changes (name) VALUES (?)", name)
-			return err
-		},
+		Store:  store,
+		Insert: (&repository{db: db}).insert,
 		OutboxSQL: func(ctx context.Context, tx any, topic, key, payload, options string) error {
 			_, err := tx.(*sql.Tx).ExecContext(ctx, "INSERT INTO yekbar_outbox_add VALUES (?, ?, ?, ?)", topic, key, payload, options)
 			return err
