@@ -185,7 +185,7 @@ func (j *joinedTx) Query(ctx context.Context, sql string, args ...any) (pgx.Rows
 		return failedRows{err}, err
 	}
 	defer j.endUse()
-	return j.target.Query(ctx, sql, args...)
+	return j.target.Query(ctx, sql, args...) //nolint:sqlclosecheck // the caller closes them
 }
 
 func (j *joinedTx) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
