@@ -60,18 +60,22 @@ type route struct {
 	serve  func(*visit) error
 }
 
-var routes = map[string]route{
-	"":         {http.MethodGet, "overview", (*visit).overview},
-	"consumer": {http.MethodGet, "overview", (*visit).consumer},
-	"failures": {http.MethodGet, "failures", (*visit).failures},
-	"replay":   {http.MethodGet, "failures", (*visit).replay},
-	"message":  {http.MethodGet, "", (*visit).message},
-	"effects":  {http.MethodGet, "effects", (*visit).effects},
-	"outbox":   {http.MethodGet, "outbox", (*visit).outbox},
-	"checks":   {http.MethodGet, "checks", (*visit).checks},
-	"audit":    {http.MethodGet, "audit", (*visit).audit},
-	"values":   {http.MethodPost, "", (*visit).values},
-	"change":   {http.MethodPost, "", (*visit).change},
+// routes is no variable, because the linker would then keep the pages and their templates in
+// every program that imports package service.
+func routes() map[string]route {
+	return map[string]route{
+		"":         {http.MethodGet, "overview", (*visit).overview},
+		"consumer": {http.MethodGet, "overview", (*visit).consumer},
+		"failures": {http.MethodGet, "failures", (*visit).failures},
+		"replay":   {http.MethodGet, "failures", (*visit).replay},
+		"message":  {http.MethodGet, "", (*visit).message},
+		"effects":  {http.MethodGet, "effects", (*visit).effects},
+		"outbox":   {http.MethodGet, "outbox", (*visit).outbox},
+		"checks":   {http.MethodGet, "checks", (*visit).checks},
+		"audit":    {http.MethodGet, "audit", (*visit).audit},
+		"values":   {http.MethodPost, "", (*visit).values},
+		"change":   {http.MethodPost, "", (*visit).change},
+	}
 }
 
 // static has the types of the files that everybody gets, also the page that refuses a user.
@@ -114,7 +118,7 @@ func (v *visit) serve() error {
 	}
 	user.ActOnUnclear = user.ActOnUnclear && user.Act
 	v.user = user
-	route, ok := routes[v.page]
+	route, ok := routes()[v.page]
 	v.tab = route.tab
 	switch {
 	case !ok:

@@ -146,7 +146,7 @@ func TestADatabaseThatIsDownNeverLooksLikeZero(t *testing.T) {
 				return nil
 			}}, Config{Checks: noChecks})
 			began := time.Now()
-			for page, route := range routes {
+			for page, route := range routes() {
 				if route.method == http.MethodGet && page != "checks" {
 					l.get(page+"?id=order-1").want(http.StatusServiceUnavailable, "The database can’t be read", name).lacks("0", "Nothing needs", "No message")
 				}

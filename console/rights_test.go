@@ -87,7 +87,7 @@ func TestEachRouteRefusesWhoMayNot(t *testing.T) {
 	l.fill("", "data")
 	forms := l.everyForm()
 	before, offered := l.audit(), map[string]bool{}
-	for name, route := range routes {
+	for name, route := range routes() {
 		for user, status := range map[User]int{{}: 401, {View: true, Act: true}: 401, {Name: "x", SeeData: true, Act: true, ActOnUnclear: true}: 403} {
 			l.user = user
 			l.do(request(route.method, name+"?id=json", nil)).want(status).lacks("inventory", "Failures")
