@@ -45,7 +45,7 @@ func (verifyCommand) Help() string {
     transient-error     a change fails once, as after a conflict
     unique-violation    a change violates another unique key once
 
-A statement outside a transaction counts as a COMMIT. Only COMMITs that change your tables or call your routines are tested, and of a message's COMMITs to the same tables only the first three. A worker that exits is started again. A kill reaches its process group, and on Windows only the process.
+A statement outside a transaction counts as a COMMIT. Only COMMITs that change your tables or call your routines are tested, and of a message's COMMITs to the same tables only the first three. A worker that exits is started again, so its start must not drop or empty tables. A kill reaches its process group, and on Windows only the process.
 
 two-workers looks for the message's ID in the statements, so use IDs such as order-1, not 1. It is not tested if the worker's migrations wait for an open transaction and two workers can't run at once.
 

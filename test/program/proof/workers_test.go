@@ -62,6 +62,11 @@ func work(ctx context.Context, kind string, own []string) error {
 	if err != nil {
 		return err
 	}
+	for statement := range strings.FieldsFuncSeq(os.Getenv("AT_START"), func(r rune) bool { return r == ';' }) {
+		if _, err := db.ExecContext(ctx, statement); err != nil {
+			return err
+		}
+	}
 	if len(own) > 0 {
 		return ownWorker{handWritten{kind, db, claim}, own[1]}.run(ctx, own[0])
 	}

@@ -71,12 +71,15 @@ func playCopies(t *trial, s step) error {
 	if err := t.publish(s.message); err != nil || s.index < len(t.messages)-1 {
 		return err
 	}
-	if _, err := t.settleAt(s.index); err != nil {
+	state, err := t.settleAt(s.index)
+	if err != nil {
 		return err
 	}
 	t.schedule = []string{"All messages are applied, and the worker is restarted."}
 	t.patient = true // the state is right already, so only time can show a late change
-	err := t.endWorker(0)
+	if err := t.restart(state); err != nil {
+		return err
+	}
 	for _, m := range slices.Backward(t.messages) {
 		err = errors.Join(err, t.publish(m))
 	}

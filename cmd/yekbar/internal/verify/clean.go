@@ -13,6 +13,7 @@ import (
 // A cleanRun has the results of a trial without faults.
 type cleanRun struct {
 	states [][]string // states[i] is the state before message i; the last one is the final state
+	seen   seen       // at its end
 
 	// These have an entry for each message.
 	commits  [][]commit
@@ -46,7 +47,8 @@ func (v *Verifier) runClean(ctx context.Context) error {
 	}
 	for i, state := range c.states {
 		if d := snapshot.Compare(v.clean.states[i], state); !d.Empty() {
-			return fmt.Errorf("two runs without faults gave different states\n\n%slikely:    --state has a column that a sequence, the clock or chance fills. Leave it out", d)
+			likely := c.seen.blameWipes("--state has a column that a sequence, the clock or chance fills. Leave it out")
+			return fmt.Errorf("two runs without faults gave different states\n\n%slikely:    %s", d, likely)
 		}
 	}
 	return nil
@@ -68,7 +70,7 @@ func (c *cleanRun) record(t *trial) error {
 	}
 	state, err := t.state()
 	if err != nil {
-		return &ConfigError{fmt.Errorf("--state: %w", err)}
+		return err
 	}
 	c.states = append(c.states, state)
 	changed, idle := false, t.traffic.read(nil).kinds
@@ -94,6 +96,7 @@ func (c *cleanRun) record(t *trial) error {
 		c.states, c.commits = append(c.states, state), append(c.commits, numberCommits(seen.commits))
 		changed = changed || c.changes(i)
 	}
+	c.seen = t.traffic.read(nil)
 	if !changed {
 		return &Failure{Problem: "All messages are acknowledged, but none has changed the state.", Likely: unfit}
 	}

@@ -44,6 +44,8 @@ type Verifier struct {
 	scripts  []script
 	messages []yekbar.Message
 	clean    *cleanRun
+
+	workingFlags []string // those whose queries have succeeded once
 }
 
 // New reads the files and reports all problems together. It connects to nothing.

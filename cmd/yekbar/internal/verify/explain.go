@@ -13,6 +13,9 @@ const unfit = "A sample doesn't fit the worker or the rows of --setup, or --stat
 
 // explain adds to the failure of a run without faults what the worker did instead.
 func (t *trial) explain(f *Failure) {
+	if f.Likely == unreadable {
+		return
+	}
 	seen := t.traffic.read(nil)
 	if seen.hasID || f.Likely == unfit {
 		f.Likely = unfit

@@ -2,7 +2,6 @@ package verify
 
 import (
 	"context"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -35,14 +34,11 @@ func speaksOfFailure(row string) bool {
 // failures returns the rows of --failures. Without that flag it returns the rows of all
 // tables whose values, or whose table's name, speak of a failure.
 func (t *trial) failures() (found []string, err error) {
+	if t.Failures != "" {
+		return t.query("--failures", t.Failures)
+	}
 	ctx, cancel := context.WithTimeout(t.ctx, serverTimeout)
 	defer cancel()
-	if t.Failures != "" {
-		if found, err = snapshot.Read(ctx, t.db.DB, []string{t.Failures}); err != nil {
-			return nil, &ConfigError{fmt.Errorf("--failures: %w", err)}
-		}
-		return found, nil
-	}
 	tables, err := t.db.column(ctx, t.server.quotedTables)
 	for _, table := range tables {
 		// A table that can't be read, or that the worker has just dropped, shows no failure.

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -32,7 +33,8 @@ type subject struct {
 
 type seen struct {
 	connected bool
-	created   string // the first table that a worker has created
+	created   string   // the first table that a worker has created
+	wipes     []string // see wipedBy
 
 	// These are about the present message.
 	commits []string        // see changedBy
@@ -111,6 +113,11 @@ func (t *traffic) note(w *worker, n names, m proxy.Message) {
 	t.seen.kinds[kind] = !defining.MatchString(m.Text)
 	if found := createTable.FindStringSubmatch(m.Text); found != nil && !strings.Contains(found[1], "yekbar") {
 		t.seen.created = cmp.Or(t.seen.created, unquote.Replace(found[1]))
+	}
+	for _, wipe := range n.wipedBy(m.Text) {
+		if !slices.Contains(t.seen.wipes, wipe) {
+			t.seen.wipes = append(t.seen.wipes, wipe)
+		}
 	}
 	if changes := n.changedBy(m.Commits...); changes != "" {
 		t.seen.commits = append(t.seen.commits, changes)

@@ -13,7 +13,6 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
-	"github.com/yekbar-go/yekbar/internal/probe/snapshot"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
@@ -67,7 +66,11 @@ func (v *Verifier) runTrial(ctx context.Context, play func(*trial) error, explai
 		explain(t, f)
 	}
 	closeErr := t.close()
+	if reason, ok := errors.AsType[notTested](err); ok {
+		err = notTested(t.traffic.read(nil).blameWipes(string(reason)))
+	}
 	if failed {
+		f.Likely = t.traffic.read(nil).blameWipes(f.Likely)
 		f.Schedule, f.Output = t.schedule, v.hideSecrets(errors.New(t.output.String())).Error()
 	}
 	if closeErr != nil && (failed || errors.As(err, new(setAside))) {
@@ -211,12 +214,6 @@ func isClosed(c <-chan struct{}) bool {
 	default:
 		return false
 	}
-}
-
-func (t *trial) state() ([]string, error) {
-	ctx, cancel := context.WithTimeout(t.ctx, serverTimeout)
-	defer cancel()
-	return snapshot.Read(ctx, t.db.DB, t.State)
 }
 
 // patience returns how long a state must stay before it counts, while the broker seems

@@ -1,0 +1,47 @@
+package verify
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/yekbar-go/yekbar/internal/probe/snapshot"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
+)
+
+const unreadable = "The worker drops, renames or locks something that the query reads, or the query doesn't fit the new rows."
+
+func (t *trial) state() ([]string, error) { return t.query("--state", t.State...) }
+
+// query returns the rows of a flag's queries. If they have never worked, the flag is wrong.
+// Otherwise they are repeated for a while: a starting worker may drop a view and create it again.
+func (t *trial) query(flag string, queries ...string) ([]string, error) {
+	for begin := time.Now(); ; {
+		ctx, cancel := context.WithTimeout(t.ctx, serverTimeout)
+		rows, err := snapshot.Read(ctx, t.db.DB, queries)
+		cancel()
+		worked := slices.Contains(t.workingFlags, flag)
+		switch {
+		case err == nil:
+			if !worked {
+				t.workingFlags = append(t.workingFlags, flag)
+			}
+			return rows, nil
+		case !wait.For(t.ctx, interval):
+			return nil, t.ctx.Err()
+		case !t.serverAnswers():
+			return nil, fmt.Errorf("%s: the server no longer answers; run verify again when it does: %w", t.server.Database, err)
+		case !worked && len(t.traffic.read(nil).wipes) == 0:
+			return nil, &ConfigError{fmt.Errorf("%s: %w", flag, err)}
+		case olderThan(begin, max(t.Settle, t.Timeout/4)):
+			return nil, &Failure{Problem: fmt.Sprintf("The query of %s keeps failing: %v", flag, t.hideSecrets(err)), Likely: unreadable}
+		}
+	}
+}
+
+func (t *trial) serverAnswers() bool {
+	ctx, cancel := context.WithTimeout(t.ctx, serverTimeout)
+	defer cancel()
+	return t.db.PingContext(ctx) == nil
+}
