@@ -51,7 +51,7 @@ func (w *Worker) checkSettings(ctx context.Context) (err error) {
 	}
 	for _, name := range w.claims.names {
 		s, stored := r.all[name]
-		if !stored || s.Scope == "" && s.Import == (settings.Import{}) {
+		if !stored || s.Scope == "" && s.SQLScope == "" && s.Import == (settings.Import{}) {
 			continue
 		}
 		r.own = s

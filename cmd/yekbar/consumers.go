@@ -30,6 +30,8 @@ Confirm only if both subscriptions have the same messages, for example after a s
 
 A worker also refuses a switch between no scope and ScopeTopic, and a scope or source that imported claims lack. A copy of an earlier message would take effect again. Use --identity only if no such copy can come, or if the handler claims the old key too. It allows one switch, within a week.
 
+A claim from SQL is refused if it has a scope and the Go workers have none, or the reverse. Without Go workers it is compared with the first claim, and --identity ends that check.
+
 JSON: action, consumer, by, reason, warnings[].
 
 Examples:

@@ -31,6 +31,17 @@ SQLite: the database must be in UTF-8. Some versions, such as 3.40, refuse the s
 
 PostgreSQL: in a database that is not in UTF-8, text beyond ASCII is stored as base64. Relays publish the original text.
 
+The caller needs these rights:
+
+    -- PostgreSQL
+    GRANT USAGE ON SCHEMA yekbar TO shop;
+    GRANT INSERT ON yekbar.outbox_messages TO shop;
+    -- MariaDB, MySQL; the last one only for "ordered"
+    GRANT EXECUTE ON PROCEDURE yekbar_outbox_add TO shop;
+    GRANT EXECUTE ON PROCEDURE yekbar_outbox_add_bytes TO shop;
+    GRANT INSERT ON yekbar_outbox_messages TO shop;
+    GRANT SELECT, INSERT, UPDATE, DELETE ON yekbar_outbox_locks TO shop;
+
 yekbar find shows no cause for a message that was added with SQL. A Go program can install with sqlstore.Store.InstallOutboxSQL.
 
 Examples:

@@ -20,9 +20,9 @@ type pruneCommand struct {
 
 // Help returns what --help prints below the summary.
 func (pruneCommand) Help() string {
-	return `Workers prune their own consumers. Use this command for a consumer whose workers are down, or don't prune.
+	return `Workers prune their own consumers. Use this command for a consumer whose workers are down, or don't prune, and for one that only claims from SQL.
 
-It deletes the claims of messages that were applied before the consumer's watermark. It never deletes claims of parked or dead messages. If the broker later delivers a message from before the watermark that has no claim, a worker sets it aside as dead (beyond-window) instead of applying it.
+It deletes the claims of messages that were applied before the consumer's watermark. It never deletes claims of parked or dead messages. If the broker later delivers a message from before the watermark that has no claim, a worker sets it aside as dead (beyond-window) instead of applying it. A claim from SQL treats it as new.
 
 --retention moves the watermark. To give you time to notice a wrong value,
 

@@ -14,7 +14,7 @@ import (
 // Workers of the old release run beside new ones during a deploy, so a migration
 // only adds. On PostgreSQL, write IF NOT EXISTS in a statement that adds an index or
 // columns to an older table: sqlstore then executes it without stopping the workers.
-const Version = 8
+const Version = 9
 
 // MinVersion is the oldest version of the tables that this release can use. What needs
 // a later version returns yekbar.ErrNotMigrated until the tables are migrated.
@@ -23,8 +23,8 @@ const MinVersion = 4
 // bodyQuote quotes the DO blocks in the migrations.
 const bodyQuote = "$yekbar$"
 
-//go:embed migrations outbox
-var files embed.FS
+//go:embed migrations
+var migrationFiles embed.FS
 
 // SQL returns the statements that migrate the tables from one version to another,
 // up or down. Version 0 means that there are no tables. On PostgreSQL and SQLite,
@@ -70,7 +70,7 @@ func Statements(d Dialect, n Names, from, to int) ([]string, error) {
 
 // step returns the statements of one migration.
 func step(d Dialect, n Names, version int, direction string) ([]string, error) {
-	return render(d, n, fmt.Sprintf("migrations/%s/%04d_%s.sql", d, version, direction))
+	return render(d, n, migrationFiles, fmt.Sprintf("migrations/%s/%04d_%s.sql", d, version, direction))
 }
 
 // placeholder matches {{kind}} and {{kind "name"}}. The files are not given to text/template:
@@ -79,7 +79,7 @@ var placeholder = regexp.MustCompile(`\{\{(\w+)(?: "(\w+)")?\}\}`)
 
 // render returns the statements of one file. In a file, each statement ends with a
 // semicolon and an empty line.
-func render(d Dialect, n Names, file string) ([]string, error) {
+func render(d Dialect, n Names, files embed.FS, file string) ([]string, error) {
 	source, err := files.ReadFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("yekbar: schema: %w", err)

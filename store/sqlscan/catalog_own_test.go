@@ -1,9 +1,13 @@
 package sqlscan
 
 import (
+	"encoding/json"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -14,11 +18,20 @@ func TestOwnFunctionsDisturbNoBatch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	var functions [][3]string
 	for _, s := range statements {
-		_, function, _ := strings.Cut(s, "CREATE FUNCTION ")
-		name, source, _ := strings.Cut(function, "(")
-		if catchingSource.MatchString(source) || lastingSource.MatchString(source) != strings.Contains(name, "outbox_nudge") {
-			t.Errorf("%s: found %q and %q", name, catchingSource.FindString(source), lastingSource.FindString(source))
+		if _, function, ok := strings.Cut(s, `CREATE FUNCTION "yekbar"."`); ok {
+			name, _, _ := strings.Cut(function, `"`)
+			functions = append(functions, [3]string{name, strings.Split(function, "$yekbar$")[1], "function"})
 		}
+	}
+	text := must.Get(json.Marshal(map[string]any{"functions": functions}))
+	c := must.Get(parseCatalog(string(text)))
+	if c.catches {
+		t.Errorf("a function seems to catch errors: %q", catchingSource.Find(text))
+	}
+	// These names count in all schemas, so they must be rare.
+	if lasting := slices.Sorted(maps.Keys(c.functions)); !slices.Equal(lasting, []string{"claim_guard", "outbox_nudge"}) {
+		t.Errorf("the functions %q seem to leave state", lasting)
 	}
 }

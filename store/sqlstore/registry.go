@@ -144,7 +144,7 @@ func (t *transaction) renameAll(r yekbar.Registration, c consumerRow, all map[st
 		hadWorkers := f.subscription != "" || !f.pruning.CalledAt.IsZero()
 		err := t.rename(name, consumer, c.now)
 		if err == nil && (!r.PauseFirst || !hadWorkers) {
-			err = t.allowMove(name, consumer)
+			err = t.allowMoveAtOnce(name, consumer)
 		}
 		if err == nil { // now, so that a backup from the middle of the move has them where a recovery looks
 			_, err = t.movePositions(name, consumer)

@@ -54,7 +54,7 @@ func (s *Store) endWait(ctx context.Context, former string, r yekbar.Registratio
 		return settings.ErrMoveWaits
 	}
 	return s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
-		if err := t.refuseOpenClaims(since.Add(settings.RenameNotice)); err != nil {
+		if err := t.refuseOpenClaims(former, since.Add(settings.RenameNotice)); err != nil {
 			return false, err
 		}
 		return true, t.allowMove(former, r.Consumer)
@@ -65,10 +65,25 @@ func (t *transaction) allowMove(former, name string) error {
 	return t.Exec(query.Clauses("UPDATE "+t.store.sql.Table(schema.Consumers), "SET paused_at = NULL", query.OfConsumer+" AND renamed_to = ?"), former, name)
 }
 
+// sqlClaimLock names the advisory lock that transactions share after the SQL function claim.
+func (s *Store) sqlClaimLock(consumer string) string {
+	return "yekbar claim " + s.names.SchemaName() + " " + consumer
+}
+
+// allowMoveAtOnce is allowMove in the transaction of the rename, unless a claim from SQL is open.
+// Later ones wait for the lock, and then see the rename.
+func (t *transaction) allowMoveAtOnce(former, name string) error {
+	if alone, err := t.tryLock(t.store.sqlClaimLock(former)); err != nil || !alone {
+		return err
+	}
+	return t.allowMove(former, name)
+}
+
 // refuseOpenClaims fails while a transaction that began before a time has claims: the move would
 // miss them. Only PostgreSQL needs this. SQLite has one writer, and in MariaDB the move's locking
 // read waits. PostgreSQL hides when other users' transactions began; they count as a minute old.
-func (t *transaction) refuseOpenClaims(before time.Time) error {
+// The former name's claims from SQL count at any age.
+func (t *transaction) refuseOpenClaims(former string, before time.Time) error {
 	if t.store.dialect != PostgreSQL {
 		return nil
 	}
@@ -78,7 +93,13 @@ func (t *transaction) refuseOpenClaims(before time.Time) error {
 		"JOIN pg_catalog.pg_locks l ON l.relation = c.oid AND l.mode = 'RowExclusiveLock'",
 		"JOIN pg_catalog.pg_stat_activity a ON a.pid = l.pid AND a.datname = pg_catalog.current_database()",
 		"WHERE c.relname = $2 AND COALESCE(a.xact_start, pg_catalog.now() - INTERVAL '1 minute') < $3",
-	), t.store.names.SchemaName(), schema.ProcessedMessages, t.store.sql.TimeValue(before))
+		"UNION",
+		"SELECT l.pid::text",
+		"FROM pg_catalog.pg_locks l",
+		"JOIN pg_catalog.pg_database d ON d.oid = l.database AND d.datname = pg_catalog.current_database()",
+		"WHERE l.locktype = 'advisory' AND l.mode = 'ShareLock' AND l.objsubid = 1", // a bigint, shown in two halves
+		"  AND (l.classid::bigint << 32) | l.objid::bigint = pg_catalog.hashtextextended($4::pg_catalog.text, 0)",
+	), t.store.names.SchemaName(), schema.ProcessedMessages, t.store.sql.TimeValue(before), t.store.sqlClaimLock(former))
 	if err != nil || len(pids) == 0 {
 		return err
 	}

@@ -77,10 +77,14 @@ func (s *Store) Prune(ctx context.Context, consumer string, limit int) (deleted 
 // they prune. Those of sqlstore lock the consumer's row, and Prune does that
 // next.
 func (t *transaction) tryPruneLock(consumer string) (alone bool, err error) {
+	return t.tryLock("yekbar prune " + t.store.names.SchemaName() + " " + consumer)
+}
+
+// tryLock takes an advisory lock of PostgreSQL, if it is free. Elsewhere it always succeeds.
+func (t *transaction) tryLock(key string) (alone bool, err error) {
 	if t.store.dialect != PostgreSQL {
 		return true, nil
 	}
-	key := "yekbar prune " + t.store.names.SchemaName() + " " + consumer
 	_, err = query.One(t.Query, []any{&alone}, "SELECT pg_catalog.pg_try_advisory_xact_lock(pg_catalog.hashtextextended(?::pg_catalog.text, 0))", key)
 	return alone, err
 }

@@ -8,7 +8,7 @@ import nats
 import psycopg
 
 
-async def run(handle):
+async def run(handle, decode=json.loads):
     db = await psycopg.AsyncConnection.connect(os.environ["DATABASE_URL"], autocommit=True)
     broker = await nats.connect(os.environ["BROKER_URL"])
     orders = await broker.jetstream().pull_subscribe_bind(
@@ -20,7 +20,7 @@ async def run(handle):
         except TimeoutError:
             continue
         try:
-            await handle(db, message.headers["Nats-Msg-Id"], json.loads(message.data))
+            await handle(db, message.headers["Nats-Msg-Id"], decode(message.data))
         except psycopg.Error:
             logging.exception("the order failed, and comes again")
             await message.nak(delay=0.1)

@@ -27,7 +27,7 @@ func (e *examination) consumers() {
 		e.unreadable("consumers", err)
 		return
 	}
-	e.remembered(all)
+	stored := e.remembered(all)
 	for i, c := range all {
 		if now.Sub(c.SeenAt) <= silentAfter && c.Subscription != "" {
 			e.running = append(e.running, c.Name)
@@ -39,7 +39,8 @@ func (e *examination) consumers() {
 			e.effects = append(e.effects, c.Name)
 			e.effect(c, counted[i], now)
 		} else {
-			e.consumer(c, now)
+			s := stored[c.Name]
+			e.consumer(c, s.OnlySQL(), now)
 		}
 	}
 	e.progress(o, counted)
@@ -64,7 +65,7 @@ func (e *examination) progress(o *operate.Operator, all []*operate.Consumer) {
 	}
 }
 
-func (e *examination) consumer(c yekbar.ConsumerStatus, now time.Time) {
+func (e *examination) consumer(c yekbar.ConsumerStatus, onlySQL bool, now time.Time) {
 	name := words.ShellQuote(c.Name)
 	switch {
 	case c.Paused:
@@ -73,6 +74,10 @@ func (e *examination) consumer(c yekbar.ConsumerStatus, now time.Time) {
 		e.add("consumers", Problem, "remove the cause, and it goes on by itself. The errors are in the workers' log, and in yekbar parked list "+name,
 			"%s has paused itself: %s", c.Name, c.SelfPauseReason)
 		return
+	case c.SeenAt.IsZero() && onlySQL && c.Watermark.IsZero():
+		e.ok("consumers", "%s claims from SQL, and keeps all claims so far; only yekbar prune deletes them", c.Name)
+	case c.SeenAt.IsZero() && onlySQL:
+		e.ok("consumers", "%s claims from SQL; yekbar prune has reached %s", c.Name, words.Time(c.Watermark))
 	case c.SeenAt.IsZero():
 		e.ok("consumers", "%s: no worker has run yet", c.Name)
 	}

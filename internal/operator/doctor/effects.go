@@ -28,7 +28,7 @@ func (e *examination) effect(c yekbar.ConsumerStatus, counted *operate.Consumer,
 		}
 		e.add("effects", level, "start a worker of this effect (Effect.Worker)", "%s: no worker runs, and %s, the oldest for %v", c.Name, waiting(c.Parked, counted.MoreParked), age)
 	} else {
-		e.consumer(c, now)
+		e.consumer(c, false, now)
 	}
 	if c.Parked > 0 && waits > oldEffect {
 		mend := "look at the errors: yekbar effects list " + name + " --all"

@@ -72,6 +72,7 @@ func (e *examination) store() {
 	}
 	e.tables()
 	e.indexes()
+	e.functions()
 	if !e.complete() {
 		e.skipped("consumers", repairFirst, "the outbox, the consumers and their workers were not checked")
 		return

@@ -91,7 +91,7 @@ func TestSilentWorkers(t *testing.T) {
 	now := time.Now()
 	for seen, want := range map[time.Time]Level{{}: OK, now.Add(-time.Minute): OK, now.Add(time.Second): OK, now.Add(-time.Hour): Warning} {
 		e := &examination{}
-		e.consumer(yekbar.ConsumerStatus{Name: "c", SeenAt: seen}, now)
+		e.consumer(yekbar.ConsumerStatus{Name: "c", SeenAt: seen}, false, now)
 		if got := e.findings[0]; got.Level != want {
 			t.Errorf("seen at %v: %+v, want %s", seen, got, want)
 		}

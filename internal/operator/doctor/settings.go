@@ -17,12 +17,13 @@ const (
 	CheckSettings = "settings"
 )
 
-// remembered reports what workers have stored about losses and changed settings.
-func (e *examination) remembered(consumers []yekbar.ConsumerStatus) {
+// remembered reports what workers have stored about losses and changed settings. It returns
+// the settings by consumer.
+func (e *examination) remembered(consumers []yekbar.ConsumerStatus) map[string]settings.Settings {
 	store := e.can.Settings
 	if store == nil {
 		e.skipped(CheckSettings, "", "this store remembers neither settings nor a restore")
-		return
+		return nil
 	}
 	all, now, err := store.ReadSettings(e.ctx)
 	switch {
@@ -50,6 +51,7 @@ func (e *examination) remembered(consumers []yekbar.ConsumerStatus) {
 			e.add(CheckSettings, Problem, "do that, and start its workers again", "%s: %v", name, settings.ImportRefusal(name, s.Import.Mismatch))
 		}
 	}
+	return all
 }
 
 func (e *examination) rewoundAfterLoss(consumer string, s *settings.Settings) bool {

@@ -42,10 +42,12 @@ func (e *examination) version() bool {
 		e.add("schema", Problem, "run yekbar migrate, or name their schema with --schema", "Yekbar's tables are missing")
 	case have < oldest:
 		e.add("schema", Problem, "run yekbar migrate", "the tables have version %d; this release needs version %d", have, oldest)
-	case have == 7 && want == 8 && e.Dialect == schema.PostgreSQL:
+	case have == 7 && want == 9 && e.Dialect == schema.PostgreSQL:
 		e.add("schema", Warning, "run yekbar migrate; workers may keep running", "the tables have version 7; until they have version 8, outbox_add takes only jsonb as options")
-	case have == 7 && want == 8:
-		e.ok("schema", "the tables have version 7; version 8 changes nothing in this database")
+	case have == 8 && want == 9 && e.Dialect == schema.PostgreSQL:
+		e.ok("schema", "the tables have version 8; version 9 adds only the claim from SQL")
+	case (have == 7 || have == 8) && want == 9:
+		e.ok("schema", "the tables have version %d; version 9 changes nothing in this database", have)
 	case have < want:
 		missing := "no remembered settings, no stored alarm after a restore, and no warnings of workers"
 		if have < 6 {

@@ -57,6 +57,10 @@ func (x *recoverer) findReaders(ctx context.Context) error {
 			return err
 		}
 	}
+	stored, _, err := settings.Read(ctx, x.can.Settings)
+	if err != nil {
+		return err
+	}
 	for _, c := range all {
 		saved, err := x.savedPositions(ctx, c.Name)
 		if err != nil {
@@ -80,6 +84,8 @@ func (x *recoverer) findReaders(ctx context.Context) error {
 				continue
 			}
 			return Refused("no --broker is that of consumer %q, which reads %q. Add --broker URL. If the consumer no longer runs, or you rewind it yourself, add --no-rewind %[1]q", c.Name, c.Subscription)
+		case c.Subscription == "" && stored[c.Name].SQLScope != "":
+			r.whyNot = "it claims from SQL, which stores no position"
 		case c.Subscription == "": // such as an HTTP handler
 			continue
 		default:

@@ -38,7 +38,7 @@ const (
 	Cancelled Stage = "cancelled"
 )
 
-// A State is what a command knows when it runs again.
+// A State is what a command knows when it runs again. The SQL function claim reads its stage.
 type State struct {
 	Stage         Stage     `json:"stage"`
 	Began         time.Time `json:"began_at"`

@@ -68,6 +68,10 @@ func (s *Settings) Refusal(consumer string, c Config, now time.Time) error {
 		problem = "its claims have no scope, but Config.Scope is now ScopeTopic, " + newAgain + ". Use ScopeGlobal, which keeps the claims valid"
 	case s.Scope == TopicScope && c.Scope == NoScope:
 		problem = "its claims were made with ScopeTopic, but Config.Scope now adds no scope, " + newAgain + ". Set ScopeTopic again"
+	case s.OnlySQL() && s.SQLScope == NoScope && c.Scope == TopicScope:
+		problem = "its claims from SQL have no scope, but Config.Scope is ScopeTopic, " + newAgain + ". Use ScopeGlobal"
+	case s.OnlySQL() && s.SQLScope == OwnScope && c.Scope == NoScope:
+		problem = "its claims from SQL have a scope, but Config.Scope adds none, " + newAgain + ". Set a Config.Scope that returns the same"
 	default:
 		return nil
 	}
@@ -83,9 +87,10 @@ func (s *Settings) Start(consumer string, c Config, unclaimed bool, now time.Tim
 	known := s.Scope != "" && c.Scope != ""
 	explained := s.OtherKeys(c) || recent(s.Changed["ID"], now) || recent(s.Changed["Scope"], now) ||
 		recent(s.ConfirmedAt, now) || recent(s.LostAt, now)
+	unlikeSQL := s.OnlySQL() && s.SQLScope == NoScope && c.Scope == OwnScope
 	for _, r := range risks {
 		switch {
-		case known && r.between(s.Config, c), r.field == "ID" && unclaimed && !explained:
+		case known && r.between(s.Config, c), r.field == "ID" && unclaimed && !explained, r.field == "Scope" && unlikeSQL:
 			s.Changed[r.field] = now
 			warnings = append(warnings, r.warning(consumer))
 		case known && r.between(c, s.Config): // it was undone

@@ -1,6 +1,8 @@
 // Package settings describes what the database remembers of a consumer from one start to
 // the next: its configuration, an import, and a loss of claims. It is the column settings
 // of the table consumers, as JSON. It contains nothing from messages.
+//
+// The SQL function claim searches that JSON as text, so its names and its compact form must stay.
 package settings
 
 import (
@@ -23,6 +25,9 @@ type Settings struct {
 	ConfirmedAt time.Time `json:"confirmed_at,omitzero"`
 	// Import describes imported claims, until a message has agreed with them.
 	Import Import `json:"import,omitzero"`
+	// SQLScope is set by the first claim from SQL, unless a worker came before it. It is NoScope,
+	// OwnScope, or "empty" for an empty string, which fits both.
+	SQLScope string `json:"sql_scope,omitempty"`
 
 	// Queues are hashes of the source's QueueIDs. The consumer has read them since QueuesAt.
 	Queues   []string  `json:"queues,omitempty"`
@@ -34,6 +39,9 @@ type Settings struct {
 	LostAfter   string    `json:"lost_after,omitempty"`
 	RecoveredAt time.Time `json:"recovered_at,omitzero"`
 }
+
+// OnlySQL reports whether the consumer claims from SQL, and no worker has stored its Config.
+func (s *Settings) OnlySQL() bool { return s.SQLScope != "" && s.Scope == "" }
 
 // The kinds of yekbar.Config.Scope.
 const (

@@ -1,3 +1,5 @@
+UPDATE `Shop1_schema_version` SET `version` = 8, `migrated_at` = UTC_TIMESTAMP(6);
+
 UPDATE `Shop1_schema_version` SET `version` = 7, `migrated_at` = UTC_TIMESTAMP(6);
 
 ALTER TABLE `Shop1_worker_minutes` DROP COLUMN `warnings`, DROP COLUMN `setup`;

@@ -1,4 +1,14 @@
 DROP FUNCTION IF EXISTS
+  "Msg-1 ""it's"""."claim"(text, text, text, text, text),
+  "Msg-1 ""it's"""."claim"(text, text, bytea, text, text),
+  "Msg-1 ""it's"""."claim_admit"(text, text, text),
+  "Msg-1 ""it's"""."claim_standstill"(text),
+  "Msg-1 ""it's"""."claim_guard"(),
+  "Msg-1 ""it's"""."claim_key"(text, text, text);
+
+UPDATE "Msg-1 ""it's"""."schema_version" SET version = 8, migrated_at = clock_timestamp();
+
+DROP FUNCTION IF EXISTS
   "Msg-1 ""it's"""."outbox_add"(text, text, text, text),
   "Msg-1 ""it's"""."outbox_add"(text, text, text, json),
   "Msg-1 ""it's"""."outbox_add"(text, text, json, text),

@@ -383,3 +383,6 @@ UPDATE "main"."Shop1_schema_version" SET version = 7, migrated_at = strftime('%Y
 
 -- Version 8 changes only PostgreSQL.
 UPDATE "main"."Shop1_schema_version" SET version = 8, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');
+
+-- Version 9 changes only PostgreSQL.
+UPDATE "main"."Shop1_schema_version" SET version = 9, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');

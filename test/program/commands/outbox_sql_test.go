@@ -143,7 +143,7 @@ func TestOutboxFromSQLNeedsTheDocumentedRights(t *testing.T) {
 				_, err := writer.Exec(drivers.OutboxAdd(s.dialect, schema.Names{}), "t", "k", "p", `{"ordered": true}`)
 				return err
 			}
-			for _, grant := range regexp.MustCompile(documented).FindAllString(o.read("docs/outbox.md"), -1) {
+			for _, grant := range regexp.MustCompile(documented).FindAllString(o.call(0, "GRANT", "outbox", "install", "--help"), -1) {
 				if add() == nil {
 					t.Errorf("a message was added without %s", grant)
 				}

@@ -3,8 +3,10 @@ package proof_test
 import (
 	"os/exec"
 	"regexp"
+	"strings"
 	"testing"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -57,7 +59,35 @@ func TestVerifyCatchesWrongWorkers(t *testing.T) {
 	}
 }
 
-// The commands are those in the table of the examples' README.
+// install installs a language's libraries, and returns the commands of its workers. All three
+// are in the table of the examples' README.
+func (v *verifier) install(language string) (right, wrong string) {
+	row := regexp.MustCompile("(?m)^. " + language + ".*`(.+)`.*`(.+)`.*`(.+)`").FindStringSubmatch(v.read("README.md"))
+	install := exec.CommandContext(v.Context(), "sh", "-c", row[1])
+	install.Dir = v.dir
+	if out, err := install.CombinedOutput(); err != nil {
+		v.Fatalf("%s: %v; is %s installed?\n%s", row[1], err, language, out)
+	}
+	return row[2], row[3]
+}
+
+func TestVerifyPassesTheClaimFromSQL(t *testing.T) {
+	servers.Long(t)
+	t.Parallel()
+	for _, language := range []string{"Python", "Java"} {
+		t.Run(language, func(t *testing.T) {
+			t.Parallel()
+			v := newVerifier(t, servers.PostgreSQL(t))
+			right, _ := v.install(language)
+			command := strings.NewReplacer("right", "claim", "Right", "Claim").Replace(right)
+			tables := must.Get(exec.CommandContext(t.Context(), servers.Build(t, "cmd/yekbar"), "migrate", "--database", "postgres://", "--print").Output())
+			v.write("schema.sql", v.read("schema.sql")+string(tables))
+			v.wantHeld([]string{"sh", "-c", command})
+			v.wantShutdownAndConflictHeld(command)
+		})
+	}
+}
+
 func TestVerifyOtherLanguages(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
@@ -69,15 +99,10 @@ func TestVerifyOtherLanguages(t *testing.T) {
 		t.Run(w.kind, func(t *testing.T) {
 			t.Parallel()
 			v := newVerifier(t, servers.PostgreSQL(t))
-			row := regexp.MustCompile("(?m)^. " + w.kind + ".*`(.+)`.*`(.+)`.*`(.+)`").FindStringSubmatch(v.read("README.md"))
-			install := exec.CommandContext(t.Context(), "sh", "-c", row[1])
-			install.Dir = v.dir
-			if out, err := install.CombinedOutput(); err != nil {
-				t.Fatalf("%s: %v; is %s installed?\n%s", row[1], err, w.kind, out)
-			}
-			v.wantHeld([]string{"sh", "-c", row[2]})
-			v.wantShutdownAndConflictHeld(row[2])
-			v.wantBroken([]string{"sh", "-c", row[3]}, w.check, w.likely)
+			right, wrong := v.install(w.kind)
+			v.wantHeld([]string{"sh", "-c", right})
+			v.wantShutdownAndConflictHeld(right)
+			v.wantBroken([]string{"sh", "-c", wrong}, w.check, w.likely)
 		})
 	}
 }

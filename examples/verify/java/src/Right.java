@@ -1,7 +1,7 @@
 /** Right: only the key of the message's ID means that it is a duplicate. */
 public class Right {
   public static void main(String[] args) throws Exception {
-    Worker.run((db, id, order) -> {
+    Worker.run((db, id, order, payload) -> {
       int claims = Worker.update(db, "INSERT INTO inbox VALUES (?) ON CONFLICT DO NOTHING", id);
       int contents = Worker.update(db, "INSERT INTO received VALUES (?, ?, ?) ON CONFLICT DO NOTHING", id, order.sku(), order.units());
       if (claims == 1) {

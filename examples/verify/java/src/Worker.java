@@ -14,7 +14,7 @@ final class Worker {
   record Order(String sku, int units) {}
 
   interface Handler {
-    void handle(Connection db, String id, Order order) throws SQLException;
+    void handle(Connection db, String id, Order order, byte[] payload) throws SQLException;
   }
 
   static void run(Handler handler) throws Exception {
@@ -30,7 +30,7 @@ final class Worker {
         }
         var order = new Gson().fromJson(new String(message.getData(), StandardCharsets.UTF_8), Order.class);
         try {
-          handler.handle(db, message.getHeaders().getFirst("Nats-Msg-Id"), order);
+          handler.handle(db, message.getHeaders().getFirst("Nats-Msg-Id"), order, message.getData());
           db.commit();
           message.ack();
         } catch (SQLException e) {

@@ -8,7 +8,7 @@ public class Wrong {
   private static final String UNIQUE_VIOLATION = "23505";
 
   public static void main(String[] args) throws Exception {
-    Worker.run((db, id, order) -> {
+    Worker.run((db, id, order, payload) -> {
       try {
         Worker.update(db, "INSERT INTO inbox VALUES (?)", id);
         Worker.update(db, "UPDATE stock SET units = units - ? WHERE sku = ?", order.units(), order.sku());

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -45,17 +46,24 @@ func (r Reporter) consumers(ctx context.Context, reads ...func(context.Context, 
 func (r Reporter) readRegistered(ctx context.Context, statusOf statusFunc) error {
 	d := r.sql
 	lastSaved := "(SELECT MAX(p.saved_at) FROM " + r.sql.Table(schema.Positions) + " p WHERE p.consumer_name = c.consumer_name)"
+	settingsColumn := "''"
+	if d.Kind == schema.PostgreSQL { // to_jsonb also works before the column exists
+		settingsColumn = "COALESCE(pg_catalog.to_jsonb(c) ->> 'settings', '')"
+	}
 	return r.db.Read(ctx, func(rows *sql.Rows) error {
 		var c yekbar.ConsumerStatus
 		var watermark, pausedAt, called, saved, selfPaused query.Instant
-		var reasons string
-		err := rows.Scan(&c.Name, query.Encoded(&c.Subscription), &watermark, &c.Paused, query.Encoded(&c.PausedBy.Name), query.Encoded(&c.PausedBy.Reason), &pausedAt, &called, &saved, &selfPaused, &reasons)
+		var reasons, stored string
+		err := rows.Scan(&c.Name, query.Encoded(&c.Subscription), &watermark, &c.Paused, query.Encoded(&c.PausedBy.Name), query.Encoded(&c.PausedBy.Reason), &pausedAt, &called, &saved, &selfPaused, &reasons, &stored)
 		if err != nil {
 			return err
 		}
 		to := statusOf(c.Name)
 		to.Subscription, to.Watermark, to.Paused, to.PausedBy, to.PausedAt = c.Subscription, watermark.Time, c.Paused, c.PausedBy, pausedAt.Time
 		to.SeenAt = latest(called.Time, saved.Time)
+		if s := settings.Parse(stored); s.OnlySQL() && c.Subscription == "" {
+			to.SeenAt = saved.Time // yekbar prune has moved the watermark, and it is no worker
+		}
 		all, err := schema.DecodeErrors(reasons)
 		if len(all) > 0 {
 			to.SelfPausedAt, to.SelfPauseReason = selfPaused.Time, all[len(all)-1]
@@ -65,7 +73,7 @@ func (r Reporter) readRegistered(ctx context.Context, statusOf statusFunc) error
 		"SELECT c.consumer_name, c.subscription, "+d.Micros("c.watermark")+",",
 		"  c.paused, c.paused_by, c.paused_reason, "+d.Micros("c.paused_at")+",",
 		"  "+d.Micros("c.watermark_called_at")+", "+d.Micros(lastSaved)+",",
-		"  "+d.Micros("a.changed_at")+", COALESCE(a.errors, '[]')",
+		"  "+d.Micros("a.changed_at")+", COALESCE(a.errors, '[]'), "+settingsColumn,
 		"FROM "+r.sql.Table(schema.Consumers)+" c",
 		"LEFT JOIN "+r.sql.Table(schema.Attempts)+" a ON a.consumer_name = c.consumer_name AND a.message_id = ?",
 		"WHERE c.renamed_to IS NULL",

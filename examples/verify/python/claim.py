@@ -1,0 +1,35 @@
+"""Right: yekbar.claim keeps the IDs, in the same tables as for Go's workers."""
+
+import asyncio
+import json
+import logging
+
+import psycopg
+
+import worker
+
+
+async def take_stock(db, message_id, payload):
+    async with db.transaction():
+        await db.execute("SET LOCAL yekbar.in_transaction = on")
+        claim = await db.execute("SELECT yekbar.claim('inventory', %s, %s)", [message_id, payload])
+        (is_new,) = await claim.fetchone()
+        if is_new:
+            await db.execute("UPDATE stock SET units = units - %(units)s WHERE sku = %(sku)s", json.loads(payload))
+
+
+async def handle(db, message_id, payload):
+    try:
+        await take_stock(db, message_id, payload)
+    except psycopg.Error as error:
+        if error.sqlstate != "YK001":
+            raise
+        order = json.loads(payload)
+        await db.execute(
+            "INSERT INTO received VALUES (%s, %s, %s) ON CONFLICT DO NOTHING",
+            [message_id, order["sku"], order["units"]],
+        )
+        logging.error("another order has the ID %s; see the table received", message_id)
+
+
+asyncio.run(worker.run(handle, decode=bytes))
