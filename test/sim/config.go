@@ -30,6 +30,7 @@ var features = map[string]string{
 	"outage":   "a service is down, for one process or for all",
 	"leases":   "the broker takes all deliveries back",
 	"restore":  "the database goes back to a backup",
+	"push":     "a client of the user receives the messages, and calls package push",
 	"limit":    "the broker gives a message up after some deliveries",
 
 	"settings":  "releases with other settings are rolled out, and back",
@@ -77,7 +78,7 @@ var features = map[string]string{
 
 // rareFeatures are on half as often. They make a run long, or hide a case that seeds with all
 // other features need too.
-var rareFeatures = []string{"burst", "restore", "settings", "rename", "pause", "survivor", "generated", "registry", "topic", "payload", "tombstones"}
+var rareFeatures = []string{"burst", "restore", "settings", "rename", "pause", "survivor", "generated", "registry", "topic", "payload", "tombstones", "push"}
 
 const (
 	timeout   = 10 * time.Second // of a handler, and of a call

@@ -33,6 +33,7 @@
 //	settings.go   the settings that the database remembers
 //	warnings.go   the causes of warnings
 //	limit.go      a broker that gives a message up after some deliveries
+//	push.go       a client that passes its messages to package push
 //	process.go    processes, which are killed, frozen and stopped
 //	network.go    the faults of a call
 //	database.go   the database, as a process reaches it

@@ -66,6 +66,9 @@ var plantedBugs = []plantedBug{
 	{"a message without an ID gets one", "guessed", "consumer.go", "\tsource, id, err := c.config.ID.find(m)\n", "\tsource, id, err := c.config.ID.find(m)\nif id == \"\" {\nid, err = string(m.Payload), nil\n}\n"},
 	{"a request is answered although its COMMIT failed", "answer", "httpkey/handler.go", "\tcase err != nil:\n\t\th.answerError(w, x, err)\n", "\tcase err != nil && x.answer != nil:\nx.answer.send(w)\ncase err != nil:\n\t\th.answerError(w, x, err)\n"},
 
+	{"push confirms a message that was given back", "early ack", "push/delivery.go", "d.settle(ctx, result)", "d.settle(ctx, nil)"},
+	{"push hides the age of a message", "twice|revived", "push/delivery.go", "return d.item.ReceivedAt", "return d.call.arrivedAt"},
+
 	{"a redelivery never becomes a suspect", "liveness", "worker/suspect.go", "unfinished: was.Running || was.Crashed > 0", "unfinished: was.Crashed < 0"},
 	{"probes stay slow in a burst of failures", "progress", "worker/probe.go", "r.state == dbSelfPaused && n < longestBurst", "false"},
 	{"the effects of a dead process wait for minutes", "progress", "worker/effect_lease.go", "renewEvery + time.Second", "3*time.Minute"},

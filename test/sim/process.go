@@ -145,7 +145,7 @@ func (w *world) newProcess(slot int, name string, r release) *process {
 			wc.AllowShortRetention = "the simulation wants late duplicates"
 		}
 		p.orders = p.subscribe(w.orders)
-		p.app.Consume(r.name[consumerRole], service.OpenSource(p.ctx, p.app, opener[*source](p, brokerDown), p.orders), p.handle, p.consumerConfig(yc), wc)
+		p.app.Consume(r.name[consumerRole], service.OpenSource(p.ctx, p.app, opener[broker.Source](p, brokerDown), p.maybePushed(p.orders)), p.handle, p.consumerConfig(yc), wc)
 	}
 	if w.on["effects"] {
 		wc := wc
