@@ -15,9 +15,11 @@ GOLANGCI_LINT         := $(CURDIR)/bin/golangci-lint-$(GOLANGCI_LINT_VERSION)
 
 # The folders of all modules in go.work.
 MODULES := $(shell $(GO) work edit -json | sed -n 's/^.*"DiskPath": "\(.*\)".*$$/\1/p')
+# This module is not in go.work, so that Google's libraries raise no version there, and make test downloads none of them.
+PUBSUB  := ./examples/pubsub
 
 .DEFAULT_GOAL := help
-.PHONY: help test test-race test-databases test-brokers test-program test-servers test-long sim bench bench-brokers bench-memory bench-peers bench-pairs soak \
+.PHONY: help test test-race test-databases test-brokers test-pubsub test-program test-servers test-long sim bench bench-brokers bench-memory bench-peers bench-pairs soak \
 	services example shop package fmt fuzz vulncheck clean pin release bin/services \
 	lint lint-format lint-vet lint-golangci lint-errortext lint-modules lint-workflows
 
@@ -74,6 +76,13 @@ test-databases test-brokers test-program test-servers: export YEKBAR_TEST_VERSIO
 test-databases test-brokers test-program test-servers: bin/services
 	@bin/services install || true
 	@bin/services test $(STAGE) $(SHORT)
+
+ifndef PACKAGES
+test-brokers test-servers: test-pubsub
+endif
+# Its checks mostly wait for the client's timers, so all run at once.
+test-pubsub: bin/services ## Test the example for Google Pub/Sub with its fake server; test-brokers includes it
+	cd $(PUBSUB) && GOWORK=off exec $(CURDIR)/bin/services test --only none . $(SHORT) -parallel 50
 
 # With more than one processor, timers in virtual time can crash the race detector (golang/go#78156). It finds races
 # with one, too.
@@ -158,6 +167,7 @@ lint-vet:
 # With GOGC=300 it needs more memory and less time.
 lint-golangci: $(GOLANGCI_LINT)
 	@status=0; for m in $(MODULES); do echo "golangci-lint: $$m"; (cd $$m && GOGC=300 $(GOLANGCI_LINT) run ./...) || status=1; done; exit $$status
+	cd $(PUBSUB) && GOWORK=off GOGC=300 $(GOLANGCI_LINT) run ./...
 
 $(GOLANGCI_LINT):
 	@mkdir -p $(@D)

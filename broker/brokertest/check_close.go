@@ -90,24 +90,25 @@ func noLeak(e *env) {
 		e.must(s.Close(e.ctx), "Source.Close")
 	}
 	use()
-	before := settledGoroutines(0)
+	before := settledGoroutines(0, 5*time.Second)
 	for range 5 {
 		use()
 	}
-	if after := settledGoroutines(before); after > before {
+	if after := settledGoroutines(before, max(5*time.Second, e.patience()/2)); after > before { // some clients end theirs at the next tick
 		stacks := make([]byte, 1<<20)
 		e.fail("the process had %d goroutines before it used five sources, and %d after they were closed; want no more than before. All goroutines:\n%s",
 			before, after, stacks[:runtime.Stack(stacks, true)])
 	}
 }
 
-// settledGoroutines returns the number of goroutines. It waits up to 5 s until there are
+// settledGoroutines returns the number of goroutines. It waits up to limit until there are
 // no more than want or, if want is 0, until their number stays the same.
-func settledGoroutines(want int) int {
-	tick := time.NewTicker(20 * time.Millisecond)
+func settledGoroutines(want int, limit time.Duration) int {
+	const every = 20 * time.Millisecond
+	tick := time.NewTicker(every)
 	defer tick.Stop()
 	n, same := runtime.NumGoroutine(), 0
-	for range 250 {
+	for range limit / every {
 		if want > 0 && n <= want {
 			return n
 		}

@@ -35,8 +35,8 @@ type Fixture struct {
 	// outage, such as a lock that affects writers only. Default: "", it notices.
 	Unnoticed string
 	// FetchesAhead is the reason why a source holds messages that Receive has not asked
-	// for, such as a client that calls back. The suite then skips the checks in which a
-	// second source needs these messages. Default: "", it doesn't.
+	// for, such as a client that calls back. The suite then skips the check that a
+	// second source gets these messages. Default: "", it doesn't.
 	FetchesAhead string
 	// AnewHeaders names the headers that change with each delivery, such as a
 	// signature with its time. Default: none.

@@ -1,0 +1,34 @@
+package pubsub
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"cloud.google.com/go/pubsub/v2"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/service"
+	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+func Example() {
+	var (
+		client    *pubsub.Client  // from pubsub.NewClient
+		store     *memstore.Store // or that of your database
+		takeStock yekbar.Handler[*memstore.Tx]
+	)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+
+	app := service.New(store, service.Config{})
+	app.Consume("inventory", app.Source(Pull(ctx, client, "inventory")), takeStock, yekbar.Config{}, worker.Config{})
+	app.Outbox(Publisher(client), outbox.Config{}, outbox.RelayConfig{})
+	if err := app.Run(ctx); err != nil {
+		slog.Error("the service has ended", "error", err)
+	}
+}
