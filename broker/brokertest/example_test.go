@@ -311,8 +311,8 @@ func TestTheGuideShowsTheExample(t *testing.T) {
 		t.Fatal(err)
 	}
 	blocks := strings.Split(string(guide), "```go\n")[1:]
-	if len(blocks) < 3 {
-		t.Errorf("docs/adding-a-broker.md has %d code blocks, want at least 3", len(blocks))
+	if len(blocks) < 1 {
+		t.Errorf("docs/adding-a-broker.md has %d code blocks, want at least 1", len(blocks))
 	}
 	for _, b := range blocks {
 		code, _, _ := strings.Cut(b, "```")

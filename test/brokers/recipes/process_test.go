@@ -129,17 +129,20 @@ func (p *process) work(consumer worker.Processor) error {
 
 func (p *process) route(consumer *yekbar.Consumer[*sql.Tx]) error {
 	var in message.Subscriber
+	var probe func(context.Context) error
 	if config := natsSubscriber(p.Broker, p.Topic, name); p.onRedis() {
-		in = must.Get(redisstream.NewSubscriber(redisSubscriber(p.redis(), name, lease), nil))
+		client := p.redis()
+		probe = func(ctx context.Context) error { return client.Ping(ctx).Err() }
+		in = must.Get(redisstream.NewSubscriber(redisSubscriber(client, name, lease), nil))
 	} else {
 		if strings.HasSuffix(p.Recipe, "without ManualAck") {
 			config.JetStream.SubscribeOptions = []nats.SubOpt{nats.Bind(p.Topic, name)}
 		}
+		probe = must.Get(nats.Connect(p.Broker)).FlushWithContext
 		in = must.Get(wmnats.NewSubscriber(config, nil))
 	}
 	router := must.Get(message.NewRouter(message.RouterConfig{}, nil))
-	must.Get(0, addConsumer(router, p.Topic, in, p.publisher(), consumer))
-	return router.Run(p.ctx)
+	return runRouter(p.ctx, router, p.Topic, in, consumer, time.Hour, probe)
 }
 
 func (s setup) onRedis() bool { return strings.Contains(s.Recipe, "Redis") }
@@ -157,7 +160,7 @@ type processor interface {
 	Process(context.Context, *yekbar.Message) (yekbar.Result, error)
 }
 
-// loop is the code of docs/consume.md#without-a-worker. If a call of the broker fails, the
+// loop is the root package's example of Process. If a call of the broker fails, the
 // message comes again.
 func (p *process) loop(ctx context.Context, consumer processor) error {
 	js := must.Get(must.Get(nats.Connect(p.Broker)).JetStream())

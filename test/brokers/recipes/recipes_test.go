@@ -66,13 +66,11 @@ func TestWatermillLosesAMessageWithoutManualAck(t *testing.T) {
 	}
 }
 
-// The package test/repo compares the other code with the manual. This loop also has a copy in
-// an example, with which that test is content.
-func TestTheLoopIsTheManuals(t *testing.T) {
+func TestTheLoopIsTheExamples(t *testing.T) {
 	text := func(file string) string { return strings.ReplaceAll(string(must.Get(os.ReadFile(file))), "\t", "") }
-	_, section, _ := strings.Cut(text("../../../docs/consume.md"), "## Without a worker")
-	_, code, _ := strings.Cut(section, "```go\n")
-	if code, _, _ = strings.Cut(code, "```"); code == "" || !strings.Contains(text("process_test.go"), code) {
-		t.Errorf("the tests don't run this code:\n%s", code)
+	_, code, _ := strings.Cut(text("process_test.go"), "consumer.Process(")
+	code, _, _ = strings.Cut(code, "\n}")
+	if code == "" || !strings.Contains(text("../../../example_consume_test.go"), code) {
+		t.Errorf("the example doesn't have the code that the tests run:\n%s", code)
 	}
 }

@@ -1,34 +1,55 @@
 package recipes
 
 import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	wmnats "github.com/ThreeDotsLabs/watermill-nats/v2/pkg/nats"
 	"github.com/ThreeDotsLabs/watermill-redisstream/pkg/redisstream"
 	"github.com/ThreeDotsLabs/watermill/message"
-	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
 	"github.com/nats-io/nats.go"
 	"github.com/redis/go-redis/v9"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/push"
+	"github.com/yekbar-go/yekbar/worker"
 )
 
-// addConsumer lets a router give the messages of a topic to a consumer. Those that can never
-// succeed, such as conflicts, go to the topic TOPIC_dead. On NATS it needs a stream.
+// runRouter runs a router, and a worker that gets the messages of one topic from it. redelivery
+// is how long the broker keeps messages. probe asks the broker, because Watermill hides outages.
 //
-// Other failures are retried without end, and on Redis the messages behind them wait. So let
-// the handler return yekbar.Permanent for a bad message. Don't add the middleware InstantAck,
-// IgnoreErrors or Deduplicator: each can acknowledge a message that was not applied.
-func addConsumer[Tx any](router *message.Router, topic string, in message.Subscriber, dead message.Publisher, consumer *yekbar.Consumer[Tx]) error {
-	poison, err := middleware.PoisonQueueWithFilter(dead, topic+"_dead", yekbar.IsPermanent)
+// Don't add the middleware InstantAck, IgnoreErrors, PoisonQueue or Deduplicator: each can
+// acknowledge a message that the database doesn't have.
+func runRouter(ctx context.Context, router *message.Router, topic string, in message.Subscriber, consumer worker.Processor,
+	redelivery time.Duration, probe func(context.Context) error) error {
+	source, err := push.New(push.Config{Subscription: "watermill " + topic, Redelivery: redelivery, Probe: probe})
+	if err != nil {
+		return err
+	}
+	w, err := worker.New(source, consumer, worker.Config{})
 	if err != nil {
 		return err
 	}
 	router.AddConsumerHandler(consumer.Name(), topic, in, func(msg *message.Message) error {
-		_, err := consumer.Process(msg.Context(), &yekbar.Message{ID: msg.UUID, Topic: topic, Payload: msg.Payload})
-		return err
-	}).AddMiddleware(poison)
-	return nil
+		m := &yekbar.Message{ID: msg.UUID, Topic: topic, Payload: msg.Payload}
+		for _, name := range slices.Sorted(maps.Keys(msg.Metadata)) {
+			m.Header.Add(name, msg.Metadata[name])
+		}
+		return source.Handle(msg.Context(), push.Item{Message: m})
+	})
+	// Each ends the other. A router also ends without an error, as with plugin.SignalsHandler.
+	ctx, stop := context.WithCancel(ctx)
+	routed := make(chan error, 1)
+	go func() {
+		routed <- router.Run(ctx)
+		stop()
+	}()
+	err = w.Run(ctx)
+	stop()
+	return errors.Join(err, <-routed)
 }
 
 // createDurable creates the consumer of JetStream for natsSubscriber. If the subscriber created
@@ -41,6 +62,8 @@ func createDurable(js nats.JetStreamContext, stream, durable string, lease time.
 	return err
 }
 
+// natsSubscriber has safe settings for watermill-nats 2.1.3. That version can panic while it
+// stops, which loses nothing.
 func natsSubscriber(url, stream, durable string) wmnats.SubscriberConfig {
 	return wmnats.SubscriberConfig{
 		URL:              url,
