@@ -19,7 +19,7 @@ import (
 // passes through these files:
 //
 //	identity.go       finds the ID that the claim is stored under
-//	field.go          reads its type and its ordering key
+//	describe.go       reads its type and its ordering key
 //	process.go        tries the message until an attempt succeeds
 //	process_batch.go  does the same for many messages in one transaction
 //	process_held.go   does it for a parked message, whose ID may have changed

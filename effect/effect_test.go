@@ -466,8 +466,8 @@ func TestKeyOfYourOwn(t *testing.T) {
 }
 
 func TestNewReportsAllProblems(t *testing.T) {
-	_, err := effect.New(" x", memstore.New(), nil, nil, effect.Config{Repeat: time.Second, Timeout: time.Minute, Consumer: yekbar.Config{Timeout: -1, Entity: yekbar.EntityFromJSON("id", "v")}})
-	for _, want := range []string{"DoFunc", "Repeat", "space", "Timeout is -1ns", "Consumer.Entity"} {
+	_, err := effect.New(" x", memstore.New(), nil, nil, effect.Config{Repeat: time.Second, Timeout: time.Minute, Consumer: yekbar.Config{Timeout: -1, Entity: yekbar.EntityFromJSON("id", "v"), OrderingKey: yekbar.FromJSON("id")}})
+	for _, want := range []string{"DoFunc", "Repeat", "space", "Timeout is -1ns", "Consumer.Entity", "OrderingKey"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("the error doesn't tell of %q: %v", want, err)
 		}

@@ -62,6 +62,8 @@ func (w *Worker) succeeded(ctx context.Context, j *job, r yekbar.Result) verdict
 	w.warnOfHiddenAge(j)
 	if r.Ignored {
 		w.counters.ignored.Add(1)
+	} else {
+		w.warnIfOvertaken(j)
 	}
 	if r.Tied {
 		w.counters.ties.Add(1)

@@ -55,6 +55,7 @@ func (w *Worker) park(ctx context.Context, j *job, reason string, delay time.Dur
 	v, held := w.hold(ctx, j, h)
 	if held {
 		w.counters.parked.Add(1)
+		w.warnIfOvertaken(j)
 	}
 	return v
 }

@@ -3,6 +3,9 @@ package worker
 import (
 	"context"
 	"errors"
+	"hash/maphash"
+	"sync"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
@@ -25,14 +28,62 @@ func (w *Worker) describe(m *yekbar.Message) *yekbar.Message {
 
 // readsOwnKey reports whether yekbar.Config.OrderingKey is set.
 func (w *Worker) readsOwnKey() bool {
-	consumer, ok := yekbar.Find[interface{ Config() yekbar.Config }](w.p)
-	return ok && consumer.Config().OrderingKey != nil
+	c, _ := w.consumerConfig()
+	return c.OrderingKey != nil
 }
 
 // brokerKeepsKeys reports whether the broker gives all messages of a key to one process. For a
 // key that it doesn't know, that is so only if one process gets all messages.
 func (w *Worker) brokerKeepsKeys() bool {
 	return w.caps.KeyAffinity && (w.caps.Order == broker.Total || !w.readsOwnKey())
+}
+
+var redeliveredLate = yekbar.Warning{
+	Text: "the broker has redelivered a message after a newer one of its ordering key, so they took effect in the wrong order",
+	Mend: "check the data. Then set yekbar.Config.Entity, or let the broker deliver one message at a time (on NATS: max_ack_pending=1)",
+}
+
+// keyTimes has the broker's time of each key's newest message. When it is full it starts anew.
+type keyTimes struct {
+	mu     sync.Mutex
+	seed   maphash.Seed
+	newest map[uint64]time.Time // by the hash, because a key can be long
+}
+
+const maxKeyTimes = 50_000
+
+// newKeyTimes returns nil unless the handler relies on the order of a key that the broker doesn't know.
+func (w *Worker) newKeyTimes() *keyTimes {
+	if c, _ := w.consumerConfig(); c.OrderingKey == nil || c.Entity != nil {
+		return nil
+	}
+	return &keyTimes{seed: maphash.MakeSeed(), newest: map[uint64]time.Time{}}
+}
+
+// add notes a message, and reports whether its key has had a newer one.
+func (k *keyTimes) add(key string, at time.Time) (late bool) {
+	hash := maphash.String(k.seed, key)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if at.Before(k.newest[hash]) {
+		return true
+	}
+	if len(k.newest) >= maxKeyTimes {
+		clear(k.newest)
+	}
+	k.newest[hash] = at
+	return false
+}
+
+// warnIfOvertaken is called when a message takes its place in its key: it is applied or parked.
+// It knows only the messages of this worker.
+func (w *Worker) warnIfOvertaken(j *job) {
+	if w.keys.times == nil || w.order != ByKey || j.key == "" || j.since.IsZero() {
+		return
+	}
+	if n, redelivered := j.d.Attempt(); w.keys.times.add(j.key, j.since) && (redelivered || n > 1) {
+		w.warnings.Saw(w.log, redeliveredLate, "message", j.id())
+	}
 }
 
 var keyChanged = yekbar.Warning{

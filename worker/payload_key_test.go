@@ -193,3 +193,22 @@ func TestIgnoreFreesAKeyThatATombstoneHolds(t *testing.T) {
 		}
 	})
 }
+
+func TestARedeliveryIsWarnedOfOnlyIfItWasOvertaken(t *testing.T) {
+	for key, want := range map[string]bool{"a": true, "b": false} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLab(t, nil)
+			publish(t, l.broker, described("1", "good", "a"))
+			killed := l.broker.Source(topic)
+			must.Get(killed.Receive(t.Context(), 1))
+			runFor(time.Second)
+			publish(t, l.broker, described("2", "good", key))
+			p := l.start(applyAll, fromPayload(), holdsKeys)
+			runFor(5 * time.Minute)
+			must.Succeed(t, killed.Close(t.Context()), l.appliedOnce("1", "2"))
+			if got := p.w.Warnings(); warnsOf(got, "wrong order") != want {
+				t.Errorf("after a message of the key %q: got %q", key, got)
+			}
+		})
+	}
+}

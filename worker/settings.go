@@ -22,14 +22,22 @@ type remembered struct {
 	logged warning.Set // changes; yekbar doctor reads them from the settings
 }
 
+// consumerConfig returns the consumer's configuration, unless a wrapper hides it.
+func (w *Worker) consumerConfig() (c yekbar.Config, ok bool) {
+	if consumer, ok := yekbar.Find[interface{ Config() yekbar.Config }](w.p); ok {
+		return consumer.Config(), true
+	}
+	return c, false
+}
+
 // ownConfig returns the settings to remember. They are unknown if a wrapper hides them.
 func (w *Worker) ownConfig() settings.Config {
-	consumer, ok := yekbar.Find[interface{ Config() yekbar.Config }](w.p)
+	c, ok := w.consumerConfig()
 	if !ok {
 		return settings.Config{}
 	}
 	same := func(f, g any) bool { return reflect.ValueOf(f).Pointer() == reflect.ValueOf(g).Pointer() }
-	c, scope := consumer.Config(), settings.OwnScope
+	scope := settings.OwnScope
 	switch {
 	case c.Scope == nil || same(c.Scope, yekbar.ScopeGlobal):
 		scope = settings.NoScope

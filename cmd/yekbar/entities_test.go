@@ -35,6 +35,10 @@ func TestASilencedEntityIsFoundAndReset(t *testing.T) {
 	s.want(2, "neither a whole number", "versions", "reset", "inventory", "b", "--to", "", "--reason", "r")
 	s.want(0, "had version 999999, and now has 8", "versions", "reset", "inventory", "b", "--to", "8", "--reason", "r")
 	send("b", 10, yekbar.Applied)
+	long := strings.Repeat("c", 262)
+	send(long, 20, yekbar.Applied)
+	s.want(0, "had version 20, and now has 11", "versions", "reset", "inventory", long, "--to", "11", "--reason", "r")
+	send(long, 12, yekbar.Applied)
 	s.want(0, "detail", "audit", "--id", "m999999")
 	s.want(0, "m999999", "erase", "m999999", "--reason", "r")
 	if r := s.want(0, "reset", "audit", "--id", "m999999"); strings.Contains(fmt.Sprint(r), "detail") {

@@ -82,6 +82,8 @@ func (p *process) hasCause(warning string) bool {
 		return p.ranBeside(func(r release) bool { return r.entity != p.release.entity })
 	case about("can overtake them"):
 		return p.release.renamed[effectRole]
+	case about("in the wrong order"): // a copy has a later time than its original
+		return p.on["payload"] && (p.on["copy"] || slices.ContainsFunc(p.sortedItems(), func(it *item) bool { return it.excused }))
 	case about("the same version"):
 		return p.on["versions"]
 	}

@@ -10,12 +10,13 @@ import (
 // matter which release gets which copy. docs/moving.md shows this code.
 func withOldKey[Tx any](old *yekbar.Consumer[Tx], h yekbar.Handler[Tx]) yekbar.Handler[Tx] {
 	return func(ctx context.Context, tx Tx, m *yekbar.Message) error {
-		claim, err := old.Identify(m)
+		own, _ := yekbar.CauseFrom(ctx)
+		claim, err := old.Identify(own.Message)
 		if err != nil {
 			return err
 		}
-		if own, _ := yekbar.CauseFrom(ctx); own.MessageID != claim.MessageID {
-			result, err := old.ClaimTx(ctx, tx, m)
+		if own.MessageID != claim.MessageID {
+			result, err := old.ClaimTx(ctx, tx, own.Message)
 			if err != nil || result.Outcome != yekbar.Applied {
 				return err // nil for a duplicate
 			}
