@@ -39,10 +39,11 @@ type attempt struct {
 	warnings *warning.Set
 	useful   *usefulTypes
 
-	single struct { // memory for the slices of a single item, which is the usual case
+	single struct { // memory for a single item, which is the usual case
 		claim   [1]Claim
 		result  [1][]byte
 		removed [1]error
+		scope   txScope
 	}
 }
 
@@ -205,7 +206,7 @@ func callHandler[Tx any](ctx context.Context, tx Tx, h ResultHandler[Tx], a *att
 	}
 	it.given = m.handlerCopy()
 	var value []byte
-	err := handlerScope(ctx).run(func(ctx context.Context) (err error) {
+	err := a.handlerScope(ctx).run(func(ctx context.Context) (err error) {
 		defer handling.Begin(ctx, m, a.timeout)()
 		value, err = h(handling.Wrap(ctx), tx, it.given)
 		return err
@@ -256,7 +257,7 @@ func transactBatch[Tx any](s Store[Tx], h BatchHandler[Tx]) transactFunc {
 		ctx = WithCause(ctx, cause)
 		err = protect(ctx, func() error {
 			defer handling.Begin(ctx, only, a.limit())()
-			err := handlerScope(ctx).run(func(ctx context.Context) error { return h(handling.Wrap(ctx), tx, ms) })
+			err := a.handlerScope(ctx).run(func(ctx context.Context) error { return h(handling.Wrap(ctx), tx, ms) })
 			if len(order) > 1 {
 				return err // also ErrIgnored: the handler may not have reached the other messages
 			}

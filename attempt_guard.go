@@ -63,9 +63,27 @@ type attemptTimer struct {
 	cancelTx context.CancelFunc
 
 	offered atomic.Pointer[txScope] // see withOffer
+
+	// Memory for ctx and for OfferTx, which saves two allocations for each message.
+	ownCtx        timerContext
+	firstOffer    txScope
+	hasFirstOffer atomic.Bool
 }
 
 type timerKey struct{}
+
+// A timerContext leads from a store to the timer of its attempt.
+type timerContext struct {
+	context.Context
+	timer *attemptTimer
+}
+
+func (c *timerContext) Value(key any) any {
+	if _, ok := key.(timerKey); ok {
+		return c.timer
+	}
+	return c.Context.Value(key)
+}
 
 var errNoConnection = errors.New("yekbar: the wait for a connection took too long")
 
@@ -74,7 +92,8 @@ var errNoConnection = errors.New("yekbar: the wait for a connection took too lon
 func newAttemptTimer(ctx context.Context, waitLimit, txLimit time.Duration) *attemptTimer {
 	t := &attemptTimer{waitLimit: waitLimit, txLimit: txLimit, cancelTx: func() {}}
 	ctx, t.cancel = context.WithCancelCause(ctx)
-	t.ctx = context.WithValue(ctx, timerKey{}, t)
+	t.ownCtx = timerContext{ctx, t}
+	t.ctx = &t.ownCtx
 	t.wait = time.AfterFunc(waitLimit, func() { t.cancel(errNoConnection) })
 	return t
 }

@@ -19,7 +19,12 @@ var ErrOutside = errors.New("yekbar: the handler used the pool instead of its tr
 // to write a log that must survive a rollback. Such a change can happen more than once.
 //
 // With it, pgxstore.From and sqlstore.From use the pool, also after the handler has returned.
-func Outside(ctx context.Context) context.Context { return &outsideContext{ctx} }
+func Outside(ctx context.Context) context.Context {
+	if isOutside(ctx) && ctx.Value(poolWatchKey{}) == nil {
+		return ctx
+	}
+	return &outsideContext{ctx}
+}
 
 // An outsideContext hides the handler from the pool's guard, and its transaction from JoinTx.
 type outsideContext struct{ context.Context }

@@ -9,18 +9,30 @@ import (
 )
 
 // OfferTx is for stores. It calls fn with a context in which [JoinTx] finds the store's open
-// transaction. pool is a pointer to the pool that the transaction comes from.
+// transaction. pool is a pointer to the pool that the transaction comes from. tx has the
+// method Join(context.Context) io.Closer.
 //
 // A batch has several calls of a handler in one transaction. Each call that asks for the
-// transaction gets an access of its own, which join makes from that call's context. The access
+// transaction gets an access of its own, which Join makes from that call's context. The access
 // is closed when the handler returns, and must send nothing afterwards. An error of Close
 // fails the handler.
-func OfferTx(ctx context.Context, pool any, join func(context.Context) io.Closer, fn func(context.Context) error) error {
-	s := &txScope{Context: ctx, outer: txScopeOf(ctx), pool: pool, join: join}
-	if t, ok := ctx.Value(timerKey{}).(*attemptTimer); ok && t.offered.CompareAndSwap(nil, s) {
+func OfferTx(ctx context.Context, pool any, tx joinable, fn func(context.Context) error) error {
+	t, inAttempt := ctx.Value(timerKey{}).(*attemptTimer)
+	var s *txScope
+	if inAttempt && !t.hasFirstOffer.Swap(true) {
+		s = &t.firstOffer
+	} else {
+		s = new(txScope)
+	}
+	s.Context, s.outer, s.pool, s.tx = ctx, txScopeOf(ctx), pool, tx
+	if inAttempt && t.offered.CompareAndSwap(nil, s) {
 		defer t.offered.Store(nil)
 	}
 	return s.run(fn)
+}
+
+type joinable = interface {
+	Join(context.Context) io.Closer
 }
 
 // JoinTx is for stores. It says where a statement of their function From runs. ctx is the
@@ -61,7 +73,7 @@ type txScope struct {
 	outer *txScope // nil behind Outside, and so at the start of each Process
 
 	pool    any // nil for a handler
-	join    func(context.Context) io.Closer
+	tx      joinable
 	refusal error // for a handler without a transaction
 
 	mu       sync.Mutex
@@ -95,8 +107,13 @@ func withOffer(ctx context.Context) context.Context {
 }
 
 // handlerScope returns the scope for one call of a handler.
-func handlerScope(ctx context.Context) *txScope {
-	return &txScope{Context: ctx, outer: txScopeOf(withOffer(ctx))}
+func (a *attempt) handlerScope(ctx context.Context) *txScope {
+	s := &a.single.scope
+	if s.Context != nil { // an earlier call's context must stay ended
+		s = new(txScope)
+	}
+	s.Context, s.outer = ctx, txScopeOf(withOffer(ctx))
+	return s
 }
 
 // statementScope returns the scope for one call of a StatementHandler.
@@ -164,7 +181,7 @@ func (s *txScope) accessTo(offer *txScope) (io.Closer, error) {
 			return access.Closer, nil
 		}
 	}
-	access := offer.join(s)
+	access := offer.tx.Join(s)
 	s.accesses = append(s.accesses, txAccess{access, offer})
 	return access, nil
 }

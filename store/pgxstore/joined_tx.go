@@ -31,9 +31,10 @@ type access struct {
 	mistake error       // forbids COMMIT
 }
 
-func (tx *handlerTx) join(ctx context.Context) io.Closer {
-	a := &access{tx: tx, ctx: ctx}
-	a.joinedTx = joinedTx{access: a, target: tx}
+// Join is for yekbar.OfferTx.
+func (t *transaction) Join(ctx context.Context) io.Closer {
+	a := &access{tx: &t.tx, ctx: ctx}
+	a.joinedTx = joinedTx{access: a, target: a.tx}
 	return a
 }
 

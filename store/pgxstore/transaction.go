@@ -218,7 +218,7 @@ func (t *transaction) run(ctx context.Context, handler func(context.Context) err
 	}()
 	err := t.readWantedInstallation(ctx)
 	if err == nil {
-		err = yekbar.OfferTx(ctx, t.store.pool.Pool, t.tx.join, handler)
+		err = yekbar.OfferTx(ctx, t.store.pool.Pool, t, handler)
 	}
 	returned = true
 	return t.finish(ctx, err)

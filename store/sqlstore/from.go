@@ -93,6 +93,8 @@ func (q Querier) target(ctx context.Context) (context.Context, *sql.DB, error) {
 
 // offer calls the handler with a context in which From finds the transaction.
 func (t *transaction) offer(ctx context.Context, handler func(context.Context) error) error {
-	join := func(ctx context.Context) io.Closer { return t.share().Join(ctx) }
-	return t.call(func() error { return yekbar.OfferTx(ctx, t.store.db, join, handler) })
+	return t.call(func() error { return yekbar.OfferTx(ctx, t.store.db, t, handler) })
 }
+
+// Join is for yekbar.OfferTx.
+func (t *transaction) Join(ctx context.Context) io.Closer { return t.share().Join(ctx) }
