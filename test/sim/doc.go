@@ -15,6 +15,7 @@
 //	checks.go     the guarantees
 //	progress.go   how soon healthy items must get done; bursts that could hold them up
 //	workload.go   messages, and the handler
+//	fields.go     ordering keys in the payload, and ignored messages
 //	outbox.go     the relay's table and destination
 //	effects.go    the payment provider
 //	links.go      the links of rows and effects to their causes

@@ -132,7 +132,7 @@ func (w *world) newProcess(slot int, name string, r release) *process {
 		ec.Rate = 0
 	}
 	if w.routes {
-		rc.Routes = []outbox.Route{{Pattern: "b", To: publisher{p}}}
+		rc.Routes = []outbox.Route{{Pattern: "b", To: p.secondPublisher()}}
 	}
 	if w.asks {
 		ec.Ask = p.ask

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
@@ -93,4 +94,21 @@ func itemOfDelivery(d broker.Delivery) push.Item {
 		it.Attempt = max(n, 2)
 	}
 	return it
+}
+
+// secondPublisher returns the relay's second destination.
+func (p *process) secondPublisher() broker.Publisher {
+	if !p.on["push"] {
+		return publisher{p}
+	}
+	return &push.Publisher{Send: func(ctx context.Context, m *yekbar.Message, _ map[string]string) error {
+		err := publisher{p}.Publish(ctx, []*yekbar.Message{m})
+		if failed, ok := errors.AsType[*broker.PublishError](err); ok {
+			err = failed.Failed[0]
+		}
+		if errors.Is(err, errFails) { // the message is the cause
+			return errors.Join(broker.ErrUnroutable, err)
+		}
+		return err
+	}}
 }
