@@ -28,6 +28,7 @@
 //     [Config]. [JSON] makes a handler that gets the decoded payload.
 //   - [Consumer.Process] takes a [Message] and returns a [Result].
 //   - A handler's error says what follows: see [Permanent] and [RetryAfter].
+//   - [FromJSON] reads the ID, the type or the ordering key from the payload.
 //   - [EntityFromJSON] keeps an old version of a state from overwriting a newer one.
 //   - [ClaimTx] writes the claim in a transaction of your own, without a Consumer.
 //

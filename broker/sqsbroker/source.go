@@ -63,6 +63,13 @@ type SourceConfig struct {
 	//     IDFromTransport last, because it finds an ID in every envelope.
 	//  4. Discard late copies of earlier messages. Their fingerprint has changed, so
 	//     they are dead as conflicts.
+	//
+	// A replay doesn't unwrap a dead envelope, so send it again. A FIFO queue also needs
+	// --message-group-id and --message-deduplication-id.
+	//
+	//	yekbar dead show inventory ID --raw envelope.json
+	//	aws sqs send-message --queue-url URL --message-body file://envelope.json
+	//	yekbar dead discard inventory ID --reason 'sent again'
 	UnwrapSNS bool
 }
 
