@@ -78,8 +78,10 @@ func TestArguments(t *testing.T) {
 		s.wantClaim("'inventory', 'b', NULL", fresh)
 		s.wantClaim("'inventory', 'b', 'x'", duplicate)
 
-		s.exec("CREATE COLLATION @.folded (provider = icu, locale = 'und-u-ks-level2', deterministic = false)")
-		s.wantClaim("'inventory', 'A' COLLATE @.folded, 'x'", fresh)
+		if s.ask(s.pool, "count(*) FROM pg_collation WHERE collprovider = 'i'") != "0" { // some builds lack ICU
+			s.exec("CREATE COLLATION @.folded (provider = icu, locale = 'und-u-ks-level2', deterministic = false)")
+			s.wantClaim("'inventory', 'A' COLLATE @.folded, 'x'", fresh)
+		}
 
 		json := s.consumer(name, yekbar.Config{Fingerprint: yekbar.JSONFingerprint()})
 		s.want("Go", s.process(json, yekbar.Message{ID: "c", Payload: []byte("{}")}), fresh)
