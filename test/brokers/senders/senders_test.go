@@ -176,7 +176,7 @@ func TestMassTransit(t *testing.T) {
 	server, queue := servers.RabbitMQ(t), servers.UniqueName("billing")
 	s := start(t, massTransit, server+"?ensure=true&queue="+queue)
 	connection := must.Get(amqp.Dial(server))
-	defer connection.Close()
+	defer func() { must.Succeed(t, connection.Close()) }()
 	channel := must.Get(connection.Channel())
 	send := func(id int, kind string, cents, try int) {
 		must.Succeed(t, channel.PublishWithContext(t.Context(), "", queue, false, false, amqp.Publishing{

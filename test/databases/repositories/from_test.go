@@ -126,7 +126,7 @@ func (s site[Tx]) checkParked() {
 func (s site[Tx]) checkRequest() {
 	var kept context.Context
 	h := must.Get(httpkey.New("api", s.store, func(_ http.ResponseWriter, r *http.Request, _ Tx) error {
-		kept = context.WithoutCancel(r.Context())
+		kept = context.WithoutCancel(r.Context()) //nolint:fatcontext // the context outlives its handler on purpose
 		return s.bookFlaky(r.Context(), "a")
 	}, httpkey.Config{Caller: httpkey.Anyone, Logger: quiet}))
 	for _, want := range []int{500, 200, 200} {
@@ -168,7 +168,7 @@ func (s site[Tx]) checkInTx() {
 	var kept context.Context
 	for _, want := range []error{errFirst, nil} {
 		s.is(s.inTx(s.Context(), func(ctx context.Context, _ Tx) error {
-			kept = ctx
+			kept = ctx //nolint:fatcontext // the context outlives its handler on purpose
 			return s.bookFlaky(ctx, "a")
 		}), want)
 	}
@@ -278,7 +278,7 @@ func (s site[Tx]) checkOutlived() {
 		}
 		_ = deliver(s.Context(), s.consumer(func(ctx context.Context, id string) error {
 			if id == "first" {
-				old, kept = context.WithoutCancel(ctx), s.from(ctx)
+				old, kept = context.WithoutCancel(ctx), s.from(ctx) //nolint:fatcontext // the context outlives its handler on purpose
 				return end()
 			}
 			useLate(ctx)

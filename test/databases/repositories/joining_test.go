@@ -72,7 +72,7 @@ func checkMethods(s site[pgx.Tx], db pgxstore.Querier) {
 	} {
 		var old context.Context
 		s.failsThenWorks(s.consumer(func(ctx context.Context, id string) error {
-			old = context.WithoutCancel(ctx)
+			old = context.WithoutCancel(ctx) //nolint:fatcontext // the context outlives its handler on purpose
 			return s.failFirst(id, write(ctx, id))
 		}), name)
 		s.is(write(old, name), yekbar.ErrTxDone)
