@@ -36,8 +36,9 @@ func (w *world) checkProgress() {
 		return
 	}
 	quiet := time.Since(slices.MaxFunc(ends, time.Time.Compare))
+	clientWaits := w.clientWaits()
 	for _, it := range w.sortedItems() {
-		if !w.mustProgress(it) {
+		if !w.mustProgress(it) || clientWaits && it.is("m") && !it.held {
 			it.freeSince = time.Time{}
 			continue
 		}

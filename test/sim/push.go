@@ -87,6 +87,20 @@ func (c client) deliver(ctx context.Context, to *push.Source, ds []broker.Delive
 	})
 }
 
+// clientWaits reports whether a client fetches nothing, because the worker can't park one of its
+// messages: that is too large, or its Config.ID asks for a retry. It needs the lock.
+func (w *world) clientWaits() bool {
+	blocks := func(d *delivery) bool {
+		return (d.it.large || d.it.idError != nil) && !d.settled && !d.lost() && !d.from.p.dead
+	}
+	for _, ds := range w.deliveries {
+		if w.on["push"] && slices.ContainsFunc(ds, blocks) {
+			return true
+		}
+	}
+	return false
+}
+
 func itemOfDelivery(d broker.Delivery) push.Item {
 	it := push.Item{Raw: d.Raw(), Place: d.Coordinates(), Attempt: 1, ReceivedAt: d.(broker.Stamped).ReceivedAt()}
 	it.Message, it.Err = d.Message()
