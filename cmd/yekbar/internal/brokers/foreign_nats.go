@@ -110,7 +110,13 @@ func (q *foreignNATS) publishCopy(ctx context.Context, msg *nats.Msg) (*jetstrea
 	short := stream.CachedInfo().Config
 	short.Duplicates = shortestWindow
 	ack := &jetstream.PubAck{Duplicate: true}
-	for _, err = q.js.UpdateStream(ctx, short); err == nil && ack.Duplicate; {
+	for err == nil && ack.Duplicate {
+		// A change wakes the server's clean-up of IDs, which may still read the former time and
+		// sleep for that long. So each try makes another change.
+		short.Duplicates += time.Microsecond
+		if _, err = q.js.UpdateStream(ctx, short); err != nil {
+			break
+		}
 		wait.For(ctx, shortestWindow)
 		ack, err = q.js.PublishMsg(ctx, msg)
 	}
