@@ -27,13 +27,13 @@ func Columns(d Dialect) (map[string][]string, error) { return ColumnsAt(d, Versi
 
 // ColumnsAt is Columns for the tables of one version.
 func ColumnsAt(d Dialect, version int) (map[string][]string, error) {
+	ss, err := Names{}.withoutComments(d, version)
+	if err != nil {
+		return nil, err
+	}
 	columns := map[string][]string{}
 	for _, table := range tables.All() {
-		ss, err := Names{}.statementsFor(d, table.Name, version)
-		if err != nil {
-			return nil, err
-		}
-		for _, column := range declarations(ss) {
+		for _, column := range declarations(Names{}.aboutTable(d, table.Name, ss)) {
 			columns[table.Name] = append(columns[table.Name], column.name)
 		}
 	}
@@ -116,18 +116,27 @@ func declarations(ss []string) (all []declaration) {
 // version, without comments. The first one creates the table. There are none if the
 // dialect or the version lacks the table.
 func (n Names) statementsFor(d Dialect, table string, version int) ([]string, error) {
+	ss, err := n.withoutComments(d, version)
+	return n.aboutTable(d, table, ss), err
+}
+
+// withoutComments returns the statements of the migrations up to a version.
+func (n Names) withoutComments(d Dialect, version int) ([]string, error) {
 	ss, err := Statements(d, n, 0, version)
-	if err != nil {
-		return nil, err
+	for i, s := range ss {
+		ss[i] = comment.ReplaceAllString(s, "")
 	}
-	var found []string
+	return ss, err
+}
+
+// aboutTable returns those of the statements that make or change a table.
+func (n Names) aboutTable(d Dialect, table string, ss []string) (found []string) {
 	name, bare := n.Table(d, table), Quote(d, n.Bare(d, table))
 	for _, s := range ss {
-		s = comment.ReplaceAllString(s, "")
 		index := strings.HasPrefix(s, "CREATE INDEX ") && (strings.Contains(s, " ON "+name+" (") || strings.Contains(s, " ON "+bare+" ("))
 		if index || strings.HasPrefix(s, "CREATE TABLE "+name+" (") || strings.HasPrefix(s, "ALTER TABLE "+name) || strings.HasPrefix(s, "INSERT INTO "+name+" (") {
 			found = append(found, s)
 		}
 	}
-	return found, nil
+	return found
 }

@@ -250,6 +250,9 @@ func (s site[Tx]) checkBegin() {
 			open = must.Get(s.from(ctx).begin(context.WithoutCancel(ctx)))
 			return errors.Join(open.exec(insert(id)), result)
 		}), "left open", "next"), "did not end it")
+		if open.exec == nil {
+			s.Fatal("the handler has not run")
+		}
 		s.is(open.exec(insert("left open")), yekbar.ErrTxDone)
 		s.is(open.commit(), yekbar.ErrTxDone)
 	}
