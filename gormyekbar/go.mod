@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20261231174547-41a32d5e108d
+	github.com/yekbar-go/yekbar v0.0.0-20261231204722-4ea2abc37c88
 	gorm.io/gorm v1.31.2
 )
 
