@@ -86,8 +86,11 @@ func TestAKeyFromThePayload(t *testing.T) {
 		runFor(time.Minute)
 		return l.wantKeyLog("a", "1 2")
 	}}, {"a corrected key frees the old one, and waits in the new one", func(t *testing.T, twin bool) error {
-		l, p := start(t, twin, holdsKeys, described("1", "late", "b"), described("2", "bad", "a"), described("3", "good", "a"),
-			&yekbar.Message{ID: "4", Payload: []byte("unreadable")}, described("5", "good", "b"))
+		l, p := start(t, twin, holdsKeys, described("1", "late", "b"))
+		for _, m := range []*yekbar.Message{described("2", "bad", "a"), described("3", "good", "a"), {ID: "4", Payload: []byte("unreadable")}, described("5", "good", "b")} {
+			publish(t, l.broker, m)
+			runFor(time.Second) // messages of different keys get their positions in any order
+		}
 		l.replayWith("2", described("", "good", "b").Payload)
 		l.replayWith("4", described("", "good", "b").Payload)
 		runFor(time.Minute)
