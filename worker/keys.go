@@ -24,7 +24,9 @@ type heldKeys struct {
 	partial atomic.Bool   // there are many
 	count   keyCount
 	hot     hotKeys
-	times   *keyTimes // may be nil
+
+	fromConfig bool      // yekbar.Config.OrderingKey is set
+	times      *keyTimes // may be nil
 
 	reassigned  broker.Reassigned // nil if the source is none
 	assignments uint64            // the source's assignments at the last read; only receive uses it

@@ -26,7 +26,7 @@ func (w *Worker) checkOrder(j *job, c *keyCount) {
 	case j.m == nil:
 	case w.config.Order == OrderAuto && w.order == Unordered && j.m.OrderingKey != "":
 		w.warnings.Saw(w.log, w.whyUnordered(), "subscription", w.caps.Subscription)
-	case w.config.Order != ByKey && (w.order != ByKey || !w.readsOwnKey()):
+	case w.config.Order != ByKey && (w.order != ByKey || !w.keys.fromConfig):
 	case j.key != "":
 		if c.keyless >= keylessAtFirst {
 			w.warnings.Clear(noKeys)

@@ -26,16 +26,10 @@ func (w *Worker) describe(m *yekbar.Message) *yekbar.Message {
 	return m
 }
 
-// readsOwnKey reports whether yekbar.Config.OrderingKey is set.
-func (w *Worker) readsOwnKey() bool {
-	c, _ := w.consumerConfig()
-	return c.OrderingKey != nil
-}
-
 // brokerKeepsKeys reports whether the broker gives all messages of a key to one process. For a
 // key that it doesn't know, that is so only if one process gets all messages.
 func (w *Worker) brokerKeepsKeys() bool {
-	return w.caps.KeyAffinity && (w.caps.Order == broker.Total || !w.readsOwnKey())
+	return w.caps.KeyAffinity && (w.caps.Order == broker.Total || !w.keys.fromConfig)
 }
 
 var redeliveredLate = yekbar.Warning{
@@ -43,7 +37,7 @@ var redeliveredLate = yekbar.Warning{
 	Mend: "check the data. Then set yekbar.Config.Entity, or let the broker deliver one message at a time (on NATS: max_ack_pending=1)",
 }
 
-// keyTimes has the broker's time of each key's newest message. When it is full it starts anew.
+// keyTimes has the broker's time of each key's newest message. When it is full it is emptied.
 type keyTimes struct {
 	mu     sync.Mutex
 	seed   maphash.Seed
@@ -53,8 +47,8 @@ type keyTimes struct {
 const maxKeyTimes = 50_000
 
 // newKeyTimes returns nil unless the handler relies on the order of a key that the broker doesn't know.
-func (w *Worker) newKeyTimes() *keyTimes {
-	if c, _ := w.consumerConfig(); c.OrderingKey == nil || c.Entity != nil {
+func newKeyTimes(c yekbar.Config) *keyTimes {
+	if c.OrderingKey == nil || c.Entity != nil {
 		return nil
 	}
 	return &keyTimes{seed: maphash.MakeSeed(), newest: map[uint64]time.Time{}}

@@ -17,7 +17,7 @@ func (w *Worker) setup() minutes.Setup {
 	}
 	if c := w.ownConfig(); c.Scope != "" { // otherwise it is unknown
 		shared["Entity"] = onOff(c.Entity)
-		shared["OrderingKey"] = onOff(w.readsOwnKey())
+		shared["OrderingKey"] = onOff(w.keys.fromConfig)
 	}
 	if s, ok := w.source.(broker.Agreeing); ok {
 		maps.Copy(shared, s.SharedSettings())

@@ -87,7 +87,7 @@ func (w *Worker) checkFit() error {
 	}
 	affinity := w.brokerKeepsKeys() || c.SingleProcess
 	switch {
-	case (c.Order == ByKey || c.Order == OrderAuto) && !affinity && w.readsOwnKey():
+	case (c.Order == ByKey || c.Order == OrderAuto) && !affinity && w.keys.fromConfig:
 		bad("yekbar.Config.OrderingKey is set, but the broker doesn't know that key, and may give its messages to several processes: set Config.SingleProcess if there is only one. Or let the producer give the broker that key, and remove OrderingKey. Or use yekbar.Config.Entity and Unordered")
 	case c.Order == ByKey && !affinity:
 		bad("Order is ByKey, but the broker may give messages of one key to several processes: set Config.SingleProcess if there is only one, use a subscription with key affinity, or use Unordered")

@@ -166,7 +166,9 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 		stopping:    make(chan struct{}),
 	}
 	w.losses.applied = &w.counters.applied
-	w.keys.times = w.newKeyTimes()
+	if consumer, ok := w.consumerConfig(); ok {
+		w.keys.fromConfig, w.keys.times = consumer.OrderingKey != nil, newKeyTimes(consumer)
+	}
 	w.looker, _ = p.(looker)
 	w.claims = claimReader{store: w.can.Operator, consumer: p.Name(), names: append(slices.Clone(c.FormerNames), p.Name())}
 	w.window = &claimWindow{store: w.can.Retention, p: p}
