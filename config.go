@@ -31,7 +31,7 @@ type Config struct {
 	// so these two fields change no claim.
 	Type Field
 	// OrderingKey reads Message.OrderingKey, after Type. Default, and if it finds none: the
-	// transport's. Both are read anew for a parked, replayed or corrected message.
+	// transport's. Both are read again for a parked, replayed or corrected message.
 	//
 	// The broker doesn't know this key. So a worker keeps only the order in which the messages
 	// reach its process, and needs worker.Config.SingleProcess unless the broker gives all

@@ -77,7 +77,7 @@ func (c *Config) describe(m *Message) (d description) {
 
 // readFields sets the type and the key of d.message, and returns the value for d.skip.
 //
-// Its failures are permanent, whatever their cause. During a retry the key would be unknown, and
+// All its failures are permanent. During a retry the key would be unknown, and
 // later messages would overtake this one.
 func (c *Config) readFields(d *description) (skip error) {
 	defer func() {

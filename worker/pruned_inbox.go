@@ -44,7 +44,7 @@ func (w *Worker) checkImportedInbox(ctx context.Context) error {
 			return err
 		}
 		text := fmt.Sprintf("the subscription begins with messages that %q has acknowledged, and only the later ones are in the imported inbox", other)
-		mend := "create the subscription anew, with start_after=" + other
+		mend := "create the subscription again, with start_after=" + other
 		switch first := slices.Index(claimed, true); {
 		case first > 0 && !slices.Contains(claimed[first:], false):
 			return fmt.Errorf("%w: %s. So %s. If the earlier ones were never applied, run: yekbar consumers confirm %s --identity --reason TEXT", errPrunedInbox, text, mend, w.p.Name())

@@ -23,7 +23,7 @@ func (w *world) sendOrder(m *yekbar.Message) {
 // tombstone is the payload of a message without an ID, which Config.Ignore skips.
 const tombstone = "tombstone"
 
-// itemNamed needs the lock. Nothing is to be done for a tombstone, so the world keeps none.
+// itemNamed needs the lock. A tombstone needs no work, so the world keeps none.
 func (w *world) itemNamed(name string) *item {
 	if name == tombstone {
 		return &item{name: name, id: name, kind: "nameless", state: state{discarded: true}}

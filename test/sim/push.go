@@ -81,7 +81,7 @@ func (c client) deliver(ctx context.Context, to *push.Source, ds []broker.Delive
 			if results[i] == nil {
 				_ = d.Ack(ctx) // after a failure the message comes again
 			} else {
-				_ = d.Nack(ctx, 0)
+				_ = d.Nack(ctx, 0) // the message also comes again if this fails
 			}
 		}
 	})
