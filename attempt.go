@@ -153,12 +153,28 @@ func transactWith[Tx any](s Store[Tx], handle func(context.Context, Tx, *attempt
 			}
 			a.started = true
 			ctx, _ = messageids.WithMemory(&attemptContext{ctx, a}) // gives the outbox's messages the same IDs when the handler runs again
+			if err := a.checkTenants(ctx, fresh); err != nil {
+				return err
+			}
 			if err := handle(ctx, tx, a); err != nil {
 				return err
 			}
 			return a.checkIgnored()
 		})
 	}
+}
+
+// checkTenants asks Config.CheckTenant about these items, unless no handler would get them.
+func (a *attempt) checkTenants(ctx context.Context, indices []int) error {
+	if a.config.CheckTenant == nil || a.items[0].skip != nil {
+		return nil
+	}
+	for _, index := range indices {
+		if err := protect(ctx, func() error { return a.config.checkTenant(ctx, a.items[index].message) }); err != nil {
+			return a.blame(index, err)
+		}
+	}
+	return nil
 }
 
 // transactEach calls h for each new message, one after the other.
@@ -311,6 +327,9 @@ func transactStatements[Tx any](store Store[Tx], s StatementStore, h StatementHa
 		err := protectPure(ctx, func() (err error) {
 			for index = range ss {
 				m := a.items[index].message
+				if err := a.config.checkTenant(handlerCtx, m); err != nil {
+					return err
+				}
 				ctx := WithCause(handlerCtx, Cause{Consumer: a.claims[index].Consumer, Message: m, MessageID: a.claims[index].MessageID})
 				err = statementScope(ctx).run(func(ctx context.Context) (err error) {
 					defer handling.Begin(ctx, m, a.limit())()

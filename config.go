@@ -41,6 +41,14 @@ type Config struct {
 	// Their result is that of [ErrIgnored]. They need no ID, and get no claim without one. It
 	// has the rules of a [Field]. Default: none.
 	Ignore func(*Message) bool
+	// CheckTenant returns an error if a message belongs to another database, such as another
+	// shard: see sqlstore.Keyspace.Check. The handler then doesn't get the message, and the error
+	// counts as the handler's: mark a refusal with [Permanent]. It is called in each attempt, also
+	// for a replayed message, and by [Consumer.ClaimTx]. It must not change the message.
+	//
+	// Default: every message belongs here. On one of several shards of Vitess, a worker warns of
+	// that. If its messages are for all shards, use a function that returns nil.
+	CheckTenant func(context.Context, *Message) error
 	// IgnoreOrigins says that equal IDs in one scope mean the same message, whatever their
 	// origin; see [ScopeOrigin]. It changes no claim. Default: a second origin is warned of.
 	IgnoreOrigins bool
@@ -155,6 +163,16 @@ func (c Config) withDefaults() Config {
 		c.Observer = plainObserver{c.Observer}
 	}
 	return c
+}
+
+func (c *Config) checkTenant(ctx context.Context, m *Message) error {
+	if c.CheckTenant == nil {
+		return nil
+	}
+	if err := c.CheckTenant(Outside(ctx), m); err != nil {
+		return fmt.Errorf("Config.CheckTenant: %w", err)
+	}
+	return nil
 }
 
 // A Backoff limits the number of tries and says how long to wait between them.

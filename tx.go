@@ -39,6 +39,9 @@ func (c *Consumer[Tx]) ClaimTx(ctx context.Context, tx Tx, m *Message) (Result, 
 		return Result{}, c.explain(it, err)
 	}
 	got, err := claimFormer(ctx, session, it.claim)
+	if err == nil && got.Fresh {
+		err = c.config.checkTenant(ctx, it.message)
+	}
 	if err != nil {
 		return Result{}, c.explain(it, err)
 	}

@@ -85,6 +85,9 @@ func (c Config) validate() error {
 	if c.Consumer.Type != nil || c.Consumer.OrderingKey != nil || c.Consumer.Ignore != nil {
 		errs = append(errs, errors.New("yekbar/effect: Config.Consumer.Type, OrderingKey and Ignore are for messages of a broker: remove them, and give Plan a message with its type and key"))
 	}
+	if c.Consumer.CheckTenant != nil {
+		errs = append(errs, errors.New("yekbar/effect: Config.Consumer.CheckTenant would run after the call was made: set it in the consumer that plans the effect"))
+	}
 	if c.Consumer.Entity != nil {
 		errs = append(errs, errors.New("yekbar/effect: Config.Consumer.Entity would skip the ThenFunc after the call was made: set it in the consumer that plans the effect"))
 	}

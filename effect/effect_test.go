@@ -466,8 +466,9 @@ func TestKeyOfYourOwn(t *testing.T) {
 }
 
 func TestNewReportsAllProblems(t *testing.T) {
-	_, err := effect.New(" x", memstore.New(), nil, nil, effect.Config{Repeat: time.Second, Timeout: time.Minute, Consumer: yekbar.Config{Timeout: -1, Entity: yekbar.EntityFromJSON("id", "v"), OrderingKey: yekbar.FromJSON("id")}})
-	for _, want := range []string{"DoFunc", "Repeat", "space", "Timeout is -1ns", "Consumer.Entity", "OrderingKey"} {
+	_, err := effect.New(" x", memstore.New(), nil, nil, effect.Config{Repeat: time.Second, Timeout: time.Minute, Consumer: yekbar.Config{Timeout: -1, Entity: yekbar.EntityFromJSON("id", "v"), OrderingKey: yekbar.FromJSON("id"),
+		CheckTenant: func(context.Context, *yekbar.Message) error { return nil }}})
+	for _, want := range []string{"DoFunc", "CheckTenant", "Repeat", "space", "Timeout is -1ns", "Consumer.Entity", "OrderingKey"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("the error doesn't tell of %q: %v", want, err)
 		}

@@ -60,6 +60,7 @@ var features = map[string]string{
 	"cutter":    "its handler breaks the connection to the database",
 	"unfit":     "its table is missing",
 	"large":     "the database can't store it, until somebody raises the limit in the calm",
+	"foreign":   "its tenant lives on another shard, until a person corrects it",
 	"lasting":   "its handler leaves state in the transaction",
 
 	"operator":  "people change held messages during the storm",

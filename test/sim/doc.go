@@ -16,6 +16,7 @@
 //	progress.go   how soon healthy items must get done; bursts that could hold them up
 //	workload.go   messages, and the handler
 //	fields.go     ordering keys in the payload, and ignored messages
+//	tenants.go    messages that belong to another shard
 //	outbox.go     the relay's table and destination
 //	effects.go    the payment provider
 //	links.go      the links of rows and effects to their causes
@@ -54,7 +55,7 @@
 //
 // # Not covered
 //
-//   - PostgreSQL, MariaDB, real adapters, and clocks that differ.
+//   - PostgreSQL, MariaDB, Vitess, real adapters, and clocks that differ.
 //   - Workers of earlier releases of Yekbar, imports, and a second restore.
 //   - A release that makes other keys runs only its checks. It would apply copies again.
 //   - During the rename of an effect, calls that wait under different names have no order.

@@ -31,13 +31,16 @@ func (w *world) itemNamed(name string) *item {
 	return w.items[name]
 }
 
-// withFields adds the settings of both features.
+// withFields adds the settings of both features, and of "foreign".
 func (w *world) withFields(c yekbar.Config) yekbar.Config {
 	if w.on["payload"] {
 		c.OrderingKey = w.keyOf
 	}
 	if w.on["tombstones"] {
 		c.Ignore = func(m *yekbar.Message) bool { return string(m.Payload) == tombstone }
+	}
+	if w.on["foreign"] {
+		c.CheckTenant = w.checkTenant
 	}
 	return c
 }

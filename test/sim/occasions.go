@@ -15,6 +15,7 @@ import (
 // 15 or more of them reach it.
 var occasions = map[string]uint64{
 	"a client repeats a lost request":             200,
+	"a foreign tenant is refused":                 200,
 	"a hot key is parked":                         5000,
 	"a process stops in a late call":              1000,
 	"a pushed batch fails in part":                1000,

@@ -69,7 +69,7 @@ func (w *world) newItem(prefix, key string, kinds ...string) *item {
 	if kind := pick(w.random, kinds...); w.on[kind] && w.random.IntN(2) == 0 {
 		it.kind, it.failures = kind, pick(w.random, 1, 1, 3)
 		switch kind {
-		case "permanent", "poison", "killer":
+		case "permanent", "poison", "killer", "foreign":
 			it.failures = -1
 		case "cutter", "unfit":
 			it.failures = pick(w.random, 1, 30)
@@ -112,7 +112,7 @@ func (w *world) itemOf(h *yekbar.HeldMessage) *item {
 // publish sends a message to the consumer "orders".
 func (w *world) publish() {
 	it := w.newItem("m", pick(w.random, "", "k1", "k1", "k1", "k2", "k2", "k3"),
-		"flaky", "flaky", "flaky", "permanent", "poison", "panic", "long", "timeout", "stuck", "killer", "cutter", "unfit", "nameless", "lasting")
+		"flaky", "flaky", "flaky", "permanent", "poison", "panic", "long", "timeout", "stuck", "killer", "cutter", "unfit", "nameless", "lasting", "foreign")
 	w.giveVersion(it)
 	it.large = w.on["large"] && w.random.IntN(4) == 0
 	old, again := w.last["newest"], pick(w.random, "copy", "copy", "conflict", "", "", "", "", "")
@@ -212,6 +212,7 @@ func (p *process) handle(ctx context.Context, tx any, m *yekbar.Message) (err er
 	p.locked(func() {
 		it, takes, failsEarly = p.items[name], p.upTo(pick(p.random, time.Millisecond, time.Millisecond, time.Second/2)), pick(p.random, true, false)
 		p.checkFarFromLimit(it)
+		p.checkAtHome(it, m)
 		if it.ignored {
 			return
 		}
