@@ -227,6 +227,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	err := w.prepare(ctx)
 	if err == nil && ctx.Err() == nil {
 		w.logRisks(ctx)
+		w.warnOfShard(ctx)
 		scheduled := w.schedule()
 		defer scheduled.start(ctx, untilClosed)()
 		err = w.run(ctx, scheduled)

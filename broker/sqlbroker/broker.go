@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -27,8 +28,9 @@ type Broker struct {
 	db        *sql.DB
 	dialect   schema.Dialect
 	names     schema.Names
-	table     string        // the quoted name of the table for messages
-	writeLock chan struct{} // SQLite: has a value while one of this Broker's goroutines writes
+	table     string               // the quoted name of the table for messages
+	writeLock chan struct{}        // SQLite: has a value while one of this Broker's goroutines writes
+	isVitess  atomic.Pointer[bool] // nil until the server has told it
 
 	mu      sync.Mutex
 	sources map[*Source]struct{}

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/sqlconn"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/sql/vitess"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -92,7 +93,8 @@ func (b *Broker) exec(ctx context.Context, on execer, text string, args ...any) 
 
 // query executes a statement and calls row for each row that it returns.
 func (b *Broker) query(ctx context.Context, on queryer, row func(*sql.Rows) error, text string, args ...any) (err error) {
-	rows, err := on.QueryContext(ctx, sqltext.Number(b.dialect, text), args...)
+	text, args = sqltext.Query(b.dialect, text, args)
+	rows, err := on.QueryContext(ctx, text, args...)
 	if err != nil {
 		return err
 	}
@@ -134,6 +136,27 @@ func (b *Broker) inTx(ctx context.Context, fn func(*sql.Tx) error) error {
 		return err
 	}
 	return tx.Commit()
+}
+
+// keepOnOneShard keeps Vitess from committing the messages of a caller's transaction without its
+// other changes.
+func (b *Broker) keepOnOneShard(ctx context.Context, tx *sql.Tx) error {
+	if b.dialect != schema.MariaDB {
+		return nil
+	}
+	if b.isVitess.Load() == nil {
+		target, err := vitess.Find(ctx, tx)
+		if err != nil {
+			return err
+		}
+		found := target != nil
+		b.isVitess.Store(&found)
+	}
+	if !*b.isVitess.Load() {
+		return nil
+	}
+	_, err := tx.ExecContext(ctx, vitess.OneShard)
+	return err
 }
 
 // limitIdle has the server end the transaction if this process freezes or vanishes. The rows

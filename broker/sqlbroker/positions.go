@@ -106,7 +106,7 @@ func (s *Source) Rewind(ctx context.Context, positions map[string]string) error 
 	}
 	err = s.broker.write(ctx, func(ctx context.Context) error {
 		_, err := s.broker.exec(ctx, s.broker.db, "UPDATE "+s.broker.table+" SET acknowledged_at = NULL, due_at = "+sqltext.Now(s.broker.dialect)+
-			" WHERE queue = ? AND acknowledged_at IS NOT NULL AND position >= ?", s.config.Queue, first)
+			" WHERE queue = ? AND acknowledged_at IS NOT NULL AND position >= ? "+sqltext.AllRows(s.broker.dialect), s.config.Queue, first)
 		return err
 	})
 	if err != nil {

@@ -127,6 +127,8 @@ func (p *Publisher) choose(ms []*yekbar.Message, tooLarge map[*yekbar.Message]er
 // be in the database of the Broker. The messages are published when it commits.
 // Call Broker.Nudge then, so that sources in this process needn't wait for their
 // next poll. After an error, roll back.
+//
+// On Vitess the transaction can then write to no other shard; see package sqlstore.
 func (p *Publisher) PublishTx(ctx context.Context, tx *sql.Tx, ms ...*yekbar.Message) error {
 	ctx, end, err := p.calls.Begin(ctx)
 	if err != nil {
@@ -142,7 +144,10 @@ func (p *Publisher) PublishTx(ctx context.Context, tx *sql.Tx, ms ...*yekbar.Mes
 	if len(result.Failed) > 0 {
 		return result
 	}
-	err = p.broker.insert(ctx, tx, sqlsize.Chunks(ms, maxInsertRows, values))
+	err = p.broker.keepOnOneShard(ctx, tx)
+	if err == nil {
+		err = p.broker.insert(ctx, tx, sqlsize.Chunks(ms, maxInsertRows, values))
+	}
 	if errors.Is(err, sql.ErrTxDone) || err != nil && ctx.Err() != nil {
 		return fmt.Errorf("yekbar/broker/sqlbroker: inserting %d messages in the caller's transaction: %w", len(ms), err)
 	}

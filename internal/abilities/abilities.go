@@ -10,6 +10,7 @@
 package abilities
 
 import (
+	"context"
 	"database/sql"
 
 	"github.com/yekbar-go/yekbar"
@@ -30,6 +31,7 @@ type Set struct {
 	Statements yekbar.StatementStore
 	Risks      minutes.RiskStore
 	SQL        SQLStore
+	Shard      ShardStore
 
 	// For workers.
 	Holding   yekbar.HoldingStore
@@ -69,6 +71,12 @@ type SQLStore interface {
 	Database() (*sql.DB, schema.Dialect, schema.Names)
 }
 
+// A ShardStore may keep its tables on one of several shards.
+type ShardStore interface {
+	// Shard returns the name of that shard, or "".
+	Shard(context.Context) (string, error)
+}
+
 // Of returns the abilities of a store. Each comes from the outermost wrapper that has it, as
 // with [yekbar.Find]. Of calls no method but Unwrap. A nil store has no abilities.
 func Of(store any) *Set {
@@ -79,6 +87,7 @@ func Of(store any) *Set {
 	find(store, &s.Statements)
 	find(store, &s.Risks)
 	find(store, &s.SQL)
+	find(store, &s.Shard)
 
 	find(store, &s.Holding)
 	find(store, &s.Attempts)

@@ -112,7 +112,7 @@ func (c *checker) tables() error {
 func (s *Store) settings(ctx context.Context, conn *sql.Conn) error {
 	err := conn.Raw(func(driverConn any) error {
 		if c, ok := driverConn.(*guardConn); ok {
-			return c.setUp(ctx, s.dialect, defaultWait)
+			return s.setUp(ctx, c, defaultWait)
 		}
 		return nil
 	})

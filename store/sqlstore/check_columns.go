@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -134,7 +135,7 @@ func (c *checker) existingColumns() (map[string][]string, error) {
 		text = query.Clauses(
 			"SELECT TABLE_NAME, COLUMN_NAME",
 			"FROM information_schema.COLUMNS",
-			"WHERE TABLE_SCHEMA = DATABASE()",
+			"WHERE TABLE_SCHEMA = DATABASE() AND "+sqltext.IsOwnTable(c.names),
 		)
 	case SQLite:
 		text = query.Clauses(

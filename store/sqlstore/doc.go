@@ -76,6 +76,30 @@
 // Percona XtraDB Cluster gets the same protections, but the tests only imitate it. There the
 // question takes two round trips, and Migrate takes no lock.
 //
+// # Vitess
+//
+// The pool's database is an unsharded keyspace, or one shard as in "shop:-80". It must have the
+// tables itself, not through routing rules. The DSN needs no option. For shards, see [Keyspace].
+//
+// The store's transactions run with transaction_mode SINGLE, also where vtgate has MULTI or TWOPC.
+// A write to a second shard fails with yekbar.ErrEnvironment. A read there fails too if the driver
+// prepares it, and can let a later savepoint or Plan fail. Your other statements on the pool keep
+// your settings.
+//
+// A transaction of your own gets that mode at its first ClaimTx, Add or Plan. Vitess doesn't notice
+// if it has written to the store's shard and to another one before, so prefer [Store.InTx]. On a
+// pool without the guard, the connection keeps the mode afterwards.
+//
+//   - The guard refuses a handler's USE, SET transaction_mode, and temporary tables.
+//   - With a shard as the database, vtgate routes nothing. Sequences and lookup vindexes are not
+//     filled, and your own LIMIT ? needs interpolateParams=true. That also saves a query for each SELECT.
+//   - By default a shard allows 20 transactions at once, for 30 s each, and 10,000 rows or 16 MiB
+//     in a result. Keep Concurrency, Timeout, batches and payloads below that. The claim of a frozen
+//     or cut-off process stays locked until those 30 s are over.
+//   - Migrate changes tables directly, and Vitess ignores its limit on waits for a table. An open
+//     transaction can therefore hold up all workers of the shard meanwhile.
+//   - Vitess adds a statement's values to its errors. The store removes them in its transactions.
+//
 // # SQLite
 //
 // The store begins each transaction with BEGIN IMMEDIATE, whatever the DSN
@@ -95,7 +119,7 @@ package sqlstore
 //	outcome.go, errors.go               why a message failed, and whether it or the database is to blame
 //	orphans.go                          how the next transaction ends one whose connection was lost
 //	idle.go                             how the server ends the transaction of a silent process
-//	galera.go, standby.go               databases on several machines
+//	galera.go, standby.go, vitess.go    databases on several machines
 //	query.go, brief.go                  statements that are not sent for each message
 //
 // These packages don't need the store's transaction or its guard:

@@ -22,6 +22,9 @@ var (
 
 // PlanEffect implements yekbar.EffectSession.
 func (s *txSession) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
+	if err := s.keepOnOneShard(ctx); err != nil {
+		return yekbar.Claimed{}, err
+	}
 	defer s.ownRole(ctx)()
 	failed := func(table string, err error) (yekbar.Claimed, error) {
 		return yekbar.Claimed{}, s.failed(fmt.Sprintf("plan effect %q of %q", h.MessageID, h.Consumer), table, err)

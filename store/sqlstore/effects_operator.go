@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -95,6 +96,7 @@ func (s *Store) AssumeCalled(ctx context.Context, consumer string, by yekbar.Act
 			"UPDATE "+effects+" AS e",
 			"SET calls = calls + 1, begun_at = (SELECT h.held_at "+held+"), called_at = "+d.Now(),
 			"WHERE e.consumer_name = ? AND e.calls = e.undone AND e.answer IS NULL AND EXISTS (SELECT 1 "+held+")",
+			sqltext.AllRows(d.Kind),
 		), consumer)
 		if err != nil {
 			return err

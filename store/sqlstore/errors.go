@@ -161,7 +161,7 @@ func (s *Store) classifyBegin(ctx context.Context, t *transaction, err error) er
 // explainQuery adds its class to the error of a query that fails only in an
 // outage or without the rights to it.
 func (s *Store) explainQuery(ctx context.Context, q querier, err error) error {
-	return with(contextErr(ctx), with(s.classify(nil, err), s.noteLoss(q, err)))
+	return with(contextErr(ctx), with(s.classify(nil, err), s.noteLoss(q, sqlerror.Amend(err))))
 }
 
 // noteLoss adds yekbar.ErrUnavailable to the error of a statement if q has lost its
@@ -184,6 +184,7 @@ func (s *Store) noteLoss(q querier, err error) error {
 // table is not as it should be. table is the table's name in the package
 // schema, or "" if it isn't known. t may be nil.
 func (s *Store) ownError(t *transaction, table string, err error) error {
+	err = sqlerror.Amend(err)
 	if errors.Is(err, yekbar.ErrTooLarge) {
 		return err
 	}
@@ -251,7 +252,8 @@ func commitRefused(err error) bool {
 			func(class string) bool { return strings.HasPrefix(state, class) })
 	}
 	if number, ok := sqlerror.Number(err); ok {
-		return slices.Contains([]uint16{changedSinceLastRead, lockWaitTimeout, deadlock, preventedByOption, inReadOnlyTx, inReadOnlyMode}, number)
+		return slices.Contains([]uint16{changedSinceLastRead, lockWaitTimeout, deadlock, preventedByOption, inReadOnlyTx, inReadOnlyMode}, number) ||
+			sqlerror.TooLongForVitess(err)
 	}
 	if code, ok := sqlerror.Code(err); ok {
 		// The transaction is still open after these.

@@ -102,7 +102,7 @@ func (c *fakeConn) QueryContext(_ context.Context, text string, args []driver.Na
 func (f *fake) result(text string) driver.Rows {
 	switch {
 	case strings.Contains(text, "CONNECTION_ID"):
-		return &fakeRows{f: f, values: []driver.Value{int64(7), "11.4.2-MariaDB"}}
+		return &fakeRows{f: f, values: []driver.Value{int64(7), "11.4.2-MariaDB", "11.4.2-MariaDB", "mariadb.org", "shop"}}
 	case strings.Contains(text, "PROCESSLIST"):
 		return &fakeRows{f: f, values: []driver.Value{int64(8), "ada", "127.0.0.1:1"}}
 	case text == galeraQuery:

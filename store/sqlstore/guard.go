@@ -7,6 +7,8 @@ import (
 	"errors"
 	"io"
 	"sync/atomic"
+
+	"github.com/yekbar-go/yekbar/internal/sql/vitess"
 )
 
 // Open is sql.Open with the guard between database/sql and the driver. The
@@ -40,8 +42,8 @@ func Open(driverName, dsn string) (*sql.DB, error) {
 //   - After the end of the transaction no statement is executed.
 //
 // It also notices a handler that uses the pool instead of its transaction: see
-// yekbar.Config.RefuseOutside. On Galera it also watches your own transactions: see the
-// package's documentation. It changes nothing else, so ORMs work over it.
+// yekbar.Config.RefuseOutside. On Galera and Vitess it also watches your own transactions: see
+// the package's documentation. It changes nothing else, so ORMs work over it.
 //
 // (*sql.Conn).Raw then passes the guard's connection to its function; [Unwrap]
 // returns the driver's own.
@@ -108,7 +110,8 @@ type guardDriver struct {
 	driver.Driver
 	writer   *writer
 	poolWait *poolWait
-	mariaDB  atomic.Bool // a store has said that this is the dialect
+	mariaDB  atomic.Bool                   // a store has said that this is the dialect
+	vitess   atomic.Pointer[vitess.Target] // that of the first connection; nil on other servers
 }
 
 // guardDriverOf returns nil for a *sql.DB without a guard.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sql/vitess"
 )
 
 // A guardConn is a connection under the guard. It has every optional interface of
@@ -26,6 +27,8 @@ type guardConn struct {
 	guard  *txGuard
 	info   connInfo
 	galera galeraSession
+	vitess vitessSession
+	userTx bool // the pool's user has begun a transaction, and not ended it
 	// broken: the connection must not go back to the pool.
 	broken bool
 }
@@ -70,6 +73,21 @@ func (c *guardConn) setUp(ctx context.Context, d Dialect, wait time.Duration) er
 	return err
 }
 
+// setUp prepares a guarded connection for the store's statements.
+func (s *Store) setUp(ctx context.Context, c *guardConn, wait time.Duration) error {
+	if err := c.setUp(ctx, s.dialect, wait); err != nil || s.dialect != MariaDB {
+		return err
+	}
+	f := c.info.mariaDB.flavor
+	if known := s.flavor.Load(); known == nil || known.vitess != f.vitess { // flavorOver may have asked another pool
+		s.flavor.Store(&f)
+	}
+	if f.vitess != nil {
+		return c.setUpVitess(ctx, *f.vitess)
+	}
+	return nil
+}
+
 type privateKey struct{}
 
 // private marks the context of the store's own statements. The guard sends them
@@ -91,12 +109,16 @@ func (c *guardConn) examiner(ctx context.Context) *txGuard {
 	return c.guard
 }
 
-// checkOutside notices a handler that has taken this connection from the pool.
+// checkOutside is called before each use of the connection. Outside of the store's transactions,
+// it notices a handler that has taken the connection from the pool, and restores the user's settings.
 func (c *guardConn) checkOutside(ctx context.Context) error {
 	if c.guard != nil {
 		return nil
 	}
-	return yekbar.CheckOutside(ctx)
+	if err := yekbar.CheckOutside(ctx); err != nil || c.vitess.restore == "" || c.userTx || isPrivate(ctx) {
+		return err
+	}
+	return c.restoreVitess(ctx)
 }
 
 func (c *guardConn) Begin() (driver.Tx, error) {
@@ -113,7 +135,33 @@ func (c *guardConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx,
 	if err := c.watchUserTx(ctx); err != nil {
 		return nil, err
 	}
-	return beginConn(ctx, c.raw, o)
+	if o.Isolation != 0 && c.driver.vitess.Load() != nil { // the level would outlast the transaction
+		if err := c.changeVitess(ctx); err != nil {
+			return nil, err
+		}
+	}
+	tx, err := beginConn(ctx, c.raw, o)
+	if err != nil {
+		return nil, err
+	}
+	c.userTx = true
+	return userTx{tx, c}, nil
+}
+
+// A userTx is a transaction that no store has begun.
+type userTx struct {
+	driver.Tx
+	conn *guardConn
+}
+
+func (t userTx) Commit() error {
+	t.conn.userTx = false
+	return t.Tx.Commit()
+}
+
+func (t userTx) Rollback() error {
+	t.conn.userTx = false
+	return t.Tx.Rollback()
 }
 
 func (c *guardConn) Prepare(query string) (driver.Stmt, error) {
@@ -156,6 +204,11 @@ func (c *guardConn) ExecContext(ctx context.Context, query string, args []driver
 	if g == nil {
 		if err := c.checkOutside(ctx); err != nil {
 			return nil, err
+		}
+		if c.userTx && query == vitess.OneShard {
+			if err := c.changeVitess(ctx); err != nil {
+				return nil, err
+			}
 		}
 		return execConn(ctx, c.raw, query, args)
 	}

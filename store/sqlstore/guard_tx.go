@@ -170,6 +170,9 @@ func (g *txGuard) admit(query string) (inspection, error) {
 	}
 	g.mayHaveEnded = g.mayHaveEnded || !sqlscan.Harmless(query)
 	i := inspect(g.dialect, query)
+	if i.endsTx == "" && g.conn.info.mariaDB.flavor.vitess != nil {
+		i.endsTx = leavesVitess(query)
+	}
 	if i.endsTx != "" {
 		return inspection{}, g.refuse(i.endsTx)
 	}
@@ -209,6 +212,7 @@ func (g *txGuard) note(i inspection, query string, err error) {
 
 // noteFailure records a failed statement. The first one counts.
 func (g *txGuard) noteFailure(query string, err error) {
+	err = sqlerror.Amend(err)
 	if g.failure != nil {
 		return
 	}

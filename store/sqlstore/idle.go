@@ -20,6 +20,7 @@ import (
 //   - PostgreSQL: with BEGIN in the store's own transactions, else with the claim or readXID.
 //   - MariaDB and MySQL: with BEGIN. The session gets its old limit back with COMMIT or
 //     ROLLBACK on MariaDB, and after them on MySQL and Galera.
+//   - Vitess has a limit of its own: see beginVitess.
 //   - SQLite has no server. Only the end of the process frees its lock.
 
 func (t *transaction) idleLimit() time.Duration {
@@ -37,8 +38,14 @@ type customBeginner interface{ BeginWith(text string) }
 // limitUnguarded comes before the driver's own BEGIN. It returns a statement that must follow
 // BEGIN, or "".
 func (t *transaction) limitUnguarded() (after string, err error) {
+	var f flavor
+	if t.guard == nil && t.store.dialect == MariaDB {
+		f, err = t.store.flavorOver(t.ctx, t.conn)
+	}
 	switch {
-	case t.guard != nil || t.idle == 0:
+	case f.vitess != nil:
+		err = t.limitUnguardedVitess()
+	case err != nil || t.guard != nil || t.idle == 0:
 	case t.store.dialect == MariaDB:
 		t.restore = sqltext.RestoreIdle
 		_, err = t.conn.ExecContext(t.ctx, "SET "+sqltext.LimitIdle(t.idle))

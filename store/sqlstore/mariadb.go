@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/dbserver"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/sql/vitess"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -33,10 +34,9 @@ import (
 // and after COMMIT.
 
 // A flavor says which of the two servers it is, and whether it is a node of a cluster.
-type flavor struct{ mariadb, galera bool }
-
-func flavorOf(version string) flavor {
-	return flavor{mariadb: dbserver.IsMariaDB(version)}
+type flavor struct {
+	mariadb, galera bool
+	vitess          *vitess.Target // nil unless Vitess stands before the server; then the others are false
 }
 
 // mariaDBInfo is what the store finds out about a connection to MariaDB or MySQL.
@@ -49,15 +49,21 @@ type mariaDBInfo struct {
 
 func (c *guardConn) setUpMariaDB(ctx context.Context) error {
 	i := &c.info.mariaDB
-	row, err := c.row(ctx, "SELECT CONNECTION_ID(), VERSION()")
+	row, err := c.row(ctx, "SELECT CONNECTION_ID(), VERSION(), "+vitess.Columns)
 	if err != nil {
 		return err
+	}
+	if target := vitess.Recognise(text(row[2]), text(row[3]), text(row[4])); target != nil {
+		// It gets no id, and so no orphan is ended: under that number, vtgate knows another client.
+		c.driver.vitess.CompareAndSwap(nil, target)
+		i.flavor.vitess = c.driver.vitess.Load()
+		return nil
 	}
 	if _, err := fmt.Sscan(text(row[0]), &i.id); err != nil {
 		return fmt.Errorf("CONNECTION_ID() is %q: %w", text(row[0]), err)
 	}
 	version := text(row[1])
-	i.flavor = flavorOf(version)
+	i.flavor.mariadb = dbserver.IsMariaDB(version)
 	// Only orphans need the address. So a refusal must not stop any message.
 	if i.host, err = c.clientAddress(ctx, i.id); err != nil && !fromServer(err) {
 		return err
@@ -96,7 +102,10 @@ func (c *guardConn) clientAddress(ctx context.Context, id int64) (string, error)
 // beginMariaDB begins a transaction. On MariaDB, a claim takes BEGIN along, which saves a
 // round trip.
 func (t *transaction) beginMariaDB(ctx context.Context, c *guardConn) error {
-	if !c.info.mariaDB.flavor.mariadb {
+	switch f := c.info.mariaDB.flavor; {
+	case f.vitess != nil:
+		return t.beginVitess(ctx, c)
+	case !f.mariadb:
 		return t.beginMySQL(ctx, c)
 	}
 	begin := []string{"START TRANSACTION"}
@@ -318,15 +327,17 @@ func (s *Store) flavorOver(ctx context.Context, q querier) (flavor, error) {
 	if f := s.flavor.Load(); f != nil {
 		return *f, nil
 	}
-	var version, galera string
-	if err := q.QueryRowContext(ctx, "SELECT VERSION()").Scan(&version); err != nil {
+	var version, announced, comment, database, galera string
+	if err := q.QueryRowContext(ctx, "SELECT VERSION(), "+vitess.Columns).Scan(&version, &announced, &comment, &database); err != nil {
 		return flavor{}, sqlerror.OfSetting(err)
 	}
-	if err := q.QueryRowContext(ctx, galeraQuery).Scan(new(string), &galera); err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return flavor{}, sqlerror.OfSetting(err)
+	f := flavor{vitess: vitess.Recognise(announced, comment, database)}
+	if f.vitess == nil {
+		if err := q.QueryRowContext(ctx, galeraQuery).Scan(new(string), &galera); err != nil && !errors.Is(err, sql.ErrNoRows) {
+			return flavor{}, sqlerror.OfSetting(err)
+		}
+		f.mariadb, f.galera = dbserver.IsMariaDB(version), dbserver.IsGalera(galera)
 	}
-	f := flavorOf(version)
-	f.galera = dbserver.IsGalera(galera)
 	s.flavor.Store(&f)
 	return f, nil
 }
@@ -334,16 +345,21 @@ func (s *Store) flavorOver(ctx context.Context, q querier) (flavor, error) {
 // withLockTimeoutMariaDB bounds the lock waits of fn. It takes two more round
 // trips.
 func withLockTimeoutMariaDB(ctx context.Context, tx *sql.Tx, wait time.Duration, fn func() error) error {
-	if t := runningTransaction(tx); t != nil && t.lockWaitSet {
+	t, limit, restore := runningTransaction(tx), limitLockWait(wait), restoreLockWait
+	if t != nil && t.info.mariaDB.flavor.vitess != nil && !t.handlerCalled() { // this saves the shard a query
+		const set = "SESSION innodb_lock_wait_timeout = "
+		limit, restore = fmt.Sprint(set, wholeSeconds(wait)), set+t.guard.conn.vitess.lockWait
+	}
+	if t != nil && t.lockWaitSet {
 		t.lockWaitSet = false
-	} else if _, err := tx.ExecContext(ctx, "SET "+limitLockWait(wait)); err != nil {
+	} else if _, err := tx.ExecContext(ctx, "SET "+limit); err != nil {
 		return sqlerror.OfSetting(err)
 	}
 	err := fn()
 	if _, alive := sqlerror.Number(err); err != nil && !alive {
 		return err // the connection is gone, and its settings are too
 	}
-	if _, resetErr := tx.ExecContext(ctx, "SET "+restoreLockWait); resetErr != nil {
+	if _, resetErr := tx.ExecContext(ctx, "SET "+restore); resetErr != nil {
 		return errors.Join(err, sqlerror.OfSetting(resetErr))
 	}
 	return err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -169,6 +170,7 @@ func (m *migration) execute(ctx context.Context, conn querier, i int) error {
 		return nil
 	}
 	if _, err := conn.ExecContext(ctx, m.statements[i]); err != nil {
+		err = sqlerror.Amend(err)
 		return fmt.Errorf("migration from version %d to %d, statement %d of %d: %w", m.from, m.to, i+1, len(m.statements), with(m.store.classifyOutage(ctx, nil, err), err))
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // MariaDB and MySQL add columns and build indexes while others write to the table. But
@@ -21,6 +22,10 @@ import (
 
 // tableWaitMariaDB bounds that wait. It is the shortest one that MySQL knows.
 const tableWaitMariaDB = time.Second
+
+// migrationSessionVitess has two reasons. With another strategy, Vitess would only queue the changes
+// of tables. And a shard allows GET_LOCK only to a session that has changed a setting of MySQL.
+const migrationSessionVitess = "SET ddl_strategy = 'direct', SESSION innodb_lock_wait_timeout = @@innodb_lock_wait_timeout"
 
 // migrateMariaDB works without a transaction, because MariaDB and MySQL commit
 // after each statement that changes a table. After a failure the next try
@@ -35,11 +40,20 @@ func (s *Store) migrateMariaDB(ctx context.Context, target targetFunc) (begun bo
 	if err := s.settings(ctx, conn); err != nil {
 		return false, err
 	}
-	defer undoOrDiscard(ctx, conn, sqltext.RestoreIdle) // the lock lasts as long as the session
-	if _, err := conn.ExecContext(ctx, "SET "+sqltext.LimitIdle(schema.OwnIdleLimit)); err != nil {
-		return false, fmt.Errorf("sqlstore: limit the session's idle time: %w", s.explainQuery(ctx, conn, err))
+	f, err := s.flavorOver(ctx, conn)
+	switch {
+	case err != nil:
+	case f.vitess != nil:
+		defer sqlconn.Discard(conn) // it would keep one of the shard's connections
+		_, err = conn.ExecContext(ctx, migrationSessionVitess)
+	default:
+		defer undoOrDiscard(ctx, conn, sqltext.RestoreIdle) // the lock lasts as long as the session
+		_, err = conn.ExecContext(ctx, "SET "+sqltext.LimitIdle(schema.OwnIdleLimit))
 	}
-	unlock, err := s.lockMigrationMariaDB(ctx, conn)
+	if err != nil {
+		return false, fmt.Errorf("sqlstore: set up the session of the migration: %w", s.explainQuery(ctx, conn, err))
+	}
+	unlock, err := s.lockMigrationMariaDB(ctx, conn, f)
 	if err != nil {
 		return false, fmt.Errorf("sqlstore: lock the migration: %w", err)
 	}
@@ -71,13 +85,14 @@ func (s *Store) migrateLockedMariaDB(ctx context.Context, conn *sql.Conn, target
 
 // lockMigrationMariaDB waits for other processes that migrate. It takes no lock on Percona
 // XtraDB Cluster, which forbids GET_LOCK because the lock would not reach the other nodes.
-func (s *Store) lockMigrationMariaDB(ctx context.Context, conn *sql.Conn) (unlock func(), err error) {
-	if f, err := s.flavorOver(ctx, conn); err != nil {
-		return nil, s.explainQuery(ctx, conn, err)
-	} else if f.galera && !f.mariadb {
+func (s *Store) lockMigrationMariaDB(ctx context.Context, conn *sql.Conn, f flavor) (unlock func(), err error) {
+	if f.galera && !f.mariadb {
 		return func() {}, nil
 	}
-	const name = "LEFT(CONCAT('yekbar ', DATABASE()), 64)"
+	name := "LEFT(CONCAT('yekbar ', DATABASE()), 64)"
+	if f.vitess != nil { // a target has several spellings
+		name = "LEFT(CONVERT(" + query.HexText("yekbar "+f.vitess.String()) + " USING utf8mb4), 64)"
+	}
 	var got sql.NullInt64
 	if err := conn.QueryRowContext(ctx, "SELECT GET_LOCK("+name+", 60)").Scan(&got); err != nil {
 		return nil, s.explainQuery(ctx, conn, err)
@@ -85,7 +100,7 @@ func (s *Store) lockMigrationMariaDB(ctx context.Context, conn *sql.Conn) (unloc
 	if got.Int64 != 1 {
 		return nil, fmt.Errorf("%w: another process has held the lock for more than 60 s; wait for it, or end it", yekbar.ErrUnavailable)
 	}
-	return func() { undoOrDiscard(ctx, conn, "DO RELEASE_LOCK("+name+")") }, nil
+	return func() { undoOrDiscard(ctx, conn, "SELECT RELEASE_LOCK("+name+")") }, nil // Vitess would send DO over another connection
 }
 
 // undoOrDiscard executes a statement that puts a session back as it was. If that fails,

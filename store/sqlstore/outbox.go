@@ -37,6 +37,9 @@ func (s *txSession) Installation(ctx context.Context) (string, error) {
 	if id := s.store.installation.Load(); id != nil {
 		return *id, nil
 	}
+	if err := s.keepOnOneShard(ctx); err != nil { // another shard has another ID
+		return "", err
+	}
 	defer s.ownRole(ctx)()
 	var id string
 	err := s.tx.QueryRowContext(private(ctx), "SELECT id FROM "+s.store.sql.Table(schema.Installation)).Scan(&id)
@@ -53,6 +56,9 @@ const addedAtOnce = 500
 
 // AddOutbox implements outbox.Session.
 func (s *txSession) AddOutbox(ctx context.Context, a outbox.Addition) error {
+	if err := s.keepOnOneShard(ctx); err != nil {
+		return err
+	}
 	defer s.ownRole(ctx)()
 	if a.Ordered {
 		if err := s.lockKeys(ctx, a.Messages); err != nil {

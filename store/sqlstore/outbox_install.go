@@ -7,6 +7,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // routineExists is ER_SP_ALREADY_EXISTS.
@@ -19,6 +20,8 @@ const routineExists = 1304
 // On MariaDB and MySQL it creates two procedures, and needs the right CREATE ROUTINE. On SQLite
 // it creates two views with triggers. On PostgreSQL, Migrate has done all the work. The last
 // two need tables of version 6; otherwise the error is yekbar.ErrNotMigrated.
+//
+// Vitess can call the procedures, but can't create them. There it only checks that they exist.
 func (s *Store) InstallOutboxSQL(ctx context.Context) error {
 	if err := s.installOutboxSQL(yekbar.Outside(ctx)); err != nil {
 		return fmt.Errorf("sqlstore: install the outbox for SQL: %w", err)
@@ -48,6 +51,11 @@ func (s *Store) installOutboxSQL(ctx context.Context) error {
 			return true, nil
 		})
 	}
+	if target, err := s.vitessTarget(ctx); err != nil {
+		return err
+	} else if target != nil {
+		return s.findOutboxSQL(ctx)
+	}
 	conn, err := s.connectAccepted(ctx)
 	if err != nil {
 		return err
@@ -62,4 +70,18 @@ func (s *Store) installOutboxSQL(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// findOutboxSQL returns an error if a procedure is missing behind Vitess.
+func (s *Store) findOutboxSQL(ctx context.Context) error {
+	name, found := s.names.Bare(schema.MariaDB, "outbox_add"), 0
+	err := s.read(ctx, query.Into(&found), query.Clauses(
+		"SELECT COUNT(*)",
+		"FROM information_schema.ROUTINES",
+		"WHERE ROUTINE_SCHEMA = DATABASE() AND ROUTINE_NAME IN (?, ?)",
+	), name, name+"_bytes")
+	if err == nil && found < 2 {
+		err = fmt.Errorf("%w: Vitess can't create the procedures: run yekbar outbox install directly on the MySQL primary of this shard", yekbar.ErrEnvironment)
+	}
+	return err
 }

@@ -33,6 +33,9 @@ func (t *transaction) mistakes() (*yekbar.BoundaryError, *statementError) {
 // ending the *sql.Tx returned.
 func (t *transaction) rollbackReason(commit bool, err error, ctxEnded bool, closeErr error) error {
 	boundary, failure := t.mistakes()
+	if t.guard == nil {
+		err = sqlerror.Amend(err)
+	}
 	if busy := t.waitedForSecondConn(failure, err); busy != nil {
 		err = with(busy, err)
 	}

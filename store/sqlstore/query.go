@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlsize"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/sql/vitess"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -20,6 +21,7 @@ import (
 // A querier is a *sql.Conn or a *sql.Tx.
 type querier interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 }
 
@@ -53,7 +55,7 @@ func (s *Store) read(ctx context.Context, row func(*sql.Rows) error, text string
 			return err
 		}
 	}
-	rows, err := conn.QueryContext(yekbar.Outside(ctx), s.sql.Rebind(text), args...)
+	rows, err := s.queryOver(yekbar.Outside(ctx), conn, text, args)
 	err = each(rows, err, row)
 	if s.dialect == MariaDB && lockTimedOut(err) { // a read waits for no claim
 		return fmt.Errorf("%w: a table is locked, or this Galera node can't catch up with the others: %w", yekbar.ErrUnavailable, err)
@@ -61,6 +63,15 @@ func (s *Store) read(ctx context.Context, row func(*sql.Rows) error, text string
 		return with(contextErr(ctx), s.ownError(nil, "", s.noteLoss(conn, err)))
 	}
 	return nil
+}
+
+// queryOver sends one of the store's queries.
+func (s *Store) queryOver(ctx context.Context, q querier, text string, args []any) (*sql.Rows, error) {
+	if f := s.flavor.Load(); f != nil && f.vitess != nil {
+		text = vitess.Fresh(text)
+	}
+	text, args = sqltext.Query(s.dialect.schema(), text, args)
+	return q.QueryContext(private(ctx), text, args...)
 }
 
 // reader returns read as a query.Func.
@@ -89,9 +100,9 @@ func (s *Store) aside(ctx context.Context, row func(*sql.Rows) error, text strin
 		}
 	}
 	if row == nil {
-		_, err = conn.ExecContext(ctx, s.sql.Rebind(text), args...)
+		_, err = conn.ExecContext(private(ctx), s.sql.Rebind(text), args...)
 	} else {
-		rows, e := conn.QueryContext(ctx, s.sql.Rebind(text), args...)
+		rows, e := s.queryOver(ctx, conn, text, args)
 		err = each(rows, e, row)
 	}
 	if err != nil {
@@ -123,7 +134,7 @@ func (t *transaction) ExecResult(text string, args ...any) (sql.Result, error) {
 
 // Query calls row for each row of a query in the transaction.
 func (t *transaction) Query(row func(*sql.Rows) error, text string, args ...any) error {
-	rows, err := t.tx.QueryContext(private(t.ctx), t.store.sql.Rebind(text), args...)
+	rows, err := t.store.queryOver(t.ctx, t.tx, text, args)
 	if err = each(rows, err, row); err != nil {
 		return t.store.ownError(t, t.store.tableIn(text), err)
 	}

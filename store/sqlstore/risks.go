@@ -14,8 +14,16 @@ func (s *Store) Risks(ctx context.Context) (risks []yekbar.Warning, err error) {
 	if usesResolver.Load() {
 		risks = append(risks, resolverWarning)
 	}
+	target, err := s.vitessTarget(ctx)
 	var query, mend string
+	text := "this program's commits are not durable, so a failure of the database can lose acknowledged work"
 	switch {
+	case err != nil:
+		return risks, err
+	case target != nil:
+		query = "SELECT 1 FROM dual WHERE NOT @@enable_system_settings"
+		text = "Vitess ignores the store's isolation level and its limits on waits for locks, so transactions can read old rows or wait too long"
+		mend = "start vtgate with --enable-system-settings"
 	case s.dialect == PostgreSQL:
 		query = "SELECT 1 FROM pg_catalog.current_setting('synchronous_commit') s WHERE s = 'off' OR s = 'local' AND " + hasStandby
 		mend = "set synchronous_commit to on, in the program's URL, for its role and for the database"
@@ -26,7 +34,7 @@ func (s *Store) Risks(ctx context.Context) (risks []yekbar.Warning, err error) {
 		return risks, nil
 	}
 	err = s.read(ctx, func(*sql.Rows) error {
-		risks = append(risks, yekbar.Warning{Text: "this program's commits are not durable, so a failure of the database can lose acknowledged work", Mend: mend})
+		risks = append(risks, yekbar.Warning{Text: text, Mend: mend})
 		return nil
 	}, query)
 	return risks, err

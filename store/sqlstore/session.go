@@ -29,6 +29,9 @@ type txSession struct {
 }
 
 func (s *txSession) Claim(ctx context.Context, c yekbar.Claim) (yekbar.Claimed, error) {
+	if err := s.keepOnOneShard(ctx); err != nil {
+		return yekbar.Claimed{}, err
+	}
 	defer s.ownRole(ctx)()
 	got, err := s.store.claim(ctx, s.tx, []yekbar.Claim{c}, yekbar.StateApplied, 0)
 	if err != nil {

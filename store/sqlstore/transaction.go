@@ -114,7 +114,7 @@ func (s *Store) begin(ctx context.Context, o beginOptions) (_ *transaction, err 
 		err = t.beginTx()
 	}
 	if err != nil {
-		err = fmt.Errorf("sqlstore: %w", t.explain(fmt.Errorf("BEGIN: %w", err), s.classifyBegin(t.ctx, t, err)))
+		err = fmt.Errorf("sqlstore: %w", t.explain(fmt.Errorf("BEGIN: %w", sqlerror.Amend(err)), s.classifyBegin(t.ctx, t, err)))
 		t.closeConn(t.guard == nil || t.guard.conn.broken)
 		return nil, err
 	}
@@ -125,13 +125,13 @@ func (s *Store) begin(ctx context.Context, o beginOptions) (_ *transaction, err 
 // transaction.
 func (t *transaction) watchConn() error {
 	s := t.store
-	err := sqlconn.WithDriver(t.conn, func(driverConn any) error {
+	return sqlconn.WithDriver(t.conn, func(driverConn any) error {
 		c, ok := driverConn.(*guardConn)
 		if !ok {
 			return nil
 		}
 		c.info.customClassify = s.cfg.Classify
-		if err := c.setUp(t.ctx, s.dialect, t.wait); err != nil {
+		if err := s.setUp(t.ctx, c, t.wait); err != nil {
 			return err
 		}
 		t.info = c.info
@@ -141,13 +141,6 @@ func (t *transaction) watchConn() error {
 		c.guard = t.guard
 		return nil
 	})
-	if err != nil {
-		return err
-	}
-	if f := t.info.mariaDB.flavor; s.dialect == MariaDB && t.guard != nil && s.flavor.Load() == nil {
-		s.flavor.Store(&f)
-	}
-	return nil
 }
 
 // beginTx begins the *sql.Tx. Over a guarded connection, BeginTx calls sendBegin.
@@ -283,7 +276,7 @@ func (t *transaction) closeTx(commit bool) error {
 // If it is unknown, the error is ErrCommitUnknown.
 func (t *transaction) commit() error {
 	sent := time.Now()
-	err := t.sendCommit()
+	err := sqlerror.Amend(t.sendCommit())
 	if err == nil && t.store.dialect == PostgreSQL && time.Since(sent) >= commitTimeout {
 		// The driver has cancelled it. If it waited for a standby, it succeeds all the same.
 		err = fmt.Errorf("COMMIT took more than %v, so a synchronous standby may lack it", commitTimeout)

@@ -12,11 +12,11 @@ import (
 // ownStores has the packages of Yekbar's own stores, with the abilities that each may lack.
 // Without any other ability such a store fails, because nobody notices a skipped check.
 var ownStores = map[string][]string{
-	"pgxstore": nil,
-	"sqlstore": {"yekbar.UndoSession"}, // it queues no statements
+	"pgxstore": {"abilities.ShardStore"}, // Vitess has only MySQL
+	"sqlstore": {"yekbar.UndoSession"},   // it queues no statements
 	"memstore": { // it has no database
 		"Features.Durable", "Features.Statements", "yekbar.StatementStore", "yekbar.Migrator",
-		"yekbar.Checker", "yekbar.StandbyStore", "minutes.RiskStore", "abilities.SQLStore",
+		"yekbar.Checker", "yekbar.StandbyStore", "minutes.RiskStore", "abilities.SQLStore", "abilities.ShardStore",
 	},
 }
 

@@ -181,6 +181,8 @@ func (e *examination) supported() bool {
 	case server.Refusal != "":
 		e.add("server", Problem, server.Mend, "%s", server.Refusal)
 		return false
+	case server.Vitess != nil:
+		e.vitess(*server.Vitess)
 	case server.Doubt != "":
 		e.add("server", Warning, "run yekbar demo --chaos on it before you rely on it", "%s is not tested: %s", server.Name, server.Doubt)
 	}

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -57,7 +58,7 @@ func (e *examination) existingIndexes() map[string]map[string]bool {
 			LEFT JOIN pg_catalog.pg_index x ON x.indrelid = t.oid
 			LEFT JOIN pg_catalog.pg_class i ON i.oid = x.indexrelid`, e.Names.SchemaName())
 	case schema.MariaDB:
-		rows = e.list("indexes", "SELECT TABLE_NAME, INDEX_NAME, 1 FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = DATABASE()")
+		rows = e.list("indexes", "SELECT TABLE_NAME, INDEX_NAME, 1 FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = DATABASE() AND "+sqltext.IsOwnTable(e.Names))
 	case schema.SQLite:
 		rows = e.list("indexes", "SELECT tbl_name, name, 1 FROM sqlite_schema")
 	}

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/yekbar-go/yekbar/internal/sql/vitess"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -24,6 +25,8 @@ type Server struct {
 	Refusal, Mend string
 	// Doubt says when a guarantee doesn't hold on a server that is not refused.
 	Doubt string
+	// Vitess is nil on other servers.
+	Vitess *vitess.Target
 }
 
 // A lookalike is a server that speaks the protocol of another one.
@@ -68,10 +71,6 @@ var (
 			name: "SingleStore", version: regexp.MustCompile(`SingleStore|MemSQL`),
 			refusal: "it can't roll back to a savepoint, which undoes a part of a transaction",
 		},
-		{
-			name: "Vitess", version: regexp.MustCompile(`(?i)-(vitess|planetscale)`),
-			doubt: "a transaction over several shards or keyspaces is not atomic, so a claim can be committed without its change",
-		},
 		{name: "OceanBase", version: regexp.MustCompile(`OceanBase`), doubt: "nobody has compared its locks with those of InnoDB"},
 	}
 )
@@ -85,9 +84,7 @@ var oldest = map[string]struct{ version, needed string }{
 }
 
 // A Querier is a *sql.DB or a *sql.Conn.
-type Querier interface {
-	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
-}
+type Querier = vitess.Querier
 
 // Identify asks the server that speaks a dialect. It needs no right.
 func Identify(ctx context.Context, q Querier, d schema.Dialect) (Server, error) {
@@ -107,8 +104,8 @@ func Identify(ctx context.Context, q Querier, d schema.Dialect) (Server, error) 
 }
 
 func identifyMySQL(ctx context.Context, q Querier) (Server, error) {
-	var version, comment string
-	if err := q.QueryRowContext(ctx, "SELECT VERSION(), @@version_comment").Scan(&version, &comment); err != nil {
+	var version, announced, comment, database string
+	if err := q.QueryRowContext(ctx, "SELECT VERSION(), "+vitess.Columns).Scan(&version, &announced, &comment, &database); err != nil {
 		return Server{}, err
 	}
 	product := "MySQL"
@@ -119,12 +116,32 @@ func identifyMySQL(ctx context.Context, q Querier) (Server, error) {
 	if s.Name != "MySQL" || s.Refusal != "" {
 		return s, nil
 	}
+	if target := vitess.Recognise(announced, comment, database); target != nil {
+		return judgeVitess(ctx, q, target)
+	}
 	several, err := severalPrimaries(ctx, q)
 	if several {
 		s.Refusal = "MySQL Group Replication with several primaries is not supported: a lock doesn't reach the other primaries, so messages of one key can change their order"
 		s.Mend = "run the group with one primary (group_replication_switch_to_single_primary_mode)"
 	}
 	return s, err
+}
+
+// judgeVitess accepts a target that is the primary of one shard.
+func judgeVitess(ctx context.Context, q Querier, t *vitess.Target) (Server, error) {
+	s := Server{Name: "Vitess", Vitess: t}
+	switch {
+	case t.Replica:
+		s.Refusal, s.Mend = "this session of Vitess reads from replicas, which may lack a claim", "end the database's name with @primary"
+	case t.Shard == "":
+		shards, err := vitess.Shards(ctx, q, t.Keyspace)
+		if len(shards) > 1 {
+			s.Refusal = fmt.Sprintf("the keyspace %s of Vitess has the shards %s, and a claim must be on the shard of its change", t.Keyspace, strings.Join(shards, ", "))
+			s.Mend = fmt.Sprintf("give each shard its own tables and workers, and name it as the database, as in %s:%s", t.Keyspace, shards[0])
+		}
+		return s, err
+	}
+	return s, nil
 }
 
 // IsMariaDB reports whether a result of VERSION() is MariaDB's.

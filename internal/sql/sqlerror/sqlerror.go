@@ -143,6 +143,9 @@ func FromServer(err error) (class error, ok bool) { //nolint:revive // class is 
 		return sqlscan.ClassifyPostgreSQL(state, detail(err, "Routine"), detail(err, "Message")), true
 	}
 	if number, ok := Number(err); ok {
+		if v, ok := ofVitess(err); ok {
+			return v.class, true
+		}
 		return sqlscan.ClassifyMySQL(number, detail(err, "Message")), true
 	}
 	if code, ok := Code(err); ok {

@@ -65,7 +65,8 @@ type Conn interface {
 func Exec(ctx context.Context, c Conn, d schema.Dialect, text string, args ...any) (result sql.Result, err error) {
 	size, largest := measure(args)
 	if size += len(text); size <= small {
-		return c.ExecContext(ctx, text, args...)
+		result, err = c.ExecContext(ctx, text, args...)
+		return result, sqlerror.Amend(err)
 	}
 	// The database gets at least the bytes least in one piece, and at most the bytes most.
 	limit, least, most := maxSQLite, size, size
@@ -86,6 +87,7 @@ func Exec(ctx context.Context, c Conn, d schema.Dialect, text string, args ...an
 	default:
 		result, err = c.ExecContext(ctx, text, args...)
 	}
+	err = sqlerror.Amend(err)
 	if class, _ := sqlerror.FromOwnTable(err); err != nil && most > limit && class == nil && ctx.Err() == nil {
 		return nil, &Error{dialect: d, size: size, limit: limit, answer: err}
 	}

@@ -44,6 +44,16 @@ func Number(d schema.Dialect, text string) string {
 	return string(numbered)
 }
 
+// IsOwnTable is a condition on TABLE_NAME in the catalog of MariaDB or MySQL. Without it, a large
+// database has more rows there than Vitess returns. The names must be valid.
+func IsOwnTable(names schema.Names) string {
+	var bare []string
+	for _, table := range append(schema.Tables(), schema.OutboxLocks) {
+		bare = append(bare, strings.ToLower(names.Bare(schema.MariaDB, table)))
+	}
+	return "LOWER(TABLE_NAME) IN ('" + strings.Join(bare, "', '") + "')"
+}
+
 // Marks returns n placeholders, separated by commas.
 func Marks(n int) string { return strings.TrimSuffix(strings.Repeat("?, ", n), ", ") }
 

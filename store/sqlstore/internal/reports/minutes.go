@@ -94,7 +94,7 @@ func (r Reporter) PruneMinutes(ctx context.Context, before time.Time) (more bool
 			if end := oldest.Add(prunedAtOnce); end.Before(before) {
 				until, more = end, true
 			}
-			err = r.db.Aside(ctx, nil, query.Clauses("DELETE FROM "+table, "WHERE width = ? AND minute < ?"), widthValue(width), r.sql.TimeValue(until))
+			err = r.db.Aside(ctx, nil, query.Clauses("DELETE FROM "+table, "WHERE width = ? AND minute < ?", sqltext.AllRows(r.sql.Kind)), widthValue(width), r.sql.TimeValue(until))
 		}
 		if err != nil {
 			return false, fmt.Errorf("sqlstore: delete old figures of workers: %w", err)
