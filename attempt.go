@@ -167,7 +167,7 @@ func transactWith[Tx any](s Store[Tx], handle func(context.Context, Tx, *attempt
 // checkTenants asks Config.CheckTenant about these items, unless no handler would get them.
 func (a *attempt) checkTenants(ctx context.Context, indices []int) error {
 	if a.config.CheckTenant == nil || a.items[0].skip != nil {
-		return nil
+		return nil //nolint:nilerr // skipHandler returns it
 	}
 	for _, index := range indices {
 		if err := protect(ctx, func() error { return a.config.checkTenant(ctx, a.items[index].message) }); err != nil {

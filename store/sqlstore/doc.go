@@ -92,7 +92,9 @@
 //
 //   - The guard refuses a handler's USE, SET transaction_mode, and temporary tables.
 //   - With a shard as the database, vtgate routes nothing. Sequences and lookup vindexes are not
-//     filled, and your own LIMIT ? needs interpolateParams=true. That also saves a query for each SELECT.
+//     filled. Each connection of the pool can keep one to the shard's MySQL: check max_connections.
+//   - Your own CALL with arguments needs interpolateParams=true, and so does LIMIT ? on a shard.
+//     That option also saves a query for each SELECT.
 //   - By default a shard allows 20 transactions at once, for 30 s each, and 10,000 rows or 16 MiB
 //     in a result. Keep Concurrency, Timeout, batches and payloads below that. The claim of a frozen
 //     or cut-off process stays locked until those 30 s are over.

@@ -170,8 +170,8 @@ func (g *txGuard) admit(query string) (inspection, error) {
 	}
 	g.mayHaveEnded = g.mayHaveEnded || !sqlscan.Harmless(query)
 	i := inspect(g.dialect, query)
-	if i.endsTx == "" && g.conn.info.mariaDB.flavor.vitess != nil {
-		i.endsTx = leavesVitess(query)
+	if g.conn.info.mariaDB.flavor.vitess != nil {
+		i.addVitess(query)
 	}
 	if i.endsTx != "" {
 		return inspection{}, g.refuse(i.endsTx)

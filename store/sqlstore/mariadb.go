@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -56,9 +57,10 @@ func (c *guardConn) setUpMariaDB(ctx context.Context) error {
 	if target := vitess.Recognise(text(row[2]), text(row[3]), text(row[4])); target != nil {
 		// It gets no id, and so no orphan is ended: under that number, vtgate knows another client.
 		c.driver.vitess.CompareAndSwap(nil, target)
-		i.flavor.vitess = c.driver.vitess.Load()
+		i.flavor.vitess = cmp.Or(c.driver.vitess.Load(), target)
 		return nil
 	}
+	c.driver.vitess.Store(nil) // a move to Vitess may have been taken back
 	if _, err := fmt.Sscan(text(row[0]), &i.id); err != nil {
 		return fmt.Errorf("CONNECTION_ID() is %q: %w", text(row[0]), err)
 	}
@@ -360,6 +362,9 @@ func withLockTimeoutMariaDB(ctx context.Context, tx *sql.Tx, wait time.Duration,
 		return err // the connection is gone, and its settings are too
 	}
 	if _, resetErr := tx.ExecContext(ctx, "SET "+restore); resetErr != nil {
+		if isDuplicate(err) { // the caller would go on, although Vitess may have rolled back
+			err = nil
+		}
 		return errors.Join(err, sqlerror.OfSetting(resetErr))
 	}
 	return err

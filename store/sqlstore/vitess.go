@@ -133,22 +133,23 @@ func (s *txSession) setOneShard(ctx context.Context) error {
 	return sqlerror.OfSetting(err)
 }
 
-// leavesVitess says why a handler must not send a text to Vitess, or returns "".
-func leavesVitess(query string) string {
+// addVitess adds the dangers that a text has only on Vitess.
+func (i *inspection) addVitess(query string) {
 	for _, s := range sqlscan.Statements(MariaDB.schema(), query) {
-		if len(s.Words) == 0 {
+		if len(s.Words) == 0 || i.endsTx != "" || query == vitess.OneShard {
 			continue
 		}
-		switch first := s.Words[0]; {
+		switch first, text := s.Words[0], strings.ToUpper(s.Text); {
 		case first == "CREATE" || first == "DROP":
-			return s.What() + ", before which Vitess commits, also for a temporary table"
+			i.endsTx = s.What() + ", before which Vitess commits, also for a temporary table"
 		case first == "USE":
-			return "USE, which would send later claims to another shard"
-		case first == "SET" && query != vitess.OneShard && strings.Contains(strings.ToLower(s.Text), "transaction_mode"):
-			return "SET transaction_mode, which could let Vitess commit a claim without its change"
+			i.endsTx = "USE, which would send later claims to another shard"
+		case first == "SET" && strings.Contains(text, "TRANSACTION_MODE"):
+			i.endsTx = "SET transaction_mode, which could let Vitess commit a claim without its change"
+		case first == "SET" || strings.Contains(text, "SCATTER_ERRORS_AS_WARNINGS"):
+			i.needsFence = true // Vitess can roll back at a shard's error, and still report success
 		}
 	}
-	return ""
 }
 
 // Shard returns the store's target, such as "shop:-80", if that is one of several shards of
