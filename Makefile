@@ -19,7 +19,7 @@ MODULES := $(shell $(GO) work edit -json | sed -n 's/^.*"DiskPath": "\(.*\)".*$$
 PUBSUB  := ./examples/pubsub
 
 .DEFAULT_GOAL := help
-.PHONY: help test test-race test-databases test-brokers test-pubsub test-program test-servers test-long sim bench bench-brokers bench-memory bench-peers bench-pairs soak \
+.PHONY: help test test-race test-databases test-brokers test-pubsub test-program test-servers test-long sim bench bench-brokers bench-memory bench-vitess bench-peers bench-pairs soak \
 	services example shop package fmt fuzz vulncheck clean pin release bin/services \
 	lint lint-format lint-vet lint-golangci lint-errortext lint-modules lint-workflows
 
@@ -99,7 +99,7 @@ LONG = $(patsubst %,./%/...,$(wildcard $(PART) internal/$(PART) internal/*/$(PAR
 test-long: export YEKBAR_TEST_VERSIONS ?= oldest
 test-long: bin/services ## Run all tests, or those of one part (PART=kafka), on the oldest servers, with the race detector; all of them take hours
 	$(if $(PART),$(if $(LONG),,$(error there is no part $(PART); use the name of a folder in test, or worker, outbox, webhook)))
-	bin/services run -- $(GO) test $(RACE) -parallel $(TEST_PARALLEL) -timeout 3h $(TESTFLAGS) $(if $(PART),$(LONG),work)
+	bin/services run $(if $(filter vitess,$(PART)),--only NATS) -- $(GO) test $(RACE) -parallel $(TEST_PARALLEL) -timeout 3h $(TESTFLAGS) $(if $(PART),$(LONG),work)
 
 SEEDS ?= 5000
 FIRST ?= 1
@@ -123,6 +123,9 @@ bench-brokers: ## Measure how many messages a second go from each broker into Po
 
 bench-memory: ## Measure the memory of workers and a relay with mixed sizes; fails above the example pod's limit (BENCHFLAGS="-brokers nats,relay")
 	$(GO) test -run '^$$' -bench Memory -benchtime 1x -timeout 30m ./test/brokers/endtoend $(BENCHFLAGS)
+
+bench-vitess: ## Measure messages a second and statements a message on 1, 2 and 4 shards of Vitess, beside plain MySQL
+	$(GO) test -run '^$$' -bench Shards -benchtime 9x -timeout 0 -v ./test/databases/vitess $(BENCHFLAGS)
 
 # Only PostgreSQL gets durable commits. NATS keeps its default, because publishing is not measured.
 bench-peers: ## Compare with other libraries and hand-written code (BENCHFLAGS=--help)

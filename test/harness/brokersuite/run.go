@@ -69,6 +69,18 @@ func Run(t *testing.T, f Fixture) {
 	}
 }
 
+// RunKills runs the three scenarios that test a store, one after the other. Main must have been
+// given a store of the same name.
+func RunKills(t *testing.T, f Fixture, store Store) {
+	t.Helper()
+	f = f.withDefaults(t)
+	for _, sc := range scenarios {
+		if sc.eachStore {
+			t.Run(sc.name, func(t *testing.T) { runOn(t, f, store, sc.steps) })
+		}
+	}
+}
+
 // RunChecks runs brokertest's suite. open gets the short lease only for the checks that wait
 // for its end. These share one slot.
 func RunChecks(t *testing.T, short time.Duration, open func(t *testing.T, lease time.Duration) *brokertest.Fixture) {

@@ -1,6 +1,6 @@
 // Package servers starts real servers for tests: PostgreSQL, MariaDB, MySQL,
-// PgBouncer, NATS JetStream, Apache Kafka, RabbitMQ, Redis, Valkey, Mosquitto and
-// ElasticMQ. They listen on free ports of 127.0.0.1, which each start checks. Their data
+// PgBouncer, NATS JetStream, Apache Kafka, RabbitMQ, Redis, Valkey, Mosquitto, ElasticMQ
+// and Vitess. They listen on free ports of 127.0.0.1, which each start checks. Their data
 // is in a folder that git ignores.
 //
 // Each test package calls Main in its TestMain:
