@@ -27,6 +27,8 @@ func (outboxInstallCommand) Help() string {
 
 MariaDB, MySQL: writers must keep the strict sql_mode, or the server cuts or replaces invalid text. Dump with --routines, or install again after a restore. Migrating down leaves the procedures.
 
+Vitess: run this directly on each shard's MySQL. A CALL can't be prepared. A writer that may reach a second shard must set transaction_mode to SINGLE.
+
 SQLite: the database must be in UTF-8. Some versions, such as 3.40, refuse the statement if trusted_schema is off.
 
 PostgreSQL: in a database that is not in UTF-8, text beyond ASCII is stored as base64. Relays publish the original text.
