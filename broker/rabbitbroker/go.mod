@@ -4,5 +4,5 @@ go 1.25.0
 
 require (
 	github.com/rabbitmq/amqp091-go v1.16.0
-	github.com/yekbar-go/yekbar v0.0.0-20261231211527-4423386f3b76
+	github.com/yekbar-go/yekbar v0.0.0-20261231232008-6189a35314a5
 )
