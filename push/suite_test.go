@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -54,7 +55,13 @@ func callBack(ctx context.Context, s *push.Source, d broker.Delivery) {
 }
 
 func TestSuite(t *testing.T) {
-	brokertest.Run(t, func(*testing.T) *brokertest.Fixture {
+	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture {
+		// A source that nobody reads gives its messages back, so that another gets them. That counts
+		// as a delivery, so it must not happen in the check of the count.
+		queueWait := 20 * time.Millisecond
+		if strings.HasSuffix(t.Name(), "after_Nack_the_message_is_delivered_again") {
+			queueWait = time.Hour
+		}
 		b := membroker.New(membroker.Config{Capabilities: broker.Capabilities{Counts: true, StableID: true}})
 		send := func(ctx context.Context, m *yekbar.Message, attributes map[string]string) error {
 			if m.Topic != "orders" {
@@ -76,7 +83,7 @@ func TestSuite(t *testing.T) {
 			Topic: "orders", Unroutable: "missing", Stop: outage(true), Start: outage(false), HeaderValues: [][]byte{{0xff, 0}, []byte("é")},
 			FetchesAhead: "the client calls back for all messages",
 			Source: func(context.Context) (broker.Source, error) {
-				return push.New(push.Config{Subscription: "orders", Loop: callbacks(b), Counts: true, QueueWait: 20 * time.Millisecond, Logger: quiet})
+				return push.New(push.Config{Subscription: "orders", Loop: callbacks(b), Counts: true, QueueWait: queueWait, Logger: quiet})
 			},
 			Publisher: func(context.Context) (broker.Publisher, error) {
 				return &push.Publisher{Send: send, MaxPayload: 512 << 10}, nil
