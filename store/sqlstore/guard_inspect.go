@@ -9,6 +9,7 @@ import (
 
 // An inspection is what the guard learns from a text of SQL before it sends it.
 type inspection struct {
+	statements []sqlscan.Statement
 	what       string                  // the statement's first words, for errors
 	endsTx     string                  // the first words of a statement that ends the transaction; such a text is refused
 	problem    string                  // another reason to refuse the text
@@ -22,7 +23,7 @@ func inspect(d Dialect, query string) inspection {
 	if len(ss) == 0 {
 		return inspection{what: "(empty)"}
 	}
-	i := inspection{what: ss[0].What(), needsFence: d == MariaDB && len(ss) > 1}
+	i := inspection{statements: ss, what: ss[0].What(), needsFence: d == MariaDB && len(ss) > 1}
 	for _, s := range ss {
 		name := s.Savepoint
 		switch {

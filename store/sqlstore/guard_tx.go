@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/sql/vitess"
 	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
@@ -170,8 +171,8 @@ func (g *txGuard) admit(query string) (inspection, error) {
 	}
 	g.mayHaveEnded = g.mayHaveEnded || !sqlscan.Harmless(query)
 	i := inspect(g.dialect, query)
-	if g.conn.info.mariaDB.flavor.vitess != nil {
-		i.addVitess(query)
+	if g.conn.info.mariaDB.flavor.vitess != nil && query != vitess.OneShard { // sqlbroker's PublishTx sends that
+		i.addVitess()
 	}
 	if i.endsTx != "" {
 		return inspection{}, g.refuse(i.endsTx)

@@ -9,7 +9,6 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/vitess"
-	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // On Vitess, every transaction with Yekbar's rows runs under vitess.OneShard. That is a setting
@@ -24,7 +23,7 @@ const (
 	restoreSettingsVitess = "SET SESSION transaction_mode = '%v', SESSION transaction_isolation = '%v', SESSION innodb_lock_wait_timeout = %v"
 )
 
-// A vitessSession is what the guard knows about Vitess on one connection.
+// A vitessSession has the saved and the changed settings of one connection to Vitess.
 type vitessSession struct {
 	restore  string // the statement that restores the user's settings; "": they are not saved
 	target   vitess.Target
@@ -134,9 +133,9 @@ func (s *txSession) setOneShard(ctx context.Context) error {
 }
 
 // addVitess adds the dangers that a text has only on Vitess.
-func (i *inspection) addVitess(query string) {
-	for _, s := range sqlscan.Statements(MariaDB.schema(), query) {
-		if len(s.Words) == 0 || i.endsTx != "" || query == vitess.OneShard {
+func (i *inspection) addVitess() {
+	for _, s := range i.statements {
+		if len(s.Words) == 0 || i.endsTx != "" {
 			continue
 		}
 		switch first, text := s.Words[0], strings.ToUpper(s.Text); {

@@ -143,10 +143,11 @@ func FromServer(err error) (class error, ok bool) { //nolint:revive // class is 
 		return sqlscan.ClassifyPostgreSQL(state, detail(err, "Routine"), detail(err, "Message")), true
 	}
 	if number, ok := Number(err); ok {
-		if v, ok := ofVitess(err); ok {
+		message := detail(err, "Message")
+		if v, ok := ofVitess(number, message); ok {
 			return v.class, true
 		}
-		return sqlscan.ClassifyMySQL(number, detail(err, "Message")), true
+		return sqlscan.ClassifyMySQL(number, message), true
 	}
 	if code, ok := Code(err); ok {
 		return schema.ClassifySQLite(code), true

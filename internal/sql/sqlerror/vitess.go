@@ -62,14 +62,13 @@ var (
 	}
 )
 
-func (v vitessError) matches(err error) bool {
-	number, _ := Number(err)
-	return slices.Contains(v.numbers, number) && v.text.MatchString(detail(err, "Message"))
+func (v vitessError) matches(number uint16, message string) bool {
+	return slices.Contains(v.numbers, number) && v.text.MatchString(message)
 }
 
-func ofVitess(err error) (vitessError, bool) {
+func ofVitess(number uint16, message string) (vitessError, bool) {
 	for _, v := range vitessErrors {
-		if v.matches(err) {
+		if v.matches(number, message) {
 			return v, true
 		}
 	}
@@ -77,7 +76,10 @@ func ofVitess(err error) (vitessError, bool) {
 }
 
 // TooLongForVitess reports whether Vitess has rolled a transaction back at its time limit.
-func TooLongForVitess(err error) bool { return tooLong.matches(err) }
+func TooLongForVitess(err error) bool {
+	number, _ := Number(err)
+	return tooLong.matches(number, detail(err, "Message"))
+}
 
 var (
 	statementAndValues = regexp.MustCompile(`(?s)(\(errno \d+\) \(sqlstate \w+\)).*(: Sql: "| during query: ).*`)
@@ -95,7 +97,8 @@ func Amend(err error) error {
 		return err
 	}
 	text := statementAndValues.ReplaceAllString(message.String(), "$1")
-	if v, _ := ofVitess(err); v.cure != "" && !strings.HasSuffix(text, v.cure) {
+	number, _ := Number(err)
+	if v, _ := ofVitess(number, message.String()); v.cure != "" && !strings.HasSuffix(text, v.cure) {
 		first, _, _ := strings.Cut(text, "\n") // each shard adds a line
 		text = sessionDetails.ReplaceAllString(first, "") + ". " + v.cure
 	}
