@@ -277,7 +277,7 @@ func TestReleasedCommandLine(t *testing.T) {
 		write(t, releasedFile(*writeReleased))
 	}
 	files, err := filepath.Glob(releasedFile("*"))
-	if err != nil || len(files) < 3 {
+	if err != nil || len(files) < 4 {
 		t.Fatalf("testdata has the files %q, want one for each release: %v", files, err)
 	}
 	for _, file := range files {

@@ -16,3 +16,18 @@ func isAccepted(line string) bool {
 	}
 	return false
 }
+
+// releasedLeaks are the signatures with an internal type that f734c3b5 has. They must stay,
+// because they are released. Add none.
+var releasedLeaks = []leak{
+	{"store/memstore.Store.ChangeSettings", "settings.ChangeFunc"},
+	{"store/memstore.Store.Eraser", "erasure.Eraser"},
+	{"store/memstore.Store.ReadSettings", "settings.Settings"},
+	{"store/memstore.Store.RenewLease", "abilities.Lease"},
+	{"store/memstore.Store.Trail", "trail.Reader"},
+	{"store/sqlstore.Store.ChangeSettings", "settings.ChangeFunc"},
+	{"store/sqlstore.Store.Eraser", "erasure.Eraser"},
+	{"store/sqlstore.Store.ReadSettings", "settings.Settings"},
+	{"store/sqlstore.Store.RenewLease", "abilities.Lease"},
+	{"store/sqlstore.Store.Trail", "trail.Reader"},
+}

@@ -108,7 +108,7 @@ func (c check) diff(ctx context.Context, tree string, args ...string) (report st
 	own := "go " + work.Go + "\n"
 	for _, use := range work.Use {
 		dir := path.Clean(use.DiskPath)
-		if first, _, _ := strings.Cut(dir, "/"); !slices.Contains([]string{"cmd", "bench", "internal", "test"}, first) {
+		if !isPrivateFolder(dir) {
 			own += fmt.Sprintf("use %q\n", filepath.Join(tree, dir))
 		}
 	}
@@ -129,6 +129,12 @@ func (c check) diff(ctx context.Context, tree string, args ...string) (report st
 		return "", err
 	}
 	return output(ctx, tree, []string{"GOWORK=" + file}, c.apidiff, append([]string{"-m"}, args...)...)
+}
+
+// isPrivateFolder reports whether a folder of the repository has no API for users.
+func isPrivateFolder(folder string) bool {
+	first, _, _ := strings.Cut(folder, "/")
+	return slices.Contains([]string{"cmd", "bench", "internal", "test"}, first)
 }
 
 // extract writes the commit's files into a folder. Unlike git worktree, it does not

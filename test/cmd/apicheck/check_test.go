@@ -29,18 +29,6 @@ func TestBreaksAreFound(t *testing.T) {
 		t.Skip("make lint-api runs this test: it builds apidiff, and names it in YEKBAR_APIDIFF")
 	}
 	root := t.TempDir()
-	write := func(files map[string]string) {
-		t.Helper()
-		for name, text := range files {
-			file := filepath.Join(root, name)
-			if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
 	git := func(args ...string) string {
 		t.Helper()
 		args = append([]string{"-c", "user.name=test", "-c", "user.email=test@localhost", "-c", "commit.gpgsign=false"}, args...)
@@ -50,7 +38,7 @@ func TestBreaksAreFound(t *testing.T) {
 		}
 		return strings.TrimSpace(out)
 	}
-	write(shop)
+	writeFiles(t, root, shop)
 	git("init", "--quiet")
 	git("add", ".")
 	git("commit", "--quiet", "--message", "released")
@@ -67,7 +55,7 @@ func TestBreaksAreFound(t *testing.T) {
 	}
 	want()
 
-	write(map[string]string{ // additions, and changes that other programs can't see
+	writeFiles(t, root, map[string]string{ // additions, and changes that other programs can't see
 		"more/more.go":      "package more\n",
 		"stock/more.go":     "package stock\n\nfunc Add() {}\n",
 		"internal/i.go":     "package internal\n",
@@ -76,7 +64,7 @@ func TestBreaksAreFound(t *testing.T) {
 	})
 	want()
 
-	write(map[string]string{
+	writeFiles(t, root, map[string]string{
 		"shop.go":        "package shop\n\nconst Version = 4\n\nfunc Open() {}\n\ntype Store interface{ Get(); Set() }\n\ntype Config struct{ Size int64 }\n",
 		"stock/stock.go": "package stock\n\nfunc Count(id string, more bool) int { return len(id) }\n",
 		"leaf/leaf.go":   "package leaf\n\ntype Leaf struct{}\n",
@@ -109,6 +97,19 @@ func TestTheSchemaMayGrow(t *testing.T) {
 	} {
 		if got := isAccepted(c.name(line)); got != want {
 			t.Errorf("%s is accepted: %v, want %v", line, got, want)
+		}
+	}
+}
+
+func writeFiles(t *testing.T, root string, files map[string]string) {
+	t.Helper()
+	for name, text := range files {
+		file := filepath.Join(root, name)
+		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
 		}
 	}
 }

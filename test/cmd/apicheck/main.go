@@ -1,6 +1,7 @@
 // Command apicheck compares the exported API of the public packages with the
 // released one. It fails if a program that uses the released API could break.
-// Additions are allowed. make lint-api runs it.
+// Additions are allowed, unless their signature has a type of an internal package.
+// make lint-api runs it.
 //
 // It reads the released API from each released commit, once for each version of Go,
 // and keeps it in the folder -cache.
@@ -17,7 +18,7 @@ import (
 )
 
 // releases are the commits whose API users can rely on. After a release, add its commit.
-var releases = []string{"b5ea703", "02aeab4", "c8e3f5d"}
+var releases = []string{"b5ea703", "02aeab4", "c8e3f5d", "f734c3b5"}
 
 const module = "github.com/yekbar-go/yekbar"
 
@@ -44,8 +45,18 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	root = strings.TrimSpace(root)
+
+	leaks, err := findLeaks(ctx, root, module)
+	if err != nil {
+		return err
+	}
+	if err := refuseNewLeaks(leaks); err != nil {
+		return err
+	}
+
 	for _, released := range releases {
-		breaks, err := check{apidiff: *apidiff, cache: *cache, root: strings.TrimSpace(root), module: module, commit: released}.run(ctx)
+		breaks, err := check{apidiff: *apidiff, cache: *cache, root: root, module: module, commit: released}.run(ctx)
 		if err != nil {
 			return err
 		}

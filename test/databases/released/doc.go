@@ -12,7 +12,7 @@
 // test builds that package and the program from released commits, which needs git.
 //
 // Processes of the package billing go through the changes of ordinary days: deploys beside
-// the last release (rolling_test.go), events that lose nothing (harmless_test.go), and
+// released processes (rolling_test.go), events that lose nothing (harmless_test.go), and
 // restores (alarm_test.go).
 //
 // testdata/migrations.sha256 has the checksums of the released migrations, which
@@ -24,8 +24,8 @@
 //	(cd store/schema/migrations && sha256sum */*.sql) > test/databases/released/testdata/migrations.sha256
 //
 // The files make_test.go, record_test.go, servers_test.go and use_test.go do that.
-// Apart from their calls into version6_test.go, they use only what the first release
-// had, so they can be copied into any release.
+// Apart from their calls into version6_test.go and version9_test.go, they use only
+// what the first release had, so they can be copied into any release.
 // In that way a released store, with its own Check, can also try the tables of a
 // new migration. Run the first command in this tree, and the second one in the
 // released tree with these files:

@@ -108,9 +108,12 @@ func (p *place) make(t testing.TB) {
 	store := sqlstore.New(db, p.store, sqlstore.Config{})
 	fill(t, store, "sql")
 	fillVersion6(t, sqlstore.New(db, p.store, sqlstore.Config{Links: true}), "sql")
+	fillVersion9(t, store, "sql")
 	if p.dialect == schema.PostgreSQL {
 		fill(t, pgxstore.New(p.pool(t), pgxstore.Config{}), "pgx")
 		fillVersion6(t, pgxstore.New(p.pool(t), pgxstore.Config{Links: true}), "pgx")
+		fillVersion9(t, pgxstore.New(p.pool(t), pgxstore.Config{}), "pgx")
+		p.claimFromSQL(t, "applied")
 	}
 	fillQueue(t, db, p.dialect)
 	// This relay was killed: its leases are still there.

@@ -34,8 +34,10 @@ func versions(t *testing.T) (all []int) {
 		}
 		all = append(all, v)
 	}
-	if !slices.Contains(all, 3) || !slices.Contains(all, 4) || !slices.Contains(all, 6) {
-		t.Fatalf("testdata has the versions %v, want the released ones, 3, 4 and 6", all)
+	for _, released := range []int{3, 4, 6, 9} {
+		if !slices.Contains(all, released) {
+			t.Fatalf("testdata has the versions %v, and lacks the released version %d", all, released)
+		}
 	}
 	return all
 }
@@ -64,6 +66,10 @@ func TestDatabases(t *testing.T) {
 					p := server.open(t)
 					p.exec(t, text)
 					over(t, p)
+					if version >= 9 && d == schema.PostgreSQL {
+						isNew := []bool{p.claimFromSQL(t, "applied"), p.claimFromSQL(t, "new")}
+						equal(t, "the claims from SQL of an applied and of a new message", isNew, []bool{false, true})
+					}
 				})
 			}
 		}

@@ -24,13 +24,23 @@ func (f *firm) roll(from *process, to string) *process {
 	return next.works()
 }
 
+// upgradeAndRollBack goes from an old program to the current one, back, and forward again.
+func (f *firm) upgradeAndRollBack(old string) {
+	p := f.launch(old).works()
+	for _, program := range []string{current, old, current} {
+		p = f.roll(p, program)
+	}
+	f.finish(p)
+}
+
 func TestARollingUpgradeAndItsRollbackAreHarmless(t *testing.T) {
-	besideRelease(t, func(f *firm, old string) {
-		p := f.launch(old).works()
-		for _, program := range []string{current, old, current} {
-			p = f.roll(p, program)
-		}
-		f.finish(p)
+	t.Parallel()
+	t.Run("c8e3f5d", func(t *testing.T) { besideRelease(t, (*firm).upgradeAndRollBack) })
+	t.Run("f734c3b5", func(t *testing.T) {
+		servers.Long(t)
+		t.Parallel()
+		old := checkOut(t, "f734c3b5").buildService("billing", billingMain)
+		onEachVersion(t, func(f *firm) { f.upgradeAndRollBack(old) })
 	})
 }
 

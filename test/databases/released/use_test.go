@@ -111,6 +111,9 @@ func use[Tx any](t *testing.T, s yekbar.Store[Tx], consumers []string) {
 		if filled >= 6 {
 			u.version6()
 		}
+		if filled >= 9 {
+			u.version9()
+		}
 	}
 	publish(t, s, consumers)
 }
