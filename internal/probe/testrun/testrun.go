@@ -20,6 +20,9 @@ const (
 	Note = "NOTE: "
 	// Server is the key of the attribute that names a real server of a test.
 	Server = "server"
+	// SlotTime is the key of the attribute that says how long a test has held a slot, such
+	// as "1.5s". Tests that start a server or have a short lease take turns on two slots.
+	SlotTime = "slot"
 )
 
 // Late puts TimeLimit before an error that a context's deadline has caused. It returns

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 )
@@ -31,6 +32,7 @@ type tally struct {
 	ended    map[testID]string // the result of each test and package
 	failures []*failure
 	untested map[string]int // skipped tests, by what is missing
+	slots    slotTimes
 }
 
 // A testID names a test. Without Test, it names the package.
@@ -50,7 +52,14 @@ type testState struct {
 }
 
 func newTally(out io.Writer) *tally {
-	return &tally{out: out, running: map[testID]*testState{}, ended: map[testID]string{}, results: map[string]int{}, untested: map[string]int{}}
+	return &tally{
+		out:      out,
+		running:  map[testID]*testState{},
+		ended:    map[testID]string{},
+		results:  map[string]int{},
+		untested: map[string]int{},
+		slots:    slotTimes{},
+	}
 }
 
 // print ignores a write error: the tests' exit status doesn't depend on it.
@@ -72,7 +81,7 @@ func (t *tally) Write(p []byte) (int, error) {
 func (t *tally) read(line []byte) {
 	var e struct {
 		testID
-		Action, Output, Key string
+		Action, Output, Key, Value string
 	}
 	if err := json.Unmarshal(line, &e); err != nil {
 		t.print("%s\n", line)
@@ -91,11 +100,24 @@ func (t *tally) read(line []byte) {
 			t.running[e.testID].output.WriteString(e.Output)
 		}
 	case "attr":
-		if e.Key == testrun.Server {
-			t.running[e.testID].hasServer = true
-		}
+		t.attribute(e.testID, e.Key, e.Value)
 	case "pass", "fail", "skip":
 		t.end(e.testID, e.Action)
+	}
+}
+
+// attribute handles a test's call of t.Attr.
+func (t *tally) attribute(id testID, key, value string) {
+	switch key {
+	case testrun.Server:
+		t.running[id].hasServer = true
+	case testrun.SlotTime:
+		held, err := time.ParseDuration(value)
+		if err != nil {
+			t.print("%s: its time in a slot is not counted: %v\n", id, err)
+			return
+		}
+		t.slots.add(id, held)
 	}
 }
 
@@ -153,8 +175,10 @@ func (t *tally) failed(id testID, s *testState) {
 // fail records a failure that belongs to no package.
 func (t *tally) fail(text string) { t.failures = append(t.failures, &failure{lines: text}) }
 
-// summary prints what was not tested, what was flaky, what failed, and the counts as the last line.
+// summary prints the time in slots, and the untested, flaky and failed tests. The counts are
+// its last line.
 func (t *tally) summary() {
+	t.print("%s", t.slots.report())
 	for _, reason := range slices.Sorted(maps.Keys(t.untested)) {
 		t.print("%s (skipped tests: %d)\n", reason, t.untested[reason])
 	}

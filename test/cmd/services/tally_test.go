@@ -31,6 +31,11 @@ func TestCount(t *testing.T) {
 			}
 			func TestB(t *testing.T) { t.Run("good", func(*testing.T) {}); t.Error("wrong end") }`,
 			1, "2 passed, 2 failed, 0 skipped", []string{"FAILED: shop TestA/bad\n    a_test.go:6: wrong sum\nFAILED: shop TestB\n    a_test.go:8: wrong end\n"}},
+		{"holds slots", `
+			func hold(t *testing.T) { t.Cleanup(func() { t.Attr("slot", "2s") }) }
+			func TestA(t *testing.T) { hold(t) }
+			func TestB(t *testing.T) { t.Run("a", hold); t.Run("b", hold) }`,
+			0, "3 passed, 0 failed, 0 skipped", []string{"Slots: held for 6 s in all, longest by\n       4 s  shop TestB\n       2 s  shop TestA\n"}},
 		{"crashes", `func TestA(t *testing.T) { go panic("out of stock"); select {} }`,
 			1, "0 passed, 1 failed, 0 skipped", []string{"out of stock", "TestA", "FAILED: shop"}},
 		{"does not compile", `func TestA(t *testing.T) { nothing() }`,

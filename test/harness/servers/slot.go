@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
@@ -41,7 +42,11 @@ func Slot(t testing.TB) {
 		t.Fatal(err)
 	}
 	u := s.ask(t.Name())
-	t.Cleanup(func() { s.leave(u) })
+	t.Cleanup(func() {
+		if held := s.leave(u); held > 0 {
+			t.Attr(testrun.SlotTime, held.String())
+		}
+	})
 	for {
 		if got, err := s.try(u); err != nil {
 			t.Fatalf("take a slot: %v", err)
@@ -85,8 +90,9 @@ type slots struct {
 }
 
 type slotUser struct {
-	owner string   // the name of the test, or of its suite
-	lock  *os.File // nil while it waits
+	owner string    // the name of the test, or of its suite
+	lock  *os.File  // nil while it waits
+	since time.Time // when it got the slot, or the test that it has joined did
 }
 
 func (s *slots) share(suite string) {
@@ -121,6 +127,7 @@ func (s *slots) try(u *slotUser) (got bool, err error) {
 			waiting++
 		case within(u.owner, other.owner):
 			u.lock = other.lock
+			u.since = other.since
 			return true, nil
 		default:
 			held = other.lock
@@ -134,17 +141,36 @@ func (s *slots) try(u *slotUser) (got bool, err error) {
 	for i := 0; i < slotCount && u.lock == nil && err == nil; i++ {
 		u.lock, err = tryLock(filepath.Join(s.folder, fmt.Sprint("slot-", i)))
 	}
+	u.since = time.Now()
 	return u.lock != nil, err
 }
 
 // leave removes u. The last user of a slot gives it back.
-func (s *slots) leave(u *slotUser) {
+//
+// It returns how long the slot was held. It returns zero if u's parent or another check of
+// its suite still has the slot, because that test will report the whole time.
+func (s *slots) leave(u *slotUser) (held time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.users = slices.DeleteFunc(s.users, func(other *slotUser) bool { return other == u })
-	if u.lock != nil && !slices.ContainsFunc(s.users, func(other *slotUser) bool { return other.lock == u.lock }) {
+	if u.lock == nil {
+		return 0
+	}
+
+	inUse := false
+	for _, other := range s.users {
+		if other.lock != u.lock {
+			continue
+		}
+		if within(u.owner, other.owner) {
+			return 0
+		}
+		inUse = true
+	}
+	if !inUse {
 		u.lock.Close()
 	}
+	return time.Since(u.since)
 }
 
 // within reports whether test is parent, or one of its subtests.

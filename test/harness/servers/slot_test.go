@@ -1,6 +1,10 @@
 package servers
 
-import "testing"
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
 
 // These tests are not parallel: a process that another test is starting has a copy of each
 // lock for a moment.
@@ -44,4 +48,32 @@ func TestWaitingTestsDoNotBlockTheSubtestsOfAHolder(t *testing.T) {
 	first := wantSlot(t, s, s.ask("TestC"), false)
 	wantSlot(t, s, s.ask("TestD"), true) // A and B can't be running
 	wantSlot(t, s, first, false)
+}
+
+func TestTheTimeInASlotIsCountedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &slots{folder: t.TempDir(), parallel: 8}
+		leaveAfterASecond := func(u *slotUser, want time.Duration) {
+			t.Helper()
+			<-time.After(time.Second)
+			if got := s.leave(u); got != want {
+				t.Errorf("%s has held its slot for %v, want %v", u.owner, got, want)
+			}
+		}
+
+		s.share("TestSuite")
+		parent := wantSlot(t, s, s.ask("TestA"), true)
+		firstCheck := wantSlot(t, s, s.ask("TestSuite/a"), true)
+		waiting := wantSlot(t, s, s.ask("TestB"), false)
+
+		leaveAfterASecond(wantSlot(t, s, s.ask("TestA/part"), true), 0)
+		leaveAfterASecond(parent, 2*time.Second)
+
+		secondCheck := wantSlot(t, s, s.ask("TestSuite/b"), true)
+		leaveAfterASecond(firstCheck, 0)
+		leaveAfterASecond(secondCheck, 4*time.Second)
+
+		// The wait for a slot doesn't count.
+		leaveAfterASecond(wantSlot(t, s, waiting, true), time.Second)
+	})
 }
