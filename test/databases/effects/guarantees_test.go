@@ -22,6 +22,7 @@ import (
 func TestEffectsOnRealDatabases(t *testing.T) {
 	t.Parallel()
 	drivers.EachWithMySQL(t, func(t *testing.T, d drivers.Driver) {
+		d = d.Migrated()
 		for i, g := range guarantees {
 			t.Run(g.name, func(t *testing.T) {
 				if d.Second && i > 0 {

@@ -25,6 +25,7 @@ const patience = time.Minute
 func TestGuaranteesOnRealDatabases(t *testing.T) {
 	t.Parallel()
 	drivers.EachWithMySQL(t, func(t *testing.T, d drivers.Driver) {
+		d = d.Migrated()
 		for i, g := range guarantees {
 			t.Run(g.name, func(t *testing.T) {
 				if d.Second && i > 0 {

@@ -162,11 +162,13 @@ func TestPgxStoreSuite(t *testing.T) {
 	t.Parallel()
 	for i, mode := range pgxModes {
 		t.Run(mode.String(), func(t *testing.T) {
+			database := drivers.MigratedPostgreSQL
 			if i > 0 {
 				servers.Long(t)
+				database = servers.PostgreSQL // so the migration runs in this mode too
 			}
 			t.Parallel()
-			storetest.Run(t, pgxFixture{mode: mode}.suite())
+			storetest.Run(t, pgxFixture{database: database, mode: mode}.suite())
 		})
 	}
 }

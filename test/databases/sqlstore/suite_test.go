@@ -17,7 +17,7 @@ func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
 // Every driver passes the suite that every store must pass.
 func TestSQLStoreSuite(t *testing.T) {
 	t.Parallel()
-	drivers.EachWithMySQL(t, func(t *testing.T, d drivers.Driver) { storetest.Run(t, sqlFixture{Driver: d}.suite()) })
+	drivers.EachWithMySQL(t, func(t *testing.T, d drivers.Driver) { storetest.Run(t, sqlFixture{Driver: d.Migrated()}.suite()) })
 }
 
 // The suite passes at the isolation levels that are not the default.

@@ -30,6 +30,8 @@ type Driver struct {
 	// test. Both are nil for SQLite.
 	URL   func(testing.TB) string
 	Start func(testing.TB, servers.Options) *servers.Server
+
+	server servers.Kind // empty for SQLite
 }
 
 // All returns all drivers. The one named mysql connects to MariaDB, and the one named
@@ -39,10 +41,10 @@ func All() []Driver {
 		return func(t testing.TB) string { return "file:" + filepath.Join(t.TempDir(), "test.db") + options }
 	}
 	return []Driver{
-		Driver{Name: "pgx", SQL: "pgx", Dialect: sqlstore.PostgreSQL, Start: servers.StartPostgreSQL}.On(servers.PostgreSQL),
-		Driver{Name: "pq", SQL: "postgres", Dialect: sqlstore.PostgreSQL, Start: servers.StartPostgreSQL, Second: true}.On(servers.PostgreSQL),
-		Driver{Name: "mysql", SQL: "mysql", Dialect: sqlstore.MariaDB, Start: servers.StartMariaDB}.On(servers.MariaDB),
-		Driver{Name: "MySQL", SQL: "mysql", Dialect: sqlstore.MariaDB, Start: servers.StartMySQL, Second: true}.On(servers.MySQL),
+		Driver{Name: "pgx", SQL: "pgx", Dialect: sqlstore.PostgreSQL, server: servers.KindPostgreSQL, Start: servers.StartPostgreSQL}.On(servers.PostgreSQL),
+		Driver{Name: "pq", SQL: "postgres", Dialect: sqlstore.PostgreSQL, server: servers.KindPostgreSQL, Start: servers.StartPostgreSQL, Second: true}.On(servers.PostgreSQL),
+		Driver{Name: "mysql", SQL: "mysql", Dialect: sqlstore.MariaDB, server: servers.KindMariaDB, Start: servers.StartMariaDB}.On(servers.MariaDB),
+		Driver{Name: "MySQL", SQL: "mysql", Dialect: sqlstore.MariaDB, server: servers.KindMySQL, Start: servers.StartMySQL, Second: true}.On(servers.MySQL),
 		{Name: "modernc", SQL: "sqlite", Dialect: sqlstore.SQLite, DSN: file("?_pragma=foreign_keys(1)&_pragma=busy_timeout(5000)")},
 		{Name: "mattn", SQL: "sqlite3", Dialect: sqlstore.SQLite, DSN: file("?_foreign_keys=on&_busy_timeout=5000"), Second: true},
 	}

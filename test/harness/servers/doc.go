@@ -26,7 +26,8 @@
 //	}
 //
 // [PostgreSQL], [MariaDB], [MySQL] and [PgBouncer] return the URL of an empty database.
-// After the test it is emptied or dropped. [NATS], [Kafka], [RabbitMQ], [Redis], [Valkey],
+// After the test it is emptied or dropped. [Migrated] returns a database that already has
+// Yekbar's tables, which is quicker for a suite. [NATS], [Kafka], [RabbitMQ], [Redis], [Valkey],
 // [Mosquitto] and [ElasticMQ] return the URL of a server that all tests share. So
 // name streams, topics, groups, queues and keys with [UniqueName].
 //

@@ -1,0 +1,100 @@
+package drivers
+
+import (
+	"database/sql"
+	"os"
+	"testing"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+)
+
+func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
+
+// Each step gets the database after the step before it, checks it, and then changes it.
+func TestAMigratedDatabaseKeepsNothingOfTheLastTest(t *testing.T) {
+	steps := []struct {
+		change string
+		reused bool // the next test must get this database, and not a new one
+	}{
+		{"UPDATE {outbox_lanes} SET token = 7", true},
+		{"DELETE FROM {audit_log}", true},
+		{"CREATE TABLE stock (sku INT PRIMARY KEY)", true},
+		{"CREATE VIEW stock AS SELECT lane FROM {outbox_lanes}", true},
+		{"ALTER TABLE {results} ADD COLUMN extra INT", false},
+		{"DROP TABLE {results}", false},
+		{"SELECT 1", true},
+	}
+	for _, name := range []string{"pgx", "mysql", "MySQL", "modernc"} {
+		d := Named(t, name)
+		installations := map[string]bool{}
+		wantDSN := ""
+		for _, step := range steps {
+			t.Run(name+", before "+step.change, func(t *testing.T) {
+				dsn := d.Migrated().DSN(t)
+				if wantDSN != "" && dsn != wantDSN {
+					t.Error("the database was not lent again")
+				}
+				wantDSN = ""
+				if step.reused && d.Dialect != sqlstore.SQLite {
+					wantDSN = dsn
+				}
+
+				db := lentDatabase{t, d.Open(t, dsn, true), d.Dialect}
+				db.wantUnused()
+				id := db.value("SELECT id FROM {installation}")
+				if installations[id] {
+					t.Error("an earlier test had the same ID of the installation")
+				}
+				installations[id] = true
+
+				must.Succeed(t, db.exec(step.change))
+			})
+		}
+	}
+}
+
+type lentDatabase struct {
+	*testing.T
+	db      *sql.DB
+	dialect sqlstore.Dialect
+}
+
+func (l lentDatabase) wantUnused() {
+	store := sqlstore.New(l.db, l.dialect, sqlstore.Config{})
+	must.Succeed(l, store.Check(l.Context()))
+
+	for _, query := range []string{"SELECT * FROM stock", "SELECT extra FROM {results}"} {
+		if l.exec(query) == nil {
+			l.Errorf("%s succeeded, want an error", query)
+		}
+	}
+	if got := l.value("SELECT COUNT(*) FROM {outbox_lanes} WHERE token = 0"); got != "64" {
+		l.Errorf("%s lanes are unused, want 64", got)
+	}
+
+	entry := yekbar.AuditEntry{By: yekbar.Actor{Name: "test", Reason: "test"}, Action: "rewind", Consumer: "stock"}
+	must.Succeed(l, store.Record(l.Context(), entry))
+	if got := l.value("SELECT SUM(id) FROM {audit_log}"); got != "1" {
+		l.Errorf("the IDs in the audit log add up to %s, want one entry with the ID 1", got)
+	}
+}
+
+func (l lentDatabase) exec(text string) error {
+	_, err := l.db.ExecContext(l.Context(), l.withTableNames(text))
+	return err
+}
+
+func (l lentDatabase) value(query string) (value string) {
+	l.Helper()
+	must.Succeed(l, l.db.QueryRowContext(l.Context(), l.withTableNames(query)).Scan(&value))
+	return value
+}
+
+func (l lentDatabase) withTableNames(text string) string {
+	return sqltext.Statement(schema.Dialect(l.dialect.String()), schema.Names{}, text)
+}
