@@ -242,14 +242,24 @@ func TestOneClientIDTwice(t *testing.T) {
 	first := newSource(t, c)
 	publish(t, publisher(t, url), c.Filters[0], 1, 1)
 	before := receive(t, first, 1)[0]
-	second := newSource(t, c)
+
+	// The first source takes the session back at once. If it does so several times before
+	// the second one has subscribed, NewSource gives up with an outage. Both results are right.
+	closeSecond := func() {}
+	if second, err := mqttbroker.NewSource(withTimeout(t), c); err == nil {
+		closeSecond = func() { closeInTime(t, second) }
+		t.Cleanup(closeSecond)
+	} else if !errors.Is(err, broker.ErrOutage) {
+		t.Fatal(err)
+	}
+
 	wantLost(t, before)
 	for end := time.Now().Add(waitLimit); !log.Has("does another client use the client ID"); <-time.After(20 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("the log does not say that the client ID is used twice")
 		}
 	}
-	closeInTime(t, second)
+	closeSecond()
 	d := receiveAfterOutage(t, first, 1)[0]
 	if brokersuite.ID(t, d) != "m-1" {
 		t.Errorf("%q was delivered", brokersuite.ID(t, d))
