@@ -226,6 +226,7 @@ func TestShareALateAckSettlesNothing(t *testing.T) {
 // TestShareOneLateAckRefusesNoOther acknowledges many messages together, of which some have
 // lost their locks. The others must be accepted.
 func TestShareOneLateAckRefusesNoOther(t *testing.T) {
+	servers.Long(t)
 	t.Parallel()
 	s := newShareGroup(t, brokerAddresses(servers.Kafka(t)), 1, longLock)
 	source := s.shareSource(t)

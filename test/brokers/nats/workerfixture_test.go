@@ -31,7 +31,9 @@ func eachStore(t *testing.T, lease time.Duration, test func(p *workerFixture)) {
 	for _, name := range []string{"pgxstore", "sqlstore pgx", "sqlstore MariaDB", "sqlstore modernc"} {
 		t.Run(name, func(t *testing.T) {
 			kind := storeNamed(name)
-			if kind.Second {
+			// A short lease needs a slot, so CI runs such a test on one store only.
+			needsSlot := lease < servers.LongLease
+			if kind.Second || needsSlot && name != "pgxstore" {
 				servers.Long(t)
 			}
 			t.Parallel()

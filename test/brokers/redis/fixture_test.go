@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -158,17 +157,7 @@ func runSuite(t *testing.T, url string) {
 
 func TestRedisSuite(t *testing.T) { runSuite(t, servers.Redis(t)) }
 
-// TestValkeySuite runs beside the other tests, so it leaves out the check of goroutines.
-func TestValkeySuite(t *testing.T) {
-	t.Parallel()
-	url := servers.Valkey(t)
-	brokersuite.RunChecks(t, lease, func(t *testing.T, lease time.Duration) *brokertest.Fixture {
-		if strings.Contains(t.Name(), "goroutine") {
-			t.Skip("TestRedisSuite checks this, and the server makes no difference")
-		}
-		return newSubscription(t, url, lease).fixture()
-	})
-}
+func TestValkeySuite(t *testing.T) { runSuite(t, servers.Valkey(t)) }
 
 // TestRedisSuiteRESP2 runs the suite with the older protocol, whose replies have another
 // form.

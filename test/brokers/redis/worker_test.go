@@ -64,6 +64,7 @@ func (s *countingHandler) worker(t testing.TB, source broker.Source, c worker.Co
 // TestRedisTwoSlowWorkers has handlers that take three leases, and more messages held than
 // handled at once. No worker may get a message of the other.
 func TestRedisTwoSlowWorkers(t *testing.T) {
+	servers.Long(t)
 	t.Parallel()
 	s := newSubscription(t, servers.Redis(t), lease)
 	s.publish(t, 8)

@@ -84,6 +84,7 @@ func checkKeyOrder(t testing.TB, d driver, byKey bool) error {
 
 func TestUnacknowledgedMessageBlocksItsKey(t *testing.T) {
 	t.Parallel()
+	servers.ShareSlot(t)
 	forEachDriver(t, func(t *testing.T, d driver) {
 		if err := checkKeyOrder(t, d, true); err != nil {
 			t.Error(err)

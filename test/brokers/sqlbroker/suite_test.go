@@ -65,7 +65,7 @@ func TestOutage(t *testing.T) {
 	for _, name := range []string{"modernc", "mattn"} {
 		d := firstDriver(name)
 		t.Run(name, func(t *testing.T) {
-			skipVariation(t, name)
+			servers.Long(t) // each call waits for the lock until it gives up
 			t.Parallel()
 			dsn := d.newDatabase(t)
 			db := d.migrated(t, dsn)

@@ -19,6 +19,7 @@ import (
 // visibility timeouts. No other source may receive one meanwhile.
 func TestExtendKeepsTheMessage(t *testing.T) {
 	t.Parallel()
+	servers.ShareSlot(t)
 	for name, suffix := range suffixes {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

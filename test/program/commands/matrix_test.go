@@ -26,6 +26,10 @@ type matrixBroker struct {
 	cuts int // how often --chaos cuts the network to the broker
 }
 
+func (b matrixBroker) withLogin(url string) string {
+	return strings.Replace(url, "://", "://"+b.login, 1)
+}
+
 var kill = (*servers.Server).Kill
 
 var matrixBrokers = []matrixBroker{
@@ -54,17 +58,38 @@ var matrixDatabases = []struct {
 	{"MySQL", servers.MySQL, 3},
 }
 
-// TestMatrix runs the demo with --chaos for every broker and every database.
-// The short tests run each broker only once, with the first three databases in turn. The
-// demo with PostgreSQL has a broker's server of its own, and kills it.
-func TestMatrix(t *testing.T) {
+// shortCells are the cells of the matrix that CI runs: the database, by broker.
+var shortCells = map[string]string{"NATS": "MariaDB", "Kafka": "PostgreSQL", "RabbitMQ": "SQLite"}
+
+// In CI, the other brokers run the demo with its kills, but without the slow faults of --chaos.
+func TestDemoOnTheOtherBrokers(t *testing.T) {
+	t.Parallel()
 	program := build(t, false)
-	for i, b := range matrixBrokers {
+	for _, b := range matrixBrokers {
+		if shortCells[b.name] != "" {
+			continue
+		}
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
-			for j, d := range matrixDatabases {
+			r, status := program.demo(t, 4*time.Minute, nil, "--broker", b.withLogin(b.shared(t)), "--database", servers.PostgreSQL(t),
+				"--orders", "120", "--workers", "2", "--kills", "2")
+			if status != 0 || !r.Exact || r.Applied != 120 || r.Kills != 2 {
+				t.Errorf("exit status %d, %+v", status, r)
+			}
+		})
+	}
+}
+
+// TestMatrix runs the demo with --chaos for every broker and every database.
+// The demo with PostgreSQL has a broker's server of its own, and kills it.
+func TestMatrix(t *testing.T) {
+	program := build(t, false)
+	for _, b := range matrixBrokers {
+		t.Run(b.name, func(t *testing.T) {
+			t.Parallel()
+			for _, d := range matrixDatabases {
 				t.Run(d.name, func(t *testing.T) {
-					if (i+j+1)%3 != 0 || d.name == "MySQL" {
+					if shortCells[b.name] != d.name {
 						servers.Long(t)
 					}
 					t.Parallel()
@@ -77,8 +102,7 @@ func TestMatrix(t *testing.T) {
 						url = func(testing.TB) string { return server.URL() }
 						k.down = func() error { return errors.Join(b.down(server), server.Restart()) }
 					}
-					broker := strings.Replace(url(t), "://", "://"+b.login, 1)
-					program.cell(t, k, d.cuts, b.cuts, "--broker", broker, "--database", d.url(t))
+					program.cell(t, k, d.cuts, b.cuts, "--broker", b.withLogin(url(t)), "--database", d.url(t))
 					k.done()
 				})
 			}

@@ -40,6 +40,7 @@ func TestThePinCoversAllShippedFiles(t *testing.T) {
 }
 
 func TestRelease(t *testing.T) {
+	servers.Long(t)
 	t.Parallel()
 	servers.Slot(t) // it compiles for a minute
 	u := newUser(t)

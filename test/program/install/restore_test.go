@@ -61,7 +61,7 @@ func TestRestoreByThePage(t *testing.T) {
 	for name, open := range shops {
 		for _, keys := range []string{"remembered", "forgotten"} {
 			t.Run(name+", keys "+keys, func(t *testing.T) {
-				if keys == "remembered" || name == "tutorial on PostgreSQL" {
+				if keys == "remembered" || name == "tutorial on PostgreSQL" || name == "tutorial on MariaDB" {
 					servers.Long(t)
 				}
 				t.Parallel()

@@ -32,7 +32,7 @@ func eachPair(t *testing.T, name, short string, run func(*verifier)) {
 // With -count=20 this shows that there are no false alarms.
 func TestVerifyPassesRightWorkers(t *testing.T) {
 	t.Parallel()
-	short := []string{"NATS.(PostgreSQL|MySQL)", "Kafka.PostgreSQL", "RabbitMQ.MariaDB"}
+	short := []string{"NATS.PostgreSQL", "Kafka.PostgreSQL", "RabbitMQ.MariaDB"}
 	for i, kind := range rightWorkers {
 		eachPair(t, kind, short[i], func(v *verifier) { v.wantHeld(goWorker(kind)) })
 	}
