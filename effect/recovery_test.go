@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -137,6 +138,7 @@ func TestRecoveryFromAFreezeInACall(t *testing.T) {
 }
 
 func TestRecoveryFromAFailingTenant(t *testing.T) {
+	testrun.Large(t)
 	for name, failure := range map[string]error{"refused": effect.NotDone(errTimeout), "unclear": errTimeout} {
 		inLab(t, name, func(l lab) {
 			l.planMany("bad", 1000)

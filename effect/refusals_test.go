@@ -15,6 +15,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -80,6 +81,7 @@ func TestEffectsOutliveARefusalOfAllCalls(t *testing.T) {
 }
 
 func TestRepeatsOfOldEffectsPauseNoWorker(t *testing.T) {
+	testrun.Large(t)
 	for status, want := range map[int]yekbar.State{422: yekbar.StateParked, 500: yekbar.StateParked, 403: yekbar.StateDead, 404: yekbar.StateDead} {
 		inLab(t, fmt.Sprint(status), func(l lab) {
 			var bad []string

@@ -7,10 +7,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
 func TestANewCauseOfAnOutageIsLoggedOnce(t *testing.T) {
+	testrun.Large(t)
 	for _, calls := range []string{databaseCalls, "publish"} {
 		synctest.Test(t, func(t *testing.T) {
 			var log strings.Builder

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -106,6 +107,7 @@ func TestOthersTakeOverWhenALeaseEnds(t *testing.T) {
 }
 
 func TestRollingDeployHoldsUpNoLane(t *testing.T) {
+	testrun.Large(t)
 	for _, overlap := range []time.Duration{-5 * time.Second, 0, 2 * time.Second, 15 * time.Second} {
 		t.Run(fmt.Sprint("overlap ", overlap), func(t *testing.T) {
 			withFleets(t, func(f *fleet) {
@@ -123,6 +125,7 @@ func TestRollingDeployHoldsUpNoLane(t *testing.T) {
 }
 
 func TestRelaysGoOnSoonAfterAnOutage(t *testing.T) {
+	testrun.Large(t)
 	for server, calls := range map[string]string{"database": databaseCalls, "broker": "publish"} {
 		for _, how := range []string{"fail", "hang"} {
 			t.Run(server+" "+how, func(t *testing.T) {

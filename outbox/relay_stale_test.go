@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -28,6 +29,7 @@ func (p *returning) Publish(ctx context.Context, ms []*yekbar.Message) error {
 }
 
 func TestMessagesErasedOrDiscardedDuringAnOutageAreNotSent(t *testing.T) {
+	testrun.Large(t)
 	for _, keeps := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			l, by := newLab(t), yekbar.Actor{Name: "ada", Reason: "asked for"}

@@ -39,8 +39,8 @@ var (
 // ones; and dead ones without HoldDead, for the others go on.
 func TestOrderUnderEverything(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*storms; seed++ {
-		if seed > 0 && testing.Short() && testrun.Race() {
-			break // the race detector is too slow for more seeds
+		if seed > 0 && testrun.Quick() {
+			break
 		}
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { newStorm(t, seed).run() })

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -33,6 +34,7 @@ type datedDelivery struct{ broker.Delivery }
 func (datedDelivery) ProducedAt() time.Time { return time.Now().Add(-2 * time.Hour) }
 
 func TestAReplayThatHidesItsAge(t *testing.T) {
+	testrun.Large(t)
 	stamped := func(d broker.Delivery) broker.Delivery { return d }
 	ageless := func(d broker.Delivery) broker.Delivery { return struct{ broker.Delivery }{d} }
 	dated := func(d broker.Delivery) broker.Delivery { return datedDelivery{d} }

@@ -26,8 +26,8 @@ import (
 func TestRandomFaults(t *testing.T) {
 	for _, order := range []worker.Order{worker.Unordered, worker.ByKey, worker.Strict} {
 		for seed := range uint64(3) {
-			if seed > 0 && testing.Short() && testrun.Race() {
-				break // the race detector is too slow for more seeds
+			if seed > 0 && testrun.Quick() {
+				break
 			}
 			t.Run(fmt.Sprintf("%v, seed %d", order, seed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) { randomFaults(t, order, seed) })

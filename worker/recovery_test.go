@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -92,6 +93,7 @@ var brokerKinds = map[string]func(*broker.Capabilities){
 }
 
 func TestRecoveryFromAFailingTenant(t *testing.T) {
+	testrun.Large(t)
 	for name, err := range map[string]error{"errors": errTenant, "a missing table": missingTable("tenant.stock")} {
 		onBroker(t, name, nil, func(l *lab) {
 			l.send("bad", 1000)
@@ -192,6 +194,7 @@ func TestRecoveryFromAKill(t *testing.T) {
 }
 
 func TestRecoveryFromADeploy(t *testing.T) {
+	testrun.Large(t)
 	for name, caps := range brokerKinds {
 		onBroker(t, "a backlog of 60 s, "+name, caps, func(l *lab) {
 			h, ms, began := slowFor("", time.Second), l.send("m", 3*16*60), time.Now()
@@ -245,6 +248,7 @@ func TestRecoveryFromAnOutage(t *testing.T) {
 }
 
 func TestRecoveryFromAHotKey(t *testing.T) {
+	testrun.Large(t)
 	// begin publishes n messages of one key. Parking one takes 5 ms.
 	begin := func(l *lab, n int, takes time.Duration) (*process, *callLog) {
 		publish(l.t, l.broker, keyMessages("hot", n)...)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -82,6 +83,7 @@ func TestDatabaseDoesNotFit(t *testing.T) {
 
 // TestHandlerFailsForEveryMessage has a broken handler. Its messages are good.
 func TestHandlerFailsForEveryMessage(t *testing.T) {
+	testrun.Large(t)
 	broken := errors.New("no price")
 	prove(t, []guarantee{
 		{"while the handler is broken, no message becomes dead", func(t *testing.T, twin bool) error {

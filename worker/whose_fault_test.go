@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -110,6 +111,7 @@ func TestLostConnections(t *testing.T) {
 
 // TestABurstOfBadMessages puts a good message behind 1,000 bad ones.
 func TestABurstOfBadMessages(t *testing.T) {
+	testrun.Large(t)
 	type order struct{ Amount int }
 	handle := yekbar.ByType(map[string]handler{"order": yekbar.JSON(func(_ context.Context, tx *memstore.Tx, m *yekbar.Message, o order) error {
 		if o.Amount < 0 {

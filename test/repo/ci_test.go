@@ -18,6 +18,9 @@ func TestCIRunsItsStages(t *testing.T) {
 		".ci/run":             readFile(t, ".ci/run"),
 		"test/cmd/pin/pin.sh": `test "$PLANTED" != pin || { echo NOT PINNED; exit 1; }`,
 		"make": `#!/bin/sh
+			echo "make got $*"
+			test "$PLANTED" != slots || printf 'Slots: held for 9 s\n       9 s  TestLease\n'
+			test "$PLANTED" != "work in $2" || (ulimit -t 2 && while :; do :; done) # the kernel ends it after 2 s
 			test "$PLANTED" != "$2" || { printf 'FAILED: TestSum\n    wrong\nnoise\n    noise\n'; exit 2; }
 			test "$PLANTED" != "Ctrl-C in $2" || { kill -INT $PPID; echo 'FAILED: TestWithoutItsServer'; exit 2; }
 			test "$2" != test-brokers || echo 'FLAKY: TestSlow'`,
@@ -27,8 +30,11 @@ func TestCIRunsItsStages(t *testing.T) {
 		status        int
 		want          string
 	}{
-		{"", "", 0, `program +passed in \d+ s\nci: passed in \d+ s\n$`},
-		{"", "test", 1, `lint +passed.*\ntest +FAILED in \d+ s\n +FAILED: TestSum\n +wrong\nrace +passed.*\ndatabases +passed.*\n` +
+		{"", "", 0, `program +passed in \d+ s, with \d+ s of processor time\nci: passed in \d+ s, with \d+ s of processor time\n$`},
+		{"databases", "slots", 0, `databases +passed.*\n +Slots: held for 9 s\n +9 s  TestLease\nci: passed`},
+		{"lint race", "work in lint", 0, `lint +passed.* with [1-9] s of processor time\nrace +passed.* with [01] s of`},
+		{"test", "", 0, `make got --keep-going test QUICK=0`}, // no other stage runs the large cases
+		{"", "test", 1, `lint +passed.*\ntest +FAILED in \d+ s.*\n +FAILED: TestSum\n +wrong\nrace +passed.*\ndatabases +passed.*\n` +
 			`brokers +passed.*\n +FLAKY: TestSlow\nprogram +passed.*\nci: FAILED.*\.ci/run test\n$`},
 		{"", "Ctrl-C in test", 130, `lint +passed.*\ntest +interrupted\nci: interrupted after \d+ s\n$`},
 		{"", "pin", 1, `^NOT PINNED\n$`},

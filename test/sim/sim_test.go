@@ -9,9 +9,9 @@ import (
 func TestSimulation(t *testing.T) {
 	n := uint64(200)
 	switch {
-	case testrun.Race() && testing.Short():
-		n = 20 // the race detector makes a run slower
-	case testrun.Race():
+	case testrun.Quick():
+		n = 20
+	case testrun.Race() && !testing.Short():
 		n = 1000 // some races show once in hundreds of seeds
 	}
 	Run(t, n, Memory)

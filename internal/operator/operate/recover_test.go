@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -22,6 +23,7 @@ func generatedID(string) string { return rand.Text() }
 
 // Each case also runs with yekbar effects restored, which must charge twice.
 func TestRecoverChargesOnceWhenKeysDontHelp(t *testing.T) {
+	testrun.Large(t)
 	for name, change := range map[string]func(s *till, backup time.Time){
 		"generated ID":      func(s *till, _ time.Time) { s.id = generatedID },
 		"generated ID, Ask": func(s *till, _ time.Time) { s.id, s.config.Repeat, s.config.Ask = generatedID, 0, s.ask },
@@ -169,6 +171,7 @@ func (d *dyingStore) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, err
 
 // At each kill a backup is made too, and restored when the recovery is over.
 func TestRecoverGoesOnAfterAKillAtEachWrite(t *testing.T) {
+	testrun.Large(t)
 	for writes, killed := 0, true; killed && !t.Failed(); writes++ {
 		killed = false
 		withTill(t, fmt.Sprint(writes), func(s *till) {

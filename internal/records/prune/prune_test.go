@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/internal/records/prune"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
@@ -80,6 +81,7 @@ func (s *table) run(t *testing.T, processes int, d time.Duration) (problems int)
 const perClaim = 20 * time.Microsecond
 
 func TestPruningKeepsUpOrSaysSo(t *testing.T) {
+	testrun.Large(t)
 	for _, processes := range []int{1, 2, 8} {
 		synctest.Test(t, func(t *testing.T) {
 			s := &table{expiring: 15_000, perClaim: perClaim}
