@@ -25,8 +25,9 @@ Usage:
         servers that are missing; without --only, also the tools of the tests.
     services test [--only KIND,KIND...] PACKAGES FLAGS [--then PACKAGES FLAGS]...
         Like run, with go test as the command; --only none starts no server.
-        Only failed tests are shown, and the last line counts the results. A
-        test with a real server that has only missed a time limit runs once
+        Only failed tests are shown. The summary says how long tests have held
+        a slot, and its last line counts the results.
+        A test with a real server that has only missed a time limit runs once
         more, alone, and is named as flaky if it passes. A folder or a part of
         -run that matches no test is a failure. With -v or -json among the
         FLAGS, you get go test's own output and none of this.

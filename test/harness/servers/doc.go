@@ -27,9 +27,11 @@
 //
 // [PostgreSQL], [MariaDB], [MySQL] and [PgBouncer] return the URL of an empty database.
 // After the test it is emptied or dropped. [Migrated] returns a database that already has
-// Yekbar's tables, which is quicker for a suite. [NATS], [Kafka], [RabbitMQ], [Redis], [Valkey],
-// [Mosquitto] and [ElasticMQ] return the URL of a server that all tests share. So
-// name streams, topics, groups, queues and keys with [UniqueName].
+// Yekbar's tables, which is quicker for a suite.
+//
+// [NATS], [Kafka], [RabbitMQ], [Redis], [Valkey], [Mosquitto] and [ElasticMQ] return the
+// URL of a server that all tests share. So name streams, topics, groups, queues and keys
+// with [UniqueName].
 //
 // The shared servers are those in environment variables such as YEKBAR_TEST_POSTGRES
 // ([Kind.Variable]). The services program sets them, and you may set them too.
