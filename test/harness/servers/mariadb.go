@@ -364,45 +364,38 @@ func dropMariaDB(ctx context.Context, db *sql.Conn, name string) error {
 
 // KillMariaDBSessions ends the sessions in a database of MariaDB or MySQL, except that of db.
 func KillMariaDBSessions(ctx context.Context, db *sql.Conn, database string) error {
-	var own int64
-	if err := db.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&own); err != nil {
-		return err
-	}
-	// On MySQL 9, information_schema.PROCESSLIST fails while any statement has binary bytes.
-	rows, err := db.QueryContext(ctx, "SHOW PROCESSLIST")
+	ids, err := otherSessions(ctx, db, database)
 	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	columns, err := rows.Columns()
-	if err != nil {
-		return err
-	}
-	var (
-		id  int64
-		in  sql.NullString
-		ids []int64
-	)
-	values := slices.Repeat([]any{new(any)}, len(columns))
-	values[0], values[slices.Index(columns, "db")] = &id, &in
-	for rows.Next() {
-		if err := rows.Scan(values...); err != nil {
-			return err
-		}
-		if in.String == database && id != own {
-			ids = append(ids, id)
-		}
-	}
-	if err := rows.Err(); err != nil {
 		return err
 	}
 	const noSuchThread = 1094
 	for _, id := range ids {
 		var refused *mysql.MySQLError
-		_, err := db.ExecContext(ctx, fmt.Sprintf("KILL %d", id))
+		_, err := db.ExecContext(ctx, "KILL "+id)
 		if err != nil && !(errors.As(err, &refused) && refused.Number == noSuchThread) {
 			return err
 		}
 	}
 	return nil
+}
+
+// otherSessions returns the IDs of the sessions in a database, except that of db.
+func otherSessions(ctx context.Context, db *sql.Conn, database string) (ids []string, err error) {
+	var own string
+	if err := db.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&own); err != nil {
+		return nil, err
+	}
+
+	// On MySQL 9, information_schema.PROCESSLIST fails while any statement has binary bytes.
+	sessions, err := queryTexts(ctx, db, "SHOW PROCESSLIST")
+	if err != nil {
+		return nil, err
+	}
+	const idColumn, databaseColumn = 0, 3
+	for _, session := range sessions {
+		if id := session[idColumn].String; id != own && session[databaseColumn].String == database {
+			ids = append(ids, id)
+		}
+	}
+	return ids, nil
 }

@@ -3,8 +3,12 @@ package servers
 import (
 	"context"
 	"database/sql"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/yekbar-go/yekbar/test/harness/await"
 )
 
 // rememberMariaDB reads a migrated database of MariaDB or MySQL, and returns a function that
@@ -55,11 +59,7 @@ const listObjects = `
 // restore drops the test's own objects, and restores the saved tables. It returns false if
 // one of these is missing.
 func (s savedTables) restore(ctx context.Context, db *sql.Conn) (clean bool, err error) {
-	var database string
-	if err := db.QueryRowContext(ctx, "SELECT DATABASE()").Scan(&database); err != nil {
-		return false, err
-	}
-	if err := KillMariaDBSessions(ctx, db, database); err != nil {
+	if err := endOtherSessions(ctx, db); err != nil {
 		return false, err
 	}
 
@@ -95,6 +95,22 @@ func (s savedTables) restore(ctx context.Context, db *sql.Conn) (clean bool, err
 	}
 	s[installation], err = readTable(ctx, db, installation)
 	return err == nil, err
+}
+
+// endOtherSessions kills the other sessions in the database, and waits until they are gone.
+// KILL returns at once, and a COMMIT that has begun could still add rows.
+func endOtherSessions(ctx context.Context, db *sql.Conn) error {
+	var database string
+	if err := db.QueryRowContext(ctx, "SELECT DATABASE()").Scan(&database); err != nil {
+		return err
+	}
+	return await.Poll(ctx, databaseBound, func(ctx context.Context) error {
+		left, err := otherSessions(ctx, db, database)
+		if err != nil || len(left) == 0 {
+			return err
+		}
+		return errors.Join(fmt.Errorf("the sessions %v are still open", left), KillMariaDBSessions(ctx, db, database))
+	})
 }
 
 func readTable(ctx context.Context, db *sql.Conn, name string) (table savedTable, err error) {
