@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/otelyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270101005244-4ca59c0033f7
+	github.com/yekbar-go/yekbar v0.0.0-20270101072453-1aa7fcb99dab
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0

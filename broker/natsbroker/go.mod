@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/nats-io/nats.go v1.55.0
-	github.com/yekbar-go/yekbar v0.0.0-20270101005244-4ca59c0033f7
+	github.com/yekbar-go/yekbar v0.0.0-20270101072453-1aa7fcb99dab
 )
 
 require (

@@ -4,5 +4,5 @@ go 1.25.0
 
 require (
 	github.com/rabbitmq/amqp091-go v1.16.0
-	github.com/yekbar-go/yekbar v0.0.0-20270101005244-4ca59c0033f7
+	github.com/yekbar-go/yekbar v0.0.0-20270101072453-1aa7fcb99dab
 )

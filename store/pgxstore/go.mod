@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/yekbar-go/yekbar v0.0.0-20270101005244-4ca59c0033f7
+	github.com/yekbar-go/yekbar v0.0.0-20270101072453-1aa7fcb99dab
 )
 
 require (
