@@ -47,6 +47,7 @@ const (
 	deadlock             = 1213 // ER_LOCK_DEADLOCK
 	preventedByOption    = 1290 // ER_OPTION_PREVENTS_STATEMENT
 	noSuchSavepoint      = 1305 // ER_SP_DOES_NOT_EXIST
+	queryInterrupted     = 1317 // ER_QUERY_INTERRUPTED
 	inReadOnlyTx         = 1792 // ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION
 	inReadOnlyMode       = 1836 // ER_READ_ONLY_MODE
 	lockNoWait           = 3572 // ER_LOCK_NOWAIT

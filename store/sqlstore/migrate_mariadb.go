@@ -59,6 +59,11 @@ func (s *Store) migrateMariaDB(ctx context.Context, target targetFunc) (begun bo
 	}
 	defer unlock()
 	if err := s.migrateLockedMariaDB(ctx, conn, target); err != nil {
+		// The lock doesn't reach the other nodes of a Galera cluster, so they may be migrating
+		// too. Galera then sometimes interrupts a statement, and the next try goes on from there.
+		if number, _ := sqlerror.Number(err); f.galera && number == queryInterrupted {
+			err = with(yekbar.ErrTransient, err)
+		}
 		return true, fmt.Errorf("sqlstore: %w", err)
 	}
 	return true, nil

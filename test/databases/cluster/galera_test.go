@@ -89,6 +89,7 @@ func TestGalera(t *testing.T) {
 	g := startGalera(t, servers.Options{})
 	t.Run("a claim on two nodes is committed on one", g.testConflict)
 	t.Run("all nodes get all messages, which change one row", g.testRace)
+	t.Run("an interrupted migration goes on", g.testInterruptedMigration)
 	t.Run("a silent rollback is noticed", g.testSilentRollback)
 	t.Run("all nodes race for each message", g.testRaces)
 	t.Run("a node lags behind", g.testLag)
@@ -136,6 +137,24 @@ func (g galera) testConflict(t *testing.T) {
 		}
 	}
 	shops[0].wantSales(t, len(endings))
+}
+
+// When nodes migrate together, a statement is sometimes interrupted. That is rare, so a trigger
+// raises the same error here, once in a session.
+func (g galera) testInterruptedMigration(t *testing.T) {
+	s := openShop(t, "mysql", g.on(0, g.newDatabase(t)), yekbar.Config{})
+	s.db.SetMaxOpenConns(1)
+	check(t, s.store.MigrateTo(t.Context(), 4))
+	s.exec(t, `CREATE TRIGGER interrupt_once BEFORE UPDATE ON yekbar_schema_version FOR EACH ROW
+		IF @interrupted IS NULL THEN
+			SET @interrupted = 1;
+			SIGNAL SQLSTATE '70100' SET MYSQL_ERRNO = 1317;
+		END IF`)
+
+	check(t, s.store.Migrate(t.Context()))
+	if have, want, err := s.store.SchemaVersion(t.Context()); err != nil || have != want {
+		t.Errorf("the tables have version %d, want %d; error: %v", have, want, err)
+	}
 }
 
 func (g galera) testRace(t *testing.T) {
