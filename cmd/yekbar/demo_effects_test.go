@@ -48,11 +48,14 @@ var killPoints = map[string]int{
 
 // Workers are killed at each step of an order. The unclear receipts are listed for a
 // person.
+//
+// One worker runs at a time. SQLite doesn't let writers take turns, so a second worker could
+// handle all orders while the one that should die at a COMMIT still waits for the lock.
 func TestDemoEffects(t *testing.T) {
 	t.Parallel()
 	const orders = 400
 	database := "sqlite:" + filepath.Join(t.TempDir(), "shop.db")
-	r, got := demoEffects(t, "--orders", fmt.Sprint(orders), "--kills", "12", "--workers", "3", "--database", database)
+	r, got := demoEffects(t, "--orders", fmt.Sprint(orders), "--kills", "12", "--workers", "1", "--database", database)
 	e := got.Effects
 	if r.status != 0 || !got.Exact || got.Orders != orders || got.Applied != orders || len(e.Wrong) > 0 {
 		t.Errorf("exit status %d, %+v", r.status, got)

@@ -61,13 +61,20 @@ func TestDemoIsExact(t *testing.T) {
 	}
 }
 
+// A kill that is still open after the last COMMIT happens anywhere. So the only worker must
+// have orders left at each kill. They come from standard input: the demo then doesn't know
+// their number, and makes its kills early.
 func TestDemoTableTellsTheKillsApart(t *testing.T) {
 	t.Parallel()
-	r := call(t, nil, "demo", "--orders", "300", "--kills", "6", "--workers", "2", "--seed", "3")
+	var lines []string
+	for i := range 600 {
+		lines = append(lines, order(fmt.Sprint(i), "a", 1))
+	}
+	r := call(t, strings.NewReader(strings.Join(lines, "\n")), "demo", "--input", "-", "--kills", "6", "--workers", "1", "--seed", "3")
 	if r.status != 0 {
 		t.Errorf("exit status %d", r.status)
 	}
-	for _, want := range []string{"2 right before COMMIT, 2 right after it, 2 anywhere", "every article is right", "EXACT: 300 orders"} {
+	for _, want := range []string{"2 right before COMMIT, 2 right after it, 2 anywhere", "every article is right", "EXACT: 600 orders"} {
 		if !strings.Contains(r.stdout, want) {
 			t.Errorf("no %q", want)
 		}
