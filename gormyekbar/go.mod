@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270101072453-1aa7fcb99dab
+	github.com/yekbar-go/yekbar v0.0.0-20270101080722-566be3ca0f1c
 	gorm.io/gorm v1.31.2
 )
 
