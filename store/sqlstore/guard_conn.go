@@ -281,6 +281,9 @@ func (c *guardConn) Ping(ctx context.Context) error {
 // ResetSession refuses a connection that still has a transaction, or that is
 // broken, so that the pool drops it.
 func (c *guardConn) ResetSession(ctx context.Context) error {
+	if w, ok := ctx.Value(ownWaitKey{}).(*ownWait); ok {
+		w.record()
+	}
 	if c.broken || c.guard != nil {
 		return driver.ErrBadConn
 	}

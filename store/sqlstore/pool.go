@@ -18,12 +18,31 @@ type poolWait struct{ nanoseconds atomic.Int64 }
 func (s *Store) connect(ctx context.Context) (*sql.Conn, error) {
 	// Unless the pool is exhausted it may open a connection. That takes time
 	// too, but the pool doesn't count it as a wait.
-	start, waits := time.Now(), s.exhausted() != nil
-	conn, err := s.db.Conn(yekbar.Outside(ctx))
-	if waits {
-		s.poolWait.nanoseconds.Add(int64(time.Since(start)))
+	if s.exhausted() != nil {
+		w := &ownWait{total: s.poolWait, since: time.Now()}
+		defer w.record()
+		ctx = context.WithValue(ctx, ownWaitKey{}, w)
 	}
-	return conn, err
+	return s.db.Conn(yekbar.Outside(ctx))
+}
+
+// An ownWait is one wait of a store for a connection.
+//
+// The pool counts a wait as soon as a connection is free, and then lets the driver ping it.
+// During that ping, the wait would look like a handler's. So the guard records it before the
+// ping. It finds the ownWait in the context, because database/sql passes on nothing else.
+type ownWait struct {
+	total *poolWait
+	since time.Time
+}
+
+type ownWaitKey struct{}
+
+// record adds the time since its last call to the total.
+func (w *ownWait) record() {
+	now := time.Now()
+	w.total.nanoseconds.Add(int64(now.Sub(w.since)))
+	w.since = now
 }
 
 // othersWaited returns how long everybody but the stores has waited for
