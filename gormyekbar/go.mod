@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270101080722-566be3ca0f1c
+	github.com/yekbar-go/yekbar v0.0.0-20270101083652-cf551708637e
 	gorm.io/gorm v1.31.2
 )
 
