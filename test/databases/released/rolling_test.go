@@ -8,11 +8,11 @@ import (
 )
 
 // besideRelease runs a test in which orders and their copies keep coming. old is the package
-// billing as c8e3f5d builds it.
-func besideRelease(t *testing.T, run func(f *firm, old string)) {
+// billing as the released commit builds it.
+func besideRelease(t *testing.T, commit string, run func(f *firm, old string)) {
 	servers.Long(t)
 	t.Parallel()
-	old := checkOut(t, "c8e3f5d").buildService("billing", billingMain)
+	old := checkOut(t, commit).buildService("billing", billingMain)
 	onEachVersion(t, func(f *firm) { run(f, old) })
 }
 
@@ -35,18 +35,14 @@ func (f *firm) upgradeAndRollBack(old string) {
 
 func TestARollingUpgradeAndItsRollbackAreHarmless(t *testing.T) {
 	t.Parallel()
-	t.Run("c8e3f5d", func(t *testing.T) { besideRelease(t, (*firm).upgradeAndRollBack) })
-	t.Run("f734c3b5", func(t *testing.T) {
-		servers.Long(t)
-		t.Parallel()
-		old := checkOut(t, "f734c3b5").buildService("billing", billingMain)
-		onEachVersion(t, func(f *firm) { f.upgradeAndRollBack(old) })
-	})
+	for _, commit := range []string{"c8e3f5d", "f734c3b5"} {
+		t.Run(commit, func(t *testing.T) { besideRelease(t, commit, (*firm).upgradeAndRollBack) })
+	}
 }
 
 // The release knows neither the short leases of effects nor their renewal.
 func TestTheReleaseTakesOverFromAProcessThatIsKilledInACall(t *testing.T) {
-	besideRelease(t, func(f *firm, old string) {
+	besideRelease(t, "c8e3f5d", func(f *firm, old string) {
 		earlier, later := f.launch(old).works(), f.launch(current).works()
 		f.provider.victim.Store(later)
 		earlier.until("outlive the other process", later.end.ended)
@@ -59,7 +55,7 @@ func TestTheReleaseTakesOverFromAProcessThatIsKilledInACall(t *testing.T) {
 }
 
 func TestBothReleasesWorkWhileTheTablesGoUpAndDown(t *testing.T) {
-	besideRelease(t, func(f *firm, old string) {
+	besideRelease(t, "c8e3f5d", func(f *firm, old string) {
 		earlier, later := f.launch(old).works(), f.launch(current).works()
 		for _, version := range []int{7, 6, 7} {
 			must.Succeed(f, f.store.MigrateTo(f.Context(), version))
@@ -72,11 +68,11 @@ func TestBothReleasesWorkWhileTheTablesGoUpAndDown(t *testing.T) {
 }
 
 func TestARollingRenameOfAConsumerAndItsReversal(t *testing.T) {
-	besideRelease(t, func(f *firm, old string) { f.renameAndReverse(old, &f.config.Consumer) })
+	besideRelease(t, "c8e3f5d", func(f *firm, old string) { f.renameAndReverse(old, &f.config.Consumer) })
 }
 
 func TestARollingRenameOfAnEffectAndItsReversal(t *testing.T) {
-	besideRelease(t, func(f *firm, old string) { f.renameAndReverse(old, &f.config.Effect) })
+	besideRelease(t, "c8e3f5d", func(f *firm, old string) { f.renameAndReverse(old, &f.config.Effect) })
 }
 
 // renameAndReverse changes names, which is a field of the firm's configuration.
@@ -97,7 +93,7 @@ func (f *firm) renameAndReverse(old string, names *[]string) {
 }
 
 func TestTheAlarmPausesAnEffectOfTheRelease(t *testing.T) {
-	besideRelease(t, func(f *firm, old string) {
+	besideRelease(t, "c8e3f5d", func(f *firm, old string) {
 		f.restore(f.outdatedBackup(old))
 		f.launch(current).fails(pausesEffect)
 		f.wantAlarm(old, f.orders)
