@@ -68,6 +68,10 @@ func TestAPortIsFreeAtOnceWhileProcessesStart(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("NOT TESTED: only on Linux does Take keep its sockets from new processes")
 	}
+
+	// Before the first process starts, package os makes a trial process without syscall.ForkLock.
+	ok(t, exec.Command("true").Run())
+
 	ctx, stop := context.WithCancel(t.Context())
 	var starters sync.WaitGroup
 	defer starters.Wait()
