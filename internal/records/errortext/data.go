@@ -21,6 +21,8 @@ const (
 	maxSearched = 256 << 10
 	// maxMatches limits the work. An error that matches its message more often is data as a whole.
 	maxMatches = 1000
+	// maxInBase64 limits the strings of JSON that are decoded. Many IDs are valid base64 too.
+	maxInBase64 = 100
 )
 
 // Stamped returns the text to store for an error that has just happened. Its stamp also says
@@ -41,11 +43,13 @@ func Stamped(err error, m *yekbar.Message, release string) string {
 
 // A search finds the texts of a message in an error.
 type search struct {
-	text    string
-	shaped  []plain.Span // these values need no note, because their shape shows them
-	found   []plain.Span
-	tried   map[[2]string]bool // fields and their values
-	matches int
+	text      string
+	shaped    []plain.Span // these values need no note, because their shape shows them
+	found     []plain.Span
+	tried     map[[2]string]bool // fields and their values
+	matches   int
+	inBase64  int // how many strings of JSON were decoded
+	encodings int // how many calls of findEncoded are running
 }
 
 func findData(text string, m *yekbar.Message) []plain.Span {
@@ -56,7 +60,7 @@ func findData(text string, m *yekbar.Message) []plain.Span {
 	for _, h := range m.Header {
 		s.find(h.Name, string(h.Value))
 	}
-	s.findPayload(m.Payload[:min(len(m.Payload), maxSearched)])
+	s.findEncoded(m.Payload)
 	if s.matches == maxMatches {
 		return []plain.Span{{End: len(text)}}
 	}
@@ -64,7 +68,7 @@ func findData(text string, m *yekbar.Message) []plain.Span {
 }
 
 // findPayload looks for the strings of JSON. Of other formats it takes the text between
-// separators and control characters, which fits XML, CSV, forms and most of protobuf.
+// separators and control characters, which fits XML, CSV and forms.
 func (s *search) findPayload(payload []byte) {
 	d := json.NewDecoder(bytes.NewReader(payload))
 	d.UseNumber()
@@ -90,6 +94,11 @@ func (s *search) findPayload(payload []byte) {
 			s.findPayload([]byte(text))
 		case strings.Contains(s.text, strings.TrimSpace(text)):
 			s.find(strings.Join(fields[max(0, len(fields)-3):], " "), text)
+		default:
+			if content := fromBase64(text); content != nil && s.inBase64 < maxInBase64 {
+				s.inBase64++
+				s.findEncoded(content)
+			}
 		}
 	}
 	separates := func(c rune) bool {
@@ -116,9 +125,8 @@ func (s *search) find(field, value string) {
 			return
 		}
 		part := plain.Span{Begin: at + n, End: at + n + len(value)}
-		covers := func(other plain.Span) bool { return other.Begin <= part.Begin && part.End <= other.End }
 		at = part.End
-		if !s.standsAlone(part) || slices.ContainsFunc(s.shaped, covers) || slices.ContainsFunc(s.found, covers) {
+		if !s.standsAlone(part) || s.isCovered(part) {
 			continue
 		}
 		s.matches++
@@ -126,6 +134,12 @@ func (s *search) find(field, value string) {
 			s.found = append(s.found, part)
 		}
 	}
+}
+
+// isCovered reports whether a part of the error is already known as a value.
+func (s *search) isCovered(part plain.Span) bool {
+	covers := func(other plain.Span) bool { return other.Begin <= part.Begin && part.End <= other.End }
+	return slices.ContainsFunc(s.shaped, covers) || slices.ContainsFunc(s.found, covers)
 }
 
 // standsAlone reports whether a part of the error is neither within a word nor within a place in the code.
