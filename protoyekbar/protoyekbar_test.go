@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -120,5 +121,37 @@ func TestHandlerAndFieldDecodeAlike(t *testing.T) {
 		if err := handler(t.Context(), 0, m); !yekbar.IsPermanent(err) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%q: got %v, want a permanent error with %q, and without the payload", m.Payload, err, want)
 		}
+	}
+}
+
+func TestCopiesOfADeepStructHaveOneFingerprint(t *testing.T) {
+	deep := structpb.NewNullValue()
+	for range 100 {
+		deep = structpb.NewStructValue(&structpb.Struct{Fields: map[string]*structpb.Value{"a": deep, "b": structpb.NewBoolValue(true)}})
+	}
+
+	fingerprints := map[string]bool{}
+	for range 20 {
+		payload, err := proto.Marshal(deep)
+		if err != nil {
+			t.Fatal(err)
+		}
+		fingerprints[string(protoyekbar.Fingerprint()(message(string(payload))))] = true
+	}
+	if len(fingerprints) != 1 {
+		t.Errorf("20 copies have %d fingerprints", len(fingerprints))
+	}
+}
+
+func TestFingerprintNeedsLittleMemory(t *testing.T) {
+	m := message(strings.Repeat("\x10\x01\x08\x01", 250_000)) // the shortest fields, out of order
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	protoyekbar.Fingerprint()(m)
+	runtime.ReadMemStats(&after)
+
+	// It needs four times the payload. With the race detector, slices.Grow allocates twice.
+	if times := int(after.TotalAlloc-before.TotalAlloc) / len(m.Payload); times > 8 {
+		t.Errorf("it has allocated %d times the payload", times)
 	}
 }
