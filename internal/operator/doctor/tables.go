@@ -31,6 +31,11 @@ func (e *examination) version() bool {
 		oldest = schema.MinVersion
 	}
 	e.tablesVersion = have
+
+	migrate := "run yekbar migrate; workers may keep running"
+	if warning := sqlerror.MigrationWarning(e.Dialect, have, want); warning != "" {
+		migrate += ". But " + warning
+	}
 	switch {
 	case err != nil:
 		e.unreadable("schema", err)
@@ -42,12 +47,14 @@ func (e *examination) version() bool {
 		e.add("schema", Problem, "run yekbar migrate, or name their schema with --schema", "Yekbar's tables are missing")
 	case have < oldest:
 		e.add("schema", Problem, "run yekbar migrate", "the tables have version %d; this release needs version %d", have, oldest)
-	case have == 7 && want == 9 && e.Dialect == schema.PostgreSQL:
-		e.add("schema", Warning, "run yekbar migrate; workers may keep running", "the tables have version 7; until they have version 8, outbox_add takes only jsonb as options")
-	case have == 8 && want == 9 && e.Dialect == schema.PostgreSQL:
-		e.ok("schema", "the tables have version 8; version 9 adds only the claim from SQL")
-	case (have == 7 || have == 8) && want == 9:
-		e.ok("schema", "the tables have version %d; version 9 changes nothing in this database", have)
+	case have == 7 && e.Dialect == schema.PostgreSQL:
+		e.add("schema", Warning, migrate, "the tables have version 7; until they have version 8, outbox_add takes only jsonb as options")
+	case have == 8 && e.Dialect == schema.PostgreSQL:
+		e.ok("schema", "the tables have version 8; later versions add only the claim from SQL")
+	case have == 9 && e.Dialect == schema.PostgreSQL:
+		e.ok("schema", "the tables have version 9; version 10 only refuses more claims from SQL that lack a transaction")
+	case 7 <= have && have < want && want == 10:
+		e.ok("schema", "the tables have version %d; version 10 changes nothing in this database", have)
 	case have < want:
 		missing := "no remembered settings, no stored alarm after a restore, and no warnings of workers"
 		if have < 6 {
@@ -56,7 +63,7 @@ func (e *examination) version() bool {
 		if have < 5 {
 			missing += "; also no rates and health of workers, no links between messages, no history, progress or stop of replays, and lists of dead messages are slower"
 		}
-		e.add("schema", Warning, "run yekbar migrate; workers may keep running",
+		e.add("schema", Warning, migrate,
 			"the tables have version %d; until they have version %d, there are %s", have, want, missing)
 	case have > want:
 		e.add("schema", Warning, "use the newer release when all workers have it", "the tables have version %d, which is newer than this release's version %d", have, want)

@@ -1,3 +1,5 @@
+UPDATE `Shop1_schema_version` SET `version` = 9, `migrated_at` = UTC_TIMESTAMP(6);
+
 UPDATE `Shop1_schema_version` SET `version` = 8, `migrated_at` = UTC_TIMESTAMP(6);
 
 UPDATE `Shop1_schema_version` SET `version` = 7, `migrated_at` = UTC_TIMESTAMP(6);

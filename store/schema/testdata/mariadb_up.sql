@@ -376,3 +376,6 @@ UPDATE `Shop1_schema_version` SET `version` = 8, `migrated_at` = UTC_TIMESTAMP(6
 
 -- Version 9 changes only PostgreSQL.
 UPDATE `Shop1_schema_version` SET `version` = 9, `migrated_at` = UTC_TIMESTAMP(6);
+
+-- Version 10 changes only PostgreSQL.
+UPDATE `Shop1_schema_version` SET `version` = 10, `migrated_at` = UTC_TIMESTAMP(6);

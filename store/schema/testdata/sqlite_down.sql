@@ -1,3 +1,5 @@
+UPDATE "main"."Shop1_schema_version" SET version = 9, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');
+
 UPDATE "main"."Shop1_schema_version" SET version = 8, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');
 
 UPDATE "main"."Shop1_schema_version" SET version = 7, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');

@@ -386,3 +386,6 @@ UPDATE "main"."Shop1_schema_version" SET version = 8, migrated_at = strftime('%Y
 
 -- Version 9 changes only PostgreSQL.
 UPDATE "main"."Shop1_schema_version" SET version = 9, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');
+
+-- Version 10 changes only PostgreSQL.
+UPDATE "main"."Shop1_schema_version" SET version = 10, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');

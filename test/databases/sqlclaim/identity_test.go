@@ -97,6 +97,7 @@ func TestAnotherEncodingTakesOnlyASCIIInKeys(t *testing.T) {
 	admin.exec("CREATE DATABASE " + database + " TEMPLATE template0 ENCODING LATIN1 LOCALE 'C'")
 	defer admin.exec("DROP DATABASE " + database + " WITH (FORCE)")
 	u.Path = database
+	newSite(t, u.String()+"&client_encoding=UTF8") // as most drivers connect; the server then converts the migrations
 	s := newSite(t, u.String())
 	s.wantClaim("'inventory', chr(233), 'x'", unfit)
 	s.wantClaim("'inventory', 'a', chr(233)", fresh)

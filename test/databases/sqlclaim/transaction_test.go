@@ -1,6 +1,7 @@
 package sqlclaim_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -111,4 +112,32 @@ func TestTheCommitOfADuplicateWaitsForTheStandby(t *testing.T) {
 	s.want("a duplicate waits", waits(order), true)
 	s.plant("FOR KEY SHARE", "")
 	s.want("the wrong function waits", waits(order), false)
+}
+
+// Each text is sent as one query under autocommit. MARK and CLAIM stand for the two statements.
+func TestAMissingBeginIsFoundBehindOtherText(t *testing.T) {
+	const setConfig = "SELECT set_config('yekbar.in_transaction', 'on', true)"
+	allowed := state(nil)
+	prove(t, func(s *site) {
+		for text, want := range map[string]string{
+			"/* app */ MARK; SELECT CLAIM":                           outside,
+			"-- don't; begin\nMARK; SELECT /* it's */ CLAIM AS new;": outside,
+			"/* a /* nested */ comment */ MARK; SELECT * FROM CLAIM": outside,
+			"SELECT '; begin', $$; begin$$; MARK; SELECT CLAIM":      outside,
+			"; MARK; SELECT 1, CLAIM":                                outside,
+			"BEGIN; COMMIT; MARK; SELECT CLAIM":                      outside,
+			"/* app */ MARK; SELECT CLAIM; COMMIT;":                  outside,
+			setConfig + "; SELECT CLAIM":                             outside,
+			setConfig + ", CLAIM":                                    outside,
+
+			"/* app */ BEGIN; MARK; SELECT CLAIM; COMMIT":                                              allowed,
+			"/* a /* nested */ comment */ BEGIN; MARK; SELECT CLAIM; COMMIT":                           allowed,
+			"-- app\nstart transaction; MARK; SELECT CASE WHEN true THEN 1 END; SELECT CLAIM; COMMIT;": allowed,
+			"/* app */ MARK; INSERT INTO @.ledger SELECT 'a', 'SQL' WHERE CLAIM":                       allowed,
+			"DO $$ DECLARE new boolean; BEGIN MARK; SELECT CLAIM INTO new; END $$":                     allowed,
+		} {
+			_, err := s.pool.Exec(s.ctx, s.sql(strings.NewReplacer("MARK", mark, "CLAIM", claimOrder).Replace(text)))
+			s.want(text, state(err), want)
+		}
+	}, twin{"OR words ~", "OR false AND words ~"})
 }
