@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/run/handling"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/internal/run/mark"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
@@ -29,15 +30,18 @@ type attempt struct {
 	// fresh has the indices of the new claims. It is nil until the database has
 	// answered, and always nil for a StatementHandler.
 	fresh     []int
-	started   bool        // a handler was called
-	takesBack bool        // it is rolled back, because an ignored message has raised a version
-	refused   atomic.Bool // the running handler was refused the pool
+	started   bool                  // a handler was called
+	takesBack bool                  // it is rolled back, because an ignored message has raised a version
+	refused   atomic.Pointer[error] // the running handler was refused the pool
 	ended     atomic.Bool
 
 	// These are the consumer's.
 	config   *Config
 	warnings *warning.Set
+	hangs    *hang.Watch
 	useful   *usefulTypes
+	types    *typeWatch
+	pools    poolComparer // nil: the store is none
 
 	single struct { // memory for a single item, which is the usual case
 		claim   [1]Claim
@@ -48,7 +52,10 @@ type attempt struct {
 }
 
 func (c *Consumer[Tx]) newAttempt(items []*item) *attempt {
-	a := &attempt{items: items, timeout: c.config.Timeout, config: &c.config, warnings: &c.warnings, useful: &c.useful}
+	a := &attempt{
+		items: items, timeout: c.config.Timeout,
+		config: &c.config, warnings: &c.warnings, hangs: &c.hangs, useful: &c.useful, types: &c.types, pools: c.pools,
+	}
 	if len(items) == 1 {
 		a.claims, a.results, a.removed = a.single.claim[:], a.single.result[:], a.single.removed[:]
 	} else {
@@ -71,6 +78,16 @@ func (a *attempt) bind() (Session, error) { return a.bindTx(a.tx) }
 // warn reports a mistake that an item has shown.
 func (a *attempt) warn(w Warning, it *item, attrs ...any) {
 	a.warnings.Saw(a.config.Logger, w, append(attrs, "consumer", it.claim.Consumer, "message", it.claim.MessageID)...)
+}
+
+// Warn implements messageids.Warner.
+func (a *attempt) Warn(w Warning, attrs ...any) {
+	a.warnings.Saw(a.config.Logger, w, append(attrs, "consumer", a.claims[0].Consumer)...)
+}
+
+// handlerCall describes the calls of the handler in this attempt, for protect.
+func (a *attempt) handlerCall() hang.Call {
+	return a.config.describeCall("the handler", a.items[0].message, a.limit())
 }
 
 // explainEnd returns the error of an attempt. If the attempt ended because a
@@ -152,14 +169,23 @@ func transactWith[Tx any](s Store[Tx], handle func(context.Context, Tx, *attempt
 				return err
 			}
 			a.started = true
-			ctx, _ = messageids.WithMemory(&attemptContext{ctx, a}) // gives the outbox's messages the same IDs when the handler runs again
+			if duplicate, err := a.claimPlainKeys(ctx); duplicate || err != nil {
+				return err
+			}
+
+			// The memory gives the outbox's messages the same IDs when the handler runs again.
+			ctx, memory := messageids.WithMemory(&attemptContext{ctx, a})
+			memory.Warner = a
 			if err := a.checkTenants(ctx, fresh); err != nil {
 				return err
 			}
 			if err := handle(ctx, tx, a); err != nil {
 				return err
 			}
-			return a.checkIgnored()
+			if err := a.checkIgnored(); err != nil {
+				return err
+			}
+			return a.noteIgnored(ctx)
 		})
 	}
 }
@@ -170,7 +196,12 @@ func (a *attempt) checkTenants(ctx context.Context, indices []int) error {
 		return nil //nolint:nilerr // skipHandler returns it
 	}
 	for _, index := range indices {
-		if err := protect(ctx, func() error { return a.config.checkTenant(ctx, a.items[index].message) }); err != nil {
+		it := a.items[index]
+		err := protect(ctx, a.hangs, a.config.describeCall("Config.CheckTenant", it.message, a.limit()), func() error {
+			defer handling.Begin(ctx, it.message, a.limit())()
+			return a.config.checkTenant(ctx, it.shown)
+		})
+		if err != nil {
 			return a.blame(index, err)
 		}
 	}
@@ -185,7 +216,7 @@ func transactEach[Tx any](s Store[Tx], h ResultHandler[Tx]) transactFunc {
 			return err
 		}
 		index := 0
-		err = protect(ctx, func() error {
+		err = protect(ctx, a.hangs, a.handlerCall(), func() error {
 			for _, index = range order {
 				if err := calls.call(ctx, index, func() error { return callHandler(ctx, tx, h, a, index) }); err != nil {
 					return err
@@ -210,7 +241,7 @@ func (a *attempt) prepareCalls(ctx context.Context) ([]int, handlerCalls, error)
 func callHandler[Tx any](ctx context.Context, tx Tx, h ResultHandler[Tx], a *attempt, index int) error {
 	it := a.items[index]
 	m, claim := it.message, a.claims[index]
-	ctx = WithCause(ctx, Cause{Consumer: claim.Consumer, Message: m, MessageID: claim.MessageID})
+	ctx = WithCause(ctx, Cause{Consumer: claim.Consumer, Message: it.shown, MessageID: claim.MessageID})
 	if len(a.claims) > 1 { // the time of ctx is for the whole batch
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, a.timeout, ErrTimeout)
@@ -227,7 +258,7 @@ func callHandler[Tx any](ctx context.Context, tx Tx, h ResultHandler[Tx], a *att
 		value, err = h(handling.Wrap(ctx), tx, it.given)
 		return err
 	})
-	if err = a.checkRefusal(it.acceptIgnored(err)); err == nil {
+	if err = a.checkRefusal(it.requireEntity(it.acceptIgnored(err))); err == nil {
 		err = ctx.Err() // a handler that ignores its context and returns too late must not commit
 	}
 	if err != nil {
@@ -260,6 +291,9 @@ func transactBatch[Tx any](s Store[Tx], h BatchHandler[Tx]) transactFunc {
 		ms := make([]*Message, len(order))
 		memory := messageids.MemoryFrom(ctx)
 		for i, index := range order {
+			if err := a.items[index].noEntity; err != nil && len(order) > 1 {
+				return a.blame(index, err) // the handler gets it alone, and may ignore it then
+			}
 			ms[i] = a.items[index].message.handlerCopy()
 			a.items[index].given = ms[i]
 			memory.SetIdentity(ms[i], a.claims[index].MessageID)
@@ -267,17 +301,18 @@ func transactBatch[Tx any](s Store[Tx], h BatchHandler[Tx]) transactFunc {
 		cause := Cause{Consumer: a.claims[order[0]].Consumer}
 		var only any // the message, if there is only one
 		if len(order) == 1 {
-			cause.Message, cause.MessageID = a.items[order[0]].message, a.claims[order[0]].MessageID
-			only = cause.Message
+			cause.Message, cause.MessageID = a.items[order[0]].shown, a.claims[order[0]].MessageID
+			only = a.items[order[0]].message
 		}
 		ctx = WithCause(ctx, cause)
-		err = protect(ctx, func() error {
+		err = protect(ctx, a.hangs, a.handlerCall(), func() error {
 			defer handling.Begin(ctx, only, a.limit())()
 			err := a.handlerScope(ctx).run(func(ctx context.Context) error { return h(handling.Wrap(ctx), tx, ms) })
 			if len(order) > 1 {
 				return err // also ErrIgnored: the handler may not have reached the other messages
 			}
-			return a.items[order[0]].acceptIgnored(err)
+			it := a.items[order[0]]
+			return it.requireEntity(it.acceptIgnored(err))
 		})
 		if err = a.checkRefusal(err); err == nil {
 			return ctx.Err() // as in callHandler
@@ -305,7 +340,7 @@ func (a *attempt) admit(ctx context.Context) ([]int, error) {
 	}
 	calls := newHandlerCalls(a)
 	for _, index := range order {
-		if err := calls.call(ctx, index, func() error { return a.items[index].readEntity(ctx, a.config) }); err != nil {
+		if err := calls.call(ctx, index, func() error { return a.items[index].readEntity(ctx, a.config, a.hangs) }); err != nil {
 			return nil, a.blame(index, err)
 		}
 	}
@@ -324,18 +359,21 @@ func transactStatements[Tx any](store Store[Tx], s StatementStore, h StatementHa
 		index := 0
 		ss := make([][]Statement, len(a.claims))
 		handlerCtx, done := a.timer.beforeConnecting(ctx)
-		err := protectPure(ctx, func() (err error) {
+		err := protect(handlerCtx, a.hangs, a.handlerCall(), func() (err error) {
 			for index = range ss {
-				m := a.items[index].message
-				if err := a.config.checkTenant(handlerCtx, m); err != nil {
-					return err
-				}
-				ctx := WithCause(handlerCtx, Cause{Consumer: a.claims[index].Consumer, Message: m, MessageID: a.claims[index].MessageID})
+				it := a.items[index]
+				ctx := WithCause(handlerCtx, Cause{Consumer: it.claim.Consumer, Message: it.shown, MessageID: it.claim.MessageID})
+				var foreign error
 				err = statementScope(ctx).run(func(ctx context.Context) (err error) {
-					defer handling.Begin(ctx, m, a.limit())()
-					ss[index], err = h(ctx, m.handlerCopy())
+					defer handling.Begin(ctx, it.message, a.limit())()
+					if foreign = a.config.checkTenant(handlerCtx, it.shown); foreign == nil {
+						ss[index], err = h(ctx, it.message.handlerCopy())
+					}
 					return err
 				})
+				if foreign != nil {
+					return foreign
+				}
 				if a.items[index].acceptIgnored(err) != nil {
 					return err
 				}
@@ -348,12 +386,20 @@ func transactStatements[Tx any](store Store[Tx], s StatementStore, h StatementHa
 		if err = done(err); err != nil {
 			return nil, a.blame(index, err)
 		}
-		if held := a.items[0].held; held != nil { // the statements depend on two claims
+
+		// Some messages need more than one claim and their statements, and so an open transaction.
+		needsMore := func(it *item) bool { return it.held != nil || it.plainKey != "" || a.needsNote(it) }
+		if slices.ContainsFunc(a.items, needsMore) {
+			if len(a.items) > 1 {
+				return nil, errDivide
+			}
 			claimed, err := transactWith(store, func(ctx context.Context, _ Tx, a *attempt) error { return a.execute(ctx, ss[0]) })(ctx, a)
 			if !errors.Is(err, ErrUnsupported) {
 				return claimed, err
 			}
-			held.claimed = Claimed{} // processUnder claims it afterwards
+			if held := a.items[0].held; held != nil {
+				held.claimed = Claimed{} // processUnder claims it afterwards
+			}
 		}
 		return s.AttemptStatements(ctx, a.claims, ss)
 	}
@@ -428,7 +474,7 @@ func (c handlerCalls) call(ctx context.Context, index int, handler func() error)
 	if since, ok := c.blocked[it.key]; ok && it.position > since {
 		handler = func() error { return ErrBehind }
 	}
-	if c.session == nil {
+	if c.session == nil || it.plainKey != "" { // Undoable would leave a second claim behind
 		return handler()
 	}
 	undone, err := c.session.Undoable(ctx, c.attempt.claims[index], handler)

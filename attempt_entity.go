@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/run/handling"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/internal/run/mark"
 )
 
@@ -23,15 +24,34 @@ var errOtherKind = unreadable(errors.New("yekbar: a version that is a time can't
 	"correct the message, or run yekbar versions reset, and replay it"))
 
 // readEntity sets the item's entity. Config.Entity is watched like a handler.
-func (it *item) readEntity(ctx context.Context, c *Config) error {
+func (it *item) readEntity(ctx context.Context, c *Config, hangs *hang.Watch) error {
 	if c.Entity == nil || it.readAhead || it.unguarded {
 		return it.entityErr
 	}
-	return protectPure(ctx, func() (err error) {
+
+	err := protectPure(ctx, hangs, c.describeCall("Config.Entity", it.message, c.Timeout), func() (err error) {
 		defer handling.Begin(ctx, it.message, c.Timeout)()
 		it.entity, err = c.Entity.read(it.message.handlerCopy())
 		return err
 	})
+
+	// A type that the handler ignores needs no entity, but only the handler knows those types.
+	it.noEntity = nil
+	if isAbsent(err) && it.message.Type != "" {
+		it.noEntity = err
+		return nil
+	}
+	return err
+}
+
+// requireEntity returns the error of an item whose handler has returned err. A message without its
+// entity fails unless the handler has ignored it.
+func (it *item) requireEntity(err error) error {
+	isOutage := err != nil && !CountsAsAttempt(err)
+	if it.noEntity == nil || it.ignored || isOutage {
+		return err
+	}
+	return it.noEntity
 }
 
 // removeOutdated returns the items of order whose handlers must run, and raises the

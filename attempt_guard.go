@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/run/handling"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 )
 
 // This file guards an attempt against three faults of a handler. attemptTimer ends a
@@ -148,22 +149,27 @@ func (t *attemptTimer) handlerContext(ctx context.Context) (context.Context, con
 // runtime.Goexit ends the goroutine, so protect runs fn in a new one. Under a worker
 // it runs fn in the worker's goroutine, which saves two switches for each message.
 // If that goroutine ends, the worker is told, and replaces it.
-func protect(ctx context.Context, fn func() error) error {
+//
+// A worker also notices a function that doesn't return. Without one, hangs reports it as call.
+func protect(ctx context.Context, hangs *hang.Watch, call hang.Call, fn func() error) error {
 	if w := handling.WatcherOf(ctx); w != nil {
 		return callHere(w, fn)
 	}
-	return callInGoroutine(func() error {
+	return hangs.Await(ctx, call, handling.Start(func() error {
 		stretch(0)
 		return fn()
-	})
+	}, newPanicError))
 }
 
-// protectPure is protect for a function that doesn't use the database.
-func protectPure(ctx context.Context, fn func() error) error {
+// protectPure is protect for a function that doesn't use the database. ctx need not have a deadline.
+func protectPure(ctx context.Context, hangs *hang.Watch, call hang.Call, fn func() error) error {
 	if w := handling.WatcherOf(ctx); w != nil {
 		return callHere(w, fn)
 	}
-	return callInGoroutine(fn)
+	return callInGoroutine(func() (err error) {
+		hangs.Run(call, func() { err = fn() })
+		return err
+	})
 }
 
 func callHere(w handling.Watcher, fn func() error) (err error) {
@@ -184,8 +190,10 @@ func callHere(w handling.Watcher, fn func() error) (err error) {
 }
 
 func callInGoroutine(fn func() error) error {
-	return handling.Run(fn, func(value any, stack []byte) error { return &PanicError{Value: value, Stack: stack} })
+	return handling.Run(fn, newPanicError)
 }
+
+func newPanicError(value any, stack []byte) error { return &PanicError{Value: value, Stack: stack} }
 
 // stretch makes the stack of a new goroutine large enough for a database driver: 16
 // kB, the largest size that the runtime keeps ready. Without it, the stack grows in

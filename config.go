@@ -7,12 +7,16 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"reflect"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
 // Config configures a Consumer. The zero value is ready for use.
+//
+// If one of its functions runs 5 s longer than Timeout, the place at which it hangs is logged,
+// and a worker is unhealthy until the function returns.
 type Config struct {
 	// ID finds the source and the ID of a message. Default: IDFromTransport. For an ID in
 	// the payload, see [Field.ID]. Message.ID stays the transport's; [CauseFrom] has this one.
@@ -38,8 +42,11 @@ type Config struct {
 	// messages to one process. A dead message whose key can't be read doesn't hold that key.
 	OrderingKey Field
 	// Ignore reports messages that the handler must not get, such as tombstones and heartbeats.
-	// Their result is that of [ErrIgnored]. They need no ID, and get no claim without one. It
-	// has the rules of a [Field]. Default: none.
+	// Their result is that of [ErrIgnored]. It has the rules of a [Field]. Default: none.
+	//
+	// An ignored message needs no ID, and may have the ID of a wanted message: its claim gives
+	// way to that message. The function may test m.Type. That is the transport's type, or the
+	// result of Config.Type if the transport has none.
 	Ignore func(*Message) bool
 	// CheckTenant returns an error if a message belongs to another database, such as another
 	// shard: see sqlstore.Keyspace.Check. The handler then doesn't get the message, and the error
@@ -57,7 +64,8 @@ type Config struct {
 	//
 	// Your own function returns a tag and 16 bytes of a hash. The tag is one or
 	// more bytes, the first from 0x80 to 0xFF. Only fingerprints with equal tags
-	// are compared.
+	// are compared, so change the tag whenever you change the function. A whole SHA-256
+	// works too, but then a change of the function makes conflicts of late copies.
 	Fingerprint func(*Message) []byte
 	// OnConflict says what to do with another payload under the same ID. Default:
 	// SetAside.
@@ -93,7 +101,8 @@ type Config struct {
 	// allows it on purpose.
 	//
 	// Both need a pool from sqlstore.Open or pgxstore.Open, or with their Guard. They
-	// see only statements that get the handler's context.
+	// see only statements that get the handler's context. A second pool to the same
+	// database needs no guard if the repository uses it through From or Joining.
 	RefuseOutside bool
 	// AlwaysShare lets the messages of a batch share a transaction although the
 	// handler leaves state in it. Set it only if that state can't change the result
@@ -164,6 +173,18 @@ func (c Config) withDefaults() Config {
 	}
 	return c
 }
+
+// hasOwnID reports whether Config.ID may use anything but the transport's ID.
+func (c *Config) hasOwnID() bool {
+	return c.ID != nil && !sameFunc(c.ID, IDFromTransport) && !sameFunc(c.ID, IDFromCloudEvents)
+}
+
+// hasOwnScope reports whether Config.Scope is a function of the user.
+func (c *Config) hasOwnScope() bool {
+	return c.Scope != nil && !sameFunc(c.Scope, ScopeGlobal) && !sameFunc(c.Scope, ScopeTopic) && !sameFunc(c.Scope, ScopeOrigin)
+}
+
+func sameFunc(f, g any) bool { return reflect.ValueOf(f).Pointer() == reflect.ValueOf(g).Pointer() }
 
 func (c *Config) checkTenant(ctx context.Context, m *Message) error {
 	if c.CheckTenant == nil {

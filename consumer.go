@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar/internal/run/handling"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
@@ -25,6 +25,7 @@ import (
 //	process_held.go   does it for a parked message, whose ID may have changed
 //	attempt.go        has the store claim the message, calls the handler, commits
 //	attempt_entity.go keeps a message with an old version from the handler
+//	ignored_claim.go  lets a wanted message replace the claim of an ignored one
 //	attempt_guard.go  deals with a handler that is slow, panics or leaves its transaction
 //	store.go          says what a store promises for that transaction
 
@@ -38,7 +39,9 @@ const maxName = 255
 type Consumer[Tx any] struct {
 	name     string
 	store    Store[Tx]
-	config   Config
+	given    Config       // with its defaults
+	config   Config       // the same, but hangs watches its functions
+	ownKeys  bool         // Config.ID or Config.Scope is a function of the user
 	transact transactFunc // runs one transaction: claims, handler, COMMIT
 	// oneOfKey: a batch has at most one message of each ordering key, because a
 	// failed message can't be removed from a transaction of statements.
@@ -47,7 +50,9 @@ type Consumer[Tx any] struct {
 	oneOfEntity bool
 
 	warnings    warning.Set
+	hangs       hang.Watch
 	origins     originWatch
+	types       typeWatch
 	useful      usefulTypes
 	alone       atomic.Pointer[SharingError] // see WhyAlone
 	locks       messageLocks
@@ -55,6 +60,7 @@ type Consumer[Tx any] struct {
 	escaped     escapedClaims
 	duplicates  duplicateRate
 	claimReader OperatorStore // nil: the store is none
+	pools       poolComparer  // nil: the store is none
 	standby     StandbyStore  // nil: the store is none
 
 	checked  atomic.Bool   // Check has succeeded
@@ -144,10 +150,13 @@ func newConsumer[Tx any](name string, s Store[Tx], transact transactFunc, c Conf
 	}
 	claimReader, _ := Find[OperatorStore](s)
 	standby, _ := Find[StandbyStore](s)
-	return &Consumer[Tx]{
-		name: name, store: s, config: c.withDefaults(), transact: transact,
-		turns: newBatchTurns(), claimReader: claimReader, standby: standby, checking: make(chan struct{}, 1),
-	}, nil
+	pools, _ := Find[poolComparer](s)
+	consumer := &Consumer[Tx]{
+		name: name, store: s, given: c.withDefaults(), ownKeys: c.hasOwnID() || c.hasOwnScope(), transact: transact,
+		turns: newBatchTurns(), claimReader: claimReader, pools: pools, standby: standby, checking: make(chan struct{}, 1),
+	}
+	consumer.config = c.watched(&consumer.hangs)
+	return consumer, nil
 }
 
 func nameProblem(name string) string {
@@ -182,7 +191,7 @@ func (c *Consumer[Tx]) Timeout() time.Duration { return c.config.Timeout }
 func (c *Consumer[Tx]) Retention() time.Duration { return c.config.Retention }
 
 // Config returns the consumer's configuration, with its defaults filled in.
-func (c *Consumer[Tx]) Config() Config { return c.config }
+func (c *Consumer[Tx]) Config() Config { return c.given }
 
 // A Warning reports a mistake that can lose or double work, but stops nothing. Text says
 // what is wrong, and Mend what to do. They contain nothing from a message.
@@ -190,71 +199,7 @@ type Warning = struct{ Text, Mend string }
 
 // Warnings returns the consumer's warnings whose causes last. Each was logged once. A worker
 // passes them on to yekbar doctor and the console.
-func (c *Consumer[Tx]) Warnings() []Warning { return c.warnings.All() }
-
-// Identify returns the claim that Process would write for m. Its error is the
-// *IdentityError that Process would return, or a *PanicError if a function of the
-// Config panics. An error that Config.ID has marked with RetryAfter is neither.
-func (c *Consumer[Tx]) Identify(m *Message) (claim Claim, err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			err = &PanicError{Value: v, Stack: debug.Stack()}
-		}
-	}()
-	m = m.asSent()
-	source, id, err := c.config.ID.find(m)
-	if err == nil {
-		scope := ""
-		if c.config.Scope != nil {
-			scope = c.config.Scope(m)
-		}
-		id, err = identity(scope, source, id)
-	}
-	if err != nil {
-		if asksForRetry(err) {
-			return Claim{}, fmt.Errorf("yekbar: consumer %q: Config.ID has failed: %w", c.name, err)
-		}
-		bad := &IdentityError{Problem: err.Error(), Err: err}
-		if known := (*IdentityError)(nil); errors.As(err, &known) {
-			bad.Problem, bad.Err = known.Problem, known.Err
-		}
-		if c.config.Ignore != nil && c.config.Ignore(m) {
-			bad.Err = nil // it needs no ID, so nothing has failed
-		}
-		bad.Consumer, bad.Topic = c.name, m.Topic
-		return Claim{}, bad
-	}
-	f := c.config.Fingerprint(m)
-	if 0 < len(f) && len(f) <= fingerprintHash {
-		return Claim{}, fmt.Errorf("yekbar: consumer %q: Config.Fingerprint returned %d bytes; return a tag and %d bytes of a hash", c.name, len(f), fingerprintHash)
-	}
-	return Claim{Consumer: c.name, MessageID: id, Fingerprint: f, Wait: c.config.ClaimWait}, nil
-}
-
-// errLook makes the store roll back the claim of Look.
-var errLook = errors.New("yekbar: the claim is only looked for")
-
-// Look reports whether the consumer has a claim of m. It doesn't call the handler
-// and changes nothing.
-//
-// While another transaction handles the message, in this process or another one,
-// Look waits up to Config.ClaimWait and then returns ErrInFlight. So if Look
-// returns false and no error, nobody is handling the message, even if a process
-// began to and died.
-func (c *Consumer[Tx]) Look(ctx context.Context, m *Message) (claimed bool, err error) {
-	claim, err := c.Identify(m)
-	if err != nil {
-		return false, err
-	}
-	_, err = c.store.Attempt(ctx, []Claim{claim}, func(context.Context, Tx, []int) error { return errLook })
-	switch {
-	case err == nil:
-		return true, nil // the claim was not new, so that the function was not called
-	case errors.Is(err, errLook):
-		return false, nil
-	}
-	return false, fmt.Errorf("yekbar: consumer %q: looking for the claim of message %q: %w", c.name, claim.MessageID, err)
-}
+func (c *Consumer[Tx]) Warnings() []Warning { return append(c.warnings.All(), c.hangs.Warnings()...) }
 
 // Check reports whether the database has all that the consumer needs; see [Checker]. A worker
 // calls it when it starts. Process calls it unless it has succeeded before. That check goes on

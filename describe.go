@@ -2,56 +2,39 @@ package yekbar
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"runtime/debug"
-	"slices"
 
-	"github.com/yekbar-go/yekbar/internal/run/handling"
+	"github.com/yekbar-go/yekbar/internal/catalog/headers"
 )
 
 // This file applies Config.Ignore, Config.Type and Config.OrderingKey to a message.
-
-// These headers keep the values that Describe has replaced. They are stored with a held message.
-// So the functions of a Config get a parked message as it was delivered, and its ID stays the same.
-const (
-	sentTypeHeader = "yekbar-sent-type"
-	sentKeyHeader  = "yekbar-sent-key"
-)
-
-func isSentValue(f HeaderField) bool { return f.Name == sentTypeHeader || f.Name == sentKeyHeader }
-
-// asSent undoes Describe. It returns m or a copy.
-func (m *Message) asSent() *Message {
-	if !slices.ContainsFunc(m.Header, isSentValue) {
-		return m
-	}
-	sent := m.handlerCopy()
-	for _, f := range m.Header {
-		switch f.Name {
-		case sentTypeHeader:
-			sent.Type = string(f.Value)
-		case sentKeyHeader:
-			sent.OrderingKey = string(f.Value)
-		}
-	}
-	return sent
-}
 
 // Describe returns m, or a copy with the values that Config.Type and Config.OrderingKey read.
 // Process does this by itself, and also reports a field that can't be read. A worker needs it
 // earlier, to keep the order.
 //
 // The copy has the replaced values in the headers yekbar-sent-type and yekbar-sent-key, which
-// handlers don't get. So it may be described again, also by another Config.
+// your functions don't get. So it may be described again, also by another Config.
 func (c *Consumer[Tx]) Describe(m *Message) *Message { return c.config.describe(m).message }
+
+// Ignores reports whether Config.Ignore keeps m from the handler. A worker never parks such a
+// message, because its claim would then keep other messages with that ID from the handler.
+func (c *Consumer[Tx]) Ignores(m *Message) bool {
+	return c.config.Ignore != nil && ignores(c.config.describe(m).skip)
+}
 
 // A description is the result of Config.Ignore, Config.Type and Config.OrderingKey.
 type description struct {
 	message *Message
 	skip    error // ErrIgnored, or why a field can't be read; the handler is not called then
-	keyless error // why Config.OrderingKey found no key
-	rekeyed bool  // the caller's message has another key
+
+	// These are for the warnings of describe_warnings.go.
+	typeFound bool  // Config.Type has found a type
+	typeless  error // why it found none, if it says so
+	wrongType bool  // Config.Ignore was written for that type, but has judged the transport's
+	keyless   error // why Config.OrderingKey found no key
+	rekeyed   bool  // the caller's message has another key
 }
 
 func (c *Config) describe(m *Message) (d description) {
@@ -59,18 +42,20 @@ func (c *Config) describe(m *Message) (d description) {
 	if c.Ignore == nil && c.Type == nil && c.OrderingKey == nil {
 		return description{message: sent}
 	}
+
 	d.message = sent.handlerCopy()
-	d.skip = c.readFields(&d)
+	d.skip = permanentIfPanics(func() error { return c.readFields(&d) })
 	d.rekeyed = d.message.OrderingKey != m.OrderingKey
 	if d.message.Type == m.Type && !d.rekeyed {
 		d.message = m // a worker knows its message by the address
 		return d
 	}
+
 	if d.message.Type != sent.Type {
-		d.message.Header.Add(sentTypeHeader, sent.Type)
+		d.message.Header.Add(headers.SentType, sent.Type)
 	}
 	if d.message.OrderingKey != sent.OrderingKey {
-		d.message.Header.Add(sentKeyHeader, sent.OrderingKey)
+		d.message.Header.Add(headers.SentKey, sent.OrderingKey)
 	}
 	return d
 }
@@ -80,66 +65,76 @@ func (c *Config) describe(m *Message) (d description) {
 // All its failures are permanent. During a retry the key would be unknown, and
 // later messages would overtake this one.
 func (c *Config) readFields(d *description) (skip error) {
-	defer func() {
-		if v := recover(); v != nil {
-			skip = Permanent(&PanicError{Value: v, Stack: debug.Stack()})
-		}
-	}()
 	m := d.message
-	if c.Ignore != nil && c.Ignore(m) {
+
+	// Config.Ignore may need the type. But an ignored message need not have a readable one.
+	ownType := ""
+	typeFailure := permanentIfPanics(func() (err error) {
+		ownType, d.typeless, err = c.Type.read("Type", m)
+		return err
+	})
+	d.typeFound = ownType != ""
+	if c.Ignore != nil && c.askIgnore(d, ownType) {
 		return ErrIgnored
 	}
-	typeErr := c.Type.readInto(&m.Type, m)
-	keyErr := c.OrderingKey.readInto(&m.OrderingKey, m) // also without a type, so that HoldKey works
-	if isAbsent(keyErr) && len(m.Payload) > 0 {
-		d.keyless = keyErr
+	m.Type = cmp.Or(ownType, m.Type)
+
+	// The key is also read after a failure of the type, so that HoldKey works.
+	key, keyless, keyFailure := c.OrderingKey.read("OrderingKey", m)
+	m.OrderingKey = cmp.Or(key, m.OrderingKey)
+	if len(m.Payload) > 0 {
+		d.keyless = keyless
 	}
-	return cmp.Or(fieldFailure("Type", typeErr), fieldFailure("OrderingKey", keyErr))
+	return cmp.Or(typeFailure, keyFailure)
 }
 
-// readInto replaces a text, if the field finds one. f may be nil.
-func (f Field) readInto(text *string, m *Message) error {
+// askIgnore calls Config.Ignore for a message that still has the transport's type. ownType is the
+// result of Config.Type. A test such as m.Type != "paid" is often meant for ownType, and would
+// ignore every message.
+func (c *Config) askIgnore(d *description, ownType string) bool {
+	sent := d.message
+	ignored := c.Ignore(sent)
+	if ownType == "" || ownType == sent.Type {
+		return ignored
+	}
+
+	ignoredAs := func(messageType string) bool {
+		typed := *sent
+		typed.Type = messageType
+		return c.Ignore(&typed)
+	}
+	namesOwnType := ignoredAs(ownType) != ignored && ignoredAs("any other type") == ignored
+	if namesOwnType && sent.Type == "" {
+		return !ignored
+	}
+
+	// If the transport has a type, the function may be meant for that one.
+	d.wrongType = namesOwnType
+	return ignored
+}
+
+// read returns the field's value, or "". absent says why a readable message has none. name is
+// that of the field in Config. f may be nil.
+func (f Field) read(name string, m *Message) (value string, absent, failure error) {
 	if f == nil {
-		return nil
+		return "", nil, nil
 	}
+
 	value, err := f(m)
-	if err == nil && value != "" {
-		*text = value
-	}
-	return err
-}
-
-func fieldFailure(name string, err error) error {
-	if err == nil || isAbsent(err) {
-		return nil
-	}
-	return unreadable(fmt.Errorf("yekbar: Config.%s can't read the message: %v; correct the message or the Config, and replay it", name, err)) //nolint:errorlint // see readFields
-}
-
-// skipHandler is the transaction of a single item that no handler gets. An unreadable message
-// fails only here, after its claim, so that a copy of an applied one stays a duplicate.
-func skipHandler[Tx any](_ context.Context, _ Tx, a *attempt) error {
-	return a.items[0].acceptIgnored(a.items[0].skip)
-}
-
-var (
-	keyNotFound = Warning{
-		Text: "Config.OrderingKey finds no key in messages that the handler applies, so these lose their order",
-		Mend: `correct its path. For types that need no order, use a function that returns "" and no error`,
-	}
-	keyHidden = Warning{
-		Text: "a wrapper around the consumer hides Config.OrderingKey from the worker, so messages lose their order",
-		Mend: "let the wrapper embed the *yekbar.Consumer, or give it the method Describe",
-	}
-)
-
-// warnOfKey reports an item that was applied without the order that Config.OrderingKey asks for.
-func (a *attempt) warnOfKey(ctx context.Context, it *item) {
 	switch {
-	case it.result.Outcome != Applied || it.ignored:
-	case it.keyless != nil:
-		a.warn(keyNotFound, it, "type", it.message.Type, "why", it.keyless.Error())
-	case it.rekeyed && handling.WatcherOf(ctx) != nil && ctx.Value(attemptKey{}) == nil: // a worker calls, not its handler
-		a.warn(keyHidden, it)
+	case err == nil, isGarbled(err) && value != "": // unlike IDs, types and keys may be shared
+		return value, nil, nil
+	case isAbsent(err), isGarbled(err):
+		return "", err, nil
 	}
+	return "", nil, unreadable(fmt.Errorf("yekbar: Config.%s can't read the message: %v; correct the message or the Config, and replay it", name, err)) //nolint:errorlint // see readFields
+}
+
+func permanentIfPanics(fn func() error) (err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = Permanent(&PanicError{Value: v, Stack: debug.Stack()})
+		}
+	}()
+	return fn()
 }

@@ -86,6 +86,9 @@ func (e Entity) VersionText() string {
 
 // EntityFromJSON reads the entity's name and version from two fields of a JSON payload.
 // The paths are those of [FromJSON], such as "customer.id". The version is read by [ParseEntity].
+//
+// A message that has a type and lacks these fields still reaches the handler, which may ignore it
+// with [ErrIgnored]. Otherwise the handler's change is rolled back, and the message is dead.
 func EntityFromJSON(nameField, versionField string) EntityFunc {
 	return func(m *Message) (Entity, error) {
 		values, err := jsonValues(m.Payload, nameField, versionField)
@@ -99,6 +102,10 @@ func EntityFromJSON(nameField, versionField string) EntityFunc {
 // read returns the entity of m. It has no name if the message needs no version.
 func (f EntityFunc) read(m *Message) (Entity, error) {
 	e, err := f(m)
+	if err == nil && mayBeMerged(e.Name, m.Payload) {
+		err = fmt.Errorf("the entity's name %w", errGarbled)
+	}
+
 	e.Name = messageids.EntityKey(e.Name)
 	switch problem := nameProblem(e.Name); {
 	case errors.Is(err, ErrNoEntity):

@@ -31,7 +31,7 @@ func TestAVersionIsReadOrItsMessageIsDead(t *testing.T) {
 		`{"c": {"id": ""}, "v": 1}`:                            "name is empty",
 		`{"c": {"id": "secret\u0000"}, "v": 1}`:                "name has a NUL",
 		`{"c": null, "v": 1}`:                                  `with the field "c.id"`,
-		`secret`:                                               "not a JSON object",
+		`secret`:                                               "is not JSON",
 	} {
 		s := memstore.New()
 		c, err := yekbar.NewConsumer("c", s, doesNothing, yekbar.Config{Entity: yekbar.EntityFromJSON("c.id", "v")})

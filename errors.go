@@ -73,7 +73,7 @@ type ConflictError struct {
 }
 
 func (e *ConflictError) Error() string {
-	return fmt.Sprintf("%s was already claimed at %s with another payload (fingerprint %s; this one has %s): the producer used an ID twice, or changed the payload when it sent the message again (for that, see Config.OnConflict and JSONFingerprint)",
+	return fmt.Sprintf("%s was already claimed at %s with another payload (fingerprint %s; this one has %s): the producer used an ID twice, or changed the payload when it sent the message again (for that, see Config.OnConflict and Config.Fingerprint). If one of the two messages is of a type that you ignore, name that type in Config.Ignore",
 		messageids.ConflictPrefix(e.Consumer, e.MessageID), e.AppliedAt.UTC().Format(time.RFC3339Nano), hex.EncodeToString(e.Stored), hex.EncodeToString(e.Received))
 }
 

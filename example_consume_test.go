@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker/cloudevents"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -81,9 +82,17 @@ func ExampleConsumer_Process() {
 	deadLetter := func() { fmt.Println("dead letter") }
 	retryLater := func() { fmt.Println("retry later") }
 
-	body := []byte(`{"cents": 500}`)
 	for _, id := range []string{"payment-17", "payment-17", "", "too-early"} {
-		_, err := consumer.Process(ctx, &yekbar.Message{ID: id, Payload: body})
+		// These stand for the delivery.
+		header := yekbar.Header{{Name: "ce-id", Value: []byte(id)}, {Name: "ce-source", Value: []byte("shop")}}
+		body := []byte(`{"cents": 500}`)
+
+		m := &yekbar.Message{Header: header, Payload: body}
+		if _, err := cloudevents.NATS.ReadMessage(m); err != nil { // finds ID and Source; each broker has its binding
+			deadLetter()
+			continue
+		}
+		_, err := consumer.Process(ctx, m)
 		switch {
 		case err == nil:
 			acknowledge()

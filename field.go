@@ -1,9 +1,12 @@
 package yekbar
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/yekbar-go/yekbar/internal/text/jsonscan"
@@ -19,6 +22,13 @@ type Field func(*Message) (string, error)
 // ID is a Config.ID that uses the field as the ID, without a source:
 //
 //	yekbar.Config{ID: yekbar.FromJSON("event.id").ID}
+//
+// This doesn't fill Message.ID, which stays the transport's and may be empty. So don't build the
+// ID of an effect or an outbox message from m.ID. Leave that ID empty, and Yekbar derives it:
+//
+//	charges.PlanJSON(ctx, tx, "", charge)
+//
+// For your own tables, [CauseFrom] has the message's identity.
 func (f Field) ID(m *Message) (source, id string, err error) {
 	id, err = f(m)
 	return "", id, err
@@ -35,11 +45,16 @@ func (f Field) ID(m *Message) (source, id string, err error) {
 //
 // If a value is missing, null or empty, the error names its path. That error makes a message dead
 // only in Config.ID, and [FirstID] goes on after it.
+//
+// A string that is not UTF-8 is returned with U+FFFD for each invalid byte, and with an error,
+// because two IDs could become one. Config.Type and Config.OrderingKey still use such a value.
+//
+// For Config.ID, see [Field.ID]: Message.ID is not filled with the value.
 func FromJSON(path string, more ...string) Field {
 	paths := append([]string{path}, more...)
 	return func(m *Message) (string, error) {
 		values, err := jsonValues(m.Payload, paths...)
-		if err != nil {
+		if err != nil && !isGarbled(err) {
 			return "", err
 		}
 		for i, v := range values {
@@ -50,7 +65,7 @@ func FromJSON(path string, more ...string) Field {
 				values[i] = commaEscaper.Replace(v)
 			}
 		}
-		return strings.Join(values, ","), nil
+		return strings.Join(values, ","), err
 	}
 }
 
@@ -79,36 +94,62 @@ func (e absentError) Error() string { return string(e) }
 
 func isAbsent(err error) bool { return err != nil && errors.As(err, new(absentError)) }
 
-// jsonValues returns the value of each path.
-func jsonValues(payload []byte, paths ...string) ([]string, error) {
-	const (
-		missing = "the payload is not a JSON object with the field %q"
-		noText  = "the field %q is neither a string nor a number"
-	)
+// A missingPathError is the absentError of a path that leads nowhere.
+type missingPathError string
+
+func (p missingPathError) Error() string {
+	return fmt.Sprintf("the payload is not a JSON object with the field %q", string(p))
+}
+
+func (p missingPathError) Unwrap() error { return absentError(p.Error()) }
+
+// isMisspelled reports whether err is that of a path which the payload has in another case.
+func isMisspelled(err error, payload []byte) bool {
+	var path missingPathError
+	if !errors.As(err, &path) {
+		return false
+	}
+	text := bytes.ToLower(jsonscan.Unframe(payload))
+	return json.Valid(text) && jsonscan.Find(text, strings.ToLower(string(path))) != nil
+}
+
+// jsonValues returns the value of each path. It also returns them beside errGarbled.
+func jsonValues(payload []byte, paths ...string) (values []string, err error) {
+	const noText = "the field %q is neither a string nor a number"
+
 	text := jsonscan.Unframe(payload)
 	if !json.Valid(text) {
-		problem := fmt.Sprintf(missing, paths[0]) + whyNotJSON(text)
+		problem := fmt.Sprintf("the payload is not JSON%s, so the field %q can't be read", whyNotJSON(text), paths[0])
 		if len(text) == 0 {
 			return nil, absentError(problem)
 		}
 		return nil, errors.New(problem)
 	}
-	values := make([]string, len(paths))
+
+	values = make([]string, len(paths))
 	for i, path := range paths {
 		switch value := jsonscan.Find(text, path); {
 		case value == nil:
-			return nil, absentError(fmt.Sprintf(missing, path))
+			return nil, missingPathError(path)
 		case string(value) == "null":
 			return nil, absentError(fmt.Sprintf(noText, path))
 		case value[0] == '"':
 			_ = json.Unmarshal(value, &values[i]) // the text is valid
+			if lostCharacters(values[i], value) {
+				err = fmt.Errorf("the field %q %w", path, errGarbled)
+			}
 		case value[0] == '-', '0' <= value[0] && value[0] <= '9':
 			values[i] = string(value)
 		default:
 			return nil, fmt.Errorf(noText, path)
 		}
 	}
-	return values, nil
+
+	// A random part keeps the whole apart from all others, whatever the rest has lost.
+	if err != nil && slices.ContainsFunc(values, hasUUID.MatchString) {
+		return values, nil
+	}
+	return values, err
 }
 
 // whyNotJSON returns a remark for the error of an invalid text, or "".
@@ -116,8 +157,14 @@ func whyNotJSON(text []byte) string {
 	switch {
 	case len(text) == 0:
 		return " (it is empty; Config.Ignore skips such messages, for example Kafka's tombstones)"
+	case looksLikeUTF16(text):
+		return " (its encoding looks like UTF-16, and JSON must be UTF-8)"
 	case jsonscan.IsFramed(text):
 		return " (it looks like Avro or protobuf in Confluent's format)"
+	case notANumber.Match(text) && !json.Valid(text):
+		return " (JSON has no NaN and no Infinity)"
 	}
 	return ""
 }
+
+var notANumber = regexp.MustCompile(`[:,\[]\s*-?(NaN|Infinity)\s*[,}\]]`)

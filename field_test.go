@@ -74,7 +74,7 @@ func TestAnIDFromThePayload(t *testing.T) {
 		`{"a": "secret", "b": []}`:            `with the field "b.0"`,
 		`{"a": "", "b": [1]}`:                 `"a" is empty`,
 		`{"a": {"secret": 1}, "id": 1}`:       `"a" is neither`,
-		`{"a": "secret`:                       "not a JSON object",
+		`{"a": "secret`:                       "is not JSON",
 		"\x00\x00\x00\x00\x01\x0csecret":      "Avro",
 		"":                                    "Config.Ignore",
 	} {

@@ -151,7 +151,7 @@ func running(ctx context.Context, m *Message) (*attempt, *item) {
 		return nil, nil
 	}
 	cause, _ := CauseFrom(ctx) // m may be the handler's own copy
-	if i := slices.IndexFunc(a.items, func(it *item) bool { return it.given != nil && it.given == m || it.message == cause.Message }); i >= 0 {
+	if i := slices.IndexFunc(a.items, func(it *item) bool { return it.given != nil && it.given == m || it.shown == cause.Message }); i >= 0 {
 		return a, a.items[i]
 	}
 	return a, nil
@@ -163,6 +163,9 @@ func running(ctx context.Context, m *Message) (*attempt, *item) {
 //
 // Versions are raised before the handler runs. To take one back, the consumer repeats the
 // transaction, so the handler sees the message twice. [ErrNoEntity] saves that.
+//
+// If ignored and wanted messages share their IDs, as the events of one order may, use
+// Config.Ignore instead. The handler isn't asked about a message that is a conflict.
 //
 // A BatchHandler returns it in a *BatchError, and then gets that message alone.
 var ErrIgnored = errors.New("yekbar: the handler ignores this message")
@@ -209,7 +212,8 @@ func callFallback(ctx context.Context, m *Message, handler func() error) error {
 	a, it := running(ctx, m)
 	typeless := m.Type == ""
 	used := func() bool { return true }
-	if it != nil && (typeless || it.raised) {
+	lacksOwnType := it != nil && a.config.Type != nil && !it.typeFound
+	if it != nil && (typeless || it.raised || lacksOwnType) {
 		used = a.watchUse()
 	}
 	err := handler()
@@ -219,8 +223,10 @@ func callFallback(ctx context.Context, m *Message, handler func() error) error {
 	case err != nil || used():
 	case typeless:
 		a.warn(ignoredWithoutType, it, "topic", m.Topic)
-	default:
+	case it.raised:
 		a.warn(ignoredWithNil, it, "type", m.Type)
+	default:
+		it.leftAlone = true
 	}
 	return err
 }

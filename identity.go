@@ -2,8 +2,8 @@ package yekbar
 
 import (
 	"cmp"
-	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"unicode"
@@ -95,7 +95,7 @@ func IDFromTransport(m *Message) (source, id string, err error) {
 // another case, as webhooks have it. [FromHeader] always does, so prefer it in a new [FirstID].
 func IDFromHeader(name string) IDFunc {
 	return func(m *Message) (source, id string, err error) {
-		id, ok := m.Header.only(name, len(m.Header) > 0 && m.Header[0].Name == anyCaseMark)
+		id, ok := m.Header.only(name, m.Header.allowsAnyCase())
 		if !ok {
 			return "", "", &IdentityError{Topic: m.Topic, Problem: "header " + name + " has several values"}
 		}
@@ -103,9 +103,19 @@ func IDFromHeader(name string) IDFunc {
 	}
 }
 
-// anyCaseMark is the name of a first header that tells IDFromHeader to ignore case. Only the
-// message reaches it through a function of the user.
+// anyCaseMark tells IDFromHeader to ignore case. Only the message reaches IDFromHeader through a
+// function of the user, who must not see the mark. So it stands behind the end of the header, in
+// the spare capacity of the slice.
 const anyCaseMark = "\x00any case"
+
+func (h Header) withAnyCase() Header {
+	return slices.Concat(h, Header{{Name: anyCaseMark}})[:len(h)]
+}
+
+func (h Header) allowsAnyCase() bool {
+	spare := h[len(h):cap(h)]
+	return len(spare) > 0 && spare[0].Name == anyCaseMark
+}
 
 // find calls f, and once more with anyCaseMark if it finds no ID. Ignoring case at once would
 // change the claim key of a message whose ID comes from a fallback.
@@ -115,7 +125,7 @@ func (f IDFunc) find(m *Message) (source, id string, err error) {
 		return source, id, err
 	}
 	marked := *m
-	marked.Header = append(Header{{Name: anyCaseMark}}, m.Header...)
+	marked.Header = m.Header.withAnyCase()
 	return f(&marked)
 }
 
@@ -211,7 +221,7 @@ func (w *originWatch) note(m *Message, claim Claim, c *Config, warnings *warning
 // isGlobal reports whether scope is ScopeGlobal. Its result doesn't tell: ScopeTopic also
 // returns "" for the empty routing key of a fanout exchange.
 func isGlobal(scope func(*Message) string) bool {
-	return reflect.ValueOf(scope).Pointer() == reflect.ValueOf(ScopeGlobal).Pointer()
+	return sameFunc(scope, ScopeGlobal)
 }
 
 // lastOrigins has the origin of the last message of each idSpace. When full, it starts anew.

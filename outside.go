@@ -47,17 +47,20 @@ func isOutside(ctx context.Context) bool {
 // CheckOutside is for stores. The guard of a pool calls it before each use of the pool,
 // and refuses that use if there is an error. It does nothing unless ctx belongs to a
 // running handler.
-func CheckOutside(ctx context.Context) error {
+func CheckOutside(ctx context.Context) error { return checkOutside(ctx, usedPool) }
+
+func checkOutside(ctx context.Context, mistake Warning) error {
 	a, ok := ctx.Value(poolWatchKey{}).(*attempt)
 	switch {
 	case !ok || a.ended.Load():
 		return nil
 	case a.config.RefuseOutside:
-		a.refused.Store(true)
-		return errRefusedOutside
+		refusal := fmt.Errorf("%w: %s", ErrOutside, mistake.Mend)
+		a.refused.Store(&refusal)
+		return refusal
 	}
 	cause, _ := ctx.Value(causeKey{}).(Cause)
-	a.warnings.Saw(a.config.Logger, usedPool, "consumer", cause.Consumer, "message", cause.MessageID, "stack", lazyStack{})
+	a.warnings.Saw(a.config.Logger, mistake, "consumer", cause.Consumer, "message", cause.MessageID, "stack", lazyStack{})
 	return nil
 }
 
@@ -66,7 +69,10 @@ var (
 		Text: "the handler used the pool instead of its transaction, and a change made there can happen twice",
 		Mend: "use the transaction that it gets, which a repository reaches with pgxstore.From or sqlstore.From, or pass yekbar.Outside(ctx) if this is on purpose",
 	}
-	errRefusedOutside = fmt.Errorf("%w: %s", ErrOutside, usedPool.Mend)
+	usedOtherPool = Warning{
+		Text: usedPool.Text,
+		Mend: "From or Joining has a second pool to the store's database, which can't reach the transaction. Give the repository the store's own pool, or pass yekbar.Outside(ctx) if this is on purpose",
+	}
 )
 
 // A lazyStack reads the goroutine's stack only if it is logged.
@@ -83,8 +89,33 @@ type PoolGuard interface {
 // checkRefusal returns the error of a handler that has returned err. A handler that has hidden
 // a refusal fails too, because a part of its change is missing.
 func (a *attempt) checkRefusal(err error) error {
-	if a.refused.Swap(false) && err == nil {
-		return errRefusedOutside
+	if refusal := a.refused.Swap(nil); refusal != nil && err == nil {
+		return *refusal
 	}
 	return err
+}
+
+// CheckOtherPool is for stores. Their function From calls it before a statement that [JoinTx] has
+// left to a pool. If a handler sends the statement, and that pool leads to the database of the
+// handler's store, the result is that of [CheckOutside]. The pool needs no guard for that.
+//
+// ask sends a query to the pool, and returns its one text. It is rarely called.
+func CheckOtherPool(ctx, from context.Context, pool any, ask func(ctx context.Context, query string) (string, error)) error {
+	if isOutside(ctx) {
+		return nil
+	}
+	if ctx.Value(poolWatchKey{}) == nil {
+		ctx = from
+	}
+
+	a, inHandler := ctx.Value(poolWatchKey{}).(*attempt)
+	if !inHandler || a.ended.Load() || a.pools == nil || !a.pools.SameDatabase(Outside(ctx), pool, ask) {
+		return nil
+	}
+	return checkOutside(ctx, usedOtherPool)
+}
+
+// A poolComparer is a store that recognises other pools to its database.
+type poolComparer interface {
+	SameDatabase(ctx context.Context, pool any, ask func(ctx context.Context, query string) (string, error)) bool
 }

@@ -1,15 +1,18 @@
 package yekbar
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/run/handling"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
@@ -22,7 +25,7 @@ import (
 // shows whether the first attempt was committed. Then the result is Duplicate,
 // although this call applied the message.
 func (c *Consumer[Tx]) Process(ctx context.Context, m *Message) (Result, error) {
-	it, err := c.newItem(m)
+	it, err := c.newItem(ctx, m)
 	if err != nil {
 		return it.unclaimed(err)
 	}
@@ -60,7 +63,7 @@ type Result struct {
 	AppliedAt time.Time // by the database's clock
 	State     State     // of the claim; parked or dead if a duplicate's original is held
 	Why       string    // for Outdated: the message's version and the entity's, as a sentence
-	Ignored   bool      // for Applied: by the handler or Config.Ignore; State is "" if it has no ID, and so no claim
+	Ignored   bool      // for Applied: by the handler or Config.Ignore; State is "" if it got no claim
 	Tied      bool      // for Applied: another message has the same entity and version; see [Tied]
 }
 
@@ -74,14 +77,17 @@ type BatchResult struct {
 // the end, its result.
 type item struct {
 	description
+	shown    *Message // description.message for users' code, without inner headers
 	claim    Claim
+	plainKey string // the key of a second claim, or ""; see origin_key.go
 	position int    // in the caller's batch
 	key      string // the ordering key, if the order must be kept; otherwise ""
 	held     *item  // the same message, if it is held under another ID than that of claim
 
 	entity    Entity // once it was read; zero: it has none
 	entityErr error  // why it can't be read
-	readAhead bool   // both were read before the first attempt
+	noEntity  error  // the payload lacks it, so the message fails unless the handler ignores it
+	readAhead bool   // these were read before the first attempt
 	unguarded bool   // the handler has ignored it, so the next transaction leaves its entity alone
 	treatment
 
@@ -91,24 +97,38 @@ type item struct {
 
 // A treatment is what one transaction has done with an item.
 type treatment struct {
-	given    *Message    // the handler's copy
-	raised   bool        // it has raised its entity's version
-	outdated string      // why the handler was skipped
-	tiedWith string      // the ID of another message with its entity and version
-	knowsTie atomic.Bool // the handler has called Tied
-	ignored  bool
+	given     *Message    // the handler's copy
+	raised    bool        // it has raised its entity's version
+	outdated  string      // why the handler was skipped
+	tiedWith  string      // the ID of another message with its entity and version
+	knowsTie  atomic.Bool // the handler has called Tied
+	ignored   bool
+	leftAlone bool     // ByType's handler for other types has returned nil without a change
+	earlier   *Claimed // the claim that an earlier release has made under plainKey
 }
 
 // newItem returns an item even with an error, but then without a claim.
-func (c *Consumer[Tx]) newItem(m *Message) (*item, error) {
+func (c *Consumer[Tx]) newItem(ctx context.Context, m *Message) (*item, error) {
 	if m == nil {
 		return &item{}, fmt.Errorf("yekbar: consumer %q: the message is nil", c.name)
 	}
-	claim, err := c.Identify(m)
-	if err == nil && !c.config.IgnoreOrigins {
+	m = c.config.received(m, calledByWorker(ctx))
+
+	claim, err := c.identify(m)
+	it := itemOf(c.config.describe(m), claim)
+	if err != nil {
+		return it, err
+	}
+
+	if !c.config.IgnoreOrigins {
 		c.origins.note(m, claim, &c.config, &c.warnings)
 	}
-	return &item{description: c.config.describe(m), claim: claim}, err
+	it.plainKey, err = c.plainKey(m, claim.MessageID)
+	return it, err
+}
+
+func itemOf(d description, claim Claim) *item {
+	return &item{description: d, shown: d.message.withoutInnerHeaders(), claim: claim}
 }
 
 // unclaimed returns the result of an item for which newItem has returned err.
@@ -214,9 +234,10 @@ func (c *Consumer[Tx]) runAttempt(ctx context.Context, try int, items []*item) (
 	observed, end := c.observe(ctx, try, items)
 	for _, it := range items {
 		it.unguarded = false
+		it.claim.Replaces = nil
 	}
 	a, claimed, err := c.runTransaction(observed, items)
-	for a.takesBack && !errors.Is(err, ErrBoundary) { // each time, one more item is unguarded
+	for a.prepareRerun(claimed, err) {
 		a, claimed, err = c.runTransaction(observed, items)
 	}
 	if err == nil && len(claimed) != len(items) {
@@ -232,13 +253,17 @@ func (c *Consumer[Tx]) runAttempt(ctx context.Context, try int, items []*item) (
 		return a, err
 	}
 	for i, it := range items {
-		if a.removed[i] != nil {
+		switch {
+		case a.removed[i] != nil:
 			c.fail(a.removed[i], it)
-		} else {
+		case len(items) > 1 && it.mayReplace(claimed[i]):
+			c.fail(errMustReplace, it)
+		default:
 			c.setResult(it, claimed[i], a.results[i])
 		}
 		a.report(it)
 		a.warnOfKey(ctx, it)
+		a.warnOfType(it)
 	}
 	if len(items) == 1 {
 		c.duplicates.add(!claimed[0].Fresh)
@@ -247,12 +272,33 @@ func (c *Consumer[Tx]) runAttempt(ctx context.Context, try int, items []*item) (
 	return a, nil
 }
 
+// prepareRerun reports whether a transaction with this outcome must run again, and prepares its
+// items for that.
+func (a *attempt) prepareRerun(claimed []Claimed, err error) bool {
+	// An entity's version is raised before the handler runs. If the handler then ignores the
+	// message, that version must not stay. So the transaction runs again without it.
+	if a.takesBack {
+		return !errors.Is(err, ErrBoundary)
+	}
+
+	// A wanted message has found the claim of an ignored one. If it finds the same claim twice,
+	// the store can't replace claims.
+	it := a.items[0]
+	if err != nil || len(claimed) != 1 || !it.mayReplace(claimed[0]) || bytes.Equal(it.claim.Replaces, claimed[0].Result) {
+		return false
+	}
+	it.claim.Replaces = claimed[0].Result
+	return true
+}
+
 func (c *Consumer[Tx]) runTransaction(ctx context.Context, items []*item) (*attempt, []Claimed, error) {
 	if w, ok := handling.WatcherOf(ctx).(handling.NameWatcher); ok {
 		w.TransactionBegins(c.name)
 	}
 	a := c.newAttempt(items)
 	defer a.ended.Store(true)
+	registerCauses(items)
+	defer unregisterCauses(items)
 	a.timer = newAttemptTimer(ctx, a.timeout, a.limit())
 	defer a.timer.stop()
 	if claimed, found := c.findDuplicate(a.timer.ctx, a); found {
@@ -274,9 +320,9 @@ func (c *Consumer[Tx]) observe(ctx context.Context, try int, items []*item) (obs
 	}
 	op := Operation{Name: "process", Consumer: c.name, Messages: make([]*Message, len(items)), Attempt: try}
 	for i, it := range items {
-		op.Messages[i] = it.message
+		op.Messages[i] = it.shown
 	}
-	observed, observerEnd := handling.Observe(ctx, c.config.Logger, c.config.Observer.Observe, op)
+	observed, observerEnd := handling.Observe(ctx, c.config.Logger, &c.hangs, c.config.Observer.Observe, op)
 	return observed, func(err error) {
 		if observerEnd == nil {
 			return
@@ -295,21 +341,39 @@ func (c *Consumer[Tx]) observe(ctx context.Context, try int, items []*item) (obs
 // setResult turns the database's answer to the item's claim into its result.
 // value is what a ResultHandler has returned.
 func (c *Consumer[Tx]) setResult(it *item, got Claimed, value []byte) {
-	it.claimed = got
-	conflict := error(nil)
-	if !it.claim.FromParked && c.config.OnConflict == SetAside {
-		conflict = it.claim.Conflict(got)
+	if it.earlier != nil {
+		got = *it.earlier
 	}
+	it.claimed = got
+
+	conflict := it.conflict(&c.config, got)
 	switch {
 	case got.Fresh:
 		it.result = BatchResult{Result: Result{Outcome: Applied, Value: value, AppliedAt: got.At, State: StateApplied}}
 	case it.claim.FromParked && got.State == "":
 		c.fail(ErrNotHeld, it)
-	case conflict != nil:
+	case it.mayReplace(got):
+		conflict = fmt.Errorf("%w. The claim is that of an ignored message, and the store doesn't follow Claim.Replaces: upgrade the store", it.claim.conflictWith(got))
 		it.result = BatchResult{Err: conflict}
+	case conflict != nil && ignores(it.skip): // it needs no claim of its own
+		it.ignored = true
+		it.result = BatchResult{Result: Result{Outcome: Applied, Ignored: true}}
+	case conflict != nil:
+		it.result = BatchResult{Err: c.withScopeAdvice(it, conflict)}
+	case messageids.IsIgnored(got.Result):
+		it.result = BatchResult{Result: Result{Outcome: Duplicate, AppliedAt: got.At, State: got.State}}
 	default:
 		it.result = BatchResult{Result: Result{Outcome: Duplicate, Value: got.Result, AppliedAt: got.At, State: got.State}}
 	}
+}
+
+// withScopeAdvice adds a likely cause to a conflict, if the user's Config.Scope has found nothing.
+func (c *Consumer[Tx]) withScopeAdvice(it *item, conflict error) error {
+	key := it.claim.MessageID
+	if scope, _, _ := SplitIdentity(key); scope != "" || strings.HasPrefix(key, hashPrefix) || !c.given.hasOwnScope() {
+		return conflict
+	}
+	return fmt.Errorf("%w. Config.Scope has found no scope for this message, so check that function first", conflict)
 }
 
 // awaitStandby is for an attempt that has found only duplicates. Any other attempt has
@@ -408,7 +472,7 @@ func (r *duplicateRate) isHigh() bool { return r.rate.Load() > 1024/3 }
 // for a duplicate takes two, one for the claim and one for ROLLBACK. If ok is
 // false, there is no claim or it could not be read, and an attempt will tell.
 func (c *Consumer[Tx]) findDuplicate(ctx context.Context, a *attempt) (claimed []Claimed, ok bool) {
-	if c.claimReader == nil || len(a.claims) > 1 || a.claims[0].FromParked || !c.duplicates.isHigh() {
+	if c.claimReader == nil || len(a.claims) > 1 || a.claims[0].FromParked || a.claims[0].Replaces != nil || !c.duplicates.isHigh() {
 		return nil, false
 	}
 	got, err := c.claimReader.Claim(ctx, a.claims[0].Consumer, a.claims[0].MessageID)

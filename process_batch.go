@@ -30,7 +30,7 @@ func (c *Consumer[Tx]) ProcessInOrder(ctx context.Context, ms []*Message) []Batc
 
 func (c *Consumer[Tx]) processBatch(ctx context.Context, ms []*Message, keyOf func(*Message) string) []BatchResult {
 	results := make([]BatchResult, len(ms))
-	batch, later := c.divide(ms, results, keyOf)
+	batch, later := c.divide(ctx, ms, results, keyOf)
 	c.processLocked(ctx, batch)
 	for _, it := range batch {
 		results[it.position].Result, results[it.position].Err = it.answer()
@@ -54,13 +54,13 @@ func (c *Consumer[Tx]) processBatch(ctx context.Context, ms []*Message, keyOf fu
 //
 // It never waits for a lock: two batches with the same messages would wait for each
 // other.
-func (c *Consumer[Tx]) divide(ms []*Message, results []BatchResult, keyOf func(*Message) string) (batch, later []*item) {
+func (c *Consumer[Tx]) divide(ctx context.Context, ms []*Message, results []BatchResult, keyOf func(*Message) string) (batch, later []*item) {
 	canBatch := c.store.Features().Batch && c.WhyAlone() == nil
 	// The ordering keys of messages that failed, of those that are processed later,
 	// and of those in the batch.
 	failed, postponed, inBatch := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for i, m := range ms {
-		it, err := c.newItem(m)
+		it, err := c.newItem(ctx, m)
 		if err != nil {
 			results[i].Result, results[i].Err = it.unclaimed(err)
 			if m != nil && results[i].Err != nil {
@@ -127,7 +127,7 @@ func (c *Consumer[Tx]) applyInRounds(ctx context.Context, items []*item) {
 	var rounds [][]*item
 	ofEntity, ofKey := map[string]int{}, map[string]int{} // the first round that each may use
 	for _, it := range sortedByPosition(items) {
-		it.entityErr = it.readEntity(ctx, &c.config) // it counts only if the claim is new
+		it.entityErr = it.readEntity(ctx, &c.config, &c.hangs) // it counts only if the claim is new
 		it.readAhead = true
 		n := max(ofEntity[it.entity.Name], ofKey[it.message.OrderingKey])
 		if n == len(rounds) {
@@ -167,9 +167,10 @@ func (c *Consumer[Tx]) applyBatch(ctx context.Context, items []*item) {
 	case err == nil:
 		// The others are committed. Items that were removed from the transaction
 		// because of a transient error get an attempt of their own.
-		for _, it := range items {
+		items = sortedByPosition(items)
+		for i, it := range items {
 			if it.result.Err != nil && canRetry(it.result.Err, 1) {
-				c.applyOne(ctx, it)
+				c.applyAfter(ctx, items[:i], items[i:i+1])
 			}
 		}
 	case concernsAll(err):

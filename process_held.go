@@ -27,13 +27,18 @@ func (c *Consumer[Tx]) ProcessHeld(ctx context.Context, h *HeldMessage) (Result,
 	if h.Consumer != c.name {
 		return Result{}, fmt.Errorf("yekbar: consumer %q was given message %q, which is held for consumer %q", c.name, h.MessageID, h.Consumer)
 	}
-	held := &item{description: c.config.describe(&h.Message), claim: Claim{
+	held := itemOf(c.config.describe(&h.Message), Claim{
 		Consumer: c.name, MessageID: h.MessageID, Fingerprint: h.Fingerprint, FromParked: true, Version: h.Version, Wait: c.config.ClaimWait,
-	}}
+	})
 	switch present, err := c.presentClaim(ctx, held); {
 	case err != nil:
 		return Result{}, err
 	case present.MessageID == h.MessageID:
+		if !handling.KeepsID(ctx) {
+			if held.plainKey, err = c.plainKey(held.message, h.MessageID); err != nil {
+				return Result{}, err
+			}
+		}
 		c.processOne(ctx, held)
 	default:
 		if err := c.processUnder(ctx, present, held); err != nil {
@@ -52,7 +57,7 @@ func (c *Consumer[Tx]) presentClaim(ctx context.Context, held *item) (Claim, err
 	if handling.KeepsID(ctx) {
 		return held.claim, nil
 	}
-	present, err := c.Identify(held.message)
+	present, err := c.identify(held.message)
 	bad := (*IdentityError)(nil)
 	switch {
 	case err == nil:
@@ -70,7 +75,8 @@ func (c *Consumer[Tx]) presentClaim(ctx context.Context, held *item) (Claim, err
 
 // processUnder sets the result of a held item whose identity has changed, or returns an error.
 func (c *Consumer[Tx]) processUnder(ctx context.Context, present Claim, held *item) error {
-	it := &item{description: held.description, claim: present, held: held}
+	it := itemOf(held.description, present)
+	it.held = held
 	c.processOne(ctx, it)
 	conflict := present.Conflict(it.claimed)
 	if conflict == nil && it.claimed.State == StateParked && !it.claimed.Fresh { // a copy waits: one transaction ends both

@@ -101,6 +101,13 @@ type Claim struct {
 	// The claims of a batch have the same Yield, and a single claim has none. A store may
 	// ignore it, and should if its database notices a deadlock at once.
 	Yield time.Duration
+	// Replaces is the Claimed.Result of an ignored message; see [IgnoredResult]. If the stored
+	// claim still has this result, the transaction deletes the result and writes this claim in
+	// place of the stored one. The answer is then Fresh. If there is no stored claim any more,
+	// the attempt may fail with ErrTransient. A claim of a batch never has Replaces.
+	//
+	// If a store ignores it, a message with the ID of an ignored one is a conflict.
+	Replaces []byte
 }
 
 // Claimed is the database's answer to a Claim.
@@ -122,6 +129,10 @@ func (c Claim) Conflict(stored Claimed) error {
 	if stored.Fresh || sameFingerprint(stored.Fingerprint, c.Fingerprint) {
 		return nil
 	}
+	return c.conflictWith(stored)
+}
+
+func (c Claim) conflictWith(stored Claimed) error {
 	return &ConflictError{
 		Consumer: c.Consumer, MessageID: c.MessageID,
 		Stored: stored.Fingerprint, Received: c.Fingerprint, AppliedAt: stored.At,

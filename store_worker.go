@@ -90,8 +90,8 @@ type HoldingStore interface {
 	//   - dead: nothing is written, and held is true.
 	//
 	// With [IfVersion], the version decides instead. Unclaimed stores only a message
-	// without a claim. Another version replaces only that held message, parked or
-	// dead, and keeps its position.
+	// without a claim, or in place of a claim whose result begins with [IgnoredResult].
+	// Another version replaces only that held message, parked or dead, and keeps its position.
 	//
 	// If the database can't take a message of this size, the error is ErrTooLarge, and
 	// not ErrUnavailable.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar/internal/run/handling"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 )
 
 // ClaimTx claims m for a consumer in a transaction of your own, without a
@@ -30,18 +31,13 @@ func ClaimTx[Tx any](ctx context.Context, s Store[Tx], tx Tx, consumer string, m
 // ClaimTx is the function [ClaimTx] with the consumer's name, store and Config, such as its ID
 // and Scope. It doesn't call the handler, and ignores Config.Entity.
 func (c *Consumer[Tx]) ClaimTx(ctx context.Context, tx Tx, m *Message) (Result, error) {
-	it, err := c.newItem(m)
+	it, err := c.newItem(ctx, m)
 	if err != nil {
 		return Result{}, err
 	}
-	session, err := c.store.Bind(tx)
-	if err != nil {
-		return Result{}, c.explain(it, err)
-	}
-	got, err := claimFormer(ctx, session, it.claim)
-	if err == nil && got.Fresh {
-		err = c.config.checkTenant(ctx, it.message)
-	}
+	it.skip = nil // the caller makes the change, whatever Config.Ignore says
+
+	got, err := c.claimIn(ctx, tx, it)
 	if err != nil {
 		return Result{}, c.explain(it, err)
 	}
@@ -49,23 +45,57 @@ func (c *Consumer[Tx]) ClaimTx(ctx context.Context, tx Tx, m *Message) (Result, 
 	return it.answer()
 }
 
+// claimIn writes the claims of an item in the caller's transaction, and checks its tenant.
+func (c *Consumer[Tx]) claimIn(ctx context.Context, tx Tx, it *item) (Claimed, error) {
+	session, err := c.store.Bind(tx)
+	if err != nil {
+		return Claimed{}, err
+	}
+
+	got, err := claimFormer(ctx, session, it.claim)
+	if err == nil && it.mayReplace(got) {
+		it.claim.Replaces = got.Result
+		got, err = claimFormer(ctx, session, it.claim)
+	}
+	if err != nil || !got.Fresh {
+		return got, err
+	}
+
+	// A handler that claims its message's former ID may already have the plain key, as its own.
+	if cause, _ := CauseFrom(ctx); it.plainKey != "" && (cause.Consumer != c.name || cause.MessageID != it.plainKey) {
+		err = it.claimPlainKey(ctx, session, &c.config)
+	}
+	if err == nil && it.earlier == nil && c.config.CheckTenant != nil {
+		c.hangs.Run(c.config.describeCall("Config.CheckTenant", it.message, c.config.Timeout), func() {
+			err = c.config.checkTenant(ctx, it.shown)
+		})
+	}
+	return got, err
+}
+
 // MapTx returns a store whose handlers get another transaction type, such as a
 // struct with the transaction and your repositories. forth makes it from the store's
 // own transaction. back must return the same transaction that forth was given. The
 // new store keeps all optional interfaces of s (see [Find]).
 func MapTx[A, B any](s Store[A], forth func(context.Context, A) (B, error), back func(B) (A, error)) Store[B] {
-	return &mappedStore[A, B]{s, forth, back}
+	return &mappedStore[A, B]{store: s, forth: forth, back: back}
 }
 
 type mappedStore[A, B any] struct {
 	store Store[A]
 	forth func(context.Context, A) (B, error)
 	back  func(B) (A, error)
+	hangs hang.Watch
+}
+
+func (m *mappedStore[A, B]) callForth(ctx context.Context, a A) (b B, err error) {
+	m.hangs.Run(hang.Call{Name: "the function of MapTx"}, func() { b, err = m.forth(ctx, a) })
+	return b, err
 }
 
 func (m *mappedStore[A, B]) Attempt(ctx context.Context, cs []Claim, fn func(context.Context, B, []int) error) ([]Claimed, error) {
 	return m.store.Attempt(ctx, cs, func(ctx context.Context, a A, fresh []int) error {
-		b, err := m.forth(handling.Wrap(withOffer(ctx)), a) // an ORM keeps this context for the handler's statements
+		b, err := m.callForth(handling.Wrap(withOffer(ctx)), a) // an ORM keeps this context for the handler's statements
 		if err != nil {
 			return err
 		}
@@ -80,7 +110,7 @@ func (m *mappedStore[A, B]) InTx(ctx context.Context, fn func(context.Context, B
 		return fmt.Errorf("yekbar: %T has no InTx: %w", m.store, ErrUnsupported)
 	}
 	return store.InTx(ctx, func(ctx context.Context, a A) error {
-		b, err := m.forth(ctx, a)
+		b, err := m.callForth(ctx, a)
 		if err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
@@ -51,6 +52,7 @@ type console struct {
 	op      *operate.Operator
 	reads   *reads
 	origins http.CrossOriginProtection
+	hangs   hang.Watch
 }
 
 // A route answers requests whose path ends with its name.
@@ -109,7 +111,9 @@ func (c *console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // serve lets a request in, or refuses it. Each action checks its own rights as well.
 func (v *visit) serve() error {
-	user, ok := v.config.User(v.r)
+	var user User
+	var ok bool
+	v.watch("User", 0, func() { user, ok = v.config.User(v.r) })
 	switch {
 	case !ok || strings.TrimSpace(user.Name) == "":
 		return &refusal{http.StatusUnauthorized, v.s("You are not signed in"), v.t("Sign in to the service that shows this console. Then open this page again.")}
@@ -143,4 +147,9 @@ func (v *visit) serve() error {
 		v.readOutbox() // for the navigation
 	}
 	return route.serve(v)
+}
+
+// watch calls a function of the Config, and logs its place if it hangs. A limit of 0 is the default.
+func (c *console) watch(field string, limit time.Duration, fn func()) {
+	c.hangs.Run(hang.Call{Name: "console.Config." + field, Limit: limit, Log: c.config.Logger}, fn)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/parts/described"
 )
 
 type messagePage struct {
@@ -222,9 +223,11 @@ func (v *visit) showKept(p *messagePage, consumer string, shown bool) error {
 	size := len(payload)
 	if v.config.Format != nil {
 		own := *m // the message may be shared with another viewer
-		if text, ok := v.config.Format(consumer, &own); ok {
-			payload = []byte(text)
-		}
+		v.watch("Format", 0, func() {
+			if text, ok := v.config.Format(consumer, described.Strip(&own)); ok {
+				payload = []byte(text)
+			}
+		})
 	}
 	p.Payload = newContent(payload, shown, v.config.ShowFields)
 	p.Payload.Size, p.Unclear = size, p.unclear()

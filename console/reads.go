@@ -173,7 +173,9 @@ func (v *visit) findings(wait time.Duration) part[[]Finding] {
 		key += v.epoch
 	}
 	r := s.begin(key, checking, func(ctx context.Context) (any, error) {
-		all := append([]Finding{}, v.config.Checks(ctx)...)
+		all := []Finding{}
+		deadline, _ := ctx.Deadline()
+		v.watch("Checks", max(0, time.Until(deadline)), func() { all = append(all, v.config.Checks(ctx)...) })
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.checks = all

@@ -24,6 +24,9 @@ type Config struct {
 	// repeated. done says so, with the answer. If done is false, the call is made
 	// again. Ask is called when a call that is still on its way has had time to
 	// arrive: two times Timeout after the call began. Default: a person decides.
+	//
+	// Return an error while you are in doubt. A false counts as an error too if ctx has ended,
+	// or if the last request of [HTTPClient] was not sent, or got 401, 408, 429 or 5xx.
 	Ask func(ctx context.Context, c *Call) (answer []byte, done bool, err error)
 	// Timeout is the longest time for one DoFunc, and for one Ask. Default: 30 s.
 	Timeout time.Duration
@@ -35,7 +38,7 @@ type Config struct {
 	// Every attempt needs a turn, also the retry of a ThenFunc. Waiting for it uses none of
 	// Timeout. If the database hesitates, up to worker.Config.Concurrency calls of each worker
 	// begin together. Workers without a Rate, as those of earlier releases, obey neither turns
-	// nor pauses. The limit starts again when the effect is renamed. yekbar effects list and
+	// nor pauses. A renamed effect keeps its destination's pause. yekbar effects list and
 	// the console name the effects that are at their limit or in a pause.
 	//
 	// A turn costs a write to one shared row, and about two reads. On MariaDB, MySQL and

@@ -11,7 +11,7 @@
 //		if err != nil {
 //			return err
 //		}
-//		return charges.Plan(ctx, tx, &yekbar.Message{ID: m.ID, Payload: m.Payload})
+//		return charges.Plan(ctx, tx, &yekbar.Message{Payload: m.Payload}) // Yekbar derives its ID
 //	}
 //
 //	func charge(ctx context.Context, c *effect.Call) ([]byte, error) { // outside any transaction

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -62,6 +63,7 @@ type Effect[Tx any] struct {
 	then   ThenFunc[Tx]
 	config Config
 	sent   sentKeys
+	hangs  hang.Watch
 	// consumer applies a planned message. Its handler is the ThenFunc.
 	consumer *yekbar.Consumer[Tx]
 }

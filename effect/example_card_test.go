@@ -56,6 +56,7 @@ func Example_chargeCard() {
 }
 
 type charge struct {
+	Order string `json:"order"`
 	Card  string `json:"card"`
 	Cents int    `json:"cents"`
 }
@@ -68,10 +69,12 @@ type payment struct {
 // plans the charge.
 func newTakeOrder(charges *effect.Effect[*memstore.Tx]) yekbar.Handler[*memstore.Tx] {
 	return func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
-		if err := tx.Put("order "+m.ID, m.Payload); err != nil {
+		cause, _ := yekbar.CauseFrom(ctx)
+		order := cause.MessageID // unlike m.ID, it differs for each source
+		if err := tx.Put("order "+order, m.Payload); err != nil {
 			return err
 		}
-		return charges.PlanJSON(ctx, tx, m.ID, charge{Card: string(m.Payload), Cents: 900})
+		return charges.PlanJSON(ctx, tx, "", charge{Order: order, Card: string(m.Payload), Cents: 900})
 	}
 }
 
@@ -87,8 +90,8 @@ func newCharges(store *memstore.Store, url, apiKey string) (*effect.Effect[*mems
 }
 
 // paid stores the provider's answer.
-func paid(_ context.Context, tx *memstore.Tx, c *effect.Call, _ charge, p payment) error {
-	return tx.Put("payment of "+c.ID, []byte(p.Status))
+func paid(_ context.Context, tx *memstore.Tx, _ *effect.Call, c charge, p payment) error {
+	return tx.Put("payment of "+c.Order, []byte(p.Status))
 }
 
 // A paymentStub answers like a payment provider that remembers keys.

@@ -17,8 +17,8 @@ import (
 // and its card is charged once.
 func Example_httpEndpoint() {
 	store := memstore.New() // in a service: pgxstore or sqlstore
-	call := func(_ context.Context, c *effect.Call, planned charge) (payment, error) {
-		fmt.Printf("charge %s for %s\n", planned.Card, c.ID)
+	call := func(_ context.Context, _ *effect.Call, planned charge) (payment, error) {
+		fmt.Printf("charge %s for %s\n", planned.Card, planned.Order)
 		return payment{"charged"}, nil
 	}
 	charges, err := effect.New("charge-card", store, effect.DoJSON(call), effect.ThenJSON(paid), effect.Config{})
@@ -60,7 +60,7 @@ func newOrders(store *memstore.Store, charges *effect.Effect[*memstore.Tx]) (htt
 		if err := tx.Insert("order "+id, []byte("waits for payment")); err != nil {
 			return err
 		}
-		if err := charges.PlanJSON(r.Context(), tx, id, charge{Card: card, Cents: 900}); err != nil {
+		if err := charges.PlanJSON(r.Context(), tx, "", charge{Order: id, Card: card, Cents: 900}); err != nil {
 			return err
 		}
 		w.WriteHeader(http.StatusAccepted)

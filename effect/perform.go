@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -182,7 +184,7 @@ func ownRecord(err error) error {
 func (p *performer[Tx]) call(ctx context.Context, operation string, c *Call, before time.Time, fn DoFunc) (answer []byte, err error) {
 	if observer := p.effect.config.Consumer.Observer; observer != nil {
 		var end func(yekbar.OperationEnd)
-		ctx, end = handling.Observe(ctx, p.log, observer.Observe, yekbar.Operation{Name: operation, Consumer: p.Name(), Messages: []*yekbar.Message{c.Message}})
+		ctx, end = handling.Observe(ctx, p.log, &p.effect.hangs, observer.Observe, yekbar.Operation{Name: operation, Consumer: p.Name(), Messages: []*yekbar.Message{c.Message}})
 		if end != nil {
 			defer func() { end(yekbar.OperationEnd{Err: plain.Error(err)}) }()
 		}
@@ -277,12 +279,32 @@ func (p *performer[Tx]) ask(ctx context.Context, c *Call, calls yekbar.EffectCal
 	}
 	answer, err = p.call(ctx, "ask", c, time.Now(), func(ctx context.Context, c *Call) (answer []byte, err error) {
 		answer, done, err = config.Ask(ctx, c)
+		if err == nil && !done {
+			err = doubtNotDone(ctx)
+		}
 		return answer, err
 	})
 	if err != nil && !p.throttled(err) {
 		err = p.unclear(calls, fmt.Errorf("Config.Ask failed: %w", err), callerror.Limited)
 	}
 	return answer, done, err
+}
+
+// doubtNotDone returns an error if Config.Ask has said "not done" although it got no answer. ctx is
+// the context that it had. To believe it would make the call a second time.
+func doubtNotDone(ctx context.Context) error {
+	const cure = "so it can't know that the call did nothing. Return an error while you are in doubt"
+	saysNothing := []int{http.StatusUnauthorized, http.StatusRequestTimeout, http.StatusTooManyRequests}
+
+	switch status := ledgerFrom(ctx).lastStatus(); {
+	case ctx.Err() != nil:
+		return errors.New("it returned false after its context had ended, " + cure)
+	case status == notSent:
+		return errors.New("it returned false after a request that was not sent, " + cure)
+	case status >= http.StatusInternalServerError || slices.Contains(saysNothing, status):
+		return fmt.Errorf("it returned false after the status %d, %s", status, cure)
+	}
+	return nil
 }
 
 // beginAgain begins a call after all earlier ones have proved to be without effect. If

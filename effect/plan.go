@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/parts/described"
 	"github.com/yekbar-go/yekbar/internal/parts/generation"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
@@ -22,6 +24,9 @@ import (
 // random one, so take it from the request. Don't use a value that you generate, such as a
 // row's number. After a restore, a repeated request would get a new key, and a new request
 // could get an old one.
+//
+// Don't use the ID of the handler's message either. Two sources can send the same ID, and with
+// yekbar.Config.ID it can be empty. The consumer warns if that has cost a call.
 //
 // If an effect with this ID was planned before, Plan does nothing. If that one had
 // another payload, the error is a *yekbar.ConflictError.
@@ -78,17 +83,40 @@ func (e *Effect[Tx]) plan(ctx context.Context, tx Tx, m *yekbar.Message) error {
 	if err != nil {
 		return err
 	}
+
 	write := e.write
-	if cause, ok := yekbar.CauseFrom(ctx); m.ID == "" && ok && cause.MessageID != "" && messageids.MemoryFrom(ctx) != nil {
+	cause, ok := yekbar.CauseFrom(ctx)
+	inHandler := ok && cause.MessageID != "" && messageids.MemoryFrom(ctx) != nil
+	switch {
+	case inHandler && m.ID == "":
 		write = e.writeDerived
-	} else if m.ID == "" {
+	case inHandler && messageids.IsBorrowed(m.ID, cause.Message.ID):
+		write = e.writeBorrowed
+	case m.ID == "":
 		m.ID = messageids.New(time.Now())
 	}
+
 	claim, got, err := write(ctx, session, installation, m)
 	if err == nil && e.config.Consumer.OnConflict == yekbar.SetAside {
 		err = claim.Conflict(got)
 	}
 	return err
+}
+
+// writeBorrowed is write for an ID that was built from the transport's ID of the handler's message.
+// That message is new. So if the effect exists, it probably belongs to another message.
+func (e *Effect[Tx]) writeBorrowed(ctx context.Context, session yekbar.EffectSession, installation string, m *yekbar.Message) (yekbar.Claim, yekbar.Claimed, error) {
+	claim, got, err := e.write(ctx, session, installation, m)
+	if err != nil {
+		return claim, got, err
+	}
+
+	cause, _ := yekbar.CauseFrom(ctx)
+	memory := messageids.MemoryFrom(ctx)
+	if memory.FirstUse(cause.MessageID, e.Name(), claim.MessageID) && !got.Fresh {
+		memory.Warner.Warn(messageids.SharedEffectID, "message", cause.MessageID, "effect", e.Name(), "effect_message", claim.MessageID)
+	}
+	return claim, got, nil
 }
 
 // writeDerived is write for a message whose ID is derived from that of the handler's
@@ -122,6 +150,7 @@ func (e *Effect[Tx]) writeDerived(ctx context.Context, session yekbar.EffectSess
 
 // write parks m with its key. If its ID has a claim already, got is that claim.
 func (e *Effect[Tx]) write(ctx context.Context, session yekbar.EffectSession, installation string, m *yekbar.Message) (claim yekbar.Claim, got yekbar.Claimed, err error) {
+	m = described.Strip(m)
 	if claim, err = e.consumer.Identify(m); err != nil {
 		return claim, got, err
 	}
@@ -133,7 +162,7 @@ func (e *Effect[Tx]) write(ctx context.Context, session yekbar.EffectSession, in
 	planned.Header = append(yekbar.Header(nil), m.Header...)
 	if e.config.OnPlan != nil {
 		changed := planned
-		e.config.OnPlan(ctx, &changed)
+		e.hangs.Run(e.describeCall("effect.Config.OnPlan", m), func() { e.config.OnPlan(ctx, &changed) })
 		planned.Header = changed.Header
 	}
 	planned.Header.Set(keyHeader, key)
@@ -149,9 +178,13 @@ func (e *Effect[Tx]) newKey(installation, messageID string, m *yekbar.Message) (
 	if e.config.Key == nil {
 		return messageids.Derive("effect key", installation, e.Name(), messageID), nil
 	}
-	key := e.config.Key(m)
+	key := hang.Result(&e.hangs, e.describeCall("effect.Config.Key", m), e.config.Key, m)
 	if key == "" {
 		return "", errors.New("Config.Key returned no key")
 	}
 	return key, nil
+}
+
+func (e *Effect[Tx]) describeCall(name string, m *yekbar.Message) hang.Call {
+	return hang.Call{Name: name, Message: m.ID, Log: e.config.Consumer.Logger}
 }

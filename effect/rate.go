@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -111,5 +112,5 @@ func (g *growingPause) reset() {
 
 // Warnings adds the performer's warnings to those of its consumer.
 func (p *performer[Tx]) Warnings() []yekbar.Warning {
-	return append(p.Consumer.Warnings(), p.warnings.All()...)
+	return slices.Concat(p.Consumer.Warnings(), p.warnings.All(), p.effect.hangs.Warnings())
 }

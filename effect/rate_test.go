@@ -18,6 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -280,4 +281,17 @@ func TestWrongRates(t *testing.T) {
 			t.Errorf("%v: %v", rate, err)
 		}
 	}
+}
+
+func TestARenamedEffectKeepsItsPause(t *testing.T) {
+	inRateLab(t, func(l *rateLab) {
+		const pause = 10 * time.Minute
+		must.Succeed(l, l.store.PauseCalls(l.Context(), "former", pause))
+		l.worker.FormerNames = []string{"former"}
+		l.perform(1, effect.Config{Rate: 10})
+		l.finish(2*pause, 1, 0)
+		if l.times[0] < pause {
+			l.Errorf("the call came after %v, within the pause", l.times[0])
+		}
+	})
 }

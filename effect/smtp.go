@@ -1,12 +1,16 @@
 package effect
 
 import (
+	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
+	"io"
 	"net"
 	"net/smtp"
+	"net/textproto"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -138,11 +142,11 @@ func (s SMTP) begin(conn net.Conn) (*smtp.Client, error) {
 		conn = tls.Client(conn, config)
 	}
 	client, err := smtp.NewClient(conn, host)
-	if err == nil {
-		err = client.Hello(cmp.Or(s.Hello, "localhost"))
-	}
 	if err != nil {
 		return nil, fmt.Errorf("greeting: %w", err)
+	}
+	if err := s.sayHello(client); err != nil {
+		return nil, err
 	}
 	if s.Encryption != ImplicitTLS && s.Encryption != NoTLS {
 		if err := client.StartTLS(config); err != nil {
@@ -158,6 +162,25 @@ func (s SMTP) begin(conn net.Conn) (*smtp.Client, error) {
 		return nil, fmt.Errorf("sender: %w", err)
 	}
 	return client, nil
+}
+
+// sayHello gives the server this machine's name. If the server refuses EHLO, net/smtp drops that
+// reply and tries HELO. By then a server that has answered 421 has hung up, so the reply is recorded.
+func (s SMTP) sayHello(client *smtp.Client) error {
+	var replies bytes.Buffer
+	client.Text.R = bufio.NewReader(io.TeeReader(client.Text.R, &replies))
+
+	name := cmp.Or(s.Hello, "localhost")
+	err := client.Hello(name)
+	if err == nil {
+		return nil
+	}
+
+	_, _, refusal := textproto.NewReader(bufio.NewReader(&replies)).ReadResponse(250)
+	if replyOf(err).Code == 0 && replyOf(refusal).Code != 0 {
+		err = refusal
+	}
+	return fmt.Errorf("greeting as %q (SMTP.Hello sets that name): %w", name, err)
 }
 
 // A limitedConn ends a server that talks without end: net/smtp would keep all of it.

@@ -9,6 +9,7 @@ import (
 	"mime/quotedprintable"
 	"net"
 	"net/mail"
+	"net/textproto"
 	"slices"
 	"strings"
 	"testing"
@@ -176,5 +177,22 @@ func TestTwoEmailsInOneCall(t *testing.T) {
 	l.wantState("o1", yekbar.StateDead, yekbar.ReasonUnknown)
 	if taken, err := s.stop(); len(taken) != 1 || err != nil {
 		t.Errorf("the server has %d e-mails: %v", len(taken), err)
+	}
+}
+
+func TestARefusedHelloKeepsTheServersText(t *testing.T) {
+	client, server := net.Pipe()
+	go func() { // an error here changes the error of SendRaw
+		defer server.Close()
+		lines := textproto.NewConn(server)
+		_ = lines.PrintfLine("220 ready")
+		_, _ = lines.ReadLine()
+		_ = lines.PrintfLine("421 4.7.0 localhost is not a full name")
+	}()
+
+	mail := effect.SMTP{From: "shop@shop.example", Dial: func(context.Context, string, string) (net.Conn, error) { return client, nil }}
+	err := mail.SendRaw(t.Context(), []string{"ann@customer.example"}, nil)
+	if kindOf(err) != "unreachable" || !strings.Contains(err.Error(), "not a full name") || !strings.Contains(err.Error(), "SMTP.Hello") {
+		t.Errorf("got %v, want the server's text and the setting", err)
 	}
 }

@@ -8,10 +8,12 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"slices"
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
@@ -40,6 +42,7 @@ type Handler[Tx any] struct {
 	config   Config
 	figures  figures
 	warnings warning.Set
+	hangs    hang.Watch
 }
 
 // New returns a Handler that calls serve for each new key. It reports all problems
@@ -76,7 +79,7 @@ func (h *Handler[Tx]) Check(ctx context.Context) error { return h.consumer.Check
 // Warnings returns the handler's warnings whose causes last. Each was logged once, and shows
 // in yekbar doctor and the console.
 func (h *Handler[Tx]) Warnings() []yekbar.Warning {
-	return append(h.warnings.All(), h.consumer.Warnings()...)
+	return slices.Concat(h.warnings.All(), h.hangs.Warnings(), h.consumer.Warnings())
 }
 
 // An exchange is one request, and the answer that the HandlerFunc gave when it was

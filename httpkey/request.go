@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 )
 
 // The limits of a request, in bytes. Config.MaxBody limits its body.
@@ -34,7 +35,10 @@ func (h *Handler[Tx]) readRequest(w http.ResponseWriter, r *http.Request) (*yekb
 		w.Header().Set("Allow", "POST, PUT, PATCH, DELETE")
 		return nil, safeMethod
 	}
-	caller, uri := h.config.Caller(r), r.URL.RequestURI()
+
+	caller := hang.Result(&h.hangs, hang.Call{Name: "httpkey.Config.Caller", Limit: h.config.Timeout, Log: h.config.Logger}, h.config.Caller, r)
+	h.checkCaller(caller, r)
+	uri := r.URL.RequestURI()
 	switch {
 	case caller == "":
 		if w.Header().Get("WWW-Authenticate") == "" {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 )
 
 // An Outbox adds messages to transactions. It is safe for concurrent use.
@@ -18,6 +19,9 @@ type Outbox[Tx any] struct {
 	store  yekbar.Store[Tx]
 	config Config
 	added  func()
+
+	borrowed borrowedIDs
+	hangs    hang.Watch
 }
 
 // Config configures an Outbox. The zero value is ready for use.
@@ -142,7 +146,7 @@ func (o *Outbox[Tx]) add(ctx context.Context, tx Tx, a Addition) error {
 		if err == nil && o.config.OnAdd != nil {
 			changed := *m
 			changed.Header = slices.Clone(m.Header)
-			o.config.OnAdd(ctx, &changed)
+			o.hangs.Run(hang.Call{Name: "outbox.Config.OnAdd", Message: m.ID}, func() { o.config.OnAdd(ctx, &changed) })
 			a.Messages[i], err = &changed, o.config.checkSize(&changed)
 		}
 		if err != nil {
@@ -188,6 +192,8 @@ func (o *Outbox[Tx]) complete(ids ids, m *yekbar.Message) error {
 			return err
 		}
 		m.ID = id
+	} else {
+		o.borrowed.check(ids, m)
 	}
 	_, err := m.Identity()
 	return err

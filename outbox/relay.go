@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
@@ -33,6 +34,8 @@ type Relay struct {
 	health   health
 	figures  figures
 	warnings warning.Set
+
+	hangs hang.Watch // of the Observer
 }
 
 // NewRelay returns a relay for the outbox of b. Messages whose topic matches no

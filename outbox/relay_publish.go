@@ -128,7 +128,7 @@ func (l *loop) observe(ctx context.Context, ms []*yekbar.Message) (context.Conte
 	if l.config.Observer == nil {
 		return ctx, func(error) {}
 	}
-	opCtx, end := handling.Observe(ctx, l.config.Logger, l.config.Observer.Observe, yekbar.Operation{Name: "publish", Messages: ms})
+	opCtx, end := handling.Observe(ctx, l.config.Logger, &l.hangs, l.config.Observer.Observe, yekbar.Operation{Name: "publish", Messages: ms})
 	return opCtx, func(err error) {
 		if end != nil {
 			end(yekbar.OperationEnd{Err: plain.Error(err)})

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/parts/described"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
@@ -104,7 +106,9 @@ func (r *Replier[Tx]) replyAgain(ctx context.Context, request *yekbar.Message, g
 
 // add adds the reply to a transaction. resend is for yekbar.Message.Resend.
 func (r *Replier[Tx]) add(ctx context.Context, tx Tx, messageID string, request *yekbar.Message, result []byte, resend string) error {
-	m := r.reply(request, result)
+	var m *yekbar.Message
+	call := hang.Call{Name: "the function that makes replies", Message: messageID, Log: r.Config().Logger}
+	r.box.hangs.Run(call, func() { m = r.reply(described.Strip(request), result) })
 	if m == nil {
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/internal/run/stack"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
@@ -83,7 +84,8 @@ func (s *Source) probe() {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(s.clientLife, probeTimeout)
-		err := guard(func() error { return s.config.Probe(ctx) })
+		call := hang.Call{Name: "push.Config.Probe", Limit: probeTimeout, Log: s.log}
+		err := guard(func() error { return hang.Result(&s.hangs, call, s.config.Probe, ctx) })
 		cancel()
 		s.mu.Lock()
 		s.unreachable = nil

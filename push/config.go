@@ -34,7 +34,8 @@ type Config struct {
 	// worker refuses to keep claims for less. Default: unknown.
 	Redelivery time.Duration
 	// MaxAttempts is the broker's delivery limit. Set it if there is one, or a crash loop
-	// loses messages. The worker parks a message that nears it. Default: no limit.
+	// loses messages. The worker parks a message that nears it. It can't do that in a pause,
+	// so the pause then warns that the broker may give messages up. Default: no limit.
 	MaxAttempts int
 	// Counts says that Item.Attempt is the broker's exact count. Otherwise any redelivery is
 	// treated as near MaxAttempts.

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/adapter"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 )
 
 // A Publisher is a broker.Publisher made of one function. Only Send is required. Don't change
@@ -36,6 +37,7 @@ type Publisher struct {
 	calls adapter.Calls
 	setUp sync.Once
 	turns chan struct{}
+	hangs hang.Watch
 }
 
 var (
@@ -85,7 +87,11 @@ func (p *Publisher) send(ctx context.Context, m *yekbar.Message) error {
 	}
 	sending, cancel := context.WithTimeout(ctx, cmp.Or(p.Timeout, 10*time.Second))
 	defer cancel()
-	switch err := guard(func() error { return p.Send(sending, m, attributes) }); {
+	err = guard(func() (err error) {
+		p.hangs.Run(hang.Call{Name: "push.Publisher.Send", Message: m.ID, Limit: p.Timeout}, func() { err = p.Send(sending, m, attributes) })
+		return err
+	})
+	switch {
 	case err == nil, yekbar.IsPermanent(err), errors.Is(err, broker.ErrUnroutable), errors.Is(err, broker.ErrTooLarge), errors.Is(err, errPanic):
 		return err
 	case ctx.Err() != nil:

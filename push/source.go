@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/adapter"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 )
 
 // A Source is a broker.Source whose deliveries are calls of [Source.Handle]. Give it to one
@@ -35,6 +36,8 @@ type Source struct {
 	loopEnded   error // for the next Receive
 	unreachable error // of the last Probe
 	closed      bool
+
+	hangs hang.Watch
 }
 
 var _ broker.Source = (*Source)(nil)

@@ -18,6 +18,9 @@ import (
 
 // Health returns the problems of all parts, or nil: see worker.Worker.Health and
 // outbox.Relay.Health. It may be called while Run runs.
+//
+// Use it for alerts, and [Service.Ready] for probes. Health also fails while one destination of
+// the relay is down, such as a partner's webhook, and a probe would then take every process away.
 func (s *Service[Tx]) Health() error {
 	errs := []error{s.checks.problem(), s.publishersProblem()}
 	for _, w := range s.workers {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/push"
 )
 
@@ -115,7 +116,7 @@ func (s *Source) accept(w http.ResponseWriter, r *http.Request, from io.Reader) 
 	}
 	topic := s.config.Topic
 	if s.config.TopicOf != nil {
-		if topic = s.config.TopicOf(r); topic == "" {
+		if topic = s.askTopic(r); topic == "" {
 			return nil, noTopic()
 		}
 	}
@@ -185,7 +186,7 @@ func (s *Source) authenticator(r *http.Request) (check func(body []byte) bool, s
 func (s *Source) keysFor(r *http.Request) ([]key, *refusal) {
 	keys := s.keys
 	if s.config.SecretsFor != nil {
-		secrets, err := s.config.SecretsFor(r)
+		secrets, err := s.askSecrets(r)
 		if err == nil {
 			keys, err = parseKeys(s.config.scheme(), secrets)
 		}
@@ -285,4 +286,13 @@ func (s *Source) respond(w http.ResponseWriter, r *http.Request, status int, tex
 		s.config.Logger.LogAttrs(r.Context(), slog.LevelDebug, "the answer to a webhook could not be written",
 			slog.String("subscription", s.config.Name), slog.String("from", r.RemoteAddr), slog.Int("status", status), slog.Any("error", err))
 	}
+}
+
+func (s *Source) askTopic(r *http.Request) string {
+	return hang.Result(&s.hangs, hang.Call{Name: "webhook.Config.TopicOf", Log: s.config.Logger}, s.config.TopicOf, r)
+}
+
+func (s *Source) askSecrets(r *http.Request) (secrets []string, err error) {
+	s.hangs.Run(hang.Call{Name: "webhook.Config.SecretsFor", Log: s.config.Logger}, func() { secrets, err = s.config.SecretsFor(r) })
+	return secrets, err
 }

@@ -38,7 +38,7 @@ func (s *Source) answerOrigin(w http.ResponseWriter, r *http.Request) *refusal {
 		return &refusal{status: http.StatusMethodNotAllowed, text: "use POST",
 			err: fmt.Errorf("the sender %.100q asks whether it may send: to permit it, add the name to Config.Origins", origin)}
 	}
-	if s.config.TopicOf != nil && s.config.TopicOf(r) == "" {
+	if s.config.TopicOf != nil && s.askTopic(r) == "" {
 		return noTopic()
 	}
 	w.Header().Set(headerAllowedOrigin, origin)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/push"
 )
 
@@ -52,6 +53,8 @@ type Source struct {
 	inProgress map[string]bool // by messageKey
 	serving    int             // number of calls of ServeHTTP
 	drained    chan struct{}   // closed when the source is closed and serving is 0
+
+	hangs hang.Watch
 }
 
 var (

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/parts/described"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
@@ -32,6 +33,7 @@ func (k *positionKeeper) acknowledged(ctx context.Context, from map[string]strin
 				yield(keyed{}, err)
 				return
 			}
+			m = described.Strip(m)
 			if claim, err := k.p.Identify(m); err == nil && !yield(keyed{claim.MessageID, m}, nil) {
 				return
 			}
@@ -44,13 +46,13 @@ func (k *positionKeeper) acknowledged(ctx context.Context, from map[string]strin
 func (r claimReader) storedFunc(ctx context.Context) func(keyed) (bool, error) {
 	standIns := sync.OnceValues(func() (map[string]bool, error) { return r.standIns(ctx) })
 	return func(k keyed) (bool, error) {
-		if known, err := r.has(ctx, k.id); known || err != nil {
+		if known, err := r.hasAcknowledged(ctx, k); known || err != nil {
 			return known, err
 		}
 		if held, err := standIns(); err != nil || held[contentHash(k.m)] {
 			return err == nil, err
 		}
-		return r.has(ctx, k.id) // a replay may have claimed it meanwhile
+		return r.hasAcknowledged(ctx, k) // a replay may have claimed it meanwhile
 	}
 }
 

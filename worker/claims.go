@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -8,11 +9,13 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/survey"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
 // A claimReader looks for messages in the database, outside the transactions of handlers.
 type claimReader struct {
 	store    yekbar.OperatorStore // if it is nil, only has and find may be called
+	finder   claimFinder          // nil if the consumer is none
 	consumer string
 	names    []string // the former names, and then the present one
 }
@@ -35,6 +38,54 @@ func (r claimReader) find(ctx context.Context, id string) (c yekbar.Claimed, kno
 		return c, false, nil
 	}
 	return c, err == nil, err
+}
+
+// A claimFinder is a Processor that knows more about a message's claim than its key.
+type claimFinder interface {
+	FindClaim(ctx context.Context, m *yekbar.Message) (yekbar.Claimed, error)
+	Ignores(m *yekbar.Message) bool
+}
+
+var _ claimFinder = (*yekbar.Consumer[int])(nil)
+
+// findOf is find for a message. It doesn't count the claim of an ignored message with the same ID.
+func (r claimReader) findOf(ctx context.Context, k keyed) (c yekbar.Claimed, known bool, err error) {
+	c, known, err = r.find(ctx, k.id)
+	if known && messageids.IsIgnored(c.Result) {
+		known, err = r.consumerFinds(ctx, k.m)
+	}
+	return c, known, err
+}
+
+// hasAcknowledged reports whether the database has the claim of an acknowledged message.
+func (r claimReader) hasAcknowledged(ctx context.Context, k keyed) (bool, error) {
+	c, known, err := r.find(ctx, k.id)
+	if err != nil || r.finder == nil {
+		return known, err
+	}
+
+	// A restore may have brought back the claim that the message has replaced. And an earlier
+	// release may have claimed a message with an origin under another key.
+	mayBeReplaced := bytes.HasPrefix(c.Result, []byte(messageids.IgnoredByConfig))
+	mayHaveOtherKey := !known && k.m.Header.Get(yekbar.OriginHeader) != ""
+	if mayBeReplaced || mayHaveOtherKey {
+		return r.consumerFinds(ctx, k.m)
+	}
+	return known, nil
+}
+
+func (r claimReader) consumerFinds(ctx context.Context, m *yekbar.Message) (bool, error) {
+	if r.finder == nil {
+		return false, nil
+	}
+	ctx, cancel := recordContext(ctx)
+	defer cancel()
+
+	_, err := r.finder.FindClaim(ctx, m)
+	if errors.Is(err, yekbar.ErrNoClaim) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // wasForgotten reports whether an operator has deleted a claim.

@@ -20,7 +20,7 @@ import (
 func (a *attempt) recordStart(j *job) (v verdict, decided bool) {
 	w, ctx := a.w, a.ctx
 	switch {
-	case w.can.Attempts == nil || j.suspicion == trusted && j.parked == nil || j.id() == "":
+	case w.can.Attempts == nil || j.suspicion == trusted && j.parked == nil || j.id() == "", w.ignores(j):
 		return verdict{}, false
 	case j.suspicion == watched:
 		return w.setFlag(ctx, j)
@@ -82,7 +82,7 @@ func (w *Worker) start(ctx context.Context, j *job, lasts time.Duration) (was ye
 	if err != nil || !was.Running {
 		return was, err
 	}
-	switch c, known, err := w.claims.find(ctx, j.id()); {
+	switch c, known, err := w.claims.findOf(ctx, keyed{j.id(), j.m}); {
 	case err != nil || known && (j.parked == nil || c.State != yekbar.StateParked):
 		return yekbar.Attempts{}, err
 	case !w.abandoned(ctx, j):
@@ -123,7 +123,7 @@ func (a *attempt) AttemptsCleared() { a.cleared.Store(true) }
 
 // clearAttempts removes the recorded attempts of a message that succeeded.
 func (w *Worker) clearAttempts(ctx context.Context, j *job) {
-	if w.can.Attempts == nil || !j.seenBefore || j.id() == "" {
+	if w.can.Attempts == nil || !j.seenBefore || j.id() == "" || w.ignores(j) {
 		return
 	}
 	ctx, cancel := recordContext(ctx)

@@ -6,6 +6,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
 // Some brokers give a message up after a number of deliveries. A crash uses up one delivery
@@ -57,6 +59,30 @@ func (w *Worker) guardsLimit() bool {
 	return w.caps.MaxAttempts > 1 && w.can.Holding != nil && w.order != Strict
 }
 
+// pushLimit returns the delivery limit of a broker whose deliveries the worker can neither stop nor
+// extend, as with the package push. A pause then uses them up. For other brokers it returns 0.
+func (w *Worker) pushLimit() int {
+	if w.caps.ParkAtOnce && !w.caps.Extendable {
+		return w.caps.MaxAttempts
+	}
+	return 0
+}
+
+// warnOfPause keeps a warning while a pause uses up deliveries.
+func (w *Worker) warnOfPause(paused bool) {
+	if w.pushLimit() == 0 {
+		return
+	}
+
+	danger := settings.PauseDanger(w.pushLimit())
+	if !paused {
+		w.warnings.Clear(danger)
+		return
+	}
+	w.log.Error(danger.Text + ": " + danger.Mend) // at each pause
+	w.warnings.Raise(warning.Unlogged, danger)
+}
+
 // nearsLimit reports whether a redelivery has used up half of the limit. The other half is
 // for processes that die before they have stored it. Without a count, any redelivery may
 // be the last.
@@ -68,6 +94,9 @@ func (w *Worker) nearsLimit(d broker.Delivery) bool {
 // parkUrgent parks an urgent job that has an ID. It leaves a message with a claim to the
 // consumer, which finds a duplicate or a conflict and calls no handler.
 func (w *Worker) parkUrgent(ctx context.Context, j *job) (v verdict, decided bool) {
+	if w.ignores(j) {
+		return verdict{}, false
+	}
 	if w.looker != nil { // Hold may wait much longer for a copy in flight, and all handlers with it
 		reading, cancel := recordContext(ctx)
 		defer cancel()

@@ -75,7 +75,7 @@ func (w *Worker) succeeded(ctx context.Context, j *job, r yekbar.Result) verdict
 	return verdict{decision: acknowledge, database: dbApplied}
 }
 
-// hasNoClaim reports an ignored message without an ID. It has not reached the database.
+// hasNoClaim reports an ignored message that has no ID, or the ID of another message.
 func hasNoClaim(r yekbar.Result) bool { return r.Ignored && r.State == "" }
 
 // failed decides about a message whose attempt failed. It collects the evidence, has
@@ -154,7 +154,7 @@ func (w *Worker) noteFailure(ctx context.Context, j *job, failure error, counts 
 		now.Failed++
 	}
 	switch {
-	case !counts || j.parked != nil:
+	case !counts || j.parked != nil || w.ignores(j):
 	case w.can.Attempts == nil:
 		now.Failed = max(now.Failed, j.deliveries())
 	case j.id() == "":

@@ -91,7 +91,7 @@ func (k *positionKeeper) olderHaveClaims(ctx context.Context, saved map[string]s
 			continue
 		}
 		tried++
-		if known, err := k.claims.has(ctx, m.id); known || err != nil {
+		if known, err := k.claims.hasAcknowledged(ctx, m); known || err != nil {
 			return known, err
 		}
 	}

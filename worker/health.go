@@ -22,6 +22,7 @@ import (
 //     message
 //   - messages get no connection of the database pool
 //   - handlers are stuck, or keep losing their connections
+//   - another function of yours hangs, such as yekbar.Config.Type or an Observer
 //   - the database can't store a message that must be set aside, for example
 //     because it is too large (yekbar.ErrTooLarge)
 //   - old claims can't be deleted, or deleting has not caught up for an hour
@@ -76,6 +77,9 @@ func (w *Worker) problems() map[string]error {
 	}
 	if n := w.counters.stuckNow.Load(); n > 0 {
 		all["stuck"] = w.stuckProblem(n)
+	}
+	if err := w.hangingProblem(); err != nil {
+		all["function"] = err
 	}
 	return all
 }

@@ -60,10 +60,20 @@ func (w *Worker) park(ctx context.Context, j *job, reason string, delay time.Dur
 	return v
 }
 
+// ignores reports whether the job is a delivery that yekbar.Config.Ignore keeps from the handler.
+// A wanted message may have the same ID. So this one is never held, and has no record of attempts.
+func (w *Worker) ignores(j *job) bool {
+	return j.parked == nil && j.m != nil && w.claims.finder != nil && w.claims.finder.Ignores(j.m)
+}
+
 // hold stores the message of a job as h, and returns whether it did. A delivery is stored
 // only if it has no claim, and a parked message only over the version that was read. If
 // storing fails, the message is never acknowledged.
 func (w *Worker) hold(ctx context.Context, j *job, h *yekbar.HeldMessage) (v verdict, held bool) {
+	if w.ignores(j) { // only the database can have failed it
+		return verdict{decision: w.postpone(j, max(h.Delay, inFlightPause))}, false
+	}
+
 	version := yekbar.Unclaimed
 	if j.parked != nil {
 		version = j.parked.Version

@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/parts/described"
 )
 
 // A job is one message in the worker: a delivery of the broker until it is
@@ -72,7 +73,7 @@ func (w *Worker) newJob(d broker.Delivery) *job {
 	n, redelivered := d.Attempt()
 	j.seenBefore = n > 1 || redelivered
 	if j.m, j.undecodable = d.Message(); j.m != nil {
-		j.m = w.describe(j.m)
+		j.m = w.describe(described.Strip(j.m))
 		j.size = len(j.m.Payload)
 		for _, f := range j.m.Header {
 			j.size += len(f.Name) + len(f.Value)

@@ -179,10 +179,10 @@ func (w *Worker) keyIsHeld(j *job) bool {
 
 // parkBehindKey parks a message whose ordering key is held, or hot.
 func (w *Worker) parkBehindKey(ctx context.Context, j *job) (v verdict, decided bool) {
-	if !w.keyIsHeld(j) && !w.becomesHot(j) || j.id() == "" {
+	if !w.keyIsHeld(j) && !w.becomesHot(j) || j.id() == "" || w.ignores(j) {
 		return verdict{}, false
 	}
-	switch known, err := w.claims.has(ctx, j.id()); {
+	switch _, known, err := w.claims.findOf(ctx, keyed{j.id(), j.m}); {
 	case err != nil:
 		return w.notRecorded(j, "read the claim of a message whose ordering key is held", err), true
 	case known:

@@ -28,6 +28,7 @@ var problemTexts = map[string]string{
 	"database":    "the database is unavailable",
 	"destination": "the destination can't be reached",
 	"environment": "the database doesn't fit the handler",
+	"function":    "a function of the configuration hangs",
 	"handler":     "the handler fails for every message",
 	"hold":        "a message can't be parked or set aside",
 	"keys":        "the ordering keys of parked messages can't be read",
@@ -64,13 +65,17 @@ func (w *Worker) reading() minutes.Reading {
 }
 
 // Warnings returns the warnings of the worker and its consumer whose causes last. Each was
-// logged once, and shows in yekbar doctor and the console. They don't affect Health.
+// logged once, and shows in yekbar doctor and the console. Only that of a function which hangs
+// affects Health.
 func (w *Worker) Warnings() []yekbar.Warning {
-	all := slices.Concat(w.warnings.All(), w.chores.risks.warnings.All(), w.chores.figures.writer.Warnings())
+	return slices.Concat(w.warnings.All(), w.hangs.Warnings(), w.chores.risks.warnings.All(), w.chores.figures.writer.Warnings(), w.consumerWarnings())
+}
+
+func (w *Worker) consumerWarnings() []yekbar.Warning {
 	if c, ok := yekbar.Find[interface{ Warnings() []yekbar.Warning }](w.p); ok {
-		all = append(all, c.Warnings()...)
+		return c.Warnings()
 	}
-	return all
+	return nil
 }
 
 // lastArrival is the last message that came with its age.

@@ -117,6 +117,7 @@ func (w *Worker) askPaused(ctx context.Context) error {
 		return nil
 	}
 	w.queue.pause(paused)
+	w.warnOfPause(paused && !w.paused.renamed.Load())
 	signal(w.jobs.freed)
 	if paused {
 		w.counters.pauses.Add(1)

@@ -215,3 +215,15 @@ func TestARedeliveryIsWarnedOfOnlyIfItWasOvertaken(t *testing.T) {
 		})
 	}
 }
+
+func TestASenderCannotSetTheInnerHeaders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, m := newLab(t, nil), &yekbar.Message{ID: "1", Type: "late", OrderingKey: "a"}
+		m.Header.Add("yekbar-sent-type", "bad")
+		m.Header.Add("yekbar-sent-key", "b")
+		publish(t, l.broker, m)
+		l.start(actsByType(), yekbar.Config{}, holdsKeys)
+		runFor(10 * time.Minute)
+		must.Succeed(t, l.wantKeyLog("a", "1"))
+	})
+}

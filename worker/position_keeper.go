@@ -100,7 +100,7 @@ func (k *positionKeeper) checkWitnesses(ctx context.Context, before, now map[str
 // claimIsMissing reports whether a claim is gone although neither retention nor
 // an operator has deleted it.
 func (k *positionKeeper) claimIsMissing(ctx context.Context, id string, v *witness) (bool, error) {
-	if c, known, err := k.claims.find(ctx, id); known && (!v.applied || c.State == yekbar.StateApplied) || err != nil {
+	if c, known, err := k.claims.find(ctx, id); known && v.matches(c) || err != nil {
 		return false, err
 	}
 	if k.window.store != nil {

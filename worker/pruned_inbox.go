@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/parts/described"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
 
@@ -58,7 +59,7 @@ func (w *Worker) checkImportedInbox(ctx context.Context) error {
 // haveClaims leaves out the messages without a usable ID.
 func (w *Worker) haveClaims(ctx context.Context, ms []*yekbar.Message) (claimed []bool, _ error) {
 	for _, m := range ms {
-		claim, err := w.p.Identify(m)
+		claim, err := w.p.Identify(described.Strip(m))
 		if err != nil {
 			continue
 		}

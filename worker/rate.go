@@ -34,6 +34,24 @@ func (l *rateLimit) check(ctx context.Context) (err error) {
 	return err
 }
 
+// inheritPause gives the effect a pause that its destination has asked of a former name.
+func (l *rateLimit) inheritPause(ctx context.Context, formerNames []string) error {
+	if l.store == nil {
+		return nil
+	}
+
+	for _, name := range formerNames {
+		former, err := l.store.ReadRate(ctx, name)
+		if err == nil && former.Pause() > 0 {
+			err = l.store.PauseCalls(ctx, l.consumer, former.Pause())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (l *rateLimit) read(ctx context.Context) (yekbar.EffectRate, error) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()

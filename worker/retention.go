@@ -64,7 +64,7 @@ func (w *Worker) mayBeTooOld(j *job) bool {
 // watermark and that has no claim: its claim may have been deleted, so nobody
 // knows whether it was applied.
 func (w *Worker) setAsideIfTooOld(ctx context.Context, j *job) (v verdict, decided bool) {
-	if !w.mayBeTooOld(j) || j.id() == "" {
+	if !w.mayBeTooOld(j) || j.id() == "" || w.ignores(j) {
 		return verdict{}, false
 	}
 	reading, cancel := recordContext(ctx)
@@ -77,7 +77,7 @@ func (w *Worker) setAsideIfTooOld(ctx context.Context, j *job) (v verdict, decid
 	}
 	c, known := yekbar.Claimed{}, false
 	if err == nil {
-		c, known, err = w.claims.find(ctx, j.id())
+		c, known, err = w.claims.findOf(ctx, keyed{j.id(), j.m})
 	}
 	switch conflict := j.storedClaim().Conflict(c); {
 	case err != nil:

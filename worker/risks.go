@@ -18,13 +18,18 @@ const brokerCanLose = "the broker can lose messages"
 
 // logRisks says what the broker can still lose. Nothing that it finds stops the worker.
 func (w *Worker) logRisks(ctx context.Context) {
+	inPause := ""
+	if w.pushLimit() > 0 {
+		inPause = ". This broker also uses up deliveries in a pause of the consumer, and in an outage of the database"
+	}
+
 	switch limit := w.caps.MaxAttempts; {
 	case w.guardsLimit(): // the adapter names a risk if the broker keeps no dead letters
 		w.log.Warn("the broker has a delivery limit. The worker parks a message that is near it. A message can still be lost if it is too large for the database, "+
-			"or if each of its remaining deliveries ends before it is stored. Remove the limit, or give the broker a place for dead letters", "limit", limit)
+			"or if each of its remaining deliveries ends before it is stored"+inPause+". Remove the limit, or give the broker a place for dead letters", "limit", limit)
 	case limit > 0:
 		const text = "the broker has a delivery limit, and a crash loop loses messages: with Strict order, or a store that can't hold messages, the worker can't park them"
-		w.log.Error(text+". Remove the limit, or give the broker a place for dead letters", "limit", limit)
+		w.log.Error(text+inPause+". Remove the limit, or give the broker a place for dead letters", "limit", limit)
 		w.warnings.Raise(warning.Unlogged, yekbar.Warning{Text: text, Mend: "remove the limit, and restart the worker"})
 	}
 	w.chores.risks.first(ctx)

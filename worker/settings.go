@@ -105,6 +105,7 @@ func (w *Worker) storeSettings(ctx context.Context) error {
 		if queues := w.queueHashes(); !slices.Equal(s.Queues, queues) {
 			s.Queues, s.QueuesAt = queues, now
 		}
+		s.PushLimit = w.pushLimit()
 		own = *s
 	})
 	if err == nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/parts/described"
 	"github.com/yekbar-go/yekbar/internal/run/handling"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
@@ -163,9 +164,9 @@ func (w *Worker) observeSettle(j *job) (ctx context.Context, end func(yekbar.Ope
 		op := yekbar.Operation{Name: "settle", Consumer: w.p.Name()}
 		op.Attempt, _ = j.d.Attempt()
 		if j.m != nil {
-			op.Messages = []*yekbar.Message{j.m}
+			op.Messages = []*yekbar.Message{described.Strip(j.m)}
 		}
-		ctx, end = handling.Observe(ctx, w.log, w.config.Observer.Observe, op)
+		ctx, end = handling.Observe(ctx, w.log, &w.hangs, w.config.Observer.Observe, op)
 	}
 	return ctx, end
 }

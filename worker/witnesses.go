@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
 // A database that fails over to a standby may lack the last COMMITs. The broker
@@ -27,8 +28,16 @@ type witness struct {
 	id      func() string // the stored message ID; a function, because it costs a hash
 	began   time.Time     // its transaction; retention counts from then on
 	at      time.Time     // when it was committed
-	applied bool          // a claim that is parked again is lost, too
+	applied bool          // by a handler; then the claim of a parked or ignored message is a loss, too
 	deleted bool          // by retention or by an operator
+}
+
+// matches reports whether a stored claim shows the witness's COMMIT.
+func (v *witness) matches(stored yekbar.Claimed) bool {
+	if !v.applied {
+		return true
+	}
+	return stored.State == yekbar.StateApplied && !messageids.IsIgnored(stored.Result)
 }
 
 // freeMessage computes the ID, so that the witness no longer keeps its message in memory.
@@ -131,7 +140,7 @@ func (x *witnesses) putBack(earlier []*witness) {
 func (w *Worker) witness(jobs []*job, results []yekbar.BatchResult, began time.Time) {
 	for i, r := range slices.Backward(results) {
 		if r.Err == nil && !hasNoClaim(r.Result) && (r.Outcome == yekbar.Applied || r.Outcome == yekbar.Outdated) {
-			v := &witness{id: jobs[i].id, began: began, applied: true}
+			v := &witness{id: jobs[i].id, began: began, applied: !r.Ignored}
 			if jobs[i].size > largestAhead || jobs[i].parked != nil {
 				v.freeMessage()
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
@@ -42,6 +43,7 @@ import (
 //	delivery_limit.go  stores a message before the broker gives it up
 //	too_large.go       leaves a message with the broker if the database can't store it
 //	stuck.go           finds handlers that don't return, and keeps them from committing
+//	hanging.go         reports other functions of the user that don't return
 //	leases.go          extends the leases of all deliveries that the worker has
 //	effect_lease.go    renews the leases of effects while their calls run
 //
@@ -84,6 +86,7 @@ type Worker struct {
 	log     *slog.Logger
 
 	warnings warning.Set
+	hangs    hang.Watch // of the Observer
 
 	can    *abilities.Set // of the store
 	looker looker         // nil if the consumer is none
@@ -171,6 +174,7 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 	}
 	w.looker, _ = p.(looker)
 	w.claims = claimReader{store: w.can.Operator, consumer: p.Name(), names: append(slices.Clone(c.FormerNames), p.Name())}
+	w.claims.finder, _ = p.(claimFinder)
 	w.window = &claimWindow{store: w.can.Retention, p: p}
 	w.effects = w.newEffects(src)
 	w.chores = w.newChores()
@@ -224,7 +228,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	if w.begun.Swap(true) {
 		return errors.New("yekbar/worker: Run may be called once; make a new Worker")
 	}
-	err := w.prepare(ctx)
+	err := w.unlessHanging(ctx, func() error { return w.prepare(ctx) })
 	if err == nil && ctx.Err() == nil {
 		w.logRisks(ctx)
 		w.warnOfShard(ctx)
@@ -271,19 +275,25 @@ func (w *Worker) run(ctx context.Context, scheduled schedule) error {
 		w.handlers.Go(func() { w.handleBatches(false) })
 	}
 
-	err := w.receive(receiving)
+	err := w.unlessHanging(receiving, func() error { return w.receive(receiving) })
 	w.queue.awaitUrgent(urgentGrace)
 	w.carryOut(w.queue.close())
 	close(w.stopping)
 	cancelChores()
 
 	err = errors.Join(err, w.endHandlers(cancelProcessing))
-	awaitChores()
+	err = errors.Join(err, w.unlessHanging(choresContext, func() error {
+		awaitChores()
+		return nil
+	}))
 
 	grace := time.AfterFunc(settleGrace, cancelSettling)
 	w.acks.flush()
 	w.catchUp(w.settleContext)
-	w.settling.Wait()
+	err = errors.Join(err, w.unlessHanging(w.settleContext, func() error {
+		w.settling.Wait()
+		return nil
+	}))
 	grace.Stop()
 	w.savePosition(context.WithoutCancel(ctx))
 	if failure := w.failure.Load(); failure != nil {

@@ -99,6 +99,8 @@ func (r *trial[Tx]) withoutFaults() error {
 		switch {
 		case errors.Is(err, yekbar.ErrOutside):
 			return r.failure(r.describe(m)+" used the pool", writesOutside)
+		case r.sharesOutputID():
+			return r.failure(r.describe(m)+" gave an effect or an outbox message the ID of an earlier one", borrowsID)
 		case err != nil:
 			return r.failure(fmt.Sprintf("%s failed: %v", r.describe(m), err), r.check.likely)
 		case result.Outcome == yekbar.Duplicate:
@@ -116,7 +118,10 @@ func (r *trial[Tx]) withoutFaults() error {
 		return errors.New("yekbartest: no message changed the state, so no check could fail: let Instance.State read the rows that the handler changes")
 	}
 	r.clean = clean
-	return r.checkOutputs()
+	if err := r.checkOutputs(); err != nil {
+		return err
+	}
+	return r.checkEmptyID()
 }
 
 func (r *trial[Tx]) commitFails() error {

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/headers"
 )
 
 // transportHeaders are headers that the servers and clients of a transport
@@ -22,7 +23,7 @@ var transportHeaders = map[string]string{
 
 	"webhook-id": "id", "webhook-timestamp": "", "webhook-signature": "",
 
-	yekbar.OriginHeader: "",
+	yekbar.OriginHeader: "", headers.SentType: "", headers.SentKey: "",
 }
 
 // amqpProperty is the prefix of headers that are properties of an AMQP message.

@@ -1,6 +1,10 @@
 package kafkabroker
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/yekbar-go/yekbar/broker/adapter"
+)
 
 // A Loss says that messages were removed from a partition before the group got them: by the
 // topic's retention, by DeleteRecords, or because the topic was deleted and created again.
@@ -25,7 +29,7 @@ func (l Loss) String() string {
 func (s *Source) reportLoss(l Loss) {
 	s.config.Logger.Error("messages were removed from the topic before the group got them", "group", s.config.Group, "loss", l.String())
 	if s.config.OnLoss != nil {
-		s.config.OnLoss(l)
+		adapter.Watch(s.config.Logger, "kafkabroker.SourceConfig.OnLoss", func() { s.config.OnLoss(l) })
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/eclipse/paho.golang/paho/session/state"
 
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // ErrTakenOver says that another client has connected with the same client ID. The
@@ -121,7 +122,8 @@ func (c *Connection) clientConfig(clientID string, s *watchedSession, adjust fun
 			user, password := c.Username, c.Password
 			if c.Credentials != nil {
 				var err error
-				if user, password, err = c.Credentials(); err != nil {
+				adapter.Watch(nil, "the function Credentials of mqttbroker", func() { user, password, err = c.Credentials() })
+				if err != nil {
 					return nil, err
 				}
 			}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // A Loss says that messages were removed from the stream before the consumer got them:
@@ -38,7 +40,7 @@ func (s *Source) reportLoss(l Loss) {
 	}
 	log(what, "stream", l.Stream, "consumer", l.Consumer, "messages", l.Messages, "loss", l.String())
 	if s.config.OnLoss != nil {
-		s.config.OnLoss(l)
+		adapter.Watch(s.config.Logger, "natsbroker.SourceConfig.OnLoss", func() { s.config.OnLoss(l) })
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 const (
@@ -122,7 +123,9 @@ func connectTo(ctx context.Context, c *ConnectionConfig, host string) (*connecti
 	if c.Credentials == nil {
 		config.SASL = []amqp.Authentication{&amqp.ExternalAuth{}}
 	} else {
-		user, password, err := c.Credentials()
+		var user, password string
+		var err error
+		adapter.Watch(nil, "the function Credentials of rabbitbroker", func() { user, password, err = c.Credentials() })
 		if err != nil {
 			return nil, err
 		}

@@ -14,6 +14,8 @@ import (
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -118,6 +120,7 @@ func (c *migrateCommand) print(p *program, d schema.Dialect) error {
 	if c.To != nil {
 		to = *c.To
 	}
+	warnOfMigration(p, d, from, to)
 	format := schema.SQL
 	if c.Goose {
 		format = c.gooseFile
@@ -126,7 +129,7 @@ func (c *migrateCommand) print(p *program, d schema.Dialect) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprint(terminal.Raw(p.stdout), text) // an escape would change the names of the tables
+	_, err = fmt.Fprint(terminal.Raw(p.stdout), sqltext.ForAnyEncoding(d, text)) // an escape would change the names of the tables
 	return err
 }
 
@@ -172,11 +175,17 @@ func (c *migrateCommand) migrate(ctx context.Context, p *program, d *database.Da
 	if err != nil {
 		return err
 	}
+
+	to := schema.Version
 	if c.To != nil {
-		if *c.To < before && !c.Force {
-			return &statusError{exitUsage, fmt.Errorf("the tables have version %d; going down to %d can drop claims, and their messages would be applied again. To do it anyway, add --force", before, *c.To)}
+		to = *c.To
+		if to < before && !c.Force {
+			return &statusError{exitUsage, fmt.Errorf("the tables have version %d; going down to %d can drop claims, and their messages would be applied again. To do it anyway, add --force", before, to)}
 		}
-		err = store.MigrateTo(ctx, *c.To)
+	}
+	warned := warnOfMigration(p, schema.Dialect(d.Dialect.String()), before, to)
+	if c.To != nil || warned { // Migrate would log the warning again
+		err = store.MigrateTo(ctx, to)
 	} else {
 		err = store.Migrate(ctx)
 	}
@@ -200,4 +209,13 @@ func (c *migrateCommand) migrate(ctx context.Context, p *program, d *database.Da
 		return fmt.Errorf("the tables are damaged: they differ from version %d, and migrating can't repair that: %w", after, err)
 	}
 	return nil
+}
+
+// warnOfMigration prints what a person must know before a migration, if there is anything.
+func warnOfMigration(p *program, d schema.Dialect, from, to int) (warned bool) {
+	warning := sqlerror.MigrationWarning(d, from, to)
+	if warning != "" {
+		p.say("warning: " + warning)
+	}
+	return warning != ""
 }

@@ -17,6 +17,27 @@ func sqlxIn(ctx context.Context, root *sqlx.DB, tx *sql.Tx) *sqlx.DB {
 	return &db
 }
 
+// sqlxFrom is sqlxIn for a repository that has only a context. Outside of a handler, the copy uses
+// the pool.
+func sqlxFrom(ctx context.Context, root *sqlx.DB) (*sqlx.DB, error) {
+	joined, err := sqlstore.From(ctx, root.DB).DB()
+	db := *root
+	db.DB = joined
+	return &db, err
+}
+
+// stocks is a repository that is built once.
+type stocks struct{ root *sqlx.DB }
+
+func (s stocks) takeOne(ctx context.Context, stock Stock) error {
+	db, err := sqlxFrom(ctx, s.root)
+	if err != nil {
+		return err
+	}
+	_, err = sqlx.NamedExecContext(ctx, db, `UPDATE stocks SET units = units - 1 WHERE id = :id`, stock)
+	return err
+}
+
 func withSqlx(pool *sql.DB, d sqlstore.Dialect) (handler, error) {
 	root := sqlx.NewDb(pool, dialectNames[d])
 	return func(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
@@ -25,7 +46,6 @@ func withSqlx(pool *sql.DB, d sqlstore.Dialect) (handler, error) {
 		if err := db.GetContext(ctx, &stock, db.Rebind(`SELECT id, units FROM stocks WHERE id = ?`), string(m.Payload)); err != nil {
 			return err
 		}
-		_, err := db.NamedExecContext(ctx, `UPDATE stocks SET units = units - 1 WHERE id = :id`, stock)
-		return err
+		return stocks{root}.takeOne(ctx, stock)
 	}, nil
 }

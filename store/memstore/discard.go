@@ -55,6 +55,9 @@ func (s *Store) Restore(ctx context.Context, consumer, messageID string, by yekb
 		if s.refusesRestore(k) {
 			return fmt.Errorf("%w: it is %s", yekbar.ErrNotDiscarded, old.state)
 		}
+		if now := s.consumers[consumer].renamedTo; now != "" && !claimed {
+			return refuse.RestoreAfterRename(now)
+		}
 		h, err := s.discarded(k)
 		if err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
 // Hold implements yekbar.HoldingStore. It waits for an attempt in flight until
@@ -22,7 +23,7 @@ func (s *Store) Hold(ctx context.Context, h *yekbar.HeldMessage) (held bool, err
 	err = s.whenLanded(ctx, "hold", k, func() error {
 		state, want := s.claims[k].state, yekbar.WantedVersion(ctx)
 		switch {
-		case want == yekbar.Unclaimed && state == "":
+		case want == yekbar.Unclaimed && (state == "" || messageids.IsIgnored(s.claims[k].result)):
 		case want != "":
 			if err := s.checkVersion(k, want); err != nil {
 				return fmt.Errorf("memstore: hold message %q of consumer %q: %w", h.MessageID, h.Consumer, err)

@@ -1,6 +1,7 @@
 package memstore
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -129,6 +130,7 @@ func (t *Tx) tryClaim(c yekbar.Claim) (_ yekbar.Claimed, landed <-chan struct{},
 	switch {
 	case !ok && c.FromParked:
 		return yekbar.Claimed{}, nil, nil
+	case ok && c.Replaces != nil && bytes.Equal(old.result, c.Replaces):
 	case ok && !(c.FromParked && old.state == yekbar.StateParked):
 		return old.claimed(), nil, nil
 	}

@@ -48,7 +48,7 @@ type claimsAhead struct {
 // statements are those that began t, so nothing must be prepared, which could fail.
 func (t *transaction) prepareNext(ctx context.Context) *transaction {
 	s, claims := t.store, t.claimer.claims
-	if len(claims) != 1 || claims[0].FromParked || t.tx.connUsed.Load() || t.tx.largeObjects != nil || !s.ahead.wanted() || s.lost.any() {
+	if len(claims) != 1 || !isInsert(claims[0]) || t.tx.connUsed.Load() || t.tx.largeObjects != nil || !s.ahead.wanted() || s.lost.any() {
 		return nil
 	}
 	claim, ok := yekbar.NextClaim(ctx, claims[0])
@@ -84,7 +84,7 @@ func (a *claimsAhead) keep(t *transaction) {
 
 // take returns the transaction that has begun with these claims, or nil.
 func (a *claimsAhead) take(claims []yekbar.Claim) *transaction {
-	if len(claims) != 1 || claims[0].FromParked {
+	if len(claims) != 1 || !isInsert(claims[0]) {
 		return nil
 	}
 	want := &claims[0]

@@ -56,6 +56,8 @@ func (c *claimer) init(s *Store, claims []yekbar.Claim, idle time.Duration) {
 	}
 	switch {
 	case len(fromBroker) == 0:
+	case claims[0].Replaces != nil:
+		c.statements = append(c.statements, claimStatement{sql: s.sql.replaceClaim, indices: fromBroker})
 	case len(claims) == 1:
 		c.statements = append(c.statements, claimStatement{sql: s.sql.claim, indices: fromBroker})
 	default:
@@ -67,6 +69,9 @@ func (c *claimer) init(s *Store, claims []yekbar.Claim, idle time.Duration) {
 		}
 	}
 }
+
+// isInsert reports whether a claim is the usual one, which changes no stored claim.
+func isInsert(claim yekbar.Claim) bool { return !claim.FromParked && claim.Replaces == nil }
 
 func longestWait(claims []yekbar.Claim) time.Duration {
 	wait := time.Millisecond // a lock_timeout of 0 would mean no limit
@@ -86,6 +91,8 @@ func (c *claimer) args(st claimStatement) []any {
 	switch {
 	case st.parked:
 		return []any{claim.Consumer, claim.MessageID, wait, idle, c.token}
+	case claim.Replaces != nil:
+		return []any{claim.Consumer, claim.MessageID, claim.Fingerprint, wait, idle, c.token, claim.Replaces}
 	case len(c.claims) == 1:
 		return []any{claim.Consumer, claim.MessageID, claim.Fingerprint, wait, idle, c.token}
 	}
@@ -108,7 +115,7 @@ func (c *claimer) keys(indices []int) (consumers, ids []string) {
 // send adds a statement to a round trip. It encodes the arguments of a single
 // message itself: every message needs that, and pgx would allocate for each.
 func (c *claimer) send(ctx context.Context, trip *roundTrip, st claimStatement) {
-	if len(c.claims) > 1 || st.parked {
+	if len(c.claims) > 1 || !isInsert(c.claims[0]) {
 		trip.add(ctx, st.sql, c.args(st)...)
 		if c.singleParked() {
 			trip.add(ctx, c.sql.deleteParked, c.claims[0].Consumer, c.claims[0].MessageID)

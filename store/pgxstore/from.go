@@ -21,6 +21,9 @@ import (
 //   - on the pool, with any other context, with yekbar.Outside(ctx), or if the handler's store
 //     has another pool.
 //
+// If that other pool leads to the same database, the statement counts as a handler's use of the
+// pool: it is warned of, or refused with yekbar.Config.RefuseOutside.
+//
 // After the handler has returned, its context and its result of From fail with
 // yekbar.ErrTxDone, also through context.WithoutCancel. A yekbar.StatementHandler has no
 // transaction yet, so it fails with yekbar.ErrOutside.
@@ -122,5 +125,13 @@ func (q Querier) target(ctx context.Context) (context.Context, target, error) {
 	if a, ok := joined.(*access); ok {
 		return ctx, a, nil
 	}
+	if err == nil {
+		err = yekbar.CheckOtherPool(ctx, q.from, q.pool, q.askPool)
+	}
 	return ctx, q.pool, err
+}
+
+func (q Querier) askPool(ctx context.Context, query string) (answer string, err error) {
+	err = q.pool.QueryRow(ctx, query).Scan(&answer)
+	return answer, err
 }

@@ -102,7 +102,7 @@ func (tx *handlerTx) Exec(ctx context.Context, sql string, args ...any) (pgconn.
 	}
 	tag, err := tx.conn.Exec(ctx, sql, tx.checkRewriter(args)...)
 	tx.endUse(sql, err)
-	return tag, err
+	return tag, explainArguments(ctx, err, sql, args)
 }
 
 func (tx *handlerTx) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
@@ -112,6 +112,9 @@ func (tx *handlerTx) Query(ctx context.Context, sql string, args ...any) (pgx.Ro
 	tx.noteOpening()
 	in, err := tx.conn.Query(ctx, sql, tx.checkRewriter(args)...)
 	tx.endUse(sql, err)
+	if err := explainArguments(ctx, err, sql, args); errors.Is(err, yekbar.ErrEnvironment) {
+		return failedRows{err}, err
+	}
 	return &rows{Rows: in, tx: tx, what: sql}, err
 }
 
@@ -152,7 +155,7 @@ func (tx *handlerTx) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResul
 	tx.noteOpening()
 	in := tx.conn.SendBatch(ctx, b)
 	tx.endUse("SendBatch", nil)
-	return &batchResults{BatchResults: in, tx: tx}
+	return &batchResults{BatchResults: in, tx: tx, queries: b.QueuedQueries}
 }
 
 // beginNothing is what pgx's own transaction sends in place of BEGIN and COMMIT:

@@ -23,6 +23,9 @@ func (s *Store) Hold(ctx context.Context, h *yekbar.HeldMessage) (held bool, err
 	want := yekbar.WantedVersion(ctx)
 	err = s.ownTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		tag, err := tx.Exec(ctx, s.sql.hold, h.Consumer, h.MessageID, string(h.State), h.Fingerprint, replacedStates(h, want))
+		if err == nil && tag.RowsAffected() == 0 && want == yekbar.Unclaimed {
+			tag, err = tx.Exec(ctx, s.sql.holdOverIgnored, h.Consumer, h.MessageID, string(h.State), h.Fingerprint, []byte(yekbar.IgnoredResult))
+		}
 		switch held = tag.RowsAffected() == 1; {
 		case err != nil:
 			return err

@@ -31,7 +31,7 @@ func (s *Store) AttemptStatements(ctx context.Context, claims []yekbar.Claim, ss
 		return nil, nil
 	}
 	// A setting of the transaction needs BEGIN, and so a second round trip.
-	oneTrip := len(claims) == 1 && !claims[0].FromParked && s.config.Isolation == ""
+	oneTrip := len(claims) == 1 && isInsert(claims[0]) && s.config.Isolation == ""
 	queue := make([]queued, 0, len(ss[0]))
 	for i := range ss {
 		for j, st := range ss[i] {

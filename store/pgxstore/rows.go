@@ -6,6 +6,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // rows are the rows of a handler's query. They tell the handlerTx whether the
@@ -94,7 +97,22 @@ func (r failedRows) TypeMap() *pgtype.Map                         { return nil }
 // whether a query failed.
 type batchResults struct {
 	pgx.BatchResults
-	tx *handlerTx
+	tx      *handlerTx
+	queries []*pgx.QueuedQuery
+}
+
+// explain is sqlscan.ExplainOutboxOptions for a batch that pgx could not build.
+func (b *batchResults) explain(err error) error {
+	var unsent pgx.ErrPreprocessingBatch
+	if err == nil || !errors.As(err, &unsent) {
+		return err
+	}
+	for _, q := range b.queries {
+		if q.SQL == unsent.SQL() {
+			return sqlscan.ExplainOutboxOptions(err, q.SQL, q.Arguments)
+		}
+	}
+	return err
 }
 
 func (b *batchResults) Exec() (pgconn.CommandTag, error) {
@@ -104,7 +122,7 @@ func (b *batchResults) Exec() (pgconn.CommandTag, error) {
 	defer b.tx.mu.Unlock()
 	tag, err := b.BatchResults.Exec()
 	b.observe(err)
-	return tag, err
+	return tag, b.explain(err)
 }
 
 func (b *batchResults) Query() (pgx.Rows, error) {
@@ -114,6 +132,9 @@ func (b *batchResults) Query() (pgx.Rows, error) {
 	defer b.tx.mu.Unlock()
 	in, err := b.BatchResults.Query()
 	b.observe(err)
+	if err := b.explain(err); errors.Is(err, yekbar.ErrEnvironment) {
+		return failedRows{err}, err
+	}
 	return &rows{Rows: in, tx: b.tx, what: "SendBatch"}, err
 }
 
@@ -131,7 +152,7 @@ func (b *batchResults) Close() error {
 	defer b.tx.mu.Unlock()
 	err := b.BatchResults.Close()
 	b.observe(err)
-	return err
+	return b.explain(err)
 }
 
 // observe remembers a failure in the middle of a batch, when the server has not

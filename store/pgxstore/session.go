@@ -40,7 +40,7 @@ func (se *session) Claim(ctx context.Context, claim yekbar.Claim) (yekbar.Claime
 		return yekbar.Claimed{}, claimError(ctx, c.claims, err)
 	}
 	if existing := c.existing(); len(existing) > 0 {
-		if !claim.FromParked { // that statement sets it back itself
+		if isInsert(claim) { // the other statements set it back themselves
 			if _, err := se.tx.Exec(ctx, restoreLockTimeout); err != nil {
 				return yekbar.Claimed{}, statementError(ctx, "restore lock_timeout", err)
 			}

@@ -27,21 +27,23 @@ import (
 // transaction's ID. If no claim is new, claimAll and claimParked return one row
 // whose n is NULL.
 type statements struct {
-	claim       string // consumer, ID, fingerprint, lock_timeout, idle timeout, token
-	claimAll    string // the same, the first three as arrays; yield
-	claimPlain  string // as claim, for a message without BEGIN and COMMIT
-	claimParked string // consumer, ID, lock_timeout, idle timeout, token
-	planEffect  string // heldArgs, lock_timeout; with links, schema.Link.Values
-	markAndID   string // token, idle timeout
-	fetch       string // consumer, ID
-	fetchAll    string // the same as arrays
-	setResult   string // consumer, ID, result
-	state       string // consumer, ID
+	claim        string // consumer, ID, fingerprint, lock_timeout, idle timeout, token
+	claimAll     string // the same, the first three as arrays; yield
+	claimPlain   string // as claim, for a message without BEGIN and COMMIT
+	claimParked  string // consumer, ID, lock_timeout, idle timeout, token
+	replaceClaim string // as claim; Claim.Replaces
+	planEffect   string // heldArgs, lock_timeout; with links, schema.Link.Values
+	markAndID    string // token, idle timeout
+	fetch        string // consumer, ID
+	fetchAll     string // the same as arrays
+	setResult    string // consumer, ID, result
+	state        string // consumer, ID
 
 	raiseVersions string // schema.RaiseVersionsArgs
 
-	hold    string // consumer, ID, state, fingerprint, the states of a claim that is replaced
-	holdRow string // heldArgs
+	hold            string // consumer, ID, state, fingerprint, the states of a claim that is replaced
+	holdOverIgnored string // consumer, ID, state, fingerprint, yekbar.IgnoredResult
+	holdRow         string // heldArgs
 
 	// consumer, ID
 	deleteClaim, deleteResult, deleteAttempts, deleteCalls, deleteParked string
@@ -138,6 +140,16 @@ VALUES ($1::text, $2::text, $3::text, $4::bytea)
 ON CONFLICT (consumer_name, message_id) DO UPDATE
 SET state = excluded.state, fingerprint = excluded.fingerprint, processed_at = clock_timestamp()
 WHERE p.state = ANY ($5::text[])`),
+
+		holdOverIgnored: r.Replace(`WITH ignored AS (
+  DELETE FROM {results}
+  WHERE consumer_name = $1::text AND message_id = $2::text AND position($5::bytea IN result) = 1
+  RETURNING 1
+)
+UPDATE {processed}
+SET state = $3::text, fingerprint = $4::bytea, processed_at = clock_timestamp()
+FROM ignored
+WHERE consumer_name = $1::text AND message_id = $2::text`),
 
 		raiseVersions: n.RaiseVersionsSQL(),
 
@@ -263,6 +275,21 @@ ins AS MATERIALIZED (
   SET state = 'applied', processed_at = clock_timestamp()
   FROM st
   WHERE consumer_name = $1::text AND message_id = $2::text AND state = 'parked'
+  RETURNING 1::bigint AS n, processed_at
+)` + answer("st.lock"))
+
+	// Of several copies, only the one that deletes the ignored message's result gets the claim.
+	s.replaceClaim = r.Replace(settings("$4", "$5", "$6") + `ignored AS (
+  DELETE FROM {results}
+  USING st
+  WHERE consumer_name = $1::text AND message_id = $2::text AND result = $7::bytea
+  RETURNING 1
+),
+ins AS (
+  UPDATE {processed}
+  SET fingerprint = $3::bytea, processed_at = clock_timestamp()
+  FROM ignored
+  WHERE consumer_name = $1::text AND message_id = $2::text
   RETURNING 1::bigint AS n, processed_at
 )` + answer("st.lock"))
 

@@ -24,7 +24,13 @@ func (s *Store) Check(ctx context.Context) error {
 	}
 	defer giveBack(conn)
 	c := &checker{Store: s, ctx: ctx, conn: conn}
-	return c.all()
+	if err := c.all(); err != nil {
+		return err
+	}
+
+	// When a handler needs this answer, the pool may have no free connection.
+	_, _ = s.readPlace(ctx, conn) // after an error it is read again then
+	return nil
 }
 
 // connectAccepted takes a connection from the pool, unless the server is too old or only

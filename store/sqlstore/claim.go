@@ -45,6 +45,11 @@ func (s *Store) claim(ctx context.Context, tx *sql.Tx, claims []yekbar.Claim, st
 func (c *claimer) run() error {
 	var inserts []int // indices of claims
 	for i, claim := range c.claims {
+		if claim.Replaces != nil {
+			if err := c.deleteReplaced(claim); err != nil {
+				return err
+			}
+		}
 		if !claim.FromParked {
 			inserts = append(inserts, i)
 		}
@@ -68,6 +73,25 @@ func (c *claimer) run() error {
 		}
 	}
 	return err
+}
+
+// deleteReplaced deletes the claim of an ignored message, if it still has the result
+// Claim.Replaces. Of several copies, only the one that deletes this result deletes the claim.
+func (c *claimer) deleteReplaced(claim yekbar.Claim) error {
+	deleteResult := c.sql.Rebind(query.Clauses("DELETE FROM "+c.sql.results, query.OfMessage+" AND result = ?"))
+	deleteClaim := c.sql.Rebind(query.Clauses("DELETE FROM "+c.sql.claims, query.OfMessage))
+
+	return c.withLockTimeout(c.ctx, c.tx, claim.Wait, func() error {
+		result, err := c.tx.ExecContext(c.ctx, deleteResult, claim.Consumer, claim.MessageID, claim.Replaces)
+		if err != nil {
+			return err
+		}
+		if n, err := result.RowsAffected(); n == 0 || err != nil {
+			return err
+		}
+		_, err = c.tx.ExecContext(c.ctx, deleteClaim, claim.Consumer, claim.MessageID)
+		return err
+	})
 }
 
 // takeOver changes a parked message's claim to applied, and deletes the stored

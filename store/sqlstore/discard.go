@@ -65,6 +65,11 @@ func (s *Store) Restore(ctx context.Context, consumer, messageID string, by yekb
 		if why := refuse.Restore(state, held); why != "" {
 			return fmt.Errorf("%w: %s", yekbar.ErrNotDiscarded, why)
 		}
+		if state == "" {
+			if err := t.refuseFormerName(consumer); err != nil {
+				return err
+			}
+		}
 		h, err := t.discarded(consumer, messageID)
 		if err != nil {
 			return err
@@ -79,6 +84,14 @@ func (s *Store) Restore(ctx context.Context, consumer, messageID string, by yekb
 		}
 		return t.holdAgain(h)
 	})
+}
+
+func (t *transaction) refuseFormerName(consumer string) error {
+	c, _, err := t.readConsumer(consumer, "")
+	if err == nil && c.renamedTo != "" {
+		return refuse.RestoreAfterRename(c.renamedTo)
+	}
+	return err
 }
 
 // isDiscard is audit.Action.Discards as a condition in SQL.

@@ -20,6 +20,9 @@ import (
 //   - on db, with any other context, with yekbar.Outside(ctx), or if the handler's store has
 //     another *sql.DB.
 //
+// If that other pool leads to the same database, the statement counts as a handler's use of the
+// pool: it is warned of, or refused with yekbar.Config.RefuseOutside.
+//
 // After the handler has returned, its context and its result of From fail with
 // yekbar.ErrTxDone, also through context.WithoutCancel. A yekbar.StatementHandler has no
 // transaction yet, so it fails with yekbar.ErrOutside.
@@ -83,12 +86,31 @@ func (q Querier) BeginTx(ctx context.Context, o *sql.TxOptions) (*sql.Tx, error)
 	return db.BeginTx(ctx, o)
 }
 
+// DB is for libraries that need a *sql.DB, such as sqlx. It returns the pool, or in a handler a
+// *sql.DB that works in its transaction, as [DB] does. The context of [From] decides, so call it for
+// each use. Don't close the result.
+func (q Querier) DB() (*sql.DB, error) {
+	_, db, err := q.target(q.from)
+	if err != nil {
+		return nil, err
+	}
+	return db, nil
+}
+
 func (q Querier) target(ctx context.Context) (context.Context, *sql.DB, error) {
 	ctx, joined, err := yekbar.JoinTx(ctx, q.from, q.pool)
 	if access, ok := joined.(*txdb.Access); ok {
 		return ctx, access.DB, nil
 	}
+	if err == nil {
+		err = yekbar.CheckOtherPool(ctx, q.from, q.pool, q.askPool)
+	}
 	return ctx, q.pool, err
+}
+
+func (q Querier) askPool(ctx context.Context, query string) (answer string, err error) {
+	err = q.pool.QueryRowContext(ctx, query).Scan(&answer)
+	return answer, err
 }
 
 // offer calls the handler with a context in which From finds the transaction.

@@ -215,14 +215,17 @@ func (c *guardConn) ExecContext(ctx context.Context, query string, args []driver
 	var result driver.Result
 	err := g.exec(ctx, query, func() (err error) {
 		result, err = execConn(ctx, c.raw, query, args)
-		return err
+		return explainArguments(err, query, args)
 	})
 	return result, err
 }
 
 func (c *guardConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
 	send := func(text string) (driver.Rows, error) {
-		return c.query(ctx, text, func() (driver.Rows, error) { return queryConn(ctx, c.raw, text, args) })
+		return c.query(ctx, text, func() (driver.Rows, error) {
+			rows, err := queryConn(ctx, c.raw, text, args)
+			return rows, explainArguments(err, text, args)
+		})
 	}
 	if len(args) == 0 && isPrivate(ctx) {
 		return c.queryWithDelayedBegin(query, send)

@@ -61,13 +61,16 @@ func (s *guardStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (
 	var result driver.Result
 	err := g.exec(ctx, s.query, func() (err error) {
 		result, err = execStmt(ctx, s.raw, args)
-		return err
+		return explainArguments(err, s.query, args)
 	})
 	return result, err
 }
 
 func (s *guardStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	return s.conn.query(ctx, s.query, func() (driver.Rows, error) { return queryStmt(ctx, s.raw, args) })
+	return s.conn.query(ctx, s.query, func() (driver.Rows, error) {
+		rows, err := queryStmt(ctx, s.raw, args)
+		return rows, explainArguments(err, s.query, args)
+	})
 }
 
 // CheckNamedValue asks the statement first and then the connection, as

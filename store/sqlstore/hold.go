@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -36,10 +37,14 @@ func (s *Store) Hold(ctx context.Context, h *yekbar.HeldMessage) (held bool, err
 func (t *transaction) hold(h *yekbar.HeldMessage) (held bool, err error) {
 	claim := yekbar.Claim{Consumer: h.Consumer, MessageID: h.MessageID, Fingerprint: h.Fingerprint, Wait: defaultWait}
 	claimed, err := t.claim([]yekbar.Claim{claim}, h.State)
+	want := yekbar.WantedVersion(t.ctx)
+	if err == nil && want == yekbar.Unclaimed && messageids.IsIgnored(claimed[0].Result) {
+		claim.Replaces = claimed[0].Result
+		claimed, err = t.claim([]yekbar.Claim{claim}, h.State)
+	}
 	if err != nil {
 		return false, err
 	}
-	want := yekbar.WantedVersion(t.ctx)
 	if claimed[0].Fresh && want != "" && want != yekbar.Unclaimed {
 		return false, yekbar.ErrChanged
 	}

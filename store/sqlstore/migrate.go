@@ -5,11 +5,13 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -28,6 +30,8 @@ func (s *Store) MigrationSQL(from, to int) (string, error) {
 //
 // Migrate needs no lock of yours. On PostgreSQL it can't index a table above 8 MiB while any
 // session waits for an advisory lock. It fails when that wait has lasted 15 s.
+//
+// Before it leaves version 6 or 7 on PostgreSQL, it logs a warning for callers of outbox_add.
 func (s *Store) Migrate(ctx context.Context) error {
 	have, minCompatible, err := s.readVersion(ctx)
 	if err != nil {
@@ -38,6 +42,10 @@ func (s *Store) Migrate(ctx context.Context) error {
 			return fmt.Errorf("sqlstore: %w", err)
 		}
 		return nil
+	}
+
+	if warning := sqlerror.MigrationWarning(s.dialect.schema(), have, schema.Version); warning != "" {
+		slog.WarnContext(ctx, "yekbar: the tables are about to be migrated: "+warning)
 	}
 	return s.migrate(ctx, func(have, minCompatible int) (int, error) {
 		if have >= schema.Version { // another process has migrated in the meantime
@@ -169,7 +177,7 @@ func (m *migration) execute(ctx context.Context, conn querier, i int) error {
 	if m.done[i] {
 		return nil
 	}
-	if _, err := conn.ExecContext(ctx, m.statements[i]); err != nil {
+	if _, err := conn.ExecContext(ctx, sqltext.ForAnyEncoding(m.store.dialect.schema(), m.statements[i])); err != nil {
 		err = sqlerror.Amend(err)
 		return fmt.Errorf("migration from version %d to %d, statement %d of %d: %w", m.from, m.to, i+1, len(m.statements), with(m.store.classifyOutage(ctx, nil, err), err))
 	}

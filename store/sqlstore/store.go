@@ -31,6 +31,8 @@ type Store struct {
 	orphans  orphans
 	catalogs sqlscan.Catalogs
 
+	otherPools otherPools
+
 	knownVersion   atomic.Int64              // see needVersion
 	noStandbyUntil atomic.Pointer[time.Time] // see standbyMemory
 

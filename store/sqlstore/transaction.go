@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"database/sql"
@@ -418,6 +419,8 @@ func (t *transaction) newClaimExists() bool {
 	switch {
 	case err != nil:
 		return !errors.Is(err, yekbar.ErrNoClaim)
+	case t.newClaim.Replaces != nil && bytes.Equal(found.Result, t.newClaim.Replaces):
+		return false
 	case t.newClaim.FromParked:
 		return found.State != yekbar.StateParked
 	}

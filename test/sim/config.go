@@ -43,6 +43,8 @@ var features = map[string]string{
 
 	"payload":    "only the payload has the ordering key, and a correction changes it",
 	"tombstones": "messages without an ID come in between, and are ignored",
+	"sameid":     "ignored messages have the ID of a wanted one, and come before or after it",
+	"hanging":    "Config.Type hangs for a while",
 
 	"burst":     "many messages come at once: of one key, of a tenant that fails, or quick ones before slow ones",
 	"copy":      "a message is published again",
@@ -79,7 +81,7 @@ var features = map[string]string{
 
 // rareFeatures are on half as often. They make a run long, or hide a case that seeds with all
 // other features need too.
-var rareFeatures = []string{"burst", "restore", "settings", "rename", "pause", "survivor", "generated", "registry", "topic", "payload", "tombstones", "push"}
+var rareFeatures = []string{"burst", "restore", "settings", "rename", "pause", "survivor", "generated", "registry", "topic", "payload", "tombstones", "sameid", "hanging", "push"}
 
 const (
 	timeout   = 10 * time.Second // of a handler, and of a call

@@ -174,6 +174,9 @@ func (s store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(conte
 			}
 			delete(p.onCommit, own)
 			for i, c := range claimed {
+				if c.Fresh && claims[i].Replaces != nil {
+					p.occurred("an ignored claim is replaced")
+				}
 				if c.Fresh {
 					p.commits[claims[i].Consumer]++
 					p.checkName(claims[i], wasAway)

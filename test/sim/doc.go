@@ -16,6 +16,7 @@
 //	progress.go   how soon healthy items must get done; bursts that could hold them up
 //	workload.go   messages, and the handler
 //	fields.go     ordering keys in the payload, and ignored messages
+//	hanging.go    a function of the configuration that hangs
 //	tenants.go    messages that belong to another shard
 //	outbox.go     the relay's table and destination
 //	effects.go    the payment provider

@@ -64,7 +64,7 @@ func (s store) noteSkipped(ctx context.Context, claims []yekbar.Claim, claimed [
 	ms, handled := o.messages, o.handled
 	o.handled = nil // the transaction may be repeated
 	for i, c := range claimed {
-		if !c.Fresh || slices.Contains(handled, s.p.itemOfMessage(ms[i])) {
+		if !c.Fresh || string(ms[i].Payload) == tombstone || slices.Contains(handled, s.p.itemOfMessage(ms[i])) {
 			continue
 		}
 		if stored, _ := s.Database.Claim(background, claims[i].Consumer, claims[i].MessageID); stored.State == yekbar.StateApplied { // or it was removed from its batch

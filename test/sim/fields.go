@@ -6,7 +6,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-// This file has the features "payload" and "tombstones".
+// This file has the features "payload", "tombstones" and "sameid".
 
 // sendOrder publishes a message to the consumer "orders". It needs the lock.
 func (w *world) sendOrder(m *yekbar.Message) {
@@ -14,13 +14,22 @@ func (w *world) sendOrder(m *yekbar.Message) {
 	if w.on["payload"] {
 		m.OrderingKey = ""
 	}
+	w.sendWithSameID(m)
 	w.orders.send(m)
+	w.sendWithSameID(m)
 	if w.on["tombstones"] && w.random.IntN(4) == 0 {
 		w.orders.send(&yekbar.Message{Topic: m.Topic, OrderingKey: key, Payload: []byte(tombstone)})
 	}
 }
 
-// tombstone is the payload of a message without an ID, which Config.Ignore skips.
+// sendWithSameID sometimes publishes an ignored message with the ID and the key of m. It needs the lock.
+func (w *world) sendWithSameID(m *yekbar.Message) {
+	if w.on["sameid"] && w.random.IntN(3) == 0 {
+		w.orders.send(&yekbar.Message{ID: m.ID, Topic: m.Topic, OrderingKey: m.OrderingKey, Payload: []byte(tombstone)})
+	}
+}
+
+// tombstone is the payload of a message that Config.Ignore skips.
 const tombstone = "tombstone"
 
 // itemNamed needs the lock. A tombstone needs no work, so the world keeps none.
@@ -31,12 +40,12 @@ func (w *world) itemNamed(name string) *item {
 	return w.items[name]
 }
 
-// withFields adds the settings of both features, and of "foreign".
+// withFields adds the settings of these features, and of "foreign".
 func (w *world) withFields(c yekbar.Config) yekbar.Config {
 	if w.on["payload"] {
 		c.OrderingKey = w.keyOf
 	}
-	if w.on["tombstones"] {
+	if w.on["tombstones"] || w.on["sameid"] {
 		c.Ignore = func(m *yekbar.Message) bool { return string(m.Payload) == tombstone }
 	}
 	if w.on["foreign"] {

@@ -16,6 +16,8 @@ import (
 var occasions = map[string]uint64{
 	"a client repeats a lost request":             200,
 	"a foreign tenant is refused":                 200,
+	"a function hangs":                            200,
+	"an ignored claim is replaced":                200,
 	"a hot key is parked":                         5000,
 	"a process stops in a late call":              1000,
 	"a pushed batch fails in part":                1000,

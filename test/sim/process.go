@@ -46,6 +46,7 @@ type process struct {
 
 	// The world's lock guards these.
 	dead      bool
+	hasHung   bool             // in Config.Type
 	thaw      time.Time        // it is frozen until then
 	started   map[string]bool  // IDs of the messages whose start it may have recorded
 	afterCall map[any]bool     // transactions that a ThenFunc has had

@@ -111,5 +111,8 @@ func (p *process) consumerConfig(c yekbar.Config) yekbar.Config {
 	if p.on["versions"] {
 		c.Observer = unhandled{}
 	}
+	if p.on["hanging"] {
+		c.Type = p.typeOf
+	}
 	return p.withFields(c)
 }

@@ -74,6 +74,12 @@ func (p *process) hasCause(warning string) bool {
 	switch about := func(text string) bool { return strings.Contains(warning, text) }; {
 	case about("can't be deleted"):
 		return !p.troubledAt.IsZero() || p.db.bySQL != nil // SQLite's only writer may be busy
+	case about("while the consumer is paused"):
+		return p.on["push"] && p.caps.MaxAttempts > 0
+	case about("the handler hangs at"): // that of a request; the timers of a frozen process run
+		return p.on["stuck"] || !p.thaw.IsZero()
+	case about("hangs at"):
+		return p.hasHung
 	case about("its own transaction"):
 		return p.on["lasting"]
 	case about("Retention is"):

@@ -38,6 +38,7 @@ type item struct {
 	freeSince     time.Time     // see checkProgress
 	entity        yekbar.Entity
 	ignored       bool  // by its handler
+	typeRead      bool  // Config.Type was called for it
 	idError       error // of Config.ID, until a person replays it
 	state
 	calls // of an effect

@@ -27,6 +27,7 @@ func (o *Operator) PlanPauseAll(ctx context.Context, paused bool) (*Plan[Change]
 		return nil, err
 	}
 	c := Change{Action: audit.Pause, Outcome: "all consumers, effects and relays are paused; those that run stop within seconds"}
+	o.warnOfPushLimits(ctx, &c)
 	return planOne(c, func(ctx context.Context, by yekbar.Actor) error {
 		// First, so that a consumer which is missing from the list pauses itself.
 		if err := recovery.PauseAll.Write(ctx, o.store, recovery.State{Stage: recovery.Begun, Began: now}, by); err != nil {

@@ -22,8 +22,11 @@ func Replay(reason string, corrected, anyway bool) error {
 }
 
 // BulkReplay reports whether a replay of many messages leaves out those with this reason. A
-// person must look at each of them.
-func BulkReplay(reason string) bool { return Replay(reason, false, false) != nil }
+// person must look at each of them. A reason of a later release may mean that they took effect.
+func BulkReplay(reason string) bool {
+	isKnown := reasons.Of(reason).Name == reason
+	return !isKnown || Replay(reason, false, false) != nil
+}
 
 // Restore says why a message must not be restored, or returns "". claim is the state of its claim,
 // or "". held is the message that is held under its ID, or nil.
@@ -37,4 +40,10 @@ func Restore(claim yekbar.State, held *yekbar.HeldMessage) (why string) {
 		return "a message with this ID was applied"
 	}
 	return ""
+}
+
+// RestoreAfterRename returns the error for a restore under a former name whose claim has moved. The
+// message would have a claim under both names, and the next move would drop the restored one.
+func RestoreAfterRename(presentName string) error {
+	return fmt.Errorf("%w: its consumer was renamed; restore it as a message of %q", yekbar.ErrNotDiscarded, presentName)
 }

@@ -41,3 +41,11 @@ func TestRestore(t *testing.T) {
 		}
 	}
 }
+
+func TestABulkReplayLeavesOutAReasonOfALaterRelease(t *testing.T) {
+	for reason, want := range map[string]bool{yekbar.ReasonAttempts: false, yekbar.ReasonConflict: true, "half-applied": true} {
+		if got := BulkReplay(reason); got != want {
+			t.Errorf("%s is left out: %v", reason, got)
+		}
+	}
+}

@@ -7,7 +7,10 @@ package settings
 
 import (
 	"encoding/json"
+	"fmt"
 	"time"
+
+	"github.com/yekbar-go/yekbar"
 )
 
 // ReportedFor is how long a change or a loss is reported, and how long a confirmation waits
@@ -33,6 +36,9 @@ type Settings struct {
 	Queues   []string  `json:"queues,omitempty"`
 	QueuesAt time.Time `json:"queues_at,omitzero"`
 
+	// PushLimit is the delivery limit of a broker that goes on delivering in a pause, or 0.
+	PushLimit int `json:"push_limit,omitempty"`
+
 	// LostAt is when a worker found that the database had lost claims. LostAfter is a hash
 	// of the positions stored then, by which a restarted worker recognises the same loss.
 	LostAt      time.Time `json:"lost_at,omitzero"`
@@ -42,6 +48,14 @@ type Settings struct {
 
 // OnlySQL reports whether the consumer claims from SQL, and no worker has stored its Config.
 func (s *Settings) OnlySQL() bool { return s.SQLScope != "" && s.Scope == "" }
+
+// PauseDanger returns the warning for the pause of a consumer with a PushLimit.
+func PauseDanger(limit int) yekbar.Warning {
+	return yekbar.Warning{
+		Text: fmt.Sprintf("the broker goes on delivering while the consumer is paused, and gives a message up after %d deliveries", limit),
+		Mend: "stop the deliveries at the broker, or remove its limit, before a pause. Afterwards, send the broker's dead letters again",
+	}
+}
 
 // The kinds of yekbar.Config.Scope.
 const (

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"runtime/debug"
 
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/internal/run/stack"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
@@ -16,17 +17,24 @@ var observerPanics stack.Seen
 
 // Observe calls the method Observe of a yekbar.Observer. If that or its end panics, the
 // operation goes on, and the stack is logged once. Otherwise a fault in telemetry would end
-// the process, and good messages would be blamed for the crash. log may be nil.
-func Observe[Op, End any](ctx context.Context, log *slog.Logger, observe func(context.Context, Op) (context.Context, func(End)), op Op) (observed context.Context, end func(End)) {
-	observed = ctx //nolint:wastedassign // it is the result after a panic
+// the process, and good messages would be blamed for the crash. hangs reports an Observer
+// that doesn't return. log may be nil.
+func Observe[Op, End any](ctx context.Context, log *slog.Logger, hangs *hang.Watch, observe func(context.Context, Op) (context.Context, func(End)), op Op) (observed context.Context, end func(End)) {
+	observed = ctx // the result after a panic
 	defer survive(log)
-	observed, unguarded := observe(ctx, op)
+
+	call := hang.Call{Name: "the Observer", Log: log}
+	var unguarded func(End)
+	hangs.Run(call, func() { observed, unguarded = observe(ctx, op) }) //nolint:fatcontext // Run calls it once
+	if observed == nil {
+		observed = ctx
+	}
 	if unguarded == nil {
 		return observed, nil
 	}
 	return observed, func(e End) {
 		defer survive(log)
-		unguarded(e)
+		hangs.Run(call, func() { unguarded(e) })
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/internal/run/stack"
 )
 
@@ -14,7 +15,7 @@ func TestAnObserversPanicIsLoggedOnce(t *testing.T) {
 	observerPanics = stack.Seen{}
 	var log strings.Builder
 	for range 3 {
-		ctx, _ := Observe(t.Context(), slog.New(slog.NewTextHandler(&log, nil)), func(context.Context, int) (context.Context, func(int)) { panic("no meter") }, 0)
+		ctx, _ := Observe(t.Context(), slog.New(slog.NewTextHandler(&log, nil)), new(hang.Watch), func(context.Context, int) (context.Context, func(int)) { panic("no meter") }, 0)
 		if ctx != t.Context() {
 			t.Error("the operation has lost its context")
 		}

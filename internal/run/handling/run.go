@@ -6,6 +6,11 @@ import "runtime/debug"
 // runtime.Goexit, Run returns what failed makes of the panic's value and the stack.
 // The value is nil for runtime.Goexit.
 func Run(fn func() error, failed func(value any, stack []byte) error) error {
+	return <-Start(fn, failed)
+}
+
+// Start is Run without waiting for the result.
+func Start(fn func() error, failed func(value any, stack []byte) error) <-chan error {
 	done := make(chan error, 1)
 	go func() {
 		returned := false
@@ -18,5 +23,5 @@ func Run(fn func() error, failed func(value any, stack []byte) error) error {
 		returned = true
 		done <- err
 	}()
-	return <-done
+	return done
 }

@@ -12,6 +12,9 @@ import (
 // A Memory belongs to one transaction of a consumer, which may call the handler
 // for several messages. It is safe for concurrent use.
 type Memory struct {
+	// Warner gets the warnings about IDs that the handler has chosen.
+	Warner Warner
+
 	mu         sync.Mutex
 	added      map[string]int // by kind
 	identities map[any]string // by the pointer to the received message

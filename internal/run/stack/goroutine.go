@@ -21,7 +21,7 @@ func Current() Goroutine {
 // reading keeps handlers that hang together from taking a large buffer each.
 var reading sync.Mutex
 
-// Stack returns the present stack of g, or nil if it is not found. If g waits in handling.Run,
+// Stack returns the present stack of g, or nil if it is not found. If g waits for handling.Start,
 // it returns the stack of the function that runs there.
 //
 // Go can print only all goroutines together, and stops them for that.
@@ -29,7 +29,7 @@ func (g Goroutine) Stack() (s Stack) {
 	reading.Lock()
 	defer reading.Unlock()
 	own := []byte("goroutine " + g + " ")
-	child := []byte("\ncreated by " + yekbarModule + "/internal/run/handling.Run in goroutine " + g + "\n")
+	child := []byte("\ncreated by " + yekbarModule + "/internal/run/handling.Start in goroutine " + g + "\n")
 	for text := range bytes.SplitSeq(allGoroutines(), []byte("\n\n")) {
 		if bytes.Contains(text, child) {
 			return Parse(text)
@@ -39,6 +39,20 @@ func (g Goroutine) Stack() (s Stack) {
 		}
 	}
 	return s
+}
+
+// Within returns the calls that run inside the call whose printed line has this text. It looks
+// in all goroutines, and returns nil if there is no such call.
+func Within(call string) Stack {
+	reading.Lock()
+	defer reading.Unlock()
+
+	for text := range bytes.SplitSeq(allGoroutines(), []byte("\n\n")) {
+		if inner, _, found := bytes.Cut(text, []byte(call)); found {
+			return Parse(inner)
+		}
+	}
+	return nil
 }
 
 // allGoroutines returns at most 16 MiB, which is enough for about 10,000 goroutines.

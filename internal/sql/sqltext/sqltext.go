@@ -120,3 +120,12 @@ func Micros(d schema.Dialect, column string) string {
 	}
 	return "CAST(ROUND((julianday(" + column + ") - 2440587.5) * 86400000) AS INTEGER) * 1000"
 }
+
+// ForAnyEncoding returns the SQL of migrations in a form that every database accepts. A comment of
+// migration 1 has a character that PostgreSQL refuses in LATIN1, and a released migration never changes.
+func ForAnyEncoding(d schema.Dialect, migrations string) string {
+	if d != schema.PostgreSQL {
+		return migrations
+	}
+	return strings.Replace(migrations, "-- hold stands as base64:…", "-- hold stands as base64:...", 1)
+}

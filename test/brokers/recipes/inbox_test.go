@@ -11,18 +11,35 @@ import (
 )
 
 // takeStock keeps the old consumer's inbox, which needs a unique key on the ID. A custom
-// Config.ID doesn't change m.ID, so also call that function for the INSERT. docs/moving.md
-// links to this code.
+// Config.ID doesn't change m.ID, so also call that function here. docs/moving.md links to this code.
 func takeStock(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
-	result, err := tx.ExecContext(ctx, `INSERT INTO inbox (message_id) VALUES (?) ON CONFLICT DO NOTHING`, m.ID)
-	if err != nil {
+	if applied, err := oldConsumerHas(ctx, tx, m.ID); err != nil || applied {
 		return err
 	}
-	if n, err := result.RowsAffected(); err != nil || n == 0 {
-		return err // nil if the old consumer has applied it
-	}
-	_, err = tx.ExecContext(ctx, `UPDATE stock SET units = units - 1 WHERE sku = ?`, string(m.Payload))
+	_, err := tx.ExecContext(ctx, `UPDATE stock SET units = units - 1 WHERE sku = ?`, skuOf(m))
 	return err
+}
+
+// oldConsumerHas adds an ID to the old inbox, and reports whether the old consumer has put it there.
+//
+// The inbox knows neither sources nor scopes, so two new messages can have the same ID in it. The
+// table inbox_new has the IDs that this handler has added. Create and prune it like the inbox.
+func oldConsumerHas(ctx context.Context, tx *sql.Tx, id string) (has bool, err error) {
+	result, err := tx.ExecContext(ctx, `INSERT INTO inbox (message_id) VALUES (?) ON CONFLICT DO NOTHING`, id)
+	if err != nil {
+		return false, err
+	}
+	added, err := result.RowsAffected()
+	if err != nil {
+		return false, err
+	}
+
+	if added == 1 {
+		_, err = tx.ExecContext(ctx, `INSERT INTO inbox_new (message_id) VALUES (?) ON CONFLICT DO NOTHING`, id)
+		return false, err
+	}
+	err = tx.QueryRowContext(ctx, `SELECT count(*) = 0 FROM inbox_new WHERE message_id = ?`, id).Scan(&has)
+	return has, err
 }
 
 // A handler that keeps the old inbox needs no imported claims, so its consumer may have a
@@ -36,6 +53,7 @@ func TestAHandlerThatKeepsTheOldInbox(t *testing.T) {
 	t.Cleanup(func() { db.Close() })
 	if _, err := db.Exec(`
 		CREATE TABLE stock (sku TEXT, units INT); INSERT INTO stock VALUES ('tea', 9);
+		CREATE TABLE inbox_new (message_id TEXT PRIMARY KEY);
 		CREATE TABLE inbox (message_id TEXT PRIMARY KEY); INSERT INTO inbox VALUES ('old')`); err != nil {
 		t.Fatal(err)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/riverqueue/river/riverdriver/riverpgxv5"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker/cloudevents"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
@@ -86,8 +87,13 @@ func runRecipe(ctx context.Context, s setup, _ <-chan string) error {
 	return p.route(plain)
 }
 
+func skuOf(m *yekbar.Message) string {
+	sku, _, _ := strings.Cut(string(m.Payload), "\x00") // binary data may follow
+	return sku
+}
+
 func takeOne(m *yekbar.Message) string {
-	return `UPDATE stock SET units = units - 1 WHERE sku = '` + string(m.Payload) + `'`
+	return `UPDATE stock SET units = units - 1 WHERE sku = '` + skuOf(m) + `'`
 }
 
 func (p *process) take(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
@@ -130,8 +136,10 @@ func (p *process) work(consumer worker.Processor) error {
 func (p *process) route(consumer *yekbar.Consumer[*sql.Tx]) error {
 	var in message.Subscriber
 	var probe func(context.Context) error
+	binding := cloudevents.NATS
 	if config := natsSubscriber(p.Broker, p.Topic, name); p.onRedis() {
 		client := p.redis()
+		binding = redisBinding
 		probe = func(ctx context.Context) error { return client.Ping(ctx).Err() }
 		in = must.Get(redisstream.NewSubscriber(redisSubscriber(client, name, lease), nil))
 	} else {
@@ -142,7 +150,7 @@ func (p *process) route(consumer *yekbar.Consumer[*sql.Tx]) error {
 		in = must.Get(wmnats.NewSubscriber(config, nil))
 	}
 	router := must.Get(message.NewRouter(message.RouterConfig{}, nil))
-	return runRouter(p.ctx, router, p.Topic, in, consumer, time.Hour, probe)
+	return runRouter(p.ctx, router, p.Topic, in, consumer, binding, time.Hour, probe)
 }
 
 func (s setup) onRedis() bool { return strings.Contains(s.Recipe, "Redis") }
@@ -171,14 +179,23 @@ func (p *process) loop(ctx context.Context, consumer processor) error {
 			continue
 		}
 		msg := fetched[0]
-		id, body := msg.Header.Get("ce-id"), msg.Data
+		body := msg.Data
+		var header yekbar.Header
+		for name := range msg.Header {
+			header.Add(name, msg.Header.Get(name))
+		}
 		acknowledge := func() { _ = msg.Ack() }
 		retryLater := func() { _ = msg.NakWithDelay(lease) }
 		deadLetter := func() {
 			must.Get(js.Publish(p.Topic+"_dead", body))
 			acknowledge()
 		}
-		_, err := consumer.Process(ctx, &yekbar.Message{ID: id, Payload: body})
+		m := &yekbar.Message{Header: header, Payload: body}
+		if _, err := cloudevents.NATS.ReadMessage(m); err != nil { // finds ID and Source; each broker has its binding
+			deadLetter()
+			continue
+		}
+		_, err := consumer.Process(ctx, m)
 		switch {
 		case err == nil:
 			acknowledge()

@@ -34,7 +34,9 @@ func TestRecipes(t *testing.T) {
 				servers.Long(t)
 			}
 			t.Parallel()
-			newSite(t, drivers.Named(t, c.driver), c.recipe).endure()
+			s := newSite(t, drivers.Named(t, c.driver), c.recipe)
+			s.endure()
+			s.fromOurPublisher(s.start(s.Recipe, ""))
 		})
 	}
 }
@@ -68,8 +70,8 @@ func TestWatermillLosesAMessageWithoutManualAck(t *testing.T) {
 
 func TestTheLoopIsTheExamples(t *testing.T) {
 	text := func(file string) string { return strings.ReplaceAll(string(must.Get(os.ReadFile(file))), "\t", "") }
-	_, code, _ := strings.Cut(text("process_test.go"), "consumer.Process(")
-	code, _, _ = strings.Cut(code, "\n}")
+	_, code, _ := strings.Cut(text("process_test.go"), "{Header: header")
+	code, _, _ = strings.Cut(code, "retryLater()")
 	if code == "" || !strings.Contains(text("../../../example_consume_test.go"), code) {
 		t.Errorf("the example doesn't have the code that the tests run:\n%s", code)
 	}

@@ -12,6 +12,9 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/broker/redisbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
@@ -39,6 +42,7 @@ func newSite(t *testing.T, driver drivers.Driver, recipe string) *site {
 	must.Get(0, s.store.Migrate(t.Context()))
 	must.Get(s.db.Exec(`CREATE TABLE stock (sku VARCHAR(40) PRIMARY KEY, units INT)`))
 	must.Get(s.db.Exec(`CREATE TABLE inbox (message_id VARCHAR(40) PRIMARY KEY)`))
+	must.Get(s.db.Exec(`CREATE TABLE inbox_new (message_id VARCHAR(40) PRIMARY KEY)`))
 	if s.onRedis() {
 		s.useRedis()
 	} else {
@@ -182,4 +186,28 @@ func (s *site) copiesAndAConflict(running ...*subprocess.Process) {
 	if s.deadTopic()+s.held(yekbar.StateDead) == dead {
 		s.Error("the conflict is no dead letter")
 	}
+}
+
+// fromOurPublisher sends binary messages of two sources with one ID, and a resent copy of each. The
+// recipe must give them the identities that Yekbar's adapters do.
+func (s *site) fromOurPublisher(running ...*subprocess.Process) {
+	var publisher broker.Publisher
+	if s.onRedis() {
+		publisher = must.Get(redisbroker.OpenPublisher(s.Context(), s.Broker))
+	} else {
+		publisher = must.Get(natsbroker.OpenPublisher(s.Context(), s.Broker))
+	}
+	defer func() { must.Succeed(s, publisher.Close(s.Context())) }()
+
+	must.Get(s.db.Exec(`INSERT INTO stock VALUES ('ours', 2)`))
+	for _, source := range []string{"eu", "us"} {
+		m := yekbar.Message{Topic: s.Topic, Source: source, ID: "ü 10%25", Payload: []byte("ours\x00\x08\x96\x01")}
+		resent := m
+		resent.Resend = "again"
+		must.Succeed(s, publisher.Publish(s.Context(), []*yekbar.Message{&m, &resent}))
+		s.settle(running...)
+		_, err := s.store.Claim(s.Context(), name, must.Get(m.Identity()))
+		must.Succeed(s, err)
+	}
+	s.wantEachOnce(running...)
 }

@@ -3,6 +3,7 @@ package recipes
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker/cloudevents"
 	"github.com/yekbar-go/yekbar/push"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -21,10 +23,13 @@ import (
 // runRouter runs a router, and a worker that gets the messages of one topic from it. redelivery
 // is how long the broker keeps messages. probe asks the broker, because Watermill hides outages.
 //
+// binding is the broker's way to write CloudEvents, such as cloudevents.NATS. Their ID and source
+// count, as in Yekbar's own adapters. Other messages are known by Watermill's UUID.
+//
 // Don't add the middleware InstantAck, IgnoreErrors, PoisonQueue or Deduplicator: each can
 // acknowledge a message that the database doesn't have.
 func runRouter(ctx context.Context, router *message.Router, topic string, in message.Subscriber, consumer worker.Processor,
-	redelivery time.Duration, probe func(context.Context) error) error {
+	binding cloudevents.Binding, redelivery time.Duration, probe func(context.Context) error) error {
 	source, err := push.New(push.Config{Subscription: "watermill " + topic, Redelivery: redelivery, Probe: probe})
 	if err != nil {
 		return err
@@ -38,7 +43,8 @@ func runRouter(ctx context.Context, router *message.Router, topic string, in mes
 		for _, name := range slices.Sorted(maps.Keys(msg.Metadata)) {
 			m.Header.Add(name, msg.Metadata[name])
 		}
-		return source.Handle(msg.Context(), push.Item{Message: m})
+		_, undecodable := binding.ReadMessage(m)
+		return source.Handle(msg.Context(), push.Item{Message: m, Err: undecodable, Raw: msg.Payload})
 	})
 	// Each ends the other. A router also ends without an error, as with plugin.SignalsHandler.
 	ctx, stop := context.WithCancel(ctx)
@@ -86,5 +92,27 @@ func redisSubscriber(client redis.UniversalClient, group string, lease time.Dura
 		NackResendSleep: time.Second,
 		MaxIdleTime:     lease,
 		ClaimInterval:   lease / 2,
+		Unmarshaller:    redisEntries{},
 	}
+}
+
+// redisBinding is how Yekbar's publisher writes CloudEvents on Redis.
+var redisBinding = cloudevents.Binding{Prefix: "ce-"}
+
+// redisEntries reads Watermill's entries, and also those of Yekbar's publisher.
+type redisEntries struct{}
+
+func (redisEntries) Unmarshal(fields map[string]any) (*message.Message, error) {
+	payload, isYekbars := fields["data"].(string)
+	if !isYekbars {
+		return redisstream.DefaultMarshallerUnmarshaller{}.Unmarshal(fields)
+	}
+
+	msg := message.NewMessage("", []byte(payload))
+	for name, value := range fields {
+		if name != "data" {
+			msg.Metadata.Set(name, fmt.Sprint(value))
+		}
+	}
+	return msg, nil
 }

@@ -5,7 +5,11 @@ package senders
 import (
 	"bytes"
 	"context"
+	"fmt"
+	"strconv"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
@@ -31,12 +35,23 @@ func shopify[Tx any](ctx context.Context, app *service.Service[Tx], url string, 
 	app.Consume("orders", source, handler, yekbar.Config{Timeout: 3 * time.Second}, worker.Config{})
 }
 
-func massTransit[Tx any](ctx context.Context, app *service.Service[Tx], url string, handler yekbar.Handler[Tx]) {
+func massTransit[Tx any](ctx context.Context, app *service.Service[Tx], url string, handlers map[string]yekbar.Handler[Tx]) {
 	source := app.Source(rabbitbroker.OpenSource(ctx, url))
-	app.Consume("billing", source, handler, yekbar.Config{
+	handledType := func(m *yekbar.Message) (string, error) {
+		for i := 0; ; i++ {
+			name, err := yekbar.FromJSON("messageType." + strconv.Itoa(i))(m)
+			if err != nil { // the list has ended
+				return yekbar.FromJSON("messageType.0")(m)
+			}
+			if handlers[name] != nil {
+				return name, nil
+			}
+		}
+	}
+	app.Consume("billing", source, yekbar.ByType(handlers), yekbar.Config{
 		ID:          yekbar.FromJSON("messageId").ID,
 		Scope:       yekbar.ScopeGlobal,
-		Type:        yekbar.FromJSON("messageType.0"),
+		Type:        handledType,
 		Fingerprint: yekbar.JSONFingerprint("sentTime", "expirationTime", "conversationId", "sourceAddress", "headers", "host"),
 	}, worker.Config{})
 }
@@ -54,11 +69,35 @@ func s3[Tx any](ctx context.Context, app *service.Service[Tx], url string, handl
 func debezium[Tx any](ctx context.Context, app *service.Service[Tx], url string, handler yekbar.Handler[Tx]) {
 	source := app.Source(kafkabroker.OpenSource(ctx, url))
 	changeOf := func(row string) yekbar.IDFunc { return yekbar.FromJSON("payload.source.lsn", "payload.op", row).ID }
+	rowOfSnapshot := yekbar.FromJSON("payload.op", "payload.ts_ms", "payload.after.id").ID // an incremental one has no lsn
 	app.Consume("customers", source, handler, yekbar.Config{
-		ID:          yekbar.FirstID(changeOf("payload.after.id"), changeOf("payload.before.id")),
+		ID:          yekbar.FirstID(changeOf("payload.after.id"), changeOf("payload.before.id"), rowOfSnapshot),
 		Scope:       yekbar.ScopeTopic,
 		Type:        yekbar.FromJSON("payload.op"),
-		Fingerprint: yekbar.JSONFingerprint("schema", "payload.source", "payload.transaction", "payload.ts_ms", "payload.ts_us", "payload.ts_ns"),
+		Fingerprint: yekbar.NoFingerprint,
 		Ignore:      kafkabroker.Tombstone,
 	}, worker.Config{Order: worker.ByKey, DeadKeys: worker.HoldKey})
+}
+
+type customerChange struct {
+	Payload struct {
+		Before, After struct {
+			ID   int64
+			City string
+		}
+	}
+}
+
+// copyCustomer is the handler for debezium, through yekbar.JSON.
+func copyCustomer(ctx context.Context, tx pgx.Tx, m *yekbar.Message, c customerChange) (err error) {
+	switch m.Type {
+	case "r", "c", "u":
+		_, err = tx.Exec(ctx, `INSERT INTO customers (id, city) VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET city = excluded.city`,
+			c.Payload.After.ID, c.Payload.After.City)
+	case "d":
+		_, err = tx.Exec(ctx, `DELETE FROM customers WHERE id = $1`, c.Payload.Before.ID)
+	default:
+		err = yekbar.Permanent(fmt.Errorf("unknown operation %q", m.Type))
+	}
+	return err
 }

@@ -27,7 +27,9 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
+	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -58,17 +60,22 @@ func start(t *testing.T, e example, url string) *site {
 	s := &site{t: t, store: memstore.New()}
 	s.app = service.New(s.store, service.Config{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	e(t.Context(), s.app, url, s.handle)
-	if err := s.app.Err(); err != nil {
+	run(t, s.app)
+	return s
+}
+
+// run runs a service until the test ends.
+func run[Tx any](t *testing.T, app *service.Service[Tx]) {
+	if err := app.Err(); err != nil {
 		t.Fatal(err)
 	}
 	ended := make(chan error, 1)
-	go func() { ended <- s.app.Run(t.Context()) }()
+	go func() { ended <- app.Run(t.Context()) }()
 	t.Cleanup(func() {
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
 	})
-	return s
 }
 
 func (s *site) handle(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
@@ -174,25 +181,31 @@ func post(ctx context.Context, url string, header http.Header, body string) erro
 func TestMassTransit(t *testing.T) {
 	t.Parallel()
 	server, queue := servers.RabbitMQ(t), servers.UniqueName("billing")
-	s := start(t, massTransit, server+"?ensure=true&queue="+queue)
+	withContracts := func(ctx context.Context, app *service.Service[*memstore.Tx], url string, h yekbar.Handler[*memstore.Tx]) {
+		massTransit(ctx, app, url, map[string]yekbar.Handler[*memstore.Tx]{
+			"urn:message:Shop:Placed": h, "urn:message:Shop:IPaid": h, "": yekbar.Ignore[*memstore.Tx],
+		})
+	}
+	s := start(t, withContracts, server+"?ensure=true&queue="+queue)
 	connection := must.Get(amqp.Dial(server))
 	defer func() { must.Succeed(t, connection.Close()) }()
 	channel := must.Get(connection.Channel())
 	send := func(id int, kind string, cents, try int) {
 		must.Succeed(t, channel.PublishWithContext(t.Context(), "", queue, false, false, amqp.Publishing{
 			ContentType: "application/vnd.masstransit+json",
-			Body: fmt.Appendf(nil, `{"messageId": "5b0c0000-11aa-22bb-33cc-08de0000000%d", "messageType": ["urn:message:Shop:%s", "urn:message:Shop:IEvent"],
+			Body: fmt.Appendf(nil, `{"messageId": "5b0c0000-11aa-22bb-33cc-08de0000000%d", "messageType": ["urn:message:Shop:%s", "urn:message:Shop:I%[2]s"],
 				"message": {"cents": %d}, "sentTime": "2026-05-04T12:00:0%[4]dZ", "conversationId": "c%[4]d", "sourceAddress": "rabbitmq://shop/bus%[4]d",
 				"expirationTime": null, "headers": {"MT-Activity-Id": "%[4]d"}, "host": {"processId": %[4]d}}`, id, kind, cents, try),
 		}))
 	}
 	send(1, "Placed", 900, 1)
 	send(2, "Paid", 900, 1)
+	send(3, "Shipped", 900, 1)
 	send(1, "Placed", 900, 2)
-	s.awaitAcks(3)
+	s.awaitAcks(4)
 	send(1, "Placed", 1, 1)
-	s.wait(4)
-	s.wantTypes("", "urn:message:Shop:Paid", "urn:message:Shop:Placed")
+	s.wait(5)
+	s.wantTypes("", "urn:message:Shop:IPaid", "urn:message:Shop:Placed")
 }
 
 func TestS3ThroughSNS(t *testing.T) {
@@ -227,29 +240,50 @@ func TestS3ThroughSNS(t *testing.T) {
 func TestDebezium(t *testing.T) {
 	t.Parallel()
 	server, topic := servers.Kafka(t), servers.UniqueName("customers")
-	s := start(t, debezium, server+"/"+topic+"/"+topic+"?ensure=true&partitions=1")
+	pool := must.Get(pgxstore.Open(t.Context(), drivers.MigratedPostgreSQL(t)))
+	t.Cleanup(pool.Close)
+	must.Get(pool.Exec(t.Context(), "CREATE TABLE customers (id bigint PRIMARY KEY, city text)"))
+	app := service.New(pgxstore.New(pool, pgxstore.Config{}), service.Config{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
+	debezium(t.Context(), app, server+"/"+topic+"/"+topic+"?ensure=true&partitions=1", yekbar.JSON(copyCustomer))
+	run(t, app)
+
 	client := must.Get(kgo.NewClient(kgo.SeedBrokers(strings.Split(strings.TrimPrefix(server, "kafka://"), ",")...), kgo.DefaultProduceTopic(topic)))
 	defer client.Close()
 	send := func(row int, value []byte) {
 		must.Succeed(t, client.ProduceSync(t.Context(), &kgo.Record{Key: fmt.Appendf(nil, `{"id":%d}`, row), Value: value}).FirstErr())
 	}
-	change := func(op string, row, lsn int, city string, try int) {
-		before, after := "null", fmt.Sprintf(`{"id": %d, "city": %q}`, row, city)
+	change := func(op string, row int, lsn, city string, try int) {
+		before, after := "null", fmt.Sprintf(`{"id": %d, "city": %q, "default": %d}`, row, city, try)
 		if op == "d" {
 			before, after = after, before
 		}
 		send(row, fmt.Appendf(nil, `{"schema": {"type": "struct"}, "payload": {"before": %s, "after": %s, "op": %q,
-			"source": {"lsn": %d, "version": "3.%[5]d"}, "transaction": null, "ts_ms": %[5]d, "ts_us": %[5]d000, "ts_ns": %[5]d000000}}`, before, after, op, lsn, try))
+			"source": {"lsn": %s, "version": "3.%[5]d"}, "transaction": null, "ts_ms": %[5]d, "ts_us": %[5]d000, "ts_ns": %[5]d000000}}`, before, after, op, lsn, try))
 	}
-	change("r", 1, 100, "Tabriz", 1) // all rows of a snapshot have one position
-	change("r", 2, 100, "Shiraz", 1)
-	for try := 1; try <= 2; try++ { // the connector restarts
-		change("d", 1, 200, "", try)
+
+	// All rows of a snapshot have one position. After a restart it begins again, at another one.
+	change("r", 1, "90", "Tabriz", 1)
+	change("r", 1, "100", "Tabriz", 2)
+	change("r", 2, "100", "Shiraz", 2)
+
+	// The connector sends changes again, and a column's default has changed meanwhile.
+	for try := 3; try <= 4; try++ {
+		change("d", 1, "200", "", try)
 		send(1, nil)
-		change("c", 1, 300, "Yazd", try)
+		change("c", 1, "300", "Yazd", try)
 	}
-	change("r", 2, 100, "Rasht", 1)
-	s.wait(9)
-	s.wantTypes(`{"id":1}`, "r", "d", "c")
-	s.wantTypes(`{"id":2}`, "r")
+
+	// Two incremental snapshots, and a change behind one of them.
+	change("r", 2, "null", "Shiraz", 5)
+	change("r", 3, "null", "Qom", 5)
+	change("u", 3, "400", "Kashan", 6)
+	change("r", 2, "null", "Rasht", 7)
+
+	w := app.Workers()[0]
+	await.True(t, time.Minute, "the deliveries are acknowledged", func() bool { return w.Stats().Acked >= 13 })
+	var cities string
+	must.Succeed(t, pool.QueryRow(t.Context(), "SELECT string_agg(city, ' ' ORDER BY id) FROM customers").Scan(&cities))
+	if s := w.Stats(); cities != "Yazd Rasht Kashan" || s.Duplicates != 2 || s.SetAside > 0 {
+		t.Errorf("the cities are %q, with %+v; want 2 duplicates and no dead letter", cities, s)
+	}
 }

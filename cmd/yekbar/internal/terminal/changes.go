@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
@@ -173,7 +174,7 @@ func (p *Printer) leftOut(r *operate.Changes) {
 		switch {
 		case reason == yekbar.ReasonUnknown:
 			list = operate.Run("effects list", r.Consumer)
-		case !yekbar.MayRepeat(reason):
+		case reasons.Of(reason).NoPayload:
 			why = "can't be applied as they are"
 		}
 		p.warn(fmt.Sprintf("left out: %s held as %s, which %s. Look at each: %s", messages(r.LeftOut[reason]), reason, why, p.line(list)))

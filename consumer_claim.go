@@ -1,0 +1,138 @@
+package yekbar
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+)
+
+// This file computes the claim of a message, and looks for it without handling the message.
+
+// Identify returns the claim that Process would write for m. Its error is the
+// *IdentityError that Process would return, or a *PanicError if a function of the
+// Config panics. An error that Config.ID has marked with RetryAfter is neither.
+func (c *Consumer[Tx]) Identify(m *Message) (claim Claim, err error) {
+	// A worker asks about each message that it has described, so reading the fields again to
+	// verify the inner headers would be costly.
+	mayBeDescribed := c.config.Type != nil || c.config.OrderingKey != nil
+	defer recoverInto(&err)
+	return c.identify(c.config.received(m, mayBeDescribed))
+}
+
+// identify is Identify for a message whose inner headers are trusted.
+func (c *Consumer[Tx]) identify(m *Message) (claim Claim, err error) {
+	defer recoverInto(&err)
+	m = m.asSent()
+
+	key, err := c.keyOf(m)
+	if err != nil {
+		return Claim{}, err
+	}
+	f := c.config.Fingerprint(m)
+	if 0 < len(f) && len(f) <= fingerprintHash {
+		return Claim{}, fmt.Errorf("yekbar: consumer %q: Config.Fingerprint returned %d bytes; return a tag and %d bytes of a hash", c.name, len(f), fingerprintHash)
+	}
+	return Claim{Consumer: c.name, MessageID: key, Fingerprint: f, Wait: c.config.ClaimWait}, nil
+}
+
+// keyOf returns the Claim.MessageID of a message as it was sent.
+func (c *Consumer[Tx]) keyOf(m *Message) (key string, err error) {
+	defer recoverInto(&err)
+
+	source, id, err := c.config.ID.find(m)
+	if err != nil {
+		return "", c.identityError(m, err)
+	}
+	scope := ""
+	if c.config.Scope != nil {
+		scope = c.config.Scope(m)
+	}
+
+	if c.ownKeys && mayBeMerged(scope+" "+source+" "+id, m.Payload) {
+		return "", c.identityError(m, fmt.Errorf("the ID or the scope %w", errGarbled))
+	}
+	if key, err = identity(scope, source, id); err != nil {
+		return "", c.identityError(m, err)
+	}
+	return key, nil
+}
+
+// identityError returns the error of Identify for a message whose key can't be made.
+func (c *Consumer[Tx]) identityError(m *Message, cause error) error {
+	if asksForRetry(cause) {
+		return fmt.Errorf("yekbar: consumer %q: Config.ID has failed: %w", c.name, cause)
+	}
+
+	bad := &IdentityError{Consumer: c.name, Topic: m.Topic, Problem: cause.Error(), Err: cause}
+	if known := (*IdentityError)(nil); errors.As(cause, &known) {
+		bad.Problem = known.Problem
+		bad.Err = known.Err
+	}
+	if c.Ignores(m) {
+		bad.Err = nil // it needs no ID, so nothing has failed
+	}
+	return bad
+}
+
+// recoverInto turns a panic into a *PanicError. It must be deferred.
+func recoverInto(err *error) {
+	if v := recover(); v != nil { //nolint:revive // recoverInto is deferred
+		*err = &PanicError{Value: v, Stack: debug.Stack()}
+	}
+}
+
+// errLook makes the store roll back the claim of Look.
+var errLook = errors.New("yekbar: the claim is only looked for")
+
+// Look reports whether the consumer has a claim of m. It doesn't call the handler
+// and changes nothing.
+//
+// While another transaction handles the message, in this process or another one,
+// Look waits up to Config.ClaimWait and then returns ErrInFlight. So if Look
+// returns false and no error, nobody is handling the message, even if a process
+// began to and died.
+func (c *Consumer[Tx]) Look(ctx context.Context, m *Message) (claimed bool, err error) {
+	it, err := c.newItem(ctx, m)
+	if err != nil {
+		return false, err
+	}
+
+	stored, err := c.store.Attempt(ctx, []Claim{it.claim}, func(context.Context, Tx, []int) error { return errLook })
+	switch {
+	case err == nil: // the claim was not new, so the function was not called
+		return !slices.ContainsFunc(stored, it.mayReplace), nil
+	case errors.Is(err, errLook):
+		return false, nil
+	}
+	return false, fmt.Errorf("yekbar: consumer %q: looking for the claim of message %q: %w", c.name, it.claim.MessageID, err)
+}
+
+// FindClaim returns the stored claim that makes m a duplicate or a conflict, or ErrNoClaim. Unlike
+// Look, it only reads, and doesn't wait for a copy in flight. The store must be an [OperatorStore].
+//
+// Usually this is the claim under the key of Identify. But an earlier release may have claimed m
+// under another key, and the claim of an ignored message with the same ID doesn't count.
+func (c *Consumer[Tx]) FindClaim(ctx context.Context, m *Message) (Claimed, error) {
+	if c.claimReader == nil {
+		return Claimed{}, fmt.Errorf("yekbar: consumer %q: FindClaim over a %T: %w", c.name, c.store, ErrUnsupported)
+	}
+	it, err := c.newItem(ctx, m)
+	if err != nil {
+		return Claimed{}, err
+	}
+
+	stored, err := c.claimReader.Claim(ctx, c.name, it.claim.MessageID)
+	if errors.Is(err, ErrNoClaim) && it.plainKey != "" {
+		stored, err = c.claimReader.Claim(ctx, c.name, it.plainKey)
+		if bytes.Equal(stored.Fingerprint, secondKeyFingerprint) {
+			return Claimed{}, c.explain(it, ErrNoClaim)
+		}
+	}
+	if err == nil && it.mayReplace(stored) {
+		return Claimed{}, c.explain(it, ErrNoClaim)
+	}
+	return stored, err
+}

@@ -1,0 +1,48 @@
+package yekbar
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/yekbar-go/yekbar/internal/text/jsonscan"
+)
+
+// A JSON decoder turns each byte that is not UTF-8 into the character U+FFFD. In a payload with
+// the encoding Latin-1, "Müller" and "Möller" then become one ID. This file finds such texts.
+
+// errGarbled follows the name of the text, such as "the ID".
+var errGarbled = errors.New("is not UTF-8, so it can't be told from similar ones: the payload has another encoding, " +
+	"such as Latin-1, or half a surrogate pair. Let the producer send UTF-8")
+
+func isGarbled(err error) bool { return errors.Is(err, errGarbled) }
+
+var (
+	hasUUID = regexp.MustCompile(`[[:xdigit:]]{8}(-?[[:xdigit:]]{4}){3}-?[[:xdigit:]]{12}`)
+	// jsonEscape matches an escape, a whole surrogate pair, or half a pair. Only half a pair has six bytes.
+	jsonEscape = regexp.MustCompile(`(?i)\\ud[89ab]..\\ud[c-f]..|\\ud[89a-f]..|\\.`)
+)
+
+// lostCharacters reports whether decoding has replaced characters of a text that was read from source.
+func lostCharacters(text string, source []byte) bool {
+	if !strings.Contains(text, string(utf8.RuneError)) || bytes.Contains(source, []byte(text)) {
+		return false
+	}
+	isHalfPair := func(escape []byte) bool { return len(escape) == len(`\ud800`) }
+	return !utf8.Valid(source) || slices.ContainsFunc(jsonEscape.FindAll(source, -1), isHalfPair)
+}
+
+// mayBeMerged reports whether a name that was read from a JSON payload may also be that of
+// something else. It finds the results of functions that decode the payload themselves.
+func mayBeMerged(name string, payload []byte) bool {
+	return lostCharacters(name, payload) && !hasUUID.MatchString(name) && json.Valid(jsonscan.Unframe(payload))
+}
+
+func looksLikeUTF16(text []byte) bool {
+	beginnings := []string{"\xff\xfe", "\xfe\xff", "{\x00", "\x00{"}
+	return slices.Contains(beginnings, string(text[:min(len(text), 2)]))
+}

@@ -1,0 +1,14 @@
+package sqlerror
+
+import "github.com/yekbar-go/yekbar/store/schema"
+
+// MigrationWarning returns what a person must know before the tables go from one version to
+// another, or "". See sqlscan.ExplainOutboxOptions.
+func MigrationWarning(d schema.Dialect, from, to int) string {
+	hadOnlyJSONB := from == 6 || from == 7
+	if d != schema.PostgreSQL || !hadOnlyJSONB || to < 8 {
+		return ""
+	}
+	return "from version 8 on, a program that passes a map or a struct as the options of outbox_add must write $4::jsonb. " +
+		"Otherwise pgx fails on each new connection. The cast works with all versions, so deploy it first"
+}

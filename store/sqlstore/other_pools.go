@@ -1,0 +1,123 @@
+package sqlstore
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// A repository may have another pool than the store. If that pool leads to the same database, its
+// statements miss the handler's transaction by mistake. Addresses don't tell, because of aliases
+// and poolers. So both pools are asked which database they reach.
+
+const (
+	// rereadWait is how long a handler waits for an answer of the store's own pool.
+	rereadWait = 250 * time.Millisecond
+	// After quickTries comparisons without an answer, only one is made in each slowTries.
+	quickTries = 3
+	slowTries  = 10 * time.Minute
+	// maxOtherPools is how many pools are remembered before the memory starts again.
+	maxOtherPools = 4096
+)
+
+// placeQueries return a text that is equal for all connections to one database. It differs for a
+// replica, and for a copy of the database. It is empty for a database in memory.
+var placeQueries = map[Dialect]string{
+	PostgreSQL: "SELECT pg_catalog.concat(pg_catalog.current_database(), ' ', pg_catalog.timestamptz_send(pg_catalog.pg_postmaster_start_time()))",
+	MariaDB:    "SELECT CONCAT_WS(' ', DATABASE(), @@hostname, @@port, @@server_id)",
+	SQLite:     "SELECT file FROM pragma_database_list WHERE name = 'main'",
+}
+
+// otherPools has what a store knows about the pools of repositories.
+type otherPools struct {
+	ownPlace atomic.Value // the store's last answer to its placeQueries
+
+	mu     sync.Mutex
+	byPool map[any]comparison
+}
+
+type comparison struct {
+	decided bool
+	same    bool
+	tries   int
+	triedAt time.Time
+}
+
+// SameDatabase is for yekbar.CheckOtherPool. It reports whether a pool leads to the store's
+// database, and remembers that. A pool that doesn't answer counts as one of another database.
+func (s *Store) SameDatabase(ctx context.Context, pool any, ask func(ctx context.Context, query string) (string, error)) bool {
+	c := s.otherPools.get(pool)
+	resting := c.tries >= quickTries && time.Since(c.triedAt) < slowTries
+	if c.decided || resting {
+		return c.same
+	}
+
+	same, err := s.comparePlaces(ctx, ask)
+	s.otherPools.set(pool, comparison{decided: err == nil, same: same, tries: c.tries + 1, triedAt: time.Now()})
+	return same
+}
+
+func (s *Store) comparePlaces(ctx context.Context, ask func(context.Context, string) (string, error)) (same bool, err error) {
+	place, err := ask(ctx, placeQueries[s.dialect])
+	if err != nil || place == "" {
+		return false, err
+	}
+
+	// The store's own answer is from its start. If only the server differs, that may have
+	// restarted or failed over since.
+	own, _ := s.otherPools.ownPlace.Load().(string)
+	name, _, _ := strings.Cut(place, " ")
+	if place != own && (own == "" || strings.HasPrefix(own, name+" ")) {
+		own, err = s.rereadPlace(ctx)
+	}
+	return place == own, err
+}
+
+// rereadPlace is readPlace for a handler, which holds a connection of the store's pool. All others
+// may be in use too, so it waits only briefly, and the query goes on without it.
+func (s *Store) rereadPlace(ctx context.Context) (place string, err error) {
+	answer := make(chan string, 1)
+	go func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+		defer cancel()
+		if place, err := s.readPlace(ctx, s.db); err == nil {
+			answer <- place
+		}
+	}()
+
+	select {
+	case place = <-answer:
+		return place, nil
+	case <-time.After(rereadWait):
+		return "", context.DeadlineExceeded
+	}
+}
+
+// readPlace asks which database the store has, and remembers the answer.
+func (s *Store) readPlace(ctx context.Context, conn querier) (place string, err error) {
+	if err := conn.QueryRowContext(ctx, placeQueries[s.dialect]).Scan(&place); err != nil {
+		return "", err
+	}
+	s.otherPools.ownPlace.Store(place)
+	return place, nil
+}
+
+func (o *otherPools) get(pool any) comparison {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.byPool[pool]
+}
+
+func (o *otherPools) set(pool any, c comparison) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+
+	if o.byPool == nil || len(o.byPool) >= maxOtherPools {
+		o.byPool = map[any]comparison{}
+	}
+	if !o.byPool[pool].decided {
+		o.byPool[pool] = c
+	}
+}
