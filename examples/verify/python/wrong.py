@@ -8,8 +8,8 @@ import asyncio
 import worker
 
 
-async def take_stock(db, message_id, order):
-    claim = await db.execute("INSERT INTO inbox VALUES (%s) ON CONFLICT DO NOTHING", [message_id])
+async def take_stock(db, identity, order):
+    claim = await db.execute("INSERT INTO inbox VALUES (%s) ON CONFLICT DO NOTHING", [str(identity)])
     if claim.rowcount == 1:
         await db.execute("UPDATE stock SET units = units - %(units)s WHERE sku = %(sku)s", order)
 

@@ -71,15 +71,18 @@ func (v *verifier) install(language string) (right, wrong string) {
 	return row[2], row[3]
 }
 
+// withClaim turns the command of a right worker into that of the worker with yekbar.claim.
+var withClaim = strings.NewReplacer("right", "claim", "Right", "Claim")
+
 func TestVerifyPassesTheClaimFromSQL(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
-	for _, language := range []string{"Python", "Java"} {
+	for _, language := range []string{"Python", "Node.js", "Java"} {
 		t.Run(language, func(t *testing.T) {
 			t.Parallel()
 			v := newVerifier(t, servers.PostgreSQL(t))
 			right, _ := v.install(language)
-			command := strings.NewReplacer("right", "claim", "Right", "Claim").Replace(right)
+			command := withClaim.Replace(right)
 			tables := must.Get(exec.CommandContext(t.Context(), servers.Build(t, "cmd/yekbar"), "migrate", "--database", "postgres://", "--print").Output())
 			v.write("schema.sql", v.read("schema.sql")+string(tables))
 			v.wantHeld([]string{"sh", "-c", command})

@@ -1,4 +1,5 @@
 import com.google.gson.Gson;
+import com.google.gson.JsonParseException;
 import io.nats.client.Nats;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
@@ -11,10 +12,14 @@ import java.time.Duration;
  * after COMMIT. A lost connection to the database ends the process.
  */
 final class Worker {
-  record Order(String sku, int units) {}
+  record Order(String sku, int units) {
+    static Order of(byte[] payload) {
+      return new Gson().fromJson(new String(payload, StandardCharsets.UTF_8), Order.class);
+    }
+  }
 
   interface Handler {
-    void handle(Connection db, String id, Order order, byte[] payload) throws SQLException;
+    void handle(Connection db, Identity id, byte[] payload) throws SQLException;
   }
 
   static void run(Handler handler) throws Exception {
@@ -28,15 +33,18 @@ final class Worker {
         if (message == null) {
           continue;
         }
-        var order = new Gson().fromJson(new String(message.getData(), StandardCharsets.UTF_8), Order.class);
         try {
-          handler.handle(db, message.getHeaders().getFirst("Nats-Msg-Id"), order, message.getData());
+          handler.handle(db, Identity.of(message.getHeaders()), message.getData());
           db.commit();
           message.ack();
         } catch (SQLException e) {
           System.err.println("the order failed, and comes again: " + e.getMessage());
           db.rollback();
           message.nakWithDelay(Duration.ofMillis(100));
+        } catch (IllegalArgumentException | JsonParseException e) {
+          System.err.println("message " + message.metaData().streamSequence() + " can't be read, and stays in the stream: " + e.getMessage());
+          db.rollback();
+          message.nakWithDelay(Duration.ofMinutes(1));
         }
       }
     }

@@ -8,9 +8,10 @@ public class Wrong {
   private static final String UNIQUE_VIOLATION = "23505";
 
   public static void main(String[] args) throws Exception {
-    Worker.run((db, id, order, payload) -> {
+    Worker.run((db, id, payload) -> {
+      var order = Worker.Order.of(payload);
       try {
-        Worker.update(db, "INSERT INTO inbox VALUES (?)", id);
+        Worker.update(db, "INSERT INTO inbox VALUES (?)", id.key());
         Worker.update(db, "UPDATE stock SET units = units - ? WHERE sku = ?", order.units(), order.sku());
       } catch (SQLException e) {
         if (!UNIQUE_VIOLATION.equals(e.getSQLState())) {
