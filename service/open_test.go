@@ -329,7 +329,10 @@ func TestAwaitDatabase(t *testing.T) {
 				}
 				back := time.Now().Add(time.Minute)
 				time.AfterFunc(time.Minute, func() { store.version.set(answer) })
-				if err := l.AwaitDatabase(t.Context()); !errors.Is(err, answer) || time.Since(back) > 2*time.Second {
+
+				// A silent call notices the change within a second. It may time out before, and then a pause follows.
+				const latest = time.Second + 2*time.Second
+				if err := l.AwaitDatabase(t.Context()); !errors.Is(err, answer) || time.Since(back) > latest {
 					t.Errorf("%v after the database answered %v, it returned %v", time.Since(back), answer, err)
 				}
 			})
