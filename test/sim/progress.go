@@ -36,9 +36,9 @@ func (w *world) checkProgress() {
 		return
 	}
 	quiet := time.Since(slices.MaxFunc(ends, time.Time.Compare))
-	clientWaits := w.clientWaits()
+	fetchesNothing := w.clientWaits() || w.isFullWithoutIDs()
 	for _, it := range w.sortedItems() {
-		if !w.mustProgress(it) || clientWaits && it.is("m") && !it.held {
+		if !w.mustProgress(it) || fetchesNothing && it.is("m") && !it.held {
 			it.freeSince = time.Time{}
 			continue
 		}
@@ -47,6 +47,28 @@ func (w *world) checkProgress() {
 			w.violate("progress", "%s is healthy, and has waited for %v without a fault", it.name, waited)
 		}
 	}
+}
+
+// isFullWithoutIDs reports whether messages whose Config.ID asks for a retry fill a worker's prefetch.
+// They can't be parked without an ID, and giving them back would use up the broker's delivery limit.
+func (w *world) isFullWithoutIDs() bool {
+	if !w.on["limit"] {
+		return false
+	}
+
+	prefetch := 2 * w.worker.Concurrency * max(1, w.worker.Batch)
+	held := map[*process]int{}
+	for _, deliveries := range w.deliveries {
+		for _, d := range deliveries {
+			if d.it.idError == nil || d.settled || d.lost() || d.from.p.dead {
+				continue
+			}
+			if held[d.from.p]++; held[d.from.p] == prefetch {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // mustProgress reports whether an item is healthy, and waits neither for a person, nor for its
