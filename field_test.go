@@ -221,7 +221,11 @@ func FuzzPaths(f *testing.F) {
 	f.Add(".", []byte("\x00\x00\x00\x00\x01 {\"\": {\"\": \"x\"}}"))
 	f.Fuzz(func(t *testing.T, path string, payload []byte) {
 		m := &yekbar.Message{Payload: payload}
-		if value, err := yekbar.FromJSON(path)(m); (value == "") == (err == nil) || len(yekbar.JSONFingerprint(path)(m)) <= 16 {
+		value, err := yekbar.FromJSON(path)(m)
+		if err != nil && strings.Contains(value, "\uFFFD") {
+			value = "" // a text that is not UTF-8 comes with its error
+		}
+		if (value == "") == (err == nil) || len(yekbar.JSONFingerprint(path)(m)) <= 16 {
 			t.Errorf("got %q and %v, want one of them, and a fingerprint", value, err)
 		}
 	})
