@@ -61,7 +61,7 @@ func (c *guardConn) setUpMariaDB(ctx context.Context) error {
 		return nil
 	}
 	c.driver.vitess.Store(nil) // a move to Vitess may have been taken back
-	if _, err := fmt.Sscan(text(row[0]), &i.id); err != nil {
+	if i.id, err = strconv.ParseInt(text(row[0]), 10, 64); err != nil {
 		return fmt.Errorf("CONNECTION_ID() is %q: %w", text(row[0]), err)
 	}
 	version := text(row[1])

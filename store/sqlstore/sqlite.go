@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"sync"
 	"time"
 
@@ -51,7 +52,7 @@ func (c *guardConn) setUpSQLite(ctx context.Context, wait time.Duration) error {
 	if err != nil {
 		return err
 	}
-	if _, err := fmt.Sscan(text(row[0]), &c.info.busyTimeout); err != nil {
+	if c.info.busyTimeout, err = strconv.ParseInt(text(row[0]), 10, 64); err != nil {
 		return fmt.Errorf("PRAGMA busy_timeout is %q: %w", text(row[0]), err)
 	}
 	err = c.pollForLock(ctx, wait, func() (err error) {

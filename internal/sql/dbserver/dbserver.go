@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/yekbar-go/yekbar/internal/sql/vitess"
@@ -175,9 +176,14 @@ func judge(ctx context.Context, q Querier, product string, lookalikes []lookalik
 // numbers returns the three parts of a version.
 func numbers(version string) []int {
 	n := make([]int, 3)
-	_, _ = fmt.Sscanf(version, "%d.%d.%d", &n[0], &n[1], &n[2]) // missing parts stay 0
+	for i, part := range versionParts.FindStringSubmatch(version)[1:] {
+		n[i], _ = strconv.Atoi(part) // missing parts stay 0
+	}
 	return n
 }
+
+// versionParts matches every text.
+var versionParts = regexp.MustCompile(`^(\d*)\.?(\d*)\.?(\d*)`)
 
 // GaleraQuery finds out whether the server is a node of a Galera cluster. It has no row on a
 // server that was built without Galera. Otherwise pass the value of its first row to IsGalera.

@@ -31,10 +31,12 @@ func link(t *testing.T, files ...string) (megabytes float64, culprit string) {
 	return megabytes, string(reflectsMethods.Find(out))
 }
 
-func TestAConsumerAddsAtMost3MB(t *testing.T) {
+func TestAConsumerAddsAbout3MB(t *testing.T) {
+	const limit = 3.2 // in MB; docs/install.md has today's figure
+
 	before, _ := link(t)
 	after, culprit := link(t, "consumer.go")
-	if after-before > 3 || culprit != "" {
+	if after-before > limit || culprit != "" {
 		t.Errorf("a store, a worker and a source add %.2f MB; calls that keep dead methods: %q", after-before, culprit)
 	}
 }

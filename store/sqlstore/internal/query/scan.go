@@ -3,6 +3,8 @@ package query
 import (
 	"database/sql"
 	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -41,8 +43,9 @@ func (t *Instant) parse(s string) error {
 		t.Time = parsed.UTC()
 		return nil
 	}
-	var micros int64
-	if _, err := fmt.Sscan(s, &micros); err != nil {
+	whole, _, _ := strings.Cut(s, ".") // the server may have computed a decimal
+	micros, err := strconv.ParseInt(whole, 10, 64)
+	if err != nil {
 		return fmt.Errorf("sqlstore: the driver returned a time as %q", s)
 	}
 	t.Time = time.UnixMicro(micros).UTC()
