@@ -32,14 +32,15 @@ type signsOfLife struct {
 	now  time.Time
 }
 
-// readSigns returns only an outage. Workers need neither the table of minutes nor a right to it.
+// readSigns fails only if the database doesn't answer. Workers need neither the table of minutes
+// nor a right to it.
 func (w *Worker) readSigns(ctx context.Context) (s signsOfLife, err error) {
 	if store := w.can.Minutes; store != nil {
 		if s.now, err = store.MinuteClock(ctx); err == nil {
 			s.rows, err = store.LastMinutes(ctx, minutes.Wide, s.now.Add(-silenceCounts-minutes.Wide))
 		}
 	}
-	if outage(err) || lostConflict(err) {
+	if unanswered(err) {
 		return s, err
 	}
 	if s.now.IsZero() {

@@ -180,8 +180,9 @@ type database struct {
 	killed *atomic.Bool
 	down   atomic.Bool // no call reaches the database
 
+	pauseFails atomic.Pointer[error] // the error of Paused, if any
+
 	holdHangs        atomic.Bool  // Hold doesn't answer
-	hidesPause       atomic.Bool  // Paused finds the database unavailable
 	forgetsStarts    bool         // Start records nothing
 	forgetsFailures  bool         // AddFailure records nothing
 	forgetsPositions bool         // SavePositions records nothing
@@ -312,8 +313,8 @@ func (d *database) Paused(ctx context.Context, consumer string) (yekbar.Actor, b
 	if err := d.unavailable(); err != nil {
 		return yekbar.Actor{}, false, err
 	}
-	if d.hidesPause.Load() {
-		return yekbar.Actor{}, false, yekbar.ErrUnavailable
+	if err := d.pauseFails.Load(); err != nil {
+		return yekbar.Actor{}, false, *err
 	}
 	return d.Store.Paused(ctx, consumer)
 }

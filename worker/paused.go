@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -78,13 +79,13 @@ func (w *Worker) readPaused(ctx context.Context) error {
 		subjects = []recovery.Subject{recovery.Recover, recovery.PauseAll}
 	}
 	for _, s := range subjects {
-		if err := s.Join(ctx, w.can.Operator, w.p.Name()); outage(err) || lostConflict(err) {
+		if err := s.Join(ctx, w.can.Operator, w.p.Name()); unanswered(err) {
 			return err
 		} else if err != nil {
 			w.log.Debug("whether a new consumer has to wait could not be read", "error", err)
 		}
 	}
-	if err := w.askPaused(ctx); outage(err) {
+	if err := w.askPaused(ctx); unanswered(err) {
 		return err
 	}
 	return nil
@@ -98,12 +99,16 @@ func (w *Worker) askPaused(ctx context.Context) error {
 	defer cancel()
 	asked := time.Now()
 	by, paused, err := w.can.Operator.Paused(ctx, w.p.Name())
+	if err != nil {
+		err = errors.Join(err, ctx.Err()) // a driver may have an error of its own for a cancelled query
+	}
+
 	w.paused.answering.Lock()
 	defer w.paused.answering.Unlock()
 	if newest := w.paused.askedAt.Load(); newest != nil && asked.Before(*newest) {
 		return nil
 	}
-	if !outage(err) {
+	if !unanswered(err) {
 		defer w.paused.askedAt.Store(&asked) // last, so that checkName sees the answer
 	}
 	if err != nil {
@@ -147,7 +152,7 @@ func (a *attempt) TransactionBegins(consumer string) {
 	if consumer != w.p.Name() || w.performsEffects() { // a call that was made must be recorded
 		return
 	}
-	if w.paused.isOld() && outage(w.askPaused(a.ctx)) || w.paused.renamed.Load() {
+	if w.paused.isOld() && unanswered(w.askPaused(a.ctx)) || w.paused.renamed.Load() {
 		a.cancel(nil)
 	}
 }
@@ -166,7 +171,8 @@ func (p *operatorPause) isOld() bool {
 	return asked != nil && time.Since(*asked) > pauseTrusted
 }
 
-// refreshPause asks again if the last answer is old. It returns only an outage.
+// refreshPause asks again if the last answer is old. It returns an error if the database can't
+// answer now. That ctx was cancelled is no such error: then no transaction begins anyway.
 func (w *Worker) refreshPause(ctx context.Context, j *job) error {
 	if !w.paused.isOld() {
 		return nil
@@ -178,7 +184,7 @@ func (w *Worker) refreshPause(ctx context.Context, j *job) error {
 			return err
 		}
 	}
-	if err := w.askPaused(ctx); outage(err) {
+	if err := w.askPaused(ctx); unanswered(err) && ctx.Err() == nil {
 		return err
 	}
 	return nil

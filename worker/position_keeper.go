@@ -90,7 +90,7 @@ func (k *positionKeeper) checkWitnesses(ctx context.Context, before, now map[str
 	if err != nil || id == "" {
 		return err
 	}
-	if err := k.naming.confirm(ctx); wasRenamed(err) || outage(err) || lostConflict(err) {
+	if err := k.naming.confirm(ctx); wasRenamed(err) || unanswered(err) {
 		return err // the claim has moved, or may have
 	}
 	return fmt.Errorf("%w: this worker has committed the claim of message %q, and the claim is gone: the database was restored, or failed over, to an earlier moment. %s",

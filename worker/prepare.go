@@ -118,6 +118,12 @@ func outage(err error) bool {
 // with several writers that is normal, and the next try succeeds.
 func lostConflict(err error) bool { return errors.Is(err, yekbar.ErrTransient) }
 
+// unanswered reports whether a request of the worker ended before the database could answer it,
+// so that nothing follows from it. A lost lease and a stop cancel requests.
+func unanswered(err error) bool {
+	return outage(err) || lostConflict(err) || errors.Is(err, context.Canceled)
+}
+
 // checkStore has the consumer, or else its store, check the tables.
 func (w *Worker) checkStore(ctx context.Context) error {
 	if c, ok := yekbar.Find[yekbar.Checker](w.p); ok {

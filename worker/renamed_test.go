@@ -1,6 +1,7 @@
 package worker_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -109,29 +110,34 @@ func (l *lab) consumeAs(name string, ms ...*yekbar.Message) error {
 }
 
 // The worker has checked its name before the first try, but the second one comes after a rename.
+// A question about the pause that got no answer must not pass for "not renamed".
 func TestARetryStopsAfterARename(t *testing.T) {
-	for _, cutOff := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
-			l := newLab(t, nil)
-			publish(t, l.broker, messages(1)...)
-			r := &faultyHandler{fails: func(*yekbar.Message) error { return yekbar.ErrTransient }}
-			var config yekbar.Config
-			config.Retry.Min, config.Retry.Max = time.Minute, time.Minute
-			old := l.start(r.handle, config, worker.Config{})
-			runFor(time.Second)
-			r.repaired.Store(true)
-			old.db.hidesPause.Store(cutOff)
-			if err := l.store.Register(t.Context(), yekbar.Registration{Consumer: "stock", FormerNames: []string{"inventory"}}); err != nil {
-				t.Fatal(err)
-			}
-			renamed, err := yekbar.NewConsumer("stock", l.store, applyAll, yekbar.Config{})
-			if err == nil {
-				_, err = renamed.Process(t.Context(), messages(1)[0])
-			}
-			runFor(2 * time.Minute)
-			if err := errors.Join(err, l.appliedOnce(ids(messages(1))...)); err != nil {
-				t.Errorf("cut off: %v: %v", cutOff, err)
-			}
+	for _, unanswered := range []error{nil, yekbar.ErrUnavailable, yekbar.ErrTransient, context.Canceled} {
+		t.Run(fmt.Sprint(unanswered), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newLab(t, nil)
+				publish(t, l.broker, messages(1)...)
+				r := &faultyHandler{fails: func(*yekbar.Message) error { return yekbar.ErrTransient }}
+				var config yekbar.Config
+				config.Retry.Min, config.Retry.Max = time.Minute, time.Minute
+				old := l.start(r.handle, config, worker.Config{})
+				runFor(time.Second)
+				r.repaired.Store(true)
+				if unanswered != nil {
+					old.db.pauseFails.Store(&unanswered)
+				}
+				if err := l.store.Register(t.Context(), yekbar.Registration{Consumer: "stock", FormerNames: []string{"inventory"}}); err != nil {
+					t.Fatal(err)
+				}
+				renamed, err := yekbar.NewConsumer("stock", l.store, applyAll, yekbar.Config{})
+				if err == nil {
+					_, err = renamed.Process(t.Context(), messages(1)[0])
+				}
+				runFor(2 * time.Minute)
+				if err := errors.Join(err, l.appliedOnce(ids(messages(1))...)); err != nil {
+					t.Error(err)
+				}
+			})
 		})
 	}
 }
