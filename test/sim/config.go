@@ -127,6 +127,11 @@ func newConfig(r *rand.Rand) config {
 		ParkAfter: pick(r, time.Millisecond, 5*time.Second), Grace: pick(r, time.Second, 20*time.Second), FailureLimit: -1,
 		Release: "v1",
 	}
+	if c.on["push"] && c.on["burst"] {
+		// A client fetches nothing while a message waits in the worker. With a ParkAfter of its own,
+		// the retries of a burst add up to more than recoveryTime. The default parks at once.
+		c.worker.ParkAfter = 0
+	}
 	if c.on["selfpause"] {
 		c.worker.FailureLimit = 3
 	}
