@@ -56,12 +56,12 @@ func newQueue(shareKey bool) *queue {
 // arriving says that received jobs are not added yet, until done is called. If a job goes
 // back to the broker meanwhile, or loses its lease, those of its key follow it, as they would
 // in its line.
-func (q *queue) arriving(jobs ...*job) (done func()) {
+func (q *queue) arriving() (done func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.givenBack = map[string]bool{}
-	for _, j := range jobs {
-		outdateIfLost(q.lines[j.key])
+	for _, line := range q.lines { // the keys of the new jobs are not known yet
+		outdateIfLost(line)
 	}
 	return func() {
 		q.mu.Lock()
@@ -70,7 +70,7 @@ func (q *queue) arriving(jobs ...*job) (done func()) {
 	}
 }
 
-// outdateIfLost is called for a line when another job of its key arrives; see mayGoOnWithout.
+// outdateIfLost marks a line that has lost all its leases before new jobs arrive; see mayGoOnWithout.
 func outdateIfLost(line []*job) {
 	if !slices.ContainsFunc(line, func(j *job) bool { return !j.lost() }) {
 		for _, lost := range line {

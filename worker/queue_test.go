@@ -147,7 +147,7 @@ func TestALeaseEndsWhileTheNextJobOfItsKeyArrives(t *testing.T) {
 			case "lose":
 				close(gone)
 			case "arrive":
-				q.arriving(second)
+				q.arriving()
 			case "add":
 				q.add(second)
 			case "end":

@@ -80,6 +80,12 @@ func (w *Worker) receive(ctx context.Context) error {
 
 // enqueue puts deliveries into the queue, and returns their size.
 func (w *Worker) enqueue(ctx context.Context, ds []broker.Delivery) (bytes int) {
+	// The user's functions, such as Config.Type, and reading the held keys can take long. An
+	// earlier message may go back to the broker meanwhile, and these must not overtake it.
+	if w.order != Unordered {
+		defer w.queue.arriving()()
+	}
+
 	jobs, now := make([]*job, len(ds)), time.Now()
 	// After a rest the size of adaptive batches is outdated, and one handler would get all.
 	rested := w.batchSize.adaptive && w.batchSize.now() > 1 && !w.pace.now().fresh
@@ -91,9 +97,7 @@ func (w *Worker) enqueue(ctx context.Context, ds []broker.Delivery) (bytes int) 
 		w.jobs.add(jobs[i])
 		w.counters.received.Add(1)
 	}
-	if w.order == ByKey {
-		defer w.queue.arriving(jobs...)() // reading the keys takes time
-	}
+
 	if !w.fitsImport(ctx, jobs) || !w.readMovedKeys(ctx, jobs) {
 		w.carryOut(w.queue.close()) // the worker is stopping, and these must not run
 	}
