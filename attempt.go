@@ -41,7 +41,7 @@ type attempt struct {
 	hangs    *hang.Watch
 	useful   *usefulTypes
 	types    *typeWatch
-	pools    poolComparer // nil: the store is none
+	pools    poolComparer // nil if the store can't compare pools
 
 	single struct { // memory for a single item, which is the usual case
 		claim   [1]Claim

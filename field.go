@@ -145,7 +145,7 @@ func jsonValues(payload []byte, paths ...string) (values []string, err error) {
 		}
 	}
 
-	// A random part keeps the whole apart from all others, whatever the rest has lost.
+	// A value has lost characters. If one of the values has a UUID, the result is still unique.
 	if err != nil && slices.ContainsFunc(values, hasUUID.MatchString) {
 		return values, nil
 	}
@@ -157,7 +157,7 @@ func whyNotJSON(text []byte) string {
 	switch {
 	case len(text) == 0:
 		return " (it is empty; Config.Ignore skips such messages, for example Kafka's tombstones)"
-	case looksLikeUTF16(text):
+	case jsonscan.UTF16Order(text) != nil:
 		return " (its encoding looks like UTF-16, and JSON must be UTF-8)"
 	case jsonscan.IsFramed(text):
 		return " (it looks like Avro or protobuf in Confluent's format)"

@@ -41,8 +41,3 @@ func lostCharacters(text string, source []byte) bool {
 func mayBeMerged(name string, payload []byte) bool {
 	return lostCharacters(name, payload) && !hasUUID.MatchString(name) && json.Valid(jsonscan.Unframe(payload))
 }
-
-func looksLikeUTF16(text []byte) bool {
-	beginnings := []string{"\xff\xfe", "\xfe\xff", "{\x00", "\x00{"}
-	return slices.Contains(beginnings, string(text[:min(len(text), 2)]))
-}

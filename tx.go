@@ -35,7 +35,10 @@ func (c *Consumer[Tx]) ClaimTx(ctx context.Context, tx Tx, m *Message) (Result, 
 	if err != nil {
 		return Result{}, err
 	}
-	it.skip = nil // the caller makes the change, whatever Config.Ignore says
+
+	// The caller will apply the message even if Config.Ignore matches it. So it needs the claim of
+	// a wanted message.
+	it.skip = nil
 
 	got, err := c.claimIn(ctx, tx, it)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 // A claimReader looks for messages in the database, outside the transactions of handlers.
 type claimReader struct {
 	store    yekbar.OperatorStore // if it is nil, only has and find may be called
-	finder   claimFinder          // nil if the consumer is none
+	finder   claimFinder          // nil if the Processor lacks these methods
 	consumer string
 	names    []string // the former names, and then the present one
 }

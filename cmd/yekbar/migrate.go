@@ -211,7 +211,7 @@ func (c *migrateCommand) migrate(ctx context.Context, p *program, d *database.Da
 	return nil
 }
 
-// warnOfMigration prints what a person must know before a migration, if there is anything.
+// warnOfMigration prints a warning if the migration can break callers of outbox_add.
 func warnOfMigration(p *program, d schema.Dialect, from, to int) (warned bool) {
 	warning := sqlerror.MigrationWarning(d, from, to)
 	if warning != "" {

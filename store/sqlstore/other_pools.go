@@ -15,9 +15,9 @@ import (
 const (
 	// rereadWait is how long a handler waits for an answer of the store's own pool.
 	rereadWait = 250 * time.Millisecond
-	// After quickTries comparisons without an answer, only one is made in each slowTries.
+	// After quickTries comparisons have failed, each further one waits for retryPause.
 	quickTries = 3
-	slowTries  = 10 * time.Minute
+	retryPause = 10 * time.Minute
 	// maxOtherPools is how many pools are remembered before the memory starts again.
 	maxOtherPools = 4096
 )
@@ -30,7 +30,7 @@ var placeQueries = map[Dialect]string{
 	SQLite:     "SELECT file FROM pragma_database_list WHERE name = 'main'",
 }
 
-// otherPools has what a store knows about the pools of repositories.
+// otherPools remembers for each pool of a repository whether it leads to the store's database.
 type otherPools struct {
 	ownPlace atomic.Value // the store's last answer to its placeQueries
 
@@ -49,7 +49,7 @@ type comparison struct {
 // database, and remembers that. A pool that doesn't answer counts as one of another database.
 func (s *Store) SameDatabase(ctx context.Context, pool any, ask func(ctx context.Context, query string) (string, error)) bool {
 	c := s.otherPools.get(pool)
-	resting := c.tries >= quickTries && time.Since(c.triedAt) < slowTries
+	resting := c.tries >= quickTries && time.Since(c.triedAt) < retryPause
 	if c.decided || resting {
 		return c.same
 	}

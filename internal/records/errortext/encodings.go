@@ -91,15 +91,10 @@ func fromLatin1(payload []byte) (text []byte) {
 	return text
 }
 
-// fromUTF16 returns nil unless the payload begins like JSON, XML or a marked text in UTF-16.
+// fromUTF16 returns nil unless the payload is UTF-16.
 func fromUTF16(payload []byte) []byte {
-	var order binary.ByteOrder
-	switch string(payload[:min(len(payload), 2)]) {
-	case "\xff\xfe", "{\x00", "[\x00", "<\x00":
-		order = binary.LittleEndian
-	case "\xfe\xff", "\x00{", "\x00[", "\x00<":
-		order = binary.BigEndian
-	default:
+	order := jsonscan.UTF16Order(payload)
+	if order == nil {
 		return nil
 	}
 

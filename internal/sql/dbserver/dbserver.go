@@ -173,17 +173,16 @@ func judge(ctx context.Context, q Querier, product string, lookalikes []lookalik
 	return s
 }
 
-// numbers returns the three parts of a version.
+// numbers returns the first three parts of a version such as 10.11. Missing parts are 0.
 func numbers(version string) []int {
 	n := make([]int, 3)
-	for i, part := range versionParts.FindStringSubmatch(version)[1:] {
-		n[i], _ = strconv.Atoi(part) // missing parts stay 0
+	for i := range n {
+		var part string
+		part, version, _ = strings.Cut(version, ".")
+		n[i], _ = strconv.Atoi(part)
 	}
 	return n
 }
-
-// versionParts matches every text.
-var versionParts = regexp.MustCompile(`^(\d*)\.?(\d*)\.?(\d*)`)
 
 // GaleraQuery finds out whether the server is a node of a Galera cluster. It has no row on a
 // server that was built without Galera. Otherwise pass the value of its first row to IsGalera.

@@ -2,8 +2,8 @@ package sqlerror
 
 import "github.com/yekbar-go/yekbar/store/schema"
 
-// MigrationWarning returns what a person must know before the tables go from one version to
-// another, or "". See sqlscan.ExplainOutboxOptions.
+// MigrationWarning returns a warning if the migration between two versions can break callers of
+// outbox_add, and otherwise "". sqlscan.ExplainOutboxOptions explains the error that they then get.
 func MigrationWarning(d schema.Dialect, from, to int) string {
 	hadOnlyJSONB := from == 6 || from == 7
 	if d != schema.PostgreSQL || !hadOnlyJSONB || to < 8 {
