@@ -42,7 +42,7 @@ var plantedBugs = []plantedBug{
 	{"with many held keys, those of new deliveries are not read", "order: m", "worker/keys.go", " && !w.keys.partial.Load() {\n\t\treturn true", " {\n\t\treturn true"},
 	{"the worker doesn't read the key of the payload", "order: m|false warning", "worker/job.go", "\t\tj.m = w.describe(described.Strip(j.m))\n", "j.m = described.Strip(j.m)\n"},
 	{"only the first tenant of a batch is checked", "foreign", "attempt.go", "a.checkTenants(ctx, fresh)", "a.checkTenants(ctx, fresh[:1])"},
-	{"an ignored message needs an ID", "ignored", "process.go", "if ignores(it.skip) &&", "if false &&"},
+	{"an ignored message needs an ID", "liveness", "process.go", "if ignores(it.skip) &&", "if false &&"},
 	{"no message is parked behind its key", "order: m", "worker/keys.go", `return w.order == ByKey && j.key != "" && w.keys.has(j.key)`, "return false"},
 	{"messages fail because they can't share a transaction", "attempts", "process_batch.go", "case concernsAll(err):", "case concernsAll(err), c.WhyAlone() != nil:"},
 	{"messages fail because their adaptive batch gave way", "attempts", "process_batch.go", "case concernsAll(err):", "case concernsAll(err), items[0].claim.Yield > 0 && errors.Is(err, ErrTransient):"},
