@@ -70,7 +70,7 @@ func (w *Worker) setAsideIfStuck(ctx context.Context, j *job) (v verdict, decide
 		return verdict{}, false
 	}
 	failures, stuck := w.tooLarge.stuck.Load(j.id())
-	if !stuck {
+	if !stuck || w.ignores(j) {
 		return verdict{}, false
 	}
 	if v = w.setAside(ctx, j, yekbar.ReasonAttempts, errStuck, failures.(yekbar.Attempts)); v.decision == acknowledge {
