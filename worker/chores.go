@@ -72,10 +72,10 @@ func (w *Worker) schedule() schedule {
 		{whileReceiving, true, every(risksEvery, c.risks.again)},
 		{whileReceiving, w.mayGiveBack(), every(giveBackEvery, w.giveBackWaiting)},
 		{whileReceiving, w.can.Holding != nil, nowAndEvery(0, w.poll)},
-		{whileReceiving, w.can.Retention != nil, nowAndEvery(prune.Every, c.pruning.pass)},
-		{whileReceiving, w.can.Operator != nil, every(askPausedEvery, func(ctx context.Context) { _ = w.askPaused(ctx) })}, // it is asked again
-		{whileReceiving, c.heldCount.counter != nil, nowAndEvery(countHeldEvery, c.heldCount.read)},
-		{whileReceiving, c.positions.able(), every(positionsEvery, w.savePosition)},
+		{whileReceiving, w.can.Retention != nil, nowAndOnBeat(prune.Every, c.pruning.pass)},
+		{whileReceiving, w.can.Operator != nil, onBeat(askPausedEvery, func(ctx context.Context) { _ = w.askPaused(ctx) })}, // it is asked again
+		{whileReceiving, c.heldCount.counter != nil, nowAndOnBeat(countHeldEvery, c.heldCount.read)},
+		{whileReceiving, c.positions.able(), onBeat(positionsEvery, w.savePosition)},
 	}
 }
 

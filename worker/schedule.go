@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/run/gather"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
@@ -50,20 +51,34 @@ func (s schedule) start(ctx context.Context, of span) (stop func()) {
 
 // every repeats a call, with a pause before each one.
 func every(pause time.Duration, call func(context.Context)) starter {
-	return repeat(pause, pause, call)
+	return repeat(false, func() time.Duration { return pause }, call)
 }
 
 // nowAndEvery repeats a call, with a pause after each one.
 func nowAndEvery(pause time.Duration, call func(context.Context)) starter {
-	return repeat(0, pause, call)
+	return repeat(true, func() time.Duration { return pause }, call)
 }
 
-func repeat(first, later time.Duration, call func(context.Context)) starter {
+// onBeat repeats a call at the same moments as the other workers of this process. So the store
+// can answer all of them with one statement.
+func onBeat(period time.Duration, call func(context.Context)) starter {
+	return repeat(false, func() time.Duration { return gather.UntilBeat(period) }, call)
+}
+
+// nowAndOnBeat is onBeat with a first call at once.
+func nowAndOnBeat(period time.Duration, call func(context.Context)) starter {
+	return repeat(true, func() time.Duration { return gather.UntilBeat(period) }, call)
+}
+
+func repeat(atOnce bool, pause func() time.Duration, call func(context.Context)) starter {
 	return func(ctx context.Context) (stop func()) {
 		ctx, cancel := context.WithCancel(ctx)
 		var running sync.WaitGroup
 		running.Go(func() {
-			for pause := first; ctx.Err() == nil && wait.For(ctx, pause); pause = later {
+			if atOnce && ctx.Err() == nil {
+				call(ctx)
+			}
+			for ctx.Err() == nil && wait.For(ctx, pause()) {
 				call(ctx)
 			}
 		})
