@@ -48,6 +48,16 @@ type Config struct {
 	// way to that message. The function may test m.Type. That is the transport's type, or the
 	// result of Config.Type if the transport has none.
 	Ignore func(*Message) bool
+	// Tenant names whom a message is for, such as a customer or the host of a webhook. If the
+	// messages of one tenant hang, a worker then keeps handlers free for the others. Effects of
+	// quiet tenants also pass another tenant's backlog. Default: all messages wait in one line.
+	//
+	// Tenant only decides who waits, so it may be added or changed at any time. Scope decides which
+	// messages are duplicates, and CheckTenant which ones belong to this database.
+	//
+	// After "" or an error, the message is handled without a tenant. The names of slow tenants
+	// are stored for 48 hours, for yekbar status. So return an ID, and no secret.
+	Tenant Field
 	// CheckTenant returns an error if a message belongs to another database, such as another
 	// shard: see sqlstore.Keyspace.Check. The handler then doesn't get the message, and the error
 	// counts as the handler's: mark a refusal with [Permanent]. It is called in each attempt, also

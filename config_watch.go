@@ -42,6 +42,7 @@ func (c Config) watched(hangs *hang.Watch) Config {
 	}
 	wrapped.Type = watchField("Config.Type", c.Type)
 	wrapped.OrderingKey = watchField("Config.OrderingKey", c.OrderingKey)
+	wrapped.Tenant = watchField("Config.Tenant", c.Tenant)
 	return wrapped
 }
 

@@ -53,6 +53,7 @@ type Consumer[Tx any] struct {
 	hangs       hang.Watch
 	origins     originWatch
 	types       typeWatch
+	tenants     tenantWatch
 	useful      usefulTypes
 	alone       atomic.Pointer[SharingError] // see WhyAlone
 	locks       messageLocks

@@ -12,8 +12,9 @@ import (
 	"github.com/yekbar-go/yekbar/internal/text/jsonscan"
 )
 
-// A Field reads a text from a message, for Config.Type, Config.OrderingKey, or with [Field.ID]
-// for Config.ID. It returns "" if the message needs none. After an error the message is dead.
+// A Field reads a text from a message, for Config.Type, Config.OrderingKey, Config.Tenant, or with
+// [Field.ID] for Config.ID. It returns "" if the message needs none. After an error the message is
+// dead, except with Config.Tenant.
 //
 // It is called several times for a message, also outside of Config.Timeout. So it must be
 // quick, depend on the message alone, and not change it.

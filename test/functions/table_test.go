@@ -174,6 +174,19 @@ var ofConsumers = []function{{
 		}},
 	},
 }, {
+	name: "yekbar.Config.Tenant", underWorker: true, nothing: "finds no tenant",
+	empty: func(l *lab) {
+		l.consume(book, yekbar.Config{Tenant: func(*message) (string, error) { l.trap(); return "", nil }}, events(50, "{}")...)
+	},
+	obvious: []use{
+		{"a wrong path", "correct its path", func(l *lab) {
+			l.consume(book, yekbar.Config{Tenant: yekbar.FromJSON("shop")}, events(50, `{"Shop": 1}`)...)
+		}},
+		{"Latin-1, and a payload that is no JSON", "done: [a b]", func(l *lab) {
+			l.consume(book, yekbar.Config{Tenant: yekbar.FromJSON("name")}, event("a", "1", mueller), event("b", "2", "ping"))
+		}},
+	},
+}, {
 	name: "yekbar.Config.Entity", underWorker: true, nothing: "correct the message or Config.Entity",
 	empty: func(l *lab) {
 		l.consume(book, yekbar.Config{Entity: func(*message) (yekbar.Entity, error) { l.trap(); return yekbar.Entity{}, nil }})
