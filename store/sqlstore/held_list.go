@@ -25,14 +25,12 @@ func (s *Store) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar
 }
 
 func (s *Store) heldPage(ctx context.Context, f yekbar.HeldFilter, n int) ([]*yekbar.HeldMessage, error) {
-	w := query.HeldWhere(f)
+	newest, args := s.sql.NewestHeld(f, n)
 	return query.All(s.reader(ctx), func(rows *sql.Rows) (*yekbar.HeldMessage, error) {
 		return scanHeld(rows)
 	}, query.Clauses(
 		"SELECT "+s.sql.heldColumns(),
 		"FROM "+s.sql.held+" h",
-		w.Text(),
-		"ORDER BY h.position DESC",
-		"LIMIT ?",
-	), append(w.Args, n)...)
+		newest,
+	), args...)
 }

@@ -17,7 +17,9 @@ var (
 	_ yekbar.MinuteStore = (*Store)(nil)
 )
 
-func (s *Store) reports() reports.Reporter { return reports.New(runner{s}, s.sql.Dialect) }
+func (s *Store) reports() reports.Reporter {
+	return reports.New(runner{s}, s.sql.Dialect, &s.sharedReports)
+}
 
 // Consumers implements yekbar.OperatorStore.
 func (s *Store) Consumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {

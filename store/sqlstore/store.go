@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlscan"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/reports"
 )
 
 // A Store is a yekbar.Store over a *sql.DB. The caller closes the *sql.DB. A
@@ -32,6 +33,8 @@ type Store struct {
 	catalogs sqlscan.Catalogs
 
 	otherPools otherPools
+
+	sharedReports reports.Shared
 
 	knownVersion   atomic.Int64              // see needVersion
 	noStandbyUntil atomic.Pointer[time.Time] // see standbyMemory

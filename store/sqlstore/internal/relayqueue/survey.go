@@ -52,7 +52,7 @@ const manyKeys = 10_000
 func (q Queue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, err error) {
 	d, table, keys := q.sql, q.sql.Table(schema.OutboxMessages)+" m", q.sql.Table(schema.OutboxKeys)
 	count := func(from string) string {
-		return "(SELECT COUNT(*) FROM (SELECT 1 AS one FROM " + from + " LIMIT " + strconv.Itoa(limit) + ") some_rows)"
+		return "(SELECT COUNT(*) FROM (SELECT 1 AS one FROM " + from + " " + d.FirstInIndex(limit) + ") some_rows)"
 	}
 	inState := func(state, index string) string {
 		return table + " " + d.ForceIndex(index) + " WHERE m.state = '" + state + "'"
@@ -138,7 +138,7 @@ func (q Queue) listedRows(ctx context.Context, f outbox.Filter, n int) (text str
 	held, scheduled := "m.position", "m.position"
 	if d.Kind != schema.MariaDB {
 		many := func(state, order string) string { // in the order of the state's index
-			return "EXISTS (SELECT 1 FROM " + table + " WHERE m.state = '" + state + "' ORDER BY " + order + " LIMIT 1 OFFSET " + strconv.Itoa(manyRows) + ")"
+			return "EXISTS (SELECT 1 FROM " + table + " WHERE m.state = '" + state + "' ORDER BY " + order + " " + d.FirstInIndex(1) + " OFFSET " + strconv.Itoa(manyRows) + ")"
 		}
 		walk := false
 		err = q.db.Read(ctx, query.Into(&walk),

@@ -29,40 +29,6 @@ func (r Reporter) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, e
 	return r.consumers(ctx, r.readRegistered, r.findClaimants)
 }
 
-// Tally counts held messages. Only the first sample of them are counted by reason.
-func (r Reporter) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yekbar.Tally, error) {
-	d, w, order := r.sql, query.HeldWhere(f), "h.position"
-	if f.State == yekbar.StateParked {
-		order = "h.due_at"
-	}
-	first := func(columns string, n int) string { // in the order of the state's index
-		return "(" + query.Clauses("SELECT "+columns, "FROM "+r.sql.Table(schema.HeldMessages)+" h", w.Text(), "ORDER BY "+order, "LIMIT "+strconv.Itoa(n)) + ") first_rows"
-	}
-	t := yekbar.Tally{Reasons: map[string]int64{}}
-	err := r.db.Read(ctx, func(rows *sql.Rows) error {
-		var reason string
-		var n int64
-		var at query.Instant
-		err := rows.Scan(&reason, &n, &at)
-		if t.Count == 0 || at.Before(t.Oldest) {
-			t.Oldest = at.Time
-		}
-		t.Reasons[reason], t.Count = n, t.Count+n
-		return err
-	}, query.Clauses(
-		"SELECT reason, COUNT(*), "+d.Micros("MIN(held_at)"),
-		"FROM "+first("h.reason, h.held_at", min(f.Limit, sample)),
-		"GROUP BY reason",
-	), w.Args...)
-	if err == nil && t.Count == int64(sample) && f.Limit > sample {
-		err = r.db.Read(ctx, query.Into(&t.Count), "SELECT COUNT(*) FROM "+first("1 AS one", f.Limit), w.Args...)
-	}
-	if err != nil {
-		return yekbar.Tally{}, fmt.Errorf("sqlstore: count the %s messages of consumer %q: %w", f.State, f.Consumer, err)
-	}
-	return t, nil
-}
-
 // Heads lists held messages without their content, newest first.
 func (r Reporter) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekbar.Head, error] {
 	page, tail := query.HeadPage, firstTail
@@ -154,6 +120,11 @@ func (r Reporter) headPage(ctx context.Context, f yekbar.HeadFilter, n, tail int
 // headRows returns the clauses that select the newest n rows of a filter, from FROM on.
 func (r Reporter) headRows(f yekbar.HeadFilter, n int) (text string, args []any) {
 	d, w, held := r.sql, query.HeldWhere(f.HeldFilter), r.sql.Table(schema.HeldMessages)+" h"
+	if f.State == yekbar.StateDead && f.OrderingKey == "" && !f.Called {
+		newest, args := d.NewestHeld(f.HeldFilter, n)
+		return query.Clauses("FROM "+held, newest), args
+	}
+
 	from := held
 	if f.OrderingKey != "" {
 		w.Conditions, w.Args = append(w.Conditions, "h."+d.IsOrdered(), "h.key_hash = ?"), append(w.Args, schema.HashKey(f.OrderingKey))

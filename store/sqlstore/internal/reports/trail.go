@@ -235,11 +235,15 @@ func (r trailReader) Outbox(ctx context.Context, positions []int64, ids []string
 		for _, id := range ids {
 			args = append(args, schema.EncodeText(id))
 		}
-		newest := func(where string) string {
-			return fmt.Sprintf("SELECT position FROM (SELECT position, event_id FROM %s%s ORDER BY position DESC LIMIT %d) m WHERE event_id IN (%s)",
-				table, where, trail.OutboxSearched, sqltext.Marks(len(ids)))
+		newest := func(where, limit string) string {
+			return fmt.Sprintf("SELECT position FROM (SELECT position, event_id FROM %s%s ORDER BY position DESC %s) m WHERE event_id IN (%s)",
+				table, where, limit, sqltext.Marks(len(ids)))
 		}
-		found, err := query.Column[int64](r.reader(ctx, "the outbox"), query.Clauses(newest(""), "UNION ALL", newest(" WHERE state = 'dead'")), slices.Concat(args, args)...)
+		found, err := query.Column[int64](r.reader(ctx, "the outbox"), query.Clauses(
+			newest("", "LIMIT "+strconv.Itoa(trail.OutboxSearched)),
+			"UNION ALL",
+			newest(" WHERE state = 'dead'", r.sql.FirstInIndex(trail.OutboxSearched)),
+		), slices.Concat(args, args)...)
 		if err != nil {
 			return nil, err
 		}

@@ -1,0 +1,12 @@
+package reports
+
+import (
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/gather"
+)
+
+// Shared joins the calls that the workers of a process make at the same moment. A store has one
+// for all its Reporters. The zero value is ready for use.
+type Shared struct {
+	tallies gather.Eager[yekbar.HeldFilter, yekbar.Tally]
+}
