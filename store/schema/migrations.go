@@ -14,7 +14,7 @@ import (
 // Workers of the old release run beside new ones during a deploy, so a migration
 // only adds. On PostgreSQL, write IF NOT EXISTS in a statement that adds an index or
 // columns to an older table: sqlstore then executes it without stopping the workers.
-const Version = 10
+const Version = 11
 
 // MinVersion is the oldest version of the tables that this release can use. What needs
 // a later version returns yekbar.ErrNotMigrated until the tables are migrated.

@@ -25,7 +25,7 @@ var all = []Table{
 	{
 		Name: "consumers", Since: 1, Required: true, Rename: Merged,
 		Other: `consumer_name subscription first_seen renamed_to watermark watermark_called_at published_watermark
-			published_at prunable_watermark prune_after paused paused_by paused_reason paused_at settings`,
+			published_at prunable_watermark prune_after paused paused_by paused_reason paused_at settings pass_watermark`,
 	},
 	{
 		Name: "positions", Since: 1, Required: true, Rename: Merged,

@@ -50,11 +50,11 @@ func (e *examination) version() bool {
 	case have == 7 && e.Dialect == schema.PostgreSQL:
 		e.add("schema", Warning, migrate, "the tables have version 7; until they have version 8, outbox_add takes only jsonb as options")
 	case have == 8 && e.Dialect == schema.PostgreSQL:
-		e.ok("schema", "the tables have version 8; later versions add only the claim from SQL")
+		e.ok("schema", "the tables have version 8; later versions add only the claim from SQL, and make pruning cheaper")
 	case have == 9 && e.Dialect == schema.PostgreSQL:
-		e.ok("schema", "the tables have version 9; version 10 only refuses more claims from SQL that lack a transaction")
-	case 7 <= have && have < want && want == 10:
-		e.ok("schema", "the tables have version %d; version 10 changes nothing in this database", have)
+		e.ok("schema", "the tables have version 9; later versions only refuse more claims from SQL that lack a transaction, and make pruning cheaper")
+	case 7 <= have && have < want && want == 11:
+		e.ok("schema", "the tables have version %d; version 11 only makes pruning cheaper", have)
 	case have < want:
 		missing := "no remembered settings, no stored alarm after a restore, and no warnings of workers"
 		if have < 6 {

@@ -1,3 +1,9 @@
+ALTER TABLE `Shop1_consumers`
+  ALTER COLUMN `first_seen` SET DEFAULT (UTC_TIMESTAMP(6)),
+  DROP COLUMN `pass_watermark`;
+
+UPDATE `Shop1_schema_version` SET `version` = 10, `migrated_at` = UTC_TIMESTAMP(6);
+
 UPDATE `Shop1_schema_version` SET `version` = 9, `migrated_at` = UTC_TIMESTAMP(6);
 
 UPDATE `Shop1_schema_version` SET `version` = 8, `migrated_at` = UTC_TIMESTAMP(6);

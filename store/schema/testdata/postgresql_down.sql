@@ -1,3 +1,7 @@
+ALTER TABLE "Msg-1 ""it's"""."consumers" DROP COLUMN pass_watermark;
+
+UPDATE "Msg-1 ""it's"""."schema_version" SET version = 10, migrated_at = clock_timestamp();
+
 CREATE OR REPLACE FUNCTION "Msg-1 ""it's"""."claim_guard"() RETURNS void
 LANGUAGE plpgsql AS $yekbar$
 DECLARE

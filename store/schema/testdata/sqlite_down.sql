@@ -1,3 +1,7 @@
+ALTER TABLE "main"."Shop1_consumers" DROP COLUMN pass_watermark;
+
+UPDATE "main"."Shop1_schema_version" SET version = 10, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');
+
 UPDATE "main"."Shop1_schema_version" SET version = 9, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');
 
 UPDATE "main"."Shop1_schema_version" SET version = 8, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');

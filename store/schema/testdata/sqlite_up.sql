@@ -389,3 +389,9 @@ UPDATE "main"."Shop1_schema_version" SET version = 9, migrated_at = strftime('%Y
 
 -- Version 10 changes only PostgreSQL.
 UPDATE "main"."Shop1_schema_version" SET version = 10, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');
+
+-- The watermark with which the latest pass through the claims began. Workers begin the next
+-- pass when the watermark has moved on by a thirtieth of the retention. NULL lets them begin.
+ALTER TABLE "main"."Shop1_consumers" ADD COLUMN pass_watermark TEXT;
+
+UPDATE "main"."Shop1_schema_version" SET version = 11, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');

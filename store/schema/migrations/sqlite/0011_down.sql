@@ -1,0 +1,3 @@
+ALTER TABLE {{table "consumers"}} DROP COLUMN pass_watermark;
+
+UPDATE {{table "schema_version"}} SET version = 10, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');
