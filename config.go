@@ -103,8 +103,8 @@ type Config struct {
 	// connection or an unknown COMMIT. Default: 5 tries, with pauses from 10 ms to
 	// 1 s.
 	Retry Backoff
-	// Retention is how long claims are kept. After that, a duplicate can't be
-	// recognised. Default: 30 days. KeepForever is allowed.
+	// Retention is how long claims are kept at least; they stay up to about 3 % longer.
+	// After that, a duplicate can't be recognised. Default: 30 days. KeepForever is allowed.
 	Retention time.Duration
 	// RefuseOutside fails a handler with ErrOutside if it uses the database's pool
 	// instead of its transaction. Default: the consumer logs one warning. [Outside]

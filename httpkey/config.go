@@ -37,7 +37,8 @@ type Config struct {
 	// Answers are stored, so on MariaDB and MySQL stay below max_allowed_packet.
 	MaxBody int64
 	// Retention is how long a key and its answer are kept at least. After that a
-	// repeat takes effect again, so tell your clients. Default: 24 h.
+	// repeat can take effect again, so tell your clients. A key stays up to about
+	// 3 % longer, and gets its stored answer until it is deleted. Default: 24 h.
 	// yekbar.KeepForever is allowed.
 	Retention time.Duration
 	// Timeout is the longest time for the function, from the claim of the key

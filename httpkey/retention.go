@@ -1,11 +1,14 @@
 package httpkey
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/prune"
+	"github.com/yekbar-go/yekbar/internal/run/gather"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
@@ -27,23 +30,16 @@ var (
 //
 // A Handler is a worker.Runner, so worker.RunAll can run it beside your workers. If
 // the database is unavailable, Run logs that and tries again a minute later. It also
-// warns while deleting has not caught up for an hour.
+// warns while deleting has not caught up for an hour, or for a thirtieth of the retention
+// if that is longer.
 func (h *Handler[Tx]) Run(ctx context.Context) error {
-	store := h.can.Retention
-	if store == nil {
+	if h.can.Retention == nil {
 		return fmt.Errorf("yekbar/httpkey: handler %q: %T can't delete old keys: %w", h.consumer.Name(), h.store, yekbar.ErrUnsupported)
 	}
 	defer h.figures.writer.Start(ctx)()
 	defer trail.StartPruning(ctx, h.can.Links, h.config.Logger)()
-	keys, marks := &prune.Pruner{Store: store, Consumer: h.consumer.Name()}, &prune.Pruner{Store: store, Consumer: h.marksName()}
-	for _, p := range []*prune.Pruner{keys, marks} {
-		p.Advance = func(ctx context.Context) (mayPrune bool, err error) {
-			if err := p.Problem(); err != nil {
-				h.warnings.Raise(h.config.Logger, slowPruning, "handler", h.consumer.Name(), "error", err)
-			}
-			return h.advanceWatermarks(ctx, store)
-		}
-	}
+
+	keys, marks := h.newPruners()
 	for {
 		err := keys.Pass(ctx)
 		if err == nil {
@@ -57,19 +53,39 @@ func (h *Handler[Tx]) Run(ctx context.Context) error {
 		if keys.Problem() == nil && marks.Problem() == nil {
 			h.warnings.Clear(slowPruning)
 		}
-		if !wait.For(ctx, prune.Every) {
+		if !wait.For(ctx, gather.UntilBeat(prune.Every)) {
 			return nil
 		}
 	}
 }
 
-// advanceWatermarks moves the watermarks of the keys and of the used keys together, so that a
-// long pass through one doesn't leave the other behind.
-func (h *Handler[Tx]) advanceWatermarks(ctx context.Context, store yekbar.RetentionStore) (mayPrune bool, err error) {
-	keep := h.config.Retention
-	if _, err := store.Watermark(ctx, h.consumer.Name(), keep); err != nil || keep == yekbar.KeepForever {
-		return false, err
+// newPruners returns the pruners of the keys and of the used keys. Each moves both watermarks, so
+// that a long pass through one kind doesn't leave the other behind.
+func (h *Handler[Tx]) newPruners() (keys, marks *prune.Pruner) {
+	store, keep := h.can.Retention, h.config.Retention
+	keys = &prune.Pruner{Store: store, Resting: h.can.Resting, Consumer: h.consumer.Name(), Retention: keep}
+	marks = &prune.Pruner{Store: store, Resting: h.can.Resting, Consumer: h.marksName(), Retention: max(keep, keep+markRetention)}
+
+	var movedAt time.Time
+	advance := func(ctx context.Context) (mayPrune bool, err error) {
+		if err := cmp.Or(keys.Problem(), marks.Problem()); err != nil {
+			h.warnings.Raise(h.config.Logger, slowPruning, "handler", h.consumer.Name(), "error", err)
+		}
+
+		mayPrune = keep != yekbar.KeepForever
+		if time.Since(movedAt) < prune.JustNow {
+			return mayPrune, nil
+		}
+		_, err = store.Watermark(ctx, keys.Consumer, keys.Retention)
+		if err == nil && mayPrune {
+			_, err = store.Watermark(ctx, marks.Consumer, marks.Retention)
+		}
+		if err == nil {
+			movedAt = time.Now()
+		}
+		return mayPrune, err
 	}
-	_, err = store.Watermark(ctx, h.marksName(), max(keep, keep+markRetention))
-	return true, err
+	keys.Advance = advance
+	marks.Advance = advance
+	return keys, marks
 }

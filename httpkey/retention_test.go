@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -76,4 +77,52 @@ func TestRunWarnsIfDeletingFallsBehind(t *testing.T) {
 			}
 		})
 	}
+}
+
+// countedKeys counts the calls of Prune for the keys.
+type countedKeys struct {
+	*memstore.Store
+	calls atomic.Int64
+}
+
+func (s *countedKeys) Prune(ctx context.Context, consumer string, limit int) (deleted int, more bool, err error) {
+	if !strings.HasSuffix(consumer, "/used-keys") {
+		s.calls.Add(1)
+	}
+	return s.Store.Prune(ctx, consumer, limit)
+}
+
+// Whenever a key expires, it gets its stored answer until then, and is gone after one rest.
+func TestRunRestsBetweenPasses(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := &countedKeys{Store: memstore.New()}
+		var applied []time.Time
+		h, err := httpkey.New("shop", store, func(http.ResponseWriter, *http.Request, *memstore.Tx) error {
+			applied = append(applied, time.Now())
+			return nil
+		}, httpkey.Config{Caller: httpkey.Anyone, Retention: 5 * time.Hour, NoMinutes: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		go func() { _ = h.Run(t.Context()) }() // it fails only with a store that can't prune
+
+		<-time.After(6*time.Hour + time.Second)
+		store.calls.Store(0)
+		for range 11 * 60 {
+			r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/orders", nil)
+			r.Header.Set("Idempotency-Key", "k")
+			h.ServeHTTP(httptest.NewRecorder(), r)
+			<-time.After(time.Minute)
+		}
+
+		if n := store.calls.Load(); n != 66 || len(applied) != 3 {
+			t.Errorf("in 11 hours there were %d passes, and the request took effect %d times; want 66 and 3", n, len(applied))
+		}
+		for i := 1; i < len(applied); i++ {
+			if extra := applied[i].Sub(applied[i-1]) - 5*time.Hour; extra < 0 || extra > 12*time.Minute {
+				t.Errorf("the key stayed %v longer than its retention, want 0 to 12 minutes", extra)
+			}
+		}
+	})
 }

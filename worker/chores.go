@@ -49,7 +49,7 @@ func (w *Worker) newChores() chores {
 		selfPause: &selfPauseReport{attempts: w.can.Attempts, consumer: name, unfit: w.unfit, broken: w.broken, log: w.log},
 		naming:    names,
 		risks:     &riskWatch{log: w.log},
-		pruning:   newPruning(w.p, w.window, w.gate, w.heldUp, health),
+		pruning:   newPruning(w.p, w.window, w.can.Resting, w.gate, w.heldUp, health),
 		heldCount: &heldCount{counter: survey.NewCounter(w.can.Counter, name), log: w.log},
 		positions: &positionKeeper{
 			store: w.can.Positions, p: w.p, claims: w.claims, window: w.window,

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/prune"
@@ -17,9 +18,12 @@ type pruning struct {
 	pruner prune.Pruner
 }
 
-func newPruning(p Processor, window *claimWindow, g *gate, heldUp func() bool, health choreHealth) *pruning {
+func newPruning(p Processor, window *claimWindow, resting prune.RestingStore, g *gate, heldUp func() bool, health choreHealth) *pruning {
 	c := &pruning{p: p, window: window, gate: g, heldUp: heldUp, health: health}
-	c.pruner = prune.Pruner{Store: watchedPruning{window.store, c}, Consumer: p.Name(), Advance: c.advanceWatermark}
+	c.pruner = prune.Pruner{Store: watchedPruning{window.store, c}, Consumer: p.Name(), Retention: p.Retention(), Advance: c.advanceWatermark}
+	if resting != nil {
+		c.pruner.Resting = watchedResting{resting, c}
+	}
 	return c
 }
 
@@ -41,9 +45,14 @@ func (c *pruning) advanceWatermark(ctx context.Context) (mayPrune bool, err erro
 		return false, nil
 	}
 	c.health.note(ctx, "retention", "deleting old claims doesn't keep up", c.pruner.Problem())
+
+	mayPrune = c.p.Retention() != yekbar.KeepForever
+	if c.window.age() < prune.JustNow { // as it is after the worker's start
+		return mayPrune, nil
+	}
 	ctx, end := c.watch(ctx, "moving the watermark")
 	defer end()
-	return c.p.Retention() != yekbar.KeepForever, c.window.read(ctx)
+	return mayPrune, c.window.read(ctx)
 }
 
 // watch begins one request of a pass. It ends one whose connection seems dead.
@@ -70,4 +79,17 @@ func (p watchedPruning) Prune(ctx context.Context, consumer string, limit int) (
 		p.chore.health.clear("prune")
 	}
 	return n, more, err
+}
+
+// watchedResting does the same for the question before each transaction.
+type watchedResting struct {
+	store prune.RestingStore
+	chore *pruning
+}
+
+// PruneRests implements prune.RestingStore.
+func (r watchedResting) PruneRests(ctx context.Context, consumer string, retention time.Duration) (bool, error) {
+	ctx, end := r.chore.watch(ctx, "deleting old claims")
+	defer end()
+	return r.store.PruneRests(ctx, consumer, retention)
 }

@@ -35,6 +35,13 @@ func (x *claimWindow) now() (watermark, now time.Time, ok bool) {
 	return x.last.Watermark, x.last.Now.Add(time.Since(x.readAt)), !x.readAt.IsZero()
 }
 
+// age returns how long ago the watermark was read.
+func (x *claimWindow) age() time.Duration {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return time.Since(x.readAt)
+}
+
 // read moves the watermark forward, as the retention says, and reads the
 // one that is in force.
 func (x *claimWindow) read(ctx context.Context) error {

@@ -231,3 +231,36 @@ func (s *latePruning) Claim(ctx context.Context, consumer, id string) (yekbar.Cl
 	c, err := s.Store.Claim(ctx, consumer, id)
 	return c, errors.Join(err, s.prune(ctx))
 }
+
+// countedPruning is a user's wrapper of Prune.
+type countedPruning struct {
+	*memstore.Store
+	calls atomic.Int64
+}
+
+func (s *countedPruning) Prune(ctx context.Context, consumer string, limit int) (int, bool, error) {
+	s.calls.Add(1)
+	return s.Store.Prune(ctx, consumer, limit)
+}
+
+func TestPruningRestsAcrossRestarts(t *testing.T) {
+	inLab(t, "a rest of ten minutes", func(l *lab) error {
+		const retention = 5 * time.Hour
+		store := &countedPruning{Store: l.store}
+		consumer, err := yekbar.NewConsumer("inventory", store, applyAll, yekbar.Config{Retention: retention})
+		for i := 0; i < 310 && err == nil; i++ {
+			sleep(time.Minute)
+			_, err = l.store.Watermark(l.t.Context(), "inventory", retention)
+		}
+
+		for i := 0; i < 12 && err == nil; i++ {
+			_, stop := startWorker(l.t, l.broker.Source(topic), consumer, worker.Config{})
+			runFor(5 * time.Minute)
+			err = stop()
+		}
+		if n := store.calls.Load(); err == nil && (n < 5 || n > 7) {
+			err = fmt.Errorf("the workers made %d passes in an hour, want about 6", n)
+		}
+		return err
+	})
+}

@@ -36,11 +36,12 @@ type Stats struct {
 	Batch    int // the largest number of messages that the next transaction may take
 
 	// PruneBehind is how long this worker has been deleting old claims without
-	// finishing; 0: there are none left, or another worker deletes them. The
+	// finishing; 0: pruning rests, or another worker deletes them. The
 	// longer it lasts, the more time is spent on deleting. If it never ends,
 	// claims expire faster than the database deletes them, and the table grows.
 	// Worker.Health reports that once every transaction of an hour has found as
-	// many expired claims as it may delete.
+	// many expired claims as it may delete. If a thirtieth of the retention is
+	// longer than an hour, it waits for that long.
 	PruneBehind time.Duration
 	// Lag is the age of the last delivery: the time since the broker received
 	// its message. 0 if the broker doesn't say.

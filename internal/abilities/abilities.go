@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
+	"github.com/yekbar-go/yekbar/internal/records/prune"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/trail"
@@ -37,6 +38,7 @@ type Set struct {
 	Holding   yekbar.HoldingStore
 	Attempts  yekbar.AttemptStore
 	Retention yekbar.RetentionStore
+	Resting   prune.RestingStore
 	Registry  yekbar.RegistryStore
 	Positions yekbar.PositionStore
 	Entities  yekbar.EntityStore
@@ -92,6 +94,7 @@ func Of(store any) *Set {
 	find(store, &s.Holding)
 	find(store, &s.Attempts)
 	find(store, &s.Retention)
+	find(store, &s.Resting)
 	find(store, &s.Registry)
 	find(store, &s.Positions)
 	find(store, &s.Entities)

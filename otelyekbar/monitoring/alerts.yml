@@ -78,7 +78,7 @@ groups:
           description: "Look for slow or failing transactions, or start more workers."
 
       - alert: YekbarClaimsPileUp
-        expr: max without (instance, pod, node, pod_template_hash) (yekbar_prune_behind_seconds) > 21600
+        expr: max without (instance, pod, node, pod_template_hash) (yekbar_prune_behind_seconds) > 86400
         for: 10m
         labels: {severity: warning}
         annotations:

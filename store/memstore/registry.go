@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/records/prune"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -21,6 +22,7 @@ type consumerRow struct {
 	moveWaits    bool   // see yekbar.Registration.PauseFirst
 	settings     string
 	pruning      schema.Pruning
+	pass         prune.Pass
 	paused       bool
 	pausedBy     yekbar.Actor
 	pausedAt     time.Time

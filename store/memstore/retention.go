@@ -30,7 +30,13 @@ func (s *Store) Prune(ctx context.Context, consumer string, limit int) (deleted 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	until := s.consumers[consumer].pruning.Limit(s.now())
+
+	row := s.consumers[consumer]
+	until := row.pruning.Limit(s.now())
+	if until.IsZero() {
+		return 0, false, nil
+	}
+
 	var old []claimKey
 	for k, c := range s.claims {
 		if k.consumer == consumer && c.state == yekbar.StateApplied && c.at.Before(until) {
@@ -42,5 +48,23 @@ func (s *Store) Prune(ctx context.Context, consumer string, limit int) (deleted 
 		delete(s.claims, k) // the claim has the result in it
 		delete(s.attempts, k)
 	}
-	return min(limit, len(old)), len(old) > limit, nil
+
+	if !row.pass.Unfinished {
+		row.pass.Watermark = until
+	}
+	row.pass.Unfinished = len(old) > limit
+	s.consumers[consumer] = row
+	return min(limit, len(old)), row.pass.Unfinished, nil
+}
+
+// PruneRests reports whether a worker can leave out its call of Prune. That is so after a pass
+// through the claims, until the watermark has moved by a thirtieth of the retention.
+func (s *Store) PruneRests(ctx context.Context, consumer string, retention time.Duration) (bool, error) {
+	if err := ctx.Err(); err != nil {
+		return false, fmt.Errorf("memstore: read how far consumer %q is pruned: %w", consumer, err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := s.consumers[consumer]
+	return c.pass.Rests(c.pruning.Limit(s.now()), retention), nil
 }

@@ -18,6 +18,7 @@ import (
 
 // A consumerRow is a row of the table of consumers.
 type consumerRow struct {
+	name         string
 	subscription string
 	renamedTo    string // "" unless this is a former name
 	pruning      schema.Pruning
@@ -46,6 +47,15 @@ func (t *transaction) lockConsumer(name string) (consumerRow, error) {
 
 // readConsumer reads a consumer's row. lock is a locking clause, or "".
 func (t *transaction) readConsumer(name, lock string) (c consumerRow, found bool, err error) {
+	rows, err := query.All(t.Query, scanConsumer, query.Clauses(t.selectConsumers(), query.OfConsumer, lock), name)
+	if len(rows) == 0 {
+		return consumerRow{}, false, err
+	}
+	return rows[0], true, nil
+}
+
+// selectConsumers returns the SELECT and FROM clauses for scanConsumer.
+func (t *transaction) selectConsumers() string {
 	d := t.store.sql
 	micros := func(columns ...string) string {
 		for i, column := range columns {
@@ -53,25 +63,27 @@ func (t *transaction) readConsumer(name, lock string) (c consumerRow, found bool
 		}
 		return strings.Join(columns, ", ")
 	}
-	var firstSeen, watermark, calledAt, published, publishedAt, prunable, pausedAt, now query.Instant
-	var renamedTo, after sql.NullString
-	found, err = query.One(t.Query, []any{
-		query.Encoded(&c.subscription), &renamedTo, &firstSeen, &watermark, &calledAt, &published, &publishedAt, &prunable, &after,
-		&c.paused, query.Encoded(&c.pausedBy.Name), query.Encoded(&c.pausedBy.Reason), &pausedAt, &now,
-	}, query.Clauses(
-		"SELECT subscription, renamed_to, "+micros("first_seen", "watermark", "watermark_called_at")+",",
+	return query.Clauses(
+		"SELECT consumer_name, subscription, renamed_to, "+micros("first_seen", "watermark", "watermark_called_at")+",",
 		"  "+micros("published_watermark", "published_at", "prunable_watermark")+", prune_after,",
 		"  paused, paused_by, paused_reason, "+micros("paused_at", d.Clock()),
-		"FROM "+t.store.sql.Table(schema.Consumers),
-		query.OfConsumer,
-		lock,
-	), name)
+		"FROM "+d.Table(schema.Consumers),
+	)
+}
+
+func scanConsumer(rows *sql.Rows) (c consumerRow, err error) {
+	var firstSeen, watermark, calledAt, published, publishedAt, prunable, pausedAt, now query.Instant
+	var renamedTo, after sql.NullString
+	err = rows.Scan(
+		&c.name, query.Encoded(&c.subscription), &renamedTo, &firstSeen, &watermark, &calledAt, &published, &publishedAt, &prunable, &after,
+		&c.paused, query.Encoded(&c.pausedBy.Name), query.Encoded(&c.pausedBy.Reason), &pausedAt, &now,
+	)
 	c.renamedTo, c.pruneAfter, c.pausedAt, c.now = renamedTo.String, after.String, pausedAt.Time, now.Time
 	c.pruning = schema.Pruning{
 		FirstSeen: firstSeen.Time, Watermark: watermark.Time, CalledAt: calledAt.Time,
 		Published: published.Time, PublishedAt: publishedAt.Time, Prunable: prunable.Time,
 	}
-	return c, found, err
+	return c, err
 }
 
 // Register implements yekbar.RegistryStore. It marks the former names first:

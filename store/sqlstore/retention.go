@@ -7,34 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/records/prune"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
-
-// Watermark implements yekbar.RetentionStore.
-func (s *Store) Watermark(ctx context.Context, consumer string, retention time.Duration) (w yekbar.Window, err error) {
-	err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
-		c, err := t.lockConsumer(consumer)
-		if err != nil {
-			return false, err
-		}
-		p := c.pruning.Advance(c.now, retention)
-		w = yekbar.Window{Watermark: p.Watermark, Now: c.now}
-		return true, t.setPruning(consumer, p)
-	})
-	if err != nil {
-		return yekbar.Window{}, fmt.Errorf("sqlstore: read the watermark of consumer %q: %w", consumer, err)
-	}
-	return w, nil
-}
-
-func (t *transaction) setPruning(consumer string, p schema.Pruning) error {
-	value := t.store.sql.TimeValue
-	return t.setConsumer(consumer,
-		"first_seen = ?, watermark = ?, watermark_called_at = ?, published_watermark = ?, published_at = ?, prunable_watermark = ?",
-		value(p.FirstSeen), value(p.Watermark), value(p.CalledAt), value(p.Published), value(p.PublishedAt), value(p.Prunable))
-}
 
 const (
 	// mostPruned bounds the claims that a call of Prune deletes, and so the
@@ -55,6 +31,22 @@ func (s *Store) Prune(ctx context.Context, consumer string, limit int) (deleted 
 	if limit <= 0 {
 		return 0, false, fmt.Errorf("sqlstore: prune consumer %q: the limit is %d; use 1 or more", consumer, limit)
 	}
+	deleted, more, err = s.continuePass(ctx, consumer, min(limit, mostPruned))
+	if err != nil {
+		return 0, false, fmt.Errorf("sqlstore: prune consumer %q: %w", consumer, err)
+	}
+	return deleted, more, nil
+}
+
+// continuePass makes one transaction of a pass through the claims. It begins a pass if none is
+// unfinished, and records that for PruneRests.
+func (s *Store) continuePass(ctx context.Context, consumer string, limit int) (deleted int, more bool, err error) {
+	storesPass, err := s.hasVersion(ctx, query.PassVersion)
+	if err != nil {
+		return 0, false, err
+	}
+
+	var beganWith time.Time // zero unless this call begins a pass
 	err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
 		if alone, err := t.tryPruneLock(consumer); err != nil || !alone {
 			return false, err
@@ -64,13 +56,22 @@ func (s *Store) Prune(ctx context.Context, consumer string, limit int) (deleted 
 		if err != nil || !found || until.IsZero() {
 			return false, err
 		}
-		deleted, more, err = t.prune(consumer, c.pruneAfter, until, min(limit, mostPruned))
+
+		deleted, more, err = t.prune(consumer, c.pruneAfter, until, limit)
+		if err != nil || c.pruneAfter != "" {
+			return true, err
+		}
+
+		beganWith = until
+		if storesPass {
+			err = t.setConsumer(consumer, "pass_watermark = ?", s.sql.TimeValue(until))
+		}
 		return true, err
 	})
-	if err != nil {
-		return 0, false, fmt.Errorf("sqlstore: prune consumer %q: %w", consumer, err)
+	if err == nil && !beganWith.IsZero() {
+		s.pruning.notePass(consumer, prune.Pass{Watermark: beganWith, Unfinished: more})
 	}
-	return deleted, more, nil
+	return deleted, more, err
 }
 
 // tryPruneLock takes the lock that released versions of pgxstore hold while

@@ -36,6 +36,9 @@ type Store struct {
 
 	sharedReports reports.Shared
 
+	watermarks watermarkCalls
+	pruning    pruningMemory
+
 	knownVersion   atomic.Int64              // see needVersion
 	noStandbyUntil atomic.Pointer[time.Time] // see standbyMemory
 

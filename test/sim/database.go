@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/records/prune"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/trail"
@@ -39,6 +40,7 @@ type Store interface {
 	outbox.Backend
 	trail.Store
 	abilities.RenewalStore
+	prune.RestingStore
 	erasure.Store
 	settings.Store
 	recovery.CallStore
@@ -361,6 +363,10 @@ func (s store) Prune(ctx context.Context, consumer string, limit int) (int, bool
 		}
 		return n, more, err
 	})
+}
+
+func (s store) PruneRests(ctx context.Context, consumer string, retention time.Duration) (bool, error) {
+	return call(ctx, s.p, reads, "prune-rests", func(ctx context.Context) (bool, error) { return s.Database.PruneRests(ctx, consumer, retention) })
 }
 
 func (s store) SavePositions(ctx context.Context, consumer string, positions map[string]string) error {

@@ -1,5 +1,8 @@
 // Package prune deletes the expired claims of a consumer, at a pace that follows the need.
 //
+// A pass reads all claims of the consumer. So pruning then rests, until a thirtieth of them can
+// have expired: see [RestingStore].
+//
 // Messages wait while claims are deleted. So at first a transaction deletes few claims, and
 // a long pause follows it. The longer deleting lags behind, the larger the transactions and
 // the shorter the pauses.
@@ -15,8 +18,12 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
-// Every is the pause between two passes, and how often a pass moves the watermark.
-const Every = time.Minute
+const (
+	// Every is how often the watermark is moved, during a pass and during a rest.
+	Every = time.Minute
+	// JustNow is the time within which a second move of the watermark is of no use for pruning.
+	JustNow = time.Second
+)
 
 const (
 	// smallest is the lowest limit for the claims of a transaction.
@@ -25,7 +32,7 @@ const (
 	// in a table that doesn't fit into memory each claim costs a read from the disk. A much shorter
 	// time would be used up by the round trips to a busy server.
 	longest = time.Second
-	// overwhelmedAfter is how long all transactions must have been full for a Problem.
+	// overwhelmedAfter is how long all transactions must have been full for a Problem, at least.
 	overwhelmedAfter = time.Hour
 	// forgetAfter is how long a full transaction counts, if no other one follows it.
 	forgetAfter = 10 * time.Minute
@@ -49,8 +56,10 @@ func pace(behind time.Duration) (limit int, pause float64) {
 // A Pruner deletes the claims of one consumer. One goroutine calls Pass. The other methods
 // may be called at any time.
 type Pruner struct {
-	Store    yekbar.RetentionStore
-	Consumer string
+	Store     yekbar.RetentionStore
+	Resting   RestingStore // nil: pruning never rests
+	Consumer  string
+	Retention time.Duration
 	// Advance moves the watermark. If it returns false, the pass ends.
 	Advance func(context.Context) (goOn bool, err error)
 	// HeadStart makes a pass as fast as one that has run for this long. It is for benchmarks.
@@ -64,7 +73,8 @@ type Pruner struct {
 	firstFull, lastFull time.Time
 }
 
-// Pass goes through the claims until their end, or until another process takes over.
+// Pass goes through the claims until their end, or until another process takes over. During
+// a rest it only moves the watermark.
 func (p *Pruner) Pass(ctx context.Context) error {
 	defer p.behind.Store(0)
 	var advanced time.Time
@@ -76,6 +86,13 @@ func (p *Pruner) Pass(ctx context.Context) error {
 			}
 			advanced = time.Now()
 		}
+
+		// This is asked before each transaction, because another process may have finished the
+		// pass. Prune would then begin the next one.
+		if rests, err := p.rests(ctx); err != nil || rests {
+			return err
+		}
+
 		began := time.Now()
 		limit, pause := pace(max(began.Sub(first)+p.HeadStart, time.Duration(p.backlog.Load())))
 		limit = min(limit, inTime)
@@ -92,6 +109,19 @@ func (p *Pruner) Pass(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// rests reports whether pruning rests. If so, deleting has caught up.
+func (p *Pruner) rests(ctx context.Context) (bool, error) {
+	if p.Resting == nil {
+		return false, nil
+	}
+	rests, err := p.Resting.PruneRests(ctx, p.Consumer, p.Retention)
+	if rests {
+		p.firstFull, p.lastFull = time.Time{}, time.Time{}
+		p.backlog.Store(0)
+	}
+	return rests, err
 }
 
 // note counts a transaction, and returns for how long all have been full. An empty last one
@@ -120,8 +150,14 @@ func (p *Pruner) Behind() time.Duration { return time.Duration(p.behind.Load()) 
 // Problem returns an error while deleting doesn't keep up. A long pass alone is no problem: a
 // large table needs one even if few of its claims have expired.
 func (p *Pruner) Problem() error {
+	// A pass deletes the claims of a whole rest. It keeps up if it ends before the next one is due.
+	allowed := overwhelmedAfter
+	if p.Resting != nil {
+		allowed = max(allowed, restFor(p.Retention))
+	}
+
 	backlog := time.Duration(p.backlog.Load())
-	if backlog < overwhelmedAfter {
+	if backlog < allowed {
 		return nil
 	}
 	return fmt.Errorf("deleting old claims has not caught up for %v, at its highest pace, so the table may grow; run yekbar doctor, and give the database more capacity or send fewer messages",

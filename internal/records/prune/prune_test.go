@@ -120,3 +120,33 @@ func TestALongPassThroughALargeTable(t *testing.T) {
 		}
 	})
 }
+
+// A finishedAt is the time at which another process finishes the pass.
+type finishedAt time.Time
+
+func (at finishedAt) PruneRests(context.Context, string, time.Duration) (bool, error) {
+	return time.Now().After(time.Time(at)), nil
+}
+
+// With IDs that grow, the claims of a whole rest lie side by side, and all transactions are full.
+func TestAPassMayTakeAsLongAsARest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &prune.Pruner{
+			Store:     &table{expiring: 10_000, perClaim: 10 * time.Millisecond, began: time.Now()},
+			Resting:   finishedAt(time.Now().Add(270 * time.Minute)),
+			Retention: 30 * 150 * time.Minute,
+			Advance:   func(context.Context) (bool, error) { return true, nil },
+		}
+		go func() { _ = p.Pass(t.Context()) }() // the table has no errors
+
+		for hour, want := range []bool{false, false, true, true, false} {
+			<-time.After(time.Hour)
+			if err := p.Problem(); (err != nil) != want {
+				t.Errorf("after %d hours the problem is %v; want one: %t", hour+1, err, want)
+			}
+		}
+		if behind := p.Behind(); behind != 0 {
+			t.Errorf("during the rest, deleting is %v behind", behind)
+		}
+	})
+}

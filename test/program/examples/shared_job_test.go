@@ -68,7 +68,7 @@ var faults = map[string]struct{ metric, healthy, faulty string }{
 	"YekbarParkedTooLong":      {"yekbar_parked_age_seconds", "0x30", "4000x30"},
 	"YekbarNoProgress":         {`yekbar_worker_messages_total yekbar_outcome="applied"`, "0+1x30", "0+1x15 15x14"},
 	"YekbarConsumerLag":        {"yekbar_worker_lag_seconds", "0+1x30", "400+1x30"},
-	"YekbarClaimsPileUp":       {"yekbar_prune_behind_seconds", "0x30", "30000x30"},
+	"YekbarClaimsPileUp":       {"yekbar_prune_behind_seconds", "0x30", "90000x30"},
 	"YekbarOutboxStuck":        {"yekbar_outbox_age_seconds", "0x30", "100x30"},
 	"YekbarOutboxDeadMessages": {`yekbar_outbox_messages yekbar_state="dead"`, "0x30", "1x30"},
 	"YekbarOutboxUnreadable":   {"yekbar_outbox_readable", "1x30", "0x30"},

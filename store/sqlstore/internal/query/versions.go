@@ -7,8 +7,9 @@ import (
 
 // Each of these is the first version of the tables that has a feature.
 const (
-	HistoryVersion  = 5 // the audit log keeps batches, and the errors that an action erases
-	SettingsVersion = 7 // consumers.settings and worker_minutes.warnings
+	HistoryVersion  = 5  // the audit log keeps batches, and the errors that an action erases
+	SettingsVersion = 7  // consumers.settings and worker_minutes.warnings
+	PassVersion     = 11 // consumers.pass_watermark
 )
 
 // These features came with a table of their own.

@@ -1,0 +1,142 @@
+package sqlstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/records/prune"
+	"github.com/yekbar-go/yekbar/internal/run/gather"
+	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
+)
+
+// mostWatermarks bounds the consumers of one transaction, and so the length of its statements.
+const mostWatermarks = 1000
+
+// A watermarkCall has the arguments of Watermark.
+type watermarkCall struct {
+	consumer  string
+	retention time.Duration
+}
+
+type watermarkCalls = gather.Group[watermarkCall, *consumerRow]
+
+// Watermark implements yekbar.RetentionStore. Simultaneous calls share one transaction.
+func (s *Store) Watermark(ctx context.Context, consumer string, retention time.Duration) (yekbar.Window, error) {
+	c, err := s.moveWatermark(ctx, watermarkCall{consumer, retention})
+	if err != nil {
+		return yekbar.Window{}, fmt.Errorf("sqlstore: read the watermark of consumer %q: %w", consumer, err)
+	}
+	s.pruning.noteWatermark(c)
+	return yekbar.Window{Watermark: c.pruning.Watermark, Now: c.now}, nil
+}
+
+// moveWatermark returns the consumer's row after the move.
+func (s *Store) moveWatermark(ctx context.Context, call watermarkCall) (consumerRow, error) {
+	if err := checkName("consumer", call.consumer, maxConsumer); err != nil {
+		return consumerRow{}, err
+	}
+
+	// A worker with very old messages calls for each of them, and must not wait for other callers.
+	if time.Since(s.pruning.of(call.consumer).movedAt) < prune.JustNow {
+		return s.moveOneWatermark(ctx, call)
+	}
+
+	// On Galera, a lock on another node shows only at COMMIT, as a transient error for all callers.
+	c, err := s.watermarks.Ask(ctx, call, s.moveFreeWatermarks)
+	if err != nil && !errors.Is(err, yekbar.ErrTransient) {
+		return consumerRow{}, err
+	}
+	if c == nil {
+		return s.moveOneWatermark(ctx, call)
+	}
+	return *c, nil
+}
+
+// moveOneWatermark waits for the consumer's row, or inserts it.
+func (s *Store) moveOneWatermark(ctx context.Context, call watermarkCall) (c consumerRow, err error) {
+	err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
+		if c, err = t.lockConsumer(call.consumer); err != nil {
+			return false, err
+		}
+		c.pruning = c.pruning.Advance(c.now, call.retention)
+		return true, t.setPruning(call.consumer, c.pruning)
+	})
+	return c, err
+}
+
+// moveFreeWatermarks returns a row for each call, or nil if that row is locked or missing. It waits
+// for no row. So a consumer that is pruned or renamed holds up no other, and nothing can deadlock.
+func (s *Store) moveFreeWatermarks(ctx context.Context, calls []watermarkCall) ([]*consumerRow, error) {
+	var names []any
+	for _, call := range calls[:min(len(calls), mostWatermarks)] {
+		names = append(names, call.consumer)
+	}
+
+	moved := make([]*consumerRow, len(calls))
+	err := s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
+		rows, err := t.lockFreeConsumers(names)
+		if err != nil || len(rows) == 0 {
+			return false, err
+		}
+		byName := make(map[string]*consumerRow, len(rows))
+		for i, c := range rows {
+			byName[c.name] = &rows[i]
+		}
+
+		for i, call := range calls {
+			if c := byName[call.consumer]; c != nil {
+				c.pruning = c.pruning.Advance(c.now, call.retention)
+				moved[i] = c
+			}
+		}
+		return true, t.setWatermarks(rows)
+	})
+	return moved, err
+}
+
+func (t *transaction) lockFreeConsumers(names []any) ([]consumerRow, error) {
+	d := t.store.sql
+	return query.All(t.Query, scanConsumer, query.Clauses(
+		t.selectConsumers()+d.ByID(),
+		"WHERE consumer_name IN ("+sqltext.Marks(len(names))+")",
+		d.SkipLocked(),
+	), names...)
+}
+
+// setWatermarks writes rows that the transaction has locked. Its INSERT inserts nothing. It is the
+// one way to give many rows different values that all databases have.
+func (t *transaction) setWatermarks(rows []consumerRow) error {
+	d := t.store.sql
+	columns := []string{"watermark", "watermark_called_at", "published_watermark", "published_at", "prunable_watermark"}
+	var changes []string
+	for _, column := range columns {
+		changes = append(changes, column+" = "+d.NewValue(column))
+	}
+
+	var values []string
+	var args []any
+	for _, c := range rows {
+		p, value := c.pruning, d.TimeValue
+		values = append(values, "("+sqltext.Marks(1+len(columns))+")")
+		args = append(args, c.name, value(p.Watermark), value(p.CalledAt), value(p.Published), value(p.PublishedAt), value(p.Prunable))
+	}
+
+	return t.Exec(query.Clauses(
+		"INSERT INTO "+d.Table(schema.Consumers)+" (consumer_name, "+strings.Join(columns, ", ")+")",
+		"VALUES "+strings.Join(values, ", "),
+		d.OnConflict("consumer_name")+strings.Join(changes, ", "),
+	), args...)
+}
+
+func (t *transaction) setPruning(consumer string, p schema.Pruning) error {
+	value := t.store.sql.TimeValue
+	return t.setConsumer(consumer,
+		"first_seen = ?, watermark = ?, watermark_called_at = ?, published_watermark = ?, published_at = ?, prunable_watermark = ?",
+		value(p.FirstSeen), value(p.Watermark), value(p.CalledAt), value(p.Published), value(p.PublishedAt), value(p.Prunable))
+}

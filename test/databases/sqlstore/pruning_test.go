@@ -1,0 +1,147 @@
+package sqlstore_test
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/drivers"
+)
+
+// With this retention, a rest lasts a year and a half.
+const longRetention = 45 * 365 * 24 * time.Hour
+
+// replica returns the store of another process.
+func (o *operatorTest) replica() *operatorTest {
+	other := *o
+	other.Store = sqlstore.New(o.db, o.dialect, sqlstore.Config{AllowUnguarded: "it runs no handler"})
+	return &other
+}
+
+func (o *operatorTest) allowPruningBefore(year int) {
+	o.Helper()
+	o.exec("UPDATE " + o.table(schema.Consumers) + " SET prunable_watermark = " + o.year(year))
+}
+
+// wantRest asks as a worker does each minute.
+func (o *operatorTest) wantRest(when string, retention time.Duration, want bool) {
+	o.Helper()
+	if _, err := o.Watermark(o.Context(), "c", retention); err != nil {
+		o.Fatal(err)
+	}
+	if rests, err := o.PruneRests(o.Context(), "c", retention); err != nil || rests != want {
+		o.Errorf("%s, PruneRests returned %t, %v; want %t", when, rests, err, want)
+	}
+}
+
+func TestPruningRestsInAllProcesses(t *testing.T) {
+	t.Parallel()
+	drivers.EachWithMySQL(t, func(t *testing.T, d drivers.Driver) {
+		o := newOperatorTest(t, d)
+		o.wantRest("without a watermark", longRetention, true)
+		o.applied("c", "m-1", "m-2", "m-3")
+		o.allowPruningBefore(2002)
+		o.wantRest("before the first pass", longRetention, false)
+
+		// One process begins the pass, the watermark moves, and another process finishes.
+		o.prune(2, 2, true)
+		o.allowPruningBefore(2003)
+		o.wantRest("during the pass", longRetention, false)
+		o.replica().prune(2, 1, false)
+		if rests, err := o.PruneRests(t.Context(), "c", longRetention); err != nil || !rests {
+			t.Errorf("right after another process has finished the pass, PruneRests returned %t, %v", rests, err)
+		}
+
+		o.replica().wantRest("after a restart", longRetention, true)
+		o.wantRest("with a shorter retention", longRetention/2, false)
+		o.allowPruningBefore(2004)
+		o.wantRest("two years after the pass began, and one after it ended", longRetention, false)
+		o.prune(2, 0, false)
+		o.wantRest("after the second pass", longRetention, true)
+
+		// Prune itself doesn't rest.
+		o.applied("c", "m-4")
+		o.prune(2, 1, false)
+
+		other := o.replica()
+		other.wantRest("in the end", longRetention, true)
+		if err := o.db.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if rests, err := other.PruneRests(t.Context(), "c", longRetention); err != nil || !rests {
+			t.Errorf("without a database, PruneRests returned %t, %v; a rest must need no statement", rests, err)
+		}
+	})
+}
+
+func TestPruningRestsOnOlderTables(t *testing.T) {
+	t.Parallel()
+	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
+		o := newOperatorTest(t, d)
+		if err := o.MigrateTo(t.Context(), schema.MinVersion); err != nil {
+			t.Fatal(err)
+		}
+		o.aged()
+		o.applied("c", "m-1", "m-2", "m-3")
+		o.prune(2, 2, true)
+		o.wantRest("during the pass", longRetention, false)
+		o.prune(2, 1, false)
+		o.wantRest("after the pass", longRetention, true)
+		o.replica().wantRest("after a restart", longRetention, false)
+
+		if err := o.replica().Migrate(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		o.prune(2, 0, false)
+		o.replica().wantRest("after a migration, a pass and a restart", longRetention, true)
+	})
+}
+
+// Each consumer gets its own watermark from a shared transaction, also beside a locked row.
+func TestWatermarksMoveTogether(t *testing.T) {
+	t.Parallel()
+	drivers.EachWithMySQL(t, func(t *testing.T, d drivers.Driver) {
+		const consumers = 40
+		o := newOperatorTest(t, d)
+		table := o.table(schema.Consumers)
+		for i := range consumers + 1 {
+			o.exec(fmt.Sprintf("INSERT INTO %s (consumer_name, first_seen, watermark_called_at) VALUES ('c-%d', %s, %[3]s)", table, i, o.year(1980+i)))
+		}
+
+		var locked, free sync.WaitGroup
+		defer locked.Wait()
+		if last := fmt.Sprint("c-", consumers); d.Dialect != sqlstore.SQLite {
+			defer o.lock(schema.Consumers, "consumer_name = '"+last+"'")()
+			locked.Go(func() { _, _ = o.Watermark(t.Context(), last, time.Hour) }) // it may give up before the lock ends
+		}
+
+		times := make([]int64, consumers)
+		for i := range consumers {
+			free.Go(func() {
+				retention, want := time.Hour, time.Date(1980+i, 1, 1, 0, 20, 0, 0, time.UTC)
+				if i%2 == 1 {
+					retention, want = yekbar.KeepForever, time.Time{}
+				}
+				w, err := o.Watermark(t.Context(), fmt.Sprint("c-", i), retention)
+				if err != nil || !w.Watermark.Equal(want) {
+					t.Errorf("the watermark of c-%d is %v, %v; want %v", i, w.Watermark, err, want)
+				}
+				times[i] = w.Now.UnixMicro()
+			})
+		}
+		free.Wait()
+
+		// A transaction reads the clock once. A busy machine may split the calls into a few groups.
+		if n := len(slices.Compact(slices.Sorted(slices.Values(times)))); n > consumers/4 {
+			t.Errorf("%d calls made %d transactions, want about one", consumers, n)
+		}
+		if n := o.count("SELECT COUNT(DISTINCT watermark) FROM " + table + " WHERE published_watermark = watermark AND watermark > first_seen"); n != consumers/2 {
+			t.Errorf("the table has %d published watermarks, want %d", n, consumers/2)
+		}
+	})
+}
