@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/run/gather"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -29,7 +30,8 @@ func TestDatabaseFailover(t *testing.T) {
 				}
 				publish(t, l.broker, ms[:100]...)
 				p = l.start(applyAll, yekbar.Config{}, worker.Config{})
-				runFor(time.Minute)
+				// The failover comes between two moments at which the worker stores its position.
+				runFor(time.Minute + gather.UntilBeat(2*time.Second) + 100*time.Millisecond)
 				publish(t, l.broker, ms[100:200]...)
 				runFor(time.Second)
 				p.db.down.Store(true)
