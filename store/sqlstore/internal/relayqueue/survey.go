@@ -138,7 +138,8 @@ func (q Queue) listedRows(ctx context.Context, f outbox.Filter, n int) (text str
 	held, scheduled := "m.position", "m.position"
 	if d.Kind != schema.MariaDB {
 		many := func(state, order string) string { // in the order of the state's index
-			return "EXISTS (SELECT 1 FROM " + table + " WHERE m.state = '" + state + "' ORDER BY " + order + " " + d.FirstInIndex(1) + " OFFSET " + strconv.Itoa(manyRows) + ")"
+			rows := "SELECT 1 FROM " + table + " WHERE m.state = '" + state + "' ORDER BY " + order + " " + d.FirstInIndex(manyRows+1)
+			return "(SELECT COUNT(*) > " + strconv.Itoa(manyRows) + " FROM (" + rows + ") some_rows)"
 		}
 		walk := false
 		err = q.db.Read(ctx, query.Into(&walk),
