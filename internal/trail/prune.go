@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/gather"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
@@ -31,7 +32,7 @@ func StartPruning(ctx context.Context, store Store, log *slog.Logger) (stop func
 	go func() {
 		defer close(done)
 		var causes warning.Causes
-		for wait.For(ctx, pruneEvery) {
+		for wait.For(ctx, gather.UntilBeat(pruneEvery)) {
 			err := prune(ctx, r)
 			if err == nil || ctx.Err() != nil || errors.Is(err, yekbar.ErrNotMigrated) {
 				causes = warning.Causes{}

@@ -14,9 +14,9 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-// Check implements yekbar.Checker.
+// Check implements yekbar.Checker. Calls at the same moment share one check.
 func (s *Store) Check(ctx context.Context) error {
-	if err := s.checkPooler(ctx); err != nil {
+	if err := s.poolerCheck.do(ctx, s.checkPooler); err != nil {
 		return err
 	}
 	return s.common.Check(ctx)

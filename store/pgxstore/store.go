@@ -75,6 +75,8 @@ type Store struct {
 	bell        outbox.Bell
 	announcing  atomic.Int32 // 0: no NOTIFY is under way; 1: one is; 2: another one must follow it
 
+	poolerCheck sharedCheck
+
 	installationWanted atomic.Bool // see readWantedInstallation
 
 	mu           sync.Mutex

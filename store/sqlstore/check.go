@@ -5,9 +5,11 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/gather"
 	"github.com/yekbar-go/yekbar/internal/sql/dbserver"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -16,7 +18,24 @@ import (
 // Check implements yekbar.Checker. It checks the server and its settings, the
 // rights, the version of the tables, their columns, and then what makes a claim
 // reliable.
+//
+// Calls at the same moment, such as those of a process's workers, share one check. It begins
+// after all of them, so each call sees every earlier change.
 func (s *Store) Check(ctx context.Context) error {
+	_, err := s.sharedReads.checks.Ask(ctx, struct{}{}, gather.Once(func(ctx context.Context) (_ struct{}, err error) {
+		// The shared check has its own goroutine, where no caller could recover from a panic
+		// of Config.Classify or of the driver.
+		defer func() {
+			if v := recover(); v != nil {
+				err = fmt.Errorf("sqlstore: the check of the tables panicked: %v\n%s", v, debug.Stack())
+			}
+		}()
+		return struct{}{}, s.check(ctx)
+	}))
+	return err
+}
+
+func (s *Store) check(ctx context.Context) error {
 	ctx = yekbar.Outside(ctx)
 	conn, err := s.connectAccepted(ctx)
 	if err != nil {

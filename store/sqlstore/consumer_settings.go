@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/run/gather"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -15,25 +16,41 @@ var _ settings.Store = (*Store)(nil)
 
 // ReadSettings is for Yekbar's own packages. It returns what the consumers' rows remember.
 func (s *Store) ReadSettings(ctx context.Context) (map[string]settings.Settings, time.Time, error) {
-	all := map[string]settings.Settings{}
-	var now query.Instant
-	err := s.needVersion(ctx, query.SettingsVersion)
-	if err == nil {
-		err = s.read(ctx, func(rows *sql.Rows) error {
-			var name, column string
-			err := rows.Scan(&name, &column, &now)
-			all[name] = settings.Parse(column)
-			return err
-		}, query.Clauses(
-			"SELECT consumer_name, COALESCE(settings, ''), "+s.sql.Micros(s.sql.Now()),
-			"FROM "+s.sql.Table(schema.Consumers),
-			"WHERE renamed_to IS NULL",
-		))
-	}
+	stored, err := s.sharedReads.settings.Ask(ctx, struct{}{}, gather.Once(s.readAllSettings))
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("sqlstore: read the settings of the consumers: %w", err)
 	}
-	return all, now.Time, nil
+
+	all := map[string]settings.Settings{}
+	for name, column := range stored.columns {
+		all[name] = settings.Parse(column)
+	}
+	return all, stored.readAt.Time, nil
+}
+
+// storedSettings are not parsed yet, so that several callers can share them.
+type storedSettings struct {
+	columns map[string]string // by consumer
+	readAt  query.Instant
+}
+
+func (s *Store) readAllSettings(ctx context.Context) (storedSettings, error) {
+	if err := s.needVersion(ctx, query.SettingsVersion); err != nil {
+		return storedSettings{}, err
+	}
+
+	stored := storedSettings{columns: map[string]string{}}
+	err := s.read(ctx, func(rows *sql.Rows) error {
+		var name, column string
+		err := rows.Scan(&name, &column, &stored.readAt)
+		stored.columns[name] = column
+		return err
+	}, query.Clauses(
+		"SELECT consumer_name, COALESCE(settings, ''), "+s.sql.Micros(s.sql.Now()),
+		"FROM "+s.sql.Table(schema.Consumers),
+		"WHERE renamed_to IS NULL",
+	))
+	return stored, err
 }
 
 // ChangeSettings is for Yekbar's own packages. It changes what a consumer's row remembers.

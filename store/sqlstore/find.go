@@ -43,45 +43,51 @@ func (s *Store) FindClaims(ctx context.Context, consumer, id string) ([]string, 
 	if id == "" {
 		return nil, nil
 	}
-	var found []string
-	find := func(keep func(messageID string) bool, from, where string, args ...any) error {
-		return s.read(ctx, func(rows *sql.Rows) error {
-			var messageID string
-			err := rows.Scan(&messageID)
-			if err == nil && keep(messageID) {
-				found = append(found, messageID)
-			}
-			return err
-		}, query.Clauses("SELECT message_id", "FROM "+from, where), args...)
+	found, err := s.keysWithID(ctx, consumer, id)
+	if err != nil {
+		return nil, findError(consumer, id, err)
 	}
+
+	// Held messages are also found by the ID that they came with. Their
+	// claim can have a hash in its place, or another identity.
+	held, err := query.Column[string](s.reader(ctx),
+		query.Clauses("SELECT message_id", "FROM "+s.sql.held, query.OfConsumer+" AND event_id = ?"), consumer, schema.EncodeText(id))
+	if err != nil {
+		return nil, findError(consumer, id, err)
+	}
+
+	found = append(found, held...)
+	slices.Sort(found)
+	return slices.Compact(found), nil
+}
+
+func findError(consumer, id string, err error) error {
+	return fmt.Errorf("sqlstore: find the claims of message ID %q of consumer %q: %w", id, consumer, err)
+}
+
+// keysWithID returns the keys of a consumer's claims that have a bare ID.
+func (s *Store) keysWithID(ctx context.Context, consumer, id string) ([]string, error) {
 	layouts, err := trail.Layouts(ctx, s.Trail(), consumer)
-	hasID := func(messageID string) bool {
-		_, _, itsID := yekbar.SplitIdentity(messageID)
-		return itsID == id
+	if err != nil || !trail.Storable(id) {
+		return nil, err
 	}
-	switch {
-	case err != nil, !trail.Storable(id):
-	case layouts[0].Complete:
+
+	end := s.sql.Ending("message_id", " "+id)
+	mayHaveID, args := "(message_id = ? OR "+end+" = ? OR "+end+" = ?)", []any{id, " " + id, "|" + id}
+	if layouts[0].Complete {
 		keys := []string{id} // it may be a hash
 		for _, p := range layouts[0].Prefixes {
 			keys = append(keys, p.Key(id))
 		}
-		among, ids := s.sql.Among(keys)
-		err = find(hasID, s.sql.claims, query.OfConsumer+" AND "+among, append([]any{consumer}, ids...)...)
-	default:
-		end := s.sql.Ending("message_id", " "+id)
-		err = find(hasID, s.sql.claims, query.OfConsumer+" AND (message_id = ? OR "+end+" = ? OR "+end+" = ?)", consumer, id, " "+id, "|"+id)
+		mayHaveID, args = s.sql.Among(keys)
 	}
-	if err == nil {
-		// Held messages are also found by the ID that they came with. Their
-		// claim can have a hash in its place, or another identity.
-		err = find(func(string) bool { return true }, s.sql.held, query.OfConsumer+" AND event_id = ?", consumer, schema.EncodeText(id))
-	}
-	if err != nil {
-		return nil, fmt.Errorf("sqlstore: find the claims of message ID %q of consumer %q: %w", id, consumer, err)
-	}
-	slices.Sort(found)
-	return slices.Compact(found), nil
+
+	found, err := query.Column[string](s.reader(ctx),
+		query.Clauses("SELECT message_id", "FROM "+s.sql.claims, query.OfConsumer+" AND "+mayHaveID), append([]any{consumer}, args...)...)
+	return slices.DeleteFunc(found, func(key string) bool {
+		_, _, itsID := yekbar.SplitIdentity(key)
+		return itsID != id
+	}), err
 }
 
 // LastApplied implements yekbar.OperatorStore.

@@ -18,7 +18,7 @@ var (
 )
 
 func (s *Store) reports() reports.Reporter {
-	return reports.New(runner{s}, s.sql.Dialect, &s.sharedReports)
+	return reports.New(runner{s}, s.sql.Dialect, &s.sharedReads.reports)
 }
 
 // Consumers implements yekbar.OperatorStore.
@@ -59,7 +59,7 @@ func (s *Store) MinuteClock(ctx context.Context) (time.Time, error) {
 }
 
 // SaveMinutes implements yekbar.MinuteStore. Workers never write the same row, so the nodes
-// of a Galera cluster have no conflict.
+// of a Galera cluster have no conflict. Calls at the same moment share a statement.
 func (s *Store) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) error {
 	return s.reports().SaveMinutes(ctx, rows)
 }
@@ -88,4 +88,4 @@ func (s *Store) SumMinutes(ctx context.Context, width time.Duration, from time.T
 
 // Trail is for Yekbar's own tools, which read a message's story with it. Its result can
 // change with each release.
-func (s *Store) Trail() trail.Reader { return s.reports().Trail(s.cfg.Links) }
+func (s *Store) Trail() trail.Reader { return batchReader{s.reports().Trail(s.cfg.Links), s} }

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/gather"
 )
 
 // Risks returns the settings of this program that can lose or double a change. Workers, relays
@@ -14,6 +15,12 @@ func (s *Store) Risks(ctx context.Context) (risks []yekbar.Warning, err error) {
 	if usesResolver.Load() {
 		risks = append(risks, resolverWarning)
 	}
+	found, err := s.sharedReads.risks.Ask(ctx, struct{}{}, gather.Once(s.readRisks))
+	return append(risks, found...), err
+}
+
+// readRisks asks the database for its part of Risks.
+func (s *Store) readRisks(ctx context.Context) (risks []yekbar.Warning, err error) {
 	target, err := s.vitessTarget(ctx)
 	var query, mend string
 	text := "this program's commits are not durable, so a failure of the database can lose acknowledged work"

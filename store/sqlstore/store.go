@@ -13,7 +13,6 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlscan"
-	"github.com/yekbar-go/yekbar/store/sqlstore/internal/reports"
 )
 
 // A Store is a yekbar.Store over a *sql.DB. The caller closes the *sql.DB. A
@@ -34,7 +33,7 @@ type Store struct {
 
 	otherPools otherPools
 
-	sharedReports reports.Shared
+	sharedReads sharedReads
 
 	watermarks watermarkCalls
 	pruning    pruningMemory

@@ -23,6 +23,7 @@ func trailChecks[Tx any]() []check[Tx] {
 		{name: "links: old ones are deleted in steps", run: linksPruned[Tx]},
 		{name: "trail: jumping through the claims finds what a full search finds", run: jumpsFindAll[Tx]},
 		{name: "trail: records and history tell what became of a message", run: trailRecords[Tx]},
+		{name: "trail: claims that are read together go to those who asked for them", run: readsClaimsTogether[Tx]},
 	}
 }
 

@@ -2,6 +2,7 @@ package storetest_test
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -42,6 +43,24 @@ func (p prunesAtOnce) PruneLinks(ctx context.Context, _ int) (int, error) {
 	return p.Reader.PruneLinks(ctx, 1000)
 }
 
+// anyConsumer finds a claim under every consumer's name.
+type anyConsumer struct {
+	trail.Reader
+	trail.BatchReader
+}
+
+func (a anyConsumer) ClaimsOnBeat(ctx context.Context, keys []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error) {
+	found, err := a.Claims(ctx, keys)
+	for existing, c := range maps.Clone(found) {
+		for _, k := range keys {
+			if k.Key == existing.Key {
+				found[k] = c
+			}
+		}
+	}
+	return found, err
+}
+
 func trails(wrong func(trail.Reader) trail.Reader) func(*right, *instance) yekbar.Store[tx] {
 	return func(r *right, i *instance) yekbar.Store[tx] {
 		i.Linked = trailing{r, wrong(r.Trail())}
@@ -75,6 +94,8 @@ var trailTwins = []twin{
 		trails(func(r trail.Reader) trail.Reader { return prunesAtOnce{r} })},
 	{"sorts keys without regard to spaces", []string{"trail: jumping through the claims finds what a full search finds"},
 		trails(func(r trail.Reader) trail.Reader { return collates{r} })},
+	{"mixes up the claims of consumers", []string{"trail: claims that are read together go to those who asked for them"},
+		trails(func(r trail.Reader) trail.Reader { return anyConsumer{r, r.(trail.BatchReader)} })},
 	{"hides conflicts", []string{"trail: records and history tell what became of a message"},
 		trails(func(r trail.Reader) trail.Reader { return noStrays{r} })},
 }

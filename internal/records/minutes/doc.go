@@ -5,6 +5,8 @@
 // and at the end of each minute. It keeps each reading, a sample, until the database has
 // told its time. Then it adds the sample to the rows of its minute and of its ten minutes.
 // A row stays in memory until it is written, so an outage loses no counts.
+//
+// The writers of a process write on a common beat. The SQL stores join their calls.
 package minutes
 
 import "time"

@@ -19,6 +19,9 @@ const (
 	// The pause between two reviews doubles from Every up to longestPause. So the process that
 	// brings a mistake notices it soon, and a large fleet reads little.
 	longestPause = 5 * time.Minute
+	// beatSlack is how early a review may come. Each writer wakes a little after the beat, and
+	// without it some would leave their review to the next beat.
+	beatSlack = time.Second
 	// rollout is how long peers may differ in Setup.Shared.
 	rollout = 15 * time.Minute
 )
@@ -99,7 +102,7 @@ func (w *Writer) review(ctx context.Context) {
 	if len(w.Warnings()) > 0 {
 		r.pause = time.Minute // so that a repair shows soon
 	}
-	r.at = w.totals.last.to.Add(r.pause)
+	r.at = w.totals.last.to.Add(r.pause - beatSlack)
 }
 
 // peers returns the rows that peers have written since the last review. A recent row alone

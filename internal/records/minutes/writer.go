@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/gather"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
@@ -191,7 +192,7 @@ func (w *Writer) step(ctx context.Context, state string) time.Duration {
 	}
 	w.totals.add(r, now)
 	if state == Stopped || !now.Before(w.writeAt) {
-		w.writeAt = now.Add(Every)
+		w.writeAt = nextBeat(Every)
 		err := w.write(ctx)
 		if err == nil && state != Stopped {
 			w.review(ctx)
@@ -207,6 +208,13 @@ func (w *Writer) step(ctx context.Context, state string) time.Duration {
 		next = end
 	}
 	return time.Until(next)
+}
+
+// nextBeat returns a time at which all writers of the process act, so that the store can serve
+// them with one statement.
+func nextBeat(period time.Duration) time.Time {
+	pause := gather.UntilBeat(period) // before the clock is read, so that the result is never early
+	return time.Now().Add(pause)
 }
 
 func (w *Writer) write(ctx context.Context) error {
@@ -229,7 +237,7 @@ func (w *Writer) write(ctx context.Context) error {
 		return err
 	}
 	if !more {
-		w.pruneAt = time.Now().Add(pruneEvery)
+		w.pruneAt = nextBeat(pruneEvery)
 	}
 	return nil
 }

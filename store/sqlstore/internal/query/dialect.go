@@ -97,6 +97,14 @@ func (d Dialect) Size(column string) string {
 	return "OCTET_LENGTH(" + column + ")"
 }
 
+// FirstBytes selects the first n bytes of a column of bytes.
+func (d Dialect) FirstBytes(column string, n int) string {
+	if d.Kind == schema.PostgreSQL {
+		return fmt.Sprintf("pg_catalog.substr(%s, 1, %d)", column, n)
+	}
+	return fmt.Sprintf("substr(%s, 1, %d)", column, n)
+}
+
 // FirstLine selects a column of bytes up to its first line feed.
 func (d Dialect) FirstLine(column string) string {
 	switch d.Kind {

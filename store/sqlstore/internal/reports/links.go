@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 
+	"github.com/yekbar-go/yekbar/internal/run/gather"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -51,8 +52,12 @@ func (r trailReader) links(ctx context.Context, column string, ids []string, lim
 
 func (r trailReader) WritesLinks() bool { return r.writesLinks }
 
-// PruneLinks looks only at the first links by position, which are the oldest.
 func (r trailReader) PruneLinks(ctx context.Context, limit int) (deleted int, err error) {
+	return r.shared.pruneLinks.Ask(ctx, limit, gather.OnceEach(r.pruneLinks))
+}
+
+// pruneLinks looks only at the first links by position, which are the oldest.
+func (r trailReader) pruneLinks(ctx context.Context, limit int) (deleted int, err error) {
 	table := r.sql.Table(schema.MessageLinks)
 	var old []int64
 	if err = r.db.NeedVersion(ctx, query.LinksVersion); err == nil {

@@ -4,83 +4,37 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
+	"github.com/yekbar-go/yekbar/internal/run/gather"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-const (
-	// prunedAtOnce is how much of the past one call of PruneMinutes deletes.
-	prunedAtOnce = 30 * time.Minute
-
-	minuteKey = "width, minute, consumer_name, worker"
-	// seen_at is the last, because MariaDB's later assignments see the earlier ones.
-	minuteValues = "kind, release_name, host, state, problems, topics, applied, duplicates, failed, died, lag_ms, max_lag_ms, started_at, state_at, seen_at"
-)
+// prunedAtOnce is how much of the past one call of PruneMinutes deletes.
+const prunedAtOnce = 30 * time.Minute
 
 // MinuteClock returns the database's time.
 func (r Reporter) MinuteClock(ctx context.Context) (time.Time, error) {
+	return r.shared.clock.Ask(ctx, struct{}{}, gather.Once(r.readClock))
+}
+
+func (r Reporter) readClock(ctx context.Context) (time.Time, error) {
 	var now query.Instant
 	_, err := query.One(r.minutesReader(ctx), []any{&now}, "SELECT "+r.sql.Micros(r.sql.Now()))
 	return now.Time, err
 }
 
-// SaveMinutes stores the figures of workers. A row never replaces one that was seen later.
-func (r Reporter) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) error {
-	if err := r.db.NeedVersion(ctx, query.MinutesVersion); err != nil || len(rows) == 0 {
-		return err
-	}
-	warns, err := r.db.HasVersion(ctx, query.SettingsVersion)
-	if err != nil {
-		return err
-	}
-	values := minuteValues
-	if warns {
-		values = "warnings, setup, " + values
-	}
-	var args []any
-	for _, m := range rows {
-		args = append(args, widthValue(m.Width), r.sql.TimeValue(m.Minute), m.Consumer, m.Worker)
-		if warns {
-			args = append(args, encodeWarnings(m.Warnings), schema.EncodeText(m.Setup))
-		}
-		args = append(args,
-			m.Kind, schema.EncodeText(m.Release), schema.EncodeText(m.Host), m.State, schema.EncodeErrors(m.Problems), schema.EncodeErrors(m.Topics),
-			m.Applied, m.Duplicates, m.Failed, m.Died, sql.NullInt64{Int64: m.Lag.Milliseconds(), Valid: m.HasLag}, m.MaxLag.Milliseconds(),
-			r.sql.TimeValue(m.StartedAt), r.sql.TimeValue(m.StateAt), r.sql.TimeValue(m.SeenAt))
-	}
-	d, table := r.sql, r.sql.Table(schema.WorkerMinutes)
-	var set []string
-	for column := range strings.SplitSeq(values, ", ") {
-		value := d.NewValue(column)
-		if d.Kind == schema.MariaDB {
-			value = "IF(VALUES(seen_at) >= seen_at, " + value + ", " + column + ")"
-		}
-		set = append(set, column+" = "+value)
-	}
-	as, notOlder := " AS m", "WHERE excluded.seen_at >= m.seen_at"
-	if d.Kind == schema.MariaDB {
-		as, notOlder = "", ""
-	}
-	err = r.db.Aside(ctx, nil, query.Clauses(
-		"INSERT INTO "+table+as+" ("+minuteKey+", "+values+")",
-		"VALUES "+strings.TrimSuffix(strings.Repeat("("+sqltext.Marks(len(args)/len(rows))+"), ", len(rows)), ", "),
-		d.OnConflict(minuteKey)+strings.Join(set, ", "),
-		notOlder,
-	), args...)
-	if err != nil {
-		return fmt.Errorf("sqlstore: save the figures of a worker: %w", err)
-	}
-	return nil
-}
-
 // PruneMinutes deletes the oldest figures before a time, and reports whether more are left.
 func (r Reporter) PruneMinutes(ctx context.Context, before time.Time) (more bool, err error) {
+	return r.shared.pruneMinutes.Ask(ctx, before, gather.OnceEach(r.pruneMinutes))
+}
+
+func (r Reporter) pruneMinutes(ctx context.Context, before time.Time) (more bool, err error) {
 	if err := r.db.NeedVersion(ctx, query.MinutesVersion); err != nil {
 		return false, err
 	}
@@ -110,14 +64,32 @@ func (r Reporter) Minutes(ctx context.Context, width time.Duration, from time.Ti
 
 // LastMinutes is like Minutes, but returns only the newest row of each worker.
 func (r Reporter) LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
-	return r.wholeMinutes(ctx, width, from, query.Clauses(
+	shared, err := r.shared.lastMinutes.Ask(ctx, minuteRange{width, from}, gather.OnceEach(r.readLastMinutes))
+
+	own := slices.Clone(shared)
+	for i, m := range own {
+		own[i].Problems = slices.Clone(m.Problems)
+		own[i].Topics = slices.Clone(m.Topics)
+		own[i].Warnings = slices.Clone(m.Warnings)
+	}
+	return own, err
+}
+
+// A minuteRange selects the rows of one width from a time on.
+type minuteRange struct {
+	width time.Duration
+	from  time.Time
+}
+
+func (r Reporter) readLastMinutes(ctx context.Context, in minuteRange) ([]yekbar.WorkerMinute, error) {
+	return r.wholeMinutes(ctx, in.width, in.from, query.Clauses(
 		"(",
 		"  SELECT consumer_name, worker, MAX(minute) AS minute",
 		"  FROM "+r.sql.Table(schema.WorkerMinutes),
 		"  WHERE width = ? AND minute >= ?",
 		"  GROUP BY consumer_name, worker",
 		") k",
-	), widthValue(width), r.sql.TimeValue(from))
+	), widthValue(in.width), r.sql.TimeValue(in.from))
 }
 
 // wholeMinutes reads rows with all their columns. If keys is not "", it reads only the rows

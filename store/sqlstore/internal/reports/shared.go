@@ -1,6 +1,8 @@
 package reports
 
 import (
+	"time"
+
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/gather"
 )
@@ -8,5 +10,12 @@ import (
 // Shared joins the calls that the workers of a process make at the same moment. A store has one
 // for all its Reporters. The zero value is ready for use.
 type Shared struct {
-	tallies gather.Eager[yekbar.HeldFilter, yekbar.Tally]
+	tallies   gather.Eager[yekbar.HeldFilter, yekbar.Tally]
+	consumers gather.Eager[struct{}, []yekbar.ConsumerStatus]
+
+	clock        gather.Group[struct{}, time.Time]
+	saves        gather.Group[[]yekbar.WorkerMinute, error]
+	lastMinutes  gather.Group[minuteRange, []yekbar.WorkerMinute]
+	pruneMinutes gather.Group[time.Time, bool]
+	pruneLinks   gather.Group[int, int]
 }

@@ -87,10 +87,33 @@ func latest(a, b time.Time) time.Time {
 	return a
 }
 
-// findClaimants finds the consumers that have claims, registered or not. Each
-// query jumps to the next name in the primary key, so it reads one claim for
-// each consumer.
+// findClaimants finds the consumers that have claims, registered or not. It jumps from one name
+// to the next in the primary key, so it reads one claim for each consumer.
 func (r Reporter) findClaimants(ctx context.Context, statusOf statusFunc) error {
+	if r.sql.Kind == schema.MariaDB {
+		return r.findClaimantsInSteps(ctx, statusOf)
+	}
+
+	nameAfter := func(name string) string {
+		return "(SELECT p.consumer_name FROM " + r.sql.Table(schema.ProcessedMessages) + " p WHERE p.consumer_name > " + name + " ORDER BY p.consumer_name LIMIT 1)"
+	}
+	names, err := query.Column[string](query.Reader(ctx, r.db), query.Clauses(
+		"WITH RECURSIVE claimants (name) AS (",
+		"  SELECT "+nameAfter("''"),
+		"  UNION ALL",
+		"  SELECT "+nameAfter("c.name")+" FROM claimants c WHERE c.name IS NOT NULL",
+		")",
+		"SELECT name FROM claimants WHERE name IS NOT NULL",
+	))
+	for _, name := range names {
+		statusOf(name)
+	}
+	return err
+}
+
+// findClaimantsInSteps sends a query for each jump. In a subquery, MariaDB and MySQL can't be
+// relied on to jump.
+func (r Reporter) findClaimantsInSteps(ctx context.Context, statusOf statusFunc) error {
 	for name, found := "", true; found; {
 		found = false
 		err := r.db.Read(ctx, func(rows *sql.Rows) error {

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/gather"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -26,7 +27,15 @@ const (
 
 // ListConsumers is Consumers without the counts of held messages.
 func (r Reporter) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
-	return r.consumers(ctx, r.readRegistered, r.findClaimants)
+	shared, err := r.shared.consumers.Ask(ctx, struct{}{}, gather.Once(func(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
+		return r.consumers(ctx, r.readRegistered, r.findClaimants)
+	}))
+
+	own := slices.Clone(shared)
+	for i := range own {
+		own[i].Reasons = map[string]int64{}
+	}
+	return own, err
 }
 
 // Heads lists held messages without their content, newest first.

@@ -1,0 +1,105 @@
+package sqlstore
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"path"
+	"reflect"
+	"slices"
+
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/trail"
+	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
+)
+
+// A batchReader adds the methods of trail.BatchReader to a store's trail.Reader.
+type batchReader struct {
+	trail.Reader
+	s *Store
+}
+
+var _ trail.BatchReader = batchReader{}
+
+type claimsByKey = map[trail.ClaimKey]trail.Claim
+
+// StandsFor also accepts the pgxstore around this store. It knows that by its package: a user's
+// wrapper that embeds a pgxstore would inherit any method that said so.
+func (r batchReader) StandsFor(store any) bool {
+	outer, wraps := store.(interface{ Unwrap() any })
+	if !wraps {
+		return store == r.s
+	}
+	pgxstore := path.Join(reflect.TypeFor[Store]().PkgPath(), "../pgxstore")
+	t := reflect.TypeOf(store)
+	return t.Kind() == reflect.Pointer && t.Elem().PkgPath() == pgxstore && outer.Unwrap() == r.s
+}
+
+func (r batchReader) Claims(ctx context.Context, keys []trail.ClaimKey) (claimsByKey, error) {
+	lists := make([][]any, len(keys))
+	for i, k := range keys {
+		lists[i] = []any{k.Consumer, k.Key}
+	}
+
+	found := claimsByKey{}
+	err := r.s.sql.Union(r.s.reader(ctx), func(rows *sql.Rows) error {
+		var k trail.ClaimKey
+		var c trail.Claim
+		var result []byte
+		err := rows.Scan(&k.Consumer, &k.Key, &c.State, &result)
+		c.Ignored = messageids.IsIgnored(result)
+		found[k] = c
+		return err
+	}, query.Clauses(
+		"SELECT p.consumer_name, p.message_id, p.state, "+r.s.sql.FirstBytes("r.result", len(messageids.Ignored)),
+		r.s.sql.from(),
+		"WHERE p.consumer_name = ? AND p.message_id = ?",
+	), lists)
+	if err != nil {
+		return nil, fmt.Errorf("sqlstore: read claims: %w", err)
+	}
+	return found, nil
+}
+
+func (r batchReader) ClaimsOnBeat(ctx context.Context, keys []trail.ClaimKey) (claimsByKey, error) {
+	return r.s.sharedReads.claims.Ask(ctx, keys, r.claimsOfEach)
+}
+
+// claimsOfEach reads the claims of several callers, and gives each its own.
+func (r batchReader) claimsOfEach(ctx context.Context, asked [][]trail.ClaimKey) ([]claimsByKey, error) {
+	all, err := r.Claims(ctx, slices.Concat(asked...))
+	if err != nil {
+		return nil, err
+	}
+
+	answers := make([]claimsByKey, len(asked))
+	for i, keys := range asked {
+		answers[i] = claimsByKey{}
+		for _, k := range keys {
+			if c, exists := all[k]; exists {
+				answers[i][k] = c
+			}
+		}
+	}
+	return answers, nil
+}
+
+func (r batchReader) KeysWithID(ctx context.Context, consumer, id string) ([]string, error) {
+	keys, err := r.s.keysWithID(ctx, consumer, id)
+	if err != nil {
+		return nil, findError(consumer, id, err)
+	}
+	return keys, nil
+}
+
+func (r batchReader) HeldWithID(ctx context.Context, id string) ([]trail.ClaimKey, error) {
+	found, err := query.All(r.s.reader(ctx), func(rows *sql.Rows) (k trail.ClaimKey, err error) {
+		err = rows.Scan(&k.Consumer, &k.Key)
+		return k, err
+	}, query.Clauses("SELECT consumer_name, message_id", "FROM "+r.s.sql.held, "WHERE event_id = ?"), schema.EncodeText(id))
+	if err != nil {
+		return nil, fmt.Errorf("sqlstore: find the held messages with ID %q: %w", id, err)
+	}
+	return found, nil
+}
