@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
@@ -105,8 +106,8 @@ func (s *claimSearch) candidates(ws []wanted, guesses []string) map[string]ident
 	return keys
 }
 
-// searchKeys returns the keys of the messages' claims.
-func (o *Operator) searchKeys(ctx context.Context, consumer string, ws []wanted) (found map[string]identity, complete bool, err error) {
+// searchKeys returns the keys of the messages' claims. finder may be nil.
+func (o *Operator) searchKeys(ctx context.Context, finder yekbar.ClaimFinder, consumer string, ws []wanted) (found map[string]identity, complete bool, err error) {
 	searches, err := newClaimSearches(ctx, o.can.Trail(), consumer)
 	if err != nil {
 		return nil, false, err
@@ -127,7 +128,7 @@ func (o *Operator) searchKeys(ctx context.Context, consumer string, ws []wanted)
 	if o.can.Links != nil && !o.Thorough {
 		return found, searches[0].Complete, nil
 	}
-	return found, true, o.addAllKeys(ctx, consumer, idsOf(ws), found)
+	return found, true, o.addAllKeys(ctx, finder, consumer, idsOf(ws), found)
 }
 
 // guessHashed returns the long IDs with each source and topic that the tables know. Their hashes
@@ -151,8 +152,7 @@ func (o *Operator) guessHashed(ctx context.Context, consumer string, ws []wanted
 }
 
 // addAllKeys adds the keys that the store finds for IDs. It may read all claims of the consumer.
-func (o *Operator) addAllKeys(ctx context.Context, consumer string, ids []string, found map[string]identity) error {
-	finder := o.can.Finder
+func (o *Operator) addAllKeys(ctx context.Context, finder yekbar.ClaimFinder, consumer string, ids []string, found map[string]identity) error {
 	if finder == nil {
 		return nil
 	}

@@ -159,14 +159,14 @@ func (o *Operator) noClaim(ctx context.Context, c yekbar.ConsumerStatus, id stri
 // claim that is stored under exactly this ID, then those with a source or a scope
 // before the ID. If it finds none, and may have missed one, it returns an error.
 func (o *Operator) findClaims(ctx context.Context, consumer, id string) ([]Claim, error) {
-	all, err := o.findClaimsOf(ctx, consumer, id, meanings(id))
+	all, err := o.findClaimsOf(ctx, o.can.Finder, consumer, id, meanings(id))
 	return slices.DeleteFunc(all, func(c Claim) bool {
 		return !queryFor(id).Match(erasure.Trace{MessageID: c.MessageID, Source: c.name.Source, ID: c.name.ID})
 	}), err
 }
 
-func (o *Operator) findClaimsOf(ctx context.Context, consumer, id string, ws []wanted) ([]Claim, error) {
-	found, complete, err := o.searchKeys(ctx, consumer, ws)
+func (o *Operator) findClaimsOf(ctx context.Context, finder yekbar.ClaimFinder, consumer, id string, ws []wanted) ([]Claim, error) {
+	found, complete, err := o.searchKeys(ctx, finder, consumer, ws)
 	if err != nil {
 		return nil, err
 	}
@@ -195,7 +195,7 @@ func (o *Operator) originals(ctx context.Context, h *yekbar.HeldMessage) ([]Clai
 	if h.Reason != yekbar.ReasonConflict || m.ID == "" {
 		return nil, nil
 	}
-	all, err := o.findClaimsOf(ctx, h.Consumer, m.ID, []wanted{{identity{trail.Prefix{Source: m.Source}, m.ID}, m.Topic}})
+	all, err := o.findClaimsOf(ctx, o.can.Finder, h.Consumer, m.ID, []wanted{{identity{trail.Prefix{Source: m.Source}, m.ID}, m.Topic}})
 	return slices.DeleteFunc(all, func(c Claim) bool {
 		_, source, _ := yekbar.SplitIdentity(c.MessageID)
 		return c.State != yekbar.StateApplied || source != m.Source

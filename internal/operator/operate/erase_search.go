@@ -111,8 +111,9 @@ func (s *eraseSearch) findContent(ctx context.Context, q erasure.Query) error {
 // findClaims adds the claims of IDs, because they may have results.
 func (s *eraseSearch) findClaims(ctx context.Context, ids []string) error {
 	ws := mapped(ids, func(id string) wanted { return wanted{identity: identity{id: id}} })
+	finder := s.o.newWideFinder(s.heldWith(ids))
 	for _, c := range s.consumers {
-		claims, err := s.o.findClaimsOf(ctx, c.Name, ids[0], ws)
+		claims, err := s.o.findClaimsOf(ctx, finder, c.Name, ids[0], ws)
 		if err != nil {
 			return err
 		}
@@ -125,6 +126,21 @@ func (s *eraseSearch) findClaims(ctx context.Context, ids []string) error {
 		}
 	}
 	return nil
+}
+
+// heldWith returns the held messages that findContent has found for each of the IDs.
+func (s *eraseSearch) heldWith(ids []string) map[string][]trail.ClaimKey {
+	held := map[string][]trail.ClaimKey{}
+	for _, id := range ids {
+		held[id] = nil
+		for _, t := range s.found {
+			isHeld := t.Place == erasure.InConsumer && t.Pending != ""
+			if isHeld && t.ID == id {
+				held[id] = append(held[id], trail.ClaimKey{Consumer: t.Consumer, Key: t.MessageID})
+			}
+		}
+	}
+	return held
 }
 
 // add completes the trace of a spot with another of its rows.

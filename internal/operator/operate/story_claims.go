@@ -104,7 +104,7 @@ func (n *node) setRecord(r trail.Record) {
 // searchAll reads all claims of the consumers whose layouts are incomplete, if the options ask
 // for that. In the others it finds messages that are held under another ID than their sender's.
 func (s *storyteller) searchAll(ctx context.Context, options StoryOptions) error {
-	finder := s.o.can.Finder
+	finder := s.o.newWideFinder(map[string][]trail.ClaimKey{})
 	if finder == nil {
 		return nil
 	}

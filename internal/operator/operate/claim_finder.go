@@ -1,0 +1,48 @@
+package operate
+
+import (
+	"context"
+	"slices"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/trail"
+)
+
+// A wideFinder is the yekbar.ClaimFinder for one search through all consumers. No index has the
+// IDs of held messages, so the store's own finder would read that table for each consumer.
+type wideFinder struct {
+	reader trail.BatchReader
+	held   map[string][]trail.ClaimKey // by the ID that they came with
+}
+
+// newWideFinder falls back to the store's finder, which may be nil. held has an entry for each ID
+// whose held messages the caller has read already. The finder adds the others.
+func (o *Operator) newWideFinder(held map[string][]trail.ClaimKey) yekbar.ClaimFinder {
+	reader := trail.BatchReaderFor(o.can.Links, o.can.Finder)
+	if reader == nil {
+		return o.can.Finder
+	}
+	return wideFinder{reader, held}
+}
+
+func (f wideFinder) FindClaims(ctx context.Context, consumer, id string) ([]string, error) {
+	if _, known := f.held[id]; !known {
+		held, err := f.reader.HeldWithID(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		f.held[id] = held
+	}
+
+	keys, err := f.reader.KeysWithID(ctx, consumer, id)
+	if err != nil {
+		return nil, err
+	}
+	for _, k := range f.held[id] {
+		if k.Consumer == consumer {
+			keys = append(keys, k.Key)
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys), nil
+}
