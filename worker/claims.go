@@ -7,18 +7,31 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/survey"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
 // A claimReader looks for messages in the database, outside the transactions of handlers.
 type claimReader struct {
 	store    yekbar.OperatorStore // if it is nil, only has and find may be called
 	finder   claimFinder          // nil if the Processor lacks these methods
+	trail    trail.Store          // may be nil
 	consumer string
 	names    []string // the former names, and then the present one
 }
+
+func newClaimReader(can *abilities.Set, consumer string, formerNames []string) claimReader {
+	return claimReader{
+		store: can.Operator, trail: can.Links,
+		consumer: consumer, names: append(slices.Clone(formerNames), consumer),
+	}
+}
+
+// batch returns nil if the store must be asked for each claim.
+func (r claimReader) batch() trail.BatchReader { return trail.BatchReaderFor(r.trail, r.store) }
 
 // has reports whether the consumer has a claim of a message.
 func (r claimReader) has(ctx context.Context, id string) (bool, error) {
@@ -38,6 +51,31 @@ func (r claimReader) find(ctx context.Context, id string) (c yekbar.Claimed, kno
 		return c, false, nil
 	}
 	return c, err == nil, err
+}
+
+// A batchRead is one of the two ways in which a trail.BatchReader reads claims.
+type batchRead func(trail.BatchReader, context.Context, []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error)
+
+// findAll reads the consumer's claims of messages with one statement, and returns them by ID. If
+// the store can't do that, it finds none.
+func (r claimReader) findAll(ctx context.Context, read batchRead, ids []string) (map[string]trail.Claim, error) {
+	byID := map[string]trail.Claim{}
+	batch := r.batch()
+	if batch == nil || len(ids) == 0 {
+		return byID, nil
+	}
+	ctx, cancel := recordContext(ctx)
+	defer cancel()
+
+	keys := make([]trail.ClaimKey, len(ids))
+	for i, id := range ids {
+		keys[i] = trail.ClaimKey{Consumer: r.consumer, Key: id}
+	}
+	found, err := read(batch, ctx, keys)
+	for k, c := range found {
+		byID[k.Key] = c
+	}
+	return byID, err
 }
 
 // A claimFinder is a Processor that knows more about a message's claim than its key.
@@ -115,14 +153,35 @@ func (r claimReader) handledUnder(ctx context.Context, subscription, id string) 
 	return r.claimedByOther(ctx, all, id)
 }
 
+// claimedByOther returns the first of the other consumers that has a claim of a message, or "".
 func (r claimReader) claimedByOther(ctx context.Context, all []yekbar.ConsumerStatus, id string) (string, error) {
+	var keys []trail.ClaimKey
 	for _, c := range all {
-		if c.Name == r.consumer {
-			continue
+		if c.Name != r.consumer {
+			keys = append(keys, trail.ClaimKey{Consumer: c.Name, Key: id})
 		}
-		switch _, err := r.store.Claim(ctx, c.Name, id); {
+	}
+
+	batch := r.batch()
+	if batch == nil {
+		return r.firstClaimant(ctx, keys)
+	}
+
+	found, err := batch.Claims(ctx, keys)
+	for _, k := range keys {
+		if _, claimed := found[k]; claimed {
+			return k.Consumer, err
+		}
+	}
+	return "", err
+}
+
+// firstClaimant asks for one claim after the other, and returns the consumer of the first that exists.
+func (r claimReader) firstClaimant(ctx context.Context, keys []trail.ClaimKey) (string, error) {
+	for _, k := range keys {
+		switch _, err := r.store.Claim(ctx, k.Consumer, k.Key); {
 		case err == nil:
-			return c.Name, nil
+			return k.Consumer, nil
 		case !errors.Is(err, yekbar.ErrNoClaim):
 			return "", err
 		}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
 // positionKeeper is the chore that stores how far the consumer has acknowledged. Before each
@@ -41,7 +43,7 @@ func (k *positionKeeper) save(ctx context.Context) error {
 		now, err = k.positioner.Positions(ctx)
 	}
 	if err == nil {
-		err = k.checkWitnesses(ctx, k.saved, now) // after the broker was asked
+		err = k.checkWitnessesBy(ctx, trail.BatchReader.ClaimsOnBeat, k.saved, now) // after the broker was asked
 	}
 	if err == nil && k.store != nil && !maps.Equal(now, k.saved) {
 		err = k.store.SavePositions(ctx, k.p.Name(), now)
@@ -83,10 +85,18 @@ func (w *Worker) stopForLoss(ctx context.Context, err error) {
 // worker has committed. before are the broker's positions at the last successful
 // check, now are the present ones.
 func (k *positionKeeper) checkWitnesses(ctx context.Context, before, now map[string]string) error {
+	return k.checkWitnessesBy(ctx, trail.BatchReader.Claims, before, now)
+}
+
+// checkWitnessesBy is checkWitnesses for a caller that may have time to wait for the other workers.
+func (k *positionKeeper) checkWitnessesBy(ctx context.Context, read batchRead, before, now map[string]string) error {
 	if k.claims.store == nil {
 		return nil
 	}
-	id, err := k.witnesses.firstMissing(func(id string, v *witness) (bool, error) { return k.claimIsMissing(ctx, id, v) })
+	id, err := k.witnesses.firstMissing(
+		func(ids []string) (map[string]trail.Claim, error) { return k.claims.findAll(ctx, read, ids) },
+		func(id string, v *witness) (bool, error) { return k.claimIsMissing(ctx, id, v) },
+	)
 	if err != nil || id == "" {
 		return err
 	}
@@ -100,7 +110,9 @@ func (k *positionKeeper) checkWitnesses(ctx context.Context, before, now map[str
 // claimIsMissing reports whether a claim is gone although neither retention nor
 // an operator has deleted it.
 func (k *positionKeeper) claimIsMissing(ctx context.Context, id string, v *witness) (bool, error) {
-	if c, known, err := k.claims.find(ctx, id); known && v.matches(c) || err != nil {
+	c, known, err := k.claims.find(ctx, id)
+	stored := trail.Claim{State: c.State, Ignored: messageids.IsIgnored(c.Result)}
+	if known && v.matches(stored) || err != nil {
 		return false, err
 	}
 	if k.window.store != nil {
@@ -113,7 +125,6 @@ func (k *positionKeeper) claimIsMissing(ctx context.Context, id string, v *witne
 	if v.deleted {
 		return false, nil
 	}
-	var err error
 	v.deleted, err = k.claims.wasForgotten(ctx, id)
 	return !v.deleted && err == nil, err
 }

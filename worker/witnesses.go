@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
 // A database that fails over to a standby may lack the last COMMITs. The broker
@@ -33,11 +33,11 @@ type witness struct {
 }
 
 // matches reports whether a stored claim shows the witness's COMMIT.
-func (v *witness) matches(stored yekbar.Claimed) bool {
+func (v *witness) matches(stored trail.Claim) bool {
 	if !v.applied {
 		return true
 	}
-	return stored.State == yekbar.StateApplied && !messageids.IsIgnored(stored.Result)
+	return stored.State == yekbar.StateApplied && !stored.Ignored
 }
 
 // freeMessage computes the ID, so that the witness no longer keeps its message in memory.
@@ -103,7 +103,12 @@ func (a *attempt) DatabaseLost() {
 
 // firstMissing looks for the witnesses and returns the ID of one that isMissing,
 // or "". If no claim was added since the last look, one witness is enough.
-func (x *witnesses) firstMissing(isMissing func(id string, v *witness) (bool, error)) (string, error) {
+//
+// findAll is asked first. isMissing gets only the witnesses that it doesn't confirm.
+func (x *witnesses) firstMissing(
+	findAll func(ids []string) (map[string]trail.Claim, error),
+	isMissing func(id string, v *witness) (bool, error),
+) (string, error) {
 	x.looking <- struct{}{}
 	defer func() { <-x.looking }()
 	x.mu.Lock()
@@ -119,7 +124,17 @@ func (x *witnesses) firstMissing(isMissing func(id string, v *witness) (bool, er
 	}
 	x.earlier, x.added = nil, false
 	x.mu.Unlock()
+
+	found, err := findAll(ids)
+	if err != nil {
+		x.putBack(earlier)
+		return "", err
+	}
+
 	for i, v := range all {
+		if c, known := found[ids[i]]; known && v.matches(c) {
+			continue
+		}
 		if missing, err := isMissing(ids[i], v); missing || err != nil {
 			x.putBack(earlier[min(i, len(earlier)):])
 			return ids[i], err

@@ -173,7 +173,7 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 		w.keys.fromConfig, w.keys.times = consumer.OrderingKey != nil, newKeyTimes(consumer)
 	}
 	w.looker, _ = p.(looker)
-	w.claims = claimReader{store: w.can.Operator, consumer: p.Name(), names: append(slices.Clone(c.FormerNames), p.Name())}
+	w.claims = newClaimReader(w.can, p.Name(), c.FormerNames)
 	w.claims.finder, _ = p.(claimFinder)
 	w.window = &claimWindow{store: w.can.Retention, p: p}
 	w.effects = w.newEffects(src)

@@ -11,16 +11,35 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-func (s store) Trail() trail.Reader { return linkPruner{s.Database.Trail(), s.p} }
+func (s store) Trail() trail.Reader {
+	r := s.Database.Trail()
+	return trailReader{r, r.(trail.BatchReader), s.p}
+}
 
-// A linkPruner is the table of links as one process reaches it.
-type linkPruner struct {
+// A trailReader has the links and the claims as one process reaches them.
+type trailReader struct {
 	trail.Reader
+	trail.BatchReader
 	p *process
 }
 
-func (l linkPruner) PruneLinks(ctx context.Context, limit int) (int, error) {
+func (l trailReader) PruneLinks(ctx context.Context, limit int) (int, error) {
 	return call(ctx, l.p, writes, "prune-links", func(ctx context.Context) (int, error) { return l.Reader.PruneLinks(ctx, limit) })
+}
+
+// StandsFor lets the workers of runs without links read each claim alone, as behind a user's wrapper.
+func (l trailReader) StandsFor(any) bool { return l.p.on["links"] }
+
+func (l trailReader) Claims(ctx context.Context, keys []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error) {
+	return call(ctx, l.p, reads, "read-claims", func(ctx context.Context) (map[trail.ClaimKey]trail.Claim, error) {
+		return l.BatchReader.Claims(ctx, keys)
+	})
+}
+
+func (l trailReader) ClaimsOnBeat(ctx context.Context, keys []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error) {
+	return call(ctx, l.p, reads, "read-claims", func(ctx context.Context) (map[trail.ClaimKey]trail.Claim, error) {
+		return l.BatchReader.ClaimsOnBeat(ctx, keys)
+	})
 }
 
 // expectLink notes the link that a row or an effect must have once tx has committed. name is

@@ -92,6 +92,7 @@ var plantedBugs = []plantedBug{
 	{"a second consumer shares the queue", "refusal", "worker/rivals.go", "!canShare ||", "!canShare || true ||"},
 	{"other keys raise the alarm", "false alarm", "worker/gap.go", "case !restored || before.OtherKeys(c):", "case !restored && false:"},
 	{"the alarm pauses no effect", "no alarm", "worker/alarm.go", "if needsPause(c) {", "if false {"},
+	{"a witness that the common read lacks counts as found", "no alarm", "worker/witnesses.go", "found[ids[i]]; known && v.matches(c)", "found[ids[i]]; !known || v.matches(c)"},
 	{"a surviving worker raises no alarm", "no alarm", "worker/position_keeper.go", "errors.Join(err, w.raiseAlarm(ctx))", "err"},
 	{"effects start before the consumer's checks", "no alarm", "service/run.go", "s.awaitConsumers(ctx)", ""},
 	{"a recovery leaves the acknowledgements behind a position", "lost|false alarm|ended|order", "internal/operator/operate/rewind.go", "numeric && !goesBack", "numeric && !goesBack && false"},

@@ -166,6 +166,7 @@ func eachDatabase(b *testing.B, run func(*testing.B, *sqlstore.Store, *sql.DB)) 
 
 // BenchmarkMinutesWrite measures one write of a worker, and its share of the time between two.
 // That is the most that it can cost: if the worker has one connection, and stands still meanwhile.
+// The time includes two waits for other writers, which need no connection.
 //
 // The aim is under 1 %. BenchmarkMinutesForAMessage in package worker measures the cost for
 // each message.
