@@ -126,6 +126,7 @@ var reasonTexts = map[string]string{
 	yekbar.ReasonReplayed:    tr("A person has replayed it"),
 	yekbar.ReasonPlanned:     tr("A transaction has planned this call"),
 	yekbar.ReasonNearLimit:   tr("The broker would soon have given it up"),
+	yekbar.ReasonSlowTenant:  tr("It waits because other messages of its tenant hang"),
 	yekbar.ReasonAttempts:    tr("It failed as often as the worker allows"),
 	yekbar.ReasonPermanent:   tr("The handler said that a retry doesn’t help"),
 	yekbar.ReasonConflict:    tr("The ID was used before, with another payload"),

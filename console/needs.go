@@ -84,6 +84,11 @@ func (v *visit) needsOf(r row) (all []need) {
 	case r.Behind():
 		add(rankNotice, "wait", "clock", v.t("{0} is {1} behind", r.Name, v.duration(r.Series.Lag)), v.t("Its messages are that old when a worker gets them."), "")
 	}
+	if r.Series != nil && r.Series.SlowTenants.Count > 0 {
+		title := v.t("{0} tenant of {1} is slow|{0} tenants of {1} are slow", int64(r.Series.SlowTenants.Count), r.Name)
+		all = append(all, need{rankNotice, "wait", "clock", title, v.slowTenants(r.Series),
+			"", v.s("See why they fail"), href("failures", "state", "parked", "consumer", r.Name)})
+	}
 	if r.unfit != nil {
 		if text := r.unfit().Value; text != "" {
 			all = append(all, need{rankDead, "wait", "warn", v.t("Messages of {0} don’t fit the database", r.Name), v.t("Last error: {0}", v.fault(text)),
@@ -95,6 +100,22 @@ func (v *visit) needsOf(r row) (all []need) {
 			v.t("No answer came, so Yekbar doesn’t call again. Look at the other system, then decide."), v.oldest(r.OldestUnknown), v.s("Decide"), v.firstUnknown(r.Name)})
 	}
 	return all
+}
+
+// slowTenants explains slow tenants. Their names come from messages, so they need User.SeeData.
+func (v *visit) slowTenants(s *operate.Series) template.HTML {
+	text := v.t("Messages of slow tenants hang, so they get only a part of the handlers.")
+	if !v.user.SeeData {
+		return text + " " + v.t("You lack the right to see their names.")
+	}
+
+	for _, name := range s.SlowTenants.Names {
+		text += " " + code(name)
+	}
+	if s.SlowTenants.Count > len(s.SlowTenants.Names) {
+		text += " …"
+	}
+	return text
 }
 
 // lastError returns a sentence to append, or nothing.

@@ -114,3 +114,30 @@ func TestTheOverviewShowsFailuresWithoutADeadMessage(t *testing.T) {
 		l.get("checks?wait=yes").says("messages wait", "emial")
 	})
 }
+
+func TestSlowTenantsAreNamedWithinTheRights(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const name = "<b>ann-secret</b>"
+		l, repaired := newLab(t, Config{}), time.Now().Add(2*time.Minute)
+		tenant := func(*yekbar.Message) (string, error) { return name, nil }
+		l.perform(3, effect.Config{Consumer: yekbar.Config{Tenant: tenant}}, func() error {
+			if time.Now().After(repaired) {
+				return nil
+			}
+			wait.For(t.Context(), 20*time.Second)
+			return effect.NotDone(errors.New("no connection"))
+		})
+
+		wait.For(t.Context(), time.Minute)
+		l.get("").says("1 tenant of charge is slow")
+		for _, address := range []string{"", "consumer?name=charge"} {
+			l.user = reader
+			l.get(address).says(name)
+			l.user = operator
+			l.get(address).says("You lack the right to see their names").lacks("ann-secret")
+		}
+
+		wait.For(t.Context(), 15*time.Minute)
+		l.get("").says("Nothing needs a person")
+	})
+}

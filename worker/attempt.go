@@ -12,6 +12,8 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/run/handling"
 	"github.com/yekbar-go/yekbar/internal/run/stack"
+	"github.com/yekbar-go/yekbar/worker/internal/pool"
+	"github.com/yekbar-go/yekbar/worker/internal/tenants"
 )
 
 // An attempt is one try of a batch. It owns all that the try takes: its place in the
@@ -26,6 +28,11 @@ type attempt struct {
 	connected bool // it counts towards the connection limit
 	probing   bool // it has the gate's token
 
+	turn        pool.Turn      // at the database pool
+	waited      time.Duration  // for that turn, before the attempt began
+	waitedLater time.Duration  // for that turn, after the call of an effect
+	slowTenant  *tenants.Place // nil unless its only job is of a slow tenant
+
 	tried        []*job       // the jobs that the consumer got
 	began        time.Time    // when it got them
 	handlerNanos atomic.Int64 // how long their handlers have run
@@ -34,6 +41,8 @@ type attempt struct {
 
 	goroutine stack.Goroutine             // runs the handlers
 	late      atomic.Pointer[stack.Stack] // where the last handler was after its limit
+	timedOut  atomic.Pointer[job]         // the job with a tenant whose handler has reached its limit
+	returned  func()                      // tells the pool that a stuck handler has returned
 
 	database dbState // what the attempt showed
 	burst    burst   // see probeResult
@@ -76,6 +85,7 @@ func (a *attempt) run() bool {
 		}
 	}()
 	results := []yekbar.BatchResult{}
+	a.readTenants()
 	if a.enter() && a.admit() {
 		results = a.process()
 	}
@@ -104,7 +114,7 @@ func (a *attempt) enter() (ok bool) {
 			}
 		}
 	}
-	return ok
+	return ok && a.takeConnection(lost)
 }
 
 // admit chooses the jobs that the consumer gets, and reports whether there are any. The
@@ -172,6 +182,9 @@ func (a *attempt) check(j *job) (v verdict, decided bool) {
 	if v, decided := w.setAsideIfStuck(ctx, j); decided {
 		return v, true
 	}
+	if v, decided := a.limitSlowTenant(j); decided {
+		return v, true
+	}
 	if v, decided := w.awaitTurn(ctx, j); decided {
 		return v, true
 	}
@@ -222,7 +235,7 @@ func (a *attempt) process() (results []yekbar.BatchResult) {
 		return nil
 	}
 	w.acceptErased(a.tried, results)
-	took := time.Since(a.began)
+	took := a.waited + time.Since(a.began)
 	w.counters.processed.Add(int64(len(results)))
 	w.counters.processTime.Add(int64(took))
 	w.pace.learn(len(results), took, time.Duration(a.handlerNanos.Load()))
@@ -235,11 +248,16 @@ func (a *attempt) process() (results []yekbar.BatchResult) {
 // after runtime.Goexit. end returns whether the attempt's goroutine goes on.
 func (a *attempt) end(results []yekbar.BatchResult) bool {
 	if !a.takeEnd(func() {}) {
+		a.returned()
 		return a.w.stuckHandlerReturned()
 	}
 	defer a.release()
 	if results == nil {
 		a.interrupted(nil, a.exited)
+	}
+	if len(results) > 0 {
+		a.turn.Learn(slices.ContainsFunc(results, func(r yekbar.BatchResult) bool { return r.Err != nil }))
+		a.divideAfterTimeout()
 	}
 	for i, r := range results {
 		switch j := a.tried[i]; {
@@ -247,6 +265,7 @@ func (a *attempt) end(results []yekbar.BatchResult) bool {
 			if a.cleared.Load() {
 				j.seenBefore, j.started = false, false
 			}
+			a.noteTenantWorks(j, r.Result)
 			a.decide(j, a.w.succeeded(a.ctx, j, r.Result))
 		case j.isNext() && a.outage == nil && (j.before == nil || !errors.Is(r.Err, yekbar.ErrBehind)):
 			a.decide(j, a.failed(j, j.withAdvice(r.Err)))
@@ -319,5 +338,7 @@ func (a *attempt) release() {
 	if w.gate.leave(probeResult{a.database, a.burst}, a.probing) {
 		w.noteDatabase(a.database, a.outage)
 	}
+	a.turn.End() // after the gate, at which the next attempt looks again
+	a.slowTenant.Leave()
 	w.carryOut(w.queue.finish(a.batch))
 }

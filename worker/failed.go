@@ -111,6 +111,7 @@ func (a *attempt) failed(j *job, err error) verdict {
 		}
 		return verdict{decision: w.postpone(j, inFlightPause), database: dbAnswered}
 	}
+	a.noteIfSlow(j, err)
 	if outage := w.noteFailure(ctx, j, err, r.counts); outage != nil {
 		return verdict{outage: outage}
 	}

@@ -31,6 +31,7 @@ type job struct {
 	lease      atomic.Pointer[parkedLease] // of a parked message
 	tookTurn   atomic.Bool                 // it has asked for a turn of the rate limit
 	admittedAt time.Time                   // to its last attempt, if it is parked; see overtaking
+	answered   bool                        // it is an effect whose call was made, and whose transaction has waited for the pool
 
 	identify func(*yekbar.Message) (yekbar.Claim, error)
 	claim    atomic.Pointer[identity] // set by the first call of storedClaim, because it costs a hash
@@ -41,6 +42,7 @@ type job struct {
 	outdated  bool      // its whole line had lost its leases when another job came
 	suspicion suspicion // whether it may have killed a process
 	solo      bool      // it shares no batch: for example, it is parked, or may have made a batch fail
+	tenant    string    // "": it has none
 	wasAhead  bool      // takeAhead has returned it
 
 	// urgent: it must be stored before the broker gives it up, see delivery_limit.go.

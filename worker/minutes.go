@@ -59,6 +59,7 @@ func (w *Worker) reading() minutes.Reading {
 		r.State = minutes.SelfPaused
 	}
 	r.Warnings, r.Setup = w.Warnings(), w.setup()
+	r.Setup.SlowTenants = minutes.NameTenants(w.tenants.Slow())
 	heldUp := w.paused.now() || w.gate.shut() != nil || problems["broker"] != nil
 	r.Lag, r.HasLag = w.chores.figures.lag(w.allJobs(), w.effects.rate.interval, heldUp)
 	return r
@@ -68,7 +69,11 @@ func (w *Worker) reading() minutes.Reading {
 // logged once, and shows in yekbar doctor and the console. Only that of a function which hangs
 // affects Health.
 func (w *Worker) Warnings() []yekbar.Warning {
-	return slices.Concat(w.warnings.All(), w.hangs.Warnings(), w.chores.risks.warnings.All(), w.chores.figures.writer.Warnings(), w.consumerWarnings())
+	all := slices.Concat(w.warnings.All(), w.hangs.Warnings(), w.chores.risks.warnings.All(), w.chores.figures.writer.Warnings(), w.consumerWarnings())
+	if w.holdUp.Lasts() {
+		all = append(all, heldUpByTimeouts)
+	}
+	return all
 }
 
 func (w *Worker) consumerWarnings() []yekbar.Warning {

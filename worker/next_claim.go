@@ -22,6 +22,9 @@ func (a *attempt) NextClaim(committing yekbar.Claim) (yekbar.Claim, bool) {
 	if len(a.jobs) > 1 || w.batchSize.now() > 1 || !j.usual() || a.probing {
 		return yekbar.Claim{}, false
 	}
+	if w.pool.Usual.Crowded() || a.slowTenant != nil { // the next job would not reach the store in time
+		return yekbar.Claim{}, false
+	}
 	if own := j.storedClaim(); own.Consumer != committing.Consumer || own.MessageID != committing.MessageID {
 		return yekbar.Claim{}, false
 	}

@@ -149,7 +149,11 @@ func (w *Worker) checkName(ctx context.Context, j *job) (v verdict, decided bool
 // long after checkName. Cancelled jobs stay untried, so checkName decides about them again.
 func (a *attempt) TransactionBegins(consumer string) {
 	w := a.w
-	if consumer != w.p.Name() || w.performsEffects() { // a call that was made must be recorded
+	if consumer != w.p.Name() {
+		return
+	}
+	if w.performsEffects() { // a call that was made must be recorded, whatever the name is
+		a.takeConnectionAfterCall()
 		return
 	}
 	if w.paused.isOld() && unanswered(w.askPaused(a.ctx)) || w.paused.renamed.Load() {

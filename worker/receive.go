@@ -115,6 +115,7 @@ func (w *Worker) enqueue(ctx context.Context, ds []broker.Delivery) (bytes int) 
 //     the worker has no message to probe with.
 //   - While the consumer has paused itself, new and parked messages take turns
 //     as probes: the new ones may all be bad, or wait behind parked ones.
+//   - The running messages of slow tenants don't count in either case, because they hang.
 func (w *Worker) room(ctx context.Context, size int) (n int, grown bool) {
 	for ctx.Err() == nil {
 		reopened, l := w.gate.shut(), w.load()
@@ -122,7 +123,7 @@ func (w *Worker) room(ctx context.Context, size int) (n int, grown bool) {
 		case n == 0, w.paused.now():
 		case reopened == nil:
 			return n, l.active()+n > w.prefetch.atRest(l)
-		case l.active() <= 0 && (w.poller.len() == 0 || w.selfPaused()) && !w.gate.turnsAway():
+		case l.active() <= w.tenants.Running() && (w.poller.len() == 0 || w.selfPaused()) && !w.gate.turnsAway():
 			return 1, false
 		}
 		select {

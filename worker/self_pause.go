@@ -68,6 +68,9 @@ func (w *Worker) databaseUnfit(j *job, err error) dbState {
 // one success in a thousand would be enough to make all the others dead.
 func (w *Worker) handlerFailed(ctx context.Context, j *job, err error) bool {
 	why := fmt.Errorf("the handler failed for %d different messages in a row, so the handler or a service that it needs is broken, not the messages. The consumer makes no message dead until one succeeds. Correct the handler, or go back to the release that worked. (If so many failures are normal, raise worker.Config.FailureLimit; -1 switches this off.) The last error: %w", w.config.FailureLimit, err)
+	if w.tenants.FailsAlone(j.tenant) {
+		why = mark.As(errFailsAlone, why)
+	}
 	paused, begins := w.broken.add("", j.id(), errors.Is(err, mark.ErrUnreadable), why)
 	if begins {
 		w.beginSelfPause(ctx, err)
@@ -83,7 +86,11 @@ var selfPauseID = yekbar.HeldID([]byte("yekbar: the consumer pauses itself"))
 
 func (w *Worker) beginSelfPause(ctx context.Context, err error) {
 	w.counters.pauses.Add(1)
-	w.log.Error("the handler fails for every message; the consumer pauses itself, and makes no message dead", "messages", w.config.FailureLimit, "error", err)
+	if w.broken.problem() != nil {
+		w.log.Error("the handler fails for every message; the consumer pauses itself, and makes no message dead", "messages", w.config.FailureLimit, "error", err)
+	} else {
+		w.log.Info("only slow tenants have messages; the worker tries one at a time, and makes none dead", "error", err)
+	}
 	w.victims.add(w.broken.members())
 	if w.can.Attempts == nil {
 		return

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"errors"
 	"maps"
 	"sync"
 	"sync/atomic"
@@ -45,10 +46,10 @@ type failureRun struct {
 	paused    bool
 	hurried   int // calls of hurry
 	last      error
-	lastAt    time.Time
-	followers int // messages that were parked behind their keys in the pause
-	probes    int // see burst
-	unlogged  int // failures since loggedAt
+	lastAt    time.Time // of the last failure without errFailsAlone
+	followers int       // messages that were parked behind their keys in the pause
+	probes    int       // see burst
+	unlogged  int       // failures since loggedAt
 	loggedAt  time.Time
 }
 
@@ -70,14 +71,17 @@ func (s *failureStreak) add(class, id string, unreadable bool, why error) (pause
 	if r.failed == nil || r.class != class && !r.paused {
 		*r = failureRun{class: class, failed: map[string]bool{}, paused: r.paused}
 	}
-	r.last, r.lastAt = why, time.Now()
+	r.last = why
+	if !errors.Is(why, errFailsAlone) {
+		r.lastAt = time.Now()
+	}
 	if id != "" && !r.failed[id] && len(r.failed) < max(s.limit, longestBurst) {
 		r.failed[id] = true
 		if !unreadable {
 			r.readable++
 		}
 		if len(r.failed) == s.limit {
-			r.fullAt = r.lastAt
+			r.fullAt = time.Now()
 		}
 	}
 	begins = s.pauseIfDue()

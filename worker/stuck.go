@@ -31,7 +31,11 @@ func (a *attempt) HandlerBegins(message any, limit time.Duration) (end func()) {
 	return func() {
 		t.Stop()
 		close(returned)
-		a.handlerNanos.Add(int64(time.Since(began)))
+		took := time.Since(began)
+		a.handlerNanos.Add(int64(took))
+		if took >= limit*19/20 { // its time began a little earlier, with the claim or the record of a call
+			a.handlerTimedOut(message)
+		}
 	}
 }
 
@@ -66,7 +70,12 @@ func (a *attempt) HandlerExited(err error) {
 func (a *attempt) abandon(m *yekbar.Message, limit time.Duration, where stack.Stack) {
 	w, stuck := a.w, int64(0)
 	w.stacks.lastStuck.Store(&where)
-	if !a.takeEnd(func() { stuck = w.counters.stuckNow.Add(1); w.handlers.Add(1) }) {
+	countStuck := func() {
+		stuck = w.counters.stuckNow.Add(1)
+		w.handlers.Add(1)
+		a.returned = a.turn.Abandon()
+	}
+	if !a.takeEnd(countStuck) {
 		return
 	}
 	defer w.handlers.Done() // so that Run waits for this function too

@@ -18,6 +18,8 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
+	"github.com/yekbar-go/yekbar/worker/internal/pool"
+	"github.com/yekbar-go/yekbar/worker/internal/tenants"
 )
 
 // This file starts and stops a worker. A message passes through these files:
@@ -37,6 +39,8 @@ import (
 //	gate.go            tries one message at a time during an outage; probe.go says when
 //	self_pause.go      does the same while every message fails; streak.go counts them
 //	give_back.go       leaves deliveries to other processes if they can't start soon
+//	pool.go            shares the database's connections with the other workers of the process
+//	tenants.go         lets the messages of a tenant wait if they hang
 //	hot_key.go         parks the line of a key that fills the worker
 //	batch_conflict.go  keeps adaptive batches apart while they need the same rows
 //	crash.go           finds messages that kill their process; suspect.go says which may
@@ -98,10 +102,15 @@ type Worker struct {
 	prefetch    prefetchRule     // how many deliveries the worker may hold
 	pace        paceMeter        // how fast the handlers are
 	connections *connectionLimit // how many handlers run, if the database pool is too small
+	pool        pool.Share       // its part of the database's connections; set by Run
 	gate        *gate            // lets one attempt at a time pass while the database is unavailable
 	effects     *effects         // rate limit, look-ahead, calls and renewal of leases
 	acks        *ackBuffer       // acknowledgements that leave together
 	retrying    atomic.Int64     // jobs that wait in the worker for their next attempt
+
+	tenantReader tenantReader   // nil without yekbar.Config.Tenant
+	tenants      *tenants.Set   // those whose messages hang
+	holdUp       tenants.HoldUp // notices that the worker needs tenants
 
 	poller     *poller          // takes parked messages
 	keys       *heldKeys        // ordering keys with parked messages
@@ -159,6 +168,7 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 		batchSize:   newBatchSize(c, p),
 		connections: newConnectionLimit(p.Timeout()),
 		gate:        newGate(),
+		tenants:     tenants.New(p.Timeout()),
 		poller:      newPoller(c.Concurrency / 2),
 		keys:        newHeldKeys(),
 		paused:      newOperatorPause(),
@@ -171,6 +181,9 @@ func New(src broker.Source, p Processor, c Config) (*Worker, error) {
 	w.losses.applied = &w.counters.applied
 	if consumer, ok := w.consumerConfig(); ok {
 		w.keys.fromConfig, w.keys.times = consumer.OrderingKey != nil, newKeyTimes(consumer)
+		if consumer.Tenant != nil {
+			w.tenantReader, _ = p.(tenantReader)
+		}
 	}
 	w.looker, _ = p.(looker)
 	w.claims = newClaimReader(w.can, p.Name(), c.FormerNames)
@@ -228,10 +241,14 @@ func (w *Worker) Run(ctx context.Context) error {
 	if w.begun.Swap(true) {
 		return errors.New("yekbar/worker: Run may be called once; make a new Worker")
 	}
+	w.pool = pool.Join(w.can.Pool, w.config.Concurrency)
+	defer w.pool.Leave()
+
 	err := w.unlessHanging(ctx, func() error { return w.prepare(ctx) })
 	if err == nil && ctx.Err() == nil {
 		w.logRisks(ctx)
 		w.warnOfShard(ctx)
+		w.warnOfSmallPool()
 		scheduled := w.schedule()
 		defer scheduled.start(ctx, untilClosed)()
 		err = w.run(ctx, scheduled)

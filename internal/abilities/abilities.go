@@ -33,6 +33,7 @@ type Set struct {
 	Risks      minutes.RiskStore
 	SQL        SQLStore
 	Shard      ShardStore
+	Pool       PoolStore
 
 	// For workers.
 	Holding   yekbar.HoldingStore
@@ -79,6 +80,12 @@ type ShardStore interface {
 	Shard(context.Context) (string, error)
 }
 
+// A PoolStore takes its connections from a pool, which its workers must share.
+type PoolStore interface {
+	// Pool returns the driver's pool, and its limit of connections or 0. It is called for each attempt.
+	Pool() (pool any, connections int)
+}
+
 // Of returns the abilities of a store. Each comes from the outermost wrapper that has it, as
 // with [yekbar.Find]. Of calls no method but Unwrap. A nil store has no abilities.
 func Of(store any) *Set {
@@ -90,6 +97,7 @@ func Of(store any) *Set {
 	find(store, &s.Risks)
 	find(store, &s.SQL)
 	find(store, &s.Shard)
+	find(store, &s.Pool)
 
 	find(store, &s.Holding)
 	find(store, &s.Attempts)

@@ -15,6 +15,10 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
+// Pool is for Yekbar's workers, which divide the connections of a pool among them. It returns the
+// *pgxpool.Pool and its limit.
+func (s *Store) Pool() (pool any, connections int) { return s.pool.Pool, s.connections }
+
 // acquire takes a connection from the pool for a transaction.
 func (s *Store) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 	s.waits.waiting.Add(1)

@@ -66,6 +66,7 @@ type Store struct {
 	plans     sync.Map          // planKey → *plan
 	planCount atomic.Int64
 
+	connections int // the pool's limit
 	waits       *poolWaits
 	ahead       claimsAhead
 	lost        *lostBackends
@@ -115,6 +116,7 @@ func New(pool *pgxpool.Pool, c Config) *Store {
 	if pool != nil {
 		config := pool.Config()
 		s.mode, s.tracer = config.ConnConfig.DefaultQueryExecMode, config.ConnConfig.Tracer
+		s.connections = int(config.MaxConns)
 		s.ahead.allowed = !c.NoClaimAhead && !hasHooks(config)
 	}
 	return s

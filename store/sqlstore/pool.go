@@ -14,6 +14,15 @@ import (
 // connections. The pool's own statistics add up the waits of everybody.
 type poolWait struct{ nanoseconds atomic.Int64 }
 
+// Pool is for Yekbar's workers, which divide the connections of a pool among them. It returns the
+// *sql.DB and its limit, or 0 if there is nothing to divide: SQLite has one writer.
+func (s *Store) Pool() (pool any, connections int) {
+	if s.dialect == SQLite {
+		return s.db, 0
+	}
+	return s.db, s.db.Stats().MaxOpenConnections
+}
+
 // connect takes a connection from the pool.
 func (s *Store) connect(ctx context.Context) (*sql.Conn, error) {
 	// Unless the pool is exhausted it may open a connection. That takes time

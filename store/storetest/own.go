@@ -16,7 +16,7 @@ var ownStores = map[string][]string{
 	"sqlstore": {"yekbar.UndoSession"},   // it queues no statements
 	"memstore": { // it has no database
 		"Features.Durable", "Features.Statements", "yekbar.StatementStore", "yekbar.Migrator",
-		"yekbar.Checker", "yekbar.StandbyStore", "minutes.RiskStore", "abilities.SQLStore", "abilities.ShardStore",
+		"yekbar.Checker", "yekbar.StandbyStore", "minutes.RiskStore", "abilities.SQLStore", "abilities.ShardStore", "abilities.PoolStore",
 	},
 }
 

@@ -55,6 +55,8 @@ type Series struct {
 	Topics  []string // sorted; at most 16 from each worker
 	// Warnings are those of the running workers, or else of the last one that ran.
 	Warnings []yekbar.Warning
+	// SlowTenants are those of the running workers. Count may be too low if not all are named.
+	SlowTenants minutes.Tenants
 	// The rates are those of the last one or two minutes. If Running is 0, they are unknown.
 	PerMinute, DuplicatesPerMinute, FailedPerMinute float64
 
@@ -219,6 +221,7 @@ func (s *Series) addWorker(now time.Time, r yekbar.WorkerMinute, recent []yekbar
 	if w.Runs() {
 		w.Problems, w.Lag, w.HasLag = r.Problems, r.Lag, r.HasLag
 		s.Running, s.Lag, s.HasLag = s.Running+1, max(s.Lag, w.Lag), s.HasLag || w.HasLag
+		s.SlowTenants.Add(minutes.SlowTenantsOf(r))
 		from := rateFrom(until)
 		for _, m := range recent {
 			until = later(until, m.SeenAt) // it may have written between the two reads

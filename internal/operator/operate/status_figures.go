@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/records/minutes"
 )
 
 // Figures are the part of a Series that a Status has. The rates and the lag are nil if no
@@ -19,6 +20,7 @@ type Figures struct {
 	Lag                 *Seconds         `json:"lag_seconds"`
 	Workers             []WorkerFigures  `json:"workers"`
 	Releases            []ReleaseFigures `json:"releases"` // changes in the last hour
+	SlowTenants         minutes.Tenants  `json:"slow_tenants,omitzero"`
 }
 
 // WorkerFigures is a Worker in a Status.
@@ -70,6 +72,7 @@ func newFigures(s *Series) *Figures {
 	f := &Figures{
 		Running: s.Running, PerMinute: rateIf(runs, s.PerMinute), DuplicatesPerMinute: rateIf(runs, s.DuplicatesPerMinute),
 		FailedPerMinute: rateIf(runs, s.FailedPerMinute), Lag: valueIf(s.HasLag, Seconds(s.Lag)), Releases: []ReleaseFigures{},
+		SlowTenants: s.SlowTenants,
 	}
 	for _, w := range s.Workers {
 		f.Workers = append(f.Workers, WorkerFigures{

@@ -34,6 +34,8 @@ type Setup struct {
 	// Name and Routes are those of a relay. Its last route is for all other topics.
 	Name   string  `json:"name,omitempty"`
 	Routes []Route `json:"routes,omitempty"`
+	// SlowTenants is for operators. Peers don't compare it.
+	SlowTenants Tenants `json:"slow_tenants,omitzero"`
 }
 
 // A Route has the hashed addresses to which a relay sends matching topics; none: unknown.

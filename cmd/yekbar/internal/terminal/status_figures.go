@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -43,8 +44,8 @@ func figureCells(f *operate.Figures) []string {
 	return []string{fmt.Sprint(f.Running), rate(f.PerMinute), lag(f.Lag)}
 }
 
-// figureNotes returns the notes after a name in the overview: the releases that run, and the
-// problems of unhealthy workers.
+// figureNotes returns the notes after a name in the overview: the releases that run, the
+// problems of unhealthy workers, and slow tenants.
 func figureNotes(f *operate.Figures) (notes string) {
 	if f == nil {
 		return ""
@@ -66,7 +67,21 @@ func figureNotes(f *operate.Figures) (notes string) {
 	if unhealthy > 0 {
 		notes += fmt.Sprintf("  %d UNHEALTHY: %s", unhealthy, strings.Join(slices.Compact(problems), "; "))
 	}
+	if f.SlowTenants.Count > 0 {
+		notes += "  slow tenants: " + slowTenants(f)
+	}
 	return words.Safe(notes)
+}
+
+func slowTenants(f *operate.Figures) string {
+	var names []string
+	for _, name := range f.SlowTenants.Names {
+		names = append(names, strconv.Quote(name))
+	}
+	if more := f.SlowTenants.Count - len(names); more > 0 {
+		names = append(names, fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(names, ", ")
 }
 
 func (p *Printer) relaysLine(f *operate.Figures) {
@@ -85,6 +100,9 @@ func (f *fields) addFigures(now time.Time, g *operate.Figures) {
 	}
 	if g.Lag != nil {
 		f.add("lag", lag(g.Lag))
+	}
+	if g.SlowTenants.Count > 0 {
+		f.add("slow tenants", slowTenants(g))
 	}
 	for _, r := range g.Releases {
 		f.addf("new release", "%s, %s", r.Name, ago(now, r.At))

@@ -51,6 +51,23 @@ func TestStatusShowsFiguresAndInventsNone(t *testing.T) {
 	})
 }
 
+func TestStatusNamesTheSlowTenantsOfRunningWorkers(t *testing.T) {
+	b, now := newBench(t), time.Now()
+	save := func(worker, state, tenants string) {
+		b.want(b.store.SaveMinutes(t.Context(), []yekbar.WorkerMinute{{
+			Consumer: "c", Worker: worker, State: state, Setup: `{"slow_tenants": ` + tenants + `}`,
+			Width: minutes.Wide, Minute: now.Truncate(minutes.Wide), StartedAt: now, SeenAt: now, StateAt: now,
+		}}))
+	}
+	save("w1", minutes.Running, `{"count": 5, "names": ["acme", "a\u001b[2J"]}`)
+	save("w2", minutes.Running, `{"count": 1, "names": ["acme"]}`)
+	save("w3", minutes.Stopped, `{"count": 1, "names": ["gone"]}`)
+
+	for _, consumer := range []string{"", "c"} {
+		b.want(b.status(consumer), "slow tenants", `"acme", "a\x1b[2J", and 3 more`)
+	}
+}
+
 type version4 struct{ *memstore.Store }
 
 func (version4) MinuteClock(context.Context) (time.Time, error) {

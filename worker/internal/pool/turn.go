@@ -1,0 +1,64 @@
+package pool
+
+import "time"
+
+// A Turn is the right to use one connection. The methods of the zero Turn do nothing, and a Turn
+// that has ended is zero.
+type Turn struct {
+	line  *Line
+	began time.Time
+}
+
+// Held reports whether the turn has not ended yet.
+func (t *Turn) Held() bool { return t.line != nil }
+
+// Learn notes how the turn's transactions went. That decides how many turns its worker gets next.
+func (t *Turn) Learn(failed bool) {
+	l := t.line
+	if l == nil || l.staysStuck {
+		return
+	}
+	l.pool.mu.Lock()
+	defer l.pool.mu.Unlock()
+
+	now := time.Now()
+	l.pace = paceOf(now.Sub(t.began), failed)
+	if !failed {
+		l.succeededAt = now
+	}
+}
+
+// End gives the turn to the next handler.
+func (t *Turn) End() {
+	l := t.line
+	if l == nil {
+		return
+	}
+	*t = Turn{}
+
+	l.pool.mu.Lock()
+	defer l.pool.mu.Unlock()
+	l.held--
+	l.pool.load.held--
+	l.pool.serve()
+}
+
+// Abandon notes that the turn's handler ignores its context. Its connection is missing from the
+// pool until returned is called. The turn must still end.
+func (t *Turn) Abandon() (returned func()) {
+	l := t.line
+	if l == nil {
+		return func() {}
+	}
+
+	count := func(n int) {
+		l.pool.mu.Lock()
+		defer l.pool.mu.Unlock()
+		l.abandoned += n
+		l.pool.load.abandoned += n
+		l.pool.serve()
+	}
+	t.Learn(true)
+	count(1)
+	return func() { count(-1) }
+}

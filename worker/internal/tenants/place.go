@@ -1,0 +1,121 @@
+package tenants
+
+import (
+	"slices"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+// This file decides whether a slow tenant's message runs now, or else how long it waits.
+
+const (
+	// longestRest limits the time in which slow tenants leave a single handler to the others.
+	longestRest = 10 * time.Second
+
+	// A message that gives way comes back within hangingDelay, or within workingDelay if its
+	// tenant has had a success since its last failure.
+	hangingDelay = 24 * time.Second
+	workingDelay = 8 * time.Second
+	// Each return costs a write. So the messages of a large backlog come back about returnGap
+	// apart, but all within longestDelay.
+	returnGap    = 25 * time.Millisecond
+	longestDelay = 15 * time.Minute
+)
+
+// A Place is the right of a slow tenant to use one handler.
+type Place struct {
+	set    *Set
+	tenant string
+	began  time.Time
+}
+
+// Enter returns a place for a message of a slow tenant, or nil if the message must give way.
+// handlers is how many attempts the worker can make at the same time. The caller must call Leave.
+//
+// If a place will probably be free soon, Enter waits for up to a second, or until stop is closed.
+func (s *Set) Enter(name string, handlers int, stop <-chan struct{}) *Place {
+	for deadline := time.Now().Add(Long); ; {
+		place, freed, patience := s.tryEnter(name, handlers)
+		patience = min(patience, time.Until(deadline))
+		if place != nil || patience <= 0 {
+			return place
+		}
+
+		select {
+		case <-freed:
+		case <-time.After(patience):
+		case <-stop:
+			return nil
+		}
+	}
+}
+
+// tryEnter returns a place, or else how long it is worth waiting for freed.
+func (s *Set) tryEnter(name string, handlers int) (_ *Place, freed <-chan struct{}, patience time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	// One handler can't be divided, but its time can.
+	if handlers == 1 && time.Since(s.failedAt) < min(s.timeout, longestRest) {
+		return nil, nil, 0
+	}
+
+	own := slices.DeleteFunc(slices.Clone(s.running), func(p *Place) bool { return p.tenant != name })
+	if share := handlers / 2 / max(1, len(s.slow)); len(own) >= max(1, share) {
+		return nil, s.freed, s.patienceWith(own)
+	}
+	if len(s.running) >= max(1, handlers*3/4) {
+		return nil, s.freed, s.patienceWith(s.running)
+	}
+
+	place := &Place{set: s, tenant: name, began: time.Now()}
+	s.running = append(s.running, place)
+	return place, nil, 0
+}
+
+// patienceWith returns how long to wait for one of these places: until half of them seem to hang.
+// A message that waits occupies a handler, so this must be a small part of a timeout.
+func (s *Set) patienceWith(places []*Place) time.Duration {
+	middle := places[len(places)/2]
+	return min(Long, s.timeout/10) - time.Since(middle.began)
+}
+
+// Running returns how many places are taken.
+func (s *Set) Running() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.running)
+}
+
+// Leave frees the place. p may be nil.
+func (p *Place) Leave() {
+	if p == nil {
+		return
+	}
+	s := p.set
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	s.running = slices.DeleteFunc(s.running, func(other *Place) bool { return other == p })
+	close(s.freed)
+	s.freed = make(chan struct{})
+}
+
+// Delay returns how long a message that gives way should wait. The delays differ, so that the
+// tenant has messages for its places all the time.
+func (s *Set) Delay(name string) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	delay := workingDelay
+	if t := s.slow[name]; t != nil {
+		backlog := min(max(0, time.Until(t.backlog))+returnGap, longestDelay)
+		t.backlog = time.Now().Add(backlog)
+		if !t.works {
+			delay = hangingDelay
+		}
+		delay = max(delay, backlog)
+	}
+	return yekbar.Backoff{Min: delay, Max: delay}.Pause(1)
+}

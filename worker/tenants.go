@@ -1,0 +1,185 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/worker/internal/tenants"
+)
+
+// This file carries out yekbar.Config.Tenant. The package tenants has the rules.
+
+// A tenantReader is a Processor that knows the tenants of messages.
+type tenantReader interface {
+	Tenant(m *yekbar.Message) string
+}
+
+var _ tenantReader = (*yekbar.Consumer[int])(nil)
+
+// errFailsAlone marks the failure of a slow tenant while the handler works for others. In quiet
+// hours such failures pause the consumer, like any others. But they don't make it unhealthy.
+var errFailsAlone = errors.New("only slow tenants fail")
+
+var heldUpByTimeouts = yekbar.Warning{
+	Text: "messages that time out, or fail after a long time, occupy the handlers, so other messages must wait",
+	Mend: "repair what they wait for. If they belong to a few customers or destinations, set yekbar.Config.Tenant (for an effect: Config.Consumer.Tenant), and the others go on",
+}
+
+// mayGiveWay reports whether one message can wait in the database while later ones run.
+func (w *Worker) mayGiveWay() bool { return w.order != Strict && w.can.Holding != nil }
+
+// readTenants sets the tenants of the attempt's jobs.
+func (a *attempt) readTenants() {
+	w := a.w
+	if w.tenantReader == nil || !w.mayGiveWay() {
+		return
+	}
+	for _, j := range a.jobs {
+		if j.m != nil && j.tenant == "" && !w.ignores(j) {
+			j.tenant = w.tenantReader.Tenant(j.m)
+		}
+	}
+}
+
+// limitSlowTenant gives the message of a slow tenant one of that tenant's handlers. If there is
+// none, it decides that the message waits.
+func (a *attempt) limitSlowTenant(j *job) (v verdict, decided bool) {
+	w := a.w
+	if j.tenant == "" || !w.tenants.IsSlow(j.tenant) {
+		return verdict{}, false
+	}
+
+	// Some messages can't be parked. A suspect must not be, because that deletes its crashes.
+	if j.id() == "" || j.refusals > 0 || j.suspicion == suspect {
+		return verdict{}, false
+	}
+	if len(a.jobs) > 1 {
+		j.solo = true
+		return verdict{}, true
+	}
+
+	a.turn.End()
+	a.slowTenant = w.tenants.Enter(j.tenant, w.handlersAtOnce(), w.stopping)
+	if w.stopped() {
+		return verdict{}, true
+	}
+
+	// A broken release makes all tenants slow. It must not move the broker's whole backlog into
+	// the database.
+	if a.slowTenant == nil && (j.parked != nil || !w.broken.isPaused() || w.broken.hurry()) {
+		return w.giveWay(a.ctx, j), true
+	}
+
+	mayBegin := a.takeConnection(j.leaseEnd()) && !w.paused.now()
+	return verdict{}, !mayBegin
+}
+
+// handlersAtOnce returns how many attempts the worker can make at the same time.
+func (w *Worker) handlersAtOnce() int {
+	if w.broken.isPaused() {
+		return 1
+	}
+	if connections := w.pool.Connections(); connections > 0 && !w.effects.planned {
+		return min(w.config.Concurrency, connections)
+	}
+	return w.config.Concurrency
+}
+
+// handlersAreTaken reports whether a new message would have to wait.
+func (w *Worker) handlersAreTaken() bool {
+	return w.load().active()-int(w.retrying.Load())+w.poller.len() >= w.handlersAtOnce()
+}
+
+// giveWay lets the message of a slow tenant wait in the database. That costs it no attempt.
+func (w *Worker) giveWay(ctx context.Context, j *job) verdict {
+	if j.lost() { // it may be another process's by now
+		return verdict{}
+	}
+
+	// Only the flag of a redelivered message shows whether it is a suspect.
+	if j.suspicion == watched {
+		if v, decided := w.setFlag(ctx, j); decided {
+			return v
+		}
+	}
+
+	delay := w.tenants.Delay(j.tenant)
+	if j.parked == nil {
+		return w.park(ctx, j, yekbar.ReasonSlowTenant, delay)
+	}
+
+	// A parked message is due again when its lease ends. To park it once more would delete the
+	// record of its crashes. The lease is changed only if it is far from the delay.
+	left := j.leaseLeft()
+	if w.can.Renewal != nil && (delay > left || delay < left/4) {
+		ctx, cancel := recordContext(ctx)
+		defer cancel()
+		lease := abilities.Lease{Consumer: w.p.Name(), MessageID: j.id(), Due: j.lease.Load().due}
+		if _, err := w.can.Renewal.RenewLease(ctx, lease, delay); err != nil {
+			w.log.Debug("the lease of a slow tenant's message could not be changed", "message", j.name(), "error", err)
+		}
+	}
+	return verdict{decision: acknowledge}
+}
+
+// noteIfSlow looks at a failure that is the fault of the message or of the handler.
+func (a *attempt) noteIfSlow(j *job, err error) {
+	if a.began.IsZero() || !a.w.mayGiveWay() {
+		return
+	}
+	w, took := a.w, time.Since(a.began)-a.waitedLater
+	slow := errors.Is(err, yekbar.ErrTimeout) || a.timedOut.Load() == j || (len(a.tried) == 1 && took >= tenants.Long)
+
+	switch {
+	case !slow:
+	case j.tenant != "":
+		w.markSlow(j)
+	case w.tenantReader == nil && w.handlersAreTaken():
+		failure := tenants.Failure{Took: took + a.waited, First: len(j.failures.Errors) == 0, Busy: time.Duration(w.counters.processTime.Load())}
+		if w.holdUp.Add(failure) {
+			w.log.Warn(heldUpByTimeouts.Text+": "+heldUpByTimeouts.Mend, "message", j.name())
+		}
+	}
+}
+
+// handlerTimedOut is called in the goroutine of a handler that has used up its time for m. It
+// cancels a batch, because each further message of that tenant could take as long.
+func (a *attempt) handlerTimedOut(m any) {
+	for _, j := range a.tried {
+		if j.m == m && j.tenant != "" {
+			a.timedOut.Store(j)
+			if len(a.tried) > 1 {
+				a.cancel(nil)
+			}
+		}
+	}
+}
+
+// divideAfterTimeout gives each job of a batch that handlerTimedOut has cancelled an attempt of its own.
+func (a *attempt) divideAfterTimeout() {
+	culprit := a.timedOut.Load()
+	if culprit == nil || len(a.tried) == 1 {
+		return
+	}
+	a.w.markSlow(culprit)
+	for _, j := range a.tried {
+		j.solo = true
+	}
+}
+
+// markSlow logs no name, because a tenant is a part of its message.
+func (w *Worker) markSlow(j *job) {
+	if w.tenants.FailedSlowly(j.tenant) {
+		w.log.Warn("the tenant of this message is slow, and gets only a part of the handlers; yekbar status names it", "message", j.name())
+	}
+}
+
+func (a *attempt) noteTenantWorks(j *job, r yekbar.Result) {
+	handled := r.Outcome == yekbar.Applied && !r.Ignored
+	if j.tenant != "" && handled && a.w.tenants.Succeeded(j.tenant, a.began) {
+		a.w.log.Info("the tenant of this message is no longer slow", "message", j.name())
+	}
+}
