@@ -44,6 +44,8 @@ var features = map[string]string{
 	"payload":    "only the payload has the ordering key, and a correction changes it",
 	"tombstones": "messages without an ID come in between, and are ignored",
 	"sameid":     "ignored messages have the ID of a wanted one, and come before or after it",
+	"tenants":    "Config.Tenant is set, and the messages and calls of one tenant hang",
+	"pool":       "the workers of a process share a few connections",
 	"hanging":    "Config.Type hangs for a while",
 
 	"burst":     "many messages come at once: of one key, of a tenant that fails, or quick ones before slow ones",
@@ -81,7 +83,7 @@ var features = map[string]string{
 
 // rareFeatures are on half as often. They make a run long, or hide a case that seeds with all
 // other features need too.
-var rareFeatures = []string{"burst", "restore", "settings", "rename", "pause", "survivor", "generated", "registry", "topic", "payload", "tombstones", "sameid", "hanging", "push"}
+var rareFeatures = []string{"burst", "restore", "settings", "rename", "pause", "survivor", "generated", "registry", "topic", "payload", "tombstones", "sameid", "hanging", "push", "pool"}
 
 const (
 	timeout   = 10 * time.Second // of a handler, and of a call
@@ -91,10 +93,11 @@ const (
 
 // A config has the choices that a seed makes before the run begins.
 type config struct {
-	on        map[string]bool // by feature
-	processes int
-	rate      float64       // the share of calls that meet a fault
-	latency   time.Duration // of the network, at most
+	on          map[string]bool // by feature
+	processes   int
+	connections int           // of each process; 0: no limit
+	rate        float64       // the share of calls that meet a fault
+	latency     time.Duration // of the network, at most
 
 	caps     broker.Capabilities
 	consumer yekbar.Config
@@ -165,12 +168,15 @@ func newConfig(r *rand.Rand) config {
 	}
 	c.caps.Subscription = "orders"
 	c.sameKeys = c.on["restore"] && !c.on["generated"] && pick(r, true, true, false)
+	if c.on["pool"] {
+		c.connections = pick(r, 2, 4, 4, 10)
+	}
 	return c
 }
 
 func (c *config) describe() string {
 	on := slices.DeleteFunc(slices.Sorted(maps.Keys(c.on)), func(f string) bool { return !c.on[f] })
 	w := c.worker
-	return fmt.Sprintf("features: %s\n%d processes, order %v, dead messages hold keys: %v, concurrency %d, batch %d, %d attempts, delivery limit %d, key affinity: %v, leases can be extended: %v, calls repeat for %v, the provider can be asked: %v, a recovery relies on keys: %v",
-		strings.Join(on, ","), c.processes, w.Order, w.DeadKeys == worker.HoldKey, w.Concurrency, w.Batch, w.MaxAttempts, c.caps.MaxAttempts, c.caps.KeyAffinity, c.caps.Extendable, c.effect.Repeat, c.asks, c.sameKeys)
+	return fmt.Sprintf("features: %s\n%d processes, %d connections, order %v, dead messages hold keys: %v, concurrency %d, batch %d, %d attempts, delivery limit %d, key affinity: %v, leases can be extended: %v, calls repeat for %v, the provider can be asked: %v, a recovery relies on keys: %v",
+		strings.Join(on, ","), c.processes, c.connections, w.Order, w.DeadKeys == worker.HoldKey, w.Concurrency, w.Batch, w.MaxAttempts, c.caps.MaxAttempts, c.caps.KeyAffinity, c.caps.Extendable, c.effect.Repeat, c.asks, c.sameKeys)
 }

@@ -32,6 +32,10 @@ type customer struct {
 // newEffect returns the effect that a handler plans. It needs the lock.
 func (p *process) newEffect(cause *item) *item {
 	e := p.newItem("e", cause.key, "flaky", "flaky", "permanent", "poison", "panic")
+	if cause.callHangs {
+		e.kind = "timeout"
+		e.failures = 1
+	}
 	if !p.on["generated"] {
 		e.name = "e" + cause.name[1:]
 	}
@@ -103,10 +107,16 @@ func (p *process) charge(ctx context.Context, e *effect.Call) (_ []byte, err err
 	if err != nil {
 		return nil, err
 	}
+	hangs := false
 	err = do(ctx, p, provider, "call "+e.ID, func(context.Context) (err error) {
 		p.locked(func() {
 			if it.kind != "panic" { // that one fails in charged
-				_, err = p.failure(it)
+				var kind string
+				kind, err = p.failure(it)
+				hangs = kind == "timeout"
+			}
+			if hangs {
+				err = errFails
 			}
 			if err == nil {
 				p.checkPerformed(it, e.Key)
@@ -116,6 +126,9 @@ func (p *process) charge(ctx context.Context, e *effect.Call) (_ []byte, err err
 		})
 		return effect.NotDone(err)
 	})
+	if errors.Is(err, errFails) && hangs {
+		_ = p.wait(ctx, timeout) // the provider has done nothing, however this ends
+	}
 	p.locked(func() {
 		if effect.IsNotDone(err) {
 			it.unclear--

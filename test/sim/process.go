@@ -129,6 +129,10 @@ func (w *world) newProcess(slot int, name string, r release) *process {
 	}
 	s, yc, wc, rc, ec := store{p.db, p}, w.consumer, w.worker, w.relay, w.effect
 	p.app, yc.Logger, rc.Name = service.New(s, service.Config{Logger: p.logger}), p.logger, name
+	if w.on["tenants"] {
+		yc.Tenant = w.tenantOf
+		ec.Consumer.Tenant = w.tenantOf
+	}
 	if !r.rated {
 		ec.Rate = 0
 	}

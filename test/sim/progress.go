@@ -13,7 +13,7 @@ import (
 // recoveryTime is how soon a healthy item must get done: after the last fault, and after the
 // items in front of it in its line. Other items may keep failing meanwhile. Only those that
 // kill a process, occupy a handler for its whole timeout, or are too large to be stored count
-// as faults.
+// as faults. With Config.Tenant, timeouts don't.
 const recoveryTime = 90 * time.Second
 
 // The methods of this file need the world's lock.
@@ -96,6 +96,9 @@ func (w *world) keepsKeys(it *item) bool {
 // publishBurst sends 40 messages at once, and a healthy one behind them.
 func (w *world) publishBurst() {
 	how := pick(w.random, "hot", "tenant", "slower")
+	if w.on["tenants"] {
+		how = pick(w.random, how, "timeouts", "hanging calls")
+	}
 	if c := w.worker; c.Order == worker.ByKey && c.Concurrency == 2 && c.Batch == 1 {
 		how = "hot" // only such a small worker is filled
 	}
@@ -107,6 +110,11 @@ func (w *world) publishBurst() {
 			it.key, it.takes = "k1", 300*time.Millisecond
 		case how == "tenant":
 			it.kind, it.failures = "poison", 2
+		case how == "timeouts":
+			it.kind = "timeout"
+			it.failures = 1
+		case how == "hanging calls":
+			it.callHangs = true
 		case i >= 28:
 			it.takes = 2500 * time.Millisecond
 		}

@@ -2,13 +2,37 @@ package sim
 
 import (
 	"context"
+	"fmt"
+	"hash/crc32"
 	"strings"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/worker"
 )
 
-// This file has the feature "foreign".
+// This file has the features "tenants", "pool" and "foreign".
+
+// tenantOf is Config.Tenant. All items that time out have one tenant, and the others share three.
+// It takes the lock.
+func (w *world) tenantOf(m *yekbar.Message) (tenant string, _ error) {
+	tenant = fmt.Sprint("tenant ", crc32.ChecksumIEEE(m.Payload)%3)
+	w.locked(func() {
+		// An effect is unknown until its transaction commits.
+		if it := w.itemOfMessage(m); it != nil && it.kind == "timeout" {
+			tenant = "slow"
+		}
+	})
+	return tenant, nil
+}
+
+// isolatesTimeouts reports whether healthy items must go on while such an item times out.
+func (w *world) isolatesTimeouts(it *item) bool {
+	return w.on["tenants"] && it.is("m") && w.worker.Order != worker.Strict
+}
+
+// Pool implements abilities.PoolStore. The limit binds only the workers' turns, not other calls.
+func (s store) Pool() (any, int) { return s.p, s.p.connections }
 
 func (it *item) isForeign(m *yekbar.Message) bool {
 	return it.kind == "foreign" && it.failures != 0 && !strings.HasSuffix(string(m.Payload), "+")

@@ -29,6 +29,8 @@ func (l logReader) Handle(ctx context.Context, r slog.Record) error {
 		p.locked(func() { p.occurred("a hot key is parked") })
 	case strings.Contains(line, "gives its deliveries back"):
 		p.locked(func() { p.occurred("a worker stands aside") })
+	case strings.Contains(line, "tenant of this message is slow"):
+		p.locked(func() { p.occurred("a tenant is slow") })
 	case r.Level < slog.LevelWarn:
 	case strings.Contains(line, "was restored"):
 		p.locked(func() { p.checkLogged(line, p.lostClaims) })
@@ -80,6 +82,8 @@ func (p *process) hasCause(warning string) bool {
 		return p.on["stuck"] || !p.thaw.IsZero()
 	case about("hangs at"):
 		return p.hasHung
+	case about("occupy the handlers"):
+		return !p.on["tenants"] && (p.on["timeout"] || p.on["stuck"] || p.on["burst"] || !p.troubledAt.IsZero())
 	case about("its own transaction"):
 		return p.on["lasting"]
 	case about("Retention is"):

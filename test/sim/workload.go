@@ -38,6 +38,7 @@ type item struct {
 	freeSince     time.Time     // see checkProgress
 	entity        yekbar.Entity
 	ignored       bool  // by its handler
+	callHangs     bool  // the effect that it plans times out
 	typeRead      bool  // Config.Type was called for it
 	idError       error // of Config.ID, until a person replays it
 	state
@@ -225,8 +226,12 @@ func (p *process) handle(ctx context.Context, tx any, m *yekbar.Message) (err er
 		switch takes = cmp.Or(it.takes, takes); kind {
 		case "killer":
 			p.suffer("kill")
-		case "long", "timeout":
+		case "long":
 			p.noteFault(timeout)
+		case "timeout":
+			if !p.isolatesTimeouts(it) {
+				p.noteFault(timeout)
+			}
 		case "stuck":
 			p.noteFault(5 * timeout)
 		}
