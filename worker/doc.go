@@ -59,6 +59,14 @@
 // 20 ms or more. Beyond about 5,000 it parks them only as they get done, and other
 // keys wait again.
 //
+// # Tenants and other workers
+//
+// With yekbar.Config.Tenant, a tenant whose messages hang gets only half of the
+// handlers. Its other messages wait in the database, which costs them no attempt.
+//
+// The workers of a process divide the connections of their database pool. So a
+// consumer that waits for a lock leaves some to the others, and to requests.
+//
 // # Outages
 //
 // While the database is unavailable, the worker fetches nothing. It keeps its

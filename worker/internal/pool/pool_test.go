@@ -1,0 +1,48 @@
+package pool
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+type store struct{ connections int }
+
+func (s *store) Pool() (any, int) { return s, s.connections }
+
+// Any handler may hang from now on, so this must hold after every sequence of turns.
+func TestTwoWorkersNeverHoldTheWholePool(t *testing.T) {
+	over := make(chan struct{})
+	close(over)
+
+	for size := 4; size <= 40; size++ {
+		synctest.Test(t, func(t *testing.T) {
+			random, s := rand.New(rand.NewPCG(uint64(size), 0)), &store{size}
+			shares := []Share{Join(s, 64), Join(s, 64)}
+			defer shares[0].Leave()
+			defer shares[1].Leave()
+
+			var turns []Turn
+			for range 500 {
+				if turn, ok := shares[random.IntN(2)].Usual.Take(over, nil); ok {
+					turns = append(turns, turn)
+				}
+				if len(turns) == 0 || len(turns) >= size {
+					t.Fatalf("two workers hold %d of %d connections", len(turns), size)
+				}
+
+				if i := random.IntN(3 * len(turns)); i < len(turns) {
+					<-time.After(time.Duration(random.IntN(100)) * time.Millisecond)
+					turns[i].Learn(random.IntN(4) == 0)
+					turns[i].End()
+					turns = slices.Delete(turns, i, i+1)
+				}
+			}
+		})
+	}
+	if len(pools.byDriver) > 0 {
+		t.Errorf("%d pools outlive their workers", len(pools.byDriver))
+	}
+}
