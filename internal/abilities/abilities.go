@@ -15,6 +15,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/records/headstart"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/records/prune"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
@@ -37,6 +38,7 @@ type Set struct {
 
 	// For workers.
 	Holding   yekbar.HoldingStore
+	Glance    GlanceStore // only from the store that is Holding
 	Attempts  yekbar.AttemptStore
 	Retention yekbar.RetentionStore
 	Resting   prune.RestingStore
@@ -48,10 +50,11 @@ type Set struct {
 	Settings  settings.Store
 
 	// For effects.
-	Effects yekbar.EffectStore
-	Calls   yekbar.EffectOperator
-	Rates   yekbar.RateStore
-	Renewal RenewalStore
+	Effects    yekbar.EffectStore
+	Calls      yekbar.EffectOperator
+	Rates      yekbar.RateStore
+	Renewal    RenewalStore
+	HeadStarts headstart.Store
 
 	// For operators.
 	Operator   yekbar.OperatorStore
@@ -100,6 +103,7 @@ func Of(store any) *Set {
 	find(store, &s.Pool)
 
 	find(store, &s.Holding)
+	s.Glance, _ = s.Holding.(GlanceStore) // an inner store can't speak for a wrapper's TakeDue
 	find(store, &s.Attempts)
 	find(store, &s.Retention)
 	find(store, &s.Resting)
@@ -114,6 +118,7 @@ func Of(store any) *Set {
 	find(store, &s.Calls)
 	find(store, &s.Rates)
 	find(store, &s.Renewal)
+	find(store, &s.HeadStarts)
 
 	find(store, &s.Operator)
 	find(store, &s.Finder)

@@ -33,6 +33,7 @@ type common interface {
 	yekbar.Migrator
 	yekbar.Checker
 	outbox.Backend // for its queue
+	Glance(ctx context.Context, consumer string, withKeys bool) (due, keys bool)
 }
 
 // Unwrap returns the *sqlstore.Store behind this store. [yekbar.Find] looks there

@@ -175,6 +175,11 @@ func (s *Store) TakeDue(ctx context.Context, consumer string, limit int, lease t
 	return s.common.TakeDue(ctx, consumer, limit, lease)
 }
 
+// Glance is for Yekbar's workers: see Glance of the package sqlstore.
+func (s *Store) Glance(ctx context.Context, consumer string, withKeys bool) (due, keys bool) {
+	return s.common.Glance(ctx, consumer, withKeys)
+}
+
 // HeldKeys implements yekbar.HoldingStore.
 func (s *Store) HeldKeys(ctx context.Context, consumer string) ([]string, error) {
 	return s.common.HeldKeys(ctx, consumer)

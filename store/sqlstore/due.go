@@ -24,15 +24,17 @@ import (
 // each 5,000, or more if the database is slow. A key that another process has freed may go
 // unnoticed for that long. A call that has passed such messages for 5 s returns what it has,
 // perhaps nothing, and the next call continues.
+//
+// While an old snapshot makes the search slow, the store also skips the due times that it has
+// found empty. A message that commits more than 5 s after it was written may then go unnoticed for 24 s.
 func (s *Store) TakeDue(ctx context.Context, consumer string, limit int, lease time.Duration) ([]*yekbar.HeldMessage, error) {
 	if limit <= 0 {
 		return nil, nil
 	}
-	search, known := s.searches.Load(consumer)
-	if !known {
-		search, _ = s.searches.LoadOrStore(consumer, newDueSearch())
-	}
-	due, err := search.(*dueSearch).take(ctx, limit, func(r dueRequest) (page duePage, err error) {
+
+	search := s.searches.of(consumer)
+	timeWalk := s.walkTimerOf(ctx, consumer, search.hasHeadStarts.Load())
+	due, err := search.take(ctx, limit, timeWalk, func(r dueRequest) (page duePage, err error) {
 		if s.dialect == PostgreSQL {
 			return s.leasePagePostgreSQL(ctx, consumer, r, lease)
 		}
@@ -55,15 +57,47 @@ func (s *Store) isFirst(consumer string) string {
 	return "h.position = " + s.firstOfKey("e.position", consumer, "h.key_hash")
 }
 
-// oldestDue is the part of a query that selects the messages of a page as h. Its
-// arguments are the consumer and the start of the page.
-func (s *Store) oldestDue(limit string) string {
-	return query.Clauses(
-		"FROM "+s.sql.held+" h "+s.heldIndex("due"),
-		"WHERE h.consumer_name = ? AND h.state = 'parked' AND h.due_at > ? AND h.due_at <= "+s.sql.Clock(),
-		"ORDER BY h.due_at", // the order of the index; with any other the database would sort all due messages
-		"LIMIT "+limit,
-	)
+// parkedOf is the part of a query that selects a consumer's parked messages as h.
+func (s *Store) parkedOf(consumer string) string {
+	return "FROM " + s.sql.held + " h " + s.heldIndex("due") + " WHERE h.consumer_name = " + consumer + " AND h.state = 'parked'"
+}
+
+// pageColumns are the columns that a query may select from oldestDue.
+const pageColumns = "h.consumer_name, h.position, h.due_at, h.ordered, h.key_hash"
+
+// oldestDue is the part of a query that selects the messages of a page as h.
+func (s *Store) oldestDue(consumer string, r dueRequest, limit string, limitArgs ...any) (text string, args []any) {
+	// This is the order of the index. With any other, the database would sort all due messages.
+	first := "ORDER BY h.due_at LIMIT " + limit
+	upTo := func(end string) string {
+		return query.Clauses(s.parkedOf("?"), "  AND h.due_at > ? AND h.due_at <= "+end, first)
+	}
+
+	text = upTo(s.sql.Clock())
+	args = append([]any{consumer, s.pageStart(r)}, limitArgs...)
+	if len(r.windows) == 0 {
+		return text, args
+	}
+
+	// Each window is a query of its own. With OR, the database might read all that lies between.
+	text = "SELECT * FROM (SELECT " + pageColumns + " " + text + ") newest"
+	for _, w := range r.windows {
+		text += "\nUNION ALL SELECT * FROM (SELECT " + pageColumns + " " + upTo("?") + ") older"
+		args = append(args, consumer, s.sql.TimeValue(w.from), s.sql.TimeValue(w.to))
+		args = append(args, limitArgs...)
+	}
+	return query.Clauses("FROM ("+text+") h", first), append(args, limitArgs...)
+}
+
+// isPassed is the condition that h is parked, and due at a time that the pages leave out.
+func (s *Store) isPassed(r dueRequest) (text string, args []any) {
+	text = "h.state = 'parked' AND h.due_at <= ?"
+	args = []any{s.pageStart(r)}
+	for _, w := range r.windows {
+		text += " AND NOT (h.due_at > ? AND h.due_at <= ?)"
+		args = append(args, s.sql.TimeValue(w.from), s.sql.TimeValue(w.to))
+	}
+	return text, args
 }
 
 // pageStart is dueRequest.after as an argument.
@@ -94,9 +128,12 @@ func (p *duePage) add(c *dueScan) {
 }
 
 func (p *duePage) sort() {
-	for _, rows := range [][]dueRow{p.heads, p.rows} {
-		slices.SortFunc(rows, func(a, b dueRow) int { return cmp.Or(a.due.Compare(b.due), cmp.Compare(a.position, b.position)) })
-	}
+	slices.SortFunc(p.heads, longestDueFirst)
+	slices.SortFunc(p.rows, longestDueFirst)
+}
+
+func longestDueFirst(a, b dueRow) int {
+	return cmp.Or(a.due.Compare(b.due), cmp.Compare(a.position, b.position))
 }
 
 // readPage reads a page on MariaDB or SQLite. It locks nothing.
@@ -109,21 +146,24 @@ func (t *transaction) readPage(consumer string, r dueRequest) (page duePage, err
 		return err
 	}
 	due, now := d.Micros("h.due_at"), d.Micros(d.Clock())
+	passed, passedArgs := s.isPassed(r)
 	for keys := range slices.Chunk(r.keys, keysInStatement) {
 		heads, args := s.headsOf(consumer, keys)
 		err := t.Query(add, query.Clauses(
-			"SELECT 1, h.position, "+due+", h.key_hash, h.state = 'parked' AND h.due_at <= ?, "+now,
+			"SELECT 1, h.position, "+due+", h.key_hash, "+passed+", "+now,
 			heads,
-		), append([]any{s.pageStart(r)}, args...)...)
+		), slices.Concat(passedArgs, args)...)
 		if err != nil {
 			return page, err
 		}
 	}
+
+	oldest, args := s.oldestDue(consumer, r, strconv.Itoa(r.rows))
 	err = t.Query(add, query.Clauses(
 		"SELECT 0, h.position, "+due+", CASE WHEN h.ordered THEN h.key_hash END,",
 		"  CASE WHEN h.ordered THEN "+s.isFirst("?")+" ELSE 1 END, "+now,
-		s.oldestDue(strconv.Itoa(r.rows)),
-	), consumer, consumer, s.pageStart(r))
+		oldest,
+	), append([]any{consumer}, args...)...)
 	page.sort()
 	return page, err
 }
@@ -139,6 +179,8 @@ func (t *transaction) leasePage(consumer string, page duePage, limit int, lease 
 			}
 		}
 	}
+	slices.SortFunc(free, func(a, b int64) int { return longestDueFirst(*byPosition[a], *byPosition[b]) })
+
 	if len(free) == 0 { // a server that takes no writes refuses the lock, so that an idle worker leaves it too
 		_, _, err := t.lockDue(consumer, []int64{0})
 		return false, err
@@ -195,9 +237,9 @@ func (t *transaction) lockDue(consumer string, positions []int64) (locked []*yek
 // mislead the planner. The limits are subqueries: it would otherwise plan each call anew.
 func (s *Store) leasePagePostgreSQL(ctx context.Context, consumer string, r dueRequest, lease time.Duration) (page duePage, err error) {
 	const limit = "(SELECT ?::pg_catalog.int8)"
-	d, start := s.sql, s.pageStart(r)
+	d := s.sql
 	text, args := query.Named(`WITH seen AS MATERIALIZED (
-  SELECT true AS head, h.position, h.due_at, h.key_hash, h.state = 'parked' AND h.due_at <= {start} AS free
+  SELECT true AS head, h.position, h.due_at, h.key_hash, {passed} AS free
   {heads}
   UNION ALL
   SELECT false, h.position, h.due_at, CASE WHEN h.ordered THEN h.key_hash END,
@@ -206,7 +248,7 @@ func (s *Store) leasePagePostgreSQL(ctx context.Context, consumer string, r dueR
       WHEN h.position > pg_catalog.min(h.position) OVER (PARTITION BY h.ordered, h.key_hash) THEN false
       ELSE `+s.isFirst("h.consumer_name")+`
     END
-  FROM (SELECT h.consumer_name, h.position, h.due_at, h.ordered, h.key_hash {oldest}) h
+  FROM (SELECT `+pageColumns+` {oldest}) h
 ),
 locked AS MATERIALIZED (
   SELECT h.position
@@ -229,9 +271,9 @@ SELECT `+d.heldColumns()+`,
   s.head, s.position, `+d.Micros("s.due_at")+`, s.key_hash, s.free, `+d.Micros(d.Clock())+`
 FROM seen s
 LEFT JOIN taken h ON h.position = s.position AND s.free`, query.Args{
-		"start":    start,
+		"passed":   query.Part(s.isPassed(r)),
 		"heads":    query.Part(s.headsOf(consumer, r.keys)),
-		"oldest":   query.Part(s.oldestDue(limit), []any{consumer, start, r.rows}),
+		"oldest":   query.Part(s.oldestDue(consumer, r, limit, r.rows)),
 		"limit":    query.Part(limit, []any{r.limit}),
 		"leaseEnd": query.Part(d.Later(), []any{d.Duration(lease)}),
 		"owner":    s.owner,

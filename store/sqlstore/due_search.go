@@ -1,9 +1,11 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -31,6 +33,8 @@ import (
 // Retries, replays and ended leases don't wait for the pause. But during a pass, a process
 // takes hardly any parked messages of the consumer, and each process begins with a pass.
 //
+// Under an old snapshot, the search also passes empty due times: see due_leftovers.go.
+//
 // The search only chooses where to look. The database decides whether a message is the
 // first of its key, and nothing is written about a blocked message.
 
@@ -45,6 +49,8 @@ const (
 	// longCall is when a call stops passing blocked messages. A worker would give it up
 	// after 15 s, and report an error.
 	longCall = 5 * time.Second
+	// headStartCall is longCall for a call that may have leased the effect of a quiet tenant.
+	headStartCall = 250 * time.Millisecond
 	// lateCommit is how far the short way back goes. A transaction may commit a message
 	// after the search has passed its time.
 	lateCommit = 5 * time.Second
@@ -58,10 +64,11 @@ const (
 
 // A dueRequest asks the database for a duePage, and to lease its first free messages.
 type dueRequest struct {
-	after time.Time // the page has messages that became due after this; zero: the oldest
-	rows  int       // at most this many
-	keys  []string  // the hashes of the watched keys
-	limit int       // how many messages to lease
+	after   time.Time   // the page has messages that became due after this; zero: the oldest
+	windows []dueWindow // and those of these earlier times
+	rows    int         // at most this many
+	keys    []string    // the hashes of the watched keys
+	limit   int         // how many messages to lease
 }
 
 // A duePage answers a dueRequest. Its lists are sorted by due time and position.
@@ -75,7 +82,7 @@ type dueRow struct {
 	position int64
 	due      time.Time // before the lease; zero for a dead message
 	key      string    // the hash; "" if the message keeps no order
-	// free: it may be leased. A head is free only if it is not due after dueRequest.after,
+	// free: it may be leased. A head is free only if the search has passed its due time,
 	// because the pages have the others.
 	free  bool
 	taken *yekbar.HeldMessage // nil unless it was leased
@@ -85,8 +92,18 @@ type dueRow struct {
 type dueSearch struct {
 	busy chan struct{} // full during a call
 
-	after       time.Time // the messages that were due until then are passed
-	passed      int       // how many, since the search began with the oldest
+	hasHeadStarts atomic.Bool // see Store.ExpectHeadStarts
+	hasPassed     atomic.Bool // the last call has left the cursor behind something
+
+	floor atomic.Pointer[dueFloor] // nil unless the search skips leftovers
+
+	clock     serverClock
+	leftovers leftovers
+	restUntil time.Time // with many leftovers, it doesn't begin with the oldest before this
+
+	cursor      dueCursor
+	passed      int       // how many messages, since the search began with the oldest
+	firstPassed time.Time // the earliest due time among them
 	recent, all wayBack
 	cut         bool // the last call ended halfway; the next one must not go back, or it may never finish
 
@@ -112,60 +129,123 @@ func newDueSearch() *dueSearch {
 }
 
 // take leases up to limit messages. After an error it also returns those that it has leased.
-func (s *dueSearch) take(ctx context.Context, limit int, ask func(dueRequest) (duePage, error)) (taken []*yekbar.HeldMessage, err error) {
+// timeWalk may be nil.
+func (s *dueSearch) take(ctx context.Context, limit int, timeWalk walkTimer, ask func(dueRequest) (duePage, error)) (taken []*yekbar.HeldMessage, err error) {
 	select {
 	case s.busy <- struct{}{}:
-		defer func() { <-s.busy }()
+		defer s.endCall()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	began, ways := time.Now(), s.goBack()
-	r := dueRequest{after: s.after, rows: 2*min(limit, largePage) + 16, keys: s.watched(), limit: limit}
+
+	began := time.Now()
+	s.leftovers.check(timeWalk, &s.clock)
+	ways := s.goBack()
+
+	r := dueRequest{rows: 2*min(limit, largePage) + 16, keys: s.watched(), limit: limit}
 	for {
-		asked := time.Now()
-		page, err := ask(r)
-		if err != nil {
+		before := s.cursor
+		leased, err := s.nextPage(r, ways, ask)
+		taken = append(taken, leased...)
+
+		patience := longCall
+		if len(taken) > 0 && s.hasHeadStarts.Load() {
+			patience = headStartCall
+		}
+		if err != nil || !s.cut || time.Since(began) > patience {
 			return taken, err
 		}
-		if !page.now.IsZero() {
-			for _, w := range ways {
-				w.last = page.now
-			}
-		}
-		s.forget(r.keys, page.heads)
-		for _, row := range slices.Concat(page.heads, page.rows) {
-			if row.taken == nil {
-				continue
-			}
-			taken = append(taken, row.taken)
-			if row.key != "" {
-				s.leased[row.key] = row.taken.Due
-			}
-		}
-		enough, more := len(taken) == limit, len(page.rows) == r.rows
-		s.pass(passedRows(page.rows, enough, more), time.Since(asked)/time.Duration(max(1, len(page.rows))))
-		s.cut = more && !enough
-		if !s.cut || time.Since(began) > longCall {
-			return taken, nil
-		}
-		if r.rows < largePage || s.after.Equal(r.after) { // a whole page may have the same due time
+
+		if r.rows < largePage || s.cursor == before { // a whole page may have the same due time
 			r.rows *= 4
 		}
-		ways, r.after, r.keys, r.limit = nil, s.after, nil, limit-len(taken)
+		ways = nil
+		r.keys = nil
+		r.limit = limit - len(taken)
 	}
+}
+
+func (s *dueSearch) endCall() {
+	s.hasPassed.Store(!s.cursor.after().IsZero())
+	s.floor.Store(s.newFloor())
+	<-s.busy
+}
+
+// nextPage asks for the page at the cursor, and moves the cursor on. ways have led to this page.
+func (s *dueSearch) nextPage(r dueRequest, ways []*wayBack, ask func(dueRequest) (duePage, error)) ([]*yekbar.HeldMessage, error) {
+	asked := time.Now()
+	r.after = s.cursor.after()
+	if s.hasHeadStarts.Load() {
+		r.windows = s.cursor.windows(s.clock.atMost(asked))
+	}
+
+	page, err := ask(r)
+	if err != nil {
+		return nil, err
+	}
+	took := time.Since(asked)
+
+	s.clock.set(page.now, asked)
+	readAt := s.clock.atLeast(asked)
+	for _, w := range ways {
+		w.last = cmp.Or(page.now, readAt)
+	}
+
+	s.forget(r.keys, page.heads)
+	taken := s.collect(page)
+
+	enough := len(taken) == r.limit
+	more := len(page.rows) == r.rows
+	passed := passedRows(page.rows, enough, more)
+	s.pass(passed, readAt, took/time.Duration(max(1, len(page.rows))))
+	s.cut = more && !enough
+
+	// Nothing is left to take before the first row that was not passed. Without such a row,
+	// that holds up to the present.
+	complete := len(passed) == len(page.rows)
+	s.leftovers.note(r, took, complete)
+	if s.leftovers.many() {
+		emptyUntil := readAt
+		if !complete {
+			emptyUntil = page.rows[len(passed)].due.Add(-time.Microsecond)
+		}
+		s.cursor.approach(emptyUntil, readAt)
+	}
+	return taken, nil
+}
+
+// collect returns the leased messages of a page, and watches their keys.
+func (s *dueSearch) collect(page duePage) (taken []*yekbar.HeldMessage) {
+	rows := slices.DeleteFunc(slices.Concat(page.heads, page.rows), func(row dueRow) bool { return row.taken == nil })
+	slices.SortFunc(rows, longestDueFirst)
+
+	for _, row := range rows {
+		taken = append(taken, row.taken)
+		if row.key != "" {
+			s.leased[row.key] = row.taken.Due
+		}
+	}
+	return taken
 }
 
 // goBack moves the search back if it is time for that, and returns the ways that it took.
 func (s *dueSearch) goBack() []*wayBack {
-	switch now := time.Now(); {
+	now := time.Now()
+	skips := s.leftovers.many()
+	restsFromLeftovers := skips && now.Before(s.restUntil)
+	restsFromBlocked := s.passed > fewPassed && now.Before(s.all.until)
+
+	switch {
 	case s.cut:
-	case s.passed <= fewPassed || !now.Before(s.all.until):
-		s.after, s.passed, s.blocked = time.Time{}, 0, nil
+	case !restsFromLeftovers && !restsFromBlocked:
+		s.cursor, s.passed, s.blocked = dueCursor{}, 0, nil
 		s.all.until, s.recent.until = now, now
+		s.restUntil = now.Add(fullRest)
 		return []*wayBack{&s.all, &s.recent}
 	case !now.Before(s.recent.until):
-		if from := s.recent.last.Add(-lateCommit); from.Before(s.after) {
-			s.after = from
+		s.cursor.backTo(s.recent.last.Add(-lateCommit))
+		if skips {
+			s.recent.postpone(now, recentRest)
 		}
 		return []*wayBack{&s.recent}
 	}
@@ -174,7 +254,7 @@ func (s *dueSearch) goBack() []*wayBack {
 
 // watched returns the keys to look up. A search that begins with the oldest needs none.
 func (s *dueSearch) watched() []string {
-	if s.after.IsZero() && len(s.leased) < leasedKeys {
+	if s.cursor.after().IsZero() && len(s.leased) < leasedKeys {
 		return nil
 	}
 	keys := slices.AppendSeq(slices.Clone(s.blocked), maps.Keys(s.leased))
@@ -219,14 +299,18 @@ func passedRows(rows []dueRow, enough, more bool) []dueRow {
 	return rows[:end]
 }
 
-// pass moves the search behind rows that could not be leased. each is how long one took to read.
-func (s *dueSearch) pass(rows []dueRow, each time.Duration) {
+// pass moves the search behind rows that could not be leased. They were read at readAt, by the
+// database's clock, and each is how long one took.
+func (s *dueSearch) pass(rows []dueRow, readAt time.Time, each time.Duration) {
 	now, pause := time.Now(), min(max(passPause, 10*each), longestPassPause)
 	for _, row := range rows {
 		if row.taken != nil {
 			continue
 		}
-		s.after = row.due
+		s.cursor.pass(row.due, readAt)
+		if s.passed == 0 || row.due.Before(s.firstPassed) {
+			s.firstPassed = row.due
+		}
 		s.passed++
 		if !row.free && len(s.blocked) < blockedKeys && !slices.Contains(s.blocked, row.key) {
 			s.blocked = append(s.blocked, row.key)
@@ -235,8 +319,18 @@ func (s *dueSearch) pass(rows []dueRow, each time.Duration) {
 		if !row.due.After(s.all.last) {
 			s.all.postpone(now, pause)
 		}
-		if !row.due.After(s.recent.last) && row.due.After(s.recent.last.Add(-lateCommit)) {
+		if s.isRecent(row.due) {
 			s.recent.postpone(now, pause)
 		}
 	}
+}
+
+// isRecent reports whether the last short way back has led over a due time.
+func (s *dueSearch) isRecent(due time.Time) bool {
+	for _, headStart := range headStarts {
+		if ago := s.recent.last.Sub(due) - headStart; 0 <= ago && ago < lateCommit {
+			return headStart == 0 || s.hasHeadStarts.Load()
+		}
+	}
+	return false
 }

@@ -23,6 +23,9 @@ type dueTable struct {
 	delay  time.Duration // of each page
 	each   time.Duration // of each row of a page
 	fail   int           // if not 0, how many pages of a call succeed
+
+	leftovers []time.Time // their due times, sorted
+	stepped   int         // over how many of them
 }
 
 func withDueTable(t *testing.T, name string, test func(*dueTable)) {
@@ -53,16 +56,17 @@ func (d *dueTable) remove(position int64) {
 
 func (d *dueTable) page(r dueRequest) (p duePage) {
 	<-time.After(d.delay)
+	d.walk(r)
 	now, seen := time.Now(), map[string]bool{}
 	for _, row := range d.rows {
 		first := row.key == "" || !seen[row.key]
 		seen[row.key] = true
 		if first && slices.Contains(r.keys, row.key) {
-			row.free = !row.due.After(r.after)
+			row.free = !r.covers(row.due)
 			p.heads = append(p.heads, row)
 		}
 		row.free = first
-		if row.due.After(r.after) && !row.due.After(now) {
+		if r.covers(row.due) && !row.due.After(now) {
 			p.rows = append(p.rows, row)
 		}
 	}
@@ -85,7 +89,7 @@ func (d *dueTable) page(r dueRequest) (p duePage) {
 
 func (d *dueTable) take(limit int) (positions []int64) {
 	pages := 0
-	taken, _ := d.search.take(d.Context(), limit, func(r dueRequest) (duePage, error) {
+	taken, _ := d.search.take(d.Context(), limit, d.timeWalk, func(r dueRequest) (duePage, error) {
 		pages++
 		if d.fail > 0 && pages > d.fail {
 			return duePage{}, errors.New("the time is over")

@@ -149,12 +149,3 @@ func (s *Store) SetPaused(ctx context.Context, consumer string, paused bool, by 
 		return t.resume(consumer)
 	})
 }
-
-// Paused implements yekbar.OperatorStore.
-func (s *Store) Paused(ctx context.Context, consumer string) (by yekbar.Actor, paused bool, err error) {
-	err = s.read(ctx, query.Into(&paused, query.Encoded(&by.Name), query.Encoded(&by.Reason)), query.Clauses("SELECT paused, paused_by, paused_reason", "FROM "+s.sql.Table(schema.Consumers), query.OfConsumer), consumer)
-	if err != nil {
-		return yekbar.Actor{}, false, fmt.Errorf("sqlstore: read whether consumer %q is paused: %w", consumer, err)
-	}
-	return by, paused, nil
-}

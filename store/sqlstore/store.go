@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/gather"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlscan"
@@ -42,7 +43,10 @@ type Store struct {
 	noStandbyUntil atomic.Pointer[time.Time] // see standbyMemory
 
 	unresolved sync.Map // see rememberUnresolved
-	searches   sync.Map // consumer → *dueSearch
+
+	searches dueSearches
+	glances  gather.Group[glanceQuestion, glanceAnswer]
+	pauses   gather.Group[string, pauseAnswer]
 
 	bell         outbox.Bell
 	installation atomic.Pointer[string] // nil until it was read

@@ -17,6 +17,7 @@ var ownStores = map[string][]string{
 	"memstore": { // it has no database
 		"Features.Durable", "Features.Statements", "yekbar.StatementStore", "yekbar.Migrator",
 		"yekbar.Checker", "yekbar.StandbyStore", "minutes.RiskStore", "abilities.SQLStore", "abilities.ShardStore", "abilities.PoolStore",
+		"abilities.GlanceStore", "headstart.Store",
 	},
 }
 

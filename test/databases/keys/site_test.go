@@ -30,7 +30,8 @@ type site struct {
 	testing.TB
 	store   yekbar.Store[any]
 	holding yekbar.HoldingStore
-	db      *sql.DB // has the store's connections
+	db      *sql.DB        // has the store's connections
+	another func() *sql.DB // opens other connections
 	dialect schema.Dialect
 	filled  int // how many messages
 }
@@ -41,6 +42,7 @@ func newSite(t testing.TB, name string, conns int) *site {
 	if name == "pgxstore" {
 		c, err := pgxpool.ParseConfig(servers.PostgreSQL(t))
 		must.Succeed(s, err)
+		s.another = func() *sql.DB { return drivers.Named(t, "pgx").Open(t, c.ConnString(), false) }
 		c.MaxConns = int32(conns)
 		pool, err := pgxpool.NewWithConfig(t.Context(), c)
 		must.Succeed(s, err)
@@ -52,7 +54,9 @@ func newSite(t testing.TB, name string, conns int) *site {
 		if conns == 1 && d.Dialect == sqlstore.SQLite {
 			c.AllowUnguarded = "the guard would hide SQLite's counters"
 		}
-		db := d.Open(t, d.DSN(t), c.AllowUnguarded == "")
+		dsn := d.DSN(t)
+		s.another = func() *sql.DB { return d.Open(t, dsn, false) }
+		db := d.Open(t, dsn, c.AllowUnguarded == "")
 		db.SetMaxOpenConns(conns)
 		db.SetMaxIdleConns(conns)
 		s.store = anyTx(sqlstore.New(db, d.Dialect, c))

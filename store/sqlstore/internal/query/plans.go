@@ -2,6 +2,7 @@ package query
 
 import (
 	"strconv"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -21,18 +22,24 @@ func (d Dialect) FirstInIndex(n int) string {
 }
 
 // FirstHeld returns the clauses from WHERE to LIMIT for the first n held messages h of a filter.
-// Parked messages are ordered by their due times, and others by their positions.
-func (d Dialect) FirstHeld(f yekbar.HeldFilter, n int) (text string, args []any) {
+// Parked messages are ordered by their due times, and others by their positions. Unless dueAfter is
+// zero, only messages that are due after it are read.
+func (d Dialect) FirstHeld(f yekbar.HeldFilter, dueAfter time.Time, n int) (text string, args []any) {
 	column := "h.position"
 	if f.State == yekbar.StateParked {
 		column = "h.due_at"
 	}
+
+	w, order := HeldWhere(f), Clauses("ORDER BY "+column, "LIMIT "+strconv.Itoa(n))
 	if d.mayMissIndex(f) {
-		w := heldInRange(f)
-		return Clauses(w.Text(), "ORDER BY h.consumer_name, "+column, d.FirstInIndex(n)), w.Args
+		w, order = heldInRange(f), Clauses("ORDER BY h.consumer_name, "+column, d.FirstInIndex(n))
 	}
-	w := HeldWhere(f)
-	return Clauses(w.Text(), "ORDER BY "+column, "LIMIT "+strconv.Itoa(n)), w.Args
+
+	if !dueAfter.IsZero() {
+		w.Conditions = append(w.Conditions, "h.due_at > "+d.FromMicros("?"))
+		w.Args = append(w.Args, dueAfter.UnixMicro())
+	}
+	return Clauses(w.Text(), order), w.Args
 }
 
 // NewestHeld is like FirstHeld, for the messages with the highest positions.

@@ -10,7 +10,7 @@ import (
 // Shared joins the calls that the workers of a process make at the same moment. A store has one
 // for all its Reporters. The zero value is ready for use.
 type Shared struct {
-	tallies   gather.Eager[yekbar.HeldFilter, yekbar.Tally]
+	tallies   gather.Eager[tallyFilter, yekbar.Tally]
 	consumers gather.Eager[struct{}, []yekbar.ConsumerStatus]
 
 	clock        gather.Group[struct{}, time.Time]

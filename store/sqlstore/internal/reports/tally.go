@@ -6,14 +6,22 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-// Tally counts held messages. Only the first sample of them are counted by reason.
-func (r Reporter) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yekbar.Tally, error) {
+type tallyFilter struct {
+	yekbar.HeldFilter
+	dueAfter time.Time
+}
+
+// Tally counts held messages. Only the first sample of them are counted by reason. If dueAfter
+// is not zero, the caller knows that none of them is due until then.
+func (r Reporter) Tally(ctx context.Context, held yekbar.HeldFilter, dueAfter time.Time, sample int) (yekbar.Tally, error) {
+	f := tallyFilter{held, dueAfter}
 	first := f
 	first.Limit = min(f.Limit, sample)
 	t, err := r.shared.tallies.Ask(ctx, first, r.tallyEach)
@@ -30,7 +38,7 @@ func (r Reporter) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (y
 
 // tallyEach counts the messages of each filter by reason. Filters that differ only in their
 // arguments, as those of a process's workers do, share a statement.
-func (r Reporter) tallyEach(ctx context.Context, filters []yekbar.HeldFilter) ([]yekbar.Tally, error) {
+func (r Reporter) tallyEach(ctx context.Context, filters []tallyFilter) ([]yekbar.Tally, error) {
 	tallies := make([]yekbar.Tally, len(filters))
 	argsByText := map[string][][]any{}
 	for place, f := range filters {
@@ -68,7 +76,7 @@ func (r Reporter) tallyEach(ctx context.Context, filters []yekbar.HeldFilter) ([
 }
 
 // firstRows returns a subquery for the first rows of a filter, in the order of the state's index.
-func (r Reporter) firstRows(columns string, f yekbar.HeldFilter) (text string, args []any) {
-	first, args := r.sql.FirstHeld(f, f.Limit)
+func (r Reporter) firstRows(columns string, f tallyFilter) (text string, args []any) {
+	first, args := r.sql.FirstHeld(f.HeldFilter, f.dueAfter, f.Limit)
 	return "(" + query.Clauses("SELECT "+columns, "FROM "+r.sql.Table(schema.HeldMessages)+" h", first) + ") first_rows", args
 }
