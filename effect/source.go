@@ -15,7 +15,8 @@ func (e *Effect[Tx]) newSource() *planned.Source {
 	if b, ok := yekbar.Find[outbox.Backend](e.store); ok {
 		bell = b.OutboxBell()
 	}
-	s := planned.NewSource(Subscription, bell.Rung)
+	s := planned.NewSource(Subscription, func() <-chan struct{} { return bell.EffectRung(e.Name()) })
+	s.HeadStarts = e.config.Consumer.Tenant != nil
 	if e.rates != nil {
 		s.Rates, s.Interval = e.rates, e.config.interval()
 	}

@@ -125,7 +125,7 @@ func (r *Relay) listen(ctx context.Context) {
 		err := r.queue.(Listener).Listen(ctx, func() {
 			t = trouble{}
 			r.warnings.Clear(cannotListen)
-			r.bell.Ring()
+			r.bell.RingRelays()
 		})
 		if ctx.Err() != nil {
 			return

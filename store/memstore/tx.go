@@ -277,8 +277,11 @@ func (t *Tx) commit(ctx context.Context) error {
 	t.s.links = append(t.s.links, t.links...)
 	t.s.holdPlanned(t.planned)
 	t.s.outbox.insert(t.added, t.s.now())
-	if len(t.added)+len(t.planned) > 0 {
-		t.s.outbox.bell.Ring()
+	if len(t.added) > 0 {
+		t.s.outbox.bell.RingRelays()
+	}
+	for _, h := range t.planned {
+		t.s.outbox.bell.RingEffect(h.Consumer)
 	}
 	return nil
 }

@@ -95,7 +95,7 @@ func (se *session) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait t
 		return yekbar.Claimed{}, err
 	}
 	if t := storeTx(se.tx); t != nil {
-		t.added = true
+		t.news.addEffect(h.Consumer)
 	}
 	return claimed, nil
 }

@@ -45,7 +45,7 @@ type handlerTx struct {
 	mayHaveRole atomic.Bool      // a statement may have changed the role
 
 	largeObjects pgx.Tx // pgx's own transaction, for large objects; nil: not used yet
-	added        bool   // a message was added to the outbox
+	news         news   // for whom COMMIT makes work
 }
 
 var _ pgx.Tx = (*handlerTx)(nil)

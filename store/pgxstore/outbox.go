@@ -22,7 +22,7 @@ var (
 func (s *Store) OutboxBell() *outbox.Bell { return &s.bell }
 
 // OutboxAdded implements outbox.Backend.
-func (s *Store) OutboxAdded() { s.added() }
+func (s *Store) OutboxAdded() { s.wake(news{everybody: true}) }
 
 type outboxStatements struct {
 	installation string
@@ -109,7 +109,7 @@ func (se *session) AddOutbox(ctx context.Context, a outbox.Addition) error {
 		return statementError(ctx, "add messages to the outbox", err)
 	}
 	if t := storeTx(se.tx); t != nil {
-		t.added = true
+		t.news.relays = true
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -16,42 +17,56 @@ import (
 // the messages by polling.
 const announceTimeout = 5 * time.Second
 
-// added wakes the relays after a COMMIT that added messages. Other processes get
-// one NOTIFY at a time: commits that come meanwhile share the next one.
-//
-// s.announcing is 0 if none is being sent, 1 if one is, and 2 if another must
-// follow.
-func (s *Store) added() {
-	s.bell.Ring()
-	if !s.config.Announce {
+// wake wakes relays and effects after a COMMIT. Other processes get one NOTIFY at a time:
+// commits that come meanwhile share the next one.
+func (s *Store) wake(n news) {
+	if n.isEmpty() {
 		return
 	}
-	for {
-		state := s.announcing.Load()
-		if state == 0 && s.announcing.CompareAndSwap(0, 1) {
-			break
-		}
-		if state != 0 && s.announcing.CompareAndSwap(state, 2) {
-			return
-		}
-	}
-	go func() {
-		for {
-			s.announce()
-			if s.announcing.CompareAndSwap(1, 0) {
-				return
+	n.ring(&s.bell)
+
+	if s.config.Announce && s.announcer.add(n) {
+		go func() {
+			for next := s.announcer.take(); !next.isEmpty(); next = s.announcer.take() {
+				s.announce(next)
 			}
-			s.announcing.Store(1)
-		}
-	}()
+		}()
+	}
 }
 
-func (s *Store) announce() {
+// An announcer collects the news for the next NOTIFY.
+type announcer struct {
+	mu      sync.Mutex
+	next    news
+	sending bool
+}
+
+// add reports whether the caller must start sending.
+func (a *announcer) add(n news) (start bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.next.add(n)
+	start = !a.sending
+	a.sending = true
+	return start
+}
+
+// take returns the news to send. If they are empty, the sender must stop.
+func (a *announcer) take() news {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	n := a.next
+	a.next = news{}
+	a.sending = !n.isEmpty()
+	return n
+}
+
+func (s *Store) announce(n news) {
 	ctx, cancel := context.WithTimeout(context.Background(), announceTimeout)
 	defer cancel()
 	// The transaction is committed, so that an error can't be returned. Relays
 	// find the messages by polling.
-	_, _ = s.pool.Exec(ctx, "SELECT pg_notify($1, '')", s.channel())
+	_, _ = s.pool.Exec(ctx, "SELECT pg_notify($1, $2)", s.channel(), n.payload())
 }
 
 // channel returns the name of the schema's channel: one database may have several
@@ -84,9 +99,11 @@ func (q outboxQueue) Listen(ctx context.Context, heard func()) error {
 	}
 	heard() // for messages that were added before
 	for {
-		if _, err := conn.WaitForNotification(ctx); err != nil {
+		notification, err := conn.WaitForNotification(ctx)
+		if err != nil {
 			return fmt.Errorf("pgxstore: listen for messages of the outbox: %w", err)
 		}
+		newsOf(notification.Payload).ring(&q.s.bell)
 		heard()
 	}
 }

@@ -74,7 +74,7 @@ type Store struct {
 	unresolved  unresolved
 	catalogs    sqlscan.Catalogs
 	bell        outbox.Bell
-	announcing  atomic.Int32 // 0: no NOTIFY is under way; 1: one is; 2: another one must follow it
+	announcer   announcer
 
 	poolerCheck sharedCheck
 

@@ -263,9 +263,7 @@ func (t *transaction) finish(ctx context.Context, handlerErr error) error {
 	if err := t.whyNotCommit(ctx, handlerErr); err != nil {
 		return errors.Join(tx.explain(ctx, err), t.rollback(ctx))
 	}
-	if tx.added {
-		defer t.store.added() // also after an error: COMMIT may have succeeded
-	}
+	defer t.store.wake(tx.news) // also after an error: COMMIT may have succeeded
 	return t.commit(ctx)
 }
 

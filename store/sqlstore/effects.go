@@ -48,7 +48,10 @@ func (s *txSession) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait 
 	if table, err := s.insertPlanned(ctx, h); err != nil {
 		return failed(table, err)
 	}
-	s.ringAfterCommit()
+
+	if t := s.store.transactionOf(s.tx); t != nil {
+		t.planned.Store(h.Consumer, nil)
+	}
 	return got.claimed[0], nil
 }
 

@@ -87,6 +87,16 @@ func (s *txSession) ringAfterCommit() {
 	}
 }
 
+// ring wakes those for whom the transaction has made work.
+func (t *transaction) ring() {
+	if t.added.Load() {
+		t.store.bell.RingRelays()
+	}
+	for effect := range t.planned.Range {
+		t.store.bell.RingEffect(effect.(string))
+	}
+}
+
 // lockSlots is the number of rows of outbox_locks.
 const lockSlots = 512
 

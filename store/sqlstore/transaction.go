@@ -55,7 +55,8 @@ type transaction struct {
 	newClaim   *yekbar.Claim // one that this transaction wrote; nil if it wrote none
 	newClaimAt time.Time     // its time; zero if the database didn't return it
 	xid        string        // PostgreSQL's pg_current_xact_id; "" until the first row was written
-	added      atomic.Bool   // messages were added to the outbox, or effects were planned
+	added      atomic.Bool   // messages were added to the outbox
+	planned    sync.Map      // its keys are the names of the effects that were planned
 
 	sharing *sqlscan.Sharing // nil: no message must be kept apart from another
 	yieldAt time.Time        // see checkInTime; zero: the batch doesn't yield
@@ -245,9 +246,7 @@ func (t *transaction) finish(commit bool, err error) error {
 	if err != nil || !commit {
 		return t.rollback(err)
 	}
-	if t.added.Load() {
-		defer t.store.bell.Ring() // also after an error: COMMIT may have been done
-	}
+	defer t.ring() // also after an error: COMMIT may have been done
 	return t.commit()
 }
 

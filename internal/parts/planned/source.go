@@ -13,12 +13,14 @@ import (
 
 // A Source delivers nothing: planned effects are parked messages, which the worker
 // takes from the database. The source wakes the worker after each COMMIT in this
-// process that planned effects. Workers of other processes look every second.
+// process that planned its effect. Workers of other processes look every second.
 type Source struct {
 	// Rates keeps the effect's rate limit. It is nil without a limit.
 	Rates yekbar.RateStore
 	// Interval is the time between two turns of that limit.
 	Interval time.Duration
+	// HeadStarts says that the effects of quiet tenants are planned as due in the past.
+	HeadStarts bool
 	// Wake makes the worker look for effects. The worker sets it before it calls Receive.
 	Wake func()
 
@@ -29,7 +31,7 @@ type Source struct {
 }
 
 // NewSource returns a source without a rate limit. rung returns a channel that is closed
-// after the next COMMIT that planned effects.
+// after the next COMMIT that planned the effect.
 func NewSource(subscription string, rung func() <-chan struct{}) *Source {
 	return &Source{subscription: subscription, rung: rung, closed: make(chan struct{})}
 }

@@ -60,7 +60,7 @@ func workloads(t testing.TB, s *shop) []workload {
 		}, 1, 2, 169},
 		{"an effect planned", func(name string) (*yekbar.Consumer[pgx.Tx], error) {
 			return yekbar.NewConsumer(name, s.store, planning, yekbar.Config{})
-		}, 1, 3, 125},
+		}, 1, 3, 126},
 		{"a StatementHandler", func(name string) (*yekbar.Consumer[pgx.Tx], error) {
 			return yekbar.NewStatementConsumer(name, s.store, single, yekbar.Config{})
 		}, 1, 1, 78},
