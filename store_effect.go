@@ -21,7 +21,8 @@ type EffectSession interface {
 	// failover does not change it.
 	Installation(ctx context.Context) (string, error)
 	// PlanEffect stores h, which must be parked, and its claim. If the message has
-	// a claim already, PlanEffect writes nothing and returns that claim.
+	// a claim already, PlanEffect writes nothing and returns that claim. h.Delay is
+	// negative for an effect that shall pass others: it is then due in the past.
 	//
 	// While another transaction plans the same message, PlanEffect waits. After
 	// the time wait the error is ErrInFlight. If h is Ordered, the transaction

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/records/headstart"
 	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/worker"
@@ -56,14 +57,15 @@ type ThenFunc[Tx any] func(ctx context.Context, tx Tx, c *Call, answer []byte) e
 // An Effect is a kind of call to another system. Transactions plan such calls, and
 // any number of workers make them. It is safe for concurrent use.
 type Effect[Tx any] struct {
-	store  yekbar.Store[Tx]
-	can    *abilities.Set   // of the store; Effects, Calls and Operator are never nil
-	rates  yekbar.RateStore // nil without Config.Rate
-	do     DoFunc
-	then   ThenFunc[Tx]
-	config Config
-	sent   sentKeys
-	hangs  hang.Watch
+	store   yekbar.Store[Tx]
+	can     *abilities.Set   // of the store; Effects, Calls and Operator are never nil
+	rates   yekbar.RateStore // nil without Config.Rate
+	do      DoFunc
+	then    ThenFunc[Tx]
+	config  Config
+	sent    sentKeys
+	hangs   hang.Watch
+	tenants headstart.Tenants
 	// consumer applies a planned message. Its handler is the ThenFunc.
 	consumer *yekbar.Consumer[Tx]
 }
@@ -110,7 +112,8 @@ func (e *Effect[Tx]) Name() string { return e.consumer.Name() }
 //   - Config.Concurrency limits the calls and their ThenFuncs together. While these take
 //     less than a second, the worker leases as many effects again, which wait for their turn.
 //     A worker that stops puts those back, behind the effects that are due. A crash only
-//     delays them, and leaves at most Concurrency calls unclear.
+//     delays them, and leaves at most Concurrency calls unclear. With Config.Consumer.Tenant,
+//     effects that were never tried are put back in front.
 //   - While nothing answers, it tries one effect at a time.
 //   - Config.MaxAttempts counts calls that did nothing, and failures of the ThenFunc
 //     and of Ask. Unclear calls count only with Repeat: Forever.

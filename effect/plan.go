@@ -35,6 +35,10 @@ import (
 // in which they were planned. For that, Plan waits until other transactions have
 // ended that planned an effect with this key. Effects without a key don't wait.
 //
+// With Config.Consumer.Tenant, the effects of tenants that have lately planned few in this
+// process go first. They pass other effects and retries that have been due for less than two
+// hours, but never an earlier effect of their OrderingKey.
+//
 // If m is too large for the database, the error is yekbar.ErrTooLarge.
 //
 // # Derived IDs
@@ -170,8 +174,18 @@ func (e *Effect[Tx]) write(ctx context.Context, session yekbar.EffectSession, in
 	got, err = session.PlanEffect(ctx, &yekbar.HeldMessage{
 		Consumer: claim.Consumer, MessageID: claim.MessageID, Fingerprint: claim.Fingerprint, Message: planned,
 		State: yekbar.StateParked, Reason: yekbar.ReasonPlanned, Ordered: m.OrderingKey != "",
+		Delay: -e.headStart(&planned),
 	}, claim.Wait)
 	return claim, got, err
+}
+
+// headStart counts m for its tenant, and returns how long ago it shall have become due.
+// Messages without a tenant count together.
+func (e *Effect[Tx]) headStart(m *yekbar.Message) time.Duration {
+	if e.config.Consumer.Tenant == nil {
+		return 0
+	}
+	return e.tenants.Next(e.consumer.Tenant(m))
 }
 
 func (e *Effect[Tx]) newKey(installation, messageID string, m *yekbar.Message) (string, error) {

@@ -13,6 +13,7 @@ import (
 // which limits nothing, renews nothing and takes nothing ahead.
 type effects struct {
 	planned    bool // the source is a planned.Source, so there are no deliveries
+	headStarts bool // see package headstart
 	rate       rateLimit
 	renewer    *leaseRenewer // nil if the user has set Config.StartTimeout, or the store can't renew
 	mostAhead  int           // see ahead
@@ -26,12 +27,16 @@ func (w *Worker) newEffects(src broker.Source) *effects {
 	if !ok {
 		return &effects{}
 	}
-	s.Wake = func() { signal(w.poller.wake) }
+	s.Wake = func() { signal(w.poller.bell) }
 	w.poller.pause = pollPlanned
 	e := &effects{
-		planned: true,
-		rate:    rateLimit{store: s.Rates, interval: s.Interval, consumer: w.p.Name(), log: w.log},
-		calls:   w.can.Calls,
+		planned:    true,
+		headStarts: s.HeadStarts,
+		rate:       rateLimit{store: s.Rates, interval: s.Interval, consumer: w.p.Name(), log: w.log},
+		calls:      w.can.Calls,
+	}
+	if s.HeadStarts && w.can.HeadStarts != nil {
+		w.can.HeadStarts.ExpectHeadStarts(w.p.Name())
 	}
 	if w.can.Renewal != nil && w.asGiven.StartTimeout == 0 {
 		e.renewer = newLeaseRenewer(w.can.Renewal, w.p)

@@ -54,6 +54,13 @@ func (k *heldKeys) has(key string) bool {
 	return has
 }
 
+// isEmpty reports whether the copy says that no key at all is held.
+func (k *heldKeys) isEmpty() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return len(k.added) == 0 && !k.partial.Load()
+}
+
 func (k *heldKeys) now() uint64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/records/headstart"
+	"github.com/yekbar-go/yekbar/internal/run/gather"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
@@ -32,7 +35,14 @@ type poller struct {
 	few    int           // look again as soon as no more than this many are in the worker, beside those taken ahead
 	pause  time.Duration // the longest pause between two looks
 	wake   chan struct{} // look at once
+	bell   chan struct{} // look at once, because a commit has planned the effect
 	keysAt time.Time     // when the held keys are read next; only poll uses it
+
+	// announced: the bell has rung since the last pause that ran out. Further effects will
+	// probably ring it too, so quick looks would find nothing. Only poll uses it.
+	announced bool
+	// caughtUp: the last look has succeeded, and left no reason to expect more.
+	caughtUp atomic.Bool
 
 	mu sync.Mutex
 	// taken has the parked messages in this worker, by ID and version. The database may
@@ -43,7 +53,10 @@ type poller struct {
 }
 
 func newPoller(few int) *poller {
-	return &poller{few: few, pause: pollMax, wake: make(chan struct{}, 1), taken: map[string]*job{}, timer: time.NewTimer(math.MaxInt64)}
+	return &poller{
+		few: few, pause: pollMax, wake: make(chan struct{}, 1), bell: make(chan struct{}, 1),
+		taken: map[string]*job{}, timer: time.NewTimer(math.MaxInt64),
+	}
 }
 
 // expect notes that this worker has parked a message for delay.
@@ -75,7 +88,9 @@ func (p *poller) release(j *job, ahead int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.taken, j.taken)
-	if len(p.taken) <= p.few+ahead {
+
+	mayFindMore := !p.caughtUp.Load() || j.parked.Ordered // the next message of its key is free now
+	if mayFindMore && len(p.taken) <= p.few+ahead {
 		signal(p.wake)
 	}
 }
@@ -89,7 +104,10 @@ func (p *poller) len() int {
 // poll takes parked messages until ctx ends.
 func (w *Worker) poll(ctx context.Context) {
 	idle := pollMin
-	for {
+	for onBeat := false; ctx.Err() == nil; {
+		// Until this look has succeeded, each job that ends asks for another one.
+		w.poller.caughtUp.Store(false)
+
 		room := w.config.Concurrency + w.effects.ahead(w.pace.now()) - w.poller.len()
 		switch {
 		case w.paused.now():
@@ -102,19 +120,38 @@ func (w *Worker) poll(ctx context.Context) {
 		idle = min(2*idle, w.poller.pause)
 		switch {
 		case room <= 0:
-		case w.takeParked(ctx, room) > 0:
-			idle = pollMin
+		case w.takeParked(ctx, room, onBeat) > 0:
+			if !w.poller.announced {
+				idle = pollMin
+			}
 		case w.letOthersLook(ctx):
+			onBeat = false
 			continue
 		}
-		select {
-		case <-time.After(idle):
-		case <-w.poller.timer.C:
-		case <-w.poller.wake:
-		case <-ctx.Done():
-			return
-		}
+		onBeat = w.poller.rest(ctx, idle)
 	}
+}
+
+// rest waits for a reason to look, or for pause. That of an idle worker ends on the beat of the
+// process, together with those of the others. rest reports whether it has ended so.
+func (p *poller) rest(ctx context.Context, pause time.Duration) (onBeat bool) {
+	idle := pause == p.pause && p.caughtUp.Load()
+	if idle {
+		pause = gather.UntilBeat(pause)
+	}
+
+	select {
+	case <-time.After(pause):
+		p.announced = false
+		return idle
+	case <-p.timer.C:
+		p.announced = false
+	case <-p.bell:
+		p.announced = true
+	case <-p.wake:
+	case <-ctx.Done():
+	}
+	return false
 }
 
 // letOthersLook waits for standBack if this worker's messages all fail. It reports whether
@@ -132,11 +169,26 @@ func (w *Worker) letOthersLook(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// takeParked puts up to limit due messages into the queue, and returns how many.
-func (w *Worker) takeParked(ctx context.Context, limit int) (n int) {
+// takeParked puts up to limit due messages into the queue, and returns how many. An idle
+// worker first shares a glance with the others of its process.
+func (w *Worker) takeParked(ctx context.Context, limit int, idle bool) (n int) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
-	err := w.refreshKeys(ctx)
+
+	due, keys := true, true
+	if idle {
+		due, keys = w.glance(ctx)
+	}
+
+	var err error
+	if keys {
+		err = w.refreshKeys(ctx)
+	}
+	if err == nil && !due {
+		w.poller.caughtUp.Store(true)
+		return 0
+	}
+
 	if err == nil {
 		limit, err = w.effects.rate.nearTurns(ctx, limit, w.poller)
 	}
@@ -154,6 +206,8 @@ func (w *Worker) takeParked(ctx context.Context, limit int) (n int) {
 	if err != nil {
 		return 0
 	}
+	w.poller.caughtUp.Store(len(hs) < limit && (len(hs) == 0 || w.poller.announced))
+
 	for _, h := range w.underOwnKeys(ctx, hs) {
 		j := newParkedJob(h, leasedUntil)
 		j.since = w.plannedAt(h)
@@ -164,6 +218,16 @@ func (w *Worker) takeParked(ctx context.Context, limit int) (n int) {
 		}
 	}
 	return n
+}
+
+// glance reports whether the worker has to look for due messages, and to read the held keys.
+func (w *Worker) glance(ctx context.Context) (due, keys bool) {
+	if w.can.Glance == nil || w.effects.rate.paused { // only a look logs the end of that pause
+		return true, true
+	}
+
+	due, keys = w.can.Glance.Glance(ctx, w.p.Name(), w.order == ByKey && !w.effects.planned)
+	return due, keys || !w.keys.isEmpty()
 }
 
 // takeDue leases due messages. It goes on for takeGrace after ctx has ended, because the
@@ -190,6 +254,9 @@ func (w *Worker) releaseParked(j *job) {
 		return
 	}
 	again := w.heldMessage(j, j.parked.Reason, nil)
+	if w.effects.headStarts && again.Reason == yekbar.ReasonPlanned {
+		again.Delay = -headstart.Long // a deploy must not put it behind another tenant's flood
+	}
 	w.settling.Go(func() { // not here: an unavailable database must not delay the end of the handlers
 		ctx, cancel := context.WithTimeout(w.settleContext, recordTimeout)
 		defer cancel()

@@ -22,6 +22,7 @@ var plantedBugs = []plantedBug{
 	{"an unclear call is repeated", "repeat", "effect/perform.go", "case !begun:", "case !begun && false:"},
 	{"the provider is asked while a call is on its way", "repeat", "effect/perform.go", "early > 0 {", "early > 0 && false {"},
 	{"a worker that has a turn ignores a pause", "rate", "worker/rate.go", "r.Pause() > 0 || w.stopped()", "r.Pause() < 0 || w.stopped()"},
+	{"an idle worker ignores that a message is due", "liveness|progress", "worker/parked.go", "return due, keys ||", "return false, keys ||"},
 	{"a question and a call share a turn", "rate", "effect/perform.go", "undone && p.effect.rates == nil", "undone"},
 	{"a pause of all calls costs an attempt", "attempts", "worker/blame.go", "case is(callerror.ErrThrottled):", "case false:"},
 	{"the relay doesn't look for rows that were committed late", "liveness", "outbox/relay_fetch.go", "l.recheck.next(l.front, now)\n\tif !due {", "l.recheck.next(l.front, now)\n\tif !due || true {"},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/errortext"
+	"github.com/yekbar-go/yekbar/internal/records/headstart"
 )
 
 // Discarded stands for the messages that were discarded and can still be restored.
@@ -69,7 +70,7 @@ func (o *Operator) Failures(ctx context.Context, state yekbar.State, consumer st
 			}
 			m := Failure{MessageID: h.MessageID, OrderingKey: h.Message.OrderingKey, Position: h.Position, At: h.At, Attempts: h.Attempts, Error: lastError(&h.HeldMessage)}
 			if state == yekbar.StateParked {
-				m.Due = h.Due
+				m.Due = headstart.ShownDue(&h.HeldMessage)
 			}
 			g := groups.of(h, m.Error)
 			g.Messages = append(g.Messages, m)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/errortext"
+	"github.com/yekbar-go/yekbar/internal/records/headstart"
 )
 
 // A ListFilter selects parked or dead messages, or entries of the audit log.
@@ -68,7 +69,7 @@ func newHeld(h *yekbar.Head) Held {
 	}
 	m.Errors, m.ErrorStamps = unstampAll(h.Errors)
 	if h.State == yekbar.StateParked {
-		m.DueAt = Time{h.Due}
+		m.DueAt = Time{headstart.ShownDue(&h.HeldMessage)}
 	}
 	return m
 }
