@@ -31,7 +31,6 @@ type job struct {
 	lease      atomic.Pointer[parkedLease] // of a parked message
 	tookTurn   atomic.Bool                 // it has asked for a turn of the rate limit
 	admittedAt time.Time                   // to its last attempt, if it is parked; see overtaking
-	answered   bool                        // it is an effect whose call was made, and whose transaction has waited for the pool
 
 	identify func(*yekbar.Message) (yekbar.Claim, error)
 	claim    atomic.Pointer[identity] // set by the first call of storedClaim, because it costs a hash

@@ -12,9 +12,8 @@ import (
 // consumer has a turn from its beginning to its end. An effect takes its turn only after its call,
 // which needs no connection.
 
-// turnAfterCall is how long an effect waits for its turn with an answer that is only in memory.
-// A crash in that time makes the call unclear.
-const turnAfterCall = 2 * time.Second
+// longestWaitAfterCall limits an effect's wait for its turn.
+const longestWaitAfterCall = 5 * time.Second
 
 // warnOfSmallPool logs once for a process that its pool will make it slow.
 func (w *Worker) warnOfSmallPool() {
@@ -45,19 +44,19 @@ func (a *attempt) takeConnection(lost <-chan struct{}) (ok bool) {
 // the attempt. The effect then stores its answer, and its next attempt makes no call.
 func (a *attempt) takeConnectionAfterCall() {
 	line := a.poolLine()
-	if line == nil || a.ctx.Err() != nil || a.turn.Held() {
+	a.mu.Lock()
+	needsTurn := line != nil && !a.ended && !a.turn.Held()
+	a.mu.Unlock()
+	if !needsTurn {
 		return
 	}
 
-	j, asked := a.tried[0], time.Now()
-	waiting, stop := a.ctx, a.w.stopping
-	if !j.answered {
-		var cancel context.CancelFunc
-		waiting, cancel = context.WithTimeout(a.ctx, turnAfterCall)
-		defer cancel()
-		stop = nil // a stopping worker finishes the calls that it has made
-	}
-	turn, ok := line.Take(stop, waiting.Done())
+	// The answer is only in memory, so a crash during this wait makes the call unclear. A stopping
+	// worker waits too, because it finishes the calls that it has made.
+	asked := time.Now()
+	waiting, cancel := context.WithTimeout(a.ctx, min(a.w.p.Timeout()/4, longestWaitAfterCall))
+	defer cancel()
+	turn, ok := line.Take(nil, waiting.Done())
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -68,7 +67,6 @@ func (a *attempt) takeConnectionAfterCall() {
 	a.turn = turn
 	a.waitedLater = time.Since(asked)
 	if !ok {
-		j.answered = true
 		a.cancel(nil)
 	}
 }

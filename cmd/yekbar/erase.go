@@ -28,7 +28,7 @@ An ID that fits different messages is refused. Then write 'SOURCE ID', 'SCOPE|ID
 
 The claim stays, so a late copy is still a duplicate. yekbar claims forget refuses to delete it. A repeat whose result was erased gets an error that says so, over HTTP the status 410. A worker acknowledges such a repeat, and sends no reply.
 
-Message IDs stay too, with their source and scope, and so does each --by and --reason: keep personal data out of them. Hashes of payloads and keys stay. An entity's name and version stay until yekbar versions reset moves them to the audit log, where they are erased with their message. The broker's copies, logs, backups, and the database's free pages and own log are out of reach. Erase again after you restore a backup.
+Message IDs stay too, with their source and scope, and so does each --by and --reason: keep personal data out of them. Hashes of payloads and keys stay, and the name of a slow tenant does for 48 hours. An entity's name and version stay until yekbar versions reset moves them to the audit log, where they are erased with their message. The broker's copies, logs, backups, and the database's free pages and own log are out of reach. Erase again after you restore a backup.
 
 Applied messages keep no ordering key. So --key can't find their results, or the errors that a replay left in the audit log. It reports what it could not search. Messages and effects that a handler has added have IDs of their own: see yekbar find.
 
