@@ -112,9 +112,12 @@ func (w *Worker) giveWay(ctx context.Context, j *job) verdict {
 	}
 
 	// A parked message is due again when its lease ends. To park it once more would delete the
-	// record of its crashes. The lease is changed only if it is far from the delay.
+	// record of its crashes.
+	//
+	// To change the lease costs a write, so that is done only if it is far from the delay. A part of
+	// the usual delays is that far, which keeps the messages from always returning all at once.
 	left := j.leaseLeft()
-	if w.can.Renewal != nil && (delay > left || delay < left/4) {
+	if w.can.Renewal != nil && (delay > left || delay < left/3) {
 		ctx, cancel := recordContext(ctx)
 		defer cancel()
 		lease := abilities.Lease{Consumer: w.p.Name(), MessageID: j.id(), Due: j.lease.Load().due}
