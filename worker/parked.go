@@ -113,7 +113,7 @@ func (w *Worker) poll(ctx context.Context) {
 		case w.paused.now():
 			room = 0
 		case w.gate.shut() != nil && w.selfPaused(): // new and parked messages take turns, see room
-			room = min(room, 1-w.poller.len())
+			room = min(room, 1, 1+w.tenants.Running()-w.poller.len())
 		case w.gate.shut() != nil: // one probe is enough
 			room = min(room, 1-min(1, w.jobs.len()+w.poller.len()))
 		}

@@ -50,7 +50,7 @@ func (w *Worker) firstSuspicion(j *job) suspicion {
 	return suspicionOf(history{
 		redelivered: j.seenBefore,
 		lastChances: j.urgent.Load() || w.caps.MaxAttempts > 0 && !w.guardsLimit(),
-		oneHandler:  w.config.Concurrency == 1,
+		oneHandler:  w.config.Concurrency == 1 && w.tenantReader == nil, // a suspect never gives way to other tenants
 	})
 }
 

@@ -71,7 +71,9 @@ func (l *tenantLab) handle(ctx context.Context, tx *memstore.Tx, m *yekbar.Messa
 		l.hung.Add(1)
 		return untilCancelled(ctx, tx, m)
 	}
-	sleep(200 * time.Millisecond)
+	if m.Subject != "quick" {
+		sleep(200 * time.Millisecond)
+	}
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,6 +118,7 @@ func TestOneTenantDoesNotHoldUpTheOthers(t *testing.T) {
 		"ordered messages": {config: worker.Config{Order: worker.ByKey, SingleProcess: true}},
 		"batches":          {config: worker.Config{Batch: 10}},
 		"many handlers":    {config: worker.Config{Concurrency: 64}},
+		"many calls":       {effect: true, config: worker.Config{Concurrency: 64}},
 		"one handler":      {config: worker.Config{Concurrency: 1}},
 		"four connections": {connections: 4},
 	} {
@@ -127,7 +130,11 @@ func TestOneTenantDoesNotHoldUpTheOthers(t *testing.T) {
 			c := c
 			c.noTenant = twin
 			l := c.start(t)
-			l.send("bad", 300)
+			l.send("quick", 3) // the worker has adapted to quick handlers when the trouble begins
+			runFor(time.Millisecond)
+			l.send("bad", 4)
+			runFor(time.Millisecond)
+			l.send("bad", 296)
 			l.sendGood(40, 2*time.Second)
 			runFor(aim)
 			if good, waited := l.result("good"); len(good) != 40 || waited > aim {
@@ -238,6 +245,41 @@ func TestASteadyTrickleOfTimeoutsIsNoHoldUp(t *testing.T) {
 		}
 		if l.namesTheCure() {
 			t.Error("most handlers were idle, and the worker says that it is held up")
+		}
+	})
+}
+
+func TestACrashingMessageOfASlowTenantIsFound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, nil)
+		publish(t, l.broker, messages(60)...)
+
+		var current atomic.Pointer[process]
+		handle := func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
+			if m.ID == "m-40" {
+				sleep(time.Millisecond) // until current is this process
+				current.Load().kill()
+			}
+			return untilCancelled(ctx, tx, m)
+		}
+		config := yekbar.Config{Tenant: func(*yekbar.Message) (string, error) { return "bad", nil }}
+
+		kills := -1
+		for end := time.Now().Add(time.Hour); time.Now().Before(end); runFor(10 * time.Second) {
+			if p := current.Load(); p == nil || p.killed.Load() {
+				kills++
+				current.Store(l.start(handle, config, worker.Config{MaxAttempts: 3, FailureLimit: -1}))
+			}
+		}
+
+		var blamed []string
+		for _, h := range heldMessages(t, l.store) {
+			if h.Reason == yekbar.ReasonCrash {
+				blamed = append(blamed, h.MessageID)
+			}
+		}
+		if !slices.Equal(blamed, []string{"m-40"}) || kills > 5 {
+			t.Errorf("after %d kills, %v are dead as crashes", kills, blamed)
 		}
 	})
 }

@@ -241,7 +241,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	if w.begun.Swap(true) {
 		return errors.New("yekbar/worker: Run may be called once; make a new Worker")
 	}
-	w.pool = pool.Join(w.can.Pool, w.config.Concurrency)
+	w.pool = pool.Join(w.can.Pool, w.config.Concurrency, w.tenantReader != nil)
 	defer w.pool.Leave()
 
 	err := w.unlessHanging(ctx, func() error { return w.prepare(ctx) })

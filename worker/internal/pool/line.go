@@ -12,6 +12,7 @@ const busyFor = time.Second
 type Line struct {
 	pool       *pool
 	staysStuck bool
+	hasTenants bool
 
 	waiting     []chan struct{} // each is closed when its handler has a turn
 	held        int
@@ -81,7 +82,8 @@ func (l *Line) Crowded() bool {
 // The following methods need the pool's lock.
 
 func (l *Line) demand() demand {
-	return demand{held: l.held, abandoned: l.abandoned, pace: l.pace, busy: time.Since(l.succeededAt) < busyFor}
+	busy := time.Since(l.succeededAt) < busyFor
+	return demand{held: l.held, abandoned: l.abandoned, pace: l.pace, busy: busy, hasTenants: l.hasTenants}
 }
 
 func (l *Line) stopWaiting(i int) {

@@ -50,7 +50,7 @@ type Share struct {
 
 // Join adds a worker with so many handlers to the pool of a store, which may be nil. The caller
 // must call Leave.
-func Join(store abilities.PoolStore, handlers int) Share {
+func Join(store abilities.PoolStore, handlers int, hasTenants bool) Share {
 	if store == nil {
 		return Share{}
 	}
@@ -66,7 +66,12 @@ func Join(store abilities.PoolStore, handlers int) Share {
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := Share{Usual: &Line{pool: p}, SlowTenants: &Line{pool: p, pace: stuck, staysStuck: true}, pool: p, handlers: handlers}
+	s := Share{
+		Usual:       &Line{pool: p, hasTenants: hasTenants},
+		SlowTenants: &Line{pool: p, pace: stuck, staysStuck: true},
+		pool:        p,
+		handlers:    handlers,
+	}
 	p.lines = append(p.lines, s.Usual, s.SlowTenants)
 	p.load.workers++
 	p.load.handlers += handlers

@@ -20,7 +20,7 @@ func TestTwoWorkersNeverHoldTheWholePool(t *testing.T) {
 	for size := 4; size <= 40; size++ {
 		synctest.Test(t, func(t *testing.T) {
 			random, s := rand.New(rand.NewPCG(uint64(size), 0)), &store{size}
-			shares := []Share{Join(s, 64), Join(s, 64)}
+			shares := []Share{Join(s, 64, false), Join(s, 64, false)}
 			defer shares[0].Leave()
 			defer shares[1].Leave()
 

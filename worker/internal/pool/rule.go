@@ -46,10 +46,11 @@ type load struct {
 
 // A demand has the facts about the worker that wants a turn.
 type demand struct {
-	held      int
-	abandoned int
-	pace      pace
-	busy      bool // one of its turns has just succeeded
+	held       int
+	abandoned  int
+	pace       pace
+	busy       bool // one of its turns has just succeeded
+	hasTenants bool
 }
 
 // allows reports whether a worker may have another turn.
@@ -65,12 +66,13 @@ func (l load) allows(d demand) bool {
 }
 
 func (l load) allowsAlone(d demand) bool {
-	switch d.pace {
-	case quick:
+	switch {
+	case d.pace == quick && !d.hasTenants:
 		// Nobody waits long behind quick handlers, so they may queue up at the pool itself.
-		// That lets pgxstore pass a connection from one transaction to the next.
+		// That lets pgxstore pass a connection from one transaction to the next. But in that
+		// queue, no message could pass those of a tenant that has become slow.
 		return true
-	case stuck:
+	case d.pace == stuck:
 		return l.held < max(1, l.usable()-1) // requests and the relay get the last connection
 	}
 	return l.held < l.usable()
