@@ -79,7 +79,7 @@ func TestABacklogBehindALowRateIsReportedSteadily(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, Config{})
 		l.perform(100, effect.Config{Rate: 0.09}, func() error { return nil })
-		wait.For(t.Context(), 6*time.Minute)
+		wait.For(t.Context(), 6*time.Minute+time.Second) // not while the workers write their figures
 		for range 10 {
 			l.get("").says("behind").lacks("no progress")
 			wait.For(t.Context(), 15*time.Second)
