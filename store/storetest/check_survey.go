@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -54,6 +55,19 @@ func tallies[Tx any](e *env[Tx]) {
 	if small.Count != 3 || small.Reasons[yekbar.ReasonUnknown] != 1 {
 		e.Errorf("Tally of 3 messages with a sample of 1 returned %+v, want all counted, and the reason of the first", small)
 	}
+
+	// The workers of a process count at the same moment, and may share a statement.
+	var workers sync.WaitGroup
+	for consumer, want := range map[string]int64{suite: 3, "other": 1, "idle": 0, "new": 0} {
+		workers.Go(func() {
+			got, err := s.Tally(e.ctx, yekbar.HeldFilter{Consumer: consumer, State: yekbar.StateDead, Limit: 10}, 10)
+			if err != nil || got.Count != want {
+				e.Errorf("beside other calls, Tally of consumer %q returned %+v and %v, want %d messages", consumer, got, err, want)
+			}
+		})
+	}
+	workers.Wait()
+
 	dead := yekbar.HeldFilter{Consumer: suite, State: yekbar.StateDead}
 	for _, f := range []yekbar.HeadFilter{{HeldFilter: dead, NoErrors: true}, {HeldFilter: dead, OnlyCause: true}} {
 		if !slices.EqualFunc(e.heads(f), e.list(dead), func(h *yekbar.Head, w *yekbar.HeldMessage) bool {

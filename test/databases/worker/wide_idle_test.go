@@ -137,7 +137,7 @@ func TestTheStatementsOfAWideService(t *testing.T) {
 			budget{"reviews of peers", `MAX\(minute`, 3},
 			budget{"reviews of risks", "synchronous_commit", 3},
 			budget{"pruning of links", "message_links", 1},
-			budget{"an idle minute", "", 6000},
+			budget{"an idle minute", "", 600},
 		)
 		stop()
 
