@@ -5,18 +5,24 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/prune"
 	"github.com/yekbar-go/yekbar/internal/run/gather"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-// mostWatermarks bounds the consumers of one transaction, and so the length of its statements.
-const mostWatermarks = 1000
+const (
+	// mostWatermarks bounds the consumers of one transaction, and so the length of its statements.
+	mostWatermarks = 1000
+	// retryLockedEvery is the pause of a call whose row is locked, while it may not wait for the lock.
+	retryLockedEvery = 250 * time.Millisecond
+)
 
 // A watermarkCall has the arguments of Watermark.
 type watermarkCall struct {
@@ -24,7 +30,14 @@ type watermarkCall struct {
 	retention time.Duration
 }
 
-type watermarkCalls = gather.Group[watermarkCall, *consumerRow]
+// watermarkCalls is what the calls of one store share.
+type watermarkCalls struct {
+	gather.Group[watermarkCall, *consumerRow]
+
+	// waiter is held by the one call that waits for a locked row. A process that freezes in its
+	// transaction has locked the rows of all consumers, and a waiter for each would fill our pool.
+	waiter sync.Mutex
+}
 
 // Watermark implements yekbar.RetentionStore. Simultaneous calls share one transaction.
 func (s *Store) Watermark(ctx context.Context, consumer string, retention time.Duration) (yekbar.Window, error) {
@@ -43,19 +56,32 @@ func (s *Store) moveWatermark(ctx context.Context, call watermarkCall) (consumer
 	}
 
 	// A worker with very old messages calls for each of them, and must not wait for other callers.
-	if time.Since(s.pruning.of(call.consumer).movedAt) < prune.JustNow {
+	movedAt := s.pruning.of(call.consumer).movedAt
+	if time.Since(movedAt) < prune.JustNow {
 		return s.moveOneWatermark(ctx, call)
 	}
 
-	// On Galera, a lock on another node shows only at COMMIT, as a transient error for all callers.
-	c, err := s.watermarks.Ask(ctx, call, s.moveFreeWatermarks)
-	if err != nil && !errors.Is(err, yekbar.ErrTransient) {
-		return consumerRow{}, err
+	for {
+		// On Galera, a lock on another node shows only at COMMIT, as a transient error for all callers.
+		c, err := s.watermarks.Ask(ctx, call, s.moveFreeWatermarks)
+		switch {
+		case err != nil && !errors.Is(err, yekbar.ErrTransient):
+			return consumerRow{}, err
+		case c != nil:
+			return *c, nil
+		case movedAt.IsZero(): // the row may be missing
+			return s.moveOneWatermark(ctx, call)
+		}
+
+		if s.watermarks.waiter.TryLock() {
+			break
+		}
+		if !wait.For(ctx, gather.UntilBeat(retryLockedEvery)) {
+			return consumerRow{}, fmt.Errorf("another transaction has locked its row: %w", ctx.Err())
+		}
 	}
-	if c == nil {
-		return s.moveOneWatermark(ctx, call)
-	}
-	return *c, nil
+	defer s.watermarks.waiter.Unlock()
+	return s.moveOneWatermark(ctx, call)
 }
 
 // moveOneWatermark waits for the consumer's row, or inserts it.

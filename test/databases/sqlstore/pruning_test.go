@@ -1,6 +1,7 @@
 package sqlstore_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/records/prune"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -120,6 +122,8 @@ func TestWatermarksMoveTogether(t *testing.T) {
 			locked.Go(func() { _, _ = o.Watermark(t.Context(), last, time.Hour) }) // it may give up before the lock ends
 		}
 
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
 		times := make([]int64, consumers)
 		for i := range consumers {
 			free.Go(func() {
@@ -127,7 +131,7 @@ func TestWatermarksMoveTogether(t *testing.T) {
 				if i%2 == 1 {
 					retention, want = yekbar.KeepForever, time.Time{}
 				}
-				w, err := o.Watermark(t.Context(), fmt.Sprint("c-", i), retention)
+				w, err := o.Watermark(ctx, fmt.Sprint("c-", i), retention)
 				if err != nil || !w.Watermark.Equal(want) {
 					t.Errorf("the watermark of c-%d is %v, %v; want %v", i, w.Watermark, err, want)
 				}
@@ -144,4 +148,37 @@ func TestWatermarksMoveTogether(t *testing.T) {
 			t.Errorf("the table has %d published watermarks, want %d", n, consumers/2)
 		}
 	})
+}
+
+// A frozen process has locked the rows of many consumers.
+func TestLockedWatermarksLeaveThePoolFree(t *testing.T) {
+	t.Parallel()
+	d := drivers.Named(t, "pgx") // it waits for a lock without a limit
+	o := newOperatorTest(t, d)
+	pool, _, _ := o.Database()
+	pool.SetMaxOpenConns(2)
+
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	move := func(consumer string) {
+		if _, err := o.Watermark(ctx, consumer, time.Hour); err != nil {
+			t.Error(err)
+		}
+	}
+	locked := []string{"a", "b", "c", "d", "e"}
+	for _, consumer := range locked {
+		move(consumer)
+	}
+	<-time.After(prune.JustNow) // earlier calls would not count as regular ones
+
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	defer o.lock(schema.Consumers, "1 = 1")()
+	for _, consumer := range locked {
+		waiting.Go(func() { move(consumer) })
+	}
+	if err := drivers.Blocked(d.Dialect, o.db)(ctx, 1); err != nil {
+		t.Fatal(err)
+	}
+	move("free")
 }
