@@ -107,14 +107,23 @@ func TestADeployKeepsAQuietTenantInFront(t *testing.T) {
 	inLookLab(t, func(l *lookLab) {
 		l.flood()
 		stop := l.start(l.charge)
-		<-time.After(500 * time.Millisecond)
-		l.plan(l.charge, &yekbar.Message{ID: "quiet", Subject: "small"})
-		<-time.After(200 * time.Millisecond) // it is taken ahead
+		<-time.After(2100 * time.Millisecond)
+
+		// There are more of them than free handlers, so some are taken ahead.
+		var quiet []*yekbar.Message
+		for i := range 64 {
+			quiet = append(quiet, &yekbar.Message{ID: fmt.Sprint("quiet-", i), Subject: fmt.Sprint(i)})
+		}
+		l.plan(l.charge, quiet...)
+		<-time.After(400 * time.Millisecond)
 		stop()
 
 		l.start(l.charge)
-		if !slices.Contains(l.calledAfter(2*time.Second), "quiet") {
-			l.Error("the effect that was put back waits behind the flood")
+		called := l.calledAfter(2 * time.Second)
+		for _, m := range quiet {
+			if !slices.Contains(called, m.ID) {
+				l.Fatalf("%s was put back behind the flood", m.ID)
+			}
 		}
 	})
 }
