@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"strconv"
@@ -17,15 +18,20 @@ import (
 // Skipping delays a very late commit, so it needs evidence. A slow look is only a suspicion: it
 // may have waited for the pool, the network, the disk or a processor. The server then times the
 // bare walk through the index by its own clock, several times.
+//
+// PostgreSQL visits a page of the table for each leftover. A sweep is a walk that visits each page
+// only once, with a bitmap. It reads all due messages, so it is only for searches without a backlog.
 
 const (
-	// slowLook is the time from which on a page is slow, and slowLooks how many make a suspicion.
-	slowLook  = 5 * time.Millisecond
-	slowLooks = 3
+	// slowLook is the time from which on a page is slow. slowLooks of them make a suspicion, and so
+	// does a single one that takes verySlowLook.
+	slowLook     = 5 * time.Millisecond
+	verySlowLook = 25 * time.Millisecond
+	slowLooks    = 3
 	// slowWalk is the least time that each of timedWalks must take. Two are enough if both
 	// have taken verySlowWalk.
-	slowWalk     = 3 * time.Millisecond
-	verySlowWalk = 30 * time.Millisecond
+	slowWalk     = time.Millisecond
+	verySlowWalk = 10 * time.Millisecond
 	timedWalks   = 4
 	// walkRows is the most messages that a timed walk reads. They take far less than slowWalk.
 	walkRows = 128
@@ -40,13 +46,21 @@ const (
 	fullRest = 24 * time.Second
 )
 
-// A walkTimer returns the database's time before and after it has found the rows of a page.
-type walkTimer func(dueRequest) (began, ended time.Time, err error)
+// A walkTimer has the database find the rows of a page, and take none.
+type walkTimer func(r dueRequest, sweep bool) (walk, error)
+
+type walk struct {
+	began, ended time.Time // by the database's clock
+	oldest       time.Time // the earliest due time that it has found; zero: it found no message
+}
+
+func (w walk) took() time.Duration { return w.ended.Sub(w.began) }
 
 // leftovers decides whether a search skips.
 type leftovers struct {
 	slow       int        // slow pages since the last quick search
 	suspect    dueRequest // the last of them
+	caughtUp   bool       // the last page has reached the present
 	checkAfter time.Time
 	skipUntil  time.Time
 }
@@ -55,7 +69,11 @@ func (l *leftovers) many() bool { return time.Now().Before(l.skipUntil) }
 
 // note notes how long a page took. complete: it has reached the present.
 func (l *leftovers) note(r dueRequest, took time.Duration, complete bool) {
+	l.caughtUp = complete
 	switch {
+	case took >= verySlowLook:
+		l.slow = slowLooks
+		l.suspect = r
 	case took >= slowLook:
 		l.slow++
 		l.suspect = r
@@ -65,8 +83,9 @@ func (l *leftovers) note(r dueRequest, took time.Duration, complete bool) {
 	}
 }
 
-// check tests a suspicion, if there is one. It also sets the clock, which an empty page can't.
-func (l *leftovers) check(timeWalk walkTimer, clock *serverClock) {
+// checkLeftovers tests a suspicion, if there is one. It also sets the clock, which an empty page can't.
+func (s *dueSearch) checkLeftovers(timeWalk walkTimer) {
+	l := &s.leftovers
 	if l.many() {
 		l.slow = 0
 	}
@@ -76,18 +95,52 @@ func (l *leftovers) check(timeWalk walkTimer, clock *serverClock) {
 	l.slow = 0
 	l.checkAfter = time.Now().Add(suspicionRest)
 
+	var last walk
 	for walks, verySlow := 0, 0; walks < timedWalks && verySlow < 2; walks++ {
-		asked := time.Now()
-		began, ended, err := timeWalk(l.suspect)
-		if err != nil || ended.Sub(began) < slowWalk {
-			return // the look that follows reports a lasting error
+		var slow bool
+		if last, slow = s.walk(timeWalk, l.suspect); !slow {
+			return
 		}
-		if ended.Sub(began) >= verySlowWalk {
+		if last.took() >= verySlowWalk {
 			verySlow++
 		}
-		clock.set(ended, asked)
 	}
+
 	l.skipUntil = time.Now().Add(evidenceLasts)
+	if l.suspect.after.IsZero() {
+		s.skipTo(last)
+	}
+}
+
+// sweepFromOldest saves a search that has gone all the way back its expensive first page.
+func (s *dueSearch) sweepFromOldest(timeWalk walkTimer) {
+	if timeWalk == nil || !s.leftovers.many() || !s.cursor.after().IsZero() {
+		return
+	}
+
+	// After a quick sweep the page follows, which shows that the leftovers are gone.
+	if w, slow := s.walk(timeWalk, dueRequest{rows: 1}); slow {
+		s.skipTo(w)
+	}
+}
+
+func (s *dueSearch) maySweep() bool { return s.leftovers.caughtUp && s.passed <= fewPassed }
+
+// walk reports whether a walk has succeeded, and was slow. The look that follows reports a lasting error.
+func (s *dueSearch) walk(timeWalk walkTimer, r dueRequest) (w walk, slow bool) {
+	asked := time.Now()
+	w, err := timeWalk(r, s.maySweep())
+	if err != nil {
+		return walk{}, false
+	}
+	s.clock.set(w.ended, asked)
+	return w, w.took() >= slowWalk
+}
+
+// skipTo passes the due times that a walk from the oldest has found empty.
+func (s *dueSearch) skipTo(w walk) {
+	s.cursor.approach(cmp.Or(w.oldest, w.began).Add(-time.Microsecond), w.began)
+	s.recent.last = w.began
 }
 
 // walkTimerOf returns nil where skipping would gain nothing. SQLite has no leftovers. InnoDB sees
@@ -97,21 +150,37 @@ func (s *Store) walkTimerOf(ctx context.Context, consumer string, hasHeadStarts 
 		return nil
 	}
 
-	return func(r dueRequest) (began, ended time.Time, err error) {
-		page, args := s.oldestDue(consumer, r, strconv.Itoa(min(r.rows, walkRows)))
-		times, err := query.All(s.reader(ctx), func(rows *sql.Rows) (at query.Instant, err error) {
-			err = rows.Scan(&at, new(int))
-			return at, err
-		}, query.Clauses(
-			"SELECT "+s.runningClock()+", 0",
-			"UNION ALL",
-			"SELECT "+s.runningClock()+", COUNT(*) FROM (SELECT h.due_at "+page+") walked",
-		), args...)
-		if len(times) != 2 {
-			return began, ended, err
+	return func(r dueRequest, sweep bool) (w walk, err error) {
+		if !sweep || s.dialect != PostgreSQL {
+			return s.timeWalk(s.reader(ctx), "walked", consumer, r)
 		}
-		return times[0].Time, times[1].Time, nil
+
+		err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
+			err = t.Exec("SELECT pg_catalog.set_config('enable_indexscan', 'off', true), pg_catalog.set_config('enable_seqscan', 'off', true)")
+			if err == nil {
+				w, err = s.timeWalk(t.Query, "swept", consumer, r)
+			}
+			return false, err
+		})
+		return w, err
 	}
+}
+
+// timeWalk sends a walk. Each name makes a statement of its own, so that a sweep and an ordinary
+// walk don't share a prepared plan.
+func (s *Store) timeWalk(run query.Func, name, consumer string, r dueRequest) (w walk, err error) {
+	page, args := s.oldestDue(consumer, r, strconv.Itoa(min(r.rows, walkRows)))
+	err = run(func(rows *sql.Rows) error {
+		var at, oldest query.Instant
+		err := rows.Scan(&at, &oldest)
+		w = walk{began: cmp.Or(w.began, at.Time), ended: at.Time, oldest: oldest.Time}
+		return err
+	}, query.Clauses(
+		"SELECT "+s.runningClock()+", NULL",
+		"UNION ALL",
+		"SELECT "+s.runningClock()+", "+s.sql.Micros("MIN(due_at)")+" FROM (SELECT h.due_at "+page+") "+name,
+	), args...)
+	return w, err
 }
 
 // runningClock selects the database's time for a query.Instant. It moves on during a statement.

@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -25,10 +26,17 @@ func (d *dueTable) walk(r dueRequest) {
 	}
 }
 
-func (d *dueTable) timeWalk(r dueRequest) (began, ended time.Time, err error) {
-	began = time.Now()
+func (d *dueTable) timeWalk(r dueRequest, _ bool) (walk, error) {
+	w := walk{began: time.Now()}
+	for _, row := range d.rows {
+		if r.covers(row.due) && !row.due.After(w.began) {
+			w.oldest = earlier(cmp.Or(w.oldest, row.due), row.due)
+		}
+	}
+
 	d.walk(r)
-	return began, time.Now(), nil
+	w.ended = time.Now()
+	return w, nil
 }
 
 // snapshot adds the leftovers of almost three hours, and lets the search find them.

@@ -139,8 +139,12 @@ func (s *dueSearch) take(ctx context.Context, limit int, timeWalk walkTimer, ask
 	}
 
 	began := time.Now()
-	s.leftovers.check(timeWalk, &s.clock)
+	s.checkLeftovers(timeWalk)
+	maySweep := s.maySweep() // goBack forgets how many messages are blocked
 	ways := s.goBack()
+	if maySweep {
+		s.sweepFromOldest(timeWalk)
+	}
 
 	r := dueRequest{rows: 2*min(limit, largePage) + 16, keys: s.watched(), limit: limit}
 	for {

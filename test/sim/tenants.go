@@ -27,8 +27,10 @@ func (w *world) tenantOf(m *yekbar.Message) (tenant string, _ error) {
 }
 
 // isolatesTimeouts reports whether healthy items must go on while such an item times out.
+// On SQLite they can't, because a handler that hangs keeps the only writer.
 func (w *world) isolatesTimeouts(it *item) bool {
-	return w.on["tenants"] && it.is("m") && w.worker.Order != worker.Strict
+	onSQLite := w.orders.db.bySQL != nil
+	return w.on["tenants"] && it.is("m") && w.worker.Order != worker.Strict && !onSQLite
 }
 
 // Pool implements abilities.PoolStore. The limit binds only the workers' turns, not other calls.

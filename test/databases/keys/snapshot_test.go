@@ -89,6 +89,11 @@ func TestLooksSkipWhatAnOldSnapshotKeeps(t *testing.T) {
 				}
 			})
 
+			if !testing.Short() { // it waits for the next look from the oldest
+				s.park(consumer, "late", "", -time.Minute)
+				await.True(t, time.Minute, "a late commit is taken", func() bool { return len(s.take(limit)) == 1 })
+			}
+
 			if s.dialect == schema.PostgreSQL {
 				can.HeadStarts.ExpectHeadStarts(consumer)
 				wantCheap("TakeDue with head starts", func() { s.take(limit) })
