@@ -20,6 +20,8 @@ const (
 	deletedAtOnce = 500
 	// readPerPruned is how many claims Prune reads for each that it may delete.
 	readPerPruned = 10
+	// pruneTurnWithin is how long Prune waits for the other calls of its store.
+	pruneTurnWithin = 5 * time.Second
 )
 
 // Prune implements yekbar.RetentionStore. A call deletes at most 5,000 claims.
@@ -31,11 +33,26 @@ func (s *Store) Prune(ctx context.Context, consumer string, limit int) (deleted 
 	if limit <= 0 {
 		return 0, false, fmt.Errorf("sqlstore: prune consumer %q: the limit is %d; use 1 or more", consumer, limit)
 	}
+	defer s.awaitPruneTurn(ctx)()
+
 	deleted, more, err = s.continuePass(ctx, consumer, min(limit, mostPruned))
 	if err != nil {
 		return 0, false, fmt.Errorf("sqlstore: prune consumer %q: %w", consumer, err)
 	}
 	return deleted, more, nil
+}
+
+// awaitPruneTurn lets the consumers of a process prune in turns. Their rests end at the same
+// time, and together they would fill the pool. After pruneTurnWithin a call goes on without its
+// turn, because the other one may wait for a lock.
+func (s *Store) awaitPruneTurn(ctx context.Context) (end func()) {
+	select {
+	case s.pruneTurn <- struct{}{}:
+		return func() { <-s.pruneTurn }
+	case <-time.After(pruneTurnWithin):
+	case <-ctx.Done():
+	}
+	return func() {}
 }
 
 // continuePass makes one transaction of a pass through the claims. It begins a pass if none is

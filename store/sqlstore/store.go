@@ -38,6 +38,7 @@ type Store struct {
 
 	watermarks watermarkCalls
 	pruning    pruningMemory
+	pruneTurn  chan struct{} // full during a call of Prune
 
 	knownVersion   atomic.Int64              // see needVersion
 	noStandbyUntil atomic.Pointer[time.Time] // see standbyMemory
@@ -73,7 +74,7 @@ var (
 
 // New returns a store. It doesn't connect. NewConsumer reports mistakes in c.
 func New(db *sql.DB, d Dialect, c Config) *Store {
-	s := &Store{db: db, dialect: d, cfg: c, names: c.names(), owner: processName()}
+	s := &Store{db: db, dialect: d, cfg: c, names: c.names(), owner: processName(), pruneTurn: make(chan struct{}, 1)}
 	if g := guardDriverOf(db); g != nil {
 		s.writer, s.poolWait = g.writer, g.poolWait
 		if d == MariaDB {

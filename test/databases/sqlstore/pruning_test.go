@@ -182,3 +182,23 @@ func TestLockedWatermarksLeaveThePoolFree(t *testing.T) {
 	}
 	move("free")
 }
+
+func TestConsumersPruneInTurns(t *testing.T) {
+	t.Parallel()
+	o := newOperatorTest(t, drivers.Named(t, "pgx"))
+	pool, _, _ := o.Database()
+	pool.SetMaxOpenConns(2)
+
+	var consumers sync.WaitGroup
+	for i := range 30 {
+		consumers.Go(func() {
+			if _, _, err := o.Prune(t.Context(), fmt.Sprint("c-", i), 100); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	consumers.Wait()
+	if n := pool.Stats().WaitCount; n > 0 {
+		t.Errorf("pruning has filled the pool: %d calls waited for a connection", n)
+	}
+}
