@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270101133555-3dfe18358f85
+	github.com/yekbar-go/yekbar v0.0.0-20270101155839-b93c6f4de88a
 	gorm.io/gorm v1.31.2
 )
 
