@@ -122,7 +122,7 @@ func (l *loop) run(ctx context.Context) error {
 	defer l.health.endAll()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	ended, rung := ctx.Done(), l.bell.Rung()
+	ended, rung := ctx.Done(), l.bell.relaysRung()
 	var grace <-chan time.Time
 	for {
 		now := time.Now()
@@ -135,7 +135,7 @@ func (l *loop) run(ctx context.Context) error {
 		case f := <-l.events:
 			f()
 		case <-rung:
-			rung = l.bell.Rung()
+			rung = l.bell.relaysRung()
 			l.poll.now = true
 		case <-timer.C:
 		case <-ended:

@@ -96,7 +96,7 @@ func TestACommitRingsOnlyForThoseWithWork(t *testing.T) {
 				do()
 
 				var got []string
-				for i, name := range []string{"relays", "charge", "mail"} {
+				for i, name := range []string{"anybody", "charge", "mail"} {
 					select {
 					case <-bells[i]:
 						got = append(got, name)
@@ -116,9 +116,9 @@ func TestACommitRingsOnlyForThoseWithWork(t *testing.T) {
 
 			box := must.Get(outbox.New(s.store, outbox.Config{}))
 			charge := must.Get(effect.New("charge", s.store, doNothing, nil, effect.Config{}))
-			wantRung("relays", commit("a", func(ctx context.Context, tx any) error { return box.Add(ctx, tx, &yekbar.Message{Topic: "orders"}) }))
-			wantRung("charge", commit("b", func(ctx context.Context, tx any) error { return charge.Plan(ctx, tx, &yekbar.Message{}) }))
-			wantRung("relays charge mail", box.Nudge)
+			wantRung("anybody", commit("a", func(ctx context.Context, tx any) error { return box.Add(ctx, tx, &yekbar.Message{Topic: "orders"}) }))
+			wantRung("anybody charge", commit("b", func(ctx context.Context, tx any) error { return charge.Plan(ctx, tx, &yekbar.Message{}) }))
+			wantRung("anybody charge mail", box.Nudge)
 		})
 	}
 }

@@ -122,7 +122,7 @@ func TestPgxStoreEffectNotPlanned(t *testing.T) {
 func TestPgxStoreEffectWakes(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	rung := s.store.OutboxBell().EffectRung("charge")
+	rung := s.store.OutboxBell().Rung()
 	_, err := s.store.Attempt(t.Context(), shopClaim("m-1"), func(ctx context.Context, tx pgx.Tx, _ []int) error {
 		err := planCharge(ctx, s.store, tx, "e-1", false)
 		select {
