@@ -89,8 +89,8 @@ func TestAQuietTenantPassesAFlood(t *testing.T) {
 	inLookLab(t, func(l *lookLab) {
 		l.flood()
 		l.plan(l.charge, &yekbar.Message{ID: "quiet", Subject: "small"})
-		for h := range l.store.Held(l.Context(), yekbar.HeldFilter{Consumer: name, MessageID: "quiet"}) {
-			if shown := headstart.ShownDue(h); !shown.Equal(time.Now()) {
+		for h, err := range l.store.Held(l.Context(), yekbar.HeldFilter{Consumer: name, MessageID: "quiet"}) {
+			if shown := headstart.ShownDue(must.Get(h, err)); !shown.Equal(time.Now()) {
 				l.Errorf("people see the due time %v, want %v", shown, time.Now())
 			}
 		}

@@ -18,20 +18,17 @@ import (
 type claimReader struct {
 	store    yekbar.OperatorStore // if it is nil, only has and find may be called
 	finder   claimFinder          // nil if the Processor lacks these methods
-	trail    trail.Store          // may be nil
+	batch    trail.BatchReader    // nil if the store must be asked for each claim
 	consumer string
 	names    []string // the former names, and then the present one
 }
 
 func newClaimReader(can *abilities.Set, consumer string, formerNames []string) claimReader {
 	return claimReader{
-		store: can.Operator, trail: can.Links,
+		store: can.Operator, batch: trail.BatchReaderFor(can.Links, can.Operator),
 		consumer: consumer, names: append(slices.Clone(formerNames), consumer),
 	}
 }
-
-// batch returns nil if the store must be asked for each claim.
-func (r claimReader) batch() trail.BatchReader { return trail.BatchReaderFor(r.trail, r.store) }
 
 // has reports whether the consumer has a claim of a message.
 func (r claimReader) has(ctx context.Context, id string) (bool, error) {
@@ -60,8 +57,7 @@ type batchRead func(trail.BatchReader, context.Context, []trail.ClaimKey) (map[t
 // the store can't do that, it finds none.
 func (r claimReader) findAll(ctx context.Context, read batchRead, ids []string) (map[string]trail.Claim, error) {
 	byID := map[string]trail.Claim{}
-	batch := r.batch()
-	if batch == nil || len(ids) == 0 {
+	if r.batch == nil || len(ids) == 0 {
 		return byID, nil
 	}
 	ctx, cancel := recordContext(ctx)
@@ -71,7 +67,7 @@ func (r claimReader) findAll(ctx context.Context, read batchRead, ids []string) 
 	for i, id := range ids {
 		keys[i] = trail.ClaimKey{Consumer: r.consumer, Key: id}
 	}
-	found, err := read(batch, ctx, keys)
+	found, err := read(r.batch, ctx, keys)
 	for k, c := range found {
 		byID[k.Key] = c
 	}
@@ -162,12 +158,11 @@ func (r claimReader) claimedByOther(ctx context.Context, all []yekbar.ConsumerSt
 		}
 	}
 
-	batch := r.batch()
-	if batch == nil {
+	if r.batch == nil {
 		return r.firstClaimant(ctx, keys)
 	}
 
-	found, err := batch.Claims(ctx, keys)
+	found, err := r.batch.Claims(ctx, keys)
 	for _, k := range keys {
 		if _, claimed := found[k]; claimed {
 			return k.Consumer, err

@@ -13,15 +13,19 @@ import (
 
 func (s store) Trail() trail.Reader {
 	r := s.Database.Trail()
-	return trailReader{r, r.(trail.BatchReader), s.p}
+	return trailReader{r, r.(trail.BatchReader), s.p, s.Database}
 }
 
 // A trailReader has the links and the claims as one process reaches them.
 type trailReader struct {
 	trail.Reader
 	trail.BatchReader
-	p *process
+	p  *process
+	db *Database
 }
+
+// present returns the reader of the present tables. A restore replaces them under a survivor.
+func (l trailReader) present() trail.BatchReader { return l.db.Trail().(trail.BatchReader) }
 
 func (l trailReader) PruneLinks(ctx context.Context, limit int) (int, error) {
 	return call(ctx, l.p, writes, "prune-links", func(ctx context.Context) (int, error) { return l.Reader.PruneLinks(ctx, limit) })
@@ -32,13 +36,13 @@ func (l trailReader) StandsFor(any) bool { return l.p.on["links"] }
 
 func (l trailReader) Claims(ctx context.Context, keys []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error) {
 	return call(ctx, l.p, reads, "read-claims", func(ctx context.Context) (map[trail.ClaimKey]trail.Claim, error) {
-		return l.BatchReader.Claims(ctx, keys)
+		return l.present().Claims(ctx, keys)
 	})
 }
 
 func (l trailReader) ClaimsOnBeat(ctx context.Context, keys []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error) {
 	return call(ctx, l.p, reads, "read-claims", func(ctx context.Context) (map[trail.ClaimKey]trail.Claim, error) {
-		return l.BatchReader.ClaimsOnBeat(ctx, keys)
+		return l.present().ClaimsOnBeat(ctx, keys)
 	})
 }
 
