@@ -62,7 +62,13 @@ func (a *attempt) limitSlowTenant(j *job) (v verdict, decided bool) {
 	}
 
 	a.turn.End()
-	a.slowTenant = w.tenants.Enter(j.tenant, w.handlersAtOnce(), w.stopping)
+
+	// A client that pushes messages waits for all of a batch. So such a delivery is parked first,
+	// and then asks for a place.
+	pushed := w.caps.ParkAtOnce && j.parked == nil
+	if !pushed {
+		a.slowTenant = w.tenants.Enter(j.tenant, w.handlersAtOnce(), w.stopping)
+	}
 	if w.stopped() {
 		return verdict{}, true
 	}
@@ -70,7 +76,11 @@ func (a *attempt) limitSlowTenant(j *job) (v verdict, decided bool) {
 	// A broken release makes all tenants slow. It must not move the broker's whole backlog into
 	// the database.
 	if a.slowTenant == nil && (j.parked != nil || !w.broken.isPaused() || w.broken.hurry()) {
-		return w.giveWay(a.ctx, j), true
+		delay := time.Duration(0)
+		if !pushed {
+			delay = w.tenants.Delay(j.tenant)
+		}
+		return w.giveWay(a.ctx, j, delay), true
 	}
 
 	mayBegin := a.takeConnection(j.leaseEnd()) && !w.paused.now()
@@ -94,7 +104,7 @@ func (w *Worker) handlersAreTaken() bool {
 }
 
 // giveWay lets the message of a slow tenant wait in the database. That costs it no attempt.
-func (w *Worker) giveWay(ctx context.Context, j *job) verdict {
+func (w *Worker) giveWay(ctx context.Context, j *job, delay time.Duration) verdict {
 	if j.lost() { // it may be another process's by now
 		return verdict{}
 	}
@@ -106,7 +116,6 @@ func (w *Worker) giveWay(ctx context.Context, j *job) verdict {
 		}
 	}
 
-	delay := w.tenants.Delay(j.tenant)
 	if j.parked == nil {
 		return w.park(ctx, j, yekbar.ReasonSlowTenant, delay)
 	}

@@ -56,22 +56,36 @@ func (s *Set) tryEnter(name string, handlers int) (_ *Place, freed <-chan struct
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	// One handler can't be divided, but its time can.
-	if handlers == 1 && time.Since(s.failedAt) < min(s.timeout, longestRest) {
-		return nil, nil, 0
+	// A tenant may be slow because of one bad moment. It gets an extra place to show that,
+	// because tenants that really hang could keep all others for hours.
+	places := max(1, handlers*3/4)
+	if s.mayHaveRecovered(name) {
+		places++
+	} else if handlers == 1 && time.Since(s.failedAt) < min(s.timeout, longestRest) {
+		return nil, nil, 0 // one handler can't be divided, but its time can
 	}
 
 	own := slices.DeleteFunc(slices.Clone(s.running), func(p *Place) bool { return p.tenant != name })
 	if share := handlers / 2 / max(1, len(s.slow)); len(own) >= max(1, share) {
 		return nil, s.freed, s.patienceWith(own)
 	}
-	if len(s.running) >= max(1, handlers*3/4) {
+	if len(s.running) >= places {
 		return nil, s.freed, s.patienceWith(s.running)
 	}
 
 	place := &Place{set: s, tenant: name, began: time.Now()}
 	s.running = append(s.running, place)
 	return place, nil, 0
+}
+
+// mayHaveRecovered reports whether a tenant's next attempt will probably end its mark. It needs s.mu.
+func (s *Set) mayHaveRecovered(name string) bool {
+	t := s.slow[name]
+	if t == nil {
+		return true
+	}
+	oneBadMoment := t.failedAt.Sub(t.since) < s.timeout
+	return (oneBadMoment || t.works) && s.failedLongAgo(t)
 }
 
 // patienceWith returns how long to wait for one of these places: until half of them seem to hang.

@@ -86,9 +86,7 @@ func (s *Set) Succeeded(name string, began time.Time) (recovered bool) {
 		return false
 	}
 	t.works = true
-
-	// An earlier success proves little, because other messages of the tenant may hang right now.
-	if time.Since(t.failedAt) <= 2*s.timeout {
+	if !s.failedLongAgo(t) {
 		return false
 	}
 	delete(s.slow, name)
@@ -124,6 +122,10 @@ func (s *Set) Slow() []string {
 		return cmp.Or(cmp.Compare(s.slow[b].failures, s.slow[a].failures), cmp.Compare(a, b))
 	})
 }
+
+// failedLongAgo reports whether a success ends a tenant's mark. An earlier one proves little,
+// because other messages of the tenant may hang right now.
+func (s *Set) failedLongAgo(t *tenant) bool { return time.Since(t.failedAt) > 2*s.timeout }
 
 func (s *Set) isQuiet(t *tenant) bool { return time.Since(t.failedAt) > staysSlow+s.timeout }
 

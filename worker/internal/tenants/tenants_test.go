@@ -39,6 +39,24 @@ func TestAMessageWaitsForAPlaceThatIsSoonFree(t *testing.T) {
 	})
 }
 
+func TestATenantWithOneBadMomentGetsOneMoreChance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(timeout)
+		s.FailedSlowly("hangs")
+		s.Enter("hangs", 2, nil)
+
+		for _, want := range []bool{true, false} {
+			s.FailedSlowly("other")
+			<-time.After(3 * timeout)
+			place := s.Enter("other", 2, nil)
+			if got := place != nil; got != want {
+				t.Errorf("it has a place: %v, want %v", got, want)
+			}
+			place.Leave()
+		}
+	})
+}
+
 func TestWhenATenantStopsBeingSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(timeout)
