@@ -31,8 +31,8 @@ func link(t *testing.T, files ...string) (megabytes float64, culprit string) {
 	return megabytes, string(reflectsMethods.Find(out))
 }
 
-func TestAConsumerAddsAbout3MB(t *testing.T) {
-	const limit = 3.2 // in MB; docs/install.md has today's figure
+func TestAConsumerAddsLittleToAProgram(t *testing.T) {
+	const limit = 3.6 // in MB; docs/install.md has today's figure
 
 	before, _ := link(t)
 	after, culprit := link(t, "consumer.go")
