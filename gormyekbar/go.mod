@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270101155839-b93c6f4de88a
+	github.com/yekbar-go/yekbar v0.0.0-20270101172209-989f279a8297
 	gorm.io/gorm v1.31.2
 )
 

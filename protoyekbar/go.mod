@@ -3,6 +3,6 @@ module github.com/yekbar-go/yekbar/protoyekbar
 go 1.25.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270101155839-b93c6f4de88a
+	github.com/yekbar-go/yekbar v0.0.0-20270101172209-989f279a8297
 	google.golang.org/protobuf v1.36.12
 )
