@@ -83,8 +83,12 @@ func (a *attempt) limitSlowTenant(j *job) (v verdict, decided bool) {
 		return w.giveWay(a.ctx, j, delay), true
 	}
 
-	mayBegin := a.takeConnection(j.leaseEnd()) && !w.paused.now()
-	return verdict{}, !mayBegin
+	if !a.takeConnection(j.leaseEnd()) || w.paused.now() {
+		return verdict{}, true
+	}
+
+	// That wait can take minutes, in which pruning may have deleted the claim of an old message.
+	return w.setAsideIfTooOld(a.ctx, j)
 }
 
 // handlersAtOnce returns how many attempts the worker can make at the same time.
