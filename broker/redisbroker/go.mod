@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/redis/go-redis/v9 v9.23.0
-	github.com/yekbar-go/yekbar v0.0.0-20270101172209-989f279a8297
+	github.com/yekbar-go/yekbar v0.0.0-20270101184130-9eed328487ac
 )
 
 require (
