@@ -22,9 +22,9 @@ func TestCountsDontGrowWithTheTable(t *testing.T) {
 			t.Parallel()
 			s := newCountingSite(t, c.store, c.statistics)
 			for range 20 {
-				s.fill(false, batch{"dead", many / 20, "", dead}, batch{"later", many / 20, "", notDue})
+				s.fillFor("broken", false, batch{"dead", many / 20, "", dead})
+				s.fill(false, batch{"later", many / 20, "", notDue})
 			}
-			s.exec("UPDATE {held_messages} SET consumer_name = CASE state WHEN 'dead' THEN 'broken' ELSE consumer_name END")
 			if c.statistics == "new" || c.statistics == "generic plans" {
 				s.analyze()
 			}
@@ -37,7 +37,6 @@ func TestCountsDontGrowWithTheTable(t *testing.T) {
 				{Consumer: "broken", State: yekbar.StateParked, Limit: sample}: 0,
 			}
 			for f, want := range counts {
-				s.wantTally(f, want) // it passes the index entries that the UPDATE has left
 				s.wantFewReads(fmt.Sprintf("Tally of %+v", f), func() { s.wantTally(f, want) })
 				if f.State == yekbar.StateDead {
 					s.wantFewReads(fmt.Sprintf("the lists of %+v", f), func() { s.wantListed(f, want) })

@@ -96,8 +96,7 @@ func newCountingSite(t *testing.T, store, statistics string) *site {
 	case "generic plans":
 		s.exec("SET plan_cache_mode = force_generic_plan")
 	case "old": // they know only dead messages of another consumer
-		s.fill(false, batch{"other", 1000, "'other'", dead})
-		s.exec("UPDATE {held_messages} SET consumer_name = 'other'")
+		s.fillFor("other", false, batch{"other", 1000, "'other'", dead})
 		s.analyze()
 	}
 	return s

@@ -101,7 +101,12 @@ type batch struct {
 }
 
 // fill inserts held messages, and their claims if asked to.
-func (s *site) fill(claims bool, batches ...batch) {
+func (s *site) fill(claims bool, batches ...batch) { s.fillFor(consumer, claims, batches...) }
+
+// fillFor is fill for any consumer. Tests that count reads must not move rows to a consumer with
+// UPDATE. PostgreSQL reads their old index entries for as long as an older transaction
+// is open, even one in another test's database.
+func (s *site) fillFor(consumer string, claims bool, batches ...batch) {
 	for _, b := range batches {
 		key, state, hash := b.key, "'parked'", "NULL"
 		due := map[schema.Dialect]string{
