@@ -285,3 +285,62 @@ func TestASmallPoolIsLoggedOnce(t *testing.T) {
 		}
 	}
 }
+
+// While a slow tenant's message waits for a connection, another replica applies a copy of it, and
+// pruning deletes that claim.
+func TestAMessageGetsTooOldWhileItWaitsForThePool(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const wait = 3 * time.Hour
+		s := newWideService(t, 4, false)
+		start := func(name string, h handler, c yekbar.Config) (*yekbar.Consumer[*memstore.Tx], *membroker.Broker) {
+			consumer, b := must.Get(yekbar.NewConsumer(name, s.pooledStore, h, c)), newBroker(t)
+			runUntilTheEnd(t, must.Get(worker.New(b.Source(topic), consumer, quietWorker)))
+			return consumer, b
+		}
+
+		var applied atomic.Int64
+		book := func(ctx context.Context, _ *memstore.Tx, m *yekbar.Message) error {
+			switch m.ID {
+			case "hangs":
+				<-ctx.Done()
+				return ctx.Err()
+			case "invoice":
+				applied.Add(1)
+			}
+			return nil
+		}
+		subject := func(m *yekbar.Message) (string, error) { return m.Subject, nil }
+		billing, invoices := start("billing", book, yekbar.Config{Tenant: subject, Retention: time.Hour})
+
+		// One tenant becomes slow. A success of another shows that the consumer itself is not.
+		publish(t, invoices, &yekbar.Message{ID: "hangs", Subject: "slow"})
+		runFor(15 * time.Second)
+		publish(t, invoices, &yekbar.Message{ID: "works", Subject: "quick"})
+		runFor(time.Minute)
+
+		// Three consumers take the connections that slow work may have. The first message of each
+		// shows that it is slow. An ID says how long its message takes.
+		report := func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
+			return taking(must.Get(time.ParseDuration(m.ID)))(ctx, tx, m)
+		}
+		for i := range 3 {
+			_, reports := start(fmt.Sprint("reports", i), report, yekbar.Config{Timeout: 2 * wait})
+			for _, takes := range []time.Duration{2 * time.Second, wait} {
+				publish(t, reports, &yekbar.Message{ID: takes.String()})
+				runFor(5 * time.Second)
+			}
+		}
+
+		publish(t, invoices, &yekbar.Message{ID: "invoice", Subject: "slow"})
+		runFor(time.Second)
+		if applied.Load() != 0 {
+			t.Error("the message did not wait for the pool")
+		}
+		must.Get(billing.Process(t.Context(), &yekbar.Message{ID: "invoice", Subject: "slow", Topic: topic}))
+		runFor(wait + time.Hour)
+
+		if n := applied.Load(); n != 1 {
+			t.Errorf("the invoice was applied %d times, want once", n)
+		}
+	})
+}
