@@ -25,8 +25,8 @@ func TestValidate(t *testing.T) {
 			t.Errorf("%s: not in %v", field, serr)
 		}
 	}
-	perr := PublisherConfig{Timeout: time.Millisecond, Compression: "zip"}.Validate()
-	for _, field := range []string{"Brokers", "Timeout", "Compression"} {
+	perr := PublisherConfig{Timeout: time.Millisecond, Compression: "zip", Partitioner: "md5"}.Validate()
+	for _, field := range []string{"Brokers", "Timeout", "Compression", "Partitioner"} {
 		if perr == nil || !strings.Contains(perr.Error(), "PublisherConfig."+field+" ") {
 			t.Errorf("%s: not in %v", field, perr)
 		}

@@ -120,7 +120,8 @@ func notFor(u *brokerurl.URL, unfit bool, why string, options ...string) {
 
 // OpenPublisher opens a publisher by URL. The URL is that of OpenSource without the group:
 // kafka://HOST:PORT/TOPIC,TOPIC. MaxSize is for these topics, which may be left out. The
-// options are timeout (10s) and compression (snappy); see PublisherConfig.
+// options are timeout (10s), compression (snappy) and partitioner (java); see
+// PublisherConfig.
 func OpenPublisher(ctx context.Context, rawURL string) (*Publisher, error) {
 	u, err := parse(rawURL)
 	if err != nil {
@@ -129,6 +130,7 @@ func OpenPublisher(ctx context.Context, rawURL string) (*Publisher, error) {
 	c := PublisherConfig{
 		Timeout:     u.Duration("timeout", defaultTimeout),
 		Compression: u.Enum("compression", "snappy", "snappy", "none", "gzip", "lz4", "zstd"),
+		Partitioner: Partitioner(u.Enum("partitioner", string(Java), string(Java), string(Sarama), string(SaramaReference), string(Librdkafka))),
 	}
 	if len(u.Path()) > 0 {
 		c.Topics = split(u.PathNames("TOPICS")[0])

@@ -28,6 +28,7 @@ func (p *Publisher) newSender() (*sender, error) {
 		kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.ProducerBatchMaxBytesFn(func(topic string) int32 { return int32(s.limit(topic, p.limits.cachedLimit(topic))) }),
 		kgo.ProducerBatchCompression(compressions[p.config.Compression]),
+		kgo.RecordPartitioner(p.config.Partitioner.forClient()),
 		kgo.RecordDeliveryTimeout(p.config.Timeout),
 		// When Publish returns, nothing may be left that the client would still send. A
 		// message whose result is unknown has failed, and may have been stored.
