@@ -26,6 +26,7 @@ type chores struct {
 	selfPause *selfPauseReport
 	naming    *naming
 	risks     *riskWatch
+	order     *orderWatch
 	pruning   *pruning
 	heldCount *heldCount
 	positions *positionKeeper
@@ -49,6 +50,7 @@ func (w *Worker) newChores() chores {
 		selfPause: &selfPauseReport{attempts: w.can.Attempts, consumer: name, unfit: w.unfit, broken: w.broken, log: w.log},
 		naming:    names,
 		risks:     &riskWatch{log: w.log},
+		order:     &orderWatch{log: w.log},
 		pruning:   newPruning(w.p, w.window, w.can.Resting, w.gate, w.heldUp, health),
 		heldCount: &heldCount{counter: survey.NewCounter(w.can.Counter, name), log: w.log},
 		positions: &positionKeeper{
@@ -70,6 +72,7 @@ func (w *Worker) schedule() schedule {
 		{whileReceiving, true, every(catchUpEvery, w.catchUp)},
 		{whileReceiving, true, every(moveLateEvery, c.naming.follow)},
 		{whileReceiving, true, every(risksEvery, c.risks.again)},
+		{whileReceiving, c.order.source != nil, nowAndEvery(orderRisksEvery, c.order.look)},
 		{whileReceiving, w.mayGiveBack(), every(giveBackEvery, w.giveBackWaiting)},
 		{whileReceiving, w.can.Holding != nil, nowAndEvery(0, w.poll)},
 		{whileReceiving, w.can.Retention != nil, nowAndOnBeat(prune.Every, c.pruning.pass)},

@@ -69,7 +69,8 @@ func (w *Worker) reading() minutes.Reading {
 // logged once, and shows in yekbar doctor and the console. Only that of a function which hangs
 // affects Health.
 func (w *Worker) Warnings() []yekbar.Warning {
-	all := slices.Concat(w.warnings.All(), w.hangs.Warnings(), w.chores.risks.warnings.All(), w.chores.figures.writer.Warnings(), w.consumerWarnings())
+	all := slices.Concat(w.warnings.All(), w.hangs.Warnings(), w.chores.risks.warnings.All(), w.chores.order.warnings.All(),
+		w.chores.figures.writer.Warnings(), w.consumerWarnings())
 	if w.holdUp.Lasts() {
 		all = append(all, heldUpByTimeouts)
 	}

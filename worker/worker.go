@@ -221,6 +221,7 @@ func (w *Worker) useSource(src broker.Source) error {
 			w.order = ByKey
 		}
 	}
+	w.chores.order.use(src, w.order)
 	w.prefetch = w.newPrefetchRule()
 	// With HoldKey, a message may run only after the one before it is decided:
 	// if that one is dead, this one must wait.

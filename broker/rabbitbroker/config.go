@@ -40,7 +40,7 @@ type SourceConfig struct {
 	Connection ConnectionConfig
 	// Queue is the queue's name. All sources of one queue share its messages.
 	Queue string
-	// Type is the queue's type; default Quorum. It must match an existing queue.
+	// Type is the queue's type; default Quorum. With Ensure it must match an existing queue.
 	Type QueueType
 	// Ensure creates queue, exchange and bindings if they are missing (see
 	// EnsureQueue), at the start and after each loss of the connection. By default
@@ -60,7 +60,8 @@ type SourceConfig struct {
 
 	// SingleActive makes the queue deliver to one of its sources at a time, which
 	// keeps the order of messages. When that source is gone, the next one takes
-	// over.
+	// over. If an existing queue lacks x-single-active-consumer, a source waits until
+	// the queue has no other consumer; see Source.NeedOrder.
 	SingleActive bool
 	// Prefetch is how many unsettled deliveries the server gives this source at
 	// most. By default it follows the limit that is passed to Receive. With

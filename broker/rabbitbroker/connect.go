@@ -87,8 +87,9 @@ func (c *ConnectionConfig) setDefaults() {
 type connection struct {
 	client       *amqp.Connection
 	socket       net.Conn
-	tlsName      string        // "" without TLS
-	major, minor int           // 0, 0 if unknown
+	tlsName      string // "" without TLS
+	major, minor int    // 0, 0 if unknown
+	patch        int
 	lost         chan struct{} // closed when the connection is gone
 	watcher      sync.WaitGroup
 
@@ -165,7 +166,7 @@ func connectTo(ctx context.Context, c *ConnectionConfig, host string) (*connecti
 		return nil, err
 	}
 	version, _ := conn.client.Properties["version"].(string)
-	_, _ = fmt.Sscanf(version, "%d.%d", &conn.major, &conn.minor) // any other text is an unknown version
+	_, _ = fmt.Sscanf(version, "%d.%d.%d", &conn.major, &conn.minor, &conn.patch) // any other text is an unknown version
 	closed, blocked := conn.client.NotifyClose(make(chan *amqp.Error, 1)), conn.client.NotifyBlocked(make(chan amqp.Blocking))
 	conn.watcher.Go(func() { conn.watch(closed, blocked) })
 	return conn, nil

@@ -89,6 +89,9 @@ func (d *delivery) releasePrefetch() {
 	d.channel.mu.Lock()
 	d.consumer.unsettled--
 	d.channel.mu.Unlock()
+	if d.consumer.messages == nil { // a fetcher must ask for it
+		d.channel.wake()
+	}
 }
 
 // Ack sends the acknowledgement. The server doesn't confirm it. If the connection
@@ -108,7 +111,7 @@ func (d *delivery) Ack(ctx context.Context) error {
 // place, and the server doesn't count it.
 func (d *delivery) Nack(ctx context.Context, _ time.Duration) error {
 	return d.settle(ctx, func() error {
-		if d.channel.source.config.SingleActive {
+		if d.channel.source.steady() {
 			again := newDelivery(d.channel, d.consumer, d.msg)
 			again.nacks = d.nacks + 1
 			d.channel.requeue(again)

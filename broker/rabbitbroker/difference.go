@@ -53,6 +53,8 @@ func optionFor(argument string) string {
 		return "dead_letter_exchange (SourceConfig.DeadLetterExchange)"
 	case argDeadLetterKey:
 		return "dead_letter_key (SourceConfig.DeadLetterKey)"
+	case "durable", "auto_delete", "internal":
+		return "ensure (SourceConfig.Ensure) to false"
 	case "type":
 		return "exchange_type (SourceConfig.ExchangeType)"
 	}

@@ -47,12 +47,14 @@ func EnsureQueue(ctx context.Context, c SourceConfig) error {
 	return nil
 }
 
-// findQueue returns an error if the queue doesn't exist.
-func (conn *connection) findQueue(queue string) error {
-	return conn.onChannel(func(ch *amqp.Channel) error {
-		_, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
+// countConsumers returns the number of a queue's consumers, or an error if it doesn't exist.
+func (conn *connection) countConsumers(queue string) (n int, err error) {
+	err = conn.onChannel(func(ch *amqp.Channel) error {
+		q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
+		n = q.Consumers
 		return err
 	})
+	return n, err
 }
 
 // onChannel calls ask with a new channel. A channel of its own is needed because

@@ -72,7 +72,7 @@ func meaningOf(err error, in phase) meaning {
 		noTLS       tls.RecordHeaderError
 	)
 	switch {
-	case errors.Is(err, amqp.ErrSASL), errors.As(err, &certificate), errors.As(err, &noTLS), serverAlert(err) != nil:
+	case errors.Is(err, errStream), errors.Is(err, amqp.ErrSASL), errors.As(err, &certificate), errors.As(err, &noTLS), serverAlert(err) != nil:
 		if in == starting {
 			return permanent
 		}
@@ -127,6 +127,8 @@ func advice(err error) string {
 		return "; create it (ensure=true in the source's URL, EnsureQueue, or rabbitmqadmin declare), or check whether its node is up"
 	case code == amqp.AccessRefused, errors.Is(err, amqp.ErrCredentials):
 		return "; is the password right, or is there a user with the certificate's name, and does the user have the rights (rabbitmqctl list_user_permissions)?"
+	case code == amqp.ResourceLocked:
+		return "; an exclusive queue belongs to one connection, and ends with it: use a durable queue of another name"
 	case code == amqp.NotAllowed:
 		return "; does the virtual host exist, may the user access it, and is there a limit of connections (rabbitmqctl list_vhost_limits, list_user_limits)?"
 	}

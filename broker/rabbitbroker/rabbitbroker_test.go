@@ -90,7 +90,7 @@ func TestCapabilities(t *testing.T) {
 	of := func(c SourceConfig, major, minor int) broker.Capabilities {
 		c.Queue = "orders"
 		c.setDefaults()
-		return c.capabilities(c.unreadSettings(major, minor))
+		return c.capabilities(queueSettings{major: major, minor: minor, args: amqp.Table{"x-queue-type": string(c.Type)}})
 	}
 	want := broker.Capabilities{Counts: true, Lease: 30 * time.Minute, Subscription: "rabbitmq %2F/orders"}
 	if got := of(SourceConfig{}, 3, 10); got != want {

@@ -12,13 +12,57 @@ import (
 )
 
 // Risks implements broker.Examined. It returns the settings with which the server
-// drops messages of the queue, as NewSource found them.
+// drops messages of the queue, as the source last found them.
 //
 // AMQP tells a queue's arguments only to a user who may configure the queue, and its
 // policies to nobody. So a policy may remove a risk that is reported, or add one that
 // is not.
-func (s *Source) Risks(context.Context) ([]broker.Risk, error) {
-	return s.config.risks(s.queue), nil
+func (s *Source) Risks(ctx context.Context) ([]broker.Risk, error) {
+	c := &s.config
+	risks := c.risks(s.settings())
+	if c.Exchange == "" {
+		return risks, nil
+	}
+
+	// AMQP doesn't show bindings. But without the exchange there are none.
+	missing := askAside(ctx, s, func(conn *connection) bool {
+		err := conn.onChannel(func(ch *amqp.Channel) error {
+			return ch.ExchangeDeclarePassive(c.Exchange, c.ExchangeType, true, false, false, false, nil)
+		})
+		return replyCode(err) == amqp.NotFound
+	})
+	if missing {
+		risks = append(risks, broker.Risk{
+			Text: fmt.Sprintf("the exchange %q doesn't exist, so the queue %q gets none of its messages", c.Exchange, c.Queue),
+			Mend: "correct exchange (SourceConfig.Exchange), or create the exchange and its bindings; a start with ensure=true does that",
+		})
+	}
+	return risks, nil
+}
+
+// askAside asks the server without the source's token, which Receive may hold for long. It
+// returns the zero value if ctx ends first.
+func askAside[T any](ctx context.Context, s *Source, ask func(*connection) T) (answer T) {
+	answered := make(chan T, 1)
+	go func() { answered <- ask(s.lastConn.Load()) }() // ends within callTimeout, or with the connection
+	select {
+	case answer = <-answered:
+	case <-ctx.Done():
+	}
+	return answer
+}
+
+// IsInherent implements broker.Inherent. Settings that a user may not read can well be right,
+// so a worker only logs that it can't check them.
+func (s *Source) IsInherent(r broker.Risk) bool {
+	return r == s.config.unreadRisk() || r == s.config.unreadOrderRisk()
+}
+
+func (c *SourceConfig) unreadRisk() broker.Risk {
+	return broker.Risk{
+		Text: fmt.Sprintf("the settings of the queue %q can't be read. If it is auto-delete, it is deleted with its messages when the last worker stops or loses its connection", c.Queue),
+		Mend: "check it with rabbitmqctl list_queues name durable auto_delete arguments, or give the user the right to configure the queue",
+	}
 }
 
 // risks returns how the queue can lose messages.
@@ -27,9 +71,15 @@ func (c *SourceConfig) risks(q queueSettings) (risks []broker.Risk) {
 	add := func(mend, format string, args ...any) {
 		risks = append(risks, broker.Risk{Text: fmt.Sprintf("the queue %q ", c.Queue) + fmt.Sprintf(format, args...), Mend: mend})
 	}
-	if q.temporary {
+	if q.mayAutoDelete {
+		risks = append(risks, c.unreadRisk())
+	}
+	if q.transient {
+		add("use a durable queue; ensure=true creates one", "is transient: it is deleted with its messages when the server restarts")
+	}
+	if q.autoDelete {
 		add("use a durable queue without auto-delete; ensure=true creates one",
-			"is transient or auto-delete: it is deleted with its messages when the server restarts, or when no worker asks for messages")
+			"is auto-delete: it is deleted with its messages when its last consumer ends. While it has none, workers fetch one message at a time, which is slower")
 	}
 	if ms, ok := wholeNumber(q.args[amqp.QueueTTLArg]); ok {
 		add("use a queue without x-expires. "+recreate,

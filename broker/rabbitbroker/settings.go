@@ -1,6 +1,9 @@
 package rabbitbroker
 
 import (
+	"cmp"
+	"maps"
+
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
@@ -16,42 +19,75 @@ const (
 
 // queueSettings are what AMQP tells about a queue. Its policies are not among them.
 type queueSettings struct {
-	major, minor int // the server's version
-	args         amqp.Table
-	temporary    bool // the queue is transient or auto-delete
-	unread       bool // the server didn't tell: args has only the configured type
+	major, minor  int // the server's version
+	args          amqp.Table
+	transient     bool // a restart of the server deletes the queue
+	autoDelete    bool // the end of its last consumer deletes the queue
+	mayAutoDelete bool // the server didn't tell whether it does
+	unread        bool // the server didn't tell the arguments: args has only the type
 }
 
 // readSettings finds out the settings of an existing queue, by declaring it. That
-// changes nothing.
-func (conn *connection) readSettings(c *SourceConfig) (q queueSettings, err error) {
+// changes nothing. queueType is "" if it is unknown.
+func (conn *connection) readSettings(c SourceConfig, queueType QueueType) (q queueSettings, err error) {
 	q.major, q.minor = conn.version()
-	guess := c.queueArguments(q.major, q.minor)
-	// The queue may have been deleted just now. The server creates none with this
-	// argument of streams, and ignores it for a queue that exists.
-	guess[amqp.StreamMaxAgeArg] = "never"
-	q.args, err = conn.declare("queue", guess, c.declareQueue, func(d difference) bool {
-		q.temporary = d.argument == "durable" || d.argument == "auto_delete"
-		return true
-	})
-	switch {
-	case err == nil:
-	case conn.isLost():
-		return q, err
-	case q.temporary:
-		q.args = amqp.Table{amqp.QueueTypeArg: string(Classic)} // no other type can be
-	default:
-		return c.unreadSettings(q.major, q.minor), nil
+	c.Type = cmp.Or(queueType, c.Type)
+	declare := func(ch *amqp.Channel, args amqp.Table) error { return q.declare(ch, c.Queue, args) }
+
+	// The server compares durable, then auto_delete, and then the arguments.
+	for range 3 {
+		q.args, err = conn.declare("queue", onlyExisting(c.queueArguments(q.major, q.minor)), declare, func(difference) bool { return true })
+		if err == nil || conn.isLost() {
+			return q, err
+		}
+
+		d, compared := parseDifference(err, nil)
+		q.mayAutoDelete = !compared && queueType != Quorum
+		if d.argument != "durable" && d.argument != "auto_delete" {
+			break
+		}
+		q.transient = q.transient || d.argument == "durable"
+		q.autoDelete = d.argument == "auto_delete"
+		c.Type = Classic // no other type can be either
 	}
+
+	q.args = amqp.Table{amqp.QueueTypeArg: string(c.Type)}
+	q.unread = true
 	return q, nil
 }
 
-// unreadSettings returns the settings to assume if the server tells none.
-func (c *SourceConfig) unreadSettings(major, minor int) queueSettings {
-	return queueSettings{major: major, minor: minor, args: amqp.Table{amqp.QueueTypeArg: string(c.Type)}, unread: true}
+// stillHas reports whether the queue is known to have these settings.
+func (conn *connection) stillHas(queue string, q queueSettings) bool {
+	if q.unread || q.major != conn.major || q.minor != conn.minor {
+		return false
+	}
+	return conn.onChannel(func(ch *amqp.Channel) error { return q.declare(ch, queue, onlyExisting(q.args)) }) == nil
 }
 
-func (q queueSettings) isQuorum() bool { return q.args[amqp.QueueTypeArg] == string(Quorum) }
+// onlyExisting returns arguments that can't create a queue which was deleted just now. The
+// server creates none with this argument of streams, and ignores it for a queue that exists.
+func onlyExisting(args amqp.Table) amqp.Table {
+	args = maps.Clone(args)
+	args[amqp.StreamMaxAgeArg] = "never"
+	return args
+}
+
+func (q queueSettings) declare(ch *amqp.Channel, queue string, args amqp.Table) error {
+	_, err := ch.QueueDeclare(queue, !q.transient, q.autoDelete, false, false, args)
+	return err
+}
+
+func (q queueSettings) queueType() QueueType {
+	name, _ := q.args[amqp.QueueTypeArg].(string)
+	return QueueType(name)
+}
+
+func (q queueSettings) isQuorum() bool { return q.queueType() == Quorum }
+
+func (q queueSettings) singleActive() bool {
+	on, _ := q.args[amqp.SingleActiveConsumerArg].(bool)
+	return on
+}
 
 // limitArgument returns the queue's x-delivery-limit, or NoLimit if it has none
 // that a message can reach.

@@ -31,6 +31,10 @@ const idleAfter = 50 * time.Millisecond
 // is not lowered during an outage either. A quorum queue puts a message that comes back
 // behind those that came back earlier, so the order holds only if all are taken at once.
 //
+// An auto-delete queue without consumers is read with basic.get, so that the server never
+// deletes it. If the queue has consumers, expires soon, or may be auto-delete for all that
+// the user can see, an idle source keeps a consumer with a prefetch of one.
+//
 // A delivery belongs to its channel. If the channel is closed, by an outage or by
 // the server's acknowledgement timeout, the delivery is lost. It is never settled
 // on another channel, where its delivery tag may belong to another message. Since
@@ -65,24 +69,27 @@ const idleAfter = 50 * time.Millisecond
 type Source struct {
 	config  SourceConfig
 	caps    broker.Capabilities
-	queue   queueSettings // as NewSource found them
+	queue   atomic.Pointer[queueSettings]
+	order   orderState
 	queueID string
 
-	// turn has one token. Whoever holds it may use the fields up to
-	// consumerAccepted.
-	turn             chan struct{}
-	conn             *connection
-	channel          *sourceChannel
-	lastReceive      time.Time // when the last Receive ended
-	queueFound       bool      // the queue has existed since the source was made
-	consumerAccepted bool      // the server has accepted a consumer before
+	// turn has one token. Whoever holds it may use the fields up to couldRead.
+	turn           chan struct{}
+	conn           *connection
+	channel        *sourceChannel
+	lastReceive    time.Time // when the last Receive ended
+	queueReadAt    time.Time // when the settings were last read
+	steadyPrefetch int       // see fixedPrefetch
+	queueFound     bool      // the queue has existed since the source was made
+	couldConfigure bool      // the settings could be read before
+	couldRead      bool      // the server has let a Receive read the queue
 
-	ctx          context.Context // ends with Close
-	cancel       context.CancelFunc
-	cancelling   atomic.Bool                // the holder of the token is only cancelling the consumer
-	connForClose atomic.Pointer[connection] // conn, for Close, which may not have the token
-	closing      atomic.Bool
-	closed       chan struct{} // closed when Close is done
+	ctx        context.Context // ends with Close
+	cancel     context.CancelFunc
+	cancelling atomic.Bool                // the holder of the token is only cancelling the consumer
+	lastConn   atomic.Pointer[connection] // conn, for callers without the token
+	closing    atomic.Bool
+	closed     chan struct{} // closed when Close is done
 
 	assignments atomic.Uint64 // number of consumers that have received a message
 }
@@ -91,10 +98,11 @@ var (
 	_ broker.Source     = (*Source)(nil)
 	_ broker.Reassigned = (*Source)(nil)
 	_ broker.Buffering  = (*Source)(nil)
+	_ broker.Inherent   = (*Source)(nil)
 	_ broker.Examined   = (*Source)(nil)
 )
 
-// NewSource connects, and returns an error if the queue doesn't exist. With
+// NewSource connects, and returns an error if the queue doesn't exist or is a stream. With
 // SourceConfig.Ensure it creates a missing queue.
 //
 // To learn the settings of an existing queue, the source declares it until the server
@@ -110,7 +118,8 @@ func NewSource(ctx context.Context, c SourceConfig) (*Source, error) {
 		s.cancel()
 		return nil, err
 	}
-	s.caps = c.capabilities(s.queue)
+	s.caps = c.capabilities(s.settings())
+	s.NeedOrder(c.SingleActive)
 	s.queueID = s.conn.queueID(&c)
 	s.turn <- struct{}{}
 	return s, nil
@@ -122,51 +131,31 @@ func (s *Source) open(ctx context.Context) error {
 	if s.conn != nil && s.conn.isLost() {
 		s.dropConnection()
 	}
-	if s.conn == nil {
+	newConnection := s.conn == nil
+	if newConnection {
 		conn, err := connect(ctx, &s.config.Connection, s.phase())
 		if err != nil {
 			return err
 		}
 		s.conn = conn
-		s.connForClose.Store(conn)
-		if err := s.prepareQueue(conn); err != nil {
-			s.dropConnection()
-			return problem(err, s.phase(), "queue %q", s.config.Queue)
-		}
+		s.lastConn.Store(conn)
 	}
+
+	if err := s.prepareQueue(newConnection); err != nil {
+		// With Ensure, a new connection would create a queue that an operator is just replacing.
+		if newConnection {
+			s.dropConnection()
+		}
+		return problem(err, s.phase(), "queue %q", s.config.Queue)
+	}
+
+	s.order.waitsForStranger.Store(false)
 	ch, err := s.openChannel(s.conn)
 	if err != nil {
 		s.dropConnection()
 		return problem(err, s.phase(), "a channel for the queue %q", s.config.Queue)
 	}
 	s.channel = ch
-	return nil
-}
-
-// prepareQueue creates the queue with SourceConfig.Ensure. Without it, it checks at
-// the start whether the queue exists. If it is gone later, starting a consumer fails.
-func (s *Source) prepareQueue(conn *connection) (err error) {
-	var q queueSettings
-	atStart, found := s.queue.args == nil, true
-	switch {
-	case s.config.Ensure:
-		q, err = conn.ensureQueue(&s.config)
-	case s.queueFound:
-	default:
-		if err = conn.findQueue(s.config.Queue); err == nil {
-			q, err = conn.readSettings(&s.config)
-		} else if replyCode(err) == amqp.AccessRefused {
-			// RabbitMQ 4.2.6 and 4.3.0 let only users look who may also create the
-			// queue. Starting a consumer shows whether it exists.
-			q, err, found = s.config.unreadSettings(conn.version()), nil, false
-		}
-	}
-	if err != nil {
-		return err
-	}
-	if s.queueFound = found; atStart {
-		s.queue = q
-	}
 	return nil
 }
 
@@ -224,7 +213,7 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 	case s.ctx.Err() != nil:
 		return nil, broker.ErrClosed
 	case ctx.Err() != nil:
-		if s.channel != nil && !s.config.SingleActive {
+		if s.channel != nil && !s.steady() {
 			// Nobody waits for further messages, so cancel the consumer. This
 			// caller doesn't wait for the server's answer. The next one does,
 			// because it gets the token only after that.
@@ -234,7 +223,7 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 				go func() {
 					defer releaseNow()
 					defer s.cancelling.Store(false)
-					_ = ch.cancelConsumer() // fails only if the channel is gone, and the consumer with it
+					_ = ch.rest() // fails only if the channel is gone, and the consumer with it
 				}()
 			}
 		}
@@ -258,7 +247,7 @@ func (s *Source) GiveBackBuffer() {
 	default:
 		return
 	}
-	if s.channel != nil && !s.config.SingleActive && s.channel.cancelConsumer() == nil {
+	if s.channel != nil && !s.steady() && s.channel.rest() == nil {
 		s.channel.giveBackReady()
 	}
 }
@@ -272,23 +261,28 @@ func (s *Source) receive(ctx context.Context, limit int) ([]*delivery, error) {
 		if err := s.ensureChannel(ctx); err != nil {
 			return nil, err
 		}
-		if s.channel.oversized(limit) && s.channel.cancelConsumer() != nil {
+		if s.channel.oversized(limit) && s.channel.rest() != nil {
 			continue // the channel is gone
 		}
 		if ds := s.channel.takeArrived(limit); len(ds) > 0 {
 			return ds, nil
 		}
-		if err := s.channel.ensureConsumer(limit); err != nil {
+		again, err := s.ask(limit)
+		if err != nil {
 			if s.channel.isLost() && replyCode(err) == 0 {
 				continue // the server didn't refuse the consumer; the channel was lost meanwhile
 			}
 			return nil, s.consumeProblem(err)
 		}
-		s.queueFound, s.consumerAccepted = true, true
-		if s.channel.hasReady() {
+		s.queueFound, s.couldRead = true, true
+		if s.channel.hasReady() || s.channel.isLost() {
 			continue
 		}
 		c := s.channel.consumer
+		if c == nil {
+			s.channel.pause(ctx, again)
+			continue
+		}
 		select {
 		case m, ok := <-c.messages:
 			if !ok {
@@ -299,11 +293,31 @@ func (s *Source) receive(ctx context.Context, limit int) ([]*delivery, error) {
 			if ds := s.channel.takeArrived(limit); len(ds) > 0 {
 				return ds, nil
 			}
-		case <-s.channel.requeued:
+		case <-s.channel.woken:
 		case <-s.channel.lost:
 		case <-ctx.Done():
 		}
 	}
+}
+
+// ask asks the server for messages in the way that suits the queue. If the channel has no
+// consumer afterwards, again says when to repeat the call.
+func (s *Source) ask(limit int) (again time.Duration, err error) {
+	ch := s.channel
+	if ch.consumer != nil {
+		return 0, ch.ensureConsumer(limit)
+	}
+	if err := s.refreshQueue(); err != nil {
+		return 0, err
+	}
+
+	switch q := s.settings(); {
+	case q.autoDelete:
+		return ch.askAutoDelete(limit)
+	case s.needsOrder() && !q.singleActive():
+		return ch.askAlone(limit)
+	}
+	return 0, ch.ensureConsumer(limit)
 }
 
 // ensureChannel opens a channel if there is none. If the connection was lost, it
@@ -333,7 +347,13 @@ func (s *Source) ensureChannel(ctx context.Context) error {
 // the queue may not have the right to read it.
 func (s *Source) consumeProblem(err error) error {
 	in := s.phase()
-	if replyCode(err) == amqp.AccessRefused && !s.consumerAccepted {
+	if replyCode(err) == amqp.AccessRefused {
+		// The server has the same code for a missing right and for a queue in exclusive use.
+		if queueType, _ := s.conn.askType(s.config.Queue); queueType == Classic {
+			err = fmt.Errorf("%w; if another program is the queue's exclusive consumer, stop it first (rabbitmqctl list_consumers)", err)
+		}
+	}
+	if replyCode(err) == amqp.AccessRefused && !s.couldRead {
 		in = starting
 	}
 	return problem(err, in, "consuming from the queue %q", s.config.Queue)
@@ -343,7 +363,7 @@ func (s *Source) consumeProblem(err error) error {
 // Otherwise the settling that follows would make the server deliver the next
 // message.
 func (s *Source) endIdleConsumer(ctx context.Context, ch *sourceChannel) {
-	if s.config.SingleActive {
+	if s.steady() {
 		return // the queue would pass to another source, although this delivery is not settled
 	}
 	select {
@@ -363,7 +383,7 @@ func (s *Source) endIdleConsumer(ctx context.Context, ch *sourceChannel) {
 	defer func() { s.turn <- struct{}{} }()
 	if s.channel == ch && !ch.isLost() && time.Since(s.lastReceive) > idleAfter {
 		// This fails only if the channel is gone. The settling then fails as well.
-		_ = ch.cancelConsumer()
+		_ = ch.rest()
 	}
 }
 
@@ -382,7 +402,7 @@ func (s *Source) Close(ctx context.Context) error {
 	// The holder of the token notices that s.ctx has ended, unless it waits for an
 	// answer of the server. Cut the connection if ctx ends before that.
 	stop := context.AfterFunc(ctx, func() {
-		if conn := s.connForClose.Load(); conn != nil {
+		if conn := s.lastConn.Load(); conn != nil {
 			conn.cut()
 		}
 	})

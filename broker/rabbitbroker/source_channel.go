@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -20,11 +21,15 @@ type sourceChannel struct {
 	lost     chan struct{} // closed when the channel is gone or must not be used any more
 	watcher  sync.WaitGroup
 	callLock sync.Mutex    // held during a call that the server answers
-	requeued chan struct{} // has a value after requeue
+	woken    chan struct{} // has a value when Receive must look again
 
 	// Only for the holder of the source's token.
-	consumer  *consumer
-	consumers int // number of consumers so far
+	consumer         *consumer
+	consumers        int       // number of consumers so far
+	fetcher          *consumer // stands for the requests to an auto-delete queue; the server doesn't know it
+	lock             lockState
+	standsBySince    time.Time // when the source first found another consumer
+	strangerLastSeen time.Time // when it last found one, although it holds the lock
 
 	mu    sync.Mutex
 	ready []*delivery // Receive returns these first; sorted by delivery tag
@@ -42,7 +47,7 @@ type consumer struct {
 
 // openChannel opens a channel and watches it.
 func (s *Source) openChannel(conn *connection) (*sourceChannel, error) {
-	ch := &sourceChannel{source: s, conn: conn, lost: make(chan struct{}), requeued: make(chan struct{}, 1)}
+	ch := &sourceChannel{source: s, conn: conn, lost: make(chan struct{}), woken: make(chan struct{}, 1)}
 	err := conn.call(func() (err error) {
 		ch.client, err = conn.client.Channel()
 		return err
@@ -110,25 +115,35 @@ func (ch *sourceChannel) isLost() bool {
 // current one will do. The source never has more unsettled deliveries than Receive
 // asked for.
 func (ch *sourceChannel) ensureConsumer(limit int) error {
-	c, config := ch.consumer, &ch.source.config
-	limit = min(limit, config.Prefetch)
-	if config.SingleActive {
-		limit = config.Prefetch
+	c, s := ch.consumer, ch.source
+	limit = min(limit, s.config.Prefetch)
+	switch {
+	case c == nil && s.steady():
+		return ch.startConsumer(s.fixedPrefetch(limit))
+	case c == nil:
+		return ch.startConsumer(limit)
+	case s.steady(), limit <= c.prefetch && !ch.exhausted(c):
+		return nil
 	}
-	if c != nil {
-		if config.SingleActive || limit <= c.prefetch && !ch.exhausted(c) {
-			return nil
-		}
-		// The prefetch of a running consumer can't be changed. Unsettled deliveries
-		// of the old consumer don't count for the new one.
-		if err := ch.cancelConsumer(); err != nil || ch.hasReady() {
-			return err
-		}
+
+	// The prefetch of a running consumer can't be changed. Unsettled deliveries
+	// of the old consumer don't count for the new one.
+	if s.config.needsConsumer(s.settings()) {
+		return ch.replaceConsumer(limit)
 	}
+	if err := ch.rest(); err != nil || ch.hasReady() {
+		return err
+	}
+	return ch.startConsumer(limit)
+}
+
+// startConsumer starts a consumer, and makes it the channel's current one.
+func (ch *sourceChannel) startConsumer(prefetch int) error {
+	config := &ch.source.config
 	ch.consumers++
-	c = &consumer{tag: "yekbar-" + strconv.Itoa(ch.consumers), prefetch: limit}
+	c := &consumer{tag: "yekbar-" + strconv.Itoa(ch.consumers), prefetch: prefetch}
 	err := ch.call(func() error {
-		if err := ch.client.Qos(limit, 0, false); err != nil {
+		if err := ch.client.Qos(prefetch, 0, false); err != nil {
 			return err
 		}
 		var err error
@@ -156,7 +171,7 @@ func (ch *sourceChannel) oversized(limit int) bool {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	c := ch.consumer
-	return c != nil && !ch.source.config.SingleActive && c.prefetch/2-max(0, c.unsettled-len(ch.ready)) > limit
+	return c != nil && !ch.source.steady() && c.prefetch/2-max(0, c.unsettled-len(ch.ready)) > limit
 }
 
 // hasReady reports whether deliveries can be received without the server.
@@ -166,14 +181,33 @@ func (ch *sourceChannel) hasReady() bool {
 	return len(ch.ready) > 0
 }
 
-// cancelConsumer ends the consumer. Messages that the server had already sent go to
-// ready. Unsettled deliveries can still be settled.
-func (ch *sourceChannel) cancelConsumer() error {
-	c := ch.consumer
-	if c == nil {
+// rest stops the flow of messages. A queue that needs a consumer keeps the smallest one.
+func (ch *sourceChannel) rest() error {
+	c, s := ch.consumer, ch.source
+	switch {
+	case c == nil:
 		return nil
+	case !s.config.needsConsumer(s.settings()):
+		ch.consumer = nil
+		return ch.cancel(c)
+	case c.prefetch > 1:
+		return ch.replaceConsumer(1)
 	}
-	ch.consumer = nil
+	return nil
+}
+
+// replaceConsumer starts the new consumer first, so that the queue always has one.
+func (ch *sourceChannel) replaceConsumer(prefetch int) error {
+	old := ch.consumer
+	if err := ch.startConsumer(prefetch); err != nil {
+		return err
+	}
+	return ch.cancel(old)
+}
+
+// cancel ends a consumer. Messages that the server had already sent go to
+// ready. Unsettled deliveries can still be settled.
+func (ch *sourceChannel) cancel(c *consumer) error {
 	if err := ch.call(func() error { return ch.client.Cancel(c.tag, false) }); err != nil {
 		return err
 	}
@@ -187,6 +221,7 @@ func (ch *sourceChannel) cancelConsumer() error {
 func (ch *sourceChannel) deliver(c *consumer, m amqp.Delivery) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
+	ch.source.notePriority(m.Priority)
 	c.unsettled++
 	if !c.received {
 		c.received = true
@@ -241,9 +276,24 @@ func (ch *sourceChannel) requeue(d *delivery) {
 	at, _ := slices.BinarySearchFunc(ch.ready, d, func(a, b *delivery) int { return int(a.msg.DeliveryTag) - int(b.msg.DeliveryTag) })
 	ch.ready = slices.Insert(ch.ready, at, d)
 	ch.mu.Unlock()
+	ch.wake()
+}
+
+// wake makes a waiting Receive look again.
+func (ch *sourceChannel) wake() {
 	select {
-	case ch.requeued <- struct{}{}:
+	case ch.woken <- struct{}{}:
 	default:
+	}
+}
+
+// pause waits for so long, or until Receive must look again.
+func (ch *sourceChannel) pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ch.woken:
+	case <-ch.lost:
+	case <-ctx.Done():
 	}
 }
 
@@ -255,6 +305,6 @@ func (ch *sourceChannel) close(ctx context.Context) {
 	defer stop()
 	// This fails only if the connection is gone, and the channel with it.
 	_ = ch.call(ch.client.Close)
-	ch.conn.close(ctx)
 	ch.watcher.Wait()
+	ch.conn.close(ctx)
 }

@@ -90,6 +90,11 @@ func (r *Broker) AssumeRetention(ctx context.Context, store any) {
 	r.Assumed, r.Stored = true, all[r.Consumer].Retention
 }
 
+// An orderKeeper is a source that knows what can change the order of its messages.
+type orderKeeper interface {
+	OrderRisks(ctx context.Context) []broker.Risk
+}
+
 func (r *Broker) ask(ctx context.Context, b Subscription, can *abilities.Set) error {
 	source, err := b.Open(ctx)
 	if err != nil {
@@ -101,6 +106,9 @@ func (r *Broker) ask(ctx context.Context, b Subscription, can *abilities.Set) er
 	if examined, ok := source.(broker.Examined); ok {
 		r.Examined = true
 		r.Risks, r.RisksErr = examined.Risks(ctx)
+	}
+	if keeper, ok := source.(orderKeeper); ok {
+		r.Risks = append(r.Risks, keeper.OrderRisks(ctx)...)
 	}
 	r.findConsumer(ctx, can.Operator)
 	if r.Consumer != "" && r.CannotRewind == "" {

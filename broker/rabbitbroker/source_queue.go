@@ -1,0 +1,86 @@
+package rabbitbroker
+
+import (
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// This file keeps the source's picture of its queue up to date. All functions but settings
+// are for the holder of the source's token.
+
+// settingsLast is how long settings count as current while the source has no consumer. The
+// server tells only consumers that a queue was deleted.
+const settingsLast = time.Second
+
+// settings returns the queue's settings as they were last read.
+func (s *Source) settings() queueSettings { return *s.queue.Load() }
+
+func (s *Source) setSettings(q queueSettings) {
+	if known := s.queue.Load(); known != nil && q.mayAutoDelete {
+		q.autoDelete = known.autoDelete // a right may be away for a moment, and fetching harms no queue
+	}
+	s.queue.Store(&q)
+	s.couldConfigure = s.couldConfigure || !q.unread
+	s.queueReadAt = time.Now()
+}
+
+// prepareQueue comes before each new channel, because the queue may have been created again
+// with other settings.
+func (s *Source) prepareQueue(newConnection bool) error {
+	if !s.config.Ensure || !newConnection {
+		return s.readQueue()
+	}
+	q, err := s.conn.ensureQueue(&s.config)
+	if err != nil {
+		return err
+	}
+	if q.queueType() == stream { // Arguments can ask for one
+		return errStream
+	}
+	s.queueFound = true
+	s.setSettings(q)
+	return nil
+}
+
+// refreshQueue reads the settings again if they may be outdated. It doesn't repeat a request
+// that the server has always refused, which would fill the server's log.
+func (s *Source) refreshQueue() error {
+	if !s.couldConfigure || time.Since(s.queueReadAt) < settingsLast {
+		return nil
+	}
+	return s.readQueue()
+}
+
+// readQueue reads the settings of a queue that must exist.
+func (s *Source) readQueue() error {
+	if known := s.queue.Load(); known != nil && s.conn.stillHas(s.config.Queue, *known) {
+		s.queueReadAt = time.Now()
+		return nil
+	}
+
+	// RabbitMQ 4.2.6 and 4.3.0 let only users look who may also create the queue. For other
+	// users, starting a consumer shows whether it exists.
+	_, err := s.conn.countConsumers(s.config.Queue)
+	if err != nil && replyCode(err) != amqp.AccessRefused {
+		return err
+	}
+	found := err == nil
+
+	// A refusal doesn't matter yet: yekbar doctor opens a source, and never receives.
+	queueType, _ := s.conn.askType(s.config.Queue)
+	if queueType == stream {
+		return errStream
+	}
+	q, err := s.conn.readSettings(s.config, queueType)
+	if err != nil {
+		return err
+	}
+	if q.queueType() == stream { // askType couldn't tell
+		return errStream
+	}
+
+	s.queueFound = s.queueFound || found
+	s.setSettings(q)
+	return nil
+}

@@ -1,0 +1,49 @@
+package worker
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/run/warning"
+)
+
+// orderRisksEvery is the pause between two looks for risks to the order.
+const orderRisksEvery = 5 * time.Second
+
+// An orderKeeper is a source that does more if the order matters, as that of rabbitbroker does.
+type orderKeeper interface {
+	NeedOrder(needed bool)
+	OrderRisks(ctx context.Context) []broker.Risk
+}
+
+// orderWatch is the chore that warns if the broker doesn't keep the order that the worker needs.
+type orderWatch struct {
+	source   orderKeeper // nil: there is nothing to watch
+	log      *slog.Logger
+	warnings warning.Set
+	logged   warning.Set // risks that no person can end
+}
+
+// use tells the source whether the worker needs an order.
+func (c *orderWatch) use(source broker.Source, order Order) {
+	c.source, _ = source.(orderKeeper)
+	if c.source != nil {
+		c.source.NeedOrder(order != Unordered)
+	}
+}
+
+func (c *orderWatch) look(ctx context.Context) {
+	var lasting []yekbar.Warning
+	for _, r := range c.source.OrderRisks(ctx) {
+		found := yekbar.Warning{Text: r.Text, Mend: r.Mend}
+		if s, ok := c.source.(broker.Inherent); ok && s.IsInherent(r) {
+			c.logged.Raise(c.log, found)
+		} else {
+			lasting = append(lasting, found)
+		}
+	}
+	c.warnings.Keep(c.log, lasting)
+}

@@ -1,0 +1,43 @@
+package worker
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/yekbar-go/yekbar/broker"
+)
+
+type riskyOrder struct {
+	broker.Source
+	needed bool
+	risks  []broker.Risk
+}
+
+func (s *riskyOrder) NeedOrder(needed bool)                    { s.needed = needed }
+func (s *riskyOrder) OrderRisks(context.Context) []broker.Risk { return s.risks }
+func (s *riskyOrder) IsInherent(r broker.Risk) bool            { return r.Text == "unread" }
+
+func TestOrderRisksLastAsLongAsTheirCause(t *testing.T) {
+	var log strings.Builder
+	source := &riskyOrder{risks: []broker.Risk{{Text: "unread", Mend: "look"}, {Text: "shared", Mend: "stop it"}}}
+	watch := &orderWatch{log: slog.New(slog.NewTextHandler(&log, nil))}
+	for order, want := range map[Order]bool{Unordered: false, ByKey: true, Strict: true} {
+		watch.use(source, order)
+		if source.needed != want {
+			t.Errorf("with %v, the order is needed: %v", order, source.needed)
+		}
+	}
+
+	watch.look(t.Context())
+	if got := watch.warnings.All(); len(got) != 1 || got[0].Text != "shared" {
+		t.Errorf("the warnings are %q, want only the one that a person can end", got)
+	}
+
+	source.risks = source.risks[:1]
+	watch.look(t.Context())
+	if got := watch.warnings.All(); len(got) > 0 || strings.Count(log.String(), "\n") != 2 {
+		t.Errorf("the warnings are %q, want none, and one line for each risk in:\n%s", got, &log)
+	}
+}
