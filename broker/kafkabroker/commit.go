@@ -160,12 +160,12 @@ func (s *Source) handleResults(targets []commitTarget, results map[topicPartitio
 		case err == nil:
 			t.p.markedOpen = !t.metadata.clean
 			t.p.noteCommitted(t.offset)
-			s.resumeIfRoom(t.p)
+			s.unblockIfRoom(t.p)
 		case errors.Is(err, errRevoked) && t.p.state != revoked:
 			s.requestCommit() // another partition of the request was revoked
 			continue
 		case errors.Is(err, broker.ErrLost):
-			t.p.lose(err)
+			s.endAssignment(t.p, err)
 		default:
 			t.p.answerWaiters(err, t.offset.Offset)
 		}

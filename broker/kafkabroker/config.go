@@ -91,8 +91,9 @@ type SourceConfig struct {
 	// unsettled one. Then the partition is paused. These messages stay in memory, and come
 	// again after a crash. Default 10,000.
 	MaxAhead int
-	// FetchBytes limits how much is fetched ahead from each broker; default 8 MiB. A single
-	// batch that is larger is fetched nevertheless.
+	// FetchBytes limits one fetch from a broker, in compressed bytes; default 8 MiB. The source
+	// asks for less if the messages would need too much memory. A single batch that is larger
+	// is fetched nevertheless.
 	FetchBytes int
 	// OnLoss is called for messages that were removed before the group got them (see Loss),
 	// after they were logged. It must not block. Default none.
@@ -193,8 +194,11 @@ func (c SourceConfig) options() []kgo.Opt {
 		kgo.FetchIsolationLevel(level),
 		// The ends of transactions: the group's offset must pass them too.
 		kgo.KeepControlRecords(),
-		// A newly assigned partition waits for the running fetch to end.
-		kgo.FetchMaxWait(time.Second),
+		// A partition that is resumed or newly assigned waits for the running fetch to end.
+		kgo.FetchMaxWait(250 * time.Millisecond),
+		// In a session, a new limit reaches a partition only when its offset changes, and the
+		// broker doesn't name the partitions for which a fetch had no room.
+		kgo.DisableFetchSessions(),
 		kgo.FetchMaxBytes(int32(c.FetchBytes)),
 		kgo.FetchMaxPartitionBytes(int32(min(c.FetchBytes, 1<<20))),
 		kgo.SessionTimeout(c.Session),

@@ -44,7 +44,7 @@ func (s *Source) takeReady(limit int) (ds []broker.Delivery, due time.Duration, 
 			next = earlier(next, at)
 		}
 	}
-	ds = append(ds, s.pollClient(limit-len(ds), room)...)
+	ds = append(ds, s.takeNew(limit-len(ds), room)...)
 	due = maxPollPause
 	if !next.IsZero() {
 		due = time.Until(next)
@@ -73,26 +73,32 @@ func (s *Source) noteError(err error) {
 	}
 }
 
-// pollClient takes the records that the client library has fetched, at most limit, until they
-// have room bytes. s.pollLock and s.mu are held.
-func (s *Source) pollClient(limit, room int) (ds []broker.Delivery) {
+// takeNew delivers new records of the partitions in turns, at most limit, until they have room
+// bytes. s.pollLock and s.mu are held.
+func (s *Source) takeNew(limit, room int) (ds []broker.Delivery) {
+	s.fillQueues()
+	defer s.resumeFetching()
+	if s.turns.Awaits(time.Now()) {
+		return nil
+	}
+
+	for _, p := range s.assigned {
+		p.queue.Unsettled = p.unsettled
+	}
 	for len(ds) < limit && room > 0 {
-		// A poll has no limit in bytes. So take single records, unless all of them fit.
-		n := min(limit-len(ds), int(s.client.BufferedFetchRecords()))
-		if n < 1 || s.client.BufferedFetchBytes() > int64(room) {
-			n = 1
-		}
-		fetches := s.client.PollRecords(nil, n) //nolint:staticcheck // nil: don't wait
-		fetches.EachRecord(func(r *kgo.Record) { room -= recordSize(r) })
-		for _, f := range fetches {
-			for _, t := range f.Topics {
-				for i := range t.Partitions {
-					ds = append(ds, s.newDeliveries(&t, &t.Partitions[i])...)
-				}
-			}
-		}
-		if fetches.NumRecords() == 0 || len(ds) > 0 && s.pendingErr != nil {
+		q, a := s.turns.Next()
+		if q == nil {
 			break
+		}
+		p := s.assigned[topicPartition{q.Partition.Topic, q.Partition.Number}]
+		if a.truncated != nil {
+			s.followTruncation(p, a.truncated)
+			break // the messages that it delivers again come before new ones
+		}
+		if d := s.admit(s.followLog(p, a), a.record); d != nil {
+			ds = append(ds, d)
+			room -= recordSize(a.record)
+			q.Unsettled++
 		}
 	}
 	return ds
@@ -106,61 +112,61 @@ func recordSize(r *kgo.Record) int {
 	return size
 }
 
-// newDeliveries makes deliveries of the records that were fetched from a partition. s.mu is
-// held.
-func (s *Source) newDeliveries(t *kgo.FetchTopic, f *kgo.FetchPartition) (ds []broker.Delivery) {
-	at := topicPartition{t.Topic, f.Partition}
-	p := s.checkFetch(s.assigned[at], at, f)
-	if p == nil {
-		return nil // the partition was revoked, and its new owner gets the records
+// followTruncation restarts a partition where the broker has cut its log. s.mu is held.
+func (s *Source) followTruncation(p *partition, cut *kgo.ErrDataLoss) {
+	if p.next <= cut.ResetTo {
+		return
 	}
-	if id := kadm.TopicID(t.TopicID); id != (kadm.TopicID{}) {
-		p.topicID = id
-	}
-	control := false
-	for _, r := range f.Records {
-		if p.next >= 0 && r.Offset < p.next {
-			p = s.restartPartition(p, noOffset)
-			p.startedAt = min(p.startedAt, r.Offset)
-		}
-		if r.Attrs.IsControl() {
-			p.addControl(r)
-			control = true
-		} else if e, ok := p.add(r); ok {
-			ds = append(ds, s.deliver(p, e))
+	window, settledTo := p.window, p.settledTo
+	p = s.restartPartition(p, kgo.EpochOffset{Epoch: cut.ResetToEpoch, Offset: cut.ResetTo})
+	p.startedAt = min(p.startedAt, cut.ResetTo)
+
+	// The client library goes on at the cut. So unfinished messages before it must come again
+	// from memory, and no commit may pass them.
+	for _, e := range window {
+		if e.offset < cut.ResetTo && !e.done {
+			p.window = append(p.window, &entry{record: e.record, offset: e.offset, epoch: e.epoch, deliveries: e.deliveries})
+			p.redeliver++
+			p.settledTo = settledTo
 		}
 	}
-	if control && p.prefix().Offset > p.committed {
-		s.requestCommit()
-	}
-	s.pauseIfAhead(p)
-	return ds
+	s.requestCommit()
 }
 
-// checkFetch handles a fetch's error and log start, and returns the partition for its
-// records. s.mu is held.
-func (s *Source) checkFetch(p *partition, at topicPartition, f *kgo.FetchPartition) *partition {
-	var data *kgo.ErrDataLoss
-	switch err := f.Err; {
-	case err == nil:
-	case errors.As(err, &data) && s.config.Start != Refuse:
-		s.reportLossAsync(Loss{at.topic, at.partition, data.ConsumedTo, data.ResetTo})
-		if p != nil && p.next == data.ConsumedTo {
-			p = s.restartPartition(p, kgo.EpochOffset{Epoch: data.ResetToEpoch, Offset: data.ResetTo})
-			p.startedAt = min(p.startedAt, data.ResetTo)
-			s.requestCommit()
-		}
-	case topicChanged(err):
-		s.recheckTopics.Store(true)
-	default:
-		if err := s.fetchProblem(at, err); err != nil {
-			s.noteError(err)
-		}
+// followLog checks whether a record continues those before it, and returns the partition to go
+// on with. s.mu is held.
+func (s *Source) followLog(p *partition, a arrival) *partition {
+	if a.topicID != (kadm.TopicID{}) {
+		p.topicID = a.topicID
 	}
-	if p != nil && p.next >= 0 && f.LogStartOffset > p.next && len(f.Records) > 0 && f.Records[0].Offset >= f.LogStartOffset {
-		s.reportLossAsync(Loss{at.topic, at.partition, p.next, f.LogStartOffset})
+	switch offset := a.record.Offset; {
+	case p.next < 0:
+	case offset < p.next:
+		p = s.restartPartition(p, noOffset)
+		p.startedAt = min(p.startedAt, offset)
+	case p.next < a.logStart && a.logStart <= offset:
+		s.reportLossAsync(Loss{p.topic, p.partition, p.next, a.logStart})
 	}
 	return p
+}
+
+// admit puts a record into its partition's window. It returns its delivery, or nil for the
+// end of a transaction. s.mu is held.
+func (s *Source) admit(p *partition, r *kgo.Record) (d *delivery) {
+	if r.Attrs.IsControl() {
+		p.addControl(r)
+		if p.window[0].done {
+			s.requestCommit()
+		}
+	} else if e, ok := p.add(r); ok {
+		d = s.deliver(p, e)
+	}
+
+	if len(p.window) >= s.config.MaxAhead {
+		p.queue.Blocked = true
+		s.pauseIfFull(p)
+	}
+	return d
 }
 
 // restartPartition loses all deliveries of a partition whose offsets went back. It returns
@@ -168,7 +174,12 @@ func (s *Source) checkFetch(p *partition, at topicPartition, f *kgo.FetchPartiti
 func (s *Source) restartPartition(p *partition, at kgo.EpochOffset) *partition {
 	p.lose(fmt.Errorf("%w: the offsets of %s went back, because the broker lost messages or the topic was created again", broker.ErrLost, p.topicPartition))
 	fresh := newPartition(p.topicPartition, p.topicID)
-	fresh.markedOpen, fresh.paused, fresh.startedAt, fresh.next, fresh.settledTo = p.markedOpen, p.paused, p.startedAt, at.Offset, at
+	fresh.queue = p.queue
+	fresh.fetchedTo = p.fetchedTo
+	fresh.markedOpen = p.markedOpen
+	fresh.startedAt = p.startedAt
+	fresh.next = at.Offset
+	fresh.settledTo = at
 	s.assigned[p.topicPartition] = fresh
 	return fresh
 }
@@ -191,19 +202,11 @@ func (s *Source) fetchProblem(at topicPartition, err error) error {
 	return problemAs(err, meaningsOf(err).receive, "fetching from %s", at)
 }
 
-// pauseIfAhead stops fetching from a partition if MaxAhead messages have been delivered
-// beyond its first unsettled one. s.mu is held.
-func (s *Source) pauseIfAhead(p *partition) {
-	if !p.paused && p.state == owned && len(p.window) >= s.config.MaxAhead {
-		p.paused = true
-		s.client.PauseFetchPartitions(map[string][]int32{p.topic: {p.partition}})
-	}
-}
-
-// resumeIfRoom undoes pauseIfAhead when half of these messages are committed. s.mu is held.
-func (s *Source) resumeIfRoom(p *partition) {
-	if p.paused && p.state == owned && len(p.window) <= s.config.MaxAhead/2 {
-		p.paused = false
-		s.client.ResumeFetchPartitions(map[string][]int32{p.topic: {p.partition}})
+// unblockIfRoom lets a partition that was MaxAhead messages ahead deliver again, when half of
+// them are committed. s.mu is held.
+func (s *Source) unblockIfRoom(p *partition) {
+	if p.queue.Blocked && p.state == owned && len(p.window) <= s.config.MaxAhead/2 {
+		p.queue.Blocked = false
+		signal(s.arrived)
 	}
 }

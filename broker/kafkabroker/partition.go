@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/yekbar-go/yekbar/broker/kafkabroker/internal/turns"
 )
 
 // A topicPartition names a partition.
@@ -32,12 +34,14 @@ type partition struct {
 	window         []*entry        // records from the first one that is not committed
 	redeliver      int             // how many entries of window wait to be delivered again
 	unsettled      int             // how many entries of window are delivered and not settled
-	paused         bool
-	markedOpen     bool          // the committed metadata says that a member has the partition
-	drained        chan struct{} // while draining: closed when unsettled is 0
-	lost           chan struct{} // closed when the assignment ends
-	lostErr        error         // set when lost is closed: ErrLost, and ErrOutage if the group got no heartbeat
+	markedOpen     bool            // the committed metadata says that a member has the partition
+	drained        chan struct{}   // while draining: closed when unsettled is 0
+	lost           chan struct{}   // closed when the assignment ends
+	lostErr        error           // set when lost is closed: ErrLost, and ErrOutage if the group got no heartbeat
 	waiters        []waiter
+
+	queue     *turns.Queue[arrival] // the records after window; closed unless the state is owned
+	fetchedTo int64                 // the offset after the last record that was queued
 }
 
 type state uint8

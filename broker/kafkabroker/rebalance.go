@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/yekbar-go/yekbar/broker/kafkabroker/internal/turns"
 )
 
 // suspectWindow is how many messages count as delivered before, if the partition's previous
@@ -19,9 +21,11 @@ func (s *Source) onAssigned(_ context.Context, _ *kgo.Client, added map[string][
 	defer s.mu.Unlock()
 	for _, at := range partitionsOf(added) {
 		if old := s.assigned[at]; old != nil {
-			old.lose(errRevoked)
+			s.removePartition(old, errRevoked)
 		}
-		s.assigned[at] = newPartition(at, s.topics.Load().ids[at.topic])
+		p := newPartition(at, s.topics.Load().ids[at.topic])
+		p.queue = s.turns.Add(turns.Partition{Topic: at.topic, Number: at.partition})
+		s.assigned[at] = p
 	}
 	if len(added) > 0 {
 		s.assignments.Add(1)
@@ -55,6 +59,7 @@ func (s *Source) onRevoked(_ context.Context, _ *kgo.Client, removed map[string]
 		ps = append(ps, p)
 		if p.state == owned {
 			p.state = draining
+			p.queue.Close()
 		}
 		if p.state == draining && p.unsettled > 0 {
 			p.drained = make(chan struct{})
@@ -110,21 +115,34 @@ func (s *Source) onLost(_ context.Context, _ *kgo.Client, removed map[string][]i
 
 // losePartitions ends the assignment of partitions, with why as the reason.
 func (s *Source) losePartitions(ps []*partition, why error) {
-	paused := map[string][]int32{}
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, p := range ps {
-		p.lose(fmt.Errorf("%s of the group %q: %w", p.topicPartition, s.config.Group, why))
-		if s.assigned[p.topicPartition] == p {
-			delete(s.assigned, p.topicPartition)
-		}
-		if p.paused {
-			paused[p.topic] = append(paused[p.topic], p.partition)
-		}
+		s.removePartition(p, fmt.Errorf("%s of the group %q: %w", p.topicPartition, s.config.Group, why))
 	}
-	s.mu.Unlock()
-	if len(paused) > 0 {
-		s.client.ResumeFetchPartitions(paused)
+}
+
+// removePartition ends an assignment, and forgets it. s.mu is held.
+func (s *Source) removePartition(p *partition, why error) {
+	s.endAssignment(p, why)
+	if s.assigned[p.topicPartition] != p {
+		return
 	}
+	delete(s.assigned, p.topicPartition)
+
+	// The client library would keep the pause for the partition's next assignment.
+	if p.queue.Paused() {
+		s.client.ResumeFetchPartitions(map[string][]int32{p.topic: {p.partition}})
+	}
+}
+
+// endAssignment loses the deliveries and the queued records of a partition. s.mu is held.
+func (s *Source) endAssignment(p *partition, why error) {
+	if p.state == revoked {
+		return // after restartPartition, the queue belongs to its successor
+	}
+	p.lose(why)
+	p.queue.Close()
 }
 
 func partitionNames(ps []*partition) []string {

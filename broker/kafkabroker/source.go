@@ -14,6 +14,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/adapter"
+	"github.com/yekbar-go/yekbar/broker/kafkabroker/internal/turns"
 )
 
 // This file opens and closes a member of a consumer group. A received message passes
@@ -21,7 +22,9 @@ import (
 //
 //	rebalance.go     takes over the partitions that the group assigns, and gives them up
 //	start_offset.go  decides where to start in each one
-//	fetch.go         takes messages from the client library
+//	fetch_size.go    limits how much the client library fetches
+//	poll.go          moves messages from the client library into a queue for each partition
+//	fetch.go         delivers them, in the order that package turns chooses
 //	partition.go     remembers the messages that are not committed
 //	delivery.go      acknowledges a message, or delivers it again
 //	commit.go        commits the offset up to which all messages are done
@@ -57,6 +60,7 @@ type Source struct {
 	recheckTopics atomic.Bool // a fetch error said that a topic may have been created again
 	admin         *kadm.Client
 	closeAdmin    func() // closes the connections of admin
+	sizer         *fetchSizer
 
 	receiving    *adapter.ReceiveLock
 	arrived      chan struct{}   // gets a value when there may be something to deliver
@@ -76,6 +80,7 @@ type Source struct {
 	mu         sync.Mutex
 	client     *kgo.Client // nil until the first Receive
 	assigned   map[topicPartition]*partition
+	turns      *turns.Scheduler[arrival]
 	pendingErr error // the next Receive returns it
 }
 
@@ -101,6 +106,8 @@ func NewSource(ctx context.Context, c SourceConfig) (*Source, error) {
 		config:       c,
 		admin:        kadm.NewClient(admin),
 		closeAdmin:   admin.Close,
+		sizer:        newFetchSizer(decompressorOf(admin)),
+		turns:        turns.NewScheduler[arrival](&processBudget),
 		receiving:    adapter.NewReceiveLock(),
 		arrived:      make(chan struct{}, 1),
 		commitNeeded: make(chan struct{}, 1),
@@ -207,17 +214,20 @@ func (s *Source) join() error {
 		kgo.OnPartitionsRevoked(s.onRevoked),
 		kgo.OnPartitionsLost(s.onLost),
 		kgo.AdjustFetchOffsetsFn(s.adjustOffsets),
-		kgo.WithHooks(s),
+		kgo.WithHooks(s, s.sizer),
 	)
+	options = append(options, s.config.Options...)
+	options = append(options, kgo.WithDecompressor(s.sizer)) // it calls the user's, if there is one
 	s.lastAnswer.Store(time.Now().UnixNano())
 	// The client calls our callbacks at once; they need s.client.
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	client, err := connect(s.config.Brokers, append(options, s.config.Options...))
+	client, err := connect(s.config.Brokers, options)
 	if err != nil {
 		return err
 	}
 	s.client = client
+	s.sizer.start(client)
 	s.goroutines.Go(s.runCommits)
 	return nil
 }

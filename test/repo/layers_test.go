@@ -116,7 +116,7 @@ func TestIndependentPackagesStayApart(t *testing.T) {
 		{`service|console|yekbartest|otelyekbar`, ``, stores + "|" + adapters},
 		{stores, ``, `worker`},
 		{stores, `store/pgxstore`, stores + `$`}, // a store may have packages of its own
-		{adapters + `|push`, ``, `worker|outbox|` + stores + "|" + adapters},
+		{adapters + `|push`, ``, `worker|outbox|` + stores + `|(` + adapters + `)$`}, // and so may an adapter
 		{`internal/operator`, ``, adapters},
 	} {
 		packages, except, forbidden := below(rule.packages), below(rule.except), below(rule.mustNotImport)

@@ -290,9 +290,10 @@ func TestLossesAreReported(t *testing.T) {
 		t.Parallel()
 		s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{})
 		s.config.MaxAhead = 2
-		s.publish(t, s.numbered(0, 10, 3)...)
+		s.publish(t, s.numbered(0, 2, 3)...)
 		source := s.source(t)
 		ds := brokersuite.Receive(t, source, 2)
+		s.publish(t, s.numbered(2, 8, 3)...)
 		expectNone(t, source, time.Second) // the partition is paused, so nothing more is fetched
 		deleteRecordsBefore(t, s, 8)
 		brokersuite.Ack(t, ds...)
