@@ -27,8 +27,12 @@ func (k *positionKeeper) seesAcknowledged() bool {
 
 // acknowledged is Positioner.Acknowledged, without the messages that have no usable ID.
 func (k *positionKeeper) acknowledged(ctx context.Context, from map[string]string, limit int) iter.Seq2[keyed, error] {
+	return k.withKeys(k.positioner.Acknowledged(ctx, from, limit))
+}
+
+func (k *positionKeeper) withKeys(messages iter.Seq2[*yekbar.Message, error]) iter.Seq2[keyed, error] {
 	return func(yield func(keyed, error) bool) {
-		for m, err := range k.positioner.Acknowledged(ctx, from, limit) {
+		for m, err := range messages {
 			if err != nil {
 				yield(keyed{}, err)
 				return

@@ -35,6 +35,13 @@ func (w *Worker) explainGap(ctx context.Context, id string, saved map[string]str
 		}
 	}
 	gap := fmt.Errorf("%w: the broker counts message %q as acknowledged, but it has no claim", yekbar.ErrBehindBroker, id)
+	foreign, err := w.gapIsForeign(ctx, saved)
+	if err != nil {
+		return err
+	}
+	if foreign {
+		return fmt.Errorf("%w, and another program or a person has set the broker's position. If they have handled or skipped the messages, start once with a reason in Config.TakesOver. A rewind would apply them again, so run yekbar recover only if the database was restored", gap)
+	}
 	forgotten, err := w.claims.wasForgotten(ctx, id)
 	if err != nil {
 		return err
@@ -49,8 +56,13 @@ func (w *Worker) explainGap(ctx context.Context, id string, saved map[string]str
 	case !restored || before.OtherKeys(c):
 		return fmt.Errorf("%w, and the worker may be looking under other keys. Has Config.ID or Config.Scope changed? Then a rewind would apply messages twice: undo the change, or start once with a reason in Config.TakesOver. Was the database restored? Stop all workers, and run yekbar recover", gap)
 	}
+
+	to := w.chores.positions.notBeforeOwn(ctx, saved)
+	if maps.Equal(to, saved) {
+		to = nil // the commands go there by default
+	}
 	return errors.Join(fmt.Errorf("%w: the database was probably restored, or failed over, to an earlier moment. %s (if another program has consumed these messages, say so in Config.TakesOver instead)",
-		gap, w.chores.positions.recoverAdvice(nil)), w.raiseAlarm(ctx))
+		gap, w.chores.positions.recoverAdvice(to)), w.raiseAlarm(ctx))
 }
 
 // positionsMove reports whether another worker stores newer positions. It does that only while
@@ -98,25 +110,17 @@ func (k *positionKeeper) olderHaveClaims(ctx context.Context, saved map[string]s
 	return tried == 0 && fixed, nil
 }
 
-// logHiddenGap is checkPositions with Config.TakesOver. That setting explains only a gap before
-// the consumer's first position.
-func (w *Worker) logHiddenGap(ctx context.Context, saved map[string]string) {
-	if len(saved) == 0 {
-		return
+// logHiddenGap reports a gap that Config.TakesOver may not explain, because the consumer has run
+// before.
+func (w *Worker) logHiddenGap(ctx context.Context, id string, saved map[string]string) {
+	hidden := yekbar.Warning{
+		Text: "messages were acknowledged after the stored position, but have no claims. Config.TakesOver lets the worker go on. If the database was restored, they are lost",
+		Mend: "remove Config.TakesOver. After a restore, follow the advice in the worker's log",
 	}
-	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
-	defer cancel()
-	switch id, err := w.firstUnclaimed(ctx, saved); {
-	case err != nil:
-		w.log.Info("whether the database was restored can't be checked", "error", err)
-	case id != "":
-		hidden := yekbar.Warning{
-			Text: "messages were acknowledged after the stored position, but have no claims. Config.TakesOver lets the worker go on. If the database was restored, they are lost",
-			Mend: "remove Config.TakesOver. After a restore, follow the advice in the worker's log",
-		}
-		w.log.Error(hidden.Text+". "+w.chores.positions.recoverAdvice(saved), "message", id)
-		w.warnings.Raise(warning.Unlogged, hidden)
-	}
+	const condition = ". If another program has handled them, don't rewind, because they would take effect again. Only after a restore: "
+	k := w.chores.positions
+	w.log.Error(hidden.Text+condition+k.recoverAdvice(k.notBeforeOwn(ctx, saved)), "message", id)
+	w.warnings.Raise(warning.Unlogged, hidden)
 }
 
 // lastAreUnclaimed reports whether none of the last acknowledged messages within the retention has
@@ -131,8 +135,9 @@ func (w *Worker) lastAreUnclaimed(ctx context.Context) (unclaimed bool) {
 	if has, err := settings.HasClaims(ctx, w.can.Settings, w.p.Name(), watermark); !has || err != nil {
 		return false
 	}
+	ownFrom := w.remembered.own.Takeover.Positions
 	isStored := w.claims.storedFunc(ctx)
-	for k, err := range w.chores.positions.acknowledged(broker.WithWatermark(ctx, watermark), nil, olderLook) {
+	for k, err := range w.chores.positions.acknowledged(broker.WithWatermark(ctx, watermark), ownFrom, olderLook) {
 		known := false
 		if err == nil {
 			known, err = isStored(k)

@@ -1,17 +1,15 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/records/takeover"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
@@ -45,6 +43,9 @@ func (k *positionKeeper) save(ctx context.Context) error {
 	if err == nil {
 		err = k.checkWitnessesBy(ctx, trail.BatchReader.ClaimsOnBeat, k.saved, now) // after the broker was asked
 	}
+	if k.awaitsAssignment() {
+		return err
+	}
 	if err == nil && k.store != nil && !maps.Equal(now, k.saved) {
 		err = k.store.SavePositions(ctx, k.p.Name(), now)
 	}
@@ -52,6 +53,13 @@ func (k *positionKeeper) save(ctx context.Context) error {
 		k.saved = now
 	}
 	return err
+}
+
+// awaitsAssignment reports whether the source has never had a partition. Until then, the
+// positions may be those of another program, which goes on if this worker can't join its group.
+func (k *positionKeeper) awaitsAssignment() bool {
+	source, ok := k.positioner.(broker.Reassigned)
+	return ok && source.Assignments() == 0
 }
 
 // savePosition stores how far the consumer has acknowledged, if that has changed. If the
@@ -148,33 +156,30 @@ func (k *positionKeeper) rewindAdvice(ctx context.Context, before, now map[strin
 	}
 	to := map[string]string{}
 	for partition, at := range stored {
-		if own, ok := before[partition]; ok && isEarlier(own, at) {
+		if own, ok := before[partition]; ok && takeover.IsEarlier(own, at) {
 			at = own
 		}
 		if at != now[partition] {
 			to[partition] = at
 		}
 	}
-	return k.recoverAdvice(to) + doubt
+	return k.recoverAdvice(k.notBeforeOwn(ctx, to)) + doubt
 }
 
 // recoverAdvice names the commands that go back to positions, by default to the stored ones.
 func (k *positionKeeper) recoverAdvice(to map[string]string) string {
-	var positions []string
-	for _, partition := range slices.Sorted(maps.Keys(to)) {
-		positions = append(positions, partition+"="+to[partition])
-	}
 	forAll, forOne := "", ""
-	if list := strings.Join(positions, ";"); list != "" {
+	if list := takeover.List(to); list != "" {
 		forAll, forOne = fmt.Sprintf(" --to='%s:%s'", k.p.Name(), list), fmt.Sprintf(" --to '%s'", list)
 	}
 	return fmt.Sprintf("Stop all workers, and run: yekbar recover --reason TEXT --broker URL%s (see its --help). If you have no effects, it is enough that the broker delivers the later messages again; claims keep them from taking effect twice: yekbar rewind %s --broker URL%s --reason TEXT",
 		forAll, k.p.Name(), forOne)
 }
 
-// isEarlier compares positions that are a number, or numbers with "-" between them.
-func isEarlier(a, b string) bool {
-	return slices.CompareFunc(strings.Split(a, "-"), strings.Split(b, "-"), func(x, y string) int {
-		return cmp.Or(cmp.Compare(len(x), len(y)), cmp.Compare(x, y))
-	}) < 0
+// notBeforeOwn moves positions past the messages that another program has acknowledged.
+func (k *positionKeeper) notBeforeOwn(ctx context.Context, to map[string]string) map[string]string {
+	own, _ := takeover.OwnFrom(ctx, k.positioner) // the commands ask again, and warn
+	safe := maps.Clone(to)
+	maps.Copy(safe, takeover.Passed(own, to))
+	return safe
 }

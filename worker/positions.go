@@ -25,9 +25,7 @@ const (
 	lookingForRestore = "the look for a restored database"
 )
 
-// checkPositions returns ErrBehindBroker if the database was restored, or failed
-// over, to an earlier moment. It reads the messages that were acknowledged after
-// the stored position: each of them must have a claim.
+// checkPositions compares the broker's positions with those that the database has.
 func (w *Worker) checkPositions(ctx context.Context) error {
 	if !w.chores.positions.seesAcknowledged() {
 		return nil
@@ -37,6 +35,21 @@ func (w *Worker) checkPositions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	w.health.watch("start", lookingForRestore, longStep)
+	if err := w.checkNotBeforeTakeover(ctx); err != nil {
+		return err
+	}
+	if err := w.checkAcknowledged(ctx, saved); err != nil {
+		return err
+	}
+	return w.resume(ctx, saved)
+}
+
+// checkAcknowledged returns ErrBehindBroker if the database was restored, or failed
+// over, to an earlier moment. It reads the messages that were acknowledged after
+// the stored position: each of them must have a claim.
+func (w *Worker) checkAcknowledged(ctx context.Context, saved map[string]string) error {
+	w.health.watch("start", lookingForRestore, startPatience)
 	watermark, err := survey.Watermark(ctx, w.can.Operator, w.p.Name())
 	if err != nil {
 		return err
@@ -44,12 +57,14 @@ func (w *Worker) checkPositions(ctx context.Context) error {
 	w.health.watch("start", lookingForRestore, longStep)
 	ctx = broker.WithWatermark(ctx, watermark) // a waiting message can hold the position back for so long
 	if w.config.TakesOver != "" {
-		w.logHiddenGap(ctx, saved)
-		return nil
+		return w.takeOver(ctx, saved)
 	}
 	id, err := w.firstUnclaimed(ctx, saved)
-	if err != nil || id == "" {
+	if err != nil {
 		return err
+	}
+	if id == "" {
+		return w.noteUndeclaredTakeover(ctx, saved)
 	}
 	former, err := w.claims.handledUnder(ctx, w.caps.Subscription, id)
 	if err == nil {
@@ -69,7 +84,11 @@ func (w *Worker) checkPositions(ctx context.Context) error {
 
 // firstUnclaimed returns a message without a claim that was acknowledged after saved, or "".
 func (w *Worker) firstUnclaimed(ctx context.Context, saved map[string]string) (string, error) {
-	now, err := w.chores.positions.positioner.Positions(ctx)
+	return w.firstUnclaimedOf(ctx, w.chores.positions.positioner, saved)
+}
+
+func (w *Worker) firstUnclaimedOf(ctx context.Context, p broker.Positioner, saved map[string]string) (string, error) {
+	now, err := p.Positions(ctx)
 	if err != nil || maps.Equal(saved, now) {
 		return "", err
 	}
@@ -78,7 +97,7 @@ func (w *Worker) firstUnclaimed(ctx context.Context, saved map[string]string) (s
 		look = firstLook
 	}
 	isStored := w.claims.storedFunc(ctx)
-	for k, err := range w.chores.positions.acknowledged(ctx, saved, look) {
+	for k, err := range w.chores.positions.withKeys(p.Acknowledged(ctx, saved, look)) {
 		if err != nil {
 			return "", err
 		}

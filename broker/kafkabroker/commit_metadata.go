@@ -11,13 +11,23 @@ type commitMetadata struct {
 	// delivered. If it is false, the next member may get messages that this one already
 	// had.
 	clean bool
-	// startedAt is the offset at which the group started if it skipped earlier messages;
-	// else 0.
+	// startedAt is the offset at which Yekbar started, if it skipped earlier messages or
+	// another program has handled them; else 0.
 	startedAt int64
 	// topic is the ID of the offset's topic, or "" if it is unknown. Brokers before Kafka
 	// 4.1 store a commit by the topic's name, even if that topic was deleted and created
 	// again meanwhile.
 	topic string
+	// foreign says that another program has committed the offset. It is not stored.
+	foreign bool
+}
+
+// ownFrom returns the offset from which only Yekbar has committed.
+func (m commitMetadata) ownFrom(committed int64) int64 {
+	if m.foreign {
+		return committed
+	}
+	return m.startedAt
 }
 
 const (
@@ -41,12 +51,12 @@ func (m commitMetadata) String() string {
 	return s
 }
 
-// parseMetadata reads metadata. It returns the zero value if another program wrote it.
+// parseMetadata reads metadata. Any other text is that of another program.
 func parseMetadata(s string) commitMetadata {
 	s, topic, _ := strings.Cut(s, metadataTopic)
 	state, begun, passed := strings.Cut(s, metadataStart)
 	if state != metadataOpen && state != metadataClean {
-		return commitMetadata{}
+		return commitMetadata{foreign: true}
 	}
 	m := commitMetadata{clean: state == metadataClean, topic: topic}
 	if !passed {
@@ -54,7 +64,7 @@ func parseMetadata(s string) commitMetadata {
 	}
 	n, err := strconv.ParseInt(begun, 10, 64)
 	if err != nil {
-		return commitMetadata{}
+		return commitMetadata{foreign: true}
 	}
 	m.startedAt = n
 	return m

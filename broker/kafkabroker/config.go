@@ -13,24 +13,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
-// Start says where a group starts in a partition for which it has no committed offset.
-type Start string
-
-// The values of Start. In Kafka, auto.offset.reset also applies to committed offsets that
-// are out of range. Here the group then always continues with the first message that the
-// topic still has, so that nothing more is lost, and the source reports a Loss.
-const (
-	// Earliest starts at the first message that the topic has.
-	Earliest Start = "earliest"
-	// Latest starts after the last message. It skips messages if the broker has forgotten
-	// the group's offsets, which it does 7 days after the last member left unless
-	// offsets.retention.minutes says otherwise.
-	Latest Start = "latest"
-	// Refuse makes Receive return an error instead, also if a committed offset is out of
-	// range.
-	Refuse Start = "none"
-)
-
 // Protocol is how the members of a group share the messages.
 type Protocol string
 
@@ -65,7 +47,8 @@ type SourceConfig struct {
 	// the messages. The name must stay the same over restarts.
 	Group string
 	// Start says where to start in a partition without a committed offset; default
-	// Earliest.
+	// Earliest. With worker.Config.TakesOver you must choose Earliest or a time if the earlier
+	// program has skipped messages in such a partition.
 	Start Start
 	// ReadUncommitted also delivers records of transactions that are open or were aborted.
 	// Default: only committed records.
@@ -111,8 +94,8 @@ func (c SourceConfig) Validate() error {
 		errs = append(errs, fmt.Errorf("yekbar/broker/kafkabroker: SourceConfig."+format, args...))
 	}
 	validateGroup(bad, c.Brokers, c.Topics, c.Group, "consumer")
-	if !slices.Contains([]Start{"", Earliest, Latest, Refuse}, c.Start) {
-		bad("Start is %q: use %q, %q or %q", c.Start, Earliest, Latest, Refuse)
+	if why := c.Start.problem(); why != "" {
+		bad("Start is %q: %s", c.Start, why)
 	}
 	if !slices.Contains([]Protocol{"", Classic, Consumer}, c.Protocol) {
 		bad("Protocol is %q: use %q or %q; for a share group use a ShareSource", c.Protocol, Classic, Consumer)

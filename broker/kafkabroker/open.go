@@ -48,7 +48,7 @@ func OpenSourceWith(ctx context.Context, rawURL string, options ...kgo.Opt) (bro
 	path := u.PathNames("TOPICS", "GROUP")
 	c := SourceConfig{
 		Topics: split(path[0]), Group: path[1],
-		Start:           Start(u.Enum("start", string(Earliest), string(Earliest), string(Latest), string(Refuse))),
+		Start:           readStart(u),
 		ReadUncommitted: u.Bool("read_uncommitted", false),
 		Protocol:        Protocol(u.Enum("protocol", string(Classic), string(Classic), string(Consumer), string(Share))),
 		Instance:        u.String("instance", ""),

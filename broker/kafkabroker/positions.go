@@ -96,8 +96,19 @@ func parseLog(text string) (id string, epoch int32, err error) {
 }
 
 // Acknowledged implements broker.Positioner. It leaves out messages that the topic no
-// longer has, and those that can't be decoded.
+// longer has, those that can't be decoded, and those before the offset at which a worker took
+// their partition over.
 func (s *Source) Acknowledged(ctx context.Context, from map[string]string, limit int) iter.Seq2[*yekbar.Message, error] {
+	return s.acknowledged(ctx, from, limit, false)
+}
+
+// OwnAcknowledged is Acknowledged without the partitions whose offset another program has
+// committed. A message that has no claim there is no sign of a restore.
+func (s *Source) OwnAcknowledged(ctx context.Context, from map[string]string, limit int) iter.Seq2[*yekbar.Message, error] {
+	return s.acknowledged(ctx, from, limit, true)
+}
+
+func (s *Source) acknowledged(ctx context.Context, from map[string]string, limit int, onlyOwn bool) iter.Seq2[*yekbar.Message, error] {
 	return func(yield func(*yekbar.Message, error) bool) {
 		g, err := s.readOffsets(ctx, s.config.Topics)
 		if err != nil {
@@ -117,6 +128,9 @@ func (s *Source) Acknowledged(ctx context.Context, from map[string]string, limit
 			return
 		}
 		for at, committed := range g.committed {
+			if onlyOwn && g.marks[at].foreign {
+				continue
+			}
 			first := max(since[at].Offset, g.start[at], g.marks[at].startedAt, committed.Offset-int64(limit)*gapFactor)
 			to := min(g.valid[at].Offset, g.end[at])
 			for m, err := range s.readBack(ctx, at, first, to, limit) {
@@ -223,7 +237,8 @@ func (s *Source) Rewind(ctx context.Context, positions map[string]string) error 
 	}
 	offsets := kadm.Offsets{}
 	for at, p := range to {
-		m := commitMetadata{clean: true, topic: topicID(g.topics.ids[at.topic])}
+		startedAt := min(g.marks[at].ownFrom(g.committed[at].Offset), p.Offset)
+		m := commitMetadata{clean: true, startedAt: startedAt, topic: topicID(g.topics.ids[at.topic])}
 		offsets.Add(kadm.Offset{Topic: at.topic, Partition: at.partition, At: p.Offset, LeaderEpoch: p.Epoch, Metadata: m.String()})
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

@@ -29,10 +29,11 @@ import (
 //	delivery.go      acknowledges a message, or delivers it again
 //	commit.go        commits the offset up to which all messages are done
 //
-// These files handle topics that changed:
+// These files handle topics and groups that changed:
 //
 //	topics.go        finds a topic that was deleted and created again
 //	loss.go          reports messages that were removed before the group got them
+//	takeover.go      continues after another program, or when the offsets have expired
 //	positions.go     goes back after a restore of the database
 //
 // errors.go says what each error means, by its type or code and never by its text.
@@ -57,7 +58,9 @@ type Source struct {
 	config        SourceConfig
 	caps          broker.Capabilities
 	topics        atomic.Pointer[topicSet]
-	recheckTopics atomic.Bool // a fetch error said that a topic may have been created again
+	recheckTopics atomic.Bool          // a fetch error said that a topic may have been created again
+	past          atomic.Pointer[past] // nil unless Resume was called
+	choseEarliest bool                 // Start is Earliest, and not only by default
 	admin         *kadm.Client
 	closeAdmin    func() // closes the connections of admin
 	sizer         *fetchSizer
@@ -97,21 +100,23 @@ func NewSource(ctx context.Context, c SourceConfig) (*Source, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
+	choseEarliest := c.Start == Earliest
 	c = c.withDefaults()
 	admin, err := connect(c.Brokers, c.Options)
 	if err != nil {
 		return nil, err
 	}
 	s := &Source{
-		config:       c,
-		admin:        kadm.NewClient(admin),
-		closeAdmin:   admin.Close,
-		sizer:        newFetchSizer(decompressorOf(admin)),
-		turns:        turns.NewScheduler[arrival](&processBudget),
-		receiving:    adapter.NewReceiveLock(),
-		arrived:      make(chan struct{}, 1),
-		commitNeeded: make(chan struct{}, 1),
-		assigned:     map[topicPartition]*partition{},
+		config:        c,
+		choseEarliest: choseEarliest,
+		admin:         kadm.NewClient(admin),
+		closeAdmin:    admin.Close,
+		sizer:         newFetchSizer(decompressorOf(admin)),
+		turns:         turns.NewScheduler[arrival](&processBudget),
+		receiving:     adapter.NewReceiveLock(),
+		arrived:       make(chan struct{}, 1),
+		commitNeeded:  make(chan struct{}, 1),
+		assigned:      map[topicPartition]*partition{},
 	}
 	if err := s.readCapabilities(ctx); err != nil {
 		admin.Close()

@@ -52,13 +52,13 @@ func TestStartOffset(t *testing.T) {
 
 func TestCommitMetadata(t *testing.T) {
 	t.Parallel()
-	for _, m := range []commitMetadata{{}, {clean: true}, {startedAt: 7}, {true, 1 << 40, ""}, {topic: "yJZ-x_0"}, {true, 7, "yJZ-x_0"}} {
+	for _, m := range []commitMetadata{{}, {clean: true}, {startedAt: 7}, {clean: true, startedAt: 1 << 40}, {topic: "yJZ-x_0"}, {clean: true, startedAt: 7, topic: "yJZ-x_0"}} {
 		if got := parseMetadata(m.String()); got != m {
 			t.Errorf("%+v became %q and %+v", m, m.String(), got)
 		}
 	}
 	for _, s := range []string{"", "consumer-1-0815", "yekbar open from", "yekbar clean from x", "else from 3"} {
-		if got := parseMetadata(s); got.startedAt != 0 || got.clean {
+		if got := parseMetadata(s); got != (commitMetadata{foreign: true}) {
 			t.Errorf("%q became %+v", s, got)
 		}
 	}

@@ -30,11 +30,15 @@ func (s *Source) Positions(ctx context.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	at := map[string]string{s.config.Stream: strconv.FormatUint(firstUnacknowledged(now.consumer), 10)}
+	return s.positionsAt(firstUnacknowledged(now.consumer), now), nil
+}
+
+func (s *Source) positionsAt(seq uint64, now snapshot) map[string]string {
+	at := map[string]string{s.config.Stream: strconv.FormatUint(seq, 10)}
 	if !now.streamUnknown() {
 		at[createdKey(s.config.Stream)] = now.created()
 	}
-	return at, nil
+	return at
 }
 
 func firstUnacknowledged(c *jetstream.ConsumerInfo) uint64 {

@@ -34,7 +34,9 @@ func (rewindCommand) Help() string {
 
 It is safe to go back further than needed: messages that have a claim are duplicates, and are not applied again. Messages older than the claims that are kept are set aside as dead (beyond-window). Kafka needs LogAppendTime for that; otherwise they are applied again.
 
-The command refuses to go back to messages that this consumer may never have had claims for, such as messages from before it was renamed. They would be applied a second time.
+The command refuses to go back to messages that this consumer may never have had claims for, such as messages from before it was renamed, or before it took the subscription over from another program. They would be applied a second time. It warns if it can't be sure.
+
+If the subscription was created again or reset, it can begin with that program's messages, and workers refuse to start. Without --to, the command then moves it forward to the saved positions.
 
 The broker must still have the messages. On JetStream, the stream's retention must be limits. A queue table keeps acknowledged messages only with keep=TIME. Kafka share groups, RabbitMQ, SQS, MQTT and webhooks can't deliver again: there, the producers must send the messages again.
 

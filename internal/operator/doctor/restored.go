@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/records/survey"
+	"github.com/yekbar-go/yekbar/internal/records/takeover"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -41,9 +42,11 @@ func Compare(ctx context.Context, consumer string, source broker.Source, can *ab
 	if !ok || can.Positions == nil || can.Operator == nil {
 		return Comparison{}
 	}
+	positioner, _ = takeover.OwnPart(positioner) // the messages of another program need no claims
 	c := &comparing{Comparison: Comparison{Done: true}, consumer: consumer, claims: can.Operator}
 	stored, _, err := settings.Read(ctx, can.Settings)
 	c.OwnKeys = stored[consumer].OwnID || stored[consumer].Scope == settings.OwnScope
+	c.tookOverAt = stored[consumer].Takeover.Positions
 	c.Err = cmp.Or(err, c.compare(ctx, positioner, can.Positions))
 	return c.Comparison
 }
@@ -51,8 +54,9 @@ func Compare(ctx context.Context, consumer string, source broker.Source, can *ab
 // comparing is a Comparison that is being made.
 type comparing struct {
 	Comparison
-	consumer string
-	claims   yekbar.OperatorStore
+	consumer   string
+	claims     yekbar.OperatorStore
+	tookOverAt map[string]string // earlier messages are those of another program
 	// byScope give a message the ID of its claim, with each ready scope. They are used
 	// for nothing else.
 	byScope []*yekbar.Consumer[*memstore.Tx]
@@ -70,6 +74,9 @@ func (c *comparing) compare(ctx context.Context, positioner broker.Positioner, p
 	saved, err := positions.Positions(ctx, c.consumer)
 	if err != nil {
 		return err
+	}
+	if len(saved) == 0 {
+		saved = c.tookOverAt
 	}
 	watermark, err := survey.Watermark(ctx, c.claims, c.consumer)
 	if err != nil {

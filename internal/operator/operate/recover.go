@@ -142,6 +142,7 @@ func (o *Operator) PlanRecover(ctx context.Context, options RecoverOptions) (*Pl
 	}
 	for _, p := range rewinds {
 		r.Rewound[p.result.Consumer] = p.result.Partitions
+		r.Warnings = append(r.Warnings, p.result.Warnings...)
 	}
 	x.adviseStart(&r)
 	return &Plan[Recovery]{

@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/records/takeover"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
@@ -168,16 +169,22 @@ func (x *recoverer) rewindTarget(ctx context.Context, c reader) (map[string]stri
 			to[partition] = position
 		}
 	}
+	own, err := takeover.OwnFrom(ctx, c.positioner)
+	if err != nil {
+		return nil, err
+	}
 	for partition, position := range x.To[c.Name] {
 		later, err := isAhead(position, to[partition])
 		if err != nil {
 			return nil, err
 		}
-		if !later {
+		// A position after the saved one may leave out only the messages of another program.
+		skipsOnlyForeign := own[partition] != "" && !takeover.IsEarlier(own[partition], position)
+		if !later || skipsOnlyForeign {
 			to[partition] = position
 		}
 	}
-	if err := c.checkUnsaved(ctx, now, to); err != nil {
+	if err := c.checkUnsaved(ctx, now, own, to); err != nil {
 		return nil, err
 	}
 	for partition, position := range now {
@@ -189,13 +196,14 @@ func (x *recoverer) rewindTarget(ctx context.Context, c reader) (map[string]stri
 }
 
 // checkUnsaved refuses if messages are acknowledged in a partition that has no target. Its
-// beginning is no safe guess: another program may have applied the first messages.
-func (c reader) checkUnsaved(ctx context.Context, now, to map[string]string) error {
+// beginning is no safe guess: another program may have applied the first messages. own
+// says where the consumer began, if the broker knows that.
+func (c reader) checkUnsaved(ctx context.Context, now, own, to map[string]string) error {
 	var unsaved []string
 	from := maps.Clone(now)
 	for _, partition := range sortedKeys(now) {
 		if n, numeric := parsePosition(now[partition]); numeric && to[partition] == "" {
-			unsaved = append(unsaved, partition+"=0"+strings.Repeat("-0", len(n)-1))
+			unsaved = append(unsaved, partition+"="+cmp.Or(own[partition], "0"+strings.Repeat("-0", len(n)-1)))
 			delete(from, partition)
 		}
 	}
@@ -204,7 +212,7 @@ func (c reader) checkUnsaved(ctx context.Context, now, to map[string]string) err
 	}
 	const look = 1000 // a broker searches further for a larger limit
 	for _, err := range c.positioner.Acknowledged(ctx, from, look) {
-		return cmp.Or[error](err, Refused("consumer %q has acknowledged messages, but the backup has no position for them. If no other program, and no consumer of another name, has handled messages of this subscription, add: --to %s --apply-again. Otherwise replace 0 by the position where this consumer began",
+		return cmp.Or[error](err, Refused("consumer %q has acknowledged messages, but the backup has no position for them. If no other program, and no consumer of another name, has handled the messages from these positions on, add: --to %s --apply-again. Otherwise name the positions where this consumer began",
 			c.Name, words.ShellQuote(c.Name+":"+strings.Join(unsaved, ";"))))
 	}
 	return nil

@@ -38,9 +38,11 @@ type RewindOptions struct {
 type Rewound struct {
 	Change
 	DryRun     bool            `json:"dry_run"`
-	Partitions map[string]Move `json:"partitions"` // only those that go back
+	Partitions map[string]Move `json:"partitions"` // only those that move
 	// InPlace is set if a partition keeps its position, but forgets the acknowledgements after it.
 	InPlace bool `json:"in_place,omitempty"`
+	// Forward is set if the partitions return to the saved positions from before a takeover.
+	Forward bool `json:"-"`
 	// HasEffects is set if the database has effects, which also need a step after a
 	// restore; see PlanRestored.
 	HasEffects bool `json:"-"`
@@ -84,6 +86,16 @@ func (o *Operator) PlanRewind(ctx context.Context, consumer string, w RewindOpti
 	}
 	to := w.To
 	if len(to) == 0 {
+		record, err := o.readTakeover(ctx, consumer)
+		if err != nil {
+			return nil, err
+		}
+		switch wentBack, err := record.WentBack(ctx, w.Broker); {
+		case err != nil:
+			return nil, err
+		case wentBack:
+			return o.planReturn(ctx, c, record, saved, w)
+		}
 		to = saved
 	}
 	if len(to) == 0 {
@@ -100,6 +112,8 @@ func (o *Operator) savedPositions(ctx context.Context, consumer string) (map[str
 	return nil, nil
 }
 
+const appliesAgain = "Messages without a claim will be applied, even if they were applied before."
+
 // planRewind is PlanRewind when the target is known.
 func (o *Operator) planRewind(ctx context.Context, c yekbar.ConsumerStatus, all []yekbar.ConsumerStatus, saved, to map[string]string, w RewindOptions) (_ *Plan[Rewound], err error) {
 	r := Rewound{Change: Change{Action: audit.Rewind, Consumer: c.Name}, HasEffects: slices.ContainsFunc(all, IsEffect)}
@@ -111,9 +125,12 @@ func (o *Operator) planRewind(ctx context.Context, c yekbar.ConsumerStatus, all 
 		return nil, err
 	}
 	r.InPlace = len(inPlace) > 0
-	r.Outcome = "Messages without a claim will be applied, even if they were applied before."
+	r.Outcome = appliesAgain
 	if !w.ApplyAgain {
 		r.Outcome = "Messages that have a claim are duplicates, and are not applied again."
+		if err := o.checkTakeover(ctx, &r, saved, w); err != nil {
+			return nil, err
+		}
 		if err := o.checkClaims(ctx, c, all, saved, targets(r.Partitions)); err != nil {
 			return nil, err
 		}
@@ -148,16 +165,28 @@ func (o *Operator) planRewind(ctx context.Context, c yekbar.ConsumerStatus, all 
 				return err
 			}
 			maps.Copy(moves, r.Partitions)
-			detail, err := json.Marshal(moves)
-			if err != nil {
-				return err
-			}
-			if err := o.store.Record(ctx, yekbar.AuditEntry{Action: audit.Rewind, Consumer: c.Name, By: by, Detail: detail}); err != nil {
-				return err
-			}
-			return w.Broker.Rewind(ctx, targets(moves))
+			return o.move(ctx, c.Name, moves, w, by)
 		},
 	}, nil
+}
+
+// move writes the audit log, and sets the broker's positions.
+func (o *Operator) move(ctx context.Context, consumer string, moves map[string]Move, w RewindOptions, by yekbar.Actor) error {
+	detail, err := json.Marshal(moves)
+	if err != nil {
+		return err
+	}
+	if err := o.store.Record(ctx, yekbar.AuditEntry{Action: audit.Rewind, Consumer: consumer, By: by, Detail: detail}); err != nil {
+		return err
+	}
+	if err := w.Broker.Rewind(ctx, targets(moves)); err != nil {
+		return err
+	}
+
+	// A partition that stays in place may have been set back by mistake, which workers refuse.
+	chosen := maps.Clone(moves)
+	maps.DeleteFunc(chosen, func(_ string, m Move) bool { return m.From == m.To })
+	return o.moveTakeoverBack(ctx, consumer, targets(chosen))
 }
 
 // compare returns the partitions for which the given positions are before the
@@ -170,6 +199,9 @@ func (w *RewindOptions) compare(ctx context.Context, to map[string]string) (map[
 	back := map[string]Move{}
 	for partition, position := range to {
 		from, ok := now[partition]
+		if len(now) == 0 {
+			return nil, Refused("the broker has no partition with a position. If the offsets of a Kafka group have expired, start a worker: it goes on from the positions in the database")
+		}
 		if !ok {
 			return nil, Refused("the broker has no partition %q; it has: %s", partition, words.Quoted(sortedKeys(now)))
 		}

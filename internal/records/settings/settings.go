@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/records/takeover"
 )
 
 // ReportedFor is how long a change or a loss is reported, and how long a confirmation waits
@@ -28,6 +29,8 @@ type Settings struct {
 	ConfirmedAt time.Time `json:"confirmed_at,omitzero"`
 	// Import describes imported claims, until a message has agreed with them.
 	Import Import `json:"import,omitzero"`
+	// Takeover says where the consumer took its subscription over from another program.
+	Takeover takeover.Record `json:"takeover,omitzero"`
 	// SQLScope is set by the first claim from SQL, unless a worker came before it. It is NoScope,
 	// OwnScope, or "empty" for an empty string, which fits both.
 	SQLScope string `json:"sql_scope,omitempty"`

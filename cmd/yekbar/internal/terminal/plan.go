@@ -107,8 +107,11 @@ func (p *Printer) rewound(r operate.Rewound) {
 	}
 	p.warn(r.Warnings...)
 	done := "rewound"
+	if r.Forward {
+		done = "moved forward"
+	}
 	if r.DryRun {
-		done = "would be rewound"
+		done = "would be " + done
 	}
 	p.moves(r.Consumer, r.Partitions, done)
 	if !r.DryRun {
