@@ -103,6 +103,7 @@ func (r *Relay) Run(ctx context.Context) error {
 	defer erasure.Expiry{Copies: r.config.ExpireCopies}.Start(ctx, r.can.Erasure, r.config.Logger)()
 	l := newLoop(r)
 	defer r.figures.writer.Start(ctx)()
+	defer r.watchPublishers(ctx)()
 	if r.config.Listen {
 		listening, stop := context.WithCancel(ctx)
 		var listener sync.WaitGroup

@@ -59,3 +59,14 @@ func fnv1a(key []byte) uint32 {
 	h.Write(key)
 	return h.Sum32()
 }
+
+// partitionFunc returns a function that tells where the client library sends a key. It is not
+// safe for concurrent use.
+func (p Partitioner) partitionFunc() func(key []byte, partitions int) int {
+	topic := kgo.StickyKeyPartitioner(p.hasher()).ForTopic("") // the library doesn't export murmur2
+	record := new(kgo.Record)
+	return func(key []byte, partitions int) int {
+		record.Key = key
+		return topic.Partition(record, partitions)
+	}
+}

@@ -22,6 +22,13 @@ import (
 //	message.go  makes the record
 //	limits.go   knows how large a batch the broker accepts
 //	sender.go   sends it, and sends refused messages again
+//
+// These files compare the rule of partitioner.go with that of a topic's other producers:
+//
+//	key_watch.go     says when a relay compares
+//	key_sample.go    reads the topic's recent keys
+//	key_evidence.go  finds their partitioner
+//	placement.go     reports the result
 
 // A Publisher publishes each message to its Topic, in the partition that the ordering key
 // decides. It is an idempotent producer that waits for all in-sync replicas. It does not
@@ -34,6 +41,7 @@ type Publisher struct {
 	addresses  []string
 	calls      adapter.Calls  // of Publish, and refreshes of the limits
 	retiring   sync.WaitGroup // replaced senders that are not closed yet
+	keyed      keyedTopics
 
 	mu     sync.Mutex
 	sender *sender
@@ -50,6 +58,7 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 		return nil, err
 	}
 	c.Timeout = cmp.Or(c.Timeout, defaultTimeout)
+	c.Partitioner = cmp.Or(c.Partitioner, Java)
 	client, err := connect(c.Brokers, c.Options)
 	if err != nil {
 		return nil, err
@@ -143,8 +152,12 @@ func (p *Publisher) records(ctx context.Context, ms []*yekbar.Message, errs []er
 			_, topics[m.Topic] = p.limits.topicLimit(asking, m.Topic, limitAge)
 			cancel()
 		}
-		if errs[i] = topics[m.Topic]; errs[i] == nil {
-			which = append(which, i)
+		if errs[i] = topics[m.Topic]; errs[i] != nil {
+			continue
+		}
+		which = append(which, i)
+		if m.OrderingKey != "" {
+			p.keyed.add(m.Topic)
 		}
 	}
 	return rs, which

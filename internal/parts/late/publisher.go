@@ -52,3 +52,15 @@ func (p *Publisher) Addresses() []string {
 	}
 	return nil
 }
+
+// NewWarnings passes on the publisher's warnings to a relay.
+func (p *Publisher) NewWarnings(ctx context.Context) []yekbar.Warning {
+	opened, err := p.now()
+	watchful, ok := opened.(interface {
+		NewWarnings(context.Context) []yekbar.Warning
+	})
+	if !ok || err != nil {
+		return nil
+	}
+	return watchful.NewWarnings(ctx)
+}
