@@ -60,12 +60,15 @@ With --broker it also checks
     whether the broker's settings can lose messages,
     whether the database was restored to an earlier moment.
 
+For Kafka, --broker also takes the URL of a publisher, with its topics and no group. Then it checks whether the option partitioner sends keys to the partitions in which they are now.
+
 JSON: worst, findings[]: check, level (ok, warning, problem), text, mend. Skipped checks are in skipped[], and don't count for worst.
 
 Examples:
 
     yekbar doctor
     yekbar doctor --broker nats://127.0.0.1:4222/ORDERS/inventory
+    yekbar doctor --broker 'kafka://127.0.0.1:9092/shipments?partitioner=sarama'
     yekbar doctor --json | jq '.findings[] | select(.level != "ok")'
 
 Exit status:
@@ -143,7 +146,11 @@ func (f *checkedBrokerFlags) parseBroker() (*brokers.Broker, error) {
 // patient asks the broker, if b is not nil, and returns the input of doctor.Examine.
 func (f *checkedBrokerFlags) patient(ctx context.Context, store any, b *brokers.Broker) doctor.Patient {
 	p := doctor.Patient{Store: store, ProcessID: database.ProcessID}
-	if b != nil {
+	switch {
+	case b == nil:
+	case b.IsPublisher():
+		p.Broker = b.AskAsPublisher(ctx)
+	default:
 		p.Broker = doctor.AskBroker(ctx, b, store, f.Consumer, f.Retention)
 		if !f.retentionGiven {
 			p.Broker.AssumeRetention(ctx, store)

@@ -20,6 +20,10 @@ import (
 type Broker struct {
 	Name string
 	Err  error // the broker could not be asked
+	// Findings are those of checks that only this kind of broker has.
+	Findings Findings
+	// Publishes is set if the URL is that of a publisher. The fields below are then empty.
+	Publishes bool
 
 	// Consumer is the consumer that reads the subscription; "": unknown.
 	Consumer string
@@ -71,6 +75,11 @@ type Subscription interface {
 	SenderRetries() (usual, longest time.Duration)
 }
 
+// A selfChecking subscription has checks of its own, for Broker.Findings.
+type selfChecking interface {
+	Findings(ctx context.Context, source broker.Source) Findings
+}
+
 // AskBroker asks the broker about a subscription. consumer is the one that reads it;
 // "" looks it up in the store. retention is how long the consumer keeps claims. If the
 // broker can't be asked, the result's Err says why.
@@ -110,6 +119,9 @@ func (r *Broker) ask(ctx context.Context, b Subscription, can *abilities.Set) er
 	if keeper, ok := source.(orderKeeper); ok {
 		r.Risks = append(r.Risks, keeper.OrderRisks(ctx)...)
 	}
+	if checking, ok := b.(selfChecking); ok {
+		r.Findings = checking.Findings(ctx, source)
+	}
 	r.findConsumer(ctx, can.Operator)
 	if r.Consumer != "" && r.CannotRewind == "" {
 		r.Compared = Compare(ctx, r.Consumer, source, can)
@@ -147,6 +159,13 @@ func (e *examination) broker(b *Broker) {
 	default:
 		e.ok("broker", "%s answers", b.Name)
 	}
+
+	e.findings = append(e.findings, b.Findings...)
+	if b.Publishes {
+		e.skipped("subscription", "to check a consumer, add its group to the URL", "--broker names no group, so it was checked as the URL of a publisher")
+		return
+	}
+
 	if b.Registered != "" && b.Subscription != "" {
 		e.judge(b.Registered != b.Subscription, "subscription", Problem, "give the new consumer a name of its own. If both subscriptions have the same messages, run yekbar consumers confirm",
 			"the consumer has registered %q, and --broker is %q", b.Registered, b.Subscription)
@@ -209,7 +228,7 @@ func (e *examination) retention(b *Broker) {
 		e.add("retention", Warning, "set yekbar.Config.Retention to more than the sender's longest retry",
 			"claims are kept for %v; how long the sender retries is its own decision", kept)
 	case b.Redelivery == 0:
-		e.add("retention", Warning, "limit how long the broker keeps messages (JetStream: the stream's MaxAge)",
+		e.add("retention", Warning, "limit how long the broker keeps messages (JetStream: the stream's MaxAge; Kafka: retention.ms, with delete in cleanup.policy), or set Config.Retention to KeepForever",
 			"claims are kept for %v, but the broker may deliver a message again at any time. An older message becomes dead if the broker tells its age; otherwise it is applied again", kept)
 	case b.Redelivery > retention:
 		level := Problem
