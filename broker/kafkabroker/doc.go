@@ -101,9 +101,9 @@
 // the new topic, and reports the rest of the old one as lost. While the topic does not
 // exist, Receive returns an outage.
 //
-// If the broker has forgotten a group's offsets (offsets.retention.minutes), the group
-// looks like a new one. With Earliest all messages are then delivered again. The claims
-// make this safe for as long as they are kept.
+// If the broker has forgotten a group's offsets (offsets.retention.minutes), a worker goes
+// on from the positions in its database; see [Source.Resume]. Without them, the group looks
+// like a new one, and [Start] applies.
 //
 // # Going back after a restore
 //

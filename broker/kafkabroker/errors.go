@@ -193,7 +193,7 @@ func problemAs(err error, m meaning, format string, args ...any) error {
 	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, kerr.UnsupportedSaslMechanism), errors.Is(err, kerr.IllegalSaslState):
 		advice = "; are user, password and mechanism right?"
 	case errors.Is(err, kerr.InconsistentGroupProtocol):
-		advice = "; other members of the group use another protocol: stop them, or use another group"
+		advice = "; other members of the group use another protocol: stop them first. From Kafka 4.0, a source with protocol=consumer can also join the members of another client"
 	case errors.Is(err, kgo.ErrMaxDecompress):
 		advice = "; the limit is 1 GiB: set the group's offset past this batch (kafka-consumer-groups.sh --reset-offsets), and have its messages sent again in smaller batches"
 	case errors.As(err, new(*kerr.Error)):
