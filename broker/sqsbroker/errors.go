@@ -28,8 +28,8 @@ const (
 	// outage: the error passes by itself. It ends no worker and counts no attempt.
 	outage
 	// denied: a right is missing, or a KMS key can't be used. The error ends a
-	// worker. While publishing it is an outage, because the message is not the
-	// cause.
+	// worker only at its start. While publishing it is an outage, because the
+	// message is not the cause.
 	denied
 	// missingQueue: the queue doesn't exist.
 	missingQueue
@@ -188,6 +188,17 @@ func problem(err error, format string, args ...any) error {
 		}
 	}
 	return fmt.Errorf("yekbar/broker/sqsbroker: "+format+": %w%s", append(args, err, advice)...)
+}
+
+// problem is the function of that name for a source's requests. Once SQS has let the source
+// receive, a missing right is an outage. So is a missing queue: it may be created again, and
+// SQS can give that answer for a queue that the user may not see.
+func (s *Source) problem(err error, format string, args ...any) error {
+	described := problem(err, format, args...)
+	if m := meaningOf(err); s.couldReceive.Load() && (m == denied || m == missingQueue) {
+		return fmt.Errorf("%w: %w", broker.ErrOutage, described)
+	}
+	return described
 }
 
 const adviceRights = "; allow it in IAM and in the queue's policy, and the use of its KMS key"

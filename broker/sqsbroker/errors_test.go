@@ -59,10 +59,10 @@ var answers = []struct {
 	{400, `{"__type":"com.amazonaws.sqs#OverLimit"}`, "", [4]string{"wait", "wait", "wait", "wait"}},
 	{400, `{"__type":"com.amazonaws.sqs#KmsThrottled"}`, "KMS.ThrottlingException;Sender", [4]string{"wait", "wait", "wait", "wait"}},
 	{400, `{"__type":"SlowDown"}`, "", [4]string{"wait", "wait", "wait", "wait"}}, // only the SDK's own table has it
-	{400, `{"__type":"com.amazonaws.sqs#KmsDisabled"}`, "KMS.DisabledException;Sender", [4]string{"count", "count", "count", "wait"}},
-	{403, `{"__type":"com.amazon.coral.service#AccessDeniedException"}`, "", [4]string{"count", "count", "count", "wait"}},
-	{400, `{"__type":"com.amazonaws.sqs#QueueDoesNotExist"}`, "AWS.SimpleQueueService.NonExistentQueue;Sender", [4]string{"count", "count", "count", "unroutable"}},
-	{400, `{"__type":"com.amazonaws.sqs#QueueDoesNotExist"}`, "com.amazonaws.sqs#QueueDoesNotExist;Sender", [4]string{"count", "count", "count", "unroutable"}}, // ElasticMQ
+	{400, `{"__type":"com.amazonaws.sqs#KmsDisabled"}`, "KMS.DisabledException;Sender", [4]string{"count", "wait", "wait", "wait"}},
+	{403, `{"__type":"com.amazon.coral.service#AccessDeniedException"}`, "", [4]string{"count", "wait", "wait", "wait"}},
+	{400, `{"__type":"com.amazonaws.sqs#QueueDoesNotExist"}`, "AWS.SimpleQueueService.NonExistentQueue;Sender", [4]string{"count", "wait", "wait", "unroutable"}},
+	{400, `{"__type":"com.amazonaws.sqs#QueueDoesNotExist"}`, "com.amazonaws.sqs#QueueDoesNotExist;Sender", [4]string{"count", "wait", "wait", "unroutable"}}, // ElasticMQ
 	{400, `{"__type":"com.amazonaws.sqs#InvalidMessageContents"}`, "", [4]string{"count", "count", "count", "refuse"}},
 	{400, `{"__type":"com.amazonaws.sqs#BatchRequestTooLong"}`, "AWS.SimpleQueueService.BatchRequestTooLong;Sender", [4]string{"count", "count", "count", "too large"}},
 	{400, `{"__type":"com.amazonaws.sqs#UnsupportedOperation"}`, "", [4]string{"count", "count", "count", "count"}},
@@ -101,6 +101,10 @@ func TestMeaningOfEachAnswer(t *testing.T) {
 			breaks("")
 			source, ds := receiveN(t, client, 1)
 			breaks("ReceiveMessage")
+			fresh, _ := receiveN(t, client, 0)
+			if _, err := fresh.Receive(t.Context(), 1); meaningForCaller(err) != a.want[0] {
+				t.Errorf("the first Receive returned %v, want %s", err, a.want[0])
+			}
 			_, receiving := source.Receive(t.Context(), 1)
 			breaks("DeleteMessageBatch")
 			settling := ds[0].Ack(t.Context())

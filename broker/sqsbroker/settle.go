@@ -47,7 +47,7 @@ func (s *Source) settle(ctx context.Context, op operation, ds []*delivery) (fail
 		}
 		out, err := s.client.DeleteMessageBatch(ctx, in)
 		if err != nil {
-			return nil, problem(err, "deleting %d messages of the queue %q", len(ds), s.queue.name)
+			return nil, s.problem(err, "deleting %d messages of the queue %q", len(ds), s.queue.name)
 		}
 		for _, e := range out.Successful {
 			answered = append(answered, e.Id)
@@ -62,7 +62,7 @@ func (s *Source) settle(ctx context.Context, op operation, ds []*delivery) (fail
 		}
 		out, err := s.client.ChangeMessageVisibilityBatch(ctx, in)
 		if err != nil {
-			return nil, problem(err, "changing the visibility of %d messages of the queue %q", len(ds), s.queue.name)
+			return nil, s.problem(err, "changing the visibility of %d messages of the queue %q", len(ds), s.queue.name)
 		}
 		for _, e := range out.Successful {
 			answered = append(answered, e.Id)

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
@@ -116,6 +117,8 @@ type Source struct {
 	requests  sync.WaitGroup
 	batcher   adapter.Batcher[operation, *delivery]
 
+	couldReceive atomic.Bool // SQS has answered a request for messages
+
 	mu   sync.Mutex
 	held map[*delivery]struct{} // unsettled deliveries
 }
@@ -191,9 +194,13 @@ func capabilities(c SourceConfig, q *queue, longest time.Duration) broker.Capabi
 func (s *Source) Capabilities() broker.Capabilities { return s.caps }
 
 // Risks implements broker.Examined. It names a redrive policy, and a retention below the
-// longest one, as they were when the source was created.
-func (s *Source) Risks(context.Context) (risks []broker.Risk, _ error) {
-	q := s.queue
+// longest one. If SQS doesn't tell the present settings, those of the source's start count.
+func (s *Source) Risks(ctx context.Context) (risks []broker.Risk, _ error) {
+	q, err := findQueue(ctx, s.client, s.queue.name)
+	if err != nil {
+		q = s.queue
+	}
+
 	if q.maxReceiveCount > 0 {
 		risks = append(risks, broker.Risk{
 			Text: fmt.Sprintf("SQS moves a message of the queue %q to %q after %d deliveries, and each crash counts. Yekbar doesn't look there, and the message expires", q.name, q.deadLetter, q.maxReceiveCount),
@@ -230,7 +237,7 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	}
-	return nil, problem(err, "the queue %q", s.queue.name)
+	return nil, s.problem(err, "the queue %q", s.queue.name)
 }
 
 // receive is Receive with s.receiving locked.
@@ -333,6 +340,8 @@ func (s *Source) request(limit int, wait time.Duration) ([]broker.Delivery, erro
 	if err != nil {
 		return nil, err
 	}
+	s.couldReceive.Store(true)
+
 	now := time.Now()
 	ds := make([]broker.Delivery, len(out.Messages))
 	for i := range out.Messages {
