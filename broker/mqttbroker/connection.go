@@ -53,6 +53,8 @@ func (s *Source) onPublish(p paho.PublishReceived) (bool, error) {
 		}
 		conn.packetIDs[packet.PacketID] = true
 		conn.unacknowledged = append(conn.unacknowledged, packet)
+	} else {
+		s.noteQoS0(packet.Topic)
 	}
 	if !s.loggedStray && s.config.isStray(p.Packet) {
 		s.loggedStray = true

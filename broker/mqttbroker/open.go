@@ -19,9 +19,18 @@ import (
 // The path is the topic filter, in which # is written as %23. The option filter has
 // further filters, with commas. The port is 1883 by default, and 8883 with mqtts.
 func OpenSource(ctx context.Context, rawURL string) (*Source, error) {
+	u, c, err := parseSourceURL(rawURL)
+	if err != nil {
+		return nil, err
+	}
+	source, err := NewSource(ctx, c)
+	return source, u.Clean(err)
+}
+
+func parseSourceURL(rawURL string) (*brokerurl.URL, SourceConfig, error) {
 	u, err := brokerurl.Parse(rawURL, "mqtt", "mqtts")
 	if err != nil {
-		return nil, fmt.Errorf("yekbar/broker/mqttbroker: %w", err)
+		return nil, SourceConfig{}, fmt.Errorf("yekbar/broker/mqttbroker: %w", err)
 	}
 	s := SourceConfig{
 		ClientID:            u.String("client_id", ""),
@@ -42,11 +51,8 @@ func OpenSource(ctx context.Context, rawURL string) (*Source, error) {
 	if path := strings.Join(u.Path(), "/"); path != "" {
 		s.Filters = append([]string{path}, s.Filters...)
 	}
-	if s.Connection, err = readConnection(u); err != nil {
-		return nil, err
-	}
-	source, err := NewSource(ctx, s)
-	return source, u.Clean(err)
+	s.Connection, err = readConnection(u)
+	return u, s, err
 }
 
 // OpenPublisher returns a publisher that a URL describes:

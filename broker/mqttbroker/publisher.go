@@ -30,7 +30,7 @@ const codeNoSubscribers = 0x10
 // PublisherConfig configures a Publisher; Servers is required.
 type PublisherConfig struct {
 	Connection
-	// ClientID is the client ID; default a random one.
+	// ClientID is the client ID; default a random one. It must not be that of a source.
 	ClientID string
 	// AcceptUnrouted counts a message as published even if no subscription matches
 	// it. By default that is ErrUnroutable. Only some servers tell it, such as
@@ -105,6 +105,8 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 	c.setDefaults()
 	if c.ClientID == "" {
 		c.ClientID = "yekbar-" + rand.Text()[:16]
+	} else if err := c.checkSession(ctx); err != nil {
+		return nil, fmt.Errorf("yekbar/broker/mqttbroker: %w", err)
 	}
 	c.Window = cmp.Or(c.Window, 64)
 	c.Logger = adapter.Logger(c.Logger)

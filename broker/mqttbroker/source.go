@@ -72,6 +72,7 @@ type Source struct {
 
 	hadSession    bool          // the source has had a session on the server
 	sessionExpiry time.Duration // as granted by the server
+	lastQoS0      time.Time     // when the last message with QoS 0 arrived
 	loggedFlood   bool          // see warnOfFlood
 	loggedStray   bool          // a message of a former subscription was logged
 
@@ -128,18 +129,6 @@ func NewSource(ctx context.Context, c SourceConfig) (*Source, error) {
 // retainedRedelivery stands for an unlimited time: servers may keep retained
 // messages forever.
 const retainedRedelivery = 100 * 365 * 24 * time.Hour
-
-// Risks implements broker.Examined. MQTT has no way to read a server's limit of queued
-// messages, so it always names that limit.
-func (s *Source) Risks(context.Context) ([]broker.Risk, error) {
-	return []broker.Risk{{
-		Text: "while a worker is down or behind, an MQTT server drops the messages above its limit for one session, and tells no subscriber. Mosquitto's default is 1000; the limit can't be read from here",
-		Mend: "set the limit (Mosquitto: max_queued_messages) above the number of messages that arrive during your longest outage",
-	}}, nil
-}
-
-// IsInherent implements broker.Inherent.
-func (s *Source) IsInherent(broker.Risk) bool { return true }
 
 // Capabilities declares what MQTT can do. Redelivery is how long the server keeps
 // the session. When the session ends, the server doesn't deliver its messages any

@@ -22,6 +22,8 @@ type kind struct {
 	// open opens a subscription. If via is not empty, all connections go to
 	// this address.
 	open func(ctx context.Context, rawURL, via string) (broker.Source, error)
+	// inspect is open for a command that receives nothing. Nil: open disturbs no worker.
+	inspect func(ctx context.Context, rawURL, via string) (broker.Source, error)
 	// openToRewind is open, and completes an interrupted rewind. Nil: a rewind is one step.
 	openToRewind func(ctx context.Context, rawURL, via string) (broker.Source, error)
 	// makeQueue makes a queue for a run of the demo.
@@ -107,6 +109,9 @@ func (b *Broker) Clean(err error) error { return b.clean(err) }
 // the URL has ensure=true: the URL may be copied from the workers'
 // configuration.
 func (b *Broker) Open(ctx context.Context) (broker.Source, error) {
+	if b.inspect != nil {
+		return b.openWith(ctx, b.inspect)
+	}
 	return b.openWith(ctx, b.open)
 }
 

@@ -17,6 +17,9 @@ var mqttKind = &kind{
 	open: func(ctx context.Context, rawURL, _ string) (broker.Source, error) {
 		return mqttbroker.OpenSource(ctx, rawURL)
 	},
+	inspect: func(ctx context.Context, rawURL, _ string) (broker.Source, error) {
+		return mqttbroker.InspectSource(ctx, rawURL)
+	},
 	makeQueue:    makeMQTTQueue,
 	cannotRewind: "an MQTT server deletes acknowledged messages and can't deliver them again. After a restore of the database, have the producers publish again what was sent since the restored moment; messages that have a claim are not applied again",
 }
