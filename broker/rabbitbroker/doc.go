@@ -22,6 +22,12 @@
 // several keys has several topics. A dead-lettered message may have another topic
 // than the one with which it was published.
 //
+// # Order
+//
+// With SourceConfig.SingleActive, one source receives at a time. If the queue lacks
+// x-single-active-consumer, the sources arrange that themselves, with an exclusive queue
+// named QUEUE.yekbar-lock. [Source.OrderRisks] reports what can still change the order.
+//
 // # What the server can drop
 //
 // Since RabbitMQ 4.0 a quorum queue drops a message after 21 deliveries by default.

@@ -17,8 +17,8 @@ var errStream = errors.New("it is a stream, and the source would miss its backlo
 // askType returns the queue's type, or "" if the server doesn't tell it. It needs only the
 // right to read the queue, so a type also shows that the user has this right.
 //
-// It asks for a consumer with an invalid offset, which every queue refuses before the consumer
-// exists. A stream refuses the value. Other queues refuse the argument, and name their type:
+// It asks for a consumer with an offset and without a prefetch, which every queue refuses before
+// the consumer exists. A stream demands the prefetch. Others refuse the offset, and name their type:
 //
 //	PRECONDITION_FAILED - invalid arg 'x-stream-offset' for queue 'orders' in vhost '/' of queue type rabbit_classic_queue
 func (conn *connection) askType(queue string) (QueueType, error) {
@@ -26,7 +26,7 @@ func (conn *connection) askType(queue string) (QueueType, error) {
 		return "", nil // an older server might start the consumer
 	}
 	err := conn.onChannel(func(ch *amqp.Channel) error {
-		_, err := ch.Consume(queue, "", false, false, false, false, amqp.Table{"x-stream-offset": false})
+		_, err := ch.Consume(queue, "", false, false, false, false, amqp.Table{"x-stream-offset": "next"})
 		return err
 	})
 
@@ -38,7 +38,7 @@ func (conn *connection) askType(queue string) (QueueType, error) {
 		return Classic, nil
 	case strings.HasSuffix(refusal.Reason, " rabbit_quorum_queue"):
 		return Quorum, nil
-	case strings.Contains(refusal.Reason, "{invalid_stream_offset_arg,"):
+	case strings.Contains(refusal.Reason, "consumer prefetch count is not set"):
 		return stream, nil
 	}
 	return "", nil

@@ -67,8 +67,11 @@ func (s *Source) readQueue() error {
 	}
 	found := err == nil
 
-	// A refusal doesn't matter yet: yekbar doctor opens a source, and never receives.
-	queueType, _ := s.conn.askType(s.config.Queue)
+	// A missing right doesn't matter yet: yekbar doctor opens a source, and never receives.
+	queueType, err := s.conn.askType(s.config.Queue)
+	if found && replyCode(err) == amqp.NotFound { // it was deleted just now
+		return err
+	}
 	if queueType == stream {
 		return errStream
 	}

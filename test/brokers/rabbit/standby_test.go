@@ -118,6 +118,21 @@ func TestSingleActiveOnAnOrdinaryQueue(t *testing.T) {
 	})
 }
 
+func TestStandbyTakesOverAfterACrash(t *testing.T) {
+	t.Parallel()
+	s := existing(t, servers.RabbitMQ(t), quorum(nil), singleActive)
+	s.publish(t, 1, 200)
+	viaProxy, link := s.through(t)
+	receive(t, viaProxy.source(t), 20)
+	standby := s.source(t)
+	wantNoDelivery(t, standby, "another source is active")
+
+	link.CutAll()
+	l := newLedger()
+	l.work(t, standby, byKey)
+	l.awaitInOrder(t, 200)
+}
+
 func TestUnorderedWorkersShareAnOrdinaryQueue(t *testing.T) {
 	t.Parallel()
 	s := existing(t, servers.RabbitMQ(t), nil, singleActive)
