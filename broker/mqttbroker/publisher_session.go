@@ -19,10 +19,10 @@ const (
 )
 
 // checkSession refuses a client ID whose session has messages. A publisher starts a new session,
-// which would delete them. If it can't connect, the publisher's own attempt reports that.
+// which would delete them.
 func (c *PublisherConfig) checkSession(ctx context.Context) error {
 	session := newSession() // it acknowledges nothing
-	defer session.Close()
+	defer func() { _ = session.Close() }() // it is only in memory
 	config, err := c.clientConfig(c.ClientID, session, func(*paho.Connect) {})
 	if err != nil {
 		return err
@@ -56,7 +56,7 @@ func (c *PublisherConfig) checkSession(ctx context.Context) error {
 		if !hasSession {
 			return nil
 		}
-	case <-first.failed:
+	case <-first.failed: //nolint:errcheck // the publisher's own attempt reports it
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

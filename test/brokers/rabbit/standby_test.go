@@ -36,7 +36,7 @@ func newLedger() *ledger { return &ledger{store: memstore.New()} }
 func numberOf(m *yekbar.Message) int { return must.Get(strconv.Atoi(strings.TrimPrefix(m.ID, "m-"))) }
 
 func (l *ledger) handle(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
-	time.Sleep(3 * time.Millisecond) // the handler's work
+	time.Sleep(3 * time.Millisecond) //nolint:forbidigo // the handler's work, not a wait for a state
 	n := numberOf(m)
 	if l.latest[n%5].Swap(int64(n)) > int64(n) {
 		l.reversed.Add(1)
