@@ -93,6 +93,8 @@ var actions = map[string]string{
 	audit.Resume:        tr("Resumed"),
 	audit.Confirm:       tr("Subscription confirmed"),
 	audit.PauseAll:      tr("Pause of everything"),
+	audit.Loss:          tr("Messages lost"),
+	audit.ConfirmLoss:   tr("Loss confirmed"),
 	audit.Recover:       tr("Recovery"),
 	audit.Outdated:      tr("Skipped as outdated"),
 	audit.Reset:         tr("Version reset"),

@@ -40,6 +40,7 @@ func (v *visit) needs(rows []row, p overviewPage, dead operate.Failures, replays
 		all = append(all, v.deadNeed(total, dead, replays))
 	}
 	all = append(all, v.outboxNeeds(p)...)
+	all = append(all, v.lossNeeds(p.losses.Value)...)
 	for _, c := range p.Checks.All {
 		switch {
 		case c.Check == doctor.CheckLoss && c.Level == "problem":

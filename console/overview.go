@@ -22,6 +22,7 @@ type overviewPage struct {
 	Groups  []rowGroup
 
 	recent *operate.Activity // by the minute; may be nil
+	losses part[[]operate.Loss]
 }
 
 // A flowPanel is the chart of the overview or of a consumer.
@@ -201,6 +202,7 @@ func (v *visit) overview() error {
 		}
 	}
 	failures, replays := causes(), batches()
+	p.losses = v.readLosses()()
 	p.Checks = v.newChecks(20 * time.Millisecond) // they can take seconds; a later refresh shows them
 	p.Needs = v.needs(rows, p, failures.Value, replays.Value)
 	// A part that is missing may hide a need.
@@ -208,7 +210,7 @@ func (v *visit) overview() error {
 	switch {
 	case len(p.Needs) > 0:
 		p.Heading = v.t("One thing needs a person|{0} things need a person", len(p.Needs))
-	case unsure:
+	case unsure, p.losses.Err != nil:
 		p.Heading = v.t("Some figures are missing")
 	case p.Checks.Worst != nil:
 		p.Heading = v.t("Nothing needs a person now, but the checks have warnings")

@@ -55,7 +55,7 @@ func (t *Telemetry) WatchAll(workers []*worker.Worker, box outbox.Backend) (stop
 // database nor the broker. If several workers of a process have the same consumer name,
 // tell them apart with attributes.
 func (t *Telemetry) Watch(w *worker.Worker, attributes ...attribute.KeyValue) (stop func() error, err error) {
-	instruments := []instrument{workerMessages, workerHealthy, workerLag, workerHeld, pruneBehind, heldMessages, parkedAge, heldEstimated}
+	instruments := []instrument{workerMessages, workerHealthy, workerLag, workerHeld, pruneBehind, heldMessages, parkedAge, heldEstimated, openLosses}
 	return t.watch(instruments, append([]attribute.KeyValue{keyConsumer.String(w.Name())}, attributes...), func(_ context.Context, report reportFunc) {
 		s := w.Stats()
 		for outcome, n := range map[string]int64{"applied": s.Applied, "duplicate": s.Duplicates, "outdated": s.Outdated, "failed": s.Failed, "parked": s.Parked, "dead": s.SetAside} {
@@ -70,6 +70,7 @@ func (t *Telemetry) Watch(w *worker.Worker, attributes ...attribute.KeyValue) (s
 		}
 		report(parkedAge, age.Seconds())
 		report(heldEstimated, oneIf(s.Estimated))
+		report(openLosses, float64(s.OpenLosses))
 		report(workerHealthy, oneIf(w.Health() == nil))
 		report(workerLag, s.Lag.Seconds())
 		report(workerHeld, float64(s.Held))

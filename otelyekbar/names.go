@@ -47,6 +47,7 @@ var (
 	pruneBehind    = instrument{"yekbar.prune.behind", "s", "How long this worker has been deleting old claims without finishing."}
 	heldMessages   = instrument{"yekbar.held.messages", "{message}", "Parked and dead messages of the consumer, by reason."}
 	parkedAge      = instrument{"yekbar.parked.age", "s", "Age of the consumer's oldest parked message."}
+	openLosses     = instrument{"yekbar.open.losses", "{loss}", "Ranges of messages that the broker has lost, and that no person has confirmed."}
 	heldEstimated  = instrument{"yekbar.held.estimated", "", "1 if the held messages are so many that their counts and their age are estimates, otherwise 0."}
 
 	outboxReadable = instrument{"yekbar.outbox.readable", "", "1 if the outbox could be read, otherwise 0."}

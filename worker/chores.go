@@ -30,6 +30,7 @@ type chores struct {
 	pruning   *pruning
 	heldCount *heldCount
 	positions *positionKeeper
+	lost      *lostMessages
 }
 
 // newChores gives each chore its parts of the worker. useSource adds those of the source.
@@ -53,6 +54,7 @@ func (w *Worker) newChores() chores {
 		order:     &orderWatch{log: w.log},
 		pruning:   newPruning(w.p, w.window, w.can.Resting, w.gate, w.heldUp, health),
 		heldCount: &heldCount{counter: survey.NewCounter(w.can.Counter, name), log: w.log},
+		lost:      &lostMessages{store: w.can.Operator, settings: w.can.Settings, consumer: name, formerNames: c.FormerNames, health: health},
 		positions: &positionKeeper{
 			store: w.can.Positions, p: w.p, claims: w.claims, window: w.window,
 			naming: names, witnesses: newWitnesses(c.Concurrency),
@@ -78,6 +80,7 @@ func (w *Worker) schedule() schedule {
 		{whileReceiving, w.can.Retention != nil, nowAndOnBeat(prune.Every, c.pruning.pass)},
 		{whileReceiving, w.can.Operator != nil, onBeat(askPausedEvery, func(ctx context.Context) { _ = w.askPaused(ctx) })}, // it is asked again
 		{whileReceiving, c.heldCount.counter != nil, nowAndOnBeat(countHeldEvery, c.heldCount.read)},
+		{whileReceiving, c.lost.source != nil, nowAndOnBeat(lossesEvery, c.lost.pass)},
 		{whileReceiving, c.positions.able(), onBeat(positionsEvery, w.savePosition)},
 	}
 }

@@ -181,6 +181,7 @@ type jobSet struct {
 	jobs  map[*job]int // with the number of its arrival
 	added int
 	bytes int // of all jobs
+	rests idleTime
 }
 
 func newJobSet() *jobSet {
@@ -190,6 +191,9 @@ func newJobSet() *jobSet {
 func (s *jobSet) add(j *job) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if len(s.jobs) == 0 {
+		s.rests.endRest()
+	}
 	s.added++
 	s.bytes += j.size
 	s.jobs[j] = s.added
@@ -200,6 +204,9 @@ func (s *jobSet) remove(j *job) {
 	defer s.mu.Unlock()
 	delete(s.jobs, j)
 	s.bytes -= j.size
+	if len(s.jobs) == 0 {
+		s.rests.emptyAt = time.Now()
+	}
 	signal(s.freed)
 }
 

@@ -32,6 +32,7 @@ var problemTexts = map[string]string{
 	"handler":     "the handler fails for every message",
 	"hold":        "a message can't be parked or set aside",
 	"keys":        "the ordering keys of parked messages can't be read",
+	"loss":        "a loss of messages can't be stored in the audit log",
 	"parked":      "parked messages can't be read",
 	"pool":        "the database pool has too few connections",
 	"positions":   "how far the consumer has acknowledged can't be stored",
@@ -62,6 +63,7 @@ func (w *Worker) reading() minutes.Reading {
 	r.Setup.SlowTenants = minutes.NameTenants(w.tenants.Slow())
 	heldUp := w.paused.now() || w.gate.shut() != nil || problems["broker"] != nil
 	r.Lag, r.HasLag = w.chores.figures.lag(w.allJobs(), w.effects.rate.interval, heldUp)
+	r.Setup.MostlyIdle = w.jobs.mostlyIdle() && !heldUp && !r.HasLag
 	return r
 }
 

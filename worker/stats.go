@@ -59,6 +59,9 @@ type Stats struct {
 	// walk finds it. A reason for which this worker sets a message aside shows
 	// within 30 s.
 	Estimated bool
+	// OpenLosses counts the ranges of messages that the broker has lost, until a person runs
+	// yekbar consumers confirm --loss. A loss that another worker finds shows within five minutes.
+	OpenLosses int
 }
 
 // Name returns the name of the worker's consumer.
@@ -92,6 +95,7 @@ func (w *Worker) Stats() Stats {
 		Batch:       w.batchSize.now(),
 		PruneBehind: w.chores.pruning.pruner.Behind(),
 		Lag:         time.Duration(w.chores.figures.deliveryAge.Load()),
+		OpenLosses:  w.chores.lost.count(),
 		Reasons:     map[string]int64{},
 	}
 	held := w.chores.heldCount.last.Load()

@@ -202,11 +202,11 @@ type connectionLosses struct {
 	applied *atomic.Int64 // how many messages this worker has applied
 
 	mu   sync.Mutex
-	byID map[string]losses
-	last losses
+	byID map[string]lossCounts
+	last lossCounts
 }
 
-type losses struct {
+type lossCounts struct {
 	all, beside int   // see evidence
 	applied     int64 // at the last loss
 	at          time.Time
@@ -217,14 +217,14 @@ func (c *connectionLosses) add(id string, err error) (all, beside int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.byID == nil || len(c.byID) >= longestBurst {
-		c.byID = map[string]losses{}
+		c.byID = map[string]lossCounts{}
 	}
 	l, applied := c.byID[id], c.applied.Load()
 	if l.all > 0 && applied > l.applied {
 		l.beside++
 	}
-	c.byID[id] = losses{all: l.all + 1, beside: l.beside, applied: applied}
-	c.last = losses{all: l.all + 1, applied: applied, at: time.Now(), err: err}
+	c.byID[id] = lossCounts{all: l.all + 1, beside: l.beside, applied: applied}
+	c.last = lossCounts{all: l.all + 1, applied: applied, at: time.Now(), err: err}
 	return l.all + 1, l.beside
 }
 

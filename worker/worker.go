@@ -247,6 +247,9 @@ func (w *Worker) Run(ctx context.Context) error {
 
 	err := w.unlessHanging(ctx, func() error { return w.prepare(ctx) })
 	if err == nil && ctx.Err() == nil {
+		err = w.untilAnswered(ctx, w.quick("the look for lost messages", w.watchLosses))
+	}
+	if err == nil && ctx.Err() == nil {
 		w.logRisks(ctx)
 		w.warnOfShard(ctx)
 		w.warnOfSmallPool()
@@ -314,6 +317,9 @@ func (w *Worker) run(ctx context.Context, scheduled schedule) error {
 	}))
 	grace.Stop()
 	w.savePosition(context.WithoutCancel(ctx))
+	if !w.heldUp() && w.failure.Load() == nil {
+		w.chores.lost.saveBookmark(context.WithoutCancel(ctx))
+	}
 	if failure := w.failure.Load(); failure != nil {
 		err = errors.Join(err, *failure)
 	}

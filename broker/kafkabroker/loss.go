@@ -1,8 +1,18 @@
 package kafkabroker
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"maps"
+	"slices"
+	"strconv"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
@@ -25,15 +35,112 @@ func (l Loss) String() string {
 		l.Topic, l.Partition, l.From, l.To)
 }
 
-// reportLoss logs lost messages, and calls SourceConfig.OnLoss.
+// WatchLosses is for the worker: see broker.LossWatch.
+func (s *Source) WatchLosses(_ context.Context, w broker.LossWatch) error {
+	s.losses.Watch(w)
+	s.goroutines.Go(s.watchLogStarts)
+	return nil
+}
+
+// reportLoss logs lost messages, calls SourceConfig.OnLoss, and has the loss stored before the
+// next commit. s.mu must not be held.
 func (s *Source) reportLoss(l Loss) {
+	if !s.isProbablyMarker(l) {
+		s.noteLoss(l)
+	}
+	s.logLoss(l)
+}
+
+// reportLossAsync is reportLoss for a caller that holds s.mu.
+func (s *Source) reportLossAsync(l Loss) {
+	s.noteLoss(l)
+	s.goroutines.Go(func() {
+		s.logLoss(l)
+		_ = s.losses.Flush(s.ctx) // the next commit tries again
+	})
+}
+
+func (s *Source) logLoss(l Loss) {
 	s.config.Logger.Error("messages were removed from the topic before the group got them", "group", s.config.Group, "loss", l.String())
 	if s.config.OnLoss != nil {
 		adapter.Watch(s.config.Logger, "kafkabroker.SourceConfig.OnLoss", func() { s.config.OnLoss(l) })
 	}
 }
 
-// reportLossAsync calls reportLoss without s.mu, because OnLoss is the user's function.
-func (s *Source) reportLossAsync(l Loss) {
-	s.goroutines.Go(func() { s.reportLoss(l) })
+// noteLoss leaves out a log that begins anew, as that of a topic that was created again. Nothing
+// says that the old one had unread messages.
+func (s *Source) noteLoss(l Loss) {
+	if l.To != 0 && l.To != l.From {
+		s.losses.Add(l.in(s.topics.Load().ids[l.Topic]))
+	}
+}
+
+// in describes the loss for the database. id is that of its topic.
+func (l Loss) in(id kadm.TopicID) broker.Loss {
+	lost := broker.Loss{
+		Partition: topicPartition{l.Topic, l.Partition}.String(), Log: topicID(id),
+		From: strconv.FormatInt(l.From, 10), To: strconv.FormatInt(l.To, 10),
+		Cause: "the topic's retention or a person has removed them",
+	}
+	if l.To < l.From {
+		lost.From, lost.To = lost.To, lost.From
+		lost.Cause = "the broker has lost the end of its log. The group had read these offsets, but not the messages that may have followed"
+	}
+	return lost
+}
+
+// isProbablyMarker reports whether a single offset is missing after the commit of another program.
+// Such programs stop before the marker that ends a transaction, although they have read everything.
+func (s *Source) isProbablyMarker(l Loss) bool {
+	if l.To != l.From+1 {
+		return false
+	}
+	_, marks, err := s.readCommittedOffsets(s.ctx, []string{l.Topic})
+	return err == nil && marks[topicPartition{l.Topic, l.Partition}].foreign
+}
+
+// A member is the client of a group's member. It commits only when all losses are stored, because
+// the old offset is the only trace of a loss that outlasts a kill.
+type member struct {
+	*kgo.Client
+	losses *adapter.Losses
+}
+
+// CommitOffsetsSync stores the losses, and then commits.
+func (m *member) CommitOffsetsSync(ctx context.Context, offsets map[string]map[int32]kgo.EpochOffset, done func(*kgo.Client, *kmsg.OffsetCommitRequest, *kmsg.OffsetCommitResponse, error)) {
+	if err := m.losses.Flush(ctx); err != nil {
+		done(m.Client, nil, nil, err)
+		return
+	}
+	m.Client.CommitOffsetsSync(ctx, offsets, done)
+}
+
+// Missing returns the offsets, from these positions on, that a rewind can't deliver again.
+func (s *Source) Missing(ctx context.Context, from map[string]string) (missing []broker.Loss, err error) {
+	g, err := s.readOffsets(ctx, s.config.Topics)
+	if err != nil {
+		return nil, err
+	}
+	named := slices.DeleteFunc(slices.Collect(maps.Keys(g.start)), func(at topicPartition) bool { return from[at.String()] == "" })
+	slices.SortFunc(named, func(a, b topicPartition) int {
+		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
+	})
+	valid, err := s.resolvePositions(ctx, from, g, slices.Values(named))
+	if err != nil {
+		return nil, err
+	}
+
+	for _, at := range named {
+		position, _ := parsePosition(from[at.String()]) // resolvePositions has checked it
+		if valid[at].Offset < position {
+			missing = append(missing, broker.Loss{
+				Partition: at.String(), From: from[at.String()], Uncertain: true,
+				Cause: "the topic was created again, or the broker has lost the end of its log",
+			})
+		}
+		if valid[at].Offset < g.start[at] {
+			missing = append(missing, Loss{at.topic, at.partition, valid[at].Offset, g.start[at]}.in(g.topics.ids[at.topic]))
+		}
+	}
+	return missing, nil
 }

@@ -63,6 +63,7 @@ type Source struct {
 	choseEarliest bool                 // Start is Earliest, and not only by default
 	admin         *kadm.Client
 	closeAdmin    func() // closes the connections of admin
+	losses        adapter.Losses
 	sizer         *fetchSizer
 
 	receiving    *adapter.ReceiveLock
@@ -81,7 +82,7 @@ type Source struct {
 	assignments atomic.Uint64
 
 	mu         sync.Mutex
-	client     *kgo.Client // nil until the first Receive
+	client     *member // nil until the first Receive
 	assigned   map[topicPartition]*partition
 	turns      *turns.Scheduler[arrival]
 	pendingErr error // the next Receive returns it
@@ -231,7 +232,7 @@ func (s *Source) join() error {
 	if err != nil {
 		return err
 	}
-	s.client = client
+	s.client = &member{client, &s.losses}
 	s.sizer.start(client)
 	s.goroutines.Go(s.runCommits)
 	return nil

@@ -58,7 +58,7 @@ type Counts struct {
 	Held       int // delivered and not settled
 	MostHeld   int // the largest value that Held ever had
 	Acked      int // acknowledged, and never delivered again
-	Exhausted  int // dropped after Capabilities.MaxAttempts deliveries
+	Exhausted  int // dropped after Capabilities.MaxAttempts deliveries, or lost by Trim
 	Deliveries int // of all messages together
 }
 

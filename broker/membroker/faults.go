@@ -86,7 +86,7 @@ func (b *Broker) Recreate(name string) {
 			d.lose()
 		}
 	}
-	t.all, t.done = nil, 0
+	t.all, t.done, t.trimmed = nil, 0, 0
 	t.generation++
 	b.wake()
 }

@@ -68,7 +68,7 @@ func (s *source) acknowledged(ctx context.Context, t *topic, from string, limit 
 	if err != nil {
 		return nil, err
 	}
-	for i := t.done - 1; i >= first && len(ms) < limit; i-- {
+	for i := t.done - 1; i >= max(first, t.trimmed) && len(ms) < limit; i-- {
 		if e := t.all[i]; e.state == acked && e.message != nil && !broker.BeforeWatermark(ctx, e.published) {
 			ms = append(ms, clone(e.message))
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // Source returns a source for topics. All sources of a topic share its
@@ -26,6 +27,7 @@ type source struct {
 	topics []*topic
 	once   sync.Once
 	closed chan struct{}
+	losses adapter.Losses
 	next   int // the topic that is asked first; protected by Broker.mu
 }
 
@@ -43,6 +45,9 @@ func (s *source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 		return nil, err
 	}
 	for {
+		if err := s.skipTrimmed(ctx); err != nil {
+			return nil, err
+		}
 		ds, changed, err := s.take(ctx, limit)
 		if err != nil || len(ds) > 0 {
 			return ds, err

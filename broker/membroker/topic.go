@@ -13,6 +13,7 @@ type topic struct {
 	name       string
 	all        []*entry
 	done       int // all entries before this index are acked or exhausted
+	trimmed    int // Trim has removed the entries before this index
 	counts     Counts
 	generation int // how often Recreate has replaced the topic
 }
@@ -83,7 +84,7 @@ func (t *topic) commitPrefix() {
 func (b *Broker) next(t *topic, limit int, now time.Time) []*entry {
 	t.skipDone()
 	var ready []*entry
-	for _, e := range t.all[t.done:] {
+	for _, e := range t.all[max(t.done, t.trimmed):] {
 		if e.state == waiting && !e.due.After(now) {
 			ready = append(ready, e)
 			if b.config.Capabilities.Order == broker.Total && len(ready) == limit {

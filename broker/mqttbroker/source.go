@@ -47,7 +47,8 @@ type Source struct {
 	client         *autopaho.ConnectionManager
 	ctx            context.Context // ends with Close
 	cancel         context.CancelFunc
-	subscribing    sync.WaitGroup // running calls of subscribe
+	subscribing    sync.WaitGroup // running calls of subscribe, and of losses.Flush
+	losses         adapter.Losses
 
 	ackLock sync.Mutex // held while acknowledgements are sent; lock it before mu
 
@@ -70,6 +71,7 @@ type Source struct {
 	shortConnections int    // number of short connections in a row
 	deliveries       uint64 // number of received messages so far
 
+	beganSession  bool          // the first connection found no session
 	hadSession    bool          // the source has had a session on the server
 	sessionExpiry time.Duration // as granted by the server
 	lastQoS0      time.Time     // when the last message with QoS 0 arrived

@@ -29,7 +29,7 @@ func (s *Source) onConnected(cm *autopaho.ConnectionManager, ack *paho.Connack) 
 	if refused == nil {
 		refused = s.checkExpiry(ack.Properties)
 	}
-	s.logNewSession(ack.SessionPresent)
+	s.noteNewSession(ack.SessionPresent)
 	if refused != nil {
 		s.setSubscribed(permanent, refused)
 		return
@@ -73,15 +73,18 @@ func (s *Source) checkExpiry(p *paho.ConnackProperties) error {
 	return nil
 }
 
-// logNewSession logs that the server had no session for the client ID. s.mu is
+// noteNewSession reports that the server had no session for the client ID. s.mu is
 // held.
-func (s *Source) logNewSession(present bool) {
+func (s *Source) noteNewSession(present bool) {
 	switch {
 	case present:
 	case s.hadSession:
+		s.noteLostSession()
+		s.subscribing.Go(func() { _ = s.losses.Flush(s.ctx) }) // it fails only after Close
 		s.config.Logger.Error("the MQTT server has lost the session: its messages are lost",
 			"client_id", s.config.ClientID, "session_expiry", s.sessionExpiry)
 	default:
+		s.beganSession = true
 		s.config.Logger.Warn("the MQTT server has created a session for the client ID: if the client has run before, its session has expired, and all messages since then are lost",
 			"client_id", s.config.ClientID, "session_expiry", s.sessionExpiry)
 	}

@@ -1,10 +1,13 @@
 package natsbroker
 
 import (
+	"context"
 	"fmt"
+	"strconv"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
@@ -32,8 +35,13 @@ func (l Loss) String() string {
 		l.Stream, l.Consumer, l.Messages, l.From, l.To)
 }
 
-// reportLoss logs lost messages, and calls SourceConfig.OnLoss.
-func (s *Source) reportLoss(l Loss) {
+// reportLoss logs lost messages, calls SourceConfig.OnLoss, and notes a certain loss for the
+// database.
+func (s *Source) reportLoss(l Loss, now snapshot) {
+	if !l.AtMost && !compacts(now) {
+		s.monitor.losses.Add(l.in(now))
+	}
+
 	log, what := s.config.Logger.Error, "messages were removed from the stream before the consumer got them"
 	if l.AtMost {
 		log, what = s.config.Logger.Warn, "messages may have been removed from the stream before the consumer got them"
@@ -42,6 +50,54 @@ func (s *Source) reportLoss(l Loss) {
 	if s.config.OnLoss != nil {
 		adapter.Watch(s.config.Logger, "natsbroker.SourceConfig.OnLoss", func() { s.config.OnLoss(l) })
 	}
+}
+
+// compacts reports whether a newer message replaces those of its subject on purpose.
+func compacts(now snapshot) bool {
+	return now.stream.Config.MaxMsgsPerSubject == 1 || now.stream.Config.AllowRollup
+}
+
+// in describes the loss for the database.
+func (l Loss) in(now snapshot) broker.Loss {
+	lost := broker.Loss{
+		Partition: l.Stream, Log: now.created(),
+		From: strconv.FormatUint(l.From, 10), To: strconv.FormatUint(l.To, 10),
+		Cause: "a limit of the stream or a purge has removed them",
+	}
+	if subtract(l.To, l.From) < l.Messages { // some were removed from the middle of the backlog
+		lost.To = strconv.FormatUint(now.stream.State.LastSeq+1, 10)
+	}
+	if subtract(l.To, l.From) != l.Messages {
+		lost.Cause = fmt.Sprintf("a limit of the stream or a purge has removed about %d of them", l.Messages)
+	}
+	return lost
+}
+
+// Missing returns the sequences, from a position on, that a rewind can't deliver again.
+func (s *Source) Missing(ctx context.Context, from map[string]string) (missing []broker.Loss, err error) {
+	if from[s.config.Stream] == "" {
+		return nil, nil
+	}
+	now, err := readSnapshot(ctx, s.js, s.config)
+	if err != nil || now.stream.Config.Retention != jetstream.LimitsPolicy {
+		return nil, err
+	}
+	first, err := s.position(from, now)
+	if err != nil {
+		return nil, err
+	}
+
+	if created, known := from[createdKey(s.config.Stream)]; known && created != now.created() {
+		missing = append(missing, broker.Loss{Partition: s.config.Stream, From: from[s.config.Stream], Cause: "the stream was created again", Uncertain: true})
+	}
+
+	first = max(first, 1)
+	if oldest := now.stream.State.FirstSeq; first < oldest {
+		l := Loss{Stream: s.config.Stream, From: first, To: oldest, Messages: oldest - first}.in(now)
+		l.Uncertain = !takesWholeStream(now) || compacts(now)
+		missing = append(missing, l)
+	}
+	return missing, nil
 }
 
 // findLoss returns what was lost between two snapshots; its Messages are 0 if nothing

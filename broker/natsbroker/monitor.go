@@ -9,6 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // monitorInterval is how often a source that receives reads the state of its stream
@@ -31,11 +33,14 @@ type snapshot struct {
 type monitor struct {
 	start     sync.Once   // runs with the first Receive
 	unencoded atomic.Bool // a message has come that needs SourceConfig.Verbatim
+	losses    adapter.Losses
+	bookmark  atomic.Pointer[bookmark] // of the last snapshot whose losses are noted
 
-	mu       sync.Mutex // held while a snapshot is read and compared
-	last     snapshot
-	takenAt  time.Time // when last was read
-	startSeq uint64    // the stream's last sequence in the first snapshot
+	mu         sync.Mutex // held while a snapshot is read and compared
+	last       snapshot
+	takenAt    time.Time // when last was read
+	startSeq   uint64    // the stream's last sequence in the first snapshot
+	lookedBack bool      // detectEarlierLoss has run
 
 	redeliveries redeliveries
 	// firstWithBacklog is the number of the first delivery since the last snapshot
@@ -52,7 +57,8 @@ type possibleLoss struct {
 	lastDelivery uint64
 }
 
-// refresh reads a new snapshot, and handles what has changed since the last one.
+// refresh reads a new snapshot, and handles what has changed since the last one. It returns
+// when the losses are stored, so that no stored position is past a loss that a kill could hide.
 func (s *Source) refresh(ctx context.Context) (snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -84,7 +90,8 @@ func (s *Source) refresh(ctx context.Context) (snapshot, error) {
 	}
 	s.updateAckWait(now.consumer.Config)
 	s.detectLoss(previous, now)
-	return now, nil
+	s.monitor.bookmark.Store(bookmarkOf(now))
+	return now, s.monitor.losses.Flush(ctx)
 }
 
 // detectLoss reports the messages that were lost between two snapshots. s.monitor.mu
@@ -97,11 +104,11 @@ func (s *Source) detectLoss(previous, now snapshot) {
 	if possible := s.monitor.possibleLoss; possible.Messages > 0 && backlogAt > 0 {
 		s.monitor.possibleLoss = possibleLoss{}
 		if backlogAt <= possible.lastDelivery {
-			s.reportLoss(possible.Loss)
+			s.reportLoss(possible.Loss, now)
 		}
 	}
 	if l := s.findLoss(previous, now, backlogAt > 0); l.Messages > 0 {
-		s.reportLoss(l)
+		s.reportLoss(l, now)
 	}
 }
 
@@ -148,9 +155,17 @@ func (s snapshot) streamUnknown() bool { return s.stream.Created.IsZero() }
 func (s *Source) startMonitor() {
 	s.watchDeletions()
 	s.monitor.mu.Lock()
-	s.detectLoss(snapshot{}, s.monitor.last)
+	s.detectEarlierLoss()
 	s.monitor.mu.Unlock()
 	s.goroutines.Go(s.runMonitor)
+}
+
+// detectEarlierLoss reports the gap ahead of the consumer, once. s.monitor.mu is held.
+func (s *Source) detectEarlierLoss() {
+	if !s.monitor.lookedBack {
+		s.monitor.lookedBack = true
+		s.detectLoss(snapshot{}, s.monitor.last)
+	}
 }
 
 // runMonitor reads a snapshot every monitorInterval until the source is closed.

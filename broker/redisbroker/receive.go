@@ -57,7 +57,9 @@ func (s *Source) fetch(ctx context.Context, limit int) (ds []*delivery, err erro
 		}
 		s.removeConsumers(ctx)
 		if s.blockingRead == nil {
-			s.startBlockingRead()
+			if err := s.startBlockingRead(ctx); err != nil {
+				return nil, err
+			}
 		}
 		if err := s.waitForEntries(ctx); err != nil {
 			return nil, err
@@ -103,7 +105,13 @@ func (s *Source) claimInterval() time.Duration {
 }
 
 // startBlockingRead starts a read for one new entry.
-func (s *Source) startBlockingRead() {
+func (s *Source) startBlockingRead(ctx context.Context) error {
+	if !time.Now().Before(s.nextLossLook) || s.losses.Pending() {
+		if err := s.lookForLoss(ctx); err != nil {
+			return err
+		}
+	}
+
 	w := &blockingRead{done: make(chan struct{})}
 	s.blockingRead = w
 	go func() {
@@ -111,6 +119,7 @@ func (s *Source) startBlockingRead() {
 		entries, err := s.readOne(s.ctx, s.claimInterval())
 		w.ds, w.err = s.newDeliveries(entries), err
 	}()
+	return nil
 }
 
 // finishBlockingRead returns the result of the blocking read, which has ended. It leaves
@@ -130,7 +139,10 @@ func (s *Source) finishBlockingRead() ([]*delivery, error) {
 
 // read reads new entries, at most limit, until they have room bytes. It doesn't wait.
 func (s *Source) read(ctx context.Context, limit, room int) ([]entry, error) {
-	v, err := s.script(ctx, readScript, s.consumer, limit, room)
+	v, err := s.script(ctx, readScript, s.consumer, limit, room, "stop at a gap")
+	if _, stopped := v.(string); stopped && err == nil {
+		return s.readPastGap(ctx, limit, room)
+	}
 	if err != nil {
 		return nil, err
 	}

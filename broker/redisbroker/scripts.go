@@ -68,6 +68,24 @@ local function group()
 end
 `
 
+// luaGap reports whether unread entries may have been trimmed. That is not so while the stream
+// has an entry that the group has read. It leaves errors to the read that follows.
+const luaGap = luaGroup + `
+local function mayHaveGap()
+  local ok, g = pcall(group)
+  if not ok or g.err then return false end
+  local delivered = g['last-delivered-id']
+  local older = redis.pcall('XRANGE', KEYS[1], '-', delivered, 'COUNT', 1)
+  if older.err or #older > 0 then return false end
+
+  local info = redis.pcall('XINFO', 'STREAM', KEYS[1])
+  if info.err then return false end
+  local s = fields(info)
+  if s.length == 0 then return s['last-generated-id'] ~= delivered end
+  return (s['entries-added'] or 0) - (g['entries-read'] or 0) > s.length
+end
+`
+
 // luaSize returns the bytes of an entry's fields.
 const luaSize = `
 local function size(entry)
@@ -79,8 +97,10 @@ end
 
 var (
 	// readScript reads new entries until they have a number of bytes. XREADGROUP has no such
-	// limit, so it gets one at a time. Arguments: group, consumer, how many, bytes.
-	readScript = newScript(luaSize + `
+	// limit, so it gets one at a time. Arguments: group, consumer, how many, bytes. With one
+	// more argument it returns a text instead, if entries may be missing ahead of the group.
+	readScript = newScript(luaSize + luaGap + `
+if ARGV[5] and mayHaveGap() then return 'gap' end
 local out, most, room = {}, tonumber(ARGV[3]), tonumber(ARGV[4])
 while #out < most and room > 0 do
   local streams = redis.pcall('XREADGROUP', 'GROUP', ARGV[1], ARGV[2], 'COUNT', '1', 'STREAMS', KEYS[1], '>')

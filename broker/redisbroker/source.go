@@ -40,6 +40,8 @@ type Source struct {
 	queueIDs     []string
 	consumer     string
 	trimmedCount atomic.Int64
+	losses       adapter.Losses
+	bookmark     atomic.Pointer[bookmark]
 
 	receiving *adapter.ReceiveLock
 	ctx       context.Context // ends when Close is called
@@ -50,6 +52,8 @@ type Source struct {
 	blockingRead *blockingRead // nil if none is running
 	nextClaim    time.Time     // when to look for entries to claim
 	nextCleanup  time.Time     // when to look for consumers to remove
+	nextLossLook time.Time     // when to look for a loss before a blocking read
+	lostUpTo     entryID       // the end of the last loss that was reported
 
 	mu         sync.Mutex
 	unsettled  map[*delivery]struct{}

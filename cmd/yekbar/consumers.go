@@ -12,12 +12,13 @@ import (
 )
 
 type consumersCommands struct {
-	Confirm consumersConfirmCommand `cmd:"" help:"Confirm that a consumer reads another subscription, or has other settings."`
+	Confirm consumersConfirmCommand `cmd:"" help:"Confirm that a consumer reads another subscription, has other settings, or has lost messages."`
 }
 
 type consumersConfirmCommand struct {
 	changeFlags
 	Identity     bool   `help:"Accept another Config.Scope or Config.ID, and end the warnings about changed settings."`
+	Loss         bool   `help:"You have dealt with the messages that the broker has lost: end their alarm."`
 	Subscription string `placeholder:"NAME" help:"The new subscription, as the worker's error names it, such as 'nats ORDERS/inventory'."`
 	Consumer     string `arg:"" help:"The consumer's name."`
 }
@@ -32,6 +33,8 @@ A worker also refuses a switch between no scope and ScopeTopic, and a scope or s
 
 A claim from SQL is refused if it has a scope and the Go workers have none, or the reverse. Without Go workers it is compared with the first claim, and --identity ends that check.
 
+If a broker has removed messages that the consumer needs, yekbar status and doctor name their offsets until you use --loss. It brings no message back: first have the producers send them again with the same IDs, or repair your data. A later loss is reported again.
+
 JSON: action, consumer, by, reason, warnings[].
 
 Examples:
@@ -39,6 +42,7 @@ Examples:
     yekbar consumers confirm inventory --subscription 'nats ORDERS2/inventory' \
         --reason 'the stream was moved'
     yekbar consumers confirm inventory --identity --reason 'the handler claims both keys'
+    yekbar consumers confirm inventory --loss --reason 'the shop has resent them'
 
 ` + exitStatuses
 }
@@ -49,10 +53,17 @@ func (c *consumersConfirmCommand) Run(p *program, parsed *kong.Context) error {
 	if slices.ContainsFunc(parsed.Path, func(at *kong.Path) bool { return at.Flag != nil && at.Flag.Name == "subscription" }) {
 		subscription = &c.Subscription
 	}
-	if subscription == nil && !c.Identity {
-		return &statusError{exitUsage, errors.New("what has changed? Use --subscription NAME or --identity")}
+	changed := subscription != nil || c.Identity
+	if changed && c.Loss {
+		return &statusError{exitUsage, errors.New("--loss is a decision of its own: use it without --subscription and --identity")}
+	}
+	if !changed && !c.Loss {
+		return &statusError{exitUsage, errors.New("what has changed? Use --subscription NAME or --identity, or --loss for lost messages")}
 	}
 	return carryOut(p, &c.changeFlags, terminal.Decision{}, func(ctx context.Context, s *session) (*operate.Plan[operate.Change], error) {
+		if c.Loss {
+			return s.PlanConfirmLoss(ctx, c.Consumer)
+		}
 		if c.Identity {
 			return s.PlanConfirmIdentity(ctx, c.Consumer, subscription)
 		}

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/records/losses"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
 
@@ -53,4 +55,28 @@ func TestCommandsUseTheRememberedSettings(t *testing.T) {
 	if got := stored(); got.Import != (settings.Import{}) || len(got.Changed) > 0 || got.ConfirmedAt.IsZero() {
 		t.Errorf("after the confirmation: %+v", got)
 	}
+}
+
+func TestALossShowsUntilItIsConfirmed(t *testing.T) {
+	s := newShop(t)
+	lost := losses.Records{{Consumer: "inventory", Loss: broker.Loss{Partition: "orders/3", From: "10", To: "60"}}}
+	if _, err := losses.Add(t.Context(), s.store, lost); err != nil {
+		t.Fatal(err)
+	}
+	const offsets, command = "orders/3, at the offsets 10 to 59", "consumers confirm inventory --loss --reason TEXT"
+	wantShown := func(want bool) {
+		for _, args := range []string{"status", "status inventory", "status --json", "doctor"} {
+			r := s.call("", strings.Fields(args)...)
+			text := strings.Join(strings.Fields(r.stdout), " ")
+			if strings.Contains(text, offsets) != want || strings.Contains(text, command) != want {
+				t.Errorf("%s printed %+v; want the loss in it: %v", args, r, want)
+			}
+		}
+	}
+
+	wantShown(true)
+	s.want(exitUsage, "of its own", strings.Fields(command+" --identity")...)
+	s.want(0, "1 loss is confirmed", strings.Fields(command)...)
+	wantShown(false)
+	s.want(0, "confirm-loss", "audit")
 }

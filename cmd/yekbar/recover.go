@@ -52,13 +52,15 @@ func (recoverCommand) Help() string {
 
 Both runs print the steps that are left to you. If one is interrupted, repeat it. After another restore, begin with step 1.
 
+Both also name the offsets that a broker no longer has, as MISSING. Have these messages resent before step 4.
+
 Every waiting call without an answer becomes unknown, because it may have been made with another key. Use --same-keys-since only if no effect's ID comes from a sequence, a clock or chance, and if no effect's name, ID or Config.Key has changed since the backup.
 
 A call that the ThenFunc of a marked call plans is marked too. Use --keep-paused for it if its way leads through the outbox, or if the workers are of an earlier release.
 
-The backlog is in the outbox, in parked messages, in those that died during the recovery, and in JetStream, Kafka, Redis or a queue table. Look into other brokers yourself. New traffic counts too, so hold it back if you can.
+The backlog is in the outbox, in parked messages, in those that died during the recovery, and in JetStream, Kafka, Redis or a queue table. Look into other brokers yourself. New traffic may go on: --finish waits for the messages that are there when it starts, and then for those that they may have caused. An open Kafka transaction holds it up.
 
-JSON: action, by, reason, warnings[], dry_run, stage (rewound, finished or cancelled), paused[], rewound{consumer}{partition}: from, to; backlog[], unknown{effect}, unclear{effect}, resumed[], to_do[].
+JSON: action, by, reason, warnings[], dry_run, stage (rewound, finished or cancelled), paused[], rewound{consumer}{partition}: from, to; missing[], like losses[] of yekbar status, also with uncertain and handled; backlog[], unknown{effect}, unclear{effect}, resumed[], to_do[].
 
 Examples:
 

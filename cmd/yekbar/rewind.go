@@ -40,7 +40,7 @@ If the subscription was created again or reset, it can begin with that program's
 
 The broker must still have the messages. On JetStream, the stream's retention must be limits. A queue table keeps acknowledged messages only with keep=TIME. Kafka share groups, RabbitMQ, SQS, MQTT and webhooks can't deliver again: there, the producers must send the messages again.
 
-JSON: action, consumer, by, reason, dry_run, in_place, partitions{}: from, to.
+JSON: action, consumer, by, reason, dry_run, in_place, partitions{}: from, to; missing[], as in yekbar recover, for offsets that the broker no longer has.
 
 Examples:
 

@@ -31,6 +31,14 @@ groups:
           summary: "No worker of {{ $labels.messaging_consumer_group_name }} reports, although one did within the last day."
           description: "Read the last log of its process. Also run: yekbar status"
 
+      - alert: YekbarMessagesLost
+        expr: max without (instance, pod, node, pod_template_hash) (yekbar_open_losses) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The broker has lost messages of {{ $labels.messaging_consumer_group_name }}."
+          description: "For the offsets, and the command that ends this alert, run: yekbar status"
+
       - alert: YekbarDeadMessages
         expr: max without (instance, pod, node, pod_template_hash) (yekbar_held_messages{yekbar_state="dead", yekbar_reason!="unknown"}) > 0
         for: 1m

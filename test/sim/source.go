@@ -82,6 +82,13 @@ func (s *source) Drained(ctx context.Context) (bool, error) {
 	}).Drained)
 }
 
+func (s *source) Backlog(ctx context.Context) (func(context.Context) (bool, error), error) {
+	done, err := call(ctx, s.p, receives, "note-backlog", s.Positioner.(interface {
+		Backlog(context.Context) (func(context.Context) (bool, error), error)
+	}).Backlog)
+	return func(ctx context.Context) (bool, error) { return call(ctx, s.p, receives, "read-backlog", done) }, err
+}
+
 func (s *source) Close(context.Context) (err error) {
 	s.p.locked(func() {
 		s.breakConnection()

@@ -35,6 +35,9 @@ const (
 	Import   = "import"    // claims are added from a table or a file
 	PauseAll = "pause-all" // a stage of yekbar pause --all
 	Recover  = "recover"   // a stage of yekbar recover
+
+	Loss        = "loss"         // a broker no longer has messages that a consumer needs
+	ConfirmLoss = "confirm-loss" // a person has dealt with such losses
 )
 
 // An Action is a row of the table.
@@ -90,6 +93,9 @@ var table = []Action{
 	{Name: Import},
 	{Name: PauseAll},
 	{Name: Recover},
+
+	{Name: Loss},
+	{Name: ConfirmLoss},
 }
 
 // KeepsCopy reports whether an entry's Detail can be a whole message.

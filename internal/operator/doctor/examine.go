@@ -79,6 +79,7 @@ func (e *examination) store() {
 	}
 	e.outbox()
 	e.standstills()
+	e.lostMessages()
 	e.consumers()
 	e.workers()
 }

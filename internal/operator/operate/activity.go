@@ -87,6 +87,8 @@ type Worker struct {
 	PerMinute         float64
 	Lag               time.Duration
 	HasLag            bool
+
+	mostlyIdle bool // see minutes.Setup
 }
 
 // Runs reports whether the worker is known to run. It may be paused or unhealthy.
@@ -221,7 +223,9 @@ func (s *Series) addWorker(now time.Time, r yekbar.WorkerMinute, recent []yekbar
 	if w.Runs() {
 		w.Problems, w.Lag, w.HasLag = r.Problems, r.Lag, r.HasLag
 		s.Running, s.Lag, s.HasLag = s.Running+1, max(s.Lag, w.Lag), s.HasLag || w.HasLag
-		s.SlowTenants.Add(minutes.SlowTenantsOf(r))
+		setup := minutes.SetupOf(r)
+		w.mostlyIdle = setup.MostlyIdle
+		s.SlowTenants.Add(setup.SlowTenants)
 		from := rateFrom(until)
 		for _, m := range recent {
 			until = later(until, m.SeenAt) // it may have written between the two reads

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/records/losses"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
@@ -56,6 +57,8 @@ type Recovery struct {
 	Paused  []string                   `json:"paused,omitempty"`
 	Rewound map[string]map[string]Move `json:"rewound,omitempty"` // by consumer and partition
 	Backlog []string                   `json:"backlog,omitempty"` // that was not waited for
+	// Missing has the messages that the brokers can't deliver again.
+	Missing []Loss `json:"missing,omitempty"`
 	// Unknown and Unclear count the marked calls of each effect. A person settles the unknown
 	// ones, and a worker the unclear ones.
 	Unknown map[string]int `json:"unknown,omitempty"`
@@ -77,6 +80,7 @@ type recoverer struct {
 	now     time.Time
 	all     []yekbar.ConsumerStatus
 	readers []reader
+	missing losses.Records // only in the first part
 }
 
 func (o *Operator) newRecoverer(ctx context.Context, options RecoverOptions) (*recoverer, error) {
@@ -144,6 +148,12 @@ func (o *Operator) PlanRecover(ctx context.Context, options RecoverOptions) (*Pl
 		r.Rewound[p.result.Consumer] = p.result.Partitions
 		r.Warnings = append(r.Warnings, p.result.Warnings...)
 	}
+	if x.missing, err = x.missingAtBegin(ctx); err != nil {
+		return nil, err
+	}
+	if r.Missing, err = x.describeMissing(ctx, x.missing); err != nil {
+		return nil, err
+	}
 	x.adviseStart(&r)
 	return &Plan[Recovery]{
 		result: r,
@@ -183,6 +193,9 @@ func (x *recoverer) begin(ctx context.Context, s recovery.State, effects []strin
 		if err := x.Migrate(ctx); err != nil {
 			return err
 		}
+	}
+	if err := x.storeMissing(ctx, x.missing); err != nil {
+		return err
 	}
 	for _, p := range rewinds {
 		if err := ctx.Err(); err != nil {

@@ -23,6 +23,9 @@ func (o *Operator) PlanFinishRecovery(ctx context.Context, options RecoverOption
 		return nil, err
 	}
 	r := Recovery{Change: Change{Action: audit.Recover}, Stage: recovery.Finished}
+	if r.Missing, err = x.missingAtEnd(ctx); err != nil {
+		return nil, err
+	}
 	switch x.state.Stage {
 	case recovery.Rewound:
 	case recovery.Finished:
@@ -46,6 +49,9 @@ func (o *Operator) PlanFinishRecovery(ctx context.Context, options RecoverOption
 		if c.Dead > 0 && !IsEffect(c) && slices.ContainsFunc(x.all, IsEffect) {
 			p.Warnings = append(p.Warnings, words.ShellQuote(c.Name)+" has dead messages. If one was replayed since the backup, replay it before you finish: afterwards it would repeat its calls")
 		}
+	}
+	if len(r.Missing) > 0 && slices.ContainsFunc(x.all, IsEffect) {
+		p.Warnings = append(p.Warnings, "a broker could not deliver everything again; --dry-run names the offsets. Have those messages resent before you finish: afterwards they would repeat their calls")
 	}
 	p.Question = "finish the recovery, because clients and producers have repeated all lost work"
 	return p, nil
@@ -109,6 +115,9 @@ func (x *recoverer) finish(ctx context.Context, r *Recovery, by yekbar.Actor) (e
 	}
 	all, err := x.store.Consumers(ctx)
 	if err != nil {
+		return err
+	}
+	if r.Missing, err = x.missingAtEnd(ctx); err != nil { // a worker may have found more during the wait
 		return err
 	}
 	x.doubtKeys(all, r)

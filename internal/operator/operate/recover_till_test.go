@@ -43,12 +43,17 @@ type till struct {
 	id          func(customer string) string // of a charge; "": derived
 	receipt     string                       // what plans one after the charge: "then", "consumer" or nothing
 	failure     error                        // of the handler
+	first       firstStep                    // may be nil
+	unstamped   bool                         // see unstampedSource
 
 	mu     sync.Mutex
 	orders int
 	keys   map[string]time.Time
 	made   map[string]int // the calls that took effect, such as "charge c1"
 }
+
+// A firstStep begins the handler of an order. If it reports done, no charge is planned.
+type firstStep func(context.Context, *memstore.Tx, *yekbar.Message) (done bool, err error)
 
 func withTill(t *testing.T, name string, test func(*till)) {
 	t.Run(name, func(t *testing.T) {
@@ -114,13 +119,17 @@ func (s *till) start() {
 	consume := func(name string, h yekbar.Handler[*memstore.Tx]) {
 		c, err := yekbar.NewConsumer(name, s.store, h, yekbar.Config{})
 		must.Succeed(s, err)
-		run(worker.New(s.broker.Source(name), c, worker.Config{Logger: unlogged}))
+		source := s.broker.Source(name)
+		if s.unstamped {
+			source = unstampedSource{source}
+		}
+		run(worker.New(source, c, worker.Config{Logger: unlogged}))
 	}
 	receipts, err := effect.New("receipt", s.store, s.call("receipt"), nil, effect.Config{})
 	must.Succeed(s, err)
 	s.box, err = outbox.New(s.store, outbox.Config{})
 	must.Succeed(s, err)
-	receipt, id, failure := s.receipt, s.id, s.failure
+	receipt, id, failure, first := s.receipt, s.id, s.failure, s.first
 	charges, err := effect.New(s.charge, s.store, s.call("charge"), func(ctx context.Context, tx *memstore.Tx, c *effect.Call, _ []byte) error {
 		switch receipt {
 		case "then":
@@ -134,6 +143,11 @@ func (s *till) start() {
 	consume("orders", func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 		if failure != nil {
 			return failure
+		}
+		if first != nil {
+			if done, err := first(ctx, tx, m); done || err != nil {
+				return err
+			}
 		}
 		return charges.Plan(ctx, tx, &yekbar.Message{ID: id(string(m.Payload)), Payload: m.Payload})
 	})

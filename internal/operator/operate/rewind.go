@@ -43,6 +43,8 @@ type Rewound struct {
 	InPlace bool `json:"in_place,omitempty"`
 	// Forward is set if the partitions return to the saved positions from before a takeover.
 	Forward bool `json:"-"`
+	// Missing has the messages that the broker can't deliver again.
+	Missing []Loss `json:"missing,omitempty"`
 	// HasEffects is set if the database has effects, which also need a step after a
 	// restore; see PlanRestored.
 	HasEffects bool `json:"-"`
@@ -101,7 +103,11 @@ func (o *Operator) PlanRewind(ctx context.Context, consumer string, w RewindOpti
 	if len(to) == 0 {
 		return nil, NotFound("the database has no position of consumer %q: none of its workers has acknowledged a message. If the consumer was renamed, put its old name into the worker's Config.FormerNames instead of rewinding. Otherwise use --to PARTITION=POSITION, with a position before everything that was lost", consumer)
 	}
-	return o.planRewind(ctx, c, all, saved, to, w)
+	p, err := o.planRewind(ctx, c, all, saved, to, w)
+	if err != nil {
+		return nil, err
+	}
+	return p, o.nameMissing(ctx, p, saved, w)
 }
 
 // savedPositions returns how far the workers of a consumer have acknowledged.

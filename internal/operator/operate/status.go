@@ -30,8 +30,9 @@ type Status struct {
 	Effects   *EffectStats `json:"effects"` // nil: no consumer is an effect
 	Outbox    *OutboxStats `json:"outbox"`  // nil: it was never used
 	Relays    *Figures     `json:"relays"`  // nil: none has written figures lately
-	// Standstills are left out if this user may not read the audit log.
+	// Standstills and Losses are left out if this user may not read the audit log.
 	Standstills []Standstill `json:"standstills,omitempty"`
+	Losses      []Loss       `json:"losses,omitempty"`
 	// NoFigures says why the figures of workers and relays could not be read.
 	NoFigures string        `json:"no_figures,omitempty"`
 	Options   StatusOptions `json:"-"`
@@ -163,7 +164,8 @@ func (o *Operator) Status(ctx context.Context, options StatusOptions) (s Status,
 	}
 	o.addFigures(ctx, &s)
 	o.addLastErrors(ctx, s.Consumers)
-	s.Standstills, _ = o.Standstills(ctx) // the doctor reports the error
+	s.Standstills, _ = o.Standstills(ctx) // the doctor reports both errors
+	s.Losses, _ = o.Losses(ctx, options.Consumer)
 	if o.box == nil || !options.Outbox {
 		return s, nil
 	}

@@ -36,6 +36,15 @@ type Setup struct {
 	Routes []Route `json:"routes,omitempty"`
 	// SlowTenants is for operators. Peers don't compare it.
 	SlowTenants Tenants `json:"slow_tenants,omitzero"`
+	// MostlyIdle says that the worker has had no message for most of the last seconds.
+	// It is set only if the lag is unknown, and tells yekbar recover that no backlog waits.
+	MostlyIdle bool `json:"mostly_idle,omitempty"`
+}
+
+// SetupOf returns the Setup of a row.
+func SetupOf(row yekbar.WorkerMinute) (s Setup) {
+	_ = json.Unmarshal([]byte(row.Setup), &s) // earlier releases write none
+	return s
 }
 
 // A Route has the hashed addresses to which a relay sends matching topics; none: unknown.

@@ -1,10 +1,7 @@
 package minutes
 
 import (
-	"encoding/json"
 	"slices"
-
-	"github.com/yekbar-go/yekbar"
 )
 
 // maxTenants is how many slow tenants a row names.
@@ -36,11 +33,4 @@ func (t *Tenants) Add(other Tenants) {
 	}
 	t.Count = max(t.Count, other.Count, len(all))
 	t.Names = all[:min(len(all), maxTenants)]
-}
-
-// SlowTenantsOf returns the tenants that were slow when a row was written.
-func SlowTenantsOf(row yekbar.WorkerMinute) Tenants {
-	var s Setup
-	_ = json.Unmarshal([]byte(row.Setup), &s) // earlier releases write none
-	return s.SlowTenants
 }

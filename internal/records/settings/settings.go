@@ -42,6 +42,9 @@ type Settings struct {
 	// PushLimit is the delivery limit of a broker that goes on delivering in a pause, or 0.
 	PushLimit int `json:"push_limit,omitempty"`
 
+	// Bookmark is that of broker.LossWatch. A worker of an earlier release drops it when it starts.
+	Bookmark string `json:"bookmark,omitempty"`
+
 	// LostAt is when a worker found that the database had lost claims. LostAfter is a hash
 	// of the positions stored then, by which a restarted worker recognises the same loss.
 	LostAt      time.Time `json:"lost_at,omitzero"`

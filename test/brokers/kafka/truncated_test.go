@@ -54,7 +54,9 @@ func TestATruncatedLogSkipsNothing(t *testing.T) {
 			t.Fatalf("%s counts as acknowledged, %v, although it is lost or was not delivered yet", m.ID, err)
 		}
 	}
+	kept := brokersuite.WatchLosses(t, source)
 	ds := receiveOverOutages(t, source, 40)
+	kept("80 100")
 	for i, d := range ds {
 		if want := fmt.Sprintf("m-%d", 200+i); brokersuite.ID(t, d) != want {
 			t.Fatalf("delivery %d is %s, want %s", i, brokersuite.ID(t, d), want)

@@ -63,6 +63,7 @@ func promtool(t *testing.T, stories []*story) {
 var faults = map[string]struct{ metric, healthy, faulty string }{
 	"YekbarWorkerUnhealthy":    {"yekbar_worker_healthy", "1x30", "0x30"},
 	"YekbarNoWorker":           {"yekbar_worker_healthy", "1x30", "1x10 stale"},
+	"YekbarMessagesLost":       {"yekbar_open_losses", "1x10 0x20", "0x10 1x20"},
 	"YekbarDeadMessages":       {`yekbar_held_messages yekbar_state="dead", yekbar_reason="permanent"`, "0x30", "1x30"},
 	"YekbarUnknownEffects":     {`yekbar_held_messages yekbar_state="dead", yekbar_reason="unknown"`, "0x30", "1x30"},
 	"YekbarParkedTooLong":      {"yekbar_parked_age_seconds", "0x30", "4000x30"},

@@ -95,6 +95,7 @@ func (p *Printer) Watching(age, limit time.Duration) error {
 }
 
 func (p *Printer) rewound(r operate.Rewound) {
+	p.losses(r.Missing)
 	name := words.ShellQuote(r.Consumer)
 	if len(r.Partitions) == 0 && r.InPlace {
 		p.warn(r.Warnings...)

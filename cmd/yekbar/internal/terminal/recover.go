@@ -37,12 +37,15 @@ func (p *Printer) recovery(r operate.Recovery) {
 	for _, name := range r.Resumed {
 		p.Say("%s: %sresumed", words.ShellQuote(name), would)
 	}
+	p.losses(r.Missing)
 	switch {
 	case r.DryRun:
 		p.Say("Nothing was changed.")
 		return
 	case r.Stage == recovery.Rewound:
 		p.Say("The recovery is not finished yet.")
+	case len(r.Missing) > 0:
+		p.Say("The recovery has ended, but it could not bring back the messages that are MISSING above.")
 	default:
 		p.Say("The recovery is %s.", r.Stage)
 	}

@@ -13,6 +13,7 @@ import (
 
 // status prints one consumer in detail, or all consumers as a table.
 func (p *Printer) status(s operate.Status) {
+	p.losses(s.Losses)
 	for _, still := range s.Standstills {
 		p.Say("%s\n→ %s\n", still.Text, still.Mend)
 	}

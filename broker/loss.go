@@ -1,0 +1,41 @@
+package broker
+
+import (
+	"context"
+)
+
+// A Loss is a range of messages that a broker no longer has, although a consumer needs them.
+type Loss struct {
+	// Partition is named as in [Positioner.Positions].
+	Partition string `json:"partition"`
+	// Log tells a topic or a stream from an earlier one with the same name. It may be "".
+	Log string `json:"log,omitempty"`
+	// From is the first position of the range, and To the one after its last. To is "" if the end
+	// is unknown. Both are "" if the broker has no positions.
+	From string `json:"from,omitempty"`
+	To   string `json:"to,omitempty"`
+	// Cause says what has happened, such as "retention or a person has removed them".
+	Cause string `json:"cause"`
+	// Uncertain says that the range may have had no message that the consumer needs. Such a
+	// loss raises no alarm.
+	Uncertain bool `json:"uncertain,omitempty"`
+}
+
+// A LossWatch is what a worker gives to a Source that can notice losses. Before the first
+// Receive it calls the first of these optional methods, and later the second one regularly:
+//
+//	WatchLosses(context.Context, broker.LossWatch) error
+//	LossBookmark(context.Context) string
+//
+// A wrapper of a Source should pass both on. Otherwise losses are only logged.
+type LossWatch struct {
+	// Keep stores losses in the database, and ignores those that it has already. It waits for a
+	// database that is unavailable, and fails only if its context ends. The source calls it
+	// before it moves on, so that the next process finds the same loss after a kill.
+	Keep func(context.Context, []Loss) error
+	// Bookmark is an earlier result of LossBookmark, of any worker of the consumer, or "". It is
+	// a short text by which a source notices what has happened while no worker ran.
+	Bookmark string
+	// Positions are those in the database. They are set only with a Bookmark.
+	Positions map[string]string
+}

@@ -1,0 +1,169 @@
+package redisbroker
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/yekbar-go/yekbar/broker"
+)
+
+// A read moves the group past trimmed entries without a trace. So the source looks for a gap
+// before it reads: readScript does that in the same step, and fetch before a blocking read.
+
+// A bookmark is the last moment at which it was known how many entries the group had passed: it
+// had read the whole stream, or a loss was reported. IDs don't tell how many entries were between
+// two of them, and the server's count of read entries can be unknown or too low.
+type bookmark struct {
+	delivered entryID
+	read      int64
+	uncounted int64 // by how much the server's count was too low
+}
+
+const bookmarkFormat = "redis %d-%d %d %d"
+
+// unread returns the end of the entries that were certainly removed ahead of the group. b may be nil.
+func (p progress) unread(b *bookmark) (to entryID, lost bool) {
+	read := p.read
+	switch {
+	case b != nil && b.delivered == p.delivered:
+		read = b.read
+	case p.delivered == entryID{}: // the group may be younger than the trimming
+		return to, false
+	case b != nil && read >= 0:
+		read += b.uncounted
+	}
+
+	switch tooFew := read >= 0 && p.added-read > p.length; {
+	case p.length == 0:
+		return p.last.next(), p.delivered.before(p.last)
+	case p.delivered.before(p.deleted) && p.first.before(p.deleted):
+		return p.deleted.next(), true
+	default:
+		return p.first, p.delivered.next().before(p.first) && (tooFew || p.delivered.before(p.deleted))
+	}
+}
+
+func (s *Source) newLoss(from, to entryID) broker.Loss {
+	return broker.Loss{Partition: s.config.Stream, From: from.String(), To: to.String(), Cause: "entries in this range were trimmed or deleted"}
+}
+
+// lookForLoss returns when the entries that are lost ahead of the group are stored.
+func (s *Source) lookForLoss(ctx context.Context) error {
+	p, err := s.progress(ctx)
+	if err != nil && (ctx.Err() != nil || isUnreachable(classify(err))) {
+		return err
+	}
+	s.nextLossLook = time.Now().Add(s.claimInterval() / 2)
+	if err != nil {
+		return nil //nolint:nilerr // a user without the right to XINFO STREAM may still read; Risks names the error
+	}
+
+	if to, lost := p.unread(s.bookmark.Load()); lost && to != s.lostUpTo {
+		l := s.newLoss(p.delivered.next(), to)
+		s.config.Logger.Error("entries were removed from the stream before the group read them",
+			"stream", s.config.Stream, "group", s.config.Group, "from", l.From, "before", l.To)
+		s.losses.Add(l)
+		s.lostUpTo = to
+		s.setBookmark(p, p.added-p.length)
+	}
+	if p.delivered == p.last {
+		s.setBookmark(p, p.added)
+	}
+	return s.losses.Flush(ctx)
+}
+
+func (s *Source) setBookmark(p progress, read int64) {
+	b := &bookmark{delivered: p.delivered, read: read}
+	if p.read >= 0 {
+		b.uncounted = max(0, read-p.read)
+	}
+	s.bookmark.Store(b)
+}
+
+// readPastGap reads like read, after readScript has stopped at a possible gap.
+func (s *Source) readPastGap(ctx context.Context, limit, room int) ([]entry, error) {
+	if err := s.lookForLoss(ctx); err != nil {
+		return nil, err
+	}
+	v, err := s.script(ctx, readScript, s.consumer, limit, room)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := parseEntries(v)
+
+	// Some servers add the lost entries to their count with this read. They must not count twice.
+	if b := s.bookmark.Load(); b != nil && len(entries) > 0 && entries[0].id == s.lostUpTo.String() {
+		if p, err := s.progress(ctx); err == nil && p.delivered.String() == entries[len(entries)-1].id {
+			s.setBookmark(p, b.read+int64(len(entries)))
+		}
+	}
+	return entries, err
+}
+
+// WatchLosses is for the worker: see broker.LossWatch.
+func (s *Source) WatchLosses(ctx context.Context, w broker.LossWatch) error {
+	if err := s.receiving.Lock(ctx); err != nil {
+		return err
+	}
+	defer s.receiving.Unlock()
+
+	var b bookmark
+	if _, err := fmt.Sscanf(w.Bookmark, bookmarkFormat, &b.delivered.ms, &b.delivered.seq, &b.read, &b.uncounted); err == nil {
+		s.bookmark.Store(&b)
+	}
+	s.losses.Watch(w)
+	_ = s.lookForLoss(ctx) // Receive looks again, and knows what to do about each error
+	return nil
+}
+
+// LossBookmark is for the worker: see broker.LossWatch.
+func (s *Source) LossBookmark(ctx context.Context) string {
+	if p, err := s.progress(ctx); err == nil && p.delivered == p.last {
+		s.setBookmark(p, p.added)
+	}
+
+	b := s.bookmark.Load()
+	if b == nil || s.losses.Pending() {
+		return ""
+	}
+	return fmt.Sprintf(bookmarkFormat, b.delivered.ms, b.delivered.seq, b.read, b.uncounted)
+}
+
+// Missing returns the IDs, from a position on, that a rewind can't deliver again.
+func (s *Source) Missing(ctx context.Context, from map[string]string) ([]broker.Loss, error) {
+	if from[s.config.Stream] == "" {
+		return nil, nil
+	}
+	at, err := parseID(from[s.config.Stream])
+	if err != nil {
+		return nil, err
+	}
+	p, err := s.progress(ctx)
+	if err != nil && (ctx.Err() != nil || isUnreachable(classify(err))) {
+		return nil, s.problem(err, "looking for trimmed entries")
+	}
+	if err != nil || p.added == p.length || p.last.before(at) {
+		return nil, nil //nolint:nilerr // a user without the right to XINFO STREAM may still rewind
+	}
+
+	to := p.first
+	switch {
+	case p.length == 0:
+		to = p.last.next()
+	case to.before(p.deleted):
+		to = p.deleted.next()
+	}
+	if !at.before(to) {
+		return nil, nil
+	}
+
+	// Only these IDs are known to have had an entry.
+	inGap := func(id entryID) bool { return !id.before(at) && id.before(to) }
+	l := s.newLoss(at, to)
+	if !inGap(p.last) && !inGap(p.deleted) && !inGap(p.delivered) {
+		l.Uncertain = true
+		l.Cause = "the stream begins after this range, and Redis doesn't tell whether it had entries"
+	}
+	return []broker.Loss{l}, nil
+}

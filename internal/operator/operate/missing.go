@@ -1,0 +1,118 @@
+package operate
+
+import (
+	"context"
+	"slices"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/records/losses"
+)
+
+// This file finds the messages that a rewind or a recovery asks for, and the broker no longer has.
+
+// A remover is a broker.Positioner that knows which messages it has removed, from positions on.
+type remover interface {
+	Missing(ctx context.Context, from map[string]string) ([]broker.Loss, error)
+}
+
+func missingFrom(ctx context.Context, consumer string, p broker.Positioner, from map[string]string) (all losses.Records, err error) {
+	m, ok := p.(remover)
+	if !ok || len(from) == 0 {
+		return nil, nil
+	}
+	found, err := m.Missing(ctx, from)
+	for _, l := range found {
+		all = append(all, losses.Record{Consumer: consumer, Loss: l})
+	}
+	return all, err
+}
+
+// findMissing returns what is missing from the saved positions on, and from those that a person
+// has chosen. Only the first kind raises an alarm: the database has the earlier messages.
+func findMissing(ctx context.Context, consumer string, p broker.Positioner, saved, chosen map[string]string) (losses.Records, error) {
+	all, err := missingFrom(ctx, consumer, p, saved)
+	if err != nil {
+		return nil, err
+	}
+
+	earlier, err := missingFrom(ctx, consumer, p, chosen)
+	for _, r := range earlier {
+		if !all.Cover(r) && !slices.Contains(all, r) {
+			r.Handled = !r.Uncertain
+			all = append(all, r)
+		}
+	}
+	return all, err
+}
+
+func (o *Operator) storeMissing(ctx context.Context, missing losses.Records) error {
+	if len(missing) == 0 {
+		return nil
+	}
+	_, err := losses.Add(ctx, o.store, missing)
+	return err
+}
+
+// describeMissing leaves out the advice for losses that a person has confirmed already.
+func (o *Operator) describeMissing(ctx context.Context, missing losses.Records) ([]Loss, error) {
+	if len(missing) == 0 {
+		return nil, nil
+	}
+	stored, err := losses.Read(ctx, o.store)
+	ended := slices.DeleteFunc(stored, losses.Record.Open)
+
+	missing = slices.Clone(missing)
+	for i, r := range missing {
+		missing[i].Confirmed = ended.Cover(r)
+	}
+	return newLosses(missing), err
+}
+
+// nameMissing adds the missing messages to the plan of a rewind. The plan also stores them,
+// because some brokers show a worker no gap after a rewind.
+func (o *Operator) nameMissing(ctx context.Context, p *Plan[Rewound], saved map[string]string, w RewindOptions) error {
+	missing, err := findMissing(ctx, p.result.Consumer, w.Broker, saved, w.To)
+	if err != nil {
+		return err
+	}
+
+	rewind := p.apply
+	p.apply = func(ctx context.Context, r *Rewound, by yekbar.Actor) error {
+		if err := rewind(ctx, r, by); err != nil {
+			return err
+		}
+		return o.storeMissing(ctx, missing)
+	}
+	p.result.Missing, err = o.describeMissing(ctx, missing)
+	return err
+}
+
+// missingAtBegin returns what the brokers can't deliver again.
+func (x *recoverer) missingAtBegin(ctx context.Context) (all losses.Records, err error) {
+	for _, c := range x.readers {
+		missing, err := findMissing(ctx, c.Name, c.positioner, c.saved, x.To[c.Name])
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, missing...)
+	}
+	return all, nil
+}
+
+// missingAtEnd returns the losses that no person has confirmed. Those without an alarm count only
+// if they were found during the recovery.
+func (x *recoverer) missingAtEnd(ctx context.Context) ([]Loss, error) {
+	stored, err := losses.Read(ctx, x.store)
+
+	var missing losses.Records
+	for _, r := range stored {
+		// An uncertain loss is stored by each run of the first part, and a worker may have proved it.
+		repeated := slices.ContainsFunc(missing, func(other losses.Record) bool { return other.String() == r.String() })
+		superseded := r.Confirmed || r.Uncertain && (repeated || stored.Cover(r))
+		if r.Open() || !r.At.Before(x.state.Began) && !superseded {
+			missing = append(missing, r)
+		}
+	}
+	return newLosses(missing), err
+}

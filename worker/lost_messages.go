@@ -1,0 +1,170 @@
+package worker
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/parts/late"
+	"github.com/yekbar-go/yekbar/internal/records/losses"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
+)
+
+const (
+	// lossesEvery is how often a changed bookmark is stored, and how often the worker looks
+	// whether a person has confirmed an open loss.
+	lossesEvery = 10 * time.Second
+	// othersLossesEvery is how often it looks for losses that other workers have found.
+	othersLossesEvery = 5 * time.Minute
+	// mostUnstored limits the losses that wait in memory because the database refuses them.
+	mostUnstored = 1000
+)
+
+// A lossWatcher is a source that notices lost messages. See broker.LossWatch.
+type lossWatcher interface {
+	WatchLosses(ctx context.Context, w broker.LossWatch) error
+}
+
+// A bookmarker is a lossWatcher whose broker keeps no trace of some losses. It returns "" if the
+// stored bookmark must stay.
+type bookmarker interface {
+	LossBookmark(ctx context.Context) string
+}
+
+// lostMessages is the chore that stores the losses of the source, and counts the open ones.
+type lostMessages struct {
+	store       yekbar.OperatorStore
+	settings    settings.Store
+	consumer    string
+	formerNames []string
+	health      choreHealth
+
+	source lossWatcher // nil: this worker doesn't have the chore
+
+	mu       sync.Mutex
+	bookmark string // as it is stored
+	unstored losses.Records
+	open     int
+	readAt   time.Time
+}
+
+// watchLosses lets the source store its losses. It is the last step before the first message.
+func (w *Worker) watchLosses(ctx context.Context) (err error) {
+	source, ok := w.source.(lossWatcher)
+	if !ok || w.can.Operator == nil {
+		return nil
+	}
+	c := w.chores.lost
+	c.source = source
+	c.bookmark = w.remembered.own.Bookmark
+
+	watch := broker.LossWatch{Keep: c.keep, Bookmark: c.bookmark}
+	if c.bookmark != "" && w.can.Positions != nil {
+		watch.Positions, err = w.can.Positions.Positions(ctx, c.consumer)
+	}
+	if unanswered(err) { // the source can do without positions that this user may not read
+		return err
+	}
+	return source.WatchLosses(ctx, watch)
+}
+
+// keep is broker.LossWatch.Keep. If the database refuses the losses, for lack of a right perhaps,
+// the source goes on: to wait would lose more. The worker is then unhealthy, and tries again.
+func (c *lostMessages) keep(ctx context.Context, found []broker.Loss) error {
+	c.mu.Lock()
+	for _, l := range found {
+		r := losses.Record{Consumer: c.consumer, Loss: l}
+		if r.Open() && len(c.unstored) < mostUnstored && !c.unstored.Cover(r) {
+			c.unstored = append(c.unstored, r)
+		}
+	}
+	c.mu.Unlock()
+
+	for failures := 1; unanswered(c.update(ctx)); failures++ {
+		if !wait.For(ctx, late.Backoff.Pause(failures)) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// update stores the losses that wait, and counts the open ones.
+func (c *lostMessages) update(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
+	defer cancel()
+	c.mu.Lock()
+	waiting := slices.Clone(c.unstored)
+	began := time.Now()
+	c.mu.Unlock()
+
+	all, err := losses.Add(ctx, c.store, waiting)
+	if len(waiting) > 0 {
+		c.health.note(ctx, "loss", problemTexts["loss"], err)
+	}
+	if err != nil {
+		return err
+	}
+	open := len(all.Open(append([]string{c.consumer}, c.formerNames...)...))
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.readAt.Before(began) { // another call has ended meanwhile, and may know of a newer loss
+		open = max(open, c.open)
+	}
+	c.open = open
+	c.readAt = time.Now()
+	c.unstored = slices.DeleteFunc(c.unstored, func(r losses.Record) bool { return slices.Contains(waiting, r) })
+	return nil
+}
+
+// count returns the number of losses that no person has confirmed.
+func (c *lostMessages) count() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.open + len(c.unstored)
+}
+
+// pass is the regular work.
+func (c *lostMessages) pass(ctx context.Context) {
+	c.mu.Lock()
+	stale := time.Since(c.readAt) >= othersLossesEvery
+	c.mu.Unlock()
+
+	if stale || c.count() > 0 {
+		_ = c.update(ctx) // the next pass tries again
+	}
+	c.saveBookmark(ctx)
+}
+
+// saveBookmark stores the source's bookmark, if that has changed. While a loss is not stored, the
+// old bookmark stays, so that the next process finds the loss again.
+func (c *lostMessages) saveBookmark(ctx context.Context) {
+	source, ok := c.source.(bookmarker)
+	if !ok {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
+	defer cancel()
+
+	bookmark := source.LossBookmark(ctx)
+	c.mu.Lock()
+	stays := bookmark == "" || bookmark == c.bookmark || len(c.unstored) > 0
+	c.mu.Unlock()
+	if stays {
+		return
+	}
+
+	err := settings.Change(ctx, c.settings, c.consumer, func(s *settings.Settings, _ time.Time) { s.Bookmark = bookmark })
+	if err != nil {
+		c.health.log.Debug("the source's bookmark can't be stored", "error", err)
+		return
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.bookmark = bookmark
+}
