@@ -18,6 +18,8 @@ var occasions = map[string]uint64{
 	"a foreign tenant is refused":                 200,
 	"a function hangs":                            200,
 	"an ignored claim is replaced":                200,
+	"a loss is stored":                            200,
+	"traffic during the finish":                   200,
 	"a hot key is parked":                         5000,
 	"a process stops in a late call":              1000,
 	"a pushed batch fails in part":                1000,

@@ -163,6 +163,9 @@ func (w *world) newProcess(slot int, name string, r release) *process {
 	if wc.Order, wc.DeadKeys = worker.Unordered, worker.GoOn; w.on["outbox"] && w.on["ledger"] {
 		p.app.Worker(p.subscribe(w.ledger), must.Get(yekbar.NewConsumer("ledger", store{w.ledger.db, p}, p.handle, yc)), wc)
 	}
+	if w.on["trim"] {
+		p.app.Worker(meterSource{w.ledger.broker.Source(meters), p}, must.Get(yekbar.NewConsumer(meters, store{w.ledger.db, p}, p.handle, yc)), wc)
+	}
 	return p
 }
 

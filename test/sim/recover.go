@@ -63,6 +63,19 @@ func (w *world) finishRecovery(restoredAt time.Time) {
 	})
 }
 
+// addTraffic publishes a message just after the finish has noted the end of the backlog. It
+// needs the lock.
+func (w *world) addTraffic() {
+	if w.on["traffic"] && w.traffic < 15 {
+		w.traffic++
+		w.occurred("traffic during the finish")
+		it := w.newItem("m", "", "")
+		w.giveVersion(it)
+		w.add(it, w.worker.Order.String())
+		w.orders.send(&yekbar.Message{ID: it.id, Topic: "orders", OrderingKey: it.key, Payload: []byte(it.name)})
+	}
+}
+
 func (s store) AssumeCalledSince(ctx context.Context, consumer, id string, since time.Time) error {
 	return do(ctx, s.p, writes, "assume-call "+id, func(ctx context.Context) error { return s.Database.AssumeCalledSince(ctx, consumer, id, since) })
 }

@@ -11,6 +11,7 @@ import (
 type restoration struct {
 	backupAt        time.Time
 	backupHasEffect bool
+	traffic         int // messages that came during the second part of the recovery
 	lostClaims      bool
 	restored        bool // until the first part of the recovery has succeeded
 	recovering      bool // until the second part has

@@ -86,6 +86,7 @@ func (s *source) Backlog(ctx context.Context) (func(context.Context) (bool, erro
 	done, err := call(ctx, s.p, receives, "note-backlog", s.Positioner.(interface {
 		Backlog(context.Context) (func(context.Context) (bool, error), error)
 	}).Backlog)
+	s.p.locked(s.p.addTraffic)
 	return func(ctx context.Context) (bool, error) { return call(ctx, s.p, receives, "read-backlog", done) }, err
 }
 

@@ -56,6 +56,7 @@ type world struct {
 	pausing  bool      // from pause --all until resume --all has succeeded
 	pausedAt time.Time // zero unless everything is surely paused
 	restoration
+	trimming
 
 	figureWriters []figureWriter
 
@@ -73,6 +74,7 @@ func newWorld(seed uint64) *world {
 		config: newConfig(random), random: random, manyKeys: seed%2 == 1,
 		live: map[int]*process{}, downUntil: map[string]time.Time{}, hot: map[string]bool{}, items: map[string]*item{}, last: map[string]*item{},
 		deliveries: map[string][]*delivery{}, onCommit: map[any][]func(){}, evidence: map[string]*evidence{}, reached: map[string]bool{},
+		trimming: trimming{gotReading: map[int]bool{}},
 	}
 }
 
@@ -97,6 +99,7 @@ func (w *world) run(db *Database) {
 		w.deploy()
 		w.deployMistake()
 	})
+	w.repeat(w.on["trim"], 8, 2, storm, w.trim)
 	w.repeat(w.on["erase"], 6, 1, storm, w.erase)
 	w.repeat(w.on["erase"], 4, 1, storm, w.expire)
 	for range 2 {
@@ -121,6 +124,7 @@ func (w *world) run(db *Database) {
 	sleep(10 * time.Minute) // killed processes and late requests end
 	w.locked(w.checkTables)
 	w.locked(w.checkLinks)
+	w.locked(w.checkLosses)
 	w.locked(w.checkMinutes)
 	w.orders.db.close()
 }
