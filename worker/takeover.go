@@ -183,3 +183,25 @@ func (w *Worker) storeTakeover(ctx context.Context, unclaimed bool) error {
 func (w *Worker) writeTakeover(ctx context.Context, r takeover.Record) error {
 	return settings.Change(ctx, w.can.Settings, w.p.Name(), func(s *settings.Settings, _ time.Time) { s.Takeover = r })
 }
+
+// finishReceived lets a stopping worker finish the messages that it has, and returns how long
+// that took. On Kafka, a message that is applied behind an unfinished one is delivered again.
+// Workers find its claim. But the earlier program may return, and would apply it twice.
+func (w *Worker) finishReceived() time.Duration {
+	if !w.caps.AckInOrder || len(w.remembered.own.Takeover.Positions) == 0 {
+		return 0
+	}
+
+	began := time.Now()
+	limit := time.NewTimer(w.config.Grace / 2)
+	defer limit.Stop()
+	canRun := func() bool { return w.failure.Load() == nil && w.gate.shut() == nil && !w.paused.now() }
+	for w.jobs.len() > 0 && canRun() {
+		select {
+		case <-w.jobs.freed:
+		case <-limit.C:
+			return time.Since(began)
+		}
+	}
+	return time.Since(began)
+}

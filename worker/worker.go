@@ -58,6 +58,7 @@ import (
 //	former.go     renames a consumer in a rolling deploy
 //	positions.go  finds acknowledged messages without claims; witnesses.go finds lost COMMITs
 //	alarm.go      pauses the effects then
+//	takeover.go   continues the subscription of another program
 //
 // These files work beside the messages. chores.go lists all such work, and schedule.go runs it:
 //
@@ -297,12 +298,16 @@ func (w *Worker) run(ctx context.Context, scheduled schedule) error {
 	}
 
 	err := w.unlessHanging(receiving, func() error { return w.receive(receiving) })
+	graceLeft := w.config.Grace
+	if ctx.Err() != nil { // it was asked to stop, and has not failed
+		graceLeft -= w.finishReceived()
+	}
 	w.queue.awaitUrgent(urgentGrace)
 	w.carryOut(w.queue.close())
 	close(w.stopping)
 	cancelChores()
 
-	err = errors.Join(err, w.endHandlers(cancelProcessing))
+	err = errors.Join(err, w.endHandlers(graceLeft, cancelProcessing))
 	err = errors.Join(err, w.unlessHanging(choresContext, func() error {
 		awaitChores()
 		return nil
@@ -340,13 +345,13 @@ func (w *Worker) fail(cause error) {
 
 // endHandlers lets running handlers finish within the grace time, then cancels
 // them. It doesn't wait for the end of handlers that ignore that.
-func (w *Worker) endHandlers(cancel context.CancelCauseFunc) error {
+func (w *Worker) endHandlers(graceLeft time.Duration, cancel context.CancelCauseFunc) error {
 	ended := make(chan struct{})
 	go func() {
 		w.handlers.Wait()
 		close(ended)
 	}()
-	grace := time.NewTimer(w.config.Grace)
+	grace := time.NewTimer(graceLeft)
 	defer grace.Stop()
 	select {
 	case <-ended:

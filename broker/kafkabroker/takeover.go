@@ -213,3 +213,22 @@ func (s *Source) DeliversBefore(ctx context.Context, positions map[string]string
 	}
 	return false, nil
 }
+
+// logUncommitted tells a person who goes back to another program that it would repeat messages.
+func (s *Source) logUncommitted(ps []*partition) {
+	count := 0
+	s.mu.Lock()
+	for _, p := range ps {
+		for _, e := range p.window {
+			if e.done && e.deliveries > 0 {
+				count++
+			}
+		}
+	}
+	s.mu.Unlock()
+
+	if count > 0 {
+		s.config.Logger.Info("finished messages are not committed, and come again. A worker knows them by their claims, but another program would apply them twice",
+			"group", s.config.Group, "messages", count)
+	}
+}
