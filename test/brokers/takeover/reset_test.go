@@ -1,0 +1,125 @@
+package takeover
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/broker/redisbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+)
+
+// A resettable is a site after a move: the old service has handled five orders, and the new one
+// three.
+type resettable struct {
+	*site
+	url   string
+	send  func(n int)
+	reset func() // the subscription then begins with the first message
+	purge func() // deletes all messages
+}
+
+func TestASubscriptionThatIsResetAfterAMove(t *testing.T) {
+	servers.Long(t)
+	for name, move := range map[string]func(*testing.T) resettable{"Kafka": movedKafka, "NATS": movedNATS, "Redis": movedRedis} {
+		t.Run(name+" is refused, and returns to its position", func(t *testing.T) {
+			s := move(t)
+			s.reset()
+			s.send(2)
+			s.wantRefusal(release{source: s.url}, "yekbar rewind billing")
+			s.wantRewind("moved forward", s.url)
+			s.runUntil(release{source: s.url}, 5)
+		})
+		t.Run(name+" applies the old messages if a person insists", func(t *testing.T) {
+			s := move(t)
+			s.reset()
+			s.wantRefusal(release{source: s.url}, "--apply-again")
+			s.wantRewind("will be applied", s.url, "--apply-again")
+			s.runUntil(release{source: s.url}, 8)
+		})
+		t.Run(name+" starts if the old messages are deleted", func(t *testing.T) {
+			s := move(t)
+			s.purge()
+			s.reset()
+			s.send(2)
+			s.runUntil(release{source: s.url}, 5)
+		})
+	}
+}
+
+func movedKafka(t *testing.T) resettable {
+	s := moved(t)
+	var first int64
+	return resettable{
+		site: s.site, url: s.url(""),
+		send:  func(n int) { s.send(0, n, 0) },
+		reset: func() { s.commit(first) },
+		purge: func() {
+			first = 8
+			must.Get(s.admin.DeleteRecords(t.Context(), must.Get(s.admin.ListEndOffsets(t.Context(), s.orders)).Offsets()))
+		},
+	}
+}
+
+func movedNATS(t *testing.T) resettable {
+	t.Parallel()
+	server, name := servers.NATS(t), servers.UniqueName("orders")
+	connection := must.Get(natsbroker.Connect(server))
+	t.Cleanup(connection.Close)
+	js := must.Get(jetstream.New(connection))
+	stream := must.Get(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: name}))
+
+	s := resettable{
+		site: newSite(t, opener(natsbroker.OpenSource)), url: server + "/" + name + "/billing?ensure=true",
+		send:  sender(func(payload []byte) { must.Get(js.Publish(t.Context(), name, payload)) }),
+		reset: func() { must.Succeed(t, stream.DeleteConsumer(t.Context(), "billing")) },
+		purge: func() { must.Succeed(t, stream.Purge(t.Context())) },
+	}
+	s.send(8)
+	must.Get(stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "old", DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 6}))
+	s.runUntil(release{source: s.url + "&start_after=old"}, 3)
+	return s
+}
+
+func movedRedis(t *testing.T) resettable {
+	t.Parallel()
+	server, name := servers.Redis(t), servers.UniqueName("orders")
+	client := redis.NewClient(must.Get(redis.ParseURL(server)))
+	t.Cleanup(func() { _ = client.Close() })
+	do := func(args ...any) { must.Succeed(t, client.Do(t.Context(), args...).Err()) }
+
+	s := resettable{
+		site: newSite(t, opener(redisbroker.OpenSource)), url: server + "/" + name + "/billing?ensure=true",
+		send:  sender(func(payload []byte) { do("XADD", name, "*", "data", payload) }),
+		reset: func() { do("XGROUP", "DESTROY", name, "billing") },
+		purge: func() { do("XTRIM", name, "MAXLEN", 0) },
+	}
+	s.send(5)
+	do("XGROUP", "CREATE", name, "billing", "$")
+	s.send(3)
+	s.runUntil(release{source: s.url, takesOver: "a move"}, 3)
+	return s
+}
+
+func opener[S broker.Source](open func(context.Context, string) (S, error)) brokersuite.Open {
+	return func(ctx context.Context, url string) (broker.Source, error) { return open(ctx, url) }
+}
+
+// sender returns a function that publishes the next n orders.
+func sender(publish func(payload []byte)) func(n int) {
+	sent := 0
+	return func(n int) {
+		for range n {
+			sent++
+			publish(must.Get(json.Marshal(order{fmt.Sprint(sent), "ada", sent})))
+		}
+	}
+}
