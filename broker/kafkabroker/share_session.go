@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/kafkabroker/internal/turns"
 )
 
 const (
@@ -38,7 +40,7 @@ type topicIDPartition struct {
 // A session is this member's share session with one broker. Its requests are numbered, and
 // sent one after the other. If one is not answered, the broker releases the messages of the
 // session, and a new session begins. The fields are guarded by ShareSource.mu, except
-// failures.
+// the last two.
 type session struct {
 	source *ShareSource
 	broker int32
@@ -49,8 +51,13 @@ type session struct {
 	unsettled int                         // how many deliveries are unsettled
 	epoch     int32                       // the number of the next request; 0 starts a session
 	fetching  map[topicIDPartition]string // partitions that the broker fetches from in this session
+	lookout   turns.Lookout[topicIDPartition]
 
 	failures int // how many requests of run have failed in a row
+	// looked says that the last fetch has left the busy partitions out. When a session ends, the
+	// broker releases only the messages of its partitions. So the next fetch must bring them back
+	// soon, even if it asks for no records.
+	looked bool
 }
 
 func newSession(s *ShareSource, node int32) *session {
@@ -65,7 +72,7 @@ func (sess *session) run() {
 		switch {
 		case len(acks) > 0:
 			err = sess.acknowledge(sess.source.requestCtx, acks, false)
-		case records > 0:
+		case records > 0, sess.looked:
 			err = sess.fetch(records)
 		default:
 			select {
@@ -148,6 +155,9 @@ func (sess *session) fetch(records int) error {
 		return nil // the session was reset meanwhile, and the broker delivers the records again
 	}
 	sess.fetching = listed
+	if records > 0 {
+		sess.lookout.Fetched(countAcquired(answer), sess.looked)
+	}
 	return sess.handleFetch(answer)
 }
 
@@ -155,19 +165,37 @@ func (sess *session) fetch(records int) error {
 // it. ShareSource.mu is held.
 func (sess *session) fetchRequest(records int) (*kmsg.ShareFetchRequest, map[topicIDPartition]string) {
 	s := sess.source
+	partitions := sess.assigned
+	quiet := sess.lookout.Look(sess.assigned)
+	sess.looked = quiet != nil && records >= turns.LookRecords
+	if sess.looked {
+		partitions = quiet
+		records = turns.LookRecords
+	}
+
 	request := kmsg.NewPtrShareFetchRequest()
 	request.GroupID, request.MemberID, request.ShareSessionEpoch = &s.config.Group, &s.member, sess.epoch
 	request.MinBytes, request.MaxBytes = 1, int32(s.config.FetchBytes)
 	request.MaxRecords, request.BatchSize = int32(records), int32(records)
 	request.ShareAcquireMode = 1 // the broker returns no more than MaxRecords
-	request.MaxWaitMillis = int32(idleWait.Milliseconds())
-	if sess.unsettled > 0 {
+	switch {
+	case sess.looked, records == 0:
+		request.MaxWaitMillis = 0
+	case sess.unsettled > 0:
 		request.MaxWaitMillis = int32(heldWait.Milliseconds())
+	default:
+		request.MaxWaitMillis = int32(idleWait.Milliseconds())
 	}
-	listed := map[topicIDPartition]string{}
+
+	sess.listChanges(request, partitions)
+	return request, maps.Clone(partitions)
+}
+
+// listChanges has a request add and remove partitions, so that the session has the wanted ones.
+// ShareSource.mu is held.
+func (sess *session) listChanges(request *kmsg.ShareFetchRequest, wanted map[topicIDPartition]string) {
 	byTopic := map[kadm.TopicID][]kmsg.ShareFetchRequestTopicPartition{}
-	for p, name := range sess.assigned {
-		listed[p] = name
+	for p := range wanted {
 		if _, has := sess.fetching[p]; !has || sess.epoch == 0 {
 			partition := kmsg.NewShareFetchRequestTopicPartition()
 			partition.Partition, partition.PartitionMaxBytes = p.number, request.MaxBytes
@@ -181,7 +209,7 @@ func (sess *session) fetchRequest(records int) (*kmsg.ShareFetchRequest, map[top
 	}
 	gone := map[kadm.TopicID][]int32{}
 	for p := range sess.fetching {
-		if _, wanted := sess.assigned[p]; !wanted && sess.epoch > 0 {
+		if _, stays := wanted[p]; !stays && sess.epoch > 0 {
 			gone[p.topic] = append(gone[p.topic], p.number)
 		}
 	}
@@ -190,7 +218,19 @@ func (sess *session) fetchRequest(records int) (*kmsg.ShareFetchRequest, map[top
 		topic.TopicID, topic.Partitions = id, partitions
 		request.ForgottenTopicsData = append(request.ForgottenTopicsData, topic)
 	}
-	return request, listed
+}
+
+// countAcquired returns how many records a fetch has locked in each partition.
+func countAcquired(answer *kmsg.ShareFetchResponse) map[topicIDPartition]int {
+	counts := map[topicIDPartition]int{}
+	for _, t := range answer.Topics {
+		for _, p := range t.Partitions {
+			for _, run := range p.AcquiredRecords {
+				counts[topicIDPartition{t.TopicID, p.Partition}] += int(run.LastOffset-run.FirstOffset) + 1
+			}
+		}
+	}
+	return counts
 }
 
 // advance counts a request that was answered. It returns false if the session was reset
@@ -292,7 +332,7 @@ func (sess *session) acquired(at topicIDPartition, name string, p *kmsg.ShareFet
 		for offset := run.FirstOffset; offset <= run.LastOffset; offset++ {
 			switch r := byOffset[offset]; {
 			case r != nil:
-				sess.newDelivery(at, r, int(run.DeliveryCount), now)
+				sess.newDelivery(at, detach(r), int(run.DeliveryCount), now)
 			case decoded.Err == nil:
 				sess.ackGapAt(at, name, offset)
 			}
@@ -306,6 +346,10 @@ func (sess *session) acquired(at topicIDPartition, name string, p *kmsg.ShareFet
 // close sends the remaining acknowledgements, gives back the unsettled messages, and ends
 // the session. run has ended.
 func (sess *session) close(ctx context.Context) error {
+	if sess.looked {
+		_ = sess.fetch(0) // after a failure, the locks run out by themselves
+	}
+
 	s := sess.source
 	s.mu.Lock()
 	acks := sess.acks

@@ -6,9 +6,9 @@ import "sync/atomic"
 // them. With a worker's own deliveries, they must fit a container of 256 MiB.
 const (
 	// queueBytes is divided among the partitions that are behind.
-	queueBytes = 32 << 20
+	queueBytes = 48 << 20
 	// spareBytes comes on top, for queues that were filled when their share was larger.
-	spareBytes = 16 << 20
+	spareBytes = 8 << 20
 	// fetchBytes is the intended size of the fetches that the client library holds.
 	fetchBytes = 8 << 20
 )
@@ -23,8 +23,8 @@ type Budget struct {
 
 // share returns how many bytes one queue may hold.
 func (b *Budget) share() int {
-	// A single partition leaves room for the next one.
-	equal := queueBytes / max(2, b.partitions.Load())
+	// A single partition leaves room for the next ones.
+	equal := queueBytes / max(3, b.partitions.Load())
 
 	// A stuck partition keeps what it got when it had fewer neighbours. Later partitions then
 	// get less, but enough to go on.

@@ -2,8 +2,13 @@ package turns
 
 import "sync"
 
-// batchHeader is the size of a batch without its records.
-const batchHeader = 61
+const (
+	// batchHeader is the size of a batch without its records.
+	batchHeader = 61
+	// largestStep is the most memory that a fetch should have for one partition. Very quick
+	// handlers then keep up with the fetches, and their partition is rarely paused.
+	largestStep = 1 << 20
+)
 
 // Limits are the largest sizes of a fetch from one broker, in compressed bytes.
 type Limits struct{ Total, Partition int }
@@ -29,6 +34,9 @@ type Meter struct {
 	recent    sample         // the batches since the last call of Limits
 	batchSize int
 
+	batches  int64               // how many were read
+	lastRead map[Partition]int64 // the number of each partition's last batch
+
 	// These count the memory of batches that the client library holds.
 	held     map[Partition]int
 	heldSum  int
@@ -44,7 +52,7 @@ type sample struct {
 
 // NewMeter returns a meter that has seen no batch.
 func NewMeter(b *Budget) *Meter {
-	return &Meter{budget: b, brokers: map[int32]bool{}, held: map[Partition]int{}}
+	return &Meter{budget: b, brokers: map[int32]bool{}, lastRead: map[Partition]int64{}, held: map[Partition]int{}}
 }
 
 // Admit reports whether one more batch may be decompressed. The limits of a fetch follow from
@@ -75,7 +83,10 @@ func (m *Meter) Read(b Batch) {
 	m.held[b.Partition] += memory
 	m.heldSum += memory
 
+	m.batches++
+	m.lastRead[b.Partition] = m.batches
 	m.brokers[b.Broker] = true
+
 	m.recent.batches++
 	m.recent.memory += memory
 	m.recent.compressed += b.Compressed + batchHeader
@@ -129,7 +140,7 @@ func (m *Meter) Limits() (Limits, bool) {
 
 	// A queue is filled in several steps, because the surplus of the last one is fetched again.
 	// But only the first partition of a fetch may exceed its limit, so a batch must fit.
-	partition := int(float64(m.budget.share()/4) / ratio)
+	partition := int(float64(min(m.budget.share()/4, largestStep)) / ratio)
 	partition = max(partition, seen.largest+seen.largest/8)
 	return Limits{Total: max(1, total), Partition: partition}, true
 }

@@ -77,6 +77,11 @@ func (q *Queue[T]) Close() {
 
 func (q *Queue[T]) canDeliver() bool { return len(q.records) > 0 && !q.Blocked }
 
+// mayPass reports whether the queue can deliver, and has light traffic.
+func (q *Queue[T]) mayPass() bool {
+	return q.canDeliver() && !q.moreAtBroker && len(q.records)+q.Unsettled <= lightTraffic
+}
+
 func (q *Queue[T]) pop() T {
 	first := q.records[0]
 	q.records[0] = sized[T]{}

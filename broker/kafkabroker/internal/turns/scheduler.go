@@ -12,6 +12,8 @@ const (
 	// overdueAfter is after how many records of other partitions a partition goes first,
 	// however many of its deliveries are unsettled.
 	overdueAfter = 200
+	// lightTraffic is the most records, queued or unsettled, of a partition with light traffic.
+	lightTraffic = 32
 	// longestAwait limits the wait for a partition that was left out. Its broker may have failed.
 	longestAwait = time.Second
 )
@@ -26,6 +28,7 @@ type Scheduler[T any] struct {
 
 	current *Queue[T] // has the turn
 	left    int       // how many more records it may deliver
+	passed  int       // records of partitions with light traffic since the last ordinary turn
 }
 
 // NewScheduler returns a scheduler without queues.
@@ -64,7 +67,7 @@ func (s *Scheduler[T]) Awaits(now time.Time) bool {
 // Overfull reports whether the caller must deliver records before it pushes more. Each queue
 // can exceed its share by one record, which adds up if records are large.
 func (s *Scheduler[T]) Overfull() bool {
-	if s.budget.queued.Load() < queueBytes/2 {
+	if s.budget.queued.Load() < queueBytes/3 {
 		return false
 	}
 
@@ -100,13 +103,19 @@ func (s *Scheduler[T]) Resume(batch int) map[string][]int32 {
 
 // beginTurn chooses the queue that delivers next.
 func (s *Scheduler[T]) beginTurn() {
-	s.current = nil
-	for _, q := range s.queues {
-		if q.canDeliver() && (s.current == nil || s.goesBefore(q, s.current)) {
-			s.current = q
+	// A partition with light traffic must not wait for a whole round of long backlogs. Between
+	// two ordinary turns, such partitions share one more.
+	if s.passed < turnLength {
+		s.current = s.first((*Queue[T]).mayPass)
+		if s.current != nil {
+			s.passed++
+			s.left = 1
+			return
 		}
 	}
 
+	s.passed = 0
+	s.current = s.first((*Queue[T]).canDeliver)
 	switch {
 	case s.current == nil:
 		s.left = 0
@@ -115,6 +124,16 @@ func (s *Scheduler[T]) beginTurn() {
 	default:
 		s.left = turnLength
 	}
+}
+
+// first returns the eligible queue that goes before all others, or nil.
+func (s *Scheduler[T]) first(eligible func(*Queue[T]) bool) (best *Queue[T]) {
+	for _, q := range s.queues {
+		if eligible(q) && (best == nil || s.goesBefore(q, best)) {
+			best = q
+		}
+	}
+	return best
 }
 
 // goesBefore prefers the partition with fewer unsettled deliveries. With equal turns, a
