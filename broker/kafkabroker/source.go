@@ -221,6 +221,7 @@ func (s *Source) join() error {
 		kgo.OnPartitionsLost(s.onLost),
 		kgo.AdjustFetchOffsetsFn(s.adjustOffsets),
 		kgo.WithHooks(s, s.sizer),
+		kgo.ConsumePreferringLagFn(s.sizer.meter.Order),
 	)
 	options = append(options, s.config.Options...)
 	options = append(options, kgo.WithDecompressor(s.sizer)) // it calls the user's, if there is one
