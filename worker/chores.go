@@ -74,6 +74,7 @@ func (w *Worker) schedule() schedule {
 		{whileReceiving, true, every(catchUpEvery, w.catchUp)},
 		{whileReceiving, true, every(moveLateEvery, c.naming.follow)},
 		{whileReceiving, true, every(risksEvery, c.risks.again)},
+		{whileReceiving, w.mayOutliveClaims(), nowAndEvery(risksEvery, w.watchKeptMessages())},
 		{whileReceiving, c.order.source != nil, nowAndEvery(orderRisksEvery, c.order.look)},
 		{whileReceiving, w.mayGiveBack(), every(giveBackEvery, w.giveBackWaiting)},
 		{whileReceiving, w.can.Holding != nil, nowAndEvery(0, w.poll)},

@@ -3,11 +3,15 @@ package kafkabroker
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/yekbar-go/yekbar/broker"
 )
 
 // defaultCheckInterval is Kafka's default of log.retention.check.interval.ms.
@@ -30,6 +34,60 @@ func readRetention(ctx context.Context, admin *kadm.Client, topics []string) (de
 		declared, longest = max(declared, retention), max(longest, maxAge(retention, values))
 	}
 	return declared, longest + checkInterval(ctx, admin)
+}
+
+// KeepsLonger says why a topic keeps messages for longer than d, or returns the zero Risk. A
+// worker asks with the retention of its claims.
+func (s *Source) KeepsLonger(ctx context.Context, d time.Duration) (broker.Risk, error) {
+	return keepsLonger(ctx, s.admin, s.config.Topics, d)
+}
+
+// KeepsLonger is [Source.KeepsLonger] for a share group.
+func (s *ShareSource) KeepsLonger(ctx context.Context, d time.Duration) (broker.Risk, error) {
+	return keepsLonger(ctx, s.admin, s.config.Topics, d)
+}
+
+func keepsLonger(ctx context.Context, admin *kadm.Client, topics []string, d time.Duration) (broker.Risk, error) {
+	configs, err := admin.DescribeTopicConfigs(ctx, topics...)
+	if err != nil {
+		return broker.Risk{}, problem(err, "the settings of the topics %q can't be read", topics)
+	}
+
+	var causes []string
+	for _, c := range configs {
+		if c.Err != nil {
+			return broker.Risk{}, problem(c.Err, "the settings of topic %q can't be read", c.Name)
+		}
+		if why := whyKeptLonger(settings(c), d); why != "" {
+			causes = append(causes, fmt.Sprintf("the topic %q %s", c.Name, why))
+		}
+	}
+	if len(causes) == 0 {
+		return broker.Risk{}, nil
+	}
+
+	slices.Sort(causes)
+	return broker.Risk{
+		Text: strings.Join(causes, "; "),
+		Mend: "let Kafka delete old messages, if nobody needs them: put delete into cleanup.policy, and set retention.ms plus segment.ms below that retention",
+	}, nil
+}
+
+// whyKeptLonger says which of a topic's settings keeps messages for longer than d, or returns "".
+func whyKeptLonger(values map[string]string, d time.Duration) string {
+	policy, known := values["cleanup.policy"]
+	retention, limited := milliseconds(values["retention.ms"])
+	switch {
+	case !known || values["retention.ms"] == "":
+		return "" // other products than Apache Kafka may not tell
+	case !strings.Contains(policy, "delete"):
+		return fmt.Sprintf("keeps the last message of each key for ever (cleanup.policy=%s)", policy)
+	case !limited:
+		return fmt.Sprintf("has no time limit (retention.ms=%s)", values["retention.ms"])
+	case maxAge(retention, values) > d:
+		return fmt.Sprintf("keeps messages for up to %v", maxAge(retention, values))
+	}
+	return ""
 }
 
 // maxAge returns how old a message can get before its segment may be removed. Kafka removes

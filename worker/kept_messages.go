@@ -1,0 +1,58 @@
+package worker
+
+import (
+	"context"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+)
+
+// A messageKeeper is a source whose broker keeps acknowledged messages, perhaps for longer than
+// its Capabilities say.
+type messageKeeper interface {
+	// KeepsLonger says why the broker keeps messages for longer than d, and how to change
+	// that. It returns the zero Risk if the broker doesn't.
+	KeepsLonger(ctx context.Context, d time.Duration) (broker.Risk, error)
+}
+
+// mayOutliveClaims reports whether the chore of watchKeptMessages has anything to find.
+func (w *Worker) mayOutliveClaims() bool {
+	_, keeps := w.source.(messageKeeper)
+	settled := w.p.Retention() == yekbar.KeepForever || w.config.AllowShortRetention != ""
+	warned := w.p.Retention() < w.caps.LongestRedelivery // by checkFit
+	return keeps && !settled && !warned
+}
+
+// watchKeptMessages returns the chore that warns while the broker keeps messages for longer than
+// the database keeps their claims. That is no reason to refuse: only a replay does harm.
+func (w *Worker) watchKeptMessages() func(context.Context) {
+	var raised yekbar.Warning
+
+	return func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, risksTimeout)
+		defer cancel()
+		cause, err := w.source.(messageKeeper).KeepsLonger(ctx, w.p.Retention())
+		if err != nil {
+			return // no answer is no repair, and riskWatch logs a missing right
+		}
+
+		found := outlivesClaims(cause)
+		if found != raised {
+			w.warnings.Clear(raised)
+		}
+		raised = found
+		if cause.Text != "" {
+			w.warnings.Raise(w.log, found, "retention", w.p.Retention())
+		}
+	}
+}
+
+func outlivesClaims(cause broker.Risk) yekbar.Warning {
+	return yekbar.Warning{
+		Text: "claims are kept for a shorter time than the broker keeps messages: " + cause.Text +
+			". If such an old message is delivered again, it takes effect twice, or becomes dead if the broker tells its age",
+		Mend: "raise yekbar.Config.Retention, if need be to KeepForever. Or " + cause.Mend +
+			". Or write the reason why no old message comes again in worker.Config.AllowShortRetention",
+	}
+}
