@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/yekbar-go/yekbar/broker/adapter"
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
 )
 
@@ -34,7 +35,8 @@ const connectTimeout = 5 * time.Second
 //
 // With stream_subjects, such as orders.>, ensure=true also creates the stream unless it
 // exists, with the options stream_max_age (no limit) and stream_replicas (1). An existing
-// stream is not changed; see EnsureStream.
+// stream is not changed; see EnsureStream. If it has fewer replicas or a shorter age, that is
+// one of the source's Risks.
 //
 // The options verbatim, verbatim_from (such as 2026-02-03T04:05:06Z) and structured say how
 // events are read; see SourceConfig.
@@ -68,7 +70,8 @@ func openSource(ctx context.Context, rawURL string, prepare func(context.Context
 			}
 		}
 	}
-	js, err := openURL(ctx, u, readStream(u, c.Stream, ensure), c.Validate)
+	stream := readStream(u, c.Stream, ensure)
+	js, err := openURL(ctx, u, stream, c.Validate)
 	if err != nil {
 		return nil, err
 	}
@@ -88,6 +91,7 @@ func openSource(ctx context.Context, rawURL string, prepare func(context.Context
 		return nil, u.Clean(err)
 	}
 	s.ownsConn, s.createdConsumer = true, created
+	s.wantedStream = stream
 	return s, nil
 }
 
@@ -119,7 +123,21 @@ func OpenPublisher(ctx context.Context, rawURL string) (*Publisher, error) {
 		return nil, u.Clean(err)
 	}
 	p.ownsConn = true
+	if ensure {
+		logWeakerStream(ctx, js, stream)
+	}
 	return p, nil
+}
+
+// logWeakerStream is for a publisher, which has no Risks.
+func logWeakerStream(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConfig) {
+	have, err := js.Stream(ctx, want.Name)
+	if err != nil {
+		return // publishing shows what is wrong
+	}
+	for _, risk := range weakerStream(have.CachedInfo().Config, want) {
+		adapter.Logger(nil).Warn("the broker can lose messages", "risk", risk.Text, "repair", risk.Mend)
+	}
 }
 
 // readStream reads the options of a stream that ensure=true creates. Its subjects are never

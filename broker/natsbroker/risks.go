@@ -34,6 +34,12 @@ func (s *Source) Risks(context.Context) ([]broker.Risk, error) {
 	if s.monitor.unencoded.Load() {
 		add("set verbatim=true, with a time after the rollout as verbatim_from", "a sender doesn't percent-encode its IDs, so two of them may be read as the same one")
 	}
+	for _, subject := range s.config.Subjects {
+		if !delivers(consumer, subject) {
+			add("add the subject to the consumer's filters, or remove it from the option subjects",
+				"the consumer %q doesn't deliver the subject %q, which this source was opened for", durable, subject)
+		}
+	}
 	if now.streamUnknown() {
 		return risks, fmt.Errorf("yekbar/broker/natsbroker: the settings of the stream %q can't be read: allow the user to publish to $JS.API.STREAM.INFO.%[1]s", name)
 	}
@@ -49,8 +55,31 @@ func (s *Source) Risks(context.Context) ([]broker.Risk, error) {
 		add(fmt.Sprintf("nats stream edit %s --discard=new: then publishing waits for room", name),
 			"when the stream %q is full (max_msgs, max_bytes), it deletes its oldest messages, which are not acknowledged yet", name)
 	}
+	if stream.Retention != jetstream.LimitsPolicy && stream.MaxMsgsPerSubject > 0 && !stream.DiscardNewPerSubject {
+		add("remove max_msgs_per_subject, or set discard to new together with discard_new_per_subject",
+			"when a subject of the stream %q is full (max_msgs_per_subject), it deletes its oldest messages, which are not acknowledged yet", name)
+	}
 	if stream.Storage == jetstream.MemoryStorage {
 		add("create the stream with file storage", "the stream %q is only in memory: its messages are lost when all servers that have it stop", name)
 	}
-	return risks, nil
+	return append(risks, weakerStream(stream, s.wantedStream)...), nil
+}
+
+// weakerStream returns a risk for each setting by which an existing stream keeps its messages
+// less safely than a URL asks for.
+func weakerStream(have, want jetstream.StreamConfig) (risks []broker.Risk) {
+	const unchanged = ", or correct the URL: ensure=true changes no existing stream"
+	if max(have.Replicas, 1) < want.Replicas {
+		risks = append(risks, broker.Risk{
+			Text: fmt.Sprintf("the URL says stream_replicas=%d, but the stream %q exists with %d", want.Replicas, have.Name, have.Replicas),
+			Mend: "raise the stream's num_replicas" + unchanged,
+		})
+	}
+	if have.MaxAge > 0 && have.MaxAge < want.MaxAge {
+		risks = append(risks, broker.Risk{
+			Text: fmt.Sprintf("the URL says stream_max_age=%v, but the stream %q deletes messages after %v, also unread ones", want.MaxAge, have.Name, have.MaxAge),
+			Mend: "raise the stream's max_age" + unchanged,
+		})
+	}
+	return risks
 }

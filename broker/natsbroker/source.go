@@ -50,8 +50,9 @@ type Source struct {
 	config          SourceConfig
 	caps            broker.Capabilities
 	queueIDs        []string
-	ownsConn        bool // Close closes the connection
-	createdConsumer bool // OpenSource created the durable consumer
+	ownsConn        bool                   // Close closes the connection
+	createdConsumer bool                   // OpenSource created the durable consumer
+	wantedStream    jetstream.StreamConfig // as the URL describes it
 
 	receiving    *adapter.ReceiveLock
 	ctx          context.Context // ends when Close is called
