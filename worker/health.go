@@ -16,7 +16,7 @@ import (
 
 // Health returns nil if the worker is healthy, otherwise all its problems:
 //
-//   - the database or the broker is unavailable
+//   - the database or the broker is unavailable, or the broker denies a right
 //   - the destination of effects can't be reached
 //   - the database doesn't fit the consumer, or the handler fails for every
 //     message

@@ -12,7 +12,8 @@ import (
 
 // problems has the present problems of a worker, by topic.
 type problems struct {
-	awaitedFormer atomic.Bool // the worker has waited for those of a former name
+	awaitedFormer atomic.Bool                // the worker has waited for those of a former name
+	refusedAck    atomic.Pointer[refusedAck] // nil while the broker takes acknowledgements
 
 	mu      sync.Mutex
 	byTopic map[string]problem
@@ -109,6 +110,9 @@ func (p *problems) now(a activity) map[string]error {
 		if took := time.Since(s.began); took > s.patience {
 			all[topic] = fmt.Errorf("%s has waited for %v: %s", s.what, took.Round(time.Second), blockedAdvice)
 		}
+	}
+	if refused := p.refusedAck.Load(); refused != nil && !p.lapsed("broker", refused.at, a) {
+		all["broker"] = refused.err
 	}
 	for topic, found := range p.byTopic {
 		if a.running && p.lapsed(topic, found.at, a) {

@@ -146,6 +146,7 @@ func (w *Worker) tellBroker(ctx context.Context, j *job, d decision) (err error)
 	defer cancel()
 	if d.action == doAcknowledge {
 		err = j.d.Ack(ctx)
+		w.noteAck(j, err)
 	} else {
 		err = j.d.Nack(ctx, d.delay)
 	}

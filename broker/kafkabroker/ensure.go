@@ -34,7 +34,11 @@ type TopicConfig struct {
 
 // EnsureTopics creates the topics that don't exist. It does not change an existing topic,
 // and returns an error if that has another number of partitions than Partitions.
-func EnsureTopics(ctx context.Context, c TopicConfig) error {
+func EnsureTopics(ctx context.Context, c TopicConfig) error { return ensureTopics(ctx, c, false) }
+
+// ensureTopics with mayHaveGrown also accepts more partitions. A service must still start with
+// its URL after an operator has added some.
+func ensureTopics(ctx context.Context, c TopicConfig, mayHaveGrown bool) error {
 	if len(c.Brokers) == 0 || len(c.Topics) == 0 || c.Partitions < 0 || c.Replication < 0 {
 		return fmt.Errorf("yekbar/broker/kafkabroker: TopicConfig needs brokers and topics, and no negative numbers: Brokers is %q, Topics is %q", c.Brokers, c.Topics)
 	}
@@ -59,7 +63,7 @@ func EnsureTopics(ctx context.Context, c TopicConfig) error {
 			return problem(t.Err, "topic %q can't be created", t.Topic)
 		}
 	}
-	return waitForTopics(ctx, client, c)
+	return waitForTopics(ctx, client, c, mayHaveGrown)
 }
 
 // retryPause is the pause between two questions whether a broker knows a new setting.
@@ -67,7 +71,7 @@ const retryPause = 50 * time.Millisecond
 
 // waitForTopics waits until every broker that answers knows the topics, because each broker
 // learns of them separately. It also compares the number of partitions.
-func waitForTopics(ctx context.Context, client *kgo.Client, c TopicConfig) error {
+func waitForTopics(ctx context.Context, client *kgo.Client, c TopicConfig, mayHaveGrown bool) error {
 	tick := time.NewTicker(retryPause)
 	defer tick.Stop()
 	brokers, err := kadm.NewClient(client).ListBrokers(ctx)
@@ -76,7 +80,7 @@ func waitForTopics(ctx context.Context, client *kgo.Client, c TopicConfig) error
 	}
 	for _, id := range brokers.NodeIDs() {
 		for {
-			err := checkTopics(ctx, client.Broker(int(id)), c)
+			err := checkTopics(ctx, client.Broker(int(id)), c, mayHaveGrown)
 			if !errors.Is(err, errNotYet) {
 				if err != nil {
 					return err
@@ -97,7 +101,7 @@ var errNotYet = errors.New("the broker does not know the topic yet")
 
 // checkTopics returns errNotYet if a broker does not know the topics yet. It returns nil if
 // the broker does not answer, because it will know them when it is back.
-func checkTopics(ctx context.Context, b *kgo.Broker, c TopicConfig) error {
+func checkTopics(ctx context.Context, b *kgo.Broker, c TopicConfig, mayHaveGrown bool) error {
 	request := kmsg.NewPtrMetadataRequest()
 	for _, name := range c.Topics {
 		t := kmsg.NewMetadataRequestTopic()
@@ -120,12 +124,13 @@ func checkTopics(ctx context.Context, b *kgo.Broker, c TopicConfig) error {
 		if t.Topic != nil {
 			name = *t.Topic
 		}
+		fits := len(t.Partitions) == c.Partitions || mayHaveGrown && len(t.Partitions) > c.Partitions
 		switch err := kerr.ErrorForCode(t.ErrorCode); {
 		case kerr.IsRetriable(err):
 			return fmt.Errorf("%w: %w", errNotYet, err)
 		case err != nil:
 			return problem(err, "topic %q", name)
-		case c.Partitions > 0 && len(t.Partitions) != c.Partitions:
+		case c.Partitions > 0 && !fits:
 			return fmt.Errorf("yekbar/broker/kafkabroker: the topic %q exists with %d partitions instead of %d: use that number, or another topic", name, len(t.Partitions), c.Partitions)
 		}
 		for _, p := range t.Partitions {

@@ -61,7 +61,8 @@ var errorTable = []errorRow{
 	{permanent, outage, outage, outage, []*kerr.Error{kerr.SaslAuthenticationFailed, kerr.DelegationTokenExpired, kerr.PrincipalDeserializationFailure}},
 	// The cluster requires another way to log in.
 	{permanent, permanent, outage, outage, []*kerr.Error{kerr.UnsupportedSaslMechanism, kerr.IllegalSaslState, kerr.SecurityDisabled}},
-	// The user lacks a right.
+	// The user lacks a right. If it had the right before, readRights and Publisher.waitForRights
+	// make this an outage.
 	{permanent, permanent, permanent, failure, []*kerr.Error{kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed}},
 	// The topic was deleted, and may soon be created again.
 	{permanent, outage, outage, failure, []*kerr.Error{kerr.UnknownTopicOrPartition}},
@@ -188,7 +189,7 @@ func problemAs(err error, m meaning, format string, args ...any) error {
 		err = fmt.Errorf("%w: %w", broker.ErrClosed, err)
 	case topicChanged(err):
 		advice = "; create it (ensure=true in the source's URL, EnsureTopics, or kafka-topics.sh --create)"
-	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.GroupAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
+	case denied(err):
 		advice = "; give the user the right (kafka-acls.sh --add)"
 	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, kerr.UnsupportedSaslMechanism), errors.Is(err, kerr.IllegalSaslState):
 		advice = "; are user, password and mechanism right?"

@@ -28,7 +28,8 @@ const defaultPort = "9092"
 // The other options are start (earliest), read_uncommitted (false), protocol (classic),
 // instance, session (45s), rebalance (1m), drain (20s), max_ahead (10000) and fetch (8MiB);
 // see SourceConfig. With ensure=true, topics that don't exist are created, with partitions
-// and replication (the broker's defaults); see TopicConfig.
+// and replication (the broker's defaults); see TopicConfig. An existing topic may have more
+// partitions. If it has fewer replicas, that is one of the source's Risks.
 //
 // It returns a *Source, or with protocol=share a *ShareSource. A ShareSource has the
 // options start, read_uncommitted, fetch, lock and deliveries; the defaults of the last two
@@ -82,21 +83,22 @@ func OpenSourceWith(ctx context.Context, rawURL string, options ...kgo.Opt) (bro
 	}
 	if ensure {
 		topic.Brokers, topic.Topics, topic.Options = c.Brokers, c.Topics, c.Options
-		if err := EnsureTopics(ctx, topic); err != nil {
+		if err := ensureTopics(ctx, topic, true); err != nil {
 			return nil, u.Clean(err)
 		}
 	}
 	if c.Protocol == Share {
-		return openShare(ctx, u, share, ensure)
+		return openShare(ctx, u, share, ensure, topic.Replication)
 	}
 	s, err := NewSource(ctx, c)
 	if err != nil {
 		return nil, u.Clean(err)
 	}
+	s.replication = topic.Replication
 	return s, nil
 }
 
-func openShare(ctx context.Context, u *brokerurl.URL, c ShareConfig, ensure bool) (broker.Source, error) {
+func openShare(ctx context.Context, u *brokerurl.URL, c ShareConfig, ensure bool, replication int) (broker.Source, error) {
 	if ensure {
 		if err := EnsureShareGroup(ctx, c); err != nil {
 			return nil, u.Clean(err)
@@ -106,6 +108,7 @@ func openShare(ctx context.Context, u *brokerurl.URL, c ShareConfig, ensure bool
 	if err != nil {
 		return nil, u.Clean(err)
 	}
+	s.replication = replication
 	return s, nil
 }
 

@@ -42,6 +42,7 @@ type Publisher struct {
 	calls      adapter.Calls  // of Publish, and refreshes of the limits
 	retiring   sync.WaitGroup // replaced senders that are not closed yet
 	keyed      keyedTopics
+	written    sync.Map // its keys are the topics that have confirmed a message
 
 	mu     sync.Mutex
 	sender *sender
@@ -114,6 +115,7 @@ func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 	rs, which := p.records(ctx, ms, errs)
 	by := p.send(ctx, rs, which, errs)
 	p.retryRefused(ctx, by, rs, errs)
+	p.waitForRights(by, rs, which, errs)
 	return adapter.Result(errs, func(i int, err error) error { return publishProblem(ms[i], err) })
 }
 
@@ -161,6 +163,26 @@ func (p *Publisher) records(ctx context.Context, ms []*yekbar.Message, errs []er
 		}
 	}
 	return rs, which
+}
+
+// waitForRights makes a denial an outage if the publisher has had the right before, so that its
+// message waits. For another topic it stays a failed attempt, because brokers also deny a topic
+// whose name is mistyped.
+func (p *Publisher) waitForRights(by *sender, rs []*kgo.Record, which []int, errs []error) {
+	for _, i := range which {
+		// The client library never asks again for a producer ID that was denied.
+		if errors.Is(errs[i], kerr.ClusterAuthorizationFailed) {
+			_ = p.replaceSender(by) // if that fails, the next call tries again
+		}
+
+		_, written := p.written.Load(rs[i].Topic)
+		switch {
+		case errs[i] == nil && !written:
+			p.written.Store(rs[i].Topic, true)
+		case denied(errs[i]) && written:
+			errs[i] = fmt.Errorf("%w: the user has lost a right: %w", broker.ErrOutage, errs[i])
+		}
+	}
 }
 
 // publishProblem maps the error of one message to what Publish returns for it.

@@ -15,22 +15,32 @@ import (
 // messages of a replicated topic. Without the right to describe configurations, the error is
 // errors.ErrUnsupported.
 func (s *Source) Risks(ctx context.Context) ([]broker.Risk, error) {
-	return topicRisks(ctx, s.admin, s.config.Topics)
+	return topicRisks(ctx, s.admin, s.config.Topics, s.replication)
 }
 
-func topicRisks(ctx context.Context, admin *kadm.Client, names []string) (risks []broker.Risk, err error) {
+// topicRisks also compares the topics' replicas with replication, which may be 0.
+func topicRisks(ctx context.Context, admin *kadm.Client, names []string, replication int) (risks []broker.Risk, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	topics, err := admin.ListTopics(ctx, names...)
 	if err != nil {
 		return nil, problem(err, "the topics %q can't be read", names)
 	}
+	for _, t := range topics.Sorted() {
+		if replicas := t.Partitions.NumReplicas(); t.Err == nil && replicas < replication {
+			risks = append(risks, broker.Risk{
+				Text: fmt.Sprintf("the URL says replication=%d, but the topic %q exists with a replication factor of %d", replication, t.Topic, replicas),
+				Mend: "give the topic more replicas, or correct the URL: ensure=true changes no existing topic",
+			})
+		}
+	}
+
 	configs, err := admin.DescribeTopicConfigs(ctx, names...)
 	if forbidden(err) { // this right is optional
-		return nil, fmt.Errorf("%w: this user may not describe the configuration of the topics %q", errors.ErrUnsupported, names)
+		return risks, fmt.Errorf("%w: this user may not describe the configuration of the topics %q", errors.ErrUnsupported, names)
 	}
 	if err != nil {
-		return nil, problem(err, "the settings of the topics %q can't be read", names)
+		return risks, problem(err, "the settings of the topics %q can't be read", names)
 	}
 	for _, c := range configs {
 		if err := cmp.Or(c.Err, topics[c.Name].Err); err != nil {
@@ -55,4 +65,22 @@ func replicaRisks(topic string, replicas int, settings map[string]string) (risks
 		})
 	}
 	return risks
+}
+
+// loweredLimits returns a risk if the share group now has a shorter lock or fewer deliveries than
+// when the source was opened. A worker goes by the old values.
+func (s *ShareSource) loweredLimits(ctx context.Context) []broker.Risk {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+
+	now, err := readShareSettings(ctx, s.client, s.config.Group)
+	lowered := err == nil && (now.lock < s.caps.Lease || now.deliveries < s.caps.MaxAttempts)
+	if !lowered {
+		return nil
+	}
+	return []broker.Risk{{
+		Text: fmt.Sprintf("the share group %q now has a lock of %v and %d deliveries, but this source was opened with %v and %d, so the broker may give a message up before the worker parks it",
+			s.config.Group, now.lock, now.deliveries, s.caps.Lease, s.caps.MaxAttempts),
+		Mend: "restart the worker, and give all workers the same options lock and deliveries",
+	}}
 }

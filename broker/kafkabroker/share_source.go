@@ -37,6 +37,9 @@ type ShareSource struct {
 	client *kgo.Client
 	admin  *kadm.Client
 	member string
+	rights readRights // guarded by receiving
+
+	replication int // that the URL asks for; 0: any
 
 	receiving      *adapter.ReceiveLock
 	arrived        chan struct{}   // gets a value when ready or pendingErr is set
@@ -98,6 +101,7 @@ func NewShareSource(ctx context.Context, c ShareConfig) (*ShareSource, error) {
 		config:       c,
 		client:       client,
 		admin:        kadm.NewClient(client),
+		rights:       readRights{client: client, topics: c.Topics, group: c.Group},
 		member:       rand.Text(),
 		receiving:    adapter.NewReceiveLock(),
 		arrived:      make(chan struct{}, 1),
@@ -122,7 +126,8 @@ func (s *ShareSource) Capabilities() broker.Capabilities { return s.caps }
 // Risks implements broker.Examined. It names the group's delivery limit, as it was when the
 // source was opened. Every share group has one. It also has the risks of [Source.Risks].
 func (s *ShareSource) Risks(ctx context.Context) ([]broker.Risk, error) {
-	risks, err := topicRisks(ctx, s.admin, s.config.Topics)
+	risks, err := topicRisks(ctx, s.admin, s.config.Topics, s.replication)
+	risks = append(risks, s.loweredLimits(ctx)...)
 	return append(risks, s.limitRisk()), err
 }
 
@@ -146,6 +151,11 @@ func (s *ShareSource) Receive(ctx context.Context, limit int) ([]broker.Delivery
 		return nil, err
 	}
 	defer s.receiving.Unlock()
+	return s.rights.receive(ctx, func() ([]broker.Delivery, error) { return s.waitForDeliveries(ctx, limit) })
+}
+
+// waitForDeliveries returns the next deliveries, or an error. s.receiving is locked.
+func (s *ShareSource) waitForDeliveries(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	s.setDemand(limit)
 	defer s.setDemand(0)
 	for {

@@ -34,6 +34,7 @@ import (
 //	topics.go        finds a topic that was deleted and created again
 //	loss.go          reports messages that were removed before the group got them
 //	takeover.go      continues after another program, or when the offsets have expired
+//	rights.go        waits while a right is away
 //	positions.go     goes back after a restore of the database
 //
 // errors.go says what each error means, by its type or code and never by its text.
@@ -65,6 +66,8 @@ type Source struct {
 	closeAdmin    func() // closes the connections of admin
 	losses        adapter.Losses
 	sizer         *fetchSizer
+	rights        readRights // guarded by receiving
+	replication   int        // that the URL asks for; 0: any
 
 	receiving    *adapter.ReceiveLock
 	arrived      chan struct{}   // gets a value when there may be something to deliver
@@ -112,6 +115,7 @@ func NewSource(ctx context.Context, c SourceConfig) (*Source, error) {
 		choseEarliest: choseEarliest,
 		admin:         kadm.NewClient(admin),
 		closeAdmin:    admin.Close,
+		rights:        readRights{client: admin, topics: c.Topics, group: c.Group},
 		sizer:         newFetchSizer(decompressorOf(admin)),
 		turns:         turns.NewScheduler[arrival](&processBudget),
 		receiving:     adapter.NewReceiveLock(),
@@ -147,7 +151,10 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 	if err := s.join(); err != nil {
 		return nil, err
 	}
-	return s.waitForDeliveries(ctx, limit)
+	if s.rights.missing != nil {
+		s.requestCommit() // the worker may have given up an Ack whose commit was denied
+	}
+	return s.rights.receive(ctx, func() ([]broker.Delivery, error) { return s.waitForDeliveries(ctx, limit) })
 }
 
 // Close commits what is settled, gives up the rest, leaves the group and closes the
@@ -219,6 +226,7 @@ func (s *Source) join() error {
 		kgo.OnPartitionsAssigned(s.onAssigned),
 		kgo.OnPartitionsRevoked(s.onRevoked),
 		kgo.OnPartitionsLost(s.onLost),
+		kgo.OnOffsetsFetched(rejoinIfDenied),
 		kgo.AdjustFetchOffsetsFn(s.adjustOffsets),
 		kgo.WithHooks(s, s.sizer),
 		kgo.ConsumePreferringLagFn(s.sizer.meter.Order),

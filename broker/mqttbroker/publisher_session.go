@@ -21,7 +21,7 @@ const (
 // checkSession refuses a client ID whose session has messages. A publisher starts a new session,
 // which would delete them.
 func (c *PublisherConfig) checkSession(ctx context.Context) error {
-	session := newSession() // it acknowledges nothing
+	session := newSession()                // it acknowledges nothing
 	defer func() { _ = session.Close() }() // it is only in memory
 	config, err := c.clientConfig(c.ClientID, session, func(*paho.Connect) {})
 	if err != nil {

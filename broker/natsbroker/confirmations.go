@@ -23,6 +23,7 @@ type confirmations struct {
 	mu          sync.Mutex
 	hasRoom     sync.Cond             // signals that the window has room, or that a call ended
 	inbox       *nats.Subscription    // for the answers; nil before the first message
+	missed      bool                  // an answer has not arrived in inbox
 	prefix      string                // begins each message's reply subject; its number follows
 	lastNumber  int64                 // a number is never used again, because an answer may be late
 	unconfirmed map[int64]sentMessage // by number
@@ -52,19 +53,29 @@ func newConfirmations(window int) *confirmations {
 	return c
 }
 
-// subscribe subscribes to the answers, unless that has been done.
+// subscribe subscribes to the answers, unless that has been done. After a missed answer it
+// subscribes again, because the server ends a subscription if its right is away for a moment.
 func (c *confirmations) subscribe(nc *nats.Conn) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.inbox != nil {
+	if c.inbox != nil && !c.missed {
 		return nil
 	}
-	inbox := nc.NewInbox() + "."
-	subscription, err := nc.Subscribe(inbox+"*", c.handleAnswer)
-	if err == nil {
-		c.inbox, c.prefix = subscription, inbox
+
+	if c.prefix == "" {
+		c.prefix = nc.NewInbox() + "."
 	}
-	return err
+	inbox, err := nc.Subscribe(c.prefix+"*", c.handleAnswer)
+	if err != nil {
+		return err
+	}
+
+	if c.inbox != nil {
+		_ = c.inbox.Drain() // other calls still get their answers; fails only if the connection is closed
+	}
+	c.inbox = inbox
+	c.missed = false
+	return nil
 }
 
 // close ends the subscription.
@@ -133,6 +144,7 @@ func (c *confirmations) expire(call *publishCall, now time.Time) {
 	defer c.mu.Unlock()
 	for number, m := range c.unconfirmed {
 		if m.call == call && now.Sub(m.at) >= confirmTimeout {
+			c.missed = true
 			c.resolveLocked(number, m, fmt.Errorf("%w: no confirmation for %v", broker.ErrOutage, confirmTimeout))
 		}
 	}

@@ -171,6 +171,8 @@ func problem(js jetstream.JetStream, err error, format string, args ...any) erro
 		advice = "; it is a push consumer. Use a new name, and start where this one has stopped (ensure=true&start_after=OLD_NAME in the URL, or SourceConfig.StartAfter)"
 	case errors.As(err, &explained), errors.As(err, &api) && api.ErrorCode != jetstream.JSErrCodeJetStreamNotEnabled:
 		// The server answered, and the error says what is wrong.
+	case errors.Is(mapped, broker.ErrOutage) && js.Conn().IsConnected() && lastViolation(js.Conn()) != nil:
+		advice = "; does the user lack a right? The server has reported a permissions violation, and its log names the subject"
 	case errors.Is(mapped, broker.ErrOutage):
 		advice = "; is the server up, and JetStream enabled (nats-server -js)?"
 	}

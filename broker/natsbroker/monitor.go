@@ -177,7 +177,10 @@ func (s *Source) runMonitor() {
 		due := time.Since(s.monitor.takenAt) > monitorInterval/2
 		s.monitor.mu.Unlock()
 		if due && s.nc.IsConnected() {
-			_, _ = s.refresh(s.ctx) // Receive reports an outage
+			_, err := s.refresh(s.ctx) // Receive reports an outage
+			if errors.Is(err, context.DeadlineExceeded) {
+				restoreAnswers(s.ctx, s.nc, apiPrefix(s.js)+"CONSUMER.INFO."+s.config.Stream+"."+s.config.Durable)
+			}
 		}
 		select {
 		case <-tick.C:

@@ -56,7 +56,8 @@ type pull struct {
 	buffered    []*delivery     // deliveries that Receive has not returned yet
 }
 
-func newPull(js jetstream.JetStream, c SourceConfig, info jetstream.ConsumerConfig) pull {
+// apiPrefix returns what the subjects of the server's API begin with.
+func apiPrefix(js jetstream.JetStream) string {
 	prefix := jetstream.DefaultAPIPrefix
 	switch o := js.Options(); {
 	case o.Domain != "":
@@ -64,9 +65,13 @@ func newPull(js jetstream.JetStream, c SourceConfig, info jetstream.ConsumerConf
 	case o.APIPrefix != "":
 		prefix = strings.TrimSuffix(o.APIPrefix, ".") + "."
 	}
+	return prefix
+}
+
+func newPull(js jetstream.JetStream, c SourceConfig, info jetstream.ConsumerConfig) pull {
 	p := pull{
 		nc:        js.Conn(),
-		subject:   prefix + "CONSUMER.MSG.NEXT." + c.Stream + "." + c.Durable,
+		subject:   apiPrefix(js) + "CONSUMER.MSG.NEXT." + c.Stream + "." + c.Durable,
 		msgs:      make(chan *nats.Msg, 4*pullMaxMessages), // the client library drops messages when it is full
 		lastEmpty: time.Now(),
 	}

@@ -90,12 +90,15 @@ func (p *Publisher) cachedStream(ctx context.Context, topic string) *knownStream
 	if known != nil && time.Since(known.readAt) < streamCacheTime && known.keeps(topic) == nil || time.Since(p.streams.unansweredAt) < streamsRetryAfter {
 		return known
 	}
-	ctx, cancel := context.WithTimeout(ctx, streamsTimeout)
+	asking, cancel := context.WithTimeout(ctx, streamsTimeout)
 	defer cancel()
-	s, err := p.readStream(ctx, topic)
+	s, err := p.readStream(asking, topic)
 	if err != nil {
-		if len(p.streams.byName) == 0 && ctx.Err() != nil && p.nc.IsConnected() {
+		if len(p.streams.byName) == 0 && asking.Err() != nil && p.nc.IsConnected() {
 			p.streams.unansweredAt = time.Now()
+		}
+		if known != nil && asking.Err() != nil {
+			restoreAnswers(ctx, p.nc, apiPrefix(p.js)+"STREAM.INFO."+known.config.Name)
 		}
 		return known // publishing shows what is wrong
 	}

@@ -31,8 +31,8 @@ const (
 	failure meaning = iota
 	// outage: it passes by itself. No worker ends, and no attempt is counted.
 	outage
-	// noPermission: the user lacks a right. A worker that gets it ends. A message that is
-	// published waits, because it is not the cause.
+	// noPermission: the user lacks a right. A worker that gets it at its start ends; later
+	// it waits. A message that is published waits too, because it is not the cause.
 	noPermission
 	// noGroup: the stream or its group does not exist.
 	noGroup
@@ -107,6 +107,14 @@ func meaningOf(err error) meaning {
 		return outage
 	}
 	return serverErrors[codeOf(err)]
+}
+
+// mayBeLostRight reports whether the error of a command that has worked before may say that its
+// right was taken away. Inside of a script, that error has no code of its own.
+func mayBeLostRight(err error) bool {
+	code := codeOf(err)
+	means, known := serverErrors[code]
+	return means == noPermission || code != "" && !known
 }
 
 // alreadyMapped has the errors that classify returns unchanged.

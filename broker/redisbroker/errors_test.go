@@ -140,9 +140,9 @@ func TestServerErrors(t *testing.T) {
 		{redis.ErrPoolTimeout, everywhere("outage")},
 		{redis.ErrClosed, everywhere("closed")},
 		{serverError("NOGROUP No such key 'orders' or consumer group 'inventory' in XREADGROUP with GROUP option"), [4]string{"no group", "no group", "lost", "no group"}},
-		{serverError("NOPERM this user has no permissions to run the 'xadd' command"), [4]string{"failure", "failure", "failure", "outage"}},
+		{serverError("NOPERM this user has no permissions to run the 'xadd' command"), [4]string{"failure", "outage", "failure", "outage"}},
 		{serverError("WRONGTYPE Operation against a key holding the wrong kind of value"), everywhere("failure")},
-		{serverError("ERR unknown command 'XREADGROUP'"), everywhere("failure")},
+		{serverError("ERR unknown command 'XREADGROUP'"), [4]string{"failure", "outage", "failure", "failure"}},
 	} {
 		s := &fakeServer{}
 		client, source, d := s.receive(t)

@@ -55,6 +55,7 @@ func (s *Source) fetch(ctx context.Context, limit int) (ds []*delivery, err erro
 		if len(ds) > 0 {
 			return ds, nil
 		}
+		s.hasRead = true // although there was no entry
 		s.removeConsumers(ctx)
 		if s.blockingRead == nil {
 			if err := s.startBlockingRead(ctx); err != nil {

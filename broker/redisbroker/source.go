@@ -52,6 +52,7 @@ type Source struct {
 	blockingRead *blockingRead // nil if none is running
 	nextClaim    time.Time     // when to look for entries to claim
 	nextCleanup  time.Time     // when to look for consumers to remove
+	hasRead      bool          // the user has had the rights to read
 	nextLossLook time.Time     // when to look for a loss before a blocking read
 	lostUpTo     entryID       // the end of the last loss that was reported
 
@@ -133,6 +134,7 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 	ds, err := s.fetch(ctx, limit)
 	switch {
 	case len(ds) > 0:
+		s.hasRead = true
 		out := make([]broker.Delivery, len(ds))
 		for i, d := range ds {
 			out[i] = d
@@ -142,6 +144,8 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 		return nil, broker.ErrClosed
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
+	case s.hasRead && mayBeLostRight(err):
+		err = fmt.Errorf("%w: the server refuses a command that has worked before: %w", broker.ErrOutage, err)
 	}
 	return nil, s.problem(err, "receiving")
 }

@@ -60,6 +60,17 @@ func isTableMissing(err error) bool {
 	return ok && code&0xff == 1 // SQLITE_ERROR: the text of the statement is right, so the table must be wrong
 }
 
+// isDenied reports whether the user may not log in, or lacks a right.
+func isDenied(err error) bool {
+	switch sqlerror.StateOrNumber(err) {
+	case "28000", "28P01", "42501": // PostgreSQL: the role, its password, any object
+		return true
+	case "1044", "1045", "1142", "1143": // MariaDB and MySQL: the database, the user, a table, a column
+		return true
+	}
+	return false
+}
+
 // explainRefusal adds how to repair a table that refuses every row. The message is
 // not the cause.
 func (b *Broker) explainRefusal(err error) error {

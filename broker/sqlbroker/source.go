@@ -116,6 +116,7 @@ type Source struct {
 	nudged    chan struct{}   // has a value if the next poll must not wait
 	batcher   adapter.Batcher[operation, *delivery]
 	nextPrune time.Time // locked by receiving
+	polled    bool      // a poll has succeeded; locked by receiving
 
 	mu   sync.Mutex
 	held map[*delivery]struct{} // unsettled deliveries
@@ -154,7 +155,7 @@ func NewSource(ctx context.Context, b *Broker, c SourceConfig) (*Source, error) 
 
 // SharedSettings implements broker.Agreeing.
 func (s *Source) SharedSettings() map[string]string {
-	return map[string]string{"by_key": fmt.Sprint(s.config.ByKey)}
+	return map[string]string{"by_key": fmt.Sprint(s.config.ByKey), "keep": s.config.Keep.String()}
 }
 
 // Capabilities declares what the queue can do. Redelivery is 0, which means
@@ -205,6 +206,7 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 			return nil, broker.ErrClosed
 		}
 		ds, err := s.poll(ctx, limit)
+		s.polled = s.polled || err == nil
 		switch {
 		case len(ds) > 0:
 			return ds, nil
@@ -212,6 +214,8 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 			return nil, ctx.Err()
 		case err != nil && s.ctx.Err() != nil:
 			return nil, broker.ErrClosed
+		case s.polled && isDenied(err): // at the start it is a mistake, which ends the worker
+			return nil, fmt.Errorf("%w: the user has lost a right: %w", broker.ErrOutage, problem(err, "the queue %q", s.config.Queue))
 		case err != nil:
 			return nil, problem(err, "the queue %q", s.config.Queue)
 		}
