@@ -36,7 +36,7 @@ jobs:
           cache: ${{ matrix.target }}
       - name: Install the languages of the example workers
         if: matrix.target == 'test-long'
-        run: apt-get update -q && apt-get install -q -y --no-install-recommends default-jdk-headless maven nodejs npm python3-venv
+        run: apt-get update -q && apt-get install -q -y --no-install-recommends default-jdk-headless kcat maven nodejs npm python3-venv
       - run: make ${{ matrix.target }} ${{ matrix.options }}
       - name: Keep the input that a fuzz test failed with
         if: failure() && matrix.target == 'fuzz'

@@ -122,6 +122,9 @@
 // max.message.bytes when it changes. If the user has no right to describe configurations,
 // Kafka's default of 1 MiB is assumed.
 //
+// Keys go to the partitions that Kafka's Java client would choose. Beside producers of other
+// libraries, set PublisherConfig.Partitioner.
+//
 // A broker accepts or refuses a whole batch. Refused messages are sent again one by one, so
 // that one bad message does not fail the others.
 //
@@ -133,7 +136,8 @@
 //   - retention.ms above the longest time for which a consumer may be down
 //   - yekbar.Config.Retention above the sum of retention.ms and segment.ms. Kafka removes
 //     whole segments, so a message can get that old. The worker refuses less than
-//     retention.ms, and warns if it is below the sum (Capabilities.LongestRedelivery)
+//     retention.ms, and warns if it is below the sum (Capabilities.LongestRedelivery), or if
+//     a topic is only compacted or has no time limit
 //   - offsets.retention.minutes also above the longest time for which a consumer may be
 //     down
 //   - message.timestamp.type=LogAppendTime if you need the broker's time of a message; the
