@@ -124,10 +124,15 @@ func (s *Source) followTruncation(p *partition, cut *kgo.ErrDataLoss) {
 	// The client library goes on at the cut. So unfinished messages before it must come again
 	// from memory, and no commit may pass them.
 	for _, e := range window {
-		if e.offset < cut.ResetTo && !e.done {
-			p.window = append(p.window, &entry{record: e.record, offset: e.offset, epoch: e.epoch, deliveries: e.deliveries})
+		if e.offset >= cut.ResetTo {
+			break
+		}
+		kept := *e
+		kept.delivery = nil
+		p.window = append(p.window, &kept)
+		p.settledTo = settledTo
+		if !kept.done {
 			p.redeliver++
-			p.settledTo = settledTo
 		}
 	}
 	s.requestCommit()

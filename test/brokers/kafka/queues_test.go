@@ -186,7 +186,8 @@ func TestShareMessagesAreReleasedAfterALook(t *testing.T) {
 	if strings.HasSuffix(busy, "0") {
 		r.Partition = 1
 	}
-	if err := s.client(t, kgo.RecordPartitioner(kgo.ManualPartitioner())).ProduceSync(t.Context(), r).FirstErr(); err != nil {
+	second := *r // two messages fill the look, so that no other fetch follows
+	if err := s.client(t, kgo.RecordPartitioner(kgo.ManualPartitioner())).ProduceSync(t.Context(), r, &second).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := receiveFor(t, source, 2, waitTimeout); err != nil {
@@ -195,10 +196,10 @@ func TestShareMessagesAreReleasedAfterALook(t *testing.T) {
 	brokersuite.CloseSource(t, source)
 
 	source = s.shareSource(t)
-	for got := 0; got < 201; {
-		ds, err := receiveFor(t, source, 201, s.lock/2)
+	for got := 0; got < 202; {
+		ds, err := receiveFor(t, source, 202, s.lock/2)
 		if err != nil {
-			t.Fatalf("%d of 201 messages were released: %v", got, err)
+			t.Fatalf("%d of 202 messages were released: %v", got, err)
 		}
 		got += len(ds)
 	}
