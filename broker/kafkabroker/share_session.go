@@ -54,9 +54,9 @@ type session struct {
 	lookout   turns.Lookout[topicIDPartition]
 
 	failures int // how many requests of run have failed in a row
-	// looked says that the last fetch has left the busy partitions out. When a session ends, the
-	// broker releases only the messages of its partitions. So the next fetch must bring them back
-	// soon, even if it asks for no records.
+	// looked says that the last fetch has left the busy partitions out. When a session ends, an
+	// older broker may release only the messages of the session's partitions. So the next fetch
+	// brings them back soon, even if it asks for no records.
 	looked bool
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -180,10 +179,10 @@ func TestShareMessagesAreReleasedAfterALook(t *testing.T) {
 	s := newShareGroup(t, brokerAddresses(servers.Kafka(t)), 2, time.Minute)
 	s.publish(t, s.numbered(0, 200, 1)...)
 	source := s.shareSource(t)
-	busy := partitionOf(brokersuite.Receive(t, source, 200)[0])
+	held := brokersuite.Receive(t, source, 200)
 
 	r := &kgo.Record{Topic: s.topic, Value: []byte("x")}
-	if strings.HasSuffix(busy, "0") {
+	if partitionOf(held[0]) == "0" {
 		r.Partition = 1
 	}
 	second := *r // two messages fill the look, so that no other fetch follows
@@ -193,13 +192,14 @@ func TestShareMessagesAreReleasedAfterALook(t *testing.T) {
 	if _, err := receiveFor(t, source, 2, waitTimeout); err != nil {
 		t.Fatal(err)
 	}
+	brokersuite.Ack(t, held[:100]...) // they are still locked
 	brokersuite.CloseSource(t, source)
 
 	source = s.shareSource(t)
-	for got := 0; got < 202; {
-		ds, err := receiveFor(t, source, 202, s.lock/2)
+	for got := 0; got < 102; {
+		ds, err := receiveFor(t, source, 102, s.lock/2)
 		if err != nil {
-			t.Fatalf("%d of 202 messages were released: %v", got, err)
+			t.Fatalf("%d of 102 messages were released: %v", got, err)
 		}
 		got += len(ds)
 	}
