@@ -41,6 +41,12 @@
 // Later messages are delivered meanwhile, but not committed. If SourceConfig.MaxAhead
 // messages wait for their commit, the partition is paused.
 //
+// # Backlogs
+//
+// Partitions and topics take turns, so that one backlog holds up no other messages. All
+// consumer groups of a process together fetch about 64 MiB ahead, counted after
+// decompression. Each source also needs the memory for one whole batch of a producer.
+//
 // # Rebalances
 //
 // Handlers don't delay heartbeats, so a delivery has no lease. When a partition goes to
