@@ -30,6 +30,7 @@ type backlog struct {
 	began        time.Time
 	told         map[string]bool              // what RecoverOptions.Waiting has got
 	acknowledged map[string]map[string]string // by consumer: its broker's positions at the first look
+	cutAfter     int                          // the number of rounds after which a loop of messages may still go on, or 0
 }
 
 func (x *recoverer) newBacklog() *backlog {
@@ -72,8 +73,15 @@ func (b *backlog) follow(ctx context.Context) (found bool, err error) {
 			quiet = 0
 		}
 
-		if needed, err := b.roundsNeeded(ctx); err != nil || rounds >= needed {
+		needed, err := b.roundsNeeded(ctx)
+		if err != nil {
 			return found, err
+		}
+		if rounds >= needed {
+			if rounds > loopRounds && quiet < quietRounds {
+				b.cutAfter = rounds
+			}
+			return found, nil
 		}
 		if !waited && !wait.For(ctx, 2*backlogEvery) {
 			return found, ctx.Err()

@@ -101,7 +101,11 @@ func (x *recoverer) finish(ctx context.Context, r *Recovery, by yekbar.Actor) (e
 	case r.DryRun || x.IgnoreBacklog:
 		r.Backlog, err = x.newBacklog().look(ctx)
 	default:
-		err = x.newBacklog().await(ctx)
+		b := x.newBacklog()
+		err = b.await(ctx)
+		if b.cutAfter > 0 {
+			r.toDo("Messages kept coming, so the wait has followed them through %d steps. If a longer chain of your messages leads to a call, look for doubles at its destination.", b.cutAfter)
+		}
 	}
 	if err != nil {
 		return err

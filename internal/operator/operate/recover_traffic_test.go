@@ -26,7 +26,7 @@ func (s *till) beside(f func(context.Context)) (stop func()) {
 }
 
 // finishInTraffic finishes while an order comes every second. No call may be made twice.
-func (s *till) finishInTraffic() {
+func (s *till) finishInTraffic() (result string) {
 	s.Helper()
 	s.options.Wait = 5 * time.Minute
 	stop := s.beside(func(ctx context.Context) {
@@ -38,6 +38,7 @@ func (s *till) finishInTraffic() {
 	stop()
 	must.Succeed(s, err)
 	s.wantExact(r.Unknown["charge"])
+	return s.ok(r, nil)
 }
 
 // taking returns a first step of the handler that only takes time.
@@ -78,7 +79,7 @@ func TestRecoverFinishesInTraffic(t *testing.T) {
 			}
 			return true, s.box.Add(ctx, tx, &yekbar.Message{ID: m.ID + "+", Topic: "orders", Payload: m.Payload})
 		})
-		s.finishInTraffic()
+		s.says(s.finishInTraffic(), "through 11 steps")
 	})
 }
 
