@@ -36,14 +36,14 @@ func (s *source) Missing(ctx context.Context, from map[string]string) (missing [
 			return nil, err
 		}
 		if from[t.name] != "" && first < t.trimmed {
-			missing = append(missing, t.lossFrom(first))
+			missing = append(missing, t.loss(first, t.trimmed))
 		}
 	}
 	return missing, s.broker.reachable(ctx)
 }
 
-func (t *topic) lossFrom(first int) broker.Loss {
-	return broker.Loss{Partition: t.name, Log: t.suffix(), From: strconv.Itoa(first), To: strconv.Itoa(t.trimmed), Cause: "the topic was trimmed"}
+func (t *topic) loss(first, end int) broker.Loss {
+	return broker.Loss{Partition: t.name, Log: t.suffix(), From: strconv.Itoa(first), To: strconv.Itoa(end), Cause: "the topic was trimmed"}
 }
 
 // skipTrimmed moves the subscription past trimmed messages, once their loss is stored.
@@ -52,9 +52,17 @@ func (s *source) skipTrimmed(ctx context.Context) error {
 	s.broker.mu.Lock()
 	for _, t := range s.topics {
 		t.skipDone()
-		if t.done < t.trimmed {
-			s.losses.Add(t.lossFrom(t.done))
-			lost = append(lost, t.all[t.done:t.trimmed]...)
+		for first := t.done; first < t.trimmed; first++ {
+			// Acknowledged messages can be in between.
+			end := first
+			for end < t.trimmed && t.all[end].state == waiting {
+				end++
+			}
+			if end > first {
+				s.losses.Add(t.loss(first, end))
+				lost = append(lost, t.all[first:end]...)
+			}
+			first = end
 		}
 	}
 	s.broker.mu.Unlock()

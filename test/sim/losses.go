@@ -51,8 +51,9 @@ func (s meterSource) Receive(ctx context.Context, limit int) ([]broker.Delivery,
 			return nil, err
 		}
 		for _, d := range ds {
-			s.p.locked(func() { s.p.gotReading[must.Get(strconv.Atoi(must.Get(d.Message()).ID))] = true })
-			_ = d.Ack(background) // it fails only if the source is closed
+			if d.Ack(background) == nil {
+				s.p.locked(func() { s.p.gotReading[must.Get(strconv.Atoi(must.Get(d.Message()).ID))] = true })
+			}
 		}
 	}
 }
