@@ -34,7 +34,7 @@ const tombstone = "tombstone"
 
 // itemNamed needs the lock. A tombstone needs no work, so the world keeps none.
 func (w *world) itemNamed(name string) *item {
-	if name == tombstone {
+	if name == tombstone || name == inherited {
 		return &item{name: name, id: name, kind: "nameless", state: state{discarded: true}}
 	}
 	return w.items[name]

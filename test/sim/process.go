@@ -149,6 +149,7 @@ func (w *world) newProcess(slot int, name string, r release) *process {
 		if wc.FormerNames = r.formerNames(consumerRole); w.on["retention"] {
 			wc.AllowShortRetention = "the simulation wants late duplicates"
 		}
+		wc.TakesOver = r.takesOver
 		p.orders = p.subscribe(w.orders)
 		p.app.Consume(r.name[consumerRole], service.OpenSource(p.ctx, p.app, opener[broker.Source](p, brokerDown), p.maybePushed(p.orders)), p.handle, p.consumerConfig(yc), wc)
 	}

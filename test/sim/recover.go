@@ -32,7 +32,7 @@ func (w *world) beginRecovery() {
 	insist(w, "recover", func(p *process, o *operate.Operator) (*operate.Plan[operate.Recovery], error) {
 		options := p.recoverOptions()
 		if consumer := options.Brokers[0].Consumer; len(must.Get(p.db.Positions(background, consumer))) == 0 {
-			options.To, options.ApplyAgain = map[string]map[string]string{consumer: {"orders": "0"}}, true
+			options.To, options.ApplyAgain = map[string]map[string]string{consumer: w.ownBeginning()}, true
 		}
 		return o.PlanRecover(p.ctx, options)
 	})

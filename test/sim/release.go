@@ -37,8 +37,9 @@ func otherName(name string) string {
 
 // A release is a version of the service's program.
 type release struct {
-	name    [2]string // by role
-	renamed [2]bool   // the role has its other name in FormerNames
+	name      [2]string // by role
+	takesOver string
+	renamed   [2]bool // the role has its other name in FormerNames
 
 	scope                    string // "", "global", "topic", or "own": a function that keeps the keys
 	ownID                    bool   // a function that keeps the keys

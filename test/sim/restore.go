@@ -100,7 +100,7 @@ func (w *world) deliverAgain() {
 	w.pause(2 * retention)
 	w.whileHalted(func() {
 		w.locked(func() { w.log("*** the broker is rewound to its beginning") })
-		must.Get(0, w.orders.positioner().Rewind(background, map[string]string{"orders": "0"}))
+		must.Get(0, w.orders.positioner().Rewind(background, w.ownBeginning()))
 	})
 }
 

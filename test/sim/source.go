@@ -179,6 +179,9 @@ func (s *source) delivered(inner broker.Delivery) *delivery {
 	s.received = d.at
 	p.log("%s: receives %s", p.name, d.it.name)
 	p.checkNotPaused(d.it)
+	if d.it.name == inherited {
+		p.violate("twice", "%s gets a message that another program has applied", p.name)
+	}
 	p.deliveries[d.it.id] = append(p.deliveries[d.it.id], d)
 	for a := d.it.before; a != nil; a = a.before {
 		overtaken := !a.held && a.done == 0 && !a.excused

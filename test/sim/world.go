@@ -21,6 +21,7 @@ var background = context.Background()
 type world struct {
 	config
 	orders, ledger *subscription
+	firstOwn       int            // how many orders another program has consumed
 	actors         sync.WaitGroup // producers, clients, operators, and who causes faults
 
 	mu     sync.Mutex // guards the rest; never held while time passes
@@ -84,6 +85,9 @@ func (w *world) run(db *Database) {
 	w.releases = slices.Repeat([]release{w.firstRelease()}, w.slots)
 	w.orders, w.ledger = w.newSubscription("orders", w.caps, db), w.newSubscription("ledger", membroker.Typical(), Memory(false))
 	storm, messages, burst := pick(w.random, 30*time.Second, 2*time.Minute), pick(w.random, 4, 15, 50), pick(w.random, 2, 8)
+	if w.on["takeover"] {
+		w.takeOver()
+	}
 	var supervisors sync.WaitGroup
 	end := make(chan struct{})
 	for slot := range w.slots {
@@ -113,6 +117,9 @@ func (w *world) run(db *Database) {
 	w.finish()
 	if w.planUnderFormerName() {
 		w.finish()
+	}
+	if w.on["takeover"] {
+		w.rewindTooFar()
 	}
 	if w.on["retention"] {
 		w.deliverAgain()
