@@ -108,6 +108,13 @@ func (s *Source) sendCommit(ctx context.Context, offsets map[string]map[int32]kg
 			}
 		}
 	}
+
+	// The old offset is the only trace of a loss that outlasts a kill, so losses are stored first.
+	if err := s.losses.Flush(ctx); err != nil {
+		all(err)
+		return results
+	}
+
 	s.client.CommitOffsetsSync(kgo.PreCommitFnContext(ctx, prepare), offsets, func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, answer *kmsg.OffsetCommitResponse, err error) {
 		if err != nil {
 			all(err)

@@ -9,8 +9,6 @@ import (
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/adapter"
@@ -97,22 +95,6 @@ func (s *Source) isProbablyMarker(l Loss) bool {
 	}
 	_, marks, err := s.readCommittedOffsets(s.ctx, []string{l.Topic})
 	return err == nil && marks[topicPartition{l.Topic, l.Partition}].foreign
-}
-
-// A member is the client of a group's member. It commits only when all losses are stored, because
-// the old offset is the only trace of a loss that outlasts a kill.
-type member struct {
-	*kgo.Client
-	losses *adapter.Losses
-}
-
-// CommitOffsetsSync stores the losses, and then commits.
-func (m *member) CommitOffsetsSync(ctx context.Context, offsets map[string]map[int32]kgo.EpochOffset, done func(*kgo.Client, *kmsg.OffsetCommitRequest, *kmsg.OffsetCommitResponse, error)) {
-	if err := m.losses.Flush(ctx); err != nil {
-		done(m.Client, nil, nil, err)
-		return
-	}
-	m.Client.CommitOffsetsSync(ctx, offsets, done)
 }
 
 // Missing returns the offsets, from these positions on, that a rewind can't deliver again.

@@ -27,7 +27,8 @@ const defaultPort = "9092"
 //
 // The other options are start (earliest), read_uncommitted (false), protocol (classic),
 // instance, session (45s), rebalance (1m), drain (20s), max_ahead (10000) and fetch (8MiB);
-// see SourceConfig. With ensure=true, topics that don't exist are created, with partitions
+// see SourceConfig. start_time is a time for [StartAt], and replaces start.
+// With ensure=true, topics that don't exist are created, with partitions
 // and replication (the broker's defaults); see TopicConfig. An existing topic may have more
 // partitions. If it has fewer replicas, that is one of the source's Risks.
 //
@@ -64,7 +65,7 @@ func OpenSourceWith(ctx context.Context, rawURL string, options ...kgo.Opt) (bro
 		Lock:       u.Duration("lock", 0),
 		Deliveries: u.Int("deliveries", 0),
 	}
-	notFor(u, c.Protocol == Share, "is for a consumer group: leave it out, or leave out protocol=share", "instance", "session", "rebalance", "drain", "max_ahead")
+	notFor(u, c.Protocol == Share, "is for a consumer group: leave it out, or leave out protocol=share", "start_time", "instance", "session", "rebalance", "drain", "max_ahead")
 	notFor(u, c.Protocol != Share, "is for a share group: add protocol=share, or leave it out", "lock", "deliveries")
 	ensure := u.Bool("ensure", false)
 	topic := TopicConfig{Partitions: u.Int("partitions", 0), Replication: u.Int("replication", 0)}

@@ -36,7 +36,7 @@ type arrival struct {
 // fillQueues takes what the client library has fetched. s.pollLock and s.mu are held.
 func (s *Source) fillQueues() {
 	if s.client.BufferedFetchRecords() > 0 {
-		s.sizer.adjust(s.client.Client) // now, because the last poll starts the next fetch
+		s.sizer.adjust(s.client) // now, because the last poll starts the next fetch
 	}
 
 	for !s.turns.Overfull() {

@@ -85,7 +85,7 @@ type Source struct {
 	assignments atomic.Uint64
 
 	mu         sync.Mutex
-	client     *member // nil until the first Receive
+	client     *kgo.Client // nil until the first Receive
 	assigned   map[topicPartition]*partition
 	turns      *turns.Scheduler[arrival]
 	pendingErr error // the next Receive returns it
@@ -175,6 +175,7 @@ func (s *Source) Close(ctx context.Context) error {
 	}
 	s.mu.Unlock()
 	err := s.commitPrefixes(context.WithoutCancel(ctx), ps)
+	s.logUncommitted(ps)
 	s.losePartitions(ps, errRevoked)
 	leaving, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
@@ -241,7 +242,7 @@ func (s *Source) join() error {
 	if err != nil {
 		return err
 	}
-	s.client = &member{client, &s.losses}
+	s.client = client
 	s.sizer.start(client)
 	s.goroutines.Go(s.runCommits)
 	return nil

@@ -48,17 +48,25 @@ func (s Start) problem() string {
 	case isTime, slices.Contains([]Start{"", Earliest, Latest, Refuse}, s):
 		return ""
 	}
-	return "use earliest, latest, none, or a time in UTC such as 2026-02-03T04:05:06Z"
+	return `use "earliest", "latest", "none" or StartAt`
 }
 
-// readStart returns the option start, or "" if the URL leaves the choice to the source.
+// readStart returns the option start or start_time, or "" if the URL has neither.
 func readStart(u *brokerurl.URL) Start {
-	start := Start(u.String("start", string(Earliest)))
-	if !u.Has("start") {
-		return ""
+	start := Start(u.Enum("start", string(Earliest), string(Earliest), string(Latest), string(Refuse)))
+	at := Start(u.String("start_time", ""))
+	_, isTime := at.time()
+
+	switch {
+	case at == "" && u.Has("start"):
+		return start
+	case at == "":
+	case u.Has("start"):
+		u.Bad("start_time", "replaces start: use only one of them")
+	case !isTime:
+		u.Bad("start_time", "is no time: write it in UTC, such as 2026-02-03T04:05:06Z")
+	case at.problem() != "":
+		u.Bad("start_time", "is in the future: "+at.problem())
 	}
-	if why := start.problem(); why != "" {
-		u.Bad("start", "is not valid: "+why)
-	}
-	return start
+	return at
 }

@@ -101,7 +101,7 @@ func (s *Source) checkQuiet(ctx context.Context, g groupOffsets, p *past) error 
 	}
 	if p.takesOver && len(g.committed) == 0 && s.config.Start == Earliest {
 		s.config.Logger.Warn("the worker takes a group over that has no offsets, so it applies all messages of the topics. "+
-			"If another program has handled some, stop the worker, and check the group's name or set start to a time", "group", s.config.Group)
+			"If another program has handled some, stop the worker, and check the group's name or set start_time", "group", s.config.Group)
 		return nil
 	}
 
@@ -119,7 +119,7 @@ func (s *Source) checkQuiet(ctx context.Context, g groupOffsets, p *past) error 
 	slices.Sort(names)
 	found := fmt.Sprintf("the program that consumed the group %q before has left no offset in %s. It seems to have skipped messages there: up to %d, the oldest from %s",
 		s.config.Group, strings.Join(names, ", "), count, oldest.UTC().Format(time.RFC3339))
-	const skip = "To skip them too, set start=TIME in the URL, with a time shortly before that program stopped, in the form 2026-02-03T04:05:06Z"
+	const skip = "To skip them too, set start_time=TIME in the URL, with a time shortly before that program stopped, in the form 2026-02-03T04:05:06Z"
 
 	if s.choseEarliest || !p.takesOver {
 		s.config.Logger.Warn(found + ". " + skip)

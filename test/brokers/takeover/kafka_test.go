@@ -96,7 +96,7 @@ func moved(t *testing.T) *kafkaSite {
 	return s
 }
 
-func startAt(t time.Time) string { return "start=" + string(kafkabroker.StartAt(t)) }
+func startAt(t time.Time) string { return "start_time=" + string(kafkabroker.StartAt(t)) }
 
 func TestAGroupWithoutOffsetsGoesOnFromItsPositions(t *testing.T) {
 	s := moved(t)

@@ -23,12 +23,12 @@ func (m *move) fromGuide(option string) string {
 	}
 	return strings.NewReplacer(
 		"HOST", m.address, "orders", m.orders, "billing", m.group, "invoices", m.invoices,
-		"start=2026-02-03T04:05:06Z", startAt(time.Now().Add(-time.Minute)),
+		"start_time=2026-02-03T04:05:06Z", startAt(time.Now().Add(-time.Minute)),
 	).Replace(string(url))
 }
 
 func (m *move) firstRelease() release {
-	return release{source: m.fromGuide("start="), takesOver: "sarama consumed this group", publisher: m.fromGuide("partitioner="), invoices: m.invoices}
+	return release{source: m.fromGuide("start_time="), takesOver: "sarama consumed this group", publisher: m.fromGuide("partitioner="), invoices: m.invoices}
 }
 
 func TestMovingASaramaService(t *testing.T) {
@@ -48,11 +48,11 @@ func TestMovingASaramaService(t *testing.T) {
 	t.Log("the old service stops, and orders arrive in the quiet partitions")
 	old.stop()
 	m.order(m.quiet...)
-	m.wantRefusal(m.takingOver(""), "start=TIME")
+	m.wantRefusal(m.takingOver(""), "start_time=TIME")
 	p := m.start(first)
 	m.awaitMore()
 
-	t.Log("the next deploy removes TakesOver and start")
+	t.Log("the next deploy removes TakesOver and start_time")
 	usual := release{source: m.url(""), publisher: first.publisher, invoices: m.invoices}
 	next := m.start(usual)
 	m.awaitMore()
