@@ -54,11 +54,15 @@ func TestEachRepairEndsTheWarningOfKeptMessages(t *testing.T) {
 			}
 			ended := make(chan error)
 			go func() { ended <- w.Run(t.Context()) }()
-			t.Cleanup(func() { <-ended })
+			t.Cleanup(func() {
+				if err := <-ended; err != nil {
+					t.Error(err)
+				}
+			})
 
 			expect := func(after time.Duration, want int) {
 				t.Helper()
-				time.Sleep(after)
+				<-time.After(after)
 				if got := w.Warnings(); len(got) != want || w.Health() != nil {
 					t.Errorf("%+v: the warnings are %q, want %d; Health is %v", test, got, want, w.Health())
 				}

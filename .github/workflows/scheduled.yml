@@ -34,7 +34,7 @@ jobs:
       - uses: ./.github/actions/prepare
         with:
           cache: ${{ matrix.target }}
-      - name: Install the languages of the example workers
+      - name: Install the languages of the example workers, and kcat
         if: matrix.target == 'test-long'
         run: apt-get update -q && apt-get install -q -y --no-install-recommends default-jdk-headless kcat maven nodejs npm python3-venv
       - run: make ${{ matrix.target }} ${{ matrix.options }}
