@@ -58,7 +58,7 @@ func TestOpenRefusesBadURLs(t *testing.T) {
 		{"kafka://h/orders", "GROUP"},
 		{"kafka:///orders/inventory", "names no host"},
 		{"kafka://h/orders/inventory?sart=latest", "did you mean start"},
-		{"kafka://h/orders/inventory?start_time=2026-02-03", "in UTC"},
+		{"kafka://h/orders/inventory?start_time=2026-02-03", "2026-02-03T04:05:06Z"},
 		{"kafka://h/orders/inventory?start_time=2999-02-03T04:05:06Z", "in the future"},
 		{"kafka://h/orders/inventory?start_time=2026-02-03T04:05:06Z&start=latest", "only one"},
 		{"kafka://h/orders/inventory?start_time=2026-02-03T04:05:06Z&protocol=share", "for a consumer group"},

@@ -54,19 +54,17 @@ func (s Start) problem() string {
 // readStart returns the option start or start_time, or "" if the URL has neither.
 func readStart(u *brokerurl.URL) Start {
 	start := Start(u.Enum("start", string(Earliest), string(Earliest), string(Latest), string(Refuse)))
-	at := Start(u.String("start_time", ""))
-	_, isTime := at.time()
+	at := u.Time("start_time")
 
 	switch {
-	case at == "" && u.Has("start"):
+	case at.IsZero() && u.Has("start"):
 		return start
-	case at == "":
+	case at.IsZero():
+		return ""
 	case u.Has("start"):
 		u.Bad("start_time", "replaces start: use only one of them")
-	case !isTime:
-		u.Bad("start_time", "is no time: write it in UTC, such as 2026-02-03T04:05:06Z")
-	case at.problem() != "":
-		u.Bad("start_time", "is in the future: "+at.problem())
+	case at.After(time.Now()):
+		u.Bad("start_time", "is in the future: "+StartAt(at).problem())
 	}
-	return at
+	return StartAt(at)
 }

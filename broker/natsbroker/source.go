@@ -52,6 +52,7 @@ type Source struct {
 	queueIDs        []string
 	ownsConn        bool                   // Close closes the connection
 	createdConsumer bool                   // OpenSource created the durable consumer
+	unordered       atomic.Bool            // see NeedOrder
 	wantedStream    jetstream.StreamConfig // as the URL describes it
 
 	receiving    *adapter.ReceiveLock

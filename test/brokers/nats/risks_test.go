@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -82,4 +83,26 @@ func TestMaxDeliverLoses(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.expectRisk(t, "")
+}
+
+func TestMaxAckPendingIsComparedForTheOrder(t *testing.T) {
+	t.Parallel()
+	s := newSubscription(t, servers.NATS(t), time.Minute)
+	s.config.MaxAckPending = 1
+	source := s.source(t)
+	expect := func(needed bool, want int) {
+		t.Helper()
+		source.NeedOrder(needed)
+		must.Get(source.Positions(t.Context())) // reads the consumer again
+		if risks := source.OrderRisks(t.Context()); len(risks) != want {
+			t.Errorf("the risks are %q, want %d", risks, want)
+		}
+	}
+	expect(true, 1)
+	expect(false, 0)
+
+	config := must.Get(s.js.Consumer(t.Context(), s.config.Stream, s.config.Durable)).CachedInfo().Config
+	config.MaxAckPending = 1
+	must.Get(s.js.UpdateConsumer(t.Context(), s.config.Stream, config))
+	expect(true, 0)
 }
