@@ -110,8 +110,7 @@ func (k *positionKeeper) olderHaveClaims(ctx context.Context, saved map[string]s
 	return tried == 0 && fixed, nil
 }
 
-// logHiddenGap reports a gap that Config.TakesOver may not explain, because the consumer has run
-// before.
+// logHiddenGap reports a gap that Config.TakesOver may not explain, because a worker has run before.
 func (w *Worker) logHiddenGap(ctx context.Context, id string, saved map[string]string) {
 	hidden := yekbar.Warning{
 		Text: "messages were acknowledged after the stored position, but have no claims. Config.TakesOver lets the worker go on. If the database was restored, they are lost",

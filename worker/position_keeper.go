@@ -25,7 +25,8 @@ type positionKeeper struct {
 	window     *claimWindow
 	naming     *naming
 	witnesses  *witnesses
-	saved      map[string]string // the positions last stored; only save uses it
+	saved      map[string]string // the positions last stored; only savePosition uses it
+	ownFrom    map[string]string // as followTakeover has last stored it
 }
 
 // able reports whether there are witnesses to look for, or positions to store.
@@ -72,7 +73,11 @@ func (w *Worker) savePosition(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
-	switch err := w.chores.positions.save(ctx); {
+	err := w.chores.positions.save(ctx)
+	if err == nil {
+		err = w.followTakeover(ctx)
+	}
+	switch {
 	case wasRenamed(err):
 		w.fail(err)
 	case errors.Is(err, yekbar.ErrBehindBroker):
@@ -163,7 +168,10 @@ func (k *positionKeeper) rewindAdvice(ctx context.Context, before, now map[strin
 			to[partition] = at
 		}
 	}
-	return k.recoverAdvice(k.notBeforeOwn(ctx, to)) + doubt
+	if len(to) > 0 {
+		to = k.notBeforeOwn(ctx, to)
+	}
+	return k.recoverAdvice(to) + doubt
 }
 
 // recoverAdvice names the commands that go back to positions, by default to the stored ones.
@@ -176,9 +184,13 @@ func (k *positionKeeper) recoverAdvice(to map[string]string) string {
 		forAll, k.p.Name(), forOne)
 }
 
-// notBeforeOwn moves positions past the messages that another program has acknowledged.
+// notBeforeOwn moves positions past the messages that another program has acknowledged. Without
+// positions, it returns those at which Yekbar began.
 func (k *positionKeeper) notBeforeOwn(ctx context.Context, to map[string]string) map[string]string {
 	own, _ := takeover.OwnFrom(ctx, k.positioner) // the commands ask again, and warn
+	if len(to) == 0 {
+		return own
+	}
 	safe := maps.Clone(to)
 	maps.Copy(safe, takeover.Passed(own, to))
 	return safe

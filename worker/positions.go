@@ -39,10 +39,10 @@ func (w *Worker) checkPositions(ctx context.Context) error {
 	if err := w.checkNotBeforeTakeover(ctx); err != nil {
 		return err
 	}
-	if err := w.checkAcknowledged(ctx, saved); err != nil {
+	if err := w.resume(ctx, saved); err != nil { // first, so that a refused start stores no takeover
 		return err
 	}
-	return w.resume(ctx, saved)
+	return w.checkAcknowledged(ctx, saved)
 }
 
 // checkAcknowledged returns ErrBehindBroker if the database was restored, or failed
@@ -75,11 +75,24 @@ func (w *Worker) checkAcknowledged(ctx context.Context, saved map[string]string)
 		return err
 	case former != "":
 		return &yekbar.FormerNameError{Consumer: w.p.Name(), Former: former, MessageID: id}
-	case len(saved) == 0: // a rewind is not safe: the database lacks the claims of all messages
-		return fmt.Errorf("%w: the broker counts message %q as acknowledged, but this database has no trace of the consumer. Did another program consume the subscription before? Say so in Config.TakesOver. Did this consumer have another name? Add it to Config.FormerNames. Was the database restored to a moment before the consumer's first start? Restore a later backup, or run yekbar recover",
-			yekbar.ErrBehindBroker, id)
+	case len(saved) == 0:
+		return w.explainNoTrace(ctx, id)
 	}
 	return w.explainGap(ctx, id, saved)
+}
+
+// explainNoTrace returns the error for an acknowledged message of a consumer without positions. A
+// rewind is not safe, because the database lacks the claims of all messages.
+func (w *Worker) explainNoTrace(ctx context.Context, id string) error {
+	other := "Did another program consume the subscription before? Say so in Config.TakesOver."
+	switch own, err := w.gapMayBeOwn(ctx, nil); {
+	case err != nil:
+		return err
+	case own:
+		other = "The broker shows that a worker of Yekbar has acknowledged such messages. Only if that was another service, say so in Config.TakesOver."
+	}
+	return fmt.Errorf("%w: the broker counts message %q as acknowledged, but this database has no trace of the consumer. %s Did this consumer have another name? Add it to Config.FormerNames. Was the database restored to a moment before the consumer's first start? Restore a later backup, or run yekbar recover",
+		yekbar.ErrBehindBroker, id, other)
 }
 
 // firstUnclaimed returns a message without a claim that was acknowledged after saved, or "".

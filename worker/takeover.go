@@ -36,7 +36,7 @@ func (w *Worker) resume(ctx context.Context, saved map[string]string) error {
 
 	// People choose a new group in order to start elsewhere. But after a takeover, the
 	// beginning of a topic has the messages of the earlier program.
-	if w.readsOtherQueues() && !w.remembered.own.Takeover.Unclaimed {
+	if w.readsOtherQueues() && len(w.remembered.own.Takeover.Positions) == 0 {
 		saved = nil
 	}
 	return source.Resume(ctx, saved, w.config.TakesOver != "")
@@ -97,8 +97,6 @@ func (w *Worker) takeOver(ctx context.Context, saved map[string]string) error {
 		return w.storeTakeover(ctx, false)
 	case err != nil, id == "":
 		return w.noteUndeclaredTakeover(ctx, saved)
-	case len(saved) == 0:
-		return w.storeTakeover(ctx, true)
 	}
 
 	switch mayBeLost, err := w.gapMayBeOwn(ctx, saved); {
@@ -118,6 +116,9 @@ func (w *Worker) gapMayBeOwn(ctx context.Context, saved map[string]string) (bool
 	if _, canTell := takeover.OwnPart(w.chores.positions.positioner); canTell {
 		foreign, err := w.gapIsForeign(ctx, saved)
 		return !foreign, err
+	}
+	if len(saved) == 0 {
+		return false, nil
 	}
 	if len(w.remembered.own.Takeover.Positions) == 0 {
 		return true, nil
@@ -182,6 +183,26 @@ func (w *Worker) storeTakeover(ctx context.Context, unclaimed bool) error {
 
 func (w *Worker) writeTakeover(ctx context.Context, r takeover.Record) error {
 	return settings.Change(ctx, w.can.Settings, w.p.Name(), func(s *settings.Settings, _ time.Time) { s.Takeover = r })
+}
+
+// followTakeover copies the broker's border into the database. A quiet
+// partition gets its border only with its assignment. So does one that the earlier program keeps
+// during a rolling deploy.
+func (w *Worker) followTakeover(ctx context.Context) error {
+	k := w.chores.positions
+	if w.config.TakesOver == "" || len(k.saved) == 0 {
+		return nil
+	}
+	own, err := takeover.OwnFrom(ctx, k.positioner)
+	if err != nil || maps.Equal(own, k.ownFrom) {
+		return err
+	}
+
+	err = settings.Change(ctx, w.can.Settings, w.p.Name(), func(s *settings.Settings, _ time.Time) { s.Takeover.Advance(own, k.saved) })
+	if err == nil {
+		k.ownFrom = own
+	}
+	return err
 }
 
 // finishReceived lets a stopping worker finish the messages that it has, and returns how long

@@ -69,6 +69,11 @@ func (s *Source) readOffsets(ctx context.Context, topics []string) (groupOffsets
 	if err := list(s.admin.ListStartOffsets, func(at topicPartition, o kgo.EpochOffset) { g.start[at] = o.Offset }); err != nil {
 		return g, err
 	}
+	// The group is read between the two ends of the log. So a member that commits meanwhile
+	// never seems to be outside of it.
+	if g.committed, g.marks, err = s.readCommittedOffsets(ctx, topics); err != nil {
+		return g, err
+	}
 	if err := list(s.admin.ListEndOffsets, func(at topicPartition, o kgo.EpochOffset) { g.end[at], g.latest[at] = o.Offset, o }); err != nil {
 		return g, err
 	}
@@ -79,9 +84,6 @@ func (s *Source) readOffsets(ctx context.Context, topics []string) (groupOffsets
 		if err := list(s.admin.ListCommittedOffsets, func(at topicPartition, o kgo.EpochOffset) { g.latest[at] = o }); err != nil {
 			return g, err
 		}
-	}
-	if g.committed, g.marks, err = s.readCommittedOffsets(ctx, topics); err != nil {
-		return g, err
 	}
 	if g.valid, err = s.checkEpochs(ctx, g.committed); err != nil {
 		return g, err
@@ -107,10 +109,18 @@ func (s *Source) readCommittedOffsets(ctx context.Context, topics []string) (map
 	}
 	committed, marks := map[topicPartition]kgo.EpochOffset{}, map[topicPartition]commitMetadata{}
 	answer.Each(func(o kadm.OffsetResponse) {
-		if o.At >= 0 {
-			at := topicPartition{o.Topic, o.Partition}
-			committed[at], marks[at] = kgo.EpochOffset{Epoch: o.LeaderEpoch, Offset: o.At}, parseMetadata(o.Metadata)
+		if o.At < 0 {
+			return
 		}
+		at := topicPartition{o.Topic, o.Partition}
+		marks[at] = parseMetadata(o.Metadata)
+
+		// sarama repeats the epoch of the commit that it has found, however far it gets. After
+		// a change of the leader, that would look like a truncated log.
+		if marks[at].foreign {
+			o.LeaderEpoch = -1
+		}
+		committed[at] = kgo.EpochOffset{Epoch: o.LeaderEpoch, Offset: o.At}
 	})
 	return committed, marks, nil
 }

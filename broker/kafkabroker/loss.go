@@ -43,9 +43,13 @@ func (s *Source) WatchLosses(_ context.Context, w broker.LossWatch) error {
 // reportLoss logs lost messages, calls SourceConfig.OnLoss, and has the loss stored before the
 // next commit. s.mu must not be held.
 func (s *Source) reportLoss(l Loss) {
-	if !s.isProbablyMarker(l) {
-		s.noteLoss(l)
+	if s.isProbablyMarker(l) {
+		s.config.Logger.Warn("one offset after the commit of another program was removed. It has probably ended a transaction; if the producers use none, a message is lost",
+			"group", s.config.Group, "partition", topicPartition{l.Topic, l.Partition}.String(), "offset", l.From)
+		s.callOnLoss(l)
+		return
 	}
+	s.noteLoss(l)
 	s.logLoss(l)
 }
 
@@ -60,6 +64,10 @@ func (s *Source) reportLossAsync(l Loss) {
 
 func (s *Source) logLoss(l Loss) {
 	s.config.Logger.Error("messages were removed from the topic before the group got them", "group", s.config.Group, "loss", l.String())
+	s.callOnLoss(l)
+}
+
+func (s *Source) callOnLoss(l Loss) {
 	if s.config.OnLoss != nil {
 		adapter.Watch(s.config.Logger, "kafkabroker.SourceConfig.OnLoss", func() { s.config.OnLoss(l) })
 	}

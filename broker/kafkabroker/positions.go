@@ -237,7 +237,10 @@ func (s *Source) Rewind(ctx context.Context, positions map[string]string) error 
 	}
 	offsets := kadm.Offsets{}
 	for at, p := range to {
-		startedAt := min(g.marks[at].ownFrom(g.committed[at].Offset), p.Offset)
+		startedAt := min(g.marks[at].startedAt, p.Offset)
+		if g.marks[at].foreign {
+			startedAt = p.Offset
+		}
 		m := commitMetadata{clean: true, startedAt: startedAt, topic: topicID(g.topics.ids[at.topic])}
 		offsets.Add(kadm.Offset{Topic: at.topic, Partition: at.partition, At: p.Offset, LeaderEpoch: p.Epoch, Metadata: m.String()})
 	}

@@ -76,6 +76,7 @@ func (s *Source) onRevoked(_ context.Context, _ *kgo.Client, removed map[string]
 		s.config.Logger.Warn("the last commit of revoked partitions failed; messages that were finished there will be delivered again",
 			"group", s.config.Group, "partitions", partitionNames(ps), "error", err)
 	}
+	s.logUncommitted(ps)
 	s.losePartitions(ps, errRevoked)
 }
 

@@ -3,6 +3,7 @@ package kafkabroker
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math"
 	"slices"
@@ -42,7 +43,22 @@ func (s *Source) Resume(ctx context.Context, saved map[string]string, takesOver 
 	if err != nil {
 		return err
 	}
+	if err := s.checkWithinLog(g, p); err != nil {
+		return err
+	}
 	return s.checkQuiet(ctx, g, p)
+}
+
+// checkWithinLog refuses to take over at an offset that the log doesn't reach. The group would
+// start over, with messages that have no claims.
+func (s *Source) checkWithinLog(g groupOffsets, p *past) error {
+	for at, committed := range g.committed {
+		if p.takesOver && p.inherits(g, at) && committed.Offset > g.end[at] {
+			return fmt.Errorf("yekbar/broker/kafkabroker: the group %q is at offset %d of %s, but the partition ends at %d, so the broker has lost messages. Set the offset to the first message that the earlier program has not handled (kafka-consumer-groups.sh --reset-offsets)",
+				s.config.Group, committed.Offset, at, g.end[at])
+		}
+	}
+	return nil
 }
 
 // offset returns the saved position of a partition. It is valid only for the topic with the
@@ -227,8 +243,12 @@ func (s *Source) logUncommitted(ps []*partition) {
 	}
 	s.mu.Unlock()
 
+	level := slog.LevelInfo
+	if p := s.past.Load(); p != nil && p.takesOver { // that program may still be in the group
+		level = slog.LevelWarn
+	}
 	if count > 0 {
-		s.config.Logger.Info("finished messages are not committed, and come again. A worker knows them by their claims, but another program would apply them twice",
+		s.config.Logger.Log(s.ctx, level, "finished messages are not committed, and come again. A worker knows them by their claims, but another program would apply them twice",
 			"group", s.config.Group, "messages", count)
 	}
 }

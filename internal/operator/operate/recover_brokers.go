@@ -146,7 +146,7 @@ func (x *recoverer) planRewinds(ctx context.Context) (plans []*Plan[Rewound], er
 		if err != nil {
 			return nil, err
 		}
-		p, err := x.planRewind(ctx, c.ConsumerStatus, x.all, c.saved, to, RewindOptions{Broker: c.positioner, WorkersStopped: true, ApplyAgain: x.ApplyAgain})
+		p, err := x.planRewind(ctx, c.ConsumerStatus, x.all, c.saved, to, RewindOptions{Broker: c.positioner, WorkersStopped: true, ApplyAgain: x.ApplyAgain, chosen: len(x.To[c.Name]) > 0})
 		if err != nil {
 			return nil, err
 		}

@@ -32,6 +32,8 @@ type RewindOptions struct {
 	// gets the age of the last sign of life, and how long Apply watches. Its error stops
 	// Apply. It may be nil.
 	Watching func(age, limit time.Duration) error
+
+	chosen bool // a person has named positions
 }
 
 // Rewound is the result of a rewind.
@@ -87,7 +89,8 @@ func (o *Operator) PlanRewind(ctx context.Context, consumer string, w RewindOpti
 		return nil, err
 	}
 	to := w.To
-	if len(to) == 0 {
+	w.chosen = len(to) > 0
+	if !w.chosen {
 		record, err := o.readTakeover(ctx, consumer)
 		if err != nil {
 			return nil, err

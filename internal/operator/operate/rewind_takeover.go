@@ -44,6 +44,9 @@ func (o *Operator) checkTakeover(ctx context.Context, r *Rewound, saved map[stri
 	case certain:
 		return Refused("consumer %q took its subscription over at %s. Earlier messages have no claims, so they would take effect again: go back to there at most", r.Consumer, border).
 			Then(". Nothing was changed; ", Option("apply-again"), " rewinds anyway")
+	case len(passed) > 0 && record.Unclaimed && !w.chosen:
+		return Refused("another program has gone on from the saved positions of consumer %q, up to %s. Its messages have no claims, so they would take effect again. Name the first message that the database lacks with --to", r.Consumer, border).
+			Then(". Nothing was changed; ", Option("apply-again"), " rewinds anyway")
 	case len(passed) > 0:
 		r.warn("consumer %q may have no claims before %s, because another program has acknowledged or skipped those messages. They take effect again, unless you have imported them or a restore has removed their changes", r.Consumer, border)
 		return nil
@@ -102,6 +105,13 @@ func (o *Operator) planReturn(ctx context.Context, c yekbar.ConsumerStatus, reco
 		apply: func(ctx context.Context, r *Rewound, by yekbar.Actor) error {
 			if err := o.checkStopped(ctx, c, w); err != nil {
 				return err
+			}
+
+			// The reset has erased the broker's own note of the border. A stop there renews it.
+			if r.Forward {
+				if err := w.Broker.Rewind(ctx, takeover.Passed(record.Positions, now)); err != nil {
+					return err
+				}
 			}
 			return o.move(ctx, c.Name, r.Partitions, w, by)
 		},

@@ -37,6 +37,25 @@ func (r *Record) MoveBack(to map[string]string) {
 	}
 }
 
+// Advance moves the border forward to the result of [OwnFrom]. now are the broker's positions,
+// whose further entries say for which log the border is valid.
+func (r *Record) Advance(own, now map[string]string) {
+	for partition, first := range own {
+		if !IsEarlier(cmp.Or(r.Positions[partition], "0"), first) {
+			continue
+		}
+		if r.Positions == nil {
+			r.Positions = map[string]string{}
+		}
+		r.Positions[partition] = first
+		for name, value := range now {
+			if strings.HasPrefix(name, partition+"/") {
+				r.Positions[name] = value
+			}
+		}
+	}
+}
+
 // A comparer is a source that knows whether it has gone back behind some positions. The
 // numbers alone don't tell: the earlier messages may be deleted, or the topic may be a new one.
 type comparer interface {

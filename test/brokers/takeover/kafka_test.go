@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/test/harness/await"
+	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -30,7 +31,11 @@ type kafkaSite struct {
 }
 
 func newKafkaSite(t *testing.T, partitions int) *kafkaSite {
-	s := &kafkaSite{site: newSite(t, kafkabroker.OpenSource), address: strings.TrimPrefix(servers.Kafka(t), "kafka://")}
+	return newKafkaSiteOn(t, servers.Kafka(t), partitions)
+}
+
+func newKafkaSiteOn(t *testing.T, server string, partitions int) *kafkaSite {
+	s := &kafkaSite{site: newSite(t, kafkabroker.OpenSource), address: strings.TrimPrefix(server, "kafka://")}
 	s.orders, s.group = servers.UniqueName("orders"), servers.UniqueName("billing")
 	s.create(s.orders, partitions)
 	s.connect()
@@ -72,9 +77,11 @@ func (s *kafkaSite) send(partition int32, n int, age time.Duration) {
 }
 
 // commit sets the group's offset in the first partition, as another program or a person does.
-func (s *kafkaSite) commit(offset int64) {
+func (s *kafkaSite) commit(offset int64) { s.commitIn(0, offset, -1) }
+
+func (s *kafkaSite) commitIn(partition int32, offset int64, epoch int32) {
 	offsets := kadm.Offsets{}
-	offsets.AddOffset(s.orders, 0, offset, -1)
+	offsets.AddOffset(s.orders, partition, offset, epoch)
 	await.Success(s, func() error { return s.admin.CommitAllOffsets(s.Context(), s.group, offsets) })
 }
 
@@ -159,6 +166,20 @@ func TestAPersonChoosesWhereQuietPartitionsStart(t *testing.T) {
 		s.send(1, 1, 0)
 		s.runUntil(s.plain(""), 3)
 	})
+	t.Run("which outlasts a reset", func(t *testing.T) {
+		servers.Long(t)
+		s := prepare(t, 4)
+		s.runUntil(s.takingOver(startAt(time.Now().Add(-time.Hour))), 2)
+		s.commitIn(1, 0, -1)
+		s.wantRewind("moved forward from 0 to 5", s.url(""))
+		s.runUntil(s.plain(""), 2)
+
+		source := must.Get(kafkabroker.OpenSource(t.Context(), s.url(""))).(*kafkabroker.Source)
+		defer brokersuite.CloseSource(t, source)
+		if own := must.Get(source.OwnFrom(t.Context())); own[s.orders+"/1"] != "4" {
+			t.Errorf("the broker has forgotten the start: %v", own)
+		}
+	})
 	t.Run("or applies them all", func(t *testing.T) {
 		servers.Long(t)
 		s := prepare(t, 4)
@@ -190,8 +211,11 @@ func TestOffsetsOfAnotherProgramAreNoRestore(t *testing.T) {
 	if all, _, err := settings.Read(t.Context(), abilities.Of(s.store).Settings); err != nil || !all["billing"].LostAt.IsZero() {
 		t.Fatalf("the refusal has raised the alarm, or: %v", err)
 	}
-	s.wantRewind("may have no claims before "+s.orders+"/0=12", s.url(""), "--dry-run")
-	s.wantOutput("may have no claims before", "recover", "--broker", s.url(""), "--reason", "a test", "--dry-run")
+	s.wantRewind("Nothing was changed", s.url(""))
+	s.wantRewind("may have no claims before "+s.orders+"/0=12", s.url(""), "--to", s.orders+"/0=10", "--dry-run")
+	recovery := []string{"recover", "--broker", s.url(""), "--reason", "a test", "--dry-run"}
+	s.wantOutput("would take effect again", recovery...)
+	s.wantOutput("may have no claims before", append(recovery, "--to", "billing:"+s.orders+"/0=10")...)
 
 	s.runUntil(s.takingOver(""), 5)
 	s.wantRewind("took its subscription over at "+s.orders+"/0=12", s.url(""), "--to", s.orders+"/0=8")
@@ -220,4 +244,42 @@ func TestARestoreGoesBackOnlyToTheTakeover(t *testing.T) {
 	must.Succeed(t, s.store.SavePositions(t.Context(), "billing", saved))
 	s.wantOutput("rewound from 14 to 12", "recover", "--broker", s.url(""), "--to", to, "--reason", "a test", "--workers-stopped")
 	s.runUntil(s.plain(""), 5)
+}
+
+// sarama commits each offset with the leader's epoch of the commit that it has found.
+func TestAnOldEpochOfAnotherProgramIsNoTruncation(t *testing.T) {
+	servers.Long(t)
+	server := servers.StartKafka(t, servers.Options{})
+	s := newKafkaSiteOn(t, server.URL(), 1)
+	s.send(0, 3, 0)
+	must.Succeed(t, server.Stop())
+	must.Succeed(t, server.Restart()) // begins a new epoch
+	s.send(0, 5, 0)
+	s.commitIn(0, 6, 0)
+	s.runUntil(s.takingOver(""), 2)
+}
+
+func TestATakeoverAfterTheEndOfTheLogIsRefused(t *testing.T) {
+	servers.Long(t)
+	t.Parallel()
+	s := newKafkaSite(t, 1)
+	s.send(0, 5, 0)
+	s.commit(7)
+	s.wantRefusal(s.takingOver(""), "ends at 5")
+	s.commit(4)
+	s.runUntil(s.takingOver(""), 1)
+}
+
+func TestABackupFromBeforeTheMoveIsNoTakeover(t *testing.T) {
+	servers.Long(t)
+	s := moved(t)
+	s.site = newSite(t, s.open)
+	s.wantRefusal(s.plain(""), "a worker of Yekbar has acknowledged")
+	s.wantOutput(s.orders+"/0=5", "recover", "--broker", s.url(""), "--reason", "a test", "--dry-run")
+
+	p := s.start(s.takingOver(""))
+	await.True(t, patience, "the worker reports the gap", func() bool { return strings.Contains(p.log.String(), s.orders+"/0=5") })
+	must.Succeed(t, p.stop())
+	s.wantRewind("rewound from 8 to 5", s.url(""), "--to", s.orders+"/0=5", "--apply-again")
+	s.runUntil(s.plain(""), 3)
 }
