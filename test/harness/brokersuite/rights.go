@@ -66,10 +66,17 @@ func (r Right) CheckWorker(t *testing.T, source broker.Source, publisher broker.
 	}
 
 	r.Give()
-	acknowledged := w.Stats().Acked
 	publish("after")
 	w.Await(t, "all messages", func() bool { return w.Stats().Applied == sent })
-	w.Await(t, "a healthy worker", func() bool { return w.Health() == nil && w.Stats().Acked > acknowledged })
+
+	// NATS takes acknowledgements before the client gets its answers again. They are not counted,
+	// so only a later message shows that acknowledging works.
+	acknowledged := w.Stats().Acked
+	recovered := func() bool { return w.Health() == nil && w.Stats().Acked > acknowledged }
+	w.Await(t, "a healthy worker", func() bool {
+		publish(fmt.Sprint("later-", sent))
+		return await.Within(time.Second, recovered)
+	})
 	if stats := w.Stats(); stats.Failed > 0 {
 		t.Errorf("attempts were counted: %+v", stats)
 	}
