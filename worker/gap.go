@@ -49,7 +49,7 @@ func (w *Worker) explainGap(ctx context.Context, id string, saved map[string]str
 	if forgotten {
 		return fmt.Errorf("%w, because a person has deleted it: start once with a reason in Config.TakesOver", gap)
 	}
-	restored, err := w.chores.positions.olderHaveClaims(ctx, saved, fixed)
+	restored, err := w.chores.positions.olderHaveClaims(ctx, before.Takeover.Positions, saved, fixed)
 	switch {
 	case err != nil:
 		return err
@@ -77,8 +77,9 @@ func (k *positionKeeper) positionsMove(ctx context.Context, saved map[string]str
 
 // olderHaveClaims reports whether the last messages before the positions saved have claims. If
 // they are out of reach, it needs other evidence: the keys are fixed, or the gap is longer than
-// the work that a killed worker leaves without a position.
-func (k *positionKeeper) olderHaveClaims(ctx context.Context, saved map[string]string, fixed bool) (bool, error) {
+// the work that a killed worker leaves without a position. Messages before ownFrom are those of
+// another program.
+func (k *positionKeeper) olderHaveClaims(ctx context.Context, ownFrom, saved map[string]string, fixed bool) (bool, error) {
 	reach, tries := positionsLook, 1 // still older claims may be from before a rollback
 	if fixed {
 		reach, tries = firstLook, olderLook
@@ -95,7 +96,7 @@ func (k *positionKeeper) olderHaveClaims(ctx context.Context, saved map[string]s
 		}
 	}
 	tried := 0
-	for m, err := range k.acknowledged(ctx, nil, length+olderLook) {
+	for m, err := range k.acknowledged(ctx, ownFrom, length+olderLook) {
 		if err != nil || tried == tries {
 			return false, err
 		}

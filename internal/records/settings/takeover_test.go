@@ -174,3 +174,18 @@ func TestARewindBehindAnImportWarns(t *testing.T) {
 		s.wantBooked(1, 1, 1)
 	})
 }
+
+// The messages before the gap have no claims either, but that is no sign of other keys.
+func TestARestoreToJustAfterATakeover(t *testing.T) {
+	onSite(t, "pauses the effects", func(s *site) {
+		s.oldProgram(1, 2)
+		s.run(takingOver)
+		backup := s.store.Backup()
+		s.order(3, 4)
+		s.run(release{})
+
+		s.store = backup
+		s.wantRefusal(s.run(release{}), "probably restored")
+		s.wantPaused("charge", true)
+	})
+}
