@@ -3,6 +3,6 @@ module github.com/yekbar-go/yekbar/protoyekbar
 go 1.25.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270101184130-9eed328487ac
+	github.com/yekbar-go/yekbar v0.0.0-20270101212831-1cab641b3ef9
 	google.golang.org/protobuf v1.36.12
 )

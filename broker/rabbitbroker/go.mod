@@ -4,5 +4,5 @@ go 1.25.0
 
 require (
 	github.com/rabbitmq/amqp091-go v1.16.0
-	github.com/yekbar-go/yekbar v0.0.0-20270101184130-9eed328487ac
+	github.com/yekbar-go/yekbar v0.0.0-20270101212831-1cab641b3ef9
 )
