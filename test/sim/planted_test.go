@@ -94,7 +94,7 @@ var plantedBugs = []plantedBug{
 	{"a rename can't be reversed", "ended", "store/memstore/registry.go", "slices.Contains(r.FormerNames, c.renamedTo)", "false"},
 	{"an old binary is accepted", "refusal|ended", "store/memstore/registry.go", `case c.renamedTo != "":`, "case false:"},
 	{"a rewind goes behind a takeover", "refusal|twice", "internal/operator/operate/rewind_takeover.go", "case certain:", "case certain && false:"},
-	{"an early start makes the next one look restored", "refusal|twice|false alarm|warning", "worker/takeover.go", "case mayBeLost:", "case mayBeLost || true:"},
+	{"an early start makes the next one look restored", "false warning", "worker/takeover.go", "case mayBeLost:", "case mayBeLost || true:"},
 	{"a second consumer shares the queue", "refusal", "worker/rivals.go", "!canShare ||", "!canShare || true ||"},
 	{"other keys raise the alarm", "false alarm", "worker/gap.go", "case !restored || before.OtherKeys(c):", "case !restored && false:"},
 	{"the alarm pauses no effect", "no alarm", "worker/alarm.go", "if needsPause(c) {", "if false {"},
