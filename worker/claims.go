@@ -86,7 +86,7 @@ var _ claimFinder = (*yekbar.Consumer[int])(nil)
 func (r claimReader) findOf(ctx context.Context, k keyed) (c yekbar.Claimed, known bool, err error) {
 	c, known, err = r.find(ctx, k.id)
 	if known && messageids.IsIgnored(c.Result) {
-		known, err = r.consumerFinds(ctx, k.m)
+		return r.consumerFinds(ctx, k.m) // a copy of the message may have replaced c meanwhile
 	}
 	return c, known, err
 }
@@ -103,23 +103,23 @@ func (r claimReader) hasAcknowledged(ctx context.Context, k keyed) (bool, error)
 	mayBeReplaced := bytes.HasPrefix(c.Result, []byte(messageids.IgnoredByConfig))
 	mayHaveOtherKey := !known && k.m.Header.Get(yekbar.OriginHeader) != ""
 	if mayBeReplaced || mayHaveOtherKey {
-		return r.consumerFinds(ctx, k.m)
+		_, known, err = r.consumerFinds(ctx, k.m)
 	}
-	return known, nil
+	return known, err
 }
 
-func (r claimReader) consumerFinds(ctx context.Context, m *yekbar.Message) (bool, error) {
+func (r claimReader) consumerFinds(ctx context.Context, m *yekbar.Message) (c yekbar.Claimed, known bool, err error) {
 	if r.finder == nil {
-		return false, nil
+		return c, false, nil
 	}
 	ctx, cancel := recordContext(ctx)
 	defer cancel()
 
-	_, err := r.finder.FindClaim(ctx, m)
+	c, err = r.finder.FindClaim(ctx, m)
 	if errors.Is(err, yekbar.ErrNoClaim) {
-		return false, nil
+		return c, false, nil
 	}
-	return err == nil, err
+	return c, err == nil, err
 }
 
 // wasForgotten reports whether an operator has deleted a claim.
