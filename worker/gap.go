@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,12 +58,10 @@ func (w *Worker) explainGap(ctx context.Context, id string, saved map[string]str
 		return fmt.Errorf("%w, and the worker may be looking under other keys. Has Config.ID or Config.Scope changed? Then a rewind would apply messages twice: undo the change, or start once with a reason in Config.TakesOver. Was the database restored? Stop all workers, and run yekbar recover", gap)
 	}
 
-	to := w.chores.positions.notBeforeOwn(ctx, saved)
-	if maps.Equal(to, saved) {
-		to = nil // the commands go there by default
-	}
+	k := w.chores.positions
+	advice := cmp.Or(k.adviceAfterTakeover(ctx, saved), k.recoverAdvice(nil))
 	return errors.Join(fmt.Errorf("%w: the database was probably restored, or failed over, to an earlier moment. %s (if another program has consumed these messages, say so in Config.TakesOver instead)",
-		gap, w.chores.positions.recoverAdvice(to)), w.raiseAlarm(ctx))
+		gap, advice), w.raiseAlarm(ctx))
 }
 
 // positionsMove reports whether another worker stores newer positions. It does that only while
@@ -119,7 +118,8 @@ func (w *Worker) logHiddenGap(ctx context.Context, id string, saved map[string]s
 	}
 	const condition = ". If another program has handled them, don't rewind, because they would take effect again. Only after a restore: "
 	k := w.chores.positions
-	w.log.Error(hidden.Text+condition+k.recoverAdvice(k.notBeforeOwn(ctx, saved)), "message", id)
+	advice := cmp.Or(k.adviceAfterTakeover(ctx, saved), k.recoverAdvice(saved))
+	w.log.Error(hidden.Text+condition+advice, "message", id)
 	w.warnings.Raise(warning.Unlogged, hidden)
 }
 

@@ -168,8 +168,8 @@ func (k *positionKeeper) rewindAdvice(ctx context.Context, before, now map[strin
 			to[partition] = at
 		}
 	}
-	if len(to) > 0 {
-		to = k.notBeforeOwn(ctx, to)
+	if advice := k.adviceAfterTakeover(ctx, to); advice != "" && len(to) > 0 {
+		return advice + doubt
 	}
 	return k.recoverAdvice(to) + doubt
 }
@@ -184,14 +184,19 @@ func (k *positionKeeper) recoverAdvice(to map[string]string) string {
 		forAll, k.p.Name(), forOne)
 }
 
-// notBeforeOwn moves positions past the messages that another program has acknowledged. Without
-// positions, it returns those at which Yekbar began.
-func (k *positionKeeper) notBeforeOwn(ctx context.Context, to map[string]string) map[string]string {
+// adviceAfterTakeover is recoverAdvice for positions that are missing, or are before messages
+// that another program has acknowledged. It returns "" for other positions.
+func (k *positionKeeper) adviceAfterTakeover(ctx context.Context, to map[string]string) string {
 	own, _ := takeover.OwnFrom(ctx, k.positioner) // the commands ask again, and warn
-	if len(to) == 0 {
-		return own
+	if len(to) > 0 {
+		own = takeover.Passed(own, to)
 	}
-	safe := maps.Clone(to)
-	maps.Copy(safe, takeover.Passed(own, to))
-	return safe
+	if len(own) == 0 {
+		return ""
+	}
+
+	safe := map[string]string{}
+	maps.Copy(safe, to)
+	maps.Copy(safe, own)
+	return k.recoverAdvice(safe) + ". At these positions the consumer took over from another program or a person. If the backup also lacks the changes of earlier messages, name the first of those instead"
 }

@@ -33,6 +33,10 @@ func (o *Operator) checkTakeover(ctx context.Context, r *Rewound, saved map[stri
 		return err
 	}
 
+	if len(takeover.Passed(own, saved)) > 0 && len(takeover.Passed(to, saved)) > 0 {
+		r.warn("consumer %q doesn't go back as far as its saved positions. If the database lacks the changes of the messages in between, they stay lost: run the command again with earlier positions", r.Consumer)
+	}
+
 	// Of the database's border and the broker's, the later one counts.
 	passed := takeover.Passed(record.Positions, to)
 	certain := len(passed) > 0 && record.Unclaimed && anyBefore(to, saved)

@@ -242,6 +242,7 @@ func TestARestoreGoesBackOnlyToTheTakeover(t *testing.T) {
 	await.True(t, patience, "the worker names the position", func() bool { return strings.Contains(p.log.String(), to) })
 	must.Succeed(t, p.stop())
 	must.Succeed(t, s.store.SavePositions(t.Context(), "billing", saved))
+	s.wantOutput("they stay lost", "recover", "--broker", s.url(""), "--to", to, "--reason", "a test", "--dry-run")
 	s.wantOutput("rewound from 14 to 12", "recover", "--broker", s.url(""), "--to", to, "--reason", "a test", "--workers-stopped")
 	s.runUntil(s.plain(""), 5)
 }
