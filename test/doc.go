@@ -1,6 +1,7 @@
 // Package test has no code of its own. Its module proves the whole system, and is never released.
 //
 //	sim        the whole system under seeded faults, in virtual time
+//	advice     refusals, warnings and checks, each with its advice followed
 //	repo       the repository itself: imports, documents and CI
 //	databases  stores, workers and effects on real databases
 //	brokers    adapters and the outbox on real brokers, with real kills
