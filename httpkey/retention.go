@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/prune"
 	"github.com/yekbar-go/yekbar/internal/run/gather"
+	"github.com/yekbar-go/yekbar/internal/run/standstill"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
@@ -36,6 +37,8 @@ func (h *Handler[Tx]) Run(ctx context.Context) error {
 	if h.can.Retention == nil {
 		return fmt.Errorf("yekbar/httpkey: handler %q: %T can't delete old keys: %w", h.consumer.Name(), h.store, yekbar.ErrUnsupported)
 	}
+	process := standstill.Of(ctx)
+	defer process.Start(h.config.Logger)()
 	defer h.figures.writer.Start(ctx)()
 	defer trail.StartPruning(ctx, h.can.Links, h.config.Logger)()
 
@@ -45,7 +48,7 @@ func (h *Handler[Tx]) Run(ctx context.Context) error {
 		if err == nil {
 			err = marks.Pass(ctx)
 		}
-		if err != nil && ctx.Err() == nil {
+		if err != nil && ctx.Err() == nil && !process.Recovering() {
 			h.warnings.Raise(h.config.Logger, failedPruning, "handler", h.consumer.Name(), "error", err)
 		} else {
 			h.warnings.Clear(failedPruning)

@@ -14,7 +14,9 @@ import (
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/run/hang"
+	"github.com/yekbar-go/yekbar/internal/run/standstill"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
+	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
@@ -99,6 +101,10 @@ func (r *Relay) Run(ctx context.Context) error {
 	if r.ran.Swap(true) {
 		return errors.New("yekbar/outbox: Relay.Run was called before; make a new relay")
 	}
+	r.health.process.Store(standstill.Of(ctx))
+	defer r.health.standstill().Start(r.config.Logger)()
+	defer r.logStart(ctx)()
+
 	defer trail.StartPruning(ctx, r.can.Links, r.config.Logger)()
 	defer erasure.Expiry{Copies: r.config.ExpireCopies}.Start(ctx, r.can.Erasure, r.config.Logger)()
 	l := newLoop(r)
@@ -112,6 +118,17 @@ func (r *Relay) Run(ctx context.Context) error {
 		defer stop()
 	}
 	return l.run(ctx)
+}
+
+// logStart logs the start of the relay. logStop logs its end, with its totals.
+func (r *Relay) logStart(ctx context.Context) (logStop func()) {
+	began, c, f := time.Now(), r.config, &r.figures
+	c.Logger.Info("yekbar/outbox: the relay has started", "relay", c.Name, "routes", len(c.Routes), "lease", c.Lease, "listen", c.Listen)
+
+	return func() {
+		c.Logger.Info("yekbar/outbox: the relay has stopped", "relay", c.Name, "why", plain.WhyStopped(ctx), "after", time.Since(began),
+			"sent", f.confirmed.Load(), "failures", f.failed.Load(), "dead", f.died.Load())
+	}
 }
 
 var cannotListen = yekbar.Warning{
@@ -132,7 +149,9 @@ func (r *Relay) listen(ctx context.Context) {
 			return
 		}
 		t.failed(time.Now())
-		r.warnings.Raise(r.config.Logger, cannotListen, "relay", r.config.Name, "error", err)
+		if !r.health.standstill().Recovering() {
+			r.warnings.Raise(r.config.Logger, cannotListen, "relay", r.config.Name, "error", err)
+		}
 		wait := time.NewTimer(time.Until(t.until))
 		select {
 		case <-wait.C:

@@ -6,9 +6,11 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/run/standstill"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
@@ -49,6 +51,8 @@ type problem struct {
 
 // health has the concerns of a relay. It is safe for concurrent use.
 type health struct {
+	process atomic.Pointer[standstill.Watch] // set by Run
+
 	mu       sync.Mutex
 	concerns map[any]concern // by databaseCall, by *topic, or by the first *entry of a call of Publish
 }
@@ -59,6 +63,9 @@ type concern struct {
 	problem
 	from time.Time
 }
+
+// standstill knows whether the process has stood still.
+func (h *health) standstill() *standstill.Watch { return h.process.Load() }
 
 // expect begins a concern, unless the subject has one.
 func (h *health) expect(subject any, within time.Duration, p problem) {
@@ -101,7 +108,10 @@ func (h *health) problems(now time.Time) (found []problem) {
 	defer h.mu.Unlock()
 	oldest := map[string]concern{}
 	for _, c := range h.concerns {
-		if o, ok := oldest[c.summary]; !now.Before(c.from) && (!ok || c.from.Before(o.from)) {
+		if now.Before(c.from) || h.standstill().Explains(c.from) {
+			continue
+		}
+		if o, ok := oldest[c.summary]; !ok || c.from.Before(o.from) {
 			oldest[c.summary] = c
 		}
 	}

@@ -141,11 +141,13 @@ func (l *loop) leased(got Leases, began time.Time) {
 		have.until = until
 		l.lanes[g.Number] = have
 	}
+	var taken []Lane
 	for number, old := range before {
 		if have := l.lanes[number]; have == nil || have.Lane != old.Lane {
-			l.lost(old, "another relay has it")
+			taken = append(taken, old.Lane)
 		}
 	}
+	l.lose(taken, "another relay has them")
 	if len(l.lanes) > l.share {
 		l.leaseBy(time.Now().Add(min(l.config.Lease/10, time.Second)))
 	}
@@ -153,16 +155,28 @@ func (l *loop) leased(got Leases, began time.Time) {
 
 // expire drops lanes whose lease has ended.
 func (l *loop) expire(now time.Time) {
+	var expired []Lane
 	for number, lane := range l.lanes {
 		if now.After(lane.until) {
 			delete(l.lanes, number)
-			l.lost(lane, "it could not be renewed in time")
+			expired = append(expired, lane.Lane)
 			l.leaseAt = now
 		}
 	}
+	l.lose(expired, "they could not be renewed in time")
 }
 
-func (l *loop) lost(lane *lane, why string) {
-	l.dropLane(lane.Lane)
-	l.config.Logger.Warn("yekbar/outbox: the relay lost a lane", "relay", l.config.Name, "lane", lane.Number, "reason", why, "being published", l.publishing[lane.Number])
+// lose forgets the rows of lanes that are no longer this relay's. It logs one line for all of
+// them, unless the log has the cause already: a standstill, or an outage of the database.
+func (l *loop) lose(lanes []Lane, why string) {
+	publishing := 0
+	for _, lane := range lanes {
+		l.dropLane(lane)
+		publishing += l.publishing[lane.Number]
+	}
+
+	if len(lanes) == 0 || l.causes.Any() || l.health.standstill().Recovering() {
+		return
+	}
+	l.config.Logger.Warn("yekbar/outbox: the relay lost lanes; it leases its share again", "relay", l.config.Name, "lanes", len(lanes), "reason", why, "being published", publishing)
 }

@@ -290,15 +290,15 @@ func (l *loop) askWithin(call databaseCall, longest time.Duration, f func(contex
 func (l *loop) answered(call databaseCall, err error) bool {
 	if err == nil {
 		l.health.end(call)
-		if l.trouble.n > 0 {
-			l.config.Logger.Info("yekbar/outbox: the database answers again", "relay", l.config.Name, "after", time.Since(l.trouble.since).Round(time.Millisecond))
+		if l.causes.Any() {
+			l.config.Logger.Info("yekbar/outbox: the database answers again", "relay", l.config.Name, "after", time.Since(l.trouble.since))
 		}
 		l.trouble, l.causes = trouble{}, warning.Causes{}
 		return true
 	}
 	l.health.explain(call, fmt.Errorf("%s: %w", call, err))
 	l.trouble.failed(time.Now())
-	if l.causes.IsNew(err) {
+	if !l.health.standstill().Recovering() && l.causes.IsNew(err) {
 		l.config.Logger.Warn("yekbar/outbox: a call of the database failed; the relay tries again until it succeeds", "relay", l.config.Name, "call", string(call), "error", err)
 	}
 	return false

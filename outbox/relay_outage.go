@@ -147,10 +147,11 @@ func (l *loop) updateTopics(d *destination, results map[string]*topicResult, now
 }
 
 func (l *loop) topicUnavailable(d *destination, name string, t *topic, r *topicResult, now time.Time) {
-	if !r.answered && d.reported.IsZero() {
+	isDown := !r.answered && !l.health.standstill().Recovering()
+	if isDown && d.reported.IsZero() {
 		d.reported = now
 	}
-	if !r.answered && d.causes.IsNew(r.outage) {
+	if isDown && d.causes.IsNew(r.outage) {
 		l.config.Logger.Warn("yekbar/outbox: a destination is unavailable; the relay tries again until it answers, and counts no attempts", "relay", l.config.Name, "destination", d.name, "topic", name, "error", r.outage)
 	}
 	if t.trouble.failed(now) {
@@ -172,7 +173,7 @@ func (l *loop) topicAvailable(d *destination, name string, t *topic) {
 		t.trouble, t.tryNew, t.empty = trouble{}, false, false
 		d.readTopicAgain(t)
 		if d.unavailable--; d.unavailable == 0 && !d.reported.IsZero() {
-			l.config.Logger.Info("yekbar/outbox: a destination is available again", "relay", l.config.Name, "destination", d.name, "after", time.Since(d.reported).Round(time.Millisecond))
+			l.config.Logger.Info("yekbar/outbox: a destination is available again", "relay", l.config.Name, "destination", d.name, "after", time.Since(d.reported))
 			d.reported, d.causes = time.Time{}, warning.Causes{}
 		}
 	}

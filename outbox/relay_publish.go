@@ -191,6 +191,8 @@ func (l *loop) published(d *destination, es []*entry, began time.Time, err error
 			l.addResult(Settled{Row: e.Row, Sent: true})
 		case !l.ours(e.Lane):
 			l.abandon(e)
+		case isOutage(err) && l.health.standstill().Since(began):
+			l.putBack(e)
 		case failed && first < i, isOutage(err) && !d.breaksReceiver(e, err, len(es)):
 			l.putBack(e)
 		default:

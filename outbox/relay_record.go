@@ -61,7 +61,7 @@ func (l *loop) record() {
 				l.results = append(batch, l.results...)
 				return
 			}
-			if lost > 0 {
+			if lost > 0 && !l.health.standstill().Recovering() {
 				l.config.Logger.Warn("yekbar/outbox: some results were not recorded: the relay's lease had ended, or a person had changed the messages", "relay", l.config.Name, "messages", lost)
 			}
 			for _, s := range batch {

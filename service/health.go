@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/parts/late"
 	"github.com/yekbar-go/yekbar/internal/run/mark"
+	"github.com/yekbar-go/yekbar/internal/run/standstill"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 	"github.com/yekbar-go/yekbar/worker"
@@ -146,7 +147,7 @@ func (c *startChecks) try(ctx context.Context, check func(context.Context) error
 	if err == nil {
 		c.failure.Store(nil)
 		c.causes = warning.Causes{}
-	} else if ctx.Err() == nil {
+	} else if ctx.Err() == nil && !standstill.Of(ctx).Recovering() {
 		c.failure.Store(&err)
 		if c.causes.IsNew(err) {
 			c.log.Error("the check of the database has failed; the service is not ready, and tries again", "error", err)

@@ -23,6 +23,7 @@ const (
 type evidence struct {
 	cancelled     bool // the worker is stopping, or the lease is lost
 	outlastsLease bool // the lease was lost while the broker was available and this message ran alone
+	stoodStill    bool // the process stood still during the attempt
 
 	losses       int // attempts of this message that lost their connection, with this one
 	lossesBeside int // of those, the ones that followed the success of another message
@@ -87,6 +88,8 @@ func blame(err error, e evidence) ruling {
 	}
 	switch {
 	case r.atOnce:
+	case e.stoodStill: // any error may come from a time limit, also from one of the handler's own
+		return ruling{fault: nobody}
 	case e.overtaken, e.repeated && unclear != nil && unclear.Retry == callerror.Unlimited:
 		r.inARow = false // on a quiet day, such repeats are all that a worker sees
 	case is(callerror.ErrDenied):

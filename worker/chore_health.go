@@ -29,6 +29,10 @@ func (h choreHealth) note(ctx context.Context, topic, what string, err error) {
 		h.clear(topic)
 		return
 	}
+	if h.excuses(err) {
+		return
+	}
+
 	databaseAnswers := time.Since(h.paused.answeredAt()) < pauseTrusted
 	timedOut := gaveUpWaiting(err) || errors.Is(err, context.Canceled) && errors.Is(ctx.Err(), context.DeadlineExceeded) // see takeDue
 	if blocked := h.blockedFor(topic, databaseAnswers && timedOut); blocked >= h.patience {

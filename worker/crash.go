@@ -113,7 +113,7 @@ func (w *Worker) abandoned(ctx context.Context, j *job) bool {
 // clearStart removes the record of a start, now or later.
 func (w *Worker) clearStart(ctx context.Context, id string) {
 	again, err := w.left.remove(ctx, id, func(ctx context.Context) error { return w.can.Attempts.ClearStart(ctx, w.p.Name(), id) })
-	if err != nil && !again {
+	if err != nil && !again && !w.health.excuses(err) {
 		w.log.Warn("the end of an attempt can't be recorded yet; another process may count it as a crash", "message", id, "error", err)
 	}
 }

@@ -85,11 +85,11 @@ func (a *attempt) failed(j *job, err error) verdict {
 	if j.parked != nil && errors.Is(err, yekbar.ErrNotHeld) {
 		return stored // somebody else has changed or discarded it
 	}
-	if busy := (*yekbar.BusyError)(nil); errors.As(err, &busy) && w.connections.busy(busy, a.began) {
+	e := a.collectEvidence(j, err)
+	if busy := (*yekbar.BusyError)(nil); errors.As(err, &busy) && !e.stoodStill && w.connections.busy(busy, a.began) {
 		w.log.Warn("messages wait for a connection of the database pool; this costs them no attempt", "error", err)
 	}
 	w.logPanic(j.name(), err) // that of Config.ID has not passed HandlerFailed
-	e := a.collectEvidence(j, err)
 	r := blame(err, e)
 	if r.inARow && j.id() != "" { // without an ID it can't be parked, and would stay the only probe of a pause
 		e.releaseBroken = w.handlerFailed(ctx, j, err)
@@ -103,6 +103,13 @@ func (a *attempt) failed(j *job, err error) verdict {
 		return verdict{outage: err}
 	case r.fault == nobody && e.cancelled:
 		return verdict{}
+	case r.fault == nobody && e.stoodStill:
+		w.log.Debug("a standstill has interrupted the message; this counts as no attempt", "message", j.name(), "error", err)
+		asked, _ := yekbar.RetryPause(err)
+		if asked > inFlightPause {
+			return w.retryLater(ctx, j, asked)
+		}
+		return verdict{decision: w.postpone(j, inFlightPause)}
 	case r.fault == nobody && errors.Is(err, yekbar.ErrUnavailable):
 		return verdict{decision: w.postpone(j, inFlightPause)}
 	case r.fault == nobody:
@@ -111,7 +118,9 @@ func (a *attempt) failed(j *job, err error) verdict {
 		}
 		return verdict{decision: w.postpone(j, inFlightPause), database: dbAnswered}
 	}
-	a.noteIfSlow(j, err)
+	if !e.stoodStill {
+		a.noteIfSlow(j, err)
+	}
 	if outage := w.noteFailure(ctx, j, err, r.counts); outage != nil {
 		return verdict{outage: outage}
 	}
@@ -125,7 +134,13 @@ func (a *attempt) failed(j *job, err error) verdict {
 // collectEvidence returns the facts about a failure of a job.
 func (a *attempt) collectEvidence(j *job, err error) (e evidence) {
 	w, cause, single := a.w, context.Cause(a.ctx), len(a.tried) == 1
+
+	// A stuck handler has had its whole time again: see watchLate.
+	e.stoodStill = w.health.standstill().Since(a.began) && !errors.Is(err, errStuck)
+
 	switch {
+	case errors.Is(cause, broker.ErrLost) && w.health.standstill().Since(j.arrived):
+		e.cancelled = true // and nobody could extend the lease
 	case cause != nil && !errors.Is(cause, errStuck):
 		e.cancelled = true
 		// A lease that can't be extended is longer than a handler may take. If it ends,
@@ -136,7 +151,7 @@ func (a *attempt) collectEvidence(j *job, err error) (e evidence) {
 		for _, other := range a.tried { // in a batch, any of them may be the cause
 			other.solo = true
 		}
-		if single {
+		if single && !e.stoodStill {
 			e.losses, e.lossesBeside = w.losses.add(j.id(), err)
 		}
 	case yekbar.IsPermanent(err):
@@ -195,7 +210,7 @@ func (w *Worker) enforce(ctx context.Context, j *job, r ruling, err error, losse
 	case r.reason == yekbar.ReasonBoundary:
 		// The consumer has made the claim dead, so the next attempt finds a duplicate. The
 		// pause slows down a handler that does this always.
-		w.logFailure(j, "the handler left its transaction", err, w.config.Backoff.Min)
+		w.log.Warn("the handler left its transaction", "message", j.name(), "again_in", w.config.Backoff.Min, "error", err)
 		v = verdict{decision: w.postpone(j, w.config.Backoff.Min), database: dbAnswered}
 	case j.id() == "" && !r.atOnce && (j.urgent.Load() || j.failures.Failed >= w.config.MaxAttempts):
 		// An urgent one can't wait, or be parked. With this reason, revive doesn't park it either.
@@ -220,7 +235,7 @@ func (w *Worker) enforce(ctx context.Context, j *job, r ruling, err error, losse
 		return w.parkUncounted(ctx, j, err, waits, dbSelfPaused)
 	default:
 		w.counters.failed.Add(1)
-		w.logFailure(j, "the message failed", err, delay)
+		w.logFailure(j, r, err, delay)
 		v = w.retryLater(ctx, j, delay)
 		if errors.Is(err, yekbar.ErrTimeout) {
 			v.database = dbUnknown // either the handler was too slow, or the database was
@@ -303,16 +318,27 @@ func (w *Worker) postpone(j *job, delay time.Duration) decision {
 	return giveBack(delay)
 }
 
-func (w *Worker) logFailure(j *job, what string, err error, delay time.Duration) {
-	w.log.Warn(what, "message", j.name(), "attempt", j.failures.Failed, "again_in", delay, "error", err)
+// logFailure logs a failure after which the message is tried again. Only a failure that counts
+// towards Config.MaxAttempts has a number.
+func (w *Worker) logFailure(j *job, r ruling, err error, delay time.Duration) {
+	what := "the message failed"
+	if w.performsEffects() {
+		what = "the effect failed"
+	}
+
+	if r.counts {
+		w.log.Warn(what, "message", j.name(), "attempt", j.failures.Failed, "again_in", delay, "error", err)
+	} else {
+		w.log.Warn(what+"; this counts as no attempt", "message", j.name(), "again_in", delay, "error", err)
+	}
 }
 
 // logUncounted is logFailure for the failures of a streak. In a pause they can be many, so
 // most get the level Debug. Each error is also stored with its message.
 func (w *Worker) logUncounted(s *failureStreak, j *job, what string, err error, delay time.Duration) {
 	if n := s.countForLog(); n > 0 {
-		w.log.Warn(what, "message", j.name(), "attempt", j.failures.Failed, "again_in", delay, "failures", n, "error", err)
+		w.log.Warn(what, "message", j.name(), "again_in", delay, "failures", n, "error", err)
 	} else {
-		w.log.Debug(what, "message", j.name(), "attempt", j.failures.Failed, "again_in", delay, "error", err)
+		w.log.Debug(what, "message", j.name(), "again_in", delay, "error", err)
 	}
 }

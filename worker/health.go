@@ -42,6 +42,9 @@ import (
 // ends within about a minute. A message that is too large is reported for two minutes after its
 // last try, and a fault of the handler for about five, so that it stops a rollout.
 //
+// After the process has stood still, as at a breakpoint, a new outage is reported only if it
+// lasts for 15 s.
+//
 // A consumer that an operator has paused is healthy. Health asks neither the
 // database nor the broker, so it may be called often.
 func (w *Worker) Health() error {
@@ -67,7 +70,8 @@ func (w *Worker) Ready() error {
 func (w *Worker) problems() map[string]error {
 	a := w.activity()
 	all := w.health.now(a)
-	if silence := time.Since(a.answeredAt); a.running && !a.answeredAt.IsZero() && silence > w.chores.health.patience && all["database"] == nil {
+	if w.databaseIsSilent(a) && all["database"] == nil {
+		silence := time.Since(a.answeredAt)
 		all["database"] = fmt.Errorf("%w: no answer for %v: %s", yekbar.ErrUnavailable, silence.Round(time.Second), blockedAdvice)
 	}
 	for topic, s := range map[string]interface{ problem() error }{"environment": w.unfit, "handler": w.broken, "pool": w.connections, "connection": &w.losses, "size": &w.tooLarge} {
@@ -82,6 +86,15 @@ func (w *Worker) problems() map[string]error {
 		all["function"] = err
 	}
 	return all
+}
+
+// databaseIsSilent reports whether the answer to the worker's regular question is overdue.
+func (w *Worker) databaseIsSilent(a activity) bool {
+	if !a.running || a.answeredAt.IsZero() {
+		return false
+	}
+	due := a.answeredAt.Add(w.chores.health.patience)
+	return time.Now().After(due) && !w.health.standstill().Explains(due)
 }
 
 func (w *Worker) activity() activity {
@@ -112,12 +125,14 @@ func (w *Worker) heldUp() bool {
 		return false
 	}
 	all := w.problems()
-	return errors.Join(all["database"], all["destination"], all["environment"], all["handler"]) != nil
+	return w.health.standstill().Recovering() || errors.Join(all["database"], all["destination"], all["environment"], all["handler"]) != nil
 }
 
 // noteDatabase logs the beginning and the end of an outage, of the database or of
 // the destination of effects.
 func (w *Worker) noteDatabase(state dbState, outage error) {
+	w.health.excused.Store(state == dbUnavailable && w.health.excuses(outage))
+
 	switch {
 	case state == dbUnknown:
 	case state == dbUnavailable && errors.As(outage, new(*callerror.UnreachableError)):

@@ -39,12 +39,20 @@ func (w *Worker) setAside(ctx context.Context, j *job, reason string, why error,
 	if held {
 		w.counters.setAside.Add(1)
 		w.chores.heldCount.counter.Died(reason)
-		w.log.Error("the message was set aside as dead", "message", j.name(), "reason", reason, "attempt", a.Failed, "error", why)
-		if w.keepsOrder(j) && !h.Ordered {
-			w.log.Warn("later messages of its ordering key go on without it (Config.DeadKeys)", "message", j.name())
-		}
+		w.logDead(j, h, why)
 	}
 	return v
+}
+
+func (w *Worker) logDead(j *job, h *yekbar.HeldMessage, why error) {
+	attrs := []any{"message", j.name(), "reason", h.Reason}
+	if h.Attempts > 0 {
+		attrs = append(attrs, "attempt", h.Attempts)
+	}
+	if w.keepsOrder(j) && !h.Ordered {
+		attrs = append(attrs, "order", "later messages of its ordering key go on without it (Config.DeadKeys)")
+	}
+	w.log.Error("the message was set aside as dead", append(attrs, "error", why)...)
 }
 
 // park stores a message in the database until its next attempt.

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/run/standstill"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
@@ -14,6 +15,9 @@ import (
 type problems struct {
 	awaitedFormer atomic.Bool                // the worker has waited for those of a former name
 	refusedAck    atomic.Pointer[refusedAck] // nil while the broker takes acknowledgements
+
+	process atomic.Pointer[standstill.Watch] // set by Run
+	excused atomic.Bool                      // the gate is shut, but so far a standstill explains that
 
 	mu      sync.Mutex
 	byTopic map[string]problem
@@ -40,8 +44,19 @@ func newProblems() *problems {
 	return &problems{byTopic: map[string]problem{}, steps: map[string]step{}, blocked: map[string]time.Time{}, unheld: map[*job]bool{}}
 }
 
-// set notes a problem. It returns whether its cause is new, and should be logged.
+// standstill knows whether the process has stood still.
+func (p *problems) standstill() *standstill.Watch { return p.process.Load() }
+
+// excuses reports whether a request may have failed only because the process has stood still.
+func (p *problems) excuses(err error) bool { return unanswered(err) && p.standstill().Recovering() }
+
+// set notes a problem, unless a standstill excuses it. It returns whether its cause is new, and
+// should be logged.
 func (p *problems) set(topic string, err error) (news bool) {
+	if p.excuses(err) {
+		return false
+	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	causes := p.byTopic[topic].causes
@@ -107,7 +122,7 @@ func (p *problems) now(a activity) map[string]error {
 	p.forgetSettled(a)
 	all := map[string]error{}
 	for topic, s := range p.steps {
-		if took := time.Since(s.began); took > s.patience {
+		if took := time.Since(s.began); took > s.patience && !p.standstill().Explains(s.began.Add(s.patience)) {
 			all[topic] = fmt.Errorf("%s has waited for %v: %s", s.what, took.Round(time.Second), blockedAdvice)
 		}
 	}

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,12 +22,13 @@ const quietReceive = 15 * time.Second
 func (w *Worker) receive(ctx context.Context) error {
 	failures, size := 0, firstSize
 	urgent := w.guardsLimit() // the next deliveries may well be urgent
+	var reported time.Time    // when the present outage was first logged
 	available := func() {
-		if failures > 0 {
+		if !reported.IsZero() {
 			w.health.clear("broker")
-			w.log.Info("the broker is available again", "failures", failures)
+			w.log.Info("the broker is available again", "after", time.Since(reported), "failures", failures)
 		}
-		failures = 0
+		failures, reported = 0, time.Time{}
 	}
 	for {
 		limit, grown := w.room(ctx, size)
@@ -64,6 +66,7 @@ func (w *Worker) receive(ctx context.Context) error {
 		case errors.Is(err, broker.ErrOutage):
 			failures++
 			if w.health.set("broker", err) {
+				reported = cmp.Or(reported, time.Now())
 				w.log.Error("the broker is unavailable; the worker tries again until it answers", "error", err)
 			}
 			if !wait.For(ctx, receiveBackoff.Pause(failures)) {

@@ -26,32 +26,38 @@ func (a *attempt) HandlerBegins(message any, limit time.Duration) (end func()) {
 	a.late.Store(nil)
 	t := time.AfterFunc(limit+lateAfter, func() {
 		m, _ := message.(*yekbar.Message)
-		a.watchLate(m, limit, returned)
+		a.watchLate(m, began, limit, returned)
 	})
 	return func() {
 		t.Stop()
 		close(returned)
 		took := time.Since(began)
 		a.handlerNanos.Add(int64(took))
-		if took >= limit*19/20 { // its time began a little earlier, with the claim or the record of a call
+		// Its time began a little earlier, with the claim or the record of a call.
+		if took >= limit*19/20 && !a.w.health.standstill().Since(began) {
 			a.handlerTimedOut(message)
 		}
 	}
 }
 
 // watchLate notes where a late handler is, and abandons it unless it returns in time.
-func (a *attempt) watchLate(m *yekbar.Message, limit time.Duration, returned <-chan struct{}) {
-	stuck := time.After(stuckAfter - lateAfter)
+func (a *attempt) watchLate(m *yekbar.Message, began time.Time, limit time.Duration, returned <-chan struct{}) {
 	if s := a.goroutine.Stack(); !isClosed(returned) {
 		a.late.Store(&s)
 	}
-	select {
-	case <-returned:
-	case <-a.w.stopping: // endHandlers deals with it
-	case <-stuck:
-		if s := a.goroutine.Stack(); !isClosed(returned) && !a.w.stopped() {
-			a.abandon(m, limit, s)
+
+	for pause := range a.w.health.standstill().Waits(began, stuckAfter-lateAfter, limit+stuckAfter) {
+		select {
+		case <-returned:
+			return
+		case <-a.w.stopping: // endHandlers deals with it
+			return
+		case <-time.After(pause):
 		}
+	}
+
+	if s := a.goroutine.Stack(); !isClosed(returned) && !a.w.stopped() {
+		a.abandon(m, limit, s)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/run/hang"
+	"github.com/yekbar-go/yekbar/internal/run/standstill"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
@@ -243,6 +244,8 @@ func (w *Worker) Run(ctx context.Context) error {
 	if w.begun.Swap(true) {
 		return errors.New("yekbar/worker: Run may be called once; make a new Worker")
 	}
+	w.health.process.Store(standstill.Of(ctx))
+	defer w.health.standstill().Start(plain.Logger(w.config.Logger))()
 	w.pool = pool.Join(w.can.Pool, w.config.Concurrency, w.tenantReader != nil)
 	defer w.pool.Leave()
 
@@ -254,6 +257,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		w.logRisks(ctx)
 		w.warnOfShard(ctx)
 		w.warnOfSmallPool()
+		defer w.logStart(ctx)()
 		scheduled := w.schedule()
 		defer scheduled.start(ctx, untilClosed)()
 		err = w.run(ctx, scheduled)
@@ -283,7 +287,6 @@ func (w *Worker) run(ctx context.Context, scheduled schedule) error {
 	defer endReceiving(nil)
 	w.endReceiving = endReceiving
 
-	w.log.Info("consuming", "subscription", w.caps.Subscription, "order", w.order, "concurrency", w.config.Concurrency, "batch", w.batchSize)
 	defer scheduled.start(ctx, untilCancelled)()
 	stopExtending := leaseExtender{caps: w.caps, jobs: w.jobs, log: w.log}.start(w.settleContext)
 	defer stopExtending()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/gather"
+	"github.com/yekbar-go/yekbar/internal/run/standstill"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
@@ -36,7 +37,7 @@ func StartPruning(ctx context.Context, store Store, log *slog.Logger) (stop func
 			err := prune(ctx, r)
 			if err == nil || ctx.Err() != nil || errors.Is(err, yekbar.ErrNotMigrated) {
 				causes = warning.Causes{}
-			} else if causes.IsNew(err) {
+			} else if !standstill.Of(ctx).Recovering() && causes.IsNew(err) {
 				log.WarnContext(ctx, "old links between messages can't be deleted; it is tried again every minute", "error", err)
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/run/stack"
+	"github.com/yekbar-go/yekbar/internal/run/standstill"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
@@ -22,8 +23,7 @@ import (
 const (
 	// defaultLimit is the time for a function that has no timeout.
 	defaultLimit = 10 * time.Second
-	// grace follows the limit. It begins only when the limit's timer has fired, so a process
-	// that was frozen or at a breakpoint raises no alarm.
+	// grace follows the limit. If the process stands still meanwhile, both begin again.
 	grace = 5 * time.Second
 
 	mend = "the work that needs its result waits. Give the call at that place a timeout, or remove it, and restart the process"
@@ -65,10 +65,12 @@ func (w *Watch) Await(ctx context.Context, c Call, result <-chan error) error {
 	case <-ctx.Done():
 	}
 
-	select {
-	case err := <-result:
-		return err
-	case <-time.After(max(0, c.Limit-time.Since(began)) + grace):
+	for pause := range standstill.Of(ctx).Waits(began, max(0, c.Limit-time.Since(began))+grace, c.Limit+grace) {
+		select {
+		case err := <-result:
+			return err
+		case <-time.After(pause):
+		}
 	}
 	defer w.report(c, stack.Current().Stack())()
 	return <-result
@@ -113,10 +115,13 @@ func (r *running) call(fn func()) {
 
 // watchLate reports a call that has reached its limit, unless it returns within grace.
 func (w *Watch) watchLate(r *running) {
-	select {
-	case <-r.returned:
-		return
-	case <-time.After(grace):
+	limit := cmp.Or(r.Limit, defaultLimit)
+	for pause := range standstill.Of(context.Background()).Waits(time.Now().Add(-limit), grace, limit+grace) {
+		select {
+		case <-r.returned:
+			return
+		case <-time.After(pause):
+		}
 	}
 
 	where := stack.Within(fmt.Sprintf("hang.(*running).call(%p", r))

@@ -40,6 +40,9 @@ func (c *Causes) IsNew(err error) bool {
 	return true
 }
 
+// Any reports whether a cause was logged. Then the end of the series needs a line, too.
+func (c *Causes) Any() bool { return len(c.known) > 0 }
+
 var (
 	// values change from try to try: IDs, ports and durations.
 	values = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\S*\d\S*`)

@@ -3,6 +3,7 @@ package plain
 import (
 	"context"
 	"log/slog"
+	"time"
 )
 
 // Logger returns a logger that writes to l, and passes the string and the error of each
@@ -11,6 +12,9 @@ import (
 //
 // The attribute "stack" is a goroutine's stack, which has no text from outside. It keeps
 // its lines.
+//
+// Durations are rounded. The handler for JSON writes them as nanoseconds, so there each gets
+// a second attribute for people: "again_in":8500000000,"again_in_text":"8.5s".
 func Logger(l *slog.Logger) *slog.Logger {
 	if _, already := l.Handler().(handler); already {
 		return l
@@ -22,8 +26,13 @@ type handler struct{ slog.Handler }
 
 func (h handler) Handle(ctx context.Context, r slog.Record) error {
 	clean := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
+	_, isJSON := h.Handler.(*slog.JSONHandler)
 	for a := range r.Attrs {
-		clean.AddAttrs(attr(a))
+		a = attr(a)
+		clean.AddAttrs(a)
+		if isJSON && a.Value.Kind() == slog.KindDuration {
+			clean.AddAttrs(slog.String(a.Key+"_text", a.Value.String()))
+		}
 	}
 	return h.Handler.Handle(ctx, clean)
 }
@@ -39,6 +48,8 @@ func (h handler) WithGroup(name string) slog.Handler { return handler{h.Handler.
 
 func attr(a slog.Attr) slog.Attr {
 	switch v := a.Value.Any().(type) {
+	case time.Duration:
+		return slog.Duration(a.Key, Round(v))
 	case error:
 		return slog.Any(a.Key, Error(v))
 	case string:
