@@ -110,7 +110,7 @@ func (s *Store) ResetEntity(ctx context.Context, consumer string, from yekbar.En
 	if to != nil {
 		s.entities[k] = yekbar.StoredEntity{Entity: yekbar.Entity{Name: k.name, Version: to.Version, IsTime: to.IsTime}, At: s.now()}
 	}
-	s.log(yekbar.AuditEntry{Action: audit.Reset, Consumer: consumer, MessageID: old.MessageID, By: by, Detail: schema.ResetDetail(from, to)})
+	s.log(yekbar.AuditEntry{Action: audit.ResetVersion, Consumer: consumer, MessageID: old.MessageID, By: by, Detail: schema.ResetDetail(from, to)})
 	return nil
 }
 

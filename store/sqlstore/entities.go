@@ -137,7 +137,7 @@ func (s *Store) ResetEntity(ctx context.Context, consumer string, from yekbar.En
 	if err := s.needVersion(ctx, query.EntitiesVersion); err != nil {
 		return fmt.Errorf("sqlstore: reset an entity: %w", err)
 	}
-	table, entry := s.sql.Table(schema.EntityVersions), yekbar.AuditEntry{Action: audit.Reset, Consumer: consumer, By: by, Detail: schema.ResetDetail(from, to)}
+	table, entry := s.sql.Table(schema.EntityVersions), yekbar.AuditEntry{Action: audit.ResetVersion, Consumer: consumer, By: by, Detail: schema.ResetDetail(from, to)}
 	return s.act(ctx, entry, func(t *transaction, e *yekbar.AuditEntry) error {
 		var found []yekbar.StoredEntity
 		err := s.withLockTimeout(private(t.ctx), t.tx, defaultWait, func() (err error) {

@@ -16,7 +16,6 @@ const (
 	Discard  = "discard"  // a held message is given up
 	Forget   = "forget"   // a claim is deleted
 	Outdated = "outdated" // a consumer has skipped a held message with an old version
-	Reset    = "reset"    // an entity's version is changed
 	Due      = "due"      // a parked message is tried at once
 	Show     = "show"     // a person has seen a message's values; the only action that changes nothing
 	Erase    = "erase"    // content is removed on request; for a pending message, a discard comes first
@@ -38,6 +37,9 @@ const (
 
 	Loss        = "loss"         // a broker no longer has messages that a consumer needs
 	ConfirmLoss = "confirm-loss" // a person has dealt with such losses
+
+	ResetVersion = "reset"        // an entity's version is changed
+	Reset        = "reset-tables" // a test has emptied all tables with yekbartest.Reset; the entry has no consumer
 )
 
 // An Action is a row of the table.
@@ -74,7 +76,7 @@ var table = []Action{
 	{Name: Discard, Content: Copy, EndsReplay: true},
 	{Name: Forget, Content: CopyIfHeld, EndsReplay: true},
 	{Name: Outdated, EndsReplay: true},
-	{Name: Reset, Content: Parts},
+	{Name: ResetVersion, Content: Parts},
 	{Name: Due},
 	{Name: Show},
 	{Name: Erase},
@@ -96,6 +98,8 @@ var table = []Action{
 
 	{Name: Loss},
 	{Name: ConfirmLoss},
+
+	{Name: Reset},
 }
 
 // KeepsCopy reports whether an entry's Detail can be a whole message.

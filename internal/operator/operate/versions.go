@@ -68,7 +68,7 @@ func (o *Operator) PlanResetVersion(ctx context.Context, consumer, name string, 
 		return nil, err
 	}
 	from, to, now := es[0].Entity, (*yekbar.Entity)(nil), "none, so its next message runs, however old it is"
-	c := Change{Action: audit.Reset, Consumer: consumer}
+	c := Change{Action: audit.ResetVersion, Consumer: consumer}
 	if version != nil {
 		e, err := yekbar.ParseEntity(from.Name, *version)
 		if err != nil {
