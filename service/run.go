@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/parts/late"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
 )
 
 // A stage is a group of parts that stop together.
@@ -100,8 +101,14 @@ func (s *Service[Tx]) runParts(stop func()) error {
 		mu       sync.Mutex
 		errs     []error // the cause of a shutdown comes first
 	)
+	cause := func() error {
+		mu.Lock()
+		defer mu.Unlock()
+		return recovery.StopCause(errors.Join(errs...))
+	}
+
 	for at, parts := range s.parts {
-		ctx, cancel := context.WithCancel(context.WithoutCancel(s.running))
+		ctx, cancel := context.WithCancelCause(context.WithoutCancel(s.running))
 		for _, part := range parts {
 			groups[at].Go(func() {
 				if stage(at) == effects {
@@ -120,7 +127,7 @@ func (s *Service[Tx]) runParts(stop func()) error {
 			for _, earlier := range stopsAfter[at] {
 				groups[earlier].Wait()
 			}
-			cancel()
+			cancel(cause())
 			groups[at].Wait()
 		})
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
@@ -41,27 +40,42 @@ func (w *Worker) explainGap(ctx context.Context, id string, saved map[string]str
 		return err
 	}
 	if foreign {
-		return fmt.Errorf("%w, and another program or a person has set the broker's position. If they have handled or skipped the messages, start once with a reason in Config.TakesOver. A rewind would apply them again, so run yekbar recover only if the database was restored", gap)
+		return fmt.Errorf("%w, and a person or another program has set the broker's position. If a person has skipped the messages, run: %s. If another program has handled them, start once with a reason in Config.TakesOver. A rewind would apply them again, so run yekbar recover only if the database was restored",
+			gap, settings.NothingRestored)
 	}
 	forgotten, err := w.claims.wasForgotten(ctx, id)
 	if err != nil {
 		return err
 	}
 	if forgotten {
-		return fmt.Errorf("%w, because a person has deleted it: start once with a reason in Config.TakesOver", gap)
+		return fmt.Errorf("%w, because a person has deleted it. To go on without the message, run: %s", gap, settings.NothingRestored)
 	}
-	restored, err := w.chores.positions.olderHaveClaims(ctx, before.Takeover.Positions, saved, fixed)
+	restored, err := w.chores.positions.olderHaveClaims(ctx, before.ClaimedFrom(), saved, fixed)
 	switch {
 	case err != nil:
 		return err
+	case !restored && fixed:
+		return fmt.Errorf("%w, and neither have the messages before it. If the claims were deleted on purpose, as between tests, run: %s. Was the database restored? Stop all workers, and run yekbar recover",
+			gap, settings.NothingRestored)
 	case !restored || before.OtherKeys(c):
-		return fmt.Errorf("%w, and the worker may be looking under other keys. Has Config.ID or Config.Scope changed? Then a rewind would apply messages twice: undo the change, or start once with a reason in Config.TakesOver. Was the database restored? Stop all workers, and run yekbar recover", gap)
+		return fmt.Errorf("%w, and the worker may be looking under other keys. Has Config.ID or Config.Scope changed? Then a rewind would apply messages twice: undo the change. If the change is intended, or the claims were deleted on purpose, run: %s. Was the database restored? Stop all workers, and run yekbar recover",
+			gap, settings.NothingRestored)
+	}
+
+	// A person may have accepted the gap while this worker was looking at it.
+	stored, _, err := settings.Read(ctx, w.can.Settings)
+	if err != nil {
+		return err
+	}
+	if accepted := stored[w.p.Name()].Accepted; !maps.Equal(accepted, before.Accepted) {
+		before.Accepted = accepted
+		return w.checkPositions(ctx)
 	}
 
 	k := w.chores.positions
 	advice := cmp.Or(k.adviceAfterTakeover(ctx, saved), k.recoverAdvice(nil))
-	return errors.Join(fmt.Errorf("%w: the database was probably restored, or failed over, to an earlier moment. %s (if another program has consumed these messages, say so in Config.TakesOver instead)",
-		gap, advice), w.raiseAlarm(ctx))
+	return errors.Join(fmt.Errorf("%w: the database was probably restored, or failed over, to an earlier moment. %s. If a person has skipped these messages instead, or another program has handled them, run: %s",
+		gap, advice, settings.NothingRestored), w.raiseAlarm(ctx))
 }
 
 // positionsMove reports whether another worker stores newer positions. It does that only while
@@ -76,8 +90,7 @@ func (k *positionKeeper) positionsMove(ctx context.Context, saved map[string]str
 
 // olderHaveClaims reports whether the last messages before the positions saved have claims. If
 // they are out of reach, it needs other evidence: the keys are fixed, or the gap is longer than
-// the work that a killed worker leaves without a position. Messages before ownFrom are those of
-// another program.
+// the work that a killed worker leaves without a position. Messages before ownFrom need no claims.
 func (k *positionKeeper) olderHaveClaims(ctx context.Context, ownFrom, saved map[string]string, fixed bool) (bool, error) {
 	reach, tries := positionsLook, 1 // still older claims may be from before a rollback
 	if fixed {
@@ -121,34 +134,4 @@ func (w *Worker) logHiddenGap(ctx context.Context, id string, saved map[string]s
 	advice := cmp.Or(k.adviceAfterTakeover(ctx, saved), k.recoverAdvice(saved))
 	w.log.Error(hidden.Text+condition+advice, "message", id)
 	w.warnings.Raise(warning.Unlogged, hidden)
-}
-
-// lastAreUnclaimed reports whether none of the last acknowledged messages within the retention has
-// a claim, although the consumer has applied messages in that time. That finds an edited Config.ID.
-func (w *Worker) lastAreUnclaimed(ctx context.Context) (unclaimed bool) {
-	if !w.chores.positions.seesAcknowledged() || w.config.TakesOver != "" || w.remembered.own.Import != (settings.Import{}) {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
-	defer cancel()
-	watermark, _, _ := w.window.now()
-	if has, err := settings.HasClaims(ctx, w.can.Settings, w.p.Name(), watermark); !has || err != nil {
-		return false
-	}
-	ownFrom := w.remembered.own.Takeover.Positions
-	isStored := w.claims.storedFunc(ctx)
-	for k, err := range w.chores.positions.acknowledged(broker.WithWatermark(ctx, watermark), ownFrom, olderLook) {
-		known := false
-		if err == nil {
-			known, err = isStored(k)
-		}
-		if err != nil {
-			w.log.Info("whether the last acknowledged messages have claims can't be checked", "error", err)
-		}
-		if known || err != nil {
-			return false
-		}
-		unclaimed = true
-	}
-	return unclaimed && w.chores.naming.confirm(ctx) == nil // a rename may have taken the claims just now
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/records/takeover"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/trail"
@@ -27,6 +29,7 @@ type positionKeeper struct {
 	witnesses  *witnesses
 	saved      map[string]string // the positions last stored; only savePosition uses it
 	ownFrom    map[string]string // as followTakeover has last stored it
+	ownSince   time.Time         // since when ownFrom has not changed
 }
 
 // able reports whether there are witnesses to look for, or positions to store.
@@ -116,8 +119,8 @@ func (k *positionKeeper) checkWitnessesBy(ctx context.Context, read batchRead, b
 	if err := k.naming.confirm(ctx); wasRenamed(err) || unanswered(err) {
 		return err // the claim has moved, or may have
 	}
-	return fmt.Errorf("%w: this worker has committed the claim of message %q, and the claim is gone: the database was restored, or failed over, to an earlier moment. %s",
-		yekbar.ErrBehindBroker, id, k.rewindAdvice(ctx, before, now))
+	return fmt.Errorf("%w: this worker has committed the claim of message %q, and the claim is gone: the database was probably restored, or failed over, to an earlier moment. %s. If the tables were emptied on purpose instead, run: %s",
+		yekbar.ErrBehindBroker, id, k.rewindAdvice(ctx, before, now), settings.NothingRestored)
 }
 
 // claimIsMissing reports whether a claim is gone although neither retention nor
@@ -132,8 +135,13 @@ func (k *positionKeeper) claimIsMissing(ctx context.Context, id string, v *witne
 		if err := k.window.read(ctx); err != nil {
 			return false, err
 		}
+		explainedAt, err := recovery.NothingRestoredAt(ctx, k.claims.store)
+		if err != nil {
+			return false, err
+		}
 		watermark, now, _ := k.window.now()
-		v.deleted = now.Add(-time.Since(v.began)).Before(watermark)
+		began := now.Add(-time.Since(v.began)) // by the database's clock
+		v.deleted = began.Before(watermark) || began.Before(explainedAt)
 	}
 	if v.deleted {
 		return false, nil
@@ -174,14 +182,13 @@ func (k *positionKeeper) rewindAdvice(ctx context.Context, before, now map[strin
 	return k.recoverAdvice(to) + doubt
 }
 
-// recoverAdvice names the commands that go back to positions, by default to the stored ones.
+// recoverAdvice names the command that goes back to positions, by default to the stored ones.
 func (k *positionKeeper) recoverAdvice(to map[string]string) string {
-	forAll, forOne := "", ""
+	command := "yekbar recover --reason TEXT --broker URL"
 	if list := takeover.List(to); list != "" {
-		forAll, forOne = fmt.Sprintf(" --to='%s:%s'", k.p.Name(), list), fmt.Sprintf(" --to '%s'", list)
+		command += fmt.Sprintf(" --to='%s:%s'", k.p.Name(), list)
 	}
-	return fmt.Sprintf("Stop all workers, and run: yekbar recover --reason TEXT --broker URL%s (see its --help). If you have no effects, it is enough that the broker delivers the later messages again; claims keep them from taking effect twice: yekbar rewind %s --broker URL%s --reason TEXT",
-		forAll, k.p.Name(), forOne)
+	return "Stop all workers, and run: " + command + " (see its --help)"
 }
 
 // adviceAfterTakeover is recoverAdvice for positions that are missing, or are before messages

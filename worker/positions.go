@@ -2,13 +2,17 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"strings"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/records/survey"
+	"github.com/yekbar-go/yekbar/internal/records/takeover"
 )
 
 const (
@@ -76,23 +80,39 @@ func (w *Worker) checkAcknowledged(ctx context.Context, saved map[string]string)
 	case former != "":
 		return &yekbar.FormerNameError{Consumer: w.p.Name(), Former: former, MessageID: id}
 	case len(saved) == 0:
-		return w.explainNoTrace(ctx, id)
+		err = w.explainNoTrace(ctx, id)
+	default:
+		err = w.explainGap(ctx, id, saved)
 	}
-	return w.explainGap(ctx, id, saved)
+
+	if errors.Is(err, yekbar.ErrBehindBroker) {
+		w.storeGap(ctx)
+	}
+	return err
 }
 
 // explainNoTrace returns the error for an acknowledged message of a consumer without positions. A
 // rewind is not safe, because the database lacks the claims of all messages.
 func (w *Worker) explainNoTrace(ctx context.Context, id string) error {
-	other := "Did another program consume the subscription before? Say so in Config.TakesOver."
-	switch own, err := w.gapMayBeOwn(ctx, nil); {
-	case err != nil:
+	const (
+		afresh   = "Was the database dropped or emptied on purpose? To start afresh, without the acknowledged messages, run: " + settings.NothingRestored + "."
+		moved    = "Did another program consume the subscription before? Say so in Config.TakesOver."
+		renamed  = "Did this consumer have another name? Add it to Config.FormerNames."
+		restored = "In production, check the database's URL first. After a restore to a moment before the consumer's first start, restore a later backup, or run yekbar recover"
+	)
+	causes := []string{afresh, moved, renamed, restored}
+
+	foreign, err := w.gapIsForeign(ctx, nil)
+	if err != nil {
 		return err
-	case own:
-		other = "The broker shows that a worker of Yekbar has acknowledged such messages. Only if that was another service, say so in Config.TakesOver."
 	}
-	return fmt.Errorf("%w: the broker counts message %q as acknowledged, but this database has no trace of the consumer. %s Did this consumer have another name? Add it to Config.FormerNames. Was the database restored to a moment before the consumer's first start? Restore a later backup, or run yekbar recover",
-		yekbar.ErrBehindBroker, id, other)
+	if foreign {
+		causes = []string{moved, afresh, renamed, restored}
+	} else if _, canTell := takeover.OwnPart(w.chores.positions.positioner); canTell {
+		causes = []string{afresh, renamed, "The broker shows that a worker of Yekbar has acknowledged such messages. Only if that was another service, say so in Config.TakesOver.", restored}
+	}
+	return fmt.Errorf("%w: the broker counts message %q as acknowledged, but this database has no trace of the consumer. %s",
+		yekbar.ErrBehindBroker, id, strings.Join(causes, " "))
 }
 
 // firstUnclaimed returns a message without a claim that was acknowledged after saved, or "".

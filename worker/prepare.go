@@ -23,6 +23,12 @@ const (
 // prepare makes the checks that must pass before the first message. While the
 // database or the broker is unavailable, it waits.
 func (w *Worker) prepare(ctx context.Context) error {
+	if !w.performsEffects() {
+		var cancel context.CancelFunc
+		ctx, cancel = withLastLook(ctx)
+		defer cancel()
+	}
+
 	for _, step := range []func(context.Context) error{
 		w.quick("the check of the tables", w.checkStore),
 		w.quick("the check of the rate limit", w.effects.rate.check),

@@ -42,7 +42,7 @@ func TestRenamedWithoutFormerNames(t *testing.T) {
 			if !errors.As(refused, &former) || former.Former != "stock" || former.Consumer != "inventory" {
 				return fmt.Errorf("Run returned %w, want a FormerNameError", refused)
 			}
-			return checkError(refused, `FormerNames: []string{"stock"}`, "yekbar rewind")
+			return checkError(refused, `FormerNames: []string{"stock"}`, "--broker URL")
 		}},
 		{"it does so also if the consumer ran under its new name before", func(t *testing.T, twin bool) error {
 			l := newLab(t, nil)
@@ -54,7 +54,7 @@ func TestRenamedWithoutFormerNames(t *testing.T) {
 					return err
 				}
 			}
-			return checkError(l.runBriefly(yekbar.Config{}, worker.Config{}), `FormerNames: []string{"stock"}`, "yekbar rewind")
+			return checkError(l.runBriefly(yekbar.Config{}, worker.Config{}), `FormerNames: []string{"stock"}`, "--broker URL")
 		}},
 		{"a consumer without any claims is not told to rewind", func(t *testing.T, twin bool) error {
 			l := newLab(t, nil)
@@ -68,7 +68,7 @@ func TestRenamedWithoutFormerNames(t *testing.T) {
 			if err := other.consumeAs("stock", messages(5)...); err != nil {
 				return err
 			}
-			return checkError(l.runBriefly(yekbar.Config{}, worker.Config{}), "TakesOver", "yekbar rewind")
+			return checkError(l.runBriefly(yekbar.Config{}, worker.Config{}), "TakesOver", "--broker URL")
 		}},
 		{"a consumer whose name and subscription are new warns that another one has handled its messages", func(t *testing.T, twin bool) error {
 			l, next := newLab(t, func(c *broker.Capabilities) { c.Subscription = "mem orders/stock" }), newLab(t, func(c *broker.Capabilities) { c.Subscription = "mem orders/inventory" })

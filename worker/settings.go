@@ -94,24 +94,28 @@ func (w *Worker) storeSettings(ctx context.Context) error {
 			return err
 		}
 	}
-	unclaimed := w.lastAreUnclaimed(ctx)
+	found := w.findKeys(ctx)
 	own := w.remembered.own
 	var changes []yekbar.Warning
 	err := settings.Change(ctx, store, name, func(s *settings.Settings, now time.Time) {
 		if !keysMatter {
 			s.Scope, s.OwnID = c.Scope, c.OwnID
 		}
-		changes = s.Start(name, c, unclaimed, now)
+		changes = s.Start(name, c, found, now)
 		if queues := w.queueHashes(); !slices.Equal(s.Queues, queues) {
 			s.Queues, s.QueuesAt = queues, now
 		}
 		s.PushLimit = w.pushLimit()
+		s.Gap = settings.Gap{} // this start has found none
 		own = *s
 	})
 	if err == nil {
+		if own.SwitchedAt.After(w.remembered.own.SwitchedAt) {
+			w.log.Info("the claim keys have changed, as confirmed or back to the former ones; the claims that the last release has made are not found")
+		}
 		w.remembered.own = own
 		if changes == nil && own.Scope == "" { // the tables keep no settings
-			changes = own.Start(name, c, unclaimed, time.Now())
+			changes = own.Start(name, c, found, time.Now())
 		}
 	}
 	for _, change := range changes { // also after an error: the next try may find them committed

@@ -16,6 +16,15 @@ import (
 // This file starts a worker in a subscription with a past: another program has consumed it, or
 // the broker has forgotten its position. Package takeover has the reasons.
 
+// takesOverIsDone is raised by a start that finds no gap, and by a worker that has stored its own
+// positions for takeoverTime.
+var takesOverIsDone = yekbar.Warning{
+	Text: "Config.TakesOver is still set, although the consumer would now start without it. After a restore of the database, it lets workers go on without the lost messages, and effects repeat their calls",
+	Mend: "remove Config.TakesOver, once no process of the earlier program or release runs",
+}
+
+const takeoverTime = time.Minute
+
 // A resumer is a source that chooses its start only when it begins to receive, as that of
 // kafkabroker does. It uses the saved positions where the broker has none.
 type resumer interface {
@@ -91,6 +100,9 @@ func (w *Worker) takeOver(ctx context.Context, saved map[string]string) error {
 	id, err := w.firstUnclaimed(asking, saved)
 	if err != nil {
 		w.log.Info("whether the acknowledged messages have claims can't be checked", "error", err)
+	}
+	if err == nil && id == "" && len(saved) > 0 {
+		w.warnings.Raise(w.log, takesOverIsDone)
 	}
 	switch {
 	case err != nil && len(saved) == 0:
@@ -182,20 +194,34 @@ func (w *Worker) storeTakeover(ctx context.Context, unclaimed bool) error {
 }
 
 func (w *Worker) writeTakeover(ctx context.Context, r takeover.Record) error {
-	return settings.Change(ctx, w.can.Settings, w.p.Name(), func(s *settings.Settings, _ time.Time) { s.Takeover = r })
+	return settings.Change(ctx, w.can.Settings, w.p.Name(), func(s *settings.Settings, _ time.Time) {
+		s.Takeover = r
+		s.Accepted = nil // it is before the takeover
+	})
 }
 
 // followTakeover copies the broker's border into the database. A quiet
 // partition gets its border only with its assignment. So does one that the earlier program keeps
-// during a rolling deploy.
+// during a rolling deploy. When the border no longer moves, the takeover is done.
 func (w *Worker) followTakeover(ctx context.Context) error {
 	k := w.chores.positions
 	if w.config.TakesOver == "" || len(k.saved) == 0 {
 		return nil
 	}
 	own, err := takeover.OwnFrom(ctx, k.positioner)
-	if err != nil || maps.Equal(own, k.ownFrom) {
+	if err != nil {
 		return err
+	}
+
+	moved := !maps.Equal(own, k.ownFrom)
+	if moved || k.ownSince.IsZero() {
+		k.ownSince = time.Now()
+	}
+	if time.Since(k.ownSince) >= takeoverTime {
+		w.warnings.Raise(w.log, takesOverIsDone)
+	}
+	if !moved {
+		return nil
 	}
 
 	err = settings.Change(ctx, w.can.Settings, w.p.Name(), func(s *settings.Settings, _ time.Time) { s.Takeover.Advance(own, k.saved) })

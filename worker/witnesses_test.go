@@ -46,7 +46,7 @@ func TestDatabaseFailover(t *testing.T) {
 					return fmt.Errorf("the broker's counts are %+v", c)
 				}
 				err := p.stop()
-				if !errors.Is(err, yekbar.ErrBehindBroker) || !strings.Contains(err.Error(), "--to 'orders=100'") {
+				if !errors.Is(err, yekbar.ErrBehindBroker) || !strings.Contains(err.Error(), "--to='inventory:orders=100'") {
 					return fmt.Errorf("Run returned %w, want ErrBehindBroker and the position to rewind to", err)
 				}
 				l.store = standby.store

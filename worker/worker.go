@@ -325,6 +325,7 @@ func (w *Worker) run(ctx context.Context, scheduled schedule) error {
 	}))
 	grace.Stop()
 	w.savePosition(context.WithoutCancel(ctx))
+	w.storeGapAtStop(ctx)
 	if !w.heldUp() && w.failure.Load() == nil {
 		w.chores.lost.saveBookmark(context.WithoutCancel(ctx))
 	}

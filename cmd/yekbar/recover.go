@@ -24,7 +24,9 @@ type recoverCommand struct {
 	SameKeysSince string   `placeholder:"BACKUP-TIME" help:"Every lost effect gets its old key again, so workers may repeat or ask. Config.Repeat counts from this time, such as 2026-03-01T12:00:00Z."`
 	DryRun        bool     `help:"Print what would be done, and do nothing."`
 	Yes           bool     `help:"Don't ask before --finish or --cancel."`
-	Cancel        bool     `xor:"end" help:"Nothing was restored after all: resume the effects, and mark no call."`
+	Cancel        bool     `xor:"end" help:"End a recovery that was begun by mistake: resume its effects, and mark no call."`
+
+	NothingRestored bool `xor:"end" help:"The alarm is false: a person has skipped messages, or has dropped or emptied the database on purpose. Let workers start without those messages, and resume the effects."`
 
 	To             []string `group:"The first run:" sep:"none" placeholder:"CONSUMER:PARTITION=POSITION" help:"Go back at least this far; see yekbar rewind --help. Default: the positions in the database."`
 	ApplyAgain     bool     `group:"The first run:" help:"Rewind even if a consumer has no claims. Messages that another program or name has applied are then applied again."`
@@ -60,7 +62,9 @@ A call that the ThenFunc of a marked call plans is marked too. Use --keep-paused
 
 The backlog is in the outbox, in parked messages, in those that died during the recovery, and in JetStream, Kafka, Redis or a queue table. Look into other brokers yourself. New traffic may go on: --finish waits for the messages that are there when it starts, and then for those that they may have caused. An open Kafka transaction holds it up.
 
-JSON: action, by, reason, warnings[], dry_run, stage (rewound, finished or cancelled), paused[], rewound{consumer}{partition}: from, to; missing[], like losses[] of yekbar status, also with uncertain and handled; backlog[], unknown{effect}, unclear{effect}, resumed[], to_do[].
+If nothing was restored, use --nothing-restored instead, after a worker has reported the missing claims. It needs no broker, deletes nothing, and also ends an unfinished recovery. A later restore is still noticed. After a real restore it would lose messages and repeat calls.
+
+JSON: action, by, reason, warnings[], dry_run, stage (rewound, finished or cancelled), paused[], rewound{consumer}{partition}: from, to; missing[], like losses[] of yekbar status, also with uncertain and handled; backlog[], unknown{effect}, unclear{effect}, resumed[], to_do[]. With --nothing-restored: action, by, reason, warnings[], dry_run, accepted{consumer}: from{partition}, to{partition}; cleared[], cancelled, resumed[].
 
 Examples:
 
@@ -68,6 +72,7 @@ Examples:
     yekbar recover --reason 'restored to 12:00' --dry-run
     yekbar recover --reason 'restored to 12:00'
     yekbar recover --reason 'restored to 12:00' --finish
+    yekbar recover --reason 'dropped my local database' --nothing-restored
 
 ` + exitStatuses
 }
@@ -83,6 +88,14 @@ func (c *recoverCommand) Run(p *program) error {
 		return &statusError{exitUsage, err}
 	}
 	return c.connect(p, c.JSON, c.checkTables, func(ctx context.Context, s *session) error {
+		if c.NothingRestored {
+			plan, err := s.PlanNothingRestored(ctx)
+			if err != nil {
+				return err
+			}
+			return terminal.CarryOut(ctx, s.out, plan, d)
+		}
+
 		for _, b := range named {
 			source, err := b.OpenToRewind(ctx, c.DryRun)
 			if err != nil {
@@ -134,6 +147,9 @@ func (c *recoverCommand) options() (operate.RecoverOptions, error) {
 	if !c.Finish && (c.IgnoreBacklog || len(c.KeepPaused) > 0) {
 		errs = append(errs, errors.New("--ignore-backlog and --keep-paused require --finish"))
 	}
+	if c.NothingRestored && (len(c.To) > 0 || c.ApplyAgain || c.SameKeysSince != "") {
+		errs = append(errs, errors.New("--nothing-restored rewinds nothing and marks no call: leave out --to, --apply-again and --same-keys-since"))
+	}
 	if slices.Contains(slices.Concat(c.NoRewind, c.Effect, c.KeepPaused), "") {
 		errs = append(errs, errors.New("--no-rewind, --effect or --keep-paused is empty: is a shell variable not set?"))
 	}
@@ -180,7 +196,7 @@ type namedBroker struct {
 // workers' session or their port.
 func (c *recoverCommand) parseBrokers() (all []namedBroker, err error) {
 	for _, text := range c.Broker {
-		if text == "" || c.Cancel {
+		if text == "" || c.Cancel || c.NothingRestored {
 			continue
 		}
 		consumer, url, ok := strings.Cut(text, "=")

@@ -138,7 +138,7 @@ func (s store) SetPaused(ctx context.Context, consumer string, paused bool, by y
 
 func (p *process) checkAlarm() {
 	p.log("*** %s: raises the alarm", p.name)
-	if !p.lostClaims || !p.restored {
+	if restored := p.lostClaims && p.restored; !restored && !p.looksRestored {
 		p.violate("false alarm", "%s raises the alarm, but no claim is missing", p.name)
 	}
 }

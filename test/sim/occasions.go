@@ -23,6 +23,7 @@ var occasions = map[string]uint64{
 	"a hot key is parked":                         5000,
 	"a process stops in a late call":              1000,
 	"a pushed batch fails in part":                1000,
+	"alarm: after a skipped offset":               200,
 	"a rewind behind the takeover is tried":       200,
 	"a tenant is slow":                            200,
 	"a worker stands aside":                       1000,

@@ -95,6 +95,8 @@ var plantedBugs = []plantedBug{
 	{"an old binary is accepted", "refusal|ended", "store/memstore/registry.go", `case c.renamedTo != "":`, "case false:"},
 	{"a rewind goes behind a takeover", "refusal|twice", "internal/operator/operate/rewind_takeover.go", "case certain:", "case certain && false:"},
 	{"an early start makes the next one look restored", "false warning", "worker/takeover.go", "case mayBeLost:", "case mayBeLost || true:"},
+	{"an accepted gap leaves the stored positions", "false alarm|ended", "internal/records/settings/gap.go", "SavePositions(ctx, consumer, to)", "SavePositions(ctx, consumer, saved)"},
+	{"a cleared alarm leaves its pause", "false alarm", "internal/operator/operate/recover_nothing.go", "return x.endPauses(ctx, by)", "return nil"},
 	{"a second consumer shares the queue", "refusal", "worker/rivals.go", "!canShare ||", "!canShare || true ||"},
 	{"other keys raise the alarm", "false alarm", "worker/gap.go", "case !restored || before.OtherKeys(c):", "case !restored && false:"},
 	{"the alarm pauses no effect", "no alarm", "worker/alarm.go", "if needsPause(c) {", "if false {"},

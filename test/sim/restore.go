@@ -13,6 +13,7 @@ type restoration struct {
 	backupHasEffect bool
 	traffic         int // messages that came during the second part of the recovery
 	lostClaims      bool
+	looksRestored   bool // a person has skipped an offset, and has not said so yet
 	restored        bool // until the first part of the recovery has succeeded
 	recovering      bool // until the second part has
 }

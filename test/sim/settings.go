@@ -11,8 +11,9 @@ import (
 
 // memory is what the database should remember of each role. A restore takes it back.
 type memory struct {
-	former  [2]string   // the name that it has lost last
-	started [2]*release // of the last worker that has stored its settings
+	former   [2]string   // the name that it has lost last
+	started  [2]*release // of the last worker that has stored its settings
+	unwarned *release    // the consumer's last release before the warnings of its claim keys
 }
 
 func (s store) ReadSettings(ctx context.Context) (map[string]settings.Settings, time.Time, error) {
@@ -41,6 +42,7 @@ func (s store) ChangeSettings(ctx context.Context, consumer string, change setti
 			case err != nil || p.isCommand:
 			case after.LostAt.Equal(at):
 				p.checkAlarm()
+			case len(after.Gap.To) > 0: // a start that passes removes it
 			default:
 				p.checkStart(consumer, before.Changed, after.Changed, at)
 			}
@@ -66,10 +68,14 @@ var warnedSettings = []string{"ID", "Scope", "Retention", "Entity", "Rate"}
 // the lock.
 func (p *process) checkStart(consumer string, before, after map[string]time.Time, now time.Time) {
 	var due, undone map[string]bool
+	var keysAreBack bool
 	of, ok := roleOf(consumer)
 	if ok && consumer == p.storedName(of) {
 		if last := p.memory.started[of]; last != nil {
 			due, undone = risks(of, *last, p.release), risks(of, p.release, *last)
+		}
+		if of == consumerRole {
+			keysAreBack = p.returnsToFormerKeys(before)
 		}
 		p.memory.started[of] = &p.release
 	}
@@ -79,6 +85,8 @@ func (p *process) checkStart(consumer string, before, after map[string]time.Time
 		case after[field].Equal(now) && (due[field] || field == "ID" && p.release.otherKeys):
 			p.occurred("warned: " + field)
 			p.owed[consumer] = append(p.owed[consumer], field)
+		case ofKeys && keysAreBack && after[field].IsZero():
+			p.occurred("a rollback ends a warning")
 		case due[field] && (!ofKeys || p.foundClaims && p.hasLastingClaim()):
 			p.violate("no warning", "%s has changed %s of %s", p.name, field, consumer)
 		case undone[field] && !ofKeys:
@@ -93,6 +101,20 @@ func (p *process) checkStart(consumer string, before, after map[string]time.Time
 			p.violate("no warning", "the start of %s has ended the warning of %s", p.name, field)
 		}
 	}
+}
+
+// returnsToFormerKeys reports whether a start undoes the changes of the claim keys that are
+// warned of. It needs the lock.
+func (p *process) returnsToFormerKeys(warned map[string]time.Time) bool {
+	if warned["ID"].IsZero() && warned["Scope"].IsZero() {
+		p.memory.unwarned = p.memory.started[consumerRole]
+		return false
+	}
+	if p.memory.unwarned == nil {
+		return false
+	}
+	differs := risks(consumerRole, *p.memory.unwarned, p.release)
+	return !differs["ID"] && !differs["Scope"]
 }
 
 // confirm is a person who accepts the changed settings.

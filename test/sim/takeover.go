@@ -21,26 +21,32 @@ const inherited = "inherited"
 // other program goes on after it.
 func (w *world) takeOver() {
 	for range pick(w.random, 1, 2) {
-		w.runOtherProgram()
-
-		var p *process
-		w.locked(func() {
-			r := w.releases[0]
-			r.takesOver = "a move"
-			p = w.newProcess(0, w.nextName("first"), r)
-			p.sheltered = true
-		})
-		ended := p.start()
-		sleep(15 * time.Second)
-		p.stop()
-		<-ended
-		w.locked(func() { p.suffer("exit") })
+		w.acknowledgeByHand(3)
+		w.runBriefly("a move")
 	}
+	w.tookOverAt = w.firstOwn
 }
 
-func (w *world) runOtherProgram() {
+// runBriefly runs the first release without faults.
+func (w *world) runBriefly(takesOver string) {
+	var p *process
+	w.locked(func() {
+		r := w.releases[0]
+		r.takesOver = takesOver
+		p = w.newProcess(0, w.nextName("first"), r)
+		p.sheltered = true
+	})
+	ended := p.start()
+	sleep(15 * time.Second)
+	p.stop()
+	<-ended
+	w.locked(func() { p.suffer("exit") })
+}
+
+// acknowledgeByHand publishes orders, and acknowledges them without claims.
+func (w *world) acknowledgeByHand(orders int) {
 	from := w.orders.broker.Source("orders")
-	for range 3 {
+	for range orders {
 		w.firstOwn++
 		m := &yekbar.Message{ID: fmt.Sprint(inherited, w.firstOwn), Topic: "orders", Payload: []byte(inherited)}
 		must.Get(0, w.orders.broker.Publisher().Publish(background, []*yekbar.Message{m}))
@@ -58,7 +64,7 @@ func (w *world) ownBeginning() map[string]string {
 func (w *world) rewindTooFar() {
 	var p *process
 	var consumer string
-	options := operate.RewindOptions{To: map[string]string{"orders": strconv.Itoa(w.firstOwn - 1)}, WorkersStopped: true}
+	options := operate.RewindOptions{To: map[string]string{"orders": strconv.Itoa(w.tookOverAt - 1)}, WorkersStopped: true}
 	w.locked(func() {
 		p = w.newCommand("rewind", true)
 		consumer = w.storedName(consumerRole)

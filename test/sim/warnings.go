@@ -33,7 +33,7 @@ func (l logReader) Handle(ctx context.Context, r slog.Record) error {
 		p.locked(func() { p.occurred("a tenant is slow") })
 	case r.Level < slog.LevelWarn:
 	case strings.Contains(line, "was restored"):
-		p.locked(func() { p.checkLogged(line, p.lostClaims) })
+		p.locked(func() { p.checkLogged(line, p.lostClaims || p.looksRestored) })
 	case strings.Contains(line, "this consumer is new"):
 		p.locked(func() { p.checkLogged(line, false) })
 	case strings.HasPrefix(line, "Config.") && strings.Contains(line, "--identity"):

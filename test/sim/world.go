@@ -21,7 +21,8 @@ var background = context.Background()
 type world struct {
 	config
 	orders, ledger *subscription
-	firstOwn       int            // how many orders another program has consumed
+	tookOverAt     int            // how many orders another program has consumed
+	firstOwn       int            // and with those that a person has skipped
 	actors         sync.WaitGroup // producers, clients, operators, and who causes faults
 
 	mu     sync.Mutex // guards the rest; never held while time passes
@@ -87,6 +88,9 @@ func (w *world) run(db *Database) {
 	storm, messages, burst := pick(w.random, 30*time.Second, 2*time.Minute), pick(w.random, 4, 15, 50), pick(w.random, 2, 8)
 	if w.on["takeover"] {
 		w.takeOver()
+	}
+	if w.on["skip"] {
+		w.skipOffset()
 	}
 	var supervisors sync.WaitGroup
 	end := make(chan struct{})

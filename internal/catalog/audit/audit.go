@@ -35,6 +35,8 @@ const (
 	PauseAll = "pause-all" // a stage of yekbar pause --all
 	Recover  = "recover"   // a stage of yekbar recover
 
+	NothingRestored = "nothing-restored" // a person says that missing claims come from no restore
+
 	Loss        = "loss"         // a broker no longer has messages that a consumer needs
 	ConfirmLoss = "confirm-loss" // a person has dealt with such losses
 
@@ -95,6 +97,7 @@ var table = []Action{
 	{Name: Import},
 	{Name: PauseAll},
 	{Name: Recover},
+	{Name: NothingRestored},
 
 	{Name: Loss},
 	{Name: ConfirmLoss},

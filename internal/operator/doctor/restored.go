@@ -157,7 +157,7 @@ func (e *examination) restored(b *Broker) {
 	case c.OwnKeys:
 		e.add("restore", Warning, askWorker, "consumer %q has no claim of the acknowledged message %q. Maybe the database was restored, or Config.ID or Config.Scope gave it another key", b.Consumer, c.Missing)
 	case c.OthersHaveClaims:
-		e.add("restore", Problem, "stop all workers, then run yekbar recover --broker URL --reason TEXT",
+		e.add("restore", Problem, "stop all workers, then run yekbar recover --broker URL --reason TEXT. If a person has skipped messages instead, let a worker refuse to start, and run: "+settings.NothingRestored,
 			"the database was restored to an earlier moment, and workers refuse to start: the broker counts message %q as acknowledged, but consumer %q has no claim of it, only of other messages", c.Missing, b.Consumer)
 		e.restoredEffects()
 	default:

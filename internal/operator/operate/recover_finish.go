@@ -296,12 +296,15 @@ func (o *Operator) PlanCancelRecovery(ctx context.Context) (*Plan[Recovery], err
 		return nil, err
 	}
 	if !x.state.Open() {
-		return nil, Refused("no recovery is under way in this database")
+		return nil, Refused("no recovery is under way in this database. To end a worker's false alarm of a restore, run: %s", settings.NothingRestored)
 	}
 	r := Recovery{Change: Change{Action: audit.Recover}, Stage: recovery.Cancelled}
 	p := planRecovery(r, func(ctx context.Context, r *Recovery, by yekbar.Actor) error {
 		if err := o.resumeWhere(ctx, r, by, func(c yekbar.ConsumerStatus) bool { return recovery.Recover.Paused(c.PausedBy) }); err != nil {
 			return err
+		}
+		if slices.ContainsFunc(x.all, func(c yekbar.ConsumerStatus) bool { return c.Paused && c.PausedBy == settings.Alarm() }) {
+			r.toDo("A worker's alarm of a restore is still on. If it is false, run: %s", settings.NothingRestored)
 		}
 		return x.save(ctx, recovery.State{Stage: recovery.Cancelled, Began: x.state.Began}, r, by)
 	})

@@ -188,6 +188,9 @@ func (o *Operator) move(ctx context.Context, consumer string, moves map[string]M
 	if err := o.store.Record(ctx, yekbar.AuditEntry{Action: audit.Rewind, Consumer: consumer, By: by, Detail: detail}); err != nil {
 		return err
 	}
+	if err := o.forgetGap(ctx, consumer); err != nil {
+		return err
+	}
 	if err := w.Broker.Rewind(ctx, targets(moves)); err != nil {
 		return err
 	}

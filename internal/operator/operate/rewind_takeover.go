@@ -28,6 +28,9 @@ func (o *Operator) checkTakeover(ctx context.Context, r *Rewound, saved map[stri
 	if err != nil || len(to) == 0 {
 		return err
 	}
+	if err := o.warnOfAcceptedGap(ctx, r); err != nil {
+		return err
+	}
 	own, err := takeover.OwnFrom(ctx, w.Broker)
 	if err != nil {
 		return err

@@ -13,16 +13,14 @@ import (
 // A risk is a change that gets a warning. A refusal would block rollbacks.
 type risk struct {
 	field, text string
-	between     func(before, now Config) bool
+	between     func(before, now Config) bool // nil for the claim keys; see compareKeys
 }
 
 const newAgain = "so a copy of an earlier message finds no claim, and takes effect again"
 
 var risks = []risk{
-	{"ID", "Config.ID or the IDs of the messages have changed, " + newAgain,
-		func(before, now Config) bool { return before.OwnID != now.OwnID }},
-	{"Scope", "Config.Scope has changed, " + newAgain,
-		func(before, now Config) bool { return before.Scope != now.Scope }},
+	{"ID", "Config.ID or the IDs of the messages have changed, " + newAgain, nil},
+	{"Scope", "Config.Scope has changed, " + newAgain, nil},
 	{"Retention", "Config.Retention is shorter than before, so claims are deleted that a late copy may need",
 		func(before, now Config) bool { return before.KeepsLongerThan(now.Retention) }},
 	{"Entity", "Config.Entity is no longer set, so an old message can overwrite a newer state",
@@ -32,8 +30,14 @@ var risks = []risk{
 }
 
 func (r risk) warning(consumer string) yekbar.Warning {
-	return yekbar.Warning{Text: r.text, Mend: "undo the change, unless it is intended. To end this warning, run " + confirm(consumer)}
+	undo := "undo the change"
+	if r.changesKeys() {
+		undo = "undo the change soon, because the claims made meanwhile have the new keys"
+	}
+	return yekbar.Warning{Text: r.text, Mend: undo + ". If it is intended, end this warning with: " + confirm(consumer)}
 }
+
+func (r risk) changesKeys() bool { return r.between == nil }
 
 func confirm(consumer string) string {
 	return "yekbar consumers confirm " + words.ShellQuote(consumer) + " --identity --reason TEXT"
@@ -52,8 +56,30 @@ func (c Config) OtherKeys(next Config) bool {
 // FixedKeys reports whether a worker with c surely makes the same claim keys as the workers
 // before it. A function of the user may have been edited.
 func (s *Settings) FixedKeys(c Config, now time.Time) bool {
-	return (c.Scope == NoScope || c.Scope == TopicScope) && !c.OwnID && !s.OtherKeys(c) &&
-		!recent(s.Changed["ID"], now) && !recent(s.Changed["Scope"], now) && !recent(s.ConfirmedAt, now)
+	hasFunction := c.OwnID || c.Scope != NoScope && c.Scope != TopicScope
+	switchedLately := s.warnsOfKeys(now) || recent(s.ConfirmedAt, now) || recent(s.SwitchedAt, now)
+	return !hasFunction && !switchedLately && !s.OtherKeys(c)
+}
+
+func (s *Settings) warnsOfKeys(now time.Time) bool {
+	return recent(s.Changed["ID"], now) || recent(s.Changed["Scope"], now)
+}
+
+// SameKeysSince returns the time from which all new claims should have the present keys. It
+// leaves an hour for the rollout of a switch.
+func (s *Settings) SameKeysSince() time.Time {
+	if s.SwitchedAt.IsZero() {
+		return time.Time{}
+	}
+	return s.SwitchedAt.Add(time.Hour)
+}
+
+// Edit returns Keys.Missed and the time of that edit, while it is warned of.
+func (s *Settings) Edit(now time.Time) (missed string, at time.Time) {
+	if at = s.Changed["ID"]; !recent(at, now) {
+		return "", time.Time{}
+	}
+	return s.FormerKeys.Missed, at
 }
 
 // Refusal returns an error if a worker with c would find none of the consumer's claims.
@@ -78,25 +104,33 @@ func (s *Settings) Refusal(consumer string, c Config, now time.Time) error {
 	return fmt.Errorf("%s. If no such copy can come, or the handler claims the old key too, run: %s", problem, confirm(consumer))
 }
 
-// Start notes the start of a worker, and returns the warnings that are new. unclaimed says
-// that the worker finds no claims of the last acknowledged messages.
-func (s *Settings) Start(consumer string, c Config, unclaimed bool, now time.Time) (warnings []yekbar.Warning) {
+// Found is what a starting worker has learnt from the acknowledged messages.
+type Found struct {
+	// Unclaimed is the hash of the last message, if none of the last messages has a claim.
+	Unclaimed string
+	// FormerKeys says that the worker finds the claim of Keys.Missed.
+	FormerKeys bool
+}
+
+// Start notes the start of a worker, and returns the warnings that are new.
+func (s *Settings) Start(consumer string, c Config, found Found, now time.Time) (warnings []yekbar.Warning) {
 	if s.Changed == nil {
 		s.Changed = map[string]time.Time{}
 	}
+	changed := s.compareKeys(c, found, now)
+
 	known := s.Scope != "" && c.Scope != ""
-	explained := s.OtherKeys(c) || recent(s.Changed["ID"], now) || recent(s.Changed["Scope"], now) ||
-		recent(s.ConfirmedAt, now) || recent(s.LostAt, now)
-	unlikeSQL := s.OnlySQL() && s.SQLScope == NoScope && c.Scope == OwnScope
 	for _, r := range risks {
+		byConfig := known && !r.changesKeys()
 		switch {
-		case known && r.between(s.Config, c), r.field == "ID" && unclaimed && !explained, r.field == "Scope" && unlikeSQL:
+		case changed[r.field], byConfig && r.between(s.Config, c):
 			s.Changed[r.field] = now
 			warnings = append(warnings, r.warning(consumer))
-		case known && r.between(c, s.Config): // it was undone
+		case byConfig && r.between(c, s.Config): // it was undone
 			delete(s.Changed, r.field)
 		}
 	}
+
 	if s.OtherKeys(c) {
 		s.ConfirmedAt = time.Time{}
 	}
@@ -104,6 +138,53 @@ func (s *Settings) Start(consumer string, c Config, unclaimed bool, now time.Tim
 		s.Config = c
 	}
 	return warnings
+}
+
+// compareKeys returns which of the fields ID and Scope need a new warning. It ends their warnings
+// if the worker goes back to the former keys.
+func (s *Settings) compareKeys(c Config, found Found, now time.Time) (changed map[string]bool) {
+	warns := s.warnsOfKeys(now)
+	switched := s.OtherKeys(c)
+	if !warns {
+		s.FormerKeys = Keys{}
+	}
+
+	asBefore := warns && s.FormerKeys.Scope == c.Scope && s.FormerKeys.OwnID == c.OwnID
+	undone := switched
+	if s.FormerKeys.Missed != "" {
+		undone = found.FormerKeys
+	}
+	if asBefore && undone {
+		delete(s.Changed, "ID")
+		delete(s.Changed, "Scope")
+		s.FormerKeys = Keys{}
+		if switched || found.Unclaimed != "" {
+			s.SwitchedAt = now
+		}
+		return nil
+	}
+
+	// These are the switches that Refusal lets pass only after a confirmation.
+	confirmed := recent(s.ConfirmedAt, now) && s.Scope != OwnScope && c.Scope != OwnScope
+	explained := warns || recent(s.ConfirmedAt, now) || recent(s.LostAt, now)
+	former := Keys{Scope: s.Scope, OwnID: s.OwnID}
+	switch {
+	case switched && confirmed && s.OwnID == c.OwnID:
+		s.SwitchedAt = now
+	case switched:
+		changed = map[string]bool{"ID": s.OwnID != c.OwnID, "Scope": s.Scope != c.Scope && !confirmed}
+	case s.OnlySQL() && s.SQLScope == NoScope && c.Scope == OwnScope:
+		changed = map[string]bool{"Scope": true}
+		former = Keys{Scope: NoScope, OwnID: c.OwnID}
+	case found.Unclaimed != "" && !explained:
+		changed = map[string]bool{"ID": true}
+		former.Missed = found.Unclaimed
+	}
+
+	if changed != nil && !warns {
+		s.FormerKeys = former
+	}
+	return changed
 }
 
 // Confirm accepts the changes so far, and the next switch of the scope.

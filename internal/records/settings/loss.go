@@ -11,7 +11,11 @@ import (
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
-// Alarm returns the actor that pauses the effects after a loss of claims.
+// NothingRestored is the command that ends a false alarm, and accepts a [Gap].
+const NothingRestored = "yekbar recover --nothing-restored --reason TEXT"
+
+// Alarm returns the actor that pauses the effects after a loss of claims. Other releases
+// recognise the pause by this text, so it must stay.
 func Alarm() yekbar.Actor {
 	return yekbar.Actor{Name: "yekbar", Reason: "the database was restored, so calls could be made twice: run yekbar recover"}
 }
@@ -19,8 +23,8 @@ func Alarm() yekbar.Actor {
 // Loss returns the report of a recent loss of claims, also if it was recovered.
 func (s *Settings) Loss(now time.Time) (report yekbar.Warning, lost bool) {
 	return yekbar.Warning{
-		Text: fmt.Sprintf("at %s a worker found that the database was restored, or failed over, to an earlier moment, and had lost claims", words.Time(s.LostAt)),
-		Mend: "stop all workers and run yekbar recover. If you have done that, complete it with --finish",
+		Text: fmt.Sprintf("at %s a worker found that claims are missing, as if the database was restored, or failed over, to an earlier moment", words.Time(s.LostAt)),
+		Mend: "after a restore, stop all workers and run yekbar recover; if you have done that, complete it with --finish. If a person has skipped messages or emptied tables instead, run: " + NothingRestored,
 	}, recent(s.LostAt, now)
 }
 

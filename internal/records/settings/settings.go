@@ -1,6 +1,6 @@
 // Package settings describes what the database remembers of a consumer from one start to
 // the next: its configuration, an import, and a loss of claims. It is the column settings
-// of the table consumers, as JSON. It contains nothing from messages.
+// of the table consumers, as JSON. It contains no text from messages.
 //
 // The SQL function claim searches that JSON as text, so its names and its compact form must stay.
 package settings
@@ -27,6 +27,10 @@ type Settings struct {
 	Changed map[string]time.Time `json:"changed,omitempty"`
 	// ConfirmedAt is when a person allowed the next switch of the scope.
 	ConfirmedAt time.Time `json:"confirmed_at,omitzero"`
+	// FormerKeys says how claim keys were made before the changes of ID and Scope in Changed.
+	FormerKeys Keys `json:"former_keys,omitzero"`
+	// SwitchedAt is when the claim keys last changed without a warning: as confirmed, or back.
+	SwitchedAt time.Time `json:"switched_at,omitzero"`
 	// Import describes imported claims, until a message has agreed with them.
 	Import Import `json:"import,omitzero"`
 	// Takeover says where the consumer took its subscription over from another program.
@@ -50,6 +54,11 @@ type Settings struct {
 	LostAt      time.Time `json:"lost_at,omitzero"`
 	LostAfter   string    `json:"lost_after,omitempty"`
 	RecoveredAt time.Time `json:"recovered_at,omitzero"`
+
+	// Gap has stopped a worker. It stays until a worker starts, or a person accepts or rewinds it.
+	Gap Gap `json:"gap,omitzero"`
+	// Accepted is the end of the last gap that a person has accepted.
+	Accepted map[string]string `json:"accepted,omitempty"`
 }
 
 // OnlySQL reports whether the consumer claims from SQL, and no worker has stored its Config.
@@ -77,6 +86,16 @@ type Config struct {
 	Entity    bool          `json:"entity,omitempty"`
 	Rate      bool          `json:"rate,omitempty"`
 	Retention time.Duration `json:"retention,omitempty"` // may be yekbar.KeepForever
+}
+
+// Keys says how a consumer has made its claim keys. The names in JSON differ from those of
+// Config, which the SQL function claim searches for.
+type Keys struct {
+	Scope string `json:"scoped_by,omitempty"`
+	OwnID bool   `json:"by_function,omitempty"`
+	// Missed is the hash of an acknowledged message whose claim only these keys find. It is set
+	// if Config doesn't show the change, as after an edit of a function.
+	Missed string `json:"missed,omitempty"`
 }
 
 // Import says which kinds of claims were imported. None has a scope.

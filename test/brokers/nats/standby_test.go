@@ -62,7 +62,7 @@ func TestWorkerOverAPromotedStandby(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := w.Run(t.Context()); !errors.Is(err, yekbar.ErrBehindBroker) || !strings.Contains(err.Error(), "yekbar rewind inventory") {
+	if err := w.Run(t.Context()); !errors.Is(err, yekbar.ErrBehindBroker) || !strings.Contains(err.Error(), "yekbar recover --reason") {
 		t.Fatalf("Run returned %v", err)
 	}
 	saved, err := pgxstore.New(pool, pgxstore.Config{}).Positions(t.Context(), "inventory")

@@ -86,7 +86,7 @@ func TestRewindMendsWhatAnAsynchronousStandbyHasLost(t *testing.T) {
 	}
 	// Do as the error says.
 	rewind := []string{"rewind", "inventory", "--database", p.both, "--broker", orders.url, "--workers-stopped", "--reason", "failover"}
-	if to := regexp.MustCompile(`--to '(.+)'`).FindStringSubmatch(err.Error()); to != nil {
+	if to := regexp.MustCompile(`--to='[^:]+:([^']+)'`).FindStringSubmatch(err.Error()); to != nil {
 		rewind = append(rewind, "--to", to[1])
 	}
 	wantOutput(t, "rewound from", rewind...)

@@ -91,6 +91,8 @@ func (p *Printer) Print(result any, err error) error {
 		p.expired(r)
 	case operate.Recovery:
 		p.recovery(r)
+	case operate.NothingRestored:
+		p.nothingRestored(r)
 	case operate.Rewound:
 		p.rewound(r)
 	default:

@@ -1,11 +1,13 @@
 package terminal
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/internal/records/takeover"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
@@ -54,5 +56,40 @@ func (p *Printer) recovery(r operate.Recovery) {
 	}
 	for i, step := range r.ToDo {
 		p.Say("  %d. %s", i+1, step)
+	}
+}
+
+func (p *Printer) nothingRestored(r operate.NothingRestored) {
+	p.warn(r.Warnings...)
+	would := ""
+	if r.DryRun {
+		would = "would be "
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(r.Accepted)) {
+		gap := r.Accepted[name]
+		for _, partition := range slices.Sorted(maps.Keys(gap.To)) {
+			from, to := gap.From[partition], gap.To[partition]
+			if from != to && takeover.IsEarlier("0", to) { // the other entries name a partition's log
+				p.Say("%s: the acknowledged messages of %s from %s until before %s %saccepted as they are",
+					words.ShellQuote(name), words.Safe(partition), words.Safe(cmp.Or(from, "its beginning")), to, cmp.Or(would, "are "))
+			}
+		}
+	}
+	for _, name := range r.Cleared {
+		p.Say("%s: the alarm %scleared", words.ShellQuote(name), cmp.Or(would, "is "))
+	}
+	for _, name := range r.Resumed {
+		p.Say("%s: %sresumed", words.ShellQuote(name), would)
+	}
+	if r.Cancelled {
+		p.Say("The unfinished recovery %scancelled.", cmp.Or(would, "is "))
+	}
+
+	switch {
+	case r.DryRun:
+		p.Say("Nothing was changed.")
+	case len(r.Accepted)+len(r.Cleared) > 0:
+		p.Say("Start the workers again.")
 	}
 }

@@ -1,0 +1,190 @@
+package operate
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/records/takeover"
+	"github.com/yekbar-go/yekbar/internal/text/words"
+)
+
+// A worker can't tell a restore from a skipped offset, or from a database that a developer has
+// dropped. Only a person can. This file has that person's answer.
+
+// NothingRestored is the result of PlanNothingRestored.
+type NothingRestored struct {
+	Change
+	DryRun bool `json:"dry_run"`
+	// Accepted has the acknowledged messages that stay without claims, by consumer.
+	Accepted map[string]settings.Gap `json:"accepted,omitempty"`
+	// Cleared names the consumers whose alarm ends.
+	Cleared []string `json:"cleared,omitempty"`
+	// Cancelled says that an unfinished recovery ends.
+	Cancelled bool     `json:"cancelled,omitempty"`
+	Resumed   []string `json:"resumed,omitempty"`
+}
+
+// A clearing has what PlanNothingRestored has read.
+type clearing struct {
+	*Operator
+	recovery recovery.State
+	pauseAll recovery.State
+	paused   []string // the effects that an alarm or a recovery has paused
+}
+
+// PlanNothingRestored ends the alarm of a restore that has not happened. It accepts the gaps that
+// workers have found, and resumes the effects. It changes no claim and no broker, and workers
+// still notice a later restore.
+func (o *Operator) PlanNothingRestored(ctx context.Context) (*Plan[NothingRestored], error) {
+	x := &clearing{Operator: o}
+	r := NothingRestored{Change: Change{Action: audit.NothingRestored}, Accepted: map[string]settings.Gap{}}
+	if err := x.findAlarms(ctx, &r); err != nil {
+		return nil, err
+	}
+	if err := x.findPauses(ctx, &r); err != nil {
+		return nil, err
+	}
+
+	plan := &Plan[NothingRestored]{result: r, apply: x.apply}
+	plan.preview = func(_ context.Context, r *NothingRestored) error {
+		r.DryRun = true
+		return nil
+	}
+	if len(r.Accepted)+len(r.Cleared)+len(x.paused) == 0 && !r.Cancelled {
+		plan.result.warn("there is nothing to clear: no worker has reported missing claims. If a worker now refuses to start, run this command again")
+		plan.apply = func(context.Context, *NothingRestored, yekbar.Actor) error { return nil }
+	}
+	return plan, nil
+}
+
+func (x *clearing) findAlarms(ctx context.Context, r *NothingRestored) error {
+	store, err := abilities.Need(x.can.Settings)
+	if err != nil {
+		return err
+	}
+	all, _, err := store.ReadSettings(ctx)
+	if err != nil {
+		return err
+	}
+
+	for _, name := range sortedKeys(all) {
+		s := all[name]
+		if len(s.Gap.To) > 0 {
+			r.Accepted[name] = s.Gap
+		}
+		if !s.LostAt.IsZero() && s.RecoveredAt.IsZero() {
+			r.Cleared = append(r.Cleared, name)
+		}
+	}
+	return nil
+}
+
+func (x *clearing) findPauses(ctx context.Context, r *NothingRestored) (err error) {
+	if x.recovery, err = recovery.Recover.Read(ctx, x.store); err != nil {
+		return err
+	}
+	if x.pauseAll, err = recovery.PauseAll.Read(ctx, x.store); err != nil {
+		return err
+	}
+	if x.paused, err = x.readPaused(ctx); err != nil {
+		return err
+	}
+
+	r.Cancelled = x.recovery.Open()
+	if x.pauseAll.Open() {
+		r.warn("everything stays paused until you run: yekbar resume --all --reason TEXT")
+	} else {
+		r.Resumed = x.paused
+	}
+	return nil
+}
+
+func (x *clearing) readPaused(ctx context.Context) (names []string, err error) {
+	all, err := x.survey.ListConsumers(ctx)
+	for _, c := range all {
+		if c.Paused && pausedForRestore(c) {
+			names = append(names, c.Name)
+		}
+	}
+	return names, err
+}
+
+// apply removes each cause before its consequence, because refused workers keep starting
+// meanwhile: a gap raises the alarm, and the alarm pauses effects.
+func (x *clearing) apply(ctx context.Context, r *NothingRestored, by yekbar.Actor) error {
+	detail, err := json.Marshal(r.Accepted)
+	if err != nil {
+		return err
+	}
+	if err := recovery.RecordNothingRestored(ctx, x.store, detail, by); err != nil {
+		return err
+	}
+
+	for _, name := range sortedKeys(r.Accepted) {
+		positions, err := abilities.Need(x.can.Positions)
+		if err != nil {
+			return err
+		}
+		if err := r.Accepted[name].Accept(ctx, positions, x.can.Settings, name); err != nil {
+			return err
+		}
+	}
+
+	for _, name := range r.Cleared {
+		err := settings.Change(ctx, x.can.Settings, name, func(s *settings.Settings, _ time.Time) {
+			s.LostAt = time.Time{}
+			s.LostAfter = ""
+		})
+		if err != nil {
+			return err
+		}
+	}
+
+	if r.Cancelled {
+		cancelled := recovery.State{Stage: recovery.Cancelled, Began: x.recovery.Began}
+		if err := recovery.Recover.Write(ctx, x.store, cancelled, by); err != nil {
+			return err
+		}
+	}
+	return x.endPauses(ctx, by)
+}
+
+// endPauses resumes the effects, or gives them back to yekbar pause --all.
+func (x *clearing) endPauses(ctx context.Context, by yekbar.Actor) (err error) {
+	for _, name := range x.paused {
+		if x.pauseAll.Open() {
+			err = recovery.PauseAll.Pause(ctx, x.store, name, x.pauseAll.Entry.By)
+		} else {
+			err = x.store.SetPaused(ctx, name, false, by)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// warnOfAcceptedGap warns of a rewind to messages that a person has left without claims.
+func (o *Operator) warnOfAcceptedGap(ctx context.Context, r *Rewound) error {
+	all, _, err := settings.Read(ctx, o.can.Settings)
+	if passed := takeover.Passed(all[r.Consumer].Accepted, targets(r.Partitions)); len(passed) > 0 {
+		r.warn("consumer %q may have messages without claims before %s, which yekbar recover --nothing-restored has accepted. They take effect now, even if they were skipped or applied before",
+			r.Consumer, words.ShellQuote(takeover.List(passed)))
+	}
+	return err
+}
+
+// forgetGap comes before a rewind. The gap's messages are delivered again, so nobody may accept it.
+func (o *Operator) forgetGap(ctx context.Context, consumer string) error {
+	all, _, err := settings.Read(ctx, o.can.Settings)
+	if err != nil || len(all[consumer].Gap.To) == 0 {
+		return err
+	}
+	return settings.Change(ctx, o.can.Settings, consumer, func(s *settings.Settings, _ time.Time) { s.Gap = settings.Gap{} })
+}

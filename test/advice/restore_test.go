@@ -1,0 +1,357 @@
+package advice
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+func TestAdviceOfMissingClaims(t *testing.T) {
+	follow(t, []row{
+		{
+			name:  "a person has skipped a message",
+			says:  "the database was probably restored",
+			in:    refusal,
+			cause: skipAnOffset,
+			ways: ways{
+				"say that nothing was restored": sayNothingRestored,
+				"say it after a resume by hand": func(s *site) {
+					must.Succeed(s, s.store.SetPaused(s.Context(), "charge", false, ada))
+					sayNothingRestored(s)
+				},
+				"say it after eight days": func(s *site) {
+					s.pass(8 * 24 * time.Hour)
+					sayNothingRestored(s)
+				},
+				"say it after trying to cancel": func(s *site) {
+					_, err := s.operator().PlanCancelRecovery(s.Context())
+					s.message = err.Error()
+					sayNothingRestored(s)
+				},
+				"say it after a recovery was begun": func(s *site) {
+					plan, err := s.operator().PlanRecover(s.Context(), operate.RecoverOptions{NoRewind: []string{"stock"}})
+					apply(s, plan, err)
+					sayNothingRestored(s)
+				},
+			},
+		},
+		{
+			name:  "doctor reports that alarm",
+			says:  "a worker found that claims are missing",
+			in:    checks,
+			cause: skipAnOffset,
+			ways:  ways{"say that nothing was restored": sayNothingRestored},
+		},
+		{
+			name: "a person has skipped a backlog",
+			says: "the database was probably restored",
+			in:   refusal,
+			cause: func(s *site) {
+				deploying(release{})(s)
+				s.skip(50)
+				s.deploy(s.current)
+			},
+			ways: ways{"say that nothing was restored": sayNothingRestored},
+		},
+		{
+			name: "the database of three consumers was dropped",
+			says: "To start afresh",
+			in:   refusal,
+			cause: func(s *site) {
+				s.skip(3, "mails", "statistics")
+				s.deploy(release{more: func(p *pod) {
+					s.addSlowConsumer(p, "mails")
+					s.addSlowConsumer(p, "statistics")
+				}})
+			},
+			ways: ways{"start afresh": sayNothingRestored},
+		},
+		{
+			name: "another program has consumed the subscription",
+			says: "Say so in Config.TakesOver",
+			in:   refusal,
+			cause: func(s *site) {
+				s.skip(3)
+				s.deploy(release{})
+			},
+			ways: ways{"take over, and remove that when told": func(s *site) {
+				s.deploy(takingOver)
+				s.wantQuiet()
+				s.pass(soon)
+				s.see(lasting, "Config.TakesOver is still set")
+				s.deploy(release{})
+			}},
+		},
+		{
+			name: "TakesOver is set at a later start",
+			says: "Config.TakesOver is still set",
+			in:   lasting,
+			cause: func(s *site) {
+				s.skip(3)
+				s.deploy(takingOver)
+				deploying(takingOver)(s)
+			},
+			ways: ways{"remove it": deploying(release{})},
+		},
+		{
+			name:  "TakesOver hides a restore",
+			says:  "Config.TakesOver lets the worker go on",
+			in:    logs,
+			cause: restoring(takingOver),
+			ways: ways{"remove it, and recover to the positions in the log": func(s *site) {
+				s.current = release{}
+				recoverFully(s)
+			}},
+		},
+		{
+			name: "the claims were emptied under a running worker",
+			says: "the claim is gone",
+			in:   refusal,
+			cause: func(s *site) {
+				store := &emptiedStore{Store: s.store}
+				s.deploy(release{store: func(*memstore.Store) yekbar.Store[tx] { return store }})
+				s.order(3)
+				s.pass(time.Millisecond)
+				store.emptiedAt.Store(time.Now().UnixNano())
+				s.pass(moment)
+			},
+			ways: ways{"say that nothing was restored": sayNothingRestored},
+		},
+		{
+			name: "the claims were emptied after a kill",
+			says: "neither have the messages before it",
+			in:   refusal,
+			cause: func(s *site) {
+				deploying(release{})(s)
+				s.loseLastPosition()
+				store := &emptiedStore{Store: s.store}
+				store.emptiedAt.Store(time.Now().UnixNano())
+				s.deploy(release{store: func(*memstore.Store) yekbar.Store[tx] { return store }})
+			},
+			ways: ways{"say that nothing was restored": sayNothingRestored},
+		},
+		{
+			name: "a person has deleted the last claim",
+			says: "because a person has deleted it",
+			in:   refusal,
+			cause: func(s *site) {
+				deploying(release{})(s)
+				s.loseLastPosition()
+				must.Succeed(s, s.store.Forget(s.Context(), "stock", "3", ada))
+				s.deploy(s.current)
+			},
+			ways: ways{"say that nothing was restored": sayNothingRestored},
+		},
+		{
+			name:  "the database was restored",
+			says:  "the database was probably restored",
+			in:    refusal,
+			cause: restoring(release{}),
+			ways:  ways{"recover": recoverFully},
+		},
+		{
+			name: "it was restored to just after a false alarm was cleared",
+			says: "the database was probably restored",
+			in:   refusal,
+			cause: func(s *site) {
+				skipAnOffset(s)
+				s.order(2)
+				plan, err := s.operator().PlanNothingRestored(s.Context())
+				apply(s, plan, err)
+
+				backup := s.store.Backup()
+				s.deploy(s.current)
+				s.restore(backup)
+				if !s.chargesArePaused() {
+					s.Error("the charges are not paused")
+				}
+			},
+			ways: ways{"recover": recoverFully},
+		},
+		{
+			name: "it was restored, and only rewound",
+			says: "the consumer was rewound since",
+			in:   checks,
+			cause: func(s *site) {
+				restoring(release{})(s)
+				plan, err := s.operator().PlanRewind(s.Context(), "stock", operate.RewindOptions{Broker: s.source("orders").(broker.Positioner)})
+				apply(s, plan, err)
+				must.Succeed(s, s.store.SetPaused(s.Context(), "charge", false, ada))
+			},
+			ways: ways{"recover": recoverFully},
+		},
+	})
+}
+
+func TestAClearedAlarmKeepsOtherPauses(t *testing.T) {
+	for name, pause := range map[string]func(*site, bool){
+		"of one effect": func(s *site, on bool) { must.Succeed(s, s.store.SetPaused(s.Context(), "charge", on, ada)) },
+		"of everything": func(s *site, on bool) {
+			plan, err := s.operator().PlanPauseAll(s.Context(), on)
+			apply(s, plan, err)
+		},
+	} {
+		onSite(t, name, func(s *site) {
+			deploying(release{})(s)
+			pause(s, true)
+			s.skip(1)
+			s.deploy(s.current)
+			s.see(refusal, "probably restored")
+
+			sayNothingRestored(s)
+			if !s.chargesArePaused() {
+				s.Error("the charges were resumed")
+			}
+			pause(s, false)
+			s.takeLogs()
+			s.wantAllWell()
+		})
+	}
+}
+
+func TestARewindIntoAnAcceptedGapWarns(t *testing.T) {
+	onSite(t, "and one to its end doesn't", func(s *site) {
+		skipAnOffset(s)
+		s.see(refusal, "probably restored")
+		sayNothingRestored(s)
+		s.wantAllWell()
+
+		for to, want := range map[string]bool{"3": true, "4": false} {
+			options := operate.RewindOptions{Broker: s.source("orders").(broker.Positioner), To: map[string]string{"orders": to}}
+			r := must.Get(must.Get(s.operator().PlanRewind(s.Context(), "stock", options)).Preview(s.Context(), ada))
+			if strings.Contains(strings.Join(r.Warnings, " "), "--nothing-restored") != want {
+				s.Errorf("a rewind to %s warns: %q", to, r.Warnings)
+			}
+		}
+	})
+}
+
+var takingOver = release{worker: worker.Config{TakesOver: "a move"}}
+
+// skip stops the shop, and acknowledges n new messages without it: in its own subscription, and
+// in the others that are named.
+func (s *site) skip(n int, others ...string) {
+	s.stopAll()
+	for i := range n {
+		s.publish(&yekbar.Message{ID: fmt.Sprint("skipped-", i), Topic: "orders"})
+		for _, subscription := range append(others, "orders") {
+			source := s.source(subscription)
+			delivery := must.Get(source.Receive(s.Context(), 1))[0]
+			must.Succeed(s, errors.Join(delivery.Ack(s.Context()), source.Close(s.Context())))
+		}
+	}
+
+	s.Cleanup(func() {
+		if s.booked("skipped-0") > 0 {
+			s.Error("a skipped message was applied")
+		}
+	})
+}
+
+func skipAnOffset(s *site) {
+	deploying(release{})(s)
+	s.skip(1)
+	s.deploy(s.current)
+}
+
+func sayNothingRestored(s *site) {
+	plan, err := s.told("yekbar recover --nothing-restored --reason TEXT").PlanNothingRestored(s.Context())
+	apply(s, plan, err)
+	s.deploy(s.current)
+}
+
+// loseLastPosition stops the shop as a kill does: before it has stored its last position.
+func (s *site) loseLastPosition() {
+	s.stopAll()
+	must.Succeed(s, s.store.SavePositions(s.Context(), "stock", map[string]string{"orders": strconv.Itoa(len(s.stream) - 1)}))
+}
+
+// restoring returns a cause: the release handles six orders, and the database goes back to three.
+func restoring(r release) func(*site) {
+	return func(s *site) {
+		deploying(r)(s)
+		backup := s.store.Backup()
+		deploying(r)(s)
+		s.restore(backup)
+	}
+}
+
+func (s *site) restore(backup *memstore.Store) {
+	s.stopAll()
+	s.store = backup
+	s.deploy(s.current)
+}
+
+// recoverFully follows docs/restore.md, with the positions that the message names.
+func recoverFully(s *site) {
+	s.stopAll()
+	o := s.told("yekbar recover")
+	options := operate.RecoverOptions{Brokers: []operate.RecoverBroker{{Source: s.source("orders")}}, Wait: time.Minute}
+	if to := regexp.MustCompile(`--to='stock:orders=(\d+)'`).FindStringSubmatch(s.message); to != nil {
+		options.To = map[string]map[string]string{"stock": {"orders": to[1]}}
+	}
+	plan, err := o.PlanRecover(s.Context(), options)
+	apply(s, plan, err)
+
+	s.deploy(s.current)
+	plan, err = o.PlanFinishRecovery(s.Context(), options)
+	apply(s, plan, err)
+
+	// The provider has made all these charges.
+	done, err := o.PlanDone(s.Context(), operate.Choice{Consumer: "charge", All: true}, nil)
+	apply(s, done, err)
+	s.takeLogs()
+}
+
+func (s *site) chargesArePaused() bool {
+	_, paused, err := s.store.Paused(s.Context(), "charge")
+	must.Succeed(s, err)
+	return paused
+}
+
+// addSlowConsumer adds a consumer whose checks end after those of the shop's own one.
+func (s *site) addSlowConsumer(p *pod, name string) {
+	source := s.source(name)
+	doNothing := func(context.Context, tx, *yekbar.Message) error { return nil }
+	p.app.Consume(name, slowPositions{source, source.(broker.Positioner)}, doNothing, yekbar.Config{}, worker.Config{})
+}
+
+type slowPositions struct {
+	broker.Source
+	broker.Positioner
+}
+
+func (s slowPositions) Positions(ctx context.Context) (map[string]string, error) {
+	if !wait.For(ctx, time.Second) {
+		return nil, ctx.Err()
+	}
+	return s.Positioner.Positions(ctx)
+}
+
+// An emptiedStore doesn't find the claims from before a time.
+type emptiedStore struct {
+	*memstore.Store
+	emptiedAt atomic.Int64 // in Unix nanoseconds
+}
+
+func (s *emptiedStore) Claim(ctx context.Context, consumer, id string) (yekbar.Claimed, error) {
+	claim, err := s.Store.Claim(ctx, consumer, id)
+	if err == nil && claim.At.UnixNano() < s.emptiedAt.Load() {
+		return yekbar.Claimed{}, yekbar.ErrNoClaim
+	}
+	return claim, err
+}

@@ -1,0 +1,79 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
+)
+
+// This file stores a gap for yekbar recover --nothing-restored. The first worker that finds one
+// stops its whole process. The other workers still store theirs, so that one command is enough.
+
+// lastLook is how long the checks of the start go on after another worker has found a gap.
+const lastLook = 10 * time.Second
+
+// endedByGap reports whether another worker's ErrBehindBroker has ended ctx. RunAll and package
+// service give the first cause, and errgroup the second.
+func endedByGap(ctx context.Context) bool {
+	cause := context.Cause(ctx)
+	return errors.Is(cause, recovery.ErrNeighbourHasGap) || errors.Is(cause, yekbar.ErrBehindBroker)
+}
+
+// withLastLook returns a context that ends with ctx, or lastLook later if a gap has ended ctx.
+func withLastLook(ctx context.Context) (context.Context, context.CancelFunc) {
+	if ctx.Err() != nil && !endedByGap(ctx) {
+		return ctx, func() {}
+	}
+
+	looking, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		if endedByGap(ctx) {
+			wait.For(looking, lastLook)
+		}
+		cancel()
+	})
+	return looking, func() {
+		stop()
+		cancel()
+	}
+}
+
+// storeGapAtStop stores the gap of a worker that has run, after its last acknowledgement.
+func (w *Worker) storeGapAtStop(ctx context.Context) {
+	failure := w.failure.Load()
+	lostClaims := failure != nil && errors.Is(*failure, yekbar.ErrBehindBroker)
+	if lostClaims || endedByGap(ctx) {
+		w.storeGap(ctx)
+	}
+}
+
+// storeGap stores how far the broker is ahead of the database, if it is.
+func (w *Worker) storeGap(ctx context.Context) {
+	if !w.chores.positions.seesAcknowledged() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
+	defer cancel()
+
+	gap, err := w.readGap(ctx)
+	if err == nil && !maps.Equal(gap.From, gap.To) {
+		err = settings.Change(ctx, w.can.Settings, w.p.Name(), func(s *settings.Settings, _ time.Time) { s.Gap = gap })
+	}
+	if err != nil {
+		w.log.Info("the broker's positions can't be noted for yekbar recover --nothing-restored; the next start tries again", "error", err)
+	}
+}
+
+func (w *Worker) readGap(ctx context.Context) (gap settings.Gap, err error) {
+	if gap.From, err = w.can.Positions.Positions(ctx, w.p.Name()); err != nil {
+		return gap, err
+	}
+	gap.To, err = w.chores.positions.positioner.Positions(ctx)
+	return gap, err
+}
