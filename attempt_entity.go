@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/handling"
 	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/internal/run/mark"
+	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
 // This file keeps outdated messages from the handler: see Config.Entity.
@@ -155,7 +156,7 @@ func (a *attempt) checkIgnored() (err error) {
 
 var unbrokenTie = Warning{
 	Text: "two messages of one entity have the same version, so the last to arrive wins the tie, even if it is older",
-	Mend: "let the handler ask yekbar.Tied, and return yekbar.ErrIgnored for the older message. Or let the producer send finer versions",
+	Mend: "let the handler ask yekbar.Tied, and return yekbar.ErrIgnored for the older message. Or let the producer send finer versions" + warning.EndsWithRestart,
 }
 
 // report completes an item's result after COMMIT.

@@ -14,7 +14,7 @@ var (
 	}
 	keyHidden = Warning{
 		Text: "a wrapper around the consumer hides Config.OrderingKey from the worker, so messages lose their order",
-		Mend: "let the wrapper embed the *yekbar.Consumer, or give it the method Describe",
+		Mend: "let the wrapper embed the *yekbar.Consumer, or give it the methods Describe and Config",
 	}
 	typeMisspelled = Warning{
 		Text: "Config.Type finds no type in messages that have its field in other upper and lower case, and these messages are ignored",

@@ -101,7 +101,7 @@ func (e *IdentityError) Error() string {
 	if e.Topic != "" {
 		fmt.Fprintf(&b, "of topic %s ", plain.Quote(e.Topic))
 	}
-	fmt.Fprintf(&b, "has no usable ID: %s (Config.ID says where the ID is found)", plain.Line(e.Problem))
+	fmt.Fprintf(&b, "has no usable ID: %s (Config.ID says where the ID is found; FirstID adds a place, and keeps the IDs of other messages)", plain.Line(e.Problem))
 	return b.String()
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/run/mark"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/run/warning"
 	"github.com/yekbar-go/yekbar/internal/text/jsonscan"
 )
 
@@ -201,7 +202,7 @@ var (
 	}
 	ignoredWithoutType = Warning{
 		Text: `messages have no type, so yekbar.ByType gives them to the handler for "", and they are claimed without a change`,
-		Mend: setType + `. Use yekbar.Ignore for "", which keeps such messages as dead letters`,
+		Mend: setType + `. Use yekbar.Ignore for "", which keeps such messages as dead letters` + warning.EndsWithRestart,
 	}
 )
 

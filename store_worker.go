@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // This file has the optional interfaces that the package worker needs of a store:
@@ -298,7 +299,9 @@ type RegistryStore interface {
 type SubscriptionError struct{ Consumer, Stored, Subscription string }
 
 func (e *SubscriptionError) Error() string {
-	return fmt.Sprintf("yekbar: consumer %q is registered for %q, but was started for %q: use another consumer name. Or, if both have the same messages, run: yekbar consumers confirm %s --subscription %q --reason TEXT", e.Consumer, e.Stored, e.Subscription, e.Consumer, e.Subscription)
+	return fmt.Sprintf("yekbar: consumer %q is registered for %q, but was started for %q. If both have the same messages, run: yekbar consumers confirm %s --subscription %s --reason TEXT. "+
+		"Only if the messages are different, use another consumer name: under that name, each message is new",
+		e.Consumer, e.Stored, e.Subscription, words.ShellQuote(e.Consumer), words.ShellQuote(e.Subscription))
 }
 
 // A RenamedError reports a worker that uses the former name of a consumer.
@@ -314,7 +317,7 @@ func (e *RenamedError) Error() string {
 type FormerNameError struct{ Consumer, Former, MessageID string }
 
 func (e *FormerNameError) Error() string {
-	return fmt.Sprintf("yekbar: consumer %q has no claim of message %q, which was handled under the name %q: if that is the consumer's former name, set worker.Config{FormerNames: []string{%q}}, which moves the claims. If both consumers need the messages, give each a subscription of its own. Don't rewind the broker: without the claims, each message would take effect again", e.Consumer, e.MessageID, e.Former, e.Former)
+	return fmt.Sprintf("yekbar: consumer %q has no claim of message %q, which was handled under the name %q: if that is the consumer's former name, set worker.Config{FormerNames: []string{%q}}, which moves the claims. If both consumers need the messages, give the new one a subscription of its own. Don't rewind the broker: without the claims, each message would take effect again", e.Consumer, e.MessageID, e.Former, e.Former)
 }
 
 // Is makes every FormerNameError an ErrBehindBroker.

@@ -53,7 +53,7 @@ func compareRelays(own, other minutes.Peer) (found []yekbar.Warning) {
 	if noRoutes && differs("") || slices.ContainsFunc(slices.Concat(own.Topics, other.Topics), differs) {
 		found = append(found, yekbar.Warning{
 			Text: "relays of this outbox have different addresses for one topic, and each message goes to only one of them",
-			Mend: "give all relays the same routes and URLs, or give each service its own tables (Schema or Prefix)",
+			Mend: "give all relays the same routes and URLs. A new service can have its own tables instead (Schema or Prefix). One that has handled messages would leave its claims behind",
 		})
 	}
 	return found

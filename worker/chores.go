@@ -27,6 +27,7 @@ type chores struct {
 	naming    *naming
 	risks     *riskWatch
 	order     *orderWatch
+	rivals    *rivalWatch
 	pruning   *pruning
 	heldCount *heldCount
 	positions *positionKeeper
@@ -52,6 +53,7 @@ func (w *Worker) newChores() chores {
 		naming:    names,
 		risks:     &riskWatch{log: w.log},
 		order:     &orderWatch{log: w.log},
+		rivals:    &rivalWatch{},
 		pruning:   newPruning(w.p, w.window, w.can.Resting, w.gate, w.heldUp, health),
 		heldCount: &heldCount{counter: survey.NewCounter(w.can.Counter, name), log: w.log},
 		lost:      &lostMessages{store: w.can.Operator, settings: w.can.Settings, consumer: name, formerNames: c.FormerNames, health: health},
@@ -76,6 +78,7 @@ func (w *Worker) schedule() schedule {
 		{whileReceiving, true, every(risksEvery, c.risks.again)},
 		{whileReceiving, w.mayOutliveClaims(), nowAndEvery(risksEvery, w.watchKeptMessages())},
 		{whileReceiving, c.order.source != nil, nowAndEvery(orderRisksEvery, c.order.look)},
+		{whileReceiving, len(c.rivals.atStart) > 0, every(rivalsEvery, w.watchRivals)},
 		{whileReceiving, w.mayGiveBack(), every(giveBackEvery, w.giveBackWaiting)},
 		{whileReceiving, w.can.Holding != nil, nowAndEvery(0, w.poll)},
 		{whileReceiving, w.can.Retention != nil, nowAndOnBeat(prune.Every, c.pruning.pass)},

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/records/survey"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
 // This file makes Config.FormerNames safe in a rolling deploy. A worker with the old name
@@ -83,7 +84,7 @@ func (w *Worker) awaitFormer(ctx context.Context) error {
 func (w *Worker) warnOfTwoLines(ctx context.Context) {
 	twoLines := yekbar.Warning{
 		Text: "effects with an ordering key were planned during a rolling rename, and later ones under the former name can overtake them",
-		Mend: "stop the old release, and check the order of these calls. Next time, run yekbar pause on the former name first",
+		Mend: "stop the old release, and check the order of these calls. Next time, pause the former name first" + warning.EndsWithRestart,
 	}
 	if !w.performsEffects() || w.can.Holding == nil || slices.Contains(w.warnings.All(), twoLines) {
 		return

@@ -72,9 +72,9 @@ func (w *Worker) reading() minutes.Reading {
 // affects Health.
 func (w *Worker) Warnings() []yekbar.Warning {
 	all := slices.Concat(w.warnings.All(), w.hangs.Warnings(), w.chores.risks.warnings.All(), w.chores.order.warnings.All(),
-		w.chores.figures.writer.Warnings(), w.consumerWarnings())
+		w.chores.rivals.warnings.All(), w.chores.figures.writer.Warnings(), w.consumerWarnings())
 	if w.holdUp.Lasts() {
-		all = append(all, heldUpByTimeouts)
+		all = append(all, w.heldUpByTimeouts())
 	}
 	return all
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
 // This file deals with yekbar.Config.OrderingKey, a key that the broker doesn't know.
@@ -82,7 +83,7 @@ func (w *Worker) warnIfOvertaken(j *job) {
 
 var keyChanged = yekbar.Warning{
 	Text: "parked messages have another ordering key now, so later messages of that key may have overtaken them",
-	Mend: "check the data of the messages that the log names. Change yekbar.Config.OrderingKey only while no message is parked",
+	Mend: "check the data of the messages that the log names. Change yekbar.Config.OrderingKey only while no message is parked" + warning.EndsWithRestart,
 }
 
 // underOwnKeys returns those of the leased messages that are stored under their present key.

@@ -39,7 +39,7 @@ func (w *Worker) prepare(ctx context.Context) error {
 		w.quick("the check of the imported inbox", w.checkImportedInbox),
 		w.register,
 		w.quick("the look for a former name's pause", func(ctx context.Context) error { return w.effects.rate.inheritPause(ctx, w.config.FormerNames) }),
-		w.checkPositions,
+		w.checkPositionsOrYield,
 		w.quick("moving the watermark", w.window.read),
 		w.quick("storing the settings", w.storeSettings),
 		w.quick("the look for other consumers", w.checkRivals),

@@ -62,7 +62,8 @@ func (w *Worker) checkFit() error {
 		w.warnings.Raise(w.log, warning)
 	}
 	if caps.ManyTopics && !p.Scoped() {
-		bad("the source reads several topics, which may use the same IDs: set yekbar.Config.Scope to ScopeTopic, or to ScopeGlobal if IDs are unique across all topics")
+		bad("the source reads several topics, which may use the same IDs: set yekbar.Config.Scope to ScopeGlobal if IDs are unique across all topics, and otherwise to ScopeTopic. " +
+			"ScopeTopic finds no earlier claim, so a consumer that has run before needs the steps of docs/moving.md#change-a-consumers-ids")
 	}
 	if caps.Lease > 0 && !caps.Extendable && p.Timeout() >= caps.Lease {
 		bad("a handler may take %v, but the broker's lease ends after %v and can't be extended: lower yekbar.Config.Timeout or raise the lease", p.Timeout(), caps.Lease)

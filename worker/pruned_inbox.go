@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/parts/described"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
 // An inbox that was pruned protects only its latest messages. A new subscription that begins
@@ -48,7 +49,7 @@ func (w *Worker) checkImportedInbox(ctx context.Context) error {
 		mend := "create the subscription again, with start_after=" + other
 		switch first := slices.Index(claimed, true); {
 		case first > 0 && !slices.Contains(claimed[first:], false):
-			return fmt.Errorf("%w: %s. So %s. If the earlier ones were never applied, run: yekbar consumers confirm %s --identity --reason TEXT", errPrunedInbox, text, mend, w.p.Name())
+			return fmt.Errorf("%w: %s. So %s. If the earlier ones were never applied, run: yekbar consumers confirm %s --identity --reason TEXT", errPrunedInbox, text, mend, words.ShellQuote(w.p.Name()))
 		case first >= inboxLook: // the inbox also lacks recent messages, so it may be for rare ones
 			w.warnings.Saw(w.log, yekbar.Warning{Text: text, Mend: "if the inbox was pruned, they take effect again: stop the worker, check your data, and " + mend})
 		}

@@ -23,9 +23,16 @@ var _ tenantReader = (*yekbar.Consumer[int])(nil)
 // hours such failures pause the consumer, like any others. But they don't make it unhealthy.
 var errFailsAlone = errors.New("only slow tenants fail")
 
-var heldUpByTimeouts = yekbar.Warning{
-	Text: "messages that time out, or fail after a long time, occupy the handlers, so other messages must wait",
-	Mend: "repair what they wait for. If they belong to a few customers or destinations, set yekbar.Config.Tenant (for an effect: Config.Consumer.Tenant), and the others go on",
+// heldUpByTimeouts returns the warning of a worker that knows no tenants.
+func (w *Worker) heldUpByTimeouts() yekbar.Warning {
+	cure := "set yekbar.Config.Tenant (for an effect: Config.Consumer.Tenant), and the others go on"
+	if c, known := w.consumerConfig(); !known || c.Tenant != nil {
+		cure = "the worker needs yekbar.Config.Tenant, which a wrapper around the consumer hides: let the wrapper embed the *yekbar.Consumer"
+	}
+	return yekbar.Warning{
+		Text: "messages that time out, or fail after a long time, occupy the handlers, so other messages must wait",
+		Mend: "repair what they wait for. If they belong to a few customers or destinations, " + cure,
+	}
 }
 
 // mayGiveWay reports whether one message can wait in the database while later ones run.
@@ -156,7 +163,8 @@ func (a *attempt) noteIfSlow(j *job, err error) {
 	case w.tenantReader == nil && w.handlersAreTaken():
 		failure := tenants.Failure{Took: took + a.waited, First: len(j.failures.Errors) == 0, Busy: time.Duration(w.counters.processTime.Load())}
 		if w.holdUp.Add(failure) {
-			w.log.Warn(heldUpByTimeouts.Text+": "+heldUpByTimeouts.Mend, "message", j.name())
+			heldUp := w.heldUpByTimeouts()
+			w.log.Warn(heldUp.Text+": "+heldUp.Mend, "message", j.name())
 		}
 	}
 }

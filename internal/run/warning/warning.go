@@ -21,6 +21,10 @@ type Warning = struct{ Text, Mend string }
 // Lasts is how long the cause of an event counts as lasting; see [Set.Saw].
 const Lasts = 24 * time.Hour
 
+// EndsWithRestart closes the advice about an event whose repair needs no new release. The
+// process can't see such a repair.
+const EndsWithRestart = ". This warning ends with a restart, or a day after the last case"
+
 // Unlogged is the logger for a warning whose owner writes a log line of its own.
 var Unlogged = slog.New(slog.DiscardHandler)
 
