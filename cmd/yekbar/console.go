@@ -97,6 +97,7 @@ func (c *consoleCommand) Run(p *program) error {
 		if err != nil {
 			return &statusError{exitUsage, errors.New(asFlags.Replace(err.Error()))}
 		}
+		defer func() { p.say("yekbar console: stopped") }()
 		if proxy != nil {
 			p.say(fmt.Sprintf("yekbar console: %s, on %s for the proxy at %s", s.database, l.Addr(), strings.Join(c.TrustedProxy, ", ")))
 			return web.Serve(ctx, l, web.OnlyHosts(c.Host, proxy.Guard(pages)), log)

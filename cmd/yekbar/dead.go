@@ -104,7 +104,7 @@ type deadReplayCommand struct {
 	AsIs          bool   `help:"With --payload: use the file's bytes unchanged and unchecked."`
 	EvenIfApplied bool   `help:"Also replay messages that may have taken effect already. Name their IDs."`
 	Pace          int    `placeholder:"N" help:"With --all: N messages become due each second. Default: all at once."`
-	Wait          bool   `help:"With --all: wait until each message was tried once. The exit status is 3 unless all were applied."`
+	Wait          bool   `help:"Wait until each message was tried once. The exit status is 3 unless all were applied."`
 	Batch         string `placeholder:"ID" help:"With --all: the ID of the batch. The same command with the same ID only completes it. Default: a new ID."`
 }
 
@@ -114,7 +114,7 @@ func (deadReplayCommand) Help() string {
 
 --all replays the oldest message first. It leaves out messages that may have taken effect already (` + strings.Join(reasons.Where(reasons.Reason.MayRepeat), ", ") + `). Look at each of them with yekbar dead show, then name its ID and add --even-if-applied. For unknown, use yekbar effects resolve instead: a replay doesn't repeat a call that may have been made.
 
-Try a repair on a few messages first, with --limit 10 --wait. Then replay the rest at a --pace that the handler's database and services can take. Each replay with --all is a batch: yekbar dead progress shows what became of it, and yekbar dead stop takes its untried messages back. --pace, --wait and --batch need version 5 of the tables.
+Try a repair on a few messages first, with --limit 10 --wait. Then replay the rest at a --pace that the handler's database and services can take. Each replay with --all is a batch: yekbar dead progress shows what became of it, and yekbar dead stop takes its untried messages back. --pace and --batch need version 5 of the tables.
 
 The pace only spreads the times at which the messages are due, so they pile up while the consumer is paused. Parked messages behind a replayed one of their ordering key follow without a pace. If the command is killed, each message is either dead or replayed: repeat it with --batch. On version 4 of the tables, a repeated --limit takes the next messages.
 
@@ -128,7 +128,7 @@ A warning tells you if later messages of the same ordering key are held, or may 
 
 Examples:
 
-    yekbar dead replay inventory 0198c5f2-7a1e --reason 'article was added'
+    yekbar dead replay inventory 0198c5f2-7a1e --wait --reason 'article was added'
     yekbar dead replay inventory 0198c5f2-7a1e --payload fixed.json \
         --reason 'quantity was negative'
     yekbar dead replay inventory --all --held-as attempts --by ada \
@@ -143,8 +143,8 @@ Examples:
 
 // Run replays the messages.
 func (c *deadReplayCommand) Run(p *program) error {
-	if !c.All && (c.Wait || c.Batch != "") {
-		return &statusError{exitUsage, errors.New("--wait and --batch require --all")}
+	if !c.All && c.Batch != "" {
+		return &statusError{exitUsage, errors.New("--batch requires --all")}
 	}
 	r := operate.ReplayOptions{EvenIfApplied: c.EvenIfApplied, Pace: c.Pace, Batch: c.Batch}
 	if c.Payload != "" {
@@ -161,13 +161,15 @@ func (c *deadReplayCommand) Run(p *program) error {
 		if d.By, err = c.actor(); err != nil {
 			return err
 		}
-		if c.Wait || c.Batch != "" { // without batches, a replay would silently lack both
+		if c.Batch != "" { // on tables without batches, a replay would silently ignore it
 			if _, err := s.Batches(ctx, c.Consumer, 1); err != nil {
 				return err
 			}
 		}
 		if c.Wait {
-			d.Follow = s.follow
+			d.Follow = func(ctx context.Context, replay *operate.Changes) (operate.Batch, error) {
+				return s.FollowReplay(ctx, replay, s.out.Following)
+			}
 		}
 		plan, err := s.PlanReplay(ctx, c.choice(), r)
 		if err != nil {

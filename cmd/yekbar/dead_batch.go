@@ -13,7 +13,7 @@ type deadProgressCommand struct {
 	jsonFlag
 	Consumer string `placeholder:"NAME" help:"Without a batch: only the replays of this consumer."`
 	Limit    int    `default:"10" placeholder:"N" help:"Without a batch: print the newest N, up to 100. Default: ${default}."`
-	Wait     bool   `help:"Wait until each message of the batch was tried once. The exit status is 3 unless all were applied."`
+	Wait     bool   `help:"Wait until each message of the batch, or of the newest batch, was tried once. The exit status is 3 unless all were applied."`
 	Batch    string `arg:"" optional:"" help:"The batch, as yekbar dead replay --all prints it. Default: the newest ones."`
 }
 
@@ -47,7 +47,14 @@ func (c *deadProgressCommand) Run(p *program) error {
 	return c.withSession(p, c.JSON, func(ctx context.Context, s *session) error {
 		switch {
 		case c.Batch == "" && c.Wait:
-			return operate.Refused("--wait requires a batch")
+			newest, err := s.Batches(ctx, c.Consumer, 1)
+			if err != nil {
+				return err
+			}
+			if len(newest) == 0 {
+				return operate.Refused("--wait requires a batch, and there was no yekbar dead replay --all yet")
+			}
+			c.Batch = newest[0].ID
 		case c.Batch == "":
 			return s.out.Batches(s.Batches(ctx, c.Consumer, c.Limit))
 		case c.Consumer != "":
@@ -55,18 +62,13 @@ func (c *deadProgressCommand) Run(p *program) error {
 		}
 		b, err := s.Batch(ctx, c.Batch)
 		if err == nil && c.Wait {
-			b, err = s.follow(ctx, c.Batch)
+			b, err = s.Follow(ctx, c.Batch, s.out.Following)
 		}
 		if err = s.out.Batches([]operate.Batch{b}, err); err == nil && c.Wait {
 			return b.Err()
 		}
 		return err
 	})
-}
-
-// follow waits for a batch, and prints its progress meanwhile.
-func (s *session) follow(ctx context.Context, batch string) (operate.Batch, error) {
-	return s.Follow(ctx, batch, s.out.Following)
 }
 
 type deadStopCommand struct {

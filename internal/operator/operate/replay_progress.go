@@ -45,7 +45,14 @@ func (b Batch) Err() error {
 	if b.Applied == b.Messages {
 		return nil
 	}
-	return Partly("%d of %d messages of batch %s were not applied", b.Messages-b.Applied, b.Messages, b.ID)
+	return Partly("%d of %d messages of %s were not applied", b.Messages-b.Applied, b.Messages, b.name())
+}
+
+func (b Batch) name() string {
+	if b.ID == "" {
+		return "the replay"
+	}
+	return "batch " + b.ID
 }
 
 func newBatch(p *yekbar.ReplayProgress) Batch {
@@ -88,9 +95,13 @@ const (
 // Follow waits until no message of a batch is Waiting. Meanwhile it calls report with each
 // change. It calls it once with stalled if all messages are due and nothing changes.
 func (o *Operator) Follow(ctx context.Context, id string, report func(b Batch, stalled bool) error) (Batch, error) {
+	return o.follow(ctx, report, func() (Batch, error) { return o.Batch(ctx, id) })
+}
+
+func (o *Operator) follow(ctx context.Context, report func(Batch, bool) error, read func() (Batch, error)) (Batch, error) {
 	var before Batch
 	for quiet := time.Duration(0); ; {
-		b, err := o.Batch(ctx, id)
+		b, err := read()
 		if err != nil || b.Waiting == 0 {
 			return b, err
 		}
@@ -109,7 +120,7 @@ func (o *Operator) Follow(ctx context.Context, id string, report func(b Batch, s
 			return b, err
 		}
 		if !wait.For(ctx, followEvery) {
-			return b, fmt.Errorf("batch %s goes on: %w", id, ctx.Err())
+			return b, fmt.Errorf("%s goes on: %w", b.name(), ctx.Err())
 		}
 	}
 }

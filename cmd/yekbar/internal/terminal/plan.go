@@ -17,8 +17,8 @@ type Decision struct {
 	DryRun bool // print the plan's preview, and change nothing
 	// Ask asks a person the plan's question. Nil: nobody can answer.
 	Ask func(question string) (yes bool, err error)
-	// Follow waits for the batch of a replay. Nil: the command ends when it is written.
-	Follow func(ctx context.Context, batch string) (operate.Batch, error)
+	// Follow waits for the messages of a replay. Nil: the command ends when it is written.
+	Follow func(ctx context.Context, replay *operate.Changes) (operate.Batch, error)
 }
 
 // CarryOut previews or applies a plan, and prints the result.
@@ -44,8 +44,8 @@ func CarryOut[R any](ctx context.Context, p *Printer, plan *operate.Plan[R], d D
 	result, err := run(ctx, d.By)
 	switch r := any(result).(type) {
 	case operate.Changes:
-		if d.Follow != nil && err == nil && !r.DryRun && r.Batch != "" {
-			return p.followed(&r, func() (operate.Batch, error) { return d.Follow(ctx, r.Batch) })
+		if d.Follow != nil && err == nil && !r.DryRun && (r.Batch != "" || len(r.Done) > 0) {
+			return p.followed(&r, func() (operate.Batch, error) { return d.Follow(ctx, &r) })
 		}
 		return p.changes(&r, err)
 	case operate.Erased:
