@@ -3,6 +3,7 @@ package httpkey
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -30,7 +31,7 @@ var (
 // the end. See Config.NoMinutes.
 //
 // A Handler is a worker.Runner, so worker.RunAll can run it beside your workers. If
-// the database is unavailable, Run logs that and tries again a minute later. It also
+// deleting fails, Run tries again a minute later, and warns unless the cause is an outage. It also
 // warns while deleting has not caught up for an hour, or for a thirtieth of the retention
 // if that is longer.
 func (h *Handler[Tx]) Run(ctx context.Context) error {
@@ -48,10 +49,12 @@ func (h *Handler[Tx]) Run(ctx context.Context) error {
 		if err == nil {
 			err = marks.Pass(ctx)
 		}
-		if err != nil && ctx.Err() == nil && !process.Recovering() {
-			h.warnings.Raise(h.config.Logger, failedPruning, "handler", h.consumer.Name(), "error", err)
-		} else {
+		switch {
+		case err == nil || ctx.Err() != nil:
 			h.warnings.Clear(failedPruning)
+		case process.Recovering(), errors.Is(err, yekbar.ErrUnavailable): // the log has these already
+		default:
+			h.warnings.Raise(h.config.Logger, failedPruning, "handler", h.consumer.Name(), "error", err)
 		}
 		if keys.Problem() == nil && marks.Problem() == nil {
 			h.warnings.Clear(slowPruning)

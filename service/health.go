@@ -145,7 +145,9 @@ func (c *startChecks) try(ctx context.Context, check func(context.Context) error
 	defer cancel()
 	err := check(limited)
 	if err == nil {
-		c.failure.Store(nil)
+		if c.failure.Swap(nil) != nil {
+			c.log.Info("the check of the database has passed")
+		}
 		c.causes = warning.Causes{}
 	} else if ctx.Err() == nil && !standstill.Of(ctx).Recovering() {
 		c.failure.Store(&err)

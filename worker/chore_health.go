@@ -26,7 +26,7 @@ type choreHealth struct {
 // have topics of their own. what is the text for the log.
 func (h choreHealth) note(ctx context.Context, topic, what string, err error) {
 	if err == nil {
-		h.clear(topic)
+		h.end(topic)
 		return
 	}
 	if h.excuses(err) {
@@ -42,6 +42,13 @@ func (h choreHealth) note(ctx context.Context, topic, what string, err error) {
 	}
 	if h.set(topic, err) {
 		h.log.Error(what, "error", err)
+	}
+}
+
+// end removes a problem, and logs that if there was one.
+func (h choreHealth) end(topic string) {
+	if h.clear(topic) {
+		h.log.Info("a problem of the worker has ended", "problem", topic)
 	}
 }
 

@@ -128,6 +128,18 @@ func (w *Worker) heldUp() bool {
 	return w.health.standstill().Recovering() || errors.Join(all["database"], all["destination"], all["environment"], all["handler"]) != nil
 }
 
+// logLapsed logs the end of outages for which no message was left to show it.
+func (w *Worker) logLapsed() {
+	for _, topic := range w.health.takeLapsed() {
+		switch {
+		case topic == "database" && !w.paused.answeredAt().IsZero():
+			w.log.Info("the database answers again")
+		case topic == "destination":
+			w.log.Info("no effect of this worker waits for the destination any more")
+		}
+	}
+}
+
 // noteDatabase logs the beginning and the end of an outage, of the database or of
 // the destination of effects.
 func (w *Worker) noteDatabase(state dbState, outage error) {

@@ -157,7 +157,7 @@ func (w *Worker) readMovedKeys(ctx context.Context, jobs []*job) bool {
 		switch {
 		case err == nil:
 			w.keys.assignments = n
-			w.health.clear("keys")
+			w.chores.health.end("keys")
 			return true
 		case ctx.Err() != nil:
 			return false

@@ -3,6 +3,7 @@ package worker
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,6 +22,7 @@ type problems struct {
 
 	mu      sync.Mutex
 	byTopic map[string]problem
+	ended   []string             // the topics that have lapsed, until takeLapsed
 	steps   map[string]step      // that are running
 	blocked map[string]time.Time // since when each try of a chore has run out of time
 	unheld  map[*job]bool        // the jobs of the topic "hold"
@@ -132,11 +134,22 @@ func (p *problems) now(a activity) map[string]error {
 	for topic, found := range p.byTopic {
 		if a.running && p.lapsed(topic, found.at, a) {
 			delete(p.byTopic, topic)
+			p.ended = append(p.ended, topic)
 		} else {
 			all[topic] = found.err
 		}
 	}
 	return all
+}
+
+// takeLapsed returns the topics whose problems have lapsed since the last call, and not returned.
+func (p *problems) takeLapsed() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	ended := slices.DeleteFunc(p.ended, func(topic string) bool { return p.byTopic[topic].err != nil })
+	p.ended = nil
+	return ended
 }
 
 const blockedAdvice = "another transaction has a lock, or the server doesn't answer. yekbar doctor names long transactions"

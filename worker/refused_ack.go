@@ -20,8 +20,9 @@ func (w *Worker) noteAck(j *job, err error) {
 	case err == nil && last != nil:
 		// While the refused job is tried again, only its own success counts. On Kafka, an Ack
 		// behind an unfinished message succeeds without the broker.
-		if last.job == j || !slices.Contains(w.jobs.all(), last.job) {
-			w.health.refusedAck.CompareAndSwap(last, nil)
+		counts := last.job == j || !slices.Contains(w.jobs.all(), last.job)
+		if counts && w.health.refusedAck.CompareAndSwap(last, nil) {
+			w.log.Info("the broker takes acknowledgements again")
 		}
 	case err != nil && !nothingToSettle(err) && !unanswered(err):
 		if w.health.refusedAck.Swap(&refusedAck{j, err, time.Now()}) == nil {

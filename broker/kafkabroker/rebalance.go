@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/yekbar-go/yekbar/broker/adapter"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker/internal/turns"
 )
 
@@ -107,7 +108,7 @@ func (s *Source) onLost(_ context.Context, _ *kgo.Client, removed map[string][]i
 		}
 	}
 	s.mu.Unlock()
-	if len(ps) > 0 {
+	if len(ps) > 0 && !adapter.StoodStill() {
 		s.config.Logger.Warn("partitions were lost: the group got no heartbeat, or has removed this member",
 			"group", s.config.Group, "partitions", partitionNames(ps))
 	}

@@ -173,7 +173,7 @@ func (p *Publisher) onDisconnected() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	close(p.conn.lost)
-	if !p.closed {
+	if !p.closed && !adapter.StoodStill() {
 		attributes := []any{"client_id", p.config.ClientID}
 		if e := p.session.disconnectReason.Load(); e != nil {
 			attributes = append(attributes, "error", e)

@@ -212,7 +212,7 @@ func (s *Source) onDisconnected() bool {
 		s.firstConnect.fail(s.connectionProblem())
 		s.config.Logger.Error("connections to the MQTT server end soon after they are made: does another client use the client ID?",
 			"client_id", s.config.ClientID, "in_a_row", s.shortConnections, "error", s.connectError)
-	default:
+	case !adapter.StoodStill():
 		s.config.Logger.Warn("the connection to the MQTT server is lost", "client_id", s.config.ClientID, "error", s.connectError)
 	}
 	return true

@@ -76,7 +76,7 @@ func (ch *sourceChannel) watch(closed chan *amqp.Error, cancelled chan string) {
 			}
 			// This is usually consumer_timeout. The server's text says how long
 			// that is.
-			if err.Server && err.Code == amqp.PreconditionFailed {
+			if err.Server && err.Code == amqp.PreconditionFailed && !adapter.StoodStill() {
 				config := &ch.source.config
 				config.Logger.Warn("the server closed the channel: it delivers all unsettled messages again",
 					"queue", config.Queue, "ack_timeout", config.AckTimeout, "server", err.Reason,

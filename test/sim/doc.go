@@ -40,6 +40,7 @@
 //	limit.go      a broker that gives a message up after some deliveries
 //	push.go       a client that passes its messages to package push
 //	process.go    processes, which are killed, frozen and stopped
+//	standstill.go what a frozen process may log
 //	network.go    the faults of a call
 //	database.go   the database, as a process reaches it
 //	source.go     the broker, as a process reaches it
@@ -65,7 +66,7 @@
 //   - Only an idle worker survives a restore.
 //   - A message may be lost after its last delivery, because faults can keep every process
 //     from storing it. The check is that no worker runs it without having tried that.
-//   - A frozen process reaches nothing, but its timers run.
+//   - A frozen process reaches nothing, but its timers run. So it is told of its freeze.
 //   - If the broker delivers a message while an earlier one is out of the worker's hands,
 //     the order of that earlier one is not checked.
 package sim

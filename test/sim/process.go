@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/run/standstill"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/worker"
@@ -46,8 +47,9 @@ type process struct {
 
 	// The world's lock guards these.
 	dead      bool
-	hasHung   bool             // in Config.Type
-	thaw      time.Time        // it is frozen until then
+	hasHung   bool      // in Config.Type
+	thaw      time.Time // it is frozen until then
+	freezes   freezes
 	started   map[string]bool  // IDs of the messages whose start it may have recorded
 	afterCall map[any]bool     // transactions that a ThenFunc has had
 	commits   map[string]int64 // messages that it has applied, by consumer
@@ -111,6 +113,7 @@ func (w *world) newBareProcess(slot int, name string) *process {
 		started: map[string]bool{}, afterCall: map[any]bool{}, commits: map[string]int64{}, owed: map[string][]string{},
 	}
 	p.ctx, p.stop = context.WithCancel(background)
+	p.ctx, p.freezes.tell = standstill.Simulate(p.ctx)
 	lines := slog.DiscardHandler
 	if *show != "" {
 		lines = slog.NewTextHandler(p, nil)
@@ -220,7 +223,7 @@ func (p *process) suffer(fault string) {
 		close(p.killed)
 		p.stop()
 	case "freeze":
-		p.thaw = time.Now().Add(p.upTo(longestFreeze))
+		p.freeze(p.upTo(longestFreeze))
 	}
 	for id := range p.started {
 		if p.about(id).deaths++; fault == "freeze" { // its handler exceeds its timeout

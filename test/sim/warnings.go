@@ -32,6 +32,10 @@ func (l logReader) Handle(ctx context.Context, r slog.Record) error {
 	case strings.Contains(line, "tenant of this message is slow"):
 		p.locked(func() { p.occurred("a tenant is slow") })
 	case r.Level < slog.LevelWarn:
+	case strings.Contains(line, "the process stood still"):
+		p.locked(func() { p.checkStoodStill(line) })
+	case isAlarm(line):
+		p.locked(func() { p.checkNotFrozen(line) })
 	case strings.Contains(line, "was restored"):
 		p.locked(func() { p.checkLogged(line, p.lostClaims || p.looksRestored) })
 	case strings.Contains(line, "this consumer is new"):

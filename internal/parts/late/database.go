@@ -37,6 +37,9 @@ func AwaitDatabase(ctx context.Context, log *slog.Logger, store yekbar.Migrator)
 	var causes warning.Causes
 	for failures := 1; ; failures++ {
 		err := Ping(ctx, store)
+		if err == nil && causes.Any() {
+			log.Info("the database is available, and the process goes on")
+		}
 		if !databaseIsDown(err) {
 			return err
 		}

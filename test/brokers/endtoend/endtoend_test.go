@@ -33,6 +33,7 @@ func TestMain(m *testing.M) {
 	subprocess.Role("worker", runMemoryWorker)
 	subprocess.Role("membroker", runMembroker)
 	subprocess.Role("relay", runMemoryRelay)
+	subprocess.Role("stopped shop", runStoppedShop)
 	os.Exit(servers.Main(m))
 }
 
