@@ -60,16 +60,29 @@ func (s *Source) WatchLosses(ctx context.Context, w broker.LossWatch) error {
 		}
 	}
 
+	logOf := func(stream string) string { return w.Positions[createdKey(stream)] }
+	s.monitor.backlog.Load(w, logOf)
+	s.followStream(logOf(s.config.Stream), now)
+
 	s.monitor.bookmark.Store(bookmarkOf(now))
 	s.monitor.losses.Watch(w)
 	return s.monitor.losses.Flush(ctx)
 }
 
 // LossBookmark is for the worker: see broker.LossWatch.
-func (s *Source) LossBookmark(context.Context) string {
+func (s *Source) LossBookmark(ctx context.Context) string {
+	// The last snapshot is no evidence of a backlog: its messages may have been handled since.
+	if s.nc.IsConnected() {
+		ctx, cancel := context.WithTimeout(ctx, streamsTimeout)
+		defer cancel()
+		if now, err := s.refresh(ctx); err == nil {
+			s.monitor.backlog.Note(now.waiting())
+		}
+	}
+
 	b := s.monitor.bookmark.Load()
 	if b == nil || s.monitor.losses.Pending() {
 		return ""
 	}
-	return fmt.Sprintf(bookmarkFormat, b.created, b.next, b.deliveries, b.holes)
+	return fmt.Sprintf(bookmarkFormat, b.created, b.next, b.deliveries, b.holes) + s.monitor.backlog.Bookmark()
 }

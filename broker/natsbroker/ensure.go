@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -22,11 +23,18 @@ func EnsureStream(ctx context.Context, js jetstream.JetStream, c jetstream.Strea
 	have := s.CachedInfo().Config.Subjects
 	for _, subject := range c.Subjects {
 		if !slices.ContainsFunc(have, func(h string) bool { return covers(h, subject) }) {
-			return fmt.Errorf("yekbar/broker/natsbroker: the stream %q exists with the subjects %q, but without %q: add the subject (nats stream edit), or use another name",
-				c.Name, have, subject)
+			return fmt.Errorf("yekbar/broker/natsbroker: the stream %q exists with the subjects %q, but without %q: add the subject (nats stream edit %[1]s --subjects '%[4]s')",
+				c.Name, have, subject, strings.Join(widened(have, subject), ","))
 		}
 	}
 	return nil
+}
+
+// widened adds a subject to others. It leaves out those that the subject covers, because the
+// server refuses an overlap.
+func widened(subjects []string, subject string) []string {
+	others := slices.DeleteFunc(slices.Clone(subjects), func(s string) bool { return covers(subject, s) })
+	return append(others, subject)
 }
 
 // EnsureConsumer creates the durable pull consumer that c describes, unless one with its
@@ -86,8 +94,8 @@ func (c SourceConfig) compare(have jetstream.ConsumerConfig) error {
 	edit := fmt.Sprintf("nats consumer edit %s %s", c.Stream, c.Durable)
 	for _, subject := range wanted {
 		if !delivers(have, subject) {
-			return fmt.Errorf("yekbar/broker/natsbroker: the consumer %q of the stream %q exists for the subjects %q, and does not deliver %q: add the subject (%s --filter …, with all subjects), or use another name",
-				c.Durable, c.Stream, filters, subject, edit)
+			return fmt.Errorf("yekbar/broker/natsbroker: the consumer %q of the stream %q exists for the subjects %q, and does not deliver %q: add the subject (%s --filter '%s'). The consumer doesn't go back for its earlier messages",
+				c.Durable, c.Stream, filters, subject, edit, strings.Join(widened(filters, subject), "' --filter '"))
 		}
 	}
 	differs := func(setting string, has, wants any, flag string) {
@@ -95,13 +103,13 @@ func (c SourceConfig) compare(have jetstream.ConsumerConfig) error {
 			"stream", c.Stream, "consumer", c.Durable, "setting", setting, "has", has, "config", wants, "change", edit+" "+flag)
 	}
 	if slices.ContainsFunc(filters, func(f string) bool { return !delivers(jetstream.ConsumerConfig{FilterSubjects: wanted}, f) }) {
-		differs("subjects", filters, wanted, "--filter …")
+		differs("subjects", filters, wanted, "--filter '"+strings.Join(wanted, "' --filter '")+"'")
 	}
 	if c.AckWait > 0 && c.AckWait != have.AckWait {
 		differs("AckWait", have.AckWait, c.AckWait, "--wait "+c.AckWait.String())
 	}
 	if c.MaxDeliver != 0 && max(c.MaxDeliver, -1) != have.MaxDeliver {
-		differs("MaxDeliver", have.MaxDeliver, c.MaxDeliver, fmt.Sprintf("--max-deliver %d", c.MaxDeliver))
+		differs("MaxDeliver", have.MaxDeliver, c.MaxDeliver, fmt.Sprintf("--max-deliver=%d", c.MaxDeliver))
 	}
 	if c.MaxAckPending > 0 && c.MaxAckPending != have.MaxAckPending {
 		differs("MaxAckPending", have.MaxAckPending, c.MaxAckPending, fmt.Sprintf("--max-pending %d", c.MaxAckPending))

@@ -34,6 +34,7 @@ type monitor struct {
 	start     sync.Once   // runs with the first Receive
 	unencoded atomic.Bool // a message has come that needs SourceConfig.Verbatim
 	losses    adapter.Losses
+	backlog   adapter.Backlog
 	bookmark  atomic.Pointer[bookmark] // of the last snapshot whose losses are noted
 
 	mu         sync.Mutex // held while a snapshot is read and compared
@@ -73,7 +74,7 @@ func (s *Source) refresh(ctx context.Context) (snapshot, error) {
 		now, err = readSnapshot(ctx, s.js, s.config)
 	}
 	if err != nil {
-		return snapshot{}, err
+		return snapshot{}, s.explainDeleted(err)
 	}
 	if !now.streamUnknown() && now.consumer.Delivered.Stream > now.stream.State.LastSeq && !takesWholeStream(now) {
 		if again, err := s.js.Stream(ctx, s.config.Stream); err == nil { // without it a loss may be missed
@@ -81,6 +82,7 @@ func (s *Source) refresh(ctx context.Context) (snapshot, error) {
 		}
 	}
 	s.monitor.last, s.monitor.takenAt = now, time.Now()
+	s.followStream(previous.created(), now)
 	if !previous.consumer.Created.Equal(now.consumer.Created) { // it was deleted and created again
 		s.loseAll()
 		s.monitor.redeliveries.reset()

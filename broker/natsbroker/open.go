@@ -81,6 +81,10 @@ func openSource(ctx context.Context, rawURL string, prepare func(context.Context
 	created := false
 	if ensure && err == nil {
 		created, err = ensureConsumer(ctx, js, c)
+		if errors.Is(err, jetstream.ErrStreamNotFound) {
+			err = fmt.Errorf("yekbar/broker/natsbroker: stream %q: %w; add stream_subjects=SUBJECTS to the URL, or create it (EnsureStream, or nats stream add)",
+				c.Stream, jetstream.ErrStreamNotFound)
+		}
 	}
 	var s *Source
 	if err == nil {
@@ -91,6 +95,7 @@ func openSource(ctx context.Context, rawURL string, prepare func(context.Context
 		return nil, u.Clean(err)
 	}
 	s.ownsConn, s.createdConsumer = true, created
+	s.ensures = ensure
 	s.wantedStream = stream
 	return s, nil
 }
@@ -123,6 +128,7 @@ func OpenPublisher(ctx context.Context, rawURL string) (*Publisher, error) {
 		return nil, u.Clean(err)
 	}
 	p.ownsConn = true
+	p.ensured = stream.Subjects
 	if ensure {
 		logWeakerStream(ctx, js, stream)
 	}

@@ -38,7 +38,8 @@ type Publisher struct {
 	nc       *nats.Conn
 	js       jetstream.JetStream
 	config   PublisherConfig
-	ownsConn bool // Close closes the connection
+	ownsConn bool     // Close closes the connection
+	ensured  []string // the subjects of the stream that OpenPublisher creates
 
 	confirmations *confirmations
 	streams       *streamCache
@@ -259,7 +260,11 @@ func (p *Publisher) explainNoAnswer(subject string, err error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
 	if _, lookup := p.js.StreamNameBySubject(ctx, subject); errors.Is(lookup, jetstream.ErrStreamNotFound) {
-		return fmt.Errorf("%w: no stream has its subject; create one (EnsureStream, or nats stream add): %w", broker.ErrUnroutable, err)
+		cure := "create one (EnsureStream, or nats stream add), or restart the service that creates it"
+		if slices.ContainsFunc(p.ensured, func(f string) bool { return covers(f, subject) }) {
+			cure = "restart the service, which creates it again"
+		}
+		return fmt.Errorf("%w: no stream has its subject; %s: %w", broker.ErrUnroutable, cure, err)
 	}
 	return fmt.Errorf("%w: its stream does not answer: %w", broker.ErrOutage, err)
 }

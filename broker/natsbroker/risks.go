@@ -60,7 +60,7 @@ func (s *Source) Risks(context.Context) ([]broker.Risk, error) {
 			"when a subject of the stream %q is full (max_msgs_per_subject), it deletes its oldest messages, which are not acknowledged yet", name)
 	}
 	if stream.Storage == jetstream.MemoryStorage {
-		add("create the stream with file storage", "the stream %q is only in memory: its messages are lost when all servers that have it stop", name)
+		add("storage can't be changed. Stop the publishers, wait until all consumers have finished, delete the stream, and create it with file storage", "the stream %q is only in memory: its messages are lost when all servers that have it stop", name)
 	}
 	return append(risks, weakerStream(stream, s.wantedStream)...), nil
 }

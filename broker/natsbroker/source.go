@@ -28,6 +28,7 @@ import (
 //
 //	monitor.go    compares the state of the stream and the consumer every 2 s
 //	loss.go       finds messages that were removed before the consumer got them
+//	deleted.go    handles a stream or a consumer that was deleted
 //	positions.go  goes back after a restore of the database
 //
 // errors.go says for each error whether it passes by itself, by its type or code and never
@@ -51,6 +52,7 @@ type Source struct {
 	caps            broker.Capabilities
 	queueIDs        []string
 	ownsConn        bool                   // Close closes the connection
+	ensures         bool                   // the URL has ensure=true
 	createdConsumer bool                   // OpenSource created the durable consumer
 	unordered       atomic.Bool            // see NeedOrder
 	wantedStream    jetstream.StreamConfig // as the URL describes it
@@ -170,6 +172,10 @@ func (s *Source) receiveProblem(ctx context.Context, err error) error {
 		return fmt.Errorf("yekbar/broker/natsbroker: consumer %q of the stream %q: %w", s.config.Durable, s.config.Stream, err)
 	case errors.As(err, &ended):
 		return s.explainEnd(ctx, ended)
+	case errors.Is(err, jetstream.ErrNoHeartbeat): // older servers don't answer for a missing consumer
+		if _, why := s.refresh(ctx); isMissing(why) {
+			return why
+		}
 	}
 	return problem(s.js, err, "consumer %q of the stream %q", s.config.Durable, s.config.Stream)
 }
@@ -181,7 +187,7 @@ func (s *Source) receiveProblem(ctx context.Context, err error) error {
 func (s *Source) explainEnd(ctx context.Context, ended *requestEndedError) error {
 	now, err := s.refresh(ctx)
 	switch {
-	case errors.Is(err, jetstream.ErrConsumerNotFound), errors.Is(err, jetstream.ErrStreamNotFound), errors.Is(err, jetstream.ErrNotPullConsumer):
+	case isMissing(err), errors.Is(err, jetstream.ErrNotPullConsumer):
 		return err
 	case err != nil:
 		return fmt.Errorf("%w: %w", broker.ErrOutage, err)
@@ -295,7 +301,7 @@ func checkConsumer(c SourceConfig, info jetstream.ConsumerConfig) error {
 	case info.HeadersOnly:
 		return bad("delivers headers only, so that every payload would be empty: switch headers_only off (nats consumer edit %s %s --no-headers-only)", c.Stream, c.Durable)
 	case info.PriorityPolicy != jetstream.PriorityPolicyNone:
-		return bad("has priority groups, which this package does not support: create it without them")
+		return bad("has priority groups, which this package does not support. Use a new name, with ensure=true&start_after=%s in the URL, or SourceConfig.StartAfter", c.Durable)
 	}
 	return nil
 }

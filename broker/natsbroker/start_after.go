@@ -84,7 +84,7 @@ func (c SourceConfig) setStart(ctx context.Context, js jetstream.JetStream, conf
 		return err
 	}
 	if !exists {
-		return c.refuseStart("that consumer doesn't exist. Check its name (nats consumer ls %s). Unsubscribe and Drain of nats.go delete a consumer that Subscribe has created. In that case create it again, with its subjects, at its first unhandled message: nats consumer add %[1]s %s --pull --deliver SEQUENCE", c.Stream, c.StartAfter)
+		return c.refuseStart("that consumer doesn't exist. Check its name (nats consumer ls %s). If it was deleted with its stream, remove start_after. Unsubscribe and Drain of nats.go delete a consumer that Subscribe has created. In that case create it again, with its subjects, at its first unhandled message: nats consumer add %[1]s %s --pull --deliver SEQUENCE", c.Stream, c.StartAfter)
 	}
 	if err := c.checkOld(old); err != nil {
 		return err

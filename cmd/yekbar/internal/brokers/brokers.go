@@ -125,10 +125,15 @@ func (b *Broker) OpenToRewind(ctx context.Context, dryRun bool) (broker.Source, 
 
 func (b *Broker) openWith(ctx context.Context, open func(ctx context.Context, rawURL, via string) (broker.Source, error)) (broker.Source, error) {
 	rawURL := b.raw
-	if b.url != nil && b.url.Has("ensure") && b.url.String("ensure", "") == "true" {
+	ensures := b.url != nil && b.url.Has("ensure") && b.url.String("ensure", "") == "true"
+	if ensures {
 		rawURL = withoutOptions(b.raw, append([]string{"ensure"}, b.ensureOptions...)...)
 	}
+
 	s, err := open(ctx, rawURL, "")
+	if ensures {
+		err = b.explainMissing(err)
+	}
 	return s, b.Clean(err)
 }
 

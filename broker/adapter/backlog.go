@@ -1,0 +1,102 @@
+package adapter
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/yekbar-go/yekbar/broker"
+)
+
+const (
+	backlogMark   = "; waiting "
+	backlogFormat = "%q %q %q %q"
+)
+
+// A Backlog remembers messages that were waiting in one partition. If their topic or stream is
+// deleted, nothing else shows that they are lost. It outlasts the process in the bookmark of
+// [broker.LossWatch]. The zero value is ready, and safe for concurrent use.
+type Backlog struct {
+	mu      sync.Mutex
+	noted   bool
+	waiting broker.Loss
+}
+
+// Note replaces the range of waiting messages; the zero Loss means none. The first call notes
+// none, because a worker that starts may finish them before it stores any position.
+func (b *Backlog) Note(waiting broker.Loss) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.noted {
+		waiting = broker.Loss{}
+	}
+	b.noted = true
+	b.waiting = waiting
+}
+
+// Reached forgets the messages before a position. It ignores positions in other partitions or logs.
+func (b *Backlog) Reached(partition, log, position string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch w := &b.waiting; {
+	case w.Partition != partition || w.Log != log:
+	case comparePositions(position, w.To) >= 0:
+		*w = broker.Loss{}
+	case comparePositions(position, w.From) > 0:
+		w.From = position
+	}
+}
+
+// Bookmark returns a text for the end of the source's bookmark, or "" if no message waits.
+func (b *Backlog) Bookmark() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	w := b.waiting
+	if w.Partition == "" {
+		return ""
+	}
+	return backlogMark + fmt.Sprintf(backlogFormat, w.Partition, w.Log, w.From, w.To)
+}
+
+// Load reads the stored bookmark, and forgets the messages before the stored position. logOf
+// returns the log for which a partition's stored position is valid.
+func (b *Backlog) Load(watch broker.LossWatch, logOf func(partition string) string) {
+	var w broker.Loss
+	_, text, _ := strings.Cut(watch.Bookmark, backlogMark)
+	_, err := fmt.Sscanf(text, backlogFormat, &w.Partition, &w.Log, &w.From, &w.To)
+	if err != nil || watch.Positions[w.Partition] == "" || logOf(w.Partition) != w.Log {
+		return
+	}
+
+	b.mu.Lock()
+	b.waiting = w
+	b.mu.Unlock()
+	b.Reached(w.Partition, w.Log, watch.Positions[w.Partition])
+}
+
+// LoseIf adds the waiting messages to losses, if isGone says that their log no longer exists.
+func (b *Backlog) LoseIf(isGone func(waiting broker.Loss) bool, losses *Losses) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	w := b.waiting
+	if w.Partition == "" || !isGone(w) {
+		return
+	}
+
+	// The loss has no end, because more messages may have arrived unseen. So it needs a Log, or
+	// it would cover the loss of the next deletion.
+	losses.Add(broker.Loss{
+		Partition: w.Partition, Log: cmp.Or(w.Log, w.To), From: w.From,
+		Cause: "they were waiting when a worker last looked, and then their whole topic or stream was deleted or replaced. Any that were handled in its last seconds are not lost",
+	})
+	b.waiting = broker.Loss{}
+}
+
+// comparePositions compares positions that are a number, or numbers with "-" between them.
+func comparePositions(a, b string) int {
+	return slices.CompareFunc(strings.Split(a, "-"), strings.Split(b, "-"), func(x, y string) int {
+		return cmp.Or(cmp.Compare(len(x), len(y)), cmp.Compare(x, y))
+	})
+}
