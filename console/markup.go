@@ -104,6 +104,7 @@ var looks = map[string]look{
 	"stopped":     {tr("Stopped"), "minus", "muted"},
 	"silent":      {tr("No sign of life"), "warn", "wait"},
 	"no-worker":   {tr("No worker"), "warn", "wait"},
+	"zero":        {tr("Scaled to zero"), "minus", "muted"},
 	"idle":        {tr("No reports"), "minus", "muted"},
 	"ok":          {tr("Passed"), "ok", "plain"},
 	"skipped":     {tr("Not checked"), "minus", "muted"},

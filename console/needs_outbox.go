@@ -14,7 +14,8 @@ import (
 func (v *visit) outboxNeeds(p overviewPage) (all []need) {
 	o := p.Outbox.Value
 	causes := v.outboxCauses(p)
-	if o.Stuck() {
+	waking := o.Stuck() && time.Duration(o.Oldest) < operate.WakeWithin && len(v.scaledToZero()) > 0
+	if o.Stuck() && !waking {
 		all = append(all, need{rankStopped, "dead", "mail", v.t("No relay sends the outbox"),
 			v.t("{0} message waits. Start a relay.|{0} messages wait. Start a relay.", count{o.Waiting, o.MoreWaiting}),
 			v.s("oldest {0}", v.duration(time.Duration(o.Oldest))), v.s("See the outbox"), href("outbox", "state", "waiting")})

@@ -88,7 +88,7 @@ func (r row) worker(state string) *operate.Worker {
 }
 
 // newRow joins a consumer and its figures. a may be nil.
-func newRow(c *operate.Counted, a *operate.Activity) row {
+func (v *visit) newRow(c *operate.Counted, a *operate.Activity) row {
 	r := row{Counted: c, State: "running"}
 	if a != nil && a.Consumers[c.Name] != nil {
 		r.Series = a.Consumers[c.Name]
@@ -106,8 +106,21 @@ func newRow(c *operate.Counted, a *operate.Activity) row {
 		r.State = "idle"
 	case c.Silent, r.Series != nil && r.stopped(a.Now):
 		r.State = "no-worker"
+		if v.scaledToZero()[c.Name] {
+			r.State = "zero"
+		}
 	}
 	return r
+}
+
+// scaledToZero returns the names of the consumers that need no worker now.
+func (v *visit) scaledToZero() map[string]bool {
+	var all []*operate.Consumer
+	for _, c := range v.summary.Consumers {
+		all = append(all, c.Consumer)
+	}
+	now := v.summary.Now
+	return read(v, usual, func(ctx context.Context) (map[string]bool, error) { return v.op.ScaledToZero(ctx, now, all) }, "scaled to zero")().Value
 }
 
 // withProgress finds out whether a row advances, and begins to read why not. recent may be nil.
@@ -180,7 +193,7 @@ func (v *visit) overview() error {
 	var rows []row
 	var releases []operate.Release
 	for _, c := range v.summary.Consumers {
-		r := v.withProgress(newRow(c, a), p.recent)
+		r := v.withProgress(v.newRow(c, a), p.recent)
 		group := &p.Groups[0]
 		if c.Effect {
 			group = &p.Groups[1]
@@ -223,7 +236,7 @@ func (v *visit) overview() error {
 }
 
 func urgency(state string) int {
-	return slices.Index([]string{"idle", "running", "paused", "no-worker", "unhealthy", "self-paused"}, state)
+	return slices.Index([]string{"idle", "zero", "running", "paused", "no-worker", "unhealthy", "self-paused"}, state)
 }
 
 type consumerPage struct {
@@ -241,7 +254,7 @@ func (v *visit) consumer() error {
 		return v.refuse(v.t("{0} is missing.", code("name")))
 	}
 	a := v.readActivity(span)()
-	p := consumerPage{v.withProgress(newRow(c, a.Value), v.byMinute(a.Value)), flowPanel{Err: a.Err, Hours: hours}}
+	p := consumerPage{v.withProgress(v.newRow(c, a.Value), v.byMinute(a.Value)), flowPanel{Err: a.Err, Hours: hours}}
 	if s := p.Series; s != nil {
 		p.Flow.WithLag = s.HasLag
 		p.Flow.Chart = v.flowChart(a.Value, s.Releases, s.HasLag, s)

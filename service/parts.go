@@ -41,6 +41,7 @@ func (s *Service[Tx]) Worker(from broker.Source, p worker.Processor, c worker.Co
 		return
 	}
 	s.share(&c.Observer, &c.Logger, &c.Release)
+	c.ScalesToZero = c.ScalesToZero || s.config.ScalesToZero
 	s.addReader(reader{p.Name(), from})
 	w, err := worker.New(from, p, c)
 	s.addWorker(consumers, w, err)
@@ -54,6 +55,7 @@ func (s *Service[Tx]) Effect(name string, do effect.DoFunc, then effect.ThenFunc
 	s.reserve(name, "an effect", false)
 	s.share(&c.Consumer.Observer, &c.Consumer.Logger, &w.Release)
 	s.share(&w.Observer, &w.Logger, &w.Release)
+	w.ScalesToZero = w.ScalesToZero || s.config.ScalesToZero
 	e, err := effect.New(name, s.store, do, then, c)
 	if made := s.Check(err); s.checkWorker(name, w) && made {
 		caller, err := e.Worker(w)

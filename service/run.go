@@ -90,6 +90,11 @@ func (s *Service[Tx]) prepare() error {
 			s.closers = append(s.closers, func(context.Context) error { return stop() })
 		}
 	}
+	if t, ok := s.config.Observer.(databaseWatcher); ok {
+		if stop, err := t.WatchDatabase(s.store); s.Check(err) {
+			s.closers = append(s.closers, func(context.Context) error { return stop() })
+		}
+	}
 	return s.Err()
 }
 

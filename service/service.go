@@ -33,6 +33,8 @@ type Config struct {
 	// HasAPI says that the process takes requests without Serve, for example with a gRPC
 	// server. It is then ready while its broker is down: see ServeProbes.
 	HasAPI bool
+	// ScalesToZero sets worker.Config.ScalesToZero for all consumers and effects.
+	ScalesToZero bool
 }
 
 // A Telemetry is an Observer with traces and gauges, such as that of otelyekbar.
@@ -43,6 +45,11 @@ type Telemetry interface {
 	// WatchAll reports the gauges of the workers and of the outbox until stop is called.
 	// box is nil if the service has no outbox.
 	WatchAll(workers []*worker.Worker, box outbox.Backend) (stop func() error, err error)
+}
+
+// A databaseWatcher is a Telemetry that also reports the alarms which are stored in the database.
+type databaseWatcher interface {
+	WatchDatabase(store any) (stop func() error, err error)
 }
 
 // A Service is the parts of one process, over one store. Add the parts from one goroutine,

@@ -96,5 +96,5 @@ func (w *Worker) catchUp(ctx context.Context) {
 	}
 	w.left.retryAll(ctx)
 	w.revive(ctx)
-	w.chores.selfPause.write(ctx)
+	w.chores.selfPause.write(ctx, w.stopped())
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
@@ -20,9 +21,10 @@ const pauseTrusted = settings.RenameNotice - time.Second
 
 // operatorPause knows whether an operator has paused the consumer.
 type operatorPause struct {
-	answering sync.Mutex                // held while an answer is carried out
-	askedAt   atomic.Pointer[time.Time] // for the newest answer
-	renamed   atomic.Bool               // a rename has made the pause
+	answering sync.Mutex                   // held while an answer is carried out
+	askedAt   atomic.Pointer[time.Time]    // for the newest answer
+	renamed   atomic.Bool                  // a rename has made the pause
+	by        atomic.Pointer[yekbar.Actor] // who made the last pause
 
 	mu            sync.Mutex
 	paused        bool
@@ -116,6 +118,9 @@ func (w *Worker) askPaused(ctx context.Context) error {
 			w.log.Debug("whether the consumer is paused could not be read", "error", err)
 		}
 		return err
+	}
+	if paused {
+		w.paused.by.Store(&by)
 	}
 	w.paused.renamed.Store(paused && by == settings.Renamed())
 	if !w.paused.set(paused) {

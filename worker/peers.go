@@ -8,7 +8,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
 )
 
-// setup returns the settings that all workers of the consumer must share.
+// setup returns the settings that all workers of the consumer must share, and those for operators.
 func (w *Worker) setup() minutes.Setup {
 	shared := map[string]string{
 		"Order":     w.order.String(),
@@ -22,7 +22,7 @@ func (w *Worker) setup() minutes.Setup {
 	if s, ok := w.source.(broker.Agreeing); ok {
 		maps.Copy(shared, s.SharedSettings())
 	}
-	return minutes.Setup{Shared: shared}
+	return minutes.Setup{Shared: shared, ScalesToZero: w.config.ScalesToZero}
 }
 
 func onOff(on bool) string {

@@ -27,11 +27,15 @@ type renamedCheck struct {
 // findOtherConsumers lists the other consumers of the database if this one is new. An effect
 // often has the ID of the message that planned it, so its claims are no sign of a new name.
 func (w *Worker) findOtherConsumers(ctx context.Context) error {
-	if w.can.Operator == nil || w.performsEffects() {
+	if w.can.Operator == nil {
 		return nil
 	}
 	all, err := survey.Consumers(ctx, w.can.Operator)
+	w.chores.selfPause.inheritFrom(all) // here, because that saves a second read of the list
+
 	switch {
+	case w.performsEffects():
+		return nil
 	case err != nil && unavailable(err):
 		return err
 	case err != nil:

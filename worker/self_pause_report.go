@@ -23,14 +23,27 @@ type selfPauseReport struct {
 // inherit takes over the report of the last process. The next write repeats or removes it.
 func (r *selfPauseReport) inherit() { r.reportedAt = time.Now().Add(-reportSelfPauseEvery) }
 
+// inheritFrom calls inherit if the list of consumers shows a report. Its worker may have been killed.
+func (r *selfPauseReport) inheritFrom(all []yekbar.ConsumerStatus) {
+	for _, c := range all {
+		if c.Name == r.consumer && !c.SelfPausedAt.IsZero() {
+			r.inherit()
+		}
+	}
+}
+
 // write lets yekbar status and yekbar doctor see what Health says. The record
 // under selfPauseID can't: it outlives a broken release while other workers are well. If
 // a write fails, the next call repeats it.
-func (r *selfPauseReport) write(ctx context.Context) {
+//
+// A worker that stops takes its report back, so that a rollback shows at once. Other workers
+// that are still paused repeat theirs.
+func (r *selfPauseReport) write(ctx context.Context, stopping bool) {
 	var reason string
 	switch {
 	case r.attempts == nil:
 		return
+	case stopping:
 	case r.unfit.problem() != nil:
 		reason = "the database doesn't fit the handler"
 	case r.broken.problem() != nil:

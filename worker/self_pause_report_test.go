@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -58,5 +59,30 @@ func TestAnIdleWorkerStoresPositionsAfterASelfPause(t *testing.T) {
 		if err := errors.Join(err, unread, p.stop()); err != nil || saved[topic] != "50" {
 			t.Errorf("the stored positions are %v, %v; want 50", saved, err)
 		}
+	})
+}
+
+func TestARollbackEndsTheReportOfASelfPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, nil)
+		wantReport := func(want bool, when string) {
+			t.Helper()
+			if got := must.Get(l.store.Consumers(t.Context()))[0].SelfPauseReason != ""; got != want {
+				t.Errorf("%s, a self-pause is reported: %v", when, got)
+			}
+		}
+
+		publish(t, l.broker, messages(50)...)
+		broken := l.start(func(context.Context, *memstore.Tx, *yekbar.Message) error { return missingTable("stock") }, yekbar.Config{}, worker.Config{})
+		runFor(time.Minute)
+		wantReport(true, "while the broken release runs")
+		must.Succeed(t, broken.stop())
+		wantReport(false, "after it has stopped")
+
+		must.Get(l.store.AddFailure(t.Context(), "inventory", yekbar.SelfPauseID, "the report of a killed worker"))
+		repaired := l.start(applyAll, yekbar.Config{}, worker.Config{})
+		runFor(3 * time.Second)
+		wantReport(false, "after a kill and a rollback")
+		must.Succeed(t, repaired.stop())
 	})
 }

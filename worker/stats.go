@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -62,14 +63,30 @@ type Stats struct {
 	// OpenLosses counts the ranges of messages that the broker has lost, until a person runs
 	// yekbar consumers confirm --loss. A loss that another worker finds shows within five minutes.
 	OpenLosses int
+
+	// Running says that the checks of the start have passed, and that the worker has not stopped.
+	// As for Worker.Ready, the wait for the workers of a former name counts as running.
+	Running bool
+	// Paused says why the consumer is paused, or is "". A pause shows within seconds.
+	Paused PauseCause
+	// SlowTenants counts the tenants whose messages hang: see yekbar.Config.Tenant.
+	SlowTenants int
 }
 
 // Name returns the name of the worker's consumer.
 func (w *Worker) Name() string { return w.p.Name() }
 
+// Config returns a copy of the worker's configuration, with its defaults filled in.
+func (w *Worker) Config() Config {
+	c := w.config
+	c.FormerNames = slices.Clone(c.FormerNames)
+	return c
+}
+
 // Stats returns the counters. They are not read at the same moment.
 func (w *Worker) Stats() Stats {
 	c := &w.counters
+	started := isClosed(w.prepared) || w.health.awaitedFormer.Load()
 	s := Stats{
 		Received:    c.received.Load(),
 		Applied:     c.applied.Load(),
@@ -96,6 +113,9 @@ func (w *Worker) Stats() Stats {
 		PruneBehind: w.chores.pruning.pruner.Behind(),
 		Lag:         time.Duration(w.chores.figures.deliveryAge.Load()),
 		OpenLosses:  w.chores.lost.count(),
+		Running:     started && !w.stopped(),
+		Paused:      w.pauseCause(),
+		SlowTenants: len(w.tenants.Slow()),
 		Reasons:     map[string]int64{},
 	}
 	held := w.chores.heldCount.last.Load()

@@ -53,7 +53,7 @@ func run() error {
 	store, api, admin := pgxstore.New(pool, pgxstore.Config{}), http.NewServeMux(), http.NewServeMux()
 	payments := effect.HTTP{URL: os.Getenv("PAYMENTS_URL"), Statuses: effect.Statuses{402: effect.AsAnswer}}
 
-	app := service.New(store, service.Config{Observer: telemetry})
+	app := service.New(store, service.Config{Observer: telemetry, ScalesToZero: os.Getenv("SCALES_TO_ZERO") == "true"})
 	if err := app.AwaitDatabase(ctx); err != nil {
 		return err
 	}

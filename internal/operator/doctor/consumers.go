@@ -28,7 +28,9 @@ func (e *examination) consumers() {
 		return
 	}
 	stored := e.remembered(all)
+	atZero, _ := o.ScaledToZero(e.ctx, now, counted) // without an answer, the workers count as missing
 	for i, c := range all {
+		counted[i].ScaledToZero = atZero[c.Name]
 		if now.Sub(c.SeenAt) <= silentAfter && c.Subscription != "" {
 			e.running = append(e.running, c.Name)
 		}
@@ -40,7 +42,7 @@ func (e *examination) consumers() {
 			e.effect(c, counted[i], now)
 		} else {
 			s := stored[c.Name]
-			e.consumer(c, s.OnlySQL(), now)
+			e.consumer(c, counted[i], s.OnlySQL(), now)
 		}
 	}
 	e.progress(o, counted)
@@ -65,7 +67,7 @@ func (e *examination) progress(o *operate.Operator, all []*operate.Consumer) {
 	}
 }
 
-func (e *examination) consumer(c yekbar.ConsumerStatus, onlySQL bool, now time.Time) {
+func (e *examination) consumer(c yekbar.ConsumerStatus, counted *operate.Consumer, onlySQL bool, now time.Time) {
 	name := words.ShellQuote(c.Name)
 	switch {
 	case c.Paused:
@@ -85,5 +87,9 @@ func (e *examination) consumer(c yekbar.ConsumerStatus, onlySQL bool, now time.T
 		return
 	}
 	age := max(0, now.Sub(c.SeenAt)).Round(time.Second)
+	if counted.ScaledToZero {
+		e.ok("consumers", "%s is scaled to zero, and no work in the database is overdue; its last worker ran %v ago", c.Name, age)
+		return
+	}
 	e.judge(age > silentAfter, "consumers", Warning, "start its workers, or find out why they stopped", "%s: a worker gave the last sign of life %v ago", c.Name, age)
 }

@@ -21,14 +21,14 @@ func (e *examination) effect(c yekbar.ConsumerStatus, counted *operate.Consumer,
 	if sampled {
 		age += " or longer"
 	}
-	if c.Parked > 0 && now.Sub(c.SeenAt) > silentAfter {
+	if c.Parked > 0 && now.Sub(c.SeenAt) > silentAfter && !counted.ScaledToZero {
 		level := Warning
 		if waits > oldMessage {
 			level = Problem
 		}
 		e.add("effects", level, "start a worker of this effect (Effect.Worker)", "%s: no worker runs, and %s, the oldest for %v", c.Name, waiting(c.Parked, counted.MoreParked), age)
 	} else {
-		e.consumer(c, false, now)
+		e.consumer(c, counted, false, now)
 	}
 	if c.Parked > 0 && waits > oldEffect {
 		mend := "look at the errors: yekbar effects list " + name + " --all"

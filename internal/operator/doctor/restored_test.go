@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -91,7 +92,7 @@ func TestSilentWorkers(t *testing.T) {
 	now := time.Now()
 	for seen, want := range map[time.Time]Level{{}: OK, now.Add(-time.Minute): OK, now.Add(time.Second): OK, now.Add(-time.Hour): Warning} {
 		e := &examination{}
-		e.consumer(yekbar.ConsumerStatus{Name: "c", SeenAt: seen}, false, now)
+		e.consumer(yekbar.ConsumerStatus{Name: "c", SeenAt: seen}, &operate.Consumer{}, false, now)
 		if got := e.findings[0]; got.Level != want {
 			t.Errorf("seen at %v: %+v, want %s", seen, got, want)
 		}

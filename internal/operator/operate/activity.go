@@ -177,8 +177,11 @@ func (a *Activity) addWorkers(last, recent []yekbar.WorkerMinute) {
 		for _, r := range rows {
 			s.Topics = append(s.Topics, r.Topics...)
 			if a.Now.Sub(r.SeenAt) <= listedFor {
-				s.addWorker(a.Now, r, recentOf[r.Worker])
+				s.addWorker(a.Now, r, recentOf[r.Worker], rows)
 			}
+		}
+		if s.Running == 0 {
+			s.PerMinute, s.DuplicatesPerMinute, s.FailedPerMinute = 0, 0, 0
 		}
 		slices.Sort(s.Topics)
 		s.Topics = slices.Compact(s.Topics)
@@ -208,10 +211,12 @@ func (s *Series) addWarnings(last []yekbar.WorkerMinute) {
 	}
 }
 
-func (s *Series) addWorker(now time.Time, r yekbar.WorkerMinute, recent []yekbar.WorkerMinute) {
+// addWorker takes a worker's last row, its recent rows, and the last rows of all workers in the
+// order of their starts.
+func (s *Series) addWorker(now time.Time, r yekbar.WorkerMinute, recent, peers []yekbar.WorkerMinute) {
 	w := Worker{ID: r.Worker, Host: r.Host, Release: r.Release, StartedAt: r.StartedAt, SeenAt: r.SeenAt, State: r.State, Since: r.StateAt}
 	until := r.SeenAt
-	switch late := now.Sub(r.SeenAt) > silentAfter; {
+	switch late := now.Sub(r.SeenAt) > silentAfter || replaced(now, r, peers); {
 	case r.State == minutes.OnDemand && late:
 		w.State, w.Since = WorkerIdle, r.SeenAt
 	case r.State == minutes.OnDemand:
@@ -226,21 +231,37 @@ func (s *Series) addWorker(now time.Time, r yekbar.WorkerMinute, recent []yekbar
 		setup := minutes.SetupOf(r)
 		w.mostlyIdle = setup.MostlyIdle
 		s.SlowTenants.Add(setup.SlowTenants)
-		from := rateFrom(until)
-		for _, m := range recent {
-			until = later(until, m.SeenAt) // it may have written between the two reads
-		}
-		length := max(until.Sub(later(from, r.StartedAt)), time.Second).Minutes()
-		for _, m := range recent {
-			if !m.Minute.Before(from) {
-				w.PerMinute += float64(m.Applied) / length
-				s.DuplicatesPerMinute += float64(m.Duplicates) / length
-				s.FailedPerMinute += float64(m.Failed) / length
-			}
-		}
-		s.PerMinute += w.PerMinute
 	}
+
+	if !w.Runs() {
+		until = now
+	}
+	s.addRates(&w, recent, peers[0].StartedAt, until)
 	s.Workers = append(s.Workers, w)
+}
+
+// addRates adds the recent counts of a worker, also of one that has ended. They are complete up
+// to until. firstStart is when the consumer's first worker started.
+func (s *Series) addRates(w *Worker, recent []yekbar.WorkerMinute, firstStart, until time.Time) {
+	from := rateFrom(until)
+	var applied, duplicates, failed float64
+	for _, m := range recent {
+		until = later(until, m.SeenAt) // it may have written between the two reads
+		if !m.Minute.Before(from) {
+			applied += float64(m.Applied)
+			duplicates += float64(m.Duplicates)
+			failed += float64(m.Failed)
+		}
+	}
+
+	// One message in a worker's first second is not sixty a minute.
+	minutesSince := func(start time.Time) float64 { return max(until.Sub(later(from, start)), minutes.Every).Minutes() }
+	s.PerMinute += applied / minutesSince(firstStart)
+	s.DuplicatesPerMinute += duplicates / minutesSince(firstStart)
+	s.FailedPerMinute += failed / minutesSince(firstStart)
+	if w.Runs() {
+		w.PerMinute = applied / minutesSince(w.StartedAt)
+	}
 }
 
 // rateFrom returns the beginning of the rows from which a rate is computed.

@@ -70,12 +70,14 @@ func (o *Operator) knownOrAll(ctx context.Context, consumer string) (err error) 
 // named returns the consumer with this name. kind says what all of them are, for the
 // error: "consumer" or "effect".
 func named(kind, name string, all []yekbar.ConsumerStatus) (none yekbar.ConsumerStatus, err error) {
-	names := make([]string, len(all))
-	for i, c := range all {
+	var names []string
+	for _, c := range all {
 		if c.Name == name {
 			return c, nil
 		}
-		names[i] = c.Name
+		if !onlyMarks(c.Name, c.Subscription) {
+			names = append(names, c.Name)
+		}
 	}
 	switch near := nearest(name, names); {
 	case len(names) == 0:

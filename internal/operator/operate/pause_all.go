@@ -37,7 +37,7 @@ func (o *Operator) PlanPauseAll(ctx context.Context, paused bool) (*Plan[Change]
 		if err != nil {
 			return err
 		}
-		for _, c := range all {
+		for _, c := range withoutMarks(all) {
 			if c.Paused {
 				continue
 			}

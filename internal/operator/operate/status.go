@@ -74,7 +74,8 @@ type Consumer struct {
 	Paused       *Pause           `json:"paused"`
 	SelfPaused   *SelfPause       `json:"self_paused"`
 	Stalled      *Stall           `json:"stalled,omitempty"`
-	Figures      *Figures         `json:"figures"` // nil: no worker has written any lately
+	ScaledToZero bool             `json:"scaled_to_zero,omitempty"` // only in a Status; see Operator.ScaledToZero
+	Figures      *Figures         `json:"figures"`                  // nil: no worker has written any lately
 
 	MoreParked bool `json:"more_parked,omitempty"` // there are more than were counted
 	MoreDead   bool `json:"more_dead,omitempty"`
@@ -163,6 +164,10 @@ func (o *Operator) Status(ctx context.Context, options StatusOptions) (s Status,
 		}
 	}
 	o.addFigures(ctx, &s)
+	atZero, _ := o.ScaledToZero(ctx, s.Now.Time, s.Consumers) // without an answer, the workers count as missing
+	for _, c := range s.Consumers {
+		c.ScaledToZero = atZero[c.Name]
+	}
 	o.addLastErrors(ctx, s.Consumers)
 	s.Standstills, _ = o.Standstills(ctx) // the doctor reports both errors
 	s.Losses, _ = o.Losses(ctx, options.Consumer)
@@ -193,6 +198,9 @@ func (o *Operator) Consumers(ctx context.Context, options StatusOptions) (all []
 	}
 	if err != nil {
 		return nil, nil, now, err
+	}
+	if options.Consumer == "" {
+		all = withoutMarks(all)
 	}
 	cs = make([]*Consumer, len(all))
 	for i := range all {

@@ -50,7 +50,7 @@ func (o *Operator) Summary(ctx context.Context) (Summary, error) {
 	if err != nil {
 		return Summary{}, err
 	}
-	all = slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool { return onlyMarks(c.Name, c.Subscription) })
+	all = withoutMarks(all)
 	s := Summary{Consumers: make([]*Counted, len(all))}
 	if s.Now, err = o.Now(ctx); err != nil {
 		return Summary{}, err
@@ -67,6 +67,11 @@ func (o *Operator) Summary(ctx context.Context) (Summary, error) {
 // no messages.
 func onlyMarks(consumer, subscription string) bool {
 	return subscription == "" && strings.HasSuffix(consumer, "/used-keys")
+}
+
+// withoutMarks returns the consumers that a person knows: see onlyMarks.
+func withoutMarks(all []yekbar.ConsumerStatus) []yekbar.ConsumerStatus {
+	return slices.DeleteFunc(slices.Clone(all), func(c yekbar.ConsumerStatus) bool { return onlyMarks(c.Name, c.Subscription) })
 }
 
 // counted counts the held messages of a consumer, and writes the counts into s too.

@@ -39,6 +39,10 @@ type Setup struct {
 	// MostlyIdle says that the worker has had no message for most of the last seconds.
 	// It is set only if the lag is unknown, and tells yekbar recover that no backlog waits.
 	MostlyIdle bool `json:"mostly_idle,omitempty"`
+	// ScalesToZero is worker.Config.ScalesToZero.
+	ScalesToZero bool `json:"scales_to_zero,omitempty"`
+	// Process is the ID of the owner's process. A reader on that host can see whether it still runs.
+	Process int `json:"process,omitempty"`
 }
 
 // SetupOf returns the Setup of a row.
@@ -60,7 +64,7 @@ type Peer struct {
 }
 
 func (s Setup) text() string {
-	b, _ := json.Marshal(s) // it has only strings
+	b, _ := json.Marshal(s) // none of its fields can fail
 	return string(b)
 }
 

@@ -190,6 +190,7 @@ func (w *Writer) step(ctx context.Context, state string) time.Duration {
 			r.Warnings = append(r.Warnings, found)
 		}
 	}
+	r.Setup.Process = os.Getpid()
 	w.totals.add(r, now)
 	if state == Stopped || !now.Before(w.writeAt) {
 		w.writeAt = nextBeat(Every)

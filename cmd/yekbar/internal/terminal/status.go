@@ -74,6 +74,9 @@ func (p *Printer) consumers(now time.Time, all []*operate.Consumer, applied bool
 		if c.SelfPaused != nil {
 			name += "  PAUSED ITSELF: " + words.Safe(c.SelfPaused.Reason)
 		}
+		if c.ScaledToZero {
+			name += "  scaled to zero"
+		}
 		if c.Stalled != nil {
 			name += "  NO PROGRESS for " + words.Age(now, c.Stalled.Since.Time)
 		}
@@ -141,6 +144,8 @@ func (p *Printer) consumer(now time.Time, c *operate.Consumer, applied bool) {
 		f.addf("workers", "%d running; last sign of life %s ago", c.Figures.Running, age(c.Figures.Workers[0].SeenAt))
 	case c.SeenAt.IsZero():
 		f.add("workers", "none has run yet")
+	case c.ScaledToZero:
+		f.addf("workers", "scaled to zero; last sign of life %s ago", age(c.SeenAt))
 	case c.Silent:
 		f.addf("workers", "none seems to run: the last sign of life is %s old (%s)", age(c.SeenAt), words.Time(c.SeenAt.Time))
 	default:

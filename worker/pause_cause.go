@@ -1,0 +1,49 @@
+package worker
+
+import (
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
+)
+
+// A PauseCause says why a consumer or an effect is paused. It is "" if there is no pause.
+type PauseCause string
+
+const (
+	// PausedByPerson is a planned pause: that of yekbar pause, also with --all, or of the console.
+	PausedByPerson PauseCause = "person"
+	// PausedByRecovery is the pause of yekbar recover. It lasts until yekbar recover --finish.
+	PausedByRecovery PauseCause = "recovery"
+	// PausedByRestore is the pause of all effects after a worker has found that the database
+	// has lost claims. It lasts until a person acts.
+	PausedByRestore PauseCause = "restore"
+	// PausedByRename stops a worker that still uses the former name of a consumer.
+	PausedByRename PauseCause = "rename"
+	// PausedByFailures says that the consumer has paused itself, because every message fails.
+	// Worker.Health reports that, too.
+	PausedByFailures PauseCause = "failures"
+)
+
+// causeOf returns the cause of a pause that is stored in the database.
+func causeOf(by yekbar.Actor) PauseCause {
+	switch {
+	case by == settings.Alarm():
+		return PausedByRestore
+	case by == settings.Renamed():
+		return PausedByRename
+	case recovery.Recover.Paused(by):
+		return PausedByRecovery
+	}
+	return PausedByPerson
+}
+
+// pauseCause prefers a stored pause. A person who pauses a failing consumer knows of its failures.
+func (w *Worker) pauseCause() PauseCause {
+	if by := w.paused.by.Load(); by != nil && w.paused.now() {
+		return causeOf(*by)
+	}
+	if w.unfit.problem() != nil || w.broken.problem() != nil {
+		return PausedByFailures
+	}
+	return ""
+}
