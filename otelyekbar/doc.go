@@ -14,6 +14,7 @@
 //	relay, err := outbox.NewRelay(store, publisher, outbox.RelayConfig{Observer: telemetry})
 //	stop, err := telemetry.Watch(w)
 //	stop, err = telemetry.WatchOutbox(store)
+//	stop, err = telemetry.WatchDatabase(store)
 //
 // An effect takes it as effect.Config.Consumer.Observer, and an HTTP handler as
 // httpkey.Config.Observer. [Telemetry.Observe] lists the spans of each part.

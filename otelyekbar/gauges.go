@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/service/alarms"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -51,11 +52,15 @@ func (t *Telemetry) WatchAll(workers []*worker.Worker, box outbox.Backend) (stop
 	return stop, nil
 }
 
-// Watch reports a worker's Stats and Health until stop is called. It asks neither the
+// Watch reports a worker's Stats, Health and Warnings until stop is called. It asks neither the
 // database nor the broker. If several workers of a process have the same consumer name,
 // tell them apart with attributes.
 func (t *Telemetry) Watch(w *worker.Worker, attributes ...attribute.KeyValue) (stop func() error, err error) {
-	instruments := []instrument{workerMessages, workerHealthy, workerLag, workerHeld, pruneBehind, heldMessages, parkedAge, heldEstimated, openLosses}
+	instruments := []instrument{
+		workerMessages, workerHealthy, workerLag, workerHeld, pruneBehind, heldMessages, parkedAge, heldEstimated, openLosses,
+		workerRunning, workerPaused, workerWarnings, slowTenants, scalesToZero, workerRenamed,
+	}
+	config := w.Config()
 	return t.watch(instruments, append([]attribute.KeyValue{keyConsumer.String(w.Name())}, attributes...), func(_ context.Context, report reportFunc) {
 		s := w.Stats()
 		for outcome, n := range map[string]int64{"applied": s.Applied, "duplicate": s.Duplicates, "outdated": s.Outdated, "failed": s.Failed, "parked": s.Parked, "dead": s.SetAside} {
@@ -75,7 +80,23 @@ func (t *Telemetry) Watch(w *worker.Worker, attributes ...attribute.KeyValue) (s
 		report(workerLag, s.Lag.Seconds())
 		report(workerHeld, float64(s.Held))
 		report(pruneBehind, s.PruneBehind.Seconds())
+		report(workerWarnings, float64(len(w.Warnings())))
+		report(slowTenants, float64(s.SlowTenants))
+		for _, cause := range pauseCauses {
+			report(workerPaused, oneIf(s.Paused == cause), keyCause.String(string(cause)))
+		}
+
+		// These tell the alert rules whether a worker is missing.
+		report(workerRunning, oneIf(s.Running))
+		report(scalesToZero, oneIf(config.ScalesToZero))
+		for _, name := range config.FormerNames {
+			report(workerRenamed, 1, keyFormerName.String(name))
+		}
 	})
+}
+
+var pauseCauses = []worker.PauseCause{
+	worker.PausedByPerson, worker.PausedByRecovery, worker.PausedByRestore, worker.PausedByRename, worker.PausedByFailures,
 }
 
 // statsTimeout is well below the 10 s after which Prometheus gives up all metrics.
@@ -90,7 +111,7 @@ const mostCounted = 100_000
 //
 // Each count stops at 100,000, and yekbar.outbox.capped is then 1. The age is exact.
 func (t *Telemetry) WatchOutbox(store outbox.Backend, attributes ...attribute.KeyValue) (stop func() error, err error) {
-	instruments := []instrument{outboxReadable, outboxMessages, outboxCapped, outboxAge, outboxRelays}
+	instruments := []instrument{outboxReadable, outboxMessages, outboxCapped, outboxAge, outboxRelays, outboxPaused}
 	return t.watch(instruments, attributes, func(ctx context.Context, report reportFunc) {
 		ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 		defer cancel()
@@ -106,6 +127,11 @@ func (t *Telemetry) WatchOutbox(store outbox.Backend, attributes ...attribute.Ke
 		}
 		report(outboxAge, s.Oldest.Seconds())
 		report(outboxRelays, float64(s.Relays))
+
+		// A user that only sends may lack the right to the audit log. Then the gauge is missing.
+		if paused, err := alarms.AllPaused(ctx, store); err == nil {
+			report(outboxPaused, oneIf(paused))
+		}
 	})
 }
 

@@ -30,6 +30,8 @@ const (
 	keyOutcome       attribute.Key = "yekbar.outcome"
 	keyState         attribute.Key = "yekbar.state"
 	keyReason        attribute.Key = "yekbar.reason"
+	keyCause         attribute.Key = "yekbar.cause"
+	keyFormerName    attribute.Key = "yekbar.former_name"
 )
 
 type instrument struct{ name, unit, description string }
@@ -50,6 +52,21 @@ var (
 	openLosses     = instrument{"yekbar.open.losses", "{loss}", "Ranges of messages that the broker has lost, and that no person has confirmed."}
 	heldEstimated  = instrument{"yekbar.held.estimated", "", "1 if the held messages are so many that their counts and their age are estimates, otherwise 0."}
 
+	workerRunning  = instrument{"yekbar.worker.running", "", "1 from the end of this worker's start until it stops, otherwise 0."}
+	workerPaused   = instrument{"yekbar.worker.paused", "", "1 for the cause of the consumer's pause, 0 for the other causes."}
+	workerWarnings = instrument{"yekbar.worker.warnings", "{warning}", "Warnings of this worker whose causes last."}
+	slowTenants    = instrument{"yekbar.worker.slow_tenants", "{tenant}", "Tenants whose messages hang in this worker."}
+	scalesToZero   = instrument{"yekbar.worker.scales_to_zero", "", "1 if this worker has Config.ScalesToZero, otherwise 0."}
+	workerRenamed  = instrument{"yekbar.worker.renamed", "", "1 for each of this worker's Config.FormerNames."}
+
+	databaseReadable = instrument{"yekbar.database.readable", "", "1 if the alarms in the database could be read, otherwise 0."}
+	databaseRestored = instrument{"yekbar.database.restored", "", "1 if the database has lost claims and no person has dealt with that, otherwise 0."}
+	recoveryAge      = instrument{"yekbar.recovery.age", "s", "Age of an unfinished recovery, or 0."}
+	changedSettings  = instrument{"yekbar.changed.settings", "{setting}", "Risky changes of settings that were neither undone nor confirmed."}
+	unhealthyRelays  = instrument{"yekbar.unhealthy.relays", "{relay}", "Running relays that report a problem."}
+	reportedWarnings = instrument{"yekbar.reported.warnings", "{warning}", "Warnings of running relays and HTTP handlers."}
+
+	outboxPaused   = instrument{"yekbar.outbox.paused", "", "1 if a person has paused the relays, otherwise 0."}
 	outboxReadable = instrument{"yekbar.outbox.readable", "", "1 if the outbox could be read, otherwise 0."}
 	outboxMessages = instrument{"yekbar.outbox.messages", "{message}", "Messages in the outbox, by state."}
 	outboxCapped   = instrument{"yekbar.outbox.capped", "", "1 if the outbox has more messages in a state than were counted, otherwise 0."}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel"
@@ -47,6 +48,7 @@ type Telemetry struct {
 	meter           metric.Meter
 	process, client metric.Float64Histogram
 	consumed, sent  metric.Int64Counter
+	databases       atomic.Int64 // calls of WatchDatabase
 }
 
 var _ yekbar.Observer = (*Telemetry)(nil)

@@ -33,6 +33,7 @@ var condaBuilds = map[Kind]condaBuild{
 	KindRabbitMQ:   {"rabbitmq-server", "3.10.5", "4.2"},
 	KindRedis:      {"redis-server", "6.2.5", "8"},
 	KindValkey:     {"valkey-server", "9.0", "9"},
+	kindPrometheus: {"prometheus", "2.34", "2.34"},
 }
 
 // condaBound is how long it may take to download and install one server.

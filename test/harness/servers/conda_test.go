@@ -80,6 +80,9 @@ func TestARequiredServerIsNotSkipped(t *testing.T) {
 // The manual names the versions that the tests run.
 func TestTheManualNamesTheTestedVersions(t *testing.T) {
 	for kind, build := range condaBuilds {
+		if kind == kindPrometheus { // users don't need it to run Yekbar
+			continue
+		}
 		name := "docs/brokers.md"
 		if kind == KindPostgreSQL || kind == KindMySQL {
 			name = "docs/databases.md"

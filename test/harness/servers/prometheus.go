@@ -19,11 +19,8 @@ const kindPrometheus Kind = "Prometheus"
 // prometheus.yml.
 func StartPrometheus(t testing.TB, config string) *Server {
 	t.Helper()
+	program := prometheusProgram(t, "prometheus")
 	s := startPlannedFor(t, kindPrometheus, func(_ context.Context, _ *folder, dir string) (plan, error) {
-		program, ok := find("prometheus")
-		if !ok {
-			return plan{}, &MissingError{Kind: kindPrometheus, What: "no program prometheus in PATH", Package: "prometheus"}
-		}
 		port, err := FreePort()
 		address := fmt.Sprintf("127.0.0.1:%d", port)
 		return plan{
@@ -44,4 +41,26 @@ func StartPrometheus(t testing.TB, config string) *Server {
 		}, errors.Join(err, os.WriteFile(filepath.Join(dir, "prometheus.yml"), []byte(config), 0o600))
 	})
 	return s
+}
+
+// Promtool returns the path of the program that tests alert rules.
+func Promtool(t testing.TB) string {
+	t.Helper()
+	return prometheusProgram(t, "promtool")
+}
+
+// prometheusProgram returns an installed program, or else installs it from conda-forge.
+func prometheusProgram(t testing.TB, name string) string {
+	t.Helper()
+	if program, ok := find(name); ok {
+		return program
+	}
+
+	prefix, err := condaPrefix(kindPrometheus, Newest)
+	var missing *MissingError
+	if errors.As(err, &missing) {
+		err = &MissingError{Kind: kindPrometheus, What: "no program " + name + " in PATH, and " + missing.What, Package: "prometheus"}
+	}
+	need(t, err)
+	return filepath.Join(prefix, "bin", name)
 }

@@ -106,10 +106,12 @@ func (p prometheus) rules() []rule {
 	return data.Groups[0].Rules
 }
 
-// ruleQueries returns the conditions of the rules without their limits, so that each has a result.
+// ruleQueries returns the conditions of the rules without their limits and errors, so that each
+// has a result.
 func (p prometheus) ruleQueries() (all []query) {
 	for _, r := range p.rules() {
-		conditions := regexp.MustCompile(` [<>] \d+( and | unless |$)`).Split(r.Query, -1)
+		withoutErrors := regexp.MustCompile(`\{error_type[^}]*\}`).ReplaceAllString(r.Query, "")
+		conditions := regexp.MustCompile(` [<>] \d+( and | unless (ignoring ?\(\w+\))?|$)`).Split(withoutErrors, -1)
 		for _, condition := range conditions[:len(conditions)-1] {
 			all = append(all, query{condition, fmt.Sprint(r.Annotations)})
 		}

@@ -41,10 +41,7 @@ func (s *story) want(query string, values ...int) {
 
 func promtool(t *testing.T, stories []*story) {
 	t.Helper()
-	program, err := exec.LookPath("promtool")
-	if err != nil && !servers.Required() {
-		t.Skip("NOT TESTED: no program promtool in PATH")
-	}
+	program := servers.Promtool(t)
 	var tests []object
 	for _, s := range stories {
 		tests = append(tests, object{"interval": "1m", "input_series": s.series, "promql_expr_test": s.checks})
@@ -73,20 +70,37 @@ var faults = map[string]struct{ metric, healthy, faulty string }{
 	"YekbarOutboxStuck":        {"yekbar_outbox_age_seconds", "0x30", "100x30"},
 	"YekbarOutboxDeadMessages": {`yekbar_outbox_messages yekbar_state="dead"`, "0x30", "1x30"},
 	"YekbarOutboxUnreadable":   {"yekbar_outbox_readable", "1x30", "0x30"},
+	"YekbarPaused":             {`yekbar_worker_paused yekbar_cause="person"`, "1x10 0x20", "1x30"},
+	"YekbarPausedAfterRestore": {`yekbar_worker_paused yekbar_cause="restore"`, "0x30", "0x27 1x2"},
+	"YekbarFormerNameRuns":     {`yekbar_worker_paused yekbar_cause="rename"`, "1x3 stale", "1x30"},
+	"YekbarDatabaseRestored":   {"yekbar_database_restored", "1x10 0x20", "1x30"},
+	"YekbarRecoveryUnfinished": {"yekbar_recovery_age_seconds", "0+60x30", "3000+60x30"},
+	"YekbarDatabaseDoesNotFit": {`messaging_process_duration_seconds_count error_type="environment"`, "1x10 5x20", "0+1x30"},
+	"YekbarSlowTenants":        {"yekbar_worker_slow_tenants", "0x30", "1x30"},
+	"YekbarSettingChanged":     {"yekbar_changed_settings", "0x30", "1x30"},
+	"YekbarWarnings":           {"yekbar_worker_warnings", "0x30", "1x30"},
+	"YekbarAlarmsUnreadable":   {"yekbar_database_readable", "1x30", "0x30"},
+	"YekbarOutboxPaused":       {"yekbar_outbox_paused", "0x30", "1x30"},
+	"YekbarRelayUnhealthy":     {"yekbar_unhealthy_relays", "0x30", "1x30"},
+	"YekbarOutboxNoProgress":   {`messaging_client_sent_messages_total error_type="unroutable"`, "1x10 5x20", "0+1x30"},
 }
 
 // Whichever label tells two services apart, each has its own alert. A healthy service hides
 // none, and neither does one whose alert is firing already.
 func TestServicesThatShareAJobHaveTheirOwnAlerts(t *testing.T) {
 	t.Parallel()
-	var stories []*story
+	s := &story{} // one for all cases, because promtool needs long to begin a story
 	for _, alert := range regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(string(must.Get(os.ReadFile(monitoring+"alerts.yml"))), -1) {
 		f, ok := faults[alert[1]]
 		if !ok {
-			t.Fatalf("add %s to faults", alert[1])
+			if !slices.ContainsFunc(situations, func(s situation) bool { return slices.Contains(s.alerts, alert[1]) }) {
+				t.Errorf("add %s to faults or to situations", alert[1])
+			}
+			continue
 		}
 		for _, label := range []string{"namespace", "stage"} {
-			s := &story{}
+			own := fmt.Sprintf("case=%q", alert[1]+label)
+			label = own + ", " + label
 			s.add(f.metric, label+`="production"`, "a", f.faulty)
 			s.add(f.metric, label+`="staging"`, "b", f.healthy)
 			s.add(f.metric, label+`="test"`, "c", f.faulty)
@@ -97,8 +111,7 @@ func TestServicesThatShareAJobHaveTheirOwnAlerts(t *testing.T) {
 				}
 			}
 			s.want(fmt.Sprintf(`count(ALERTS{alertstate="firing", alertname=%q, %s=~"production|test"})`, alert[1], label), 2)
-			s.want(`count(ALERTS)`, 2)
-			stories = append(stories, s)
+			s.want("count(ALERTS{"+own+"})", 2)
 		}
 	}
 	rollout := &story{}
@@ -110,7 +123,7 @@ func TestServicesThatShareAJobHaveTheirOwnAlerts(t *testing.T) {
 		replicas.add(faults["YekbarDeadMessages"].metric, `namespace="production"`, pod, "1x30")
 	}
 	replicas.want(`count(ALERTS)`, 1)
-	promtool(t, append(stories, rollout, replicas))
+	promtool(t, []*story{s, rollout, replicas})
 }
 
 // Production has two pods and no relay. Staging has one pod and a relay.

@@ -1,0 +1,68 @@
+package repo
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+)
+
+// sightings say where the source names things that need a person.
+var sightings = []struct {
+	files   string
+	pattern *regexp.Regexp
+	cell    string // how docs/alerts.md writes such a name
+}{
+	{"console/needs*.go", regexp.MustCompile(`(?:rank\w+, "\w+", "\w+", |title := )v\.t\("(?:[^"|]*\|)?([^"]+)"`), "| %s |"},
+	{"cmd/yekbar/internal/terminal/status*.go", regexp.MustCompile(`"  (?:%d )?([A-Z][A-Z ]*[A-Z])\b`), "`%s`"},
+	{"internal/operator/doctor/*.go", regexp.MustCompile(`"([a-z][\w ]*)", (?:Warning|Problem|level),`), "`%s`"},
+	{"internal/operator/doctor/*.go", regexp.MustCompile(`\b[Cc]heck\w* += "([^"]+)"`), "`%s`"},
+}
+
+// Each need of the overview, each mark of the status and each check of the doctor has a row in
+// docs/alerts.md. The row names an alert, or says why there is none.
+func TestWhateverNeedsAPersonHasAnAlert(t *testing.T) {
+	t.Chdir(top)
+	answered := regexp.MustCompile("(?m)^\\|.*(`Yekbar\\w+`|\\| none.*: ).*$")
+	rows := strings.Join(answered.FindAllString(readFile(t, "docs/alerts.md"), -1), "\n")
+	placeholder := regexp.MustCompile(`\{\d\}`)
+
+	for _, s := range sightings {
+		var source strings.Builder
+		for _, file := range must.Get(filepath.Glob(s.files)) {
+			if !strings.HasSuffix(file, "_test.go") {
+				source.WriteString(readFile(t, file))
+			}
+		}
+
+		found := s.pattern.FindAllStringSubmatch(source.String(), -1)
+		if len(found) == 0 {
+			t.Errorf("nothing in %s matches %s: this test looks for the wrong thing", s.files, s.pattern)
+		}
+		for _, m := range found {
+			if name := placeholder.ReplaceAllString(m[1], "…"); !strings.Contains(rows, fmt.Sprintf(s.cell, name)) {
+				t.Errorf("%s has %q: give it a row in docs/alerts.md, with an alert or with the reason for none", s.files, name)
+			}
+		}
+	}
+}
+
+func TestTheManualHasEachAlertWithItsSeverity(t *testing.T) {
+	t.Chdir(top)
+	page, rules := readFile(t, "docs/alerts.md"), readFile(t, "otelyekbar/monitoring/alerts.yml")
+
+	for _, m := range regexp.MustCompile(`(?s)alert: (\w+).*?severity: (\w+)`).FindAllStringSubmatch(rules, -1) {
+		name, critical := "`"+m[1]+"`", m[2] == "critical"
+		if !strings.Contains(page, name) || strings.Contains(page, "**"+name) != critical {
+			t.Errorf("docs/alerts.md must name %s, in bold only if it is critical", name)
+		}
+	}
+	for _, m := range regexp.MustCompile("`(Yekbar\\w+)`").FindAllStringSubmatch(page, -1) {
+		if !strings.Contains(rules, "alert: "+m[1]+"\n") {
+			t.Errorf("there is no alert %s", m[1])
+		}
+	}
+}
