@@ -153,6 +153,8 @@ type Lane struct {
 type Leases struct {
 	Lanes []Lane
 	Share int // how many lanes are this relay's fair share
+	// Missing counts the lanes that no relay can lease, because their rows were deleted.
+	Missing int
 }
 
 // A Page is a list of rows, from one part of the table. Position, Lane, Size and

@@ -24,7 +24,7 @@ import (
 // processes: they share the ordering keys among them. Call Run once.
 type Relay struct {
 	can      *abilities.Set
-	queue    Queue
+	queue    *laneWatch
 	bell     *Bell
 	config   RelayConfig
 	glances  bool           // see poll
@@ -53,8 +53,9 @@ func NewRelay(b Backend, pub broker.Publisher, c RelayConfig) (*Relay, error) {
 	if pub == nil && len(c.Routes) == 0 {
 		return nil, errors.New("yekbar/outbox: NewRelay: give it a publisher or RelayConfig.Routes; with neither no message could be published")
 	}
-	r := &Relay{can: abilities.Of(b), queue: b.OutboxQueue(), bell: b.OutboxBell(), config: c.withDefaults()}
-	if _, ok := r.queue.(Listener); c.Listen && !ok {
+	r := &Relay{can: abilities.Of(b), bell: b.OutboxBell(), config: c.withDefaults()}
+	r.queue = &laneWatch{Queue: b.OutboxQueue(), relay: r}
+	if _, ok := r.queue.Queue.(Listener); c.Listen && !ok {
 		return nil, fmt.Errorf("yekbar/outbox: NewRelay: RelayConfig.Listen is set, and %T can't listen: %w", b, yekbar.ErrUnsupported)
 	}
 	if _, err := r.can.Eraser(); err != nil && c.ExpireCopies > 0 {
@@ -140,7 +141,7 @@ var cannotListen = yekbar.Warning{
 func (r *Relay) listen(ctx context.Context) {
 	var t trouble
 	for ctx.Err() == nil {
-		err := r.queue.(Listener).Listen(ctx, func() {
+		err := r.queue.Queue.(Listener).Listen(ctx, func() {
 			t = trouble{}
 			r.warnings.Clear(cannotListen)
 			r.bell.RingRelays()

@@ -131,7 +131,7 @@ func (l *loop) scan(lanes []Lane, after int64, then func(Page, error)) {
 // nextPage lists rows for scan. A BacklogQueue lists rows faster up to the end of the
 // backlog. If that is unknown, nextPage asks for it first. It returns it, too.
 func (l *loop) nextPage(ctx context.Context, lanes []Lane, after, backlogEnd int64, limit int) (Page, int64, error) {
-	queue, ok := l.queue.(BacklogQueue)
+	queue, ok := l.queue.Queue.(BacklogQueue)
 	if ok && backlogEnd == unknown {
 		last, err := queue.LastPosition(ctx)
 		if err != nil {
@@ -225,7 +225,7 @@ func (l *loop) recheckLate(lanes []Lane, now time.Time) bool {
 	if !due {
 		return false
 	}
-	queue, quick := l.queue.(BacklogQueue)
+	queue, quick := l.queue.Queue.(BacklogQueue)
 	quick, end := quick && !l.recheck.found, l.recheck.end
 	l.list(func(ctx context.Context) (Page, error) {
 		if quick {

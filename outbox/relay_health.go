@@ -27,6 +27,7 @@ const (
 //   - A destination has been unavailable for 3 s, and messages wait for it. Only these
 //     errors are [broker.ErrOutage]. Transactions can still add messages.
 //   - A call of Publish is blocked: it still runs 5 s after its time limit, RelayConfig.Lease.
+//   - Rows of the table outbox_lanes were deleted, so no relay publishes the messages of these lanes.
 //
 // A relay without messages doesn't know whether its destinations are available, and is
 // healthy. So is one that is paused or doesn't run. Refused and dead messages are no
@@ -54,7 +55,7 @@ type health struct {
 	process atomic.Pointer[standstill.Watch] // set by Run
 
 	mu       sync.Mutex
-	concerns map[any]concern // by databaseCall, by *topic, or by the first *entry of a call of Publish
+	concerns map[any]concern // by databaseCall, by *topic, by the first *entry of a call of Publish, or by lanesMissing
 }
 
 // A concern becomes a problem unless it ends in time. So a call that never returns is

@@ -84,7 +84,7 @@ func TestNewLanesDuringAScan(t *testing.T) {
 	for _, newLanes := range []bool{false, true} {
 		config := RelayConfig{}.withDefaults()
 		d := newDestination(noPublisher{}, "*", config)
-		l := newLoop(&Relay{queue: pageQueue{page: Page{Last: 50}}, config: config, all: []*destination{d}, fallback: d})
+		l := newLoop(&Relay{queue: &laneWatch{Queue: pageQueue{page: Page{Last: 50}}}, config: config, all: []*destination{d}, fallback: d})
 		l.ctx = t.Context()
 		l.scan([]Lane{{Number: 1}}, 0, func(Page, error) {})
 		want := int64(50)

@@ -19,5 +19,7 @@
 // PostgreSQL and MariaDB do by default, which hides the mistake that [AtOnce] looks
 // for. So also test on the kind of database that you use in production: see [Database].
 //
+// Between other tests that share a database, call [Reset].
+//
 // For a consumer in another language, or without Yekbar, use the command yekbar verify.
 package yekbartest

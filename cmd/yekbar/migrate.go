@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
+	"github.com/yekbar-go/yekbar/internal/records/initialrows"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
@@ -35,6 +36,8 @@ type migrateCommand struct {
 // Help returns what --help prints below the summary.
 func (migrateCommand) Help() string {
 	return `You can run it at any time, any number of times, and from several machines at once. Workers keep running meanwhile, and those of the previous release work with the new tables, unless the release notes say otherwise. If it is interrupted, run it again. It refuses an unsupported server before it changes anything.
+
+After a TRUNCATE or a dump of the schema only, it puts back the rows that migrations wrote. If a restore may be incomplete, it says what to do instead.
 
 From version 4 on, an upgrade doesn't touch the claims. It builds indexes on held_messages and audit_log. While an open transaction has used such a table, each try to change it holds it up: for 0.1s on PostgreSQL, and for 1s on MariaDB and MySQL. The command tries again until --lock-wait is over, and runs for at most 15 minutes. On SQLite and Galera, all writes wait for the indexes.
 
@@ -167,14 +170,11 @@ var refuseDown = map[schema.Dialect]string{
 }
 
 func (c *migrateCommand) migrate(ctx context.Context, p *program, d *database.Database, store *sqlstore.Store) error {
-	before, _, err := store.SchemaVersion(ctx)
-	if err == nil {
-		admin, _ := dbadmin.Of(store) // a sqlstore has one
-		err = admin.CheckCompatible(ctx, before)
-	}
+	found, err := inspectTables(ctx, store)
 	if err != nil {
 		return err
 	}
+	before := found.Version
 
 	to := schema.Version
 	if c.To != nil {
@@ -192,9 +192,14 @@ func (c *migrateCommand) migrate(ctx context.Context, p *program, d *database.Da
 	if err != nil {
 		return err
 	}
-	after, _, err := store.SchemaVersion(ctx)
+
+	left, err := inspectTables(ctx, store)
 	if err != nil {
 		return err
+	}
+	after := left.Version
+	if after > 0 && len(left.Lacking) < len(found.Lacking) {
+		p.say("put back missing rows that migrations had written")
 	}
 	if after == before {
 		_, err = fmt.Fprintf(p.stdout, "%s: the tables already have version %d\n", d, after)
@@ -209,6 +214,20 @@ func (c *migrateCommand) migrate(ctx context.Context, p *program, d *database.Da
 		return fmt.Errorf("the tables are damaged: they differ from version %d, and migrating can't repair that: %w", after, err)
 	}
 	return nil
+}
+
+// inspectTables knows the tables' version also if its row is missing. It refuses an unsupported
+// server, and tables that need a newer release.
+func inspectTables(ctx context.Context, store *sqlstore.Store) (initialrows.State, error) {
+	admin, _ := dbadmin.Of(store) // a sqlstore has one
+	have, _, err := store.SchemaVersion(ctx)
+	if err == nil {
+		err = admin.CheckCompatible(ctx, have)
+	}
+	if err != nil {
+		return initialrows.State{}, err
+	}
+	return initialrows.Inspect(ctx, admin.SQL, admin.Dialect, admin.Names)
 }
 
 // warnOfMigration prints a warning if the migration can break callers of outbox_add.

@@ -95,7 +95,9 @@ func (s eraser) Erase(ctx context.Context, t erasure.Trace, force bool, by yekba
 			}
 			s.eraseMessage(k, discarded, by)
 		case t.Place == erasure.InOutboxLog:
-			s.audit[t.Position-1].Detail = nil
+			if i := s.auditIndex(t.Position); i >= 0 {
+				s.audit[i].Detail = nil
+			}
 		case t.Place == erasure.InOutbox && row != nil:
 			if discarded = row.State != outbox.Sent; discarded && !force {
 				return erasure.ErrPending

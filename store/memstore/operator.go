@@ -41,7 +41,7 @@ func (s *Store) setState(k claimKey, state yekbar.State) {
 
 // log adds an entry to the audit log. The caller holds the lock.
 func (s *Store) log(e yekbar.AuditEntry) {
-	e.ID, e.At = int64(len(s.audit)+1), s.now()
+	e.ID, e.At = s.auditRemoved+int64(len(s.audit)+1), s.now()
 	s.audit = append(s.audit, e)
 }
 

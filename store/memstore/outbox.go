@@ -70,7 +70,11 @@ func (s *Store) OutboxAdded() { s.outbox.bell.Ring() }
 func (s *Store) OutboxQueue() outbox.Queue { return (*outboxQueue)(s) }
 
 // Installation implements outbox.Session.
-func (s session) Installation(context.Context) (string, error) { return s.t.s.installation, nil }
+func (s session) Installation(context.Context) (string, error) {
+	s.t.s.mu.Lock()
+	defer s.t.s.mu.Unlock()
+	return s.t.s.installation, nil
+}
 
 // AddOutbox implements outbox.Session.
 func (s session) AddOutbox(ctx context.Context, a outbox.Addition) error {

@@ -41,7 +41,7 @@ func (s *Store) presentName(consumer string) string {
 // entriesOf returns the entries of a batch by message ID, and its last entry.
 func (s *Store) entriesOf(b batch) (all map[string]*yekbar.AuditEntry, last *yekbar.AuditEntry) {
 	all = map[string]*yekbar.AuditEntry{}
-	for i := b.first.ID - 1; i < int64(len(s.audit)); i++ {
+	for i := s.auditIndex(b.first.ID); i < int64(len(s.audit)); i++ {
 		if e := &s.audit[i]; e.Batch == b.first.Batch {
 			all[e.MessageID], last = e, e
 		}
@@ -164,7 +164,7 @@ func (s *Store) progress(b batch) yekbar.ReplayProgress {
 	p := yekbar.ReplayProgress{First: b.first, Consumer: s.presentName(b.first.Consumer), End: b.end}
 	p.First.Errors = slices.Clone(p.First.Errors)
 	endings := map[string]string{} // by message ID
-	for i := b.first.ID - 1; i < int64(len(s.audit)); i++ {
+	for i := s.auditIndex(b.first.ID); i < int64(len(s.audit)); i++ {
 		e := &s.audit[i]
 		switch ending, ours := endings[e.MessageID]; {
 		case e.Batch == b.first.Batch && e.Action == audit.Replay:

@@ -43,6 +43,8 @@ type Store struct {
 	position  int64         // of the newest held message
 	ahead     time.Duration // how far Later has moved the clock
 
+	auditRemoved int64 // how many entries Reset has removed; their IDs are not used again
+
 	outbox       outboxTables
 	installation string
 

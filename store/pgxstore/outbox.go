@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -69,6 +71,8 @@ func (se *session) Installation(ctx context.Context) (string, error) {
 	if err := se.tx.QueryRow(ctx, s.sql.outbox.installation).Scan(&id); errors.Is(err, sqlscan.ErrOpenRows) {
 		s.installationWanted.Store(true)
 		return "", fmt.Errorf("%w: pgxstore: the next try reads the installation's ID first: %w", yekbar.ErrTransient, err)
+	} else if errors.Is(err, pgx.ErrNoRows) {
+		return "", fmt.Errorf("pgxstore: %w", schema.ErrNoInstallation)
 	} else if err != nil {
 		return "", statementError(ctx, "read the installation's ID", err)
 	}
@@ -76,6 +80,14 @@ func (se *session) Installation(ctx context.Context) (string, error) {
 	defer s.mu.Unlock()
 	s.installation = id
 	return id, nil
+}
+
+// ForgetInstallation is for yekbartest.Reset. It makes the store read the installation's ID
+// again, and changes nothing in the database.
+func (s *Store) ForgetInstallation() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.installation = ""
 }
 
 // readWantedInstallation reads the installation's ID before the handler runs, if open rows

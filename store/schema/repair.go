@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/tables"
 )
 
@@ -20,6 +21,10 @@ var (
 	comment     = regexp.MustCompile(`(?m)^-- .*\n| +-- .*$`)
 	word        = regexp.MustCompile(`\w+`)
 )
+
+// ErrNoInstallation is the stores' error if the row with the installation's ID is missing. It
+// wraps yekbar.ErrSchema, so that no message is blamed.
+var ErrNoInstallation = fmt.Errorf("%w: table installation is empty: run yekbar migrate, which puts its row back or says how to", yekbar.ErrSchema)
 
 // Columns returns the columns of each table after this release's migrations. The
 // map's keys are the constants for tables, such as ProcessedMessages.

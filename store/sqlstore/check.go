@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -92,10 +93,7 @@ func (c *checker) all() error {
 	if err := c.server(); err != nil {
 		return err
 	}
-	have, minCompatible, err := c.version(c.ctx, c.conn)
-	if err == nil {
-		err = schema.CheckVersion(have, minCompatible)
-	}
+	have, err := c.usableVersion()
 	switch {
 	case err != nil && len(c.problems) > 0: // the problems are the reason
 		return errors.Join(c.problems...)
@@ -110,6 +108,22 @@ func (c *checker) all() error {
 		err = c.links(have)
 	}
 	return errors.Join(append(c.problems, err)...)
+}
+
+// usableVersion returns the version of the tables, or why this release can't use them.
+func (c *checker) usableVersion() (int, error) {
+	have, minCompatible, err := c.version(c.ctx, c.conn)
+	if err != nil {
+		return 0, err
+	}
+
+	if have == 0 {
+		state, err := c.inspectRowsOver(c.ctx, c.conn)
+		if err := cmp.Or(err, state.Err()); err != nil {
+			return 0, err
+		}
+	}
+	return have, schema.CheckVersion(have, minCompatible)
 }
 
 func (c *checker) server() error {

@@ -31,8 +31,16 @@ func (s *Store) MigrationSQL(from, to int) (string, error) {
 // Migrate needs no lock of yours. On PostgreSQL it can't index a table above 8 MiB while any
 // session waits for an advisory lock. It fails when that wait has lasted 15 s.
 //
+// After a TRUNCATE or a dump of the schema only, Migrate puts back the rows that migrations
+// wrote. It doesn't if a restore may be incomplete, and then says what to do. That is an error
+// if the tables' version is missing, and otherwise a warning in the log.
+//
 // Before it leaves version 6 or 7 on PostgreSQL, it logs a warning for callers of outbox_add.
 func (s *Store) Migrate(ctx context.Context) error {
+	if err := s.refill(ctx); err != nil {
+		return err
+	}
+
 	have, minCompatible, err := s.readVersion(ctx)
 	if err != nil {
 		return err
@@ -57,11 +65,14 @@ func (s *Store) Migrate(ctx context.Context) error {
 
 // MigrateTo implements yekbar.Migrator.
 func (s *Store) MigrateTo(ctx context.Context, version int) error {
-	conn, err := s.connectAccepted(yekbar.Outside(ctx))
-	if err != nil {
+	prepare := s.refill
+	if version == 0 {
+		prepare = s.completeForDrop
+	}
+	if err := prepare(ctx); err != nil {
 		return err
 	}
-	giveBack(conn)
+
 	return s.migrate(ctx, func(have, _ int) (int, error) {
 		if have > schema.Version {
 			return 0, fmt.Errorf("%w: the tables have version %d, and this release can change them up to version %d: use the newer release", yekbar.ErrSchema, have, schema.Version)

@@ -31,6 +31,14 @@ const migrationSessionVitess = "SET ddl_strategy = 'direct', SESSION innodb_lock
 // after each statement that changes a table. After a failure the next try
 // repeats the migration, see wasDone.
 func (s *Store) migrateMariaDB(ctx context.Context, target targetFunc) (begun bool, err error) {
+	return s.withMigrationLockMariaDB(ctx, func(ctx context.Context, conn *sql.Conn) error {
+		return s.migrateLockedMariaDB(ctx, conn, target)
+	})
+}
+
+// withMigrationLockMariaDB calls change in a session that has the lock. begun is false if it
+// failed before that.
+func (s *Store) withMigrationLockMariaDB(ctx context.Context, change func(context.Context, *sql.Conn) error) (begun bool, err error) {
 	ctx = yekbar.Outside(ctx)
 	conn, err := s.db.Conn(ctx)
 	if err != nil {
@@ -58,7 +66,7 @@ func (s *Store) migrateMariaDB(ctx context.Context, target targetFunc) (begun bo
 		return false, fmt.Errorf("sqlstore: lock the migration: %w", err)
 	}
 	defer unlock()
-	if err := s.migrateLockedMariaDB(ctx, conn, target); err != nil {
+	if err := change(ctx, conn); err != nil {
 		// The lock doesn't reach the other nodes of a Galera cluster, so they may be migrating
 		// too. Galera then sometimes interrupts a statement, and the next try goes on from there.
 		if number, _ := sqlerror.Number(err); f.galera && number == queryInterrupted {

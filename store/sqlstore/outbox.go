@@ -5,9 +5,12 @@ import (
 	"database/sql"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"slices"
+	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/records/initialrows"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlsize"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -43,12 +46,19 @@ func (s *txSession) Installation(ctx context.Context) (string, error) {
 	defer s.ownRole(ctx)()
 	var id string
 	err := s.tx.QueryRowContext(private(ctx), "SELECT id FROM "+s.store.sql.Table(schema.Installation)).Scan(&id)
+	if errors.Is(err, sql.ErrNoRows) {
+		err = schema.ErrNoInstallation
+	}
 	if err != nil {
 		return "", s.failed("the installation's ID is not read", schema.Installation, err)
 	}
 	s.store.installation.Store(&id)
 	return id, nil
 }
+
+// ForgetInstallation is for yekbartest.Reset. It makes the store read the installation's ID
+// again, and changes nothing in the database.
+func (s *Store) ForgetInstallation() { s.installation.Store(nil) }
 
 // addedAtOnce is how many rows one INSERT has at most: SQLite allows 32,766
 // arguments.
@@ -97,9 +107,6 @@ func (t *transaction) ring() {
 	}
 }
 
-// lockSlots is the number of rows of outbox_locks.
-const lockSlots = 512
-
 // lockKeys waits until all other transactions have ended that locked one of the
 // ordering keys. PostgreSQL has advisory locks for that, MariaDB the rows of
 // outbox_locks. SQLite needs neither: it has one writer.
@@ -124,16 +131,32 @@ func (s *txSession) lockKeys(ctx context.Context, ms []*yekbar.Message) error {
 	case MariaDB:
 		slots := make([]int64, len(keys))
 		for i, k := range keys {
-			slots[i] = int64(uint64(k) % lockSlots)
+			slots[i] = int64(uint64(k) % initialrows.LockSlots)
 		}
 		slices.Sort(slots)
-		list := query.Numbers(slices.Compact(slots))
-		if err := s.drain(ctx, "SELECT slot FROM "+s.store.sql.Table(schema.OutboxLocks)+" WHERE slot IN ("+list+") ORDER BY slot FOR UPDATE"); err != nil {
-			return err
-		}
-		return s.writeSlots(ctx, list)
+		return s.lockSlots(ctx, slices.Compact(slots))
 	}
 	return nil
+}
+
+// lockSlots locks rows of outbox_locks. It adds those that somebody has deleted, because a
+// missing row would lock nothing.
+func (s *txSession) lockSlots(ctx context.Context, slots []int64) error {
+	table, list := s.store.sql.Table(schema.OutboxLocks), query.Numbers(slots)
+	locked := 0
+	rows, err := s.tx.QueryContext(private(ctx), "SELECT slot FROM "+table+" WHERE slot IN ("+list+") ORDER BY slot FOR UPDATE")
+	err = each(rows, err, func(*sql.Rows) error {
+		locked++
+		return nil
+	})
+
+	if err == nil && locked < len(slots) {
+		err = s.exec(ctx, "INSERT INTO "+table+" (slot) VALUES ("+strings.ReplaceAll(list, ",", "), (")+") ON DUPLICATE KEY UPDATE slot = slot")
+	}
+	if err != nil {
+		return err
+	}
+	return s.writeSlots(ctx, list)
 }
 
 func (s *txSession) drain(ctx context.Context, text string, args ...any) error {

@@ -12,7 +12,8 @@ import (
 )
 
 // SchemaVersion implements yekbar.Migrator. Like Migrate and Check, it returns
-// yekbar.ErrEnvironment for a server that is not supported.
+// yekbar.ErrEnvironment for a server that is not supported. have is also 0 if the version's row
+// is missing; Migrate then puts it back, or says why it doesn't.
 func (s *Store) SchemaVersion(ctx context.Context) (have, want int, err error) {
 	have, _, err = s.readVersion(ctx)
 	return have, schema.Version, err
@@ -32,7 +33,7 @@ func (s *Store) readVersion(ctx context.Context) (have, minCompatible int, err e
 	return have, minCompatible, nil
 }
 
-// version reads the version of the tables. It is 0 if there are none.
+// version reads the version of the tables. It is 0 if there are none, or if its row is missing.
 func (s *Store) version(ctx context.Context, conn querier) (have, minCompatible int, err error) {
 	bare := s.names.Bare(s.dialect.schema(), schema.SchemaVersion)
 	text, args := query.Clauses("SELECT COUNT(*)", "FROM main.sqlite_master", "WHERE type = 'table' AND name = ?"), []any{bare}
@@ -52,10 +53,8 @@ func (s *Store) version(ctx context.Context, conn querier) (have, minCompatible 
 	table := s.sql.Table(schema.SchemaVersion)
 	err = conn.QueryRowContext(ctx, query.Clauses("SELECT version, min_compatible", "FROM "+table)).Scan(&have, &minCompatible)
 	switch {
-	case errors.Is(err, sql.ErrNoRows) && s.dialect == MariaDB:
-		return 0, 0, nil // a migration is running, or broke off
 	case errors.Is(err, sql.ErrNoRows):
-		return 0, 0, fmt.Errorf("%w: table %s is empty: restore its row from a backup, or drop Yekbar's tables and run yekbar migrate", yekbar.ErrSchema, table)
+		return 0, 0, nil
 	case err != nil:
 		return 0, 0, fmt.Errorf("read the schema version: %w", s.ownError(nil, "", s.noteLoss(conn, err)))
 	}

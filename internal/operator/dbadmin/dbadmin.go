@@ -4,6 +4,7 @@
 package dbadmin
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/records/initialrows"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -40,6 +42,11 @@ func (db DB) CheckTables(ctx context.Context, store yekbar.Migrator) error {
 		return err
 	}
 	have, _, err := store.SchemaVersion(ctx)
+	if err == nil && have == 0 { // the tables may exist without the version's row
+		state, failed := initialrows.Inspect(ctx, db.SQL, db.Dialect, db.Names)
+		err = cmp.Or(failed, state.Err())
+	}
+
 	switch {
 	case err != nil:
 		return db.Denied(ctx, err)

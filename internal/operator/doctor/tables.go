@@ -25,6 +25,10 @@ func (e *examination) version() bool {
 			return false
 		}
 	}
+	if !e.initialRows() {
+		return false
+	}
+
 	have, want, err := m.SchemaVersion(e.ctx)
 	oldest := want // another store numbers its versions in its own way
 	if e.SQL != nil {

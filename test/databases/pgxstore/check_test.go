@@ -28,7 +28,7 @@ func TestPgxStoreCheckFindsWhatIsWrong(t *testing.T) {
 		{"newer", "UPDATE yekbar.schema_version SET version = 99, min_compatible = 99", yekbar.ErrSchema, "upgrade"},
 		{"older", "UPDATE yekbar.schema_version SET version = 0", yekbar.ErrSchema, "run yekbar migrate"},
 		{"missing", "DROP TABLE yekbar.schema_version", yekbar.ErrSchema, "run yekbar migrate"},
-		{"version unknown", "DELETE FROM yekbar.schema_version", yekbar.ErrSchema, "restore its row"},
+		{"version unknown", "DELETE FROM yekbar.schema_version", yekbar.ErrSchema, "run yekbar migrate"},
 		{"citext", "CREATE EXTENSION citext; ALTER TABLE " + processed + " ALTER message_id TYPE citext", yekbar.ErrSchema, `TYPE text COLLATE "C"`},
 		{"char(n)", "ALTER TABLE " + processed + " ALTER message_id TYPE char(200)", yekbar.ErrSchema, `TYPE text COLLATE "C"`},
 		{"collation that is not deterministic", `CREATE COLLATION loose (provider = icu, locale = 'und-u-ks-level1', deterministic = false);

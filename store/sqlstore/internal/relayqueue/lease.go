@@ -24,11 +24,12 @@ func (q Queue) Lease(ctx context.Context, relay string, release []int, d time.Du
 // its transaction doesn't cost the others their leases.
 func (t queueTx) leaseLanes(relay string, release []int, d time.Duration) (got outbox.Leases, err error) {
 	dialect := t.sql
-	relays, err := t.countRelays(relay, d)
+	relays, lanes, err := t.countRelays(relay, d)
 	if err != nil {
 		return got, err
 	}
 	got.Share = (outbox.Lanes + relays - 1) / relays
+	got.Missing = max(0, outbox.Lanes-lanes)
 	if dialect.Kind == schema.MariaDB { // its searches wait for every locked row that they pass, so relays take turns
 		if _, err := t.lanes("ORDER BY lane FOR UPDATE"); err != nil {
 			return got, err
@@ -113,8 +114,9 @@ func laneIn(d query.Dialect, column string, lanes []int) (condition string, args
 	return d.In(column, ns)
 }
 
-// countRelays records that a relay is running for d, and counts all that are.
-func (t queueTx) countRelays(relay string, d time.Duration) (n int, err error) {
+// countRelays records that a relay is running for d, and counts all that are. The same query
+// counts the rows of the lanes.
+func (t queueTx) countRelays(relay string, d time.Duration) (relays, lanes int, err error) {
 	dialect, table := t.sql, t.sql.Table(schema.OutboxRelays)
 	text := "INSERT INTO " + table + " (relay, seen_until) VALUES (?, " + dialect.Later() + ")"
 	if dialect.Kind == schema.MariaDB {
@@ -123,13 +125,16 @@ func (t queueTx) countRelays(relay string, d time.Duration) (n int, err error) {
 		text += " ON CONFLICT (relay) DO UPDATE SET seen_until = excluded.seen_until"
 	}
 	if err := t.Exec(text, relay, dialect.Duration(d)); err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	if err := t.Exec("DELETE FROM "+table+" WHERE seen_until < "+dialect.Later(), dialect.Duration(-time.Hour)); err != nil {
-		return 0, err
+		return 0, 0, err
 	}
-	_, err = query.One(t.Query, []any{&n}, "SELECT COUNT(*) FROM "+table+" WHERE seen_until > "+dialect.Now())
-	return max(n, 1), err
+	_, err = query.One(t.Query, []any{&relays, &lanes}, query.Clauses(
+		"SELECT (SELECT COUNT(*) FROM "+table+" WHERE seen_until > "+dialect.Now()+"),",
+		"  (SELECT COUNT(*) FROM "+dialect.Table(schema.OutboxLanes)+")",
+	))
+	return max(relays, 1), lanes, err
 }
 
 // Leave implements outbox.Queue. Like Lease, it locks the relay's row before the lanes.
