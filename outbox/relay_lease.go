@@ -175,7 +175,7 @@ func (l *loop) lose(lanes []Lane, why string) {
 		publishing += l.publishing[lane.Number]
 	}
 
-	if len(lanes) == 0 || l.causes.Any() || l.health.standstill().Recovering() {
+	if len(lanes) == 0 || l.logged.causes.Any() || l.health.standstill().Recovering() {
 		return
 	}
 	l.config.Logger.Warn("yekbar/outbox: the relay lost lanes; it leases its share again", "relay", l.config.Name, "lanes", len(lanes), "reason", why, "being published", publishing)

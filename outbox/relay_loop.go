@@ -8,7 +8,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
-	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
 // A loop is one run of a relay. It reads rows into memory, publishes them and
@@ -104,7 +103,7 @@ type loop struct {
 	cleanAt     time.Time // when to delete old sent rows
 	cleaning    bool
 	trouble     trouble        // of the database
-	causes      warning.Causes // of that trouble
+	logged      loggedFailures // of the database
 }
 
 func newLoop(r *Relay) *loop {
@@ -290,23 +289,18 @@ func (l *loop) askWithin(call databaseCall, longest time.Duration, f func(contex
 func (l *loop) answered(call databaseCall, err error) bool {
 	if err == nil {
 		l.health.end(call)
-		if l.causes.Any() {
-			l.config.Logger.Info("yekbar/outbox: the database answers again", "relay", l.config.Name, "after", time.Since(l.trouble.since))
-		}
-		l.trouble, l.causes = trouble{}, warning.Causes{}
+		l.trouble = trouble{}
+		l.logAnswer(call)
 		return true
 	}
 	l.health.explain(call, fmt.Errorf("%s: %w", call, err))
 	l.trouble.failed(time.Now())
-	if !l.health.standstill().Recovering() && l.causes.IsNew(err) {
-		l.config.Logger.Warn("yekbar/outbox: a call of the database failed; the relay tries again until it succeeds", "relay", l.config.Name, "call", string(call), "error", err)
-	}
+	l.logFailure(call, err)
 	return false
 }
 
 // A trouble is a series of failed calls. The pause after each one is longer.
 type trouble struct {
-	since time.Time
 	n     int
 	until time.Time // when to call again
 }
@@ -319,9 +313,7 @@ const (
 
 // failed counts a failed call, and reports whether it is the first one.
 func (t *trouble) failed(now time.Time) (first bool) {
-	if first = t.n == 0; first {
-		t.since = now
-	}
+	first = t.n == 0
 	t.until = now.Add(min(minPause<<min(t.n, 10), maxPause))
 	t.n++
 	return first

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,7 +9,10 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/parts/late"
+	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/internal/run/standstill"
+	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
 // A stage is a group of parts that stop together.
@@ -63,9 +67,10 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 	if err != nil {
 		err = fmt.Errorf("yekbar/service: nothing was started: %w", err)
 	} else if ctx.Err() == nil {
+		defer standstill.Of(ctx).Start(s.log())()
 		s.unused = nil
 		s.started.Store(true)
-		err = s.runParts(stop)
+		err = s.runParts(ctx, stop)
 	}
 	for _, closeOne := range append(s.unused, s.closers...) {
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
@@ -98,8 +103,13 @@ func (s *Service[Tx]) prepare() error {
 	return s.Err()
 }
 
-// runParts returns when all parts have stopped. A part that fails calls stop.
-func (s *Service[Tx]) runParts(stop func()) error {
+// runParts returns when all parts have stopped. A part that fails calls stop. caller is the
+// context of Run.
+func (s *Service[Tx]) runParts(caller context.Context, stop func()) error {
+	s.log().Info("the service is starting", "release", cmp.Or(minutes.Release(s.config.Release), "unknown"),
+		"consumers", len(s.workersOf(consumers)), "effects", len(s.workersOf(effects)), "relays", len(s.parts[relay]))
+
+	stopping := make(chan struct{})
 	var (
 		groups   [stages]sync.WaitGroup
 		stoppers sync.WaitGroup
@@ -128,7 +138,7 @@ func (s *Service[Tx]) runParts(stop func()) error {
 			})
 		}
 		stoppers.Go(func() {
-			<-s.running.Done()
+			<-stopping
 			for _, earlier := range stopsAfter[at] {
 				groups[earlier].Wait()
 			}
@@ -136,7 +146,14 @@ func (s *Service[Tx]) runParts(stop func()) error {
 			groups[at].Wait()
 		})
 	}
+
+	<-s.running.Done()
+	began := time.Now()
+	s.log().Info("the service is stopping", "why", plain.WhyStopped(caller))
+	close(stopping)
+
 	stoppers.Wait()
+	s.log().Info("the service has stopped", "took", time.Since(began), "errors", len(errs))
 	return errors.Join(errs...)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/parts/late"
+	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -144,4 +145,6 @@ func (s *Service[Tx]) add(at stage, r worker.Runner) {
 	s.parts[at] = append(s.parts[at], r)
 }
 
-func (s *Service[Tx]) log() *slog.Logger { return cmp.Or(s.config.Logger, slog.Default()) }
+func (s *Service[Tx]) log() *slog.Logger {
+	return plain.Logger(cmp.Or(s.config.Logger, slog.Default()))
+}

@@ -94,6 +94,7 @@ func (w *Worker) catchUp(ctx context.Context) {
 	if err := w.broken.overdue(); err != nil {
 		w.beginSelfPause(ctx, errors.Unwrap(err))
 	}
+	w.logLapsed()
 	w.left.retryAll(ctx)
 	w.revive(ctx)
 	w.chores.selfPause.write(ctx, w.stopped())

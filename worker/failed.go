@@ -326,9 +326,11 @@ func (w *Worker) logFailure(j *job, r ruling, err error, delay time.Duration) {
 		what = "the effect failed"
 	}
 
-	if r.counts {
+	switch {
+	case errors.Is(err, errStuck): // abandon has logged it
+	case r.counts:
 		w.log.Warn(what, "message", j.name(), "attempt", j.failures.Failed, "again_in", delay, "error", err)
-	} else {
+	default:
 		w.log.Warn(what+"; this counts as no attempt", "message", j.name(), "again_in", delay, "error", err)
 	}
 }

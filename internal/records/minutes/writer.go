@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/gather"
+	"github.com/yekbar-go/yekbar/internal/run/standstill"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
@@ -111,6 +112,7 @@ func (w *Writer) Start(ctx context.Context) (stop func()) {
 			w.withTurn(writing, func() { pause = w.step(writing, Running) })
 		}
 		if w.runs.Add(-1) == 0 {
+			defer w.endOutage() // without a line; if it lasts, another writer reports it
 			w.withTurn(writing, func() { w.step(writing, Stopped) })
 		}
 	}()
@@ -198,7 +200,7 @@ func (w *Writer) step(ctx context.Context, state string) time.Duration {
 		if err == nil && state != Stopped {
 			w.review(ctx)
 		}
-		if log := w.judge(err); onDemand && log != nil {
+		if log := w.judge(ctx, err); onDemand && log != nil {
 			w.unlogged.Store(&log)
 		} else if log != nil && ctx.Err() == nil {
 			log()
@@ -245,17 +247,21 @@ func (w *Writer) write(ctx context.Context) error {
 
 // judge counts the result of a write. It returns a function that logs it, or nil. A series
 // of failures is logged once for each cause. A single one isn't: the next write repairs it.
-func (w *Writer) judge(err error) (log func()) {
+func (w *Writer) judge(ctx context.Context, err error) (log func()) {
 	// The migration ends a series: the new table may lack a right.
 	if tooOld := errors.Is(err, yekbar.ErrNotMigrated); err == nil || tooOld != w.tooOld {
 		w.failures, w.causes, w.tooOld = 0, warning.Causes{}, tooOld
 	}
 	if err == nil {
-		return nil
+		return w.endOutage()
 	}
 	w.failures++
 	switch {
-	case w.failures < 2 || !w.causes.IsNew(err):
+	case w.failures < 2, standstill.Of(ctx).Recovering():
+		return nil
+	case errors.Is(err, yekbar.ErrUnavailable) && w.runs.Load() > 0:
+		return w.noteOutage(err)
+	case !w.causes.IsNew(err):
 		return nil
 	case w.tooOld:
 		return func() {
