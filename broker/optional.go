@@ -78,7 +78,7 @@ type Positioner interface {
 
 // Examined is an optional interface of a Source that can look for risks in its
 // broker's configuration. A worker asks at its start and every five minutes, and warns of
-// them. yekbar doctor reports them too.
+// them. While a warning lasts, it asks every 15 s. yekbar doctor reports them too.
 type Examined interface {
 	// Risks returns the risks that it found. An error says why it could not look.
 	Risks(ctx context.Context) ([]Risk, error)

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -28,8 +29,14 @@ func (w *Worker) mayOutliveClaims() bool {
 // the database keeps their claims. That is no reason to refuse: only a replay does harm.
 func (w *Worker) watchKeptMessages() func(context.Context) {
 	var raised yekbar.Warning
+	var askedAt time.Time
 
 	return func(ctx context.Context) {
+		if !slices.Contains(w.warnings.All(), raised) && time.Since(askedAt) < newRisksEvery {
+			return
+		}
+		askedAt = time.Now()
+
 		ctx, cancel := context.WithTimeout(ctx, risksTimeout)
 		defer cancel()
 		cause, err := w.source.(messageKeeper).KeepsLonger(ctx, w.p.Retention())

@@ -39,6 +39,7 @@ func (w *Worker) prepare(ctx context.Context) error {
 		w.quick("the check of the imported inbox", w.checkImportedInbox),
 		w.register,
 		w.quick("the look for a former name's pause", func(ctx context.Context) error { return w.effects.rate.inheritPause(ctx, w.config.FormerNames) }),
+		w.quick("the look for a subscription that was created again", w.continueReplaced),
 		w.checkPositionsOrYield,
 		w.quick("moving the watermark", w.window.read),
 		w.quick("storing the settings", w.storeSettings),

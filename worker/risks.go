@@ -11,8 +11,13 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
-// risksEvery is the pause between two looks at the broker's settings.
-const risksEvery = 5 * time.Minute
+const (
+	// risksEvery is the pause between two looks at the broker's settings while a warning lasts.
+	// Whoever repairs a setting should soon see its warning end.
+	risksEvery = 15 * time.Second
+	// newRisksEvery is that pause without a warning.
+	newRisksEvery = 5 * time.Minute
+)
 
 const brokerCanLose = "the broker can lose messages"
 
@@ -56,6 +61,7 @@ type riskWatch struct {
 	source   broker.Source
 	log      *slog.Logger
 	warnings warning.Set
+	askedAt  time.Time
 }
 
 // first is the look at the start. It also logs the risks that no person can end.
@@ -73,7 +79,9 @@ func (c *riskWatch) first(ctx context.Context) {
 
 // again is each later look.
 func (c *riskWatch) again(ctx context.Context) {
-	_, _ = c.ask(ctx) // after an error it is asked again
+	if len(c.warnings.All()) > 0 || time.Since(c.askedAt) >= newRisksEvery {
+		_, _ = c.ask(ctx) // after an error it is asked again
+	}
 }
 
 // ask returns the broker's risks, and warns of those that a person can end.
@@ -84,6 +92,7 @@ func (c *riskWatch) ask(ctx context.Context) ([]broker.Risk, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, risksTimeout)
 	defer cancel()
+	c.askedAt = time.Now()
 	risks, err := examined.Risks(ctx)
 	var found []yekbar.Warning
 	for _, r := range risks {

@@ -9,13 +9,19 @@ import (
 // EnsureGroup creates the consumer group unless it exists, and also the stream. It does not
 // change an existing group.
 func EnsureGroup(ctx context.Context, client redis.UniversalClient, c SourceConfig) error {
+	_, err := ensureGroup(ctx, client, c)
+	return err
+}
+
+// ensureGroup also reports whether it created the group.
+func ensureGroup(ctx context.Context, client redis.UniversalClient, c SourceConfig) (created bool, _ error) {
 	if err := c.Validate(); err != nil {
-		return err
+		return false, err
 	}
 	c = c.withDefaults()
 	_, err := call(ctx, client, "XGROUP", "CREATE", c.Stream, c.Group, c.Start, "MKSTREAM")
 	if codeOf(err) == codeBusyGroup {
-		return nil
+		return false, nil
 	}
-	return problem(err, "the group %q of the stream %q can't be created", c.Group, c.Stream)
+	return err == nil, problem(err, "the group %q of the stream %q can't be created", c.Group, c.Stream)
 }

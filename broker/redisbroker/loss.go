@@ -11,9 +11,9 @@ import (
 // A read moves the group past trimmed entries without a trace. So the source looks for a gap
 // before it reads: readScript does that in the same step, and fetch before a blocking read.
 
-// A bookmark is the last moment at which it was known how many entries the group had passed: it
-// had read the whole stream, or a loss was reported. IDs don't tell how many entries were between
-// two of them, and the server's count of read entries can be unknown or too low.
+// A bookmark is the last moment at which it was known how many entries the group had passed: no
+// entry was missing ahead of it, or a loss was reported. IDs don't tell how many entries were
+// between two of them, and the server's count of read entries can be unknown or too low.
 type bookmark struct {
 	delivered entryID
 	read      int64
@@ -22,18 +22,33 @@ type bookmark struct {
 
 const bookmarkFormat = "redis %d-%d %d %d"
 
-// unread returns the end of the entries that were certainly removed ahead of the group. b may be nil.
-func (p progress) unread(b *bookmark) (to entryID, lost bool) {
-	read := p.read
+// passed returns how many entries the group has passed, or -1. b may be nil.
+func (p progress) passed(b *bookmark) int64 {
 	switch {
 	case b != nil && b.delivered == p.delivered:
-		read = b.read
-	case p.delivered == entryID{}: // the group may be younger than the trimming
+		return b.read
+	case b != nil && p.read >= 0:
+		return p.read + b.uncounted
+	}
+	return p.read
+}
+
+// doubt returns a sentence for the end of a loss that only the server's count shows, or "".
+func (p progress) doubt() string {
+	if p.length == 0 || p.delivered.before(p.deleted) {
+		return ""
+	}
+	return ". Only the server's count of read entries shows that, and Redis 7.0 counts too few after a restart or a failover. There, nothing is lost if the stream was trimmed exactly up to the group's position"
+}
+
+// unread returns the end of the entries that were removed ahead of the group. b may be nil.
+func (p progress) unread(b *bookmark) (to entryID, lost bool) {
+	known := b != nil && b.delivered == p.delivered
+	if !known && p.delivered == (entryID{}) { // the group may be younger than the trimming
 		return to, false
-	case b != nil && read >= 0:
-		read += b.uncounted
 	}
 
+	read := p.passed(b)
 	switch tooFew := read >= 0 && p.added-read > p.length; {
 	case p.length == 0:
 		return p.last.next(), p.delivered.before(p.last)
@@ -59,18 +74,32 @@ func (s *Source) lookForLoss(ctx context.Context) error {
 		return nil //nolint:nilerr // a user without the right to XINFO STREAM may still read; Risks names the error
 	}
 
+	s.loseBacklogOfDeleted(p)
 	if to, lost := p.unread(s.bookmark.Load()); lost && to != s.lostUpTo {
 		l := s.newLoss(p.delivered.next(), to)
+		l.Cause += p.doubt()
 		s.config.Logger.Error("entries were removed from the stream before the group read them",
-			"stream", s.config.Stream, "group", s.config.Group, "from", l.From, "before", l.To)
+			"stream", s.config.Stream, "group", s.config.Group, "from", l.From, "before", l.To, "cause", l.Cause)
 		s.losses.Add(l)
 		s.lostUpTo = to
 		s.setBookmark(p, p.added-p.length)
 	}
-	if p.delivered == p.last {
-		s.setBookmark(p, p.added)
-	}
+	s.advanceBookmark(p)
 	return s.losses.Flush(ctx)
+}
+
+// advanceBookmark moves the bookmark to the group's position, unless entries may be missing there.
+func (s *Source) advanceBookmark(p progress) {
+	b := s.bookmark.Load()
+	keepsLastRead := p.length > 0 && !p.delivered.before(p.first)
+	stays := b != nil && b.delivered == p.delivered // only the server's count may have changed
+
+	switch passed := p.passed(b); {
+	case p.delivered == p.last:
+		s.setBookmark(p, p.added)
+	case passed >= 0 && (keepsLastRead || stays):
+		s.setBookmark(p, passed)
+	}
 }
 
 func (s *Source) setBookmark(p progress, read int64) {
@@ -91,14 +120,26 @@ func (s *Source) readPastGap(ctx context.Context, limit, room int) ([]entry, err
 		return nil, err
 	}
 	entries, err := parseEntries(v)
-
-	// Some servers add the lost entries to their count with this read. They must not count twice.
-	if b := s.bookmark.Load(); b != nil && len(entries) > 0 && entries[0].id == s.lostUpTo.String() {
-		if p, err := s.progress(ctx); err == nil && p.delivered.String() == entries[len(entries)-1].id {
-			s.setBookmark(p, b.read+int64(len(entries)))
-		}
+	if len(entries) > 0 {
+		s.recount(ctx, entries)
 	}
 	return entries, err
+}
+
+// recount sets the bookmark after a read at a gap. Some servers correct their count with that
+// read, and the bookmark's correction must not come on top.
+func (s *Source) recount(ctx context.Context, read []entry) {
+	p, err := s.progress(ctx)
+	if err != nil || p.delivered.String() != read[len(read)-1].id {
+		return
+	}
+
+	switch b := s.bookmark.Load(); {
+	case b != nil && read[0].id == s.lostUpTo.String():
+		s.setBookmark(p, b.read+int64(len(read)))
+	case read[0].id == p.first.String():
+		s.setBookmark(p, p.added-p.length+int64(len(read)))
+	}
 }
 
 // WatchLosses is for the worker: see broker.LossWatch.
@@ -109,9 +150,10 @@ func (s *Source) WatchLosses(ctx context.Context, w broker.LossWatch) error {
 	defer s.receiving.Unlock()
 
 	var b bookmark
-	if _, err := fmt.Sscanf(w.Bookmark, bookmarkFormat, &b.delivered.ms, &b.delivered.seq, &b.read, &b.uncounted); err == nil {
+	if _, err := fmt.Sscanf(w.Bookmark, bookmarkFormat, &b.delivered.ms, &b.delivered.seq, &b.read, &b.uncounted); err == nil && !s.createdGroup {
 		s.bookmark.Store(&b)
 	}
+	s.backlog.Load(w, func(string) string { return "" })
 	s.losses.Watch(w)
 	_ = s.lookForLoss(ctx) // Receive looks again, and knows what to do about each error
 	return nil
@@ -119,15 +161,20 @@ func (s *Source) WatchLosses(ctx context.Context, w broker.LossWatch) error {
 
 // LossBookmark is for the worker: see broker.LossWatch.
 func (s *Source) LossBookmark(ctx context.Context) string {
-	if p, err := s.progress(ctx); err == nil && p.delivered == p.last {
-		s.setBookmark(p, p.added)
+	if p, err := s.progress(ctx); err == nil {
+		s.advanceBookmark(p)
+		s.loseBacklogOfDeleted(p)
+		s.backlog.Note(s.waiting(p))
 	}
-
-	b := s.bookmark.Load()
-	if b == nil || s.losses.Pending() {
+	if s.losses.Flush(ctx) != nil {
 		return ""
 	}
-	return fmt.Sprintf(bookmarkFormat, b.delivered.ms, b.delivered.seq, b.read, b.uncounted)
+
+	text := "redis"
+	if b := s.bookmark.Load(); b != nil {
+		text = fmt.Sprintf(bookmarkFormat, b.delivered.ms, b.delivered.seq, b.read, b.uncounted)
+	}
+	return text + s.groupMark() + s.backlog.Bookmark()
 }
 
 // Missing returns the IDs, from a position on, that a rewind can't deliver again.

@@ -43,8 +43,9 @@ func OpenSource(ctx context.Context, rawURL string) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
+	created := false
 	if ensure {
-		err = EnsureGroup(ctx, client, c)
+		created, err = ensureGroup(ctx, client, c)
 	}
 	var s *Source
 	if err == nil {
@@ -54,6 +55,8 @@ func OpenSource(ctx context.Context, rawURL string) (*Source, error) {
 		return nil, u.Clean(errors.Join(fmt.Errorf("%s: %w", u.Name(), err), client.Close()))
 	}
 	s.ownedClient = client
+	s.ensures = ensure
+	s.createdGroup = created
 	return s, nil
 }
 

@@ -64,6 +64,7 @@ func (s *Source) Positions(ctx context.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.backlog.Reached(s.config.Stream, "", at.String())
 	return map[string]string{s.config.Stream: at.String()}, nil
 }
 

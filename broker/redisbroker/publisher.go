@@ -176,7 +176,7 @@ func (b *pipeline) send(ctx context.Context) {
 		case b.stopped != nil:
 			err = b.stopped
 		case errors.Is(err, redis.Nil):
-			err = fmt.Errorf("%w: the stream does not exist (EnsureGroup creates it with its group, or set PublisherConfig.CreateStreams)", broker.ErrUnroutable)
+			err = fmt.Errorf("%w: the stream does not exist (restart the service that creates it with its group, call EnsureGroup, or set PublisherConfig.CreateStreams)", broker.ErrUnroutable)
 		}
 		b.errs[b.indexes[k]] = err
 	}

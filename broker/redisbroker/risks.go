@@ -37,9 +37,10 @@ func (s *Source) Risks(ctx context.Context) ([]broker.Risk, error) {
 		add("redis-cli persist "+s.config.Stream, "the stream %q expires in %v, with all that is in it", s.config.Stream, left.Round(time.Second))
 	}
 	if info["aof_enabled"] == "0" {
-		add("set appendonly to yes, unless a replica takes over whenever the server ends",
+		add("run CONFIG SET appendonly yes, and then put that into the server's configuration. A restart with the new setting alone can lose all data. You need no log if a replica takes over whenever the server ends",
 			"the server keeps no log of its writes (appendonly no): a restart loses what came since the last snapshot, or stream and group")
 	}
+	progress.read = progress.passed(s.bookmark.Load())
 	if loss := progress.loss(s.config.Stream, s.config.Group); loss != "" {
 		add("trim by a larger MAXLEN or an older MINID, from Redis 8.2 on with ACKED; have the producers send again", "%s", loss)
 	}
@@ -109,7 +110,7 @@ func (p progress) loss(stream, group string) string {
 		}
 		return fmt.Sprintf("entries were removed from the stream %q, and the group %q has read nothing yet: it will never get them", stream, group)
 	case counted && missing > 0:
-		return fmt.Sprintf("about %d entries were %s: their messages are lost", missing, removed)
+		return fmt.Sprintf("about %d entries were %s: their messages are lost", missing, removed) + p.doubt()
 	case certain:
 		return fmt.Sprintf("entries were %s: their messages are lost", removed)
 	case counted:

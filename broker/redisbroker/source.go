@@ -42,6 +42,9 @@ type Source struct {
 	trimmedCount atomic.Int64
 	losses       adapter.Losses
 	bookmark     atomic.Pointer[bookmark]
+	backlog      adapter.Backlog
+	ensures      bool // the URL has ensure=true
+	createdGroup bool // OpenSource has created the group
 
 	receiving *adapter.ReceiveLock
 	ctx       context.Context // ends when Close is called
@@ -197,6 +200,9 @@ func (s *Source) script(ctx context.Context, sc script, args ...any) (any, error
 
 // problem returns err with what failed, and with the group and the stream.
 func (s *Source) problem(err error, doing string) error {
+	if isOpen := s.ctx != nil; isOpen && meaningOf(err) == noGroup {
+		return s.explainDeleted(err)
+	}
 	return problem(err, "%s, group %q of the stream %q", doing, s.config.Group, s.config.Stream)
 }
 

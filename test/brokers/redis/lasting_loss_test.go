@@ -113,3 +113,28 @@ func TestABacklogEndsInTraffic(t *testing.T) {
 	s := newSubscription(t, servers.Redis(t), time.Minute)
 	brokersuite.CheckBacklog(t, s.source(t), func() { s.publish(t, 1) })
 }
+
+// The server's count falls back in a backlog, as after a restart of Redis 7.0.
+func TestAnExactTrimInABacklogRaisesNoAlarm(t *testing.T) {
+	t.Parallel()
+	s := newSubscription(t, servers.Redis(t), time.Minute)
+	if !counts(t, s.client) {
+		t.Skip("Redis 6.2 doesn't count entries")
+	}
+	source := s.source(t)
+	kept := brokersuite.WatchLosses(t, source)
+	s.add(t, 1, 30)
+	brokersuite.Ack(t, brokersuite.Receive(t, source, 10)...)
+	source.LossBookmark(t.Context())
+
+	do(t, s.client, "XGROUP", "SETID", s.config.Stream, s.config.Group, "10-0", "ENTRIESREAD", 2)
+	s.trimTo(t, 20)
+	brokersuite.Receive(t, source, 5)
+	s.trimTo(t, 15)
+	brokersuite.Receive(t, source, 5)
+	kept()
+
+	s.trimTo(t, 9)
+	brokersuite.Receive(t, source, 1)
+	kept("20-1 22-0")
+}
