@@ -167,7 +167,7 @@ func (e *examination) broker(b *Broker) {
 	}
 
 	if b.Registered != "" && b.Subscription != "" {
-		e.judge(b.Registered != b.Subscription, "subscription", Problem, "give the new consumer a name of its own. If both subscriptions have the same messages, run yekbar consumers confirm",
+		e.judge(b.Registered != b.Subscription, "subscription", Problem, "correct --broker or --consumer. If the workers are meant to read another subscription, start one: its refusal says how to confirm that",
 			"the consumer has registered %q, and --broker is %q", b.Registered, b.Subscription)
 	} else if !b.Listens {
 		e.skipped("subscription", "start a worker, or name the consumer with --consumer", "no consumer is known to read this subscription")
@@ -188,7 +188,7 @@ func (e *examination) broker(b *Broker) {
 		e.skipped("messages", "", "this adapter doesn't look for settings that can lose messages")
 	}
 	if b.CannotRewind != "" {
-		e.add("restore", Warning, "avoid restoring the database to an earlier moment: run a synchronous standby. Or make sure that the producers can send again", "%s", b.CannotRewind)
+		e.add("restore", Warning, "avoid restoring the database to an earlier moment: run a synchronous standby. Or make sure that the producers can send again. No setting ends this warning", "%s", b.CannotRewind)
 	} else {
 		e.restored(b)
 	}
@@ -206,7 +206,7 @@ func (e *examination) deliveryLimit(limit int) {
 	case limit == 1:
 		e.add("deliveries", Problem, "remove or raise the broker's limit", "the broker delivers a message only once, so any crash loses messages; workers refuse to start")
 	case limit > 1:
-		e.add("deliveries", Warning, "remove the limit, or give the broker a place for dead letters",
+		e.add("deliveries", Warning, "remove the limit, and restart the workers. If the broker has a place for dead letters that you watch, the limit loses nothing, but this warning stays",
 			"the broker gives a message up after %d deliveries. Workers park a message that is near this limit. It can still be lost if it is too large for the database, "+
 				"if each of its remaining deliveries ends before it is stored, with Strict order, or by workers of an earlier release", limit)
 	}
@@ -225,10 +225,10 @@ func (e *examination) retention(b *Broker) {
 	case retention == yekbar.KeepForever:
 		e.ok("retention", "claims are kept forever")
 	case b.Redelivery == 0 && b.Listens:
-		e.add("retention", Warning, "set yekbar.Config.Retention to more than the sender's longest retry",
+		e.add("retention", Warning, "name the sender's longest retry in the URL, such as redelivery=72h, and set yekbar.Config.Retention to more than that",
 			"claims are kept for %v; how long the sender retries is its own decision", kept)
 	case b.Redelivery == 0:
-		e.add("retention", Warning, "limit how long the broker keeps messages (JetStream: the stream's MaxAge; Kafka: retention.ms, with delete in cleanup.policy), or set Config.Retention to KeepForever",
+		e.add("retention", Warning, "set Config.Retention to KeepForever. On JetStream and Kafka you can instead limit how long messages are kept, which also deletes unread ones (the stream's MaxAge; retention.ms, with delete in cleanup.policy)",
 			"claims are kept for %v, but the broker may deliver a message again at any time. An older message becomes dead if the broker tells its age; otherwise it is applied again", kept)
 	case b.Redelivery > retention:
 		level := Problem

@@ -208,11 +208,16 @@ func (w *RewindOptions) compare(ctx context.Context, to map[string]string) (map[
 	if err != nil {
 		return nil, err
 	}
+	knowsAny := slices.ContainsFunc(sortedKeys(to), func(partition string) bool { return now[partition] != "" })
+
 	back := map[string]Move{}
 	for partition, position := range to {
 		from, ok := now[partition]
 		if len(now) == 0 {
 			return nil, Refused("the broker has no partition with a position. If the offsets of a Kafka group have expired, start a worker: it goes on from the positions in the database")
+		}
+		if !ok && knowsAny && !w.chosen {
+			continue // the database also keeps the positions of topics that the consumer no longer reads
 		}
 		if !ok {
 			return nil, Refused("the broker has no partition %q; it has: %s", partition, words.Quoted(sortedKeys(now)))
