@@ -131,7 +131,7 @@ func checkTopics(ctx context.Context, b *kgo.Broker, c TopicConfig, mayHaveGrown
 		case err != nil:
 			return problem(err, "topic %q", name)
 		case c.Partitions > 0 && !fits:
-			return fmt.Errorf("yekbar/broker/kafkabroker: the topic %q exists with %d partitions instead of %d: use that number, or another topic", name, len(t.Partitions), c.Partitions)
+			return fmt.Errorf("yekbar/broker/kafkabroker: the topic %q exists with %d partitions instead of %d: ask for that number", name, len(t.Partitions), c.Partitions)
 		}
 		for _, p := range t.Partitions {
 			if err := kerr.ErrorForCode(p.ErrorCode); kerr.IsRetriable(err) && !errors.Is(err, kerr.ReplicaNotAvailable) {

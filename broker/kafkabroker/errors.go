@@ -188,7 +188,7 @@ func problemAs(err error, m meaning, format string, args ...any) error {
 	case errors.Is(err, kgo.ErrClientClosed):
 		err = fmt.Errorf("%w: %w", broker.ErrClosed, err)
 	case topicChanged(err):
-		advice = "; create it (ensure=true in the source's URL, EnsureTopics, or kafka-topics.sh --create)"
+		advice = "; create it (EnsureTopics, or kafka-topics.sh --create). A source with ensure=true does that only when its service starts"
 	case denied(err):
 		advice = "; give the user the right (kafka-acls.sh --add)"
 	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, kerr.UnsupportedSaslMechanism), errors.Is(err, kerr.IllegalSaslState):

@@ -24,18 +24,26 @@ type Loss struct {
 	From, To int64
 }
 
+// unlessAborted ends the description of removed offsets. Kafka keeps no trace of what they had.
+const unlessAborted = ". If the producers use transactions, these offsets may have had only aborted records and markers; Kafka can't tell that any more"
+
 func (l Loss) String() string {
 	if l.To < l.From {
 		return fmt.Sprintf("%s/%d: the group was at offset %d, and the broker has lost everything from offset %d on; or the topic was deleted and created again",
 			l.Topic, l.Partition, l.From, l.To)
 	}
-	return fmt.Sprintf("%s/%d: the messages from offset %d up to %d were removed by the topic's retention or by hand before the group got them; they are lost",
+	return fmt.Sprintf("%s/%d: the messages from offset %d up to %d were removed by the topic's retention or by hand before the group got them; they are lost"+unlessAborted,
 		l.Topic, l.Partition, l.From, l.To)
 }
 
 // WatchLosses is for the worker: see broker.LossWatch.
-func (s *Source) WatchLosses(_ context.Context, w broker.LossWatch) error {
+func (s *Source) WatchLosses(ctx context.Context, w broker.LossWatch) error {
 	s.losses.Watch(w)
+	s.findRecreated(w)
+	if err := s.losses.Flush(ctx); err != nil {
+		return err
+	}
+
 	s.goroutines.Go(s.watchLogStarts)
 	return nil
 }
@@ -86,7 +94,7 @@ func (l Loss) in(id kadm.TopicID) broker.Loss {
 	lost := broker.Loss{
 		Partition: topicPartition{l.Topic, l.Partition}.String(), Log: topicID(id),
 		From: strconv.FormatInt(l.From, 10), To: strconv.FormatInt(l.To, 10),
-		Cause: "the topic's retention or a person has removed them",
+		Cause: "the topic's retention or a person has removed them" + unlessAborted,
 	}
 	if l.To < l.From {
 		lost.From, lost.To = lost.To, lost.From

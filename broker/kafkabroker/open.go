@@ -96,6 +96,7 @@ func OpenSourceWith(ctx context.Context, rawURL string, options ...kgo.Opt) (bro
 		return nil, u.Clean(err)
 	}
 	s.replication = topic.Replication
+	s.ensures = ensure
 	return s, nil
 }
 
@@ -110,6 +111,7 @@ func openShare(ctx context.Context, u *brokerurl.URL, c ShareConfig, ensure bool
 		return nil, u.Clean(err)
 	}
 	s.replication = replication
+	s.ensures = ensure
 	return s, nil
 }
 

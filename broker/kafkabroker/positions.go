@@ -46,6 +46,7 @@ func (s *Source) Positions(ctx context.Context) (map[string]string, error) {
 		positions[at.String()] = strconv.FormatInt(p.Offset, 10)
 		topic := cmp.Or(marks[at].topic, topicID(s.topics.Load().ids[at.topic]))
 		positions[at.String()+logSuffix] = topic + "." + strconv.Itoa(int(p.Epoch))
+		s.backlog.Reached(at.String(), topic, positions[at.String()])
 	}
 	return positions, nil
 }

@@ -277,7 +277,7 @@ func readConfigs(ctx context.Context, client *kgo.Client, kind kmsg.ConfigResour
 func (g shareSettings) check(c ShareConfig) error {
 	var errs []error
 	differ := func(setting string, is, want any) {
-		errs = append(errs, fmt.Errorf("yekbar/broker/kafkabroker: the share group %q has %s=%v instead of %v: set it (EnsureShareGroup, or kafka-configs.sh --entity-type groups), or change the ShareConfig", c.Group, setting, is, want))
+		errs = append(errs, fmt.Errorf("yekbar/broker/kafkabroker: the share group %q has %s=%v instead of %v: set it (ensure=true in the URL, EnsureShareGroup, or kafka-configs.sh --entity-type groups), or change the ShareConfig", c.Group, setting, is, want))
 	}
 	if g.start != string(c.Start) {
 		differ(settingStart, g.start, c.Start)

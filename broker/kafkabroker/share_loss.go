@@ -51,7 +51,7 @@ func (s *ShareSource) findLosses(ctx context.Context) (found []broker.Loss, err 
 			// leaves those out. So messages are lost if more wait than the log has.
 			if unread := group.Lag - (end - start); behind && unread > 0 {
 				l := Loss{topic, group.Partition, group.StartOffset, start}.in(group.TopicID)
-				l.Cause = fmt.Sprintf("the topic's retention or a person has removed them, about %d before they were acknowledged", unread)
+				l.Cause = fmt.Sprintf("the topic's retention or a person has removed them, about %d before they were acknowledged", unread) + unlessAborted
 				s.config.Logger.Error("messages were removed from the topic before the group got them",
 					"group", s.config.Group, "partition", l.Partition, "messages", unread, "before", start)
 				found = append(found, l)

@@ -90,6 +90,9 @@ func (s *ShareSource) refreshLeaders() {
 	ctx, cancel := context.WithTimeout(s.ctx, heartbeatTimeout)
 	defer cancel()
 	err := s.readLeaders(ctx)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		err = explainDeleted(s.config.Topics, s.ensures)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil && s.ctx.Err() == nil {
@@ -177,6 +180,9 @@ func (s *ShareSource) heartbeat() time.Duration {
 			s.assigned = append(s.assigned, assignedTopic{t.TopicID, t.Partitions})
 		}
 		s.assignSessions()
+	}
+	if len(s.assigned) < len(s.config.Topics) { // a deleted topic only leaves the assignment
+		signal(s.leadersStale)
 	}
 	return max(100*time.Millisecond, time.Duration(answer.HeartbeatIntervalMillis)*time.Millisecond)
 }

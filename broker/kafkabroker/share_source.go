@@ -39,7 +39,8 @@ type ShareSource struct {
 	member string
 	rights readRights // guarded by receiving
 
-	replication int // that the URL asks for; 0: any
+	replication int  // that the URL asks for; 0: any
+	ensures     bool // the URL has ensure=true
 
 	receiving      *adapter.ReceiveLock
 	arrived        chan struct{}   // gets a value when ready or pendingErr is set

@@ -32,6 +32,7 @@ import (
 // These files handle topics and groups that changed:
 //
 //	topics.go        finds a topic that was deleted and created again
+//	bookmark.go      does the same for the time in which no worker ran
 //	loss.go          reports messages that were removed before the group got them
 //	takeover.go      continues after another program, or when the offsets have expired
 //	rights.go        waits while a right is away
@@ -65,9 +66,11 @@ type Source struct {
 	admin         *kadm.Client
 	closeAdmin    func() // closes the connections of admin
 	losses        adapter.Losses
+	backlog       adapter.Backlog
 	sizer         *fetchSizer
 	rights        readRights // guarded by receiving
 	replication   int        // that the URL asks for; 0: any
+	ensures       bool       // the URL has ensure=true
 
 	receiving    *adapter.ReceiveLock
 	arrived      chan struct{}   // gets a value when there may be something to deliver

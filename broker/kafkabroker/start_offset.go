@@ -126,7 +126,7 @@ func (s *Source) refuseStart(at topicPartition, loss *Loss) error {
 	if loss != nil {
 		why = loss.String()
 	}
-	err := fmt.Errorf("yekbar/broker/kafkabroker: the group %q does not start in %s, because Start is %q: %s; set its offset (kafka-consumer-groups.sh --reset-offsets), or choose another Start, with which a worker goes on from the positions in its database: %w",
+	err := fmt.Errorf("yekbar/broker/kafkabroker: the group %q does not start in %s, because Start is %q: %s; start once with start=earliest: a worker then goes on from the positions in its database, or else from the first message. Or set the offset to the first message that is not handled (kafka-consumer-groups.sh --reset-offsets): %w",
 		s.config.Group, at, Refuse, why, kerr.OffsetOutOfRange)
 	s.mu.Lock()
 	defer s.mu.Unlock()

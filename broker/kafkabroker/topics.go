@@ -21,7 +21,8 @@ type topicSet struct {
 	ids        map[string]kadm.TopicID
 	names      map[kadm.TopicID]string
 	partitions int
-	// recreated has the topics that were created again while this source was open. The
+	cluster    string // the cluster's ID
+	// recreated has the topics that were created again since the group last read them. The
 	// group starts with their first message.
 	recreated map[string]bool
 }
@@ -30,13 +31,13 @@ type topicSet struct {
 func readTopics(ctx context.Context, admin *kadm.Client, names []string) (*topicSet, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	found, err := admin.ListTopics(ctx, names...)
+	found, err := admin.Metadata(ctx, names...)
 	if err != nil {
 		return nil, problem(err, "the topics %q can't be read", names)
 	}
-	all := &topicSet{ids: map[string]kadm.TopicID{}, names: map[kadm.TopicID]string{}}
+	all := &topicSet{cluster: found.Cluster, ids: map[string]kadm.TopicID{}, names: map[kadm.TopicID]string{}}
 	for _, name := range names {
-		t, ok := found[name]
+		t, ok := found.Topics[name]
 		if !ok || t.Err != nil {
 			return nil, problem(cmp.Or(t.Err, error(kerr.UnknownTopicOrPartition)), "topic %q", name)
 		}
@@ -44,6 +45,12 @@ func readTopics(ctx context.Context, admin *kadm.Client, names []string) (*topic
 		all.partitions += len(t.Partitions)
 	}
 	return all, nil
+}
+
+// replaces reports whether a topic is known to have another ID than before.
+func (t *topicSet) replaces(topic, before string) bool {
+	now := topicID(t.ids[topic])
+	return before != "" && now != "" && now != before
 }
 
 // topicName returns a topic's name. Newer requests have only its ID.
@@ -79,7 +86,7 @@ func (s *Source) rejoinRecreated(ctx context.Context) error {
 	}
 	now, err := readTopics(ctx, s.admin, s.config.Topics)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		return fmt.Errorf("%w: %w", broker.ErrOutage, err) // until the topic exists again
+		return explainDeleted(s.config.Topics, s.ensures)
 	}
 	if err != nil {
 		return err
@@ -101,15 +108,32 @@ func (s *Source) rejoinRecreated(ctx context.Context) error {
 	if len(others) == 0 {
 		return nil
 	}
-	s.config.Logger.Warn("topics were deleted and created again; the group starts with their first message", "group", s.config.Group, "topics", others)
+	s.logRecreated(others...)
+	s.loseBacklogOfDeleted(now)
 	s.leaveTopics(others)
 	s.client.PurgeTopicsFromConsuming(others...)
 	s.client.AddConsumeTopics(others...)
 	return nil
 }
 
-// leaveTopics loses the partitions of topics that were deleted, and reports their remaining
-// messages as lost. A commit for them would change the offset of the new topic.
+// explainDeleted returns the outage of an open source whose topic is gone. The source doesn't
+// create it again, because an operator may be replacing it.
+func explainDeleted(topics []string, ensures bool) error {
+	cure := "create it again (EnsureTopics, or kafka-topics.sh --create)"
+	if ensures {
+		cure = "restart the service, which creates it again"
+	}
+	return fmt.Errorf("yekbar/broker/kafkabroker: %w: a topic of %q was deleted, or the cluster has lost its data: %s: %w",
+		broker.ErrOutage, topics, cure, kerr.UnknownTopicOrPartition)
+}
+
+func (s *Source) logRecreated(topics ...string) {
+	s.config.Logger.Warn("topics were deleted and created again, and the group goes on in the new ones. If messages were waiting in the old ones, they are lost",
+		"group", s.config.Group, "topics", topics)
+}
+
+// leaveTopics loses the partitions of topics that were deleted, and calls SourceConfig.OnLoss.
+// A commit for them would change the offset of the new topic.
 func (s *Source) leaveTopics(topics []string) {
 	var left []*partition
 	var losses []Loss
@@ -125,6 +149,6 @@ func (s *Source) leaveTopics(topics []string) {
 	s.mu.Unlock()
 	s.losePartitions(left, errRevoked)
 	for _, l := range losses {
-		s.reportLoss(l)
+		s.callOnLoss(l)
 	}
 }
