@@ -224,6 +224,26 @@ func (c *recoverCommand) checkTables(ctx context.Context, s *session) error {
 			return err
 		}
 	}
+
+	err := checkTables(ctx, s)
+	if !c.NothingRestored || c.DryRun || !errors.Is(err, yekbar.ErrSchema) {
+		return err
+	}
+	return c.refill(ctx, s, err)
+}
+
+// refill repairs tables that were truncated with their version. Otherwise it returns their problem.
+func (c *recoverCommand) refill(ctx context.Context, s *session, problem error) error {
+	if have, _, err := s.store.SchemaVersion(ctx); have > 0 || err != nil {
+		return problem
+	}
+
+	ctx, cancel := context.WithTimeout(wait.WithLimit(ctx, c.LockWait), migrateTimeout)
+	defer cancel()
+	if err := s.store.Migrate(ctx); err != nil {
+		return err
+	}
+	s.out.Note("put back the rows that migrations wrote")
 	return checkTables(ctx, s)
 }
 

@@ -12,6 +12,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -60,6 +62,8 @@ func TestRecoverRefusesWrongFlags(t *testing.T) {
 		"--finish":                               "no recovery has begun",
 		"--cancel":                               "no recovery is under way",
 		"--finish --cancel":                      "can't be used together",
+		"--finish --nothing-restored":            "can't be used together",
+		"--nothing-restored --to a:b=1":          "rewinds nothing",
 		"--ignore-backlog":                       "require --finish",
 		"--same-keys-since 2026-03-01T12:00:00":  "with its zone",
 		"--same-keys-since 2200-01-01T00:00:00Z": "give the time of the backup",
@@ -76,6 +80,24 @@ func TestRecoverRefusesWrongFlags(t *testing.T) {
 	if entries := fmt.Sprint(s.object(0, "audit")["entries"]); entries != "[]" {
 		t.Errorf("something was changed: %s", entries)
 	}
+}
+
+func TestNothingRestoredEndsTheAlarm(t *testing.T) {
+	s := newRestoredShop(t)
+	must.Succeed(t, s.store.SetPaused(t.Context(), "charge", true, settings.Alarm()))
+	must.Succeed(t, s.store.ChangeSettings(t.Context(), "inventory", func(c *settings.Settings, now time.Time) {
+		c.LostAt = now
+		c.Gap = settings.Gap{From: map[string]string{"ORDERS": "4"}, To: map[string]string{"ORDERS": "5"}}
+	}))
+	s.want(2, "--nothing-restored", recoverWith("--cancel")...)
+	s.want(0, "ORDERS from 4 until before 5 would be accepted", recoverWith("--nothing-restored --dry-run")...)
+
+	o := s.object(0, recoverWith("--nothing-restored")...)
+	if got := fmt.Sprintln(o["cleared"], o["resumed"], must.Get(s.store.Positions(t.Context(), "inventory"))); got != "[inventory] [charge] map[ORDERS:5]\n" {
+		t.Errorf("got %s", got)
+	}
+	s.want(0, "nothing-restored", "audit")
+	s.want(0, "nothing to clear", recoverWith("--nothing-restored")...)
 }
 
 func TestCtrlCLeavesTheRecoveryOpen(t *testing.T) {
