@@ -77,3 +77,16 @@ func (w *Worker) readGap(ctx context.Context) (gap settings.Gap, err error) {
 	gap.To, err = w.chores.positions.positioner.Positions(ctx)
 	return gap, err
 }
+
+// startAfterReset accepts the gap of a consumer without positions, if yekbartest.Reset has
+// emptied the tables. It reports whether that is so.
+func (w *Worker) startAfterReset(ctx context.Context) (bool, error) {
+	if at, err := recovery.ResetAt(ctx, w.can.Operator); at.IsZero() || err != nil {
+		return false, err
+	}
+	gap, err := w.readGap(ctx)
+	if err != nil {
+		return false, err
+	}
+	return true, gap.Accept(ctx, w.can.Positions, w.can.Settings, w.p.Name())
+}

@@ -123,8 +123,8 @@ func (k *positionKeeper) checkWitnessesBy(ctx context.Context, read batchRead, b
 		yekbar.ErrBehindBroker, id, k.rewindAdvice(ctx, before, now), settings.NothingRestored)
 }
 
-// claimIsMissing reports whether a claim is gone although neither retention nor
-// an operator has deleted it.
+// claimIsMissing reports whether a claim is gone although neither retention, nor an operator,
+// nor yekbartest.Reset has deleted it.
 func (k *positionKeeper) claimIsMissing(ctx context.Context, id string, v *witness) (bool, error) {
 	c, known, err := k.claims.find(ctx, id)
 	stored := trail.Claim{State: c.State, Ignored: messageids.IsIgnored(c.Result)}
@@ -135,13 +135,13 @@ func (k *positionKeeper) claimIsMissing(ctx context.Context, id string, v *witne
 		if err := k.window.read(ctx); err != nil {
 			return false, err
 		}
-		explainedAt, err := recovery.NothingRestoredAt(ctx, k.claims.store)
+		watermark, now, _ := k.window.now()
+		began := now.Add(-time.Since(v.began)) // by the database's clock
+		explained, err := recovery.ExplainedUntil(ctx, k.claims.store)
 		if err != nil {
 			return false, err
 		}
-		watermark, now, _ := k.window.now()
-		began := now.Add(-time.Since(v.began)) // by the database's clock
-		v.deleted = began.Before(watermark) || began.Before(explainedAt)
+		v.deleted = began.Before(watermark) || began.Before(explained)
 	}
 	if v.deleted {
 		return false, nil

@@ -80,6 +80,9 @@ func (w *Worker) checkAcknowledged(ctx context.Context, saved map[string]string)
 	case former != "":
 		return &yekbar.FormerNameError{Consumer: w.p.Name(), Former: former, MessageID: id}
 	case len(saved) == 0:
+		if afresh, err := w.startAfterReset(ctx); afresh || err != nil {
+			return err
+		}
 		err = w.explainNoTrace(ctx, id)
 	default:
 		err = w.explainGap(ctx, id, saved)

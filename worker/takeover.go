@@ -111,6 +111,12 @@ func (w *Worker) takeOver(ctx context.Context, saved map[string]string) error {
 		return w.noteUndeclaredTakeover(ctx, saved)
 	}
 
+	if len(saved) == 0 {
+		if afresh, err := w.startAfterReset(ctx); afresh || err != nil {
+			return err
+		}
+	}
+
 	switch mayBeLost, err := w.gapMayBeOwn(ctx, saved); {
 	case err != nil:
 		return err

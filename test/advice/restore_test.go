@@ -18,6 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
+	"github.com/yekbar-go/yekbar/yekbartest"
 )
 
 func TestAdviceOfMissingClaims(t *testing.T) {
@@ -238,6 +239,29 @@ func TestARewindIntoAnAcceptedGapWarns(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAResetIsNoRestore(t *testing.T) {
+	for name, reset := range map[string]func(*site){
+		"under a running shop": func(s *site) {
+			yekbartest.Reset(s, s.store)
+			s.pass(moment)
+		},
+		"between two runs": func(s *site) {
+			s.stopAll()
+			yekbartest.Reset(s, s.store)
+			s.deploy(s.current)
+		},
+	} {
+		onSite(t, name, func(s *site) {
+			deploying(release{})(s)
+			reset(s)
+			s.wantAllWell()
+
+			restoring(release{})(s)
+			s.see(refusal, "probably restored")
+		})
+	}
 }
 
 var takingOver = release{worker: worker.Config{TakesOver: "a move"}}

@@ -2,8 +2,6 @@ package recovery
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -15,30 +13,37 @@ func RecordNothingRestored(ctx context.Context, store yekbar.OperatorStore, deta
 	return store.Record(ctx, yekbar.AuditEntry{Action: audit.NothingRestored, Consumer: everyone, MessageID: audit.NothingRestored, By: by, Detail: detail})
 }
 
-// NothingRestoredAt returns the time of the newest such entry, or the zero time.
-func NothingRestoredAt(ctx context.Context, store yekbar.OperatorStore) (time.Time, error) {
-	return lastTime(ctx, store, audit.NothingRestored)
+// ExplainedUntil returns the time before which a missing claim is no sign of a restore: a person
+// has said so, or a test has reset the tables. A restore to an earlier moment takes that entry away.
+func ExplainedUntil(ctx context.Context, store yekbar.OperatorStore) (time.Time, error) {
+	filter := yekbar.AuditFilter{Consumer: everyone, MessageID: audit.NothingRestored, Limit: 1}
+	if at, err := lastTime(ctx, store, filter, audit.NothingRestored); err != nil || !at.IsZero() {
+		return at, err
+	}
+
+	// The entry of a reset can have the time at which it began to wait for running handlers.
+	at, err := ResetAt(ctx, store)
+	if err != nil || at.IsZero() {
+		return at, err
+	}
+	return at.Add(time.Second), nil
 }
 
-func lastTime(ctx context.Context, store yekbar.OperatorStore, action string) (time.Time, error) {
-	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: everyone, MessageID: action, NoDetail: true, Limit: 1}) {
+// ResetAt returns when yekbartest.Reset has emptied the tables, or the zero time. The audit log of
+// a test is short, so it reads only the newest entries.
+func ResetAt(ctx context.Context, store yekbar.OperatorStore) (time.Time, error) {
+	return lastTime(ctx, store, yekbar.AuditFilter{Limit: 1000}, audit.Reset)
+}
+
+func lastTime(ctx context.Context, store yekbar.OperatorStore, filter yekbar.AuditFilter, action string) (time.Time, error) {
+	filter.NoDetail = true
+	for e, err := range store.Audit(ctx, filter) {
 		if err != nil {
 			return time.Time{}, err
 		}
-		return e.At, nil
+		if e.Action == action {
+			return e.At, nil
+		}
 	}
 	return time.Time{}, nil
-}
-
-// ErrNeighbourHasGap is the cause of a shutdown after one worker has returned yekbar.ErrBehindBroker.
-// It wraps context.Canceled, because many libraries return the cause in its place.
-var ErrNeighbourHasGap = fmt.Errorf("%w", context.Canceled)
-
-// StopCause returns the cause with which to cancel the other parts of a process, after one has
-// failed with err. It is nil for an ordinary error.
-func StopCause(err error) error {
-	if errors.Is(err, yekbar.ErrBehindBroker) {
-		return ErrNeighbourHasGap
-	}
-	return nil
 }
