@@ -34,6 +34,14 @@ func Dump(t testing.TB, database string) Backup {
 	return b
 }
 
+// DumpSchema backs up the tables of a PostgreSQL database without their rows.
+func DumpSchema(t testing.TB, database string) Backup {
+	t.Helper()
+	b := Backup{filepath.Join(t.TempDir(), "schema")}
+	runPostgreSQLClient(t, databaseURL(t, database), "pg_dump", "--no-sync", "--schema-only", "--file="+b.file)
+	return b
+}
+
 // Restore replaces a database with the backup. That may be the original, or another one
 // of its kind. A server's sessions in it are ended. An SQLite file must be closed.
 func (b Backup) Restore(t testing.TB, database string) {

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -32,7 +33,16 @@ type shop struct {
 	effect           string
 	stock            int    // before the first order
 	raise            string // the SQL that raises the orders' numbers, if they have any
-	shutDown         func()
+	*process                // the last one that was started
+}
+
+// A process is one run of a shop's program.
+type process struct {
+	command  *exec.Cmd
+	output   func() string // so far
+	wait     func() error
+	shutDown func()
+	mayFail  bool
 }
 
 // An edit replaces a text in one of a shop's files.
@@ -126,7 +136,7 @@ func (s *shop) build(edits []edit) {
 	}
 	here, err := os.Getwd()
 	s.ok(err)
-	s.run("shop", `rm *_test.go; go build -C "$1" -ldflags=-w -o "$PWD/shop" "$PWD"/*.go`, here)
+	s.run("shop", `rm -f *_test.go; go build -C "$1" -ldflags=-w -o "$PWD/shop" "$PWD"/*.go`, here)
 }
 
 func (s *shop) ok(err error) {
@@ -136,21 +146,32 @@ func (s *shop) ok(err error) {
 	}
 }
 
-// launch starts the program, and waits until it listens.
-func (s *shop) launch() {
-	var output strings.Builder
+// spawn starts the program.
+func (s *shop) spawn() {
+	log, err := os.CreateTemp(s.home, "log")
+	s.ok(err)
+	defer log.Close()
 	c := exec.Command("./shop")
-	c.Dir, c.Env, c.Stdout, c.Stderr = filepath.Join(s.home, "shop"), append([]string{}, s.env...), &output, &output
+	c.Dir, c.Env, c.Stdout, c.Stderr = filepath.Join(s.home, "shop"), append([]string{}, s.env...), log, log
 	s.ok(c.Start())
-	s.shutDown = sync.OnceFunc(func() {
-		_ = c.Process.Signal(syscall.SIGTERM) // Wait tells if it had ended
+
+	p := &process{command: c, wait: sync.OnceValue(c.Wait)}
+	p.output = func() string { return string(must.Get(os.ReadFile(log.Name()))) }
+	p.shutDown = sync.OnceFunc(func() {
+		_ = c.Process.Signal(syscall.SIGTERM) // wait tells if it had ended
 		defer time.AfterFunc(2*time.Minute, func() { _ = c.Process.Kill() }).Stop()
-		if err := c.Wait(); err != nil {
+		if err := p.wait(); err != nil && !p.mayFail {
 			s.t.Errorf("the shop ended with %v", err)
 		}
-		s.t.Logf(testrun.Note+"the shop printed:\n%s", &output)
+		s.t.Logf(testrun.Note+"the shop printed:\n%s", p.output())
 	})
-	s.t.Cleanup(s.shutDown)
+	s.t.Cleanup(p.shutDown)
+	s.process = p
+}
+
+// launch starts the program, and waits until it listens.
+func (s *shop) launch() {
+	s.spawn()
 	await.Success(s.t, func() error {
 		conn, err := net.Dial("tcp", s.address)
 		if err != nil {
@@ -164,13 +185,18 @@ func (s *shop) launch() {
 func (s *shop) order(customers string) {
 	s.t.Helper()
 	for customer := range strings.SplitSeq(customers, "") {
-		await.Success(s.t, func() error {
-			if status, body := s.post("/orders", customer); status >= 300 {
-				return fmt.Errorf("the order of %s got %d %s", customer, status, body)
-			}
-			return nil
-		})
+		s.orderFor(customer)
 	}
+}
+
+func (s *shop) orderFor(customer string) {
+	s.t.Helper()
+	await.Success(s.t, func() error {
+		if status, body := s.post("/orders", customer); status >= 300 {
+			return fmt.Errorf("the order of %s got %d %s", customer, status, body)
+		}
+		return nil
+	})
 }
 
 func (s *shop) post(path, customer string) (status int, body string) {
@@ -197,11 +223,17 @@ func (s *shop) value(query string) (v string) {
 
 func (s *shop) execute(statement string) {
 	s.t.Helper()
+	s.ok(s.tryToExecute(statement))
+}
+
+func (s *shop) tryToExecute(statement string) error {
 	db, err := sql.Open(s.driver, s.dsn)
-	s.ok(err)
+	if err != nil {
+		return err
+	}
 	defer db.Close()
 	_, err = db.ExecContext(s.t.Context(), statement)
-	s.ok(err)
+	return err
 }
 
 func (s *shop) await(query string, want any) {
