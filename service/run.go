@@ -5,10 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/parts/late"
+	"github.com/yekbar-go/yekbar/internal/parts/siblings"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/run/standstill"
@@ -60,6 +63,7 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 	if s.running != nil {
 		return errors.New("yekbar/service: Run may be called once; make a new Service")
 	}
+	ctx = siblings.With(ctx, slices.Collect(maps.Keys(s.names)))
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	s.running = running

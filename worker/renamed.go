@@ -4,15 +4,17 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/parts/siblings"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/survey"
 )
 
 // A consumer that gets a new name has no claims. If its subscription is new as
 // well, the broker delivers every message again, and each takes effect a second
-// time. A consumer that was added looks the same, so the worker can only warn.
+// time. A consumer that another program adds looks the same, so the worker can only warn.
 
 // renamedLooks is how many messages a new consumer looks up under other names.
 const renamedLooks = 20
@@ -41,16 +43,32 @@ func (w *Worker) findOtherConsumers(ctx context.Context) error {
 	case err != nil:
 		w.log.Warn("the other consumers can't be read, so the worker can't notice if this one was renamed", "error", err)
 		return nil
-	case slices.ContainsFunc(all, func(c yekbar.ConsumerStatus) bool { return c.Name == w.p.Name() }):
+	case !w.isNew(ctx, all):
 		return nil
 	}
+
+	explained := slices.Concat(w.claims.names, siblings.Of(ctx))
 	w.renamed.others = slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool {
-		return c.Subscription == recovery.Effects || slices.Contains(w.config.FormerNames, c.Name)
+		return c.Subscription == recovery.Effects || slices.Contains(explained, c.Name)
 	})
 	if len(w.renamed.others) > 0 {
 		w.renamed.looks.Store(renamedLooks)
 	}
 	return nil
+}
+
+// isNew reports whether the consumer has never run. A refused start may have left its row.
+func (w *Worker) isNew(ctx context.Context, all []yekbar.ConsumerStatus) bool {
+	i := slices.IndexFunc(all, func(c yekbar.ConsumerStatus) bool { return c.Name == w.p.Name() })
+	if i < 0 {
+		return true
+	}
+	if all[i].Subscription != "" || !all[i].SeenAt.IsZero() || w.can.Settings == nil {
+		return false
+	}
+
+	hasClaims, err := w.can.Settings.HasClaims(ctx, w.p.Name(), time.Time{})
+	return err == nil && !hasClaims
 }
 
 // warnIfRenamed warns if another consumer has handled one of the first messages.
@@ -60,12 +78,30 @@ func (w *Worker) warnIfRenamed(ctx context.Context, j *job) {
 	}
 	ctx, cancel := recordContext(ctx)
 	defer cancel()
-	other, err := w.claims.claimedByOther(ctx, w.renamed.others, j.id())
+	other, err := w.earlierConsumerOf(ctx, j)
 	switch {
 	case err != nil:
 		w.log.Debug("whether another consumer has handled a message can't be read", "message", j.name(), "error", err)
 	case other != "" && !w.renamed.warned.Swap(true):
 		w.renamed.looks.Store(0)
 		w.log.Warn("this consumer is new, and another one has handled its messages before. If that is its former name, stop now and set worker.Config.FormerNames; otherwise each message takes effect again. If both consumers should handle the messages, ignore this", "message", j.name(), "other", other)
+	}
+}
+
+// earlierConsumerOf returns another consumer that has handled a job's message, or "". An equal ID
+// alone proves nothing, because two producers may both count from 1.
+func (w *Worker) earlierConsumerOf(ctx context.Context, j *job) (string, error) {
+	own := j.storedClaim()
+	others := slices.Clone(w.renamed.others)
+	for {
+		other, err := w.claims.claimedByOther(ctx, others, own.MessageID)
+		if other == "" || err != nil {
+			return "", err
+		}
+		stored, err := w.can.Operator.Claim(ctx, other, own.MessageID)
+		if samePayload := own.Conflict(stored) == nil; samePayload || err != nil {
+			return other, err
+		}
+		others = slices.DeleteFunc(others, func(c yekbar.ConsumerStatus) bool { return c.Name == other })
 	}
 }
