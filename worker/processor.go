@@ -75,7 +75,7 @@ func (w *Worker) checkFit() error {
 	case caps.MaxAttempts == 1:
 		bad("the broker delivers a message only once, so any crash loses messages: remove or raise the broker's limit")
 	case caps.MaxAttempts > 0 && caps.MaxAttempts <= c.MaxAttempts && !w.guardsLimit():
-		bad("the broker gives up after %d deliveries, before the worker sets a message aside after %d attempts: raise the broker's limit, or lower Config.MaxAttempts", caps.MaxAttempts, c.MaxAttempts)
+		bad("the broker gives up after %d deliveries, before the worker sets a message aside after %d attempts: remove the broker's limit. If it must stay, raise it, or lower Config.MaxAttempts", caps.MaxAttempts, c.MaxAttempts)
 	}
 	if caps.Redelivery > 0 && p.Retention() != yekbar.KeepForever && p.Retention() < caps.Redelivery && c.AllowShortRetention == "" {
 		bad("claims are kept for %v, but the broker may redeliver for %v: a late redelivery would take effect twice. Raise yekbar.Config.Retention, or write the reason why that can't happen in Config.AllowShortRetention", p.Retention(), caps.Redelivery)

@@ -12,13 +12,14 @@ import (
 )
 
 type consumersCommands struct {
-	Confirm consumersConfirmCommand `cmd:"" help:"Confirm that a consumer reads another subscription, has other settings, or has lost messages."`
+	Confirm consumersConfirmCommand `cmd:"" help:"Confirm that a consumer reads another subscription, has other settings, has lost messages, or was removed."`
 }
 
 type consumersConfirmCommand struct {
 	changeFlags
 	Identity     bool   `help:"Accept another Config.Scope or Config.ID, and end the warnings about changed settings."`
 	Loss         bool   `help:"You have dealt with the messages that the broker has lost: end their alarm."`
+	Removed      bool   `help:"The consumer, effect or HTTP handler no longer runs, on purpose: stop missing its workers."`
 	Subscription string `placeholder:"NAME" help:"The new subscription, as the worker's error names it, such as 'nats ORDERS/inventory'."`
 	Consumer     string `arg:"" help:"The consumer's name."`
 }
@@ -35,6 +36,8 @@ A claim from SQL is refused if it has a scope and the Go workers have none, or t
 
 If a broker has removed messages that the consumer needs, yekbar status and doctor name their offsets until you use --loss. It brings no message back: first have the producers send them again with the same IDs, or repair your data. A later loss is reported again.
 
+After a consumer was removed from your code, doctor and the console miss its workers. Use --removed when the last one has stopped. It deletes nothing, and ends when a worker runs again.
+
 JSON: action, consumer, by, reason, warnings[].
 
 Examples:
@@ -43,6 +46,7 @@ Examples:
         --reason 'the stream was moved'
     yekbar consumers confirm inventory --identity --reason 'the handler claims both keys'
     yekbar consumers confirm inventory --loss --reason 'the shop has resent them'
+    yekbar consumers confirm mailing --removed --reason 'we send no more mails'
 
 ` + exitStatuses
 }
@@ -57,10 +61,16 @@ func (c *consumersConfirmCommand) Run(p *program, parsed *kong.Context) error {
 	if changed && c.Loss {
 		return &statusError{exitUsage, errors.New("--loss is a decision of its own: use it without --subscription and --identity")}
 	}
-	if !changed && !c.Loss {
-		return &statusError{exitUsage, errors.New("what has changed? Use --subscription NAME or --identity, or --loss for lost messages")}
+	if c.Removed && (changed || c.Loss) {
+		return &statusError{exitUsage, errors.New("--removed is a decision of its own: use it without --subscription, --identity and --loss")}
+	}
+	if !changed && !c.Loss && !c.Removed {
+		return &statusError{exitUsage, errors.New("what has changed? Use --subscription NAME or --identity, --loss for lost messages, or --removed")}
 	}
 	return carryOut(p, &c.changeFlags, terminal.Decision{}, func(ctx context.Context, s *session) (*operate.Plan[operate.Change], error) {
+		if c.Removed {
+			return s.PlanConfirmRemoval(ctx, c.Consumer)
+		}
 		if c.Loss {
 			return s.PlanConfirmLoss(ctx, c.Consumer)
 		}

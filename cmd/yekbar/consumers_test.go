@@ -80,3 +80,23 @@ func TestALossShowsUntilItIsConfirmed(t *testing.T) {
 	wantShown(false)
 	s.want(0, "confirm-loss", "audit")
 }
+
+func TestARemovedConsumerIsNotMissed(t *testing.T) {
+	s := newShop(t)
+	if _, err := s.store.Watermark(t.Context(), "mailing", time.Hour); err != nil {
+		t.Fatal(err)
+	}
+	s.exec("UPDATE yekbar_consumers SET watermark_called_at = '2021-01-01T00:00:00.000Z'")
+	doctor := func() string { return strings.Join(strings.Fields(s.call("", "doctor").stdout), " ") }
+
+	const command = "consumers confirm mailing --removed --reason TEXT"
+	if found := doctor(); !strings.Contains(found, command) {
+		t.Fatalf("doctor printed %s", found)
+	}
+	s.want(exitUsage, "of its own", strings.Fields(command+" --loss")...)
+	s.want(0, "no longer missed", strings.Fields(command)...)
+	s.want(0, "confirm-removal", "audit")
+	if found := doctor(); strings.Contains(found, command) {
+		t.Errorf("afterwards, doctor printed %s", found)
+	}
+}

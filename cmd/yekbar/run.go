@@ -94,14 +94,7 @@ Something is wrong? Set YEKBAR_DATABASE to the database's URL, then run:
 func run(args []string) int {
 	p := &program{os.Stdin, terminal.NewWriter(os.Stdout), terminal.NewWriter(os.Stderr)}
 	log.SetOutput(p.stderr) // for libraries that use the default logger
-	parser, err := kong.New(&commands{},
-		kong.Name("yekbar"),
-		kong.Description(description),
-		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
-		kong.Vars{"version": version(debug.ReadBuildInfo()), "servers": brokers.ServerForms(), "subscriptions": brokers.Forms(), "foreign": brokers.ForeignForms},
-		kong.Bind(p),
-		durations,
-	)
+	parser, err := p.parser()
 	if err != nil {
 		return p.fail(err, exitFailed)
 	}
@@ -121,6 +114,17 @@ func run(args []string) int {
 		return p.fail(err, exitFailed)
 	}
 	return 0
+}
+
+func (p *program) parser() (*kong.Kong, error) {
+	return kong.New(&commands{},
+		kong.Name("yekbar"),
+		kong.Description(description),
+		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
+		kong.Vars{"version": version(debug.ReadBuildInfo()), "servers": brokers.ServerForms(), "subscriptions": brokers.Forms(), "foreign": brokers.ForeignForms},
+		kong.Bind(p),
+		durations,
+	)
 }
 
 // fail prints err and returns the exit status: that of a *statusError, otherwise

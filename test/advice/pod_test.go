@@ -3,6 +3,7 @@ package advice
 import (
 	"context"
 	"log/slog"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -22,6 +23,7 @@ const moment = 20 * time.Second
 type pod struct {
 	app     *service.Service[tx]
 	charges *effect.Effect[tx]
+	api     http.Handler // nil unless the release adds one
 	stop    func()
 	killed  atomic.Bool
 

@@ -3,8 +3,6 @@ package advice
 import (
 	"testing"
 	"time"
-
-	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 )
 
 // soon is how long a message may last after its advice was followed. A killed process needs
@@ -38,12 +36,12 @@ const (
 )
 
 // follow runs each way of each row twice: deploys stop the old process, or they kill it.
+// Short tests only kill, which leaves more behind.
 func follow(t *testing.T, rows []row) {
 	for _, r := range rows {
 		for name, way := range r.ways {
-			onSite(t, r.name+"/"+name, func(s *site) { r.run(s, way) })
-			if testrun.Quick() {
-				continue
+			if !testing.Short() {
+				onSite(t, r.name+"/"+name, func(s *site) { r.run(s, way) })
 			}
 			onSite(t, r.name+"/"+name+", with kills", func(s *site) {
 				s.kills = true

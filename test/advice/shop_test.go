@@ -31,11 +31,12 @@ type release struct {
 	caller  worker.Config
 
 	// Each of these wraps or replaces a piece of the shop.
-	store     func(*memstore.Store) yekbar.Store[tx]
-	source    func(broker.Source) broker.Source
-	handler   func(handler) handler
-	processor func(consumer) worker.Processor
-	call      func(effect.DoFunc) effect.DoFunc
+	store         func(*memstore.Store) yekbar.Store[tx]
+	consumerStore func(yekbar.Store[tx]) yekbar.Store[tx] // not for the effect
+	source        func(broker.Source) broker.Source
+	handler       func(handler) handler
+	processor     func(consumer) worker.Processor
+	call          func(effect.DoFunc) effect.DoFunc
 
 	// more adds further parts.
 	more func(*pod)
@@ -52,7 +53,7 @@ func (s *site) build(p *pod, r release) {
 
 	source := wrapped(s.source(cmp.Or(r.subscription, "orders")), r.source)
 	r.config.Logger = p.logger()
-	stock, err := yekbar.NewConsumer(cmp.Or(r.consumer, "stock"), store, wrapped[handler](p.book, r.handler), r.config)
+	stock, err := yekbar.NewConsumer(cmp.Or(r.consumer, "stock"), wrapped(store, r.consumerStore), wrapped[handler](p.book, r.handler), r.config)
 	switch {
 	case !p.app.Check(err):
 	case r.processor != nil:

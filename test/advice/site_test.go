@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,6 +33,8 @@ type site struct {
 	pods    []*pod  // those that the test has not stopped
 	kills   bool    // a deploy kills the old processes
 	message string  // the one that see has found last
+
+	down atomic.Bool // a system that the row has added to the shop doesn't work
 
 	mu      sync.Mutex
 	charges map[string]int // by order

@@ -40,6 +40,8 @@ const (
 	Loss        = "loss"         // a broker no longer has messages that a consumer needs
 	ConfirmLoss = "confirm-loss" // a person has dealt with such losses
 
+	ConfirmRemoval = "confirm-removal" // a consumer no longer runs, on purpose
+
 	ResetVersion = "reset"        // an entity's version is changed
 	Reset        = "reset-tables" // a test has emptied all tables with yekbartest.Reset; the entry has no consumer
 )
@@ -101,6 +103,7 @@ var table = []Action{
 
 	{Name: Loss},
 	{Name: ConfirmLoss},
+	{Name: ConfirmRemoval},
 
 	{Name: Reset},
 }

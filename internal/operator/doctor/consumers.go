@@ -37,6 +37,10 @@ func (e *examination) consumers() {
 		if c.Paused && e.Broker != nil && e.Broker.Consumer == c.Name {
 			e.pausedFor = now.Sub(c.PausedAt)
 		}
+		if o.IsRemoved(e.ctx, counted[i], now) {
+			e.ok("consumers", "%s was removed on purpose", c.Name)
+			continue
+		}
 		if counted[i].Effect {
 			e.effects = append(e.effects, c.Name)
 			e.effect(c, counted[i], now)
@@ -91,5 +95,6 @@ func (e *examination) consumer(c yekbar.ConsumerStatus, counted *operate.Consume
 		e.ok("consumers", "%s is scaled to zero, and no work in the database is overdue; its last worker ran %v ago", c.Name, age)
 		return
 	}
-	e.judge(age > silentAfter, "consumers", Warning, "start its workers, or find out why they stopped", "%s: a worker gave the last sign of life %v ago", c.Name, age)
+	mend := "start its workers, or find out why they stopped. If it was removed on purpose, run " + operate.ConfirmRemoval(c.Name).Line("")
+	e.judge(age > silentAfter, "consumers", Warning, mend, "%s: a worker gave the last sign of life %v ago", c.Name, age)
 }

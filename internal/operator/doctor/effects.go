@@ -26,7 +26,9 @@ func (e *examination) effect(c yekbar.ConsumerStatus, counted *operate.Consumer,
 		if waits > oldMessage {
 			level = Problem
 		}
-		e.add("effects", level, "start a worker of this effect (Effect.Worker)", "%s: no worker runs, and %s, the oldest for %v", c.Name, waiting(c.Parked, counted.MoreParked), age)
+		mend := "start a worker of this effect (Effect.Worker). If it was renamed, put this name into worker.Config.FormerNames. To give a call up, run " +
+			operate.Run("effects resolve", c.Name, "ID").With("--drop").WithReason().Line("")
+		e.add("effects", level, mend, "%s: no worker runs, and %s, the oldest for %v", c.Name, waiting(c.Parked, counted.MoreParked), age)
 	} else {
 		e.consumer(c, counted, false, now)
 	}

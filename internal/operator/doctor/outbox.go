@@ -34,7 +34,7 @@ func (e *examination) outbox() {
 		e.unreadable("outbox", err)
 		return
 	}
-	const startRelay = "run yekbar relay, or outbox.Relay in one of your programs"
+	const startRelay = "run yekbar relay --to URL, or outbox.Relay in one of your programs"
 	oldest, backlog := time.Duration(s.Oldest), waiting(s.Waiting, s.MoreWaiting)
 	age := oldest.Round(time.Second)
 	switch {
@@ -49,7 +49,8 @@ func (e *examination) outbox() {
 		e.ok("outbox", "%s; scheduled for later: %s, relays: %d", backlog, words.Count(s.Scheduled, s.MoreScheduled), s.Relays)
 	}
 	if s.Dead > 0 {
-		e.add("outbox", Warning, "run yekbar outbox list --state dead, then retry or discard them", "dead messages: %s; they are not sent until a person decides", words.Count(s.Dead, s.MoreDead))
+		e.add("outbox", Warning, "see why with yekbar outbox list --state dead. When the cause is gone, run yekbar outbox retry --all --reason TEXT. To give messages up, use yekbar outbox discard",
+			"dead messages: %s; they are not sent until a person decides", words.Count(s.Dead, s.MoreDead))
 	}
 	if e.Dialect == schema.PostgreSQL {
 		e.outboxVacuum()

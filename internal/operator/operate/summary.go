@@ -59,6 +59,12 @@ func (o *Operator) Summary(ctx context.Context) (Summary, error) {
 		if s.Consumers[i], err = o.counted(ctx, &c, s.Now, summaryBounds); err != nil {
 			return Summary{}, err
 		}
+
+		// Nobody misses its workers, as if it had never had one.
+		if c := s.Consumers[i].Consumer; o.IsRemoved(ctx, c, s.Now) {
+			c.SeenAt = Time{}
+			c.Silent = true
+		}
 	}
 	return s, nil
 }

@@ -142,7 +142,7 @@ func (w *Writer) conflicts(row yekbar.WorkerMinute) (found []yekbar.Warning) {
 	if row.Kind != w.totals.own.Kind {
 		return []yekbar.Warning{{
 			Text: "an HTTP handler has the name of a consumer or an effect, so they delete each other's claims, and a repeat can take effect twice",
-			Mend: "give the newer one another name",
+			Mend: "give the HTTP handler another name. It then knows no earlier key, so choose a time when few clients repeat requests",
 		}}
 	}
 	own, other := Peer{w.totals.last.Setup, w.topics.all()}, Peer{Topics: row.Topics}

@@ -90,7 +90,7 @@ func (p *Printer) outboxLine(s operate.OutboxStats) {
 
 func (p *Printer) outboxAdvice(s operate.OutboxStats) {
 	if s.Stuck() {
-		p.warn("no relay runs, so nothing is sent: run yekbar relay, or outbox.Relay in one of your programs")
+		p.warn("no relay runs, so nothing is sent: run yekbar relay --to URL, or outbox.Relay in one of your programs")
 	}
 	if s.Dead > 0 {
 		p.next("why did they die?", operate.Run("outbox list").Set("--state", "dead"))

@@ -1,0 +1,64 @@
+package operate
+
+import (
+	"context"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/records/prune"
+)
+
+// A consumer that was removed from the code looks like one whose workers have crashed. Only a
+// person can tell them apart. The audit log remembers that, until a worker runs again.
+
+// ConfirmRemoval returns the command after which nobody misses a consumer's workers.
+func ConfirmRemoval(consumer string) Command {
+	return Run("consumers confirm", consumer).With("--removed").WithReason()
+}
+
+// PlanConfirmRemoval notes that a consumer, an effect or an HTTP handler no longer runs, on purpose.
+// It deletes nothing.
+func (o *Operator) PlanConfirmRemoval(ctx context.Context, consumer string) (*Plan[Change], error) {
+	if _, err := o.Known(ctx, consumer); err != nil {
+		return nil, err
+	}
+	parked, err := o.survey.Tally(ctx, yekbar.HeldFilter{Consumer: consumer, State: yekbar.StateParked, Limit: 1}, 1)
+	if err != nil {
+		return nil, err
+	}
+	if parked.Count > 0 {
+		return nil, Refused("%q has parked messages, which would wait for ever. Let a worker finish them. Or give each one up, by its ID in ", consumer).
+			Then(Mention("parked list"), ": ", Run("erase", "ID").Set("--consumer", consumer).With("--force").WithReason())
+	}
+
+	c := Change{Action: audit.ConfirmRemoval, Consumer: consumer}
+	c.Outcome = "its workers are no longer missed, until one runs again; its claims, and any subscription at a broker, stay"
+	return planOne(c, func(ctx context.Context, by yekbar.Actor) error {
+		return o.store.Record(ctx, yekbar.AuditEntry{Action: audit.ConfirmRemoval, Consumer: consumer, By: by})
+	}), nil
+}
+
+// removalLook is how many of a consumer's newest audit entries are searched for its removal.
+const removalLook = 1000
+
+// IsRemoved reports whether a person has confirmed a consumer's removal, and no worker has run
+// since. A parked message, an unknown call or a pause still needs attention, so then it is false.
+//
+// It reads nothing for one that runs. If the audit log can't be read, it returns false.
+func (o *Operator) IsRemoved(ctx context.Context, c *Consumer, now time.Time) bool {
+	needed := c.Parked > 0 || c.Reasons[yekbar.ReasonUnknown] > 0 || c.Paused != nil
+	if c.SeenAt.IsZero() || now.Sub(c.SeenAt.Time) <= prune.Every || needed {
+		return false
+	}
+
+	for e, err := range o.store.Audit(ctx, yekbar.AuditFilter{Consumer: c.Name, NoDetail: true, Limit: removalLook}) {
+		if err != nil || e.At.Before(c.SeenAt.Time) {
+			return false
+		}
+		if e.Action == audit.ConfirmRemoval {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,158 @@
+package advice
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+)
+
+func TestAdviceAboutEffects(t *testing.T) {
+	follow(t, []row{
+		{
+			name: "one key for all calls",
+			says: "two different calls have the same idempotency key",
+			in:   lasting,
+			cause: func(s *site) {
+				deploying(release{charges: effect.Config{Key: func(*yekbar.Message) string { return "shop" }}})(s)
+				planTip(s)
+				s.pass(moment)
+			},
+			ways: ways{"a key for each": deploying(release{charges: effect.Config{Key: func(m *yekbar.Message) string { return m.ID }}})},
+		},
+		{
+			name: "the provider asks for a pause",
+			says: "the destination asks all calls to wait",
+			in:   lasting,
+			cause: func(s *site) {
+				deploying(s.callsFail(effect.RetryAllAfter(effect.NotDone(errDown), 10*time.Second)))(s)
+			},
+			ways: ways{"set Rate": func(s *site) {
+				s.current.charges.Rate = 10
+				restart(s)
+				s.see(logs, "all effects wait, which costs them no attempt")
+				s.down.Store(false)
+			}},
+		},
+		{
+			name:  "a decline has an unusual status",
+			says:  "to the same call again and again",
+			in:    lasting,
+			cause: steps(deploying(declinedTips(nil)), planTip, waiting(6*time.Minute)),
+			ways:  ways{"AsAnswer": steps(deploying(declinedTips(effect.Statuses{http.StatusConflict: effect.AsAnswer})), waiting(5*time.Minute))},
+		},
+		{
+			name: "the ID is that of the message",
+			says: "a new message has planned an effect whose ID another message has already used",
+			in:   lasting,
+			cause: func(s *site) {
+				s.publishFromTwoShops("a")
+				s.deploy(release{})
+			},
+			ways: ways{"leave it empty": func(s *site) {
+				s.deploy(release{handler: forOtherShops(func(ctx context.Context, tx tx, _ *yekbar.Message) error {
+					return s.pods[0].charges.Plan(ctx, tx, &yekbar.Message{})
+				})})
+				s.publishFromTwoShops("b")
+			}},
+		},
+		{
+			name:  "calls that were not made got no answer",
+			says:  "Yekbar repeats no call that may have been made",
+			in:    checks,
+			cause: func(s *site) { deploying(s.callsFail(errDown))(s) },
+			ways: ways{"repeat them": func(s *site) {
+				repairOtherSystem(s)
+				plan, err := s.operator().PlanAgain(s.Context(), s.listUnknown(), operate.AgainOptions{})
+				apply(s, plan, err)
+			}},
+		},
+		{
+			name: "calls wait for long",
+			says: "the oldest parked effect has waited for",
+			in:   checks,
+			cause: func(s *site) {
+				deploying(s.callsFail(yekbar.RetryAfter(effect.NotDone(errDown), 62*time.Minute)))(s)
+				s.pass(61 * time.Minute)
+			},
+			ways: ways{"remove the cause": repairOtherSystem},
+		},
+	})
+}
+
+// callsFail returns a release whose calls get an error until the provider is repaired.
+func (s *site) callsFail(err error) release {
+	s.down.Store(true)
+	return release{call: func(charge effect.DoFunc) effect.DoFunc {
+		return func(ctx context.Context, c *effect.Call) ([]byte, error) {
+			if s.down.Load() {
+				return nil, err
+			}
+			return charge(ctx, c)
+		}
+	}}
+}
+
+func repairOtherSystem(s *site) {
+	s.down.Store(false)
+	s.takeLogs()
+}
+
+func (s *site) listUnknown() operate.Choice {
+	list := must.Get(s.told("yekbar effects list charge").Effects(s.Context(), operate.EffectFilter{Effect: "charge", Limit: 50}))
+	listed := operate.Choice{Consumer: "charge"}
+	for _, e := range list.Effects {
+		listed.IDs = append(listed.IDs, e.MessageID)
+	}
+	return listed
+}
+
+// tip is a charge that belongs to no order.
+func tip() *yekbar.Message { return &yekbar.Message{ID: "tip", Payload: []byte("5")} }
+
+func planTip(s *site) { s.plan(s.pods[0], tip()) }
+
+// declinedTips returns a release whose provider declines a tip with the status 409.
+func declinedTips(statuses effect.Statuses) release {
+	provider := effect.HTTP{URL: "http://127.0.0.1/tips", Statuses: statuses, Client: &http.Client{Transport: declining{}}}
+	return release{charges: effect.Config{Repeat: time.Hour}, call: func(charge effect.DoFunc) effect.DoFunc {
+		return func(ctx context.Context, c *effect.Call) ([]byte, error) {
+			if c.ID == "tip" {
+				return provider.Do(ctx, c)
+			}
+			return charge(ctx, c)
+		}
+	}}
+}
+
+// declining answers without a connection.
+type declining struct{}
+
+func (declining) RoundTrip(*http.Request) (*http.Response, error) {
+	answer := httptest.NewRecorder()
+	answer.WriteHeader(http.StatusConflict)
+	return answer.Result(), nil
+}
+
+// publishFromTwoShops publishes two messages that differ only in their source.
+func (s *site) publishFromTwoShops(id string) {
+	s.publish(&yekbar.Message{Source: "east", ID: id, Topic: "orders"}, &yekbar.Message{Source: "west", ID: id, Topic: "orders"})
+}
+
+// forOtherShops gives those messages a handler of their own.
+func forOtherShops(other handler) func(handler) handler {
+	return func(book handler) handler {
+		return func(ctx context.Context, tx tx, m *yekbar.Message) error {
+			if m.Source != "" {
+				return other(ctx, tx, m)
+			}
+			return book(ctx, tx, m)
+		}
+	}
+}

@@ -1,0 +1,208 @@
+package advice
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+func formerly(name string) worker.Config { return worker.Config{FormerNames: []string{name}} }
+
+// mailer is another service. It reads the orders too, but books none.
+func mailer(subscription string) release {
+	return release{consumer: "mail", subscription: subscription, handler: func(handler) handler { return doNothing }}
+}
+
+// withMailer is the shop with that consumer in its own process.
+func (s *site) withMailer(subscription string) release {
+	return release{more: func(p *pod) {
+		p.app.Consume("mail", s.source(subscription), doNothing, yekbar.Config{}, worker.Config{})
+	}}
+}
+
+const looksRenamed = "this consumer is new, and another one has handled its messages before"
+
+// startMailer gives the other service a subscription of its own. Its first start logs one line,
+// because a rolling rename looks the same.
+func startMailer(s *site) {
+	s.start(mailer("mails"))
+	s.pass(moment)
+	s.see(logs, "If both consumers should handle the messages, ignore this")
+}
+
+func TestAdviceAboutRenames(t *testing.T) {
+	renamed := release{consumer: "inventory", worker: formerly("stock")}
+	nameFormer := func(s *site) {
+		s.told(`FormerNames: []string{"stock"}`)
+		s.deploy(renamed)
+		s.sendCopies()
+	}
+
+	follow(t, []row{
+		{
+			name:  "a new name beside the old one",
+			says:  `consumer "stock" already reads the subscription`,
+			in:    refusal,
+			cause: both(release{}, release{consumer: "inventory"}),
+			ways:  ways{"FormerNames": nameFormer, "go back": stopSecond},
+		},
+		{
+			name:  "a new name after the old one",
+			says:  `which was handled under the name "stock"`,
+			in:    refusal,
+			cause: steps(deploying(release{}), (*site).stopAll, waiting(soon), deploying(release{consumer: "inventory"})),
+			ways:  ways{"FormerNames": nameFormer, "go back": deploying(release{})},
+		},
+		{
+			name:  "the old name after a rename",
+			says:  `To take the rename back, start them with worker.Config{FormerNames: []string{"inventory"}}`,
+			in:    refusal,
+			cause: steps(deploying(release{}), deploying(renamed), waiting(soon), deploying(release{})),
+			ways: ways{
+				"stop it":      deploying(renamed),
+				"take it back": steps(deploying(release{worker: formerly("inventory")}), (*site).sendCopies),
+			},
+		},
+		{
+			name:  "the old name of an effect after a rename",
+			says:  `consumer "charge" was renamed to "pay"`,
+			in:    refusal,
+			cause: steps(deploying(release{}), deploying(release{effect: "pay", caller: formerly("charge")}), waiting(soon), deploying(release{})),
+			ways:  ways{"take it back": deploying(release{caller: formerly("pay")})},
+		},
+		{
+			name: "a new name with a new subscription",
+			says: looksRenamed,
+			in:   logs,
+			cause: func(s *site) {
+				deploying(release{})(s)
+				// The warning stops nothing. Only what has not been applied by then can be saved.
+				notYet := first(func(context.Context, *yekbar.Message) error { return errDown })
+				s.deploy(release{consumer: "inventory", subscription: "inventory", handler: notYet})
+			},
+			ways: ways{"FormerNames": deploying(release{consumer: "inventory", subscription: "inventory", worker: formerly("stock")})},
+		},
+		{
+			name: "ordered effects in a rolling rename",
+			says: "effects with an ordering key were planned during a rolling rename",
+			in:   logs,
+			cause: func(s *site) {
+				both(release{}, release{effect: "pay", caller: formerly("charge")})(s)
+				s.plan(s.pods[1], &yekbar.Message{ID: "tip", OrderingKey: "ada"})
+				s.pass(moment)
+			},
+			ways: ways{"stop the old release": func(s *site) {
+				s.current = release{effect: "pay", caller: formerly("charge")}
+				s.stop(s.pods[0])
+				s.pass(soon)
+				restartAsTold(s)
+			}},
+		},
+	})
+}
+
+func (s *site) plan(p *pod, m *yekbar.Message) {
+	must.Succeed(s, s.store.InTx(s.Context(), func(ctx context.Context, tx tx) error { return p.charges.Plan(ctx, tx, m) }))
+}
+
+func TestAdviceAboutSubscriptions(t *testing.T) {
+	follow(t, []row{
+		{
+			name:  "another subscription of the same stream",
+			says:  "but was started for",
+			in:    refusal,
+			cause: steps(deploying(release{}), deploying(release{subscription: "$share/orders"})),
+			ways: ways{
+				"go back": deploying(release{}),
+				"confirm it": func(s *site) {
+					const command = "yekbar consumers confirm stock --subscription 'mem $share/orders' --reason TEXT"
+					plan, err := s.told(command).PlanConfirm(s.Context(), "stock", "mem $share/orders")
+					apply(s, plan, err)
+					restart(s)
+				},
+			},
+		},
+		{
+			name:  "two consumers of a queue in one service",
+			says:  "read the same source or subscription",
+			in:    refusal,
+			cause: func(s *site) { s.deploy(s.withMailer("orders")) },
+			ways:  ways{"open a source for each": func(s *site) { s.deploy(s.withMailer("mails")) }},
+		},
+		{
+			name: "one consumer is added twice",
+			says: "a consumer was added twice with one subscription",
+			in:   logs,
+			cause: func(s *site) {
+				s.deploy(release{more: func(p *pod) { p.app.Consume("stock", s.source("orders"), p.book, yekbar.Config{}, worker.Config{}) }})
+			},
+			ways: ways{"add it once": deploying(release{})},
+		},
+		{
+			name:  "a second service on a queue",
+			says:  "give the new consumer a durable, group or queue of its own",
+			in:    refusal,
+			cause: both(release{}, mailer("orders")),
+			ways:  ways{"do so": steps(stopSecond, startMailer)},
+		},
+		{
+			name:  "a second service on a queue, while the first is stopped",
+			says:  "give the new one a subscription of its own",
+			in:    refusal,
+			cause: steps(deploying(release{}), (*site).stopAll, waiting(soon), deploying(mailer("orders")), restart),
+			ways:  ways{"do so": steps(deploying(release{}), startMailer)},
+		},
+		{
+			name: "a subscription of the same name, on an unknown broker",
+			says: "reads a subscription of the same name",
+			in:   lasting,
+			cause: func(s *site) {
+				early := mailer("")
+				early.source = func(source) source { return struct{ source }{otherBroker().Source("orders")} }
+				both(early, release{})(s)
+			},
+			ways: ways{"upgrade the other program": func(s *site) {
+				s.stop(s.pods[0])
+				s.current.source = func(source) source { return otherBroker().Source("orders") }
+				s.start(s.current)
+			}},
+		},
+	})
+}
+
+// otherBroker has a subscription with the name of the shop's.
+func otherBroker() *membroker.Broker {
+	caps := membroker.Typical()
+	caps.Subscription = "mem orders"
+	return membroker.New(membroker.Config{Capabilities: caps})
+}
+
+func TestNoFalseAlarmAboutNames(t *testing.T) {
+	onSite(t, "a consumer of another broker is just starting", func(s *site) {
+		// It has got this far, and has not stored its broker yet.
+		must.Succeed(s, s.store.Register(s.Context(), yekbar.Registration{Consumer: "mail", Subscription: "mem orders"}))
+		must.Get(s.store.Watermark(s.Context(), "mail", 30*24*time.Hour))
+		deploying(release{})(s)
+
+		abroad := mailer("")
+		abroad.source = func(source) source { return otherBroker().Source("orders") }
+		s.start(abroad)
+		s.wantAllWell()
+	})
+
+	onSite(t, "other messages have the same IDs", func(s *site) {
+		deploying(release{})(s)
+
+		letters := otherBroker()
+		must.Succeed(s, letters.Publisher().Publish(s.Context(), []*yekbar.Message{{ID: "1", Topic: "letters", Payload: []byte("Dear Ada")}}))
+		second := mailer("")
+		second.source = func(source) source { return letters.Source("letters") }
+		s.start(second)
+		s.wantAllWell()
+	})
+}

@@ -1,0 +1,171 @@
+package advice
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/store/memstore"
+)
+
+func TestAdviceAboutTheOutbox(t *testing.T) {
+	usual := outbox.RelayConfig{}
+	runRelay := func(s *site) { s.deploy(relayTo(s.invoices, usual)) }
+	runTwo := func(s *site) { both(relayTo(s.invoices, usual), relayTo(s.invoices, usual))(s) }
+	mendSecond := func(s *site) { replaceSecond(relayTo(s.invoices, usual))(s) }
+
+	follow(t, []row{
+		{
+			name:  "no relay",
+			says:  "no relay runs, and",
+			in:    checks,
+			cause: steps(deploying(release{}), addInvoice),
+			ways:  ways{"run one": steps(runRelay, wantInvoices(1))},
+		},
+		{
+			name:  "the destination is down",
+			says:  "a destination may be down",
+			in:    checks,
+			cause: steps(func(s *site) { s.invoices.SetOutage(true) }, runRelay, addInvoice, waiting(soon)),
+			ways: ways{"repair it": func(s *site) {
+				s.see(logs, "a destination is unavailable")
+				s.invoices.SetOutage(false)
+				wantInvoices(1)(s)
+			}},
+		},
+		{
+			name: "a dead message",
+			says: "they are not sent until a person decides",
+			in:   checks,
+			cause: func(s *site) {
+				addInvoice(s)
+				s.deploy(relayTo(membroker.New(membroker.Config{Topics: []string{"bills"}}), outbox.RelayConfig{MaxAttempts: 1}))
+				runRelay(s)
+			},
+			ways: ways{
+				"retry it": func(s *site) {
+					plan, err := s.told("yekbar outbox retry --all --reason TEXT").PlanOutboxRetry(s.Context(), operate.OutboxChoice{All: true})
+					apply(s, plan, err)
+					wantInvoices(1)(s)
+				},
+				"discard it": func(s *site) {
+					plan, err := s.told("yekbar outbox discard").PlanOutboxDiscard(s.Context(), operate.OutboxChoice{All: true})
+					apply(s, plan, err)
+					wantInvoices(0)(s)
+				},
+			},
+		},
+		{
+			name: "two relays with one name",
+			says: "two relays run with one name",
+			in:   lasting,
+			cause: func(s *site) {
+				named := relayTo(s.invoices, outbox.RelayConfig{Name: "relay"})
+				both(named, named)(s)
+			},
+			ways: ways{"remove the name": steps(runTwo, addInvoice, wantInvoices(1))},
+		},
+		{
+			name:  "two relays with two brokers",
+			says:  "relays of this outbox have different addresses for one topic",
+			in:    lasting,
+			cause: func(s *site) { both(relayTo(s.invoices, usual), relayTo(otherBroker(), usual))(s) },
+			ways:  ways{"the same URL": steps(mendSecond, addInvoice, wantInvoices(1))},
+		},
+		{
+			name: "Listen behind a pooler",
+			says: "the relay can't listen for messages of other processes",
+			in:   lasting,
+			cause: func(s *site) {
+				r := relayTo(s.invoices, outbox.RelayConfig{Listen: true})
+				r.store = func(inner *memstore.Store) yekbar.Store[tx] { return pooledStore{inner} }
+				s.deploy(r)
+			},
+			ways: ways{"switch it off": runRelay},
+		},
+		{
+			name: "the ID is that of the message",
+			says: "two messages have added outbox messages with the same ID",
+			in:   lasting,
+			cause: func(s *site) {
+				s.publishFromTwoShops("a")
+				s.deploy(s.invoicing(func(m *yekbar.Message) string { return m.ID }))
+			},
+			ways: ways{"leave it empty": func(s *site) {
+				s.deploy(s.invoicing(func(*yekbar.Message) string { return "" }))
+				s.publishFromTwoShops("b")
+				wantInvoices(4)(s)
+			}},
+		},
+		{
+			name:  "no publisher",
+			says:  "the outbox has no publisher",
+			in:    refusal,
+			cause: deploying(release{more: func(p *pod) { p.app.Outbox(nil, outbox.Config{}, usual) }}),
+			ways: ways{
+				"open one":           runRelay,
+				"OutboxWithoutRelay": deploying(release{more: func(p *pod) { p.app.OutboxWithoutRelay(outbox.Config{}) }}),
+			},
+		},
+		{
+			name: "an outbox for each destination",
+			says: "Outbox is called twice",
+			in:   refusal,
+			cause: func(s *site) {
+				s.deploy(release{more: func(p *pod) {
+					p.app.Outbox(otherBroker().Publisher(), outbox.Config{}, usual)
+					p.app.Outbox(s.invoices.Publisher(), outbox.Config{}, usual)
+				}})
+			},
+			ways: ways{"Routes": func(s *site) {
+				s.deploy(relayTo(otherBroker(), outbox.RelayConfig{Routes: []outbox.Route{{Pattern: "invoices", To: s.invoices.Publisher()}}}))
+				addInvoice(s)
+				wantInvoices(1)(s)
+			}},
+		},
+	})
+}
+
+func relayTo(b *membroker.Broker, c outbox.RelayConfig) release {
+	return release{more: func(p *pod) { p.app.Outbox(b.Publisher(), outbox.Config{}, c) }}
+}
+
+// invoicing returns a release that sends an invoice for each message of another shop.
+func (s *site) invoicing(id func(*yekbar.Message) string) release {
+	box := must.Get(outbox.New(s.store, outbox.Config{}))
+	r := relayTo(s.invoices, outbox.RelayConfig{})
+	r.handler = forOtherShops(func(ctx context.Context, tx tx, m *yekbar.Message) error {
+		return box.Add(ctx, tx, &yekbar.Message{ID: id(m), Topic: "invoices"})
+	})
+	return r
+}
+
+func addInvoice(s *site) {
+	box := must.Get(outbox.New(s.store, outbox.Config{}))
+	must.Succeed(s, s.store.InTx(s.Context(), func(ctx context.Context, tx tx) error {
+		return box.Add(ctx, tx, &yekbar.Message{Topic: "invoices"})
+	}))
+}
+
+func wantInvoices(want int) func(*site) {
+	return func(s *site) {
+		s.pass(time.Minute)
+		if sent := len(s.invoices.Messages("invoices")); sent != want {
+			s.Errorf("%d invoices were sent, want %d", sent, want)
+		}
+	}
+}
+
+// A pooledStore has an outbox that tries in vain to listen.
+type pooledStore struct{ *memstore.Store }
+
+func (p pooledStore) OutboxQueue() outbox.Queue { return deafQueue{p.Store.OutboxQueue()} }
+
+type deafQueue struct{ outbox.Queue }
+
+func (deafQueue) Listen(context.Context, func()) error { return errDown }

@@ -1,0 +1,153 @@
+package advice
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/store/memstore"
+)
+
+func TestAdviceAboutRequests(t *testing.T) {
+	byUser := httpkey.Config{Caller: func(*http.Request) string { return "ada" }}
+	calledBy := func(caller func(*http.Request) string) func(*site) {
+		return steps(deploying(withAPI("checkout", httpkey.Config{Caller: caller})), postOrder)
+	}
+	mended := steps(deploying(withAPI("checkout", byUser)), postOrder, repeatRequest)
+	pruningWith := func(prune func(context.Context, int) (int, bool, error)) func(*site) {
+		return func(s *site) {
+			s.down.Store(true)
+			r := withAPI("checkout", byUser)
+			r.store = func(inner *memstore.Store) yekbar.Store[tx] { return pruningStore{inner, s, prune} }
+			s.deploy(r)
+		}
+	}
+
+	follow(t, []row{
+		{
+			name:  "no Caller",
+			says:  "Config.Caller is nil",
+			in:    refusal,
+			cause: deploying(withAPI("checkout", httpkey.Config{})),
+			ways:  ways{"return the user": mended, "Anyone": steps(calledBy(httpkey.Anyone), repeatRequest)},
+		},
+		{
+			name:  "the caller is a connection",
+			says:  "Caller returns the client's address and port",
+			in:    lasting,
+			cause: calledBy(func(r *http.Request) string { return r.RemoteAddr }),
+			ways:  ways{"return the user": mended},
+		},
+		{
+			name:  "the caller is a token",
+			says:  "Caller returns the client's JSON Web Token",
+			in:    lasting,
+			cause: calledBy(func(*http.Request) string { return "Bearer eyJ.e30.c2ln" }),
+			ways:  ways{"return the user": mended},
+		},
+		{
+			name:  "the caller is nil",
+			says:  "Caller prints a value that is nil",
+			in:    lasting,
+			cause: calledBy(func(r *http.Request) string { return fmt.Sprint(r.Context().Value("user")) }),
+			ways:  ways{"return the user": mended},
+		},
+		{
+			name:  "a failure with the status 200",
+			says:  "a request was committed although its answer reports a failure",
+			in:    lasting,
+			cause: steps(deploying(withAPI("checkout", byUser)), func(s *site) { s.post("/sold-out", "first") }),
+			ways: ways{"FailedCall": func(s *site) {
+				s.deploy(withAPI("checkout", httpkey.Config{Caller: byUser.Caller, Failed: httpkey.FailedCall}))
+				s.post("/sold-out", "second")
+				if s.booked("second") > 0 {
+					s.Error("the failed request was committed")
+				}
+			}},
+		},
+		{
+			name:  "the name of a consumer",
+			says:  "which would use and delete each other's claims",
+			in:    refusal,
+			cause: steps(deploying(release{}), deploying(withAPI("stock", byUser))),
+			ways:  ways{"another name": mended},
+		},
+		{
+			name: "the name of another service's consumer",
+			says: "an HTTP handler has the name of a consumer or an effect",
+			in:   lasting,
+			cause: func(s *site) {
+				s.deploy(mailer("mails"))
+				s.start(withAPI("mail", byUser))
+				s.pass(time.Minute)
+			},
+			ways: ways{"another name": steps(replaceSecond(withAPI("checkout", byUser)), (*site).sendCopies)},
+		},
+		{
+			name:  "old keys can't be deleted",
+			says:  "old idempotency keys can't be deleted",
+			in:    lasting,
+			cause: pruningWith(func(context.Context, int) (int, bool, error) { return 0, false, errDown }),
+			ways:  ways{"repair the error": repairOtherSystem},
+		},
+		{
+			name: "they are deleted too slowly",
+			says: "deleting old idempotency keys doesn't keep up",
+			in:   lasting,
+			cause: steps(pruningWith(func(ctx context.Context, limit int) (int, bool, error) {
+				wait.For(ctx, time.Second)
+				return limit, true, nil
+			}), waiting(63*time.Minute)),
+			ways: ways{"more capacity": steps(repairOtherSystem, waiting(10*time.Minute))},
+		},
+	})
+}
+
+// withAPI returns a release that also takes orders by HTTP. A request's key is its order.
+func withAPI(name string, c httpkey.Config) release {
+	return release{more: func(p *pod) {
+		p.api = p.app.Keyed(name, func(w http.ResponseWriter, r *http.Request, tx tx) (err error) {
+			if r.URL.Path == "/sold-out" {
+				_, err = io.WriteString(w, `{"jsonrpc":"2.0","id":1,"error":{"code":1,"message":"sold out"}}`)
+			}
+			return cmp.Or(err, p.book(r.Context(), tx, &yekbar.Message{ID: r.Header.Get("Idempotency-Key")}))
+		}, c)
+	}}
+}
+
+func postOrder(s *site) {
+	s.orders++
+	repeatRequest(s)
+}
+
+func repeatRequest(s *site) { s.post("/orders", strconv.Itoa(s.orders)) }
+
+func (s *site) post(path, key string) {
+	r := httptest.NewRequestWithContext(s.Context(), http.MethodPost, path, nil)
+	r.Header.Set("Idempotency-Key", key)
+	s.pods[0].api.ServeHTTP(httptest.NewRecorder(), r)
+	s.pass(moment)
+}
+
+// A pruningStore has trouble with old keys until the site is repaired.
+type pruningStore struct {
+	*memstore.Store
+	site     *site
+	troubled func(ctx context.Context, limit int) (deleted int, more bool, err error)
+}
+
+func (p pruningStore) Prune(ctx context.Context, consumer string, limit int) (int, bool, error) {
+	if consumer == "checkout" && p.site.down.Load() {
+		return p.troubled(ctx, limit)
+	}
+	return p.Store.Prune(ctx, consumer, limit)
+}
