@@ -51,6 +51,10 @@ func (w *Worker) explainGap(ctx context.Context, id string, saved map[string]str
 		return fmt.Errorf("%w, because a person has deleted it. To go on without the message, run: %s", gap, settings.NothingRestored)
 	}
 	restored, err := w.chores.positions.olderHaveClaims(ctx, before.ClaimedFrom(), saved, fixed)
+	if err == nil && !restored && maps.Equal(saved, before.Accepted) {
+		// The last messages are those of an accepted gap. Earlier ones may still have claims.
+		restored, err = w.chores.positions.olderHaveClaims(ctx, before.Takeover.Positions, saved, true)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -58,7 +62,7 @@ func (w *Worker) explainGap(ctx context.Context, id string, saved map[string]str
 		return fmt.Errorf("%w, and neither have the messages before it. If the claims were deleted on purpose, as between tests, run: %s. Was the database restored? Stop all workers, and run yekbar recover",
 			gap, settings.NothingRestored)
 	case !restored || before.OtherKeys(c):
-		return fmt.Errorf("%w, and the worker may be looking under other keys. Has Config.ID or Config.Scope changed? Then a rewind would apply messages twice: undo the change. If the change is intended, or the claims were deleted on purpose, run: %s. Was the database restored? Stop all workers, and run yekbar recover",
+		return fmt.Errorf("%w, and the worker may be looking under other keys. Has Config.ID or Config.Scope changed? Then a rewind would apply messages twice: undo the change. Was the database restored? Stop all workers, and run yekbar recover. If it was not, and the change or the loss of claims is intended, run: %s",
 			gap, settings.NothingRestored)
 	}
 

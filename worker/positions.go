@@ -98,10 +98,10 @@ func (w *Worker) checkAcknowledged(ctx context.Context, saved map[string]string)
 // rewind is not safe, because the database lacks the claims of all messages.
 func (w *Worker) explainNoTrace(ctx context.Context, id string) error {
 	const (
-		afresh   = "Was the database dropped or emptied on purpose? To start afresh, without the acknowledged messages, run: " + settings.NothingRestored + "."
+		afresh   = "Is it the right database, and was it dropped or emptied on purpose? To start afresh, without the acknowledged messages, run: " + settings.NothingRestored + "."
 		moved    = "Did another program consume the subscription before? Say so in Config.TakesOver."
 		renamed  = "Did this consumer have another name? Add it to Config.FormerNames."
-		restored = "In production, check the database's URL first. After a restore to a moment before the consumer's first start, restore a later backup, or run yekbar recover"
+		restored = "After a restore to a moment before the consumer's first start, restore a later backup, or run yekbar recover"
 	)
 	causes := []string{afresh, moved, renamed, restored}
 

@@ -23,7 +23,7 @@ type recoverCommand struct {
 	NoRewind      []string `sep:"none" placeholder:"CONSUMER" help:"Leave out this consumer's broker: it no longer runs, or you rewind it yourself."`
 	SameKeysSince string   `placeholder:"BACKUP-TIME" help:"Every lost effect gets its old key again, so workers may repeat or ask. Config.Repeat counts from this time, such as 2026-03-01T12:00:00Z."`
 	DryRun        bool     `help:"Print what would be done, and do nothing."`
-	Yes           bool     `help:"Don't ask before --finish or --cancel."`
+	Yes           bool     `help:"Don't ask before --finish, --cancel or --nothing-restored."`
 	Cancel        bool     `xor:"end" help:"End a recovery that was begun by mistake: resume its effects, and mark no call."`
 
 	NothingRestored bool `xor:"end" help:"The alarm is false: a person has skipped messages, or has dropped or emptied the database on purpose. Let workers start without those messages, and resume the effects."`
@@ -62,9 +62,9 @@ A call that the ThenFunc of a marked call plans is marked too. Use --keep-paused
 
 The backlog is in the outbox, in parked messages, in those that died during the recovery, and in JetStream, Kafka, Redis or a queue table. Look into other brokers yourself. New traffic may go on: --finish waits for the messages that are there when it starts, and then for those that they may have caused. An open Kafka transaction holds it up.
 
-If nothing was restored, use --nothing-restored instead, after a worker has reported the missing claims. It needs no broker, deletes nothing, and also ends an unfinished recovery. A later restore is still noticed. After a real restore it would lose messages and repeat calls.
+If nothing was restored, use --nothing-restored instead, after a worker has reported the missing claims. It covers all consumers, needs no broker, and deletes nothing. A later restore is still noticed. After a real restore it would lose messages and repeat calls.
 
-JSON: action, by, reason, warnings[], dry_run, stage (rewound, finished or cancelled), paused[], rewound{consumer}{partition}: from, to; missing[], like losses[] of yekbar status, also with uncertain and handled; backlog[], unknown{effect}, unclear{effect}, resumed[], to_do[]. With --nothing-restored: action, by, reason, warnings[], dry_run, accepted{consumer}: from{partition}, to{partition}; cleared[], cancelled, resumed[].
+JSON: action, by, reason, warnings[], dry_run, stage (rewound, finished or cancelled), paused[], rewound{consumer}{partition}: from, to; missing[], like losses[] of yekbar status, also with uncertain and handled; backlog[], unknown{effect}, unclear{effect}, resumed[], to_do[]. With --nothing-restored: action, by, reason, warnings[], dry_run, accepted{consumer}: from{partition}, to{partition}; cleared[], resumed[].
 
 Examples:
 

@@ -55,7 +55,12 @@ func TestAdviceOfChangedSettings(t *testing.T) {
 					s.deployTwice(c.before)
 				},
 				"undo it, and be told again the next time": func(s *site) {
+					s.order(30)
+					s.pass(time.Minute)
 					s.deploy(c.before)
+					s.order(30)
+					s.pass(time.Minute)
+
 					s.deploy(c.after)
 					s.see(c.in, c.says)
 					s.deploy(c.before)

@@ -46,6 +46,11 @@ func TestAdviceOfMissingClaims(t *testing.T) {
 				"say it after a recovery was begun": func(s *site) {
 					plan, err := s.operator().PlanRecover(s.Context(), operate.RecoverOptions{NoRewind: []string{"stock"}})
 					apply(s, plan, err)
+					_, err = s.operator().PlanNothingRestored(s.Context())
+					s.message = fmt.Sprint(err)
+
+					plan, err = s.told("yekbar recover --cancel").PlanCancelRecovery(s.Context())
+					s.message = fmt.Sprint(apply(s, plan, err).ToDo)
 					sayNothingRestored(s)
 				},
 			},
@@ -165,23 +170,18 @@ func TestAdviceOfMissingClaims(t *testing.T) {
 			ways:  ways{"recover": recoverFully},
 		},
 		{
-			name: "it was restored to just after a false alarm was cleared",
-			says: "the database was probably restored",
-			in:   refusal,
-			cause: func(s *site) {
-				skipAnOffset(s)
-				s.order(2)
-				plan, err := s.operator().PlanNothingRestored(s.Context())
-				apply(s, plan, err)
-
-				backup := s.store.Backup()
-				s.deploy(s.current)
-				s.restore(backup)
-				if !s.chargesArePaused() {
-					s.Error("the charges are not paused")
-				}
-			},
-			ways: ways{"recover": recoverFully},
+			name:  "it was restored to just after a false alarm was cleared",
+			says:  "the database was probably restored",
+			in:    refusal,
+			cause: restoringAfterASkip(release{}),
+			ways:  ways{"recover": recoverFully},
+		},
+		{
+			name:  "the same, with an ID of one's own",
+			says:  "the database was probably restored",
+			in:    refusal,
+			cause: restoringAfterASkip(idWithPrefix("a")),
+			ways:  ways{"recover": recoverFully},
 		},
 		{
 			name: "it was restored, and only rewound",
@@ -311,6 +311,24 @@ func restoring(r release) func(*site) {
 		backup := s.store.Backup()
 		deploying(r)(s)
 		s.restore(backup)
+	}
+}
+
+// restoringAfterASkip returns a cause whose backup is from between the command and the next start.
+func restoringAfterASkip(r release) func(*site) {
+	return func(s *site) {
+		deploying(r)(s)
+		s.skip(1)
+		deploying(r)(s)
+		plan, err := s.operator().PlanNothingRestored(s.Context())
+		apply(s, plan, err)
+
+		backup := s.store.Backup()
+		s.deploy(r)
+		s.restore(backup)
+		if !s.chargesArePaused() {
+			s.Error("the charges are not paused")
+		}
 	}
 }
 

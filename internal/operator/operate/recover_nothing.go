@@ -25,23 +25,29 @@ type NothingRestored struct {
 	Accepted map[string]settings.Gap `json:"accepted,omitempty"`
 	// Cleared names the consumers whose alarm ends.
 	Cleared []string `json:"cleared,omitempty"`
-	// Cancelled says that an unfinished recovery ends.
-	Cancelled bool     `json:"cancelled,omitempty"`
-	Resumed   []string `json:"resumed,omitempty"`
+	Resumed []string `json:"resumed,omitempty"`
 }
 
 // A clearing has what PlanNothingRestored has read.
 type clearing struct {
 	*Operator
-	recovery recovery.State
 	pauseAll recovery.State
-	paused   []string // the effects that an alarm or a recovery has paused
+	paused   []string // the effects that an alarm has paused
 }
 
 // PlanNothingRestored ends the alarm of a restore that has not happened. It accepts the gaps that
 // workers have found, and resumes the effects. It changes no claim and no broker, and workers
 // still notice a later restore.
 func (o *Operator) PlanNothingRestored(ctx context.Context) (*Plan[NothingRestored], error) {
+	state, err := recovery.Recover.Read(ctx, o.store)
+	if err != nil {
+		return nil, err
+	}
+	if state.Open() {
+		return nil, Refused("%s has begun a recovery at %s, and its effects would repeat their calls now. After a real restore, complete it with --finish. If it was a mistake, first run: yekbar recover --cancel --reason TEXT",
+			words.Safe(state.Entry.By.Name), words.Time(state.Began))
+	}
+
 	x := &clearing{Operator: o}
 	r := NothingRestored{Change: Change{Action: audit.NothingRestored}, Accepted: map[string]settings.Gap{}}
 	if err := x.findAlarms(ctx, &r); err != nil {
@@ -56,9 +62,16 @@ func (o *Operator) PlanNothingRestored(ctx context.Context) (*Plan[NothingRestor
 		r.DryRun = true
 		return nil
 	}
-	if len(r.Accepted)+len(r.Cleared)+len(x.paused) == 0 && !r.Cancelled {
+	if len(r.Accepted)+len(r.Cleared)+len(x.paused) == 0 {
 		plan.result.warn("there is nothing to clear: no worker has reported missing claims. If a worker now refuses to start, run this command again")
 		plan.apply = func(context.Context, *NothingRestored, yekbar.Actor) error { return nil }
+		return plan, nil
+	}
+
+	plan.Warnings = []string{"if the database was restored after all, its lost messages stay lost, and effects repeat their calls"}
+	plan.Question = "end the alarm"
+	if names := distinct(append(sortedKeys(r.Accepted), r.Cleared...)); len(names) > 0 {
+		plan.Question = "go on without the missing claims of " + words.Quoted(names)
 	}
 	return plan, nil
 }
@@ -86,33 +99,25 @@ func (x *clearing) findAlarms(ctx context.Context, r *NothingRestored) error {
 }
 
 func (x *clearing) findPauses(ctx context.Context, r *NothingRestored) (err error) {
-	if x.recovery, err = recovery.Recover.Read(ctx, x.store); err != nil {
-		return err
-	}
 	if x.pauseAll, err = recovery.PauseAll.Read(ctx, x.store); err != nil {
 		return err
 	}
-	if x.paused, err = x.readPaused(ctx); err != nil {
+	all, err := x.survey.ListConsumers(ctx)
+	if err != nil {
 		return err
 	}
 
-	r.Cancelled = x.recovery.Open()
+	for _, c := range all {
+		if c.Paused && c.PausedBy == settings.Alarm() {
+			x.paused = append(x.paused, c.Name)
+		}
+	}
 	if x.pauseAll.Open() {
 		r.warn("everything stays paused until you run: yekbar resume --all --reason TEXT")
 	} else {
 		r.Resumed = x.paused
 	}
 	return nil
-}
-
-func (x *clearing) readPaused(ctx context.Context) (names []string, err error) {
-	all, err := x.survey.ListConsumers(ctx)
-	for _, c := range all {
-		if c.Paused && pausedForRestore(c) {
-			names = append(names, c.Name)
-		}
-	}
-	return names, err
 }
 
 // apply removes each cause before its consequence, because refused workers keep starting
@@ -146,12 +151,6 @@ func (x *clearing) apply(ctx context.Context, r *NothingRestored, by yekbar.Acto
 		}
 	}
 
-	if r.Cancelled {
-		cancelled := recovery.State{Stage: recovery.Cancelled, Began: x.recovery.Began}
-		if err := recovery.Recover.Write(ctx, x.store, cancelled, by); err != nil {
-			return err
-		}
-	}
 	return x.endPauses(ctx, by)
 }
 

@@ -34,7 +34,7 @@ func (r risk) warning(consumer string) yekbar.Warning {
 	if r.changesKeys() {
 		undo = "undo the change soon, because the claims made meanwhile have the new keys"
 	}
-	return yekbar.Warning{Text: r.text, Mend: undo + ". If it is intended, end this warning with: " + confirm(consumer)}
+	return yekbar.Warning{Text: r.text, Mend: undo + ". If it is intended, or is undone already, end this warning with: " + confirm(consumer)}
 }
 
 func (r risk) changesKeys() bool { return r.between == nil }
@@ -66,10 +66,10 @@ func (s *Settings) warnsOfKeys(now time.Time) bool {
 }
 
 // SameKeysSince returns the time from which all new claims should have the present keys. It
-// leaves an hour for the rollout of a switch.
+// leaves an hour for the rollout of a switch, unless a function could be edited in that hour.
 func (s *Settings) SameKeysSince() time.Time {
-	if s.SwitchedAt.IsZero() {
-		return time.Time{}
+	if s.SwitchedAt.IsZero() || s.OwnID || s.Scope == OwnScope {
+		return s.SwitchedAt
 	}
 	return s.SwitchedAt.Add(time.Hour)
 }

@@ -82,9 +82,6 @@ func (p *Printer) nothingRestored(r operate.NothingRestored) {
 	for _, name := range r.Resumed {
 		p.Say("%s: %sresumed", words.ShellQuote(name), would)
 	}
-	if r.Cancelled {
-		p.Say("The unfinished recovery %scancelled.", cmp.Or(would, "is "))
-	}
 
 	switch {
 	case r.DryRun:
