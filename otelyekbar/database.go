@@ -3,6 +3,7 @@ package otelyekbar
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
@@ -12,7 +13,7 @@ import (
 
 // WatchDatabase reports the [alarms.State] of a store until stop is called. The package service
 // calls it. Each collection queries the database. If that fails, yekbar.database.readable is 0,
-// and OpenTelemetry's error handler gets the error.
+// and OpenTelemetry's error handler gets the first error of a series.
 //
 // If a Telemetry watches several stores, the later ones get the attribute yekbar.database, with
 // the numbers from 2 on.
@@ -22,13 +23,14 @@ func (t *Telemetry) WatchDatabase(store any) (stop func() error, err error) {
 		attributes = append(attributes, attribute.Int64("yekbar.database", n))
 	}
 
+	var failing atomic.Bool
 	instruments := []instrument{databaseReadable, databaseRestored, recoveryAge, changedSettings, unhealthyRelays, reportedWarnings}
 	return t.watch(instruments, attributes, func(ctx context.Context, report reportFunc) {
 		ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 		defer cancel()
 		s, err := alarms.Read(ctx, store)
 		report(databaseReadable, oneIf(err == nil))
-		if err != nil {
+		if failedBefore := failing.Swap(err != nil); err != nil && !failedBefore {
 			otel.Handle(fmt.Errorf("otelyekbar: read the alarms: %w", err))
 		}
 

@@ -33,7 +33,14 @@ func (w *world) pauseAll() {
 		w.publish()
 	})
 	w.pause(2 * obeyWithin)
-	w.locked(func() { w.pausedAt = time.Time{} })
+	w.locked(func() {
+		for _, p := range w.live {
+			if p != nil {
+				p.checkPauseIsReported()
+			}
+		}
+		w.pausedAt = time.Time{}
+	})
 	set("resume --all", false)
 	w.locked(func() { w.pausing = false })
 }
@@ -44,6 +51,28 @@ func (p *process) checkNotPaused(it *item) {
 	knows := p.startedAt.After(p.pausedAt) || time.Since(p.pausedAt) > obeyWithin && p.pausedAt.Sub(p.troubledAt) > longestFreeze
 	if !p.pausedAt.IsZero() && knows && !it.is("c") {
 		p.violate("paused", "%s takes %s, although everything is paused", p.name, it.name)
+	}
+}
+
+// checkPauseIsReported checks what the alert rules would see of an undisturbed process, while
+// everything is paused. It needs the lock.
+func (p *process) checkPauseIsReported() {
+	knows := time.Since(p.pausedAt) > obeyWithin && p.pausedAt.Sub(p.troubledAt) > longestFreeze
+	if !knows || time.Since(p.startedAt) < obeyWithin {
+		return
+	}
+
+	for _, w := range p.app.Workers() {
+		if _, paused := roleOf(w.Name()); !paused { // it has another database
+			continue
+		}
+		select {
+		case <-w.Prepared():
+			if s := w.Stats(); s.Running && s.Paused == "" {
+				p.violate("paused", "%s doesn't report the pause of %s", p.name, w.Name())
+			}
+		default:
+		}
 	}
 }
 

@@ -113,6 +113,7 @@ var plantedBugs = []plantedBug{
 	{"Repeat counts from the recovery, not from the backup", "repeat", "internal/records/recovery/mark.go", "c.Calls++\n\t\tc.BegunAt = since", "c.Calls++\n\t\tc.BegunAt = c.Now"},
 	{"a recovery leaves the alarm", "false alarm", "internal/records/settings/loss.go", "err == nil && !s.LostAt.IsZero()", "false"},
 	{"a new consumer or effect misses the pause", "repeat|paused", "internal/records/recovery/state.go", `if err != nil || s.Stage == "" {`, "if true {"},
+	{"a pause is missing from the metrics", "paused", "worker/paused.go", "w.paused.by.Store(&by)", ""},
 	{"relays ignore the pause of everything", "paused", "internal/operator/operate/pause_all.go", "relays.PauseRelays(ctx, true)", "nil"},
 }
 

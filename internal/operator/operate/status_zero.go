@@ -29,23 +29,14 @@ func (o *Operator) ScaledToZero(ctx context.Context, now time.Time, all []*Consu
 		return nil, err
 	}
 
-	// An HTTP handler has no such setting. It goes by the workers of its process.
-	type process struct {
-		host string
-		id   int
-	}
-	scales := map[process]bool{}
-	for _, row := range last {
-		if setup := minutes.SetupOf(row); setup.ScalesToZero {
-			scales[process{row.Host, setup.Process}] = true
-		}
-	}
+	scales := func(row yekbar.WorkerMinute) bool { return minutes.SetupOf(row).ScalesToZero }
+	anyScales := slices.ContainsFunc(slices.Collect(maps.Values(last)), scales)
 
 	atZero := map[string]bool{}
 	for _, c := range quiet {
-		row := last[c.Name]
-		setup := minutes.SetupOf(row)
-		if !scales[process{row.Host, setup.Process}] {
+		// An HTTP handler has no such setting, so it goes by the workers.
+		followsWorkers := anyScales && last[c.Name].Kind == minutes.HTTP
+		if !scales(last[c.Name]) && !followsWorkers {
 			continue
 		}
 		overdue, err := o.mayBeOverdue(ctx, now, c)

@@ -19,7 +19,7 @@ const kindPrometheus Kind = "Prometheus"
 // prometheus.yml.
 func StartPrometheus(t testing.TB, config string) *Server {
 	t.Helper()
-	program := prometheusProgram(t, "prometheus")
+	program := prometheusProgram(t)
 	s := startPlannedFor(t, kindPrometheus, func(_ context.Context, _ *folder, dir string) (plan, error) {
 		port, err := FreePort()
 		address := fmt.Sprintf("127.0.0.1:%d", port)
@@ -43,24 +43,29 @@ func StartPrometheus(t testing.TB, config string) *Server {
 	return s
 }
 
-// Promtool returns the path of the program that tests alert rules.
+// Promtool returns the path of the program that tests alert rules. The package of conda-forge
+// lacks it, so it must be installed.
 func Promtool(t testing.TB) string {
 	t.Helper()
-	return prometheusProgram(t, "promtool")
+	program, ok := find("promtool")
+	if !ok {
+		need(t, &MissingError{Kind: kindPrometheus, What: "no program promtool in PATH", Package: "prometheus"})
+	}
+	return program
 }
 
-// prometheusProgram returns an installed program, or else installs it from conda-forge.
-func prometheusProgram(t testing.TB, name string) string {
+// prometheusProgram returns the installed Prometheus, or else installs it from conda-forge.
+func prometheusProgram(t testing.TB) string {
 	t.Helper()
-	if program, ok := find(name); ok {
+	if program, ok := find("prometheus"); ok {
 		return program
 	}
 
 	prefix, err := condaPrefix(kindPrometheus, Newest)
 	var missing *MissingError
 	if errors.As(err, &missing) {
-		err = &MissingError{Kind: kindPrometheus, What: "no program " + name + " in PATH, and " + missing.What, Package: "prometheus"}
+		err = &MissingError{Kind: kindPrometheus, What: "no program prometheus in PATH, and " + missing.What, Package: "prometheus"}
 	}
 	need(t, err)
-	return filepath.Join(prefix, "bin", name)
+	return filepath.Join(prefix, "bin", "prometheus")
 }

@@ -69,7 +69,7 @@ func (s *watchedShop) charge(w http.ResponseWriter, _ *http.Request) {
 		return
 	}
 	s.charged.Add(1)
-	fmt.Fprint(w, `{"status": "paid"}`)
+	_, _ = fmt.Fprint(w, `{"status": "paid"}`)
 }
 
 func (s *watchedShop) start(t *testing.T) (stop func()) {
@@ -108,13 +108,13 @@ func (s *watchedShop) awaitFiring(alerts ...string) {
 	s.awaitResult(fmt.Sprintf(`absent(ALERTS{alertname!~%q})`, strings.Join(alerts, "|")))
 }
 
-// run runs a command line of the program, and returns its output.
+// run runs a command line of the program, and returns its output as one line.
 func (s *watchedShop) run(line string) string {
 	cmd := exec.CommandContext(s.Context(), servers.Build(s, "cmd/yekbar"), strings.Fields(line)[1:]...)
 	cmd.Env = []string{"YEKBAR_DATABASE=" + s.database, "YEKBAR_BY=ada"}
 	out, err := cmd.CombinedOutput()
 	s.Logf("%s: %v\n%s", line, err, out)
-	return string(out)
+	return strings.Join(strings.Fields(string(out)), " ")
 }
 
 // follow runs the command of an alert, and then the command that this one advises.
@@ -133,7 +133,7 @@ func TestPausesReachARealPrometheus(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
 	s := watchShop(t)
-	s.start(t)
+	stop := s.start(t)
 	s.startPrometheus(t)
 
 	s.run("yekbar pause charge-card --reason maintenance")
@@ -143,7 +143,9 @@ func TestPausesReachARealPrometheus(t *testing.T) {
 	s.awaitPaid(1)
 	s.awaitFiring()
 
+	stop() // a running relay would go on until it renews its lease
 	s.run("yekbar pause --all --reason maintenance")
+	s.start(t)
 	s.awaitFiring("YekbarPaused", "YekbarOutboxPaused")
 	s.order("2")
 	s.awaitResult("yekbar_outbox_age_seconds > 65")
@@ -173,7 +175,7 @@ func TestTheShopScalesToZeroAndIsWoken(t *testing.T) {
 
 	var waiting atomic.Int64
 	keda := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintf(w, "keda_scaler_active{scaler=\"yekbar\"} %d\n", waiting.Load())
+		_, _ = fmt.Fprintf(w, "keda_scaler_active{scaler=\"yekbar\"} %d\n", waiting.Load())
 	}))
 	defer keda.Close()
 	awaitWork := func(want int64) {
@@ -202,6 +204,8 @@ func TestTheShopScalesToZeroAndIsWoken(t *testing.T) {
 	s.awaitResult("absent_over_time(yekbar_worker_running[10s])")
 	s.awaitFiring()
 
+	// An hour passes.
+	must.Get(s.db.Exec("UPDATE yekbar.positions SET saved_at = saved_at - interval '1 hour'"))
 	must.Get(s.db.Exec("UPDATE yekbar.consumers SET watermark_called_at = watermark_called_at - interval '1 hour'"))
 	for _, command := range []string{"yekbar status", "yekbar doctor"} {
 		if out := s.run(command); strings.Count(out, "scaled to zero") != 3 || strings.Contains(out, "start its workers") {
