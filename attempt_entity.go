@@ -22,7 +22,7 @@ import (
 // ignores a message which has raised a version.
 
 var errOtherKind = unreadable(errors.New("yekbar: a version that is a time can't be compared with a number, and this entity has the other kind; " +
-	"correct the message, or run yekbar versions reset, and replay it"))
+	"correct the message, or change the stored version with yekbar versions reset, and replay it"))
 
 // readEntity sets the item's entity. Config.Entity is watched like a handler.
 func (it *item) readEntity(ctx context.Context, c *Config, hangs *hang.Watch) error {

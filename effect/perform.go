@@ -252,7 +252,7 @@ func (p *performer[Tx]) unclear(calls yekbar.EffectCalls, err error, retry calle
 	return &callerror.UnclearError{Err: err, Retry: retry, Brief: c.Ask == nil && c.Repeat < time.Hour}
 }
 
-var errNoRepeat = errors.New("no answer is known, and the call must not be repeated: find out whether it took effect, then run yekbar effects resolve")
+var errNoRepeat = errors.New("no answer is known, and the call must not be repeated: find out whether it took effect, then settle it with yekbar effects resolve")
 
 // withLastFailure adds why the last call has failed. Otherwise all effects whose repeats have
 // run out would have the same cause.

@@ -137,7 +137,7 @@ func (w *Worker) findRivals(ctx context.Context) (rivals []rival, registered boo
 
 // yieldTo returns the refusal. A consumer that this start has registered gives up its subscription.
 func (w *Worker) yieldTo(ctx context.Context, rival string, registered bool) error {
-	refusal := fmt.Errorf("consumer %q already reads the subscription %q, and each would get only a part of the messages. If that is this consumer's former name, set worker.Config{FormerNames: []string{%[1]q}}. If both need the messages, give the new consumer a durable, group or queue of its own",
+	refusal := fmt.Errorf("consumer %q already reads the subscription %q, and each would get only a part of the messages. If that is this consumer's former name, set worker.Config{FormerNames: []string{%[1]q}}. If both need the messages, give the new consumer a durable, group or queue of its own. A killed worker counts as running for about a minute",
 		rival, w.caps.Subscription)
 	if _, known := w.remembered.all[w.p.Name()]; known || !registered {
 		return refusal

@@ -61,6 +61,7 @@ Examples:
 
     yekbar bench --database postgres://me:secret@127.0.0.1:5432/shop --style ordinary,single --clients 8
     yekbar bench --database mysql://me:secret@127.0.0.1/shop --duplicates 10 --json
+    export YEKBAR_DATABASE=postgres://me:secret@127.0.0.1:5432/shop
     yekbar bench --style ordinary --clients 8 --claims 20000000
     yekbar bench --prune 5000000 --time 15s
 

@@ -85,6 +85,21 @@ func TestAdviceAfterAnotherBranch(t *testing.T) {
 			},
 		},
 		{
+			name: "its consumer had another name, and was killed before its first message",
+			says: "A killed worker counts as running for about a minute",
+			in:   refusal,
+			cause: func(s *site) {
+				s.kills = true
+				s.deploy(release{consumer: "inventory"})
+				s.deploy(release{})
+			},
+			ways: ways{"FormerNames": deploying(release{worker: formerly("inventory")}), "wait": func(s *site) {
+				steps(waiting(time.Minute), restart, waiting(missed))(s)
+				s.see(checks, wasRemoved)
+				confirmRemoval("inventory")(s)
+			}},
+		},
+		{
 			name: "its consumer has left a message",
 			says: wasRemoved,
 			in:   checks,

@@ -9,8 +9,10 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 )
 
 func TestAdviceAboutEffects(t *testing.T) {
@@ -83,6 +85,24 @@ func TestAdviceAboutEffects(t *testing.T) {
 			},
 			ways: ways{"remove the cause": repairOtherSystem},
 		},
+	})
+}
+
+func TestAdviceAboutALargeBacklogOfEffects(t *testing.T) {
+	testrun.Large(t)
+	onSite(t, "--exact", func(s *site) {
+		s.deploy(release{})
+		planner := s.pods[0]
+		s.stopAll()
+		for range operate.StatusSample + 1 {
+			s.plan(planner, &yekbar.Message{})
+		}
+		s.see(checks, "that is too many to tell whether one has waited for more than an hour")
+
+		s.told("yekbar doctor --exact")
+		if found := doctor.Examine(s.Context(), doctor.Patient{Store: s.store, Exact: true}); found.Worst() != doctor.OK {
+			s.Errorf("doctor still says %v", found)
+		}
 	})
 }
 

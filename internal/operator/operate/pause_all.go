@@ -105,7 +105,7 @@ func (o *Operator) Standstills(ctx context.Context) (all []Standstill, err error
 		case s.Stage == recovery.Begun:
 			text, mend = "a recovery has not rewound the brokers yet", "keep the workers stopped, and run yekbar recover again"
 		default:
-			text, mend = "a recovery is not finished", "when clients and producers have repeated the lost work, run yekbar recover --finish"
+			text, mend = "a recovery is not finished", "when clients and producers have repeated the lost work, run yekbar recover --finish --reason TEXT, with the brokers of the first run"
 		}
 		by := s.Entry.By
 		text += fmt.Sprintf(" (since %s, by %s: %s)", words.Time(s.Began), words.Safe(by.Name), words.Safe(by.Reason))

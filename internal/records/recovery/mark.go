@@ -27,7 +27,7 @@ func SameKeysSince(mark string) (since time.Time, same bool) {
 }
 
 // ErrUnknown is the error of a marked effect that a person must settle.
-var ErrUnknown = errors.New("the call may have been made before the database was restored, also with another key. Search the destination by customer and not by key, then run yekbar effects resolve")
+var ErrUnknown = errors.New("the call may have been made before the database was restored, also with another key. Search the destination by customer and not by key, then settle it with yekbar effects resolve")
 
 // A CallStore records calls that the database has forgotten.
 type CallStore interface {
