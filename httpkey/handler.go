@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/run/hang"
+	"github.com/yekbar-go/yekbar/internal/run/standstill"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
@@ -234,8 +235,8 @@ func (h *Handler[Tx]) answerError(w http.ResponseWriter, x *exchange, err error)
 		log.WarnContext(ctx, "a request may have been committed; a repeat of its client finds out", "error", err)
 	case p == unavailable:
 		level := slog.LevelWarn
-		if ctx.Err() != nil {
-			level = slog.LevelDebug // the client has disconnected
+		if ctx.Err() != nil || standstill.Of(ctx).Recovering() {
+			level = slog.LevelDebug // the client has disconnected, or the log has the cause
 		}
 		log.Log(ctx, level, "a request was not carried out; its client may repeat it", "error", err)
 	case p == unclear:

@@ -46,7 +46,7 @@ type step = func(context.Context) error
 // startLoggedShop needs virtual time.
 func startLoggedShop(t *testing.T, c effect.Config) *loggedShop {
 	s := &loggedShop{
-		t: t, database: &database{Store: memstore.New()}, broker: membroker.New(membroker.Config{Topics: []string{"orders"}}),
+		t: t, database: &database{Store: memstore.New(), nextStart: make(chan step, 1)}, broker: membroker.New(membroker.Config{Topics: []string{"orders"}}),
 		nextHandler: make(chan step, 1), nextCall: make(chan step, 1),
 	}
 	s.Service = service.New[tx](s.database, service.Config{Logger: slog.New(slog.NewTextHandler(s, nil)), Release: "v1"})
@@ -127,6 +127,7 @@ func (s *loggedShop) wantLog(patterns ...string) {
 type database struct {
 	*memstore.Store
 	down       atomic.Bool
+	nextStart  chan step   // runs before the worker records the start of an effect
 	takesLanes atomic.Bool // once
 }
 
@@ -142,6 +143,13 @@ func (d *database) MinuteClock(ctx context.Context) (time.Time, error) {
 		return time.Time{}, yekbar.ErrUnavailable
 	}
 	return d.Store.MinuteClock(ctx)
+}
+
+func (d *database) Start(ctx context.Context, consumer, id string, within time.Duration) (yekbar.Attempts, error) {
+	if err := runNext(ctx, d.nextStart); err != nil {
+		return yekbar.Attempts{}, err
+	}
+	return d.Store.Start(ctx, consumer, id, within)
 }
 
 func (d *database) OutboxQueue() outbox.Queue { return queue{d.Store.OutboxQueue(), d} }

@@ -68,9 +68,10 @@ func TestAProcessThatStoodStill(t *testing.T) {
 		charged int64
 		alsoLog []string
 	}{
-		"idle":         {before: func(s *loggedShop) { _ = s.breakpoint(s.t.Context()) }, charged: 1},
-		"in a handler": {before: func(s *loggedShop) { s.nextHandler <- s.breakpoint }, charged: 1},
-		"in a call":    {repeat: effect.Forever, before: func(s *loggedShop) { s.nextCall <- s.breakpoint }, charged: 1},
+		"idle":                     {before: func(s *loggedShop) { _ = s.breakpoint(s.t.Context()) }, charged: 1},
+		"in a handler":             {before: func(s *loggedShop) { s.nextHandler <- s.breakpoint }, charged: 1},
+		"in a call":                {repeat: effect.Forever, before: func(s *loggedShop) { s.nextCall <- s.breakpoint }, charged: 1},
+		"in a write of the worker": {before: func(s *loggedShop) { s.database.nextStart <- s.breakpoint }, charged: 1},
 		"in a call that must not be repeated": {
 			before:  func(s *loggedShop) { s.nextCall <- s.breakpoint },
 			alsoLog: []string{"set aside as dead.* reason=unknown"},

@@ -182,7 +182,7 @@ func (w *Worker) noteFailure(ctx context.Context, j *job, failure error, counts 
 		switch a, err := w.can.Attempts.AddFailure(ctx, w.p.Name(), j.id(), now.Errors[len(now.Errors)-1]); {
 		case err == nil:
 			now, j.started = a, false
-		case unavailable(err):
+		case unavailable(err), w.health.excuses(err):
 			return err
 		default:
 			w.log.Error("a failed attempt could not be recorded; only this worker counts it", "message", j.name(), "error", err)
@@ -299,7 +299,9 @@ func (w *Worker) notRecorded(j *job, what string, err error) verdict {
 		return verdict{outage: err}
 	}
 	delay := w.config.Backoff.Pause(max(1, j.failures.Failed))
-	w.log.Error("the worker can't "+what+"; the message is not acknowledged, and is tried again", "message", j.name(), "again_in", delay, "error", err)
+	if !w.health.standstill().Recovering() {
+		w.log.Error("the worker can't "+what+"; the message is not acknowledged, and is tried again", "message", j.name(), "again_in", delay, "error", err)
+	}
 	if w.mayRetryHere() {
 		return verdict{decision: retryHere(delay)}
 	}

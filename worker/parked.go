@@ -260,7 +260,8 @@ func (w *Worker) releaseParked(j *job) {
 	w.settling.Go(func() { // not here: an unavailable database must not delay the end of the handlers
 		ctx, cancel := context.WithTimeout(w.settleContext, recordTimeout)
 		defer cancel()
-		if _, err := w.can.Holding.Hold(yekbar.IfVersion(ctx, again.Version), again); err != nil && !errors.Is(err, yekbar.ErrChanged) {
+		_, err := w.can.Holding.Hold(yekbar.IfVersion(ctx, again.Version), again)
+		if err != nil && !errors.Is(err, yekbar.ErrChanged) && !w.health.excuses(err) {
 			w.log.Warn("a parked message could not be put back; other workers take it when its lease ends", "message", again.MessageID, "error", err)
 		}
 	})

@@ -106,6 +106,10 @@ func (p *problems) blockedFor(topic string, blocked bool) time.Duration {
 
 // cannotHold notes that a job's message could not be stored.
 func (p *problems) cannotHold(j *job, err error, a activity) {
+	if p.excuses(err) {
+		return
+	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.forgetSettled(a)

@@ -364,14 +364,16 @@ func (w *Worker) endHandlers(graceLeft time.Duration, cancel context.CancelCause
 	}
 	w.log.Warn("the grace time is over; cancelling the handlers that still run", "grace", w.config.Grace)
 	cancel(errShutdown)
-	grace.Reset(commitGrace)
-	select {
-	case <-ended:
-		return nil
-	case <-grace.C:
-		w.leftRunning.Store(true)
-		return fmt.Errorf("yekbar/worker: consumer %q: %w at the end of Run; what it still does is not committed", w.p.Name(), w.stuckAtEnd())
+
+	for pause := range w.health.standstill().Waits(time.Now(), commitGrace, commitGrace) {
+		select {
+		case <-ended:
+			return nil
+		case <-time.After(pause):
+		}
 	}
+	w.leftRunning.Store(true)
+	return fmt.Errorf("yekbar/worker: consumer %q: %w at the end of Run; what it still does is not committed", w.p.Name(), w.stuckAtEnd())
 }
 
 func (w *Worker) stopped() bool { return isClosed(w.stopping) }

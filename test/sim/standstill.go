@@ -48,7 +48,7 @@ func (p *process) checkStoodStill(line string) {
 // during the freeze.
 func (p *process) checkNotFrozen(line string) {
 	frozen := time.Now().After(p.freezes.from) && !time.Now().After(p.freezes.until)
-	p.checkLogged(line, !frozen || p.ctx.Err() != nil)
+	p.checkLogged(line, !frozen)
 }
 
 func isAlarm(line string) bool {
