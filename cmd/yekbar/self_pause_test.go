@@ -42,16 +42,16 @@ func TestAConsumerThatHasPausedItselfIsShown(t *testing.T) {
 			t.Fatalf("status doesn't show it; the worker's health: %v", w.Health())
 		}
 	}
-	stop()
-	t.Log(<-ended)
 	s.want(0, "the database doesn't fit the handler", "status", "billing")
 	s.want(0, "no such table: missing", "status")
 	s.want(0, "missing", "status", "billing")
 	s.want(0, `"self_paused":{"reason":"the database`, "status", "--json")
 	s.want(1, "billing has paused itself", "doctor")
 
-	// The worker has ended, so its report grows old.
-	s.exec("UPDATE yekbar_attempts SET changed_at = '2026-01-01T00:00:00.000Z'")
+	// A worker that stops takes its report back.
+	stop()
+	t.Log(<-ended)
+	s.want(0, "billing", "doctor")
 	s.want(0, "paused;", "pause", "billing", "--by", "ada", "--reason", "repair")
 	s.want(0, "billing: paused by ada: repair", "doctor")
 }
