@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -79,10 +80,37 @@ func (s *ShareSource) readLeaders(ctx context.Context) error {
 			leaders[topicPartition{name, p.Partition}] = p.Leader
 		}
 	}
+	if err := s.checkStartInNewTopics(ctx, ids); err != nil {
+		return err
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.topics, s.leaders = ids, leaders
 	return nil
+}
+
+// checkStartInNewTopics keeps the source out of a topic that was created again, if the cluster has
+// also lost the group's settings. By default, a share group starts at a topic's end.
+func (s *ShareSource) checkStartInNewTopics(ctx context.Context, ids map[kadm.TopicID]string) error {
+	s.mu.Lock()
+	recreated := s.topics != nil && !maps.Equal(s.topics, ids)
+	s.mu.Unlock()
+	if !recreated || s.config.Start != Earliest {
+		return nil
+	}
+
+	g, err := readShareSettings(ctx, s.client, s.config.Group)
+	if err != nil || g.start == string(Earliest) {
+		return err
+	}
+
+	cure := "set it again (EnsureShareGroup, or kafka-configs.sh --entity-type groups)"
+	if s.ensures {
+		cure = "restart the service, which sets it again"
+	}
+	return fmt.Errorf("yekbar/broker/kafkabroker: %w: a topic was created again, and the share group %q would skip its first messages, because it has lost %s=%s: %s",
+		broker.ErrOutage, s.config.Group, settingStart, Earliest, cure)
 }
 
 // refreshLeaders reads the leaders again, and assigns the partitions to their sessions.

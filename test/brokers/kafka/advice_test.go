@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/yekbar-go/yekbar/broker/kafkabroker"
 	"github.com/yekbar-go/yekbar/test/harness/brokeradvice"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -98,6 +99,20 @@ func TestAdviceAfterAWipe(t *testing.T) {
 			In:     brokeradvice.Doctor,
 			Says:   "start or restart the service",
 			Follow: (*site).Start,
+		},
+		{
+			Name: "a share group loses its settings with its topic",
+			Cause: func(s *site) {
+				s.URL += "&protocol=share"
+				s.Work()
+				defaults := kafkabroker.ShareConfig{Brokers: s.sub.config.Brokers, Topics: []string{s.Topic}, Group: s.Topic, Start: kafkabroker.Latest}
+				s.Must(kafkabroker.EnsureShareGroup(s.Context(), defaults))
+				s.sub.recreate(s)
+				s.Publish()
+			},
+			In:     brokeradvice.Failure,
+			Says:   "would skip its first messages",
+			Follow: (*site).Restart,
 		},
 	})
 }
