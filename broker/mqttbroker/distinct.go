@@ -16,6 +16,9 @@ var _ broker.Distinct = (*Source)(nil)
 // because a server may give each user topics of its own.
 func (s *Source) QueueIDs() (ids []string) {
 	socket := s.session.socket.Load()
+	if socket == nil { // see InspectSource
+		return nil
+	}
 	conn, ok := socket.WriteCloser.(net.Conn)
 	if !ok {
 		return nil

@@ -4,9 +4,11 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"log/slog"
 
 	"github.com/eclipse/paho.golang/autopaho"
+	"github.com/eclipse/paho.golang/packets"
 
 	"github.com/yekbar-go/yekbar/broker"
 )
@@ -14,8 +16,8 @@ import (
 // InspectSource checks the URL of a source without taking the session from a running worker. It
 // returns a closed source, for its Capabilities and Risks. yekbar doctor uses it.
 //
-// It subscribes with a random client ID and group, and then removes that session. Only if the
-// server refuses these does it connect with those of the URL.
+// It subscribes with a random client ID and group, and then removes that session. If the server
+// refuses these, the Capabilities are those of the URL, and Risks returns errors.ErrUnsupported.
 func InspectSource(ctx context.Context, rawURL string) (*Source, error) {
 	u, c, err := parseSourceURL(rawURL)
 	if err == nil {
@@ -27,15 +29,22 @@ func InspectSource(ctx context.Context, rawURL string) (*Source, error) {
 
 	s, err := visit(ctx, c)
 	if isRefusalOfNames(err) {
-		s, err = NewSource(ctx, c)
-		if err == nil {
-			err = s.Close(ctx)
-		}
+		return unchecked(c, u.Clean(err)), nil
 	}
 	if err != nil {
 		return nil, u.Clean(err)
 	}
 	return s, nil
+}
+
+// unchecked returns a closed source that has never connected.
+func unchecked(c SourceConfig, refusal error) *Source {
+	c = c.withDefaults()
+	return &Source{
+		config: c, sessionExpiry: c.SessionExpiry, session: newSession(), closed: true,
+		unchecked: fmt.Errorf("%w: the login and the subscription were not checked, because the URL's client ID would disconnect its worker. With a random client ID and group: %w",
+			errors.ErrUnsupported, refusal),
+	}
 }
 
 // visit opens and closes a source under other names. The result has the names of c.
@@ -71,5 +80,11 @@ func visit(ctx context.Context, c SourceConfig) (*Source, error) {
 func isRefusalOfNames(err error) bool {
 	var connecting *autopaho.ConnackError
 	var subscribing *reasonError
-	return !errors.Is(err, broker.ErrOutage) && (errors.As(err, &connecting) || errors.As(err, &subscribing))
+	switch {
+	case errors.Is(err, broker.ErrOutage):
+		return false
+	case errors.As(err, &connecting):
+		return connecting.ReasonCode != packets.ConnackBadUsernameOrPassword && connecting.ReasonCode != packets.ConnackUnsupportedProtocolVersion
+	}
+	return errors.As(err, &subscribing)
 }

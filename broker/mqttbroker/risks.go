@@ -17,7 +17,7 @@ var (
 	}
 	producerWithQoS0 = broker.Risk{
 		Text: "a producer publishes with QoS 0, so the server doesn't deliver its messages again after a crash, and may drop them while a worker is down",
-		Mend: "let the producer use QoS 1, or leave its topics out of the filters",
+		Mend: "let the producer use QoS 1, or leave its topics out of the filters. The warning ends a day later, or with a restart of the worker",
 	}
 )
 
@@ -29,7 +29,7 @@ func (s *Source) Risks(context.Context) ([]broker.Risk, error) {
 	if time.Since(s.lastQoS0) < qos0Lasts {
 		return []broker.Risk{fullSession, producerWithQoS0}, nil
 	}
-	return []broker.Risk{fullSession}, nil
+	return []broker.Risk{fullSession}, s.unchecked
 }
 
 // IsInherent implements broker.Inherent.

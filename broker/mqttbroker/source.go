@@ -78,6 +78,7 @@ type Source struct {
 	loggedFlood   bool          // see warnOfFlood
 	loggedStray   bool          // a message of a former subscription was logged
 
+	unchecked    error // why InspectSource has not connected
 	firstConnect *firstConnect
 	ready        chan struct{} // closed when the source has subscribed for the first time
 	readyOnce    sync.Once     // closes ready

@@ -47,7 +47,16 @@ func TestInspectionWhereTheClientIDIsPrescribed(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
 	server := servers.StartMosquitto(t, servers.Options{Settings: map[string]string{"clientid_prefixes": "auto-"}})
-	must.Get(mqttbroker.InspectSource(withTimeout(t), server.URL()+"/orders?client_id=auto-inventory"))
+	s := must.Get(mqttbroker.InspectSource(withTimeout(t), server.URL()+"/orders?client_id=auto-inventory"))
+	if _, err := s.Risks(t.Context()); !errors.Is(err, errors.ErrUnsupported) {
+		t.Errorf("Risks returned %v, want a skipped check", err)
+	}
+	if _, err := s.Receive(t.Context(), 1); !errors.Is(err, broker.ErrClosed) || len(s.QueueIDs()) > 0 {
+		t.Errorf("Receive returned %v, want a closed source without a queue", err)
+	}
+	if strings.Contains(server.Log(), "auto-inventory") {
+		t.Error("the inspection has connected with the worker's client ID")
+	}
 }
 
 func TestPublisherWithTheClientIDOfASource(t *testing.T) {
