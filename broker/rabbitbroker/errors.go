@@ -124,7 +124,7 @@ func advice(err error) string {
 	case errors.Is(err, amqp.ErrSASL):
 		return "; the server's auth_mechanisms need PLAIN for a password, and EXTERNAL (plugin rabbitmq_auth_mechanism_ssl) for a certificate without a user"
 	case code == amqp.NotFound:
-		return "; create it (ensure=true in the source's URL, EnsureQueue, or rabbitmqadmin declare), or check whether its node is up"
+		return "; create it (EnsureQueue, or rabbitmqadmin declare), or check whether its node is up. A source with ensure=true creates it when its service starts"
 	case code == amqp.AccessRefused, errors.Is(err, amqp.ErrCredentials):
 		return "; is the password right, or is there a user with the certificate's name, and does the user have the rights (rabbitmqctl list_user_permissions)?"
 	case code == amqp.ResourceLocked:

@@ -59,7 +59,7 @@ func (s *Source) OrderRisks(ctx context.Context) (risks []broker.Risk) {
 		risks = append(risks, s.config.unreadOrderRisk())
 	}
 	if s.order.unlocked.Load() && s.config.SingleActive {
-		add("is auto-delete, and the user may not create its lock, so a second process would change the order of its messages", s.config.grantAdvice())
+		add("is auto-delete, and the user may not create its lock, so a second process would change the order of its messages", s.config.grantAdvice()+", and restart the workers")
 	}
 	if s.order.waitsForStranger.Load() {
 		add("has another consumer, such as an old service or an earlier release. To keep the order, this process receives nothing until it has left",

@@ -225,7 +225,7 @@ func (ch *publisherChannel) waitForConfirmation(ctx context.Context, s *pendingM
 	case !s.stored:
 		return errNotStored
 	case s.returned != nil:
-		return fmt.Errorf("%w: %s (%d): no queue is bound with its routing key", broker.ErrUnroutable, s.returned.ReplyText, s.returned.ReplyCode)
+		return fmt.Errorf("%w: %s (%d): no queue is bound with its routing key; bind one, or restart the service that creates it", broker.ErrUnroutable, s.returned.ReplyText, s.returned.ReplyCode)
 	}
 	return nil
 }

@@ -60,14 +60,16 @@ func (s *Source) IsInherent(r broker.Risk) bool {
 
 func (c *SourceConfig) unreadRisk() broker.Risk {
 	return broker.Risk{
-		Text: fmt.Sprintf("the settings of the queue %q can't be read. If it is auto-delete, it is deleted with its messages when the last worker stops or loses its connection", c.Queue),
+		Text: fmt.Sprintf("the settings of the queue %q can't be read. If it is auto-delete, it is deleted with its messages when the last active worker stops or loses its connection. A worker that stands by to keep the order doesn't prevent that", c.Queue),
 		Mend: "check it with rabbitmqctl list_queues name durable auto_delete arguments, or give the user the right to configure the queue",
 	}
 }
 
+// recreate says how to change a queue's settings without losing its messages.
+const recreate = "A queue's settings can't be changed, so stop its publishers, let the workers empty it, delete it, and create it again with its bindings"
+
 // risks returns how the queue can lose messages.
 func (c *SourceConfig) risks(q queueSettings) (risks []broker.Risk) {
-	const recreate = "An argument can't be changed: create another queue, and move the bindings and the workers to it"
 	add := func(mend, format string, args ...any) {
 		risks = append(risks, broker.Risk{Text: fmt.Sprintf("the queue %q ", c.Queue) + fmt.Sprintf(format, args...), Mend: mend})
 	}
@@ -75,10 +77,10 @@ func (c *SourceConfig) risks(q queueSettings) (risks []broker.Risk) {
 		risks = append(risks, c.unreadRisk())
 	}
 	if q.transient {
-		add("use a durable queue; ensure=true creates one", "is transient: it is deleted with its messages when the server restarts")
+		add("use a durable queue. "+recreate, "is transient: it is deleted with its messages when the server restarts")
 	}
 	if q.autoDelete {
-		add("use a durable queue without auto-delete; ensure=true creates one",
+		add("use a durable queue without auto-delete. "+recreate,
 			"is auto-delete: it is deleted with its messages when its last consumer ends. While it has none, workers fetch one message at a time, which is slower")
 	}
 	if ms, ok := wholeNumber(q.args[amqp.QueueTTLArg]); ok {
@@ -93,7 +95,7 @@ func (c *SourceConfig) risks(q queueSettings) (risks []broker.Risk) {
 		drops = "dead-letters at most once, and so may lose,"
 	}
 	if limit := c.deliveryLimit(q); limit != NoLimit {
-		origin, mend := "its x-delivery-limit", "a policy can't raise x-delivery-limit. "+recreate+"; ensure=true creates one without a limit"
+		origin, mend := "its x-delivery-limit", "a policy can't raise x-delivery-limit. "+recreate+". A source without the option delivery_limit creates it without a limit"
 		if limit != q.limitArgument() {
 			origin = "delivery_limit says so"
 			if c.Ensure || c.DeliveryLimit == 0 {
@@ -113,7 +115,7 @@ func (c *SourceConfig) risks(q queueSettings) (risks []broker.Risk) {
 	if hasLengthLimit(q.args) && q.args[amqp.QueueOverflowArg] != amqp.QueueOverflowRejectPublish && q.args[amqp.QueueOverflowArg] != amqp.QueueOverflowRejectPublishDLX {
 		mend := "use a queue with x-overflow=reject-publish. " + recreate
 		if q.args[amqp.QueueOverflowArg] == nil {
-			mend = c.setPolicy(`{"overflow":"reject-publish"}`)
+			mend += ". A policy also stops the loss, but it can't be seen, so this warning stays. For that, " + c.setPolicy(`{"overflow":"reject-publish"}`)
 		}
 		add(mend, "%s its oldest messages when it is full, unless a policy changes its overflow", drops)
 	}

@@ -146,7 +146,7 @@ func (s *Source) open(ctx context.Context) error {
 		if newConnection {
 			s.dropConnection()
 		}
-		return problem(err, s.phase(), "queue %q", s.config.Queue)
+		return s.queueProblem(err)
 	}
 
 	s.order.waitsForStranger.Store(false)
@@ -346,6 +346,10 @@ func (s *Source) ensureChannel(ctx context.Context) error {
 // consumeProblem explains why the server refused a consumer. A user who may look for
 // the queue may not have the right to read it.
 func (s *Source) consumeProblem(err error) error {
+	if replyCode(err) == amqp.NotFound {
+		return s.queueProblem(err)
+	}
+
 	in := s.phase()
 	if replyCode(err) == amqp.AccessRefused {
 		// The server has the same code for a missing right and for a queue in exclusive use.

@@ -1,6 +1,7 @@
 package rabbitbroker
 
 import (
+	"fmt"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -31,16 +32,37 @@ func (s *Source) prepareQueue(newConnection bool) error {
 	if !s.config.Ensure || !newConnection {
 		return s.readQueue()
 	}
+
+	wasDeleted := false
+	if s.queueFound {
+		_, err := s.conn.countConsumers(s.config.Queue)
+		wasDeleted = replyCode(err) == amqp.NotFound
+	}
 	q, err := s.conn.ensureQueue(&s.config)
 	if err != nil {
 		return err
 	}
+	if wasDeleted {
+		s.config.Logger.Warn("the queue was gone, and the source has created it again. If messages were waiting in it, they are lost", "queue", s.config.Queue)
+	}
+
 	if q.queueType() == stream { // Arguments can ask for one
 		return errStream
 	}
 	s.queueFound = true
 	s.setSettings(q)
 	return nil
+}
+
+// queueProblem explains an error about the queue. An open source creates it only with a new
+// connection, so the advice for a start doesn't fit.
+func (s *Source) queueProblem(err error) error {
+	deleted := s.queueFound && replyCode(err) == amqp.NotFound
+	if !deleted || !s.config.Ensure {
+		return problem(err, s.phase(), "queue %q", s.config.Queue)
+	}
+	return fmt.Errorf("yekbar/broker/rabbitbroker: the queue %q was deleted with its messages, unless its node is only down: restart the service, which creates it again: %w",
+		s.config.Queue, classify(err, receiving))
 }
 
 // refreshQueue reads the settings again if they may be outdated. It doesn't repeat a request

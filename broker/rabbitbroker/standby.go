@@ -83,6 +83,13 @@ func (ch *sourceChannel) standBy() {
 	if ch.standsBySince.IsZero() {
 		ch.standsBySince = time.Now()
 		s.config.Logger.Info("the queue has another consumer; to keep the order, this source waits until it has left", "queue", s.config.Queue)
+
+		// Only a consumer keeps an auto-delete queue. But on a queue without a single active
+		// consumer it would change the order, and this user can't tell the two apart.
+		if s.settings().mayAutoDelete {
+			s.config.Logger.Warn("the queue's settings can't be read. If it is auto-delete, it is deleted with its messages when that consumer leaves",
+				"queue", s.config.Queue, "change", s.config.grantAdvice()+", and restart this process first")
+		}
 	}
 	if ch.lock == lockHeld {
 		ch.strangerLastSeen = time.Now()

@@ -31,6 +31,7 @@ type queue struct {
 	name, url, arn  string
 	visibility      time.Duration
 	retention       time.Duration
+	hasRetention    bool   // false: the server tells none, as ElasticMQ, and retention is the default
 	maxSize         int    // of a message, in bytes
 	maxReceiveCount int    // of the redrive policy; 0: none
 	deadLetter      string // name of the queue in the redrive policy; "": none
@@ -76,6 +77,7 @@ func findQueue(ctx context.Context, client *sqs.Client, name string) (*queue, er
 	}
 	q.visibility = time.Duration(number(types.QueueAttributeNameVisibilityTimeout, int(defaultVisibility/time.Second))) * time.Second
 	q.retention = time.Duration(number(types.QueueAttributeNameMessageRetentionPeriod, int(defaultRetention/time.Second))) * time.Second
+	_, q.hasRetention = out.Attributes[string(types.QueueAttributeNameMessageRetentionPeriod)]
 	q.maxSize = number(types.QueueAttributeNameMaximumMessageSize, oldMaxSize)
 	if policy := out.Attributes[string(types.QueueAttributeNameRedrivePolicy)]; policy != "" {
 		var redrive struct {

@@ -204,10 +204,10 @@ func (s *Source) Risks(ctx context.Context) (risks []broker.Risk, _ error) {
 	if q.maxReceiveCount > 0 {
 		risks = append(risks, broker.Risk{
 			Text: fmt.Sprintf("SQS moves a message of the queue %q to %q after %d deliveries, and each crash counts. Yekbar doesn't look there, and the message expires", q.name, q.deadLetter, q.maxReceiveCount),
-			Mend: "remove the queue's RedrivePolicy: the worker keeps dead messages in the database. Or watch the dead-letter queue, and move its messages back (aws sqs start-message-move-task)",
+			Mend: "remove the queue's RedrivePolicy: the worker keeps dead messages in the database. Or watch the dead-letter queue, and move its messages back (aws sqs start-message-move-task); this warning then stays",
 		})
 	}
-	if q.retention < maxRetention {
+	if q.hasRetention && q.retention < maxRetention {
 		risks = append(risks, broker.Risk{
 			Text: fmt.Sprintf("SQS deletes a message of the queue %q after %v, also if no worker has settled it", q.name, q.retention),
 			Mend: "set the queue's MessageRetentionPeriod to 1209600 (14 days, the longest), and keep claims for longer than that",

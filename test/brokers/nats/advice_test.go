@@ -154,6 +154,17 @@ func TestAdviceAtTheStart(t *testing.T) {
 			Says:   "Leave the subjects out",
 			Follow: func(s *site) { s.Edit("&subjects=refunds", "") },
 		},
+		{
+			Name: "start_after while the old service may be working",
+			Cause: func(s *site) {
+				s.create(jetstream.StreamConfig{}, jetstream.ConsumerConfig{AckWait: time.Hour})
+				s.nats("consumer", "next", s.Topic, "inventory", "--no-ack")
+				s.startAfter()
+			},
+			In:     brokeradvice.Refusal,
+			Says:   "when its ack_wait has passed",
+			Follow: func(s *site) { s.editConsumer("--wait=1ms") },
+		},
 	})
 }
 
