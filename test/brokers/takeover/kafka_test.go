@@ -114,7 +114,7 @@ func TestAGroupWithoutOffsetsGoesOnFromItsPositions(t *testing.T) {
 	}
 
 	s.expire()
-	s.wantRefusal(s.plain("start=none"), "choose another Start")
+	s.wantRefusal(s.plain("start=none"), "start once with start=earliest")
 }
 
 func TestPositionsAreNotForANewTopic(t *testing.T) {
