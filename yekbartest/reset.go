@@ -42,6 +42,20 @@ func Reset(t testing.TB, store any) {
 
 func reset(ctx context.Context, store any, by yekbar.Actor) error {
 	can := abilities.Of(store)
+	effects := runningEffects(ctx, store, can)
+	if err := emptyStore(ctx, store, can, by); err != nil {
+		return err
+	}
+
+	for _, effect := range effects {
+		if err := can.Registry.Register(ctx, effect); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func emptyStore(ctx context.Context, store any, can *abilities.Set, by yekbar.Actor) error {
 	if memory, ok := can.Memory(); ok {
 		memory.Reset(by)
 		return nil

@@ -110,7 +110,8 @@ func render(d Dialect, n Names, files embed.FS, file string) ([]string, error) {
 func CheckVersion(have, minCompatible int) error {
 	switch {
 	case have == 0:
-		return fmt.Errorf("%w: there are none: run yekbar migrate, or call Migrate", yekbar.ErrSchema)
+		return fmt.Errorf("%w: there are none: run yekbar migrate, or call Migrate. "+
+			"If this service has its tables elsewhere, correct the URL, Config.Schema or Config.Prefix instead, because new tables lack its claims", yekbar.ErrSchema)
 	case have < MinVersion:
 		return fmt.Errorf("%w: they are at version %d, this release needs %d or later: run yekbar migrate, or call Migrate", yekbar.ErrSchema, have, MinVersion)
 	case minCompatible > Version:

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"runtime/debug"
 	"slices"
+	"strings"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/gather"
@@ -83,6 +84,7 @@ type checker struct {
 	ctx      context.Context
 	conn     *sql.Conn
 	problems []error
+	hidden   []string // tables to which the user has no rights, on MariaDB and MySQL
 }
 
 // all returns the problems, or the error of a check that could not be made.
@@ -121,6 +123,10 @@ func (c *checker) usableVersion() (int, error) {
 		state, err := c.inspectRowsOver(c.ctx, c.conn)
 		if err := cmp.Or(err, state.Err()); err != nil {
 			return 0, err
+		}
+		if c.dialect == MariaDB && c.versionIsHidden() {
+			return 0, fmt.Errorf("%w: this user sees none. If they exist, grant the user SELECT, INSERT, UPDATE and DELETE on each; "+
+				"otherwise run yekbar migrate first, as a user who may create tables", yekbar.ErrSchema)
 		}
 	}
 	return have, schema.CheckVersion(have, minCompatible)
@@ -206,14 +212,43 @@ func (c *checker) list(text string, args ...any) (list []string, err error) {
 	return list, err
 }
 
-// equal adds a problem if a query returns other values than want. what names
-// the values.
-func (c *checker) equal(what string, want []string, text string, args ...any) error {
-	got, err := c.list(text, args...)
-	if err != nil {
-		return c.failed(what, err)
+// A trait is something that the claims' table must have, such as the types of its key.
+type trait struct {
+	what  string
+	want  []string
+	query string // selects it; the argument is the table's name
+}
+
+// demandTraits adds one problem for all traits that differ. repair is SQL that restores them all.
+// It must keep the rows: in new tables, messages that come again would be applied again.
+func (c *checker) demandTraits(repair string, traits ...trait) error {
+	var differences []string
+	for _, t := range traits {
+		got, err := c.list(t.query, c.names.Bare(c.dialect.schema(), schema.ProcessedMessages))
+		if err != nil {
+			return c.failed(t.what, err)
+		}
+		if !slices.Equal(got, t.want) {
+			differences = append(differences, fmt.Sprintf("%s: found %q, want %q", t.what, got, t.want))
+		}
 	}
-	c.demand(slices.Equal(got, want), yekbar.ErrSchema, "%s of %s: found %q, want %q: this table was not made by yekbar migrate, or was changed later; undo that change, or migrate into another schema or with another prefix", what, c.sql.claims, got, want)
+
+	c.demand(len(differences) == 0, yekbar.ErrSchema, "table %s is not as yekbar migrate makes it (%s). This repairs it, and keeps the claims: %s",
+		c.sql.claims, strings.Join(differences, "; "), repair)
+	return nil
+}
+
+// demandNoTriggers adds a problem for each trigger that a query finds on the claims' table.
+func (c *checker) demandNoTriggers(text string) error {
+	d := c.dialect.schema()
+	triggers, err := c.list(text, c.names.Bare(d, schema.ProcessedMessages))
+	if err != nil {
+		return c.failed("triggers", err)
+	}
+
+	for _, name := range triggers {
+		c.problem(yekbar.ErrSchema, "trigger %s on table %s can change or swallow a claim: DROP TRIGGER %[1]s", schema.Quote(d, name), c.sql.claims)
+	}
 	return nil
 }
 

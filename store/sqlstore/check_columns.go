@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/tables"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -37,10 +38,26 @@ func (c *checker) columns(version int) (complete bool, err error) {
 			return false, err
 		}
 	}
-	return len(c.problems) == before, nil
+
+	err = c.hiddenTables()
+	return len(c.problems) == before, err
 }
 
-// missingTable reports a table that is missing, or that MariaDB or MySQL hides
+// hiddenTables reports the hidden tables if every program needs one of them. It then also names
+// the others, so that the outbox and effects work after the GRANTs.
+func (c *checker) hiddenTables() error {
+	if !slices.ContainsFunc(c.hidden, func(table string) bool { return tables.Of(table).Required }) {
+		return nil
+	}
+	for _, table := range c.hidden {
+		if err := c.hiddenTable(c.sql.Table(table)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// missingTable reports a table that is missing, or notes one that MariaDB or MySQL hides
 // because this user has no rights to it. Migrate can't repair that: it decides
 // by the version, and must not put an empty table in the place of one that had
 // claims.
@@ -49,10 +66,11 @@ func (c *checker) missingTable(table string, version int) error {
 	if c.dialect == MariaDB {
 		_, err := c.list(query.Clauses("SELECT 1", "FROM "+name, "LIMIT 0"))
 		switch number, _ := sqlerror.Number(err); {
-		case err == nil || number == accessDenied && !slices.Contains(schema.StoreTables(), table):
-			return nil // the table exists, or not every program needs it
+		case err == nil:
+			return nil
 		case number == accessDenied:
-			return c.hiddenTable(name)
+			c.hidden = append(c.hidden, table)
+			return nil
 		case number != noSuchTable:
 			return c.failed("table "+name, err)
 		}
@@ -61,12 +79,27 @@ func (c *checker) missingTable(table string, version int) error {
 	if err != nil {
 		return err
 	}
-	danger := ""
-	if table == schema.ProcessedMessages {
-		danger = ", and without its claims every message that is delivered again is applied again"
+
+	if harm, ok := harmOfEmptyTable[table]; ok {
+		c.problem(yekbar.ErrSchema, "table %s is missing, and %s: restore it from a backup. Only if its rows don't matter, create it: %s", name, harm, create)
+	} else {
+		c.problem(yekbar.ErrSchema, "table %s is missing: restore it from a backup, or create it: %s", name, create)
 	}
-	c.problem(yekbar.ErrSchema, "table %s is missing%s: restore it from a backup, or create it: %s", name, danger, create)
 	return nil
+}
+
+// harmOfEmptyTable says what happens if an empty table takes the place of a lost one.
+var harmOfEmptyTable = map[string]string{
+	schema.ProcessedMessages: "without its claims every message that is delivered again is applied again",
+	schema.HeldMessages:      "without its rows the parked messages, dead letters and planned effects are lost",
+	schema.Results:           "without its rows a repeated request can't get its stored response",
+	schema.Consumers:         "without its rows all pauses end, and messages whose claims were pruned can be applied again",
+	schema.OutboxMessages:    "without its rows the unsent messages are lost",
+	schema.OutboxKeys:        "without its rows later messages overtake those that have failed",
+	schema.QueueMessages:     "without its rows the queued messages are lost",
+	schema.EffectCalls:       "without its rows a call that has begun is made again",
+	schema.EntityVersions:    "without its rows an outdated message is applied",
+	schema.Installation:      "without its ID a handler that runs again gives its messages and calls new IDs",
 }
 
 // hiddenTable reports missing rights, with the GRANT for this user:

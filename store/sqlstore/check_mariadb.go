@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlsize"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
@@ -33,34 +34,50 @@ func (c *checker) serverMariaDB() error {
 // table has no unique key but the primary key, no trigger changes a row, and
 // the engine has transactions.
 func (c *checker) tablesMariaDB() error {
-	claims := c.names.Bare(schema.MariaDB, schema.ProcessedMessages)
-	return firstError(
-		func() error {
-			return c.equal("key columns (name, type)", []string{"consumer_name varbinary(255)", "message_id varbinary(512)"}, query.Clauses(
-				"SELECT CONCAT(COLUMN_NAME, ' ', COLUMN_TYPE)",
-				"FROM information_schema.COLUMNS",
-				"WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = ? AND COLUMN_NAME IN ('consumer_name', 'message_id')",
-				"ORDER BY COLUMN_NAME",
-			), claims)
-		},
-		func() error {
-			return c.equal("unique keys", []string{"PRIMARY consumer_name,message_id"}, query.Clauses(
-				"SELECT CONCAT(INDEX_NAME, ' ', GROUP_CONCAT(COLUMN_NAME ORDER BY SEQ_IN_INDEX))",
-				"FROM information_schema.STATISTICS",
-				"WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = ? AND NON_UNIQUE = 0",
-				"GROUP BY INDEX_NAME",
-				"ORDER BY 1",
-			), claims)
-		},
-		func() error {
-			return c.equal("triggers, which can change a claim", nil, query.Clauses(
-				"SELECT TRIGGER_NAME",
-				"FROM information_schema.TRIGGERS",
-				"WHERE EVENT_OBJECT_SCHEMA = DATABASE() AND EVENT_OBJECT_TABLE = ?",
-			), claims)
-		},
-		c.enginesMariaDB,
+	return firstError(c.keysMariaDB, c.triggersMariaDB, c.enginesMariaDB)
+}
+
+func (c *checker) keysMariaDB() error {
+	const fromUniqueKeys = `FROM information_schema.STATISTICS
+WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = ? AND NON_UNIQUE = 0
+GROUP BY INDEX_NAME
+ORDER BY 1`
+	keys, err := c.list(query.Clauses("SELECT INDEX_NAME", fromUniqueKeys), c.names.Bare(schema.MariaDB, schema.ProcessedMessages))
+	if err != nil {
+		return c.failed("unique keys", err)
+	}
+
+	var changes []string
+	for _, key := range keys {
+		changes = append(changes, "DROP INDEX "+schema.Quote(schema.MariaDB, key))
+	}
+	changes = append(changes,
+		"MODIFY consumer_name VARBINARY(255) NOT NULL",
+		"MODIFY message_id VARBINARY(512) NOT NULL",
+		"ALTER COLUMN processed_at SET DEFAULT (UTC_TIMESTAMP(6))", // MySQL 8.0.19 calls it invalid unless it is repeated
+		"ADD PRIMARY KEY (consumer_name, message_id)",
 	)
+
+	return c.demandTraits("ALTER TABLE "+c.sql.claims+" "+strings.Join(changes, ", "),
+		trait{"key columns (name, type)", []string{"consumer_name varbinary(255)", "message_id varbinary(512)"}, query.Clauses(
+			"SELECT CONCAT(COLUMN_NAME, ' ', COLUMN_TYPE)",
+			"FROM information_schema.COLUMNS",
+			"WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = ? AND COLUMN_NAME IN ('consumer_name', 'message_id')",
+			"ORDER BY COLUMN_NAME",
+		)},
+		trait{"unique keys", []string{"PRIMARY consumer_name,message_id"}, query.Clauses(
+			"SELECT CONCAT(INDEX_NAME, ' ', GROUP_CONCAT(COLUMN_NAME ORDER BY SEQ_IN_INDEX))",
+			fromUniqueKeys,
+		)},
+	)
+}
+
+func (c *checker) triggersMariaDB() error {
+	return c.demandNoTriggers(query.Clauses(
+		"SELECT TRIGGER_NAME",
+		"FROM information_schema.TRIGGERS",
+		"WHERE EVENT_OBJECT_SCHEMA = DATABASE() AND EVENT_OBJECT_TABLE = ?",
+	))
 }
 
 func (c *checker) enginesMariaDB() error {
@@ -76,4 +93,12 @@ func (c *checker) enginesMariaDB() error {
 		c.demand(len(engines) == 1 && engines[0] == "InnoDB", yekbar.ErrSchema, "table %s has engine %q, and InnoDB is needed: ALTER TABLE %[1]s ENGINE=InnoDB", c.sql.Table(table), engines)
 	}
 	return nil
+}
+
+// versionIsHidden reports whether the user has no rights to the version's table. The server
+// doesn't tell such a user whether it exists.
+func (c *checker) versionIsHidden() bool {
+	_, err := c.list(query.Clauses("SELECT 1", "FROM "+c.sql.Table(schema.SchemaVersion), "LIMIT 0"))
+	number, _ := sqlerror.Number(err)
+	return number == accessDenied
 }

@@ -4,6 +4,7 @@ import (
 	"database/sql"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/tables"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -60,23 +61,37 @@ func (c *checker) apply(rules ...rule) error {
 // rightsPostgreSQL checks the rights of this role. It reads only the catalogs,
 // which every role may read.
 func (c *checker) rightsPostgreSQL() error {
-	return c.apply(rule{
+	before := len(c.problems)
+	err := c.apply(rule{
 		class:   yekbar.ErrEnvironment,
 		problem: `pg_catalog.format('role %I may not use schema %I', CURRENT_USER, n.nspname)`,
 		repair:  `pg_catalog.format('GRANT USAGE ON SCHEMA %I TO %I', n.nspname, CURRENT_USER)`,
 		from: `FROM pg_catalog.pg_namespace n
 WHERE n.nspname = $1 AND NOT pg_catalog.has_schema_privilege(n.oid, 'USAGE')`,
-	}, rule{
+	}, tableRights(schema.StoreTables(), schema.SchemaVersion))
+	if err != nil || len(c.problems) == before {
+		return err
+	}
+
+	// Not every program needs the other tables. But a role that is refused anyway gets their
+	// GRANTs too, so that the outbox and effects work afterwards.
+	optional := tables.Where(func(t tables.Table) bool { return t.NeededTo != "" })
+	return c.apply(tableRights(optional, schema.Installation))
+}
+
+// tableRights demands all four rights to some tables, and SELECT for another.
+func tableRights(written []string, read string) rule {
+	return rule{
 		class:   yekbar.ErrEnvironment,
 		problem: `pg_catalog.format('role %I may not %s in table %I.%I', CURRENT_USER, pg_catalog.string_agg(p.p, ', ' ORDER BY p.n), n.nspname, c.relname)`,
 		repair:  `pg_catalog.format('GRANT %s ON %I.%I TO %I', pg_catalog.string_agg(p.p, ', ' ORDER BY p.n), n.nspname, c.relname, CURRENT_USER)`,
 		from: fromSchema + `
 CROSS JOIN pg_catalog.unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) WITH ORDINALITY AS p(p, n)
-WHERE (c.relname IN (` + query.Quoted(schema.StoreTables()) + `) OR c.relname = '` + schema.SchemaVersion + `' AND p.n = 1)
+WHERE (c.relname IN (` + query.Quoted(written) + `) OR c.relname = '` + read + `' AND p.n = 1)
   AND NOT pg_catalog.has_table_privilege(c.oid, p.p)
 GROUP BY n.nspname, c.relname
 ORDER BY 1`,
-	})
+	}
 }
 
 // tablesPostgreSQL checks what sqlstore and pgxstore need of their tables.

@@ -1,6 +1,8 @@
 package sqlstore
 
 import (
+	"strings"
+
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -10,38 +12,53 @@ import (
 // table must be STRICT: otherwise the same ID could be there twice, as text and
 // as bytes.
 func (c *checker) tablesSQLite() error {
-	claims := c.names.Bare(schema.SQLite, schema.ProcessedMessages)
-	return firstError(
-		func() error {
-			return c.equal("kind (WITHOUT ROWID, STRICT)", []string{"1 1"}, query.Clauses(
-				"SELECT wr || ' ' || strict",
-				"FROM pragma_table_list",
-				"WHERE schema = 'main' AND name = ?",
-			), claims)
-		},
-		func() error {
-			return c.equal("key columns (name, type, NOT NULL, place in the key)", []string{"consumer_name TEXT 1 1", "message_id TEXT 1 2"}, query.Clauses(
-				`SELECT name || ' ' || type || ' ' || "notnull" || ' ' || pk`,
-				"FROM pragma_table_info(?, 'main')",
-				"WHERE pk > 0",
-				"ORDER BY pk",
-			), claims)
-		},
-		func() error {
-			columns := "SELECT * FROM pragma_index_xinfo(l.name, 'main') WHERE key = 1 ORDER BY seqno"
-			return c.equal("unique keys (origin, columns and collations)", []string{"pk consumer_name BINARY,message_id BINARY"}, query.Clauses(
-				"SELECT l.origin || ' ' || (SELECT group_concat(x.name || ' ' || x.coll) FROM ("+columns+") x)",
-				"FROM pragma_index_list(?, 'main') l",
-				`WHERE l."unique" = 1`,
-				"ORDER BY 1",
-			), claims)
-		},
-		func() error {
-			return c.equal("triggers, which can swallow a claim", nil, query.Clauses(
-				"SELECT name",
-				"FROM main.sqlite_master",
-				"WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE",
-			), claims)
-		},
+	err := c.demandNoTriggers(query.Clauses(
+		"SELECT name",
+		"FROM main.sqlite_master",
+		"WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE",
+	))
+	if err != nil {
+		return err
+	}
+
+	repair, err := c.rebuildClaimsSQLite()
+	if err != nil {
+		return err
+	}
+	const keyColumns = "SELECT * FROM pragma_index_xinfo(l.name, 'main') WHERE key = 1 ORDER BY seqno"
+	return c.demandTraits(repair,
+		trait{"kind (WITHOUT ROWID, STRICT)", []string{"1 1"}, query.Clauses(
+			"SELECT wr || ' ' || strict",
+			"FROM pragma_table_list",
+			"WHERE schema = 'main' AND name = ?",
+		)},
+		trait{"key columns (name, type, NOT NULL, place in the key)", []string{"consumer_name TEXT 1 1", "message_id TEXT 1 2"}, query.Clauses(
+			`SELECT name || ' ' || type || ' ' || "notnull" || ' ' || pk`,
+			"FROM pragma_table_info(?, 'main')",
+			"WHERE pk > 0",
+			"ORDER BY pk",
+		)},
+		trait{"unique keys (origin, columns and collations)", []string{"pk consumer_name BINARY,message_id BINARY"}, query.Clauses(
+			"SELECT l.origin || ' ' || (SELECT group_concat(x.name || ' ' || x.coll) FROM ("+keyColumns+") x)",
+			"FROM pragma_index_list(?, 'main') l",
+			`WHERE l."unique" = 1`,
+			"ORDER BY 1",
+		)},
 	)
+}
+
+// rebuildClaimsSQLite returns SQL that copies the claims into a new table, because SQLite can't
+// alter a key. It converts the values, because the old table may not be STRICT.
+func (c *checker) rebuildClaimsSQLite() (string, error) {
+	create, err := c.names.MakeTable(schema.SQLite, schema.ProcessedMessages)
+	const columns = "CAST(consumer_name AS TEXT), CAST(message_id AS TEXT), state, CAST(fingerprint AS BLOB)"
+	return strings.Join([]string{
+		"BEGIN IMMEDIATE",
+		"CREATE TEMP TABLE kept_claims AS SELECT " + columns + ", CAST(COALESCE(processed_at, " + c.sql.Now() + ") AS TEXT) FROM " + c.sql.claims,
+		"DROP TABLE " + c.sql.claims,
+		create,
+		"INSERT OR IGNORE INTO " + c.sql.claims + " SELECT * FROM temp.kept_claims",
+		"DROP TABLE temp.kept_claims",
+		"COMMIT",
+	}, "; "), err
 }

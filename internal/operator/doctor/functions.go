@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,7 +17,8 @@ func (e *examination) functions() {
 	if e.Dialect != schema.PostgreSQL {
 		return
 	}
-	migrations, err := schema.SQL(e.Dialect, schema.Names{}, 0, min(e.tablesVersion, schema.Version))
+	version := min(e.tablesVersion, schema.Version)
+	migrations, err := schema.SQL(e.Dialect, schema.Names{}, 0, version)
 	if err != nil {
 		e.failed("functions", err)
 		return
@@ -40,6 +42,8 @@ func (e *examination) functions() {
 		}
 	}
 	if len(missing) > 0 {
-		e.add("functions", Warning, "create them with the SQL that yekbar migrate --print prints", "functions for callers from SQL are missing: %s", strings.Join(missing, ", "))
+		// The whole output would fail, because the tables exist.
+		mend := fmt.Sprintf("execute only the statements that create, replace or grant these functions, from the output of yekbar migrate --print --to %d", version)
+		e.add("functions", Warning, mend, "functions for callers from SQL are missing: %s", strings.Join(missing, ", "))
 	}
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
@@ -76,8 +77,9 @@ func (e *examination) oldestMariaDB() {
 	case len(all) == 0:
 		e.ok("transactions", "no other transaction is open")
 	default:
-		e.judge(all[0].Open > oldTransaction, "transactions", Warning, "end it with KILL: its locks may block messages, and InnoDB can't purge rows that were deleted since it began",
-			"the oldest has been open for %v: connection %d", all[0].Open, all[0].Connection)
+		mend := fmt.Sprintf("its locks may block messages, and InnoDB can't purge rows that were deleted since it began. "+
+			"Unless it is a backup or a report that you need, end it: KILL %d", all[0].Connection)
+		e.judge(all[0].Open > oldTransaction, "transactions", Warning, mend, "the oldest has been open for %v: connection %d", all[0].Open, all[0].Connection)
 	}
 }
 

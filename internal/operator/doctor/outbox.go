@@ -15,10 +15,9 @@ const (
 	// oldMessage is how long a message may wait in the outbox before that is
 	// reported.
 	oldMessage = time.Minute
-	// deadOutboxRows is how many dead rows the outbox table may have before that is
-	// reported. Each look at the table reads the dead rows that VACUUM has not
-	// removed.
-	deadOutboxRows = 100_000
+	// oldRowVersions is how many versions of deleted or changed rows the outbox table may have
+	// before that is reported. Each look at the table reads them, until VACUUM removes them.
+	oldRowVersions = 100_000
 )
 
 // outbox checks whether messages of the outbox are sent, if the store has an
@@ -75,6 +74,6 @@ func (e *examination) outboxVacuum() {
 		e.failed("outbox", err)
 		return
 	}
-	e.judge(dead > deadOutboxRows, "outbox", Warning, vacuumMend+e.Names.Table(e.Dialect, schema.OutboxMessages),
-		"about %d dead rows in its table; last VACUUM: %s", dead, vacuumText(vacuumed))
+	e.judge(dead > oldRowVersions, "outbox", Warning, vacuumMend+e.Names.Table(e.Dialect, schema.OutboxMessages),
+		"about %d old row versions in its table wait for VACUUM; last VACUUM: %s", dead, vacuumText(vacuumed))
 }

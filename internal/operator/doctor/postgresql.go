@@ -28,8 +28,9 @@ func (e *examination) postgresql() {
 		return
 	}
 	e.ok("server", "PostgreSQL %s", version)
-	e.judge(isolation != "read committed", "isolation", Warning, "in your own transactions (ClaimTx), expect serialization failures and retry them",
-		"default_transaction_isolation is %s; Yekbar sets the level of its own transactions", isolation)
+	e.judge(isolation != "read committed", "isolation", Warning,
+		"set it to read committed for this role or database. If you need this level, keep it, and retry your own transactions (ClaimTx) after serialization failures",
+		"default_transaction_isolation is %s; pgxstore's handlers use it unless Config.Isolation is set; sqlstore sets its own level", isolation)
 	switch {
 	case storage != "": // its storage has the place of a synchronous standby, and the server's own disk is a cache
 		e.judge(commit == "off" || commit == "local", "durability", Warning, "set synchronous_commit to on for this role or database: a crash can lose acknowledged messages",
@@ -110,8 +111,9 @@ func (e *examination) oldestPostgreSQL() {
 		e.ok("transactions", "no other transaction is open%s", note)
 		return
 	}
-	e.judge(open > oldTransaction, "transactions", Warning, "end it: VACUUM can't remove rows that were deleted since it began, and its locks may block messages",
-		"the oldest has been open for %v: process %d, %s%s", open, pid.Int64, state.String, note)
+	mend := fmt.Sprintf("VACUUM can't remove rows that were deleted since it began, and its locks may block messages. "+
+		"Unless it is a backup or a report that you need, end it: SELECT pg_terminate_backend(%d)", pid.Int64)
+	e.judge(open > oldTransaction, "transactions", Warning, mend, "the oldest has been open for %v: process %d, %s%s", open, pid.Int64, state.String, note)
 }
 
 // sizePostgreSQL judges each table by itself. The outbox has a check of its own.
@@ -134,7 +136,7 @@ func (e *examination) sizePostgreSQL() {
 		tables = append(tables, e.Names.Table(e.Dialect, table))
 	}
 	e.judge(bloated.Valid, "size", Warning, vacuumMend+strings.Join(tables, ", "),
-		"%s in about %d rows; %d dead rows outside the outbox; last VACUUM of the claims: %s", bytesText(size), live, dead, vacuumText(vacuumed))
+		"%s in about %d rows; %d old row versions outside the outbox wait for VACUUM; last VACUUM of the claims: %s", bytesText(size), live, dead, vacuumText(vacuumed))
 }
 
 func vacuumText(at sql.NullTime) string {

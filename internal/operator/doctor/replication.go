@@ -64,7 +64,7 @@ func (e *examination) judgeReplication(setting, commit string, replicas []replic
 	switch {
 	case len(names) == 0 && !slices.ContainsFunc(replicas, func(r replica) bool { return r.physical }): // one server
 	case len(names) == 0:
-		e.add("replication", Warning, "set synchronous_standby_names, or be ready to run yekbar rewind after a failover",
+		e.add("replication", Warning, "set synchronous_standby_names, or be ready to run yekbar recover after a failover",
 			"the standbys are asynchronous: a failover can lose acknowledged messages")
 	case commit == "off" || commit == "local":
 		e.add("replication", Warning, "set synchronous_commit to on for this role or database",

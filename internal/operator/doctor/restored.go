@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/records/survey"
 	"github.com/yekbar-go/yekbar/internal/records/takeover"
@@ -76,6 +77,10 @@ func (c *comparing) compare(ctx context.Context, positioner broker.Positioner, p
 		return err
 	}
 	if len(saved) == 0 {
+		// After yekbartest.Reset, the next worker accepts the messages without claims.
+		if at, err := recovery.ResetAt(ctx, c.claims); err != nil || !at.IsZero() {
+			return err
+		}
 		saved = c.tookOverAt
 	}
 	watermark, err := survey.Watermark(ctx, c.claims, c.consumer)

@@ -22,7 +22,8 @@ func (e *examination) rights() bool {
 			return false
 		}
 	}
-	var lacking []string
+
+	lacking := e.lackingForHandlers()
 	for _, table := range tables.All() {
 		if table.NeededTo == "" || e.tablesVersion < table.Since {
 			continue
@@ -44,6 +45,20 @@ func (e *examination) rights() bool {
 	return true
 }
 
+// lackingForHandlers names the tables that handlers only read or lock, if the user may not.
+func (e *examination) lackingForHandlers() (lacking []string) {
+	if dbadmin.IsDenied(e.Allowed(e.ctx, schema.Installation, "SELECT")) {
+		lacking = append(lacking, e.Names.Bare(e.Dialect, schema.Installation)+", so it can't plan effects, or give IDs to a handler's outgoing messages")
+	}
+	if e.Dialect == schema.MariaDB && dbadmin.IsDenied(e.Allowed(e.ctx, schema.OutboxLocks, "SELECT")) {
+		lacking = append(lacking, e.Names.Bare(e.Dialect, schema.OutboxLocks)+", so it can't use AddOrdered")
+	}
+	return lacking
+}
+
 func (e *examination) denied(table string) error {
+	if table == schema.MessageLinks { // a link never changes
+		return e.Allowed(e.ctx, table, "SELECT", "INSERT", "DELETE")
+	}
 	return e.Allowed(e.ctx, table, "SELECT", "INSERT", "UPDATE", "DELETE")
 }

@@ -70,7 +70,8 @@ func (e *examination) version() bool {
 		e.add("schema", Warning, migrate,
 			"the tables have version %d; until they have version %d, there are %s", have, want, missing)
 	case have > want:
-		e.add("schema", Warning, "use the newer release when all workers have it", "the tables have version %d, which is newer than this release's version %d", have, want)
+		e.add("schema", Warning, "upgrade this program to the release that has migrated them",
+			"the tables have version %d, which is newer than this release's version %d, so their newer parts are not checked", have, want)
 	default:
 		e.ok("schema", "the tables have version %d", have)
 	}

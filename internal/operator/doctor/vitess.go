@@ -11,7 +11,11 @@ func (e *examination) vitess(t vitess.Target) {
 	if t.Partial() {
 		e.ok("server", "Vitess, shard %s of keyspace %s; every statement goes to this shard", t.Shard, t.Keyspace)
 		e.skipped("shards", "run yekbar doctor for each shard", "the other shards have their own tables and workers, and were not checked")
-		return
+	} else {
+		e.ok("server", "Vitess, keyspace %s, with one shard; this release refuses a handler that writes to another shard, and keeps its message", cmp.Or(t.Keyspace, "(not named)"))
 	}
-	e.ok("server", "Vitess, keyspace %s, with one shard; this release refuses a handler that writes to another shard, and keeps its message", cmp.Or(t.Keyspace, "(not named)"))
+
+	// Workers store the release of their program, not that of Yekbar.
+	e.skipped("releases", "make sure that all workers have Yekbar f734c3b5 or later",
+		"the workers' version of Yekbar is not known; before f734c3b5, a handler that writes to several shards or keyspaces can lose its message")
 }

@@ -81,7 +81,7 @@ func (s State) Problem() string {
 func (s State) Cure() string {
 	switch {
 	case len(s.Safe()) == len(s.Lacking):
-		return "after a TRUNCATE or a dump of the schema only, run yekbar migrate, or call Migrate; if a backup is still to be loaded, load it instead"
+		return "run yekbar migrate, or call Migrate, after a TRUNCATE or a dump of the schema only; if a backup is still to be loaded, load it instead"
 	case s.loading:
 		return "another session is loading data into this database; wait until it has finished, and run yekbar migrate"
 	}

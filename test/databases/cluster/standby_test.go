@@ -68,7 +68,7 @@ func TestASynchronousStandbyIsPromotedUnderLoad(t *testing.T) {
 func TestRewindMendsWhatAnAsynchronousStandbyHasLost(t *testing.T) {
 	t.Parallel()
 	p := startPair(t, servers.Options{}, false)
-	wantOutput(t, "(?is)warning +replication .*rewind", "doctor", "--database", p.both)
+	wantOutput(t, "(?is)warning +replication .*recover", "doctor", "--database", p.both)
 	orders, s := startLoad(t), openShop(t, "pgxstore", p.both, yekbar.Config{})
 	ended := orders.work(t, s)
 	p.await(t, "SELECT COUNT(*) > 0 FROM yekbar.positions")

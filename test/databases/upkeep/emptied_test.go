@@ -105,6 +105,9 @@ func TestAdviceForOneEmptiedTable(t *testing.T) {
 func TestAdviceDuringARestore(t *testing.T) {
 	each(t, everywhere, func(s *site) {
 		s.sell(s.migrate(), "a")
+		if s.dialect == schema.MariaDB {
+			s.exec("SET sql_mode = 'STRICT_TRANS_TABLES'") // otherwise MySQL 8.0.19 refuses to copy the defaults of times
+		}
 		dumped := []string{schema.Consumers, schema.Installation, schema.OutboxLanes, schema.ProcessedMessages, schema.SchemaVersion}
 		for _, table := range dumped {
 			s.exec("CREATE TABLE dump_" + table + " AS SELECT * FROM {" + table + "}")
@@ -247,7 +250,7 @@ func TestDamagedTablesCanBeDropped(t *testing.T) {
 func TestTablesOfANewerRelease(t *testing.T) {
 	each(t, everywhere, func(s *site) {
 		s.migrate()
-		s.exec("ALTER TABLE {positions} ADD COLUMN later TEXT; UPDATE {schema_version} SET version = 99; DELETE FROM {outbox_lanes}")
+		s.exec("ALTER TABLE {results} ADD COLUMN later TEXT; UPDATE {schema_version} SET version = 99; DELETE FROM {outbox_lanes}")
 		st := s.migrate()
 		s.sell(st, "a")
 

@@ -2,13 +2,19 @@ package upkeep_test
 
 import (
 	"cmp"
+	"context"
+	"errors"
+	"fmt"
 	"testing"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/test/harness/drivers"
+	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/yekbartest"
 )
 
@@ -74,5 +80,48 @@ func TestResetKeepsAnOlderVersion(t *testing.T) {
 		if have, _, err := st.SchemaVersion(s.Context()); have != schema.MinVersion || err != nil {
 			s.Errorf("the version is %d, %v", have, err)
 		}
+	})
+}
+
+func TestResetUnderARunningService(t *testing.T) {
+	servers.Long(t)
+	each(t, everywhere, func(s *site) {
+		st := s.migrate()
+		p := s.start(st)
+		for round := 1; round <= 10; round++ {
+			s.order("a", "a")
+			p.awaitIdle()
+			s.wantTimes(round, "a")
+
+			for i := range 10 { // Reset meets open transactions and running calls
+				s.order(fmt.Sprint(round, "-", i))
+			}
+			yekbartest.Reset(s, st)
+		}
+
+		p.awaitIdle()
+		if effects := s.value("SELECT COUNT(*) FROM {consumers} WHERE subscription = 'effects'"); effects != "1" {
+			s.Error("the running effect is not registered")
+		}
+		p.await("it is healthy", func() bool { return p.health() == nil })
+	})
+}
+
+func TestResetWaitsForAnOpenTransaction(t *testing.T) {
+	each(t, onServers, func(s *site) {
+		st := s.migrate()
+		tx := must.Get(s.driver.Open(s, s.dsn, false).BeginTx(s.Context(), nil))
+		must.Get(tx.ExecContext(s.Context(), s.expand("INSERT INTO {processed_messages} (consumer_name, message_id, state) VALUES ('orders', 'a', 'applied')")))
+
+		committed := make(chan error, 1)
+		go func() {
+			ctx, cancel := context.WithTimeout(s.Context(), 20*time.Second)
+			defer cancel()
+			committed <- errors.Join(drivers.Blocked(s.driver.Dialect, s.admin)(ctx, 1), tx.Commit())
+		}()
+		yekbartest.Reset(s, st)
+		must.Succeed(s, <-committed)
+
+		s.sell(st, "a")
 	})
 }

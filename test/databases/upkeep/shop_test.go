@@ -12,7 +12,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -63,7 +62,7 @@ func startShop[Tx any](s *site, st yekbar.Store[Tx], exec func(context.Context, 
 			return record(ctx, tx, "charge "+string(order))
 		},
 		effect.Config{Rate: 1000, Repeat: effect.Forever}, worker.Config{})
-	app.Consume("orders", struct{ broker.Source }{s.broker.Source("orders")}, func(ctx context.Context, tx Tx, m *yekbar.Message) error {
+	app.Consume("orders", s.broker.Source("orders"), func(ctx context.Context, tx Tx, m *yekbar.Message) error {
 		if err := record(ctx, tx, "order "+m.ID); err != nil {
 			return err
 		}

@@ -32,6 +32,7 @@ type site struct {
 	driver  drivers.Driver
 	dialect schema.Dialect
 	names   schema.Names
+	links   bool    // Config.Links of the store
 	dsn     string  // of the shop
 	admin   *sql.DB // a person's connection
 	broker  *membroker.Broker
@@ -74,6 +75,7 @@ func driverOf(t *testing.T, kind string) drivers.Driver {
 func newSite(t *testing.T, kind string, d drivers.Driver) *site {
 	s := &site{T: t, kind: kind, driver: d, dialect: schema.Dialect(d.Dialect.String()), dsn: d.DSN(t)}
 	s.admin = d.Open(t, s.dsn, false)
+	s.admin.SetMaxOpenConns(1)
 	s.broker = membroker.New(membroker.Config{})
 	s.exec("CREATE TABLE sales (what VARCHAR(100))")
 	return s
@@ -82,13 +84,13 @@ func newSite(t *testing.T, kind string, d drivers.Driver) *site {
 // open returns a store with a new pool, as a new process has it.
 func (s *site) open() store {
 	if s.kind != "pgxstore" {
-		return sqlstore.New(s.driver.Open(s, s.dsn, true), s.driver.Dialect, sqlstore.Config{Schema: s.names.Schema, Prefix: s.names.Prefix})
+		return sqlstore.New(s.driver.Open(s, s.dsn, true), s.driver.Dialect, sqlstore.Config{Schema: s.names.Schema, Prefix: s.names.Prefix, Links: s.links})
 	}
 
 	pool, err := pgxstore.Open(s.Context(), s.dsn)
 	must.Succeed(s, err)
 	s.Cleanup(pool.Close)
-	return pgxstore.New(pool, pgxstore.Config{Schema: s.names.Schema})
+	return pgxstore.New(pool, pgxstore.Config{Schema: s.names.Schema, Links: s.links})
 }
 
 func (s *site) migrate() store {
@@ -165,7 +167,7 @@ func (s *site) wantError(err error, text string) string {
 	return err.Error()
 }
 
-var printedSQL = regexp.MustCompile(`(?m)(?:^|: |run )((?:ALTER|CREATE|DROP|GRANT|INSERT|KILL|OPTIMIZE|PRAGMA|REFRESH|REINDEX|SELECT|SET|VACUUM) .*)`)
+var printedSQL = regexp.MustCompile(`(?m)(?:^|: |run )((?:ALTER|BEGIN|CREATE|DROP|GRANT|INSERT|KILL|SELECT \w+\().*)`)
 
 // runPrintedSQL executes the SQL at the ends of the lines of a message.
 func (s *site) runPrintedSQL(message string) {
@@ -174,7 +176,12 @@ func (s *site) runPrintedSQL(message string) {
 	if len(found) == 0 {
 		s.Fatalf("there is no SQL in: %s", message)
 	}
+
+	done := map[string]bool{} // each worker of the shop says the same
 	for _, match := range found {
-		s.exec(match[1])
+		if !done[match[1]] {
+			s.exec(match[1])
+		}
+		done[match[1]] = true
 	}
 }
