@@ -54,7 +54,9 @@ func (p *process) relayAtEase() bool {
 
 // checkRelayHealth checks that a relay's problems end with their cause. It needs the lock.
 func (p *process) checkRelayHealth(row yekbar.WorkerMinute) {
-	if row.Kind == minutes.Relay && len(row.Problems) > 0 && p.relayAtEase() {
+	// A slow try to open the publisher can last for 30 s, whatever the Lease is.
+	atEase := p.relayAtEase() && time.Since(p.troubledAt) > 35*time.Second
+	if row.Kind == minutes.Relay && len(row.Problems) > 0 && atEase {
 		p.violate("relay's health", "%s reports %q without a cause", p.name, row.Problems)
 	}
 }

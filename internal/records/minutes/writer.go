@@ -112,8 +112,8 @@ func (w *Writer) Start(ctx context.Context) (stop func()) {
 			w.withTurn(writing, func() { pause = w.step(writing, Running) })
 		}
 		if w.runs.Add(-1) == 0 {
-			defer w.endOutage() // without a line; if it lasts, another writer reports it
 			w.withTurn(writing, func() { w.step(writing, Stopped) })
+			w.endOutage() // without a line; if it lasts, another writer reports it
 		}
 	}()
 	return func() {

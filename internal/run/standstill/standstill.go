@@ -51,7 +51,7 @@ var process Watch
 // unless ctx comes from Simulate.
 func Of(ctx context.Context) *Watch {
 	// Only virtual time has no monotonic reading, which Round removes.
-	if now := time.Now(); now != now.Round(0) { //nolint:staticcheck // Equal would ignore that reading
+	if now := time.Now(); now != now.Round(0) {
 		return &process
 	}
 	simulated, _ := ctx.Value(simulatedKey{}).(*Watch)
