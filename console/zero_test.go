@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -46,12 +47,15 @@ func TestAServiceAtZeroIsMissedOnlyWhenWorkIsOverdue(t *testing.T) {
 			}))
 		}
 		wait.For(t.Context(), 32*time.Minute)
+		must.Succeed(t, l.store.InTx(t.Context(), func(ctx context.Context, tx *memstore.Tx) error {
+			return must.Get(outbox.New(l.store, outbox.Config{})).AddJSON(ctx, tx, "orders", "", 1)
+		}))
 		l.get("checks?wait=1").says("charge is scaled to zero", "orders is scaled to zero")
 		l.get("").says("Nothing needs a person", "Scaled to zero").lacks("have warnings")
 
 		wait.For(t.Context(), operate.WakeWithin)
-		l.get("checks?wait=1").says("charge: no worker runs")
-		l.get("").says("No worker of charge runs")
+		l.get("checks?wait=1").says("charge: no worker runs", "no relay runs")
+		l.get("").says("No worker of charge runs", "No relay sends")
 	})
 }
 

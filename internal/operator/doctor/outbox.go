@@ -37,6 +37,8 @@ func (e *examination) outbox() {
 	oldest, backlog := time.Duration(s.Oldest), waiting(s.Waiting, s.MoreWaiting)
 	age := oldest.Round(time.Second)
 	switch {
+	case s.Stuck() && oldest < operate.WakeWithin && e.scaledToZero():
+		e.ok("outbox", "%s for a service that is scaled to zero, the oldest for %v", backlog, age)
 	case s.Waiting > 0 && s.Relays == 0 && oldest > oldMessage:
 		e.add("outbox", Problem, startRelay, "no relay runs, and %s, the oldest for %v", backlog, age)
 	case s.Waiting > 0 && s.Relays == 0:
@@ -54,6 +56,18 @@ func (e *examination) outbox() {
 	if e.Dialect == schema.PostgreSQL {
 		e.outboxVacuum()
 	}
+}
+
+// scaledToZero reports whether any consumer is scaled to zero. It ignores errors, because the check
+// of the consumers reports them.
+func (e *examination) scaledToZero() bool {
+	o, err := operate.New(e.Store)
+	if err != nil {
+		return false
+	}
+	_, all, now, _ := o.Consumers(e.ctx, operate.StatusOptions{})
+	atZero, _ := o.ScaledToZero(e.ctx, now, all)
+	return len(atZero) > 0
 }
 
 func waiting(n int64, more bool) string {
