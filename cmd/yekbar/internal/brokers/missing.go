@@ -25,7 +25,7 @@ func (b *Broker) explainMissing(err error) error {
 	case errors.Is(err, redisbroker.ErrNoGroup):
 		what = "the stream or its group doesn't exist"
 	case errors.As(err, &refused) && refused.Code == amqp.NotFound:
-		what = "the queue doesn't exist, or its node is down"
+		what = "no queue has that name, or its node is down"
 	default:
 		return err
 	}
