@@ -70,7 +70,9 @@ func startLoggedShop(t *testing.T, c effect.Config) *loggedShop {
 	go func() { ended <- s.Run(ctx) }()
 	s.stop = sync.OnceFunc(func() {
 		cancel(errors.New("Ctrl-C"))
-		must.Succeed(t, <-ended)
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
 	})
 	t.Cleanup(s.stop)
 

@@ -28,7 +28,7 @@ var plantedBugs = []plantedBug{
 	{"the relay doesn't look for rows that were committed late", "liveness", "outbox/relay_fetch.go", "l.recheck.next(l.front, now)\n\tif !due {", "l.recheck.next(l.front, now)\n\tif !due || true {"},
 	{"a publication that timed out counts as sent", "early sent", "outbox/relay_publish.go",
 		"\t\t\terrs[i] = err\n", "\t\t\tif !errors.Is(err, context.DeadlineExceeded) {\n errs[i] = err\n}\n"},
-	{"a freeze is reported as an outage", "false warning", "worker/problems.go", "if p.excuses(err) {", "if false {"},
+	{"a freeze is reported as lost lanes", "false warning", "outbox/relay_lease.go", " || l.health.standstill().Recovering() {", " {"},
 	{"free lanes wait for the next renewal", "free lane", "outbox/relay_lease.go", "if w.FreeLanes {", "if false {"},
 	{"a relay stays unhealthy after an outage", "relay's health", "outbox/relay_health.go", "\tl.health.end(t)\n", ""},
 	{"a failed row doesn't hold its key", "order: r", "outbox/relay_publish.go", "Hold: e.sequence != nil}", "Hold: false}"},
