@@ -147,7 +147,11 @@ func (l *loop) leased(got Leases, began time.Time) {
 			taken = append(taken, old.Lane)
 		}
 	}
-	l.lose(taken, "another relay has them")
+	why := "another relay has them"
+	if got.Missing > 0 {
+		why = "their rows were deleted"
+	}
+	l.lose(taken, why)
 	if len(l.lanes) > l.share {
 		l.leaseBy(time.Now().Add(min(l.config.Lease/10, time.Second)))
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/terminal"
 	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/records/initialrows"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -232,16 +233,18 @@ func (c *recoverCommand) checkTables(ctx context.Context, s *session) error {
 	return c.refill(ctx, s, err)
 }
 
-// refill repairs tables that were truncated with their version. Otherwise it returns their problem.
+// refill repairs tables that were truncated. Otherwise it returns their problem.
 func (c *recoverCommand) refill(ctx context.Context, s *session, problem error) error {
-	if have, _, err := s.store.SchemaVersion(ctx); have > 0 || err != nil {
+	state, err := initialrows.Inspect(ctx, s.admin.SQL, s.admin.Dialect, s.admin.Names)
+	lacking := state.WithoutRestore().Safe()
+	if err != nil || len(lacking) == 0 {
 		return problem
 	}
 
-	ctx, cancel := context.WithTimeout(wait.WithLimit(ctx, c.LockWait), migrateTimeout)
-	defer cancel()
-	if err := s.store.Migrate(ctx); err != nil {
-		return err
+	for _, statement := range state.Refill(lacking) {
+		if _, err := s.admin.SQL.ExecContext(ctx, statement); err != nil {
+			return fmt.Errorf("put back the rows that migrations wrote: %w", s.admin.Denied(ctx, err))
+		}
 	}
 	s.out.Note("put back the rows that migrations wrote")
 	return checkTables(ctx, s)

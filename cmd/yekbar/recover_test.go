@@ -100,6 +100,16 @@ func TestNothingRestoredEndsTheAlarm(t *testing.T) {
 	s.want(0, "nothing to clear", recoverWith("--nothing-restored")...)
 }
 
+// A worker may handle a message between a TRUNCATE and its alarm.
+func TestNothingRestoredRefillsTablesWithData(t *testing.T) {
+	s := newRestoredShop(t)
+	db, _, _ := s.store.Database()
+	must.Get(db.ExecContext(t.Context(), "DELETE FROM yekbar_schema_version; DELETE FROM yekbar_installation"))
+
+	s.want(0, "put back the rows", recoverWith("--nothing-restored")...)
+	s.want(0, "charge", "status")
+}
+
 func TestCtrlCLeavesTheRecoveryOpen(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("a process can't be interrupted")

@@ -60,12 +60,19 @@ func (s State) Safe() []string {
 	return slices.DeleteFunc(slices.Clone(s.Lacking), func(table string) bool { return table == schema.Installation })
 }
 
-// migrationsRepeat is true on MariaDB and MySQL if only the version is missing, and claims exist.
+// migrationsRepeat is true on MariaDB and MySQL if the version is missing, and claims exist.
 // Released versions repeat their migrations there, and start. A dump has the claims before the
 // version's table, so they are complete.
 func (s State) migrationsRepeat() bool {
-	onlyVersion := slices.Equal(s.Lacking, []string{schema.SchemaVersion})
-	return s.dialect == schema.MariaDB && onlyVersion && s.Has(schema.SchemaVersion) && s.withData == schema.ProcessedMessages
+	versionIsEmpty := s.Has(schema.SchemaVersion) && s.Lacks(schema.SchemaVersion)
+	return s.dialect == schema.MariaDB && versionIsEmpty && s.withData == schema.ProcessedMessages
+}
+
+// WithoutRestore returns the state after a person has said that nothing was restored. Data in
+// the tables is then no reason to wait.
+func (s State) WithoutRestore() State {
+	s.withData = ""
+	return s
 }
 
 // Problem says which rows are missing.
