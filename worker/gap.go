@@ -40,7 +40,7 @@ func (w *Worker) explainGap(ctx context.Context, id string, saved map[string]str
 		return err
 	}
 	if foreign {
-		return fmt.Errorf("%w, and a person or another program has set the broker's position. If a person has skipped the messages, run: %s. If another program has handled them, start once with a reason in Config.TakesOver. A rewind would apply them again, so run yekbar recover only if the database was restored",
+		return fmt.Errorf("%w, and a person or another program has set the broker's position. If a person has skipped the messages, run: %s. If another program has handled them, start once with a reason in Config.TakesOver. A rewind would apply them again, so run yekbar recover --reason TEXT only if the database was restored",
 			gap, settings.NothingRestored)
 	}
 	forgotten, err := w.claims.wasForgotten(ctx, id)
@@ -59,10 +59,10 @@ func (w *Worker) explainGap(ctx context.Context, id string, saved map[string]str
 	case err != nil:
 		return err
 	case !restored && fixed:
-		return fmt.Errorf("%w, and neither have the messages before it. If the claims were deleted on purpose, as between tests, run: %s. Was the database restored? Stop all workers, and run yekbar recover",
+		return fmt.Errorf("%w, and neither have the messages before it. If the claims were deleted on purpose, as between tests, run: %s. Was the database restored? Stop all workers, and run yekbar recover --reason TEXT",
 			gap, settings.NothingRestored)
 	case !restored || before.OtherKeys(c):
-		return fmt.Errorf("%w, and the worker may be looking under other keys. Has Config.ID or Config.Scope changed? Then a rewind would apply messages twice: undo the change. Was the database restored? Stop all workers, and run yekbar recover. If it was not, and the change or the loss of claims is intended, run: %s",
+		return fmt.Errorf("%w, and the worker may be looking under other keys. Has Config.ID or Config.Scope changed? Then a rewind would apply messages twice: undo the change. Was the database restored? Stop all workers, and run yekbar recover --reason TEXT. If it was not, and the change or the loss of claims is intended, run: %s",
 			gap, settings.NothingRestored)
 	}
 

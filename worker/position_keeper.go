@@ -155,10 +155,10 @@ func (k *positionKeeper) claimIsMissing(ctx context.Context, id string, v *witne
 // failover. This worker's is too late if the database has lost that one too.
 func (k *positionKeeper) rewindAdvice(ctx context.Context, before, now map[string]string) string {
 	if k.forEffects {
-		return "Stop all workers, and run yekbar recover"
+		return "Stop all workers, and run yekbar recover --reason TEXT"
 	}
 	if k.positioner == nil {
-		return "This broker can't deliver acknowledged messages again: stop all workers, run yekbar recover, and have their senders send them again. Claims keep them from taking effect twice"
+		return "This broker can't deliver acknowledged messages again: stop all workers, run yekbar recover --reason TEXT, and have their senders send them again. Claims keep them from taking effect twice"
 	}
 	stored, doubt := before, ""
 	if k.store != nil {

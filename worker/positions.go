@@ -101,7 +101,7 @@ func (w *Worker) explainNoTrace(ctx context.Context, id string) error {
 		afresh   = "Is it the right database, and was it dropped or emptied on purpose? To start afresh, without the acknowledged messages, run: " + settings.NothingRestored + "."
 		moved    = "Did another program consume the subscription before? Say so in Config.TakesOver."
 		renamed  = "Did this consumer have another name? Add it to Config.FormerNames."
-		restored = "After a restore to a moment before the consumer's first start, restore a later backup, or run yekbar recover"
+		restored = "After a restore to a moment before the consumer's first start, restore a later backup, or run yekbar recover --reason TEXT"
 	)
 	causes := []string{afresh, moved, renamed, restored}
 

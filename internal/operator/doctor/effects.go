@@ -51,7 +51,7 @@ func (e *examination) effect(c yekbar.ConsumerStatus, counted *operate.Consumer,
 // restoredEffects says what to do about effects after a restore of the database.
 func (e *examination) restoredEffects() {
 	for _, name := range e.effects {
-		e.add("restore", Problem, "stop all workers, and run yekbar recover; see its --help",
+		e.add("restore", Problem, "stop all workers, and run yekbar recover --reason TEXT; see its --help",
 			"%s: calls may have been made that the database does not know of", name)
 	}
 }

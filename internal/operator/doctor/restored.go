@@ -156,7 +156,7 @@ func (e *examination) restored(b *Broker) {
 	case c.Err != nil:
 		e.unreadable("restore", c.Err)
 	case (c.Missing == "" || c.OwnKeys) && !c.OthersHaveClaims:
-		e.skipped("restore", "if the database was restored, run yekbar recover", "no acknowledged message could be compared with a claim: the broker keeps none, their claims are pruned, or only the workers know their IDs")
+		e.skipped("restore", "if the database was restored, run yekbar recover --reason TEXT", "no acknowledged message could be compared with a claim: the broker keeps none, their claims are pruned, or only the workers know their IDs")
 	case c.Missing == "":
 		e.ok("restore", "the acknowledged messages have claims; %s", later)
 	case c.OwnKeys:

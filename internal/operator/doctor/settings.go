@@ -40,7 +40,7 @@ func (e *examination) remembered(consumers []yekbar.ConsumerStatus) map[string]s
 		case !s.RecoveredAt.IsZero():
 			e.ok(CheckLoss, "%s: %s; yekbar recover finished at %s", name, report.Text, words.Time(s.RecoveredAt))
 		case !alarmed && e.rewoundAfterLoss(name, &s):
-			e.add(CheckLoss, Warning, "compare your data with the other systems. To end this warning, stop all workers, run yekbar recover, and complete it with --finish", "%s: %s; the consumer was rewound since", name, report.Text)
+			e.add(CheckLoss, Warning, "compare your data with the other systems. To end this warning, stop all workers, run yekbar recover --reason TEXT, and complete it with --finish", "%s: %s; the consumer was rewound since", name, report.Text)
 		default:
 			e.add(CheckLoss, Problem, report.Mend, "%s: %s", name, report.Text)
 		}

@@ -36,7 +36,7 @@ func (o *Operator) PlanPause(ctx context.Context, consumer string, paused bool) 
 	}
 	switch {
 	case !paused && before.PausedBy == settings.Alarm():
-		c.warn("a worker had paused it, because claims were lost. If the database was restored, calls are now made twice: stop the workers, and run yekbar recover. If it was not, end the alarm with: %s", settings.NothingRestored)
+		c.warn("a worker had paused it, because claims were lost. If the database was restored, calls are now made twice: stop the workers, and run yekbar recover --reason TEXT. If it was not, end the alarm with: %s", settings.NothingRestored)
 	case paused != before.Paused:
 	case paused:
 		c.warn("it was already paused, by %s since %s: %s", words.Safe(before.PausedBy.Name), words.Time(before.PausedAt), words.Safe(before.PausedBy.Reason))

@@ -43,7 +43,7 @@ func (w *Writer) noteOutage(err error) (log func()) {
 		return nil
 	}
 	return func() {
-		w.log.Warn("the database doesn't answer; the process writes its statistics later", "error", err)
+		w.log.Warn("the database doesn't answer; the process writes its statistics (worker_minutes) later", "error", err)
 	}
 }
 

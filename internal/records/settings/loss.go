@@ -24,7 +24,7 @@ func Alarm() yekbar.Actor {
 func (s *Settings) Loss(now time.Time) (report yekbar.Warning, lost bool) {
 	return yekbar.Warning{
 		Text: fmt.Sprintf("at %s a worker found that claims are missing, as if the database was restored, or failed over, to an earlier moment", words.Time(s.LostAt)),
-		Mend: "after a restore, stop all workers and run yekbar recover; if you have done that, complete it with --finish. If a person has skipped messages or emptied tables instead, run: " + NothingRestored,
+		Mend: "after a restore, stop all workers and run yekbar recover --reason TEXT; if you have done that, complete it with --finish. If a person has skipped messages or emptied tables instead, run: " + NothingRestored,
 	}, recent(s.LostAt, now)
 }
 

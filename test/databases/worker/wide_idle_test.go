@@ -141,6 +141,11 @@ func TestTheStatementsOfAWideService(t *testing.T) {
 		)
 		stop()
 
+		// Only a consumer that the service doesn't have can be a former name.
+		for _, name := range []string{"removed", "of another service"} {
+			must.Succeed(t, store.Register(t.Context(), yekbar.Registration{Consumer: name, Subscription: name}))
+		}
+
 		log.want(t)
 		defer startWide(t, store, b, 31)()
 		log.want(t,

@@ -71,6 +71,9 @@ func TestADevelopersDay(t *testing.T) {
 		d.start()
 	}
 	d.wantWorking()
+	if said := d.ask("yekbar doctor || true"); regexp.MustCompile(`inventory: \d+ workers`).MatchString(said) {
+		t.Errorf("doctor counts killed workers:\n%s", said)
+	}
 
 	t.Log("a real restore is still noticed")
 	backup := d.backUp()
