@@ -41,6 +41,14 @@ func TestADevelopersDay(t *testing.T) {
 	d.start()
 	d.wantWorking("the stream was created again")
 
+	t.Log("a wiped broker, under the running shop")
+	d.wipeBroker()
+	if said := d.awaitFailure(); !strings.Contains(said, "restart the service") {
+		t.Errorf("the shop says: %s", said)
+	}
+	d.start()
+	d.wantWorking("the stream was created again")
+
 	t.Log("truncated tables, between two runs")
 	d.shutDown()
 	d.execute(truncateAll)
