@@ -78,6 +78,10 @@ func (w *world) mustProgress(it *item) bool {
 	if !open(it) || it.kind != "" || it.large || it.twin != nil || it.spent || it.deadAs != "" || it.is("e") && w.effect.Rate > 0 && w.effect.Rate < 1 {
 		return false
 	}
+	if w.competesWithTimeouts(it) {
+		return false
+	}
+
 	// Copies, conflicts and replays can put a later item in front.
 	for _, other := range w.items {
 		sameLine := other.name[0] == it.name[0] && (it.key != "" && other.key == it.key && w.keepsKeys(it) || it.is("m") && w.last["strict"] != nil)

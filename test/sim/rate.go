@@ -26,6 +26,9 @@ func (s store) TakeTurn(ctx context.Context, consumer string, interval, within t
 
 // PauseCalls also holds up the turns that processes are waiting for.
 func (s store) PauseCalls(ctx context.Context, consumer string, d time.Duration) error {
+	// The refused call waits that long from now on, also if a freeze has made this write fail.
+	defer s.p.locked(func() { s.p.noteFault(d) })
+
 	return do(ctx, s.p, writes, "pause-calls "+d.String(), func(ctx context.Context) error {
 		until := time.Now().Add(d - time.Millisecond) // SQLite's clock has no finer steps
 		err := s.Database.PauseCalls(ctx, consumer, d)

@@ -19,8 +19,11 @@ func (w *world) tenantOf(m *yekbar.Message) (tenant string, _ error) {
 	tenant = fmt.Sprint("tenant ", crc32.ChecksumIEEE(m.Payload)%3)
 	w.locked(func() {
 		// An effect is unknown until its transaction commits.
-		if it := w.itemOfMessage(m); it != nil && it.kind == "timeout" {
-			tenant = "slow"
+		if it := w.itemOfMessage(m); it != nil {
+			if it.kind == "timeout" {
+				tenant = "slow"
+			}
+			it.tenant = tenant
 		}
 	})
 	return tenant, nil
@@ -31,6 +34,17 @@ func (w *world) tenantOf(m *yekbar.Message) (tenant string, _ error) {
 func (w *world) isolatesTimeouts(it *item) bool {
 	onSQLite := w.orders.db.bySQL != nil
 	return w.on["tenants"] && it.is("m") && w.worker.Order != worker.Strict && !onSQLite
+}
+
+// competesWithTimeouts reports whether a stuck handler may have made an item's tenant slow, while
+// other items still time out. Slow tenants share their handlers, so the item may wait for those.
+func (w *world) competesWithTimeouts(it *item) bool {
+	var madeSlow, timeouts bool
+	for _, other := range w.items {
+		madeSlow = madeSlow || other.kind == "stuck" && other.tenant != "" && other.tenant == it.tenant
+		timeouts = timeouts || other.kind == "timeout" && other.done == 0 && !other.discarded
+	}
+	return madeSlow && timeouts
 }
 
 // Pool implements abilities.PoolStore. The limit binds only the workers' turns, not other calls.

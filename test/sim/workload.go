@@ -36,6 +36,7 @@ type item struct {
 	spent         bool          // that limit is reached, so it may be lost
 	takes         time.Duration // in its handler; 0: a random time
 	freeSince     time.Time     // see checkProgress
+	tenant        string        // as Config.Tenant has last returned it
 	entity        yekbar.Entity
 	ignored       bool  // by its handler
 	callHangs     bool  // the effect that it plans times out
