@@ -66,9 +66,14 @@ func (w *Worker) storeAlarm(ctx context.Context) error {
 }
 
 // needsPause reports whether c is an effect that could call before a person has decided about it.
-// The pauses of a reversed rename and of yekbar pause --all end without that decision.
 func needsPause(c yekbar.ConsumerStatus) bool {
-	return c.Subscription == recovery.Effects && (!c.Paused || c.PausedBy == settings.Renamed() || recovery.PauseAll.Paused(c.PausedBy))
+	return c.Subscription == recovery.Effects && (!c.Paused || endsUnasked(c.PausedBy))
+}
+
+// endsUnasked reports whether a pause ends without that decision, as those of a reversed rename
+// and of yekbar pause --all do.
+func endsUnasked(pausedBy yekbar.Actor) bool {
+	return pausedBy == settings.Renamed() || recovery.PauseAll.Paused(pausedBy)
 }
 
 func shortHash(text string) string {
@@ -86,11 +91,19 @@ func (w *Worker) reportLoss(ctx context.Context) error {
 			continue
 		}
 		w.log.Error(report.Text+": "+report.Mend, "found_by", name)
-		if _, known := w.remembered.all[w.p.Name()]; known || !w.performsEffects() {
+
+		// A row alone says nothing: a worker that has survived the restore writes one, too.
+		if hasStarted := w.remembered.all[w.p.Name()].Scope != ""; hasStarted || !w.performsEffects() {
 			return nil
 		}
 		all, err := survey.Consumers(ctx, w.can.Operator)
-		if err != nil || slices.ContainsFunc(all, func(c yekbar.ConsumerStatus) bool { return c.Subscription == recovery.Effects && !c.Paused }) {
+		decided := slices.ContainsFunc(all, func(c yekbar.ConsumerStatus) bool {
+			if c.Paused {
+				return c.Name == w.p.Name() && !endsUnasked(c.PausedBy)
+			}
+			return c.Subscription == recovery.Effects
+		})
+		if err != nil || decided {
 			return err
 		}
 		return w.can.Operator.SetPaused(ctx, w.p.Name(), true, settings.Alarm())

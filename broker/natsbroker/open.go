@@ -128,7 +128,7 @@ func OpenPublisher(ctx context.Context, rawURL string) (*Publisher, error) {
 		return nil, u.Clean(err)
 	}
 	p.ownsConn = true
-	p.ensured = stream.Subjects
+	p.ensured = &stream.Subjects
 	if ensure {
 		logWeakerStream(ctx, js, stream)
 	}

@@ -38,8 +38,8 @@ type Publisher struct {
 	nc       *nats.Conn
 	js       jetstream.JetStream
 	config   PublisherConfig
-	ownsConn bool     // Close closes the connection
-	ensured  []string // the subjects of the stream that OpenPublisher creates
+	ownsConn bool      // Close closes the connection
+	ensured  *[]string // the subjects of the stream that OpenPublisher creates; a pointer keeps the type comparable
 
 	confirmations *confirmations
 	streams       *streamCache
@@ -261,7 +261,7 @@ func (p *Publisher) explainNoAnswer(subject string, err error) error {
 	defer cancel()
 	if _, lookup := p.js.StreamNameBySubject(ctx, subject); errors.Is(lookup, jetstream.ErrStreamNotFound) {
 		cure := "create one (EnsureStream, or nats stream add), or restart the service that creates it"
-		if slices.ContainsFunc(p.ensured, func(f string) bool { return covers(f, subject) }) {
+		if p.ensured != nil && slices.ContainsFunc(*p.ensured, func(f string) bool { return covers(f, subject) }) {
 			cure = "restart the service, which creates it again"
 		}
 		return fmt.Errorf("%w: no stream has its subject; %s: %w", broker.ErrUnroutable, cure, err)

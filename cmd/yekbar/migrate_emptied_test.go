@@ -10,8 +10,8 @@ func TestAdviceOfMigrateForEmptiedTables(t *testing.T) {
 
 	// The shop has claims, so this may be a restore.
 	s.exec("DELETE FROM yekbar_schema_version")
-	s.want(4, "If nothing was restored, run: INSERT", "status")
-	s.want(4, "If nothing was restored, run: INSERT", "migrate")
+	s.want(4, "--nothing-restored --reason TEXT, or run: INSERT", "status")
+	s.want(4, "--nothing-restored --reason TEXT, or run: INSERT", "migrate")
 	s.want(2, "add --force", "migrate", "--to", "0")
 	s.want(0, "to version 0", "migrate", "--to", "0", "--force")
 	s.want(0, "from version 0", "migrate")

@@ -227,13 +227,14 @@ func (c *recoverCommand) checkTables(ctx context.Context, s *session) error {
 	}
 
 	err := checkTables(ctx, s)
-	if !c.NothingRestored || c.DryRun || !errors.Is(err, yekbar.ErrSchema) {
-		return err
+	mayLackRows := err == nil || errors.Is(err, yekbar.ErrSchema)
+	if c.NothingRestored && !c.DryRun && mayLackRows {
+		return c.refill(ctx, s, err)
 	}
-	return c.refill(ctx, s, err)
+	return err
 }
 
-// refill repairs tables that were truncated. Otherwise it returns their problem.
+// refill repairs tables that were truncated. Otherwise it returns their problem, which may be nil.
 func (c *recoverCommand) refill(ctx context.Context, s *session, problem error) error {
 	state, err := initialrows.Inspect(ctx, s.admin.SQL, s.admin.Dialect, s.admin.Names)
 	lacking := state.WithoutRestore().Safe()

@@ -90,7 +90,7 @@ func TestNothingRestoredEndsTheAlarm(t *testing.T) {
 		c.Gap = settings.Gap{From: map[string]string{"ORDERS": "4"}, To: map[string]string{"ORDERS": "5"}}
 	}))
 	s.want(2, "--nothing-restored", recoverWith("--cancel")...)
-	s.want(0, "ORDERS from 4 until before 5 would be accepted", recoverWith("--nothing-restored --dry-run")...)
+	s.want(0, "ORDERS from position 4 until before 5 would be accepted", recoverWith("--nothing-restored --dry-run")...)
 
 	o := s.object(0, recoverWith("--nothing-restored")...)
 	if got := fmt.Sprintln(o["cleared"], o["resumed"], must.Get(s.store.Positions(t.Context(), "inventory"))); got != "[inventory] [charge] map[ORDERS:5]\n" {
@@ -104,10 +104,11 @@ func TestNothingRestoredEndsTheAlarm(t *testing.T) {
 func TestNothingRestoredRefillsTablesWithData(t *testing.T) {
 	s := newRestoredShop(t)
 	db, _, _ := s.store.Database()
-	must.Get(db.ExecContext(t.Context(), "DELETE FROM yekbar_schema_version; DELETE FROM yekbar_installation"))
-
-	s.want(0, "put back the rows", recoverWith("--nothing-restored")...)
-	s.want(0, "charge", "status")
+	for _, table := range []string{"schema_version", "installation"} {
+		must.Get(db.ExecContext(t.Context(), "DELETE FROM yekbar_"+table))
+		s.want(0, "put back the rows", recoverWith("--nothing-restored")...)
+		s.want(0, "charge", "status")
+	}
 }
 
 func TestCtrlCLeavesTheRecoveryOpen(t *testing.T) {

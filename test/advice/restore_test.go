@@ -87,6 +87,16 @@ func TestAdviceOfMissingClaims(t *testing.T) {
 			ways: ways{"start afresh": sayNothingRestored},
 		},
 		{
+			name: "doctor reports such a refusal",
+			says: "a worker has stopped with acknowledged messages",
+			in:   checks,
+			cause: func(s *site) {
+				s.skip(3)
+				s.deploy(release{})
+			},
+			ways: ways{"start afresh": sayNothingRestored},
+		},
+		{
 			name: "another program has consumed the subscription",
 			says: "Say so in Config.TakesOver",
 			in:   refusal,

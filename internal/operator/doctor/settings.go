@@ -44,6 +44,7 @@ func (e *examination) remembered(consumers []yekbar.ConsumerStatus) map[string]s
 		default:
 			e.add(CheckLoss, Problem, report.Mend, "%s: %s", name, report.Text)
 		}
+		e.refusedStart(name, &s)
 		for _, w := range s.Warnings(name, now) {
 			e.add(CheckSettings, Warning, w.Mend, "%s: %s", name, w.Text)
 		}
@@ -64,4 +65,22 @@ func (e *examination) rewoundAfterLoss(consumer string, s *settings.Settings) bo
 		}
 	}
 	return false
+}
+
+// refusedStart reports a gap that has stopped a worker without raising the alarm, unless another
+// worker has gone on since.
+func (e *examination) refusedStart(consumer string, s *settings.Settings) {
+	alarmed := !s.LostAt.IsZero() && s.RecoveredAt.IsZero()
+	if len(s.Gap.To) == 0 || alarmed || e.can.Positions == nil {
+		return
+	}
+
+	saved, err := e.can.Positions.Positions(e.ctx, consumer)
+	switch {
+	case err != nil:
+		e.unreadable(CheckLoss, err)
+	case maps.Equal(saved, s.Gap.From):
+		e.add(CheckLoss, Warning, "its error names the possible causes. If the database was emptied or messages were skipped on purpose, run: "+settings.NothingRestored,
+			"%s: a worker has stopped with acknowledged messages that the database may not know", consumer)
+	}
 }

@@ -66,8 +66,12 @@ func (o *Operator) warnOfPushLimits(ctx context.Context, c *Change) {
 
 // HowToResume says how the pause of a consumer is ended safely.
 func HowToResume(c yekbar.ConsumerStatus) string {
+	const recoverFirst = "complete the steps of yekbar recover --help; its --finish ends the pause"
+	if c.PausedBy == settings.Alarm() {
+		return recoverFirst + ". If the alarm is false, run: " + settings.NothingRestored
+	}
 	if pausedForRestore(c) {
-		return "complete the steps of yekbar recover --help; its --finish ends the pause"
+		return recoverFirst
 	}
 	return "when it may go on, run yekbar resume " + words.ShellQuote(c.Name) + " --reason TEXT"
 }

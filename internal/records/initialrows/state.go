@@ -98,7 +98,7 @@ func (s State) Cure() string {
 		return "this release doesn't know column " + s.newerColumn + ", so run yekbar migrate of the release that has added it. If the column is your own, run: " + statements
 	}
 	return "table " + s.names.Bare(s.dialect, s.withData) + " has data, so a restore may be incomplete: finish or repeat it, or messages can take effect twice. " +
-		"If nothing was restored, run: " + statements
+		"If nothing was restored, use yekbar recover --nothing-restored --reason TEXT, or run: " + statements
 }
 
 // Err returns nil if no row is missing, and otherwise yekbar.ErrSchema with Problem and Cure.

@@ -33,7 +33,11 @@ func Recovered(ctx context.Context, store Store) error {
 	all, _, err := Read(ctx, store)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if s := all[name]; err == nil && !s.LostAt.IsZero() && s.RecoveredAt.IsZero() {
-			err = Change(ctx, store, name, func(s *Settings, now time.Time) { s.RecoveredAt, s.LostAfter = now, "" })
+			err = Change(ctx, store, name, func(s *Settings, now time.Time) {
+				s.RecoveredAt = now
+				s.LostAfter = ""
+				s.Gap = Gap{}
+			})
 		}
 	}
 	return err

@@ -67,6 +67,10 @@ func TestARestorePausesTheEffects(t *testing.T) {
 			s.run(release{effect: "not in the backup", source: newBroker().Source("orders"), consumer: "mail"})
 			s.wantPaused("not in the backup", true)
 
+			must.Succeed(s, s.store.ChangeSettings(s.Context(), "a survivor", func(c *settings.Settings, now time.Time) { c.LostAt = now }))
+			s.run(release{effect: "a survivor", source: newBroker().Source("orders"), consumer: "mail"})
+			s.wantPaused("a survivor", true)
+
 			must.Succeed(s, s.store.SetPaused(s.Context(), "charge", false, ada))
 			s.wantRefusal(s.run(c.release), "yekbar recover")
 			s.wantPaused("charge", false)

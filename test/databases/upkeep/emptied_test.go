@@ -53,7 +53,7 @@ func TestAdviceForEmptyTablesOfEachVersion(t *testing.T) {
 }
 
 func TestAdviceForOneEmptiedTable(t *testing.T) {
-	const migrate, printed = "run yekbar migrate", "If nothing was restored, run: "
+	const migrate, printed = "run yekbar migrate", "If nothing was restored, use yekbar recover --nothing-restored --reason TEXT, or run: "
 	for _, row := range []struct {
 		name   string
 		on     []string

@@ -71,8 +71,8 @@ func (p *Printer) nothingRestored(r operate.NothingRestored) {
 		for _, partition := range slices.Sorted(maps.Keys(gap.To)) {
 			from, to := gap.From[partition], gap.To[partition]
 			if from != to && takeover.IsEarlier("0", to) { // the other entries name a partition's log
-				p.Say("%s: the acknowledged messages of %s from %s until before %s %saccepted as they are",
-					words.ShellQuote(name), words.Safe(partition), words.Safe(cmp.Or(from, "its beginning")), to, cmp.Or(would, "are "))
+				p.Say("%s: the acknowledged messages of %s from position %s until before %s %saccepted as they are",
+					words.ShellQuote(name), words.Safe(partition), words.Safe(cmp.Or(from, "0")), to, cmp.Or(would, "are "))
 			}
 		}
 	}
