@@ -75,8 +75,8 @@ func TestANightOnCall(t *testing.T) {
 	if !errors.Is(err, yekbar.ErrBehindBroker) {
 		t.Fatalf("over a restored database the worker ended with %v", err)
 	}
-	advice := strings.Replace(err.Error(), "--broker URL --reason TEXT", "--workers-stopped --broker '"+n.rewindable.url+"' --reason TEXT\n", 1)
-	o.follow(0, "Start the workers", advice, "claims keep them from taking effect twice: ")
+	advice := strings.Replace(err.Error(), "--reason TEXT --broker URL", "--workers-stopped --broker '"+n.rewindable.url+"' --reason TEXT\n", 1)
+	o.follow(0, "Start the workers", advice, "Stop all workers, and run: ")
 	stop = n.work()
 	n.until("A1 96, C9 98", 2)
 	stop()
