@@ -3,6 +3,6 @@ module github.com/yekbar-go/yekbar/protoyekbar
 go 1.25.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270102010528-3ce57e84b2a5
+	github.com/yekbar-go/yekbar v0.0.0-20270102024741-20b822fedd19
 	google.golang.org/protobuf v1.36.12
 )
