@@ -87,7 +87,7 @@ func (w *Worker) reportLoss(ctx context.Context) error {
 	for _, name := range slices.Sorted(maps.Keys(w.remembered.all)) {
 		s := w.remembered.all[name]
 		report, lost := s.Loss(w.remembered.at)
-		if !lost || !s.RecoveredAt.IsZero() {
+		if !lost || !s.AlarmIsOpen() {
 			continue
 		}
 		w.log.Error(report.Text+": "+report.Mend, "found_by", name)

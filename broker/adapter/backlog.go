@@ -3,11 +3,11 @@ package adapter
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/records/takeover"
 )
 
 const (
@@ -42,9 +42,9 @@ func (b *Backlog) Reached(partition, log, position string) {
 	defer b.mu.Unlock()
 	switch w := &b.waiting; {
 	case w.Partition != partition || w.Log != log:
-	case comparePositions(position, w.To) >= 0:
+	case !takeover.IsEarlier(position, w.To):
 		*w = broker.Loss{}
-	case comparePositions(position, w.From) > 0:
+	case takeover.IsEarlier(w.From, position):
 		w.From = position
 	}
 }
@@ -92,11 +92,4 @@ func (b *Backlog) LoseIf(isGone func(waiting broker.Loss) bool, losses *Losses) 
 		Cause: "they were waiting when a worker last looked, and then their whole topic or stream was deleted or replaced. Any that were handled in its last seconds are not lost",
 	})
 	b.waiting = broker.Loss{}
-}
-
-// comparePositions compares positions that are a number, or numbers with "-" between them.
-func comparePositions(a, b string) int {
-	return slices.CompareFunc(strings.Split(a, "-"), strings.Split(b, "-"), func(x, y string) int {
-		return cmp.Or(cmp.Compare(len(x), len(y)), cmp.Compare(x, y))
-	})
 }

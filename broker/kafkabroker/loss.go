@@ -24,7 +24,7 @@ type Loss struct {
 	From, To int64
 }
 
-// unlessAborted ends the description of removed offsets. Kafka keeps no trace of what they had.
+// unlessAborted ends the description of removed offsets. Kafka keeps no trace of their records.
 const unlessAborted = ". If the producers use transactions, these offsets may have had only aborted records and markers; Kafka can't tell that any more"
 
 func (l Loss) String() string {

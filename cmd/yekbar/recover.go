@@ -235,10 +235,15 @@ func (c *recoverCommand) checkTables(ctx context.Context, s *session) error {
 }
 
 // refill repairs tables that were truncated. Otherwise it returns their problem, which may be nil.
+// Unlike Migrate, it doesn't hold back because of data, and never changes the version. It needs no
+// lock, because its statements keep the rows that another process has added.
 func (c *recoverCommand) refill(ctx context.Context, s *session, problem error) error {
 	state, err := initialrows.Inspect(ctx, s.admin.SQL, s.admin.Dialect, s.admin.Names)
+	if err != nil {
+		return s.admin.Denied(ctx, err)
+	}
 	lacking := state.WithoutRestore().Safe()
-	if err != nil || len(lacking) == 0 {
+	if len(lacking) == 0 {
 		return problem
 	}
 

@@ -1,4 +1,4 @@
-// Package alarms reads what needs a person, and belongs to no single worker: a restore, an
+// Package alarms reads the problems that need a person, and belong to no single worker: a restore, an
 // unfinished recovery, changed settings, and the reports of relays and HTTP handlers.
 //
 // All of that is stored in the database. So any process can report it, also for a process that
@@ -40,7 +40,7 @@ type State struct {
 const reportsLast = 4 * minutes.Every
 
 // Read returns the alarms of a store. It sends four statements, however many consumers there
-// are. What a store or its older tables don't keep is no alarm. After an error, such as a
+// are. It leaves out the alarms that older tables can't store. After an error, such as a
 // missing right, the State has the alarms that could be read.
 func Read(ctx context.Context, store any) (State, error) {
 	var s State
@@ -48,7 +48,7 @@ func Read(ctx context.Context, store any) (State, error) {
 
 	all, now, err := settings.Read(ctx, can.Settings)
 	for name, stored := range all {
-		if _, lost := stored.Loss(now); lost && stored.RecoveredAt.IsZero() {
+		if _, lost := stored.Loss(now); lost && stored.AlarmIsOpen() {
 			s.Restored = true
 		}
 		s.ChangedSettings += len(stored.Warnings(name, now))
@@ -86,7 +86,7 @@ func (s *State) addRecovery(ctx context.Context, store yekbar.OperatorStore, now
 	return err
 }
 
-// addReports adds what relays and HTTP handlers have written about themselves.
+// addReports adds the problems and warnings of relays and HTTP handlers.
 func (s *State) addReports(ctx context.Context, store yekbar.MinuteStore) error {
 	if store == nil {
 		return nil

@@ -70,8 +70,7 @@ func (e *examination) rewoundAfterLoss(consumer string, s *settings.Settings) bo
 // refusedStart reports a gap that has stopped a worker without raising the alarm, unless another
 // worker has gone on since.
 func (e *examination) refusedStart(consumer string, s *settings.Settings) {
-	alarmed := !s.LostAt.IsZero() && s.RecoveredAt.IsZero()
-	if len(s.Gap.To) == 0 || alarmed || e.can.Positions == nil {
+	if len(s.Gap.To) == 0 || s.AlarmIsOpen() || e.can.Positions == nil {
 		return
 	}
 

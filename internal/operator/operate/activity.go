@@ -181,7 +181,9 @@ func (a *Activity) addWorkers(last, recent []yekbar.WorkerMinute) {
 			}
 		}
 		if s.Running == 0 {
-			s.PerMinute, s.DuplicatesPerMinute, s.FailedPerMinute = 0, 0, 0
+			s.PerMinute = 0
+			s.DuplicatesPerMinute = 0
+			s.FailedPerMinute = 0
 		}
 		slices.Sort(s.Topics)
 		s.Topics = slices.Compact(s.Topics)

@@ -28,7 +28,7 @@ type NothingRestored struct {
 	Resumed []string `json:"resumed,omitempty"`
 }
 
-// A clearing has what PlanNothingRestored has read.
+// A clearing has the pauses that PlanNothingRestored has found.
 type clearing struct {
 	*Operator
 	pauseAll recovery.State
@@ -91,7 +91,7 @@ func (x *clearing) findAlarms(ctx context.Context, r *NothingRestored) error {
 		if len(s.Gap.To) > 0 {
 			r.Accepted[name] = s.Gap
 		}
-		if !s.LostAt.IsZero() && s.RecoveredAt.IsZero() {
+		if s.AlarmIsOpen() {
 			r.Cleared = append(r.Cleared, name)
 		}
 	}
@@ -170,13 +170,11 @@ func (x *clearing) endPauses(ctx context.Context, by yekbar.Actor) (err error) {
 }
 
 // warnOfAcceptedGap warns of a rewind to messages that a person has left without claims.
-func (o *Operator) warnOfAcceptedGap(ctx context.Context, r *Rewound) error {
-	all, _, err := settings.Read(ctx, o.can.Settings)
-	if passed := takeover.Passed(all[r.Consumer].Accepted, targets(r.Partitions)); len(passed) > 0 {
+func (r *Rewound) warnOfAcceptedGap(accepted map[string]string) {
+	if passed := takeover.Passed(accepted, targets(r.Partitions)); len(passed) > 0 {
 		r.warn("consumer %q may have messages without claims before %s, which yekbar recover --nothing-restored has accepted. They take effect now, even if they were skipped or applied before",
 			r.Consumer, words.ShellQuote(takeover.List(passed)))
 	}
-	return err
 }
 
 // forgetGap comes before a rewind. The gap's messages are delivered again, so nobody may accept it.

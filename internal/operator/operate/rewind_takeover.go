@@ -24,13 +24,13 @@ func (o *Operator) readTakeover(ctx context.Context, consumer string) (takeover.
 // may lack them, or if a restore may have removed their effects too.
 func (o *Operator) checkTakeover(ctx context.Context, r *Rewound, saved map[string]string, w RewindOptions) error {
 	to := targets(r.Partitions)
-	record, err := o.readTakeover(ctx, r.Consumer)
+	all, _, err := settings.Read(ctx, o.can.Settings)
 	if err != nil || len(to) == 0 {
 		return err
 	}
-	if err := o.warnOfAcceptedGap(ctx, r); err != nil {
-		return err
-	}
+	record := all[r.Consumer].Takeover
+	r.warnOfAcceptedGap(all[r.Consumer].Accepted)
+
 	own, err := takeover.OwnFrom(ctx, w.Broker)
 	if err != nil {
 		return err

@@ -21,7 +21,7 @@ const (
 // rows that exist, so several processes may run them at once.
 //
 // If the version is among them, they first create dropped tables. In a database with data, they
-// create only those with initial rows. The store's Check then says what the loss of the others means.
+// create only those with initial rows. The store's Check then reports the others.
 func (s State) Refill(lacking []string) (statements []string) {
 	if slices.Contains(lacking, schema.SchemaVersion) {
 		statements = s.create(func(t tables.Table) bool { return s.withData == "" || slices.Contains(lacking, t.Name) })

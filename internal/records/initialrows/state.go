@@ -11,7 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-// A State is what Inspect has found.
+// A State is the result of Inspect.
 type State struct {
 	// Version is the version of the tables, or 0 if there are none. If its row is missing, it
 	// is inferred from the columns and functions that exist.

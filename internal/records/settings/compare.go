@@ -104,7 +104,7 @@ func (s *Settings) Refusal(consumer string, c Config, now time.Time) error {
 	return fmt.Errorf("%s. If no such copy can come, or the handler claims the old key too, run: %s", problem, confirm(consumer))
 }
 
-// Found is what a starting worker has learnt from the acknowledged messages.
+// Found says whether a starting worker has found the claims of the acknowledged messages.
 type Found struct {
 	// Unclaimed is the hash of the last message, if none of the last messages has a claim.
 	Unclaimed string

@@ -20,6 +20,9 @@ func Alarm() yekbar.Actor {
 	return yekbar.Actor{Name: "yekbar", Reason: "the database was restored, so calls could be made twice: run yekbar recover"}
 }
 
+// AlarmIsOpen reports whether a worker has found a loss of claims, and no person has dealt with it.
+func (s *Settings) AlarmIsOpen() bool { return !s.LostAt.IsZero() && s.RecoveredAt.IsZero() }
+
 // Loss returns the report of a recent loss of claims, also if it was recovered.
 func (s *Settings) Loss(now time.Time) (report yekbar.Warning, lost bool) {
 	return yekbar.Warning{
@@ -32,7 +35,7 @@ func (s *Settings) Loss(now time.Time) (report yekbar.Warning, lost bool) {
 func Recovered(ctx context.Context, store Store) error {
 	all, _, err := Read(ctx, store)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if s := all[name]; err == nil && !s.LostAt.IsZero() && s.RecoveredAt.IsZero() {
+		if s := all[name]; err == nil && s.AlarmIsOpen() {
 			err = Change(ctx, store, name, func(s *Settings, now time.Time) {
 				s.RecoveredAt = now
 				s.LostAfter = ""
