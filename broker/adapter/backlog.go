@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/records/takeover"
+	"github.com/yekbar-go/yekbar/internal/text/offsets"
 )
 
 const (
@@ -42,9 +42,9 @@ func (b *Backlog) Reached(partition, log, position string) {
 	defer b.mu.Unlock()
 	switch w := &b.waiting; {
 	case w.Partition != partition || w.Log != log:
-	case !takeover.IsEarlier(position, w.To):
+	case offsets.Compare(position, w.To) >= 0:
 		*w = broker.Loss{}
-	case takeover.IsEarlier(w.From, position):
+	case offsets.Compare(position, w.From) > 0:
 		w.From = position
 	}
 }

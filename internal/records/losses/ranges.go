@@ -1,12 +1,11 @@
 package losses
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
+	"github.com/yekbar-go/yekbar/internal/text/offsets"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
@@ -18,14 +17,7 @@ func (all Records) Cover(r Record) bool {
 		if !sameLog || known.Uncertain || (known.To == "") != (r.To == "") {
 			return false
 		}
-		return compare(known.From, r.From) <= 0 && compare(r.To, known.To) <= 0
-	})
-}
-
-// compare compares positions that are a number, or numbers with "-" between them.
-func compare(a, b string) int {
-	return slices.CompareFunc(strings.Split(a, "-"), strings.Split(b, "-"), func(x, y string) int {
-		return cmp.Or(cmp.Compare(len(x), len(y)), cmp.Compare(x, y))
+		return offsets.Compare(known.From, r.From) <= 0 && offsets.Compare(r.To, known.To) <= 0
 	})
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/text/offsets"
 )
 
 // A Record says where a consumer took its subscription over. The zero value means that it
@@ -120,13 +121,7 @@ func Passed(border, to map[string]string) map[string]string {
 // IsEarlier compares positions that are a number, or numbers with "-" between them. It is false
 // for all others, such as the entries that name a partition's log.
 func IsEarlier(a, b string) bool {
-	if !isNumeric(a) || !isNumeric(b) {
-		return false
-	}
-	return slices.CompareFunc(strings.Split(a, "-"), strings.Split(b, "-"), func(x, y string) int {
-		x, y = strings.TrimLeft(x, "0"), strings.TrimLeft(y, "0")
-		return cmp.Or(cmp.Compare(len(x), len(y)), cmp.Compare(x, y))
-	}) < 0
+	return isNumeric(a) && isNumeric(b) && offsets.Compare(a, b) < 0
 }
 
 func isNumeric(position string) bool {
