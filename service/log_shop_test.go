@@ -129,6 +129,7 @@ func (s *loggedShop) wantLog(patterns ...string) {
 type database struct {
 	*memstore.Store
 	down       atomic.Bool
+	noMinutes  atomic.Bool // the table of the statistics is missing
 	nextStart  chan step   // runs before the worker records the start of an effect
 	takesLanes atomic.Bool // once
 }
@@ -143,6 +144,9 @@ func (d *database) Paused(ctx context.Context, consumer string) (yekbar.Actor, b
 func (d *database) MinuteClock(ctx context.Context) (time.Time, error) {
 	if d.down.Load() {
 		return time.Time{}, yekbar.ErrUnavailable
+	}
+	if d.noMinutes.Load() {
+		return time.Time{}, yekbar.ErrSchema
 	}
 	return d.Store.MinuteClock(ctx)
 }

@@ -31,6 +31,11 @@ func TestTheLogOfAWholeService(t *testing.T) {
 		s.database.down.Store(false)
 		s.wantLog("outbox: the database answers again", "the database answers again; the statistics")
 
+		s.database.noMinutes.Store(true)
+		s.wantLog("worker_minutes can't be written")
+		s.database.noMinutes.Store(false)
+		s.wantLog("the statistics are written")
+
 		s.database.takesLanes.Store(true)
 		s.wantLog("the relay lost lanes.* lanes=64")
 

@@ -8,8 +8,9 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
-// An outage of the database hits all writers of a store. The first one that notices it logs it
-// for all. Often that is the only line, because an idle worker tries no message.
+// An outage hits all writers of a store: the database is down, or the table or a right is missing.
+// The first writer that notices it logs it for all. Often that is the only line, because an idle
+// worker tries no message.
 type outage struct {
 	first  *Writer
 	logged time.Time
@@ -30,7 +31,7 @@ func (w *Writer) outageKey() any {
 }
 
 // noteOutage returns a function that logs the outage, or nil if its cause is known.
-func (w *Writer) noteOutage(err error) (log func()) {
+func (w *Writer) noteOutage(line string, err error) (log func()) {
 	outagesMu.Lock()
 	defer outagesMu.Unlock()
 
@@ -42,9 +43,7 @@ func (w *Writer) noteOutage(err error) (log func()) {
 	if !o.causes.IsNew(err) {
 		return nil
 	}
-	return func() {
-		w.log.Warn("the database doesn't answer; the process writes its statistics (worker_minutes) later", "error", err)
-	}
+	return func() { w.log.Warn(line, "error", err) }
 }
 
 // endOutage returns a function that logs the end of the outage, or nil unless w has logged its beginning.

@@ -260,7 +260,9 @@ func (w *Writer) judge(ctx context.Context, err error) (log func()) {
 	case w.failures < 2, standstill.Of(ctx).Recovering():
 		return nil
 	case errors.Is(err, yekbar.ErrUnavailable) && w.runs.Load() > 0:
-		return w.noteOutage(err)
+		return w.noteOutage("the database doesn't answer; the process writes its statistics (worker_minutes) later", err)
+	case !w.tooOld && w.runs.Load() > 0:
+		return w.noteOutage(notWritten, err)
 	case !w.causes.IsNew(err):
 		return nil
 	case w.tooOld:
@@ -268,7 +270,7 @@ func (w *Writer) judge(ctx context.Context, err error) (log func()) {
 			w.log.Info("yekbar status and the console get no rates and no lag until you run yekbar migrate")
 		}
 	}
-	return func() {
-		w.log.Warn("the table worker_minutes can't be written; the counts are written later", "error", err)
-	}
+	return func() { w.log.Warn(notWritten, "error", err) }
 }
+
+const notWritten = "the table worker_minutes can't be written; the counts are written later"
