@@ -234,6 +234,25 @@ func TestAClearedAlarmKeepsOtherPauses(t *testing.T) {
 	}
 }
 
+func TestTheStatusShowsAnAlarmUntilItIsCleared(t *testing.T) {
+	onSite(t, "after a skipped offset", func(s *site) {
+		alarm := func() *operate.RestoreAlarm {
+			return must.Get(s.operator().Status(s.Context(), operate.StatusOptions{})).RestoreAlarm
+		}
+
+		skipAnOffset(s)
+		if alarm() == nil {
+			s.Fatal("the status has no alarm")
+		}
+
+		s.message = alarm().Mend
+		sayNothingRestored(s)
+		if alarm() != nil {
+			s.Error("the alarm stays")
+		}
+	})
+}
+
 func TestARewindIntoAnAcceptedGapWarns(t *testing.T) {
 	onSite(t, "and one to its end doesn't", func(s *site) {
 		skipAnOffset(s)

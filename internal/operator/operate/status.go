@@ -33,6 +33,8 @@ type Status struct {
 	// Standstills and Losses are left out if this user may not read the audit log.
 	Standstills []Standstill `json:"standstills,omitempty"`
 	Losses      []Loss       `json:"losses,omitempty"`
+	// RestoreAlarm is nil unless it waits for a person.
+	RestoreAlarm *RestoreAlarm `json:"restore_alarm,omitempty"`
 	// NoFigures says why the figures of workers and relays could not be read.
 	NoFigures string        `json:"no_figures,omitempty"`
 	Options   StatusOptions `json:"-"`
@@ -169,7 +171,8 @@ func (o *Operator) Status(ctx context.Context, options StatusOptions) (s Status,
 		c.ScaledToZero = atZero[c.Name]
 	}
 	o.addLastErrors(ctx, s.Consumers)
-	s.Standstills, _ = o.Standstills(ctx) // the doctor reports both errors
+	s.Standstills, _ = o.Standstills(ctx) // the doctor reports these errors
+	s.RestoreAlarm, _ = o.restoreAlarm(ctx, s.Standstills)
 	s.Losses, _ = o.Losses(ctx, options.Consumer)
 	if o.box == nil || !options.Outbox {
 		return s, nil

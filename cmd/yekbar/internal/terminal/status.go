@@ -13,6 +13,9 @@ import (
 
 // status prints one consumer in detail, or all consumers as a table.
 func (p *Printer) status(s operate.Status) {
+	if alarm := s.RestoreAlarm; alarm != nil {
+		p.Say("CLAIMS LOST: %s: %s\n→ %s\n", words.Safe(alarm.Consumer), alarm.Text, alarm.Mend)
+	}
 	p.losses(s.Losses)
 	for _, still := range s.Standstills {
 		p.Say("%s\n→ %s\n", still.Text, still.Mend)
