@@ -40,6 +40,7 @@ var withoutRow = map[string][]string{
 		"GitHub never repeats a request by itself",
 	},
 	"it needs a server or a release that the tests don't have": {
+		"remove the queue's RedrivePolicy",
 		"SQS deletes a message of the queue",
 		"run yekbar demo --chaos on it",
 		"use PostgreSQL, MariaDB or MySQL",
@@ -59,9 +60,5 @@ var withoutRow = map[string][]string{
 		"the recent keys of the topic",
 		"a producer publishes with QoS 0",
 		"GORM's plugin dbresolver",
-	},
-	"its row is not written yet": {
-		"give all workers the same options lock and deliveries",
-		"remove the queue's RedrivePolicy",
 	},
 }

@@ -1,9 +1,12 @@
 package kafka_test
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
 
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
 	"github.com/yekbar-go/yekbar/test/harness/brokeradvice"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -210,6 +213,26 @@ func TestAdviceOfWarnings(t *testing.T) {
 			Says: "the URL says replication=3",
 			Follow: func(s *site) {
 				s.Edit("&replication=3", "")
+				s.Restart()
+			},
+		},
+		{
+			Name: "another worker shortens the lock of a share group",
+			Cause: func(s *site) {
+				s.URL += "&protocol=share&lock=30s"
+				other := kafkabroker.ShareConfig{Brokers: s.sub.config.Brokers, Topics: []string{s.Topic}, Group: s.Topic, Lock: 20 * time.Second}
+
+				// It happens during the start, because a running worker looks only every five minutes.
+				open := s.OpenSource
+				s.OpenSource = func(ctx context.Context, url string) (broker.Source, error) {
+					source, err := open(ctx, url)
+					return source, errors.Join(err, kafkabroker.EnsureShareGroup(ctx, other))
+				}
+			},
+			In:   brokeradvice.Log,
+			Says: "give all workers the same options lock and deliveries",
+			Follow: func(s *site) {
+				s.Edit("lock=30s", "lock=20s")
 				s.Restart()
 			},
 		},
