@@ -52,6 +52,9 @@ func (w *Worker) prepare(ctx context.Context) error {
 			return err
 		}
 	}
+
+	w.warnOfDeletedClaims(ctx)
+	w.warnOfInheritedQueue(ctx)
 	close(w.prepared)
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/parts/siblings"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/records/survey"
 )
 
@@ -69,6 +70,27 @@ func (w *Worker) isNew(ctx context.Context, all []yekbar.ConsumerStatus) bool {
 
 	hasClaims, err := w.can.Settings.HasClaims(ctx, w.p.Name(), time.Time{})
 	return err == nil && !hasClaims
+}
+
+// warnOfInheritedQueue warns a new consumer whose queue another one has read. If the broker keeps
+// acknowledged messages, checkPositions has proof instead, and has refused the start.
+func (w *Worker) warnOfInheritedQueue(ctx context.Context) {
+	if w.config.TakesOver != "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+
+	for _, other := range w.renamed.others {
+		if !w.readsOneOf(w.remembered.all[other.Name].Queues) {
+			continue
+		}
+		if has, err := settings.HasClaims(ctx, w.can.Settings, other.Name, time.Time{}); has && err == nil {
+			w.renamed.looks.Store(0)
+			w.log.Warn("another consumer has read this queue before. If that is this consumer's former name, stop now and set worker.Config.FormerNames, or copies of earlier messages take effect again. If this consumer does other work, ignore this", "other", other.Name)
+			return
+		}
+	}
 }
 
 // warnIfRenamed warns if another consumer has handled one of the first messages.

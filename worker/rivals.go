@@ -43,6 +43,11 @@ func (w *Worker) queueHashes() (hashes []string) {
 	return hashes
 }
 
+// readsOneOf reports whether one of the source's queues is among these stored hashes.
+func (w *Worker) readsOneOf(queues []string) bool {
+	return slices.ContainsFunc(w.queueHashes(), func(own string) bool { return slices.Contains(queues, own) })
+}
+
 // checkRivals refuses the worker if a rival runs. It is called before the worker has written
 // anything. It is called again after that, so that one of two simultaneous starts sees the other.
 func (w *Worker) checkRivals(ctx context.Context) error {
@@ -105,9 +110,7 @@ func (w *Worker) findRivals(ctx context.Context) (rivals []rival, registered boo
 		return nil, false, err
 	}
 
-	shares := func(name string) bool {
-		return slices.ContainsFunc(stored[name].Queues, func(q string) bool { return slices.Contains(queues, q) })
-	}
+	shares := func(name string) bool { return w.readsOneOf(stored[name].Queues) }
 	all = slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool {
 		unknown := (len(queues) == 0 || len(stored[c.Name].Queues) == 0) && c.Subscription != "" && c.Subscription == w.caps.Subscription
 		return slices.Contains(w.claims.names, c.Name) || !shares(c.Name) && !unknown

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -53,8 +52,8 @@ func (w *Worker) resume(ctx context.Context, saved map[string]string) error {
 
 // readsOtherQueues reports whether the source is known to have no queue of the last start.
 func (w *Worker) readsOtherQueues() bool {
-	before, now := w.remembered.own.Queues, w.queueHashes()
-	return len(before) > 0 && !slices.ContainsFunc(before, func(queue string) bool { return slices.Contains(now, queue) })
+	before := w.remembered.own.Queues
+	return len(before) > 0 && !w.readsOneOf(before)
 }
 
 // checkNotBeforeTakeover refuses a subscription that would deliver the messages of the earlier

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/worker"
@@ -23,6 +24,14 @@ func (s *site) withMailer(subscription string) release {
 	return release{more: func(p *pod) {
 		p.app.Consume("mail", s.source(subscription), doNothing, yekbar.Config{}, worker.Config{})
 	}}
+}
+
+// withoutHistory hides the positions and the acknowledged messages, which RabbitMQ and SQS lack.
+func withoutHistory(source broker.Source) broker.Source {
+	return struct {
+		broker.Source
+		broker.Distinct
+	}{source, source.(broker.Distinct)}
 }
 
 const looksRenamed = "this consumer is new, and another one has handled its messages before"
@@ -50,6 +59,16 @@ func TestAdviceAboutRenames(t *testing.T) {
 			in:    refusal,
 			cause: both(release{}, release{consumer: "inventory"}),
 			ways:  ways{"FormerNames": nameFormer, "go back": stopSecond},
+		},
+		{
+			name: "a new name, on a broker that keeps no acknowledged messages",
+			says: "another consumer has read this queue before",
+			in:   logs,
+			cause: steps(
+				deploying(release{source: withoutHistory}), (*site).stopAll, waiting(soon),
+				deploying(release{consumer: "inventory", source: withoutHistory}),
+			),
+			ways: ways{"FormerNames": steps(deploying(renamed), waiting(soon), (*site).sendCopies)},
 		},
 		{
 			name:  "a new name after the old one",

@@ -37,6 +37,7 @@ var features = map[string]string{
 
 	"settings":  "releases with other settings are rolled out, and back",
 	"rename":    "the consumer and the effect are renamed in a rollout, and back",
+	"reset":     "the tables were reset, and the broker was kept",
 	"skip":      "a person skips an offset, and clears the alarm",
 	"takeover":  "another program has consumed the first orders",
 	"mistakes":  "wrong releases are started",
@@ -87,7 +88,7 @@ var features = map[string]string{
 
 // rareFeatures are on half as often. They make a run long, or hide a case that seeds with all
 // other features need too.
-var rareFeatures = []string{"burst", "takeover", "skip", "restore", "settings", "rename", "pause", "survivor", "generated", "registry", "topic", "payload", "tombstones", "sameid", "hanging", "push", "pool", "trim"}
+var rareFeatures = []string{"burst", "takeover", "reset", "skip", "restore", "settings", "rename", "pause", "survivor", "generated", "registry", "topic", "payload", "tombstones", "sameid", "hanging", "push", "pool", "trim"}
 
 const (
 	timeout   = 10 * time.Second // of a handler, and of a call

@@ -24,6 +24,7 @@
 //	requests.go   HTTP clients
 //	operator.go   people who replay, correct, discard and restore messages
 //	erase.go      messages that are erased, or expire
+//	reset.go      tables that a test has reset
 //	skip.go       a person who skips an offset, and clears the alarm
 //	takeover.go   a subscription that another program has consumed before
 //	restore.go    a database that goes back to a backup; a broker that is rewound

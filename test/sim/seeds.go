@@ -87,7 +87,7 @@ func (w *world) runInVirtualTime(t *testing.T, open func(links bool) *Database) 
 			w.violate("leak", "%v", v)
 		}
 	}()
-	synctest.Test(t, func(*testing.T) { w.run(open(w.on["links"])) })
+	synctest.Test(t, func(t *testing.T) { w.run(t, open(w.on["links"])) })
 }
 
 var itemName = regexp.MustCompile(`\b[mrech]\d+\b`)

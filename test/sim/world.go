@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -81,11 +82,14 @@ func newWorld(seed uint64) *world {
 }
 
 // run has a storm of faults, then a calm in which everything must get done.
-func (w *world) run(db *Database) {
+func (w *world) run(t *testing.T, db *Database) {
 	w.began, w.slots = time.Now(), w.processes
 	w.releases = slices.Repeat([]release{w.firstRelease()}, w.slots)
 	w.orders, w.ledger = w.newSubscription("orders", w.caps, db), w.newSubscription("ledger", membroker.Typical(), Memory(false))
 	storm, messages, burst := pick(w.random, 30*time.Second, 2*time.Minute), pick(w.random, 4, 15, 50), pick(w.random, 2, 8)
+	if w.on["reset"] && !w.on["takeover"] {
+		w.startAfresh(t)
+	}
 	if w.on["takeover"] {
 		w.takeOver()
 	}

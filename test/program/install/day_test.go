@@ -30,6 +30,12 @@ func TestADevelopersDay(t *testing.T) {
 	d.start()
 	d.wantWorking()
 
+	t.Log("only the claims are truncated")
+	d.shutDown()
+	d.execute("TRUNCATE yekbar.processed_messages")
+	d.start()
+	d.wantWorking("all its claims are gone")
+
 	t.Log("a dropped database")
 	d.shutDown()
 	empty.Restore(t, d.database)
@@ -93,6 +99,9 @@ func TestADevelopersDay(t *testing.T) {
 		t.Errorf("the shop says: %s", said)
 	}
 	d.await("SELECT paused FROM yekbar.consumers WHERE consumer_name = 'charge-card'", true)
+	if said := d.ask("yekbar status"); !strings.Contains(said, "CLAIMS LOST") {
+		t.Errorf("the status lacks the alarm:\n%s", said)
+	}
 }
 
 // truncateAll is the usual helper of a test suite.
