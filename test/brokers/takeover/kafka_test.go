@@ -207,7 +207,7 @@ func TestOffsetsOfAnotherProgramAreNoRestore(t *testing.T) {
 	s.send(0, 6, 0)
 	s.commit(12)
 
-	s.wantRefusal(s.plain(""), "another program or a person")
+	s.wantRefusal(s.plain(""), "a person or another program has set")
 	if all, _, err := settings.Read(t.Context(), abilities.Of(s.store).Settings); err != nil || !all["billing"].LostAt.IsZero() {
 		t.Fatalf("the refusal has raised the alarm, or: %v", err)
 	}

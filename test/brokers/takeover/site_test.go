@@ -24,6 +24,8 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
+func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
+
 const patience = 2 * time.Minute
 
 // An order is the payload of a message. The orders of a customer are numbered from 1.

@@ -1,7 +1,6 @@
 package released
 
 import (
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -26,7 +25,7 @@ func TestAReleaseCannotRestoreAnErasedMessage(t *testing.T) {
 		s.mustGoOn(service)
 		old := func(command, id, want string) {
 			t.Helper()
-			out, _ := exec.CommandContext(ctx, r.yekbar, "dead", command, "shop", id, "--reason", "a test", "--database", s.url).CombinedOutput()
+			out, _ := runReleased(t, r.yekbar, "dead", command, "shop", id, "--reason", "a test", "--database", s.url)
 			if !strings.Contains(string(out), want) {
 				t.Errorf("yekbar dead %s %s: want %q in:\n%s", command, id, want, out)
 			}

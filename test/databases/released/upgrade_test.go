@@ -18,6 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -75,7 +76,7 @@ func TestReleasesGoOnDuringTheMigration(t *testing.T) {
 						"dead list shop --limit 2": "old-",
 						"audit shop --limit 1":     "night",
 					} {
-						out, err := exec.CommandContext(t.Context(), r.yekbar, append(strings.Fields(command), "--database", user.url)...).CombinedOutput()
+						out, err := runReleased(t, r.yekbar, append(strings.Fields(command), "--database", user.url)...)
 						// Exit status 1: something needs a person, such as the dead messages.
 						if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && exit.ExitCode() == 1 {
 							err = nil
@@ -333,4 +334,17 @@ func TestStoreFollowsTheVersion(t *testing.T) {
 		}
 		wantNotMigrated("the second use")
 	})
+}
+
+// runReleased runs a command of a released program. Early releases can't connect to MySQL 9 while
+// another session's statement has binary bytes, so it repeats the command after that error.
+func runReleased(t *testing.T, program string, args ...string) (out []byte, err error) {
+	await.Success(t, func() error {
+		out, err = exec.CommandContext(t.Context(), program, args...).CombinedOutput()
+		if strings.Contains(string(out), "Error 3854") {
+			return errors.New(string(out))
+		}
+		return nil
+	})
+	return out, err
 }

@@ -101,7 +101,7 @@ func TestAdviceForOneEmptiedTable(t *testing.T) {
 	}
 }
 
-// A dump loads the tables in the order of their names. No process may start in the middle.
+// A dump loads the tables in the order of their names. No process may start without the claims.
 func TestAdviceDuringARestore(t *testing.T) {
 	each(t, everywhere, func(s *site) {
 		s.sell(s.migrate(), "a")
@@ -116,6 +116,9 @@ func TestAdviceDuringARestore(t *testing.T) {
 
 		st := s.open()
 		for i, table := range dumped {
+			if s.dialect == schema.MariaDB && table == schema.SchemaVersion {
+				break // the claims are complete, and released versions start here, so Migrate must succeed
+			}
 			if i > 0 {
 				s.wantError(st.Migrate(s.Context()), "a restore may be incomplete: finish or repeat it")
 				s.wantError(st.Check(s.Context()), "a restore may be incomplete")
