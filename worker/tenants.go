@@ -68,7 +68,7 @@ func (a *attempt) limitSlowTenant(j *job) (v verdict, decided bool) {
 		return verdict{}, true
 	}
 
-	a.turn.End()
+	a.turn.EndForSlowTenant()
 
 	// A client that pushes messages waits for all of a batch. So such a delivery is parked first,
 	// and then asks for a place.

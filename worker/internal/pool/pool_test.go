@@ -46,3 +46,37 @@ func TestTwoWorkersNeverHoldTheWholePool(t *testing.T) {
 		t.Errorf("%d pools outlive their workers", len(pools.byDriver))
 	}
 }
+
+func TestOtherTenantsGetATurnBesideASlowOne(t *testing.T) {
+	over := make(chan struct{})
+	close(over)
+
+	for _, otherWorkers := range []int{0, 1} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &store{2}
+			share := Join(s, 4, true)
+			defer share.Leave()
+			for range otherWorkers {
+				t.Cleanup(Join(s, 4, false).Leave)
+			}
+
+			// The tenant's first message times out, before anybody knows that it is slow.
+			turn, _ := share.Usual.Take(nil, nil)
+			<-time.After(10 * time.Second)
+			turn.Learn(true)
+			turn.End()
+
+			// Its second message moves to the line of slow tenants, and hangs there.
+			turn, _ = share.Usual.Take(nil, nil)
+			turn.EndForSlowTenant()
+			hanging, _ := share.SlowTenants.Take(nil, nil)
+			defer hanging.End()
+
+			turn, ok := share.Usual.Take(over, nil)
+			defer turn.End()
+			if !ok {
+				t.Errorf("beside %d other workers, the next message gets no turn", otherWorkers)
+			}
+		})
+	}
+}

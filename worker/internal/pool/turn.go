@@ -43,6 +43,22 @@ func (t *Turn) End() {
 	l.pool.serve()
 }
 
+// EndForSlowTenant ends an unused turn, because its message belongs to a slow tenant.
+//
+// That tenant's first timeouts have made the usual line stuck. A stuck line may get no turn while
+// slow tenants have theirs, so it would reach the next healthy message only slowly. If it has no
+// other turn, nothing hangs there any more, and it starts again with the usual pace.
+func (t *Turn) EndForSlowTenant() {
+	if l := t.line; l != nil && !l.staysStuck {
+		l.pool.mu.Lock()
+		if l.pace == stuck && l.held == 1 {
+			l.pace = usual
+		}
+		l.pool.mu.Unlock()
+	}
+	t.End()
+}
+
 // Abandon notes that the turn's handler ignores its context. Its connection is missing from the
 // pool until returned is called. The turn must still end.
 func (t *Turn) Abandon() (returned func()) {
