@@ -16,14 +16,20 @@ const obeyWithin = 15 * time.Second
 // pauseAll is a person who pauses everything for a while. One process is restarted meanwhile,
 // as it would start on a copy of the database.
 func (w *world) pauseAll() {
-	set := func(name string, paused bool) {
-		insist(w, name, func(p *process, o *operate.Operator) (*operate.Plan[operate.Change], error) {
-			return o.PlanPauseAll(p.ctx, paused)
-		})
-	}
+	w.beginPauseAll()
+	w.endPauseAllLater()
+}
+
+func (w *world) setPauseAll(command string, paused bool) {
+	insist(w, command, func(p *process, o *operate.Operator) (*operate.Plan[operate.Change], error) {
+		return o.PlanPauseAll(p.ctx, paused)
+	})
+}
+
+func (w *world) beginPauseAll() {
 	w.locked(func() { w.pausing = true })
 	sleep(time.Second) // a colleague's resume ends
-	set("pause --all", true)
+	w.setPauseAll("pause --all", true)
 	w.locked(func() {
 		w.pausedAt = time.Now()
 		w.occurred("everything is paused")
@@ -32,6 +38,9 @@ func (w *world) pauseAll() {
 		}
 		w.publish()
 	})
+}
+
+func (w *world) endPauseAllLater() {
 	w.pause(2 * obeyWithin)
 	w.locked(func() {
 		for _, p := range w.live {
@@ -41,7 +50,7 @@ func (w *world) pauseAll() {
 		}
 		w.pausedAt = time.Time{}
 	})
-	set("resume --all", false)
+	w.setPauseAll("resume --all", false)
 	w.locked(func() { w.pausing = false })
 }
 

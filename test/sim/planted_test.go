@@ -107,7 +107,7 @@ var plantedBugs = []plantedBug{
 	{"effects start before the consumer's checks", "no alarm", "service/run.go", "s.awaitConsumers(ctx)", ""},
 	{"a recovery leaves the acknowledgements behind a position", "lost|false alarm|ended|order", "internal/operator/operate/rewind.go", "numeric && !goesBack", "numeric && !goesBack && false"},
 	{"a recovery doesn't wait for the backlog", "repeat", "internal/operator/operate/recover_finish.go", "case r.DryRun || x.IgnoreBacklog:", "case true:"},
-	{"a round of the finish misses the parked messages", "repeat", "internal/operator/operate/recover_round.go", "r.heldBefore = newest + 1", "r.heldBefore = min(newest, 1)"},
+	{"a round of the finish misses the parked messages", "repeat|recovery", "internal/operator/operate/recover_round.go", "r.heldBefore = newest + 1", "r.heldBefore = min(newest, 1)"},
 	{"a source moves on before its loss is stored", "loss", "worker/lost_messages.go", "unanswered(c.update(ctx)); failures++", "false; failures++"},
 	{"a confirmation ends later losses too", "loss", "internal/records/losses/losses.go", "slices.Contains(confirmed, r.ID)", "len(confirmed) > 0"},
 	{"a recovery trusts keys that may have changed", "repeat", "internal/operator/operate/recover_finish.go", " && h.State == yekbar.StateParked && ", " && false && "},

@@ -45,6 +45,9 @@ func (w *world) finishRecovery(restoredAt time.Time) {
 			return h.State == yekbar.StateDead && h.At.Before(restoredAt) && w.itemOf(h).is("m")
 		})
 	})
+
+	var before []*yekbar.HeldMessage
+	w.locked(func() { before = w.parkedOrders() })
 	insist(w, "recover --finish", func(p *process, o *operate.Operator) (*operate.Plan[operate.Recovery], error) {
 		return o.PlanFinishRecovery(p.ctx, p.recoverOptions())
 	})
@@ -52,6 +55,8 @@ func (w *world) finishRecovery(restoredAt time.Time) {
 		if name := w.openAlarm(); name != "" {
 			w.violate("false alarm", "the recovery is finished, but the alarm of %s stays", name)
 		}
+		w.checkWaitedFor(before)
+
 		// No recovery protects a message that was given up, and comes again after its end.
 		for _, it := range w.items {
 			if it.is("m") && it.done == 0 && (it.discarded || it.spent && !it.held) {
@@ -61,6 +66,30 @@ func (w *world) finishRecovery(restoredAt time.Time) {
 		w.recovering, w.progress = false, time.Now()
 		w.occurred("a recovery is finished")
 	})
+}
+
+// parkedOrders needs the lock.
+func (w *world) parkedOrders() []*yekbar.HeldMessage {
+	return slices.DeleteFunc(w.orders.db.held(), func(h *yekbar.HeldMessage) bool {
+		return h.State != yekbar.StateParked || !w.itemOf(h).is("m")
+	})
+}
+
+// checkWaitedFor checks that a recovery has not finished before these parked messages. They could
+// plan lost calls again. It needs the lock.
+func (w *world) checkWaitedFor(parked []*yekbar.HeldMessage) {
+	// A message that a person has touched may have died, and have been replayed since.
+	touched := map[string]bool{}
+	for e, err := range w.orders.db.Audit(background, yekbar.AuditFilter{NoDetail: true}) {
+		touched[must.Get(e, err).MessageID] = true
+	}
+
+	for _, h := range w.parkedOrders() {
+		same := func(earlier *yekbar.HeldMessage) bool { return earlier.Position == h.Position }
+		if slices.ContainsFunc(parked, same) && !touched[h.MessageID] {
+			w.violate("recovery", "the recovery is finished, but %s is still parked", w.itemOf(h).name)
+		}
+	}
 }
 
 // addTraffic publishes a message just after the finish has noted the end of the backlog. It

@@ -96,6 +96,15 @@ func (w *world) run(t *testing.T, db *Database) {
 	if w.on["skip"] {
 		w.skipOffset()
 	}
+
+	// A pause before the first start can't name the consumers, so their workers must join it.
+	pauses := w.on["pause"] && !w.on["restore"]
+	startsPaused := pauses && w.oneIn(4)
+	if startsPaused {
+		w.beginPauseAll()
+		w.actors.Go(w.endPauseAllLater)
+	}
+
 	var supervisors sync.WaitGroup
 	end := make(chan struct{})
 	for slot := range w.slots {
@@ -106,7 +115,7 @@ func (w *world) run(t *testing.T, db *Database) {
 	w.repeat(w.on["burst"], 1, 1, storm, func() { w.locked(w.publishBurst) })
 	w.repeat(w.on["requests"], 6, 2, storm, w.request)
 	w.repeat(w.on["restore"], 1, 1, storm, w.restore)
-	w.repeat(w.on["pause"] && !w.on["restore"], 1, 1, storm, w.pauseAll)
+	w.repeat(pauses && !startsPaused, 1, 1, storm, w.pauseAll)
 	w.repeat(true, 3, 1, storm, func() {
 		w.deploy()
 		w.deployMistake()
