@@ -61,7 +61,7 @@ var plantedBugs = []plantedBug{
 	{"on SQLite, a context outlives its handler in a batch", "table", "tx_join.go", "cmp.Or(handler, at)", "cmp.Or(at, handler)"},
 	{"a slow tenant takes all handlers", "progress", "worker/tenants.go", `j.tenant == "" || !w.tenants.IsSlow(j.tenant)`, "true"},
 	{"a slow tenant's delivery gives way without being stored", "early ack", "worker/tenants.go", "return w.park(ctx, j, yekbar.ReasonSlowTenant, delay)", "return stored"},
-	{"the turn of a slow tenant's message is not returned", "progress|liveness", "worker/tenants.go", "\ta.turn.End()\n", ""},
+	{"the turn of a slow tenant's message is not returned", "progress|liveness", "worker/tenants.go", "\ta.turn.EndForSlowTenant()\n", ""},
 	{"a goroutine is left", "leak", "worker/worker.go", "\tdefer stopExtending()\n", "\tdefer stopExtending()\ngo func() { select {} }()\n"},
 
 	{"a delivery is stored over another one's claim", "early ack|lost|correction|twice|unseen|revived", "worker/hold.go", "version := yekbar.Unclaimed", `version := yekbar.Version("")`},
