@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270102024741-20b822fedd19
+	github.com/yekbar-go/yekbar v0.0.0-20270102050720-61e091c8b4fb
 	gorm.io/gorm v1.31.2
 )
 

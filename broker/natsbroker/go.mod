@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/nats-io/nats.go v1.55.0
-	github.com/yekbar-go/yekbar v0.0.0-20270102024741-20b822fedd19
+	github.com/yekbar-go/yekbar v0.0.0-20270102050720-61e091c8b4fb
 )
 
 require (
