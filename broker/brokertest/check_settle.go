@@ -72,11 +72,7 @@ func nackDelay(e *env) {
 func leaseEnds(e *env) {
 	e.publishNumbered(1)
 	d := e.one()
-	select {
-	case <-d.Lost():
-	case <-time.After(e.afterLease()):
-		e.fail("the Lost channel is still open %v after the delivery, want it closed after the lease of %v", e.afterLease(), e.caps.Lease)
-	}
+	e.waitForLeaseEnd(d.Lost())
 	if err := d.Ack(e.ctx); !errors.Is(err, broker.ErrLost) {
 		e.fail("Ack after the lease returned error %v, want ErrLost", err)
 	}

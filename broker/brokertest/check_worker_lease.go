@@ -100,18 +100,27 @@ func leaseEndsInHandler(e *env) {
 	e.publishNumbered(1)
 	db := newDatabase()
 	s := &expiringSource{Source: e.sources[0]}
+	leaseEnded := make(chan struct{})
+	release := sync.OnceFunc(func() { close(leaseEnded) })
+	e.atEnd = append(e.atEnd, release)
+
 	var calls atomic.Int64
+	firstLost := make(chan (<-chan struct{}), 1)
 	w := e.startWorker(s, db, func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 		if err := apply(tx, m); err != nil || calls.Add(1) > 1 {
 			return err
 		}
-		select {
-		case <-*s.lost.Load():
-		case <-time.After(e.afterLease()):
-			return yekbar.Permanent(errors.New("the Lost channel is still open long after the lease, want it closed"))
-		}
+		firstLost <- *s.lost.Load()
+		<-leaseEnded
 		return nil
 	}, nil)
+
+	// The check waits for the lease itself. An error of the handler would not fail the check,
+	// because the next delivery can still apply the message.
+	w.until("the handler is called", func(worker.Stats) bool { return len(firstLost) > 0 })
+	e.waitForLeaseEnd(<-firstLost)
+	release()
+
 	// If the first delivery was committed, the second one is a duplicate. If not, it is
 	// applied.
 	w.until("the message is applied and acknowledged", func(s worker.Stats) bool { return s.Acked == 1 && db.effects("m-1") > 0 })

@@ -219,6 +219,15 @@ func (e *env) wantLost(d broker.Delivery, when string) {
 	}
 }
 
+// waitForLeaseEnd waits until the Lost channel of a delivery is closed.
+func (e *env) waitForLeaseEnd(lost <-chan struct{}) {
+	select {
+	case <-lost:
+	case <-time.After(e.afterLease()):
+		e.fail("the Lost channel is still open %v after the delivery, want it closed after the lease of %v", e.afterLease(), e.caps.Lease)
+	}
+}
+
 // eventually calls try until it is done, for as long as a redelivery may take.
 func (e *env) eventually(what string, try func() (done bool, err error)) {
 	limit := e.afterLease() + e.patience()
