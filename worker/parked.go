@@ -110,6 +110,10 @@ func (w *Worker) poll(ctx context.Context) {
 
 		room := w.config.Concurrency + w.effects.ahead(w.pace.now()) - w.poller.len()
 		switch {
+		case w.queue.isClosed():
+			// The worker is stopping. It would put each message back at once, and an effect
+			// would get a head start from that. So a whole flood could pass the quiet tenants.
+			room = 0
 		case w.paused.now():
 			room = 0
 		case w.gate.shut() != nil && w.selfPaused(): // new and parked messages take turns, see room

@@ -306,6 +306,13 @@ func (q *queue) pause(paused bool) {
 	q.changed.Broadcast()
 }
 
+// isClosed reports whether close was called.
+func (q *queue) isClosed() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.closed
+}
+
 // close ends take. From now on, a job that would be ready is given back with its
 // followers.
 func (q *queue) close() (out []*job) {

@@ -1,0 +1,52 @@
+package worker
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/store/memstore"
+)
+
+// A polledStore counts the looks for parked messages.
+type polledStore struct {
+	*memstore.Store
+	looks int
+}
+
+func (s *polledStore) TakeDue(ctx context.Context, consumer string, limit int, lease time.Duration) ([]*yekbar.HeldMessage, error) {
+	s.looks++
+	return s.Store.TakeDue(ctx, consumer, limit, lease)
+}
+
+// A stopping worker closes its queue a moment before it ends the poller. Users can't prolong
+// that moment, so this test calls the poller itself.
+func TestNothingIsLeasedForAClosedQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &polledStore{Store: memstore.New()}
+		handler := func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }
+		consumer := must.Get(yekbar.NewConsumer("stock", store, handler, yekbar.Config{}))
+		source := membroker.New(membroker.Config{Capabilities: membroker.Typical()}).Source("orders")
+		w := must.Get(New(source, consumer, Config{}))
+
+		looksInAMinute := func() int {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			store.looks = 0
+			w.poll(ctx)
+			return store.looks
+		}
+
+		if looksInAMinute() == 0 {
+			t.Fatal("with an open queue, the worker never looked for parked messages")
+		}
+		w.queue.close()
+		if looks := looksInAMinute(); looks != 0 {
+			t.Errorf("with a closed queue, the worker looked %d times for parked messages, want never", looks)
+		}
+	})
+}
