@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270102050720-61e091c8b4fb
+	github.com/yekbar-go/yekbar v0.0.0-20270102071919-b48a110df2a1
 	gorm.io/gorm v1.31.2
 )
 
