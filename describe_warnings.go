@@ -61,7 +61,7 @@ func (a *attempt) warnOfType(it *item) {
 	}
 
 	switch {
-	case it.typeFound || !it.ignored && !it.leftAlone:
+	case it.typeFound || (!it.ignored && !it.leftAlone):
 		if !a.types.works.Swap(true) {
 			a.warnings.Clear(typeNeverFound)
 		}

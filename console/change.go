@@ -182,7 +182,8 @@ func (v *visit) planOne() (planner, error) {
 		if err != nil {
 			return nil, err
 		}
-		if c.Version = k.Held.Version; string(c.Version) != form.Get("version") {
+		c.Version = k.Held.Version
+		if string(c.Version) != form.Get("version") {
 			return nil, &refusal{http.StatusConflict, v.s("Nothing was changed"), v.t("The message has changed since your page showed it. Look at it again.")}
 		}
 		if action != "due" && (k.unclear() || action == "done") && !v.user.ActOnUnclear {
@@ -201,7 +202,8 @@ func (v *visit) planOne() (planner, error) {
 		case "drop":
 			return v.op.PlanDrop(ctx, c)
 		case "correct":
-			if options.Correction = (&operate.Correction{File: v.content("payload"), AsIs: form.Has("as-is")}); options.Correction.File == nil {
+			options.Correction = (&operate.Correction{File: v.content("payload"), AsIs: form.Has("as-is")})
+			if options.Correction.File == nil {
 				return nil, v.refuse(v.t("The new payload is empty."))
 			}
 		}

@@ -23,7 +23,7 @@ func (v *visit) planCause() (planner, error) {
 	if v.wrong != nil {
 		return nil, v.wrong
 	}
-	if c.Consumer == "" || c.Cause == "" || !v.query.Has("held-as") || action == "replay" && form.Get("batch") == "" {
+	if c.Consumer == "" || c.Cause == "" || !v.query.Has("held-as") || (action == "replay" && form.Get("batch") == "") {
 		return nil, v.refuse(v.t("The form can’t be read. Open the page again."))
 	}
 	if action != "due" && !v.mayChangeUnseen(c.Consumer, c.HeldAs) {
@@ -53,7 +53,7 @@ func (v *visit) planCause() (planner, error) {
 // looking at each. Among effects may be some whose calls were made.
 func (v *visit) mayChangeUnseen(consumer, heldAs string) bool {
 	c := v.counted(consumer)
-	return v.user.ActOnUnclear || v.user.Act && !yekbar.MayRepeat(heldAs) && c != nil && !c.Effect
+	return v.user.ActOnUnclear || (v.user.Act && !yekbar.MayRepeat(heldAs) && c != nil && !c.Effect)
 }
 
 // positions returns the positions that the form chooses, the oldest first. If it chooses

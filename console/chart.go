@@ -106,7 +106,8 @@ func (v *visit) newChart(from time.Time, step time.Duration, steps int) *chart {
 	c := &chart{from: from, step: step, steps: steps}
 	span, every, layout := step*time.Duration(steps), time.Duration(0), "15:04"
 	for _, minutes := range []int{5, 10, 30, 60, 120, 240, 720, 1440, 2 * 1440, 7 * 1440, 28 * 1440, 364 * 1440} {
-		if every = time.Duration(minutes) * time.Minute; span/every <= 6 {
+		every = time.Duration(minutes) * time.Minute
+		if span/every <= 6 {
 			break
 		}
 	}
@@ -147,9 +148,11 @@ func (c *chart) mark(events []operate.Release) {
 		}
 		t := tick{X: percent(x), Wide: i > 0, TextLeft: x > 0.3}
 		if width := 0.22; t.TextLeft && x <= free {
-			t.Text, free = short(e.Name), x-width
+			t.Text = short(e.Name)
+			free = x - width
 		} else if x+width <= free {
-			t.Text, free = short(e.Name), x
+			t.Text = short(e.Name)
+			free = x
 		}
 		c.Marks = append(c.Marks, t)
 	}

@@ -43,7 +43,8 @@ func readPersian() map[string]string {
 func accepted(header string) string {
 	for tag := range strings.SplitSeq(strings.ToLower(header), ",") {
 		tag, _, _ = strings.Cut(strings.TrimSpace(tag), ";")
-		if tag, _, _ = strings.Cut(tag, "-"); languages[tag].Tag != "" {
+		tag, _, _ = strings.Cut(tag, "-")
+		if languages[tag].Tag != "" {
 			return tag
 		}
 	}

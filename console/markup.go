@@ -68,7 +68,8 @@ func (v *visit) command(c operate.Command) template.HTML {
 func (v *visit) clock(t time.Time) template.HTML { return v.clockAs(time.TimeOnly, t) }
 
 func (v *visit) clockAs(layout string, t time.Time) template.HTML {
-	if t = t.UTC(); t.IsZero() {
+	t = t.UTC()
+	if t.IsZero() {
 		return ""
 	}
 	if t.Format(time.DateOnly) != v.now.UTC().Format(time.DateOnly) {

@@ -23,7 +23,7 @@ func (v *visit) outboxNeeds(p overviewPage) (all []need) {
 		all = append(all, need{rankStopped, "dead", "mail", v.t("A relay of the outbox is unhealthy"), problems(w), v.since(w.Since), v.s("See the outbox"), href("outbox", "state", "waiting")})
 	} else if unrouted := v.outboxError(causes, outbox.Waiting, broker.ErrUnroutable.Error()); unrouted != "" {
 		all = append(all, need{rankDead, "wait", "mail", v.t("Messages of the outbox have no route"), unrouted, "", v.s("See the outbox"), href("outbox", "state", "waiting")})
-	} else if p.recent != nil && p.recent.OutboxStalls(o) || time.Duration(o.Oldest) >= behindAfter {
+	} else if (p.recent != nil && p.recent.OutboxStalls(o)) || time.Duration(o.Oldest) >= behindAfter {
 		all = append(all, need{rankNotice, "wait", "mail", v.t("Messages of the outbox are late"),
 			v.t("A relay runs, but they have waited for more than five minutes.") + v.outboxError(causes, outbox.Waiting, ""),
 			"", v.s("See the outbox"), href("outbox", "state", "waiting")})

@@ -41,7 +41,8 @@ func newContent(data []byte, shown bool, fields []string) content {
 	default:
 		w.text(hex.Dump(data[:min(len(data), mostShown)]))
 	}
-	c.Text, c.Cut = template.HTML(w.html.String()), w.cut
+	c.Text = template.HTML(w.html.String())
+	c.Cut = w.cut
 	return c
 }
 
@@ -57,7 +58,9 @@ func (w *limited) text(s string) {
 		for room > 0 && !utf8.RuneStart(s[room]) {
 			room--
 		}
-		s, w.cut, w.size = s[:room], true, mostShown-room
+		s = s[:room]
+		w.cut = true
+		w.size = mostShown - room
 	}
 	w.size += len(s)
 	w.html.WriteString(template.HTMLEscapeString(visible(s)))

@@ -52,7 +52,8 @@ func (v *visit) replay() error {
 		before += s.Messages
 	}
 	if c := v.counted(b.Consumer); c != nil {
-		p.Paused, p.Silent = c.Paused != nil || c.SelfPaused != nil, c.Silent
+		p.Paused = c.Paused != nil || c.SelfPaused != nil
+		p.Silent = c.Silent
 	}
 	if b.Waiting == 0 {
 		for _, g := range v.readFailures("dead", b.Consumer)().Value.Groups {

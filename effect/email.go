@@ -90,7 +90,8 @@ func writeHeader(text *bytes.Buffer, name, value string) error {
 			line = 0
 		}
 		text.WriteString(" " + word)
-		if line, first = line+1+len(word), false; line > maxLine {
+		line, first = line+1+len(word), false
+		if line > maxLine {
 			return fmt.Errorf("its header %s has a word that doesn't fit into a line of %d bytes", name, maxLine)
 		}
 	}

@@ -99,7 +99,8 @@ func (h HTTP) Do(ctx context.Context, c *Call) ([]byte, error) {
 			return nil, NotDone(fmt.Errorf("yekbar/effect: HTTP.Prepare: %w", err))
 		}
 		if r.URL.Host != host { // the other calls may go to other servers
-			unreachable, h.RetryAfterPerCall = NotDone, true
+			unreachable = NotDone
+			h.RetryAfterPerCall = true
 		}
 	}
 	answer, err := h.send(r, unreachable)
@@ -117,7 +118,7 @@ func (h HTTP) Validate() error {
 	bad := func(format string, args ...any) {
 		errs = append(errs, fmt.Errorf("yekbar/effect: HTTP."+format, args...))
 	}
-	if u, err := url.Parse(h.URL); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+	if u, err := url.Parse(h.URL); err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" {
 		bad("URL is missing or not valid: use https://HOST/PATH")
 	}
 	switch h.Method {

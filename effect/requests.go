@@ -163,7 +163,7 @@ func (l *ledger) objection(err error) error {
 		switch {
 		case status == notSent:
 		case !ofOne && (r.reads || status/100 == 4):
-		case !ofOne && last && (status >= 300 || status >= 200 && yekbar.IsPermanent(err)):
+		case !ofOne && last && (status >= 300 || (status >= 200 && yekbar.IsPermanent(err))):
 		case r.stray:
 			return errStray
 		default:

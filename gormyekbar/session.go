@@ -46,7 +46,9 @@ func Session(ctx context.Context, root *gorm.DB, tx *sql.Tx) *gorm.DB {
 
 	// Open is the only way to get callbacks that root doesn't share. It sends nothing
 	// without a Dialector, and would initialize the plugins again.
-	db.Dialector, db.Plugins, db.DisableAutomaticPing = nil, nil, true
+	db.Dialector = nil
+	db.Plugins = nil
+	db.DisableAutomaticPing = true
 	_, err := gorm.Open(nil, db.Config)
 	db.Dialector, db.Plugins = root.Dialector, maps.Clone(root.Plugins)
 	if err == nil {

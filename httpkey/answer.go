@@ -86,7 +86,7 @@ func decodeAnswer(stored []byte) (*answer, error) {
 func headerValue(s string) string {
 	b := []byte(s) // not runes: a value may be Latin-1
 	for i, c := range b {
-		if c < ' ' && c != '\t' || c == 0x7f {
+		if (c < ' ' && c != '\t') || c == 0x7f {
 			b[i] = ' '
 		}
 	}
@@ -167,7 +167,8 @@ func (r *recorder) keepHeader(h http.Header) {
 func (r *recorder) keepTrailers() {
 	h := r.answer.header
 	for name := range strings.SplitSeq(strings.Join(h["Trailer"], ","), ",") {
-		if name = http.CanonicalHeaderKey(strings.TrimSpace(name)); r.header[name] != nil {
+		name = http.CanonicalHeaderKey(strings.TrimSpace(name))
+		if r.header[name] != nil {
 			h[http.TrailerPrefix+name] = r.header[name]
 		}
 	}

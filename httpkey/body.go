@@ -113,7 +113,7 @@ func sourceOf(reader io.Reader, anyWrapper bool) reflect.Value {
 			break
 		}
 		inner := innerReader(v)
-		if !inner.IsValid() || !anyWrapper && !slices.Contains(plainWrappers, name) {
+		if !inner.IsValid() || (!anyWrapper && !slices.Contains(plainWrappers, name)) {
 			break
 		}
 		v = inner

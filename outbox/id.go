@@ -21,7 +21,8 @@ func idsFor(ctx context.Context, session Session) ids {
 	i := ids{ctx: ctx, session: session}
 	cause, ok := yekbar.CauseFrom(ctx)
 	if memory := messageids.MemoryFrom(ctx); ok && cause.MessageID != "" && memory != nil {
-		i.cause, i.memory = cause, memory
+		i.cause = cause
+		i.memory = memory
 	}
 	return i
 }

@@ -36,7 +36,8 @@ func (s positions) remove(p int64) {
 	}
 	b := s[p/blockSize]
 	b.bits[p%blockSize/64] &^= 1 << (p % 64)
-	if b.n--; b.n == 0 {
+	b.n--
+	if b.n == 0 {
 		delete(s, p/blockSize)
 	}
 }

@@ -23,7 +23,8 @@ func (l *loop) logFailure(call databaseCall, err error) {
 	if !f.causes.Any() {
 		f.first = time.Now()
 	}
-	f.last, f.lastCall = time.Now(), call
+	f.last = time.Now()
+	f.lastCall = call
 	if f.causes.IsNew(err) {
 		l.config.Logger.Warn("yekbar/outbox: a call of the database failed; the relay tries again until it succeeds", "relay", l.config.Name, "call", string(call), "error", err)
 	}

@@ -122,7 +122,7 @@ func shift[T any](s []T, n int) []T {
 
 // lower returns the lower of two positions, where 0 stands for none.
 func lower(a, b int64) int64 {
-	if a == 0 || b != 0 && b < a {
+	if a == 0 || (b != 0 && b < a) {
 		return b
 	}
 	return a
@@ -151,7 +151,8 @@ func (s *sequence) leave(after int64) {
 	if s.more {
 		after = min(after, s.readTo)
 	}
-	if s.more = true; s.awaits != nil {
+	s.more = true
+	if s.awaits != nil {
 		s.awaits.leave(after + 1)
 	}
 	s.readTo = after
@@ -226,7 +227,8 @@ func (l *loop) dropLane(lane Lane) {
 		for _, s := range d.sequences {
 			if s.lane == lane {
 				l.dropAll(s)
-				s.more, s.awaits = false, nil
+				s.more = false
+				s.awaits = nil
 				s.forgetIfDone()
 			}
 		}

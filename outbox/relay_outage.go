@@ -163,18 +163,23 @@ func (l *loop) topicUnavailable(d *destination, name string, t *topic, r *topicR
 	if until := now.Add(r.pause); until.After(t.trouble.until) {
 		t.trouble.until = until
 	}
-	if t.tryNew = true; t.trouble.n >= leaveAfter {
+	t.tryNew = true
+	if t.trouble.n >= leaveAfter {
 		l.leaveTopic(d, name, t)
 	}
 }
 
 func (l *loop) topicAvailable(d *destination, name string, t *topic) {
 	if t.unavailable() {
-		t.trouble, t.tryNew, t.empty = trouble{}, false, false
+		t.trouble = trouble{}
+		t.tryNew = false
+		t.empty = false
 		d.readTopicAgain(t)
-		if d.unavailable--; d.unavailable == 0 && !d.reported.IsZero() {
+		d.unavailable--
+		if d.unavailable == 0 && !d.reported.IsZero() {
 			l.config.Logger.Info("yekbar/outbox: a destination is available again", "relay", l.config.Name, "destination", d.name, "after", time.Since(d.reported))
-			d.reported, d.causes = time.Time{}, warning.Causes{}
+			d.reported = time.Time{}
+			d.causes = warning.Causes{}
 		}
 	}
 	if len(t.outages) == 0 {
@@ -192,7 +197,8 @@ func (d *destination) readTopicAgain(t *topic) {
 	t.first = 0
 	for _, s := range d.sequences {
 		if s.awaits == t {
-			s.more, s.awaits = false, nil
+			s.more = false
+			s.awaits = nil
 			s.forgetIfDone()
 		}
 	}
@@ -206,7 +212,8 @@ func (l *loop) leaveTopic(d *destination, name string, t *topic) {
 		if e.Message.Topic != name {
 			return false
 		}
-		if kept++; kept <= triedInTurn {
+		kept++
+		if kept <= triedInTurn {
 			return false
 		}
 		t.leave(e.Position)

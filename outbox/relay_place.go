@@ -80,7 +80,8 @@ func (l *loop) place(row *Row) {
 		if s != nil && s.fetching {
 			l.leaveRest(s, row.Position-1)
 		} else {
-			d.cursor, d.advancing = row.Position-1, false
+			d.cursor = row.Position - 1
+			d.advancing = false
 		}
 	}
 	if key != "" {

@@ -93,7 +93,8 @@ func (l *loop) finish(s Settled) {
 	if s.Sent || key == "" {
 		return
 	}
-	if l.failing[key]--; l.failing[key] > 0 {
+	l.failing[key]--
+	if l.failing[key] > 0 {
 		return
 	}
 	delete(l.failing, key)

@@ -17,7 +17,8 @@ func toStore(ms []*yekbar.Message) []*yekbar.Message {
 	}
 	stored := make([]*yekbar.Message, len(ms))
 	for i, m := range ms {
-		if stored[i] = m; m.Resend != "" {
+		stored[i] = m
+		if m.Resend != "" {
 			c := *m
 			c.Header = slices.Clone(m.Header)
 			c.Header.Set(resendHeader, m.Resend)
@@ -30,7 +31,8 @@ func toStore(ms []*yekbar.Message) []*yekbar.Message {
 
 // fromStore returns a message from the table as it was added.
 func fromStore(m yekbar.Message) *yekbar.Message {
-	if m.Resend = m.Header.Get(resendHeader); m.Resend != "" {
+	m.Resend = m.Header.Get(resendHeader)
+	if m.Resend != "" {
 		m.Header.Del(resendHeader)
 	}
 	return &m

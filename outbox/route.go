@@ -40,7 +40,7 @@ func (r Route) matches(topic string) bool {
 			return rest != ""
 		}
 		part, after, more := strings.Cut(rest, ".")
-		if part == "" || p != "*" && p != part {
+		if part == "" || (p != "*" && p != part) {
 			return false
 		}
 		rest = after

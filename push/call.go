@@ -96,7 +96,8 @@ func (s *Source) enqueue(ctx context.Context, items []Item) (*call, error) {
 	s.calls.Add(1)
 	s.open[c] = true
 	s.queue = append(s.queue, c)
-	s.lastCall, s.unreachable = c.arrivedAt, nil
+	s.lastCall = c.arrivedAt
+	s.unreachable = nil
 	s.expectWorker()
 	s.wake()
 	return c, nil

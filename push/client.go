@@ -55,7 +55,8 @@ func (s *Source) loop() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.looping, s.loopEnded = false, err
+	s.looping = false
+	s.loopEnded = err
 	s.wake()
 }
 

@@ -89,7 +89,8 @@ func (s *Source) poll(ctx context.Context, limit int) (ds []broker.Delivery, cha
 		return nil, nil, ctx.Err()
 	}
 	if s.loopEnded != nil {
-		err, s.loopEnded = s.loopEnded, nil
+		err = s.loopEnded
+		s.loopEnded = nil
 		return nil, nil, err
 	}
 	s.startClient()
@@ -115,7 +116,8 @@ func (s *Source) poll(ctx context.Context, limit int) (ds []broker.Delivery, cha
 // for it. The worker calls it.
 func (s *Source) Close(ctx context.Context) error {
 	s.mu.Lock()
-	s.closed, s.queue = true, nil
+	s.closed = true
+	s.queue = nil
 	for c := range s.open {
 		c.loseFrom(0, errClosed)
 	}

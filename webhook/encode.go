@@ -133,7 +133,7 @@ func (r *outgoing) addHeaders(m *yekbar.Message, event bool) error {
 	for _, f := range binding.Sent(m) {
 		name := textproto.CanonicalMIMEHeaderKey(f.Name)
 		switch {
-		case event && (binding.Owns(f.Name) || structured && strings.HasPrefix(name, "Ce-")):
+		case event && (binding.Owns(f.Name) || (structured && strings.HasPrefix(name, "Ce-"))):
 			continue
 		case event && name == "Ce-Datacontenttype": // binary mode has Content-Type for it
 			continue
@@ -161,7 +161,7 @@ func headerProblem(name, value string) string {
 		return c <= ' ' || c > '~' || strings.ContainsRune(`"(),/:;<=>?@[\]{}`, c)
 	}):
 		return "its name is empty or has a character that is not permitted"
-	case slices.ContainsFunc([]byte(value), func(c byte) bool { return c < ' ' && c != '\t' || c == 0x7f }):
+	case slices.ContainsFunc([]byte(value), func(c byte) bool { return (c < ' ' && c != '\t') || c == 0x7f }):
 		return "its value has a control character"
 	case strings.Trim(value, " \t") != value:
 		return "its value begins or ends with a space or tab"

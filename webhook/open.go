@@ -82,7 +82,8 @@ func readSecrets(u *brokerurl.URL) ([]string, error) {
 	}
 	var secrets []string
 	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			u.Hide(line)
 			secrets = append(secrets, line)
 		}

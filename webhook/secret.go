@@ -71,12 +71,12 @@ func parseKey(s Scheme, secret string) (key, error) {
 // parsePrivate parses an Ed25519 seed, or a seed followed by its public key.
 func parsePrivate(text string) (key, error) {
 	b, err := decode64(text)
-	if err != nil || len(b) != ed25519.SeedSize && len(b) != ed25519.PrivateKeySize {
+	if err != nil || (len(b) != ed25519.SeedSize && len(b) != ed25519.PrivateKeySize) {
 		return key{}, errors.New("the text after " + prefixPrivate + " is not an Ed25519 private key (32 or 64 bytes, base64)")
 	}
 	private := ed25519.NewKeyFromSeed(b[:ed25519.SeedSize])
 	public, ok := private.Public().(ed25519.PublicKey)
-	if !ok || len(b) == ed25519.PrivateKeySize && !private.Equal(ed25519.PrivateKey(b)) {
+	if !ok || (len(b) == ed25519.PrivateKeySize && !private.Equal(ed25519.PrivateKey(b))) {
 		return key{}, errors.New("the text after " + prefixPrivate + " has a public key that doesn't match the private key")
 	}
 	return key{public: public, private: private}, nil

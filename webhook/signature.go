@@ -85,7 +85,7 @@ func (s *signatures) verify(keys []key, body []byte) bool {
 // requiredHeader returns a header that must occur exactly once.
 func requiredHeader(h http.Header, name string) (string, error) {
 	switch vs := h.Values(name); {
-	case len(vs) == 0 || len(vs) == 1 && vs[0] == "":
+	case len(vs) == 0 || (len(vs) == 1 && vs[0] == ""):
 		return "", fmt.Errorf("the header %s is missing", name)
 	case len(vs) > 1:
 		return "", fmt.Errorf("the header %s is repeated %d times: it may occur once", name, len(vs))

@@ -26,7 +26,8 @@ func (w *Worker) raiseAlarm(ctx context.Context) error {
 	defer cancel()
 	var last error
 	_ = w.untilAnswered(ctx, func(ctx context.Context) error { // last also tells of a timeout
-		if last = w.storeAlarm(ctx); errors.Is(last, yekbar.ErrSchema) { // the backup has older tables, as the store now knows
+		last = w.storeAlarm(ctx)
+		if errors.Is(last, yekbar.ErrSchema) { // the backup has older tables, as the store now knows
 			last = w.storeAlarm(ctx)
 		}
 		return last
@@ -45,7 +46,7 @@ func (w *Worker) storeAlarm(ctx context.Context) error {
 		saved, err = w.can.Positions.Positions(ctx, w.p.Name())
 	}
 	after := shortHash(fmt.Sprint(saved))
-	if err != nil || !isClosed(w.prepared) && stored[w.p.Name()].LostAfter == after {
+	if err != nil || (!isClosed(w.prepared) && stored[w.p.Name()].LostAfter == after) {
 		return err // a worker that is refused again and again must not undo a person's resume
 	}
 	all, err := survey.Consumers(ctx, w.can.Operator)
@@ -61,7 +62,9 @@ func (w *Worker) storeAlarm(ctx context.Context) error {
 		}
 	}
 	return settings.Change(ctx, w.can.Settings, w.p.Name(), func(s *settings.Settings, now time.Time) {
-		s.LostAt, s.LostAfter, s.RecoveredAt = now, after, time.Time{}
+		s.LostAt = now
+		s.LostAfter = after
+		s.RecoveredAt = time.Time{}
 	})
 }
 

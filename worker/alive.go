@@ -36,7 +36,8 @@ type signsOfLife struct {
 // nor a right to it.
 func (w *Worker) readSigns(ctx context.Context) (s signsOfLife, err error) {
 	if store := w.can.Minutes; store != nil {
-		if s.now, err = store.MinuteClock(ctx); err == nil {
+		s.now, err = store.MinuteClock(ctx)
+		if err == nil {
 			s.rows, err = store.LastMinutes(ctx, minutes.Wide, s.now.Add(-silenceCounts-minutes.Wide))
 		}
 	}

@@ -57,7 +57,8 @@ func newBatchSize(c Config, p Processor) *batchSize {
 	b.consumer, _ = p.(interface{ WhyAlone() error })
 	b.size.Store(int64(c.Batch))
 	if c.Batch == Adaptive {
-		b.adaptive, b.largest = true, min(adaptiveLargest, c.Prefetch)
+		b.adaptive = true
+		b.largest = min(adaptiveLargest, c.Prefetch)
 		b.conflicts.handlers = time.Duration(c.Concurrency)
 		b.size.Store(1)
 	}
@@ -118,7 +119,7 @@ func fitsBatch(p pace) int {
 // only after errors that large batches cause, such as deadlocks.
 func (b *batchSize) failed(results []yekbar.BatchResult) bool {
 	for _, r := range results {
-		if b.adaptive && r.Err != nil || errors.Is(r.Err, yekbar.ErrTransient) || errors.Is(r.Err, yekbar.ErrTimeout) {
+		if (b.adaptive && r.Err != nil) || errors.Is(r.Err, yekbar.ErrTransient) || errors.Is(r.Err, yekbar.ErrTimeout) {
 			return true
 		}
 	}

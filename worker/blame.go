@@ -76,15 +76,22 @@ func blame(err error, e evidence) ruling {
 	unclear, boundary := (*callerror.UnclearError)(nil), (*yekbar.BoundaryError)(nil)
 	switch {
 	case errors.As(err, &boundary) && boundary.Escaped:
-		r.counts, r.reason, r.atOnce = false, yekbar.ReasonBoundary, true
+		r.counts = false
+		r.reason = yekbar.ReasonBoundary
+		r.atOnce = true
 	case errors.As(err, &unclear) && unclear.Retry == callerror.Never:
-		r.counts, r.reason, r.atOnce = false, yekbar.ReasonUnknown, true
+		r.counts = false
+		r.reason = yekbar.ReasonUnknown
+		r.atOnce = true
 	case unclear != nil && unclear.Retry == callerror.Limited:
 		r.reason = yekbar.ReasonUnknown
 	case unclear != nil, lostConnection && e.lossesBeside < 2:
-		r.counts, r.reason = false, ""
+		r.counts = false
+		r.reason = ""
 	case yekbar.IsPermanent(err):
-		r.reason, r.atOnce, r.inARow = yekbar.ReasonPermanent, true, !e.acquitsRelease
+		r.reason = yekbar.ReasonPermanent
+		r.atOnce = true
+		r.inARow = !e.acquitsRelease
 	}
 	switch {
 	case r.atOnce:
@@ -93,14 +100,17 @@ func blame(err error, e evidence) ruling {
 	case e.overtaken, e.repeated && unclear != nil && unclear.Retry == callerror.Unlimited:
 		r.inARow = false // on a quiet day, such repeats are all that a worker sees
 	case is(callerror.ErrDenied):
-		r.counts, r.reason = false, ""
+		r.counts = false
+		r.reason = ""
 	}
 	if e.releaseBroken && r.inARow {
 		r.fault = theRelease
 		// A message that may have taken effect is dead all the same: another try can't
 		// make that clear.
 		if !r.atOnce || !yekbar.MayRepeat(r.reason) {
-			r.counts, r.reason, r.atOnce = false, "", false
+			r.counts = false
+			r.reason = ""
+			r.atOnce = false
 		}
 	}
 	return r

@@ -34,7 +34,7 @@ func (h choreHealth) note(ctx context.Context, topic, what string, err error) {
 	}
 
 	databaseAnswers := time.Since(h.paused.answeredAt()) < pauseTrusted
-	timedOut := gaveUpWaiting(err) || errors.Is(err, context.Canceled) && errors.Is(ctx.Err(), context.DeadlineExceeded) // see takeDue
+	timedOut := gaveUpWaiting(err) || (errors.Is(err, context.Canceled) && errors.Is(ctx.Err(), context.DeadlineExceeded)) // see takeDue
 	if blocked := h.blockedFor(topic, databaseAnswers && timedOut); blocked >= h.patience {
 		err = fmt.Errorf("%w; no try has got through for %v: %s", err, blocked.Round(time.Second), blockedAdvice)
 	} else if ctx.Err() != nil || outage(err) || lostConflict(err) {
@@ -58,5 +58,5 @@ func gaveUpWaiting(err error) bool {
 	case "55P03", "1205": // a lock timeout
 		return true
 	}
-	return errors.Is(err, yekbar.ErrInFlight) || errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, broker.ErrOutage)
+	return errors.Is(err, yekbar.ErrInFlight) || (errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, broker.ErrOutage))
 }

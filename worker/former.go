@@ -108,7 +108,8 @@ type naming struct {
 // take registers the consumer, and makes the second and third step of a rename. Only its
 // first call passes FormerNames: a later one could reverse a newer rename.
 func (n *naming) take(ctx context.Context, r yekbar.Registration) error {
-	r.Consumer, r.PauseFirst = n.consumer, true
+	r.Consumer = n.consumer
+	r.PauseFirst = true
 	err := n.registry.Register(ctx, r)
 	for began, pause := time.Now(), settings.RenameNotice; errors.Is(err, settings.ErrMoveWaits); pause = askFormerEvery {
 		if time.Since(began) > openClaimsWithin && n.health.set("rename", err) {
@@ -139,7 +140,7 @@ func wasRenamed(err error) bool { return errors.As(err, new(*yekbar.RenamedError
 // follow moves late rows, such as effects that a process of the old release has planned.
 // It also ends a worker that a rename has paused.
 func (n *naming) follow(ctx context.Context) {
-	if n.registry == nil || !n.hasFormer && !n.paused.now() {
+	if n.registry == nil || (!n.hasFormer && !n.paused.now()) {
 		return
 	}
 	n.health.watch("rename", movingClaims, moveWithin)

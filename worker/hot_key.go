@@ -49,7 +49,7 @@ func (w *Worker) becomesHot(j *job) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	maps.DeleteFunc(k.byKey, func(key string, h hotKey) bool {
-		return key == j.key || time.Since(h.drained) > time.Minute && !w.keys.has(key)
+		return key == j.key || (time.Since(h.drained) > time.Minute && !w.keys.has(key))
 	})
 	if hot {
 		k.byKey[j.key] = hotKey{each: 2 * l.message, drained: time.Now()}
@@ -64,7 +64,8 @@ func (k *hotKeys) take(key string) (wait time.Duration) {
 	defer k.mu.Unlock()
 	h, hot := k.byKey[key]
 	backlog := max(0, time.Until(h.drained))
-	if wait = backlog - hotBacklog*h.each; hot && wait <= 0 {
+	wait = backlog - hotBacklog*h.each
+	if hot && wait <= 0 {
 		h.drained = time.Now().Add(backlog + h.each)
 		k.byKey[key] = h
 	}

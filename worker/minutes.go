@@ -47,7 +47,8 @@ var problemTexts = map[string]string{
 func (w *Worker) reading() minutes.Reading {
 	c, problems := &w.counters, w.problems()
 	r := minutes.Reading{Applied: c.applied.Load(), Duplicates: c.duplicates.Load() + c.outdated.Load(), Failed: c.failed.Load(), Died: c.setAside.Load()}
-	if r.Unfinished = w.leftRunning.Load(); r.Unfinished {
+	r.Unfinished = w.leftRunning.Load()
+	if r.Unfinished {
 		problems["stuck"] = errStuck
 	}
 	for _, topic := range slices.Sorted(maps.Keys(problems)) {

@@ -41,7 +41,9 @@ func (m *paceMeter) learn(n int, took, inHandlers time.Duration) {
 	if now.Sub(m.endedAt) >= paceLasts {
 		m.attempts = 0
 	}
-	m.attempts, m.last, m.endedAt = min(m.attempts+1, prefetchLargest), took, now
+	m.attempts = min(m.attempts+1, prefetchLargest)
+	m.last = took
+	m.endedAt = now
 }
 
 func (m *paceMeter) now() pace {

@@ -34,7 +34,7 @@ type positionKeeper struct {
 
 // able reports whether there are witnesses to look for, or positions to store.
 func (k *positionKeeper) able() bool {
-	return k.claims.store != nil || k.positioner != nil && k.store != nil
+	return k.claims.store != nil || (k.positioner != nil && k.store != nil)
 }
 
 // save stores the broker's positions, unless they are unchanged or a witness is missing.
@@ -128,7 +128,7 @@ func (k *positionKeeper) checkWitnessesBy(ctx context.Context, read batchRead, b
 func (k *positionKeeper) claimIsMissing(ctx context.Context, id string, v *witness) (bool, error) {
 	c, known, err := k.claims.find(ctx, id)
 	stored := trail.Claim{State: c.State, Ignored: messageids.IsIgnored(c.Result)}
-	if known && v.matches(stored) || err != nil {
+	if (known && v.matches(stored)) || err != nil {
 		return false, err
 	}
 	if k.window.store != nil {

@@ -46,7 +46,7 @@ type prefetchRule struct {
 func (w *Worker) newPrefetchRule() prefetchRule {
 	c, caps := w.config, w.caps
 	r := prefetchRule{handlers: c.Concurrency, batch: c.Batch, prefetch: c.Prefetch, set: w.asGiven.Prefetch > 0}
-	r.grows = !r.set && caps.MaxAttempts == 0 && (caps.Extendable || caps.Lease <= 0 && caps.AckInOrder)
+	r.grows = !r.set && caps.MaxAttempts == 0 && (caps.Extendable || (caps.Lease <= 0 && caps.AckInOrder))
 	r.extraRetries = r.grows && w.order == Unordered // otherwise whole lines would wait
 	return r
 }
@@ -107,7 +107,7 @@ func (r prefetchRule) room(l load, size int) int {
 	if l.tooLarge > 0 {
 		mostBytes = maxUnstorableBytes
 	}
-	if l.held >= enough && n < most/4 || l.bytes >= mostBytes && l.held > 2*r.handlers {
+	if (l.held >= enough && n < most/4) || (l.bytes >= mostBytes && l.held > 2*r.handlers) {
 		return 0
 	}
 	idleHandlers := r.handlers - l.active() + l.retrying
@@ -117,7 +117,7 @@ func (r prefetchRule) room(l load, size int) int {
 // mayRetryHere reports whether one more message may wait in the worker for its next attempt.
 // That is cheaper than parking it, and after a kill it comes back sooner.
 func (r prefetchRule) mayRetryHere(l load) bool {
-	return l.retrying < max(1, r.prefetch/4) || r.extraRetries && l.retrying < prefetchLargest/4 && l.bytes < prefetchBytes/2
+	return l.retrying < max(1, r.prefetch/4) || (r.extraRetries && l.retrying < prefetchLargest/4 && l.bytes < prefetchBytes/2)
 }
 
 // surplus returns how many deliveries the worker holds only because it was faster before.

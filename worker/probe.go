@@ -62,7 +62,7 @@ func harmless(err error) bool {
 		return true
 	}
 	unclear, boundary := (*callerror.UnclearError)(nil), (*yekbar.BoundaryError)(nil)
-	if errors.As(err, &unclear) && (unclear.Brief || unclear.Retry == callerror.Never) || errors.As(err, &boundary) && boundary.Escaped {
+	if (errors.As(err, &unclear) && (unclear.Brief || unclear.Retry == callerror.Never)) || (errors.As(err, &boundary) && boundary.Escaped) {
 		return false
 	}
 	_, asked := yekbar.RetryPause(err)

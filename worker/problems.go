@@ -178,13 +178,13 @@ func (p *problems) lapsed(topic string, at time.Time, a activity) bool {
 	quiet := time.Since(at)
 	switch topic {
 	case "database":
-		return (a.idle || a.paused) && (a.answeredAt.After(at) || a.answeredAt.IsZero() && quiet > retriedWithin)
+		return (a.idle || a.paused) && (a.answeredAt.After(at) || (a.answeredAt.IsZero() && quiet > retriedWithin))
 	case "destination":
-		return a.paused || a.idle && quiet > retriedWithin
+		return a.paused || (a.idle && quiet > retriedWithin)
 	case "broker", "parked":
 		return a.paused || quiet > retriedWithin
 	case "hold": // a message that was given back returns after pausedRetry
-		return a.paused || len(p.unheld) == 0 && (a.done > p.done || quiet > pausedRetry+retriedWithin)
+		return a.paused || (len(p.unheld) == 0 && (a.done > p.done || quiet > pausedRetry+retriedWithin))
 	case "rename":
 		return quiet > moveLateEvery+retriedWithin
 	}

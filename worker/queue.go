@@ -96,13 +96,15 @@ func (q *queue) add(j *job) []*job {
 	if q.givenBack[j.key] && len(line) == 0 && j.parked == nil && !j.last { // a last delivery would not come again
 		j.next = giveBack(0)
 	}
-	if q.lines[j.key] = append(line, j); len(line) == 0 {
+	q.lines[j.key] = append(line, j)
+	if len(line) == 0 {
 		return q.move(j, nil)
 	}
 	if q.givenBack == nil || j.parked != nil { // otherwise it has arrived earlier
 		outdateIfLost(line)
 	}
-	if q.behind++; j.urgent.Load() {
+	q.behind++
+	if j.urgent.Load() {
 		return q.hurry(line)
 	}
 	return nil
@@ -119,7 +121,8 @@ func (q *queue) take(n int) batch {
 		case len(q.suspects) > 0:
 			// No other batch begins, so the suspect soon runs alone.
 			if q.running == 0 {
-				q.running, q.alone = 1, true
+				q.running = 1
+				q.alone = true
 				return batch{jobs: []*job{pop(&q.suspects)}, alone: true}
 			}
 		case len(q.ready) > 0:
@@ -149,12 +152,15 @@ func (q *queue) takeReady(n int) (jobs []*job) {
 		if !j.joinsBatch() && len(jobs) > 0 {
 			break
 		}
-		if jobs = append(jobs, pop(&q.ready)); !j.joinsBatch() {
+		jobs = append(jobs, pop(&q.ready))
+		if !j.joinsBatch() {
 			break
 		}
 		line := q.lines[j.key]
 		for i := 1; q.shareKey && i < len(line) && len(jobs) < n && line[i].joinsBatch(); i++ {
-			jobs, line[i].before, line[i].next = append(jobs, line[i]), line[i-1], untried
+			jobs = append(jobs, line[i])
+			line[i].before = line[i-1]
+			line[i].next = untried
 			q.behind--
 		}
 	}
@@ -221,7 +227,8 @@ func (q *queue) move(j *job, out []*job) []*job {
 			return append(out, j)
 		case j.urgent.Load():
 			q.countWait()
-			q.urgent, q.unstored = append(q.urgent, j), q.unstored+1
+			q.urgent = append(q.urgent, j)
+			q.unstored = q.unstored + 1
 			q.urgentChanged.Broadcast()
 			return out
 		default:
@@ -233,20 +240,24 @@ func (q *queue) move(j *job, out []*job) []*job {
 			q.changed.Signal()
 			return out
 		}
-		if out = append(out, j); j.key == "" {
+		out = append(out, j)
+		if j.key == "" {
 			return out
 		}
 		followers := q.lines[j.key][1:]
 		if j.next != acknowledge && !mayGoOnWithout(j, followers) {
 			for _, f := range followers {
-				if f.next = giveBack(0); f.lost() {
+				f.next = giveBack(0)
+				if f.lost() {
 					f.next = drop
 				}
 			}
 			if q.givenBack != nil {
 				q.givenBack[j.key] = true
 			}
-			out, q.behind, followers = append(out, followers...), q.behind-len(followers), nil
+			out = append(out, followers...)
+			q.behind = q.behind - len(followers)
+			followers = nil
 		}
 		if len(followers) == 0 {
 			delete(q.lines, j.key)
@@ -322,7 +333,9 @@ func (q *queue) close() (out []*job) {
 	for _, j := range slices.Concat(q.urgent, q.suspects, q.ready) {
 		out = q.move(j, out)
 	}
-	q.urgent, q.ready, q.suspects = nil, nil, nil
+	q.urgent = nil
+	q.ready = nil
+	q.suspects = nil
 	q.changed.Broadcast()
 	q.urgentChanged.Broadcast()
 	return out

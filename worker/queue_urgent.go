@@ -53,7 +53,8 @@ func (q *queue) delay(pause yekbar.Backoff) (end func()) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		q.countWait()
-		if q.delays--; q.delays == 0 {
+		q.delays--
+		if q.delays == 0 {
 			q.changed.Broadcast()
 		}
 	}

@@ -64,7 +64,7 @@ func (w *Worker) mayBeTooOld(j *job) bool {
 	}
 	received, keep := stamped.ReceivedAt(), w.p.Retention()
 	watermark, now, ok := w.window.now()
-	return !ok || received.Before(watermark) || keep != yekbar.KeepForever && now.Sub(received) > keep/2
+	return !ok || received.Before(watermark) || (keep != yekbar.KeepForever && now.Sub(received) > keep/2)
 }
 
 // setAsideIfTooOld sets a message aside that the broker received before the

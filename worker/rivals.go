@@ -113,7 +113,7 @@ func (w *Worker) findRivals(ctx context.Context) (rivals []rival, registered boo
 	shares := func(name string) bool { return w.readsOneOf(stored[name].Queues) }
 	all = slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool {
 		unknown := (len(queues) == 0 || len(stored[c.Name].Queues) == 0) && c.Subscription != "" && c.Subscription == w.caps.Subscription
-		return slices.Contains(w.claims.names, c.Name) || !shares(c.Name) && !unknown
+		return slices.Contains(w.claims.names, c.Name) || (!shares(c.Name) && !unknown)
 	})
 	if len(all) == 0 {
 		return nil, false, nil
@@ -130,7 +130,7 @@ func (w *Worker) findRivals(ctx context.Context) (rivals []rival, registered boo
 	}
 	for _, c := range all {
 		order := stored[c.Name].QueuesAt.Compare(stored[own].QueuesAt)
-		cameFirst := !shares(own) || order < 0 || order == 0 && c.Name < own
+		cameFirst := !shares(own) || order < 0 || (order == 0 && c.Name < own)
 		if l := signs.of(c); l >= stirring {
 			rivals = append(rivals, rival{ConsumerStatus: c, life: l, certain: shares(c.Name), cameFirst: cameFirst})
 		}

@@ -208,7 +208,7 @@ func (w *Worker) findVictims(ctx context.Context, ids map[string]bool) (dead []*
 		if err != nil {
 			return nil, err
 		}
-		if handlersFault(h.Reason) && h.Version != "" && (ids[h.MessageID] || fresh && now.Sub(h.At) < reviveWithin) {
+		if handlersFault(h.Reason) && h.Version != "" && (ids[h.MessageID] || (fresh && now.Sub(h.At) < reviveWithin)) {
 			dead = append(dead, h)
 		}
 	}

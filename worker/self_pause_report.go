@@ -54,11 +54,13 @@ func (r *selfPauseReport) write(ctx context.Context, stopping bool) {
 	var err error
 	switch {
 	case reason != "" && time.Since(r.reportedAt) >= reportSelfPauseEvery:
-		if _, err = r.attempts.AddFailure(ctx, r.consumer, yekbar.SelfPauseID, reason); err == nil {
+		_, err = r.attempts.AddFailure(ctx, r.consumer, yekbar.SelfPauseID, reason)
+		if err == nil {
 			r.reportedAt = time.Now()
 		}
 	case reason == "" && !r.reportedAt.IsZero():
-		if err = r.attempts.ClearAttempts(ctx, r.consumer, yekbar.SelfPauseID); err == nil {
+		err = r.attempts.ClearAttempts(ctx, r.consumer, yekbar.SelfPauseID)
+		if err == nil {
 			r.reportedAt = time.Time{}
 		}
 	}

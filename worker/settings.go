@@ -59,7 +59,7 @@ func (w *Worker) checkSettings(ctx context.Context) (err error) {
 	}
 	for _, name := range w.claims.names {
 		s, stored := r.all[name]
-		if !stored || s.Scope == "" && s.SQLScope == "" && s.Import == (settings.Import{}) {
+		if !stored || (s.Scope == "" && s.SQLScope == "" && s.Import == (settings.Import{})) {
 			continue
 		}
 		r.own = s
@@ -99,11 +99,13 @@ func (w *Worker) storeSettings(ctx context.Context) error {
 	var changes []yekbar.Warning
 	err := settings.Change(ctx, store, name, func(s *settings.Settings, now time.Time) {
 		if !keysMatter {
-			s.Scope, s.OwnID = c.Scope, c.OwnID
+			s.Scope = c.Scope
+			s.OwnID = c.OwnID
 		}
 		changes = s.Start(name, c, found, now)
 		if queues := w.queueHashes(); !slices.Equal(s.Queues, queues) {
-			s.Queues, s.QueuesAt = queues, now
+			s.Queues = queues
+			s.QueuesAt = now
 		}
 		s.PushLimit = w.pushLimit()
 		s.Gap = settings.Gap{} // this start has found none

@@ -126,7 +126,8 @@ func (w *Worker) Stats() Stats {
 		}
 	}
 	if held != nil {
-		s.OldestParked, s.Estimated = held.OldestParked, held.Estimated
+		s.OldestParked = held.OldestParked
+		s.Estimated = held.Estimated
 	}
 	return s
 }

@@ -49,7 +49,7 @@ func (w *Worker) firstSuspicion(j *job) suspicion {
 	}
 	return suspicionOf(history{
 		redelivered: j.seenBefore,
-		lastChances: j.urgent.Load() || w.caps.MaxAttempts > 0 && !w.guardsLimit(),
+		lastChances: j.urgent.Load() || (w.caps.MaxAttempts > 0 && !w.guardsLimit()),
 		oneHandler:  w.config.Concurrency == 1 && w.tenantReader == nil, // a suspect never gives way to other tenants
 	})
 }
@@ -112,7 +112,7 @@ func (w *Worker) releaseFlag(ctx context.Context, j *job) {
 	id := flagID(j)
 	owner, _ := w.flagged.Load(id)
 	defer w.flagged.CompareAndDelete(id, j)
-	if j.next == acknowledge || owner == j && j.suspicion != suspect && j.failures.Failed < w.config.MaxAttempts {
+	if j.next == acknowledge || (owner == j && j.suspicion != suspect && j.failures.Failed < w.config.MaxAttempts) {
 		j.mayHaveFlag = false
 		// A flag that stays for now lets its message run alone, but counts as no crash.
 		_, _ = w.left.remove(ctx, id, func(ctx context.Context) error { return w.can.Attempts.ClearAttempts(ctx, w.p.Name(), id) })

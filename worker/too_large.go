@@ -48,7 +48,8 @@ func (l *tooLargeMessages) acknowledged(j *job) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.last == j {
-		l.last, l.err = nil, nil
+		l.last = nil
+		l.err = nil
 	}
 }
 
@@ -58,7 +59,8 @@ func (l *tooLargeMessages) problem() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Since(l.at) > 2*tooLargeBackoff.Max {
-		l.last, l.err = nil, nil
+		l.last = nil
+		l.err = nil
 	}
 	return l.err
 }
@@ -66,14 +68,15 @@ func (l *tooLargeMessages) problem() error {
 // setAsideIfStuck keeps a message from the handler that was stuck with it in its last
 // attempt. Each further try would use up a handler, until none is left for the others.
 func (w *Worker) setAsideIfStuck(ctx context.Context, j *job) (v verdict, decided bool) {
-	if j.parked != nil || !j.seenBefore && j.refusals == 0 {
+	if j.parked != nil || (!j.seenBefore && j.refusals == 0) {
 		return verdict{}, false
 	}
 	failures, stuck := w.tooLarge.stuck.Load(j.id())
 	if !stuck || w.ignores(j) {
 		return verdict{}, false
 	}
-	if v = w.setAside(ctx, j, yekbar.ReasonAttempts, errStuck, failures.(yekbar.Attempts)); v.decision == acknowledge {
+	v = w.setAside(ctx, j, yekbar.ReasonAttempts, errStuck, failures.(yekbar.Attempts))
+	if v.decision == acknowledge {
 		w.tooLarge.stuck.Delete(j.id())
 	}
 	return v, true

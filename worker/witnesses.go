@@ -90,7 +90,8 @@ func (x *witnesses) note(newest *witness) {
 		x.last = nil
 	}
 	x.last = append(x.last[max(0, len(x.last)+1-x.concurrent):], newest)
-	x.added, x.broken = true, false
+	x.added = true
+	x.broken = false
 }
 
 // DatabaseLost implements handling.Watcher. The next claim may be in another database.
@@ -122,7 +123,8 @@ func (x *witnesses) firstMissing(
 	for i, v := range all {
 		ids[i] = v.id()
 	}
-	x.earlier, x.added = nil, false
+	x.earlier = nil
+	x.added = false
 	x.mu.Unlock()
 
 	found, err := findAll(ids)
@@ -147,7 +149,8 @@ func (x *witnesses) firstMissing(
 func (x *witnesses) putBack(earlier []*witness) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.earlier, x.added = append(earlier, x.earlier...), true
+	x.earlier = append(earlier, x.earlier...)
+	x.added = true
 }
 
 // witness notes one applied message of a transaction. One is enough, because all

@@ -14,7 +14,7 @@ import (
 func (r *trial[Tx]) laneOf(m *yekbar.Message) int {
 	m = r.described[slices.Index(r.Messages, m)]
 	return slices.IndexFunc(r.described, func(first *yekbar.Message) bool {
-		return first == m || r.Order == worker.Strict || r.Order == worker.ByKey && m.OrderingKey != "" && m.OrderingKey == first.OrderingKey
+		return first == m || r.Order == worker.Strict || (r.Order == worker.ByKey && m.OrderingKey != "" && m.OrderingKey == first.OrderingKey)
 	})
 }
 

@@ -112,7 +112,8 @@ func (r *trial[Tx]) wantSame(expected, found, what, likely string) error {
 		return nil
 	}
 	f := r.failure(what, likely)
-	f.Expected, f.Found = expected, found
+	f.Expected = expected
+	f.Found = found
 	return f
 }
 

@@ -57,7 +57,8 @@ func (c *Calls) Begin(ctx context.Context) (_ context.Context, end func(), err e
 func (c *Calls) Refuse() (first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	first, c.refusing = !c.refusing, true
+	first = !c.refusing
+	c.refusing = true
 	return first
 }
 

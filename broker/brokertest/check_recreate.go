@@ -43,7 +43,8 @@ func recreated(e *env) {
 	e.wantMessages(ds, want)
 	e.ack(ds...)
 
-	if positioner, _ = s.(broker.Positioner); positioner == nil {
+	positioner, _ = s.(broker.Positioner)
+	if positioner == nil {
 		return
 	}
 	var since []string

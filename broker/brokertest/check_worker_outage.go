@@ -26,7 +26,9 @@ func databaseOutage(e *env) {
 	db := newDatabase()
 	const prefetch = 4
 	w := e.startWorker(e.sources[0], db, applyAlways, func(c *worker.Config) {
-		c.Concurrency, c.Prefetch, c.MaxAttempts = 2, prefetch, 1
+		c.Concurrency = 2
+		c.Prefetch = prefetch
+		c.MaxAttempts = 1
 		c.SingleProcess = true // it gives nothing back, however long the lease is
 	})
 	e.publish(&yekbar.Message{ID: "first"})
@@ -51,7 +53,7 @@ func databaseOutage(e *env) {
 	if e.caps.Lease == 0 || e.caps.Extendable {
 		for _, id := range ids {
 			// Without a lease nothing expires, and RabbitMQ may count a delivery that it never sent.
-			if all := w.received.of(id); len(all) != 1 || all[0].attempt > 1 && e.caps.Lease > 0 {
+			if all := w.received.of(id); len(all) != 1 || (all[0].attempt > 1 && e.caps.Lease > 0) {
 				e.fail("message %q was delivered %d times, the last time as attempt %d; want once, because the worker extended its lease", id, len(all), all[len(all)-1].attempt)
 			}
 		}
@@ -121,7 +123,7 @@ func stopFull(e *env) {
 	first.end()
 	// On a slow machine a handler times out before the stop, and its message may be parked.
 	mayPark := timedOut.Load() && attempts > 1
-	if s := first.worker.Stats(); s.SetAside > 0 || s.Parked > 0 && !mayPark || s.Acked > s.Parked {
+	if s := first.worker.Stats(); s.SetAside > 0 || (s.Parked > 0 && !mayPark) || s.Acked > s.Parked {
 		e.fail("the stopped worker has %d dead, %d parked and %d acknowledged messages, want none: no handler had finished", s.SetAside, s.Parked, s.Acked)
 	}
 	second := e.startWorker(e.source(), db, applyAlways, config)

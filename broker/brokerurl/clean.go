@@ -96,7 +96,7 @@ func (u *URL) cover(text, secret string) string {
 			return b.String()
 		}
 		setting := strings.HasSuffix(before, "=") && !publicSetting.MatchString(before)
-		if setting || strings.HasPrefix(after, "@") || strings.HasSuffix(before, ":") && !isPort(before) {
+		if setting || strings.HasPrefix(after, "@") || (strings.HasSuffix(before, ":") && !isPort(before)) {
 			b.WriteString(hiddenText)
 		} else {
 			b.WriteString(secret)

@@ -33,7 +33,7 @@ func ParseDuration(text string) (time.Duration, error) {
 		return total, nil
 	}
 	d, err := time.ParseDuration(rest)
-	if err != nil || total > 0 && (d < 0 || d > math.MaxInt64-total) {
+	if err != nil || (total > 0 && (d < 0 || d > math.MaxInt64-total)) {
 		return 0, durationError(text)
 	}
 	return total + d, nil

@@ -94,7 +94,8 @@ func (u *URL) parseAuthority(text string) error {
 			return errors.New("it has two @ before the hosts; write an @ in user or password as %40")
 		}
 		user, password, _ := strings.Cut(text[:at], ":")
-		u.hasUser, u.hasPassword = true, password != ""
+		u.hasUser = true
+		u.hasPassword = password != ""
 		var userErr, passwordErr error
 		u.user, userErr = url.PathUnescape(user)
 		u.password, passwordErr = url.PathUnescape(password)

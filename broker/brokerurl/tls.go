@@ -73,7 +73,7 @@ func (u *URL) TLS(base *tls.Config) (*tls.Config, error) {
 // often sees only that the connection was closed.
 func (u *URL) tlsAdvice(err error) string {
 	var network *net.OpError
-	closed := errors.Is(err, io.EOF) || errors.As(err, &network) && network.Op != "dial" && !network.Timeout()
+	closed := errors.Is(err, io.EOF) || (errors.As(err, &network) && network.Op != "dial" && !network.Timeout())
 	switch {
 	case !u.Secure():
 	case errors.As(err, new(x509.UnknownAuthorityError)):

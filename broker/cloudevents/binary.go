@@ -91,11 +91,11 @@ func (b *Binding) ReadVerbatim(m *yekbar.Message, from time.Time) (structured bo
 func (b *Binding) Encoded(m *yekbar.Message) bool {
 	return !b.Percent || !slices.ContainsFunc(m.Header, func(f yekbar.HeaderField) bool {
 		name, _ := b.attribute(f.Name)
-		if name != "id" && name != "source" || !slices.Contains(f.Value, '%') {
+		if (name != "id" && name != "source") || !slices.Contains(f.Value, '%') {
 			return false
 		}
 		plain, err := b.decode(string(f.Value))
-		return err != nil || !strings.EqualFold(b.encode(plain), string(f.Value)) || name == "source" && strings.Contains(plain, " ")
+		return err != nil || !strings.EqualFold(b.encode(plain), string(f.Value)) || (name == "source" && strings.Contains(plain, " "))
 	})
 }
 

@@ -46,7 +46,8 @@ func (b *Binding) attribute(header string) (name string, ok bool) {
 		header = strings.ToLower(header)
 	}
 	for _, p := range append([]string{b.Prefix}, b.Also...) {
-		if name, ok = strings.CutPrefix(header, p); ok {
+		name, ok = strings.CutPrefix(header, p)
+		if ok {
 			return name, name != ""
 		}
 	}
@@ -97,7 +98,8 @@ func unquote(s string) string {
 			return s // this is not one quoted string
 		}
 		if in[i] == '\\' {
-			if i++; i == len(in) {
+			i++
+			if i == len(in) {
 				return s
 			}
 		}

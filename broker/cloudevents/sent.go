@@ -88,5 +88,5 @@ func (b *Binding) sentHeader(m *yekbar.Message, f yekbar.HeaderField) (sent yekb
 // true for specversion.
 func hasAttribute(m *yekbar.Message, attribute string) bool {
 	f, ok := fieldOf(attribute)
-	return attribute == specVersion || ok && f.get(m) != ""
+	return attribute == specVersion || (ok && f.get(m) != "")
 }

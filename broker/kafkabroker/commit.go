@@ -70,7 +70,7 @@ func (p *partition) target(leaving bool) (commitTarget, bool) {
 	to := p.prefix()
 	t := commitTarget{p: p, offset: to, metadata: p.openMetadata()}
 	t.metadata.clean = leaving && p.nothingDeliveredAfter(to.Offset)
-	return t, p.state != revoked && to.Offset >= 0 && (to.Offset > p.committed || leaving && p.markedOpen)
+	return t, p.state != revoked && to.Offset >= 0 && (to.Offset > p.committed || (leaving && p.markedOpen))
 }
 
 // nothingDeliveredAfter reports whether no message at or after an offset was delivered.

@@ -124,7 +124,7 @@ func checkTopics(ctx context.Context, b *kgo.Broker, c TopicConfig, mayHaveGrown
 		if t.Topic != nil {
 			name = *t.Topic
 		}
-		fits := len(t.Partitions) == c.Partitions || mayHaveGrown && len(t.Partitions) > c.Partitions
+		fits := len(t.Partitions) == c.Partitions || (mayHaveGrown && len(t.Partitions) > c.Partitions)
 		switch err := kerr.ErrorForCode(t.ErrorCode); {
 		case kerr.IsRetriable(err):
 			return fmt.Errorf("%w: %w", errNotYet, err)

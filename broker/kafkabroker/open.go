@@ -74,7 +74,8 @@ func OpenSourceWith(ctx context.Context, rawURL string, options ...kgo.Opt) (bro
 		return nil, err
 	}
 	c.Options = append(c.Options, options...)
-	share.Brokers, share.Options = c.Brokers, c.Options
+	share.Brokers = c.Brokers
+	share.Options = c.Options
 	valid := c.Validate
 	if c.Protocol == Share {
 		valid = share.Validate
@@ -83,7 +84,9 @@ func OpenSourceWith(ctx context.Context, rawURL string, options ...kgo.Opt) (bro
 		return nil, u.Clean(err)
 	}
 	if ensure {
-		topic.Brokers, topic.Topics, topic.Options = c.Brokers, c.Topics, c.Options
+		topic.Brokers = c.Brokers
+		topic.Topics = c.Topics
+		topic.Options = c.Options
 		if err := ensureTopics(ctx, topic, true); err != nil {
 			return nil, u.Clean(err)
 		}

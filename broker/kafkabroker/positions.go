@@ -164,7 +164,8 @@ func (s *Source) readBack(ctx context.Context, at topicPartition, first, to int6
 				if err != nil {
 					continue // the worker declared it dead, because it can't be decoded
 				}
-				if limit--; limit < 0 || !yield(m, nil) {
+				limit--
+				if limit < 0 || !yield(m, nil) {
 					return
 				}
 			}

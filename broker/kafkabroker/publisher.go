@@ -154,7 +154,8 @@ func (p *Publisher) records(ctx context.Context, ms []*yekbar.Message, errs []er
 			_, topics[m.Topic] = p.limits.topicLimit(asking, m.Topic, limitAge)
 			cancel()
 		}
-		if errs[i] = topics[m.Topic]; errs[i] != nil {
+		errs[i] = topics[m.Topic]
+		if errs[i] != nil {
 			continue
 		}
 		which = append(which, i)

@@ -46,7 +46,7 @@ func (c PublisherConfig) Validate() error {
 	if len(c.Brokers) == 0 {
 		bad("Brokers is empty: name at least one as host:port")
 	}
-	if c.Timeout < 0 || c.Timeout > 0 && c.Timeout < time.Second {
+	if c.Timeout < 0 || (c.Timeout > 0 && c.Timeout < time.Second) {
 		bad("Timeout is %v: use at least 1 s, or 0 for %v", c.Timeout, defaultTimeout)
 	}
 	if _, ok := compressions[c.Compression]; !ok {

@@ -54,7 +54,8 @@ func (a *acknowledgement) resolve(err error) {
 		d.lockEnd = time.Now().Add(d.source.lockDuration())
 		d.timer.Reset(d.source.lockDuration())
 	default:
-		d.settled, d.unreported = a.kind, a.abandoned
+		d.settled = a.kind
+		d.unreported = a.abandoned
 		if !d.isLost {
 			d.forget()
 		}
@@ -124,7 +125,9 @@ func (sess *session) acknowledge(ctx context.Context, acks []*acknowledgement, l
 func (sess *session) acknowledgeRequest(acks []*acknowledgement, last bool) *kmsg.ShareAcknowledgeRequest {
 	s := sess.source
 	request := kmsg.NewPtrShareAcknowledgeRequest()
-	request.GroupID, request.MemberID, request.ShareSessionEpoch = &s.config.Group, &s.member, sess.epoch
+	request.GroupID = &s.config.Group
+	request.MemberID = &s.member
+	request.ShareSessionEpoch = sess.epoch
 	if last {
 		request.ShareSessionEpoch = -1
 	}
@@ -132,7 +135,9 @@ func (sess *session) acknowledgeRequest(acks []*acknowledgement, last bool) *kms
 	byTopic := map[kadm.TopicID]map[int32][]kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{}
 	for _, a := range acks {
 		batch := kmsg.NewShareAcknowledgeRequestTopicPartitionAcknowledgementBatch()
-		batch.FirstOffset, batch.LastOffset, batch.AcknowledgeTypes = a.first, a.last, []int8{a.kind}
+		batch.FirstOffset = a.first
+		batch.LastOffset = a.last
+		batch.AcknowledgeTypes = []int8{a.kind}
 		request.IsRenewAck = request.IsRenewAck || a.kind == ackRenew
 		if byTopic[a.topic] == nil {
 			byTopic[a.topic] = map[int32][]kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{}
@@ -144,7 +149,8 @@ func (sess *session) acknowledgeRequest(acks []*acknowledgement, last bool) *kms
 		topic.TopicID = id
 		for number, batches := range partitions {
 			partition := kmsg.NewShareAcknowledgeRequestTopicPartition()
-			partition.Partition, partition.AcknowledgementBatches = number, batches
+			partition.Partition = number
+			partition.AcknowledgementBatches = batches
 			topic.Partitions = append(topic.Partitions, partition)
 		}
 		request.Topics = append(request.Topics, topic)

@@ -136,7 +136,8 @@ func EnsureShareGroup(ctx context.Context, c ShareConfig) error {
 	}
 	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeGroupConfig, c.Group
+	resource.ResourceType = kmsg.ConfigResourceTypeGroupConfig
+	resource.ResourceName = c.Group
 	for name, value := range c.settings() {
 		setting := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
 		setting.Name, setting.Value = name, kmsg.StringPtr(value)
@@ -241,7 +242,8 @@ func readShareSettings(ctx context.Context, client *kgo.Client, group string) (s
 func readConfigs(ctx context.Context, client *kgo.Client, kind kmsg.ConfigResourceType, name string) (map[string]string, error) {
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	resource := kmsg.NewDescribeConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = kind, name
+	resource.ResourceType = kind
+	resource.ResourceName = name
 	if kind == kmsg.ConfigResourceTypeBroker {
 		brokers, err := kadm.NewClient(client).ListBrokers(ctx)
 		if err != nil {

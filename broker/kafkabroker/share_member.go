@@ -86,7 +86,8 @@ func (s *ShareSource) readLeaders(ctx context.Context) error {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.topics, s.leaders = ids, leaders
+	s.topics = ids
+	s.leaders = leaders
 	return nil
 }
 
@@ -150,7 +151,9 @@ func (s *ShareSource) leaveIdle() time.Duration {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.joined, s.assigned, s.left = false, nil, true
+	s.joined = false
+	s.assigned = nil
+	s.left = true
 	s.assignSessions()
 	if s.demand > 0 {
 		return 0
@@ -164,9 +167,12 @@ func (s *ShareSource) heartbeat() time.Duration {
 	s.mu.Lock()
 	s.left = false
 	request := kmsg.NewPtrShareGroupHeartbeatRequest()
-	request.GroupID, request.MemberID, request.MemberEpoch = s.config.Group, s.member, s.epoch
+	request.GroupID = s.config.Group
+	request.MemberID = s.member
+	request.MemberEpoch = s.epoch
 	if !s.joined {
-		request.MemberEpoch, request.SubscribedTopicNames = 0, s.config.Topics
+		request.MemberEpoch = 0
+		request.SubscribedTopicNames = s.config.Topics
 	}
 	s.mu.Unlock()
 	ctx, cancel := context.WithTimeout(s.ctx, heartbeatTimeout)
@@ -182,7 +188,8 @@ func (s *ShareSource) heartbeat() time.Duration {
 	case s.ctx.Err() != nil:
 		return heartbeatRetry
 	case errors.Is(err, kerr.UnknownMemberID), errors.Is(err, kerr.FencedMemberEpoch), errors.Is(err, kerr.GroupIDNotFound):
-		s.joined, s.assigned = false, nil
+		s.joined = false
+		s.assigned = nil
 		for _, sess := range s.sessions {
 			sess.reset(fmt.Errorf("%w: the share group %q has removed this member", broker.ErrLost, s.config.Group))
 		}
@@ -201,7 +208,8 @@ func (s *ShareSource) heartbeat() time.Duration {
 	}
 	s.failingSince = time.Time{}
 	s.clearOutage()
-	s.joined, s.epoch = true, answer.MemberEpoch
+	s.joined = true
+	s.epoch = answer.MemberEpoch
 	if answer.Assignment != nil {
 		s.assigned = nil
 		for _, t := range answer.Assignment.TopicPartitions {
@@ -262,7 +270,9 @@ func (s *ShareSource) leave(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
 	defer cancel()
 	request := kmsg.NewPtrShareGroupHeartbeatRequest()
-	request.GroupID, request.MemberID, request.MemberEpoch = s.config.Group, s.member, -1
+	request.GroupID = s.config.Group
+	request.MemberID = s.member
+	request.MemberEpoch = -1
 	answer, err := request.RequestWith(ctx, s.client)
 	if err == nil {
 		err = withMessage(answer.ErrorCode, answer.ErrorMessage)

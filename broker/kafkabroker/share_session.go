@@ -174,7 +174,9 @@ func (sess *session) fetchRequest(records int) (*kmsg.ShareFetchRequest, map[top
 	}
 
 	request := kmsg.NewPtrShareFetchRequest()
-	request.GroupID, request.MemberID, request.ShareSessionEpoch = &s.config.Group, &s.member, sess.epoch
+	request.GroupID = &s.config.Group
+	request.MemberID = &s.member
+	request.ShareSessionEpoch = sess.epoch
 	request.MinBytes, request.MaxBytes = 1, int32(s.config.FetchBytes)
 	request.MaxRecords, request.BatchSize = int32(records), int32(records)
 	request.ShareAcquireMode = 1 // the broker returns no more than MaxRecords
@@ -198,13 +200,15 @@ func (sess *session) listChanges(request *kmsg.ShareFetchRequest, wanted map[top
 	for p := range wanted {
 		if _, has := sess.fetching[p]; !has || sess.epoch == 0 {
 			partition := kmsg.NewShareFetchRequestTopicPartition()
-			partition.Partition, partition.PartitionMaxBytes = p.number, request.MaxBytes
+			partition.Partition = p.number
+			partition.PartitionMaxBytes = request.MaxBytes
 			byTopic[p.topic] = append(byTopic[p.topic], partition)
 		}
 	}
 	for id, partitions := range byTopic {
 		topic := kmsg.NewShareFetchRequestTopic()
-		topic.TopicID, topic.Partitions = id, partitions
+		topic.TopicID = id
+		topic.Partitions = partitions
 		request.Topics = append(request.Topics, topic)
 	}
 	gone := map[kadm.TopicID][]int32{}
@@ -215,7 +219,8 @@ func (sess *session) listChanges(request *kmsg.ShareFetchRequest, wanted map[top
 	}
 	for id, partitions := range gone {
 		topic := kmsg.NewShareFetchRequestForgottenTopicsData()
-		topic.TopicID, topic.Partitions = id, partitions
+		topic.TopicID = id
+		topic.Partitions = partitions
 		request.ForgottenTopicsData = append(request.ForgottenTopicsData, topic)
 	}
 }
@@ -251,7 +256,7 @@ func (sess *session) restart(err error) error {
 	s := sess.source
 	byOutage := s.requestCtx.Err() == nil && !sessionOver(err)
 	for _, d := range s.unsettled {
-		d.lostByOutage = d.lostByOutage || byOutage && d.session == sess
+		d.lostByOutage = d.lostByOutage || (byOutage && d.session == sess)
 	}
 	sess.reset(fmt.Errorf("%w: the share session with broker %d ended: %w", broker.ErrLost, sess.broker, err))
 	if byOutage {
@@ -268,7 +273,8 @@ func sessionOver(err error) bool {
 // reset ends the session. Its deliveries are lost, and its acknowledgements fail with err.
 // ShareSource.mu is held.
 func (sess *session) reset(err error) {
-	sess.epoch, sess.fetching = 0, map[topicIDPartition]string{}
+	sess.epoch = 0
+	sess.fetching = map[topicIDPartition]string{}
 	for _, d := range sess.source.unsettled {
 		if d.session == sess {
 			d.lose()
@@ -319,7 +325,8 @@ func leaderChanged(err error) bool {
 // transactions.
 func (sess *session) acquired(at topicIDPartition, name string, p *kmsg.ShareFetchResponseTopicPartition, now time.Time) error {
 	raw := kmsg.NewFetchResponseTopicPartition()
-	raw.Partition, raw.RecordBatches = p.Partition, p.Records
+	raw.Partition = p.Partition
+	raw.RecordBatches = p.Records
 	decoded, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Topic: name, Partition: p.Partition}, &raw, kgo.DefaultDecompressor(), nil)
 	byOffset := make(map[int64]*kgo.Record, len(decoded.Records))
 	for _, r := range decoded.Records {

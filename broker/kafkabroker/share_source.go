@@ -261,7 +261,8 @@ func (s *ShareSource) takeReady(limit int) (ds []broker.Delivery, err error) {
 	}
 	s.ready = slices.Delete(s.ready, 0, n)
 	if len(ds) == 0 {
-		err, s.pendingErr = s.pendingErr, nil
+		err = s.pendingErr
+		s.pendingErr = nil
 	}
 	return ds, err
 }

@@ -46,8 +46,12 @@ func (s *Source) adjustOffsets(ctx context.Context, offsets map[string]map[int32
 			partitions[n] = kgo.NewOffset().At(from.Offset).WithEpoch(from.Epoch)
 			s.mu.Lock()
 			if p := s.assigned[at]; p != nil {
-				p.topicID, p.startedAt = g.topics.ids[topic], startedAt
-				p.next, p.settledTo, p.committed, p.markedOpen = from.Offset, from, from.Offset, true
+				p.topicID = g.topics.ids[topic]
+				p.startedAt = startedAt
+				p.next = from.Offset
+				p.settledTo = from
+				p.committed = from.Offset
+				p.markedOpen = true
 				if !g.endedCleanly(at) {
 					p.suspectsBefore = from.Offset + suspectWindow
 				}
@@ -186,7 +190,8 @@ func (s *Source) startOffset(g groupOffsets, at topicPartition) (from kgo.EpochO
 	case !has:
 		from = start
 	case valid.Offset < committed.Offset:
-		if from = valid; from.Offset < start.Offset {
+		from = valid
+		if from.Offset < start.Offset {
 			from = start
 		}
 		loss = &Loss{at.topic, at.partition, committed.Offset, from.Offset}

@@ -80,7 +80,7 @@ func (p *past) inherits(g groupOffsets, at topicPartition) bool {
 	}
 	saved, _ := p.offset(at, g.topics.ids[at.topic])
 	committed := g.committed[at].Offset
-	return committed > saved.Offset || committed == saved.Offset && p.takesOver
+	return committed > saved.Offset || (committed == saved.Offset && p.takesOver)
 }
 
 // addSaved adds the saved positions to g where the group has no offset, and returns them.

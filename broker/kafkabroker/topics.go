@@ -142,7 +142,8 @@ func (s *Source) leaveTopics(topics []string) {
 		if !slices.Contains(topics, at.topic) {
 			continue
 		}
-		if left = append(left, p); p.next > 0 {
+		left = append(left, p)
+		if p.next > 0 {
 			losses = append(losses, Loss{p.topic, p.partition, p.next, 0})
 		}
 	}

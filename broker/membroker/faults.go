@@ -86,7 +86,9 @@ func (b *Broker) Recreate(name string) {
 			d.lose()
 		}
 	}
-	t.all, t.done, t.trimmed = nil, 0, 0
+	t.all = nil
+	t.done = 0
+	t.trimmed = 0
 	t.generation++
 	b.wake()
 }

@@ -46,7 +46,8 @@ func (p *publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 			errs[i] = fmt.Errorf("yekbar/broker/membroker: not published, because an earlier message of its ordering key failed: %w", failed[m.OrderingKey])
 			continue
 		}
-		if errs[i] = b.publish(m); errs[i] != nil && m != nil && m.OrderingKey != "" {
+		errs[i] = b.publish(m)
+		if errs[i] != nil && m != nil && m.OrderingKey != "" {
 			failed[m.OrderingKey] = errs[i]
 		}
 	}

@@ -53,7 +53,8 @@ func (e *entry) set(s state, d *delivery) {
 		c.Held++
 		c.MostHeld = max(c.MostHeld, c.Held)
 	}
-	e.state, e.delivery = s, d
+	e.state = s
+	e.delivery = d
 }
 
 // skipDone moves done forward.

@@ -127,8 +127,10 @@ func (c *Connection) clientConfig(clientID string, s *watchedSession, adjust fun
 					return nil, err
 				}
 			}
-			p.Username, p.UsernameFlag = user, user != ""
-			p.Password, p.PasswordFlag = []byte(password), password != ""
+			p.Username = user
+			p.UsernameFlag = user != ""
+			p.Password = []byte(password)
+			p.PasswordFlag = password != ""
 			adjust(p)
 			return p, nil
 		},

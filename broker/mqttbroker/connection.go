@@ -127,7 +127,8 @@ func (s *Source) loseAll() {
 	for d := range s.held {
 		d.lose()
 	}
-	s.queue, s.queuedBytes = nil, 0
+	s.queue = nil
+	s.queuedBytes = 0
 	s.wake()
 }
 

@@ -75,7 +75,8 @@ func (d *delivery) Ack(ctx context.Context) error {
 	if d.conn.lost {
 		// The connection was lost meanwhile, and the server may deliver the message
 		// again.
-		d.settled, d.isLost = false, true
+		d.settled = false
+		d.isLost = true
 		close(d.lost)
 		return broker.ErrLost
 	}

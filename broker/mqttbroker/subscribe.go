@@ -20,7 +20,8 @@ import (
 func (s *Source) onConnected(cm *autopaho.ConnectionManager, ack *paho.Connack) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.connectError, s.disconnected = nil, false
+	s.connectError = nil
+	s.disconnected = false
 	s.connectedAt = time.Now()
 	if s.closed {
 		return
@@ -59,7 +60,8 @@ func (c *SourceConfig) missingFeature(p *paho.ConnackProperties) error {
 // an error if that is less than SourceConfig.SessionExpiry. s.mu is held.
 func (s *Source) checkExpiry(p *paho.ConnackProperties) error {
 	asked := s.config.SessionExpiry
-	if s.sessionExpiry = asked; p.SessionExpiryInterval != nil {
+	s.sessionExpiry = asked
+	if p.SessionExpiryInterval != nil {
 		s.sessionExpiry = time.Duration(*p.SessionExpiryInterval) * time.Second
 	}
 	switch {

@@ -55,7 +55,8 @@ func (s *Source) WatchLosses(ctx context.Context, w broker.LossWatch) error {
 	if _, err := fmt.Sscanf(w.Bookmark, bookmarkFormat, &b.created, &b.next, &b.deliveries, &b.holes); err == nil && !s.monitor.losses.Pending() {
 		saved, _ := s.position(w.Positions, now) // without it the range is wider
 		if l := b.lossUntil(now, saved); l.Messages > 0 {
-			l.Stream, l.Consumer = s.config.Stream, s.config.Durable
+			l.Stream = s.config.Stream
+			l.Consumer = s.config.Durable
 			s.reportLoss(l, now)
 		}
 	}

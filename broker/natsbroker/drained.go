@@ -36,6 +36,6 @@ func (s *Source) Backlog(ctx context.Context) (done func(context.Context) (bool,
 		// The floor may stay below last, if that message has a subject which the consumer doesn't get.
 		c := now.consumer
 		allDelivered := c.NumPending == 0 || c.Delivered.Stream >= last
-		return c.AckFloor.Stream >= last || allDelivered && c.NumAckPending == 0, nil
+		return c.AckFloor.Stream >= last || (allDelivered && c.NumAckPending == 0), nil
 	}, nil
 }

@@ -113,7 +113,7 @@ func (s *Source) findLoss(previous, now snapshot, backlog bool) Loss {
 		// This is the first snapshot. What is missing is the gap between the consumer's
 		// last message and the stream's first.
 		l.From, l.AtMost = delivered.Stream+1, !takesWholeStream(now)
-		if !gapBeforeConsumer(now) && (!l.AtMost || backlog && limits) {
+		if !gapBeforeConsumer(now) && (!l.AtMost || (backlog && limits)) {
 			l.Messages = next - l.From
 		}
 		return l
@@ -133,7 +133,7 @@ func (s *Source) findLoss(previous, now snapshot, backlog bool) Loss {
 		// A gap from before the first snapshot is no loss unless a limit made it: other
 		// consumers had acknowledged the messages, or newer ones of their subjects had
 		// replaced them.
-		if l.From > s.monitor.startSeq || limits && trimmed {
+		if l.From > s.monitor.startSeq || (limits && trimmed) {
 			l.Messages = missing
 		}
 	case previous.consumer.NumPending > deliveries+now.consumer.NumPending:
@@ -146,7 +146,7 @@ func (s *Source) findLoss(previous, now snapshot, backlog bool) Loss {
 		// whole stream, it can say with each delivery that none is waiting.
 		l.AtMost = true
 		overrun := oldest > previous.stream.State.LastSeq+1
-		if backlog || overrun && deliveries > 1 {
+		if backlog || (overrun && deliveries > 1) {
 			l.Messages = missing
 			break
 		}

@@ -150,7 +150,9 @@ func (s *Source) Rewind(ctx context.Context, positions map[string]string) error 
 		return fmt.Errorf("yekbar/broker/natsbroker: the old consumer %q has handled the messages before sequence %d, so they may have no claims and would take effect again: go back to %s=%[2]d at most. If the database has lost that work too, delete %[4]q, %[5]s",
 			c.Metadata[metaOld], start, s.config.Stream, s.config.Durable, s.config.startByHand(seq))
 	}
-	c.DeliverPolicy, c.OptStartSeq, c.OptStartTime = jetstream.DeliverByStartSequencePolicy, seq, nil
+	c.DeliverPolicy = jetstream.DeliverByStartSequencePolicy
+	c.OptStartSeq = seq
+	c.OptStartTime = nil
 	hasSpare := createSpare(ctx, s.js, s.config, c)
 	if err := s.js.DeleteConsumer(ctx, s.config.Stream, s.config.Durable); err != nil {
 		return problem(s.js, err, "consumer %q of the stream %q can't be deleted", s.config.Durable, s.config.Stream)

@@ -81,7 +81,9 @@ func newPull(js jetstream.JetStream, c SourceConfig, info jetstream.ConsumerConf
 
 // applyLimits keeps the requests within the limits of the consumer.
 func (p *pull) applyLimits(info jetstream.ConsumerConfig) {
-	p.maxRequested, p.maxBytes, p.expires = pullMaxMessages, requestBytes, pullExpires
+	p.maxRequested = pullMaxMessages
+	p.maxBytes = requestBytes
+	p.expires = pullExpires
 	if info.MaxRequestMaxBytes > 0 {
 		p.maxBytes = min(p.maxBytes, info.MaxRequestMaxBytes)
 	}

@@ -27,7 +27,8 @@ func (p *Publisher) checkRepeats(ctx context.Context, call *publishCall) (again 
 			cancel()
 			streams[repeat.stream] = stream
 		}
-		if call.errs[i] = nil; stream != nil && wasDeleted(ctx, stream, repeat.sequence) {
+		call.errs[i] = nil
+		if stream != nil && wasDeleted(ctx, stream, repeat.sequence) {
 			call.errs[i], call.withoutID[i] = errOriginalDeleted, true
 			again = append(again, i)
 		}

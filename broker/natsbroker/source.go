@@ -211,7 +211,8 @@ func (s *Source) Close(ctx context.Context) error {
 	s.pull.unsubscribe()
 	var err error
 	if s.nc.IsConnected() {
-		if err = s.flush(ctx); err == nil {
+		err = s.flush(ctx)
+		if err == nil {
 			_ = s.readArrived() // messages that were on their way are given back below
 		}
 	}

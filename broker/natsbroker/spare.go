@@ -30,9 +30,11 @@ func completeRewind(ctx context.Context, js jetstream.JetStream, c SourceConfig)
 	if err != nil {
 		return nil // usually there is none; NewSource reports a missing consumer
 	}
-	if _, err = js.Consumer(ctx, c.Stream, c.Durable); errors.Is(err, jetstream.ErrConsumerNotFound) {
+	_, err = js.Consumer(ctx, c.Stream, c.Durable)
+	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		config := spare.CachedInfo().Config
-		config.Name, config.Durable = c.Durable, c.Durable
+		config.Name = c.Durable
+		config.Durable = c.Durable
 		_, err = js.CreateConsumer(ctx, c.Stream, config)
 	}
 	if err != nil {

@@ -93,10 +93,12 @@ func (c SourceConfig) setStart(ctx context.Context, js jetstream.JetStream, conf
 	if err != nil {
 		return err
 	}
-	config.DeliverPolicy, config.OptStartSeq = jetstream.DeliverByStartSequencePolicy, start
+	config.DeliverPolicy = jetstream.DeliverByStartSequencePolicy
+	config.OptStartSeq = start
 	config.Metadata = map[string]string{metaOld: c.StartAfter, metaStart: strconv.FormatUint(start, 10), metaProgress: progressOf(old)}
 	if len(c.Subjects) == 0 {
-		config.FilterSubject, config.FilterSubjects = old.Config.FilterSubject, old.Config.FilterSubjects
+		config.FilterSubject = old.Config.FilterSubject
+		config.FilterSubjects = old.Config.FilterSubjects
 	}
 	if c.MaxAckPending == 0 && old.Config.MaxAckPending == 1 { // the service depends on order
 		config.MaxAckPending = 1

@@ -87,7 +87,7 @@ func (p *Publisher) cachedStream(ctx context.Context, topic string) *knownStream
 			known = s
 		}
 	}
-	if known != nil && time.Since(known.readAt) < streamCacheTime && known.keeps(topic) == nil || time.Since(p.streams.unansweredAt) < streamsRetryAfter {
+	if (known != nil && time.Since(known.readAt) < streamCacheTime && known.keeps(topic) == nil) || time.Since(p.streams.unansweredAt) < streamsRetryAfter {
 		return known
 	}
 	asking, cancel := context.WithTimeout(ctx, streamsTimeout)

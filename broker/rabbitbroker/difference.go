@@ -92,7 +92,8 @@ func parseDifference(err error, sent amqp.Table) (difference, bool) {
 	if at < 0 || strings.HasSuffix(rest, "...") {
 		// The server shortens its text to 255 bytes, so a long name hides the value.
 		// Try what earlier releases declared: -1 for no limit, then no argument.
-		if d.declarable = sent[name] != nil; name == argDeliveryLimit && sent[name] == int64(unreachableLimit) {
+		d.declarable = sent[name] != nil
+		if name == argDeliveryLimit && sent[name] == int64(unreachableLimit) {
 			d.value = int64(-1)
 		}
 		return d, true

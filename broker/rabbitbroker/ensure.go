@@ -189,5 +189,5 @@ func (c *SourceConfig) consumerArguments(major, minor int) amqp.Table {
 
 // atLeast reports whether a version is not older than the wanted one.
 func atLeast(major, minor, wantMajor, wantMinor int) bool {
-	return major > wantMajor || major == wantMajor && minor >= wantMinor
+	return major > wantMajor || (major == wantMajor && minor >= wantMinor)
 }

@@ -174,7 +174,8 @@ func (s *Source) dropConnection() {
 		s.conn.cut()
 		s.conn.close(context.Background())
 	}
-	s.conn, s.channel = nil, nil
+	s.conn = nil
+	s.channel = nil
 }
 
 // Capabilities declares what the queue can do on the server to which the source
@@ -274,7 +275,8 @@ func (s *Source) receive(ctx context.Context, limit int) ([]*delivery, error) {
 			}
 			return nil, s.consumeProblem(err)
 		}
-		s.queueFound, s.couldRead = true, true
+		s.queueFound = true
+		s.couldRead = true
 		if s.channel.hasReady() || s.channel.isLost() {
 			continue
 		}
@@ -417,6 +419,7 @@ func (s *Source) Close(ctx context.Context) error {
 	} else if s.conn != nil {
 		s.conn.close(ctx)
 	}
-	s.channel, s.conn = nil, nil
+	s.channel = nil
+	s.conn = nil
 	return nil
 }

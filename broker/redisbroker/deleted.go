@@ -75,6 +75,6 @@ func (s *Source) loseBacklogOfDeleted(p progress) {
 		}
 		last := end.previous()
 		untouched := p.added == p.length || p.delivered == entryID{}
-		return p.last.before(last) || untouched && last.before(p.first)
+		return p.last.before(last) || (untouched && last.before(p.first))
 	}, &s.losses)
 }

@@ -36,7 +36,7 @@ func parseID(text string) (entryID, error) {
 func (id entryID) String() string { return fmt.Sprintf("%d-%d", id.ms, id.seq) }
 
 func (id entryID) before(other entryID) bool {
-	return id.ms < other.ms || id.ms == other.ms && id.seq < other.seq
+	return id.ms < other.ms || (id.ms == other.ms && id.seq < other.seq)
 }
 
 func (id entryID) next() entryID {
@@ -134,7 +134,8 @@ func (s *Source) Acknowledged(ctx context.Context, from map[string]string, limit
 				if err != nil {
 					continue // the worker declared it dead, because it can't be decoded
 				}
-				if limit--; !yield(m, nil) || limit == 0 {
+				limit--
+				if !yield(m, nil) || limit == 0 {
 					return
 				}
 			}

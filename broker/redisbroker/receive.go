@@ -118,7 +118,8 @@ func (s *Source) startBlockingRead(ctx context.Context) error {
 	go func() {
 		defer close(w.done)
 		entries, err := s.readOne(s.ctx, s.claimInterval())
-		w.ds, w.err = s.newDeliveries(entries), err
+		w.ds = s.newDeliveries(entries)
+		w.err = err
 	}()
 	return nil
 }

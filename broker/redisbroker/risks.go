@@ -29,7 +29,7 @@ func (s *Source) Risks(ctx context.Context) ([]broker.Risk, error) {
 	}
 	policy, full := info["maxmemory_policy"], info["maxmemory"] != "0"
 	expires := left > 0 // it is negative if the stream has no time to live
-	if full && (strings.HasPrefix(policy, "allkeys-") || strings.HasPrefix(policy, "volatile-") && expires) {
+	if full && (strings.HasPrefix(policy, "allkeys-") || (strings.HasPrefix(policy, "volatile-") && expires)) {
 		add("set maxmemory-policy to noeviction: then publishing waits for memory",
 			"when its memory is full, the server deletes whole streams, with all that is in them (maxmemory-policy is %s)", policy)
 	}
@@ -98,7 +98,7 @@ func (s *Source) progress(ctx context.Context) (p progress, err error) {
 // the IDs must show a gap, too.
 func (p progress) loss(stream, group string) string {
 	gap := p.delivered.next().before(p.first)
-	certain := p.length == 0 && p.delivered.before(p.last) || p.delivered.before(p.deleted)
+	certain := (p.length == 0 && p.delivered.before(p.last)) || p.delivered.before(p.deleted)
 	missing := p.added - p.read - p.length
 	removed := fmt.Sprintf("removed from the stream %q before the group %q read them", stream, group)
 	switch counted := p.read >= 0; {

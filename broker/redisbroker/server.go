@@ -50,7 +50,7 @@ func tooOld(ctx context.Context, c redis.UniversalClient, stream string, refused
 	}
 	info, _ := serverInfo(ctx, c, stream) // without it, the caller reports the refusal
 	var major, minor int
-	if n, _ := fmt.Sscanf(info["redis_version"], "%d.%d", &major, &minor); n < 2 || major > 6 || major == 6 && minor >= 2 {
+	if n, _ := fmt.Sscanf(info["redis_version"], "%d.%d", &major, &minor); n < 2 || major > 6 || (major == 6 && minor >= 2) {
 		return nil
 	}
 	return fmt.Errorf("the server is Redis %s, and 6.2 or later is needed: upgrade it (%w)", info["redis_version"], refused)

@@ -45,7 +45,8 @@ func (s *Source) claim(ctx context.Context, limit int) (rs []*row, token string,
 			return s.broker.query(ctx, s.broker.db, row, s.statements.claim, append(slices.Clone(args), find...)...)
 		}
 		return s.broker.inTx(ctx, func(tx *sql.Tx) (err error) {
-			if rs, err = s.lock(ctx, tx, limit); err != nil || len(rs) == 0 {
+			rs, err = s.lock(ctx, tx, limit)
+			if err != nil || len(rs) == 0 {
 				return err
 			}
 			args := slices.Clone(args)

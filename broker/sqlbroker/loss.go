@@ -18,7 +18,7 @@ func (s *Source) Missing(ctx context.Context, from map[string]string) ([]broker.
 	position = max(position, 1)
 
 	oldest, err := s.outermost(ctx, "MIN", "")
-	if err != nil || oldest.Valid && oldest.Int64 <= position {
+	if err != nil || (oldest.Valid && oldest.Int64 <= position) {
 		return nil, err
 	}
 

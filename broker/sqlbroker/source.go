@@ -54,13 +54,13 @@ func (c SourceConfig) Validate() error {
 	if err := queueProblem(c.Queue); err != nil {
 		bad("Queue: %w", err)
 	}
-	if c.Lease < 0 || c.Lease > 0 && c.Lease < 100*time.Millisecond {
+	if c.Lease < 0 || (c.Lease > 0 && c.Lease < 100*time.Millisecond) {
 		bad("Lease is %v: use at least 100 ms, or 0 for %v", c.Lease, defaultLease)
 	}
 	if c.Keep < 0 {
 		bad("Keep is %v: it can't be negative; 0 keeps no acknowledged messages", c.Keep)
 	}
-	if c.PollMin < 0 || c.PollMin > 0 && c.PollMin < time.Millisecond {
+	if c.PollMin < 0 || (c.PollMin > 0 && c.PollMin < time.Millisecond) {
 		bad("PollMin is %v: use at least 1 ms, or 0 for %v", c.PollMin, defaultPollMin)
 	}
 	if d := c.withDefaults(); d.PollMax < d.PollMin {
@@ -139,7 +139,8 @@ func NewSource(ctx context.Context, b *Broker, c SourceConfig) (*Source, error) 
 	}
 	s.statements = b.statements(s.config)
 	s.ctx = s.receiving.Context()
-	s.batcher.Settle, s.batcher.Size = s.settle, maxSettle
+	s.batcher.Settle = s.settle
+	s.batcher.Size = maxSettle
 	dueCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if _, err := s.hasDue(dueCtx); err != nil {
@@ -174,7 +175,8 @@ func (s *Source) Capabilities() broker.Capabilities {
 		Subscription: "sql " + s.config.Queue,
 	}
 	if s.config.ByKey {
-		c.Order, c.KeyAffinity = broker.PerKey, true
+		c.Order = broker.PerKey
+		c.KeyAffinity = true
 	}
 	return c
 }
@@ -280,7 +282,8 @@ func (s *Source) Close(ctx context.Context) error {
 	if err == nil && len(rest) > 0 {
 		s.broker.Nudge(s.config.Queue)
 	}
-	if err = problem(err, "giving back %d deliveries of the queue %q", len(rest), s.config.Queue); errors.Is(err, broker.ErrOutage) {
+	err = problem(err, "giving back %d deliveries of the queue %q", len(rest), s.config.Queue)
+	if errors.Is(err, broker.ErrOutage) {
 		return ctx.Err() // they are delivered again when their leases end
 	}
 	return err

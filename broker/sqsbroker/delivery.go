@@ -35,7 +35,8 @@ func (s *Source) deliver(m *types.Message, now time.Time) *delivery {
 		d.sentAt = time.UnixMilli(ms).UTC()
 	}
 	var first time.Time
-	if d.origin, first = originOf(m); !first.IsZero() && (d.sentAt.IsZero() || first.Before(d.sentAt)) {
+	d.origin, first = originOf(m)
+	if !first.IsZero() && (d.sentAt.IsZero() || first.Before(d.sentAt)) {
 		d.sentAt = first
 	}
 	s.mu.Lock()

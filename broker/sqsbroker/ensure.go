@@ -41,7 +41,7 @@ func (c QueueConfig) Validate() error {
 	if problem := secondsProblem(c.Visibility, maxVisibility); problem != "" {
 		bad("Visibility is %v: %s", c.Visibility, problem)
 	}
-	if problem := secondsProblem(c.Retention, maxRetention); problem != "" || c.Retention > 0 && c.Retention < time.Minute {
+	if problem := secondsProblem(c.Retention, maxRetention); problem != "" || (c.Retention > 0 && c.Retention < time.Minute) {
 		bad("Retention is %v: use whole seconds, from 1 minute to 14 days", c.Retention)
 	}
 	if (c.DeadLetter == "") != (c.MaxReceiveCount == 0) || c.MaxReceiveCount < 0 {

@@ -107,7 +107,8 @@ func parseURL(rawURL string) (*parsedURL, error) {
 	o := &parsedURL{u: u, queue: u.PathNames("QUEUE")[0], region: u.String("region", "")}
 	if hasHost(u) {
 		hosts := u.Hosts(map[string]string{scheme: "443", schemeHTTP: "80"}[u.Scheme()])
-		if o.host = hosts[0]; len(hosts) > 1 {
+		o.host = hosts[0]
+		if len(hosts) > 1 {
 			u.Problem("the URL has several hosts: SQS has one endpoint")
 		}
 	} else if u.Scheme() == schemeHTTP {

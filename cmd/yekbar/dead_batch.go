@@ -64,7 +64,8 @@ func (c *deadProgressCommand) Run(p *program) error {
 		if err == nil && c.Wait {
 			b, err = s.Follow(ctx, c.Batch, s.out.Following)
 		}
-		if err = s.out.Batches([]operate.Batch{b}, err); err == nil && c.Wait {
+		err = s.out.Batches([]operate.Batch{b}, err)
+		if err == nil && c.Wait {
 			return b.Err()
 		}
 		return err

@@ -50,13 +50,15 @@ func (s slowSurveyor) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[
 					yield(nil, err)
 					return
 				}
-				page, all.After = append(page, HeadOf(h)), h.Position
+				page = append(page, HeadOf(h))
+				all.After = h.Position
 			}
 			for _, h := range page {
 				if f.OrderingKey != "" && (!h.Ordered || h.Message.OrderingKey != f.OrderingKey) {
 					continue
 				}
-				if left--; !yield(h, nil) || left == 0 {
+				left--
+				if !yield(h, nil) || left == 0 {
 					return
 				}
 			}
@@ -79,10 +81,11 @@ func (s slowSurveyor) Discarded(ctx context.Context, consumer string, limit int)
 			return nil, err
 		}
 		discards := audit.Of(e.Action).Content == audit.Copy
-		if seen[e.MessageID] || !discards && e.Action != audit.Restore {
+		if seen[e.MessageID] || (!discards && e.Action != audit.Restore) {
 			continue
 		}
-		if seen[e.MessageID] = true; discards && e.Detail != nil {
+		seen[e.MessageID] = true
+		if discards && e.Detail != nil {
 			found = append(found, &yekbar.Head{HeldMessage: yekbar.HeldMessage{Consumer: consumer, MessageID: e.MessageID, At: e.At, Position: e.ID}})
 		}
 	}
@@ -96,7 +99,8 @@ func (s slowSurveyor) Discarded(ctx context.Context, consumer string, limit int)
 			return nil, err
 		}
 		if c.State != yekbar.StateApplied && held.Count == 0 {
-			if hs = append(hs, h); len(hs) == limit {
+			hs = append(hs, h)
+			if len(hs) == limit {
 				break
 			}
 		}
@@ -108,6 +112,8 @@ func (s slowSurveyor) Discarded(ctx context.Context, consumer string, limit int)
 func HeadOf(h *yekbar.HeldMessage) *yekbar.Head {
 	head := &yekbar.Head{HeldMessage: *h, PayloadBytes: len(h.Message.Payload)}
 	head.Message = yekbar.Message{Topic: h.Message.Topic, OrderingKey: h.Message.OrderingKey}
-	head.Raw, head.Fingerprint, head.Version = nil, nil, ""
+	head.Raw = nil
+	head.Fingerprint = nil
+	head.Version = ""
 	return head
 }

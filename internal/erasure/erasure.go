@@ -91,7 +91,8 @@ func (t *Trace) SetContent(payload []byte, headers string) {
 
 // SetHeldAs sets HeldAs and Original from the stored reason and errors of a held message.
 func (t *Trace) SetHeldAs(reason string, errs []string) {
-	t.HeldAs, t.Original = reason, ""
+	t.HeldAs = reason
+	t.Original = ""
 	if t.isConflict() && len(errs) > 0 {
 		t.Original = messageids.OriginalOf(errs[len(errs)-1])
 	}

@@ -53,7 +53,7 @@ func otherSender(a, b Trace) bool {
 		return a.sentName() != b.sentName()
 	}
 	x, y := cmp.Or(a.Source, a.claimName().Source), cmp.Or(b.Source, b.claimName().Source)
-	return disagree(x, y) || x != y && !samePayload(a, b)
+	return disagree(x, y) || (x != y && !samePayload(a, b))
 }
 
 // For agree and disagree, an empty text is unknown.
@@ -84,13 +84,13 @@ func (t Trace) isConflict() bool { return t.HeldAs == yekbar.ReasonConflict }
 // belongs to its original.
 func Several(traces []Trace) bool {
 	sentAgain := func(a, b Trace) bool {
-		return a.isConflict() || b.isConflict() || a.claimName().Scope == b.claimName().Scope && slices.ContainsFunc(traces, func(t Trace) bool {
+		return a.isConflict() || b.isConflict() || (a.claimName().Scope == b.claimName().Scope && slices.ContainsFunc(traces, func(t Trace) bool {
 			return canCompare(t, a) && kinshipOf(t, a) == same && kinshipOf(t, b) == same
-		})
+		}))
 	}
 	for i, a := range traces {
 		for _, b := range traces[:i] {
-			if k := kinshipOf(a, b); k == other || k == otherPayload && !sentAgain(a, b) {
+			if k := kinshipOf(a, b); k == other || (k == otherPayload && !sentAgain(a, b)) {
 				return true
 			}
 		}
@@ -115,7 +115,7 @@ func (t Trace) IsCopy(traces []Trace) (is bool) {
 // MayBeCopy reports whether t may have content of the message that has these traces.
 func (t Trace) MayBeCopy(traces []Trace) bool {
 	return slices.ContainsFunc(traces, func(known Trace) bool {
-		return shareID(t, known) && (samePayload(t, known) || !canCompare(t, known) && kinshipOf(t, known) != other)
+		return shareID(t, known) && (samePayload(t, known) || (!canCompare(t, known) && kinshipOf(t, known) != other))
 	})
 }
 

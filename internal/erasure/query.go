@@ -46,7 +46,7 @@ func (n Name) String() string {
 // SentIDs returns the values of Trace.ID that q can match outside of consumers. nil means any.
 func (q Query) SentIDs() (ids []string) {
 	for _, id := range append([]string{q.ID}, q.Also...) {
-		if id == "" || strings.HasPrefix(id, messageids.HashPrefix) && !isStandIn(id) {
+		if id == "" || (strings.HasPrefix(id, messageids.HashPrefix) && !isStandIn(id)) {
 			return nil
 		}
 		ids = append(ids, id, NameOf(id).ID)
@@ -56,14 +56,14 @@ func (q Query) SentIDs() (ids []string) {
 
 // Match reports whether t is asked for.
 func (q Query) Match(t Trace) bool {
-	return q.Key != "" && t.Key == q.Key || t.isCalled(q.ID) || slices.ContainsFunc(q.Also, t.isCalled) || slices.ContainsFunc(q.Like, t.resembles)
+	return (q.Key != "" && t.Key == q.Key) || t.isCalled(q.ID) || slices.ContainsFunc(q.Also, t.isCalled) || slices.ContainsFunc(q.Like, t.resembles)
 }
 
 func (t Trace) isCalled(text string) bool {
 	if text == "" {
 		return false
 	}
-	if text == t.MessageID || t.MessageID != "" && text == "|"+t.claimKey() {
+	if text == t.MessageID || (t.MessageID != "" && text == "|"+t.claimKey()) {
 		return true
 	}
 	want, names := NameOf(text), []Name{t.claimName(), t.sentName()}
@@ -71,9 +71,9 @@ func (t Trace) isCalled(text string) bool {
 		names[0] = Name{t.Topic, t.Source, t.ID}
 	}
 	hasParts := want.ID != "" && text[0] != '|'
-	return hasParts && want.Key() == t.claimKey() || slices.ContainsFunc(names, func(n Name) bool {
-		return n.ID == text || n.ID != "" && n.Key() == text ||
-			hasParts && n.ID == want.ID && n.Source == want.Source && (want.Scope == "" || n.Scope == want.Scope)
+	return (hasParts && want.Key() == t.claimKey()) || slices.ContainsFunc(names, func(n Name) bool {
+		return n.ID == text || (n.ID != "" && n.Key() == text) ||
+			(hasParts && n.ID == want.ID && n.Source == want.Source && (want.Scope == "" || n.Scope == want.Scope))
 	})
 }
 

@@ -35,7 +35,12 @@ func (b basic) Records(ctx context.Context, consumer string, keys []string) (map
 			if err != nil {
 				return nil, err
 			}
-			r.Attempts, r.Errors, r.HeldAs, r.HeldAt, r.Source, r.ID = h.Attempts, h.Errors, h.Reason, h.At, h.Message.Source, h.Message.ID
+			r.Attempts = h.Attempts
+			r.Errors = h.Errors
+			r.HeldAs = h.Reason
+			r.HeldAt = h.At
+			r.Source = h.Message.Source
+			r.ID = h.Message.ID
 		}
 		records[key] = r
 	}

@@ -32,7 +32,10 @@ func (s *Store) copyTo(b *Store) {
 	b.links, b.entities = slices.Clone(s.links), maps.Clone(s.entities)
 	b.rates = maps.Clone(s.rates)
 	b.data, b.claims, b.held, b.effects, b.consumers = maps.Clone(s.data), maps.Clone(s.claims), maps.Clone(s.held), maps.Clone(s.effects), maps.Clone(s.consumers)
-	b.audit, b.position, b.ahead, b.installation = slices.Clone(s.audit), s.position, s.ahead, s.installation
+	b.audit = slices.Clone(s.audit)
+	b.position = s.position
+	b.ahead = s.ahead
+	b.installation = s.installation
 	b.auditRemoved = s.auditRemoved
 	b.minutes = maps.Clone(s.minutes)
 	b.batches = slices.Clone(s.batches)

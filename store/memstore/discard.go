@@ -87,7 +87,7 @@ func (s *Store) refusesRestore(k claimKey) bool {
 // entries of a consumer that was renamed keep its former name.
 func (s *Store) discarded(k claimKey) (*yekbar.HeldMessage, error) {
 	for _, e := range slices.Backward(s.audit) {
-		if e.MessageID != k.messageID || e.Consumer != k.consumer && s.consumers[e.Consumer].renamedTo != k.consumer ||
+		if e.MessageID != k.messageID || (e.Consumer != k.consumer && s.consumers[e.Consumer].renamedTo != k.consumer) ||
 			!audit.Of(e.Action).Discards(e.Detail) {
 			continue
 		}
@@ -98,7 +98,8 @@ func (s *Store) discarded(k claimKey) (*yekbar.HeldMessage, error) {
 		if err != nil {
 			return nil, err
 		}
-		h.Consumer, h.MessageID = k.consumer, k.messageID
+		h.Consumer = k.consumer
+		h.MessageID = k.messageID
 		return h, nil
 	}
 	return nil, yekbar.ErrNotDiscarded

@@ -54,7 +54,8 @@ func (s session) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait tim
 func (s *Store) holdPlanned(hs []yekbar.HeldMessage) {
 	for _, h := range hs {
 		h.At = s.now()
-		h.Due, h.Delay = h.At.Add(h.Delay), 0
+		h.Due = h.At.Add(h.Delay)
+		h.Delay = 0
 		s.held[claimKey{h.Consumer, h.MessageID}] = h
 	}
 }
@@ -99,7 +100,8 @@ func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repea
 			return fmt.Errorf("memstore: begin the call of effect %q of %q: %w", messageID, consumer, err)
 		}
 		c = s.callsOf(k)
-		if begun = c.Begin(repeat); begun {
+		begun = c.Begin(repeat)
+		if begun {
 			h := s.held[k]
 			h.Version = "" // see mark
 			s.effects[k], s.held[k] = c, h
@@ -121,7 +123,8 @@ func (s *Store) UndoCalls(ctx context.Context, consumer, messageID string, c yek
 	if !ok || stored.Calls != c.Calls {
 		return false, nil
 	}
-	stored.Undone, stored.BegunAt = stored.Calls, time.Time{}
+	stored.Undone = stored.Calls
+	stored.BegunAt = time.Time{}
 	s.effects[k] = stored
 	return true, nil
 }
@@ -187,7 +190,9 @@ func (s *Store) RepeatEffect(ctx context.Context, consumer, messageID, key strin
 			return yekbar.ErrNotHeld
 		}
 		c := s.effects[k]
-		c.Undone, c.BegunAt, c.Answer = c.Calls, time.Time{}, nil
+		c.Undone = c.Calls
+		c.BegunAt = time.Time{}
+		c.Answer = nil
 		if key != "" {
 			c.Key = key
 		}

@@ -21,7 +21,7 @@ type entityKey struct{ consumer, name string }
 
 // higher returns the row that stays when e is written over old, which may be zero.
 func higher(old, e yekbar.StoredEntity) yekbar.StoredEntity {
-	if old.Name == "" || e.IsTime == old.IsTime && e.Version > old.Version {
+	if old.Name == "" || (e.IsTime == old.IsTime && e.Version > old.Version) {
 		return e
 	}
 	return old

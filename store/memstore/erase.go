@@ -90,7 +90,8 @@ func (s eraser) Erase(ctx context.Context, t erasure.Trace, force bool, by yekba
 		case t.Place == erasure.InConsumer:
 			_, held := s.held[k]
 			_, tried := s.attempts[k]
-			if discarded = held || tried && s.claims[k].state == ""; discarded && !force {
+			discarded = held || (tried && s.claims[k].state == "")
+			if discarded && !force {
 				return erasure.ErrPending
 			}
 			s.eraseMessage(k, discarded, by)
@@ -99,7 +100,8 @@ func (s eraser) Erase(ctx context.Context, t erasure.Trace, force bool, by yekba
 				s.audit[i].Detail = nil
 			}
 		case t.Place == erasure.InOutbox && row != nil:
-			if discarded = row.State != outbox.Sent; discarded && !force {
+			discarded = row.State != outbox.Sent
+			if discarded && !force {
 				return erasure.ErrPending
 			} else if discarded {
 				s.outbox.release(row)
@@ -119,7 +121,8 @@ func (s eraser) ExpireCopies(_ context.Context, step erasure.Step) (ids []int64,
 		if len(ids) < step.Limit && e.ID > step.After && s.keyOf(e).consumer == step.Consumer && hasContent(e) && s.now().Sub(e.At) > step.Age {
 			ids = append(ids, e.ID)
 			if !step.DryRun {
-				s.audit[i].Detail, s.audit[i].Errors = nil, nil
+				s.audit[i].Detail = nil
+				s.audit[i].Errors = nil
 			}
 		}
 	}
@@ -169,7 +172,8 @@ func (s eraser) eraseMessage(k claimKey, pending bool, by yekbar.Actor) {
 	delete(s.effects, k)
 	for i, e := range s.audit {
 		if s.keyOf(e) == k && hasContent(e) {
-			s.audit[i].Detail, s.audit[i].Errors = nil, nil
+			s.audit[i].Detail = nil
+			s.audit[i].Errors = nil
 		}
 	}
 }

@@ -146,7 +146,7 @@ func (s *Store) filterHeld(f yekbar.HeadFilter) []yekbar.HeldMessage {
 	for k, h := range s.held {
 		if is(f.Consumer, h.Consumer) && is(f.MessageID, h.MessageID) && is(f.Reason, h.Reason) && is(f.State, h.State) &&
 			(f.After == 0 || h.Position < f.After) &&
-			(f.OrderingKey == "" || h.Ordered && h.Message.OrderingKey == f.OrderingKey) &&
+			(f.OrderingKey == "" || (h.Ordered && h.Message.OrderingKey == f.OrderingKey)) &&
 			(!f.Called || s.effects[k].Unclear() > 0 || s.effects[k].Answer != nil) {
 			hs = append(hs, h)
 		}

@@ -90,7 +90,11 @@ func (s *Store) replay(ctx context.Context, consumer, messageID string, payload 
 func (s *Store) tryAgain(k claimKey, e *yekbar.AuditEntry, due time.Time) {
 	h := s.held[k]
 	heldcopy.Remember(e, &h)
-	h.State, h.Reason, h.Due, h.Attempts, h.Errors = yekbar.StateParked, yekbar.ReasonReplayed, due, 0, nil
+	h.State = yekbar.StateParked
+	h.Reason = yekbar.ReasonReplayed
+	h.Due = due
+	h.Attempts = 0
+	h.Errors = nil
 	h.Version = ""
 	if e.Batch != "" {
 		h.Version = mark(e.Batch)
@@ -120,7 +124,9 @@ func (s *Store) SetPaused(_ context.Context, consumer string, paused bool, by ye
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.consumer(consumer)
-	c.paused, c.pausedBy, c.pausedAt = false, yekbar.Actor{}, time.Time{}
+	c.paused = false
+	c.pausedBy = yekbar.Actor{}
+	c.pausedAt = time.Time{}
 	action := audit.Resume
 	if paused {
 		c.paused, c.pausedBy, c.pausedAt = true, by, s.now()

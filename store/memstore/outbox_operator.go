@@ -47,7 +47,9 @@ func (q *outboxQueue) Heads(ctx context.Context, f outbox.Filter) iter.Seq2[*out
 	return func(yield func(*outbox.Row, error) bool) {
 		for r, err := range q.Rows(ctx, f) {
 			if err == nil {
-				r.Size, r.Message.Payload, r.Message.Header = len(r.Message.Payload), nil, nil
+				r.Size = len(r.Message.Payload)
+				r.Message.Payload = nil
+				r.Message.Header = nil
 			}
 			if !yield(r, err) {
 				return
@@ -68,7 +70,10 @@ func (q *outboxQueue) StatsUpTo(ctx context.Context, limit int) (outbox.Stats, e
 func (q *outboxQueue) Retry(ctx context.Context, position int64, by yekbar.Actor) error {
 	return q.change(ctx, audit.OutboxRetry, position, by, func(o *outboxTables, row *outboxRow, _ *yekbar.AuditEntry) error {
 		due := row.State == outbox.Waiting && !row.scheduled()
-		row.State, row.Attempts, row.Errors, row.Due = outbox.Waiting, 0, nil, time.Time{}
+		row.State = outbox.Waiting
+		row.Attempts = 0
+		row.Errors = nil
+		row.Due = time.Time{}
 		switch {
 		case o.keys[row.Message.OrderingKey] != nil:
 			listed := due && !row.held // a relay may have it, and would go on without it

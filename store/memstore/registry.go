@@ -85,7 +85,9 @@ func (s *Store) finishRenames(r yekbar.Registration) error {
 		s.moveAll(former, r.Consumer)
 	}
 	if c := s.consumers[r.Consumer]; c.pausedBy == settings.Renamed() {
-		c.paused, c.pausedBy, c.pausedAt = false, yekbar.Actor{}, time.Time{}
+		c.paused = false
+		c.pausedBy = yekbar.Actor{}
+		c.pausedAt = time.Time{}
 		s.consumers[r.Consumer] = c
 	}
 	return nil
@@ -109,8 +111,8 @@ func (s *Store) moveAll(former, name string) {
 		}
 		to := claimKey{name, k.messageID}
 		current, both := s.claims[to]
-		formerWins := old.state == yekbar.StateApplied || s.hasCalls(k) && !s.hasCalls(to)
-		if !both || formerWins && current.state != yekbar.StateApplied {
+		formerWins := old.state == yekbar.StateApplied || (s.hasCalls(k) && !s.hasCalls(to))
+		if !both || (formerWins && current.state != yekbar.StateApplied) {
 			delete(s.held, to)
 			delete(s.attempts, to)
 			delete(s.effects, to)
@@ -160,7 +162,9 @@ func (s *Store) rename(former string, r yekbar.Registration, c consumerRow) cons
 	f.moveWaits = r.PauseFirst && (f.subscription != "" || !f.pruning.CalledAt.IsZero()) // else no worker has used it
 	c.pruning = c.pruning.Merge(f.pruning)
 	if f.paused && (!c.paused || c.pausedBy == settings.Renamed()) {
-		c.paused, c.pausedBy, c.pausedAt = true, f.pausedBy, f.pausedAt
+		c.paused = true
+		c.pausedBy = f.pausedBy
+		c.pausedAt = f.pausedAt
 	}
 	for n, other := range s.consumers {
 		if other.renamedTo == former {

@@ -136,7 +136,12 @@ func (s *Store) StopReplay(ctx context.Context, batch string, messageIDs []strin
 		if h.Version != mark(batch) || s.flying[k] != nil {
 			continue
 		}
-		h.State, h.Reason, h.Attempts, h.Errors, h.Due, h.Version = yekbar.StateDead, e.HeldAs, e.Attempts, e.Errors, time.Time{}, ""
+		h.State = yekbar.StateDead
+		h.Reason = e.HeldAs
+		h.Attempts = e.Attempts
+		h.Errors = e.Errors
+		h.Due = time.Time{}
+		h.Version = ""
 		s.held[k] = h
 		s.setState(k, yekbar.StateDead)
 		s.log(yekbar.AuditEntry{Action: audit.Stop, Consumer: consumer, MessageID: id, By: by, Batch: batch})

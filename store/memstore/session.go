@@ -48,7 +48,8 @@ func (s session) SetResult(_ context.Context, c yekbar.Claim, result []byte) err
 func (s session) Undoable(_ context.Context, c yekbar.Claim, fn func() error) (undone bool, err error) {
 	t := s.t
 	before := t.usesSoFar()
-	if err = fn(); err == nil || t.usesSoFar() != before {
+	err = fn()
+	if err == nil || t.usesSoFar() != before {
 		return false, err
 	}
 	t.s.mu.Lock()

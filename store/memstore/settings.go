@@ -28,7 +28,8 @@ func (s *Store) ChangeSettings(_ context.Context, consumer string, change settin
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.consumer(consumer)
-	if c.settings, err = settings.Apply(c.settings, s.now(), change); err == nil {
+	c.settings, err = settings.Apply(c.settings, s.now(), change)
+	if err == nil {
 		s.consumers[consumer] = c
 	}
 	return err
@@ -40,7 +41,7 @@ func (s *Store) HasClaims(_ context.Context, consumer string, since time.Time) (
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for k, c := range s.claims {
-		if k.consumer == consumer && (since.IsZero() || c.state == yekbar.StateApplied && !c.at.Before(since)) {
+		if k.consumer == consumer && (since.IsZero() || (c.state == yekbar.StateApplied && !c.at.Before(since))) {
 			return true, nil
 		}
 	}

@@ -19,7 +19,10 @@ func (s *Store) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, err
 	all, err := s.Consumers(ctx)
 	for i := range all {
 		c := &all[i]
-		c.Parked, c.Dead, c.Reasons, c.OldestParked = 0, 0, map[string]int64{}, time.Time{}
+		c.Parked = 0
+		c.Dead = 0
+		c.Reasons = map[string]int64{}
+		c.OldestParked = time.Time{}
 	}
 	return all, err
 }
@@ -54,15 +57,22 @@ func (s *Store) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekba
 	return listHeld(ctx, s, f, func(h yekbar.HeldMessage) *yekbar.Head {
 		head := &yekbar.Head{HeldMessage: h, PayloadBytes: len(h.Message.Payload)}
 		head.Message = yekbar.Message{Topic: h.Message.Topic, OrderingKey: h.Message.OrderingKey}
-		head.Raw, head.Fingerprint, head.Version = nil, nil, ""
+		head.Raw = nil
+		head.Fingerprint = nil
+		head.Version = ""
 		if f.Brief || f.NoErrors || f.OnlyCause {
-			head.Errors, head.Message.Topic, head.PayloadBytes = h.Errors[max(len(h.Errors)-1, 0):], "", 0
+			head.Errors = h.Errors[max(len(h.Errors)-1, 0):]
+			head.Message.Topic = ""
+			head.PayloadBytes = 0
 		}
 		if f.NoErrors {
 			head.Errors = nil
 		}
 		if f.OnlyCause {
-			head.Attempts, head.Ordered, head.Message.OrderingKey, head.At = 0, false, "", time.Time{}
+			head.Attempts = 0
+			head.Ordered = false
+			head.Message.OrderingKey = ""
+			head.At = time.Time{}
 		}
 		head.Errors = slices.Clone(head.Errors)
 		return head
@@ -75,8 +85,8 @@ func (s *Store) Discarded(_ context.Context, consumer string, limit int) (hs []*
 	defer s.mu.Unlock()
 	seen := map[string]bool{} // the newest entry of a message decides
 	for _, e := range slices.Backward(s.audit) {
-		if seen[e.MessageID] || e.Consumer != consumer && s.consumers[e.Consumer].renamedTo != consumer ||
-			e.Action != audit.Restore && !audit.Of(e.Action).Discards(e.Detail) {
+		if seen[e.MessageID] || (e.Consumer != consumer && s.consumers[e.Consumer].renamedTo != consumer) ||
+			(e.Action != audit.Restore && !audit.Of(e.Action).Discards(e.Detail)) {
 			continue
 		}
 		seen[e.MessageID] = true
@@ -87,7 +97,9 @@ func (s *Store) Discarded(_ context.Context, consumer string, limit int) (hs []*
 		if err != nil {
 			return nil, fmt.Errorf("memstore: list the discarded messages of consumer %q: message %q: %w", consumer, e.MessageID, err)
 		}
-		h.Consumer, h.MessageID, h.At = consumer, e.MessageID, e.At
+		h.Consumer = consumer
+		h.MessageID = e.MessageID
+		h.At = e.At
 		hs = append(hs, h)
 	}
 	return hs, nil

@@ -108,10 +108,12 @@ func (w *poolWaits) mayKeep(stat *pgxpool.Stat, out time.Duration) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if others := stat.AcquireCount() - w.acquired.Load(); others > w.othersAcquired {
-		w.othersAcquired, w.yields = others, yieldsEach
+		w.othersAcquired = others
+		w.yields = yieldsEach
 	}
 	if w.yields > 0 {
-		if w.yields--; stat.AcquiredConns() >= stat.MaxConns() {
+		w.yields--
+		if stat.AcquiredConns() >= stat.MaxConns() {
 			return false
 		}
 	}

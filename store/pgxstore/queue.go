@@ -157,7 +157,8 @@ func (q queued) checkedByTag() bool { return q.minRows > 0 && !q.checked }
 func (q queued) read(trip *roundTrip) error {
 	tag, err := trip.tag()
 	if err != nil {
-		if err = q.rowsError(err); mayBeStale(err) {
+		err = q.rowsError(err)
+		if mayBeStale(err) {
 			q.described.Store(nil)
 			trip.t.stalePrepared = true
 		}

@@ -46,7 +46,8 @@ func (r *roundTrip) add(ctx context.Context, sql string, args ...any) {
 	if r.err != nil {
 		return
 	}
-	if r.err = r.args.Build(r.conn.TypeMap(), sd, args); r.err == nil {
+	r.err = r.args.Build(r.conn.TypeMap(), sd, args)
+	if r.err == nil {
 		r.exec(sql, sd, r.args.ParamValues, r.args.ParamFormats, slices.Clone(r.args.ResultFormats))
 	}
 }
@@ -96,7 +97,8 @@ func (r *roundTrip) addQueued(ctx context.Context, q queued) {
 		err = r.args.Build(r.conn.TypeMap(), sd, q.args)
 		err = sqlscan.ExplainOutboxOptions(err, q.sql, q.args)
 	}
-	if r.err = err; err == nil {
+	r.err = err
+	if err == nil {
 		r.exec(q.sql, sd, r.args.ParamValues, r.args.ParamFormats, nil)
 	}
 }
@@ -110,14 +112,16 @@ func (r *roundTrip) describe(ctx context.Context, p *plan) (sd *pgconn.Statement
 			return r.conn.Prepare(ctx, p.name, p.sql)
 		}
 	case pgx.QueryExecModeCacheDescribe:
-		if sd = p.described.Load(); sd != nil {
+		sd = p.described.Load()
+		if sd != nil {
 			return sd, nil
 		}
 	case pgx.QueryExecModeDescribeExec:
 	default:
 		return nil, nil
 	}
-	if sd, err = r.conn.Prepare(ctx, "", p.sql); err == nil {
+	sd, err = r.conn.Prepare(ctx, "", p.sql)
+	if err == nil {
 		p.described.Store(sd)
 	}
 	return sd, err

@@ -63,7 +63,8 @@ func (se *session) Undoable(_ context.Context, c yekbar.Claim, fn func() error) 
 		return false, fn()
 	}
 	uses, queued := tx.uses, len(tx.queue)
-	if err = fn(); err == nil || tx.lock() != nil {
+	err = fn()
+	if err == nil || tx.lock() != nil {
 		return false, err
 	}
 	defer tx.mu.Unlock()
@@ -104,7 +105,7 @@ func (se *session) WatchUse() func() bool {
 		return [2]int{tx.uses, len(tx.queue)}
 	}
 	before := count()
-	return func() bool { return count() != before || tx != nil && tx.connUsed.Load() }
+	return func() bool { return count() != before || (tx != nil && tx.connUsed.Load()) }
 }
 
 // Execute runs the statements of a StatementHandler, for a held message that has two claims.

@@ -20,7 +20,7 @@ const failIfLate = `SELECT 1 / (clock_timestamp() - now() < $1::text::interval):
 // queueYieldCheck makes failIfLate the last queued statement, if a lock timeout could be hidden.
 func (t *transaction) queueYieldCheck() error {
 	tx, claims := &t.tx, t.claimer.claims
-	if len(claims) < 2 || claims[0].Yield <= 0 || !tx.everFailed && !tx.connUsed.Load() && !tx.sharing.MayHideErrors() {
+	if len(claims) < 2 || claims[0].Yield <= 0 || (!tx.everFailed && !tx.connUsed.Load() && !tx.sharing.MayHideErrors()) {
 		return nil
 	}
 	q, err := t.store.newQueued(0, yekbar.Statement{SQL: failIfLate, Args: []any{fmt.Sprint(milliseconds(claims[0].Yield), " ms")}})

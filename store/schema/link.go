@@ -29,7 +29,8 @@ func EffectLink(ctx context.Context, h *yekbar.HeldMessage) Link {
 
 func (l Link) causedIn(ctx context.Context) Link {
 	if c, ok := yekbar.CauseFrom(ctx); ok && c.Consumer != "" && c.MessageID != "" {
-		l.CauseConsumer, l.CauseID = c.Consumer, c.MessageID
+		l.CauseConsumer = c.Consumer
+		l.CauseID = c.MessageID
 	}
 	return l
 }

@@ -75,7 +75,7 @@ func validatePrefix(s string) error {
 		errs = append(errs, fmt.Errorf("yekbar: table prefix %q has %d bytes: it may have %d, so that the tables' names fit", s, len(s), maxPrefix))
 	}
 	for i, r := range s {
-		if r == '_' || 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || i > 0 && '0' <= r && r <= '9' {
+		if r == '_' || ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z') || (i > 0 && '0' <= r && r <= '9') {
 			continue
 		}
 		errs = append(errs, fmt.Errorf("yekbar: table prefix %q: use ASCII letters, _, and digits, but no digit at the beginning", s))

@@ -45,7 +45,8 @@ func (p Pruning) Advance(now time.Time, retention time.Duration) Pruning {
 	}
 	p.Prunable = p.Limit(now)
 	if publishedLongEnough(p.PublishedAt, now) && p.Watermark.After(p.Published) {
-		p.Published, p.PublishedAt = p.Watermark, now
+		p.Published = p.Watermark
+		p.PublishedAt = now
 	}
 	return p
 }

@@ -88,7 +88,7 @@ func (n Names) MakeColumn(d Dialect, table, column string) (string, error) {
 		}
 	}
 	for _, c := range declarations(ss) {
-		needed := strings.Contains(c.text, "NOT NULL") && !strings.Contains(c.text, "DEFAULT") || strings.Contains(c.text, "PRIMARY KEY")
+		needed := (strings.Contains(c.text, "NOT NULL") && !strings.Contains(c.text, "DEFAULT")) || strings.Contains(c.text, "PRIMARY KEY")
 		// SQLite can't add a column whose default is an expression.
 		computed := d == SQLite && strings.Contains(c.text, "DEFAULT (")
 		if c.name == column && uses == 1 && !needed && !computed {

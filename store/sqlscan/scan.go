@@ -95,7 +95,7 @@ func (s *scanner) next() {
 		s.dollar()
 	case isDigit(c):
 		s.take(otherToken, s.wordEnd())
-	case isWordStart(c) || c == '$' && s.d == schema.MariaDB:
+	case isWordStart(c) || (c == '$' && s.d == schema.MariaDB):
 		s.word()
 	default:
 		s.take(otherToken, s.pos+1)
@@ -112,7 +112,8 @@ func (s *scanner) add(t token, start, end int) {
 	if s.start < 0 {
 		s.start = start
 	}
-	s.pos, s.end = end, end
+	s.pos = end
+	s.end = end
 	s.executable = s.executable || s.inExec
 	s.findReturning(t)
 	if s.d == schema.PostgreSQL {
@@ -138,9 +139,17 @@ func (s *scanner) finish() {
 			Returning: s.returning, Params: s.params, Calls: s.calls, Executable: s.executable, Unterminated: s.unterminated,
 		})
 	}
-	s.start, s.tokens, s.words = -1, nil, nil
-	s.executable, s.unterminated, s.trigger = false, false, trigger{}
-	s.depth, s.returning, s.params, s.previous, s.calls = 0, false, 0, token{}, nil
+	s.start = -1
+	s.tokens = nil
+	s.words = nil
+	s.executable = false
+	s.unterminated = false
+	s.trigger = trigger{}
+	s.depth = 0
+	s.returning = false
+	s.params = 0
+	s.previous = token{}
+	s.calls = nil
 }
 
 // findCall notes the name before a parenthesis, as PostgreSQL's catalog spells it.
@@ -208,7 +217,7 @@ func (s *scanner) comment() {
 // "--".
 func (s *scanner) lineComment(rest string) bool {
 	if s.d == schema.MariaDB {
-		return rest[0] == '#' || strings.HasPrefix(rest, "--") && (len(rest) == 2 || rest[2] <= ' ')
+		return rest[0] == '#' || (strings.HasPrefix(rest, "--") && (len(rest) == 2 || rest[2] <= ' '))
 	}
 	return strings.HasPrefix(rest, "--")
 }
@@ -311,7 +320,7 @@ func (s *scanner) wordEnd() int {
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 
 func isWordStart(c byte) bool {
-	return c == '_' || c >= 0x80 || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+	return c == '_' || c >= 0x80 || ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z')
 }
 
 func isWordPart(c byte) bool { return isWordStart(c) || isDigit(c) || c == '$' }

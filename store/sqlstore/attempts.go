@@ -23,7 +23,8 @@ func (s *Store) AddFailure(ctx context.Context, consumer, messageID, failure str
 		if a, _, err = t.lockAttempts(consumer, messageID); err != nil {
 			return false, err
 		}
-		a.Failed, a.Running = a.Failed+1, false
+		a.Failed = a.Failed + 1
+		a.Running = false
 		a.Errors = append(a.Errors, failure)
 		a.Errors = plain.CutAll(a.Errors[max(0, len(a.Errors)-keptErrors):]) // earlier releases stored them whole
 		return true, t.setAttempts(consumer, messageID, "failed = ?, errors = ?, started_at = NULL, start_until = NULL", a.Failed, schema.EncodeErrors(a.Errors))
@@ -41,7 +42,8 @@ func (s *Store) Start(ctx context.Context, consumer, messageID string, within ti
 	}
 	err = s.briefTx(ctx, func(t *transaction) (commit bool, err error) {
 		var crashed bool
-		if a, crashed, err = t.lockAttempts(consumer, messageID); err != nil || a.Running {
+		a, crashed, err = t.lockAttempts(consumer, messageID)
+		if err != nil || a.Running {
 			return false, err
 		}
 		if crashed {
@@ -123,7 +125,8 @@ func (t *transaction) lockAttempts(consumer, messageID string) (a yekbar.Attempt
 	var errors string
 	d := t.store.sql
 	err = t.Query(func(rows *sql.Rows) (err error) {
-		if err = rows.Scan(&a.Failed, &a.Crashed, &errors, &until, &now); err == nil {
+		err = rows.Scan(&a.Failed, &a.Crashed, &errors, &until, &now)
+		if err == nil {
 			a.Errors, err = schema.DecodeErrors(errors)
 		}
 		return err

@@ -128,7 +128,8 @@ func (t *transaction) discarded(consumer, messageID string) (*yekbar.HeldMessage
 	if err != nil {
 		return nil, err
 	}
-	h.Consumer, h.MessageID = consumer, messageID
+	h.Consumer = consumer
+	h.MessageID = messageID
 	return h, nil
 }
 

@@ -98,7 +98,8 @@ func (s *dueSearch) checkLeftovers(timeWalk walkTimer) {
 	var last walk
 	for walks, verySlow := 0, 0; walks < timedWalks && verySlow < 2; walks++ {
 		var slow bool
-		if last, slow = s.walk(timeWalk, l.suspect); !slow {
+		last, slow = s.walk(timeWalk, l.suspect)
+		if !slow {
 			return
 		}
 		if last.took() >= verySlowWalk {
@@ -146,7 +147,7 @@ func (s *dueSearch) skipTo(w walk) {
 // walkTimerOf returns nil where skipping would gain nothing. SQLite has no leftovers. InnoDB sees
 // the end of a window only at the next row that exists, so each window would step over all of them.
 func (s *Store) walkTimerOf(ctx context.Context, consumer string, hasHeadStarts bool) walkTimer {
-	if s.dialect == SQLite || s.dialect == MariaDB && hasHeadStarts {
+	if s.dialect == SQLite || (s.dialect == MariaDB && hasHeadStarts) {
 		return nil
 	}
 

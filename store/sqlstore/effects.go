@@ -92,7 +92,8 @@ func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repea
 		if err := t.ensureRow(schema.EffectCalls, []string{"consumer_name", "message_id"}, consumer, messageID); err != nil {
 			return false, err
 		}
-		if c, _, err = t.lockCalls(consumer, messageID); err != nil || !c.Begin(repeat) {
+		c, _, err = t.lockCalls(consumer, messageID)
+		if err != nil || !c.Begin(repeat) {
 			return false, err
 		}
 		begun = true
@@ -121,7 +122,8 @@ func (s *Store) UndoCalls(ctx context.Context, consumer, messageID string, c yek
 }
 
 func undo(c yekbar.EffectCalls) yekbar.EffectCalls {
-	c.Undone, c.BegunAt = c.Calls, time.Time{}
+	c.Undone = c.Calls
+	c.BegunAt = time.Time{}
 	return c
 }
 
@@ -183,6 +185,8 @@ func (s statements) callColumns() string {
 func scanCalls(rows *sql.Rows, c *yekbar.EffectCalls, more ...any) error {
 	var begun, called, now query.Instant
 	err := rows.Scan(append([]any{&c.Calls, &c.Undone, &begun, &called, &now, &c.Answer, query.Encoded(&c.Key)}, more...)...)
-	c.BegunAt, c.CalledAt, c.Now = begun.Time, called.Time, now.Time
+	c.BegunAt = begun.Time
+	c.CalledAt = called.Time
+	c.Now = now.Time
 	return err
 }

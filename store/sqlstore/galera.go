@@ -38,7 +38,8 @@ func (c *guardConn) setUpGalera(ctx context.Context) error {
 	if err := c.exec(ctx, "SET SESSION wsrep_sync_wait = @@wsrep_sync_wait | 1"); err != nil {
 		return err
 	}
-	if row, err = c.row(ctx, "SELECT VERSION()"); err == nil {
+	row, err = c.row(ctx, "SELECT VERSION()")
+	if err == nil {
 		c.galera = galeraSession{known: true, node: true, mariadb: dbserver.IsMariaDB(text(row[0]))}
 	}
 	return err
@@ -73,7 +74,8 @@ func (c *guardConn) prepare(ctx context.Context, query string) (driver.Stmt, err
 		if err != nil {
 			return nil, err
 		}
-		watch, c.galera.userTx = open, open
+		watch = open
+		c.galera.userTx = open
 	}
 	stmt, err := prepareConn(ctx, c.raw, query)
 	if err != nil || !watch {

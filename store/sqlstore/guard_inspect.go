@@ -39,7 +39,8 @@ func inspect(d Dialect, query string) inspection {
 			i.savepoints = append(i.savepoints, func(s *savepointStack) { s.release(name) })
 		case d == MariaDB && (s.Executable || s.Unterminated || !neverCommits(s)):
 			i.needsFence = true
-			if i.what = s.What(); i.what == "" {
+			i.what = s.What()
+			if i.what == "" {
 				i.what = "a statement"
 			}
 		}

@@ -67,7 +67,8 @@ func (c *guardConn) setUpMariaDB(ctx context.Context) error {
 	version := text(row[1])
 	i.flavor.mariadb = dbserver.IsMariaDB(version)
 	// Only orphans need the address. So a refusal must not stop any message.
-	if i.host, err = c.clientAddress(ctx, i.id); err != nil && !fromServer(err) {
+	i.host, err = c.clientAddress(ctx, i.id)
+	if err != nil && !fromServer(err) {
 		return err
 	}
 	// MariaDB has the name without "tx" since 11.1, and has deprecated the other one.
@@ -115,7 +116,8 @@ func (t *transaction) beginMariaDB(ctx context.Context, c *guardConn) error {
 		begin = []string{"SET TRANSACTION ISOLATION LEVEL " + name, begin[0]}
 	}
 	if t.idle > 0 {
-		begin, t.restore = append(begin, "SET "+sqltext.LimitIdle(t.idle)), sqltext.RestoreIdle
+		begin = append(begin, "SET "+sqltext.LimitIdle(t.idle))
+		t.restore = sqltext.RestoreIdle
 	}
 	c.guard.delayedBegin = begin
 	if t.claimsFirst {
@@ -132,9 +134,11 @@ func (t *transaction) beginMySQL(ctx context.Context, c *guardConn) error {
 		set = append(set, "@@transaction_isolation = '"+strings.ReplaceAll(name, " ", "-")+"'")
 	}
 	if t.idle > 0 {
-		set, t.restore = append(set, sqltext.LimitIdle(t.idle)), sqltext.RestoreIdle
+		set = append(set, sqltext.LimitIdle(t.idle))
+		t.restore = sqltext.RestoreIdle
 		if t.claimsFirst {
-			set, t.lockWaitSet = append(set, limitLockWait(t.wait)), true
+			set = append(set, limitLockWait(t.wait))
+			t.lockWaitSet = true
 			t.restore += ", " + restoreLockWait // a batch of duplicates inserts nothing
 		}
 	}
@@ -203,7 +207,8 @@ func (c *claimer) claimMariaDB(indices []int) error {
 		if err != nil {
 			return err
 		}
-		if indices = rest; len(indices) == 0 {
+		indices = rest
+		if len(indices) == 0 {
 			return nil
 		}
 		if err := c.insertMariaDB(indices); !isDuplicate(err) {

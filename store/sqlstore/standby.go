@@ -29,7 +29,7 @@ func (s *Store) noteStandby(has bool) {
 // AwaitStandby implements yekbar.StandbyStore. It takes the weakest lock on the claims. That
 // is a write to the log, so the statement's own COMMIT waits for the standby.
 func (s *Store) AwaitStandby(ctx context.Context, claims []yekbar.Claim) error {
-	if until := s.noStandbyUntil.Load(); s.dialect != PostgreSQL || len(claims) == 0 || until != nil && time.Now().Before(*until) {
+	if until := s.noStandbyUntil.Load(); s.dialect != PostgreSQL || len(claims) == 0 || (until != nil && time.Now().Before(*until)) {
 		return nil
 	}
 	ids := make([]string, len(claims))

@@ -81,7 +81,8 @@ func (e *env[Tx]) wantEntities(consumer, name string, limit int, want ...string)
 	for _, s := range get(e, "Entities", func() ([]yekbar.StoredEntity, error) {
 		return optional[yekbar.EntityStore](e).Entities(e.ctx, consumer, name, limit)
 	}) {
-		if got = append(got, s.Name+" "+s.VersionText()+" "+s.MessageID); s.At.IsZero() {
+		got = append(got, s.Name+" "+s.VersionText()+" "+s.MessageID)
+		if s.At.IsZero() {
 			e.Errorf("entity %q has no time", s.Name)
 		}
 	}

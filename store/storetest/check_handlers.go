@@ -117,7 +117,7 @@ func sessionShowsMistakes[Tx any](e *env[Tx]) {
 		}
 		used := s.WatchUse()
 		err = e.Add(ctx, tx, "n", 1)
-		if !used() && !e.fixture.Unguarded || s.WatchUse()() {
+		if (!used() && !e.fixture.Unguarded) || s.WatchUse()() {
 			e.Errorf("WatchUse reports %v after a statement, and %v without one", used(), s.WatchUse()())
 		}
 		return err

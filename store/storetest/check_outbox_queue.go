@@ -87,7 +87,8 @@ func outboxBacklog[Tx any](e *env[Tx]) {
 		e.Errorf("LastPosition of an empty outbox is %d, want 0", got)
 	}
 	small, large := letter("a", "a"), letter("large", "b")
-	small.Header, small.Subject = yekbar.Header{{Name: "n", Value: []byte("v")}}, "s"
+	small.Header = yekbar.Header{{Name: "n", Value: []byte("v")}}
+	small.Subject = "s"
 	large.Payload = make([]byte, 1<<20)
 	e.mail("m-1", small, letter("held", "c"), letter("behind", "c"), large, letter("d", ""))
 	e.settleRows(0, false, outbox.Settled{Row: e.row("held", e.leased()), Hold: true, Next: time.Hour, Err: "refused"})
@@ -104,14 +105,15 @@ func outboxBacklog[Tx any](e *env[Tx]) {
 			if row.Complete && row.Message.ID == "a" && (row.Message.Subject != "s" || row.Message.Header.Get("n") != "v" || string(row.Message.Payload) != "a" || row.Lane.Number != outbox.LaneOf(small)) {
 				e.Errorf("a complete row is %+v", row)
 			}
-			if !row.Complete && len(row.Message.Payload) > 0 || row.Size < len(row.Message.Payload) {
+			if (!row.Complete && len(row.Message.Payload) > 0) || row.Size < len(row.Message.Payload) {
 				e.Errorf("row %q of %d bytes has a payload of %d bytes; Complete is %v", row.Message.ID, row.Size, len(row.Message.Payload), row.Complete)
 			}
 		}
 		for _, row := range e.read(p.Rows) {
 			ids = append(ids, row.Message.ID)
 		}
-		if after = p.Last; !p.More {
+		after = p.Last
+		if !p.More {
 			break
 		}
 	}

@@ -31,7 +31,7 @@ func (e *env[Tx]) wantVersion(m yekbar.Migrator, current bool) (want int) {
 	if err != nil {
 		e.Fatalf("SchemaVersion returned error %v, want none", err)
 	}
-	if current && have != want || !current && have != 0 || want < 1 {
+	if (current && have != want) || (!current && have != 0) || want < 1 {
 		e.Errorf("SchemaVersion returned have %d and want %d, while the tables exist: %v; both must be equal if they do, and have must be 0 if they don't", have, want, current)
 	}
 	return want

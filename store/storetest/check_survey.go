@@ -72,7 +72,7 @@ func tallies[Tx any](e *env[Tx]) {
 	for _, f := range []yekbar.HeadFilter{{HeldFilter: dead, NoErrors: true}, {HeldFilter: dead, OnlyCause: true}} {
 		if !slices.EqualFunc(e.heads(f), e.list(dead), func(h *yekbar.Head, w *yekbar.HeldMessage) bool {
 			return h.MessageID == w.MessageID && h.Reason == w.Reason && h.Position == w.Position &&
-				(f.OnlyCause || h.At.Equal(w.At)) && (f.NoErrors || len(h.Errors) > 0 && h.Errors[len(h.Errors)-1] == w.Errors[len(w.Errors)-1])
+				(f.OnlyCause || h.At.Equal(w.At)) && (f.NoErrors || (len(h.Errors) > 0 && h.Errors[len(h.Errors)-1] == w.Errors[len(w.Errors)-1]))
 		}) {
 			e.Errorf("Heads(%+v) has left out more than the filter allows", f)
 		}
@@ -133,13 +133,16 @@ func listsHeads[Tx any](e *env[Tx]) {
 			for i, h := range got {
 				want := yekbar.Head{HeldMessage: *whole[i], PayloadBytes: len(whole[i].Message.Payload)}
 				want.Message = yekbar.Message{Topic: want.Message.Topic, OrderingKey: want.Message.OrderingKey}
-				want.Raw, want.Fingerprint, want.Version = nil, nil, ""
+				want.Raw = nil
+				want.Fingerprint = nil
+				want.Version = ""
 				if want.State == yekbar.StateDead {
 					want.Due = h.Due
 				}
 				if brief {
 					h.Errors, want.Errors = h.Errors[max(len(h.Errors)-1, 0):], want.Errors[max(len(want.Errors)-1, 0):]
-					want.Message.Topic, want.PayloadBytes = h.Message.Topic, h.PayloadBytes
+					want.Message.Topic = h.Message.Topic
+					want.PayloadBytes = h.PayloadBytes
 				}
 				if !reflect.DeepEqual(*h, want) {
 					e.Errorf("Heads(%+v) with Brief %v returned %+v, want %+v", f, brief, *h, want)
@@ -220,7 +223,8 @@ func surveysOutbox[Tx any](e *env[Tx]) {
 		before := e.stats()
 		got := get(e, "StatsUpTo", func() (outbox.Stats, error) { return q.StatsUpTo(e.ctx, int(limit)) })
 		want := e.stats()
-		want.Waiting, want.Dead = min(want.Waiting, limit), min(want.Dead, limit)
+		want.Waiting = min(want.Waiting, limit)
+		want.Dead = min(want.Dead, limit)
 		if got.Oldest >= before.Oldest && got.Oldest <= want.Oldest {
 			want.Oldest = got.Oldest
 		}
@@ -236,7 +240,9 @@ func surveysOutbox[Tx any](e *env[Tx]) {
 		}
 		for r, err := range q.(outbox.OperatorQueue).Rows(e.ctx, f) {
 			e.done("Rows", func() error { return err })
-			r.Size, r.Message.Payload, r.Message.Header = len(r.Message.Payload), nil, nil
+			r.Size = len(r.Message.Payload)
+			r.Message.Payload = nil
+			r.Message.Header = nil
 			want = append(want, r)
 		}
 		if len(got) == 0 || !reflect.DeepEqual(got, want) {

@@ -114,7 +114,7 @@ func (a Action) KeepsCopy() bool { return a.Content != None && a.Content != Part
 // Discards reports whether an entry with this Detail has removed a held message. Restore goes by
 // the newest such entry of a message, and refuses if that one has lost its copy.
 func (a Action) Discards(detail []byte) bool {
-	return a.Content == Copy || a.Content == CopyIfHeld && detail != nil
+	return a.Content == Copy || (a.Content == CopyIfHeld && detail != nil)
 }
 
 // MovesOutgoing reports whether the action removes a row from the outbox, or restores one. The

@@ -60,7 +60,7 @@ func (db DB) allowedMariaDB(ctx context.Context, table string, rights []string) 
 	}
 	for _, right := range rights {
 		err := EachRow(ctx, db.SQL, "EXPLAIN "+statements[right], func([]string) {})
-		if IsDenied(err) || err != nil && sqlerror.StateOrNumber(err) == "" {
+		if IsDenied(err) || (err != nil && sqlerror.StateOrNumber(err) == "") {
 			return err
 		}
 	}

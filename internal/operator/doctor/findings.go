@@ -39,7 +39,7 @@ func (fs Findings) Split() (made, skipped Findings) {
 func (fs Findings) Worst() Level {
 	worst := OK
 	for _, f := range fs {
-		if f.Level == Problem || f.Level == Warning && worst == OK {
+		if f.Level == Problem || (f.Level == Warning && worst == OK) {
 			worst = f.Level
 		}
 	}

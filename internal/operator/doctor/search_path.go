@@ -38,7 +38,7 @@ func (e *examination) searchPath() {
 // role without such tables, as that of a relay, may have any name.
 func (e *examination) hiddenTables(role string, path []string) {
 	ours := e.Names.SchemaName()
-	isOurs := func(name string) bool { return name == ours || name == "$user" && role == ours }
+	isOurs := func(name string) bool { return name == ours || (name == "$user" && role == ours) }
 	at := slices.IndexFunc(path, isOurs)
 	if at < 0 {
 		return

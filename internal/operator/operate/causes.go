@@ -73,7 +73,8 @@ func (o *Operator) Causes(ctx context.Context, consumer string) (Causes, error) 
 	if all.Problems, err = o.workerProblems(ctx, consumer); err != nil {
 		return Causes{}, err
 	}
-	if all.Parked, err = o.parkedCauses(ctx, consumer); err == nil && consumer == "" {
+	all.Parked, err = o.parkedCauses(ctx, consumer)
+	if err == nil && consumer == "" {
 		all.Outbox, err = o.OutboxCauses(ctx)
 	}
 	return all, err

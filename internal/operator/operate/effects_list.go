@@ -46,7 +46,7 @@ func (f EffectFilter) check() error {
 
 // selects reports whether the effect is listed.
 func (f EffectFilter) selects(e *heldEffect, now time.Time) bool {
-	return f.All || f.State != "" || e.State == yekbar.StateDead || !e.calls.BegunAt.IsZero() && now.Sub(e.calls.BegunAt) > slowEffect
+	return f.All || f.State != "" || e.State == yekbar.StateDead || (!e.calls.BegunAt.IsZero() && now.Sub(e.calls.BegunAt) > slowEffect)
 }
 
 // A bounded search ends when it has found mostEffects, or has read mostEffectsRead.

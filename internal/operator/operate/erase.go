@@ -150,7 +150,7 @@ func (o *Operator) erasedSince(ctx context.Context, consumer, messageID string, 
 	names, err := o.auditNames(ctx, consumer)
 	for _, name := range names {
 		for e, err := range o.store.Audit(ctx, yekbar.AuditFilter{Consumer: name, MessageID: messageID, NoDetail: true}) {
-			if err != nil || e.MessageID == messageID && e.Action == audit.Erase && !e.At.Before(since) {
+			if err != nil || (e.MessageID == messageID && e.Action == audit.Erase && !e.At.Before(since)) {
 				return err == nil, err
 			}
 		}

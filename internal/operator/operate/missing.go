@@ -109,8 +109,8 @@ func (x *recoverer) missingAtEnd(ctx context.Context) ([]Loss, error) {
 	for _, r := range stored {
 		// An uncertain loss is stored by each run of the first part, and a worker may have proved it.
 		repeated := slices.ContainsFunc(missing, func(other losses.Record) bool { return other.String() == r.String() })
-		superseded := r.Confirmed || r.Uncertain && (repeated || stored.Cover(r))
-		if r.Open() || !r.At.Before(x.state.Began) && !superseded {
+		superseded := r.Confirmed || (r.Uncertain && (repeated || stored.Cover(r)))
+		if r.Open() || (!r.At.Before(x.state.Began) && !superseded) {
 			missing = append(missing, r)
 		}
 	}

@@ -38,7 +38,8 @@ func (p *Plan[R]) Preview(ctx context.Context, by yekbar.Actor) (r R, err error)
 // changed since the plan was made; a restore takes back the newest discarded copy. After
 // an error, a [Changes] lists the messages that were changed before it.
 func (p *Plan[R]) Apply(ctx context.Context, by yekbar.Actor) (r R, err error) {
-	if r, err = p.signed(by), by.Validate(); err == nil {
+	r, err = p.signed(by), by.Validate()
+	if err == nil {
 		err = p.apply(ctx, &r, by)
 	}
 	return r, err

@@ -123,7 +123,8 @@ func (o *Operator) PlanRecover(ctx context.Context, options RecoverOptions) (*Pl
 	}
 	next := recovery.State{Began: x.now, SameKeysSince: x.SameKeysSince}
 	if x.state.Open() {
-		next.Began, next.Names = x.state.Began, x.state.Names
+		next.Began = x.state.Began
+		next.Names = x.state.Names
 	}
 	for _, c := range x.all {
 		if !c.SeenAt.IsZero() && !slices.Contains(next.Names, c.Name) {

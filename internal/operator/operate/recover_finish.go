@@ -125,7 +125,8 @@ func (x *recoverer) finish(ctx context.Context, r *Recovery, by yekbar.Actor) (e
 		return err
 	}
 	x.doubtKeys(all, r)
-	r.Unknown, r.Unclear = map[string]int{}, map[string]int{}
+	r.Unknown = map[string]int{}
+	r.Unclear = map[string]int{}
 	for _, c := range all {
 		if !due(c) {
 			continue

@@ -103,7 +103,7 @@ func (r *round) outboxWaits(ctx context.Context) (bool, error) {
 		return stats.Waiting > 0, nil
 	}
 	for row, err := range queue.Heads(ctx, outbox.Filter{State: outbox.Waiting, Limit: outboxSample}) {
-		if err != nil || !row.AddedAt.After(r.outboxEnd) && (row.Attempts > 0 || !row.Due.After(r.outboxEnd)) {
+		if err != nil || (!row.AddedAt.After(r.outboxEnd) && (row.Attempts > 0 || !row.Due.After(r.outboxEnd))) {
 			return true, err
 		}
 	}

@@ -65,7 +65,8 @@ func errorsOf(h *yekbar.HeldMessage) []string {
 func withoutNames(h *yekbar.HeldMessage, text string) string {
 	for _, begin := range []string{"yekbar: consumer ", "yekbar/effect: "} {
 		if rest, ok := cutQuoted(text, begin, h.Consumer); ok {
-			if rest, ok = cutQuoted(rest, ": message ", h.MessageID); ok && strings.HasPrefix(rest, ": ") {
+			rest, ok = cutQuoted(rest, ": message ", h.MessageID)
+			if ok && strings.HasPrefix(rest, ": ") {
 				text = rest[len(": "):]
 			}
 		}
@@ -75,7 +76,8 @@ func withoutNames(h *yekbar.HeldMessage, text string) string {
 
 // cutQuoted cuts a prefix from text, and then a name as %q prints it.
 func cutQuoted(text, prefix, name string) (rest string, ok bool) {
-	if rest, ok = strings.CutPrefix(text, prefix); !ok {
+	rest, ok = strings.CutPrefix(text, prefix)
+	if !ok {
 		return "", false
 	}
 	if n := len(name) + 1; len(rest) > n && rest[0] == '"' && rest[1:n] == name && rest[n] == '"' { // most names need no escapes

@@ -29,7 +29,7 @@ func (s *storyteller) findAsked(ctx context.Context, id string, options StoryOpt
 			return err
 		}
 	}
-	if options.SearchAll || s.o.Thorough && len(s.nodes) == 0 {
+	if options.SearchAll || (s.o.Thorough && len(s.nodes) == 0) {
 		if err := s.searchAll(ctx, options); err != nil {
 			return err
 		}
@@ -61,7 +61,7 @@ func (s *storyteller) findClaims(ctx context.Context, ws []wanted, asked bool) e
 		guesses = s.guesses()
 	}
 	for _, c := range s.consumers {
-		if asked || c.kind == StepConsumer && !s.full() {
+		if asked || (c.kind == StepConsumer && !s.full()) {
 			if err := s.addClaims(ctx, c, c.candidates(ws, guesses)); err != nil {
 				return err
 			}
@@ -182,7 +182,7 @@ func (s *storyteller) addUnclaimed() {
 	}
 	for _, m := range s.nodes {
 		for _, c := range s.consumers {
-			searched := !c.Hashed && (c.Complete || c.searchedAll && s.isAsked(m.identity))
+			searched := !c.Hashed && (c.Complete || (c.searchedAll && s.isAsked(m.identity)))
 			if !m.message || !searched || !slices.Contains(c.topics, m.name) ||
 				slices.ContainsFunc(s.nodes, func(n *node) bool { return !n.message && n.name == c.Name && n.isCopyOf(m) }) {
 				continue
@@ -192,7 +192,9 @@ func (s *storyteller) addUnclaimed() {
 				key = p.Key(m.id)
 			}
 			if n := s.add(nodeKey{name: c.Name, key: key}, m.identity); n != nil {
-				n.record, n.expected, n.parent = &trail.Record{}, true, m
+				n.record = &trail.Record{}
+				n.expected = true
+				n.parent = m
 			}
 		}
 	}
@@ -233,7 +235,7 @@ func (s *storyteller) readHistory(ctx context.Context) error {
 func (s *storyteller) incomplete() (names []string) {
 	for _, c := range s.consumers {
 		found := slices.ContainsFunc(s.nodes, func(n *node) bool { return !n.message && n.name == c.Name && s.isAskedNode(n) })
-		if !c.Complete && !c.searchedAll || c.Hashed && !found {
+		if (!c.Complete && !c.searchedAll) || (c.Hashed && !found) {
 			names = append(names, c.Name)
 		}
 	}

@@ -83,7 +83,7 @@ func (s *storyteller) findLinks(ctx context.Context, ws []wanted, asked bool) er
 			found.identity = id
 		}
 		delivered := func(n *node) bool { return s.kindOf(n) == StepConsumer && n.isCopyOf(found) }
-		if asked && s.isAskedNode(found) || s.byKey[found.nodeKey] != nil || found.message && slices.ContainsFunc(s.nodes, delivered) {
+		if (asked && s.isAskedNode(found)) || s.byKey[found.nodeKey] != nil || (found.message && slices.ContainsFunc(s.nodes, delivered)) {
 			s.addLink(l, found.identity)
 		}
 	}
@@ -175,7 +175,8 @@ func (s *storyteller) readOutbox(ctx context.Context) error {
 		k := nodeKey{message: true, name: row.Topic, key: id.Key(id.id)}
 		if s.byKey[k] != nil || s.isAsked(id) {
 			if n := s.add(k, id); n != nil {
-				n.row, n.identity = &row, id
+				n.row = &row
+				n.identity = id
 			}
 		}
 	}

@@ -176,7 +176,9 @@ func (n *node) lastOf(actions ...string) string {
 
 func (n *node) describeClaim(step *Step, watermark time.Time) (events []Event) {
 	r := cmp.Or(n.record, &trail.Record{})
-	step.State, step.At, step.HeldAs = string(r.State), r.At, r.HeldAs
+	step.State = string(r.State)
+	step.At = r.At
+	step.HeldAs = r.HeldAs
 	switch {
 	case r.State == "" && r.Attempts > 0:
 		step.State = StepFailing
@@ -205,7 +207,7 @@ func (n *node) describeClaim(step *Step, watermark time.Time) (events []Event) {
 }
 
 func (n *node) addedBefore(t time.Time) bool {
-	return n.link != nil && n.link.At.Before(t) || n.row != nil && n.row.AddedAt.Before(t)
+	return (n.link != nil && n.link.At.Before(t)) || (n.row != nil && n.row.AddedAt.Before(t))
 }
 
 // failures returns the event of the last error. Each other error that differs stands
@@ -213,7 +215,8 @@ func (n *node) addedBefore(t time.Time) bool {
 func failures(errs []string, newest Event) (events []Event) {
 	newest.Error = last(errs)
 	text, stamp := plain.Unstamp(newest.Error)
-	newest.At, newest.Release = cmp.Or(newest.At, stamp.At), stamp.Release
+	newest.At = cmp.Or(newest.At, stamp.At)
+	newest.Release = stamp.Release
 	told := []string{text}
 	for _, err := range errs {
 		if text, stamp := plain.Unstamp(err); !slices.Contains(told, text) {
@@ -253,7 +256,7 @@ func timeline(history []yekbar.AuditEntry, now []Event) (events []Event) {
 // stay right before the event that follows them.
 func insertByTime(events []Event, more ...Event) []Event {
 	at, i := more[len(more)-1].At, len(events)
-	for !at.IsZero() && i > 0 && (events[i-1].At.After(at) || events[i-1].At.IsZero() && i < len(events)) {
+	for !at.IsZero() && i > 0 && (events[i-1].At.After(at) || (events[i-1].At.IsZero() && i < len(events))) {
 		i--
 	}
 	return slices.Insert(events, i, more...)

@@ -167,5 +167,5 @@ func brokerIsDown(err error) bool {
 func wrongTLS(err error) bool {
 	var alert *net.OpError // crypto/tls has no type for the server's alert
 	return errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, new(tls.RecordHeaderError)) ||
-		errors.As(err, &alert) && alert.Op == "remote error"
+		(errors.As(err, &alert) && alert.Op == "remote error")
 }

@@ -34,7 +34,8 @@ func Take(host string) (int, error) {
 	var last error
 	for range tries {
 		port := low + rand.IntN(high-low)
-		if last = take(host, port); last == nil {
+		last = take(host, port)
+		if last == nil {
 			return port, nil
 		}
 	}

@@ -224,7 +224,8 @@ func (p *Proxy) connect(client net.Conn) {
 		return
 	}
 	p.count++
-	l.id, l.silent = p.count, p.silent
+	l.id = p.count
+	l.silent = p.silent
 	p.links[l] = struct{}{}
 	p.mu.Unlock()
 

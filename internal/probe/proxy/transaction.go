@@ -33,9 +33,11 @@ func (t *transaction) execute(text string) (committed []string) {
 			t.begun = true
 		case s.Kind == sqlscan.Commit:
 			committed = append(committed, t.statements...)
-			t.begun, t.statements = false, nil
+			t.begun = false
+			t.statements = nil
 		case s.Kind == sqlscan.Rollback:
-			t.begun, t.statements = false, nil
+			t.begun = false
+			t.statements = nil
 		default:
 			t.statements = append(t.statements, s.Text)
 		}
@@ -47,7 +49,8 @@ func (t *transaction) execute(text string) (committed []string) {
 // request, because no transaction is open.
 func (t *transaction) autocommit() (committed []string) {
 	if !t.begun && !t.manual {
-		committed, t.statements = t.statements, nil
+		committed = t.statements
+		t.statements = nil
 	}
 	return committed
 }

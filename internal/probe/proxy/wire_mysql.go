@@ -97,7 +97,8 @@ func (w *mysqlWire) sent(m []byte) {
 		w.preparing, w.statements[lastPrepared] = string(body), string(body)
 	}
 	if w.awaited {
-		w.awaited, w.waiting = false, true
+		w.awaited = false
+		w.waiting = true
 	}
 }
 

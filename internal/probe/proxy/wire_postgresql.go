@@ -149,7 +149,8 @@ func (w *postgresqlWire) received(m []byte) (reply, complete bool) {
 	}
 	reply = w.expected > 0 && w.answered == w.expected-1
 	if m[0] == 'Z' {
-		if w.answered++; w.answered == w.asked { // otherwise the client is ahead of this status
+		w.answered++
+		if w.answered == w.asked { // otherwise the client is ahead of this status
 			w.tx.begun = m[5] != 'I'
 		}
 		complete = reply

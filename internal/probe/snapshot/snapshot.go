@@ -87,7 +87,8 @@ func without(lines, others []string) (rest []string) {
 		count[line]++
 	}
 	for _, line := range lines {
-		if count[line]--; count[line] < 0 {
+		count[line]--
+		if count[line] < 0 {
 			rest = append(rest, line)
 		}
 	}

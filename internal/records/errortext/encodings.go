@@ -175,7 +175,7 @@ func (s *search) findInBinary(payload []byte, unreadable bool) {
 		if isKnownWord(s.text[word.Begin:word.End]) || s.isCovered(word) || !s.standsAlone(word) {
 			continue
 		}
-		if s.occursIn(payload, word) || unreadable && s.mayBeValue(word) {
+		if s.occursIn(payload, word) || (unreadable && s.mayBeValue(word)) {
 			s.found = append(s.found, word)
 		}
 	}
@@ -207,7 +207,7 @@ func (s *search) occursIn(payload []byte, at plain.Span) bool {
 		before := payload[max(i-1, 0)]
 		isWholeValue := int(before&0x1f) == len(word) || int(before) == 2*len(word)
 		beginsWord := i == 0 || !isLower(before|0x20) || bytes.HasPrefix(payload[i:], withNextWords)
-		if isWholeValue || beginsWord && !isCommon {
+		if isWholeValue || (beginsWord && !isCommon) {
 			return true
 		}
 	}

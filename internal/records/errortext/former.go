@@ -125,7 +125,7 @@ func wordEnd(text string, i int) (end int, digits bool) {
 
 // inWord reports whether r is a part of words. Persian has U+200C within them.
 func inWord(r rune) bool {
-	return unicode.IsLetter(r) || unicode.IsNumber(r) || r == '_' || r >= utf8.RuneSelf && (unicode.IsMark(r) || r == '\u200c')
+	return unicode.IsLetter(r) || unicode.IsNumber(r) || r == '_' || (r >= utf8.RuneSelf && (unicode.IsMark(r) || r == '\u200c'))
 }
 
 const uuidLength = 36
@@ -152,7 +152,7 @@ next:
 		}
 		for i, want := range []byte(form) {
 			c := rest[i]
-			if digit := c >= '0' && c <= '9'; c != want && !(want == '9' && digit) && !(want == 'A' && (digit || c >= 'A' && c <= 'Z')) {
+			if digit := c >= '0' && c <= '9'; c != want && !(want == '9' && digit) && !(want == 'A' && (digit || (c >= 'A' && c <= 'Z'))) {
 				continue next
 			}
 		}

@@ -70,9 +70,9 @@ func (r *reader) quotedNameEnd(i int) int {
 	switch {
 	case r.author == programmer:
 	case r.author == library:
-		isName = isName && (strings.HasSuffix(before, "no handler for type ") || !digits && strings.HasSuffix(before, "json: unknown field "))
+		isName = isName && (strings.HasSuffix(before, "no handler for type ") || (!digits && strings.HasSuffix(before, "json: unknown field ")))
 	case strings.HasSuffix(before, "' in "): // the clause of an unknown column
-		isName = name == "field list" || strings.HasSuffix(name, " clause") || !digits && name == strings.ToUpper(name)
+		isName = name == "field list" || strings.HasSuffix(name, " clause") || (!digits && name == strings.ToUpper(name))
 	case !strings.HasPrefix(r.text[r.databaseAt:], "ERROR:") && quotesOnlyNames(rest): // in another language
 	case mark != '`':
 		isName = isName && (namesObject(before) || hasAnySuffix(before, " for key ", ", name "))
@@ -116,8 +116,8 @@ func (r *reader) codeEnd(begin, end int) int {
 		kept = hasAnySuffix(before, "dest[", "args[", "argument $", "parameter $", "column index ", "yekbar: statement ", "HTTP/", "(SQLSTATE=")
 	default:
 		kept = isKnownWord(word) || beginsPlace(after) || hasAnySuffix(before, "Go struct field ", "Go struct field .", "(col: ") ||
-			r.author == library && strings.HasSuffix(before, "of type ") ||
-			r.author == database && (namesObject(before) || hasAnySuffix(before, "constraint failed: ", "no such column: ", "no such table: ", "column named "))
+			(r.author == library && strings.HasSuffix(before, "of type ")) ||
+			(r.author == database && (namesObject(before) || hasAnySuffix(before, "constraint failed: ", "no such column: ", "no such table: ", "column named ")))
 	}
 	if kept {
 		return end
@@ -172,7 +172,7 @@ func statusTextLength(after string) int {
 // isTypeOrIndex reports whether the bracket between two texts belongs to a Go type, or to
 // the number of a column or argument in an error of pgx.
 func isTypeOrIndex(before, after string) bool {
-	return hasAnySuffix(before, "dest", "args") && hasForm(after, "9") || strings.HasSuffix(before, "map") && strings.HasPrefix(after, "string]")
+	return (hasAnySuffix(before, "dest", "args") && hasForm(after, "9")) || (strings.HasSuffix(before, "map") && strings.HasPrefix(after, "string]"))
 }
 
 // isTag reports whether a text begins like "[billing] ".

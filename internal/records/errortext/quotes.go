@@ -66,7 +66,7 @@ func escapedEnd(text string, i int) int {
 	}
 	open, size := utf8.DecodeRuneInString(text[i:])
 	closing := closingMarks(open)
-	if closing == "" || (open == '\'' || open == '’') && followsWord(text, i) {
+	if closing == "" || ((open == '\'' || open == '’') && followsWord(text, i)) {
 		return i
 	}
 	escaped := false
@@ -84,13 +84,14 @@ func escapedEnd(text string, i int) int {
 func unescapedEnd(text string, i int) int {
 	open, size := utf8.DecodeRuneInString(text[i:])
 	closing := closingMarks(open)
-	if closing == "" || (open == '\'' || open == '’') && followsWord(text, i) && !nextCloses(text, i+size, open) {
+	if closing == "" || ((open == '\'' || open == '’') && followsWord(text, i) && !nextCloses(text, i+size, open)) {
 		return i
 	}
 	inner := 0 // quotations within this one
 	for j := i + size; j < len(text); j += size {
 		if c := text[j]; !mayQuote(c) {
-			if size = 1; c == '\\' && j+1 < len(text) && (text[j+1] == '\\' || rune(text[j+1]) == open) {
+			size = 1
+			if c == '\\' && j+1 < len(text) && (text[j+1] == '\\' || rune(text[j+1]) == open) {
 				size = 2
 			}
 			continue
@@ -106,7 +107,7 @@ func unescapedEnd(text string, i int) int {
 		case !closes:
 			inner++
 		case spaced(before) && spaced(after): // an apostrophe
-		case r == open && (spaced(after) || before == ' ' && !strings.ContainsRune(" ,:;.)]}", after)):
+		case r == open && (spaced(after) || (before == ' ' && !strings.ContainsRune(" ,:;.)]}", after))):
 			inner++
 		case after == r && r < utf8.RuneSelf && inner == 0: // SQL doubles a quote
 			size *= 2

@@ -58,7 +58,8 @@ func (r *reader) next(i int) (part plain.Span, isValue bool) {
 		return value, true
 	}
 	if text[i] == '\n' {
-		r.stepAt, r.author = i+1, programmer
+		r.stepAt = i + 1
+		r.author = programmer
 	} else if strings.HasPrefix(text[i:], ": ") {
 		r.endStep(i)
 	}
@@ -69,7 +70,8 @@ func (r *reader) next(i int) (part plain.Span, isValue bool) {
 // endStep begins the step after the colon at i. A database's error lasts to the end of the line.
 func (r *reader) endStep(i int) {
 	if r.author != database {
-		r.author, r.databaseAt = authorAfter(r.text[r.stepAt:i], r.text[i:]), r.stepAt
+		r.author = authorAfter(r.text[r.stepAt:i], r.text[i:])
+		r.databaseAt = r.stepAt
 	}
 	r.stepAt = i + len(": ")
 }
@@ -200,7 +202,7 @@ const minHex = 6
 
 // isHexValue reports whether a word without digits is an ID, or a part of an IPv6 address.
 func (r *reader) isHexValue(begin, end int) bool {
-	inAddress := begin > 0 && r.text[begin-1] == ':' || end+1 < len(r.text) && r.text[end] == ':' && r.text[end+1] != ' '
+	inAddress := (begin > 0 && r.text[begin-1] == ':') || (end+1 < len(r.text) && r.text[end] == ':' && r.text[end+1] != ' ')
 	return (end-begin >= minHex || inAddress) && isHex(r.text[begin:end])
 }
 
@@ -292,7 +294,7 @@ func lastWord(text string) string {
 // hasForm reports whether a text begins with form, in which 9 stands for any digit.
 func hasForm(text, form string) bool {
 	for i := range len(form) {
-		if i == len(text) || text[i] != form[i] && (form[i] != '9' || !isDigit(text[i])) {
+		if i == len(text) || (text[i] != form[i] && (form[i] != '9' || !isDigit(text[i]))) {
 			return false
 		}
 	}

@@ -50,7 +50,10 @@ const shareFrom = 15 << 20
 // nothing for an action without content, because erasing skips such entries.
 func Remember(e *yekbar.AuditEntry, h *yekbar.HeldMessage) {
 	if audit.Of(e.Action).Content != audit.None {
-		e.Errors, e.Attempts, e.HeldAt, e.HeldAs = h.Errors, h.Attempts, h.At, h.Reason
+		e.Errors = h.Errors
+		e.Attempts = h.Attempts
+		e.HeldAt = h.At
+		e.HeldAs = h.Reason
 	}
 }
 
@@ -126,7 +129,8 @@ func Decode(detail []byte) (*yekbar.HeldMessage, error) {
 		if n == nil || *at < 0 || *n < 0 || *n > len(rest)-*at {
 			return nil, errNoCopy
 		}
-		h.Message.Payload, c.PayloadBytes = bytes.Clone(rest[*at:*at+*n]), nil
+		h.Message.Payload = bytes.Clone(rest[*at : *at+*n])
+		c.PayloadBytes = nil
 	}
 	for _, part := range []struct {
 		size *int

@@ -22,9 +22,12 @@ func Trace(e *yekbar.AuditEntry) erasure.Trace {
 	if c := (head{}); audit.Of(e.Action).KeepsCopy() && json.Unmarshal(line, &c) == nil {
 		m := yekbar.Message{Source: c.Source, ID: c.ID, Topic: c.Topic, OrderingKey: c.OrderingKey}
 		_ = schema.DecodeMessage(&m, nil, "[]") // a damaged text stays as it is stored
-		t.Source, t.ID, t.Key = m.Source, m.ID, m.OrderingKey
+		t.Source = m.Source
+		t.ID = m.ID
+		t.Key = m.OrderingKey
 		t.SetHeldAs(c.Reason, c.Errors)
-		t.Topic, t.Fingerprint = m.Topic, c.Fingerprint
+		t.Topic = m.Topic
+		t.Fingerprint = c.Fingerprint
 	}
 	return t
 }

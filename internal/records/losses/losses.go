@@ -106,7 +106,7 @@ func Add(ctx context.Context, store yekbar.OperatorStore, found Records) (Record
 
 	for _, r := range found {
 		open := len(slices.DeleteFunc(all.Open(r.Consumer), func(other Record) bool { return other.Partition != r.Partition }))
-		if all.Cover(r) || r.Open() && open >= MostOpen {
+		if all.Cover(r) || (r.Open() && open >= MostOpen) {
 			continue
 		}
 		r.More = r.Open() && open == MostOpen-1

@@ -34,7 +34,7 @@ func releaseOf(info *debug.BuildInfo) string {
 		}
 	}
 	// Without a tag, go build makes a long version that ends with the commit.
-	if version == "" || commit != "" && strings.Contains(version, commit) {
+	if version == "" || (commit != "" && strings.Contains(version, commit)) {
 		return commit
 	}
 	return version

@@ -64,8 +64,10 @@ func (t *totals) add(r Reading, now time.Time) {
 	before := t.last
 	t.last = s
 	s.Setup = Setup{} // only the last one is written
-	s.Applied, s.Duplicates = r.Applied-before.Applied, r.Duplicates-before.Duplicates
-	s.Failed, s.Died = r.Failed-before.Failed, r.Died-before.Died
+	s.Applied = r.Applied - before.Applied
+	s.Duplicates = r.Duplicates - before.Duplicates
+	s.Failed = r.Failed - before.Failed
+	s.Died = r.Died - before.Died
 	for len(t.samples) > 0 && now.Sub(t.samples[0].to) > Keep {
 		t.samples = t.samples[1:]
 	}
@@ -94,7 +96,8 @@ func (t *totals) minuteEnds() (at time.Time, known bool) {
 // fold adds all samples to their rows. The database's clock showed there when this
 // machine's showed here.
 func (t *totals) fold(here, there time.Time, topics []string) {
-	t.here, t.there = here, there
+	t.here = here
+	t.there = there
 	setup := t.last.Setup.text()
 	if t.own.StartedAt.IsZero() {
 		t.own.StartedAt = t.inDatabase(t.started)
@@ -104,10 +107,15 @@ func (t *totals) fold(here, there time.Time, topics []string) {
 		middle := t.inDatabase(s.from.Add(s.to.Sub(s.from) / 2))
 		for i := range widths {
 			r := t.row(i, middle)
-			r.Applied, r.Duplicates, r.Failed, r.Died = r.Applied+s.Applied, r.Duplicates+s.Duplicates, r.Failed+s.Failed, r.Died+s.Died
+			r.Applied = r.Applied + s.Applied
+			r.Duplicates = r.Duplicates + s.Duplicates
+			r.Failed = r.Failed + s.Failed
+			r.Died = r.Died + s.Died
 			r.State, r.StateAt, r.Problems, r.Topics = s.State, t.inDatabase(s.stateAt), s.Problems, topics
-			r.Warnings, r.Setup = s.Warnings, setup
-			r.Lag, r.HasLag = s.Lag.Truncate(time.Millisecond), s.HasLag
+			r.Warnings = s.Warnings
+			r.Setup = setup
+			r.Lag = s.Lag.Truncate(time.Millisecond)
+			r.HasLag = s.HasLag
 			r.MaxLag = max(r.MaxLag, r.Lag)
 			// The store tells a newer row by SeenAt, also if its clock was set back.
 			if next := r.SeenAt.Add(time.Millisecond); t.inDatabase(s.to).Before(next) {
@@ -131,7 +139,8 @@ func (t *totals) row(i int, at time.Time) *yekbar.WorkerMinute {
 	rows := t.rows[i]
 	if minute := at.Truncate(widths[i]); len(rows) == 0 || minute.After(rows[len(rows)-1].Minute) {
 		r := t.own
-		r.Width, r.Minute = widths[i], minute
+		r.Width = widths[i]
+		r.Minute = minute
 		rows = append(rows[t.written[i]:], r)
 	}
 	t.rows[i], t.written[i] = rows, 0

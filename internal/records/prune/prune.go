@@ -118,7 +118,8 @@ func (p *Pruner) rests(ctx context.Context) (bool, error) {
 	}
 	rests, err := p.Resting.PruneRests(ctx, p.Consumer, p.Retention)
 	if rests {
-		p.firstFull, p.lastFull = time.Time{}, time.Time{}
+		p.firstFull = time.Time{}
+		p.lastFull = time.Time{}
 		p.backlog.Store(0)
 	}
 	return rests, err
@@ -128,11 +129,13 @@ func (p *Pruner) rests(ctx context.Context) (bool, error) {
 // says nothing: a store gives the same answer if another process prunes.
 func (p *Pruner) note(full, emptyLast bool) time.Duration {
 	now := time.Now()
-	if !full && !emptyLast || now.Sub(p.lastFull) > forgetAfter {
-		p.firstFull, p.lastFull = time.Time{}, time.Time{}
+	if (!full && !emptyLast) || now.Sub(p.lastFull) > forgetAfter {
+		p.firstFull = time.Time{}
+		p.lastFull = time.Time{}
 	}
 	if full {
-		if p.lastFull = now; p.firstFull.IsZero() {
+		p.lastFull = now
+		if p.firstFull.IsZero() {
 			p.firstFull = now
 		}
 	}

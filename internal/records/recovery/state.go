@@ -114,7 +114,8 @@ func (j Subject) Join(ctx context.Context, store yekbar.OperatorStore, consumer 
 	}
 	// The command may have ended before this pause, or that of an earlier Join, was written.
 	// Nobody else would end it.
-	if s, err = j.Read(ctx, store); err != nil || s.Holds(consumer) {
+	s, err = j.Read(ctx, store)
+	if err != nil || s.Holds(consumer) {
 		return err
 	}
 	return store.SetPaused(ctx, consumer, false, s.Entry.By)

@@ -137,7 +137,7 @@ var localModules = sync.OnceValue(func() []string {
 	}
 	local := []string{build.Main.Path}
 	for _, m := range build.Deps {
-		if m.Version == "(devel)" || m.Replace != nil && m.Replace.Version == "(devel)" {
+		if m.Version == "(devel)" || (m.Replace != nil && m.Replace.Version == "(devel)") {
 			local = append(local, m.Path)
 		}
 	}

@@ -133,7 +133,8 @@ func judgeVitess(ctx context.Context, q Querier, t *vitess.Target) (Server, erro
 	s := Server{Name: "Vitess", Vitess: t}
 	switch {
 	case t.Replica:
-		s.Refusal, s.Mend = "this session of Vitess reads from replicas, which may lack a claim", "end the database's name with @primary"
+		s.Refusal = "this session of Vitess reads from replicas, which may lack a claim"
+		s.Mend = "end the database's name with @primary"
 	case t.Shard == "":
 		shards, err := vitess.Shards(ctx, q, t.Keyspace)
 		if len(shards) > 1 {
@@ -154,7 +155,7 @@ var versionNumber = regexp.MustCompile(`^(?:PostgreSQL )?(\d+(?:\.\d+)*)`)
 func judge(ctx context.Context, q Querier, product string, lookalikes []lookalike, version string) Server {
 	s := Server{Name: product}
 	for _, l := range lookalikes {
-		if !l.version.MatchString(version) || l.unless != "" && q.QueryRowContext(ctx, l.unless).Scan(new(any)) == nil {
+		if !l.version.MatchString(version) || (l.unless != "" && q.QueryRowContext(ctx, l.unless).Scan(new(any)) == nil) {
 			continue
 		}
 		if l.refusal != "" {

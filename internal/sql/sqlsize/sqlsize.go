@@ -64,7 +64,8 @@ type Conn interface {
 // statement, and returns an *Error if it fails for no other known reason.
 func Exec(ctx context.Context, c Conn, d schema.Dialect, text string, args ...any) (result sql.Result, err error) {
 	size, largest := measure(args)
-	if size += len(text); size <= small {
+	size += len(text)
+	if size <= small {
 		result, err = c.ExecContext(ctx, text, args...)
 		return result, sqlerror.Amend(err)
 	}

@@ -34,7 +34,8 @@ func Number(d schema.Dialect, text string) string {
 	}
 	numbered, n, quoted := make([]byte, 0, len(text)+16), int64(0), false
 	for _, c := range []byte(text) {
-		if quoted = quoted != (c == '"'); c == '?' && !quoted {
+		quoted = quoted != (c == '"')
+		if c == '?' && !quoted {
 			n++
 			numbered = strconv.AppendInt(append(numbered, '$'), n, 10)
 		} else {

@@ -37,7 +37,8 @@ func Check(text []byte, open byte) error {
 	}
 	names := make([]int, 0, n/2)
 	for start := range children(text) {
-		if n--; n%2 == 1 {
+		n--
+		if n%2 == 1 {
 			names = append(names, start)
 		}
 	}
@@ -56,7 +57,8 @@ func Members(object []byte) iter.Seq2[string, []byte] {
 		var name []byte
 		isName := false
 		for start, end := range children(object) {
-			if isName = !isName; isName {
+			isName = !isName
+			if isName {
 				name = appendText(name[:0], object, start)
 			} else if !yield(string(name), object[start:end:end]) {
 				return
@@ -154,11 +156,13 @@ func char(text []byte, at int) (r rune, next int) {
 	case text[at+1] != 'u':
 		return rune(escaped[bytes.IndexByte([]byte(escapes), text[at+1])]), at + 2
 	}
-	if r = codeUnit(text[at:]); !utf16.IsSurrogate(r) {
+	r = codeUnit(text[at:])
+	if !utf16.IsSurrogate(r) {
 		return r, at + 6
 	}
 	if bytes.HasPrefix(text[at+6:], []byte(`\u`)) {
-		if r = utf16.DecodeRune(r, codeUnit(text[at+6:])); r != utf8.RuneError {
+		r = utf16.DecodeRune(r, codeUnit(text[at+6:]))
+		if r != utf8.RuneError {
 			return r, at + 12
 		}
 	}

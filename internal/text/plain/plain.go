@@ -72,7 +72,7 @@ func replaceInvalid(char string) string { return strings.ToValidUTF8(char, "\uFF
 
 func escape(char string) string {
 	r, _ := utf8.DecodeRuneInString(char)
-	if ' ' <= r && r <= '~' || utf8.ValidString(char) && !unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp) {
+	if (' ' <= r && r <= '~') || (utf8.ValidString(char) && !unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp)) {
 		return char
 	}
 	return strings.Trim(strconv.QuoteToASCII(char), `"`)
@@ -109,7 +109,8 @@ func beginning(s string, limit int, spell spelling) (spelled string, whole bool)
 func endingAt(s string, limit int, spell spelling) int {
 	for s != "" {
 		_, n := utf8.DecodeLastRuneInString(s)
-		if limit -= len(spell(s[len(s)-n:])); limit < 0 {
+		limit -= len(spell(s[len(s)-n:]))
+		if limit < 0 {
 			break
 		}
 		s = s[:len(s)-n]

@@ -36,7 +36,7 @@ func Safe(s string) string {
 // ShellQuote returns s as one word for a POSIX shell.
 func ShellQuote(s string) string {
 	plain := func(r rune) bool {
-		return r < 0x80 && (unicode.IsLetter(r) || unicode.IsDigit(r)) || strings.ContainsRune("-_./:=@,+%", r)
+		return (r < 0x80 && (unicode.IsLetter(r) || unicode.IsDigit(r))) || strings.ContainsRune("-_./:=@,+%", r)
 	}
 	switch {
 	case s != "" && !strings.ContainsFunc(s, func(r rune) bool { return !plain(r) }):

@@ -22,7 +22,8 @@ type tx = *memstore.Tx
 func New(testing.TB) *storetest.Instance[tx] {
 	s := memstore.NewWith(memstore.Config{Links: true})
 	i := Over(func() *memstore.Store { return s })
-	i.Store, i.Linked = s, s
+	i.Store = s
+	i.Linked = s
 	return i
 }
 

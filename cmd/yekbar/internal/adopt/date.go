@@ -45,7 +45,8 @@ func readings(s string) reading {
 	var sinceMidnight time.Duration
 	if m := clock.FindStringSubmatch(s); m != nil {
 		var ok bool
-		if sinceMidnight, ok = clockTime(m); !ok {
+		sinceMidnight, ok = clockTime(m)
+		if !ok {
 			return reading{}
 		}
 		s = strings.Replace(s, m[0], " ", 1)
@@ -99,7 +100,7 @@ func (r reading) choose(format string) (time.Time, error) {
 // clockTime returns how long after midnight in UTC a match of clock is.
 func clockTime(m []string) (time.Duration, bool) {
 	hour, minute, second, half := whole(m[1]), whole(m[2]), whole(m[3]), m[5]
-	if hour > 23 || minute > 59 || second > 60 || half != "" && hour > 12 || whole(m[7]) > 14 || whole(m[8]) > 59 {
+	if hour > 23 || minute > 59 || second > 60 || (half != "" && hour > 12) || whole(m[7]) > 14 || whole(m[8]) > 59 {
 		return 0, false
 	}
 	switch half {
@@ -125,7 +126,7 @@ func date(year, month, day string) (time.Time, bool) {
 		}
 	}
 	switch {
-	case !isDigits(year) || len(year) != 2 && len(year) != 4:
+	case !isDigits(year) || (len(year) != 2 && len(year) != 4):
 		return time.Time{}, false
 	case len(year) == 2:
 		y = 1969 + (y+31)%100 // 1969 to 2068, as in POSIX
@@ -157,7 +158,9 @@ func (s *orderSurvey) add(text string) {
 		return
 	}
 	if s.open == "" {
-		s.open, s.misfit, s.sums = text, map[string]string{}, map[string]int64{}
+		s.open = text
+		s.misfit = map[string]string{}
+		s.sums = map[string]int64{}
 	}
 	s.undotted = s.undotted || !r.dotted
 	for _, order := range Orders {

@@ -80,10 +80,10 @@ func (t *Table) messageID(written string) (id, unfit string) {
 		id, _ = unformatted(id)
 	}
 	// Three zeros are no coincidence. 1001.0 was a floating-point number.
-	rounded := pastExact(id) != "" && (t.ids.zeros >= 3 && !t.ids.longIsExact || strings.HasSuffix(written, ".0"))
+	rounded := pastExact(id) != "" && ((t.ids.zeros >= 3 && !t.ids.longIsExact) || strings.HasSuffix(written, ".0"))
 	switch {
 	case t.AsIs:
-	case strings.Trim(id, "\ufeff\u200b") != id || strings.TrimSpace(id) != id && strings.TrimSpace(id) != "":
+	case strings.Trim(id, "\ufeff\u200b") != id || (strings.TrimSpace(id) != id && strings.TrimSpace(id) != ""):
 		unfit = "the ID begins or ends with white space, unlike the message's ID: import a view that trims it"
 	case rounded || scientific.MatchString(id):
 		unfit = "a spreadsheet has shortened the ID: export the table again, and don't open the file in a spreadsheet. If the ID is right, add --as-is"

@@ -71,7 +71,7 @@ func (l *loading) readObjects(d *json.Decoder, wrapped bool) error {
 			}
 		case token == json.Delim('{'):
 			err = l.readObject(d)
-		case token == json.Delim('[') && (open == 0 || wrapped && open == 1):
+		case token == json.Delim('[') && (open == 0 || (wrapped && open == 1)):
 			open++
 		case token == json.Delim('['):
 			return errors.New("the row is an array: export objects, which name their columns")

@@ -120,7 +120,8 @@ func Run[Tx any](ctx context.Context, s yekbar.Store[Tx], rows iter.Seq2[Row, er
 			r.refuse("older than the watermark: the claim would be pruned, and a worker sets the message aside anyway", id)
 			continue
 		}
-		if batch = append(batch, TimedClaim{id, row.At}); len(batch) == c.Batch {
+		batch = append(batch, TimedClaim{id, row.At})
+		if len(batch) == c.Batch {
 			if err := flush(); err != nil {
 				return r, err
 			}

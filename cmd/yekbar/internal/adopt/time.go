@@ -49,7 +49,7 @@ func parseText(s, format string) (time.Time, error) {
 		return t, nil
 	}
 	perSecond := map[string]float64{"s": 1, "ms": 1e3, "us": 1e6}[format]
-	if !number.MatchString(s) || perSecond == 0 && digitsDate.MatchString(s) {
+	if !number.MatchString(s) || (perSecond == 0 && digitsDate.MatchString(s)) {
 		return readings(s).choose(format)
 	}
 	n, err := strconv.ParseFloat(strings.Replace(s, ",", ".", 1), 64)

@@ -35,7 +35,7 @@ func (c Config) Validate(at *database.Database) error {
 	if len(c.Clients) == 0 || slices.Min(c.Clients) < 1 || slices.Max(c.Clients) > 1000 {
 		errs = append(errs, fmt.Errorf("--clients is %v: use 1 to 1000", c.Clients))
 	}
-	if c.Claims < 0 || c.Claims > 0 && d != schema.PostgreSQL {
+	if c.Claims < 0 || (c.Claims > 0 && d != schema.PostgreSQL) {
 		errs = append(errs, fmt.Errorf("--claims is %d: use 0 or more; it requires PostgreSQL", c.Claims))
 	}
 	if c.Rounds < 1 {
@@ -215,7 +215,8 @@ func measure(ctx context.Context, c Config, clients int, all []contestant) ([]Ce
 	cells := make([]Cell, len(all))
 	for i, a := range all {
 		cells[i] = summarise(rounds[i], rounds[0], compare)
-		cells[i].Style, cells[i].Clients = a.name, clients
+		cells[i].Style = a.name
+		cells[i].Clients = clients
 	}
 	return cells, nil
 }

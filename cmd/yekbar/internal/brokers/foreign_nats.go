@@ -48,12 +48,14 @@ func openForeignNATS(ctx context.Context, f *Foreign, run string) error {
 	if q.js, err = jetstream.New(nc); err != nil {
 		return err
 	}
-	if _, err = q.js.Stream(ctx, f.Stream); err == nil {
+	_, err = q.js.Stream(ctx, f.Stream)
+	if err == nil {
 		return ExistsError(fmt.Sprintf("the stream %q", f.Stream))
 	}
 	if errors.Is(err, jetstream.ErrStreamNotFound) && fixedSubject {
 		var other string
-		if other, err = q.js.StreamNameBySubject(ctx, f.Topic); err == nil {
+		other, err = q.js.StreamNameBySubject(ctx, f.Topic)
+		if err == nil {
 			return ExistsError(fmt.Sprintf("the stream %q with the subject %q", other, f.Topic))
 		}
 	}
@@ -132,7 +134,7 @@ func (q *foreignNATS) includes(patterns ...string) bool {
 // consumers returns the worker's consumers, or a MissingError.
 func (q *foreignNATS) consumers(ctx context.Context) (all []*jetstream.ConsumerInfo, err error) {
 	stream, err := q.js.Stream(ctx, q.Stream)
-	if errors.Is(err, jetstream.ErrStreamNotFound) || err == nil && !q.includes(stream.CachedInfo().Config.Subjects...) {
+	if errors.Is(err, jetstream.ErrStreamNotFound) || (err == nil && !q.includes(stream.CachedInfo().Config.Subjects...)) {
 		return nil, MissingError(fmt.Sprintf("a stream %q with the subject %q", q.Stream, q.Topic))
 	} else if err != nil {
 		return nil, err
@@ -144,7 +146,8 @@ func (q *foreignNATS) consumers(ctx context.Context) (all []*jetstream.ConsumerI
 			filters = []string{cmp.Or(c.Config.FilterSubject, ">")}
 		}
 		if (q.anyConsumer || c.Name == q.Group) && q.includes(filters...) {
-			all, q.ExtraLease = append(all, c), max(q.ExtraLease, c.Config.AckWait-ForeignLease)
+			all = append(all, c)
+			q.ExtraLease = max(q.ExtraLease, c.Config.AckWait-ForeignLease)
 		}
 	}
 	if list.Err() == nil && all == nil {

@@ -108,7 +108,7 @@ func (q *foreignRabbit) observe(_ context.Context, s *Sightings, restart Restart
 		// These methods have the queue's name first: after the frame's head, the numbers of
 		// class and method, two unused bytes, and the name's length. Flags follow it.
 		const at, passive = 14, 1
-		if m.Text != "queue.declare" && m.Text != "basic.consume" && m.Text != "basic.get" || len(m.Raw) <= at || len(m.Raw) <= at+int(m.Raw[at-1]) {
+		if (m.Text != "queue.declare" && m.Text != "basic.consume" && m.Text != "basic.get") || len(m.Raw) <= at || len(m.Raw) <= at+int(m.Raw[at-1]) {
 			return
 		}
 		name := string(m.Raw[at:][:m.Raw[at-1]])

@@ -88,7 +88,8 @@ func openSQLPublisher(_ context.Context, rawURL string) (broker.Publisher, error
 	b, err := sqlbroker.New(pool, q.Dialect, q.Config)
 	if err == nil {
 		var p *sqlbroker.Publisher
-		if p, err = sqlbroker.NewPublisher(b, q.Publisher); err == nil {
+		p, err = sqlbroker.NewPublisher(b, q.Publisher)
+		if err == nil {
 			return &sqlPublisher{p, pool}, nil
 		}
 	}

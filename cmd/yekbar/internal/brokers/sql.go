@@ -62,7 +62,8 @@ func openSQL(ctx context.Context, rawURL, via string) (broker.Source, error) {
 	b, err := sqlbroker.New(pool, q.Dialect, q.Config)
 	if err == nil {
 		var s *sqlbroker.Source
-		if s, err = sqlbroker.NewSource(ctx, b, q.Source); err == nil {
+		s, err = sqlbroker.NewSource(ctx, b, q.Source)
+		if err == nil {
 			return &sqlSource{s, pool}, nil
 		}
 	}

@@ -75,7 +75,8 @@ func (o *ownConnections) findWait(db *sql.DB) (w lockWait, err error) {
 			next = append(next, blockers[next[0]]...)
 		}
 	}
-	if all = slices.DeleteFunc(all, func(t dbadmin.Transaction) bool { return !chain[t.ID] }); len(all) == 0 {
+	all = slices.DeleteFunc(all, func(t dbadmin.Transaction) bool { return !chain[t.ID] })
+	if len(all) == 0 {
 		return lockWait{}, nil
 	}
 	holder := all[max(0, slices.IndexFunc(all, func(t dbadmin.Transaction) bool { return locks[t.ID] == "" }))]

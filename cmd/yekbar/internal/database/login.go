@@ -74,7 +74,7 @@ func wantsTLS(u *brokerurl.URL, mode string, values []string, others ...string) 
 	}
 	for _, o := range optionsOf(u) {
 		_, value, _ := strings.Cut(o.text, "=")
-		if o.name == mode && !slices.Contains(values, value) || slices.Contains(others, o.name) {
+		if (o.name == mode && !slices.Contains(values, value)) || slices.Contains(others, o.name) {
 			return false, fmt.Errorf("%s: the options tls_… turn on TLS and check the server's certificate; remove the option %s", u, o.name)
 		}
 	}

@@ -69,7 +69,7 @@ func configMariaDB(u *brokerurl.URL) (*mysql.Config, error) {
 	refuse := func(name string) bool {
 		_, isSetting := cfg.Params[name]
 		follows := password >= 0 && slices.ContainsFunc(options[password:], func(o option) bool { return o.name == name })
-		return name == removed || isSetting && (follows || isMisplaced(name))
+		return name == removed || (isSetting && (follows || isMisplaced(name)))
 	}
 	if err := checkOptions(u, refuse, "tls"); err != nil {
 		return nil, err

@@ -105,7 +105,7 @@ func peek(s orders.Source) (orders.Source, error) {
 		switch bad := errors.As(err, &line); {
 		case errors.Is(err, io.EOF) && len(b.read) == 0:
 			return nil, errors.New("it is empty")
-		case errors.Is(err, io.EOF) || bad && len(b.read) == maxSkipped:
+		case errors.Is(err, io.EOF) || (bad && len(b.read) == maxSkipped):
 			return nil, fmt.Errorf("it has no order. The first line is wrong: %w", b.read[0].err)
 		default:
 			b.read = append(b.read, reading{o, bytes.Clone(text), err})

@@ -37,7 +37,8 @@ func newMailServer() *mailServer {
 		return &mailSession{server: s, conn: c.Conn()}, nil
 	}))
 	s.Domain, s.ErrorLog = "localhost", log.New(io.Discard, "", 0)
-	s.ReadTimeout, s.WriteTimeout = 30*time.Second, 30*time.Second
+	s.ReadTimeout = 30 * time.Second
+	s.WriteTimeout = 30 * time.Second
 	return s
 }
 

@@ -103,7 +103,8 @@ func (p *provider) charge(w http.ResponseWriter, r *http.Request) {
 	key := r.Header.Get(keyHeader)
 	body, err := io.ReadAll(r.Body)
 	var c charge
-	if err = errors.Join(err, json.Unmarshal(body, &c)); err != nil || key == "" || c.Order == "" {
+	err = errors.Join(err, json.Unmarshal(body, &c))
+	if err != nil || key == "" || c.Order == "" {
 		http.Error(w, "a charge needs a key, an order and a card", http.StatusBadRequest)
 		return
 	}
@@ -164,7 +165,8 @@ func (p *provider) take(key, request string, c charge) (keyRecord, mishap) {
 		r.status = http.StatusPaymentRequired
 	}
 	if m == errorCharged {
-		r.status, r.answer = http.StatusInternalServerError, answer{Status: "internal error"}
+		r.status = http.StatusInternalServerError
+		r.answer = answer{Status: "internal error"}
 	}
 	p.keys[key] = r
 	return r, m

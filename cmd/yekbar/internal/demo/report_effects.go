@@ -75,7 +75,7 @@ func compareEffects(l *ledger, b *stubBooks, f *effectsFound) *EffectsReport {
 			notCharged:   charges+b.Declined[invoice] == 0,
 			mailedTwice:  mails > 1,
 			notMailed:    charges > 0 && mails == 0 && !unclear,
-			misrecorded:  !slices.Equal(f.payments[invoice], payments) || !slices.Equal(f.receipts[invoice], receipts) || charges == 0 && mails > 0,
+			misrecorded:  !slices.Equal(f.payments[invoice], payments) || !slices.Equal(f.receipts[invoice], receipts) || (charges == 0 && mails > 0),
 		} {
 			if is {
 				r.Wrong[problem] = append(r.Wrong[problem], invoice)

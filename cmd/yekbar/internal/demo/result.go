@@ -56,7 +56,8 @@ func (r *run) report(ctx context.Context, interrupted bool) (*Report, error) {
 			return nil, err
 		}
 		if r.second.temporaryDatabase(r.dir) {
-			p.Second.Database, p.Second.Tables = "SQLite", ""
+			p.Second.Database = "SQLite"
+			p.Second.Tables = ""
 		}
 		p.Exact = p.Exact && p.Second.Exact
 	}

@@ -128,7 +128,8 @@ func (r *run) work(ctx context.Context) (err error) {
 	}
 	killer := newKiller(kills, expected, c.Seed)
 	if r.stubs != nil {
-		wc.Payments, wc.Mails = r.stubs.payments, r.stubs.mails
+		wc.Payments = r.stubs.payments
+		wc.Mails = r.stubs.mails
 		if c.Naive == "" {
 			// A worker may handle many orders before it comes to its point. The second half
 			// of the orders is the reserve for that.

@@ -90,12 +90,14 @@ func openShopQueue(ctx context.Context, cfg Config, t *tables, dir string) (q *s
 		if q.process, err = startBroker(ctx, cfg, dir); err != nil {
 			return q, err
 		}
-		url, q.brokerName = q.process.url(), "NATS JetStream (own process)"
+		url = q.process.url()
+		q.brokerName = "NATS JetStream (own process)"
 	default:
 		if q.embedded, err = startEmbedded(dir, brokers.FreePort); err != nil {
 			return q, err
 		}
-		url, q.brokerName = q.embedded.URL(), "embedded NATS JetStream"
+		url = q.embedded.URL()
+		q.brokerName = "embedded NATS JetStream"
 	}
 	if q.broker, err = brokers.Parse(url); err != nil {
 		return q, err

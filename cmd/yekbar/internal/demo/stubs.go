@@ -72,7 +72,8 @@ func startStubs(c Config) (*stubs, error) {
 		s.starter.close()
 		return nil, err
 	}
-	s.payments, s.mails = addresses[0], addresses[1]
+	s.payments = addresses[0]
+	s.mails = addresses[1]
 	return s, nil
 }
 

@@ -47,7 +47,8 @@ func (t *totalsFile) write(r *Report) error {
 	if err == nil {
 		err = t.f.Chmod(0o644)
 	}
-	if err = errors.Join(err, t.f.Close()); err == nil {
+	err = errors.Join(err, t.f.Close())
+	if err == nil {
 		err = os.Rename(t.f.Name(), t.path)
 	}
 	if err != nil {

@@ -218,10 +218,11 @@ type quiet struct {
 // order and bad message; if it doesn't, check waits longer.
 func (q *quiet) check(signs int64, ready bool, complete func() bool) bool {
 	if q.since.IsZero() || signs != q.signs || !ready {
-		q.since, q.signs = time.Now(), signs
+		q.since = time.Now()
+		q.signs = signs
 	}
 	took := time.Since(q.since)
-	return took >= quietLong || took >= quietFor && complete()
+	return took >= quietLong || (took >= quietFor && complete())
 }
 
 // A stall finds out whether the workers handle nothing although there is work.
@@ -245,7 +246,8 @@ func (s *stall) check(r *run, settled bool) error {
 		signs += r.stubs.signs()
 	}
 	if settled || signs != s.signs {
-		s.since, s.signs = time.Now(), signs
+		s.since = time.Now()
+		s.signs = signs
 		return nil
 	}
 	limit := stallLimit

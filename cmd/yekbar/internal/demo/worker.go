@@ -139,7 +139,8 @@ func newService(t *tables, c workerConfig, k *killSwitch) (service, error) {
 			s.handle = both(take, e.callInHandler)
 			return s, nil
 		}
-		s.handle, s.effects = both(take, e.plan), e
+		s.handle = both(take, e.plan)
+		s.effects = e
 	}
 	return s, nil
 }

@@ -54,7 +54,8 @@ func (s *Shop) reportRepairs(ctx context.Context, say func(string)) error {
 			return err
 		}
 		say(strings.Join(append(s.news(said, now), "   "+verdict), "\n"))
-		if said = now; said == all {
+		said = now
+		if said == all {
 			say("All is repaired. The shop keeps running until Ctrl-C.")
 		}
 	}

@@ -56,7 +56,8 @@ func (m *Made) Next() (*Order, []byte, error) {
 	o := madeOrder{Invoice: fmt.Sprintf("R%06d", m.next), Time: m.clock, Country: country}
 	sign := int64(1)
 	if m.random.IntN(1000) < madeCancelled {
-		o.Invoice, sign = "C"+o.Invoice[1:], -1
+		o.Invoice = "C" + o.Invoice[1:]
+		sign = -1
 	}
 	for range 1 + m.random.IntN(8) {
 		article := m.article()

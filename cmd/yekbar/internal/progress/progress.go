@@ -43,7 +43,8 @@ func (p *Progress) Show(line string) {
 	if now.Sub(p.last) < every || line == p.shown {
 		return
 	}
-	p.last, p.shown = now, line
+	p.last = now
+	p.shown = line
 	if p.columns > 0 {
 		p.clear()
 		p.write(line)

@@ -87,7 +87,8 @@ type orderJSON struct {
 func (p *Printer) changesJSON(r *operate.Changes, byPosition bool) changesJSON {
 	j := changesJSON{Action: r.Action, By: r.By, Reason: r.Reason, DryRun: r.DryRun, Done: []any{}, NotDone: []notDoneJSON{}, LeftOut: r.LeftOut, Batch: r.Batch}
 	if !byPosition {
-		j.Consumer, j.Order = &r.Consumer, []orderJSON{}
+		j.Consumer = &r.Consumer
+		j.Order = []orderJSON{}
 	}
 	for _, m := range r.Done {
 		var name any = m.ID
@@ -103,7 +104,8 @@ func (p *Printer) changesJSON(r *operate.Changes, byPosition bool) changesJSON {
 	for _, m := range r.Skipped {
 		n := notDoneJSON{MessageID: m.ID, Error: m.Why.Text(p.Connection)}
 		if byPosition {
-			n.MessageID, n.Position = nil, m.Position
+			n.MessageID = nil
+			n.Position = m.Position
 		}
 		j.NotDone = append(j.NotDone, n)
 	}

@@ -11,7 +11,7 @@ import (
 
 // erased prints the erased messages, also before an error. It returns err.
 func (p *Printer) erased(r operate.Erased, err error) error {
-	if err != nil && len(r.Messages) == 0 || p.Object(r) {
+	if (err != nil && len(r.Messages) == 0) || p.Object(r) {
 		return err
 	}
 	p.warn(r.Warnings...)

@@ -51,7 +51,8 @@ func CarryOut[R any](ctx context.Context, p *Printer, plan *operate.Plan[R], d D
 	case operate.Erased:
 		return p.erased(r, err)
 	case operate.Rewound:
-		if err = p.Print(r, err); err == nil && r.HasEffects && (len(r.Partitions) > 0 || r.InPlace) && !r.DryRun {
+		err = p.Print(r, err)
+		if err == nil && r.HasEffects && (len(r.Partitions) > 0 || r.InPlace) && !r.DryRun {
 			p.Note("The database may not know of all calls of its effects. Before their workers start, read: yekbar recover --help")
 		}
 		return err

@@ -122,7 +122,8 @@ func (p *Printer) next(label string, c operate.Command) { p.Say("\n%s %s", label
 // detail prints an indented line, which is cut if Out is a terminal.
 func (p *Printer) detail(label, text string) {
 	if width := Columns(p.Out); width > 0 {
-		if width = max(width-4-len(label), 20); utf8.RuneCountInString(text) > width {
+		width = max(width-4-len(label), 20)
+		if utf8.RuneCountInString(text) > width {
 			text = string([]rune(text)[:width-1]) + "…"
 		}
 	}

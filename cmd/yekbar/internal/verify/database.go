@@ -86,7 +86,8 @@ func (d *scratch) workerURL() string {
 	if slices.ContainsFunc([]string{"user", "username", "password", "password_file", "password_env"}, u.Query().Has) {
 		u.User = d.server.User()
 	}
-	u.Path, u.RawQuery = "/"+d.name, d.server.withoutTLS
+	u.Path = "/" + d.name
+	u.RawQuery = d.server.withoutTLS
 	return u.String()
 }
 
@@ -98,7 +99,8 @@ func (d *scratch) setUp(ctx context.Context, scripts []script) error {
 	}
 	d.SetMaxIdleConns(0) // a dump changes the settings of its session
 	for _, s := range scripts {
-		if err = s.checkNames(others); err == nil {
+		err = s.checkNames(others)
+		if err == nil {
 			_, err = d.ExecContext(ctx, s.text)
 		}
 		if err != nil {
@@ -106,7 +108,8 @@ func (d *scratch) setUp(ctx context.Context, scripts []script) error {
 		}
 	}
 	d.SetMaxIdleConns(1)
-	if d.names.tables, err = d.column(ctx, d.server.tables); err == nil {
+	d.names.tables, err = d.column(ctx, d.server.tables)
+	if err == nil {
 		d.names.routines, err = d.column(ctx, d.server.routines)
 	}
 	return err

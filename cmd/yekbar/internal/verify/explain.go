@@ -46,7 +46,9 @@ func (t *trial) restartAt(serverURL, host string, latest func() time.Time) error
 		return err
 	}
 	first := t.output
-	t.output, t.brokerURL, t.brokerHosts = &tail{}, serverURL, []string{host}
+	t.output = &tail{}
+	t.brokerURL = serverURL
+	t.brokerHosts = []string{host}
 	err := t.supervise()
 	for w := t.worker; err == nil && !isClosed(w.ended) && !olderThan(latest(), t.Settle) && !olderThan(w.began, t.Timeout) && wait.For(t.ctx, interval); {
 	}

@@ -88,7 +88,7 @@ func (r Result) details() string {
 
 // open reports whether the check has neither passed nor failed.
 func (r Result) open() bool {
-	return !r.Skipped && (r.Verdict == NotTested || r.Verdict == SetAside && !r.Accepted)
+	return !r.Skipped && (r.Verdict == NotTested || (r.Verdict == SetAside && !r.Accepted))
 }
 
 // count counts checks, without the skipped ones.
@@ -102,7 +102,8 @@ func (r *Report) count(v Verdict) (n int) {
 }
 
 func (r *Report) finish(seconds float64, err error) {
-	r.Seconds, r.Verdict = seconds, Held
+	r.Seconds = seconds
+	r.Verdict = Held
 	if err != nil {
 		r.Error = err.Error()
 	}

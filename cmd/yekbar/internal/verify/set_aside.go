@@ -44,7 +44,8 @@ func (t *trial) failures() (found []string, err error) {
 		// A table that can't be read, or that the worker has just dropped, shows no failure.
 		rows, _ := snapshot.Read(ctx, t.db.DB, []string{"SELECT * FROM " + table + " LIMIT 10000"})
 		for _, row := range rows {
-			if row = unquote.Replace(table) + ": " + row; speaksOfFailure(row) {
+			row = unquote.Replace(table) + ": " + row
+			if speaksOfFailure(row) {
 				found = append(found, row)
 			}
 		}
@@ -65,7 +66,7 @@ func (t *trial) newFailures() ([]string, error) {
 func (c *cleanRun) isSetAside(i int, state, records []string) bool {
 	changed := snapshot.Compare(c.states[i], state)
 	return len(records) > c.failures[i] && len(changed.Expected) <= len(changed.Found) && !slices.ContainsFunc(changed.Found, func(row string) bool {
-		return slices.Contains(c.states[i+1], row) || !speaksOfFailure(row) && !slices.Contains(records, queryNumber.ReplaceAllString(row, ""))
+		return slices.Contains(c.states[i+1], row) || (!speaksOfFailure(row) && !slices.Contains(records, queryNumber.ReplaceAllString(row, "")))
 	})
 }
 

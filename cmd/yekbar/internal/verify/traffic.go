@@ -72,7 +72,9 @@ func newTraffic() *traffic {
 func (t *traffic) reset(s subject) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.subject, t.seen.commits, t.seen.kinds = s, nil, map[string]bool{}
+	t.subject = s
+	t.seen.commits = nil
+	t.seen.kinds = map[string]bool{}
 	for _, w := range t.senders {
 		w.progress = progress{}
 	}
@@ -128,7 +130,7 @@ func (t *traffic) note(w *worker, n names, m proxy.Message) {
 	if s.changed.IsZero() && s.hasID && len(mentioned(t.subject.tables, n.changedBy(m.Text))) > 0 {
 		s.changed = time.Now()
 	}
-	if s.touched.IsZero() && (s.hasID || t.subject.kinds[kind] && len(mentioned(t.subject.tables, m.Text)) > 0) {
+	if s.touched.IsZero() && (s.hasID || (t.subject.kinds[kind] && len(mentioned(t.subject.tables, m.Text)) > 0)) {
 		s.touched = time.Now()
 	}
 }

@@ -17,7 +17,7 @@ func OnlyHosts(names []string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host := (&url.URL{Host: r.Host}).Hostname()
 		named := slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, host) })
-		if from := peer(r); named || IsLoopback(host) || from.IsValid() && !from.IsLoopback() {
+		if from := peer(r); named || IsLoopback(host) || (from.IsValid() && !from.IsLoopback()) {
 			next.ServeHTTP(w, r)
 			return
 		}

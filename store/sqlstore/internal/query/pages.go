@@ -30,7 +30,7 @@ func Pages[T any](limit, page int, next func(n int) ([]T, error)) iter.Seq2[T, e
 					return
 				}
 			}
-			if len(items) < page || limit > 0 && left <= page {
+			if len(items) < page || (limit > 0 && left <= page) {
 				return
 			}
 		}

@@ -177,7 +177,8 @@ func (q Queue) NextComplete(ctx context.Context, lanes []outbox.Lane, after, las
 		p.Last = max(p.Last, stored.Position)
 		if held == 0 {
 			row := stored
-			row.Lane, row.Complete = byNumber[row.Lane.Number], row.Size <= smallRow
+			row.Lane = byNumber[row.Lane.Number]
+			row.Complete = row.Size <= smallRow
 			p.Rows = append(p.Rows, &row)
 		}
 		return err
@@ -213,7 +214,9 @@ func (q Queue) Read(ctx context.Context, listed []*outbox.Row) ([]*outbox.Row, e
 		err := q.db.Read(ctx, func(rows *sql.Rows) error {
 			err := scan(rows)
 			if row := byPosition[stored.Position]; row != nil {
-				row.Attempts, row.Message, row.Unreadable = stored.Attempts, stored.Message, stored.Unreadable
+				row.Attempts = stored.Attempts
+				row.Message = stored.Message
+				row.Unreadable = stored.Unreadable
 				read = append(read, row)
 			}
 			return err

@@ -57,7 +57,9 @@ func (q Queue) page(ctx context.Context, f outbox.Filter, n int, content bool) (
 		if row.State == "held" || row.State == "scheduled" {
 			row.State = outbox.Waiting
 		}
-		row.Due, row.AddedAt, row.SentAt = due.Time, added.Time, sent.Time
+		row.Due = due.Time
+		row.AddedAt = added.Time
+		row.SentAt = sent.Time
 		return &row, err
 	}, "SELECT "+columns+", m.state, m.errors, "+d.Micros("COALESCE(m.due_at, CASE WHEN m.state = 'held' THEN k.due_at END)")+", "+d.Micros("m.added_at")+", "+d.Micros("m.sent_at")+
 		", CASE WHEN m.state = 'held' OR m.state = 'waiting' AND m.position > k.allowed THEN 1 ELSE 0 END"+

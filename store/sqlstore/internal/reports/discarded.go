@@ -57,7 +57,9 @@ func (r Reporter) Discarded(ctx context.Context, consumer string, limit int) (hs
 				if err != nil {
 					return nil, fmt.Errorf("message %q: %w", e.messageID, err)
 				}
-				h.Consumer, h.MessageID, h.At = consumer, e.messageID, e.at.Time
+				h.Consumer = consumer
+				h.MessageID = e.messageID
+				h.At = e.at.Time
 				hs = append(hs, h)
 			}
 			seen[e.messageID] = true

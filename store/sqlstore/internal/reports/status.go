@@ -59,14 +59,19 @@ func (r Reporter) readRegistered(ctx context.Context, statusOf statusFunc) error
 			return err
 		}
 		to := statusOf(c.Name)
-		to.Subscription, to.Watermark, to.Paused, to.PausedBy, to.PausedAt = c.Subscription, watermark.Time, c.Paused, c.PausedBy, pausedAt.Time
+		to.Subscription = c.Subscription
+		to.Watermark = watermark.Time
+		to.Paused = c.Paused
+		to.PausedBy = c.PausedBy
+		to.PausedAt = pausedAt.Time
 		to.SeenAt = latest(called.Time, saved.Time)
 		if s := settings.Parse(stored); s.OnlySQL() && c.Subscription == "" {
 			to.SeenAt = saved.Time // yekbar prune has moved the watermark, and it is no worker
 		}
 		all, err := schema.DecodeErrors(reasons)
 		if len(all) > 0 {
-			to.SelfPausedAt, to.SelfPauseReason = selfPaused.Time, all[len(all)-1]
+			to.SelfPausedAt = selfPaused.Time
+			to.SelfPauseReason = all[len(all)-1]
 		}
 		return err
 	}, query.Clauses(

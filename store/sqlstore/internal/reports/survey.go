@@ -89,7 +89,8 @@ func (r Reporter) headPage(ctx context.Context, f yekbar.HeadFilter, n, tail int
 			columns, dest = columns+", "+column, append(dest, to)
 		}
 	}
-	h.Consumer, h.State = f.Consumer, f.State
+	h.Consumer = f.Consumer
+	h.State = f.State
 	add(f.Consumer == "", "h.consumer_name", &h.Consumer)
 	add(f.State == "", "h.state", &h.State)
 	add(!f.OnlyCause, "h.attempts", (*query.Integer)(&h.Attempts))
@@ -114,7 +115,8 @@ func (r Reporter) headPage(ctx context.Context, f yekbar.HeadFilter, n, tail int
 		case !f.Brief:
 			one.Errors, err = schema.DecodeErrors(string(errors))
 		case !f.NoErrors:
-			if one.Errors, ok = lastOfErrors(errors); !ok {
+			one.Errors, ok = lastOfErrors(errors)
+			if !ok {
 				cut[one.Position] = &one
 			}
 		}
@@ -166,7 +168,8 @@ func (r Reporter) readLastErrors(ctx context.Context, heads map[int64]*yekbar.He
 			}
 			var ok bool
 			h := heads[position]
-			if h.Errors, ok = lastOfErrors(errors); ok {
+			h.Errors, ok = lastOfErrors(errors)
+			if ok {
 				return nil
 			}
 			all, err := schema.DecodeErrors(string(errors))

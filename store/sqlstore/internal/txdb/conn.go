@@ -140,7 +140,8 @@ func (c *txConn) end(verbs ...string) error {
 }
 
 func (c *txConn) leave() {
-	c.begun, c.locals = nil, nil
+	c.begun = nil
+	c.locals = nil
 	<-c.db.turn
 }
 
