@@ -144,7 +144,7 @@ func (x *recoverer) finish(ctx context.Context, r *Recovery, by yekbar.Actor) (e
 		return err
 	}
 	err = x.resumeWhere(ctx, r, by, func(c yekbar.ConsumerStatus) bool {
-		return pausedForRestore(c) && !slices.Contains(x.KeepPaused, c.Name)
+		return recovery.PauseOf(c).ForRestore() && !slices.Contains(x.KeepPaused, c.Name)
 	})
 	if err != nil {
 		return err
@@ -176,11 +176,6 @@ func (x *recoverer) doubtKeys(all []yekbar.ConsumerStatus, r *Recovery) {
 			x.SameKeysSince = time.Time{}
 		}
 	}
-}
-
-// pausedForRestore reports whether the recovery or a worker's alarm has paused an effect.
-func pausedForRestore(c yekbar.ConsumerStatus) bool {
-	return recovery.Recover.Paused(c.PausedBy) || c.PausedBy == settings.Alarm()
 }
 
 func (x *recoverer) save(ctx context.Context, s recovery.State, r *Recovery, by yekbar.Actor) error {

@@ -12,7 +12,8 @@ import (
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 )
 
-// A Subject has a state. It is the message ID of its entries in the audit log.
+// A Subject is a command that keeps a [State] between its runs. Its value is the message ID of
+// its entries in the audit log.
 type Subject string
 
 // The subjects.
@@ -38,7 +39,8 @@ const (
 	Cancelled Stage = "cancelled"
 )
 
-// A State is what a command knows when it runs again. The SQL function claim reads its stage.
+// A State tells the next run of a command, and the workers, how far the command has come. The SQL
+// function claim reads its stage.
 type State struct {
 	Stage         Stage     `json:"stage"`
 	Began         time.Time `json:"began_at"`
@@ -52,7 +54,8 @@ type State struct {
 // Open reports whether the subject has begun, and not ended.
 func (s State) Open() bool { return s.Stage == Begun || s.Stage == Rewound }
 
-// Holds reports whether the consumer still has to wait.
+// Holds reports whether the consumer must stay paused. A recovery holds an effect until it has
+// marked the calls of that effect.
 func (s State) Holds(consumer string) bool { return s.Open() && !slices.Contains(s.Marked, consumer) }
 
 // Read returns the present state.
@@ -90,6 +93,13 @@ func (j Subject) Paused(by yekbar.Actor) bool { return strings.HasPrefix(by.Reas
 
 func (j Subject) prefix() string { return "[yekbar " + string(j) + "] " }
 
+func (j Subject) pauseKind() PauseKind {
+	if j == Recover {
+		return ByRecovery
+	}
+	return ByPauseAll
+}
+
 // Join pauses a consumer that the command could not pause, because the database did not
 // know it yet. Every worker calls it at its start.
 func (j Subject) Join(ctx context.Context, store yekbar.OperatorStore, consumer string) error {
@@ -97,14 +107,19 @@ func (j Subject) Join(ctx context.Context, store yekbar.OperatorStore, consumer 
 	if err != nil || s.Stage == "" {
 		return err
 	}
+
 	by, paused, err := store.Paused(ctx, consumer)
-	if j == Recover && PauseAll.Paused(by) { // that pause ends before the recovery can
-		paused = false
-	}
-	switch {
-	case err != nil, paused && !j.Paused(by), !paused && !s.Holds(consumer):
+	if err != nil {
 		return err
-	case !paused:
+	}
+	present := PauseOf(yekbar.ConsumerStatus{Paused: paused, PausedBy: by})
+
+	if own := j.pauseKind(); present != own {
+		if !own.Replaces(present) || !s.Holds(consumer) {
+			return nil
+		}
+
+		// The start of a worker must not undo a person's resume.
 		if resumed, err := resumedAfter(ctx, store, consumer, s.Entry.ID); err != nil || resumed {
 			return err
 		}
@@ -112,6 +127,7 @@ func (j Subject) Join(ctx context.Context, store yekbar.OperatorStore, consumer 
 			return err
 		}
 	}
+
 	// The command may have ended before this pause, or that of an earlier Join, was written.
 	// Nobody else would end it.
 	s, err = j.Read(ctx, store)
