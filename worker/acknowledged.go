@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/parts/described"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
@@ -21,16 +23,14 @@ type keyed struct {
 	m  *yekbar.Message
 }
 
-func (k *positionKeeper) seesAcknowledged() bool {
-	return k.positioner != nil && k.store != nil && k.claims.store != nil
+// seesAcknowledged reports whether acknowledged messages can be compared with the database.
+func seesAcknowledged(p broker.Positioner, can *abilities.Set) bool {
+	return p != nil && can.Positions != nil && can.Operator != nil
 }
 
 // acknowledged is Positioner.Acknowledged, without the messages that have no usable ID.
-func (k *positionKeeper) acknowledged(ctx context.Context, from map[string]string, limit int) iter.Seq2[keyed, error] {
-	return k.withKeys(k.positioner.Acknowledged(ctx, from, limit))
-}
-
-func (k *positionKeeper) withKeys(messages iter.Seq2[*yekbar.Message, error]) iter.Seq2[keyed, error] {
+func (r claimReader) acknowledged(ctx context.Context, p broker.Positioner, from map[string]string, limit int) iter.Seq2[keyed, error] {
+	messages := p.Acknowledged(ctx, from, limit)
 	return func(yield func(keyed, error) bool) {
 		for m, err := range messages {
 			if err != nil {
@@ -38,7 +38,7 @@ func (k *positionKeeper) withKeys(messages iter.Seq2[*yekbar.Message, error]) it
 				return
 			}
 			m = described.Strip(m)
-			if claim, err := k.p.Identify(m); err == nil && !yield(keyed{claim.MessageID, m}, nil) {
+			if claim, err := r.identify(m); err == nil && !yield(keyed{claim.MessageID, m}, nil) {
 				return
 			}
 		}
@@ -87,4 +87,20 @@ func (r claimReader) standIns(ctx context.Context) (map[string]bool, error) {
 
 func contentHash(m *yekbar.Message) string {
 	return shortHash(fmt.Sprintf("%q %q %q %s", m.Topic, m.Source, m.ID, m.Payload))
+}
+
+// haveClaims leaves out the messages without a usable ID.
+func (r claimReader) haveClaims(ctx context.Context, ms []*yekbar.Message) (claimed []bool, _ error) {
+	for _, m := range ms {
+		claim, err := r.identify(described.Strip(m))
+		if err != nil {
+			continue
+		}
+		has, err := r.has(ctx, claim.MessageID)
+		if err != nil {
+			return nil, err
+		}
+		claimed = append(claimed, has)
+	}
+	return claimed, nil
 }

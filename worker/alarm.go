@@ -21,14 +21,14 @@ import (
 // witnesses.go find the evidence.
 
 // raiseAlarm returns an error only if the alarm could not be stored.
-func (w *Worker) raiseAlarm(ctx context.Context) error {
+func (d *restoreDetector) raiseAlarm(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*recordTimeout)
 	defer cancel()
 	var last error
-	_ = w.untilAnswered(ctx, func(ctx context.Context) error { // last also tells of a timeout
-		last = w.storeAlarm(ctx)
+	_ = d.health.untilAnswered(ctx, func(ctx context.Context) error { // last also tells of a timeout
+		last = d.storeAlarm(ctx)
 		if errors.Is(last, yekbar.ErrSchema) { // the backup has older tables, as the store now knows
-			last = w.storeAlarm(ctx)
+			last = d.storeAlarm(ctx)
 		}
 		return last
 	})
@@ -39,29 +39,29 @@ func (w *Worker) raiseAlarm(ctx context.Context) error {
 }
 
 // storeAlarm pauses first, so that the next start finishes the work after a kill.
-func (w *Worker) storeAlarm(ctx context.Context) error {
-	stored, _, err := settings.Read(ctx, w.can.Settings)
+func (d *restoreDetector) storeAlarm(ctx context.Context) error {
+	stored, _, err := settings.Read(ctx, d.can.Settings)
 	var saved map[string]string
-	if err == nil && w.can.Positions != nil {
-		saved, err = w.can.Positions.Positions(ctx, w.p.Name())
+	if err == nil && d.can.Positions != nil {
+		saved, err = d.can.Positions.Positions(ctx, d.consumer)
 	}
 	after := shortHash(fmt.Sprint(saved))
-	if err != nil || (!isClosed(w.prepared) && stored[w.p.Name()].LostAfter == after) {
+	if err != nil || (!d.isPrepared() && stored[d.consumer].LostAfter == after) {
 		return err // a worker that is refused again and again must not undo a person's resume
 	}
-	all, err := survey.Consumers(ctx, w.can.Operator)
+	all, err := survey.Consumers(ctx, d.can.Operator)
 	if err != nil {
 		return err
 	}
 	for _, c := range all {
 		if needsPause(c) {
-			if err := w.can.Operator.SetPaused(ctx, c.Name, true, settings.Alarm()); err != nil {
+			if err := d.can.Operator.SetPaused(ctx, c.Name, true, settings.Alarm()); err != nil {
 				return err
 			}
-			w.log.Error("the database has lost claims, so an effect is paused until you run yekbar recover", "effect", c.Name)
+			d.log.Error("the database has lost claims, so an effect is paused until you run yekbar recover", "effect", c.Name)
 		}
 	}
-	return settings.Change(ctx, w.can.Settings, w.p.Name(), func(s *settings.Settings, now time.Time) {
+	return settings.Change(ctx, d.can.Settings, d.consumer, func(s *settings.Settings, now time.Time) {
 		s.LostAt = now
 		s.LostAfter = after
 		s.RecoveredAt = time.Time{}
@@ -86,30 +86,30 @@ func shortHash(text string) string {
 
 // reportLoss logs an alarm that any consumer has stored. An effect that the backup doesn't
 // know has missed the pause. It gets it now, unless a person has resumed another effect.
-func (w *Worker) reportLoss(ctx context.Context) error {
-	for _, name := range slices.Sorted(maps.Keys(w.remembered.all)) {
-		s := w.remembered.all[name]
-		report, lost := s.Loss(w.remembered.at)
+func (d *restoreDetector) reportLoss(ctx context.Context) error {
+	for _, name := range slices.Sorted(maps.Keys(d.remembered.all)) {
+		s := d.remembered.all[name]
+		report, lost := s.Loss(d.remembered.at)
 		if !lost || !s.AlarmIsOpen() {
 			continue
 		}
-		w.log.Error(report.Text+": "+report.Mend, "found_by", name)
+		d.log.Error(report.Text+": "+report.Mend, "found_by", name)
 
 		// A row alone says nothing: a worker that has survived the restore writes one, too.
-		if hasStarted := w.remembered.all[w.p.Name()].Scope != ""; hasStarted || !w.performsEffects() {
+		if hasStarted := d.remembered.all[d.consumer].Scope != ""; hasStarted || !d.forEffects {
 			return nil
 		}
-		all, err := survey.Consumers(ctx, w.can.Operator)
+		all, err := survey.Consumers(ctx, d.can.Operator)
 		decided := slices.ContainsFunc(all, func(c yekbar.ConsumerStatus) bool {
 			if c.Paused {
-				return c.Name == w.p.Name() && !endsUnasked(c.PausedBy)
+				return c.Name == d.consumer && !endsUnasked(c.PausedBy)
 			}
 			return c.Subscription == recovery.Effects
 		})
 		if err != nil || decided {
 			return err
 		}
-		return w.can.Operator.SetPaused(ctx, w.p.Name(), true, settings.Alarm())
+		return d.can.Operator.SetPaused(ctx, d.consumer, true, settings.Alarm())
 	}
 	return nil
 }

@@ -34,8 +34,8 @@ type signsOfLife struct {
 
 // readSigns fails only if the database doesn't answer. Workers need neither the table of minutes
 // nor a right to it.
-func (w *Worker) readSigns(ctx context.Context) (s signsOfLife, err error) {
-	if store := w.can.Minutes; store != nil {
+func (d *deployChecks) readSigns(ctx context.Context) (s signsOfLife, err error) {
+	if store := d.can.Minutes; store != nil {
 		s.now, err = store.MinuteClock(ctx)
 		if err == nil {
 			s.rows, err = store.LastMinutes(ctx, minutes.Wide, s.now.Add(-silenceCounts-minutes.Wide))

@@ -39,33 +39,42 @@ const (
 	adaptiveOverhead = 4
 )
 
+// A sharer is a consumer that tells when its messages can no longer share transactions.
+type sharer interface {
+	WhyAlone() error
+}
+
+var _ sharer = (*yekbar.Consumer[int])(nil)
+
 // A batchSize is the largest number of messages that the next transaction may
 // take.
 type batchSize struct {
 	adaptive bool
 	largest  int
 	size     atomic.Int64
-	consumer interface{ WhyAlone() error } // nil: the Processor doesn't tell
+	consumer sharer // nil: the Processor doesn't tell
 
 	mu        sync.Mutex // guards the rest
 	conflicts conflicts
 	singly    bool // the size is 1 because of conflicts
 }
 
-func newBatchSize(c Config, p Processor) *batchSize {
-	b := &batchSize{largest: c.Batch}
-	b.consumer, _ = p.(interface{ WhyAlone() error })
-	b.size.Store(int64(c.Batch))
-	if c.Batch == Adaptive {
+func newBatchSize(c flowLimits, p any) *batchSize {
+	b := &batchSize{largest: c.batch}
+	b.consumer, _ = p.(sharer)
+	b.size.Store(int64(c.batch))
+	if c.adaptive {
 		b.adaptive = true
-		b.largest = min(adaptiveLargest, c.Prefetch)
-		b.conflicts.handlers = time.Duration(c.Concurrency)
+		b.largest = min(adaptiveLargest, c.prefetch)
+		b.conflicts.handlers = time.Duration(c.handlers)
 		b.size.Store(1)
 	}
 	return b
 }
 
 func (b *batchSize) now() int { return int(b.size.Load()) }
+
+func (b *batchSize) isAdaptive() bool { return b.adaptive }
 
 // LogValue makes every slog.Handler log the configured size, or "adaptive".
 func (b *batchSize) LogValue() slog.Value {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
@@ -14,17 +15,28 @@ import (
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
+// A claimOwner is the part of a worker.Processor that describes its claims.
+type claimOwner interface {
+	Name() string
+	Retention() time.Duration
+	Identify(m *yekbar.Message) (yekbar.Claim, error)
+}
+
 // A claimReader looks for messages in the database, outside the transactions of handlers.
 type claimReader struct {
 	store    yekbar.OperatorStore // if it is nil, only has and find may be called
 	finder   claimFinder          // nil if the Processor lacks these methods
 	batch    trail.BatchReader    // nil if the store must be asked for each claim
 	consumer string
+	identify func(*yekbar.Message) (yekbar.Claim, error)
 	names    []string // the former names, and then the present one
 }
 
-func newClaimReader(can *abilities.Set, consumer string, formerNames []string) claimReader {
+func newClaimReader(can *abilities.Set, p claimOwner, formerNames []string) claimReader {
+	consumer := p.Name()
+	finder, _ := p.(claimFinder)
 	return claimReader{
+		finder: finder, identify: p.Identify,
 		store: can.Operator, batch: trail.BatchReaderFor(can.Links, can.Operator),
 		consumer: consumer, names: append(slices.Clone(formerNames), consumer),
 	}
@@ -82,11 +94,14 @@ type claimFinder interface {
 
 var _ claimFinder = (*yekbar.Consumer[int])(nil)
 
+// ignores reports whether yekbar.Config.Ignore keeps a message from the handler.
+func (r claimReader) ignores(m *yekbar.Message) bool { return r.finder != nil && r.finder.Ignores(m) }
+
 // findOf is find for a message. It doesn't count the claim of an ignored message with the same ID.
-func (r claimReader) findOf(ctx context.Context, k keyed) (c yekbar.Claimed, known bool, err error) {
-	c, known, err = r.find(ctx, k.id)
+func (r claimReader) findOf(ctx context.Context, id string, m *yekbar.Message) (c yekbar.Claimed, known bool, err error) {
+	c, known, err = r.find(ctx, id)
 	if known && messageids.IsIgnored(c.Result) {
-		return r.consumerFinds(ctx, k.m) // a copy of the message may have replaced c meanwhile
+		return r.consumerFinds(ctx, m) // a copy of the message may have replaced c meanwhile
 	}
 	return c, known, err
 }
@@ -124,7 +139,7 @@ func (r claimReader) consumerFinds(ctx context.Context, m *yekbar.Message) (c ye
 
 // wasForgotten reports whether an operator has deleted a claim.
 func (r claimReader) wasForgotten(ctx context.Context, id string) (bool, error) {
-	for e, err := range r.store.Audit(ctx, yekbar.AuditFilter{Consumer: r.consumer, MessageID: id, NoDetail: true, Limit: maxWitnesses}) {
+	for e, err := range r.store.Audit(ctx, yekbar.AuditFilter{Consumer: r.consumer, MessageID: id, NoDetail: true, Limit: firstLook}) {
 		if err != nil {
 			return false, err
 		}

@@ -25,7 +25,7 @@ func (replacedClaim) FindClaim(context.Context, *yekbar.Message) (yekbar.Claimed
 // The fingerprint of the ignored message would make a copy of the wanted one a conflict.
 func TestAClaimThatIsReplacedBetweenTwoReads(t *testing.T) {
 	r := claimReader{store: replacedClaim{}, finder: replacedClaim{}}
-	c, known, err := r.findOf(t.Context(), keyed{"1", &yekbar.Message{ID: "1"}})
+	c, known, err := r.findOf(t.Context(), "", nil)
 	if err != nil || !known || c.State != yekbar.StateDead {
 		t.Errorf("findOf returns %+v, %v, %v; want the new claim", c, known, err)
 	}

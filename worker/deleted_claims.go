@@ -19,38 +19,38 @@ import (
 const longestTransaction = time.Hour
 
 // warnOfDeletedClaims never stops the start, because no message is missing.
-func (w *Worker) warnOfDeletedClaims(ctx context.Context) {
-	hasRun := w.remembered.own.Scope != ""
-	if !hasRun || w.performsEffects() || w.can.Minutes == nil || w.can.Operator == nil {
+func (d *restoreDetector) warnOfDeletedClaims(ctx context.Context) {
+	hasRun := d.remembered.own.Scope != ""
+	if !hasRun || d.forEffects || d.can.Minutes == nil || d.can.Operator == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
 
-	switch deleted, err := w.claimsWereDeleted(ctx); {
+	switch deleted, err := d.claimsWereDeleted(ctx); {
 	case err != nil:
-		w.log.Debug("whether the claims were deleted can't be checked", "error", err)
+		d.log.Debug("whether the claims were deleted can't be checked", "error", err)
 	case deleted:
-		w.log.Warn("this consumer has applied messages lately, but all its claims are gone, so a copy of such a message takes effect again. " +
+		d.log.Warn("this consumer has applied messages lately, but all its claims are gone, so a copy of such a message takes effect again. " +
 			"Between tests, empty the tables with yekbartest.Reset. If the claims were deleted by mistake, stop the workers, and load the table processed_messages from a backup")
 	}
 }
 
 // claimsWereDeleted reports whether all claims are missing without a known cause.
-func (w *Worker) claimsWereDeleted(ctx context.Context) (bool, error) {
+func (d *restoreDetector) claimsWereDeleted(ctx context.Context) (bool, error) {
 	// The statistics are read between two looks for claims. The first look ends the usual case
 	// cheaply. The second finds the claims of messages that a peer has counted meanwhile.
-	hasClaims := func() (bool, error) { return settings.HasClaims(ctx, w.can.Settings, w.p.Name(), time.Time{}) }
+	hasClaims := func() (bool, error) { return settings.HasClaims(ctx, d.can.Settings, d.consumer, time.Time{}) }
 	if has, err := hasClaims(); has || err != nil {
 		return false, err
 	}
 
-	since, err := w.claimsKeptSince(ctx)
+	since, err := d.claimsKeptSince(ctx)
 	if err != nil {
 		return false, err
 	}
-	sums, err := w.can.Minutes.SumMinutes(ctx, minutes.Wide, since)
-	applied := slices.ContainsFunc(sums, func(sum yekbar.WorkerMinute) bool { return sum.Consumer == w.p.Name() && sum.Applied > 0 })
+	sums, err := d.can.Minutes.SumMinutes(ctx, minutes.Wide, since)
+	applied := slices.ContainsFunc(sums, func(sum yekbar.WorkerMinute) bool { return sum.Consumer == d.consumer && sum.Applied > 0 })
 	if err != nil || !applied {
 		return false, err
 	}
@@ -58,20 +58,20 @@ func (w *Worker) claimsWereDeleted(ctx context.Context) (bool, error) {
 	if has, err := hasClaims(); has || err != nil {
 		return false, err
 	}
-	return true, w.chores.naming.confirm(ctx) // a rename may have taken the claims just now
+	return true, d.confirmName(ctx) // a rename may have taken the claims just now
 }
 
 // claimsKeptSince returns a time from which each counted message must have a claim. Earlier
 // claims may be pruned, lost in a restore that was reported, or deleted with a person's knowledge.
-func (w *Worker) claimsKeptSince(ctx context.Context) (time.Time, error) {
-	explained, err := recovery.ExplainedUntil(ctx, w.can.Operator)
+func (d *restoreDetector) claimsKeptSince(ctx context.Context) (time.Time, error) {
+	explained, err := recovery.ExplainedUntil(ctx, d.can.Operator)
 	if err != nil {
 		return time.Time{}, err
 	}
-	watermark, _, _ := w.window.now()
-	times := []time.Time{explained, watermark, w.remembered.own.LostAt}
+	watermark, _, _ := d.window.now()
+	times := []time.Time{explained, watermark, d.remembered.own.LostAt}
 
-	for e, err := range w.can.Operator.Audit(ctx, yekbar.AuditFilter{Consumer: w.p.Name(), NoDetail: true, Limit: firstLook}) {
+	for e, err := range d.can.Operator.Audit(ctx, yekbar.AuditFilter{Consumer: d.consumer, NoDetail: true, Limit: firstLook}) {
 		if err != nil {
 			return time.Time{}, err
 		}

@@ -3,7 +3,6 @@ package worker
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"slices"
 	"time"
 
@@ -30,8 +29,6 @@ const (
 	firstRowWithin = 3 * time.Second
 	// openClaimsWithin is how long a move waits for open claims before it reports them.
 	openClaimsWithin = 2 * time.Minute
-	// moveLateEvery is how often rows move that came under a former name after the rename.
-	moveLateEvery = time.Minute
 	// moveWithin is how long a move may take before it counts as blocked. It is one call for all claims.
 	moveWithin = 10 * time.Minute
 
@@ -40,27 +37,27 @@ const (
 
 // awaitFormer waits while a worker with a former name lives. The worker is ready
 // meanwhile: otherwise a rollout would never stop the old ones.
-func (w *Worker) awaitFormer(ctx context.Context) error {
-	if len(w.config.FormerNames) == 0 || w.can.Operator == nil {
+func (d *deployChecks) awaitFormer(ctx context.Context) error {
+	if len(d.formerNames) == 0 || d.can.Operator == nil {
 		return nil
 	}
 	for began, logged := time.Now(), false; ; {
-		all, err := survey.Consumers(ctx, w.can.Operator)
+		all, err := survey.Consumers(ctx, d.can.Operator)
 		if err != nil {
 			return err
 		}
-		signs, err := w.readSigns(ctx)
+		signs, err := d.readSigns(ctx)
 		if err != nil {
 			return err
 		}
-		w.startGoesOn("the look at the workers of former names", startPatience)
+		d.health.startGoesOn("the look at the workers of former names", startPatience)
 		mayRun := silent // an outage may just have ended, so silent workers get time to write again
 		if time.Since(began) > 2*minutes.Every {
 			mayRun = stirring
 		}
 		i := slices.IndexFunc(all, func(c yekbar.ConsumerStatus) bool {
 			// A name that was renamed already has no SeenAt.
-			return c.Name != w.p.Name() && slices.Contains(w.config.FormerNames, c.Name) &&
+			return c.Name != d.consumer && slices.Contains(d.formerNames, c.Name) &&
 				(signs.of(c) >= mayRun || signs.now.Sub(c.SeenAt) < firstRowWithin)
 		})
 		if i < 0 {
@@ -68,11 +65,11 @@ func (w *Worker) awaitFormer(ctx context.Context) error {
 		}
 		if !logged {
 			logged = true
-			w.health.awaitedFormer.Store(true)
-			w.log.Info("the worker waits until those with its former name have stopped; then it moves their claims", "former", all[i].Name)
+			d.awaitedFormer.Store(true)
+			d.log.Info("the worker waits until those with its former name have stopped; then it moves their claims", "former", all[i].Name)
 		}
 		if !all[i].Paused {
-			w.warnOfTwoLines(ctx)
+			d.warnOfTwoLines(ctx)
 		}
 		if !wait.For(ctx, askFormerEvery) {
 			return ctx.Err()
@@ -81,73 +78,87 @@ func (w *Worker) awaitFormer(ctx context.Context) error {
 }
 
 // warnOfTwoLines warns if ordered effects wait under the new name. The old workers don't see them.
-func (w *Worker) warnOfTwoLines(ctx context.Context) {
+func (d *deployChecks) warnOfTwoLines(ctx context.Context) {
 	twoLines := yekbar.Warning{
 		Text: "effects with an ordering key were planned during a rolling rename, and later ones under the former name can overtake them",
 		Mend: "stop the old release, and check the order of these calls. Next time, pause the former name first" + warning.EndsWithRestart,
 	}
-	if !w.performsEffects() || w.can.Holding == nil || slices.Contains(w.warnings.All(), twoLines) {
+	if !d.forEffects || d.can.Holding == nil || slices.Contains(d.warnings.All(), twoLines) {
 		return
 	}
-	if keys, err := w.can.Holding.HeldKeys(ctx, w.p.Name()); err == nil && len(keys) > 0 { // after an error it is asked again
-		w.warnings.Saw(w.log, twoLines)
+	if keys, err := d.can.Holding.HeldKeys(ctx, d.consumer); err == nil && len(keys) > 0 { // after an error it is asked again
+		d.warnings.Saw(d.log, twoLines)
 	}
-}
-
-// naming registers the consumer's name. As a chore, it follows renames while the worker runs.
-type naming struct {
-	registry  yekbar.RegistryStore // nil: the store keeps no names
-	consumer  string
-	hasFormer bool // Config.FormerNames is set
-	paused    *operatorPause
-	health    choreHealth
-	log       *slog.Logger
-	fail      func(error) // ends the worker
 }
 
 // take registers the consumer, and makes the second and third step of a rename. Only its
 // first call passes FormerNames: a later one could reverse a newer rename.
-func (n *naming) take(ctx context.Context, r yekbar.Registration) error {
-	r.Consumer = n.consumer
+func (d *deployChecks) take(ctx context.Context, r yekbar.Registration) error {
+	r.Consumer = d.consumer
 	r.PauseFirst = true
-	err := n.registry.Register(ctx, r)
+	err := d.can.Registry.Register(ctx, r)
 	for began, pause := time.Now(), settings.RenameNotice; errors.Is(err, settings.ErrMoveWaits); pause = askFormerEvery {
-		if time.Since(began) > openClaimsWithin && n.health.set("rename", err) {
-			n.log.Error("the rename still waits for open transactions", "error", err)
+		if time.Since(began) > openClaimsWithin && d.health.set("rename", err) {
+			d.log.Error("the rename still waits for open transactions", "error", err)
 		}
 		if !wait.For(ctx, pause) {
 			return ctx.Err()
 		}
-		err = n.registry.Register(ctx, yekbar.Registration{Consumer: r.Consumer})
+		err = d.can.Registry.Register(ctx, yekbar.Registration{Consumer: r.Consumer})
 	}
 	if err == nil {
-		n.health.clear("rename")
+		d.health.clear("rename")
 	}
 	return err
 }
 
-// confirm returns a *yekbar.RenamedError if the consumer has another name now, and
+// confirmName returns a *yekbar.RenamedError if the consumer has another name now, and
 // settings.ErrMoveWaits if its claims may still have another.
-func (n *naming) confirm(ctx context.Context) error {
-	if n.registry == nil {
+func (d *deployChecks) confirmName(ctx context.Context) error {
+	if d.can.Registry == nil {
 		return nil
 	}
-	return n.registry.Register(ctx, yekbar.Registration{Consumer: n.consumer, PauseFirst: true})
+	return d.can.Registry.Register(ctx, yekbar.Registration{Consumer: d.consumer, PauseFirst: true})
 }
 
 func wasRenamed(err error) bool { return errors.As(err, new(*yekbar.RenamedError)) }
 
 // follow moves late rows, such as effects that a process of the old release has planned.
 // It also ends a worker that a rename has paused.
-func (n *naming) follow(ctx context.Context) {
-	if n.registry == nil || (!n.hasFormer && !n.paused.now()) {
+func (d *deployChecks) follow(ctx context.Context) {
+	if d.can.Registry == nil || (len(d.formerNames) == 0 && !d.paused.now()) {
 		return
 	}
-	n.health.watch("rename", movingClaims, moveWithin)
-	defer n.health.unwatch("rename")
-	if err := n.take(ctx, yekbar.Registration{}); wasRenamed(err) {
-		n.fail(err)
+	d.health.watch("rename", movingClaims, moveWithin)
+	defer d.health.unwatch("rename")
+	if err := d.take(ctx, yekbar.Registration{}); wasRenamed(err) {
+		d.fail(err)
 	} else {
-		n.health.note(ctx, "rename", problemTexts["rename"], err)
+		d.health.note(ctx, "rename", problemTexts["rename"], err)
 	}
 }
+
+// register stores which consumer reads which subscription, and moves the claims
+// of former names.
+func (d *deployChecks) register(ctx context.Context) error {
+	if d.can.Registry == nil {
+		return nil
+	}
+	d.health.watch("start", "the registration", startPatience)
+	if err := d.findOtherConsumers(ctx); err != nil {
+		return err
+	}
+	if err := d.awaitFormer(ctx); err != nil { // in this step, so that it looks again after an outage
+		return err
+	}
+	if len(d.formerNames) > 0 {
+		d.health.watch("start", movingClaims, moveWithin)
+	}
+	return d.take(ctx, yekbar.Registration{Subscription: d.caps.Subscription, FormerNames: d.formerNames})
+}
+
+// hasAwaitedFormer reports whether the worker has had to wait for those of a former name.
+func (d *deployChecks) hasAwaitedFormer() bool { return d.awaitedFormer.Load() }
+
+// moveLateEvery is how often rows move that came under a former name after the rename.
+const moveLateEvery = time.Minute

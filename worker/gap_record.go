@@ -44,49 +44,40 @@ func withLastLook(ctx context.Context) (context.Context, context.CancelFunc) {
 	}
 }
 
-// storeGapAtStop stores the gap of a worker that has run, after its last acknowledgement.
-func (w *Worker) storeGapAtStop(ctx context.Context) {
-	failure := w.failure.Load()
-	lostClaims := failure != nil && errors.Is(*failure, yekbar.ErrBehindBroker)
-	if lostClaims || endedByGap(ctx) {
-		w.storeGap(ctx)
-	}
-}
-
 // storeGap stores how far the broker is ahead of the database, if it is.
-func (w *Worker) storeGap(ctx context.Context) {
-	if !w.chores.positions.seesAcknowledged() {
+func (d *restoreDetector) storeGap(ctx context.Context) {
+	if !seesAcknowledged(d.positioner, d.can) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
 
-	gap, err := w.readGap(ctx)
+	gap, err := d.readGap(ctx)
 	if err == nil && !maps.Equal(gap.From, gap.To) {
-		err = settings.Change(ctx, w.can.Settings, w.p.Name(), func(s *settings.Settings, _ time.Time) { s.Gap = gap })
+		err = settings.Change(ctx, d.can.Settings, d.consumer, func(s *settings.Settings, _ time.Time) { s.Gap = gap })
 	}
 	if err != nil {
-		w.log.Info("the broker's positions can't be noted for yekbar recover --nothing-restored; the next start tries again", "error", err)
+		d.log.Info("the broker's positions can't be noted for yekbar recover --nothing-restored; the next start tries again", "error", err)
 	}
 }
 
-func (w *Worker) readGap(ctx context.Context) (gap settings.Gap, err error) {
-	if gap.From, err = w.can.Positions.Positions(ctx, w.p.Name()); err != nil {
+func (d *restoreDetector) readGap(ctx context.Context) (gap settings.Gap, err error) {
+	if gap.From, err = d.can.Positions.Positions(ctx, d.consumer); err != nil {
 		return gap, err
 	}
-	gap.To, err = w.chores.positions.positioner.Positions(ctx)
+	gap.To, err = d.positioner.Positions(ctx)
 	return gap, err
 }
 
 // startAfterReset accepts the gap of a consumer without positions, if yekbartest.Reset has
 // emptied the tables. It reports whether that is so.
-func (w *Worker) startAfterReset(ctx context.Context) (bool, error) {
-	if at, err := recovery.ResetAt(ctx, w.can.Operator); at.IsZero() || err != nil {
+func (d *restoreDetector) startAfterReset(ctx context.Context) (bool, error) {
+	if at, err := recovery.ResetAt(ctx, d.can.Operator); at.IsZero() || err != nil {
 		return false, err
 	}
-	gap, err := w.readGap(ctx)
+	gap, err := d.readGap(ctx)
 	if err != nil {
 		return false, err
 	}
-	return true, gap.Accept(ctx, w.can.Positions, w.can.Settings, w.p.Name())
+	return true, gap.Accept(ctx, d.can.Positions, d.can.Settings, d.consumer)
 }

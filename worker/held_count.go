@@ -32,3 +32,6 @@ func (c *heldCount) read(ctx context.Context) {
 		c.log.Debug("the number of parked and dead messages can't be read", "error", err)
 	}
 }
+
+// newest returns the last answer, or nil before the first one.
+func (c *heldCount) newest() *survey.Counts { return c.last.Load() }

@@ -2,11 +2,13 @@ package worker
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
 // A messageKeeper is a source whose broker keeps acknowledged messages, perhaps for longer than
@@ -17,40 +19,32 @@ type messageKeeper interface {
 	KeepsLonger(ctx context.Context, d time.Duration) (broker.Risk, error)
 }
 
-// mayOutliveClaims reports whether the chore of watchKeptMessages has anything to find.
-func (w *Worker) mayOutliveClaims() bool {
-	_, keeps := w.source.(messageKeeper)
-	settled := w.p.Retention() == yekbar.KeepForever || w.config.AllowShortRetention != ""
-	warned := w.p.Retention() < w.caps.LongestRedelivery // by checkFit
-	return keeps && !settled && !warned
-}
-
 // watchKeptMessages returns the chore that warns while the broker keeps messages for longer than
 // the database keeps their claims. That is no reason to refuse: only a replay does harm.
-func (w *Worker) watchKeptMessages() func(context.Context) {
+func watchKeptMessages(source broker.Source, consumer claimOwner, warnings *warning.Set, log *slog.Logger) func(context.Context) {
 	var raised yekbar.Warning
 	var askedAt time.Time
 
 	return func(ctx context.Context) {
-		if !slices.Contains(w.warnings.All(), raised) && time.Since(askedAt) < newRisksEvery {
+		if !slices.Contains(warnings.All(), raised) && time.Since(askedAt) < newRisksEvery {
 			return
 		}
 		askedAt = time.Now()
 
 		ctx, cancel := context.WithTimeout(ctx, risksTimeout)
 		defer cancel()
-		cause, err := w.source.(messageKeeper).KeepsLonger(ctx, w.p.Retention())
+		cause, err := source.(messageKeeper).KeepsLonger(ctx, consumer.Retention())
 		if err != nil {
 			return // no answer is no repair, and riskWatch logs a missing right
 		}
 
 		found := outlivesClaims(cause)
 		if found != raised {
-			w.warnings.Clear(raised)
+			warnings.Clear(raised)
 		}
 		raised = found
 		if cause.Text != "" {
-			w.warnings.Raise(w.log, found, "retention", w.p.Retention())
+			warnings.Raise(log, found, "retention", consumer.Retention())
 		}
 	}
 }

@@ -2,12 +2,13 @@ package worker
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/parts/late"
 	"github.com/yekbar-go/yekbar/internal/records/losses"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
@@ -37,11 +38,11 @@ type bookmarker interface {
 
 // lostMessages is the chore that stores the losses of the source, and counts the open ones.
 type lostMessages struct {
-	store       yekbar.OperatorStore
-	settings    settings.Store
+	can         *abilities.Set
 	consumer    string
 	formerNames []string
-	health      choreHealth
+	health      *problems
+	log         *slog.Logger
 
 	source lossWatcher // nil: this worker doesn't have the chore
 
@@ -53,24 +54,26 @@ type lostMessages struct {
 }
 
 // watchLosses lets the source store its losses. It is the last step before the first message.
-func (w *Worker) watchLosses(ctx context.Context) (err error) {
-	source, ok := w.source.(lossWatcher)
-	if !ok || w.can.Operator == nil {
+func (c *lostMessages) watchLosses(ctx context.Context, src broker.Source, bookmark string) (err error) {
+	source, ok := src.(lossWatcher)
+	if !ok || c.can.Operator == nil {
 		return nil
 	}
-	c := w.chores.lost
 	c.source = source
-	c.bookmark = w.remembered.own.Bookmark
+	c.bookmark = bookmark
 
 	watch := broker.LossWatch{Keep: c.keep, Bookmark: c.bookmark}
-	if c.bookmark != "" && w.can.Positions != nil {
-		watch.Positions, err = w.can.Positions.Positions(ctx, c.consumer)
+	if c.bookmark != "" && c.can.Positions != nil {
+		watch.Positions, err = c.can.Positions.Positions(ctx, c.consumer)
 	}
 	if unanswered(err) { // the source can do without positions that this user may not read
 		return err
 	}
 	return source.WatchLosses(ctx, watch)
 }
+
+// hasWork reports whether the source notices losses.
+func (c *lostMessages) hasWork() bool { return c.source != nil }
 
 // keep is broker.LossWatch.Keep. If the database refuses the losses, for lack of a right perhaps,
 // the source goes on: to wait would lose more. The worker is then unhealthy, and tries again.
@@ -101,7 +104,7 @@ func (c *lostMessages) update(ctx context.Context) error {
 	began := time.Now()
 	c.mu.Unlock()
 
-	all, err := losses.Add(ctx, c.store, waiting)
+	all, err := losses.Add(ctx, c.can.Operator, waiting)
 	if len(waiting) > 0 {
 		c.health.note(ctx, "loss", problemTexts["loss"], err)
 	}
@@ -158,9 +161,9 @@ func (c *lostMessages) saveBookmark(ctx context.Context) {
 		return
 	}
 
-	err := settings.Change(ctx, c.settings, c.consumer, func(s *settings.Settings, _ time.Time) { s.Bookmark = bookmark })
+	err := settings.Change(ctx, c.can.Settings, c.consumer, func(s *settings.Settings, _ time.Time) { s.Bookmark = bookmark })
 	if err != nil {
-		c.health.log.Debug("the source's bookmark can't be stored", "error", err)
+		c.log.Debug("the source's bookmark can't be stored", "error", err)
 		return
 	}
 

@@ -73,7 +73,7 @@ func (w *Worker) reading() minutes.Reading {
 // affects Health.
 func (w *Worker) Warnings() []yekbar.Warning {
 	all := slices.Concat(w.warnings.All(), w.hangs.Warnings(), w.chores.risks.warnings.All(), w.chores.order.warnings.All(),
-		w.chores.rivals.warnings.All(), w.chores.figures.writer.Warnings(), w.consumerWarnings())
+		w.deploy.rivalWarnings(), w.chores.figures.writer.Warnings(), w.consumerWarnings())
 	if w.holdUp.Lasts() {
 		all = append(all, w.heldUpByTimeouts())
 	}

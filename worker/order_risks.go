@@ -28,12 +28,15 @@ type orderWatch struct {
 }
 
 // use tells the source whether the worker needs an order.
-func (c *orderWatch) use(source broker.Source, order Order) {
+func (c *orderWatch) use(source broker.Source, needed bool) {
 	c.source, _ = source.(orderKeeper)
 	if c.source != nil {
-		c.source.NeedOrder(order != Unordered)
+		c.source.NeedOrder(needed)
 	}
 }
+
+// hasWork reports whether the source tells of such risks.
+func (c *orderWatch) hasWork() bool { return c.source != nil }
 
 func (c *orderWatch) look(ctx context.Context) {
 	var lasting []yekbar.Warning

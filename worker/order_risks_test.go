@@ -11,11 +11,10 @@ import (
 
 type riskyOrder struct {
 	broker.Source
-	needed bool
-	risks  []broker.Risk
+	risks []broker.Risk
 }
 
-func (s *riskyOrder) NeedOrder(needed bool)                    { s.needed = needed }
+func (s *riskyOrder) NeedOrder(bool)                           {}
 func (s *riskyOrder) OrderRisks(context.Context) []broker.Risk { return s.risks }
 func (s *riskyOrder) IsInherent(r broker.Risk) bool            { return r.Text == "unread" }
 
@@ -23,12 +22,7 @@ func TestOrderRisksLastAsLongAsTheirCause(t *testing.T) {
 	var log strings.Builder
 	source := &riskyOrder{risks: []broker.Risk{{Text: "unread", Mend: "look"}, {Text: "shared", Mend: "stop it"}}}
 	watch := &orderWatch{log: slog.New(slog.NewTextHandler(&log, nil))}
-	for order, want := range map[Order]bool{Unordered: false, ByKey: true, Strict: true} {
-		watch.use(source, order)
-		if source.needed != want {
-			t.Errorf("with %v, the order is needed: %v", order, source.needed)
-		}
-	}
+	watch.use(source, true)
 
 	watch.look(t.Context())
 	if got := watch.warnings.All(); len(got) != 1 || got[0].Text != "shared" {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -65,4 +66,35 @@ func TestTheWorkerShowsTheMistakesOfItsHandler(t *testing.T) {
 			t.Errorf("got %+v, want 9 applied, 1 ignored and 7 ties", s)
 		}
 	})
+}
+
+// An orderedSource notes whether its worker needs an order.
+type orderedSource struct {
+	broker.Source
+	needed bool
+}
+
+func (s *orderedSource) NeedOrder(needed bool)                  { s.needed = needed }
+func (*orderedSource) OrderRisks(context.Context) []broker.Risk { return nil }
+
+func (*orderedSource) Capabilities() broker.Capabilities {
+	return broker.Capabilities{KeyAffinity: true, Order: broker.Total}
+}
+
+func TestTheSourceLearnsWhetherOrderIsNeeded(t *testing.T) {
+	handler := func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }
+	consumer, err := yekbar.NewConsumer("stock", memstore.New(), handler, yekbar.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for order, want := range map[worker.Order]bool{worker.Unordered: false, worker.ByKey: true, worker.Strict: true} {
+		source := &orderedSource{needed: !want}
+		if _, err := worker.New(source, consumer, worker.Config{Order: order, SingleProcess: true}); err != nil {
+			t.Fatal(err)
+		}
+		if source.needed != want {
+			t.Errorf("with %v, the order is needed: %v", order, source.needed)
+		}
+	}
 }

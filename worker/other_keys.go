@@ -12,40 +12,40 @@ import (
 // was undone. The acknowledged messages do: the worker finds their claims, or it doesn't.
 
 // findKeys looks for the claims of the last acknowledged messages.
-func (w *Worker) findKeys(ctx context.Context) (found settings.Found) {
-	if !w.chores.positions.seesAcknowledged() || w.config.TakesOver != "" || w.remembered.own.Import != (settings.Import{}) {
+func (d *deployChecks) findKeys(ctx context.Context) (found settings.Found) {
+	if !seesAcknowledged(d.positioner, d.can) || d.takesOver || d.remembered.own.Import != (settings.Import{}) {
 		return found
 	}
 	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
-	watermark, _, _ := w.window.now()
+	watermark, _, _ := d.window.now()
 	ctx = broker.WithWatermark(ctx, watermark)
 
 	var err error
-	found.Unclaimed, err = w.lastUnclaimed(ctx, watermark)
+	found.Unclaimed, err = d.lastUnclaimed(ctx, watermark)
 	if err == nil {
-		found.FormerKeys, err = w.findsMissedClaim(ctx)
+		found.FormerKeys, err = d.findsMissedClaim(ctx)
 	}
 	if err != nil {
-		w.log.Info("whether the last acknowledged messages have claims can't be checked", "error", err)
+		d.log.Info("whether the last acknowledged messages have claims can't be checked", "error", err)
 	}
 	return found
 }
 
 // lastUnclaimed returns the hash of the last acknowledged message, if none of the last ones has a
 // claim although the consumer has applied messages lately. Otherwise it returns "".
-func (w *Worker) lastUnclaimed(ctx context.Context, watermark time.Time) (hash string, err error) {
-	own := &w.remembered.own
+func (d *deployChecks) lastUnclaimed(ctx context.Context, watermark time.Time) (hash string, err error) {
+	own := &d.remembered.own
 	since := own.SameKeysSince()
 	if watermark.After(since) {
 		since = watermark
 	}
-	if has, err := settings.HasClaims(ctx, w.can.Settings, w.p.Name(), since); !has || err != nil {
+	if has, err := settings.HasClaims(ctx, d.can.Settings, d.consumer, since); !has || err != nil {
 		return "", err
 	}
 
-	isStored := w.claims.storedFunc(ctx)
-	for k, err := range w.chores.positions.acknowledged(ctx, own.ClaimedFrom(), olderLook) {
+	isStored := d.claims.storedFunc(ctx)
+	for k, err := range d.claims.acknowledged(ctx, d.positioner, own.ClaimedFrom(), olderLook) {
 		if err != nil {
 			return "", err
 		}
@@ -60,25 +60,25 @@ func (w *Worker) lastUnclaimed(ctx context.Context, watermark time.Time) (hash s
 		return "", nil
 	}
 
-	if err := w.chores.naming.confirm(ctx); err != nil { // a rename may have taken the claims just now
+	if err := d.confirmName(ctx); err != nil { // a rename may have taken the claims just now
 		return "", err
 	}
 	return hash, nil
 }
 
 // findsMissedClaim reports whether the worker finds the claim that the start after an edit has missed.
-func (w *Worker) findsMissedClaim(ctx context.Context) (bool, error) {
-	hash, editedAt := w.remembered.own.Edit(w.remembered.at)
+func (d *deployChecks) findsMissedClaim(ctx context.Context) (bool, error) {
+	hash, editedAt := d.remembered.own.Edit(d.remembered.at)
 	if hash == "" {
 		return false, nil
 	}
 
-	for k, err := range w.chores.positions.acknowledged(ctx, nil, firstLook) {
+	for k, err := range d.claims.acknowledged(ctx, d.positioner, nil, firstLook) {
 		if err != nil {
 			return false, err
 		}
 		if contentHash(k.m) == hash {
-			claim, known, err := w.claims.find(ctx, k.id)
+			claim, known, err := d.claims.find(ctx, k.id)
 			return known && claim.At.Before(editedAt), err // a newer claim is that of a copy
 		}
 	}

@@ -39,7 +39,7 @@ func causeOf(by yekbar.Actor) PauseCause {
 
 // pauseCause prefers a stored pause. A person who pauses a failing consumer knows of its failures.
 func (w *Worker) pauseCause() PauseCause {
-	if by := w.paused.by.Load(); by != nil && w.paused.now() {
+	if by := w.paused.lastActor(); by != nil && w.paused.now() {
 		return causeOf(*by)
 	}
 	if w.unfit.problem() != nil || w.broken.problem() != nil {

@@ -19,6 +19,8 @@ type describer interface {
 	Describe(m *yekbar.Message) *yekbar.Message
 }
 
+var _ describer = (*yekbar.Consumer[int])(nil)
+
 // describe returns m with the type and the key that its handler gets.
 func (w *Worker) describe(m *yekbar.Message) *yekbar.Message {
 	if d, ok := w.p.(describer); ok {

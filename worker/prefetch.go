@@ -31,9 +31,17 @@ const (
 	firstSize = prefetchBytes / prefetchLargest
 )
 
+// flowLimits has settings of worker.Config, with their defaults.
+type flowLimits struct {
+	handlers int // Config.Concurrency
+	batch    int
+	adaptive bool // Config.Batch is worker.Adaptive
+	prefetch int
+}
+
 // A prefetchRule is the part of the configuration that says how much a worker may hold.
 type prefetchRule struct {
-	handlers, batch, prefetch int // as in Config, with its defaults
+	flowLimits
 
 	set          bool // by the user: it neither grows nor shrinks with the handlers' pace
 	grows        bool
@@ -45,7 +53,7 @@ type prefetchRule struct {
 // deliveries, as with RabbitMQ: the server pushes them, whatever their size.
 func (w *Worker) newPrefetchRule() prefetchRule {
 	c, caps := w.config, w.caps
-	r := prefetchRule{handlers: c.Concurrency, batch: c.Batch, prefetch: c.Prefetch, set: w.asGiven.Prefetch > 0}
+	r := prefetchRule{flowLimits: c.flowLimits(), set: w.asGiven.Prefetch > 0}
 	r.grows = !r.set && caps.MaxAttempts == 0 && (caps.Extendable || (caps.Lease <= 0 && caps.AckInOrder))
 	r.extraRetries = r.grows && w.order == Unordered // otherwise whole lines would wait
 	return r
@@ -73,7 +81,7 @@ func (r prefetchRule) limit(l load) (most, enough int) {
 	if r.extraRetries {
 		most += l.retrying
 	}
-	if r.batch == Adaptive {
+	if r.adaptive {
 		enough = r.handlers * l.batch
 		if !l.fresh && !r.set {
 			enough = r.handlers

@@ -14,8 +14,6 @@ import (
 var (
 	// probeBackoff is the usual pause between two probes; see gate.
 	probeBackoff = yekbar.Backoff{Min: 500 * time.Millisecond, Max: 5 * time.Second}
-	// receiveBackoff is the pause between calls of Receive while the broker is unavailable.
-	receiveBackoff = yekbar.Backoff{Min: 100 * time.Millisecond, Max: 3 * time.Second}
 )
 
 const (

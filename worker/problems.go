@@ -2,6 +2,7 @@ package worker
 
 import (
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -14,20 +15,28 @@ import (
 
 // problems has the present problems of a worker, by topic.
 type problems struct {
-	awaitedFormer atomic.Bool                // the worker has waited for those of a former name
-	refusedAck    atomic.Pointer[refusedAck] // nil while the broker takes acknowledgements
+	consumer string
+	log      *slog.Logger
+	paused   *operatorPause // its regular question shows whether the database answers
+	// patience is how long a running worker's own requests may go without an answer. They may wait
+	// for the connection or the locks of a handler.
+	patience time.Duration
+
+	refusedAck atomic.Pointer[refusedAck] // nil while the broker takes acknowledgements
 
 	process atomic.Pointer[standstill.Watch] // set by Run
-	excused atomic.Bool                      // the gate is shut, but so far a standstill explains that
 
 	mu      sync.Mutex
 	byTopic map[string]problem
 	ended   []string             // the topics that have lapsed, until takeLapsed
 	steps   map[string]step      // that are running
 	blocked map[string]time.Time // since when each try of a chore has run out of time
-	unheld  map[*job]bool        // the jobs of the topic "hold"
+	unheld  map[anyJob]bool      // the jobs of the topic "hold"
 	done    int64                // how many messages were done at the last failure of that topic
 }
+
+// An anyJob is a message in the worker. It is only compared with others.
+type anyJob any
 
 type problem struct {
 	err    error
@@ -42,9 +51,15 @@ type step struct {
 	patience time.Duration
 }
 
-func newProblems() *problems {
-	return &problems{byTopic: map[string]problem{}, steps: map[string]step{}, blocked: map[string]time.Time{}, unheld: map[*job]bool{}}
+func newProblems(consumer string, handlerTimeout time.Duration, paused *operatorPause, log *slog.Logger) *problems {
+	return &problems{
+		consumer: consumer, log: log, paused: paused, patience: recordTimeout + max(recordTimeout, handlerTimeout),
+		byTopic: map[string]problem{}, steps: map[string]step{}, blocked: map[string]time.Time{}, unheld: map[anyJob]bool{},
+	}
 }
+
+// useStandstill is called when Run begins.
+func (p *problems) useStandstill(w *standstill.Watch) { p.process.Store(w) }
 
 // standstill knows whether the process has stood still.
 func (p *problems) standstill() *standstill.Watch { return p.process.Load() }
@@ -105,7 +120,7 @@ func (p *problems) blockedFor(topic string, blocked bool) time.Duration {
 }
 
 // cannotHold notes that a job's message could not be stored.
-func (p *problems) cannotHold(j *job, err error, a activity) {
+func (p *problems) cannotHold(j anyJob, err error, a activity) {
 	if p.excuses(err) {
 		return
 	}
@@ -118,7 +133,7 @@ func (p *problems) cannotHold(j *job, err error, a activity) {
 
 // forgetSettled needs p.mu.
 func (p *problems) forgetSettled(a activity) {
-	maps.DeleteFunc(p.unheld, func(j *job, _ bool) bool { return !a.has(j) })
+	maps.DeleteFunc(p.unheld, func(j anyJob, _ bool) bool { return !a.has(j) })
 }
 
 // now ends the problems that have lapsed, and returns the others.
@@ -165,7 +180,7 @@ type activity struct {
 	idle       bool      // it has no message to try
 	answeredAt time.Time // when it last asked the database, and got an answer
 	done       int64     // how many messages it has found applied, or applied itself
-	has        func(*job) bool
+	has        func(anyJob) bool
 }
 
 // retriedWithin is longer than a failed request and the pause before its next try.

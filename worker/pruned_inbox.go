@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/parts/described"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
@@ -29,19 +29,19 @@ type neighbour interface {
 
 // checkImportedInbox refuses the first start after an import if another subscription has
 // acknowledged the coming messages, and only the later ones have claims.
-func (w *Worker) checkImportedInbox(ctx context.Context) error {
-	source, ok := w.source.(neighbour)
-	if !ok || w.remembered.own.Import == (settings.Import{}) {
+func (d *deployChecks) checkImportedInbox(ctx context.Context) error {
+	source, ok := d.source.(neighbour)
+	if !ok || d.remembered.own.Import == (settings.Import{}) {
 		return nil
 	}
 	asking, cancel := context.WithTimeout(ctx, 2*adviceTimeout)
 	defer cancel()
 	samples, err := source.AcknowledgedByOthers(asking, inboxLook)
 	if err != nil { // the broker may not allow it
-		w.log.Warn("whether the imported inbox has all messages that come again can't be checked", "error", err)
+		d.log.Warn("whether the imported inbox has all messages that come again can't be checked", "error", err)
 	}
 	for _, other := range slices.Sorted(maps.Keys(samples)) {
-		claimed, err := w.haveClaims(ctx, samples[other])
+		claimed, err := d.claims.haveClaims(ctx, samples[other])
 		if err != nil {
 			return err
 		}
@@ -49,26 +49,45 @@ func (w *Worker) checkImportedInbox(ctx context.Context) error {
 		mend := "create the subscription again, with start_after=" + other
 		switch first := slices.Index(claimed, true); {
 		case first > 0 && !slices.Contains(claimed[first:], false):
-			return fmt.Errorf("%w: %s. So %s. If the earlier ones were never applied, run: yekbar consumers confirm %s --identity --reason TEXT", errPrunedInbox, text, mend, words.ShellQuote(w.p.Name()))
+			return fmt.Errorf("%w: %s. So %s. If the earlier ones were never applied, run: yekbar consumers confirm %s --identity --reason TEXT", errPrunedInbox, text, mend, words.ShellQuote(d.consumer))
 		case first >= inboxLook: // the inbox also lacks recent messages, so it may be for rare ones
-			w.warnings.Saw(w.log, yekbar.Warning{Text: text, Mend: "if the inbox was pruned, they take effect again: stop the worker, check your data, and " + mend})
+			d.warnings.Saw(d.log, yekbar.Warning{Text: text, Mend: "if the inbox was pruned, they take effect again: stop the worker, check your data, and " + mend})
 		}
 	}
 	return nil
 }
 
-// haveClaims leaves out the messages without a usable ID.
-func (w *Worker) haveClaims(ctx context.Context, ms []*yekbar.Message) (claimed []bool, _ error) {
-	for _, m := range ms {
-		claim, err := w.p.Identify(described.Strip(m))
-		if err != nil {
-			continue
-		}
-		has, err := w.claims.has(ctx, claim.MessageID)
-		if err != nil {
-			return nil, err
-		}
-		claimed = append(claimed, has)
+// importIsUnchecked reports whether claims were imported, and no message has shown yet that the
+// worker finds them.
+func (d *deployChecks) importIsUnchecked() bool { return d.remembered.own.Import != settings.Import{} }
+
+// compareWithImport compares the claim key of a first message with the imported claims. It returns
+// a refusal if the worker would not find them. Only the goroutine that receives may call it.
+func (d *deployChecks) compareWithImport(ctx context.Context, id string) error {
+	imported := &d.remembered.own.Import
+	mismatch, tells := imported.Compare(id)
+	if !tells {
+		return nil
 	}
-	return claimed, nil
+	imported.Mismatch = mismatch
+	if mismatch == "" {
+		*imported = settings.Import{}
+	}
+
+	ctx, cancel := recordContext(ctx)
+	defer cancel()
+	err := settings.Change(ctx, d.can.Settings, d.consumer, func(s *settings.Settings, _ time.Time) {
+		if s.Import == (settings.Import{}) { // another worker or a person has settled it since the start
+			*imported = s.Import
+		}
+		s.Import = *imported
+	})
+	if err != nil {
+		d.log.Info("the comparison with the imported claims can't be stored; the next start repeats it", "error", err)
+	}
+
+	if imported.Mismatch != "" {
+		return settings.ImportRefusal(d.consumer, mismatch)
+	}
+	return nil
 }

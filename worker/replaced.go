@@ -11,13 +11,13 @@ type replacer interface {
 }
 
 // continueReplaced lets a subscription that was created again go on from the stored positions.
-func (w *Worker) continueReplaced(ctx context.Context) error {
-	source, ok := w.source.(replacer)
-	if !ok || w.can.Positions == nil || !source.Replaces(w.remembered.own.Bookmark) {
+func (d *restoreDetector) continueReplaced(ctx context.Context) error {
+	source, ok := d.source.(replacer)
+	if !ok || d.can.Positions == nil || !source.Replaces(d.remembered.own.Bookmark) {
 		return nil
 	}
 
-	saved, err := w.can.Positions.Positions(ctx, w.p.Name())
+	saved, err := d.can.Positions.Positions(ctx, d.consumer)
 	if err != nil {
 		return err
 	}

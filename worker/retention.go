@@ -14,11 +14,15 @@ import (
 // all claims since the watermark. Older ones may have been deleted.
 type claimWindow struct {
 	store yekbar.RetentionStore // nil: no claims are deleted
-	p     Processor
+	p     claimOwner
 
 	mu     sync.Mutex
 	last   yekbar.Window
 	readAt time.Time // by this machine's clock
+}
+
+func newClaimWindow(store yekbar.RetentionStore, p claimOwner) *claimWindow {
+	return &claimWindow{store: store, p: p}
 }
 
 func (x *claimWindow) set(v yekbar.Window) {
@@ -84,7 +88,7 @@ func (w *Worker) setAsideIfTooOld(ctx context.Context, j *job) (v verdict, decid
 	}
 	c, known := yekbar.Claimed{}, false
 	if err == nil {
-		c, known, err = w.claims.findOf(ctx, keyed{j.id(), j.m})
+		c, known, err = w.claims.findOf(ctx, j.id(), j.m)
 	}
 	switch conflict := j.storedClaim().Conflict(c); {
 	case err != nil:

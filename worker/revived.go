@@ -14,10 +14,10 @@ import (
 
 // unlessRevived returns the parked messages that may run. It puts the others back. Only poll calls it.
 func (w *Worker) unlessRevived(ctx context.Context, hs []*yekbar.HeldMessage, leasedUntil time.Time) ([]*yekbar.HeldMessage, error) {
-	if !w.performsEffects() || !w.chores.positions.witnesses.inDoubt(hs) {
+	if !w.performsEffects() || !w.restore.inDoubt(hs) {
 		return hs, nil
 	}
-	err := w.chores.positions.checkWitnesses(ctx, nil, nil)
+	err := w.restore.checkWitnesses(ctx)
 	if err == nil {
 		return hs, nil
 	}
@@ -31,17 +31,4 @@ func (w *Worker) unlessRevived(ctx context.Context, hs []*yekbar.HeldMessage, le
 		return nil, nil
 	}
 	return nil, err
-}
-
-// inDoubt notes the positions of calls that were just taken. It reports whether one is not
-// newer than all earlier ones, and a failover may have happened since the last look.
-func (x *witnesses) inDoubt(hs []*yekbar.HeldMessage) bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	before, old := x.newestCall, false
-	for _, h := range hs {
-		old = old || h.Position <= before
-		x.newestCall = max(x.newestCall, h.Position)
-	}
-	return old && (len(x.earlier) > 0 || x.inPause())
 }

@@ -40,22 +40,6 @@ func (w *Worker) logRisks(ctx context.Context) {
 	w.chores.risks.first(ctx)
 }
 
-// warnOfShard reports a consumer that would apply the messages of other shards. Effects need no
-// check, because they were planned on this shard.
-func (w *Worker) warnOfShard(ctx context.Context) {
-	c, known := w.consumerConfig()
-	if w.can.Shard == nil || !known || c.CheckTenant != nil || w.performsEffects() {
-		return
-	}
-	// The checks of the start have asked the server, so the store knows the answer.
-	if shard, err := w.can.Shard.Shard(ctx); err == nil && shard != "" {
-		w.warnings.Raise(w.log, yekbar.Warning{
-			Text: "the store is on shard " + shard + ", and the consumer checks no tenant: a message of another shard would be applied here, where no routed query finds its change",
-			Mend: "call sqlstore.Keyspace.Check in yekbar.Config.CheckTenant. If the messages are for all shards, or the handler checks them, set a function that returns nil",
-		})
-	}
-}
-
 // riskWatch is the chore that looks for settings with which the broker can lose messages.
 type riskWatch struct {
 	source   broker.Source

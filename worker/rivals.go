@@ -33,8 +33,8 @@ type rivalWatch struct {
 	warnings warning.Set
 }
 
-func (w *Worker) queueHashes() (hashes []string) {
-	if s, ok := w.source.(broker.Distinct); ok {
+func queueHashes(source broker.Source) (hashes []string) {
+	if s, ok := source.(broker.Distinct); ok {
 		for _, id := range s.QueueIDs() {
 			hashes = append(hashes, shortHash(id))
 		}
@@ -44,44 +44,50 @@ func (w *Worker) queueHashes() (hashes []string) {
 }
 
 // readsOneOf reports whether one of the source's queues is among these stored hashes.
-func (w *Worker) readsOneOf(queues []string) bool {
-	return slices.ContainsFunc(w.queueHashes(), func(own string) bool { return slices.Contains(queues, own) })
+func readsOneOf(source broker.Source, queues []string) bool {
+	return slices.ContainsFunc(queueHashes(source), func(own string) bool { return slices.Contains(queues, own) })
 }
 
 // checkRivals refuses the worker if a rival runs. It is called before the worker has written
 // anything. It is called again after that, so that one of two simultaneous starts sees the other.
-func (w *Worker) checkRivals(ctx context.Context) error {
-	rivals, registered, err := w.findRivals(ctx)
+func (d *deployChecks) checkRivals(ctx context.Context) error {
+	rivals, registered, err := d.findRivals(ctx)
 	if err != nil {
 		return err
 	}
 
 	for _, r := range rivals {
 		stays := r.life == running || r.cameFirst // otherwise it may be refused right now
-		if r.certain && stays && w.config.TakesOver == "" {
-			return w.yieldTo(ctx, r.Name, registered)
+		if r.certain && stays && !d.takesOver {
+			return d.yieldTo(ctx, r.Name, registered)
 		}
 	}
 
-	w.chores.rivals.atStart = rivals
-	w.warnOfRivals(rivals)
+	d.rivals.atStart = rivals
+	d.warnOfRivals(rivals)
 	return nil
 }
 
+// hasRivals reports whether the worker has started beside a rival.
+func (d *deployChecks) hasRivals() bool { return len(d.rivals.atStart) > 0 }
+
+// rivalWarnings returns the present warnings about rivals.
+func (d *deployChecks) rivalWarnings() []yekbar.Warning { return d.rivals.warnings.All() }
+
 // watchRivals is the chore that keeps the warnings about rivals true.
-func (w *Worker) watchRivals(ctx context.Context) {
+func (d *deployChecks) watchRivals(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
-	if rivals, _, err := w.findRivals(ctx); err == nil { // after an error it looks again
-		w.warnOfRivals(rivals)
+	if rivals, _, err := d.findRivals(ctx); err == nil { // after an error it looks again
+		d.warnOfRivals(rivals)
 	}
 }
 
 // warnOfRivals leaves out a rival that may be just starting, until it gives another sign of life.
-func (w *Worker) warnOfRivals(rivals []rival) {
+func (d *deployChecks) warnOfRivals(rivals []rival) {
 	var found []yekbar.Warning
 	for _, r := range rivals {
-		goesOn := slices.ContainsFunc(w.chores.rivals.atStart, func(then rival) bool {
+		goesOn := slices.ContainsFunc(d.rivals.atStart, func(then rival) bool {
 			return then.Name == r.Name && r.SeenAt.After(then.SeenAt)
 		})
 		if r.life == running || goesOn {
@@ -91,40 +97,40 @@ func (w *Worker) warnOfRivals(rivals []rival) {
 			})
 		}
 	}
-	w.chores.rivals.warnings.Keep(w.log, found)
+	d.rivals.warnings.Keep(d.log, found)
 }
 
 // findRivals returns the rivals that give signs of life. registered says that the worker's own
 // consumer is stored as a reader of the queue.
-func (w *Worker) findRivals(ctx context.Context) (rivals []rival, registered bool, err error) {
-	queues, own := w.queueHashes(), w.p.Name()
-	if _, canShare := w.source.(broker.Distinct); !canShare || w.can.Operator == nil {
+func (d *deployChecks) findRivals(ctx context.Context) (rivals []rival, registered bool, err error) {
+	queues, own := queueHashes(d.source), d.consumer
+	if _, canShare := d.source.(broker.Distinct); !canShare || d.can.Operator == nil {
 		return nil, false, nil
 	}
-	stored, _, err := settings.Read(ctx, w.can.Settings)
+	stored, _, err := settings.Read(ctx, d.can.Settings)
 	if err != nil {
 		return nil, false, err
 	}
-	all, err := survey.Consumers(ctx, w.can.Operator)
+	all, err := survey.Consumers(ctx, d.can.Operator)
 	if err != nil {
 		return nil, false, err
 	}
 
-	shares := func(name string) bool { return w.readsOneOf(stored[name].Queues) }
+	shares := func(name string) bool { return readsOneOf(d.source, stored[name].Queues) }
 	all = slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool {
-		unknown := (len(queues) == 0 || len(stored[c.Name].Queues) == 0) && c.Subscription != "" && c.Subscription == w.caps.Subscription
-		return slices.Contains(w.claims.names, c.Name) || (!shares(c.Name) && !unknown)
+		unknown := (len(queues) == 0 || len(stored[c.Name].Queues) == 0) && c.Subscription != "" && c.Subscription == d.caps.Subscription
+		return slices.Contains(d.claims.names, c.Name) || (!shares(c.Name) && !unknown)
 	})
 	if len(all) == 0 {
 		return nil, false, nil
 	}
 	for _, c := range append([]yekbar.ConsumerStatus{{Name: own}}, all...) {
-		if by, _, err := w.can.Operator.Paused(ctx, c.Name); err != nil || by == settings.Renamed() {
+		if by, _, err := d.can.Operator.Paused(ctx, c.Name); err != nil || by == settings.Renamed() {
 			return nil, false, err // they are two names of one consumer, and register refuses the former one
 		}
 	}
 
-	signs, err := w.readSigns(ctx)
+	signs, err := d.readSigns(ctx)
 	if err != nil {
 		return nil, false, err
 	}
@@ -139,34 +145,33 @@ func (w *Worker) findRivals(ctx context.Context) (rivals []rival, registered boo
 }
 
 // yieldTo returns the refusal. A consumer that this start has registered gives up its subscription.
-func (w *Worker) yieldTo(ctx context.Context, rival string, registered bool) error {
+func (d *deployChecks) yieldTo(ctx context.Context, rival string, registered bool) error {
 	refusal := fmt.Errorf("consumer %q already reads the subscription %q, and each would get only a part of the messages. If that is this consumer's former name, set worker.Config{FormerNames: []string{%[1]q}}. If both need the messages, give the new consumer a durable, group or queue of its own. A killed worker counts as running for about a minute",
-		rival, w.caps.Subscription)
-	if _, known := w.remembered.all[w.p.Name()]; known || !registered {
+		rival, d.caps.Subscription)
+	if _, known := d.remembered.all[d.consumer]; known || !registered {
 		return refusal
 	}
-	return errors.Join(refusal, w.giveUpSubscription(ctx))
+	return errors.Join(refusal, d.giveUpSubscription(ctx))
 }
 
-// checkPositionsOrYield is checkPositions. If that finds the work of a rival that has stopped, a
+// yieldAfter returns the refusal of another check. If that has found the work of a stopped rival, a
 // consumer without claims gives up its subscription too.
-func (w *Worker) checkPositionsOrYield(ctx context.Context) error {
-	refusal := w.checkPositions(ctx)
-	if !errors.As(refusal, new(*yekbar.FormerNameError)) || w.can.Settings == nil {
+func (d *deployChecks) yieldAfter(ctx context.Context, refusal error) error {
+	if !errors.As(refusal, new(*yekbar.FormerNameError)) || d.can.Settings == nil {
 		return refusal
 	}
 
-	hasClaims, err := w.can.Settings.HasClaims(ctx, w.p.Name(), time.Time{})
+	hasClaims, err := d.can.Settings.HasClaims(ctx, d.consumer, time.Time{})
 	if err == nil && !hasClaims {
-		err = w.giveUpSubscription(ctx)
+		err = d.giveUpSubscription(ctx)
 	}
 	return errors.Join(refusal, err)
 }
 
 // giveUpSubscription lets a refused consumer start with another subscription, as its refusal advises.
-func (w *Worker) giveUpSubscription(ctx context.Context) error {
-	if w.can.Registry == nil {
+func (d *deployChecks) giveUpSubscription(ctx context.Context) error {
+	if d.can.Registry == nil {
 		return nil
 	}
-	return w.can.Registry.ConfirmSubscription(ctx, w.p.Name(), "", yekbar.Actor{Name: "yekbar", Reason: "another consumer reads its subscription"})
+	return d.can.Registry.ConfirmSubscription(ctx, d.consumer, "", yekbar.Actor{Name: "yekbar", Reason: "another consumer reads its subscription"})
 }

@@ -86,7 +86,7 @@ func (w *Worker) Config() Config {
 // Stats returns the counters. They are not read at the same moment.
 func (w *Worker) Stats() Stats {
 	c := &w.counters
-	started := isClosed(w.prepared) || w.health.awaitedFormer.Load()
+	started := isClosed(w.prepared) || w.deploy.hasAwaitedFormer()
 	s := Stats{
 		Received:    c.received.Load(),
 		Applied:     c.applied.Load(),
@@ -103,14 +103,14 @@ func (w *Worker) Stats() Stats {
 		Abandoned:   c.abandoned.Load(),
 		Stuck:       c.stuck.Load(),
 		Pauses:      c.pauses.Load(),
-		Pruned:      w.chores.pruning.pruner.Deleted(),
+		Pruned:      w.chores.pruning.deleted(),
 		Processed:   c.processed.Load(),
 		ProcessTime: time.Duration(c.processTime.Load()),
 		Held:        w.jobs.len(),
 		Waiting:     w.queue.waitingBehind(),
 		StuckNow:    int(c.stuckNow.Load()),
 		Batch:       w.batchSize.now(),
-		PruneBehind: w.chores.pruning.pruner.Behind(),
+		PruneBehind: w.chores.pruning.behind(),
 		Lag:         time.Duration(w.chores.figures.deliveryAge.Load()),
 		OpenLosses:  w.chores.lost.count(),
 		Running:     started && !w.stopped(),
@@ -118,7 +118,7 @@ func (w *Worker) Stats() Stats {
 		SlowTenants: len(w.tenants.Slow()),
 		Reasons:     map[string]int64{},
 	}
-	held := w.chores.heldCount.last.Load()
+	held := w.chores.heldCount.newest()
 	for _, r := range reasons.Names() {
 		s.Reasons[r] = 0
 		if held != nil {

@@ -36,30 +36,30 @@ type successor interface {
 }
 
 // resume gives the source the saved positions.
-func (w *Worker) resume(ctx context.Context, saved map[string]string) error {
-	source, ok := w.source.(resumer)
+func (d *restoreDetector) resume(ctx context.Context, saved map[string]string) error {
+	source, ok := d.source.(resumer)
 	if !ok {
 		return nil
 	}
 
 	// People choose a new group in order to start elsewhere. But after a takeover, the
 	// beginning of a topic has the messages of the earlier program.
-	if w.readsOtherQueues() && len(w.remembered.own.Takeover.Positions) == 0 {
+	if d.readsOtherQueues() && len(d.remembered.own.Takeover.Positions) == 0 {
 		saved = nil
 	}
-	return source.Resume(ctx, saved, w.config.TakesOver != "")
+	return source.Resume(ctx, saved, d.takesOver)
 }
 
 // readsOtherQueues reports whether the source is known to have no queue of the last start.
-func (w *Worker) readsOtherQueues() bool {
-	before := w.remembered.own.Queues
-	return len(before) > 0 && !w.readsOneOf(before)
+func (d *restoreDetector) readsOtherQueues() bool {
+	before := d.remembered.own.Queues
+	return len(before) > 0 && !readsOneOf(d.source, before)
 }
 
 // checkNotBeforeTakeover refuses a subscription that would deliver the messages of the earlier
 // program again.
-func (w *Worker) checkNotBeforeTakeover(ctx context.Context) error {
-	record, positioner := w.remembered.own.Takeover, w.chores.positions.positioner
+func (d *restoreDetector) checkNotBeforeTakeover(ctx context.Context) error {
+	record, positioner := d.remembered.own.Takeover, d.positioner
 	if len(record.Positions) == 0 {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (w *Worker) checkNotBeforeTakeover(ctx context.Context) error {
 		return err
 	}
 	if !wentBack { // the earlier messages are deleted, perhaps with their topic
-		return settings.Change(ctx, w.can.Settings, w.p.Name(), func(s *settings.Settings, _ time.Time) {
+		return settings.Change(ctx, d.can.Settings, d.consumer, func(s *settings.Settings, _ time.Time) {
 			for partition := range passed {
 				delete(s.Takeover.Positions, partition)
 			}
@@ -82,9 +82,9 @@ func (w *Worker) checkNotBeforeTakeover(ctx context.Context) error {
 	}
 
 	const cause = "the subscription was created again or reset, and begins before this consumer took it over"
-	cure := "stop all workers, and run: yekbar rewind " + words.ShellQuote(w.p.Name()) + " --broker URL --reason TEXT"
+	cure := "stop all workers, and run: yekbar rewind " + words.ShellQuote(d.consumer) + " --broker URL --reason TEXT"
 	if !record.Unclaimed {
-		w.warnings.Saw(w.log, yekbar.Warning{Text: cause, Mend: "earlier messages take effect again unless you have imported them. To skip them, " + cure})
+		d.warnings.Saw(d.log, yekbar.Warning{Text: cause, Mend: "earlier messages take effect again unless you have imported them. To skip them, " + cure})
 		return nil
 	}
 	return fmt.Errorf("%s (at %s). The earlier messages have no claims, and would take effect again. To go on where the consumer stopped, %s. To apply them, add --apply-again",
@@ -93,93 +93,93 @@ func (w *Worker) checkNotBeforeTakeover(ctx context.Context) error {
 
 // takeOver is checkAcknowledged with Config.TakesOver. It stores where the messages of the earlier
 // program end. If the gap may also come from a restore, it logs that instead.
-func (w *Worker) takeOver(ctx context.Context, saved map[string]string) error {
+func (d *restoreDetector) takeOver(ctx context.Context, saved map[string]string) error {
 	asking, cancel := context.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
-	id, err := w.firstUnclaimed(asking, saved)
+	id, err := d.firstUnclaimed(asking, saved)
 	if err != nil {
-		w.log.Info("whether the acknowledged messages have claims can't be checked", "error", err)
+		d.log.Info("whether the acknowledged messages have claims can't be checked", "error", err)
 	}
 	if err == nil && id == "" && len(saved) > 0 {
-		w.warnings.Raise(w.log, takesOverIsDone)
+		d.warnings.Raise(d.log, takesOverIsDone)
 	}
 	switch {
 	case err != nil && len(saved) == 0:
-		return w.storeTakeover(ctx, false)
+		return d.storeTakeover(ctx, false)
 	case err != nil, id == "":
-		return w.noteUndeclaredTakeover(ctx, saved)
+		return d.noteUndeclaredTakeover(ctx, saved)
 	}
 
 	if len(saved) == 0 {
-		if afresh, err := w.startAfterReset(ctx); afresh || err != nil {
+		if afresh, err := d.startAfterReset(ctx); afresh || err != nil {
 			return err
 		}
 	}
 
-	switch mayBeLost, err := w.gapMayBeOwn(ctx, saved); {
+	switch mayBeLost, err := d.gapMayBeOwn(ctx, saved); {
 	case err != nil:
 		return err
 	case mayBeLost:
-		w.logHiddenGap(ctx, id, saved)
+		d.logHiddenGap(ctx, id, saved)
 		return nil
 	}
-	return w.storeTakeover(ctx, true)
+	return d.storeTakeover(ctx, true)
 }
 
 // gapMayBeOwn reports whether this consumer may have acknowledged a message without a claim. If
 // the broker can't tell, a consumer without any claim counts as one whose first start came too
 // early: it has stored positions, and the earlier program went on.
-func (w *Worker) gapMayBeOwn(ctx context.Context, saved map[string]string) (bool, error) {
-	if _, canTell := takeover.OwnPart(w.chores.positions.positioner); canTell {
-		foreign, err := w.gapIsForeign(ctx, saved)
+func (d *restoreDetector) gapMayBeOwn(ctx context.Context, saved map[string]string) (bool, error) {
+	if _, canTell := takeover.OwnPart(d.positioner); canTell {
+		foreign, err := d.gapIsForeign(ctx, saved)
 		return !foreign, err
 	}
 	if len(saved) == 0 {
 		return false, nil
 	}
-	if len(w.remembered.own.Takeover.Positions) == 0 {
+	if len(d.remembered.own.Takeover.Positions) == 0 {
 		return true, nil
 	}
-	return settings.HasClaims(ctx, w.can.Settings, w.p.Name(), time.Time{})
+	return settings.HasClaims(ctx, d.can.Settings, d.consumer, time.Time{})
 }
 
 // gapIsForeign reports whether the broker knows that other programs have acknowledged all
 // messages without claims.
-func (w *Worker) gapIsForeign(ctx context.Context, saved map[string]string) (bool, error) {
-	own, canTell := takeover.OwnPart(w.chores.positions.positioner)
+func (d *restoreDetector) gapIsForeign(ctx context.Context, saved map[string]string) (bool, error) {
+	own, canTell := takeover.OwnPart(d.positioner)
 	if !canTell {
 		return false, nil
 	}
-	id, err := w.firstUnclaimedOf(ctx, own, saved)
+	id, err := d.firstUnclaimedOf(ctx, own, saved)
 	return id == "" && err == nil, err
 }
 
 // noteUndeclaredTakeover stores a takeover that leaves no gap to find: the subscription
 // continues another one, or an inbox was imported.
-func (w *Worker) noteUndeclaredTakeover(ctx context.Context, saved map[string]string) error {
+func (d *restoreDetector) noteUndeclaredTakeover(ctx context.Context, saved map[string]string) error {
 	if len(saved) > 0 {
 		return nil
 	}
-	imported := w.remembered.own.Import != settings.Import{}
+	imported := d.remembered.own.Import != settings.Import{}
 
-	if source, ok := w.source.(successor); ok {
+	if source, ok := d.source.(successor); ok {
 		first, err := source.StartedAfter(ctx)
 		if err != nil {
 			return err
 		}
 		if len(first) > 0 {
-			return w.writeTakeover(ctx, takeover.Record{Positions: first, Unclaimed: !imported})
+			return d.writeTakeover(ctx, takeover.Record{Positions: first, Unclaimed: !imported})
 		}
 	}
 	if !imported {
 		return nil
 	}
-	return w.storeTakeover(ctx, false)
+	return d.storeTakeover(ctx, false)
 }
 
 // storeTakeover notes that the consumer's own messages begin here.
-func (w *Worker) storeTakeover(ctx context.Context, unclaimed bool) error {
-	positioner := w.chores.positions.positioner
+func (d *restoreDetector) storeTakeover(ctx context.Context, unclaimed bool) error {
+	positioner := d.positioner
 	first, err := positioner.Positions(ctx)
 	if unanswered(err) {
 		return err
@@ -195,11 +195,11 @@ func (w *Worker) storeTakeover(ctx context.Context, unclaimed bool) error {
 	}
 	first = maps.Clone(first)
 	maps.Copy(first, own)
-	return w.writeTakeover(ctx, takeover.Record{Positions: first, Unclaimed: unclaimed})
+	return d.writeTakeover(ctx, takeover.Record{Positions: first, Unclaimed: unclaimed})
 }
 
-func (w *Worker) writeTakeover(ctx context.Context, r takeover.Record) error {
-	return settings.Change(ctx, w.can.Settings, w.p.Name(), func(s *settings.Settings, _ time.Time) {
+func (d *restoreDetector) writeTakeover(ctx context.Context, r takeover.Record) error {
+	return settings.Change(ctx, d.can.Settings, d.consumer, func(s *settings.Settings, _ time.Time) {
 		s.Takeover = r
 		s.Accepted = nil // it is before the takeover
 	})
@@ -208,52 +208,29 @@ func (w *Worker) writeTakeover(ctx context.Context, r takeover.Record) error {
 // followTakeover copies the broker's border into the database. A quiet
 // partition gets its border only with its assignment. So does one that the earlier program keeps
 // during a rolling deploy. When the border no longer moves, the takeover is done.
-func (w *Worker) followTakeover(ctx context.Context) error {
-	k := w.chores.positions
-	if w.config.TakesOver == "" || len(k.saved) == 0 {
+func (d *restoreDetector) followTakeover(ctx context.Context) error {
+	if !d.takesOver || len(d.saved) == 0 {
 		return nil
 	}
-	own, err := takeover.OwnFrom(ctx, k.positioner)
+	own, err := takeover.OwnFrom(ctx, d.positioner)
 	if err != nil {
 		return err
 	}
 
-	moved := !maps.Equal(own, k.ownFrom)
-	if moved || k.ownSince.IsZero() {
-		k.ownSince = time.Now()
+	moved := !maps.Equal(own, d.ownFrom)
+	if moved || d.ownSince.IsZero() {
+		d.ownSince = time.Now()
 	}
-	if time.Since(k.ownSince) >= takeoverTime {
-		w.warnings.Raise(w.log, takesOverIsDone)
+	if time.Since(d.ownSince) >= takeoverTime {
+		d.warnings.Raise(d.log, takesOverIsDone)
 	}
 	if !moved {
 		return nil
 	}
 
-	err = settings.Change(ctx, w.can.Settings, w.p.Name(), func(s *settings.Settings, _ time.Time) { s.Takeover.Advance(own, k.saved) })
+	err = settings.Change(ctx, d.can.Settings, d.consumer, func(s *settings.Settings, _ time.Time) { s.Takeover.Advance(own, d.saved) })
 	if err == nil {
-		k.ownFrom = own
+		d.ownFrom = own
 	}
 	return err
-}
-
-// finishReceived lets a stopping worker finish the messages that it has, and returns how long
-// that took. On Kafka, a message that is applied behind an unfinished one is delivered again.
-// Workers find its claim. But the earlier program may return, and would apply it twice.
-func (w *Worker) finishReceived() time.Duration {
-	if !w.caps.AckInOrder || len(w.remembered.own.Takeover.Positions) == 0 {
-		return 0
-	}
-
-	began := time.Now()
-	limit := time.NewTimer(w.config.Grace / 2)
-	defer limit.Stop()
-	canRun := func() bool { return w.failure.Load() == nil && w.gate.shut() == nil && !w.paused.now() }
-	for w.jobs.len() > 0 && canRun() {
-		select {
-		case <-w.jobs.freed:
-		case <-limit.C:
-			return time.Since(began)
-		}
-	}
-	return time.Since(began)
 }

@@ -71,13 +71,14 @@ func (x *witnesses) inPause() bool {
 	return n > 0 && (x.broken || time.Since(x.last[n-1].at) >= failoverTime)
 }
 
-// add notes the claim of a message that was just held.
-func (x *witnesses) add(id string, began time.Time) {
-	x.note(&witness{id: func() string { return id }, began: began})
+// rememberHeld notes the claim of a message that was just held.
+func (d *restoreDetector) rememberHeld(id string, began time.Time) {
+	d.remember(&witness{id: func() string { return id }, began: began})
 }
 
-// note adds a claim that was just committed.
-func (x *witnesses) note(newest *witness) {
+// remember adds a claim that was just committed.
+func (d *restoreDetector) remember(newest *witness) {
+	x := d.witnesses
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	newest.at = time.Now()
@@ -94,9 +95,9 @@ func (x *witnesses) note(newest *witness) {
 	x.broken = false
 }
 
-// DatabaseLost implements handling.Watcher. The next claim may be in another database.
-func (a *attempt) DatabaseLost() {
-	x := a.w.chores.positions.witnesses
+// connectionLost notes that a transaction has found the database unavailable. The next claim may be in another database.
+func (d *restoreDetector) connectionLost() {
+	x := d.witnesses
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.broken = true
@@ -153,17 +154,16 @@ func (x *witnesses) putBack(earlier []*witness) {
 	x.added = true
 }
 
-// witness notes one applied message of a transaction. One is enough, because all
-// its claims were committed together.
-func (w *Worker) witness(jobs []*job, results []yekbar.BatchResult, began time.Time) {
-	for i, r := range slices.Backward(results) {
-		if r.Err == nil && !hasNoClaim(r.Result) && (r.Outcome == yekbar.Applied || r.Outcome == yekbar.Outdated) {
-			v := &witness{id: jobs[i].id, began: began, applied: !r.Ignored}
-			if jobs[i].size > largestAhead || jobs[i].parked != nil {
-				v.freeMessage()
-			}
-			w.chores.positions.witnesses.note(v)
-			return
-		}
+// inDoubt notes the positions of calls that were just taken. It reports whether one is not
+// newer than all earlier ones, and a failover may have happened since the last look.
+func (d *restoreDetector) inDoubt(hs []*yekbar.HeldMessage) bool {
+	x := d.witnesses
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	before, old := x.newestCall, false
+	for _, h := range hs {
+		old = old || h.Position <= before
+		x.newestCall = max(x.newestCall, h.Position)
 	}
+	return old && (len(x.earlier) > 0 || x.inPause())
 }
