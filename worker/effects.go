@@ -7,6 +7,11 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/parts/planned"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/worker/internal/blame"
+	"github.com/yekbar-go/yekbar/worker/internal/channel"
+	"github.com/yekbar-go/yekbar/worker/internal/failures"
+	"github.com/yekbar-go/yekbar/worker/internal/flow"
+	"github.com/yekbar-go/yekbar/worker/internal/request"
 )
 
 // effects holds all that only the worker of an effect needs. Other workers have an empty one,
@@ -18,7 +23,7 @@ type effects struct {
 	renewer    *leaseRenewer // nil if the user has set Config.StartTimeout, or the store can't renew
 	mostAhead  int           // see ahead
 	calls      yekbar.EffectOperator
-	overtaking overtaking
+	overtaking failures.Overtaking
 }
 
 // newEffects returns the effects of a source, and lets that source wake the poller.
@@ -27,24 +32,24 @@ func (w *Worker) newEffects(src broker.Source) *effects {
 	if !ok {
 		return &effects{}
 	}
-	s.Wake = func() { signal(w.poller.bell) }
+	s.Wake = func() { channel.Signal(w.poller.bell) }
 	w.poller.pause = pollPlanned
 	e := &effects{
 		planned:    true,
 		headStarts: s.HeadStarts,
-		rate:       rateLimit{store: s.Rates, interval: s.Interval, consumer: w.p.Name(), log: w.log},
+		rate:       rateLimit{store: s.Rates, interval: s.Interval, consumer: w.consumer.Name(), log: w.log},
 		calls:      w.can.Calls,
 	}
 	if s.HeadStarts && w.can.HeadStarts != nil {
-		w.can.HeadStarts.ExpectHeadStarts(w.p.Name())
+		w.can.HeadStarts.ExpectHeadStarts(w.consumer.Name())
 	}
 	if w.can.Renewal != nil && w.asGiven.StartTimeout == 0 {
-		e.renewer = newLeaseRenewer(w.can.Renewal, w.p)
+		e.renewer = newLeaseRenewer(w.can.Renewal, w.consumer)
 	}
 	// An effect that is taken ahead waits for one attempt at most. Its lease must cover that
 	// attempt and its own. If a pause or an outage outlasts the lease, the record of the start
 	// keeps two workers apart.
-	if w.can.Attempts != nil && w.config.StartTimeout/2 >= w.p.Timeout() {
+	if w.can.Attempts != nil && w.config.StartTimeout/2 >= w.consumer.Timeout() {
 		e.mostAhead = w.config.Concurrency
 	}
 	return e
@@ -59,8 +64,8 @@ func (w *Worker) performsEffects() bool { return w.caps.Subscription == recovery
 //
 // An effect in the queue has nothing but its lease. It has no record of a start or of a
 // call, and its timeout hasn't begun. So a crash makes it neither a suspect nor unclear.
-func (e *effects) ahead(p pace) int {
-	if p.attempts > 0 && p.last <= slowMessage {
+func (e *effects) ahead(p flow.Pace) int {
+	if p.Attempts > 0 && p.Last <= flow.SlowMessage {
 		return e.mostAhead
 	}
 	return 0
@@ -71,7 +76,7 @@ func (e *effects) hasUnclearCall(ctx context.Context, consumer string, j *job) (
 	if j.parked == nil || e.calls == nil {
 		return false, nil
 	}
-	ctx, cancel := recordContext(ctx)
+	ctx, cancel := request.Detached(ctx)
 	defer cancel()
 	calls, err := e.calls.FindCalls(ctx, consumer, []string{j.id()})
 	if err != nil {
@@ -79,4 +84,14 @@ func (e *effects) hasUnclearCall(ctx context.Context, consumer string, j *job) (
 	}
 	c := calls[j.id()]
 	return c.Unclear() > 0 && c.Answer == nil, nil
+}
+
+// addEffectEvidence adds the facts that only effects have.
+func (w *Worker) addEffectEvidence(e *blame.Evidence, j *job, err error) {
+	if !w.performsEffects() || w.failingHandler.IsPaused() || !blame.Judge(err, *e).InARow {
+		return
+	}
+	e.Repeated = len(j.failures.Errors) > 0
+	// Without a FailureLimit, the user wants every failure to count.
+	e.Overtaken = w.effects.overtaking.Failed(j.id(), !e.Repeated) || w.config.FailureLimit < 1
 }

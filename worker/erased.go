@@ -13,7 +13,7 @@ func (w *Worker) acceptErased(jobs []*job, results []yekbar.BatchResult) {
 		if r.Err == nil {
 			continue
 		}
-		if e := (*yekbar.ErasedError)(nil); errors.As(r.Err, &e) && e.Consumer == w.p.Name() && e.MessageID == jobs[i].id() {
+		if e := (*yekbar.ErasedError)(nil); errors.As(r.Err, &e) && e.Consumer == w.consumer.Name() && e.MessageID == jobs[i].id() {
 			w.log.Warn("a message was repeated whose result was erased; it is acknowledged, and gets no reply", "message", jobs[i].name())
 			results[i] = yekbar.BatchResult{Result: yekbar.Result{Outcome: yekbar.Duplicate, State: yekbar.StateApplied, AppliedAt: r.AppliedAt}}
 		}

@@ -30,7 +30,7 @@ func (w *Worker) hangingProblem() error {
 func (w *Worker) unlessHanging(ctx context.Context, step func() error) error {
 	done := make(chan error, 1)
 	go func() {
-		err := fmt.Errorf("yekbar/worker: consumer %q: a function of yekbar.Config has called runtime.Goexit", w.p.Name())
+		err := fmt.Errorf("yekbar/worker: consumer %q: a function of yekbar.Config has called runtime.Goexit", w.consumer.Name())
 		defer func() { done <- err }()
 		err = step()
 	}()
@@ -47,7 +47,7 @@ func (w *Worker) unlessHanging(ctx context.Context, step func() error) error {
 		case <-time.After(stuckAfter):
 		}
 		if problem := w.hangingProblem(); problem != nil {
-			return fmt.Errorf("yekbar/worker: consumer %q: %w, so Run ends without it", w.p.Name(), problem)
+			return fmt.Errorf("yekbar/worker: consumer %q: %w, so Run ends without it", w.consumer.Name(), problem)
 		}
 	}
 }

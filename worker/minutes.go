@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
+	"github.com/yekbar-go/yekbar/worker/internal/health"
 )
 
 // This file tells the package minutes how the worker is doing.
@@ -20,30 +22,6 @@ type figures struct {
 	deliveryAge atomic.Int64 // for Stats.Lag
 }
 
-// problemTexts stand for the errors of Health in the database, by topic. The errors
-// themselves can quote a payload or a broker's address, and every viewer sees these.
-var problemTexts = map[string]string{
-	"broker":      "the broker is unavailable",
-	"connection":  "handlers keep losing their database connections",
-	"database":    "the database is unavailable",
-	"destination": "the destination can't be reached",
-	"environment": "the database doesn't fit the handler",
-	"function":    "a function of the configuration hangs",
-	"handler":     "the handler fails for every message",
-	"hold":        "a message can't be parked or set aside",
-	"keys":        "the ordering keys of parked messages can't be read",
-	"loss":        "a loss of messages can't be stored in the audit log",
-	"parked":      "parked messages can't be read",
-	"pool":        "the database pool has too few connections",
-	"positions":   "how far the consumer has acknowledged can't be stored",
-	"prune":       "old claims can't be deleted",
-	"rename":      "rows of a former name can't be moved",
-	"retention":   "deleting old claims doesn't keep up",
-	"size":        "a message is too large for the database",
-	"start":       "a check of the start gets no answer",
-	"stuck":       "handlers are stuck",
-}
-
 func (w *Worker) reading() minutes.Reading {
 	c, problems := &w.counters, w.problems()
 	r := minutes.Reading{Applied: c.applied.Load(), Duplicates: c.duplicates.Load() + c.outdated.Load(), Failed: c.failed.Load(), Died: c.setAside.Load()}
@@ -52,17 +30,17 @@ func (w *Worker) reading() minutes.Reading {
 		problems["stuck"] = errStuck
 	}
 	for _, topic := range slices.Sorted(maps.Keys(problems)) {
-		r.Problems = append(r.Problems, minutes.Problem(cmp.Or(problemTexts[topic], topic), problems[topic]))
+		r.Problems = append(r.Problems, minutes.Problem(cmp.Or(health.Texts[topic], topic), problems[topic]))
 	}
 	switch {
-	case w.paused.now():
+	case w.operatorPause.IsPaused():
 		r.State = minutes.Paused
 	case problems["handler"] != nil || problems["environment"] != nil:
 		r.State = minutes.SelfPaused
 	}
 	r.Warnings, r.Setup = w.Warnings(), w.setup()
 	r.Setup.SlowTenants = minutes.NameTenants(w.tenants.Slow())
-	heldUp := w.paused.now() || w.gate.shut() != nil || problems["broker"] != nil
+	heldUp := w.operatorPause.IsPaused() || w.breaker.IsTripped() || problems["broker"] != nil
 	r.Lag, r.HasLag = w.chores.figures.lag(w.allJobs(), w.effects.rate.interval, heldUp)
 	r.Setup.MostlyIdle = w.jobs.mostlyIdle() && !heldUp && !r.HasLag
 	return r
@@ -72,8 +50,8 @@ func (w *Worker) reading() minutes.Reading {
 // logged once, and shows in yekbar doctor and the console. Only that of a function which hangs
 // affects Health.
 func (w *Worker) Warnings() []yekbar.Warning {
-	all := slices.Concat(w.warnings.All(), w.hangs.Warnings(), w.chores.risks.warnings.All(), w.chores.order.warnings.All(),
-		w.deploy.rivalWarnings(), w.chores.figures.writer.Warnings(), w.consumerWarnings())
+	all := slices.Concat(w.warnings.All(), w.hangs.Warnings(), w.chores.risks.Warnings.All(), w.chores.order.Warnings.All(),
+		w.deploy.RivalWarnings(), w.chores.figures.writer.Warnings(), w.consumerWarnings())
 	if w.holdUp.Lasts() {
 		all = append(all, w.heldUpByTimeouts())
 	}
@@ -81,7 +59,7 @@ func (w *Worker) Warnings() []yekbar.Warning {
 }
 
 func (w *Worker) consumerWarnings() []yekbar.Warning {
-	if c, ok := yekbar.Find[interface{ Warnings() []yekbar.Warning }](w.p); ok {
+	if c, ok := yekbar.Find[interface{ Warnings() []yekbar.Warning }](w.consumer); ok {
 		return c.Warnings()
 	}
 	return nil
@@ -95,8 +73,8 @@ type lastArrival struct {
 
 // noteArrival notes the topic and the age of a new job.
 func (f *figures) noteArrival(j *job) {
-	if j.m != nil {
-		f.writer.Saw(j.m.Topic)
+	if j.message != nil {
+		f.writer.Saw(j.message.Topic)
 	}
 	if j.since.IsZero() {
 		return
@@ -105,7 +83,7 @@ func (f *figures) noteArrival(j *job) {
 	age := int64(max(0, now.Sub(j.since)))
 	f.arrival.age.Store(age)
 	f.arrival.at.Store(now.UnixNano())
-	if j.d != nil {
+	if j.delivery != nil {
 		f.deliveryAge.Store(age)
 	}
 }
@@ -113,7 +91,7 @@ func (f *figures) noteArrival(j *job) {
 // plannedAt returns when an effect was planned, by this machine's clock. It is zero for
 // other parked messages: they have waited on purpose.
 func (w *Worker) plannedAt(h *yekbar.HeldMessage) time.Time {
-	if _, now, known := w.window.now(); known && h.Reason == yekbar.ReasonPlanned {
+	if _, now, known := w.window.Now(); known && h.Reason == yekbar.ReasonPlanned {
 		return time.Now().Add(h.At.Sub(now))
 	}
 	return time.Time{}
@@ -146,4 +124,39 @@ func (f *figures) lag(jobs []*job, turn time.Duration, heldUp bool) (lag time.Du
 		}
 	}
 	return lag, known || !heldUp
+}
+
+// setup returns the settings that all workers of the consumer must share, and those for operators.
+func (w *Worker) setup() minutes.Setup {
+	shared := map[string]string{
+		"Order":     w.order.String(),
+		"HoldKey":   onOff(w.config.DeadKeys == HoldKey),
+		"Retention": w.consumer.Retention().String(),
+	}
+	if c := w.ownConfig(); c.Scope != "" { // otherwise it is unknown
+		shared["Entity"] = onOff(c.Entity)
+		shared["OrderingKey"] = onOff(w.keys.fromConfig)
+	}
+	if s, ok := w.source.(broker.Agreeing); ok {
+		maps.Copy(shared, s.SharedSettings())
+	}
+	return minutes.Setup{Shared: shared, ScalesToZero: w.config.ScalesToZero}
+}
+
+func onOff(on bool) string {
+	if on {
+		return "on"
+	}
+	return "off"
+}
+
+// comparePeer is called for each other running worker of the consumer.
+func (w *Worker) comparePeer(_, _ minutes.Peer) []yekbar.Warning {
+	if w.order == Unordered || w.brokerKeepsKeys() { // nothing depends on SingleProcess
+		return nil
+	}
+	return []yekbar.Warning{{
+		Text: "SingleProcess is set, but a second worker of this consumer runs, so messages lose their order",
+		Mend: "run one worker, and stop it before the next one starts (Kubernetes: the strategy Recreate)",
+	}}
 }

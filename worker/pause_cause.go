@@ -39,10 +39,10 @@ func causeOf(by yekbar.Actor) PauseCause {
 
 // pauseCause prefers a stored pause. A person who pauses a failing consumer knows of its failures.
 func (w *Worker) pauseCause() PauseCause {
-	if by := w.paused.lastActor(); by != nil && w.paused.now() {
+	if by := w.operatorPause.LastActor(); by != nil && w.operatorPause.IsPaused() {
 		return causeOf(*by)
 	}
-	if w.unfit.problem() != nil || w.broken.problem() != nil {
+	if w.unfitDatabase.Problem() != nil || w.failingHandler.Problem() != nil {
 		return PausedByFailures
 	}
 	return ""

@@ -23,7 +23,7 @@ var _ describer = (*yekbar.Consumer[int])(nil)
 
 // describe returns m with the type and the key that its handler gets.
 func (w *Worker) describe(m *yekbar.Message) *yekbar.Message {
-	if d, ok := w.p.(describer); ok {
+	if d, ok := w.consumer.(describer); ok {
 		return d.Describe(m)
 	}
 	return m
@@ -78,7 +78,7 @@ func (w *Worker) warnIfOvertaken(j *job) {
 	if w.keys.times == nil || w.order != ByKey || j.key == "" || j.since.IsZero() {
 		return
 	}
-	if n, redelivered := j.d.Attempt(); w.keys.times.add(j.key, j.since) && (redelivered || n > 1) {
+	if n, redelivered := j.delivery.Attempt(); w.keys.times.add(j.key, j.since) && (redelivered || n > 1) {
 		w.warnings.Saw(w.log, redeliveredLate, "message", j.id())
 	}
 }

@@ -28,7 +28,7 @@ func (w *Worker) warnOfSmallPool() {
 // begin any more. Nothing is recorded about its jobs yet, so the wait may take any time.
 func (a *attempt) takeConnection(lost <-chan struct{}) (ok bool) {
 	w, line := a.w, a.poolLine()
-	if line == nil || a.urgent || w.effects.planned { // an urgent job is only stored, and that can't wait
+	if line == nil || a.nearLimit || w.effects.planned { // an urgent job is only stored, and that can't wait
 		return true
 	}
 
@@ -37,7 +37,7 @@ func (a *attempt) takeConnection(lost <-chan struct{}) (ok bool) {
 	a.waited += time.Since(asked)
 
 	// An outage or a self-pause may have begun meanwhile.
-	return ok && (a.probing || w.gate.shut() == nil)
+	return ok && (a.probing || !w.breaker.IsTripped())
 }
 
 // takeConnectionAfterCall waits for an effect's turn at the pool. If that takes long, it cancels
@@ -54,7 +54,7 @@ func (a *attempt) takeConnectionAfterCall() {
 	// The answer is only in memory, so a crash during this wait makes the call unclear. A stopping
 	// worker waits too, because it finishes the calls that it has made.
 	asked := time.Now()
-	waiting, cancel := context.WithTimeout(a.ctx, min(a.w.p.Timeout()/4, longestWaitAfterCall))
+	waiting, cancel := context.WithTimeout(a.ctx, min(a.w.consumer.Timeout()/4, longestWaitAfterCall))
 	defer cancel()
 	turn, ok := line.Take(nil, waiting.Done())
 

@@ -5,6 +5,9 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/yekbar-go/yekbar/worker/internal/channel"
+	"github.com/yekbar-go/yekbar/worker/internal/crash"
 )
 
 // A queue decides which jobs may run, and keeps the order of keys. Jobs of one ordering
@@ -30,7 +33,7 @@ type queue struct {
 	givenBack map[string]bool
 
 	urgentChanged *sync.Cond
-	urgent        []*job // must be stored at once
+	nearLimit     []*job // must be stored at once
 	unstored      int    // urgent jobs that wait or are being stored
 	delays        int    // calls of delay that have not ended
 
@@ -41,10 +44,10 @@ type queue struct {
 // A batch is the jobs that one goroutine tries together. Often it is a single job. The
 // jobs of one key follow each other.
 type batch struct {
-	jobs   []*job
-	ahead  *job // was set aside to run next, see next_claim.go
-	alone  bool // no other batch runs in this worker
-	urgent bool // it is one urgent job, and calls no handler
+	jobs      []*job
+	ahead     *job // was set aside to run next, see next_claim.go
+	alone     bool // no other batch runs in this worker
+	nearLimit bool // it is one urgent job, and calls no handler
 }
 
 func newQueue(shareKey bool) *queue {
@@ -89,8 +92,8 @@ func (q *queue) add(j *job) []*job {
 	if j.key == "" {
 		return q.move(j, nil)
 	}
-	if isClosed(j.gone) && !j.last { // an earlier job of its key may have been lost with it, and left the line
-		j.urgent.Store(false)
+	if channel.IsClosed(j.gone) && !j.last { // an earlier job of its key may have been lost with it, and left the line
+		j.nearLimit.Store(false)
 	}
 	line := q.lines[j.key]
 	if q.givenBack[j.key] && len(line) == 0 && j.parked == nil && !j.last { // a last delivery would not come again
@@ -104,7 +107,7 @@ func (q *queue) add(j *job) []*job {
 		outdateIfLost(line)
 	}
 	q.behind++
-	if j.urgent.Load() {
+	if j.nearLimit.Load() {
 		return q.hurry(line)
 	}
 	return nil
@@ -173,7 +176,7 @@ func (j *job) isNext() bool { return j.before == nil || j.before.next == acknowl
 
 // finish ends a batch. Each job's field next says what becomes of it.
 func (q *queue) finish(b batch) (out []*job) {
-	if b.urgent {
+	if b.nearLimit {
 		q.delay(handlersWait)
 	}
 	q.mu.Lock()
@@ -189,7 +192,7 @@ func (q *queue) finish(b batch) (out []*job) {
 			q.behind++
 		}
 	}
-	if b.urgent {
+	if b.nearLimit {
 		q.countWait()
 		q.unstored--
 		q.urgentChanged.Broadcast()
@@ -225,14 +228,14 @@ func (q *queue) move(j *job, out []*job) []*job {
 			j.next = giveBack(0)
 		case j.next.action == doRetryHere:
 			return append(out, j)
-		case j.urgent.Load():
+		case j.nearLimit.Load():
 			q.countWait()
-			q.urgent = append(q.urgent, j)
+			q.nearLimit = append(q.nearLimit, j)
 			q.unstored = q.unstored + 1
 			q.urgentChanged.Broadcast()
 			return out
 		default:
-			if j.suspicion == suspect {
+			if j.suspicion == crash.Suspect {
 				q.suspects = append(q.suspects, j)
 			} else {
 				q.ready = append(q.ready, j)
@@ -279,7 +282,7 @@ func mayGoOnWithout(j *job, followers []*job) bool {
 		return j.outdated
 	}
 	for i, f := range followers {
-		if f.m != nil && j.m != nil && f.m.ID == j.m.ID && f.m.Source == j.m.Source && f.m.Topic == j.m.Topic && bytes.Equal(f.m.Payload, j.m.Payload) {
+		if f.message != nil && j.message != nil && f.message.ID == j.message.ID && f.message.Source == j.message.Source && f.message.Topic == j.message.Topic && bytes.Equal(f.message.Payload, j.message.Payload) {
 			copy(followers[1:], followers[:i])
 			followers[0] = f
 			return true
@@ -330,10 +333,10 @@ func (q *queue) close() (out []*job) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	for _, j := range slices.Concat(q.urgent, q.suspects, q.ready) {
+	for _, j := range slices.Concat(q.nearLimit, q.suspects, q.ready) {
 		out = q.move(j, out)
 	}
-	q.urgent = nil
+	q.nearLimit = nil
 	q.ready = nil
 	q.suspects = nil
 	q.changed.Broadcast()

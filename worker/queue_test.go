@@ -24,7 +24,7 @@ func TestFollowersOfALostMessage(t *testing.T) {
 		q, leases := newQueue(false), map[*job]chan struct{}{}
 		deliver := func(id string) {
 			gone := make(chan struct{})
-			j := &job{m: &yekbar.Message{ID: id}, key: "A", gone: gone}
+			j := &job{message: &yekbar.Message{ID: id}, key: "A", gone: gone}
 			leases[j] = gone
 			q.add(j)
 		}
@@ -53,7 +53,7 @@ func TestFollowersOfALostMessage(t *testing.T) {
 		}
 		var got []string
 		for ; len(running.jobs) > 0; running = next() {
-			got, running.jobs[0].next = append(got, running.jobs[0].m.ID), acknowledge
+			got, running.jobs[0].next = append(got, running.jobs[0].message.ID), acknowledge
 			q.finish(running)
 		}
 		if !slices.Equal(got, c.want) {
@@ -67,17 +67,17 @@ func TestFollowersOfALostMessage(t *testing.T) {
 func TestAnUrgentJobLeavesAnOutdatedLineAlone(t *testing.T) {
 	q, gone := newQueue(true), make(chan struct{})
 	for _, id := range []string{"A-1", "A-2"} {
-		q.add(&job{m: &yekbar.Message{ID: id}, key: "A", gone: gone})
+		q.add(&job{message: &yekbar.Message{ID: id}, key: "A", gone: gone})
 	}
 	running := q.take(1)
 	close(gone)
-	again := &job{m: &yekbar.Message{ID: "A-1"}, key: "A"}
-	again.urgent.Store(true)
+	again := &job{message: &yekbar.Message{ID: "A-1"}, key: "A"}
+	again.nearLimit.Store(true)
 	q.add(again)
-	running.jobs[0].urgent.Store(false) // it could not be stored
+	running.jobs[0].nearLimit.Store(false) // it could not be stored
 	q.finish(running)
-	if next := q.takeUrgent().jobs[0]; next != again {
-		t.Errorf("the next job is %s, want the new delivery of A-1", next.m.ID)
+	if next := q.takeNearLimit().jobs[0]; next != again {
+		t.Errorf("the next job is %s, want the new delivery of A-1", next.message.ID)
 	}
 }
 
@@ -88,7 +88,7 @@ func TestAnUrgentJobThatComesLostKeepsNoPlace(t *testing.T) {
 	close(gone)
 	for _, last := range []bool{false, true} {
 		j := &job{key: "A", gone: gone, last: last}
-		j.urgent.Store(true)
+		j.nearLimit.Store(true)
 		if stays := len(newQueue(true).add(j)) == 0; stays != last {
 			t.Errorf("last delivery: %v, and it stays: %v", last, stays)
 		}
@@ -99,13 +99,13 @@ func TestAnUrgentJobThatComesLostKeepsNoPlace(t *testing.T) {
 func TestAJobIsClaimedAheadOnce(t *testing.T) {
 	q := newQueue(false)
 	for _, id := range []string{"1", "2", "3", "4"} {
-		q.add(&job{m: &yekbar.Message{ID: id}})
+		q.add(&job{message: &yekbar.Message{ID: id}})
 	}
 	first := q.take(1)
 	q.take(1)
 	first.ahead = q.takeAhead()
 	q.finish(first)
-	if ahead, next := q.takeAhead().m.ID, q.take(1).jobs[0].m.ID; ahead != "4" || next != "3" {
+	if ahead, next := q.takeAhead().message.ID, q.take(1).jobs[0].message.ID; ahead != "4" || next != "3" {
 		t.Errorf("%s is claimed ahead, and %s runs next; want 4 and 3", ahead, next)
 	}
 }
@@ -118,7 +118,7 @@ func TestAnArrivingJobFollowsItsKeyBackToTheBroker(t *testing.T) {
 	running, done := q.take(1), q.arriving()
 	first.next = giveBack(0)
 	q.finish(running)
-	second.urgent.Store(true) // it would be parked in front of the first
+	second.nearLimit.Store(true) // it would be parked in front of the first
 	if out := q.add(second); len(out) != 1 || second.next != giveBack(0) {
 		t.Error("the second job of the key stays, although the first went back")
 	}

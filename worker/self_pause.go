@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/mark"
+	"github.com/yekbar-go/yekbar/worker/internal/breaker"
+	"github.com/yekbar-go/yekbar/worker/internal/failures"
+	"github.com/yekbar-go/yekbar/worker/internal/request"
 )
 
 // When every message fails, the messages are not the cause. The consumer then
@@ -20,21 +21,21 @@ import (
 // Config.FailureLimit messages for which the handler failed.
 //
 // A burst of bad messages looks the same, and good ones may wait behind it. So messages
-// with permanent errors are parked at full speed, up to longestBurst of them. For other
+// with permanent errors are parked at full speed, up to breaker.LongestBurst of them. For other
 // errors, see probePause.
 
 // selfPaused reports whether the consumer has paused itself.
-func (w *Worker) selfPaused() bool { return w.unfit.isPaused() || w.broken.isPaused() }
+func (w *Worker) selfPaused() bool { return w.unfitDatabase.IsPaused() || w.failingHandler.IsPaused() }
 
 // countProbe counts a harmless probe of a self-pause. A follower was parked behind its key.
-func (w *Worker) countProbe(follower bool) burst {
-	s := w.broken
-	if !s.isPaused() {
-		s = w.unfit
+func (w *Worker) countProbe(follower bool) breaker.Burst {
+	s := w.failingHandler
+	if !s.IsPaused() {
+		s = w.unfitDatabase
 	}
-	b := s.countProbe(follower)
+	b := s.CountProbe(follower)
 	if w.performsEffects() {
-		b.probes = 0
+		b.Probes = 0
 	}
 	return b
 }
@@ -42,23 +43,23 @@ func (w *Worker) countProbe(follower bool) burst {
 // databaseUnfit counts a message for which the database doesn't fit the handler. The cause
 // may concern this message alone, such as the missing table of one message type. It
 // returns the database's state, for the gate.
-func (w *Worker) databaseUnfit(j *job, err error) dbState {
+func (w *Worker) databaseUnfit(j *job, err error) breaker.Finding {
 	id, class := "", ""
-	if j.parked == nil || w.unfit.isPaused() { // a parked message has had its chance to begin a pause
+	if j.parked == nil || w.unfitDatabase.IsPaused() { // a parked message has had its chance to begin a pause
 		id = j.id()
 	}
 	if state := interface{ SQLState() string }(nil); errors.As(err, &state) {
 		class = state.SQLState()
 	}
-	paused, begins := w.unfit.add(class, id, false, fmt.Errorf("the last %d messages failed in the same way: %w", w.config.EnvironmentLimit, err))
+	paused, begins := w.unfitDatabase.Add(class, id, false, fmt.Errorf("the last %d messages failed in the same way: %w", w.config.EnvironmentLimit, err))
 	if begins {
 		w.counters.pauses.Add(1)
 		w.log.Error("the database doesn't fit this consumer; it pauses itself and tries one message at a time", "messages", w.config.EnvironmentLimit, "error", err)
 	}
 	if paused {
-		return dbSelfPaused
+		return breaker.SelfPaused
 	}
-	return dbUnknown // neither a good sign nor an outage
+	return breaker.Unknown // neither a good sign nor an outage
 }
 
 // handlerFailed counts a message whose handler failed. It returns whether the consumer has
@@ -69,9 +70,9 @@ func (w *Worker) databaseUnfit(j *job, err error) dbState {
 func (w *Worker) handlerFailed(ctx context.Context, j *job, err error) bool {
 	why := fmt.Errorf("the handler failed for %d different messages in a row, so the handler or a service that it needs is broken, not the messages. The consumer makes no message dead until one succeeds. Correct the handler, or go back to the release that worked. (If so many failures are normal, raise worker.Config.FailureLimit; -1 switches this off.) The last error: %w", w.config.FailureLimit, err)
 	if w.tenants.FailsAlone(j.tenant) {
-		why = mark.As(errFailsAlone, why)
+		why = mark.As(failures.ErrFailsAlone, why)
 	}
-	paused, begins := w.broken.add("", j.id(), errors.Is(err, mark.ErrUnreadable), why)
+	paused, begins := w.failingHandler.Add("", j.id(), errors.Is(err, mark.ErrUnreadable), why)
 	if begins {
 		w.beginSelfPause(ctx, err)
 	}
@@ -86,37 +87,37 @@ var selfPauseID = yekbar.HeldID([]byte("yekbar: the consumer pauses itself"))
 
 func (w *Worker) beginSelfPause(ctx context.Context, err error) {
 	w.counters.pauses.Add(1)
-	if w.broken.problem() != nil {
+	if w.failingHandler.Problem() != nil {
 		w.log.Error("the handler fails for every message; the consumer pauses itself, and makes no message dead", "messages", w.config.FailureLimit, "error", err)
 	} else {
 		w.log.Info("only slow tenants have messages; the worker tries one at a time, and makes none dead", "error", err)
 	}
-	w.victims.add(w.broken.members())
+	w.victims.Add(w.failingHandler.Members())
 	if w.can.Attempts == nil {
 		return
 	}
-	ctx, cancel := recordContext(ctx)
+	ctx, cancel := request.Detached(ctx)
 	defer cancel()
-	if _, err := w.can.Attempts.AddFailure(ctx, w.p.Name(), selfPauseID, "the handler failed for every message"); err != nil {
+	if _, err := w.can.Attempts.AddFailure(ctx, w.consumer.Name(), selfPauseID, "the handler failed for every message"); err != nil {
 		w.log.Warn("the consumer's pause can't be recorded; after a restart it counts failures from zero", "error", err)
 	}
 }
 
 // endSelfPause is called for each message that succeeds.
 func (w *Worker) endSelfPause(ctx context.Context) {
-	if w.unfit.end() {
+	if w.unfitDatabase.End() {
 		w.log.Info("the database fits this consumer again")
 	}
-	if !w.broken.end() {
+	if !w.failingHandler.End() {
 		return
 	}
 	w.log.Info("a message has succeeded: the handler works again")
 	if w.can.Attempts == nil {
 		return
 	}
-	ctx, cancel := recordContext(ctx)
+	ctx, cancel := request.Detached(ctx)
 	defer cancel()
-	if err := w.can.Attempts.ClearAttempts(ctx, w.p.Name(), selfPauseID); err != nil {
+	if err := w.can.Attempts.ClearAttempts(ctx, w.consumer.Name(), selfPauseID); err != nil {
 		w.log.Warn("the end of the consumer's pause can't be recorded; after a restart it begins with one message at a time", "error", err)
 	}
 }
@@ -129,43 +130,20 @@ func (w *Worker) resumeSelfPause(ctx context.Context) error {
 		return nil
 	}
 	// An AttemptStore has no method to read a record. Start returns it.
-	a, err := w.can.Attempts.Start(ctx, w.p.Name(), selfPauseID, time.Second)
+	a, err := w.can.Attempts.Start(ctx, w.consumer.Name(), selfPauseID, time.Second)
 	if err == nil && !a.Running {
-		err = w.can.Attempts.ClearStart(ctx, w.p.Name(), selfPauseID)
+		err = w.can.Attempts.ClearStart(ctx, w.consumer.Name(), selfPauseID)
 	}
 	if err != nil || a.Failed == 0 {
 		return err
 	}
 	w.log.Warn("the handler failed for every message when this consumer last ran; the worker tries one message at a time until one succeeds")
-	w.broken.resume()
-	w.chores.selfPause.inherit()
-	w.gate.learn(probeResult{state: dbSelfPaused}, false)
-	w.victims.add(nil) // the last process may have ended before it brought them back
+	w.failingHandler.Resume()
+	w.chores.selfPause.Inherit()
+	w.breaker.Learn(breaker.Result{Finding: breaker.SelfPaused}, false)
+	w.victims.Add(nil) // the last process may have ended before it brought them back
 	w.revive(ctx)
 	return nil
-}
-
-// victims are the messages that may have died of a broken release, before the consumer
-// knew that it is broken.
-type victims struct {
-	mu  sync.Mutex
-	ids map[string]bool // nil: none must be looked for
-}
-
-func (v *victims) add(ids map[string]bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.ids == nil {
-		v.ids = map[string]bool{}
-	}
-	maps.Copy(v.ids, ids)
-}
-
-func (v *victims) take() (ids map[string]bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	ids, v.ids = v.ids, nil
-	return ids
 }
 
 // reviveWithin is how long ago a message may have died in another process, to be brought
@@ -175,7 +153,7 @@ const reviveWithin = time.Hour
 // revive parks the victims again, at their places in their keys. If that fails, its next
 // call does it.
 func (w *Worker) revive(ctx context.Context) {
-	ids := w.victims.take()
+	ids := w.victims.Take()
 	if ids == nil || w.can.Operator == nil || w.can.Holding == nil {
 		return
 	}
@@ -193,7 +171,7 @@ func (w *Worker) revive(ctx context.Context) {
 		}
 	}
 	if err != nil {
-		w.victims.add(ids)
+		w.victims.Add(ids)
 		w.log.Warn("the messages that died of a broken release can't be parked again yet", "error", err)
 	}
 }
@@ -202,9 +180,9 @@ func (w *Worker) revive(ctx context.Context) {
 // among ids. A worker that has never had a success also finds the victims of other
 // processes: those that died after the consumer's last success.
 func (w *Worker) findVictims(ctx context.Context, ids map[string]bool) (dead []*yekbar.HeldMessage, err error) {
-	_, now, known := w.window.now()
+	_, now, known := w.window.Now()
 	fresh := known && w.counters.applied.Load() == 0
-	for h, err := range w.can.Operator.Held(ctx, yekbar.HeldFilter{Consumer: w.p.Name(), State: yekbar.StateDead}) {
+	for h, err := range w.can.Operator.Held(ctx, yekbar.HeldFilter{Consumer: w.consumer.Name(), State: yekbar.StateDead}) {
 		if err != nil {
 			return nil, err
 		}
@@ -214,7 +192,7 @@ func (w *Worker) findVictims(ctx context.Context, ids map[string]bool) (dead []*
 	}
 	var last time.Time
 	if slices.ContainsFunc(dead, func(h *yekbar.HeldMessage) bool { return !ids[h.MessageID] }) {
-		last, err = w.can.Operator.LastApplied(ctx, w.p.Name()) // it reads all claims
+		last, err = w.can.Operator.LastApplied(ctx, w.consumer.Name()) // it reads all claims
 	}
 	return slices.DeleteFunc(dead, func(h *yekbar.HeldMessage) bool { return !ids[h.MessageID] && (err != nil || !h.At.After(last)) }), err
 }

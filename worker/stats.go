@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
+	"github.com/yekbar-go/yekbar/worker/internal/channel"
+	"github.com/yekbar-go/yekbar/worker/internal/failures"
 )
 
 // Stats has a Worker's counters since Run began, and its present state. The set
@@ -74,7 +76,7 @@ type Stats struct {
 }
 
 // Name returns the name of the worker's consumer.
-func (w *Worker) Name() string { return w.p.Name() }
+func (w *Worker) Name() string { return w.consumer.Name() }
 
 // Config returns a copy of the worker's configuration, with its defaults filled in.
 func (w *Worker) Config() Config {
@@ -86,7 +88,7 @@ func (w *Worker) Config() Config {
 // Stats returns the counters. They are not read at the same moment.
 func (w *Worker) Stats() Stats {
 	c := &w.counters
-	started := isClosed(w.prepared) || w.deploy.hasAwaitedFormer()
+	started := channel.IsClosed(w.prepared) || w.deploy.HasAwaitedFormer()
 	s := Stats{
 		Received:    c.received.Load(),
 		Applied:     c.applied.Load(),
@@ -103,22 +105,22 @@ func (w *Worker) Stats() Stats {
 		Abandoned:   c.abandoned.Load(),
 		Stuck:       c.stuck.Load(),
 		Pauses:      c.pauses.Load(),
-		Pruned:      w.chores.pruning.deleted(),
+		Pruned:      w.chores.pruning.Deleted(),
 		Processed:   c.processed.Load(),
 		ProcessTime: time.Duration(c.processTime.Load()),
 		Held:        w.jobs.len(),
 		Waiting:     w.queue.waitingBehind(),
 		StuckNow:    int(c.stuckNow.Load()),
-		Batch:       w.batchSize.now(),
-		PruneBehind: w.chores.pruning.behind(),
+		Batch:       w.batchSize.Now(),
+		PruneBehind: w.chores.pruning.Behind(),
 		Lag:         time.Duration(w.chores.figures.deliveryAge.Load()),
-		OpenLosses:  w.chores.lost.count(),
+		OpenLosses:  w.chores.lost.Count(),
 		Running:     started && !w.stopped(),
 		Paused:      w.pauseCause(),
 		SlowTenants: len(w.tenants.Slow()),
 		Reasons:     map[string]int64{},
 	}
-	held := w.chores.heldCount.newest()
+	held := w.chores.heldCount.Newest()
 	for _, r := range reasons.Names() {
 		s.Reasons[r] = 0
 		if held != nil {
@@ -136,6 +138,6 @@ type counters struct {
 	received, applied, duplicates, failed, parked, setAside, acked, givenBack, lost, abandoned atomic.Int64
 	outdated, ignored, ties, stuck, stuckNow, pauses, processed, processTime                   atomic.Int64
 
-	unidentified placeFailures
+	unidentified failures.ByPlace
 	settleError  atomic.Pointer[error]
 }

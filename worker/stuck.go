@@ -8,6 +8,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/run/stack"
+	"github.com/yekbar-go/yekbar/worker/internal/channel"
 )
 
 const (
@@ -34,7 +35,7 @@ func (a *attempt) HandlerBegins(message any, limit time.Duration) (end func()) {
 		took := time.Since(began)
 		a.handlerNanos.Add(int64(took))
 		// Its time began a little earlier, with the claim or the record of a call.
-		if took >= limit*19/20 && !a.w.health.standstill().Since(began) {
+		if took >= limit*19/20 && !a.w.health.Standstill().Since(began) {
 			a.handlerTimedOut(message)
 		}
 	}
@@ -42,11 +43,11 @@ func (a *attempt) HandlerBegins(message any, limit time.Duration) (end func()) {
 
 // watchLate notes where a late handler is, and abandons it unless it returns in time.
 func (a *attempt) watchLate(m *yekbar.Message, began time.Time, limit time.Duration, returned <-chan struct{}) {
-	if s := a.goroutine.Stack(); !isClosed(returned) {
+	if s := a.goroutine.Stack(); !channel.IsClosed(returned) {
 		a.late.Store(&s)
 	}
 
-	for pause := range a.w.health.standstill().Waits(began, stuckAfter-lateAfter, limit+stuckAfter) {
+	for pause := range a.w.health.Standstill().Waits(began, stuckAfter-lateAfter, limit+stuckAfter) {
 		select {
 		case <-returned:
 			return
@@ -56,7 +57,7 @@ func (a *attempt) watchLate(m *yekbar.Message, began time.Time, limit time.Durat
 		}
 	}
 
-	if s := a.goroutine.Stack(); !isClosed(returned) && !a.w.stopped() {
+	if s := a.goroutine.Stack(); !channel.IsClosed(returned) && !a.w.stopped() {
 		a.abandon(m, limit, s)
 	}
 }
@@ -91,12 +92,12 @@ func (a *attempt) abandon(m *yekbar.Message, limit time.Duration, where stack.St
 	err := fmt.Errorf("%w: %w for %v past its limit of %v; it keeps a goroutine and a connection until it returns", yekbar.ErrTimeout, errStuck, stuckAfter, limit)
 	err = withPlace(where, err)
 	for _, j := range a.tried {
-		if len(a.tried) == 1 || m == nil || j.m == m {
+		if len(a.tried) == 1 || m == nil || j.message == m {
 			w.logStuck(where, "message", j.name(), "error", err)
 		}
 	}
 	if int(stuck) <= w.config.Concurrency {
-		w.handlers.Go(func() { w.handleBatches(a.urgent) })
+		w.handlers.Go(func() { w.handleBatches(a.nearLimit) })
 	} else {
 		w.log.Error("too many handlers are stuck; fewer run until they return", "stuck", stuck)
 	}

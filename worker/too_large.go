@@ -9,6 +9,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
+	"github.com/yekbar-go/yekbar/worker/internal/breaker"
+	"github.com/yekbar-go/yekbar/worker/internal/request"
 )
 
 // A broker may deliver more than the database can store. Such a message is handled like
@@ -53,9 +55,9 @@ func (l *tooLargeMessages) acknowledged(j *job) {
 	}
 }
 
-// problem returns the error for Health. It ends if no try renews it, because another
+// Problem returns the error for Health. It ends if no try renews it, because another
 // process may have the message now.
-func (l *tooLargeMessages) problem() error {
+func (l *tooLargeMessages) Problem() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Since(l.at) > 2*tooLargeBackoff.Max {
@@ -67,13 +69,13 @@ func (l *tooLargeMessages) problem() error {
 
 // setAsideIfStuck keeps a message from the handler that was stuck with it in its last
 // attempt. Each further try would use up a handler, until none is left for the others.
-func (w *Worker) setAsideIfStuck(ctx context.Context, j *job) (v verdict, decided bool) {
+func (w *Worker) setAsideIfStuck(ctx context.Context, j *job) (v jobResult, decided bool) {
 	if j.parked != nil || (!j.seenBefore && j.refusals == 0) {
-		return verdict{}, false
+		return jobResult{}, false
 	}
 	failures, stuck := w.tooLarge.stuck.Load(j.id())
 	if !stuck || w.ignores(j) {
-		return verdict{}, false
+		return jobResult{}, false
 	}
 	v = w.setAside(ctx, j, yekbar.ReasonAttempts, errStuck, failures.(yekbar.Attempts))
 	if v.decision == acknowledge {
@@ -83,9 +85,9 @@ func (w *Worker) setAsideIfStuck(ctx context.Context, j *job) (v verdict, decide
 }
 
 // tooLargeToHold decides about a message that the database has refused to store as h.
-func (w *Worker) tooLargeToHold(ctx context.Context, j *job, h *yekbar.HeldMessage, err error) verdict {
+func (w *Worker) tooLargeToHold(ctx context.Context, j *job, h *yekbar.HeldMessage, err error) jobResult {
 	if h.Ordered { // Worker.store has added the key. If the read fails, poll reads it later.
-		reading, cancel := recordContext(ctx)
+		reading, cancel := request.Detached(ctx)
 		defer cancel()
 		_ = w.readKeys(reading)
 	}
@@ -106,17 +108,17 @@ func (w *Worker) tooLargeToHold(ctx context.Context, j *job, h *yekbar.HeldMessa
 }
 
 // tooLargeToSetAside decides about a message that should be dead. A person must act.
-func (w *Worker) tooLargeToSetAside(j *job, err error) verdict {
+func (w *Worker) tooLargeToSetAside(j *job, err error) jobResult {
 	v := w.leaveWithBroker(j, 0)
 	w.tooLarge.report(j, err)
 	w.log.Error("the message is too large to be set aside; it stays with the broker, and later messages of its key wait: raise the limit, correct the handler, or remove the message from the broker",
-		"message", j.name(), "place", j.d.Coordinates(), "again_in", v.delay, "error", err)
+		"message", j.name(), "place", j.delivery.Coordinates(), "again_in", v.delay, "error", err)
 	return v
 }
 
 // leaveWithBroker lets a message wait for at least delay. The first few wait in the
 // worker, because each delivery sends all of its bytes again.
-func (w *Worker) leaveWithBroker(j *job, delay time.Duration) verdict {
+func (w *Worker) leaveWithBroker(j *job, delay time.Duration) jobResult {
 	j.refusals++
 	delay = max(delay, tooLargeBackoff.Pause(max(j.refusals, j.deliveries())))
 	d := w.postpone(j, delay)
@@ -124,5 +126,5 @@ func (w *Worker) leaveWithBroker(j *job, delay time.Duration) verdict {
 		d = retryHere(delay)
 	}
 	d.tooLarge = true
-	return verdict{decision: d, database: dbAnswered}
+	return jobResult{decision: d, database: breaker.Answered}
 }

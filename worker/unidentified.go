@@ -2,7 +2,6 @@ package worker
 
 import (
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -31,21 +30,4 @@ func (w *Worker) retryUnidentified(j *job, delay time.Duration) decision {
 		return retryHere(delay)
 	}
 	return w.postpone(j, delay)
-}
-
-// placeFailures counts the failures of such deliveries by their place, because the database
-// counts only by ID. When it is full it starts anew, which gives them more attempts.
-type placeFailures struct {
-	mu     sync.Mutex
-	counts map[string]int
-}
-
-func (p *placeFailures) add(place string) int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.counts == nil || len(p.counts) >= longestBurst {
-		p.counts = map[string]int{}
-	}
-	p.counts[place]++
-	return p.counts[place]
 }

@@ -1,0 +1,32 @@
+package claims
+
+import (
+	"context"
+	"testing"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+// replacedClaim has the claim of an ignored message at the first read. Before the second one,
+// another worker has replaced it with that of the wanted message.
+type replacedClaim struct {
+	yekbar.OperatorStore
+	claimFinder
+}
+
+func (replacedClaim) Claim(context.Context, string, string) (yekbar.Claimed, error) {
+	return yekbar.Claimed{State: yekbar.StateApplied, Result: []byte(yekbar.IgnoredResult)}, nil
+}
+
+func (replacedClaim) FindClaim(context.Context, *yekbar.Message) (yekbar.Claimed, error) {
+	return yekbar.Claimed{State: yekbar.StateDead}, nil
+}
+
+// The fingerprint of the ignored message would make a copy of the wanted one a conflict.
+func TestAClaimThatIsReplacedBetweenTwoReads(t *testing.T) {
+	r := Reader{store: replacedClaim{}, finder: replacedClaim{}}
+	c, known, err := r.FindOf(t.Context(), "", nil)
+	if err != nil || !known || c.State != yekbar.StateDead {
+		t.Errorf("findOf returns %+v, %v, %v; want the new claim", c, known, err)
+	}
+}
