@@ -37,7 +37,8 @@ var (
 func (d *delivery) begin() {
 	c, s := d.call, d.call.source
 	// The worker may still read the item when a cancelled call has returned.
-	d.item.Message, d.item.Raw = cloneMessage(d.item.Message), slices.Clone(d.item.Raw)
+	d.item.Message = d.item.copyMessage()
+	d.item.Raw = slices.Clone(d.item.Raw)
 	d.place = sync.OnceValue(d.item.place)
 	d.redelivered = d.item.Attempt > 1
 	if d.item.Attempt < 1 && s.watched < watchedAtStart {
@@ -124,7 +125,7 @@ func (d *delivery) Message() (*yekbar.Message, error) {
 	if d.item.Err != nil {
 		return nil, d.item.Err
 	}
-	return cloneMessage(d.item.Message), nil
+	return d.item.copyMessage(), nil
 }
 
 func (d *delivery) Attempt() (int, bool) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/records/deepcopy"
 )
 
 const defaultMaxSize = 1 << 20
@@ -46,7 +47,8 @@ func (b *Broker) Messages(name string) []*yekbar.Message {
 	var ms []*yekbar.Message
 	for _, e := range b.topic(name).all {
 		if e.message != nil {
-			ms = append(ms, clone(e.message))
+			m := deepcopy.Message(*e.message)
+			ms = append(ms, &m)
 		}
 	}
 	return ms

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/records/deepcopy"
 )
 
 // A delivery is one delivery of an entry. Its fields are protected by Broker.mu.
@@ -71,7 +72,8 @@ func (d *delivery) Message() (*yekbar.Message, error) {
 	if d.entry.message == nil {
 		return nil, errRaw
 	}
-	return clone(d.entry.message), nil
+	m := deepcopy.Message(*d.entry.message)
+	return &m, nil
 }
 
 func (d *delivery) Raw() []byte { return slices.Clone(d.entry.raw) }
@@ -200,17 +202,6 @@ func (d *delivery) canSettle(ctx context.Context) error {
 		return broker.ErrLost
 	}
 	return ctx.Err()
-}
-
-// clone returns a deep copy of a message.
-func clone(m *yekbar.Message) *yekbar.Message {
-	c := *m
-	c.Payload = slices.Clone(m.Payload)
-	c.Header = make(yekbar.Header, len(m.Header))
-	for i, f := range m.Header {
-		c.Header[i] = yekbar.HeaderField{Name: f.Name, Value: slices.Clone(f.Value)}
-	}
-	return &c
 }
 
 // encode returns the bytes of a message as Delivery.Raw returns them: the

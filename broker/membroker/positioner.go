@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/records/deepcopy"
 )
 
 var _ broker.Positioner = (*source)(nil)
@@ -70,7 +71,8 @@ func (s *source) acknowledged(ctx context.Context, t *topic, from string, limit 
 	}
 	for i := t.done - 1; i >= max(first, t.trimmed) && len(ms) < limit; i-- {
 		if e := t.all[i]; e.state == acked && e.message != nil && !broker.BeforeWatermark(ctx, e.published) {
-			ms = append(ms, clone(e.message))
+			m := deepcopy.Message(*e.message)
+			ms = append(ms, &m)
 		}
 	}
 	return ms, nil

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/adapter"
+	"github.com/yekbar-go/yekbar/internal/records/deepcopy"
 )
 
 // Publisher returns a publisher for all topics.
@@ -64,9 +65,21 @@ func (b *Broker) publish(m *yekbar.Message) error {
 	case len(m.Payload) > b.config.MaxSize:
 		return fmt.Errorf("%w: it has %d bytes, and %d are allowed", broker.ErrTooLarge, len(m.Payload), b.config.MaxSize)
 	}
+
+	// A message without headers is delivered with an empty Header, never with nil.
+	stored := deepcopy.Message(*m)
+	if stored.Header == nil {
+		stored.Header = yekbar.Header{}
+	}
+
 	t := b.topic(m.Topic)
-	c := clone(m)
-	t.all = append(t.all, &entry{topic: t, number: len(t.all) + 1, message: c, raw: encode(c), published: time.Now()})
+	t.all = append(t.all, &entry{
+		topic:     t,
+		number:    len(t.all) + 1,
+		message:   &stored,
+		raw:       encode(&stored),
+		published: time.Now(),
+	})
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/records/deepcopy"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
 	"github.com/yekbar-go/yekbar/outbox"
 )
@@ -25,7 +26,9 @@ func (q *outboxQueue) Rows(ctx context.Context, f outbox.Filter) iter.Seq2[*outb
 		for _, row := range o.rows {
 			if is(f.Topic, row.Message.Topic) && is(f.OrderingKey, row.Message.OrderingKey) && is(f.State, row.State) && row.Position > f.After {
 				r := row.Row
-				r.Message, r.Errors, r.Held = copyMessage(r.Message), slices.Clone(r.Errors), row.State == outbox.Waiting && o.waits(row)
+				r.Message = deepcopy.Message(r.Message)
+				r.Errors = slices.Clone(r.Errors)
+				r.Held = row.State == outbox.Waiting && o.waits(row)
 				if key := o.keys[r.Message.OrderingKey]; r.Held && key != nil && !key.manual {
 					r.Due = key.due
 				}
