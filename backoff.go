@@ -16,13 +16,15 @@ type Backoff struct {
 // failure, from Min to Max. A random part of up to a half is then taken off, so
 // that clients which failed together don't try again together.
 func (b Backoff) Pause(failures int) time.Duration {
-	d := b.Min
-	for i := 1; i < failures && d < b.Max; i++ {
-		d *= 2
+	full := b.Min
+	for i := 1; i < failures && full < b.Max; i++ {
+		full *= 2
 	}
-	d = min(d, b.Max)
-	if d <= 0 {
+	full = min(full, b.Max)
+	if full <= 0 {
 		return 0
 	}
-	return d/2 + rand.N(d/2+1)
+
+	half := full / 2
+	return half + rand.N(half+1)
 }

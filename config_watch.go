@@ -7,7 +7,7 @@ import (
 )
 
 // watched returns the configuration with its defaults. The functions that read a message are
-// wrapped, so that hangs reports one that doesn't return. They need that because they also run
+// wrapped, so that a call that hangs is reported. They need this watch because they also run
 // outside of attempts, for example while a worker receives.
 func (c Config) watched(hangs *hang.Watch) Config {
 	wrapped := c.withDefaults()
@@ -22,13 +22,19 @@ func (c Config) watched(hangs *hang.Watch) Config {
 		}
 	}
 	if c.hasOwnScope() {
-		wrapped.Scope = func(m *Message) string { return hang.Result(hangs, call("Config.Scope", m), c.Scope, m) }
+		wrapped.Scope = func(m *Message) string {
+			return hang.Result(hangs, call("Config.Scope", m), c.Scope, m)
+		}
 	}
 	if c.Fingerprint != nil {
-		wrapped.Fingerprint = func(m *Message) []byte { return hang.Result(hangs, call("Config.Fingerprint", m), c.Fingerprint, m) }
+		wrapped.Fingerprint = func(m *Message) []byte {
+			return hang.Result(hangs, call("Config.Fingerprint", m), c.Fingerprint, m)
+		}
 	}
 	if c.Ignore != nil {
-		wrapped.Ignore = func(m *Message) bool { return hang.Result(hangs, call("Config.Ignore", m), c.Ignore, m) }
+		wrapped.Ignore = func(m *Message) bool {
+			return hang.Result(hangs, call("Config.Ignore", m), c.Ignore, m)
+		}
 	}
 
 	watchField := func(name string, field Field) Field {
@@ -46,6 +52,7 @@ func (c Config) watched(hangs *hang.Watch) Config {
 	return wrapped
 }
 
+// describeCall names a call of a user's function, for the report if it hangs.
 func (c *Config) describeCall(name string, m *Message, limit time.Duration) hang.Call {
 	return hang.Call{Name: name, Message: m.ID, Limit: limit, Log: c.Logger}
 }

@@ -18,7 +18,7 @@ func isInnerHeader(f HeaderField) bool { return headers.IsInner(f.Name) }
 
 func (m *Message) hasInnerHeaders() bool { return slices.ContainsFunc(m.Header, isInnerHeader) }
 
-// withoutInnerHeaders returns m or a copy.
+// withoutInnerHeaders returns m if it has no inner headers, and otherwise a copy without them.
 func (m *Message) withoutInnerHeaders() *Message {
 	if !m.hasInnerHeaders() {
 		return m
@@ -40,7 +40,7 @@ func (m *Message) asSent() *Message {
 	return sent
 }
 
-// describedCauses leads from the Message of a Cause to the same message with its inner headers,
+// describedCauses maps the Message of a Cause to the same message with its inner headers,
 // while its transaction runs. A handler may pass its cause to another consumer, to claim a former
 // ID. That consumer needs the transport's values too, and its Identify has no context.
 var describedCauses sync.Map
@@ -62,8 +62,8 @@ func unregisterCauses(items []*item) {
 	}
 }
 
-// received returns a caller's message with those inner headers that can be trusted. fromWorker
-// says that a sender's were already removed.
+// received returns a caller's message with only the inner headers that can be trusted. fromWorker
+// says that a worker has already removed any inner headers that the sender had set.
 func (c *Config) received(m *Message, fromWorker bool) *Message {
 	if described, isCause := describedCauses.Load(m); isCause {
 		return described.(*Message)

@@ -32,11 +32,15 @@ var (
 
 // warnOfKey reports an item that was applied without the order that Config.OrderingKey asks for.
 func (a *attempt) warnOfKey(ctx context.Context, it *item) {
+	if it.result.Outcome != Applied || it.ignored {
+		return
+	}
+
 	switch {
-	case it.result.Outcome != Applied || it.ignored:
-	case it.keyless != nil:
-		a.warn(keyNotFound, it, "type", it.message.Type, "why", it.keyless.Error())
-	case it.rekeyed && calledByWorker(ctx):
+	case it.whyNoKey != nil:
+		a.warn(keyNotFound, it, "type", it.message.Type, "why", it.whyNoKey.Error())
+	case it.keyChanged && calledByWorker(ctx):
+		// A worker calls Describe first. If the key still changes here, it couldn't reach Describe.
 		a.warn(keyHidden, it)
 	}
 }
@@ -56,19 +60,29 @@ func (a *attempt) warnOfType(it *item) {
 	if a.config.Type == nil || it.result.Outcome != Applied {
 		return
 	}
-	if it.wrongType {
+	if it.ignoreGotWrongType {
 		a.warn(ignoreGetsOtherType, it)
 	}
 
-	switch {
-	case it.typeFound || (!it.ignored && !it.leftAlone):
+	// One message that has a type, or that the handler has a use for, ends the suspicion.
+	handled := !it.ignored && !it.leftAlone
+	if it.typeFound || handled {
 		if !a.types.works.Swap(true) {
 			a.warnings.Clear(typeNeverFound)
 		}
-	case isMisspelled(it.typeless, it.message.Payload):
-		a.warn(typeMisspelled, it, "type", it.message.Type, "why", it.typeless.Error())
-	case it.skip != nil: // Config.Ignore has chosen it
-	case !a.types.works.Load() && a.types.ignored.Add(1) >= typelessLimit:
+		return
+	}
+
+	if isMisspelled(it.whyNoType, it.message.Payload) {
+		a.warn(typeMisspelled, it, "type", it.message.Type, "why", it.whyNoType.Error())
+		return
+	}
+
+	// A message that Config.Ignore has chosen needs no type, so it isn't counted.
+	if it.skip != nil || a.types.works.Load() {
+		return
+	}
+	if a.types.ignored.Add(1) >= typelessLimit {
 		a.warn(typeNeverFound, it, "type", it.message.Type)
 	}
 }

@@ -69,8 +69,10 @@ func ParseEntity(name, version string) (Entity, error) {
 	if n, err := strconv.ParseUint(version, 10, 63); err == nil {
 		return Entity{Name: name, Version: int64(n)}, nil
 	}
+
 	t, err := time.Parse(time.RFC3339, version)
-	if err != nil { // its text would quote the payload
+	if err != nil {
+		// err is left out, because its text would quote the payload.
 		return Entity{}, errors.New("the version is neither a whole number from 0 to 2^63-1, nor a time like 2006-01-02T15:04:05Z")
 	}
 	return EntityAt(name, t)
@@ -105,20 +107,28 @@ func (f EntityFunc) read(m *Message) (Entity, error) {
 	if err == nil && mayBeMerged(e.Name, m.Payload) {
 		err = fmt.Errorf("the entity's name %w", errGarbled)
 	}
+	if err == nil {
+		e.Name = messageids.EntityKey(e.Name)
+		err = e.validate()
+	}
 
-	e.Name = messageids.EntityKey(e.Name)
-	switch problem := nameProblem(e.Name); {
+	switch {
+	case err == nil:
+		return e, nil
 	case errors.Is(err, ErrNoEntity):
 		return Entity{}, nil
-	case err != nil && asksForRetry(err):
+	case asksForRetry(err):
 		return Entity{}, fmt.Errorf("yekbar: Config.Entity has failed: %w", err)
-	case err != nil:
-	case problem != "":
-		err = errors.New("the entity's name " + problem)
-	case e.Version < 0:
-		err = errors.New("the version is negative")
-	default:
-		return e, nil
 	}
 	return Entity{}, unreadable(fmt.Errorf("yekbar: the message has no readable entity and version: %w; correct the message or Config.Entity, and replay it", err))
+}
+
+func (e Entity) validate() error {
+	if problem := nameProblem(e.Name); problem != "" {
+		return errors.New("the entity's name " + problem)
+	}
+	if e.Version < 0 {
+		return errors.New("the version is negative")
+	}
+	return nil
 }

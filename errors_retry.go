@@ -9,6 +9,9 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/mark"
 )
 
+// This file decides what an error means for its message: whether it is tried again, when, and
+// whether the attempt counts.
+
 // Permanent marks err as permanent: the message is not tried again, but becomes
 // a dead letter at once. Permanent(nil) is nil.
 func Permanent(err error) error {
@@ -28,13 +31,12 @@ func (e *permanentError) Unwrap() error { return e.err }
 // also wraps a failure of the database is never permanent, even if the handler
 // marked it.
 func IsPermanent(err error) bool {
-	var (
-		p *permanentError
-		c *ConflictError
-		i *IdentityError
-	)
-	return CountsAsAttempt(err) && !errors.Is(err, ErrTransient) &&
-		(errors.As(err, &p) || errors.As(err, &c) || errors.As(err, &i))
+	if !CountsAsAttempt(err) || errors.Is(err, ErrTransient) {
+		return false
+	}
+	return errors.As(err, new(*permanentError)) ||
+		errors.As(err, new(*ConflictError)) ||
+		errors.As(err, new(*IdentityError))
 }
 
 // CountsAsAttempt reports whether err is the message's own failure, which
@@ -49,8 +51,13 @@ func IsPermanent(err error) bool {
 // tries of Config.Retry counts too: otherwise a message that always causes it
 // would be tried for ever.
 func CountsAsAttempt(err error) bool {
-	for _, other := range []error{ErrUnavailable, ErrEnvironment, ErrSchema, ErrCommitUnknown, ErrInFlight, ErrBehind, errCallerDone, mark.ErrOwnRecord} {
-		if errors.Is(err, other) {
+	otherCauses := []error{
+		ErrUnavailable, ErrEnvironment, ErrSchema, ErrCommitUnknown,
+		ErrInFlight, ErrBehind,
+		errCallerDone, mark.ErrOwnRecord,
+	}
+	for _, cause := range otherCauses {
+		if errors.Is(err, cause) {
 			return false
 		}
 	}

@@ -32,14 +32,15 @@ func (f Field) ID(m *Message) (source, id string, err error) {
 // missing header is treated like a missing value in [FromJSON].
 func FromHeader(name string) Field {
 	return func(m *Message) (string, error) {
-		switch value, ok := m.Header.only(name, true); {
-		case !ok:
+		const anyCase = true
+		value, ok := m.Header.only(name, anyCase)
+		if !ok {
 			return "", fmt.Errorf("the header %q has several values", name)
-		case value == "":
-			return "", absentError(fmt.Sprintf("the header %q is missing", name))
-		default:
-			return value, nil
 		}
+		if value == "" {
+			return "", absentError(fmt.Sprintf("the header %q is missing", name))
+		}
+		return value, nil
 	}
 }
 

@@ -15,7 +15,8 @@ import (
 // A JSON decoder turns each byte that is not UTF-8 into the character U+FFFD. In a payload with
 // the encoding Latin-1, "Müller" and "Möller" then become one ID. This file finds such texts.
 
-// errGarbled follows the name of the text, such as "the ID".
+// errGarbled reports a text in which decoding has replaced characters. Its wording continues a
+// sentence that begins with the name of the text, such as "the ID".
 var errGarbled = errors.New("is not UTF-8, so it can't be told from similar ones: the payload has another encoding, " +
 	"such as Latin-1, or half a surrogate pair. Let the producer send UTF-8")
 
@@ -29,15 +30,29 @@ var (
 
 // lostCharacters reports whether decoding has replaced characters of a text that was read from source.
 func lostCharacters(text string, source []byte) bool {
-	if !strings.Contains(text, string(utf8.RuneError)) || bytes.Contains(source, []byte(text)) {
+	if !strings.Contains(text, string(utf8.RuneError)) {
 		return false
 	}
+
+	// The producer may have sent the character U+FFFD itself.
+	if bytes.Contains(source, []byte(text)) {
+		return false
+	}
+
 	isHalfPair := func(escape []byte) bool { return len(escape) == len(`\ud800`) }
 	return !utf8.Valid(source) || slices.ContainsFunc(jsonEscape.FindAll(source, -1), isHalfPair)
 }
 
-// mayBeMerged reports whether a name that was read from a JSON payload may also be that of
-// something else. It finds the results of functions that decode the payload themselves.
+// mayBeMerged reports whether decoding a JSON payload may have made this name equal to another
+// name. It checks the results of users' functions, which decode the payload themselves.
 func mayBeMerged(name string, payload []byte) bool {
-	return lostCharacters(name, payload) && !hasUUID.MatchString(name) && json.Valid(jsonscan.Unframe(payload))
+	if !lostCharacters(name, payload) {
+		return false
+	}
+
+	// A name with a UUID is still unique.
+	if hasUUID.MatchString(name) {
+		return false
+	}
+	return json.Valid(jsonscan.Unframe(payload))
 }

@@ -35,6 +35,7 @@ func FromJSON(path string, more ...string) Field {
 		if err != nil && !isGarbled(err) {
 			return "", err
 		}
+
 		for i, v := range values {
 			if v == "" {
 				return "", absentError(fmt.Sprintf("the field %q is empty", paths[i]))
@@ -50,7 +51,8 @@ func FromJSON(path string, more ...string) Field {
 // commaEscaper is a part of claim keys, so it must never change.
 var commaEscaper = strings.NewReplacer(`\`, `\\`, `,`, `\,`)
 
-// jsonValues returns the value of each path. It also returns them beside errGarbled.
+// jsonValues returns the value of each path. If the error is errGarbled, it still returns
+// the values.
 func jsonValues(payload []byte, paths ...string) (values []string, err error) {
 	const noText = "the field %q is neither a string nor a number"
 
@@ -71,7 +73,8 @@ func jsonValues(payload []byte, paths ...string) (values []string, err error) {
 		case string(value) == "null":
 			return nil, absentError(fmt.Sprintf(noText, path))
 		case value[0] == '"':
-			_ = json.Unmarshal(value, &values[i]) // the text is valid
+			// Unmarshal can't fail, because the whole text is valid JSON.
+			_ = json.Unmarshal(value, &values[i])
 			if lostCharacters(values[i], value) {
 				err = fmt.Errorf("the field %q %w", path, errGarbled)
 			}
@@ -82,7 +85,7 @@ func jsonValues(payload []byte, paths ...string) (values []string, err error) {
 		}
 	}
 
-	// A value has lost characters. If one of the values has a UUID, the result is still unique.
+	// Lost characters do no harm if any value has a UUID, because the result is still unique.
 	if err != nil && slices.ContainsFunc(values, hasUUID.MatchString) {
 		return values, nil
 	}
@@ -115,12 +118,14 @@ func (p missingPathError) Error() string {
 
 func (p missingPathError) Unwrap() error { return absentError(p.Error()) }
 
-// isMisspelled reports whether err is that of a path which the payload has in another case.
+// isMisspelled reports whether err is about a missing path that the payload does have, but with
+// other upper and lower case.
 func isMisspelled(err error, payload []byte) bool {
 	var path missingPathError
 	if !errors.As(err, &path) {
 		return false
 	}
+
 	text := bytes.ToLower(jsonscan.Unframe(payload))
 	return json.Valid(text) && jsonscan.Find(text, strings.ToLower(string(path))) != nil
 }

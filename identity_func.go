@@ -6,8 +6,8 @@ import (
 )
 
 // An IDFunc finds the source and the ID of a message. If it returns an empty id or
-// an error, the message has no usable ID and becomes a dead letter. Mark an error that
-// may pass with [RetryAfter]: the message is then tried again.
+// an error, the message has no usable ID and becomes a dead letter. Mark a temporary
+// error with [RetryAfter]: the message is then tried again.
 type IDFunc func(*Message) (source, id string, err error)
 
 // IDFromTransport uses the ID that the broker adapter found: the CloudEvents
@@ -45,9 +45,11 @@ func IDFromCloudEvents(m *Message) (source, id string, err error) {
 // sent again then count as new.
 func FirstID(fs ...IDFunc) IDFunc {
 	return func(m *Message) (source, id string, err error) {
+		// If no function finds an ID, the error names the first field that was missing.
 		var absent error
 		for _, f := range fs {
-			switch source, id, err = f(m); {
+			source, id, err = f(m)
+			switch {
 			case isAbsent(err):
 				absent = cmp.Or(absent, err)
 			case err != nil || id != "":
@@ -62,17 +64,19 @@ func FirstID(fs ...IDFunc) IDFunc {
 // change the claim key of a message whose ID comes from a fallback.
 func (f IDFunc) find(m *Message) (source, id string, err error) {
 	source, id, err = f(m)
-	if id != "" || (err != nil && !isAbsent(err)) || len(m.Header) == 0 {
+	notFound := id == "" && (err == nil || isAbsent(err))
+	if !notFound || len(m.Header) == 0 {
 		return source, id, err
 	}
+
 	marked := *m
 	marked.Header = m.Header.withAnyCase()
 	return f(&marked)
 }
 
-// anyCaseMark tells IDFromHeader to ignore case. Only the message reaches IDFromHeader through a
-// function of the user, who must not see the mark. So it stands behind the end of the header, in
-// the spare capacity of the slice.
+// anyCaseMark tells IDFromHeader to ignore case. A user's function may wrap IDFromHeader and pass
+// on only the message, so the mark must travel in the message. But the user must not see it. So it
+// stands behind the end of the header, in the spare capacity of the slice.
 const anyCaseMark = "\x00any case"
 
 func (h Header) withAnyCase() Header {

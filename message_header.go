@@ -39,12 +39,16 @@ func (h Header) Values(name string) [][]byte {
 func (h Header) only(name string, anyCase bool) (value string, ok bool) {
 	found := false
 	for _, f := range h {
-		if f.Name == name || (anyCase && strings.EqualFold(f.Name, name)) {
-			if found && value != string(f.Value) {
-				return "", false
-			}
-			value, found = string(f.Value), true
+		matches := f.Name == name || (anyCase && strings.EqualFold(f.Name, name))
+		if !matches {
+			continue
 		}
+
+		if found && value != string(f.Value) {
+			return "", false
+		}
+		value = string(f.Value)
+		found = true
 	}
 	return value, true
 }
@@ -57,15 +61,17 @@ func (h *Header) Add(name, value string) {
 // Set replaces all values of name by one value, in the position of the first.
 func (h *Header) Set(name, value string) {
 	kept := make(Header, 0, len(*h)+1)
-	done := false
+	replaced := false
 	for _, f := range *h {
 		if f.Name != name {
 			kept = append(kept, f)
-		} else if !done {
-			kept, done = append(kept, HeaderField{Name: name, Value: []byte(value)}), true
+		} else if !replaced {
+			kept = append(kept, HeaderField{Name: name, Value: []byte(value)})
+			replaced = true
 		}
 	}
-	if !done {
+
+	if !replaced {
 		kept.Add(name, value)
 	}
 	*h = kept

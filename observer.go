@@ -41,6 +41,7 @@ func (o plainObserver) Observe(ctx context.Context, op Operation) (context.Conte
 	if end == nil {
 		return ctx, nil
 	}
+
 	return ctx, func(e OperationEnd) {
 		e.Err = plain.Error(e.Err)
 		for i := range e.Results {

@@ -7,6 +7,8 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
+// This file warns if messages of different origins could get the same claim: see OriginHeader.
+
 var mixedOrigins = Warning{
 	Text: "messages of several origins (SNS topics, exchanges or streams) share one scope, so one is lost if two have the same ID and payload",
 	Mend: "set yekbar.Config.Scope to ScopeOrigin, by the steps of docs/moving.md#change-a-consumers-ids. If equal IDs always mean the same message, set Config.IgnoreOrigins",
@@ -22,7 +24,7 @@ type originWatch struct {
 	byID    lastOrigins // for random IDs, which collide only if a producer copies one
 }
 
-// An idSpace is what the claims of several messages have in common.
+// An idSpace is a group of messages whose IDs can collide. id is set only for a random ID.
 type idSpace struct{ topic, scope, source, id string }
 
 // note warns if the claim of m could also be that of a message from another origin.
@@ -31,24 +33,32 @@ func (w *originWatch) note(m *Message, claim Claim, c *Config, warnings *warning
 	if origin == "" || isGlobal(c.Scope) {
 		return
 	}
+
 	scope, source, id := SplitIdentity(claim.MessageID)
-	space, seen := idSpace{scope: scope, source: source}, &w.bySpace
+	space := idSpace{scope: scope, source: source}
+
+	// A user who has chosen a scope knew of the topics. Then only origins within one topic matter.
 	if c.Scope != nil {
-		space.topic = m.Topic // whoever chose the scope knew of the topics
+		space.topic = m.Topic
 	}
+
+	seen := &w.bySpace
 	if randomID.MatchString(id) {
 		space.id = id
 		seen = &w.byID
 	}
+
 	w.mu.Lock()
 	other := seen.swap(space, origin)
 	w.mu.Unlock()
+
 	if other != "" && other != origin {
-		warnings.Saw(c.Logger, mixedOrigins, "consumer", claim.Consumer, "topic", m.Topic, "origin", origin, "other_origin", other)
+		warnings.Saw(c.Logger, mixedOrigins,
+			"consumer", claim.Consumer, "topic", m.Topic, "origin", origin, "other_origin", other)
 	}
 }
 
-// isGlobal reports whether scope is ScopeGlobal. Its result doesn't tell: ScopeTopic also
+// isGlobal reports whether scope is ScopeGlobal. Calling it wouldn't tell: ScopeTopic also
 // returns "" for the empty routing key of a fanout exchange.
 func isGlobal(scope func(*Message) string) bool {
 	return sameFunc(scope, ScopeGlobal)

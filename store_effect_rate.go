@@ -41,6 +41,7 @@ func (r *EffectRate) Take(interval, within time.Duration) (wait time.Duration, t
 	if wait > within {
 		return wait, false
 	}
+
 	r.LastTurn = r.Now.Add(wait)
 	r.Interval = interval
 	return wait, true

@@ -32,12 +32,14 @@ func Find[T any](store any) (T, bool) {
 		if t, ok := store.(T); ok {
 			return t, true
 		}
-		u, ok := store.(interface{ Unwrap() any })
+
+		wrapper, ok := store.(interface{ Unwrap() any })
 		if !ok {
 			break
 		}
-		store = u.Unwrap()
+		store = wrapper.Unwrap()
 	}
+
 	var zero T
 	return zero, false
 }
@@ -49,9 +51,9 @@ func HiddenFeatures(store any) (w Warning, hidden bool) {
 	if !ok {
 		return w, false
 	}
+
 	f := s.Features()
-	var off []string
-	for _, feature := range []struct {
+	features := []struct {
 		hidden bool
 		what   string
 	}{
@@ -61,7 +63,10 @@ func HiddenFeatures(store any) (w Warning, hidden bool) {
 		{f.Retention && lacks[RetentionStore](store), "retention"},
 		{f.Registry && lacks[RegistryStore](store), "the checks of names and settings"},
 		{f.Positions && lacks[PositionStore](store), "the check for a restore"},
-	} {
+	}
+
+	var off []string
+	for _, feature := range features {
 		if feature.hidden {
 			off = append(off, feature.what)
 		}
@@ -69,6 +74,8 @@ func HiddenFeatures(store any) (w Warning, hidden bool) {
 	if len(off) == 0 {
 		return w, false
 	}
+
+	// Features doesn't declare StandbyStore, so the wrapped store may or may not implement it.
 	if lacks[StandbyStore](store) {
 		off = append(off, "any wait for a standby")
 	}

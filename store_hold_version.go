@@ -28,7 +28,10 @@ var ErrChanged = fmt.Errorf("%w in the version that was read: somebody else has 
 func (h *HeldMessage) ContentVersion() Version {
 	// plannedVersion in pgxstore computes the same in SQL.
 	sum := sha256.New()
-	_, _ = fmt.Fprintf(sum, "%q %q %d %q %d %x\n", h.State, h.Reason, h.Attempts, h.Errors, h.Position, h.Fingerprint) // a hash has no errors
+
+	// Writing to a hash never fails.
+	_, _ = fmt.Fprintf(sum, "%q %q %d %q %d %x\n",
+		h.State, h.Reason, h.Attempts, h.Errors, h.Position, h.Fingerprint)
 	sum.Write(h.Message.Payload)
 	return Version(hex.EncodeToString(sum.Sum(nil)[:16]))
 }
@@ -43,12 +46,19 @@ func (h *HeldMessage) HoldVersion() Version {
 // Check is for stores. It returns ErrChanged unless v is empty, or a version of
 // stored. stored is the held message, which the store has locked, or nil.
 func (v Version) Check(stored *HeldMessage) error {
+	if v == "" {
+		return nil
+	}
+	if stored == nil {
+		return ErrChanged
+	}
+
+	// v is a ContentVersion, a HoldVersion, or both in this order. A HoldVersion begins with "@".
 	content, _, hasHold := strings.Cut(string(v), "@")
-	switch {
-	case v == "":
-	case stored == nil,
-		content != "" && Version(content) != stored.ContentVersion(),
-		hasHold && v[len(content):] != stored.HoldVersion():
+	if content != "" && Version(content) != stored.ContentVersion() {
+		return ErrChanged
+	}
+	if hasHold && v[len(content):] != stored.HoldVersion() {
 		return ErrChanged
 	}
 	return nil

@@ -7,8 +7,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
-// A Registration is what a worker tells the database about its consumer when it
-// starts.
+// A Registration describes a consumer. Its worker sends it to the database at the start.
 type Registration struct {
 	Consumer string
 	// Subscription names what the consumer reads, as the broker adapter calls
