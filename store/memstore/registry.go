@@ -15,7 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-// A consumerRow is what the store knows of a consumer.
+// A consumerRow is the store's record of a consumer.
 type consumerRow struct {
 	subscription string
 	renamedTo    string // "" unless this is a former name

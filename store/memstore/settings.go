@@ -10,7 +10,7 @@ import (
 
 var _ settings.Store = (*Store)(nil)
 
-// ReadSettings is for Yekbar's own packages. It returns what the consumers' rows remember.
+// ReadSettings is for Yekbar's own packages. It returns the consumers' stored settings.
 func (s *Store) ReadSettings(context.Context) (map[string]settings.Settings, time.Time, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
