@@ -6,9 +6,8 @@
 // the answer in the database transaction that makes the change, and gives the
 // stored answer to every repeat:
 //
-//	orders, err := httpkey.New("shop", store, createOrder, httpkey.Config{Caller: user})
-//	…
-//	mux.Handle("POST /orders", orders)
+//	app := service.New(store, service.Config{})
+//	mux.Handle("POST /orders", app.Keyed("shop", createOrder, httpkey.Config{Caller: user}))
 //
 //	func createOrder(w http.ResponseWriter, r *http.Request, tx pgx.Tx) error {
 //		_, err := tx.Exec(r.Context(), `INSERT INTO orders …`)
@@ -23,8 +22,10 @@
 // roll it back, and the key can be used again.
 //
 // A key belongs to one caller, one HTTP method and one route. [Handler.ServeHTTP]
-// lists the answers that the Handler gives by itself. [Handler.Run] deletes old
-// keys.
+// lists the answers that the Handler gives by itself.
+//
+// The service also deletes old keys. Without the package service, make the Handler with [New],
+// and call [Handler.Run] to delete them.
 //
 // Only what the function writes through its transaction takes effect once. An
 // e-mail or a call to another service can happen twice, unless the transaction plans

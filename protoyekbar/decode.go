@@ -1,10 +1,14 @@
 // Package protoyekbar reads messages whose payload is protobuf:
 //
-//	consumer, err := yekbar.NewConsumer("prices", store, protoyekbar.Handler(setPrice), yekbar.Config{
+//	config := yekbar.Config{
 //		ID:          protoyekbar.Field((*pb.Price).GetEventId).ID,
 //		OrderingKey: protoyekbar.Field((*pb.Price).GetSku),
 //		Fingerprint: protoyekbar.Fingerprint(),
-//	})
+//	}
+//	app := service.New(store, service.Config{})
+//	app.Consume("prices", source, protoyekbar.Handler(setPrice), config, worker.Config{})
+//
+// Leave ID out if the transport carries the ID.
 //
 // A payload may be in Confluent's format. Its schema ID is skipped, and no registry is asked.
 package protoyekbar

@@ -2,7 +2,10 @@
 // of a client library, a router, an HTTP handler, or a loop with checkpoints.
 //
 //	source, err := push.New(push.Config{Subscription: "ledger inventory", Loop: receive})
-//	w, err := worker.New(source, consumer, worker.Config{})
+//	app := service.New(store, service.Config{})
+//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+//
+// Without the package service, give the source to worker.New.
 //
 // Your code calls [Source.Handle] for each message, and acknowledges it only if the result is
 // nil. The worker retries, keeps dead letters, obeys a pause, and deletes old claims.

@@ -1,18 +1,32 @@
-// Package service puts the parts of one process together, and runs all that it has made.
+// Package service puts the parts of one process together, and runs them. [Service.Consume] is the
+// usual way to run a consumer:
 //
-//	app := service.New(store, service.Config{Observer: telemetry})
+//	app := service.New(store, service.Config{})
 //	from := service.OpenSource(ctx, app, natsbroker.OpenSource, sourceURL)
-//	to := service.OpenPublisher(ctx, app, natsbroker.OpenPublisher, serverURL)
-//	s := shop{box: app.Outbox(to, outbox.Config{}, outbox.RelayConfig{})}
-//	app.Consume("inventory", from, yekbar.JSON(s.takeStock), yekbar.Config{}, worker.Config{})
-//	mux.Handle("POST /orders", app.Keyed("shop", s.placeOrder, httpkey.Config{Caller: user}))
-//	app.Serve(&http.Server{Addr: ":8080", Handler: mux, ReadTimeout: 10 * time.Second})
+//	app.Consume("inventory", from, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
 //	return app.Run(ctx)
 //
-// It adds no guarantee and hides no option: each method calls the constructor of its part,
+// Use [Service.Worker] instead for a consumer that you have made yourself, for example with a
+// batch handler. With [OpenSource], the service starts even while its broker is down. Use
+// [Service.Source] instead if that should be an error.
+//
+// # Further parts
+//
+// [Service.Outbox] publishes messages after COMMIT, and [Service.Effect] calls other systems.
+// [Service.Keyed] makes HTTP requests take effect once. [Service.ServeProbes] answers health
+// checks. Add all parts before Run:
+//
+//	to := service.OpenPublisher(ctx, app, natsbroker.OpenPublisher, serverURL)
+//	s := shop{box: app.Outbox(to, outbox.Config{}, outbox.RelayConfig{})}
+//	mux.Handle("POST /orders", app.Keyed("shop", s.placeOrder, httpkey.Config{Caller: user}))
+//	app.Serve(&http.Server{Addr: ":8080", Handler: mux, ReadTimeout: 10 * time.Second})
+//
+// A service adds no guarantee and hides no option: each method calls the constructor of its part,
 // with that part's whole configuration.
 //
-// The methods return no errors. [Service.Run] returns all of them together, before anything
+// # Errors
+//
+// These methods return no errors. [Service.Run] returns all errors together, before anything
 // starts. A part that could not be made is nil, so use the parts only in handlers, or
 // after [Service.Err] has returned nil.
 //

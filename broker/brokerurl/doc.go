@@ -1,5 +1,5 @@
 // Package brokerurl reads the URLs that name a broker. The functions OpenSource and
-// OpenPublisher of all adapters use it:
+// OpenPublisher of all adapters use it. Import it if you write an adapter:
 //
 //	u, err := brokerurl.Parse(raw, "kafka", "kafka+tls")
 //	if err != nil {

@@ -1,4 +1,5 @@
-// Package cloudevents reads and writes CloudEvents 1.0 for broker adapters.
+// Package cloudevents reads and writes CloudEvents 1.0 for broker adapters. Yekbar's adapters call
+// it for you. Import it if you write an adapter, or receive messages in a loop of your own.
 //
 // CloudEvents is a standard for the metadata of messages. An event has
 // attributes, such as id and source, and data. It can be sent in two modes:

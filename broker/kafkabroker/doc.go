@@ -1,10 +1,13 @@
 // Package kafkabroker receives messages from Apache Kafka and publishes to it. A source is
 // a member of a consumer group or of a share group.
 //
-//	source, err := kafkabroker.OpenSource(ctx, "kafka://127.0.0.1:9092/orders/inventory")
-//	w, err := worker.New(source, consumer, worker.Config{})
+//	app := service.New(store, service.Config{})
+//	url := "kafka://127.0.0.1:9092/orders/inventory"
+//	source := service.OpenSource(ctx, app, kafkabroker.OpenSource, url)
+//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
 //
-// [NewSource] does the same with a [SourceConfig]. Several sources of one group share its
+// Without the package service, give the result of [OpenSource] to worker.New.
+// [NewSource] takes a [SourceConfig] instead of a URL. Several sources of one group share its
 // partitions.
 //
 // # Message IDs and keys

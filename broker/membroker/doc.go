@@ -4,10 +4,12 @@
 //	b := membroker.New(membroker.Config{Capabilities: membroker.Typical()})
 //	err := b.Publisher().Publish(ctx, []*yekbar.Message{{ID: "m-1", Topic: "orders", Payload: order}})
 //	…
-//	w, err := worker.New(b.Source("orders"), consumer, worker.Config{})
+//	app := service.New(store, service.Config{})
+//	app.Consume("inventory", b.Source("orders"), takeStock, yekbar.Config{}, worker.Config{})
+//	…
 //	b.SetOutage(true)
 //
-// A broker can do what Config.Capabilities declares, and no more. Without
+// A broker has only the abilities in Config.Capabilities. Without
 // NackDelay it delivers a message again at once. Without ConfirmsAck it loses
 // acknowledgements during an outage, and nobody is told. With AckInOrder,
 // messages that were acknowledged while an earlier delivery was not are

@@ -1,9 +1,16 @@
 // Package mqttbroker receives from and publishes to an MQTT 5 server, with QoS 1.
 //
+//	app := service.New(store, service.Config{})
+//	url := "mqtt://127.0.0.1:1883/orders/%23?client_id=inventory-1&group=inventory"
+//	source := service.OpenSource(ctx, app, mqttbroker.OpenSource, url)
+//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+//
+// Without the package service, give the result of [OpenSource] to worker.New.
+// [NewSource] takes a [SourceConfig] instead of a URL:
+//
 //	source, err := mqttbroker.NewSource(ctx, mqttbroker.SourceConfig{
 //		Servers: []string{"mqtt://127.0.0.1:1883"}, ClientID: "inventory-1", Group: "inventory", Filters: []string{"orders/#"},
 //	})
-//	w, err := worker.New(source, consumer, worker.Config{})
 //
 // # Identity
 //

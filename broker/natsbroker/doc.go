@@ -1,12 +1,18 @@
 // Package natsbroker receives messages from NATS JetStream and publishes to it.
 //
+//	app := service.New(store, service.Config{})
+//	url := "nats://127.0.0.1:4222/ORDERS/inventory"
+//	source := service.OpenSource(ctx, app, natsbroker.OpenSource, url)
+//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+//
+// Without the package service, give the result of [OpenSource] to worker.New.
+// For a connection of your own, use [NewSource]:
+//
 //	nc, err := natsbroker.Connect("nats://127.0.0.1:4222")
 //	js, err := jetstream.New(nc)
 //	source, err := natsbroker.NewSource(ctx, js, natsbroker.SourceConfig{Stream: "ORDERS", Durable: "inventory"})
-//	w, err := worker.New(source, consumer, worker.Config{})
 //
-// [OpenSource] and [OpenPublisher] do the same with a URL. It needs nats-server 2.10 or
-// later.
+// To publish, use [OpenPublisher]. The package needs nats-server 2.10 or later.
 //
 // # Message IDs
 //

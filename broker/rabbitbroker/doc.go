@@ -1,7 +1,12 @@
 // Package rabbitbroker receives from and publishes to RabbitMQ with AMQP 0-9-1.
 //
-//	source, err := rabbitbroker.OpenSource(ctx, "amqp://shop:secret@127.0.0.1:5672/?queue=orders&ensure=true")
-//	w, err := worker.New(source, consumer, worker.Config{})
+//	app := service.New(store, service.Config{})
+//	url := "amqp://shop:secret@127.0.0.1:5672/?queue=orders&ensure=true"
+//	source := service.OpenSource(ctx, app, rabbitbroker.OpenSource, url)
+//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+//
+// Without the package service, give the result of [OpenSource] to worker.New.
+// [NewSource] takes a [SourceConfig] instead of a URL.
 //
 // Use quorum queues, which are the default: they are replicated, and they count
 // deliveries. For a classic queue set SourceConfig.Type.

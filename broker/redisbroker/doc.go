@@ -1,7 +1,11 @@
 // Package redisbroker receives messages from Redis Streams and publishes to them.
 //
-//	source, err := redisbroker.OpenSource(ctx, "redis://127.0.0.1:6379/orders/inventory?ensure=true")
-//	w, err := worker.New(source, consumer, worker.Config{})
+//	app := service.New(store, service.Config{})
+//	url := "redis://127.0.0.1:6379/orders/inventory?ensure=true"
+//	source := service.OpenSource(ctx, app, redisbroker.OpenSource, url)
+//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+//
+// Without the package service, give the result of [OpenSource] to worker.New.
 //
 // With a client of go-redis of your own, such as one for Sentinel or a cluster:
 //

@@ -1,6 +1,7 @@
 // Package memstore is a yekbar.Store in memory, for tests. Nothing is durable.
 // It follows every rule of yekbar.Store in little code, so it is also the place
-// to read what the rules mean.
+// to read what the rules mean. Begin with [Store.Attempt], which writes the claims,
+// calls the handler and commits.
 //
 //	store := memstore.New()
 //	consumer, err := yekbar.NewConsumer("inventory", store, func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {

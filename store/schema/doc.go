@@ -3,6 +3,9 @@
 //
 // # For users
 //
+// Usually the command yekbar migrate, or a store's Migrate, creates the tables. Then you need
+// this package only to name a [Dialect] or other [Names].
+//
 // [SQL] and [Statements] return the migrations, for a migration tool of your own.
 // [CheckVersion] says whether this release can use the tables. [Names], [Dialect],
 // [Version], [MinVersion] and the constants with the tables' names belong to them.
