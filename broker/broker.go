@@ -26,7 +26,7 @@ type Source interface {
 	// reconnects by itself, so that Receive can be called again. After the outage
 	// no call returns ErrOutage, even if there are no messages.
 	Receive(ctx context.Context, limit int) ([]Delivery, error)
-	// Capabilities returns what the broker can do, without connecting.
+	// Capabilities returns the broker's abilities and limits, without connecting.
 	Capabilities() Capabilities
 	// Close stops receiving. It gives back to the broker all deliveries that are
 	// not settled, and closes their Lost channels.
@@ -92,7 +92,7 @@ var (
 	ErrTooLarge   = errors.New("yekbar/broker: message too large")
 )
 
-// Capabilities says what the broker of a source can do.
+// Capabilities lists the abilities and limits of a source's broker.
 type Capabilities struct {
 	StableID    bool          // Delivery.Coordinates is the same in every delivery of a message
 	Counts      bool          // Delivery.Attempt returns the broker's count
@@ -114,7 +114,7 @@ type Capabilities struct {
 	// keep claims for less than Redelivery. If it keeps them for less than
 	// LongestRedelivery, it logs a warning.
 	LongestRedelivery time.Duration
-	// Subscription names what is consumed, such as "nats ORDERS/inventory". It has
+	// Subscription names the source's queue or group, such as "nats ORDERS/inventory". It has
 	// no hosts and no credentials, because it must be the same after a restart. The
 	// database stores it, and a consumer that later reads another one is refused.
 	Subscription string

@@ -21,8 +21,8 @@ type Loss struct {
 	Uncertain bool `json:"uncertain,omitempty"`
 }
 
-// A LossWatch is what a worker gives to a Source that can notice losses. Before the first
-// Receive it calls the first of these optional methods, and later the second one regularly:
+// A LossWatch lets a Source report lost messages to its worker. Such a source has these optional
+// methods. The worker calls WatchLosses before the first Receive, and then LossBookmark regularly:
 //
 //	WatchLosses(context.Context, broker.LossWatch) error
 //	LossBookmark(context.Context) string

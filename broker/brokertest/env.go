@@ -12,7 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 )
 
-// An env is what a check works with. Its methods end the check if they fail.
+// An env is the environment of one check. Its methods end the check if they fail.
 type env struct {
 	ctx       context.Context
 	f         *Fixture

@@ -35,7 +35,7 @@ func (s *Source) runCommits() {
 	}
 }
 
-// A commitTarget is what to commit for one partition.
+// A commitTarget describes the next commit of one partition.
 type commitTarget struct {
 	p        *partition
 	offset   kgo.EpochOffset
@@ -64,7 +64,7 @@ func (s *Source) commitPrefixes(ctx context.Context, leaving []*partition) error
 	return s.commitTargets(ctx, targets)
 }
 
-// target returns what to commit for a partition, and whether that is needed. A partition
+// target returns a partition's next commit, and whether it is needed. A partition
 // that this source is giving up is also committed to replace its metadata.
 func (p *partition) target(leaving bool) (commitTarget, bool) {
 	to := p.prefix()

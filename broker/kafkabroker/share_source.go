@@ -120,7 +120,7 @@ func NewShareSource(ctx context.Context, c ShareConfig) (*ShareSource, error) {
 	return s, nil
 }
 
-// Capabilities returns what the group does, by its settings when the source was opened.
+// Capabilities describes the share group, by its settings when the source was opened.
 // Redelivery is the topics' retention, or 0 if it is unknown.
 func (s *ShareSource) Capabilities() broker.Capabilities { return s.caps }
 

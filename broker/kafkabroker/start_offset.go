@@ -180,7 +180,7 @@ func (s *Source) commitLatest(ctx context.Context, g groupOffsets) error {
 	return nil
 }
 
-// startOffset returns where to start in a partition, and what was lost before that. It
+// startOffset returns where to start in a partition, and the loss before that offset. It
 // returns noOffset if Start is Refuse and there is no valid committed offset.
 func (s *Source) startOffset(g groupOffsets, at topicPartition) (from kgo.EpochOffset, loss *Loss) {
 	start := kgo.EpochOffset{Epoch: -1, Offset: g.start[at]}

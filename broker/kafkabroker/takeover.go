@@ -18,7 +18,7 @@ import (
 // This file continues a group with a past: another program has consumed it, or the broker has
 // forgotten its offsets. The metadata of a commit tells whether Yekbar made it.
 
-// A past is what the worker knows of the group; see Resume.
+// A past is the group's history, as the worker knows it; see Resume.
 type past struct {
 	saved     map[string]string
 	takesOver bool

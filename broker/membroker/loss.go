@@ -26,7 +26,7 @@ func (s *source) WatchLosses(_ context.Context, w broker.LossWatch) error {
 	return nil
 }
 
-// Missing returns what Trim has removed, from these positions on.
+// Missing returns the ranges that Trim has removed, from these positions on.
 func (s *source) Missing(ctx context.Context, from map[string]string) (missing []broker.Loss, err error) {
 	s.broker.mu.Lock()
 	defer s.broker.mu.Unlock()

@@ -30,7 +30,7 @@ func bookmarkOf(now snapshot) *bookmark {
 	}
 }
 
-// lossUntil returns what was lost since the bookmark. The losses before the position saved are
+// lossUntil returns the loss since the bookmark. The losses before the position saved are
 // stored already. Redeliveries make the result too small, never too large.
 func (b bookmark) lossUntil(now snapshot, saved uint64) Loss {
 	later := bookmarkOf(now)

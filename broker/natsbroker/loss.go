@@ -100,8 +100,8 @@ func (s *Source) Missing(ctx context.Context, from map[string]string) (missing [
 	return missing, nil
 }
 
-// findLoss returns what was lost between two snapshots; its Messages are 0 if nothing
-// was. backlog says that messages were waiting for the consumer when the server sent a
+// findLoss returns the loss between two snapshots; its Messages are 0 if nothing was
+// lost. backlog says that messages were waiting for the consumer when the server sent a
 // delivery in between.
 func (s *Source) findLoss(previous, now snapshot, backlog bool) Loss {
 	state, delivered := now.stream.State, now.consumer.Delivered

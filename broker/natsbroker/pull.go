@@ -56,7 +56,7 @@ type pull struct {
 	buffered    []*delivery     // deliveries that Receive has not returned yet
 }
 
-// apiPrefix returns what the subjects of the server's API begin with.
+// apiPrefix returns the prefix of all subjects of the server's API.
 func apiPrefix(js jetstream.JetStream) string {
 	prefix := jetstream.DefaultAPIPrefix
 	switch o := js.Options(); {

@@ -120,7 +120,7 @@ func NewSource(ctx context.Context, js jetstream.JetStream, c SourceConfig) (*So
 	return s, nil
 }
 
-// Capabilities returns what the server does with this consumer's messages.
+// Capabilities describes how the server treats this consumer's messages.
 // Redelivery is unknown: the server delivers an unacknowledged message again for as
 // long as the stream keeps it.
 func (s *Source) Capabilities() broker.Capabilities { return s.caps }

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// streamCacheTime is how long a publisher relies on what it knows about a stream.
+	// streamCacheTime is how long a publisher relies on its cached facts about a stream.
 	streamCacheTime = 10 * time.Second
 	// streamsTimeout limits the wait for the server's answer about a stream. A user
 	// without the right to ask gets no answer.

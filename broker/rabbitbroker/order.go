@@ -12,7 +12,7 @@ import (
 
 const argMaxPriority = "x-max-priority"
 
-// orderState is what a source knows about the order of its messages.
+// orderState holds a source's facts about the order of its messages.
 type orderState struct {
 	needed           atomic.Bool   // see Source.NeedOrder
 	priorities       atomic.Uint64 // has a bit for each rank that has arrived; see queueSettings.rank
@@ -43,7 +43,7 @@ func (s *Source) fixedPrefetch(limit int) int {
 	return s.steadyPrefetch
 }
 
-// OrderRisks returns what can change the order of the messages, or makes the source wait to
+// OrderRisks returns risks that can change the order of the messages, or make the source wait to
 // keep it. It returns nothing if no order is needed; see NeedOrder. A worker asks every few
 // seconds, and warns of the risks. yekbar doctor reports them too.
 func (s *Source) OrderRisks(ctx context.Context) (risks []broker.Risk) {

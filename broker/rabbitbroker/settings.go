@@ -17,7 +17,7 @@ const (
 	unreachableLimit = 1_000_000_000
 )
 
-// queueSettings are what AMQP tells about a queue. Its policies are not among them.
+// queueSettings are the settings of a queue that AMQP reveals. Its policies are not among them.
 type queueSettings struct {
 	major, minor  int // the server's version
 	args          amqp.Table

@@ -178,7 +178,7 @@ func (s *Source) dropConnection() {
 	s.channel = nil
 }
 
-// Capabilities declares what the queue can do on the server to which the source
+// Capabilities returns the queue's abilities on the server to which the source
 // connected first. Redelivery is 0, which means unknown: the server delivers an
 // unacknowledged message again for as long as the queue exists.
 func (s *Source) Capabilities() broker.Capabilities { return s.caps }

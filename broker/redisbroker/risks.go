@@ -12,7 +12,7 @@ import (
 
 // Risks implements broker.Examined. It looks for settings that can delete the stream, and
 // for entries that were removed before the group read them. It asks the master that has the
-// stream. The user needs the commands INFO and PTTL; without them, Risks returns what it
+// stream. The user needs the commands INFO and PTTL; without them, Risks returns the risks that it
 // could find, and an error.
 func (s *Source) Risks(ctx context.Context) ([]broker.Risk, error) {
 	const doing = "looking for what may delete messages (the user needs INFO and PTTL)"

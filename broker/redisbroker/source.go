@@ -101,7 +101,7 @@ func (s *Source) SharedSettings() map[string]string {
 	return map[string]string{"lease": s.config.Lease.String()}
 }
 
-// Capabilities returns what the server does with this group's messages. Redelivery is
+// Capabilities describes how the server treats this group's messages. Redelivery is
 // unknown: an unacknowledged entry is delivered again for as long as the stream keeps it.
 func (s *Source) Capabilities() broker.Capabilities {
 	return broker.Capabilities{

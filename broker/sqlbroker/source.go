@@ -159,7 +159,7 @@ func (s *Source) SharedSettings() map[string]string {
 	return map[string]string{"by_key": fmt.Sprint(s.config.ByKey), "keep": s.config.Keep.String()}
 }
 
-// Capabilities declares what the queue can do. Redelivery is 0, which means
+// Capabilities returns the queue's abilities. Redelivery is 0, which means
 // unknown: an unacknowledged message is delivered again and again, without a limit
 // of time.
 func (s *Source) Capabilities() broker.Capabilities {

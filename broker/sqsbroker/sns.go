@@ -50,7 +50,7 @@ func decodeSNS(queue string, in *types.Message) (*yekbar.Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	// This is what raw delivery sends, so both ways lead to the same claim.
+	// Raw delivery sends the same body and attributes, so both ways lead to the same claim.
 	m, err := decode(queue, &types.Message{Body: e.Message, MessageAttributes: attributes, Attributes: in.Attributes})
 	if err != nil {
 		return nil, fmt.Errorf("inside its SNS envelope: %w", err)
