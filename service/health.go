@@ -43,9 +43,13 @@ func (s *Service[Tx]) Ready() error {
 	if err := s.databaseChecked(); err != nil {
 		return err
 	}
-	if s.config.HasAPI || len(s.servers) > len(s.parts[probes]) {
+
+	// An API stays ready while the broker is down, because the outbox still takes messages.
+	hasAPI := s.config.HasAPI || len(s.servers) > len(s.parts[probes])
+	if hasAPI {
 		return s.workersChecked()
 	}
+
 	errs := []error{s.publishersProblem()}
 	for _, w := range s.workers {
 		errs = append(errs, w.Ready())
@@ -75,21 +79,26 @@ func (s *Service[Tx]) workersChecked() error {
 	if s.apiReady.Load() {
 		return nil
 	}
+
 	brokerDown := false
 	for _, at := range []stage{consumers, effects} {
 		for _, w := range s.workersOf(at) {
-			switch err := w.Ready(); {
-			case !errors.Is(err, mark.ErrStarting):
-			case errors.Is(err, broker.ErrOutage):
-				brokerDown = true
-			default:
+			err := w.Ready()
+			if !errors.Is(err, mark.ErrStarting) {
+				continue
+			}
+			if !errors.Is(err, broker.ErrOutage) {
 				return err
 			}
+			brokerDown = true
 		}
-		if brokerDown { // the effects wait for the consumers
+
+		// The effects wait for the consumers, so they can't make their checks either.
+		if brokerDown {
 			break
 		}
 	}
+
 	s.apiReady.Store(true)
 	return nil
 }
@@ -143,6 +152,7 @@ func (c *startChecks) Run(ctx context.Context) error {
 func (c *startChecks) try(ctx context.Context, check func(context.Context) error) (passed bool) {
 	limited, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
+
 	err := check(limited)
 	if err == nil {
 		if c.failure.Swap(nil) != nil {
