@@ -49,7 +49,8 @@ func ExampleIDFromHeader() {
 	// applied <nil>
 }
 
-// The producer sends the ID in the payload.
+// A function of your own can read the ID from any format. For a field of a JSON payload,
+// FromJSON("id").ID is shorter.
 func ExampleIDFunc() {
 	idFromPayload := func(m *yekbar.Message) (source, id string, err error) {
 		var event struct{ ID string }

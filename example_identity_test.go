@@ -3,11 +3,57 @@ package yekbar_test
 import (
 	"context"
 	"fmt"
+	"log"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
+// By default the ID is the transport's, which the broker's adapter has put into the message.
+// Two sources may use the same ID for different messages.
+func ExampleIDFromTransport() {
+	consumer, err := yekbar.NewConsumer("ledger", memstore.New(), savePayload, yekbar.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	for _, m := range []*yekbar.Message{
+		{Source: "shop", ID: "17"},
+		{Source: "shop", ID: "17"},
+		{Source: "warehouse", ID: "17"},
+	} {
+		result, err := consumer.Process(context.Background(), m)
+		fmt.Println(m.Source, result.Outcome, err)
+	}
+	// Output:
+	// shop applied <nil>
+	// shop duplicate <nil>
+	// warehouse applied <nil>
+}
+
+// The producer sends a payment twice, and the transport gives each copy a new ID. The ID in the
+// payload shows that both are the same payment.
+func ExampleField_ID() {
+	config := yekbar.Config{ID: yekbar.FromJSON("payment.id").ID}
+	consumer, err := yekbar.NewConsumer("ledger", memstore.New(), savePayload, config)
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	payload := []byte(`{"payment": {"id": "payment-17", "cents": 500}}`)
+	for _, m := range []*yekbar.Message{
+		{ID: "delivery-1", Payload: payload},
+		{ID: "delivery-2", Payload: payload},
+	} {
+		result, err := consumer.Process(context.Background(), m)
+		fmt.Println(result.Outcome, err)
+	}
+	// Output:
+	// applied <nil>
+	// duplicate <nil>
+}
+
+// The ID, the type and the ordering key are all in the payload.
 func ExampleFromJSON() {
 	show := func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
 		fmt.Println(m.Type, m.OrderingKey)

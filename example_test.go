@@ -9,7 +9,8 @@ import (
 )
 
 // A message is delivered three times, and the handler runs once. With PostgreSQL,
-// the store is a pgxstore.Store and tx is a pgx.Tx.
+// the store is a pgxstore.Store and tx is a pgx.Tx. To get the messages from a broker,
+// see the examples of the package service.
 func Example() {
 	takeStock := func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 		fmt.Println("take stock for order", m.ID)

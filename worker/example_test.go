@@ -12,7 +12,8 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-// A worker gets one order twice. Broker and store are in memory here.
+// A worker gets one order twice. Broker and store are in memory here. Most programs let
+// Consume of the package service make and run their workers.
 func Example() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
