@@ -2,7 +2,6 @@ package outbox
 
 import (
 	"context"
-	"crypto/sha256"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -43,9 +42,4 @@ func (i ids) of(m *yekbar.Message) (string, error) {
 	}
 	id := i.memory.Next(installation, i.cause.Consumer, i.cause.MessageID, m.Topic, m.Type, m.OrderingKey)
 	return messageids.InGeneration(id, generation), nil
-}
-
-func hash(s string) []byte {
-	sum := sha256.Sum256([]byte(s))
-	return sum[:16]
 }

@@ -41,3 +41,11 @@ func (s positions) remove(p int64) {
 		delete(s, p/blockSize)
 	}
 }
+
+// lower returns the lower of two positions, where 0 stands for none.
+func lower(a, b int64) int64 {
+	if a == 0 || (b != 0 && b < a) {
+		return b
+	}
+	return a
+}

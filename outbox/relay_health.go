@@ -122,19 +122,6 @@ func (h *health) problems(now time.Time) (found []problem) {
 	return found
 }
 
-// A databaseCall is a kind of call. Each has its own concern: with a full disk, reads
-// succeed while writes fail.
-type databaseCall string
-
-const (
-	callLease  databaseCall = "lease"
-	callNext   databaseCall = "next"
-	callWake   databaseCall = "wake"
-	callRead   databaseCall = "read"
-	callSettle databaseCall = "settle"
-	callClean  databaseCall = "clean"
-)
-
 // asking is called before a call of the database.
 func (h *health) asking(call databaseCall) {
 	cause := fmt.Errorf("%s: no answer; check the server, its locks, and the pool's free connections", call)

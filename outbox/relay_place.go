@@ -132,34 +132,3 @@ func (l *loop) vanished(e *entry) {
 		l.leaveRest(s, 0)
 	}
 }
-
-// leaveRest leaves the rows of a sequence after a position to a fetch of its key.
-func (l *loop) leaveRest(s *sequence, after int64) {
-	s.leave(after)
-	l.want(s)
-}
-
-// want puts a sequence in the queue for a fetch of its key if it needs one.
-func (l *loop) want(s *sequence) {
-	if !s.wanting && !s.fetching && l.needsFetch(s) {
-		s.wanting = true
-		s.to.wanting = append(s.to.wanting, s)
-	}
-}
-
-// needsFetch reports whether it is time to read the next rows of a sequence by a fetch
-// of its key.
-func (l *loop) needsFetch(s *sequence) bool {
-	return s.more && s.awaits == nil && len(s.entries) <= s.to.share()/4 &&
-		l.failing[s.key] == 0 && l.ours(s.lane) && s.to.sequences[s.key] == s
-}
-
-// readAgain lets a fetch read the rows of a key after a position again, for all
-// destinations.
-func (l *loop) readAgain(key string, lane Lane, after int64) {
-	for _, d := range l.all {
-		s := d.sequence(key, lane)
-		s.awaits = nil
-		l.leaveRest(s, after)
-	}
-}

@@ -16,23 +16,6 @@ const (
 	resultBytesMost = bytesInMemory / 4
 )
 
-// notSent lets the table know that a message was not sent. Until that is
-// recorded, and the rows of its key were read again, no later message of the key
-// is published.
-func (l *loop) notSent(s Settled) {
-	if key := s.Message.OrderingKey; key != "" {
-		l.failing[key]++
-		for _, d := range l.all {
-			if o := d.sequences[key]; o != nil {
-				l.dropAll(o)
-				o.forgetIfDone()
-			}
-		}
-	}
-	l.figures.notSent(s)
-	l.addResult(s)
-}
-
 // addResult lets a result wait until it is recorded.
 func (l *loop) addResult(s Settled) {
 	l.resultBytes += s.Size
@@ -105,12 +88,5 @@ func (l *loop) finish(s Settled) {
 	}
 	if lane := l.lanes[s.Lane.Number]; lane != nil && !lane.leaving {
 		l.readAgain(key, lane.Lane, 0)
-	}
-}
-
-// wakeBy lets the table release due rows at t or before.
-func (l *loop) wakeBy(t time.Time) {
-	if t.Before(l.wakeAt) {
-		l.wakeAt = t
 	}
 }

@@ -1,0 +1,102 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/warning"
+)
+
+// A databaseCall is a kind of call. Each has its own concern: with a full disk, reads
+// succeed while writes fail.
+type databaseCall string
+
+const (
+	callLease  databaseCall = "lease"
+	callNext   databaseCall = "next"
+	callWake   databaseCall = "wake"
+	callRead   databaseCall = "read"
+	callSettle databaseCall = "settle"
+	callClean  databaseCall = "clean"
+)
+
+// repeatAfter is how soon a periodic call is due again after it has failed.
+const repeatAfter = time.Second
+
+// leastAnswerTime is how long the database may take at least to answer.
+const leastAnswerTime = 5 * time.Second
+
+// ask calls the database. The time is bounded, for a connection whose other end
+// is gone may stay silent for ever.
+func (l *loop) ask(call databaseCall, f func(context.Context) error) error {
+	return l.askWithin(call, max(l.config.Lease/3, leastAnswerTime), f)
+}
+
+// askWithin is ask with a time of its own for each try. A transient error, such
+// as a deadlock, is tried again at once, twice at most.
+func (l *loop) askWithin(call databaseCall, longest time.Duration, f func(context.Context) error) error {
+	l.health.asking(call)
+	try := func() error {
+		ctx, cancel := context.WithTimeout(l.ctx, longest)
+		defer cancel()
+		return f(ctx)
+	}
+	err := try()
+	for n := 0; n < 2 && errors.Is(err, yekbar.ErrTransient); n++ {
+		err = try()
+	}
+	return err
+}
+
+// answered handles the result of a call of the database, and reports whether it
+// succeeded. After a failure the relay pauses before it calls the database again.
+func (l *loop) answered(call databaseCall, err error) bool {
+	if err == nil {
+		l.health.end(call)
+		l.trouble = trouble{}
+		l.logAnswer(call)
+		return true
+	}
+	l.health.explain(call, fmt.Errorf("%s: %w", call, err))
+	l.trouble.failed(time.Now())
+	l.logFailure(call, err)
+	return false
+}
+
+// loggedFailures is a series of failed calls of the database, as the log knows it.
+type loggedFailures struct {
+	causes      warning.Causes
+	first, last time.Time
+	lastCall    databaseCall
+}
+
+// logFailure logs each cause of a series once.
+func (l *loop) logFailure(call databaseCall, err error) {
+	if l.health.standstill().Recovering() {
+		return
+	}
+
+	f := &l.logged
+	if !f.causes.Any() {
+		f.first = time.Now()
+	}
+	f.last = time.Now()
+	f.lastCall = call
+	if f.causes.IsNew(err) {
+		l.config.Logger.Warn("yekbar/outbox: a call of the database failed; the relay tries again until it succeeds", "relay", l.config.Name, "call", string(call), "error", err)
+	}
+}
+
+// logAnswer logs the end of a series. Another kind of call shows that only when the failures
+// have stopped: with a full disk, reads succeed between the writes that fail.
+func (l *loop) logAnswer(call databaseCall) {
+	f := &l.logged
+	ended := call == f.lastCall || time.Since(f.last) > l.config.Lease
+	if ended && f.causes.Any() {
+		l.config.Logger.Info("yekbar/outbox: the database answers again", "relay", l.config.Name, "after", time.Since(f.first))
+		*f = loggedFailures{}
+	}
+}
