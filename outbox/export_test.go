@@ -28,7 +28,7 @@ func (l *loop) problems(idle bool) (problems []string) {
 		}
 	}
 	waiting := 0
-	for _, d := range l.all {
+	for _, d := range l.destinations {
 		rows, bytes, ready := 0, 0, 0
 		count := func(e *entry) {
 			rows, bytes = rows+1, bytes+e.Size
@@ -57,13 +57,13 @@ func (l *loop) problems(idle bool) (problems []string) {
 			if len(s.entries) > 0 && s.entries[0].complete && !s.ready && !s.publishing {
 				report("nobody publishes %s for %s", key, d.name)
 			}
-			if l.needsFetch(s) && !s.wanting && !s.fetching {
+			if l.needsFetch(s) && !s.inFetchQueue && !s.fetching {
 				report("nobody reads the rest of %s for %s", key, d.name)
 			}
-			if s.awaits != nil && (!s.awaits.unavailable() || s.awaits.first == 0 || s.awaits.first > s.readTo+1) {
+			if s.awaits != nil && (!s.awaits.unavailable() || s.awaits.firstLeft == 0 || s.awaits.firstLeft > s.readTo+1) {
 				report("%s for %s waits in vain for a topic", key, d.name)
 			}
-			if len(s.entries) == 0 && !s.publishing && !s.more {
+			if len(s.entries) == 0 && !s.publishing && !s.moreInTable {
 				report("%s for %s is remembered for nothing", key, d.name)
 			}
 		}

@@ -56,12 +56,12 @@ func (l *loop) askWithin(call databaseCall, longest time.Duration, f func(contex
 func (l *loop) answered(call databaseCall, err error) bool {
 	if err == nil {
 		l.health.end(call)
-		l.trouble = trouble{}
+		l.backoff = backoff{}
 		l.logAnswer(call)
 		return true
 	}
 	l.health.explain(call, fmt.Errorf("%s: %w", call, err))
-	l.trouble.failed(time.Now())
+	l.backoff.failed(time.Now())
 	l.logFailure(call, err)
 	return false
 }

@@ -22,13 +22,13 @@ type destination struct {
 	cursor    int64
 	advancing bool // the page that is being placed moves the cursor on
 
-	sequences map[string]*sequence // by ordering key
-	ready     []*sequence          // those that can be published now
-	keyless   []*entry             // messages without an ordering key
-	wanting   []*sequence          // those that need a fetch of their key
-	rows      int                  // that wait in memory
-	bytes     int                  // of those rows
-	calls     int                  // of Publish that are running
+	sequences  map[string]*sequence // by ordering key
+	ready      []*sequence          // those that can be published now
+	keyless    []*entry             // messages without an ordering key
+	fetchQueue []*sequence          // those that need a fetch of their key
+	rows       int                  // that wait in memory
+	bytes      int                  // of those rows
+	calls      int                  // of Publish that are running
 
 	topics      map[string]*topic // those that had an outage
 	unavailable int               // how many of them are unavailable
@@ -60,9 +60,9 @@ func newDestination(p broker.Publisher, name string, c RelayConfig) *destination
 	}
 }
 
-// same reports whether a and b are one publisher. Publishers that == can't
+// samePublisher reports whether a and b are one publisher. Publishers that == can't
 // compare are all different.
-func same(a, b broker.Publisher) bool {
+func samePublisher(a, b broker.Publisher) bool {
 	return reflect.ValueOf(a).Comparable() && reflect.ValueOf(b).Comparable() && a == b
 }
 
@@ -92,8 +92,8 @@ func (d *destination) hasRoom() bool {
 	return d.rows <= d.capacity/2 && d.bytes <= bytesInMemory/2 && len(d.sequences) <= sequencesInMemory*9/10
 }
 
-// share is how many rows of one sequence may wait in memory.
-func (d *destination) share() int { return max(d.capacity/sequenceShare, 1) }
+// rowsPerKey is how many rows of one sequence may wait in memory.
+func (d *destination) rowsPerKey() int { return max(d.capacity/sequenceShare, 1) }
 
 // rewind lets the scan read the rows from the position on again.
 func (d *destination) rewind(position int64) { d.cursor = min(d.cursor, position-1) }

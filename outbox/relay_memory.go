@@ -22,20 +22,20 @@ func (l *loop) add(e *entry) {
 	e.to.rows++
 	e.to.bytes += e.Size
 	if e.sequence != nil {
-		l.left.remove(e.Position)
+		l.leftInTable.remove(e.Position)
 		e.sequence.insert(e)
 	}
 }
 
-// release frees the room of an entry that no longer waits.
-func (e *entry) release() {
+// freeRoom frees the room of an entry that no longer waits.
+func (e *entry) freeRoom() {
 	e.to.rows--
 	e.to.bytes -= e.Size
 }
 
 // withdraw removes an entry from those that wait.
 func (e *entry) withdraw() {
-	e.release()
+	e.freeRoom()
 	if s := e.sequence; s != nil {
 		s.entries = slices.DeleteFunc(s.entries, func(other *entry) bool { return other == e })
 		s.updateReady()
@@ -45,9 +45,9 @@ func (e *entry) withdraw() {
 // drop forgets a waiting entry. Its row stays in the table.
 func (l *loop) drop(e *entry) {
 	delete(l.entries, e.Position)
-	e.release()
+	e.freeRoom()
 	if e.sequence != nil {
-		l.left.add(e.Position)
+		l.leftInTable.add(e.Position)
 	}
 }
 
@@ -67,7 +67,7 @@ func (l *loop) dropLane(lane Lane) {
 			l.drop(e)
 		}
 	}
-	for _, d := range l.all {
+	for _, d := range l.destinations {
 		d.keyless = slices.DeleteFunc(d.keyless, func(e *entry) bool {
 			if e.Lane != lane {
 				return false
@@ -78,7 +78,7 @@ func (l *loop) dropLane(lane Lane) {
 		for _, s := range d.sequences {
 			if s.lane == lane {
 				l.dropAll(s)
-				s.more = false
+				s.moreInTable = false
 				s.awaits = nil
 				s.forgetIfDone()
 			}

@@ -15,10 +15,10 @@ import (
 // destination can be unavailable for one topic, and take the messages of others: for
 // example, a partition has no leader, or one receiver behind a gateway restarts.
 type topic struct {
-	trouble trouble // as long as it lasts, the topic is unavailable
-	first   int64   // the first row that was left in the table because of that; 0: none
-	tryNew  bool    // one more row may come into memory, to try with
-	empty   bool    // there is no row in memory to try with
+	backoff   backoff // as long as it lasts, the topic is unavailable
+	firstLeft int64   // the first row that was left in the table because of that; 0: none
+	admitsOne bool    // one more row may come into memory, to try with
+	empty     bool    // there is no row in memory to try with
 
 	silentSince time.Time // when the first of the calls began that got no answer; zero: there are none
 
@@ -29,29 +29,29 @@ type topic struct {
 }
 
 const (
-	// After leaveAfter failed tries the rows of a topic are dropped from memory.
-	// triedInTurn of them stay, to try with.
-	leaveAfter, triedInTurn = 3, 4
+	// After dropAfterFailures failed tries the rows of a topic are dropped from memory.
+	// rowsForProbes of them stay, to try with.
+	dropAfterFailures, rowsForProbes = 3, 4
 )
 
-func (t *topic) unavailable() bool { return t != nil && t.trouble.n > 0 }
+func (t *topic) unavailable() bool { return t != nil && t.backoff.failures > 0 }
 
 // hasRoom reports whether a row of the topic may come into memory.
-func (t *topic) hasRoom() bool { return !t.unavailable() || t.tryNew }
+func (t *topic) hasRoom() bool { return !t.unavailable() || t.admitsOne }
 
 // accepted is called when a row of the topic has come into memory.
-func (t *topic) accepted() { t.tryNew = false }
+func (t *topic) accepted() { t.admitsOne = false }
 
 // completed is called when the content of such a row has been read.
 func (t *topic) completed() {
 	if t.empty {
-		t.trouble.until = time.Time{} // it is tried at once
+		t.backoff.until = time.Time{} // it is tried at once
 	}
 	t.empty = false
 }
 
 // leave remembers that a row was left in the table.
-func (t *topic) leave(position int64) { t.first = lower(t.first, position) }
+func (t *topic) leaveRow(position int64) { t.firstLeft = lower(t.firstLeft, position) }
 
 // available reports whether a row may be published now.
 func (d *destination) available(row *Row) bool { return !d.topics[row.Message.Topic].unavailable() }
@@ -70,9 +70,9 @@ type topicResult struct {
 	pause    time.Duration // that the destination asked for
 }
 
-func resultsByTopic(es []*entry, errs []error) map[string]*topicResult {
+func resultsByTopic(entries []*entry, errs []error) map[string]*topicResult {
 	results := map[string]*topicResult{}
-	for i, e := range es {
+	for i, e := range entries {
 		r := results[e.Message.Topic]
 		if r == nil {
 			r = &topicResult{}
@@ -138,7 +138,7 @@ func (l *loop) updateTopics(d *destination, results map[string]*topicResult, now
 		case t == nil:
 		case r.answered && r.pause == 0:
 			l.topicAvailable(d, name, t)
-		case !r.answered && t.unavailable() && now.Before(t.trouble.until):
+		case !r.answered && t.unavailable() && now.Before(t.backoff.until):
 			// The call was running when the outage began.
 		default:
 			l.topicUnavailable(d, name, t, r, now)
@@ -154,25 +154,25 @@ func (l *loop) topicUnavailable(d *destination, name string, t *topic, r *topicR
 	if isDown && d.causes.IsNew(r.outage) {
 		l.config.Logger.Warn("yekbar/outbox: a destination is unavailable; the relay tries again until it answers, and counts no attempts", "relay", l.config.Name, "destination", d.name, "topic", name, "error", r.outage)
 	}
-	if t.trouble.failed(now) {
+	if t.backoff.failed(now) {
 		d.unavailable++
 	}
 	if r.answered { // it takes some, and asks for time then
-		t.trouble.n = 1
+		t.backoff.failures = 1
 	}
-	if until := now.Add(r.pause); until.After(t.trouble.until) {
-		t.trouble.until = until
+	if until := now.Add(r.pause); until.After(t.backoff.until) {
+		t.backoff.until = until
 	}
-	t.tryNew = true
-	if t.trouble.n >= leaveAfter {
-		l.leaveTopic(d, name, t)
+	t.admitsOne = true
+	if t.backoff.failures >= dropAfterFailures {
+		l.dropTopic(d, name, t)
 	}
 }
 
 func (l *loop) topicAvailable(d *destination, name string, t *topic) {
 	if t.unavailable() {
-		t.trouble = trouble{}
-		t.tryNew = false
+		t.backoff = backoff{}
+		t.admitsOne = false
 		t.empty = false
 		d.readTopicAgain(t)
 		d.unavailable--
@@ -190,33 +190,33 @@ func (l *loop) topicAvailable(d *destination, name string, t *topic) {
 // readTopicAgain lets the scan read the rows that were left in the table because
 // of a topic.
 func (d *destination) readTopicAgain(t *topic) {
-	if t.first == 0 {
+	if t.firstLeft == 0 {
 		return
 	}
-	d.rewind(t.first)
-	t.first = 0
+	d.rewind(t.firstLeft)
+	t.firstLeft = 0
 	for _, s := range d.sequences {
 		if s.awaits == t {
-			s.more = false
+			s.moreInTable = false
 			s.awaits = nil
 			s.forgetIfDone()
 		}
 	}
 }
 
-// leaveTopic leaves the rows of an unavailable topic in the table, except for
+// dropTopic leaves the rows of an unavailable topic in the table, except for
 // some to try with.
-func (l *loop) leaveTopic(d *destination, name string, t *topic) {
+func (l *loop) dropTopic(d *destination, name string, t *topic) {
 	kept := 0
 	leaves := func(e *entry) bool {
 		if e.Message.Topic != name {
 			return false
 		}
 		kept++
-		if kept <= triedInTurn {
+		if kept <= rowsForProbes {
 			return false
 		}
-		t.leave(e.Position)
+		t.leaveRow(e.Position)
 		return true
 	}
 	for _, s := range slices.Clone(d.ready) {
@@ -225,11 +225,11 @@ func (l *loop) leaveTopic(d *destination, name string, t *topic) {
 			continue
 		}
 		l.dropAll(s)
-		if s.more && s.readTo < first.Position {
-			l.want(s) // an earlier row comes first, and the sequence waits for that
+		if s.moreInTable && s.readTo < first.Position {
+			l.queueKeyFetch(s) // an earlier row comes first, and the sequence waits for that
 			continue
 		}
-		s.leave(first.Position - 1)
+		s.leaveAfter(first.Position - 1)
 		s.awaits = t
 	}
 	d.keyless = slices.DeleteFunc(d.keyless, func(e *entry) bool {
@@ -249,14 +249,14 @@ func (l *loop) probe(d *destination, now time.Time) {
 	}
 	due := map[string]*topic{}
 	for name, t := range d.topics {
-		if t.unavailable() && !now.Before(t.trouble.until) {
+		if t.unavailable() && !now.Before(t.backoff.until) {
 			due[name] = t
 		}
 	}
 	if len(due) == 0 {
 		return
 	}
-	es := l.take(d, d.batch, 1, func(row *Row) bool {
+	entries := l.take(d, d.batch, 1, func(row *Row) bool {
 		_, ok := due[row.Message.Topic]
 		delete(due, row.Message.Topic)
 		return ok
@@ -265,11 +265,11 @@ func (l *loop) probe(d *destination, now time.Time) {
 		if t.empty { // nor has the scan found one: they were discarded, or another relay has them
 			l.endOutage(t)
 		}
-		t.tryNew, t.empty, t.trouble.until = true, true, now.Add(maxPause)
+		t.admitsOne, t.empty, t.backoff.until = true, true, now.Add(maxPause)
 		d.readTopicAgain(t)
 	}
-	if len(es) > 0 {
+	if len(entries) > 0 {
 		d.probing = true
-		l.send(d, es, func() { d.probing = false })
+		l.send(d, entries, func() { d.probing = false })
 	}
 }

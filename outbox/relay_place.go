@@ -2,13 +2,13 @@ package outbox
 
 import "time"
 
-// A verdict says what becomes of a row that a fetch has listed.
-type verdict int
+// A placement says what becomes of a row that a fetch has listed.
+type placement int
 
 const (
 	// ignore: the row is in memory already, or another relay has its lane, or its
 	// key will be read again as soon as a failure is recorded.
-	ignore verdict = iota
+	ignore placement = iota
 	// accept: the row comes into memory.
 	accept
 	// readKeyAgain: an earlier row of its key was committed after the scan had
@@ -25,14 +25,14 @@ const (
 	stopScan
 )
 
-// judge decides about a listed row. s is its sequence, nil if there is none.
-func (l *loop) judge(row *Row, d *destination, s *sequence) verdict {
+// choosePlacement decides about a listed row. s is its sequence, nil if there is none.
+func (l *loop) choosePlacement(row *Row, d *destination, s *sequence) placement {
 	switch {
-	case !l.ours(row.Lane), l.entries[row.Position] != nil, l.failing[row.Message.OrderingKey] > 0:
+	case !l.ownsLane(row.Lane), l.entries[row.Position] != nil, l.failing[row.Message.OrderingKey] > 0:
 		return ignore
-	case row.Before != 0 && l.entries[row.Before] == nil && !l.left.has(row.Before):
+	case row.Before != 0 && l.entries[row.Before] == nil && !l.leftInTable.has(row.Before):
 		return readKeyAgain
-	case s != nil && s.more:
+	case s != nil && s.moreInTable:
 		return waitForKey
 	case row.Position > d.cursor && !d.advancing && (s == nil || !s.fetching):
 		return waitForScan
@@ -40,7 +40,7 @@ func (l *loop) judge(row *Row, d *destination, s *sequence) verdict {
 		return stopScan
 	case !d.topics[row.Message.Topic].hasRoom():
 		return waitForTopic
-	case s != nil && len(s.entries) >= d.share():
+	case s != nil && len(s.entries) >= d.rowsPerKey():
 		return waitForKey
 	}
 	return accept
@@ -51,10 +51,10 @@ func (l *loop) judge(row *Row, d *destination, s *sequence) verdict {
 func (l *loop) place(row *Row) {
 	d, key := l.destination(row.Message.Topic), row.Message.OrderingKey
 	s := d.sequences[key]
-	if s != nil && l.ours(row.Lane) {
+	if s != nil && l.ownsLane(row.Lane) {
 		s.lane = row.Lane
 	}
-	switch l.judge(row, d, s) {
+	switch l.choosePlacement(row, d, s) {
 	case ignore:
 		return
 	case accept:
@@ -70,10 +70,10 @@ func (l *loop) place(row *Row) {
 		l.leaveRest(s, row.Position-1)
 	case waitForTopic:
 		t := d.topics[row.Message.Topic]
-		t.leave(row.Position)
+		t.leaveRow(row.Position)
 		if key != "" {
 			s = d.sequence(key, row.Lane)
-			s.leave(row.Position - 1)
+			s.leaveAfter(row.Position - 1)
 			s.awaits = t
 		}
 	case stopScan:
@@ -85,7 +85,7 @@ func (l *loop) place(row *Row) {
 		}
 	}
 	if key != "" {
-		l.left.add(row.Position)
+		l.leftInTable.add(row.Position)
 	}
 }
 
@@ -100,14 +100,14 @@ func (l *loop) accept(row *Row, d *destination) {
 	}
 	l.add(e)
 	if row.Complete {
-		l.completed(e)
+		l.markComplete(e)
 	} else {
 		l.unread = append(l.unread, e)
 	}
 }
 
-// completed is called when the content of an entry has been read.
-func (l *loop) completed(e *entry) {
+// markComplete is called when the content of an entry has been read.
+func (l *loop) markComplete(e *entry) {
 	e.complete, e.readAt = true, time.Now()
 	if t := e.to.topics[e.Message.Topic]; t != nil {
 		t.completed()
@@ -122,9 +122,9 @@ func (l *loop) completed(e *entry) {
 	}
 }
 
-// vanished forgets an entry whose row is no longer to be published. The row may hold its
+// dropVanished forgets an entry whose row is no longer to be published. The row may hold its
 // key now, so the key is read again.
-func (l *loop) vanished(e *entry) {
+func (l *loop) dropVanished(e *entry) {
 	delete(l.entries, e.Position)
 	e.withdraw()
 	if s := e.sequence; s != nil {

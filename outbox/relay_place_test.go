@@ -20,13 +20,13 @@ func (noPublisher) Close(context.Context) error                      { return ni
 
 // A relay has lane 1. Its scan has come to position 100, and is placing the rows
 // after that.
-func TestJudge(t *testing.T) {
+func TestChoosePlacement(t *testing.T) {
 	ours := Lane{Number: 1, Token: 5}
 	for _, c := range []struct {
 		name   string
 		row    Row // of the key k and the topic t in lane 1, unless it says otherwise
 		change func(l *loop, d *destination, s *sequence)
-		want   verdict
+		want   placement
 	}{
 		{name: "a new row", row: Row{Position: 101}, want: accept},
 		{name: "one that was committed late", row: Row{Position: 50}, want: accept},
@@ -35,24 +35,24 @@ func TestJudge(t *testing.T) {
 		{name: "in memory already", row: Row{Position: 101}, change: func(l *loop, _ *destination, _ *sequence) { l.entries[101] = &entry{} }, want: ignore},
 		{name: "its key fails", row: Row{Position: 101}, change: func(l *loop, _ *destination, _ *sequence) { l.failing["k"] = 1 }, want: ignore},
 		{name: "the row before it is in memory", row: Row{Position: 101, Before: 50}, change: func(l *loop, _ *destination, _ *sequence) { l.entries[50] = &entry{} }, want: accept},
-		{name: "the row before it was left in the table", row: Row{Position: 101, Before: 50}, change: func(l *loop, _ *destination, _ *sequence) { l.left.add(50) }, want: accept},
+		{name: "the row before it was left in the table", row: Row{Position: 101, Before: 50}, change: func(l *loop, _ *destination, _ *sequence) { l.leftInTable.add(50) }, want: accept},
 		{name: "the row before it is unknown", row: Row{Position: 101, Before: 50}, want: readKeyAgain},
-		{name: "its sequence has earlier rows in the table", row: Row{Position: 101}, change: func(_ *loop, _ *destination, s *sequence) { s.leave(60) }, want: waitForKey},
-		{name: "its sequence has its part of the room", row: Row{Position: 101}, change: func(_ *loop, d *destination, s *sequence) { s.entries = make([]*entry, d.share()) }, want: waitForKey},
+		{name: "its sequence has earlier rows in the table", row: Row{Position: 101}, change: func(_ *loop, _ *destination, s *sequence) { s.leaveAfter(60) }, want: waitForKey},
+		{name: "its sequence has its part of the room", row: Row{Position: 101}, change: func(_ *loop, d *destination, s *sequence) { s.entries = make([]*entry, d.rowsPerKey()) }, want: waitForKey},
 		{name: "the scan has not come so far", row: Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) { d.advancing = false }, want: waitForScan},
 		{name: "and a fetch of its key reads it", row: Row{Position: 101}, change: func(_ *loop, d *destination, s *sequence) { d.advancing, s.fetching = false, true }, want: accept},
-		{name: "its topic is unavailable", row: Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) { d.topics["t"] = &topic{trouble: trouble{n: 1}} }, want: waitForTopic},
+		{name: "its topic is unavailable", row: Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) { d.topics["t"] = &topic{backoff: backoff{failures: 1}} }, want: waitForTopic},
 		{name: "and the relay needs a row to try with", row: Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) {
-			d.topics["t"] = &topic{trouble: trouble{n: 1}, tryNew: true}
+			d.topics["t"] = &topic{backoff: backoff{failures: 1}, admitsOne: true}
 		}, want: accept},
-		{name: "another topic is unavailable", row: Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) { d.topics["u"] = &topic{trouble: trouble{n: 1}} }, want: accept},
+		{name: "another topic is unavailable", row: Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) { d.topics["u"] = &topic{backoff: backoff{failures: 1}} }, want: accept},
 		{name: "there is no room", row: Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) { d.rows = d.capacity }, want: stopScan},
 		{name: "nor bytes", row: Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) { d.bytes = bytesInMemory }, want: stopScan},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			config := RelayConfig{}.withDefaults()
 			d := newDestination(broker.Publisher(noPublisher{}), "*", config)
-			l := newLoop(&Relay{config: config, all: []*destination{d}, fallback: d})
+			l := newLoop(&Relay{config: config, destinations: []*destination{d}, fallback: d})
 			l.lanes[1] = &lane{Lane: ours}
 			d.cursor, d.advancing = 100, true
 			s := d.sequence("k", ours)
@@ -63,8 +63,8 @@ func TestJudge(t *testing.T) {
 			if c.change != nil {
 				c.change(l, d, s)
 			}
-			if got := l.judge(&row, d, s); got != c.want {
-				t.Errorf("the verdict is %d, want %d", got, c.want)
+			if got := l.choosePlacement(&row, d, s); got != c.want {
+				t.Errorf("the placement is %d, want %d", got, c.want)
 			}
 		})
 	}
@@ -84,7 +84,7 @@ func TestNewLanesDuringAScan(t *testing.T) {
 	for _, newLanes := range []bool{false, true} {
 		config := RelayConfig{}.withDefaults()
 		d := newDestination(noPublisher{}, "*", config)
-		l := newLoop(&Relay{queue: &laneWatch{Queue: pageQueue{page: Page{Last: 50}}}, config: config, all: []*destination{d}, fallback: d})
+		l := newLoop(&Relay{queue: &laneWatch{Queue: pageQueue{page: Page{Last: 50}}}, config: config, destinations: []*destination{d}, fallback: d})
 		l.ctx = t.Context()
 		l.scan([]Lane{{Number: 1}}, 0, func(Page, error) {})
 		want := int64(50)
@@ -104,13 +104,13 @@ func TestNewLanesDuringAScan(t *testing.T) {
 func TestTopicIsForgottenAfterADeadMessage(t *testing.T) {
 	config := RelayConfig{MaxAttempts: 1, Logger: slog.New(slog.DiscardHandler)}.withDefaults()
 	d := newDestination(noPublisher{}, "*", config)
-	l := newLoop(&Relay{config: config, all: []*destination{d}, fallback: d})
+	l := newLoop(&Relay{config: config, destinations: []*destination{d}, fallback: d})
 	ours := Lane{Number: 1, Token: 5}
 	l.lanes[1] = &lane{Lane: ours}
 	e := &entry{Row: &Row{Position: 7, Lane: ours, Message: yekbar.Message{ID: "m", Topic: "t"}}, to: d, complete: true}
 	answer := func(err error) {
 		l.publishing[1]++
-		l.published(d, []*entry{e}, time.Now(), err)
+		l.handleResults(d, []*entry{e}, time.Now(), err)
 	}
 	answer(broker.ErrOutage)
 	d.topics["t"].answered = time.Now().Add(time.Second) // another message gets through
@@ -175,11 +175,11 @@ func TestRecheckPauses(t *testing.T) {
 	r.read(Page{Last: 1000}, time.Second, now)
 	r.listed(1000, now)
 	rests()
-	now = now.Add(recentPause * 2 * time.Second)
+	now = now.Add(recentPauseFactor * 2 * time.Second)
 	begins(500)
 	r.read(Page{Last: 1000}, time.Second, now)
 	r.listed(1000, now)
-	now = now.Add((wholePause - recentPause) * 2 * time.Second)
+	now = now.Add((wholePauseFactor - recentPauseFactor) * 2 * time.Second)
 	begins(0)
 }
 
@@ -188,24 +188,24 @@ func TestRecheckPauses(t *testing.T) {
 func TestLateRowOfAnUnavailableTopic(t *testing.T) {
 	config := RelayConfig{}.withDefaults()
 	d := newDestination(noPublisher{}, "*", config)
-	l := newLoop(&Relay{config: config, all: []*destination{d}, fallback: d})
+	l := newLoop(&Relay{config: config, destinations: []*destination{d}, fallback: d})
 	ours := Lane{Number: 1, Token: 5}
 	l.lanes[1] = &lane{Lane: ours}
 	d.cursor = 100
-	for i := range int64(triedInTurn + 2) {
+	for i := range int64(rowsForProbes + 2) {
 		row := &Row{Position: 10 + i, Lane: ours, Complete: true}
 		row.Message.Topic, row.Message.OrderingKey = "t", fmt.Sprint("key-", i)
 		l.place(row)
 	}
 	late, other := d.sequences["key-4"], d.sequences["key-5"]
 	l.leaveRest(late, 0)
-	unavailable := &topic{trouble: trouble{n: leaveAfter}}
+	unavailable := &topic{backoff: backoff{failures: dropAfterFailures}}
 	d.topics["t"] = unavailable
-	l.leaveTopic(d, "t", unavailable)
+	l.dropTopic(d, "t", unavailable)
 	if other.awaits != unavailable || other.readTo != 14 || len(other.entries) > 0 {
 		t.Errorf("a key without a late row awaits %v after position %d", other.awaits, other.readTo)
 	}
-	if late.awaits != nil || late.readTo != 0 || !late.wanting {
+	if late.awaits != nil || late.readTo != 0 || !late.inFetchQueue {
 		t.Errorf("the key with a late row awaits %v after position %d; want it to be read from its beginning", late.awaits, late.readTo)
 	}
 }

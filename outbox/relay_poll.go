@@ -6,7 +6,7 @@ import "time"
 // there are none.
 //
 // Other processes can't ring the bell. So, unless the user has set PollMax, the relay also
-// glances at the table between two polls. A glance is one statement: neither a recheck nor
+// quickReads at the table between two polls. A glance is one statement: neither a recheck nor
 // Wake goes with it. Unlike a notification, it works on every database and through a
 // pooler, needs no connection of its own, and costs the writers nothing.
 type poll struct {
@@ -15,36 +15,36 @@ type poll struct {
 	pause    time.Duration
 	min, max time.Duration
 
-	glances  bool
-	glanceAt time.Time
-	busyAt   time.Time     // when the last new row was listed, or the last lane was taken
-	took     time.Duration // of the last list
+	quickReads  bool
+	quickReadAt time.Time
+	busyAt      time.Time     // when the last new row was listed, or the last lane was taken
+	took        time.Duration // of the last list
 }
 
 const (
-	// The pause before a glance is busyGlance, and idleGlance after idleAfter without a new row or lane.
-	busyGlance = 100 * time.Millisecond
-	idleGlance = 500 * time.Millisecond
-	idleAfter  = 20 * time.Second
+	// The pause before a glance is busyPause, and idlePause after idleAfter without a new row or lane.
+	busyPause = 100 * time.Millisecond
+	idlePause = 500 * time.Millisecond
+	idleAfter = 20 * time.Second
 	// Glances may take about a tenth of the time.
-	glanceShare = 10
+	quickReadFactor = 10
 )
 
 func (p *poll) due(now time.Time) bool { return p.now || !now.Before(p.at) }
 
-func (p *poll) glanceDue(now time.Time) bool { return p.glances && !now.Before(p.glanceAt) }
+func (p *poll) quickReadDue(now time.Time) bool { return p.quickReads && !now.Before(p.quickReadAt) }
 
-// planGlance sets the time of the next glance, after a poll or a glance that took so long.
-func (p *poll) planGlance(took time.Duration, now time.Time) {
-	if !p.glances {
+// planQuickRead sets the time of the next glance, after a poll or a glance that took so long.
+func (p *poll) planQuickRead(took time.Duration, now time.Time) {
+	if !p.quickReads {
 		return
 	}
-	pause := busyGlance
+	pause := busyPause
 	if now.Sub(p.busyAt) > idleAfter {
-		pause = idleGlance
+		pause = idlePause
 	}
 	usual := min(took, p.took) // one slow answer says little
-	p.glanceAt = now.Add(max(pause, p.min, glanceShare*usual))
+	p.quickReadAt = now.Add(max(pause, p.min, quickReadFactor*usual))
 	p.took = took
 }
 

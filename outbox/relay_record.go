@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	// recordMost is how many results are recorded at once.
-	recordMost = 4000
-	// resultsMost is how many results may wait for that. With more the relay
+	// maxRecordBatch is how many results are recorded at once.
+	maxRecordBatch = 4000
+	// maxWaitingResults is how many results may wait for that. With more the relay
 	// reads no new rows.
-	resultsMost = 5 * recordMost
-	// resultBytesMost is the same limit for the bytes of their rows.
-	resultBytesMost = bytesInMemory / 4
+	maxWaitingResults = 5 * maxRecordBatch
+	// maxWaitingResultBytes is the same limit for the bytes of their rows.
+	maxWaitingResultBytes = bytesInMemory / 4
 )
 
 // addResult lets a result wait until it is recorded.
@@ -29,7 +29,7 @@ func (l *loop) record() {
 		return
 	}
 	l.recording = true
-	n := min(len(l.results), recordMost)
+	n := min(len(l.results), maxRecordBatch)
 	batch := slices.Clone(l.results[:n])
 	l.results = shift(l.results, n)
 	l.call(func() func() {
@@ -52,7 +52,7 @@ func (l *loop) record() {
 				if l.fetching {
 					l.finished = append(l.finished, s)
 				} else {
-					l.finish(s)
+					l.forgetRecorded(s)
 				}
 				switch {
 				case !s.Sent:
@@ -65,9 +65,9 @@ func (l *loop) record() {
 	})
 }
 
-// finish forgets a message whose result is recorded. If a fetch was running
+// forgetRecorded forgets a message whose result is recorded. If a fetch was running
 // then, this waits until it has ended, for the fetch may have listed the row.
-func (l *loop) finish(s Settled) {
+func (l *loop) forgetRecorded(s Settled) {
 	key := s.Message.OrderingKey
 	if e := l.entries[s.Position]; e != nil && e.dueAgain && key == "" { // a key is read again below
 		e.to.rewind(s.Position)
@@ -84,7 +84,7 @@ func (l *loop) finish(s Settled) {
 	if time.Now().Before(l.lateWakeUntil) {
 		// Its key's rows may be released unnoticed. Then the next row of the key must not
 		// rely on their being read.
-		l.left = positions{}
+		l.leftInTable = positions{}
 	}
 	if lane := l.lanes[s.Lane.Number]; lane != nil && !lane.leaving {
 		l.readAgain(key, lane.Lane, 0)

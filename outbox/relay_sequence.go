@@ -17,11 +17,11 @@ type sequence struct {
 	// more: the table has more rows of this sequence, after the position readTo.
 	// The scan passes them by. They are read by a fetch of this key or, when
 	// awaits is set, as soon as that topic is available again.
-	more     bool
-	readTo   int64
-	awaits   *topic
-	wanting  bool // it is in destination.wanting
-	fetching bool // a fetch of its key is running
+	moreInTable  bool
+	readTo       int64
+	awaits       *topic
+	inFetchQueue bool // it is in destination.inFetchQueue
+	fetching     bool // a fetch of its key is running
 }
 
 // sequence returns the sequence of an ordering key. If there is none, it makes one.
@@ -56,20 +56,20 @@ func (s *sequence) updateReady() {
 }
 
 // leave remembers that the table has more rows of the sequence after a position.
-func (s *sequence) leave(after int64) {
-	if s.more {
+func (s *sequence) leaveAfter(after int64) {
+	if s.moreInTable {
 		after = min(after, s.readTo)
 	}
-	s.more = true
+	s.moreInTable = true
 	if s.awaits != nil {
-		s.awaits.leave(after + 1)
+		s.awaits.leaveRow(after + 1)
 	}
 	s.readTo = after
 }
 
 // forgetIfDone forgets a sequence that has no rows any more.
 func (s *sequence) forgetIfDone() {
-	if len(s.entries) == 0 && !s.publishing && !s.more && s.to.sequences[s.key] == s {
+	if len(s.entries) == 0 && !s.publishing && !s.moreInTable && s.to.sequences[s.key] == s {
 		delete(s.to.sequences, s.key)
 	}
 }

@@ -12,10 +12,10 @@ const staleAfter = 2 * time.Second
 
 // findGone returns the positions of stale entries that are no longer to be published. It runs
 // outside the loop. If the database doesn't answer in time, the entries are published.
-func (l *loop) findGone(ctx context.Context, es []*entry) map[int64]bool {
+func (l *loop) findGone(ctx context.Context, entries []*entry) map[int64]bool {
 	var stale []*Row
 	gone, fresh := map[int64]bool{}, time.Now().Add(-staleAfter)
-	for _, e := range es {
+	for _, e := range entries {
 		if e.readAt.Before(fresh) {
 			stale, gone[e.Position] = append(stale, &Row{Position: e.Position, Lane: e.Lane}), true
 		}
@@ -36,14 +36,14 @@ func (l *loop) findGone(ctx context.Context, es []*entry) map[int64]bool {
 }
 
 // callOff forgets the entries that are gone, and lets the others of their call wait again.
-func (l *loop) callOff(es []*entry, gone map[int64]bool) {
-	for _, e := range slices.Backward(es) { // as in published
+func (l *loop) callOff(entries []*entry, gone map[int64]bool) {
+	for _, e := range slices.Backward(entries) { // as in published
 		l.endPublishing(e)
-		if gone[e.Position] || !l.ours(e.Lane) {
+		if gone[e.Position] || !l.ownsLane(e.Lane) {
 			l.abandon(e)
 		} else {
 			l.putBack(e)
 		}
 	}
-	l.resume(es)
+	l.resume(entries)
 }

@@ -39,7 +39,7 @@ func (l *loop) wakeDue(lanes []Lane, now time.Time) bool {
 				}
 				l.place(row)
 			}
-			l.fetched()
+			l.endFetch()
 		}
 	})
 	return true
