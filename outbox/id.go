@@ -32,6 +32,7 @@ func (i ids) of(m *yekbar.Message) (string, error) {
 	if i.memory == nil {
 		return messageids.New(time.Now()), nil
 	}
+
 	installation, err := i.session.Installation(i.ctx)
 	if err != nil {
 		return "", err
@@ -40,6 +41,7 @@ func (i ids) of(m *yekbar.Message) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	id := i.memory.Next(installation, i.cause.Consumer, i.cause.MessageID, m.Topic, m.Type, m.OrderingKey)
 	return messageids.InGeneration(id, generation), nil
 }

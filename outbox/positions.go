@@ -1,7 +1,7 @@
 package outbox
 
-// positions is a set of positions that takes little more than a bit for each
-// where many follow one another.
+// positions is a set of positions, as a sparse bitmap. Consecutive positions take little more
+// than one bit each.
 type positions map[int64]*positionBlock
 
 const blockSize = 4096

@@ -1,25 +1,23 @@
 package outbox
 
-import (
-	"time"
-)
+import "time"
 
-// A backoff is a series of failed calls. The pause after each one is longer.
+// A backoff counts calls that failed in a row, and lengthens the pause after each failure.
 type backoff struct {
 	failures int
 	until    time.Time // when to call again
 }
 
-// The pauses of a backoff double from the one to the other.
+// The pause of a backoff doubles from minPause to maxPause.
 const (
 	minPause = 50 * time.Millisecond
 	maxPause = 3 * time.Second
 )
 
-// failed counts a failed call, and reports whether it is the first one.
-func (t *backoff) failed(now time.Time) (first bool) {
-	first = t.failures == 0
-	t.until = now.Add(min(minPause<<min(t.failures, 10), maxPause))
-	t.failures++
-	return first
+// failed counts a failed call, and reports whether it is the first failure.
+func (b *backoff) failed(now time.Time) (first bool) {
+	doublings := min(b.failures, 10)
+	b.until = now.Add(min(minPause<<doublings, maxPause))
+	b.failures++
+	return b.failures == 1
 }

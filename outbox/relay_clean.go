@@ -7,17 +7,24 @@ import (
 
 // clean deletes sent rows that were kept long enough.
 func (l *loop) clean(now time.Time) {
-	const every, most = 10 * time.Second, 1000
-	if l.config.Keep <= 0 || l.cleaning || now.Before(l.cleanAt) {
+	const (
+		every       = 10 * time.Second
+		rowsPerCall = 1000
+	)
+
+	due := l.config.Keep > 0 && !now.Before(l.cleanAt)
+	if !due || l.cleaning {
 		return
 	}
+
 	l.cleaning = true
 	l.call(func() func() {
 		var more bool
 		err := l.ask(callClean, func(ctx context.Context) (err error) {
-			_, more, err = l.queue.Clean(ctx, l.config.Keep, most)
+			_, more, err = l.queue.Clean(ctx, l.config.Keep, rowsPerCall)
 			return err
 		})
+
 		return func() {
 			l.cleaning = false
 			l.cleanAt = time.Now().Add(every)

@@ -10,7 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
-// A databaseCall is a kind of call. Each has its own concern: with a full disk, reads
+// A databaseCall is a kind of call. Health judges each kind separately: with a full disk, reads
 // succeed while writes fail.
 type databaseCall string
 
@@ -26,17 +26,17 @@ const (
 // repeatAfter is how soon a periodic call is due again after it has failed.
 const repeatAfter = time.Second
 
-// leastAnswerTime is how long the database may take at least to answer.
+// leastAnswerTime is the lowest time limit of ask, however short the lease is.
 const leastAnswerTime = 5 * time.Second
 
-// ask calls the database. The time is bounded, for a connection whose other end
-// is gone may stay silent for ever.
+// ask calls the database, outside the loop. The call has a time limit, because a connection
+// whose other end is gone may stay silent for ever.
 func (l *loop) ask(call databaseCall, f func(context.Context) error) error {
 	return l.askWithin(call, max(l.config.Lease/3, leastAnswerTime), f)
 }
 
-// askWithin is ask with a time of its own for each try. A transient error, such
-// as a deadlock, is tried again at once, twice at most.
+// askWithin is ask with the given time limit for each try. After a transient error, such as a
+// deadlock, it tries again at once, twice at most.
 func (l *loop) askWithin(call databaseCall, longest time.Duration, f func(context.Context) error) error {
 	l.health.asking(call)
 	try := func() error {
@@ -44,6 +44,7 @@ func (l *loop) askWithin(call databaseCall, longest time.Duration, f func(contex
 		defer cancel()
 		return f(ctx)
 	}
+
 	err := try()
 	for n := 0; n < 2 && errors.Is(err, yekbar.ErrTransient); n++ {
 		err = try()
@@ -51,8 +52,8 @@ func (l *loop) askWithin(call databaseCall, longest time.Duration, f func(contex
 	return err
 }
 
-// answered handles the result of a call of the database, and reports whether it
-// succeeded. After a failure the relay pauses before it calls the database again.
+// answered handles the result of ask in the loop, and reports whether the call succeeded.
+// After a failure the relay pauses before it calls the database again.
 func (l *loop) answered(call databaseCall, err error) bool {
 	if err == nil {
 		l.health.end(call)
@@ -60,6 +61,7 @@ func (l *loop) answered(call databaseCall, err error) bool {
 		l.logAnswer(call)
 		return true
 	}
+
 	l.health.explain(call, fmt.Errorf("%s: %w", call, err))
 	l.backoff.failed(time.Now())
 	l.logFailure(call, err)
@@ -86,17 +88,20 @@ func (l *loop) logFailure(call databaseCall, err error) {
 	f.last = time.Now()
 	f.lastCall = call
 	if f.causes.IsNew(err) {
-		l.config.Logger.Warn("yekbar/outbox: a call of the database failed; the relay tries again until it succeeds", "relay", l.config.Name, "call", string(call), "error", err)
+		l.config.Logger.Warn("yekbar/outbox: a call of the database failed; the relay tries again until it succeeds",
+			"relay", l.config.Name, "call", string(call), "error", err)
 	}
 }
 
-// logAnswer logs the end of a series. Another kind of call shows that only when the failures
-// have stopped: with a full disk, reads succeed between the writes that fail.
+// logAnswer logs the end of a series of failures. A success of the kind of call that failed last
+// ends the series at once. A success of another kind counts only after a whole lease without a
+// failure: with a full disk, reads succeed between the writes that fail.
 func (l *loop) logAnswer(call databaseCall) {
 	f := &l.logged
 	ended := call == f.lastCall || time.Since(f.last) > l.config.Lease
 	if ended && f.causes.Any() {
-		l.config.Logger.Info("yekbar/outbox: the database answers again", "relay", l.config.Name, "after", time.Since(f.first))
+		l.config.Logger.Info("yekbar/outbox: the database answers again",
+			"relay", l.config.Name, "after", time.Since(f.first))
 		*f = loggedFailures{}
 	}
 }

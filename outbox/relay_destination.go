@@ -8,56 +8,90 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
-// A destination is a publisher and the rows that wait for it in memory. Each
-// destination has its own room there, so that a slow or unavailable one holds
-// up no other.
+// A destination is a publisher and the rows that wait for it in memory. Each destination has its
+// own room in memory, so that a slow or unavailable destination holds up no other.
 type destination struct {
 	publisher broker.Publisher // nil: no publisher takes these topics
 	name      string
-	capacity  int // rows that may wait in memory
-	batch     int // messages of one Publish at the moment
+	batch     int // how many messages a call of Publish may get at the moment
+	calls     int // how many calls of Publish are running
 
-	// The scan has dealt with all of the destination's rows up to the cursor, and
-	// reads on from there. See loop.
+	// The scan has dealt with all of the destination's rows up to the cursor, and reads on from
+	// there. See placement.
 	cursor    int64
 	advancing bool // the page that is being placed moves the cursor on
 
+	// The rows that wait in memory.
 	sequences  map[string]*sequence // by ordering key
-	ready      []*sequence          // those that can be published now
-	keyless    []*entry             // messages without an ordering key
-	fetchQueue []*sequence          // those that need a fetch of their key
-	rows       int                  // that wait in memory
-	bytes      int                  // of those rows
-	calls      int                  // of Publish that are running
+	ready      []*sequence          // sequences that can be published now
+	fetchQueue []*sequence          // sequences that need a key fetch
+	keyless    []*entry             // complete entries without an ordering key
+	capacity   int                  // how many rows may wait
+	rows       int                  // how many rows wait
+	bytes      int                  // the size of the waiting rows
 
-	topics      map[string]*topic // those that had an outage
-	unavailable int               // how many of them are unavailable
+	// Outages.
+	topics      map[string]*topic // only topics that had an outage, by name
+	unavailable int               // how many topics are unavailable
 	reported    time.Time         // when the outage was logged; zero: there is none
-	causes      warning.Causes    // of that outage
-	probing     bool
+	causes      warning.Causes    // the causes of the outage that were logged
+	probing     bool              // a probe is running
 }
 
 const (
-	// batchesInMemory is how many batches may wait in memory for each call of
-	// Publish that RelayConfig.InFlight allows.
+	// batchesInMemory is how many batches may wait in memory for each call of Publish that
+	// RelayConfig.InFlight allows.
 	batchesInMemory = 2
+
 	// bytesInMemory is how many bytes of rows may wait for a destination.
 	bytesInMemory = 64 << 20
-	// sequencesInMemory is how many ordering keys a destination may have in memory.
-	// Many come together only if their topic is unavailable. With so many the
-	// destination's other topics wait, too.
+
+	// sequencesInMemory is how many ordering keys a destination may have in memory. Keys pile up
+	// only if their topic is unavailable. At this limit the destination's other topics wait, too.
 	sequencesInMemory = 100_000
-	// sequenceShare is the part of a destination's room that one ordering key may
-	// have: one in so many.
+
+	// sequenceShare limits one ordering key to a sixteenth of a destination's capacity.
 	sequenceShare = 16
 )
 
 func newDestination(p broker.Publisher, name string, c RelayConfig) *destination {
 	return &destination{
-		publisher: p, name: name,
-		capacity: batchesInMemory * c.InFlight * c.Batch, batch: min(c.Batch, firstBatch),
-		sequences: map[string]*sequence{}, topics: map[string]*topic{},
+		publisher: p,
+		name:      name,
+		batch:     min(c.Batch, firstBatch),
+		sequences: map[string]*sequence{},
+		capacity:  batchesInMemory * c.InFlight * c.Batch,
+		topics:    map[string]*topic{},
 	}
+}
+
+// addDestinations makes the destinations of the routes, and of all other topics.
+func (r *Relay) addDestinations(fallback broker.Publisher) {
+	for _, route := range r.config.Routes {
+		r.routes = append(r.routes, r.findOrAddDestination(route.To, route.Pattern))
+	}
+
+	if fallback == nil {
+		// Rows that match no route need a destination too, so that they are read and declared dead.
+		r.fallback = newDestination(nil, "", r.config)
+		r.destinations = append(r.destinations, r.fallback)
+	} else {
+		r.fallback = r.findOrAddDestination(fallback, "*")
+	}
+}
+
+// findOrAddDestination returns the destination of a publisher. Routes to the same publisher
+// share a destination.
+func (r *Relay) findOrAddDestination(p broker.Publisher, name string) *destination {
+	for _, d := range r.destinations {
+		if samePublisher(d.publisher, p) {
+			return d
+		}
+	}
+
+	d := newDestination(p, name, r.config)
+	r.destinations = append(r.destinations, d)
+	return d
 }
 
 // samePublisher reports whether a and b are one publisher. Publishers that == can't
@@ -76,7 +110,8 @@ func (r *Relay) destination(topic string) *destination {
 	return r.fallback
 }
 
-// keepsOrder asks the publisher each time, because one that connects later learns it only then.
+// keepsOrder reports whether one call of Publish may get several messages of a key. The answer
+// is not cached, because a publisher that connects later learns it only then.
 func (d *destination) keepsOrder() bool {
 	k, ok := d.publisher.(broker.KeepingOrder)
 	return ok && k.KeepsOrder()

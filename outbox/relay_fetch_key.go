@@ -6,50 +6,73 @@ import (
 	"time"
 )
 
-// keyRows is how many rows a fetch of a key lists at least. Some of them may be
-// for other destinations.
+// keyRows is the smallest page of a key fetch. Some of its rows may be for other destinations.
 const keyRows = 100
 
-// fetchKey reads the rows of one ordering key that the scan had to leave in the table.
-func (l *loop) fetchKey([]Lane, time.Time) bool {
-	s := l.nextToFetch()
-	if s == nil {
+// fetchKey starts a key fetch: it lists the rows of one ordering key that were left in the table.
+func (l *loop) fetchKey([]Lane, time.Time) (started bool) {
+	next := l.nextToFetch()
+	if next == nil {
 		return false
 	}
-	var fetched []*sequence // that key's, for each destination that has room
-	after, limit := int64(math.MaxInt64), keyRows
+
+	// A key can have a sequence for each destination. One query serves all that need rows.
+	var sequences []*sequence
+	after := int64(math.MaxInt64)
+	limit := keyRows
 	for _, d := range l.destinations {
-		if o := d.sequences[s.key]; o != nil && d.hasRoom() && l.needsFetch(o) {
-			fetched = append(fetched, o)
-			o.fetching = true
-			after, limit = min(after, o.readTo), max(limit, 2*d.rowsPerKey())
+		s := d.sequences[next.key]
+		needsRows := s != nil && d.hasRoom() && l.needsFetch(s)
+		if needsRows {
+			sequences = append(sequences, s)
+			s.fetching = true
+			after = min(after, s.readTo)
+			limit = max(limit, 2*d.rowsPerKey())
 		}
 	}
-	l.list(func(ctx context.Context) (Page, error) { return l.queue.NextOf(ctx, s.lane, s.key, after, limit) }, func(p Page, _ time.Duration, err error) {
-		for _, o := range fetched {
-			// Meanwhile earlier rows may have been dropped from memory. Then these
-			// must wait.
-			o.fetching = err == nil && o.moreInTable && o.awaits == nil && o.readTo >= after
-			o.moreInTable = o.moreInTable && !o.fetching
-		}
-		for _, row := range p.Rows {
-			l.place(row)
-		}
-		for _, o := range fetched {
-			// A full page without a row is one of rows that are held back, as
-			// are all that follow.
-			if o.fetching && !o.moreInTable && p.More && len(p.Rows) > 0 {
-				o.leaveAfter(p.Last)
-			}
-			o.fetching = false
-			l.queueKeyFetch(o)
-			o.forgetIfDone()
-		}
+
+	query := func(ctx context.Context) (Page, error) {
+		return l.queue.NextOf(ctx, next.lane, next.key, after, limit)
+	}
+	l.list(query, func(p Page, _ time.Duration, err error) {
+		l.placeKeyRows(sequences, p, after, err)
 	})
 	return true
 }
 
-// nextToFetch picks a sequence that needs a fetch of its key.
+// placeKeyRows places the page that a key fetch has listed after a position. err is the error of
+// the fetch.
+func (l *loop) placeKeyRows(sequences []*sequence, p Page, after int64, err error) {
+	// Earlier rows may have been dropped from memory during the query. Then the page no longer
+	// continues the sequence, and its rows must wait.
+	for _, s := range sequences {
+		pageContinues := s.moreInTable && s.awaits == nil && s.readTo >= after
+		s.fetching = err == nil && pageContinues
+		if s.fetching {
+			s.moreInTable = false
+		}
+	}
+
+	// If a sequence can't take a row, place sets moreInTable again.
+	for _, row := range p.Rows {
+		l.place(row)
+	}
+
+	// If a page has More but no rows, the query met only rows that are held back. All later rows
+	// of the key are held back too, so another page is of no use.
+	hasNextPage := p.More && len(p.Rows) > 0
+	for _, s := range sequences {
+		tookWholePage := s.fetching && !s.moreInTable
+		if tookWholePage && hasNextPage {
+			s.leaveAfter(p.Last)
+		}
+		s.fetching = false
+		l.queueKeyFetch(s)
+		s.forgetIfDone()
+	}
+}
+
+// nextToFetch takes the next sequence from the queues that still needs a key fetch, or returns nil.
 func (l *loop) nextToFetch() *sequence {
 	for i := range l.destinations {
 		d := l.destinations[(l.turn+i)%len(l.destinations)]
@@ -57,6 +80,7 @@ func (l *loop) nextToFetch() *sequence {
 			s := d.fetchQueue[0]
 			d.fetchQueue = shift(d.fetchQueue, 1)
 			s.inFetchQueue = false
+
 			if l.needsFetch(s) {
 				return s
 			}
@@ -66,8 +90,7 @@ func (l *loop) nextToFetch() *sequence {
 	return nil
 }
 
-// readAgain lets a fetch read the rows of a key after a position again, for all
-// destinations.
+// readAgain asks for a key fetch of the rows after a position, for all destinations.
 func (l *loop) readAgain(key string, lane Lane, after int64) {
 	for _, d := range l.destinations {
 		s := d.sequence(key, lane)
@@ -82,17 +105,26 @@ func (l *loop) leaveRest(s *sequence, after int64) {
 	l.queueKeyFetch(s)
 }
 
-// queueKeyFetch puts a sequence in the queue for a fetch of its key if it needs one.
+// queueKeyFetch puts a sequence into its destination's fetchQueue, if it needs a key fetch.
 func (l *loop) queueKeyFetch(s *sequence) {
-	if !s.inFetchQueue && !s.fetching && l.needsFetch(s) {
+	if s.inFetchQueue || s.fetching {
+		return
+	}
+	if l.needsFetch(s) {
 		s.inFetchQueue = true
 		s.to.fetchQueue = append(s.to.fetchQueue, s)
 	}
 }
 
-// needsFetch reports whether it is time to read the next rows of a sequence by a fetch
-// of its key.
+// needsFetch reports whether it is time for a key fetch of the sequence's next rows.
 func (l *loop) needsFetch(s *sequence) bool {
-	return s.moreInTable && s.awaits == nil && len(s.entries) <= s.to.rowsPerKey()/4 &&
-		l.failing[s.key] == 0 && l.ownsLane(s.lane) && s.to.sequences[s.key] == s
+	if !s.moreInTable || s.awaits != nil {
+		return false
+	}
+	if runsLow := len(s.entries) <= s.to.rowsPerKey()/4; !runsLow {
+		return false
+	}
+
+	mayPublish := l.failing[s.key] == 0 && l.ownsLane(s.lane)
+	return mayPublish && s.isCurrent()
 }

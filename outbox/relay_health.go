@@ -14,7 +14,8 @@ import (
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
-// Shorter troubles than these are normal: a conflict on a cluster, or a new connection.
+// Health doesn't report failures that end within these times. Short failures are normal: a
+// conflict on a cluster, or a new connection.
 const (
 	databasePatience    = 5 * time.Second
 	destinationPatience = 3 * time.Second
@@ -58,17 +59,18 @@ type health struct {
 	concerns map[any]concern // by databaseCall, by *topic, by the first *entry of a call of Publish, or by lanesMissing
 }
 
-// A concern becomes a problem unless it ends in time. So a call that never returns is
-// reported, too.
+// A concern is a running call or a failure. It becomes a problem unless it ends in time. So a
+// call that never returns is reported, too.
 type concern struct {
 	problem
-	from time.Time
+	from time.Time // when it becomes a problem
 }
 
 // standstill knows whether the process has stood still.
 func (h *health) standstill() *standstill.Watch { return h.process.Load() }
 
-// expect begins a concern, unless the subject has one.
+// expect begins a concern that must end within the given time. If the subject has a concern
+// already, the older concern stays.
 func (h *health) expect(subject any, within time.Duration, p problem) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -107,6 +109,7 @@ func (h *health) endAll() {
 func (h *health) problems(now time.Time) (found []problem) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	oldest := map[string]concern{}
 	for _, c := range h.concerns {
 		if now.Before(c.from) || h.standstill().Explains(c.from) {
@@ -116,6 +119,7 @@ func (h *health) problems(now time.Time) (found []problem) {
 			oldest[c.summary] = c
 		}
 	}
+
 	for _, summary := range slices.Sorted(maps.Keys(oldest)) {
 		found = append(found, oldest[summary].problem)
 	}
@@ -136,8 +140,8 @@ func (h *health) publishing(first *entry, limit time.Duration) {
 	h.expect(first, limit+toReturn, problem{"a call of Publish is blocked", errBlocked})
 }
 
-// noteOutage is called after a call that began at that time and got no answer for a topic.
-// Only a failure reports the outage: a pause that the destination has asked for doesn't.
+// noteOutage tells Health about a call that got no answer for a topic. Only such a call can make
+// the outage a problem. Time alone can't, because the destination may have asked for the pause.
 func (l *loop) noteOutage(d *destination, name string, t *topic, began time.Time, err error) {
 	if t.silentSince.IsZero() {
 		t.silentSince = began
@@ -145,6 +149,7 @@ func (l *loop) noteOutage(d *destination, name string, t *topic, began time.Time
 	if time.Since(t.silentSince) < destinationPatience {
 		return
 	}
+
 	if !errors.Is(err, broker.ErrOutage) {
 		err = fmt.Errorf("%w: %w", broker.ErrOutage, err)
 	}

@@ -12,9 +12,13 @@ type entry struct {
 	to       *destination
 	sequence *sequence // nil without an ordering key
 	complete bool      // its content has been read
-	readAt   time.Time // when that was
+	readAt   time.Time // when its content was read
 	dueAgain bool      // Wake has released its row before the answer of Settle came
 }
+
+// inMemory reports whether the loop still has this entry. A row that is dropped and listed again
+// gets a new entry.
+func (l *loop) inMemory(e *entry) bool { return l.entries[e.Position] == e }
 
 // add takes an entry into memory.
 func (l *loop) add(e *entry) {
@@ -33,7 +37,7 @@ func (e *entry) freeRoom() {
 	e.to.bytes -= e.Size
 }
 
-// withdraw removes an entry from those that wait.
+// withdraw ends the wait of an entry that won't be published. The entry stays in loop.entries.
 func (e *entry) withdraw() {
 	e.freeRoom()
 	if s := e.sequence; s != nil {
@@ -42,7 +46,8 @@ func (e *entry) withdraw() {
 	}
 }
 
-// drop forgets a waiting entry. Its row stays in the table.
+// drop forgets a waiting entry. Its row stays in the table. The caller removes the entry from its
+// sequence, or from destination.keyless.
 func (l *loop) drop(e *entry) {
 	delete(l.entries, e.Position)
 	e.freeRoom()
@@ -62,11 +67,14 @@ func (l *loop) dropAll(s *sequence) {
 
 // dropLane forgets the waiting entries of a lane.
 func (l *loop) dropLane(lane Lane) {
+	// An entry without an ordering key is in no list of its destination until it is complete.
 	for _, e := range l.unread {
-		if e.sequence == nil && e.Lane == lane && l.entries[e.Position] == e {
+		keylessInLane := e.sequence == nil && e.Lane == lane
+		if keylessInLane && l.inMemory(e) {
 			l.drop(e)
 		}
 	}
+
 	for _, d := range l.destinations {
 		d.keyless = slices.DeleteFunc(d.keyless, func(e *entry) bool {
 			if e.Lane != lane {
@@ -75,6 +83,7 @@ func (l *loop) dropLane(lane Lane) {
 			l.drop(e)
 			return true
 		})
+
 		for _, s := range d.sequences {
 			if s.lane == lane {
 				l.dropAll(s)

@@ -11,29 +11,41 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
-// A topic is what a destination remembers about a topic that had an outage. A
-// destination can be unavailable for one topic, and take the messages of others: for
-// example, a partition has no leader, or one receiver behind a gateway restarts.
+// A topic is a destination's record of a topic that had an outage. A destination can be
+// unavailable for one topic, and take the messages of other topics: for example, a partition has
+// no leader, or one receiver behind a gateway restarts.
+//
+// An outage goes like this:
+//
+//  1. A call of Publish neither confirms nor refuses any message of the topic, or asks for a
+//     pause. The topic becomes unavailable, and its new rows stay in the table (topicUnavailable).
+//  2. After each pause, the relay sends a single message to test the topic (probe).
+//  3. If the outage lasts, most of the topic's rows leave memory, to make room for other topics
+//     (dropTopic).
+//  4. A call gets an answer. The scan goes back to the first row that was left in the table
+//     (topicAvailable).
 type topic struct {
-	backoff   backoff // as long as it lasts, the topic is unavailable
-	firstLeft int64   // the first row that was left in the table because of that; 0: none
-	admitsOne bool    // one more row may come into memory, to try with
-	empty     bool    // there is no row in memory to try with
+	backoff   backoff // the topic is unavailable as long as this has failures
+	firstLeft int64   // the first row that was left in the table because of the outage; 0: none
+	admitsOne bool    // one more row may come into memory, for a probe
+	empty     bool    // the last probe found no row in memory
 
-	silentSince time.Time // when the first of the calls began that got no answer; zero: there are none
+	silentSince time.Time // when the first unanswered call began; zero: there is none
 
-	// A message that meets outages again and again, while others get through,
-	// breaks the receiver itself.
-	answered time.Time           // when the last call began that got an answer for others
-	outages  map[int64]time.Time // by position: the message's last outage
+	// These fields are for breaksReceiver.
+	answered time.Time           // when the last call began that got an answer for the topic
+	outages  map[int64]time.Time // the last outage of each message, by position
 }
 
 const (
-	// After dropAfterFailures failed tries the rows of a topic are dropped from memory.
-	// rowsForProbes of them stay, to try with.
-	dropAfterFailures, rowsForProbes = 3, 4
+	// dropAfterFailures is how many calls must fail before a topic's rows are dropped from memory.
+	dropAfterFailures = 3
+
+	// rowsForProbes is how many rows stay then, for probes. A sequence counts as one row.
+	rowsForProbes = 4
 )
 
+// unavailable may be called on nil, which stands for a topic without an outage.
 func (t *topic) unavailable() bool { return t != nil && t.backoff.failures > 0 }
 
 // hasRoom reports whether a row of the topic may come into memory.
@@ -42,32 +54,39 @@ func (t *topic) hasRoom() bool { return !t.unavailable() || t.admitsOne }
 // accepted is called when a row of the topic has come into memory.
 func (t *topic) accepted() { t.admitsOne = false }
 
-// completed is called when the content of such a row has been read.
+// completed is called when the content of a row of the topic has been read. If the last probe
+// had no row to send, the next probe is due at once.
 func (t *topic) completed() {
 	if t.empty {
-		t.backoff.until = time.Time{} // it is tried at once
+		t.backoff.until = time.Time{}
 	}
 	t.empty = false
 }
 
-// leave remembers that a row was left in the table.
+// leaveRow remembers that a row was left in the table.
 func (t *topic) leaveRow(position int64) { t.firstLeft = lower(t.firstLeft, position) }
 
 // available reports whether a row may be published now.
 func (d *destination) available(row *Row) bool { return !d.topics[row.Message.Topic].unavailable() }
 
-// isOutage reports whether an error is not about the message. A destination
-// that is a database has yekbar's errors for that, such as ErrSchema.
+// isOutage reports whether an error is not the fault of the message. A destination that is a
+// database reports an outage with yekbar's errors, such as ErrSchema.
 func isOutage(err error) bool {
-	return err != nil && (errors.Is(err, broker.ErrOutage) || !yekbar.CountsAsAttempt(err) || errors.Is(err, broker.ErrClosed) ||
-		errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded))
+	if err == nil {
+		return false
+	}
+	return errors.Is(err, broker.ErrOutage) ||
+		!yekbar.CountsAsAttempt(err) ||
+		errors.Is(err, broker.ErrClosed) ||
+		errors.Is(err, context.Canceled) ||
+		errors.Is(err, context.DeadlineExceeded)
 }
 
-// A topicResult is what one call of Publish tells about a topic.
+// A topicResult sums up one call of Publish for one topic.
 type topicResult struct {
 	answered bool          // some message was confirmed or refused
-	outage   error         // the first one; nil: there was none
-	pause    time.Duration // that the destination asked for
+	outage   error         // the first error that is an outage; nil: there was none
+	pause    time.Duration // the longest pause that the destination asked for
 }
 
 func resultsByTopic(entries []*entry, errs []error) map[string]*topicResult {
@@ -78,10 +97,12 @@ func resultsByTopic(entries []*entry, errs []error) map[string]*topicResult {
 			r = &topicResult{}
 			results[e.Message.Topic] = r
 		}
+
 		if !isOutage(errs[i]) {
 			r.answered = true
 			continue
 		}
+
 		if r.outage == nil {
 			r.outage = errs[i]
 		}
@@ -92,96 +113,127 @@ func resultsByTopic(entries []*entry, errs []error) map[string]*topicResult {
 	return results
 }
 
-// noteAnswers remembers which topics got an answer in a call that began at that time.
+// noteAnswers remembers which topics got an answer in a call, for Health and for breaksReceiver.
+// It makes the record of a topic at its first outage.
 func (l *loop) noteAnswers(d *destination, results map[string]*topicResult, began time.Time) {
 	for name, r := range results {
 		t := d.topics[name]
-		if t == nil && r.outage != nil {
+		if t == nil {
+			if r.outage == nil {
+				continue
+			}
 			t = &topic{outages: map[int64]time.Time{}}
 			d.topics[name] = t
 		}
-		switch {
-		case t == nil:
-		case r.answered:
-			l.endOutage(t)
-			if began.After(t.answered) {
-				t.answered = began
-			}
-		default:
+
+		if !r.answered {
 			l.noteOutage(d, name, t, began, r.outage)
+			continue
+		}
+
+		l.endOutage(t)
+		if began.After(t.answered) {
+			t.answered = began
 		}
 	}
 }
 
-// breaksReceiver reports whether an outage counts as a failed attempt of the message.
-// It does if the message had an outage before, and others of its topic have got an
-// answer since then. together is the number of messages in the call.
-func (d *destination) breaksReceiver(e *entry, err error, together int) bool {
-	if _, asksForTime := yekbar.RetryPause(err); asksForTime || !yekbar.CountsAsAttempt(err) {
+// breaksReceiver notes an outage of a message, and reports whether it counts as a failed attempt.
+// It counts if the message had an outage before, and other messages of its topic have got an
+// answer since then. Such a message breaks the receiver itself, and would be repeated for ever.
+func (d *destination) breaksReceiver(e *entry, err error, messagesInCall int) bool {
+	_, asksForPause := yekbar.RetryPause(err)
+	if asksForPause || !yekbar.CountsAsAttempt(err) {
 		return false
 	}
+
 	// A call that ran out of time says nothing about one of many messages.
-	if !errors.Is(err, broker.ErrOutage) && together > 1 {
+	if !errors.Is(err, broker.ErrOutage) && messagesInCall > 1 {
 		return false
 	}
+
 	t := d.topics[e.Message.Topic]
-	last, again := t.outages[e.Position]
+	lastOutage, hadOutage := t.outages[e.Position]
 	t.outages[e.Position] = time.Now()
-	return again && t.answered.After(last)
+	return hadOutage && t.answered.After(lastOutage)
+}
+
+// forgetOutageOf removes the note of breaksReceiver about a message that is sent or dead.
+func (d *destination) forgetOutageOf(e *entry) {
+	if t := d.topics[e.Message.Topic]; t != nil {
+		delete(t.outages, e.Position)
+	}
 }
 
 // updateTopics decides which topics are unavailable after a call.
 func (l *loop) updateTopics(d *destination, results map[string]*topicResult, now time.Time) {
 	for name, r := range results {
 		t := d.topics[name]
-		switch {
-		case t == nil:
-		case r.answered && r.pause == 0:
+		if t == nil {
+			continue
+		}
+
+		// A call that fails during the pause was already running when the outage began. It doesn't
+		// lengthen the pause.
+		pausing := t.unavailable() && now.Before(t.backoff.until)
+		if pausing && !r.answered {
+			continue
+		}
+
+		if r.answered && r.pause == 0 {
 			l.topicAvailable(d, name, t)
-		case !r.answered && t.unavailable() && now.Before(t.backoff.until):
-			// The call was running when the outage began.
-		default:
+		} else {
 			l.topicUnavailable(d, name, t, r, now)
 		}
 	}
 }
 
+// topicUnavailable pauses a topic until its next probe. It logs each cause of an outage once.
 func (l *loop) topicUnavailable(d *destination, name string, t *topic, r *topicResult, now time.Time) {
 	isDown := !r.answered && !l.health.standstill().Recovering()
 	if isDown && d.reported.IsZero() {
 		d.reported = now
 	}
 	if isDown && d.causes.IsNew(r.outage) {
-		l.config.Logger.Warn("yekbar/outbox: a destination is unavailable; the relay tries again until it answers, and counts no attempts", "relay", l.config.Name, "destination", d.name, "topic", name, "error", r.outage)
+		l.config.Logger.Warn("yekbar/outbox: a destination is unavailable; the relay tries again until it answers, and counts no attempts",
+			"relay", l.config.Name, "destination", d.name, "topic", name, "error", r.outage)
 	}
-	if t.backoff.failed(now) {
+
+	if first := t.backoff.failed(now); first {
 		d.unavailable++
 	}
-	if r.answered { // it takes some, and asks for time then
+	if r.answered {
+		// The destination takes some messages, and then asks for a pause. It is not down, so
+		// these failures don't add up.
 		t.backoff.failures = 1
 	}
 	if until := now.Add(r.pause); until.After(t.backoff.until) {
 		t.backoff.until = until
 	}
+
 	t.admitsOne = true
 	if t.backoff.failures >= dropAfterFailures {
 		l.dropTopic(d, name, t)
 	}
 }
 
+// topicAvailable ends the outage of a topic. Its record stays as long as breaksReceiver needs it.
 func (l *loop) topicAvailable(d *destination, name string, t *topic) {
 	if t.unavailable() {
 		t.backoff = backoff{}
 		t.admitsOne = false
 		t.empty = false
 		d.readTopicAgain(t)
+
 		d.unavailable--
 		if d.unavailable == 0 && !d.reported.IsZero() {
-			l.config.Logger.Info("yekbar/outbox: a destination is available again", "relay", l.config.Name, "destination", d.name, "after", time.Since(d.reported))
+			l.config.Logger.Info("yekbar/outbox: a destination is available again",
+				"relay", l.config.Name, "destination", d.name, "after", time.Since(d.reported))
 			d.reported = time.Time{}
 			d.causes = warning.Causes{}
 		}
 	}
+
 	if len(t.outages) == 0 {
 		delete(d.topics, name)
 	}
@@ -193,8 +245,11 @@ func (d *destination) readTopicAgain(t *topic) {
 	if t.firstLeft == 0 {
 		return
 	}
+
 	d.rewind(t.firstLeft)
 	t.firstLeft = 0
+
+	// The scan would skip the rows of a sequence that still has moreInTable set.
 	for _, s := range d.sequences {
 		if s.awaits == t {
 			s.moreInTable = false
@@ -204,49 +259,53 @@ func (d *destination) readTopicAgain(t *topic) {
 	}
 }
 
-// dropTopic leaves the rows of an unavailable topic in the table, except for
-// some to try with.
+// dropTopic drops the rows of an unavailable topic from memory, except for a few for probes.
 func (l *loop) dropTopic(d *destination, name string, t *topic) {
-	kept := 0
-	leaves := func(e *entry) bool {
+	seen := 0
+	isSurplus := func(e *entry) bool {
 		if e.Message.Topic != name {
 			return false
 		}
-		kept++
-		if kept <= rowsForProbes {
-			return false
-		}
-		t.leaveRow(e.Position)
-		return true
+		seen++
+		return seen > rowsForProbes
 	}
+
+	// The list is cloned because dropAll removes sequences from it.
 	for _, s := range slices.Clone(d.ready) {
 		first := s.entries[0]
-		if !leaves(first) {
+		if !isSurplus(first) {
 			continue
 		}
+		t.leaveRow(first.Position)
 		l.dropAll(s)
+
+		// If the table may have an earlier row of the key, that row comes first. Then the sequence
+		// waits for a key fetch, and not for the topic.
 		if s.moreInTable && s.readTo < first.Position {
-			l.queueKeyFetch(s) // an earlier row comes first, and the sequence waits for that
+			l.queueKeyFetch(s)
 			continue
 		}
 		s.leaveAfter(first.Position - 1)
 		s.awaits = t
 	}
+
 	d.keyless = slices.DeleteFunc(d.keyless, func(e *entry) bool {
-		if !leaves(e) {
+		if !isSurplus(e) {
 			return false
 		}
+		t.leaveRow(e.Position)
 		l.drop(e)
 		return true
 	})
 }
 
-// probe tries one message of each unavailable topic whose pause is over. They
-// have a call of their own, which may take as long as a call can.
+// probe sends one message of each unavailable topic whose pause is over. These messages share a
+// call of their own, with the usual time limit. It can start even if RelayConfig.InFlight is reached.
 func (l *loop) probe(d *destination, now time.Time) {
 	if d.unavailable == 0 || d.probing {
 		return
 	}
+
 	due := map[string]*topic{}
 	for name, t := range d.topics {
 		if t.unavailable() && !now.Before(t.backoff.until) {
@@ -256,18 +315,28 @@ func (l *loop) probe(d *destination, now time.Time) {
 	if len(due) == 0 {
 		return
 	}
-	entries := l.take(d, d.batch, 1, func(row *Row) bool {
+
+	// Each topic is removed from due with its first row, so it gets only one.
+	const perKey = 1
+	entries := l.take(d, d.batch, perKey, func(row *Row) bool {
 		_, ok := due[row.Message.Topic]
 		delete(due, row.Message.Topic)
 		return ok
 	})
-	for _, t := range due { // no row of these is in memory
-		if t.empty { // nor has the scan found one: they were discarded, or another relay has them
+
+	// The remaining topics got no row from memory, so the scan must find a row for each.
+	for _, t := range due {
+		if t.empty {
+			// The scan has found none since the last probe. The rows were discarded, or another
+			// relay has them.
 			l.endOutage(t)
 		}
-		t.admitsOne, t.empty, t.backoff.until = true, true, now.Add(maxPause)
+		t.admitsOne = true
+		t.empty = true
+		t.backoff.until = now.Add(maxPause)
 		d.readTopicAgain(t)
 	}
+
 	if len(entries) > 0 {
 		d.probing = true
 		l.send(d, entries, func() { d.probing = false })

@@ -2,7 +2,19 @@ package outbox
 
 import "time"
 
-// A placement says what becomes of a row that a fetch has listed.
+// A placement says whether a listed row comes into memory, or else which fetch reads it later.
+//
+// No row may be overlooked. So for every row that may be published, one of these is true:
+//
+//  1. It is in memory, among the entries.
+//  2. It is above its destination's cursor. The scan will read it (scanNew, scanRest).
+//  3. Its ordering key had no room in memory. A key fetch will read it (fetchKey).
+//  4. Its topic is unavailable. When the topic is available again, the cursor goes back to
+//     this row (readTopicAgain).
+//  5. Its key is held because an earlier message failed. The table says when the key goes on
+//     (wakeDue).
+//  6. It was committed after the scan had passed its position. A recheck finds it (recheckLate).
+//     If the next row of its key is listed first, the key is read again (readKeyAgain).
 type placement int
 
 const (
@@ -14,8 +26,8 @@ const (
 	// readKeyAgain: an earlier row of its key was committed after the scan had
 	// passed its position. The key is read again from its beginning.
 	readKeyAgain
-	// waitForKey: the table has earlier rows of its sequence. A fetch of the key
-	// reads them first.
+	// waitForKey: the table has earlier rows of its sequence, or the sequence has no room.
+	// A key fetch reads the rows in order.
 	waitForKey
 	// waitForScan: the destination's cursor has not come so far.
 	waitForScan
@@ -25,17 +37,31 @@ const (
 	stopScan
 )
 
-// choosePlacement decides about a listed row. s is its sequence, nil if there is none.
+// choosePlacement decides about a listed row, and changes nothing. s is the row's sequence, or
+// nil if there is none.
 func (l *loop) choosePlacement(row *Row, d *destination, s *sequence) placement {
-	switch {
-	case !l.ownsLane(row.Lane), l.entries[row.Position] != nil, l.failing[row.Message.OrderingKey] > 0:
+	if !l.ownsLane(row.Lane) || l.entries[row.Position] != nil {
 		return ignore
-	case row.Before != 0 && l.entries[row.Before] == nil && !l.leftInTable.has(row.Before):
+	}
+	if l.failing[row.Message.OrderingKey] > 0 {
+		return ignore
+	}
+
+	// The row must not overtake an earlier row that is still in the table.
+	missedPrevious := row.Before != 0 && l.entries[row.Before] == nil && !l.leftInTable.has(row.Before)
+	aheadOfScan := row.Position > d.cursor && !d.advancing
+	fromKeyFetch := s != nil && s.fetching
+	switch {
+	case missedPrevious:
 		return readKeyAgain
 	case s != nil && s.moreInTable:
 		return waitForKey
-	case row.Position > d.cursor && !d.advancing && (s == nil || !s.fetching):
+	case aheadOfScan && !fromKeyFetch:
 		return waitForScan
+	}
+
+	// The destination, the topic and the key must all have room.
+	switch {
 	case d.full():
 		return stopScan
 	case !d.topics[row.Message.Topic].hasRoom():
@@ -46,14 +72,15 @@ func (l *loop) choosePlacement(row *Row, d *destination, s *sequence) placement 
 	return accept
 }
 
-// place takes a listed row into memory, or leaves it in the table. Then it
-// remembers what will read the row again.
+// place takes a listed row into memory, or makes sure that a later fetch lists it again.
 func (l *loop) place(row *Row) {
-	d, key := l.destination(row.Message.Topic), row.Message.OrderingKey
+	d := l.destination(row.Message.Topic)
+	key := row.Message.OrderingKey
 	s := d.sequences[key]
 	if s != nil && l.ownsLane(row.Lane) {
 		s.lane = row.Lane
 	}
+
 	switch l.choosePlacement(row, d, s) {
 	case ignore:
 		return
@@ -66,6 +93,7 @@ func (l *loop) place(row *Row) {
 		l.leaveRest(s, 0)
 		return
 	case waitForScan:
+		// The cursor is before the row, so the scan will list it again.
 	case waitForKey:
 		l.leaveRest(s, row.Position-1)
 	case waitForTopic:
@@ -84,6 +112,8 @@ func (l *loop) place(row *Row) {
 			d.advancing = false
 		}
 	}
+
+	// The next row of the key names this row in Row.Before. It must not pass for a late commit.
 	if key != "" {
 		l.leftInTable.add(row.Position)
 	}
@@ -98,6 +128,7 @@ func (l *loop) accept(row *Row, d *destination) {
 	if t := d.topics[row.Message.Topic]; t != nil {
 		t.accepted()
 	}
+
 	l.add(e)
 	if row.Complete {
 		l.markComplete(e)
@@ -106,12 +137,15 @@ func (l *loop) accept(row *Row, d *destination) {
 	}
 }
 
-// markComplete is called when the content of an entry has been read.
+// markComplete lets an entry be published, now that its content has been read. An entry that can
+// never be published is declared dead.
 func (l *loop) markComplete(e *entry) {
-	e.complete, e.readAt = true, time.Now()
+	e.complete = true
+	e.readAt = time.Now()
 	if t := e.to.topics[e.Message.Topic]; t != nil {
 		t.completed()
 	}
+
 	switch {
 	case e.to.publisher == nil || e.Unreadable != nil:
 		l.refuse(e)
@@ -122,8 +156,8 @@ func (l *loop) markComplete(e *entry) {
 	}
 }
 
-// dropVanished forgets an entry whose row is no longer to be published. The row may hold its
-// key now, so the key is read again.
+// dropVanished forgets an entry whose row Read did not return: it must not be published now.
+// The row may hold back its key, so the key is read again.
 func (l *loop) dropVanished(e *entry) {
 	delete(l.entries, e.Position)
 	e.withdraw()

@@ -2,31 +2,32 @@ package outbox
 
 import "time"
 
-// A poll says when the relay looks for new rows. The pause doubles as long as
-// there are none.
+// A poll says when the relay looks for new rows. The pause doubles as long as there are none.
 //
-// Other processes can't ring the bell. So, unless the user has set PollMax, the relay also
-// quickReads at the table between two polls. A glance is one statement: neither a recheck nor
-// Wake goes with it. Unlike a notification, it works on every database and through a
-// pooler, needs no connection of its own, and costs the writers nothing.
+// Other processes can't ring the bell. So, unless the user has set PollMax, the relay also makes
+// quick reads between two polls. A quick read is one statement: neither a recheck nor Wake goes
+// with it. Unlike a notification, it works on every database and through a pooler, needs no
+// connection of its own, and costs the writers nothing.
 type poll struct {
-	now      bool // at once
-	at       time.Time
-	pause    time.Duration
-	min, max time.Duration
+	now      bool          // poll at once
+	at       time.Time     // otherwise, when to poll
+	pause    time.Duration // the current pause between two polls
+	min, max time.Duration // the bounds of pause
 
 	quickReads  bool
 	quickReadAt time.Time
 	busyAt      time.Time     // when the last new row was listed, or the last lane was taken
-	took        time.Duration // of the last list
+	took        time.Duration // how long the last poll or quick read took
 }
 
 const (
-	// The pause before a glance is busyPause, and idlePause after idleAfter without a new row or lane.
+	// The pause before a quick read is busyPause. When the relay has got no new row or lane for
+	// idleAfter, it is idlePause.
 	busyPause = 100 * time.Millisecond
 	idlePause = 500 * time.Millisecond
 	idleAfter = 20 * time.Second
-	// Glances may take about a tenth of the time.
+
+	// quickReadFactor limits quick reads to about a tenth of the time.
 	quickReadFactor = 10
 )
 
@@ -34,22 +35,25 @@ func (p *poll) due(now time.Time) bool { return p.now || !now.Before(p.at) }
 
 func (p *poll) quickReadDue(now time.Time) bool { return p.quickReads && !now.Before(p.quickReadAt) }
 
-// planQuickRead sets the time of the next glance, after a poll or a glance that took so long.
+// planQuickRead schedules the next quick read. took is the duration of the read that just ended.
 func (p *poll) planQuickRead(took time.Duration, now time.Time) {
 	if !p.quickReads {
 		return
 	}
+
 	pause := busyPause
 	if now.Sub(p.busyAt) > idleAfter {
 		pause = idlePause
 	}
-	usual := min(took, p.took) // one slow answer says little
+
+	// One slow answer says little about the database, so the faster of the last two counts.
+	usual := min(took, p.took)
 	p.quickReadAt = now.Add(max(pause, p.min, quickReadFactor*usual))
 	p.took = took
 }
 
-// listed sets the time of the next look, after one that found so many new rows. more
-// says that there are more.
+// listed schedules the next poll, after a page with this number of new rows. If the table may
+// have more rows, the next poll is due at once.
 func (p *poll) listed(rows int, more bool, now time.Time) {
 	p.now = p.now || more
 	if rows > 0 {

@@ -14,7 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
-// quietLists is how often a relay may list rows in 10 s. Half of that is for glances.
+// quietLists is how often a relay may list rows in 10 s. Half of that is for quick reads.
 const quietLists = 200
 
 // staysQuiet checks that a relay with nothing to do lists rows rarely.

@@ -7,12 +7,12 @@ import (
 )
 
 const (
-	// maxRecordBatch is how many results are recorded at once.
+	// maxRecordBatch is how many results one call of Settle records.
 	maxRecordBatch = 4000
-	// maxWaitingResults is how many results may wait for that. With more the relay
-	// reads no new rows.
-	maxWaitingResults = 5 * maxRecordBatch
-	// maxWaitingResultBytes is the same limit for the bytes of their rows.
+
+	// The relay reads no new rows while this many results wait to be recorded, or while their
+	// rows have this many bytes.
+	maxWaitingResults     = 5 * maxRecordBatch
 	maxWaitingResultBytes = bytesInMemory / 4
 )
 
@@ -22,71 +22,104 @@ func (l *loop) addResult(s Settled) {
 	l.results = append(l.results, s)
 }
 
-// record writes results into the table, one call at a time. Results that come
-// meanwhile go with the next one.
+// record starts a call of Settle, which writes results into the table. One call runs at a time.
+// Results that come meanwhile go with the next call.
+//
+// Until Settle commits, only this process knows that a message was sent. If the process dies
+// first, the next relay publishes the message again.
 func (l *loop) record() {
 	if l.recording || len(l.results) == 0 {
 		return
 	}
-	l.recording = true
+
 	n := min(len(l.results), maxRecordBatch)
 	batch := slices.Clone(l.results[:n])
 	l.results = shift(l.results, n)
+
+	l.recording = true
 	l.call(func() func() {
 		var lost int
 		err := l.ask(callSettle, func(ctx context.Context) (err error) {
 			lost, err = l.queue.Settle(ctx, batch, l.config.Keep > 0)
 			return err
 		})
+
 		return func() {
 			l.recording = false
 			if !l.answered(callSettle, err) {
+				// The entries stay in memory, so this relay doesn't publish them again while
+				// it repeats the call.
 				l.results = append(batch, l.results...)
 				return
 			}
-			if lost > 0 && !l.health.standstill().Recovering() {
-				l.config.Logger.Warn("yekbar/outbox: some results were not recorded: the relay's lease had ended, or a person had changed the messages", "relay", l.config.Name, "messages", lost)
-			}
-			for _, s := range batch {
-				l.resultBytes -= s.Size
-				if l.fetching {
-					l.finished = append(l.finished, s)
-				} else {
-					l.forgetRecorded(s)
-				}
-				switch {
-				case !s.Sent:
-					l.wakeBy(time.Now().Add(s.Next))
-				case s.Attempts > 0: // its key may wait for it
-					l.wakeBy(time.Now())
-				}
-			}
+			l.handleRecorded(batch, lost)
 		}
 	})
 }
 
-// forgetRecorded forgets a message whose result is recorded. If a fetch was running
-// then, this waits until it has ended, for the fetch may have listed the row.
+// handleRecorded follows a call of Settle that succeeded. lost is how many results the table
+// did not take.
+func (l *loop) handleRecorded(batch []Settled, lost int) {
+	if lost > 0 && !l.health.standstill().Recovering() {
+		l.config.Logger.Warn("yekbar/outbox: some results were not recorded: the relay's lease had ended, or a person had changed the messages",
+			"relay", l.config.Name, "messages", lost)
+	}
+
+	for _, s := range batch {
+		l.resultBytes -= s.Size
+
+		// A running fetch may have listed the row before its result was recorded. Without its
+		// entry the row would look new, and be published again. So the entry stays until endFetch.
+		if l.fetching {
+			l.finished = append(l.finished, s)
+		} else {
+			l.forgetRecorded(s)
+		}
+
+		switch {
+		case !s.Sent:
+			l.wakeBy(time.Now().Add(s.Next))
+		case s.Attempts > 0:
+			// A retry has succeeded. The later rows of its key may wait for Wake to release them.
+			l.wakeBy(time.Now())
+		}
+	}
+}
+
+// forgetRecorded removes a row from memory after its result was recorded.
 func (l *loop) forgetRecorded(s Settled) {
 	key := s.Message.OrderingKey
-	if e := l.entries[s.Position]; e != nil && e.dueAgain && key == "" { // a key is read again below
+
+	// If Wake has released the row for its retry already, the scan must go back to the row. A row
+	// with an ordering key doesn't need the scan: resumeKey reads its key again.
+	e := l.entries[s.Position]
+	dueAgain := e != nil && e.dueAgain
+	if dueAgain && key == "" {
 		e.to.rewind(s.Position)
 	}
 	delete(l.entries, s.Position)
-	if s.Sent || key == "" {
-		return
+
+	if !s.Sent && key != "" {
+		l.resumeKey(key, s.Lane.Number)
 	}
+}
+
+// resumeKey counts a failure of a key as recorded. After the last such failure the key is read
+// again, because the table now knows which of its rows are held back.
+func (l *loop) resumeKey(key string, laneNumber int) {
 	l.failing[key]--
 	if l.failing[key] > 0 {
 		return
 	}
 	delete(l.failing, key)
+
+	// A late call of Wake may release the key's rows unnoticed, and then no fetch is planned for
+	// them. They must not count as known, or the next row of the key would overtake them.
 	if time.Now().Before(l.lateWakeUntil) {
-		// Its key's rows may be released unnoticed. Then the next row of the key must not
-		// rely on their being read.
 		l.leftInTable = positions{}
 	}
-	if lane := l.lanes[s.Lane.Number]; lane != nil && !lane.leaving {
+
+	if lane := l.lanes[laneNumber]; lane != nil && !lane.leaving {
 		l.readAgain(key, lane.Lane, 0)
 	}
 }

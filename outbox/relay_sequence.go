@@ -1,8 +1,6 @@
 package outbox
 
-import (
-	"slices"
-)
+import "slices"
 
 // A sequence is the messages of one ordering key for one destination. They are
 // published in the order of their positions.
@@ -10,18 +8,18 @@ type sequence struct {
 	key        string
 	lane       Lane
 	to         *destination
-	entries    []*entry // in order, without those that are being published
-	publishing bool     // the next ones wait until that call has ended
-	ready      bool     // it is in destination.ready
+	entries    []*entry // the waiting entries, in order
+	publishing bool     // a call of Publish has messages of the sequence; the entries wait for its end
+	ready      bool     // the sequence is in destination.ready
 
-	// more: the table has more rows of this sequence, after the position readTo.
-	// The scan passes them by. They are read by a fetch of this key or, when
-	// awaits is set, as soon as that topic is available again.
+	// moreInTable says that the table has more rows of this sequence, after the position readTo.
+	// The scan skips these rows, and a key fetch reads them. If awaits is set, they are read only
+	// when that topic is available again.
 	moreInTable  bool
 	readTo       int64
 	awaits       *topic
-	inFetchQueue bool // it is in destination.inFetchQueue
-	fetching     bool // a fetch of its key is running
+	inFetchQueue bool // the sequence is in destination.fetchQueue
+	fetching     bool // a key fetch is running for the sequence
 }
 
 // sequence returns the sequence of an ordering key. If there is none, it makes one.
@@ -55,21 +53,28 @@ func (s *sequence) updateReady() {
 	s.ready = ready
 }
 
-// leave remembers that the table has more rows of the sequence after a position.
-func (s *sequence) leaveAfter(after int64) {
+// leaveAfter remembers that the table has more rows of the sequence after a position. If an
+// earlier position is remembered already, the earlier position stays.
+func (s *sequence) leaveAfter(position int64) {
 	if s.moreInTable {
-		after = min(after, s.readTo)
+		position = min(position, s.readTo)
 	}
 	s.moreInTable = true
+	s.readTo = position
+
 	if s.awaits != nil {
-		s.awaits.leaveRow(after + 1)
+		s.awaits.leaveRow(position + 1)
 	}
-	s.readTo = after
 }
 
 // forgetIfDone forgets a sequence that has no rows any more.
 func (s *sequence) forgetIfDone() {
-	if len(s.entries) == 0 && !s.publishing && !s.moreInTable && s.to.sequences[s.key] == s {
+	done := len(s.entries) == 0 && !s.publishing && !s.moreInTable
+	if done && s.isCurrent() {
 		delete(s.to.sequences, s.key)
 	}
 }
+
+// isCurrent reports whether the destination still has this sequence. A forgotten sequence can
+// linger in fetchQueue or in a running fetch, while its key has a new sequence.
+func (s *sequence) isCurrent() bool { return s.to.sequences[s.key] == s }

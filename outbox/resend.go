@@ -15,6 +15,7 @@ func toStore(ms []*yekbar.Message) []*yekbar.Message {
 	if !slices.ContainsFunc(ms, func(m *yekbar.Message) bool { return m.Resend != "" }) {
 		return ms
 	}
+
 	stored := make([]*yekbar.Message, len(ms))
 	for i, m := range ms {
 		stored[i] = m

@@ -39,10 +39,13 @@ func (r Route) matches(topic string) bool {
 		if p == ">" {
 			return rest != ""
 		}
+
 		part, after, more := strings.Cut(rest, ".")
-		if part == "" || (p != "*" && p != part) {
+		partMatches := part != "" && (p == "*" || p == part)
+		if !partMatches {
 			return false
 		}
+
 		rest = after
 		if more && after == "" {
 			return false // the topic ends with a dot
