@@ -2,24 +2,44 @@
 // them commits.
 //
 // [Outbox.Add] writes a message into a table, in a handler's transaction or in
-// one of your own:
+// one of your own. A [Relay] reads the committed messages, and publishes them.
 //
-//	box, err := outbox.New(store, outbox.Config{})
+// # The usual way
+//
+// The package service makes the outbox, and runs the relay beside your consumers:
+//
+//	app := service.New(store, service.Config{})
+//	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
 //	...
-//	err := box.Add(ctx, tx, &yekbar.Message{Topic: "orders.accepted", OrderingKey: sku, Payload: b})
+//	err := app.Run(ctx)
 //
-// A [Relay] publishes the committed messages. Any number of relays may run side
-// by side:
+// In a handler, or in the store's InTx, add messages to the transaction:
 //
-//	relay, err := outbox.NewRelay(store, publisher, outbox.RelayConfig{})
-//	err = relay.Run(ctx)
+//	err := box.AddJSON(ctx, tx, "orders.accepted", order.ID, order)
+//
+// # When to take another way
+//
+//   - The payload is not JSON, or the message needs headers or an ID: [Outbox.Add].
+//   - The message must wait: [Outbox.AddAfter] or [Outbox.AddAt].
+//   - Concurrent transactions add to one key, and their order matters: [Outbox.AddOrdered].
+//   - You commit the transaction yourself: call [Outbox.Nudge] afterwards, so that the
+//     message doesn't wait for the next poll.
+//   - Topics go to different publishers: RelayConfig.Routes.
+//   - A consumer answers requests: [NewReplier].
+//   - Another process publishes, such as yekbar relay: service.Service.OutboxWithoutRelay.
+//   - Your program doesn't use the package service: [New], [NewRelay] and [Relay.Run].
+//
+// Any number of relays may run side by side. [Backend], [Session], [Queue] and the
+// types that they use are for authors of stores and of operators' tools. To read the
+// relay's code, begin with the overview in relay.go.
 //
 // # Guarantees
 //
 // Each message of a committed transaction is published at least once. A message
 // of a transaction that was rolled back is never published. A message counts as
-// sent when the broker has confirmed it and has routed it somewhere. If it is
-// published again, it has the same ID.
+// sent when the broker has confirmed it and has routed it somewhere. If a relay
+// crashes before it has recorded that, the next relay publishes the message again.
+// A message that is published again has the same ID.
 //
 // # Order
 //
