@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"sync"
 	"time"
 
@@ -108,9 +107,4 @@ func (g *growingPause) reset() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.first = time.Time{}
-}
-
-// Warnings adds the performer's warnings to those of its consumer.
-func (p *performer[Tx]) Warnings() []yekbar.Warning {
-	return slices.Concat(p.Consumer.Warnings(), p.warnings.All(), p.effect.hangs.Warnings())
 }
