@@ -6,7 +6,23 @@
 //	store := pgxstore.New(pool, pgxstore.Config{})
 //	err = store.Migrate(ctx)
 //	…
-//	consumer, err := yekbar.NewConsumer("inventory", store, takeStock, yekbar.Config{})
+//	app := service.New(store, service.Config{})
+//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+//	return app.Run(ctx)
+//
+// The package service is the usual way to run consumers, the outbox and effects. Use
+// yekbar.NewConsumer and worker.New instead if your program starts and stops each part itself.
+//
+// # Reaching the transaction
+//
+// Only the writes of the message's transaction take effect once.
+//
+//   - In a handler, use its argument, the pgx.Tx. This is the usual way.
+//   - In a repository that holds the pool, use [From].
+//   - If a repository takes an interface, as sqlc's code does, give it [Joining] instead of the pool.
+//   - Without a message, [Store.InTx] runs a transaction with the same checks.
+//
+// # Round trips
 //
 // A message takes two round trips to the server, and those of the handler's own
 // statements: BEGIN and the claim travel together, and so do COMMIT and the
@@ -37,8 +53,6 @@
 // a savepoint. After the handler has returned, every use of the transaction
 // fails with yekbar.ErrTxDone.
 //
-// Repositories that are built once reach the transaction with [From] or [Joining].
-//
 // A pool from [Open], or with [Guard], notices a handler that uses the pool instead of
 // its transaction. Any other pool works too, without that check.
 //
@@ -64,7 +78,8 @@
 //
 // COMMIT may take up to 15 seconds. Cancelling the caller's context does not
 // interrupt it. If its outcome is unknown, the store closes the connection and
-// returns yekbar.ErrCommitUnknown.
+// returns yekbar.ErrCommitUnknown. It is safe to process the message again: if COMMIT had
+// succeeded, the next attempt finds the claim and reports a duplicate.
 //
 // The server may still run the transaction of a lost connection. So the store's
 // next transaction first terminates that backend. It finds the backend by an
@@ -95,12 +110,17 @@ package pgxstore
 // to COMMIT. These files have the details, in the same order:
 //
 //	sql.go, claim.go                    the claim; only its own key means "duplicate"
+//	duplicate.go, claim_parked.go       messages that have a claim already
 //	handler_tx.go, savepoint.go,
 //	rows.go, queue.go, plan.go          the handler's pgx.Tx, which sees failed statements and refuses COMMIT
 //	from.go, joined_tx.go               the way from a repository to that pgx.Tx
-//	commit.go                           COMMIT, and what its errors mean
+//	commit.go                           COMMIT, also one that gets no answer
+//	commit_checks.go, notices.go        the checks before COMMIT, and a warning in its answer
+//	rollback.go                         ROLLBACK, and closing a connection
 //	ahead.go, pipeline.go               the next message's claim, which travels with COMMIT
-//	unresolved.go, lost_backends.go     how the next transaction finds out about one whose connection was lost, and ends it
+//	lost_backends.go                    ending the transaction of a lost connection
+//	unresolved.go                       finding out whether its handler had committed by itself
+//	hold.go, held_row.go                parked messages and dead letters
 //	effects.go                          effects: calls to other systems, which the transaction only plans
 //	one_trip.go                         the shorter way of yekbar.NewStatementConsumer
 //	errors.go, pool.go, readonly.go     whether the message or the database is to blame

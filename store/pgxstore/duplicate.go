@@ -9,6 +9,11 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
+// The claim of a duplicate exists already, so its INSERT … ON CONFLICT DO NOTHING writes nothing
+// and returns no row. The store then reads the existing claim with a second statement. From its
+// state and fingerprint, the Consumer learns what became of the first copy, and whether both
+// copies have the same content.
+
 // existing returns the indices of the claims that are not new.
 func (c *claimer) existing() []int {
 	var indices []int
@@ -20,17 +25,20 @@ func (c *claimer) existing() []int {
 	return indices
 }
 
-// readExisting reads the claims that exist already. If none is new, ROLLBACK
-// goes in the same round trip.
+// readExisting reads the claims that exist already.
 func (t *transaction) readExisting(ctx context.Context, existing []int) error {
 	c := &t.claimer
 	sql, args := c.selectExisting(existing)
 	trip := t.newRoundTrip()
 	trip.add(ctx, sql, args...)
+
+	// If all messages are duplicates, the transaction has nothing more to do. ROLLBACK then goes
+	// in the same round trip.
 	if len(existing) == len(c.claims) {
 		trip.add(ctx, "rollback")
 	}
 	trip.send(ctx)
+
 	rows, err := trip.next()
 	if err == nil {
 		err = c.scanExisting(existing, rows)
@@ -117,9 +125,12 @@ func (c *claimer) checkUnchanged() error {
 // Claim implements yekbar.OperatorStore. It takes one round trip, because a
 // Consumer calls it before each claim while it receives many duplicates.
 func (s *Store) Claim(ctx context.Context, consumer, messageID string) (yekbar.Claimed, error) {
+	// The claim of an unresolved transaction may stand for half a change. The caller must not
+	// take its message for a duplicate.
 	if s.unresolved.of(consumer, messageID) != 0 {
 		return yekbar.Claimed{}, fmt.Errorf("claim of message %q of consumer %q: %w", messageID, consumer, errUnresolved)
 	}
+
 	c := &claimer{claimed: make([]yekbar.Claimed, 1)}
 	rows, err := s.pool.Query(ctx, s.sql.fetch, consumer, messageID)
 	if err == nil {
@@ -128,6 +139,7 @@ func (s *Store) Claim(ctx context.Context, consumer, messageID string) (yekbar.C
 	if err != nil {
 		return yekbar.Claimed{}, statementError(ctx, fmt.Sprintf("claim of message %q of consumer %q", messageID, consumer), err)
 	}
+
 	if c.claimed[0].State == "" {
 		return yekbar.Claimed{}, fmt.Errorf("pgxstore: message %q of consumer %q: %w", messageID, consumer, yekbar.ErrNoClaim)
 	}

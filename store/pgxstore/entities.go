@@ -15,7 +15,9 @@ var _ yekbar.EntitySession = (*session)(nil)
 
 // RaiseVersions implements yekbar.EntitySession, in one round trip.
 func (se *session) RaiseVersions(ctx context.Context, consumer string, es []yekbar.StoredEntity, wait time.Duration) (stored []yekbar.Entity, err error) {
-	defer se.ownRole(ctx)()
+	restoreRole := se.ownRole(ctx)
+	defer restoreRole()
+
 	rows, err := se.tx.Query(ctx, se.s.sql.raiseVersions, schema.RaiseVersionsArgs(consumer, es, wait)...)
 	if err == nil {
 		stored, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (e yekbar.Entity, err error) {
@@ -36,7 +38,9 @@ func (se *session) RaiseVersions(ctx context.Context, consumer string, es []yekb
 // Record implements yekbar.EntitySession. In a handler's transaction the statement travels
 // with COMMIT.
 func (se *session) Record(ctx context.Context, e yekbar.AuditEntry) error {
-	defer se.ownRole(ctx)()
+	restoreRole := se.ownRole(ctx)
+	defer restoreRole()
+
 	text := `INSERT INTO ` + se.s.names.Table(schema.PostgreSQL, schema.AuditLog) + ` (actor, reason, action, consumer_name, message_id)
 VALUES ($1, $2, $3, $4, $5)`
 	err := queue(ctx, se.tx, text, schema.EncodeText(e.By.Name), schema.EncodeText(e.By.Reason), e.Action, e.Consumer, e.MessageID)

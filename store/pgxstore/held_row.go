@@ -56,13 +56,30 @@ SET (` + strings.Join(heldColumns[2:], ", ") + `) =
   (excluded.` + strings.Join(heldColumns[2:], ", excluded.") + `)`
 }
 
+// heldArgs returns the arguments of heldValues.
 func heldArgs(h *yekbar.HeldMessage) []any {
 	m := &h.Message
 	return []any{
-		h.Consumer, h.MessageID, string(h.State), h.Reason, h.Attempts, schema.EncodeErrors(h.Errors), h.Delay.Microseconds(),
-		schema.EncodeText(m.Topic), schema.EncodeText(m.OrderingKey), h.Ordered, schema.HashKey(m.OrderingKey),
-		schema.EncodeText(m.ID), schema.EncodeText(m.Source), schema.EncodeText(m.Type), schema.EncodeText(m.Subject), schema.EncodeTime(m.Time),
-		schema.EncodeHeader(m.Header), m.Payload, h.Raw, h.Fingerprint,
+		h.Consumer,                       // $1
+		h.MessageID,                      // $2
+		string(h.State),                  // $3
+		h.Reason,                         // $4
+		h.Attempts,                       // $5
+		schema.EncodeErrors(h.Errors),    // $6
+		h.Delay.Microseconds(),           // $7
+		schema.EncodeText(m.Topic),       // $8
+		schema.EncodeText(m.OrderingKey), // $9
+		h.Ordered,                        // $10
+		schema.HashKey(m.OrderingKey),    // $11
+		schema.EncodeText(m.ID),          // $12
+		schema.EncodeText(m.Source),      // $13
+		schema.EncodeText(m.Type),        // $14
+		schema.EncodeText(m.Subject),     // $15
+		schema.EncodeTime(m.Time),        // $16
+		schema.EncodeHeader(m.Header),    // $17
+		m.Payload,                        // $18
+		h.Raw,                            // $19
+		h.Fingerprint,                    // $20
 	}
 }
 
@@ -106,6 +123,7 @@ func scanHeldAfter(rows pgx.CollectableRow, first ...any) (*yekbar.HeldMessage, 
 	if err != nil {
 		return nil, err
 	}
+
 	if due != nil {
 		h.Due = *due
 	}
@@ -116,6 +134,7 @@ func scanHeldAfter(rows pgx.CollectableRow, first ...any) (*yekbar.HeldMessage, 
 	if m.Header, err = schema.DecodeHeader(headers); err != nil {
 		return nil, fmt.Errorf("message %q: %w", h.MessageID, err)
 	}
+
 	h.Version = h.ContentVersion()
 	return h, nil
 }

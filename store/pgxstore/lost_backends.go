@@ -15,18 +15,27 @@ import (
 // maxLost is how many lost transactions are remembered.
 const maxLost = 64
 
-// lostBackends are the transactions whose connection was lost.
+// lostBackends remembers the transactions whose connection was lost.
+//
+// A backend is the server's process for one connection. It may not notice the loss for a long
+// time. Meanwhile its transaction locks the claim, and every retry of the message fails with
+// ErrInFlight. So the store's next transaction terminates that backend.
+//
+// To make its backend easy to find, each transaction takes an advisory lock with a random key,
+// its token. The lock ends with the transaction. So a backend that has moved on to other work,
+// as it does behind a pooler, is not terminated.
 type lostBackends struct {
 	mu     sync.Mutex
 	tokens []int64
 }
 
-// add remembers the token of a transaction whose connection is closed.
-// The server's backend may still run, and hold the lock on the claim.
+// add remembers the token of a transaction whose connection is closed. If the list is full, it
+// forgets the oldest token.
 func (l *lostBackends) add(token int64) {
 	if token == 0 {
 		return
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if slices.Contains(l.tokens, token) {
@@ -51,6 +60,7 @@ func (l *lostBackends) end(ctx context.Context, conn *pgx.Conn) error {
 	l.mu.Lock()
 	tokens := slices.Clone(l.tokens)
 	l.mu.Unlock()
+
 	for _, token := range tokens {
 		if _, err := conn.Exec(ctx, terminateBackend, token); err != nil {
 			return err

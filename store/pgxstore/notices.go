@@ -9,6 +9,10 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 )
 
+// If somebody cancels a COMMIT that waits for a synchronous standby, PostgreSQL still answers
+// "COMMIT". Only a notice says that the standby may lack the transaction, so that a failover could
+// lose it. The store therefore treats every COMMIT with a notice as unknown.
+
 var errNotice = errors.New("the server sent a notice with the answer to COMMIT, as it does when a wait for synchronous replication is cancelled")
 
 // A noticeWatch detects that the server sends a notice. It reads pgx's trace of
@@ -35,8 +39,8 @@ func (w *noticeWatch) stop(conn *pgx.Conn) (noticed bool) {
 	return w.noticed.Load()
 }
 
-// stopTrace leaves a closed connection alone: pgx sends its last message over it
-// from another goroutine.
+// stopTrace ends the trace. It leaves a closed connection alone: pgx sends its last message over
+// it from another goroutine.
 func stopTrace(conn *pgx.Conn) {
 	if !conn.IsClosed() {
 		conn.PgConn().Frontend().Untrace()

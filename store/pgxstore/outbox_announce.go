@@ -19,13 +19,13 @@ const announceTimeout = 5 * time.Second
 
 // wake wakes relays and effects after a COMMIT. Other processes get one NOTIFY at a time:
 // commits that come meanwhile share the next one.
-func (s *Store) wake(n news) {
-	if n.isEmpty() {
+func (s *Store) wake(list wakeList) {
+	if list.isEmpty() {
 		return
 	}
-	n.ring(&s.bell)
+	list.ring(&s.bell)
 
-	if s.config.Announce && s.announcer.add(n) {
+	if s.config.Announce && s.announcer.add(list) {
 		go func() {
 			for next := s.announcer.take(); !next.isEmpty(); next = s.announcer.take() {
 				s.announce(next)
@@ -34,39 +34,39 @@ func (s *Store) wake(n news) {
 	}
 }
 
-// An announcer collects the news for the next NOTIFY.
+// An announcer collects the wakeList for the next NOTIFY.
 type announcer struct {
 	mu      sync.Mutex
-	next    news
+	next    wakeList
 	sending bool
 }
 
 // add reports whether the caller must start sending.
-func (a *announcer) add(n news) (start bool) {
+func (a *announcer) add(list wakeList) (start bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.next.add(n)
+	a.next.add(list)
 	start = !a.sending
 	a.sending = true
 	return start
 }
 
-// take returns the news to send. If they are empty, the sender must stop.
-func (a *announcer) take() news {
+// take returns the list to send. If it is empty, the sender must stop.
+func (a *announcer) take() wakeList {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	n := a.next
-	a.next = news{}
-	a.sending = !n.isEmpty()
-	return n
+	list := a.next
+	a.next = wakeList{}
+	a.sending = !list.isEmpty()
+	return list
 }
 
-func (s *Store) announce(n news) {
+func (s *Store) announce(list wakeList) {
 	ctx, cancel := context.WithTimeout(context.Background(), announceTimeout)
 	defer cancel()
 	// The transaction is committed, so that an error can't be returned. Relays
 	// find the messages by polling.
-	_, _ = s.pool.Exec(ctx, "SELECT pg_notify($1, $2)", s.channel(), n.payload())
+	_, _ = s.pool.Exec(ctx, "SELECT pg_notify($1, $2)", s.channel(), list.payload())
 }
 
 // channel returns the name of the schema's channel: one database may have several
@@ -103,7 +103,7 @@ func (q outboxQueue) Listen(ctx context.Context, heard func()) error {
 		if err != nil {
 			return fmt.Errorf("pgxstore: listen for messages of the outbox: %w", err)
 		}
-		newsOf(notification.Payload).ring(&q.s.bell)
+		parseWakeList(notification.Payload).ring(&q.s.bell)
 		heard()
 	}
 }

@@ -10,7 +10,7 @@ import (
 // An encoded is a statement of a pipelined round trip.
 type encoded struct {
 	sql              string
-	sd               *pgconn.StatementDescription // as in roundTrip.exec
+	sd               *pgconn.StatementDescription // as in roundTrip.put
 	values           [][]byte
 	formats, results []int16
 }
@@ -24,13 +24,15 @@ func (r *roundTrip) sendWith(next *roundTrip) {
 	if r.err != nil {
 		return
 	}
+
 	conn := r.conn.PgConn()
 	p := &pipeline{conn: conn, in: conn.StartPipeline(context.Background())}
 	p.add(r.statements)
 	p.in.SendFlushRequest()
 	p.add(next.statements)
 	p.err = p.in.Sync()
-	r.results, next.results = p, p
+	r.results = p
+	next.results = p
 }
 
 // leave closes r, and leaves the remaining answers to the round trip that was sent with it.

@@ -187,7 +187,7 @@ func enoughRows(index, minRows int, tag pgconn.CommandTag) error {
 // MinRows. It returns any other err unchanged.
 func (q queued) rowsError(err error) error {
 	pgErr := (*pgconn.PgError)(nil)
-	if !q.checked || !errors.As(err, &pgErr) || pgErr.Code != "22P02" {
+	if !q.checked || !errors.As(err, &pgErr) || pgErr.Code != invalidTextRepresentation {
 		return err
 	}
 	_, rest, ok := strings.Cut(pgErr.Message, minRowsMark)

@@ -2,10 +2,7 @@ package pgxstore
 
 import (
 	"context"
-	"errors"
 	"fmt"
-
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/yekbar-go/yekbar"
 )
@@ -17,17 +14,20 @@ import (
 // The connection stays if only the transaction was read-only: a handler may do
 // that.
 func (t *transaction) leaveReadOnlyServer(ctx context.Context, err error) error {
-	pgErr, conn := (*pgconn.PgError)(nil), t.conn.Conn()
-	refused := errors.As(err, &pgErr) && pgErr.Code == "25006" // read_only_sql_transaction
-	if !refused || conn.IsClosed() || conn.PgConn().TxStatus() != 'I' {
+	conn := t.conn.Conn()
+	if !hasCode(err, readOnlyTransaction) || !isIdle(conn) {
 		return err
 	}
+
+	// The transaction has ended, so this shows the setting of the session or the server.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
 	defer cancel()
 	results, showErr := conn.PgConn().Exec(ctx, "SHOW transaction_read_only").ReadAll()
-	if showErr == nil && len(results) == 1 && len(results[0].Rows) == 1 && string(results[0].Rows[0][0]) == "off" {
+	answered := showErr == nil && len(results) == 1 && len(results[0].Rows) == 1
+	if answered && string(results[0].Rows[0][0]) == "off" {
 		return err
 	}
+
 	t.abandon()
 	return fmt.Errorf("%w: the server accepts no writes, as after a switchover; its connection is closed, so that the pool connects again: %w", yekbar.ErrUnavailable, err)
 }

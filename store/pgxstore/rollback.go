@@ -16,14 +16,16 @@ func (t *transaction) rollback(ctx context.Context) error {
 		return nil
 	}
 	t.ended = true
+
 	conn := t.conn.Conn()
 	if conn.IsClosed() {
 		t.abandonBeforeCommit()
 		return nil
 	}
-	if conn.PgConn().TxStatus() == 'I' {
+	if conn.PgConn().TxStatus() == txIdle {
 		return nil // the server has rolled back already
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
 	defer cancel()
 	status, err := rollbackAndAsk(ctx, conn.PgConn(), t.claimer.xid)
@@ -32,6 +34,9 @@ func (t *transaction) rollback(ctx context.Context) error {
 		t.abandonBeforeCommit()
 		return nil
 	}
+
+	// If the handler has committed and begun another transaction, ROLLBACK undid only the
+	// second transaction.
 	if status == "committed" {
 		return &yekbar.BoundaryError{What: outsideTx, Escaped: true}
 	}
@@ -49,6 +54,7 @@ func rollbackAndAsk(ctx context.Context, conn *pgconn.PgConn, xid uint64) (statu
 	if err != nil {
 		return "", err
 	}
+
 	for _, r := range results {
 		for _, row := range r.Rows {
 			status = string(row[0])

@@ -25,10 +25,12 @@ type roundTrip struct {
 	args    pgx.ExtendedQueryBuilder
 	results results       // nil: nothing was sent
 	traced  []func(error) // tell the pool's tracer that the statements have ended
-	err     error         // the first one; after it, the other methods do nothing
+	err     error         // the first error; after it, the other methods do nothing
 
-	pipelined  bool      // it is sent with sendWith, and not with send
-	statements []encoded // in place of batch
+	// A pipelined round trip collects its statements here instead of in batch. It is sent with
+	// sendWith instead of send.
+	pipelined  bool
+	statements []encoded
 }
 
 // results are the answers to the statements of a round trip.
@@ -46,9 +48,10 @@ func (r *roundTrip) add(ctx context.Context, sql string, args ...any) {
 	if r.err != nil {
 		return
 	}
+
 	r.err = r.args.Build(r.conn.TypeMap(), sd, args)
 	if r.err == nil {
-		r.exec(sql, sd, r.args.ParamValues, r.args.ParamFormats, slices.Clone(r.args.ResultFormats))
+		r.put(sql, sd, r.args.ParamValues, r.args.ParamFormats, slices.Clone(r.args.ResultFormats))
 	}
 }
 
@@ -57,7 +60,7 @@ func (r *roundTrip) add(ctx context.Context, sql string, args ...any) {
 // tracer.
 func (r *roundTrip) addEncoded(ctx context.Context, sql string, values [][]byte, formats []int16, args func() []any) {
 	if sd := r.prepare(ctx, sql, args); r.err == nil {
-		r.exec(sql, sd, values, formats, binaryResults)
+		r.put(sql, sd, values, formats, binaryResults)
 	}
 }
 
@@ -66,7 +69,7 @@ func (r *roundTrip) addEncoded(ctx context.Context, sql string, values [][]byte,
 func (r *roundTrip) addUnprepared(ctx context.Context, sql string) {
 	if r.err == nil {
 		r.trace(ctx, sql, func() []any { return nil })
-		r.exec(sql, nil, nil, nil, nil)
+		r.put(sql, nil, nil, nil, nil)
 	}
 }
 
@@ -91,6 +94,7 @@ func (r *roundTrip) addQueued(ctx context.Context, q queued) {
 	if r.err != nil {
 		return
 	}
+
 	r.trace(ctx, q.sql, func() []any { return q.args })
 	sd, err := r.describe(ctx, q.plan)
 	if err == nil {
@@ -99,34 +103,44 @@ func (r *roundTrip) addQueued(ctx context.Context, q queued) {
 	}
 	r.err = err
 	if err == nil {
-		r.exec(q.sql, sd, r.args.ParamValues, r.args.ParamFormats, nil)
+		r.put(q.sql, sd, r.args.ParamValues, r.args.ParamFormats, nil)
 	}
 }
 
 // describe asks the server for the types of a queued statement, if the pool's
 // query mode needs them and they are not known yet.
-func (r *roundTrip) describe(ctx context.Context, p *plan) (sd *pgconn.StatementDescription, err error) {
+func (r *roundTrip) describe(ctx context.Context, p *plan) (*pgconn.StatementDescription, error) {
 	switch r.t.store.mode {
 	case pgx.QueryExecModeCacheStatement:
 		if p.name != "" {
 			return r.conn.Prepare(ctx, p.name, p.sql)
 		}
+		return r.describeUnnamed(ctx, p)
+
 	case pgx.QueryExecModeCacheDescribe:
-		sd = p.described.Load()
-		if sd != nil {
+		if sd := p.described.Load(); sd != nil {
 			return sd, nil
 		}
+		return r.describeUnnamed(ctx, p)
+
 	case pgx.QueryExecModeDescribeExec:
+		return r.describeUnnamed(ctx, p)
+
 	default:
 		return nil, nil
 	}
-	sd, err = r.conn.Prepare(ctx, "", p.sql)
+}
+
+// describeUnnamed asks for a statement's types without leaving a named statement on the server.
+func (r *roundTrip) describeUnnamed(ctx context.Context, p *plan) (*pgconn.StatementDescription, error) {
+	sd, err := r.conn.Prepare(ctx, "", p.sql)
 	if err == nil {
 		p.described.Store(sd)
 	}
 	return sd, err
 }
 
+// trace tells the pool's tracer, if there is one, that a statement begins. close reports its end.
 func (r *roundTrip) trace(ctx context.Context, sql string, args func() []any) {
 	if tracer := r.t.store.tracer; tracer != nil {
 		conn := r.conn
@@ -137,11 +151,20 @@ func (r *roundTrip) trace(ctx context.Context, sql string, args func() []any) {
 	}
 }
 
-func (r *roundTrip) exec(sql string, sd *pgconn.StatementDescription, values [][]byte, formats, results []int16) {
+// put appends an encoded statement. sd is nil if the server has not described the statement.
+func (r *roundTrip) put(sql string, sd *pgconn.StatementDescription, values [][]byte, formats, results []int16) {
 	switch {
 	case r.pipelined:
-		r.statements = append(r.statements, encoded{sql, sd, slices.Clone(values), slices.Clone(formats), results})
-		r.args = pgx.ExtendedQueryBuilder{} // the values point into its buffer
+		r.statements = append(r.statements, encoded{
+			sql:     sql,
+			sd:      sd,
+			values:  slices.Clone(values),
+			formats: slices.Clone(formats),
+			results: results,
+		})
+
+		// The values point into the builder's buffer, which the next statement would overwrite.
+		r.args = pgx.ExtendedQueryBuilder{}
 	case sd == nil:
 		r.batch.ExecParams(sql, values, nil, formats, results)
 	case sd.Name == "": // described, but not prepared
@@ -181,8 +204,17 @@ func (r *roundTrip) tag() (pgconn.CommandTag, error) {
 	return r.results.ResultReader().Close()
 }
 
+// advance moves on to the answer to the next statement.
 func (r *roundTrip) advance() error {
-	if r.err == nil && !r.results.NextResult() && r.close() == nil {
+	if r.err != nil {
+		return r.err
+	}
+	if r.results.NextResult() {
+		return nil
+	}
+
+	// An answer is missing. Usually close knows why.
+	if r.close() == nil {
 		r.err = errors.New("the server answered fewer statements than it received")
 	}
 	return r.err
@@ -193,6 +225,7 @@ func (r *roundTrip) close() error {
 	if r.results != nil {
 		r.err = r.results.Close()
 	}
+
 	for _, end := range r.traced {
 		end(r.err)
 	}

@@ -28,7 +28,9 @@ type session struct {
 
 // Claim implements yekbar.Session.
 func (se *session) Claim(ctx context.Context, claim yekbar.Claim) (yekbar.Claimed, error) {
-	defer se.ownRole(ctx)()
+	restoreRole := se.ownRole(ctx)
+	defer restoreRole()
+
 	var c claimer
 	c.init(se.s, []yekbar.Claim{claim}, 0)
 	st := c.statements[0]
@@ -88,7 +90,9 @@ func (se *session) SetResult(ctx context.Context, c yekbar.Claim, result []byte)
 	if result == nil {
 		result = []byte{}
 	}
-	defer se.ownRole(ctx)()
+	restoreRole := se.ownRole(ctx)
+	defer restoreRole()
+
 	err := queue(ctx, se.tx, se.s.sql.setResult, c.Consumer, c.MessageID, result)
 	return statementError(ctx, "store a result", err)
 }

@@ -1,10 +1,7 @@
 package pgxstore
 
 import (
-	"errors"
 	"fmt"
-
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/yekbar-go/yekbar"
 )
@@ -19,10 +16,17 @@ const failIfLate = `SELECT 1 / (clock_timestamp() - now() < $1::text::interval):
 
 // queueYieldCheck makes failIfLate the last queued statement, if a lock timeout could be hidden.
 func (t *transaction) queueYieldCheck() error {
-	tx, claims := &t.tx, t.claimer.claims
-	if len(claims) < 2 || claims[0].Yield <= 0 || (!tx.everFailed && !tx.connUsed.Load() && !tx.sharing.MayHideErrors()) {
+	claims := t.claimer.claims
+	if len(claims) < 2 || claims[0].Yield <= 0 {
 		return nil
 	}
+
+	tx := &t.tx
+	mayHideTimeout := tx.everFailed || tx.connUsed.Load() || tx.sharing.MayHideErrors()
+	if !mayHideTimeout {
+		return nil
+	}
+
 	q, err := t.store.newQueued(0, yekbar.Statement{SQL: failIfLate, Args: []any{fmt.Sprint(milliseconds(claims[0].Yield), " ms")}})
 	if err == nil {
 		q.yields = true
@@ -33,7 +37,7 @@ func (t *transaction) queueYieldCheck() error {
 
 // lateError says what the error of failIfLate means.
 func lateError(err error) error {
-	if pgErr := (*pgconn.PgError)(nil); errors.As(err, &pgErr) && pgErr.Code == "22012" {
+	if hasCode(err, divisionByZero) {
 		return fmt.Errorf("%w: the batch took so long that it may have hidden a lock timeout: %w", yekbar.ErrTransient, err)
 	}
 	return err
