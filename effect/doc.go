@@ -4,8 +4,11 @@
 // A transaction plans an effect. If it commits, a worker makes the call, stores what
 // the destination answered, and makes the change that follows from the answer:
 //
-//	charges, err := effect.New("charge-card", store, charge, paid, effect.Config{Repeat: 23 * time.Hour})
-//	…
+//	app := service.New(store, service.Config{})
+//	charges := app.Effect("charge-card", charge, paid, effect.Config{Repeat: 23 * time.Hour}, worker.Config{})
+//	app.Consume("orders", source, takeOrder, yekbar.Config{}, worker.Config{})
+//	return app.Run(ctx)
+//
 //	func takeOrder(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error { // a handler
 //		_, err := tx.Exec(ctx, `INSERT INTO orders …`)
 //		if err != nil {
@@ -23,15 +26,18 @@
 //		return err
 //	}
 //
-//	w, err := charges.Worker(worker.Config{}) // run it beside your other workers
+// The package service is the usual way to make an effect and run its worker. Use [New] and
+// [Effect.Worker] instead if your program starts and stops each part itself. A process that
+// only plans effects needs only [New].
 //
 // [HTTP] is a ready DoFunc for a destination that takes a request with an idempotency key.
 // [Effect.PlanJSON], [DoJSON] and [ThenJSON] work with Go values in place of bytes.
 //
 // # At most once, or at least once
 //
-// When a call gets no answer, nobody knows whether it took effect. No library can
-// change that. What helps depends on the destination:
+// When a call gets no answer, or the process crashes before the answer is stored, nobody knows
+// whether the call took effect. No library can change that. But a worker records each call before
+// it makes it, so the next worker knows of the doubt. What helps depends on the destination:
 //
 //   - It remembers idempotency keys for some time, as payment providers do. Set
 //     Config.Repeat to a shorter time. The call is repeated with the same key, and

@@ -15,10 +15,17 @@ import (
 // The worker keeps the rate limit, see worker/rate.go. This file starts the pauses.
 
 const (
-	minRate, maxRate = 1.0 / (24 * 60 * 60), 1e6
-	// If a destination really wants a longer pause, it says so again to the next call.
-	minPause, maxPause = time.Second, 15 * time.Minute
-	maxUntimedPause    = 30 * time.Second
+	// The limits of Config.Rate, in calls a second.
+	minRate = 1.0 / (24 * 60 * 60)
+	maxRate = 1e6
+
+	// The limits of a pause. If a destination really wants a longer pause, it says so again to
+	// the next call.
+	minPause = time.Second
+	maxPause = 15 * time.Minute
+
+	// maxUntimedPause limits a pause whose length the destination has not named.
+	maxUntimedPause = 30 * time.Second
 )
 
 // RetryAllAfter is yekbar.RetryAfter for a pause that concerns all calls of the effect. With
@@ -49,39 +56,47 @@ func (c Config) interval() time.Duration {
 	return time.Duration(math.Ceil(1e6/c.Rate)) * time.Microsecond
 }
 
-// throttled reports whether err makes all calls wait, and this one is tried again.
+// throttled reports whether err pauses all calls, and the failed call is tried again afterwards.
 func (p *performer[Tx]) throttled(err error) bool {
 	return p.effect.rates != nil && errors.As(err, new(*retryAllError)) && !yekbar.IsPermanent(err)
 }
 
-// pauseAll stores the pause that err asks of all calls, if any. It returns the error for
+// pauseIfAsked pauses the calls of all workers, if err asks for that. It returns the error for
 // the worker.
-func (p *performer[Tx]) pauseAll(ctx context.Context, err error) error {
-	var all *retryAllError
-	if !errors.As(err, &all) {
+func (p *performer[Tx]) pauseIfAsked(ctx context.Context, err error) error {
+	var asked *retryAllError
+	if !errors.As(err, &asked) {
 		return err
 	}
+
+	// Workers share pauses only with Config.Rate.
 	if p.effect.rates == nil {
-		if !all.untimed {
+		if !asked.untimed {
 			p.warnings.Saw(p.log, yekbar.Warning{
-				Text: "the destination asks all calls to wait, but only the refused ones do", Mend: "set effect.Config.Rate",
+				Text: "the destination asks all calls to wait, but only the refused ones do",
+				Mend: "set effect.Config.Rate",
 			})
 		}
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
-	pause := min(max(all.pause, minPause), maxPause)
-	if all.untimed {
+	pause := min(max(asked.pause, minPause), maxPause)
+	if asked.untimed {
 		pause = p.untimedPause.next()
 	}
 	if err := p.effect.rates.PauseCalls(ctx, p.Name(), pause); err != nil {
 		p.log.Warn("the destination's pause could not be stored; calls go on until it asks again", "error", err)
 	}
+
+	// A refusal costs no attempt. An unclear call keeps the rules of callFailed.
 	if p.throttled(err) && !errors.As(err, new(*callerror.UnclearError)) {
 		err = fmt.Errorf("%w; %w", err, callerror.ErrThrottled)
 	}
-	if own, _ := yekbar.RetryPause(err); own == all.pause { // otherwise it waits for Config.Ask
+
+	// This effect waits as long as all others, unless callFailed has set the wait for Config.Ask.
+	if ownPause, _ := yekbar.RetryPause(err); ownPause == asked.pause {
 		err = yekbar.RetryAfter(err, pause)
 	}
 	return err
@@ -91,9 +106,10 @@ func (p *performer[Tx]) pauseAll(ctx context.Context, err error) error {
 // time, not with the refusals, because many calls are refused at once.
 type growingPause struct {
 	mu    sync.Mutex
-	first time.Time // refusal since the last answer
+	first time.Time // of the first refusal since the last answer
 }
 
+// next notes a refusal. It returns half the time that the refusals have lasted, within limits.
 func (g *growingPause) next() time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()

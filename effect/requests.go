@@ -93,12 +93,15 @@ func enter(ctx context.Context, r *request, header http.Header) {
 	if l := ledgerFrom(ctx); l != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.requests, l.clients[r.client] = append(l.requests, entry{request: r}), true
+		l.requests = append(l.requests, entry{request: r})
+		l.clients[r.client] = true
 		return
 	}
+
 	if _, inHandler := yekbar.CauseFrom(ctx); inHandler || ctx.Value(http.ServerContextKey) != nil {
 		return // it belongs to other work
 	}
+
 	var all, owners []*ledger
 	for key := range openLedgers.Range {
 		l := key.(*ledger)
@@ -113,9 +116,10 @@ func enter(ctx context.Context, r *request, header http.Header) {
 	if owners != nil {
 		all = owners
 	}
+
 	for _, l := range all {
 		l.mu.Lock()
-		l.requests = append(l.requests, entry{r, owners == nil})
+		l.requests = append(l.requests, entry{request: r, stray: owners == nil})
 		l.mu.Unlock()
 	}
 }
@@ -147,28 +151,46 @@ var (
 
 // objection returns why the call may have taken effect, although err says that it did
 // nothing. It returns nil if err can be believed.
-//
-// A requestError is about one request, so no other one may have been sent. Any other error
-// is the DoFunc's own judgement. It is believed if each request only read or was refused
-// with 4xx. Only the DoFunc knows what 3xx and 5xx mean, and it may have seen only the last
-// error. So they are believed only for the last request. Some providers decline a card with 200.
-// A permanent error right after that answer is believed too, because no call follows it.
 func (l *ledger) objection(err error) error {
-	ofOne, requests := errors.As(err, new(*requestError)), l.own()
-	if ofOne && l.unwatched.Load() > 0 {
+	// A requestError is about one request, so no other request may have been sent. Any other
+	// error is the DoFunc's own judgement of the whole call.
+	ownJudgement := !errors.As(err, new(*requestError))
+	requests := l.own()
+	if !ownJudgement && l.unwatched.Load() > 0 {
 		return errSent
 	}
+
 	for i, r := range requests {
-		status, last := r.status.Load(), i == len(requests)-1
-		switch {
-		case status == notSent:
-		case !ofOne && (r.reads || status/100 == 4):
-		case !ofOne && last && (status >= 300 || (status >= 200 && yekbar.IsPermanent(err))):
-		case r.stray:
-			return errStray
-		default:
-			return errSent
+		status := r.status.Load()
+		if status == notSent {
+			continue
 		}
+
+		if ownJudgement {
+			// The DoFunc is believed if the request only read, or was refused with 4xx.
+			if r.reads || status/100 == 4 {
+				continue
+			}
+
+			// Only the DoFunc knows what 3xx and 5xx mean, and it may have seen only the last
+			// error. So it is believed only for the last request.
+			last := i == len(requests)-1
+			if last && status >= 300 {
+				continue
+			}
+
+			// Some providers decline a card with 200. A permanent error right after that answer
+			// is believed too, because no call follows it.
+			declined := last && status >= 200 && yekbar.IsPermanent(err)
+			if declined {
+				continue
+			}
+		}
+
+		if r.stray {
+			return errStray
+		}
+		return errSent
 	}
 	return nil
 }

@@ -18,7 +18,8 @@ func (e *Effect[Tx]) newSource() *planned.Source {
 	s := planned.NewSource(Subscription, func() <-chan struct{} { return bell.EffectRung(e.Name()) })
 	s.HeadStarts = e.config.Consumer.Tenant != nil
 	if e.rates != nil {
-		s.Rates, s.Interval = e.rates, e.config.interval()
+		s.Rates = e.rates
+		s.Interval = e.config.interval()
 	}
 	return s
 }
