@@ -6,106 +6,162 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-// enter waits until the attempt may be made. It returns false if the worker is
-// stopping, if a single job has lost its lease, or if the gate turns the jobs away.
+// enter waits until the attempt may begin: for the limit of handlers, for the breaker, and for a
+// database connection. It returns false if the worker is stopping, if the only job has lost its
+// lease, or if the breaker turns the jobs away.
 //
-// Another limit belongs here too, because room sees only new deliveries, not parked or
-// repeated ones.
+// A new limit on attempts belongs here. Worker.room limits only new deliveries, and doesn't see
+// parked messages or retries.
 func (a *attempt) enter() (ok bool) {
-	var lost <-chan struct{}
+	w := a.w
+	var leaseLost <-chan struct{}
 	if len(a.jobs) == 1 {
-		lost = a.jobs[0].leaseEnd()
+		leaseLost = a.jobs[0].leaseEnd()
 	}
-	a.connected = a.w.connections.Enter(a.w.stopping, lost)
+
+	a.connected = w.connections.Enter(w.stopping, leaseLost)
 	if a.connected {
 		mayLeave := slices.ContainsFunc(a.jobs, (*job).mayLeave)
-		a.probing, ok = a.w.breaker.Enter(a.w.stopping, lost, mayLeave)
+		a.probing, ok = w.breaker.Enter(w.stopping, leaseLost, mayLeave)
 	}
-	if !ok && a.w.breaker.TurnsAway() {
+	if ok {
+		return a.takeConnection(leaseLost)
+	}
+
+	// In a long outage the worker leaves its deliveries to other processes; see give_back.go.
+	if w.breaker.TurnsAway() {
 		for _, j := range a.jobs {
 			if j.mayLeave() {
 				j.next = toOthers
 			}
 		}
 	}
-	return ok && a.takeConnection(lost)
+	return false
 }
 
-// admit chooses the jobs that the consumer gets, and reports whether there are any. The
-// others stay untried, unless check decides about them.
+// admit puts the jobs that the consumer gets into a.tried, and reports whether to call it. The
+// other jobs return to the queue, unless check decides otherwise.
 func (a *attempt) admit() bool {
 	jobs := a.jobs
 	if a.probing {
 		jobs = jobs[:1]
 	}
+
 	for _, j := range jobs {
 		if a.w.deploy.MayBeRenamed() {
 			a.w.deploy.WarnIfRenamed(a.ctx, j.storedClaim())
 		}
-		switch {
-		case j.lost():
-			continue
-		case j.isNext():
-			v, decided := a.check(j)
-			if err := j.identityFailure(); err != nil && !decided { // the checks need the ID, so the consumer must not find one now
-				v, decided = a.failed(j, j.withAdvice(err)), true
-			}
-			if decided {
-				if !a.decide(j, v) {
-					return false
-				}
-				continue
-			}
-		case len(a.tried) == 0 || a.tried[len(a.tried)-1] != j.before, a.w.keyIsHeld(j), a.w.mayBeTooOld(j):
+		if j.lost() {
 			continue
 		}
-		a.tried = append(a.tried, j)
+		if !j.isNext() {
+			if a.mayFollow(j) {
+				a.tried = append(a.tried, j)
+			}
+			continue
+		}
+
+		result, decided := a.check(j)
+		if !decided {
+			result, decided = a.checkIdentity(j)
+		}
+		if !decided {
+			a.tried = append(a.tried, j)
+			continue
+		}
+
+		a.decide(j, result)
+		if result.outage != nil {
+			return false
+		}
 	}
 	return len(a.tried) > 0
 }
 
-// check decides about a job whose handler must not run, or not yet.
-func (a *attempt) check(j *job) (v jobResult, decided bool) {
-	w, ctx := a.w, a.ctx
-	// A last delivery is parked even under a former name, and moves later: out of order is better than lost.
-	if mustPark := j.last && j.nearLimit.Load() && !j.claimed; !mustPark {
-		if v, decided := w.checkName(ctx, j); decided {
-			return v, true
+// mayFollow reports whether j may share a transaction with the previous job of its ordering key.
+// A job that may have to be parked or set aside can't: nothing may be stored about it until the
+// previous job is done.
+func (a *attempt) mayFollow(j *job) bool {
+	previousIsAdmitted := len(a.tried) > 0 && a.tried[len(a.tried)-1] == j.before
+	return previousIsAdmitted && !a.w.keyIsHeld(j) && !a.w.mayBeTooOld(j)
+}
+
+// check looks for a reason why a job's handler must not run, or not yet. If it finds one, decided
+// is true, and result says what becomes of the job. Otherwise the consumer gets the job. Each
+// step below answers in the same way.
+func (a *attempt) check(j *job) (result jobResult, decided bool) {
+	w := a.w
+	ctx := a.ctx
+
+	// After a rename, nothing should be stored under the former name. The exception is a message
+	// that the broker won't deliver again. It is parked, and moves to the new name later, because
+	// out of order is better than lost.
+	mustPark := j.last && j.nearLimit.Load() && !j.claimed
+	if !mustPark {
+		if result, decided := w.checkName(ctx, j); decided {
+			return result, true
 		}
 	}
-	switch {
-	case j.undecodable != nil:
-		return w.setAside(ctx, j, yekbar.ReasonUndecodable, j.undecodable, yekbar.Attempts{Failed: j.deliveries()}), true
-	case j.claimed: // the consumer finds a duplicate or a conflict
+
+	if j.undecodable != nil {
+		attempts := yekbar.Attempts{Failed: j.deliveries()}
+		return w.setAside(ctx, j, yekbar.ReasonUndecodable, j.undecodable, attempts), true
+	}
+
+	// The last attempt could not store the message, because its ID has a claim. The consumer
+	// finds out whether it is a duplicate or a conflict.
+	if j.claimed {
 		j.claimed = false
 		return jobResult{}, false
 	}
-	if v, decided := w.setAsideIfTooOld(ctx, j); decided { // first: nobody asks that of a parked message
-		return v, true
+
+	// The age comes before all steps that may park the message, because nobody checks the age of
+	// a parked message.
+	if result, decided := w.setAsideIfTooOld(ctx, j); decided {
+		return result, true
 	}
+
 	if j.nearLimit.Load() && j.id() != "" {
-		if v, decided := w.parkNearLimit(ctx, j); decided {
-			return v, true
+		if result, decided := w.parkNearLimit(ctx, j); decided {
+			return result, true
 		}
-		return w.checkName(ctx, j) // a rename may take the claim that was found
+		// The message needs no parking, usually because it has a claim. But a rename may move
+		// that claim before the consumer looks for it.
+		return w.checkName(ctx, j)
 	}
+
 	if w.operatorPause.IsPaused() {
-		return jobResult{}, true
+		return backToQueue, true
 	}
-	if v, decided := w.parkBehindKey(ctx, j); decided {
-		return v, true
+	if result, decided := w.parkBehindKey(ctx, j); decided {
+		return result, true
 	}
-	if v, decided := w.setAsideIfStuck(ctx, j); decided {
-		return v, true
+	if result, decided := w.setAsideIfStuck(ctx, j); decided {
+		return result, true
 	}
-	if v, decided := a.limitSlowTenant(j); decided {
-		return v, true
+	if result, decided := a.limitSlowTenant(j); decided {
+		return result, true
 	}
-	if v, decided := w.awaitTurn(ctx, j); decided {
-		return v, true
+
+	// An effect needs a turn of its rate limit, and a lease that is still its own.
+	if result, decided := w.awaitTurn(ctx, j); decided {
+		return result, true
 	}
-	if v, decided := a.confirmLease(j); decided {
-		return v, true
+	if result, decided := a.confirmLease(j); decided {
+		return result, true
 	}
+
+	// This step is the last, because a recorded start without an end counts as a crash.
 	return a.recordStart(j)
+}
+
+// checkIdentity fails a job if a function of the user, such as Config.ID, has failed during check.
+// The steps that need the ID were skipped then. The consumer would call that function again,
+// might get an ID, and would apply a message that was never checked.
+func (a *attempt) checkIdentity(j *job) (result jobResult, decided bool) {
+	err := j.identityFailure()
+	if err == nil {
+		return jobResult{}, false
+	}
+	return a.failed(j, j.withAdvice(err)), true
 }

@@ -6,42 +6,46 @@ import (
 	"github.com/yekbar-go/yekbar/worker/internal/breaker"
 )
 
-// A jobResult is the result of one attempt of a job: the decision, and what the
-// attempt showed about the database.
-type jobResult struct {
-	decision
-	database breaker.Finding
-	burst    breaker.Burst // see breaker.Result
-	outage   error         // the gate shuts, and the job stays untried
-}
-
-// stored is the verdict about a message that the database has: applied, parked or dead.
-var stored = jobResult{decision: acknowledge, database: breaker.Answered}
-
-// A decision says what becomes of a job after an attempt.
+// A decision says what becomes of a job after an attempt. Worker.carryOut acts on it.
 type decision struct {
 	action   action
 	delay    time.Duration // before the next attempt
-	waitHere bool          // the delay of doGiveBack passes in the worker
-	tooLarge bool          // it waits because the database can't store it
+	waitHere bool          // with doGiveBack: the delay passes in the worker, not at the broker
+	tooLarge bool          // the job waits because the database can't store its message
 }
 
 type action uint8
 
 const (
-	doQueue       action = iota // it was not tried, and waits in the queue
-	doAcknowledge               // its change is committed, or the database has stored the message
+	doQueue       action = iota // the job returns to the queue, as if it had not been tried
+	doAcknowledge               // the worker is done with it: a delivery is acknowledged, a parked message let go
 	doGiveBack                  // the broker delivers it again after the delay
 	doRetryHere                 // it stays in this worker until the delay has passed
-	doDrop                      // its lease is lost: the broker delivers it again by itself
+	doDrop                      // its lease is lost, so the broker delivers it again by itself
 )
 
 var (
-	untried     = decision{action: doQueue}
+	untried     = decision{action: doQueue} // the zero value
 	acknowledge = decision{action: doAcknowledge}
 	drop        = decision{action: doDrop}
 )
 
-func giveBack(delay time.Duration) decision { return decision{action: doGiveBack, delay: delay} }
-
+func giveBack(delay time.Duration) decision  { return decision{action: doGiveBack, delay: delay} }
 func retryHere(delay time.Duration) decision { return decision{action: doRetryHere, delay: delay} }
+
+// A jobResult is the result of an attempt for one job: the decision about the job, and what the
+// breaker should learn from it.
+type jobResult struct {
+	decision
+	database breaker.Finding
+	burst    breaker.Burst // in a self-pause, this shortens the wait for the next probe
+	outage   error         // if it is set, the breaker trips, and the job returns to the queue
+}
+
+var (
+	// stored is the result for a message that the database has: applied, parked or dead.
+	stored = jobResult{decision: acknowledge, database: breaker.Answered}
+	// backToQueue is the result for a job that must not run now. The queue offers it again. If the
+	// worker is stopping or the lease is lost, the queue leaves it to the broker instead.
+	backToQueue = jobResult{decision: untried}
+)

@@ -2,9 +2,16 @@
 // broker, has the consumer process them, and acknowledges each one after its
 // COMMIT.
 //
+// Most programs don't make a worker themselves. They pass a [Config] to
+// service.Consume, and package service runs the worker together with effects, the
+// outbox's relay and the health endpoints. Use this package directly if your program
+// starts and stops its parts itself:
+//
 //	w, err := worker.New(source, consumer, worker.Config{})
 //	…
 //	err = w.Run(ctx) // returns when ctx has ended and every message is settled
+//
+// To read the code, begin with the map at the top of worker.go.
 //
 // # No message is lost
 //
@@ -12,6 +19,10 @@
 // committed, or the database has stored the whole message. The message's claim
 // says which: applied, parked (the worker tries it again later) or dead (a
 // person decides).
+//
+// A duplicate is acknowledged without calling the handler, because its claim shows
+// that one of these has happened. After a COMMIT without an answer, the worker
+// acknowledges nothing until another attempt has found or made the claim.
 //
 // # Failures
 //
@@ -26,6 +37,10 @@
 // was used with another payload.
 //
 // # Crashes
+//
+// If the process dies before COMMIT, the database rolls back both the claim and the
+// change. If it dies after COMMIT, both stay. Either way the broker delivers the
+// message again, and it takes effect once.
 //
 // A message that the broker delivers again may have killed its process. It runs
 // beside others, but the database records that it began. If its process ends then,

@@ -13,32 +13,44 @@ import (
 	"github.com/yekbar-go/yekbar/worker/internal/restore"
 )
 
-// rememberCommit notes one applied message of a transaction. One is enough, because all
-// its claims were committed together.
+// This file connects a running worker with package restore, which explains how a restored
+// database is noticed. The check at the start is Worker.checkForRestore.
+
+// rememberCommit remembers one claim that the transaction has committed. If that claim vanishes,
+// the database has lost commits. One is enough, because all were committed together.
 func (w *Worker) rememberCommit(jobs []*job, results []yekbar.BatchResult, began time.Time) {
 	for i, r := range slices.Backward(results) {
-		if r.Err == nil && !hasNoClaim(r.Result) && (r.Outcome == yekbar.Applied || r.Outcome == yekbar.Outdated) {
-			v := &restore.Commit{ID: jobs[i].id, Began: began, Applied: !r.Ignored}
-			if jobs[i].size > largestAhead || jobs[i].parked != nil {
-				v.FreeMessage()
-			}
-			w.restore.Remember(v)
-			return
+		isNew := r.Outcome == yekbar.Applied || r.Outcome == yekbar.Outdated
+		wroteClaim := r.Err == nil && isNew && !hasNoClaim(r.Result)
+		if !wroteClaim {
+			continue
 		}
+
+		// The function j.id keeps the whole job in memory, which is fine only for a small one.
+		// The size of a parked message is not known.
+		j := jobs[i]
+		commit := &restore.Commit{ID: j.id, Began: began, Applied: !r.Ignored}
+		if j.size > largestAhead || j.parked != nil {
+			commit.FreeMessage()
+		}
+		w.restore.Remember(commit)
+		return
 	}
 }
 
 // DatabaseLost implements handling.Watcher.
 func (a *attempt) DatabaseLost() { a.w.restore.ConnectionLost() }
 
-// savePosition stores how far the consumer has acknowledged, if that has changed. If the
-// database went back to an earlier moment, it ends the worker. The positions stored before
-// then show where messages are missing.
+// savePosition checks that the remembered commits are still in the database, and then stores how
+// far the consumer has acknowledged. If a commit is gone, it ends the worker instead. The
+// positions that were stored before then show where messages are missing.
 func (w *Worker) savePosition(ctx context.Context) {
-	// A healthy worker's gate can stay shut for lack of messages, and yekbar recover waits for the position.
+	// A tripped breaker alone is no reason to skip this. It can stay tripped for lack of
+	// messages, and yekbar recover waits for the position.
 	if w.heldUp() || w.failure.Load() != nil {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, request.Timeout)
 	defer cancel()
 	err := w.restore.CheckAndSave(ctx)
@@ -52,14 +64,17 @@ func (w *Worker) savePosition(ctx context.Context) {
 	}
 }
 
-// stopForLoss ends the worker with an ErrBehindBroker of CheckCommits, and raises the alarm.
+// stopForLoss ends a worker whose database has lost commits. Its alarm pauses all effects.
 func (w *Worker) stopForLoss(ctx context.Context, err error) {
 	w.health.Note(ctx, "positions", "the database has lost claims, so the worker stops", err)
-	w.endReceiving(err) // at once, because the alarm may take time
+
+	// Receiving ends first, because storing the alarm may take time.
+	w.endReceiving(err)
 	w.fail(errors.Join(err, w.restore.RaiseAlarm(ctx)))
 }
 
-// storeGapAtStop stores the gap of a worker that has run, after its last acknowledgement.
+// storeGapAtStop stores how far the broker is ahead of the database, if this worker or another
+// one of its process has found claims missing. It runs after the last acknowledgement.
 func (w *Worker) storeGapAtStop(ctx context.Context) {
 	failure := w.failure.Load()
 	lostClaims := failure != nil && errors.Is(*failure, yekbar.ErrBehindBroker)
@@ -68,24 +83,28 @@ func (w *Worker) storeGapAtStop(ctx context.Context) {
 	}
 }
 
-// A restore under a running worker revives calls that were made already. The worker would
-// repeat them before its next regular look for the witnesses. So it looks at once if it gets
-// an old call after a pause. Calls that come in their order cost no query.
-
-// unlessRevived returns the parked messages that may run. It puts the others back. Only poll calls it.
-func (w *Worker) unlessRevived(ctx context.Context, hs []*yekbar.HeldMessage, leasedUntil time.Time) ([]*yekbar.HeldMessage, error) {
-	if !w.performsEffects() || !w.restore.MayBeRevived(hs) {
-		return hs, nil
+// unlessRevived returns the parked messages that poll has taken, if they may run. Otherwise it
+// puts them back.
+//
+// A restore under a running worker revives effects whose calls were made already. The worker would
+// repeat those calls before its next regular check. So it checks at once if it gets an old effect
+// after a gap in its commits. Effects that come in their order cost no query.
+func (w *Worker) unlessRevived(ctx context.Context, taken []*yekbar.HeldMessage, leasedUntil time.Time) ([]*yekbar.HeldMessage, error) {
+	if !w.performsEffects() || !w.restore.MayBeRevived(taken) {
+		return taken, nil
 	}
 	err := w.restore.CheckCommits(ctx)
 	if err == nil {
-		return hs, nil
+		return taken, nil
 	}
-	for _, h := range hs {
-		if j := newParkedJob(h, leasedUntil); w.poller.take(j) {
+
+	for _, h := range taken {
+		j := newParkedJob(h, leasedUntil)
+		if w.poller.take(j) {
 			w.releaseParked(j)
 		}
 	}
+
 	if errors.Is(err, yekbar.ErrBehindBroker) {
 		w.stopForLoss(ctx, err)
 		return nil, nil

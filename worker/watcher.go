@@ -6,7 +6,13 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/handling"
 )
 
-// BatchWay implements handling.Watcher. A handler's calls of other consumers ask too.
+// The worker calls the consumer through Processor. The consumer answers through handling.Watcher,
+// which it finds in the context of that call. The other methods stand with their subjects, for
+// example HandlerBegins in stuck.go.
+var _ handling.Watcher = (*attempt)(nil)
+
+// BatchWay implements handling.Watcher. If a handler calls another consumer, that consumer asks
+// too, because it inherits the context.
 func (a *attempt) BatchWay(consumer string) (handling.Way, time.Duration) {
 	if !a.w.batchSize.IsAdaptive() || consumer != a.w.consumer.Name() {
 		return handling.Fixed, 0
