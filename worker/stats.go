@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -77,13 +76,6 @@ type Stats struct {
 
 // Name returns the name of the worker's consumer.
 func (w *Worker) Name() string { return w.consumer.Name() }
-
-// Config returns a copy of the worker's configuration, with its defaults filled in.
-func (w *Worker) Config() Config {
-	c := w.config
-	c.FormerNames = slices.Clone(c.FormerNames)
-	return c
-}
 
 // Stats returns the counters. They are not read at the same moment.
 func (w *Worker) Stats() Stats {

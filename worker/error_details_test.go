@@ -33,7 +33,7 @@ func doing(f func()) yekbar.Handler[*memstore.Tx] {
 
 // placeOf matches the place of a function of this file.
 func placeOf(function string) *regexp.Regexp {
-	return regexp.MustCompile(`worker_test\.` + function + ` \(explain_test.go:\d+\): `)
+	return regexp.MustCompile(`worker_test\.` + function + ` \(error_details_test.go:\d+\): `)
 }
 
 func TestFailuresNameTheirPlace(t *testing.T) {
