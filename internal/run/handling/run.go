@@ -25,3 +25,13 @@ func Start(fn func() error, failed func(value any, stack []byte) error) <-chan e
 	}()
 	return done
 }
+
+// GrowStack makes the stack of a new goroutine large enough for a database driver: 16
+// kB, the largest size that the runtime keeps ready. Without it, the stack grows in
+// several steps for every message, which took a tenth of the processor's time.
+//
+//go:noinline
+func GrowStack(i int) byte {
+	var room [12 << 10]byte
+	return room[i]
+}

@@ -3,9 +3,6 @@ package yekbar
 import (
 	"context"
 	"fmt"
-
-	"github.com/yekbar-go/yekbar/internal/run/handling"
-	"github.com/yekbar-go/yekbar/internal/run/hang"
 )
 
 // ClaimTx claims m for a consumer in a transaction of your own, without a
@@ -75,61 +72,3 @@ func (c *Consumer[Tx]) claimIn(ctx context.Context, tx Tx, it *item) (Claimed, e
 	}
 	return got, err
 }
-
-// MapTx returns a store whose handlers get another transaction type, such as a
-// struct with the transaction and your repositories. forth makes it from the store's
-// own transaction. back must return the same transaction that forth was given. The
-// new store keeps all optional interfaces of s (see [Find]).
-func MapTx[A, B any](s Store[A], forth func(context.Context, A) (B, error), back func(B) (A, error)) Store[B] {
-	return &mappedStore[A, B]{store: s, forth: forth, back: back}
-}
-
-type mappedStore[A, B any] struct {
-	store Store[A]
-	forth func(context.Context, A) (B, error)
-	back  func(B) (A, error)
-	hangs hang.Watch
-}
-
-func (m *mappedStore[A, B]) callForth(ctx context.Context, a A) (b B, err error) {
-	m.hangs.Run(hang.Call{Name: "the function of MapTx"}, func() { b, err = m.forth(ctx, a) })
-	return b, err
-}
-
-func (m *mappedStore[A, B]) Attempt(ctx context.Context, cs []Claim, fn func(context.Context, B, []int) error) ([]Claimed, error) {
-	return m.store.Attempt(ctx, cs, func(ctx context.Context, a A, fresh []int) error {
-		b, err := m.callForth(handling.Wrap(withOffer(ctx)), a) // an ORM keeps this context for the handler's statements
-		if err != nil {
-			return err
-		}
-		return fn(ctx, b, fresh)
-	})
-}
-
-// InTx implements TxStore. It works if the wrapped store is a TxStore.
-func (m *mappedStore[A, B]) InTx(ctx context.Context, fn func(context.Context, B) error) error {
-	store, ok := m.store.(TxStore[A])
-	if !ok {
-		return fmt.Errorf("yekbar: %T has no InTx: %w", m.store, ErrUnsupported)
-	}
-	return store.InTx(ctx, func(ctx context.Context, a A) error {
-		b, err := m.callForth(ctx, a)
-		if err != nil {
-			return err
-		}
-		return fn(ctx, b)
-	})
-}
-
-func (m *mappedStore[A, B]) Bind(tx B) (Session, error) {
-	a, err := m.back(tx)
-	if err != nil {
-		return nil, err
-	}
-	return m.store.Bind(a)
-}
-
-func (m *mappedStore[A, B]) Features() Features { return m.store.Features() }
-
-// Unwrap returns the store that MapTx was given, for Find.
-func (m *mappedStore[A, B]) Unwrap() any { return m.store }

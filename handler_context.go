@@ -1,0 +1,74 @@
+package yekbar
+
+import (
+	"context"
+	"slices"
+
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+)
+
+// A Cause is the message that a handler is working on. It is in the context of
+// the handler, so that other packages, such as outbox, know which message a
+// write belongs to.
+type Cause struct {
+	Consumer  string
+	Message   *Message
+	MessageID string // the identity of Message, as in its claim
+}
+
+type causeKey struct{}
+
+// CauseFrom returns the cause in ctx. The context of a BatchHandler has none,
+// unless the handler got a single message; set it by [WithCause].
+func CauseFrom(ctx context.Context) (Cause, bool) {
+	c, ok := ctx.Value(causeKey{}).(Cause)
+	return c, ok && c.Message != nil
+}
+
+// WithCause returns a context with the cause c. Use it in a BatchHandler, where
+// Yekbar can't know which message a write belongs to. If the handler was given
+// c.Message, Consumer and MessageID may be empty.
+func WithCause(ctx context.Context, c Cause) context.Context {
+	if c.Consumer == "" {
+		before, _ := ctx.Value(causeKey{}).(Cause)
+		c.Consumer = before.Consumer
+	}
+	if memory := messageids.MemoryFrom(ctx); memory != nil && c.MessageID == "" {
+		c.MessageID = memory.Identity(c.Message)
+	}
+	return context.WithValue(ctx, causeKey{}, c)
+}
+
+// An attemptContext leads from a handler to its attempt. It has two keys, because Outside
+// hides the attempt only from the pool.
+type attemptContext struct {
+	context.Context
+	attempt *attempt
+}
+
+type (
+	attemptKey   struct{}
+	poolWatchKey struct{}
+)
+
+func (c *attemptContext) Value(key any) any {
+	switch key.(type) {
+	case attemptKey, poolWatchKey:
+		return c.attempt
+	}
+	return c.Context.Value(key)
+}
+
+// running returns the attempt whose handler has ctx, and the item of the handler's message m.
+// Each is nil if there is none.
+func running(ctx context.Context, m *Message) (*attempt, *item) {
+	a, ok := ctx.Value(attemptKey{}).(*attempt)
+	if !ok || a.ended.Load() {
+		return nil, nil
+	}
+	cause, _ := CauseFrom(ctx) // m may be the handler's own copy
+	if i := slices.IndexFunc(a.items, func(it *item) bool { return (it.given != nil && it.given == m) || it.shown == cause.Message }); i >= 0 {
+		return a, a.items[i]
+	}
+	return a, nil
+}

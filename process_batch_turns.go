@@ -1,0 +1,72 @@
+package yekbar
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/yekbar-go/yekbar/internal/run/handling"
+)
+
+// adaptiveTurnWait is how long an adaptive batch waits for its turn. The batches before it
+// need about 100 ms together, unless a handler is unusually slow.
+const adaptiveTurnWait = time.Second
+
+// applyShared tries several items in one transaction. An adaptive worker says how. Other
+// batches take turns after a deadlock.
+func (c *Consumer[Tx]) applyShared(ctx context.Context, items []*item) error {
+	way := handling.Fixed
+	w := handling.WatcherOf(ctx)
+	if w != nil {
+		way, _ = w.BatchWay(c.name)
+	}
+	switch way {
+	case handling.Fixed:
+		return c.applyTogetherOrAlone(ctx, items)
+	case handling.InTurns:
+		return c.runAlone(ctx, adaptiveTurnWait, func() error { return c.applyOrYield(ctx, w, items) })
+	default:
+		return c.applyOrYield(ctx, w, items)
+	}
+}
+
+// applyOrYield tries a batch of an adaptive worker, and tells the worker about a conflict.
+func (c *Consumer[Tx]) applyOrYield(ctx context.Context, w handling.Watcher, items []*item) error {
+	way, yield := w.BatchWay(c.name) // it may have changed during the wait for a turn
+	if way == handling.Singly {
+		return errDivide
+	}
+	for _, it := range items {
+		it.claim.Yield = yield
+	}
+	began := time.Now()
+	err := c.apply(ctx, items)
+	if errors.Is(err, ErrTransient) {
+		w.BatchConflict(time.Since(began))
+	}
+	return err
+}
+
+// applyTogetherOrAlone tries a batch beside other batches, and after a deadlock once more, alone.
+// For a while after a deadlock, batches run alone from the start.
+func (c *Consumer[Tx]) applyTogetherOrAlone(ctx context.Context, items []*item) error {
+	if c.turns.Join() {
+		err := c.apply(ctx, items)
+		deadlock := errors.Is(err, ErrTransient)
+		c.turns.Leave(deadlock)
+		if !deadlock {
+			return err
+		}
+	}
+	return c.runAlone(ctx, c.config.Timeout, func() error { return c.apply(ctx, items) })
+}
+
+// runAlone waits up to limit until no other batch runs. Then it calls apply, unless ctx has ended.
+func (c *Consumer[Tx]) runAlone(ctx context.Context, limit time.Duration, apply func() error) error {
+	return c.turns.Alone(ctx, limit, func() error {
+		if ctx.Err() != nil {
+			return callerDone(ctx, ctx.Err())
+		}
+		return apply()
+	})
+}

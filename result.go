@@ -1,0 +1,119 @@
+package yekbar
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+)
+
+// An Outcome says whether a message took effect now or before. The zero value is
+// not an outcome.
+type Outcome uint8
+
+const (
+	Applied   Outcome = iota + 1 // this delivery was claimed and committed
+	Duplicate                    // another delivery was claimed and committed before
+	Outdated                     // this delivery was claimed and committed without its handler; only with Config.Entity
+)
+
+// String returns "applied", "duplicate" or "outdated".
+func (o Outcome) String() string {
+	switch o {
+	case Applied:
+		return "applied"
+	case Duplicate:
+		return "duplicate"
+	case Outdated:
+		return "outdated"
+	}
+	return fmt.Sprintf("Outcome(%d)", uint8(o))
+}
+
+// A Result is what Process returns for a message.
+type Result struct {
+	Outcome   Outcome
+	Value     []byte    // what the ResultHandler returned, also for a duplicate; nil: nothing
+	AppliedAt time.Time // by the database's clock
+	State     State     // of the claim; parked or dead if a duplicate's original is held
+	Why       string    // for Outdated: the message's version and the entity's, as a sentence
+	Ignored   bool      // for Applied: by the handler or Config.Ignore; State is "" if it got no claim
+	Tied      bool      // for Applied: another message has the same entity and version; see [Tied]
+}
+
+// A BatchResult is the Result or the error of one message of a batch.
+type BatchResult struct {
+	Result
+	Err error
+}
+
+// setResult turns the database's answer to the item's claim into its result.
+// value is what a ResultHandler has returned.
+func (c *Consumer[Tx]) setResult(it *item, got Claimed, value []byte) {
+	if it.earlier != nil {
+		got = *it.earlier
+	}
+	it.claimed = got
+
+	conflict := it.conflict(&c.config, got)
+	switch {
+	case got.Fresh:
+		it.result = BatchResult{Result: Result{Outcome: Applied, Value: value, AppliedAt: got.At, State: StateApplied}}
+	case it.claim.FromParked && got.State == "":
+		c.fail(ErrNotHeld, it)
+	case it.mayReplace(got):
+		conflict = fmt.Errorf("%w. The claim is that of an ignored message, and the store doesn't follow Claim.Replaces: upgrade the store", it.claim.conflictWith(got))
+		it.result = BatchResult{Err: conflict}
+	case conflict != nil && ignores(it.skip): // it needs no claim of its own
+		it.ignored = true
+		it.result = BatchResult{Result: Result{Outcome: Applied, Ignored: true}}
+	case conflict != nil:
+		it.result = BatchResult{Err: c.withScopeAdvice(it, conflict)}
+	case messageids.IsIgnored(got.Result):
+		it.result = BatchResult{Result: Result{Outcome: Duplicate, AppliedAt: got.At, State: got.State}}
+	default:
+		it.result = BatchResult{Result: Result{Outcome: Duplicate, Value: got.Result, AppliedAt: got.At, State: got.State}}
+	}
+}
+
+// withScopeAdvice adds a likely cause to a conflict, if the user's Config.Scope has found nothing.
+func (c *Consumer[Tx]) withScopeAdvice(it *item, conflict error) error {
+	key := it.claim.MessageID
+	if scope, _, _ := SplitIdentity(key); scope != "" || strings.HasPrefix(key, hashPrefix) || !c.given.hasOwnScope() {
+		return conflict
+	}
+	return fmt.Errorf("%w. Config.Scope has found no scope for this message, so check that function first", conflict)
+}
+
+// fail makes err the result of all items.
+func (c *Consumer[Tx]) fail(err error, items ...*item) {
+	for _, it := range items {
+		it.result = BatchResult{Err: c.explain(it, err)}
+	}
+}
+
+// explain adds to err which consumer and message it is about.
+func (c *Consumer[Tx]) explain(it *item, err error) error {
+	return fmt.Errorf("yekbar: consumer %q: message %q: %w", c.name, it.claim.MessageID, err)
+}
+
+// answer returns the item's result for the caller. Up to here a repeat whose result was
+// erased is an ordinary duplicate, so that it holds up no later message of its key.
+func (it *item) answer() (Result, error) {
+	r := it.result.Result
+	if r.Outcome == Duplicate && string(r.Value) == ErasedResult {
+		r.Value = nil
+		return r, Permanent(&ErasedError{it.claim.Consumer, it.claim.MessageID})
+	}
+	return r, it.result.Err
+}
+
+// unclaimed returns the result of an item for which newItem has returned err.
+func (it *item) unclaimed(err error) (Result, error) {
+	if ignores(it.skip) && errors.As(err, new(*IdentityError)) {
+		return Result{Outcome: Applied, Ignored: true}, nil
+	}
+	return Result{}, err
+}
