@@ -1,12 +1,12 @@
 package yekbar
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
 
 	"github.com/yekbar-go/yekbar/internal/run/handling"
+	"github.com/yekbar-go/yekbar/internal/run/sessions"
 )
 
 // transactStatements asks h for the statements of all messages, and then lets the store
@@ -64,13 +64,16 @@ func transactStatements[Tx any](store Store[Tx], s StatementStore, h StatementHa
 	}
 }
 
-// execute runs statements in the open transaction, if the store can.
-func (a *attempt) execute(ctx context.Context, ss []Statement) error {
+// execute runs statements in the open transaction. It returns ErrUnsupported if the store can't.
+func (a *attempt) execute(ctx context.Context, statements []Statement) error {
 	session, err := a.bind()
-	if s, ok := session.(interface {
-		Execute(context.Context, []Statement) error
-	}); ok && err == nil {
-		return s.Execute(ctx, ss)
+	if err != nil {
+		return err
 	}
-	return cmp.Or(err, ErrUnsupported)
+
+	executor, ok := session.(sessions.Executor[Statement])
+	if !ok {
+		return ErrUnsupported
+	}
+	return executor.Execute(ctx, statements)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/yekbar-go/yekbar/internal/run/sessions"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
@@ -49,7 +50,7 @@ func callFallback(ctx context.Context, m *Message, handler func() error) error {
 // reports false if the store can't tell.
 func (a *attempt) watchUse() (used func() bool) {
 	session, err := a.bind()
-	if s, ok := session.(interface{ WatchUse() func() bool }); ok && err == nil {
+	if s, ok := session.(sessions.UseWatcher); ok && err == nil {
 		return s.WatchUse()
 	}
 	return func() bool { return false }

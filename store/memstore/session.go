@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/sessions"
 )
 
 // Bind implements yekbar.Store.
@@ -21,6 +22,8 @@ func (s *Store) Bind(tx *Tx) (yekbar.Session, error) {
 
 // A session writes Yekbar's rows in an open transaction.
 type session struct{ t *Tx }
+
+var _ sessions.UseWatcher = session{}
 
 func (s session) Claim(ctx context.Context, c yekbar.Claim) (yekbar.Claimed, error) {
 	return s.t.claim(ctx, c)
@@ -66,8 +69,7 @@ func (s session) Undoable(_ context.Context, c yekbar.Claim, fn func() error) (u
 	return true, err
 }
 
-// WatchUse returns a function that reports whether the transaction was used since. The
-// consumer finds handlers with it that ignore a message without saying so.
+// WatchUse implements sessions.UseWatcher.
 func (s session) WatchUse() func() bool {
 	before := s.t.usesSoFar()
 	return func() bool { return s.t.usesSoFar() != before }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/sessions"
 )
 
 // These checks run a consumer with each kind of handler.
@@ -111,7 +112,7 @@ func sessionShowsMistakes[Tx any](e *env[Tx]) {
 	optional[yekbar.EntityStore](e)
 	_, err := e.settle(claimsOf("m-1"), func(ctx context.Context, tx Tx, _ []int) error {
 		session, err := e.Store.Bind(tx)
-		s, ok := session.(interface{ WatchUse() func() bool })
+		s, ok := session.(sessions.UseWatcher)
 		if err != nil || !ok {
 			return errors.Join(err, yekbar.ErrUnsupported)
 		}
