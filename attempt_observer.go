@@ -12,15 +12,19 @@ func (c *Consumer[Tx]) observe(ctx context.Context, try int, items []*item) (obs
 	if c.config.Observer == nil {
 		return ctx, func(error) {}
 	}
-	op := Operation{Name: "process", Consumer: c.name, Messages: make([]*Message, len(items)), Attempt: try}
+
+	messages := make([]*Message, len(items))
 	for i, it := range items {
-		op.Messages[i] = it.shown
+		messages[i] = it.shown
 	}
+	op := Operation{Name: "process", Consumer: c.name, Messages: messages, Attempt: try}
 	observed, observerEnd := handling.Observe(ctx, c.config.Logger, &c.hangs, c.config.Observer.Observe, op)
+
 	return observed, func(err error) {
 		if observerEnd == nil {
 			return
 		}
+
 		results := make([]BatchResult, len(items))
 		for i, it := range items {
 			results[i] = it.result

@@ -6,38 +6,46 @@ import (
 	"slices"
 )
 
-// admit returns the new items in the order in which the handler gets them. It removes those
-// that must wait for an earlier message of their key, or have no readable entity. It leaves
-// out those that are outdated.
+// This file decides which new messages of a transaction reach the handler, and in which order.
+
+// admit returns the indices of the new items, in the order in which the handler gets them. It leaves
+// out outdated items. An item fails if it must wait for an earlier message of its key, or if its
+// entity can't be read. Such an item is removed from the transaction, if that is possible.
 func (a *attempt) admit(ctx context.Context) ([]int, error) {
 	order := a.sortByKey(a.fresh)
-	if len(order) == len(a.claims) && a.config.Entity == nil {
+	allAreNew := len(order) == len(a.claims)
+	if allAreNew && a.config.Entity == nil {
 		return order, nil
 	}
+
 	calls := newHandlerCalls(a)
 	for _, index := range order {
-		if err := calls.call(ctx, index, func() error { return a.items[index].readEntity(ctx, a.config, a.hangs) }); err != nil {
+		readEntity := func() error { return a.items[index].readEntity(ctx, a.config, a.hangs) }
+		if err := calls.call(ctx, index, readEntity); err != nil {
 			return nil, a.blame(index, err)
 		}
 	}
 	order = slices.DeleteFunc(slices.Clone(order), func(index int) bool { return a.removed[index] != nil })
+
 	if a.config.Entity == nil {
 		return order, nil
 	}
 	return a.removeOutdated(ctx, order)
 }
 
-// sortByKey sorts indices of items by ordering key, and those of one key by their
-// position. So all transactions lock rows in the same order, if each row belongs
-// to one ordering key.
+// sortByKey sorts indices of items by ordering key, and within a key by position. So all
+// transactions lock rows in the same order, if each row belongs to one ordering key.
 func (a *attempt) sortByKey(fresh []int) []int {
 	if len(fresh) == 1 {
 		return fresh
 	}
+
 	sorted := slices.Clone(fresh)
 	slices.SortFunc(sorted, func(i, j int) int {
-		x, y := a.items[i], a.items[j]
-		return cmp.Or(cmp.Compare(x.message.OrderingKey, y.message.OrderingKey), cmp.Compare(x.position, y.position))
+		return cmp.Or(
+			cmp.Compare(a.items[i].message.OrderingKey, a.items[j].message.OrderingKey),
+			cmp.Compare(a.items[i].position, a.items[j].position),
+		)
 	})
 	return sorted
 }
@@ -52,16 +60,19 @@ type handlerCalls struct {
 	blocked map[string]int // by ordering key: items behind this position must wait
 }
 
-// newHandlerCalls blocks the keys of messages that already have a claim. Such a
-// message may be parked and not done; the transaction can't tell.
+// newHandlerCalls returns the calls of a transaction whose claims are written.
 func newHandlerCalls(a *attempt) handlerCalls {
 	calls := handlerCalls{attempt: a}
 	if len(a.claims) == 1 {
 		return calls
 	}
-	if s, err := a.bind(); err == nil {
-		calls.session, _ = s.(UndoSession)
+
+	if session, err := a.bind(); err == nil {
+		calls.session, _ = session.(UndoSession)
 	}
+
+	// A message that already has a claim may be parked and not done. The transaction can't tell, so
+	// the later messages of its key must wait.
 	calls.blocked = map[string]int{}
 	for i := range a.claims {
 		if len(a.fresh) < len(a.claims) && !slices.Contains(a.fresh, i) {
@@ -71,9 +82,13 @@ func newHandlerCalls(a *attempt) handlerCalls {
 	return calls
 }
 
+// block makes the later items of this item's ordering key wait.
 func (c handlerCalls) block(index int) {
 	it := c.attempt.items[index]
-	if since, ok := c.blocked[it.key]; it.key != "" && (!ok || it.position < since) {
+	if it.key == "" {
+		return
+	}
+	if since, ok := c.blocked[it.key]; !ok || it.position < since {
 		c.blocked[it.key] = it.position
 	}
 }
@@ -85,9 +100,12 @@ func (c handlerCalls) call(ctx context.Context, index int, handler func() error)
 	if since, ok := c.blocked[it.key]; ok && it.position > since {
 		handler = func() error { return ErrBehind }
 	}
-	if c.session == nil || it.plainKey != "" { // Undoable would leave a second claim behind
+
+	// Undoable removes only one claim. It would leave the claim of a plain key behind.
+	if c.session == nil || it.plainKey != "" {
 		return handler()
 	}
+
 	undone, err := c.session.Undoable(ctx, c.attempt.claims[index], handler)
 	if undone {
 		c.attempt.removed[index] = err

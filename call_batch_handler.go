@@ -9,53 +9,82 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
-// transactBatch calls h once, with all new messages.
+// transactBatch returns the transactFunc for a BatchHandler. It calls h once, with all new messages.
 func transactBatch[Tx any](s Store[Tx], h BatchHandler[Tx]) transactFunc {
 	return transactWith(s, func(ctx context.Context, tx Tx, a *attempt) error {
 		order, err := a.admit(ctx)
 		if err != nil || len(order) == 0 {
 			return err
 		}
-		ms := make([]*Message, len(order))
-		memory := messageids.MemoryFrom(ctx)
-		for i, index := range order {
-			if err := a.items[index].noEntity; err != nil && len(order) > 1 {
-				return a.blame(index, err) // the handler gets it alone, and may ignore it then
-			}
-			ms[i] = a.items[index].message.handlerCopy()
-			a.items[index].given = ms[i]
-			memory.SetIdentity(ms[i], a.claims[index].MessageID)
-		}
-		cause := Cause{Consumer: a.claims[order[0]].Consumer}
-		var only any // the message, if there is only one
-		if len(order) == 1 {
-			cause.Message = a.items[order[0]].shown
-			cause.MessageID = a.claims[order[0]].MessageID
-			only = a.items[order[0]].message
-		}
-		ctx = WithCause(ctx, cause)
-		err = protect(ctx, a.hangs, a.handlerCall(), func() error {
-			defer handling.Begin(ctx, only, a.limit())()
-			err := a.handlerScope(ctx).run(func(ctx context.Context) error { return h(handling.Wrap(ctx), tx, ms) })
-			if len(order) > 1 {
-				return err // also ErrIgnored: the handler may not have reached the other messages
-			}
-			it := a.items[order[0]]
-			return it.requireEntity(it.acceptIgnored(err))
-		})
-		err = a.checkRefusal(err)
-		if err == nil {
-			return ctx.Err() // as in callHandler
-		}
-		ofOne := (*BatchError)(nil)
-		if !errors.As(err, &ofOne) {
+		messages, err := a.handlerCopies(ctx, order)
+		if err != nil {
 			return err
 		}
-		if ofOne.Index < 0 || ofOne.Index >= len(order) {
-			// Only the text is kept: nobody knows which message the error
-			// is about.
-			return fmt.Errorf("yekbar: the BatchHandler got %d messages and blames the one at index %d: %v", len(order), ofOne.Index, ofOne.Err) //nolint:errorlint // see above
+
+		// The cause names a message only if the handler gets no other. The worker is told the same.
+		first := a.items[order[0]]
+		cause := Cause{Consumer: first.claim.Consumer}
+		var onlyMessage any
+		if len(order) == 1 {
+			cause = first.cause()
+			onlyMessage = first.message
 		}
-		return a.blame(order[ofOne.Index], ofOne.Err)
+		ctx = WithCause(ctx, cause)
+
+		err = protect(ctx, a.hangs, a.handlerCall(), func() error {
+			end := handling.Begin(ctx, onlyMessage, a.limit())
+			defer end()
+			err := a.handlerScope(ctx).run(func(ctx context.Context) error {
+				return h(handling.Wrap(ctx), tx, messages)
+			})
+
+			// With several messages, even ErrIgnored fails the transaction: the handler may not
+			// have reached the other messages.
+			if len(order) > 1 {
+				return err
+			}
+			return first.requireEntity(first.acceptIgnored(err))
+		})
+		if err := a.checkRefusal(err); err != nil {
+			return a.translateBatchError(err, order)
+		}
+
+		// A handler that returns after the end of its context must not commit.
+		return ctx.Err()
 	})
+}
+
+// handlerCopies returns the messages of these items for a BatchHandler.
+func (a *attempt) handlerCopies(ctx context.Context, order []int) ([]*Message, error) {
+	messages := make([]*Message, len(order))
+	memory := messageids.MemoryFrom(ctx)
+	for i, index := range order {
+		it := a.items[index]
+
+		// A message without its entity must leave the batch. The handler then gets it alone, and
+		// may ignore it.
+		if it.noEntity != nil && len(order) > 1 {
+			return nil, a.blame(index, it.noEntity)
+		}
+
+		it.given = it.message.handlerCopy()
+		messages[i] = it.given
+		memory.SetIdentity(it.given, it.claim.MessageID)
+	}
+	return messages, nil
+}
+
+// translateBatchError turns the index in a handler's *BatchError, which counts the handler's
+// messages, into the index of the attempt's item. It returns other errors as they are.
+func (a *attempt) translateBatchError(err error, order []int) error {
+	var batchErr *BatchError
+	if !errors.As(err, &batchErr) {
+		return err
+	}
+
+	if batchErr.Index < 0 || batchErr.Index >= len(order) {
+		// Only the text is kept, because nobody knows which message the error is about.
+		return fmt.Errorf("yekbar: the BatchHandler got %d messages and blames the one at index %d: %v", len(order), batchErr.Index, batchErr.Err) //nolint:errorlint // see above
+	}
+	return a.blame(order[batchErr.Index], batchErr.Err)
 }

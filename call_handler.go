@@ -7,17 +7,21 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/handling"
 )
 
-// transactEach calls h for each new message, one after the other.
+// transactEach returns the transactFunc for a Handler or a ResultHandler. It calls h for each new
+// message, one after the other.
 func transactEach[Tx any](s Store[Tx], h ResultHandler[Tx]) transactFunc {
 	return transactWith(s, func(ctx context.Context, tx Tx, a *attempt) error {
 		order, calls, err := a.prepareCalls(ctx)
 		if err != nil {
 			return err
 		}
+
+		// index is declared outside the loop, so that it names the failed item after a panic too.
 		index := 0
 		err = protect(ctx, a.hangs, a.handlerCall(), func() error {
 			for _, index = range order {
-				if err := calls.call(ctx, index, func() error { return callHandler(ctx, tx, h, a, index) }); err != nil {
+				handle := func() error { return callHandler(ctx, tx, h, a, index) }
+				if err := calls.call(ctx, index, handle); err != nil {
 					return err
 				}
 			}
@@ -32,45 +36,69 @@ func (a *attempt) prepareCalls(ctx context.Context) ([]int, handlerCalls, error)
 	if a.config.Entity == nil {
 		return a.sortByKey(a.fresh), newHandlerCalls(a), nil
 	}
+
+	// admit raises the versions, and a removed item would leave its version behind. So these calls
+	// get no session with which they could remove an item.
 	order, err := a.admit(ctx)
-	return order, handlerCalls{attempt: a}, err // it removes no item, because the versions are raised
+	return order, handlerCalls{attempt: a}, err
 }
 
-// callHandler calls h for one message and stores the result that h returns.
+// callHandler calls h for one message, and stores the result that h returns. If callHandler returns
+// an error, the message's claim and its change are rolled back.
 func callHandler[Tx any](ctx context.Context, tx Tx, h ResultHandler[Tx], a *attempt, index int) error {
 	it := a.items[index]
-	m, claim := it.message, a.claims[index]
-	ctx = WithCause(ctx, Cause{Consumer: claim.Consumer, Message: it.shown, MessageID: claim.MessageID})
-	if len(a.claims) > 1 { // the time of ctx is for the whole batch
+	claim := a.claims[index]
+	ctx = WithCause(ctx, it.cause())
+
+	// In a batch, the deadline of ctx is for all messages together. Each message gets its own too.
+	inBatch := len(a.claims) > 1
+	if inBatch {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, a.timeout, ErrTimeout)
 		defer cancel()
 	}
-	var used func() bool
+
+	var usedTx func() bool
 	if it.raised {
-		used = a.watchUse()
+		usedTx = a.watchUse()
 	}
-	it.given = m.handlerCopy()
+
+	it.given = it.message.handlerCopy()
 	var value []byte
 	err := a.handlerScope(ctx).run(func(ctx context.Context) (err error) {
-		defer handling.Begin(ctx, m, a.timeout)()
+		end := handling.Begin(ctx, it.message, a.timeout)
+		defer end()
 		value, err = h(handling.Wrap(ctx), tx, it.given)
 		return err
 	})
-	err = a.checkRefusal(it.requireEntity(it.acceptIgnored(err)))
+
+	// ErrIgnored is a success. But a handler that has returned nil still fails if its message lacks
+	// the entity, if it was refused the pool, or if it has returned after the end of its context.
+	err = it.acceptIgnored(err)
+	err = it.requireEntity(err)
+	err = a.checkRefusal(err)
 	if err == nil {
-		err = ctx.Err() // a handler that ignores its context and returns too late must not commit
+		err = ctx.Err()
 	}
 	if err != nil {
-		if len(a.claims) > 1 && errors.Is(context.Cause(ctx), ErrTimeout) {
-			err = timeoutError(a.timeout, err)
+		if inBatch && errors.Is(context.Cause(ctx), ErrTimeout) {
+			return timeoutError(a.timeout, err)
 		}
 		return err
 	}
-	if it.raised && !it.ignored && a.useful.looksIgnored(it.given.Type, value != nil || used()) {
-		a.warn(ignoredWithNil, it, "type", it.given.Type)
+	if it.ignored {
+		return nil
 	}
-	if value == nil || it.ignored {
+
+	if it.raised {
+		didWork := value != nil || usedTx()
+		if a.useful.looksIgnored(it.given.Type, didWork) {
+			a.warn(ignoredWithNil, it, "type", it.given.Type)
+		}
+	}
+
+	// A result is stored with the claim, so that duplicates get it too.
+	if value == nil {
 		return nil
 	}
 	a.results[index] = value

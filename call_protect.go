@@ -8,22 +8,21 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/hang"
 )
 
-// protect calls fn. If fn panics or calls runtime.Goexit, it returns a
-// *PanicError.
-//
-// runtime.Goexit ends the goroutine, so protect runs fn in a new one. Under a worker
-// it runs fn in the worker's goroutine, which saves two switches for each message.
-// If that goroutine ends, the worker is told, and replaces it.
-//
-// A worker also notices a function that doesn't return. Without one, hangs reports it as call.
+// protect calls fn, which runs the user's code. If fn panics or calls runtime.Goexit, the error is a
+// *PanicError. call describes fn for the warning that it doesn't return.
 func protect(ctx context.Context, hangs *hang.Watch, call hang.Call, fn func() error) error {
-	if w := handling.WatcherOf(ctx); w != nil {
-		return callHere(w, fn)
+	// A worker replaces a goroutine that ends, and notices a function that doesn't return. So fn can
+	// run in the worker's goroutine, which saves two switches for each message.
+	if worker := handling.WatcherOf(ctx); worker != nil {
+		return callHere(worker, fn)
 	}
-	return hangs.Await(ctx, call, handling.Start(func() error {
+
+	// runtime.Goexit would end the goroutine of any other caller, so fn gets a new goroutine.
+	result := handling.Start(func() error {
 		handling.GrowStack(0)
 		return fn()
-	}, newPanicError))
+	}, newPanicError)
+	return hangs.Await(ctx, call, result)
 }
 
 // protectPure is protect for a function that doesn't use the database. ctx need not have a deadline.
@@ -37,23 +36,29 @@ func protectPure(ctx context.Context, hangs *hang.Watch, call hang.Call, fn func
 	})
 }
 
-func callHere(w handling.Watcher, fn func() error) (err error) {
+// callHere calls fn in the worker's goroutine, and tells the worker how fn has failed.
+func callHere(worker handling.Watcher, fn func() error) (err error) {
 	returned := false
 	defer func() {
 		if returned {
 			return
 		}
+
+		// Without a panic's value, fn has called runtime.Goexit. Then no error can be returned to
+		// the worker, so it is told here.
 		p := &PanicError{Value: recover(), Stack: debug.Stack()}
-		if p.Value == nil { // runtime.Goexit: nothing returns to the caller
-			w.HandlerExited(p)
+		if p.Value == nil {
+			worker.HandlerExited(p)
 		}
-		err = handling.Failed(w, p)
+		err = handling.Failed(worker, p)
 	}()
+
 	err = fn()
 	returned = true
-	return handling.Failed(w, err)
+	return handling.Failed(worker, err)
 }
 
+// callInGoroutine waits for fn. If fn panics or calls runtime.Goexit, the error is a *PanicError.
 func callInGoroutine(fn func() error) error {
 	return handling.Run(fn, newPanicError)
 }

@@ -9,59 +9,94 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/sessions"
 )
 
-// transactStatements asks h for the statements of all messages, and then lets the store
-// run them.
+// transactStatements returns the transactFunc for a StatementHandler. It asks h for the statements
+// of all messages, before anybody knows which are duplicates. The store then sends the statements
+// together with the claims. The statements of a duplicate have no effect.
 func transactStatements[Tx any](store Store[Tx], s StatementStore, h StatementHandler) transactFunc {
 	return func(ctx context.Context, a *attempt) ([]Claimed, error) {
 		a.started = true
-		index := 0
-		ss := make([][]Statement, len(a.claims))
-		handlerCtx, done := a.timer.beforeConnecting(ctx)
-		err := protect(handlerCtx, a.hangs, a.handlerCall(), func() (err error) {
-			for index = range ss {
-				it := a.items[index]
-				ctx := WithCause(handlerCtx, Cause{Consumer: it.claim.Consumer, Message: it.shown, MessageID: it.claim.MessageID})
-				var foreign error
-				err = statementScope(ctx).run(func(ctx context.Context) (err error) {
-					defer handling.Begin(ctx, it.message, a.limit())()
-					foreign = a.config.checkTenant(handlerCtx, it.shown)
-					if foreign == nil {
-						ss[index], err = h(ctx, it.message.handlerCopy())
-					}
-					return err
-				})
-				if foreign != nil {
-					return foreign
-				}
-				if a.items[index].acceptIgnored(err) != nil {
-					return err
-				}
-				if a.items[index].ignored {
-					ss[index] = nil
-				}
-			}
-			return nil
-		})
-		if err = done(err); err != nil {
-			return nil, a.blame(index, err)
+		statements, err := a.collectStatements(ctx, h)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.ContainsFunc(a.items, a.needsOpenTx) {
+			return s.AttemptStatements(ctx, a.claims, statements)
 		}
 
-		// Some messages need more than one claim and their statements, and so an open transaction.
-		needsMore := func(it *item) bool { return it.held != nil || it.plainKey != "" || a.needsNote(it) }
-		if slices.ContainsFunc(a.items, needsMore) {
-			if len(a.items) > 1 {
-				return nil, errDivide
-			}
-			claimed, err := transactWith(store, func(ctx context.Context, _ Tx, a *attempt) error { return a.execute(ctx, ss[0]) })(ctx, a)
-			if !errors.Is(err, ErrUnsupported) {
-				return claimed, err
-			}
-			if held := a.items[0].held; held != nil {
-				held.claimed = Claimed{} // processUnder claims it afterwards
+		// A message that needs an open transaction runs alone.
+		if len(a.items) > 1 {
+			return nil, errDivide
+		}
+		transact := transactWith(store, func(ctx context.Context, _ Tx, a *attempt) error {
+			return a.execute(ctx, statements[0])
+		})
+		claimed, err := transact(ctx, a)
+		if !errors.Is(err, ErrUnsupported) {
+			return claimed, err
+		}
+
+		// The store can't run statements in an open transaction, so the message gets only its own
+		// claim. A held claim was rolled back, and processUnder writes it afterwards.
+		if held := a.items[0].held; held != nil {
+			held.claimed = Claimed{}
+		}
+		return s.AttemptStatements(ctx, a.claims, statements)
+	}
+}
+
+// collectStatements returns the statements of each item. It needs no connection.
+func (a *attempt) collectStatements(ctx context.Context, h StatementHandler) ([][]Statement, error) {
+	statements := make([][]Statement, len(a.items))
+	handlerCtx, done := a.timer.beforeConnecting(ctx)
+
+	// index is declared outside the loop, so that it names the failed item after a panic too.
+	index := 0
+	err := protect(handlerCtx, a.hangs, a.handlerCall(), func() (err error) {
+		for index = range statements {
+			statements[index], err = a.statementsOf(handlerCtx, h, a.items[index])
+			if err != nil {
+				return err
 			}
 		}
-		return s.AttemptStatements(ctx, a.claims, ss)
+		return nil
+	})
+	if err := done(err); err != nil {
+		return nil, a.blame(index, err)
 	}
+	return statements, nil
+}
+
+// statementsOf checks the tenant of one item, and calls h. An ignored message has no statements.
+func (a *attempt) statementsOf(ctx context.Context, h StatementHandler, it *item) ([]Statement, error) {
+	var (
+		statements []Statement
+		tenantErr  error
+	)
+	err := statementScope(WithCause(ctx, it.cause())).run(func(scoped context.Context) (err error) {
+		end := handling.Begin(scoped, it.message, a.limit())
+		defer end()
+
+		tenantErr = a.config.checkTenant(ctx, it.shown)
+		if tenantErr == nil {
+			statements, err = h(scoped, it.message.handlerCopy())
+		}
+		return err
+	})
+	if tenantErr != nil {
+		return nil, tenantErr
+	}
+
+	err = it.acceptIgnored(err)
+	if err != nil || it.ignored {
+		return nil, err
+	}
+	return statements, nil
+}
+
+// needsOpenTx reports whether the item needs a second claim or a note. AttemptStatements can write
+// neither.
+func (a *attempt) needsOpenTx(it *item) bool {
+	return it.held != nil || it.plainKey != "" || a.needsNote(it)
 }
 
 // execute runs statements in the open transaction. It returns ErrUnsupported if the store can't.

@@ -2,7 +2,6 @@ package yekbar
 
 import (
 	"context"
-	"slices"
 
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
@@ -17,6 +16,10 @@ type Cause struct {
 }
 
 type causeKey struct{}
+
+func (it *item) cause() Cause {
+	return Cause{Consumer: it.claim.Consumer, Message: it.shown, MessageID: it.claim.MessageID}
+}
 
 // CauseFrom returns the cause in ctx. The context of a BatchHandler has none,
 // unless the handler got a single message; set it by [WithCause].
@@ -39,8 +42,8 @@ func WithCause(ctx context.Context, c Cause) context.Context {
 	return context.WithValue(ctx, causeKey{}, c)
 }
 
-// An attemptContext leads from a handler to its attempt. It has two keys, because Outside
-// hides the attempt only from the pool.
+// An attemptContext leads from a handler to its attempt, under two keys. Outside hides poolWatchKey,
+// which the guard of the pool uses. It leaves attemptKey, which functions such as Tied use.
 type attemptContext struct {
 	context.Context
 	attempt *attempt
@@ -66,9 +69,14 @@ func running(ctx context.Context, m *Message) (*attempt, *item) {
 	if !ok || a.ended.Load() {
 		return nil, nil
 	}
-	cause, _ := CauseFrom(ctx) // m may be the handler's own copy
-	if i := slices.IndexFunc(a.items, func(it *item) bool { return (it.given != nil && it.given == m) || it.shown == cause.Message }); i >= 0 {
-		return a, a.items[i]
+
+	// The handler may have made its own copy of the message. Then the cause leads to the item.
+	cause, _ := CauseFrom(ctx)
+	for _, it := range a.items {
+		isGiven := it.given != nil && it.given == m
+		if isGiven || it.shown == cause.Message {
+			return a, it
+		}
 	}
 	return a, nil
 }

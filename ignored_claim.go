@@ -39,19 +39,28 @@ func ignoredTypeNote(m *Message) []byte {
 	return fmt.Appendf(nil, "%s %x", messageids.IgnoredByHandler, sum[:8])
 }
 
-// mayReplace reports whether the item is a wanted message, and stored is the claim of an ignored one.
+// mayReplace reports whether the item is a wanted message, and stored is the claim of another
+// message that was ignored.
 func (it *item) mayReplace(stored Claimed) bool {
-	if stored.Fresh || !messageids.IsIgnored(stored.Result) || it.claim.FromParked || ignores(it.skip) {
+	if stored.Fresh || !messageids.IsIgnored(stored.Result) {
 		return false
 	}
-	return !bytes.Equal(stored.Result, ignoredNote(it.message)) && !bytes.Equal(stored.Result, ignoredTypeNote(it.message))
+	if it.claim.FromParked || ignores(it.skip) {
+		return false
+	}
+
+	// A message that would get the same note is a copy of the ignored message, or has its type.
+	hasSameNote := bytes.Equal(stored.Result, ignoredNote(it.message)) ||
+		bytes.Equal(stored.Result, ignoredTypeNote(it.message))
+	return !hasSameNote
 }
 
 // errMustReplace gives a message of a batch an attempt of its own, which can replace a claim.
 var errMustReplace = mark.As(ErrTransient, errors.New("yekbar: an ignored message has the claim"))
 
-// skipHandler is the transaction of a single item that no handler gets. An unreadable message
-// fails only here, after its claim, so that a copy of an applied one stays a duplicate.
+// skipHandler takes the handler's place for a single item that is ignored or unreadable. An
+// unreadable message fails only here, after its claim, so that a copy of an applied message stays a
+// duplicate.
 func skipHandler[Tx any](_ context.Context, _ Tx, a *attempt) error {
 	return a.items[0].acceptIgnored(a.items[0].skip)
 }
@@ -68,6 +77,7 @@ func (a *attempt) noteIgnored(ctx context.Context) error {
 		if it.skip != nil {
 			note = ignoredNote(it.message)
 		}
+
 		session, err := a.bind()
 		if err != nil {
 			return err
@@ -80,23 +90,30 @@ func (a *attempt) noteIgnored(ctx context.Context) error {
 }
 
 // needsNote reports whether the item's claim gets a note, which costs a statement.
-//
-// Handlers ignore many messages. These get a note only if a wanted message could pass for their
-// duplicate. Otherwise the wanted one is a conflict, whose error names Config.Ignore.
 func (a *attempt) needsNote(it *item) bool {
-	m := it.message
-	switch {
-	case !it.ignored || it.claim.isStandIn():
+	if !it.ignored || it.claim.isStandIn() {
 		return false
-	case it.skip != nil:
-		return true
-	case m.Type == "":
-		return false
-	case len(it.claim.Fingerprint) == 0 || a.config.OnConflict == TreatAsDuplicate:
+	}
+
+	ignoredByConfig := it.skip != nil
+	if ignoredByConfig {
 		return true
 	}
 
-	// The ID is not the transport's, and the payload may be the same for all types.
+	// Handlers ignore many messages. Such a message gets a note only if a wanted message of another
+	// type could pass for its duplicate. Otherwise the wanted message is a conflict, whose error
+	// names Config.Ignore.
+	m := it.message
+	if m.Type == "" {
+		return false
+	}
+	findsNoConflicts := len(it.claim.Fingerprint) == 0 || a.config.OnConflict == TreatAsDuplicate
+	if findsNoConflicts {
+		return true
+	}
+
+	// Two types may share an ID that is not the transport's. They may also share a payload that
+	// doesn't contain the type.
 	_, _, id := SplitIdentity(it.claim.MessageID)
 	return id != m.ID && !bytes.Contains(m.Payload, []byte(m.Type))
 }

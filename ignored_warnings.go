@@ -9,6 +9,9 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 )
 
+// This file warns of handlers that ignore messages by returning nil instead of ErrIgnored. That can
+// lose messages. The sign is a handler that succeeds without using its transaction.
+
 var (
 	ignoredWithNil = Warning{
 		Text: "a handler returns nil for types that it ignores, so these raise their entity's version, and older messages of other types are skipped",
@@ -22,32 +25,46 @@ var (
 
 const setType = "let the producer send the type in a header such as ce-type, or read it from the payload with Config.Type"
 
-// callFallback calls ByType's handler for other types.
+// callFallback calls ByType's handler for other types, and checks how it ignores messages.
 func callFallback(ctx context.Context, m *Message, handler func() error) error {
 	a, it := running(ctx, m)
 	typeless := m.Type == ""
-	used := func() bool { return true }
-	lacksOwnType := it != nil && a.config.Type != nil && !it.typeFound
-	if it != nil && (typeless || it.raised || lacksOwnType) {
-		used = a.watchUse()
+
+	// The transaction is watched only if doing nothing with this message may be a mistake.
+	var usedTx func() bool
+	if it != nil {
+		lacksOwnType := a.config.Type != nil && !it.typeFound
+		mayBeMistake := typeless || it.raised || lacksOwnType
+		if mayBeMistake {
+			usedTx = a.watchUse()
+		}
 	}
+
 	err := handler()
-	switch {
-	case typeless && ignores(err):
+	if typeless && ignores(err) {
 		return unreadable(errors.New("yekbar: the message has no type, so it may be one that has a handler: " + setType + "; then replay it"))
-	case err != nil || used():
+	}
+	if err != nil {
+		return err
+	}
+	if usedTx == nil || usedTx() {
+		return nil
+	}
+
+	switch {
 	case typeless:
 		a.warn(ignoredWithoutType, it, "topic", m.Topic)
 	case it.raised:
 		a.warn(ignoredWithNil, it, "type", m.Type)
 	default:
+		// warnOfType counts such messages after COMMIT.
 		it.leftAlone = true
 	}
-	return err
+	return nil
 }
 
-// watchUse returns a function that reports whether the transaction was used since. It
-// reports false if the store can't tell.
+// watchUse returns a function that reports whether the transaction was used after this call. The
+// function reports false if the store can't tell.
 func (a *attempt) watchUse() (used func() bool) {
 	session, err := a.bind()
 	if s, ok := session.(sessions.UseWatcher); ok && err == nil {
@@ -62,7 +79,7 @@ type usefulTypes struct {
 	types map[string]bool
 }
 
-// maxUsefulTypes limits their memory. With more, no type looks ignored.
+// maxUsefulTypes limits the memory of usefulTypes. Once it is reached, no type looks ignored.
 const maxUsefulTypes = 1000
 
 // looksIgnored notes a handler that has returned nil. It reports whether the handler has used
@@ -73,6 +90,7 @@ func (u *usefulTypes) looksIgnored(messageType string, used bool) bool {
 	if len(u.types) >= maxUsefulTypes {
 		return false
 	}
+
 	if used {
 		if u.types == nil {
 			u.types = map[string]bool{}

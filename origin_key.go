@@ -6,10 +6,12 @@ import (
 	"errors"
 )
 
-// Adapters add OriginHeader since release f734c3b5. A Config.ID, Scope or Fingerprint that reads
-// all headers had another result before. Claims of both kinds exist, and workers of both kinds may
-// run. So a message whose key depends on that header claims two keys: its own, and the plain key,
-// which it has without the header.
+// Adapters add OriginHeader since release f734c3b5. That changed the result of every Config.ID,
+// Scope or Fingerprint that reads all headers. A database may have claims from before and after
+// that release, and old and new workers may run side by side.
+//
+// So a message whose key depends on that header claims two keys: its own key, and the "plain key",
+// which it would have without the header.
 
 // secondKeyFingerprint marks the claim of a plain key that stands beside the message's own claim.
 // Only workers from before the header take it for a duplicate. For all others, messages of two
@@ -38,10 +40,11 @@ func (c *Consumer[Tx]) plainKey(m *Message, ownKey string) (key string, err erro
 	}
 
 	// A function that asks for the header by its name was written after it was added, and tells
-	// origins apart on purpose. Such a function doesn't see the header under another name.
+	// origins apart on purpose. Such a function doesn't see the header under another name. If it
+	// fails here, the keys differ, and two claims are the safe choice.
 	renamed := m.withoutOrigin()
 	renamed.Header.Add("x-"+OriginHeader, m.Header.Get(OriginHeader))
-	if other, _ := c.keyOf(renamed); other == key { // after an error, two claims are the safe choice
+	if other, _ := c.keyOf(renamed); other == key {
 		return "", nil
 	}
 	return key, nil
@@ -58,8 +61,10 @@ func (it *item) conflict(c *Config, stored Claimed) error {
 		return conflict
 	}
 
+	// An earlier release may have stored the fingerprint of this message without the header. If
+	// Config.Fingerprint panics here, the conflict stands.
 	var plain []byte
-	_ = permanentIfPanics(func() error { // after a panic, the conflict stands
+	_ = permanentIfPanics(func() error {
 		plain = c.Fingerprint(it.message.withoutOrigin())
 		return nil
 	})
@@ -72,10 +77,19 @@ func (it *item) conflict(c *Config, stored Claimed) error {
 // claimPlainKey makes the second claim of an item whose own claim is new. If an earlier release
 // has claimed the message, it sets it.earlier.
 func (it *item) claimPlainKey(ctx context.Context, s Session, c *Config) error {
-	second := Claim{Consumer: it.claim.Consumer, MessageID: it.plainKey, Fingerprint: secondKeyFingerprint, Wait: it.claim.Wait}
-	stored, err := s.Claim(ctx, second)
-	if err != nil || stored.Fresh || bytes.Equal(stored.Fingerprint, secondKeyFingerprint) {
+	stored, err := s.Claim(ctx, Claim{
+		Consumer:    it.claim.Consumer,
+		MessageID:   it.plainKey,
+		Fingerprint: secondKeyFingerprint,
+		Wait:        it.claim.Wait,
+	})
+	if err != nil {
 		return err
+	}
+
+	claimedEarlier := !stored.Fresh && !bytes.Equal(stored.Fingerprint, secondKeyFingerprint)
+	if !claimedEarlier {
+		return nil
 	}
 
 	it.earlier = &stored

@@ -56,7 +56,8 @@ var stoppedSharing = Warning{
 
 // stopSharingAfter stops the sharing if err, the error of a batch, is a *SharingError.
 func (c *Consumer[Tx]) stopSharingAfter(err error) {
-	if why := (*SharingError)(nil); errors.As(err, &why) && c.alone.CompareAndSwap(nil, why) {
+	var why *SharingError
+	if errors.As(err, &why) && c.alone.CompareAndSwap(nil, why) {
 		c.warnings.Raise(c.config.Logger, stoppedSharing, "consumer", c.name, "state", why.What)
 	}
 }

@@ -8,41 +8,48 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/handling"
 )
 
+// This file deals with batches that need each other's rows. Such batches take turns, instead of
+// running into deadlocks. A worker is "adaptive" if it chooses the size of its batches itself.
+
 // adaptiveTurnWait is how long an adaptive batch waits for its turn. The batches before it
 // need about 100 ms together, unless a handler is unusually slow.
 const adaptiveTurnWait = time.Second
 
-// applyShared tries several items in one transaction. An adaptive worker says how. Other
-// batches take turns after a deadlock.
+// applyShared tries several items in one transaction. An adaptive worker says whether the batch
+// must wait for its turn. For all other callers, the consumer decides.
 func (c *Consumer[Tx]) applyShared(ctx context.Context, items []*item) error {
 	way := handling.Fixed
-	w := handling.WatcherOf(ctx)
-	if w != nil {
-		way, _ = w.BatchWay(c.name)
+	worker := handling.WatcherOf(ctx)
+	if worker != nil {
+		way, _ = worker.BatchWay(c.name)
 	}
+
 	switch way {
 	case handling.Fixed:
 		return c.applyTogetherOrAlone(ctx, items)
 	case handling.InTurns:
-		return c.runAlone(ctx, adaptiveTurnWait, func() error { return c.applyOrYield(ctx, w, items) })
+		return c.runAlone(ctx, adaptiveTurnWait, func() error { return c.applyOrYield(ctx, worker, items) })
 	default:
-		return c.applyOrYield(ctx, w, items)
+		return c.applyOrYield(ctx, worker, items)
 	}
 }
 
-// applyOrYield tries a batch of an adaptive worker, and tells the worker about a conflict.
-func (c *Consumer[Tx]) applyOrYield(ctx context.Context, w handling.Watcher, items []*item) error {
-	way, yield := w.BatchWay(c.name) // it may have changed during the wait for a turn
+// applyOrYield tries a batch of an adaptive worker. The batch gives up if it waits too long for a
+// lock (see Claim.Yield). The worker is told about that, and about any other transient error.
+func (c *Consumer[Tx]) applyOrYield(ctx context.Context, worker handling.Watcher, items []*item) error {
+	// The worker is asked again, because its answer may have changed during the wait for a turn.
+	way, yield := worker.BatchWay(c.name)
 	if way == handling.Singly {
 		return errDivide
 	}
 	for _, it := range items {
 		it.claim.Yield = yield
 	}
+
 	began := time.Now()
 	err := c.apply(ctx, items)
 	if errors.Is(err, ErrTransient) {
-		w.BatchConflict(time.Since(began))
+		worker.BatchConflict(time.Since(began))
 	}
 	return err
 }

@@ -1,6 +1,7 @@
 package yekbar
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -32,7 +33,7 @@ func (o Outcome) String() string {
 	return fmt.Sprintf("Outcome(%d)", uint8(o))
 }
 
-// A Result is what Process returns for a message.
+// A Result says how the processing of a message has ended.
 type Result struct {
 	Outcome   Outcome
 	Value     []byte    // what the ResultHandler returned, also for a duplicate; nil: nothing
@@ -49,9 +50,29 @@ type BatchResult struct {
 	Err error
 }
 
-// setResult turns the database's answer to the item's claim into its result.
-// value is what a ResultHandler has returned.
+// setResults sets the result of each item after an attempt that has succeeded. claimed has the
+// database's answers to the claims.
+func (c *Consumer[Tx]) setResults(ctx context.Context, a *attempt, claimed []Claimed) {
+	for i, it := range a.items {
+		switch {
+		case a.removed[i] != nil:
+			c.fail(a.removed[i], it)
+		case len(a.items) > 1 && it.mayReplace(claimed[i]):
+			c.fail(errMustReplace, it)
+		default:
+			c.setResult(it, claimed[i], a.results[i])
+		}
+
+		a.completeResult(it)
+		a.warnOfKey(ctx, it)
+		a.warnOfType(it)
+	}
+}
+
+// setResult decides whether a message is applied, a duplicate or a conflict. got is the database's
+// answer to its claim, and value is the result of a ResultHandler.
 func (c *Consumer[Tx]) setResult(it *item, got Claimed, value []byte) {
+	// If an earlier release has claimed the message under another key, that claim counts.
 	if it.earlier != nil {
 		got = *it.earlier
 	}
@@ -60,28 +81,43 @@ func (c *Consumer[Tx]) setResult(it *item, got Claimed, value []byte) {
 	conflict := it.conflict(&c.config, got)
 	switch {
 	case got.Fresh:
-		it.result = BatchResult{Result: Result{Outcome: Applied, Value: value, AppliedAt: got.At, State: StateApplied}}
+		// This transaction wrote the claim.
+		applied := Result{Outcome: Applied, Value: value, AppliedAt: got.At, State: StateApplied}
+		it.result = BatchResult{Result: applied}
+
 	case it.claim.FromParked && got.State == "":
+		// The message should be parked, but it has no claim at all.
 		c.fail(ErrNotHeld, it)
+
 	case it.mayReplace(got):
 		conflict = fmt.Errorf("%w. The claim is that of an ignored message, and the store doesn't follow Claim.Replaces: upgrade the store", it.claim.conflictWith(got))
 		it.result = BatchResult{Err: conflict}
-	case conflict != nil && ignores(it.skip): // it needs no claim of its own
+
+	case conflict != nil && ignores(it.skip):
+		// Another payload has this ID, but an ignored message needs no claim of its own.
 		it.ignored = true
 		it.result = BatchResult{Result: Result{Outcome: Applied, Ignored: true}}
+
 	case conflict != nil:
 		it.result = BatchResult{Err: c.withScopeAdvice(it, conflict)}
-	case messageids.IsIgnored(got.Result):
-		it.result = BatchResult{Result: Result{Outcome: Duplicate, AppliedAt: got.At, State: got.State}}
+
 	default:
-		it.result = BatchResult{Result: Result{Outcome: Duplicate, Value: got.Result, AppliedAt: got.At, State: got.State}}
+		// Another delivery has committed the claim. The caller gets the stored result, unless that
+		// is only Yekbar's note about an ignored message.
+		duplicate := Result{Outcome: Duplicate, AppliedAt: got.At, State: got.State}
+		if !messageids.IsIgnored(got.Result) {
+			duplicate.Value = got.Result
+		}
+		it.result = BatchResult{Result: duplicate}
 	}
 }
 
 // withScopeAdvice adds a likely cause to a conflict, if the user's Config.Scope has found nothing.
 func (c *Consumer[Tx]) withScopeAdvice(it *item, conflict error) error {
 	key := it.claim.MessageID
-	if scope, _, _ := SplitIdentity(key); scope != "" || strings.HasPrefix(key, hashPrefix) || !c.given.hasOwnScope() {
+	scope, _, _ := SplitIdentity(key)
+	mayHaveScope := scope != "" || strings.HasPrefix(key, hashPrefix)
+	if mayHaveScope || !c.given.hasOwnScope() {
 		return conflict
 	}
 	return fmt.Errorf("%w. Config.Scope has found no scope for this message, so check that function first", conflict)
@@ -99,18 +135,21 @@ func (c *Consumer[Tx]) explain(it *item, err error) error {
 	return fmt.Errorf("yekbar: consumer %q: message %q: %w", c.name, it.claim.MessageID, err)
 }
 
-// answer returns the item's result for the caller. Up to here a repeat whose result was
-// erased is an ordinary duplicate, so that it holds up no later message of its key.
+// answer returns the item's result for the caller.
 func (it *item) answer() (Result, error) {
 	r := it.result.Result
+
+	// A duplicate whose result was erased becomes an error only here. An earlier error would hold
+	// up the later messages of its ordering key.
 	if r.Outcome == Duplicate && string(r.Value) == ErasedResult {
 		r.Value = nil
-		return r, Permanent(&ErasedError{it.claim.Consumer, it.claim.MessageID})
+		return r, Permanent(&ErasedError{Consumer: it.claim.Consumer, MessageID: it.claim.MessageID})
 	}
 	return r, it.result.Err
 }
 
-// unclaimed returns the result of an item for which newItem has returned err.
+// unclaimed returns the result of an item for which newItem has returned err. A message that
+// Config.Ignore has chosen needs no ID, so it succeeds without a claim.
 func (it *item) unclaimed(err error) (Result, error) {
 	if ignores(it.skip) && errors.As(err, new(*IdentityError)) {
 		return Result{Outcome: Applied, Ignored: true}, nil

@@ -11,9 +11,9 @@ func (c *Consumer[Tx]) Tenant(m *Message) (tenant string) {
 		return ""
 	}
 
-	var unreadable error
+	var readErr error
 	panicked := permanentIfPanics(func() error {
-		tenant, unreadable = c.config.Tenant(m.withoutInnerHeaders())
+		tenant, readErr = c.config.Tenant(m.withoutInnerHeaders())
 		return nil
 	})
 	if panicked != nil {
@@ -21,9 +21,10 @@ func (c *Consumer[Tx]) Tenant(m *Message) (tenant string) {
 		return ""
 	}
 
-	if tenant == "" || (unreadable != nil && !isGarbled(unreadable)) {
+	failed := readErr != nil && !isGarbled(readErr)
+	if tenant == "" || failed {
 		if !c.tenants.found.Load() && c.tenants.missing.Add(1) >= tenantlessLimit {
-			c.warnings.Saw(c.config.Logger, tenantNeverFound, "consumer", c.name, "message", m.ID, "error", unreadable)
+			c.warnings.Saw(c.config.Logger, tenantNeverFound, "consumer", c.name, "message", m.ID, "error", readErr)
 		}
 		return ""
 	}
@@ -38,7 +39,7 @@ func (c *Consumer[Tx]) Tenant(m *Message) (tenant string) {
 // tenant counts as wrong. A few prove nothing: some kinds of message may have none.
 const tenantlessLimit = 50
 
-// A tenantWatch counts the first messages of a consumer, until one shows that Config.Tenant works.
+// A tenantWatch counts the first messages of a consumer, until a message shows that Config.Tenant works.
 type tenantWatch struct {
 	found   atomic.Bool
 	missing atomic.Int64

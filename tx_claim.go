@@ -17,6 +17,9 @@ import (
 //
 // With a synchronous standby, call AwaitStandby of [StandbyStore] before you
 // acknowledge a duplicate.
+//
+// Usually a Consumer begins the transaction, and its [Handler] gets it as an argument. Use ClaimTx
+// only if your own code must begin and commit the transaction.
 func ClaimTx[Tx any](ctx context.Context, s Store[Tx], tx Tx, consumer string, m *Message) (Result, error) {
 	if p := nameProblem(consumer); p != "" {
 		return Result{}, fmt.Errorf("yekbar: the consumer's name %s", p)
@@ -52,6 +55,7 @@ func (c *Consumer[Tx]) claimIn(ctx context.Context, tx Tx, it *item) (Claimed, e
 		return Claimed{}, err
 	}
 
+	// If an ignored message has the claim, a second call replaces it; see ignored_claim.go.
 	got, err := claimFormer(ctx, session, it.claim)
 	if err == nil && it.mayReplace(got) {
 		it.claim.Replaces = got.Result
@@ -61,14 +65,19 @@ func (c *Consumer[Tx]) claimIn(ctx context.Context, tx Tx, it *item) (Claimed, e
 		return got, err
 	}
 
-	// A handler that claims its message's former ID may already have the plain key, as its own.
-	if cause, _ := CauseFrom(ctx); it.plainKey != "" && (cause.Consumer != c.name || cause.MessageID != it.plainKey) {
-		err = it.claimPlainKey(ctx, session, &c.config)
+	// The caller may be a handler that claims its message's former ID. The handler's own claim may
+	// then be the plain key, and must not make the message a duplicate.
+	cause, _ := CauseFrom(ctx)
+	ownsPlainKey := cause.Consumer == c.name && cause.MessageID == it.plainKey
+	if it.plainKey != "" && !ownsPlainKey {
+		if err := it.claimPlainKey(ctx, session, &c.config); err != nil {
+			return got, err
+		}
 	}
-	if err == nil && it.earlier == nil && c.config.CheckTenant != nil {
-		c.hangs.Run(c.config.describeCall("Config.CheckTenant", it.message, c.config.Timeout), func() {
-			err = c.config.checkTenant(ctx, it.shown)
-		})
+
+	if it.earlier == nil && c.config.CheckTenant != nil {
+		call := c.config.describeCall("Config.CheckTenant", it.message, c.config.Timeout)
+		c.hangs.Run(call, func() { err = c.config.checkTenant(ctx, it.shown) })
 	}
 	return got, err
 }

@@ -8,6 +8,10 @@ import (
 	"sync"
 )
 
+// This file lets a repository find the handler's transaction in a context, for the function From of
+// the stores. A store "offers" its open transaction. Each call of a handler "joins" it through an
+// "access" of its own, which is closed when that call returns.
+
 // OfferTx is for stores. It calls fn with a context in which [JoinTx] finds the store's open
 // transaction. pool is a pointer to the pool that the transaction comes from. tx has the
 // method Join(context.Context) io.Closer.
@@ -16,19 +20,29 @@ import (
 // transaction gets an access of its own, which Join makes from that call's context. The access
 // is closed when the handler returns, and must send nothing afterwards. An error of Close
 // fails the handler.
+//
+// Applications use the argument of their [Handler] instead, or in a repository pgxstore.From or
+// sqlstore.From.
 func OfferTx(ctx context.Context, pool any, tx joinable, fn func(context.Context) error) error {
-	t, inAttempt := ctx.Value(timerKey{}).(*attemptTimer)
-	var s *txScope
-	if inAttempt && !t.hasFirstOffer.Swap(true) {
-		s = &t.firstOffer
+	// An attempt has memory for its first offer, which saves an allocation.
+	timer, inAttempt := ctx.Value(timerKey{}).(*attemptTimer)
+	var offer *txScope
+	if inAttempt && !timer.hasFirstOffer.Swap(true) {
+		offer = &timer.firstOffer
 	} else {
-		s = new(txScope)
+		offer = new(txScope)
 	}
-	s.Context, s.outer, s.pool, s.tx = ctx, txScopeOf(ctx), pool, tx
-	if inAttempt && t.offered.CompareAndSwap(nil, s) {
-		defer t.offered.Store(nil)
+
+	offer.Context = ctx
+	offer.outer = txScopeOf(ctx)
+	offer.pool = pool
+	offer.tx = tx
+
+	// The attempt remembers its outermost offer, for withOffer.
+	if inAttempt && timer.offered.CompareAndSwap(nil, offer) {
+		defer timer.offered.Store(nil)
 	}
-	return s.run(fn)
+	return offer.run(fn)
 }
 
 type joinable = interface {
@@ -44,17 +58,23 @@ type joinable = interface {
 //  4. On the pool.
 //
 // For the pool, the access is nil. Send the statement with the returned context.
+//
+// Applications use the argument of their [Handler] instead, or in a repository pgxstore.From or
+// sqlstore.From.
 func JoinTx(ctx, from context.Context, pool any) (_ context.Context, access io.Closer, err error) {
 	if isOutside(from) || isOutside(ctx) {
 		return Outside(ctx), nil, nil
 	}
-	ofFrom, err := txScopeOf(from).find(pool)
+
+	// from is searched even if ctx has a transaction, because its handler may have returned.
+	fallback, err := txScopeOf(from).find(pool)
 	if err != nil {
 		return ctx, nil, err
 	}
+
 	access, err = txScopeOf(ctx).find(pool)
 	if access == nil && err == nil {
-		access = ofFrom
+		access = fallback
 	}
 	return ctx, access, err
 }
@@ -66,22 +86,25 @@ var (
 		"make changes through a repository in a Handler, or pass yekbar.Outside(ctx) if it only reads", ErrOutside)
 )
 
-// A txScope is the context of a function that may join transactions until it returns. The
-// function is that of OfferTx, or one call of a handler.
+// A txScope is the context of a function that may join transactions until it returns. There are two
+// kinds: an offer, for the function that OfferTx calls, and the scope of one call of a handler.
 type txScope struct {
 	context.Context
 	outer *txScope // nil behind Outside, and so at the start of each Process
 
-	pool    any // nil for a handler
-	tx      joinable
-	refusal error // for a handler without a transaction
+	// Only an offer has a pool and a transaction.
+	pool any
+	tx   joinable
+
+	refusal error // why nothing can be joined; set for a handler without a transaction
 
 	mu       sync.Mutex
-	ended    bool
-	refused  bool
+	ended    bool // the function has returned
+	refused  bool // the function has tried to join, and got the refusal
 	accesses []txAccess
 }
 
+// A txAccess is a scope's access to the transaction of an offer.
 type txAccess struct {
 	io.Closer
 	offer *txScope
@@ -108,11 +131,14 @@ func withOffer(ctx context.Context) context.Context {
 
 // handlerScope returns the scope for one call of a handler.
 func (a *attempt) handlerScope(ctx context.Context) *txScope {
+	// Only the first call may use the attempt's memory: an earlier call's scope must stay ended.
 	s := &a.single.scope
-	if s.Context != nil { // an earlier call's context must stay ended
+	if s.Context != nil {
 		s = new(txScope)
 	}
-	s.Context, s.outer = ctx, txScopeOf(withOffer(ctx))
+
+	s.Context = ctx
+	s.outer = txScopeOf(withOffer(ctx))
 	return s
 }
 
@@ -131,7 +157,13 @@ func (s *txScope) Value(key any) any {
 // run calls fn and then ends the scope, also after a panic.
 func (s *txScope) run(fn func(context.Context) error) (err error) {
 	defer func() {
-		if mistake := s.end(); mistake != nil && (err == nil || ignores(err)) {
+		mistake := s.end()
+		if mistake == nil {
+			return
+		}
+
+		// A mistake turns a success into a failure, but it doesn't hide fn's own failure.
+		if err == nil || ignores(err) {
 			err = mistake
 		}
 	}()
@@ -141,8 +173,10 @@ func (s *txScope) run(fn func(context.Context) error) (err error) {
 // end closes the accesses. It returns a mistake that forbids COMMIT, or nil.
 func (s *txScope) end() (mistake error) {
 	s.mu.Lock()
-	s.ended = true // so the other fields no longer change
+	s.ended = true
 	s.mu.Unlock()
+
+	// The fields of an ended scope no longer change, so they can be read without the lock.
 	if s.refused {
 		return s.refusal
 	}
@@ -159,6 +193,9 @@ func (s *txScope) find(pool any) (io.Closer, error) {
 		if at.pool == nil {
 			handler = at
 		}
+
+		// If a handler runs within the offer, the access belongs to that handler's call. So it ends
+		// with the call, even if the transaction goes on with the next message of a batch.
 		if at.pool == pool || at.refusal != nil {
 			return cmp.Or(handler, at).accessTo(at)
 		}
@@ -166,9 +203,11 @@ func (s *txScope) find(pool any) (io.Closer, error) {
 	return nil, nil
 }
 
+// accessTo returns the scope's access to the transaction of offer. The first call makes it.
 func (s *txScope) accessTo(offer *txScope) (io.Closer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.ended {
 		return nil, errOutlived
 	}
@@ -176,11 +215,13 @@ func (s *txScope) accessTo(offer *txScope) (io.Closer, error) {
 		s.refused = true
 		return nil, s.refusal
 	}
+
 	for _, access := range s.accesses {
 		if access.offer == offer {
 			return access.Closer, nil
 		}
 	}
+
 	access := offer.tx.Join(s)
 	s.accesses = append(s.accesses, txAccess{access, offer})
 	return access, nil

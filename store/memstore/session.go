@@ -36,11 +36,13 @@ func (s session) SetResult(_ context.Context, c yekbar.Claim, result []byte) err
 	if err := t.usable(); err != nil {
 		return err
 	}
+
 	k := claimKey{c.Consumer, c.MessageID}
 	own, ok := t.claims[k]
 	if !ok {
 		return t.fail(fmt.Errorf("memstore: SetResult: this transaction has not claimed message %q of consumer %q", c.MessageID, c.Consumer))
 	}
+
 	own.result = slices.Clone(result)
 	t.claims[k] = own
 	return nil
@@ -55,12 +57,15 @@ func (s session) Undoable(_ context.Context, c yekbar.Claim, fn func() error) (u
 	if err == nil || t.usesSoFar() != before {
 		return false, err
 	}
+
 	t.s.mu.Lock()
 	defer t.s.mu.Unlock()
 	k := claimKey{c.Consumer, c.MessageID}
 	if _, ok := t.claims[k]; !ok || t.ended {
 		return false, err
 	}
+
+	// The claim leaves the savepoints too, so that a rollback to a savepoint can't bring it back.
 	delete(t.claims, k)
 	for _, saved := range t.savepoints {
 		delete(saved.changes.claims, k)
@@ -81,23 +86,26 @@ func (t *Tx) usesSoFar() int {
 	return t.uses
 }
 
-// claim writes c, or returns the claim that is there. If the claim is in flight,
-// it waits for up to c.Wait and tries again.
+// claim writes c, or returns the claim that the message already has. While another open transaction
+// has claimed the message, it waits, but no longer than c.Wait.
 func (t *Tx) claim(ctx context.Context, c yekbar.Claim) (yekbar.Claimed, error) {
 	timer := time.NewTimer(c.Wait)
 	defer timer.Stop()
+
 	for {
-		claimed, landed, err := t.tryClaim(c)
-		if landed == nil {
+		claimed, released, err := t.tryClaim(c)
+		if released == nil {
 			return claimed, err
 		}
 		if c.Wait <= 0 {
 			return yekbar.Claimed{}, t.claimFailed(inFlight(c))
 		}
-		switch ok, err := t.s.await(ctx, landed, timer.C); {
-		case err != nil:
+
+		inTime, err := t.s.await(ctx, released, timer.C)
+		if err != nil {
 			return yekbar.Claimed{}, t.claimFailed(fmt.Errorf("memstore: claim message %q of consumer %q: %w", c.MessageID, c.Consumer, err))
-		case !ok:
+		}
+		if !inTime {
 			return yekbar.Claimed{}, t.claimFailed(inFlight(c))
 		}
 	}
@@ -107,21 +115,23 @@ func inFlight(c yekbar.Claim) error {
 	return fmt.Errorf("memstore: claim message %q of consumer %q: waited %v: %w", c.MessageID, c.Consumer, c.Wait, yekbar.ErrInFlight)
 }
 
-// claimFailed is fail without the lock.
+// claimFailed is fail for a caller that doesn't hold the store's lock.
 func (t *Tx) claimFailed(err error) error {
 	t.s.mu.Lock()
 	defer t.s.mu.Unlock()
 	return t.fail(err)
 }
 
-// tryClaim returns a channel to wait for if another open transaction has claimed
-// the message.
-func (t *Tx) tryClaim(c yekbar.Claim) (_ yekbar.Claimed, landed <-chan struct{}, _ error) {
+// tryClaim is claim without waiting. If another open transaction has claimed the message, it returns
+// a channel that is closed when that transaction has committed the claim or given it up.
+func (t *Tx) tryClaim(c yekbar.Claim) (_ yekbar.Claimed, released <-chan struct{}, _ error) {
 	t.s.mu.Lock()
 	defer t.s.mu.Unlock()
 	if err := t.usable(); err != nil {
 		return yekbar.Claimed{}, nil, err
 	}
+
+	// The message may have a claim that is not committed yet, in this transaction or in another.
 	k := claimKey{c.Consumer, c.MessageID}
 	if own, ok := t.claims[k]; ok {
 		return own.claimed(), nil, nil
@@ -129,27 +139,41 @@ func (t *Tx) tryClaim(c yekbar.Claim) (_ yekbar.Claimed, landed <-chan struct{},
 	if f := t.s.flying[k]; f != nil {
 		return yekbar.Claimed{}, f.landed, nil
 	}
-	old, ok := t.s.claims[k]
-	switch {
-	case !ok && c.FromParked:
+
+	// FromParked only changes a claim, and never inserts a claim.
+	stored, exists := t.s.claims[k]
+	if !exists && c.FromParked {
 		return yekbar.Claimed{}, nil, nil
-	case ok && c.Replaces != nil && bytes.Equal(old.result, c.Replaces):
-	case ok && !(c.FromParked && old.state == yekbar.StateParked):
-		return old.claimed(), nil, nil
 	}
-	now := claim{state: yekbar.StateApplied, fingerprint: slices.Clone(c.Fingerprint), at: t.s.now()}
+
+	// A committed claim stays, and so makes the message a duplicate, with two exceptions.
+	replacesIgnored := c.Replaces != nil && bytes.Equal(stored.result, c.Replaces)
+	appliesParked := c.FromParked && stored.state == yekbar.StateParked
+	mayOverwrite := replacesIgnored || appliesParked
+	if exists && !mayOverwrite {
+		return stored.claimed(), nil, nil
+	}
+
+	fresh := claim{state: yekbar.StateApplied, fingerprint: slices.Clone(c.Fingerprint), at: t.s.now()}
 	if c.FromParked {
 		if err := t.s.checkVersion(k, c.Version); err != nil {
 			return yekbar.Claimed{}, nil, t.fail(fmt.Errorf("memstore: claim message %q of consumer %q: %w", c.MessageID, c.Consumer, err))
 		}
-		now.fingerprint = old.fingerprint // that of the first delivery stays
+		// The claim keeps the fingerprint of the first delivery.
+		fresh.fingerprint = stored.fingerprint
 	}
-	t.claims[k] = now
+
+	t.claims[k] = fresh
 	t.s.flying[k] = &flight{t, make(chan struct{})}
-	return yekbar.Claimed{Fresh: true, At: now.at}, nil, nil
+	return yekbar.Claimed{Fresh: true, At: fresh.at}, nil, nil
 }
 
-// claimed returns the answer to somebody who finds this claim.
+// claimed returns the answer for a transaction that finds this claim.
 func (c claim) claimed() yekbar.Claimed {
-	return yekbar.Claimed{State: c.state, Fingerprint: slices.Clone(c.fingerprint), Result: slices.Clone(c.result), At: c.at}
+	return yekbar.Claimed{
+		State:       c.state,
+		Fingerprint: slices.Clone(c.fingerprint),
+		Result:      slices.Clone(c.result),
+		At:          c.at,
+	}
 }

@@ -20,31 +20,36 @@ func handlerChecks[Tx any]() []check[Tx] {
 	}
 }
 
-// eachHandler calls test with a consumer for each kind of handler. Each counts under its name,
-// unless the payload ends with "ignored".
+// eachHandler calls test with a consumer for each kind of handler. The handler adds 1 to the counter
+// that has the consumer's name. It ignores a message whose payload ends with "ignored".
 func (e *env[Tx]) eachHandler(c yekbar.Config, test func(*yekbar.Consumer[Tx])) {
-	c.Timeout, c.AlwaysShare, c.Logger = patience, true, slog.New(slog.DiscardHandler)
+	c.Timeout = patience
+	c.AlwaysShare = true
+	c.Logger = slog.New(slog.DiscardHandler)
+
 	run := func(consumer *yekbar.Consumer[Tx], err error) {
 		if err != nil {
 			e.Fatal(err)
 		}
 		test(consumer)
 	}
-	judge := func(m *yekbar.Message) error {
+	ignoreIfAsked := func(m *yekbar.Message) error {
 		if strings.HasSuffix(string(m.Payload), "ignored") {
 			return yekbar.ErrIgnored
 		}
 		return nil
 	}
 	count := func(ctx context.Context, tx Tx, m *yekbar.Message, name string) error {
-		if err := judge(m); err != nil {
+		if err := ignoreIfAsked(m); err != nil {
 			return err
 		}
 		return e.Add(ctx, tx, name, 1)
 	}
+
 	run(yekbar.NewResultConsumer("result", e.Store, func(ctx context.Context, tx Tx, m *yekbar.Message) ([]byte, error) {
 		return []byte("done"), count(ctx, tx, m, "result")
 	}, c))
+
 	run(yekbar.NewBatchConsumer("batch", e.Store, func(ctx context.Context, tx Tx, ms []*yekbar.Message) error {
 		for i, m := range ms {
 			if err := count(ctx, tx, m, "batch"); err != nil {
@@ -53,9 +58,10 @@ func (e *env[Tx]) eachHandler(c yekbar.Config, test func(*yekbar.Consumer[Tx])) 
 		}
 		return nil
 	}, c))
+
 	if e.features.Statements && c.Entity == nil {
 		run(yekbar.NewStatementConsumer("statement", e.Store, func(_ context.Context, m *yekbar.Message) ([]yekbar.Statement, error) {
-			return []yekbar.Statement{e.Instance.Statements.Add("statement", 1)}, judge(m)
+			return []yekbar.Statement{e.Instance.Statements.Add("statement", 1)}, ignoreIfAsked(m)
 		}, c))
 	}
 }
@@ -63,7 +69,11 @@ func (e *env[Tx]) eachHandler(c yekbar.Config, test func(*yekbar.Consumer[Tx])) 
 func heldClaimsPresentID[Tx any](e *env[Tx]) {
 	e.eachHandler(yekbar.Config{}, func(c *yekbar.Consumer[Tx]) {
 		park := func(under, payload string) *yekbar.HeldMessage {
-			return e.park(under, 0, func(h *yekbar.HeldMessage) { h.Consumer, h.Message, h.Fingerprint = c.Name(), *versioned(payload), nil })
+			return e.park(under, 0, func(h *yekbar.HeldMessage) {
+				h.Consumer = c.Name()
+				h.Message = *versioned(payload)
+				h.Fingerprint = nil
+			})
 		}
 		want := func(h *yekbar.HeldMessage, outcome string) {
 			r, err := c.ProcessHeld(e.ctx, h)
@@ -71,17 +81,22 @@ func heldClaimsPresentID[Tx any](e *env[Tx]) {
 			// A worker takes a missing claim for a restore.
 			get(e, "Claim", func() (yekbar.Claimed, error) { return e.operator().Claim(e.ctx, c.Name(), h.MessageID) })
 		}
+
+		// Three copies that are held under different IDs take effect once.
 		want(park(yekbar.HeldID([]byte("1")), "a"), "applied")
 		want(park(yekbar.HeldID([]byte("2")), "a"), "duplicate")
 		want(park("former|a", "a"), "duplicate")
 
+		// A copy that is parked under the present ID ends in the same transaction.
 		waiting := park("b", "b")
 		want(park("former|b", "b"), "applied")
 		want(waiting, "duplicate")
 
+		// A discarded message doesn't claim its present ID, so a later delivery is applied.
 		discarded := park("former|c", "c")
 		e.done("Discard", func() error { return e.operator().Discard(e.ctx, c.Name(), discarded.MessageID, someone) })
 		want(discarded, "duplicate")
+
 		e.wantSteps(c, versionStep{"a", "duplicate"}, versionStep{"b", "duplicate"}, versionStep{"c", "applied"}, versionStep{"ignored", "applied"})
 		e.wantCounter(c.Name(), 3)
 		if left := e.list(yekbar.HeldFilter{Consumer: c.Name()}); len(left) > 0 {
@@ -94,6 +109,7 @@ func ignoredRaisesNothing[Tx any](e *env[Tx]) {
 	optional[yekbar.EntityStore](e)
 	e.eachHandler(yekbar.Config{Entity: entityOfWords}, func(c *yekbar.Consumer[Tx]) {
 		e.wantSteps(c, versionStep{"a 9 ignored", "applied"}, versionStep{"a 1", "applied"}, versionStep{"a 9 ignored", "duplicate"})
+
 		steps := []versionStep{{"a 8 ignored", "applied"}, {"b 2", "applied"}, {"a 7 ignored", "applied"}, {"a 3", "applied"}, {"a 2", "outdated"}}
 		var ms []*yekbar.Message
 		for _, s := range steps {
@@ -107,7 +123,8 @@ func ignoredRaisesNothing[Tx any](e *env[Tx]) {
 	})
 }
 
-// sessionShowsMistakes checks what the consumer's warnings depend on. A store may do without.
+// sessionShowsMistakes checks that a session reports ties and the use of its transaction. The
+// consumer's warnings depend on both, but a store may do without them.
 func sessionShowsMistakes[Tx any](e *env[Tx]) {
 	optional[yekbar.EntityStore](e)
 	_, err := e.settle(claimsOf("m-1"), func(ctx context.Context, tx Tx, _ []int) error {
@@ -116,9 +133,11 @@ func sessionShowsMistakes[Tx any](e *env[Tx]) {
 		if err != nil || !ok {
 			return errors.Join(err, yekbar.ErrUnsupported)
 		}
+
 		used := s.WatchUse()
 		err = e.Add(ctx, tx, "n", 1)
-		if (!used() && !e.fixture.Unguarded) || s.WatchUse()() {
+		missedUse := !used() && !e.fixture.Unguarded
+		if missedUse || s.WatchUse()() {
 			e.Errorf("WatchUse reports %v after a statement, and %v without one", used(), s.WatchUse()())
 		}
 		return err
@@ -126,10 +145,14 @@ func sessionShowsMistakes[Tx any](e *env[Tx]) {
 	if errors.Is(err, yekbar.ErrUnsupported) {
 		e.lacks("sessions with the method WatchUse")
 	}
+
 	e.eachHandler(yekbar.Config{Entity: entityOfWords}, func(c *yekbar.Consumer[Tx]) {
 		for _, payload := range []string{"a 1", "a 1", "b 1", "a 2", "a 1 late", "a 2 ignored", "a 2 tied"} {
 			r, err := c.Process(e.ctx, versioned(payload))
-			if want := payload == "a 2 tied"; err != nil || r.Tied != want || len(c.Warnings()) > 0 != want {
+			wantTie := payload == "a 2 tied"
+			warned := len(c.Warnings()) > 0
+			asWanted := r.Tied == wantTie && warned == wantTie
+			if err != nil || !asWanted {
 				e.Errorf("%s: message %q has Tied %v, error %v and the warnings %q", c.Name(), payload, r.Tied, err, c.Warnings())
 			}
 		}

@@ -10,11 +10,7 @@ import (
 	"time"
 )
 
-// Turns lets batches run one after the other for a while after a deadlock.
-//
-// If handlers lock many rows in different orders, nearly all batches that run at
-// the same time end in a deadlock. The database needs time to notice each one, so
-// that batches are faster alone.
+// Turns decides whether the batches of one consumer run together or alone.
 type Turns struct {
 	turn chan struct{} // full while a batch runs alone, or waits for the others to end
 
@@ -32,21 +28,25 @@ const (
 	maxAlone = 4096
 )
 
+// New returns Turns that let batches run together until the first deadlock.
 func New() Turns {
 	idle := make(chan struct{})
 	close(idle)
 	return Turns{turn: make(chan struct{}, 1), idle: idle}
 }
 
-// Join reports whether a batch may run at the same time as others. If it may, the
-// caller must call leave afterwards.
+// Join reports whether a batch may run at the same time as other batches. If it may, the caller must
+// call Leave afterwards. Otherwise the caller uses Alone.
 func (t *Turns) Join() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.aloneLeft > 0 || len(t.turn) > 0 {
+
+	turnIsTaken := len(t.turn) > 0
+	if t.aloneLeft > 0 || turnIsTaken {
 		t.aloneLeft = max(0, t.aloneLeft-1)
 		return false
 	}
+
 	if t.together == 0 {
 		t.idle = make(chan struct{})
 	}
@@ -54,33 +54,42 @@ func (t *Turns) Join() bool {
 	return true
 }
 
+// Leave ends a batch that has joined. If it has met a deadlock, the next batches run alone.
 func (t *Turns) Leave(deadlock bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	t.together--
 	if t.together == 0 {
 		close(t.idle)
 	}
+
 	if !deadlock {
 		t.aloneTotal /= 2
 		return
 	}
-	if t.aloneLeft == 0 { // otherwise another batch of the same deadlock has counted it
+
+	// If batches already run alone, another batch has reported the same deadlock. It counts once.
+	if t.aloneLeft == 0 {
 		t.aloneTotal = min(max(4*t.aloneTotal, minAlone), maxAlone)
 	}
 	t.aloneLeft = t.aloneTotal
 }
 
-// Alone calls apply when no other batch runs. It waits for them no longer than limit,
-// because a handler may never return.
+// Alone calls apply when no other batch runs. A handler may never return, so the wait ends after
+// limit, or with ctx. Then Alone calls apply all the same.
 func (t *Turns) Alone(ctx context.Context, limit time.Duration, apply func() error) error {
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+
+	// While this batch has the turn, no further batch can join.
 	select {
 	case t.turn <- struct{}{}:
 		defer func() { <-t.turn }()
 	case <-waiting.Done():
 	}
+
+	// Batches that have joined earlier may still be running.
 	select {
 	case <-t.untilIdle():
 	case <-waiting.Done():

@@ -3,7 +3,8 @@ package duplicates
 
 import "sync/atomic"
 
-// A Rate estimates how many of the latest messages were duplicates.
+// A Rate is a moving average of the share of duplicates, in which the latest message weighs an
+// eighth. The zero value is ready for use.
 type Rate struct {
 	rate atomic.Int32 // in 1/1024
 }

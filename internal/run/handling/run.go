@@ -2,9 +2,8 @@ package handling
 
 import "runtime/debug"
 
-// Run calls fn in a new goroutine and returns its error. If fn panics or calls
-// runtime.Goexit, Run returns what failed makes of the panic's value and the stack.
-// The value is nil for runtime.Goexit.
+// Run calls fn in a new goroutine and returns its error. If fn panics or calls runtime.Goexit, Run
+// returns the result of failed. failed gets the stack, and the panic's value or nil for Goexit.
 func Run(fn func() error, failed func(value any, stack []byte) error) error {
 	return <-Start(fn, failed)
 }
@@ -19,6 +18,7 @@ func Start(fn func() error, failed func(value any, stack []byte) error) <-chan e
 				done <- failed(recover(), debug.Stack())
 			}
 		}()
+
 		err := fn()
 		returned = true
 		done <- err
@@ -26,9 +26,11 @@ func Start(fn func() error, failed func(value any, stack []byte) error) <-chan e
 	return done
 }
 
-// GrowStack makes the stack of a new goroutine large enough for a database driver: 16
-// kB, the largest size that the runtime keeps ready. Without it, the stack grows in
-// several steps for every message, which took a tenth of the processor's time.
+// GrowStack makes the stack of a new goroutine large enough for a database driver: 16 kB, the
+// largest size that the runtime keeps ready. Without it, the stack grows in several steps for every
+// message, which took a tenth of the processor's time.
+//
+// Pass 0. The argument and the result only keep the compiler from removing the array.
 //
 //go:noinline
 func GrowStack(i int) byte {

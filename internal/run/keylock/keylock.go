@@ -9,30 +9,31 @@ import (
 	"time"
 )
 
-// Set lets one copy of a message at a time use the database. The other
-// copies in this process wait in memory, and not with a connection each.
+// A Set has one lock for each key. The zero value is ready for use.
 type Set struct {
 	mu sync.Mutex
-	// locked has the IDs of the locked messages. Each channel is closed when its
-	// message is unlocked; it is nil while nobody waits for that.
+
+	// locked has the locked keys. A key's channel is closed when the key is unlocked. The channel is
+	// nil while nobody waits for that.
 	locked map[string]chan struct{}
 }
 
 // ErrTaken reports that a key was still locked when the time to wait was over.
 var ErrTaken = errors.New("the key is still locked")
 
-// Lock waits up to limit for the lock, and then returns ErrTaken.
-func (l *Set) Lock(ctx context.Context, id string, limit time.Duration) error {
-	unlocked, ok := l.TryLock(id)
+// Lock waits up to limit for the lock of key. Its error is ErrTaken or ctx.Err().
+func (s *Set) Lock(ctx context.Context, key string, limit time.Duration) error {
+	unlocked, ok := s.TryLock(key)
 	if ok {
 		return nil
 	}
+
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	for !ok {
 		select {
 		case <-unlocked:
-			unlocked, ok = l.TryLock(id)
+			unlocked, ok = s.TryLock(key)
 		case <-timer.C:
 			return ErrTaken
 		case <-ctx.Done():
@@ -42,30 +43,34 @@ func (l *Set) Lock(ctx context.Context, id string, limit time.Duration) error {
 	return nil
 }
 
-// TryLock reports whether it locked the message. If another copy has the lock,
-// unlocked is closed when that copy gives it up.
-func (l *Set) TryLock(id string) (unlocked <-chan struct{}, ok bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if c, taken := l.locked[id]; taken {
+// TryLock reports whether it has locked key. If not, unlocked is closed when the key's present
+// holder unlocks it.
+func (s *Set) TryLock(key string) (unlocked <-chan struct{}, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if c, taken := s.locked[key]; taken {
 		if c == nil {
 			c = make(chan struct{})
-			l.locked[id] = c
+			s.locked[key] = c
 		}
 		return c, false
 	}
-	if l.locked == nil {
-		l.locked = make(map[string]chan struct{})
+
+	if s.locked == nil {
+		s.locked = make(map[string]chan struct{})
 	}
-	l.locked[id] = nil
+	s.locked[key] = nil
 	return nil, true
 }
 
-func (l *Set) Unlock(id string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if c := l.locked[id]; c != nil {
+// Unlock unlocks key, and wakes all callers that wait for it.
+func (s *Set) Unlock(key string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if c := s.locked[key]; c != nil {
 		close(c)
 	}
-	delete(l.locked, id)
+	delete(s.locked, key)
 }
