@@ -3,13 +3,11 @@ package worker
 import (
 	"context"
 	"errors"
-	"hash/maphash"
-	"sync"
-	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
+	"github.com/yekbar-go/yekbar/worker/internal/ordering"
 )
 
 // This file deals with yekbar.Config.OrderingKey, a key that the broker doesn't know.
@@ -40,36 +38,12 @@ var redeliveredLate = yekbar.Warning{
 	Mend: "check the data. Then set yekbar.Config.Entity, or let the broker deliver one message at a time (on NATS: max_ack_pending=1)",
 }
 
-// keyTimes has the broker's time of each key's newest message. When it is full it is emptied.
-type keyTimes struct {
-	mu     sync.Mutex
-	seed   maphash.Seed
-	newest map[uint64]time.Time // by the hash, because a key can be long
-}
-
-const maxKeyTimes = 50_000
-
 // newKeyTimes returns nil unless the handler relies on the order of a key that the broker doesn't know.
-func newKeyTimes(c yekbar.Config) *keyTimes {
+func newKeyTimes(c yekbar.Config) *ordering.KeyTimes {
 	if c.OrderingKey == nil || c.Entity != nil {
 		return nil
 	}
-	return &keyTimes{seed: maphash.MakeSeed(), newest: map[uint64]time.Time{}}
-}
-
-// add notes a message, and reports whether its key has had a newer one.
-func (k *keyTimes) add(key string, at time.Time) (late bool) {
-	hash := maphash.String(k.seed, key)
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if at.Before(k.newest[hash]) {
-		return true
-	}
-	if len(k.newest) >= maxKeyTimes {
-		clear(k.newest)
-	}
-	k.newest[hash] = at
-	return false
+	return ordering.NewKeyTimes()
 }
 
 // warnIfOvertaken is called when a message takes its place in its key: it is applied or parked.
@@ -78,7 +52,7 @@ func (w *Worker) warnIfOvertaken(j *job) {
 	if w.keys.times == nil || w.order != ByKey || j.key == "" || j.since.IsZero() {
 		return
 	}
-	if n, redelivered := j.delivery.Attempt(); w.keys.times.add(j.key, j.since) && (redelivered || n > 1) {
+	if n, redelivered := j.delivery.Attempt(); w.keys.times.Add(j.key, j.since) && (redelivered || n > 1) {
 		w.warnings.Saw(w.log, redeliveredLate, "message", j.id())
 	}
 }
