@@ -10,15 +10,16 @@ import (
 	"github.com/yekbar-go/yekbar/worker/internal/channel"
 )
 
-// jobSet has all deliveries that are not settled yet.
+// A jobSet has all deliveries that are not settled yet, whether they wait, run or are being
+// acknowledged. The jobs of parked messages are in the poller instead.
 type jobSet struct {
-	freed chan struct{} // gets a value when a job is removed
+	freed chan struct{} // gets a value when there may be room for more deliveries
 
 	mu    sync.Mutex
-	jobs  map[*job]int // with the number of its arrival
-	added int
-	bytes int // of all jobs
-	rests idleTime
+	jobs  map[*job]int // each job with its number in the order of arrival
+	added int          // how many jobs were ever added
+	bytes int          // the size of all jobs together
+	idle  idleTime
 }
 
 func newJobSet() *jobSet {
@@ -28,9 +29,11 @@ func newJobSet() *jobSet {
 func (s *jobSet) add(j *job) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if len(s.jobs) == 0 {
-		s.rests.endRest()
+		s.idle.countUntilNow()
 	}
+
 	s.added++
 	s.bytes += j.size
 	s.jobs[j] = s.added
@@ -39,10 +42,12 @@ func (s *jobSet) add(j *job) {
 func (s *jobSet) remove(j *job) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	delete(s.jobs, j)
 	s.bytes -= j.size
+
 	if len(s.jobs) == 0 {
-		s.rests.emptyAt = time.Now()
+		s.idle.emptySince = time.Now()
 	}
 	channel.Signal(s.freed)
 }
@@ -68,38 +73,41 @@ func (s *jobSet) all() []*job {
 }
 
 // mostlyIdle reports whether the set was empty for most of the last period. A call ends the
-// period if that is long enough.
+// current period and begins the next, unless the period is still too short.
 func (s *jobSet) mostlyIdle() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if time.Since(s.rests.began) < minutes.Every/2 {
-		return s.rests.mostly
+
+	if time.Since(s.idle.periodBegan) < minutes.Every/2 {
+		return s.idle.wasMostlyIdle
 	}
+
 	if len(s.jobs) == 0 {
-		s.rests.endRest()
+		s.idle.countUntilNow()
 	}
 
 	now := time.Now()
-	mostly := s.rests.idle > now.Sub(s.rests.began)/2
-	s.rests = idleTime{began: now, emptyAt: now, mostly: mostly}
-	return mostly
+	mostlyIdle := s.idle.total > now.Sub(s.idle.periodBegan)/2
+	s.idle = idleTime{periodBegan: now, emptySince: now, wasMostlyIdle: mostlyIdle}
+	return mostlyIdle
 }
 
-// shortestRest is the shortest time without a message that counts as idle. A quick worker with a
-// backlog is empty again and again, while the next messages are on their way.
-const shortestRest = 20 * time.Millisecond
+// shortestIdleTime is the shortest time without a message that counts as idle. A quick worker with
+// a backlog is empty again and again, while the next messages are on their way.
+const shortestIdleTime = 20 * time.Millisecond
 
 // idleTime measures for how much of a period a worker has no message. The jobSet's lock guards it.
 type idleTime struct {
-	began   time.Time // of the period
-	emptyAt time.Time // when the last message left, or else began
-	idle    time.Duration
-	mostly  bool // in the period before
+	periodBegan   time.Time     // zero before the first call of mostlyIdle
+	emptySince    time.Time     // when the last message left, or else when the period began
+	total         time.Duration // the idle time of this period so far
+	wasMostlyIdle bool          // the result of the period before
 }
 
-// endRest is called while the worker is still empty.
-func (t *idleTime) endRest() {
-	if rest := time.Since(t.emptyAt); rest >= shortestRest && !t.began.IsZero() {
-		t.idle += rest
+// countUntilNow adds the time since the set became empty. The set must still be empty.
+func (t *idleTime) countUntilNow() {
+	emptyFor := time.Since(t.emptySince)
+	if emptyFor >= shortestIdleTime && !t.periodBegan.IsZero() {
+		t.total += emptyFor
 	}
 }

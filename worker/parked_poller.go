@@ -11,80 +11,61 @@ import (
 	"github.com/yekbar-go/yekbar/worker/internal/channel"
 )
 
-// A poller takes parked messages from the database when they are due.
-type poller struct {
-	few    int           // look again as soon as no more than this many are in the worker, beside those taken ahead
-	pause  time.Duration // the longest pause between two looks
-	wake   chan struct{} // look at once
-	bell   chan struct{} // look at once, because a commit has planned the effect
-	keysAt time.Time     // when the held keys are read next; only poll uses it
+const (
+	// pollMin and pollMax limit the pause between two polls for parked messages. The pause doubles
+	// while the polls find nothing.
+	pollMin = 100 * time.Millisecond
+	pollMax = 5 * time.Second
 
-	// announced: the bell has rung since the last pause that ran out. Further effects will
-	// probably ring it too, so quick looks would find nothing. Only poll uses it.
-	announced bool
-	// caughtUp: the last look has succeeded, and left no reason to expect more.
+	// pollPlanned is the longest pause for effects. They are all parked by transactions, perhaps
+	// in another process.
+	pollPlanned = time.Second
+)
+
+// A poller knows which parked messages the worker has, and when to poll for more.
+type poller struct {
+	// The end of a job can start a poll if no more than refillAt parked messages are left in the
+	// worker, beside the effects that it takes ahead.
+	refillAt int
+
+	pause time.Duration // the longest pause between two polls
+	wake  chan struct{} // starts a poll at once
+	bell  chan struct{} // does the same, because a commit has planned the effect
+
+	// bellRang is set if the bell has rung since the last pause that ran out. Further effects will
+	// probably ring it too, so quick polls would find nothing. Only Worker.poll uses it.
+	bellRang bool
+
+	// caughtUp is set if the last poll has succeeded, and left no reason to expect more messages.
 	caughtUp atomic.Bool
 
 	mu sync.Mutex
-	// taken has the parked messages in this worker, by ID and version. The database may
-	// lease the next version to it before the job that has stored that one is released.
+
+	// taken has the parked messages in this worker, by ID and version. The ID is not enough: a job
+	// may park its message again, and a poll may return that version before the job is released.
 	taken map[string]*job
-	due   time.Time   // when the next message that this worker parked is due
-	timer *time.Timer // fires then
+
+	due      time.Time   // when the next message that this worker has parked is due
+	dueTimer *time.Timer // fires at that time
 }
 
-func newPoller(few int) *poller {
+func newPoller(refillAt int) *poller {
+	const never = math.MaxInt64
 	return &poller{
-		few: few, pause: pollMax, wake: make(chan struct{}, 1), bell: make(chan struct{}, 1),
-		taken: map[string]*job{}, timer: time.NewTimer(math.MaxInt64),
+		refillAt: refillAt,
+		pause:    pollMax,
+		wake:     make(chan struct{}, 1),
+		bell:     make(chan struct{}, 1),
+		taken:    map[string]*job{},
+		dueTimer: time.NewTimer(never),
 	}
 }
 
-// expect notes that this worker has parked a message for delay.
-func (p *poller) expect(delay time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	now := time.Now()
-	if at := now.Add(max(delay, pollMin)); p.due.Before(now) || at.Before(p.due) {
-		p.due = at
-		p.timer.Reset(at.Sub(now))
-	}
-}
-
-// take returns false if the message is in this worker already. That job gets the new lease.
-func (p *poller) take(j *job) (ok bool) {
-	j.taken = j.id() + string(j.parked.ContentVersion()) // a user's store may leave Version empty
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if first := p.taken[j.taken]; first != nil {
-		first.lease.Store(j.lease.Load())
-		return false
-	}
-	p.taken[j.taken] = j
-	return true
-}
-
-// release forgets a job. ahead is how many the worker takes ahead.
-func (p *poller) release(j *job, ahead int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.taken, j.taken)
-
-	mayFindMore := !p.caughtUp.Load() || j.parked.Ordered // the next message of its key is free now
-	if mayFindMore && len(p.taken) <= p.few+ahead {
-		channel.Signal(p.wake)
-	}
-}
-
-func (p *poller) len() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return len(p.taken)
-}
-
-// rest waits for a reason to look, or for pause. That of an idle worker ends on the beat of the
-// process, together with those of the others. rest reports whether it has ended so.
-func (p *poller) rest(ctx context.Context, pause time.Duration) (onBeat bool) {
+// awaitNextPoll waits for a reason to poll, or until the pause is over.
+//
+// The pause of an idle worker ends on the beat of the process: at a moment that all its idle
+// workers share, so that one statement can serve them. onBeat reports whether the wait ended so.
+func (p *poller) awaitNextPoll(ctx context.Context, pause time.Duration) (onBeat bool) {
 	idle := pause == p.pause && p.caughtUp.Load()
 	if idle {
 		pause = gather.UntilBeat(pause)
@@ -92,14 +73,67 @@ func (p *poller) rest(ctx context.Context, pause time.Duration) (onBeat bool) {
 
 	select {
 	case <-time.After(pause):
-		p.announced = false
+		p.bellRang = false
 		return idle
-	case <-p.timer.C:
-		p.announced = false
+	case <-p.dueTimer.C:
+		p.bellRang = false
 	case <-p.bell:
-		p.announced = true
+		p.bellRang = true
 	case <-p.wake:
 	case <-ctx.Done():
 	}
 	return false
+}
+
+// expect plans a poll for a message that this worker has parked for delay, unless an earlier poll
+// is planned.
+func (p *poller) expect(delay time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	now := time.Now()
+	due := now.Add(max(delay, pollMin))
+	nonePlanned := p.due.Before(now)
+	if nonePlanned || due.Before(p.due) {
+		p.due = due
+		p.dueTimer.Reset(due.Sub(now))
+	}
+}
+
+// take notes that the worker has a parked message. It returns false if another job already has
+// the message. That job then gets the new lease.
+func (p *poller) take(j *job) (ok bool) {
+	// The version is computed from the content, because a user's store may leave Version empty.
+	j.takenAs = j.id() + string(j.parked.ContentVersion())
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	if first := p.taken[j.takenAs]; first != nil {
+		first.lease.Store(j.lease.Load())
+		return false
+	}
+	p.taken[j.takenAs] = j
+	return true
+}
+
+// release forgets a job, and may start a poll. ahead is how many effects the worker takes ahead.
+func (p *poller) release(j *job, ahead int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	delete(p.taken, j.takenAs)
+
+	// After an ordered message, the next message of its key may be free to run.
+	mayFindMore := !p.caughtUp.Load() || j.parked.Ordered
+	if mayFindMore && len(p.taken) <= p.refillAt+ahead {
+		channel.Signal(p.wake)
+	}
+}
+
+// len returns how many parked messages the worker has.
+func (p *poller) len() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.taken)
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
-// A polledStore counts the looks for parked messages.
+// A polledStore counts the polls for parked messages.
 type polledStore struct {
 	*memstore.Store
-	looks int
+	polls int
 }
 
 func (s *polledStore) TakeDue(ctx context.Context, consumer string, limit int, lease time.Duration) ([]*yekbar.HeldMessage, error) {
-	s.looks++
+	s.polls++
 	return s.Store.TakeDue(ctx, consumer, limit, lease)
 }
 
@@ -33,20 +33,20 @@ func TestNothingIsLeasedForAClosedQueue(t *testing.T) {
 		source := membroker.New(membroker.Config{Capabilities: membroker.Typical()}).Source("orders")
 		w := must.Get(New(source, consumer, Config{}))
 
-		looksInAMinute := func() int {
+		pollsInAMinute := func() int {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			store.looks = 0
+			store.polls = 0
 			w.poll(ctx)
-			return store.looks
+			return store.polls
 		}
 
-		if looksInAMinute() == 0 {
-			t.Fatal("with an open queue, the worker never looked for parked messages")
+		if pollsInAMinute() == 0 {
+			t.Fatal("with an open queue, the worker never polled for parked messages")
 		}
 		w.queue.close()
-		if looks := looksInAMinute(); looks != 0 {
-			t.Errorf("with a closed queue, the worker looked %d times for parked messages, want never", looks)
+		if polls := pollsInAMinute(); polls != 0 {
+			t.Errorf("with a closed queue, the worker polled %d times for parked messages, want never", polls)
 		}
 	})
 }

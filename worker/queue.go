@@ -5,140 +5,167 @@ import (
 	"sync"
 	"time"
 
-	"github.com/yekbar-go/yekbar/worker/internal/channel"
 	"github.com/yekbar-go/yekbar/worker/internal/crash"
 )
 
-// A queue decides which jobs may run, and keeps the order of keys. Jobs of one ordering
-// key stand in a line. Only the first one is ready, runs, or waits for its next attempt;
-// its followers may join its batch. Whatever becomes of it, move deals with them.
+// A queue decides which jobs may run, and keeps the order of keys. A job enters with add. A
+// handler's goroutine gets it from take, and returns it with finish.
 //
-// A suspect runs while nothing else does. Urgent jobs come before all others, see
-// queue_urgent.go.
+// The jobs of one ordering key stand in a line. Only the first job of a line is ready, runs, or
+// waits for its next attempt. The others are its followers, which may join its batch. Whatever
+// becomes of the first job, move deals with the followers.
+//
+// A suspect runs while nothing else does. Jobs near the broker's delivery limit come before all
+// others; see queue_near_limit.go.
+//
+// The queue does no I/O. The methods add, finish, retry and close return the jobs that leave the
+// queue or must wait for a retry. The caller passes these jobs to Worker.carryOut.
 type queue struct {
 	shareKey bool // a batch may contain several jobs of one key
 
 	mu       sync.Mutex
-	changed  *sync.Cond
-	ready    []*job            // may run at once
-	suspects []*job            // may run when nothing else does
+	changed  *sync.Cond        // wakes take
+	ready    []*job            // jobs that may run at once
+	suspects []*job            // jobs that may run when nothing else does
 	lines    map[string][]*job // by ordering key
-	behind   int               // followers that are in no batch
-	running  int               // batches
+	behind   int               // how many followers are in no batch
+	running  int               // how many batches of take are not finished
 	alone    bool              // the running batch must stay alone
 	paused   bool              // an operator has paused the consumer
 	closed   bool
-	// givenBack has the keys of jobs that went back to the broker; see arriving.
+
+	// givenBack has the keys of the jobs that went back to the broker while new jobs were
+	// arriving. It is nil at other times; see arriving.
 	givenBack map[string]bool
 
-	urgentChanged *sync.Cond
-	nearLimit     []*job // must be stored at once
-	unstored      int    // urgent jobs that wait or are being stored
-	delays        int    // calls of delay that have not ended
-
-	waited   time.Duration // for delays alone, see countWait
-	waitedAt time.Time     // when that was last counted
+	// The state of queue_near_limit.go.
+	nearLimitChanged *sync.Cond    // wakes takeNearLimit and awaitNearLimit
+	nearLimit        []*job        // jobs that must be stored at once
+	unstored         int           // how many such jobs wait or are being stored
+	delays           int           // how many calls of delay have not ended
+	delayedFor       time.Duration // how long only delays have kept handlers waiting
+	delayCountedAt   time.Time     // when countDelay last updated delayedFor
 }
 
-// A batch is the jobs that one goroutine tries together. Often it is a single job. The
-// jobs of one key follow each other.
+// A batch has the jobs that one goroutine tries together. Often it is a single job. The jobs of
+// one key follow each other.
 type batch struct {
 	jobs      []*job
-	ahead     *job // was set aside to run next, see next_claim.go
+	ahead     *job // the job that is reserved to run next; see next_claim.go
 	alone     bool // no other batch runs in this worker
-	nearLimit bool // it is one urgent job, and calls no handler
+	nearLimit bool // the batch is one job near the delivery limit, and calls no handler
 }
 
 func newQueue(shareKey bool) *queue {
 	q := &queue{shareKey: shareKey, lines: map[string][]*job{}}
-	q.changed, q.urgentChanged = sync.NewCond(&q.mu), sync.NewCond(&q.mu)
+	q.changed = sync.NewCond(&q.mu)
+	q.nearLimitChanged = sync.NewCond(&q.mu)
 	return q
 }
-
-// The methods add, finish, retry and close return the jobs that leave the queue or must
-// wait. The caller passes them to Worker.carryOut.
 
 // add puts a new job into the queue.
 func (q *queue) add(j *job) []*job {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	if j.key == "" {
 		return q.move(j, nil)
 	}
-	if channel.IsClosed(j.gone) && !j.last { // an earlier job of its key may have been lost with it, and left the line
-		j.nearLimit.Store(false)
-	}
-	line := q.lines[j.key]
-	if q.givenBack[j.key] && len(line) == 0 && j.parked == nil && !j.last { // a last delivery would not come again
-		j.next = giveBack(0)
-	}
-	q.lines[j.key] = append(line, j)
-	if len(line) == 0 {
+
+	q.preventOvertaking(j)
+	inFront := q.lines[j.key]
+	q.lines[j.key] = append(inFront, j)
+	if len(inFront) == 0 {
 		return q.move(j, nil)
 	}
-	if q.givenBack == nil || j.parked != nil { // otherwise it has arrived earlier
-		outdateIfLost(line)
+
+	// Only a loss before the job was received counts. If arriving has announced the job, it has
+	// checked the line at that time.
+	announced := q.givenBack != nil && j.parked == nil
+	if !announced {
+		markLineIfLost(inFront)
 	}
+
 	q.behind++
 	if j.nearLimit.Load() {
-		return q.hurry(line)
+		return q.storeFirst(inFront)
 	}
 	return nil
 }
 
-// take waits for jobs and returns up to n that may run together, or none if the
-// queue is closed. The caller must pass the batch to finish.
+// take waits for jobs, and returns up to n that may run together. The caller must pass the batch
+// to finish. If the queue is closed, the batch is empty.
 func (q *queue) take(n int) batch {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for !q.closed {
-		switch {
-		case q.halted():
-		case len(q.suspects) > 0:
-			// No other batch begins, so the suspect soon runs alone.
-			if q.running == 0 {
-				q.running = 1
-				q.alone = true
-				return batch{jobs: []*job{pop(&q.suspects)}, alone: true}
-			}
-		case len(q.ready) > 0:
-			q.running++
-			return batch{jobs: q.takeReady(n)}
-		}
+
+	for !q.closed && !q.canBegin() {
 		q.changed.Wait()
 	}
-	return batch{}
+	if q.closed {
+		return batch{}
+	}
+
+	q.running++
+	if len(q.suspects) > 0 {
+		q.alone = true
+		return batch{jobs: []*job{popJob(&q.suspects)}, alone: true}
+	}
+	return batch{jobs: q.takeReady(n)}
 }
 
-// pop removes the first job of a list. It clears the slot, which would keep the payload alive.
-func pop(jobs *[]*job) *job {
-	j := (*jobs)[0]
-	(*jobs)[0] = nil
-	*jobs = (*jobs)[1:]
-	return j
+// canBegin reports whether there is a batch that may begin now. It needs q.mu.
+func (q *queue) canBegin() bool {
+	if q.halted() {
+		return false
+	}
+
+	// While a suspect waits, no other batch begins. So the suspect soon runs alone.
+	if len(q.suspects) > 0 {
+		return q.running == 0
+	}
+	return len(q.ready) > 0
 }
 
 // halted reports whether no batch may begin. It needs q.mu.
-func (q *queue) halted() bool { return q.paused || q.alone || q.unstored > 0 || q.delays > 0 }
+func (q *queue) halted() bool {
+	waitsForNearLimit := q.unstored > 0 || q.delays > 0
+	return q.paused || q.alone || waitsForNearLimit
+}
 
-// takeReady takes up to n ready jobs, each with its followers. It needs q.mu.
+// takeReady takes ready jobs with their followers, up to n in all. It needs q.mu.
 func (q *queue) takeReady(n int) (jobs []*job) {
 	for len(q.ready) > 0 && len(jobs) < n {
 		j := q.ready[0]
 		if !j.joinsBatch() && len(jobs) > 0 {
 			break
 		}
-		jobs = append(jobs, pop(&q.ready))
+
+		jobs = append(jobs, popJob(&q.ready))
 		if !j.joinsBatch() {
 			break
 		}
-		line := q.lines[j.key]
-		for i := 1; q.shareKey && i < len(line) && len(jobs) < n && line[i].joinsBatch(); i++ {
-			jobs = append(jobs, line[i])
-			line[i].before = line[i-1]
-			line[i].next = untried
-			q.behind--
+		if q.shareKey {
+			jobs = q.appendFollowers(jobs, j.key, n)
 		}
+	}
+	return jobs
+}
+
+// appendFollowers adds the followers of a key to a batch, until the batch has n jobs. They keep
+// their places in the line. It needs q.mu.
+func (q *queue) appendFollowers(jobs []*job, key string, n int) []*job {
+	line := q.lines[key]
+	for i := 1; i < len(line) && len(jobs) < n; i++ {
+		follower := line[i]
+		if !follower.joinsBatch() {
+			break
+		}
+
+		jobs = append(jobs, follower)
+		follower.before = line[i-1]
+		follower.next = untried
+		q.behind--
 	}
 	return jobs
 }
@@ -147,16 +174,21 @@ func (q *queue) takeReady(n int) (jobs []*job) {
 // nothing may be stored or counted about j.
 func (j *job) isNext() bool { return j.before == nil || j.before.next == acknowledge }
 
-// finish ends a batch. Each job's field next says what becomes of it.
+// finish ends a batch. The field next of each job says what becomes of that job.
 func (q *queue) finish(b batch) (out []*job) {
+	// More messages near the delivery limit may be on their way.
 	if b.nearLimit {
 		q.delay(handlersWait)
 	}
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	if b.ahead != nil {
 		out = q.putBack(b.ahead)
 	}
+
+	// Only the first job of each line is passed to move, which goes on with its followers.
 	for _, j := range b.jobs {
 		if j.before == nil {
 			out = q.move(j, out)
@@ -165,22 +197,23 @@ func (q *queue) finish(b batch) (out []*job) {
 			q.behind++
 		}
 	}
+
 	if b.nearLimit {
-		q.countWait()
-		q.unstored--
-		q.urgentChanged.Broadcast()
-		q.changed.Broadcast() // there may be no delay whose end does that
+		q.finishNearLimit()
 		return out
 	}
+
+	// While a suspect waited or ran, several goroutines may have been woken in vain. So all of
+	// them are woken now.
 	q.running--
 	if b.alone || len(q.suspects) > 0 {
 		q.alone = false
-		q.changed.Broadcast() // several goroutines may have been woken in vain before
+		q.changed.Broadcast()
 	}
 	return out
 }
 
-// retry makes a job ready again that has waited for its next attempt.
+// retry makes a job ready again after it has waited for its next attempt.
 func (q *queue) retry(j *job) []*job {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -188,71 +221,128 @@ func (q *queue) retry(j *job) []*job {
 	return q.move(j, nil)
 }
 
-// move carries out j.next for a job that has no key, or is the first of its line. If
-// the job leaves, its followers move up. It appends to out. It needs q.mu.
+// move carries out j.next for a job that has no key, or is the first of its line. If the job
+// leaves the queue, move goes on with the next job of the line. It appends the jobs for
+// Worker.carryOut to out. It needs q.mu.
 func (q *queue) move(j *job, out []*job) []*job {
-	for {
-		switch {
-		case j.next == acknowledge:
-		case j.lost():
-			j.next = drop
-		case j.next.action == doGiveBack:
-		case q.closed:
-			j.next = giveBack(0)
-		case j.next.action == doRetryHere:
-			return append(out, j)
-		case j.nearLimit.Load():
-			q.countWait()
-			q.nearLimit = append(q.nearLimit, j)
-			q.unstored = q.unstored + 1
-			q.urgentChanged.Broadcast()
-			return out
-		default:
-			if j.suspicion == crash.Suspect {
-				q.suspects = append(q.suspects, j)
-			} else {
-				q.ready = append(q.ready, j)
-			}
-			q.changed.Signal()
-			return out
-		}
+	for q.decideToLeave(j) {
 		out = append(out, j)
 		if j.key == "" {
 			return out
 		}
+
+		// If the job goes back to the broker, its followers must not overtake it.
 		followers := q.lines[j.key][1:]
-		if j.next != acknowledge && !mayGoOnWithout(j, followers) {
-			for _, f := range followers {
-				f.next = giveBack(0)
-				if f.lost() {
-					f.next = drop
-				}
-			}
-			if q.givenBack != nil {
-				q.givenBack[j.key] = true
-			}
+		if j.next != acknowledge && !keepFollowers(j, followers) {
+			q.giveBackFollowers(j.key, followers)
 			out = append(out, followers...)
-			q.behind = q.behind - len(followers)
 			followers = nil
 		}
 		if len(followers) == 0 {
 			delete(q.lines, j.key)
 			return out
 		}
-		q.lines[j.key][0] = nil // see pop
-		q.lines[j.key], j = followers, followers[0]
+
+		// The first follower moves up. The old slot would keep the payload alive.
+		q.lines[j.key][0] = nil
+		q.lines[j.key] = followers
 		q.behind--
+		j = followers[0]
+	}
+
+	// The job stays, and keeps its place in the line.
+	switch {
+	case j.next.action == doRetryHere:
+		out = append(out, j)
+	case j.nearLimit.Load():
+		q.addNearLimit(j)
+	case j.suspicion == crash.Suspect:
+		q.suspects = append(q.suspects, j)
+		q.changed.Signal()
+	default:
+		q.ready = append(q.ready, j)
+		q.changed.Signal()
+	}
+	return out
+}
+
+// decideToLeave reports whether a job leaves the queue. It changes j.next if a lost lease or a
+// closed queue forces the job to leave. It needs q.mu.
+func (q *queue) decideToLeave(j *job) bool {
+	switch {
+	case j.next == acknowledge:
+		return true
+	case j.lost():
+		j.next = drop
+		return true
+	case j.next.action == doGiveBack:
+		return true
+	case q.closed:
+		j.next = giveBack(0)
+		return true
+	default:
+		return false
 	}
 }
 
-// idle reports whether nothing is left to do.
+// giveBackFollowers decides that the followers of a key go back to the broker. It needs q.mu.
+func (q *queue) giveBackFollowers(key string, followers []*job) {
+	for _, follower := range followers {
+		if follower.lost() {
+			follower.next = drop
+		} else {
+			follower.next = giveBack(0)
+		}
+	}
+	q.behind -= len(followers)
+
+	// Jobs of the key that are still arriving must go back too.
+	if q.givenBack != nil {
+		q.givenBack[key] = true
+	}
+}
+
+// pause keeps new batches from starting, or allows them again.
+func (q *queue) pause(paused bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.paused = paused
+	q.changed.Broadcast()
+}
+
+// close ends all calls of take. From now on, a job that would be ready is given back with its
+// followers.
+func (q *queue) close() (out []*job) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	q.closed = true
+	for _, j := range slices.Concat(q.nearLimit, q.suspects, q.ready) {
+		out = q.move(j, out)
+	}
+	q.nearLimit = nil
+	q.ready = nil
+	q.suspects = nil
+
+	q.changed.Broadcast()
+	q.nearLimitChanged.Broadcast()
+	return out
+}
+
+func (q *queue) isClosed() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.closed
+}
+
+// idle reports whether no job runs, is ready, or waits behind another job.
 func (q *queue) idle() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.running == 0 && len(q.ready) == 0 && q.behind == 0
 }
 
-// waitingBehind returns how many jobs wait for another one of their key.
+// waitingBehind returns how many jobs wait for an earlier job of their key.
 func (q *queue) waitingBehind() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -266,34 +356,17 @@ func (q *queue) lineLength(key string) int {
 	return len(q.lines[key])
 }
 
-// pause keeps new batches from starting, or allows them again.
-func (q *queue) pause(paused bool) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.paused = paused
-	q.changed.Broadcast()
+// popJob removes the first job of a list. It clears the slot, which would keep the payload alive.
+func popJob(jobs *[]*job) *job {
+	j := (*jobs)[0]
+	(*jobs)[0] = nil
+	*jobs = (*jobs)[1:]
+	return j
 }
 
-// isClosed reports whether close was called.
-func (q *queue) isClosed() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.closed
-}
-
-// close ends take. From now on, a job that would be ready is given back with its
-// followers.
-func (q *queue) close() (out []*job) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.closed = true
-	for _, j := range slices.Concat(q.nearLimit, q.suspects, q.ready) {
-		out = q.move(j, out)
-	}
-	q.nearLimit = nil
-	q.ready = nil
-	q.suspects = nil
-	q.changed.Broadcast()
-	q.urgentChanged.Broadcast()
-	return out
+// moveJobToFront makes jobs[i] the first job. The others keep their order.
+func moveJobToFront(jobs []*job, i int) {
+	j := jobs[i]
+	copy(jobs[1:], jobs[:i])
+	jobs[0] = j
 }

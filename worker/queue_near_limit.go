@@ -7,89 +7,135 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-// This is the queue's part of delivery_limit.go. An urgent job keeps its place in the line
-// of its key. But it waits for no suspect, no free handler and no operator's pause.
+// This file is the queue's part of delivery_limit.go. A job near the broker's delivery limit keeps
+// its place in the line of its key. But it doesn't wait for a suspect, for a free handler, or for
+// the end of an operator's pause.
 
-// takeNearLimit is take for urgent jobs.
+const (
+	// Delays may keep handlers waiting for handlerDelayBudget in all. After that, each further
+	// second of delay needs handlerDelayRecovery seconds without one. So delays then take only a
+	// tenth of the time. Otherwise a trickle of jobs near the limit would stop all handlers.
+	handlerDelayBudget   = 30 * time.Second
+	handlerDelayRecovery = 9
+)
+
+// addNearLimit offers a job to takeNearLimit. No handler begins until the job's batch is finished.
+// It needs q.mu.
+func (q *queue) addNearLimit(j *job) {
+	q.countDelay()
+	q.nearLimit = append(q.nearLimit, j)
+	q.unstored++
+	q.nearLimitChanged.Broadcast()
+}
+
+// storeFirst treats the jobs in front of a job near the limit as near the limit too, because they
+// must be stored before it. It returns jobs for Worker.carryOut, and needs q.mu.
+func (q *queue) storeFirst(inFront []*job) []*job {
+	// The jobs of a lost line stay lost, because the broker has begun the key anew.
+	for _, j := range inFront {
+		j.nearLimit.Store(!j.lineWasLost)
+	}
+
+	// The first job must no longer wait for a handler. If it is in neither list, it runs, waits
+	// for its next attempt, or was near the limit before.
+	first := inFront[0]
+	for _, waiting := range []*[]*job{&q.ready, &q.suspects} {
+		if i := slices.Index(*waiting, first); i >= 0 {
+			*waiting = slices.Delete(*waiting, i, i+1)
+			return q.move(first, nil)
+		}
+	}
+	return nil
+}
+
+// takeNearLimit is like take, but waits for one job near the limit.
 func (q *queue) takeNearLimit() batch {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	for len(q.nearLimit) == 0 {
 		if q.closed {
 			return batch{}
 		}
-		q.urgentChanged.Wait()
+		q.nearLimitChanged.Wait()
 	}
-	return batch{jobs: []*job{pop(&q.nearLimit)}, nearLimit: true}
+	return batch{jobs: []*job{popJob(&q.nearLimit)}, nearLimit: true}
 }
 
-// hurry makes the jobs in front of an urgent one urgent too, because they must be stored
-// first. Outdated ones stay lost: the broker has begun the key anew. It returns what move
-// does, and needs q.mu.
-func (q *queue) hurry(line []*job) []*job {
-	for _, j := range line {
-		j.nearLimit.Store(!j.outdated)
-	}
-	for _, waiting := range []*[]*job{&q.ready, &q.suspects} {
-		if i := slices.Index(*waiting, line[0]); i >= 0 {
-			*waiting = slices.Delete(*waiting, i, i+1)
-			return q.move(line[0], nil)
+// finishNearLimit notes that a batch of takeNearLimit has ended. It needs q.mu.
+func (q *queue) finishNearLimit() {
+	q.countDelay()
+	q.unstored--
+	q.nearLimitChanged.Broadcast()
+
+	// Usually the end of a delay wakes the handlers, but there may be no delay.
+	q.changed.Broadcast()
+}
+
+// awaitNearLimit waits until the jobs near the limit are stored, or until the timeout has passed.
+func (q *queue) awaitNearLimit(timeout time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	timedOut := false
+	timer := time.AfterFunc(timeout, func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		timedOut = true
+		q.nearLimitChanged.Broadcast()
+	})
+	defer timer.Stop()
+
+	for q.unstored > 0 {
+		if timedOut || q.closed {
+			return
 		}
+		q.nearLimitChanged.Wait()
 	}
-	return nil // the first one runs, waits for its next attempt, or was urgent before
 }
 
-// delay keeps all but urgent batches from beginning, for a pause or until end is called.
-// It does nothing if they have waited for too long.
+// delay keeps handlers from beginning, for a pause or until end is called. Jobs near the limit are
+// still stored. It does nothing while handlerDelayBudget is used up.
 func (q *queue) delay(pause yekbar.Backoff) (end func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.countWait()
-	if q.waited > longestWait {
+
+	q.countDelay()
+	if q.delayedFor > handlerDelayBudget {
 		return func() {}
 	}
+
 	q.delays++
-	over := func() {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		q.countWait()
-		q.delays--
-		if q.delays == 0 {
-			q.changed.Broadcast()
-		}
-	}
-	t := time.AfterFunc(pause.Pause(1), over)
+	timer := time.AfterFunc(pause.Pause(1), q.endDelay)
 	return func() {
-		if t.Stop() {
-			over()
+		if timer.Stop() {
+			q.endDelay()
 		}
 	}
 }
 
-// countWait adds the time in which only delays have kept handlers waiting, and takes off a
-// share of all other time. Call it before q.delays or q.unstored changes. It needs q.mu.
-func (q *queue) countWait() {
-	now := time.Now()
-	if passed := now.Sub(q.waitedAt); q.delays > 0 && q.unstored == 0 {
-		q.waited += passed
-	} else {
-		q.waited = max(0, q.waited-passed/waitShare)
-	}
-	q.waitedAt = now
-}
-
-// awaitNearLimit waits until the urgent jobs are stored, at most for d.
-func (q *queue) awaitNearLimit(d time.Duration) {
-	over := false
+func (q *queue) endDelay() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	defer time.AfterFunc(d, func() {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		over = true
-		q.urgentChanged.Broadcast()
-	}).Stop()
-	for q.unstored > 0 && !over && !q.closed {
-		q.urgentChanged.Wait()
+
+	q.countDelay()
+	q.delays--
+	if q.delays == 0 {
+		q.changed.Broadcast()
+	}
+}
+
+// countDelay brings q.delayedFor up to date. It adds the time in which only delays have kept
+// handlers waiting, and takes off a share of all other time. Call it before q.delays or
+// q.unstored changes. It needs q.mu.
+func (q *queue) countDelay() {
+	now := time.Now()
+	passed := now.Sub(q.delayCountedAt)
+	q.delayCountedAt = now
+
+	if q.delays > 0 && q.unstored == 0 {
+		q.delayedFor += passed
+	} else {
+		q.delayedFor = max(0, q.delayedFor-passed/handlerDelayRecovery)
 	}
 }

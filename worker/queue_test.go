@@ -8,6 +8,12 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
+// Values of queue.shareKey.
+const (
+	followersWait      = false
+	followersJoinBatch = true
+)
+
 // TestFollowersOfALostMessage lets the first message of a key lose its lease.
 func TestFollowersOfALostMessage(t *testing.T) {
 	for _, c := range []struct {
@@ -21,11 +27,12 @@ func TestFollowersOfALostMessage(t *testing.T) {
 		{"its new copy is lost too", []string{"2", "lose", "1", "end", "lose", "end"}, nil},
 		{"a lost follower keeps no place in the new order", []string{"2", "3", "lose all", "2", "end", "1", "3"}, []string{"2", "1", "3"}},
 	} {
-		q, leases := newQueue(false), map[*job]chan struct{}{}
+		q := newQueue(followersWait)
+		leases := map[*job]chan struct{}{}
 		deliver := func(id string) {
-			gone := make(chan struct{})
-			j := &job{message: &yekbar.Message{ID: id}, key: "A", gone: gone}
-			leases[j] = gone
+			leaseLost := make(chan struct{})
+			j := &job{message: &yekbar.Message{ID: id}, key: "A", leaseLost: leaseLost}
+			leases[j] = leaseLost
 			q.add(j)
 		}
 		next := func() batch {
@@ -34,6 +41,7 @@ func TestFollowersOfALostMessage(t *testing.T) {
 			}
 			return q.take(1)
 		}
+
 		deliver("1")
 		running := next()
 		for _, event := range c.events {
@@ -41,8 +49,8 @@ func TestFollowersOfALostMessage(t *testing.T) {
 			case "lose":
 				close(leases[running.jobs[0]])
 			case "lose all":
-				for _, gone := range leases {
-					close(gone)
+				for _, leaseLost := range leases {
+					close(leaseLost)
 				}
 			case "end":
 				q.finish(running)
@@ -51,9 +59,11 @@ func TestFollowersOfALostMessage(t *testing.T) {
 				deliver(event)
 			}
 		}
+
 		var got []string
 		for ; len(running.jobs) > 0; running = next() {
-			got, running.jobs[0].next = append(got, running.jobs[0].message.ID), acknowledge
+			got = append(got, running.jobs[0].message.ID)
+			running.jobs[0].next = acknowledge
 			q.finish(running)
 		}
 		if !slices.Equal(got, c.want) {
@@ -62,20 +72,25 @@ func TestFollowersOfALostMessage(t *testing.T) {
 	}
 }
 
-// An urgent job must not bring back followers whose leases were lost with their whole line:
-// they would pass the first one, if that is dropped.
-func TestAnUrgentJobLeavesAnOutdatedLineAlone(t *testing.T) {
-	q, gone := newQueue(true), make(chan struct{})
+// A job near the delivery limit must not bring back followers whose leases were lost with their
+// whole line. They would pass the first job, if that job is dropped.
+func TestAJobNearTheLimitLeavesALostLineAlone(t *testing.T) {
+	q := newQueue(followersJoinBatch)
+	leaseLost := make(chan struct{})
 	for _, id := range []string{"A-1", "A-2"} {
-		q.add(&job{message: &yekbar.Message{ID: id}, key: "A", gone: gone})
+		q.add(&job{message: &yekbar.Message{ID: id}, key: "A", leaseLost: leaseLost})
 	}
 	running := q.take(1)
-	close(gone)
+	close(leaseLost)
+
 	again := &job{message: &yekbar.Message{ID: "A-1"}, key: "A"}
 	again.nearLimit.Store(true)
 	q.add(again)
-	running.jobs[0].nearLimit.Store(false) // it could not be stored
+
+	// The worker gives up storing the running job, so its lost lease counts again.
+	running.jobs[0].nearLimit.Store(false)
 	q.finish(running)
+
 	if next := q.takeNearLimit().jobs[0]; next != again {
 		t.Errorf("the next job is %s, want the new delivery of A-1", next.message.ID)
 	}
@@ -83,13 +98,14 @@ func TestAnUrgentJobLeavesAnOutdatedLineAlone(t *testing.T) {
 
 // An earlier job of its key may have left the queue just before. Only a last delivery stays:
 // out of order is better than lost.
-func TestAnUrgentJobThatComesLostKeepsNoPlace(t *testing.T) {
-	gone := make(chan struct{})
-	close(gone)
+func TestAJobNearTheLimitThatComesLostKeepsNoPlace(t *testing.T) {
+	leaseLost := make(chan struct{})
+	close(leaseLost)
+
 	for _, last := range []bool{false, true} {
-		j := &job{key: "A", gone: gone, last: last}
+		j := &job{key: "A", leaseLost: leaseLost, last: last}
 		j.nearLimit.Store(true)
-		if stays := len(newQueue(true).add(j)) == 0; stays != last {
+		if stays := len(newQueue(followersJoinBatch).add(j)) == 0; stays != last {
 			t.Errorf("last delivery: %v, and it stays: %v", last, stays)
 		}
 	}
@@ -97,35 +113,44 @@ func TestAnUrgentJobThatComesLostKeepsNoPlace(t *testing.T) {
 
 // One handler commits while another has just finished, and has not yet taken its next job.
 func TestAJobIsClaimedAheadOnce(t *testing.T) {
-	q := newQueue(false)
+	q := newQueue(followersWait)
 	for _, id := range []string{"1", "2", "3", "4"} {
 		q.add(&job{message: &yekbar.Message{ID: id}})
 	}
+
 	first := q.take(1)
 	q.take(1)
 	first.ahead = q.takeAhead()
 	q.finish(first)
-	if ahead, next := q.takeAhead().message.ID, q.take(1).jobs[0].message.ID; ahead != "4" || next != "3" {
+
+	ahead := q.takeAhead().message.ID
+	next := q.take(1).jobs[0].message.ID
+	if ahead != "4" || next != "3" {
 		t.Errorf("%s is claimed ahead, and %s runs next; want 4 and 3", ahead, next)
 	}
 }
 
 // The worker reads the held keys between receiving a job and adding it.
 func TestAnArrivingJobFollowsItsKeyBackToTheBroker(t *testing.T) {
-	q := newQueue(false)
-	first, second := &job{key: "k"}, &job{key: "k"}
+	q := newQueue(followersWait)
+	first := &job{key: "k"}
+	second := &job{key: "k"}
 	q.add(first)
-	running, done := q.take(1), q.arriving()
+	running := q.take(1)
+	allAdded := q.arriving()
 	first.next = giveBack(0)
 	q.finish(running)
-	second.nearLimit.Store(true) // it would be parked in front of the first
+
+	// If the second job stayed, it would be parked in front of the first.
+	second.nearLimit.Store(true)
 	if out := q.add(second); len(out) != 1 || second.next != giveBack(0) {
 		t.Error("the second job of the key stays, although the first went back")
 	}
 	if len(q.add(&job{key: "other"})) > 0 {
 		t.Error("a job of another key goes back")
 	}
-	done()
+
+	allAdded()
 	if len(q.add(&job{key: "k"})) > 0 {
 		t.Error("the next delivery of the key goes back too")
 	}
@@ -139,13 +164,16 @@ func TestALeaseEndsWhileTheNextJobOfItsKeyArrives(t *testing.T) {
 		"arrive lose add end": false,
 		"arrive lose end add": false,
 	} {
-		q, gone, second := newQueue(false), make(chan struct{}), &job{key: "k"}
-		q.add(&job{key: "k", gone: gone})
+		q := newQueue(followersWait)
+		leaseLost := make(chan struct{})
+		second := &job{key: "k"}
+		q.add(&job{key: "k", leaseLost: leaseLost})
 		running := q.take(1)
+
 		for event := range strings.FieldsSeq(events) {
 			switch event {
 			case "lose":
-				close(gone)
+				close(leaseLost)
 			case "arrive":
 				q.arriving()
 			case "add":
@@ -154,6 +182,7 @@ func TestALeaseEndsWhileTheNextJobOfItsKeyArrives(t *testing.T) {
 				q.finish(running)
 			}
 		}
+
 		if got := second.next == untried; got != stays {
 			t.Errorf("%s: the second job stays: %v, want %v", events, got, stays)
 		}
