@@ -1,10 +1,8 @@
 package claims
 
 import (
+	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"fmt"
 	"iter"
 	"strings"
 	"sync"
@@ -87,10 +85,6 @@ func (r Reader) standIns(ctx context.Context) (map[string]bool, error) {
 	return contents, nil
 }
 
-func ContentHash(m *yekbar.Message) string {
-	return ShortHash(fmt.Sprintf("%q %q %q %s", m.Topic, m.Source, m.ID, m.Payload))
-}
-
 // HaveClaims leaves out the messages without a usable ID.
 func (r Reader) HaveClaims(ctx context.Context, ms []*yekbar.Message) (claimed []bool, _ error) {
 	for _, m := range ms {
@@ -107,11 +101,6 @@ func (r Reader) HaveClaims(ctx context.Context, ms []*yekbar.Message) (claimed [
 	return claimed, nil
 }
 
-func ShortHash(text string) string {
-	sum := sha256.Sum256([]byte(text))
-	return hex.EncodeToString(sum[:12])
-}
-
 // OlderLook is how many messages show whether the worker finds earlier claims.
 const OlderLook = 20
 
@@ -122,3 +111,20 @@ const PositionsLook = 20_000
 
 // FirstLook is that number if no position is stored.
 const FirstLook = 1000
+
+// HasAcknowledged reports whether the database has the claim of an acknowledged message.
+func (r Reader) HasAcknowledged(ctx context.Context, k Keyed) (bool, error) {
+	c, known, err := r.Find(ctx, k.ID)
+	if err != nil || r.finder == nil {
+		return known, err
+	}
+
+	// A restore may have brought back the claim that the message has replaced. And an earlier
+	// release may have claimed a message with an origin under another key.
+	mayBeReplaced := bytes.HasPrefix(c.Result, []byte(messageids.IgnoredByConfig))
+	mayHaveOtherKey := !known && k.Message.Header.Get(yekbar.OriginHeader) != ""
+	if mayBeReplaced || mayHaveOtherKey {
+		_, known, err = r.consumerFinds(ctx, k.Message)
+	}
+	return known, err
+}

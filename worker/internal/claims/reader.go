@@ -2,7 +2,6 @@
 package claims
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
-	"github.com/yekbar-go/yekbar/internal/records/survey"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/worker/internal/request"
@@ -108,23 +106,6 @@ func (r Reader) FindOf(ctx context.Context, id string, m *yekbar.Message) (c yek
 	return c, known, err
 }
 
-// HasAcknowledged reports whether the database has the claim of an acknowledged message.
-func (r Reader) HasAcknowledged(ctx context.Context, k Keyed) (bool, error) {
-	c, known, err := r.Find(ctx, k.ID)
-	if err != nil || r.finder == nil {
-		return known, err
-	}
-
-	// A restore may have brought back the claim that the message has replaced. And an earlier
-	// release may have claimed a message with an origin under another key.
-	mayBeReplaced := bytes.HasPrefix(c.Result, []byte(messageids.IgnoredByConfig))
-	mayHaveOtherKey := !known && k.Message.Header.Get(yekbar.OriginHeader) != ""
-	if mayBeReplaced || mayHaveOtherKey {
-		_, known, err = r.consumerFinds(ctx, k.Message)
-	}
-	return known, err
-}
-
 func (r Reader) consumerFinds(ctx context.Context, m *yekbar.Message) (c yekbar.Claimed, known bool, err error) {
 	if r.finder == nil {
 		return c, false, nil
@@ -150,53 +131,4 @@ func (r Reader) WasForgotten(ctx context.Context, id string) (bool, error) {
 		}
 	}
 	return false, nil
-}
-
-// HandledUnder returns another consumer of a subscription that has a claim
-// of a message, or "". A consumer without a registered subscription may be one
-// too.
-func (r Reader) HandledUnder(ctx context.Context, subscription, id string) (string, error) {
-	all, err := survey.Consumers(ctx, r.store)
-	if err != nil {
-		return "", err
-	}
-	all = slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool {
-		return c.Subscription != "" && c.Subscription != subscription
-	})
-	return r.ClaimedByOther(ctx, all, id)
-}
-
-// ClaimedByOther returns the first of the other consumers that has a claim of a message, or "".
-func (r Reader) ClaimedByOther(ctx context.Context, all []yekbar.ConsumerStatus, id string) (string, error) {
-	var keys []trail.ClaimKey
-	for _, c := range all {
-		if c.Name != r.consumer {
-			keys = append(keys, trail.ClaimKey{Consumer: c.Name, Key: id})
-		}
-	}
-
-	if r.batch == nil {
-		return r.firstClaimant(ctx, keys)
-	}
-
-	found, err := r.batch.Claims(ctx, keys)
-	for _, k := range keys {
-		if _, claimed := found[k]; claimed {
-			return k.Consumer, err
-		}
-	}
-	return "", err
-}
-
-// firstClaimant asks for one claim after the other, and returns the consumer of the first that exists.
-func (r Reader) firstClaimant(ctx context.Context, keys []trail.ClaimKey) (string, error) {
-	for _, k := range keys {
-		switch _, err := r.store.Claim(ctx, k.Consumer, k.Key); {
-		case err == nil:
-			return k.Consumer, nil
-		case !errors.Is(err, yekbar.ErrNoClaim):
-			return "", err
-		}
-	}
-	return "", nil
 }
