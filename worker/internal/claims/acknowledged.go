@@ -15,83 +15,138 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
-// This file looks for acknowledged messages in the database.
+// This file reads acknowledged messages from the broker again, and finds them in the database.
 
-// A Keyed is a message with the key of its claim.
-type Keyed struct {
+// These limits say how much a check reads. For acknowledged messages, they apply to each partition.
+const (
+	// LongScan limits the messages after a saved position. A fast consumer handles fewer between
+	// two saves (restore.PositionsEvery). It also limits a search among the held messages.
+	LongScan = 20_000
+	// ShortScan limits other searches: without a saved position, or in the audit log, for example.
+	ShortScan = 1000
+	// Sample is how many messages show whether the worker finds earlier claims at all.
+	Sample = 20
+)
+
+// A KeyedMessage is a message with the key that this worker would give its claim.
+type KeyedMessage struct {
 	ID      string
 	Message *yekbar.Message
 }
 
-// SeesAcknowledged reports whether acknowledged messages can be compared with the database.
-func SeesAcknowledged(p broker.Positioner, can *abilities.Set) bool {
-	return p != nil && can.Positions != nil && can.Operator != nil
+// CanCheckAcknowledged reports whether the broker keeps acknowledged messages, and the store can
+// save positions and read claims.
+func CanCheckAcknowledged(source broker.Positioner, can *abilities.Set) bool {
+	return source != nil && can.Positions != nil && can.Operator != nil
 }
 
-// Acknowledged is Positioner.Acknowledged, without the messages that have no usable ID.
-func (r Reader) Acknowledged(ctx context.Context, p broker.Positioner, from map[string]string, limit int) iter.Seq2[Keyed, error] {
-	messages := p.Acknowledged(ctx, from, limit)
-	return func(yield func(Keyed, error) bool) {
+// Acknowledged yields acknowledged messages with their keys. It begins with the latest, and goes
+// back to the positions from, but reads at most limit messages of each partition. It leaves out
+// messages without a usable ID.
+func (r Reader) Acknowledged(ctx context.Context, source broker.Positioner, from map[string]string, limit int) iter.Seq2[KeyedMessage, error] {
+	messages := source.Acknowledged(ctx, from, limit)
+	return func(yield func(KeyedMessage, error) bool) {
 		for m, err := range messages {
 			if err != nil {
-				yield(Keyed{}, err)
+				yield(KeyedMessage{}, err)
 				return
 			}
+
 			m = described.Strip(m)
-			if claim, err := r.identify(m); err == nil && !yield(Keyed{claim.MessageID, m}, nil) {
+			claim, err := r.identify(m)
+			if err != nil {
+				continue
+			}
+
+			if !yield(KeyedMessage{ID: claim.MessageID, Message: m}, nil) {
 				return
 			}
 		}
 	}
 }
 
-// StoredFunc returns a function that reports whether the database has a message. One that was
-// held while Config.ID failed has no claim under the ID that it has now.
-func (r Reader) StoredFunc(ctx context.Context) func(Keyed) (bool, error) {
-	standIns := sync.OnceValues(func() (map[string]bool, error) { return r.standIns(ctx) })
-	return func(k Keyed) (bool, error) {
-		if known, err := r.HasAcknowledged(ctx, k); known || err != nil {
+// HasAcknowledged reports whether the database has the claim of an acknowledged message.
+func (r Reader) HasAcknowledged(ctx context.Context, m KeyedMessage) (bool, error) {
+	claim, known, err := r.Find(ctx, m.ID)
+	if err != nil || r.finder == nil {
+		return known, err
+	}
+
+	// In two cases the key alone misleads. The message may have replaced the claim of an ignored
+	// message, which a restore has brought back. And an earlier release may have claimed a message
+	// with an origin header under another key.
+	mayBeOfOtherMessage := bytes.HasPrefix(claim.Result, []byte(messageids.IgnoredByConfig))
+	mayHaveOtherKey := !known && m.Message.Header.Get(yekbar.OriginHeader) != ""
+	if mayBeOfOtherMessage || mayHaveOtherKey {
+		_, known, err = r.askConsumer(ctx, m.Message)
+	}
+	return known, err
+}
+
+// StoredFunc returns a function that reports whether the database has an acknowledged message.
+//
+// It finds more than [Reader.HasAcknowledged]. A message for which Config.ID failed was held under
+// a substitute ID (yekbar.HeldID). If Config.ID works now, the message has no claim under its new
+// key, but it is not lost. The function reads the list of such messages at most once.
+func (r Reader) StoredFunc(ctx context.Context) func(KeyedMessage) (bool, error) {
+	heldWithoutID := sync.OnceValues(func() (map[string]bool, error) { return r.heldWithoutID(ctx) })
+
+	return func(m KeyedMessage) (bool, error) {
+		if known, err := r.HasAcknowledged(ctx, m); known || err != nil {
 			return known, err
 		}
-		if held, err := standIns(); err != nil || held[ContentHash(k.Message)] {
-			return err == nil, err
+
+		held, err := heldWithoutID()
+		if err != nil {
+			return false, err
 		}
-		return r.HasAcknowledged(ctx, k) // a replay may have claimed it meanwhile
+		if held[ContentHash(m.Message)] {
+			return true, nil
+		}
+
+		// A replay may have claimed the message under its new key since the first read.
+		return r.HasAcknowledged(ctx, m)
 	}
 }
 
-// standIns returns the contents of the newest messages that are held under a yekbar.HeldID,
-// or were until a person discarded them.
-func (r Reader) standIns(ctx context.Context) (map[string]bool, error) {
-	contents := map[string]bool{}
-	for h, err := range r.store.Held(ctx, yekbar.HeldFilter{Consumer: r.consumer, Limit: PositionsLook}) {
+// heldWithoutID returns the content hashes of the newest messages that are held under a
+// yekbar.HeldID, or were until a person discarded them.
+func (r Reader) heldWithoutID(ctx context.Context) (map[string]bool, error) {
+	hashes := map[string]bool{}
+	for held, err := range r.store.Held(ctx, yekbar.HeldFilter{Consumer: r.consumer, Limit: LongScan}) {
 		if err != nil {
 			return nil, err
 		}
-		if strings.HasPrefix(h.MessageID, messageids.HashPrefix) {
-			contents[ContentHash(&h.Message)] = true
+		if strings.HasPrefix(held.MessageID, messageids.HashPrefix) {
+			hashes[ContentHash(&held.Message)] = true
 		}
 	}
-	for _, name := range r.Names { // the audit log keeps old names
-		for e, err := range r.store.Audit(ctx, yekbar.AuditFilter{Consumer: name, Limit: FirstLook}) {
+
+	// The audit log has copies of discarded messages. A rename leaves them under the former name.
+	for _, name := range r.Names {
+		for entry, err := range r.store.Audit(ctx, yekbar.AuditFilter{Consumer: name, Limit: ShortScan}) {
 			if err != nil {
 				return nil, err
 			}
-			if h, err := heldcopy.Decode(e.Detail); err == nil && strings.HasPrefix(e.MessageID, messageids.HashPrefix) {
-				contents[ContentHash(&h.Message)] = true
+
+			held, err := heldcopy.Decode(entry.Detail)
+			if err == nil && strings.HasPrefix(entry.MessageID, messageids.HashPrefix) {
+				hashes[ContentHash(&held.Message)] = true
 			}
 		}
 	}
-	return contents, nil
+	return hashes, nil
 }
 
-// HaveClaims leaves out the messages without a usable ID.
-func (r Reader) HaveClaims(ctx context.Context, ms []*yekbar.Message) (claimed []bool, _ error) {
-	for _, m := range ms {
+// HaveClaims reports for each message, in order, whether it has a claim. It leaves out messages
+// without a usable ID, so the result may be shorter than the list.
+func (r Reader) HaveClaims(ctx context.Context, messages []*yekbar.Message) (claimed []bool, _ error) {
+	for _, m := range messages {
 		claim, err := r.identify(described.Strip(m))
 		if err != nil {
 			continue
 		}
+
 		has, err := r.Has(ctx, claim.MessageID)
 		if err != nil {
 			return nil, err
@@ -99,32 +154,4 @@ func (r Reader) HaveClaims(ctx context.Context, ms []*yekbar.Message) (claimed [
 		claimed = append(claimed, has)
 	}
 	return claimed, nil
-}
-
-// OlderLook is how many messages show whether the worker finds earlier claims.
-const OlderLook = 20
-
-// PositionsLook is the largest number of acknowledged messages of each
-// partition that are checked at the start. A fast consumer handles fewer
-// in restore.PositionsEvery.
-const PositionsLook = 20_000
-
-// FirstLook is that number if no position is stored.
-const FirstLook = 1000
-
-// HasAcknowledged reports whether the database has the claim of an acknowledged message.
-func (r Reader) HasAcknowledged(ctx context.Context, k Keyed) (bool, error) {
-	c, known, err := r.Find(ctx, k.ID)
-	if err != nil || r.finder == nil {
-		return known, err
-	}
-
-	// A restore may have brought back the claim that the message has replaced. And an earlier
-	// release may have claimed a message with an origin under another key.
-	mayBeReplaced := bytes.HasPrefix(c.Result, []byte(messageids.IgnoredByConfig))
-	mayHaveOtherKey := !known && k.Message.Header.Get(yekbar.OriginHeader) != ""
-	if mayBeReplaced || mayHaveOtherKey {
-		_, known, err = r.consumerFinds(ctx, k.Message)
-	}
-	return known, err
 }

@@ -10,24 +10,28 @@ import (
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
-// HandledUnder returns another consumer of a subscription that has a claim
-// of a message, or "". A consumer without a registered subscription may be one
-// too.
-func (r Reader) HandledUnder(ctx context.Context, subscription, id string) (string, error) {
+// This file finds a message's claim under the names of other consumers. Such a claim may show that
+// the consumer was renamed.
+
+// ClaimedInSubscription returns another consumer of the subscription that has a claim with this
+// key, or "". A consumer without a registered subscription counts too, because it may read any.
+func (r Reader) ClaimedInSubscription(ctx context.Context, subscription, id string) (string, error) {
 	all, err := survey.Consumers(ctx, r.store)
 	if err != nil {
 		return "", err
 	}
-	all = slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool {
+
+	candidates := slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool {
 		return c.Subscription != "" && c.Subscription != subscription
 	})
-	return r.ClaimedByOther(ctx, all, id)
+	return r.ClaimedByOther(ctx, candidates, id)
 }
 
-// ClaimedByOther returns the first of the other consumers that has a claim of a message, or "".
-func (r Reader) ClaimedByOther(ctx context.Context, all []yekbar.ConsumerStatus, id string) (string, error) {
+// ClaimedByOther returns the first candidate that has a claim with this key, or "". It skips the
+// Reader's own consumer.
+func (r Reader) ClaimedByOther(ctx context.Context, candidates []yekbar.ConsumerStatus, id string) (string, error) {
 	var keys []trail.ClaimKey
-	for _, c := range all {
+	for _, c := range candidates {
 		if c.Name != r.consumer {
 			keys = append(keys, trail.ClaimKey{Consumer: c.Name, Key: id})
 		}
@@ -38,21 +42,22 @@ func (r Reader) ClaimedByOther(ctx context.Context, all []yekbar.ConsumerStatus,
 	}
 
 	found, err := r.batch.Claims(ctx, keys)
-	for _, k := range keys {
-		if _, claimed := found[k]; claimed {
-			return k.Consumer, err
+	for _, key := range keys {
+		if _, claimed := found[key]; claimed {
+			return key.Consumer, err
 		}
 	}
 	return "", err
 }
 
-// firstClaimant asks for one claim after the other, and returns the consumer of the first that exists.
+// firstClaimant reads the claims one by one, and returns the consumer of the first that exists.
 func (r Reader) firstClaimant(ctx context.Context, keys []trail.ClaimKey) (string, error) {
-	for _, k := range keys {
-		switch _, err := r.store.Claim(ctx, k.Consumer, k.Key); {
-		case err == nil:
-			return k.Consumer, nil
-		case !errors.Is(err, yekbar.ErrNoClaim):
+	for _, key := range keys {
+		_, err := r.store.Claim(ctx, key.Consumer, key.Key)
+		if err == nil {
+			return key.Consumer, nil
+		}
+		if !errors.Is(err, yekbar.ErrNoClaim) {
 			return "", err
 		}
 	}

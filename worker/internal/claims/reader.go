@@ -1,4 +1,3 @@
-// Package claims reads claims outside the transactions of handlers.
 package claims
 
 import (
@@ -22,71 +21,7 @@ type Consumer interface {
 	Identify(m *yekbar.Message) (yekbar.Claim, error)
 }
 
-// A Reader looks for messages in the database, outside the transactions of handlers.
-type Reader struct {
-	store    yekbar.OperatorStore // if it is nil, only has and find may be called
-	finder   claimFinder          // nil if the Processor lacks these methods
-	batch    trail.BatchReader    // nil if the store must be asked for each claim
-	consumer string
-	identify func(*yekbar.Message) (yekbar.Claim, error)
-	Names    []string // the former names, and then the present one
-}
-
-func NewReader(can *abilities.Set, p Consumer, formerNames []string) Reader {
-	consumer := p.Name()
-	finder, _ := p.(claimFinder)
-	return Reader{
-		finder: finder, identify: p.Identify,
-		store: can.Operator, batch: trail.BatchReaderFor(can.Links, can.Operator),
-		consumer: consumer, Names: append(slices.Clone(formerNames), consumer),
-	}
-}
-
-// Has reports whether the consumer has a claim of a message.
-func (r Reader) Has(ctx context.Context, id string) (bool, error) {
-	_, known, err := r.Find(ctx, id)
-	return known, err
-}
-
-// Find reads the consumer's claim of a message.
-func (r Reader) Find(ctx context.Context, id string) (c yekbar.Claimed, known bool, err error) {
-	if r.store == nil {
-		return c, false, nil
-	}
-	ctx, cancel := request.Detached(ctx)
-	defer cancel()
-	c, err = r.store.Claim(ctx, r.consumer, id)
-	if errors.Is(err, yekbar.ErrNoClaim) {
-		return c, false, nil
-	}
-	return c, err == nil, err
-}
-
-// A BatchRead is one of the two ways in which a trail.BatchReader reads claims.
-type BatchRead func(trail.BatchReader, context.Context, []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error)
-
-// FindAll reads the consumer's claims of messages with one statement, and returns them by ID. If
-// the store can't do that, it finds none.
-func (r Reader) FindAll(ctx context.Context, read BatchRead, ids []string) (map[string]trail.Claim, error) {
-	byID := map[string]trail.Claim{}
-	if r.batch == nil || len(ids) == 0 {
-		return byID, nil
-	}
-	ctx, cancel := request.Detached(ctx)
-	defer cancel()
-
-	keys := make([]trail.ClaimKey, len(ids))
-	for i, id := range ids {
-		keys[i] = trail.ClaimKey{Consumer: r.consumer, Key: id}
-	}
-	found, err := read(r.batch, ctx, keys)
-	for k, c := range found {
-		byID[k.Key] = c
-	}
-	return byID, err
-}
-
-// A claimFinder is a Processor that knows more about a message's claim than its key.
+// A claimFinder is a Consumer that knows more about a message's claim than its key.
 type claimFinder interface {
 	FindClaim(ctx context.Context, m *yekbar.Message) (yekbar.Claimed, error)
 	Ignores(m *yekbar.Message) bool
@@ -94,22 +29,79 @@ type claimFinder interface {
 
 var _ claimFinder = (*yekbar.Consumer[int])(nil)
 
-// Ignores reports whether yekbar.Config.Ignore keeps a message from the handler.
-func (r Reader) Ignores(m *yekbar.Message) bool { return r.finder != nil && r.finder.Ignores(m) }
+// A Reader finds claims in the database. An id in its methods is a claim's key, as in
+// yekbar.Claim.MessageID.
+//
+// It needs a yekbar.OperatorStore. With any other store, Has, Find and FindOf find nothing, and
+// the other methods that read the database must not be called.
+type Reader struct {
+	// Names has the consumer's former names, and then its present name.
+	Names []string
 
-// FindOf is find for a message. It doesn't count the claim of an ignored message with the same ID.
+	consumer string
+	identify func(*yekbar.Message) (yekbar.Claim, error)
+	finder   claimFinder // nil if the Consumer lacks these methods
+
+	store yekbar.OperatorStore
+	batch trail.BatchReader // nil if the store must be asked for each claim
+}
+
+// NewReader returns a Reader for a consumer whose store has the given abilities.
+func NewReader(can *abilities.Set, consumer Consumer, formerNames []string) Reader {
+	name := consumer.Name()
+	finder, _ := consumer.(claimFinder)
+	return Reader{
+		Names:    append(slices.Clone(formerNames), name),
+		consumer: name,
+		identify: consumer.Identify,
+		finder:   finder,
+		store:    can.Operator,
+		batch:    trail.BatchReaderFor(can.Links, can.Operator),
+	}
+}
+
+// Has reports whether the consumer has a claim with this key.
+func (r Reader) Has(ctx context.Context, id string) (bool, error) {
+	_, known, err := r.Find(ctx, id)
+	return known, err
+}
+
+// Find reads the consumer's claim with this key. The read has its own time limit, and doesn't end
+// with ctx.
+func (r Reader) Find(ctx context.Context, id string) (c yekbar.Claimed, known bool, err error) {
+	if r.store == nil {
+		return c, false, nil
+	}
+
+	ctx, cancel := request.Detached(ctx)
+	defer cancel()
+
+	c, err = r.store.Claim(ctx, r.consumer, id)
+	if errors.Is(err, yekbar.ErrNoClaim) {
+		return c, false, nil
+	}
+	return c, err == nil, err
+}
+
+// FindOf reads the claim of the message m, whose key is id. Unlike [Reader.Find], it doesn't count
+// the claim of another, ignored message with the same ID.
 func (r Reader) FindOf(ctx context.Context, id string, m *yekbar.Message) (c yekbar.Claimed, known bool, err error) {
 	c, known, err = r.Find(ctx, id)
+
+	// Only the consumer knows whether such a claim counts for m. It reads the claim again, and its
+	// result is returned, because a copy of m may have replaced c meanwhile.
 	if known && messageids.IsIgnored(c.Result) {
-		return r.consumerFinds(ctx, m) // a copy of the message may have replaced c meanwhile
+		return r.askConsumer(ctx, m)
 	}
 	return c, known, err
 }
 
-func (r Reader) consumerFinds(ctx context.Context, m *yekbar.Message) (c yekbar.Claimed, known bool, err error) {
+// askConsumer has the consumer find the claim of a message, if it can.
+func (r Reader) askConsumer(ctx context.Context, m *yekbar.Message) (c yekbar.Claimed, known bool, err error) {
 	if r.finder == nil {
 		return c, false, nil
 	}
+
 	ctx, cancel := request.Detached(ctx)
 	defer cancel()
 
@@ -120,13 +112,49 @@ func (r Reader) consumerFinds(ctx context.Context, m *yekbar.Message) (c yekbar.
 	return c, err == nil, err
 }
 
-// WasForgotten reports whether an operator has deleted a claim.
+// Ignores reports whether yekbar.Config.Ignore keeps a message from the handler.
+func (r Reader) Ignores(m *yekbar.Message) bool { return r.finder != nil && r.finder.Ignores(m) }
+
+// A BatchRead is one of two methods: trail.BatchReader.Claims reads at once, and
+// trail.BatchReader.ClaimsOnBeat shares a statement with the other workers of the process.
+type BatchRead func(trail.BatchReader, context.Context, []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error)
+
+// FindAll reads several claims with one statement, and returns them by key. If the store can't do
+// that, it finds none. So ask [Reader.Find] before you count a claim as missing.
+func (r Reader) FindAll(ctx context.Context, read BatchRead, ids []string) (map[string]trail.Claim, error) {
+	byID := map[string]trail.Claim{}
+	if r.batch == nil || len(ids) == 0 {
+		return byID, nil
+	}
+
+	ctx, cancel := request.Detached(ctx)
+	defer cancel()
+
+	keys := make([]trail.ClaimKey, len(ids))
+	for i, id := range ids {
+		keys[i] = trail.ClaimKey{Consumer: r.consumer, Key: id}
+	}
+
+	found, err := read(r.batch, ctx, keys)
+	for key, claim := range found {
+		byID[key.Key] = claim
+	}
+	return byID, err
+}
+
+// WasForgotten reports whether the audit log says that an operator has deleted a claim.
 func (r Reader) WasForgotten(ctx context.Context, id string) (bool, error) {
-	for e, err := range r.store.Audit(ctx, yekbar.AuditFilter{Consumer: r.consumer, MessageID: id, NoDetail: true, Limit: FirstLook}) {
+	filter := yekbar.AuditFilter{
+		Consumer:  r.consumer,
+		MessageID: id,
+		NoDetail:  true,
+		Limit:     ShortScan,
+	}
+	for entry, err := range r.store.Audit(ctx, filter) {
 		if err != nil {
 			return false, err
 		}
-		if e.Action == audit.Forget && e.MessageID == id {
+		if entry.Action == audit.Forget && entry.MessageID == id {
 			return true, nil
 		}
 	}

@@ -27,6 +27,6 @@ func TestAClaimThatIsReplacedBetweenTwoReads(t *testing.T) {
 	r := Reader{store: replacedClaim{}, finder: replacedClaim{}}
 	c, known, err := r.FindOf(t.Context(), "", nil)
 	if err != nil || !known || c.State != yekbar.StateDead {
-		t.Errorf("findOf returns %+v, %v, %v; want the new claim", c, known, err)
+		t.Errorf("FindOf returns %+v, %v, %v; want the new claim", c, known, err)
 	}
 }

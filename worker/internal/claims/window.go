@@ -8,57 +8,60 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-// Window is a copy of what the database says about deleted claims. It has
-// all claims since the watermark. Older ones may have been deleted.
+// A Window is the worker's copy of the consumer's watermark. The database has all claims since the
+// watermark. Older claims may have been pruned. A Window is safe for concurrent use.
 type Window struct {
-	store yekbar.RetentionStore // nil: no claims are deleted
-	p     Consumer
+	store    yekbar.RetentionStore // nil if the store prunes no claims
+	consumer Consumer
 
 	mu     sync.Mutex
 	last   yekbar.Window
 	readAt time.Time // by this machine's clock
 }
 
-func NewWindow(store yekbar.RetentionStore, p Consumer) *Window {
-	return &Window{store: store, p: p}
+// NewWindow returns a Window that is empty until [Window.Read]. store may be nil.
+func NewWindow(store yekbar.RetentionStore, consumer Consumer) *Window {
+	return &Window{store: store, consumer: consumer}
 }
 
-func (x *Window) set(v yekbar.Window) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.last, x.readAt = v, time.Now()
+// Read has the store move the watermark forward, as the consumer's retention says. It keeps a copy
+// of the watermark that is then in force.
+func (w *Window) Read(ctx context.Context) error {
+	if w.store == nil {
+		return nil
+	}
+
+	window, err := w.store.Watermark(ctx, w.consumer.Name(), w.consumer.Retention())
+	if err != nil {
+		return err
+	}
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.last = window
+	w.readAt = time.Now()
+	return nil
 }
 
-// Now returns the watermark as last read, and the approximate time of the
-// database's clock. ok is false if it was never read.
-func (x *Window) Now() (watermark, now time.Time, ok bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.last.Watermark, x.last.Now.Add(time.Since(x.readAt)), !x.readAt.IsZero()
+// Now returns the watermark as last read, and the approximate time of the database's clock. ok is
+// false if the watermark was never read.
+func (w *Window) Now() (watermark, now time.Time, ok bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	now = w.last.Now.Add(time.Since(w.readAt))
+	return w.last.Watermark, now, !w.readAt.IsZero()
 }
 
 // Watermark returns the watermark as last read, or the zero time.
-func (x *Window) Watermark() time.Time {
-	watermark, _, _ := x.Now()
+func (w *Window) Watermark() time.Time {
+	watermark, _, _ := w.Now()
 	return watermark
 }
 
 // Age returns how long ago the watermark was read.
-func (x *Window) Age() time.Duration {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return time.Since(x.readAt)
-}
-
-// Read moves the watermark forward, as the retention says, and reads the
-// one that is in force.
-func (x *Window) Read(ctx context.Context) error {
-	if x.store == nil {
-		return nil
-	}
-	v, err := x.store.Watermark(ctx, x.p.Name(), x.p.Retention())
-	if err == nil {
-		x.set(v)
-	}
-	return err
+func (w *Window) Age() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return time.Since(w.readAt)
 }

@@ -9,161 +9,217 @@ import (
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
-// A database that fails over to a standby may lack the last COMMITs. The broker
-// has their messages acknowledged already, so they would be lost. The worker
-// notices this by looking for claims that it has committed: its witnesses. The
-// last claims before a pause or a lost connection are enough. If they are there,
-// so are all earlier ones.
+// This file chooses the commits that a running worker remembers. while_running.go checks that the
+// database still has their claims.
+//
+// A few commits are enough, because a failover loses only the last commits before it. If these
+// are there, so are all earlier ones. And a failover interrupts the worker: it loses a connection,
+// or commits nothing for a while. So the worker remembers its newest commits, and the last commits
+// before each such interruption.
 
 const (
-	// failoverTime is the shortest pause between two COMMITs that may hide a
-	// failover. A faster one breaks a connection that is in use.
-	failoverTime = 100 * time.Millisecond
-	// maxCommits limits the claims that wait to be looked for.
-	maxCommits = 1000
+	// shortestInterruption is the shortest time between two commits that may hide a failover. A
+	// faster failover breaks a connection that is in use.
+	shortestInterruption = 100 * time.Millisecond
+	// maxEarlier limits the commits from before interruptions that wait for the next check.
+	maxEarlier = 1000
 )
 
-// A Commit is a claim that this worker has committed.
+// A Commit stands for a transaction that this worker has committed. It names one of its claims.
 type Commit struct {
-	ID      func() string // the stored message ID; a function, because it costs a hash
-	Began   time.Time     // its transaction; retention counts from then on
-	at      time.Time     // when it was committed
-	Applied bool          // by a handler; then the claim of a parked or ignored message is a loss, too
-	deleted bool          // by retention or by an operator
+	// ID returns the claim's message ID. It is a function, because the ID costs a hash, and most
+	// commits of a busy worker are never checked.
+	ID func() string
+	// Began is when the transaction began. The claim's retention counts from then on.
+	Began time.Time
+	// Applied says that a handler has applied the message.
+	Applied bool
+
+	committedAt time.Time
+	deleted     bool // the claim was deleted on purpose, so it is no longer checked
 }
 
-// matches reports whether a stored claim shows the witness's COMMIT.
-func (v *Commit) matches(stored trail.Claim) bool {
-	if !v.Applied {
+// FreeMessage computes the ID now, so that the commit no longer keeps its message in memory.
+func (c *Commit) FreeMessage() {
+	id := c.ID()
+	c.ID = func() string { return id }
+}
+
+// matches reports whether a stored claim shows that the database has the commit. For an applied
+// message, not every claim does: a restore may bring back a claim that says parked or ignored.
+func (c *Commit) matches(stored trail.Claim) bool {
+	if !c.Applied {
 		return true
 	}
 	return stored.State == yekbar.StateApplied && !stored.Ignored
 }
 
-// FreeMessage computes the ID, so that the witness no longer keeps its message in memory.
-func (v *Commit) FreeMessage() {
-	id := v.ID()
-	v.ID = func() string { return id }
-}
-
-// recentCommits are the claims to look for.
+// recentCommits has the remembered commits.
 type recentCommits struct {
-	concurrent int // how many COMMITs may run at once; their order is unknown
+	// concurrency is how many commits may run at once. Their order in the database is unknown, so
+	// any of them may be the last.
+	concurrency int
 
-	looking chan struct{} // has a value during firstMissing; a mutex would stop virtual time
+	// checking is the lock of firstMissing. It is a channel, because a goroutine that waits for a
+	// mutex would stop the virtual time of tests.
+	checking chan struct{}
 
-	mu      sync.Mutex
-	last    []*Commit // the newest claims
-	earlier []*Commit // the last claims before each earlier pause
-	added   bool      // a claim was added since the last look
-	broken  bool      // a connection was lost after the newest claim
-
-	newestCall int64 // the highest position of the calls taken so far
+	mu             sync.Mutex
+	newest         []*Commit // the last commits, at most concurrency
+	earlier        []*Commit // the last commits before each interruption, until they are checked
+	unchecked      bool      // newest may have commits that no check has found yet
+	connectionLost bool      // since the last commit
+	newestCall     int64     // the highest HeldMessage.Position that MayBeRevived has seen
 }
 
-func newRecentCommits(concurrent int) *recentCommits {
-	return &recentCommits{concurrent: concurrent, looking: make(chan struct{}, 1)}
+func newRecentCommits(concurrency int) *recentCommits {
+	return &recentCommits{concurrency: concurrency, checking: make(chan struct{}, 1)}
 }
 
-// inPause reports whether a failover may have happened since the newest claim. mu is held.
-func (x *recentCommits) inPause() bool {
-	n := len(x.last)
-	return n > 0 && (x.broken || time.Since(x.last[n-1].at) >= failoverTime)
+// Remember notes a transaction that the worker has just committed.
+func (d *Detector) Remember(commit *Commit) {
+	r := d.commits
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	commit.committedAt = time.Now()
+
+	// After an interruption, this commit may have gone to another database server. Then it proves
+	// nothing about the commits before it, so they are kept for the next check.
+	if r.interrupted() {
+		for _, c := range r.newest {
+			c.FreeMessage()
+		}
+		r.earlier = lastN(append(r.earlier, r.newest...), maxEarlier)
+		r.newest = nil
+	}
+
+	r.newest = append(lastN(r.newest, r.concurrency-1), commit)
+	r.unchecked = true
+	r.connectionLost = false
 }
 
-// RememberHeld notes the claim of a message that was just held.
+// RememberHeld notes a transaction that has just stored a message as parked or dead.
 func (d *Detector) RememberHeld(id string, began time.Time) {
 	d.Remember(&Commit{ID: func() string { return id }, Began: began})
 }
 
-// Remember adds a claim that was just committed.
-func (d *Detector) Remember(newest *Commit) {
-	x := d.commits
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	newest.at = time.Now()
-	if x.inPause() {
-		for _, v := range x.last {
-			v.FreeMessage()
-		}
-		x.earlier = append(x.earlier, x.last...)
-		x.earlier = x.earlier[max(0, len(x.earlier)-maxCommits):]
-		x.last = nil
-	}
-	x.last = append(x.last[max(0, len(x.last)+1-x.concurrent):], newest)
-	x.added = true
-	x.broken = false
-}
-
-// ConnectionLost notes that a transaction has found the database unavailable. The next claim may be in another database.
+// ConnectionLost notes that a transaction has found the database unavailable. The next commit may
+// go to another database server.
 func (d *Detector) ConnectionLost() {
-	x := d.commits
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.broken = true
+	r := d.commits
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	r.connectionLost = true
 }
 
-// firstMissing looks for the witnesses and returns the ID of one that isMissing,
-// or "". If no claim was added since the last look, one witness is enough.
+// MayBeRevived reports whether a restore may have brought back calls that an effect has made
+// already. The worker passes all calls that it takes from the database. If the result is true, it
+// runs [Detector.CheckCommits] before it makes them.
 //
-// FindAll is asked first. isMissing gets only the witnesses that it doesn't confirm.
-func (x *recentCommits) firstMissing(
-	findAll func(ids []string) (map[string]trail.Claim, error),
-	isMissing func(id string, v *Commit) (bool, error),
-) (string, error) {
-	x.looking <- struct{}{}
-	defer func() { <-x.looking }()
-	x.mu.Lock()
-	x.last = slices.DeleteFunc(x.last, func(v *Commit) bool { return v.deleted })
-	earlier, last := x.earlier, x.last
-	if !x.added {
-		last = last[max(0, len(last)-1):]
-	}
-	all := slices.Concat(earlier, last)
-	ids := make([]string, len(all))
-	for i, v := range all {
-		ids[i] = v.ID()
-	}
-	x.earlier = nil
-	x.added = false
-	x.mu.Unlock()
+// That needs two signs: one of the calls is not newer than all calls taken before, and a failover
+// may have happened since the last check.
+func (d *Detector) MayBeRevived(calls []*yekbar.HeldMessage) bool {
+	r := d.commits
+	r.mu.Lock()
+	defer r.mu.Unlock()
 
+	newestBefore := r.newestCall
+	hasOldCall := false
+	for _, call := range calls {
+		if call.Position <= newestBefore {
+			hasOldCall = true
+		}
+		r.newestCall = max(r.newestCall, call.Position)
+	}
+	if !hasOldCall {
+		return false
+	}
+
+	return len(r.earlier) > 0 || r.interrupted()
+}
+
+// interrupted reports whether a failover may have happened since the last commit. The caller
+// holds mu.
+func (r *recentCommits) interrupted() bool {
+	if len(r.newest) == 0 {
+		return false
+	}
+
+	last := r.newest[len(r.newest)-1]
+	return r.connectionLost || time.Since(last.committedAt) >= shortestInterruption
+}
+
+// firstMissing returns the message ID of a commit that the database has lost, or "".
+//
+// findAll reads all claims at once. isMissing then decides about each commit that findAll has not
+// confirmed.
+func (r *recentCommits) firstMissing(
+	findAll func(ids []string) (map[string]trail.Claim, error),
+	isMissing func(id string, commit *Commit) (bool, error),
+) (string, error) {
+	r.checking <- struct{}{}
+	defer func() { <-r.checking }()
+
+	commits, ids, earlier := r.takeForCheck()
 	found, err := findAll(ids)
 	if err != nil {
-		x.putBack(earlier)
+		r.putBack(earlier)
 		return "", err
 	}
 
-	for i, v := range all {
-		if c, known := found[ids[i]]; known && v.matches(c) {
+	for i, commit := range commits {
+		if stored, known := found[ids[i]]; known && commit.matches(stored) {
 			continue
 		}
-		if missing, err := isMissing(ids[i], v); missing || err != nil {
-			x.putBack(earlier[min(i, len(earlier)):])
+
+		if missing, err := isMissing(ids[i], commit); missing || err != nil {
+			passed := min(i, len(earlier))
+			r.putBack(earlier[passed:])
 			return ids[i], err
 		}
 	}
 	return "", nil
 }
 
-// putBack keeps witnesses for the next look.
-func (x *recentCommits) putBack(earlier []*Commit) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.earlier = append(earlier, x.earlier...)
-	x.added = true
+// takeForCheck returns the commits to check, and their message IDs. The list begins with the
+// earlier commits. These are removed from r, and also returned alone for putBack.
+func (r *recentCommits) takeForCheck() (commits []*Commit, ids []string, earlier []*Commit) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	r.newest = slices.DeleteFunc(r.newest, func(c *Commit) bool { return c.deleted })
+
+	// If nothing was committed since the last check, one commit is enough.
+	newest := r.newest
+	if !r.unchecked {
+		newest = lastN(newest, 1)
+	}
+
+	// The IDs are computed under the lock, because Remember may replace the function Commit.ID.
+	earlier = r.earlier
+	commits = slices.Concat(earlier, newest)
+	ids = make([]string, len(commits))
+	for i, c := range commits {
+		ids[i] = c.ID()
+	}
+
+	r.earlier = nil
+	r.unchecked = false
+	return commits, ids, earlier
 }
 
-// MayBeRevived notes the positions of calls that were just taken. It reports whether one is not
-// newer than all earlier ones, and a failover may have happened since the last look.
-func (d *Detector) MayBeRevived(hs []*yekbar.HeldMessage) bool {
-	x := d.commits
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	before, old := x.newestCall, false
-	for _, h := range hs {
-		old = old || h.Position <= before
-		x.newestCall = max(x.newestCall, h.Position)
-	}
-	return old && (len(x.earlier) > 0 || x.inPause())
+// putBack keeps the commits of a failed check for the next check.
+func (r *recentCommits) putBack(earlier []*Commit) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	r.earlier = append(earlier, r.earlier...)
+	r.unchecked = true
+}
+
+// lastN returns the last n commits, or all if there are fewer.
+func lastN(commits []*Commit, n int) []*Commit {
+	return commits[max(0, len(commits)-n):]
 }

@@ -1,4 +1,3 @@
-// Package restore notices that the database has lost commits.
 package restore
 
 import (
@@ -13,42 +12,44 @@ import (
 	"github.com/yekbar-go/yekbar/worker/internal/health"
 )
 
-// A Config has the parts of a worker that the detector needs.
+// A Config has the parts of a worker that a [Detector] needs.
 type Config struct {
-	Consumer    string
-	TakesOver   bool // worker.Config.TakesOver is set
-	Concurrency int
+	Consumer    string // the consumer's name
+	TakesOver   bool   // worker.Config.TakesOver is set
+	Concurrency int    // how many transactions the worker may commit at once
 
-	Can        *abilities.Set // of the store
+	Can        *abilities.Set // the optional interfaces of the store
 	Claims     claims.Reader
 	Window     *claims.Window
-	Remembered *deploy.Remembered
+	Remembered *deploy.Remembered // deploy.Checks.CheckSettings fills it before the first check
 
 	Health   *health.Monitor
 	Warnings *warning.Set
 	Log      *slog.Logger
 
-	ConfirmName func(context.Context) error // fails if a rename has moved the claims, or is moving them
-	IsPrepared  func() bool                 // the checks of the start have passed
+	// ConfirmName fails if a rename has moved the consumer's claims, or is moving them.
+	ConfirmName func(context.Context) error
+	// IsPrepared reports whether the checks of the start have passed.
+	IsPrepared func() bool
 }
 
-// A Detector notices that the database has lost commits. It stores how far the consumer has
-// acknowledged. Before each write it looks for the witnesses, so that no stored position hides a
-// lost COMMIT.
+// A Detector notices for one worker that the database has lost commits.
 type Detector struct {
 	Config
 	deploy.Setup
 
-	commits  *recentCommits
-	saved    map[string]string // the positions last stored; only CheckAndSave uses it
-	ownFrom  map[string]string // as followTakeover has last stored it
-	ownSince time.Time         // since when ownFrom has not changed
+	commits *recentCommits
+
+	// Only CheckAndSave uses the following fields, so they have no lock.
+	saved       map[string]string // the positions that this worker has last saved
+	border      map[string]string // the takeover's border, as followTakeover has last stored it
+	borderSince time.Time         // since when the border has not moved
 }
 
-// New returns the detector of one worker. Call use before its first check.
+// New returns the detector of one worker. Call [Detector.Use] before its first check.
 func New(c Config) *Detector {
 	return &Detector{Config: c, commits: newRecentCommits(c.Concurrency)}
 }
 
-// Use is called again if the source opens late.
+// Use tells the detector about the worker's source. Call it again if the source opens late.
 func (d *Detector) Use(s deploy.Setup) { d.Setup = s }

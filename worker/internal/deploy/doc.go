@@ -1,0 +1,41 @@
+// Package deploy finds the mistakes of a deploy that would apply messages twice, or not at all.
+//
+// A claim is found by the consumer's name and by the message's claim key, which comes from
+// Config.ID and Config.Scope. A release that changes either finds none of the earlier claims, and
+// no statement fails. So a starting worker compares itself with what the database remembers. A
+// check refuses the start if the mistake is certain, and warns if the change may be intended.
+//
+// # The checks
+//
+// The worker calls these methods of [Checks] before its first message, in this order:
+//
+//   - [Checks.CheckSettings] refuses a Config.Scope that would find no claims (settings.go).
+//   - [Checks.CheckRivals] refuses a second consumer of the same queue (rivals.go).
+//   - [Checks.CheckImportedInbox] refuses a subscription that begins before the claims that were
+//     imported from another program (imported_inbox.go).
+//   - [Checks.Register] refuses a changed subscription, and moves the claims of
+//     Config.FormerNames (rename.go).
+//   - [Checks.StoreSettings] stores the settings, and warns of risky changes (settings.go). It also
+//     notices an edited ID function (other_keys.go). Then CheckRivals runs once more.
+//   - [Checks.WarnOfInheritedQueue] warns of a rename without FormerNames (undeclared_rename.go).
+//   - [Checks.WarnOfShard] warns of a consumer on a shard that checks no tenant (shard.go).
+//
+// [Checks.CompareWithImport] and [Checks.WarnIfRenamed] need messages, and get the first ones.
+// [Checks.FollowRenames] and [Checks.WatchRivals] are repeated while the worker runs. The check for
+// a restored database is in package restore.
+//
+// # Adding a check of the start
+//
+// Write a method of Checks, in a file of its own:
+//
+//	func (c *Checks) CheckSomething(ctx context.Context) error
+//
+// Then add a line to Worker.startSteps in worker/prepare.go, and one to the list above.
+//
+//   - To refuse the start, return an error that says what to do. To warn, use [Config.Warnings].
+//   - Return the errors of the store and the broker, or wrap them with %w. During an outage the
+//     worker calls the method again, so it must be safe to repeat.
+//   - The store may lack an ability. Its field in [Config.Can] is nil then.
+//   - Put the check after CheckSettings if it needs [Remembered]. Put a refusal before Register if
+//     you can: nothing has been moved then, and the previous release still runs.
+package deploy
