@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 )
 
 // This file runs the writes of relays, and those that count attempts. Other relays and
@@ -30,7 +31,7 @@ func (s *Store) briefTx(ctx context.Context, fn func(*transaction) (commit bool,
 		}
 		return commit, err
 	})
-	if err != nil && !fromServer(err) {
+	if err != nil && !dberr.FromServer(err) {
 		s.orphans.add(orphan{xid: xid})
 	}
 	return transientIfLocked(err)
@@ -60,7 +61,7 @@ func (s *Store) writeOne(ctx context.Context, row func(*sql.Rows) error, text st
 	if readOnly {
 		return readOnlyError(err)
 	}
-	if state, _ := sqlerror.State(err); state == notSerializable {
+	if state, _ := sqlerror.State(err); state == dberr.NotSerializable {
 		return s.briefTx(ctx, func(t *transaction) (bool, error) { return true, t.Query(row, text, args...) })
 	}
 	return transientIfLocked(err)
@@ -68,8 +69,8 @@ func (s *Store) writeOne(ctx context.Context, row func(*sql.Rows) error, text st
 
 // transientIfLocked lets the caller try again at once after the session's lock_timeout.
 func transientIfLocked(err error) error {
-	if lockTimedOut(err) {
-		return with(yekbar.ErrTransient, err)
+	if dberr.LockTimedOut(err) {
+		return dberr.With(yekbar.ErrTransient, err)
 	}
 	return err
 }

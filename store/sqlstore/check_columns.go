@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -68,10 +69,10 @@ func (c *checker) missingTable(table string, version int) error {
 		switch number, _ := sqlerror.Number(err); {
 		case err == nil:
 			return nil
-		case number == accessDenied:
+		case number == dberr.AccessDenied:
 			c.hidden = append(c.hidden, table)
 			return nil
-		case number != noSuchTable:
+		case number != dberr.NoSuchTable:
 			return c.failed("table "+name, err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlsize"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -100,5 +101,5 @@ func (c *checker) enginesMariaDB() error {
 func (c *checker) versionIsHidden() bool {
 	_, err := c.list(query.Clauses("SELECT 1", "FROM "+c.sql.Table(schema.SchemaVersion), "LIMIT 0"))
 	number, _ := sqlerror.Number(err)
-	return number == accessDenied
+	return number == dberr.AccessDenied
 }

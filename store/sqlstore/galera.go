@@ -12,6 +12,8 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/dbserver"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/drivercall"
 )
 
 // A Galera cluster differs from one server in three ways. A node may not have applied the
@@ -77,7 +79,7 @@ func (c *guardConn) prepare(ctx context.Context, query string) (driver.Stmt, err
 		watch = open
 		c.galera.userTx = open
 	}
-	stmt, err := prepareConn(ctx, c.raw, query)
+	stmt, err := drivercall.Prepare(ctx, c.raw, query)
 	if err != nil || !watch {
 		return stmt, err
 	}
@@ -108,7 +110,7 @@ func (c *guardConn) inTransaction(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	err := c.exec(ctx, "RELEASE SAVEPOINT yekbar_open")
-	if number, _ := sqlerror.Number(err); number == noSuchSavepoint {
+	if number, _ := sqlerror.Number(err); number == dberr.NoSuchSavepoint {
 		return false, nil
 	}
 	return err == nil, err

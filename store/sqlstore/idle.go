@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 )
 
 // The server ends a transaction whose client stays silent: see schema.IdleLimit. Where it can,
@@ -87,7 +88,7 @@ func (t *transaction) restoreSession(c driver.Conn) error {
 
 // outageIfIdle is for the store's own transactions, where no handler is to blame for silence.
 func outageIfIdle(err error) error {
-	if state, _ := sqlerror.State(err); state == idleTooLong {
+	if state, _ := sqlerror.State(err); state == dberr.IdleTooLong {
 		return fmt.Errorf("%w: this process or its network stood still: %w", yekbar.ErrUnavailable, err)
 	}
 	return err

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/vitess"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -42,7 +43,7 @@ func OpenKeyspace(ctx context.Context, db *sql.DB, table string) (*Keyspace, err
 	k, columns := &Keyspace{db: db, name: target.Keyspace}, ""
 	err = db.QueryRowContext(ctx, "SHOW VSCHEMA VINDEXES ON "+schema.Quote(schema.MariaDB, table)).Scan(&columns, &k.vindex, new(any), new(any), new(any))
 	switch number, _ := sqlerror.Number(err); {
-	case errors.Is(err, sql.ErrNoRows) || number == noSuchTable || strings.Contains(columns, ","):
+	case errors.Is(err, sql.ErrNoRows) || number == dberr.NoSuchTable || strings.Contains(columns, ","):
 		return refuse("table %q has no primary vindex of one column in the vschema of %q; name a table that is sharded by the tenant", table, k.name)
 	case err != nil:
 		return nil, unanswered(ctx, "the vindex of table "+table, err)
@@ -117,5 +118,5 @@ func unanswered(ctx context.Context, question string, err error) error {
 	case class == nil:
 		class = yekbar.ErrEnvironment
 	}
-	return fmt.Errorf("sqlstore: ask Vitess for %s: %w", question, with(contextErr(ctx), with(class, err)))
+	return fmt.Errorf("sqlstore: ask Vitess for %s: %w", question, dberr.With(dberr.OfContext(ctx), dberr.With(class, err)))
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/sqlsize"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -110,7 +111,7 @@ WHERE c.relname = '` + schema.MessageLinks + `' AND NOT (pg_catalog.has_table_pr
 			"DELETE FROM " + table + " WHERE FALSE",
 		} {
 			_, err := c.conn.ExecContext(c.ctx, changeNothing)
-			if number, _ := sqlerror.Number(err); number == accessDenied {
+			if number, _ := sqlerror.Number(err); number == dberr.AccessDenied {
 				return c.hiddenTable(table)
 			} else if err != nil {
 				return c.failed("table "+table, err)

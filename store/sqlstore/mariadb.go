@@ -17,6 +17,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/internal/sql/vitess"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -68,7 +69,7 @@ func (c *guardConn) setUpMariaDB(ctx context.Context) error {
 	i.flavor.mariadb = dbserver.IsMariaDB(version)
 	// Only orphans need the address. So a refusal must not stop any message.
 	i.host, err = c.clientAddress(ctx, i.id)
-	if err != nil && !fromServer(err) {
+	if err != nil && !dberr.FromServer(err) {
 		return err
 	}
 	// MariaDB has the name without "tx" since 11.1, and has deprecated the other one.
@@ -175,7 +176,7 @@ func (c *guardConn) queryWithDelayedBegin(query string, send func(text string) (
 	switch {
 	case err == driver.ErrSkip: //nolint:errorlint // database/sql compares it by identity, too
 		c.guard.delayedBegin = begin // nothing was sent; database/sql prepares the query next
-	case err != nil && !fromServer(err):
+	case err != nil && !dberr.FromServer(err):
 		c.broken = true
 	}
 	return rows, err
@@ -211,13 +212,13 @@ func (c *claimer) claimMariaDB(indices []int) error {
 		if len(indices) == 0 {
 			return nil
 		}
-		if err := c.insertMariaDB(indices); !isDuplicate(err) {
+		if err := c.insertMariaDB(indices); !dberr.IsDuplicateKey(err) {
 			return err
 		}
 	}
 	for _, i := range indices {
 		err := c.insertMariaDB([]int{i})
-		if isDuplicate(err) {
+		if dberr.IsDuplicateKey(err) {
 			c.claimed[i], err = c.readDuplicateMariaDB(c.claims[i])
 		}
 		if err != nil {
@@ -225,11 +226,6 @@ func (c *claimer) claimMariaDB(indices []int) error {
 		}
 	}
 	return nil
-}
-
-func isDuplicate(err error) bool {
-	number, ok := sqlerror.Number(err)
-	return ok && number == duplicateKey
 }
 
 // insertMariaDB inserts claims in their order, by one statement.
@@ -367,7 +363,7 @@ func withLockTimeoutMariaDB(ctx context.Context, tx *sql.Tx, wait time.Duration,
 		return err // the connection is gone, and its settings are too
 	}
 	if _, resetErr := tx.ExecContext(ctx, "SET "+restore); resetErr != nil {
-		if isDuplicate(err) { // the caller would go on, although Vitess may have rolled back
+		if dberr.IsDuplicateKey(err) { // the caller would go on, although Vitess may have rolled back
 			err = nil
 		}
 		return errors.Join(err, sqlerror.OfSetting(resetErr))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -12,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -29,7 +29,7 @@ const migrationSessionVitess = "SET ddl_strategy = 'direct', SESSION innodb_lock
 
 // migrateMariaDB works without a transaction, because MariaDB and MySQL commit
 // after each statement that changes a table. After a failure the next try
-// repeats the migration, see wasDone.
+// repeats the migration, see dberr.AlreadyMigrated.
 func (s *Store) migrateMariaDB(ctx context.Context, target targetFunc) (begun bool, err error) {
 	return s.withMigrationLockMariaDB(ctx, func(ctx context.Context, conn *sql.Conn) error {
 		return s.migrateLockedMariaDB(ctx, conn, target)
@@ -69,8 +69,8 @@ func (s *Store) withMigrationLockMariaDB(ctx context.Context, change func(contex
 	if err := change(ctx, conn); err != nil {
 		// The lock doesn't reach the other nodes of a Galera cluster, so they may be migrating
 		// too. Galera then sometimes interrupts a statement, and the next try goes on from there.
-		if number, _ := sqlerror.Number(err); f.galera && number == queryInterrupted {
-			err = with(yekbar.ErrTransient, err)
+		if number, _ := sqlerror.Number(err); f.galera && number == dberr.QueryInterrupted {
+			err = dberr.With(yekbar.ErrTransient, err)
 		}
 		return true, fmt.Errorf("sqlstore: %w", err)
 	}
@@ -89,7 +89,7 @@ func (s *Store) migrateLockedMariaDB(ctx context.Context, conn *sql.Conn, target
 	}
 	for i := range m.statements {
 		err := whileTableInUse(ctx, tableWaitMariaDB, func() error { return m.execute(ctx, conn, i) })
-		if err != nil && !wasDone(err) {
+		if err != nil && !dberr.AlreadyMigrated(err) {
 			return err
 		}
 	}
@@ -124,13 +124,4 @@ func undoOrDiscard(ctx context.Context, conn *sql.Conn, undo string) {
 	if _, err := conn.ExecContext(ctx, undo); err != nil {
 		sqlconn.Discard(conn)
 	}
-}
-
-// wasDone reports whether a statement failed only because an earlier migration
-// had executed it and then broke off. MariaDB and MySQL keep what such a
-// migration has made. The version is written last, so it says whether a
-// migration is complete.
-func wasDone(err error) bool {
-	number, ok := sqlerror.Number(err)
-	return ok && slices.Contains([]uint16{tableExists, unknownTable, duplicateColumn, duplicateIndex, duplicateKey, nothingToDrop}, number)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -209,5 +210,5 @@ func (p *step) failed(ctx context.Context, s *Store, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("migration of table %s: %w", p.table, with(contextErr(ctx), with(s.classifyOutage(ctx, nil, err), err)))
+	return fmt.Errorf("migration of table %s: %w", p.table, dberr.With(dberr.OfContext(ctx), dberr.With(s.classifyOutage(ctx, nil, err), err)))
 }

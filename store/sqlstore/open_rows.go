@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/yekbar-go/yekbar/store/sqlscan"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 )
 
 // A connection to a server takes no statement while it has unread rows. The drivers then
@@ -46,7 +47,7 @@ func (r *guardRows) closeIfEmpty() (closed bool, err error) {
 // abandoned reports whether the rows have outlived their context, as after a deferred cancel
 // or in a batch. The driver then closes the connection.
 func (r *guardRows) abandoned() bool {
-	return r.guard.reading == r && errors.Is(r.ctx.Err(), context.Canceled) && contextErr(r.guard.ctx) == nil
+	return r.guard.reading == r && errors.Is(r.ctx.Err(), context.Canceled) && dberr.OfContext(r.guard.ctx) == nil
 }
 
 // An abandonedError is the failure of such rows.
@@ -60,6 +61,6 @@ func (f *statementError) ofOpenRows() bool { return f != nil && errors.Is(f.err,
 // mayBeOpenRows reports whether a transaction without a guard has failed as it does with open
 // rows. They were the cause if the connection then answers ROLLBACK.
 func (t *transaction) mayBeOpenRows(err error) bool {
-	return t.guard == nil && t.handlerCalled() && t.store.dialect != SQLite && contextErr(t.ctx) == nil &&
+	return t.guard == nil && t.handlerCalled() && t.store.dialect != SQLite && dberr.OfContext(t.ctx) == nil &&
 		(errors.Is(err, driver.ErrBadConn) || sqlscan.ConnBusy(err))
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/sql/sqlconn"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -85,7 +86,7 @@ func (s *Store) endOrphans(t *transaction) {
 		}
 		if err := end(private(ctx), o); err != nil {
 			t.orphanErr = fmt.Errorf("the server process of a lost connection may still hold the claim, and could not be ended: %w", err)
-			if refused := fromServer(err) || errors.Is(err, errUnlisted); !refused || contextErr(ctx) != nil {
+			if refused := dberr.FromServer(err) || errors.Is(err, errUnlisted); !refused || dberr.OfContext(ctx) != nil {
 				s.orphans.add(o)
 			}
 		}
@@ -117,7 +118,7 @@ func (t *transaction) endOrphanMariaDB(ctx context.Context, o orphan) error {
 		}
 		return t.guard.conn.exec(ctx, fmt.Sprintf("KILL CONNECTION %d", o.id))
 	})
-	if number, ok := sqlerror.Number(err); ok && number == noSuchThread {
+	if number, ok := sqlerror.Number(err); ok && number == dberr.NoSuchThread {
 		return nil
 	}
 	return err

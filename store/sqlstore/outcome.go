@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/sqlconn"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/store/sqlscan"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 )
 
 // This file finds the error of a transaction that is not committed: what the
@@ -37,7 +38,7 @@ func (t *transaction) rollbackReason(commit bool, err error, ctxEnded bool, clos
 		err = sqlerror.Amend(err)
 	}
 	if busy := t.waitedForSecondConn(failure, err); busy != nil {
-		err = with(busy, err)
+		err = dberr.With(busy, err)
 	}
 	switch {
 	case boundary != nil && err != nil && !boundary.Escaped:
@@ -51,7 +52,7 @@ func (t *transaction) rollbackReason(commit bool, err error, ctxEnded bool, clos
 		return t.explain(err, t.failureClass(failure, err))
 	case err != nil:
 		return fmt.Errorf("sqlstore: %w", t.explain(err, t.failureClass(failure, err)))
-	case ctxEnded || contextErr(t.ctx) != nil:
+	case ctxEnded || dberr.OfContext(t.ctx) != nil:
 		return fmt.Errorf("sqlstore: %w", t.explain(errors.New("rolled back, because the context ended"), nil))
 	case failure != nil && commit:
 		return fmt.Errorf("%w: %w", yekbar.ErrRolledBack, failure)
@@ -64,9 +65,9 @@ func (t *transaction) rollbackReason(commit bool, err error, ctxEnded bool, clos
 // explain adds its class to an error, and the context's error if the context has
 // ended.
 func (t *transaction) explain(err, class error) error {
-	err = with(class, err)
-	if ctxErr := contextErr(t.ctx); ctxErr != nil {
-		err = with(ctxErr, err)
+	err = dberr.With(class, err)
+	if ctxErr := dberr.OfContext(t.ctx); ctxErr != nil {
+		err = dberr.With(ctxErr, err)
 	}
 	return err
 }
@@ -132,7 +133,7 @@ func (t *transaction) hasNoOtherReason(f *statementError, err error) bool {
 	if f != nil {
 		err = f.err
 	}
-	return !f.ofOpenRows() && !fromServer(err) && contextErr(t.ctx) == nil && !isContextError(err)
+	return !f.ofOpenRows() && !dberr.FromServer(err) && dberr.OfContext(t.ctx) == nil && !dberr.FromContext(err)
 }
 
 // waitedForSecondConn returns a *yekbar.BusyError if a handler ran out of time
@@ -147,10 +148,10 @@ func (t *transaction) waitedForSecondConn(f *statementError, err error) error {
 	if !t.handlerCalled() || f != nil {
 		return nil //nolint:nilerr // err is the handler's, and has another reason
 	}
-	if code, ok := sqlerror.Code(err); ok && code&0xff == sqliteBusy && t.store.dialect == SQLite {
+	if code, ok := sqlerror.Code(err); ok && code&0xff == dberr.SQLiteBusy && t.store.dialect == SQLite {
 		return &yekbar.BusyError{Handler: true}
 	}
-	if !isContextError(err) && !errors.Is(err, yekbar.ErrTimeout) && contextErr(t.ctx) == nil {
+	if !dberr.FromContext(err) && !errors.Is(err, yekbar.ErrTimeout) && dberr.OfContext(t.ctx) == nil {
 		return nil
 	}
 	connections := t.store.db.Stats().MaxOpenConnections
@@ -168,7 +169,7 @@ func (t *transaction) waitedForSecondConn(f *statementError, err error) error {
 //
 // Call it after ROLLBACK.
 func (t *transaction) isReadOnly(err error) bool {
-	if !writeRefused(err) {
+	if !dberr.WriteRefused(err) {
 		return false
 	}
 	query := "SELECT 1 WHERE pg_catalog.current_setting('transaction_read_only') = 'on'"

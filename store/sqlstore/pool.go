@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 )
 
 // A poolWait is how long the stores over a *sql.DB have waited for its
@@ -71,13 +72,13 @@ func (s *Store) exhausted() error {
 // connectError explains why the pool gave no connection.
 func (s *Store) connectError(ctx context.Context, err error) error {
 	class := s.classifyBegin(ctx, nil, err)
-	if class == nil && !fromServer(err) {
+	if class == nil && !dberr.FromServer(err) {
 		class = yekbar.ErrUnavailable
 	}
-	if busy := s.exhausted(); busy != nil && contextErr(ctx) != nil {
+	if busy := s.exhausted(); busy != nil && dberr.OfContext(ctx) != nil {
 		class = busy
 	}
-	return sqlerror.StoreErrorf("no connection: %w", with(contextErr(ctx), with(class, err)))
+	return sqlerror.StoreErrorf("no connection: %w", dberr.With(dberr.OfContext(ctx), dberr.With(class, err)))
 }
 
 // giveBack returns a connection to the pool. (*sql.Conn).Close has no other error

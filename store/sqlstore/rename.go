@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -63,7 +64,7 @@ func (s *Store) moveAll(ctx context.Context, former, name string) error {
 // name in the meantime, or two transactions waited for each other.
 func isMoveRace(err error) bool {
 	state, _ := sqlerror.State(err)
-	return state == uniqueViolation || isDuplicate(err) || errors.Is(err, yekbar.ErrTransient) || errors.Is(err, yekbar.ErrInFlight)
+	return state == dberr.UniqueViolation || dberr.IsDuplicateKey(err) || errors.Is(err, yekbar.ErrTransient) || errors.Is(err, yekbar.ErrInFlight)
 }
 
 // moveClaims moves claims, and the rows that belong to them. If both names have

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/store/sqlscan"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -101,7 +102,7 @@ func pollWhileBusy(ctx context.Context, wait time.Duration, try func() error) er
 	end := time.Now().Add(wait)
 	for pause := time.Millisecond; ; pause = min(2*pause, 20*time.Millisecond) {
 		err := try()
-		if code, ok := sqlerror.Code(err); !ok || code&0xff != sqliteBusy || !time.Now().Before(end) {
+		if code, ok := sqlerror.Code(err); !ok || code&0xff != dberr.SQLiteBusy || !time.Now().Before(end) {
 			return err
 		}
 		timer := time.NewTimer(pause/2 + rand.N(pause))
@@ -148,7 +149,7 @@ func (c *claimer) claimSQLite(indices []int) error {
 // every message. SQLite has one code, SQLITE_ERROR, for this and for errors
 // that a value causes, so cannotCompileSQLite compiles the text again.
 func cannotCompileSQLite(raw driver.Conn, query string, err error) bool {
-	if !isSQLiteError(err) {
+	if !dberr.IsSQLiteError(err) {
 		return false
 	}
 	for i, statement := range sqlscan.Statements(SQLite.schema(), query) {
@@ -157,16 +158,9 @@ func cannotCompileSQLite(raw driver.Conn, query string, err error) bool {
 			again = s.Close()
 		}
 		// A later statement may only lack a table that the failed one should have made.
-		if isSQLiteError(again) && (i == 0 || again.Error() == err.Error()) {
+		if dberr.IsSQLiteError(again) && (i == 0 || again.Error() == err.Error()) {
 			return true
 		}
 	}
 	return false
-}
-
-// isSQLiteError reports whether err has the code SQLITE_ERROR, and no extended
-// one.
-func isSQLiteError(err error) bool {
-	code, ok := sqlerror.Code(err)
-	return ok && code == sqliteError
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -51,10 +52,10 @@ func (s *Store) AwaitStandby(ctx context.Context, claims []yekbar.Claim) error {
 		") locked",
 	), claims[0].Consumer, string(list))
 	switch {
-	case contextErr(ctx) != nil: // even without an error: the server reports a cancelled wait as a success
-		return fmt.Errorf("sqlstore: %w: the message has a claim, but the server has not confirmed in time that a synchronous standby has it too; run yekbar doctor: %w", yekbar.ErrUnavailable, contextErr(ctx))
+	case dberr.OfContext(ctx) != nil: // even without an error: the server reports a cancelled wait as a success
+		return fmt.Errorf("sqlstore: %w: the message has a claim, but the server has not confirmed in time that a synchronous standby has it too; run yekbar doctor: %w", yekbar.ErrUnavailable, dberr.OfContext(ctx))
 	case err != nil:
-		return fmt.Errorf("sqlstore: wait for the synchronous standby: %w", with(s.classifyOutage(ctx, nil, err), err))
+		return fmt.Errorf("sqlstore: wait for the synchronous standby: %w", dberr.With(s.classifyOutage(ctx, nil, err), err))
 	case has && locked < len(claims): // perhaps this server was the standby a moment ago
 		return errClaimGone
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -74,7 +75,7 @@ func (t *transaction) xidStatus() (status string) {
 	if errors.Is(err, sql.ErrTxDone) {
 		err = t.conn.QueryRowContext(ctx, query).Scan(&status)
 	}
-	if state, ok := sqlerror.State(err); ok && state == inFailedTransaction {
+	if state, ok := sqlerror.State(err); ok && state == dberr.InFailedTransaction {
 		return "in progress" // some transaction is open on this connection
 	}
 	if err != nil {

@@ -132,25 +132,6 @@ func (s *txSession) setOneShard(ctx context.Context) error {
 	return sqlerror.OfSetting(err)
 }
 
-// addVitess adds the dangers that a text has only on Vitess.
-func (i *inspection) addVitess() {
-	for _, s := range i.statements {
-		if len(s.Words) == 0 || i.endsTx != "" {
-			continue
-		}
-		switch first, text := s.Words[0], strings.ToUpper(s.Text); {
-		case first == "CREATE" || first == "DROP":
-			i.endsTx = s.What() + ", before which Vitess commits, also for a temporary table"
-		case first == "USE":
-			i.endsTx = "USE, which would send later claims to another shard"
-		case first == "SET" && strings.Contains(text, "TRANSACTION_MODE"):
-			i.endsTx = "SET transaction_mode, which could let Vitess commit a claim without its change"
-		case first == "SET" || strings.Contains(text, "SCATTER_ERRORS_AS_WARNINGS"):
-			i.needsFence = true // Vitess can roll back at a shard's error, and still report success
-		}
-	}
-}
-
 // Shard returns the store's target, such as "shop:-80", if that is one of several shards of
 // Vitess. Otherwise it returns "".
 func (s *Store) Shard(ctx context.Context) (string, error) {

@@ -1,6 +1,10 @@
-package sqlstore
+package inspect
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/yekbar-go/yekbar/store/schema"
+)
 
 // For each text: "refused", "fence" if it is sent with a fence, or "" if it is
 // just sent.
@@ -43,12 +47,12 @@ func TestInspectMariaDB(t *testing.T) {
 		"FROBNICATE":                                  "fence",
 		"":                                            "",
 	} {
-		i := inspect(MariaDB, text)
+		i := Text(schema.MariaDB, text)
 		got := ""
 		switch {
-		case i.endsTx != "" || i.problem != "":
+		case i.EndsTx != "" || i.Problem != "":
 			got = "refused"
-		case i.needsFence:
+		case i.NeedsFence:
 			got = "fence"
 		}
 		if got != want {
@@ -59,8 +63,8 @@ func TestInspectMariaDB(t *testing.T) {
 
 // The savepoint a is set before and after b. MariaDB then drops the first a.
 func TestSavepointStack(t *testing.T) {
-	for _, d := range dialects {
-		s := savepointStack{dialect: d}
+	for _, d := range []schema.Dialect{schema.PostgreSQL, schema.MariaDB, schema.SQLite} {
+		s := Savepoints{Dialect: d}
 		for _, name := range []string{"a", "b", "a"} {
 			s.set(name)
 		}
@@ -68,10 +72,10 @@ func TestSavepointStack(t *testing.T) {
 		if s.find("b") < 0 {
 			t.Errorf("%v: RELEASE of a released b too: %q", d, s.names)
 		}
-		if got, want := s.find("a") >= 0, d != MariaDB; got != want {
+		if got, want := s.find("a") >= 0, d != schema.MariaDB; got != want {
 			t.Errorf("%v: a found: %v, want %v", d, got, want)
 		}
-		if got, want := s.find("B") >= 0, d != PostgreSQL; got != want {
+		if got, want := s.find("B") >= 0, d != schema.PostgreSQL; got != want {
 			t.Errorf("%v: B found: %v, want %v", d, got, want)
 		}
 		s.rollbackTo("b")

@@ -1,4 +1,6 @@
-package sqlstore
+// Package drivercall calls a driver as database/sql does: through the newest interface that the
+// driver implements. sqlstore's guard needs that, because it stands between the two.
+package drivercall
 
 import (
 	"context"
@@ -7,10 +9,8 @@ import (
 	"errors"
 )
 
-// The functions of this file call a driver as database/sql does: by the newest
-// interface that the driver implements.
-
-func beginConn(ctx context.Context, raw driver.Conn, o driver.TxOptions) (driver.Tx, error) {
+// Begin begins a transaction.
+func Begin(ctx context.Context, raw driver.Conn, o driver.TxOptions) (driver.Tx, error) {
 	if b, ok := raw.(driver.ConnBeginTx); ok {
 		return b.BeginTx(ctx, o)
 	}
@@ -27,7 +27,8 @@ func beginConn(ctx context.Context, raw driver.Conn, o driver.TxOptions) (driver
 	return tx, err
 }
 
-func prepareConn(ctx context.Context, raw driver.Conn, query string) (driver.Stmt, error) {
+// Prepare prepares a statement.
+func Prepare(ctx context.Context, raw driver.Conn, query string) (driver.Stmt, error) {
 	if p, ok := raw.(driver.ConnPrepareContext); ok {
 		return p.PrepareContext(ctx, query)
 	}
@@ -38,8 +39,8 @@ func prepareConn(ctx context.Context, raw driver.Conn, query string) (driver.Stm
 	return s, err
 }
 
-// execConn returns driver.ErrSkip if the driver wants the statement prepared.
-func execConn(ctx context.Context, raw driver.Conn, query string, args []driver.NamedValue) (driver.Result, error) {
+// Exec returns driver.ErrSkip if the driver wants the statement prepared.
+func Exec(ctx context.Context, raw driver.Conn, query string, args []driver.NamedValue) (driver.Result, error) {
 	if e, ok := raw.(driver.ExecerContext); ok {
 		return e.ExecContext(ctx, query, args)
 	}
@@ -54,8 +55,8 @@ func execConn(ctx context.Context, raw driver.Conn, query string, args []driver.
 	return e.Exec(query, values)
 }
 
-// queryConn returns driver.ErrSkip if the driver wants the statement prepared.
-func queryConn(ctx context.Context, raw driver.Conn, query string, args []driver.NamedValue) (driver.Rows, error) {
+// Query returns driver.ErrSkip if the driver wants the statement prepared.
+func Query(ctx context.Context, raw driver.Conn, query string, args []driver.NamedValue) (driver.Rows, error) {
 	if q, ok := raw.(driver.QueryerContext); ok {
 		return q.QueryContext(ctx, query, args)
 	}
@@ -70,7 +71,8 @@ func queryConn(ctx context.Context, raw driver.Conn, query string, args []driver
 	return q.Query(query, values)
 }
 
-func execStmt(ctx context.Context, raw driver.Stmt, args []driver.NamedValue) (driver.Result, error) {
+// ExecStmt executes a prepared statement.
+func ExecStmt(ctx context.Context, raw driver.Stmt, args []driver.NamedValue) (driver.Result, error) {
 	if e, ok := raw.(driver.StmtExecContext); ok {
 		return e.ExecContext(ctx, args)
 	}
@@ -81,7 +83,8 @@ func execStmt(ctx context.Context, raw driver.Stmt, args []driver.NamedValue) (d
 	return raw.Exec(values) //nolint:staticcheck // SA1019: what old drivers have
 }
 
-func queryStmt(ctx context.Context, raw driver.Stmt, args []driver.NamedValue) (driver.Rows, error) {
+// QueryStmt sends a prepared query.
+func QueryStmt(ctx context.Context, raw driver.Stmt, args []driver.NamedValue) (driver.Rows, error) {
 	if q, ok := raw.(driver.StmtQueryContext); ok {
 		return q.QueryContext(ctx, args)
 	}
@@ -105,9 +108,9 @@ func positional(ctx context.Context, args []driver.NamedValue) ([]driver.Value, 
 	return values, ctx.Err()
 }
 
-// isAlive reports what the driver says about its connection, and true if the
+// IsAlive reports what the driver says about its connection, and true if the
 // driver can't say.
-func isAlive(raw any) bool {
+func IsAlive(raw any) bool {
 	v, ok := raw.(driver.Validator)
 	return !ok || v.IsValid()
 }
