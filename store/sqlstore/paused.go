@@ -31,7 +31,7 @@ func (s *Store) Paused(ctx context.Context, consumer string) (by yekbar.Actor, p
 
 // askPause doesn't join a glance, because a lock on the held messages must not hide a pause.
 func (s *Store) askPause(ctx context.Context, consumer string) (pauseAnswer, error) {
-	if s.searches.hasCompany(consumer) {
+	if s.searches.HasCompany(consumer) {
 		return s.pauses.Ask(ctx, consumer, s.readPauses)
 	}
 

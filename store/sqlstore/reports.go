@@ -39,7 +39,7 @@ func (s *Store) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, err
 // Tally implements yekbar.Surveyor. It reads the rows of a sample, and counts the
 // others in an index.
 func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yekbar.Tally, error) {
-	return s.reports().Tally(ctx, f, s.searches.floorFor(f), sample)
+	return s.reports().Tally(ctx, f, s.searches.FloorFor(f), sample)
 }
 
 // Heads implements yekbar.Surveyor.

@@ -1,4 +1,4 @@
-package sqlstore
+package duesearch
 
 import (
 	"time"
@@ -14,7 +14,7 @@ type dueFloor struct {
 }
 
 // newFloor returns nil unless the search skips leftovers.
-func (s *dueSearch) newFloor() *dueFloor {
+func (s *Search) newFloor() *dueFloor {
 	if !s.leftovers.many() {
 		return nil
 	}
@@ -32,8 +32,8 @@ func (s *dueSearch) newFloor() *dueFloor {
 	return &dueFloor{due: due, expires: s.restUntil}
 }
 
-// floorFor returns the due time after which a count may begin, or the zero time.
-func (d *dueSearches) floorFor(f yekbar.HeldFilter) time.Time {
+// FloorFor returns the due time after which a count may begin, or the zero time.
+func (d *Searches) FloorFor(f yekbar.HeldFilter) time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 

@@ -1,4 +1,4 @@
-package sqlstore
+package duesearch
 
 import (
 	"cmp"
@@ -12,30 +12,30 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/headstart"
 )
 
-func (r dueRequest) covers(due time.Time) bool {
-	return due.After(r.after) || slices.ContainsFunc(r.windows, func(w dueWindow) bool { return due.After(w.from) && !due.After(w.to) })
+func (r Request) covers(due time.Time) bool {
+	return due.After(r.After) || slices.ContainsFunc(r.Windows, func(w Window) bool { return due.After(w.From) && !due.After(w.To) })
 }
 
 // walk steps over the leftovers of a request.
-func (d *dueTable) walk(r dueRequest) {
-	for _, w := range append([]dueWindow{{r.after, time.Now()}}, r.windows...) {
-		from, _ := slices.BinarySearchFunc(d.leftovers, w.from, time.Time.Compare)
-		to, _ := slices.BinarySearchFunc(d.leftovers, w.to, time.Time.Compare)
+func (d *dueTable) walk(r Request) {
+	for _, w := range append([]Window{{r.After, time.Now()}}, r.Windows...) {
+		from, _ := slices.BinarySearchFunc(d.leftovers, w.From, time.Time.Compare)
+		to, _ := slices.BinarySearchFunc(d.leftovers, w.To, time.Time.Compare)
 		d.stepped += max(0, to-from)
 		<-time.After(time.Duration(to-from) * 200 * time.Nanosecond)
 	}
 }
 
-func (d *dueTable) timeWalk(r dueRequest, _ bool) (walk, error) {
-	w := walk{began: time.Now()}
+func (d *dueTable) timeWalk(r Request, _ bool) (Walk, error) {
+	w := Walk{Began: time.Now()}
 	for _, row := range d.rows {
-		if r.covers(row.due) && !row.due.After(w.began) {
-			w.oldest = earlier(cmp.Or(w.oldest, row.due), row.due)
+		if r.covers(row.Due) && !row.Due.After(w.Began) {
+			w.Oldest = earlier(cmp.Or(w.Oldest, row.Due), row.Due)
 		}
 	}
 
 	d.walk(r)
-	w.ended = time.Now()
+	w.Ended = time.Now()
 	return w, nil
 }
 
@@ -89,16 +89,16 @@ func TestLeftovers(t *testing.T) {
 		d.await(d.add("", -time.Minute), 0, nothing)
 	})
 	withDueTable(t, "a count begins before blocked messages, and with the oldest once the looks have stopped", func(d *dueTable) {
-		searches := dueSearches{byConsumer: map[string]*dueSearch{"shop": d.search}}
+		searches := Searches{byConsumer: map[string]*Search{"shop": d.search}}
 		parked := yekbar.HeldFilter{Consumer: "shop", State: yekbar.StateParked}
 		d.block(1, time.Minute)
 		d.snapshot()
-		if floor, blocked := searches.floorFor(parked), d.rows[1].due; floor.IsZero() || !floor.Before(blocked) {
+		if floor, blocked := searches.FloorFor(parked), d.rows[1].Due; floor.IsZero() || !floor.Before(blocked) {
 			d.Errorf("the floor is %v, want it just before %v", floor, blocked)
 		}
 
 		<-time.After(25 * time.Second)
-		if floor := searches.floorFor(parked); !floor.IsZero() {
+		if floor := searches.FloorFor(parked); !floor.IsZero() {
 			d.Errorf("the floor is still %v", floor)
 		}
 	})
@@ -122,17 +122,17 @@ func TestHeadStartsBehindTheCursor(t *testing.T) {
 			prepare(d)
 
 			random := rand.New(rand.NewPCG(1, 0))
-			var waiting []dueRow
+			var waiting []Row
 			for range 300 {
 				for range random.IntN(5) {
 					headStart := []time.Duration{0, headstart.Short, headstart.Long}[random.IntN(3)]
 					d.add("", -headStart)
 					waiting = append(waiting, d.rows[len(d.rows)-1])
 				}
-				slices.SortFunc(waiting, longestDueFirst)
+				slices.SortFunc(waiting, LongestDueFirst)
 
 				got, want := d.take(2), waiting[:min(2, len(waiting))]
-				if !slices.EqualFunc(got, want, func(position int64, row dueRow) bool { return position == row.position }) {
+				if !slices.EqualFunc(got, want, func(position int64, row Row) bool { return position == row.Position }) {
 					d.Fatalf("the search took %v, want %v", got, want)
 				}
 				waiting = waiting[len(want):]

@@ -1,4 +1,4 @@
-package sqlstore
+package duesearch
 
 import (
 	"cmp"
@@ -13,11 +13,11 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-// A dueTable answers a dueSearch as a database does, in virtual time.
+// A dueTable answers a Search as a database does, in virtual time.
 type dueTable struct {
 	*testing.T
-	search *dueSearch
-	rows   []dueRow // by position
+	search *Search
+	rows   []Row // by position
 	added  int64
 	read   int           // rows and heads that it has returned
 	delay  time.Duration // of each page
@@ -30,14 +30,14 @@ type dueTable struct {
 
 func withDueTable(t *testing.T, name string, test func(*dueTable)) {
 	t.Run(name, func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) { test(&dueTable{T: t, search: newDueSearch()}) })
+		synctest.Test(t, func(t *testing.T) { test(&dueTable{T: t, search: newSearch()}) })
 	})
 }
 
 // add adds a message that is due after d, and returns its position.
 func (d *dueTable) add(key string, after time.Duration) int64 {
 	d.added++
-	d.rows = append(d.rows, dueRow{position: d.added, key: key, due: time.Now().Add(after)})
+	d.rows = append(d.rows, Row{Position: d.added, Key: key, Due: time.Now().Add(after)})
 	return d.added
 }
 
@@ -51,36 +51,36 @@ func (d *dueTable) block(n int, ago time.Duration) {
 }
 
 func (d *dueTable) remove(position int64) {
-	d.rows = slices.DeleteFunc(d.rows, func(r dueRow) bool { return r.position == position })
+	d.rows = slices.DeleteFunc(d.rows, func(r Row) bool { return r.Position == position })
 }
 
-func (d *dueTable) page(r dueRequest) (p duePage) {
+func (d *dueTable) page(r Request) (p Page) {
 	<-time.After(d.delay)
 	d.walk(r)
 	now, seen := time.Now(), map[string]bool{}
 	for _, row := range d.rows {
-		first := row.key == "" || !seen[row.key]
-		seen[row.key] = true
-		if first && slices.Contains(r.keys, row.key) {
-			row.free = !r.covers(row.due)
-			p.heads = append(p.heads, row)
+		first := row.Key == "" || !seen[row.Key]
+		seen[row.Key] = true
+		if first && slices.Contains(r.Keys, row.Key) {
+			row.Free = !r.covers(row.Due)
+			p.Heads = append(p.Heads, row)
 		}
-		row.free = first
-		if r.covers(row.due) && !row.due.After(now) {
-			p.rows = append(p.rows, row)
+		row.Free = first
+		if r.covers(row.Due) && !row.Due.After(now) {
+			p.Rows = append(p.Rows, row)
 		}
 	}
-	p.sort()
-	p.rows = p.rows[:min(len(p.rows), r.rows)]
-	<-time.After(time.Duration(len(p.rows)) * d.each)
-	for _, rows := range [][]dueRow{p.heads, p.rows} {
+	p.Sort()
+	p.Rows = p.Rows[:min(len(p.Rows), r.Rows)]
+	<-time.After(time.Duration(len(p.Rows)) * d.each)
+	for _, rows := range [][]Row{p.Heads, p.Rows} {
 		for i, row := range rows {
-			d.read, p.now = d.read+1, now
-			if row.free && r.limit > 0 {
-				r.limit--
-				rows[i].taken = &yekbar.HeldMessage{Position: row.position, Due: now.Add(100 * time.Hour)}
-				at, _ := slices.BinarySearchFunc(d.rows, row, func(a, b dueRow) int { return cmp.Compare(a.position, b.position) })
-				d.rows[at].due = rows[i].taken.Due
+			d.read, p.Now = d.read+1, now
+			if row.Free && r.Limit > 0 {
+				r.Limit--
+				rows[i].Taken = &yekbar.HeldMessage{Position: row.Position, Due: now.Add(100 * time.Hour)}
+				at, _ := slices.BinarySearchFunc(d.rows, row, func(a, b Row) int { return cmp.Compare(a.Position, b.Position) })
+				d.rows[at].Due = rows[i].Taken.Due
 			}
 		}
 	}
@@ -89,10 +89,10 @@ func (d *dueTable) page(r dueRequest) (p duePage) {
 
 func (d *dueTable) take(limit int) (positions []int64) {
 	pages := 0
-	taken, _ := d.search.take(d.Context(), limit, d.timeWalk, func(r dueRequest) (duePage, error) {
+	taken, _ := d.search.Take(d.Context(), limit, d.timeWalk, func(r Request) (Page, error) {
 		pages++
 		if d.fail > 0 && pages > d.fail {
-			return duePage{}, errors.New("the time is over")
+			return Page{}, errors.New("the time is over")
 		}
 		return d.page(r), nil
 	})
@@ -194,7 +194,7 @@ func TestDueSearch(t *testing.T) {
 		d.await(first, 0, nothing)
 		d.block(1, 0)
 		d.take(4)
-		d.rows[first-1].due = time.Now()
+		d.rows[first-1].Due = time.Now()
 		d.await(first, 0, nothing)
 	})
 	withDueTable(t, "many messages with the same due time are passed", func(d *dueTable) {
@@ -221,9 +221,9 @@ func (d *dueTable) drainAtRandom(seed uint64) {
 	for left := 300; left > 0; {
 		limit, before := 1+random.IntN(8), slices.Clone(d.rows)
 		var want []int64
-		for _, row := range d.page(dueRequest{rows: len(d.rows), limit: limit}).rows {
-			if row.taken != nil {
-				want = append(want, row.position)
+		for _, row := range d.page(Request{Rows: len(d.rows), Limit: limit}).Rows {
+			if row.Taken != nil {
+				want = append(want, row.Position)
 			}
 		}
 		d.rows = before

@@ -1,4 +1,4 @@
-package sqlstore
+package duesearch
 
 import (
 	"time"
@@ -23,21 +23,18 @@ var headStarts = [...]time.Duration{0, headstart.Short, headstart.Long}
 //	11:59:59 to now     from cursor[0]
 type dueCursor [len(headStarts)]time.Time
 
-// A dueWindow has the due times after from, up to and including to. It may be empty.
-type dueWindow struct{ from, to time.Time }
-
 // after returns the time after which nothing is passed.
 func (c *dueCursor) after() time.Time { return c[0] }
 
 // windows returns the due times before after that are not passed. They don't overlap.
-func (c *dueCursor) windows(now time.Time) (windows []dueWindow) {
+func (c *dueCursor) windows(now time.Time) (windows []Window) {
 	if c[len(c)-1].Equal(c[0]) {
 		return nil
 	}
 
 	for i := 1; i < len(c); i++ {
 		end := now.Add(-headStarts[i] + usualCommit) // the database reads a little later than now
-		windows = append(windows, dueWindow{from: c[i], to: earlier(end, c[i-1])})
+		windows = append(windows, Window{From: c[i], To: earlier(end, c[i-1])})
 	}
 	return windows
 }
