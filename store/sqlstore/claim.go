@@ -132,7 +132,7 @@ func (c *claimer) checkVersion(claim yekbar.Claim) error {
 	}
 	var stored *yekbar.HeldMessage
 	rows, err := c.tx.QueryContext(c.ctx, c.sql.Rebind(c.lockHeldSQL()), claim.Consumer, claim.MessageID)
-	err = each(rows, err, func(rows *sql.Rows) (err error) {
+	err = query.Each(rows, err, func(rows *sql.Rows) (err error) {
 		stored, err = scanHeld(rows)
 		return err
 	})

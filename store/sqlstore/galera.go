@@ -5,10 +5,8 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
-	"regexp"
 	"strings"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/dbserver"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -128,33 +126,4 @@ func (s *txSession) writeSlots(ctx context.Context, slots string) error {
 		return err
 	}
 	return s.exec(ctx, "INSERT INTO "+table+" (slot) VALUES ("+strings.ReplaceAll(slots, ",", "), (")+")")
-}
-
-var splitBrain = regexp.MustCompile(`(pc\.ignore_(?:sb|quorum)) = (?i:true|yes|on|1)`)
-
-// galera refuses the settings of a cluster with which a message can take effect twice, or
-// the store reads old rows.
-func (c *checker) galera() error {
-	if f, err := c.flavorOver(c.ctx, c.conn); err != nil {
-		return c.failed("server version", err)
-	} else if !f.galera {
-		return nil
-	}
-	var (
-		replicates, waits bool
-		options           string
-	)
-	if err := c.row("SELECT @@wsrep_on, @@wsrep_sync_wait & 1, @@wsrep_provider_options").Scan(&replicates, &waits, &options); err != nil {
-		return c.failed("Galera cluster", err)
-	}
-	c.demand(replicates, yekbar.ErrEnvironment, "wsrep_on is off for this session, so the other nodes don't get its claims: remove that setting")
-	if c.PoolGuarded() != nil {
-		c.problem(yekbar.ErrEnvironment, "a Galera node can roll back a transaction without an error, and only the guard notices that: open the pool with sqlstore.Open or sqlstore.Guard")
-	} else {
-		c.demand(waits, yekbar.ErrEnvironment, "wsrep_sync_wait was switched off in this session, so it may read old rows: remove that statement")
-	}
-	for _, m := range splitBrain.FindAllStringSubmatch(options, -1) {
-		c.problem(yekbar.ErrEnvironment, "wsrep_provider_options has %s, so nodes that can't reach each other can both apply a message: set it to false", m[1])
-	}
-	return nil
 }

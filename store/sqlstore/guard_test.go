@@ -329,7 +329,7 @@ func TestBeginFailsInAnOutage(t *testing.T) {
 // are wrong. A worker that starts then waits for the database.
 func TestCheckFailsInAnOutage(t *testing.T) {
 	s, _, _ := guardedFake(t, MariaDB)
-	err := (&checker{Store: s, ctx: t.Context()}).failed("triggers", errors.New("invalid connection"))
+	err := s.checkFailed(t.Context(), "triggers", errors.New("invalid connection"))
 	if !errors.Is(err, yekbar.ErrUnavailable) {
 		t.Errorf("got %v", err)
 	}

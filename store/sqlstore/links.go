@@ -5,20 +5,17 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlsize"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
-	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // This file writes the rows of message_links: see Config.Links. The package reports reads them.
 
 const (
-	// linkColumns are those of schema.Link.Values.
-	linkColumns = "id_hash, cause_hash, kind, name, message_id, cause_consumer, cause_id"
-	linkValues  = 7
+	// linkValues is the number of query.LinkColumns.
+	linkValues = 7
 	// typedLinkMarks are their placeholders where PostgreSQL can't tell the types.
 	typedLinkMarks = "?::pg_catalog.bytea, ?::pg_catalog.bytea, ?::pg_catalog.text, ?::pg_catalog.text, ?::pg_catalog.text, ?::pg_catalog.text, ?::pg_catalog.text"
 )
@@ -28,7 +25,7 @@ const (
 func (s *txSession) addLinked(ctx context.Context, insert string, part sqlsize.Chunk[*yekbar.Message]) error {
 	const what = "add messages to the outbox"
 	d, n := s.store.dialect, len(part.Rows)
-	into := "INSERT INTO " + s.store.sql.Table(schema.MessageLinks) + " (" + linkColumns + ", outbox_position)"
+	into := "INSERT INTO " + s.store.sql.Table(schema.MessageLinks) + " (" + query.LinkColumns + ", outbox_position)"
 	rows := func(row string) string { return strings.TrimSuffix(strings.Repeat("("+row+"), ", n), ", ") }
 	argsWith := func(last func(i int64) []any) (args []any) {
 		for i, m := range part.Rows {
@@ -40,8 +37,8 @@ func (s *txSession) addLinked(ctx context.Context, insert string, part sqlsize.C
 		err := s.exec(ctx, query.Clauses(
 			"WITH added AS ("+insert+" RETURNING position)",
 			into,
-			"SELECT "+linkColumns+", m.position",
-			"FROM (VALUES "+rows(typedLinkMarks+", ?::pg_catalog.int8")+") AS l ("+linkColumns+", n)",
+			"SELECT "+query.LinkColumns+", m.position",
+			"FROM (VALUES "+rows(typedLinkMarks+", ?::pg_catalog.int8")+") AS l ("+query.LinkColumns+", n)",
 			"JOIN (SELECT position, pg_catalog.row_number() OVER (ORDER BY position) AS n FROM added) m USING (n)",
 			"ORDER BY n",
 		), append(part.Args, argsWith(func(i int64) []any { return []any{i + 1} })...)...)
@@ -77,7 +74,7 @@ func (s *txSession) insertPlanned(ctx context.Context, h *yekbar.HeldMessage) (f
 	if !s.store.cfg.Links {
 		return schema.HeldMessages, s.exec(ctx, insert, args...)
 	}
-	link := query.Clauses("INSERT INTO "+s.store.sql.Table(schema.MessageLinks)+" ("+linkColumns+")", "VALUES ("+sqltext.Marks(linkValues)+")")
+	link := query.Clauses("INSERT INTO "+s.store.sql.Table(schema.MessageLinks)+" ("+query.LinkColumns+")", "VALUES ("+sqltext.Marks(linkValues)+")")
 	values := schema.EffectLink(ctx, h).Values()
 	if s.store.dialect == PostgreSQL { // one statement, and so one round trip
 		return schema.HeldMessages, s.exec(ctx, query.Clauses("WITH link AS (", link, ")", insert), append(values, args...)...)
@@ -86,37 +83,4 @@ func (s *txSession) insertPlanned(ctx context.Context, h *yekbar.HeldMessage) (f
 		return schema.HeldMessages, err
 	}
 	return schema.MessageLinks, s.exec(ctx, link, values...)
-}
-
-// links checks that transactions can write links, so that none of them fails for that.
-func (c *checker) links(version int) error {
-	if version < query.LinksVersion {
-		c.problems = append(c.problems, sqlerror.StoreErrorf("Config.Links: %w (they have version %d, and it needs %d)", yekbar.ErrNotMigrated, version, query.LinksVersion))
-		return nil
-	}
-	table := c.sql.Table(schema.MessageLinks)
-	switch c.dialect {
-	case PostgreSQL:
-		return c.apply(rule{
-			class:   yekbar.ErrEnvironment,
-			problem: `pg_catalog.format('role %I lacks rights to table %I.%I, which Config.Links needs', CURRENT_USER, n.nspname, c.relname)`,
-			repair:  `pg_catalog.format('GRANT SELECT, INSERT, DELETE ON %I.%I TO %I', n.nspname, c.relname, CURRENT_USER)`,
-			from: fromSchema + `
-WHERE c.relname = '` + schema.MessageLinks + `' AND NOT (pg_catalog.has_table_privilege(c.oid, 'SELECT')
-  AND pg_catalog.has_table_privilege(c.oid, 'INSERT') AND pg_catalog.has_table_privilege(c.oid, 'DELETE'))`,
-		})
-	case MariaDB: // its catalogs don't show the rights that roles give
-		for _, changeNothing := range []string{
-			"INSERT INTO " + table + " (" + linkColumns + ") SELECT " + linkColumns + " FROM " + table + " WHERE FALSE",
-			"DELETE FROM " + table + " WHERE FALSE",
-		} {
-			_, err := c.conn.ExecContext(c.ctx, changeNothing)
-			if number, _ := sqlerror.Number(err); number == dberr.AccessDenied {
-				return c.hiddenTable(table)
-			} else if err != nil {
-				return c.failed("table "+table, err)
-			}
-		}
-	}
-	return nil
 }

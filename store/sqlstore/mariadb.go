@@ -261,7 +261,7 @@ func (c *claimer) insertMariaDB(indices []int) error {
 		insert,
 		"RETURNING consumer_name, message_id, "+c.sql.Micros("processed_at"),
 	))
-	return each(result, err, func(rows *sql.Rows) error {
+	return query.Each(result, err, func(rows *sql.Rows) error {
 		var (
 			key [2]string
 			at  query.Instant
@@ -289,7 +289,7 @@ func (c *claimer) readOldMariaDB(indices []int) (rest []int, err error) {
 			c.sql.from(),
 			"WHERE p.consumer_name = "+query.HexText(consumer)+" AND p.message_id IN ("+strings.Join(ids, ", ")+")",
 		))
-		err = each(rows, err, func(rows *sql.Rows) error {
+		err = query.Each(rows, err, func(rows *sql.Rows) error {
 			var (
 				key [2]string
 				got yekbar.Claimed

@@ -89,7 +89,7 @@ func (t *transaction) refuseOpenClaims(former string, before time.Time) error {
 	}
 	pids, err := query.Column[string](t.Query, query.Clauses(
 		"SELECT l.pid::text",
-		fromSchema,
+		query.FromSchema,
 		"JOIN pg_catalog.pg_locks l ON l.relation = c.oid AND l.mode = 'RowExclusiveLock'",
 		"JOIN pg_catalog.pg_stat_activity a ON a.pid = l.pid AND a.datname = pg_catalog.current_database()",
 		"WHERE c.relname = $2 AND COALESCE(a.xact_start, pg_catalog.now() - INTERVAL '1 minute') < $3",

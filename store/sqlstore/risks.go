@@ -6,6 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/gather"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // Risks returns the settings of this program that can lose or double a change. Workers, relays
@@ -22,20 +23,20 @@ func (s *Store) Risks(ctx context.Context) (risks []yekbar.Warning, err error) {
 // readRisks asks the database for its part of Risks.
 func (s *Store) readRisks(ctx context.Context) (risks []yekbar.Warning, err error) {
 	target, err := s.vitessTarget(ctx)
-	var query, mend string
+	var statement, mend string
 	text := "this program's commits are not durable, so a failure of the database can lose acknowledged work"
 	switch {
 	case err != nil:
 		return risks, err
 	case target != nil:
-		query = "SELECT 1 FROM dual WHERE NOT @@enable_system_settings"
+		statement = "SELECT 1 FROM dual WHERE NOT @@enable_system_settings"
 		text = "Vitess ignores the store's isolation level and its limits on waits for locks, so transactions can read old rows or wait too long"
 		mend = "start vtgate with --enable-system-settings"
 	case s.dialect == PostgreSQL:
-		query = "SELECT 1 FROM pg_catalog.current_setting('synchronous_commit') s WHERE s = 'off' OR s = 'local' AND " + hasStandby
+		statement = "SELECT 1 FROM pg_catalog.current_setting('synchronous_commit') s WHERE s = 'off' OR s = 'local' AND " + query.HasStandby
 		mend = "set synchronous_commit to on, in the program's URL, for its role and for the database"
 	case s.dialect == SQLite && s.db != nil && guardDriverOf(s.db) == nil: // the guard sets FULL
-		query = "SELECT 1 FROM pragma_synchronous WHERE synchronous < 2"
+		statement = "SELECT 1 FROM pragma_synchronous WHERE synchronous < 2"
 		mend = "open the file with sqlstore.Open, or with synchronous=FULL"
 	default: // the settings of MariaDB are global
 		return risks, nil
@@ -43,6 +44,6 @@ func (s *Store) readRisks(ctx context.Context) (risks []yekbar.Warning, err erro
 	err = s.read(ctx, func(*sql.Rows) error {
 		risks = append(risks, yekbar.Warning{Text: text, Mend: mend})
 		return nil
-	}, query)
+	}, statement)
 	return risks, err
 }

@@ -13,14 +13,11 @@ import (
 
 var _ yekbar.StandbyStore = (*Store)(nil)
 
-// hasStandby is true in SQL if PostgreSQL waits for a standby at COMMIT.
-const hasStandby = "pg_catalog.current_setting('synchronous_standby_names') <> ''"
-
 // standbyMemory is how long the store believes that there is no synchronous standby. It is
 // shorter than commitTimeout, so a new one is known before a COMMIT gives up waiting for it.
 const standbyMemory = 10 * time.Second
 
-// noteStandby remembers an answer to hasStandby.
+// noteStandby remembers an answer to query.HasStandby.
 func (s *Store) noteStandby(has bool) {
 	if until := time.Now().Add(standbyMemory); !has {
 		s.noStandbyUntil.Store(&until)
@@ -43,10 +40,10 @@ func (s *Store) AwaitStandby(ctx context.Context, claims []yekbar.Claim) error {
 	}
 	has, locked := false, 0
 	err = s.read(ctx, query.Into(&has, &locked), query.Clauses(
-		"SELECT "+hasStandby+", pg_catalog.count(*)",
+		"SELECT "+query.HasStandby+", pg_catalog.count(*)",
 		"FROM (",
 		"  SELECT FROM "+s.sql.claims,
-		"  WHERE "+hasStandby+" AND consumer_name = ?",
+		"  WHERE "+query.HasStandby+" AND consumer_name = ?",
 		"    AND message_id = ANY (ARRAY(SELECT pg_catalog.json_array_elements_text(?::pg_catalog.text::pg_catalog.json)))",
 		"  FOR KEY SHARE",
 		") locked",

@@ -2,6 +2,7 @@ package query
 
 import (
 	"fmt"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
@@ -139,3 +140,25 @@ func (d Dialect) Ending(column, s string) string {
 	}
 	return fmt.Sprintf("substr(%s, -%d)", column, utf8.RuneCountInString(s))
 }
+
+// FromSchema selects the schema $1 as n, and its tables as c, from PostgreSQL's catalog.
+const FromSchema = `FROM pg_catalog.pg_class c
+JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace AND n.nspname = $1`
+
+// HasStandby is true in SQL if PostgreSQL waits for a standby at COMMIT.
+const HasStandby = "pg_catalog.current_setting('synchronous_standby_names') <> ''"
+
+// TableIn returns the first of Yekbar's tables in a text, by its name in the
+// package schema.
+func (d Dialect) TableIn(text string) string {
+	first, name := len(text), ""
+	for _, table := range schema.Tables() {
+		if at := strings.Index(text, d.Table(table)); at >= 0 && at < first {
+			first, name = at, table
+		}
+	}
+	return name
+}
+
+// LinkColumns are the columns of schema.Link.Values.
+const LinkColumns = "id_hash, cause_hash, kind, name, message_id, cause_consumer, cause_id"

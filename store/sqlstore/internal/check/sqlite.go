@@ -1,4 +1,4 @@
-package sqlstore
+package check
 
 import (
 	"strings"
@@ -11,7 +11,7 @@ import (
 // table has no unique key but the primary key, and no trigger drops a row. The
 // table must be STRICT: otherwise the same ID could be there twice, as text and
 // as bytes.
-func (c *checker) tablesSQLite() error {
+func (c *Checker) tablesSQLite() error {
 	err := c.demandNoTriggers(query.Clauses(
 		"SELECT name",
 		"FROM main.sqlite_master",
@@ -49,15 +49,15 @@ func (c *checker) tablesSQLite() error {
 
 // rebuildClaimsSQLite returns SQL that copies the claims into a new table, because SQLite can't
 // alter a key. It converts the values, because the old table may not be STRICT.
-func (c *checker) rebuildClaimsSQLite() (string, error) {
-	create, err := c.names.MakeTable(schema.SQLite, schema.ProcessedMessages)
+func (c *Checker) rebuildClaimsSQLite() (string, error) {
+	create, err := c.sql.Names.MakeTable(schema.SQLite, schema.ProcessedMessages)
 	const columns = "CAST(consumer_name AS TEXT), CAST(message_id AS TEXT), state, CAST(fingerprint AS BLOB)"
 	return strings.Join([]string{
 		"BEGIN IMMEDIATE",
-		"CREATE TEMP TABLE kept_claims AS SELECT " + columns + ", CAST(COALESCE(processed_at, " + c.sql.Now() + ") AS TEXT) FROM " + c.sql.claims,
-		"DROP TABLE " + c.sql.claims,
+		"CREATE TEMP TABLE kept_claims AS SELECT " + columns + ", CAST(COALESCE(processed_at, " + c.sql.Now() + ") AS TEXT) FROM " + c.claims,
+		"DROP TABLE " + c.claims,
 		create,
-		"INSERT OR IGNORE INTO " + c.sql.claims + " SELECT * FROM temp.kept_claims",
+		"INSERT OR IGNORE INTO " + c.claims + " SELECT * FROM temp.kept_claims",
 		"DROP TABLE temp.kept_claims",
 		"COMMIT",
 	}, "; "), err

@@ -1,7 +1,8 @@
-package sqlstore
+package pgsteps
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"time"
 
@@ -24,6 +25,8 @@ const (
 	usualWait = time.Second
 	// stuckWait is longer than a handler waits by default.
 	stuckWait = 15 * time.Second
+	// cancelTimeout bounds the statement that cancels a build.
+	cancelTimeout = 5 * time.Second
 
 	// waiters has the columns pid, key and waited, which is in milliseconds. PostgreSQL 13
 	// lacks waitstart, and shows query_start only for the user's own sessions.
@@ -38,24 +41,24 @@ const (
 )
 
 // buildStep returns the step that builds an index. index is the text after CREATE INDEX.
-func (t *transaction) buildStep(table, index string) (*step, error) {
+func (p Planner) buildStep(table, index string) (*Step, error) {
 	var size, pid, ms int64
-	if _, err := query.One(t.Query, []any{&size}, "SELECT COALESCE(pg_catalog.pg_relation_size(pg_catalog.to_regclass(?)), 0)", table); err != nil {
+	if _, err := query.One(p.Tx.Query, []any{&size}, "SELECT COALESCE(pg_catalog.pg_relation_size(pg_catalog.to_regclass(?)), 0)", table); err != nil {
 		return nil, err
 	}
-	found, err := query.One(t.Query, []any{&pid, &ms}, query.Clauses(
+	found, err := query.One(p.Tx.Query, []any{&pid, &ms}, query.Clauses(
 		"SELECT w.pid, w.waited",
 		"FROM "+waiters,
 		"WHERE w.key NOT IN (?, pg_catalog.hashtextextended(?::pg_catalog.text, 0))", // these two are free during a build
 		"ORDER BY w.waited DESC",
 		"LIMIT 1",
-	), int64(migrationLock), t.store.migrationLockName())
-	build := &step{outside: "CREATE INDEX CONCURRENTLY " + index, patience: stuckWait}
+	), int64(LockKey), LockName(p.SQL.Names))
+	build := &Step{Outside: "CREATE INDEX CONCURRENTLY " + index, patience: stuckWait}
 	switch waited := time.Duration(ms) * time.Millisecond; {
 	case err != nil:
 		return nil, err
 	case size <= smallTable && found:
-		return &step{inside: "CREATE INDEX " + index}, nil
+		return &Step{Inside: "CREATE INDEX " + index}, nil
 	case size <= smallTable:
 		build.patience = usualWait
 	case waited >= stuckWait:
@@ -63,20 +66,20 @@ func (t *transaction) buildStep(table, index string) (*step, error) {
 			"call Migrate outside your own lock, or end that wait with SELECT pg_cancel_backend(%[3]d), and migrate again",
 			yekbar.ErrEnvironment, table, pid, waited.Round(time.Second))
 	case waited >= usualWait:
-		return &step{}, nil
+		return &Step{}, nil
 	}
 	return build, nil
 }
 
-// watch cancels the step's build if it hangs behind a waiter that came after buildStep. For
+// Watch cancels the step's build if it hangs behind a waiter that came after buildStep. For
 // that it needs a second connection. stop reports whether it has cancelled the build.
-func (p *step) watch(ctx context.Context, s *Store) (stop func() bool) {
+func (s *Step) Watch(ctx context.Context, connect func(context.Context) (*sql.Conn, error)) (stop func() bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	result := make(chan bool, 1)
 	go func() {
 		cancelled := false
-		for p.patience > 0 && !cancelled && wait.For(ctx, usualWait) {
-			cancelled = p.cancelIfStuck(ctx, s)
+		for s.patience > 0 && !cancelled && wait.For(ctx, usualWait) {
+			cancelled = s.cancelIfStuck(ctx, connect)
 		}
 		result <- cancelled
 	}()
@@ -86,20 +89,20 @@ func (p *step) watch(ctx context.Context, s *Store) (stop func() bool) {
 	}
 }
 
-// cancelIfStuck ignores errors: the build goes on, and watch asks again.
-func (p *step) cancelIfStuck(ctx context.Context, s *Store) (cancelled bool) {
-	conn, err := s.connect(ctx)
+// cancelIfStuck ignores errors: the build goes on, and Watch asks again.
+func (s *Step) cancelIfStuck(ctx context.Context, connect func(context.Context) (*sql.Conn, error)) (cancelled bool) {
+	conn, err := connect(ctx)
 	if err != nil {
 		return false
 	}
-	defer giveBack(conn)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout) // the build may end before this answer comes
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout) // the build may end before this answer comes
 	defer cancel()
 	err = conn.QueryRowContext(ctx, query.Clauses(
 		"SELECT pg_catalog.pg_cancel_backend(b.pid)",
 		"FROM pg_catalog.pg_stat_activity b",
 		"JOIN "+waiters+" ON w.pid = ANY (pg_catalog.pg_blocking_pids(b.pid))",
 		"WHERE b.datname = pg_catalog.current_database() AND b.query = $1 AND w.waited >= $2",
-	), p.outside, p.patience.Milliseconds()).Scan(&cancelled)
+	), s.Outside, s.patience.Milliseconds()).Scan(&cancelled)
 	return err == nil && cancelled
 }

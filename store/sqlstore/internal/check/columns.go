@@ -1,4 +1,4 @@
-package sqlstore
+package check
 
 import (
 	"database/sql"
@@ -15,11 +15,11 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-// columns reports each table and column that a migration made and that is
+// Columns reports each table and column that a migration made and that is
 // missing. The tables' version doesn't show that. complete is false if
 // something is missing.
-func (c *checker) columns(version int) (complete bool, err error) {
-	want, err := schema.ColumnsAt(c.dialect.schema(), version)
+func (c *Checker) Columns(version int) (complete bool, err error) {
+	want, err := schema.ColumnsAt(c.sql.Kind, version)
 	if err != nil {
 		return false, err
 	}
@@ -29,7 +29,7 @@ func (c *checker) columns(version int) (complete bool, err error) {
 	}
 	before := len(c.problems)
 	for _, table := range slices.Sorted(maps.Keys(want)) {
-		columns, there := have[c.fold(c.names.Bare(c.dialect.schema(), table))]
+		columns, there := have[c.fold(c.sql.Names.Bare(c.sql.Kind, table))]
 		if there {
 			err = c.missingColumns(table, want[table], columns)
 		} else {
@@ -46,7 +46,7 @@ func (c *checker) columns(version int) (complete bool, err error) {
 
 // hiddenTables reports the hidden tables if every program needs one of them. It then also names
 // the others, so that the outbox and effects work after the GRANTs.
-func (c *checker) hiddenTables() error {
+func (c *Checker) hiddenTables() error {
 	if !slices.ContainsFunc(c.hidden, func(table string) bool { return tables.Of(table).Required }) {
 		return nil
 	}
@@ -62,9 +62,9 @@ func (c *checker) hiddenTables() error {
 // because this user has no rights to it. Migrate can't repair that: it decides
 // by the version, and must not put an empty table in the place of one that had
 // claims.
-func (c *checker) missingTable(table string, version int) error {
+func (c *Checker) missingTable(table string, version int) error {
 	name := c.sql.Table(table)
-	if c.dialect == MariaDB {
+	if c.sql.Kind == schema.MariaDB {
 		_, err := c.list(query.Clauses("SELECT 1", "FROM "+name, "LIMIT 0"))
 		switch number, _ := sqlerror.Number(err); {
 		case err == nil:
@@ -76,7 +76,7 @@ func (c *checker) missingTable(table string, version int) error {
 			return c.failed("table "+name, err)
 		}
 	}
-	create, err := c.names.MakeTableAt(c.dialect.schema(), table, version)
+	create, err := c.sql.Names.MakeTableAt(c.sql.Kind, table, version)
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ var harmOfEmptyTable = map[string]string{
 
 // hiddenTable reports missing rights, with the GRANT for this user:
 // 'name'@'host', in quotes.
-func (c *checker) hiddenTable(name string) error {
+func (c *Checker) hiddenTable(name string) error {
 	user, err := c.list(query.Clauses(
 		"SELECT CONCAT(QUOTE(LEFT(CURRENT_USER(), CHAR_LENGTH(CURRENT_USER()) - CHAR_LENGTH(host) - 1)), '@', QUOTE(host))",
 		"FROM (SELECT SUBSTRING_INDEX(CURRENT_USER(), '@', -1) AS host) h",
@@ -120,11 +120,11 @@ func (c *checker) hiddenTable(name string) error {
 // missingColumns reports the columns of want that are not in have. If there is
 // exactly one other column instead of one that is missing, that one was
 // renamed.
-func (c *checker) missingColumns(table string, want, have []string) error {
+func (c *Checker) missingColumns(table string, want, have []string) error {
 	without := func(list, others []string) []string {
 		return slices.DeleteFunc(slices.Clone(list), func(name string) bool { return slices.Contains(others, name) })
 	}
-	name, d := c.sql.Table(table), c.dialect.schema()
+	name, d := c.sql.Table(table), c.sql.Kind
 	missing, unknown := without(want, have), without(have, want)
 	if len(missing) == 1 && len(unknown) == 1 {
 		c.problem(yekbar.ErrSchema, "table %s has no column %s, but one called %s: ALTER TABLE %[1]s RENAME COLUMN %[4]s TO %[5]s",
@@ -132,7 +132,7 @@ func (c *checker) missingColumns(table string, want, have []string) error {
 		return nil
 	}
 	for _, column := range missing {
-		repair, err := c.names.MakeColumn(d, table, column)
+		repair, err := c.sql.Names.MakeColumn(d, table, column)
 		if err != nil {
 			return err
 		}
@@ -145,33 +145,33 @@ func (c *checker) missingColumns(table string, want, have []string) error {
 }
 
 // fold returns the same name for names that the database doesn't tell apart.
-func (c *checker) fold(name string) string {
-	if c.dialect == PostgreSQL {
+func (c *Checker) fold(name string) string {
+	if c.sql.Kind == schema.PostgreSQL {
 		return name
 	}
 	return strings.ToLower(name)
 }
 
 // existingColumns returns the columns of each table that exists.
-func (c *checker) existingColumns() (map[string][]string, error) {
+func (c *Checker) existingColumns() (map[string][]string, error) {
 	var text string
 	var args []any
-	switch c.dialect {
-	case PostgreSQL:
+	switch c.sql.Kind {
+	case schema.PostgreSQL:
 		text = query.Clauses(
 			"SELECT c.relname, a.attname",
-			fromSchema,
+			query.FromSchema,
 			"JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped",
 			"WHERE c.relkind IN ('r', 'p')",
 		)
-		args = []any{c.names.SchemaName()}
-	case MariaDB:
+		args = []any{c.sql.Names.SchemaName()}
+	case schema.MariaDB:
 		text = query.Clauses(
 			"SELECT TABLE_NAME, COLUMN_NAME",
 			"FROM information_schema.COLUMNS",
-			"WHERE TABLE_SCHEMA = DATABASE() AND "+sqltext.IsOwnTable(c.names),
+			"WHERE TABLE_SCHEMA = DATABASE() AND "+sqltext.IsOwnTable(c.sql.Names),
 		)
-	case SQLite:
+	case schema.SQLite:
 		text = query.Clauses(
 			"SELECT m.name, t.name",
 			"FROM main.sqlite_master m",
