@@ -4,12 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
-	"strings"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
-	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -95,13 +92,4 @@ func (t *transaction) replaceHeld(h *yekbar.HeldMessage) (position *int64, err e
 		}
 	}
 	return position, nil
-}
-
-// processName names this process in leases, for people: host and process ID.
-func processName() string {
-	host, err := os.Hostname()
-	if err != nil {
-		host = "unknown host"
-	}
-	return schema.EncodeText(fmt.Sprintf("%s/%d", strings.ToValidUTF8(host[:min(len(host), 200)], ""), os.Getpid()))
 }
