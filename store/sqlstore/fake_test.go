@@ -7,6 +7,8 @@ import (
 	"io"
 	"strings"
 	"sync"
+
+	"github.com/yekbar-go/yekbar/internal/sql/dbserver"
 )
 
 // A fake is a database that logs each text that it gets. A text that contains
@@ -105,7 +107,7 @@ func (f *fake) result(text string) driver.Rows {
 		return &fakeRows{f: f, values: []driver.Value{int64(7), "11.4.2-MariaDB", "11.4.2-MariaDB", "mariadb.org", "shop"}}
 	case strings.Contains(text, "PROCESSLIST"):
 		return &fakeRows{f: f, values: []driver.Value{int64(8), "ada", "127.0.0.1:1"}}
-	case text == galeraQuery:
+	case text == dbserver.GaleraQuery:
 		return &fakeRows{f: f, values: []driver.Value{"wsrep_on", "OFF"}}
 	case strings.Contains(text, "isolation"):
 		return &fakeRows{f: f, values: []driver.Value{"READ-COMMITTED"}}

@@ -19,15 +19,13 @@ import (
 // same row, one transaction fails with a deadlock. And a node doesn't always report that
 // deadlock: see prepare.
 
-const galeraQuery = dbserver.GaleraQuery
-
 // setUpGalera makes the session's reads and BEGIN wait until its node has all earlier
 // COMMITs. Otherwise a worker would miss its own claims, and a relay would read old rows.
 func (c *guardConn) setUpGalera(ctx context.Context) error {
 	if c.galera.known {
 		return nil
 	}
-	row, err := c.row(ctx, galeraQuery)
+	row, err := c.row(ctx, dbserver.GaleraQuery)
 	switch {
 	case err != nil && !errors.Is(err, sql.ErrNoRows):
 		return err

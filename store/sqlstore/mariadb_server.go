@@ -16,7 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 )
 
-// A flavor says which of the two servers it is, and whether it is a node of a cluster.
+// A flavor says whether the server is MariaDB or MySQL, and whether it is a node of a cluster.
 type flavor struct {
 	mariadb, galera bool
 	vitess          *vitess.Target // nil unless Vitess stands before the server; then the others are false
@@ -27,22 +27,28 @@ func (s *Store) flavorOver(ctx context.Context, q querier) (flavor, error) {
 	if f := s.flavor.Load(); f != nil {
 		return *f, nil
 	}
-	var version, announced, comment, database, galera string
-	if err := q.QueryRowContext(ctx, "SELECT VERSION(), "+vitess.Columns).Scan(&version, &announced, &comment, &database); err != nil {
+
+	version, err := dbserver.ReadVersion(ctx, q)
+	if err != nil {
 		return flavor{}, sqlerror.OfSetting(err)
 	}
-	f := flavor{vitess: vitess.Recognise(announced, comment, database)}
+
+	f := flavor{vitess: version.Vitess}
 	if f.vitess == nil {
-		if err := q.QueryRowContext(ctx, galeraQuery).Scan(new(string), &galera); err != nil && !errors.Is(err, sql.ErrNoRows) {
+		var galera string
+		err := q.QueryRowContext(ctx, dbserver.GaleraQuery).Scan(new(string), &galera)
+		if err != nil && !errors.Is(err, sql.ErrNoRows) {
 			return flavor{}, sqlerror.OfSetting(err)
 		}
-		f.mariadb, f.galera = dbserver.IsMariaDB(version), dbserver.IsGalera(galera)
+		f.mariadb = dbserver.IsMariaDB(version.Text)
+		f.galera = dbserver.IsGalera(galera)
 	}
+
 	s.flavor.Store(&f)
 	return f, nil
 }
 
-// mariaDBInfo is what the store finds out about a connection to MariaDB or MySQL.
+// mariaDBInfo describes a connection to MariaDB or MySQL.
 type mariaDBInfo struct {
 	flavor    flavor
 	id        int64  // CONNECTION_ID()
@@ -50,40 +56,50 @@ type mariaDBInfo struct {
 	isolation string // the session's level, as "READ COMMITTED"
 }
 
+// setUpMariaDB fills in the mariaDBInfo of a new connection, and sets it up for Galera.
 func (c *guardConn) setUpMariaDB(ctx context.Context) error {
-	i := &c.info.mariaDB
-	row, err := c.row(ctx, "SELECT CONNECTION_ID(), VERSION(), "+vitess.Columns)
+	info := &c.info.mariaDB
+	row, err := c.row(ctx, "SELECT CONNECTION_ID(), "+dbserver.VersionColumns)
 	if err != nil {
 		return err
 	}
-	if target := vitess.Recognise(text(row[2]), text(row[3]), text(row[4])); target != nil {
-		// It gets no id, and so no orphan is ended: under that number, vtgate knows another client.
-		c.driver.vitess.CompareAndSwap(nil, target)
-		i.flavor.vitess = cmp.Or(c.driver.vitess.Load(), target)
+	version := dbserver.ParseVersion(text(row[1]), text(row[2]), text(row[3]), text(row[4]))
+
+	// On Vitess, info.id stays 0, because vtgate knows another client under that number. So the
+	// store ends no orphans there (see orphans.go).
+	if version.Vitess != nil {
+		c.driver.vitess.CompareAndSwap(nil, version.Vitess)
+		info.flavor.vitess = cmp.Or(c.driver.vitess.Load(), version.Vitess)
 		return nil
 	}
-	c.driver.vitess.Store(nil) // a move to Vitess may have been taken back
-	if i.id, err = strconv.ParseInt(text(row[0]), 10, 64); err != nil {
+
+	// The pool may still remember a target, if a move to Vitess was taken back.
+	c.driver.vitess.Store(nil)
+
+	if info.id, err = strconv.ParseInt(text(row[0]), 10, 64); err != nil {
 		return fmt.Errorf("CONNECTION_ID() is %q: %w", text(row[0]), err)
 	}
-	version := text(row[1])
-	i.flavor.mariadb = dbserver.IsMariaDB(version)
-	// Only orphans need the address. So a refusal must not stop any message.
-	i.host, err = c.clientAddress(ctx, i.id)
+	info.flavor.mariadb = dbserver.IsMariaDB(version.Text)
+
+	// The address is only needed to end orphans. So a refusal must not stop any message.
+	info.host, err = c.clientAddress(ctx, info.id)
 	if err != nil && !dberr.FromServer(err) {
 		return err
 	}
-	// MariaDB has the name without "tx" since 11.1, and has deprecated the other one.
-	name := "@@transaction_isolation"
-	if i.flavor.mariadb && (strings.HasPrefix(version, "10.") || strings.HasPrefix(version, "11.0.")) {
-		name = "@@tx_isolation"
+
+	// MariaDB has transaction_isolation since 11.1, and has deprecated tx_isolation.
+	variable := "@@transaction_isolation"
+	hasOldName := strings.HasPrefix(version.Text, "10.") || strings.HasPrefix(version.Text, "11.0.")
+	if info.flavor.mariadb && hasOldName {
+		variable = "@@tx_isolation"
 	}
-	if row, err = c.row(ctx, "SELECT "+name); err != nil {
+	if row, err = c.row(ctx, "SELECT "+variable); err != nil {
 		return err
 	}
-	i.isolation = strings.ReplaceAll(text(row[0]), "-", " ")
+	info.isolation = strings.ReplaceAll(text(row[0]), "-", " ")
+
 	err = c.setUpGalera(ctx)
-	i.flavor.galera = c.galera.node
+	info.flavor.galera = c.galera.node
 	return err
 }
 

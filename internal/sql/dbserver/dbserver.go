@@ -17,7 +17,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-// A Server is what Identify has found out.
+// A Server describes the server that Identify has asked.
 type Server struct {
 	// Name is the product, such as "PostgreSQL" or "TiDB".
 	Name string
@@ -105,21 +105,24 @@ func Identify(ctx context.Context, q Querier, d schema.Dialect) (Server, error) 
 }
 
 func identifyMySQL(ctx context.Context, q Querier) (Server, error) {
-	var version, announced, comment, database string
-	if err := q.QueryRowContext(ctx, "SELECT VERSION(), "+vitess.Columns).Scan(&version, &announced, &comment, &database); err != nil {
+	version, err := ReadVersion(ctx, q)
+	if err != nil {
 		return Server{}, err
 	}
+
 	product := "MySQL"
-	if IsMariaDB(version) {
+	if IsMariaDB(version.Text) {
 		product = "MariaDB"
 	}
-	s := judge(ctx, q, product, likeMySQL, version+" "+comment)
+	s := judge(ctx, q, product, likeMySQL, version.Text+" "+version.Comment)
 	if s.Name != "MySQL" || s.Refusal != "" {
 		return s, nil
 	}
-	if target := vitess.Recognise(announced, comment, database); target != nil {
-		return judgeVitess(ctx, q, target)
+
+	if version.Vitess != nil {
+		return judgeVitess(ctx, q, version.Vitess)
 	}
+
 	several, err := severalPrimaries(ctx, q)
 	if several {
 		s.Refusal = "MySQL Group Replication with several primaries is not supported: a lock doesn't reach the other primaries, so messages of one key can change their order"
@@ -145,9 +148,6 @@ func judgeVitess(ctx context.Context, q Querier, t *vitess.Target) (Server, erro
 	}
 	return s, nil
 }
-
-// IsMariaDB reports whether a result of VERSION() is MariaDB's.
-func IsMariaDB(version string) bool { return strings.Contains(strings.ToLower(version), "mariadb") }
 
 var versionNumber = regexp.MustCompile(`^(?:PostgreSQL )?(\d+(?:\.\d+)*)`)
 
