@@ -18,7 +18,7 @@ import (
 // already.
 type claimer struct {
 	*Store
-	ctx     context.Context // marked as private
+	ctx     context.Context // the guard doesn't examine its statements: see private
 	tx      *sql.Tx
 	claims  []yekbar.Claim
 	claimed []yekbar.Claimed // the answers, in the order of claims
@@ -33,15 +33,23 @@ func (s *Store) claim(ctx context.Context, tx *sql.Tx, claims []yekbar.Claim, st
 	if err := checkClaims(claims); err != nil {
 		return nil, err
 	}
+
 	c := &claimer{
-		Store: s, ctx: private(ctx), tx: tx,
-		claims: claims, claimed: make([]yekbar.Claimed, len(claims)), state: state, wait: longestWait(claims), idle: idle,
+		Store:   s,
+		ctx:     private(ctx),
+		tx:      tx,
+		claims:  claims,
+		claimed: make([]yekbar.Claimed, len(claims)),
+		state:   state,
+		wait:    longestWait(claims),
+		idle:    idle,
 	}
 	return c, c.run()
 }
 
 // run inserts the claims, and then takes over parked messages.
 func (c *claimer) run() error {
+	// A parked message has a claim already. All other messages need an INSERT.
 	var inserts []int // indices of claims
 	for i, claim := range c.claims {
 		if claim.Replaces != nil {
@@ -53,29 +61,36 @@ func (c *claimer) run() error {
 			inserts = append(inserts, i)
 		}
 	}
-	var err error
-	switch {
-	case len(inserts) == 0:
-	case c.dialect == PostgreSQL:
-		err = c.claimPostgreSQL(inserts)
-	case c.dialect == MariaDB:
-		err = c.claimMariaDB(inserts)
+
+	if err := c.insert(inserts); err != nil {
+		return err
+	}
+	if len(inserts) == len(c.claims) {
+		return nil
+	}
+	return c.takeOverParked()
+}
+
+// insert inserts the claims with these indices. If a claim exists already, its message is a
+// duplicate, and insert reads the old claim instead.
+func (c *claimer) insert(indices []int) error {
+	if len(indices) == 0 {
+		return nil
+	}
+
+	switch c.dialect {
+	case PostgreSQL:
+		return c.claimPostgreSQL(indices)
+	case MariaDB:
+		return c.claimMariaDB(indices)
 	default:
-		err = c.claimSQLite(inserts)
+		return c.claimSQLite(indices)
 	}
-	if err == nil && c.dialect == PostgreSQL && c.xid == "" && len(inserts) < len(c.claims) {
-		c.xid, err = readXID(c.ctx, c.tx, c.idle)
-	}
-	for i, claim := range c.claims {
-		if err == nil && claim.FromParked {
-			c.claimed[i], err = c.takeOver(claim)
-		}
-	}
-	return err
 }
 
 // deleteReplaced deletes the claim of an ignored message, if it still has the result
-// Claim.Replaces. Of several copies, only the one that deletes this result deletes the claim.
+// Claim.Replaces. If several copies of a message try that at once, only one can delete the result.
+// Only that copy goes on to delete the claim.
 func (c *claimer) deleteReplaced(claim yekbar.Claim) error {
 	deleteResult := c.sql.Rebind(query.Clauses("DELETE FROM "+c.sql.results, query.OfMessage+" AND result = ?"))
 	deleteClaim := c.sql.Rebind(query.Clauses("DELETE FROM "+c.sql.claims, query.OfMessage))
@@ -88,33 +103,58 @@ func (c *claimer) deleteReplaced(claim yekbar.Claim) error {
 		if n, err := result.RowsAffected(); n == 0 || err != nil {
 			return err
 		}
+
 		_, err = c.tx.ExecContext(c.ctx, deleteClaim, claim.Consumer, claim.MessageID)
 		return err
 	})
+}
+
+// takeOverParked takes over the claims of all parked messages.
+func (c *claimer) takeOverParked() (err error) {
+	// COMMIT may need the transaction's ID. It is known only if an INSERT has written a claim.
+	if c.dialect == PostgreSQL && c.xid == "" {
+		if c.xid, err = readXID(c.ctx, c.tx, c.idle); err != nil {
+			return err
+		}
+	}
+
+	for i, claim := range c.claims {
+		if !claim.FromParked {
+			continue
+		}
+		if c.claimed[i], err = c.takeOver(claim); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // takeOver changes a parked message's claim to applied, and deletes the stored
 // message. If the claim is not parked, it is not new: its State says what it
 // is, or is "" if there is no claim.
 func (c *claimer) takeOver(claim yekbar.Claim) (yekbar.Claimed, error) {
-	var n int64
+	var updated int64
 	err := c.withLockTimeout(c.ctx, c.tx, claim.Wait, func() error {
 		result, err := c.tx.ExecContext(c.ctx, c.sql.applyParked, claim.Consumer, claim.MessageID)
-		if err == nil {
-			n, err = result.RowsAffected()
+		if err != nil {
+			return err
 		}
+		updated, err = result.RowsAffected()
 		return err
 	})
 	if err != nil {
 		return yekbar.Claimed{}, err
 	}
-	if n == 0 {
+
+	// The message is no longer parked, for example because another worker has applied it.
+	if updated == 0 {
 		old, err := c.read(claim)
 		if errors.Is(err, sql.ErrNoRows) {
 			return yekbar.Claimed{}, nil
 		}
 		return old, err
 	}
+
 	if err := c.checkVersion(claim); err != nil {
 		return yekbar.Claimed{}, err
 	}
@@ -129,6 +169,7 @@ func (c *claimer) checkVersion(claim yekbar.Claim) error {
 	if claim.Version == "" {
 		return nil
 	}
+
 	var stored *yekbar.HeldMessage
 	rows, err := c.tx.QueryContext(c.ctx, c.sql.Rebind(c.lockHeldSQL()), claim.Consumer, claim.MessageID)
 	err = query.Each(rows, err, func(rows *sql.Rows) (err error) {
@@ -194,9 +235,11 @@ func (c *claimer) index() map[[2]string]int {
 // the transaction ends. It waits for an attempt in flight. The state is "" if
 // there is no claim.
 func (t *transaction) lockClaim(consumer, messageID string) (state yekbar.State, err error) {
+	ctx := private(t.ctx)
+	d := t.store.sql
+	lock := d.Rebind(query.Clauses("SELECT state", "FROM "+d.claims, query.OfMessage, d.ForUpdate()))
+
 	var text string
-	ctx, d := private(t.ctx), t.store.sql
-	lock := t.store.sql.Rebind(query.Clauses("SELECT state", "FROM "+t.store.sql.claims, query.OfMessage, d.ForUpdate()))
 	err = t.store.withLockTimeout(ctx, t.tx, defaultWait, func() error {
 		err := t.tx.QueryRowContext(ctx, lock, consumer, messageID).Scan(&text)
 		if errors.Is(err, sql.ErrNoRows) {
@@ -242,8 +285,9 @@ func checkClaims(claims []yekbar.Claim) error {
 }
 
 func checkName(what, s string, longest int) error {
+	malformed := s == "" || !utf8.ValidString(s) || strings.IndexByte(s, 0) >= 0
 	switch {
-	case s == "" || !utf8.ValidString(s) || strings.IndexByte(s, 0) >= 0:
+	case malformed:
 		return fmt.Errorf("sqlstore: the %s %q is empty, contains a NUL byte or is not UTF-8", what, s)
 	case len(s) > longest:
 		return fmt.Errorf("sqlstore: the %s %.40q… has %d bytes; use at most %d", what, s, len(s), longest)

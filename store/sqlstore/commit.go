@@ -16,23 +16,31 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 )
 
-// finish ends the transaction: with COMMIT if commit is true and nothing forbids
-// it, else with ROLLBACK. err is the handler's, or that of a statement of the
-// store's.
+// finish ends the transaction. It sends COMMIT if commit is true and nothing forbids it, and
+// otherwise ROLLBACK. err is the error of the handler, or of one of the store's statements.
 func (t *transaction) finish(commit bool, err error) error {
 	defer t.leaveWriter()
 	defer t.cancel()
 	defer running.Delete(t.tx)
+
+	// From here on, the caller's context no longer ends the transaction.
 	ctxEnded := !t.detach()
-	closeErr := t.closeTx(commit && err == nil && !ctxEnded)
-	err = t.rollbackReason(commit, cmp.Or(t.sharing.Refused(), err), ctxEnded, closeErr)
+	mayCommit := commit && err == nil && !ctxEnded
+	closeErr := t.closeTx(mayCommit)
+
+	// It is not enough that the handler returned nil. It may have ignored a failed or refused
+	// statement, or it may have left state behind for the next message of its batch.
+	err = cmp.Or(t.sharing.Refused(), err)
+	err = t.rollbackReason(commit, err, ctxEnded, closeErr)
 	if err == nil && commit {
 		err = cmp.Or(t.checkApart(), t.checkInTime())
 	}
 	if err != nil || !commit {
 		return t.rollback(err)
 	}
-	defer t.ring() // also after an error: COMMIT may have been done
+
+	// Wake the relays and effects even if COMMIT fails, because the server may have committed.
+	defer t.ring()
 	return t.commit()
 }
 
@@ -44,9 +52,16 @@ func (t *transaction) closeTx(commit bool) error {
 	if t.guard == nil {
 		return nil
 	}
-	if err := sqlconn.WithDriver(t.conn, func(any) error { t.guard.handlerDone = true; return nil }); err != nil {
+
+	// WithDriver holds the connection's lock, which also protects the guard's fields.
+	err := sqlconn.WithDriver(t.conn, func(any) error {
+		t.guard.handlerDone = true
+		return nil
+	})
+	if err != nil {
 		return err
 	}
+
 	if commit {
 		if err := t.tx.Commit(); err != nil {
 			return err
@@ -63,44 +78,71 @@ func (t *transaction) closeTx(commit bool) error {
 func (t *transaction) commit() error {
 	sent := time.Now()
 	err := sqlerror.Amend(t.sendCommit())
-	if err == nil && t.store.dialect == PostgreSQL && time.Since(sent) >= commitTimeout {
-		// The driver has cancelled it. If it waited for a standby, it succeeds all the same.
+
+	// The driver cancels COMMIT after commitTimeout. If PostgreSQL was waiting for a standby at that
+	// moment, it reports success all the same. So a late success counts as an unknown outcome.
+	lateSuccess := err == nil && t.store.dialect == PostgreSQL && time.Since(sent) >= commitTimeout
+	if lateSuccess {
 		err = fmt.Errorf("COMMIT took more than %v, so a synchronous standby may lack it", commitTimeout)
 	}
 	if err == nil {
-		t.closeConn(false)
+		t.closeConn(connUsable)
 		return nil
 	}
+
 	if boundary := t.escapedAtCommit(err); boundary != nil {
-		t.closeConn(true)
+		t.closeConn(connBroken)
 		return boundary
 	}
-	if t.unproven && t.mayBeOpenRows(err) && t.tx.Rollback() == nil {
+
+	// Without the guard, rows that the handler has left open look like a lost connection. They
+	// were the cause if the connection still answers ROLLBACK.
+	suspectOpenRows := t.proofFailed && t.mayBeOpenRows(err)
+	if suspectOpenRows && t.tx.Rollback() == nil {
 		err = sqlscan.OpenRows(nil)
-		if left := t.leftUnguarded(); left != nil {
-			err = withBoundary(left, err)
+		if boundary := t.leftUnguarded(); boundary != nil {
+			err = withBoundary(boundary, err)
 		}
-		t.closeConn(false)
+		t.closeConn(connUsable)
 		return err
 	}
-	if !dberr.CommitRefused(err) {
-		t.rememberOrphan()
-		t.closeConn(true)
-		if t.unproven && len(t.claims) > 0 { // COMMIT was not sent, but the handler may have sent one
-			t.rememberUnresolved()
-			return fmt.Errorf("sqlstore: %w: the connection was lost before COMMIT: %w", yekbar.ErrUnavailable, err)
-		}
-		return fmt.Errorf("sqlstore: %w: %w", yekbar.ErrCommitUnknown, err)
+
+	if dberr.CommitRefused(err) {
+		return t.afterRefusedCommit(err)
 	}
+	return t.afterUnknownCommit(err)
+}
+
+// afterUnknownCommit cleans up when the server may or may not have committed. The message's next
+// attempt finds out: either the claim exists, or it doesn't.
+func (t *transaction) afterUnknownCommit(err error) error {
+	// The transaction may still be open on the server, and lock its claims.
+	t.rememberOrphan()
+	t.closeConn(connBroken)
+
+	// After a failed proof the store has sent no COMMIT, but the handler may have sent its own.
+	if t.proofFailed && len(t.claims) > 0 {
+		t.rememberUnresolved()
+		return fmt.Errorf("sqlstore: %w: the connection was lost before COMMIT: %w", yekbar.ErrUnavailable, err)
+	}
+	return fmt.Errorf("sqlstore: %w: %w", yekbar.ErrCommitUnknown, err)
+}
+
+// afterRefusedCommit cleans up when the database has refused COMMIT, and has stored nothing.
+func (t *transaction) afterRefusedCommit(err error) error {
 	if state, ok := sqlerror.State(err); ok && state == dberr.InFailedTransaction {
 		err = fmt.Errorf("%w: the handler ignored the error of a failed statement: %w", yekbar.ErrRolledBack, err)
 	}
 	class, _ := sqlerror.FromServer(err)
 	err = dberr.With(class, fmt.Errorf("COMMIT refused: %w", err))
+
+	// The transaction can still be open, for example on SQLite.
 	broken, _ := t.sendRollback()
 	if !broken && t.isReadOnly(err) {
-		broken, err = true, readOnlyError(err)
+		broken = true
+		err = readOnlyError(err)
 	}
+
 	t.closeConn(broken)
 	return fmt.Errorf("sqlstore: %w", err)
 }
@@ -110,12 +152,15 @@ func (t *transaction) sendCommit() error {
 	if t.guard == nil {
 		return t.commitUnguarded()
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.ctx), commitTimeout)
 	defer cancel()
+
 	text := "COMMIT"
 	if t.store.dialect == PostgreSQL {
 		text = t.commitPostgreSQL()
 	}
+
 	var err error
 	connErr := sqlconn.WithDriver(t.conn, func(any) error {
 		err = t.sendEnd(ctx, text)
@@ -127,14 +172,25 @@ func (t *transaction) sendCommit() error {
 // escapedAtCommit returns an error if COMMIT failed because the handler had
 // left its transaction.
 func (t *transaction) escapedAtCommit(err error) *yekbar.BoundaryError {
-	if state, ok := sqlerror.State(err); ok && t.xid != "" && state == dberr.DivisionByZero {
+	// The statement of proofOfXID divides by zero in every transaction but the claim's.
+	state, _ := sqlerror.State(err)
+	if t.xid != "" && state == dberr.DivisionByZero {
 		return &yekbar.BoundaryError{What: "another transaction was open at its end", Escaped: true}
 	}
+
+	// Without the guard, the handler can end the *sql.Tx itself. Assume that it has committed,
+	// unless the server says otherwise.
 	if t.guard == nil && errors.Is(err, sql.ErrTxDone) {
 		return &yekbar.BoundaryError{What: "Tx.Commit or Tx.Rollback", Escaped: t.xidStatus() != "aborted"}
 	}
 	return nil
 }
+
+// Arguments of closeConn.
+const (
+	connUsable = false
+	connBroken = true
+)
 
 // closeConn gives the connection back to the pool, or closes it if it is broken.
 func (t *transaction) closeConn(broken bool) {
@@ -144,16 +200,23 @@ func (t *transaction) closeConn(broken bool) {
 			broken = true
 		}
 	}
+
 	err := sqlconn.WithDriver(t.conn, func(driverConn any) error {
-		broken = broken || t.restoreSession(driverConn.(driver.Conn)) != nil
+		// The pool's next user must not inherit the store's settings.
+		if !broken {
+			broken = t.restoreSession(driverConn.(driver.Conn)) != nil
+		}
+
 		if t.guard != nil {
 			broken = broken || t.guard.conn.broken
-			t.guard.conn.guard, t.guard.conn.broken = nil, broken
+			t.guard.conn.guard = nil
+			t.guard.conn.broken = broken
 		}
 		return nil
 	})
+
 	if broken || err != nil {
-		t.spoilPostgreSQL()
+		t.keepOutOfPgxPool()
 		sqlconn.Discard(t.conn)
 	} else {
 		giveBack(t.conn)

@@ -109,24 +109,3 @@
 // another transaction of the store's. On each connection the store sets
 // journal_mode=WAL and synchronous=FULL.
 package sqlstore
-
-// To read the code, begin with attempt in store.go, and with transaction.go. They
-// follow a message from BEGIN to COMMIT. These files have the details:
-//
-//	claim.go, then postgresql.go,
-//	mariadb.go or sqlite.go             the claim; only its own key means "duplicate"
-//	guard.go, guard_conn.go,
-//	guard_tx.go, guard_inspect.go       the guard, which sees failed statements and refuses COMMIT
-//	unguarded.go                        the same for PostgreSQL over a plain *sql.DB
-//	outcome.go, errors.go               why a message failed, and whether it or the database is to blame
-//	orphans.go                          how the next transaction ends one whose connection was lost
-//	idle.go                             how the server ends the transaction of a silent process
-//	galera.go, standby.go, vitess.go    databases on several machines
-//	query.go, brief.go                  statements that are not sent for each message
-//
-// These packages don't need the store's transaction or its guard:
-//
-//	internal/query                      the SQL of each database, and the scanning of rows
-//	internal/relayqueue                 the outbox's queue
-//	internal/reports                    status, surveys, stories and the figures of workers
-//	internal/txdb                       a *sql.DB over the handler's transaction

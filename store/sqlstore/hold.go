@@ -18,41 +18,52 @@ func (s *Store) Hold(ctx context.Context, h *yekbar.HeldMessage) (held bool, err
 	if h.State != yekbar.StateParked && h.State != yekbar.StateDead {
 		return false, fmt.Errorf("sqlstore: hold message %q of consumer %q: its state is %q; use %q or %q", h.MessageID, h.Consumer, h.State, yekbar.StateParked, yekbar.StateDead)
 	}
+
+	// Commit even if the message turns out to be applied. That COMMIT waits until a synchronous
+	// standby has the message's claim.
 	err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
 		held, err = t.hold(h)
-		return true, err // also for a message that was applied: COMMIT waits until a standby has its claim
+		return true, err
 	})
 	if err != nil {
 		return false, fmt.Errorf("sqlstore: hold message %q of consumer %q: %w", h.MessageID, h.Consumer, err)
 	}
+
+	// A claim that the handler has committed by itself no longer counts as applied. So the store
+	// needn't remember it: see rememberUnresolved.
 	if h.Reason == yekbar.ReasonBoundary {
 		s.unresolved.Delete([2]string{h.Consumer, h.MessageID})
 	}
 	return held, nil
 }
 
+// hold writes a message and its claim, by the rules of yekbar.HoldingStore.
 func (t *transaction) hold(h *yekbar.HeldMessage) (held bool, err error) {
-	claim := yekbar.Claim{Consumer: h.Consumer, MessageID: h.MessageID, Fingerprint: h.Fingerprint, Wait: defaultWait}
-	claimed, err := t.claim([]yekbar.Claim{claim}, h.State)
 	want := yekbar.WantedVersion(t.ctx)
-	if err == nil && want == yekbar.Unclaimed && messageids.IsIgnored(claimed[0].Result) {
-		claim.Replaces = claimed[0].Result
-		claimed, err = t.claim([]yekbar.Claim{claim}, h.State)
-	}
+	fresh, err := t.claimToHold(h, want)
 	if err != nil {
 		return false, err
 	}
-	if claimed[0].Fresh && want != "" && want != yekbar.Unclaimed {
+
+	// The caller wants to replace a certain held message, but that message is gone.
+	expectsHeld := want != "" && want != yekbar.Unclaimed
+	if fresh && expectsHeld {
 		return false, yekbar.ErrChanged
 	}
+
+	// A message that was held before keeps its position.
 	var position *int64
-	if !claimed[0].Fresh {
-		switch state, err := t.lockClaim(h.Consumer, h.MessageID); {
-		case err != nil:
+	if !fresh {
+		state, err := t.lockClaim(h.Consumer, h.MessageID)
+		if err != nil {
 			return false, err
+		}
+
+		switch {
 		case state == "":
 			return false, errClaimGone
 		case want != "":
+			// With yekbar.IfVersion, the version decides instead of the state.
 			stored, err := t.lockHeld(h.Consumer, h.MessageID)
 			if err = cmp.Or(err, want.Check(stored)); err != nil {
 				return false, err
@@ -60,20 +71,48 @@ func (t *transaction) hold(h *yekbar.HeldMessage) (held bool, err error) {
 		case state == yekbar.StateDead:
 			return true, nil
 		case state == yekbar.StateApplied && h.Reason != yekbar.ReasonBoundary:
+			// The message has taken effect. With ReasonBoundary its claim wouldn't prove that,
+			// because the handler may have committed only a part of its change.
 			return false, nil
 		}
+
 		if position, err = t.replaceHeld(h); err != nil {
 			return false, err
 		}
 	}
+
 	if err := t.deleteAttempts(h.Consumer, h.MessageID); err != nil {
 		return false, err
 	}
 	return true, t.writeHeld(h, position)
 }
 
-// replaceHeld changes an old claim to that of h, and deletes what was stored
-// with it. It returns the position of the held message that it deleted, or nil.
+// claimToHold tries to write the claim of h, and reports whether that claim is new.
+func (t *transaction) claimToHold(h *yekbar.HeldMessage, want yekbar.Version) (fresh bool, err error) {
+	claim := yekbar.Claim{
+		Consumer:    h.Consumer,
+		MessageID:   h.MessageID,
+		Fingerprint: h.Fingerprint,
+		Wait:        defaultWait,
+	}
+	claimed, err := t.claim([]yekbar.Claim{claim}, h.State)
+	if err != nil {
+		return false, err
+	}
+
+	// For yekbar.Unclaimed, the claim of an ignored message doesn't count, and is replaced.
+	if want == yekbar.Unclaimed && messageids.IsIgnored(claimed[0].Result) {
+		claim.Replaces = claimed[0].Result
+		claimed, err = t.claim([]yekbar.Claim{claim}, h.State)
+		if err != nil {
+			return false, err
+		}
+	}
+	return claimed[0].Fresh, nil
+}
+
+// replaceHeld changes an old claim to that of h, and deletes its held message and its result.
+// It returns the position of the held message that it deleted, or nil.
 func (t *transaction) replaceHeld(h *yekbar.HeldMessage) (position *int64, err error) {
 	err = t.Exec(query.Clauses(
 		"UPDATE "+t.store.sql.claims,
@@ -83,9 +122,12 @@ func (t *transaction) replaceHeld(h *yekbar.HeldMessage) (position *int64, err e
 	if err != nil {
 		return nil, err
 	}
-	if _, err := query.One(t.Query, []any{&position}, query.Clauses("SELECT position", "FROM "+t.store.sql.held, query.OfMessage), h.Consumer, h.MessageID); err != nil {
+
+	readPosition := query.Clauses("SELECT position", "FROM "+t.store.sql.held, query.OfMessage)
+	if _, err := query.One(t.Query, []any{&position}, readPosition, h.Consumer, h.MessageID); err != nil {
 		return nil, err
 	}
+
 	for _, table := range []string{t.store.sql.held, t.store.sql.results} {
 		if err := t.Exec(query.Clauses("DELETE FROM "+table, query.OfMessage), h.Consumer, h.MessageID); err != nil {
 			return nil, err

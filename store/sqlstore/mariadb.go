@@ -17,7 +17,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-// What a message costs on MariaDB, one round trip a line:
+// On MariaDB, a message takes these round trips:
 //
 //	START TRANSACTION; INSERT INTO processed_messages … RETURNING …
 //	the handler's statements
@@ -40,6 +40,7 @@ func (t *transaction) beginMariaDB(ctx context.Context, c *guardConn) error {
 	case !f.mariadb:
 		return t.beginMySQL(ctx, c)
 	}
+
 	begin := []string{"START TRANSACTION"}
 	if name := isolationName(t.isolation); c.info.mariaDB.isolation != name {
 		begin = []string{"SET TRANSACTION ISOLATION LEVEL " + name, begin[0]}
@@ -48,6 +49,7 @@ func (t *transaction) beginMariaDB(ctx context.Context, c *guardConn) error {
 		begin = append(begin, "SET "+sqltext.LimitIdle(t.idle))
 		t.restore = sqltext.RestoreIdle
 	}
+
 	c.guard.delayedBegin = begin
 	if t.claimsFirst {
 		return nil
@@ -68,9 +70,12 @@ func (t *transaction) beginMySQL(ctx context.Context, c *guardConn) error {
 		if t.claimsFirst {
 			set = append(set, limitLockWait(t.wait))
 			t.lockWaitSet = true
-			t.restore += ", " + restoreLockWait // a batch of duplicates inserts nothing
+
+			// The INSERT restores this setting, but a batch of duplicates sends no INSERT.
+			t.restore += ", " + restoreLockWait
 		}
 	}
+
 	if len(set) > 0 {
 		if err := c.exec(ctx, "SET "+strings.Join(set, ", ")); err != nil {
 			return err
@@ -84,10 +89,13 @@ func (c *guardConn) sendDelayedBegin(ctx context.Context) error {
 	if c.guard == nil || len(c.guard.delayedBegin) == 0 {
 		return nil
 	}
+
 	text := compound(c.guard.delayedBegin)
 	c.guard.delayedBegin = nil
 	err := c.exec(ctx, text)
-	c.broken = c.broken || err != nil // the server may have begun the transaction all the same
+
+	// After an error, the server may have begun the transaction all the same.
+	c.broken = c.broken || err != nil
 	return err
 }
 
@@ -98,12 +106,14 @@ func (c *guardConn) queryWithDelayedBegin(query string, send func(text string) (
 	if c.guard == nil || len(c.guard.delayedBegin) == 0 {
 		return send(query)
 	}
+
 	begin := c.guard.delayedBegin
 	c.guard.delayedBegin = nil
 	rows, err := send(compound(append(slices.Clone(begin), query)))
 	switch {
 	case err == driver.ErrSkip: //nolint:errorlint // database/sql compares it by identity, too
-		c.guard.delayedBegin = begin // nothing was sent; database/sql prepares the query next
+		// Nothing was sent. database/sql prepares the query next, and BEGIN must come before that.
+		c.guard.delayedBegin = begin
 	case err != nil && !dberr.FromServer(err):
 		c.broken = true
 	}
@@ -124,13 +134,9 @@ func compound(statements []string) string {
 const insertTries = 3
 
 // claimMariaDB inserts the claims with these indices, or reads the old ones.
-//
-// If the INSERT fails with 1062, a claim is probably old: the primary key is the
-// table's only unique key. But a trigger can cause 1062 too. So the message is a
-// duplicate only if its claim is then found. The error undoes the whole statement.
-// So several claims are read first: those that are found are certainly old, and
-// most of the others are new.
 func (c *claimer) claimMariaDB(indices []int) error {
+	// One duplicate undoes the whole INSERT. So a batch reads first: the claims that it finds are
+	// certainly old, and most of the others are new.
 	for try := 0; len(indices) > 1 && try < insertTries; try++ {
 		rest, err := c.readOldMariaDB(indices)
 		if err != nil {
@@ -140,10 +146,16 @@ func (c *claimer) claimMariaDB(indices []int) error {
 		if len(indices) == 0 {
 			return nil
 		}
+
+		// Only a duplicate key leads to another try. Success ends the loop, too.
 		if err := c.insertMariaDB(indices); !dberr.IsDuplicateKey(err) {
 			return err
 		}
 	}
+
+	// After error 1062 the claim is probably old, because the primary key is the table's only
+	// unique key. But a trigger can cause 1062 too. So the message is a duplicate only if its
+	// claim is then found.
 	for _, i := range indices {
 		err := c.insertMariaDB([]int{i})
 		if dberr.IsDuplicateKey(err) {
@@ -161,16 +173,20 @@ func (c *claimer) insertMariaDB(indices []int) error {
 	rows := make([]string, len(indices))
 	for n, i := range indices {
 		claim := c.claims[i]
-		rows[n] = fmt.Sprintf("(%s, %s, '%s', %s)", query.HexText(claim.Consumer), query.HexText(claim.MessageID), c.state, query.HexLiteral(claim.Fingerprint))
+		rows[n] = fmt.Sprintf("(%s, %s, '%s', %s)",
+			query.HexText(claim.Consumer), query.HexText(claim.MessageID), c.state, query.HexLiteral(claim.Fingerprint))
 	}
 	insert := query.Clauses(
 		"INSERT INTO "+c.sql.claims+" (consumer_name, message_id, state, fingerprint)",
 		"VALUES "+strings.Join(rows, ", "),
 	)
+
 	f, err := c.flavorOver(c.ctx, c.tx)
 	if err != nil {
 		return err
 	}
+
+	// MySQL has neither SET STATEMENT nor RETURNING, so the time of its claims stays unknown.
 	if !f.mariadb {
 		err := withLockTimeoutMariaDB(c.ctx, c.tx, c.wait, func() error {
 			_, err := c.tx.ExecContext(c.ctx, insert)
@@ -181,8 +197,8 @@ func (c *claimer) insertMariaDB(indices []int) error {
 		}
 		return err
 	}
-	// SET STATEMENT bounds the wait for this statement alone, in the same round
-	// trip.
+
+	// SET STATEMENT bounds the wait for this statement alone, in the same round trip.
 	index := c.index()
 	result, err := c.tx.QueryContext(c.ctx, query.Clauses(
 		fmt.Sprintf("SET STATEMENT innodb_lock_wait_timeout=%d FOR", wholeSeconds(c.wait)),
@@ -210,7 +226,9 @@ func (c *claimer) readOldMariaDB(indices []int) (rest []int, err error) {
 		claim := c.claims[i]
 		byConsumer[claim.Consumer] = append(byConsumer[claim.Consumer], query.HexText(claim.MessageID))
 	}
-	index, old := c.index(), make(map[int]bool)
+
+	index := c.index()
+	old := make(map[int]bool)
 	for consumer, ids := range byConsumer {
 		rows, err := c.tx.QueryContext(c.ctx, query.Clauses(
 			"SELECT p.consumer_name, p.message_id, p.state, p.fingerprint, "+c.sql.Micros("p.processed_at")+", r.result",
@@ -227,13 +245,17 @@ func (c *claimer) readOldMariaDB(indices []int) (rest []int, err error) {
 				return err
 			}
 			got.At = at.Time
-			c.claimed[index[key]], old[index[key]] = got, true
+
+			i := index[key]
+			c.claimed[i] = got
+			old[i] = true
 			return nil
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
+
 	for _, i := range indices {
 		if !old[i] {
 			rest = append(rest, i)
@@ -245,33 +267,51 @@ func (c *claimer) readOldMariaDB(indices []int) (rest []int, err error) {
 // readDuplicateMariaDB reads a claim after error 1062. LOCK IN SHARE MODE reads
 // the newest committed row, which the transaction's own snapshot may not have.
 func (c *claimer) readDuplicateMariaDB(claim yekbar.Claim) (yekbar.Claimed, error) {
-	return orClaimGone(scanClaimed(c.tx.QueryRowContext(c.ctx, query.Clauses(
+	row := c.tx.QueryRowContext(c.ctx, query.Clauses(
 		"SELECT p.state, p.fingerprint, "+c.sql.Micros("p.processed_at")+", r.result",
 		c.sql.from(),
 		"WHERE p.consumer_name = "+query.HexText(claim.Consumer)+" AND p.message_id = "+query.HexText(claim.MessageID),
 		"LOCK IN SHARE MODE",
-	))))
+	))
+	return orClaimGone(scanClaimed(row))
 }
 
 // withLockTimeoutMariaDB bounds the lock waits of fn. It takes two more round
 // trips.
 func withLockTimeoutMariaDB(ctx context.Context, tx *sql.Tx, wait time.Duration, fn func() error) error {
-	t, limit, restore := runningTransaction(tx), limitLockWait(wait), restoreLockWait
-	if t != nil && t.info.mariaDB.flavor.vitess != nil && !t.handlerCalled() { // this saves the shard a query
+	t := runningTransaction(tx)
+	limit := limitLockWait(wait)
+	restore := restoreLockWait
+
+	// On Vitess the guard has saved the old value, and until the handler runs, nobody can have
+	// changed it. Using that value saves the shard a query.
+	oldValueIsKnown := t != nil && t.info.mariaDB.flavor.vitess != nil && !t.handlerCalled()
+	if oldValueIsKnown {
 		const set = "SESSION innodb_lock_wait_timeout = "
-		limit, restore = fmt.Sprint(set, wholeSeconds(wait)), set+t.guard.conn.vitess.lockWait
+		limit = fmt.Sprint(set, wholeSeconds(wait))
+		restore = set + t.guard.conn.vitess.lockWait
 	}
+
+	// beginMySQL may have set the limit already, but only for the first call.
 	if t != nil && t.lockWaitSet {
 		t.lockWaitSet = false
-	} else if _, err := tx.ExecContext(ctx, "SET "+limit); err != nil {
-		return sqlerror.OfSetting(err)
+	} else {
+		_, err := tx.ExecContext(ctx, "SET "+limit)
+		if err != nil {
+			return sqlerror.OfSetting(err)
+		}
 	}
+
+	// After an error that the server didn't send, the connection is gone with its settings.
 	err := fn()
-	if _, alive := sqlerror.Number(err); err != nil && !alive {
-		return err // the connection is gone, and its settings are too
+	if _, fromServer := sqlerror.Number(err); err != nil && !fromServer {
+		return err
 	}
+
 	if _, resetErr := tx.ExecContext(ctx, "SET "+restore); resetErr != nil {
-		if dberr.IsDuplicateKey(err) { // the caller would go on, although Vitess may have rolled back
+		// The caller goes on after a duplicate key, but Vitess may have rolled the transaction
+		// back. So the caller must not see that error.
+		if dberr.IsDuplicateKey(err) {
 			err = nil
 		}
 		return errors.Join(err, sqlerror.OfSetting(resetErr))

@@ -45,7 +45,7 @@ func (s *Store) withMigrationLockMariaDB(ctx context.Context, change func(contex
 		return false, s.connectError(ctx, err)
 	}
 	defer giveBack(conn)
-	if err := s.settings(ctx, conn); err != nil {
+	if err := s.setUpConn(ctx, conn); err != nil {
 		return false, err
 	}
 	f, err := s.flavorOver(ctx, conn)

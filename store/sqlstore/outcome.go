@@ -15,43 +15,58 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 )
 
-// This file finds the error of a transaction that is not committed: what the
-// guard saw, what the database said, and what the handler returned. Whoever
-// reads the error decides by it whether the message or the database is to
-// blame.
+// This file builds the error of a transaction that is not committed. It has three sources: the
+// guard, the database and the handler. The error's class, such as yekbar.ErrUnavailable, tells the
+// caller that the database is to blame and not the message.
 
-// mistakes returns what the guard saw the handler do. Without a guard both are
-// nil.
-func (t *transaction) mistakes() (*yekbar.BoundaryError, *statementError) {
+// guardFindings returns the handler's try to end the transaction, and its first failed statement.
+// Each may be nil. Without a guard both are nil.
+func (t *transaction) guardFindings() (*yekbar.BoundaryError, *statementError) {
 	if t.guard == nil {
 		return nil, nil
 	}
 	return t.guard.boundary, t.guard.failure
 }
 
-// rollbackReason returns why the transaction must not be committed, or nil. err
-// is the handler's, or that of a statement of the store's. closeErr is what
-// ending the *sql.Tx returned.
+// rollbackReason returns why the transaction must not be committed, or nil. err is the error of
+// the handler, or of one of the store's statements. closeErr is the result of closeTx.
 func (t *transaction) rollbackReason(commit bool, err error, ctxEnded bool, closeErr error) error {
-	boundary, failure := t.mistakes()
+	boundary, failure := t.guardFindings()
 	if t.guard == nil {
 		err = sqlerror.Amend(err)
 	}
 	if busy := t.waitedForSecondConn(failure, err); busy != nil {
 		err = dberr.With(busy, err)
 	}
-	switch {
-	case boundary != nil && err != nil && !boundary.Escaped:
-		return withBoundary(boundary, t.explain(err, t.failureClass(failure, err)))
-	case boundary != nil:
+
+	// The handler has ended the transaction, or has tried to. That comes before all other reasons.
+	if boundary != nil {
+		if err != nil && !boundary.Escaped {
+			err = t.explain(err, t.failureClass(failure, err))
+		}
 		return withBoundary(boundary, err)
-	case failure.ofOpenRows() && (err == nil || !errors.As(failure, new(abandonedError))): // else err is why they were abandoned
-		return t.explain(sqlscan.WithOpenRows(failure.err, err), nil)
-	case err != nil && t.handlerCalled():
-		// A handler's own error doesn't get the store's name in front of it.
-		return t.explain(err, t.failureClass(failure, err))
-	case err != nil:
-		return fmt.Errorf("sqlstore: %w", t.explain(err, t.failureClass(failure, err)))
+	}
+
+	// Open rows are the reason, unless the handler abandoned them only because it had failed.
+	if failure.ofOpenRows() {
+		abandonedAfterError := err != nil && errors.As(failure, new(abandonedError))
+		if !abandonedAfterError {
+			return t.explain(sqlscan.WithOpenRows(failure.err, err), nil)
+		}
+	}
+
+	// A handler's own error doesn't get the store's name in front of it.
+	if err != nil {
+		err = t.explain(err, t.failureClass(failure, err))
+		if t.handlerCalled() {
+			return err
+		}
+		return fmt.Errorf("sqlstore: %w", err)
+	}
+
+	// Nobody has returned an error. But the time may be over, or the handler may have ignored a
+	// failed statement.
+	switch {
 	case ctxEnded || dberr.OfContext(t.ctx) != nil:
 		return fmt.Errorf("sqlstore: %w", t.explain(errors.New("rolled back, because the context ended"), nil))
 	case failure != nil && commit:
@@ -74,10 +89,11 @@ func (t *transaction) explain(err, class error) error {
 
 // withBoundary puts b in front of err, unless err is b already.
 func withBoundary(b *yekbar.BoundaryError, err error) error {
-	var known *yekbar.BoundaryError
 	if err == nil {
 		return b
 	}
+
+	var known *yekbar.BoundaryError
 	if errors.As(err, &known) && known == b {
 		return err
 	}
@@ -85,20 +101,24 @@ func withBoundary(b *yekbar.BoundaryError, err error) error {
 }
 
 // failureClass returns the class of the error that made the transaction fail.
-// With a guard that is the first failed statement, even if the handler hides
-// its error. If a savepoint has forgiven all failures, it is the one whose
-// error the handler returns. Without a guard only the handler's error is known.
-func (t *transaction) failureClass(f *statementError, err error) error {
-	switch {
-	case f != nil:
-		return f.class
-	case t.guard == nil && t.handlerCalled():
-		return t.store.classify(t, err)
-	case t.guard != nil:
-		for _, f := range t.guard.forgiven {
-			if errors.Is(err, f.err) {
-				return f.class
-			}
+func (t *transaction) failureClass(failure *statementError, err error) error {
+	// The first failed statement decides, even if the handler hides its error.
+	if failure != nil {
+		return failure.class
+	}
+
+	// Without a guard, only the handler's error is known.
+	if t.guard == nil {
+		if t.handlerCalled() {
+			return t.store.classify(t, err)
+		}
+		return nil
+	}
+
+	// The handler may have undone a failure with ROLLBACK TO, and still have returned its error.
+	for _, forgiven := range t.guard.forgiven {
+		if errors.Is(err, forgiven.err) {
+			return forgiven.class
 		}
 	}
 	return nil
@@ -110,13 +130,17 @@ func (t *transaction) noteOwnFailure(err error) {
 	if t.guard == nil {
 		return
 	}
+
 	var class error
 	for _, c := range []error{yekbar.ErrTransient, yekbar.ErrUnavailable, yekbar.ErrSchema, yekbar.ErrEnvironment, yekbar.ErrInFlight} {
-		if class == nil && errors.Is(err, c) {
+		if errors.Is(err, c) {
 			class = c
+			break
 		}
 	}
-	_ = sqlconn.WithDriver(t.conn, func(any) error { // it fails if the connection is gone, and then the transaction is too
+
+	// WithDriver fails only if the connection is gone, and then the transaction is gone too.
+	_ = sqlconn.WithDriver(t.conn, func(any) error {
 		if t.guard.failure == nil {
 			t.guard.failure = &statementError{what: "of Yekbar's own", err: err, class: class}
 		}
@@ -133,29 +157,41 @@ func (t *transaction) hasNoOtherReason(f *statementError, err error) bool {
 	if f != nil {
 		err = f.err
 	}
-	return !f.ofOpenRows() && !dberr.FromServer(err) && dberr.OfContext(t.ctx) == nil && !dberr.FromContext(err)
+
+	if f.ofOpenRows() || dberr.FromServer(err) {
+		return false
+	}
+	return dberr.OfContext(t.ctx) == nil && !dberr.FromContext(err)
 }
 
-// waitedForSecondConn returns a *yekbar.BusyError if a handler ran out of time
-// because it waited for a second connection of the pool. That is so if others
-// than the stores have waited for connections for at least a quarter of the
-// handler's time. A handler that was slow by itself gets no BusyError, however
+// waitedForSecondConn returns a *yekbar.BusyError if a handler failed because it waited for a
+// second connection of the pool. A handler that was slow by itself gets no BusyError, however
 // busy the pool is.
-//
-// On SQLite such a handler gets SQLITE_BUSY: its own transaction has the write
-// lock.
-func (t *transaction) waitedForSecondConn(f *statementError, err error) error {
-	if !t.handlerCalled() || f != nil {
+func (t *transaction) waitedForSecondConn(failure *statementError, err error) error {
+	if !t.handlerCalled() || failure != nil {
 		return nil //nolint:nilerr // err is the handler's, and has another reason
 	}
-	if code, ok := sqlerror.Code(err); ok && code&0xff == dberr.SQLiteBusy && t.store.dialect == SQLite {
+
+	// On SQLite, the second connection can't write: the handler's own transaction has the lock.
+	if dberr.IsSQLiteBusy(err) && t.store.dialect == SQLite {
 		return &yekbar.BusyError{Handler: true}
 	}
-	if !dberr.FromContext(err) && !errors.Is(err, yekbar.ErrTimeout) && dberr.OfContext(t.ctx) == nil {
+
+	timedOut := dberr.FromContext(err) || errors.Is(err, yekbar.ErrTimeout) || dberr.OfContext(t.ctx) != nil
+	if !timedOut {
 		return nil
 	}
+
+	// Nobody waits for a pool without a limit.
 	connections := t.store.db.Stats().MaxOpenConnections
-	if connections == 0 || t.store.othersWaited()-t.waitBefore < time.Since(t.handlerStart)/4 {
+	if connections == 0 {
+		return nil
+	}
+
+	// The pool doesn't say who has waited. Assume that the handler has, if callers other than the
+	// stores have waited for at least a quarter of its time.
+	waited := t.store.othersWaited() - t.waitBefore
+	if waited < time.Since(t.handlerStart)/4 {
 		return nil
 	}
 	return &yekbar.BusyError{Connections: connections, Handler: true}
@@ -172,6 +208,7 @@ func (t *transaction) isReadOnly(err error) bool {
 	if !dberr.WriteRefused(err) {
 		return false
 	}
+
 	query := "SELECT 1 WHERE pg_catalog.current_setting('transaction_read_only') = 'on'"
 	switch t.store.dialect {
 	case SQLite:
@@ -179,6 +216,7 @@ func (t *transaction) isReadOnly(err error) bool {
 	case MariaDB:
 		query = readOnlyQueryMariaDB
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.ctx), cleanupTimeout)
 	defer cancel()
 	err = sqlconn.WithDriver(t.conn, func(driverConn any) error {
@@ -189,6 +227,8 @@ func (t *transaction) isReadOnly(err error) bool {
 		_, err := c.row(ctx, query)
 		return err
 	})
+
+	// Only an answer without a row shows that the connection takes writes.
 	return !errors.Is(err, sql.ErrNoRows)
 }
 

@@ -12,13 +12,12 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/store/sqlscan"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-// What a message takes on SQLite:
+// On SQLite, a message takes these steps:
 //
 //	the writer's turn, among the transactions of this process
 //	BEGIN IMMEDIATE, which waits for the writers of other processes
@@ -44,11 +43,10 @@ func (w *writer) enter(ctx context.Context) (leave func(), err error) {
 	}
 }
 
-// setUpSQLite sets what drivers have different defaults for. With WAL, which is
-// kept in the file, readers can read while a transaction is open. With less
-// than synchronous=FULL a power cut can lose a transaction whose message was
-// acknowledged. https://sqlite.org/pragma.html
+// setUpSQLite makes the settings for which drivers have different defaults.
+// https://sqlite.org/pragma.html describes them.
 func (c *guardConn) setUpSQLite(ctx context.Context, wait time.Duration) error {
+	// pollForLock needs this value to restore it.
 	row, err := c.row(ctx, "PRAGMA busy_timeout")
 	if err != nil {
 		return err
@@ -56,6 +54,8 @@ func (c *guardConn) setUpSQLite(ctx context.Context, wait time.Duration) error {
 	if c.info.busyTimeout, err = strconv.ParseInt(text(row[0]), 10, 64); err != nil {
 		return fmt.Errorf("PRAGMA busy_timeout is %q: %w", text(row[0]), err)
 	}
+
+	// With WAL, readers can read while a transaction is open. The file keeps this mode.
 	err = c.pollForLock(ctx, wait, func() (err error) {
 		row, err = c.row(ctx, "PRAGMA journal_mode = WAL")
 		return err
@@ -66,10 +66,16 @@ func (c *guardConn) setUpSQLite(ctx context.Context, wait time.Duration) error {
 	if text(row[0]) != "wal" {
 		return fmt.Errorf("%w: journal_mode is %q and can't be changed to WAL: use a database file on a local disk", yekbar.ErrEnvironment, text(row[0]))
 	}
+
+	// With less than FULL, a power cut can lose a transaction whose message was acknowledged.
+	const (
+		full  = "2"
+		extra = "3"
+	)
 	if row, err = c.row(ctx, "PRAGMA synchronous"); err != nil {
 		return err
 	}
-	if level := text(row[0]); level != "2" && level != "3" { // FULL, EXTRA
+	if level := text(row[0]); level != full && level != extra {
 		return c.exec(ctx, "PRAGMA synchronous = FULL")
 	}
 	return nil
@@ -89,6 +95,7 @@ func (c *guardConn) pollForLock(ctx context.Context, wait time.Duration, try fun
 	if err := c.exec(ctx, "PRAGMA busy_timeout = 0"); err != nil {
 		return err
 	}
+
 	reset := fmt.Sprintf("PRAGMA busy_timeout = %d", c.info.busyTimeout)
 	if err := pollWhileBusy(ctx, wait, try); err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
@@ -102,9 +109,10 @@ func pollWhileBusy(ctx context.Context, wait time.Duration, try func() error) er
 	end := time.Now().Add(wait)
 	for pause := time.Millisecond; ; pause = min(2*pause, 20*time.Millisecond) {
 		err := try()
-		if code, ok := sqlerror.Code(err); !ok || code&0xff != dberr.SQLiteBusy || !time.Now().Before(end) {
+		if !dberr.IsSQLiteBusy(err) || !time.Now().Before(end) {
 			return err
 		}
+
 		timer := time.NewTimer(pause/2 + rand.N(pause))
 		select {
 		case <-timer.C:
@@ -130,11 +138,15 @@ func (c *claimer) claimSQLite(indices []int) error {
 	for _, i := range indices {
 		claim := c.claims[i]
 		var at query.Instant
-		err := c.tx.QueryRowContext(c.ctx, c.sql.claimOne, claim.Consumer, claim.MessageID, string(c.state), query.BytesOrNull(claim.Fingerprint)).Scan(&at)
+		err := c.tx.QueryRowContext(c.ctx, c.sql.claimOne,
+			claim.Consumer, claim.MessageID, string(c.state), query.BytesOrNull(claim.Fingerprint),
+		).Scan(&at)
+
 		switch {
 		case err == nil:
 			c.claimed[i] = yekbar.Claimed{Fresh: true, At: at.Time}
 		case errors.Is(err, sql.ErrNoRows):
+			// The claim exists already, so the message is a duplicate.
 			c.claimed[i], err = c.readExisting(claim)
 		}
 		if err != nil {
@@ -152,13 +164,19 @@ func cannotCompileSQLite(raw driver.Conn, query string, err error) bool {
 	if !dberr.IsSQLiteError(err) {
 		return false
 	}
+
 	for i, statement := range sqlscan.Statements(SQLite.schema(), query) {
-		s, again := raw.Prepare(statement.Text)
-		if again == nil {
-			again = s.Close()
+		s, compileErr := raw.Prepare(statement.Text)
+		if compileErr == nil {
+			compileErr = s.Close()
 		}
-		// A later statement may only lack a table that the failed one should have made.
-		if dberr.IsSQLiteError(again) && (i == 0 || again.Error() == err.Error()) {
+		if !dberr.IsSQLiteError(compileErr) {
+			continue
+		}
+
+		// A later statement may only lack a table that the failed statement should have made. So
+		// it counts only if it fails with the same error.
+		if i == 0 || compileErr.Error() == err.Error() {
 			return true
 		}
 	}

@@ -29,6 +29,7 @@ func newStatements(d Dialect, n schema.Names) statements {
 		results: n.Table(d.schema(), schema.Results),
 		held:    n.Table(d.schema(), schema.HeldMessages),
 	}
+
 	key := s.Rebind("consumer_name = ? AND message_id = ?")
 	s.readClaim = query.Clauses(
 		"SELECT p.state, p.fingerprint, "+s.Micros("p.processed_at")+", "+s.Bytes("r.result"),
@@ -46,9 +47,12 @@ func newStatements(d Dialect, n schema.Names) statements {
 		s.Rebind("VALUES (?, ?, ?)"),
 		s.OnConflict("consumer_name, message_id")+"result = "+s.NewValue("result"),
 	)
+
 	switch d {
 	case PostgreSQL:
-		s.claimOne, s.readOne, s.claimMany = claimOneTextPostgreSQL(s), readOneTextPostgreSQL(s), claimManyTextPostgreSQL(s)
+		s.claimOne = claimOneTextPostgreSQL(s)
+		s.readOne = readOneTextPostgreSQL(s)
+		s.claimMany = claimManyTextPostgreSQL(s)
 		s.raiseVersions = n.RaiseVersionsSQL()
 	case SQLite:
 		s.claimOne = claimOneTextSQLite(s)

@@ -30,7 +30,7 @@ func (t *transaction) commitUnguarded() error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.ctx), commitTimeout)
 		defer cancel()
 		if _, err := t.tx.ExecContext(ctx, proofOfXID(t.xid)); err != nil {
-			t.unproven = true
+			t.proofFailed = true
 			return err
 		}
 	}

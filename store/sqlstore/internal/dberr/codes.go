@@ -44,7 +44,7 @@ const (
 // SQLite's result codes. The low byte of an extended code is the primary one.
 const (
 	sqliteError           = 1
-	SQLiteBusy            = 5
+	sqliteBusy            = 5
 	sqliteReadOnly        = 8
 	sqliteFull            = 13
 	sqliteConstraint      = 19
@@ -72,6 +72,7 @@ func OwnTableMissing(err error) bool {
 			"42804", // datatype_mismatch
 		}, state)
 	}
+
 	if number, ok := sqlerror.Number(err); ok {
 		return slices.Contains([]uint16{
 			1054, // ER_BAD_FIELD_ERROR
@@ -79,7 +80,8 @@ func OwnTableMissing(err error) bool {
 			1932, // ER_NO_SUCH_TABLE_IN_ENGINE
 		}, number)
 	}
-	// The store's texts are right, so only the table can be the reason.
+
+	// SQLite has only a general code. But the store's SQL is right, so only the table can be the reason.
 	code, ok := sqlerror.Code(err)
 	return ok && code&0xff == sqliteError
 }
@@ -89,18 +91,23 @@ func OwnTableMissing(err error) bool {
 // neither as done nor as failed.
 func CommitRefused(err error) bool {
 	if state, ok := sqlerror.State(err); ok {
-		// FATAL errors (57P01 and the like) can come after the commit. 40003 is
-		// statement_completion_unknown.
-		return state != "40003" && slices.ContainsFunc([]string{"0A", "22", "23", "25", "27", "40", "42", "44", "54", "55", "P0"},
-			func(class string) bool { return strings.HasPrefix(state, class) })
+		if state == "40003" { // statement_completion_unknown
+			return false
+		}
+
+		// The list has no FATAL errors, such as 57P01, because these can come after the commit.
+		refusals := []string{"0A", "22", "23", "25", "27", "40", "42", "44", "54", "55", "P0"}
+		return slices.ContainsFunc(refusals, func(class string) bool { return strings.HasPrefix(state, class) })
 	}
+
 	if number, ok := sqlerror.Number(err); ok {
-		return slices.Contains([]uint16{changedSinceLastRead, lockWaitTimeout, deadlock, preventedByOption, inReadOnlyTx, inReadOnlyMode}, number) ||
-			sqlerror.TooLongForVitess(err)
+		refusals := []uint16{changedSinceLastRead, lockWaitTimeout, deadlock, preventedByOption, inReadOnlyTx, inReadOnlyMode}
+		return slices.Contains(refusals, number) || sqlerror.TooLongForVitess(err)
 	}
+
 	if code, ok := sqlerror.Code(err); ok {
 		// The transaction is still open after these.
-		return slices.Contains([]int{SQLiteBusy, sqliteReadOnly, sqliteFull, sqliteConstraint}, code&0xff)
+		return slices.Contains([]int{sqliteBusy, sqliteReadOnly, sqliteFull, sqliteConstraint}, code&0xff)
 	}
 	return false
 }
@@ -112,6 +119,7 @@ func WriteRefused(err error) bool {
 	if state, ok := sqlerror.State(err); ok {
 		return state == readOnlyTransaction
 	}
+
 	if number, ok := sqlerror.Number(err); ok {
 		return slices.Contains([]uint16{preventedByOption, inReadOnlyTx, inReadOnlyMode}, number)
 	}
@@ -119,6 +127,7 @@ func WriteRefused(err error) bool {
 	return ok && code == sqliteReadOnlyDBMoved
 }
 
+// IsDuplicateKey reports whether MariaDB or MySQL has refused a row because of a unique key.
 func IsDuplicateKey(err error) bool {
 	number, ok := sqlerror.Number(err)
 	return ok && number == duplicateKey
@@ -138,4 +147,10 @@ func AlreadyMigrated(err error) bool {
 func IsSQLiteError(err error) bool {
 	code, ok := sqlerror.Code(err)
 	return ok && code == sqliteError
+}
+
+// IsSQLiteBusy reports whether another connection has SQLite's lock.
+func IsSQLiteBusy(err error) bool {
+	code, ok := sqlerror.Code(err)
+	return ok && code&0xff == sqliteBusy
 }

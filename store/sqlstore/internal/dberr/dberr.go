@@ -25,16 +25,16 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/drivercall"
 )
 
-// Classify returns yekbar.ErrTransient, ErrUnavailable or ErrEnvironment, or
-// nil if the message is to blame or the cause is unknown. It decides by the
-// error's type and code, never by its text. The codes and their classes are in
-// classify.go of the package schema. custom is Config.Classify.
-// driverConn is the driver's connection, or nil. A lost connection is an
-// outage, unless a context ended it.
+// Classify returns yekbar.ErrTransient, ErrUnavailable or ErrEnvironment. It returns nil if the
+// message is to blame, or if the cause is unknown. It decides by the error's type and code, never
+// by its text. The codes and their classes are in classify.go of the package schema.
+//
+// custom is sqlstore's Config.Classify, and driverConn is the driver's connection. Both may be nil.
 func Classify(custom func(error) error, driverConn any, err error) error {
 	if err == nil || errors.Is(err, sqlscan.ErrOpenRows) {
 		return nil
 	}
+
 	if custom != nil {
 		if class := custom(err); class != nil {
 			return class
@@ -43,17 +43,30 @@ func Classify(custom func(error) error, driverConn any, err error) error {
 	if class, ok := sqlerror.FromServer(err); ok {
 		return class
 	}
-	var netErr net.Error
-	switch {
-	case FromContext(err):
+
+	// A lost connection is an outage, unless a context has ended it.
+	if FromContext(err) {
 		return nil
-	case errors.Is(err, driver.ErrBadConn), errors.Is(err, sql.ErrConnDone), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF),
-		errors.Is(err, net.ErrClosed), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE), errors.As(err, &netErr):
+	}
+	if isConnectionError(err) {
 		return yekbar.ErrUnavailable
-	case driverConn != nil && !drivercall.IsAlive(driverConn):
+	}
+	if driverConn != nil && !drivercall.IsAlive(driverConn) {
 		return yekbar.ErrUnavailable
 	}
 	return nil
+}
+
+func isConnectionError(err error) bool {
+	var netErr net.Error
+	return errors.Is(err, driver.ErrBadConn) ||
+		errors.Is(err, sql.ErrConnDone) ||
+		errors.Is(err, io.EOF) ||
+		errors.Is(err, io.ErrUnexpectedEOF) ||
+		errors.Is(err, net.ErrClosed) ||
+		errors.Is(err, syscall.ECONNRESET) ||
+		errors.Is(err, syscall.EPIPE) ||
+		errors.As(err, &netErr)
 }
 
 // With wraps target into err, unless err wraps it already.
@@ -86,6 +99,7 @@ func OfContext(ctx context.Context) error {
 	return nil
 }
 
+// FromContext reports whether err comes from the end of a context.
 func FromContext(err error) bool {
 	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
