@@ -43,7 +43,7 @@ func (c *guardConn) setUpGalera(ctx context.Context) error {
 	return err
 }
 
-// A galeraSession is what the guard knows about Galera on one connection.
+// A galeraSession describes one connection's relation to a Galera cluster.
 type galeraSession struct {
 	known   bool // setUpGalera has run
 	node    bool // the server is a node of a cluster

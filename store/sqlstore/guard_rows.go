@@ -50,6 +50,7 @@ func (r *guardRows) Close() error {
 		return nil
 	}
 	r.closed = true
+
 	err := r.note(r.Rows.Close())
 	if r.guard != nil {
 		r.guard.reading = nil
@@ -62,11 +63,14 @@ func (r *guardRows) Close() error {
 
 // note tells the guard about an error, and returns it.
 func (r *guardRows) note(err error) error {
-	switch {
-	case err == nil || err == io.EOF || r.guard == nil: //nolint:errorlint // database/sql compares it by identity, too
-	case r.abandoned():
+	failed := err != nil && err != io.EOF //nolint:errorlint // database/sql compares it by identity, too
+	if !failed || r.guard == nil {
+		return err
+	}
+
+	if r.abandoned() {
 		r.guard.noteFailure(r.query, abandonedError{sqlscan.OpenRows(r.openedAt[:])})
-	default:
+	} else {
 		r.guard.noteFailure(r.query, err)
 	}
 	return err

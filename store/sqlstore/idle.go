@@ -39,14 +39,24 @@ type customBeginner interface{ BeginWith(text string) }
 // limitUnguarded comes before the driver's own BEGIN. It returns a statement that must follow
 // BEGIN, or "".
 func (t *transaction) limitUnguarded() (after string, err error) {
-	var f flavor
-	if t.guard == nil && t.store.dialect == MariaDB {
-		f, err = t.store.flavorOver(t.ctx, t.conn)
+	if t.guard != nil {
+		return "", nil
 	}
+
+	if t.store.dialect == MariaDB {
+		f, err := t.store.flavorOver(t.ctx, t.conn)
+		if err != nil {
+			return "", err
+		}
+		if f.vitess != nil {
+			return "", t.limitUnguardedVitess()
+		}
+	}
+	if t.idle == 0 {
+		return "", nil
+	}
+
 	switch {
-	case f.vitess != nil:
-		err = t.limitUnguardedVitess()
-	case err != nil || t.guard != nil || t.idle == 0:
 	case t.store.dialect == MariaDB:
 		t.restore = sqltext.RestoreIdle
 		_, err = t.conn.ExecContext(t.ctx, "SET "+sqltext.LimitIdle(t.idle))
@@ -66,10 +76,14 @@ func (t *transaction) limitUnguarded() (after string, err error) {
 // sendEnd sends COMMIT or ROLLBACK over a guarded connection. A Galera node may have to replay
 // a transaction at COMMIT, so there it stays a plain statement.
 func (t *transaction) sendEnd(ctx context.Context, text string) error {
-	if f := t.info.mariaDB.flavor; t.restore == "" || !f.mariadb || f.galera {
+	f := t.info.mariaDB.flavor
+	alsoRestores := t.restore != "" && f.mariadb && !f.galera
+	if !alsoRestores {
 		return t.guard.conn.exec(ctx, text)
 	}
-	err := t.guard.conn.exec(ctx, compound([]string{t.restore, text})) // nothing may fail after COMMIT
+
+	// The settings come first in the text, because nothing may fail after COMMIT.
+	err := t.guard.conn.exec(ctx, compound([]string{t.restore, text}))
 	if err == nil {
 		t.restore = ""
 	}

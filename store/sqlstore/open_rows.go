@@ -19,10 +19,12 @@ func (c *guardConn) checkRowsClosed() error {
 	if g == nil || g.reading == nil {
 		return nil
 	}
+
 	rows := g.reading
 	if closed, err := rows.closeIfEmpty(); closed || err != nil {
 		return err
 	}
+
 	rows.end = sqlscan.OpenRows(rows.openedAt[:])
 	g.noteFailure(rows.query, rows.end)
 	return rows.end
@@ -40,6 +42,7 @@ func (r *guardRows) closeIfEmpty() (closed bool, err error) {
 	if r.HasNextResultSet() {
 		return false, nil
 	}
+
 	r.end = io.EOF
 	return true, r.Close()
 }
@@ -61,6 +64,9 @@ func (f *statementError) ofOpenRows() bool { return f != nil && errors.Is(f.err,
 // mayBeOpenRows reports whether a transaction without a guard has failed as it does with open
 // rows. They were the cause if the connection then answers ROLLBACK.
 func (t *transaction) mayBeOpenRows(err error) bool {
-	return t.guard == nil && t.handlerCalled() && t.store.dialect != SQLite && dberr.OfContext(t.ctx) == nil &&
-		(errors.Is(err, driver.ErrBadConn) || sqlscan.ConnBusy(err))
+	unwatchedOnServer := t.guard == nil && t.handlerCalled() && t.store.dialect != SQLite
+	if !unwatchedOnServer || dberr.OfContext(t.ctx) != nil {
+		return false
+	}
+	return errors.Is(err, driver.ErrBadConn) || sqlscan.ConnBusy(err)
 }

@@ -26,6 +26,7 @@ func (t *transaction) commitUnguarded() error {
 	// (*sql.Tx).Commit takes no context. It ends with the transaction's.
 	timer := time.AfterFunc(commitTimeout, t.cancel)
 	defer timer.Stop()
+
 	if t.xid != "" {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.ctx), commitTimeout)
 		defer cancel()
@@ -43,6 +44,7 @@ func (t *transaction) leftUnguarded() *yekbar.BoundaryError {
 	if t.guard != nil || !t.handlerCalled() || t.xid == "" {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.ctx), cleanupTimeout)
 	defer cancel()
 	if _, err := t.tx.ExecContext(ctx, proofOfXID(t.xid)); err != nil && !errors.Is(err, sql.ErrTxDone) {
@@ -50,6 +52,7 @@ func (t *transaction) leftUnguarded() *yekbar.BoundaryError {
 			return b
 		}
 	}
+
 	switch t.xidStatus() {
 	case "committed":
 		return &yekbar.BoundaryError{What: "COMMIT", Escaped: true}
@@ -66,15 +69,18 @@ func (t *transaction) xidStatus() (status string) {
 	if t.xid == "" {
 		return ""
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.ctx), cleanupTimeout)
 	defer cancel()
 	query := "SELECT pg_catalog.pg_xact_status('" + t.xid + "'::pg_catalog.xid8)"
+
 	// The *sql.Tx must be asked first. While it is open, a *sql.Conn that finds
 	// its connection dead waits for the *sql.Tx for ever.
 	err := t.tx.QueryRowContext(ctx, query).Scan(&status)
 	if errors.Is(err, sql.ErrTxDone) {
 		err = t.conn.QueryRowContext(ctx, query).Scan(&status)
 	}
+
 	if state, ok := sqlerror.State(err); ok && state == dberr.InFailedTransaction {
 		return "in progress" // some transaction is open on this connection
 	}
@@ -105,6 +111,7 @@ func (t *transaction) checkUnresolved(claimed []yekbar.Claimed) error {
 	if t.guard != nil || t.store.dialect != PostgreSQL {
 		return nil
 	}
+
 	for i, c := range t.claims {
 		key := [2]string{c.Consumer, c.MessageID}
 		xid, ok := t.store.unresolved.Load(key)
@@ -115,6 +122,7 @@ func (t *transaction) checkUnresolved(claimed []yekbar.Claimed) error {
 			t.store.unresolved.Delete(key)
 			continue
 		}
+
 		// The server forgets the status of old transactions: it is NULL, here
 		// 'unknown'. It has never had an ID above its newest one. Then another
 		// server, which had not received that transaction, has taken over.
@@ -128,10 +136,13 @@ func (t *transaction) checkUnresolved(claimed []yekbar.Claimed) error {
 		if err != nil {
 			return t.store.ownError(t, "", fmt.Errorf("find out how the last attempt of message %q ended: %w", c.MessageID, err))
 		}
-		if status == "aborted" { // the claim is another attempt's
+
+		// If that transaction was rolled back, the claim is another attempt's, and can be trusted.
+		if status == "aborted" {
 			t.store.unresolved.Delete(key)
 			continue
 		}
+
 		boundary := &yekbar.BoundaryError{What: "COMMIT", Escaped: true}
 		if len(t.claims) == 1 {
 			return boundary

@@ -30,7 +30,7 @@ type watermarkCall struct {
 	retention time.Duration
 }
 
-// watermarkCalls is what the calls of one store share.
+// watermarkCalls joins simultaneous calls of Watermark, so that they share one transaction.
 type watermarkCalls struct {
 	gather.Group[watermarkCall, *consumerRow]
 

@@ -27,12 +27,13 @@ type Result struct {
 
 // Text inspects a text of SQL. On Vitess, also call [Result.AddVitess].
 func Text(d schema.Dialect, query string) Result {
-	ss := sqlscan.Statements(d, query)
-	if len(ss) == 0 {
+	statements := sqlscan.Statements(d, query)
+	if len(statements) == 0 {
 		return Result{What: "(empty)"}
 	}
-	i := Result{statements: ss, What: ss[0].What(), NeedsFence: d == schema.MariaDB && len(ss) > 1}
-	for _, s := range ss {
+
+	i := Result{statements: statements, What: statements[0].What(), NeedsFence: d == schema.MariaDB && len(statements) > 1}
+	for _, s := range statements {
 		name := s.Savepoint
 		switch {
 		case s.Kind.Boundary(), d == schema.MariaDB && commitsImplicitly(s):
@@ -53,14 +54,16 @@ func Text(d schema.Dialect, query string) Result {
 			}
 		}
 	}
-	if len(ss) == 1 && ss[0].Kind == sqlscan.RollbackTo {
-		i.RollbackTo = ss[0].Savepoint
+
+	if len(statements) == 1 && statements[0].Kind == sqlscan.RollbackTo {
+		i.RollbackTo = statements[0].Savepoint
 	}
+
 	switch {
-	case len(i.savepoints) == 0:
-	case len(i.savepoints) == len(ss):
+	case len(i.savepoints) == len(statements):
+		// The text only changes savepoints, so it can't end the transaction.
 		i.NeedsFence = false
-	case i.NeedsFence:
+	case len(i.savepoints) > 0 && i.NeedsFence:
 		// RELEASE of the fence would also release the handler's savepoints.
 		i.Problem = "this text has savepoints and other statements: send them one at a time"
 	}
@@ -69,8 +72,8 @@ func Text(d schema.Dialect, query string) Result {
 
 // FirstWords names a text in errors, without its values.
 func FirstWords(d schema.Dialect, query string) string {
-	if ss := sqlscan.Statements(d, query); len(ss) > 0 && len(ss[0].Words) > 0 {
-		return strings.Join(ss[0].Words[:min(2, len(ss[0].Words))], " ")
+	if statements := sqlscan.Statements(d, query); len(statements) > 0 && len(statements[0].Words) > 0 {
+		return strings.Join(statements[0].Words[:min(2, len(statements[0].Words))], " ")
 	}
 	return "(empty)"
 }
@@ -87,6 +90,7 @@ func commitsImplicitly(s sqlscan.Statement) bool {
 		}
 		return ""
 	}
+
 	switch word(0) {
 	case "ALTER", "BACKUP", "CACHE", "CHANGE", "CHECK", "CLONE", "FLUSH", "GRANT", "IMPORT", "INSTALL", "LOCK",
 		"OPTIMIZE", "RENAME", "REPAIR", "RESET", "RESTART", "REVOKE", "SHUTDOWN", "START", "STOP", "TRUNCATE",
