@@ -7,15 +7,27 @@
 //	store := sqlstore.New(db, sqlstore.SQLite, sqlstore.Config{})
 //	err = store.Migrate(ctx)
 //	…
-//	consumer, err := yekbar.NewConsumer("inventory", store, takeStock, yekbar.Config{})
+//	app := service.New(store, service.Config{})
+//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+//	err = app.Run(ctx)
+//
+// Consume, of the package service, is the usual way to run a consumer. If your own code
+// receives the messages, pass the store to yekbar.NewConsumer instead.
 //
 // The store writes a claim, which is a row with the consumer's name and the
-// message's ID, and calls the handler in the same transaction. Handlers get a
-// real *sql.Tx. [DB] makes a *sql.DB of it, for ent, bun, sqlx and code that
-// begins transactions itself. Repositories that are built once reach it with [From].
+// message's ID, and calls the handler in the same transaction.
 //
 // database/sql keeps only two idle connections by default, and a worker then spends most
 // of its time connecting. Call db.SetMaxIdleConns with at least the worker's concurrency.
+//
+// # Reaching the transaction
+//
+// Usually a handler writes through its argument, which is a real *sql.Tx. Otherwise:
+//
+//   - In a repository that is built once and holds the pool, call [From].
+//   - For ent, bun, sqlx and code that begins transactions itself, [DB] makes a *sql.DB of the
+//     handler's transaction.
+//   - Without a message, [Store.InTx] begins a transaction under the same rules.
 //
 // # The guard
 //
