@@ -8,7 +8,6 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
-	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // This file runs the writes of relays, and those that count attempts. Other relays and
@@ -54,7 +53,7 @@ func (s *Store) writeOne(ctx context.Context, row func(*sql.Rows) error, text st
 	t := &transaction{store: s, ctx: ctx, conn: conn}
 	s.endOrphans(t)
 	rows, err := conn.QueryContext(yekbar.Outside(ctx), s.sql.Rebind(text), args...)
-	if err = query.Each(rows, err, row); err != nil {
+	if err = each(rows, err, row); err != nil {
 		err = t.explain(s.ownError(nil, s.sql.TableIn(text), err), s.classifyOutage(ctx, nil, err))
 	}
 	readOnly := t.isReadOnly(err)

@@ -172,7 +172,7 @@ func (c *claimer) checkVersion(claim yekbar.Claim) error {
 
 	var stored *yekbar.HeldMessage
 	rows, err := c.tx.QueryContext(c.ctx, c.sql.Rebind(c.lockHeldSQL()), claim.Consumer, claim.MessageID)
-	err = query.Each(rows, err, func(rows *sql.Rows) (err error) {
+	err = each(rows, err, func(rows *sql.Rows) (err error) {
 		stored, err = scanHeld(rows)
 		return err
 	})

@@ -118,5 +118,5 @@ func unanswered(ctx context.Context, question string, err error) error {
 	case class == nil:
 		class = yekbar.ErrEnvironment
 	}
-	return fmt.Errorf("sqlstore: ask Vitess for %s: %w", question, dberr.With(dberr.OfContext(ctx), dberr.With(class, err)))
+	return fmt.Errorf("sqlstore: ask Vitess for %s: %w", question, dberr.With(dberr.ContextErr(ctx), dberr.With(class, err)))
 }

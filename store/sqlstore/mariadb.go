@@ -71,7 +71,7 @@ func (t *transaction) beginMySQL(ctx context.Context, c *guardConn) error {
 			set = append(set, limitLockWait(t.wait))
 			t.lockWaitSet = true
 
-			// The INSERT restores this setting, but a batch of duplicates sends no INSERT.
+			// This setting is restored after the INSERT, but a batch of duplicates sends no INSERT.
 			t.restore += ", " + restoreLockWait
 		}
 	}
@@ -205,7 +205,7 @@ func (c *claimer) insertMariaDB(indices []int) error {
 		insert,
 		"RETURNING consumer_name, message_id, "+c.sql.Micros("processed_at"),
 	))
-	return query.Each(result, err, func(rows *sql.Rows) error {
+	return each(result, err, func(rows *sql.Rows) error {
 		var (
 			key [2]string
 			at  query.Instant
@@ -235,7 +235,7 @@ func (c *claimer) readOldMariaDB(indices []int) (rest []int, err error) {
 			c.sql.from(),
 			"WHERE p.consumer_name = "+query.HexText(consumer)+" AND p.message_id IN ("+strings.Join(ids, ", ")+")",
 		))
-		err = query.Each(rows, err, func(rows *sql.Rows) error {
+		err = each(rows, err, func(rows *sql.Rows) error {
 			var (
 				key [2]string
 				got yekbar.Claimed

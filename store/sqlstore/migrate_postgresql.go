@@ -75,5 +75,5 @@ func (s *Store) stepFailed(ctx context.Context, step *pgsteps.Step, err error) e
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("migration of table %s: %w", step.Table, dberr.With(dberr.OfContext(ctx), dberr.With(s.classifyOutage(ctx, nil, err), err)))
+	return fmt.Errorf("migration of table %s: %w", step.Table, dberr.With(dberr.ContextErr(ctx), dberr.With(s.classifyOutage(ctx, nil, err), err)))
 }

@@ -50,7 +50,7 @@ func (r *guardRows) closeIfEmpty() (closed bool, err error) {
 // abandoned reports whether the rows have outlived their context, as after a deferred cancel
 // or in a batch. The driver then closes the connection.
 func (r *guardRows) abandoned() bool {
-	return r.guard.reading == r && errors.Is(r.ctx.Err(), context.Canceled) && dberr.OfContext(r.guard.ctx) == nil
+	return r.guard.reading == r && errors.Is(r.ctx.Err(), context.Canceled) && dberr.ContextErr(r.guard.ctx) == nil
 }
 
 // An abandonedError is the failure of such rows.
@@ -65,7 +65,7 @@ func (f *statementError) ofOpenRows() bool { return f != nil && errors.Is(f.err,
 // rows. They were the cause if the connection then answers ROLLBACK.
 func (t *transaction) mayBeOpenRows(err error) bool {
 	unwatchedOnServer := t.guard == nil && t.handlerCalled() && t.store.dialect != SQLite
-	if !unwatchedOnServer || dberr.OfContext(t.ctx) != nil {
+	if !unwatchedOnServer || dberr.ContextErr(t.ctx) != nil {
 		return false
 	}
 	return errors.Is(err, driver.ErrBadConn) || sqlscan.ConnBusy(err)

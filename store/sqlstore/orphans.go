@@ -86,7 +86,7 @@ func (s *Store) endOrphans(t *transaction) {
 		}
 		if err := end(private(ctx), o); err != nil {
 			t.orphanErr = fmt.Errorf("the server process of a lost connection may still hold the claim, and could not be ended: %w", err)
-			if refused := dberr.FromServer(err) || errors.Is(err, errUnlisted); !refused || dberr.OfContext(ctx) != nil {
+			if refused := dberr.FromServer(err) || errors.Is(err, errUnlisted); !refused || dberr.ContextErr(ctx) != nil {
 				s.orphans.add(o)
 			}
 		}

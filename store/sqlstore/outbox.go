@@ -145,7 +145,7 @@ func (s *txSession) lockSlots(ctx context.Context, slots []int64) error {
 	table, list := s.store.sql.Table(schema.OutboxLocks), query.Numbers(slots)
 	locked := 0
 	rows, err := s.tx.QueryContext(private(ctx), "SELECT slot FROM "+table+" WHERE slot IN ("+list+") ORDER BY slot FOR UPDATE")
-	err = query.Each(rows, err, func(*sql.Rows) error {
+	err = each(rows, err, func(*sql.Rows) error {
 		locked++
 		return nil
 	})
@@ -161,5 +161,5 @@ func (s *txSession) lockSlots(ctx context.Context, slots []int64) error {
 
 func (s *txSession) drain(ctx context.Context, text string, args ...any) error {
 	rows, err := s.tx.QueryContext(private(ctx), text, args...)
-	return query.Each(rows, err, func(*sql.Rows) error { return nil })
+	return each(rows, err, func(*sql.Rows) error { return nil })
 }

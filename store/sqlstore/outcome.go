@@ -67,7 +67,7 @@ func (t *transaction) rollbackReason(commit bool, err error, ctxEnded bool, clos
 	// Nobody has returned an error. But the time may be over, or the handler may have ignored a
 	// failed statement.
 	switch {
-	case ctxEnded || dberr.OfContext(t.ctx) != nil:
+	case ctxEnded || dberr.ContextErr(t.ctx) != nil:
 		return fmt.Errorf("sqlstore: %w", t.explain(errors.New("rolled back, because the context ended"), nil))
 	case failure != nil && commit:
 		return fmt.Errorf("%w: %w", yekbar.ErrRolledBack, failure)
@@ -81,7 +81,7 @@ func (t *transaction) rollbackReason(commit bool, err error, ctxEnded bool, clos
 // ended.
 func (t *transaction) explain(err, class error) error {
 	err = dberr.With(class, err)
-	if ctxErr := dberr.OfContext(t.ctx); ctxErr != nil {
+	if ctxErr := dberr.ContextErr(t.ctx); ctxErr != nil {
 		err = dberr.With(ctxErr, err)
 	}
 	return err
@@ -161,7 +161,7 @@ func (t *transaction) hasNoOtherReason(f *statementError, err error) bool {
 	if f.ofOpenRows() || dberr.FromServer(err) {
 		return false
 	}
-	return dberr.OfContext(t.ctx) == nil && !dberr.FromContext(err)
+	return dberr.ContextErr(t.ctx) == nil && !dberr.IsContextError(err)
 }
 
 // waitedForSecondConn returns a *yekbar.BusyError if a handler failed because it waited for a
@@ -177,7 +177,7 @@ func (t *transaction) waitedForSecondConn(failure *statementError, err error) er
 		return &yekbar.BusyError{Handler: true}
 	}
 
-	timedOut := dberr.FromContext(err) || errors.Is(err, yekbar.ErrTimeout) || dberr.OfContext(t.ctx) != nil
+	timedOut := dberr.IsContextError(err) || errors.Is(err, yekbar.ErrTimeout) || dberr.ContextErr(t.ctx) != nil
 	if !timedOut {
 		return nil
 	}

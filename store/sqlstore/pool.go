@@ -75,10 +75,10 @@ func (s *Store) connectError(ctx context.Context, err error) error {
 	if class == nil && !dberr.FromServer(err) {
 		class = yekbar.ErrUnavailable
 	}
-	if busy := s.exhausted(); busy != nil && dberr.OfContext(ctx) != nil {
+	if busy := s.exhausted(); busy != nil && dberr.ContextErr(ctx) != nil {
 		class = busy
 	}
-	return sqlerror.StoreErrorf("no connection: %w", dberr.With(dberr.OfContext(ctx), dberr.With(class, err)))
+	return sqlerror.StoreErrorf("no connection: %w", dberr.With(dberr.ContextErr(ctx), dberr.With(class, err)))
 }
 
 // giveBack returns a connection to the pool. (*sql.Conn).Close has no other error

@@ -49,8 +49,8 @@ func (s *Store) AwaitStandby(ctx context.Context, claims []yekbar.Claim) error {
 		") locked",
 	), claims[0].Consumer, string(list))
 	switch {
-	case dberr.OfContext(ctx) != nil: // even without an error: the server reports a cancelled wait as a success
-		return fmt.Errorf("sqlstore: %w: the message has a claim, but the server has not confirmed in time that a synchronous standby has it too; run yekbar doctor: %w", yekbar.ErrUnavailable, dberr.OfContext(ctx))
+	case dberr.ContextErr(ctx) != nil: // even without an error: the server reports a cancelled wait as a success
+		return fmt.Errorf("sqlstore: %w: the message has a claim, but the server has not confirmed in time that a synchronous standby has it too; run yekbar doctor: %w", yekbar.ErrUnavailable, dberr.ContextErr(ctx))
 	case err != nil:
 		return fmt.Errorf("sqlstore: wait for the synchronous standby: %w", dberr.With(s.classifyOutage(ctx, nil, err), err))
 	case has && locked < len(claims): // perhaps this server was the standby a moment ago

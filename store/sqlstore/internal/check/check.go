@@ -8,6 +8,7 @@ package check
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -69,25 +70,31 @@ func (c *Checker) problem(class error, format string, args ...any) {
 
 // find calls row for each row of a query.
 func (c *Checker) find(what string, row func(*sql.Rows) error, text string, args ...any) error {
-	rows, err := c.conn.QueryContext(c.ctx, text, args...)
-	if err = query.Each(rows, err, row); err != nil {
+	if err := c.read(row, text, args...); err != nil {
 		return c.failed(what, err)
 	}
 	return nil
 }
 
 // list returns the first column of a query.
-func (c *Checker) list(text string, args ...any) (list []string, err error) {
+func (c *Checker) list(text string, args ...any) ([]string, error) {
+	return query.Column[string](c.read, text, args...)
+}
+
+// read is a query.Func over the connection. It returns the driver's errors as they are.
+func (c *Checker) read(row func(*sql.Rows) error, text string, args ...any) error {
 	rows, err := c.conn.QueryContext(c.ctx, text, args...)
-	err = query.Each(rows, err, func(rows *sql.Rows) error {
-		var v string
-		if err := rows.Scan(&v); err != nil {
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+
+	for rows.Next() {
+		if err := row(rows); err != nil {
 			return err
 		}
-		list = append(list, v)
-		return nil
-	})
-	return list, err
+	}
+	return errors.Join(rows.Err(), rows.Close())
 }
 
 // A trait is something that the claims' table must have, such as the types of its key.

@@ -45,7 +45,7 @@ func Classify(custom func(error) error, driverConn any, err error) error {
 	}
 
 	// A lost connection is an outage, unless a context has ended it.
-	if FromContext(err) {
+	if IsContextError(err) {
 		return nil
 	}
 	if isConnectionError(err) {
@@ -86,10 +86,10 @@ func FromServer(err error) bool {
 	return ok
 }
 
-// OfContext returns ctx.Err(). It also returns an error when the deadline has
+// ContextErr returns ctx.Err(). It also returns an error when the deadline has
 // passed and ctx.Err() is still nil: drivers and the package net have timers of
 // their own, which can be earlier.
-func OfContext(ctx context.Context) error {
+func ContextErr(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func OfContext(ctx context.Context) error {
 	return nil
 }
 
-// FromContext reports whether err comes from the end of a context.
-func FromContext(err error) bool {
+// IsContextError reports whether err comes from the end of a context.
+func IsContextError(err error) bool {
 	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
