@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/records/losses"
 )
@@ -28,8 +27,9 @@ func missingFrom(ctx context.Context, consumer string, p broker.Positioner, from
 	return all, err
 }
 
-// findMissing returns what is missing from the saved positions on, and from those that a person
-// has chosen. Only the first kind raises an alarm: the database has the earlier messages.
+// findMissing returns the messages that the broker has removed, from the saved positions on, and
+// from the positions that a person has chosen. Only messages after the saved positions raise an
+// alarm, because the consumer has handled the earlier messages.
 func findMissing(ctx context.Context, consumer string, p broker.Positioner, saved, chosen map[string]string) (losses.Records, error) {
 	all, err := missingFrom(ctx, consumer, p, saved)
 	if err != nil {
@@ -46,6 +46,7 @@ func findMissing(ctx context.Context, consumer string, p broker.Positioner, save
 	return all, err
 }
 
+// storeMissing records the losses, because some brokers show a worker no gap after a rewind.
 func (o *Operator) storeMissing(ctx context.Context, missing losses.Records) error {
 	if len(missing) == 0 {
 		return nil
@@ -69,29 +70,10 @@ func (o *Operator) describeMissing(ctx context.Context, missing losses.Records) 
 	return newLosses(missing), err
 }
 
-// nameMissing adds the missing messages to the plan of a rewind. The plan also stores them,
-// because some brokers show a worker no gap after a rewind.
-func (o *Operator) nameMissing(ctx context.Context, p *Plan[Rewound], saved map[string]string, w RewindOptions) error {
-	missing, err := findMissing(ctx, p.result.Consumer, w.Broker, saved, w.To)
-	if err != nil {
-		return err
-	}
-
-	rewind := p.apply
-	p.apply = func(ctx context.Context, r *Rewound, by yekbar.Actor) error {
-		if err := rewind(ctx, r, by); err != nil {
-			return err
-		}
-		return o.storeMissing(ctx, missing)
-	}
-	p.result.Missing, err = o.describeMissing(ctx, missing)
-	return err
-}
-
-// missingAtBegin returns what the brokers can't deliver again.
+// missingAtBegin returns the messages that the brokers can't deliver again.
 func (x *recoverer) missingAtBegin(ctx context.Context) (all losses.Records, err error) {
 	for _, c := range x.readers {
-		missing, err := findMissing(ctx, c.Name, c.positioner, c.saved, x.To[c.Name])
+		missing, err := findMissing(ctx, c.Name, c.positioner, c.saved, x.options.To[c.Name])
 		if err != nil {
 			return nil, err
 		}
@@ -100,17 +82,22 @@ func (x *recoverer) missingAtBegin(ctx context.Context) (all losses.Records, err
 	return all, nil
 }
 
-// missingAtEnd returns the losses that no person has confirmed. Those without an alarm count only
-// if they were found during the recovery.
+// missingAtEnd returns the losses that no person has confirmed. A loss that raises no alarm counts
+// only if it was found during the recovery.
 func (x *recoverer) missingAtEnd(ctx context.Context) ([]Loss, error) {
 	stored, err := losses.Read(ctx, x.store)
 
 	var missing losses.Records
 	for _, r := range stored {
-		// An uncertain loss is stored by each run of the first part, and a worker may have proved it.
-		repeated := slices.ContainsFunc(missing, func(other losses.Record) bool { return other.String() == r.String() })
-		superseded := r.Confirmed || (r.Uncertain && (repeated || stored.Cover(r)))
-		if r.Open() || (!r.At.Before(x.state.Began) && !superseded) {
+		// Each run of the first part stores an uncertain loss again. A worker may also have
+		// proved the loss since, and then its record covers the uncertain one.
+		repeated := slices.ContainsFunc(missing, func(other losses.Record) bool {
+			return other.String() == r.String()
+		})
+		redundant := r.Uncertain && (repeated || stored.Cover(r))
+
+		isNew := !r.At.Before(x.state.Began) && !r.Confirmed && !redundant
+		if r.Open() || isNew {
 			missing = append(missing, r)
 		}
 	}

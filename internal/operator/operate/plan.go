@@ -8,7 +8,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-// A Plan is a change that has been checked, but not made. R is its result.
+// A Plan is a change that has been checked, but not made. R is the type of its result, and is or
+// embeds a [Change].
 //
 // Its methods are safe for concurrent use. The results share maps and slices with the
 // plan, so copy them before you sort or change them.
@@ -19,35 +20,51 @@ type Plan[R any] struct {
 	// "discard 2 messages of inventory".
 	Question string
 
-	result R // as far as it is known beforehand; it is or embeds a Change
-	// preview and apply complete a copy of the result. preview may be nil.
+	// NewPlan explains these fields.
+	result  R
 	preview func(ctx context.Context, r *R) error
 	apply   func(ctx context.Context, r *R, by yekbar.Actor) error
 }
 
+// NewPlan returns a plan. result has everything that is known before the change. preview and
+// apply each get a copy of it, and fill in the rest. preview may be nil.
+func NewPlan[R any](result R, preview func(context.Context, *R) error, apply func(context.Context, *R, yekbar.Actor) error) *Plan[R] {
+	return &Plan[R]{result: result, preview: preview, apply: apply}
+}
+
 // Preview returns the result that Apply is expected to have. It changes nothing.
-func (p *Plan[R]) Preview(ctx context.Context, by yekbar.Actor) (r R, err error) {
-	r = p.signed(by)
-	if p.preview != nil {
-		err = p.preview(ctx, &r)
+func (p *Plan[R]) Preview(ctx context.Context, by yekbar.Actor) (R, error) {
+	r := p.resultFor(by)
+	if p.preview == nil {
+		return r, nil
 	}
+
+	err := p.preview(ctx, &r)
 	return r, err
 }
 
-// Apply makes the change, and records it in the audit log. It skips a message that has
-// changed since the plan was made; a restore takes back the newest discarded copy. After
-// an error, a [Changes] lists the messages that were changed before it.
-func (p *Plan[R]) Apply(ctx context.Context, by yekbar.Actor) (r R, err error) {
-	r, err = p.signed(by), by.Validate()
-	if err == nil {
-		err = p.apply(ctx, &r, by)
+// Apply makes the change, and records it in the audit log.
+//
+// It skips a message that has changed since the plan was made. A plan that restores a discarded
+// message takes back the newest copy. After an error, a [Changes] lists the messages that were
+// changed before the error.
+func (p *Plan[R]) Apply(ctx context.Context, by yekbar.Actor) (R, error) {
+	r := p.resultFor(by)
+	if err := by.Validate(); err != nil {
+		return r, err
 	}
+
+	err := p.apply(ctx, &r, by)
 	return r, err
 }
 
-func (p *Plan[R]) signed(by yekbar.Actor) R {
+// resultFor returns a copy of the result, with the name and the reason of the person who acts.
+func (p *Plan[R]) resultFor(by yekbar.Actor) R {
 	r := p.result
-	any(&r).(interface{ sign(yekbar.Actor) }).sign(by)
+
+	// Every result has this method, because it is or embeds a Change.
+	change := any(&r).(interface{ setActor(yekbar.Actor) })
+	change.setActor(by)
 	return r
 }
 
@@ -64,13 +81,19 @@ type Change struct {
 	Outcome string `json:"-"`
 }
 
-func (c *Change) sign(by yekbar.Actor) { c.By, c.Reason = by.Name, by.Reason }
+func (c *Change) setActor(by yekbar.Actor) {
+	c.By = by.Name
+	c.Reason = by.Reason
+}
 
+// warn adds a warning. It copies the list first, because the results of a plan share it.
 func (c *Change) warn(format string, args ...any) {
 	c.Warnings = append(slices.Clip(c.Warnings), fmt.Sprintf(format, args...))
 }
 
 // planOne returns a plan whose result is known beforehand.
 func planOne(c Change, do func(context.Context, yekbar.Actor) error) *Plan[Change] {
-	return &Plan[Change]{result: c, apply: func(ctx context.Context, _ *Change, by yekbar.Actor) error { return do(ctx, by) }}
+	return NewPlan(c, nil, func(ctx context.Context, _ *Change, by yekbar.Actor) error {
+		return do(ctx, by)
+	})
 }

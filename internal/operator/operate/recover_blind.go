@@ -10,18 +10,18 @@ import (
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
-// This file waits for brokers that don't show their backlog, such as RabbitMQ. It goes by what
-// their consumers do.
+// Some brokers, such as RabbitMQ, don't show their backlog. This file waits for such a hidden
+// backlog by watching its consumers: the calls that they plan, and the figures that they report.
 
 const (
-	// blindSilence is how long no call must be planned, unless the workers have caught up.
-	blindSilence = 5 * time.Second
-	// blindPasses limits how often the finish waits for these brokers.
-	blindPasses = 3
+	// hiddenSilence is the time without a new call after which a hidden backlog counts as gone.
+	hiddenSilence = 5 * time.Second
+	// maxHiddenPasses limits how often the finish waits for hidden backlogs.
+	maxHiddenPasses = 3
 )
 
-// blind returns the consumers whose brokers don't show their backlog.
-func (x *recoverer) blind() (names []string) {
+// withHiddenBacklog returns the consumers whose brokers don't show their backlog.
+func (x *recoverer) withHiddenBacklog() (names []string) {
 	for _, c := range x.readers {
 		if _, ok := c.source.(backlogger); !ok {
 			names = append(names, c.Name)
@@ -30,10 +30,13 @@ func (x *recoverer) blind() (names []string) {
 	return names
 }
 
-// whyBlindStands says why a consumer doesn't work on a backlog that nobody can see, or returns "".
-func (x *recoverer) whyBlindStands(c yekbar.ConsumerStatus) string {
+// whyHiddenIsStuck says why a consumer doesn't work on its hidden backlog, or returns "".
+func (x *recoverer) whyHiddenIsStuck(c yekbar.ConsumerStatus) string {
+	if !slices.Contains(x.withHiddenBacklog(), c.Name) || slices.Contains(x.options.NoRewind, c.Name) {
+		return ""
+	}
+
 	switch {
-	case !slices.Contains(x.blind(), c.Name) || slices.Contains(x.NoRewind, c.Name):
 	case c.Paused:
 		return "is paused"
 	case c.SeenAt.Before(x.state.Began):
@@ -42,79 +45,91 @@ func (x *recoverer) whyBlindStands(c yekbar.ConsumerStatus) string {
 	return ""
 }
 
-// awaitBlind returns when no more calls are planned, or when the workers have caught up.
-func (b *backlog) awaitBlind(ctx context.Context) error {
+// awaitHidden returns when no more calls are planned, or when the workers have caught up.
+func (b *backlog) awaitHidden(ctx context.Context) error {
 	since, err := b.Now(ctx)
 	if err != nil {
 		return err
 	}
 
 	newest := map[string]int64{}
-	for lastCall := time.Now(); time.Since(lastCall) < blindSilence; {
-		left, err := b.newCalls(ctx, newest)
+	lastCall := time.Now()
+	for time.Since(lastCall) < hiddenSilence {
+		growing, err := b.newCalls(ctx, newest)
 		if err != nil {
 			return err
 		}
-		if len(left) > 0 {
+
+		// Under traffic, new calls never stop. Then the workers' figures must end the wait.
+		if len(growing) > 0 {
 			if b.caughtUp(ctx, since) {
 				return nil
 			}
 			lastCall = time.Now()
 		}
-		if err := b.pause(ctx, left); err != nil {
+
+		if err := b.reportAndSleep(ctx, growing); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// newCalls names the paused effects that have got calls since the last look. It updates newest,
-// which has the position of each one's newest call.
-func (b *backlog) newCalls(ctx context.Context, newest map[string]int64) (left []string, err error) {
+// newCalls describes the unmarked effects that have got calls since the last check. It updates
+// newest, which has the position of each effect's newest call.
+func (b *backlog) newCalls(ctx context.Context, newest map[string]int64) (growing []string, err error) {
 	all, err := b.store.Consumers(ctx)
+	if err != nil {
+		return nil, err
+	}
+
 	for _, c := range all {
 		if !IsEffect(c) || slices.Contains(b.state.Marked, c.Name) {
 			continue
 		}
+
 		position, err := b.newestHeld(ctx, yekbar.HeldFilter{Consumer: c.Name})
 		if err != nil {
 			return nil, err
 		}
-		if before, looked := newest[c.Name]; looked && position > before {
-			left = append(left, words.ShellQuote(c.Name)+" still gets new calls")
+		if before, checked := newest[c.Name]; checked && position > before {
+			growing = append(growing, words.ShellQuote(c.Name)+" still gets new calls")
 		}
 		newest[c.Name] = position
 	}
-	return left, err
+	return growing, nil
 }
 
 // caughtUp reports whether the figures of all workers show that no message from before a time waits.
 func (b *backlog) caughtUp(ctx context.Context, since time.Time) bool {
 	a, err := b.Activity(ctx, 5*time.Minute)
-	if err != nil { // without figures, only silence tells
+	if err != nil {
+		// Without figures, the wait ends only when no more calls are planned.
 		return false
 	}
 
-	for _, name := range b.blind() {
+	for _, name := range b.withHiddenBacklog() {
 		s := a.Consumers[name]
 		if s == nil || s.Running == 0 {
 			return false
 		}
-		if slices.ContainsFunc(s.Workers, func(w Worker) bool { return w.Runs() && !w.caughtUp(since) }) {
+		if slices.ContainsFunc(s.Workers, func(w Worker) bool { return w.Runs() && !w.CaughtUp(since) }) {
 			return false
 		}
 	}
 	return true
 }
 
-// caughtUp goes by the age of the worker's messages. If the broker tells none, the worker must
-// have been without a message for most of a whole period of its figures.
-func (w Worker) caughtUp(since time.Time) bool {
-	switch {
-	case w.State != WorkerRunning || len(w.Problems) > 0:
+// CaughtUp reports whether the worker's figures show that no message from before a time waits.
+func (w Worker) CaughtUp(since time.Time) bool {
+	if w.State != WorkerRunning || len(w.Problems) > 0 {
 		return false
-	case w.HasLag:
+	}
+	if w.HasLag {
 		return w.SeenAt.Add(-w.Lag).After(since)
 	}
+
+	// The broker doesn't tell the age of its messages. So the worker must have been without a
+	// message for most of a whole period of its figures.
 	return w.mostlyIdle && w.SeenAt.Add(-minutes.Every).After(since)
 }

@@ -14,9 +14,6 @@ import (
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
-// A worker can't tell a restore from a skipped offset, or from a database that a developer has
-// dropped. Only a person can. This file has that person's answer.
-
 // NothingRestored is the result of PlanNothingRestored.
 type NothingRestored struct {
 	Change
@@ -28,16 +25,18 @@ type NothingRestored struct {
 	Resumed []string `json:"resumed,omitempty"`
 }
 
-// A clearing has the pauses that PlanNothingRestored has found.
-type clearing struct {
+// A falseAlarm finds and ends the alarms of workers, and the pauses that came with them.
+type falseAlarm struct {
 	*Operator
 	pauseAll recovery.State
 	paused   []string // the effects that an alarm has paused
 }
 
-// PlanNothingRestored ends the alarm of a restore that has not happened. It accepts the gaps that
-// workers have found, and resumes the effects. It changes no claim and no broker, and workers
-// still notice a later restore.
+// PlanNothingRestored ends the alarm of a restore that has not happened. A worker can't tell a
+// restore from a skipped offset, or from a database that a developer has dropped. Only a person can.
+//
+// The plan accepts the gaps that workers have found: the acknowledged messages without claims. It
+// resumes the effects. It changes no claim and no broker, and workers still notice a later restore.
 func (o *Operator) PlanNothingRestored(ctx context.Context) (*Plan[NothingRestored], error) {
 	state, err := recovery.Recover.Read(ctx, o.store)
 	if err != nil {
@@ -48,8 +47,11 @@ func (o *Operator) PlanNothingRestored(ctx context.Context) (*Plan[NothingRestor
 			words.Safe(state.Entry.By.Name), words.Time(state.Began))
 	}
 
-	x := &clearing{Operator: o}
-	r := NothingRestored{Change: Change{Action: audit.NothingRestored}, Accepted: map[string]settings.Gap{}}
+	x := &falseAlarm{Operator: o}
+	r := NothingRestored{
+		Change:   Change{Action: audit.NothingRestored},
+		Accepted: map[string]settings.Gap{},
+	}
 	if err := x.findAlarms(ctx, &r); err != nil {
 		return nil, err
 	}
@@ -57,26 +59,27 @@ func (o *Operator) PlanNothingRestored(ctx context.Context) (*Plan[NothingRestor
 		return nil, err
 	}
 
-	plan := &Plan[NothingRestored]{result: r, apply: x.apply}
-	plan.preview = func(_ context.Context, r *NothingRestored) error {
+	preview := func(_ context.Context, r *NothingRestored) error {
 		r.DryRun = true
 		return nil
 	}
-	if len(r.Accepted)+len(r.Cleared)+len(x.paused) == 0 {
-		plan.result.warn("there is nothing to clear: no worker has reported missing claims. If a worker now refuses to start, run this command again")
-		plan.apply = func(context.Context, *NothingRestored, yekbar.Actor) error { return nil }
-		return plan, nil
+	lackClaims := distinct(append(sortedKeys(r.Accepted), r.Cleared...))
+	if len(lackClaims) == 0 && len(x.paused) == 0 {
+		r.warn("there is nothing to clear: no worker has reported missing claims. If a worker now refuses to start, run this command again")
+		doNothing := func(context.Context, *NothingRestored, yekbar.Actor) error { return nil }
+		return NewPlan(r, preview, doNothing), nil
 	}
 
+	plan := NewPlan(r, preview, x.apply)
 	plan.Warnings = []string{"if the database was restored after all, its lost messages stay lost, and effects repeat their calls"}
 	plan.Question = "end the alarm"
-	if names := distinct(append(sortedKeys(r.Accepted), r.Cleared...)); len(names) > 0 {
-		plan.Question = "go on without the missing claims of " + words.Quoted(names)
+	if len(lackClaims) > 0 {
+		plan.Question = "go on without the missing claims of " + words.Quoted(lackClaims)
 	}
 	return plan, nil
 }
 
-func (x *clearing) findAlarms(ctx context.Context, r *NothingRestored) error {
+func (x *falseAlarm) findAlarms(ctx context.Context, r *NothingRestored) error {
 	store, err := abilities.Need(x.can.Settings)
 	if err != nil {
 		return err
@@ -98,7 +101,7 @@ func (x *clearing) findAlarms(ctx context.Context, r *NothingRestored) error {
 	return nil
 }
 
-func (x *clearing) findPauses(ctx context.Context, r *NothingRestored) (err error) {
+func (x *falseAlarm) findPauses(ctx context.Context, r *NothingRestored) (err error) {
 	if x.pauseAll, err = recovery.PauseAll.Read(ctx, x.store); err != nil {
 		return err
 	}
@@ -108,7 +111,7 @@ func (x *clearing) findPauses(ctx context.Context, r *NothingRestored) (err erro
 	}
 
 	for _, c := range all {
-		if c.Paused && c.PausedBy == settings.Alarm() {
+		if recovery.PauseOf(c) == recovery.ByAlarm {
 			x.paused = append(x.paused, c.Name)
 		}
 	}
@@ -122,7 +125,7 @@ func (x *clearing) findPauses(ctx context.Context, r *NothingRestored) (err erro
 
 // apply removes each cause before its consequence, because refused workers keep starting
 // meanwhile: a gap raises the alarm, and the alarm pauses effects.
-func (x *clearing) apply(ctx context.Context, r *NothingRestored, by yekbar.Actor) error {
+func (x *falseAlarm) apply(ctx context.Context, r *NothingRestored, by yekbar.Actor) error {
 	detail, err := json.Marshal(r.Accepted)
 	if err != nil {
 		return err
@@ -155,7 +158,7 @@ func (x *clearing) apply(ctx context.Context, r *NothingRestored, by yekbar.Acto
 }
 
 // endPauses resumes the effects, or gives them back to yekbar pause --all.
-func (x *clearing) endPauses(ctx context.Context, by yekbar.Actor) (err error) {
+func (x *falseAlarm) endPauses(ctx context.Context, by yekbar.Actor) (err error) {
 	for _, name := range x.paused {
 		if x.pauseAll.Open() {
 			err = recovery.PauseAll.Pause(ctx, x.store, name, x.pauseAll.Entry.By)
@@ -177,7 +180,8 @@ func (r *Rewound) warnOfAcceptedGap(accepted map[string]string) {
 	}
 }
 
-// forgetGap comes before a rewind. The gap's messages are delivered again, so nobody may accept it.
+// forgetGap removes a worker's note of acknowledged messages without claims, before a rewind. These
+// messages are delivered again, so PlanNothingRestored must not accept the gap any more.
 func (o *Operator) forgetGap(ctx context.Context, consumer string) error {
 	all, _, err := settings.Read(ctx, o.can.Settings)
 	if err != nil || len(all[consumer].Gap.To) == 0 {

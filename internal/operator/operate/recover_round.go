@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/text/offsets"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 	"github.com/yekbar-go/yekbar/outbox"
 )
@@ -25,60 +26,55 @@ type backlogger interface {
 	Backlog(ctx context.Context) (done func(context.Context) (bool, error), err error)
 }
 
-// A round waits in the order in which a message travels: for the outbox, the brokers, and the
-// parked messages. It notes the end of each place when the places before it are done.
+// A round waits for three places, in the order in which a message travels: the outbox, the brokers,
+// and the held messages in the database. For each place it notes an end, and doesn't wait for
+// messages that arrive behind that end.
 type round struct {
 	*backlog
-	outboxEnd  time.Time
-	brokerEnds map[string]func(context.Context) (bool, error) // by consumer
-	heldBefore int64                                          // a position of held messages; 0: not noted yet
+	// outboxEnd is the time of the round's first check.
+	outboxEnd time.Time
+	// brokerEnds has a function for each consumer, which reports whether the end is reached.
+	brokerEnds map[string]func(context.Context) (bool, error)
+	// heldEnd is the position after the newest held message, or 0 if it is not noted yet.
+	heldEnd int64
 }
 
 func (b *backlog) newRound() *round {
 	return &round{backlog: b, brokerEnds: map[string]func(context.Context) (bool, error){}}
 }
 
-// look describes what is left, in all places. It forgets the ends that it has noted too early.
-func (r *round) look(ctx context.Context) (left []string, err error) {
+// remaining describes the messages that the round still waits for, in all places.
+func (r *round) remaining(ctx context.Context) ([]string, error) {
+	var inOutbox []string
 	outboxWaits, err := r.outboxWaits(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if outboxWaits {
-		left = append(left, "messages wait in the outbox")
-		defer clear(r.brokerEnds)
+		inOutbox = []string{"messages wait in the outbox"}
 	}
 
-	for _, c := range r.readers {
-		if part, err := r.inBroker(ctx, c); err != nil {
-			return nil, err
-		} else if part != "" {
-			left = append(left, words.ShellQuote(c.Name)+" "+part)
-		}
+	inBrokers, err := r.inBrokers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	inDatabase, err := r.inDatabase(ctx)
+	if err != nil {
+		return nil, err
 	}
 
-	if r.heldBefore == 0 {
-		newest, err := r.newestHeld(ctx, yekbar.HeldFilter{})
-		if err != nil {
-			return nil, err
-		}
-		r.heldBefore = newest + 1
+	// Messages in an earlier place have yet to arrive in the later places. So the ends of the
+	// later places were noted too early, and the next check notes them again.
+	if outboxWaits {
+		clear(r.brokerEnds)
 	}
-	if len(left) > 0 {
-		defer func() { r.heldBefore = 0 }()
+	if outboxWaits || len(inBrokers) > 0 {
+		r.heldEnd = 0
 	}
-	all, err := r.store.Consumers(ctx)
-	for _, c := range all {
-		if part, err := r.inDatabase(ctx, c); err != nil {
-			return nil, err
-		} else if part != "" {
-			left = append(left, words.ShellQuote(c.Name)+" "+part)
-		}
-	}
-	return left, err
+	return slices.Concat(inOutbox, inBrokers, inDatabase), nil
 }
 
-// outboxWaits reports whether a message that was due at the first look is not published yet.
+// outboxWaits reports whether a message that was due at the first check is not published yet.
 func (r *round) outboxWaits(ctx context.Context) (bool, error) {
 	if r.box == nil {
 		return false, nil
@@ -97,94 +93,165 @@ func (r *round) outboxWaits(ctx context.Context) (bool, error) {
 		return true, nil
 	}
 
-	// After a failed attempt, a message is due later.
+	// After a failed attempt, a message is due later. Only its row shows that it was due before.
 	queue, ok := r.box.OutboxQueue().(outbox.SurveyQueue)
 	if !ok {
 		return stats.Waiting > 0, nil
 	}
 	for row, err := range queue.Heads(ctx, outbox.Filter{State: outbox.Waiting, Limit: outboxSample}) {
-		if err != nil || (!row.AddedAt.After(r.outboxEnd) && (row.Attempts > 0 || !row.Due.After(r.outboxEnd))) {
-			return true, err
+		if err != nil {
+			return false, err
+		}
+		wasAdded := !row.AddedAt.After(r.outboxEnd)
+		wasDue := row.Attempts > 0 || !row.Due.After(r.outboxEnd)
+		if wasAdded && wasDue {
+			return true, nil
 		}
 	}
 	return false, nil
 }
 
-func (r *round) inBroker(ctx context.Context, c reader) (_ string, err error) {
-	if source, ok := c.source.(backlogger); ok {
-		if r.brokerEnds[c.Name] == nil {
-			if r.brokerEnds[c.Name], err = source.Backlog(ctx); err != nil {
-				return "", err
-			}
+// inBrokers has a text for each consumer whose broker the round still waits for.
+func (r *round) inBrokers(ctx context.Context) (texts []string, err error) {
+	for _, c := range r.readers {
+		text, err := r.describeBroker(ctx, c)
+		if err != nil {
+			return nil, err
 		}
-		if done, err := r.brokerEnds[c.Name](ctx); err != nil || !done {
-			if c.Paused {
-				return fmt.Sprintf("has messages in its broker, and was paused by %s", words.Safe(c.PausedBy.Name)), err
-			}
-			return "has messages in its broker", err
+		if text != "" {
+			texts = append(texts, words.ShellQuote(c.Name)+" "+text)
 		}
 	}
-	return r.unsaved(ctx, c)
+	return texts, nil
 }
 
-// unsaved finds a broker that was not rewound, as after a second restore: a worker saves its
-// positions only if no claim is missing.
-func (b *backlog) unsaved(ctx context.Context, c reader) (string, error) {
+// describeBroker says why the round waits for a consumer's broker, or returns "".
+func (r *round) describeBroker(ctx context.Context, c reader) (_ string, err error) {
+	source, showsBacklog := c.source.(backlogger)
+	if !showsBacklog {
+		return r.describeUnsaved(ctx, c)
+	}
+
+	if r.brokerEnds[c.Name] == nil {
+		if r.brokerEnds[c.Name], err = source.Backlog(ctx); err != nil {
+			return "", err
+		}
+	}
+
+	reachedEnd, err := r.brokerEnds[c.Name](ctx)
+	switch {
+	case err != nil:
+		return "", err
+	case reachedEnd:
+		return r.describeUnsaved(ctx, c)
+	case c.Paused:
+		return fmt.Sprintf("has messages in its broker, and was paused by %s", words.Safe(c.PausedBy.Name)), nil
+	}
+	return "has messages in its broker", nil
+}
+
+// describeUnsaved returns a text until the database has the positions that a consumer's broker had
+// at the first check. This finds a broker that was not rewound, as after a second restore: a worker
+// saves its positions only if no claim is missing.
+func (b *backlog) describeUnsaved(ctx context.Context, c reader) (string, error) {
 	if c.positioner == nil {
 		return "", nil
 	}
-	now, err := c.positioner.Positions(ctx)
+
+	current, err := c.positioner.Positions(ctx)
 	if err != nil {
 		return "", err
 	}
-	if b.acknowledged[c.Name] == nil {
-		b.acknowledged[c.Name] = now
+	if b.firstPositions[c.Name] == nil {
+		b.firstPositions[c.Name] = current
 	}
+
 	saved, err := b.savedPositions(ctx, c.Name)
-	for partition, first := range b.acknowledged[c.Name] {
-		if isUnsaved(first, saved[partition]) && isUnsaved(now[partition], saved[partition]) {
-			// A late write may have replaced it. An idle worker doesn't save it again, which could hide a restore.
-			return "has not saved its broker's position yet (if that lasts, restart one of its workers)", err
+	if err != nil {
+		return "", err
+	}
+	for partition, first := range b.firstPositions[c.Name] {
+		if isUnsaved(first, saved[partition]) && isUnsaved(current[partition], saved[partition]) {
+			// The text suggests a restart, because a late write may have replaced the saved
+			// position. An idle worker doesn't save it again, as that could hide a restore.
+			return "has not saved its broker's position yet (if that lasts, restart one of its workers)", nil
 		}
 	}
-	return "", err
+	return "", nil
 }
 
-// isUnsaved reports whether a broker's position is after the saved one, which may be "".
+// isUnsaved reports whether a broker's position is after the saved position, which may be "".
 func isUnsaved(position, saved string) bool {
-	n, numeric := parsePosition(position)
-	m, _ := parsePosition(saved)
-	return numeric && slices.Compare(n, m) > 0
+	if !isNumeric(position) {
+		return false
+	}
+	return !isNumeric(saved) || offsets.Compare(position, saved) > 0
 }
 
-func (r *round) inDatabase(ctx context.Context, c yekbar.ConsumerStatus) (string, error) {
+// inDatabase has a text for each consumer or effect for which the database shows a reason to wait.
+func (r *round) inDatabase(ctx context.Context) (texts []string, err error) {
+	if r.heldEnd == 0 {
+		newest, err := r.newestHeld(ctx, yekbar.HeldFilter{})
+		if err != nil {
+			return nil, err
+		}
+		r.heldEnd = newest + 1
+	}
+
+	all, err := r.store.Consumers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range all {
+		text, err := r.describeConsumer(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		if text != "" {
+			texts = append(texts, words.ShellQuote(c.Name)+" "+text)
+		}
+	}
+	return texts, nil
+}
+
+// describeConsumer says why the round waits for a consumer or an effect, or returns "".
+func (r *round) describeConsumer(ctx context.Context, c yekbar.ConsumerStatus) (string, error) {
+	// An unmarked effect is paused, so its calls stay. An effect that an earlier run has marked
+	// is waited for, because its calls can lead to the effects that were kept paused.
 	marked := slices.Contains(r.state.Marked, c.Name)
 	if IsEffect(c) && !marked {
 		return "", nil
 	}
 	if c.Parked+c.Dead == 0 {
-		return r.whyBlindStands(c), nil
+		return r.whyHiddenIsStuck(c), nil
 	}
 
-	// A message can die, or be replayed, between two reads. So the parked ones are read twice.
-	parked, err := r.holds(ctx, yekbar.HeldFilter{Consumer: c.Name, State: yekbar.StateParked})
+	// A message can die, or be replayed, between two reads. So the parked messages are read
+	// both before and after the dead messages.
+	parkedFilter := yekbar.HeldFilter{Consumer: c.Name, State: yekbar.StateParked}
+	parked, err := r.waitsFor(ctx, parkedFilter)
 	if err != nil {
 		return "", err
 	}
 	dead, err := r.needsPerson(ctx, c.Name, marked)
-	if err == nil && !parked {
-		parked, err = r.holds(ctx, yekbar.HeldFilter{Consumer: c.Name, State: yekbar.StateParked})
+	if err != nil {
+		return "", err
+	}
+	if !parked {
+		if parked, err = r.waitsFor(ctx, parkedFilter); err != nil {
+			return "", err
+		}
 	}
 
 	switch {
 	case marked && (parked || dead):
-		return "has calls that are not settled", err
+		return "has calls that are not settled", nil
 	case dead:
-		return "has messages that died during the recovery (replay or discard them: yekbar dead causes)", err
+		return "has messages that died during the recovery (replay or discard them: yekbar dead causes)", nil
 	case parked:
-		return "has parked messages", err
+		return "has parked messages", nil
 	}
-	return r.whyBlindStands(c), err
+	return r.whyHiddenIsStuck(c), nil
 }
 
 // needsPerson reports whether a marked effect has an unknown call, or whether a consumer's message
@@ -192,13 +259,13 @@ func (r *round) inDatabase(ctx context.Context, c yekbar.ConsumerStatus) (string
 // a later replay would repeat its calls.
 func (r *round) needsPerson(ctx context.Context, name string, marked bool) (bool, error) {
 	if marked {
-		return r.holds(ctx, yekbar.HeldFilter{Consumer: name, State: yekbar.StateDead, Reason: yekbar.ReasonUnknown})
+		return r.waitsFor(ctx, yekbar.HeldFilter{Consumer: name, State: yekbar.StateDead, Reason: yekbar.ReasonUnknown})
 	}
-	if !slices.ContainsFunc(r.all, IsEffect) {
+	if !r.hasEffects() {
 		return false, nil
 	}
 
-	dead := yekbar.HeldFilter{Consumer: name, State: yekbar.StateDead, After: r.heldBefore}
+	dead := yekbar.HeldFilter{Consumer: name, State: yekbar.StateDead, After: r.heldEnd}
 	for h, err := range r.survey.Heads(ctx, yekbar.HeadFilter{HeldFilter: dead, NoErrors: true}) {
 		if err != nil || !h.At.Before(r.state.Began) {
 			return true, err
@@ -207,15 +274,16 @@ func (r *round) needsPerson(ctx context.Context, name string, marked bool) (bool
 	return false, nil
 }
 
-// holds reports whether such a message is among those that the round waits for. A held message
-// keeps its position, and the lists begin with the newest.
-func (r *round) holds(ctx context.Context, f yekbar.HeldFilter) (bool, error) {
-	f.After = r.heldBefore
+// waitsFor reports whether a held message before the round's end matches the filter.
+func (r *round) waitsFor(ctx context.Context, f yekbar.HeldFilter) (bool, error) {
+	// A held message keeps its position. Lists begin with the newest message, so After selects
+	// the older messages.
+	f.After = r.heldEnd
 	position, err := r.newestHeld(ctx, f)
 	return position > 0, err
 }
 
-// newestHeld returns the position of the newest such message, or 0.
+// newestHeld returns the position of the newest held message that matches the filter, or 0.
 func (o *Operator) newestHeld(ctx context.Context, f yekbar.HeldFilter) (int64, error) {
 	f.Limit = 1
 	for h, err := range o.survey.Heads(ctx, yekbar.HeadFilter{HeldFilter: f, NoErrors: true}) {

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/text/offsets"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
@@ -32,8 +33,6 @@ type RewindOptions struct {
 	// gets the age of the last sign of life, and how long Apply watches. Its error stops
 	// Apply. It may be nil.
 	Watching func(age, limit time.Duration) error
-
-	chosen bool // a person has named positions
 }
 
 // Rewound is the result of a rewind.
@@ -52,7 +51,7 @@ type Rewound struct {
 	HasEffects bool `json:"-"`
 }
 
-func (r *Rewound) idle() bool { return len(r.Partitions) == 0 && !r.InPlace }
+func (r *Rewound) changesNothing() bool { return len(r.Partitions) == 0 && !r.InPlace }
 
 // A Move is the rewind of one partition.
 type Move struct {
@@ -69,10 +68,21 @@ func targets(moves map[string]Move) map[string]string {
 	return to
 }
 
+// A rewind sets the broker of one consumer back.
+type rewind struct {
+	*Operator
+	options  RewindOptions
+	consumer yekbar.ConsumerStatus
+	saved    map[string]string // the consumer's positions in the database
+	to       map[string]string // the target of each partition
+	byPerson bool              // whether a person has named targets
+	result   Rewound           // as far as prepare knows it
+}
+
 // PlanRewind has the broker deliver acknowledged messages again. Their claims keep
 // them from being applied a second time. So it refuses to go back to messages that
 // may have no claims.
-func (o *Operator) PlanRewind(ctx context.Context, consumer string, w RewindOptions) (*Plan[Rewound], error) {
+func (o *Operator) PlanRewind(ctx context.Context, consumer string, options RewindOptions) (*Plan[Rewound], error) {
 	all, err := o.store.Consumers(ctx)
 	if err != nil {
 		return nil, err
@@ -81,36 +91,61 @@ func (o *Operator) PlanRewind(ctx context.Context, consumer string, w RewindOpti
 	if err != nil {
 		return nil, err
 	}
-	if c.Subscription != "" && w.Subscription != "" && c.Subscription != w.Subscription {
-		return nil, Refused("consumer %q reads %q, but --broker is %q: a rewind would bring messages that are not for this consumer", consumer, c.Subscription, w.Subscription)
+	if readsAnother(c, options.Subscription) {
+		return nil, Refused("consumer %q reads %q, but --broker is %q: a rewind would bring messages that are not for this consumer", consumer, c.Subscription, options.Subscription)
 	}
+
 	saved, err := o.savedPositions(ctx, consumer)
 	if err != nil {
 		return nil, err
 	}
-	to := w.To
-	w.chosen = len(to) > 0
-	if !w.chosen {
-		record, err := o.readTakeover(ctx, consumer)
-		if err != nil {
-			return nil, err
-		}
-		switch wentBack, err := record.WentBack(ctx, w.Broker); {
-		case err != nil:
-			return nil, err
-		case wentBack:
-			return o.planReturn(ctx, c, record, saved, w)
-		}
-		to = saved
+	w := &rewind{Operator: o, options: options, consumer: c, saved: saved, to: saved}
+	if len(options.To) > 0 {
+		w.to = options.To
+		w.byPerson = true
+		return w.plan(ctx, all)
 	}
-	if len(to) == 0 {
-		return nil, NotFound("the database has no position of consumer %q: none of its workers has acknowledged a message. If the consumer was renamed, put its old name into the worker's Config.FormerNames instead of rewinding. Otherwise use --to PARTITION=POSITION, with a position before everything that was lost", consumer)
-	}
-	p, err := o.planRewind(ctx, c, all, saved, to, w)
+
+	// After a reset of its offsets, the subscription may be too far back, and not too far ahead.
+	record, err := w.readTakeover(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return p, o.nameMissing(ctx, p, saved, w)
+	wentBack, err := record.WentBack(ctx, options.Broker)
+	if err != nil {
+		return nil, err
+	}
+	if wentBack {
+		return w.planReturn(ctx, record)
+	}
+
+	if len(saved) == 0 {
+		return nil, NotFound("the database has no position of consumer %q: none of its workers has acknowledged a message. If the consumer was renamed, put its old name into the worker's Config.FormerNames instead of rewinding. Otherwise use --to PARTITION=POSITION, with a position before everything that was lost", consumer)
+	}
+	return w.plan(ctx, all)
+}
+
+// plan returns the plan of a rewind that is no part of a recovery. all are all consumers.
+func (w *rewind) plan(ctx context.Context, all []yekbar.ConsumerStatus) (*Plan[Rewound], error) {
+	if err := w.prepare(ctx, all); err != nil {
+		return nil, err
+	}
+
+	missing, err := findMissing(ctx, w.consumer.Name, w.options.Broker, w.saved, w.options.To)
+	if err != nil {
+		return nil, err
+	}
+	if w.result.Missing, err = w.describeMissing(ctx, missing); err != nil {
+		return nil, err
+	}
+
+	apply := func(ctx context.Context, r *Rewound, by yekbar.Actor) error {
+		if err := w.apply(ctx, r, by); err != nil {
+			return err
+		}
+		return w.storeMissing(ctx, missing)
+	}
+	return NewPlan(w.result, w.preview, apply), nil
 }
 
 // savedPositions returns how far the workers of a consumer have acknowledged.
@@ -123,165 +158,198 @@ func (o *Operator) savedPositions(ctx context.Context, consumer string) (map[str
 
 const appliesAgain = "Messages without a claim will be applied, even if they were applied before."
 
-// planRewind is PlanRewind when the target is known.
-func (o *Operator) planRewind(ctx context.Context, c yekbar.ConsumerStatus, all []yekbar.ConsumerStatus, saved, to map[string]string, w RewindOptions) (_ *Plan[Rewound], err error) {
-	r := Rewound{Change: Change{Action: audit.Rewind, Consumer: c.Name}, HasEffects: slices.ContainsFunc(all, IsEffect)}
-	if r.Partitions, err = w.compare(ctx, to); err != nil {
-		return nil, err
+// prepare finds out which partitions move, and sets w.result. Without the option ApplyAgain, it
+// also checks that the messages have claims.
+func (w *rewind) prepare(ctx context.Context, all []yekbar.ConsumerStatus) error {
+	w.result = Rewound{
+		Change:     Change{Action: audit.Rewind, Consumer: w.consumer.Name},
+		HasEffects: slices.ContainsFunc(all, IsEffect),
 	}
-	inPlace, err := w.inPlace(ctx, to, r.Partitions)
+	if _, err := w.findMoves(ctx, &w.result); err != nil {
+		return err
+	}
+
+	if w.options.ApplyAgain {
+		w.result.Outcome = appliesAgain
+		return nil
+	}
+
+	w.result.Outcome = "Messages that have a claim are duplicates, and are not applied again."
+	if err := w.checkTakeover(ctx); err != nil {
+		return err
+	}
+	return w.checkClaims(ctx, all)
+}
+
+func (w *rewind) preview(ctx context.Context, r *Rewound) error {
+	r.DryRun = true
+	if r.changesNothing() || w.options.WorkersStopped {
+		return nil
+	}
+
+	now, err := w.Now(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	r.InPlace = len(inPlace) > 0
-	r.Outcome = appliesAgain
-	if !w.ApplyAgain {
-		r.Outcome = "Messages that have a claim are duplicates, and are not applied again."
-		if err := o.checkTakeover(ctx, &r, saved, w); err != nil {
-			return nil, err
-		}
-		if err := o.checkClaims(ctx, c, all, saved, targets(r.Partitions)); err != nil {
-			return nil, err
-		}
+	if seen := w.consumer.SeenAt; now.Sub(seen) < signOfLifeWait {
+		r.warn("a worker gave a sign of life %s ago: without --dry-run, the command refuses if it still runs", words.Age(now, seen))
 	}
-	return &Plan[Rewound]{
-		result: r,
-		preview: func(ctx context.Context, r *Rewound) error {
-			r.DryRun = true
-			if r.idle() || w.WorkersStopped {
-				return nil
-			}
-			now, err := o.Now(ctx)
-			if err == nil && now.Sub(c.SeenAt) < signWait {
-				r.warn("a worker gave a sign of life %s ago: without --dry-run, the command refuses if it still runs", words.Age(now, c.SeenAt))
-			}
-			return err
-		},
-		apply: func(ctx context.Context, r *Rewound, by yekbar.Actor) (err error) {
-			if r.idle() {
-				return nil
-			}
-			if err := o.checkStopped(ctx, c, w); err != nil {
-				return err
-			}
-			// Somebody else may have rewound further since, and going forward would skip messages.
-			if r.Partitions, err = w.compare(ctx, to); err != nil {
-				return err
-			}
-			moves, err := w.inPlace(ctx, to, r.Partitions)
-			r.InPlace = len(moves) > 0
-			if err != nil || r.idle() {
-				return err
-			}
-			maps.Copy(moves, r.Partitions)
-			return o.move(ctx, c.Name, moves, w, by)
-		},
-	}, nil
+	return nil
+}
+
+func (w *rewind) apply(ctx context.Context, r *Rewound, by yekbar.Actor) error {
+	if r.changesNothing() {
+		return nil
+	}
+	if err := w.checkStopped(ctx); err != nil {
+		return err
+	}
+
+	// The broker is asked again. Somebody else may have rewound further since the plan was made,
+	// and going forward would skip messages.
+	moves, err := w.findMoves(ctx, r)
+	if err != nil || r.changesNothing() {
+		return err
+	}
+	return w.move(ctx, moves, by)
 }
 
 // move writes the audit log, and sets the broker's positions.
-func (o *Operator) move(ctx context.Context, consumer string, moves map[string]Move, w RewindOptions, by yekbar.Actor) error {
+func (w *rewind) move(ctx context.Context, moves map[string]Move, by yekbar.Actor) error {
 	detail, err := json.Marshal(moves)
 	if err != nil {
 		return err
 	}
-	if err := o.store.Record(ctx, yekbar.AuditEntry{Action: audit.Rewind, Consumer: consumer, By: by, Detail: detail}); err != nil {
-		return err
-	}
-	if err := o.forgetGap(ctx, consumer); err != nil {
-		return err
-	}
-	if err := w.Broker.Rewind(ctx, targets(moves)); err != nil {
+	entry := yekbar.AuditEntry{Action: audit.Rewind, Consumer: w.consumer.Name, By: by, Detail: detail}
+	if err := w.store.Record(ctx, entry); err != nil {
 		return err
 	}
 
-	// A partition that stays in place may have been set back by mistake, which workers refuse.
-	chosen := maps.Clone(moves)
-	maps.DeleteFunc(chosen, func(_ string, m Move) bool { return m.From == m.To })
-	return o.moveTakeoverBack(ctx, consumer, targets(chosen))
+	if err := w.forgetGap(ctx, w.consumer.Name); err != nil {
+		return err
+	}
+	if err := w.options.Broker.Rewind(ctx, targets(moves)); err != nil {
+		return err
+	}
+
+	// The takeover follows only the partitions that have moved. A partition that stays in place
+	// may have been set back by mistake, and workers must still refuse that.
+	moved := maps.Clone(moves)
+	maps.DeleteFunc(moved, func(_ string, m Move) bool { return m.From == m.To })
+	return w.moveTakeoverBack(ctx, targets(moved))
 }
 
-// compare returns the partitions for which the given positions are before the
-// broker's.
-func (w *RewindOptions) compare(ctx context.Context, to map[string]string) (map[string]Move, error) {
-	now, err := w.Broker.Positions(ctx)
+// findMoves compares the targets with the broker's positions, and sets r.Partitions and r.InPlace.
+// It returns the moves of both kinds.
+func (w *rewind) findMoves(ctx context.Context, r *Rewound) (moves map[string]Move, err error) {
+	if r.Partitions, err = w.movesBack(ctx); err != nil {
+		return nil, err
+	}
+
+	if moves, err = w.movesInPlace(ctx, r.Partitions); err != nil {
+		return nil, err
+	}
+	r.InPlace = len(moves) > 0
+
+	maps.Copy(moves, r.Partitions)
+	return moves, nil
+}
+
+// movesBack returns the partitions whose target is before the broker's position.
+func (w *rewind) movesBack(ctx context.Context) (map[string]Move, error) {
+	current, err := w.options.Broker.Positions(ctx)
 	if err != nil {
 		return nil, err
 	}
-	knowsAny := slices.ContainsFunc(sortedKeys(to), func(partition string) bool { return now[partition] != "" })
+	if len(current) == 0 && len(w.to) > 0 {
+		return nil, Refused("the broker has no partition with a position. If the offsets of a Kafka group have expired, start a worker: it goes on from the positions in the database")
+	}
+
+	// The database also keeps the positions of topics that the consumer no longer reads. They are
+	// skipped, as long as the broker knows any of the partitions.
+	knowsAny := slices.ContainsFunc(sortedKeys(w.to), func(partition string) bool {
+		return current[partition] != ""
+	})
+	skipsUnknown := knowsAny && !w.byPerson
 
 	back := map[string]Move{}
-	for partition, position := range to {
-		from, ok := now[partition]
-		if len(now) == 0 {
-			return nil, Refused("the broker has no partition with a position. If the offsets of a Kafka group have expired, start a worker: it goes on from the positions in the database")
+	for partition, position := range w.to {
+		from, known := current[partition]
+		if !known && skipsUnknown {
+			continue
 		}
-		if !ok && knowsAny && !w.chosen {
-			continue // the database also keeps the positions of topics that the consumer no longer reads
+		if !known {
+			return nil, Refused("the broker has no partition %q; it has: %s", partition, words.Quoted(sortedKeys(current)))
 		}
-		if !ok {
-			return nil, Refused("the broker has no partition %q; it has: %s", partition, words.Quoted(sortedKeys(now)))
-		}
-		switch ahead, err := isAhead(position, from); {
+
+		ahead, err := isAhead(position, from)
+		switch {
 		case err != nil:
 			return nil, err
-		case ahead && len(w.To) > 0:
+		case ahead && len(w.options.To) > 0:
 			return nil, Refused("--to %s=%s is ahead of the broker's position %s: that would skip messages for good", partition, position, from)
 		case !ahead && from != position:
-			back[partition] = Move{from, position}
+			back[partition] = Move{From: from, To: position}
 		}
 	}
 	return back, nil
 }
 
-// inPlace returns the partitions that don't go back, but need a rewind all the same. A position
-// stays at the first unacknowledged message, and later ones may be acknowledged and lost.
-func (w *RewindOptions) inPlace(ctx context.Context, to map[string]string, back map[string]Move) (map[string]Move, error) {
+// movesInPlace returns the partitions that don't go back, but still need a rewind. A broker's
+// position stays at the first unacknowledged message. Later messages may be acknowledged, and lost
+// in the restore. A rewind to the same position makes the broker deliver them again.
+func (w *rewind) movesInPlace(ctx context.Context, back map[string]Move) (map[string]Move, error) {
 	moves := map[string]Move{}
-	p, err := rewindable(ctx, w.Broker)
+
+	p, err := rewindable(ctx, w.options.Broker)
+	if err != nil {
+		return nil, err
+	}
 	d, ok := p.(drainer)
 	if !ok {
-		return moves, err
+		return moves, nil
 	}
 	if drained, err := d.Drained(ctx); err != nil || drained {
 		return moves, err
 	}
-	now, err := p.Positions(ctx)
-	for partition := range to {
-		_, numeric := parsePosition(now[partition]) // other entries only say for which log a position is
-		if _, goesBack := back[partition]; numeric && !goesBack {
-			moves[partition] = Move{now[partition], now[partition]}
+
+	current, err := p.Positions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for partition := range w.to {
+		position := current[partition]
+		if _, goesBack := back[partition]; isNumeric(position) && !goesBack {
+			moves[partition] = Move{From: position, To: position}
 		}
 	}
-	return moves, err
+	return moves, nil
 }
 
-// isAhead reports whether position a is after position b. It compares numbers,
-// and numbers with - between them. Only the broker can compare other positions;
-// for them it returns false.
+// isAhead reports whether position a is after position b. It refuses a if b is numeric, and a has
+// another form. If b is not numeric it returns false, because only the broker could compare them.
 func isAhead(a, b string) (bool, error) {
-	if a == b {
+	if !isNumeric(b) {
 		return false, nil
 	}
-	n, okA := parsePosition(a)
-	m, okB := parsePosition(b)
-	switch {
-	case okB && (!okA || len(n) != len(m)):
+	if !isNumeric(a) || strings.Count(a, "-") != strings.Count(b, "-") {
 		return false, Refused("%q is not a position: this broker's positions look like %s", a, b)
-	case okB:
-		return slices.Compare(n, m) > 0, nil
 	}
-	return false, nil
+	return offsets.Compare(a, b) > 0, nil
 }
 
-func parsePosition(position string) ([]uint64, bool) {
-	var all []uint64
+// isNumeric reports whether a position is a number, or numbers with "-" between them. A broker's
+// positions can also have entries that only say for which log a position is valid.
+func isNumeric(position string) bool {
 	for part := range strings.SplitSeq(position, "-") {
-		n, err := strconv.ParseUint(part, 10, 64)
-		if err != nil {
-			return nil, false
+		if _, err := strconv.ParseUint(part, 10, 64); err != nil {
+			return false
 		}
-		all = append(all, n)
 	}
-	return all, true
+	return true
+}
+
+// zeroLike returns the lowest position that has the form of a numeric position, such as "0-0".
+func zeroLike(position string) string {
+	return "0" + strings.Repeat("-0", strings.Count(position, "-"))
 }

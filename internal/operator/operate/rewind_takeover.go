@@ -13,114 +13,128 @@ import (
 )
 
 // This file keeps a rewind away from the messages of a program that consumed the subscription
-// earlier. They have no claims, so they would take effect again. See package takeover.
+// earlier. They have no claims, so they would take effect again. The border is the position at
+// which the consumer took the subscription over. See package takeover.
 
-func (o *Operator) readTakeover(ctx context.Context, consumer string) (takeover.Record, error) {
-	all, _, err := settings.Read(ctx, o.can.Settings)
-	return all[consumer].Takeover, err
+func (w *rewind) readTakeover(ctx context.Context) (takeover.Record, error) {
+	all, _, err := settings.Read(ctx, w.can.Settings)
+	return all[w.consumer.Name].Takeover, err
 }
 
 // checkTakeover refuses a rewind to messages that are known to lack claims. It warns if they
-// may lack them, or if a restore may have removed their effects too.
-func (o *Operator) checkTakeover(ctx context.Context, r *Rewound, saved map[string]string, w RewindOptions) error {
+// may lack them, or if a restore may have removed their changes too.
+func (w *rewind) checkTakeover(ctx context.Context) error {
+	r := &w.result
 	to := targets(r.Partitions)
-	all, _, err := settings.Read(ctx, o.can.Settings)
+	all, _, err := settings.Read(ctx, w.can.Settings)
 	if err != nil || len(to) == 0 {
 		return err
 	}
 	record := all[r.Consumer].Takeover
 	r.warnOfAcceptedGap(all[r.Consumer].Accepted)
 
-	own, err := takeover.OwnFrom(ctx, w.Broker)
+	brokerBorder, err := takeover.OwnFrom(ctx, w.options.Broker)
 	if err != nil {
 		return err
 	}
-
-	if len(takeover.Passed(own, saved)) > 0 && len(takeover.Passed(to, saved)) > 0 {
+	savedBeforeBorder := len(takeover.Passed(brokerBorder, w.saved)) > 0
+	savedBeforeTarget := len(takeover.Passed(to, w.saved)) > 0
+	if savedBeforeBorder && savedBeforeTarget {
 		r.warn("consumer %q doesn't go back as far as its saved positions. If the database lacks the changes of the messages in between, they stay lost: run the command again with earlier positions", r.Consumer)
 	}
 
-	// Of the database's border and the broker's, the later one counts.
-	passed := takeover.Passed(record.Positions, to)
-	certain := len(passed) > 0 && record.Unclaimed && anyBefore(to, saved)
-	safe := maps.Clone(to)
-	maps.Copy(safe, passed)
-	maps.Copy(passed, takeover.Passed(own, safe))
+	crossed := takeover.Passed(record.Positions, to)
+	certainlyUnclaimed := len(crossed) > 0 && record.Unclaimed && anyBefore(to, w.saved)
 
-	switch border := words.ShellQuote(takeover.List(passed)); {
-	case certain:
-		return Refused("consumer %q took its subscription over at %s. Earlier messages have no claims, so they would take effect again: go back to there at most", r.Consumer, border).
-			Then(". Nothing was changed; ", Option("apply-again"), " rewinds anyway")
-	case len(passed) > 0 && record.Unclaimed && !w.chosen:
-		return Refused("another program has gone on from the saved positions of consumer %q, up to %s. Its messages have no claims, so they would take effect again. Name the first message that the database lacks with --to", r.Consumer, border).
-			Then(". Nothing was changed; ", Option("apply-again"), " rewinds anyway")
-	case len(passed) > 0:
+	// The database and the broker can each know a border. The later border counts.
+	safe := maps.Clone(to)
+	maps.Copy(safe, crossed)
+	maps.Copy(crossed, takeover.Passed(brokerBorder, safe))
+
+	if len(crossed) > 0 {
+		border := words.ShellQuote(takeover.List(crossed))
+		if certainlyUnclaimed {
+			return refuseToApplyAgain("consumer %q took its subscription over at %s. Earlier messages have no claims, so they would take effect again: go back to there at most", r.Consumer, border)
+		}
+		if record.Unclaimed && !w.byPerson {
+			return refuseToApplyAgain("another program has gone on from the saved positions of consumer %q, up to %s. Its messages have no claims, so they would take effect again. Name the first message that the database lacks with --to", r.Consumer, border)
+		}
 		r.warn("consumer %q may have no claims before %s, because another program has acknowledged or skipped those messages. They take effect again, unless you have imported them or a restore has removed their changes", r.Consumer, border)
 		return nil
-	case len(record.Positions) == 0 || len(own) > 0:
+	}
+	if len(record.Positions) == 0 || len(brokerBorder) > 0 {
 		return nil
 	}
 
-	// This broker can't tell whether the earlier program went on after the consumer's start.
-	last, err := o.store.LastApplied(ctx, r.Consumer)
-	if err == nil && last.IsZero() {
+	// There was a takeover, and this broker can't tell whether the earlier program went on after
+	// the consumer's start.
+	lastApplied, err := w.store.LastApplied(ctx, r.Consumer)
+	if err == nil && lastApplied.IsZero() {
 		r.warn("consumer %q has taken its subscription over, and has no claim yet. If the earlier program has handled these messages, they take effect again", r.Consumer)
 	}
 	return err
 }
 
 // moveTakeoverBack lets workers start at positions before the takeover.
-func (o *Operator) moveTakeoverBack(ctx context.Context, consumer string, to map[string]string) error {
-	record, err := o.readTakeover(ctx, consumer)
+func (w *rewind) moveTakeoverBack(ctx context.Context, to map[string]string) error {
+	record, err := w.readTakeover(ctx)
 	if err != nil || len(takeover.Passed(record.Positions, to)) == 0 {
 		return err
 	}
-	return settings.Change(ctx, o.can.Settings, consumer, func(s *settings.Settings, _ time.Time) { s.Takeover.MoveBack(to) })
+
+	return settings.Change(ctx, w.can.Settings, w.consumer.Name, func(s *settings.Settings, _ time.Time) {
+		s.Takeover.MoveBack(to)
+	})
 }
 
-// planReturn is PlanRewind for a subscription that has gone back behind the takeover, so that
-// workers refuse it. The subscription returns to the saved positions. With ApplyAgain it stays
+// planReturn returns the plan for a subscription that was reset to before the takeover, so that
+// workers refuse it. The subscription goes forward to the saved positions. With ApplyAgain it stays
 // where it is, and workers accept that.
-func (o *Operator) planReturn(ctx context.Context, c yekbar.ConsumerStatus, record takeover.Record, saved map[string]string, w RewindOptions) (*Plan[Rewound], error) {
-	now, err := w.Broker.Positions(ctx)
+func (w *rewind) planReturn(ctx context.Context, record takeover.Record) (*Plan[Rewound], error) {
+	current, err := w.options.Broker.Positions(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	r := Rewound{Change: Change{Action: audit.Rewind, Consumer: c.Name}, Partitions: map[string]Move{}, Forward: !w.ApplyAgain}
-	r.Outcome = "The consumer goes on where it stopped."
-	if w.ApplyAgain {
-		r.Outcome = appliesAgain
+	r := Rewound{
+		Change:     Change{Action: audit.Rewind, Consumer: w.consumer.Name, Outcome: appliesAgain},
+		Partitions: map[string]Move{},
+		Forward:    !w.options.ApplyAgain,
 	}
-	for partition, stopped := range takeover.Passed(record.Positions, now) {
-		if takeover.IsEarlier(stopped, saved[partition]) {
-			stopped = saved[partition]
-		}
-		move := Move{From: now[partition], To: stopped}
-		if w.ApplyAgain {
-			move = Move{From: stopped, To: now[partition]}
-		}
-		r.Partitions[partition] = move
+	if r.Forward {
+		r.Outcome = "The consumer goes on where it stopped."
 	}
 
-	return &Plan[Rewound]{
-		result: r,
-		preview: func(_ context.Context, r *Rewound) error {
-			r.DryRun = true
-			return nil
-		},
-		apply: func(ctx context.Context, r *Rewound, by yekbar.Actor) error {
-			if err := o.checkStopped(ctx, c, w); err != nil {
+	for partition, border := range takeover.Passed(record.Positions, current) {
+		stopped := border
+		if takeover.IsEarlier(border, w.saved[partition]) {
+			stopped = w.saved[partition]
+		}
+
+		if r.Forward {
+			r.Partitions[partition] = Move{From: current[partition], To: stopped}
+		} else {
+			r.Partitions[partition] = Move{From: stopped, To: current[partition]}
+		}
+	}
+
+	preview := func(_ context.Context, r *Rewound) error {
+		r.DryRun = true
+		return nil
+	}
+	apply := func(ctx context.Context, r *Rewound, by yekbar.Actor) error {
+		if err := w.checkStopped(ctx); err != nil {
+			return err
+		}
+
+		// The reset has erased the broker's own note of the border. Going to the border first
+		// writes that note again.
+		if r.Forward {
+			if err := w.options.Broker.Rewind(ctx, takeover.Passed(record.Positions, current)); err != nil {
 				return err
 			}
-
-			// The reset has erased the broker's own note of the border. A stop there renews it.
-			if r.Forward {
-				if err := w.Broker.Rewind(ctx, takeover.Passed(record.Positions, now)); err != nil {
-					return err
-				}
-			}
-			return o.move(ctx, c.Name, r.Partitions, w, by)
-		},
-	}, nil
+		}
+		return w.move(ctx, r.Partitions, by)
+	}
+	return NewPlan(r, preview, apply), nil
 }
