@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -39,17 +40,17 @@ func TestAdviceOfMissingClaims(t *testing.T) {
 					sayNothingRestored(s)
 				},
 				"say it after trying to cancel": func(s *site) {
-					_, err := s.operator().PlanCancelRecovery(s.Context())
+					_, err := recovering.PlanCancel(s.Context(), s.operator())
 					s.message = err.Error()
 					sayNothingRestored(s)
 				},
 				"say it after a recovery was begun": func(s *site) {
-					plan, err := s.operator().PlanRecover(s.Context(), operate.RecoverOptions{NoRewind: []string{"stock"}})
+					plan, err := recovering.PlanBegin(s.Context(), s.operator(), recovering.Options{NoRewind: []string{"stock"}})
 					apply(s, plan, err)
-					_, err = s.operator().PlanNothingRestored(s.Context())
+					_, err = recovering.PlanNothingRestored(s.Context(), s.operator())
 					s.message = fmt.Sprint(err)
 
-					plan, err = s.told("yekbar recover --cancel").PlanCancelRecovery(s.Context())
+					plan, err = recovering.PlanCancel(s.Context(), s.told("yekbar recover --cancel"))
 					s.message = fmt.Sprint(apply(s, plan, err).ToDo)
 					sayNothingRestored(s)
 				},
@@ -199,7 +200,7 @@ func TestAdviceOfMissingClaims(t *testing.T) {
 			in:   checks,
 			cause: func(s *site) {
 				restoring(release{})(s)
-				plan, err := s.operator().PlanRewind(s.Context(), "stock", operate.RewindOptions{Broker: s.source("orders").(broker.Positioner)})
+				plan, err := recovering.PlanRewind(s.Context(), s.operator(), "stock", recovering.RewindOptions{Broker: s.source("orders").(broker.Positioner)})
 				apply(s, plan, err)
 				must.Succeed(s, s.store.SetPaused(s.Context(), "charge", false, ada))
 			},
@@ -261,8 +262,8 @@ func TestARewindIntoAnAcceptedGapWarns(t *testing.T) {
 		s.wantAllWell()
 
 		for to, want := range map[string]bool{"3": true, "4": false} {
-			options := operate.RewindOptions{Broker: s.source("orders").(broker.Positioner), To: map[string]string{"orders": to}}
-			r := must.Get(must.Get(s.operator().PlanRewind(s.Context(), "stock", options)).Preview(s.Context(), ada))
+			options := recovering.RewindOptions{Broker: s.source("orders").(broker.Positioner), To: map[string]string{"orders": to}}
+			r := must.Get(must.Get(recovering.PlanRewind(s.Context(), s.operator(), "stock", options)).Preview(s.Context(), ada))
 			if strings.Contains(strings.Join(r.Warnings, " "), "--nothing-restored") != want {
 				s.Errorf("a rewind to %s warns: %q", to, r.Warnings)
 			}
@@ -322,7 +323,7 @@ func skipAnOffset(s *site) {
 }
 
 func sayNothingRestored(s *site) {
-	plan, err := s.told("yekbar recover --nothing-restored --reason TEXT").PlanNothingRestored(s.Context())
+	plan, err := recovering.PlanNothingRestored(s.Context(), s.told("yekbar recover --nothing-restored --reason TEXT"))
 	apply(s, plan, err)
 	s.deploy(s.current)
 }
@@ -349,7 +350,7 @@ func restoringAfterASkip(r release) func(*site) {
 		deploying(r)(s)
 		s.skip(1)
 		deploying(r)(s)
-		plan, err := s.operator().PlanNothingRestored(s.Context())
+		plan, err := recovering.PlanNothingRestored(s.Context(), s.operator())
 		apply(s, plan, err)
 
 		backup := s.store.Backup()
@@ -371,15 +372,15 @@ func (s *site) restore(backup *memstore.Store) {
 func recoverFully(s *site) {
 	s.stopAll()
 	o := s.told("yekbar recover")
-	options := operate.RecoverOptions{Brokers: []operate.RecoverBroker{{Source: s.source("orders")}}, Wait: time.Minute}
+	options := recovering.Options{Brokers: []recovering.Broker{{Source: s.source("orders")}}, Wait: time.Minute}
 	if to := regexp.MustCompile(`--to='stock:orders=(\d+)'`).FindStringSubmatch(s.message); to != nil {
 		options.To = map[string]map[string]string{"stock": {"orders": to[1]}}
 	}
-	plan, err := o.PlanRecover(s.Context(), options)
+	plan, err := recovering.PlanBegin(s.Context(), o, options)
 	apply(s, plan, err)
 
 	s.deploy(s.current)
-	plan, err = o.PlanFinishRecovery(s.Context(), options)
+	plan, err = recovering.PlanFinish(s.Context(), o, options)
 	apply(s, plan, err)
 
 	// The provider has made all these charges.

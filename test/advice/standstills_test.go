@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 )
 
 func TestAdviceAboutStandstills(t *testing.T) {
@@ -50,12 +50,12 @@ func TestAdviceAboutStandstills(t *testing.T) {
 			cause: func(s *site) {
 				deploying(release{})(s)
 				s.stopAll()
-				plan, err := s.operator().PlanRecover(s.Context(), s.recoveryOfOrders())
+				plan, err := recovering.PlanBegin(s.Context(), s.operator(), s.recoveryOfOrders())
 				apply(s, plan, err)
 				restart(s)
 			},
 			ways: ways{"finish it": func(s *site) {
-				plan, err := s.told("--finish").PlanFinishRecovery(s.Context(), s.recoveryOfOrders())
+				plan, err := recovering.PlanFinish(s.Context(), s.told("--finish"), s.recoveryOfOrders())
 				apply(s, plan, err)
 				s.see(logs, "was paused")
 			}},
@@ -141,8 +141,8 @@ func pausingAll(paused bool) func(*site) {
 	}
 }
 
-func (s *site) recoveryOfOrders() operate.RecoverOptions {
-	return operate.RecoverOptions{Brokers: []operate.RecoverBroker{{Source: s.source("orders")}}, WorkersStopped: true, Wait: time.Minute}
+func (s *site) recoveryOfOrders() recovering.Options {
+	return recovering.Options{Brokers: []recovering.Broker{{Source: s.source("orders")}}, WorkersStopped: true, Wait: time.Minute}
 }
 
 // handlerFails sends orders that get an error until the other system is repaired.

@@ -7,15 +7,16 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
 // This file is a person who follows docs/restore.md.
 
 // recoverOptions returns the person's flags for both parts of the recovery.
-func (p *process) recoverOptions() (o operate.RecoverOptions) {
+func (p *process) recoverOptions() (o recovering.Options) {
 	p.locked(func() {
-		o.Brokers = []operate.RecoverBroker{{Consumer: p.storedName(consumerRole), Source: p.subscribe(p.world.orders)}}
+		o.Brokers = []recovering.Broker{{Consumer: p.storedName(consumerRole), Source: p.subscribe(p.world.orders)}}
 		o.WorkersStopped, o.Wait = pick(p.random, true, false), pick(p.random, 0, 3*time.Second)
 		if p.sameKeys {
 			o.SameKeysSince = p.backupAt
@@ -29,12 +30,12 @@ func (p *process) recoverOptions() (o operate.RecoverOptions) {
 
 // beginRecovery runs the first part. All workers are stopped.
 func (w *world) beginRecovery() {
-	insist(w, "recover", func(p *process, o *operate.Operator) (*operate.Plan[operate.Recovery], error) {
+	insist(w, "recover", func(p *process, o *operate.Operator) (*operate.Plan[recovering.Result], error) {
 		options := p.recoverOptions()
 		if consumer := options.Brokers[0].Consumer; len(must.Get(p.db.Positions(background, consumer))) == 0 {
 			options.To, options.ApplyAgain = map[string]map[string]string{consumer: w.ownBeginning()}, true
 		}
-		return o.PlanRecover(p.ctx, options)
+		return recovering.PlanBegin(p.ctx, o, options)
 	})
 }
 
@@ -48,8 +49,8 @@ func (w *world) finishRecovery(restoredAt time.Time) {
 
 	var before []*yekbar.HeldMessage
 	w.locked(func() { before = w.parkedOrders() })
-	insist(w, "recover --finish", func(p *process, o *operate.Operator) (*operate.Plan[operate.Recovery], error) {
-		return o.PlanFinishRecovery(p.ctx, p.recoverOptions())
+	insist(w, "recover --finish", func(p *process, o *operate.Operator) (*operate.Plan[recovering.Result], error) {
+		return recovering.PlanFinish(p.ctx, o, p.recoverOptions())
 	})
 	w.locked(func() {
 		if name := w.openAlarm(); name != "" {

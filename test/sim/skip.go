@@ -2,6 +2,7 @@ package sim
 
 import (
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
 
@@ -26,8 +27,8 @@ func (w *world) skipOffset() {
 		}
 	})
 
-	insist(w, "recover --nothing-restored", func(p *process, o *operate.Operator) (*operate.Plan[operate.NothingRestored], error) {
-		return o.PlanNothingRestored(p.ctx)
+	insist(w, "recover --nothing-restored", func(p *process, o *operate.Operator) (*operate.Plan[recovering.NothingRestored], error) {
+		return recovering.PlanNothingRestored(p.ctx, o)
 	})
 	w.locked(func() {
 		w.looksRestored = false

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
@@ -64,15 +65,15 @@ func (w *world) ownBeginning() map[string]string {
 func (w *world) rewindTooFar() {
 	var p *process
 	var consumer string
-	options := operate.RewindOptions{To: map[string]string{"orders": strconv.Itoa(w.tookOverAt - 1)}, WorkersStopped: true}
+	options := recovering.RewindOptions{To: map[string]string{"orders": strconv.Itoa(w.tookOverAt - 1)}, WorkersStopped: true}
 	w.locked(func() {
 		p = w.newCommand("rewind", true)
 		consumer = w.storedName(consumerRole)
 		options.Broker = p.subscribe(w.orders)
 	})
 
-	err := runCommand(p, func(p *process, o *operate.Operator) (*operate.Plan[operate.Rewound], error) {
-		return o.PlanRewind(p.ctx, consumer, options)
+	err := runCommand(p, func(p *process, o *operate.Operator) (*operate.Plan[recovering.Rewound], error) {
+		return recovering.PlanRewind(p.ctx, o, consumer, options)
 	})
 	w.locked(func() {
 		p.dead = true

@@ -34,7 +34,7 @@ type heldPlace struct {
 	ordered  bool
 }
 
-func (m *Chosen) warn(note string) { m.Notes, m.Warning = append(m.Notes, note), true }
+func (m *Chosen) Warn(note string) { m.Notes, m.Warning = append(m.Notes, note), true }
 
 // A Skipped message was chosen, but not changed.
 type Skipped struct {
@@ -145,7 +145,7 @@ func (b *bulk) apply(ctx context.Context, r *Changes, by yekbar.Actor) error {
 		err = b.doEach(ctx, r, by)
 	}
 	if r.All && r.Action == audit.Replay && slices.ContainsFunc(r.Done, func(m Chosen) bool { return m.held.key != "" }) {
-		r.warn("some of them have an ordering key, and later messages of it may have been applied already; claims don't store the key")
+		r.Warn("some of them have an ordering key, and later messages of it may have been applied already; claims don't store the key")
 	}
 	if b.undo == "" || len(r.Done) == 0 {
 		return err
@@ -229,14 +229,4 @@ func setOf[T comparable](all []T) map[T]bool {
 		set[v] = true
 	}
 	return set
-}
-
-// distinct leaves out repeated names, and keeps the order.
-func distinct[T comparable](names []T) []T {
-	seen := map[T]bool{}
-	return slices.DeleteFunc(slices.Clone(names), func(name T) bool {
-		again := seen[name]
-		seen[name] = true
-		return again
-	})
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operator/lists"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
@@ -117,7 +118,7 @@ func (o *Operator) searchKeys(ctx context.Context, finder yekbar.ClaimFinder, co
 		return nil, false, err
 	}
 	candidates := searches[0].candidates(slices.Concat(ws, guessed), nil)
-	records, err := o.can.Trail().Records(ctx, consumer, sortedKeys(candidates))
+	records, err := o.can.Trail().Records(ctx, consumer, lists.SortedKeys(candidates))
 	if err != nil {
 		return nil, false, err
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operator/lists"
 	"github.com/yekbar-go/yekbar/internal/records/errortext"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
@@ -45,7 +46,7 @@ func (f EffectFilter) check() error {
 }
 
 // selects reports whether the effect is listed.
-func (f EffectFilter) selects(e *heldEffect, now time.Time) bool {
+func (f EffectFilter) selects(e *HeldEffect, now time.Time) bool {
 	return f.All || f.State != "" || e.State == yekbar.StateDead || (!e.calls.BegunAt.IsZero() && now.Sub(e.calls.BegunAt) > slowEffect)
 }
 
@@ -112,11 +113,11 @@ func (o *Operator) Effects(ctx context.Context, f EffectFilter) (list EffectList
 	}
 	names := f.Names
 	if f.Effect != "" || names == nil {
-		effects, err := o.effects(ctx, f.Effect)
+		effects, err := o.KnownEffects(ctx, f.Effect)
 		if err != nil {
 			return list, err
 		}
-		names = mapped(effects, func(c yekbar.ConsumerStatus) string { return c.Name })
+		names = lists.Map(effects, func(c yekbar.ConsumerStatus) string { return c.Name })
 	}
 	for _, name := range names {
 		for _, search := range f.searches() {
@@ -144,7 +145,7 @@ func (o *Operator) searchEffects(ctx context.Context, effect string, search effe
 		Called:     search.called, Brief: f.Bounded,
 	}
 	kept := map[EffectState]int{} // the newest, which are read first
-	for e, err := range o.heldEffects(ctx, heads) {
+	for e, err := range o.HeldEffects(ctx, heads) {
 		if err != nil {
 			return err
 		}
@@ -180,7 +181,7 @@ type EffectDetails struct {
 // ShowEffect returns an effect. If it is neither parked nor dead, the error says what
 // became of it.
 func (o *Operator) ShowEffect(ctx context.Context, effect, messageID string, with Related) (*EffectDetails, error) {
-	if _, err := o.effects(ctx, effect); err != nil {
+	if _, err := o.KnownEffects(ctx, effect); err != nil {
 		return nil, err
 	}
 	h, err := o.held(ctx, "", effect, messageID)

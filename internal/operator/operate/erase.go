@@ -130,9 +130,9 @@ func (x EraseOptions) erase(ctx context.Context, e erasure.Eraser, traces []eras
 		m := erasedMessage(t, discarded)
 		r.Messages = append(r.Messages, m)
 		if t.Pending != "" && !discarded {
-			r.warn("%v was applied, sent or discarded just before it was erased", m)
+			r.Warn("%v was applied, sent or discarded just before it was erased", m)
 		} else if discarded && t.Pending == "waiting" {
-			r.warn("%v can still go out, if a process has just read it", m)
+			r.Warn("%v can still go out, if a process has just read it", m)
 		}
 	}
 	return nil

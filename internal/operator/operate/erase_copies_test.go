@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/operator/lists"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
@@ -78,7 +79,7 @@ func (s *shop) erase(name, consumer string) string {
 	var printed struct{ Messages, Left []ErasedMessage }
 	must.Succeed(s.t, errors.Join(err, json.Unmarshal(text, &printed)))
 	places := func(all []ErasedMessage) []string {
-		return slices.Sorted(slices.Values(mapped(all, func(m ErasedMessage) string { return strings.TrimPrefix(string(m.Place)+m.Consumer, "consumer") })))
+		return slices.Sorted(slices.Values(lists.Map(all, func(m ErasedMessage) string { return strings.TrimPrefix(string(m.Place)+m.Consumer, "consumer") })))
 	}
 	return fmt.Sprint(places(printed.Messages), " left ", places(printed.Left))
 }

@@ -26,7 +26,8 @@ func ConfirmLoss(consumer string) Command {
 	return Run("consumers confirm", consumer).With("--loss").WithReason()
 }
 
-func newLosses(records losses.Records) (all []Loss) {
+// DescribeLosses adds a text and advice to each record.
+func DescribeLosses(records losses.Records) (all []Loss) {
 	for _, r := range records {
 		l := Loss{Record: r, FoundAt: Time{r.At}, Text: r.String()}
 		switch {
@@ -44,7 +45,7 @@ func newLosses(records losses.Records) (all []Loss) {
 func (o *Operator) Losses(ctx context.Context, consumer string) ([]Loss, error) {
 	all, err := losses.Read(ctx, o.store)
 	open := slices.DeleteFunc(all.Open(), func(r losses.Record) bool { return consumer != "" && r.Consumer != consumer })
-	return newLosses(open), err
+	return DescribeLosses(open), err
 }
 
 // PlanConfirmLoss ends the alarm about the losses that a consumer has now. The consumer may have
@@ -62,7 +63,7 @@ func (o *Operator) PlanConfirmLoss(ctx context.Context, consumer string) (*Plan[
 	c := Change{Action: audit.ConfirmLoss, Consumer: consumer}
 	c.Outcome = words.Plural(len(open), "loss is", "losses are") + " confirmed, and no longer reported"
 	for _, r := range open {
-		c.warn("%s", r)
+		c.Warn("%s", r)
 	}
 	return planOne(c, func(ctx context.Context, by yekbar.Actor) error {
 		return losses.Confirm(ctx, o.store, consumer, open, by)

@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/operator/lists"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/text/words"
@@ -23,7 +24,7 @@ import (
 const mostNames = 10
 
 func severalMessages(id string, names []string) error {
-	return Refused("several messages have the ID %q. Nothing was changed. Name one of them, such as: %s", id, strings.Join(oldest(distinct(names), mostNames), ", "))
+	return Refused("several messages have the ID %q. Nothing was changed. Name one of them, such as: %s", id, strings.Join(oldest(lists.Distinct(names), mostNames), ", "))
 }
 
 // canBeKey reports whether a store may be asked for a key. In a filter, "" would match all.
@@ -71,17 +72,17 @@ func (o *Operator) keyOf(ctx context.Context, consumer, text string) (string, er
 	if err != nil {
 		return "", err
 	}
-	return onlyKey(text, mapped(claims, func(c Claim) string { return c.MessageID }))
+	return onlyKey(text, lists.Map(claims, func(c Claim) string { return c.MessageID }))
 }
 
 func onlyKey(text string, keys []string) (string, error) {
-	switch keys = distinct(keys); len(keys) {
+	switch keys = lists.Distinct(keys); len(keys) {
 	case 0:
 		return text, nil
 	case 1:
 		return keys[0], nil
 	}
-	return "", severalMessages(text, mapped(keys, words.ShellQuote))
+	return "", severalMessages(text, lists.Map(keys, words.ShellQuote))
 }
 
 // held is heldUnder for any name of a message.
@@ -162,7 +163,7 @@ func (o *Operator) discardedOutgoing(ctx context.Context, text string) (string, 
 		case len(named) == 0:
 			continue
 		case erasure.Several(named):
-			return "", severalMessages(text, mapped(named, func(t erasure.Trace) string { return words.ShellQuote(last(t.Spellings())) }))
+			return "", severalMessages(text, lists.Map(named, func(t erasure.Trace) string { return words.ShellQuote(last(t.Spellings())) }))
 		case !q.Match(copies[0]):
 			return "", Refused("another message with the ID %q was discarded later, and only that one can be restored. To send this one again, take its copy from: ", id).
 				Then(Run("audit").Set("--id", id).With("--json"))
@@ -219,5 +220,5 @@ func (o *Operator) auditKeys(ctx context.Context, consumer, text string) ([]stri
 	if key := erasure.NameOf(text).Key(); trail.IsHash(key) {
 		keys = append(keys, key)
 	}
-	return distinct(keys), nil
+	return lists.Distinct(keys), nil
 }

@@ -86,8 +86,8 @@ func (c *Change) setActor(by yekbar.Actor) {
 	c.Reason = by.Reason
 }
 
-// warn adds a warning. It copies the list first, because the results of a plan share it.
-func (c *Change) warn(format string, args ...any) {
+// Warn adds a warning. It copies the list first, because the results of a plan share it.
+func (c *Change) Warn(format string, args ...any) {
 	c.Warnings = append(slices.Clip(c.Warnings), fmt.Sprintf(format, args...))
 }
 

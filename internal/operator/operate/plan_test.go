@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -184,27 +182,6 @@ func TestUndoLeavesEarlierDiscardsAlone(t *testing.T) {
 			t.Errorf("the undo restored %+v, %v; want only the message of the plan", r.Done, err)
 		}
 	})
-}
-
-// Between a plan and its Apply, somebody else rewinds further. Going forward would skip
-// messages for good.
-func TestRewindLooksAgain(t *testing.T) {
-	s, ctx := newShop(t), t.Context()
-	mem := membroker.New(membroker.Config{Capabilities: membroker.Typical()})
-	source := mem.Source("t")
-	for _, id := range []string{"1", "2", "3"} {
-		must.Succeed(s.t, mem.Publisher().Publish(ctx, []*yekbar.Message{{ID: id, Topic: "t"}}))
-		ds, err := source.Receive(ctx, 1)
-		must.Succeed(s.t, err)
-		must.Succeed(s.t, ds[0].Ack(ctx))
-	}
-	b := source.(broker.Positioner)
-	p, err := s.PlanRewind(ctx, "c", RewindOptions{Broker: b, To: map[string]string{"t": "2"}, WorkersStopped: true, ApplyAgain: true})
-	must.Succeed(s.t, err)
-	must.Succeed(s.t, b.Rewind(ctx, map[string]string{"t": "1"}))
-	if _, err := p.Apply(ctx, ada); !errors.Is(err, ErrRefused) {
-		t.Errorf("Apply returned %v, want ErrRefused", err)
-	}
 }
 
 func TestRestoredRequiresAnEffect(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operator/lists"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
@@ -211,7 +212,7 @@ func (s *storyteller) readConsumers(ctx context.Context) error {
 		return err
 	}
 	all = slices.DeleteFunc(all, func(c trail.Consumer) bool { return onlyMarks(c.Name, c.Subscription) })
-	searches, err := newClaimSearches(ctx, s.reader, mapped(all, func(c trail.Consumer) string { return c.Name })...)
+	searches, err := newClaimSearches(ctx, s.reader, lists.Map(all, func(c trail.Consumer) string { return c.Name })...)
 	if err != nil {
 		return err
 	}
@@ -264,12 +265,4 @@ func (s *storyteller) unlessNotMigrated(err error) error {
 		return nil
 	}
 	return err
-}
-
-func mapped[A, B any](as []A, f func(A) B) []B {
-	bs := make([]B, len(as))
-	for i, a := range as {
-		bs[i] = f(a)
-	}
-	return bs
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/operator/lists"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
@@ -51,7 +52,9 @@ func (s *storyteller) isAsked(id identity) bool {
 	return slices.ContainsFunc(s.asked, func(w wanted) bool { return w.mayBe(id) })
 }
 
-func idsOf(ws []wanted) []string { return distinct(mapped(ws, func(w wanted) string { return w.id })) }
+func idsOf(ws []wanted) []string {
+	return lists.Distinct(lists.Map(ws, func(w wanted) string { return w.id }))
+}
 
 // findClaims adds the claims of messages. Requests and effects come from no broker, so
 // they are searched only for the ID that was asked for.
@@ -77,16 +80,16 @@ func (s *storyteller) guesses() []string {
 	for _, c := range s.consumers {
 		names = append(names, url.PathEscape(c.Name))
 		if c.kind != StepRequest {
-			seen = append(seen, mapped(c.Prefixes, func(p trail.Prefix) string { return p.Source })...)
+			seen = append(seen, lists.Map(c.Prefixes, func(p trail.Prefix) string { return p.Source })...)
 		}
 	}
-	all := distinct(append(seen, names...))
+	all := lists.Distinct(append(seen, names...))
 	return all[:min(len(all), maxGuesses)]
 }
 
 func (s *storyteller) addClaims(ctx context.Context, c *storyConsumer, candidates map[string]identity) error {
-	records, err := s.reader.Records(ctx, c.Name, sortedKeys(candidates))
-	for _, key := range sortedKeys(records) {
+	records, err := s.reader.Records(ctx, c.Name, lists.SortedKeys(candidates))
+	for _, key := range lists.SortedKeys(records) {
 		if n := s.add(nodeKey{name: c.Name, key: key}, candidates[key]); n != nil {
 			n.setRecord(records[key])
 		}
@@ -149,7 +152,7 @@ func (s *storyteller) claimsBy(keep func(*node) bool) map[string]map[string]*nod
 // readRecords reads the claims that only links have named so far.
 func (s *storyteller) readRecords(ctx context.Context) error {
 	for name, nodes := range s.claimsBy(func(n *node) bool { return n.record == nil }) {
-		records, err := s.reader.Records(ctx, name, sortedKeys(nodes))
+		records, err := s.reader.Records(ctx, name, lists.SortedKeys(nodes))
 		if err != nil {
 			return err
 		}
@@ -163,7 +166,7 @@ func (s *storyteller) readRecords(ctx context.Context) error {
 // readCalls reads the calls of the effects that are not finished.
 func (s *storyteller) readCalls(ctx context.Context) error {
 	for name, nodes := range s.claimsBy(func(n *node) bool { return n.record.HeldAs != "" && s.kindOf(n) == StepEffect }) {
-		calls, err := s.o.findCalls(ctx, name, sortedKeys(nodes)...)
+		calls, err := s.o.findCalls(ctx, name, lists.SortedKeys(nodes)...)
 		if err != nil {
 			return err
 		}
@@ -213,7 +216,7 @@ func (s *storyteller) readHistory(ctx context.Context) error {
 			if s.story.NotMigrated {
 				return nil
 			}
-			entries, err := s.reader.History(ctx, name, sortedKeys(keys), maxHistory)
+			entries, err := s.reader.History(ctx, name, lists.SortedKeys(keys), maxHistory)
 			if err = s.unlessNotMigrated(err); err != nil {
 				return err
 			}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/operator/lists"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
@@ -74,7 +75,7 @@ func (s *storyteller) findLinks(ctx context.Context, ws []wanted, asked bool) er
 		for _, n := range s.nodes {
 			long[trail.Prefix{Source: n.Source}.Key(n.id)], long[n.key] = n.identity, n.identity
 		}
-		ids = append(ids, slices.DeleteFunc(sortedKeys(long), func(key string) bool { return !trail.IsHash(key) })...)
+		ids = append(ids, slices.DeleteFunc(lists.SortedKeys(long), func(key string) bool { return !trail.IsHash(key) })...)
 	}
 	links, err := s.readLinks(ctx, s.reader.Links, ids)
 	for _, l := range links {
@@ -95,7 +96,7 @@ func (s *storyteller) readLinks(ctx context.Context, read func(context.Context, 
 	if len(ids) == 0 || s.story.NotMigrated {
 		return nil, nil
 	}
-	links, err := read(ctx, distinct(ids), maxLinks+1)
+	links, err := read(ctx, lists.Distinct(ids), maxLinks+1)
 	if len(links) > maxLinks {
 		s.story.Cut = true
 	}
@@ -160,7 +161,7 @@ func (s *storyteller) readOutbox(ctx context.Context) error {
 		unlinked = idsOf(s.asked)
 	}
 	ids = slices.DeleteFunc(append(ids, unlinked...), func(id string) bool { return !trail.Storable(id) })
-	history, err := s.reader.History(ctx, "", distinct(ids), maxHistory)
+	history, err := s.reader.History(ctx, "", lists.Distinct(ids), maxHistory)
 	if err = s.unlessNotMigrated(err); err != nil {
 		return err
 	}
@@ -169,7 +170,7 @@ func (s *storyteller) readOutbox(ctx context.Context) error {
 			unlinked = append(unlinked, e.MessageID)
 		}
 	}
-	rows, err := s.reader.Outbox(ctx, positions, distinct(unlinked))
+	rows, err := s.reader.Outbox(ctx, positions, lists.Distinct(unlinked))
 	for _, row := range rows {
 		id := identity{trail.Prefix{Source: row.Source}, row.ID}
 		k := nodeKey{message: true, name: row.Topic, key: id.Key(id.id)}

@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/worker"
@@ -31,11 +32,11 @@ func (s *site) positioner() broker.Positioner { return s.broker.Source("orders")
 
 // rewind runs the command, and returns its warnings. to may be "".
 func (s *site) rewind(to string, applyAgain bool) (string, error) {
-	options := operate.RewindOptions{Broker: s.positioner(), WorkersStopped: true, ApplyAgain: applyAgain}
+	options := recovering.RewindOptions{Broker: s.positioner(), WorkersStopped: true, ApplyAgain: applyAgain}
 	if to != "" {
 		options.To = map[string]string{"orders": to}
 	}
-	plan, err := must.Get(operate.New(s.store)).PlanRewind(s.Context(), "stock", options)
+	plan, err := recovering.PlanRewind(s.Context(), must.Get(operate.New(s.store)), "stock", options)
 	if err != nil {
 		return "", err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
@@ -46,7 +47,7 @@ func TestAPauseRefusesClaims(t *testing.T) {
 
 		must.Succeed(s, recovery.Recover.Write(s.ctx, s.store, recovery.State{Stage: recovery.Begun}, ada))
 		s.wantClaim(order, paused)
-		s.wantPart(apply(s.PlanRecover(s.ctx, operate.RecoverOptions{})).ToDo, "inventory is not rewound, because it claims from SQL")
+		s.wantPart(apply(recovering.PlanBegin(s.ctx, s.Operator, recovering.Options{})).ToDo, "inventory is not rewound, because it claims from SQL")
 		s.wantClaim(order, duplicate)
 	},
 		twin{"WHEN c.paused THEN", "WHEN false THEN"},

@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/yekbartest"
 )
@@ -59,7 +60,7 @@ func TestAdviceOfDoctorAboutMissingClaims(t *testing.T) {
 				}
 
 				s.wantError(s.refusal(), "yekbar recover --nothing-restored")
-				plan := must.Get(must.Get(operate.New(st)).PlanNothingRestored(s.Context()))
+				plan := must.Get(recovering.PlanNothingRestored(s.Context(), must.Get(operate.New(st))))
 				must.Get(plan.Apply(s.Context(), yekbar.Actor{Name: "ada", Reason: "skipped by hand"}))
 
 				s.sell(st, append(before, "new")...)

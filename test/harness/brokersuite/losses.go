@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
@@ -126,8 +127,8 @@ func (l *LossLab) Backup() (recoverWithout func(texts ...string)) {
 		source := l.open()
 		defer CloseSource(l.t, source)
 
-		options := operate.RecoverOptions{Brokers: []operate.RecoverBroker{{Source: source}}, WorkersStopped: true}
-		plan, err := must.Get(operate.New(l.store)).PlanRecover(l.t.Context(), options)
+		options := recovering.Options{Brokers: []recovering.Broker{{Source: source}}, WorkersStopped: true}
+		plan, err := recovering.PlanBegin(l.t.Context(), must.Get(operate.New(l.store)), options)
 		must.Succeed(l.t, err)
 		r, err := plan.Apply(l.t.Context(), yekbar.Actor{Name: "ada", Reason: "restore"})
 		must.Succeed(l.t, err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
@@ -50,7 +51,7 @@ func CarryOut[R any](ctx context.Context, p *Printer, plan *operate.Plan[R], d D
 		return p.changes(&r, err)
 	case operate.Erased:
 		return p.erased(r, err)
-	case operate.Rewound:
+	case recovering.Rewound:
 		err = p.Print(r, err)
 		if err == nil && r.HasEffects && (len(r.Partitions) > 0 || r.InPlace) && !r.DryRun {
 			p.Note("The database may not know of all calls of its effects. Before their workers start, read: yekbar recover --help")
@@ -89,13 +90,13 @@ func (p *Printer) pruned(r operate.Pruned) {
 	}
 }
 
-// Watching is for operate.RewindOptions.
+// Watching is for recovering.RewindOptions.
 func (p *Printer) Watching(age, limit time.Duration) error {
 	p.Note("a worker gave a sign of life %s ago; watching for up to %s whether it still runs (--workers-stopped skips this)", words.Duration(age), words.Duration(limit))
 	return p.err
 }
 
-func (p *Printer) rewound(r operate.Rewound) {
+func (p *Printer) rewound(r recovering.Rewound) {
 	p.losses(r.Missing)
 	name := words.ShellQuote(r.Consumer)
 	if len(r.Partitions) == 0 && r.InPlace {
@@ -121,7 +122,7 @@ func (p *Printer) rewound(r operate.Rewound) {
 	}
 }
 
-func (p *Printer) moves(consumer string, moves map[string]operate.Move, done string) {
+func (p *Printer) moves(consumer string, moves map[string]recovering.Move, done string) {
 	for _, partition := range slices.Sorted(maps.Keys(moves)) {
 		move := moves[partition]
 		p.Say("%s: %s %s from %s to %s", words.ShellQuote(consumer), words.ShellQuote(partition), done, words.Safe(move.From), words.Safe(move.To))

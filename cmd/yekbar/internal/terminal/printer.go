@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/records/errortext"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
@@ -89,11 +90,11 @@ func (p *Printer) Print(result any, err error) error {
 		p.pruned(r)
 	case operate.Expired:
 		p.expired(r)
-	case operate.Recovery:
+	case recovering.Result:
 		p.recovery(r)
-	case operate.NothingRestored:
+	case recovering.NothingRestored:
 		p.nothingRestored(r)
-	case operate.Rewound:
+	case recovering.Rewound:
 		p.rewound(r)
 	default:
 		return fmt.Errorf("a %T can only be printed with --json", result)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -61,7 +62,7 @@ func (b *bench) run(plan any, err error) error {
 		return CarryOut(b.t.Context(), &b.Printer, plan, b.Decision)
 	case *operate.Plan[operate.Pruned]:
 		return CarryOut(b.t.Context(), &b.Printer, plan, b.Decision)
-	case *operate.Plan[operate.Rewound]:
+	case *operate.Plan[recovering.Rewound]:
 		return CarryOut(b.t.Context(), &b.Printer, plan, b.Decision)
 	}
 	return CarryOut(b.t.Context(), &b.Printer, plan.(*operate.Plan[operate.Changes]), b.Decision)
@@ -251,7 +252,7 @@ func TestChangesRequireANameAndAReason(t *testing.T) {
 		"forget":  func() error { return b.run(b.PlanForget(ctx, "c", "applied")) },
 		"confirm": func() error { return b.run(b.PlanConfirm(ctx, "c", "t")) },
 		"prune":   func() error { return b.run(b.PlanPrune(ctx, "c", operate.PruneOptions{Batch: 1})) },
-		"rewind":  func() error { return b.run(b.PlanRewind(ctx, "c", w)) },
+		"rewind":  func() error { return b.run(recovering.PlanRewind(ctx, b.Operator, "c", w)) },
 
 		"effects done":     func() error { return b.run(b.PlanDone(ctx, effect, nil)) },
 		"effects again":    func() error { return b.run(b.PlanAgain(ctx, effect, operate.AgainOptions{})) },

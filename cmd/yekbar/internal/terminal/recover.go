@@ -5,13 +5,13 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/takeover"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
-func (p *Printer) recovery(r operate.Recovery) {
+func (p *Printer) recovery(r recovering.Result) {
 	p.warn(r.Warnings...)
 	would := ""
 	if r.DryRun {
@@ -59,7 +59,7 @@ func (p *Printer) recovery(r operate.Recovery) {
 	}
 }
 
-func (p *Printer) nothingRestored(r operate.NothingRestored) {
+func (p *Printer) nothingRestored(r recovering.NothingRestored) {
 	p.warn(r.Warnings...)
 	would := ""
 	if r.DryRun {

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 )
 
 func TestRewind(t *testing.T) {
@@ -44,8 +45,8 @@ func TestRewind(t *testing.T) {
 		return ids
 	}
 	deliver()
-	w := operate.RewindOptions{Broker: source.(broker.Positioner), Subscription: "s"}
-	if err := b.run(b.PlanRewind(ctx, "c", w)); !errors.Is(err, operate.ErrNotFound) {
+	w := recovering.RewindOptions{Broker: source.(broker.Positioner), Subscription: "s"}
+	if err := b.run(recovering.PlanRewind(ctx, b.Operator, "c", w)); !errors.Is(err, operate.ErrNotFound) {
 		t.Errorf("without positions: %v", err)
 	}
 	if err := b.store.SavePositions(ctx, "c", map[string]string{"t": "1"}); err != nil {
@@ -53,37 +54,37 @@ func TestRewind(t *testing.T) {
 	}
 	b.apply("1")
 	b.DryRun = true
-	b.want(b.run(b.PlanRewind(ctx, "c", w)), "the command refuses if it still runs")
+	b.want(b.run(recovering.PlanRewind(ctx, b.Operator, "c", w)), "the command refuses if it still runs")
 	w.WorkersStopped = true
-	b.want(b.run(b.PlanRewind(ctx, "c", w)), "t would be rewound from 3 to 1")
+	b.want(b.run(recovering.PlanRewind(ctx, b.Operator, "c", w)), "t would be rewound from 3 to 1")
 	if got := deliver(); len(got) > 0 || len(b.recorded()) > 0 {
 		t.Errorf("looking delivered %v and recorded %v", got, b.recorded())
 	}
 	b.DryRun = false
-	b.want(b.run(b.PlanRewind(ctx, "c", w)), "t rewound from 3 to 1")
+	b.want(b.run(recovering.PlanRewind(ctx, b.Operator, "c", w)), "t rewound from 3 to 1")
 	if got := strings.Join(deliver(), " "); got != "2 3" || len(b.recorded()) != 1 {
 		t.Errorf("delivered %q, recorded %v", got, b.recorded())
 	}
 	for _, to := range []map[string]string{{"t": "4"}, {"u": "1"}, {"t": "first"}} {
 		w.To = to
-		if err := b.run(b.PlanRewind(ctx, "c", w)); !errors.Is(err, operate.ErrRefused) {
+		if err := b.run(recovering.PlanRewind(ctx, b.Operator, "c", w)); !errors.Is(err, operate.ErrRefused) {
 			t.Errorf("to %v: %v", to, err)
 		}
 	}
 	w.To, w.Subscription = map[string]string{"t": "1"}, "another"
-	if err := b.run(b.PlanRewind(ctx, "c", w)); !errors.Is(err, operate.ErrRefused) {
+	if err := b.run(recovering.PlanRewind(ctx, b.Operator, "c", w)); !errors.Is(err, operate.ErrRefused) {
 		t.Errorf("over another subscription: %v", err)
 	}
 	w.To, w.Subscription = nil, "s"
 	if err := b.store.SavePositions(ctx, "c", map[string]string{"t": "9"}); err != nil {
 		t.Fatal(err)
 	}
-	b.want(b.run(b.PlanRewind(ctx, "c", w)), "nothing to do")
+	b.want(b.run(recovering.PlanRewind(ctx, b.Operator, "c", w)), "nothing to do")
 }
 
 // rewindable returns the options to go back from the third message to the
 // second one.
-func (b *bench) rewindable() operate.RewindOptions {
+func (b *bench) rewindable() recovering.RewindOptions {
 	b.t.Helper()
 	ctx := b.t.Context()
 	mem := membroker.New(membroker.Config{Capabilities: membroker.Typical()})
@@ -100,7 +101,7 @@ func (b *bench) rewindable() operate.RewindOptions {
 			b.t.Fatal(err)
 		}
 	}
-	return operate.RewindOptions{Broker: source.(broker.Positioner), Subscription: "s", To: map[string]string{"t": "1"}, WorkersStopped: true, Watching: b.Watching}
+	return recovering.RewindOptions{Broker: source.(broker.Positioner), Subscription: "s", To: map[string]string{"t": "1"}, WorkersStopped: true, Watching: b.Watching}
 }
 
 // Without the claims, a rewind would apply messages a second time.
@@ -109,9 +110,9 @@ func TestRewindRequiresClaims(t *testing.T) {
 	t.Run("none", func(t *testing.T) {
 		b := newBench(t)
 		w := b.rewindable()
-		b.refused(b.run(b.PlanRewind(ctx, "c", w)), `consumer "c" has no claim`, "Config.FormerNames", "--apply-again")
+		b.refused(b.run(recovering.PlanRewind(ctx, b.Operator, "c", w)), `consumer "c" has no claim`, "Config.FormerNames", "--apply-again")
 		w.ApplyAgain = true
-		b.want(b.run(b.PlanRewind(ctx, "c", w)), "t rewound from 3 to 1")
+		b.want(b.run(recovering.PlanRewind(ctx, b.Operator, "c", w)), "t rewound from 3 to 1")
 	})
 	t.Run("another name's", func(t *testing.T) {
 		b := newBench(t)
@@ -119,11 +120,11 @@ func TestRewindRequiresClaims(t *testing.T) {
 		if err := b.store.Register(ctx, yekbar.Registration{Consumer: "c-2", Subscription: "s"}); err != nil {
 			t.Fatal(err)
 		}
-		b.want(b.run(b.PlanRewind(ctx, "c", b.rewindable())), "t rewound from 3 to 1") // c-2 has not run
+		b.want(b.run(recovering.PlanRewind(ctx, b.Operator, "c", b.rewindable())), "t rewound from 3 to 1") // c-2 has not run
 		if _, err := b.store.Watermark(ctx, "c", yekbar.KeepForever); err != nil {
 			t.Fatal(err)
 		}
-		b.refused(b.run(b.PlanRewind(ctx, "c-2", b.rewindable())), `same subscription as "c"`, "Config.FormerNames")
+		b.refused(b.run(recovering.PlanRewind(ctx, b.Operator, "c-2", b.rewindable())), `same subscription as "c"`, "Config.FormerNames")
 	})
 	t.Run("saved positions", func(t *testing.T) {
 		b := newBench(t)
@@ -131,9 +132,9 @@ func TestRewindRequiresClaims(t *testing.T) {
 		if err := b.store.SavePositions(ctx, "c", map[string]string{"t": "2"}); err != nil {
 			t.Fatal(err)
 		}
-		b.refused(b.run(b.PlanRewind(ctx, "c", w)), "no claim")
+		b.refused(b.run(recovering.PlanRewind(ctx, b.Operator, "c", w)), "no claim")
 		w.To["t"] = "2"
-		b.want(b.run(b.PlanRewind(ctx, "c", w)), "t rewound from 3 to 2")
+		b.want(b.run(recovering.PlanRewind(ctx, b.Operator, "c", w)), "t rewound from 3 to 2")
 	})
 }
 
@@ -157,7 +158,7 @@ func TestRewindNoticesARunningWorker(t *testing.T) {
 			}
 			<-time.After(5 * time.Second)
 			began := time.Now()
-			err := b.run(b.PlanRewind(ctx, "c", w))
+			err := b.run(recovering.PlanRewind(ctx, b.Operator, "c", w))
 			took := time.Since(began)
 			if runs {
 				b.refused(err, "a worker of consumer", "Stop all its workers")
@@ -178,7 +179,7 @@ func TestRewindWithoutAClock(t *testing.T) {
 	broken := errors.New("no clock")
 	b.Now, w.WorkersStopped = func(context.Context) (time.Time, error) { return time.Time{}, broken }, false
 	for _, b.DryRun = range []bool{true, false} {
-		if err := b.run(b.PlanRewind(t.Context(), "c", w)); !errors.Is(err, broken) || b.said() != "" || len(b.recorded()) > 0 {
+		if err := b.run(recovering.PlanRewind(t.Context(), b.Operator, "c", w)); !errors.Is(err, broken) || b.said() != "" || len(b.recorded()) > 0 {
 			t.Errorf("%v, and %d changes", err, len(b.recorded()))
 		}
 	}

@@ -1,4 +1,4 @@
-package operate_test
+package recovering_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
@@ -181,18 +182,18 @@ func TestRecoverGoesOnAfterAKillAtEachWrite(t *testing.T) {
 			o, err := operate.New(store)
 			must.Succeed(s, err)
 			backup := s.store.Backup()
-			run := func(plan func(context.Context, operate.RecoverOptions) (*operate.Plan[operate.Recovery], error)) {
-				_, err := apply(plan(s.Context(), s.options))
+			run := func(plan func(context.Context, *operate.Operator, recovering.Options) (*operate.Plan[recovering.Result], error)) {
+				_, err := apply(plan(s.Context(), o, s.options))
 				if errors.Is(err, errKilled) {
 					killed, store.writes, backup = true, -1, s.store.Backup()
 					s.pass(time.Minute)
-					_, err = apply(plan(s.Context(), s.options))
+					_, err = apply(plan(s.Context(), o, s.options))
 				}
 				must.Succeed(s, err)
 			}
-			run(o.PlanRecover)
+			run(recovering.PlanBegin)
 			s.start()
-			run(o.PlanFinishRecovery)
+			run(recovering.PlanFinish)
 			s.order(1)
 			s.wantExact(4)
 			s.restore(backup)
@@ -303,7 +304,7 @@ func TestRecoverAtTheWrongMoment(t *testing.T) {
 		s.says(s.ok(s.begin()), "--cancel")
 		s.start()
 		s.order(1)
-		s.ok(apply(s.operator().PlanCancelRecovery(s.Context())))
+		s.ok(apply(recovering.PlanCancel(s.Context(), s.operator())))
 		s.wantExact(0)
 	})
 }

@@ -1,9 +1,10 @@
-package operate_test
+package recovering_test
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -26,6 +28,11 @@ import (
 // keysLast is how long the provider of a till remembers a key.
 const keysLast = 24 * time.Hour
 
+var (
+	onCall   = yekbar.Actor{Name: "ada", Reason: "repaired"}
+	unlogged = slog.New(slog.DiscardHandler)
+)
+
 // A till is a service whose consumer plans a charge for each order. The payload of every
 // message is the customer.
 type till struct {
@@ -34,7 +41,7 @@ type till struct {
 	broker  *membroker.Broker
 	box     *outbox.Outbox[*memstore.Tx]
 	stop    func()
-	options operate.RecoverOptions
+	options recovering.Options
 
 	// These count at the next start.
 	charge      string // the effect's name
@@ -73,7 +80,7 @@ func withTill(t *testing.T, name string, test func(*till)) {
 
 // addBroker names the broker of a consumer, which reads the topic of its own name.
 func (s *till) addBroker(name string) {
-	s.options.Brokers = append(s.options.Brokers, operate.RecoverBroker{Consumer: name, Source: s.broker.Source(name)})
+	s.options.Brokers = append(s.options.Brokers, recovering.Broker{Consumer: name, Source: s.broker.Source(name)})
 }
 
 func (s *till) pass(d time.Duration) { wait.For(s.Context(), d) }
@@ -207,12 +214,12 @@ func apply[R any](p *operate.Plan[R], err error) (r R, _ error) {
 	return p.Apply(context.Background(), onCall)
 }
 
-func (s *till) begin() (operate.Recovery, error) {
-	return apply(s.operator().PlanRecover(s.Context(), s.options))
+func (s *till) begin() (recovering.Result, error) {
+	return apply(recovering.PlanBegin(s.Context(), s.operator(), s.options))
 }
 
-func (s *till) finish() (operate.Recovery, error) {
-	return apply(s.operator().PlanFinishRecovery(s.Context(), s.options))
+func (s *till) finish() (recovering.Result, error) {
+	return apply(recovering.PlanFinish(s.Context(), s.operator(), s.options))
 }
 
 // ok returns a result as text.
@@ -229,7 +236,7 @@ func (s *till) says(got, want string) {
 	}
 }
 
-func (s *till) fails(part func() (operate.Recovery, error), kind error, text string) {
+func (s *till) fails(part func() (recovering.Result, error), kind error, text string) {
 	s.Helper()
 	_, err := part()
 	if !errors.Is(err, kind) {

@@ -1,4 +1,4 @@
-package operate_test
+package recovering_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/losses"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
@@ -141,7 +142,7 @@ func TestRecoverAndRewindNameMissingOffsets(t *testing.T) {
 	withTill(t, "recover", func(s *till) {
 		s.lose()
 		s.broker.Trim("orders", 1)
-		s.says(s.ok(must.Get(s.operator().PlanRecover(s.Context(), s.options)).Preview(s.Context(), onCall)), "at offset 2")
+		s.says(s.ok(must.Get(recovering.PlanBegin(s.Context(), s.operator(), s.options)).Preview(s.Context(), onCall)), "at offset 2")
 		s.wantLosses()
 
 		s.says(s.ok(s.begin()), "at offset 2")
@@ -165,8 +166,8 @@ func TestRecoverAndRewindNameMissingOffsets(t *testing.T) {
 		s.order(4)
 		s.stop()
 		s.broker.Trim("orders", 1)
-		options := operate.RewindOptions{Broker: s.broker.Source("orders").(broker.Positioner), To: map[string]string{"orders": "0"}}
-		s.says(s.ok(apply(s.operator().PlanRewind(s.Context(), "orders", options))), "can't be rewound to messages of orders, at the offsets 0 to 2")
+		options := recovering.RewindOptions{Broker: s.broker.Source("orders").(broker.Positioner), To: map[string]string{"orders": "0"}}
+		s.says(s.ok(apply(recovering.PlanRewind(s.Context(), s.operator(), "orders", options))), "can't be rewound to messages of orders, at the offsets 0 to 2")
 		s.start()
 		s.order(1)
 		s.wantLosses()

@@ -1,10 +1,11 @@
-package operate
+package recovering
 
 import (
 	"context"
 	"slices"
 
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/records/losses"
 )
 
@@ -47,27 +48,27 @@ func findMissing(ctx context.Context, consumer string, p broker.Positioner, save
 }
 
 // storeMissing records the losses, because some brokers show a worker no gap after a rewind.
-func (o *Operator) storeMissing(ctx context.Context, missing losses.Records) error {
+func (db database) storeMissing(ctx context.Context, missing losses.Records) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	_, err := losses.Add(ctx, o.store, missing)
+	_, err := losses.Add(ctx, db.store, missing)
 	return err
 }
 
 // describeMissing leaves out the advice for losses that a person has confirmed already.
-func (o *Operator) describeMissing(ctx context.Context, missing losses.Records) ([]Loss, error) {
+func (db database) describeMissing(ctx context.Context, missing losses.Records) ([]operate.Loss, error) {
 	if len(missing) == 0 {
 		return nil, nil
 	}
-	stored, err := losses.Read(ctx, o.store)
+	stored, err := losses.Read(ctx, db.store)
 	ended := slices.DeleteFunc(stored, losses.Record.Open)
 
 	missing = slices.Clone(missing)
 	for i, r := range missing {
 		missing[i].Confirmed = ended.Cover(r)
 	}
-	return newLosses(missing), err
+	return operate.DescribeLosses(missing), err
 }
 
 // missingAtBegin returns the messages that the brokers can't deliver again.
@@ -84,7 +85,7 @@ func (x *recoverer) missingAtBegin(ctx context.Context) (all losses.Records, err
 
 // missingAtEnd returns the losses that no person has confirmed. A loss that raises no alarm counts
 // only if it was found during the recovery.
-func (x *recoverer) missingAtEnd(ctx context.Context) ([]Loss, error) {
+func (x *recoverer) missingAtEnd(ctx context.Context) ([]operate.Loss, error) {
 	stored, err := losses.Read(ctx, x.store)
 
 	var missing losses.Records
@@ -101,5 +102,5 @@ func (x *recoverer) missingAtEnd(ctx context.Context) ([]Loss, error) {
 			missing = append(missing, r)
 		}
 	}
-	return newLosses(missing), err
+	return operate.DescribeLosses(missing), err
 }

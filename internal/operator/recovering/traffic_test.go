@@ -1,4 +1,4 @@
-package operate_test
+package recovering_test
 
 import (
 	"context"
