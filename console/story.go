@@ -7,7 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
-	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/lookup"
 )
 
 // mostGuides is how many levels of a story are indented.
@@ -15,7 +15,7 @@ const mostGuides = 8
 
 // A step is a line of a story.
 type step struct {
-	*operate.Step
+	*lookup.Step
 	Level      int
 	Guides     []string // for each level above it, how the tree's line is drawn
 	Parent     bool
@@ -41,14 +41,14 @@ var kinds = map[string]look{
 }
 
 // steps lays a story out as a tree. current may be nil.
-func (v *visit) steps(story *operate.Story, current *operate.Step) (all []step) {
-	var above []*operate.Step // the ancestors of a step
-	var lines []string        // for each of them, whether a line leads on to its next sibling
+func (v *visit) steps(story *lookup.Story, current *lookup.Step) (all []step) {
+	var above []*lookup.Step // the ancestors of a step
+	var lines []string       // for each of them, whether a line leads on to its next sibling
 	for i, s := range story.Steps {
 		above, lines = above[:min(s.Depth, len(above))], lines[:min(s.Depth, len(lines))]
 		rest := story.Steps[i+1:]
 		corner, line := "last", ""
-		if next := slices.IndexFunc(rest, func(o *operate.Step) bool { return o.Depth <= s.Depth }); next >= 0 && rest[next].Depth == s.Depth {
+		if next := slices.IndexFunc(rest, func(o *lookup.Step) bool { return o.Depth <= s.Depth }); next >= 0 && rest[next].Depth == s.Depth {
 			corner, line = "fork", "through"
 		}
 		one := step{
@@ -92,7 +92,7 @@ func (v *visit) whyUnclaimed(consumer string) template.HTML {
 }
 
 // tell writes one event of a message.
-func (v *visit) tell(e operate.Event) template.HTML {
+func (v *visit) tell(e lookup.Event) template.HTML {
 	bold := func(class, text string) template.HTML {
 		return template.HTML(`<b class="` + class + `">` + escape(text) + "</b>")
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/operator/lists"
+	"github.com/yekbar-go/yekbar/internal/operator/lookup"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
-	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
@@ -27,21 +27,15 @@ func severalMessages(id string, names []string) error {
 	return Refused("several messages have the ID %q. Nothing was changed. Name one of them, such as: %s", id, strings.Join(oldest(lists.Distinct(names), mostNames), ", "))
 }
 
-// canBeKey reports whether a store may be asked for a key. In a filter, "" would match all.
-func canBeKey(text string) bool { return trail.Storable(text) && len(text) <= messageids.MaxKey }
-
-// mayBeHashed reports whether a source and a scope are likely to make an ID too long for a key.
-func mayBeHashed(id string) bool { return len(id) > messageids.MaxKey/2 }
-
 // hashAdvice ends the error about an ID that was not found.
 func hashAdvice(id string) string {
-	if !mayBeHashed(id) {
+	if !lookup.MayBeHashed(id) {
 		return ""
 	}
 	return ". A long ID is stored as a hash, together with its source and scope: if it has them, write 'SOURCE ID' or 'SCOPE|SOURCE ID'"
 }
 
-// queryFor matches the messages that a person may mean by a text; see meanings.
+// queryFor matches the messages that a person may mean by a text; see lookup.Meanings.
 func queryFor(text string) erasure.Query {
 	q := erasure.Query{ID: text}
 	if decoded, err := url.PathUnescape(text); err == nil && decoded != text {
@@ -53,7 +47,7 @@ func queryFor(text string) erasure.Query {
 // isKey reports whether a text is the key of a claim, or was one. So a repeated command doesn't
 // go on to another message with the same ID.
 func (o *Operator) isKey(ctx context.Context, consumer, text string) (bool, error) {
-	if !canBeKey(text) {
+	if !lookup.CanBeKey(text) {
 		return false, nil
 	}
 	if _, err := o.store.Claim(ctx, consumer, text); !errors.Is(err, yekbar.ErrNoClaim) {
@@ -96,7 +90,7 @@ func (o *Operator) held(ctx context.Context, state yekbar.State, consumer, text 
 	if missing == nil || state == "" {
 		return h, err
 	}
-	strays, err := o.can.Trail().Strays(ctx, consumer, maxStrays)
+	strays, err := o.can.Trail().Strays(ctx, consumer, lookup.MaxStrays)
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +140,7 @@ func (o *Operator) discardedKey(ctx context.Context, consumer, text string) (str
 // discardedOutgoing returns the ID under which the audit log has a message of the outbox. That
 // ID has no source, and a store restores its newest copy. So that copy must be the named one.
 func (o *Operator) discardedOutgoing(ctx context.Context, text string) (string, error) {
-	q, ids := queryFor(text), idsOf(meanings(text))
+	q, ids := queryFor(text), lookup.IDsOf(lookup.Meanings(text))
 	if trail.IsHash(text) {
 		keys, err := o.loggedKeys(ctx, yekbar.AuditFilter{}, text)
 		if err != nil {
@@ -208,7 +202,7 @@ func (o *Operator) auditKeys(ctx context.Context, consumer, text string) ([]stri
 		}
 		keys = append(keys, more...)
 	}
-	story, err := o.Story(ctx, text, StoryOptions{})
+	story, err := o.Story(ctx, text, lookup.StoryOptions{})
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/yekbar-go/yekbar/internal/operator/lookup"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
@@ -36,7 +37,7 @@ func TestCommandsTakeAnIDAsItWasSent(t *testing.T) {
 			must.Succeed(s.t, err)
 			d, err := s.Show(ctx, "dead", "c", c.typed, Related{})
 			must.Succeed(s.t, err)
-			if story, err := s.Story(ctx, c.typed, StoryOptions{}); err != nil || len(story.Steps) != 1 {
+			if story, err := s.Story(ctx, c.typed, lookup.StoryOptions{}); err != nil || len(story.Steps) != 1 {
 				t.Errorf("Story returned %+v, %v; want one step", story, err)
 			}
 			both := Choice{Consumer: "c", IDs: []string{c.typed, d.MessageID}}

@@ -28,7 +28,7 @@ func (s *shop) countedCause(n int) Choice {
 	for i := range n {
 		id := fmt.Sprint("m-", i)
 		s.fail(id, yekbar.StateDead, fmt.Sprint("no such article ", i))
-		h, err := s.findHeld(s.t.Context(), "c", id)
+		h, err := s.search().Held(s.t.Context(), "c", id)
 		must.Succeed(s.t, err)
 		c.Positions = append(c.Positions, h.Position)
 	}

@@ -29,7 +29,7 @@ func (o *Operator) FollowReplay(ctx context.Context, r *Changes, report func(b B
 // countReplayed adds the outcome of a message's last replay to p.
 func (o *Operator) countReplayed(ctx context.Context, p *yekbar.ReplayProgress, id string) error {
 	// The audit log is read last. Otherwise a message that is discarded in between would seem applied.
-	h, err := o.findHeld(ctx, p.Consumer, id)
+	h, err := o.search().Held(ctx, p.Consumer, id)
 	if err != nil {
 		return err
 	}

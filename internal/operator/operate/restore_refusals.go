@@ -37,7 +37,7 @@ func (o *Operator) restoreRefusals(ctx context.Context, consumer string, ids []s
 		if err != nil && !errors.Is(err, yekbar.ErrNoClaim) {
 			return nil, err
 		}
-		h, err := o.findHeld(ctx, consumer, id)
+		h, err := o.search().Held(ctx, consumer, id)
 		if err != nil {
 			return nil, err
 		}

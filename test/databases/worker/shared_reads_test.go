@@ -15,6 +15,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/operator/lookup"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
@@ -115,7 +116,7 @@ func TestASearchReadsTheHeldMessagesOnce(t *testing.T) {
 		must.Get(o.PlanErase(t.Context(), operate.EraseOptions{Query: erasure.Query{ID: "m1"}, Force: true}))
 		log.want(t, budget{"erase, in the held messages, the outbox and the queues", "event_id (=|IN) ", 3})
 
-		must.Get(o.Story(t.Context(), "m1", operate.StoryOptions{SearchAll: true}))
+		must.Get(o.Story(t.Context(), "m1", lookup.StoryOptions{SearchAll: true}))
 		log.want(t, budget{"find", "event_id = ", 1})
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operator/lookup"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -34,7 +35,7 @@ func BenchmarkStory(b *testing.B) {
 					var times []time.Duration
 					for b.Loop() {
 						began := time.Now()
-						story, err := o.Story(b.Context(), c.id, operate.StoryOptions{})
+						story, err := o.Story(b.Context(), c.id, lookup.StoryOptions{})
 						if times = append(times, time.Since(began)); err != nil || len(story.Steps) < c.steps {
 							b.Fatalf("the story is %+v, want at least %d steps; error %v", story, c.steps, err)
 						}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operator/lookup"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/records/errortext"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
@@ -78,6 +79,6 @@ func TestErrorsSayWhenAndInWhichRelease(t *testing.T) {
 	}
 	b.want(b.Print(b.Causes(ctx, "c")), "2 messages", "add order: ERROR: invalid input syntax for type integer: … (SQLSTATE 22P02)\n")
 	b.want(b.Print(b.List(ctx, yekbar.StateDead, operate.ListFilter{Limit: 9})), strings.TrimPrefix(text, "add order: ")+"  (add order)")
-	story, err := b.Operator.Story(ctx, "1", operate.StoryOptions{})
-	b.want(errors.Join(err, b.Printer.Story(story, operate.StoryOptions{})), "died after 4 attempts in release v2: "+text+"\n")
+	story, err := b.Operator.Story(ctx, "1", lookup.StoryOptions{})
+	b.want(errors.Join(err, b.Printer.Story(story, lookup.StoryOptions{})), "died after 4 attempts in release v2: "+text+"\n")
 }

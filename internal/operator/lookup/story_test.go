@@ -1,4 +1,4 @@
-package operate_test
+package lookup_test
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operator/lookup"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -64,7 +65,7 @@ func (s *storyShop) bury(consumer, key, reason, source, id string) {
 	must.Succeed(s, err)
 }
 
-func (s *storyShop) storyOf(store any, id string, options operate.StoryOptions) *operate.Story {
+func (s *storyShop) storyOf(store any, id string, options lookup.StoryOptions) *lookup.Story {
 	s.Helper()
 	o, err := operate.New(store)
 	must.Succeed(s, err)
@@ -73,13 +74,13 @@ func (s *storyShop) storyOf(store any, id string, options operate.StoryOptions) 
 	return story
 }
 
-func (s *storyShop) story(id string) *operate.Story {
+func (s *storyShop) story(id string) *lookup.Story {
 	s.Helper()
-	return s.storyOf(s.store, id, operate.StoryOptions{})
+	return s.storyOf(s.store, id, lookup.StoryOptions{})
 }
 
 // want compares the steps with lines of their depth, name, key, state and events.
-func (s *storyShop) want(story *operate.Story, want ...string) {
+func (s *storyShop) want(story *lookup.Story, want ...string) {
 	s.Helper()
 	var got []string
 	for _, step := range story.Steps {
@@ -174,7 +175,7 @@ func TestAStorySaysWhereItMayHaveMissedAClaim(t *testing.T) {
 	if !slices.Equal(story.Incomplete, []string{"mixed"}) {
 		t.Errorf("Incomplete is %q, want the consumer with many bare IDs", story.Incomplete)
 	}
-	story = s.storyOf(s.store, "7", operate.StoryOptions{SearchAll: true})
+	story = s.storyOf(s.store, "7", lookup.StoryOptions{SearchAll: true})
 	s.want(story, "mixed [m-1800x 7] applied*")
 	if story.Incomplete != nil {
 		t.Errorf("after SearchAll, Incomplete is %q", story.Incomplete)
@@ -191,7 +192,7 @@ func TestAStorySaysWhereItMayHaveMissedAClaim(t *testing.T) {
 		t.Errorf("a thorough search returned %+v, %v", got, err)
 	}
 
-	story = s.storyOf(struct{ yekbar.OperatorStore }{s.store}, "m-0001", operate.StoryOptions{})
+	story = s.storyOf(struct{ yekbar.OperatorStore }{s.store}, "m-0001", lookup.StoryOptions{})
 	s.want(story, "mixed [m-0001] applied*")
 	if len(story.Incomplete) != 2 {
 		t.Errorf("over a store that can't jump, Incomplete is %q, want all consumers", story.Incomplete)
@@ -222,7 +223,7 @@ func TestAStoryTellsMessagesWithOneIDApart(t *testing.T) {
 	s.apply("ship", "stock 7")
 	story := s.story("ann|POST:/orders k")
 	s.want(story, "api [ann|POST:/orders k] applied*", ".orders [api 7] waiting", "..stock [api 7] applied", "...taken [stock 7] waiting", "....ship [stock 7] applied")
-	if kind := story.Steps[0].Kind; kind != operate.StepRequest {
+	if kind := story.Steps[0].Kind; kind != lookup.StepRequest {
 		t.Errorf("the first step is a %s, want a request", kind)
 	}
 }
@@ -242,7 +243,7 @@ func TestAStoryEnds(t *testing.T) {
 			s.apply("a", fmt.Sprint("s ", i), fmt.Sprint("t s ", i+1))
 		}
 		story := s.story("250")
-		asked := slices.IndexFunc(story.Steps, func(step *operate.Step) bool { return step.Asked })
+		asked := slices.IndexFunc(story.Steps, func(step *lookup.Step) bool { return step.Asked })
 		if len(story.Steps) != 200 || !story.Cut || asked < 90 || asked > 110 || story.Steps[199].Depth != 199 {
 			t.Errorf("%d steps, cut: %v, the asked one at %d; want as many causes as consequences", len(story.Steps), story.Cut, asked)
 		}
@@ -256,7 +257,7 @@ func TestAStoryEnds(t *testing.T) {
 		s.apply("a", "root", adds...)
 		s.apply("b", "s 2999", "t s last")
 		story := s.story("2999")
-		if len(story.Steps) != 200 || !story.Cut || !slices.ContainsFunc(story.Steps, func(step *operate.Step) bool { return step.ID == "last" && step.Depth == 3 }) {
+		if len(story.Steps) != 200 || !story.Cut || !slices.ContainsFunc(story.Steps, func(step *lookup.Step) bool { return step.ID == "last" && step.Depth == 3 }) {
 			t.Errorf("%d steps, cut: %v; want 200, with the consequence of the asked message", len(story.Steps), story.Cut)
 		}
 	})

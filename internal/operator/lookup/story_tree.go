@@ -1,4 +1,4 @@
-package operate
+package lookup
 
 import (
 	"cmp"
@@ -55,7 +55,7 @@ func (n *node) descendsFrom(ancestor *node) bool {
 }
 
 // isCopyOf reports whether a claim can be that of a message.
-func (n *node) isCopyOf(m *node) bool { return n.key == m.key || n.mayBe(m.identity) }
+func (n *node) isCopyOf(m *node) bool { return n.key == m.key || n.mayBe(m.Identity) }
 
 // messageOf returns the message that a consumer has got, or nil. Several can have its ID,
 // for example if a handler passes its message on to another topic.
@@ -95,12 +95,12 @@ func inOrder(siblings []*node, steps map[*node]*Step) []*node {
 		if n.link != nil {
 			at = n.link.At // an effect stays in its place when its state changes
 		}
-		if g := (group{n.name, n.id}); byTime(at, first[g]) < 0 {
+		if g := (group{n.name, n.ID}); byTime(at, first[g]) < 0 {
 			first[g] = at
 		}
 	}
 	slices.SortStableFunc(siblings, func(a, b *node) int {
-		return cmp.Or(byTime(first[group{a.name, a.id}], first[group{b.name, b.id}]), cmp.Compare(a.name, b.name), cmp.Compare(a.id, b.id),
+		return cmp.Or(byTime(first[group{a.name, a.ID}], first[group{b.name, b.ID}]), cmp.Compare(a.name, b.name), cmp.Compare(a.ID, b.ID),
 			cmp.Compare(hashLast(a), hashLast(b)), byTime(steps[a].At, steps[b].At))
 	})
 	return siblings
@@ -126,7 +126,7 @@ func (s *storyteller) kindOf(n *node) string {
 }
 
 func (s *storyteller) step(n *node) *Step {
-	step := &Step{Kind: s.kindOf(n), Name: n.name, MessageID: n.key, ID: n.id, Asked: s.isAskedNode(n)}
+	step := &Step{Kind: s.kindOf(n), Name: n.name, MessageID: n.key, ID: n.ID, Asked: s.isAskedNode(n)}
 	var now []Event // what the present state shows
 	if n.message {
 		now = n.describeMessage(step)
@@ -213,7 +213,9 @@ func (n *node) addedBefore(t time.Time) bool {
 // failures returns the event of the last error. Each other error that differs stands
 // before it, with the time at which it first happened, if that is known.
 func failures(errs []string, newest Event) (events []Event) {
-	newest.Error = last(errs)
+	if len(errs) > 0 {
+		newest.Error = errs[len(errs)-1]
+	}
 	text, stamp := plain.Unstamp(newest.Error)
 	newest.At = cmp.Or(newest.At, stamp.At)
 	newest.Release = stamp.Release

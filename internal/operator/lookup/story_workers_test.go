@@ -1,4 +1,4 @@
-package operate_test
+package lookup_test
 
 import (
 	"context"
@@ -18,7 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
-	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/operator/lookup"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/trail"
@@ -119,7 +119,7 @@ func TestAStoryFromTheRequestToTheCharge(t *testing.T) {
 
 		// After too many IDs without a source, "no claim yet" would be a guess.
 		s.applyMany("invoices", "t-x%d", 2000)
-		if steps := s.story("order-1").Steps; steps[len(steps)-1].State == operate.StepUnclaimed {
+		if steps := s.story("order-1").Steps; steps[len(steps)-1].State == lookup.StepUnclaimed {
 			t.Error("a consumer counts as unclaimed after an incomplete search")
 		}
 	})
