@@ -25,6 +25,7 @@ func (s *storyteller) readConsumers(ctx context.Context) error {
 		return err
 	}
 	all = slices.DeleteFunc(all, func(c trail.Consumer) bool { return OnlyMarks(c.Name, c.Subscription) })
+
 	searches, err := newClaimSearches(ctx, s.reader, lists.Map(all, func(c trail.Consumer) string { return c.Name })...)
 	if err != nil {
 		return err
@@ -33,16 +34,19 @@ func (s *storyteller) readConsumers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	for i, c := range all {
 		sc := &storyConsumer{claimSearch: searches[i], Consumer: c, kind: StepConsumer}
+		claimsRoutes := c.Subscription == "" && slices.ContainsFunc(sc.Prefixes, isRoute)
 		switch {
 		case c.Subscription == effect.Subscription:
 			sc.kind = StepEffect
-		case traffic[c.Name].IsHTTP, c.Subscription == "" && slices.ContainsFunc(sc.Prefixes, isRoute):
+		case traffic[c.Name].IsHTTP || claimsRoutes:
 			sc.kind = StepRequest
 		default:
 			sc.topics = traffic[c.Name].Topics
 		}
+
 		s.consumers = append(s.consumers, sc)
 		if c.Watermark.After(s.story.Watermark) {
 			s.story.Watermark = c.Watermark

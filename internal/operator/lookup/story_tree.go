@@ -21,13 +21,18 @@ func (s *storyteller) arrange() {
 			n.hangUnder(s.byKey[s.causeOf(n.link)])
 		}
 	}
-	children, steps := map[*node][]*node{}, map[*node]*Step{}
+
+	// A consumer's claim has no link. Its parent is the message that fits it best.
+	children := map[*node][]*node{}
+	steps := map[*node]*Step{}
 	for _, n := range s.nodes {
 		if n.parent == nil && s.kindOf(n) == StepConsumer {
 			n.hangUnder(s.messageOf(n))
 		}
-		children[n.parent], steps[n] = append(children[n.parent], n), s.step(n)
+		children[n.parent] = append(children[n.parent], n)
+		steps[n] = s.step(n)
 	}
+
 	var descend func(parent *node, depth int)
 	descend = func(parent *node, depth int) {
 		for _, n := range inOrder(children[parent], steps) {
@@ -37,6 +42,7 @@ func (s *storyteller) arrange() {
 		}
 	}
 	descend(nil, 0)
+
 	s.story.Incomplete = s.incomplete()
 }
 
@@ -60,11 +66,14 @@ func (n *node) isCopyOf(m *node) bool { return n.key == m.key || n.mayBe(m.Ident
 // messageOf returns the message that a consumer has got, or nil. Several can have its ID,
 // for example if a handler passes its message on to another topic.
 func (s *storyteller) messageOf(n *node) (best *node) {
-	topics, bestScore := s.consumer(n.name).topics, -1
+	topics := s.consumer(n.name).topics
+	bestScore := -1
 	for _, m := range s.nodes {
 		if !m.message || !n.isCopyOf(m) || m.descendsFrom(n) {
 			continue
 		}
+
+		// Each match counts more than all matches after it together.
 		score := 0
 		for _, fits := range []bool{m.Source == n.Source, m.name == n.Scope, slices.Contains(topics, m.name)} {
 			score *= 2
@@ -73,7 +82,8 @@ func (s *storyteller) messageOf(n *node) (best *node) {
 			}
 		}
 		if score > bestScore {
-			best, bestScore = m, score
+			best = m
+			bestScore = score
 		}
 	}
 	return best
@@ -90,18 +100,26 @@ func inOrder(siblings []*node, steps map[*node]*Step) []*node {
 		}
 		return a.Compare(b)
 	}
+
 	for _, n := range siblings {
+		// With the time of its link, an effect stays in its place when its state changes.
 		at := steps[n].At
 		if n.link != nil {
-			at = n.link.At // an effect stays in its place when its state changes
+			at = n.link.At
 		}
 		if g := (group{n.name, n.ID}); byTime(at, first[g]) < 0 {
 			first[g] = at
 		}
 	}
+
 	slices.SortStableFunc(siblings, func(a, b *node) int {
-		return cmp.Or(byTime(first[group{a.name, a.ID}], first[group{b.name, b.ID}]), cmp.Compare(a.name, b.name), cmp.Compare(a.ID, b.ID),
-			cmp.Compare(hashLast(a), hashLast(b)), byTime(steps[a].At, steps[b].At))
+		return cmp.Or(
+			byTime(first[group{a.name, a.ID}], first[group{b.name, b.ID}]),
+			cmp.Compare(a.name, b.name),
+			cmp.Compare(a.ID, b.ID),
+			cmp.Compare(hashLast(a), hashLast(b)),
+			byTime(steps[a].At, steps[b].At),
+		)
 	})
 	return siblings
 }
@@ -114,11 +132,15 @@ func hashLast(n *node) int {
 }
 
 func (s *storyteller) kindOf(n *node) string {
+	// Until the first worker of an effect has started, only a link or the reason shows its kind.
+	heldAsEffect := n.record != nil &&
+		(n.record.HeldAs == yekbar.ReasonPlanned || n.record.HeldAs == yekbar.ReasonUnknown)
+
 	switch {
 	case n.message:
 		return StepMessage
-	case n.link != nil, n.record != nil && (n.record.HeldAs == yekbar.ReasonPlanned || n.record.HeldAs == yekbar.ReasonUnknown):
-		return StepEffect // before its first worker has started, only these show it
+	case n.link != nil || heldAsEffect:
+		return StepEffect
 	case isRoute(n.Prefix) && s.consumer(n.name).Subscription == "":
 		return StepRequest
 	}
@@ -127,15 +149,18 @@ func (s *storyteller) kindOf(n *node) string {
 
 func (s *storyteller) step(n *node) *Step {
 	step := &Step{Kind: s.kindOf(n), Name: n.name, MessageID: n.key, ID: n.ID, Asked: s.isAskedNode(n)}
-	var now []Event // what the present state shows
+
+	var present []Event
 	if n.message {
-		now = n.describeMessage(step)
+		present = n.describeMessage(step)
 	} else {
-		now = n.describeClaim(step, s.consumer(n.name).Watermark)
+		present = n.describeClaim(step, s.consumer(n.name).Watermark)
 	}
+
 	last := n.lastOf(append(audit.With(audit.Copy, audit.OutboxCopy), audit.Erase, audit.Expire)...)
 	step.Erased = last == audit.Erase || last == audit.Expire
-	step.Events = timeline(n.history, now)
+
+	step.Events = timeline(n.history, present)
 	if step.State == StepApplied && len(step.Events) > 0 {
 		step.Events = insertByTime(step.Events, Event{At: step.At, Kind: "applied"})
 	}
@@ -143,28 +168,38 @@ func (s *storyteller) step(n *node) *Step {
 	return step
 }
 
+// describeMessage sets the state of a message in the outbox, and returns its failures.
 func (n *node) describeMessage(step *Step) []Event {
 	if n.link != nil {
 		step.At = n.link.At
 	}
+
+	// The relay deletes the rows that it has sent. So a message without a row was sent, unless a
+	// person has discarded it.
 	row := n.row
-	switch {
-	case row != nil:
-		step.State, step.Position, step.At = row.State, row.Position, cmp.Or(step.At, row.AddedAt)
-		if row.State == StepDead {
-			return failures(row.Errors, Event{Kind: "died", Attempts: row.Attempts})
-		} else if len(row.Errors) > 0 {
-			return failures(row.Errors, Event{Kind: "failed", Attempts: row.Attempts})
+	if row == nil {
+		step.State = StepSent
+		lastMove := n.lastOf(audit.Where(audit.Action.MovesOutgoing)...)
+		if audit.Of(lastMove).Content == audit.OutboxCopy {
+			step.State = StepDiscarded
 		}
-	case audit.Of(n.lastOf(audit.Where(audit.Action.MovesOutgoing)...)).Content == audit.OutboxCopy:
-		step.State = StepDiscarded
-	default:
-		step.State = StepSent // the relay deletes what it has sent
+		return nil
+	}
+
+	step.State = row.State
+	step.Position = row.Position
+	step.At = cmp.Or(step.At, row.AddedAt)
+
+	switch {
+	case row.State == StepDead:
+		return failures(row.Errors, Event{Kind: "died", Attempts: row.Attempts})
+	case len(row.Errors) > 0:
+		return failures(row.Errors, Event{Kind: "failed", Attempts: row.Attempts})
 	}
 	return nil
 }
 
-// lastOf returns the last one of some actions that was done, or "".
+// lastOf returns the newest of these actions in the history of n, or "".
 func (n *node) lastOf(actions ...string) string {
 	for _, e := range n.history {
 		if slices.Contains(actions, e.Action) {
@@ -174,36 +209,47 @@ func (n *node) lastOf(actions ...string) string {
 	return ""
 }
 
+// describeClaim sets the state of a message in a consumer, and returns its failures and calls.
 func (n *node) describeClaim(step *Step, watermark time.Time) (events []Event) {
 	r := cmp.Or(n.record, &trail.Record{})
-	step.State = string(r.State)
+	step.State = n.claimState(r, watermark)
 	step.At = r.At
 	step.HeldAs = r.HeldAs
+
 	switch {
-	case r.State == "" && r.Attempts > 0:
-		step.State = StepFailing
-	case n.expected && n.lastOf(audit.Forget) == "" && !n.parent.addedBefore(watermark):
-		step.State = StepUnclaimed
-	case r.State == "":
-		step.State = StepGone
-	case r.State == yekbar.StateDead && r.HeldAs == "":
-		step.State = StepDiscarded
-	case r.State == yekbar.StateApplied && n.lastOf(audit.Outdated, audit.Forget) == audit.Outdated:
-		step.State = StepOutdated
-	case r.HeldAs == yekbar.ReasonUnknown:
-		step.State = StepUnknown
-	}
-	if r.State == yekbar.StateDead && r.HeldAs != "" {
+	case r.State == yekbar.StateDead && r.HeldAs != "":
 		events = failures(r.Errors, Event{At: r.HeldAt, Kind: "died", Reason: r.HeldAs, Attempts: r.Attempts})
-	} else if r.State == yekbar.StateApplied && r.Attempts > 0 {
+	case r.State == yekbar.StateApplied && r.Attempts > 0:
 		events = failures(r.Errors, Event{Kind: "failed", Attempts: r.Attempts})
-	} else if r.Attempts > 0 || len(r.Errors) > 0 {
+	case r.Attempts > 0 || len(r.Errors) > 0:
 		events = failures(r.Errors, Event{At: cmp.Or(r.HeldAt, r.At), Kind: "failed", Attempts: r.Attempts})
 	}
+
 	if c := n.calls; c.Calls > 0 {
 		events = insertByTime(events, Event{At: c.CalledAt, Kind: "call", Attempts: c.Calls})
 	}
 	return events
+}
+
+func (n *node) claimState(r *trail.Record, watermark time.Time) string {
+	// A claim can also be missing because a person has deleted it, or because it was pruned.
+	neverClaimed := n.expected && n.lastOf(audit.Forget) == "" && !n.parent.addedBefore(watermark)
+
+	switch {
+	case r.State == "" && r.Attempts > 0:
+		return StepFailing
+	case neverClaimed:
+		return StepUnclaimed
+	case r.State == "":
+		return StepGone
+	case r.State == yekbar.StateDead && r.HeldAs == "":
+		return StepDiscarded
+	case r.State == yekbar.StateApplied && n.lastOf(audit.Outdated, audit.Forget) == audit.Outdated:
+		return StepOutdated
+	case r.HeldAs == yekbar.ReasonUnknown:
+		return StepUnknown
+	}
+	return string(r.State)
 }
 
 func (n *node) addedBefore(t time.Time) bool {
@@ -219,6 +265,7 @@ func failures(errs []string, newest Event) (events []Event) {
 	text, stamp := plain.Unstamp(newest.Error)
 	newest.At = cmp.Or(newest.At, stamp.At)
 	newest.Release = stamp.Release
+
 	told := []string{text}
 	for _, err := range errs {
 		if text, stamp := plain.Unstamp(err); !slices.Contains(told, text) {
@@ -231,15 +278,20 @@ func failures(errs []string, newest Event) (events []Event) {
 
 // timeline merges audit entries, the failures that they have erased, and the events of the
 // present state.
-func timeline(history []yekbar.AuditEntry, now []Event) (events []Event) {
+func timeline(history []yekbar.AuditEntry, present []Event) (events []Event) {
 	history = slices.SortedFunc(slices.Values(history), func(a, b yekbar.AuditEntry) int { return cmp.Compare(a.ID, b.ID) })
+
 	// After a restore or a stopped replay, the same death is recorded twice.
 	addFailures := func(more []Event) {
 		last := more[len(more)-1]
-		if !slices.ContainsFunc(events, func(e Event) bool { return e.Kind == last.Kind && e.Error == last.Error && e.At.Equal(last.At) }) {
+		isRepeated := slices.ContainsFunc(events, func(e Event) bool {
+			return e.Kind == last.Kind && e.Error == last.Error && e.At.Equal(last.At)
+		})
+		if !isRepeated {
 			events = insertByTime(events, more...)
 		}
 	}
+
 	for _, e := range history {
 		if e.HeldAs != "" && yekbar.StateOf(e.HeldAs) == yekbar.StateDead {
 			addFailures(failures(e.Errors, Event{At: e.HeldAt, Kind: "died", Reason: e.HeldAs, Attempts: e.Attempts}))
@@ -248,18 +300,28 @@ func timeline(history []yekbar.AuditEntry, now []Event) (events []Event) {
 		}
 		events = append(events, Event{At: e.At, Kind: e.Action, By: e.By.Name, Reason: e.By.Reason, Batch: e.Batch})
 	}
-	if len(now) > 0 {
-		addFailures(now)
+
+	if len(present) > 0 {
+		addFailures(present)
 	}
 	return events
 }
 
-// insertByTime inserts events together, at the time of the last one. Events without a time
+// insertByTime inserts events together, at the time of the last of them. Events without a time
 // stay right before the event that follows them.
 func insertByTime(events []Event, more ...Event) []Event {
-	at, i := more[len(more)-1].At, len(events)
-	for !at.IsZero() && i > 0 && (events[i-1].At.After(at) || (events[i-1].At.IsZero() && i < len(events))) {
-		i--
+	at := more[len(more)-1].At
+	if at.IsZero() {
+		return append(events, more...)
+	}
+
+	i := len(events)
+	for ; i > 0; i-- {
+		previous := events[i-1].At
+		belongsToNext := previous.IsZero() && i < len(events)
+		if !previous.After(at) && !belongsToNext {
+			break
+		}
 	}
 	return slices.Insert(events, i, more...)
 }

@@ -7,4 +7,29 @@
 //
 // IDs, payloads and errors in the results come from producers. Escape them before
 // you show them.
+//
+// # Where to find what
+//
+// All commands use these files:
+//
+//	operator.go             the Operator, and the names of consumers
+//	plan.go                 a change, and its dry run
+//	errors.go, command.go   refusals, and the next steps that they name
+//	names.go, search.go     from the ID that a person types to a claim's key
+//
+// A change of several messages chooses them (choice.go), and then checks and changes them
+// (changes.go, held_change.go). The other files each belong to one subject:
+//
+//	status*, summary, activity*     how consumers and their workers are doing
+//	list, show, causes*, failures   parked and dead messages
+//	replay*                         trying dead messages again
+//	restore*                        taking discarded messages back
+//	effects*, outbox*               calls to other systems, and outgoing messages
+//	claims, versions, audit         what was applied, and what people have changed
+//	consumer, pause_all             pauses
+//	confirm, removed, losses        changes and losses that a person confirms
+//	erase*, expire, prune           deleting content, old messages and old claims
+//
+// Two parts are packages of their own. [lookup] searches claims and tells a message's story.
+// Package recovering makes the plans that follow a restore of the database.
 package operate

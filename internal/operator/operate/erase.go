@@ -62,47 +62,58 @@ func (o *Operator) PlanErase(ctx context.Context, x EraseOptions) (*Plan[Erased]
 	if (x.ID == "") == (x.Key == "") {
 		return nil, Refused("name either one message ID, or an ordering key with --key")
 	}
-	s, err := o.searchTraces(ctx, x)
+	search, err := o.searchTraces(ctx, x)
 	if err != nil {
 		return nil, err
 	}
-	// The last trace goes first. Erasing the first message of a key lets the next one run, and
-	// after an error the named trace must still lead to its copies.
-	e, traces := s.eraser, slices.Clone(s.chosen)
+
+	// A trace is one place that has the message. The last trace is erased first, for two reasons.
+	// Erasing the first message of a key lets the next message run. And after an error, the trace
+	// that the person has named must still lead to its copies.
+	traces := slices.Clone(search.chosen)
 	slices.Reverse(traces)
-	plan := &Plan[Erased]{result: Erased{Change: Change{Action: audit.Erase, Consumer: x.Consumer, MessageID: x.ID}, Messages: []ErasedMessage{}}}
+
 	pending := slices.DeleteFunc(slices.Clone(traces), func(t erasure.Trace) bool { return t.Pending == "" })
 	if len(pending) > 0 && !x.Force {
 		return nil, Refused("%s not yet applied or sent: %s. Nothing was erased. Wait or repair the cause, or add --force to discard and erase",
 			words.Plural(len(pending), "message is", "messages are"), listPending(pending))
 	}
-	if err := s.reportLeft(ctx, &plan.result); err != nil {
+
+	result := Erased{
+		Change:   Change{Action: audit.Erase, Consumer: x.Consumer, MessageID: x.ID},
+		Messages: []ErasedMessage{},
+	}
+	if err := search.reportLeft(ctx, &result); err != nil {
 		return nil, err
 	}
-	if unclear := slices.DeleteFunc(slices.Clone(pending), func(t erasure.Trace) bool { return !yekbar.MayRepeat(t.HeldAs) }); len(unclear) > 0 {
-		plan.Warnings = []string{"these may have taken effect, and can't be examined afterwards: " + listPending(unclear)}
-	}
-	if len(traces) > 0 {
-		plan.Question = fmt.Sprintf("erase %s for good, %d of them not yet applied or sent", words.Plural(len(traces), "message", "messages"), len(pending))
-	}
-	plan.preview = func(ctx context.Context, r *Erased) error {
+
+	preview := func(ctx context.Context, r *Erased) error {
 		r.DryRun = true
 		for _, t := range traces {
 			r.Messages = append(r.Messages, erasedMessage(t, t.Pending != ""))
 		}
-		return x.countKeyless(ctx, e, r)
+		return x.countKeyless(ctx, search.eraser, r)
 	}
-	plan.apply = func(ctx context.Context, r *Erased, by yekbar.Actor) error {
+	apply := func(ctx context.Context, r *Erased, by yekbar.Actor) error {
 		if len(x.Key) > shortKey && strings.Contains(by.Reason, x.Key) {
 			return Refused("--reason contains the ordering key, and the audit log would keep it: name a ticket instead. Nothing was erased")
 		}
-		if err := x.erase(ctx, e, traces, r, by); err != nil {
+		if err := x.erase(ctx, search.eraser, traces, r, by); err != nil {
 			return err
 		}
-		if err := s.checkGone(ctx); err != nil {
+		if err := search.checkGone(ctx); err != nil {
 			return err
 		}
-		return x.countKeyless(ctx, e, r)
+		return x.countKeyless(ctx, search.eraser, r)
+	}
+	plan := NewPlan(result, preview, apply)
+
+	unclear := slices.DeleteFunc(slices.Clone(pending), func(t erasure.Trace) bool { return !yekbar.MayRepeat(t.HeldAs) })
+	if len(unclear) > 0 {
+		plan.Warnings = []string{"these may have taken effect, and can't be examined afterwards: " + listPending(unclear)}
+	}
+	if len(traces) > 0 {
+		plan.Question = fmt.Sprintf("erase %s for good, %d of them not yet applied or sent", words.Plural(len(traces), "message", "messages"), len(pending))
 	}
 	return plan, nil
 }
@@ -123,10 +134,13 @@ func (x EraseOptions) erase(ctx context.Context, e erasure.Eraser, traces []eras
 	for _, t := range traces {
 		discarded, err := e.Erase(ctx, t, x.Force, by)
 		if errors.Is(err, erasure.ErrPending) {
-			continue // somebody has restored it; checkGone reports it
-		} else if err != nil {
+			// Somebody has restored the message meanwhile. checkGone reports that.
+			continue
+		}
+		if err != nil {
 			return fmt.Errorf("%d of %d messages are erased; run the command again for the others: %w", len(r.Messages), len(traces), err)
 		}
+
 		m := erasedMessage(t, discarded)
 		r.Messages = append(r.Messages, m)
 		if t.Pending != "" && !discarded {
@@ -150,8 +164,12 @@ func (o *Operator) erasedSince(ctx context.Context, consumer, messageID string, 
 	names, err := o.auditNames(ctx, consumer)
 	for _, name := range names {
 		for e, err := range o.store.Audit(ctx, yekbar.AuditFilter{Consumer: name, MessageID: messageID, NoDetail: true}) {
-			if err != nil || (e.MessageID == messageID && e.Action == audit.Erase && !e.At.Before(since)) {
-				return err == nil, err
+			if err != nil {
+				return false, err
+			}
+			erasesMessage := e.MessageID == messageID && e.Action == audit.Erase
+			if erasesMessage && !e.At.Before(since) {
+				return true, nil
 			}
 		}
 	}
