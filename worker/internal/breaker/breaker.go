@@ -151,3 +151,9 @@ func (g *Breaker) whenAway() <-chan struct{} {
 }
 
 func (g *Breaker) TurnsAway() bool { return channel.IsClosed(g.whenAway()) }
+
+// A Result is what an attempt tells the gate.
+type Result struct {
+	Finding Finding
+	Burst   Burst // zero unless the probe was harmless
+}

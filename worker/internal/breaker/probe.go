@@ -28,12 +28,6 @@ const (
 	PausedRetry = 24 * time.Second
 )
 
-// A Result is what an attempt tells the gate.
-type Result struct {
-	Finding Finding
-	Burst   Burst // zero unless the probe was harmless
-}
-
 // A Burst counts the messages and probes of a self-pause.
 type Burst struct {
 	Messages int

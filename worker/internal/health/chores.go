@@ -33,9 +33,16 @@ func (p *Monitor) Note(ctx context.Context, topic, what string, err error) {
 	}
 }
 
-// End removes a problem, and logs that if there was one.
-func (p *Monitor) End(topic string) {
-	if p.Clear(topic) {
-		p.log.Info("a problem of the worker has ended", "problem", topic)
+// blockedFor notes whether a try of a chore has run out of time. It returns for how long all have.
+func (p *Monitor) blockedFor(topic string, blocked bool) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !blocked {
+		delete(p.blocked, topic)
+		return 0
 	}
+	if p.blocked[topic].IsZero() {
+		p.blocked[topic] = time.Now()
+	}
+	return time.Since(p.blocked[topic])
 }

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar/worker/internal/breaker"
@@ -46,3 +47,13 @@ func (p *Monitor) lapsed(topic string, at time.Time, a Activity) bool {
 // reported as unhealthy. While there are messages, it tries one more often
 // than that.
 const QuietFor = 5 * time.Minute
+
+// TakeLapsed returns the topics whose problems have lapsed since the last call, and not returned.
+func (p *Monitor) TakeLapsed() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	ended := slices.DeleteFunc(p.ended, func(topic string) bool { return p.byTopic[topic].err != nil })
+	p.ended = nil
+	return ended
+}

@@ -4,8 +4,6 @@ package health
 import (
 	"fmt"
 	"log/slog"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,13 +43,6 @@ type problem struct {
 	err    error
 	at     time.Time // when it was last seen
 	causes warning.Causes
-}
-
-// A step is work that becomes a problem if it takes longer than its patience.
-type step struct {
-	what     string
-	began    time.Time
-	patience time.Duration
 }
 
 func New(consumer string, handlerTimeout time.Duration, paused *operatorpause.State, log *slog.Logger) *Monitor {
@@ -97,50 +88,6 @@ func (p *Monitor) Clear(topic string) bool {
 	return was
 }
 
-// Watch begins a step, in place of the topic's last one.
-func (p *Monitor) Watch(topic, what string, patience time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.steps[topic] = step{what, time.Now(), patience}
-}
-
-func (p *Monitor) Unwatch(topic string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.steps, topic)
-}
-
-// blockedFor notes whether a try of a chore has run out of time. It returns for how long all have.
-func (p *Monitor) blockedFor(topic string, blocked bool) time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !blocked {
-		delete(p.blocked, topic)
-		return 0
-	}
-	if p.blocked[topic].IsZero() {
-		p.blocked[topic] = time.Now()
-	}
-	return time.Since(p.blocked[topic])
-}
-
-// CannotHold notes that a job's message could not be stored.
-func (p *Monitor) CannotHold(j Job, err error, a Activity) {
-	if p.Excuses(err) {
-		return
-	}
-
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.forgetSettled(a)
-	p.byTopic["hold"], p.unheld[j], p.done = problem{err: err, at: time.Now()}, true, a.Done
-}
-
-// forgetSettled needs p.mu.
-func (p *Monitor) forgetSettled(a Activity) {
-	maps.DeleteFunc(p.unheld, func(j Job, _ bool) bool { return !a.Has(j) })
-}
-
 // Problems ends the problems that have lapsed, and returns the others.
 func (p *Monitor) Problems(a Activity) map[string]error {
 	p.mu.Lock()
@@ -166,14 +113,9 @@ func (p *Monitor) Problems(a Activity) map[string]error {
 	return all
 }
 
-// TakeLapsed returns the topics whose problems have lapsed since the last call, and not returned.
-func (p *Monitor) TakeLapsed() []string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-
-	ended := slices.DeleteFunc(p.ended, func(topic string) bool { return p.byTopic[topic].err != nil })
-	p.ended = nil
-	return ended
+// End removes a problem, and logs that if there was one.
+func (p *Monitor) End(topic string) {
+	if p.Clear(topic) {
+		p.log.Info("a problem of the worker has ended", "problem", topic)
+	}
 }
-
-const BlockedAdvice = "another transaction has a lock, or the server doesn't answer. yekbar doctor names long transactions"
