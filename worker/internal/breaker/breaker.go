@@ -1,4 +1,3 @@
-// Package breaker lets one attempt at a time pass during an outage.
 package breaker
 
 import (
@@ -8,152 +7,208 @@ import (
 	"github.com/yekbar-go/yekbar/worker/internal/channel"
 )
 
-// A Finding is what an attempt showed about the database. A larger value
-// replaces a smaller one when several messages are tried together.
+// A Finding says what an attempt has shown about the database. If several messages are tried
+// together, the largest of their findings counts.
 type Finding uint8
 
 const (
-	Unknown     Finding = iota // nothing: the attempt never reached the database
-	Answered                   // the database answered
-	Applied                    // a message was applied, or is one of a burst that must not slow the worker down
-	Unavailable                // the database didn't answer
-	SelfPaused                 // the database answered, but every message fails and the consumer has paused itself
+	// Unknown means that the attempt has shown nothing. It may never have reached the database.
+	Unknown Finding = iota
+	// Answered means that the database has answered.
+	Answered
+	// Applied means that a message was applied. The worker also reports it for a bad message of a
+	// [Burst] that must not slow the worker down.
+	Applied
+	// Unavailable means that the database has not answered.
+	Unavailable
+	// SelfPaused means that the database has answered, but every message fails, and the consumer
+	// has paused itself.
+	SelfPaused
 )
 
-// A Breaker is a circuit breaker. It is open while the database works. It is shut
-// while the database is unavailable or the consumer has paused itself. Then one
-// attempt at a time may pass as a probe, after the pause of probe.go.
+// A Result is an attempt's report to the breaker.
+type Result struct {
+	Finding Finding
+	Burst   Burst // zero unless the probe's failure was Harmless
+}
+
+// A Breaker is a circuit breaker. It is safe for concurrent use.
 type Breaker struct {
-	probe chan struct{} // holds one token; the owner of the token may probe
+	token chan struct{} // holds one token; the attempt that takes it is the next probe
 
-	mu        sync.Mutex
-	reopened  chan struct{} // closed when the gate opens again; nil while it is open
-	opensAt   Finding       // the least that a probe must show to open the gate
-	failures  int
-	trippedAt time.Time
-	away      chan struct{} // closed while deliveries must go back to the broker
-	next      time.Time     // when the next probe may begin
+	mu          sync.Mutex
+	reset       chan struct{} // closed at the next reset; nil unless the breaker is tripped
+	resetNeeds  Finding       // the least finding that resets the breaker
+	trippedAt   time.Time
+	failures    int // the failure that tripped the breaker, and the failed probes since
+	nextProbeAt time.Time
+	turnedAway  chan struct{} // closed while deliveries must go back to the broker
 }
 
+// New returns a breaker that is not tripped.
 func New() *Breaker {
-	g := &Breaker{probe: make(chan struct{}, 1), away: make(chan struct{})}
-	g.probe <- struct{}{}
-	return g
-}
-
-// IsTripped reports whether only probes may pass.
-func (g *Breaker) IsTripped() bool { return g.NextReset() != nil }
-
-// NextReset returns nil while the gate is open. While it is shut, it returns a
-// channel that is closed when the gate opens.
-func (g *Breaker) NextReset() <-chan struct{} {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.reopened
-}
-
-// Leave tells the gate what the attempt showed. It returns whether that is news: the gate
-// has opened or shut, or the attempt was a probe.
-func (g *Breaker) Leave(r Result, probing bool) (news bool) {
-	news = g.Learn(r, probing) || probing
-	if probing {
-		g.probe <- struct{}{}
+	b := &Breaker{
+		token:      make(chan struct{}, 1),
+		turnedAway: make(chan struct{}),
 	}
-	return news
+	b.token <- struct{}{}
+	return b
 }
 
-// Enter waits until an attempt may be made. It returns false if stop was
-// closed, or if lost was closed while it waited. With mayLeave, TurnAway ends the wait too.
-// probing says that the caller has the token. It must call leave in any case.
-func (g *Breaker) Enter(stop, lost <-chan struct{}, mayLeave bool) (probing, ok bool) {
-	for token, due := g.probe, (<-chan time.Time)(nil); !channel.IsClosed(stop); {
-		reopened := g.NextReset()
-		if reopened == nil {
+// Enter waits until an attempt may run: until the breaker is not tripped, or the attempt is its
+// next probe.
+//
+// ok is false if stop is closed, or if lost is closed during the wait. mayLeave says that the
+// attempt has deliveries that may go back to the broker. Then [Breaker.TurnAway] ends the wait too.
+//
+// probing says that the caller has the token. The caller must pass it to [Breaker.Leave], even if
+// ok is false.
+func (b *Breaker) Enter(stop, lost <-chan struct{}, mayLeave bool) (probing, ok bool) {
+	// The attempt waits first for the token, and then until the probe is due. The channel of the
+	// other stage is nil, so the select ignores it.
+	token := b.token
+	var probeDue <-chan time.Time
+
+	for !channel.IsClosed(stop) {
+		reset := b.NextReset()
+		if reset == nil {
 			return probing, true
 		}
-		var away <-chan struct{}
+
+		var turnedAway <-chan struct{}
 		if mayLeave {
-			away = g.whenAway()
+			turnedAway = b.whenTurnedAway()
 		}
+
 		select {
-		case <-away:
+		case <-turnedAway:
 			return probing, false
+
 		case <-token:
-			// The pause began with the last failure, not here. Otherwise each job
-			// that loses its lease while it waits would restart the pause.
-			g.mu.Lock()
-			probing, token, due = true, nil, time.After(time.Until(g.next))
-			g.mu.Unlock()
-		case <-due:
-			return true, true
-		case <-reopened: // by an attempt that was already running
+			probing = true
+			token = nil
+			probeDue = b.whenProbeIsDue()
+
+		case <-probeDue:
+			return probing, true
+
+		case <-reset:
+			// The breaker may have tripped again already, so the attempt starts over.
 			if probing {
-				g.probe <- struct{}{}
+				b.token <- struct{}{}
 			}
-			probing, token, due = false, g.probe, nil
+			probing = false
+			token = b.token
+			probeDue = nil
+
 		case <-lost:
 			return probing, false
+
 		case <-stop:
+			return probing, false
 		}
 	}
 	return probing, false
 }
 
-// Learn opens or shuts the gate. It returns whether that was a change.
-func (g *Breaker) Learn(r Result, probing bool) (changed bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	switch s := r.Finding; {
-	case s >= Unavailable:
-		changed = g.reopened == nil
-		if changed {
-			g.reopened, g.opensAt, g.failures, g.trippedAt = make(chan struct{}), Answered, 0, time.Now()
-		}
-		if s == SelfPaused {
-			g.opensAt = Applied
-		}
-		if changed || probing {
-			g.failures++
-			g.next = time.Now().Add(probePause(r, g.failures))
-		}
-	case g.reopened != nil && s >= g.opensAt:
-		close(g.reopened)
-		g.reopened = nil
-		return true
+// whenProbeIsDue returns a channel that fires when the pause before the next probe is over.
+//
+// The pause began with the last failure, not with this call. Otherwise each job that loses its
+// lease while it waits would restart the pause.
+func (b *Breaker) whenProbeIsDue() <-chan time.Time {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return time.After(time.Until(b.nextProbeAt))
+}
+
+// Leave ends an attempt: it learns from the result, and takes the token back. shouldReport says
+// that the breaker has tripped or reset, or that the attempt was a probe.
+func (b *Breaker) Leave(r Result, probing bool) (shouldReport bool) {
+	changed := b.Learn(r, probing)
+	if probing {
+		b.token <- struct{}{}
 	}
-	return changed
+	return changed || probing
 }
 
-// TrippedFor returns how long ago the gate last shut.
-func (g *Breaker) TrippedFor() time.Duration {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return time.Since(g.trippedAt)
+// Learn trips or resets the breaker if the result calls for that, and reports whether it did. Any
+// result can reset the breaker, also that of an attempt that was already running when it tripped.
+func (b *Breaker) Learn(r Result, probing bool) (changed bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	if r.Finding >= Unavailable {
+		return b.noteFailure(r, probing)
+	}
+
+	resets := b.reset != nil && r.Finding >= b.resetNeeds
+	if resets {
+		close(b.reset)
+		b.reset = nil
+	}
+	return resets
 }
 
-// TurnAway lets no delivery wait at the shut gate, until end is called.
-func (g *Breaker) TurnAway() (end func()) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	close(g.away)
+// noteFailure trips the breaker unless it is tripped, and plans the next probe. It needs b.mu.
+func (b *Breaker) noteFailure(r Result, probing bool) (trips bool) {
+	trips = b.reset == nil
+	if trips {
+		b.reset = make(chan struct{})
+		b.resetNeeds = Answered
+		b.failures = 0
+		b.trippedAt = time.Now()
+	}
+
+	// The database answers all through a self-pause, so an answer doesn't show its end.
+	if r.Finding == SelfPaused {
+		b.resetNeeds = Applied
+	}
+
+	// Attempts that were already running when the breaker tripped don't make the pause longer.
+	if trips || probing {
+		b.failures++
+		b.nextProbeAt = time.Now().Add(probePause(r, b.failures))
+	}
+	return trips
+}
+
+// IsTripped reports whether only probes may pass.
+func (b *Breaker) IsTripped() bool { return b.NextReset() != nil }
+
+// NextReset returns a channel that is closed when the breaker resets, or nil if it is not tripped.
+func (b *Breaker) NextReset() <-chan struct{} {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.reset
+}
+
+// TrippedFor returns how long ago the breaker last tripped.
+func (b *Breaker) TrippedFor() time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return time.Since(b.trippedAt)
+}
+
+// TurnAway lets no delivery wait at the tripped breaker, until end is called. In a long outage,
+// the worker uses it to give its deliveries back to the broker. Calls must not overlap.
+func (b *Breaker) TurnAway() (end func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	close(b.turnedAway)
 	return func() {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		g.away = make(chan struct{})
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.turnedAway = make(chan struct{})
 	}
 }
 
-// whenAway returns a channel that TurnAway closes.
-func (g *Breaker) whenAway() <-chan struct{} {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.away
-}
+// TurnsAway reports whether [Breaker.TurnAway] is in force.
+func (b *Breaker) TurnsAway() bool { return channel.IsClosed(b.whenTurnedAway()) }
 
-func (g *Breaker) TurnsAway() bool { return channel.IsClosed(g.whenAway()) }
-
-// A Result is what an attempt tells the gate.
-type Result struct {
-	Finding Finding
-	Burst   Burst // zero unless the probe was harmless
+// whenTurnedAway returns a channel that TurnAway closes.
+func (b *Breaker) whenTurnedAway() <-chan struct{} {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.turnedAway
 }

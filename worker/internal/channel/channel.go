@@ -1,7 +1,9 @@
-// Package channel has two operations on channels that never block.
+// Package channel has two operations for the channels with which the worker's goroutines wake and
+// stop each other. Neither operation blocks.
 package channel
 
-// Signal wakes the goroutine that waits on c, or the next one that does.
+// Signal wakes the goroutine that waits on c, or the next goroutine that does. c needs a buffer of
+// one. Signals that nobody has received yet count as one signal.
 func Signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -9,6 +11,7 @@ func Signal(c chan struct{}) {
 	}
 }
 
+// IsClosed reports whether c is closed. Nothing may be sent on c. A nil channel is never closed.
 func IsClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:

@@ -7,37 +7,42 @@ import (
 	"github.com/yekbar-go/yekbar/worker/internal/request"
 )
 
-// LeftRecords are the starts and flags in the AttemptStore that this worker could not remove.
-// They would look like a crash. So the worker retries their removal until it stops, even after
-// their messages are settled.
+// LeftRecords has the starts and crash markers that this worker could not remove from the
+// AttemptStore. They would look like a crash. So the worker retries their removal until it stops,
+// even after their messages are settled.
 type LeftRecords struct {
-	byID sync.Map // to the removal
+	byID sync.Map // the Removal of each record
 }
 
 // A Removal removes one record.
 type Removal func(context.Context) error
 
-// Remove runs a removal, and remembers it if it fails. again says that it had failed before.
-func (l *LeftRecords) Remove(ctx context.Context, id string, r Removal) (again bool, err error) {
+// Remove runs a removal, and remembers it if it fails. failedAgain says that it had failed before.
+func (l *LeftRecords) Remove(ctx context.Context, id string, remove Removal) (failedAgain bool, err error) {
 	ctx, cancel := request.Detached(ctx)
 	defer cancel()
-	if err := r(ctx); err != nil {
-		_, again = l.byID.Swap(id, r)
-		return again, err
+
+	if err := remove(ctx); err != nil {
+		_, failedAgain = l.byID.Swap(id, remove)
+		return failedAgain, err
 	}
+
 	l.byID.Delete(id)
 	return false, nil
 }
 
 // Retry removes the record with this ID, if it is left.
-func (l *LeftRecords) Retry(ctx context.Context, id string) (err error) {
-	if r, left := l.byID.Load(id); left {
-		_, err = l.Remove(ctx, id, r.(Removal))
+func (l *LeftRecords) Retry(ctx context.Context, id string) error {
+	remove, isLeft := l.byID.Load(id)
+	if !isLeft {
+		return nil
 	}
+
+	_, err := l.Remove(ctx, id, remove.(Removal))
 	return err
 }
 
-// RetryAll removes the records that are left, until one fails.
+// RetryAll removes the records that are left. It stops at the first failure.
 func (l *LeftRecords) RetryAll(ctx context.Context) {
 	l.byID.Range(func(id, _ any) bool { return l.Retry(ctx, id.(string)) == nil })
 }

@@ -2,23 +2,28 @@ package failures
 
 import (
 	"sync"
-
-	"github.com/yekbar-go/yekbar/worker/internal/breaker"
 )
 
-// ByPlace counts the failures of such deliveries by their place, because the database
-// counts only by ID. When it is full it starts anew, which gives them more attempts.
+// maxPlaces limits the memory of ByPlace.
+const maxPlaces = 5000
+
+// ByPlace counts the failures of deliveries that have no message ID, by their place in the broker.
+// The database can't do that, because it counts only by ID.
 type ByPlace struct {
 	mu     sync.Mutex
 	counts map[string]int
 }
 
+// Add counts a failure, and returns how often the delivery at this place has failed.
 func (p *ByPlace) Add(place string) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.counts == nil || len(p.counts) >= breaker.LongestBurst {
+
+	// A full map starts anew, which gives its deliveries more attempts.
+	if p.counts == nil || len(p.counts) >= maxPlaces {
 		p.counts = map[string]int{}
 	}
+
 	p.counts[place]++
 	return p.counts[place]
 }

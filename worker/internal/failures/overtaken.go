@@ -3,36 +3,43 @@ package failures
 import (
 	"sync"
 	"time"
-
-	"github.com/yekbar-go/yekbar/worker/internal/breaker"
 )
 
-// An effect is overtaken if it has failed, and an attempt that began later has succeeded. The
-// destination works for others then, so this effect's failures are its own. A success that was
-// already on its way proves nothing: the API key may have expired just behind it.
+// maxFailedEffects is how many effects Overtaking remembers. Then it starts anew.
+const maxFailedEffects = 5000
+
+// Overtaking finds the effects that fail while their destination works for others. Such failures
+// are the effect's own fault.
+//
+// An effect is overtaken if it has failed, and an attempt that began later has succeeded. A success
+// that was already on its way proves nothing: the API key may have expired just behind it.
 type Overtaking struct {
-	mu        sync.Mutex
-	failedAt  map[string]time.Time // the first failure of each effect
-	lastBegan time.Time            // of the attempts that have succeeded
+	mu           sync.Mutex
+	failedAt     map[string]time.Time // the first failure of each effect
+	successBegan time.Time            // the latest beginning of an attempt that has succeeded
 }
 
+// Succeeded notes the success of an effect, and when its attempt began.
 func (o *Overtaking) Succeeded(id string, began time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	delete(o.failedAt, id)
-	if began.After(o.lastBegan) {
-		o.lastBegan = began
+	if began.After(o.successBegan) {
+		o.successBegan = began
 	}
 }
 
-// Failed notes a failure, and reports whether the effect was overtaken before.
-func (o *Overtaking) Failed(id string, first bool) bool {
+// Failed notes a failure, and reports whether the effect has been overtaken since its first failure.
+func (o *Overtaking) Failed(id string, isFirstFailure bool) (overtaken bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if at, ok := o.failedAt[id]; ok && !first {
-		return o.lastBegan.After(at)
+
+	if failedAt, known := o.failedAt[id]; known && !isFirstFailure {
+		return o.successBegan.After(failedAt)
 	}
-	if o.failedAt == nil || len(o.failedAt) >= breaker.LongestBurst {
+
+	if o.failedAt == nil || len(o.failedAt) >= maxFailedEffects {
 		o.failedAt = map[string]time.Time{}
 	}
 	o.failedAt[id] = time.Now()

@@ -1,4 +1,3 @@
-// Package failures remembers failures, as evidence for package blame.
 package failures
 
 import (
@@ -12,189 +11,245 @@ import (
 	"github.com/yekbar-go/yekbar/worker/internal/health"
 )
 
-// This file remembers failures, as evidence for blame.
-
 const (
-	// burstFor is how long a burst of unreadable messages may wait for a good one, before
-	// it counts as a broken release.
-	burstFor = 10 * time.Second
-	// logPausedEvery is the least time between two warnings about failures in a pause.
+	// unreadableGrace is how long the worker waits for a good message after a burst of unreadable
+	// messages. Then the burst counts as a broken release.
+	unreadableGrace = 10 * time.Second
+	// logPausedEvery is the least time between two warnings about failures in a self-pause.
 	logPausedEvery = 5 * time.Second
 )
 
-// A Streak counts the different messages that failed in a row, without
-// one that succeeded in between.
+// ErrFailsAlone marks the failure of a slow tenant while the handler works for others. In quiet
+// hours such failures pause the consumer, like any others. But they don't make it unhealthy.
+var ErrFailsAlone = errors.New("only slow tenants fail")
+
+// A Streak counts the different messages that have failed in a row, without a success in between.
+// When they reach a limit, the messages are probably not the cause, and the consumer pauses itself.
+// The next success ends both the streak and the self-pause.
+//
+// Unreadable messages begin a self-pause only after a grace time, because they may be a burst with
+// good messages behind it.
 type Streak struct {
-	limit     int // the number of messages after which the consumer pauses itself; below 1: never
-	reportFor time.Duration
+	limit     int
+	reportFor time.Duration // how long Problem reports a self-pause after its last failure
 
-	active atomic.Bool // a message failed since the last success; saves the lock for most messages
-	mu     sync.Mutex
-	run    failureRun
-	before map[string]bool // the messages of the last pause
+	// active says that End has something to end. It saves the lock for most messages.
+	active atomic.Bool
+
+	mu        sync.Mutex
+	current   streakState
+	lastPause map[string]bool // the IDs of the messages of the last self-pause that has ended
 }
 
-// A failureRun is the failures since the last success.
-type failureRun struct {
-	class     string          // what kind of failure is counted
-	failed    map[string]bool // by message ID
-	readable  int             // how many of them were not unreadable
-	fullAt    time.Time       // when failed reached the limit
-	paused    bool
-	hurried   int // calls of hurry
-	last      error
-	lastAt    time.Time // of the last failure without ErrFailsAlone
-	followers int       // messages that were parked behind their keys in the pause
-	probes    int       // see burst
-	unlogged  int       // failures since loggedAt
-	loggedAt  time.Time
+// A streakState describes the failures since the last success.
+type streakState struct {
+	class          string          // the kind of failure that is counted
+	failed         map[string]bool // by message ID
+	readable       int             // how many of these messages were readable
+	reachedLimitAt time.Time       // zero while fewer messages have failed
+	paused         bool
+
+	// For Problem and Overdue.
+	lastErr     error
+	unhealthyAt time.Time // the last failure without ErrFailsAlone
+
+	// For the speed of a self-pause.
+	hurried   int // calls of Hurry
+	followers int // messages that were parked behind their keys
+	probes    int // see breaker.Burst
+
+	// For CountForLog.
+	unlogged int // failures since loggedAt
+	loggedAt time.Time
 }
 
-func NewStreak(limit int, timeout time.Duration) *Streak {
-	return &Streak{limit: limit, reportFor: health.QuietFor + timeout}
+// NewStreak returns a streak that pauses the consumer after limit messages, or never if limit is
+// below 1.
+func NewStreak(limit int, handlerTimeout time.Duration) *Streak {
+	return &Streak{limit: limit, reportFor: health.QuietFor + handlerTimeout}
 }
 
-// Add counts a failure of the message id. An empty id is not counted. A failure
-// of another class starts a new count. It returns whether the consumer has
-// paused itself, and whether that begins here.
+// Add notes a failure of the message id. An empty id is not counted. class is the kind of failure,
+// such as an SQLSTATE. Add returns whether the consumer has paused itself, and whether the
+// self-pause begins with this failure.
 func (s *Streak) Add(class, id string, unreadable bool, why error) (paused, begins bool) {
 	if s.limit < 1 {
 		return false, false
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.active.Store(true)
-	r := &s.run
-	if r.failed == nil || (r.class != class && !r.paused) {
-		*r = failureRun{class: class, failed: map[string]bool{}, paused: r.paused}
+
+	// A failure of another class starts a new count, unless the self-pause has begun.
+	c := &s.current
+	startsOver := c.class != class && !c.paused
+	if c.failed == nil || startsOver {
+		*c = streakState{class: class, failed: map[string]bool{}, paused: c.paused}
 	}
-	r.last = why
+
+	c.lastErr = why
 	if !errors.Is(why, ErrFailsAlone) {
-		r.lastAt = time.Now()
+		c.unhealthyAt = time.Now()
 	}
-	if id != "" && !r.failed[id] && len(r.failed) < max(s.limit, breaker.LongestBurst) {
-		r.failed[id] = true
-		if !unreadable {
-			r.readable++
-		}
-		if len(r.failed) == s.limit {
-			r.fullAt = time.Now()
-		}
-	}
+
+	s.countMessage(id, unreadable)
 	begins = s.pauseIfDue()
-	return r.paused, begins
+	return c.paused, begins
 }
 
-// pauseIfDue reports whether a pause begins now. It needs s.mu.
+// countMessage adds a message to the streak, once. It needs s.mu.
+func (s *Streak) countMessage(id string, unreadable bool) {
+	c := &s.current
+	isNew := id != "" && !c.failed[id]
+	hasRoom := len(c.failed) < max(s.limit, breaker.LongestBurst)
+	if !isNew || !hasRoom {
+		return
+	}
+
+	c.failed[id] = true
+	if !unreadable {
+		c.readable++
+	}
+	if len(c.failed) == s.limit {
+		c.reachedLimitAt = time.Now()
+	}
+}
+
+// pauseIfDue begins the self-pause if it is due, and reports whether it did. It needs s.mu.
 func (s *Streak) pauseIfDue() bool {
-	r := &s.run
-	if r.paused || r.fullAt.IsZero() {
+	c := &s.current
+	if c.paused || c.reachedLimitAt.IsZero() {
 		return false
 	}
-	r.paused = r.readable >= s.limit || len(r.failed) >= breaker.LongestBurst || time.Since(r.fullAt) >= burstFor
-	return r.paused
+
+	mayBeUnreadableBurst := c.readable < s.limit && len(c.failed) < breaker.LongestBurst
+	if mayBeUnreadableBurst && time.Since(c.reachedLimitAt) < unreadableGrace {
+		return false
+	}
+
+	c.paused = true
+	return true
 }
 
-// Overdue begins a pause if no good message has followed a burst of unreadable ones. It
-// then returns their last error.
+// Overdue begins the self-pause if no good message has followed a burst of unreadable messages in
+// time. It then returns their last error, and otherwise nil. The worker calls it regularly, because
+// no further message may come.
 func (s *Streak) Overdue() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if !s.pauseIfDue() {
 		return nil
 	}
-	return s.run.last
+	return s.current.lastErr
 }
 
-// Resume continues a pause that began in an earlier process.
+// Resume continues a self-pause that began in an earlier process.
 func (s *Streak) Resume() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.run.paused = true
+
+	s.current.paused = true
 	s.active.Store(true)
 }
 
-// End notes a message that succeeded. It returns whether that ends a pause.
-func (s *Streak) End() (paused bool) {
+// End ends the streak, because a message has succeeded. It reports whether that ends a self-pause.
+func (s *Streak) End() (wasPaused bool) {
 	if !s.active.Load() {
 		return false
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	paused = s.run.paused
-	if paused {
-		s.before = s.run.failed
+
+	wasPaused = s.current.paused
+	if wasPaused {
+		s.lastPause = s.current.failed
 	}
-	s.run = failureRun{}
+
+	s.current = streakState{}
 	s.active.Store(false)
-	return paused
+	return wasPaused
 }
 
+// IsPaused reports whether the consumer has paused itself because of this streak.
 func (s *Streak) IsPaused() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.run.paused
+	return s.current.paused
 }
 
-// Hurry reports whether this pause may pass one more message at full speed.
-func (s *Streak) Hurry() bool {
+// Problem returns the error for Health while the consumer has paused itself and messages still fail.
+func (s *Streak) Problem() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.run.hurried++
-	return s.run.hurried <= breaker.LongestBurst
-}
 
-// CountProbe counts a probe of a pause. Slow ones don't use up the quick probes of later messages.
-func (s *Streak) CountProbe(follower bool) breaker.Burst {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	r := &s.run
-	if follower {
-		r.followers++
+	if !s.current.paused || time.Since(s.current.unhealthyAt) > s.reportFor {
+		return nil
 	}
-	messages := len(r.failed) + r.followers
-	r.probes = min(r.probes+1, breaker.QuickProbes*messages)
-	return breaker.Burst{Messages: messages, Probes: r.probes}
-}
-
-// CountForLog counts a failure. It returns how many a warning stands for, or 0 if none is due.
-func (s *Streak) CountForLog() (n int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	r := &s.run
-	r.unlogged++
-	if !r.paused || time.Since(r.loggedAt) >= logPausedEvery {
-		n, r.unlogged, r.loggedAt = r.unlogged, 0, time.Now()
-	}
-	return n
+	return s.current.lastErr
 }
 
 // Members returns the IDs of the messages that have failed in a row.
 func (s *Streak) Members() map[string]bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return maps.Clone(s.run.failed)
+	return maps.Clone(s.current.failed)
 }
 
-// FailedInLastPause reports, once, whether a message failed in a pause that a success has
-// ended since.
+// FailedInLastPause reports whether a message failed in a self-pause that a success has ended since.
+// It says so only once for a message, and not during a new self-pause.
 func (s *Streak) FailedInLastPause(id string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	defer delete(s.before, id)
-	return s.before[id] && !s.run.paused
+
+	failed := s.lastPause[id]
+	delete(s.lastPause, id)
+	return failed && !s.current.paused
 }
 
-// Problem returns the error for Health while the consumer has paused itself.
-func (s *Streak) Problem() error {
+// Hurry reports whether this self-pause may pass one more message at full speed, and counts it.
+func (s *Streak) Hurry() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.run.paused || time.Since(s.run.lastAt) > s.reportFor {
-		return nil
-	}
-	return s.run.last
+
+	s.current.hurried++
+	return s.current.hurried <= breaker.LongestBurst
 }
 
-// ErrFailsAlone marks the failure of a slow tenant while the handler works for others. In quiet
-// hours such failures pause the consumer, like any others. But they don't make it unhealthy.
-var ErrFailsAlone = errors.New("only slow tenants fail")
+// CountProbe counts a probe of the self-pause. The breaker computes its next pause from the result.
+// follower says that the probe's message didn't fail, but was parked behind its key.
+func (s *Streak) CountProbe(follower bool) breaker.Burst {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	c := &s.current
+	if follower {
+		c.followers++
+	}
+	messages := len(c.failed) + c.followers
+
+	// The count stops when the quick probes are used up. Otherwise the slow probes that follow
+	// would use up the quick probes of later messages.
+	c.probes = min(c.probes+1, breaker.QuickProbes*messages)
+	return breaker.Burst{Messages: messages, Probes: c.probes}
+}
+
+// CountForLog counts a failure. If a warning is due, it returns how many failures the warning
+// stands for. Otherwise it returns 0.
+func (s *Streak) CountForLog() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	c := &s.current
+	c.unlogged++
+	if c.paused && time.Since(c.loggedAt) < logPausedEvery {
+		return 0
+	}
+
+	failures := c.unlogged
+	c.unlogged = 0
+	c.loggedAt = time.Now()
+	return failures
+}

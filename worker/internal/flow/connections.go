@@ -9,51 +9,53 @@ import (
 	"github.com/yekbar-go/yekbar/worker/internal/health"
 )
 
-// ConnectionLimit reacts to a database pool that has too few connections.
+// A ConnectionLimit reacts to a database pool that has too few connections. There are two cases.
 //
-// A handler that takes a second connection of the pool holds its transaction's
-// connection meanwhile. If all handlers do that, each waits for the others.
-// Then fewer handlers run at the same time, so that each gets its second
-// connection. The handlers should be corrected all the same, so Health reports
-// it.
+// A handler gets no second connection. It holds its transaction's connection while it waits. If all
+// handlers do that, each waits for the others. So the limit lets fewer handlers run at the same
+// time. The handlers should be corrected all the same, so Health reports it.
+//
+// The pool is exhausted: an attempt gets no connection at all. That sets no limit, but Health
+// reports it if it lasts.
 type ConnectionLimit struct {
-	reportFor time.Duration // how long Health reports a handler that waited for a second connection
-	patience  time.Duration // how long attempts may wait, without one that succeeds, before Health reports it
+	handlerErrLasts time.Duration // how long the limit and the report outlast handlerErrAt
+	patience        time.Duration // how long the pool may be exhausted before Health reports it
 
-	mu      sync.Mutex
-	running int           // handlers
-	limit   int           // handlers at the same time; 0: no limit
-	left    chan struct{} // closed and replaced when a handler has ended
-	limited time.Time     // when limit last changed
+	mu           sync.Mutex
+	running      int           // handlers between Enter and Leave
+	limit        int           // for running; 0: no limit
+	loweredAt    time.Time     // when the limit was last set
+	handlerEnded chan struct{} // closed and replaced when a handler ends under a limit
 
-	second     error     // why a handler last got no second connection
-	secondAt   time.Time // when that was
-	none       error     // why an attempt last got no connection at all
-	noneBefore time.Time // when attempts began to get none; zero: the last one got one
-	noneAt     time.Time // when the last one got none
+	handlerErr   error // why a handler last got no second connection
+	handlerErrAt time.Time
+
+	exhaustedErr   error     // nil until the pool has been exhausted for longer than patience
+	exhaustedSince time.Time // zero: the last attempt got a connection
+	exhaustedAt    time.Time // when an attempt last got no connection
 }
 
-func NewConnectionLimit(timeout time.Duration) *ConnectionLimit {
-	return &ConnectionLimit{reportFor: health.QuietFor + timeout, patience: timeout, left: make(chan struct{})}
+// NewConnectionLimit returns a ConnectionLimit that limits nothing yet.
+func NewConnectionLimit(handlerTimeout time.Duration) *ConnectionLimit {
+	return &ConnectionLimit{
+		handlerErrLasts: health.QuietFor + handlerTimeout,
+		patience:        handlerTimeout,
+		handlerEnded:    make(chan struct{}),
+	}
 }
 
-// Enter waits until one more handler may run. It returns false if stop or lost
-// was closed first. After true, the caller must call leave.
+// Enter waits until one more handler may run. It returns false if stop or lost is closed first.
+// After true, the caller must call [ConnectionLimit.Leave].
 func (l *ConnectionLimit) Enter(stop, lost <-chan struct{}) bool {
 	for {
-		l.mu.Lock()
-		if l.limit > 0 && time.Since(l.secondAt) > l.reportFor {
-			l.limit = 0
-		}
-		if l.limit == 0 || l.running < l.limit {
-			l.running++
-			l.mu.Unlock()
+		entered, handlerEnded := l.tryEnter()
+		if entered {
 			return true
 		}
-		left := l.left
-		l.mu.Unlock()
+
 		select {
-		case <-left:
+		case <-handlerEnded:
+			continue
 		case <-stop:
 			return false
 		case <-lost:
@@ -62,70 +64,114 @@ func (l *ConnectionLimit) Enter(stop, lost <-chan struct{}) bool {
 	}
 }
 
+// tryEnter counts one more running handler, or else returns a channel to wait on.
+func (l *ConnectionLimit) tryEnter() (entered bool, handlerEnded <-chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if l.limit > 0 && l.handlerErrIsOld() {
+		l.limit = 0
+	}
+
+	if l.limit > 0 && l.running >= l.limit {
+		return false, l.handlerEnded
+	}
+	l.running++
+	return true, nil
+}
+
+// Leave notes that a handler has ended.
 func (l *ConnectionLimit) Leave() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	l.running--
 	if l.limit > 0 {
-		close(l.left)
-		l.left = make(chan struct{})
+		close(l.handlerEnded)
+		l.handlerEnded = make(chan struct{})
 	}
 }
 
-// Busy notes an attempt that failed because all connections were in use. began
-// is when the attempt began. It returns whether this should be logged.
-func (l *ConnectionLimit) Busy(err *yekbar.BusyError, began time.Time) (news bool) {
+// Busy notes an attempt that has failed because all connections were in use.
+func (l *ConnectionLimit) Busy(err *yekbar.BusyError, attemptBegan time.Time) (shouldLog bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !err.Handler {
-		l.forgetNone()
-		l.noneAt = time.Now()
-		if l.noneBefore.IsZero() {
-			l.noneBefore = l.noneAt
-		}
-		news = l.none == nil && time.Since(l.noneBefore) > l.patience
-		if news {
-			l.none = err
-		}
-		return news
+
+	if err.Handler {
+		return l.lowerLimit(err, attemptBegan)
 	}
-	l.second, l.secondAt = err, time.Now()
-	switch {
-	case l.limit == 0:
-		l.limit = max(1, err.Connections/2)
-	case began.After(l.limited):
-		l.limit = 1 // half was still too many: other programs use the pool's connections too
-	default:
-		return false
-	}
-	l.limited = time.Now()
-	return true
+	return l.noteExhausted(err)
 }
 
-// GotOne notes an attempt that had its connection.
+// GotOne notes an attempt that has got its connection, so the pool is not exhausted.
 func (l *ConnectionLimit) GotOne() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.noneBefore = time.Time{}
-	l.none = nil
+
+	l.exhaustedSince = time.Time{}
+	l.exhaustedErr = nil
 }
 
-// forgetNone ends the report if no attempt renews it: the messages may have gone to another
-// worker. It needs l.mu.
-func (l *ConnectionLimit) forgetNone() {
-	if time.Since(l.noneAt) > l.patience+health.RetriedWithin {
-		l.noneBefore = time.Time{}
-		l.none = nil
-	}
-}
-
-// Problem returns what Health reports about the pool, or nil.
+// Problem returns the error for Health about the pool, or nil.
 func (l *ConnectionLimit) Problem() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.forgetNone()
-	if time.Since(l.secondAt) > l.reportFor {
-		return l.none
+
+	l.expireExhausted()
+	if l.handlerErrIsOld() {
+		return l.exhaustedErr
 	}
-	return errors.Join(l.none, l.second)
+	return errors.Join(l.exhaustedErr, l.handlerErr)
+}
+
+// The following methods need l.mu.
+
+// lowerLimit reacts to a handler that got no second connection.
+func (l *ConnectionLimit) lowerLimit(err *yekbar.BusyError, attemptBegan time.Time) (shouldLog bool) {
+	l.handlerErr = err
+	l.handlerErrAt = time.Now()
+
+	switch {
+	case l.limit == 0:
+		// This leaves two connections for each handler.
+		l.limit = max(1, err.Connections/2)
+	case attemptBegan.After(l.loweredAt):
+		// Half was still too many, because other code uses the pool's connections too.
+		l.limit = 1
+	default:
+		// The attempt began before the present limit, so it says nothing about that limit.
+		return false
+	}
+
+	l.loweredAt = time.Now()
+	return true
+}
+
+func (l *ConnectionLimit) handlerErrIsOld() bool {
+	return time.Since(l.handlerErrAt) > l.handlerErrLasts
+}
+
+// noteExhausted notes an attempt that got no connection at all.
+func (l *ConnectionLimit) noteExhausted(err *yekbar.BusyError) (becomesProblem bool) {
+	l.expireExhausted()
+
+	l.exhaustedAt = time.Now()
+	if l.exhaustedSince.IsZero() {
+		l.exhaustedSince = l.exhaustedAt
+	}
+
+	becomesProblem = l.exhaustedErr == nil && time.Since(l.exhaustedSince) > l.patience
+	if becomesProblem {
+		l.exhaustedErr = err
+	}
+	return becomesProblem
+}
+
+// expireExhausted ends the report of an exhausted pool if no attempt renews it. The messages may
+// have gone to another worker.
+func (l *ConnectionLimit) expireExhausted() {
+	if time.Since(l.exhaustedAt) > l.patience+health.RetriedWithin {
+		l.exhaustedSince = time.Time{}
+		l.exhaustedErr = nil
+	}
 }

@@ -5,19 +5,22 @@ import (
 	"time"
 )
 
-// CannotHold notes that a job's message could not be stored.
-func (p *Monitor) CannotHold(j Job, err error, a Activity) {
-	if p.Excuses(err) {
+// CannotHold notes that a job's message could not be stored as parked or dead.
+func (m *Monitor) CannotHold(j Job, err error, a Activity) {
+	if m.Excuses(err) {
 		return
 	}
 
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.forgetSettled(a)
-	p.byTopic["hold"], p.unheld[j], p.done = problem{err: err, at: time.Now()}, true, a.Done
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.forgetSettled(a)
+
+	m.byTopic["hold"] = problem{err: err, seenAt: time.Now()}
+	m.unheld[j] = true
+	m.doneAtHoldFailure = a.Done
 }
 
-// forgetSettled needs p.mu.
-func (p *Monitor) forgetSettled(a Activity) {
-	maps.DeleteFunc(p.unheld, func(j Job, _ bool) bool { return !a.Has(j) })
+// forgetSettled forgets the jobs of CannotHold that have left the worker. It needs m.mu.
+func (m *Monitor) forgetSettled(a Activity) {
+	maps.DeleteFunc(m.unheld, func(j Job, _ bool) bool { return !a.Has(j) })
 }

@@ -1,8 +1,6 @@
 package health
 
-import (
-	"time"
-)
+import "time"
 
 // A refusedAck is the last acknowledgement that the broker has refused, for example for lack of
 // a right. It makes the worker unhealthy. Unlike an outage, its cause may never show in Receive.
@@ -13,15 +11,16 @@ type refusedAck struct {
 }
 
 // AckRefused notes that the broker has refused to acknowledge a job.
-func (p *Monitor) AckRefused(j Job, err error) {
-	if p.refusedAck.Swap(&refusedAck{j, err, time.Now()}) == nil {
-		p.log.Warn("the broker refuses an acknowledgement; the worker tries again", "error", err)
+func (m *Monitor) AckRefused(j Job, err error) {
+	refused := &refusedAck{job: j, err: err, at: time.Now()}
+	if m.refusedAck.Swap(refused) == nil {
+		m.log.Warn("the broker refuses an acknowledgement; the worker tries again", "error", err)
 	}
 }
 
 // AckTaken notes that the broker has taken the acknowledgement of a job.
-func (p *Monitor) AckTaken(j Job, isUnsettled func(Job) bool) {
-	last := p.refusedAck.Load()
+func (m *Monitor) AckTaken(j Job, isUnsettled func(Job) bool) {
+	last := m.refusedAck.Load()
 	if last == nil {
 		return
 	}
@@ -29,7 +28,7 @@ func (p *Monitor) AckTaken(j Job, isUnsettled func(Job) bool) {
 	// While the refused job is tried again, only its own success counts. On Kafka, an Ack
 	// behind an unfinished message succeeds without the broker.
 	counts := last.job == j || !isUnsettled(last.job)
-	if counts && p.refusedAck.CompareAndSwap(last, nil) {
-		p.log.Info("the broker takes acknowledgements again")
+	if counts && m.refusedAck.CompareAndSwap(last, nil) {
+		m.log.Info("the broker takes acknowledgements again")
 	}
 }

@@ -1,7 +1,7 @@
 package health
 
-// Texts stand for the errors of Health in the database, by topic. The errors
-// themselves can quote a payload or a broker's address, and every viewer sees these.
+// Texts has a fixed text for each topic. The worker stores it in the database in place of the error.
+// An error can quote a payload or a broker's address, and every viewer sees the stored text.
 var Texts = map[string]string{
 	"broker":      "the broker is unavailable",
 	"connection":  "handlers keep losing their database connections",

@@ -1,4 +1,12 @@
 // Package operatorpause knows whether an operator has paused the consumer.
+//
+// The pause is stored in the database, and a chore of each worker polls it with [State.Ask]. While
+// the consumer is paused, the worker fetches nothing and begins nothing. It keeps its messages and
+// extends their leases.
+//
+// A rename uses the same pause: it pauses the former name, waits, and then moves the claims. No
+// worker may write a claim under the former name after that. So an answer counts only for a few
+// seconds. If it [State.IsOld], the worker asks again before it begins a transaction.
 package operatorpause
 
 import (
@@ -18,119 +26,135 @@ import (
 // paused its consumer.
 const AskEvery = 2 * time.Second
 
-// AnswerLasts is how long an answer counts. The other second is for the claim to reach the database.
+// AnswerLasts is how long an answer counts. It is a second shorter than a rename waits, so that a
+// claim has time to reach the database.
 const AnswerLasts = settings.RenameNotice - time.Second
 
-// State knows whether an operator has paused the consumer.
+// State knows whether an operator has paused the consumer. It is safe for concurrent use.
 type State struct {
 	store    yekbar.OperatorStore
 	consumer string
 	log      *slog.Logger
-	changed  func(paused bool, by yekbar.Actor)
+	onChange func(paused bool, by yekbar.Actor)
 
-	answering sync.Mutex                   // held while an answer is carried out
-	askedAt   atomic.Pointer[time.Time]    // for the newest answer
-	renamed   atomic.Bool                  // a rename has made the pause
-	by        atomic.Pointer[yekbar.Actor] // who made the last pause
+	applying  sync.Mutex                   // held while an answer is applied
+	askedAt   atomic.Pointer[time.Time]    // when the query of the newest answer began
+	forRename atomic.Bool                  // a rename has made the pause
+	lastActor atomic.Pointer[yekbar.Actor] // who made the last pause
 
 	mu            sync.Mutex
 	paused        bool
 	cancelReceive context.CancelFunc // ends the running call of Receive
 }
 
-func New(store yekbar.OperatorStore, consumer string, log *slog.Logger, changed func(paused bool, by yekbar.Actor)) *State {
-	return &State{store: store, consumer: consumer, log: log, changed: changed, cancelReceive: func() {}}
+// New returns a State that is not paused. [State.Ask] calls onChange when a pause begins or ends.
+func New(store yekbar.OperatorStore, consumer string, log *slog.Logger, onChange func(paused bool, by yekbar.Actor)) *State {
+	return &State{
+		store:         store,
+		consumer:      consumer,
+		log:           log,
+		onChange:      onChange,
+		cancelReceive: func() {},
+	}
 }
 
-func (p *State) IsPaused() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.paused
+// Ask asks the database whether the consumer is paused. After an error, the pause stays as it is.
+func (s *State) Ask(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, request.Timeout)
+	defer cancel()
+
+	askedAt := time.Now()
+	by, paused, err := s.store.Paused(ctx, s.consumer)
+	if err != nil {
+		// A driver may have an error of its own for a cancelled query.
+		err = errors.Join(err, ctx.Err())
+	}
+
+	// Several goroutines may ask at the same time. An older answer must not replace a newer one.
+	s.applying.Lock()
+	defer s.applying.Unlock()
+	if newest := s.askedAt.Load(); newest != nil && askedAt.Before(*newest) {
+		return nil
+	}
+
+	// A refusal by the database is an answer too. The time is stored last, so that an attempt
+	// which finds the answer fresh also sees its content.
+	if !request.Unanswered(err) {
+		defer s.askedAt.Store(&askedAt)
+	}
+
+	if err != nil {
+		if ctx.Err() == nil {
+			s.log.Debug("whether the consumer is paused could not be read", "error", err)
+		}
+		return err
+	}
+
+	if paused {
+		s.lastActor.Store(&by)
+	}
+	s.forRename.Store(paused && by == settings.Renamed())
+	if s.setPaused(paused) {
+		s.onChange(paused, by)
+	}
+	return nil
 }
 
-// ReceiveContext returns a context for Receive that ends when the consumer is
-// paused.
-func (p *State) ReceiveContext(ctx context.Context) (context.Context, context.CancelFunc) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (s *State) setPaused(paused bool) (changed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	changed = s.paused != paused
+	s.paused = paused
+	if paused {
+		s.cancelReceive()
+	}
+	return changed
+}
+
+// IsPaused reports whether the consumer is paused, according to the newest answer.
+func (s *State) IsPaused() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.paused
+}
+
+// IsForRename reports whether a rename has made the present pause.
+func (s *State) IsForRename() bool { return s.forRename.Load() }
+
+// LastActor returns who made the last pause, or nil.
+func (s *State) LastActor() *yekbar.Actor { return s.lastActor.Load() }
+
+// AnsweredAt returns when the query of the newest answer began, or the zero time.
+func (s *State) AnsweredAt() time.Time {
+	if at := s.askedAt.Load(); at != nil {
+		return *at
+	}
+	return time.Time{}
+}
+
+// IsOld reports whether the newest answer no longer counts, as after a standstill or an outage.
+func (s *State) IsOld() bool {
+	asked := s.askedAt.Load()
+	return asked != nil && time.Since(*asked) > AnswerLasts
+}
+
+// ReceiveContext returns a context for one call of Receive. It ends when the consumer is paused.
+func (s *State) ReceiveContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
 	ctx, cancel := context.WithCancel(ctx)
-	p.cancelReceive = cancel
-	if p.paused {
+	s.cancelReceive = cancel
+	if s.paused {
 		cancel()
 	}
 	return ctx, cancel
 }
 
 // EndReceive ends the running call of Receive, as a pause does.
-func (p *State) EndReceive() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.cancelReceive()
+func (s *State) EndReceive() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cancelReceive()
 }
-
-func (p *State) set(paused bool) (changed bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	changed = p.paused != paused
-	p.paused = paused
-	if paused {
-		p.cancelReceive()
-	}
-	return changed
-}
-
-// AnsweredAt returns when the newest answer was asked for, or the zero time.
-func (p *State) AnsweredAt() time.Time {
-	if at := p.askedAt.Load(); at != nil {
-		return *at
-	}
-	return time.Time{}
-}
-
-// IsOld reports whether the last answer counts no more, as after a freeze or an outage.
-func (p *State) IsOld() bool {
-	asked := p.askedAt.Load()
-	return asked != nil && time.Since(*asked) > AnswerLasts
-}
-
-// Ask asks the database whether the consumer is paused. Without an answer
-// nothing changes. While the consumer is paused, the worker fetches nothing and
-// begins nothing. It keeps its messages and extends their leases.
-func (p *State) Ask(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, request.Timeout)
-	defer cancel()
-	asked := time.Now()
-	by, paused, err := p.store.Paused(ctx, p.consumer)
-	if err != nil {
-		err = errors.Join(err, ctx.Err()) // a driver may have an error of its own for a cancelled query
-	}
-
-	p.answering.Lock()
-	defer p.answering.Unlock()
-	if newest := p.askedAt.Load(); newest != nil && asked.Before(*newest) {
-		return nil
-	}
-	if !request.Unanswered(err) {
-		defer p.askedAt.Store(&asked) // last, so that checkName sees the answer
-	}
-	if err != nil {
-		if ctx.Err() == nil {
-			p.log.Debug("whether the consumer is paused could not be read", "error", err)
-		}
-		return err
-	}
-	if paused {
-		p.by.Store(&by)
-	}
-	p.renamed.Store(paused && by == settings.Renamed())
-	if p.set(paused) {
-		p.changed(paused, by)
-	}
-	return nil
-}
-
-// IsForRename reports whether a rename has made the present pause.
-func (p *State) IsForRename() bool { return p.renamed.Load() }
-
-// LastActor returns who made the last pause, or nil.
-func (p *State) LastActor() *yekbar.Actor { return p.by.Load() }

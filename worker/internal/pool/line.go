@@ -11,13 +11,14 @@ const busyFor = time.Second
 // A Line has the handlers of one worker that wait for turns. A nil Line lets nobody wait.
 type Line struct {
 	pool       *pool
-	staysStuck bool
+	staysStuck bool // it is Share.SlowTenants
 	hasTenants bool
 
+	// The pool's lock guards these fields.
 	waiting     []chan struct{} // each is closed when its handler has a turn
-	held        int
-	abandoned   int
-	lastTurn    uint64 // its number in the pool
+	held        int             // turns
+	abandoned   int             // see Turn.Abandon
+	lastTurn    uint64          // pool.turns when this line last got a turn
 	pace        pace
 	succeededAt time.Time
 }
@@ -34,6 +35,8 @@ func (l *Line) Take(stop, lost <-chan struct{}) (Turn, bool) {
 		case <-stop:
 		case <-lost:
 		}
+
+		// Whichever channel has ended the wait, a turn that was granted meanwhile counts.
 		if l.withdraw(granted) {
 			return Turn{}, false
 		}
@@ -41,16 +44,18 @@ func (l *Line) Take(stop, lost <-chan struct{}) (Turn, bool) {
 	return Turn{line: l, began: time.Now()}, true
 }
 
-// ask takes a turn and returns nil, or else a channel that is closed when the turn is there.
+// ask takes a turn at once if the rule allows that, and returns nil. Otherwise it joins the line,
+// and returns a channel that is closed when the turn is granted.
 func (l *Line) ask() chan struct{} {
 	p := l.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	if len(l.waiting) == 0 && p.now().allows(l.demand()) {
+	if len(l.waiting) == 0 && p.presentLoad().allows(l.demand()) {
 		l.grant()
 		return nil
 	}
+
 	granted := make(chan struct{})
 	l.waiting = append(l.waiting, granted)
 	p.waiting++
@@ -82,8 +87,13 @@ func (l *Line) Crowded() bool {
 // The following methods need the pool's lock.
 
 func (l *Line) demand() demand {
-	busy := time.Since(l.succeededAt) < busyFor
-	return demand{held: l.held, abandoned: l.abandoned, pace: l.pace, busy: busy, hasTenants: l.hasTenants}
+	return demand{
+		held:       l.held,
+		abandoned:  l.abandoned,
+		pace:       l.pace,
+		busy:       time.Since(l.succeededAt) < busyFor,
+		hasTenants: l.hasTenants,
+	}
 }
 
 func (l *Line) stopWaiting(i int) {

@@ -6,6 +6,8 @@
 //
 // So a handler first takes a turn here, which is the right to use one connection. Everything else
 // needs no turn, and therefore gets the next free connection. rule.go says who may have a turn.
+//
+// A worker calls [Join] when it starts to run. Its attempts call [Line.Take] and [Turn.End].
 package pool
 
 import (
@@ -25,6 +27,7 @@ var pools = struct {
 	byDriver map[any]*pool
 }{byDriver: map[any]*pool{}}
 
+// A pool has the turns and the lines of all workers that use one database pool.
 type pool struct {
 	store abilities.PoolStore
 
@@ -84,6 +87,7 @@ func (s Share) Leave() {
 	if p == nil {
 		return
 	}
+
 	pools.Lock()
 	defer pools.Unlock()
 	p.mu.Lock()
@@ -111,14 +115,17 @@ func (s Share) Connections() (n int) {
 // TooSmall reports whether several workers have two connections each, or fewer. It says so only
 // once for a pool.
 func (s Share) TooSmall() bool {
-	p, size := s.pool, s.Connections()
+	size := s.Connections()
 	if size == 0 {
 		return false
 	}
+
+	p := s.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	small := p.load.workers > 1 && size <= 2*p.load.workers && size < min(Enough, p.load.handlers)
+	fewForEach := p.load.workers > 1 && size <= 2*p.load.workers
+	small := fewForEach && size < min(Enough, p.load.handlers)
 	if !small || p.reported {
 		return false
 	}
@@ -128,8 +135,8 @@ func (s Share) TooSmall() bool {
 
 // The following methods need p.mu.
 
-// now returns the present load. The user may resize a *sql.DB at any time.
-func (p *pool) now() load {
+// presentLoad completes p.load. The user may resize a *sql.DB at any time.
+func (p *pool) presentLoad() load {
 	now := p.load
 	_, now.size = p.store.Pool()
 	for _, l := range p.lines {
@@ -153,10 +160,10 @@ func (p *pool) serve() {
 	}
 }
 
-// next returns the line that gets the next turn, or nil: the one with the fewest turns, and among
-// those the one that has waited longest for another.
+// next returns the line that gets the next turn, or nil. The line that holds the fewest turns comes
+// first. Among equal lines, it is the line whose last turn was granted longest ago.
 func (p *pool) next() (best *Line) {
-	now := p.now()
+	now := p.presentLoad()
 	for _, l := range p.lines {
 		if len(l.waiting) == 0 || !now.allows(l.demand()) {
 			continue

@@ -40,7 +40,7 @@ type load struct {
 	handlers int // of all workers together
 
 	held       int // turns
-	heldSlowly int // of those, the turns of slow and stuck workers
+	heldSlowly int // the part of held that slow and stuck workers have
 	abandoned  int // connections of handlers that ignore their context; held doesn't count them
 }
 
@@ -73,7 +73,8 @@ func (l load) allowsAlone(d demand) bool {
 		// queue, no message could pass those of a tenant that has become slow.
 		return true
 	case d.pace == stuck:
-		return l.held < max(1, l.usable()-1) // requests and the relay get the last connection
+		// Requests and the relay get the last connection.
+		return l.held < max(1, l.usable()-1)
 	}
 	return l.held < l.usable()
 }
@@ -88,7 +89,10 @@ func (l load) allowsBesideOthers(d demand) bool {
 	reserve := max(1, l.size/5)
 	if d.pace >= slow {
 		budget := l.usable() - reserve
-		if d.abandoned == 0 { // otherwise it would lose one connection after the other
+
+		// Even a tiny pool has one connection for slow workers. But a worker with abandoned
+		// connections doesn't get it, because it would lose one connection after the other.
+		if d.abandoned == 0 {
 			budget = max(1, budget)
 		}
 		if l.heldSlowly >= budget {

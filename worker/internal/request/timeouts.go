@@ -1,4 +1,8 @@
-// Package request has the time limits of the worker's own requests, and judges their errors.
+// Package request has the rules for the worker's own requests to the database and the broker, such
+// as recording a failure or asking for a pause. It says how long such a request may take, and
+// whether its error is an answer or only a reason to ask again.
+//
+// The errors of handlers follow other rules, which package blame has.
 package request
 
 import (
@@ -6,15 +10,15 @@ import (
 	"time"
 )
 
-// Detached returns a context for writes about a message. It doesn't end
-// with ctx.
+const (
+	// Timeout limits a request of the worker, such as a write about a message.
+	Timeout = 15 * time.Second
+	// AdviceTimeout limits a check that only warns. The broker may not allow such a check.
+	AdviceTimeout = 5 * time.Second
+)
+
+// Detached returns a context for a write about a message. It ends after [Timeout], but not with ctx.
+// So the end of the handlers' grace time doesn't interrupt the write.
 func Detached(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), Timeout)
 }
-
-// Timeout limits a write about a message. The end of the handlers'
-// grace time doesn't interrupt it.
-const Timeout = 15 * time.Second
-
-// AdviceTimeout limits a check that only warns. The broker may not allow it.
-const AdviceTimeout = 5 * time.Second

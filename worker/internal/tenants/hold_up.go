@@ -8,16 +8,19 @@ import (
 // fewestMessages is the least number of messages that make a hold-up.
 const fewestMessages = 8
 
+// holdUpLasts is how long a hold-up is reported after its last failure.
+const holdUpLasts = 10 * time.Minute
+
 // A HoldUp notices that slow failures occupy the handlers of a worker without tenants. The zero
 // value is ready for concurrent use.
 type HoldUp struct {
 	mu sync.Mutex
 
-	// These describe a series of slow failures, in which other messages had to wait for a handler.
+	// These fields describe a series of slow failures, in which other messages had to wait for a handler.
 	lastAt     time.Time
 	messages   int
-	lost       time.Duration // in those failures
-	busyBefore time.Duration // Failure.Busy at its beginning
+	lost       time.Duration // the time that the failures took
+	busyBefore time.Duration // Failure.Busy when the series began
 
 	until time.Time // see Lasts
 }
@@ -43,17 +46,20 @@ func (h *HoldUp) Add(f Failure) (begins bool) {
 		h.lost = 0
 		h.busyBefore = f.Busy - f.Took
 	}
+
 	h.lastAt = now
 	h.lost += f.Took
 	if f.First {
 		h.messages++
 	}
 
-	if h.messages < fewestMessages || h.lost < (f.Busy-h.busyBefore)*3/4 {
+	busy := f.Busy - h.busyBefore
+	if h.messages < fewestMessages || h.lost < busy*3/4 {
 		return false
 	}
+
 	begins = now.After(h.until)
-	h.until = now.Add(staysSlow)
+	h.until = now.Add(holdUpLasts)
 	return begins
 }
 

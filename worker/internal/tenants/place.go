@@ -10,8 +10,11 @@ import (
 // This file decides whether a slow tenant's message runs now, or else how long it waits.
 
 const (
-	// longestRest limits the time in which slow tenants leave a single handler to the others.
-	longestRest = 10 * time.Second
+	// longestWait limits the time for which a message waits for a place.
+	longestWait = time.Second
+
+	// longestPause limits the time in which slow tenants leave a single handler to the others.
+	longestPause = 10 * time.Second
 
 	// A message that gives way comes back within hangingDelay, or within workingDelay if its
 	// tenant has had a success since its last failure.
@@ -35,7 +38,8 @@ type Place struct {
 //
 // If a place will probably be free soon, Enter waits for up to a second, or until stop is closed.
 func (s *Set) Enter(name string, handlers int, stop <-chan struct{}) *Place {
-	for deadline := time.Now().Add(Long); ; {
+	deadline := time.Now().Add(longestWait)
+	for {
 		place, freed, patience := s.tryEnter(name, handlers)
 		patience = min(patience, time.Until(deadline))
 		if place != nil || patience <= 0 {
@@ -51,23 +55,33 @@ func (s *Set) Enter(name string, handlers int, stop <-chan struct{}) *Place {
 	}
 }
 
-// tryEnter returns a place, or else how long it is worth waiting for freed.
+// tryEnter returns a place if one is free. Otherwise it returns a channel that is closed when a
+// place is freed, and how long that is worth waiting for.
 func (s *Set) tryEnter(name string, handlers int) (_ *Place, freed <-chan struct{}, patience time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	mayHaveRecovered := s.mayHaveRecovered(name)
 
-	// A tenant may be slow because of one bad moment. It gets an extra place to show that,
-	// because tenants that really hang could keep all others for hours.
-	places := max(1, handlers*3/4)
-	if s.mayHaveRecovered(name) {
-		places++
-	} else if handlers == 1 && time.Since(s.failedAt) < min(s.timeout, longestRest) {
-		return nil, nil, 0 // one handler can't be divided, but its time can
+	// A single handler can't be divided, but its time can. After each slow failure, slow tenants
+	// leave it to the others for a while.
+	othersHaveTheHandler := handlers == 1 && time.Since(s.failedAt) < min(s.timeout, longestPause)
+	if othersHaveTheHandler && !mayHaveRecovered {
+		return nil, nil, 0
 	}
 
+	// The slow tenants divide half of the handlers, but each may have at least one.
+	share := max(1, handlers/2/max(1, len(s.slow)))
 	own := slices.DeleteFunc(slices.Clone(s.running), func(p *Place) bool { return p.tenant != name })
-	if share := handlers / 2 / max(1, len(s.slow)); len(own) >= max(1, share) {
+	if len(own) >= share {
 		return nil, s.freed, s.patienceWith(own)
+	}
+
+	// Together they get three quarters at most. But a tenant may be slow because of one bad moment.
+	// It gets an extra place to show that, because tenants that really hang could keep all other
+	// places for hours.
+	places := max(1, handlers*3/4)
+	if mayHaveRecovered {
+		places++
 	}
 	if len(s.running) >= places {
 		return nil, s.freed, s.patienceWith(s.running)
@@ -78,12 +92,14 @@ func (s *Set) tryEnter(name string, handlers int) (_ *Place, freed <-chan struct
 	return place, nil, 0
 }
 
-// mayHaveRecovered reports whether a tenant's next attempt will probably end its mark. It needs s.mu.
+// mayHaveRecovered reports whether a tenant will probably stop being slow with its next attempt.
+// It needs s.mu.
 func (s *Set) mayHaveRecovered(name string) bool {
 	t := s.slow[name]
 	if t == nil {
 		return true
 	}
+
 	oneBadMoment := t.failedAt.Sub(t.since) < s.timeout
 	return (oneBadMoment || t.works) && s.failedLongAgo(t)
 }
@@ -92,7 +108,7 @@ func (s *Set) mayHaveRecovered(name string) bool {
 // A message that waits occupies a handler, so this must be a small part of a timeout.
 func (s *Set) patienceWith(places []*Place) time.Duration {
 	middle := places[len(places)/2]
-	return min(Long, s.timeout/10) - time.Since(middle.began)
+	return min(longestWait, s.timeout/10) - time.Since(middle.began)
 }
 
 // Running returns how many places are taken.
@@ -124,12 +140,16 @@ func (s *Set) Delay(name string) time.Duration {
 
 	delay := workingDelay
 	if t := s.slow[name]; t != nil {
-		backlog := min(max(0, time.Until(t.backlog))+returnGap, longestDelay)
-		t.backlog = time.Now().Add(backlog)
+		// Each message makes the time in which the backlog comes back a little longer.
+		backlog := min(max(0, time.Until(t.backlogEnd))+returnGap, longestDelay)
+		t.backlogEnd = time.Now().Add(backlog)
+
 		if !t.works {
 			delay = hangingDelay
 		}
 		delay = max(delay, backlog)
 	}
+
+	// Pause takes off a random part of up to a half.
 	return yekbar.Backoff{Min: delay, Max: delay}.Pause(1)
 }

@@ -4,6 +4,10 @@
 // the handlers, or three quarters if they are many. Their other messages give way: they wait in
 // the database, which costs them no attempt.
 //
+// The worker reports its attempts to [Set.FailedSlowly] and [Set.Succeeded]. Before it runs a slow
+// tenant's message, it asks [Set.Enter] for a place. A worker that knows no tenants uses [HoldUp]
+// to warn that it needs them.
+//
 // Nothing here limits a tenant that is not slow, or changes whose fault a failure is. Each worker
 // judges for itself.
 package tenants
@@ -35,17 +39,17 @@ type Set struct {
 	mu       sync.Mutex
 	slow     map[string]*tenant
 	running  []*Place      // the oldest first
-	freed    chan struct{} // closed and replaced when one of these ends
+	freed    chan struct{} // closed and replaced when a place is freed
 	failedAt time.Time     // the last slow failure of any tenant
 	workedAt time.Time     // when the last successful attempt of a tenant that is not slow began
 }
 
 type tenant struct {
-	since    time.Time
-	failures int
-	failedAt time.Time // the last of those
-	works    bool      // a message has succeeded since then
-	backlog  time.Time // see Delay
+	since      time.Time // when it became slow
+	failures   int       // slow failures
+	failedAt   time.Time // the last slow failure
+	works      bool      // a message has succeeded since then
+	backlogEnd time.Time // by when the messages that gave way have come back; see Delay
 }
 
 // New returns a set for a worker whose attempts end after timeout.
@@ -65,7 +69,9 @@ func (s *Set) FailedSlowly(name string) (isNew bool) {
 			return false
 		}
 		t = &tenant{since: time.Now()}
-		s.slow[strings.Clone(name)] = t // the name may be a part of a large text
+
+		// The name may be a part of a large text, which the map must not keep in memory.
+		s.slow[strings.Clone(name)] = t
 	}
 
 	s.failedAt = time.Now()
@@ -85,6 +91,7 @@ func (s *Set) Succeeded(name string, began time.Time) (recovered bool) {
 		s.workedAt = began
 		return false
 	}
+
 	t.works = true
 	if !s.failedLongAgo(t) {
 		return false
@@ -102,14 +109,19 @@ func (s *Set) IsSlow(name string) bool {
 	return t != nil && !s.isQuiet(t)
 }
 
-// FailsAlone reports whether a tenant is slow, and the handler has worked for another one since.
+// FailsAlone reports whether a tenant is slow, and the handler has worked for another tenant since.
 // Its failures are then no sign of a broken release.
 func (s *Set) FailsAlone(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	t := s.slow[name]
-	return t != nil && !s.workedAt.Before(t.since) && time.Since(s.workedAt) < successCounts
+	if t == nil {
+		return false
+	}
+
+	workedSince := !s.workedAt.Before(t.since)
+	return workedSince && time.Since(s.workedAt) < successCounts
 }
 
 // Slow returns the slow tenants, first those that have failed most often.
@@ -123,13 +135,14 @@ func (s *Set) Slow() []string {
 	})
 }
 
-// failedLongAgo reports whether a success ends a tenant's mark. An earlier one proves little,
-// because other messages of the tenant may hang right now.
+// failedLongAgo reports whether a success now shows that a tenant has recovered. An earlier success
+// proves little, because other messages of the tenant may hang right now.
 func (s *Set) failedLongAgo(t *tenant) bool { return time.Since(t.failedAt) > 2*s.timeout }
 
+// isQuiet reports whether a tenant has not failed for so long that it is no longer slow.
 func (s *Set) isQuiet(t *tenant) bool { return time.Since(t.failedAt) > staysSlow+s.timeout }
 
-// forgetQuiet needs s.mu.
+// forgetQuiet removes the quiet tenants. It needs s.mu.
 func (s *Set) forgetQuiet() {
 	maps.DeleteFunc(s.slow, func(_ string, t *tenant) bool { return s.isQuiet(t) })
 }
