@@ -9,11 +9,14 @@ import (
 	"github.com/yekbar-go/yekbar/worker/internal/request"
 )
 
-// An effect with a rate limit needs a turn for each attempt. The backlog stays in the
-// database, untouched: the poller leases only the effects whose turns are near. These wait
-// before their start is recorded, so they have nothing but a lease, like those taken ahead.
+// An effect with a rate limit needs a turn for each attempt. Here a turn is a moment at which one
+// call may begin. It has nothing to do with the turns at the database pool.
+//
+// The backlog stays in the database, untouched: the poller leases only as many effects as will soon
+// get a turn. They wait for it before their start is recorded. So they have nothing but a lease,
+// like the effects that are taken ahead.
 
-// turnWithin is the least time that a lease leaves for that wait.
+// turnWithin is the least time that a lease leaves an effect to wait for its turn.
 const turnWithin = 10 * time.Second
 
 // A rateLimit gives an effect its turns. All workers share them through the database.
@@ -23,19 +26,22 @@ type rateLimit struct {
 	consumer string
 	log      *slog.Logger
 
-	paused bool // as last logged; only poll uses it
-	idle   bool // at the last look no effect was due, and the worker had none; only poll uses it
+	// Only the poller's goroutine uses these.
+	paused bool // the last poll found a pause that the destination has asked for
+	idle   bool // at the last poll no effect was due, and the worker had none
 }
 
 // check makes sure that the tables can keep the rate limit.
-func (l *rateLimit) check(ctx context.Context) (err error) {
-	if l.store != nil {
-		_, err = l.read(ctx)
+func (l *rateLimit) check(ctx context.Context) error {
+	if l.store == nil {
+		return nil
 	}
+	_, err := l.read(ctx)
 	return err
 }
 
-// inheritPause gives the effect a pause that its destination has asked of a former name.
+// inheritPause continues a pause that the destination has asked for while the effect had one of its
+// former names.
 func (l *rateLimit) inheritPause(ctx context.Context, formerNames []string) error {
 	if l.store == nil {
 		return nil
@@ -59,31 +65,43 @@ func (l *rateLimit) read(ctx context.Context) (yekbar.EffectRate, error) {
 	return l.store.ReadRate(ctx, l.consumer)
 }
 
-// nearTurns lowers limit to the number of effects that can get a turn before the
-// poller's next look.
+// nearTurns lowers limit to the number of further effects that can get a turn before the next poll.
+// The result may be negative.
 func (l *rateLimit) nearTurns(ctx context.Context, limit int, p *poller) (int, error) {
 	if l.store == nil {
 		return limit, nil
 	}
-	if l.idle && !l.paused { // saves a read each second; one effect can wait for its turn here
+
+	// An idle worker saves a read each second. A single effect can wait for its turn in the worker.
+	if l.idle && !l.paused {
 		return 1, nil
 	}
-	unserved := p.withoutTurn()
-	r, err := l.read(ctx)
+
+	alreadyWaiting := p.withoutTurn()
+	rate, err := l.read(ctx)
 	if err != nil {
 		return 0, err
 	}
-	switch paused := r.Pause() > 0; {
+	l.notePause(rate.Pause())
+
+	untilFirstTurn := rate.Wait(l.interval)
+	if untilFirstTurn > pollPlanned {
+		return 0, nil
+	}
+	turns := 1 + int((pollPlanned-untilFirstTurn)/l.interval)
+	return min(limit, turns-alreadyWaiting), nil
+}
+
+// notePause logs the beginning and the end of a pause that the destination has asked for.
+func (l *rateLimit) notePause(left time.Duration) {
+	paused := left > 0
+	switch {
 	case paused && !l.paused:
-		l.log.Warn("the destination has asked for a pause; all effects wait, which costs them no attempt", "again_in", r.Pause())
+		l.log.Warn("the destination has asked for a pause; all effects wait, which costs them no attempt", "again_in", left)
 	case !paused && l.paused:
 		l.log.Info("the destination's pause is over")
 	}
-	l.paused = r.Pause() > 0
-	if left := pollPlanned - r.Wait(l.interval); left >= 0 {
-		return min(limit, 1+int(left/l.interval)-unserved), nil
-	}
-	return 0, nil
+	l.paused = paused
 }
 
 // withoutTurn returns how many effects in the worker have not taken their first turn yet.
@@ -98,41 +116,56 @@ func (p *poller) withoutTurn() (n int) {
 	return n
 }
 
-// awaitTurn waits until an effect may begin. It decides about one that may not.
-func (w *Worker) awaitTurn(ctx context.Context, j *job) (v jobResult, decided bool) {
+// awaitTurn waits until the rate limit lets an effect begin. decided says that the effect must not
+// begin now.
+func (w *Worker) awaitTurn(ctx context.Context, j *job) (result jobResult, decided bool) {
 	if w.effects.rate.store == nil {
 		return jobResult{}, false
 	}
-	wait, taken, err := w.effects.takeTurn(ctx, j, w.consumer.Timeout())
-	var r yekbar.EffectRate
-	if taken && wait > 0 {
-		w.wait(j, wait)
+
+	untilTurn, taken, err := w.effects.takeTurn(ctx, j, w.consumer.Timeout())
+
+	// The destination may ask for a pause during the wait, so the rate is read again afterwards.
+	var rate yekbar.EffectRate
+	if taken && untilTurn > 0 {
+		w.wait(j, untilTurn)
 		if !w.stopped() {
-			r, err = w.effects.rate.read(ctx) // a pause may have begun meanwhile
+			rate, err = w.effects.rate.read(ctx)
 		}
 	}
-	switch {
-	case request.LostConflict(err) && !request.IsOutage(err):
+
+	if request.LostConflict(err) && !request.IsOutage(err) {
 		return jobResult{decision: retryHere(pollMin)}, true
-	case err != nil:
+	}
+	if err != nil {
 		return w.notRecorded(j, "take a turn of the rate limit", err), true
-	case !taken:
-		// The effect is due again when its lease ends. Putting it back sooner would delete
-		// the record of its attempts, which may be another worker's by now.
+	}
+
+	// If no turn is free in time, the worker lets go of the effect. It is due again when its lease
+	// ends. Putting it back sooner would delete the record of its attempts, which may be another
+	// worker's by now.
+	if !taken {
 		return jobResult{decision: acknowledge}, true
 	}
-	return jobResult{}, r.Pause() > 0 || w.stopped() || w.operatorPause.IsPaused()
+
+	mustWait := rate.Pause() > 0 || w.stopped() || w.operatorPause.IsPaused()
+	if mustWait {
+		return backToQueue, true
+	}
+	return jobResult{}, false
 }
 
-// takeTurn takes the next turn if it is free now, or if an attempt that begins then ends
-// within the job's lease. A lease that is renewed must only last until the turn.
-func (e *effects) takeTurn(ctx context.Context, j *job, timeout time.Duration) (wait time.Duration, taken bool, err error) {
+// takeTurn takes the next turn if it is free now, or comes soon enough for the job's lease. timeout
+// is the longest time that the attempt may take.
+func (e *effects) takeTurn(ctx context.Context, j *job, timeout time.Duration) (untilTurn time.Duration, taken bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, request.Timeout)
 	defer cancel()
 	defer j.tookTurn.Store(true)
-	within := j.leaseLeft() - timeout
+
+	// The attempt must end within the lease. A lease that is renewed need only last until the turn.
+	longestWait := j.leaseLeft() - timeout
 	if e.renewer != nil {
-		within = j.leaseLeft() - time.Second
+		longestWait = j.leaseLeft() - time.Second
 	}
-	return e.rate.store.TakeTurn(ctx, e.rate.consumer, e.rate.interval, max(0, within))
+	return e.rate.store.TakeTurn(ctx, e.rate.consumer, e.rate.interval, max(0, longestWait))
 }

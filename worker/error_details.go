@@ -13,18 +13,21 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/stack"
 )
 
-// This file tells people where and when a message has failed.
+// This file adds details to the error of a message: the place in the user's code, the time, and
+// the release.
 
-// stacks finds the stacks of a worker's handlers, and knows which were logged.
+// stacks finds the stacks of a worker's handlers, and remembers which were logged.
 type stacks struct {
-	goroutines    sync.Map // its keys are the stack.Goroutine of each handleBatches
-	panics, hangs stack.Seen
-	lastStuck     atomic.Pointer[stack.Stack]
+	goroutines sync.Map                    // a set: the stack.Goroutine of each handleBatches
+	panics     stack.Seen                  // the places of panics that were logged
+	hangs      stack.Seen                  // the places of stuck handlers that were logged
+	lastStuck  atomic.Pointer[stack.Stack] // for Health
 }
 
-// HandlerFailed implements handling.Watcher.
+// HandlerFailed implements handling.Watcher. It logs the stack of a panic. To any other error of a
+// late handler, it adds the place where that handler was waiting.
 func (a *attempt) HandlerFailed(err error) error {
-	if a.w.logPanic(a.messageName(), err) {
+	if isPanic := a.w.logPanic(a.messageName(), err); isPanic {
 		return err
 	}
 	if late := a.late.Load(); late != nil {
@@ -41,19 +44,22 @@ func (a *attempt) messageName() string {
 	return a.tried[0].name()
 }
 
-// logPanic reports whether err is a panic. It logs the stack of the first one at each place.
-func (w *Worker) logPanic(message string, err error) bool {
-	var p *yekbar.PanicError
-	if !errors.As(err, &p) {
+// logPanic logs the stack if err is a panic, but only once for each place in the code.
+func (w *Worker) logPanic(message string, err error) (isPanic bool) {
+	var panicErr *yekbar.PanicError
+	if !errors.As(err, &panicErr) {
 		return false
 	}
-	if s := stack.Parse(p.Stack); w.stacks.panics.First(s.PanicPlace()) {
-		w.log.Error("a function has panicked; the stack is logged once for this place", "message", message, "error", p, "stack", s.String())
+
+	where := stack.Parse(panicErr.Stack)
+	if w.stacks.panics.First(where.PanicPlace()) {
+		w.log.Error("a function has panicked; the stack is logged once for this place",
+			"message", message, "error", panicErr, "stack", where.String())
 	}
 	return true
 }
 
-// withPlace begins an error with the place of a stack, if that is known.
+// withPlace puts the function, file and line of a stack in front of an error, if they are known.
 func withPlace(s stack.Stack, err error) error {
 	if len(s) == 0 {
 		return err
@@ -66,13 +72,16 @@ func (a *attempt) Stamped(err error, message any) string {
 	return a.w.stamped(err, message.(*yekbar.Message))
 }
 
-// stamped returns the text to store for the error of m, which may be nil.
+// stamped returns the text to store for an error, with the time and the release. m is the message
+// that has failed, and may be nil.
 func (w *Worker) stamped(err error, m *yekbar.Message) string {
 	return errortext.Stamped(err, m, minutes.Release(w.config.Release))
 }
 
-// appendError returns the last nine errors of a job, and a new one.
+// appendError returns a copy of the job's last nine errors, followed by a new error. The job itself
+// doesn't change.
 func (w *Worker) appendError(j *job, failure error) []string {
-	texts := j.failures.Errors
-	return append(slices.Clone(texts[max(0, len(texts)-9):]), w.stamped(failure, j.message))
+	all := j.failures.Errors
+	lastNine := all[max(0, len(all)-9):]
+	return append(slices.Clone(lastNine), w.stamped(failure, j.message))
 }

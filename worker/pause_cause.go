@@ -10,7 +10,7 @@ import (
 type PauseCause string
 
 const (
-	// PausedByPerson is a planned pause: that of yekbar pause, also with --all, or of the console.
+	// PausedByPerson is a planned pause, made with yekbar pause (also with --all) or the console.
 	PausedByPerson PauseCause = "person"
 	// PausedByRecovery is the pause of yekbar recover. It lasts until yekbar recover --finish.
 	PausedByRecovery PauseCause = "recovery"
@@ -24,8 +24,20 @@ const (
 	PausedByFailures PauseCause = "failures"
 )
 
-// causeOf returns the cause of a pause that is stored in the database.
-func causeOf(by yekbar.Actor) PauseCause {
+// pauseCause returns why the consumer is paused, or "". A stored pause goes before a self-pause,
+// because a person who pauses a failing consumer knows of its failures.
+func (w *Worker) pauseCause() PauseCause {
+	if by := w.operatorPause.LastActor(); by != nil && w.operatorPause.IsPaused() {
+		return storedPauseCause(*by)
+	}
+	if w.unfitDatabase.Problem() != nil || w.failingHandler.Problem() != nil {
+		return PausedByFailures
+	}
+	return ""
+}
+
+// storedPauseCause returns the cause of a pause that is stored in the database.
+func storedPauseCause(by yekbar.Actor) PauseCause {
 	switch {
 	case by == settings.Alarm():
 		return PausedByRestore
@@ -35,15 +47,4 @@ func causeOf(by yekbar.Actor) PauseCause {
 		return PausedByRecovery
 	}
 	return PausedByPerson
-}
-
-// pauseCause prefers a stored pause. A person who pauses a failing consumer knows of its failures.
-func (w *Worker) pauseCause() PauseCause {
-	if by := w.operatorPause.LastActor(); by != nil && w.operatorPause.IsPaused() {
-		return causeOf(*by)
-	}
-	if w.unfitDatabase.Problem() != nil || w.failingHandler.Problem() != nil {
-		return PausedByFailures
-	}
-	return ""
 }

@@ -8,42 +8,42 @@ import (
 	"github.com/yekbar-go/yekbar/worker/internal/pool"
 )
 
-// The workers of a process share the connections of a pool: see the package pool. An attempt of a
-// consumer has a turn from its beginning to its end. An effect takes its turn only after its call,
-// which needs no connection.
-
-// longestWaitAfterCall limits an effect's wait for its turn.
-const longestWaitAfterCall = 5 * time.Second
-
-// warnOfSmallPool logs once for a process that its pool will make it slow.
-func (w *Worker) warnOfSmallPool() {
-	if w.pool.TooSmall() {
-		w.log.Warn(fmt.Sprintf("several consumers and effects share a small database pool, so few of their handlers run at the same time: "+
-			"for more speed, add pool_max_conns=%d to the URL of pgxstore, or call SetMaxOpenConns(%[1]d) for sqlstore", pool.Enough),
-			"connections", w.pool.Connections())
-	}
-}
+// The workers of a process share the connections of a database pool. Package pool gives out turns,
+// and a turn is the right to use one connection. The attempt of a consumer has a turn from its
+// beginning to its end. An effect takes its turn only after its call, which needs no connection.
 
 // takeConnection waits for a consumer's turn at the pool. It returns false if the attempt must not
-// begin any more. Nothing is recorded about its jobs yet, so the wait may take any time.
-func (a *attempt) takeConnection(lost <-chan struct{}) (ok bool) {
-	w, line := a.w, a.poolLine()
-	if line == nil || a.nearLimit || w.effects.planned { // an urgent job is only stored, and that can't wait
+// begin any more. Nothing is recorded about its jobs yet, so the wait may take any time. It ends
+// early if the worker stops, or if leaseLost is closed.
+func (a *attempt) takeConnection(leaseLost <-chan struct{}) (ok bool) {
+	w := a.w
+	line := a.poolLine()
+
+	// A job near the delivery limit is only stored, and that can't wait.
+	needsTurn := line != nil && !a.nearLimit && !w.effects.planned
+	if !needsTurn {
 		return true
 	}
 
 	asked := time.Now()
-	a.turn, ok = line.Take(w.stopping, lost)
+	a.turn, ok = line.Take(w.stopping, leaseLost)
 	a.waited += time.Since(asked)
+	if !ok {
+		return false
+	}
 
-	// An outage or a self-pause may have begun meanwhile.
-	return ok && (a.probing || !w.breaker.IsTripped())
+	// An outage or a self-pause may have begun during the wait. Then only a probe may run.
+	return a.probing || !w.breaker.IsTripped()
 }
+
+// longestWaitAfterCall limits an effect's wait for its turn.
+const longestWaitAfterCall = 5 * time.Second
 
 // takeConnectionAfterCall waits for an effect's turn at the pool. If that takes long, it cancels
 // the attempt. The effect then stores its answer, and its next attempt makes no call.
 func (a *attempt) takeConnectionAfterCall() {
 	line := a.poolLine()
+
 	a.mu.Lock()
 	needsTurn := line != nil && !a.ended && !a.turn.Held()
 	a.mu.Unlock()
@@ -51,8 +51,8 @@ func (a *attempt) takeConnectionAfterCall() {
 		return
 	}
 
-	// The answer is only in memory, so a crash during this wait makes the call unclear. A stopping
-	// worker waits too, because it finishes the calls that it has made.
+	// The wait is short, because the answer is only in memory: a crash now makes the call unclear.
+	// A stopping worker waits too, because it finishes the calls that it has made.
 	asked := time.Now()
 	waiting, cancel := context.WithTimeout(a.ctx, min(a.w.consumer.Timeout()/4, longestWaitAfterCall))
 	defer cancel()
@@ -60,10 +60,13 @@ func (a *attempt) takeConnectionAfterCall() {
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.ended { // the call has returned just as the worker gave it up
+
+	// The call may have returned just as the worker abandoned it. Then nobody else ends the turn.
+	if a.ended {
 		turn.End()
 		return
 	}
+
 	a.turn = turn
 	a.waitedLater = time.Since(asked)
 	if !ok {
@@ -71,9 +74,19 @@ func (a *attempt) takeConnectionAfterCall() {
 	}
 }
 
+// poolLine returns the line in which the attempt waits for its turn, or nil if there are no turns.
 func (a *attempt) poolLine() *pool.Line {
 	if a.slowTenant != nil {
 		return a.w.pool.SlowTenants
 	}
 	return a.w.pool.Usual
+}
+
+// warnOfSmallPool warns if the pool is so small that it slows the workers down, once per process.
+func (w *Worker) warnOfSmallPool() {
+	if w.pool.TooSmall() {
+		w.log.Warn(fmt.Sprintf("several consumers and effects share a small database pool, so few of their handlers run at the same time: "+
+			"for more speed, add pool_max_conns=%d to the URL of pgxstore, or call SetMaxOpenConns(%[1]d) for sqlstore", pool.Enough),
+			"connections", w.pool.Connections())
+	}
 }

@@ -21,16 +21,19 @@ var _ Runner = (*Worker)(nil)
 func RunAll(ctx context.Context, rs ...Runner) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	errs := make([]error, len(rs))
 	var group sync.WaitGroup
 	for i, r := range rs {
 		group.Go(func() {
 			errs[i] = r.Run(ctx)
 			if errs[i] != nil {
+				// The cause tells the others if this Runner has found a restored database.
 				cancel(recovery.StopCause(errs[i]))
 			}
 		})
 	}
+
 	group.Wait()
 	return errors.Join(errs...)
 }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
-	"github.com/yekbar-go/yekbar/worker/internal/channel"
 	"github.com/yekbar-go/yekbar/worker/internal/failures"
 )
 
@@ -38,22 +37,26 @@ type Stats struct {
 	Batch    int // the largest number of messages that the next transaction may take
 
 	// PruneBehind is how long this worker has been deleting old claims without
-	// finishing; 0: pruning rests, or another worker deletes them. The
+	// finishing. It is 0 while pruning is idle, or another worker deletes them. The
 	// longer it lasts, the more time is spent on deleting. If it never ends,
 	// claims expire faster than the database deletes them, and the table grows.
 	// Worker.Health reports that once every transaction of an hour has found as
 	// many expired claims as it may delete. If a thirtieth of the retention is
 	// longer than an hour, it waits for that long.
 	PruneBehind time.Duration
+
 	// Lag is the age of the last delivery: the time since the broker received
 	// its message. 0 if the broker doesn't say.
 	Lag time.Duration
+
 	// Reasons counts the consumer's parked and dead messages, by all workers,
 	// for each Reason constant. It is at most 30 s old.
 	Reasons map[string]int64
+
 	// OldestParked is when the oldest parked message was stored, by the
 	// database's clock; zero if none is parked. It is at most 30 s old.
 	OldestParked time.Time
+
 	// Estimated says that the consumer has more than 10,000 parked or more than
 	// 10,000 dead messages. Reasons and OldestParked of that state then come from a
 	// walk through all held messages, which reads 10,000 of them every 30 s. So the
@@ -61,6 +64,7 @@ type Stats struct {
 	// walk finds it. A reason for which this worker sets a message aside shows
 	// within 30 s.
 	Estimated bool
+
 	// OpenLosses counts the ranges of messages that the broker has lost, until a person runs
 	// yekbar consumers confirm --loss. A loss that another worker finds shows within five minutes.
 	OpenLosses int
@@ -68,8 +72,10 @@ type Stats struct {
 	// Running says that the checks of the start have passed, and that the worker has not stopped.
 	// As for Worker.Ready, the wait for the workers of a former name counts as running.
 	Running bool
+
 	// Paused says why the consumer is paused, or is "". A pause shows within seconds.
 	Paused PauseCause
+
 	// SlowTenants counts the tenants whose messages hang: see yekbar.Config.Tenant.
 	SlowTenants int
 }
@@ -80,7 +86,7 @@ func (w *Worker) Name() string { return w.consumer.Name() }
 // Stats returns the counters. They are not read at the same moment.
 func (w *Worker) Stats() Stats {
 	c := &w.counters
-	started := channel.IsClosed(w.prepared) || w.deploy.HasAwaitedFormer()
+	started := w.countsAsStarted()
 	s := Stats{
 		Received:    c.received.Load(),
 		Applied:     c.applied.Load(),
@@ -112,6 +118,8 @@ func (w *Worker) Stats() Stats {
 		SlowTenants: len(w.tenants.Slow()),
 		Reasons:     map[string]int64{},
 	}
+
+	// Every reason has an entry, even before the first count, so that the set never changes.
 	held := w.chores.heldCount.Newest()
 	for _, r := range reasons.Names() {
 		s.Reasons[r] = 0
@@ -126,10 +134,28 @@ func (w *Worker) Stats() Stats {
 	return s
 }
 
+// counters has the numbers behind Stats, which explains each of them.
 type counters struct {
-	received, applied, duplicates, failed, parked, setAside, acked, givenBack, lost, abandoned atomic.Int64
-	outdated, ignored, ties, stuck, stuckNow, pauses, processed, processTime                   atomic.Int64
+	received    atomic.Int64
+	applied     atomic.Int64
+	ignored     atomic.Int64
+	ties        atomic.Int64
+	duplicates  atomic.Int64
+	outdated    atomic.Int64
+	failed      atomic.Int64
+	parked      atomic.Int64
+	setAside    atomic.Int64
+	acked       atomic.Int64
+	givenBack   atomic.Int64
+	lost        atomic.Int64
+	abandoned   atomic.Int64
+	stuck       atomic.Int64
+	stuckNow    atomic.Int64
+	pauses      atomic.Int64
+	processed   atomic.Int64
+	processTime atomic.Int64 // in nanoseconds
 
-	unidentified failures.ByPlace
-	settleError  atomic.Pointer[error]
+	// Stats doesn't show these.
+	unidentified failures.ByPlace      // the failures of deliveries without an ID
+	settleError  atomic.Pointer[error] // why a delivery was abandoned
 }

@@ -16,8 +16,12 @@ func BenchmarkMinutesForAMessage(b *testing.B) {
 	f := &figures{writer: minutes.New(minutes.Config{Store: memstore.New()})}
 	var jobs [16]*job
 	for i := range jobs {
-		jobs[i] = &job{message: &yekbar.Message{Topic: fmt.Sprintf("shop.orders.%02d", i)}, since: time.Now()}
+		jobs[i] = &job{
+			message: &yekbar.Message{Topic: fmt.Sprintf("shop.orders.%02d", i)},
+			since:   time.Now(),
+		}
 	}
+
 	for i := 0; b.Loop(); i++ {
 		f.noteArrival(jobs[i%len(jobs)])
 	}

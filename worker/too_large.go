@@ -13,118 +13,139 @@ import (
 	"github.com/yekbar-go/yekbar/worker/internal/request"
 )
 
-// A broker may deliver more than the database can store. Such a message is handled like
-// any other. But if it fails, it can be neither parked nor dead, so it is never
-// acknowledged. The worker tries it again until the handler succeeds, or until somebody
-// has raised the database's limit or removed the message from the broker.
+// A broker may deliver a message that is larger than the database can store. Such a message is
+// handled like any other. But if it fails, it can be neither parked nor dead, so the worker must
+// not acknowledge it. The worker tries it again, even after a permanent error, until the handler
+// succeeds, or until somebody raises the database's limit or removes the message from the broker.
 //
-// That holds after a permanent error too. But a message that kills its process doesn't reach
-// the handler again, and one that was stuck in its last attempt does so only after a restart.
+// There are two exceptions. A message that kills its process doesn't reach the handler again. A
+// message whose handler was stuck in the last attempt reaches it again only after a restart.
 
-// tooLargeBackoff is the pause between those tries. It is not Config.Backoff, because
-// nothing ends them, and each one is expensive.
+// tooLargeBackoff is the pause between the tries of such a message. It is not Config.Backoff,
+// because the tries have no limit, and each is expensive.
 var tooLargeBackoff = yekbar.Backoff{Min: time.Second, Max: time.Minute}
-
-// tooLargeMessages is what the worker knows of such messages.
-type tooLargeMessages struct {
-	// waiting counts those that wait in the worker. They don't count towards
-	// Config.Prefetch, so that they hold up only their own keys.
-	waiting atomic.Int64
-	// stuck has the yekbar.Attempts, by message ID, of those whose last attempt was stuck.
-	stuck sync.Map
-
-	mu   sync.Mutex
-	last *job // that could not be stored as dead; nil once it is acknowledged
-	err  error
-	at   time.Time
-}
-
-func (l *tooLargeMessages) report(j *job, err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.last, l.err, l.at = j, err, time.Now()
-}
-
-// acknowledged ends the report about a job.
-func (l *tooLargeMessages) acknowledged(j *job) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.last == j {
-		l.last = nil
-		l.err = nil
-	}
-}
-
-// Problem returns the error for Health. It ends if no try renews it, because another
-// process may have the message now.
-func (l *tooLargeMessages) Problem() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if time.Since(l.at) > 2*tooLargeBackoff.Max {
-		l.last = nil
-		l.err = nil
-	}
-	return l.err
-}
-
-// setAsideIfStuck keeps a message from the handler that was stuck with it in its last
-// attempt. Each further try would use up a handler, until none is left for the others.
-func (w *Worker) setAsideIfStuck(ctx context.Context, j *job) (v jobResult, decided bool) {
-	if j.parked != nil || (!j.seenBefore && j.refusals == 0) {
-		return jobResult{}, false
-	}
-	failures, stuck := w.tooLarge.stuck.Load(j.id())
-	if !stuck || w.ignores(j) {
-		return jobResult{}, false
-	}
-	v = w.setAside(ctx, j, yekbar.ReasonAttempts, errStuck, failures.(yekbar.Attempts))
-	if v.decision == acknowledge {
-		w.tooLarge.stuck.Delete(j.id())
-	}
-	return v, true
-}
 
 // tooLargeToHold decides about a message that the database has refused to store as h.
 func (w *Worker) tooLargeToHold(ctx context.Context, j *job, h *yekbar.HeldMessage, err error) jobResult {
-	if h.Ordered { // Worker.store has added the key. If the read fails, poll reads it later.
-		reading, cancel := request.Detached(ctx)
+	// Worker.store has already added the message's key to the held keys, so they are read again.
+	// If that fails, poll reads them later.
+	if h.Ordered {
+		readCtx, cancel := request.Detached(ctx)
 		defer cancel()
-		_ = w.readKeys(reading)
+		_ = w.readKeys(readCtx)
 	}
+
+	// The database still has a parked message as it was. It is due again when its lease ends.
 	if j.parked != nil {
-		w.log.Error("a parked message is too large to be stored again; it stays parked, and is tried again", "message", j.name(), "again_in", w.leaseTime(), "error", err)
+		w.log.Error("a parked message is too large to be stored again; it stays parked, and is tried again",
+			"message", j.name(), "again_in", w.leaseTime(), "error", err)
 		w.tooLarge.report(nil, err)
 		return stored
 	}
+
 	if h.State == yekbar.StateDead {
 		if n := len(h.Errors); n > 0 {
 			err = fmt.Errorf("%w. It must be set aside as %s: %s", err, h.Reason, plain.Unstamped(h.Errors[n-1]))
 		}
 		return w.tooLargeToSetAside(j, err)
 	}
-	v := w.leaveWithBroker(j, h.Delay)
-	w.log.Warn("the message is too large to be parked; it stays with the broker, and is tried again", "message", j.name(), "reason", h.Reason, "again_in", v.delay, "error", err)
-	return v
+
+	result := w.leaveWithBroker(j, h.Delay)
+	w.log.Warn("the message is too large to be parked; it stays with the broker, and is tried again",
+		"message", j.name(), "reason", h.Reason, "again_in", result.delay, "error", err)
+	return result
 }
 
-// tooLargeToSetAside decides about a message that should be dead. A person must act.
+// tooLargeToSetAside decides about a delivery that should be dead. A person must act, so Health
+// reports it.
 func (w *Worker) tooLargeToSetAside(j *job, err error) jobResult {
-	v := w.leaveWithBroker(j, 0)
+	result := w.leaveWithBroker(j, 0)
 	w.tooLarge.report(j, err)
 	w.log.Error("the message is too large to be set aside; it stays with the broker, and later messages of its key wait: raise the limit, correct the handler, or remove the message from the broker",
-		"message", j.name(), "place", j.delivery.Coordinates(), "again_in", v.delay, "error", err)
-	return v
+		"message", j.name(), "place", j.delivery.Coordinates(), "again_in", result.delay, "error", err)
+	return result
 }
 
-// leaveWithBroker lets a message wait for at least delay. The first few wait in the
-// worker, because each delivery sends all of its bytes again.
+// leaveWithBroker leaves a delivery unacknowledged, and lets it wait for at least delay.
 func (w *Worker) leaveWithBroker(j *job, delay time.Duration) jobResult {
 	j.refusals++
-	delay = max(delay, tooLargeBackoff.Pause(max(j.refusals, j.deliveries())))
+	tries := max(j.refusals, j.deliveries())
+	delay = max(delay, tooLargeBackoff.Pause(tries))
+
+	// The first few messages wait in the worker, because each redelivery sends all bytes again.
 	d := w.postpone(j, delay)
-	if w.tooLarge.waiting.Load() < int64(max(1, w.config.Prefetch/4)) {
+	maxWaiting := int64(max(1, w.config.Prefetch/4))
+	if w.tooLarge.waiting.Load() < maxWaiting {
 		d = retryHere(delay)
 	}
+
 	d.tooLarge = true
 	return jobResult{decision: d, database: breaker.Answered}
+}
+
+// setAsideIfStuck keeps a delivery from the handler if the handler was stuck in its last attempt,
+// and it was too large to be stored as dead. Each further try would use up a handler, until none is
+// left for other messages. So the worker only tries again to store it.
+func (w *Worker) setAsideIfStuck(ctx context.Context, j *job) (result jobResult, decided bool) {
+	isNew := !j.seenBefore && j.refusals == 0
+	if j.parked != nil || isNew {
+		return jobResult{}, false
+	}
+	attempts, wasStuck := w.tooLarge.stuck.Load(j.id())
+	if !wasStuck || w.ignores(j) {
+		return jobResult{}, false
+	}
+
+	result = w.setAside(ctx, j, yekbar.ReasonAttempts, errStuck, attempts.(yekbar.Attempts))
+	if result.decision == acknowledge {
+		w.tooLarge.stuck.Delete(j.id())
+	}
+	return result, true
+}
+
+// tooLargeMessages keeps track of the messages that the database can't store.
+type tooLargeMessages struct {
+	// waiting counts the messages that wait in the worker. They don't count towards
+	// Config.Prefetch, so that they hold up only their own keys.
+	waiting atomic.Int64
+
+	// stuck maps a message ID to its yekbar.Attempts, if the handler was stuck in the last attempt.
+	stuck sync.Map
+
+	// The last report for Health.
+	mu         sync.Mutex
+	reported   *job // the delivery that could not be stored as dead, until it is acknowledged
+	err        error
+	reportedAt time.Time
+}
+
+// report makes Health return err. j is nil for a parked message.
+func (t *tooLargeMessages) report(j *job, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.reported = j
+	t.err = err
+	t.reportedAt = time.Now()
+}
+
+// acknowledged ends the report if it is about this job.
+func (t *tooLargeMessages) acknowledged(j *job) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.reported == j {
+		t.reported = nil
+		t.err = nil
+	}
+}
+
+// Problem returns the error for Health, or nil. A report expires if no try renews it, because
+// another process may have the message now.
+func (t *tooLargeMessages) Problem() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if time.Since(t.reportedAt) > 2*tooLargeBackoff.Max {
+		t.reported = nil
+		t.err = nil
+	}
+	return t.err
 }

@@ -7,21 +7,25 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-// This file retries a delivery for which Config.ID has asked for a retry, or a function of the
-// Config has panicked. It is never parked: it would need a yekbar.HeldID, and workers of earlier
-// releases apply such a message without asking for its ID.
+// A delivery may have no ID yet, because yekbar.Config.ID has asked for a retry, or because a
+// function of that Config has panicked. The worker tries such a delivery again, but never parks it.
+// It would have to be parked under a made-up yekbar.HeldID, and workers of earlier releases apply
+// such a message without asking for its real ID.
 
-// identityFailure returns the error with which a function of the user has failed storedClaim.
-// Its next call may succeed.
+// identityFailure returns the error if a function of the user has failed while storedClaim asked
+// for the job's ID. The next call of that function may succeed.
 func (j *job) identityFailure() error {
-	c := j.claim.Load()
-	if c == nil || c.err == nil {
+	answer := j.claim.Load()
+	if answer == nil || answer.err == nil {
 		return nil
 	}
-	if bad := (*yekbar.IdentityError)(nil); errors.As(c.err, &bad) && bad.Err == nil {
+
+	// If an IdentityError wraps no error, no function has failed. The message has no usable ID.
+	var unusable *yekbar.IdentityError
+	if errors.As(answer.err, &unusable) && unusable.Err == nil {
 		return nil
 	}
-	return c.err
+	return answer.err
 }
 
 // retryUnidentified lets a delivery without an ID wait in the worker or at the broker.
