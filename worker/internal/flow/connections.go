@@ -21,11 +21,11 @@ type ConnectionLimit struct {
 	handlerErrLasts time.Duration // how long the limit and the report outlast handlerErrAt
 	patience        time.Duration // how long the pool may be exhausted before Health reports it
 
-	mu           sync.Mutex
-	running      int           // handlers between Enter and Leave
-	limit        int           // for running; 0: no limit
-	loweredAt    time.Time     // when the limit was last set
-	handlerEnded chan struct{} // closed and replaced when a handler ends under a limit
+	mu        sync.Mutex
+	running   int           // handlers between Enter and Leave
+	limit     int           // for running; 0: no limit
+	loweredAt time.Time     // when the limit was last set
+	changed   chan struct{} // closed and replaced when a handler ends under a limit, or the limit ends
 
 	handlerErr   error // why a handler last got no second connection
 	handlerErrAt time.Time
@@ -40,7 +40,7 @@ func NewConnectionLimit(handlerTimeout time.Duration) *ConnectionLimit {
 	return &ConnectionLimit{
 		handlerErrLasts: health.QuietFor + handlerTimeout,
 		patience:        handlerTimeout,
-		handlerEnded:    make(chan struct{}),
+		changed:         make(chan struct{}),
 	}
 }
 
@@ -48,13 +48,13 @@ func NewConnectionLimit(handlerTimeout time.Duration) *ConnectionLimit {
 // After true, the caller must call [ConnectionLimit.Leave].
 func (l *ConnectionLimit) Enter(stop, lost <-chan struct{}) bool {
 	for {
-		entered, handlerEnded := l.tryEnter()
+		entered, changed := l.tryEnter()
 		if entered {
 			return true
 		}
 
 		select {
-		case <-handlerEnded:
+		case <-changed:
 			continue
 		case <-stop:
 			return false
@@ -65,16 +65,18 @@ func (l *ConnectionLimit) Enter(stop, lost <-chan struct{}) bool {
 }
 
 // tryEnter counts one more running handler, or else returns a channel to wait on.
-func (l *ConnectionLimit) tryEnter() (entered bool, handlerEnded <-chan struct{}) {
+func (l *ConnectionLimit) tryEnter() (entered bool, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
+	// Without a limit, Leave wakes nobody. So the attempts that still wait must be woken now.
 	if l.limit > 0 && l.handlerErrIsOld() {
 		l.limit = 0
+		l.wakeWaiters()
 	}
 
 	if l.limit > 0 && l.running >= l.limit {
-		return false, l.handlerEnded
+		return false, l.changed
 	}
 	l.running++
 	return true, nil
@@ -87,8 +89,7 @@ func (l *ConnectionLimit) Leave() {
 
 	l.running--
 	if l.limit > 0 {
-		close(l.handlerEnded)
-		l.handlerEnded = make(chan struct{})
+		l.wakeWaiters()
 	}
 }
 
@@ -125,6 +126,11 @@ func (l *ConnectionLimit) Problem() error {
 }
 
 // The following methods need l.mu.
+
+func (l *ConnectionLimit) wakeWaiters() {
+	close(l.changed)
+	l.changed = make(chan struct{})
+}
 
 // lowerLimit reacts to a handler that got no second connection.
 func (l *ConnectionLimit) lowerLimit(err *yekbar.BusyError, attemptBegan time.Time) (shouldLog bool) {
