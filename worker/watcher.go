@@ -8,7 +8,7 @@ import (
 
 // The worker calls the consumer through Processor. The consumer answers through handling.Watcher,
 // which it finds in the context of that call. The other methods stand with their subjects, for
-// example HandlerBegins in stuck.go.
+// example HandlerBegins in stuck_handler.go.
 var _ handling.Watcher = (*attempt)(nil)
 
 // BatchWay implements handling.Watcher. If a handler calls another consumer, that consumer asks
