@@ -97,6 +97,13 @@ func (se *session) SetResult(ctx context.Context, c yekbar.Claim, result []byte)
 	return statementError(ctx, "store a result", err)
 }
 
+// The consumer asks for these methods at run time. Their interfaces are internal to the root
+// module, so only session_test.go may name them.
+var _ interface {
+	Execute(context.Context, []yekbar.Statement) error
+	WatchUse() func() bool
+} = (*session)(nil)
+
 // WatchUse returns a function that reports whether the transaction was used since. The
 // consumer finds handlers with it that ignore a message without saying so.
 func (se *session) WatchUse() func() bool {
@@ -112,7 +119,8 @@ func (se *session) WatchUse() func() bool {
 	return func() bool { return count() != before || (tx != nil && tx.connUsed.Load()) }
 }
 
-// Execute runs the statements of a StatementHandler, for a held message that has two claims.
+// Execute runs the statements of a StatementHandler in the open transaction. The consumer needs
+// that if it writes more than one claim for a message, or a note beside the claim.
 func (se *session) Execute(ctx context.Context, ss []yekbar.Statement) error {
 	for _, s := range ss {
 		if err := enqueue(ctx, se.tx, s, false); err != nil {

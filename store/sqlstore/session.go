@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/sessions"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -52,6 +53,12 @@ func (s *txSession) SetResult(ctx context.Context, c yekbar.Claim, result []byte
 	return nil
 }
 
+// The consumer asks for these methods at run time.
+var (
+	_ sessions.Executor[yekbar.Statement] = (*txSession)(nil)
+	_ sessions.UseWatcher                 = (*txSession)(nil)
+)
+
 // WatchUse returns a function that reports whether the transaction was used since. The
 // consumer finds handlers with it that ignore a message without saying so.
 func (s *txSession) WatchUse() func() bool {
@@ -63,7 +70,8 @@ func (s *txSession) WatchUse() func() bool {
 	return func() bool { return t.guard.uses.Load() != before }
 }
 
-// Execute runs the statements of a StatementHandler, for a held message that has two claims.
+// Execute runs the statements of a StatementHandler in the open transaction. The consumer needs
+// that if it writes more than one claim for a message, or a note beside the claim.
 func (s *txSession) Execute(_ context.Context, ss []yekbar.Statement) error {
 	if t := s.store.transactionOf(s.tx); t != nil {
 		return t.execute(ss)
