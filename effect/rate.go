@@ -12,7 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/parts/callerror"
 )
 
-// The worker keeps the rate limit, see worker/rate.go. This file starts the pauses.
+// The worker keeps the rate limit, see worker/effect_rate.go. This file starts the pauses.
 
 const (
 	// The limits of Config.Rate, in calls a second.

@@ -14,9 +14,9 @@ import (
 
 // An order is delivered twice, and takes effect once.
 //
-// All examples keep the store and the broker in memory, and call stop at their last message. A
-// real service uses pgxstore or sqlstore, opens its source with [service.OpenSource], and gets
-// its context from signal.NotifyContext.
+// All examples keep the store and the broker in memory. Those that run the service call stop at
+// their last message. A real service uses pgxstore or sqlstore, opens its source with
+// [service.OpenSource], and gets its context from signal.NotifyContext.
 func Example() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()

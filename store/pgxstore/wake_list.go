@@ -10,7 +10,7 @@ import (
 // A wakeList names the relays and effects that have new work after a COMMIT.
 type wakeList struct {
 	everybody bool     // the store didn't run the transaction, so it doesn't know who has work
-	relays    bool     // messages were added to the outbox
+	relays    bool     // the outbox has new or changed messages
 	effects   []string // the names of the effects that were planned
 }
 

@@ -147,7 +147,7 @@ func (c *claimer) claimMariaDB(indices []int) error {
 			return nil
 		}
 
-		// Only a duplicate key leads to another try. Success ends the loop, too.
+		// Only a duplicate key leads to another try. Success and all other errors are returned at once.
 		if err := c.insertMariaDB(indices); !dberr.IsDuplicateKey(err) {
 			return err
 		}

@@ -34,7 +34,7 @@ type heldPlace struct {
 	ordered  bool
 }
 
-func (m *Chosen) Warn(note string) { m.Notes, m.Warning = append(m.Notes, note), true }
+func (m *Chosen) warn(note string) { m.Notes, m.Warning = append(m.Notes, note), true }
 
 // A Skipped message was chosen, but not changed.
 type Skipped struct {

@@ -103,7 +103,7 @@ func (x *recoverer) rewindTarget(ctx context.Context, c reader) (map[string]stri
 // ownFrom says where the consumer began, if the broker knows that.
 func (c reader) checkUnsaved(ctx context.Context, current, ownFrom, to map[string]string) error {
 	// The broker lists acknowledged messages back to the positions in from. So only the
-	// partitions that are missing there are searched to their beginning.
+	// partitions that are missing there are searched as far as the limit allows.
 	from := maps.Clone(current)
 	var suggested []string
 	for _, partition := range lists.SortedKeys(current) {

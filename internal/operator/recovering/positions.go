@@ -44,8 +44,8 @@ func isUnsaved(position, saved string) bool {
 	return !isNumeric(saved) || offsets.Compare(position, saved) > 0
 }
 
-// anyBefore reports whether a target is before the saved position of its partition, or can't be
-// compared with it.
+// anyBefore reports whether a target is before the saved position of its partition, or has no
+// saved position to compare with.
 func anyBefore(to, saved map[string]string) bool {
 	for partition, target := range to {
 		if saved[partition] == target {

@@ -44,6 +44,8 @@ func PauseOf(c yekbar.ConsumerStatus) PauseKind {
 // of yekbar pause --all and of a rename can end without that decision.
 //
 // A person who pauses one consumer, and a store that renames one, don't ask this rule.
+// Neither does yekbar recover: its first part keeps every pause, and --nothing-restored gives the
+// pause of an alarm back to yekbar pause --all.
 func (k PauseKind) Replaces(present PauseKind) bool {
 	switch present {
 	case NotPaused:

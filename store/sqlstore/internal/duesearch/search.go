@@ -82,7 +82,8 @@ func (s *Search) ExpectHeadStarts() { s.hasHeadStarts.Store(true) }
 // HasHeadStarts reports whether ExpectHeadStarts was called.
 func (s *Search) HasHeadStarts() bool { return s.hasHeadStarts.Load() }
 
-// HasPassed reports whether the last call of Take has passed blocked messages or leftovers.
+// HasPassed reports whether the last call of Take has left the cursor behind blocked messages or
+// leftovers.
 func (s *Search) HasPassed() bool { return s.hasPassed.Load() }
 
 // Take leases up to limit messages. After an error it also returns those that it has leased.
