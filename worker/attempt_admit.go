@@ -32,7 +32,7 @@ func (a *attempt) enter() (ok bool) {
 	if w.breaker.TurnsAway() {
 		for _, j := range a.jobs {
 			if j.mayLeave() {
-				j.next = toOthers
+				j.decision = giveToOthers
 			}
 		}
 	}
@@ -54,7 +54,7 @@ func (a *attempt) admit() bool {
 		if j.lost() {
 			continue
 		}
-		if !j.isNext() {
+		if !j.previousIsDone() {
 			if a.mayFollow(j) {
 				a.tried = append(a.tried, j)
 			}
@@ -82,7 +82,7 @@ func (a *attempt) admit() bool {
 // A job that may have to be parked or set aside can't: nothing may be stored about it until the
 // previous job is done.
 func (a *attempt) mayFollow(j *job) bool {
-	previousIsAdmitted := len(a.tried) > 0 && a.tried[len(a.tried)-1] == j.before
+	previousIsAdmitted := len(a.tried) > 0 && a.tried[len(a.tried)-1] == j.previous
 	return previousIsAdmitted && !a.w.keyIsHeld(j) && !a.w.mayBeTooOld(j)
 }
 
@@ -96,7 +96,7 @@ func (a *attempt) check(j *job) (result jobResult, decided bool) {
 	// After a rename, nothing should be stored under the former name. The exception is a message
 	// that the broker won't deliver again. It is parked, and moves to the new name later, because
 	// out of order is better than lost.
-	mustPark := j.last && j.nearLimit.Load() && !j.claimed
+	mustPark := j.lastDelivery && j.nearLimit.Load() && !j.claimed
 	if !mustPark {
 		if result, decided := w.checkName(ctx, j); decided {
 			return result, true
@@ -144,7 +144,7 @@ func (a *attempt) check(j *job) (result jobResult, decided bool) {
 	}
 
 	// An effect needs a turn of its rate limit, and a lease that is still its own.
-	if result, decided := w.awaitTurn(ctx, j); decided {
+	if result, decided := w.awaitRateLimit(ctx, j); decided {
 		return result, true
 	}
 	if result, decided := a.confirmLease(j); decided {

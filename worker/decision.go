@@ -37,14 +37,14 @@ func retryHere(delay time.Duration) decision { return decision{action: doRetryHe
 // breaker should learn from it.
 type jobResult struct {
 	decision
-	database breaker.Finding
-	burst    breaker.Burst // in a self-pause, this shortens the wait for the next probe
-	outage   error         // if it is set, the breaker trips, and the job returns to the queue
+	finding breaker.Finding
+	burst   breaker.Burst // in a self-pause, this shortens the wait for the next probe
+	outage  error         // if it is set, the breaker trips, and the job returns to the queue
 }
 
 var (
 	// stored is the result for a message that the database has: applied, parked or dead.
-	stored = jobResult{decision: acknowledge, database: breaker.Answered}
+	stored = jobResult{decision: acknowledge, finding: breaker.Answered}
 	// backToQueue is the result for a job that must not run now. The queue offers it again. If the
 	// worker is stopping or the lease is lost, the queue leaves it to the broker instead.
 	backToQueue = jobResult{decision: untried}

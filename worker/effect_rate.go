@@ -116,9 +116,9 @@ func (p *poller) withoutTurn() (n int) {
 	return n
 }
 
-// awaitTurn waits until the rate limit lets an effect begin. decided says that the effect must not
+// awaitRateLimit waits until the rate limit lets an effect begin. decided says that the effect must not
 // begin now.
-func (w *Worker) awaitTurn(ctx context.Context, j *job) (result jobResult, decided bool) {
+func (w *Worker) awaitRateLimit(ctx context.Context, j *job) (result jobResult, decided bool) {
 	if w.effects.rate.store == nil {
 		return jobResult{}, false
 	}

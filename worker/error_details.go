@@ -78,9 +78,9 @@ func (w *Worker) stamped(err error, m *yekbar.Message) string {
 	return errortext.Stamped(err, m, minutes.Release(w.config.Release))
 }
 
-// appendError returns a copy of the job's last nine errors, followed by a new error. The job itself
+// errorsWith returns a copy of the job's last nine errors, followed by a new error. The job itself
 // doesn't change.
-func (w *Worker) appendError(j *job, failure error) []string {
+func (w *Worker) errorsWith(j *job, failure error) []string {
 	all := j.failures.Errors
 	lastNine := all[max(0, len(all)-9):]
 	return append(slices.Clone(lastNine), w.stamped(failure, j.message))

@@ -16,7 +16,7 @@ func (w *Worker) becomesHot(j *job) bool {
 		return false
 	}
 
-	staysInWorker := j.suspicion == crash.Suspect || j.wasAhead || j.refusals > 0
+	staysInWorker := j.suspicion == crash.Suspect || j.wasAhead || j.timesTooLarge > 0
 	if staysInWorker {
 		return false
 	}

@@ -28,9 +28,9 @@ type poller struct {
 	// worker, beside the effects that it takes ahead.
 	refillAt int
 
-	pause time.Duration // the longest pause between two polls
-	wake  chan struct{} // starts a poll at once
-	bell  chan struct{} // does the same, because a commit has planned the effect
+	longestPause time.Duration // the longest pause between two polls
+	wake         chan struct{} // starts a poll at once
+	bell         chan struct{} // does the same, because a commit has planned the effect
 
 	// bellRang is set if the bell has rung since the last pause that ran out. Further effects will
 	// probably ring it too, so quick polls would find nothing. Only Worker.poll uses it.
@@ -52,12 +52,12 @@ type poller struct {
 func newPoller(refillAt int) *poller {
 	const never = math.MaxInt64
 	return &poller{
-		refillAt: refillAt,
-		pause:    pollMax,
-		wake:     make(chan struct{}, 1),
-		bell:     make(chan struct{}, 1),
-		taken:    map[string]*job{},
-		dueTimer: time.NewTimer(never),
+		refillAt:     refillAt,
+		longestPause: pollMax,
+		wake:         make(chan struct{}, 1),
+		bell:         make(chan struct{}, 1),
+		taken:        map[string]*job{},
+		dueTimer:     time.NewTimer(never),
 	}
 }
 
@@ -66,7 +66,7 @@ func newPoller(refillAt int) *poller {
 // The pause of an idle worker ends on the beat of the process: at a moment that all its idle
 // workers share, so that one statement can serve them. onBeat reports whether the wait ended so.
 func (p *poller) awaitNextPoll(ctx context.Context, pause time.Duration) (onBeat bool) {
-	idle := pause == p.pause && p.caughtUp.Load()
+	idle := pause == p.longestPause && p.caughtUp.Load()
 	if idle {
 		pause = gather.UntilBeat(pause)
 	}
@@ -100,9 +100,9 @@ func (p *poller) expect(delay time.Duration) {
 	}
 }
 
-// take notes that the worker has a parked message. It returns false if another job already has
+// add notes that the worker has a parked message. It returns false if another job already has
 // the message. That job then gets the new lease.
-func (p *poller) take(j *job) (ok bool) {
+func (p *poller) add(j *job) (ok bool) {
 	// The version is computed from the content, because a user's store may leave Version empty.
 	j.takenAs = j.id() + string(j.parked.ContentVersion())
 

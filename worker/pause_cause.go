@@ -3,7 +3,6 @@ package worker
 import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
-	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
 
 // A PauseCause says why a consumer or an effect is paused. It is "" if there is no pause.
@@ -38,12 +37,12 @@ func (w *Worker) pauseCause() PauseCause {
 
 // storedPauseCause returns the cause of a pause that is stored in the database.
 func storedPauseCause(by yekbar.Actor) PauseCause {
-	switch {
-	case by == settings.Alarm():
+	switch recovery.PauseOf(yekbar.ConsumerStatus{Paused: true, PausedBy: by}) {
+	case recovery.ByAlarm:
 		return PausedByRestore
-	case by == settings.Renamed():
+	case recovery.ByRename:
 		return PausedByRename
-	case recovery.Recover.Paused(by):
+	case recovery.ByRecovery:
 		return PausedByRecovery
 	}
 	return PausedByPerson

@@ -42,7 +42,7 @@ type queue struct {
 	nearLimitChanged *sync.Cond    // wakes takeNearLimit and awaitNearLimit
 	nearLimit        []*job        // jobs that must be stored at once
 	unstored         int           // how many such jobs wait or are being stored
-	delays           int           // how many calls of delay have not ended
+	delays           int           // how many calls of delayHandlers have not ended
 	delayedFor       time.Duration // how long only delays have kept handlers waiting
 	delayCountedAt   time.Time     // when countDelay last updated delayedFor
 }
@@ -163,22 +163,22 @@ func (q *queue) appendFollowers(jobs []*job, key string, n int) []*job {
 		}
 
 		jobs = append(jobs, follower)
-		follower.before = line[i-1]
-		follower.next = untried
+		follower.previous = line[i-1]
+		follower.decision = untried
 		q.behind--
 	}
 	return jobs
 }
 
-// isNext reports whether every earlier job of j's key in its batch is done. Until then
+// previousIsDone reports whether every earlier job of j's key in its batch is done. Until then
 // nothing may be stored or counted about j.
-func (j *job) isNext() bool { return j.before == nil || j.before.next == acknowledge }
+func (j *job) previousIsDone() bool { return j.previous == nil || j.previous.decision == acknowledge }
 
-// finish ends a batch. The field next of each job says what becomes of that job.
+// finish ends a batch. The decision of each job says what becomes of that job.
 func (q *queue) finish(b batch) (out []*job) {
 	// More messages near the delivery limit may be on their way.
 	if b.nearLimit {
-		q.delay(handlersWait)
+		q.delayHandlers(handlersWait)
 	}
 
 	q.mu.Lock()
@@ -190,10 +190,10 @@ func (q *queue) finish(b batch) (out []*job) {
 
 	// Only the first job of each line is passed to move, which goes on with its followers.
 	for _, j := range b.jobs {
-		if j.before == nil {
+		if j.previous == nil {
 			out = q.move(j, out)
 		} else {
-			j.before = nil
+			j.previous = nil
 			q.behind++
 		}
 	}
@@ -217,11 +217,11 @@ func (q *queue) finish(b batch) (out []*job) {
 func (q *queue) retry(j *job) []*job {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	j.next = untried
+	j.decision = untried
 	return q.move(j, nil)
 }
 
-// move carries out j.next for a job that has no key, or is the first of its line. If the job
+// move carries out j.decision for a job that has no key, or is the first of its line. If the job
 // leaves the queue, move goes on with the next job of the line. It appends the jobs for
 // Worker.carryOut to out. It needs q.mu.
 func (q *queue) move(j *job, out []*job) []*job {
@@ -233,7 +233,7 @@ func (q *queue) move(j *job, out []*job) []*job {
 
 		// If the job goes back to the broker, its followers must not overtake it.
 		followers := q.lines[j.key][1:]
-		if j.next != acknowledge && !keepFollowers(j, followers) {
+		if j.decision != acknowledge && !keepFollowers(j, followers) {
 			q.giveBackFollowers(j.key, followers)
 			out = append(out, followers...)
 			followers = nil
@@ -252,7 +252,7 @@ func (q *queue) move(j *job, out []*job) []*job {
 
 	// The job stays, and keeps its place in the line.
 	switch {
-	case j.next.action == doRetryHere:
+	case j.decision.action == doRetryHere:
 		out = append(out, j)
 	case j.nearLimit.Load():
 		q.addNearLimit(j)
@@ -266,19 +266,19 @@ func (q *queue) move(j *job, out []*job) []*job {
 	return out
 }
 
-// decideToLeave reports whether a job leaves the queue. It changes j.next if a lost lease or a
+// decideToLeave reports whether a job leaves the queue. It changes j.decision if a lost lease or a
 // closed queue forces the job to leave. It needs q.mu.
 func (q *queue) decideToLeave(j *job) bool {
 	switch {
-	case j.next == acknowledge:
+	case j.decision == acknowledge:
 		return true
 	case j.lost():
-		j.next = drop
+		j.decision = drop
 		return true
-	case j.next.action == doGiveBack:
+	case j.decision.action == doGiveBack:
 		return true
 	case q.closed:
-		j.next = giveBack(0)
+		j.decision = giveBack(0)
 		return true
 	default:
 		return false
@@ -289,9 +289,9 @@ func (q *queue) decideToLeave(j *job) bool {
 func (q *queue) giveBackFollowers(key string, followers []*job) {
 	for _, follower := range followers {
 		if follower.lost() {
-			follower.next = drop
+			follower.decision = drop
 		} else {
-			follower.next = giveBack(0)
+			follower.decision = giveBack(0)
 		}
 	}
 	q.behind -= len(followers)
@@ -302,8 +302,8 @@ func (q *queue) giveBackFollowers(key string, followers []*job) {
 	}
 }
 
-// pause keeps new batches from starting, or allows them again.
-func (q *queue) pause(paused bool) {
+// setPaused keeps new batches from starting, or allows them again.
+func (q *queue) setPaused(paused bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.paused = paused

@@ -38,7 +38,7 @@ func (q *queue) arriving() (allAdded func()) {
 // the line. It needs q.mu.
 func (q *queue) preventOvertaking(j *job) {
 	// A last delivery would not come again, and out of order is better than lost.
-	if j.last {
+	if j.lastDelivery {
 		return
 	}
 
@@ -50,7 +50,7 @@ func (q *queue) preventOvertaking(j *job) {
 
 	lineWentBack := q.givenBack[j.key] && len(q.lines[j.key]) == 0
 	if lineWentBack && j.parked == nil {
-		j.next = giveBack(0)
+		j.decision = giveBack(0)
 	}
 }
 
@@ -74,7 +74,7 @@ func keepFollowers(j *job, followers []*job) bool {
 	if j.lineWasLost {
 		return true
 	}
-	if j.next != drop {
+	if j.decision != drop {
 		return false
 	}
 

@@ -94,9 +94,9 @@ func (q *queue) awaitNearLimit(timeout time.Duration) {
 	}
 }
 
-// delay keeps handlers from beginning, for a pause or until end is called. Jobs near the limit are
+// delayHandlers keeps handlers from beginning, for a pause or until end is called. Jobs near the limit are
 // still stored. It does nothing while handlerDelayBudget is used up.
-func (q *queue) delay(pause yekbar.Backoff) (end func()) {
+func (q *queue) delayHandlers(pause yekbar.Backoff) (end func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 

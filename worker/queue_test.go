@@ -63,7 +63,7 @@ func TestFollowersOfALostMessage(t *testing.T) {
 		var got []string
 		for ; len(running.jobs) > 0; running = next() {
 			got = append(got, running.jobs[0].message.ID)
-			running.jobs[0].next = acknowledge
+			running.jobs[0].decision = acknowledge
 			q.finish(running)
 		}
 		if !slices.Equal(got, c.want) {
@@ -103,7 +103,7 @@ func TestAJobNearTheLimitThatComesLostKeepsNoPlace(t *testing.T) {
 	close(leaseLost)
 
 	for _, last := range []bool{false, true} {
-		j := &job{key: "A", leaseLost: leaseLost, last: last}
+		j := &job{key: "A", leaseLost: leaseLost, lastDelivery: last}
 		j.nearLimit.Store(true)
 		if stays := len(newQueue(followersJoinBatch).add(j)) == 0; stays != last {
 			t.Errorf("last delivery: %v, and it stays: %v", last, stays)
@@ -138,12 +138,12 @@ func TestAnArrivingJobFollowsItsKeyBackToTheBroker(t *testing.T) {
 	q.add(first)
 	running := q.take(1)
 	allAdded := q.arriving()
-	first.next = giveBack(0)
+	first.decision = giveBack(0)
 	q.finish(running)
 
 	// If the second job stayed, it would be parked in front of the first.
 	second.nearLimit.Store(true)
-	if out := q.add(second); len(out) != 1 || second.next != giveBack(0) {
+	if out := q.add(second); len(out) != 1 || second.decision != giveBack(0) {
 		t.Error("the second job of the key stays, although the first went back")
 	}
 	if len(q.add(&job{key: "other"})) > 0 {
@@ -183,7 +183,7 @@ func TestALeaseEndsWhileTheNextJobOfItsKeyArrives(t *testing.T) {
 			}
 		}
 
-		if got := second.next == untried; got != stays {
+		if got := second.decision == untried; got != stays {
 			t.Errorf("%s: the second job stays: %v, want %v", events, got, stays)
 		}
 	}

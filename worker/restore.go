@@ -100,7 +100,7 @@ func (w *Worker) unlessRevived(ctx context.Context, taken []*yekbar.HeldMessage,
 
 	for _, h := range taken {
 		j := newParkedJob(h, leasedUntil)
-		if w.poller.take(j) {
+		if w.poller.add(j) {
 			w.releaseParked(j)
 		}
 	}

@@ -17,8 +17,8 @@ func BenchmarkMinutesForAMessage(b *testing.B) {
 	var jobs [16]*job
 	for i := range jobs {
 		jobs[i] = &job{
-			message: &yekbar.Message{Topic: fmt.Sprintf("shop.orders.%02d", i)},
-			since:   time.Now(),
+			message:  &yekbar.Message{Topic: fmt.Sprintf("shop.orders.%02d", i)},
+			lagSince: time.Now(),
 		}
 	}
 

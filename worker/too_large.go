@@ -27,12 +27,12 @@ var tooLargeBackoff = yekbar.Backoff{Min: time.Second, Max: time.Minute}
 
 // tooLargeToHold decides about a message that the database has refused to store as h.
 func (w *Worker) tooLargeToHold(ctx context.Context, j *job, h *yekbar.HeldMessage, err error) jobResult {
-	// Worker.store has already added the message's key to the held keys, so they are read again.
+	// Worker.writeHeld has already added the message's key to the held keys, so they are read again.
 	// If that fails, poll reads them later.
 	if h.Ordered {
 		readCtx, cancel := request.Detached(ctx)
 		defer cancel()
-		_ = w.readKeys(readCtx)
+		_ = w.readHeldKeys(readCtx)
 	}
 
 	// The database still has a parked message as it was. It is due again when its lease ends.
@@ -68,8 +68,8 @@ func (w *Worker) tooLargeToSetAside(j *job, err error) jobResult {
 
 // leaveWithBroker leaves a delivery unacknowledged, and lets it wait for at least delay.
 func (w *Worker) leaveWithBroker(j *job, delay time.Duration) jobResult {
-	j.refusals++
-	tries := max(j.refusals, j.deliveries())
+	j.timesTooLarge++
+	tries := max(j.timesTooLarge, j.deliveries())
 	delay = max(delay, tooLargeBackoff.Pause(tries))
 
 	// The first few messages wait in the worker, because each redelivery sends all bytes again.
@@ -80,14 +80,14 @@ func (w *Worker) leaveWithBroker(j *job, delay time.Duration) jobResult {
 	}
 
 	d.tooLarge = true
-	return jobResult{decision: d, database: breaker.Answered}
+	return jobResult{decision: d, finding: breaker.Answered}
 }
 
 // setAsideIfStuck keeps a delivery from the handler if the handler was stuck in its last attempt,
 // and it was too large to be stored as dead. Each further try would use up a handler, until none is
 // left for other messages. So the worker only tries again to store it.
 func (w *Worker) setAsideIfStuck(ctx context.Context, j *job) (result jobResult, decided bool) {
-	isNew := !j.seenBefore && j.refusals == 0
+	isNew := !j.seenBefore && j.timesTooLarge == 0
 	if j.parked != nil || isNew {
 		return jobResult{}, false
 	}

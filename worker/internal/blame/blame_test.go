@@ -19,7 +19,7 @@ func TestBlame(t *testing.T) {
 
 		broken = Evidence{ReleaseBroken: true}
 		// The most that can speak against a message.
-		damning = Evidence{Losses: 100, LossesBeside: 99, AcquitsRelease: true}
+		damning = Evidence{Losses: 100, LossesAfterSuccess: 99, AcquitsRelease: true}
 
 		counted   = Ruling{Fault: Message, Counts: true, Reason: yekbar.ReasonAttempts, InARow: true}
 		uncounted = Ruling{Fault: Message, InARow: true}
@@ -51,8 +51,8 @@ func TestBlame(t *testing.T) {
 		{"the database is unavailable", yekbar.ErrUnavailable, damning, Ruling{Fault: Outage}},
 		{"the connection is lost once", lost, Evidence{Losses: 1}, Ruling{Fault: Nobody}},
 		{"again and again, and nothing succeeds", lost, Evidence{Losses: 100}, uncounted},
-		{"again, and once another message succeeded", lost, Evidence{Losses: 100, LossesBeside: 1}, uncounted},
-		{"again and again, while others succeed", lost, Evidence{Losses: 3, LossesBeside: 2}, counted},
+		{"again, and once another message succeeded", lost, Evidence{Losses: 100, LossesAfterSuccess: 1}, uncounted},
+		{"again and again, while others succeed", lost, Evidence{Losses: 3, LossesAfterSuccess: 2}, counted},
 		{"for every message", lost, Evidence{Losses: 2, ReleaseBroken: true}, spared},
 
 		{"COMMIT is unknown", errors.Join(lost, yekbar.ErrCommitUnknown), damning, Ruling{Fault: Outage}},

@@ -24,13 +24,13 @@ func TestOrderRisksLastAsLongAsTheirCause(t *testing.T) {
 	watch := &OrderWatch{Log: slog.New(slog.NewTextHandler(&log, nil))}
 	watch.Use(source, true)
 
-	watch.Look(t.Context())
+	watch.Check(t.Context())
 	if got := watch.Warnings.All(); len(got) != 1 || got[0].Text != "shared" {
 		t.Errorf("the warnings are %q, want only the one that a person can end", got)
 	}
 
 	source.risks = source.risks[:1]
-	watch.Look(t.Context())
+	watch.Check(t.Context())
 	if got := watch.Warnings.All(); len(got) > 0 || strings.Count(log.String(), "\n") != 2 {
 		t.Errorf("the warnings are %q, want none, and one line for each risk in:\n%s", got, &log)
 	}

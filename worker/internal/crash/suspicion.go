@@ -28,7 +28,7 @@ const (
 type History struct {
 	Redelivered bool
 	Unfinished  bool // the database shows that an attempt began, and not that it ended
-	LastChances bool // the broker may give the message up before a marker has shown anything
+	NearLimit   bool // the broker may give the message up before a marker has shown anything
 	OneHandler  bool // the message runs alone in any case
 }
 
@@ -39,7 +39,7 @@ func SuspicionOf(h History) Suspicion {
 		return Suspect
 	case !h.Redelivered:
 		return Trusted
-	case h.LastChances || h.OneHandler:
+	case h.NearLimit || h.OneHandler:
 		return Suspect
 	default:
 		return Watched

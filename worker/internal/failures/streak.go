@@ -49,7 +49,7 @@ type streakState struct {
 	reachedLimitAt time.Time       // zero while fewer messages have failed
 	paused         bool
 
-	// For Problem and Overdue.
+	// For Problem and PauseIfOverdue.
 	lastErr     error
 	unhealthyAt time.Time // the last failure without ErrFailsAlone
 
@@ -132,10 +132,10 @@ func (s *Streak) pauseIfDue() bool {
 	return true
 }
 
-// Overdue begins the self-pause if no good message has followed a burst of unreadable messages in
+// PauseIfOverdue begins the self-pause if no good message has followed a burst of unreadable messages in
 // time. It then returns their last error, and otherwise nil. The worker calls it regularly, because
 // no further message may come.
-func (s *Streak) Overdue() error {
+func (s *Streak) PauseIfOverdue() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 

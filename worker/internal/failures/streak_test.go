@@ -58,8 +58,8 @@ func TestUnreadableMessagesPauseOnlyAfterAGraceTime(t *testing.T) {
 		}
 
 		<-time.After(unreadableGrace)
-		if err := s.Overdue(); !errors.Is(err, errHandler) || !s.IsPaused() {
-			t.Errorf("after the grace time, Overdue is %v and IsPaused is %v", err, s.IsPaused())
+		if err := s.PauseIfOverdue(); !errors.Is(err, errHandler) || !s.IsPaused() {
+			t.Errorf("after the grace time, PauseIfOverdue is %v and IsPaused is %v", err, s.IsPaused())
 		}
 	})
 }

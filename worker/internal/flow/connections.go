@@ -93,8 +93,8 @@ func (l *ConnectionLimit) Leave() {
 	}
 }
 
-// Busy notes an attempt that has failed because all connections were in use.
-func (l *ConnectionLimit) Busy(err *yekbar.BusyError, attemptBegan time.Time) (shouldLog bool) {
+// NoteBusy notes an attempt that has failed because all connections were in use.
+func (l *ConnectionLimit) NoteBusy(err *yekbar.BusyError, attemptBegan time.Time) (shouldLog bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -104,8 +104,8 @@ func (l *ConnectionLimit) Busy(err *yekbar.BusyError, attemptBegan time.Time) (s
 	return l.noteExhausted(err)
 }
 
-// GotOne notes an attempt that has got its connection, so the pool is not exhausted.
-func (l *ConnectionLimit) GotOne() {
+// GotConnection notes an attempt that has got its connection, so the pool is not exhausted.
+func (l *ConnectionLimit) GotConnection() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 

@@ -17,7 +17,7 @@ func TestTheEndOfALimitWakesThoseWhoWait(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := NewConnectionLimit(time.Second)
-				l.Busy(&yekbar.BusyError{Handler: true, Connections: 2}, time.Now())
+				l.NoteBusy(&yekbar.BusyError{Handler: true, Connections: 2}, time.Now())
 				l.Enter(nil, nil)
 
 				entered := make(chan bool, 3)

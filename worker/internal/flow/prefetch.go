@@ -48,7 +48,7 @@ type Limits struct {
 type PrefetchRule struct {
 	Limits
 
-	Set          bool // the user has set Prefetch, so it doesn't follow the handlers' pace
+	SetByUser    bool // the user has set Prefetch, so it doesn't follow the handlers' pace
 	Grows        bool // the prefetch may grow while handlers are fast
 	ExtraRetries bool // deliveries that wait for their next attempt come on top of the prefetch
 }
@@ -122,7 +122,7 @@ func (r PrefetchRule) Limit(l Load) (most, enough int) {
 	}
 
 	switch {
-	case !r.Set && l.Message > SlowMessage:
+	case !r.SetByUser && l.Message > SlowMessage:
 		most = min(most, enough+l.Retrying)
 
 	case r.Grows && l.Fresh:
@@ -139,7 +139,7 @@ func (r PrefetchRule) enoughForHandlers(l Load) int {
 	switch {
 	case !r.Adaptive:
 		return r.Handlers * r.Batch
-	case l.Fresh || r.Set:
+	case l.Fresh || r.SetByUser:
 		return r.Handlers * l.Batch
 	default:
 		// The adaptive size comes from a pace that no longer counts.
@@ -147,8 +147,8 @@ func (r PrefetchRule) enoughForHandlers(l Load) int {
 	}
 }
 
-// AtRest returns how many deliveries the worker may hold if it knows nothing of its pace.
-func (r PrefetchRule) AtRest(l Load) int {
+// LimitWhenIdle returns how many deliveries the worker may hold if it knows nothing of its pace.
+func (r PrefetchRule) LimitWhenIdle(l Load) int {
 	l.Pace = Pace{}
 	most, _ := r.Limit(l)
 	return most
@@ -156,11 +156,11 @@ func (r PrefetchRule) AtRest(l Load) int {
 
 // Surplus returns how many deliveries the worker holds only because it was faster before.
 func (r PrefetchRule) Surplus(l Load) int {
-	if r.Set {
+	if r.SetByUser {
 		return 0
 	}
 	most, _ := r.Limit(l)
-	return l.Active() - max(most, r.AtRest(l))
+	return l.Active() - max(most, r.LimitWhenIdle(l))
 }
 
 // MayRetryHere reports whether one more message may wait in the worker for its next attempt.

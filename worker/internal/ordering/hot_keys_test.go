@@ -28,7 +28,7 @@ func TestAFullBacklogGrowsOnlyAsItDrains(t *testing.T) {
 			t.Errorf("the next message waits for %v, want 2s", wait)
 		}
 
-		time.Sleep(2 * time.Second)
+		<-time.After(2 * time.Second)
 		if n := reserveAll(keys, "hot"); n != 1 {
 			t.Errorf("%d messages are parked after that wait, want 1", n)
 		}
@@ -43,7 +43,7 @@ func TestWhenAHotKeyLosesItsLimit(t *testing.T) {
 		keys.Set("held", true, time.Second)
 		keys.Set("drained", true, time.Second)
 
-		time.Sleep(2 * time.Minute)
+		<-time.After(2 * time.Minute)
 		keys.Set("recent", true, time.Second)
 		keys.Set("cooled", true, time.Second)
 		keys.Set("cooled", false, time.Second)
