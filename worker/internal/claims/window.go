@@ -19,14 +19,14 @@ type Window struct {
 	readAt time.Time // by this machine's clock
 }
 
-// NewWindow returns a Window that is empty until [Window.Read]. store may be nil.
+// NewWindow returns a Window that is empty until [Window.Advance]. store may be nil.
 func NewWindow(store yekbar.RetentionStore, consumer Consumer) *Window {
 	return &Window{store: store, consumer: consumer}
 }
 
-// Read has the store move the watermark forward, as the consumer's retention says. It keeps a copy
+// Advance has the store move the watermark forward, as the consumer's retention says. It keeps a copy
 // of the watermark that is then in force.
-func (w *Window) Read(ctx context.Context) error {
+func (w *Window) Advance(ctx context.Context) error {
 	if w.store == nil {
 		return nil
 	}

@@ -35,8 +35,8 @@ type Commit struct {
 	// Applied says that a handler has applied the message.
 	Applied bool
 
-	committedAt time.Time
 	deleted     bool // the claim was deleted on purpose, so it is no longer checked
+	committedAt time.Time
 }
 
 // FreeMessage computes the ID now, so that the commit no longer keeps its message in memory.
