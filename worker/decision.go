@@ -18,7 +18,7 @@ type action uint8
 
 const (
 	doQueue       action = iota // the job returns to the queue, as if it had not been tried
-	doAcknowledge               // the worker is done with it: a delivery is acknowledged, a parked message let go
+	doAcknowledge               // its change is committed, or the database has the message; the job ends
 	doGiveBack                  // the broker delivers it again after the delay
 	doRetryHere                 // it stays in this worker until the delay has passed
 	doDrop                      // its lease is lost, so the broker delivers it again by itself

@@ -39,8 +39,8 @@
 // # Crashes
 //
 // If the process dies before COMMIT, the database rolls back both the claim and the
-// change. If it dies after COMMIT, both stay. Either way the broker delivers the
-// message again, and it takes effect once.
+// change. If it dies between COMMIT and the acknowledgement, both stay. Either way the broker
+// delivers the message again, and it takes effect once.
 //
 // A message that the broker delivers again may have killed its process. It runs
 // beside others, but the database records that it began. If its process ends then,
@@ -54,10 +54,12 @@
 // (broker.Capabilities.MaxAttempts), and each crash counts for every message that
 // the process had. So the worker parks a redelivered message that has used up half
 // of the limit, and acknowledges it. The message is due at once.
-// No handler begins until such messages are stored. After that, and after the
-// start, handlers wait for more of them: up to half a second, or up to three
-// seconds if the broker delivers nothing. After 30 seconds of such waits, they take
-// only a tenth of the time.
+//
+// Any handler could kill the process, so none begins until such messages are stored.
+// More of them may be on their way, after one was stored and after the start. Handlers
+// then wait for up to half a second, or up to three seconds if the broker delivers
+// nothing. A steady trickle of such messages must not stop all work. So once handlers
+// have waited for 30 seconds in all, they spend at most a tenth of their time waiting.
 //
 // The broker can still drop a message that is too large for the database, or whose
 // remaining deliveries all end before it is stored. With [Strict], or a store that
@@ -101,7 +103,11 @@
 // cause. The consumer then pauses itself: it parks those that fail or have just
 // died, counts no attempts, and reports itself as unhealthy. It tries one message
 // at a time, unless the errors are permanent: a good message may wait behind a
-// burst of bad ones. The first success ends the pause. A restart doesn't.
+// burst of bad ones. The first success ends the pause. The pause for a failing
+// handler outlasts a restart. The pause for the database begins anew.
+//
+// Some messages still die in a pause, because no repair of the handler would help them.
+// Examples are a conflict, a missing ID, and a message that may have taken effect.
 //
 // Only messages that died as "attempts" or "permanent" since the last success are
 // parked again. A process that has had no success also takes those of other
@@ -127,6 +133,11 @@
 // that error when the database goes back while the worker runs, as in a
 // failover to a standby that lacks the last COMMITs.
 //
+// At the start, a restore shows only if the broker keeps acknowledged messages, as Kafka,
+// NATS JetStream and Redis streams do. With RabbitMQ, SQS or MQTT, only a worker that runs
+// through the restore notices it. With Config.TakesOver, the start only logs it. So after
+// any restore, run yekbar recover.
+//
 // # Shutdown
 //
 // When ctx ends, the worker fetches nothing more and gives back the messages
@@ -139,7 +150,7 @@
 //
 // The worker also deletes claims that are older than the consumer's retention,
 // in small steps, and stores how far the consumer has acknowledged. It counts
-// parked and dead messages for [Worker.Stats], writes its figures unless
+// parked and dead messages for [Worker.Stats], stores statistics for each minute unless
 // Config.NoMinutes is set, deletes old links between messages, and carries out
 // Config.ExpireCopies and Config.ExpireDead.
 package worker

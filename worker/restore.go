@@ -41,10 +41,10 @@ func (w *Worker) rememberCommit(jobs []*job, results []yekbar.BatchResult, began
 // DatabaseLost implements handling.Watcher.
 func (a *attempt) DatabaseLost() { a.w.restore.ConnectionLost() }
 
-// savePosition checks that the remembered commits are still in the database, and then stores how
-// far the consumer has acknowledged. If a commit is gone, it ends the worker instead. The
-// positions that were stored before then show where messages are missing.
-func (w *Worker) savePosition(ctx context.Context) {
+// checkCommitsAndSavePositions checks that the remembered commits are still in the database, and
+// then stores how far the consumer has acknowledged. If a commit is gone, it ends the worker
+// instead. The positions that were stored before then show where messages are missing.
+func (w *Worker) checkCommitsAndSavePositions(ctx context.Context) {
 	// A tripped breaker alone is no reason to skip this. It can stay tripped for lack of
 	// messages, and yekbar recover waits for the position.
 	if w.heldUp() || w.failure.Load() != nil {
@@ -58,14 +58,14 @@ func (w *Worker) savePosition(ctx context.Context) {
 	case deploy.WasRenamed(err):
 		w.fail(err)
 	case errors.Is(err, yekbar.ErrBehindBroker):
-		w.stopForLoss(ctx, err)
+		w.stopForLostCommits(ctx, err)
 	default:
 		w.health.Note(ctx, "positions", health.Texts["positions"], err)
 	}
 }
 
-// stopForLoss ends a worker whose database has lost commits. Its alarm pauses all effects.
-func (w *Worker) stopForLoss(ctx context.Context, err error) {
+// stopForLostCommits ends a worker whose database has lost commits. Its alarm pauses all effects.
+func (w *Worker) stopForLostCommits(ctx context.Context, err error) {
 	w.health.Note(ctx, "positions", "the database has lost claims, so the worker stops", err)
 
 	// Receiving ends first, because storing the alarm may take time.
@@ -88,7 +88,7 @@ func (w *Worker) storeGapAtStop(ctx context.Context) {
 //
 // A restore under a running worker revives effects whose calls were made already. The worker would
 // repeat those calls before its next regular check. So it checks at once if it gets an old effect
-// after a gap in its commits. Effects that come in their order cost no query.
+// after a time without commits. Effects that come in their order cost no query.
 func (w *Worker) unlessRevived(ctx context.Context, taken []*yekbar.HeldMessage, leasedUntil time.Time) ([]*yekbar.HeldMessage, error) {
 	if !w.performsEffects() || !w.restore.MayBeRevived(taken) {
 		return taken, nil
@@ -106,7 +106,7 @@ func (w *Worker) unlessRevived(ctx context.Context, taken []*yekbar.HeldMessage,
 	}
 
 	if errors.Is(err, yekbar.ErrBehindBroker) {
-		w.stopForLoss(ctx, err)
+		w.stopForLostCommits(ctx, err)
 		return nil, nil
 	}
 	return nil, err

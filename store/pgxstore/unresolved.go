@@ -20,6 +20,9 @@ import (
 // message's next transaction asks the database how the earlier one ended. If it
 // was committed, the store remembers it until the message is dead.
 //
+// This is only in memory, because the connection is lost. So another process, or this one after
+// a restart, takes the message for a duplicate. A handler must never commit through Conn.
+//
 // A COMMIT of the store that got no answer is not remembered here. If it succeeded, it stored
 // the whole change; see commit.go.
 type unresolved struct {

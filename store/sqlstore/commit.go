@@ -62,6 +62,8 @@ func (t *transaction) closeTx(commit bool) error {
 		return err
 	}
 
+	// The guard, which wraps the driver (guard.go), keeps this Commit and this Rollback from the
+	// server. finish decides afterwards which of the two is really sent.
 	if commit {
 		if err := t.tx.Commit(); err != nil {
 			return err
@@ -120,7 +122,8 @@ func (t *transaction) afterUnknownCommit(err error) error {
 	t.rememberOrphan()
 	t.closeConn(connBroken)
 
-	// After a failed proof the store has sent no COMMIT, but the handler may have sent its own.
+	// If the connection was lost while the store checked that the transaction is still its own, the
+	// store has sent no COMMIT, but the handler may have sent its own.
 	if t.proofFailed && len(t.claims) > 0 {
 		t.rememberUnresolved()
 		return fmt.Errorf("sqlstore: %w: the connection was lost before COMMIT: %w", yekbar.ErrUnavailable, err)

@@ -131,7 +131,7 @@ func TestTheStatementsOfAWideService(t *testing.T) {
 		log.want(t)
 		<-time.After(time.Minute)
 		log.want(t,
-			budget{"witnesses", "p.state", 30},
+			budget{"remembered commits", "p.state", 30},
 			budget{"counts", "GROUP BY reason", 40},
 			budget{"writes of minutes", `worker_minutes" AS m`, 4},
 			budget{"reviews of peers", `MAX\(minute`, 3},

@@ -19,7 +19,7 @@ func TestBlame(t *testing.T) {
 
 		broken = Evidence{ReleaseBroken: true}
 		// The most that can speak against a message.
-		damning = Evidence{Losses: 100, LossesAfterSuccess: 99, AcquitsRelease: true}
+		damning = Evidence{LostConnections: 100, LostAfterSuccess: 99, AcquitsRelease: true}
 
 		counted   = Ruling{Fault: Message, Counts: true, Reason: yekbar.ReasonAttempts, InARow: true}
 		uncounted = Ruling{Fault: Message, InARow: true}
@@ -49,24 +49,24 @@ func TestBlame(t *testing.T) {
 		{"the handler outlasts its lease", fails, Evidence{Cancelled: true, OutlastsLease: true}, Ruling{Fault: Message, Counts: true}},
 
 		{"the database is unavailable", yekbar.ErrUnavailable, damning, Ruling{Fault: Outage}},
-		{"the connection is lost once", lost, Evidence{Losses: 1}, Ruling{Fault: Nobody}},
-		{"again and again, and nothing succeeds", lost, Evidence{Losses: 100}, uncounted},
-		{"again, and once another message succeeded", lost, Evidence{Losses: 100, LossesAfterSuccess: 1}, uncounted},
-		{"again and again, while others succeed", lost, Evidence{Losses: 3, LossesAfterSuccess: 2}, counted},
-		{"for every message", lost, Evidence{Losses: 2, ReleaseBroken: true}, spared},
+		{"the connection is lost once", lost, Evidence{LostConnections: 1}, Ruling{Fault: Nobody}},
+		{"again and again, and nothing succeeds", lost, Evidence{LostConnections: 100}, uncounted},
+		{"again, and once another message succeeded", lost, Evidence{LostConnections: 100, LostAfterSuccess: 1}, uncounted},
+		{"again and again, while others succeed", lost, Evidence{LostConnections: 3, LostAfterSuccess: 2}, counted},
+		{"for every message", lost, Evidence{LostConnections: 2, ReleaseBroken: true}, spared},
 
 		{"COMMIT is unknown", errors.Join(lost, yekbar.ErrCommitUnknown), damning, Ruling{Fault: Outage}},
 		{"the destination is unreachable", errors.Join(lost, &callerror.UnreachableError{Err: permanent}), damning, Ruling{Fault: Outage}},
 		{"Yekbar's tables are missing", yekbar.ErrSchema, damning, Ruling{Fault: Outage}},
-		{"the handler's table is missing", yekbar.Permanent(yekbar.ErrEnvironment), damning, Ruling{Fault: Database}},
+		{"the handler's table is missing", yekbar.Permanent(yekbar.ErrEnvironment), damning, Ruling{Fault: UnfitDatabase}},
 		{"a copy is in flight", yekbar.ErrInFlight, damning, Ruling{Fault: Nobody}},
 		{"the pool is full", errors.Join(lost, &yekbar.BusyError{}), damning, Ruling{Fault: Nobody}},
 		{"a record of ours fails", mark.As(mark.ErrOwnRecord, yekbar.ErrTransient), damning, Ruling{Fault: Nobody}},
 		{"a record of ours finds the pool full", mark.As(mark.ErrOwnRecord, &yekbar.BusyError{}), damning, Ruling{Fault: Outage}},
 
-		{"an unclear call may be repeated", unclear(callerror.Unlimited), damning, uncounted},
-		{"it may be repeated for ever", unclear(callerror.Limited), Evidence{}, Ruling{Message, true, yekbar.ReasonUnknown, false, true}},
-		{"every such call fails", unclear(callerror.Limited), broken, spared},
+		{"an unclear call may be repeated", unclear(callerror.UntilEffectStops), damning, uncounted},
+		{"it may be repeated for ever", unclear(callerror.UntilMaxAttempts), Evidence{}, Ruling{Message, true, yekbar.ReasonUnknown, false, true}},
+		{"every such call fails", unclear(callerror.UntilMaxAttempts), broken, spared},
 		{"it must not be repeated", unclear(callerror.Never), Evidence{}, Ruling{Message, false, yekbar.ReasonUnknown, true, true}},
 		{"not even if every call fails", unclear(callerror.Never), broken, Ruling{Release, false, yekbar.ReasonUnknown, true, true}},
 	} {

@@ -16,8 +16,7 @@ const (
 	Unknown Finding = iota
 	// Answered means that the database has answered.
 	Answered
-	// Applied means that a message was applied. The worker also reports it for a bad message of a
-	// [Burst] that must not slow the worker down.
+	// Applied means that a message was applied.
 	Applied
 	// Unavailable means that the database has not answered.
 	Unavailable
@@ -25,6 +24,10 @@ const (
 	// has paused itself.
 	SelfPaused
 )
+
+// BadMessagePassed is the finding for a failed message of a [Burst] that must not slow the worker
+// down. The breaker treats it like a success.
+const BadMessagePassed = Applied
 
 // A Result is an attempt's report to the breaker.
 type Result struct {
@@ -131,8 +134,8 @@ func (b *Breaker) Leave(r Result, probing bool) (shouldReport bool) {
 	return changed || probing
 }
 
-// Learn trips or resets the breaker if the result calls for that, and reports whether it did. Any
-// result can reset the breaker, also that of an attempt that was already running when it tripped.
+// Learn trips or resets the breaker if the result calls for that, and reports whether it did. Not
+// only a probe can reset the breaker, but also an attempt that was already running when it tripped.
 func (b *Breaker) Learn(r Result, probing bool) (changed bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

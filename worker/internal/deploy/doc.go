@@ -30,9 +30,12 @@
 //
 //	func (c *Checks) CheckSomething(ctx context.Context) error
 //
-// Then add a line to Worker.startSteps in worker/prepare.go, and one to the list above.
+// Then call it in worker/prepare.go: from Worker.startSteps if it can refuse the start, or from
+// Worker.warnAtStart if it only warns. Add it to the list above.
 //
-//   - To refuse the start, return an error that says what to do. To warn, use [Config.Warnings].
+//   - To refuse the start, return an error that says what to do.
+//   - To warn, use [Config.Warnings]. Raise is for a state, and lasts until Clear. Saw is for an
+//     event, and ends by itself.
 //   - Return the errors of the store and the broker, or wrap them with %w. During an outage the
 //     worker calls the method again, so it must be safe to repeat.
 //   - The store may lack an ability. Its field in [Config.Can] is nil then.

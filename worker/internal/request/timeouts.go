@@ -1,6 +1,6 @@
 // Package request has the rules for the worker's own requests to the database and the broker, such
-// as recording a failure or asking for a pause. It says how long such a request may take, and
-// whether its error is an answer or only a reason to ask again.
+// as recording a failure or asking whether the consumer is paused. It says how long such a request
+// may take, and whether its error is an answer or only a reason to ask again.
 //
 // The errors of handlers follow other rules, which package blame has.
 package request
