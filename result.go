@@ -15,7 +15,7 @@ import (
 type Outcome uint8
 
 const (
-	Applied   Outcome = iota + 1 // this delivery was claimed and committed
+	Applied   Outcome = iota + 1 // this delivery was claimed and committed; but see Result.Ignored
 	Duplicate                    // another delivery was claimed and committed before
 	Outdated                     // this delivery was claimed and committed without its handler; only with Config.Entity
 )

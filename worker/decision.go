@@ -43,7 +43,7 @@ type jobResult struct {
 }
 
 var (
-	// stored is the result for a message that the database has: applied, parked or dead.
+	// stored is the result for a message that the database has: applied, parked, dead or discarded.
 	stored = jobResult{decision: acknowledge, finding: breaker.Answered}
 	// backToQueue is the result for a job that must not run now. The queue offers it again. If the
 	// worker is stopping or the lease is lost, the queue leaves it to the broker instead.

@@ -11,14 +11,15 @@
 //	…
 //	err = w.Run(ctx) // returns when ctx has ended and every message is settled
 //
-// To read the code, begin with the map at the top of worker.go.
+// To read the code, begin with the map and the words at the top of worker.go.
 //
 // # No message is lost
 //
 // The worker acknowledges a message in two cases only: its change was
 // committed, or the database has stored the whole message. The message's claim
 // says which: applied, parked (the worker tries it again later) or dead (a
-// person decides).
+// person decides). The one exception is a message that yekbar.Config.Ignore skips. It changes
+// nothing, so it is acknowledged even if it can have no claim.
 //
 // A duplicate is acknowledged without calling the handler, because its claim shows
 // that one of these has happened. After a COMMIT without an answer, the worker

@@ -15,9 +15,11 @@
 //  3. [PlanFinish] waits for that backlog (backlog.go), marks the calls (mark.go), and resumes the
 //     effects (finish.go).
 //
-// A person then settles each marked call. If the calls have kept their idempotency keys, workers
-// can do that: see [Options.SameKeysSince]. Every step may be repeated. Between the runs, package
-// recovery keeps the state in the audit log, where the workers read it too.
+// By default, every waiting call becomes "unknown", even that of a new order: it is a dead letter,
+// and a person must find out whether it was made. If the calls have kept their idempotency keys,
+// they only become "unclear", and workers resolve them as after a crash: see
+// [Options.SameKeysSince]. Every step may be repeated. Between the runs, package recovery keeps the
+// state in the audit log, where the workers read it too.
 //
 // [PlanCancel] ends a recovery that was begun by mistake. [PlanNothingRestored] ends a worker's
 // false alarm. [PlanRewind] rewinds the broker of one consumer, and leaves the effects alone.

@@ -21,9 +21,9 @@ func TestBlame(t *testing.T) {
 		// The most that can speak against a message.
 		damning = Evidence{LostConnections: 100, LostAfterSuccess: 99, AcquitsRelease: true}
 
-		counted   = Ruling{Fault: Message, Counts: true, Reason: yekbar.ReasonAttempts, InARow: true}
-		uncounted = Ruling{Fault: Message, InARow: true}
-		spared    = Ruling{Fault: Release, InARow: true}
+		counted   = Ruling{Fault: Message, Counts: true, Reason: yekbar.ReasonAttempts, CountsTowardsPause: true}
+		uncounted = Ruling{Fault: Message, CountsTowardsPause: true}
+		spared    = Ruling{Fault: BrokenRelease, CountsTowardsPause: true}
 	)
 	for _, test := range []struct {
 		name string
@@ -43,7 +43,7 @@ func TestBlame(t *testing.T) {
 		{"it is permanent again after a success", permanent, Evidence{AcquitsRelease: true}, Ruling{Message, true, yekbar.ReasonPermanent, true, false}},
 		{"a conflict in a broken release", &yekbar.ConflictError{}, broken, Ruling{Fault: Message, Reason: yekbar.ReasonConflict, AtOnce: true}},
 		{"no ID in a broken release", &yekbar.IdentityError{}, broken, Ruling{Fault: Message, Reason: yekbar.ReasonIdentity, AtOnce: true}},
-		{"every handler leaves its transaction", &yekbar.BoundaryError{Escaped: true}, broken, Ruling{Release, false, yekbar.ReasonBoundary, true, true}},
+		{"every handler leaves its transaction", &yekbar.BoundaryError{Escaped: true}, broken, Ruling{BrokenRelease, false, yekbar.ReasonBoundary, true, true}},
 
 		{"the worker stops", fails, Evidence{Cancelled: true}, Ruling{Fault: Nobody}},
 		{"the handler outlasts its lease", fails, Evidence{Cancelled: true, OutlastsLease: true}, Ruling{Fault: Message, Counts: true}},
@@ -68,7 +68,7 @@ func TestBlame(t *testing.T) {
 		{"it may be repeated for ever", unclear(callerror.UntilMaxAttempts), Evidence{}, Ruling{Message, true, yekbar.ReasonUnknown, false, true}},
 		{"every such call fails", unclear(callerror.UntilMaxAttempts), broken, spared},
 		{"it must not be repeated", unclear(callerror.Never), Evidence{}, Ruling{Message, false, yekbar.ReasonUnknown, true, true}},
-		{"not even if every call fails", unclear(callerror.Never), broken, Ruling{Release, false, yekbar.ReasonUnknown, true, true}},
+		{"not even if every call fails", unclear(callerror.Never), broken, Ruling{BrokenRelease, false, yekbar.ReasonUnknown, true, true}},
 	} {
 		if got := Judge(fmt.Errorf("message m-1: %w", test.err), test.e); got != test.want {
 			t.Errorf("%s: the ruling is %+v, want %+v", test.name, got, test.want)

@@ -28,7 +28,8 @@
 //
 // Write a method of Checks, in a file of its own:
 //
-//	func (c *Checks) CheckSomething(ctx context.Context) error
+//	func (c *Checks) CheckSomething(ctx context.Context) error  // can refuse the start
+//	func (c *Checks) WarnOfSomething(ctx context.Context)       // only warns, and runs once
 //
 // Then call it in worker/prepare.go: from Worker.startSteps if it can refuse the start, or from
 // Worker.warnAtStart if it only warns. Add it to the list above.
@@ -36,8 +37,8 @@
 //   - To refuse the start, return an error that says what to do.
 //   - To warn, use [Config.Warnings]. Raise is for a state, and lasts until Clear. Saw is for an
 //     event, and ends by itself.
-//   - Return the errors of the store and the broker, or wrap them with %w. During an outage the
-//     worker calls the method again, so it must be safe to repeat.
+//   - A check that can refuse returns the errors of the store and the broker, or wraps them with
+//     %w. During an outage the worker calls the method again, so it must be safe to repeat.
 //   - The store may lack an ability. Its field in [Config.Can] is nil then.
 //   - Put the check after CheckSettings if it needs [Remembered]. Put a refusal before Register if
 //     you can: nothing has been moved then, and the previous release still runs.
