@@ -3,6 +3,7 @@ package recovery
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/run/mark"
 )
 
 // A Subject is a command that keeps a [State] between its runs. Its value is the message ID of
@@ -100,6 +102,9 @@ func (j Subject) pauseKind() PauseKind {
 	return ByPauseAll
 }
 
+// ErrNotPaused says that Join had to pause a consumer, and could not. Its worker must not run.
+var ErrNotPaused = errors.New("the consumer could not be paused")
+
 // Join pauses a consumer that the command could not pause, because the database did not
 // know it yet. Every worker calls it at its start.
 func (j Subject) Join(ctx context.Context, store yekbar.OperatorStore, consumer string) error {
@@ -124,7 +129,7 @@ func (j Subject) Join(ctx context.Context, store yekbar.OperatorStore, consumer 
 			return err
 		}
 		if err := j.Pause(ctx, store, consumer, s.Entry.By); err != nil {
-			return err
+			return mark.As(ErrNotPaused, err)
 		}
 	}
 
