@@ -32,6 +32,7 @@ type rateLab struct {
 	key            string // the ordering key of all effects
 	leases, starts atomic.Int32
 	rateReads      atomic.Int32
+	refusedTurns   atomic.Int32
 	leasedUntil    sync.Map // by ID
 	stop           func()
 
@@ -61,6 +62,14 @@ func (l *rateLab) RenewLease(ctx context.Context, lease abilities.Lease, d time.
 	due, err := l.store.RenewLease(ctx, lease, d)
 	l.leasedUntil.Store(lease.MessageID, due)
 	return due, err
+}
+
+func (l *rateLab) TakeTurn(ctx context.Context, consumer string, interval, within time.Duration) (time.Duration, bool, error) {
+	untilTurn, taken, err := l.store.TakeTurn(ctx, consumer, interval, within)
+	if !taken {
+		l.refusedTurns.Add(1)
+	}
+	return untilTurn, taken, err
 }
 
 func (l *rateLab) ReadRate(ctx context.Context, consumer string) (yekbar.EffectRate, error) {
@@ -144,8 +153,20 @@ func TestWorkersShareTheRate(t *testing.T) {
 		inRateLab(t, func(l *rateLab) {
 			l.perform(100, effect.Config{Rate: 1 / apart.Seconds()})
 			l.finish(100*apart, 100, apart)
-			if l.leases.Load() != 100 || l.starts.Load() != 100 {
-				l.Errorf("%d leases and %d starts, want one for each effect", l.leases.Load(), l.starts.Load())
+
+			// All three workers may see the same free turn, and lease an effect for it. If the next
+			// turn is more than a lease away, the two losers let go of their effects.
+			var mostRefused int32
+			if apart == 8*time.Second {
+				mostRefused = 2 * 100
+			}
+			refused := l.refusedTurns.Load()
+			if refused > mostRefused {
+				l.Errorf("%v apart: %d effects were leased without a turn, want at most %d", apart, refused, mostRefused)
+			}
+
+			if leases := l.leases.Load() - refused; leases != 100 || l.starts.Load() != 100 {
+				l.Errorf("%v apart: %d leases with a turn and %d starts, want one for each effect", apart, leases, l.starts.Load())
 			}
 		})
 	}
