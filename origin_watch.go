@@ -11,7 +11,7 @@ import (
 
 var mixedOrigins = Warning{
 	Text: "messages of several origins (SNS topics, exchanges or streams) share one scope, so one is lost if two have the same ID and payload",
-	Mend: "set yekbar.Config.Scope to ScopeOrigin, by the steps of docs/moving.md#change-a-consumers-ids. If equal IDs always mean the same message, set Config.IgnoreOrigins",
+	Mend: "set yekbar.Config.Scope to ScopeOrigin, by the steps of docs/production/change-ids.md. If equal IDs always mean the same message, set Config.IgnoreOrigins",
 }
 
 // randomID matches an ID that no other producer makes by chance: a UUID, a ULID or a hash.

@@ -17,7 +17,7 @@
 // abilities: for example, it parks a message that must be tried again later.
 //
 // You can write an adapter for another broker: the package brokertest tests every
-// rule that is written here. The guide is docs/adding-a-broker.md.
+// rule that is written here. The guide is docs/inside/adding-a-broker.md.
 // No method is added to these interfaces before version 2: new abilities become
 // optional interfaces, such as [Stamped] and [Positioner].
 package broker

@@ -299,10 +299,10 @@ func TestFolder(t *testing.T) {
 	})
 }
 
-// TestTheGuideShowsTheExample checks that the code in docs/adding-a-broker.md is that of
+// TestTheGuideShowsTheExample checks that the code in docs/inside/adding-a-broker.md is that of
 // this file.
 func TestTheGuideShowsTheExample(t *testing.T) {
-	guide, err := os.ReadFile(filepath.Join("..", "..", "docs", "adding-a-broker.md"))
+	guide, err := os.ReadFile(filepath.Join("..", "..", "docs", "inside", "adding-a-broker.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -312,12 +312,12 @@ func TestTheGuideShowsTheExample(t *testing.T) {
 	}
 	blocks := strings.Split(string(guide), "```go\n")[1:]
 	if len(blocks) < 1 {
-		t.Errorf("docs/adding-a-broker.md has %d code blocks, want at least 1", len(blocks))
+		t.Errorf("docs/inside/adding-a-broker.md has %d code blocks, want at least 1", len(blocks))
 	}
 	for _, b := range blocks {
 		code, _, _ := strings.Cut(b, "```")
 		if !strings.Contains(string(example), code) {
-			t.Errorf("docs/adding-a-broker.md shows code that is not in example_test.go:\n%s", code)
+			t.Errorf("docs/inside/adding-a-broker.md shows code that is not in example_test.go:\n%s", code)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-# docs/deploy.md explains the probes and the times.
+# docs/production/deploy.md explains the probes and the times.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

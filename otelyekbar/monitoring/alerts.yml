@@ -1,7 +1,7 @@
 # Alert rules for Prometheus. Add this file to rule_files, and fit the limits to your service.
 #
 # critical: work stands still, or money is in doubt; wake a person. warning: it can wait for the
-# morning. docs/alerts.md compares these rules with the console and yekbar doctor.
+# morning. docs/production/alerts.md compares these rules with the console and yekbar doctor.
 #
 # Several services may share a job, such as staging and production. So these rules drop only
 # the labels of a process, and keep all others: each service has alerts of its own.
@@ -246,7 +246,7 @@ groups:
           summary: "{{ $labels.instance }} can't read the outbox. If no process can, its other alerts can't fire."
           description: "Run: yekbar doctor"
 
-  # A service at zero reports nothing, so KEDA tells whether work waits: see docs/scaling.md. These
+  # A service at zero reports nothing, so KEDA tells whether work waits: see docs/production/scale-to-zero.md. These
   # rules see each ScaledObject that has a trigger named yekbar. Prometheus may have renamed
   # KEDA's label namespace to exported_namespace.
   - name: yekbar-scaling

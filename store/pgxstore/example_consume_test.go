@@ -12,7 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-// The consumer of docs/consume.md books payments from JSON messages.
+// The consumer of docs/consume/handler.md books payments from JSON messages.
 func Example_payments() {
 	_, _ = runLedger, paymentsByType // they need a database and a broker
 }

@@ -199,7 +199,7 @@ func TestAdviceAboutIDs(t *testing.T) {
 
 // changeScope follows the steps of the manual. Copies of all orders come afterwards.
 func (s *site) changeScope(scope func(*yekbar.Message) string, confirmFirst bool) {
-	operator := s.told("docs/moving.md#change-a-consumers-ids")
+	operator := s.told("docs/production/change-ids.md")
 	next := s.current
 
 	next.handler = s.withOldKey

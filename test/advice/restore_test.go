@@ -368,7 +368,7 @@ func (s *site) restore(backup *memstore.Store) {
 	s.deploy(s.current)
 }
 
-// recoverFully follows docs/restore.md, with the positions that the message names.
+// recoverFully follows docs/runbooks/restore.md, with the positions that the message names.
 func recoverFully(s *site) {
 	s.stopAll()
 	o := s.told("yekbar recover")

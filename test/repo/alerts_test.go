@@ -14,7 +14,7 @@ import (
 var sightings = []struct {
 	files   string
 	pattern *regexp.Regexp
-	cell    string // how docs/alerts.md writes such a name
+	cell    string // how docs/production/alerts.md writes such a name
 }{
 	{"console/needs*.go", regexp.MustCompile(`(?:rank\w+, "\w+", "\w+", |title := )v\.t\("(?:[^"|]*\|)?([^"]+)"`), "| %s |"},
 	{"cmd/yekbar/internal/terminal/status*.go", regexp.MustCompile(`"  (?:%d )?([A-Z][A-Z ]*[A-Z])\b`), "`%s`"},
@@ -23,11 +23,11 @@ var sightings = []struct {
 }
 
 // Each need of the overview, each mark of the status and each check of the doctor has a row in
-// docs/alerts.md. The row names an alert, or says why there is none.
+// docs/production/alerts.md. The row names an alert, or says why there is none.
 func TestWhateverNeedsAPersonHasAnAlert(t *testing.T) {
 	t.Chdir(top)
 	answered := regexp.MustCompile("(?m)^\\|.*(`Yekbar\\w+`|\\| none.*: ).*$")
-	rows := strings.Join(answered.FindAllString(readFile(t, "docs/alerts.md"), -1), "\n")
+	rows := strings.Join(answered.FindAllString(readFile(t, "docs/production/alerts.md"), -1), "\n")
 	placeholder := regexp.MustCompile(`\{\d\}`)
 
 	for _, s := range sightings {
@@ -44,7 +44,7 @@ func TestWhateverNeedsAPersonHasAnAlert(t *testing.T) {
 		}
 		for _, m := range found {
 			if name := placeholder.ReplaceAllString(m[1], "…"); !strings.Contains(rows, fmt.Sprintf(s.cell, name)) {
-				t.Errorf("%s has %q: give it a row in docs/alerts.md, with an alert or with the reason for none", s.files, name)
+				t.Errorf("%s has %q: give it a row in docs/production/alerts.md, with an alert or with the reason for none", s.files, name)
 			}
 		}
 	}
@@ -52,12 +52,12 @@ func TestWhateverNeedsAPersonHasAnAlert(t *testing.T) {
 
 func TestTheManualHasEachAlertWithItsSeverity(t *testing.T) {
 	t.Chdir(top)
-	page, rules := readFile(t, "docs/alerts.md"), readFile(t, "otelyekbar/monitoring/alerts.yml")
+	page, rules := readFile(t, "docs/production/alerts.md"), readFile(t, "otelyekbar/monitoring/alerts.yml")
 
 	for _, m := range regexp.MustCompile(`(?s)alert: (\w+).*?severity: (\w+)`).FindAllStringSubmatch(rules, -1) {
 		name, critical := "`"+m[1]+"`", m[2] == "critical"
 		if !strings.Contains(page, name) || strings.Contains(page, "**"+name) != critical {
-			t.Errorf("docs/alerts.md must name %s, in bold only if it is critical", name)
+			t.Errorf("docs/production/alerts.md must name %s, in bold only if it is critical", name)
 		}
 	}
 	for _, m := range regexp.MustCompile("`(Yekbar\\w+)`").FindAllStringSubmatch(page, -1) {

@@ -29,7 +29,7 @@ import (
 // configuration.
 func TestTheDocsHaveTheRealDefaults(t *testing.T) {
 	t.Chdir(top)
-	_, table, _ := strings.Cut(readFile(t, "docs/limits.md"), "| field | default | meaning |\n|---|---|---|\n")
+	_, table, _ := strings.Cut(readFile(t, "docs/reference/limits.md"), "| field | default | meaning |\n|---|---|---|\n")
 	table, _, _ = strings.Cut(table, "\n\n")
 	configs, exceptions := realDefaults(t)
 	groupRow, fieldRow := regexp.MustCompile(`^\| \*\*\[(.+?)\]`), regexp.MustCompile("^\\| `(.+?)` \\| (.+?) \\|")
@@ -49,12 +49,12 @@ func TestTheDocsHaveTheRealDefaults(t *testing.T) {
 			value = v
 		}
 		if want := defaultText(value); strings.Trim(m[2], "`") != want {
-			t.Errorf("docs/limits.md says that %s is %s, but it is %s", name, m[2], want)
+			t.Errorf("docs/reference/limits.md says that %s is %s, but it is %s", name, m[2], want)
 		}
 	}
 	for group := range configs {
 		if !seen[group] {
-			t.Errorf("docs/limits.md has no defaults of %s", group)
+			t.Errorf("docs/reference/limits.md has no defaults of %s", group)
 		}
 	}
 }

@@ -1,3 +1,3 @@
 // Package repo has only tests. They check the repository itself: that the documents
-// fit the code, and that each package imports only what docs/architecture.md allows.
+// fit the code, and that each package imports only what docs/inside/architecture.md allows.
 package repo

@@ -21,11 +21,11 @@ var (
 	interfaceMethod = regexp.MustCompile(`(?m)^\t(\w+)\(`)
 )
 
-// docs/architecture.md links only files that exist. If the text of a link names a
+// docs/inside/architecture.md links only files that exist. If the text of a link names a
 // function, as in [`Worker.settle`](../worker/settle.go), the file declares it.
 func TestTheArchitectureNamesWhatExists(t *testing.T) {
 	t.Chdir(top)
-	page, err := os.ReadFile("docs/architecture.md")
+	page, err := os.ReadFile("docs/inside/architecture.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func TestTheArchitectureNamesWhatExists(t *testing.T) {
 			continue
 		}
 		target, _, _ = strings.Cut(target, "#")
-		path := filepath.Join("docs", filepath.FromSlash(target))
+		path := filepath.Join("docs", "inside", filepath.FromSlash(target))
 		if _, err := os.Stat(path); err != nil {
 			t.Errorf("the link %s is broken: %v", link[0], err)
 			continue
@@ -82,11 +82,11 @@ var (
 	checkName = regexp.MustCompile(`"([a-zA-Z][^"\n…]{9,}[a-z])"`)
 )
 
-// The tests that docs/proof.md names exist. At least one for each guarantee is not a long
+// The tests that docs/inside/proof.md names exist. At least one for each guarantee is not a long
 // test, so that CI runs it.
 func TestEachGuaranteeHasATest(t *testing.T) {
 	t.Chdir(top)
-	doc := readFile(t, "docs/proof.md")
+	doc := readFile(t, "docs/inside/proof.md")
 	tests, long, checks := map[string]bool{}, map[string]bool{}, ""
 	for path, source := range sources(t, ".go") {
 		for _, m := range testFunc.FindAllStringSubmatch(source, -1) {
@@ -114,7 +114,7 @@ func TestEachGuaranteeHasATest(t *testing.T) {
 	if len(long) == 0 {
 		t.Error("no call of servers.Long was found: this test looks for the wrong thing")
 	}
-	rules := rule.FindAllStringSubmatch(readFile(t, "docs/guarantees.md")+readFile(t, "docs/guarantees-sending.md"), -1)
+	rules := rule.FindAllStringSubmatch(readFile(t, "docs/reference/guarantees.md")+readFile(t, "docs/reference/guarantees-sending.md"), -1)
 	if len(rules) == 0 {
 		t.Error("no rule was found: this test looks for the wrong thing")
 	}
@@ -126,7 +126,7 @@ func TestEachGuaranteeHasATest(t *testing.T) {
 			short = short || !long[m[1]]
 		}
 		if !short {
-			t.Errorf("docs/proof.md names no short test for rule %s", r[1])
+			t.Errorf("docs/inside/proof.md names no short test for rule %s", r[1])
 		}
 	}
 }
@@ -247,7 +247,7 @@ func TestTheDocsNeedNoPublishedRepository(t *testing.T) {
 			return block
 		})
 		for _, command := range download.FindAllString(text, -1) {
-			t.Errorf("%s: %q needs a published repository; link to docs/install.md instead", page, command)
+			t.Errorf("%s: %q needs a published repository; link to docs/start/install.md instead", page, command)
 		}
 	}
 }

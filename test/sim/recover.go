@@ -11,7 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
-// This file is a person who follows docs/restore.md.
+// This file is a person who follows docs/runbooks/restore.md.
 
 // recoverOptions returns the person's flags for both parts of the recovery.
 func (p *process) recoverOptions() (o recovering.Options) {

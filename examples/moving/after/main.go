@@ -1,4 +1,4 @@
-// After is the service of the folder before, moved to Yekbar by docs/moving.md.
+// After is the service of the folder before, moved to Yekbar by docs/develop/moving.md.
 package main
 
 import (

@@ -8,7 +8,7 @@ import (
 
 // withOldKey calls h only in the transaction that has the message's old claim. So it doesn't
 // matter which release gets which copy. old is a consumer with the same name and the former
-// Config, which no worker runs. docs/moving.md#change-a-consumers-ids has the steps.
+// Config, which no worker runs. docs/production/change-ids.md has the steps.
 func withOldKey[Tx any](old *yekbar.Consumer[Tx], h yekbar.Handler[Tx]) yekbar.Handler[Tx] {
 	return func(ctx context.Context, tx Tx, m *yekbar.Message) error {
 		own, _ := yekbar.CauseFrom(ctx)

@@ -1,4 +1,4 @@
-// Package senders has the examples of docs/senders.md. Its tests send messages in each sender's
+// Package senders has the examples of docs/consume/senders.md. Its tests send messages in each sender's
 // format through the real adapter. The samples follow the senders' manuals; no sender runs here.
 package senders
 

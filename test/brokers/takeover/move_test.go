@@ -16,7 +16,7 @@ import (
 // fromGuide returns the URL of the guide that has an option, with the names of this test.
 func (m *move) fromGuide(option string) string {
 	m.Helper()
-	guide := must.Get(os.ReadFile("../../../docs/moving-kafka.md"))
+	guide := must.Get(os.ReadFile("../../../docs/develop/moving-kafka.md"))
 	url := regexp.MustCompile(`kafka://HOST[^\s']*` + option + `[^\s']*`).Find(guide)
 	if url == nil {
 		m.Fatalf("the guide has no URL with %s", option)

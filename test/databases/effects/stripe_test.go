@@ -21,7 +21,7 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-// newStripe and chargeWithStripe are the example that docs/effects.md links. stripe-go gets the
+// newStripe and chargeWithStripe are the example that docs/send/effects.md links. stripe-go gets the
 // client, the context and the key. It tries three times, which is safe with the key.
 
 func newStripe(apiKey string, config stripe.BackendConfig) *stripe.Client {

@@ -83,9 +83,9 @@ func TestTheManualNamesTheTestedVersions(t *testing.T) {
 		if kind == kindPrometheus { // users don't need it to run Yekbar
 			continue
 		}
-		name := "docs/brokers.md"
+		name := "docs/brokers/README.md"
 		if kind == KindPostgreSQL || kind == KindMySQL {
-			name = "docs/databases.md"
+			name = "docs/consume/databases.md"
 		}
 		page, err := os.ReadFile("../../../" + name)
 		need(t, err)

@@ -14,7 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
-// TestMoving follows docs/moving.md under traffic. Each wrong twin leaves out one step.
+// TestMoving follows docs/develop/moving.md under traffic. Each wrong twin leaves out one step.
 func TestMoving(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()

@@ -19,9 +19,9 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
-func scalingPage() string { return string(must.Get(os.ReadFile("../../../docs/scaling.md"))) }
+func scalingPage() string { return string(must.Get(os.ReadFile("../../../docs/production/scale-to-zero.md"))) }
 
-// waitingWork runs the query of docs/scaling.md, and reads its result as KEDA does.
+// waitingWork runs the query of docs/production/scale-to-zero.md, and reads its result as KEDA does.
 func waitingWork(t *testing.T, db *sql.DB, d sqlstore.Dialect) (n float64) {
 	t.Helper()
 	trigger := map[sqlstore.Dialect]string{sqlstore.PostgreSQL: "postgresql", sqlstore.MariaDB: "mysql"}[d]
@@ -130,7 +130,7 @@ func TestTheScalingQueryCountsTheOutbox(t *testing.T) {
 	})
 }
 
-// With -v it prints the times of docs/scaling.md.
+// With -v it prints the times of docs/production/scale-to-zero.md.
 func TestTheScalingQueryOnLargeTables(t *testing.T) {
 	servers.Long(t)
 	withEachBacklog(t, func(b backlog) {

@@ -19,7 +19,7 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
-// TestADevelopersDay does to the example shop what docs/local.md describes. After each event the
+// TestADevelopersDay does to the example shop what docs/develop/local.md describes. After each event the
 // shop must go on by itself, or after the one command that its message names.
 func TestADevelopersDay(t *testing.T) {
 	servers.Long(t)
@@ -63,7 +63,7 @@ func TestADevelopersDay(t *testing.T) {
 	t.Log("truncated tables, under the running shop")
 	await.Success(t, func() error { return d.tryToExecute(truncateAll) }) // it can lose a deadlock
 	d.orders = 0
-	d.followRefusal(commands(t, "docs/local.md", "this is no accident"))
+	d.followRefusal(commands(t, "docs/develop/local.md", "this is no accident"))
 
 	t.Log("a dump of the schema only")
 	d.shutDown()
@@ -157,7 +157,7 @@ func (d *day) startAfresh() {
 	d.t.Helper()
 	d.orders = 0
 	d.spawn()
-	d.followRefusal(commands(d.t, "docs/local.md", "this is no accident"))
+	d.followRefusal(commands(d.t, "docs/develop/local.md", "this is no accident"))
 }
 
 func (d *day) switchBranch(change edit) {
@@ -165,7 +165,7 @@ func (d *day) switchBranch(change edit) {
 	d.shutDown()
 	d.build([]edit{change})
 	d.spawn()
-	d.followRefusal(commands(d.t, "docs/local.md", "accept the switch"))
+	d.followRefusal(commands(d.t, "docs/develop/local.md", "accept the switch"))
 }
 
 // followRefusal waits until the shop has ended, and runs a command of the manual. The shop's

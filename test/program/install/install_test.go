@@ -138,10 +138,10 @@ func TestFromAClone(t *testing.T) {
 	servers.Slot(t) // it compiles, and runs the demo
 	u := newUser(t)
 	// This repository is a clone too, and its packages are compiled already.
-	u.run(".", `cd "$1"`+"\n"+commands(t, "docs/install.md", "## From a clone"), u.origin)
+	u.run(".", `cd "$1"`+"\n"+commands(t, "docs/start/install.md", "## From a clone"), u.origin)
 	u.wantWorkingProgram()
 	u.writeConsumer()
-	u.run("shop", commands(t, "docs/install.md", "with the clone in `../yekbar`")+"go build ./...")
+	u.run("shop", commands(t, "docs/start/install.md", "with the clone in `../yekbar`")+"go build ./...")
 }
 
 func TestFromAGitURL(t *testing.T) {
@@ -150,7 +150,7 @@ func TestFromAGitURL(t *testing.T) {
 	u := newUser(t)
 	commit := u.pin()
 	u.writeConsumer()
-	script := commands(t, "docs/install.md", "## From a git URL")
+	script := commands(t, "docs/start/install.md", "## From a git URL")
 	u.run("shop", script+"go build ./...")
 	u.wantWorkingProgram()
 	if version := u.run(".", "bin/yekbar version"); !strings.Contains(version, commit) {

@@ -28,7 +28,7 @@ func (s *shop) ask(script string) string {
 	return s.run("shop", variables+script, filepath.Dir(servers.Build(s.t, "cmd/yekbar")), s.database, s.broker)
 }
 
-// A recovery has what docs/restore.md leaves open.
+// A recovery has what docs/runbooks/restore.md leaves open.
 type recovery struct {
 	clients func() // they repeat their requests
 	flags   string // for yekbar recover, from the page's table
@@ -53,7 +53,7 @@ func (s *shop) followRestore(r recovery) {
 		{"Finish the recovery", func() {}},
 		{"Settle the unknown calls", func() { s.settle(r.unknown); s.wantHealthy() }},
 	}
-	_, section, _ := strings.Cut(readPage(s.t, "docs/restore.md"), "## After a restore")
+	_, section, _ := strings.Cut(readPage(s.t, "docs/runbooks/restore.md"), "## After a restore")
 	section, _, _ = strings.Cut(section, "\n## ")
 	steps := numbered.Split(section, -1)[1:]
 	if len(steps) != len(byHand) {
@@ -83,7 +83,7 @@ func (s *shop) ageSignsOfLife() {
 	}
 }
 
-// settle looks for each unknown call at the provider, and uses the command of docs/on-call.md.
+// settle looks for each unknown call at the provider, and uses the command of docs/runbooks/symptoms.md.
 func (s *shop) settle(unknown int) {
 	var list struct {
 		Effects []struct {
@@ -97,7 +97,7 @@ func (s *shop) settle(unknown int) {
 		}
 		return nil
 	})
-	resolve := commands(s.t, "docs/on-call.md", "tell Yekbar the result")
+	resolve := commands(s.t, "docs/runbooks/symptoms.md", "tell Yekbar the result")
 	for _, e := range list.Effects {
 		call, result := s.effect+" '"+e.ID+"'", "--again"
 		var c charge

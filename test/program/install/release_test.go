@@ -26,7 +26,7 @@ func TestThePinCoversAllShippedFiles(t *testing.T) {
 	u.pin()
 	const change = `for f; do echo >>"$f"; done; git add .; git commit --quiet -m Change`
 	u.run("yekbar", change+"; echo >ci.log; "+checkPin+"; rm ci.log",
-		"README.md", "docs/install.md", "Makefile", ".ci/run", "worker/new_test.go", "cmd/yekbar/main.go", "examples/shop/main.go")
+		"README.md", "docs/start/install.md", "Makefile", ".ci/run", "worker/new_test.go", "cmd/yekbar/main.go", "examples/shop/main.go")
 	for _, file := range []string{"doc.go", "console/persian.txt", "console/templates/new.html", "console/static/help.md",
 		"store/schema/migrations/sqlite/0001_up.sql", "otelyekbar/monitoring/new.json", "broker/natsbroker/go.mod"} {
 		u.run("yekbar", change, file)
@@ -75,7 +75,7 @@ func TestRelease(t *testing.T) {
 	}
 
 	u.writeConsumer()
-	script := commands(t, "docs/install.md", "## From a git URL")
+	script := commands(t, "docs/start/install.md", "## From a git URL")
 	u.wantLibraries(script, version)
 	u.wantWorkingProgram()
 	if got := u.run(".", "bin/yekbar version"); got != "yekbar "+version+"\nlibrary "+version {

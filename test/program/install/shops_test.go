@@ -119,7 +119,7 @@ func (s *shop) buildTutorial(edits ...[]edit) *shop {
 	if strings.Contains(s.database, "?") {
 		s.broker = "sql:" + s.database + "&topic=stock"
 	}
-	page := strings.NewReplacer("127.0.0.1:8080", s.address, "http://127.0.0.1:8082", s.provider.url).Replace(readPage(s.t, "docs/tutorial.md"))
+	page := strings.NewReplacer("127.0.0.1:8080", s.address, "http://127.0.0.1:8082", s.provider.url).Replace(readPage(s.t, "docs/start/tutorial.md"))
 	for _, step := range s.parse(page) {
 		if step.edits {
 			step.follow()

@@ -23,7 +23,7 @@ func TestTutorial(t *testing.T) {
 	servers.Slot(t) // for the browser
 	r := &reader{user: newUser(t), running: map[string]*terminal{}}
 	// This repository is a clone too, and its packages are compiled already.
-	page := strings.ReplaceAll(withFreePorts(t, readPage(t, "docs/tutorial.md")), "../yekbar", "'"+r.origin+"'")
+	page := strings.ReplaceAll(withFreePorts(t, readPage(t, "docs/start/tutorial.md")), "../yekbar", "'"+r.origin+"'")
 	for _, step := range r.parse(page) {
 		step.follow()
 	}

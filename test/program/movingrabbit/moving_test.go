@@ -1,4 +1,4 @@
-// Package movingrabbit_test moves a service from amqp091 to Yekbar, by docs/moving-rabbitmq.md.
+// Package movingrabbit_test moves a service from amqp091 to Yekbar, by docs/develop/moving-rabbitmq.md.
 package movingrabbit_test
 
 import (

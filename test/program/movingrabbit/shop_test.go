@@ -69,7 +69,7 @@ func (s *shop) bind(queue, key string, args amqp.Table) {
 // fromGuide returns the line of the guide that begins so, with the names of this test.
 func (s *shop) fromGuide(beginning string) string {
 	names := strings.NewReplacer("amqp://HOST", s.Server, "queue=pricing", "queue="+s.Queue, "exchange=shop", "exchange="+s.Exchange, "'", "")
-	for line := range strings.Lines(string(must.Get(os.ReadFile("../../../docs/moving-rabbitmq.md")))) {
+	for line := range strings.Lines(string(must.Get(os.ReadFile("../../../docs/develop/moving-rabbitmq.md")))) {
 		if text := strings.TrimSpace(line); strings.HasPrefix(text, beginning) {
 			return names.Replace(text)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/yekbartest"
 )
 
-// docs/testing.md shows this code.
+// docs/develop/testing.md shows this code.
 
 func newInventory(store yekbar.Store[*sql.Tx]) (*yekbar.Consumer[*sql.Tx], error) {
 	return yekbar.NewConsumer("inventory", store, func(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {

@@ -32,7 +32,7 @@ func link(t *testing.T, files ...string) (megabytes float64, culprit string) {
 }
 
 func TestAConsumerAddsLittleToAProgram(t *testing.T) {
-	const limit = 3.9 // in MB; docs/install.md has today's figure
+	const limit = 3.9 // in MB; docs/start/install.md has today's figure
 
 	before, _ := link(t)
 	after, culprit := link(t, "consumer.go")

@@ -47,7 +47,7 @@
 //     resumes the effects. Then find out which of these calls were made.
 //
 // If nothing was restored, yekbar recover --nothing-restored accepts the stored gap and ends the
-// alarm. docs/restore.md has all steps.
+// alarm. docs/runbooks/restore.md has all steps.
 //
 // # What only looks like a restore
 //

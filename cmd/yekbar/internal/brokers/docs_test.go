@@ -106,7 +106,7 @@ func optionRows(t *testing.T, page, role string) map[string]optionRow {
 
 // The brokers' pages have exactly the existing options, with their defaults and choices.
 func TestURLsAreDocumented(t *testing.T) {
-	common := optionRows(t, "brokers.md", "both")
+	common := optionRows(t, "brokers/README.md", "both")
 	choices := map[string][]string{} // by page and option, of both roles together
 	named := map[string][]string{}   // the same, as the pages have them
 	usedCommon := map[string]bool{}
@@ -142,7 +142,7 @@ func TestURLsAreDocumented(t *testing.T) {
 	}
 	for name := range common {
 		if !usedCommon[name] {
-			t.Errorf("docs/brokers.md: %s is no option", name)
+			t.Errorf("docs/brokers/README.md: %s is no option", name)
 		}
 	}
 	set := func(s []string) []string { return slices.Compact(slices.Sorted(slices.Values(s))) }
