@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"testing"
 )
 
 // FolderVariable names the environment variable with another folder for the servers' data.
@@ -147,6 +148,16 @@ func private(dir string) error {
 		return fmt.Errorf("%s belongs to another user or is open to others; remove it, or set %s", dir, FolderVariable)
 	}
 	return nil
+}
+
+// Repository returns the top folder of the repository.
+func Repository(t testing.TB) string {
+	t.Helper()
+	top, err := repository()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return top
 }
 
 // repository returns the folder with go.work: this one or one above it.

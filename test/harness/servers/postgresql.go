@@ -67,6 +67,14 @@ func StartPostgreSQL(t testing.TB, o Options) *Server {
 	return startFor(t, KindPostgreSQL, o)
 }
 
+// Psql returns the path of psql, PostgreSQL's client.
+func Psql(t testing.TB) string {
+	t.Helper()
+	server, err := findPostgreSQL("")
+	need(t, err)
+	return filepath.Join(filepath.Dir(server), "psql")
+}
+
 // findPostgreSQL returns the server's program. initdb is in the same folder.
 func findPostgreSQL(version string) (string, error) {
 	return locate(KindPostgreSQL, version, postgreSQLIn)
