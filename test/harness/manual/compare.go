@@ -24,15 +24,20 @@ func lastingWords(text string) string {
 	return strings.Join(strings.Fields(text), " ")
 }
 
-var dots = regexp.MustCompile(` ?\.\.\. ?`)
-
 // matches reports whether a page that shows one text tells the truth about the printed text.
 func matches(printed, shown string) bool {
-	parts := dots.Split(lastingWords(shown), -1)
-	for i, part := range parts {
-		parts[i] = regexp.QuoteMeta(part)
+	pattern := ""
+	for word := range strings.FieldsSeq(lastingWords(shown)) {
+		if word == "..." {
+			pattern += `(\S+ )*` // whole words, so that "dead=1 ..." doesn't match dead=10
+		} else {
+			pattern += strings.ReplaceAll(regexp.QuoteMeta(word), `\.\.\.`, ".*") + " "
+		}
 	}
-	return regexp.MustCompile("^" + strings.Join(parts, ".*") + "$").MatchString(lastingWords(printed))
+
+	// Like the pattern, the text gets a space after each word.
+	text := strings.TrimLeft(lastingWords(printed)+" ", " ")
+	return regexp.MustCompile("^" + pattern + "$").MatchString(text)
 }
 
 // hasExcerpt reports whether each line of the excerpt is part of the output, in the same order.

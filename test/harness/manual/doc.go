@@ -21,7 +21,7 @@
 // # How output is compared
 //
 // Words must be equal, but spacing doesn't count. Neither do values that change with each run: times,
-// durations, ports, random IDs and the names of processes. On the page, three dots stand for any text.
+// durations, ports and random IDs. On the page, three dots stand for any text.
 //
 // # Writing a transcript
 //
