@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -28,13 +29,8 @@ func run(ctx context.Context, pool *pgxpool.Pool, source broker.Source) error {
 	if err := store.Migrate(ctx); err != nil {
 		return err
 	}
-	consumer, err := yekbar.NewConsumer("inventory", store, takeStock, yekbar.Config{Scope: yekbar.ScopeTopic})
-	if err != nil {
-		return err
-	}
-	w, err := worker.New(source, consumer, worker.Config{})
-	if err != nil {
-		return err
-	}
-	return w.Run(ctx)
+
+	app := service.New(store, service.Config{})
+	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+	return app.Run(ctx)
 }

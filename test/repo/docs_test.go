@@ -174,7 +174,7 @@ func TestTheReadmeShowsTheWholeFirstConsumer(t *testing.T) {
 	t.Chdir(top)
 	const file, begins = "store/pgxstore/example_test.go", "\nfunc takeStock("
 	_, rest, _ := strings.Cut(readFile(t, file), begins)
-	if got := codeBlock.FindString(readFile(t, "README.md")); got != "```go"+begins+rest+"```" {
+	if got := shownCode.FindString(readFile(t, "README.md")); got != "```go"+begins+rest+"```" {
 		t.Errorf("README.md does not show %s:\n%s", file, got)
 	}
 }
