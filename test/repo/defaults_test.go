@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,43 +21,63 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-// Each row of the table of defaults has the value that a part really gets from an empty
-// configuration.
+const settingsPage = "docs/reference/settings.md"
+
+var settingRow = regexp.MustCompile("(?m)^\\| `(.+?)` \\| (.+?) \\|")
+
+// sharedSettings stand once on the page, with service.Config.
+var sharedSettings = []string{"Logger", "Observer", "Release"}
+
+// settingsInWords have a default that the page describes, or calls by the name of a constant. So have
+// all functions.
+var settingsInWords = []string{
+	"service.Config.Release", "yekbar.Config.OnConflict", "worker.Config.Order", "worker.Config.DeadKeys",
+	"pgxstore.Config.Schema", "pgxstore.Config.Isolation", "outbox.Config.Source", "outbox.RelayConfig.Name",
+	"effect.Config.Consumer",
+}
+
+// Each field of a configuration has a row, with the value that a part really gets if the field is zero.
 func TestTheDocsHaveTheRealDefaults(t *testing.T) {
 	t.Chdir(top)
-	_, table, _ := strings.Cut(readFile(t, "docs/reference/limits.md"), "| field | default | meaning |\n|---|---|---|\n")
-	table, _, _ = strings.Cut(table, "\n\n")
 	configs, exceptions := realDefaults(t)
-	groupRow, fieldRow := regexp.MustCompile(`^\| \*\*\[(.+?)\]`), regexp.MustCompile("^\\| `(.+?)` \\| (.+?) \\|")
-	group, seen := "", map[string]bool{}
-	for row := range strings.Lines(table) {
-		if m := groupRow.FindStringSubmatch(row); m != nil {
-			group = m[1]
-			continue
+	for group, config := range configs {
+		_, section, _ := strings.Cut(readFile(t, settingsPage), "\n## "+group+"\n")
+		section, _, _ = strings.Cut(section, "\n## ")
+
+		listed := slices.Clone(sharedSettings)
+		for _, row := range settingRow.FindAllStringSubmatch(section, -1) {
+			field, _, _ := strings.Cut(row[1], ".")
+			listed = append(listed, field)
+
+			name := group + "." + row[1]
+			value, isException := exceptions[name]
+			if !isException {
+				value = fieldAt(t, config, row[1])
+			}
+			if !isPlainValue(value) || slices.Contains(settingsInWords, name) {
+				continue
+			}
+			if want := defaultText(value); strings.Trim(row[2], "`") != want {
+				t.Errorf("%s says that %s is %s, but it is %s", settingsPage, name, row[2], want)
+			}
 		}
-		m := fieldRow.FindStringSubmatch(row)
-		if m == nil {
-			t.Fatalf("this row names neither a configuration nor a field: %s", row)
-		}
-		seen[group] = true
-		name, value := group+"."+m[1], fieldAt(t, configs[group], m[1])
-		if v, ok := exceptions[name]; ok {
-			value = v
-		}
-		if want := defaultText(value); strings.Trim(m[2], "`") != want {
-			t.Errorf("docs/reference/limits.md says that %s is %s, but it is %s", name, m[2], want)
+
+		for field := range config.Type().Fields() {
+			if field.IsExported() && !slices.Contains(listed, field.Name) {
+				t.Errorf("%s has no row for %s.%s", settingsPage, group, field.Name)
+			}
 		}
 	}
-	for group := range configs {
-		if !seen[group] {
-			t.Errorf("docs/reference/limits.md has no defaults of %s", group)
-		}
-	}
+}
+
+func isPlainValue(v reflect.Value) bool {
+	return !slices.Contains([]reflect.Kind{reflect.Func, reflect.Interface, reflect.Pointer, reflect.Slice}, v.Kind())
 }
 
 // realDefaults makes each part, and returns the configuration that it keeps. exceptions has
@@ -89,6 +110,8 @@ func realDefaults(t *testing.T) (configs, exceptions map[string]reflect.Value) {
 		"yekbar.Config":      fieldAt(t, made(consumer, err), "config"),
 		"worker.Config":      fieldAt(t, made(worker.New(b.Source("orders"), consumer, worker.Config{})), "config"),
 		"sqlstore.Config":    fieldAt(t, reflect.ValueOf(sqlStore), "cfg"),
+		"pgxstore.Config":    reflect.ValueOf(pgxstore.Config{}),
+		"outbox.Config":      fieldAt(t, made(outbox.New(store, outbox.Config{})), "config"),
 		"outbox.RelayConfig": fieldAt(t, made(outbox.NewRelay(store, b.Publisher(), outbox.RelayConfig{})), "config"),
 		"effect.Config":      fieldAt(t, made(effect.New("charge", store, call, nil, effect.Config{})), "config"),
 		"httpkey.Config":     fieldAt(t, keyed, "config"),

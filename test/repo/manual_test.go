@@ -1,0 +1,55 @@
+package repo
+
+import (
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// releasedPaths are named by errors, responses, SQL functions and the systemd unit of released versions.
+var releasedPaths = []string{"docs/http-idempotency.md", "docs/moving.md#change-a-consumers-ids", "docs/outbox.md"}
+
+func TestReleasedPathsStillLeadSomewhere(t *testing.T) {
+	t.Chdir(top)
+	for _, released := range releasedPaths {
+		file, anchor, hasAnchor := strings.Cut(released, "#")
+		page, err := os.ReadFile(file)
+		if err != nil || hasAnchor && !anchorsOf(string(page))[anchor] {
+			t.Errorf("released programs send their users to %s, which doesn't exist", released)
+		}
+	}
+}
+
+func TestTheContentsListEachPage(t *testing.T) {
+	t.Chdir(top + "/docs")
+	contents := readFile(t, "README.md")
+	for page := range sources(t, ".md") {
+		if path.Dir(page) != "." && !strings.Contains(contents, "("+page+")") {
+			t.Errorf("docs/README.md doesn't list %s", page)
+		}
+	}
+}
+
+// The package test/harness/manual then makes sure that the test runs every command of the page.
+func TestATestFollowsEachTranscript(t *testing.T) {
+	t.Chdir(top)
+	pageName := regexp.MustCompile(`"(docs/[\w/-]+\.md)"`)
+	var followed []string
+	for file, source := range sources(t, ".go") {
+		if !strings.HasSuffix(file, "_test.go") || !strings.Contains(source, `/test/harness/manual"`) {
+			continue
+		}
+		for _, match := range pageName.FindAllStringSubmatch(source, -1) {
+			followed = append(followed, match[1])
+		}
+	}
+
+	for page, text := range sources(t, ".md") {
+		if strings.Contains(text, "```console") && !slices.Contains(followed, page) {
+			t.Errorf("no test follows the transcript of %s: see test/harness/manual", page)
+		}
+	}
+}
