@@ -45,6 +45,9 @@ func TestCrashes(t *testing.T) {
 			if len(held) != 1 || held[0].MessageID != "m-2" || held[0].Reason != yekbar.ReasonCrash {
 				return fmt.Errorf("the database holds %v", held)
 			}
+			if why := fmt.Sprint(held[0].Errors); !strings.Contains(why, "3 processes ended") {
+				return fmt.Errorf("the errors are %s, want them to count the 3 runs alone", why)
+			}
 			return l.appliedOnce("m-1", "m-3", "m-4", "m-5", "m-6")
 		}},
 		{"rolling restarts during a long handler are no crashes", func(t *testing.T, twin bool) error {
