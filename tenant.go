@@ -47,11 +47,11 @@ type tenantWatch struct {
 
 var (
 	tenantNeverFound = Warning{
-		Text: "Config.Tenant finds no tenant in any message so far, so one tenant can hold up all others",
+		Text: "Config.Tenant finds no tenant in any message so far, so one tenant can delay all others",
 		Mend: "correct its path. If the messages have no tenant, remove Config.Tenant",
 	}
 	tenantPanics = Warning{
-		Text: "Config.Tenant panics for some messages, so these have no tenant, and can hold up all others",
+		Text: "Config.Tenant panics for some messages, so these have no tenant, and can delay all others",
 		Mend: `correct the function. For a message without a tenant, let it return ""`,
 	}
 )

@@ -86,7 +86,7 @@ type Publisher interface {
 var (
 	ErrClosed     = errors.New("yekbar/broker: closed")
 	ErrLost       = errors.New("yekbar/broker: the delivery was lost, and the broker can deliver the message again")
-	ErrSettled    = errors.New("yekbar/broker: the delivery is already settled")
+	ErrSettled    = errors.New("yekbar/broker: the delivery was already acknowledged or given back")
 	ErrOutage     = errors.New("yekbar/broker: broker unreachable")
 	ErrUnroutable = errors.New("yekbar/broker: message not routed")
 	ErrTooLarge   = errors.New("yekbar/broker: message too large")

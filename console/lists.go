@@ -101,7 +101,7 @@ var actions = map[string]string{
 	audit.Outdated:        tr("Skipped as outdated"),
 	audit.ResetVersion:    tr("Version reset"),
 	audit.Reset:           tr("Tables emptied by a test"),
-	audit.Done:            tr("Call settled as made"),
+	audit.Done:            tr("Call resolved as made"),
 	audit.Again:           tr("Call repeated"),
 	audit.Restored:        tr("Calls assumed after a restore"),
 	audit.Show:            tr("Values shown"),

@@ -38,8 +38,8 @@ type instrument struct{ name, unit, description string }
 
 var (
 	processDuration = instrument{"messaging.process.duration", "s", "Time of a transaction, from the claim to COMMIT."}
-	clientDuration  = instrument{"messaging.client.operation.duration", "s", "Time to send messages, to settle a delivery, or for the call of an effect."}
-	consumed        = instrument{"messaging.client.consumed.messages", "{message}", "Deliveries that a worker has settled."}
+	clientDuration  = instrument{"messaging.client.operation.duration", "s", "Time to send messages, to acknowledge or give back a delivery, or for the call of an effect."}
+	consumed        = instrument{"messaging.client.consumed.messages", "{message}", "Deliveries that a worker has acknowledged or given back."}
 	sent            = instrument{"messaging.client.sent.messages", "{message}", "Messages that a relay has tried to send."}
 
 	workerMessages = instrument{"yekbar.worker.messages", "{message}", "Results of this worker, by outcome."}

@@ -57,7 +57,7 @@ func (s *signatures) checkTime(now time.Time, tolerance time.Duration) error {
 		return nil
 	}
 	if off := now.Sub(s.signedAt); off > tolerance || off < -tolerance {
-		return fmt.Errorf("the request was signed %v ago, and the limit is %v in either direction: it is a replay, or one of the clocks is wrong", off.Round(time.Second), tolerance)
+		return fmt.Errorf("the request was signed %v ago, and the limit is %v in either direction: it is a copy of an old request, or one of the clocks is wrong", off.Round(time.Second), tolerance)
 	}
 	return nil
 }

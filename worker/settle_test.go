@@ -71,7 +71,7 @@ func TestUnsettledDeliveriesAreReported(t *testing.T) {
 		b.DropAcks(1 << 30)
 		_, stop := startWorker(t, b.Source(topic), p, worker.Config{})
 		<-began
-		if err := stop(); !errors.Is(err, broker.ErrOutage) || !strings.Contains(err.Error(), "1 deliveries could not be settled") {
+		if err := stop(); !errors.Is(err, broker.ErrOutage) || !strings.Contains(err.Error(), "1 deliveries could not be acknowledged or given back") {
 			t.Errorf("Run returned %v, want an error about one delivery", err)
 		}
 	})

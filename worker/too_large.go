@@ -61,7 +61,7 @@ func (w *Worker) tooLargeToHold(ctx context.Context, j *job, h *yekbar.HeldMessa
 func (w *Worker) tooLargeToSetAside(j *job, err error) jobResult {
 	result := w.leaveWithBroker(j, 0)
 	w.tooLarge.report(j, err)
-	w.log.Error("the message is too large to be set aside; it stays with the broker, and later messages of its key wait: raise the limit, correct the handler, or remove the message from the broker",
+	w.log.Error("the message is too large to be set aside; it stays with the broker, and later messages of its ordering key wait: raise the limit, correct the handler, or remove the message from the broker",
 		"message", j.name(), "place", j.delivery.Coordinates(), "again_in", result.delay, "error", err)
 	return result
 }

@@ -64,7 +64,7 @@ func TestAReplayThatHidesItsAge(t *testing.T) {
 			publish(t, b, &yekbar.Message{ID: "m", Time: time.Now().Add(-c.age)})
 			runFor(time.Second)
 			warnings := fmt.Sprint(w.Warnings())
-			if err := stop(); err != nil || w.Stats().Applied != 1 || strings.Contains(warnings, "replayed") != c.warns {
+			if err := stop(); err != nil || w.Stats().Applied != 1 || strings.Contains(warnings, "copy of an old message") != c.warns {
 				t.Errorf("%s: %d applied, with the warnings %s and the error %v", name, w.Stats().Applied, warnings, err)
 			}
 		})

@@ -12,7 +12,7 @@ import (
 
 // This file finds a handler that builds the IDs of its outputs from m.ID.
 
-const borrowsID = "The handler builds that ID from m.ID. But m.ID lacks the source, and stays empty if Config.ID reads the ID from the payload. " +
+const borrowsID = "The handler builds that ID from m.ID. But m.ID lacks the CloudEvents source, and stays empty if Config.ID reads the ID from the payload. " +
 	"So several messages get one effect. Leave the ID empty, and Yekbar derives it."
 
 // sharesOutputID reports whether the consumer has seen two samples that give their outputs one ID.

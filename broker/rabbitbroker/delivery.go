@@ -75,7 +75,7 @@ func (d *delivery) settle(ctx context.Context, send func() error) error {
 	d.channel.source.endIdleConsumer(ctx, d.channel)
 	if err := send(); err != nil {
 		// This fails only if the channel is gone.
-		return fmt.Errorf("%w: settling a delivery of the queue %q: %w", broker.ErrLost, d.channel.source.config.Queue, err)
+		return fmt.Errorf("%w: acknowledging or giving back a delivery of the queue %q: %w", broker.ErrLost, d.channel.source.config.Queue, err)
 	}
 	d.mu.Lock()
 	d.settled = true

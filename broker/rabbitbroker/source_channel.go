@@ -78,7 +78,7 @@ func (ch *sourceChannel) watch(closed chan *amqp.Error, cancelled chan string) {
 			// that is.
 			if err.Server && err.Code == amqp.PreconditionFailed && !adapter.StoodStill() {
 				config := &ch.source.config
-				config.Logger.Warn("the server closed the channel: it delivers all unsettled messages again",
+				config.Logger.Warn("the server closed the channel: it delivers all unacknowledged messages again",
 					"queue", config.Queue, "ack_timeout", config.AckTimeout, "server", err.Reason,
 					"change", "after a timeout: set ack_timeout (SourceConfig.AckTimeout) to the server's value, or change the queue's consumer-timeout with a policy (rabbitmqctl set_policy)")
 			}

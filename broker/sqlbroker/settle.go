@@ -41,7 +41,7 @@ func (s *Source) settle(op operation, ds []*delivery) (lost map[int]error, err e
 		return err
 	})
 	if err != nil {
-		return nil, problem(err, "settling %d deliveries of the queue %q", len(ds), s.config.Queue)
+		return nil, problem(err, "acknowledging or giving back %d deliveries of the queue %q", len(ds), s.config.Queue)
 	}
 	if (op.kind == nack && op.delay == 0) || (op.kind == ack && s.config.ByKey) {
 		s.broker.Nudge(s.config.Queue)

@@ -27,7 +27,7 @@ func (claimsShowCommand) Help() string {
     parked   the database retries it
     dead     it needs a person's decision
 
-If messages of several sources have this ID, all their claims are printed.
+If messages of several CloudEvents sources have this ID, all their claims are printed.
 
 JSON: consumer, message_id, state, claimed_at, fingerprint (hex), result{text or base64} or null; others[] with the same fields, if there are more claims.
 

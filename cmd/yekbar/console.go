@@ -36,7 +36,7 @@ type consoleCommand struct {
 	Host         []string      `placeholder:"NAME" help:"The host names that a proxy on this machine passes on. Default: only localhost and loopback addresses."`
 	Name         string        `placeholder:"TEXT" help:"The name of your service, for the head of each page."`
 	Environment  string        `placeholder:"TEXT" help:"Stands beside the name, such as production."`
-	ShowFields   []string      `placeholder:"KEY" help:"Show everybody the values of these keys of JSON payloads. Default: hide all values."`
+	ShowFields   []string      `placeholder:"KEY" help:"Show everybody the values of these fields of JSON payloads. Default: hide all values."`
 	TraceURL     string        `name:"trace-url" placeholder:"URL" help:"Link each message to your tracing system. {trace} stands for the trace's ID, {id} for the message's."`
 	ReadTimeout  time.Duration `default:"2s" placeholder:"TIME" help:"How long a part of a page may read from the database. Default: ${default}."`
 	checkedBrokerFlags
@@ -44,7 +44,7 @@ type consoleCommand struct {
 
 // Help returns what --help prints below the summary.
 func (consoleCommand) Help() string {
-	return `Shows failures, their causes, rates and lag in a browser. There you can replay dead messages, settle unclear calls, and follow one message from its request to its effects. It runs until Ctrl-C or SIGTERM, also while the database is down. To try it on a made-up shop, run yekbar demo --console.
+	return `Shows failures, their causes, rates and lag in a browser. There you can replay dead messages, resolve unknown effects, and follow one message from its request to its effects. It runs until Ctrl-C or SIGTERM, also while the database is down. To try it on a made-up shop, run yekbar demo --console.
 
 By default it listens on 127.0.0.1, and prints a link that signs one browser in, with all rights. The link works once. Press Enter for a new one. From another machine, use an ssh tunnel; its local port may be another one.
 

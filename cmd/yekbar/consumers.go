@@ -30,7 +30,7 @@ func (consumersConfirmCommand) Help() string {
 
 Confirm only if both subscriptions have the same messages, for example after a stream was renamed or moved.
 
-A worker also refuses a switch between no scope and ScopeTopic, and a scope or source that imported claims lack. A copy of an earlier message would take effect again. Use --identity only if no such copy can come, or if the handler claims the old key too. It allows one switch, within a week.
+A worker also refuses a switch between no scope and ScopeTopic, and a scope or CloudEvents source that imported claims lack. A copy of an earlier message would take effect again. Use --identity only if no such copy can come, or if the handler also claims the old claim key. It allows one switch, within a week.
 
 A claim from SQL is refused if it has a scope and the Go workers have none, or the reverse. Without Go workers it is compared with the first claim, and --identity ends that check.
 

@@ -27,7 +27,7 @@ func (deadProgressCommand) Help() string {
     retrying    it failed, and is parked for another attempt
     died again  it is dead again, or was until a later replay
     stopped     yekbar dead stop took it back
-    other       a person discarded, forgot or settled it
+    other       a person discarded, forgot or resolved it
 
 The outcome of a later replay doesn't count for this batch.
 
@@ -83,7 +83,7 @@ type deadStopCommand struct {
 func (deadStopCommand) Help() string {
 	return `The messages of the batch that no worker has taken become dead again, with their old errors, attempts and time. A later yekbar dead replay chooses them as before.
 
-Messages that a worker has taken go on, and so do effects whose call has begun. To hold those back too, use yekbar pause.
+Messages that a worker has taken go on, and so do effects whose call has begun. To make those wait too, use yekbar pause.
 
 ` + eachFields + `
 

@@ -11,8 +11,8 @@ import (
 
 type effectsCommands struct {
 	List     effectsListCommand     `cmd:"" help:"List effects that need a person, the most urgent first."`
-	Show     effectsShowCommand     `cmd:"" help:"Show an effect with its calls, key, errors and payload."`
-	Resolve  effectsResolveCommand  `cmd:"" help:"Settle effects: the call was made, make it again, or give it up."`
+	Show     effectsShowCommand     `cmd:"" help:"Show an effect with its calls, idempotency key, errors and payload."`
+	Resolve  effectsResolveCommand  `cmd:"" help:"Resolve effects: the call was made, make it again, or give it up."`
 	Restored effectsRestoredCommand `cmd:"" help:"After a database restore: don't make calls a second time."`
 }
 
@@ -36,7 +36,7 @@ type effectsListCommand struct {
 func (effectsListCommand) Help() string {
 	return effectsAbout + `
 
-By default, the list has the effects that are unknown or failed, and those for which a call began over five minutes ago and is not settled yet. It counts the others.
+By default, the list has the effects that are unknown or failed, and the unfinished ones for which a call began over five minutes ago. It counts the others.
 
 ` + terminal.EffectStatesHelp() + `
 
@@ -107,10 +107,10 @@ type effectsResolveCommand struct {
 	changeFlags
 	limitFlag
 	Done           bool     `help:"The call was made: only make the change that follows."`
-	Again          bool     `help:"Make the call again, with the same key."`
+	Again          bool     `help:"Make the call again, with the same idempotency key."`
 	Drop           bool     `help:"Give it up: make neither the call nor the change that follows."`
 	Answer         string   `placeholder:"FILE" help:"With --done: what the destination answered to this one effect; - reads standard input. Default: the stored answer, or an empty one."`
-	NewKey         bool     `help:"With --again: use a new key."`
+	NewKey         bool     `help:"With --again: use a new idempotency key."`
 	EvenIfAnswered bool     `help:"With --again: also if an answer is stored, so that the call was certainly made."`
 	All            bool     `help:"All unknown effects of this name, instead of IDs. --error and --cause narrow them down."`
 	Error          string   `placeholder:"TEXT" help:"With --all: only effects whose last error contains this text. … or ... matches anything."`
@@ -211,7 +211,7 @@ func (effectsRestoredCommand) Help() string {
     3. Run yekbar effects restored NAME.
     4. yekbar resume NAME.
 
-The command treats every effect that is still to be made as one whose call may have been made. A worker then does what it always does with an unclear call: it repeats the call with the same key while Config.Repeat allows that, or asks the destination (Config.Ask), or leaves the effect to a person as unknown.
+The command treats every effect that is still to be made as one whose call may have been made. A worker then does what it always does with such a call: it repeats the call with the same idempotency key while Config.Repeat allows that, or asks the destination (Config.Ask), or leaves the effect to a person as unknown.
 
 An effect that was planned again can take effect twice: if it has another key now, or if the destination forgets the key. Config.Repeat counts from the new plan. yekbar recover prevents both.
 

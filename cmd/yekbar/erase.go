@@ -28,7 +28,7 @@ An ID that fits different messages is refused. Then write 'SOURCE ID', 'SCOPE|ID
 
 The claim stays, so a late copy is still a duplicate. yekbar claims forget refuses to delete it. A repeat whose result was erased gets an error that says so, over HTTP the status 410. A worker acknowledges such a repeat, and sends no reply.
 
-Message IDs stay too, with their source and scope, and so does each --by and --reason: keep personal data out of them. Hashes of payloads and keys stay, and the name of a slow tenant does for 48 hours. An entity's name and version stay until yekbar versions reset moves them to the audit log, where they are erased with their message. The broker's copies, logs, backups, and the database's free pages and own log are out of reach. Erase again after you restore a backup.
+Message IDs stay too, with their CloudEvents source and scope, and so does each --by and --reason: keep personal data out of them. Hashes of payloads and keys stay, and the name of a slow tenant does for 48 hours. An entity's name and version stay until yekbar versions reset moves them to the audit log, where they are erased with their message. The broker's copies, logs, backups, and the database's free pages and own log are out of reach. Erase again after you restore a backup.
 
 Applied messages keep no ordering key. So --key can't find their results, or the errors that a replay left in the audit log. It reports what it could not search. Messages and effects that a handler has added have IDs of their own: see yekbar find.
 
@@ -68,7 +68,7 @@ func (expireCommand) Help() string {
 
 The audit log still says who did what, but a discarded message without its copy can't be restored, although the console still offers that. An expired dead message is never applied. Its claim stays, so a late copy is still a duplicate.
 
-Dead messages never expire if they may have taken effect, hold their ordering key, or are in the outbox. yekbar dead restore sets a message's age back to zero.
+Dead messages never expire if they may have taken effect, block their ordering key, or are in the outbox. yekbar dead restore sets a message's age back to zero.
 
 In times, m means minutes; a month is 30d.
 

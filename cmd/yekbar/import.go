@@ -22,7 +22,7 @@ type importCommand struct {
 	IDColumn       string   `required:"" name:"id-column" placeholder:"NAME" help:"The column with the message's ID."`
 	IDCase         string   `name:"id-case" placeholder:"CASE" help:"lower: the messages have the IDs in lower case; keep: as they are here. Default: keep, but a file with UUIDs in capitals needs the flag."`
 	AsIs           bool     `help:"Take IDs and the consumer's name as they are written, also if they look changed by a spreadsheet."`
-	SourceColumn   string   `placeholder:"NAME" help:"The column with the message's source, such as CloudEvents' source. Default: messages have no source."`
+	SourceColumn   string   `placeholder:"NAME" help:"The column with the message's CloudEvents source, or the source that Config.ID returns. Default: messages have none."`
 	TimeColumn     string   `placeholder:"NAME" help:"The column with the time of processing; a time without a zone is UTC. Rows without a time are refused. Default: the claims get the time of the import, and are kept for a whole retention."`
 	TimeUnit       string   `placeholder:"UNIT" help:"If the times are numbers: s, ms or us since 1970."`
 	DateOrder      string   `placeholder:"ORDER" help:"dmy, mdy or ymd, if no row shows whether 03/04/2026 is in March or in April."`
@@ -56,7 +56,7 @@ CSV may have commas, semicolons, tabs or bars, or be a table that psql or mysql 
 
 A file may have any number of rows. The limits are 64 MiB for a row, 1000 columns, and 64 KiB for a value that the flags ask for.
 
-A row becomes the claim that Yekbar would make for the message: its ID, or 'SOURCE ID' if it has a source. It has no scope. A worker refuses to go on if its first message has a scope, or differs from the rows in having a source.
+A row becomes the claim that Yekbar would make for the message: its ID, or 'SOURCE ID' if it has a CloudEvents source. It has no scope. A worker refuses to go on if its first message has a scope, or differs from the rows in having a source.
 
 A message that gets a claim is never applied. So only rows whose message was processed may become claims. The command refuses and counts rows
 

@@ -17,7 +17,7 @@ type outboxCommands struct {
 }
 
 const (
-	outboxListFields = `JSON: messages[]: position, id, source, type, topic, ordering_key, state (waiting, sent, dead), held (it waits for an earlier message of its key), attempts, errors[], error_stamps[] (at and release of each error, if known), added_at, due_at, sent_at, payload_bytes; next_after if there are more messages.`
+	outboxListFields = `JSON: messages[]: position, id, source, type, topic, ordering_key, state (waiting, sent, dead), held (it waits for an earlier message of its ordering key), attempts, errors[], error_stamps[] (at and release of each error, if known), added_at, due_at, sent_at, payload_bytes; next_after if there are more messages.`
 	outboxShowFields = `JSON: the fields of the list, and subject, time, headers[]{name, value}, payload. Values are {text} if they are UTF-8, else {base64}.`
 	outboxEachFields = `JSON: action, by, reason, done[], not_done[]{position, error}; with --dry-run also dry_run and chosen[].`
 )
@@ -197,13 +197,13 @@ type outboxStatsCommand struct {
 func (outboxStatsCommand) Help() string {
 	return `The lines are:
 
-    waiting    messages to send, including those that wait for their key
-    oldest     how long the oldest of them has been waiting
-    held keys  ordering keys that wait for an earlier message
-    scheduled  messages to send later, including failed ones that wait for
-               their next attempt
-    dead       messages that need a person's decision
-    relays     relays that run
+    waiting       messages to send, also those of a blocked ordering key
+    oldest        how long the oldest of them has been waiting
+    blocked keys  ordering keys that wait for an earlier message
+    scheduled     messages to send later, including failed ones that wait for
+                  their next attempt
+    dead          messages that need a person's decision
+    relays        relays that run
 
 JSON: waiting, scheduled, dead, held_keys, oldest_seconds, relays.
 

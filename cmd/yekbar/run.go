@@ -59,7 +59,7 @@ type commands struct {
 	Resume     resumeCommand     `cmd:"" help:"Resume a paused consumer, or everything."`
 	Dead       deadCommands      `cmd:"" help:"Inspect, replay or discard dead messages."`
 	Parked     parkedCommands    `cmd:"" help:"Inspect parked messages, or retry them now."`
-	Effects    effectsCommands   `cmd:"" help:"Inspect calls to other systems, and settle the unclear ones."`
+	Effects    effectsCommands   `cmd:"" help:"Inspect calls to other systems, and resolve the unknown ones."`
 	Relay      relayCommand      `cmd:"" help:"Publish the messages of the outbox."`
 	Outbox     outboxCommands    `cmd:"" help:"Inspect, retry or discard messages of the outbox."`
 	Versions   versionsCommands  `cmd:"" help:"Inspect or reset the versions that keep older messages out."`

@@ -35,7 +35,7 @@ With a consumer's name, its workers are listed. A stopped worker has ended clean
 
 Without --exact, counts stop at 100000, and a + says that there are more. Reasons and OLDEST then come from the first 10000 parked and dead messages; a + marks them too.
 
-PAUSED ITSELF means that every message fails. The consumer then tries one message at a time and makes none dead, until one succeeds. NO PROGRESS means that messages wait, attempts fail, and none has succeeded for five minutes; for an effect, two. Both come with the last error of a parked message.
+PAUSED ITSELF means that every message fails. The consumer then tries one message at a time and counts no attempts, until one succeeds. NO PROGRESS means that messages wait, attempts fail, and none has succeeded for five minutes; for an effect, two. Both come with the last error of a parked message.
 
 "scaled to zero" means that the last worker had Config.ScalesToZero, and that no parked message is overdue.
 

@@ -41,7 +41,7 @@ func (verifyCommand) Help() string {
     kill-before-commit  SIGKILL before each COMMIT
     kill-after-commit   SIGKILL after each COMMIT
     lost-reply          the reply to each COMMIT is lost
-    two-workers         a second worker has the message while a COMMIT is held
+    two-workers         a second worker has the message while a COMMIT is delayed
     transient-error     a change fails once, as after a conflict
     unique-violation    a change violates another unique key once
 

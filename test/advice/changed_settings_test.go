@@ -77,7 +77,7 @@ func TestAdviceOfChangedSettings(t *testing.T) {
 
 	follow(t, append(rows, row{
 		name: "an ID is edited after a kill",
-		says: "the worker may be looking under other keys",
+		says: "the worker may be looking under other claim keys",
 		in:   refusal,
 		cause: func(s *site) {
 			deploying(idWithPrefix("a"))(s)

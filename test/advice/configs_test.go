@@ -40,7 +40,7 @@ func TestAdviceAboutConfigs(t *testing.T) {
 		{"raise Prefetch", worker.Config{Prefetch: 4}, worker.Config{Prefetch: 16}},
 		{"lower Concurrency", worker.Config{Prefetch: 4}, worker.Config{Prefetch: 4, Concurrency: 4}},
 		{"lower Batch", worker.Config{Prefetch: 20, Batch: 50}, worker.Config{Prefetch: 20, Batch: 20}},
-		{"only ByKey has keys to hold", worker.Config{DeadKeys: worker.HoldKey}, worker.Config{DeadKeys: worker.HoldKey, Order: worker.ByKey}},
+		{"only ByKey has ordering keys to block", worker.Config{DeadKeys: worker.HoldKey}, worker.Config{DeadKeys: worker.HoldKey, Order: worker.ByKey}},
 		{"write down the reason", worker.Config{AllowShortRetention: " "}, worker.Config{AllowShortRetention: "nobody replays"}},
 
 		{"from one a day", effectConfig{Rate: 1e-9}, effectConfig{Rate: 1.0 / (24 * 60 * 60)}},

@@ -49,7 +49,7 @@ func TestAdviceAboutImports(t *testing.T) {
 		},
 		{
 			name:  "only the messages have a source",
-			says:  "the imported claims have no source, but the first message has one",
+			says:  "the imported claims have no CloudEvents source, but the first message has one",
 			in:    refusal | checks,
 			cause: steps(sendSource, runLegacy, importAs(""), deploying(release{})),
 			ways:  ways{"import again": steps(importAs("shop"), restart), "Config.ID": identifyAs("")},

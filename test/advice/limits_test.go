@@ -129,7 +129,7 @@ func TestAdviceAboutRetention(t *testing.T) {
 				s.order(1)
 				s.pass(moment)
 			},
-			ways: ways{"stop the replay": steps(func(s *site) { s.shape = nil }, raise), "give a reason": allow},
+			ways: ways{"stop resending old messages": steps(func(s *site) { s.shape = nil }, raise), "give a reason": allow},
 		},
 		{
 			name: "two processes disagree",

@@ -26,7 +26,7 @@ func TestAdviceAboutOrder(t *testing.T) {
 	follow(t, []row{
 		{
 			name:  "ByKey over a shared queue",
-			says:  "Order is ByKey, but the broker may give messages of one key to several processes",
+			says:  "Order is ByKey, but the broker may give messages of one ordering key to several processes",
 			in:    refusal,
 			cause: withKeys(deploying(release{worker: worker.Config{Order: worker.ByKey}})),
 			ways:  ways{"SingleProcess": singleProcess, "key affinity": affinity, "Unordered": unordered},

@@ -144,5 +144,5 @@ func (w *world) secondConsumer() *mistake {
 func (w *world) editedID() *mistake {
 	r := w.releases[0]
 	r.ownID, r.otherKeys = true, true
-	return &mistake{"an edited ID", r, consumerRole, "other keys", func() bool { return false }}
+	return &mistake{"an edited ID", r, consumerRole, "other claim keys", func() bool { return false }}
 }

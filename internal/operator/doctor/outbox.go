@@ -45,7 +45,7 @@ func (e *examination) outbox() {
 		e.add("outbox", Warning, startRelay, "no relay runs, and %s", backlog)
 	case oldest > oldMessage:
 		e.add("outbox", Warning, "read the relays' logs and yekbar outbox list: a destination may be down, or an ordering key may wait for an earlier message",
-			"%s, the oldest for %v; ordering keys held: %s, relays: %d", backlog, age, words.Count(s.HeldKeys, s.MoreHeldKeys), s.Relays)
+			"%s, the oldest for %v; ordering keys blocked: %s, relays: %d", backlog, age, words.Count(s.HeldKeys, s.MoreHeldKeys), s.Relays)
 	default:
 		e.ok("outbox", "%s; scheduled for later: %s, relays: %d", backlog, words.Count(s.Scheduled, s.MoreScheduled), s.Relays)
 	}

@@ -160,7 +160,7 @@ func (e *examination) restored(b *Broker) {
 	case c.Missing == "":
 		e.ok("restore", "the acknowledged messages have claims; %s", later)
 	case c.OwnKeys:
-		e.add("restore", Warning, askWorker, "consumer %q has no claim of the acknowledged message %q. Maybe the database was restored, or Config.ID or Config.Scope gave it another key", b.Consumer, c.Missing)
+		e.add("restore", Warning, askWorker, "consumer %q has no claim of the acknowledged message %q. Maybe the database was restored, or Config.ID or Config.Scope gave it another claim key", b.Consumer, c.Missing)
 	case c.OthersHaveClaims:
 		e.add("restore", Problem, "stop all workers, then run yekbar recover --broker URL --reason TEXT. If a person has skipped messages instead, let a worker refuse to start, and run: "+settings.NothingRestored,
 			"the database was restored to an earlier moment, or messages were skipped, and workers refuse to start: the broker counts message %q as acknowledged, but consumer %q has no claim of it, only of other messages", c.Missing, b.Consumer)

@@ -32,7 +32,7 @@ func hashAdvice(id string) string {
 	if !lookup.MayBeHashed(id) {
 		return ""
 	}
-	return ". A long ID is stored as a hash, together with its source and scope: if it has them, write 'SOURCE ID' or 'SCOPE|SOURCE ID'"
+	return ". A long ID is stored as a hash, together with its CloudEvents source and scope: if it has them, write 'SOURCE ID' or 'SCOPE|SOURCE ID'"
 }
 
 // queryFor matches the messages that a person may mean by a text; see lookup.Meanings.

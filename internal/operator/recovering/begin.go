@@ -220,9 +220,9 @@ func (x *recoverer) adviseStart(r *Result) {
 			r.toDo("%s is not rewound, because %s. Have its producers resend, with the same IDs, everything that was not yet applied at the backup.", words.ShellQuote(c.Name), c.whyNotRewound)
 		}
 	}
-	r.toDo("Have HTTP clients repeat their requests since the backup, with the same keys. Have producers resend the messages that a broker has deleted since.")
+	r.toDo("Have HTTP clients repeat their requests since the backup, with the same HTTP keys. Have producers resend the messages that a broker has deleted since.")
 	r.toDo("Only then run this command again with --finish. It protects the calls that are planned by then.")
 	if x.keysMayDiffer() {
-		r.toDo("Settle each of these calls yourself. If all effects keep their keys, finish with --same-keys-since instead, and workers do it; see --help.")
+		r.toDo("Resolve each of these calls yourself. If all effects keep their idempotency keys, finish with --same-keys-since instead, and workers do it; see --help.")
 	}
 }

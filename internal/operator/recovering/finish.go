@@ -144,7 +144,7 @@ func (x *recoverer) finish(ctx context.Context, r *Result, by yekbar.Actor) erro
 	}
 
 	if len(x.options.KeepPaused) > 0 {
-		r.toDo("Settle the unknown calls: yekbar effects list. Search each destination by customer, not by key or order number.")
+		r.toDo("Resolve the unknown calls: yekbar effects list. Search each destination by customer, not by idempotency key or order number.")
 		r.toDo("Then run this command again without --keep-paused.")
 		return nil
 	}
@@ -185,7 +185,7 @@ func (x *recoverer) awaitBacklog(ctx context.Context, r *Result) (err error) {
 
 func (x *recoverer) adviseEnd(r *Result) {
 	if x.hasEffects() {
-		r.toDo("Settle the unknown calls as they appear: yekbar effects list. Search each destination by customer, not by key or order number: both may have changed. Orders taken during the recovery are among them.")
+		r.toDo("Resolve the unknown calls as they appear: yekbar effects list. Search each destination by customer, not by idempotency key or order number: both may have changed. Orders taken during the recovery are among them.")
 	}
 	r.toDo("Compare with the other systems: a lost transaction that nobody has repeated may have left messages and charges there.")
 	r.toDo("Erase personal data again, then run yekbar doctor and yekbar dead causes.")

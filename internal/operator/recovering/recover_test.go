@@ -125,7 +125,7 @@ func TestRecoverProtectsEffectsOfEffects(t *testing.T) {
 		s.recoverAll()
 		s.wantPaused("receipt")
 		s.options.KeepPaused = nil
-		s.fails(s.finish, operate.ErrPartly, "charge has calls that are not settled")
+		s.fails(s.finish, operate.ErrPartly, "charge has calls that are not finished")
 		s.settle()
 		s.ok(s.finish())
 		s.wantExact(2)

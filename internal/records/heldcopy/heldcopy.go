@@ -97,7 +97,7 @@ func size(b []byte) *int {
 	return &n
 }
 
-var errNoCopy = errors.New("yekbar: the entry of the audit log holds no message")
+var errNoCopy = errors.New("yekbar: the entry of the audit log contains no message")
 
 // DecodeHead returns the head of a message, with only its last error. It needs only the
 // first line of the copy.

@@ -26,8 +26,8 @@ func SameKeysSince(mark string) (since time.Time, same bool) {
 	return since, err == nil
 }
 
-// ErrUnknown is the error of a marked effect that a person must settle.
-var ErrUnknown = errors.New("the call may have been made before the database was restored, also with another key. Search the destination by customer and not by key, then settle it with yekbar effects resolve")
+// ErrUnknown is the error of a marked effect that a person must resolve.
+var ErrUnknown = errors.New("the call may have been made before the database was restored, also with another idempotency key. Search the destination by customer and not by key, then resolve it with yekbar effects resolve")
 
 // A CallStore records calls that the database has forgotten.
 type CallStore interface {

@@ -16,7 +16,7 @@ type Warner interface {
 }
 
 // LeaveEmpty is the cure of both warnings.
-const LeaveEmpty = "don't build that ID from m.ID, which lacks the source and the scope, and can be empty with Config.ID. " +
+const LeaveEmpty = "don't build that ID from m.ID, which lacks the CloudEvents source and the scope, and can be empty with Config.ID. " +
 	"Leave the ID empty, so that Yekbar derives it"
 
 // The warnings for a borrowed ID that another message has used before.

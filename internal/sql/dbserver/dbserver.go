@@ -125,7 +125,7 @@ func identifyMySQL(ctx context.Context, q Querier) (Server, error) {
 
 	several, err := severalPrimaries(ctx, q)
 	if several {
-		s.Refusal = "MySQL Group Replication with several primaries is not supported: a lock doesn't reach the other primaries, so messages of one key can change their order"
+		s.Refusal = "MySQL Group Replication with several primaries is not supported: a lock doesn't reach the other primaries, so messages of one ordering key can change their order"
 		s.Mend = "run the group with one primary (group_replication_switch_to_single_primary_mode)"
 	}
 	return s, err

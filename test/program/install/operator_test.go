@@ -51,7 +51,7 @@ func (s *shop) followRestore(r recovery) {
 		{"Raise your own sequences", func() { s.execute(cmp.Or(s.raise, "SELECT 1")) }},
 		{"repeat those requests", func() { s.launch(); r.clients() }},
 		{"Finish the recovery", func() {}},
-		{"Settle the unknown calls", func() { s.settle(r.unknown); s.wantHealthy() }},
+		{"Resolve the unknown calls", func() { s.settle(r.unknown); s.wantHealthy() }},
 	}
 	_, section, _ := strings.Cut(readPage(s.t, "docs/runbooks/restore.md"), "## After a restore")
 	section, _, _ = strings.Cut(section, "\n## ")

@@ -121,9 +121,9 @@ func (p *Printer) effectAdvice(e *operate.EffectDetails) {
 		p.sentences("next", "repair what made the change fail. Then have a worker make the change, without a call:")
 		resolve("", "--done")
 	case operate.AdviceFindOut:
-		how := "for example by its key"
+		how := "for example by its idempotency key"
 		if e.Restored {
-			how = "by customer: its key and its order number may have changed"
+			how = "by customer: its idempotency key and its order number may have changed"
 		}
 		p.sentences("next", "ask the destination whether the call was made, "+how+". Then:")
 		resolve("it was made", "--done")

@@ -232,13 +232,13 @@ func TestEffectsAgain(t *testing.T) {
 	b := newEffects(t)
 	ctx := t.Context()
 	one := func(id string) operate.Choice { return operate.Choice{Consumer: "charge", IDs: []string{id}} }
-	b.want(b.run(b.PlanAgain(ctx, one("unknown"), operate.AgainOptions{})), "warning: unknown: if an earlier call was made, and the destination has forgotten the key key-of-unknown")
+	b.want(b.run(b.PlanAgain(ctx, one("unknown"), operate.AgainOptions{})), "warning: unknown: if an earlier call was made, and the destination has forgotten the idempotency key key-of-unknown")
 	if h, c := b.effect("unknown"), b.calls("unknown"); h.State != yekbar.StateParked || c.Unclear() != 0 || c.Key != "" {
 		t.Errorf("%+v, %+v", h, c)
 	}
 	b.begin("unknown")
 	b.giveUp("unknown", yekbar.ReasonUnknown)
-	b.want(b.run(b.PlanAgain(ctx, one("unknown"), operate.AgainOptions{NewKey: true})), "by its new key")
+	b.want(b.run(b.PlanAgain(ctx, one("unknown"), operate.AgainOptions{NewKey: true})), "by its new idempotency key")
 	if c := b.calls("unknown"); len(c.Key) != 36 {
 		t.Errorf("the new key is %q", c.Key)
 	}

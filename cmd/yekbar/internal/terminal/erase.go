@@ -38,7 +38,7 @@ func (p *Printer) erased(r operate.Erased, err error) error {
 	for _, rows := range [][2]string{
 		{schema.Results, "results of applied messages"},
 		{schema.Attempts, "errors of messages that the broker still has"},
-		{schema.AuditLog, "audit entries of replays and settled effects"},
+		{schema.AuditLog, "audit entries of replays and resolved effects"},
 	} {
 		n := fmt.Sprint(r.Keyless[rows[0]])
 		if r.Keyless[rows[0]] == erasure.MostKeyless {
@@ -46,7 +46,7 @@ func (p *Printer) erased(r operate.Erased, err error) error {
 		}
 		p.Say("    %s: %s", rows[1], n)
 	}
-	p.Say("    messages without a key, also those that could not be decoded")
+	p.Say("    messages without an ordering key, also those that could not be decoded")
 	p.Say("If some of them belong to this key, erase them by their IDs.")
 	return err
 }

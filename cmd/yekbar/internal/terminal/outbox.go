@@ -31,9 +31,9 @@ func outboxState(now time.Time, m operate.Outgoing) string {
 	case m.State != outbox.Waiting:
 		return string(m.State)
 	case m.Held && m.DueAt.IsZero():
-		return "waiting for a person's decision on an earlier message of its key"
+		return "waiting for a person's decision on an earlier message of its ordering key"
 	case m.Held:
-		return "waiting for an earlier message of its key, " + due(now, m.DueAt)
+		return "waiting for an earlier message of its ordering key, " + due(now, m.DueAt)
 	case m.DueAt.After(now):
 		return "waiting, " + due(now, m.DueAt)
 	}
@@ -69,7 +69,7 @@ func (p *Printer) outboxStats(s operate.OutboxStats) {
 	if s.Oldest > 0 {
 		f.add("oldest", words.Duration(time.Duration(s.Oldest)))
 	}
-	f.addf("held keys", "%d", s.HeldKeys)
+	f.addf("blocked keys", "%d", s.HeldKeys)
 	f.addf("scheduled", "%d", s.Scheduled)
 	f.addf("dead", "%d", s.Dead)
 	f.addf("relays", "%d", s.Relays)
@@ -83,8 +83,8 @@ func (p *Printer) outboxLine(s operate.OutboxStats) {
 	if oldest := time.Duration(s.Oldest); oldest >= time.Second {
 		waiting += " (the oldest for " + words.Duration(oldest) + ")"
 	}
-	p.Say("\noutbox: %s, %s scheduled, %s dead, %s %s held; %s", waiting, words.Count(s.Scheduled, s.MoreScheduled), words.Count(s.Dead, s.MoreDead),
-		words.Count(s.HeldKeys, s.MoreHeldKeys), words.Form(s.HeldKeys, "key", "keys"), words.Plural(s.Relays, "relay", "relays"))
+	p.Say("\noutbox: %s, %s scheduled, %s dead, %s %s blocked; %s", waiting, words.Count(s.Scheduled, s.MoreScheduled), words.Count(s.Dead, s.MoreDead),
+		words.Count(s.HeldKeys, s.MoreHeldKeys), words.Form(s.HeldKeys, "ordering key", "ordering keys"), words.Plural(s.Relays, "relay", "relays"))
 	p.outboxAdvice(s)
 }
 

@@ -72,7 +72,7 @@ func andKey(key string) string {
 	if key == "" {
 		return ""
 	}
-	return ", key " + words.Safe(key)
+	return ", ordering key " + words.Safe(key)
 }
 
 // afterPosition returns the end of the line that says that a page is empty.

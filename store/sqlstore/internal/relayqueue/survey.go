@@ -61,7 +61,7 @@ func (q Queue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, err er
 
 	err = q.db.Read(ctx, query.Into(&s.HeldKeys), "SELECT "+count(keys))
 	if err != nil {
-		return outbox.Stats{}, fmt.Errorf("sqlstore: outbox: count held keys: %w", err)
+		return outbox.Stats{}, fmt.Errorf("sqlstore: outbox: count blocked ordering keys: %w", err)
 	}
 	// Each order is that of the state's index.
 	waitingRows, heldRows := inState("waiting", "`waiting`")+" ORDER BY m.position", inState("held", "`waiting`")

@@ -62,7 +62,7 @@ func (q Queue) Wake(ctx context.Context, lanes []outbox.Lane) (woken outbox.Woke
 		})
 	}
 	if err == nil && keysDue {
-		err = q.own(ctx, "release held keys", func(t queueTx) error {
+		err = q.own(ctx, "release blocked ordering keys", func(t queueTx) error {
 			keys, err := t.lockDueKeys(lanes, dueKeys)
 			if err != nil {
 				return err
