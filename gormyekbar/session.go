@@ -11,7 +11,7 @@
 // of a Transaction that failed. A Transaction that fails can then also undo the changes of
 // another goroutine. sqlstore.DB logs a warning if a program has dbresolver without this package.
 //
-// docs/consume/databases.md in the repository has more. The tests with databases are in examples/orm.
+// docs/consume/orms.md in the repository has more. The tests with databases are in examples/orm.
 package gormyekbar
 
 import (

@@ -44,7 +44,7 @@ type lookalike struct {
 const noTransactionIDs = "it has no transaction IDs (pg_current_xact_id), with which Yekbar proves that a claim and its change are one transaction"
 
 // likePostgreSQL and likeMySQL refuse a server only for a reason that its makers state.
-// docs/consume/databases.md has the same servers. The tests only imitate their answers.
+// docs/reference/databases.md has the same servers. The tests only imitate their answers.
 var (
 	likePostgreSQL = []lookalike{
 		{name: "CockroachDB", version: regexp.MustCompile(`^CockroachDB`), refusal: noTransactionIDs},

@@ -11,7 +11,7 @@ import (
 )
 
 // takeStock keeps the old consumer's inbox, which needs a unique key on the ID. A custom
-// Config.ID doesn't change m.ID, so also call that function here. docs/develop/moving.md links to this code.
+// Config.ID doesn't change m.ID, so also call that function here. docs/reference/databases.md shows this code.
 func takeStock(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
 	if applied, err := oldConsumerHas(ctx, tx, m.ID); err != nil || applied {
 		return err

@@ -25,7 +25,7 @@ const (
 // A condaBuild has the name of a package, and two of its versions.
 type condaBuild struct{ name, oldest, newest string }
 
-// condaBuilds has the servers that come from conda-forge. docs/consume/databases.md and
+// condaBuilds has the servers that come from conda-forge. docs/reference/databases.md and
 // docs/brokers/README.md list these versions as tested.
 var condaBuilds = map[Kind]condaBuild{
 	KindPostgreSQL: {"postgresql", "13", "18"},

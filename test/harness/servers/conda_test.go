@@ -85,7 +85,7 @@ func TestTheManualNamesTheTestedVersions(t *testing.T) {
 		}
 		name := "docs/brokers/README.md"
 		if kind == KindPostgreSQL || kind == KindMySQL {
-			name = "docs/consume/databases.md"
+			name = "docs/reference/databases.md"
 		}
 		page, err := os.ReadFile("../../../" + name)
 		need(t, err)

@@ -1,0 +1,107 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/jmoiron/sqlx"
+	"github.com/uptrace/bun"
+	"github.com/uptrace/bun/dialect/pgdialect"
+	"gorm.io/driver/postgres"
+	"gorm.io/gorm"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/examples/orm/queries/pgqueries"
+	"github.com/yekbar-go/yekbar/gormyekbar"
+)
+
+// This file has the handlers of docs/consume/orms.md.
+
+// Sale is the payload: one unit of a product was sold.
+type Sale struct {
+	SKU string `json:"sku"`
+}
+
+func sqlcOnThePage(db *sql.DB) (handler, error) {
+	queries := pgqueries.New(db)
+	takeStock := func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message, s Sale) error {
+		rows, err := queries.WithTx(tx).TakeOne(ctx, s.SKU)
+		if err == nil && rows == 0 {
+			return fmt.Errorf("no product %q", s.SKU)
+		}
+		return err
+	}
+	return yekbar.JSON(takeStock), nil
+}
+
+func gormOnThePage(db *sql.DB) (handler, error) {
+	root, err := gorm.Open(postgres.New(postgres.Config{Conn: db})) // gorm.io/driver/postgres
+	if err != nil {
+		return nil, err
+	}
+
+	takeStock := func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message, s Sale) error {
+		return gormyekbar.Session(ctx, root, tx).
+			Table("stocks").Where("id = ?", s.SKU).Update("units", gorm.Expr("units - 1")).Error
+	}
+	return yekbar.JSON(takeStock), nil
+}
+
+func sqlxOnThePage(db *sql.DB) (handler, error) {
+	root := sqlx.NewDb(db, "pgx")
+	takeStock := func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message, s Sale) error {
+		const update = `UPDATE stocks SET units = units - 1 WHERE id = :sku`
+		_, err := sqlxIn(ctx, root, tx).NamedExecContext(ctx, update, s)
+		return err
+	}
+	return yekbar.JSON(takeStock), nil
+}
+
+func bunOnThePage(db *sql.DB) (handler, error) {
+	root := bun.NewDB(db, pgdialect.New())
+	takeStock := func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message, s Sale) error {
+		_, err := bunIn(ctx, root, tx).NewUpdate().
+			Table("stocks").Set("units = units - 1").Where("id = ?", s.SKU).Exec(ctx)
+		return err
+	}
+	return yekbar.JSON(takeStock), nil
+}
+
+func entOnThePage(*sql.DB) (handler, error) {
+	takeStock := func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message, s Sale) error {
+		return entIn(ctx, "postgres", tx).Stock.UpdateOneID(s.SKU).AddUnits(-1).Exec(ctx)
+	}
+	return yekbar.JSON(takeStock), nil
+}
+
+// Each handler is rolled back, is applied, and gets a duplicate.
+func TestTheManualsHandlersTakeStockOnce(t *testing.T) {
+	t.Parallel()
+	db, store := newShop(t, onPostgreSQL)
+	errLate := errors.New("a failure after the change")
+	want := 100
+
+	for name, newHandler := range map[string]func(*sql.DB) (handler, error){
+		"sqlc": sqlcOnThePage, "GORM": gormOnThePage, "sqlx": sqlxOnThePage, "bun": bunOnThePage, "ent": entOnThePage,
+	} {
+		takeStock := must(newHandler(db))
+		for _, failure := range []error{errLate, nil, nil} {
+			consumer := newConsumer(store, func(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
+				return errors.Join(takeStock(ctx, tx, m), failure)
+			})
+			_, err := consumer.Process(t.Context(), &yekbar.Message{ID: name, Payload: []byte(`{"sku": "tea"}`)})
+			if !errors.Is(err, failure) {
+				t.Fatalf("%s: got %v, want %v", name, err, failure)
+			}
+		}
+
+		want--
+		var units int
+		if err := db.QueryRow(`SELECT units FROM stocks`).Scan(&units); err != nil || units != want {
+			t.Fatalf("%s: got %d units and the error %v, want %d", name, units, err, want)
+		}
+	}
+}
