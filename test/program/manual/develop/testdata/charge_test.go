@@ -1,0 +1,79 @@
+package main
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/service"
+)
+
+// fakeProvider charges once for each idempotency key. Its first answer is lost.
+type fakeProvider struct {
+	sync.Mutex
+	calls   int
+	charged map[string]bool
+}
+
+func (p *fakeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	p.Lock()
+	defer p.Unlock()
+	p.calls++
+	p.charged[r.Header.Get("Idempotency-Key")] = true
+	if p.calls == 1 {
+		w.WriteHeader(http.StatusBadGateway)
+		return
+	}
+	io.WriteString(w, `{"status": "paid"}`)
+}
+
+func TestBillingChargesOnce(t *testing.T) {
+	ctx := t.Context() // ends with the test, which stops the service
+	pool, store := newDatabase(t, billsTable)
+	provider := &fakeProvider{charged: map[string]bool{}}
+	server := httptest.NewServer(provider)
+	t.Cleanup(server.Close)
+
+	abilities := membroker.Typical()
+	abilities.KeyAffinity = true // as on Kafka; worker.ByKey needs it
+	mem := membroker.New(membroker.Config{Capabilities: abilities})
+
+	app := service.New(store, service.Config{})
+	addBilling(app, mem.Source("orders"), mem.Publisher(), effect.HTTP{URL: server.URL})
+	check(t, app.Err())
+	stopped := make(chan error, 1)
+	go func() { stopped <- app.Run(ctx) }()
+	t.Cleanup(func() { check(t, <-stopped) })
+
+	m := &yekbar.Message{Topic: "orders", ID: "m1", Payload: []byte(`{"order": "o1", "cents": 900}`)}
+	check(t, mem.Publisher().Publish(ctx, []*yekbar.Message{m, m}))
+
+	waitUntil(t, "both copies are acknowledged", func() bool { return mem.Counts("orders").Acked == 2 })
+	waitUntil(t, "the bill is published", func() bool { return len(mem.Messages("billed")) > 0 })
+	waitUntil(t, "the bill is paid", func() bool {
+		var status string
+		check(t, pool.QueryRow(ctx, `SELECT status FROM bills`).Scan(&status))
+		return status == "paid"
+	})
+
+	provider.Lock()
+	defer provider.Unlock()
+	if provider.calls != 2 || len(provider.charged) != 1 {
+		t.Errorf("%d calls made %d charges, want 2 and 1", provider.calls, len(provider.charged))
+	}
+}
+
+func waitUntil(t *testing.T, state string, reached func() bool) {
+	t.Helper()
+	for start := time.Now(); !reached(); time.Sleep(20 * time.Millisecond) {
+		if time.Since(start) > time.Minute {
+			t.Fatalf("waited in vain until %s", state)
+		}
+	}
+}
