@@ -97,18 +97,24 @@ func publish(ch *amqp.Channel, exchange, key string, p price) error {
 	return err
 }
 
+func addOutbox(ctx context.Context, app *service.Service[pgx.Tx], s settings) *outbox.Outbox[pgx.Tx] {
+	if s.NoRelay {
+		return app.OutboxWithoutRelay(outbox.Config{})
+	}
+
+	publisherURL := s.PublisherURL
+	publisher := service.OpenPublisher(ctx, app, rabbitbroker.OpenPublisher, publisherURL)
+	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	return box
+}
+
 func runNew(ctx context.Context, s settings, _ <-chan string) error {
 	slog.SetDefault(slog.New(slog.NewTextHandler(os.Stdout, nil)))
 	pool := must.Get(pgxstore.Open(ctx, s.Database))
 	defer pool.Close()
 	app := service.New(pgxstore.New(pool, pgxstore.Config{}), service.Config{})
 
-	var box *outbox.Outbox[pgx.Tx]
-	if s.NoRelay {
-		box = app.OutboxWithoutRelay(outbox.Config{})
-	} else {
-		box = app.Outbox(service.OpenPublisher(ctx, app, rabbitbroker.OpenPublisher, s.PublisherURL), outbox.Config{}, outbox.RelayConfig{})
-	}
+	box := addOutbox(ctx, app, s)
 	handler := yekbar.JSON(func(ctx context.Context, tx pgx.Tx, m *yekbar.Message, p price) error {
 		if err := book(ctx, tx, p); err != nil {
 			return err
@@ -119,11 +125,16 @@ func runNew(ctx context.Context, s settings, _ <-chan string) error {
 		return box.Add(ctx, tx, booked)
 	})
 
-	work := worker.Config{Order: worker.ByKey, DeadKeys: worker.HoldKey}
+	sourceURL := s.SourceURL
 	if s.Unordered {
-		work = worker.Config{Order: worker.Unordered}
+		source := service.OpenSource(ctx, app, rabbitbroker.OpenSource, sourceURL)
+		app.Consume("pricing", source, handler, yekbar.Config{OrderingKey: yekbar.FromJSON("sku")}, worker.Config{Order: worker.Unordered})
+		return app.Run(ctx)
 	}
-	from := service.OpenSource(ctx, app, rabbitbroker.OpenSource, s.SourceURL)
-	app.Consume("pricing", from, handler, yekbar.Config{OrderingKey: yekbar.FromJSON("sku")}, work)
+
+	source := service.OpenSource(ctx, app, rabbitbroker.OpenSource, sourceURL)
+	app.Consume("pricing", source, handler,
+		yekbar.Config{OrderingKey: yekbar.FromJSON("sku")},
+		worker.Config{Order: worker.ByKey, DeadKeys: worker.HoldKey})
 	return app.Run(ctx)
 }
