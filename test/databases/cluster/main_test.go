@@ -1,5 +1,5 @@
 // Package cluster_test shows what holds if the database runs on several machines: MariaDB
-// Galera, and PostgreSQL with a standby. docs/runbooks/restore.md has the results.
+// Galera, and PostgreSQL with a standby. docs/production/clusters.md has the advice.
 package cluster_test
 
 import (

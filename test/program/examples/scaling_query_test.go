@@ -130,7 +130,7 @@ func TestTheScalingQueryCountsTheOutbox(t *testing.T) {
 	})
 }
 
-// With -v it prints the times of docs/production/scale-to-zero.md.
+// With -v it prints the times of docs/inside/benchmarks.md.
 func TestTheScalingQueryOnLargeTables(t *testing.T) {
 	servers.Long(t)
 	withEachBacklog(t, func(b backlog) {

@@ -63,7 +63,7 @@ func TestADevelopersDay(t *testing.T) {
 	t.Log("truncated tables, under the running shop")
 	await.Success(t, func() error { return d.tryToExecute(truncateAll) }) // it can lose a deadlock
 	d.orders = 0
-	d.followRefusal(commands(t, "docs/develop/local.md", "this is no accident"))
+	d.followRefusal(d.commandAfter("this is no accident"))
 
 	t.Log("a dump of the schema only")
 	d.shutDown()
@@ -157,7 +157,7 @@ func (d *day) startAfresh() {
 	d.t.Helper()
 	d.orders = 0
 	d.spawn()
-	d.followRefusal(commands(d.t, "docs/develop/local.md", "this is no accident"))
+	d.followRefusal(d.commandAfter("this is no accident"))
 }
 
 func (d *day) switchBranch(change edit) {
@@ -165,7 +165,18 @@ func (d *day) switchBranch(change edit) {
 	d.shutDown()
 	d.build([]edit{change})
 	d.spawn()
-	d.followRefusal(commands(d.t, "docs/develop/local.md", "accept the switch"))
+	d.followRefusal(d.commandAfter("accept the switch"))
+}
+
+// commandAfter returns the first command that the page shows after these words.
+func (d *day) commandAfter(words string) string {
+	d.t.Helper()
+	_, rest, _ := strings.Cut(readPage(d.t, "docs/develop/local.md"), words)
+	found := regexp.MustCompile(`(?m)^\$ (.*)`).FindStringSubmatch(rest)
+	if found == nil {
+		d.t.Fatalf("the page has no command after %q", words)
+	}
+	return found[1]
 }
 
 // followRefusal waits until the shop has ended, and runs a command of the manual. The shop's

@@ -31,12 +31,17 @@ func (s *shop) ask(script string) string {
 // A recovery has what docs/runbooks/restore.md leaves open.
 type recovery struct {
 	clients func() // they repeat their requests
-	flags   string // for yekbar recover, from the page's table
+	flags   string // for yekbar recover, from docs/reference/recovery.md
 	unknown int    // how many calls the person has to settle
 	atOnce  bool   // without ageSignsOfLife
 }
 
-var numbered = regexp.MustCompile(`(?m)^\d+\. `)
+var (
+	numbered = regexp.MustCompile(`(?m)^## \d+\. `)
+
+	// The other commands of the steps name the broker and the orders of the page's own incident.
+	recoveryCommand = regexp.MustCompile(`(?m)^\$ (yekbar (?:recover|effects list).*)`)
+)
 
 // followRestore runs the commands of each step of the page, and then does what its text says.
 func (s *shop) followRestore(r recovery) {
@@ -53,9 +58,7 @@ func (s *shop) followRestore(r recovery) {
 		{"Finish the recovery", func() {}},
 		{"Resolve the unknown calls", func() { s.settle(r.unknown); s.wantHealthy() }},
 	}
-	_, section, _ := strings.Cut(readPage(s.t, "docs/runbooks/restore.md"), "## After a restore")
-	section, _, _ = strings.Cut(section, "\n## ")
-	steps := numbered.Split(section, -1)[1:]
+	steps := numbered.Split(readPage(s.t, "docs/runbooks/restore.md"), -1)[1:]
 	if len(steps) != len(byHand) {
 		s.t.Fatalf("the page has %d steps, want %d", len(steps), len(byHand))
 	}
@@ -63,8 +66,8 @@ func (s *shop) followRestore(r recovery) {
 		if !strings.Contains(text, byHand[i].words) {
 			s.t.Fatalf("step %d doesn't say %q", i+1, byHand[i].words)
 		}
-		for _, block := range commandBlock.FindAllString(text, -1) {
-			s.operate(strings.ReplaceAll(block, "yekbar recover", "yekbar recover "+r.flags))
+		for _, command := range recoveryCommand.FindAllStringSubmatch(text, -1) {
+			s.operate(strings.ReplaceAll(command[1], "yekbar recover", "yekbar recover "+r.flags))
 		}
 		byHand[i].do()
 	}

@@ -1,0 +1,91 @@
+package recovery_test
+
+import (
+	"context"
+	"os"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/service"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+const reference = "docs/reference/recovery.md"
+
+// This is the wrong twin of the repair consumer.
+func TestTheOldHandlerUnderANewNameChargesAgain(t *testing.T) {
+	t.Parallel()
+	i := newIncident(t, reference)
+	stop := i.Start(i.newService("inventory"))
+	i.send("order-1", tea(2))
+	i.AwaitNumber(teaInStock, 98)
+	stop()
+
+	i.open = func(app *service.Service[pgx.Tx]) broker.Source {
+		return service.OpenSource(t.Context(), app, natsbroker.OpenSource, i.NATS.URL()+"/ORDERS/inventory-2?ensure=true")
+	}
+	i.Start(i.newService("inventory-2"))
+	i.AwaitNumber(teaInStock, 96)
+	i.wantCharged(t, i.Shop, "order-1 order-1")
+	i.wantOutbox(2, 2)
+}
+
+func TestOnlyTheNewestVersionRunsAgain(t *testing.T) {
+	t.Parallel()
+	const applied = `SELECT count(*) FROM yekbar.processed_messages WHERE consumer_name = 'inventory' AND state = 'applied'`
+	i := newIncident(t, reference)
+	i.config.Entity = yekbar.EntityFromJSON("sku", "units")
+	i.Start(i.newService("inventory"))
+	i.send("old", tea(1))
+	i.AwaitNumber(teaInStock, 99)
+	i.send("new", tea(10))
+	i.AwaitNumber(teaInStock, 89)
+
+	i.page.Must("yekbar claims forget inventory old --reason test")
+	i.page.Must("yekbar claims forget inventory new --reason test")
+	i.send("old", tea(1))
+	i.send("new", tea(10))
+	i.AwaitNumber(applied, 2)
+	i.AwaitNumber(teaInStock, 79)
+	i.wantCharged(t, i.Shop, "new old")
+}
+
+func TestFindingCorrectedMessages(t *testing.T) {
+	t.Parallel()
+	corrected := string(must.Get(os.ReadFile("testdata/corrected.sql")))
+	i := newIncident(t, reference)
+	i.Start(i.newService("inventory"))
+	i.send("order-1", tea(1))
+	i.send("order-2", "not JSON")
+	i.AwaitNumber(deadLetters, 1)
+	i.page.Must("echo '" + tea(2) + "' > right.json; yekbar dead replay inventory order-2 --payload right.json --reason test")
+	i.AwaitNumber(teaInStock, 97)
+
+	i.Exec(`CREATE TABLE to_repair AS SELECT message_id FROM yekbar.processed_messages WHERE consumer_name = 'inventory'`)
+	i.AwaitNumber(`SELECT count(*) FROM (`+corrected+`) AS found`, 1)
+}
+
+func TestAForgottenMessageCantChangeItsCharge(t *testing.T) {
+	t.Parallel()
+	i := newIncident(t, reference)
+	app, source := i.Service()
+	charges := app.Effect("charge-card", i.charge, nil, effect.Config{}, worker.Config{})
+	handle := func(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error {
+		return charges.Plan(ctx, tx, &yekbar.Message{Payload: m.Payload})
+	}
+	app.Consume("inventory", source, handle, yekbar.Config{}, worker.Config{MaxAttempts: 1})
+	i.Start(app)
+	i.send("order-1", "900")
+	awaitSavedPosition(i.Shop, 2)
+
+	i.page.Must("yekbar claims forget inventory order-1 --reason test")
+	i.send("order-1", "450")
+	i.AwaitNumber(deadLetters, 1)
+	i.wantCharged(t, i.Shop, "900")
+}
