@@ -19,7 +19,9 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
-func scalingPage() string { return string(must.Get(os.ReadFile("../../../docs/production/scale-to-zero.md"))) }
+func scalingPage() string {
+	return string(must.Get(os.ReadFile("../../../docs/production/scale-to-zero.md")))
+}
 
 // waitingWork runs the query of docs/production/scale-to-zero.md, and reads its result as KEDA does.
 func waitingWork(t *testing.T, db *sql.DB, d sqlstore.Dialect) (n float64) {
