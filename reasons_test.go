@@ -47,7 +47,7 @@ func TestEachReasonHasAConstantAndARow(t *testing.T) {
 }
 
 func TestTheRunbookHasEachReasonOfDeadMessages(t *testing.T) {
-	const page = "docs/runbooks/symptoms.md"
+	const page = "docs/runbooks/dead-letters.md"
 	_, table, _ := strings.Cut(readText(t, page), `| reason ("held as") |`)
 	table, _, _ = strings.Cut(table, "\n\n")
 	for _, reason := range reasons.Names() {

@@ -86,7 +86,7 @@ func (s *shop) ageSignsOfLife() {
 	}
 }
 
-// settle looks for each unknown call at the provider, and uses the command of docs/runbooks/symptoms.md.
+// settle looks for each unknown call at the provider, and uses the command of docs/runbooks/unknown-calls.md.
 func (s *shop) settle(unknown int) {
 	var list struct {
 		Effects []struct {
@@ -100,7 +100,11 @@ func (s *shop) settle(unknown int) {
 		}
 		return nil
 	})
-	resolve := commands(s.t, "docs/runbooks/symptoms.md", "tell Yekbar the result")
+	shown := regexp.MustCompile(`yekbar effects resolve .* --done .*\n`).FindString(readPage(s.t, "docs/runbooks/unknown-calls.md"))
+	if shown == "" {
+		s.t.Fatal("docs/runbooks/unknown-calls.md resolves no effect with --done")
+	}
+	resolve := strings.Replace(shown, " --answer charge.json", "", 1) // that answer is of another provider
 	for _, e := range list.Effects {
 		call, result := s.effect+" '"+e.ID+"'", "--again"
 		var c charge

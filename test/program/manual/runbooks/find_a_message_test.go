@@ -1,0 +1,52 @@
+package runbooks_test
+
+import (
+	"context"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/store/pgxstore"
+	"github.com/yekbar-go/yekbar/test/harness/manual"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+func TestFindAMessage(t *testing.T) {
+	t.Parallel()
+	page := manual.Open(t, "docs/runbooks/find-a-message.md")
+	shop := manual.NewShop(t, page)
+	w, stop := startInventory(shop, worker.Config{Backoff: noDelay})
+	shop.Send("order-7", oneCoffee)
+	awaitDead(t, w, 1)
+
+	page.Run("yekbar find order-7")
+	shop.Exec(`INSERT INTO stock VALUES ('coffee', 50)`)
+	page.Run("yekbar dead replay")
+	page.Await("yekbar find order-7")
+	page.Run("yekbar claims show")
+	page.Run("yekbar find order-8")
+	stop()
+
+	pool := shop.Pool
+	store := pgxstore.New(pool, pgxstore.Config{Links: true})
+	shop.Store = store
+	app, source := shop.Service()
+	call := func(context.Context, *effect.Call) ([]byte, error) { return nil, nil }
+	charges := app.Effect("charge-card", call, nil, effect.Config{}, worker.Config{})
+	planCharge := func(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o Order) error {
+		if err := takeStock(ctx, tx, m, o); err != nil {
+			return err
+		}
+		return charges.PlanJSON(ctx, tx, "", o)
+	}
+	app.Consume("inventory", source, yekbar.JSON(planCharge), yekbar.Config{}, worker.Config{})
+	shop.Start(app)
+	shop.Send("order-9", oneTea)
+	page.Await("yekbar find order-9")
+
+	page.Run("yekbar claims forget")
+	shop.Send("order-7", oneCoffee)
+	shop.AwaitNumber(`SELECT units FROM stock WHERE sku = 'coffee'`, 48)
+}

@@ -1,0 +1,71 @@
+package runbooks_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/test/harness/await"
+	"github.com/yekbar-go/yekbar/test/harness/manual"
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+func TestUnhealthy(t *testing.T) {
+	t.Parallel()
+	servers.Slot(t)
+	page := manual.Open(t, "docs/runbooks/unhealthy.md")
+	database := servers.StartPostgreSQL(t, servers.Options{})
+	shop := manual.NewShopIn(t, page, database.URL())
+
+	app, source := shop.Service()
+	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{Release: release})
+	app.ServeProbes(&http.Server{Addr: "127.0.0.1:0"})
+	stop := shop.Start(app)
+	page.Replace("localhost:8081", awaitLogged(t, shop, `listening address=(\S+)`))
+	shop.Send("order-1", oneTea)
+	shop.AwaitNumber(teaInStock, 99)
+
+	must.Succeed(t, database.Stop())
+	sendOrders(shop, 2, 5, oneTea)
+	page.Await("curl")
+	must.Succeed(t, database.Restart())
+	shop.AwaitNumber(teaInStock, 95)
+	page.Shows("database", shop.Log)
+	page.Await("curl")
+
+	must.Succeed(t, shop.NATS.Stop())
+	page.Await("curl")
+	must.Succeed(t, shop.NATS.Restart())
+
+	// The shop's own publisher may not have reconnected yet.
+	send := func(first, last int) {
+		page.Must(fmt.Sprintf("for n in $(seq %d %d); do go run ./send order-$n '%s'; done", first, last, oneTea))
+	}
+	send(6, 6)
+	shop.AwaitNumber(teaInStock, 94)
+	page.Shows("broker", shop.Log)
+	await.Success(t, app.Health)
+	stop()
+
+	broken := func(context.Context, pgx.Tx, *yekbar.Message) error {
+		return errors.New("take stock: no warehouse is configured")
+	}
+	app, source = shop.Service()
+	app.Consume("inventory", source, broken, yekbar.Config{}, worker.Config{Release: "v1.43.0"})
+	send(7, 30)
+	stop = shop.Start(app)
+	page.Shows("every message", shop.Log)
+	page.Await("yekbar status")
+	stop()
+
+	startInventory(shop, worker.Config{})
+	shop.AwaitNumber(teaInStock, 70)
+	page.Await("yekbar status")
+}
