@@ -16,10 +16,10 @@ func TestTheReadmeShowsTheResultOfTheDemo(t *testing.T) {
 	printed := page.Must("yekbar demo")
 
 	// The moments of the kills differ from run to run, and so does the number of deliveries.
-	deliveries := regexp.MustCompile(`delivered [\d,]+ times|\d+ +\d+ right before.*`)
-	printed = deliveries.ReplaceAllString(printed, "")
+	changing := regexp.MustCompile(`delivered [\d,]+ times|\d+ +\d+ right before.*`)
+	printed = changing.ReplaceAllString(printed, "")
 	for line := range strings.Lines(page.Block("text", "EXACT")) {
-		if !strings.Contains(printed, deliveries.ReplaceAllString(line, "")) {
+		if !strings.Contains(printed, changing.ReplaceAllString(line, "")) {
 			t.Errorf("the README shows the line\n%sbut the demo printed\n%s", line, printed)
 		}
 	}
