@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -118,7 +119,10 @@ func TestEachGuaranteeHasATest(t *testing.T) {
 	if len(rules) == 0 {
 		t.Error("no rule was found: this test looks for the wrong thing")
 	}
-	for _, r := range rules {
+	for i, r := range rules {
+		if r[1] != strconv.Itoa(i+1) {
+			t.Errorf("rule %d has the number %s", i+1, r[1])
+		}
 		_, row, _ := strings.Cut(doc, "\n| "+r[1]+",")
 		row, _, _ = strings.Cut(row, "\n")
 		short := checkName.MatchString(row)
