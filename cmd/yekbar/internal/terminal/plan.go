@@ -54,7 +54,7 @@ func CarryOut[R any](ctx context.Context, p *Printer, plan *operate.Plan[R], d D
 	case recovering.Rewound:
 		err = p.Print(r, err)
 		if err == nil && r.HasEffects && (len(r.Partitions) > 0 || r.InPlace) && !r.DryRun {
-			p.Note("The database may not know of all calls of its effects. Before their workers start, read: yekbar recover --help")
+			p.Note("If the database was restored, it may not know of all calls of its effects. Then, before their workers start, read: yekbar recover --help")
 		}
 		return err
 	}
