@@ -12,9 +12,9 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-// The consumer of docs/consume/handler.md books payments from JSON messages.
+// A consumer books payments from JSON messages.
 func Example_payments() {
-	_, _ = runLedger, paymentsByType // they need a database and a broker
+	_ = runLedger // it needs a database and a broker
 }
 
 type Payment struct {
@@ -40,17 +40,4 @@ func runLedger(ctx context.Context, store *pgxstore.Store, source broker.Source)
 		return err
 	}
 	return w.Run(ctx)
-}
-
-func paymentsByType() yekbar.Handler[pgx.Tx] {
-	refund := func(ctx context.Context, tx pgx.Tx, m *yekbar.Message, p Payment) error {
-		p.Cents = -p.Cents
-		return book(ctx, tx, m, p)
-	}
-	handler := yekbar.ByType(map[string]yekbar.Handler[pgx.Tx]{
-		"payment.received": yekbar.JSON(book),
-		"payment.refunded": yekbar.JSON(refund),
-		"":                 yekbar.Ignore[pgx.Tx],
-	})
-	return handler
 }

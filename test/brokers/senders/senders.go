@@ -27,7 +27,8 @@ func stripe[Tx any](ctx context.Context, app *service.Service[Tx], url string, h
 
 func svix[Tx any](ctx context.Context, app *service.Service[Tx], url string, handler yekbar.Handler[Tx]) {
 	source := app.Source(webhook.OpenSource(ctx, url+"?secret_env=SVIX_SECRET"))
-	app.Consume("users", source, handler, yekbar.Config{Type: yekbar.FromJSON("event_type")}, worker.Config{})
+	config := yekbar.Config{Type: yekbar.FromJSON("event_type")}
+	app.Consume("users", source, handler, config, worker.Config{})
 }
 
 func shopify[Tx any](ctx context.Context, app *service.Service[Tx], url string, handler yekbar.Handler[Tx]) {
@@ -36,7 +37,7 @@ func shopify[Tx any](ctx context.Context, app *service.Service[Tx], url string, 
 }
 
 func massTransit[Tx any](ctx context.Context, app *service.Service[Tx], url string, handlers map[string]yekbar.Handler[Tx]) {
-	source := app.Source(rabbitbroker.OpenSource(ctx, url))
+	source := service.OpenSource(ctx, app, rabbitbroker.OpenSource, url)
 	handledType := func(m *yekbar.Message) (string, error) {
 		for i := 0; ; i++ {
 			name, err := yekbar.FromJSON("messageType." + strconv.Itoa(i))(m)
@@ -48,30 +49,37 @@ func massTransit[Tx any](ctx context.Context, app *service.Service[Tx], url stri
 			}
 		}
 	}
+	resent := []string{"sentTime", "expirationTime", "conversationId", "sourceAddress", "headers", "host"}
 	app.Consume("billing", source, yekbar.ByType(handlers), yekbar.Config{
 		ID:          yekbar.FromJSON("messageId").ID,
 		Scope:       yekbar.ScopeGlobal,
 		Type:        handledType,
-		Fingerprint: yekbar.JSONFingerprint("sentTime", "expirationTime", "conversationId", "sourceAddress", "headers", "host"),
+		Fingerprint: yekbar.JSONFingerprint(resent...),
 	}, worker.Config{})
 }
 
 func s3[Tx any](ctx context.Context, app *service.Service[Tx], url string, handler yekbar.Handler[Tx]) {
-	source := app.Source(sqsbroker.OpenSource(ctx, url+"?unwrap_sns=true"))
+	source := service.OpenSource(ctx, app, sqsbroker.OpenSource, url+"?unwrap_sns=true")
+	const at = "Records.0.s3."
+	isTest := func(m *yekbar.Message) bool { return bytes.Contains(m.Payload, []byte(`"s3:TestEvent"`)) }
 	app.Consume("uploads", source, handler, yekbar.Config{
-		ID:          yekbar.FromJSON("Records.0.s3.bucket.name", "Records.0.s3.object.key", "Records.0.s3.object.sequencer").ID,
+		ID:          yekbar.FromJSON(at+"bucket.name", at+"object.key", at+"object.sequencer").ID,
 		Type:        yekbar.FromJSON("Records.0.eventName"),
 		Fingerprint: yekbar.JSONFingerprint("Records.0.eventTime", "Records.0.responseElements"),
-		Ignore:      func(m *yekbar.Message) bool { return bytes.Contains(m.Payload, []byte(`"s3:TestEvent"`)) },
+		Ignore:      isTest,
 	}, worker.Config{})
 }
 
 func debezium[Tx any](ctx context.Context, app *service.Service[Tx], url string, handler yekbar.Handler[Tx]) {
-	source := app.Source(kafkabroker.OpenSource(ctx, url))
-	changeOf := func(row string) yekbar.IDFunc { return yekbar.FromJSON("payload.source.lsn", "payload.op", row).ID }
-	rowOfSnapshot := yekbar.FromJSON("payload.op", "payload.ts_ms", "payload.after.id").ID // an incremental one has no lsn
+	source := service.OpenSource(ctx, app, kafkabroker.OpenSource, url)
+	id := yekbar.FirstID(
+		yekbar.FromJSON("payload.source.lsn", "payload.op", "payload.after.id").ID,
+		yekbar.FromJSON("payload.source.lsn", "payload.op", "payload.before.id").ID, // a deleted row
+		// An incremental snapshot has no lsn.
+		yekbar.FromJSON("payload.op", "payload.ts_ms", "payload.after.id").ID,
+	)
 	app.Consume("customers", source, handler, yekbar.Config{
-		ID:          yekbar.FirstID(changeOf("payload.after.id"), changeOf("payload.before.id"), rowOfSnapshot),
+		ID:          id,
 		Scope:       yekbar.ScopeTopic,
 		Type:        yekbar.FromJSON("payload.op"),
 		Fingerprint: yekbar.NoFingerprint,
@@ -88,11 +96,12 @@ type customerChange struct {
 	}
 }
 
-// copyCustomer is the handler for debezium, through yekbar.JSON.
+// copyCustomer keeps a copy of the table that Debezium reads.
 func copyCustomer(ctx context.Context, tx pgx.Tx, m *yekbar.Message, c customerChange) (err error) {
 	switch m.Type {
 	case "r", "c", "u":
-		_, err = tx.Exec(ctx, `INSERT INTO customers (id, city) VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET city = excluded.city`,
+		_, err = tx.Exec(ctx, `INSERT INTO customers (id, city) VALUES ($1, $2)
+			ON CONFLICT (id) DO UPDATE SET city = excluded.city`,
 			c.Payload.After.ID, c.Payload.After.City)
 	case "d":
 		_, err = tx.Exec(ctx, `DELETE FROM customers WHERE id = $1`, c.Payload.Before.ID)

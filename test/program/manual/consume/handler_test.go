@@ -1,0 +1,107 @@
+package consume_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/service"
+	"github.com/yekbar-go/yekbar/test/harness/manual"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+func archive(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error {
+	_, err := tx.Exec(ctx, `INSERT INTO archive (topic, region, payload) VALUES ($1, $2, $3)`,
+		m.Topic, m.Header.Get("region"), m.Payload)
+	return err
+}
+
+func returnStock(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o Order) error {
+	o.Units = -o.Units
+	return takeStock(ctx, tx, m, o)
+}
+
+func timed(log *slog.Logger, next yekbar.Handler[pgx.Tx]) yekbar.Handler[pgx.Tx] {
+	return func(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error {
+		start := time.Now()
+		err := next(ctx, tx, m)
+		log.InfoContext(ctx, "the handler ran", "message", m.ID, "took", time.Since(start))
+		return err
+	}
+}
+
+func TestHandler(t *testing.T) {
+	t.Parallel()
+	page := manual.Open(t, "docs/consume/handler.md")
+	shop := manual.NewShop(t, page)
+	shop.Exec(`CREATE TABLE archive (topic text, region text, payload bytea)`)
+	ctx := t.Context()
+	natsURL := shop.NATS.URL()
+
+	app, source := shop.Service()
+	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+	copies := service.OpenSource(ctx, app, natsbroker.OpenSource, natsURL+"/ORDERS/archive?ensure=true")
+	app.Consume("archive", copies, archive, yekbar.Config{}, worker.Config{})
+	stop := shop.Start(app)
+	page.Run("go run ./send")
+	page.Await("psql")
+
+	withHeader := message("order-3", twoTeas)
+	withHeader.Header.Set("region", "eu")
+	shop.Publish(withHeader)
+	shop.AwaitNumber(`SELECT count(*) FROM archive WHERE region = 'eu'`, 1)
+	shop.AwaitNumber(teaUnits, 96)
+	stop()
+
+	app, source = shop.Service()
+	handler := yekbar.ByType(map[string]yekbar.Handler[pgx.Tx]{
+		"order.placed":    yekbar.JSON(takeStock),
+		"order.cancelled": yekbar.JSON(returnStock),
+		"":                yekbar.Ignore[pgx.Tx], // all other types
+	})
+	app.Consume("inventory", source, handler, yekbar.Config{}, worker.Config{})
+	stop = shop.Start(app)
+	shop.Publish(
+		typedMessage("placed", "order.placed", `{"sku": "tea", "units": 10}`),
+		typedMessage("cancelled", "order.cancelled", twoTeas),
+		typedMessage("viewed", "order.viewed", twoTeas),
+		message("typeless", twoTeas),
+	)
+	shop.AwaitNumber(countClaims("viewed", "applied"), 1)
+	shop.AwaitNumber(countClaims("typeless", "dead"), 1)
+	shop.AwaitNumber(teaUnits, 88)
+	stop()
+
+	app, source = shop.Service()
+	config := yekbar.Config{Timeout: time.Minute}
+	app.Consume("inventory", source, yekbar.JSON(takeStock), config, worker.Config{})
+	shop.Start(app)
+	shop.Send("order-4", twoTeas)
+	shop.AwaitNumber(teaUnits, 86)
+}
+
+func countClaims(id, state string) string {
+	return fmt.Sprintf(`SELECT count(*) FROM yekbar.processed_messages WHERE message_id = '%s' AND state = '%s'`, id, state)
+}
+
+func TestAWrapperDoesNotRunForADuplicate(t *testing.T) {
+	t.Parallel()
+	_, store := newStore(t)
+	var log manual.Output
+	handler := timed(log.Logger(), yekbar.JSON(takeStock))
+	consumer := must.Get(yekbar.NewConsumer("inventory", store, handler, yekbar.Config{}))
+
+	wantOutcome(t, consumer, message("order-1", twoTeas), yekbar.Applied)
+	wantOutcome(t, consumer, message("order-1", twoTeas), yekbar.Duplicate)
+	if strings.Count(log.String(), "the handler ran") != 1 {
+		t.Errorf("want one line, got:\n%s", &log)
+	}
+}

@@ -1,0 +1,90 @@
+package consume_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/store/pgxstore"
+	"github.com/yekbar-go/yekbar/test/harness/manual"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+func queueStock(ctx context.Context, tx pgx.Tx, _ *yekbar.Message, o Order) error {
+	return pgxstore.Queue(ctx, tx, yekbar.Statement{
+		SQL:     `UPDATE stock SET units = units - $1 WHERE sku = $2`,
+		Args:    []any{o.Units, o.SKU},
+		MinRows: 1, // the message fails if no row changes
+	})
+}
+
+func archiveAll(ctx context.Context, tx pgx.Tx, messages []*yekbar.Message) error {
+	var payloads [][]byte
+	for _, m := range messages {
+		payloads = append(payloads, m.Payload)
+	}
+	_, err := tx.Exec(ctx, `INSERT INTO archive (payload) SELECT unnest($1::bytea[])`, payloads)
+	return err
+}
+
+func consumeInBulk(app App, store *pgxstore.Store, source broker.Source) error {
+	consumer, err := yekbar.NewBatchConsumer("archive", store, archiveAll, yekbar.Config{})
+	if err != nil {
+		return err
+	}
+	app.Worker(source, consumer, worker.Config{Batch: 100})
+	return nil
+}
+
+func TestThroughput(t *testing.T) {
+	t.Parallel()
+	page := manual.Open(t, "docs/consume/throughput.md")
+	shop := manual.NewShop(t, page)
+	shop.Exec(`CREATE TABLE archive (payload bytea)`)
+	sendTenTwice := func(prefix string) {
+		for i := range 20 {
+			shop.Send(fmt.Sprint(prefix, i/2), twoTeas)
+		}
+	}
+
+	app, source := shop.Service()
+	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{
+		Concurrency: 32,
+	})
+	sendTenTwice("single-")
+	stop := shop.Start(app)
+	shop.AwaitNumber(teaUnits, 80)
+	stop()
+
+	app, source = shop.Service()
+	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{
+		Batch: worker.Adaptive,
+	})
+	copies := app.Source(natsbroker.OpenSource(t.Context(), shop.NATS.URL()+"/ORDERS/archive?ensure=true"))
+	must.Succeed(t, consumeInBulk(app, shop.Store, copies))
+	sendTenTwice("shared-")
+	shop.Start(app)
+	page.Shows("consuming", shop.Log)
+	shop.AwaitNumber(teaUnits, 60)
+	shop.AwaitNumber(`SELECT count(*) FROM archive`, 20)
+}
+
+func TestAQueuedStatementFailsOnlyItsMessage(t *testing.T) {
+	t.Parallel()
+	pool, store := newStore(t)
+	consumer := must.Get(yekbar.NewConsumer("inventory", store, yekbar.JSON(queueStock), yekbar.Config{}))
+
+	batch := []*yekbar.Message{message("order-1", twoTeas), message("order-2", `{"sku": "coffee"}`)}
+	results := consumer.ProcessBatch(t.Context(), batch)
+	if results[0].Err != nil || !errors.As(results[1].Err, new(*yekbar.RowsError)) {
+		t.Errorf("got %+v, want a success and a RowsError", results)
+	}
+	wantNumber(t, pool, teaUnits, 98)
+}
