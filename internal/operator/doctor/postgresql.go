@@ -80,7 +80,7 @@ func (e *examination) pooler() {
 	case told == answered:
 		e.ok("pooler", "none; this program is connected to the server itself")
 	default:
-		e.ok("pooler", "there is one, such as PgBouncer. pool_mode transaction and session work; statement doesn't. If the pooler doesn't support prepared statements, set pgx's query mode to exec or simple_protocol")
+		e.ok("pooler", "there is one, such as PgBouncer. pool_mode transaction and session work; statement doesn't. If the pooler doesn't support prepared statements, set pgx's query mode to cache_describe, exec or simple_protocol")
 	}
 }
 
