@@ -20,6 +20,6 @@
 // httpkey.Config.Observer. [Telemetry.Observe] lists the spans of each part.
 //
 // Your program sets up OpenTelemetry's SDK and its exporters. The folder monitoring has a
-// Grafana dashboard and Prometheus alert rules. docs/production/telemetry.md in the repository lists
+// Grafana dashboard and Prometheus alert rules. docs/reference/metrics.md in the repository lists
 // all metrics.
 package otelyekbar

@@ -1,4 +1,4 @@
-# docs/production/deploy.md explains the probes and the times.
+# docs/production/kubernetes.md explains the probes and the times.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -17,7 +17,7 @@ spec:
       labels: {app: inventory}
       annotations: {prometheus.io/scrape: "true", prometheus.io/port: "8080"}
     spec:
-      terminationGracePeriodSeconds: 80 # the worker's Grace, 40 s, and the relay's Grace
+      terminationGracePeriodSeconds: 80 # 60 s for consumers, and 20 s for a relay
       containers:
         - name: inventory
           image: inventory:1 # your image

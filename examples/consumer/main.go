@@ -82,7 +82,8 @@ func run() error {
 
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.Handler())
-	mux.Handle("POST /orders/{id}", otelhttp.NewHandler(placeOrder(store, box), "POST /orders/{id}"))
 	app.ServeProbes(&http.Server{Addr: cmp.Or(os.Getenv("LISTEN"), "127.0.0.1:8080"), Handler: mux, ReadTimeout: 10 * time.Second})
+
+	mux.Handle("POST /orders/{id}", otelhttp.NewHandler(placeOrder(store, box), "POST /orders/{id}"))
 	return app.Run(ctx)
 }

@@ -75,12 +75,12 @@ hostssl shop shop 127.0.0.1/32 scram-sha-256 clientcert=verify-full
 	return s
 }
 
-// documentedGrants returns the statements of docs/production/deploy.md that grant rights to a user.
+// documentedGrants returns the statements of docs/production/database-access.md that grant rights to a user.
 func documentedGrants(t *testing.T, user string) []string {
-	page := must.Get(os.ReadFile("../../../docs/production/deploy.md"))
+	page := must.Get(os.ReadFile("../../../docs/production/database-access.md"))
 	grants := regexp.MustCompile(`(?m)^    GRANT .* TO `+user+`;$`).FindAllString(string(page), -1)
 	if grants == nil {
-		t.Fatalf("docs/production/deploy.md grants nothing to %s", user)
+		t.Fatalf("docs/production/database-access.md grants nothing to %s", user)
 	}
 	return grants
 }

@@ -47,7 +47,7 @@ scrape_configs: [{job_name: inventory, static_configs: [{targets: [%q]}]}]
 			t.Errorf("a wrong name was not noticed in %v", wrong)
 		}
 	}
-	manual := string(must.Get(os.ReadFile("../../../docs/production/telemetry.md")))
+	manual := string(must.Get(os.ReadFile("../../../docs/reference/metrics.md")))
 	for _, m := range regexp.MustCompile(`# TYPE ((?:yekbar|messaging)_\w+)`).FindAllStringSubmatch(request("http://"+c.address+"/metrics", ""), -1) {
 		if !strings.Contains(fmt.Sprint(queries), m[1]) || !strings.Contains(manual, m[1]) {
 			t.Errorf("the exporter has %s, which the queries or the manual lack", m[1])

@@ -1,0 +1,63 @@
+package production_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/service"
+	"github.com/yekbar-go/yekbar/test/harness/await"
+	"github.com/yekbar-go/yekbar/test/harness/manual"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+func TestChangeAConsumer(t *testing.T) {
+	t.Parallel()
+	page := manual.Open(t, "docs/production/change-a-consumer.md")
+	shop := manual.NewShop(t, page)
+	stopOld := startQuickstart(shop)
+
+	app, source := shop.Service()
+	app.Consume("warehouse", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{
+		FormerNames: []string{"inventory"},
+	})
+	stop := shop.Start(app)
+	page.Shows("former name", shop.Log)
+	stopOld()
+	shop.Send("order-1", twoTeas)
+	awaitDuplicates(t, app, 1)
+	page.Run("yekbar find")
+	stop()
+
+	// A new durable consumer gets both copies of order-1 again.
+	moved := func() *service.Service[pgx.Tx] {
+		app := service.New(shop.Store, service.Config{Logger: shop.Log.Logger()})
+		address := strings.Replace(shop.SourceURL(), "/inventory", "/warehouse", 1)
+		source := service.OpenSource(t.Context(), app, natsbroker.OpenSource, address)
+		app.Consume("warehouse", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+		return app
+	}
+	var refusal strings.Builder
+	fmt.Fprint(&refusal, moved().Run(t.Context()))
+	page.Shows("is registered for", &refusal)
+	page.Run("yekbar consumers confirm warehouse --subscription")
+	app = moved()
+	stop = shop.Start(app)
+	awaitDuplicates(t, app, 2)
+	stop()
+	shop.AwaitNumber(teaInStock, 98)
+
+	page.Run("yekbar consumers confirm warehouse --removed")
+}
+
+func awaitDuplicates(t *testing.T, app *service.Service[pgx.Tx], n int) {
+	t.Helper()
+	await.True(t, 2*time.Minute, "the copies are recognised", func() bool {
+		return int(app.Workers()[0].Stats().Duplicates) >= n
+	})
+}
