@@ -18,6 +18,7 @@ import (
 )
 
 func TestUnhealthy(t *testing.T) {
+	servers.Long(t)
 	t.Parallel()
 	servers.Slot(t)
 	page := manual.Open(t, "docs/runbooks/unhealthy.md")
