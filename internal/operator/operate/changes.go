@@ -88,7 +88,7 @@ func (r *Changes) skip(m Chosen, err error) error {
 type bulk struct {
 	Changes           // as far as they are known beforehand
 	messages []Chosen // the oldest first
-	question string   // begins Plan.Question; default: the action
+	question string   // begins Plan.Question; default: the action's verb
 	// do changes a message. An ErrNotFound skips it.
 	do func(ctx context.Context, m Chosen, by yekbar.Actor) error
 	// doMany is tried before do, and returns the IDs that it has changed; may be nil.
@@ -100,6 +100,14 @@ type bulk struct {
 	// undo names the command that takes the messages back, such as "dead restore".
 	undo string
 	now  func(context.Context) (time.Time, error)
+}
+
+// verbs has a verb for each action whose name is none.
+var verbs = map[string]string{
+	audit.Due:           "retry",
+	audit.OutboxRetry:   "retry",
+	audit.OutboxDiscard: "discard",
+	audit.OutboxRestore: "restore",
 }
 
 // of names the owner of the messages.
@@ -118,7 +126,7 @@ func (o *Operator) planBulk(ctx context.Context, b *bulk) (_ *Plan[Changes], err
 	b.Skipped = slices.Clip(b.Skipped) // each result appends to a copy
 	p := &Plan[Changes]{result: b.Changes, preview: b.preview, apply: b.apply}
 	if b.All && len(b.messages) > 0 {
-		p.Question = cmp.Or(b.question, b.Action) + " " + words.Plural(len(b.messages), "message", "messages") + " of " + b.of()
+		p.Question = cmp.Or(b.question, verbs[b.Action], b.Action) + " " + words.Plural(len(b.messages), "message", "messages") + " of " + b.of()
 	}
 	return p, nil
 }
