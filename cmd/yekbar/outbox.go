@@ -17,7 +17,7 @@ type outboxCommands struct {
 }
 
 const (
-	outboxListFields = `JSON: messages[]: position, id, source, type, topic, ordering_key, state (waiting, sent, dead), held (it waits for an earlier message of its ordering key), attempts, errors[], error_stamps[] (at and release of each error, if known), added_at, due_at, sent_at, payload_bytes; next_after if there are more messages.`
+	outboxListFields = `JSON: messages[]: position, id, source, type, topic, ordering_key, state (waiting, sent, dead), held (it or an earlier message of its ordering key has failed), attempts, errors[], error_stamps[] (at and release of each error, if known), added_at, due_at, sent_at, payload_bytes; next_after if there are more messages.`
 	outboxShowFields = `JSON: the fields of the list, and subject, time, headers[]{name, value}, payload. Values are {text} if they are UTF-8, else {base64}.`
 	outboxEachFields = `JSON: action, by, reason, done[], not_done[]{position, error}; with --dry-run also dry_run and chosen[].`
 )

@@ -32,7 +32,7 @@ func outboxState(now time.Time, m operate.Outgoing) string {
 		return string(m.State)
 	case m.Held && m.DueAt.IsZero():
 		return "waiting for a person's decision on an earlier message of its ordering key"
-	case m.Held:
+	case m.Held && m.Attempts == 0: // the failed message, for which the others wait, has Held too
 		return "waiting for an earlier message of its ordering key, " + due(now, m.DueAt)
 	case m.DueAt.After(now):
 		return "waiting, " + due(now, m.DueAt)
