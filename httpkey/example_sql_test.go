@@ -9,7 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
-// Orders over HTTP, in an SQL database. docs/send/http-keys.md shows this code.
+// Orders over HTTP, in an SQL database.
 func Example_sql() {
 	_ = addOrders // it needs a database, like the tests in test/databases
 }

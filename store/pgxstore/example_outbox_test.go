@@ -11,7 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 )
 
-// The outbox, as in docs/send/outbox.md. Messages that a handler adds are published only
+// The outbox without the package service. Messages that a handler adds are published only
 // if its transaction commits.
 func Example_outbox() {
 	_, _ = newAccept, relay // they need a database and a broker, like the tests in test/databases

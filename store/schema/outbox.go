@@ -12,7 +12,7 @@ import "embed"
 var outboxFiles embed.FS
 
 // OutboxStatements returns the statements that let plain SQL add messages to the outbox, as
-// docs/send/outbox.md describes. Execute them over one connection. They have no semicolon at the end.
+// docs/send/from-sql.md describes. Execute them over one connection. They have no semicolon at the end.
 //
 // They are in no migration: MariaDB and MySQL want the right CREATE ROUTINE, and on SQLite each
 // connection of each program has to parse them. PostgreSQL has none, because migrations

@@ -73,7 +73,7 @@ type Instance[Tx any] struct {
 
 	// Exec executes an SQL statement in tx. Nil for a store without SQL.
 	Exec func(ctx context.Context, tx Tx, sql string) error
-	// OutboxSQL executes the statement of docs/send/outbox.md that adds a message. The
+	// OutboxSQL executes the statement of docs/send/from-sql.md that adds a message. The
 	// suite first calls the store's InstallOutboxSQL, if it has one. Nil for a store
 	// without that statement.
 	OutboxSQL func(ctx context.Context, tx Tx, topic, key, payload, options string) error

@@ -5,7 +5,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
-// OutboxAdd returns the statement of docs/send/outbox.md that adds a message. Its arguments are the
+// OutboxAdd returns the statement of docs/send/from-sql.md that adds a message. Its arguments are the
 // topic, the ordering key, the payload and the options.
 func OutboxAdd(d sqlstore.Dialect, n schema.Names) string {
 	name := n.Table(schema.Dialect(d.String()), "outbox_add")

@@ -182,7 +182,7 @@ asyncio.run(main(sys.argv[1]))
 
 func TestTheManualsClaimFromSQLCommits(t *testing.T) {
 	t.Parallel()
-	_, section, _ := strings.Cut(string(must.Get(os.ReadFile("../../../docs/send/outbox.md"))), "## Claim messages from SQL")
+	_, section, _ := strings.Cut(string(must.Get(os.ReadFile("../../../docs/send/from-sql.md"))), "## Claim messages from SQL")
 	program := "import asyncio, contextlib, json, psycopg, sys, types\n"
 	for _, block := range regexp.MustCompile("(?s)```python\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		program += block[1]

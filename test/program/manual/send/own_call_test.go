@@ -1,8 +1,7 @@
-package effects_test
+package send_test
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -18,40 +17,74 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/test/harness/manual"
 	"github.com/yekbar-go/yekbar/worker"
 )
-
-// newStripe and chargeWithStripe are the example that docs/send/effects.md links. stripe-go gets the
-// client, the context and the key. It tries three times, which is safe with the key.
 
 func newStripe(apiKey string, config stripe.BackendConfig) *stripe.Client {
 	config.HTTPClient = effect.HTTPClient(nil)
 	return stripe.NewClient(apiKey, stripe.WithBackends(stripe.NewBackendsWithConfig(&config)))
 }
 
-func chargeWithStripe(ctx context.Context, client *stripe.Client, c *effect.Call, params *stripe.PaymentIntentCreateParams) ([]byte, error) {
-	params.SetIdempotencyKey(c.Key)
-	intent, err := client.V1PaymentIntents.Create(ctx, params)
+type cards struct{ client *stripe.Client }
+
+func (s cards) charge(ctx context.Context, call *effect.Call, c Charge) (Payment, error) {
+	params := &stripe.PaymentIntentCreateParams{
+		Amount:             stripe.Int64(c.Cents),
+		Currency:           stripe.String("eur"),
+		PaymentMethod:      stripe.String(c.Card),
+		PaymentMethodTypes: stripe.StringSlice([]string{"card"}),
+		Confirm:            stripe.Bool(true),
+		Metadata:           map[string]string{"order": c.Order},
+	}
+	params.SetIdempotencyKey(call.Key)
+	intent, err := s.client.V1PaymentIntents.Create(ctx, params)
+
 	var refusal *stripe.Error
 	switch {
 	case err == nil:
-		return json.Marshal(map[string]any{"id": intent.ID, "status": intent.Status})
-	case effect.IsNotDone(err):
-		return nil, effect.Unreachable(err)
+		return Payment{ID: intent.ID, Status: string(intent.Status)}, nil
+	case effect.IsNotDone(err): // effect.HTTPClient has sent nothing
+		return Payment{}, effect.Unreachable(err)
 	case !errors.As(err, &refusal), refusal.Type == stripe.ErrorTypeIdempotency:
-		return nil, err // the card may be charged
+		return Payment{}, err // the card may be charged
 	}
+
 	switch refusal.HTTPStatusCode {
 	case http.StatusPaymentRequired:
-		return json.Marshal(map[string]any{"status": "declined", "code": refusal.Code})
+		return Payment{Status: "declined"}, nil
 	case http.StatusTooManyRequests:
-		return nil, effect.NotDone(err)
+		return Payment{}, effect.NotDone(err)
 	case http.StatusUnauthorized, http.StatusForbidden:
-		return nil, effect.Unreachable(err)
+		return Payment{}, effect.Unreachable(err)
 	case http.StatusBadRequest, http.StatusNotFound:
-		return nil, yekbar.Permanent(err)
+		return Payment{}, yekbar.Permanent(err)
 	}
-	return nil, err
+	return Payment{}, err
+}
+
+func TestOwnCall(t *testing.T) {
+	t.Parallel()
+	page := manual.Open(t, "docs/send/own-call.md")
+	shop := manual.NewShop(t, page)
+	shop.Exec(ordersTable)
+	app, source := shop.Service()
+	server := httptest.NewServer(&stripeStub{keys: map[string]bool{}})
+	t.Cleanup(server.Close)
+	client := newStripe(apiKey, stubBackend(server.URL))
+
+	do := effect.DoJSON(cards{client}.charge)
+	config := effect.Config{Repeat: 23 * time.Hour, Rate: 20}
+	charges := app.Effect("charge-card", do, effect.ThenJSON(storePayment), config, worker.Config{})
+
+	app.Consume("inventory", source, sell(charges), yekbar.Config{}, worker.Config{})
+	shop.Start(app)
+	shop.Send("order-1", purchase("A1", "good"))
+	shop.AwaitNumber(`SELECT count(*) FROM orders WHERE status = 'succeeded' AND payment = 'pi_1'`, 1)
+}
+
+func stubBackend(url string) stripe.BackendConfig {
+	return stripe.BackendConfig{URL: &url, EnableTelemetry: stripe.Bool(false), LeveledLogger: &stripe.LeveledLogger{}}
 }
 
 // A stripeStub answers the requests of stripe-go as its script says, and then charges.
@@ -95,7 +128,7 @@ func (s *stripeStub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // the time for repeats is over, and Stripe has forgotten the key.
 func TestChargingWithStripe(t *testing.T) {
 	t.Parallel()
-	const charged, declined = `{"id":"pi_1","status":"succeeded"}`, `{"code":"some_code","status":"declined"}`
+	const charged, declined = `{"id":"pi_1","status":"succeeded"}`, `{"id":"","status":"declined"}`
 	for _, c := range []struct {
 		script    []string
 		noContext bool
@@ -124,7 +157,7 @@ func TestChargingWithStripe(t *testing.T) {
 			defer stub.Close()
 			defer later.Close()
 			url := stub.URL
-			charges, err := effect.New(effectName, store, func(ctx context.Context, call *effect.Call) ([]byte, error) {
+			charges, err := effect.New("charge-card", store, func(ctx context.Context, call *effect.Call) ([]byte, error) {
 				defer func() {
 					stub.mu.Lock()
 					defer stub.mu.Unlock()
@@ -134,8 +167,8 @@ func TestChargingWithStripe(t *testing.T) {
 				if c.noContext {
 					ctx = context.Background()
 				}
-				client := newStripe("sk_test_dummy", stripe.BackendConfig{URL: &url, EnableTelemetry: stripe.Bool(false), LeveledLogger: &stripe.LeveledLogger{}})
-				return chargeWithStripe(ctx, client, call, &stripe.PaymentIntentCreateParams{Amount: stripe.Int64(1000), Currency: stripe.String("eur")})
+				client := newStripe(apiKey, stubBackend(url))
+				return effect.DoJSON(cards{client}.charge)(ctx, call)
 			}, nil, effect.Config{Repeat: 23 * time.Hour})
 			if err != nil {
 				t.Fatal(err)
@@ -153,8 +186,10 @@ func TestChargingWithStripe(t *testing.T) {
 // performOnce plans an effect and returns its answer, or why it is dead. A day passes after
 // a call that fails.
 func performOnce(t *testing.T, store *memstore.Store, e *effect.Effect[*memstore.Tx]) string {
-	ctx, stop := context.WithTimeout(t.Context(), patience)
-	err := store.InTx(ctx, func(ctx context.Context, tx *memstore.Tx) error { return e.Plan(ctx, tx, &yekbar.Message{ID: "o1"}) })
+	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
+	err := store.InTx(ctx, func(ctx context.Context, tx *memstore.Tx) error {
+		return e.PlanJSON(ctx, tx, "o1", Charge{Cents: 1000})
+	})
 	w, workerErr := e.Worker(worker.Config{Backoff: yekbar.Backoff{Min: time.Hour, Max: time.Hour}, Logger: slog.New(slog.DiscardHandler)})
 	if err = errors.Join(err, workerErr); err != nil {
 		t.Fatal(err)
@@ -168,10 +203,10 @@ func performOnce(t *testing.T, store *memstore.Store, e *effect.Effect[*memstore
 		}
 	})
 	for wait.For(ctx, 10*time.Millisecond) {
-		if claim, _ := store.Claim(ctx, effectName, "o1"); claim.State == yekbar.StateApplied {
+		if claim, _ := store.Claim(ctx, e.Name(), "o1"); claim.State == yekbar.StateApplied {
 			return string(claim.Result)
 		}
-		for h, err := range store.Held(ctx, yekbar.HeldFilter{Consumer: effectName}) {
+		for h, err := range store.Held(ctx, yekbar.HeldFilter{Consumer: e.Name()}) {
 			switch {
 			case err != nil:
 			case h.State == yekbar.StateDead:
