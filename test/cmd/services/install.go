@@ -45,9 +45,9 @@ func missing(kinds []servers.Kind) lack {
 		l.names = append(l.names, "make")
 		l.packages = append(l.packages, "make")
 	}
-	if _, err := exec.LookPath("curl"); err != nil {
-		l.names = append(l.names, "curl (for the test of the tutorial)")
-		l.packages = append(l.packages, "curl")
+	for _, client := range servers.MissingClients() {
+		l.names = append(l.names, string(client.Kind)+" (for the tests of the manual)")
+		l.packages = append(l.packages, client.Package)
 	}
 	if _, err := exec.LookPath("prometheus"); err != nil {
 		l.names = append(l.names, "Prometheus (for the test of the dashboard and the alert rules)")

@@ -1,0 +1,48 @@
+package servers
+
+import (
+	"maps"
+	"slices"
+	"testing"
+)
+
+// clientPackages has the Debian package of each program with which tests send messages.
+var clientPackages = map[string]string{
+	"amqp-publish":  "amqp-tools",
+	"curl":          "curl",
+	"kcat":          "kcat",
+	"mosquitto_pub": "mosquitto-clients",
+	"openssl":       "openssl",
+	"redis-cli":     "redis-tools",
+}
+
+// Client returns the path of a program that sends messages, such as redis-cli.
+func Client(t testing.TB, name string) string {
+	t.Helper()
+	program, ok := find(name)
+	if !ok {
+		need(t, missingClient(name))
+	}
+	return program
+}
+
+// Kcat returns the path of kcat, a program that produces with librdkafka.
+func Kcat(t testing.TB) string {
+	t.Helper()
+	return Client(t, "kcat")
+}
+
+// MissingClients returns an error for each program of [Client] that isn't installed.
+func MissingClients() []*MissingError {
+	var missing []*MissingError
+	for _, name := range slices.Sorted(maps.Keys(clientPackages)) {
+		if _, ok := find(name); !ok {
+			missing = append(missing, missingClient(name))
+		}
+	}
+	return missing
+}
+
+func missingClient(name string) *MissingError {
+	return &MissingError{Kind: Kind(name), What: "no program " + name + " in PATH", Package: clientPackages[name]}
+}
