@@ -3,6 +3,7 @@ package brokers
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -71,14 +72,10 @@ type optionRow struct {
 // It leaves out those of the other role.
 func optionRows(t *testing.T, page, role string) map[string]optionRow {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", page))
-	if err != nil {
-		t.Fatal(err)
-	}
 	other := map[string]string{"source": "publisher option", "publisher": "source option"}[role]
 	rows := map[string]optionRow{}
 	head := ""
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(readPage(t, page)) {
 		cells := strings.Split(line, "|")
 		switch {
 		case !strings.HasPrefix(line, "|"):
@@ -151,4 +148,30 @@ func TestURLsAreDocumented(t *testing.T) {
 			t.Errorf("docs/%s has the choices %q, want %q", key, got, want)
 		}
 	}
+}
+
+// No test can open the pages' URLs for production. But their options must be those of the tables.
+func TestShownURLsHaveDocumentedOptions(t *testing.T) {
+	option := regexp.MustCompile(`[?&](\w+)=`)
+	for _, d := range documented {
+		page := "brokers/" + d.page + ".md"
+		known := optionRows(t, page, "both")
+		maps.Copy(known, optionRows(t, "brokers/README.md", "both"))
+
+		for _, match := range option.FindAllStringSubmatch(readPage(t, page), -1) {
+			name := match[1]
+			if _, ok := known[name]; !ok && name != "sslmode" { // sslmode is PostgreSQL's
+				t.Errorf("docs/%s shows a URL with the unknown option %s", page, name)
+			}
+		}
+	}
+}
+
+func readPage(t *testing.T, page string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", page))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
 }

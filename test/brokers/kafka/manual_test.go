@@ -1,0 +1,48 @@
+package kafka_test
+
+import (
+	"testing"
+
+	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/service"
+	"github.com/yekbar-go/yekbar/test/harness/brokerpage"
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+)
+
+func TestTheManualsProgram(t *testing.T) {
+	t.Parallel()
+	page := brokerpage.Open(t, "kafka.md", "examples/brokers/kafka")
+	page.AddToPath(servers.Client(t, "kcat"))
+	page.Setenv("YEKBAR_TEST_KAFKA", servers.Kafka(t))
+	page.Rename("orders", "inventory")
+	page.Warnings = []string{"the broker is unavailable"} // on a new cluster
+
+	page.Prepare()
+	page.SendTwice("echo")
+}
+
+func TestTheManualsPublisher(t *testing.T) {
+	t.Parallel()
+	s := brokerpage.NewService(t)
+	ctx, app := t.Context(), s.App
+	server, topic := servers.Kafka(t), servers.UniqueName("orders")
+	source := service.OpenSource(ctx, app, kafkabroker.OpenSource, server+"/"+topic+"/"+topic+"?ensure=true")
+	publisherURL := server
+
+	publisher := service.OpenPublisher(ctx, app, kafkabroker.OpenPublisher, publisherURL)
+	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	s.RoundTrip(box, source, topic)
+}
+
+func TestTheManualsTwoTopics(t *testing.T) {
+	t.Parallel()
+	s := brokerpage.NewService(t)
+	ctx, app := t.Context(), s.App
+	server, first, second := servers.Kafka(t), servers.UniqueName("web"), servers.UniqueName("shop")
+	source := service.OpenSource(ctx, app, kafkabroker.OpenSource, server+"/"+first+","+second+"/"+first+"?ensure=true")
+
+	publisher := service.OpenPublisher(ctx, app, kafkabroker.OpenPublisher, server)
+	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	s.TwoTopics(box, source, first, second)
+}

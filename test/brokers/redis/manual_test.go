@@ -1,0 +1,98 @@
+package redis_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker/redisbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/push"
+	"github.com/yekbar-go/yekbar/service"
+	"github.com/yekbar-go/yekbar/test/harness/brokerpage"
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+)
+
+func TestTheManualsProgram(t *testing.T) {
+	t.Parallel()
+	page := brokerpage.Open(t, "redis.md", "examples/brokers/redis")
+	page.AddToPath(servers.Client(t, "redis-cli"))
+	page.Setenv("YEKBAR_TEST_REDIS", servers.Redis(t))
+	page.Rename("orders")
+
+	page.Prepare()
+	page.SendTwice("redis-cli")
+}
+
+func TestTheManualsPublisher(t *testing.T) {
+	t.Parallel()
+	s := brokerpage.NewService(t)
+	ctx, app := t.Context(), s.App
+	server, topic := servers.Redis(t), servers.UniqueName("orders")
+	source := service.OpenSource(ctx, app, redisbroker.OpenSource, server+"/"+topic+"/inventory?ensure=true")
+	publisherURL := server
+
+	publisher := service.OpenPublisher(ctx, app, redisbroker.OpenPublisher, publisherURL)
+	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	s.RoundTrip(box, source, topic)
+}
+
+func TestTheManualsOwnClient(t *testing.T) {
+	t.Parallel()
+	s := brokerpage.NewService(t)
+	ctx, app := t.Context(), s.App
+	server := servers.StartRedis(t, servers.Options{}).URL() // the code names its stream
+	client := redis.NewClient(must.Get(redis.ParseURL(server)))
+	t.Cleanup(func() { _ = client.Close() })
+
+	group := redisbroker.SourceConfig{Stream: "orders", Group: "inventory"}
+	app.Check(redisbroker.EnsureGroup(ctx, client, group))
+	source := app.Source(redisbroker.NewSource(ctx, client, group))
+
+	publisher := service.OpenPublisher(ctx, app, redisbroker.OpenPublisher, server)
+	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	s.RoundTrip(box, source, "orders")
+}
+
+// The page on the package push reads a Redis list.
+func TestTheManualsPushProgram(t *testing.T) {
+	t.Parallel()
+	page := brokerpage.Open(t, "push.md", "examples/brokers/push")
+	page.AddToPath(servers.Client(t, "redis-cli"))
+	page.Setenv("YEKBAR_TEST_REDIS", servers.StartRedis(t, servers.Options{}).URL()) // the program names its list
+
+	page.Prepare()
+	page.SendTwice("redis-cli")
+}
+
+func TestTheManualsPushPublisher(t *testing.T) {
+	t.Parallel()
+	s := brokerpage.NewService(t)
+	app, list := s.App, servers.UniqueName("orders")
+	client := redis.NewClient(must.Get(redis.ParseURL(servers.Redis(t))))
+	t.Cleanup(func() { _ = client.Close() })
+	receive := func(ctx context.Context, source *push.Source) error {
+		for {
+			popped, err := client.BLPop(ctx, time.Second, list).Result()
+			if err == nil {
+				err = source.Handle(ctx, push.Item{Message: &yekbar.Message{Payload: []byte(popped[1])}})
+			}
+			if err != nil && !errors.Is(err, redis.Nil) {
+				return err
+			}
+		}
+	}
+
+	publisher := &push.Publisher{
+		Send: func(ctx context.Context, m *yekbar.Message, attributes map[string]string) error {
+			return client.RPush(ctx, m.Topic, m.Payload).Err()
+		},
+	}
+	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	s.RoundTrip(box, app.Source(push.New(push.Config{Subscription: list, Loop: receive})), list)
+}

@@ -1,0 +1,109 @@
+// Package brokerpage has the steps that the manual's pages on brokers share. The tests of each broker
+// run the page's whole program with a [Reader], and its shorter pieces of code with a [Service].
+package brokerpage
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/yekbar-go/yekbar/test/harness/await"
+	"github.com/yekbar-go/yekbar/test/harness/manual"
+	"github.com/yekbar-go/yekbar/test/harness/servers"
+)
+
+// A Reader follows a broker's page.
+type Reader struct {
+	*manual.Page
+
+	// Warnings has words of each warning or error that the program may log at its start.
+	Warnings []string
+
+	t       testing.TB
+	example string
+}
+
+// Open opens a page in docs/brokers, and gives it an empty database. The page must show the whole
+// program of the folder example.
+func Open(t testing.TB, name, example string) *Reader {
+	t.Helper()
+	r := &Reader{Page: manual.Open(t, "docs/brokers/"+name), t: t, example: example}
+	program, err := os.ReadFile(filepath.Join(servers.Repository(t), example, "main.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Block("go", "package main") != string(program) {
+		t.Fatalf("docs/brokers/%s doesn't show all of %s/main.go", name, example)
+	}
+
+	r.AddToPath(servers.Psql(t))
+	r.Setenv("PSQLRC", os.DevNull)
+	r.Setenv(servers.KindPostgreSQL.Variable(), servers.PostgreSQL(t))
+	return r
+}
+
+// Rename replaces names in the page's commands with unique ones, because tests share the broker.
+func (r *Reader) Rename(names ...string) {
+	for _, name := range names {
+		r.Replace(name, servers.UniqueName(name))
+	}
+}
+
+// Prepare sets the variables, and creates the table stock.
+func (r *Reader) Prepare() {
+	r.t.Helper()
+	r.Run("export DATABASE_URL")
+	r.Run("export")
+	r.Run("psql")
+	r.Run("psql")
+}
+
+// firstCommand matches the first command of a transcript, with its further lines.
+var firstCommand = regexp.MustCompile(`^\$ ((?:.*\\\n)*.*)`)
+
+// SendTwice starts the program, and sends the order twice, with the command that begins with the
+// given words. The stock must fall once.
+func (r *Reader) SendTwice(begins string) {
+	r.t.Helper()
+	r.Replace("go run .", "'"+servers.Build(r.t, r.example)+"'")
+	program := r.Start("go run .")
+
+	send := firstCommand.FindStringSubmatch(r.Block("console", "order-1"))[1]
+	r.Run(begins)
+	r.awaitStock("98")
+	r.Must(send)
+	r.Run("psql")
+
+	// A duplicate leaves no trace to wait for. It has begun when a later order is applied.
+	r.Must(strings.ReplaceAll(send, "order-1", "order-2"))
+	r.awaitStock("96")
+	program.Stop()
+	r.checkLog(program.String())
+}
+
+func (r *Reader) awaitStock(units string) {
+	r.t.Helper()
+	await.True(r.t, 2*time.Minute, "the stock is "+units, func() bool {
+		return r.Must(`psql "$DATABASE_URL" -Atc "SELECT units FROM stock"`) == units+"\n"
+	})
+}
+
+func (r *Reader) checkLog(log string) {
+	r.t.Helper()
+	if want := "applied=2 duplicates=1 failures=0"; !strings.Contains(log, want) {
+		r.t.Errorf("the program's log lacks %q", want)
+	}
+
+	// Later warnings can come from a busy machine.
+	start, _, _ := strings.Cut(log, "consuming consumer=")
+	for line := range strings.Lines(start) {
+		expected := slices.ContainsFunc(r.Warnings, func(words string) bool { return strings.Contains(line, words) })
+		if !expected && !strings.Contains(line, " INFO ") {
+			r.t.Errorf("the page doesn't prepare the reader for this line: %s", line)
+		}
+	}
+}
