@@ -67,11 +67,17 @@ require (
 	github.com/prometheus/otlptranslator v1.0.0 // indirect
 	github.com/prometheus/procfs v0.23.0 // indirect
 	github.com/puzpuzpuz/xsync/v3 v3.5.1 // indirect
+	github.com/redis/go-redis/v9 v9.23.0
 	github.com/remyoudompheng/bigfft v0.0.0-20230129092748-24d4a6f8daec // indirect
 	github.com/rogpeppe/go-internal v1.16.0 // indirect
 	github.com/tmthrgd/go-hex v0.0.0-20190904060850-447a3041c3bc // indirect
 	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
 	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
+	github.com/yekbar-go/yekbar/broker/kafkabroker v0.0.0-20270102095449-aed0d456c994
+	github.com/yekbar-go/yekbar/broker/mqttbroker v0.0.0-20270102095449-aed0d456c994
+	github.com/yekbar-go/yekbar/broker/rabbitbroker v0.0.0-20270102095449-aed0d456c994
+	github.com/yekbar-go/yekbar/broker/redisbroker v0.0.0-20270102095449-aed0d456c994
+	github.com/yekbar-go/yekbar/broker/sqsbroker v0.0.0-20270102095449-aed0d456c994
 	github.com/yekbar-go/yekbar/gormyekbar v0.0.0-20270102095449-aed0d456c994
 	github.com/yekbar-go/yekbar/protoyekbar v0.0.0-20270102095449-aed0d456c994
 	github.com/zclconf/go-cty v1.14.4 // indirect
