@@ -36,13 +36,13 @@ func TestTheContentsListEachPage(t *testing.T) {
 // The package test/harness/manual then makes sure that the test runs every command of the page.
 func TestATestFollowsEachTranscript(t *testing.T) {
 	t.Chdir(top)
-	pageName := regexp.MustCompile(`"(docs/[\w/-]+\.md)"`)
+	opened := regexp.MustCompile(`(?:manual|brokerpage)\.Open\(t, "(.+?)"`)
 	var followed []string
 	for file, source := range sources(t, ".go") {
-		if !strings.HasSuffix(file, "_test.go") || !strings.Contains(source, `/test/harness/manual"`) {
+		if !strings.HasSuffix(file, "_test.go") {
 			continue
 		}
-		for _, match := range pageName.FindAllStringSubmatch(source, -1) {
+		for _, match := range opened.FindAllStringSubmatch(source, -1) {
 			followed = append(followed, match[1])
 		}
 	}

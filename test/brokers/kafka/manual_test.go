@@ -12,7 +12,7 @@ import (
 
 func TestTheManualsProgram(t *testing.T) {
 	t.Parallel()
-	page := brokerpage.Open(t, "kafka.md", "examples/brokers/kafka")
+	page := brokerpage.Open(t, "docs/brokers/kafka.md", "examples/brokers/kafka")
 	page.AddToPath(servers.Client(t, "kcat"))
 	page.Setenv("YEKBAR_TEST_KAFKA", servers.Kafka(t))
 	page.Rename("orders", "inventory")

@@ -12,7 +12,7 @@ import (
 
 func TestTheManualsProgram(t *testing.T) {
 	t.Parallel()
-	page := brokerpage.Open(t, "mqtt.md", "examples/brokers/mqtt")
+	page := brokerpage.Open(t, "docs/brokers/mqtt.md", "examples/brokers/mqtt")
 	page.AddToPath(servers.Client(t, "mosquitto_pub"))
 	page.Setenv("YEKBAR_TEST_MOSQUITTO", servers.Mosquitto(t))
 	page.Rename("orders", "inventory")

@@ -12,7 +12,7 @@ import (
 
 func TestTheManualsProgram(t *testing.T) {
 	t.Parallel()
-	page := brokerpage.Open(t, "nats.md", "examples/inventory")
+	page := brokerpage.Open(t, "docs/brokers/nats.md", "examples/inventory")
 	page.Replace("go run ./send", "'"+servers.Build(t, "examples/inventory/send")+"'")
 	page.Setenv("YEKBAR_TEST_NATS", servers.StartNATS(t, servers.Options{}).URL()) // the program names its stream
 

@@ -12,7 +12,7 @@ import (
 
 func TestTheManualsProgram(t *testing.T) {
 	t.Parallel()
-	page := brokerpage.Open(t, "rabbitmq.md", "examples/brokers/rabbitmq")
+	page := brokerpage.Open(t, "docs/brokers/rabbitmq.md", "examples/brokers/rabbitmq")
 	page.AddToPath(servers.Client(t, "amqp-publish"))
 	page.Setenv("YEKBAR_TEST_RABBITMQ", servers.RabbitMQ(t))
 	page.Rename("orders", "inventory", "shop")

@@ -20,7 +20,7 @@ import (
 
 func TestTheManualsProgram(t *testing.T) {
 	t.Parallel()
-	page := brokerpage.Open(t, "redis.md", "examples/brokers/redis")
+	page := brokerpage.Open(t, "docs/brokers/redis.md", "examples/brokers/redis")
 	page.AddToPath(servers.Client(t, "redis-cli"))
 	page.Setenv("YEKBAR_TEST_REDIS", servers.Redis(t))
 	page.Rename("orders")
@@ -62,7 +62,7 @@ func TestTheManualsOwnClient(t *testing.T) {
 // The page on the package push reads a Redis list.
 func TestTheManualsPushProgram(t *testing.T) {
 	t.Parallel()
-	page := brokerpage.Open(t, "push.md", "examples/brokers/push")
+	page := brokerpage.Open(t, "docs/brokers/push.md", "examples/brokers/push")
 	page.AddToPath(servers.Client(t, "redis-cli"))
 	page.Setenv("YEKBAR_TEST_REDIS", servers.StartRedis(t, servers.Options{}).URL()) // the program names its list
 

@@ -14,7 +14,7 @@ import (
 
 func TestTheManualsProgram(t *testing.T) {
 	t.Parallel()
-	page := brokerpage.Open(t, "queue-table.md", "examples/brokers/queue-table")
+	page := brokerpage.Open(t, "docs/brokers/queue-table.md", "examples/brokers/queue-table")
 	page.Replace("go run ./enqueue", "'"+servers.Build(t, "examples/brokers/queue-table/enqueue")+"'")
 
 	page.Prepare()

@@ -12,7 +12,7 @@ import (
 
 func TestTheManualsProgram(t *testing.T) {
 	t.Parallel()
-	page := brokerpage.Open(t, "sqs.md", "examples/brokers/sqs")
+	page := brokerpage.Open(t, "docs/brokers/sqs.md", "examples/brokers/sqs")
 	page.AddToPath(servers.Client(t, "curl"))
 	page.Setenv("YEKBAR_TEST_ELASTICMQ", servers.ElasticMQ(t))
 	page.Rename("orders")

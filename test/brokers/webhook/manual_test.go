@@ -16,7 +16,7 @@ import (
 
 func TestTheManualsProgram(t *testing.T) {
 	t.Parallel()
-	page := brokerpage.Open(t, "webhooks.md", "examples/brokers/webhooks")
+	page := brokerpage.Open(t, "docs/brokers/webhooks.md", "examples/brokers/webhooks")
 	page.AddToPath(servers.Client(t, "curl"))
 	page.AddToPath(servers.Client(t, "openssl"))
 	page.Replace("127.0.0.1:8080", fmt.Sprint("127.0.0.1:", must.Get(servers.FreePort())))

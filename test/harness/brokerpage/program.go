@@ -27,17 +27,17 @@ type Reader struct {
 	example string
 }
 
-// Open opens a page in docs/brokers, and gives it an empty database. The page must show the whole
+// Open opens a broker's page, and gives it an empty database. The page must show the whole
 // program of the folder example.
 func Open(t testing.TB, name, example string) *Reader {
 	t.Helper()
-	r := &Reader{Page: manual.Open(t, "docs/brokers/"+name), t: t, example: example}
+	r := &Reader{Page: manual.Open(t, name), t: t, example: example}
 	program, err := os.ReadFile(filepath.Join(servers.Repository(t), example, "main.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if r.Block("go", "package main") != string(program) {
-		t.Fatalf("docs/brokers/%s doesn't show all of %s/main.go", name, example)
+		t.Fatalf("%s doesn't show all of %s/main.go", name, example)
 	}
 
 	r.AddToPath(servers.Psql(t))
