@@ -2,6 +2,7 @@ package pgxstore_test
 
 import (
 	"context"
+	"errors"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -20,7 +21,10 @@ func Example() {
 }
 
 func takeStock(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error {
-	_, err := tx.Exec(ctx, `UPDATE stock SET units = units - 1 WHERE sku = $1`, string(m.Payload))
+	tag, err := tx.Exec(ctx, `UPDATE stock SET units = units - 1 WHERE sku = $1`, string(m.Payload))
+	if err == nil && tag.RowsAffected() == 0 {
+		return errors.New("no such product")
+	}
 	return err
 }
 

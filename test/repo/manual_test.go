@@ -36,13 +36,15 @@ func TestTheContentsListEachPage(t *testing.T) {
 // The package test/harness/manual then makes sure that the test runs every command of the page.
 func TestATestFollowsEachTranscript(t *testing.T) {
 	t.Chdir(top)
-	opened := regexp.MustCompile(`(?:manual|brokerpage)\.Open\(t, "(.+?)"`)
+	pageName := regexp.MustCompile(`"(docs/[\w/-]+\.md)"`)
 	var followed []string
 	for file, source := range sources(t, ".go") {
-		if !strings.HasSuffix(file, "_test.go") {
+		followsPages := strings.HasPrefix(file, "test/program/manual/") || strings.Contains(source, "/test/harness/manual") ||
+			strings.Contains(source, "/test/harness/brokerpage")
+		if !followsPages || !strings.HasSuffix(file, "_test.go") {
 			continue
 		}
-		for _, match := range opened.FindAllStringSubmatch(source, -1) {
+		for _, match := range pageName.FindAllStringSubmatch(source, -1) {
 			followed = append(followed, match[1])
 		}
 	}
