@@ -3,6 +3,7 @@ package develop_test
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"testing"
 
@@ -22,7 +23,10 @@ type Order struct {
 }
 
 func takeStock(ctx context.Context, tx pgx.Tx, _ *yekbar.Message, o Order) error {
-	_, err := tx.Exec(ctx, `UPDATE stock SET units = units - $1 WHERE sku = $2`, o.Units, o.SKU)
+	tag, err := tx.Exec(ctx, `UPDATE stock SET units = units - $1 WHERE sku = $2`, o.Units, o.SKU)
+	if err == nil && tag.RowsAffected() == 0 {
+		return fmt.Errorf("no product %q", o.SKU)
+	}
 	return err
 }
 

@@ -3,6 +3,7 @@ package develop_test
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -25,7 +26,10 @@ func handleOld(ctx context.Context, pool *pgxpool.Pool, id string, o Order) erro
 		if err != nil || tag.RowsAffected() == 0 {
 			return err
 		}
-		_, err = tx.Exec(ctx, `UPDATE stock SET units = units - $1 WHERE sku = $2`, o.Units, o.SKU)
+		tag, err = tx.Exec(ctx, `UPDATE stock SET units = units - $1 WHERE sku = $2`, o.Units, o.SKU)
+		if err == nil && tag.RowsAffected() == 0 {
+			return fmt.Errorf("no product %q", o.SKU)
+		}
 		return err
 	})
 }
@@ -71,8 +75,16 @@ func TestMoving(t *testing.T) {
 
 	stop := shop.Start(app)
 	shop.AwaitNumber("SELECT count(*) FROM yekbar.processed_messages WHERE message_id = 'order-4'", 1)
+	shop.Send("order-5", `{"sku": "tea", "units": "two"}`)
+	shop.AwaitNumber("SELECT count(*) FROM yekbar.processed_messages WHERE state = 'dead'", 1)
 	stop()
-	shop.AwaitNumber(unitsLeft, 92)
-	page.Run("yekbar find")
 	page.Run("psql")
+
+	// After going back, the old service skips an applied order and a discarded one.
+	page.Must("yekbar dead discard inventory order-5 --reason test")
+	page.Run("psql")
+	for _, id := range []string{"order-4", "order-5"} {
+		must.Succeed(t, handleOld(ctx, shop.Pool, id, Order{SKU: "tea", Units: 2}))
+	}
+	shop.AwaitNumber(unitsLeft, 92)
 }
