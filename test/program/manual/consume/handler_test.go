@@ -2,6 +2,8 @@ package consume_test
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -103,5 +105,69 @@ func TestAWrapperDoesNotRunForADuplicate(t *testing.T) {
 	wantOutcome(t, consumer, message("order-1", twoTeas), yekbar.Duplicate)
 	if strings.Count(log.String(), "the handler ran") != 1 {
 		t.Errorf("want one line, got:\n%s", &log)
+	}
+}
+
+func takeOrRefuse(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o Order) error {
+	if o.Units < 1 {
+		return yekbar.Permanent(errors.New("units must be positive")) // a dead letter at once
+	}
+	tag, err := tx.Exec(ctx, `UPDATE stock SET units = units - $1 WHERE sku = $2 AND units >= $1`,
+		o.Units, o.SKU)
+	if err != nil {
+		return err
+	}
+	if tag.RowsAffected() == 0 { // too few units, or no such product
+		_, err = tx.Exec(ctx, `INSERT INTO refusals (order_id, sku) VALUES ($1, $2)`, m.ID, o.SKU)
+	}
+	return err
+}
+
+func TestARefusalIsFinal(t *testing.T) {
+	t.Parallel()
+	pool, store := newStore(t)
+	must.Get(pool.Exec(t.Context(), `CREATE TABLE refusals (order_id text, sku text)`))
+	consumer := must.Get(yekbar.NewConsumer("inventory", store, yekbar.JSON(takeOrRefuse), yekbar.Config{}))
+
+	wantOutcome(t, consumer, message("order-1", `{"sku": "tea", "units": 100}`), yekbar.Applied)
+	wantOutcome(t, consumer, message("order-2", twoTeas), yekbar.Applied)
+	wantNumber(t, pool, teaUnits, 0)
+
+	must.Get(pool.Exec(t.Context(), `UPDATE stock SET units = 50`))
+	wantOutcome(t, consumer, message("order-2", twoTeas), yekbar.Duplicate)
+	wantPermanent(t, consumer, message("order-3", `{"sku": "tea", "units": -1}`))
+	wantNumber(t, pool, teaUnits, 50)
+	wantNumber(t, pool, `SELECT count(*) FROM refusals`, 1)
+}
+
+func takeAndCount(ctx context.Context, tx pgx.Tx, m *yekbar.Message) ([]byte, error) {
+	var o Order
+	if err := json.Unmarshal(m.Payload, &o); err != nil {
+		return nil, yekbar.Permanent(err)
+	}
+	var left int
+	err := tx.QueryRow(ctx, `UPDATE stock SET units = units - $1 WHERE sku = $2 RETURNING units`,
+		o.Units, o.SKU).Scan(&left)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(map[string]int{"left": left})
+}
+
+func TestADuplicateGetsTheFirstResult(t *testing.T) {
+	t.Parallel()
+	_, store := newStore(t)
+	consumer, err := yekbar.NewResultConsumer("inventory", store, takeAndCount, yekbar.Config{})
+	must.Succeed(t, err)
+
+	for _, delivery := range []struct{ id, want string }{
+		{"order-1", `{"left":98}`},
+		{"order-2", `{"left":96}`},
+		{"order-1", `{"left":98}`},
+	} {
+		result := must.Get(consumer.Process(t.Context(), message(delivery.id, twoTeas)))
+		if string(result.Value) != delivery.want {
+			t.Errorf("%s: got %s, want %s", delivery.id, result.Value, delivery.want)
+		}
 	}
 }

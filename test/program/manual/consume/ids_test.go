@@ -3,6 +3,7 @@ package consume_test
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"net/url"
 	"testing"
@@ -76,6 +77,14 @@ func TestEachConfigGivesItsClaimKey(t *testing.T) {
 	wantKey("orders|17")
 
 	config.Scope = func(m *yekbar.Message) string { return url.QueryEscape(m.Header.Get("shop")) }
+	config.ID = func(m *yekbar.Message) (source, id string, err error) {
+		if m.Header.Get("shop") == "" {
+			return "", "", errors.New("the header shop is missing")
+		}
+		return yekbar.IDFromTransport(m)
+	}
+	scoped := must.Get(yekbar.NewConsumer("scoped", store, yekbar.JSON(recordSale), config))
+	wantPermanent(t, scoped, message("17", twoTeas))
 	wantKey("a+b%7Cc|17")
 }
 

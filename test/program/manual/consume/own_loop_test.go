@@ -26,7 +26,8 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
-func consumeKafka(ctx context.Context, store *pgxstore.Store, client *kgo.Client) error {
+func consumeKafka(ctx context.Context, store *pgxstore.Store, client *kgo.Client,
+	keepDead func(*yekbar.Message, error) error) error {
 	config := yekbar.Config{ID: yekbar.FromJSON("event_id").ID}
 	consumer, err := yekbar.NewConsumer("inventory", store, yekbar.JSON(takeStock), config)
 	if err != nil {
@@ -40,7 +41,11 @@ func consumeKafka(ctx context.Context, store *pgxstore.Store, client *kgo.Client
 		}
 		for _, r := range fetches.Records() {
 			m := &yekbar.Message{Topic: r.Topic, Payload: r.Value}
-			if _, err := consumer.Process(ctx, m); err != nil {
+			_, err := consumer.Process(ctx, m)
+			if yekbar.IsPermanent(err) {
+				err = keepDead(m, err) // a retry can't help, as with bad JSON
+			}
+			if err != nil {
 				return err // no offset is committed, so the next start reads this record again
 			}
 		}
@@ -101,6 +106,13 @@ func TestOwnLoopOnKafkaSkipsNoFailedRecord(t *testing.T) {
 		record := kgo.StringRecord(fmt.Sprintf(`{"event_id": %q, "sku": %[1]q, "units": 2}`, sku))
 		must.Succeed(t, producer.ProduceSync(t.Context(), record).FirstErr())
 	}
+	must.Succeed(t, producer.ProduceSync(t.Context(), kgo.StringRecord("no JSON")).FirstErr())
+
+	must.Get(pool.Exec(t.Context(), `CREATE TABLE dead (payload bytea)`))
+	keepDead := func(m *yekbar.Message, _ error) error {
+		_, err := pool.Exec(t.Context(), `INSERT INTO dead VALUES ($1)`, m.Payload)
+		return err
+	}
 
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	var running sync.WaitGroup
@@ -109,7 +121,7 @@ func TestOwnLoopOnKafkaSkipsNoFailedRecord(t *testing.T) {
 	run := func() error {
 		client := must.Get(kgo.NewClient(seeds, kgo.ConsumerGroup(topic), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit()))
 		defer client.Close()
-		return consumeKafka(ctx, store, client)
+		return consumeKafka(ctx, store, client, keepDead)
 	}
 	if err := run(); !strings.Contains(fmt.Sprint(err), `no product "coffee"`) {
 		t.Fatalf("the loop ended with %v, want the handler's error", err)
@@ -123,8 +135,9 @@ func TestOwnLoopOnKafkaSkipsNoFailedRecord(t *testing.T) {
 	})
 	await.True(t, 2*time.Minute, "all offsets are committed", func() bool {
 		offsets, err := admin.FetchOffsets(ctx, topic)
-		return err == nil && offsets[topic][0].At == 3
+		return err == nil && offsets[topic][0].At == 4
 	})
+	wantNumber(t, pool, `SELECT count(DISTINCT payload) FROM dead`, 1)
 	wantNumber(t, pool, teaUnits, 98)
 	wantNumber(t, pool, coffeeUnits, 48)
 }

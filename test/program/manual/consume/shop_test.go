@@ -72,6 +72,13 @@ func wantOutcome(t *testing.T, c *yekbar.Consumer[pgx.Tx], m *yekbar.Message, wa
 	}
 }
 
+func wantPermanent(t *testing.T, c *yekbar.Consumer[pgx.Tx], m *yekbar.Message) {
+	t.Helper()
+	if _, err := c.Process(t.Context(), m); !yekbar.IsPermanent(err) {
+		t.Errorf("%s: message %q %s: got %v, want a permanent error", c.Name(), m.ID, m.Payload, err)
+	}
+}
+
 func wantNumber(t *testing.T, pool *pgxpool.Pool, query string, want int) {
 	t.Helper()
 	var got int
