@@ -3,6 +3,7 @@ package send_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -59,8 +60,8 @@ type Payment struct {
 
 func storePayment(ctx context.Context, tx pgx.Tx, _ *effect.Call, c Charge, p Payment) error {
 	switch p.Status {
-	case "": // a person can resolve an effect without giving an answer
-		p.Status = "needs-review"
+	case "": // a response in another format, or a person has given no answer
+		return yekbar.Permanent(errors.New("the answer has no payment status"))
 	case "declined":
 		_, err := tx.Exec(ctx, `UPDATE stock SET units = stock.units + o.units
 			FROM orders o WHERE o.id = $1 AND o.sku = stock.sku`, c.Order)
@@ -96,14 +97,17 @@ func (s search) ask(ctx context.Context, call *effect.Call) (answer []byte, done
 		return nil, false, fmt.Errorf("search payments: status %d", response.StatusCode)
 	}
 
-	var payments []json.RawMessage
+	var payments []Payment
 	if err := json.NewDecoder(response.Body).Decode(&payments); err != nil {
 		return nil, false, err
 	}
-	if len(payments) == 0 {
-		return nil, false, nil // the worker makes the call again
+	for _, p := range payments {
+		if p.Status != "declined" { // a declined payment may belong to an earlier call
+			answer, err = json.Marshal(p) // for storePayment
+			return answer, true, err
+		}
 	}
-	return payments[0], true, nil // storePayment gets this answer
+	return nil, false, nil // no money was taken, so the worker makes the call again
 }
 
 func TestEffects(t *testing.T) {
@@ -139,6 +143,19 @@ func TestEffects(t *testing.T) {
 	page.Shows("may have taken effect", shop.Log)
 	shop.AwaitNumber(`SELECT count(*) FROM orders WHERE status = 'paid'`, 2)
 	stub.wantOnePayment(t, "A1", "A2", "A3")
+
+	// A 402 in another format changes nothing, until a person gives the answer.
+	shop.Send("order-4", purchase("A4", "other-format"))
+	const dead = `FROM yekbar.held_messages WHERE state = 'dead'`
+	shop.AwaitNumber(`SELECT count(*) `+dead, 1)
+	shop.AwaitNumber(`SELECT count(*) FROM orders WHERE status = 'unpaid'`, 1)
+	shop.AwaitNumber(`SELECT units FROM stock`, 94)
+
+	var id string
+	check(t, shop.Pool.QueryRow(t.Context(), `SELECT message_id `+dead).Scan(&id))
+	page.Must(`echo '{"status": "declined"}' > charge.json`)
+	page.Must("yekbar effects resolve charge-card " + id + " --done --answer charge.json --reason declined")
+	shop.AwaitNumber(`SELECT units FROM stock`, 96)
 }
 
 func TestEffectsWithAsk(t *testing.T) {
@@ -158,6 +175,7 @@ func TestEffectsWithAsk(t *testing.T) {
 	shop.Send("order-1", purchase("A1", "lost-response"))
 	shop.Send("order-2", purchase("A2", "lost-request"))
 	shop.AwaitNumber(`SELECT count(*) FROM orders WHERE status = 'paid'`, 2)
+	shop.AwaitNumber(`SELECT units FROM stock`, 96)
 	stub.wantOnePayment(t, "A1", "A2")
 }
 
@@ -191,9 +209,12 @@ func (s *providerStub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Header.Get("Authorization") != "Bearer "+apiKey:
 		w.WriteHeader(http.StatusUnauthorized)
 	case r.Method == http.MethodGet:
-		_ = json.NewEncoder(w).Encode(s.payments[r.FormValue("order")])
+		earlier := []Payment{{ID: "pay_earlier", Status: "declined"}}
+		_ = json.NewEncoder(w).Encode(append(earlier, s.payments[r.FormValue("order")]...))
 	case json.NewDecoder(r.Body).Decode(&c) != nil:
 		w.WriteHeader(http.StatusBadRequest)
+	case c.Card == "other-format":
+		http.Error(w, `{"error": "card_declined"}`, http.StatusPaymentRequired)
 	default:
 		s.charge(w, r.Header.Get("Idempotency-Key"), c)
 	}
