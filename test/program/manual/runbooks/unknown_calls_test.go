@@ -20,7 +20,7 @@ func TestUnknownCalls(t *testing.T) {
 	t.Parallel()
 	page := manual.Open(t, "docs/runbooks/unknown-calls.md")
 	shop := manual.NewShop(t, page)
-	shop.Exec(`CREATE TABLE payments (status text)`)
+	shop.Exec(`CREATE TABLE payments (id text NOT NULL, status text)`)
 
 	// The provider's gateway times out for the first two calls.
 	var calls atomic.Int64
@@ -29,12 +29,12 @@ func TestUnknownCalls(t *testing.T) {
 			w.WriteHeader(http.StatusGatewayTimeout)
 			return
 		}
-		_, _ = w.Write([]byte(`{"status": "paid"}`))
+		_, _ = w.Write([]byte(`{"id": "pay_1018", "status": "paid"}`))
 	}))
 	t.Cleanup(provider.Close)
 
 	paid := func(ctx context.Context, tx pgx.Tx, _ *effect.Call, answer []byte) error {
-		_, err := tx.Exec(ctx, `INSERT INTO payments VALUES ($1::jsonb ->> 'status')`, string(answer))
+		_, err := tx.Exec(ctx, `INSERT INTO payments VALUES ($1::jsonb ->> 'id', $1::jsonb ->> 'status')`, string(answer))
 		return err
 	}
 	app := service.New(shop.Store, service.Config{Logger: shop.Log.Logger(), Release: release})
