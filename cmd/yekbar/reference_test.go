@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -54,4 +56,25 @@ func referenceOf(command *kong.Node) string {
 		section += "\nFlags: " + strings.Join(flags, ", ") + ".\n"
 	}
 	return section
+}
+
+// commandOnPage matches a command in a sentence or in an indented block. Other tests run the transcripts.
+var commandOnPage = regexp.MustCompile("(?m)(?:`|^ {4,})(yekbar [^`#|\n]+)")
+
+func TestTheManualNamesCommandsAndFlagsThatExist(t *testing.T) {
+	t.Parallel()
+	parser := must.Get(new(program).parser())
+
+	checked := 0
+	for _, page := range must.Get(filepath.Glob("../../docs/*/*.md")) {
+		for _, command := range commandOnPage.FindAllSubmatch(must.Get(os.ReadFile(page)), -1) {
+			checked++
+			if err := checkCommandsIn(parser, string(command[1])); err != nil {
+				t.Errorf("%s: %v", page, err)
+			}
+		}
+	}
+	if checked < 200 {
+		t.Errorf("only %d commands were found", checked)
+	}
 }
