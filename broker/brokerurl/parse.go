@@ -24,6 +24,10 @@ var plainUserSchemes = []string{"postgres", "postgresql", "mysql", "mariadb"}
 // Parse reads a URL with one of the schemes. Without schemes it accepts every
 // scheme. Its errors show nothing of raw except the scheme.
 func Parse(raw string, schemes ...string) (*URL, error) {
+	if raw == "" {
+		return nil, errors.New("the URL is empty (is its variable not set?)" + useOneOf(schemes))
+	}
+
 	scheme, rest, ok := strings.Cut(raw, ":")
 	if !ok || !schemeForm.MatchString(scheme) {
 		return nil, errors.New("the URL has no scheme" + useOneOf(schemes))

@@ -44,7 +44,7 @@ func TestParse(t *testing.T) {
 
 func TestParseRefuses(t *testing.T) {
 	for raw, want := range map[string]string{
-		"":                                "no scheme",
+		"":                                "is empty",
 		"s3cr3t":                          "no scheme; use amqp://, amqps://",
 		"://h":                            "no scheme",
 		"s3cr3t:ada@h":                    "the URL has another scheme; use amqp://, amqps://",
