@@ -130,7 +130,7 @@ func (p *priceList) failForAWhile() {
 func (p *priceList) goBack(before string) {
 	p.waitFor("nothing is parked", func() bool { return p.count(unfinished) == 0 })
 	p.signal(syscall.SIGTERM)
-	p.exec("INSERT INTO inbox SELECT message_id FROM yekbar.processed_messages WHERE state = 'applied' ON CONFLICT DO NOTHING")
+	p.exec("INSERT INTO inbox SELECT message_id FROM yekbar.processed_messages ON CONFLICT DO NOTHING")
 	must.Succeed(p, p.js.DeleteConsumer(p.Context(), "PRICES", "pricing"))
 	p.createPushConsumer(p.newConsumer().AckFloor.Stream + 1)
 	p.start(before)

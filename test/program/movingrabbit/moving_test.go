@@ -159,7 +159,7 @@ func (s *shop) goBack(replicas []*subprocess.Process) (old *subprocess.Process) 
 		s.Fatalf("%d messages are unfinished", n)
 	}
 
-	s.exec("INSERT INTO inbox SELECT message_id FROM yekbar.processed_messages WHERE consumer_name = 'pricing' AND state = 'applied' ON CONFLICT DO NOTHING")
+	s.exec("INSERT INTO inbox SELECT message_id FROM yekbar.processed_messages WHERE consumer_name = 'pricing' ON CONFLICT DO NOTHING")
 	old = s.start("old")
 	s.yekbar("resume")
 	return old
