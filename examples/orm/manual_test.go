@@ -44,8 +44,12 @@ func gormOnThePage(db *sql.DB) (handler, error) {
 	}
 
 	takeStock := func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message, s Sale) error {
-		return gormyekbar.Session(ctx, root, tx).
-			Table("stocks").Where("id = ?", s.SKU).Update("units", gorm.Expr("units - 1")).Error
+		result := gormyekbar.Session(ctx, root, tx).
+			Table("stocks").Where("id = ?", s.SKU).Update("units", gorm.Expr("units - 1"))
+		if result.Error == nil && result.RowsAffected == 0 {
+			return fmt.Errorf("no product %q", s.SKU)
+		}
+		return result.Error
 	}
 	return yekbar.JSON(takeStock), nil
 }
@@ -54,7 +58,14 @@ func sqlxOnThePage(db *sql.DB) (handler, error) {
 	root := sqlx.NewDb(db, "pgx")
 	takeStock := func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message, s Sale) error {
 		const update = `UPDATE stocks SET units = units - 1 WHERE id = :sku`
-		_, err := sqlxIn(ctx, root, tx).NamedExecContext(ctx, update, s)
+		result, err := sqlxIn(ctx, root, tx).NamedExecContext(ctx, update, s)
+		if err != nil {
+			return err
+		}
+		rows, err := result.RowsAffected()
+		if err == nil && rows == 0 {
+			return fmt.Errorf("no product %q", s.SKU)
+		}
 		return err
 	}
 	return yekbar.JSON(takeStock), nil
@@ -63,8 +74,15 @@ func sqlxOnThePage(db *sql.DB) (handler, error) {
 func bunOnThePage(db *sql.DB) (handler, error) {
 	root := bun.NewDB(db, pgdialect.New())
 	takeStock := func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message, s Sale) error {
-		_, err := bunIn(ctx, root, tx).NewUpdate().
+		result, err := bunIn(ctx, root, tx).NewUpdate().
 			Table("stocks").Set("units = units - 1").Where("id = ?", s.SKU).Exec(ctx)
+		if err != nil {
+			return err
+		}
+		rows, err := result.RowsAffected()
+		if err == nil && rows == 0 {
+			return fmt.Errorf("no product %q", s.SKU)
+		}
 		return err
 	}
 	return yekbar.JSON(takeStock), nil
@@ -77,7 +95,7 @@ func entOnThePage(*sql.DB) (handler, error) {
 	return yekbar.JSON(takeStock), nil
 }
 
-// Each handler is rolled back, is applied, and gets a duplicate.
+// Each handler is rolled back, is applied, and gets a duplicate. It fails for an unknown product.
 func TestTheManualsHandlersTakeStockOnce(t *testing.T) {
 	t.Parallel()
 	db, store := newShop(t, onPostgreSQL)
@@ -96,6 +114,11 @@ func TestTheManualsHandlersTakeStockOnce(t *testing.T) {
 			if !errors.Is(err, failure) {
 				t.Fatalf("%s: got %v, want %v", name, err, failure)
 			}
+		}
+
+		unknown := &yekbar.Message{ID: name + "-unknown", Payload: []byte(`{"sku": "cocoa"}`)}
+		if _, err := newConsumer(store, takeStock).Process(t.Context(), unknown); err == nil {
+			t.Errorf("%s: the sale of an unknown product was applied", name)
 		}
 
 		want--
