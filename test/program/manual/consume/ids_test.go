@@ -77,15 +77,16 @@ func TestEachConfigGivesItsClaimKey(t *testing.T) {
 	wantKey("orders|17")
 
 	config.Scope = func(m *yekbar.Message) string { return url.QueryEscape(m.Header.Get("shop")) }
+	readID := yekbar.FromJSON("event.id").ID // for the default header: yekbar.IDFromTransport
 	config.ID = func(m *yekbar.Message) (source, id string, err error) {
 		if m.Header.Get("shop") == "" {
 			return "", "", errors.New("the header shop is missing")
 		}
-		return yekbar.IDFromTransport(m)
+		return readID(m)
 	}
 	scoped := must.Get(yekbar.NewConsumer("scoped", store, yekbar.JSON(recordSale), config))
-	wantPermanent(t, scoped, message("17", twoTeas))
-	wantKey("a+b%7Cc|17")
+	wantPermanent(t, scoped, message("17", string(m.Payload)))
+	wantKey("a+b%7Cc|e-1")
 }
 
 func TestAFingerprintIgnoresAField(t *testing.T) {
