@@ -37,6 +37,10 @@ func TestErase(t *testing.T) {
 	}
 
 	page.Run("yekbar erase --key")
+	page.Run("yekbar erase --key customer-42 --force --dry-run")
+	if !auditHasAddress() {
+		t.Error("the dry run has erased the copy")
+	}
 	page.Run("yekbar erase --key")
 	page.Run("yekbar find")
 	if auditHasAddress() {
