@@ -5,8 +5,8 @@ metadata:
   name: inventory
 spec:
   replicas: 2
-  # A pod with a broken handler is ready until 20 messages have failed. Give it time to
-  # get them, and keep the old pods meanwhile.
+  # Watch each new pod for a minute before an old one goes. A broken handler makes its pod
+  # unready only after 20 messages have failed.
   minReadySeconds: 60
   strategy:
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}

@@ -1,11 +1,24 @@
 package production_test
 
 import (
+	"context"
+	"log/slog"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/otelyekbar"
+	"github.com/yekbar-go/yekbar/service"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
+	"github.com/yekbar-go/yekbar/worker"
 )
 
 func TestLogs(t *testing.T) {
@@ -37,4 +50,84 @@ func TestAHandlerLogsItsMessage(t *testing.T) {
 	if want := "consumer=inventory message=order-1"; !strings.Contains(output.String(), want) {
 		t.Errorf("the log has %q, want %q", &output, want)
 	}
+}
+
+type reporter struct{ log *slog.Logger }
+
+func (r reporter) Observe(ctx context.Context, op yekbar.Operation) (context.Context, func(yekbar.OperationEnd)) {
+	return ctx, func(end yekbar.OperationEnd) {
+		for i, result := range end.Results {
+			id := op.Messages[i].ID
+			switch {
+			case result.Err != nil:
+				r.log.Warn("failure", "consumer", op.Consumer, "message", id, "error", result.Err)
+			case result.Outcome == yekbar.Duplicate:
+				r.log.Info("duplicate", "consumer", op.Consumer, "message", id)
+			}
+		}
+	}
+}
+
+type both struct {
+	*otelyekbar.Telemetry
+	own reporter
+}
+
+func (b both) Observe(ctx context.Context, op yekbar.Operation) (context.Context, func(yekbar.OperationEnd)) {
+	ctx, endTelemetry := b.Telemetry.Observe(ctx, op)
+	ctx, endOwn := b.own.Observe(ctx, op)
+	return ctx, func(end yekbar.OperationEnd) {
+		endOwn(end)
+		if endTelemetry != nil {
+			endTelemetry(end)
+		}
+	}
+}
+
+// The service asks its observer for these methods, to report the gauges.
+var _ service.Telemetry = both{}
+
+func TestAnObserverReportsDuplicatesAndFailures(t *testing.T) {
+	t.Parallel()
+	page := manual.Open(t, "docs/production/logs.md")
+	shop := manual.NewShop(t, page)
+	store, logger := shop.Store, shop.Log.Logger()
+
+	app := service.New(store, service.Config{Logger: logger, Observer: reporter{logger}})
+	wantReports(t, page, shop, app)
+}
+
+func TestAnObserverWorksBesideOpenTelemetry(t *testing.T) {
+	t.Parallel()
+	page := manual.Open(t, "docs/production/logs.md")
+	shop := manual.NewShop(t, page)
+	logger := shop.Log.Logger()
+	spans := tracetest.NewSpanRecorder()
+	tracing := trace.NewTracerProvider(trace.WithSpanProcessor(spans))
+	telemetry := must.Get(otelyekbar.New(otelyekbar.Config{System: "nats", TracerProvider: tracing}))
+
+	app := service.New(shop.Store, service.Config{Logger: logger, Observer: both{telemetry, reporter{logger}}})
+	wantReports(t, page, shop, app)
+	if len(spans.Ended()) == 0 {
+		t.Error("no span has ended")
+	}
+}
+
+// wantReports gives app a duplicate and a failing order, and waits for the reporter's lines.
+func wantReports(t *testing.T, page *manual.Page, shop *manual.Shop, app *service.Service[pgx.Tx]) {
+	t.Helper()
+	source := service.OpenSource(t.Context(), app, natsbroker.OpenSource, shop.SourceURL())
+	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+	stop := shop.Start(app)
+	defer stop()
+
+	shop.Send("order-1", twoTeas)
+	shop.AwaitNumber(teaInStock, 98)
+	shop.Send("order-1", twoTeas)
+	page.Shows("INFO duplicate", shop.Log)
+
+	shop.Send("order-7", `{"sku": "coffee", "units": 2}`)
+	await.True(t, 2*time.Minute, "the failure is reported", func() bool {
+		return strings.Contains(shop.Log.String(), "WARN failure consumer=inventory message=order-7")
+	})
 }
