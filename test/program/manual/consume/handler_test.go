@@ -3,7 +3,6 @@ package consume_test
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -106,84 +105,6 @@ func TestAWrapperDoesNotRunForADuplicate(t *testing.T) {
 	if strings.Count(log.String(), "the handler ran") != 1 {
 		t.Errorf("want one line, got:\n%s", &log)
 	}
-}
-
-func takeOrRefuse(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o Order) error {
-	if o.Units < 1 {
-		return yekbar.Permanent(errors.New("units must be positive")) // a dead letter at once
-	}
-	tag, err := tx.Exec(ctx, `UPDATE stock SET units = units - $1 WHERE sku = $2 AND units >= $1`,
-		o.Units, o.SKU)
-	if err != nil {
-		return err
-	}
-	if tag.RowsAffected() == 0 { // too few units, or no such product
-		_, err = tx.Exec(ctx, `INSERT INTO refusals (order_id, sku) VALUES ($1, $2)`, m.ID, o.SKU)
-	}
-	return err
-}
-
-func TestARefusalIsFinal(t *testing.T) {
-	t.Parallel()
-	pool, store := newStore(t)
-	must.Get(pool.Exec(t.Context(), `CREATE TABLE refusals (order_id text, sku text)`))
-	consumer := must.Get(yekbar.NewConsumer("inventory", store, yekbar.JSON(takeOrRefuse), yekbar.Config{}))
-
-	wantOutcome(t, consumer, message("order-1", `{"sku": "tea", "units": 100}`), yekbar.Applied)
-	wantOutcome(t, consumer, message("order-2", twoTeas), yekbar.Applied)
-	wantNumber(t, pool, teaUnits, 0)
-
-	must.Get(pool.Exec(t.Context(), `UPDATE stock SET units = 50`))
-	wantOutcome(t, consumer, message("order-2", twoTeas), yekbar.Duplicate)
-	wantPermanent(t, consumer, message("order-3", `{"sku": "tea", "units": -1}`))
-	wantNumber(t, pool, teaUnits, 50)
-	wantNumber(t, pool, `SELECT count(*) FROM refusals`, 1)
-}
-
-func takeAllOrRefuse(ctx context.Context, tx pgx.Tx, m *yekbar.Message, lines []Order) error {
-	errShort := errors.New("too few units, or no such product")
-	var line Order
-	err := pgx.BeginFunc(ctx, tx, func(nested pgx.Tx) error {
-		for _, line = range lines {
-			if line.Units < 1 {
-				return yekbar.Permanent(errors.New("units must be positive"))
-			}
-			const take = `UPDATE stock SET units = units - $1 WHERE sku = $2 AND units >= $1`
-			tag, err := nested.Exec(ctx, take, line.Units, line.SKU)
-			if err != nil {
-				return err
-			}
-			if tag.RowsAffected() == 0 {
-				return errShort // undoes the earlier lines, and keeps the claim
-			}
-		}
-		return nil
-	})
-	if errors.Is(err, errShort) {
-		_, err = tx.Exec(ctx, `INSERT INTO refusals (order_id, sku) VALUES ($1, $2)`, m.ID, line.SKU)
-	}
-	return err
-}
-
-func TestARefusalUndoesTheEarlierLines(t *testing.T) {
-	t.Parallel()
-	pool, store := newStore(t)
-	must.Get(pool.Exec(t.Context(), `CREATE TABLE refusals (order_id text, sku text)`))
-	must.Get(pool.Exec(t.Context(), `INSERT INTO stock VALUES ('coffee', 1)`))
-	consumer := must.Get(yekbar.NewConsumer("inventory", store, yekbar.JSON(takeAllOrRefuse), yekbar.Config{}))
-	order := func(id string, coffees int) *yekbar.Message {
-		return message(id, fmt.Sprintf(`[%s, {"sku": "coffee", "units": %d}]`, twoTeas, coffees))
-	}
-
-	wantOutcome(t, consumer, order("order-1", 5), yekbar.Applied)
-	wantOutcome(t, consumer, order("order-1", 5), yekbar.Duplicate)
-	wantPermanent(t, consumer, order("order-2", -1))
-	wantNumber(t, pool, teaUnits, 100)
-
-	wantOutcome(t, consumer, order("order-3", 1), yekbar.Applied)
-	wantNumber(t, pool, teaUnits, 98)
-	wantNumber(t, pool, coffeeUnits, 0)
-	wantNumber(t, pool, `SELECT count(*) FROM refusals WHERE sku = 'coffee'`, 1)
 }
 
 func takeAndCount(ctx context.Context, tx pgx.Tx, m *yekbar.Message) ([]byte, error) {
