@@ -1,9 +1,11 @@
 package kafka_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/brokerpage"
@@ -27,7 +29,13 @@ func TestTheManualsPublisher(t *testing.T) {
 	s := brokerpage.NewService(t)
 	ctx, app := t.Context(), s.App
 	server, topic := servers.Kafka(t), servers.UniqueName("orders")
-	source := service.OpenSource(ctx, app, kafkabroker.OpenSource, server+"/"+topic+"/"+topic+"?ensure=true")
+	brokers := strings.Split(strings.TrimPrefix(server, "kafka://"), ",")
+	err := kafkabroker.EnsureTopics(ctx, kafkabroker.TopicConfig{
+		Brokers: brokers, Topics: []string{topic}, Partitions: 3,
+	})
+	must.Succeed(t, err)
+
+	source := service.OpenSource(ctx, app, kafkabroker.OpenSource, server+"/"+topic+"/"+topic)
 	publisherURL := server
 
 	publisher := service.OpenPublisher(ctx, app, kafkabroker.OpenPublisher, publisherURL)
