@@ -82,7 +82,7 @@ var errPooled = errors.New("pgxstore: can't listen through a pooler such as PgBo
 // Listen implements outbox.Listener. It recognises a pooler by the ID of the
 // server's process, which is another one than the connection was told.
 func (q outboxQueue) Listen(ctx context.Context, heard func()) error {
-	conn, err := pgx.ConnectConfig(ctx, q.s.pool.Config().ConnConfig)
+	conn, err := q.s.connectOutsidePool(ctx)
 	if err != nil {
 		return connectError(ctx, err)
 	}
@@ -106,4 +106,15 @@ func (q outboxQueue) Listen(ctx context.Context, heard func()) error {
 		parseWakeList(notification.Payload).ring(&q.s.bell)
 		heard()
 	}
+}
+
+// connectOutsidePool logs in as the pool would. Its BeforeConnect may set a password that changes.
+func (s *Store) connectOutsidePool(ctx context.Context) (*pgx.Conn, error) {
+	config := s.pool.Config() // a copy
+	if config.BeforeConnect != nil {
+		if err := config.BeforeConnect(ctx, config.ConnConfig); err != nil {
+			return nil, err
+		}
+	}
+	return pgx.ConnectConfig(ctx, config.ConnConfig)
 }
