@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"regexp"
 	"sync"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -177,6 +179,45 @@ func TestEffectsWithAsk(t *testing.T) {
 	shop.AwaitNumber(`SELECT count(*) FROM orders WHERE status = 'paid'`, 2)
 	shop.AwaitNumber(`SELECT units FROM stock`, 96)
 	stub.wantOnePayment(t, "A1", "A2")
+}
+
+func chargeIsUnknown(t *testing.T, store *pgxstore.Store) bool {
+	filter := yekbar.HeldFilter{Consumer: "charge-card", Reason: yekbar.ReasonUnknown}
+	found := false
+	for _, err := range store.Held(t.Context(), filter) {
+		check(t, err)
+		found = true
+	}
+	return found
+}
+
+func TestEffectsWithoutRepeatOrAsk(t *testing.T) {
+	t.Parallel()
+	shop := newShop(t)
+	shop.Exec(ordersTable)
+	app, source := shop.Service()
+	stub := &providerStub{}
+	provider := effect.HTTP{URL: stub.start(t), Header: http.Header{"Authorization": {"Bearer " + apiKey}}}
+	charges := app.Effect("charge-card", provider.Do, effect.ThenJSON(storePayment), effect.Config{}, worker.Config{})
+	app.Consume("inventory", source, sell(charges), yekbar.Config{}, worker.Config{})
+	shop.Start(app)
+
+	shop.Send("order-1", purchase("A1", "expired"))
+	awaitText(t, shop.Log, "reason=permanent")
+	if chargeIsUnknown(t, shop.Store) {
+		t.Error("a refused charge is unknown")
+	}
+
+	shop.Send("order-2", purchase("A2", "lost-response"))
+	awaitText(t, shop.Log, "reason=unknown")
+	logLine := regexp.MustCompile(`ERROR the message was set aside as dead .* reason=unknown`)
+	if !logLine.MatchString(shop.Log.String()) {
+		t.Errorf("the log lacks %q:\n%s", logLine, shop.Log)
+	}
+	if !chargeIsUnknown(t, shop.Store) {
+		t.Error("a charge without a response is not unknown")
+	}
+	stub.wantOnePayment(t, "A2")
 }
 
 func purchase(order, card string) string {

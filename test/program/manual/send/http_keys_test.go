@@ -5,10 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os/exec"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -81,4 +84,46 @@ func TestHTTPKeys(t *testing.T) {
 		page.Run("curl")
 	}
 	shop.AwaitNumber(`SELECT units FROM stock`, 98)
+}
+
+func TestStoredResponse(t *testing.T) {
+	t.Parallel()
+	store := newShop(t).Store
+
+	handler, err := httpkey.New("shop", store, placeOrder, httpkey.Config{Caller: httpkey.Anyone})
+	check(t, err)
+
+	for _, replayed := range []string{"", "true"} {
+		body := strings.NewReader(`{"sku": "tea", "units": 2}`)
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/orders", body)
+		r.Header.Set("Idempotency-Key", "k1")
+		w := httptest.NewRecorder()
+		handler.ServeHTTP(w, r)
+
+		if w.Code != http.StatusCreated || strings.TrimSpace(w.Body.String()) != `{"left":98}` {
+			t.Errorf("got %d %s, want 201 and 98 left", w.Code, w.Body)
+		}
+		if got := w.Header().Get("Idempotency-Replayed"); got != replayed {
+			t.Errorf("Idempotency-Replayed is %q, want %q", got, replayed)
+		}
+	}
+}
+
+func TestPathValuesAndCallerOfAnotherRouter(t *testing.T) {
+	t.Parallel()
+	echo := func(w http.ResponseWriter, r *http.Request, _ pgx.Tx) error {
+		_, err := io.WriteString(w, user(r)+" "+r.PathValue("id"))
+		return err
+	}
+	handler, err := httpkey.New("shop", newShop(t).Store, echo, httpkey.Config{Caller: user})
+	check(t, err)
+
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/orders/7", nil)
+	r.Header.Set("Idempotency-Key", "k1")
+	r.SetPathValue("id", "7")
+	w := httptest.NewRecorder()
+	authenticate(handler).ServeHTTP(w, r)
+	if got := w.Body.String(); got != "ann 7" {
+		t.Errorf("got %q, want the caller and the path value", got)
+	}
 }
