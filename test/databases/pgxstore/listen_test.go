@@ -7,7 +7,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -16,7 +15,7 @@ import (
 // docs/production/database-access.md advises BeforeConnect for a password that changes.
 func TestThePoolAndTheListenerLogInThroughBeforeConnect(t *testing.T) {
 	t.Parallel()
-	config := must.Get(pgxpool.ParseConfig(servers.PostgreSQL(t)))
+	config := must(pgxpool.ParseConfig(servers.PostgreSQL(t)))(t)
 	current := config.ConnConfig.Password
 	config.ConnConfig.Password = "expired"
 	config.BeforeConnect = func(_ context.Context, c *pgx.ConnConfig) error {
@@ -25,10 +24,12 @@ func TestThePoolAndTheListenerLogInThroughBeforeConnect(t *testing.T) {
 	}
 	pgxstore.Guard(config)
 
-	pool := must.Get(pgxpool.NewWithConfig(t.Context(), config))
+	pool := must(pgxpool.NewWithConfig(t.Context(), config))(t)
 	defer pool.Close()
 	store := pgxstore.New(pool, pgxstore.Config{})
-	must.Succeed(t, store.Migrate(t.Context()))
+	if err := store.Migrate(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 
 	// Listen calls its function as soon as it listens.
 	ctx, stop := context.WithCancel(t.Context())
