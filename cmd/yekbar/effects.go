@@ -152,7 +152,7 @@ Examples:
 ` + exitStatuses
 }
 
-// Run settles the effects.
+// Run resolves the effects.
 func (c *effectsResolveCommand) Run(p *program) error {
 	if err := c.checkFlags(); err != nil {
 		return &statusError{exitUsage, err}
