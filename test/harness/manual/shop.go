@@ -76,6 +76,14 @@ func (term *Terminal) UseDatabase(url string) {
 	term.Setenv("YEKBAR_DATABASE", url)
 }
 
+// PinPgx gives the module in the working folder this repository's version of pgx. Otherwise go mod tidy
+// takes the newest one, which may need a newer Go, and is not in the build cache.
+func (term *Terminal) PinPgx() {
+	term.t.Helper()
+	const require = ` -f '-require={{.Module.Path}}@{{.Module.Version}}' github.com/jackc/pgx/v5`
+	term.Must("go mod edit $(GOWORK= go list -C " + quoted(servers.Repository(term.t)) + require + ")")
+}
+
 // Service returns the quickstart's app and source. The app has no consumer yet.
 func (s *Shop) Service() (app *service.Service[pgx.Tx], source broker.Source) {
 	app = service.New(s.Store, service.Config{Logger: s.Log.Logger()})

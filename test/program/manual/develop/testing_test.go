@@ -27,6 +27,7 @@ func newProject(t *testing.T, page string) project {
 	p.Setenv("YEKBAR_TEST_POSTGRES", servers.PostgreSQL(t))
 
 	p.Must(`cp "$CLONE/examples/inventory/main.go" . && go mod init inventory`)
+	p.PinPgx()
 	for _, module := range []string{"", "/store/pgxstore", "/broker/natsbroker"} {
 		p.Must(`go mod edit -replace github.com/yekbar-go/yekbar` + module + `="$CLONE"` + module)
 	}

@@ -56,6 +56,7 @@ func TestQuickstart(t *testing.T) {
 	page.Run("cp")
 	page.Run("go mod init")
 	page.Run("go mod edit")
+	page.PinPgx()
 	page.Run("go mod tidy")
 	page.Must("go build ./...") // compiling may take longer than Start waits
 	consumer := page.Start("go run .")
