@@ -1,20 +1,15 @@
-// These tests follow the page of concepts.
-package words_test
+package start_test
 
 import (
 	"context"
-	"os"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
-	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
 )
-
-func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
 
 type order struct {
 	SKU   string `json:"sku"`
