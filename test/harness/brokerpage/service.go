@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
@@ -36,13 +37,13 @@ func NewService(t testing.TB) *Service {
 	s := &Service{t: t, Database: servers.PostgreSQL(t)}
 	var err error
 	s.pool, err = pgxstore.Open(t.Context(), s.Database)
-	s.check(err)
+	must.Succeed(s.t, err)
 	t.Cleanup(s.pool.Close)
 
 	store := pgxstore.New(s.pool, pgxstore.Config{})
-	s.check(store.Migrate(t.Context()))
+	must.Succeed(s.t, store.Migrate(t.Context()))
 	_, err = s.pool.Exec(t.Context(), `CREATE TABLE stock AS SELECT 'tea' AS sku, 100 AS units`)
-	s.check(err)
+	must.Succeed(s.t, err)
 
 	log := &manual.Output{}
 	t.Cleanup(func() { t.Logf(testrun.Note+"the service logged:\n%s", log) })
@@ -94,7 +95,7 @@ func (s *Service) TwoTopics(box *outbox.Outbox[pgx.Tx], source broker.Source, fi
 // runUntil runs the service until it has applied the orders, and has recognised a duplicate.
 func (s *Service) runUntil(orders int) {
 	s.t.Helper()
-	s.check(s.App.Err())
+	must.Succeed(s.t, s.App.Err())
 	ctx, stop := context.WithCancel(s.t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -107,7 +108,7 @@ func (s *Service) runUntil(orders int) {
 
 	await.True(s.t, 2*time.Minute, "each order is applied once, and a copy is a duplicate", func() bool {
 		var units int
-		s.check(s.pool.QueryRow(ctx, `SELECT units FROM stock`).Scan(&units))
+		must.Succeed(s.t, s.pool.QueryRow(ctx, `SELECT units FROM stock`).Scan(&units))
 		applied := units == 100-2*orders && s.App.Workers()[0].Stats().Duplicates > 0
 		return applied || s.t.Failed()
 	})
@@ -115,12 +116,5 @@ func (s *Service) runUntil(orders int) {
 
 func (s *Service) commit(change func(pgx.Tx) error) {
 	s.t.Helper()
-	s.check(pgx.BeginFunc(s.t.Context(), s.pool, change))
-}
-
-func (s *Service) check(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must.Succeed(s.t, pgx.BeginFunc(s.t.Context(), s.pool, change))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
@@ -52,15 +53,15 @@ func NewShopIn(t testing.TB, page *Page, database string) *Shop {
 
 	var err error
 	s.Pool, err = pgxstore.Open(t.Context(), database)
-	s.check(err)
+	must.Succeed(s.t, err)
 	t.Cleanup(s.Pool.Close)
 	s.Store = pgxstore.New(s.Pool, pgxstore.Config{})
-	s.check(s.Store.Migrate(t.Context()))
+	must.Succeed(s.t, s.Store.Migrate(t.Context()))
 	s.Exec(stockTable)
 
 	s.publisher, err = natsbroker.OpenPublisher(t.Context(), s.NATS.URL()+"/ORDERS?accept_repeats=true&"+orderStream)
-	s.check(err)
-	t.Cleanup(func() { s.check(s.publisher.Close(context.Background())) })
+	must.Succeed(s.t, err)
+	t.Cleanup(func() { must.Succeed(s.t, s.publisher.Close(context.Background())) })
 
 	page.UseDatabase(database)
 	page.Setenv("NATS_URL", s.NATS.URL())
@@ -122,14 +123,14 @@ func (s *Shop) Send(id, payload string) {
 // Publish publishes messages.
 func (s *Shop) Publish(messages ...*yekbar.Message) {
 	s.t.Helper()
-	s.check(s.publisher.Publish(s.t.Context(), messages))
+	must.Succeed(s.t, s.publisher.Publish(s.t.Context(), messages))
 }
 
 // Exec runs SQL statements.
 func (s *Shop) Exec(statements string) {
 	s.t.Helper()
 	_, err := s.Pool.Exec(s.t.Context(), statements)
-	s.check(err)
+	must.Succeed(s.t, err)
 }
 
 // AwaitNumber waits until a query returns a number.
@@ -145,11 +146,4 @@ func (s *Shop) AwaitNumber(query string, want int) {
 		}
 		return nil
 	})
-}
-
-func (s *Shop) check(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
 }
