@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"errors"
+
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 )
@@ -29,7 +31,7 @@ func (w *Worker) pauseCause() PauseCause {
 	if by := w.operatorPause.LastActor(); by != nil && w.operatorPause.IsPaused() {
 		return storedPauseCause(*by)
 	}
-	if w.unfitDatabase.Problem() != nil || w.failingHandler.Problem() != nil {
+	if errors.Join(w.unfitDatabase.Problem(), w.failingHandler.Problem(), w.health.UnansweredCalls()) != nil {
 		return PausedByFailures
 	}
 	return ""

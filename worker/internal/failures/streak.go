@@ -23,6 +23,10 @@ const (
 // hours such failures pause the consumer, like any others. But they don't make it unhealthy.
 var ErrFailsAlone = errors.New("only slow tenants fail")
 
+// ErrSilentDestination marks a failure for which the destination of effects is to blame, and not
+// the handler.
+var ErrSilentDestination = errors.New("calls get no answer")
+
 // A Streak counts the different messages that have failed in a row, without a success in between.
 // When they reach a limit, the messages are probably not the cause, and the consumer pauses itself.
 // The next success ends both the streak and the self-pause.
@@ -181,11 +185,15 @@ func (s *Streak) IsPaused() bool {
 }
 
 // Problem returns the error for Health while the consumer has paused itself and messages still fail.
+// It returns nil if calls get no answer, because that is a problem of their destination.
 func (s *Streak) Problem() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	if !s.current.paused || time.Since(s.current.unhealthyAt) > s.reportFor {
+		return nil
+	}
+	if errors.Is(s.current.lastErr, ErrSilentDestination) {
 		return nil
 	}
 	return s.current.lastErr

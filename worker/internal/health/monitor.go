@@ -30,6 +30,7 @@ type Monitor struct {
 	lapsedTopics []string             // for TakeLapsed
 	steps        map[string]step      // the running step of each topic
 	blockedSince map[string]time.Time // since when every try of a topic has been blocked
+	unanswered   unansweredCalls
 
 	// These fields belong to the topic "hold".
 	unheld            map[Job]bool // the jobs whose messages could not be stored
@@ -107,6 +108,10 @@ func (m *Monitor) Problems(a Activity) map[string]error {
 
 	if refused := m.refusedAck.Load(); refused != nil && !m.lapsed("broker", refused.at, a) {
 		all["broker"] = refused.err
+	}
+
+	if err := m.unanswered.problem(); err != nil {
+		all["destination"] = err
 	}
 
 	for topic, p := range m.byTopic {
