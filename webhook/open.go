@@ -147,7 +147,7 @@ func OpenPublisher(_ context.Context, rawURL string) (*Publisher, error) {
 		return nil, u.Clean(err)
 	}
 	p.currentSecrets = func() ([]string, error) { return readSecrets(u) }
-	if t, ok := p.client.Transport.(*http.Transport); ok && tlsConfig != nil {
+	if t, ok := p.config.Transport.(*http.Transport); ok && tlsConfig != nil {
 		t.TLSClientConfig = tlsConfig
 	}
 	return p, nil
