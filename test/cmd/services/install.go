@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -48,6 +49,12 @@ func missing(kinds []servers.Kind) lack {
 	for _, client := range servers.MissingClients() {
 		l.names = append(l.names, string(client.Kind)+" (for the tests of the manual)")
 		l.packages = append(l.packages, client.Package)
+	}
+	if runtime.GOOS == "linux" {
+		for _, tool := range servers.MissingNetworkTools() {
+			l.names = append(l.names, tool.Package+" (for the tests that drop packets)")
+			l.packages = append(l.packages, tool.Package)
+		}
 	}
 	if _, err := exec.LookPath("prometheus"); err != nil {
 		l.names = append(l.names, "Prometheus (for the test of the dashboard and the alert rules)")

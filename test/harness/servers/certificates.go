@@ -17,7 +17,7 @@ import (
 type Certificates struct {
 	CA      string // has signed Server and Client
 	OtherCA string // has signed nothing
-	// Server is for 127.0.0.1. Nodes of a cluster can also use it as clients.
+	// Server is for 127.0.0.1 and ServerName. Nodes of a cluster can also use it as clients.
 	Server, ServerKey string
 	// PostgreSQLKey is a copy of ServerKey that only PostgreSQL's account may read, as
 	// that server demands.
@@ -28,6 +28,9 @@ type Certificates struct {
 
 // ClientName is the common name of Certificates.Client.
 const ClientName = "shop"
+
+// ServerName is a host name in Certificates.Server. It resolves only where a test defines it.
+const ServerName = "secure.test"
 
 // NewCertificates makes certificates for this test.
 func NewCertificates(t testing.TB) Certificates {
@@ -67,6 +70,7 @@ func NewCertificates(t testing.TB) Certificates {
 	authority := x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
 	ca := issue("ca", authority, nil)
 	server := issue("127.0.0.1", x509.Certificate{
+		DNSNames:    []string{ServerName},
 		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}, ca)
 	client := issue(ClientName, x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}, ca)

@@ -21,7 +21,7 @@ func Client(t testing.TB, name string) string {
 	t.Helper()
 	program, ok := find(name)
 	if !ok {
-		need(t, missingClient(name))
+		need(t, missingProgram(name, clientPackages))
 	}
 	return program
 }
@@ -33,16 +33,23 @@ func Kcat(t testing.TB) string {
 }
 
 // MissingClients returns an error for each program of [Client] that isn't installed.
-func MissingClients() []*MissingError {
+func MissingClients() []*MissingError { return missingPrograms(clientPackages) }
+
+// MissingNetworkTools returns an error for each program of package island that isn't installed.
+func MissingNetworkTools() []*MissingError {
+	return missingPrograms(map[string]string{"ip": "iproute2", "nft": "nftables"})
+}
+
+func missingPrograms(packages map[string]string) []*MissingError {
 	var missing []*MissingError
-	for _, name := range slices.Sorted(maps.Keys(clientPackages)) {
+	for _, name := range slices.Sorted(maps.Keys(packages)) {
 		if _, ok := find(name); !ok {
-			missing = append(missing, missingClient(name))
+			missing = append(missing, missingProgram(name, packages))
 		}
 	}
 	return missing
 }
 
-func missingClient(name string) *MissingError {
-	return &MissingError{Kind: Kind(name), What: "no program " + name + " in PATH", Package: clientPackages[name]}
+func missingProgram(name string, packages map[string]string) *MissingError {
+	return &MissingError{Kind: Kind(name), What: "no program " + name + " in PATH", Package: packages[name]}
 }
