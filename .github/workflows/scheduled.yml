@@ -18,12 +18,13 @@ jobs:
           - {target: test-long}
           - {target: fuzz, options: FUZZTIME=2m}
           - {target: sim, options: SEEDS=50000}
+          - {target: silence, rights: --privileged} # it makes network namespaces
           - {target: vulncheck}
     runs-on: ubuntu-latest
     timeout-minutes: 360
     container:
       image: golang:1.26-bookworm
-      options: --init --shm-size 1g
+      options: --init --shm-size 1g ${{ matrix.rights }}
     env:
       YEKBAR_REQUIRE_SERVICES: "1"
     steps:
@@ -44,3 +45,9 @@ jobs:
         with:
           name: fuzz-inputs
           path: "**/testdata/fuzz"
+      - name: Keep the logs of the lab that drops packets
+        if: failure() && matrix.target == 'silence'
+        uses: actions/upload-artifact@v4
+        with:
+          name: silence-logs
+          path: bin/silence-logs

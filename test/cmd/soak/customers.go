@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
 // copies returns how often an order is sent.
@@ -25,13 +26,23 @@ func copies(o order) int {
 	return 1
 }
 
-// startCustomers places rate orders a second until stop is called. Requests that have begun
-// are repeated until they succeed, or the series ends.
+// customers send orders to the processes of a balancer, and note them in a ledger.
+type customers struct {
+	ledger   *ledger
+	balancer *balancer
+}
+
 func (s *site) startCustomers(rate int) (stop func()) {
+	return customers{&s.ledger, &s.balancer}.start(s.ctx, s, rate)
+}
+
+// start places rate orders a second until stop is called. Requests that have begun are
+// repeated until they succeed, or t ends.
+func (c customers) start(ctx context.Context, t subprocess.Test, rate int) (stop func()) {
 	var ordering, requests sync.WaitGroup
-	alive, leave := context.WithCancel(s.ctx)
+	alive, leave := context.WithCancel(ctx)
 	open, closeShop := context.WithCancel(alive)
-	s.Cleanup(func() {
+	t.Cleanup(func() {
 		leave()
 		ordering.Wait()
 		requests.Wait()
@@ -39,9 +50,9 @@ func (s *site) startCustomers(rate int) (stop func()) {
 	ordering.Go(func() {
 		// Uneven gaps keep the orders out of step with the shop's timers.
 		for rate > 0 && wait.For(open, (time.Second/2+rand.N(time.Second))/time.Duration(rate)) {
-			o := s.ledger.add(order{Customer: fmt.Sprint("customer-", rand.N(2000))})
+			o := c.ledger.add(order{Customer: fmt.Sprint("customer-", rand.N(2000))})
 			for range copies(o) {
-				requests.Go(func() { s.insist(alive, o) })
+				requests.Go(func() { c.insist(alive, o) })
 			}
 		}
 	})
@@ -51,8 +62,8 @@ func (s *site) startCustomers(rate int) (stop func()) {
 	}
 }
 
-func (s *site) insist(ctx context.Context, o order) {
-	for s.post(ctx, o) != nil {
+func (c customers) insist(ctx context.Context, o order) {
+	for c.post(ctx, o) != nil {
 		if !wait.For(ctx, time.Second) {
 			return
 		}
@@ -60,8 +71,8 @@ func (s *site) insist(ctx context.Context, o order) {
 }
 
 // post sends an order to any process, as a load balancer does.
-func (s *site) post(ctx context.Context, o order) error {
-	ready := s.balancer.all()
+func (c customers) post(ctx context.Context, o order) error {
+	ready := c.balancer.all()
 	if len(ready) == 0 {
 		return errors.New("no process is ready")
 	}

@@ -25,4 +25,9 @@
 // outage's end until the last late order is finished. Other faults leave a part of the shop
 // working. Their time is the longest that an order took, except for those that are the fault.
 // A busy machine adds to all times.
+//
+// # Silent hosts
+//
+// TestSilence (silence_test.go) uses the same shop, customers, provider and ledger for faults
+// that drop packets, also on other databases and brokers. make silence runs it.
 package main

@@ -63,7 +63,7 @@ func (s *site) start(r release) *process {
 	p := &process{network: proxy.Start(s, s.postgres.URL())}
 	p.shopConfig = shopConfig{
 		release: r, Name: fmt.Sprint("shop-", s.started), Log: s.files + ".log",
-		Database: p.network.URL(), NATS: s.nats.URL(), Provider: "http://" + s.providerAddress,
+		Database: p.network.URL(), Pool: 40, Broker: s.nats.URL(), Provider: "http://" + s.providerAddress,
 		API: s.freeAddress(), Admin: s.freeAddress(),
 	}
 	p.Process = subprocess.Start(s, shopRole, p.shopConfig)

@@ -4,26 +4,20 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
 	"os/signal"
-	"runtime"
 	"strconv"
 	"syscall"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
-	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -31,13 +25,15 @@ import (
 const (
 	shopRole       = "shop"
 	streamName     = "ORDERS"
-	topic          = "orders.placed"
+	topic          = "orders"
 	consumerName   = "inventory"
 	effectName     = "charge-card"
 	callsPerSecond = 50
 
-	// The table has no unique key, so a double shows as two rows.
-	shopTable = `CREATE TABLE steps (number int, step int, process text, at timestamptz DEFAULT clock_timestamp())`
+	// An order's steps have no unique key, so a double shows as two rows. MariaDB accepts this too.
+	shopTable = `CREATE TABLE steps (id serial, number int, step int, process text, at_us bigint)`
+
+	takeStock = `UPDATE stock SET units = units - 1 WHERE sku = 1`
 )
 
 // An order is the body of a request, and the payload of its messages.
@@ -57,20 +53,26 @@ func (o order) id() string { return strconv.Itoa(o.Number) }
 type release struct {
 	Broken bool // the consumer's handler always fails
 	NoKeys bool // the provider knows no idempotency keys, so the effect has Ask instead of Repeat
+	NoAsk  bool // with NoKeys: the provider can't be asked either, so a call without an answer is unknown
+	OneRow bool // each order updates the only row of the table stock
+	Listen bool // the relay waits for notifications of PostgreSQL
 	ByKey  bool // each customer's orders wait for each other; over NATS that needs a single process
 }
 
 type shopConfig struct {
 	release
-	Name, Log                string
-	Database, NATS, Provider string // URLs
-	API, Admin               string // addresses
+	Name, Log                  string
+	Driver                     string // of database/sql, for sqlstore; empty for pgxstore
+	Pool                       int    // connections to the database
+	Database, Broker, Provider string // URLs
+	API, Admin                 string // addresses
 }
 
-type shop struct {
+type shop[Tx any] struct {
 	shopConfig
-	box     *outbox.Outbox[pgx.Tx]
-	charges *effect.Effect[pgx.Tx]
+	exec    func(ctx context.Context, tx Tx, statement string, args ...any) error
+	box     *outbox.Outbox[Tx]
+	charges *effect.Effect[Tx]
 }
 
 // runShop is one process of the shop.
@@ -82,25 +84,35 @@ func runShop(ctx context.Context, c shopConfig, _ <-chan string) error {
 	}
 	defer file.Close()
 	slog.SetDefault(slog.New(slog.NewTextHandler(file, nil)).With("process", c.Name))
-	pool, err := pgxstore.Open(ctx, c.Database+"&pool_max_conns=40")
+	if c.Driver == "" {
+		return runOnPgx(ctx, c)
+	}
+	return runOnSQL(ctx, c)
+}
+
+func (s *shop[Tx]) run(ctx context.Context, store yekbar.Store[Tx], migrate func(context.Context) error) error {
+	app := service.New(store, service.Config{})
+	app.Check(migrate(ctx))
+	link, err := s.openBroker(ctx, app)
 	if err != nil {
 		return err
 	}
-	defer pool.Close()
-	store := pgxstore.New(pool, pgxstore.Config{})
-	app := service.New(store, service.Config{})
-	app.Check(store.Migrate(ctx))
-	s := &shop{shopConfig: c}
-	s.addParts(ctx, app)
+	if link.client != nil {
+		defer link.client.Close()
+	}
+	s.addParts(app, link)
 	return app.Run(ctx)
 }
 
-func (s *shop) addParts(ctx context.Context, app *service.Service[pgx.Tx]) {
-	s.box = app.Outbox(app.Publisher(natsbroker.OpenPublisher(ctx, s.NATS)), outbox.Config{}, outbox.RelayConfig{})
+func (s *shop[Tx]) addParts(app *service.Service[Tx], link brokerLink) {
+	s.box = app.Outbox(link.publisher, outbox.Config{}, outbox.RelayConfig{Listen: s.Listen})
 
 	calls := effect.Config{Rate: callsPerSecond, Repeat: 23 * time.Hour}
 	if s.NoKeys {
 		calls.Repeat, calls.Ask = 0, s.wasCharged
+	}
+	if s.NoAsk {
+		calls.Ask = nil
 	}
 	payments := effect.HTTP{URL: s.Provider, Header: http.Header{processHeader: {s.Name}}}
 	s.charges = app.Effect(effectName, payments.Do, effect.ThenJSON(s.markPaid), calls, worker.Config{})
@@ -109,15 +121,14 @@ func (s *shop) addParts(ctx context.Context, app *service.Service[pgx.Tx]) {
 	if s.ByKey {
 		work = worker.Config{Order: worker.ByKey, SingleProcess: true}
 	}
-	source := fmt.Sprintf("%s/%s/%s?ensure=true&stream_subjects=%s&stream_max_age=24h", s.NATS, streamName, consumerName, topic)
-	app.Consume(consumerName, app.Source(natsbroker.OpenSource(ctx, source)), yekbar.JSON(s.reserve), yekbar.Config{Scope: yekbar.ScopeGlobal}, work)
+	app.Consume(consumerName, link.source, yekbar.JSON(s.reserve), yekbar.Config{Scope: yekbar.ScopeGlobal}, work)
 
 	api := app.Keyed("shop", s.accept, httpkey.Config{Caller: func(*http.Request) string { return "web" }})
 	app.Serve(&http.Server{Addr: s.API, Handler: api, ReadTimeout: 10 * time.Second})
-	app.ServeProbes(&http.Server{Addr: s.Admin, Handler: http.HandlerFunc(serveMemory), ReadTimeout: 10 * time.Second})
+	app.ServeProbes(&http.Server{Addr: s.Admin, Handler: adminPages(app.Health), ReadTimeout: 10 * time.Second})
 }
 
-func (s *shop) accept(w http.ResponseWriter, r *http.Request, tx pgx.Tx) error {
+func (s *shop[Tx]) accept(w http.ResponseWriter, r *http.Request, tx Tx) error {
 	var o order
 	if err := json.NewDecoder(r.Body).Decode(&o); err != nil {
 		return err
@@ -129,7 +140,7 @@ func (s *shop) accept(w http.ResponseWriter, r *http.Request, tx pgx.Tx) error {
 	return s.box.AddJSON(r.Context(), tx, topic, o.Customer, o)
 }
 
-func (s *shop) reserve(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o order) error {
+func (s *shop[Tx]) reserve(ctx context.Context, tx Tx, m *yekbar.Message, o order) error {
 	switch {
 	case s.Broken:
 		return errors.New("the price list is not loaded")
@@ -143,36 +154,27 @@ func (s *shop) reserve(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o orde
 			return ctx.Err()
 		}
 	}
+	if s.OneRow {
+		if err := s.exec(ctx, tx, takeStock); err != nil {
+			return err
+		}
+	}
 	if err := s.record(ctx, tx, o, reserved); err != nil || o.Imported {
 		return err
 	}
 	return s.charges.Plan(ctx, tx, &yekbar.Message{ID: o.id(), OrderingKey: o.Customer, Payload: m.Payload})
 }
 
-func (s *shop) markPaid(ctx context.Context, tx pgx.Tx, _ *effect.Call, o order, _ struct{}) error {
+func (s *shop[Tx]) markPaid(ctx context.Context, tx Tx, _ *effect.Call, o order, _ struct{}) error {
 	return s.record(ctx, tx, o, paid)
 }
 
-func (s *shop) wasCharged(ctx context.Context, call *effect.Call) (answer []byte, done bool, err error) {
+func (s *shop[Tx]) wasCharged(ctx context.Context, call *effect.Call) (answer []byte, done bool, err error) {
 	err = get(ctx, s.Provider+"?order="+call.ID, &done)
 	return []byte("{}"), done, err
 }
 
-func (s *shop) record(ctx context.Context, tx pgx.Tx, o order, done step) error {
-	_, err := tx.Exec(ctx, `INSERT INTO steps (number, step, process) VALUES ($1, $2, $3)`, o.Number, done, s.Name)
-	return err
-}
-
-// memory is the memory use of a process.
-type memory struct {
-	Live       uint64 // bytes of the heap after a collection
-	Peak       uint64 // bytes that Go has taken from the system; it never falls
-	Goroutines int
-}
-
-func serveMemory(w http.ResponseWriter, _ *http.Request) {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&m)
-	_ = json.NewEncoder(w).Encode(memory{m.HeapAlloc, m.Sys, runtime.NumGoroutine()}) // the reader reports a failure
+func (s *shop[Tx]) record(ctx context.Context, tx Tx, o order, done step) error {
+	const insert = `INSERT INTO steps (number, step, process, at_us) VALUES ($1, $2, $3, $4)`
+	return s.exec(ctx, tx, insert, o.Number, int(done), s.Name, time.Now().UnixMicro())
 }

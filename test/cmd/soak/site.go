@@ -111,14 +111,14 @@ func (s *site) readSteps() {
 	var (
 		number int
 		done   step
-		at     time.Time
+		at     int64
 		by     string
 	)
-	rows, err := s.db.Query(s.ctx, `DELETE FROM steps RETURNING number, step, at, process`)
+	rows, err := s.db.Query(s.ctx, `DELETE FROM steps RETURNING number, step, at_us, process`)
 	s.check(err)
 	defer rows.Close()
 	_, err = pgx.ForEachRow(rows, []any{&number, &done, &at, &by}, func() error {
-		s.ledger.note(number, done, at, by)
+		s.ledger.note(number, done, time.UnixMicro(at), by)
 		return nil
 	})
 	s.check(err)
