@@ -162,7 +162,9 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 func (s *Source) receiveProblem(ctx context.Context, err error) error {
 	var ended *requestEndedError
 	switch {
-	case ctx.Err() != nil:
+	// While the client library tries silent servers, it can take until the deadline to learn of
+	// the outage. The worker would take ctx.Err() for the outage's end.
+	case ctx.Err() != nil && !errors.Is(err, broker.ErrOutage):
 		return ctx.Err()
 	case s.ctx.Err() != nil || errors.Is(err, broker.ErrClosed):
 		return broker.ErrClosed
@@ -203,8 +205,20 @@ func (s *Source) explainEnd(ctx context.Context, ended *requestEndedError) error
 }
 
 // Close gives back all unsettled deliveries. It closes the connection only if
-// OpenSource made it.
+// OpenSource made it. If ctx ends first, the server delivers them again after AckWait.
 func (s *Source) Close(ctx context.Context) error {
+	var err error
+	if closeInTime(ctx, func() { err = s.giveBackAndClose(ctx) }) {
+		return err
+	}
+
+	for _, d := range s.unsettledDeliveries() {
+		d.Lose(broker.ErrLost)
+	}
+	return nil
+}
+
+func (s *Source) giveBackAndClose(ctx context.Context) error {
 	if !s.receiving.Close() {
 		return nil
 	}
@@ -267,8 +281,9 @@ func (s *Source) watchConnection() {
 // there is a connection.
 func (s *Source) connection() (context.Context, bool) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.connCtx, s.nc.IsConnected()
+	connCtx := s.connCtx
+	s.mu.Unlock()
+	return connCtx, s.nc.IsConnected() // this waits while the client library connects
 }
 
 func capabilities(c SourceConfig, now snapshot) broker.Capabilities {
