@@ -1,6 +1,7 @@
 package mqttbroker
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -23,7 +24,8 @@ import (
 
 // ErrTakenOver says that another client has connected with the same client ID. The
 // source doesn't reconnect then, because the two would take the session from each
-// other forever.
+// other forever. The exception is the two minutes after the server has left a login
+// unanswered, because the other client may be that very login.
 var ErrTakenOver = errors.New("yekbar/broker/mqttbroker: another client uses the client ID")
 
 const (
@@ -49,6 +51,8 @@ type watchedSession struct {
 	session.SessionManager
 	disconnectReason atomic.Pointer[reasonError] // from the last DISCONNECT packet; nil: there was none
 	socket           atomic.Pointer[socket]      // of the present or last connection
+	unansweredAt     atomic.Pointer[time.Time]   // see noteConnectError
+	hasRival         atomic.Bool                 // another client has taken over the session
 }
 
 // A socket is the network connection under a session.
@@ -76,6 +80,7 @@ func (s *watchedSession) ConnectionLost(d *packets.Disconnect) error {
 			e.text = d.Properties.ReasonString
 		}
 		s.disconnectReason.Store(e)
+		s.hasRival.Store(e.code == codeTakenOver && !s.expectsLateConnect())
 	}
 	if c := s.socket.Load(); c != nil {
 		c.once.Do(func() { close(c.ended) })
@@ -99,10 +104,7 @@ func (s *watchedSession) disconnect() {
 }
 
 // takenOver reports whether another client has taken over the session.
-func (s *watchedSession) takenOver() bool {
-	e := s.disconnectReason.Load()
-	return e != nil && e.code == codeTakenOver
-}
+func (s *watchedSession) takenOver() bool { return s.hasRival.Load() }
 
 // Ack does nothing. The client library calls it for each queued message.
 func (s *watchedSession) Ack(*packets.Publish) error { return nil }
@@ -115,7 +117,7 @@ func (s *watchedSession) acknowledge(p *packets.Publish) error { return s.Sessio
 func (c *Connection) clientConfig(clientID string, s *watchedSession, adjust func(*paho.Connect)) (autopaho.ClientConfig, error) {
 	config := autopaho.ClientConfig{
 		TlsCfg:           c.TLS,
-		KeepAlive:        uint16(c.KeepAlive / time.Second), //nolint:gosec // validated
+		KeepAlive:        uint16(cmp.Or(c.KeepAlive, defaultKeepAlive) / time.Second), //nolint:gosec // validated
 		ReconnectBackoff: autopaho.NewConstantBackoff(c.Reconnect),
 		ConnectTimeout:   connectTimeout,
 		ConnectPacketBuilder: func(p *paho.Connect, _ *url.URL) (*paho.Connect, error) {
@@ -136,6 +138,7 @@ func (c *Connection) clientConfig(clientID string, s *watchedSession, adjust fun
 		},
 		ClientConfig: paho.ClientConfig{ClientID: clientID, PacketTimeout: packetTimeout, Session: s},
 	}
+	config.PingHandler = pinger{paho.NewDefaultPinger(), cmp.Or(c.KeepAlive, defaultPing)}
 	for _, raw := range c.Servers {
 		u, err := url.Parse(raw)
 		if err != nil {

@@ -79,7 +79,10 @@ func OpenPublisher(ctx context.Context, rawURL string) (*Publisher, error) {
 // readConnection reads the options of a connection. It must be called last, because
 // it reports all options that were not read.
 func readConnection(u *brokerurl.URL) (Connection, error) {
-	c := Connection{KeepAlive: u.Duration("keep_alive", 30*time.Second), Reconnect: u.Duration("reconnect", time.Second)}
+	c := Connection{KeepAlive: u.Duration("keep_alive", defaultKeepAlive), Reconnect: u.Duration("reconnect", time.Second)}
+	if !u.Has("keep_alive") {
+		c.KeepAlive = 0 // the default, with which the client pings sooner
+	}
 	port := "1883"
 	if u.Secure() {
 		port = "8883"
