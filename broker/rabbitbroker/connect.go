@@ -35,6 +35,7 @@ const (
 // blocks the connections of publishers.
 type ConnectionConfig struct {
 	// Hosts are the nodes, each HOST:PORT. They are tried in turn; one is enough.
+	// After a lost connection, the next node is tried first.
 	Hosts []string
 	// VHost is the virtual host; default "/".
 	VHost string
@@ -98,10 +99,23 @@ type connection struct {
 	blockedWhy string // why the server accepts no messages at the moment, or ""
 }
 
-// connect tries all hosts in turn.
-func connect(ctx context.Context, c *ConnectionConfig, in phase) (*connection, error) {
+// A dialer makes the connections of one source or publisher. Each attempt goes to the next host,
+// so the node that has just failed comes last. That node may be silent, or accept connections
+// although it has lost its cluster.
+type dialer struct{ next int }
+
+// connect tries the hosts in turn. After the start, it returns as soon as one has been silent,
+// so that the outage is reported in time. The next call goes on with the others.
+func (d *dialer) connect(ctx context.Context, c *ConnectionConfig, in phase) (*connection, error) {
+	began := time.Now()
 	var errs []error
-	for _, host := range c.Hosts {
+	for range c.Hosts {
+		if in != starting && len(errs) > 0 && time.Since(began) >= connectTimeout/2 {
+			break
+		}
+
+		host := c.Hosts[d.next]
+		d.next = (d.next + 1) % len(c.Hosts)
 		conn, err := connectTo(ctx, c, host)
 		if err == nil {
 			return conn, nil

@@ -34,7 +34,7 @@ func EnsureQueue(ctx context.Context, c SourceConfig) error {
 	}
 	c.setDefaults()
 	c.Ensure = true
-	conn, err := connect(ctx, &c.Connection, starting)
+	conn, err := new(dialer).connect(ctx, &c.Connection, starting)
 	if err != nil {
 		return err
 	}

@@ -26,10 +26,11 @@ type publisherChannel struct {
 	window   chan struct{} // has a token for each unconfirmed message
 	sendLock sync.Mutex    // held while a message is sent
 
-	mu          sync.Mutex
-	lossCause   error
-	pending     map[uint64]*pendingMessage // by delivery tag
-	first, last uint64                     // delivery tags: all pending messages are between them
+	mu           sync.Mutex
+	lossCause    error
+	pending      map[uint64]*pendingMessage // by delivery tag
+	first, last  uint64                     // delivery tags: all pending messages are between them
+	waitingSince time.Time                  // since when the next confirmation is awaited
 }
 
 // A pendingMessage was sent and is not confirmed.
@@ -43,7 +44,6 @@ type pendingMessage struct {
 
 // openPublisherChannel opens a channel on which at most window messages are
 // unconfirmed.
-
 func openPublisherChannel(conn *connection, window int) (*publisherChannel, error) {
 	ch := &publisherChannel{conn: conn, lost: make(chan struct{}), window: make(chan struct{}, window), pending: map[uint64]*pendingMessage{}, first: 1}
 	err := conn.call(func() (err error) {
@@ -112,6 +112,7 @@ func (ch *publisherChannel) markConfirmed(c amqp.Confirmation) {
 	ch.mu.Lock()
 	s := ch.pending[c.DeliveryTag]
 	delete(ch.pending, c.DeliveryTag)
+	ch.waitingSince = time.Now()
 	for ch.first <= ch.last && ch.pending[ch.first] == nil {
 		ch.first++
 	}
@@ -122,6 +123,17 @@ func (ch *publisherChannel) markConfirmed(c amqp.Confirmation) {
 	s.stored = c.Ack
 	close(s.done)
 	<-ch.window
+}
+
+// stalledFor reports whether the server has confirmed none of the pending messages for about so
+// long, without giving a reason. The margin is for a call whose own deadline was the same.
+func (ch *publisherChannel) stalledFor(limit time.Duration) bool {
+	if ch.conn.blockedReason() != "" {
+		return false
+	}
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	return len(ch.pending) > 0 && time.Since(ch.waitingSince) > limit-time.Second
 }
 
 // close closes the channel. ch may be nil.
@@ -191,6 +203,9 @@ func (ch *publisherChannel) send(ctx context.Context, exchange, key string, m *a
 	s := &pendingMessage{key: key, message: m, done: make(chan struct{})}
 	tag := ch.client.GetNextPublishSeqNo()
 	ch.mu.Lock()
+	if len(ch.pending) == 0 {
+		ch.waitingSince = time.Now()
+	}
 	ch.pending[tag], ch.last = s, tag
 	ch.mu.Unlock()
 	if err := ch.client.Publish(exchange, key, true, false, *m); err != nil {

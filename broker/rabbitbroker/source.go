@@ -75,6 +75,7 @@ type Source struct {
 
 	// turn has one token. Whoever holds it may use the fields up to couldRead.
 	turn           chan struct{}
+	dialer         dialer
 	conn           *connection
 	channel        *sourceChannel
 	lastReceive    time.Time // when the last Receive ended
@@ -133,7 +134,7 @@ func (s *Source) open(ctx context.Context) error {
 	}
 	newConnection := s.conn == nil
 	if newConnection {
-		conn, err := connect(ctx, &s.config.Connection, s.phase())
+		conn, err := s.dialer.connect(ctx, &s.config.Connection, s.phase())
 		if err != nil {
 			return err
 		}

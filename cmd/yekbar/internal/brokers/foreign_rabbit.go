@@ -33,7 +33,7 @@ func openForeignRabbit(ctx context.Context, f *Foreign, run string) (err error) 
 		return err
 	}
 	f.closes(func(ctx context.Context) { _ = q.publisher.Close(ctx) })
-	if q.conn, err = dialRabbit(f.url, f.Hosts[0]); err != nil {
+	if q.conn, err = dialRabbit(f.url); err != nil {
 		return err
 	}
 	f.closes(func(context.Context) { _ = q.conn.Close() })

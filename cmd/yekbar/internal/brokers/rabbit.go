@@ -64,13 +64,30 @@ func declareQueue(ctx context.Context, u *brokerurl.URL, queue string, expires t
 	return source.Close(ctx)
 }
 
-func dialRabbit(u *brokerurl.URL, host string) (*amqp.Connection, error) {
+// rabbitConnectTimeout limits connecting to one host, and then its login.
+const rabbitConnectTimeout = 10 * time.Second
+
+// dialRabbit connects to the first host of the URL that answers.
+func dialRabbit(u *brokerurl.URL) (*amqp.Connection, error) {
+	var errs []error
+	for _, host := range rabbitHosts(u) {
+		conn, err := dialRabbitHost(u, host)
+		if err == nil {
+			return conn, nil
+		}
+		errs = append(errs, err)
+	}
+	return nil, errors.Join(errs...)
+}
+
+func dialRabbitHost(u *brokerurl.URL, host string) (*amqp.Connection, error) {
 	user, password, err := u.Credentials()
 	tlsConfig, tlsErr := u.TLS(nil)
 	if err := errors.Join(err, tlsErr); err != nil {
 		return nil, err
 	}
 	config := amqp.Config{TLSClientConfig: tlsConfig, Vhost: "/", SASL: []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: password}}}
+	config.Dial = amqp.DefaultDial(rabbitConnectTimeout)
 	if user == "" {
 		config.SASL = []amqp.Authentication{&amqp.ExternalAuth{}}
 	}
@@ -93,7 +110,7 @@ func deleteQueue(u *brokerurl.URL, queue string) (err error) {
 			err = fmt.Errorf("can't delete the queue %s; delete it with rabbitmqctl delete_queue %[1]s: %w", queue, err)
 		}
 	}()
-	conn, err := dialRabbit(u, rabbitHosts(u)[0])
+	conn, err := dialRabbit(u)
 	if err != nil {
 		return err
 	}
