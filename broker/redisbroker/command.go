@@ -22,6 +22,9 @@ func newCommand(ctx context.Context, args ...any) command { return command{redis
 
 // call sends a command and returns its reply. It returns nil, nil for an empty reply.
 func call(ctx context.Context, c redis.UniversalClient, args ...any) (any, error) {
+	ctx, cancel := limitConnecting(ctx, c)
+	defer cancel()
+
 	cmd := newCommand(ctx, args...)
 	_ = c.Process(ctx, cmd) // cmd.Result returns the error as well
 	v, err := cmd.Result()
@@ -30,6 +33,21 @@ func call(ctx context.Context, c redis.UniversalClient, args ...any) (any, error
 	}
 	findNewMaster(ctx, c, err)
 	return v, err
+}
+
+// connectPatience is the shortest time for which a command waits for a connection.
+const connectPatience = 10 * time.Second
+
+// limitConnecting limits how long a command waits for a connection. By default, the client library
+// dials a silent server for 25 s, and four times as long for a pipeline to a cluster. Meanwhile
+// nobody would report the outage, or look for the new master. The wait for the reply has the
+// client's own limit.
+func limitConnecting(ctx context.Context, c redis.UniversalClient) (context.Context, context.CancelFunc) {
+	timeout := readTimeout(c)
+	if timeout <= 0 {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, max(connectPatience, 2*timeout))
 }
 
 // readTimeout returns how long the client waits for a reply; 0 means that there is no

@@ -12,7 +12,12 @@ import (
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
 )
 
-const defaultPort = "6379"
+const (
+	defaultPort = "6379"
+	// maxIdle is how long an unused connection stays in the pool. If the server has moved, each
+	// old connection would otherwise cost one call its whole timeout.
+	maxIdle = 15 * time.Second
+)
 
 // OpenSource opens a source by URL. Closing the source also closes its client.
 //
@@ -121,14 +126,16 @@ func open(u *brokerurl.URL, validate func() error) (*redis.Client, error) {
 			user, password, _ = u.Credentials()
 			return user, password
 		},
-		DB:           db,
-		TLSConfig:    config,
-		ClientName:   "yekbar",
-		DialTimeout:  timeout,
-		ReadTimeout:  timeout,
-		WriteTimeout: timeout,
-		PoolSize:     pool,
-		MaxRetries:   -1,
+		DB:              db,
+		TLSConfig:       config,
+		ClientName:      "yekbar",
+		DialTimeout:     timeout,
+		ReadTimeout:     timeout,
+		WriteTimeout:    timeout,
+		PoolSize:        pool,
+		MaxRetries:      -1,
+		DialerRetries:   1, // counts the first attempt
+		ConnMaxIdleTime: maxIdle,
 		// These notifications exist only in Redis' own cloud. With other servers, the
 		// client library would log an error.
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},

@@ -85,6 +85,9 @@ func readMaxValue(ctx context.Context, client redis.UniversalClient) (int, error
 // readServerMaxValue asks one server. Hosted servers often refuse the command CONFIG; then
 // it returns Redis' default.
 func readServerMaxValue(ctx context.Context, client redis.UniversalClient) (int, error) {
+	ctx, cancel := limitConnecting(ctx, client)
+	defer cancel()
+
 	values, err := client.ConfigGet(ctx, "proto-max-bulk-len").Result()
 	if err != nil && meaningOf(err) == outage {
 		return 0, err

@@ -155,13 +155,24 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 
 // Close gives back all unsettled deliveries, and removes the source's consumer from the
 // group. A running read ends within a second. It closes the client only if OpenSource made
-// it.
+// it. With your own client, a command that was sent outlasts ctx, up to the client's ReadTimeout.
 func (s *Source) Close(ctx context.Context) error {
 	if !s.receiving.Close() {
 		return nil
 	}
+
+	ctx, cancel := context.WithTimeout(ctx, maxBlock+callTimeout)
+	defer cancel()
+
+	// The client library ignores the context while it waits for a reply.
+	closeOwned := sync.OnceValue(func() error { return closeClient(s.ownedClient) })
+	defer context.AfterFunc(ctx, func() { _ = closeOwned() })() // its error is returned below
+
 	if s.blockingRead != nil {
-		<-s.blockingRead.done // its entry is given back below
+		select {
+		case <-s.blockingRead.done: // its entry is given back below
+		case <-ctx.Done():
+		}
 	}
 	s.mu.Lock()
 	for d := range s.delays {
@@ -171,8 +182,6 @@ func (s *Source) Close(ctx context.Context) error {
 	s.mu.Unlock()
 	s.timers.Wait()
 
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
 	err := s.giveBackAll(ctx, unsettled)
 	if err == nil {
 		_, err = s.script(ctx, removeScript, s.consumer, 0, "")
@@ -180,7 +189,7 @@ func (s *Source) Close(ctx context.Context) error {
 	if isUnreachable(classify(err)) {
 		err = nil // other sources claim the entries after the lease, and remove the consumer
 	}
-	return errors.Join(s.problem(err, "closing"), closeClient(s.ownedClient))
+	return errors.Join(s.problem(err, "closing"), closeOwned())
 }
 
 // consumerName returns a new name for each source, so that no source is taken for an

@@ -45,6 +45,10 @@ func receive(ctx context.Context, source *push.Source) error {
 	if err != nil {
 		return yekbar.Permanent(errors.New("REDIS_URL is invalid")) // err may quote the password
 	}
+
+	// Fail soon if the server is silent. Yekbar reports the outage, and calls receive again.
+	options.DialerRetries = 1
+	options.MaxRetries = -1
 	client := redis.NewClient(options)
 	defer func() { _ = client.Close() }()
 
