@@ -1,6 +1,7 @@
 package kafkabroker
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -27,4 +28,30 @@ func connect(brokers []string, options []kgo.Opt) (*kgo.Client, error) {
 		return nil, fmt.Errorf("yekbar/broker/kafkabroker: %w", err)
 	}
 	return client, nil
+}
+
+// abortGrace is how long a request may still take after the caller's context has ended.
+const abortGrace = 2 * time.Second
+
+// abortAfter calls abort, unless stop is called within abortGrace after the end of ctx. It is for
+// calls of the client library that wait for a silent broker, whatever their context says. stop
+// waits for a running abort.
+func abortAfter(ctx context.Context, abort func()) (stop func()) {
+	stopped := make(chan struct{})
+	ended := make(chan struct{})
+	forget := context.AfterFunc(ctx, func() {
+		defer close(ended)
+		select {
+		case <-stopped:
+		case <-time.After(abortGrace):
+			abort()
+		}
+	})
+
+	return func() {
+		close(stopped)
+		if !forget() {
+			<-ended
+		}
+	}
 }

@@ -42,7 +42,7 @@ func ensureTopics(ctx context.Context, c TopicConfig, mayHaveGrown bool) error {
 	if len(c.Brokers) == 0 || len(c.Topics) == 0 || c.Partitions < 0 || c.Replication < 0 {
 		return fmt.Errorf("yekbar/broker/kafkabroker: TopicConfig needs brokers and topics, and no negative numbers: Brokers is %q, Topics is %q", c.Brokers, c.Topics)
 	}
-	client, err := connect(c.Brokers, c.Options)
+	client, err := connectToAnswering(ctx, c.Brokers, c.Options)
 	if err != nil {
 		return err
 	}

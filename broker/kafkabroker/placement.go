@@ -62,7 +62,7 @@ func (c keyCheck) all(ctx context.Context, topics []string) []Placement {
 // connections, so that no message waits for it.
 func (c keyCheck) one(ctx context.Context, topic string, before time.Time) Placement {
 	own := c.own.forClient()
-	client, err := connect(c.brokers, append([]kgo.Opt{kgo.RecordPartitioner(own)}, c.options...))
+	client, err := connectToAnswering(ctx, c.brokers, append([]kgo.Opt{kgo.RecordPartitioner(own)}, c.options...))
 	if err != nil {
 		return Placement{Topic: topic, Err: err}
 	}

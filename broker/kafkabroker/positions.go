@@ -182,7 +182,7 @@ func (s *Source) readRange(ctx context.Context, at topicPartition, start, end in
 	if s.config.ReadUncommitted {
 		level = kgo.ReadUncommitted()
 	}
-	client, err := connect(s.config.Brokers, append([]kgo.Opt{
+	client, err := connectToAnswering(ctx, s.config.Brokers, append([]kgo.Opt{
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{at.topic: {at.partition: kgo.NewOffset().At(start)}}),
 		kgo.FetchIsolationLevel(level),
 		// They show that end is reached if the last records before it are no messages.

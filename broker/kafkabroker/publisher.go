@@ -60,7 +60,7 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 	}
 	c.Timeout = cmp.Or(c.Timeout, defaultTimeout)
 	c.Partitioner = cmp.Or(c.Partitioner, Java)
-	client, err := connect(c.Brokers, c.Options)
+	client, err := connectToAnswering(ctx, c.Brokers, c.Options)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func (p *Publisher) Close(ctx context.Context) error {
 	p.calls.Close(ctx)
 	p.retiring.Wait()
 	if first {
-		p.sender.client.Close()
+		p.sender.close()
 		p.closeAdmin()
 	}
 	return ctx.Err()

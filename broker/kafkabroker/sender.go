@@ -2,11 +2,14 @@ package kafkabroker
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
 )
 
 // A sender is a client of the client library that sends messages. The client reads the ID
@@ -16,11 +19,14 @@ import (
 // it.
 type sender struct {
 	client *kgo.Client
+	close  func()         // closes client, once
 	calls  sync.WaitGroup // running calls of send
 
 	mu     sync.Mutex
 	limits map[string]int // by topic: the limit that the client uses
 }
+
+var errUnconfirmed = fmt.Errorf("%w: a broker has not confirmed messages in time", broker.ErrOutage)
 
 func (p *Publisher) newSender() (*sender, error) {
 	s := &sender{limits: map[string]int{}}
@@ -38,6 +44,7 @@ func (p *Publisher) newSender() (*sender, error) {
 	}, p.config.Options...)
 	client, err := connect(p.config.Brokers, options)
 	s.client = client
+	s.close = sync.OnceFunc(client.Close)
 	return s, err
 }
 
@@ -59,11 +66,22 @@ func (p *Publisher) send(ctx context.Context, rs []*kgo.Record, which []int, err
 	s.calls.Add(1)
 	p.mu.Unlock()
 	defer s.calls.Done()
+
+	// Only closing the client ends the wait for a request that was sent.
+	defer abortAfter(ctx, func() {
+		if p.replaceSender(s) == nil {
+			s.close()
+		}
+	})()
+
 	var sent sync.WaitGroup
 	for _, i := range which {
 		r := *rs[i] // a copy, because the client library changes it
 		sent.Add(1)
 		s.client.Produce(ctx, &r, func(_ *kgo.Record, err error) {
+			if errors.Is(err, kgo.ErrClientClosed) {
+				err = errUnconfirmed
+			}
 			errs[i] = err
 			sent.Done()
 		})
@@ -151,7 +169,7 @@ func (p *Publisher) replaceSender(old *sender) error {
 	p.sender = fresh
 	p.retiring.Go(func() {
 		old.calls.Wait()
-		old.client.Close()
+		old.close()
 	})
 	return nil
 }

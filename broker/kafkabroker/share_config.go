@@ -120,7 +120,7 @@ func EnsureShareGroup(ctx context.Context, c ShareConfig) error {
 		return err
 	}
 	c = c.withDefaults()
-	client, err := connect(c.Brokers, c.Options)
+	client, err := connectToAnswering(ctx, c.Brokers, c.Options)
 	if err != nil {
 		return err
 	}

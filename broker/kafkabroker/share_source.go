@@ -94,7 +94,7 @@ func NewShareSource(ctx context.Context, c ShareConfig) (*ShareSource, error) {
 	}
 	c = c.withDefaults()
 	// If a connection is closed, the broker releases the messages that were received by it.
-	client, err := connect(c.Brokers, append([]kgo.Opt{kgo.ConnIdleTimeout(15 * time.Minute)}, c.Options...))
+	client, err := connectToAnswering(ctx, c.Brokers, append([]kgo.Opt{kgo.ConnIdleTimeout(15 * time.Minute)}, c.Options...))
 	if err != nil {
 		return nil, err
 	}
