@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -21,6 +22,18 @@ import (
 const (
 	scheme     = "sqs"
 	schemeHTTP = "sqs+http"
+)
+
+// These limits replace the connections to an endpoint that has gone silent.
+const (
+	// dialTimeout is shared by the addresses of a name, so a request has time to try a second one.
+	dialTimeout = callTimeout
+	// maxIdle is how long an unused connection stays in the pool. Each silent one would cost a
+	// request its whole timeout.
+	maxIdle = 15 * time.Second
+	// pingTimeout is after how long a quiet HTTP/2 connection gets a ping, and how long the answer
+	// may take. A request that times out doesn't close such a connection.
+	pingTimeout = 10 * time.Second
 )
 
 // OpenSource returns a source of the queue that a URL names, with a client of its
@@ -144,7 +157,9 @@ func (o *parsedURL) newClient(ctx context.Context, problem error) (client *sqs.C
 		if tlsConfig != nil {
 			t.TLSClientConfig = tlsConfig
 		}
-	})
+		t.IdleConnTimeout = maxIdle
+		t.HTTP2 = &http.HTTP2Config{SendPingTimeout: pingTimeout, PingTimeout: pingTimeout, WriteByteTimeout: 2 * pingTimeout}
+	}).WithDialerOptions(func(d *net.Dialer) { d.Timeout = dialTimeout })
 	options := []func(*config.LoadOptions) error{config.WithHTTPClient(httpClient)}
 	if o.region == "" && o.host != "" {
 		options = append(options, config.WithDefaultRegion("us-east-1"))
