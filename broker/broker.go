@@ -25,6 +25,9 @@ type Source interface {
 	// During an outage every call returns ErrOutage within 15 s. The source
 	// reconnects by itself, so that Receive can be called again. After the outage
 	// no call returns ErrOutage, even if there are no messages.
+	//
+	// A broker that stops answering without closing the connection is an outage too.
+	// The source may take 30 s to notice it, and then replaces the connection.
 	Receive(ctx context.Context, limit int) ([]Delivery, error)
 	// Capabilities returns the broker's abilities and limits, without connecting.
 	Capabilities() Capabilities
