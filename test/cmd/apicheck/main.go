@@ -18,7 +18,7 @@ import (
 )
 
 // releases are the commits whose API users can rely on. After a release, add its commit.
-var releases = []string{"b5ea703", "02aeab4", "c8e3f5d", "f734c3b5"}
+var releases = []string{"b5ea703", "02aeab4", "c8e3f5d", "f734c3b5", "d833b7bc"}
 
 const module = "github.com/yekbar-go/yekbar"
 

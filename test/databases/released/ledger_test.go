@@ -93,7 +93,7 @@ func (s *ledgerSite) want(booked string, dead int) {
 func TestClaimsAreSharedWithReleasedWorkers(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
-	for _, commit := range []string{"c8e3f5d", "f734c3b5"} {
+	for _, commit := range []string{"c8e3f5d", "f734c3b5", "d833b7bc"} {
 		released := checkOut(t, commit).buildService("ledger", ledgerMain)
 
 		t.Run("an ID over all headers beside "+commit, func(t *testing.T) {

@@ -35,7 +35,7 @@ func (f *firm) upgradeAndRollBack(old string) {
 
 func TestARollingUpgradeAndItsRollbackAreHarmless(t *testing.T) {
 	t.Parallel()
-	for _, commit := range []string{"c8e3f5d", "f734c3b5"} {
+	for _, commit := range []string{"c8e3f5d", "f734c3b5", "d833b7bc"} {
 		t.Run(commit, func(t *testing.T) { besideRelease(t, commit, (*firm).upgradeAndRollBack) })
 	}
 }

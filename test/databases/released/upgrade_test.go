@@ -57,7 +57,7 @@ func TestReleasesGoOnDuringTheMigration(t *testing.T) {
 	for _, c := range []struct {
 		commit          string
 		version, claims int
-	}{{"f734c3b5", 9, 10_000}, {"c8e3f5d", 6, 10_000}, {"02aeab4", 4, 1_000_000}, {"b5ea703", 3, 10_000}} {
+	}{{"d833b7bc", 11, 10_000}, {"f734c3b5", 9, 10_000}, {"c8e3f5d", 6, 10_000}, {"02aeab4", 4, 1_000_000}, {"b5ea703", 3, 10_000}} {
 		t.Run(c.commit, func(t *testing.T) {
 			r := buildRelease(t, c.commit)
 			for _, name := range append(onServers, "modernc", "pgxstore") {
