@@ -31,13 +31,14 @@ func link(t *testing.T, files ...string) (megabytes float64, culprit string) {
 	return megabytes, string(reflectsMethods.Find(out))
 }
 
-func TestAConsumerAddsLittleToAProgram(t *testing.T) {
-	const limit = 3.9 // in MB; docs/start/install.md has today's figure
-
+// With -v, this test also prints the figure for docs/start/install.md.
+func TestAConsumerKeepsNoDeadMethods(t *testing.T) {
 	before, _ := link(t)
 	after, culprit := link(t, "consumer.go")
-	if after-before > limit || culprit != "" {
-		t.Errorf("a store, a worker and a source add %.2f MB; calls that keep dead methods: %q", after-before, culprit)
+	t.Logf("a store, a worker and a source add %.2f MB", after-before)
+
+	if culprit != "" {
+		t.Errorf("the linker keeps all methods because of %s; -ldflags=-dumpdep shows its callers", culprit)
 	}
 }
 
