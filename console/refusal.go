@@ -82,7 +82,7 @@ func (v *visit) missing(err error) template.HTML {
 	case errors.Is(err, yekbar.ErrUnsupported):
 		return v.t("This store doesn’t support it.")
 	case errors.Is(err, errBusy):
-		return v.t("The console’s two connections are busy. Try again.")
+		return v.t("The console’s two connections are busy waiting for the database. Try again.")
 	case errors.Is(err, context.DeadlineExceeded):
 		return v.t("The database did not answer in time.")
 	}

@@ -86,6 +86,7 @@ func (c *consoleCommand) Run(p *program) error {
 	}
 	defer l.Close()
 	c.LockWait = 0 // the console limits each query itself
+	c.outlastsOutages = true
 	return c.withSession(p, false, func(ctx context.Context, s *session) error {
 		// A second Ctrl-C ends the program at once.
 		context.AfterFunc(ctx, func() { signal.Reset(os.Interrupt, syscall.SIGTERM) })
@@ -193,10 +194,17 @@ func (f *databaseFlags) tableFlags() string {
 	return ""
 }
 
+// brokerCheckTimeout is the broker's share of the 10 s that the console gives its checks. If a silent
+// broker used them up, the page would blame the database.
+const brokerCheckTimeout = 7 * time.Second
+
 // checks returns the console's Config.Checks. b may be nil.
 func (f *checkedBrokerFlags) checks(d *database.Database, store any, b *brokers.Broker) func(context.Context) []console.Finding {
 	return func(ctx context.Context) (all []console.Finding) {
-		for _, found := range findingsOf(ctx, d, f.patient(ctx, store, b)) {
+		asking, cancel := context.WithTimeout(ctx, brokerCheckTimeout)
+		defer cancel()
+
+		for _, found := range findingsOf(ctx, d, f.patient(asking, store, b)) {
 			all = append(all, console.Finding{Check: found.Check, Level: string(found.Level), Text: found.Text, Mend: found.Mend})
 		}
 		return all

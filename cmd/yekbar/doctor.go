@@ -118,6 +118,7 @@ func (c *doctorCommand) examine(ctx context.Context, p *program, d *database.Dat
 		// SQLite would create a missing file.
 		return doctor.Findings{{Check: "connection", Level: doctor.Problem, Text: err.Error(), Mend: "correct the path; yekbar migrate creates the file"}}, nil
 	}
+	ctx = d.UntilSilent(ctx)
 	locks := d.WatchLocks(ctx, c.LockWait, p.say)
 	defer func() { _ = locks.Close(nil) }()
 	db := d.Open(nil)
@@ -128,7 +129,12 @@ func (c *doctorCommand) examine(ctx context.Context, p *program, d *database.Dat
 	if b != nil && errors.As(patient.Broker.Err, &usage) {
 		return nil, &statusError{exitUsage, fmt.Errorf("--broker: %w", patient.Broker.Err)}
 	}
-	return findingsOf(ctx, d, patient), nil
+
+	findings := findingsOf(ctx, d, patient)
+	if wentSilent(ctx) { // all later checks have failed for this one reason
+		return doctor.Findings{{Check: "connection", Level: doctor.Problem, Text: database.ErrSilent.Error(), Mend: "run yekbar doctor again when the server answers"}}, nil
+	}
+	return findings, nil
 }
 
 // parseBroker returns nil if no broker is named. It doesn't connect.

@@ -33,6 +33,8 @@ type databaseFlags struct {
 	Prefix   string `env:"YEKBAR_PREFIX" placeholder:"NAME" help:"MariaDB, MySQL and SQLite: how the names of Yekbar's tables begin. At most 46 characters, on MySQL 40. Default: yekbar_."`
 
 	LockWait time.Duration `default:"30s" placeholder:"TIME" help:"Give up after waiting this long for another session's lock; 0 never gives up. SQLite always waits 30s. Default: ${default}."`
+
+	outlastsOutages bool // the command goes on if the database goes silent
 }
 
 func (f *databaseFlags) names() schema.Names {

@@ -66,7 +66,7 @@ func (c *migrateCommand) Run(p *program) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	ctx, cancel := context.WithTimeout(wait.WithLimit(ctx, c.LockWait), migrateTimeout)
+	ctx, cancel := context.WithTimeout(wait.WithLimit(d.UntilSilent(ctx), c.LockWait), migrateTimeout)
 	defer cancel()
 	if c.Print {
 		c.LockWait = 0 // --print doesn't connect
@@ -86,6 +86,8 @@ func (c *migrateCommand) Run(p *program) error {
 	switch {
 	case err == nil:
 		return nil
+	case wentSilent(ctx):
+		return fmt.Errorf("%s: %w; run yekbar migrate again to finish", d, database.ErrSilent)
 	case errors.Is(ctx.Err(), context.Canceled):
 		return &statusError{exitInterrupted, errors.New("interrupted; run yekbar migrate again to finish")}
 	}

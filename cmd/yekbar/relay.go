@@ -75,6 +75,7 @@ func (c *relayCommand) Run(p *program) (err error) {
 		return &statusError{exitUsage, err}
 	}
 	c.LockWait = 0 // a relay keeps running, and retries by itself
+	c.outlastsOutages = true
 	d, err := c.parse()
 	if err != nil {
 		return &statusError{exitUsage, err}

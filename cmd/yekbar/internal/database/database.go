@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
+	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
@@ -44,6 +45,8 @@ type Database struct {
 	// lockLimited returns a connector whose sessions stop waiting for a lock after
 	// limit; nil if the server has no such setting.
 	lockLimited func(limit time.Duration) driver.Connector
+	// onSilence ends the context of UntilSilent; it may be nil.
+	onSilence context.CancelCauseFunc
 }
 
 // A dialFunc connects to an address.
@@ -105,6 +108,8 @@ func (d *Database) Pool(ctx context.Context, mode pgx.QueryExecMode) (*pgxpool.P
 	if err != nil {
 		return nil, d.Clean(fmt.Errorf("%s %w", d.kind, err))
 	}
+	d.watchPostgreSQL(c.ConnConfig)
+	pgxstore.Guard(c) // for its time limits
 	p, err := pgxpool.NewWithConfig(ctx, c)
 	return p, d.Clean(err)
 }

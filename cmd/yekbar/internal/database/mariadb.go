@@ -1,6 +1,7 @@
 package database
 
 import (
+	"cmp"
 	"context"
 	"database/sql/driver"
 	"fmt"
@@ -26,30 +27,33 @@ func parseMariaDB(raw string) (*Database, error) {
 	if err != nil {
 		return nil, u.Clean(fmt.Errorf("MariaDB %w", err))
 	}
+
+	d := &Database{Dialect: sqlstore.MariaDB, kind: "MariaDB", url: u, address: cfg.Addr, user: cfg.User, password: cfg.Passwd}
+	cfg.DialFunc = d.dialWithin(cmp.Or(cfg.Timeout, loginPatience))
 	connector, err := mysql.NewConnector(cfg)
 	if err != nil {
 		return nil, u.Clean(fmt.Errorf("MariaDB %s: %w", u, err))
 	}
-	return &Database{
-		Dialect: sqlstore.MariaDB, kind: "MariaDB", url: u, connector: connector, address: cfg.Addr, user: cfg.User, password: cfg.Passwd,
-		through: func(dial dialFunc) (driver.Connector, error) {
-			c := cfg.Clone()
-			c.DialFunc = dial
-			return mysql.NewConnector(c)
-		},
-		lockLimited: func(limit time.Duration) driver.Connector {
-			c := cfg.Clone()
-			if c.Params == nil {
-				c.Params = map[string]string{}
-			}
-			seconds := strconv.Itoa(max(1, int(limit/time.Second)))
-			c.Params["innodb_lock_wait_timeout"], c.Params["lock_wait_timeout"] = seconds, seconds
-			if limited, err := mysql.NewConnector(c); err == nil {
-				return limited
-			}
-			return connector
-		},
-	}, nil
+	d.connector = connector
+
+	d.through = func(dial dialFunc) (driver.Connector, error) {
+		c := cfg.Clone()
+		c.DialFunc = dial
+		return mysql.NewConnector(c)
+	}
+	d.lockLimited = func(limit time.Duration) driver.Connector {
+		c := cfg.Clone()
+		if c.Params == nil {
+			c.Params = map[string]string{}
+		}
+		seconds := strconv.Itoa(max(1, int(limit/time.Second)))
+		c.Params["innodb_lock_wait_timeout"], c.Params["lock_wait_timeout"] = seconds, seconds
+		if limited, err := mysql.NewConnector(c); err == nil {
+			return limited
+		}
+		return connector
+	}
+	return d, nil
 }
 
 func configMariaDB(u *brokerurl.URL) (*mysql.Config, error) {

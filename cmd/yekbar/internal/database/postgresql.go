@@ -1,6 +1,7 @@
 package database
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"database/sql/driver"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -33,16 +35,27 @@ func parsePostgreSQL(raw string) (*Database, error) {
 		cfg.RuntimeParams["application_name"] = "yekbar " + strings.ToLower(rand.Text()[:8])
 	}
 	login := stdlib.OptionBeforeConnect(pool.BeforeConnect)
-	return &Database{
+	d := &Database{
 		Dialect: sqlstore.PostgreSQL, kind: "PostgreSQL", session: cfg.RuntimeParams["application_name"], url: u,
-		connector: stdlib.GetConnector(*cfg, login), address: addressOf(cfg), user: cfg.User, password: cfg.Password,
+		address: addressOf(cfg), user: cfg.User, password: cfg.Password,
 		through: func(dial dialFunc) (driver.Connector, error) {
 			c := cfg.Copy()
 			c.DialFunc = dial
 			c.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
 			return stdlib.GetConnector(*c, login), nil
 		},
-	}, nil
+	}
+	d.watchPostgreSQL(cfg)
+	d.connector = stdlib.GetConnector(*cfg, login)
+	return d, nil
+}
+
+// dialTimeoutPostgreSQL is short, so that the next host of a URL gets its turn.
+const dialTimeoutPostgreSQL = 5 * time.Second
+
+// watchPostgreSQL makes the connections of c notice a silent server.
+func (d *Database) watchPostgreSQL(c *pgx.ConnConfig) {
+	c.DialFunc = d.dialWithin(cmp.Or(c.ConnectTimeout, dialTimeoutPostgreSQL))
 }
 
 // configPostgreSQL reads the URL. mode is the query mode, unless the URL names one.
