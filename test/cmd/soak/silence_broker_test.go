@@ -41,7 +41,7 @@ func (l *lab) startCluster() []*servers.Server {
 	case servers.KindKafka:
 		return servers.StartKafkaCluster(l.t, 3)
 	case servers.KindRabbitMQ:
-		return servers.StartRabbitMQCluster(l.t, servers.Options{})
+		return servers.StartRabbitMQCluster(l.t, servers.Options{Settings: l.rabbitMQ})
 	case servers.KindRedis:
 		masters, _ := servers.StartRedisCluster(l.t)
 		return masters

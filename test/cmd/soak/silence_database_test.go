@@ -66,7 +66,7 @@ func startPostgreSQL(l *lab) {
 	}
 
 	l.shop.Database = l.publish(databaseName, l.primary.URL())
-	if l.pooler != nil {
+	if l.pooler {
 		l.shop.Database = l.startPooler() + "&default_query_exec_mode=cache_describe"
 	}
 	if !l.bareURL {
@@ -76,7 +76,14 @@ func startPostgreSQL(l *lab) {
 
 // startPooler starts a PgBouncer that finds the primary by its name. It returns the URL for the shop.
 func (l *lab) startPooler() string {
-	l.pgBouncer = servers.StartPgBouncer(l.t, servers.Options{Upstream: withName(databaseName, l.primary.URL()), Settings: l.pooler})
+	settings := map[string]string{
+		"default_pool_size":  "40", // for both replicas
+		"server_login_retry": "15", // PgBouncer's default, which package servers shortens
+
+		// With SCRAM, a PgBouncer on an overloaded machine spends all its time on logins that time out.
+		"auth_type": "plain",
+	}
+	l.pgBouncer = servers.StartPgBouncer(l.t, servers.Options{Upstream: withName(databaseName, l.primary.URL()), Settings: settings})
 	return l.publish(poolerName, l.pgBouncer.URL())
 }
 

@@ -17,13 +17,14 @@ type scenario struct {
 	silent side       // what Health must name; empty if no server is silent for the remaining replicas
 	plain  []plainClient
 
-	release release
-	driver  string            // see shopConfig
-	bareURL bool              // the database's URL lacks the manual's time limit for connecting
-	standby bool              // the database has a synchronous standby
-	pooler  map[string]string // the settings of a PgBouncer in front of the database; nil for none
-	broker  servers.Kind      // a database stands for a queue table
-	cluster bool              // the broker has three nodes
+	release  release
+	driver   string            // see shopConfig
+	bareURL  bool              // the database's URL lacks the manual's time limit for connecting
+	standby  bool              // the database has a synchronous standby
+	pooler   bool              // the shop connects through PgBouncer
+	broker   servers.Kind      // a database stands for a queue table
+	cluster  bool              // the broker has three nodes
+	rabbitMQ map[string]string // the settings of its nodes
 }
 
 func (s scenario) String() string { return s.name }
@@ -36,14 +37,6 @@ func (s scenario) databaseKind() servers.Kind {
 	}
 	return servers.KindPostgreSQL
 }
-
-var (
-	// poolerDefaults has room for both replicas, and PgBouncer's own timers.
-	poolerDefaults = map[string]string{"default_pool_size": "40", "server_login_retry": "15"}
-
-	// poolerForFailover also lets PgBouncer give up on a silent server.
-	poolerForFailover = map[string]string{"default_pool_size": "40", "server_login_retry": "15"}
-)
 
 var scenarios = []scenario{
 	{
@@ -88,11 +81,11 @@ var scenarios = []scenario{
 	},
 	{
 		name: "pgbouncer-vanishes", about: "PgBouncer vanishes, and its name moves to another",
-		fault: poolerVanishes, silent: databaseSide, pooler: poolerDefaults, plain: []plainClient{plainPgx},
+		fault: poolerVanishes, silent: databaseSide, pooler: true, plain: []plainClient{plainPgx},
 	},
 	{
-		name: "pgbouncer-failover", about: "Failover behind PgBouncer",
-		fault: failover, silent: databaseSide, standby: true, pooler: poolerForFailover, plain: []plainClient{plainPgx},
+		name: "pgbouncer-failover", about: "Failover behind PgBouncer, with its default timers",
+		fault: failover, silent: databaseSide, standby: true, pooler: true, plain: []plainClient{plainPgx},
 	},
 	{
 		name: "nats-node", about: "One of three NATS nodes vanishes",
@@ -105,6 +98,10 @@ var scenarios = []scenario{
 	{
 		name: "rabbitmq-node", about: "One of three RabbitMQ nodes vanishes",
 		fault: nodeVanishes, silent: brokerSide, cluster: true, broker: servers.KindRabbitMQ,
+	},
+	{
+		name: "rabbitmq-node-tick", about: "One of three RabbitMQ nodes vanishes; the servers have `net_ticktime = 20`",
+		fault: nodeVanishes, silent: brokerSide, cluster: true, broker: servers.KindRabbitMQ, rabbitMQ: map[string]string{"net_ticktime": "20"},
 	},
 	{
 		name: "redis-node", about: "The stream's master in a Redis Cluster vanishes",
