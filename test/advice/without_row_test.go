@@ -20,6 +20,9 @@ var withoutRow = map[string][]string{
 		"the tables have the right version, but are damaged",
 		"calls may have been made that the database does not know of",
 	},
+	"TestCommandsEndIfTheDatabaseGoesSilent follows it": {
+		"run yekbar doctor again when the server answers",
+	},
 	"the repairs in test/databases/sqlstore and test/databases/pgxstore cover it": {
 		"which doesn't exist",
 		"restore its tables, its functions and its definer",

@@ -96,6 +96,16 @@ func (c silenceCase) run(t *testing.T, program string, p *proxy.Proxy) {
 	if command.ProcessState.ExitCode() != c.status || !strings.Contains(output.String(), c.says) {
 		t.Errorf("want exit status %d, and %q", c.status, c.says)
 	}
+
+	// These two advise to run them again.
+	if c.command == "doctor" || c.command == "migrate" {
+		p.Speak()
+		p.CutAll()
+		again, err := exec.CommandContext(ctx, program, command.Args[1:]...).CombinedOutput()
+		if !bytes.Contains(again, []byte("version")) || (err != nil && c.command == "migrate") {
+			t.Errorf("with the database back: %v: %s", err, again)
+		}
+	}
 }
 
 func TestACommandWaitsForASlowStatement(t *testing.T) {
