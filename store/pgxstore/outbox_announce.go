@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -87,6 +89,30 @@ func (q outboxQueue) Listen(ctx context.Context, heard func()) error {
 		return connectError(ctx, err)
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }() // it only reads, so that nothing can be lost
+
+	if err := q.s.beginListening(ctx, conn); err != nil {
+		return err
+	}
+	heard() // for messages that were added before
+
+	for {
+		notification, err := awaitNotification(ctx, conn)
+		if err != nil {
+			return fmt.Errorf("pgxstore: listen for messages of the outbox: %w", mark(yekbar.ErrUnavailable, err))
+		}
+		parseWakeList(notification.Payload).ring(&q.s.bell)
+		heard()
+	}
+}
+
+// listenTimeout is how long the listening connection may be quiet before it gets a ping. It also
+// limits each of its statements.
+const listenTimeout = 15 * time.Second
+
+func (s *Store) beginListening(ctx context.Context, conn *pgx.Conn) error {
+	ctx, cancel := context.WithTimeout(ctx, listenTimeout)
+	defer cancel()
+
 	var pid uint32
 	if err := conn.QueryRow(ctx, "SELECT pg_backend_pid()", pgx.QueryExecModeExec).Scan(&pid); err != nil {
 		return statementError(ctx, "SELECT pg_backend_pid()", err)
@@ -94,23 +120,36 @@ func (q outboxQueue) Listen(ctx context.Context, heard func()) error {
 	if pid != conn.PgConn().PID() {
 		return errPooled
 	}
-	if _, err := conn.Exec(ctx, "LISTEN "+pgx.Identifier{q.s.channel()}.Sanitize()); err != nil {
-		return statementError(ctx, "LISTEN", err)
-	}
-	heard() // for messages that were added before
+
+	_, err := conn.Exec(ctx, "LISTEN "+pgx.Identifier{s.channel()}.Sanitize())
+	return statementError(ctx, "LISTEN", err)
+}
+
+// awaitNotification returns the next notification. Only a ping tells a quiet outbox from a
+// connection that has gone silent. pgx keeps the notifications that arrive during a ping.
+func awaitNotification(ctx context.Context, conn *pgx.Conn) (*pgconn.Notification, error) {
 	for {
-		notification, err := conn.WaitForNotification(ctx)
-		if err != nil {
-			return fmt.Errorf("pgxstore: listen for messages of the outbox: %w", err)
+		waiting, cancel := context.WithTimeout(ctx, listenTimeout)
+		notification, err := conn.WaitForNotification(waiting)
+		wasQuiet := err != nil && waiting.Err() != nil && ctx.Err() == nil
+		cancel()
+		if !wasQuiet {
+			return notification, err
 		}
-		parseWakeList(notification.Payload).ring(&q.s.bell)
-		heard()
+
+		pinging, cancel := context.WithTimeout(ctx, listenTimeout)
+		err = conn.Ping(pinging)
+		cancel()
+		if err != nil {
+			return nil, err
+		}
 	}
 }
 
 // connectOutsidePool logs in as the pool would. Its BeforeConnect may set a password that changes.
 func (s *Store) connectOutsidePool(ctx context.Context) (*pgx.Conn, error) {
 	config := s.pool.Config() // a copy
+	limitWaits(config)
 	if config.BeforeConnect != nil {
 		if err := config.BeforeConnect(ctx, config.ConnConfig); err != nil {
 			return nil, err

@@ -18,8 +18,8 @@ import (
 //  1. It sets lock_timeout, which limits the wait for a copy in flight.
 //  2. It takes an advisory lock whose key is the transaction's token. If the
 //     connection is lost, the lock shows which backend to terminate.
-//  3. It sets idle_in_transaction_session_timeout, in case this process vanishes.
-//     A shorter limit of the session stays.
+//  3. It sets idle_in_transaction_session_timeout and statement_timeout, in case
+//     this process vanishes. Shorter limits of the session stay.
 //  4. It inserts the claims.
 //  5. It sets lock_timeout back for the handler's statements, or to Claim.Yield.
 //
@@ -33,7 +33,7 @@ type statements struct {
 	claimParked  string // consumer, ID, lock_timeout, idle timeout, token
 	replaceClaim string // as claim; Claim.Replaces
 	planEffect   string // heldArgs, lock_timeout; with links, schema.Link.Values
-	markAndID    string // token, idle timeout
+	markAndID    string // token, idle timeout, schema.IdleLimit for the statements
 	fetch        string // consumer, ID
 	fetchAll     string // the same as arrays
 	setResult    string // consumer, ID, result
@@ -95,6 +95,7 @@ func newStatements(n schema.Names, links bool) statements {
 		"{installation}", table(schema.Installation),
 		"{outbox}", table(schema.OutboxMessages),
 		"{limit idle}", schema.LimitIdleSQL("$5"),
+		"{limit statements}", schema.LimitStatementsSQL("$5"),
 		"{links}", table(schema.MessageLinks),
 	)
 	deleteFrom := func(name string) string {
@@ -105,7 +106,8 @@ WHERE consumer_name = $1::text AND message_id = $2::text`
 		// A transaction without claims takes only the steps 2 and 3, and returns its ID.
 		markAndID: `SELECT pg_current_xact_id()::text
 FROM pg_try_advisory_xact_lock($1::bigint)
-WHERE ` + schema.LimitIdleSQL("$2") + ` IS NOT NULL`,
+WHERE ` + schema.LimitIdleSQL("$2") + ` IS NOT NULL
+  AND ` + schema.LimitStatementsSQL("$3") + ` IS NOT NULL`,
 
 		fetch: r.Replace(`SELECT 1::bigint, p.state, p.fingerprint, r.result, p.processed_at
 FROM {processed} p
@@ -192,6 +194,7 @@ VALUES (
     WHEN set_config('lock_timeout', $4::text, true) IS NULL THEN NULL
     WHEN pg_try_advisory_xact_lock($6::bigint) IS NULL THEN NULL
     WHEN {limit idle} IS NULL THEN NULL
+    WHEN {limit statements} IS NULL THEN NULL
     ELSE 'applied'
   END,
   $3::bytea
@@ -231,7 +234,8 @@ FROM (SELECT (SELECT processed_at FROM ins) AS at OFFSET 0) ins`)
     o.lock,
     set_config('lock_timeout', ` + lockTimeout + `::text, true),
     pg_try_advisory_xact_lock(` + token + `::bigint),
-    ` + schema.LimitIdleSQL(idleTimeout) + `
+    ` + schema.LimitIdleSQL(idleTimeout) + `,
+    ` + schema.LimitStatementsSQL(idleTimeout) + `
   FROM (
     SELECT current_setting('lock_timeout') AS lock
     OFFSET 0

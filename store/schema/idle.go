@@ -2,6 +2,7 @@ package schema
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"time"
 )
@@ -12,10 +13,13 @@ import (
 // OwnIdleLimit is how long a client may be silent in a transaction that runs no code of a user.
 const OwnIdleLimit = 20 * time.Second
 
+// forCommit is how long the stores wait for the answer to COMMIT.
+const forCommit = 15 * time.Second
+
 // IdleLimit returns how long a client may be silent in a handler's transaction: until 15 s
 // after the deadline of ctx. Without a deadline it returns 0, which is no limit.
 func IdleLimit(ctx context.Context) time.Duration {
-	const forCommit, longest = 15 * time.Second, math.MaxInt32 * time.Millisecond
+	const longest = math.MaxInt32 * time.Millisecond
 	deadline, ok := ctx.Deadline()
 	left := time.Until(deadline)
 	if !ok || left > longest-forCommit { // more than PostgreSQL's setting can hold
@@ -28,12 +32,33 @@ func IdleLimit(ctx context.Context) time.Duration {
 // shorter limit of the session stays. millis is a placeholder or a quoted number, and '0'
 // changes nothing. The expression is never NULL.
 func LimitIdleSQL(millis string) string {
-	const name = "'idle_in_transaction_session_timeout'"
-	const current = "pg_catalog.current_setting(" + name + ")"
 	millis += "::pg_catalog.text"
+	return lowerSQL("idle_in_transaction_session_timeout", millis, millis)
+}
+
+// LimitStatementsSQL is like [LimitIdleSQL], but limits each statement of the transaction. millis
+// must be a result of [IdleLimit].
+//
+// A statement that waits for a lock is not idle. Without this limit, the transactions of a
+// vanished process would get a lock one after the other, and each would keep it for its whole idle
+// limit. With it, they fail before the first one lets go.
+//
+// The limit ends no statement that could still be committed. It lasts a second longer than the
+// transaction's deadline, and at least as long as a COMMIT may take.
+func LimitStatementsSQL(millis string) string {
+	millis += "::pg_catalog.text"
+	limit := fmt.Sprintf("GREATEST(%s::pg_catalog.int4 - %d, %d)::pg_catalog.text",
+		millis, (forCommit - time.Second).Milliseconds(), forCommit.Milliseconds())
+	return lowerSQL("statement_timeout", millis, limit)
+}
+
+// lowerSQL returns an expression that lowers a setting to limit, unless idle is '0'. Both are SQL
+// for a text with milliseconds.
+func lowerSQL(setting, idle, limit string) string {
+	current := "pg_catalog.current_setting('" + setting + "')"
 	return `CASE
-  WHEN ` + millis + ` = '0' THEN ''
-  WHEN ` + current + ` = '0' OR ` + current + `::pg_catalog.interval > (` + millis + ` || ' ms')::pg_catalog.interval
-  THEN pg_catalog.set_config(` + name + `, ` + millis + `, true)
+  WHEN ` + idle + ` = '0' THEN ''
+  WHEN ` + current + ` = '0' OR ` + current + `::pg_catalog.interval > (` + limit + ` || ' ms')::pg_catalog.interval
+  THEN pg_catalog.set_config('` + setting + `', ` + limit + `, true)
   ELSE '' END`
 }

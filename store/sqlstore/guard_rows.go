@@ -10,14 +10,14 @@ import (
 )
 
 // guardRows are the rows of a query in one of the store's transactions. An error
-// while a handler reads them counts as a failed statement. Outside the store's
-// transactions database/sql gets the driver's own rows.
+// while a handler reads them counts as a failed statement. For rows outside the
+// store's transactions, see queryOutside.
 //
 // For an optional interface that the driver's rows lack, guardRows returns what
 // database/sql assumes without it.
 type guardRows struct {
 	driver.Rows
-	guard      *txGuard // nil: a query of the store's own
+	guard      *txGuard // nil: not a handler's query
 	query      string
 	afterClose []func() // each is called once
 

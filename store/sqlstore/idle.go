@@ -15,11 +15,12 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 )
 
-// The server ends a transaction whose client stays silent: see schema.IdleLimit. Where it can,
-// the limit travels with a statement that is sent anyway.
+// The server ends a transaction whose client stays silent: see schema.IdleLimit. It also ends
+// a wait for a lock that outlasts the transaction's deadline: see schema.LimitStatementsSQL. Where
+// they can, these limits travel with a statement that is sent anyway.
 //
 //   - PostgreSQL: with BEGIN in the store's own transactions, else with the claim or readXID.
-//   - MariaDB and MySQL: with BEGIN. The session gets its old limit back with COMMIT or
+//   - MariaDB and MySQL: with BEGIN. The session gets its old limits back with COMMIT or
 //     ROLLBACK on MariaDB, and after them on MySQL and Galera.
 //   - Vitess has a limit of its own: see beginVitess.
 //   - SQLite has no server. Only the end of the process frees its lock.
@@ -29,6 +30,44 @@ func (t *transaction) idleLimit() time.Duration {
 		return schema.OwnIdleLimit
 	}
 	return schema.IdleLimit(t.ctx)
+}
+
+// idleAfterBegin returns the idle limit that the first statement must set on PostgreSQL. It is 0 if
+// BEGIN has set the limits.
+func (t *transaction) idleAfterBegin() time.Duration {
+	if t.own {
+		return 0
+	}
+	return t.idle
+}
+
+// limitOwnPostgreSQL returns a SELECT that sets the limits of one of the store's own transactions.
+// Without a deadline, as in a migration, its statements may take any time.
+func (t *transaction) limitOwnPostgreSQL() string {
+	byDeadline := "'" + millis(schema.IdleLimit(t.ctx)) + "'"
+	return sqltext.LimitOwnTransaction() + ", " + schema.LimitStatementsSQL(byDeadline)
+}
+
+// limitsMariaDB returns the assignments for a SET of both limits. restoreLimits undoes them.
+func (t *transaction) limitsMariaDB() string {
+	return sqltext.LimitIdle(t.idle) +
+		", @yekbar_session_lock_wait = @@innodb_lock_wait_timeout" +
+		", SESSION innodb_lock_wait_timeout = " + t.lockWaitMariaDB()
+}
+
+const restoreLimits = sqltext.RestoreIdle +
+	", SESSION innodb_lock_wait_timeout = CAST(COALESCE(@yekbar_session_lock_wait, @@innodb_lock_wait_timeout) AS UNSIGNED)" +
+	", @yekbar_session_lock_wait = NULL"
+
+// lockWaitMariaDB returns SQL for the seconds that a statement may wait for a row: a little longer
+// than the transaction's deadline allows. A shorter limit of the session stays.
+func (t *transaction) lockWaitMariaDB() string {
+	deadline, ok := t.ctx.Deadline()
+	if !ok {
+		return "@@innodb_lock_wait_timeout"
+	}
+	seconds := int64(max(time.Until(deadline), 0).Seconds()) + 2
+	return fmt.Sprintf("CAST(LEAST(@@innodb_lock_wait_timeout, %d) AS UNSIGNED)", seconds)
 }
 
 func millis(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
@@ -58,14 +97,14 @@ func (t *transaction) limitUnguarded() (after string, err error) {
 
 	switch {
 	case t.store.dialect == MariaDB:
-		t.restore = sqltext.RestoreIdle
-		_, err = t.conn.ExecContext(t.ctx, "SET "+sqltext.LimitIdle(t.idle))
+		t.restore = restoreLimits
+		_, err = t.conn.ExecContext(t.ctx, "SET "+t.limitsMariaDB())
 	case t.store.dialect == PostgreSQL && t.own:
 		err = sqlconn.WithDriver(t.conn, func(driverConn any) error {
 			if c, ok := driverConn.(customBeginner); ok {
 				c.BeginWith(t.beginPostgreSQL())
 			} else {
-				after = sqltext.LimitOwnTransaction()
+				after = t.limitOwnPostgreSQL()
 			}
 			return nil
 		})
@@ -97,7 +136,7 @@ func (t *transaction) restoreSession(c driver.Conn) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.ctx), cleanupTimeout)
 	defer cancel()
-	return (&guardConn{raw: Unwrap(c).(driver.Conn)}).exec(ctx, t.restore)
+	return asGuarded(c).exec(ctx, t.restore)
 }
 
 // outageIfIdle is for the store's own transactions, where no handler is to blame for silence.

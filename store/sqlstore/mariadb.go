@@ -12,7 +12,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
-	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -46,8 +45,8 @@ func (t *transaction) beginMariaDB(ctx context.Context, c *guardConn) error {
 		begin = []string{"SET TRANSACTION ISOLATION LEVEL " + name, begin[0]}
 	}
 	if t.idle > 0 {
-		begin = append(begin, "SET "+sqltext.LimitIdle(t.idle))
-		t.restore = sqltext.RestoreIdle
+		begin = append(begin, "SET "+t.limitsMariaDB())
+		t.restore = restoreLimits
 	}
 
 	c.guard.delayedBegin = begin
@@ -65,14 +64,12 @@ func (t *transaction) beginMySQL(ctx context.Context, c *guardConn) error {
 		set = append(set, "@@transaction_isolation = '"+strings.ReplaceAll(name, " ", "-")+"'")
 	}
 	if t.idle > 0 {
-		set = append(set, sqltext.LimitIdle(t.idle))
-		t.restore = sqltext.RestoreIdle
+		set = append(set, t.limitsMariaDB())
+		t.restore = restoreLimits
 		if t.claimsFirst {
-			set = append(set, limitLockWait(t.wait))
+			// The claim has a shorter wait. Of two assignments to one setting, the later one counts.
+			set = append(set, limitLockWait(t.wait, t.lockWaitMariaDB()))
 			t.lockWaitSet = true
-
-			// This setting is restored after the INSERT, but a batch of duplicates sends no INSERT.
-			t.restore += ", " + restoreLockWait
 		}
 	}
 
@@ -280,7 +277,7 @@ func (c *claimer) readDuplicateMariaDB(claim yekbar.Claim) (yekbar.Claimed, erro
 // trips.
 func withLockTimeoutMariaDB(ctx context.Context, tx *sql.Tx, wait time.Duration, fn func() error) error {
 	t := runningTransaction(tx)
-	limit := limitLockWait(wait)
+	limit := limitLockWait(wait, "@@innodb_lock_wait_timeout")
 	restore := restoreLockWait
 
 	// On Vitess the guard has saved the old value, and until the handler runs, nobody can have
@@ -319,8 +316,10 @@ func withLockTimeoutMariaDB(ctx context.Context, tx *sql.Tx, wait time.Duration,
 	return err
 }
 
-func limitLockWait(wait time.Duration) string {
-	return fmt.Sprintf("@yekbar_lock_wait = @@innodb_lock_wait_timeout, SESSION innodb_lock_wait_timeout = %d", wholeSeconds(wait))
+// limitLockWait returns the assignments for a SET. afterwards is SQL for the value that
+// restoreLockWait will set.
+func limitLockWait(wait time.Duration, afterwards string) string {
+	return fmt.Sprintf("@yekbar_lock_wait = %s, SESSION innodb_lock_wait_timeout = %d", afterwards, wholeSeconds(wait))
 }
 
 const restoreLockWait = "SESSION innodb_lock_wait_timeout = @yekbar_lock_wait"

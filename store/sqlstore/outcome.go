@@ -3,7 +3,6 @@ package sqlstore
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
 	"time"
@@ -220,11 +219,7 @@ func (t *transaction) isReadOnly(err error) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.ctx), cleanupTimeout)
 	defer cancel()
 	err = sqlconn.WithDriver(t.conn, func(driverConn any) error {
-		c, ok := driverConn.(*guardConn)
-		if !ok {
-			c = &guardConn{raw: driverConn.(driver.Conn)}
-		}
-		_, err := c.row(ctx, query)
+		_, err := asGuarded(driverConn).row(ctx, query)
 		return err
 	})
 

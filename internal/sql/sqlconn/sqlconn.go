@@ -39,3 +39,9 @@ func NamedValues(args []driver.Value) []driver.NamedValue {
 	}
 	return nvs
 }
+
+// A Guard is the driver of a *sql.DB that has the guard of package sqlstore.
+type Guard interface {
+	// OverNetwork says that the database is a server, whose connections can go silent.
+	OverNetwork()
+}

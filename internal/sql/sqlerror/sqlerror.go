@@ -180,3 +180,15 @@ func OfSetting(err error) error {
 	}
 	return err
 }
+
+// ReadOnly reports whether a server has refused a write because it, the session or the
+// transaction is read-only.
+func ReadOnly(err error) bool {
+	switch StateOrNumber(err) {
+	case "25006": // PostgreSQL
+		return true
+	case "1290", "1792", "1836": // MariaDB and MySQL: an option such as read_only, the transaction, InnoDB
+		return true
+	}
+	return false
+}

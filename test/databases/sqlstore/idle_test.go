@@ -15,6 +15,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
@@ -173,6 +174,57 @@ func checkIdleLimits(t *testing.T, c idleClient, hasSession bool) {
 			want("a migration", 20, 20, errors.Join(c.common.MigrateTo(ctx, schema.Version-1), c.common.Migrate(ctx)))
 		}
 	}
+}
+
+// A wait for a lock ends soon after the transaction's deadline, and never before it.
+func TestOnlyADeadlineLimitsStatements(t *testing.T) {
+	t.Parallel()
+	allAtOnce(t, []string{"pgxstore", "pgx", "pgx unguarded", "mysql", "mysql unguarded", "MySQL"}, func(t *testing.T, setup string) {
+		ctx := t.Context()
+		c := openIdleClient(t, setup, idleDriver(t, setup).URL(t))
+		noError(t, c.common.Migrate(ctx))
+		db, dialect, names := c.common.Database()
+		exec := func(text string) { must.Get(db.ExecContext(ctx, sqltext.Statement(dialect, names, text))) }
+
+		limit, set := "@@innodb_lock_wait_timeout", "SET innodb_lock_wait_timeout = %d"
+		if dialect == schema.PostgreSQL {
+			limit, set = "extract(epoch FROM current_setting('statement_timeout')::interval)::int", "SET statement_timeout = '%ds'"
+		}
+		note := "INSERT INTO seen SELECT " + limit
+		exec("CREATE TABLE seen (seconds INT)")
+		trigger := note
+		if dialect == schema.PostgreSQL {
+			exec("CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN " + note + "; RETURN NEW; END $$")
+			trigger = "EXECUTE FUNCTION note()"
+		}
+		exec("CREATE TRIGGER note BEFORE INSERT ON {held_messages} FOR EACH ROW " + trigger)
+
+		for _, own := range []int{9, 3600} {
+			exec(fmt.Sprintf(set, own))
+			want := func(what string, least, most int, err error) {
+				t.Helper()
+				var got, after int
+				noError(t, err)
+				noError(t, db.QueryRowContext(ctx, "SELECT MAX(seconds), "+limit+" FROM seen").Scan(&got, &after))
+				if got < min(least, own) || got > min(most, own) || after != own {
+					t.Errorf("%s in a session with %d s: a limit of %d s, and afterwards %d s", what, own, got, after)
+				}
+				exec("DELETE FROM seen")
+			}
+			id := func(name string) string { return fmt.Sprint(name, own) }
+
+			want("a message", 3, 15, c.run(ctx, note, sqlClaim(id("a"))...))
+			want("a batch", 3, 15, c.run(ctx, note, sqlClaim(id("b"))[0], sqlClaim(id("c"))[0]))
+			want("InTx", 3, 15, c.run(ctx, note))
+			want("Hold without a deadline", own, own, c.park(ctx, id("d")))
+
+			deadline := time.Now().Add(10 * time.Minute)
+			limited, cancel := context.WithDeadline(ctx, deadline)
+			err := c.park(limited, id("e"))
+			cancel()
+			want("Hold with a deadline", int(time.Until(deadline).Seconds())+1, 602, err)
+		}
+	})
 }
 
 // One client falls silent while it holds a lock. Another one then does the same work.

@@ -11,7 +11,6 @@ import (
 const (
 	DivisionByZero      = "22012"
 	UniqueViolation     = "23505"
-	readOnlyTransaction = "25006"
 	InFailedTransaction = "25P02"
 	IdleTooLong         = "25P03"
 	NotSerializable     = "40001"
@@ -116,12 +115,8 @@ func CommitRefused(err error) bool {
 // read-only, or whether a SQLite file was replaced while the connection had it
 // open.
 func WriteRefused(err error) bool {
-	if state, ok := sqlerror.State(err); ok {
-		return state == readOnlyTransaction
-	}
-
-	if number, ok := sqlerror.Number(err); ok {
-		return slices.Contains([]uint16{preventedByOption, inReadOnlyTx, inReadOnlyMode}, number)
+	if sqlerror.ReadOnly(err) {
+		return true
 	}
 	code, ok := sqlerror.Code(err)
 	return ok && code == sqliteReadOnlyDBMoved
