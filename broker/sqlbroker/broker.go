@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/yekbar-go/yekbar/internal/sql/sqlconn"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -45,6 +46,10 @@ func New(db *sql.DB, d schema.Dialect, c Config) (*Broker, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+
+	if guard, ok := db.Driver().(sqlconn.Guard); ok && d != schema.SQLite {
+		guard.OverNetwork()
 	}
 	return &Broker{
 		db:        db,

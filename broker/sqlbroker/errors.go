@@ -26,6 +26,8 @@ func problem(err error, format string, args ...any) error {
 	case errors.Is(err, broker.ErrClosed), errors.Is(err, broker.ErrTooLarge):
 	case isTableMissing(err):
 		err = fmt.Errorf("%w: run yekbar migrate, or a store's Migrate: %w", yekbar.ErrSchema, err)
+	case sqlerror.ReadOnly(err):
+		err = fmt.Errorf("%w: %w", broker.ErrOutage, readOnly(err))
 	case !fromServer, errors.Is(class, yekbar.ErrUnavailable), errors.Is(class, yekbar.ErrTransient),
 		errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		err = fmt.Errorf("%w: %w", broker.ErrOutage, err)
@@ -34,6 +36,11 @@ func problem(err error, format string, args ...any) error {
 		err = fmt.Errorf("%w: %w", class, err)
 	}
 	return fmt.Errorf("yekbar/broker/sqlbroker: "+format+": %w%s", append(args, err, advice)...)
+}
+
+// readOnly explains the error of a server that accepts no writes.
+func readOnly(err error) error {
+	return fmt.Errorf("%w: the server accepts no writes, as during a switchover; if that lasts, connect to the primary: %w", yekbar.ErrEnvironment, err)
 }
 
 // A tooLargeError says which message the database can't take.

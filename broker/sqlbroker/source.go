@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/adapter"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 )
 
 const (
@@ -216,6 +217,8 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 			return nil, ctx.Err()
 		case err != nil && s.ctx.Err() != nil:
 			return nil, broker.ErrClosed
+		case !s.polled && sqlerror.ReadOnly(err): // the URL probably names a standby, so this is no outage
+			return nil, fmt.Errorf("yekbar/broker/sqlbroker: the queue %q: %w", s.config.Queue, readOnly(err))
 		case s.polled && isDenied(err): // at the start it is a mistake, which ends the worker
 			return nil, fmt.Errorf("%w: the user has lost a right: %w", broker.ErrOutage, problem(err, "the queue %q", s.config.Queue))
 		case err != nil:
