@@ -57,7 +57,7 @@ func (a *attempt) explainExpiry(err error) error {
 		return fmt.Errorf("%w: there was no connection within %v: %v", ErrUnavailable, a.timer.waitLimit, err) //nolint:errorlint // a *BatchError in err would blame a message
 
 	case !a.started:
-		return fmt.Errorf("%w: it did not answer the claim within %v: %w", ErrUnavailable, a.limit(), err)
+		return fmt.Errorf("%w: it did not answer the claim within %v: %w", ErrUnavailable, a.timer.claimLimit(), err)
 
 	case errors.As(err, &batchErr):
 		return &BatchError{Index: batchErr.Index, Err: timeoutError(a.limit(), batchErr.Err)}

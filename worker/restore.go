@@ -39,7 +39,16 @@ func (w *Worker) rememberCommit(jobs []*job, results []yekbar.BatchResult, began
 }
 
 // DatabaseLost implements handling.Watcher.
-func (a *attempt) DatabaseLost() { a.w.restore.ConnectionLost() }
+func (a *attempt) DatabaseLost() {
+	a.w.restore.ConnectionLost()
+
+	// Each further try of a silent database would take as long, and hold up the shutdown.
+	const longWait = 5 * time.Second
+	databaseIsSilent := time.Since(a.began) >= longWait+time.Duration(a.handlerNanos.Load())
+	if databaseIsSilent && a.w.stopped() {
+		a.cancel(request.ErrShutdown)
+	}
+}
 
 // checkCommitsAndSavePositions checks that the remembered commits are still in the database, and
 // then stores how far the consumer has acknowledged. If a commit is gone, it ends the worker

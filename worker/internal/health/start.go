@@ -20,7 +20,7 @@ const (
 	// LongStep is how long a step that reads many messages may take before Health reports it.
 	LongStep = time.Minute
 	// quickStepTimeout ends a step of a few statements, because its connection may be dead. The
-	// step is then repeated.
+	// step is then repeated. Its first try has only request.FirstTry.
 	quickStepTimeout = time.Minute
 )
 
@@ -75,13 +75,15 @@ func serverTopics(err error) (server, otherServer string) {
 // QuickStep wraps a step of a few statements for [Monitor.UntilAnswered]. The wrapped step is
 // watched, and has a time limit.
 func (m *Monitor) QuickStep(what string, step func(context.Context) error) func(context.Context) error {
+	limit := request.FirstTry
 	return func(ctx context.Context) error {
 		m.Watch("start", what, StartPatience)
-		limited, cancel := context.WithTimeout(ctx, quickStepTimeout)
+		limited, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 
 		err := step(limited)
 		if err != nil && limited.Err() != nil {
+			limit = quickStepTimeout
 			return fmt.Errorf("%s: %w: %s", what, limited.Err(), BlockedAdvice)
 		}
 		return err
@@ -93,4 +95,11 @@ func (m *Monitor) StartGoesOn(what string, patience time.Duration) {
 	m.Clear("database")
 	m.Clear("broker")
 	m.Watch("start", what, patience)
+}
+
+// StartWentOn returns when the running step began, or last got an answer.
+func (m *Monitor) StartWentOn() time.Time {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.steps["start"].began
 }

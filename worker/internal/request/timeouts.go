@@ -7,7 +7,10 @@ package request
 
 import (
 	"context"
+	"errors"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 const (
@@ -17,8 +20,25 @@ const (
 	AdviceTimeout = 5 * time.Second
 )
 
+// ErrShutdown is the cause with which a stopping worker ends a context when its time is over.
+var ErrShutdown = errors.New("yekbar/worker: shutting down")
+
+// afterShutdown is how long a write may go on after [ErrShutdown].
+const afterShutdown = 3 * time.Second
+
 // Detached returns a context for a write about a message. It ends after [Timeout], but not with ctx.
-// So the end of the handlers' grace time doesn't interrupt the write.
+// So a lost lease doesn't interrupt the write. The end of a grace time leaves it a few seconds.
 func Detached(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.WithoutCancel(ctx), Timeout)
+	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), Timeout)
+	stop := context.AfterFunc(ctx, func() {
+		if errors.Is(context.Cause(ctx), ErrShutdown) {
+			wait.For(detached, afterShutdown)
+			cancel()
+		}
+	})
+
+	return detached, func() {
+		stop()
+		cancel()
+	}
 }
