@@ -39,8 +39,13 @@ func (l *loop) ask(call databaseCall, f func(context.Context) error) error {
 // deadlock, it tries again at once, twice at most.
 func (l *loop) askWithin(call databaseCall, longest time.Duration, f func(context.Context) error) error {
 	l.health.asking(call)
+
+	parent := l.working
+	if call == callSettle {
+		parent = l.ctx
+	}
 	try := func() error {
-		ctx, cancel := context.WithTimeout(l.ctx, longest)
+		ctx, cancel := context.WithTimeout(parent, longest)
 		defer cancel()
 		return f(ctx)
 	}
@@ -60,6 +65,10 @@ func (l *loop) answered(call databaseCall, err error) bool {
 		l.backoff = backoff{}
 		l.logAnswer(call)
 		return true
+	}
+
+	if call != callSettle && l.working.Err() != nil {
+		return false // the shutdown has cancelled it
 	}
 
 	l.health.explain(call, fmt.Errorf("%s: %w", call, err))

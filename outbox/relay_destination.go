@@ -36,6 +36,7 @@ type destination struct {
 	reported    time.Time         // when the outage was logged; zero: there is none
 	causes      warning.Causes    // the causes of the outage that were logged
 	probing     bool              // a probe is running
+	backlog     *backlogWatch     // nil unless the relay has stood aside in this outage
 }
 
 const (

@@ -215,6 +215,11 @@ func (l *loop) topicUnavailable(d *destination, name string, t *topic, r *topicR
 	if t.backoff.failures >= dropAfterFailures {
 		l.dropTopic(d, name, t)
 	}
+
+	// A destination that asks for a pause is within reach.
+	if isDown && r.pause == 0 && now.Sub(t.silentSince) >= cutOffAfter {
+		l.standAside(d)
+	}
 }
 
 // topicAvailable ends the outage of a topic. Its record stays as long as breaksReceiver needs it.
