@@ -35,6 +35,9 @@ var features = map[string]string{
 	"traffic":  "new messages come while a recovery is being finished",
 	"limit":    "the broker gives a message up after some deliveries",
 
+	"silent":    "a call never returns",
+	"partition": "no call of a process returns, and it is asked to stop",
+
 	"settings":  "releases with other settings are rolled out, and back",
 	"rename":    "the consumer and the effect are renamed in a rollout, and back",
 	"reset":     "the tables were reset, and the broker was kept",
@@ -88,7 +91,7 @@ var features = map[string]string{
 
 // rareFeatures are on half as often. They make a run long, or hide a case that seeds with all
 // other features need too.
-var rareFeatures = []string{"burst", "takeover", "reset", "skip", "restore", "settings", "rename", "pause", "survivor", "generated", "registry", "topic", "payload", "tombstones", "sameid", "hanging", "push", "pool", "trim"}
+var rareFeatures = []string{"burst", "takeover", "reset", "skip", "restore", "settings", "rename", "pause", "survivor", "generated", "registry", "topic", "payload", "tombstones", "sameid", "hanging", "push", "pool", "trim", "partition"}
 
 const (
 	timeout   = 10 * time.Second // of a handler, and of a call
@@ -162,6 +165,7 @@ func newConfig(r *rand.Rand) config {
 	c.relay = outbox.RelayConfig{
 		Batch: pick(r, 1, 3, 1000), InFlight: pick(r, 1, 4), Lease: pick(r, 6*time.Second, 30*time.Second), Backoff: backoff,
 		MaxAttempts: pick(r, 3, 20), HoldDead: pick(r, true, false), Keep: pick(r, 0, time.Minute), PollMax: 8 * time.Second,
+		Grace: c.worker.Grace,
 	}
 	if r.IntN(8) == 0 { // the default makes a run slow
 		c.relay.PollMax = 0

@@ -373,6 +373,36 @@ func (s store) SavePositions(ctx context.Context, consumer string, positions map
 	return do(ctx, s.p, writes, fmt.Sprint("save-positions ", positions), func(ctx context.Context) error { return s.Database.SavePositions(ctx, consumer, positions) })
 }
 
+func (s store) Entities(ctx context.Context, consumer, name string, limit int) ([]yekbar.StoredEntity, error) {
+	return call(ctx, s.p, reads, "read-entities", func(ctx context.Context) ([]yekbar.StoredEntity, error) {
+		return s.Database.Entities(ctx, consumer, name, limit)
+	})
+}
+
+func (s store) Minutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
+	return call(ctx, s.p, reads, "list-minutes", func(ctx context.Context) ([]yekbar.WorkerMinute, error) {
+		return s.Database.Minutes(ctx, width, from)
+	})
+}
+
+func (s store) SumMinutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
+	return call(ctx, s.p, reads, "sum-minutes", func(ctx context.Context) ([]yekbar.WorkerMinute, error) {
+		return s.Database.SumMinutes(ctx, width, from)
+	})
+}
+
+func (s store) ConfirmSubscription(ctx context.Context, consumer, subscription string, by yekbar.Actor) error {
+	return do(ctx, s.p, transactions, "confirm-subscription", func(ctx context.Context) error {
+		return s.Database.ConfirmSubscription(ctx, consumer, subscription, by)
+	})
+}
+
+func (s store) EffectDone(ctx context.Context, consumer, id string, answer []byte, by yekbar.Actor) error {
+	return do(ctx, s.p, transactions, "effect-done "+id, func(ctx context.Context) error {
+		return s.Database.EffectDone(ctx, consumer, id, answer, by)
+	})
+}
+
 // transactionFailed notes which failures of a transaction rule 10 lets count, after a
 // handler had it. It needs the lock.
 func (w *world) transactionFailed(ids []string, err error, took time.Duration) {

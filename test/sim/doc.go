@@ -43,6 +43,7 @@
 //	process.go    processes, which are killed, frozen and stopped
 //	standstill.go what a frozen process may log
 //	network.go    the faults of a call
+//	silence.go    calls that never return
 //	database.go   the database, as a process reaches it
 //	source.go     the broker, as a process reaches it
 //

@@ -32,6 +32,9 @@ var (
 
 // chooseFault returns the fault that a call meets, or "". It needs the lock.
 func (p *process) chooseFault(to server, operation string) string {
+	if p.cutOff && to != web {
+		return "silent request"
+	}
 	if p.writesLeft > 0 && to != reads && to != receives {
 		if p.writesLeft--; p.writesLeft == 0 {
 			return "kill"
@@ -43,13 +46,19 @@ func (p *process) chooseFault(to server, operation string) string {
 	if rate := p.random.Float64(); p.sheltered || (p.calm() || p.halted) && !p.exposed || rate > p.rate && (!p.hot[operation] || rate > 0.6) {
 		return ""
 	}
-	f := pick(p.random, "refuse", "refuse", "lose request", "lose answer", "lose answer", "slow request", "slow answer", "late", "deadlock", "kill", "freeze", "stop")
+	f := pick(p.random, "refuse", "refuse", "lose request", "lose answer", "lose answer", "slow request", "slow answer", "silent request", "silent answer", "late", "deadlock", "kill", "freeze", "stop")
 	if f == "stop" && operation == "call" && p.on["late"] {
 		f = "stop in a late call" // the next process gets the effect while the request is on its way
 	}
 	feature, _, _ := strings.Cut(f, " ")
 	if !p.on[feature] || f == "late" && to.late == 0 || f == "deadlock" && !errors.Is(to.unknown, yekbar.ErrCommitUnknown) || hitsProcess(f) && p.random.IntN(4) > 0 {
 		return ""
+	}
+	if feature == "silent" {
+		if !p.maySilence(to) {
+			return ""
+		}
+		p.silentAt = time.Now()
 	}
 	p.troubledAt = time.Now()
 	return f
@@ -102,6 +111,9 @@ func call[T any](ctx context.Context, p *process, to server, what string, serve 
 			}
 		})
 	}
+	if fault == "silent request" && err == nil {
+		err = p.staySilent(ctx, to, what)
+	}
 	if hangs {
 		err = errors.Join(err, p.wait(ctx, timeout))
 	}
@@ -113,6 +125,9 @@ func call[T any](ctx context.Context, p *process, to server, what string, serve 
 	note("", err)
 	if hitsProcess(fault) {
 		p.locked(func() { p.suffer(fault) })
+	}
+	if fault == "silent answer" && err == nil {
+		return v, p.staySilent(ctx, to, what)
 	}
 	if lost := p.wait(ctx, back); err == nil && (lost != nil || fault == "lose answer") {
 		return v, errors.Join(to.unknown, lost)

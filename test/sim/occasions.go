@@ -17,6 +17,8 @@ var occasions = map[string]uint64{
 	"a client repeats a lost request":             200,
 	"a foreign tenant is refused":                 200,
 	"a process stood still":                       200,
+	"a process stops in a partition":              200,
+	"a relay stands aside":                        1000,
 	"a function hangs":                            200,
 	"an ignored claim is replaced":                200,
 	"a loss is stored":                            200,

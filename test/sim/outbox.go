@@ -13,7 +13,7 @@ import (
 )
 
 func (s store) OutboxQueue() outbox.Queue {
-	return queue{s.Database.OutboxQueue(), s.p, new(time.Time)}
+	return queue{s.Database.OutboxQueue(), s.p, new(time.Time), new(bool)}
 }
 
 // A queue is the outbox's table as one process reaches it.
@@ -21,14 +21,24 @@ type queue struct {
 	outbox.Queue
 	p         *process
 	freeSince *time.Time // the relay has known of a free lane, and not called Lease; it needs the lock
+	left      *bool      // it has called Leave since; it needs the lock
 }
 
 func (q queue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (outbox.Leases, error) {
-	q.p.locked(func() { *q.freeSince = time.Time{} })
+	q.p.locked(func() {
+		*q.freeSince = time.Time{}
+		*q.left = false
+	})
 	return call(ctx, q.p, writes, "lease-lanes", func(ctx context.Context) (outbox.Leases, error) { return q.Queue.Lease(ctx, relay, release, d) })
 }
 
 func (q queue) Leave(ctx context.Context, relay string) error {
+	q.p.locked(func() {
+		*q.left = true
+		if q.p.ctx.Err() == nil {
+			q.p.occurred("a relay stands aside")
+		}
+	})
 	return do(ctx, q.p, writes, "leave-lanes", func(ctx context.Context) error { return q.Queue.Leave(ctx, relay) })
 }
 
@@ -36,6 +46,7 @@ func (q queue) Wake(ctx context.Context, lanes []outbox.Lane) (outbox.Woken, err
 	woken, err := call(ctx, q.p, writes, "wake-rows", func(ctx context.Context) (outbox.Woken, error) { return q.Queue.Wake(ctx, lanes) })
 	q.p.locked(func() {
 		switch since := *q.freeSince; {
+		case *q.left: // it gives the other relays time; the check of progress covers that
 		case since.IsZero() && woken.FreeLanes:
 			*q.freeSince = time.Now()
 		case !since.IsZero() && time.Since(since) > 2*time.Second && q.p.relayAtEase():
@@ -94,6 +105,10 @@ func (q queue) Settle(ctx context.Context, settled []outbox.Settled, keep bool) 
 		q.p.locked(func() { q.p.checkSettled(request) })
 		return q.Queue.Settle(ctx, request, keep)
 	})
+}
+
+func (q queue) Clean(ctx context.Context, keep time.Duration, limit int) (int, bool, error) {
+	return call2(ctx, q.p, writes, "clean-rows", func(ctx context.Context) (int, bool, error) { return q.Queue.Clean(ctx, keep, limit) })
 }
 
 // A publisher is a destination of the relay.

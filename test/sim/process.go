@@ -47,6 +47,7 @@ type process struct {
 
 	// The world's lock guards these.
 	dead      bool
+	ended     bool      // its service has returned
 	hasHung   bool      // in Config.Type
 	thaw      time.Time // it is frozen until then
 	freezes   freezes
@@ -59,6 +60,8 @@ type process struct {
 	sheltered, exposed bool      // it meets no faults; it meets them even in a halt or in the calm
 	writesLeft         int       // until it is killed; 0: no limit
 	troubledAt         time.Time // of its last fault
+	silentAt           time.Time // of its last call that never returns
+	cutOff             bool      // none of its calls returns
 
 	heard       [2]time.Time        // by role: its last stored row of minutes; zero after a stop
 	heardSince  [2]time.Time        // by role: since then, its rows have shown that it runs
@@ -188,6 +191,7 @@ func (p *process) start() <-chan struct{} {
 		defer close(ended)
 		err := p.app.Run(p.ctx)
 		p.locked(func() {
+			p.ended = true
 			if p.ctx.Err() != nil && !p.failed {
 				return
 			}
@@ -237,7 +241,7 @@ func (p *process) suffer(fault string) {
 
 // disturb causes a fault that belongs to no call. It needs the lock.
 func (w *world) disturb() {
-	p, fault := w.live[w.random.IntN(w.slots)], pick(w.random, "kill", "freeze", "stop", "outage", "leases", "selfpause")
+	p, fault := w.live[w.random.IntN(w.slots)], pick(w.random, "kill", "freeze", "stop", "partition", "outage", "leases", "selfpause")
 	switch {
 	case !w.on[fault] || p == nil:
 	case fault == "outage":
@@ -250,6 +254,8 @@ func (w *world) disturb() {
 			}
 		}
 		w.outages++
+	case fault == "partition":
+		p.partition()
 	case fault == "leases":
 		w.log("*** %s: its leases are lost", p.name)
 		for _, s := range p.sources {

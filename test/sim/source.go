@@ -178,7 +178,9 @@ func (s *source) delivered(inner broker.Delivery) *delivery {
 	d := &delivery{Delivery: inner, Stamped: inner.(broker.Stamped), from: s, it: p.itemIn(inner), at: time.Now()}
 	s.received = d.at
 	p.log("%s: receives %s", p.name, d.it.name)
-	p.checkNotPaused(d.it)
+	if !p.on["push"] { // a user's client knows of no pause; its messages wait in package push
+		p.checkNotPaused(d.it)
+	}
 	if d.it.name == inherited {
 		p.violate("twice", "%s gets a message that another program has applied", p.name)
 	}
