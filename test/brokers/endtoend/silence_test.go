@@ -50,7 +50,8 @@ func TestABrokerGoesSilent(t *testing.T) {
 		severalHosts bool
 	}{
 		{"nats", servers.NATS, openNATS, true},
-		{"kafka", servers.Kafka, openKafkaBehindProxy, false},
+		{"kafka", servers.Kafka, openKafkaBehindProxy("classic"), false},
+		{"kafka share", servers.Kafka, openKafkaBehindProxy("share"), false},
 		{"rabbit", servers.RabbitMQ, openRabbit("quorum"), true},
 		{"rabbit in order", servers.RabbitMQ, openRabbit("quorum&single_active=true"), true},
 		{"redis", servers.Redis, openRedis, false},
@@ -108,14 +109,16 @@ func behindProxies(t *testing.T, server string, n int) (proxies []*proxy.Proxy, 
 }
 
 // openKafkaBehindProxy needs a dialer, because a broker tells its clients its own address.
-func openKafkaBehindProxy(ctx context.Context, server, name string) (*subscription, error) {
-	host := strings.TrimPrefix(server, "kafka://")
-	dialer := kgo.Dialer(func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, host)
-	})
-	s, sourceErr := kafkabroker.OpenSourceWith(ctx, server+"/"+name+"/"+name+"?ensure=true&partitions=1&replication=1", dialer)
-	p, publisherErr := kafkabroker.NewPublisher(ctx, kafkabroker.PublisherConfig{Brokers: []string{host}, Options: []kgo.Opt{dialer}})
-	return opened(ctx, name, s, sourceErr, p, publisherErr)
+func openKafkaBehindProxy(protocol string) func(ctx context.Context, server, name string) (*subscription, error) {
+	return func(ctx context.Context, server, name string) (*subscription, error) {
+		host := strings.TrimPrefix(server, "kafka://")
+		dialer := kgo.Dialer(func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, network, host)
+		})
+		s, sourceErr := kafkabroker.OpenSourceWith(ctx, server+"/"+name+"/"+name+"?ensure=true&partitions=1&replication=1&protocol="+protocol, dialer)
+		p, publisherErr := kafkabroker.NewPublisher(ctx, kafkabroker.PublisherConfig{Brokers: []string{host}, Options: []kgo.Opt{dialer}})
+		return opened(ctx, name, s, sourceErr, p, publisherErr)
+	}
 }
 
 // replacesConnections is a NAT that forgets all connections, also the idle ones of a pool.
