@@ -94,7 +94,7 @@ func readServerMaxValue(ctx context.Context, client redis.UniversalClient) (int,
 	}
 	n, err := strconv.Atoi(values["proto-max-bulk-len"])
 	if err != nil || n <= 0 {
-		return defaultMaxValue, nil //nolint:nilerr // the server did not tell it
+		return defaultMaxValue, nil // the server did not tell it
 	}
 	return n, nil
 }
