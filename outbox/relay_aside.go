@@ -31,12 +31,11 @@ const (
 // An aside is the state of a relay that stands aside.
 type aside struct {
 	from      *destination
+	began     time.Time
 	left      time.Time // when the relay gave its lanes back; zero: it is still doing so
-	helpedAt  time.Time // when a look last found that another relay had published a waiting row
+	helped    bool      // another relay has published a row that waited
 	freeSince time.Time // since when some lanes have had no relay; zero: all have one
 }
-
-func (a *aside) helped() bool { return !a.helpedAt.IsZero() }
 
 // A backlogWatch follows the rows that wait for a destination's unavailable topics, in all lanes.
 type backlogWatch struct {
@@ -61,7 +60,7 @@ func (l *loop) standAside(d *destination) {
 		}
 	}
 	if first > 0 {
-		l.aside = &aside{from: d}
+		l.aside = &aside{from: d, began: time.Now()}
 		d.backlog = &backlogWatch{after: first - 1}
 	}
 }
@@ -69,7 +68,7 @@ func (l *loop) standAside(d *destination) {
 // mayPublish is false while the relay hands its lanes over. Afterwards its probes find no row, which
 // ends the outage for Health. That must wait until another relay is known to publish.
 func (l *loop) mayPublish() bool {
-	return l.aside == nil || (l.aside.helped() && !l.aside.left.IsZero())
+	return l.aside == nil || (l.aside.helped && !l.aside.left.IsZero())
 }
 
 // stayAside takes the place of lease while the relay stands aside.
@@ -91,9 +90,13 @@ func (l *loop) timeToTakeLanes() time.Duration {
 }
 
 // leave gives all lanes back, as soon as the running calls of Publish have their results recorded.
-// Otherwise the next relay would publish the same messages again.
+// Otherwise the next relay would publish the same messages again. It doesn't wait long for the
+// destination that doesn't answer, whose messages must be published again anyway.
 func (l *loop) leave() {
-	busy := l.publishing != [Lanes]int{} || len(l.results) > 0 || l.recording
+	isAwaited := func(d *destination) bool {
+		return d.calls > 0 && (d != l.aside.from || time.Since(l.aside.began) < stopGrace)
+	}
+	busy := slices.ContainsFunc(l.destinations, isAwaited) || len(l.results) > 0 || l.recording
 	if busy {
 		l.lease(time.Now())
 		return
@@ -129,7 +132,7 @@ func (l *loop) leave() {
 
 // comeBack lets the relay lease its share again.
 func (l *loop) comeBack(why string) {
-	if l.aside.helped() {
+	if l.aside.helped {
 		l.aside.from.backlog = nil
 	}
 	l.aside = nil
@@ -203,7 +206,7 @@ func (l *loop) judgeBacklog(d *destination, page Page) {
 	case !isAside && !allStillWait:
 		d.backlog = nil
 	case isAside && someHaveLeft:
-		l.aside.helpedAt = time.Now()
+		l.aside.helped = true
 	case isAside && allStillWait && l.othersHadTime():
 		l.comeBack("the other relays don't publish these messages either")
 	}
@@ -218,6 +221,6 @@ func (l *loop) othersHadTime() bool {
 	if l.aside.left.IsZero() {
 		return false
 	}
-	onlyOneOther := l.share == Lanes/2
-	return onlyOneOther || time.Since(l.aside.helpedAt) > l.config.Lease+cutOffAfter
+	secondMayFollow := l.aside.helped && l.share < Lanes/2
+	return !secondMayFollow || time.Since(l.aside.left) > l.config.Lease+cutOffAfter
 }
