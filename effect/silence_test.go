@@ -105,8 +105,17 @@ func silentUntil(back time.Time) effect.DoFunc {
 }
 
 func TestRecoveryFromCallsWithoutAnAnswer(t *testing.T) {
+	const gone = 20 * time.Minute
+
+	inLab(t, "a few calls", func(l lab) {
+		l.startWorker(silentUntil(time.Now().Add(gone)), effect.Config{Repeat: 23 * time.Hour})
+		ids := l.planMany("", 10)
+
+		wait.For(l.Context(), gone)
+		l.within(time.Minute, yekbar.StateApplied, ids)
+	})
+
 	inLab(t, "enough calls for a self-pause", func(l lab) {
-		const gone = 20 * time.Minute
 		w := l.startWorker(silentUntil(time.Now().Add(gone)), effect.Config{Repeat: 23 * time.Hour})
 		ids := l.planMany("", 100)
 

@@ -16,6 +16,7 @@ const maxFailedEffects = 5000
 type Overtaking struct {
 	mu           sync.Mutex
 	failedAt     map[string]time.Time // the first failure of each effect
+	failedSince  map[string]int       // how often each effect has failed since it was overtaken
 	successBegan time.Time            // the latest beginning of an attempt that has succeeded
 }
 
@@ -25,6 +26,7 @@ func (o *Overtaking) Succeeded(id string, began time.Time) {
 	defer o.mu.Unlock()
 
 	delete(o.failedAt, id)
+	delete(o.failedSince, id)
 	if began.After(o.successBegan) {
 		o.successBegan = began
 	}
@@ -36,12 +38,26 @@ func (o *Overtaking) Failed(id string, isFirstFailure bool) (overtaken bool) {
 	defer o.mu.Unlock()
 
 	if failedAt, known := o.failedAt[id]; known && !isFirstFailure {
-		return o.successBegan.After(failedAt)
+		overtaken = o.successBegan.After(failedAt)
+		if overtaken {
+			o.failedSince[id]++
+		}
+		return overtaken
 	}
 
 	if o.failedAt == nil || len(o.failedAt) >= maxFailedEffects {
 		o.failedAt = map[string]time.Time{}
+		o.failedSince = map[string]int{}
 	}
 	o.failedAt[id] = time.Now()
+	delete(o.failedSince, id)
 	return false
+}
+
+// FailsAlone reports whether an effect has failed twice since it was overtaken. The first of these
+// calls may have begun while the destination was still silent.
+func (o *Overtaking) FailsAlone(id string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.failedSince[id] >= 2
 }
