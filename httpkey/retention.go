@@ -68,9 +68,15 @@ func (h *Handler[Tx]) Run(ctx context.Context) error {
 // newPruners returns the pruners of the keys and of the used keys. Each moves both watermarks, so
 // that a long pass through one kind doesn't leave the other behind.
 func (h *Handler[Tx]) newPruners() (keys, marks *prune.Pruner) {
-	store, keep := h.can.Retention, h.config.Retention
-	keys = &prune.Pruner{Store: store, Resting: h.can.Resting, Consumer: h.consumer.Name(), Retention: keep}
-	marks = &prune.Pruner{Store: store, Resting: h.can.Resting, Consumer: h.marksName(), Retention: max(keep, keep+markRetention)}
+	store := insistingStore{h.can.Retention, h.can.Resting}
+	var resting prune.RestingStore
+	if store.resting != nil {
+		resting = store
+	}
+
+	keep := h.config.Retention
+	keys = &prune.Pruner{Store: store, Resting: resting, Consumer: h.consumer.Name(), Retention: keep}
+	marks = &prune.Pruner{Store: store, Resting: resting, Consumer: h.marksName(), Retention: max(keep, keep+markRetention)}
 
 	var movedAt time.Time
 	advance := func(ctx context.Context) (mayPrune bool, err error) {
@@ -94,4 +100,35 @@ func (h *Handler[Tx]) newPruners() (keys, marks *prune.Pruner) {
 	keys.Advance = advance
 	marks.Advance = advance
 	return keys, marks
+}
+
+// An insistingStore repeats a request that gets no answer. Otherwise one connection that has gone
+// silent would stop the pruning.
+type insistingStore struct {
+	yekbar.RetentionStore
+	resting prune.RestingStore
+}
+
+func (s insistingStore) Watermark(ctx context.Context, consumer string, retention time.Duration) (w yekbar.Window, err error) {
+	err = wait.Insist(ctx, func(ctx context.Context) (err error) {
+		w, err = s.RetentionStore.Watermark(ctx, consumer, retention)
+		return err
+	})
+	return w, err
+}
+
+func (s insistingStore) Prune(ctx context.Context, consumer string, limit int) (n int, more bool, err error) {
+	err = wait.Insist(ctx, func(ctx context.Context) (err error) {
+		n, more, err = s.RetentionStore.Prune(ctx, consumer, limit)
+		return err
+	})
+	return n, more, err
+}
+
+func (s insistingStore) PruneRests(ctx context.Context, consumer string, retention time.Duration) (rests bool, err error) {
+	err = wait.Insist(ctx, func(ctx context.Context) (err error) {
+		rests, err = s.resting.PruneRests(ctx, consumer, retention)
+		return err
+	})
+	return rests, err
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -59,6 +60,31 @@ func TestGivingBackTheLanesFails(t *testing.T) {
 					t.Errorf("the next relay got %d lanes and error %v, want %d lanes", len(got.Lanes), err, c.free)
 				}
 			})
+		})
+	}
+}
+
+func TestAStoppingRelayDoesNotWaitForASilentDatabase(t *testing.T) {
+	for _, silentFor := range []time.Duration{time.Second, 35 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLab(t)
+			p := &pod{Queue: l.store.OutboxQueue(), Publisher: &recorder{}}
+			relay := must.Get(outbox.NewRelay(p, p, outbox.RelayConfig{Logger: slog.New(slog.DiscardHandler)}))
+
+			// A result can't be recorded in the longer silence, in which the lanes are lost.
+			if silentFor > time.Second {
+				p.let("settle", "hang")
+			}
+			l.add("a")
+			time.AfterFunc(time.Second, func() { p.let(databaseCalls, "hang") })
+
+			stopAt := time.Now().Add(time.Second + silentFor)
+			ctx, cancel := context.WithDeadline(t.Context(), stopAt)
+			defer cancel()
+			err := relay.Run(ctx)
+			if took := time.Since(stopAt); took > 5*time.Second || (err != nil) != (silentFor > time.Second) {
+				t.Errorf("in a silence of %v, Run has returned %v after %v", silentFor, err, took)
+			}
 		})
 	}
 }

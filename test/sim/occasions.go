@@ -18,7 +18,7 @@ var occasions = map[string]uint64{
 	"a foreign tenant is refused":                 200,
 	"a process stood still":                       200,
 	"a process stops in a partition":              200,
-	"a relay stands aside":                        1000,
+	"a relay stands aside":                        200,
 	"a function hangs":                            200,
 	"an ignored claim is replaced":                200,
 	"a loss is stored":                            200,

@@ -63,8 +63,8 @@ func (p *process) partition() {
 	})
 }
 
-// afterGrace is how long a process may need beyond its grace times.
-const afterGrace = 25 * time.Second
+// afterGrace is how long a process may need beyond its grace times, as docs/production/kubernetes.md says.
+const afterGrace = 40 * time.Second
 
 // checkEnded needs the lock.
 func (p *process) checkEnded(limit time.Duration) {

@@ -1,4 +1,5 @@
-// Package wait has pauses that end early when a context does, and waits for goroutines.
+// Package wait has pauses that end early when a context does, waits for goroutines, and time
+// limits for servers that may have gone silent.
 package wait
 
 import (

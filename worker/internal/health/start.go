@@ -20,7 +20,7 @@ const (
 	// LongStep is how long a step that reads many messages may take before Health reports it.
 	LongStep = time.Minute
 	// quickStepTimeout ends a step of a few statements, because its connection may be dead. The
-	// step is then repeated. Its first try has only request.FirstTry.
+	// step is then repeated. Its first try has only wait.FirstTry.
 	quickStepTimeout = time.Minute
 )
 
@@ -75,7 +75,7 @@ func serverTopics(err error) (server, otherServer string) {
 // QuickStep wraps a step of a few statements for [Monitor.UntilAnswered]. The wrapped step is
 // watched, and has a time limit.
 func (m *Monitor) QuickStep(what string, step func(context.Context) error) func(context.Context) error {
-	limit := request.FirstTry
+	limit := wait.FirstTry
 	return func(ctx context.Context) error {
 		m.Watch("start", what, StartPatience)
 		limited, cancel := context.WithTimeout(ctx, limit)

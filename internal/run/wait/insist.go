@@ -1,11 +1,9 @@
-package request
+package wait
 
 import (
 	"context"
 	"sync"
 	"time"
-
-	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // FirstTry limits the first try of a request that may rightly take long.
@@ -27,7 +25,7 @@ func InsistOnProgress(ctx context.Context, lastAnswer func() time.Time, work fun
 		var watch sync.WaitGroup
 		watch.Go(func() {
 			left := limit
-			for left > 0 && wait.For(try, left) {
+			for left > 0 && For(try, left) {
 				left = limit - time.Since(lastAnswer())
 			}
 			cancel()
