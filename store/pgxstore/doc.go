@@ -68,8 +68,9 @@
 // PgBouncer's max_prepared_statements (1.21 and newer). Check reports a wrong
 // setting where it can detect it.
 //
-// The store sets idle_in_transaction_session_timeout for each transaction, so that a frozen
-// or vanished process loses its locks: see [schema.IdleLimit]. That limit doesn't count while a
+// The store sets idle_in_transaction_session_timeout and statement_timeout for each transaction,
+// so that a frozen or vanished process loses its locks: see [schema.IdleLimit] and
+// [schema.LimitStatementsSQL]. The idle limit doesn't count while a
 // request or an answer is half sent. For that case set tcp_keepalives_idle,
 // tcp_keepalives_interval and tcp_user_timeout, on the server or in the connection string's
 // options parameter.

@@ -41,7 +41,7 @@ func TestOpeningAStore(t *testing.T) {
 func openPgx(ctx context.Context, t *testing.T) error {
 	dsn := servers.PostgreSQL(t) + "&pool_max_conns=20"
 
-	pool, err := pgxstore.Open(ctx, dsn) // postgres://shop:secret@db:5432/shop?pool_max_conns=20
+	pool, err := pgxstore.Open(ctx, dsn) // postgres://shop:secret@db:5432/shop?pool_max_conns=20&connect_timeout=5
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func openOwnPool(ctx context.Context, t *testing.T) error {
 func openPostgreSQL(ctx context.Context, t *testing.T) error {
 	dsn := servers.PostgreSQL(t)
 
-	db, err := sqlstore.Open("pgx", dsn) // postgres://shop:secret@db:5432/shop
+	db, err := sqlstore.Open("pgx", dsn) // postgres://shop:secret@db:5432/shop?connect_timeout=5
 	if err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func openMariaDB(ctx context.Context, t *testing.T) error {
 	c := must.Get(servers.MariaDBConfig(servers.MariaDB(t)))
 	dsn := fmt.Sprintf("%s:%s@tcp(%s)/%s", c.User, c.Passwd, c.Addr, c.DBName)
 
-	db, err := sqlstore.Open("mysql", dsn) // shop:secret@tcp(db:3306)/shop
+	db, err := sqlstore.Open("mysql", dsn) // shop:secret@tcp(db:3306)/shop?timeout=5s
 	if err != nil {
 		return err
 	}
