@@ -112,7 +112,7 @@ func call[T any](ctx context.Context, p *process, to server, what string, serve 
 		})
 	}
 	if fault == "silent request" && err == nil {
-		err = p.staySilent(ctx, to, what)
+		err = p.staySilent(ctx, to, what, false /* served */)
 	}
 	if hangs {
 		err = errors.Join(err, p.wait(ctx, timeout))
@@ -127,7 +127,7 @@ func call[T any](ctx context.Context, p *process, to server, what string, serve 
 		p.locked(func() { p.suffer(fault) })
 	}
 	if fault == "silent answer" && err == nil {
-		return v, p.staySilent(ctx, to, what)
+		return v, p.staySilent(ctx, to, what, true /* served */)
 	}
 	if lost := p.wait(ctx, back); err == nil && (lost != nil || fault == "lose answer") {
 		return v, errors.Join(to.unknown, lost)

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 )
 
@@ -19,10 +20,13 @@ func (p *process) maySilence(to server) bool {
 	return !p.isCommand && to != web && time.Since(p.silentAt) > longestSilence/2
 }
 
-// staySilent returns when the caller gives its call up.
-func (p *process) staySilent(ctx context.Context, to server, what string) error {
-	// Adapters have their own time limits, and so have stores for COMMIT.
-	if to == receives || what == "commit" {
+// staySilent returns when the caller gives its call up. served says that only the answer is missing.
+func (p *process) staySilent(ctx context.Context, to server, what string, served bool) error {
+	// Stores have their own time limit for COMMIT, whose answer is also that of the claim. So have
+	// adapters for Receive, and a user's client for all its calls.
+	isCommit := what == "commit" || served && strings.HasPrefix(what, "claim ")
+	isClient := to == receives || to == sends && p.on["push"]
+	if isCommit || isClient {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, 15*time.Second)
 		defer cancel()
