@@ -90,11 +90,11 @@ func (l *loop) timeToTakeLanes() time.Duration {
 }
 
 // leave gives all lanes back, as soon as the running calls of Publish have their results recorded.
-// Otherwise the next relay would publish the same messages again. It doesn't wait long for the
+// Otherwise the next relay would publish the same messages again. It doesn't wait long for a
 // destination that doesn't answer, whose messages must be published again anyway.
 func (l *loop) leave() {
 	isAwaited := func(d *destination) bool {
-		return d.calls > 0 && (d != l.aside.from || time.Since(l.aside.began) < stopGrace)
+		return d.calls > 0 && (d.unavailable == 0 || time.Since(l.aside.began) < stopGrace)
 	}
 	busy := slices.ContainsFunc(l.destinations, isAwaited) || len(l.results) > 0 || l.recording
 	if busy {
