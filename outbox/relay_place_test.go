@@ -86,7 +86,7 @@ func TestNewLanesDuringAScan(t *testing.T) {
 		d := newDestination(noPublisher{}, "*", config)
 		l := newLoop(&Relay{queue: &laneWatch{Queue: pageQueue{page: Page{Last: 50}}}, config: config, destinations: []*destination{d}, fallback: d})
 		l.ctx = t.Context()
-		l.working = l.ctx
+		l.working = t.Context()
 		l.scan([]Lane{{Number: 1}}, 0, func(Page, error) {})
 		want := int64(50)
 		if newLanes {
