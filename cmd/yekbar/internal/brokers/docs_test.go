@@ -153,6 +153,8 @@ func TestURLsAreDocumented(t *testing.T) {
 // No test can open the pages' URLs for production. But their options must be those of the tables.
 func TestShownURLsHaveDocumentedOptions(t *testing.T) {
 	option := regexp.MustCompile(`[?&](\w+)=`)
+	ofPostgreSQL := []string{"sslmode", "connect_timeout"}
+
 	for _, d := range documented {
 		page := "brokers/" + d.page + ".md"
 		known := optionRows(t, page, "both")
@@ -160,7 +162,7 @@ func TestShownURLsHaveDocumentedOptions(t *testing.T) {
 
 		for _, match := range option.FindAllStringSubmatch(readPage(t, page), -1) {
 			name := match[1]
-			if _, ok := known[name]; !ok && name != "sslmode" { // sslmode is PostgreSQL's
+			if _, ok := known[name]; !ok && !slices.Contains(ofPostgreSQL, name) {
 				t.Errorf("docs/%s shows a URL with the unknown option %s", page, name)
 			}
 		}
