@@ -14,7 +14,7 @@ import (
 
 // If a server's host vanishes, nothing tells its clients. The kernel gives a dial up after two
 // minutes, and a statement after fifteen. Meanwhile each keeps its place in the pool. This file
-// frees those places sooner, whoever uses the pool.
+// frees those places sooner, for all users of the pool.
 
 const (
 	// connectTimeout limits a dial with its login, if the caller has no deadline. That matters most
@@ -49,10 +49,9 @@ func ownConnectTimeout(dsn string) time.Duration {
 // connectInTime opens a connection of the driver. lib/pq ignores the context meanwhile, so the
 // driver gets a goroutine that can be left behind.
 func (c *guardConnector) connectInTime(ctx context.Context) (driver.Conn, error) {
-	if _, limited := ctx.Deadline(); !limited {
-		// Twice the user's limit leaves time for a second host.
+	if _, limited := ctx.Deadline(); !limited && c.connectLimit > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, max(connectTimeout, 2*c.ownTimeout))
+		ctx, cancel = context.WithTimeout(ctx, c.connectLimit)
 		defer cancel()
 	}
 	patience, giveUp := wait.Beyond(ctx, stuckAfter)

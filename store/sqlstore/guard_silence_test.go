@@ -47,3 +47,15 @@ func TestOwnConnectTimeoutWins(t *testing.T) {
 		})
 	}
 }
+
+// The guard can't read the time limit of a connector, so it must not set a shorter one.
+func TestAConnectorKeepsItsOwnTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := sql.OpenDB(Guard(dsnConnector{slowLogin{}, ""}))
+		defer db.Close()
+
+		if err := db.PingContext(t.Context()); !errors.Is(err, errLogin) {
+			t.Errorf("error %v, want %v", err, errLogin)
+		}
+	})
+}
