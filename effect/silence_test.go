@@ -128,12 +128,12 @@ func TestRecoveryFromCallsWithoutAnAnswer(t *testing.T) {
 
 func TestTheTimeoutOfAClientStillLimitsItsRequests(t *testing.T) {
 	for name, c := range map[string]struct {
-		gone, setLater, want time.Duration
+		gone, addLater, want time.Duration
 		kind                 string
 	}{
-		"no connection":           {gone: time.Hour, want: 5 * time.Second, kind: "not done"},
+		"no connection":           {gone: time.Hour, want: 4750 * time.Millisecond, kind: "not done"},
 		"no end of the answer":    {want: 5 * time.Second, kind: "unclear"},
-		"the copy gets more time": {setLater: time.Minute, want: time.Minute, kind: "unclear"},
+		"the copy gets more time": {addLater: 55 * time.Second, want: time.Minute, kind: "unclear"},
 	} {
 		inLab(t, name, func(l lab) {
 			host := memhost.Start(l, func(w http.ResponseWriter, _ *http.Request) {
@@ -142,9 +142,7 @@ func TestTheTimeoutOfAClientStillLimitsItsRequests(t *testing.T) {
 			})
 			host.Vanish(c.gone)
 			client := effect.HTTPClient(&http.Client{Transport: host.Transport(2), Timeout: 5 * time.Second})
-			if c.setLater > 0 {
-				client.Timeout = c.setLater
-			}
+			client.Timeout += c.addLater
 
 			began := time.Now()
 			_, err := post(l.Context(), client, memhost.URL, "order")
