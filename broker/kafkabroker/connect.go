@@ -34,7 +34,7 @@ func connect(brokers []string, options []kgo.Opt) (*kgo.Client, error) {
 const abortGrace = 2 * time.Second
 
 // abortAfter calls abort, unless stop is called within abortGrace after the end of ctx. It is for
-// calls of the client library that wait for a silent broker, whatever their context says. stop
+// calls of the client library that wait for a silent broker, even after their context ends. stop
 // waits for a running abort.
 func abortAfter(ctx context.Context, abort func()) (stop func()) {
 	stopped := make(chan struct{})

@@ -71,7 +71,7 @@ func TestABrokerGoesSilent(t *testing.T) {
 		{"close", 1, route.closesInTime},
 	}
 
-	// The checks mostly wait, so all run at once, whatever -parallel allows.
+	// The checks mostly wait, so all run at once, regardless of -parallel.
 	var running sync.WaitGroup
 	defer running.Wait()
 	for _, b := range brokers {
