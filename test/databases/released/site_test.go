@@ -193,17 +193,36 @@ func (s *site) startShop(program, driver string) *job {
 		if program == "" {
 			return shop.Run(ctx, driver, s.dsn)
 		}
-		cmd := exec.CommandContext(ctx, program, driver, s.dsn)
-		in, err := cmd.StdinPipe()
-		if err != nil {
-			return err
+
+		const starts = 10
+		var err error
+		for range starts {
+			err = s.runShopProgram(ctx, program, driver)
+			if err == nil || !strings.Contains(err.Error(), earlyMySQLError) {
+				break
+			}
 		}
-		cmd.Cancel, cmd.WaitDelay = in.Close, time.Minute
-		if out, _ := cmd.CombinedOutput(); cmd.ProcessState == nil || !cmd.ProcessState.Success() {
-			return fmt.Errorf("%s: %v: %s", program, cmd.ProcessState, out)
-		}
-		return nil
+		return err
 	})
+}
+
+// earlyMySQLError ends a program of the first two releases if it connects to MySQL 9 while another
+// session's statement has binary bytes. The tests then start that program again.
+const earlyMySQLError = "Error 3854"
+
+// runShopProgram runs the shop of a release until ctx ends.
+func (s *site) runShopProgram(ctx context.Context, program, driver string) error {
+	cmd := exec.CommandContext(ctx, program, driver, s.dsn)
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		return err
+	}
+	cmd.Cancel, cmd.WaitDelay = in.Close, time.Minute
+
+	if out, _ := cmd.CombinedOutput(); cmd.ProcessState == nil || !cmd.ProcessState.Success() {
+		return fmt.Errorf("%s: %v: %s", program, cmd.ProcessState, out)
+	}
+	return nil
 }
 
 // steps returns how many messages of each chain were applied.

@@ -336,12 +336,11 @@ func TestStoreFollowsTheVersion(t *testing.T) {
 	})
 }
 
-// runReleased runs a command of a released program. Early releases can't connect to MySQL 9 while
-// another session's statement has binary bytes, so it repeats the command after that error.
+// runReleased runs a command of a released program, and repeats it after earlyMySQLError.
 func runReleased(t *testing.T, program string, args ...string) (out []byte, err error) {
 	await.Success(t, func() error {
 		out, err = exec.CommandContext(t.Context(), program, args...).CombinedOutput()
-		if strings.Contains(string(out), "Error 3854") {
+		if strings.Contains(string(out), earlyMySQLError) {
 			return errors.New(string(out))
 		}
 		return nil
