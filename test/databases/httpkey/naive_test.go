@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 )
 
 // The naive handlers. All but the first make one mistake.
@@ -26,6 +27,9 @@ const (
 type naiveHandler struct {
 	service
 	db *sql.DB
+
+	looks      atomic.Int32  // how many requests have looked for their key
+	secondLook chan struct{} // closed by the second of them
 }
 
 func (h *naiveHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -64,9 +68,15 @@ func (h *naiveHandler) serve(ctx context.Context, w http.ResponseWriter, r *http
 		}
 		return true, nil
 	}
-	if known, err := replay(); known || err != nil {
+
+	known, err := replay()
+	if err == nil && h.Kind == looksThenAdds {
+		h.awaitSecondLook(ctx)
+	}
+	if known || err != nil {
 		return err
 	}
+
 	add := func(answer string) string {
 		return fmt.Sprintf("INSERT INTO %s (request, body, answer) VALUES ('%s', '%s', '%s')", table, request, body, answer)
 	}
@@ -119,6 +129,19 @@ func (h *naiveHandler) serve(ctx context.Context, w http.ResponseWriter, r *http
 	}
 	write(w, answer)
 	return nil
+}
+
+// awaitSecondLook makes two requests overlap. On a busy machine, the first one could otherwise
+// commit before any other has a connection.
+func (h *naiveHandler) awaitSecondLook(ctx context.Context) {
+	if h.looks.Add(1) == 2 {
+		close(h.secondLook)
+	}
+
+	select {
+	case <-h.secondLook:
+	case <-ctx.Done():
+	}
 }
 
 // write sends an answer of the form "201 body".

@@ -86,7 +86,7 @@ func (s service) handler(ctx context.Context) (h http.Handler, end func(), err e
 	if s.Kind == overSQL {
 		h, err = httpkey.New("shop", sqlstore.New(db, d.Dialect, sqlstore.Config{}), s.placeSQLOrder, c)
 	} else {
-		h = &naiveHandler{service: s, db: db}
+		h = &naiveHandler{service: s, db: db, secondLook: make(chan struct{})}
 	}
 	return s.routes(h), func() { _ = db.Close() }, err
 }
