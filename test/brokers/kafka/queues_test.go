@@ -64,9 +64,15 @@ func TestPartitionsTakeTurns(t *testing.T) {
 	t.Parallel()
 	s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{Partitions: 4})
 	s.publish(t, s.numbered(0, 4000, 24)...)
+	source := s.source(t)
+
+	// The first fetch may lack some partitions. With a commit for each message, the test can't
+	// outrun the second fetch.
 	keys := map[string]bool{}
-	for _, d := range brokersuite.Receive(t, s.source(t), 300) {
+	for n := 0; n < 300 && len(keys) < 24; n++ {
+		d := brokersuite.Receive(t, source, 1)[0]
 		keys[brokersuite.Message(t, d).OrderingKey] = true
+		brokersuite.Ack(t, d)
 	}
 	if len(keys) != 24 {
 		t.Errorf("the first 300 messages have %d keys, want all 24", len(keys))
