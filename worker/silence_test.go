@@ -2,10 +2,13 @@ package worker_test
 
 import (
 	"context"
+	"errors"
+	"iter"
 	"testing"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -49,6 +52,105 @@ func TestOneSilentConnectionIsNoProblemOfPruning(t *testing.T) {
 		p.store.troubles.Clear()
 		p.stays(3*time.Minute, "")
 	})
+}
+
+func (s *troubledStore) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar.HeldMessage, error] {
+	if err := s.meet(ctx, "Held"); err != nil {
+		return func(yield func(*yekbar.HeldMessage, error) bool) { yield(nil, err) }
+	}
+	return s.Store.Held(ctx, f)
+}
+
+func (s *troubledStore) LastApplied(ctx context.Context, consumer string) (time.Time, error) {
+	if err := s.meet(ctx, "LastApplied"); err != nil {
+		return time.Time{}, err
+	}
+	return s.Store.LastApplied(ctx, consumer)
+}
+
+func TestTheSearchForVictimsLeavesASilentConnection(t *testing.T) {
+	// Two processes of a broken release make messages dead. The second one pauses itself, and
+	// searches for the victims of both.
+	breakRelease := func(p *patient, method string, trouble any) {
+		p.store.troubles.Store("handler", yekbar.Permanent(errors.New("no price")))
+		p.start("inventory", worker.Config{})
+		publish(p.t, p.broker, keyMessages("a", 3)...)
+		runFor(time.Minute)
+		must.Succeed(p.t, p.stop())
+
+		p.start("inventory", worker.Config{})
+		p.store.troubles.Store(method, trouble)
+		publish(p.t, p.broker, keyMessages("b", 40)...)
+		runFor(10 * time.Second)
+		if dead := p.countDead(); dead <= 3 {
+			p.t.Fatalf("only %d messages are dead before the search has an answer", dead)
+		}
+	}
+
+	for _, method := range []string{"Held", "LastApplied"} {
+		examine(t, method, func(p *patient) {
+			breakRelease(p, method, deadSession)
+			p.store.troubles.Delete(method)
+			runFor(30 * time.Second)
+			p.wantNoDead()
+		})
+
+		examine(t, method+" is only slow", func(p *patient) {
+			breakRelease(p, method, 55*time.Second)
+			runFor(5 * time.Minute)
+			p.wantNoDead()
+		})
+	}
+}
+
+func (s *troubledStore) Eraser() erasure.Eraser { return troubledEraser{s.Store.Eraser(), s} }
+
+type troubledEraser struct {
+	erasure.Eraser
+	store *troubledStore
+}
+
+func (e troubledEraser) ExpireDead(ctx context.Context, step erasure.Step) ([]int64, error) {
+	if err := e.store.meet(ctx, "ExpireDead"); err != nil {
+		return nil, err
+	}
+	return e.Eraser.ExpireDead(ctx, step)
+}
+
+func TestAnExpiryLeavesASilentConnection(t *testing.T) {
+	beginPass := func(p *patient, trouble any) {
+		p.store.troubles.Store("handler", yekbar.Permanent(errors.New("no price")))
+		p.store.troubles.Store("ExpireDead", trouble)
+		p.start("inventory", worker.Config{ExpireDead: time.Second})
+		publish(p.t, p.broker, messages(1)...)
+
+		runFor(time.Minute) // the first pass begins a minute after the start
+		if dead := p.countDead(); dead != 1 {
+			p.t.Fatalf("%d messages are dead before the expiry has an answer, want 1", dead)
+		}
+	}
+
+	examine(t, "silent", func(p *patient) {
+		beginPass(p, deadSession)
+		p.store.troubles.Clear()
+		runFor(30 * time.Second)
+		p.wantNoDead()
+	})
+
+	examine(t, "only slow", func(p *patient) {
+		beginPass(p, 4*time.Minute)
+		runFor(15 * time.Minute)
+		p.wantNoDead()
+	})
+}
+
+func (p *patient) countDead() int { return (&lab{t: p.t, store: p.store.Store}).countDead() }
+
+func (p *patient) wantNoDead() {
+	p.t.Helper()
+	if dead := p.countDead(); dead != 0 {
+		p.t.Errorf("%d messages are still dead", dead)
+	}
 }
 
 func TestALargeBatchLeavesASilentConnection(t *testing.T) {
