@@ -170,6 +170,11 @@ func newConfig(r *rand.Rand) config {
 	if r.IntN(8) == 0 { // the default makes a run slow
 		c.relay.PollMax = 0
 	}
+	if c.on["erase"] {
+		c.worker.ExpireCopies = longerThanARun
+		c.worker.ExpireDead = longerThanARun
+		c.relay.ExpireCopies = longerThanARun
+	}
 	c.routes, c.keepsOrder, c.asks = pick(r, true, false), pick(r, true, false), pick(r, true, false)
 	c.effect = effect.Config{Timeout: timeout, Repeat: pick(r, 0, 0, 2*time.Minute, effect.Forever), Consumer: c.consumer}
 	if c.on["rate"] {

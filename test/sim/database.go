@@ -24,6 +24,7 @@ import (
 // A Store has all abilities that the simulation uses.
 type Store interface {
 	yekbar.HoldingStore
+	yekbar.HeldCounter
 	yekbar.AttemptStore
 	yekbar.EntityStore
 	yekbar.OperatorStore
@@ -322,6 +323,14 @@ func (s store) Claim(ctx context.Context, consumer, id string) (yekbar.Claimed, 
 
 func (s store) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar.HeldMessage, error] {
 	return list(ctx, s.p, reads, "list-held", func(ctx context.Context) iter.Seq2[*yekbar.HeldMessage, error] { return s.Database.Held(ctx, f) })
+}
+
+func (s store) CountHeld(ctx context.Context, consumer string) (yekbar.ConsumerStatus, error) {
+	return call(ctx, s.p, reads, "count-held", func(ctx context.Context) (yekbar.ConsumerStatus, error) { return s.Database.CountHeld(ctx, consumer) })
+}
+
+func (s store) LastApplied(ctx context.Context, consumer string) (time.Time, error) {
+	return call(ctx, s.p, reads, "last-applied", func(ctx context.Context) (time.Time, error) { return s.Database.LastApplied(ctx, consumer) })
 }
 
 func (s store) Audit(ctx context.Context, f yekbar.AuditFilter) iter.Seq2[*yekbar.AuditEntry, error] {

@@ -12,6 +12,27 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
+// longerThanARun is the age for expiry in workers and relays. So their passes meet faults, but only
+// world.expire removes messages, and tells the checks.
+const longerThanARun = 10 * 365 * 24 * time.Hour
+
+func (s store) Eraser() erasure.Eraser { return eraser{s.Database.Eraser(), s.p, s.Database} }
+
+// An eraser is the database's Eraser as one process reaches it.
+type eraser struct {
+	erasure.Eraser
+	p  *process
+	db *Database // a restore replaces its tables under a survivor
+}
+
+func (e eraser) ExpireCopies(ctx context.Context, step erasure.Step) ([]int64, error) {
+	return call(ctx, e.p, transactions, "expire-copies", func(ctx context.Context) ([]int64, error) { return e.db.Eraser().ExpireCopies(ctx, step) })
+}
+
+func (e eraser) ExpireDead(ctx context.Context, step erasure.Step) ([]int64, error) {
+	return call(ctx, e.p, transactions, "expire-dead", func(ctx context.Context) ([]int64, error) { return e.db.Eraser().ExpireDead(ctx, step) })
+}
+
 // erase is a person who erases a held or an applied message, or a row of the outbox, and then
 // tries to restore it.
 func (w *world) erase() {

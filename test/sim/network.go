@@ -73,6 +73,7 @@ func call[T any](ctx context.Context, p *process, to server, what string, serve 
 	var fault string
 	var there, back, long time.Duration
 	operation, about, _ := strings.Cut(what, " ")
+	p.checkHasLimit(ctx, to, operation)
 	p.locked(func() {
 		fault, there, back, long = p.chooseFault(to, operation), p.upTo(p.latency), p.upTo(p.latency), p.upTo(pick(p.random, 2*time.Second, 40*time.Second))
 	})

@@ -3,6 +3,8 @@ package sim
 import (
 	"context"
 	"errors"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 )
@@ -43,6 +45,23 @@ func (p *process) staySilent(ctx context.Context, to server, what string, served
 		}
 	})
 	return errors.Join(to.unknown, err)
+}
+
+// endedByTimers are the frequent operations whose context has a timer in place of a deadline.
+var endedByTimers = []string{"claim", "commit", "read-claim", "take-parked"}
+
+// checkHasLimit demands a time limit of every call of the store. Silence alone would miss the lack
+// in a rare call, because its process is usually stopped or killed before it has waited too long.
+func (p *process) checkHasLimit(ctx context.Context, to server, operation string) {
+	_, hasDeadline := ctx.Deadline()
+	if hasDeadline || to.name != "database" || p.isCommand || slices.Contains(endedByTimers, operation) {
+		return
+	}
+
+	// The context of wait.Insist doesn't show its limit.
+	if !strings.Contains(string(debug.Stack()), "/wait.Insist") {
+		p.locked(func() { p.violate("silence", "%s has no time limit for %s", p.name, operation) })
+	}
 }
 
 // partition cuts the process off from all servers, and asks it to stop soon afterwards. It needs
