@@ -18,11 +18,14 @@ import (
 
 // A workload is a way to handle messages, with its limits.
 type workload struct {
-	name        string
-	open        func(name string) (*yekbar.Consumer[pgx.Tx], error)
-	batch       int
-	trips       int64   // round trips to the database for each batch
-	allocations float64 // the limit for each message, a little above the measured number
+	name  string
+	open  func(name string) (*yekbar.Consumer[pgx.Tx], error)
+	batch int
+	trips int64 // round trips to the database for each batch
+
+	// allocations is the limit for each message. One more for each message exceeds it. It
+	// leaves room for a few by other goroutines, because the count is that of the whole process.
+	allocations float64
 }
 
 func workloads(t testing.TB, s *shop) []workload {
@@ -51,7 +54,7 @@ func workloads(t testing.TB, s *shop) []workload {
 	return []workload{
 		{"one statement executed", func(name string) (*yekbar.Consumer[pgx.Tx], error) {
 			return yekbar.NewConsumer(name, s.store, ordinary, yekbar.Config{})
-		}, 1, 3, 76},
+		}, 1, 3, 77},
 		{"one statement queued", func(name string) (*yekbar.Consumer[pgx.Tx], error) {
 			return yekbar.NewConsumer(name, s.store, queued, yekbar.Config{})
 		}, 1, 2, 84},
@@ -66,13 +69,13 @@ func workloads(t testing.TB, s *shop) []workload {
 		}, 1, 1, 78},
 		{"a batch of a hundred", func(name string) (*yekbar.Consumer[pgx.Tx], error) {
 			return yekbar.NewConsumer(name, s.store, queued, yekbar.Config{})
-		}, 100, 2, 23},
+		}, 100, 2, 23.5},
 	}
 }
 
 // messages returns a function that returns n new messages.
 func messages() func(n int) []*yekbar.Message {
-	id := 0
+	id := 1000 // strconv.Itoa allocates nothing for small numbers, which would make the first messages cheaper
 	return func(n int) []*yekbar.Message {
 		ms := make([]*yekbar.Message, n)
 		for i := range ms {
@@ -189,7 +192,7 @@ func (w workload) checkAllocations(t testing.TB, process func()) float64 {
 	t.Helper()
 	n := testing.AllocsPerRun(max(200/w.batch, 10), process) / float64(w.batch)
 	if n > w.allocations {
-		t.Errorf("%s: a message takes %.0f allocations, more than the limit of %.0f", w.name, n, w.allocations)
+		t.Errorf("%s: a message takes %g allocations, more than the limit of %g", w.name, n, w.allocations)
 	}
 	return n
 }
