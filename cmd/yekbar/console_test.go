@@ -153,7 +153,7 @@ func TestConsoleSignsInWithALink(t *testing.T) {
 	other.get(link, http.StatusMisdirectedRequest, "--host")
 	ada.signIn(link)
 	ada.get("./", http.StatusOK, "My shop")
-	ada.get("checks", http.StatusOK, "version 4")
+	ada.get("checks?wait=yes", http.StatusOK, "version 4")
 	ada.get("message?id=bell", http.StatusOK, "--prefix yekbar_")
 	ada.submit(`value="replay"`, url.Values{"action": {"replay"}, "reason": {"repaired"}})
 	s.want(0, "ada", "audit")

@@ -40,7 +40,7 @@ var largePages = [][2]string{
 	{"outbox?state=waiting&topic=orders.3", "outgoing-"},
 	{"outbox?state=waiting&key=customer-802", "customer-802"},
 	{"audit", "applied-"},
-	{"checks", "stands in for doctor"},
+	{"checks?wait=yes", "stands in for doctor"},
 }
 
 // openFresh gets a page from a new handler, which has no results to share. The checks are
