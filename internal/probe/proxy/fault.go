@@ -67,6 +67,10 @@ const (
 	SilentAfterReply
 	// Delay delays the message, and all that follow it, by Fault.Delay.
 	Delay
+	// Fail keeps a statement from the database, and lets the server answer with a transient
+	// error. The connection stays open. A failed COMMIT rolls its transaction back.
+	// The error is 40001 on PostgreSQL. On MySQL it is 1205, and 1213 for a COMMIT.
+	Fail
 )
 
 // A Fault breaks a connection once.
@@ -89,8 +93,9 @@ type Armed struct {
 }
 
 // Fired returns a channel that is closed when the fault has happened: the
-// connection is cut or silent, or the delay has begun. It is also closed if the
-// server ends the connection before its reply. Err then returns an error.
+// connection is cut or silent, the delay has begun, or the statement is replaced.
+// It is also closed if the server ends the connection before its reply. Err then
+// returns an error.
 func (a *Armed) Fired() <-chan struct{} { return a.fired }
 
 // Err returns nil if the fault has happened as intended. Call it after Fired is closed.

@@ -30,6 +30,11 @@ type wire interface {
 type sqlWire interface {
 	// commits returns Message.Commits. It is called once for each client's message.
 	commits(Message) []string
+	// fail returns the messages that the server gets in place of a statement that must fail.
+	fail(Message) [][]byte
+	// forClient returns what the client gets in place of a server's message. Only the
+	// replies to the messages of fail are changed. It is called before received.
+	forClient(message []byte) []byte
 }
 
 // mostBuffered is the size of the largest message, in bytes.
@@ -86,10 +91,10 @@ func (l *link) fromServer() {
 	l.pump(l.server, l.client, l.wire.fromServer, l.serverMessage)
 }
 
-// A verdict says whether to drop a message. then is called after all earlier
+// A verdict says what is passed on for a message. then is called after all earlier
 // messages were passed on. If it returns false, the link ends.
 type verdict struct {
-	drop bool
+	pass []byte // nil drops the message
 	then func() (proceed bool)
 }
 
@@ -129,9 +134,7 @@ func (l *link) pump(from, to net.Conn, split func([]byte) (int, error), judge fu
 					return
 				}
 			}
-			if !v.drop {
-				out = append(out, buf[:size]...)
-			}
+			out = append(out, v.pass...)
 			buf = buf[size:]
 		}
 		if !send(to, &out) {
@@ -161,24 +164,24 @@ func (l *link) clientMessage(message []byte) verdict {
 	a := l.proxy.take(m)
 	if a == nil {
 		l.wire.sent(message)
-		return verdict{}
+		return verdict{pass: message}
 	}
 	switch a.fault.Do {
 	case CutBefore:
-		return verdict{drop: true, then: func() bool {
+		return verdict{then: func() bool {
 			l.cut()
 			a.fire(nil)
 			return false
 		}}
 	case SilentBefore:
-		return verdict{drop: true, then: func() bool {
+		return verdict{then: func() bool {
 			l.silence()
 			a.fire(nil)
 			return true
 		}}
 	case Delay:
 		l.wire.sent(message)
-		return verdict{then: func() bool {
+		return verdict{pass: message, then: func() bool {
 			a.fire(nil)
 			timer := time.NewTimer(a.fault.Delay)
 			defer timer.Stop()
@@ -191,6 +194,8 @@ func (l *link) clientMessage(message []byte) verdict {
 				return false
 			}
 		}}
+	case Fail:
+		return l.fail(m, a)
 	default: // CutAfterReply, SilentAfterReply
 		if l.pending != nil {
 			a.fire(errors.New("proxy: another fault already waits for a reply on this connection"))
@@ -199,23 +204,47 @@ func (l *link) clientMessage(message []byte) verdict {
 			l.wire.expect()
 		}
 		l.wire.sent(message)
-		return verdict{}
+		return verdict{pass: message}
 	}
+}
+
+func (l *link) fail(m Message, a *Armed) verdict {
+	w, ok := l.wire.(sqlWire)
+	if !ok || m.Text == "" {
+		a.fire(errors.New("proxy: only a statement to a database can be made to fail"))
+		l.wire.sent(m.Raw)
+		return verdict{pass: m.Raw}
+	}
+
+	var instead []byte
+	for _, message := range w.fail(m) {
+		l.wire.sent(message)
+		instead = append(instead, message...)
+	}
+	a.fire(nil)
+	return verdict{pass: instead}
 }
 
 func (l *link) serverMessage(message []byte) verdict {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	forClient := message
+	if w, ok := l.wire.(sqlWire); ok {
+		forClient = w.forClient(message)
+	}
 	reply, complete := l.wire.received(message)
 	a := l.pending
 	if a == nil || !reply {
-		return verdict{drop: l.proxy.mutes()}
+		if l.proxy.mutes() {
+			return verdict{}
+		}
+		return verdict{pass: forClient}
 	}
 	if !complete {
-		return verdict{drop: true}
+		return verdict{}
 	}
 	l.pending = nil
-	return verdict{drop: true, then: func() bool {
+	return verdict{then: func() bool {
 		if a.fault.Do == CutAfterReply {
 			l.cut()
 			a.fire(nil)

@@ -114,7 +114,7 @@ func (p *Proxy) Address() string { return p.url.Host }
 
 // Arm adds a fault. Of several armed faults, the first that matches a message happens.
 func (p *Proxy) Arm(f Fault) *Armed {
-	if f.Do < CutBefore || f.Do > Delay {
+	if f.Do < CutBefore || f.Do > Fail {
 		panic("proxy: Fault.Do is missing")
 	}
 	if f.On == nil {

@@ -31,6 +31,7 @@ func (t *transaction) execute(text string) (committed []string) {
 		case mysql && strings.HasPrefix(s.What(), "END"):
 		case s.Kind == sqlscan.Begin:
 			t.begun = true
+			t.statements = append(t.statements, s.Text)
 		case s.Kind == sqlscan.Commit:
 			committed = append(committed, t.statements...)
 			t.begun = false

@@ -3,6 +3,7 @@ package proxy
 import (
 	"encoding/binary"
 	"errors"
+	"strings"
 
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -20,8 +21,14 @@ const lastPrepared = 0xffffffff
 
 const mysqlHeader = 4 // length in 3 bytes, sequence number
 
-// clientSSL is the capability flag with which a client asks for TLS.
-const clientSSL = 0x800
+// Capability flags.
+const (
+	clientSSL             = 1 << 11 // the client asks for TLS
+	clientQueryAttributes = 1 << 27 // only MySQL has them; both sides must set the flag
+)
+
+// noAttributes says that a COM_QUERY has no query attributes: none, in one set.
+const noAttributes = "\x00\x01"
 
 // A mysqlWire reads the MySQL protocol. A command begins with sequence number 0,
 // and the server's next packet is its reply. That packet is the complete reply if
@@ -34,6 +41,8 @@ type mysqlWire struct {
 	preparing  string            // SQL of a statement whose ID the server sends next
 	waiting    bool              // the server's next packet is the awaited reply
 	awaited    bool              // expect was called for the message that is sent next
+	attributes bool              // the client puts query attributes before the text of a COM_QUERY
+	hidden     bool              // the server's next packet answers the proxy's own ROLLBACK
 }
 
 func newMySQLWire() wire {
@@ -73,7 +82,7 @@ func (w *mysqlWire) text(m []byte) string {
 	c, body, ok := command(m)
 	switch {
 	case ok && c == comQuery:
-		return string(body)
+		return strings.TrimPrefix(string(body), noAttributes)
 	case ok && (c == comStmtExecute || c == comStmtBulk) && len(body) >= 4:
 		return w.statements[binary.LittleEndian.Uint32(body)]
 	}
@@ -89,8 +98,11 @@ func (w *mysqlWire) expect() { w.awaited = true }
 func (w *mysqlWire) sent(m []byte) {
 	if !w.greeted {
 		w.greeted = true
-		body := m[mysqlHeader:]
-		w.encrypted = len(body) >= 4 && binary.LittleEndian.Uint32(body)&clientSSL != 0
+		if body := m[mysqlHeader:]; len(body) >= 4 {
+			flags := binary.LittleEndian.Uint32(body)
+			w.encrypted = flags&clientSSL != 0
+			w.attributes = w.attributes && flags&clientQueryAttributes != 0
+		}
 		return
 	}
 	if c, body, ok := command(m); ok && c == comStmtPrepare {
@@ -104,6 +116,9 @@ func (w *mysqlWire) sent(m []byte) {
 
 func (w *mysqlWire) received(m []byte) (reply, complete bool) {
 	body := m[mysqlHeader:]
+	if !w.greeted {
+		w.attributes = offersAttributes(body)
+	}
 	if w.preparing != "" && len(body) >= 5 && body[0] == 0 {
 		w.statements[binary.LittleEndian.Uint32(body[1:])] = w.preparing
 	}
@@ -111,4 +126,13 @@ func (w *mysqlWire) received(m []byte) (reply, complete bool) {
 	reply = w.waiting
 	w.waiting = false
 	return reply, reply
+}
+
+// offersAttributes reports whether a server's greeting has the flag clientQueryAttributes.
+func offersAttributes(greeting []byte) bool {
+	// After the server's version come the connection's ID, a part of the challenge, the lower
+	// half of the flags, the character set and the status. The upper half follows.
+	const upperHalf = 4 + 9 + 2 + 1 + 2
+	_, rest := cString(greeting)
+	return len(rest) >= upperHalf+2 && uint32(binary.LittleEndian.Uint16(rest[upperHalf:]))<<16&clientQueryAttributes != 0
 }

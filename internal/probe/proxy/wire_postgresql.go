@@ -32,6 +32,7 @@ type postgresqlWire struct {
 	asked      int               // how many messages the server answers with ReadyForQuery; the startup is the first
 	answered   int               // how many ReadyForQuery the server has sent
 	expected   int               // the number of the ReadyForQuery that ends the expected reply
+	hidden     int               // the number of the ReadyForQuery that answers the proxy's own ROLLBACK
 }
 
 func newPostgreSQLWire() wire {

@@ -179,10 +179,7 @@ func (s *mariadbSession) insert(ctx context.Context, id int) error {
 	}
 	// Commit of database/sql takes no context, so COMMIT is sent as a statement.
 	_, err = tx.ExecContext(ctx, "COMMIT")
-	if err != nil {
-		return err
-	}
-	return tx.Commit()
+	return errors.Join(err, tx.Commit()) // that frees the connection
 }
 
 func (s *mariadbSession) close() { s.db.Close() }

@@ -106,6 +106,24 @@ func TestFaults(t *testing.T) {
 				}
 				ok(t, fault.Wait(within(t, bound)))
 			})
+			t.Run("a failed COMMIT", func(t *testing.T) {
+				direct := c.url(t)
+				p := proxy.Start(t, direct)
+				ok(t, prepare(t, c, direct))
+				s := c.dial(t, p.URL())
+				defer s.close()
+				fault := p.Arm(proxy.Fault{On: proxy.Commit, Do: proxy.Fail})
+				if err := s.insert(within(t, bound), 1); err == nil || !contains(err.Error(), "40001") {
+					t.Errorf("COMMIT returned %v, want an error with the state 40001", err)
+				}
+				ok(t, fault.Wait(within(t, bound)))
+
+				// The connection still works, and the row was rolled back.
+				ok(t, s.insert(within(t, bound), 1))
+				if got := c.rows(t, direct); got != 1 {
+					t.Errorf("the table has %d rows, want 1", got)
+				}
+			})
 			t.Run("the second match", func(t *testing.T) {
 				direct := c.url(t)
 				p := proxy.Start(t, direct)
