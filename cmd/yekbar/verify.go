@@ -17,16 +17,16 @@ type verifyCommand struct {
 	Messages string        `required:"" placeholder:"FILE" help:"Up to 20 sample messages, as JSON."`
 	State    []string      `required:"" sep:"none" placeholder:"QUERY" help:"A SELECT of the columns that the messages change. Leave out the table of message IDs, and values from a sequence, the clock or chance. May be repeated."`
 	Broker   string        `env:"YEKBAR_VERIFY_BROKER" placeholder:"URL" help:"${foreign}. Default: a NATS server inside this process."`
-	Topic    string        `placeholder:"NAME" help:"The worker's fixed NATS subject, Kafka topic or RabbitMQ queue. Default: a new name."`
-	Group    string        `placeholder:"NAME" help:"Its fixed NATS consumer or Kafka group."`
+	Topic    string        `placeholder:"NAME" help:"The worker's fixed NATS subject, Kafka topic, Redis stream, or queue of RabbitMQ or SQS. Default: a new name."`
+	Group    string        `placeholder:"NAME" help:"Its fixed NATS consumer, or group of Kafka or Redis."`
 	Stream   string        `placeholder:"NAME" help:"Its fixed NATS stream."`
-	Creates  []string      `placeholder:"WHAT" help:"What the worker creates itself: tables; over NATS stream (with its consumer) or consumer; over Kafka topic; over RabbitMQ queue. With tables, --setup runs after the worker's migrations."`
+	Creates  []string      `placeholder:"WHAT" help:"What the worker creates itself: tables; over NATS stream (with its consumer) or consumer; over Kafka topic; over RabbitMQ and SQS queue. With tables, --setup runs after the worker's migrations."`
 	Failures string        `placeholder:"QUERY" help:"A SELECT of the rows in which the worker records a failure on purpose. A message that it sets aside there is accepted."`
 	Env      []string      `sep:"none" placeholder:"NAME=VALUE" help:"Another variable for the worker. May be repeated."`
 	Only     []string      `placeholder:"CHECK" help:"Run only these checks."`
 	Skip     []string      `placeholder:"CHECK" help:"Leave out these checks."`
-	Timeout  time.Duration `default:"1m" placeholder:"TIME" help:"How long the worker may take to start and to acknowledge a message. Default: ${default}."`
-	Settle   time.Duration `default:"2s" placeholder:"TIME" help:"How long after the acknowledgement a missing change may still come. Default: ${default}."`
+	Timeout  time.Duration `default:"1m" placeholder:"TIME" help:"How long the worker may take to start, to acknowledge a message, and to make a change that is missing. Default: ${default}."`
+	Settle   time.Duration `default:"2s" placeholder:"TIME" help:"How long after the acknowledgement a change may still come, also a second one. Default: ${default}."`
 	JUnit    string        `name:"junit" placeholder:"FILE" help:"Also write the results to this file as JUnit XML."`
 	Verbose  bool          `help:"Show the worker's output on standard error. Passwords in it are not hidden."`
 	jsonFlag
@@ -42,32 +42,41 @@ func (verifyCommand) Help() string {
     kill-after-commit   SIGKILL after each COMMIT
     lost-reply          the reply to each COMMIT is lost
     two-workers         a second worker has the message while a COMMIT is delayed
-    transient-error     a change fails once, as after a conflict
-    unique-violation    a change violates another unique key once
+    transient-error     each statement and each COMMIT fails once, in turn
+    unique-violation    a change violates another unique key once, if there is one
 
-A statement outside a transaction counts as a COMMIT. Only COMMITs that change your tables or call your routines are tested, and of a message's COMMITs to the same tables only the first three. A worker that exits is started again, so its start must not drop or empty tables. A kill reaches its process group, and on Windows only the process.
+A statement outside a transaction counts as a COMMIT. Only COMMITs that change your tables or call your routines are tested, and of a message's COMMITs to the same tables only the first three. The same limit holds for a statement that is repeated. A worker that exits is started again, so its start must not drop or empty tables. A kill reaches its process group, and on Windows only the process.
 
 two-workers looks for the message's ID in the statements, so use IDs such as order-1, not 1. It is not tested if the worker's migrations wait for an open transaction and two workers can't run at once.
 
-The last two checks put triggers on the tables of --state. The transient error is 40001 on PostgreSQL, and otherwise 1205. With a binary log, which is MySQL's default, triggers need the right SUPER or log_bin_trust_function_creators.
+The transient error is 40001 on PostgreSQL, and otherwise 1205, or 1213 for a COMMIT. A COMMIT also fails by a broken connection. The last two checks put triggers on your tables. With a binary log, which is MySQL's default, triggers need the right SUPER or log_bin_trust_function_creators.
+
+Before a kill, a COMMIT hangs for the time of --settle, and on Kafka for 6 s more. So a worker that acknowledges by a timer is caught. A change counts as lost if it is still missing after the time of --timeout. In the run without faults it gets a quarter of that time, and at least --settle.
 
 Each run has a new database and a new queue, which are removed afterwards. The worker must use these, without TLS to the database. It finds them in its environment:
 
     DATABASE_URL, DATABASE_JDBC_URL
     DATABASE_HOST, _PORT, _NAME, _USER, _PASSWORD
     BROKER_URL, BROKER_HOSTS
-    BROKER_TOPIC    NATS: the subject; Kafka: the topic; RabbitMQ: the queue
-    BROKER_GROUP    NATS: the durable consumer; Kafka: the group
+    BROKER_TOPIC    the subject, topic or queue; Redis: the stream
+    BROKER_GROUP    NATS: the durable consumer; Kafka, Redis: the group
     BROKER_STREAM   NATS: the stream
     SOURCE_URL      all about the broker in one URL, for Yekbar's adapters
+    SQS:            AWS_ENDPOINT_URL_SQS, AWS_REGION and the access key;
+                    SQS_QUEUE_URL, unless the worker creates the queue
+    webhooks:       PORT, WEBHOOK_SECRET
 
 In the worker's arguments and in --env, {NAME} stands for such a value. Other users of the machine can see arguments, and {DATABASE_URL} has the password.
 
 If the worker has fixed names, give them with --topic, --group and --stream. verify refuses names that exist on the broker. If the worker creates its queue or runs migrations, add --creates. If the first run fails, verify says what the worker did instead. Over NATS and RabbitMQ, that needs a connection without TLS.
 
-Use a broker for tests, and one verify at a time for the same names. These names are deleted after each run, but the worker's other objects stay, such as an exchange. All samples go to one subject, topic or queue, and plain NATS subscribers get them too. Over RabbitMQ they pass none of your exchanges, and their routing key is the queue's name. There the worker is restarted after each message; if the state is wrong, it first gets a quarter of --timeout.
+Use a broker for tests, and one verify at a time for the same names. These names are deleted after each run, but the worker's other objects stay, such as an exchange. All samples go to one subject, topic or queue, and plain NATS subscribers get them too. Over RabbitMQ they pass none of your exchanges, and their routing key is the queue's name. There the worker is restarted after each message.
 
-Migrations count as finished when the worker waits for messages, and has sent no new kind of statement for the time of --settle. Raise that if it subscribes first and migrates slowly. A worker that only polls gets a quarter of --timeout.
+Over Redis the payload is in the field data, unless the URL has payload_field=NAME, or payload_field=* for a field for each member. verify makes pending entries look an hour old, so a worker needn't wait to take them over. For SQS use a server such as ElasticMQ: on AWS the counts of a queue are too old to judge by.
+
+For a webhook endpoint, --broker is its URL on this machine. The option format is standard, stripe, github, shopify or cloudevents. Without a port or the option secret, verify chooses them. Each request is signed anew, and repeated until the answer is 2xx.
+
+Migrations count as finished when the worker waits for messages, and has sent no new kind of statement for the time of --settle. Raise that if it subscribes first and migrates slowly. A worker that only polls, as on SQS, gets a quarter of --timeout.
 
 The file of --setup may come from pg_dump --inserts --no-owner or mariadb-dump. It must not select, create or drop a database, or name another one.
 
@@ -75,14 +84,15 @@ The file of --messages has JSON objects, one after the other or in an array:
 
     {"id": "order-1", "payload": {"sku": "tea", "units": 2}}
 
-A payload that is a JSON string is sent as plain text. Further fields are key, type, source, headers and payload_base64. The ID is sent as the headers Nats-Msg-Id and ce-id over NATS, as the header ce_id over Kafka, and as the property message_id over RabbitMQ.
+A payload that is a JSON string is sent as plain text. Further fields are key, type, source, headers and payload_base64. The ID is sent as the headers Nats-Msg-Id and ce-id over NATS, as the header ce_id over Kafka, as the property message_id over RabbitMQ, and as ce-id over Redis and SQS. A webhook has ID and type where its format puts them; for Stripe, the payload is the event.
 
 Verdicts:
 
-    held        the fault was made, and the state was right
+    held        the fault was made or can't happen, and the state was right
     broken      the same schedule failed twice
     set aside   the worker recorded the failure, and made no part of the change
-    not tested  the fault could not be made, or the schedule failed only once
+    not tested  the fault could not be made, the schedule failed only once,
+                or the worker may still try again
 
 Without --failures, verify looks for new rows with words such as failed, error or dead, among the first 10,000 of each table. That is a guess, so it never passes a worker.
 

@@ -51,6 +51,18 @@ func writeBack(lock string) handler {
 	}
 }
 
+// rememberAtTheEnd remembers a message after its last statement, which is still before COMMIT.
+func rememberAtTheEnd(ctx context.Context, c call) error {
+	if _, ok := c.seen.Load(c.ID); ok {
+		return nil
+	}
+	err := takeOne(ctx, c)
+	if err == nil {
+		c.seen.Store(c.ID, true)
+	}
+	return err
+}
+
 var wrongHandlers = []struct {
 	likely string // a part of Failure.Likely
 	// The check that catches it. SQLite has one writer at a time: there a write through
@@ -67,6 +79,12 @@ var wrongHandlers = []struct {
 	})},
 	{"remembers a message", yekbartest.StatementFails, yekbartest.StatementFails, func(ctx context.Context, c call) error {
 		if _, ok := c.seen.LoadOrStore(c.ID, true); ok {
+			return nil
+		}
+		return takeOne(ctx, c)
+	}},
+	{"hides the error of a statement", yekbartest.StatementFails, yekbartest.StatementFails, func(ctx context.Context, c call) error {
+		if isDuplicate := c.tx.exec(ctx, "INSERT INTO sales VALUES ('"+c.ID+"')") != nil; isDuplicate {
 			return nil
 		}
 		return takeOne(ctx, c)

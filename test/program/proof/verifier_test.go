@@ -24,7 +24,7 @@ type verifier struct {
 }
 
 func newVerifier(t *testing.T, database string) *verifier {
-	servers.Slot(t) // verify has short leases
+	servers.Slot(t) // verify starts many processes
 	v := &verifier{T: t, dir: t.TempDir(), database: database, state: "SELECT sku, units FROM stock"}
 	if out, err := exec.Command("cp", "-R", "../../../examples/verify/.", v.dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -55,6 +55,7 @@ func (v *verifier) command(worker []string, flags ...string) *exec.Cmd {
 	}
 	cmd := exec.CommandContext(v.Context(), servers.Build(v, "cmd/yekbar"), slices.Concat(args, v.flags, flags, []string{"--"}, worker)...)
 	cmd.Dir = v.dir
+	cmd.Env = append(os.Environ(), "AWS_ACCESS_KEY_ID=test", "AWS_SECRET_ACCESS_KEY=test", "AWS_EC2_METADATA_DISABLED=true")
 	return cmd
 }
 
@@ -85,9 +86,12 @@ func (v *verifier) wantHeld(worker []string) {
 	v.wantParts(text, "HELD: 7 held, 0 broken, 0 not tested.")
 }
 
+// shortTimeout saves time with a worker that loses a message: verify waits so long for it.
+const shortTimeout = "--timeout=16s"
+
 func (v *verifier) wantBroken(worker []string, check, likely string) {
 	v.Helper()
-	text, _ := v.run(1, worker, "--json", "--only", check)
+	text, _ := v.run(1, worker, "--json", "--only", check, shortTimeout)
 	var report struct {
 		Checks []struct {
 			Name, Verdict string

@@ -26,6 +26,10 @@ func newOwnVerifier(t *testing.T, database func(testing.TB) string, style, flags
 		v.broker = servers.Kafka(t)
 	case strings.HasPrefix(style, "RabbitMQ"):
 		v.broker = servers.RabbitMQ(t)
+	case strings.HasPrefix(style, "Redis"):
+		v.broker = servers.Redis(t)
+	case style == "SQS":
+		v.broker = servers.ElasticMQ(t)
 	case strings.HasPrefix(style, "NATS pull"):
 		v.broker = servers.NATS(t)
 	}
@@ -60,6 +64,7 @@ func TestVerifyTakesWorkersAsTheyAre(t *testing.T) {
 		"Kafka":                   {servers.MySQL, "--topic @ --group @-inventory"},
 		"Kafka topic, migrations": {servers.PostgreSQL, "--topic @ --group @-inventory --creates topic,tables"},
 		"RabbitMQ, migrations":    {servers.MariaDB, "--topic @ --creates queue,tables"},
+		"Redis, migrations":       {servers.MySQL, "--topic @ --group inventory --creates tables"},
 	} {
 		t.Run(style, func(t *testing.T) {
 			v := newOwnVerifier(t, c.database, style, c.flags)
@@ -96,12 +101,19 @@ func TestVerifySaysWhatTheWorkerDidInstead(t *testing.T) {
 		"Kafka":                   {"--topic @", `the group "@-inventory" has begun to read "@"`, "--group @-inventory"},
 		"Kafka topic, migrations": {"--creates tables --settle 200ms", "--group @-inventory"},
 		"RabbitMQ":                {"", `reads the queue "@"`, "--topic @ --creates queue"},
+		"Redis":                   {"", `the stream "@" has got the group "inventory"`, "--topic @ --group inventory"},
+		"SQS":                     {"", `the queue "@" was created`, "--topic @ --creates queue"},
 		"RabbitMQ auto-delete":    {"--topic @ --creates queue", "each crash loses its messages"},
 	} {
 		t.Run(style, func(t *testing.T) {
 			v := newOwnVerifier(t, servers.PostgreSQL, style, c[0])
-			if strings.HasPrefix(style, "Kafka") { // on the shared one, other tests' groups would fill the list
+			switch { // on a shared server, the names of other tests would fill the list
+			case strings.HasPrefix(style, "Kafka"):
 				v.broker = servers.StartKafka(t, servers.Options{}).URL()
+			case style == "Redis":
+				v.broker = servers.StartRedis(t, servers.Options{}).URL()
+			case style == "SQS":
+				v.broker = servers.StartElasticMQ(t, servers.Options{}).URL()
 			}
 			v.wantError(4, "--timeout 20s", c[1:]...)
 		})
@@ -115,6 +127,7 @@ func TestVerifyRefusesNamesThatExist(t *testing.T) {
 		"NATS pull": {"/@/inventory?ensure=true&stream_subjects=@.>", "--stream @", "--stream @ --creates stream", "--topic @.placed"},
 		"Kafka":     {"/@/@-inventory?ensure=true", "--topic @", "--topic @ --creates topic", "--group @-inventory"},
 		"RabbitMQ":  {"?queue=@&ensure=true", "--topic @", "--topic @ --creates queue"},
+		"Redis":     {"/@/inventory?ensure=true", "--topic @"},
 	} {
 		t.Run(style, func(t *testing.T) {
 			v := newOwnVerifier(t, servers.PostgreSQL, style, "")
@@ -148,7 +161,7 @@ func TestVerifyTellsARecordedFailureFromALoss(t *testing.T) {
 	t.Parallel()
 	eachPair(t, "records", "NATS.PostgreSQL", func(v *verifier) {
 		v.write("schema.sql", v.read("schema.sql")+"CREATE TABLE notes (id VARCHAR(200), status VARCHAR(20));")
-		text, _ := v.run(4, goWorker("records failures"), "--only", "unique-violation")
+		text, _ := v.run(4, goWorker("records failures"), "--only", "unique-violation", shortTimeout)
 		v.wantParts(text, "set aside   unique-violation", "notes: id=order-1 status=FAILED", "notes: id=order-2", "--failures", "0 broken, 6 not tested, 1 set aside.")
 
 		v.flags = []string{"--failures", "SELECT id FROM notes"}

@@ -32,6 +32,7 @@ func eachPair(t *testing.T, name, short string, run func(*verifier)) {
 // With -count=20 this shows that there are no false alarms.
 func TestVerifyPassesRightWorkers(t *testing.T) {
 	t.Parallel()
+	servers.ShareSlot(t) // these runs mostly wait
 	short := []string{"NATS.PostgreSQL", "Kafka.PostgreSQL", "RabbitMQ.MariaDB"}
 	for i, kind := range rightWorkers {
 		eachPair(t, kind, short[i], func(v *verifier) { v.wantHeld(goWorker(kind)) })
@@ -54,6 +55,7 @@ func TestVerifyWithGTIDs(t *testing.T) {
 
 func TestVerifyCatchesWrongWorkers(t *testing.T) {
 	t.Parallel()
+	servers.ShareSlot(t)
 	for _, w := range wrongWorkers {
 		eachPair(t, w.kind+", "+w.check, "NATS.PostgreSQL", func(v *verifier) { v.wantBroken(goWorker(w.kind), w.check, w.likely) })
 	}

@@ -81,7 +81,7 @@ func TestVerifyExplainsAWrongSetup(t *testing.T) {
 	v.wantParts(said, "it names the database")
 
 	v.state = "SELECT sku FROM stock"
-	_, said = v.run(4, right, "--settle", "200ms")
+	_, said = v.run(4, right, "--settle", "200ms", shortTimeout)
 	v.wantParts(said, "none has changed the state")
 }
 

@@ -3,16 +3,13 @@ package proof_test
 import (
 	"context"
 	"database/sql"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
-	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
@@ -20,8 +17,11 @@ import (
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
+	"github.com/yekbar-go/yekbar/broker/redisbroker"
+	"github.com/yekbar-go/yekbar/broker/sqsbroker"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/webhook"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -67,15 +67,19 @@ func work(ctx context.Context, kind string, own []string) error {
 			return err
 		}
 	}
+	byHand := handWritten{kind: kind, db: db, claim: claim, memory: new(sync.Map)}
 	if len(own) > 0 {
-		return ownWorker{handWritten{kind, db, claim}, own[1]}.run(ctx, own[0])
+		return ownWorker{byHand, own[1]}.run(ctx, own[0])
 	}
+	time.Sleep(durationOf("START_TAKES"))
 	source, err := openSource(ctx, os.Getenv("SOURCE_URL"))
 	switch {
 	case err != nil:
 		return err
+	case strings.HasPrefix(kind, "stores first"):
+		return poller{db: db, givesUp: kind != "stores first"}.run(ctx, source)
 	case kind != "yekbar":
-		return handWritten{kind, db, claim}.run(ctx, source)
+		return byHand.run(ctx, source)
 	case driver == "mysql":
 		return runYekbar(ctx, source, sqlstore.New(db, sqlstore.MariaDB, sqlstore.Config{}), (*sql.Tx).ExecContext)
 	}
@@ -86,12 +90,24 @@ func work(ctx context.Context, kind string, own []string) error {
 	return runYekbar(ctx, source, pgxstore.New(pool, pgxstore.Config{}), pgx.Tx.Exec)
 }
 
+// durationOf returns the value of a variable that makes a worker slow, or 0.
+func durationOf(variable string) time.Duration {
+	d, _ := time.ParseDuration(os.Getenv(variable))
+	return d
+}
+
 func openSource(ctx context.Context, url string) (broker.Source, error) {
 	switch {
 	case strings.HasPrefix(url, "kafka:"):
 		return kafkabroker.OpenSource(ctx, url)
 	case strings.HasPrefix(url, "amqp:"):
 		return rabbitbroker.OpenSource(ctx, url)
+	case strings.HasPrefix(url, "redis:"):
+		return redisbroker.OpenSource(ctx, url)
+	case strings.HasPrefix(url, "sqs+http:"):
+		return sqsbroker.OpenSource(ctx, url)
+	case strings.HasPrefix(url, "http:"):
+		return webhook.OpenSource(ctx, url)
 	}
 	return natsbroker.OpenSource(ctx, url)
 }
@@ -112,88 +128,4 @@ func runYekbar[Tx, Result any](ctx context.Context, source broker.Source, store 
 		return err
 	}
 	return w.Run(ctx)
-}
-
-// A handWritten worker takes only the broker's adapter from Yekbar.
-type handWritten struct {
-	kind  string
-	db    *sql.DB
-	claim string // inserts an ID unless it is there
-}
-
-func (w handWritten) run(ctx context.Context, source broker.Source) error {
-	for {
-		ds, err := source.Receive(ctx, 1)
-		if err != nil {
-			return err
-		}
-		m, err := ds[0].Message()
-		if err != nil {
-			return err
-		}
-		if w.kind == "acknowledges first" {
-			_ = ds[0].Ack(ctx)
-		}
-		if w.handle(ctx, m) != nil {
-			_ = ds[0].Nack(ctx, 100*time.Millisecond)
-		} else {
-			_ = ds[0].Ack(ctx)
-		}
-	}
-}
-
-func (w handWritten) handle(ctx context.Context, m *yekbar.Message) error {
-	var o order
-	if err := json.Unmarshal(m.Payload, &o); err != nil {
-		return err
-	}
-	tx, err := w.db.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = tx.Rollback() }()
-	exec := tx.ExecContext
-	change := func() (bool, error) { return oneRow(exec(ctx, o.change())) }
-	claim := func() (bool, error) { return oneRow(exec(ctx, w.claim, m.ID)) }
-	steps := []func() (goOn bool, err error){claim, change}
-	switch w.kind {
-	case "claims last":
-		steps[0], steps[1] = change, claim
-	case "has no claim":
-		steps, exec = steps[1:], w.db.ExecContext
-	case "commits twice":
-		exec = w.db.ExecContext
-	case "looks first":
-		steps[0] = func() (isNew bool, err error) {
-			if err = tx.QueryRowContext(ctx, "SELECT COUNT(*) = 0 FROM inbox WHERE id = '"+m.ID+"'").Scan(&isNew); err == nil {
-				_, err = claim()
-			}
-			return isNew, err
-		}
-	}
-	for _, step := range steps {
-		switch goOn, err := step(); {
-		case err != nil && w.kind == "hides errors", isUniqueViolation(err) && w.kind == "trusts any unique violation":
-			return nil
-		case err != nil && w.kind == "records failures":
-			_, err = w.db.ExecContext(ctx, "INSERT INTO notes VALUES ('"+m.ID+"', 'FAILED')")
-			return err
-		case err != nil, !goOn:
-			return err
-		}
-	}
-	return tx.Commit()
-}
-
-func oneRow(r sql.Result, err error) (bool, error) {
-	if err != nil {
-		return false, err
-	}
-	n, err := r.RowsAffected()
-	return n == 1, err
-}
-
-func isUniqueViolation(err error) bool {
-	pg, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && pg.Code == "23505" || errors.Is(err, &mysql.MySQLError{Number: 1062})
 }

@@ -55,6 +55,17 @@ func TestYekbartestCatchesWrongHandlers(t *testing.T) {
 	})
 }
 
+// Which check finds it depends on the driver: with some, the context can end after the last statement.
+func TestYekbartestCatchesAMemoryThatOutlivesCommit(t *testing.T) {
+	t.Parallel()
+	eachStore(t, func(t *testing.T, _ drivers.Driver, try tryFunc) {
+		err := try(t, rememberAtTheEnd)
+		if f, ok := errors.AsType[*yekbartest.Failure](err); !ok || !strings.Contains(f.Likely, "in memory before COMMIT") {
+			t.Errorf("want a failure that names the memory, got:\n%v", err)
+		}
+	})
+}
+
 func TestYekbartestWithAStatementHandler(t *testing.T) {
 	t.Parallel()
 	f := sqlFixture(drivers.Named(t, "modernc"), nil)

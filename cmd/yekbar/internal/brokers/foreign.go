@@ -14,8 +14,6 @@ import (
 )
 
 const (
-	// ForeignLease is the lease of a NATS consumer that verify creates.
-	ForeignLease = time.Second
 	// ForeignMaxSize is the size of the largest message, in bytes.
 	ForeignMaxSize = 8 << 20
 	// leftover is how long the broker keeps messages if verify is killed.
@@ -43,8 +41,18 @@ type Foreign struct {
 	// HidesDelivered is set if Empty doesn't see the messages that a worker holds. It
 	// is then exact only after WorkersGone.
 	HidesDelivered bool
-	// ExtraLease is by how much the worker's own consumer has a longer lease than ForeignLease.
-	ExtraLease time.Duration
+	// ByOffset is set if an acknowledgement also covers all earlier messages, as on Kafka.
+	ByOffset bool
+	// Lease is after how long a message comes again that a living worker has not answered.
+	// It grows if the worker creates its queue with a longer one. Kafka and RabbitMQ ignore it.
+	Lease time.Duration
+	// LongestHold is the longest time for which Empty has seen a worker hold a message.
+	// It is 0 on Kafka and RabbitMQ.
+	LongestHold time.Duration
+	// Variables are further variables that a worker needs for this broker.
+	Variables map[string]string
+
+	heldSince time.Time // see noteHeld
 
 	url  *brokerurl.URL
 	undo []func(context.Context) error // for Close, which begins with the last
@@ -73,15 +81,17 @@ type MissingError string
 
 func (e MissingError) Error() string { return string(e) + " doesn't exist" }
 
-// An ExistsError names something on the broker that has one of the fixed names.
-type ExistsError string
+// A UsageError says why the flags or the samples don't fit the broker.
+type UsageError struct{ error }
 
-func (e ExistsError) Error() string {
-	return string(e) + " exists already, and verify touches nothing that it has not made: use a broker for tests, or delete it yourself if your worker or a killed run has left it"
+// exists refuses a fixed name that something on the broker has already.
+func exists(thing string) error {
+	return UsageError{errors.New(thing + " exists already, and verify touches nothing that it has not made: use a broker for tests, or delete it yourself if your worker or a killed run has left it")}
 }
 
 // ForeignForms lists the URLs of the brokers whose queues can be Foreign.
-const ForeignForms = "nats://HOST:PORT, kafka://HOST:PORT or amqp://USER:PASSWORD@HOST:PORT/VHOST"
+const ForeignForms = "nats://HOST:PORT, kafka://HOST:PORT, amqp://USER:PASSWORD@HOST:PORT/VHOST, redis://HOST:PORT, " +
+	"sqs+http://HOST:PORT, or for a webhook endpoint http://127.0.0.1:PORT/PATH?format=stripe"
 
 // foreignKinds has these brokers. open fills in f. It makes new names from run.
 var foreignKinds = map[*kind]struct {
@@ -89,9 +99,12 @@ var foreignKinds = map[*kind]struct {
 	creates              []string
 	stream, topic, group string // patterns of valid names; "": the broker has no such thing
 }{
-	natsKind:   {openForeignNATS, []string{"stream", "consumer"}, natsName, `[^\s.*>]+(\.[^\s.*>]+)*`, natsName},
-	kafkaKind:  {openForeignKafka, []string{"topic"}, "", `[\w.-]{1,249}`, `.+`},
-	rabbitKind: {openForeignRabbit, []string{"queue"}, "", `.+`, ""},
+	natsKind:    {openForeignNATS, []string{"stream", "consumer"}, natsName, `[^\s.*>]+(\.[^\s.*>]+)*`, natsName},
+	kafkaKind:   {openForeignKafka, []string{"topic"}, "", `[\w.-]{1,249}`, `.+`},
+	rabbitKind:  {openForeignRabbit, []string{"queue"}, "", `.+`, ""},
+	redisKind:   {openForeignRedis, nil, "", `.+`, `.+`},
+	sqsKind:     {openForeignSQS, []string{"queue"}, "", `([\w-]{1,80}|[\w-]{1,75}\.fifo)`, ""},
+	webhookKind: {openForeignWebhook, nil, "", "", ""},
 }
 
 const natsName = `[^\s.*>/\\]+`
@@ -115,6 +128,10 @@ func (n Names) Check(b *Broker) (problems []error) {
 	for _, f := range []struct{ flag, name, valid string }{{"stream", n.Stream, has.stream}, {"topic", n.Topic, has.topic}, {"group", n.Group, has.group}} {
 		switch {
 		case f.name == "":
+		case f.flag == "stream" && k == redisKind:
+			problems = append(problems, errors.New("--stream is for NATS; give the stream of Redis with --topic"))
+		case k == webhookKind:
+			problems = append(problems, fmt.Errorf("--%s: an endpoint has only its URL; leave it out", f.flag))
 		case f.valid == "":
 			problems = append(problems, fmt.Errorf("--%s: %s has none; leave it out", f.flag, k.name))
 		case len(f.name) > 255 || !regexp.MustCompile("^"+f.valid+"$").MatchString(f.name):
@@ -123,18 +140,18 @@ func (n Names) Check(b *Broker) (problems []error) {
 	}
 	for _, thing := range n.Creates {
 		if !slices.Contains(has.creates, thing) {
-			problems = append(problems, fmt.Errorf("--creates: %q doesn't fit %s; use %s or tables", thing, k.name, strings.Join(has.creates, ", ")))
+			problems = append(problems, fmt.Errorf("--creates: %q doesn't fit %s; use %s", thing, k.name, strings.Join(append(has.creates, "tables"), ", ")))
 		}
 	}
 	return problems
 }
 
 // OpenForeign makes a queue, except for the parts that the worker creates. run is unique,
-// and has only letters and digits. If a name is in use, the error is an ExistsError.
-func (b *Broker) OpenForeign(ctx context.Context, n Names, run string) (*Foreign, error) {
-	f := &Foreign{Names: n, url: b.url}
-	if b.kind != rabbitKind && len(b.url.Path()) > 0 {
-		b.url.Problem("leave out the path; give fixed names with --stream, --topic and --group")
+// and has only letters and digits. If a name is in use, the error is a UsageError.
+func (b *Broker) OpenForeign(ctx context.Context, n Names, run string, lease time.Duration) (*Foreign, error) {
+	f := &Foreign{Names: n, Lease: lease, url: b.url}
+	if b.kind != rabbitKind && b.kind != webhookKind && len(b.url.Path()) > 0 {
+		return nil, UsageError{errors.New("leave out the path; give fixed names with --stream, --topic and --group")}
 	}
 	if err := foreignKinds[b.kind].open(ctx, f, run); err != nil {
 		return nil, errors.Join(err, f.Close(ctx))
@@ -153,4 +170,16 @@ func (f *Foreign) Close(ctx context.Context) (err error) {
 // closes has Close end a connection. That fails for one that is lost, which changes no verdict.
 func (f *Foreign) closes(end func(context.Context)) {
 	f.undo = append(f.undo, func(ctx context.Context) error { end(ctx); return nil })
+}
+
+// noteHeld updates LongestHold. Empty calls it, and says whether a worker holds a message.
+func (f *Foreign) noteHeld(held bool) {
+	switch {
+	case !held:
+		f.heldSince = time.Time{}
+	case f.heldSince.IsZero():
+		f.heldSince = time.Now()
+	default:
+		f.LongestHold = max(f.LongestHold, time.Since(f.heldSince))
+	}
 }

@@ -50,13 +50,13 @@ func openForeignNATS(ctx context.Context, f *Foreign, run string) error {
 	}
 	_, err = q.js.Stream(ctx, f.Stream)
 	if err == nil {
-		return ExistsError(fmt.Sprintf("the stream %q", f.Stream))
+		return exists(fmt.Sprintf("the stream %q", f.Stream))
 	}
 	if errors.Is(err, jetstream.ErrStreamNotFound) && fixedSubject {
 		var other string
 		other, err = q.js.StreamNameBySubject(ctx, f.Topic)
 		if err == nil {
-			return ExistsError(fmt.Sprintf("the stream %q with the subject %q", other, f.Topic))
+			return exists(fmt.Sprintf("the stream %q with the subject %q", other, f.Topic))
 		}
 	}
 	if !errors.Is(err, jetstream.ErrStreamNotFound) {
@@ -75,7 +75,7 @@ func openForeignNATS(ctx context.Context, f *Foreign, run string) error {
 	if ownConsumer {
 		return nil
 	}
-	return natsbroker.EnsureConsumer(ctx, q.js, natsbroker.SourceConfig{Stream: f.Stream, Durable: f.Group, AckWait: ForeignLease})
+	return natsbroker.EnsureConsumer(ctx, q.js, natsbroker.SourceConfig{Stream: f.Stream, Durable: f.Group, AckWait: f.Lease})
 }
 
 func (q *foreignNATS) SourceURL(serverURL string, _ int) string {
@@ -147,7 +147,7 @@ func (q *foreignNATS) consumers(ctx context.Context) (all []*jetstream.ConsumerI
 		}
 		if (q.anyConsumer || c.Name == q.Group) && q.includes(filters...) {
 			all = append(all, c)
-			q.ExtraLease = max(q.ExtraLease, c.Config.AckWait-ForeignLease)
+			q.Lease = max(q.Lease, c.Config.AckWait)
 		}
 	}
 	if list.Err() == nil && all == nil {
@@ -161,6 +161,8 @@ func (q *foreignNATS) Empty(ctx context.Context) (bool, error) {
 	if errors.As(err, new(MissingError)) {
 		return false, nil // some workers create their consumer anew at each start
 	}
+	q.noteHeld(slices.ContainsFunc(all, func(c *jetstream.ConsumerInfo) bool { return c.NumAckPending > 0 }))
+
 	// NumPending alone would not do: it counts a new message late.
 	return !slices.ContainsFunc(all, func(c *jetstream.ConsumerInfo) bool {
 		return c.NumPending > 0 || c.NumAckPending > 0 || c.Delivered.Stream < q.last
@@ -174,13 +176,9 @@ func (q *foreignNATS) Subscribed(ctx context.Context) (bool, error) {
 
 func isRead(c *jetstream.ConsumerInfo) bool { return c.PushBound || c.NumWaiting > 0 }
 
-// WorkersGone gives the dead worker's messages back in its place. That only saves time: a
-// consumer's lease is 30 s by default. Shortening it would keep the next worker from
-// creating the same consumer.
+// WorkersGone gives the dead worker's messages back in its place. That only saves the time
+// until their lease ends.
 func (q *foreignNATS) WorkersGone(ctx context.Context, _ bool) error {
-	if q.ExtraLease == 0 {
-		return nil
-	}
 	all, _ := q.consumers(ctx)
 	for i := 0; i < 5 && slices.ContainsFunc(all, isRead) && wait.For(ctx, askAgain); i++ {
 		all, _ = q.consumers(ctx) // until the server has noticed that the connection is closed

@@ -13,8 +13,9 @@ import (
 
 // Sightings say what a worker has asked of the broker.
 type Sightings struct {
-	Facts []string // sentences
-	Flags []string // of verify, which would fit these facts
+	Facts  []string // sentences
+	Flags  []string // of verify, which would fit these facts
+	Likely string   // the cause, if the broker knows it better than verify
 }
 
 // maxFacts limits the facts about a worker that makes up names.

@@ -38,7 +38,7 @@ func openForeignRabbit(ctx context.Context, f *Foreign, run string) (err error) 
 	}
 	f.closes(func(context.Context) { _ = q.conn.Close() })
 	if _, err := q.inspect(); q.existed {
-		return ExistsError(fmt.Sprintf("the queue %q", f.Topic))
+		return exists(fmt.Sprintf("the queue %q", f.Topic))
 	} else if !errors.As(err, new(MissingError)) {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/redis/go-redis/v9"
 
@@ -54,31 +55,34 @@ func makeRedisQueue(ctx context.Context, u *brokerurl.URL, run Run) (_ *Queue, e
 		Source: func(_ int, via []string) (string, string) {
 			return withOptions(withPath(through(u, via), stream, run.Group), "lease", run.Lease.String()), ""
 		},
-		Backlog: func(ctx context.Context) (Backlog, error) { return redisBacklog(ctx, client, stream) },
-		Remove: func(ctx context.Context) error {
-			if err := client.Del(ctx, stream).Err(); err != nil {
-				return fmt.Errorf("can't delete the stream %s; delete it with redis-cli del %[1]s: %w", stream, err)
-			}
-			return nil
-		},
-		Close: client.Close,
+		Backlog: func(ctx context.Context) (Backlog, error) { return redisBacklog(ctx, client, stream, run.Group) },
+		Remove:  func(ctx context.Context) error { return deleteRedisStream(ctx, client, stream) },
+		Close:   client.Close,
 	}, nil
+}
+
+func deleteRedisStream(ctx context.Context, client *redis.Client, stream string) error {
+	if err := client.Del(ctx, stream).Err(); err != nil {
+		return fmt.Errorf("can't delete the stream %s; delete it with redis-cli del %[1]s: %w", stream, err)
+	}
+	return nil
 }
 
 // mostCounted limits how many waiting entries redisBacklog reads to count them.
 const mostCounted = 100_000
 
-// redisBacklog returns the backlog of a stream's only group. The group's lag is missing in
+// redisBacklog returns the backlog of a group. The group's lag is missing in
 // Redis 6.2, and too high after a restart of 7.0. So the entries decide whether any waits.
-func redisBacklog(ctx context.Context, client *redis.Client, stream string) (Backlog, error) {
+func redisBacklog(ctx context.Context, client *redis.Client, stream, group string) (Backlog, error) {
 	groups, err := client.XInfoGroups(ctx, stream).Result()
 	if err != nil {
 		return Backlog{}, fmt.Errorf("the group of stream %s: %w", stream, err)
 	}
-	if len(groups) != 1 {
-		return Backlog{}, fmt.Errorf("the stream %s has %d groups instead of one", stream, len(groups))
+	i := slices.IndexFunc(groups, func(g redis.XInfoGroup) bool { return g.Name == group })
+	if i < 0 {
+		return Backlog{}, fmt.Errorf("the stream %s has no group %s", stream, group)
 	}
-	g, limit := groups[0], mostCounted
+	g, limit := groups[i], mostCounted
 	if g.Lag > 0 {
 		limit = 1
 	}

@@ -59,10 +59,6 @@ func makeSQSQueue(ctx context.Context, u *brokerurl.URL, run Run) (_ *Queue, err
 	if err != nil {
 		return nil, err
 	}
-	counts := []types.QueueAttributeName{
-		types.QueueAttributeNameApproximateNumberOfMessages, types.QueueAttributeNameApproximateNumberOfMessagesDelayed,
-		types.QueueAttributeNameApproximateNumberOfMessagesNotVisible,
-	}
 	p := &Queue{
 		Topic: queue, Publisher: publisher,
 		PublishUndecodable: func(ctx context.Context, text []byte) error {
@@ -81,26 +77,8 @@ func makeSQSQueue(ctx context.Context, u *brokerurl.URL, run Run) (_ *Queue, err
 		Source: func(_ int, via []string) (string, string) {
 			return withOptions(withPath(through(u, via), queue), "visibility", run.Lease.String(), "wait", time.Second.String()), ""
 		},
-		Backlog: func(ctx context.Context) (Backlog, error) {
-			a, err := client.GetQueueAttributes(ctx, &sqs.GetQueueAttributesInput{QueueUrl: address.QueueUrl, AttributeNames: counts})
-			if err != nil {
-				return Backlog{}, fmt.Errorf("queue %s: %w", queue, err)
-			}
-			// These counts may be a minute old, so Whole stays false.
-			var n [3]uint64
-			var errs []error
-			for i, name := range counts {
-				n[i], err = strconv.ParseUint(a.Attributes[string(name)], 10, 64)
-				errs = append(errs, err)
-			}
-			return Backlog{Waiting: n[0] + n[1], Unsettled: n[2]}, errors.Join(errs...)
-		},
-		Remove: func(ctx context.Context) error {
-			if _, err := client.DeleteQueue(ctx, &sqs.DeleteQueueInput{QueueUrl: address.QueueUrl}); err != nil {
-				return fmt.Errorf("can't delete the queue %s; delete it with aws sqs delete-queue: %w", queue, err)
-			}
-			return nil
-		},
+		Backlog: func(ctx context.Context) (Backlog, error) { return sqsBacklog(ctx, client, queue, address.QueueUrl) },
+		Remove:  func(ctx context.Context) error { return deleteSQSQueue(ctx, client, queue, address.QueueUrl) },
 		Close: func() error {
 			done()
 			return nil
@@ -110,4 +88,30 @@ func makeSQSQueue(ctx context.Context, u *brokerurl.URL, run Run) (_ *Queue, err
 		p.Targets = u.Hosts("80")[:1] // with TLS, the certificate would not match the link's address
 	}
 	return p, nil
+}
+
+// sqsBacklog leaves Whole false, because on AWS the counts may be a minute old.
+func sqsBacklog(ctx context.Context, client *sqs.Client, queue string, address *string) (Backlog, error) {
+	counts := []types.QueueAttributeName{
+		types.QueueAttributeNameApproximateNumberOfMessages, types.QueueAttributeNameApproximateNumberOfMessagesDelayed,
+		types.QueueAttributeNameApproximateNumberOfMessagesNotVisible,
+	}
+	a, err := client.GetQueueAttributes(ctx, &sqs.GetQueueAttributesInput{QueueUrl: address, AttributeNames: counts})
+	if err != nil {
+		return Backlog{}, fmt.Errorf("queue %s: %w", queue, err)
+	}
+	var n [3]uint64
+	var errs []error
+	for i, name := range counts {
+		n[i], err = strconv.ParseUint(a.Attributes[string(name)], 10, 64)
+		errs = append(errs, err)
+	}
+	return Backlog{Waiting: n[0] + n[1], Unsettled: n[2]}, errors.Join(errs...)
+}
+
+func deleteSQSQueue(ctx context.Context, client *sqs.Client, queue string, address *string) error {
+	if _, err := client.DeleteQueue(ctx, &sqs.DeleteQueueInput{QueueUrl: address}); err != nil {
+		return fmt.Errorf("can't delete the queue %s; delete it with aws sqs delete-queue: %w", queue, err)
+	}
+	return nil
 }

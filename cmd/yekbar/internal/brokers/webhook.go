@@ -50,6 +50,13 @@ func webhookRetries(u *brokerurl.URL) (usual, longest time.Duration) {
 	return caps.Redelivery, caps.LongestRedelivery
 }
 
+// newWebhookSecret returns a secret that all formats accept.
+func newWebhookSecret() string {
+	key := make([]byte, 32)
+	rand.Read(key)
+	return "whsec_" + base64.StdEncoding.EncodeToString(key)
+}
+
 // makeWebhookQueue chooses a free port for each worker. The shop posts the
 // messages to the workers in turn, through the links if there are any.
 func makeWebhookQueue(_ context.Context, u *brokerurl.URL, run Run) (*Queue, error) {
@@ -63,11 +70,7 @@ func makeWebhookQueue(_ context.Context, u *brokerurl.URL, run Run) (*Queue, err
 	if err != nil {
 		return nil, err
 	}
-	key := make([]byte, 32)
-	if _, err := rand.Read(key); err != nil {
-		return nil, err
-	}
-	secret := "whsec_" + base64.StdEncoding.EncodeToString(key)
+	secret := newWebhookSecret()
 	path := "yekbar-demo-" + run.Name
 	p := &Queue{
 		Topic: path, Persists: true, Subscribers: true, Undecodable: makeUndecodable("Content-Type"),

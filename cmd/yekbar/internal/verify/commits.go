@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
 // A worker also commits when there is no message: migrations, heartbeats, polls. So a
@@ -55,8 +56,12 @@ type commit struct {
 	earlier int    // how many COMMITs of the message have changed the same before
 }
 
-// maxAlike is how many COMMITs of a message are tested that change the same tables.
+// maxAlike is how many COMMITs of a message are tested that change the same tables, and how
+// many of its statements that are of one kind.
 const maxAlike = 3
+
+// ordinals has the words for a COMMIT or a statement, by the number of earlier ones.
+var ordinals = [maxAlike]string{"", "second ", "third "}
 
 func numberCommits(changes []string) (commits []commit) {
 	count := map[string]int{}
@@ -70,9 +75,53 @@ func numberCommits(changes []string) (commits []commit) {
 }
 
 func (c commit) String() string {
-	return fmt.Sprintf("the %sCOMMIT of its change to %s", [maxAlike]string{"", "second ", "third "}[c.earlier], c.changes)
+	return fmt.Sprintf("the %sCOMMIT of its change to %s", ordinals[c.earlier], c.changes)
 }
 
 func (c commit) fault(n names, do proxy.Action) proxy.Fault {
 	return proxy.Fault{Do: do, Pass: c.earlier, On: func(m proxy.Message) bool { return n.changedBy(m.Commits...) == c.changes }}
+}
+
+// A statement is a request that leads to a COMMIT of a message. It is found again by its kind.
+type statement struct {
+	text, kind string
+	earlier    int // how many of the message's statements were of the same kind
+}
+
+// Statements are of one kind if they differ only in these parts: strings, words with digits,
+// and comments.
+var varying = regexp.MustCompile(`(?s)'(?:[^'\\]|\\.)*'|\w*\d\w*|/\*.*?\*/`)
+
+func kindOf(text string) string { return varying.ReplaceAllString(text, "") }
+
+func numberStatements(texts []string) (statements []statement) {
+	count := map[string]int{}
+	for _, text := range texts {
+		kind := kindOf(text)
+		if count[kind] < maxAlike {
+			statements = append(statements, statement{text, kind, count[kind]})
+		}
+		count[kind]++
+	}
+	return statements
+}
+
+var readsOrWrites = regexp.MustCompile(`(?i)^[\s(]*(select|insert|update|delete|merge|replace|with|call|execute|lock)\b`)
+
+// canConflict reports whether a server may answer the statement with a transient error. BEGIN
+// and SET fail only with their connection. Drivers rely on that, and send the next statement
+// without waiting for the reply.
+func (s statement) canConflict() bool {
+	return readsOrWrites.MatchString(sqlComment.ReplaceAllString(s.text, " "))
+}
+
+// String has only the first words, because the values in a statement come from the payload.
+func (s statement) String() string {
+	const most = 4
+	words := strings.Fields(unquote.Replace(sqlComment.ReplaceAllString(s.kind, " ")))
+	text := strings.Join(words[:min(most, len(words))], " ")
+	if len(words) > most {
+		text += " ..."
+	}
+	return fmt.Sprintf("the %sstatement %s", ordinals[s.earlier], plain.Quote(text))
 }

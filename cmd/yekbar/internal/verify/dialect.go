@@ -14,6 +14,10 @@ type dialectSQL struct {
 	otherDatabases   string // that a statement can reach
 	quotedTables     string // for a SELECT; with Yekbar's dead letters
 
+	// uniqueKeys returns a row for each unique key of a table that no sequence fills: the
+	// table and the key's columns, both ready for a SELECT.
+	uniqueKeys string
+
 	// skipNumbers returns statements that let each sequence skip a number, as it does
 	// after a rollback.
 	skipNumbers string
@@ -42,6 +46,20 @@ var postgreSQL = dialectSQL{
 		SELECT lower(proname)
 		FROM pg_proc
 		WHERE pronamespace::regnamespace::text NOT IN ('pg_catalog', 'information_schema', 'yekbar') AND provolatile = 'v'`,
+	uniqueKeys: `
+		SELECT indrelid::regclass::text, (
+			SELECT string_agg(pg_get_indexdef(indexrelid, n, false), ', ' ORDER BY n)
+			FROM generate_series(1, indnkeyatts) n)
+		FROM pg_index
+		JOIN pg_class ON pg_class.oid = indrelid
+		WHERE indisunique AND lower(relname) = $1
+			AND relnamespace::regnamespace::text NOT IN ('pg_catalog', 'information_schema', 'yekbar')
+			AND NOT EXISTS (
+				SELECT
+				FROM pg_attribute
+				LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
+				WHERE attrelid = indrelid AND attnum = ANY (indkey)
+					AND (attidentity <> '' OR pg_get_expr(adbin, adrelid) LIKE 'nextval(%'))`,
 	skipNumbers: `
 		SELECT format('SELECT nextval(%s)', oid)
 		FROM pg_class
@@ -88,6 +106,17 @@ var mariaDB = dialectSQL{
 		SELECT schema_name
 		FROM information_schema.schemata
 		WHERE schema_name NOT IN (DATABASE(), 'information_schema')`,
+	// A part of a key that is an expression has no column.
+	uniqueKeys: `
+		SELECT CONCAT(` + quotedTable + `), COALESCE(GROUP_CONCAT(` + quotedColumn + ` ORDER BY seq_in_index SEPARATOR ', '), 'NULL')
+		FROM information_schema.statistics s
+		WHERE table_schema = DATABASE() AND LOWER(table_name) = ? AND non_unique = 0
+		GROUP BY table_name, index_name
+		HAVING NOT SUM(EXISTS (
+			SELECT 1
+			FROM information_schema.columns c
+			WHERE c.table_schema = DATABASE() AND c.table_name = s.table_name AND c.column_name = s.column_name
+				AND c.extra LIKE '%auto_increment%'))`,
 	// MySQL gives no auto_increment for a table that has never had a row.
 	skipNumbers: `
 		SELECT CONCAT('ALTER TABLE ', ` + quotedTable + `, ' AUTO_INCREMENT = ', COALESCE(auto_increment, 1) + 1)
@@ -123,4 +152,7 @@ var mariaDB = dialectSQL{
 		WHERE table_schema = DATABASE() AND table_name = 'yekbar_verify_changes'`,
 }
 
-const quotedTable = "'`', REPLACE(table_name, '`', '``'), '`'"
+const (
+	quotedTable  = "'`', REPLACE(table_name, '`', '``'), '`'"
+	quotedColumn = "'`', REPLACE(column_name, '`', '``'), '`'"
+)

@@ -9,19 +9,42 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
-const unfit = "A sample doesn't fit the worker or the rows of --setup, or --state doesn't read the rows that change."
+// The likely causes of a failed run without faults.
+const (
+	unfit = "A sample doesn't fit the worker or the rows of --setup, or --state doesn't read the rows that change."
+
+	marksOutside = "The worker remembers messages outside its database, such as in Redis, and so skips those of an earlier run. " +
+		"Such a mark can't be committed with the change, so it must not decide alone: insert the ID under a unique key, in the transaction of the change. " +
+		"To test the worker as it is, give its marks a new prefix in each run, as with --env 'PREFIX={DATABASE_NAME}'."
+
+	dropsSamples = "The worker can't read the samples, and drops them. " +
+		`Most frameworks need a content type, "headers": {"content-type": "application/json"}. Celery also needs the headers task and id, and NestJS a payload with pattern and data.`
+
+	otherAddresses = "The worker takes its addresses from somewhere else, or reads another queue. Pass them with --env; yekbar verify --help lists the variables."
+)
+
+// nothingChanged returns the failure of a clean run whose messages have changed nothing.
+func (c *cleanRun) nothingChanged(t *trial) *Failure {
+	f := &Failure{Problem: "All messages are acknowledged, but none has changed the state.", explained: true}
+	switch {
+	case t.clean != nil:
+		f.Seen = []string{"The same messages have changed it in the first run, which had another database."}
+		f.Likely = marksOutside
+	case c.mostCommits() > 0 || c.sendsID():
+		f.Likely = fmt.Sprintf("%s If the worker makes a change more than %v after the acknowledgement, raise --settle.", unfit, t.shortWait())
+	default:
+		f.Seen = []string{"The worker has sent the database that DATABASE_URL names neither a change nor a message's ID."}
+		f.Likely = "It is one of these three:\n" + indent("- "+dropsSamples+"\n- "+marksOutside+"\n- The worker writes to another database. Pass verify's with --env.")
+	}
+	return f
+}
 
 // explain adds to the failure of a run without faults what the worker did instead.
 func (t *trial) explain(f *Failure) {
-	if f.Likely == unreadable {
+	if f.explained {
 		return
 	}
 	seen := t.traffic.read(nil)
-	if seen.hasID || f.Likely == unfit {
-		f.Likely = unfit
-	} else {
-		f.Likely = "The worker reads another queue, or fails before it sends the database the message's ID. Give its names with --stream, --topic and --group, and what it creates with --creates."
-	}
 	t.Progress("what the worker does instead")
 	s := t.foreign.Observe(t.ctx, t.restartAt)
 	if seen.created != "" && !t.migrates && !seen.hasID {
@@ -29,14 +52,23 @@ func (t *trial) explain(f *Failure) {
 	}
 	if !seen.connected {
 		s.Facts = append(s.Facts, "The worker has not connected to the database that DATABASE_URL names.")
-		f.Likely = "The worker takes its addresses from somewhere else, or reads another queue. Pass them with --env; yekbar verify --help lists the variables."
 	}
 	f.Seen = s.Facts
-	if len(s.Flags) > 0 {
+
+	switch {
+	case s.Likely != "" && !seen.hasID:
+		f.Likely = s.Likely
+	case len(s.Flags) > 0:
 		f.Likely = "The worker has names or a set-up of its own. These flags would fit: " + strings.Join(s.Flags, " ")
 		if t.broker != nil {
 			f.Seen = append(f.Seen, "What the worker has created under other names is still on your broker. verify refuses these names until you delete it.")
 		}
+	case !seen.connected:
+		f.Likely = otherAddresses
+	case seen.hasID:
+		f.Likely = unfit
+	default:
+		f.Likely = "The worker reads another queue, or fails before it sends the database the message's ID. Give its names with --stream, --topic and --group, and what it creates with --creates."
 	}
 }
 

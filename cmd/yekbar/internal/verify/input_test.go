@@ -47,7 +47,7 @@ func TestScriptsThatAreRefused(t *testing.T) {
 
 func TestAllWrongFlagsAreReportedTogether(t *testing.T) {
 	_, err := New(Config{
-		Database: "sqlite:shop.db", Broker: "redis://:hunter2@127.0.0.1", Messages: "none.json", Setup: []string{"none.sql"},
+		Database: "sqlite:shop.db", Broker: "mqtt://:hunter2@127.0.0.1", Messages: "none.json", Setup: []string{"none.sql"},
 		Only: []string{"copy"}, Env: []string{"A"}, Command: []string{"./none"},
 	})
 	for _, want := range []string{"--database", "--broker", "none.json", "none.sql", `no check "copy"`, "--env", "--settle", "can't be started"} {
@@ -72,7 +72,7 @@ func TestNamesMustFitTheBroker(t *testing.T) {
 }
 
 func TestARecordExcusesOnlyAMissingChange(t *testing.T) {
-	c := cleanRun{states: [][]string{{"status=new", "units=9 error=NULL"}, {"status=done", "units=8 error=NULL"}}, failures: []int{0}}
+	c := cleanRun{states: [][]string{{"status=new", "units=9 error=NULL"}, {"status=done", "units=8 error=NULL"}}, messages: []cleanMessage{{}}}
 	for state, want := range map[string]bool{
 		"status=new,units=9 error=NULL":    true,
 		"status=FAILED,units=9 error=NULL": true,

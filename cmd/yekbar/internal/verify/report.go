@@ -40,7 +40,7 @@ type Result struct {
 	Guarantee string   `json:"guarantee"`
 	Verdict   Verdict  `json:"verdict"`
 	Skipped   bool     `json:"skipped,omitempty"`  // by a flag
-	Reason    string   `json:"reason,omitempty"`   // why else it was not tested, or what was set aside
+	Reason    string   `json:"reason,omitempty"`   // why else it was not tested, what was set aside, or why no fault was needed
 	Recorded  []string `json:"recorded,omitempty"` // the rows in which the worker has recorded failures
 	Accepted  bool     `json:"accepted,omitempty"` // --failures selects these rows
 	Failure   *Failure `json:"failure,omitempty"`
@@ -55,6 +55,9 @@ type Failure struct { //nolint:errname // it is a part of the report
 	Seen   []string `json:"-"` // see explain; a report has it in its Error
 	Likely string   `json:"likely"`
 	Output string   `json:"worker_output,omitempty"` // its end
+
+	explained bool   // explain has nothing to add
+	doubt     string // why a longer wait might have changed the result; "": it would not
 }
 
 func (f *Failure) Error() string {

@@ -1,7 +1,6 @@
 package verify
 
 import (
-	"context"
 	"regexp"
 	"slices"
 	"strings"
@@ -22,7 +21,7 @@ func (setAside) Error() string { return "the worker has set a message aside" }
 
 var (
 	// failureWord also matches the texts of the errors that verify raises.
-	failureWord = regexp.MustCompile(`(?i)fail|error|exception|dead(\b|_|letter)|dlq|poison|reject|quarantin|yekbar.verify|lock wait timeout`)
+	failureWord = regexp.MustCompile(`(?i)fail|error|exception|dead(\b|_|letter)|dlq|poison|reject|quarantin|yekbar.verify|lock wait timeout|deadlock found`)
 	columnName  = regexp.MustCompile(`(^| )[^\s=]+=`)
 	queryNumber = regexp.MustCompile(`^query \d+: `)
 )
@@ -33,39 +32,37 @@ func speaksOfFailure(row string) bool {
 
 // failures returns the rows of --failures. Without that flag it returns the rows of all
 // tables whose values, or whose table's name, speak of a failure.
-func (t *trial) failures() (found []string, err error) {
+func (t *trial) failures() ([]string, error) {
 	if t.Failures != "" {
 		return t.query("--failures", t.Failures)
 	}
-	ctx, cancel := context.WithTimeout(t.ctx, serverTimeout)
-	defer cancel()
-	tables, err := t.db.column(ctx, t.server.quotedTables)
-	for _, table := range tables {
-		// A table that can't be read, or that the worker has just dropped, shows no failure.
-		rows, _ := snapshot.Read(ctx, t.db.DB, []string{"SELECT * FROM " + table + " LIMIT 10000"})
-		for _, row := range rows {
-			row = unquote.Replace(table) + ": " + row
-			if speaksOfFailure(row) {
-				found = append(found, row)
-			}
-		}
-	}
-	return found, err
+	rows, err := t.allRows()
+	return slices.DeleteFunc(rows, func(row string) bool { return !speaksOfFailure(row) }), err
 }
 
-// newFailures returns the failures that were recorded since its last call.
+// newFailures returns the failures that were recorded since the present message began.
 func (t *trial) newFailures() ([]string, error) {
-	before := t.recorded
-	var err error
-	t.recorded, err = t.failures()
-	return snapshot.Compare(before, t.recorded).Found, err
+	all, err := t.failures()
+	return snapshot.Compare(t.recorded, all).Found, err
+}
+
+// findSetAside returns a setAside if the worker has set message i aside after an error.
+func (t *trial) findSetAside(i int, state []string) error {
+	if !t.check.raisesErrors {
+		return nil
+	}
+	records, err := t.newFailures()
+	if err == nil && t.clean.isSetAside(i, state, records) {
+		return setAside{i, records}
+	}
+	return err
 }
 
 // isSetAside reports whether message i has left only the record of a failure: more such
 // rows than without the fault, and no part of its change.
 func (c *cleanRun) isSetAside(i int, state, records []string) bool {
 	changed := snapshot.Compare(c.states[i], state)
-	return len(records) > c.failures[i] && len(changed.Expected) <= len(changed.Found) && !slices.ContainsFunc(changed.Found, func(row string) bool {
+	return len(records) > c.messages[i].failures && len(changed.Expected) <= len(changed.Found) && !slices.ContainsFunc(changed.Found, func(row string) bool {
 		return slices.Contains(c.states[i+1], row) || (!speaksOfFailure(row) && !slices.Contains(records, queryNumber.ReplaceAllString(row, "")))
 	})
 }

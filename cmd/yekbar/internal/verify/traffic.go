@@ -20,6 +20,8 @@ type traffic struct {
 	subject subject
 	seen    seen // without its progress
 	senders map[*worker]*sender
+	reads   []string             // of tables, outside the transactions that change them; since the last COMMIT
+	usedAt  map[string]time.Time // by table
 }
 
 // A subject is the message that traffic looks for.
@@ -37,8 +39,9 @@ type seen struct {
 	wipes     []string // see wipedBy
 
 	// These are about the present message.
-	commits []string        // see changedBy
-	kinds   map[string]bool // of its statements
+	commits    []string        // see changedBy
+	statements []string        // that have led to these commits
+	kinds      map[string]bool // of all its statements
 	progress
 }
 
@@ -52,20 +55,19 @@ type progress struct {
 // A sender has the traffic of one worker.
 type sender struct {
 	progress
-	kinds   map[string]bool // of all its statements
-	lastNew time.Time       // when it last sent a new kind
+	kinds   map[string]bool  // of all its statements
+	lastNew time.Time        // when it last sent a new kind
+	open    map[int][]string // by connection: the statements of its open transaction
 }
 
 var (
-	// Statements are of one kind if they differ only in these parts: strings, words with
-	// digits, and comments.
-	varying     = regexp.MustCompile(`(?s)'(?:[^'\\]|\\.)*'|\w*\d\w*|/\*.*?\*/`)
+	rollback    = regexp.MustCompile(`(?i)^\s*rollback[\s;]*$`)
 	defining    = regexp.MustCompile(`(?i)^\s*(create|alter|drop)\s`)
 	createTable = regexp.MustCompile(`(?i)\bcreate\s+table\s+(?:if\s+not\s+exists\s+)?([^\s(]+)`)
 )
 
 func newTraffic() *traffic {
-	return &traffic{seen: seen{kinds: map[string]bool{}}, senders: map[*worker]*sender{}}
+	return &traffic{seen: seen{kinds: map[string]bool{}}, senders: map[*worker]*sender{}, usedAt: map[string]time.Time{}}
 }
 
 // reset begins the record of a message.
@@ -74,9 +76,12 @@ func (t *traffic) reset(s subject) {
 	defer t.mu.Unlock()
 	t.subject = s
 	t.seen.commits = nil
+	t.seen.statements = nil
+	t.reads = nil
 	t.seen.kinds = map[string]bool{}
 	for _, w := range t.senders {
 		w.progress = progress{}
+		clear(w.open)
 	}
 }
 
@@ -101,14 +106,21 @@ func (t *traffic) lastNew(w *worker) time.Time {
 	return cmp.Or(t.senders[w], &sender{}).lastNew
 }
 
+// lastUse returns when a statement last named a table, or the zero time.
+func (t *traffic) lastUse(table string) time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.usedAt[table]
+}
+
 func (t *traffic) note(w *worker, n names, m proxy.Message) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.seen.connected = true
 	if t.senders[w] == nil {
-		t.senders[w] = &sender{kinds: map[string]bool{}}
+		t.senders[w] = &sender{kinds: map[string]bool{}, open: map[int][]string{}}
 	}
-	s, kind := t.senders[w], varying.ReplaceAllString(m.Text, "")
+	s, kind := t.senders[w], kindOf(m.Text)
 	if !s.kinds[kind] {
 		s.kinds[kind], s.lastNew = true, time.Now()
 	}
@@ -121,9 +133,10 @@ func (t *traffic) note(w *worker, n names, m proxy.Message) {
 			t.seen.wipes = append(t.seen.wipes, wipe)
 		}
 	}
-	if changes := n.changedBy(m.Commits...); changes != "" {
-		t.seen.commits = append(t.seen.commits, changes)
+	for _, table := range mentioned(n.tables, m.Text) {
+		t.usedAt[table] = time.Now()
 	}
+	t.noteTransaction(s, n, m)
 	if id := []byte(t.subject.id); len(id) > 0 {
 		s.hasID = s.hasID || bytes.Contains(m.Raw, id) || strings.Contains(m.Text, hex.EncodeToString(id))
 	}
@@ -132,6 +145,32 @@ func (t *traffic) note(w *worker, n names, m proxy.Message) {
 	}
 	if s.touched.IsZero() && (s.hasID || (t.subject.kinds[kind] && len(mentioned(t.subject.tables, m.Text)) > 0)) {
 		s.touched = time.Now()
+	}
+}
+
+// noteTransaction finds the COMMITs that change the worker's tables, and the statements that
+// lead to them: those of their transactions, and earlier reads such as a look for the ID.
+func (t *traffic) noteTransaction(s *sender, n names, m proxy.Message) {
+	open := s.open[m.Connection]
+	if ends := len(m.Commits) > 0 || rollback.MatchString(m.Text); !ends {
+		if m.Text != "" {
+			s.open[m.Connection] = append(open, m.Text)
+		}
+		return
+	}
+	delete(s.open, m.Connection)
+
+	if changes := n.changedBy(m.Commits...); changes != "" {
+		t.seen.commits = append(t.seen.commits, changes)
+		t.seen.statements = slices.Concat(t.seen.statements, t.reads, open)
+		t.reads = nil
+		return
+	}
+	for _, text := range append(open, m.Text) {
+		isRead := len(mentioned(n.tables, text)) > 0 && !defining.MatchString(text)
+		if isRead && !slices.ContainsFunc(t.reads, func(read string) bool { return kindOf(read) == kindOf(text) }) {
+			t.reads = append(t.reads, text)
+		}
 	}
 }
 

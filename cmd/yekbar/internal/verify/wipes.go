@@ -62,7 +62,10 @@ func (t *trial) restart(state []string) error {
 	if err != nil && !errors.Is(err, errTimeout) {
 		return err
 	}
-	found, err := t.settle(func([]string) bool { return true })
+	found, err := t.settle(func([]string) bool { return true }, t.Settle)
+	if errors.Is(err, errTimeout) {
+		return t.unacknowledged()
+	}
 	if d := snapshot.Compare(state, found); err == nil && !d.Empty() {
 		return &Failure{Problem: "The restart alone has changed the state.", Difference: d, Likely: wipesState}
 	}

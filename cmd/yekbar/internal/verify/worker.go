@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"maps"
 	"net/url"
 	"os"
 	"os/exec"
@@ -76,7 +77,7 @@ func (t *trial) variables(databaseURL string) (map[string]string, error) {
 	login := u.Query()
 	login.Set("user", u.User.Username())
 	login.Set("password", password)
-	return map[string]string{
+	variables := map[string]string{
 		"DATABASE_URL":      databaseURL,
 		"DATABASE_JDBC_URL": "jdbc:" + t.server.jdbc + "://" + u.Host + u.Path + "?" + login.Encode(),
 		"DATABASE_HOST":     u.Hostname(),
@@ -91,7 +92,9 @@ func (t *trial) variables(databaseURL string) (map[string]string, error) {
 		"BROKER_GROUP":      t.foreign.Group,
 		"SOURCE_URL":        t.foreign.SourceURL(t.brokerURL, len(t.proxies)),
 		"YEKBAR_DATABASE":   databaseURL, // the user's shell may have that of production
-	}, nil
+	}
+	maps.Copy(variables, t.foreign.Variables)
+	return variables, nil
 }
 
 // end kills the worker and its children. With a grace time it first sends SIGTERM.
