@@ -17,6 +17,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // A handWritten worker takes only the broker's adapter from Yekbar. Its kind names its
@@ -73,13 +74,13 @@ func (w handWritten) handle(ctx context.Context, m *yekbar.Message) error {
 	if w.kind == "needs a content type" && m.Header.Get("content-type") == "" {
 		return nil
 	}
-	time.Sleep(durationOf("HANDLING_TAKES"))
+	wait.For(ctx, durationOf("HANDLING_TAKES"))
 	err := w.apply(ctx, m)
 	if err == nil {
 		return nil
 	}
 
-	time.Sleep(durationOf("ERROR_TAKES"))
+	wait.For(ctx, durationOf("ERROR_TAKES"))
 	switch w.kind {
 	case "hides errors":
 		return nil
@@ -164,7 +165,7 @@ func (w handWritten) steps(ctx context.Context, tx *sql.Tx, id string, o order) 
 	case "marks in Redis":
 		mark := func() (bool, error) {
 			client := redis.NewClient(&redis.Options{Addr: os.Getenv("REDIS")})
-			defer client.Close()
+			defer func() { _ = client.Close() }()
 			return client.SetNX(ctx, os.Getenv("PREFIX")+id, 1, time.Hour).Result()
 		}
 		return []step{mark, change}

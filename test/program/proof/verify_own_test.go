@@ -55,6 +55,7 @@ func (v ownVerifier) wantError(status int, flags string, parts ...string) {
 func TestVerifyTakesWorkersAsTheyAre(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
+	servers.ShareSlot(t) // these runs mostly wait
 	for style, c := range map[string]struct {
 		database func(testing.TB) string
 		flags    string

@@ -19,6 +19,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/webhook"
@@ -71,7 +72,7 @@ func work(ctx context.Context, kind string, own []string) error {
 	if len(own) > 0 {
 		return ownWorker{byHand, own[1]}.run(ctx, own[0])
 	}
-	time.Sleep(durationOf("START_TAKES"))
+	wait.For(ctx, durationOf("START_TAKES"))
 	source, err := openSource(ctx, os.Getenv("SOURCE_URL"))
 	switch {
 	case err != nil:

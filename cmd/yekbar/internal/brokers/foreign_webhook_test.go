@@ -34,7 +34,7 @@ func TestEachFormatIsSignedAndRepeated(t *testing.T) {
 				t.Fatal(err)
 			}
 			source := must.Get(webhook.OpenSource(t.Context(), f.SourceURL("", 1)))
-			defer source.Close(t.Context())
+			defer func() { _ = source.Close(t.Context()) }()
 
 			for _, accept := range []bool{false, true} {
 				delivery := must.Get(source.Receive(t.Context(), 1))[0]

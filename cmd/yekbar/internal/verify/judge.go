@@ -157,11 +157,9 @@ func (t *trial) doubtIfStored(i int, f *Failure) error {
 		return err
 	}
 	for _, row := range snapshot.Compare(t.clean.messages[i].rows, rows).Found {
-		name, _, _ := strings.Cut(row, ": ")
-		for _, table := range mentioned(t.db.names.tables, name) {
-			if time.Since(t.traffic.lastUse(table)) < t.longWait()/2 {
-				f.doubt = fmt.Sprintf("The worker has stored the message in %s, and keeps reading that table. If it makes the change later, raise --timeout.", table)
-			}
+		table := tableOf(row)
+		if time.Since(t.traffic.lastUse(table)) < t.longWait()/2 {
+			f.doubt = fmt.Sprintf("The worker has stored the message in %s, and keeps reading that table. If it makes the change later, raise --timeout.", table)
 		}
 	}
 	return f

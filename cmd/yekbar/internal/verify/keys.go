@@ -25,9 +25,13 @@ type uniqueKey struct {
 func (t *trial) findOtherKeys(c *cleanRun) (map[string]string, error) {
 	inState := t.stateTables()
 	changed := strings.Join(inState, " ")
+	var withID []string
 	for _, m := range c.messages {
 		for _, commit := range m.commits {
 			changed += " " + commit.changes
+		}
+		for _, row := range m.rows {
+			withID = append(withID, tableOf(row))
 		}
 	}
 
@@ -39,23 +43,23 @@ func (t *trial) findOtherKeys(c *cleanRun) (map[string]string, error) {
 		}
 		keys = append(keys, own...)
 	}
-	return otherKeys(keys, inState, c.sendsID()), nil
+	return otherKeys(keys, inState, withID), nil
 }
 
 // otherKeys chooses the keys to violate: those of the state's tables. If there is none, other
-// tables serve, but not the table of IDs. Its statement usually has error handling of its own.
-func otherKeys(keys []uniqueKey, inState []string, sendsID bool) map[string]string {
-	if !sendsID && len(keys) == 1 {
-		return nil // the worker knows a message by a field of its payload, or by a hash
+// tables serve. Those of withID don't: they have a sample's ID in some column, and the statement
+// of a claim usually has error handling of its own.
+func otherKeys(keys []uniqueKey, inState, withID []string) map[string]string {
+	if len(keys) == 1 && !slices.ContainsFunc(withID, func(table string) bool { return table != keys[0].table }) {
+		return nil // the worker has nothing else to know a message by: it may use a field of the payload, or a hash
 	}
 	ofState, ofOthers := map[string]string{}, map[string]string{}
 	for _, k := range keys {
-		isTableOfIDs := slices.ContainsFunc(keys, func(o uniqueKey) bool { return o.table == k.table && o.holdsID })
 		switch {
 		case k.holdsID:
 		case slices.Contains(inState, k.table):
 			ofState[k.table] = k.columns
-		case sendsID && !isTableOfIDs:
+		case len(withID) > 0 && !slices.Contains(withID, k.table):
 			ofOthers[k.table] = k.columns
 		}
 	}

@@ -58,18 +58,19 @@ func TestWhichKeysAreViolated(t *testing.T) {
 		invoices = uniqueKey{"invoices", "number", false}
 	)
 	for _, c := range []struct {
-		keys    []uniqueKey
-		sendsID bool
-		want    string
+		keys   []uniqueKey
+		withID string
+		want   string
 	}{
-		{[]uniqueKey{ledger}, true, ""},
-		{[]uniqueKey{inbox, ofInbox}, true, ""},
-		{[]uniqueKey{ofLedger}, false, ""},
-		{[]uniqueKey{ofLedger}, true, "ledger"},
-		{[]uniqueKey{ledger, ofLedger, invoices}, true, "ledger"},
-		{[]uniqueKey{ledger, invoices}, true, "invoices"},
+		{[]uniqueKey{ledger}, "ledger", ""},
+		{[]uniqueKey{inbox, ofInbox}, "inbox", ""},
+		{[]uniqueKey{ofLedger}, "", ""},
+		{[]uniqueKey{ofLedger}, "ledger", ""},
+		{[]uniqueKey{ofLedger}, "processed_messages", "ledger"},
+		{[]uniqueKey{ledger, ofLedger, invoices}, "ledger", "ledger"},
+		{[]uniqueKey{ledger, invoices}, "ledger", "invoices"},
 	} {
-		tables := slices.Sorted(maps.Keys(otherKeys(c.keys, []string{"ledger"}, c.sendsID)))
+		tables := slices.Sorted(maps.Keys(otherKeys(c.keys, []string{"ledger"}, strings.Fields(c.withID))))
 		if got := strings.Join(tables, " "); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}

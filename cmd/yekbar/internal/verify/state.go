@@ -38,6 +38,12 @@ func (t *trial) allRows() (all []string, err error) {
 	return all, err
 }
 
+// tableOf returns the table of a row of allRows, in lower case and without its schema.
+func tableOf(row string) string {
+	name, _, _ := strings.Cut(row, ": ")
+	return strings.ToLower(name[strings.LastIndex(name, ".")+1:])
+}
+
 // query returns the rows of a flag's queries. If they have never worked, the flag is wrong.
 // Otherwise they are repeated for a while: a starting worker may drop a view and create it again.
 func (t *trial) query(flag string, queries ...string) ([]string, error) {
