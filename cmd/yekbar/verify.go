@@ -45,13 +45,13 @@ func (verifyCommand) Help() string {
     transient-error     each statement and each COMMIT fails once, in turn
     unique-violation    a change violates another unique key once, if there is one
 
-A statement outside a transaction counts as a COMMIT. Only COMMITs that change your tables or call your routines are tested, and of a message's COMMITs to the same tables only the first three. The same limit holds for a statement that is repeated. A worker that exits is started again, so its start must not drop or empty tables. A kill reaches its process group, and on Windows only the process.
+A statement outside a transaction counts as a COMMIT. Only COMMITs that change your tables or call your routines are tested. If a message repeats a COMMIT or a statement, only the first three are tested. A worker that exits is started again, so its start must not drop or empty tables. A kill reaches its process group, and on Windows only the process.
 
-two-workers looks for the message's ID in the statements, so use IDs such as order-1, not 1. It is not tested if the worker's migrations wait for an open transaction and two workers can't run at once.
+two-workers looks for the message's ID in the statements, so use IDs such as order-1, not 1. If the worker runs migrations at its start, two of it must be able to run at once.
 
 The transient error is 40001 on PostgreSQL, and otherwise 1205, or 1213 for a COMMIT. A COMMIT also fails by a broken connection. The last two checks put triggers on your tables. With a binary log, which is MySQL's default, triggers need the right SUPER or log_bin_trust_function_creators.
 
-Before a kill, a COMMIT hangs for the time of --settle, and on Kafka for 6 s more. So a worker that acknowledges by a timer is caught. A change counts as lost if it is still missing after the time of --timeout. In the run without faults it gets a quarter of that time, and at least --settle.
+Before a kill, a COMMIT hangs for the time of --settle, and on Kafka for 6 s more. So a worker that acknowledges by a timer is caught. A change counts as lost if it is still missing after the time of --timeout. In the run without faults, and when a failure is confirmed, it gets a quarter of that time, and at least --settle.
 
 Each run has a new database and a new queue, which are removed afterwards. The worker must use these, without TLS to the database. It finds them in its environment:
 
@@ -68,7 +68,7 @@ Each run has a new database and a new queue, which are removed afterwards. The w
 
 In the worker's arguments and in --env, {NAME} stands for such a value. Other users of the machine can see arguments, and {DATABASE_URL} has the password.
 
-If the worker has fixed names, give them with --topic, --group and --stream. verify refuses names that exist on the broker. If the worker creates its queue or runs migrations, add --creates. If the first run fails, verify says what the worker did instead. Over NATS and RabbitMQ, that needs a connection without TLS.
+If the worker has fixed names, give them with --topic, --group and --stream. verify refuses names that exist on the broker. If the worker creates its queue or runs migrations, add --creates. If the first run fails, verify says what the worker did instead. Over NATS and RabbitMQ, verify can see that only without TLS.
 
 Use a broker for tests, and one verify at a time for the same names. These names are deleted after each run, but the worker's other objects stay, such as an exchange. All samples go to one subject, topic or queue, and plain NATS subscribers get them too. Over RabbitMQ they pass none of your exchanges, and their routing key is the queue's name. There the worker is restarted after each message.
 
@@ -76,7 +76,7 @@ Over Redis the payload is in the field data, unless the URL has payload_field=NA
 
 For a webhook endpoint, --broker is its URL on this machine. The option format is standard, stripe, github, shopify or cloudevents. Without a port or the option secret, verify chooses them. Each request is signed anew, and repeated until the answer is 2xx.
 
-Migrations count as finished when the worker waits for messages, and has sent no new kind of statement for the time of --settle. Raise that if it subscribes first and migrates slowly. A worker that only polls, as on SQS, gets a quarter of --timeout.
+Migrations count as finished when the worker waits for messages, and has sent no new kind of statement for the time of --settle. Raise that if it subscribes first and migrates slowly. If the broker doesn't show that the worker waits, as on SQS, the migrations get a quarter of --timeout.
 
 The file of --setup may come from pg_dump --inserts --no-owner or mariadb-dump. It must not select, create or drop a database, or name another one.
 
@@ -89,12 +89,12 @@ A payload that is a JSON string is sent as plain text. Further fields are key, t
 Verdicts:
 
     held        the fault was made or can't happen, and the state was right
-    broken      the same schedule failed twice
+    broken      the same fault gave a wrong result twice
     set aside   the worker recorded the failure, and made no part of the change
-    not tested  the fault could not be made, the schedule failed only once,
+    not tested  the fault could not be made, the result was wrong only once,
                 or the worker may still try again
 
-Without --failures, verify looks for new rows with words such as failed, error or dead, among the first 10,000 of each table. That is a guess, so it never passes a worker.
+Without --failures, verify looks for new rows with words such as failed, error or dead, among the first 10,000 of each table. That is a guess, so the exit status is then 4.
 
 JSON: verdict, error, broker, database, messages, seconds, checks[]{name, guarantee, verdict, skipped, reason, recorded, accepted, seconds, failure{schedule, problem, expected, found, likely, worker_output}}.
 

@@ -76,11 +76,3 @@ func (w *mysqlWire) query(text string) []byte {
 	header := binary.LittleEndian.AppendUint32(nil, uint32(1+len(text))) // its last byte is the sequence number 0
 	return slices.Concat(header, []byte{comQuery}, []byte(text))
 }
-
-func (w *mysqlWire) forClient(m []byte) []byte {
-	if w.hidden {
-		w.hidden = false
-		return nil
-	}
-	return m
-}

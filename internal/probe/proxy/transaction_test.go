@@ -41,3 +41,20 @@ func TestAStatementThatIsPreparedAndExecutedAtOnce(t *testing.T) {
 		t.Errorf("the texts are %q and %q", first, later)
 	}
 }
+
+func TestAClientWithQueryAttributes(t *testing.T) {
+	const (
+		version = "\x19\x00\x00\x00\x0a8.4\x00" + "ID..challenge"
+		upper   = "\xff\x02\x00" + "\x00\x08"
+	)
+	w := &mysqlWire{}
+	if got := string(w.forClient([]byte(version + "\xff\xff" + upper))); got != version+"\xff\xf7"+upper {
+		t.Errorf("the greeting is %q, want it without the offer of TLS", got)
+	}
+	w.sent([]byte("\x04\x00\x00\x01\x00\x00\x00\x08"))
+
+	query := w.query("DO 1")
+	if string(query) != "\x07\x00\x00\x00\x03\x00\x01DO 1" || w.text(query) != "DO 1" {
+		t.Errorf("the query is %q, and is read as %q", query, w.text(query))
+	}
+}

@@ -3,6 +3,7 @@ package proxy
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -116,9 +117,6 @@ func (w *mysqlWire) sent(m []byte) {
 
 func (w *mysqlWire) received(m []byte) (reply, complete bool) {
 	body := m[mysqlHeader:]
-	if !w.greeted {
-		w.attributes = offersAttributes(body)
-	}
 	if w.preparing != "" && len(body) >= 5 && body[0] == 0 {
 		w.statements[binary.LittleEndian.Uint32(body[1:])] = w.preparing
 	}
@@ -128,11 +126,31 @@ func (w *mysqlWire) received(m []byte) (reply, complete bool) {
 	return reply, reply
 }
 
-// offersAttributes reports whether a server's greeting has the flag clientQueryAttributes.
-func offersAttributes(greeting []byte) bool {
+// readGreeting returns the server's first packet without its offer of TLS. Many clients accept
+// that offer by default, and the proxy couldn't read their connections.
+func (w *mysqlWire) readGreeting(m []byte) []byte {
 	// After the server's version come the connection's ID, a part of the challenge, the lower
-	// half of the flags, the character set and the status. The upper half follows.
-	const upperHalf = 4 + 9 + 2 + 1 + 2
-	_, rest := cString(greeting)
-	return len(rest) >= upperHalf+2 && uint32(binary.LittleEndian.Uint16(rest[upperHalf:]))<<16&clientQueryAttributes != 0
+	// half of the flags, the character set, the status, and the upper half of the flags.
+	const lower, upper = 4 + 9, 4 + 9 + 2 + 1 + 2
+	const protocolVersion = 10
+	m = slices.Clone(m)
+	version, rest := cString(m[mysqlHeader:])
+	if len(rest) < upper+2 || version == "" || version[0] != protocolVersion {
+		return m // the server refuses the connection
+	}
+	flags := uint32(binary.LittleEndian.Uint16(rest[lower:])) | uint32(binary.LittleEndian.Uint16(rest[upper:]))<<16
+	w.attributes = flags&clientQueryAttributes != 0
+	binary.LittleEndian.PutUint16(rest[lower:], uint16(flags&^clientSSL))
+	return m
+}
+
+func (w *mysqlWire) forClient(m []byte) []byte {
+	switch {
+	case !w.greeted:
+		return w.readGreeting(m)
+	case w.hidden:
+		w.hidden = false
+		return nil
+	}
+	return m
 }

@@ -68,7 +68,7 @@ func openForeignWebhook(_ context.Context, f *Foreign, _ string) (err error) {
 	config.MaxSize = ForeignMaxSize
 	config.Transport = q
 	if q.publisher, err = webhook.NewPublisher(config); err != nil {
-		return UsageError{err}
+		return UsageError{fmt.Errorf("the option secret doesn't fit the format %s: %w", q.format, err)}
 	}
 
 	var cancel context.CancelFunc
@@ -210,13 +210,18 @@ func (q *foreignWebhook) observe(_ context.Context, s *Sightings, _ Restart) err
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	s.note("verify posts to %s, in the format %s.", q.endpoint, q.format)
-	switch {
-	case q.lastStatus == 0:
+	if q.lastStatus == 0 {
 		s.note("No request has got an answer.")
 		s.Likely = "The endpoint listens at another port. Write its port into --broker, or let it read the variable PORT."
-	case q.lastStatus/100 != 2:
-		s.note("The last answer was %d %s.", q.lastStatus, http.StatusText(q.lastStatus))
-		s.Likely = "The path or the format in --broker is wrong, a sample doesn't fit, or the endpoint has another secret. " +
+		return nil
+	}
+
+	s.note("The last answer was %d %s.", q.lastStatus, http.StatusText(q.lastStatus))
+	switch status := q.lastStatus; {
+	case status/100 == 3, status == http.StatusNotFound, status == http.StatusMethodNotAllowed:
+		s.Likely = "The endpoint has another path. Write it into --broker, with a slash at its end if it has one."
+	case status/100 != 2:
+		s.Likely = "The endpoint has another secret or format, or a sample doesn't fit it. " +
 			"Pass verify's secret with --env 'NAME={WEBHOOK_SECRET}', or write the endpoint's own into --broker as the option secret."
 	}
 	return nil

@@ -160,7 +160,7 @@ func overlapWorkers(c commit) fault {
 			return olderThan(seen.changed, quiet) || olderThan(seen.touched, patience), nil
 		})
 		if errors.Is(err, errTimeout) {
-			return notTested(fmt.Sprintf("The second worker sent the database nothing about message %q. If its start waits for the first one's locks, it needs --creates tables, and two of it must be able to run at once.", m.ID))
+			return notTested(fmt.Sprintf("The second worker sent the database nothing about message %q. If an earlier check is broken, repair that first. If the worker's start waits for the first one's locks, it needs --creates tables, and two of it must be able to run at once.", m.ID))
 		}
 		t.say("A second worker gets the message and begins to handle it.")
 		t.say("The first worker's COMMIT arrives.")

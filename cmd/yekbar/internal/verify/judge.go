@@ -52,13 +52,13 @@ func (t *trial) play() error {
 func (t *trial) judge(i int) error {
 	isRight := func(state []string) bool { return slices.Equal(state, t.clean.states[i+1]) }
 	found, err := t.settle(isRight, t.Settle)
-	if err == nil && !isRight(found) && t.clean.mayBecomeRight(i, found) {
+	if err == nil && !isRight(found) && t.mayBecomeRight(i, found) {
 		if t.Failures != "" || t.setsAside { // a record needn't be waited out
 			if err := t.findSetAside(i, found); err != nil {
 				return err
 			}
 		}
-		t.Progress(fmt.Sprintf("%s: a change is missing; waiting %v for it", t.check.name, t.longWait()))
+		t.Progress(fmt.Sprintf("%s: the state is wrong; giving the worker %v more", t.check.name, t.longWait()))
 		found, err = t.settle(isRight, t.longWait())
 	}
 
@@ -66,8 +66,8 @@ func (t *trial) judge(i int) error {
 	switch {
 	case acknowledged && (err != nil || isRight(found)):
 		return err
-	case !isRight(found) && !t.clean.mayBecomeRight(i, found):
-		return cmp.Or(t.findSetAside(i, found), error(t.wrongState(i, found)))
+	case !isRight(found) && !t.mayBecomeRight(i, found):
+		return t.wrongState(i, found)
 	case !acknowledged:
 		return t.judgeUnacknowledged(i, found)
 	}
@@ -77,9 +77,11 @@ func (t *trial) judge(i int) error {
 	return t.doubtIfStored(i, t.wrongState(i, found))
 }
 
-// mayBecomeRight reports whether a wrong state may be one on the way to the right one.
-func (c *cleanRun) mayBecomeRight(i int, state []string) bool {
-	return slices.Equal(state, c.states[i]) || len(c.messages[i].commits) > 1
+// mayBecomeRight reports whether a wrong state may be one on the way to the right one. After
+// an error, a worker may note in the state that it will try again.
+func (t *trial) mayBecomeRight(i int, state []string) bool {
+	hasSteps := len(t.clean.messages[i].commits) > 1 || t.check.raisesErrors
+	return hasSteps || slices.Equal(state, t.clean.states[i])
 }
 
 func (t *trial) wrongState(i int, found []string) *Failure {
@@ -102,7 +104,9 @@ func (t *trial) wrongState(i int, found []string) *Failure {
 func (t *trial) judgeUnacknowledged(i int, found []string) error {
 	f := t.unacknowledged()
 	if !t.check.raisesErrors {
-		f.Likely += " On Redis, a worker must take over the pending entries of a dead one, with XAUTOCLAIM."
+		if slices.Equal(found, t.clean.states[i]) {
+			f.Likely = notResumed
+		}
 		return t.doubtIfStored(i, f)
 	}
 	if t.foreign.ByOffset && slices.Equal(found, t.clean.states[i]) && t.clean.changes(i) {

@@ -136,6 +136,9 @@ func (r *Report) WriteText(w io.Writer) error {
 			fmt.Fprintf(&b, "\n%s: %s\n%s\n", c.Name, c.Verdict, indent(d))
 		}
 	}
+	if broken > 1 {
+		b.WriteString("\nBegin with the first broken check. The others often have the same cause.\n")
+	}
 	fmt.Fprintf(&b, "\n%s: %d held, %d broken, %d not tested",
 		map[Verdict]string{Held: "HELD", Broken: "BROKEN", NotTested: "COULD NOT JUDGE"}[r.Verdict], held, broken, len(r.Checks)-held-broken-aside)
 	if aside > 0 {
