@@ -220,7 +220,8 @@ func (w ownWorker) redis(ctx context.Context, takesOver bool) error {
 	}
 }
 
-// sqs creates its queue, and leaves a failed message to the visibility timeout.
+// sqs creates its queue, and leaves a failed message to the visibility timeout. RETRY_AFTER
+// replaces that of the queue.
 func (w ownWorker) sqs(ctx context.Context) error {
 	client := sqs.New(sqs.Options{Region: os.Getenv("AWS_REGION"), BaseEndpoint: new(os.Getenv("AWS_ENDPOINT_URL_SQS"))})
 	queue, err := client.CreateQueue(ctx, &sqs.CreateQueueInput{QueueName: &w.name, Attributes: map[string]string{"VisibilityTimeout": "4"}})
@@ -228,7 +229,10 @@ func (w ownWorker) sqs(ctx context.Context) error {
 		return err
 	}
 	for {
-		got, err := client.ReceiveMessage(ctx, &sqs.ReceiveMessageInput{QueueUrl: queue.QueueUrl, WaitTimeSeconds: 20, MessageAttributeNames: []string{"All"}})
+		got, err := client.ReceiveMessage(ctx, &sqs.ReceiveMessageInput{
+			QueueUrl: queue.QueueUrl, WaitTimeSeconds: 20, MessageAttributeNames: []string{"All"},
+			VisibilityTimeout: int32(durationOf("RETRY_AFTER").Seconds()),
+		})
 		if err != nil {
 			return err
 		}

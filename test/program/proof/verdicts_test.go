@@ -88,6 +88,7 @@ var verdicts = map[string]verdict{
 	"SQS, with Yekbar":                   {kind: "yekbar", broker: servers.ElasticMQ, flags: "--topic @.fifo", status: held},
 	"SQS, acknowledges first":            {kind: "acknowledges first", broker: servers.ElasticMQ, flags: killBefore, status: broken, says: "before the change is committed"},
 	"SQS, creates its queue":             {kind: "claims first", style: "SQS", broker: servers.ElasticMQ, flags: "--topic @ --creates queue --only copies,kill-before-commit,two-workers", status: held, long: true},
+	"SQS, hides a message for an hour":   {kind: "claims first", style: "SQS", broker: servers.ElasticMQ, flags: killBefore + " --topic @ --creates queue --env RETRY_AFTER=1h", status: couldNotJudge, says: "its own visibility timeout", long: true},
 	"Stripe, right":                      {kind: "claims first", style: "endpoint", broker: at(stripe), status: held},
 	"Stripe, answers first":              {kind: "acknowledges first", broker: at(stripe), flags: killBefore, status: broken, says: "before the change is committed"},
 	"Stripe, knows an event by its body": {kind: "knows a message by its body", style: "endpoint", broker: at(stripe), flags: "--only copies", status: broken, says: "doesn't recognise"},

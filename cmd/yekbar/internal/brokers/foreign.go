@@ -43,6 +43,9 @@ type Foreign struct {
 	HidesDelivered bool
 	// ByOffset is set if an acknowledgement also covers all earlier messages, as on Kafka.
 	ByOffset bool
+	// KeepsLeases is set if WorkersGone can't end the leases of a dead worker, as on SQS. That
+	// worker may have asked for a lease of any length.
+	KeepsLeases bool
 	// Lease is after how long a message comes again that a living worker has not answered.
 	// It grows if the worker creates its queue with a longer one. Kafka and RabbitMQ ignore it.
 	Lease time.Duration

@@ -33,6 +33,7 @@ func openForeignSQS(ctx context.Context, f *Foreign, run string) error {
 	}
 	q := &foreignSQS{Foreign: f}
 	f.foreignQueue = q
+	f.KeepsLeases = true
 	f.Hosts = f.url.Hosts("80")
 	f.Topic = cmp.Or(f.Topic, "yekbar-verify-"+run)
 

@@ -103,12 +103,16 @@ func (t *trial) wrongState(i int, found []string) *Failure {
 // judgeUnacknowledged judges a message that the broker still has after the time of --timeout.
 func (t *trial) judgeUnacknowledged(i int, found []string) error {
 	f := t.unacknowledged()
-	if !t.check.raisesErrors {
-		if slices.Equal(found, t.clean.states[i]) {
-			f.Likely = notResumed
+	if t.check.kills {
+		f.Likely = notResumed
+		if t.foreign.KeepsLeases {
+			f.doubt = "The killed worker may have hidden the message for longer. If it sets its own visibility timeout, raise --timeout beyond that."
 		}
+	}
+	if !t.check.raisesErrors {
 		return t.doubtIfStored(i, f)
 	}
+
 	if t.foreign.ByOffset && slices.Equal(found, t.clean.states[i]) && t.clean.changes(i) {
 		if err := t.findSkip(i); err != nil {
 			return err
