@@ -51,7 +51,7 @@ func (t *trial) play() error {
 // run, and otherwise a setAside or a *Failure.
 func (t *trial) judge(i int) error {
 	isRight := func(state []string) bool { return slices.Equal(state, t.clean.states[i+1]) }
-	found, err := t.settle(isRight, t.Settle)
+	found, err := t.settle(isRight, max(t.Settle, t.afterChange()))
 	if err == nil && !isRight(found) && t.mayBecomeRight(i, found) {
 		if t.Failures != "" || t.setsAside { // a record needn't be waited out
 			if err := t.findSetAside(i, found); err != nil {
@@ -164,9 +164,10 @@ func (t *trial) doubtIfStored(i int, f *Failure) error {
 	if err != nil {
 		return err
 	}
-	for _, row := range snapshot.Compare(t.clean.messages[i].rows, rows).Found {
+	for _, row := range rows {
 		table := tableOf(row)
-		if time.Since(t.traffic.lastUse(table)) < t.longWait()/2 {
+		looksFinished := slices.Contains(t.clean.messages[i].rows, row)
+		if !looksFinished && time.Since(t.traffic.lastUse(table)) < t.longWait()/2 {
 			f.doubt = fmt.Sprintf("The worker has stored the message in %s, and keeps reading that table. If it makes the change later, raise --timeout.", table)
 		}
 	}
