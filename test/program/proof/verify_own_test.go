@@ -65,7 +65,6 @@ func TestVerifyTakesWorkersAsTheyAre(t *testing.T) {
 		"Kafka":                   {servers.MySQL, "--topic @ --group @-inventory"},
 		"Kafka topic, migrations": {servers.PostgreSQL, "--topic @ --group @-inventory --creates topic,tables"},
 		"RabbitMQ, migrations":    {servers.MariaDB, "--topic @ --creates queue,tables"},
-		"Redis, migrations":       {servers.MySQL, "--topic @ --group inventory --creates tables"},
 	} {
 		t.Run(style, func(t *testing.T) {
 			v := newOwnVerifier(t, c.database, style, c.flags)
@@ -83,6 +82,12 @@ func TestVerifyTakesWorkersAsTheyAre(t *testing.T) {
 func TestVerifyCatchesAWorkerWithItsOwnStreamAndTables(t *testing.T) {
 	v := newOwnVerifier(t, servers.PostgreSQL, "NATS pull, migrations", "--stream @ --topic @.placed --creates stream,tables --settle 200ms")
 	v.wantBroken(v.worker("has no claim"), "copies", "doesn't recognise")
+}
+
+func TestVerifyCatchesARedisWorkerWithItsOwnTables(t *testing.T) {
+	servers.Long(t)
+	v := newOwnVerifier(t, servers.MySQL, "Redis, migrations", "--topic @ --group inventory --creates tables")
+	v.wantBroken(v.worker("looks first"), "two-workers", "stores it later")
 }
 
 // Only one worker can have a push consumer, and the next one's migration waits for a lock.

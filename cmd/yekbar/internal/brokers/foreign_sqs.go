@@ -18,13 +18,20 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/cloudevents"
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
+
+// longestPoll is how long a request for messages may stay open. It does so even if its worker
+// is killed, and then hides the next message for the time of a lease.
+const longestPoll = 20 * time.Second
 
 type foreignSQS struct {
 	*Foreign
 	client     *sqs.Client
-	address    *string  // the queue's URL; nil until the queue is found
-	atTheStart []string // the URLs of the server's queues
+	address    *string   // the queue's URL; nil until the queue is found
+	atTheStart []string  // the URLs of the server's queues
+	goneAt     time.Time // when a worker last ended
+	published  bool
 }
 
 func openForeignSQS(ctx context.Context, f *Foreign, run string) error {
@@ -124,6 +131,13 @@ func (q *foreignSQS) SourceURL(serverURL string, _ int) string {
 // Publish sends each header as an attribute. The adapter's publisher would pack all of them
 // into one attribute, which only the adapter reads.
 func (q *foreignSQS) Publish(ctx context.Context, m yekbar.Message) error {
+	// A worker that creates something is killed once before the first message. That is no fault
+	// of a check, so it must have no effect.
+	if !q.published && !q.goneAt.IsZero() {
+		wait.For(ctx, time.Until(q.goneAt.Add(longestPoll)))
+	}
+	q.published = true
+
 	attributes, err := cloudevents.HTTP.Write(&m)
 	if err != nil {
 		return err
@@ -149,8 +163,11 @@ func (q *foreignSQS) Empty(ctx context.Context) (bool, error) {
 // Subscribed is never true: SQS doesn't show who polls.
 func (q *foreignSQS) Subscribed(ctx context.Context) (bool, error) { return false, q.find(ctx) }
 
-// WorkersGone does nothing, because only its receiver can give a message back.
-func (q *foreignSQS) WorkersGone(context.Context, bool) error { return nil }
+// WorkersGone gives no message back, because only its receiver can.
+func (q *foreignSQS) WorkersGone(context.Context, bool) error {
+	q.goneAt = time.Now()
+	return nil
+}
 
 // queues returns the URLs of the server's queues. They are only for advice, so an error is ignored.
 func (q *foreignSQS) queues(ctx context.Context) []string {
