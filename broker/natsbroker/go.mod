@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/nats-io/nats.go v1.55.0
-	github.com/yekbar-go/yekbar v0.0.0-20270104030932-1a67c0b34fd0
+	github.com/yekbar-go/yekbar v0.0.0-20270104063453-15e6425ce4e6
 )
 
 require (

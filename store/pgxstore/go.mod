@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/yekbar-go/yekbar v0.0.0-20270104030932-1a67c0b34fd0
+	github.com/yekbar-go/yekbar v0.0.0-20270104063453-15e6425ce4e6
 )
 
 require (
