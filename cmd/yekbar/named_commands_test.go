@@ -26,7 +26,7 @@ var (
 )
 
 // notCommands begin like a command, but are names of locks, or prose.
-var notCommands = []string{"yekbar open", "yekbar clean", "yekbar batch]", "yekbar changed rows", "yekbar claim ", "yekbar outbox\x00", "yekbar can't", "yekbar runs", "yekbar verify)'"}
+var notCommands = []string{"yekbar open", "yekbar clean", "yekbar batch]", "yekbar changed rows", "yekbar claim ", "yekbar outbox\x00", "yekbar can't", "yekbar runs", "yekbar verify)"}
 
 func TestAdviceNamesCommandsThatTheProgramAccepts(t *testing.T) {
 	t.Parallel()
