@@ -74,7 +74,7 @@ Use a broker for tests, and one verify at a time for the same names. These names
 
 Over Redis the payload is in the field data, unless the URL has payload_field=NAME, or payload_field=* for a field for each member. verify makes pending entries look an hour old, so a worker needn't wait to take them over. For SQS use a server such as ElasticMQ: on AWS the counts of a queue are too old to judge by.
 
-For a webhook endpoint, --broker is its URL on this machine. The option format is standard, stripe, github, shopify or cloudevents. Without a port or the option secret, verify chooses them. Each request is signed anew, and repeated until the answer is 2xx.
+For a webhook endpoint, --broker is its URL on this machine. The option format is standard, stripe, github, shopify or cloudevents. Without a port or the option secret, verify chooses them. verify repeats a request until the answer is 2xx, and signs it again each time.
 
 Migrations count as finished when the worker waits for messages, and has sent no new kind of statement for the time of --settle. Raise that if it subscribes first and migrates slowly. If the broker doesn't show that the worker waits, as on SQS, the migrations get a quarter of --timeout.
 

@@ -32,8 +32,8 @@ type sqlWire interface {
 	commits(Message) []string
 	// fail returns the messages that the server gets in place of a statement that must fail.
 	fail(Message) [][]byte
-	// forClient returns what the client gets in place of a server's message, which is
-	// usually the same. It is called before received.
+	// forClient returns the client's copy of a server's message. Most messages are not
+	// changed. It is called before received.
 	forClient(message []byte) []byte
 }
 
