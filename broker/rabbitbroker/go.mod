@@ -4,5 +4,5 @@ go 1.25.0
 
 require (
 	github.com/rabbitmq/amqp091-go v1.16.0
-	github.com/yekbar-go/yekbar v0.0.0-20270104063453-15e6425ce4e6
+	github.com/yekbar-go/yekbar v0.0.0-20270104100407-f7f44e84676a
 )
