@@ -36,6 +36,14 @@ func (s *Store) AddFailure(ctx context.Context, consumer, messageID, failure str
 	})
 }
 
+// CountFailures is for Yekbar's workers. It returns how many failures AddFailure has recorded.
+func (s *Store) CountFailures(ctx context.Context, consumer, messageID string) (int, error) {
+	a, err := s.changeAttempts(ctx, claimKey{consumer, messageID}, func(c *attemptCount, _ time.Time) yekbar.Attempts {
+		return c.attempts()
+	})
+	return a.Failed, err
+}
+
 // Start implements yekbar.AttemptStore.
 func (s *Store) Start(ctx context.Context, consumer, messageID string, within time.Duration) (yekbar.Attempts, error) {
 	return s.changeAttempts(ctx, claimKey{consumer, messageID}, func(c *attemptCount, now time.Time) yekbar.Attempts {

@@ -35,6 +35,16 @@ func (s *Store) AddFailure(ctx context.Context, consumer, messageID, failure str
 	return a, nil
 }
 
+// CountFailures is for Yekbar's workers. It returns how many failures AddFailure has recorded.
+func (s *Store) CountFailures(ctx context.Context, consumer, messageID string) (failed int, err error) {
+	err = s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&failed) }, query.Clauses(
+		"SELECT failed",
+		"FROM "+s.sql.Table(schema.Attempts),
+		query.OfMessage,
+	), consumer, messageID)
+	return failed, attemptsError(consumer, messageID, err)
+}
+
 // Start implements yekbar.AttemptStore.
 func (s *Store) Start(ctx context.Context, consumer, messageID string, within time.Duration) (a yekbar.Attempts, err error) {
 	if first, err := s.firstStart(ctx, consumer, messageID, within); err != nil || first {

@@ -16,6 +16,7 @@ import (
 func attemptChecks[Tx any]() []check[Tx] {
 	return []check[Tx]{
 		{name: "failures are counted until they are cleared", run: failuresCounted[Tx], single: true},
+		{name: "the count of failures can be read, which changes nothing", run: failuresRead[Tx], single: true},
 		{name: "a start without an end counts as a crash", run: crashesCounted[Tx], single: true},
 		{name: "simultaneous failures are all counted, and of simultaneous starts one begins", run: attemptsRace[Tx]},
 		{name: "only its owner renews a lease, and with it the start", run: leaseRenewed[Tx], single: true},
@@ -41,6 +42,25 @@ func (e *env[Tx]) wantAttempts(what string, got yekbar.Attempts, failed, crashed
 	if got.Failed != failed || got.Crashed != crashed || got.Running != running || !slices.Equal(got.Errors, errs) {
 		e.Errorf("%s: the store counts %d failed and %d crashed attempts, running: %v, errors %q; want %d, %d, %v and %q", what, got.Failed, got.Crashed, got.Running, got.Errors, failed, crashed, running, errs)
 	}
+}
+
+func failuresRead[Tx any](e *env[Tx]) {
+	s := optional[abilities.FailureCounter](e)
+	wantCount := func(consumer, id string, want int) {
+		e.Helper()
+		got := get(e, "CountFailures", func() (int, error) { return s.CountFailures(e.ctx, consumer, id) })
+		if got != want {
+			e.Errorf("CountFailures returned %d for message %q of consumer %q, want %d", got, id, consumer, want)
+		}
+	}
+
+	wantCount(suite, "m-1", 0)
+	e.fail("m-1", "one")
+	e.fail("m-1", "two")
+	wantCount(suite, "m-1", 2)
+	wantCount(suite, "m-2", 0)
+	wantCount("other", "m-1", 0)
+	e.wantAttempts("a start after CountFailures", e.begin("m-1", time.Hour), 2, 0, false, "one", "two")
 }
 
 func failuresCounted[Tx any](e *env[Tx]) {
