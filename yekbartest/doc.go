@@ -19,7 +19,8 @@
 // PostgreSQL and MariaDB do by default, which hides the mistake that [AtOnce] looks
 // for. So also test on the kind of database that you use in production: see [Database].
 //
-// Between other tests that share a database, call [Reset].
+// Between other tests that share a database, call [Reset]. To test a handler's last attempt,
+// use [WithAttempt].
 //
 // For a consumer in another language, or without Yekbar, use the command yekbar verify.
 package yekbartest

@@ -76,6 +76,7 @@ var features = map[string]string{
 	"foreign":   "its tenant lives on another shard, until a person corrects it",
 	"lasting":   "its handler leaves state in the transaction",
 
+	"last":      "a handler that fails asks whether its attempt is the last",
 	"operator":  "people change held messages during the storm",
 	"erase":     "a person erases messages, and dead ones expire",
 	"selfpause": "the consumer pauses itself, and its release is broken for a while",

@@ -41,6 +41,7 @@ type Store interface {
 	outbox.Backend
 	trail.Store
 	abilities.RenewalStore
+	abilities.FailureCounter
 	prune.RestingStore
 	erasure.Store
 	settings.Store
@@ -290,6 +291,10 @@ func (s store) AddFailure(ctx context.Context, consumer, id, failure string) (ye
 		s.p.locked(func() { s.p.checkAttempts(s.p.items[bare(id)], a.Failed, a.Errors) })
 		return a, err
 	})
+}
+
+func (s store) CountFailures(ctx context.Context, consumer, id string) (int, error) {
+	return call(ctx, s.p, reads, "read-failures "+id, func(ctx context.Context) (int, error) { return s.Database.CountFailures(ctx, consumer, id) })
 }
 
 func (s store) Start(ctx context.Context, consumer, id string, within time.Duration) (yekbar.Attempts, error) {

@@ -19,6 +19,8 @@ var occasions = map[string]uint64{
 	"a process stood still":                       200,
 	"a process stops in a partition":              200,
 	"a relay stands aside":                        200,
+	"a last attempt fails":                        200,
+	"a self-pause defers the last attempt":        5000,
 	"a function hangs":                            200,
 	"an ignored claim is replaced":                200,
 	"a webhook is kept after a 503":               200,

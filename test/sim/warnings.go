@@ -24,6 +24,10 @@ func (l logReader) WithAttrs(attrs []slog.Attr) slog.Handler {
 }
 
 func (l logReader) Handle(ctx context.Context, r slog.Record) error {
+	if l.p.on["last"] {
+		l.p.checkLastAttempt(r)
+	}
+
 	switch p, line := l.p, r.Message; {
 	case strings.Contains(line, "ordering key fill the worker"):
 		p.locked(func() { p.occurred("a hot key is parked") })

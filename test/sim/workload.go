@@ -247,6 +247,7 @@ func (p *process) handle(ctx context.Context, tx any, m *yekbar.Message) (err er
 	if it.ignored {
 		return yekbar.ErrIgnored
 	}
+	err = p.withAttempt(ctx, m, it, err)
 	own := yekbar.CountsAsAttempt(err)
 	if err == nil || !failsEarly {
 		changeErr := p.change(ctx, tx, it, corrected)

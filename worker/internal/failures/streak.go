@@ -184,6 +184,23 @@ func (s *Streak) IsPaused() bool {
 	return s.current.paused
 }
 
+// PausesWith reports whether the consumer has paused itself, or would reach the limit for that if
+// the message id failed now.
+func (s *Streak) PausesWith(id string) bool {
+	if s.limit < 1 {
+		return false
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	messages := len(s.current.failed)
+	if !s.current.failed[id] {
+		messages++
+	}
+	return s.current.paused || messages >= s.limit
+}
+
 // Problem returns the error for Health while the consumer has paused itself and messages still fail.
 // It returns nil if calls get no answer, because that is a problem of their destination.
 func (s *Streak) Problem() error {

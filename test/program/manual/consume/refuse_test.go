@@ -5,11 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/push"
+	"github.com/yekbar-go/yekbar/test/harness/manual"
+	"github.com/yekbar-go/yekbar/worker"
 )
 
 func takeOrRefuse(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o Order) error {
@@ -88,4 +93,53 @@ func TestARefusalUndoesTheEarlierLines(t *testing.T) {
 	wantNumber(t, pool, teaUnits, 98)
 	wantNumber(t, pool, coffeeUnits, 0)
 	wantNumber(t, pool, `SELECT count(*) FROM refusals WHERE sku = 'coffee'`, 1)
+}
+
+func takeOrGiveUp(box *outbox.Outbox[pgx.Tx]) yekbar.Handler[pgx.Tx] {
+	return yekbar.JSON(func(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o Order) error {
+		tag, err := tx.Exec(ctx, `UPDATE stock SET units = units - $1 WHERE sku = $2`, o.Units, o.SKU)
+		if err != nil || tag.RowsAffected() > 0 {
+			return err
+		}
+		if _, last := yekbar.AttemptOf(ctx, m); !last {
+			return fmt.Errorf("no product %q", o.SKU) // it may still arrive
+		}
+		if _, err := tx.Exec(ctx, `INSERT INTO refusals (order_id, sku) VALUES ($1, $2)`, m.ID, o.SKU); err != nil {
+			return err
+		}
+		return box.AddJSON(ctx, tx, "stock.refused", o.SKU, o) // topic, ordering key, payload
+	})
+}
+
+func TestTheLastAttemptRefusesTheOrder(t *testing.T) {
+	t.Parallel()
+	shop := manual.NewShop(t, manual.Open(t, "docs/consume/refuse.md"))
+	shop.Exec(`CREATE TABLE refusals (order_id text, sku text)`)
+	app, source := shop.Service()
+
+	published := make(chan *yekbar.Message, 10)
+	publisher := &push.Publisher{Send: func(_ context.Context, m *yekbar.Message, _ map[string]string) error {
+		published <- m
+		return nil
+	}}
+	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	app.Consume("inventory", source, takeOrGiveUp(box), yekbar.Config{}, worker.Config{
+		MaxAttempts: 3,
+		Backoff:     yekbar.Backoff{Min: 10 * time.Millisecond},
+	})
+	shop.Start(app)
+
+	shop.Send("order-7", `{"sku": "coffee", "units": 2}`)
+	shop.Send("order-8", twoTeas)
+	shop.AwaitNumber(teaUnits, 98)
+	shop.AwaitNumber(`SELECT count(*) FROM refusals WHERE order_id = 'order-7'`, 1)
+
+	select {
+	case m := <-published:
+		if m.Topic != "stock.refused" || m.OrderingKey != "coffee" {
+			t.Errorf("a message about %q was published to %q, want the refusal of the coffee", m.OrderingKey, m.Topic)
+		}
+	case <-time.After(time.Minute):
+		t.Error("the refusal was not published")
+	}
 }
