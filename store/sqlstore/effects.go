@@ -32,27 +32,42 @@ func (s *txSession) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait 
 	if h.State != yekbar.StateParked {
 		return failed("", fmt.Errorf("its state is %q; use %q", h.State, yekbar.StateParked))
 	}
-	if h.Ordered {
-		if err := s.lockKeys(ctx, []*yekbar.Message{&h.Message}); err != nil {
-			return failed(schema.OutboxLocks, err)
-		}
+
+	plan := s.planStepByStep
+	if s.store.dialect == PostgreSQL {
+		plan = s.planPostgreSQL
 	}
 	claim := yekbar.Claim{Consumer: h.Consumer, MessageID: h.MessageID, Fingerprint: h.Fingerprint, Wait: wait}
-	got, err := s.store.claim(ctx, s.tx, []yekbar.Claim{claim}, yekbar.StateParked, 0)
+	got, table, err := plan(ctx, h, claim)
 	if err != nil {
-		return failed(schema.ProcessedMessages, err)
-	}
-	if !got.claimed[0].Fresh {
-		return got.claimed[0], nil
-	}
-	if table, err := s.insertPlanned(ctx, h); err != nil {
 		return failed(table, err)
 	}
 
-	if t := s.store.transactionOf(s.tx); t != nil {
+	if t := s.store.transactionOf(s.tx); t != nil && got.Fresh {
 		t.planned.Store(h.Consumer, nil)
 	}
-	return got.claimed[0], nil
+	return got, nil
+}
+
+// planStepByStep plans an effect on MariaDB, MySQL and SQLite, where a statement writes only one table.
+func (s *txSession) planStepByStep(ctx context.Context, h *yekbar.HeldMessage, claim yekbar.Claim) (got yekbar.Claimed, failedTable string, err error) {
+	if h.Ordered {
+		if err := s.lockKeys(ctx, []*yekbar.Message{&h.Message}); err != nil {
+			return got, schema.OutboxLocks, err
+		}
+	}
+
+	c, err := s.store.claim(ctx, s.tx, []yekbar.Claim{claim}, yekbar.StateParked, 0)
+	if err != nil {
+		return got, schema.ProcessedMessages, err
+	}
+	got = c.claimed[0]
+	if !got.Fresh {
+		return got, "", nil
+	}
+
+	failedTable, err = s.insertPlanned(ctx, h)
+	return got, failedTable, err
 }
 
 // EndEffect implements yekbar.EffectSession.

@@ -68,19 +68,14 @@ func (s *txSession) addLinked(ctx context.Context, insert string, part sqlsize.C
 	return nil
 }
 
-// insertPlanned stores a planned effect, and its link if links are on.
+// insertPlanned stores a planned effect, and its link if links are on. PostgreSQL has
+// planStatement for that.
 func (s *txSession) insertPlanned(ctx context.Context, h *yekbar.HeldMessage) (failedTable string, err error) {
 	insert, args := s.store.insertHeld(h, nil)
-	if !s.store.cfg.Links {
-		return schema.HeldMessages, s.exec(ctx, insert, args...)
-	}
-	link := query.Clauses("INSERT INTO "+s.store.sql.Table(schema.MessageLinks)+" ("+query.LinkColumns+")", "VALUES ("+sqltext.Marks(linkValues)+")")
-	values := schema.EffectLink(ctx, h).Values()
-	if s.store.dialect == PostgreSQL { // one statement, and so one round trip
-		return schema.HeldMessages, s.exec(ctx, query.Clauses("WITH link AS (", link, ")", insert), append(values, args...)...)
-	}
-	if err := s.exec(ctx, insert, args...); err != nil {
+	if err := s.exec(ctx, insert, args...); err != nil || !s.store.cfg.Links {
 		return schema.HeldMessages, err
 	}
-	return schema.MessageLinks, s.exec(ctx, link, values...)
+
+	link := query.Clauses("INSERT INTO "+s.store.sql.Table(schema.MessageLinks)+" ("+query.LinkColumns+")", "VALUES ("+sqltext.Marks(linkValues)+")")
+	return schema.MessageLinks, s.exec(ctx, link, schema.EffectLink(ctx, h).Values()...)
 }

@@ -114,8 +114,7 @@ func (s *txSession) lockKeys(ctx context.Context, ms []*yekbar.Message) error {
 	var keys []int64
 	for _, m := range ms {
 		if m.OrderingKey != "" {
-			hash := schema.HashKey("yekbar outbox\x00" + s.store.names.SchemaName() + "\x00" + m.OrderingKey)
-			keys = append(keys, int64(binary.BigEndian.Uint64(hash)))
+			keys = append(keys, s.lockNumber(m.OrderingKey))
 		}
 	}
 	if len(keys) == 0 {
@@ -137,6 +136,12 @@ func (s *txSession) lockKeys(ctx context.Context, ms []*yekbar.Message) error {
 		return s.lockSlots(ctx, slices.Compact(slots))
 	}
 	return nil
+}
+
+// lockNumber returns the number of an ordering key's lock. Each schema has its own numbers.
+func (s *txSession) lockNumber(orderingKey string) int64 {
+	hash := schema.HashKey("yekbar outbox\x00" + s.store.names.SchemaName() + "\x00" + orderingKey)
+	return int64(binary.BigEndian.Uint64(hash))
 }
 
 // lockSlots locks rows of outbox_locks. It adds those that somebody has deleted, because a

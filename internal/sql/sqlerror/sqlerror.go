@@ -3,9 +3,11 @@
 package sqlerror
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -169,6 +171,16 @@ func FromOwnTable(err error) (class error, duplicate bool) { //nolint:revive // 
 		return schema.ClassifyOwnSQLite(code), false
 	}
 	return nil, false
+}
+
+// OwnTable returns the table that an error of PostgreSQL names, if that is one of Yekbar's tables.
+// Otherwise it returns "". The server names the table whose constraint has refused a row.
+func OwnTable(err error) string {
+	table := cmp.Or(detail(err, "TableName"), detail(err, "Table")) // pgx, lib/pq
+	if !slices.Contains(schema.Tables(), table) {
+		return ""
+	}
+	return table
 }
 
 // OfSetting returns the error of a statement that reads or changes a setting. No message

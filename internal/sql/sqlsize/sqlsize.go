@@ -63,12 +63,34 @@ type Conn interface {
 // certain to fail. Near the limit it depends on the driver. There Exec sends the
 // statement, and returns an *Error if it fails for no other known reason.
 func Exec(ctx context.Context, c Conn, d schema.Dialect, text string, args ...any) (result sql.Result, err error) {
+	err = sendIfItFits(ctx, c, d, text, args, func(mustPrepare bool) (err error) {
+		if mustPrepare {
+			result, err = execPrepared(ctx, c, text, args)
+		} else {
+			result, err = c.ExecContext(ctx, text, args...)
+		}
+		return err
+	})
+	return result, err
+}
+
+// ScanPostgreSQL is like Exec, for a statement of PostgreSQL that returns at most one value.
+// It scans that value into dest. Without a row, the error is sql.ErrNoRows.
+func ScanPostgreSQL(ctx context.Context, c Conn, dest any, text string, args ...any) error {
+	return sendIfItFits(ctx, c, schema.PostgreSQL, text, args, func(bool) error {
+		return c.QueryRowContext(ctx, text, args...).Scan(dest)
+	})
+}
+
+// sendIfItFits calls send, unless the statement is certainly too large. mustPrepare is true if
+// MariaDB may take the arguments only in a prepared statement.
+func sendIfItFits(ctx context.Context, c Conn, d schema.Dialect, text string, args []any, send func(mustPrepare bool) error) error {
 	size, largest := measure(args)
 	size += len(text)
 	if size <= small {
-		result, err = c.ExecContext(ctx, text, args...)
-		return result, sqlerror.Amend(err)
+		return sqlerror.Amend(send(false))
 	}
+
 	// The database gets at least the bytes least in one piece, and at most the bytes most.
 	limit, least, most := maxSQLite, size, size
 	switch d {
@@ -77,22 +99,26 @@ func Exec(ctx context.Context, c Conn, d schema.Dialect, text string, args ...an
 	case schema.MariaDB:
 		least = largest + 8 // a prepared statement may send each argument in a packet of its own
 		if err := c.QueryRowContext(ctx, "SELECT @@max_allowed_packet").Scan(&limit); err != nil {
-			return nil, sqlerror.OfSetting(err)
+			return sqlerror.OfSetting(err)
 		}
 	}
-	switch {
-	case least > limit:
-		return nil, &Error{dialect: d, size: size, limit: limit}
-	case d == schema.MariaDB && 2*size > limit: // interpolateParams would escape the bytes, and send them all at once
-		result, err = execPrepared(ctx, c, text, args)
-	default:
-		result, err = c.ExecContext(ctx, text, args...)
+	if least > limit {
+		return &Error{dialect: d, size: size, limit: limit}
 	}
-	err = sqlerror.Amend(err)
-	if class, _ := sqlerror.FromOwnTable(err); err != nil && most > limit && class == nil && ctx.Err() == nil {
-		return nil, &Error{dialect: d, size: size, limit: limit, answer: err}
+
+	// interpolateParams would escape the bytes, and send them all at once.
+	mustPrepare := d == schema.MariaDB && 2*size > limit
+	err := sqlerror.Amend(send(mustPrepare))
+	if err == nil || errors.Is(err, sql.ErrNoRows) {
+		return err
 	}
-	return result, err
+
+	class, _ := sqlerror.FromOwnTable(err)
+	unexplained := class == nil && ctx.Err() == nil
+	if unexplained && most > limit {
+		return &Error{dialect: d, size: size, limit: limit, answer: err}
+	}
+	return err
 }
 
 func execPrepared(ctx context.Context, c Conn, text string, args []any) (_ sql.Result, err error) {
