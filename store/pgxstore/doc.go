@@ -29,6 +29,9 @@
 // statements that the handler gave to [Queue]. A message of
 // yekbar.NewStatementConsumer takes one round trip.
 //
+// Outbox messages are queued too. Planning an effect takes one round trip, and the
+// statements that are queued by then travel with it.
+//
 // A worker with a backlog saves one more: the next message's BEGIN and claim
 // travel with COMMIT. Each message still has a transaction of its own. The
 // connection then stays out of the pool, for 100 ms at most, and less if others

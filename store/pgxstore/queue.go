@@ -15,9 +15,10 @@ import (
 )
 
 // Queue keeps a statement, and sends it together with COMMIT, which saves a round
-// trip. If the handler sends another statement before, the queued one goes with
-// that. If the queued statement fails, the error is that of the other statement
-// or of the whole message.
+// trip. If the handler sends another statement before, the queued one is sent first.
+// If the handler plans an effect, both share a round trip. If the queued statement
+// fails, the error is that of the other statement, of the effect, or of the whole
+// message.
 //
 // In a transaction that is not the store's, Queue executes the statement at once.
 func Queue(ctx context.Context, tx pgx.Tx, s yekbar.Statement) error {
@@ -29,16 +30,12 @@ func enqueue(ctx context.Context, to pgx.Tx, s yekbar.Statement, own bool) error
 	if to == nil {
 		return errors.New("pgxstore: Queue: the transaction is nil")
 	}
-	if j, ok := to.(*joinedTx); ok {
-		if err := j.use(); err != nil {
-			return err
-		}
-		defer j.endUse()
-		to = j.target
+	to, endUse, err := reach(to)
+	if err != nil {
+		return err
 	}
-	if sp, ok := to.(*savepoint); ok && sp.closed {
-		return pgx.ErrTxClosed
-	}
+	defer endUse()
+
 	tx := storeTx(to)
 	if tx == nil {
 		if _, err := newPlan(s.SQL, false); err != nil {
@@ -54,11 +51,30 @@ func enqueue(ctx context.Context, to pgx.Tx, s yekbar.Statement, own bool) error
 		return err
 	}
 	defer tx.mu.Unlock()
-	err := tx.append(ctx, len(tx.queue), s)
+	err = tx.append(ctx, len(tx.queue), s)
 	if err == nil {
 		tx.queue[len(tx.queue)-1].own = own
 	}
 	return err
+}
+
+// reach returns the transaction or the savepoint behind tx, for a caller that bypasses the methods
+// of tx. It refuses what those methods would refuse. Without an error, call endUse afterwards.
+func reach(tx pgx.Tx) (target pgx.Tx, endUse func(), err error) {
+	endUse = func() {}
+	if j, ok := tx.(*joinedTx); ok {
+		if err := j.use(); err != nil {
+			return nil, nil, err
+		}
+		tx = j.target
+		endUse = j.endUse
+	}
+
+	if sp, ok := tx.(*savepoint); ok && sp.closed {
+		endUse()
+		return nil, nil, pgx.ErrTxClosed
+	}
+	return tx, endUse, nil
 }
 
 // append puts a statement into the queue. The caller holds mu, or nobody else has
@@ -98,34 +114,68 @@ func (tx *handlerTx) flush(ctx context.Context) error {
 	if len(tx.queue) == 0 {
 		return nil
 	}
+
+	trip, queue := tx.tripWithQueue(ctx)
+	trip.send(ctx)
+	err := readQueue(trip, queue)
+	if closeErr := trip.close(); err == nil {
+		err = closeErr
+	}
+	if err != nil {
+		return tx.queueFailed(err)
+	}
+	tx.observe(queuedStatements, nil)
+	return nil
+}
+
+// tripWithQueue moves the queued statements into a new round trip.
+func (tx *handlerTx) tripWithQueue(ctx context.Context) (*roundTrip, []queued) {
 	queue := tx.queue
 	tx.queue = nil
+
 	trip := tx.t.newRoundTrip()
 	for _, q := range queue {
 		trip.addQueued(ctx, q)
 	}
-	trip.send(ctx)
-	var err error
+	return trip, queue
+}
+
+// readQueue reads the answers to queued statements, up to the first error.
+func readQueue(trip *roundTrip, queue []queued) error {
 	for _, q := range queue {
-		if err = q.read(trip); err != nil {
-			break
+		if err := q.read(trip); err != nil {
+			return err
 		}
 	}
-	if closeErr := trip.close(); err == nil {
-		err = closeErr
-	}
-	tx.observe("queued statements", err)
-	if err != nil {
-		err = fmt.Errorf("pgxstore: queued statements: %w", err)
-		if tx.failure == nil {
-			// The transaction is still usable: an argument could not be encoded,
-			// or too few rows changed. But a statement that the handler relied
-			// on had no effect.
-			tx.unforgivable = err
-		}
+	return nil
+}
+
+// queueFailed notes the failure of a queued statement, after its round trip is closed.
+func (tx *handlerTx) queueFailed(cause error) error {
+	tx.observe(queuedStatements, cause)
+
+	err := &queueError{cause}
+	if tx.failure == nil {
+		// The transaction is still usable: an argument could not be encoded,
+		// or too few rows changed. But a statement that the handler relied
+		// on had no effect.
+		tx.unforgivable = err
 	}
 	return err
 }
+
+// queuedStatements names the queue in errors.
+const queuedStatements = "queued statements"
+
+// A queueError is the failure of a queued statement. The call that has sent the queue returns it.
+// If that call is one of the store, such as PlanEffect, it must not take the error for its own:
+// the handler's mistake would pass for an outage, or for a damaged table of Yekbar.
+type queueError struct{ cause error }
+
+func (e *queueError) Error() string { return "pgxstore: " + queuedStatements + ": " + e.cause.Error() }
+func (e *queueError) Unwrap() error { return e.cause }
+
+func isQueueError(err error) bool { return errors.As(err, new(*queueError)) }
 
 // A queued is a statement that waits to be sent. The server checks MinRows if it
 // can. Otherwise the store compares the command tag.

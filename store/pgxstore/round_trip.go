@@ -49,6 +49,10 @@ func (r *roundTrip) add(ctx context.Context, sql string, args ...any) {
 		return
 	}
 
+	// The builder would grow its lists argument by argument, and a planned effect has more than 20.
+	r.args.ParamValues = slices.Grow(r.args.ParamValues[:0], len(args))
+	r.args.ParamFormats = slices.Grow(r.args.ParamFormats[:0], len(args))
+
 	r.err = r.args.Build(r.conn.TypeMap(), sd, args)
 	if r.err == nil {
 		r.put(sql, sd, r.args.ParamValues, r.args.ParamFormats, slices.Clone(r.args.ResultFormats))

@@ -3,6 +3,7 @@ package pgxstore_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -115,6 +116,90 @@ func TestPgxStoreEffectNotPlanned(t *testing.T) {
 	})()
 	if n := s.number(effects); err != nil || n != 1 {
 		t.Errorf("after a rollback to a savepoint, %d effects are planned, want 1; error %v", n, err)
+	}
+}
+
+// Queued statements travel with PlanEffect. If one of them fails, the error is the same as with
+// any other statement. It is no outage, no copy in flight, and no damage to Yekbar's tables.
+func TestPgxStoreQueuedFailureIsNotThatOfTheEffect(t *testing.T) {
+	eachMode(t, func(t *testing.T, s *shop) {
+		s.exec("CREATE FUNCTION time_out() RETURNS void LANGUAGE plpgsql AS $$ BEGIN RAISE lock_not_available; END $$")
+		for name, queued := range map[string]yekbar.Statement{
+			"a violated key":      {SQL: "INSERT INTO stock VALUES ('tea', 1)"},
+			"too few rows":        {SQL: "UPDATE stock SET units = 0 WHERE sku = 'coffee'", MinRows: 1},
+			"too few rows by tag": {SQL: "SELECT FROM stock WHERE sku = 'coffee'", MinRows: 1},
+			"a bad argument":      {SQL: "UPDATE stock SET units = $1", Args: []any{make(chan int)}},
+			"a lock timeout":      {SQL: "SELECT time_out()"},
+		} {
+			failWith := func(send func(context.Context, pgx.Tx) error) error {
+				_, err := s.store.Attempt(t.Context(), shopClaim("m-1"), func(ctx context.Context, tx pgx.Tx, _ []int) error {
+					return errors.Join(pgxstore.Queue(ctx, tx, queued), send(ctx, tx))
+				})
+				return err
+			}
+			want := failWith(func(ctx context.Context, tx pgx.Tx) error { return takeOne(ctx, tx, nil) })
+			if !yekbar.CountsAsAttempt(want) {
+				t.Errorf("%s before a statement: the error is %v, which counts no attempt", name, want)
+			}
+
+			for call, send := range map[string]func(context.Context, pgx.Tx) error{
+				"PlanEffect": func(ctx context.Context, tx pgx.Tx) error { return planCharge(ctx, s.store, tx, "e-1", true) },
+				"Installation": func(ctx context.Context, tx pgx.Tx) error { // a process's first Plan calls it
+					session, _ := s.store.Bind(tx)
+					_, err := session.(yekbar.EffectSession).Installation(ctx)
+					return err
+				},
+			} {
+				got := failWith(send)
+				if got == nil || want == nil || got.Error() != want.Error() {
+					t.Errorf("%s before %s: the error is\n%v, want\n%v", name, call, got, want)
+				}
+			}
+		}
+		s.wantStored(0)
+	})
+}
+
+// If PlanEffect itself fails behind queued statements, the error is its own. A rollback to a
+// savepoint undoes both, and the transaction goes on.
+func TestPgxStoreEffectFailsBehindQueuedStatements(t *testing.T) {
+	eachMode(t, func(t *testing.T, s *shop) {
+		s.exec("ALTER TABLE yekbar.held_messages RENAME TO gone")
+		_, err := s.store.Attempt(t.Context(), shopClaim("m-1"), func(ctx context.Context, tx pgx.Tx, _ []int) error {
+			var closed pgx.Tx
+			err := pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error {
+				closed = savepoint
+				return errors.Join(pgxstore.Queue(ctx, savepoint, takeOneStatement[0][0]), planCharge(ctx, s.store, savepoint, "e-1", false))
+			})
+			if !errors.Is(err, yekbar.ErrEnvironment) || strings.Contains(err.Error(), "queued") {
+				t.Errorf("PlanEffect without its table: error %v, want its own ErrEnvironment", err)
+			}
+			if err := planCharge(ctx, s.store, closed, "e-1", false); !errors.Is(err, pgx.ErrTxClosed) {
+				t.Errorf("PlanEffect in a closed savepoint: error %v, want ErrTxClosed", err)
+			}
+			return takeOne(ctx, tx, nil)
+		})
+		if err != nil {
+			t.Error(err)
+		}
+		s.wantStored(1)
+	})
+}
+
+// An effect that PostgreSQL can't take is refused before it is sent, so it is no outage.
+func TestPgxStoreEffectTooLarge(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	err := s.store.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
+		session, _ := s.store.Bind(tx)
+		_, err := session.(yekbar.EffectSession).PlanEffect(ctx, &yekbar.HeldMessage{
+			Consumer: "charge", MessageID: "e-1", State: yekbar.StateParked, Reason: yekbar.ReasonPlanned,
+			Message: yekbar.Message{Payload: make([]byte, 1<<30)}, // it is never read, so it takes no memory
+		}, longWait)
+		return err
+	})
+	if !errors.Is(err, yekbar.ErrTooLarge) || errors.Is(err, yekbar.ErrUnavailable) {
+		t.Errorf("error %v, want ErrTooLarge", err)
 	}
 }
 
