@@ -47,8 +47,29 @@ func eachStore(b *testing.B, run func(*testing.B, *site)) {
 // A contestant handles messages, and notes how many it handled a second in each
 // round.
 type contestant struct {
-	consumer *yekbar.Consumer[tx]
-	rates    []float64
+	name   string
+	handle func(context.Context, *yekbar.Message) error
+	rates  []float64
+}
+
+// newContestant returns a consumer that calls the handlers one after the other.
+func newContestant(b *testing.B, name string, store yekbar.Store[tx], handlers ...yekbar.Handler[tx]) *contestant {
+	consumer, err := yekbar.NewConsumer(name, store, func(ctx context.Context, tx tx, m *yekbar.Message) error {
+		for _, handle := range handlers {
+			if err := handle(ctx, tx, m); err != nil {
+				return err
+			}
+		}
+		return nil
+	}, yekbar.Config{})
+	if err != nil {
+		b.Fatal(err)
+	}
+
+	return &contestant{name: name, handle: func(ctx context.Context, m *yekbar.Message) error {
+		_, err := consumer.Process(ctx, m)
+		return err
+	}}
 }
 
 func measurePlan(b *testing.B, p *process) {
@@ -60,32 +81,24 @@ func measurePlan(b *testing.B, p *process) {
 	plan := func(ctx context.Context, tx tx, m *yekbar.Message) error {
 		return p.charges.Plan(ctx, tx, &yekbar.Message{ID: m.ID, Payload: []byte(payload)})
 	}
-	var all []*contestant
-	add := func(name string, handlers ...yekbar.Handler[tx]) {
-		consumer, err := yekbar.NewConsumer(name, p.store, func(ctx context.Context, tx tx, m *yekbar.Message) error {
-			for _, handle := range handlers {
-				if err := handle(ctx, tx, m); err != nil {
-					return err
-				}
-			}
-			return nil
-		}, yekbar.Config{})
-		if err != nil {
-			b.Fatal(err)
-		}
-		all = append(all, &contestant{consumer: consumer})
-	}
-	add("order", insert("orders"))
-	add("order+plan", insert("orders"), plan)
-	add("order+insert", insert("orders"), insert("charges"))
 
+	compete(b, 100,
+		newContestant(b, "order", p.store, insert("orders")),
+		newContestant(b, "order+plan", p.store, insert("orders"), plan),
+		newContestant(b, "order+insert", p.store, insert("orders"), insert("charges")),
+	)
+}
+
+// compete lets the contestants take turns, in which each client handles n messages. It reports
+// their rates, and their ratios to the first contestant.
+func compete(b *testing.B, n int, all ...*contestant) {
 	var ids atomic.Int64
 	for _, c := range all {
 		c.turn(b, &ids, 10) // opens connections and prepares statements
 	}
 	for b.Loop() {
 		for _, c := range all {
-			c.rates = append(c.rates, c.turn(b, &ids, 100))
+			c.rates = append(c.rates, c.turn(b, &ids, n))
 		}
 	}
 	b.ReportMetric(0, "ns/op") // the time of a round says nothing
@@ -94,22 +107,24 @@ func measurePlan(b *testing.B, p *process) {
 		for i, rate := range c.rates {
 			ratios[i] = rate / all[0].rates[i]
 		}
-		b.ReportMetric(median(c.rates), c.consumer.Name()+"/s")
-		b.ReportMetric(median(ratios), c.consumer.Name()+"-ratio")
+		b.ReportMetric(median(c.rates), c.name+"/s")
+		b.ReportMetric(median(ratios), c.name+"-ratio")
 	}
 }
 
-// turn handles n new messages with each of eight clients, and returns how many there
+// clients is how many messages a contestant handles at the same time.
+const clients = 8
+
+// turn handles n new messages with each client, and returns how many there
 // were in a second.
 func (c *contestant) turn(b *testing.B, ids *atomic.Int64, n int) float64 {
-	const clients = 8
 	begin := time.Now()
 	var all sync.WaitGroup
 	for range clients {
 		all.Go(func() {
 			for range n {
 				m := &yekbar.Message{ID: strconv.FormatInt(ids.Add(1), 10)}
-				if _, err := c.consumer.Process(b.Context(), m); err != nil {
+				if err := c.handle(b.Context(), m); err != nil {
 					b.Error(err)
 					return
 				}
