@@ -56,6 +56,8 @@ type claimsForgetCommand struct {
 func (claimsForgetCommand) Help() string {
 	return `When the broker delivers the message again, it is treated as new and takes effect. If it took effect before, it then does so a second time.
 
+Don't use this to correct a message that has planned an effect or added an outbox message. Neither is taken back. If the handler now plans the effect with another payload, the message dies, and the first call stays. Instead, book the difference in a transaction of your own, with a new effect for a refund.
+
 Parked and dead messages are refused, because the database has their only copy: replay or discard them.
 
 JSON: action, consumer, message_id, by, reason, warnings[].

@@ -18,6 +18,8 @@ type pauseCommand struct {
 func (pauseCommand) Help() string {
 	return `Within seconds, all workers of the consumer stop starting messages. They finish the messages that they are handling. All other messages wait in the broker, parked messages wait in the database, and no attempt is counted. Claims from SQL fail at once, with SQLSTATE YK002.
 
+A pause of a consumer doesn't stop the calls that its handler has already planned. To stop those, also pause the effect, by its name.
+
 Run it with --all in a copy of production, before any program starts there. Otherwise the copy repeats waiting calls, publishes its outbox, and can take production's messages. Consumers that start later are paused too. HTTP handlers, and your own calls of Process, go on. A paused worker still joins its Kafka group or MQTT session, so give the copy its own broker.
 
 JSON: action, consumer, by, reason, warnings[].
