@@ -61,6 +61,13 @@ func (p *Page) Run(begins string) string {
 	return printed
 }
 
+// RunUnchecked is Run for a wrong twin, or for other data than the page's. It doesn't compare the
+// output with the page, but the command must succeed.
+func (p *Page) RunUnchecked(begins string) string {
+	p.t.Helper()
+	return p.Must(p.next(begins).command)
+}
+
 // Await is Run for a command that only reads. It repeats the command until the output is the page's.
 func (p *Page) Await(begins string) (printed string) {
 	p.t.Helper()

@@ -13,12 +13,13 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/service"
+	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
 const reference = "docs/reference/recovery.md"
 
-// This is the wrong twin of the repair consumer.
+// This is the wrong twin of the consumer that only copies.
 func TestTheOldHandlerUnderANewNameChargesAgain(t *testing.T) {
 	t.Parallel()
 	i := newIncident(t, reference)
@@ -67,8 +68,31 @@ func TestFindingCorrectedMessages(t *testing.T) {
 	i.page.Must("echo '" + tea(2) + "' > right.json; yekbar dead replay inventory order-2 --payload right.json --reason test")
 	i.AwaitNumber(teaInStock, 97)
 
-	i.Exec(`CREATE TABLE to_repair AS SELECT message_id FROM yekbar.processed_messages WHERE consumer_name = 'inventory'`)
+	i.Exec(`CREATE VIEW damaged AS SELECT message_id FROM yekbar.processed_messages WHERE consumer_name = 'inventory'`)
 	i.AwaitNumber(`SELECT count(*) FROM (`+corrected+`) AS found`, 1)
+}
+
+// The rewind also delivers the messages that keep their claims, which must change nothing.
+func TestOnlyAForgottenMessageRunsAgainAfterARewind(t *testing.T) {
+	servers.Long(t)
+	t.Parallel()
+	i := newIncident(t, reference)
+	stop := i.Start(i.newService("inventory"))
+	i.send("order-2", tea(2))
+	i.send("order-3", tea(3))
+	i.AwaitNumber(teaInStock, 95)
+	i.wantCharged(t, i.Shop, "order-2 order-3")
+	stop()
+
+	i.page.Must("yekbar claims forget inventory order-3 --reason test")
+	i.page.Must(i.page.Block("sh", "yekbar rewind"))
+	i.send("order-4", tea(20))
+	stop = i.Start(i.newService("inventory"))
+	i.AwaitNumber(teaInStock, 72)
+	i.wantCharged(t, i.Shop, "order-2 order-3 order-4")
+	stop()
+	i.AwaitNumber(teaInStock, 72)
+	i.wantOutbox(4, 3)
 }
 
 func TestAForgottenMessageCantChangeItsCharge(t *testing.T) {

@@ -2,48 +2,105 @@ package recovery_test
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/broker/kafkabroker"
-	"github.com/yekbar-go/yekbar/broker/natsbroker"
-	"github.com/yekbar-go/yekbar/service"
-	"github.com/yekbar-go/yekbar/worker"
+	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/store/pgxstore"
 )
 
 // This file has the code of docs/runbooks/run-again.md.
 
-func repairStock(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error {
-	cause, _ := yekbar.CauseFrom(ctx) // it has the ID in the form that claims use
-	tag, err := tx.Exec(ctx, `DELETE FROM to_repair WHERE message_id = $1`, cause.MessageID)
+type repair struct {
+	pool             *pgxpool.Pool
+	store            *pgxstore.Store
+	payouts, refunds *effect.Effect[pgx.Tx]
+	box              *outbox.Outbox[pgx.Tx]
+}
+
+// The repair waits for the end of a payout, because the bank may still decline it.
+const repairable = `FROM wrong_fees WHERE status IN ('paid', 'dropped')`
+
+func (r repair) all(ctx context.Context) error {
+	rows, err := r.pool.Query(ctx, `SELECT id `+repairable+` ORDER BY id`)
 	if err != nil {
-		return fmt.Errorf("take the message off the list: %w", err)
+		return fmt.Errorf("find the wrong rows: %w", err)
 	}
-	if tag.RowsAffected() == 0 {
-		return nil // the message needs no repair
-	}
-
-	var o Order
-	if err := json.Unmarshal(m.Payload, &o); err != nil {
-		return yekbar.Permanent(err)
+	orders, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	if err != nil {
+		return fmt.Errorf("find the wrong rows: %w", err)
 	}
 
-	// The bug took the units twice, so give them back once.
-	_, err = tx.Exec(ctx, `UPDATE stock SET units = units + $1 WHERE sku = $2`, o.Units, o.SKU)
-	return err
+	for _, order := range orders {
+		err := r.store.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
+			return r.one(ctx, tx, order)
+		})
+		if err != nil {
+			return fmt.Errorf("repair %s: %w", order, err)
+		}
+	}
+	return nil
 }
 
-func repairFromNATS(ctx context.Context, app *service.Service[pgx.Tx], brokerURL string) {
-	again := service.OpenSource(ctx, app, natsbroker.OpenSource,
-		brokerURL+"/ORDERS/inventory-repair-1?ensure=true")
-	app.Consume("inventory-repair-1", again, repairStock, yekbar.Config{}, worker.Config{})
+func (r repair) one(ctx context.Context, tx pgx.Tx, order string) error {
+	// Lock the row, and look again. Another run may have repaired it meanwhile.
+	var account, status string
+	var cents, bookedFee, rightFee int64
+	err := tx.QueryRow(ctx,
+		`SELECT account, status, cents, fee, right_fee `+repairable+` AND id = $1 FOR UPDATE`,
+		order).Scan(&account, &status, &cents, &bookedFee, &rightFee)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	// Move the money. The ID is the same in every run, and differs for every order.
+	id := "fee-repair-1/" + order
+	switch {
+	case status == "dropped": // nothing was paid
+		status = "sending"
+		err = r.payouts.PlanJSON(ctx, tx, id, Payout{order, account, cents - rightFee})
+	case bookedFee > rightFee: // too little was paid
+		err = r.refunds.PlanJSON(ctx, tx, id, Payout{order, account, bookedFee - rightFee})
+	default: // too much was paid
+		_, err = tx.Exec(ctx, `UPDATE accounts SET balance = balance - $1 WHERE id = $2`,
+			rightFee-bookedFee, account)
+	}
+	if err != nil {
+		return err
+	}
+
+	// The right fee takes the row out of the view.
+	_, err = tx.Exec(ctx, `UPDATE withdrawals SET fee = $1, status = $2 WHERE id = $3`,
+		rightFee, status, order)
+	if err != nil {
+		return err
+	}
+
+	// Tell the services that have heard of the wrong fee.
+	m := &yekbar.Message{ID: id, Source: "wallet", Topic: "withdrawal.corrected", OrderingKey: account}
+	if err := m.SetJSON(map[string]any{"order": order, "fee": rightFee}); err != nil {
+		return err
+	}
+	return r.box.Add(ctx, tx, m)
 }
 
-func repairFromKafka(ctx context.Context, app *service.Service[pgx.Tx], brokerURL string) {
-	again := service.OpenSource(ctx, app, kafkabroker.OpenSource,
-		brokerURL+"/orders/inventory-repair-1?start=earliest")
-	app.Consume("inventory-repair-1", again, repairStock, yekbar.Config{}, worker.Config{})
+func storeRefund(ctx context.Context, tx pgx.Tx, _ *effect.Call, p Payout, a Answer) error {
+	switch a.Status {
+	case "paid":
+		return nil
+	case "declined":
+		_, err := tx.Exec(ctx, `UPDATE accounts SET balance = balance + $1 WHERE id = $2`,
+			p.Cents, p.Account)
+		return err
+	default:
+		return yekbar.Permanent(errors.New("the answer has no known status"))
+	}
 }
