@@ -39,6 +39,13 @@ func TestDatabaseAccess(t *testing.T) {
 	logInAs("shop")
 	page.Must("yekbar doctor")
 
+	// These rights are enough to notice a row that logical replication has copied without its sequence.
+	must.Get(admin.Exec(t.Context(), `INSERT INTO yekbar.audit_log (id, actor, reason, action, consumer_name, message_id)
+		VALUES (5000, 'ada', 'a test', 'resume', 'inventory', '')`))
+	page.Must(`yekbar doctor --json > findings.json || true`)
+	page.Must(`grep -q 'its sequence is behind its rows' findings.json`)
+	must.Get(admin.Exec(t.Context(), "DELETE FROM yekbar.audit_log WHERE id = 5000"))
+
 	must.Get(admin.Exec(t.Context(), "REVOKE DELETE ON yekbar.processed_messages FROM shop"))
 	page.Run("yekbar doctor")
 
