@@ -103,12 +103,5 @@ func (d *delivery) Message() (*yekbar.Message, error) {
 	if d.source.config.UnwrapSNS {
 		read = decodeSNS
 	}
-	m, err := read(d.source.queue.name, d.msg)
-	if err != nil {
-		return nil, fmt.Errorf("yekbar/broker/sqsbroker: message %s of the queue %q: %w", messageID(d.msg), d.source.queue.name, err)
-	}
-	if d.origin != "" {
-		m.Header.Set(yekbar.OriginHeader, d.origin)
-	}
-	return m, nil
+	return readRecord(read, d.source.queue.name, d.msg, d.origin)
 }

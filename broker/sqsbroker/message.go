@@ -48,6 +48,29 @@ func systemAttribute(m *types.Message, name types.MessageSystemAttributeName) st
 
 func messageID(m *types.Message) string { return aws.ToString(m.MessageId) }
 
+// Decode returns the message in a record that you have received without a [Source], for example
+// in AWS Lambda. queue is the queue's name, without its account or URL. The record needs all its
+// message attributes.
+//
+// The message is the same as that of a Source without UnwrapSNS, so it has the same claim key.
+// The error says what is malformed. Trying again doesn't help.
+func Decode(queue string, record types.Message) (*yekbar.Message, error) {
+	origin, _ := originOf(&record)
+	return readRecord(decode, queue, &record, origin)
+}
+
+// readRecord calls decode or decodeSNS. origin is the SNS topic, or "".
+func readRecord(read func(string, *types.Message) (*yekbar.Message, error), queue string, in *types.Message, origin string) (*yekbar.Message, error) {
+	m, err := read(queue, in)
+	if err != nil {
+		return nil, fmt.Errorf("yekbar/broker/sqsbroker: message %s of the queue %q: %w", messageID(in), queue, err)
+	}
+	if origin != "" {
+		m.Header.Set(yekbar.OriginHeader, origin)
+	}
+	return m, nil
+}
+
 // decode returns the message that was received from a queue.
 func decode(queue string, in *types.Message) (*yekbar.Message, error) {
 	m := &yekbar.Message{Topic: queue}
