@@ -101,7 +101,9 @@ func copyCustomer(ctx context.Context, tx pgx.Tx, m *yekbar.Message, c customerC
 	switch m.Type {
 	case "r", "c", "u":
 		_, err = tx.Exec(ctx, `INSERT INTO customers (id, city) VALUES ($1, $2)
-			ON CONFLICT (id) DO UPDATE SET city = excluded.city`,
+			ON CONFLICT (id) DO UPDATE SET city = CASE excluded.city
+				WHEN '__debezium_unavailable_value' THEN customers.city -- large, and unchanged
+				ELSE excluded.city END`,
 			c.Payload.After.ID, c.Payload.After.City)
 	case "d":
 		_, err = tx.Exec(ctx, `DELETE FROM customers WHERE id = $1`, c.Payload.Before.ID)

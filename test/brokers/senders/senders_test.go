@@ -279,8 +279,11 @@ func TestDebezium(t *testing.T) {
 	change("u", 3, "400", "Kashan", 6)
 	change("r", 2, "null", "Rasht", 7)
 
+	// Without REPLICA IDENTITY FULL, an update lacks a large value that it hasn't changed.
+	change("u", 3, "500", "__debezium_unavailable_value", 8)
+
 	w := app.Workers()[0]
-	await.True(t, time.Minute, "the deliveries are acknowledged", func() bool { return w.Stats().Acked >= 13 })
+	await.True(t, time.Minute, "the deliveries are acknowledged", func() bool { return w.Stats().Acked >= 14 })
 	var cities string
 	must.Succeed(t, pool.QueryRow(t.Context(), "SELECT string_agg(city, ' ' ORDER BY id) FROM customers").Scan(&cities))
 	if s := w.Stats(); cities != "Yazd Rasht Kashan" || s.Duplicates != 2 || s.SetAside > 0 {
