@@ -18,6 +18,10 @@ const (
 	Dead    State = "dead"    // the relay has given it up; a person decides
 )
 
+// Scheduled is a State only for a [Filter]. It selects those Waiting rows that [Stats] counts as
+// Scheduled. The rows themselves have the State Waiting.
+const Scheduled State = "scheduled"
+
 // A Backend is a store with an outbox. NewRelay takes one. New finds it with
 // yekbar.Find.
 type Backend interface {

@@ -33,7 +33,7 @@ type outboxListCommand struct {
 	jsonFlag
 	pageFlags
 	topicFlags
-	State string `placeholder:"STATE" help:"Only messages in this state: waiting, dead, or sent (a relay with --keep leaves sent messages in the table)."`
+	State string `placeholder:"STATE" help:"Only messages in this state: waiting, dead, or sent (a relay with --keep leaves sent messages in the table). scheduled selects the waiting messages that yekbar outbox stats counts so."`
 }
 
 // Help returns what --help prints below the summary.

@@ -269,3 +269,29 @@ func TestRelayRefusesWrongFlags(t *testing.T) {
 	}
 	s.want(4, "yekbar migrate", "relay", "--prefix", "none_", "--to", "nats://127.0.0.1:1")
 }
+
+// The list selects by the word that the statistics use.
+func TestOutboxListsScheduledMessages(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	box, err := outbox.New(s.store, outbox.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.add(mail("now", "orders", ""))
+	err = s.store.InTx(t.Context(), func(ctx context.Context, tx *sql.Tx) error {
+		return box.AddAfter(ctx, tx, time.Hour, mail("later", "orders", ""))
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	s.want(0, "scheduled     1", "outbox", "stats")
+	scheduled := s.object(0, "outbox", "list", "--state", "scheduled")["messages"].([]any)
+	if len(scheduled) != 1 || scheduled[0].(map[string]any)["id"] != "later" {
+		t.Errorf("the scheduled messages are %v, want only the delayed one", scheduled)
+	}
+	if waiting := s.object(0, "outbox", "list", "--state", "waiting")["messages"].([]any); len(waiting) != 2 {
+		t.Errorf("the waiting messages are %v, want both", waiting)
+	}
+}

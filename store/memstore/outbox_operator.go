@@ -24,7 +24,11 @@ func (q *outboxQueue) Rows(ctx context.Context, f outbox.Filter) iter.Seq2[*outb
 		}
 		var rows []outbox.Row
 		for _, row := range o.rows {
-			if is(f.Topic, row.Message.Topic) && is(f.OrderingKey, row.Message.OrderingKey) && is(f.State, row.State) && row.Position > f.After {
+			inState := is(f.State, row.State)
+			if f.State == outbox.Scheduled {
+				inState = row.State == outbox.Waiting && row.Due.After(q.now())
+			}
+			if is(f.Topic, row.Message.Topic) && is(f.OrderingKey, row.Message.OrderingKey) && inState && row.Position > f.After {
 				r := row.Row
 				r.Message = deepcopy.Message(r.Message)
 				r.Errors = slices.Clone(r.Errors)

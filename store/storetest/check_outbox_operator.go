@@ -193,4 +193,10 @@ func outboxListed[Tx any](e *env[Tx]) {
 			e.Errorf("Rows(%+v) gave %q, want %q", c.f, got, c.want)
 		}
 	}
+
+	// A row that waits for its next attempt is scheduled, unless it holds its ordering key.
+	e.settleRows(0, false, outbox.Settled{Row: e.row("d", lanes), Next: time.Hour, Err: "refused"})
+	if got, want := list(outbox.Filter{State: outbox.Scheduled}), []string{"d"}; !slices.Equal(got, want) {
+		e.Errorf("Rows with the State Scheduled gave %q, want %q", got, want)
+	}
 }

@@ -72,8 +72,8 @@ func (o *Operator) OutboxList(ctx context.Context, f OutboxFilter) (OutboxList, 
 		return list, err
 	}
 	state := outbox.State(f.State)
-	if !slices.Contains([]outbox.State{"", outbox.Waiting, outbox.Sent, outbox.Dead}, state) {
-		return list, Refused("--state is %q; the states are waiting, sent, dead", f.State)
+	if !slices.Contains([]outbox.State{"", outbox.Waiting, outbox.Scheduled, outbox.Sent, outbox.Dead}, state) {
+		return list, Refused("--state is %q; the states are waiting, scheduled, sent, dead", f.State)
 	}
 	rows := q.Rows
 	survey, heads := q.(outbox.SurveyQueue)

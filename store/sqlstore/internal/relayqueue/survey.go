@@ -119,7 +119,7 @@ func (q Queue) listedRows(ctx context.Context, f outbox.Filter, n int) (text str
 		return "SELECT m.position FROM " + conditions + " ORDER BY " + position + " LIMIT " + strconv.Itoa(n)
 	}
 	switch f.State {
-	case outbox.Waiting:
+	case outbox.Waiting, outbox.Scheduled:
 	case "":
 		text = first(table+" WHERE 1 = 1", "m.position")
 		return text, args, nil
@@ -148,6 +148,10 @@ func (q Queue) listedRows(ctx context.Context, f outbox.Filter, n int) (text str
 		if !walk {
 			scheduled = held
 		}
+	}
+	if f.State == outbox.Scheduled {
+		text = first(table+" WHERE m.state = 'scheduled'", scheduled)
+		return text, args, err
 	}
 	text = query.Clauses(
 		"SELECT position FROM ("+first(table+" WHERE m.state = 'waiting'", "m.position")+") waiting",
