@@ -6,12 +6,10 @@ import (
 	"embed"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 )
 
 // poms has a pom.xml for each server that is published as jars. It sets the
@@ -73,12 +71,10 @@ func jars(ctx context.Context, f *folder, name string, kind Kind) (java, classpa
 	if err := os.WriteFile(file, pom, 0o644); err != nil {
 		return "", "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, initBound)
-	defer cancel()
 	args := []string{"-q", "-B", "-f", file, "dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory=" + unfinished}
-	cmd := exec.CommandContext(ctx, maven, args...)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", "", fmt.Errorf("mvn %s: %w; it printed:\n%s", strings.Join(args, " "), err, out)
+	_, err = runBuild(ctx, buildBound, func(ctx context.Context) *exec.Cmd { return exec.CommandContext(ctx, maven, args...) })
+	if err != nil {
+		return "", "", err
 	}
 	return java, classpath, os.Rename(unfinished, dir)
 }

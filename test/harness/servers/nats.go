@@ -86,15 +86,12 @@ func buildNATS(ctx context.Context, f *folder, oldest bool) (string, error) {
 	module := filepath.Join(root, "test")
 	bin := filepath.Join(f.base, "bin", "nats-server-new") // gets the program until it is complete
 	run := func(args ...string) ([]byte, error) {
-		ctx, cancel := context.WithTimeout(ctx, initBound)
-		defer cancel()
-		cmd := exec.CommandContext(ctx, goTool, args...)
-		cmd.Dir, cmd.Env = module, append(os.Environ(), "GOBIN="+bin)
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			return nil, fmt.Errorf("go %s: %w; it printed:\n%s", strings.Join(args, " "), err, out)
-		}
-		return out, nil
+		return runBuild(ctx, buildBound, func(ctx context.Context) *exec.Cmd {
+			cmd := exec.CommandContext(ctx, goTool, args...)
+			cmd.Dir = module
+			cmd.Env = append(os.Environ(), "GOBIN="+bin)
+			return cmd
+		})
 	}
 	version, target := oldestNATS, natsModule+"@"+oldestNATS
 	if !oldest {

@@ -2,6 +2,7 @@ package servers
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -16,8 +17,13 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/freeport"
 )
 
-// initBound is how long it may take to initialise data or to build a program.
-const initBound = 3 * time.Minute
+const (
+	// initBound is how long it may take to initialise data.
+	initBound = 3 * time.Minute
+	// buildBound is how long it may take to download and compile a server. With empty caches
+	// on a busy machine, NATS alone can take several minutes.
+	buildBound = 30 * time.Minute
+)
 
 // find looks for a program in PATH and then in the folders. These may be patterns,
 // of which the last match counts.
@@ -66,6 +72,27 @@ func finish(cmd *exec.Cmd, bound time.Duration) error {
 		return fmt.Errorf("%s: %w; it printed:\n%s", cmd.Path, p.err, out.Bytes())
 	}
 	return nil
+}
+
+// runBuild runs a tool that downloads or compiles, and returns its output. command must give its
+// context to exec.CommandContext.
+func runBuild(ctx context.Context, bound time.Duration, command func(context.Context) *exec.Cmd) ([]byte, error) {
+	limited, cancel := context.WithTimeout(ctx, bound)
+	defer cancel()
+	cmd := command(limited)
+	cmd.WaitDelay = time.Second // the tool's own children may keep its output open
+
+	out, err := cmd.CombinedOutput()
+	what := filepath.Base(cmd.Path) + " " + strings.Join(cmd.Args[1:], " ")
+	switch {
+	case err == nil:
+		return out, nil
+	case ctx.Err() != nil:
+		return nil, fmt.Errorf("%s was stopped: %w", what, ctx.Err())
+	case limited.Err() != nil:
+		return nil, fmt.Errorf("%s did not end within %v; try again, because its cache keeps what is done. It printed:\n%s", what, bound, out)
+	}
+	return nil, fmt.Errorf("%s: %w; it printed:\n%s", what, err, out)
 }
 
 // copyTree copies a data folder with owners and modes.

@@ -187,7 +187,7 @@ func buildVitess(f *folder) (string, error) {
 	fmt.Fprintln(os.Stderr, "services: building vtcombo from its Go module, which takes minutes")
 	cmd := exec.Command("go", "build", "-trimpath", "-o", program+".new", "vitess.io/vitess/go/cmd/vtcombo")
 	cmd.Dir, cmd.Env = filepath.Join(root, vitessModule), append(os.Environ(), "GOWORK=off", "CGO_ENABLED=0")
-	if err := finish(cmd, 30*time.Minute); err != nil {
+	if err := finish(cmd, buildBound); err != nil {
 		return "", err
 	}
 	return program, os.Rename(program+".new", program)
