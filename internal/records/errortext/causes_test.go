@@ -104,6 +104,9 @@ func TestValuesAreKnownFromTheirMessage(t *testing.T) {
 		{`{"a": "ann"}`, `ERROR: column "ann" does not exist (SQLSTATE 42703)`, `ERROR: column "…" does not exist (SQLSTATE 42703)`},
 		{`{"code": "summer_sale"}`, `bad order {"code": "summer_sale"}`, "bad order {…}"},
 		{`"Q"`, strings.Repeat("Q is ", maxMatches), "…"},
+		// A value that the handler has changed is hidden only by quotes, as docs/runbooks/console.md says.
+		{`{"name": "Ann"}`, "no customer ann", ""},
+		{`{"name": "Ann"}`, `no customer "ann"`, "no customer …"},
 		// These words are in the message by chance.
 		{`{"a": "customer"}`, "failed to load the customer: EOF", ""},
 		{`{"object": "invoice"}`, "update total of invoice: EOF", ""},
