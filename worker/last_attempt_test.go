@@ -359,3 +359,44 @@ func TestAStuckHandlerIsToldNoAttempt(t *testing.T) {
 		answers.want(t, "m-1", "0")
 	})
 }
+
+// A statementStore accepts a StatementHandler, and writes only its claims.
+type statementStore struct{ *memstore.Store }
+
+func (s statementStore) AttemptStatements(ctx context.Context, claims []yekbar.Claim, _ [][]yekbar.Statement) ([]yekbar.Claimed, error) {
+	return s.Attempt(ctx, claims, func(context.Context, *memstore.Tx, []int) error { return nil })
+}
+
+func TestAStatementHandlerIsToldItsAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := statementStore{memstore.New()}
+		var answers answerLog
+		consumer := must.Get(yekbar.NewStatementConsumer("inventory", store, func(ctx context.Context, m *yekbar.Message) ([]yekbar.Statement, error) {
+			return nil, answers.fail(ctx, nil, m)
+		}, yekbar.Config{}))
+
+		_, stop := startWorker(t, newBroker(t, messages(1)...).Source(topic), consumer, threeAttempts())
+		runFor(time.Minute)
+		must.Get(0, stop())
+
+		answers.want(t, "m-1", "1, 2, 3 (last)")
+		wantHeld(t, store, "m-1 (dead, attempts, 3 attempts)")
+	})
+}
+
+func TestAMessageThatIsHeldUnderAnotherIDIsToldItsAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, nil)
+		publish(t, l.broker, withoutID(`{}`))
+
+		var answers answerLog
+		l.start(answers.fail, yekbar.Config{ID: yekbar.FromJSON("id").ID}, threeAttempts())
+		runFor(time.Minute)
+
+		// The corrected payload gives the dead letter an ID of its own.
+		heldAs := heldMessages(t, l.store)[0].MessageID
+		must.Get(0, l.store.Replay(t.Context(), "inventory", heldAs, []byte(`{"id": "m-1"}`), operator))
+		runFor(time.Minute)
+		answers.want(t, "", "1, 2, 3 (last)")
+	})
+}
