@@ -48,7 +48,7 @@ func laterAcknowledged(e *env) {
 		tick := time.NewTicker(5 * time.Millisecond)
 		defer tick.Stop()
 		for {
-			if w := started.Load(); w != nil && w.worker.Stats().Acked == 2 {
+			if w := started.Load(); w != nil && w.worker.Stats().Acked >= 2 {
 				return errHandler
 			}
 			select {
@@ -63,7 +63,9 @@ func laterAcknowledged(e *env) {
 	first := e.startWorker(e.sources[0], claimsOnly{db}, h, nil)
 	started.Store(first)
 	first.until("m-1 fails and is delivered again, and the two others are acknowledged", func(s worker.Stats) bool {
-		return s.Acked == 2 && len(first.received.of("m-1")) >= 2
+		// With AckInOrder, the others may come again with m-1, and are then acknowledged again.
+		othersAcked := s.Acked == 2 || (s.Acked > 2 && e.caps.AckInOrder)
+		return othersAcked && len(first.received.of("m-1")) >= 2
 	})
 	first.end()
 	fails.Store(false)
