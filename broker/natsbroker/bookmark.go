@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/yekbar-go/yekbar/broker"
 )
 
@@ -50,6 +52,14 @@ func (b bookmark) purgedUntil(now snapshot) bool {
 	return delivered.Consumer == b.deliveries && delivered.Stream >= b.next
 }
 
+// overrunWithoutDelivery reports whether a purge or a limit has removed the consumer's next message,
+// while nothing was delivered. A reset can't explain that, although it erases the count of deliveries.
+func (b bookmark) overrunWithoutDelivery(now snapshot) bool {
+	keepsAcknowledged := now.stream.Config.Retention == jetstream.LimitsPolicy
+	sameCount := b.created != 0 && now.consumer.Delivered.Consumer == b.deliveries
+	return keepsAcknowledged && sameCount && now.stream.State.FirstSeq > b.next
+}
+
 // WatchLosses is for the worker: see broker.LossWatch.
 func (s *Source) WatchLosses(ctx context.Context, w broker.LossWatch) error {
 	s.monitor.mu.Lock()
@@ -58,7 +68,9 @@ func (s *Source) WatchLosses(ctx context.Context, w broker.LossWatch) error {
 
 	s.detectEarlierLoss()
 	var b bookmark
-	if _, err := fmt.Sscanf(w.Bookmark, bookmarkFormat, &b.created, &b.next, &b.deliveries, &b.holes); err == nil && !s.monitor.losses.Pending() {
+	_, err := fmt.Sscanf(w.Bookmark, bookmarkFormat, &b.created, &b.next, &b.deliveries, &b.holes)
+	resetMayExplain := s.config.SingleActive && !b.overrunWithoutDelivery(now)
+	if err == nil && !resetMayExplain && !s.monitor.losses.Pending() {
 		saved, _ := s.position(ctx, w.Positions, now) // without it the range is wider
 		if l := b.lossUntil(now, saved); l.Messages > 0 {
 			l.Stream = s.config.Stream

@@ -23,7 +23,7 @@ func TestCloseWaitsForReceive(t *testing.T) {
 	go func() { closed <- s.Close(context.Background()) }()
 	<-s.ctx.Done()
 	d := &delivery{source: s, msg: new(nats.Msg)}
-	s.track(d, time.Now())
+	s.track(d, time.Now(), 0)
 	s.receiving.Unlock()
 	if err := <-closed; err != nil {
 		t.Error(err)

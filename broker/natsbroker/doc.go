@@ -116,14 +116,30 @@
 // deleted, alone or with its stream, its deliveries are lost at once. Otherwise they
 // could acknowledge messages of a new stream with the same name.
 //
+// # Order
+//
+// By default all sources of a consumer share its messages, and a redelivered message comes after
+// newer ones. With SourceConfig.SingleActive, or single_active=true in a URL, the server pins one
+// source, the owner. The others stand by. The owner resets the consumer to its oldest
+// unacknowledged message whenever it may lack one: when it gets the pin, when a delivery's number is
+// missing, and after Nack. Acknowledged messages after that one come again.
+//
+// Deliveries then have no lease of their own and no count. The owner renews its pin also while
+// nobody calls Receive. If the pin ends, all its deliveries are lost. Close hands the pin over at
+// once. After a crash, a standby takes over when the consumer's PinnedTTL and AckWait have passed.
+//
+// This needs nats-server 2.14, a consumer with the priority policy pinned_client and without
+// max_deliver, and the rights $JS.API.CONSUMER.RESET.STREAM.DURABLE and
+// $JS.API.CONSUMER.UNPIN.STREAM.DURABLE.
+//
 // # What to set on the server
 //
 //   - On the stream: set max_age, max_bytes and max_msgs above what arrives while the
 //     consumer may be down. Or set discard to new: then publishers wait instead.
 //   - On the consumer: explicit acknowledgements, no backoff, no headers_only, no
-//     priority groups. Leave max_deliver unlimited: each crash, restart and lost
-//     lease counts, and the server never delivers a message again that has reached
-//     it.
+//     priority groups except for SingleActive. Leave max_deliver unlimited: each crash,
+//     restart and lost lease counts, and the server never delivers a message again that
+//     has reached it.
 //   - For a user with few rights: a source publishes to $JS.API.STREAM.INFO.STREAM,
 //     $JS.API.CONSUMER.INFO.STREAM.DURABLE, $JS.API.CONSUMER.MSG.NEXT.STREAM.DURABLE
 //     and $JS.ACK.STREAM.DURABLE.>, and subscribes to _INBOX.> and

@@ -75,6 +75,11 @@ func ensureConsumer(ctx context.Context, js jetstream.JetStream, c SourceConfig)
 		MaxAckPending:  c.MaxAckPending,
 		FilterSubjects: c.Subjects,
 	}
+	if c.SingleActive {
+		if err := c.setPinned(ctx, js, &config); err != nil {
+			return false, err
+		}
+	}
 	if c.StartAfter != "" {
 		if err := c.setStart(ctx, js, &config); err != nil {
 			return false, err

@@ -108,12 +108,17 @@ func (s *Source) findLoss(previous, now snapshot, backlog bool) Loss {
 		// This is the first snapshot. What is missing is the gap between the consumer's
 		// last message and the stream's first.
 		l.From, l.AtMost = delivered.Stream+1, !takesWholeStream(now)
-		if !gapBeforeConsumer(now) && (!l.AtMost || (backlog && limits)) {
+
+		// A reset can put a consumer before messages that it has acknowledged. Other retentions have
+		// removed those.
+		wereAcknowledged := s.config.SingleActive && !limits && !isNearLimit(now)
+		if !wereAcknowledged && !gapBeforeConsumer(now) && (!l.AtMost || (backlog && limits)) {
 			l.Messages = next - l.From
 		}
 		return l
 	}
 	l.From = max(previous.consumer.Delivered.Stream+1, previous.stream.State.FirstSeq)
+	l.From = max(l.From, s.run.deliveredBefore.Load()+1) // a reset passes acknowledged messages, which may be gone
 	deliveries := delivered.Consumer - previous.consumer.Delivered.Consumer
 	deliveries -= min(deliveries, s.monitor.redeliveries.take(previous.consumer.Delivered.Consumer, delivered.Consumer))
 	oldest := max(state.FirstSeq, now.laterFirstSeq)

@@ -1,6 +1,7 @@
 package natsbroker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -88,12 +89,33 @@ func (s *Source) refresh(ctx context.Context) (snapshot, error) {
 		s.monitor.redeliveries.reset()
 		s.monitor.startSeq = now.stream.State.LastSeq
 		s.monitor.possibleLoss = possibleLoss{}
+		s.run.deliveredBefore.Store(0)
 		previous = snapshot{}
 	}
 	s.updateAckWait(now.consumer.Config)
-	s.detectLoss(previous, now)
+	if s.canCompare(previous, now) {
+		s.detectLoss(previous, now)
+	}
 	s.monitor.bookmark.Store(bookmarkOf(now))
 	return now, s.monitor.losses.Flush(ctx)
+}
+
+// canCompare reports whether the counts of deliveries in two snapshots can show a loss. They can't
+// if an unknown reset lies between them, and only the owner of a pin knows of its resets.
+func (s *Source) canCompare(previous, now snapshot) bool {
+	if previous.consumer == nil {
+		return true
+	}
+	if now.consumer.Delivered.Consumer < previous.consumer.Delivered.Consumer {
+		return false
+	}
+	if !s.config.SingleActive {
+		return true
+	}
+
+	p := s.heldPin()
+	wasOwner := p != nil && previous.pinID() == p.id && now.pinID() == p.id
+	return wasOwner || bookmarkOf(previous).overrunWithoutDelivery(now)
 }
 
 // detectLoss reports the messages that were lost between two snapshots. s.monitor.mu
@@ -185,7 +207,7 @@ func (s *Source) runMonitor() {
 		if due && s.nc.IsConnected() {
 			_, err := s.refresh(s.ctx) // Receive reports an outage
 			if errors.Is(err, context.DeadlineExceeded) {
-				restoreAnswers(s.ctx, s.nc, apiPrefix(s.js)+"CONSUMER.INFO."+s.config.Stream+"."+s.config.Durable)
+				restoreAnswers(s.ctx, s.nc, s.config.consumerAPI(s.js, "INFO"))
 			}
 		}
 		select {
@@ -212,15 +234,15 @@ func (s *Source) watchDeletions() {
 }
 
 // loseAll ends all unsettled deliveries, because their consumer was deleted.
-func (s *Source) loseAll() {
-	for _, d := range s.unsettledDeliveries() {
-		d.Lose(errConsumerDeleted)
-	}
-}
+func (s *Source) loseAll() { s.loseRun(errConsumerDeleted) }
 
-// updateAckWait uses the consumer's current AckWait for new leases.
+// updateAckWait uses the consumer's current AckWait for new leases, and its PinnedTTL for the pin.
 func (s *Source) updateAckWait(c jetstream.ConsumerConfig) {
 	previous := time.Duration(s.ackWait.Swap(int64(c.AckWait)))
+	if s.config.SingleActive {
+		s.pinTTL.Store(int64(cmp.Or(c.PinnedTTL, c.AckWait))) // it is 0 if the consumer is no longer pinned
+		return
+	}
 	if c.AckWait < previous {
 		s.config.Logger.Warn("the consumer's AckWait was shortened: restart its workers, because they still extend their leases at the old interval",
 			"stream", s.config.Stream, "consumer", s.config.Durable, "was", previous, "is", c.AckWait)

@@ -14,7 +14,7 @@ func (s *Source) NeedOrder(needed bool) { s.unordered.Store(!needed) }
 // OrderRisks reports a consumer that lacks the MaxAckPending of 1 with which the source was
 // opened. A worker warns of that, and so does yekbar doctor. It doesn't ask the server.
 func (s *Source) OrderRisks(context.Context) []broker.Risk {
-	if s.config.MaxAckPending != 1 || s.unordered.Load() {
+	if s.config.MaxAckPending != 1 || s.config.SingleActive || s.unordered.Load() {
 		return nil
 	}
 

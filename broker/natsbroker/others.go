@@ -21,7 +21,7 @@ func (s *Source) AcknowledgedByOthers(ctx context.Context, n int) (map[string][]
 		return nil, err
 	}
 	own := now.consumer.Config
-	if own.DeliverPolicy != jetstream.DeliverAllPolicy || now.consumer.AckFloor.Consumer > 0 {
+	if own.DeliverPolicy != jetstream.DeliverAllPolicy || hasAcknowledged(now) {
 		return samples, nil
 	}
 	stream, err := s.js.Stream(ctx, s.config.Stream)
@@ -50,6 +50,14 @@ func (s *Source) AcknowledgedByOthers(ctx context.Context, n int) (map[string][]
 		}
 	}
 	return samples, nil
+}
+
+// hasAcknowledged reports whether a consumer that began with its stream has acknowledged a message.
+// A reset erases its count, but not its position.
+func hasAcknowledged(now snapshot) bool {
+	floor := now.consumer.AckFloor
+	isPinned := now.consumer.Config.PriorityPolicy == jetstream.PriorityPolicyPinned
+	return floor.Consumer > 0 || (isPinned && floor.Stream >= max(now.stream.State.FirstSeq, 1))
 }
 
 // bothEnds returns the first n and the last n messages up to a sequence.

@@ -42,6 +42,7 @@ const (
 type pull struct {
 	nc           *nats.Conn
 	subject      string // where requests are sent
+	group        string // the consumer's priority group; "" without SourceConfig.SingleActive
 	maxRequested int    // how many messages may be outstanding
 	maxBytes     int    // of one request
 	expires      time.Duration
@@ -49,10 +50,12 @@ type pull struct {
 
 	msgs        chan *nats.Msg // messages that arrived, also for earlier subscriptions
 	requests    [maxRequests]request
+	pinID       string          // of the pin that the requests name
 	connLost    <-chan struct{} // closed when the connection of the requests is lost
 	oldServer   bool            // see limitsBytes
 	nextIsLarge bool            // the next message alone has more than maxBytes
 	lastEmpty   time.Time       // when msgs was last seen empty
+	lastEnded   time.Time       // when the server last ended a request before its time
 	buffered    []*delivery     // deliveries that Receive has not returned yet
 }
 
@@ -68,12 +71,20 @@ func apiPrefix(js jetstream.JetStream) string {
 	return prefix
 }
 
+// consumerAPI returns the subject of a request about the consumer, such as "INFO".
+func (c SourceConfig) consumerAPI(js jetstream.JetStream, request string) string {
+	return apiPrefix(js) + "CONSUMER." + request + "." + c.Stream + "." + c.Durable
+}
+
 func newPull(js jetstream.JetStream, c SourceConfig, info jetstream.ConsumerConfig) pull {
 	p := pull{
 		nc:        js.Conn(),
-		subject:   apiPrefix(js) + "CONSUMER.MSG.NEXT." + c.Stream + "." + c.Durable,
+		subject:   c.consumerAPI(js, "MSG.NEXT"),
 		msgs:      make(chan *nats.Msg, 4*pullMaxMessages), // the client library drops messages when it is full
 		lastEmpty: time.Now(),
+	}
+	if c.SingleActive {
+		p.group = info.PriorityGroups[0]
 	}
 	p.applyLimits(info)
 	return p
@@ -113,6 +124,11 @@ func (s *Source) fetch(ctx context.Context, limit int) ([]broker.Delivery, error
 	}
 	for {
 		err := s.readArrived()
+		if s.config.SingleActive {
+			if err := s.restoreOrder(ctx); err != nil {
+				return nil, err
+			}
+		}
 		s.pull.buffered = slices.DeleteFunc(s.pull.buffered, func(d *delivery) bool { return d.Err() != nil })
 		if err == nil {
 			err = s.pull.request(limit)
@@ -177,12 +193,16 @@ func (s *Source) handle(m *nats.Msg) error {
 	}
 	r := p.requestOf(m)
 	switch {
+	case status == "" && s.config.SingleActive:
+		pinID, pinSize := takePinID(m)
+		r.noteMessage(m.Size() - pinSize) // the server doesn't count that header
+		s.addToRun(m, pinID)
 	case status == "":
-		if r != nil {
-			r.noteMessage(m.Size())
-		}
-		p.buffered = append(p.buffered, s.newDelivery(m, p.lastEmpty))
+		r.noteMessage(m.Size())
+		p.buffered = append(p.buffered, s.newSharedDelivery(m, p.lastEmpty))
 	case r == nil, status == statusHeartbeat:
+	case status == statusWrongPin:
+		s.losePin()
 	case status == statusExpired:
 		r.noteEnd(m.Header)
 	case status == statusConflict && m.Header.Get(headerBytesLeft) != "":

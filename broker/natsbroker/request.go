@@ -32,11 +32,7 @@ type request struct {
 // limitsBytes reports whether requests to a server of this version may have max_bytes. If
 // a redelivery doesn't fit, 2.10.7 counts it as delivered, and repeats another message.
 // 2.10.17 is known to do neither.
-func limitsBytes(version string) bool {
-	v := make([]int, 3)
-	_, err := fmt.Sscanf(version, "%d.%d.%d", &v[0], &v[1], &v[2])
-	return err == nil && slices.Compare(v, []int{2, 10, 17}) >= 0
-}
+func limitsBytes(version string) bool { return isAtLeast(version, 2, 10, 17) }
 
 // nextRequest returns the limits of the request that a Receive with this limit needs. It
 // needs none (0 messages) while at least half of its room is requested.
@@ -66,6 +62,11 @@ func (p *pull) nextRequest(limit int) (messages, maxBytes int) {
 
 // request sends the next request, if one is needed.
 func (p *pull) request(limit int) error {
+	// A standby needs only the message that brings the pin. A reset follows, which delivers it again.
+	if isStandby := p.group != "" && p.pinID == ""; isStandby {
+		limit = 1
+	}
+
 	messages, maxBytes := p.nextRequest(limit)
 	free := slices.IndexFunc(p.requests[:], func(r request) bool { return r.messages == 0 })
 	if messages == 0 || free < 0 {
@@ -79,7 +80,11 @@ func (p *pull) request(limit int) error {
 		}
 		r.sub = sub
 	}
-	body := fmt.Appendf(nil, `{"batch":%d,"max_bytes":%d,"expires":%d,"idle_heartbeat":%d}`, messages, maxBytes, p.expires, p.heartbeat)
+	body := fmt.Appendf(nil, `{"batch":%d,"max_bytes":%d,"expires":%d,"idle_heartbeat":%d`, messages, maxBytes, p.expires, p.heartbeat)
+	if p.group != "" {
+		body = fmt.Appendf(body, `,"group":%q,"id":%q`, p.group, p.pinID)
+	}
+	body = append(body, '}')
 	if err := p.nc.PublishRequest(p.subject, r.sub.Subject, body); err != nil {
 		return err
 	}
@@ -98,8 +103,11 @@ func (p *pull) requestOf(m *nats.Msg) *request {
 	return nil
 }
 
-// noteMessage counts a message that has arrived.
+// noteMessage counts a message that has arrived. r is nil if unsubscribe has ended the request.
 func (r *request) noteMessage(size int) {
+	if r == nil {
+		return
+	}
 	r.messages = max(0, r.messages-1)
 	r.bytes += size
 	if r.bytes == r.maxBytes {
@@ -115,6 +123,22 @@ func (r *request) noteEnd(status nats.Header) {
 		left = r.messages
 	}
 	r.messages = max(0, r.messages-left)
+}
+
+// usePin makes further requests name this pin, or none if id is "".
+func (p *pull) usePin(id string) {
+	// The server refuses the requests of an ended pin. That must not be taken for the end of the next.
+	if p.pinID != "" && p.pinID != id {
+		p.unsubscribe()
+	}
+	p.pinID = id
+}
+
+// forgetRequests counts all requests as over. Their messages can still arrive.
+func (p *pull) forgetRequests() {
+	for i := range p.requests {
+		p.requests[i].messages = 0
+	}
 }
 
 // unsubscribe ends all requests. Messages that the server sends before it knows this still

@@ -24,6 +24,8 @@ import (
 //	delivery.go   acknowledges a message, gives it back, or extends its lease
 //	message.go    decodes it
 //
+// single_active.go lists the files that keep the order with several processes.
+//
 // These files find out what happened to messages that did not arrive:
 //
 //	monitor.go    compares the state of the stream and the consumer every 2 s
@@ -63,11 +65,16 @@ type Source struct {
 	receiving    *adapter.ReceiveLock
 	ctx          context.Context // ends when Close is called
 	status       chan nats.Status
-	goroutines   sync.WaitGroup // watchConnection, maintainBuffer, runMonitor and watchOld
+	goroutines   sync.WaitGroup // watchConnection, maintainBuffer or keepPin, runMonitor and watchOld
 	pull         pull           // guarded by receiving
 	monitor      monitor
 	ackWait      atomic.Int64 // the consumer's current AckWait
 	warnEncoding sync.Once    // guards the warning about senders that don't percent-encode
+
+	// Only for SourceConfig.SingleActive.
+	pin    atomic.Pointer[pin] // the last one, which may have ended; nil before the first
+	pinTTL atomic.Int64        // the consumer's current PinnedTTL
+	run    runState
 
 	oldUnused  context.Context // ends when the consumer of SourceConfig.StartAfter is used again
 	stopForOld context.CancelCauseFunc
@@ -93,8 +100,13 @@ func NewSource(ctx context.Context, js jetstream.JetStream, c SourceConfig) (*So
 		return nil, err
 	}
 	info := now.consumer.Config
-	if err := checkConsumer(c, info); err != nil {
+	if err := checkConsumer(c, now); err != nil {
 		return nil, err
+	}
+	if c.SingleActive {
+		if err := c.checkResetRights(ctx, js); err != nil {
+			return nil, err
+		}
 	}
 	if err := c.checkStart(ctx, js, info); err != nil {
 		return nil, err
@@ -111,12 +123,17 @@ func NewSource(ctx context.Context, js jetstream.JetStream, c SourceConfig) (*So
 	}
 	s.monitor.last, s.monitor.takenAt, s.monitor.startSeq = now, time.Now(), now.stream.State.LastSeq
 	s.ackWait.Store(int64(info.AckWait))
+	s.pinTTL.Store(int64(info.PinnedTTL))
 	s.ctx = s.receiving.Context()
 	s.connCtx, s.endConnCtx = context.WithCancel(s.ctx)
 	s.oldUnused, s.stopForOld = context.WithCancelCause(context.Background())
 	s.status = s.nc.StatusChanged(nats.RECONNECTING, nats.DISCONNECTED, nats.CLOSED)
 	s.goroutines.Go(s.watchConnection)
-	s.goroutines.Go(s.maintainBuffer)
+	if c.SingleActive {
+		s.goroutines.Go(s.keepPin)
+	} else {
+		s.goroutines.Go(s.maintainBuffer)
+	}
 	if c.StartAfter != "" {
 		s.goroutines.Go(func() { s.watchOld(info) })
 	}
@@ -154,14 +171,19 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 		return nil, err
 	}
 	s.monitor.start.Do(s.startMonitor)
-	ds, err := s.fetch(ctx, limit)
-	if err != nil {
-		return nil, s.receiveProblem(ctx, err)
+	for {
+		ds, err := s.fetch(ctx, limit)
+		if err == nil {
+			return ds, nil
+		}
+		if err := s.receiveProblem(ctx, err); err != nil {
+			return nil, err
+		}
 	}
-	return ds, nil
 }
 
-// receiveProblem maps an error of fetch to what Receive returns.
+// receiveProblem maps an error of fetch to what Receive returns. It returns nil if a new request
+// should work.
 func (s *Source) receiveProblem(ctx context.Context, err error) error {
 	var ended *requestEndedError
 	switch {
@@ -188,7 +210,8 @@ func (s *Source) receiveProblem(ctx context.Context, err error) error {
 // explainEnd returns why the server ended a request for messages. The server uses
 // the same status for several reasons, so explainEnd looks at the consumer. If the
 // consumer was deleted, or has settings that this package can't work with, a person
-// must act. If its limits were lowered or its leader changed, the next Receive works.
+// must act. If its limits were lowered or its leader changed, a new request works. Then
+// explainEnd returns nil, unless the previous request has only just been ended too.
 func (s *Source) explainEnd(ctx context.Context, ended *requestEndedError) error {
 	now, err := s.refresh(ctx)
 	switch {
@@ -196,13 +219,20 @@ func (s *Source) explainEnd(ctx context.Context, ended *requestEndedError) error
 		return err
 	case err != nil:
 		return fmt.Errorf("%w: %w", broker.ErrOutage, err)
-	case ended.status == statusBadRequest:
-		return fmt.Errorf("yekbar/broker/natsbroker: consumer %q of the stream %q: %w", s.config.Durable, s.config.Stream, ended)
 	}
-	if err := checkConsumer(s.config, now.consumer.Config); err != nil {
+	if err := checkConsumer(s.config, now); err != nil {
 		return err
 	}
+	if ended.status == statusBadRequest {
+		return fmt.Errorf("yekbar/broker/natsbroker: consumer %q of the stream %q: %w", s.config.Durable, s.config.Stream, ended)
+	}
 	s.pull.applyLimits(now.consumer.Config)
+
+	endedAgain := time.Since(s.pull.lastEnded) < callTimeout
+	s.pull.lastEnded = time.Now()
+	if !endedAgain {
+		return nil
+	}
 	return fmt.Errorf("yekbar/broker/natsbroker: consumer %q of the stream %q: %w", s.config.Durable, s.config.Stream,
 		&mappedError{ended.Error(), []error{broker.ErrOutage, ended}})
 }
@@ -246,6 +276,10 @@ func (s *Source) giveBackAndClose(ctx context.Context) error {
 			_ = d.msg.Nak()
 		}
 	}
+	if err == nil && s.nc.IsConnected() {
+		s.handOver(ctx)
+	}
+	s.losePin()
 	if err == nil && len(unsettled) > 0 && s.nc.IsConnected() {
 		err = s.flush(ctx)
 	}
@@ -291,7 +325,7 @@ func (s *Source) connection() (context.Context, bool) {
 
 func capabilities(c SourceConfig, now snapshot) broker.Capabilities {
 	info := now.consumer.Config
-	return broker.Capabilities{
+	caps := broker.Capabilities{
 		StableID:    true,
 		Counts:      true,
 		NackDelay:   true,
@@ -304,23 +338,42 @@ func capabilities(c SourceConfig, now snapshot) broker.Capabilities {
 
 		Subscription: "nats " + c.Stream + "/" + c.Durable,
 	}
+
+	// Such a consumer is like one partition of Kafka.
+	if c.SingleActive {
+		caps.Order = broker.Total
+		caps.KeyAffinity = true
+		caps.AckInOrder = true
+		caps.Counts = false
+		caps.NackDelay = false
+		caps.Lease = 0
+		caps.Extendable = false
+	}
+	return caps
 }
 
 // checkConsumer returns an error if the consumer has settings that this package
 // can't work with.
-func checkConsumer(c SourceConfig, info jetstream.ConsumerConfig) error {
-	bad := func(format string, args ...any) error {
-		return fmt.Errorf("yekbar/broker/natsbroker: the consumer %q of the stream %q "+format, append([]any{c.Durable, c.Stream}, args...)...)
-	}
+func checkConsumer(c SourceConfig, now snapshot) error {
+	info := now.consumer.Config
 	switch {
 	case info.AckPolicy != jetstream.AckExplicitPolicy:
-		return bad("has the acknowledgement policy %v: a consumer with explicit acknowledgements is needed. Use a new name, with ensure=true&start_after=%s in the URL, or SourceConfig.StartAfter", info.AckPolicy, c.Durable)
+		return c.unsuitable("has the acknowledgement policy %v: a consumer with explicit acknowledgements is needed. Use a new name, with ensure=true&start_after=%s in the URL, or SourceConfig.StartAfter", info.AckPolicy, c.Durable)
 	case len(info.BackOff) > 0:
-		return bad("has BackOff, which replaces AckWait by a different wait for each delivery: remove it; the worker has its own backoff")
+		return c.unsuitable("has BackOff, which replaces AckWait by a different wait for each delivery: remove it; the worker has its own backoff")
 	case info.HeadersOnly:
-		return bad("delivers headers only, so that every payload would be empty: switch headers_only off (nats consumer edit %s %s --no-headers-only)", c.Stream, c.Durable)
+		return c.unsuitable("delivers headers only, so that every payload would be empty: switch headers_only off (nats consumer edit %s %s --no-headers-only)", c.Stream, c.Durable)
+	case c.SingleActive:
+		return c.checkSingleActive(now)
+	case info.PriorityPolicy == jetstream.PriorityPolicyPinned:
+		return c.unsuitable("has priority groups that pin one process at a time: add single_active=true to the URL, or set SourceConfig.SingleActive")
 	case info.PriorityPolicy != jetstream.PriorityPolicyNone:
-		return bad("has priority groups, which this package does not support. Use a new name, with ensure=true&start_after=%s in the URL, or SourceConfig.StartAfter", c.Durable)
+		return c.unsuitable("has priority groups, which this package does not support. Use a new name, with ensure=true&start_after=%s in the URL, or SourceConfig.StartAfter", c.Durable)
 	}
 	return nil
+}
+
+// unsuitable returns the error for a consumer with which the source can't work.
+func (c SourceConfig) unsuitable(format string, args ...any) error {
+	return fmt.Errorf("yekbar/broker/natsbroker: the consumer %q of the stream %q %s", c.Durable, c.Stream, fmt.Sprintf(format, args...))
 }

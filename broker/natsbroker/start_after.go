@@ -100,7 +100,8 @@ func (c SourceConfig) setStart(ctx context.Context, js jetstream.JetStream, conf
 		config.FilterSubject = old.Config.FilterSubject
 		config.FilterSubjects = old.Config.FilterSubjects
 	}
-	if c.MaxAckPending == 0 && old.Config.MaxAckPending == 1 { // the service depends on order
+	dependsOnOrder := old.Config.MaxAckPending == 1
+	if dependsOnOrder && c.MaxAckPending == 0 && !c.SingleActive {
 		config.MaxAckPending = 1
 	}
 	c.logStart(snapshot{stream: stream.CachedInfo(), consumer: old}, start)

@@ -2,7 +2,9 @@ package nats
 
 import (
 	"context"
+	"os"
 	"os/exec"
+	"strings"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -15,7 +17,8 @@ import (
 // A site has the tools of an operator. Its stream has the name of its topic.
 type site struct {
 	*brokeradvice.Site
-	js jetstream.JetStream
+	js     jetstream.JetStream
+	editor string // the command with which nats edits a configuration
 }
 
 type row = brokeradvice.Row[*site]
@@ -46,7 +49,7 @@ func (s *site) ownServer(o servers.Options) *servers.Server {
 func (s *site) nats(args ...string) {
 	s.Helper()
 	cmd := exec.CommandContext(s.Context(), servers.NATSCommand(s), append(args, "--server", s.js.Conn().Opts.Servers[0])...)
-	cmd.Env = []string{"HOME=" + s.TempDir()}
+	cmd.Env = []string{"HOME=" + s.TempDir(), "PATH=" + os.Getenv("PATH"), "EDITOR=" + s.editor}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		s.Fatalf("nats %q: %v\n%s", args, err, out)
 	}
@@ -55,6 +58,16 @@ func (s *site) nats(args ...string) {
 // runCommand runs the command in the message, and answers its question with yes.
 func (s *site) runCommand() {
 	s.nats(append(s.Cut(`\bnats (\w+ (?:edit|rm) [^):"\n]*)`), "--force")...)
+}
+
+// editAsTold runs the message's command for an editor, and sets the three lines that it quotes.
+func (s *site) editAsTold() {
+	s.editor = "sed -i"
+	for _, key := range []string{"priority_policy", "priority_groups", "priority_timeout"} {
+		line := strings.Join(s.Cut(`"(`+key+`: [^"]*)"`), " ")
+		s.editor += " -e 's/^" + key + ":.*/" + line + "/'"
+	}
+	s.nats(append(s.Cut(`nats (consumer edit \S+ \S+ --interactive)`), "--force")...)
 }
 
 func (s *site) editStream(flags ...string) {

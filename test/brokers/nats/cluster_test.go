@@ -5,32 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
+	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
 )
-
-// clusterTimeout limits each wait. An election takes up to ten seconds.
-const clusterTimeout = time.Minute
-
-// eventually waits until ok returns no error.
-func eventually(t *testing.T, what string, ok func() error) {
-	t.Helper()
-	if err := await.Poll(context.Background(), clusterTimeout, func(context.Context) error { return ok() }); err != nil {
-		t.Fatalf("%s: %v", what, err)
-	}
-}
 
 // TestClusterLosesServers kills the leader of a stream with three replicas, and then the
 // leader of its consumer, while messages are published and consumed. No message may be lost,
@@ -38,20 +25,9 @@ func eventually(t *testing.T, what string, ok func() error) {
 func TestClusterLosesServers(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
-	all := servers.StartNATSCluster(t, 3)
-	byName, hosts := map[string]*servers.Server{}, []string{}
-	for i, s := range all {
-		byName[fmt.Sprintf("yekbar%d", i+1)] = s
-		hosts = append(hosts, strings.TrimPrefix(s.URL(), "nats://"))
-	}
-	url := "nats://" + strings.Join(hosts, ",")
-	js := connectNATS(t, url)
-	name := servers.UniqueName("orders")
-	config := natsbroker.SourceConfig{Stream: name, Durable: "inventory", AckWait: 2 * time.Second}
-	eventually(t, "a stream of three replicas", func() error {
-		return natsbroker.EnsureStream(t.Context(), js, jetstream.StreamConfig{Name: name, Subjects: []string{name}, Replicas: 3})
-	})
-	eventually(t, "its consumer", func() error { return natsbroker.EnsureConsumer(t.Context(), js, config) })
+	cluster := startCluster(t)
+	sub := cluster.subscribe(t, natsbroker.SourceConfig{AckWait: 2 * time.Second})
+	url, js, name := cluster.url, sub.js, sub.config.Stream
 
 	source, err := natsbroker.OpenSource(t.Context(), url+"/"+name+"/inventory")
 	if err != nil {
@@ -103,7 +79,7 @@ func TestClusterLosesServers(t *testing.T) {
 		var victim *servers.Server
 		eventually(t, "a leader", func() error {
 			is, err := leader()
-			if victim = byName[is]; err == nil && victim == nil {
+			if victim = cluster.byName[is]; err == nil && victim == nil {
 				err = errors.New("there is none")
 			}
 			return err
@@ -213,6 +189,31 @@ func (e *effects) check(t *testing.T, n int) {
 		id := fmt.Sprintf("m-%d", i)
 		if k := e.of[id]; k != 1 {
 			t.Errorf("%s took effect %d times", id, k)
+		}
+	}
+}
+
+// The old leader ends all requests. That is routine, and must not be reported as an outage.
+func TestAChangeOfLeaderIsNoOutage(t *testing.T) {
+	servers.Long(t)
+	t.Parallel()
+	cluster := startCluster(t)
+	for _, singleActive := range []bool{false, true} {
+		s := cluster.subscribe(t, natsbroker.SourceConfig{AckWait: servers.LongLease, SingleActive: singleActive})
+		source := s.openSource(t)
+		s.publish(t, 1)
+		brokersuite.Ack(t, receiveOne(t, source))
+
+		received := make(chan error, 1)
+		go func() {
+			_, err := source.Receive(t.Context(), 1)
+			received <- err
+		}()
+		await.True(t, clusterTimeout, "an open request", func() bool { return s.info(t).NumWaiting > 0 })
+		s.changeLeader(t)
+		s.publish(t, 2)
+		if err := receiveFrom(t, received, "the next message"); err != nil {
+			t.Errorf("SingleActive %t: Receive returned %v", singleActive, err)
 		}
 	}
 }

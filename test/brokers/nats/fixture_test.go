@@ -1,6 +1,7 @@
 package nats
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,13 +42,33 @@ func connectNATS(t testing.TB, url string) jetstream.JetStream {
 
 func newSubscription(t testing.TB, url string, lease time.Duration) *subscription {
 	t.Helper()
-	servers.Lease(t, lease)
-	s := &subscription{js: connectNATS(t, url), subject: servers.UniqueName("orders")}
-	s.config = natsbroker.SourceConfig{Stream: s.subject, Durable: "inventory", AckWait: lease, MaxAckPending: 5000}
+	return subscribe(t, url, jetstream.StreamConfig{}, natsbroker.SourceConfig{AckWait: lease})
+}
+
+// newSingleActive is newSubscription with SourceConfig.SingleActive.
+func newSingleActive(t testing.TB, url string, lease time.Duration) *subscription {
+	t.Helper()
+	return subscribe(t, url, jetstream.StreamConfig{}, natsbroker.SourceConfig{AckWait: lease, SingleActive: true})
+}
+
+// subscribe creates a stream and a consumer with these settings, and gives them their names.
+func subscribe(t testing.TB, url string, stream jetstream.StreamConfig, c natsbroker.SourceConfig) *subscription {
+	t.Helper()
+	servers.Lease(t, c.AckWait)
+	s := &subscription{js: connectNATS(t, url), subject: servers.UniqueName("orders"), config: c}
+	s.config.Stream = s.subject
+	s.config.Durable = "inventory"
+	s.config.MaxAckPending = cmp.Or(c.MaxAckPending, 5000)
 	s.url = url + "/" + s.config.Stream + "/" + s.config.Durable
+	if c.SingleActive {
+		s.url += "?single_active=true"
+	}
+
+	stream.Name = s.subject
+	stream.Subjects = []string{s.subject}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	if err := natsbroker.EnsureStream(ctx, s.js, jetstream.StreamConfig{Name: s.subject, Subjects: []string{s.subject}}); err != nil {
+	if err := natsbroker.EnsureStream(ctx, s.js, stream); err != nil {
 		t.Fatal(err)
 	}
 	if err := natsbroker.EnsureConsumer(ctx, s.js, s.config); err != nil {

@@ -13,6 +13,7 @@ import (
 
 func TestMain(m *testing.M) {
 	subprocess.Role(workerRole, runWorkerChild)
+	subprocess.Role(walletRole, runWallet)
 	os.Exit(brokersuite.Main(m, open, stores...))
 }
 

@@ -2,6 +2,7 @@ package nats
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
@@ -16,16 +17,16 @@ import (
 var processes = brokersuite.Fixture{
 	Shared:  servers.NATS,
 	Start:   func(t testing.TB) *servers.Server { return servers.StartNATS(t, servers.Options{}) },
-	Prepare: prepare,
+	Prepare: func(t testing.TB, server string) brokersuite.Subscription { return prepare(t, server, false) },
 	Lease:   2 * time.Second,
 }
 
-func prepare(t testing.TB, server string) brokersuite.Subscription {
+func prepare(t testing.TB, server string, singleActive bool) brokersuite.Subscription {
 	t.Helper()
 	js := connectNATS(t, server)
 	name := servers.UniqueName("scenario")
 	stream := jetstream.StreamConfig{Name: name, Subjects: []string{name}}
-	consumer := natsbroker.SourceConfig{Stream: name, Durable: "inventory", AckWait: 2 * time.Second}
+	consumer := natsbroker.SourceConfig{Stream: name, Durable: "inventory", AckWait: 2 * time.Second, SingleActive: singleActive}
 	if err := natsbroker.EnsureStream(t.Context(), js, stream); err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +45,7 @@ func prepare(t testing.TB, server string) brokersuite.Subscription {
 		t.Fatal(err)
 	}
 	return brokersuite.Subscription{
-		SourceURL: server + "/" + name + "/inventory", Publisher: publisher, Topic: name,
+		SourceURL: fmt.Sprintf("%s/%s/inventory?single_active=%t", server, name, singleActive), Publisher: publisher, Topic: name,
 		Left: func(ctx context.Context) (int, error) {
 			c, err := js.Consumer(ctx, name, "inventory")
 			if err != nil {
@@ -64,6 +65,13 @@ func prepare(t testing.TB, server string) brokersuite.Subscription {
 }
 
 func TestProcesses(t *testing.T) { brokersuite.Run(t, processes) }
+
+func TestProcessesWithSingleActive(t *testing.T) {
+	servers.Long(t)
+	f := processes
+	f.Prepare = func(t testing.TB, server string) brokersuite.Subscription { return prepare(t, server, true) }
+	brokersuite.Run(t, f)
+}
 
 // TestProcessesCatchWrongConsumers runs the scenarios with faulty consumers, and expects
 // each to fail.

@@ -1,0 +1,174 @@
+package natsbroker
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
+)
+
+// A pin is the server's promise to deliver a consumer's messages only to this source, which is then
+// the owner. The other sources are standbys. Each of them asks for one message. If nobody has the
+// pin, the server gives it to the source that gets the next message.
+//
+// The pin is the lease of all deliveries together. When it ends, they are all lost.
+type pin struct {
+	adapter.Lease
+	id string
+}
+
+const (
+	// headerPin has the pin's ID in each delivery.
+	headerPin = "Nats-Pin-Id"
+	// statusWrongPin answers a request whose pin has ended.
+	statusWrongPin = "423"
+
+	// renewalsPerPin is how often a pin is renewed within its lifetime. A few renewals may fail.
+	renewalsPerPin = 5
+)
+
+// takePinID removes the header that the server has added to a delivery, and returns its value.
+// Otherwise the deliveries of one message would differ. size is the number of the added bytes.
+func takePinID(m *nats.Msg) (id string, size int) {
+	ids := m.Header[headerPin]
+	if len(ids) == 0 {
+		return "", 0
+	}
+
+	// The stored message has such a header too, if another program has passed on all that it got.
+	id = ids[len(ids)-1]
+	m.Header[headerPin] = ids[:len(ids)-1]
+	if len(ids) == 1 {
+		delete(m.Header, headerPin)
+	}
+
+	size = len(headerPin + ": " + id + "\r\n")
+	if len(m.Header) == 0 {
+		size += len("NATS/1.0\r\n\r\n")
+	}
+	return id, size
+}
+
+// pinID returns the ID of the pin that the server has given out, or "".
+func (s snapshot) pinID() string {
+	if len(s.consumer.PriorityGroups) == 0 {
+		return ""
+	}
+	return s.consumer.PriorityGroups[0].PinnedClientID
+}
+
+// heldPin returns the source's pin, or nil if the source is a standby.
+func (s *Source) heldPin() *pin {
+	if p := s.pin.Load(); p != nil && p.Err() == nil {
+		return p
+	}
+	return nil
+}
+
+// takePin makes the source the owner. s.receiving is locked.
+func (s *Source) takePin(id string) {
+	s.losePin()
+	p := &pin{id: id}
+	p.Begin(time.Now(), time.Duration(s.pinTTL.Load()), func() { s.loseRun(broker.ErrLost) })
+	s.pin.Store(p)
+}
+
+// losePin makes the source a standby.
+func (s *Source) losePin() {
+	if p := s.pin.Load(); p != nil {
+		p.Lose(broker.ErrLost)
+	}
+}
+
+// keepPin renews the pin, and the server's leases of the unsettled deliveries, until the source is
+// closed. Requests for messages renew the pin too, but a worker that is full or paused sends none.
+func (s *Source) keepPin() {
+	for {
+		every := time.Duration(min(s.pinTTL.Load(), s.ackWait.Load())) / renewalsPerPin
+		select {
+		case <-time.After(every):
+		case <-s.ctx.Done():
+			return
+		}
+
+		p := s.heldPin()
+		if p == nil {
+			continue
+		}
+
+		// If renewals keep failing, the pin runs out. Receive reports an outage.
+		renewing, cancel := context.WithTimeout(s.ctx, every)
+		err := s.renewPin(renewing, p)
+		cancel()
+		if err != nil {
+			continue
+		}
+		for _, d := range s.unsettledDeliveries() {
+			_ = d.msg.InProgress() // without it, the message only comes again as a duplicate
+		}
+	}
+}
+
+// renewPin sends a request for messages that no message fits into. The server renews the pin, and
+// ends the request with a status. If the pin has ended, the error is broker.ErrLost.
+func (s *Source) renewPin(ctx context.Context, p *pin) error {
+	return p.Extend(ctx, func() (time.Duration, error) {
+		body := fmt.Appendf(nil, `{"batch":1,"max_bytes":1,"expires":%d,"group":%q,"id":%q}`, time.Millisecond, s.pull.group, p.id)
+		answer, err := s.nc.RequestWithContext(ctx, s.pull.subject, body)
+		if err != nil {
+			return 0, err
+		}
+
+		switch answer.Header.Get("Status") {
+		case statusExpired, statusConflict:
+			return time.Duration(s.pinTTL.Load()), nil
+		default:
+			return 0, broker.ErrLost
+		}
+	})
+}
+
+// handOver gives the pin up, so that a standby takes over at once. Close calls it after it has
+// given the deliveries back.
+func (s *Source) handOver(ctx context.Context) {
+	p := s.heldPin()
+	if p == nil {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+
+	// The server would also take the pin from another source, so this one first checks its own.
+	err := s.renewPin(ctx, p)
+	if err == nil {
+		err = s.unpin(ctx)
+	}
+	if err != nil && !errors.Is(err, broker.ErrLost) {
+		s.config.Logger.Info("the consumer's pin could not be given up; another process takes over when it has run out",
+			"stream", s.config.Stream, "consumer", s.config.Durable, "after", time.Duration(s.pinTTL.Load()), "error", err)
+	}
+}
+
+// unpin doesn't use the client library's function, which needs the right to read the stream's state.
+func (s *Source) unpin(ctx context.Context) error {
+	answer, err := s.nc.RequestWithContext(ctx, s.config.consumerAPI(s.js, "UNPIN"), fmt.Appendf(nil, `{"group":%q}`, s.pull.group))
+	if err != nil {
+		return err
+	}
+
+	var result struct {
+		Error *jetstream.APIError `json:"error"`
+	}
+	if err := json.Unmarshal(answer.Data, &result); err != nil || result.Error == nil {
+		return err
+	}
+	return result.Error
+}
