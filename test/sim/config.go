@@ -29,6 +29,7 @@ var features = map[string]string{
 	"stop":     "a process is asked to stop",
 	"outage":   "a service is down, for one process or for all",
 	"leases":   "the broker takes all deliveries back",
+	"pin":      "a process learns only later that another one has got its messages",
 	"restore":  "the database goes back to a backup",
 	"push":     "a client of the user receives the messages, and calls package push",
 	"webhooks": "a sender posts events to a further consumer, and never repeats them",
@@ -160,6 +161,10 @@ func newConfig(r *rand.Rand) config {
 		c.worker.SingleProcess = true
 	default: // like a partition of Kafka: one process at a time gets everything, without leases
 		c.caps.KeyAffinity, c.caps.Lease, c.caps.Extendable, c.caps.NackDelay = true, 0, false, false
+		if c.on["pin"] { // like NATS with single_active
+			c.caps.AckInOrder = true
+			c.caps.Counts = false
+		}
 	}
 	if c.on["limit"] && c.worker.Order != worker.Strict {
 		c.caps.MaxAttempts = pick(r, 2, 5, 5, 10)

@@ -40,6 +40,7 @@
 //	settings.go   the settings that the database remembers
 //	warnings.go   the causes of warnings
 //	limit.go      a broker that gives a message up after some deliveries
+//	pin.go        a process that goes on with messages that another one has got
 //	push.go       a client that passes its messages to package push
 //	webhooks.go   a sender that never repeats an event
 //	process.go    processes, which are killed, frozen and stopped

@@ -38,6 +38,7 @@ type source struct {
 
 	// The world's lock guards these.
 	connection broker.Source // nil while it waits for its turn
+	pin        *pin          // of the last connection; nil without that feature
 	receiving  bool
 	received   time.Time // the last delivery
 }
@@ -93,6 +94,7 @@ func (s *source) Backlog(ctx context.Context) (func(context.Context) (bool, erro
 func (s *source) Close(context.Context) (err error) {
 	s.p.locked(func() {
 		s.breakConnection()
+		s.pin.end()
 		if s.connection != nil && !s.p.dead {
 			err = s.connection.Close(background)
 		}
@@ -106,6 +108,7 @@ func (s *source) breakConnection() {
 	if s.caps.KeyAffinity && s.connection != nil {
 		_ = s.connection.Close(background) // it fails only in an outage of membroker's own
 		s.connection = nil
+		s.lapsePin()
 		<-s.turn
 	}
 }
@@ -124,7 +127,10 @@ func (s *source) Receive(ctx context.Context, limit int) (ds []broker.Delivery, 
 			}
 		}
 		connection = s.broker.Source(s.name)
-		p.locked(func() { s.connection = connection })
+		p.locked(func() {
+			s.connection = connection
+			s.takePin()
+		})
 	}
 	ds, err = call(context.WithoutCancel(ctx), p, receives, "receive", func(context.Context) ([]broker.Delivery, error) {
 		ds, err := connection.Receive(ctx, limit)
@@ -148,6 +154,7 @@ type delivery struct {
 	broker.Delivery
 	broker.Stamped
 	from      *source
+	pin       *pin // nil without that feature
 	it        *item
 	at        time.Time
 	givenBack bool // without a delay
@@ -175,7 +182,7 @@ func (w *world) itemIn(d broker.Delivery) *item {
 // database doesn't know, the worker can't keep that order. It needs the lock.
 func (s *source) delivered(inner broker.Delivery) *delivery {
 	p := s.p
-	d := &delivery{Delivery: inner, Stamped: inner.(broker.Stamped), from: s, it: p.itemIn(inner), at: time.Now()}
+	d := &delivery{Delivery: inner, Stamped: inner.(broker.Stamped), from: s, pin: s.pin, it: p.itemIn(inner), at: time.Now()}
 	s.received = d.at
 	p.log("%s: receives %s", p.name, d.it.name)
 	if !p.on["push"] { // a user's client knows of no pause; its messages wait in package push
