@@ -32,15 +32,14 @@ func addToReport(ctx context.Context, tx pgx.Tx, _ *yekbar.Message, b Booking) e
 
 func rebuildInOrder(ctx context.Context, app *service.Service[pgx.Tx], brokerURL string) {
 	history := service.OpenSource(ctx, app, natsbroker.OpenSource,
-		brokerURL+"/ORDERS/reports-2?ensure=true&max_ack_pending=1")
+		brokerURL+"/ORDERS/reports-2?ensure=true&single_active=true")
 	config := yekbar.Config{
 		OrderingKey: yekbar.FromJSON("account"),
 		Retention:   yekbar.KeepForever, // as long as the broker keeps messages
 	}
 	app.Consume("reports-2", history, yekbar.JSON(addToReport), config, worker.Config{
-		Order:         worker.ByKey,
-		DeadKeys:      worker.HoldKey,
-		SingleProcess: true,
+		Order:    worker.ByKey,
+		DeadKeys: worker.HoldKey,
 	})
 }
 
