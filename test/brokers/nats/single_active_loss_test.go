@@ -44,17 +44,19 @@ func TestResetsLookLikeNoLoss(t *testing.T) {
 			for _, n := range []int{3, 20, 20, 5, 40} {
 				s.add(t, s.subject, n)
 				ds := brokersuite.Receive(t, owner, n)
-				compareNow(t, owner, standby)
+				compareNow(t, owner)
 
 				// The first message of the round comes again. Unless the stream has removed the others
 				// with their acknowledgements, they follow.
 				brokersuite.Ack(t, ds[1:]...)
 				must.Succeed(t, ds[0].Nack(t.Context(), 0))
-				brokersuite.Ack(t, receiveOne(t, owner))
-				compareNow(t, owner, standby)
+				again := receiveOne(t, owner)
+				compareNow(t, owner)
+				brokersuite.Ack(t, again)
 				if retention == jetstream.LimitsPolicy {
 					brokersuite.Ack(t, brokersuite.Receive(t, owner, n-1)...)
 				}
+				compareNow(t, owner, standby)
 
 				// A new process compares the state with an earlier one from the database.
 				next, nextsLosses := s.sourceWithLosses(t)
