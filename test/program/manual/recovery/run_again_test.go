@@ -67,6 +67,7 @@ type wrongFeeIncident struct {
 	orders      []order
 	inFlight    []string // the orders whose call runs at the pause
 	stop        func()
+	leftOut     string // what the page's check of the drops has printed
 	unexplained string // what the page's last check has printed
 }
 
@@ -152,6 +153,7 @@ func (i *wrongFeeIncident) dropWaitingPayouts() {
 	i.run(`psql "$DATABASE_URL" -c "CREATE TABLE unsent`)
 	i.run(`psql "$DATABASE_URL" -Atc "SELECT effect_id`)
 	i.run(`psql "$DATABASE_URL" -c "UPDATE wrong_fees`)
+	i.leftOut = i.run(`psql "$DATABASE_URL" -Atc "SELECT effect_id`)
 }
 
 func (i *wrongFeeIncident) deployFix() {
@@ -236,6 +238,7 @@ func (i *wrongFeeIncident) check() {
 	must.Succeed(i.t, os.WriteFile(filepath.Join(i.page.Dir, "bank.csv"), []byte(csv.String()), 0o600))
 
 	i.run(`psql "$DATABASE_URL" -Atc "SELECT count(*) FROM wrong_fees`)
+	i.run(`psql "$DATABASE_URL" -Atc "SELECT count(*) FROM yekbar.held_messages`)
 	i.run("yekbar effects list")
 	i.run(`psql "$DATABASE_URL" -c "CREATE TABLE bank_payments`)
 	i.unexplained = i.run("psql")

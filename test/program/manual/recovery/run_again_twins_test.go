@@ -119,7 +119,7 @@ func TestAPayoutThatBeginsBeforeItsDropIsPaidOnce(t *testing.T) {
 		i.page.Must("yekbar effects resolve payout " + i.payoutOf("order-36") + " --drop --reason 'wrong fee'")
 	})
 	i.after(`psql "$DATABASE_URL" -c "UPDATE wrong_fees`, func() {
-		// The page says to repeat the drop, and then to take the payout back.
+		// The page says to repeat the drop, and then to undo it for the payout that it lists.
 		drop, _, _ := strings.Cut(i.page.Block("console", "--drop"), "\nwarning")
 		i.page.Must(strings.TrimPrefix(drop, "$ "))
 
@@ -128,4 +128,7 @@ func TestAPayoutThatBeginsBeforeItsDropIsPaidOnce(t *testing.T) {
 	})
 	i.follow()
 	i.wantNoMistake()
+	if strings.TrimSpace(i.leftOut) != begun {
+		t.Errorf("the page's check of the drops has listed %q, want %s", i.leftOut, begun)
+	}
 }
