@@ -60,11 +60,11 @@ func TestOrderHandler(t *testing.T) {
 	}
 }
 
-func takeOrRefuse[Tx any](stock Stock, refuse func(Order) error) yekbar.Handler[Tx] {
-	return yekbar.JSON(func(ctx context.Context, _ Tx, m *yekbar.Message, o Order) error {
+func refuseInTheEnd[Tx any](stock Stock, refuse func(context.Context, Tx, Order) error) yekbar.Handler[Tx] {
+	return yekbar.JSON(func(ctx context.Context, tx Tx, m *yekbar.Message, o Order) error {
 		err := stock.Take(ctx, o)
 		if _, last := yekbar.AttemptOf(ctx, m); last && errors.Is(err, errNoProduct) {
-			return refuse(o)
+			return refuse(ctx, tx, o)
 		}
 		return err
 	})
@@ -79,7 +79,7 @@ func (emptyStock) Take(context.Context, Order) error { return errNoProduct }
 func TestOnlyTheLastAttemptRefuses(t *testing.T) {
 	t.Parallel()
 	refusals := 0
-	handler := takeOrRefuse[*memstore.Tx](emptyStock{}, func(Order) error {
+	handler := refuseInTheEnd(emptyStock{}, func(context.Context, *memstore.Tx, Order) error {
 		refusals++
 		return nil
 	})
