@@ -78,6 +78,7 @@ func (s *Source) takePin(id string) {
 	p := &pin{id: id}
 	p.Begin(time.Now(), time.Duration(s.pinTTL.Load()), func() { s.loseRun(broker.ErrLost) })
 	s.pin.Store(p)
+	s.config.Logger.Info("this process is now the owner, and gets all messages", "stream", s.config.Stream, "consumer", s.config.Durable)
 }
 
 // losePin makes the source a standby.

@@ -73,8 +73,12 @@ func (c SourceConfig) checkSingleActive(now snapshot) error {
 	case info.MaxDeliver > 0:
 		return c.unsuitable("has max_deliver, which single_active can't keep, because a reset erases the counts of deliveries: remove it (%s --max-deliver=-1)", edit)
 	case info.PriorityPolicy != jetstream.PriorityPolicyPinned:
-		return c.unsuitable("shares its messages among all processes, but single_active needs a pinned consumer: stop all processes that read it, run %s --interactive, and set \"priority_policy: pinned_client\", \"priority_groups: [%s]\" and \"priority_timeout: %v\"",
-			edit, priorityGroup, info.AckWait)
+		raise := ""
+		if info.MaxAckPending == 1 {
+			raise = ". Also set \"max_ack_pending: 1000\", or it goes on delivering one message at a time"
+		}
+		return c.unsuitable("shares its messages among all processes, but single_active needs a pinned consumer: stop all processes that read it, run %s --interactive, and set \"priority_policy: pinned_client\", \"priority_groups: [%s]\" and \"priority_timeout: %v\"%s",
+			edit, priorityGroup, info.AckWait, raise)
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -109,20 +108,14 @@ func TestADeliveryThatNeverArrivesIsNotOvertaken(t *testing.T) {
 	second := receiveOne(t, owner)
 	brokersuite.Ack(t, first)
 
-	// Each Receive leaves a request open, which gets the next message.
-	s.publish(t, 3)
-	await.True(t, waitTimeout, "no open request", func() bool { return s.info(t).NumWaiting == 0 })
-	s.publish(t, 6)
+	s.publish(t, 5)
 	request := fmt.Sprintf(`{"batch":1,"group":"yekbar","id":%q}`, s.pinID(t))
-	taken := must.Get(s.js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT."+s.config.Stream+".inventory", []byte(request), waitTimeout))
-	missing := taken.Header.Get("ce-id")
+	must.Get(s.js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT."+s.config.Stream+".inventory", []byte(request), waitTimeout))
 
-	var got []string
-	for !slices.Contains(got, "m-6") {
-		got = append(got, brokersuite.ID(t, receiveOne(t, owner)))
-	}
-	if all := strings.Join(got, " "); !strings.HasSuffix(all, "m-2 m-3 m-4 m-5 m-6") || strings.Count(all, "m-5") != 1 {
-		t.Errorf("%s never arrived, and the owner then got %s", missing, all)
+	for _, want := range []string{"m-2", "m-3", "m-4", "m-5"} {
+		if got := brokersuite.ID(t, receiveOne(t, owner)); got != want {
+			t.Fatalf("the owner got %s, want %s", got, want)
+		}
 	}
 	if err := second.Ack(t.Context()); !errors.Is(err, broker.ErrLost) {
 		t.Errorf("a delivery from before the reset: Ack returned %v, want ErrLost", err)

@@ -3,6 +3,7 @@ package consume_test
 import (
 	"context"
 	"fmt"
+	"log"
 	"os/exec"
 	"strings"
 	"testing"
@@ -27,10 +28,15 @@ func consumeSingleActive(ctx context.Context, app App, natsURL string) {
 }
 
 func consumePart(ctx context.Context, app App, natsURL, part string) {
+	config := yekbar.Config{OrderingKey: yekbar.FromJSON("sku")}
+
 	name := "inventory-" + part
 	url := natsURL + "/PARTS/" + name + "?ensure=true&stream_subjects=orders.*&single_active=true&subjects=orders." + part
 	source := service.OpenSource(ctx, app, natsbroker.OpenSource, url)
-	app.Consume(name, source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{Order: worker.ByKey})
+	app.Consume(name, source, yekbar.JSON(takeStock), config, worker.Config{
+		Order:    worker.ByKey,
+		DeadKeys: worker.HoldKey,
+	})
 }
 
 // An orderedShop follows the page on order with NATS.
@@ -60,13 +66,16 @@ func (s *orderedShop) startSingleActive() (stop func()) {
 	return s.startProcess(func(app App) { consumeSingleActive(s.t.Context(), app, s.natsURL) })
 }
 
+// TestOrderOnNATS is not parallel, because a source from a URL writes to the default logger.
 func TestOrderOnNATS(t *testing.T) {
-	t.Parallel()
 	shop := newOrderedShop(t)
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(shop.Log)
+
 	stopOwner := shop.startSingleActive()
-	shop.page.Shows("consuming", shop.Log)
 	shop.Send("order-1", `{"sku": "tea", "units": 2}`)
 	shop.AwaitNumber(teaUnits, 98)
+	shop.page.Shows("owner", shop.Log)
 
 	shop.startSingleActive()
 	stopOwner()
@@ -79,7 +88,7 @@ func TestOrderOnNATS(t *testing.T) {
 	}
 	publisher := must.Get(natsbroker.OpenPublisher(t.Context(), shop.natsURL+"/PARTS?ensure=true&stream_subjects=orders.*"))
 	for _, subject := range []string{"orders.0", "orders.1"} {
-		order := &yekbar.Message{ID: "to " + subject, Topic: subject, OrderingKey: subject, Payload: []byte(`{"sku": "tea", "units": 3}`)}
+		order := &yekbar.Message{ID: "to " + subject, Topic: subject, Payload: []byte(`{"sku": "tea", "units": 3}`)}
 		must.Succeed(t, publisher.Publish(t.Context(), []*yekbar.Message{order}))
 	}
 	must.Succeed(t, publisher.Close(t.Context()))
