@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270104100407-f7f44e84676a
+	github.com/yekbar-go/yekbar v0.0.0-20270104120512-1b6c7b6bed15
 	gorm.io/gorm v1.31.2
 )
 

@@ -3,6 +3,6 @@ module github.com/yekbar-go/yekbar/protoyekbar
 go 1.25.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270104100407-f7f44e84676a
+	github.com/yekbar-go/yekbar v0.0.0-20270104120512-1b6c7b6bed15
 	google.golang.org/protobuf v1.36.12
 )
