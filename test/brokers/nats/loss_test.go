@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -85,6 +86,12 @@ func TestLossesAreReported(t *testing.T) {
 					}
 					if before {
 						lose()
+					}
+
+					// The server counts a removed message at once, and a new one later. For a moment it
+					// can say that none waits, and then a filtered source doesn't know of a loss.
+					if before && test.left != 0 {
+						await.True(t, waitTimeout, "waiting messages", func() bool { return s.info(t).NumPending > 0 })
 					}
 					source, losses := s.sourceWithLosses(t)
 					last := uint64(30)
