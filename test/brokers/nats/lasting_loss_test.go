@@ -35,6 +35,18 @@ func (s *subscription) afterTenMessages(t *testing.T) *brokersuite.LossLab {
 	return lab
 }
 
+// afterFiftyAreLost is afterTenMessages, followed by the loss of the sequences 11 to 60. limit is the
+// stream's MaxMsgs, either 10 or -1. Without a limit, a purge removes them.
+func (s *subscription) afterFiftyAreLost(t *testing.T, limit int64) *brokersuite.LossLab {
+	t.Helper()
+	lab := s.afterTenMessages(t)
+	s.add(t, s.subject, 60)
+	if limit < 0 {
+		s.purgeBefore(t, 61)
+	}
+	return lab
+}
+
 // newFiltered returns a subscription whose stream also has another subject.
 func newFiltered(t *testing.T) (s *subscription, other string) {
 	t.Helper()
@@ -50,11 +62,7 @@ func TestALossOutlastsItsWorkers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSubscriptionOn(t, jetstream.StreamConfig{MaxMsgs: limit})
-			lab := s.afterTenMessages(t)
-			s.add(t, s.subject, 60)
-			if limit < 0 {
-				s.purgeBefore(t, 61)
-			}
+			lab := s.afterFiftyAreLost(t, limit)
 
 			lab.EndBeforeStoring()
 			lab.Handle(10)

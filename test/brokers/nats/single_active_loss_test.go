@@ -100,11 +100,7 @@ func TestALossOutlastsItsOwner(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSingleActiveOn(t, jetstream.StreamConfig{MaxMsgs: limit})
-			lab := s.afterTenMessages(t)
-			s.add(t, s.subject, 60)
-			if limit < 0 {
-				s.purgeBefore(t, 61)
-			}
+			lab := s.afterFiftyAreLost(t, limit)
 
 			lab.Handle(10)
 			lab.Want(s.config.Stream + ", at the offsets 11 to 60")
