@@ -62,6 +62,17 @@ func runFor(d time.Duration) {
 	synctest.Wait()
 }
 
+// runUntil lets the workers run in steps until happened returns true. It fails the test after an
+// hour. Without that limit, the virtual clock would run on for ever.
+func runUntil(t *testing.T, step time.Duration, event string, happened func() bool) {
+	t.Helper()
+	for end := time.Now().Add(time.Hour); !happened(); runFor(step) {
+		if time.Now().After(end) {
+			t.Fatalf("waited an hour in vain for %s", event)
+		}
+	}
+}
+
 // topic is the topic of all messages.
 const topic = "orders"
 

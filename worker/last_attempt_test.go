@@ -118,10 +118,13 @@ func TestAnotherProcessContinuesTheCountOfAttempts(t *testing.T) {
 			// Each process makes one attempt.
 			var answers answerLog
 			for range 3 {
+				// The handler may run before start returns, so the answers are read first.
+				before := answers.of("m-1")
 				p := l.start(answers.refuse, yekbar.Config{}, threeAttempts())
-				for before := answers.of("m-1"); answers.of("m-1") == before; {
-					runFor(100 * time.Millisecond)
-				}
+				runUntil(t, 100*time.Millisecond, "the next attempt", func() bool { return answers.of("m-1") != before })
+
+				// A stop before the failure is recorded would not count as an attempt.
+				synctest.Wait()
 				must.Get(0, p.stop())
 			}
 

@@ -112,9 +112,7 @@ func TestHandlerFailsForEveryMessage(t *testing.T) {
 			setAside := int64(0)
 			for range 10 {
 				p := l.start(r.handle, yekbar.Config{}, worker.Config{})
-				for p.w.Health() == nil {
-					runFor(10 * time.Second)
-				}
+				runUntil(t, 10*time.Second, "an unhealthy worker", func() bool { return p.w.Health() != nil })
 				if err := p.stop(); err != nil {
 					return err
 				}
