@@ -85,14 +85,14 @@ func (s *Source) refresh(ctx context.Context) (snapshot, error) {
 	s.monitor.last, s.monitor.takenAt = now, time.Now()
 	s.followStream(previous.created(), now)
 	if !previous.consumer.Created.Equal(now.consumer.Created) { // it was deleted and created again
-		s.loseAll()
+		s.loseRun(errConsumerDeleted)
 		s.monitor.redeliveries.reset()
 		s.monitor.startSeq = now.stream.State.LastSeq
 		s.monitor.possibleLoss = possibleLoss{}
 		s.run.deliveredBefore.Store(0)
 		previous = snapshot{}
 	}
-	s.updateAckWait(now.consumer.Config)
+	s.updateLeaseTimes(now.consumer.Config)
 	if s.canCompare(previous, now) {
 		s.detectLoss(previous, now)
 	}
@@ -227,17 +227,14 @@ func (s *Source) watchDeletions() {
 		"$JS.EVENT.ADVISORY.CONSUMER.DELETED." + s.config.Stream + "." + s.config.Durable,
 	} {
 		// A user without the right to subscribe notices it with the next snapshot.
-		if sub, err := s.nc.Subscribe(subject, func(*nats.Msg) { s.loseAll() }); err == nil {
+		if sub, err := s.nc.Subscribe(subject, func(*nats.Msg) { s.loseRun(errConsumerDeleted) }); err == nil {
 			context.AfterFunc(s.ctx, func() { _ = sub.Unsubscribe() })
 		}
 	}
 }
 
-// loseAll ends all unsettled deliveries, because their consumer was deleted.
-func (s *Source) loseAll() { s.loseRun(errConsumerDeleted) }
-
-// updateAckWait uses the consumer's current AckWait for new leases, and its PinnedTTL for the pin.
-func (s *Source) updateAckWait(c jetstream.ConsumerConfig) {
+// updateLeaseTimes uses the consumer's current AckWait for new leases, and its PinnedTTL for the pin.
+func (s *Source) updateLeaseTimes(c jetstream.ConsumerConfig) {
 	previous := time.Duration(s.ackWait.Swap(int64(c.AckWait)))
 	if s.config.SingleActive {
 		s.pinTTL.Store(int64(cmp.Or(c.PinnedTTL, c.AckWait))) // it is 0 if the consumer is no longer pinned
