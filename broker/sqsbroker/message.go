@@ -53,7 +53,7 @@ func messageID(m *types.Message) string { return aws.ToString(m.MessageId) }
 // message attributes.
 //
 // The message is the same as that of a Source without UnwrapSNS, so it has the same claim key.
-// The error says what is malformed. Trying again doesn't help.
+// An error means that the record is malformed, so trying again doesn't help.
 func Decode(queue string, record types.Message) (*yekbar.Message, error) {
 	origin, _ := originOf(&record)
 	return readRecord(decode, queue, &record, origin)

@@ -61,7 +61,7 @@ func TestAWalletKeepsItsOrderThroughAKill(t *testing.T) {
 	w.finish()
 }
 
-// The wrong twin: the checks must notice what a shared consumer does to the same wallet.
+// The wrong twin: the checks must notice that a shared consumer breaks the order of the same wallet.
 func TestAWalletOnASharedConsumerLosesItsOrder(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()

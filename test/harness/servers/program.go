@@ -90,7 +90,7 @@ func runBuild(ctx context.Context, bound time.Duration, command func(context.Con
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("%s was stopped: %w", what, ctx.Err())
 	case limited.Err() != nil:
-		return nil, fmt.Errorf("%s did not end within %v; try again, because its cache keeps what is done. It printed:\n%s", what, bound, out)
+		return nil, fmt.Errorf("%s did not end within %v; try again, because its cache keeps the finished parts. It printed:\n%s", what, bound, out)
 	}
 	return nil, fmt.Errorf("%s: %w; it printed:\n%s", what, err, out)
 }

@@ -67,8 +67,8 @@ type wrongFeeIncident struct {
 	orders      []order
 	inFlight    []string // the orders whose call runs at the pause
 	stop        func()
-	leftOut     string // what the page's check of the drops has printed
-	unexplained string // what the page's last check has printed
+	leftOut     string // the output of the page's check of the drops
+	unexplained string // the output of the page's last check
 }
 
 func newWrongFee(t *testing.T, s size) *wrongFeeIncident {

@@ -103,7 +103,7 @@ func (o order) outcome() outcome {
 		right.payments = append(right.payments, missing)
 	}
 
-	// In the end, the account has lost what the customer got, and the right fee.
+	// In the end, the account has lost the payments to the customer, and the right fee.
 	right.taken = fee
 	for _, cents := range right.payments {
 		right.taken += cents

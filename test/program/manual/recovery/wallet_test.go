@@ -53,7 +53,7 @@ type Answer struct {
 	Status string `json:"status"`
 }
 
-// A wallet books withdrawals, pays them out, and publishes what it did.
+// A wallet books withdrawals, pays them out, and publishes each outcome.
 type wallet struct {
 	*manual.Shop
 	t    *testing.T
@@ -168,7 +168,7 @@ func (w *wallet) publish(_ context.Context, m *yekbar.Message, _ map[string]stri
 	return nil
 }
 
-// A response is what the bank does with one call.
+// A response is the bank's reaction to one call.
 type response int
 
 const (
