@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270104120512-1b6c7b6bed15
+	github.com/yekbar-go/yekbar v0.0.0-20270104145251-399f02fce0ae
 	gorm.io/gorm v1.31.2
 )
 
