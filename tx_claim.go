@@ -55,7 +55,7 @@ func (c *Consumer[Tx]) claimIn(ctx context.Context, tx Tx, it *item) (Claimed, e
 		return Claimed{}, err
 	}
 
-	// If an ignored message has the claim, a second call replaces it; see ignored_claim.go.
+	// If an ignored message has the claim, a second call replaces it; see ignored.go.
 	got, err := claimFormer(ctx, session, it.claim)
 	if err == nil && it.mayReplace(got) {
 		it.claim.Replaces = got.Result

@@ -1,0 +1,176 @@
+package yekbar
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/yekbar-go/yekbar/internal/text/words"
+)
+
+// A Registration describes a consumer. Its worker sends it to the database at the start.
+type Registration struct {
+	Consumer string
+	// Subscription names what the consumer reads, as the broker adapter calls
+	// it. If it is "", it is neither stored nor compared.
+	Subscription string
+	// FormerNames are earlier names of the consumer. Everything that is stored
+	// under them moves to Consumer.
+	FormerNames []string
+	// PauseFirst gives the workers of a former name time to stop. Register pauses the name,
+	// moves nothing, and returns ErrTransient. A later call without PauseFirst moves the
+	// rows, once those workers have no open claims. A store may ignore it.
+	PauseFirst bool
+}
+
+// A RegistryStore knows all consumers and what they read.
+type RegistryStore interface {
+	// Register stores a consumer the first time. Later it compares the
+	// subscription, and returns a *SubscriptionError if it is another one.
+	//
+	// Before it returns, it moves the claims, held messages and other rows
+	// of former names, in batches. The audit log, the figures of workers, links
+	// and the state of a rate limit stay under the old name.
+	// Of two claims of the same message, the applied one is kept, otherwise
+	// the only one whose effect has begun a call, otherwise that of the new name.
+	// Each call also moves rows that came late, even without r.FormerNames.
+	//
+	// A former name is paused, and is refused with a *RenamedError. But if its
+	// r.FormerNames has the newer name, the rename is reversed.
+	Register(ctx context.Context, r Registration) error
+	// ConfirmSubscription allows the consumer to read another subscription.
+	ConfirmSubscription(ctx context.Context, consumer, subscription string, by Actor) error
+}
+
+// A SubscriptionError reports a consumer that was started over another subscription
+// than before. Messages there that have the same IDs as earlier ones would be taken
+// for duplicates.
+type SubscriptionError struct{ Consumer, Stored, Subscription string }
+
+func (e *SubscriptionError) Error() string {
+	return fmt.Sprintf("yekbar: consumer %q is registered for %q, but was started for %q. If both have the same messages, run: yekbar consumers confirm %s --subscription %s --reason TEXT. "+
+		"Only if the messages are different, use another consumer name: under that name, each message is new",
+		e.Consumer, e.Stored, e.Subscription, words.ShellQuote(e.Consumer), words.ShellQuote(e.Subscription))
+}
+
+// A RenamedError reports a worker that uses the former name of a consumer.
+type RenamedError struct{ Consumer, Now string }
+
+func (e *RenamedError) Error() string {
+	return fmt.Sprintf("yekbar: consumer %q was renamed to %q, which has its claims: stop the workers that use the old name. To take the rename back, start them with worker.Config{FormerNames: []string{%[2]q}}", e.Consumer, e.Now)
+}
+
+// A FormerNameError reports a consumer that was renamed without
+// worker.Config.FormerNames: the broker counts a message as acknowledged that has a
+// claim only under the former name. For errors.Is it is ErrBehindBroker.
+type FormerNameError struct{ Consumer, Former, MessageID string }
+
+func (e *FormerNameError) Error() string {
+	return fmt.Sprintf("yekbar: consumer %q has no claim of message %q, which was handled under the name %q: if that is the consumer's former name, set worker.Config{FormerNames: []string{%q}}, which moves the claims. If both consumers need the messages, give the new one a subscription of its own. Don't rewind the broker: without the claims, each message would take effect again", e.Consumer, e.MessageID, e.Former, e.Former)
+}
+
+// Is makes every FormerNameError an ErrBehindBroker.
+func (e *FormerNameError) Is(target error) bool { return target == ErrBehindBroker }
+
+// A Window is the time for which a consumer can recognise duplicates.
+type Window struct {
+	// Watermark is the time before which claims may have been deleted. If the
+	// broker received a message before it, and the message has no claim, it may
+	// have been applied.
+	Watermark time.Time
+	// Now is the time of the database's clock.
+	Now time.Time
+}
+
+// A RetentionStore deletes applied claims that are older than Config.Retention.
+type RetentionStore interface {
+	// Watermark advances the watermark and returns the current one. The zero time
+	// means that none has been published. It must be called before Prune deletes
+	// anything.
+	//
+	// The watermark advances to the database's time minus retention, with these
+	// limits. It never goes back, and never lies before the consumer was first
+	// seen. Between two calls it advances at most twice as far as time has passed,
+	// and more than ten minutes count as ten: so if a consumer was down for a long
+	// time, no claim is deleted that a redelivery still needs. With KeepForever it
+	// doesn't advance.
+	Watermark(ctx context.Context, consumer string, retention time.Duration) (Window, error)
+	// Prune deletes up to limit claims that were applied before a watermark that
+	// was published at least a minute ago, with their results and attempts.
+	//
+	// Each call looks at a limited number of claims, and the next call continues
+	// there; more is true until the last one is reached. Only one process at a
+	// time prunes a consumer: for others Prune returns 0 and false.
+	Prune(ctx context.Context, consumer string, limit int) (deleted int, more bool, err error)
+}
+
+// A PositionStore remembers up to where a consumer has acknowledged its
+// messages. So a worker notices if the database was restored to an earlier
+// moment, or if a standby took over that lacked the last transactions.
+type PositionStore interface {
+	// SavePositions stores positions by partition. Other partitions keep theirs.
+	SavePositions(ctx context.Context, consumer string, positions map[string]string) error
+	// Positions returns the saved positions by partition.
+	Positions(ctx context.Context, consumer string) (map[string]string, error)
+}
+
+// ErrBehindBroker means that the broker counts messages as acknowledged that
+// have no claim in the database.
+var ErrBehindBroker = errors.New("yekbar: the database is behind the broker")
+
+// A WorkerMinute has the counts of one worker, relay or HTTP handler in one minute of the
+// database's clock, and how it was doing at the end. Each also has a row for every ten
+// minutes, so that the figures of a day are read from a tenth of the rows.
+//
+// A row has no payload and no error text. A failed write affects neither messages nor a
+// worker's Health.
+type WorkerMinute struct {
+	// These four are the key.
+	Width    time.Duration // one minute or ten
+	Minute   time.Time     // the beginning, a multiple of Width
+	Consumer string        // "" for a relay
+	Worker   string        // random, and new after each restart
+
+	Kind, Release, Host, State string
+	Problems, Topics           []string
+	// Warnings and Setup need version 7 of the tables. Older tables store the row without them.
+	Warnings []Warning
+	Setup    string // the settings that running processes compare; a store only keeps it
+	// StartedAt is when the worker began, StateAt is when its State did. SeenAt is up to
+	// when the row counts.
+	StartedAt, StateAt, SeenAt time.Time
+
+	// Failed counts attempts that will be repeated.
+	Applied, Duplicates, Failed, Died int64
+
+	// Lag is the age of the oldest waiting message at SeenAt, and MaxLag is the highest
+	// Lag of the row. Both are whole milliseconds. Without HasLag, Lag is unknown.
+	Lag, MaxLag time.Duration
+	HasLag      bool
+}
+
+// A MinuteStore keeps the figures that yekbar status and the console show. If its tables
+// are too old for them, each method returns ErrNotMigrated.
+//
+// Rows of a former name (see RegistryStore) are read with the consumer's new name.
+// The methods return rows in any order. from is compared with WorkerMinute.Minute.
+type MinuteStore interface {
+	// MinuteClock returns the time by the database's clock.
+	MinuteClock(ctx context.Context) (time.Time, error)
+	// SaveMinutes stores rows with different keys. Each replaces the stored row of its
+	// key, unless that has a later SeenAt. So a call that is repeated, or that reaches
+	// the database late, does no harm.
+	SaveMinutes(ctx context.Context, rows []WorkerMinute) error
+	// PruneMinutes deletes some of the rows whose Minute is before a time. more says
+	// that there may be others.
+	PruneMinutes(ctx context.Context, before time.Time) (more bool, err error)
+	// Minutes returns the rows of a width.
+	Minutes(ctx context.Context, width time.Duration, from time.Time) ([]WorkerMinute, error)
+	// LastMinutes is Minutes with only the newest row of each worker.
+	LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]WorkerMinute, error)
+	// SumMinutes is Minutes with the rows of each Minute and Consumer added up. It sets
+	// these two, the four counts, and the highest MaxLag. A former name may have a sum of
+	// its own.
+	SumMinutes(ctx context.Context, width time.Duration, from time.Time) ([]WorkerMinute, error)
+}
