@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
 	"github.com/yekbar-go/yekbar/internal/parts/late"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -99,17 +99,15 @@ func (d *relayDestination) open(ctx context.Context, wait bool, log *slog.Logger
 
 // connectLater tries the brokers that were down, until they answer or stop is called.
 func (all relayDestinations) connectLater(ctx context.Context) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var tries sync.WaitGroup
+	var tries []func(context.Context)
 	for _, d := range all {
 		if p, ok := d.publisher.(*late.Publisher); ok {
-			tries.Go(func() { _ = p.Run(ctx) }) // it is always nil
+			tries = append(tries, func(ctx context.Context) {
+				_ = p.Run(ctx) // it is always nil
+			})
 		}
 	}
-	return func() {
-		cancel()
-		tries.Wait()
-	}
+	return wait.Start(ctx, tries...)
 }
 
 // problem names the destinations that are not open yet.

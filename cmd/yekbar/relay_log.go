@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/progress"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
@@ -73,10 +74,8 @@ func (s *sentCounter) show(ctx context.Context, shown *progress.Progress, termin
 	if !terminal {
 		return func() {}
 	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
+
+	return wait.Start(context.WithoutCancel(ctx), func(ctx context.Context) {
 		ticks := time.NewTicker(time.Second)
 		defer ticks.Stop()
 		for last := int64(0); ; {
@@ -89,9 +88,5 @@ func (s *sentCounter) show(ctx context.Context, shown *progress.Progress, termin
 				return
 			}
 		}
-	}()
-	return func() {
-		cancel()
-		<-ended
-	}
+	})
 }

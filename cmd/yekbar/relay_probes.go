@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/web"
 	"github.com/yekbar-go/yekbar/internal/parts/health"
 	"github.com/yekbar-go/yekbar/internal/run/mark"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -30,12 +31,14 @@ func (p *relayProbes) serve(address string, log *slog.Logger) (stop func() error
 	}
 	mux := health.Mux(p.health, p.ready, func(err error) string { return database.Mask(p.clean(err).Error()) })
 	log.Info("listening", "address", l.Addr().String())
-	ctx, cancel := context.WithCancel(context.Background())
-	served := make(chan error, 1)
-	go func() { served <- web.Serve(ctx, l, mux, log) }()
+
+	var served error
+	stopServing := wait.Start(context.Background(), func(ctx context.Context) {
+		served = web.Serve(ctx, l, mux, log)
+	})
 	return func() error {
-		cancel()
-		return <-served
+		stopServing()
+		return served
 	}, nil
 }
 

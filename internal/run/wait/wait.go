@@ -1,5 +1,5 @@
-// Package wait has pauses that end early when a context does, waits for goroutines, and time
-// limits for servers that may have gone silent.
+// Package wait has pauses that end early when a context does, background tasks that their owner
+// stops and waits for, and time limits for servers that may have gone silent.
 package wait
 
 import (

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"sync"
 
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 // open checks the URLs and opens the files that the flags name. It changes nothing.
@@ -103,12 +103,10 @@ func (r *run) makeTables(ctx context.Context, n namespace, d *database.Database)
 	if err := t.create(ctx); err != nil {
 		return nil, err
 	}
-	running, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var marking sync.WaitGroup
-	marking.Go(func() { t.keepInUse(running) })
+
+	stopMarking := wait.Start(context.WithoutCancel(ctx), t.keepInUse)
 	r.later(func() error {
-		stop()
-		marking.Wait()
+		stopMarking()
 		return t.release(ctx)
 	})
 	return t, nil

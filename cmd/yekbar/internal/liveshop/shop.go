@@ -19,6 +19,7 @@ import (
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/web"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -74,13 +75,15 @@ func (s *Shop) open(ctx context.Context) error {
 	mux := http.NewServeMux()
 	mux.Handle("POST /checkout", checkout)
 	mux.HandleFunc("POST /charges", s.provider.charge)
+
 	// The provider answers until the workers have ended, so that no call is cut off.
-	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
-	ended := make(chan error, 1)
-	go func() { ended <- web.Serve(serving, l, web.OnlyHosts(nil, mux), quiet) }()
+	var served error
+	stop := wait.Start(context.WithoutCancel(ctx), func(ctx context.Context) {
+		served = web.Serve(ctx, l, web.OnlyHosts(nil, mux), quiet)
+	})
 	s.later(func() error {
 		stop()
-		return <-ended
+		return served
 	})
 	return nil
 }

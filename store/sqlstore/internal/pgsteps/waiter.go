@@ -74,18 +74,16 @@ func (p Planner) buildStep(table, index string) (*Step, error) {
 // Watch cancels the step's build if it hangs behind a waiter that came after buildStep. For
 // that it needs a second connection. stop reports whether it has cancelled the build.
 func (s *Step) Watch(ctx context.Context, connect func(context.Context) (*sql.Conn, error)) (stop func() bool) {
-	ctx, cancel := context.WithCancel(ctx)
-	result := make(chan bool, 1)
-	go func() {
-		cancelled := false
+	cancelled := false
+	stopWatching := wait.Start(ctx, func(ctx context.Context) {
 		for s.patience > 0 && !cancelled && wait.For(ctx, usualWait) {
 			cancelled = s.cancelIfStuck(ctx, connect)
 		}
-		result <- cancelled
-	}()
+	})
+
 	return func() bool {
-		cancel()
-		return <-result
+		stopWatching()
+		return cancelled
 	}
 }
 
