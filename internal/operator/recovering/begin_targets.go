@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/lists"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/records/takeover"
+	"github.com/yekbar-go/yekbar/internal/text/offsets"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
@@ -80,7 +81,7 @@ func (x *recoverer) rewindTarget(ctx context.Context, c reader) (map[string]stri
 		if err != nil {
 			return nil, err
 		}
-		skipsOnlyForeign := ownFrom[partition] != "" && !takeover.IsEarlier(ownFrom[partition], position)
+		skipsOnlyForeign := ownFrom[partition] != "" && !offsets.IsBefore(ownFrom[partition], position)
 		if !later || skipsOnlyForeign {
 			to[partition] = position
 		}
@@ -91,7 +92,7 @@ func (x *recoverer) rewindTarget(ctx context.Context, c reader) (map[string]stri
 		return nil, err
 	}
 	for partition, position := range current {
-		if isNumeric(position) && to[partition] == "" {
+		if offsets.IsNumeric(position) && to[partition] == "" {
 			to[partition] = position
 		}
 	}
@@ -107,7 +108,7 @@ func (c reader) checkUnsaved(ctx context.Context, current, ownFrom, to map[strin
 	from := maps.Clone(current)
 	var suggested []string
 	for _, partition := range lists.SortedKeys(current) {
-		if isNumeric(current[partition]) && to[partition] == "" {
+		if offsets.IsNumeric(current[partition]) && to[partition] == "" {
 			first := cmp.Or(ownFrom[partition], zeroLike(current[partition]))
 			suggested = append(suggested, partition+"="+first)
 			delete(from, partition)

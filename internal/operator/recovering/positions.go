@@ -1,23 +1,11 @@
 package recovering
 
 import (
-	"strconv"
 	"strings"
 
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/text/offsets"
 )
-
-// isNumeric reports whether a position is a number, or numbers with "-" between them. A broker's
-// positions can also have entries that only say for which log a position is valid.
-func isNumeric(position string) bool {
-	for part := range strings.SplitSeq(position, "-") {
-		if _, err := strconv.ParseUint(part, 10, 64); err != nil {
-			return false
-		}
-	}
-	return true
-}
 
 // zeroLike returns the lowest position that has the form of a numeric position, such as "0-0".
 func zeroLike(position string) string {
@@ -27,21 +15,21 @@ func zeroLike(position string) string {
 // isAhead reports whether position a is after position b. It refuses a if b is numeric, and a has
 // another form. If b is not numeric it returns false, because only the broker could compare them.
 func isAhead(a, b string) (bool, error) {
-	if !isNumeric(b) {
+	if !offsets.IsNumeric(b) {
 		return false, nil
 	}
-	if !isNumeric(a) || strings.Count(a, "-") != strings.Count(b, "-") {
+	if !offsets.IsNumeric(a) || strings.Count(a, "-") != strings.Count(b, "-") {
 		return false, operate.Refused("%q is not a position: this broker's positions look like %s", a, b)
 	}
-	return offsets.Compare(a, b) > 0, nil
+	return offsets.IsBefore(b, a), nil
 }
 
 // isUnsaved reports whether a broker's position is after the saved position, which may be "".
 func isUnsaved(position, saved string) bool {
-	if !isNumeric(position) {
+	if !offsets.IsNumeric(position) {
 		return false
 	}
-	return !isNumeric(saved) || offsets.Compare(position, saved) > 0
+	return !offsets.IsNumeric(saved) || offsets.IsBefore(saved, position)
 }
 
 // anyBefore reports whether a target is before the saved position of its partition, or has no

@@ -8,6 +8,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/operator/lists"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/text/offsets"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
@@ -106,7 +107,7 @@ func (w *rewind) movesInPlace(ctx context.Context, back map[string]Move) (map[st
 	}
 	for partition := range w.to {
 		position := current[partition]
-		if _, goesBack := back[partition]; isNumeric(position) && !goesBack {
+		if _, goesBack := back[partition]; offsets.IsNumeric(position) && !goesBack {
 			moves[partition] = Move{From: position, To: position}
 		}
 	}

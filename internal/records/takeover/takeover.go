@@ -42,7 +42,7 @@ func (r *Record) MoveBack(to map[string]string) {
 // whose further entries say for which log the border is valid.
 func (r *Record) Advance(own, now map[string]string) {
 	for partition, first := range own {
-		if !IsEarlier(cmp.Or(r.Positions[partition], "0"), first) {
+		if !offsets.IsBefore(cmp.Or(r.Positions[partition], "0"), first) {
 			continue
 		}
 		if r.Positions == nil {
@@ -110,21 +110,11 @@ func (p ownPart) Acknowledged(ctx context.Context, from map[string]string, limit
 func Passed(border, to map[string]string) map[string]string {
 	passed := map[string]string{}
 	for partition, first := range border {
-		if IsEarlier(to[partition], first) {
+		if offsets.IsBefore(to[partition], first) {
 			passed[partition] = first
 		}
 	}
 	return passed
-}
-
-// IsEarlier compares positions that are a number, or numbers with "-" between them. It is false
-// for all others, such as the entries that name a partition's log.
-func IsEarlier(a, b string) bool {
-	return isNumeric(a) && isNumeric(b) && offsets.Compare(a, b) < 0
-}
-
-func isNumeric(position string) bool {
-	return position != "" && strings.Trim(position, "0123456789-") == ""
 }
 
 // List writes positions as the flag --to takes them.

@@ -5,8 +5,25 @@ package offsets
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 )
+
+// IsNumeric reports whether a position is a number, or numbers with "-" between them. A broker's
+// positions can also have entries that only say for which log a position is valid.
+func IsNumeric(position string) bool {
+	for part := range strings.SplitSeq(position, "-") {
+		if _, err := strconv.ParseUint(part, 10, 64); err != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// IsBefore reports whether position a is before position b. It returns false unless both are numeric.
+func IsBefore(a, b string) bool {
+	return IsNumeric(a) && IsNumeric(b) && Compare(a, b) < 0
+}
 
 // Compare returns a negative number if a is before b, 0 if they are equal, and else a positive one.
 func Compare(a, b string) int {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
-	"github.com/yekbar-go/yekbar/internal/records/takeover"
+	"github.com/yekbar-go/yekbar/internal/text/offsets"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
@@ -70,7 +70,7 @@ func (p *Printer) nothingRestored(r recovering.NothingRestored) {
 		gap := r.Accepted[name]
 		for _, partition := range slices.Sorted(maps.Keys(gap.To)) {
 			from, to := gap.From[partition], gap.To[partition]
-			if from != to && takeover.IsEarlier("0", to) { // the other entries name a partition's log
+			if from != to && offsets.IsBefore("0", to) { // the other entries name a partition's log
 				p.Say("%s: the acknowledged messages of %s from position %s until before %s %saccepted as they are",
 					words.ShellQuote(name), words.Safe(partition), words.Safe(cmp.Or(from, "0")), to, cmp.Or(would, "are "))
 			}
