@@ -15,9 +15,9 @@ import (
 // need about 100 ms together, unless a handler is unusually slow.
 const adaptiveTurnWait = time.Second
 
-// applyShared tries several items in one transaction. An adaptive worker says whether the batch
+// tryTogether tries several items in one transaction. An adaptive worker says whether the batch
 // must wait for its turn. For all other callers, the consumer decides.
-func (c *Consumer[Tx]) applyShared(ctx context.Context, items []*item) error {
+func (c *Consumer[Tx]) tryTogether(ctx context.Context, items []*item) error {
 	way := handling.Fixed
 	worker := handling.WatcherOf(ctx)
 	if worker != nil {
@@ -26,17 +26,17 @@ func (c *Consumer[Tx]) applyShared(ctx context.Context, items []*item) error {
 
 	switch way {
 	case handling.Fixed:
-		return c.applyTogetherOrAlone(ctx, items)
+		return c.tryFixed(ctx, items)
 	case handling.InTurns:
-		return c.runAlone(ctx, adaptiveTurnWait, func() error { return c.applyOrYield(ctx, worker, items) })
+		return c.runAlone(ctx, adaptiveTurnWait, func() error { return c.tryAdaptive(ctx, worker, items) })
 	default:
-		return c.applyOrYield(ctx, worker, items)
+		return c.tryAdaptive(ctx, worker, items)
 	}
 }
 
-// applyOrYield tries a batch of an adaptive worker. The batch gives up if it waits too long for a
+// tryAdaptive tries a batch of an adaptive worker. The batch gives up if it waits too long for a
 // lock (see Claim.Yield). The worker is told about that, and about any other transient error.
-func (c *Consumer[Tx]) applyOrYield(ctx context.Context, worker handling.Watcher, items []*item) error {
+func (c *Consumer[Tx]) tryAdaptive(ctx context.Context, worker handling.Watcher, items []*item) error {
 	// The worker is asked again, because its answer may have changed during the wait for a turn.
 	way, yield := worker.BatchWay(c.name)
 	if way == handling.Singly {
@@ -54,9 +54,9 @@ func (c *Consumer[Tx]) applyOrYield(ctx context.Context, worker handling.Watcher
 	return err
 }
 
-// applyTogetherOrAlone tries a batch beside other batches, and after a deadlock once more, alone.
-// For a while after a deadlock, batches run alone from the start.
-func (c *Consumer[Tx]) applyTogetherOrAlone(ctx context.Context, items []*item) error {
+// tryFixed tries a batch whose size the caller has chosen. It runs beside other batches, and after
+// a deadlock once more, alone. For a while after a deadlock, batches run alone from the start.
+func (c *Consumer[Tx]) tryFixed(ctx context.Context, items []*item) error {
 	if c.turns.Join() {
 		err := c.apply(ctx, items)
 		deadlock := errors.Is(err, ErrTransient)
