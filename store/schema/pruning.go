@@ -4,6 +4,7 @@ import "time"
 
 // The rules of the watermark, up to which claims may be deleted. They are those
 // of yekbar.RetentionStore.
+// Package internal/records/prune has all reasons why pruning is safe.
 const (
 	// publicationTime is how long a watermark is published before claims are
 	// deleted by it. Within that time every worker reads it.

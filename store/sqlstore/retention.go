@@ -12,6 +12,9 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
+// This file deletes old claims, and watermark.go moves the time up to which it may.
+// Package internal/records/prune has all reasons why pruning is safe.
+
 const (
 	// mostPruned bounds the claims that a call of Prune deletes, and so the
 	// length of its transaction.

@@ -1,11 +1,3 @@
-// Package prune deletes the expired claims of a consumer, at a pace that follows the need.
-//
-// A pass reads all claims of the consumer. So pruning then rests, until a thirtieth of them can
-// have expired: see [RestingStore].
-//
-// Messages wait while claims are deleted. So at first a transaction deletes few claims, and
-// a long pause follows it. The longer deleting lags behind, the larger the transactions and
-// the shorter the pauses.
 package prune
 
 import (
