@@ -178,7 +178,7 @@ func isMisspelled(err error, payload []byte) bool {
 }
 
 // A JSON decoder turns each byte that is not UTF-8 into the character U+FFFD. In a payload with
-// the encoding Latin-1, "Müller" and "Möller" then become one ID. This file finds such texts.
+// the encoding Latin-1, "Müller" and "Möller" then become one ID. The functions below find such texts.
 
 // errGarbled reports a text in which decoding has replaced characters. Its wording continues a
 // sentence that begins with the name of the text, such as "the ID".

@@ -129,7 +129,8 @@ func (a *attempt) claimPlainKeys(ctx context.Context) (duplicate bool, err error
 	return a.items[0].earlier != nil, nil
 }
 
-// This file warns if messages of different origins could get the same claim: see OriginHeader.
+// The rest of this file warns if messages of different origins could get the same claim: see
+// OriginHeader.
 
 var mixedOrigins = Warning{
 	Text: "messages of several origins (SNS topics, exchanges or streams) share one scope, so one is lost if two have the same ID and payload",

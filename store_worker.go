@@ -9,6 +9,9 @@ import (
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
+// This file has the optional interfaces for a worker's regular work. It registers its consumer,
+// deletes old claims, saves the broker's positions, and writes statistics.
+
 // A Registration describes a consumer. Its worker sends it to the database at the start.
 type Registration struct {
 	Consumer string
