@@ -1,27 +1,25 @@
 package subprocess
 
 import (
-	"bufio"
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
-	"slices"
-	"strings"
-	"sync"
 	"syscall"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 )
 
-// endBound is how long a process may take to end after SIGTERM.
-const endBound = time.Minute
+// These say how long a process may take to end.
+const (
+	endBound  = time.Minute     // in Terminate and WaitEnd
+	stopBound = 2 * time.Minute // in Stop
+)
 
-// Test is the part of testing.TB that Start needs. The soak is no test, and has its own.
+// Test is the part of testing.TB that this package needs. The soak is no test, and has its own.
 type Test interface {
 	Helper()
 	Cleanup(func())
@@ -30,86 +28,108 @@ type Test interface {
 	Logf(string, ...any)
 }
 
-// A Process is a running role.
+// A Process is a program or a role that a test has started.
 type Process struct {
 	t      Test
 	cmd    *exec.Cmd
 	stdin  io.WriteCloser
-	stderr bytes.Buffer  // to be read after ended
+	output output
 	ended  chan struct{} // closed when the process has ended
 	err    error         // how it ended; to be read after ended
-
-	mu      sync.Mutex
-	lines   []string
-	next    int           // index of the first line that no call of Wait has looked at
-	changed chan struct{} // closed and replaced with each new line
 }
 
-// Start runs a role in a new process, with a configuration that JSON can carry.
-// The process is killed when the test ends. If the test failed, its log then
-// shows what the process printed.
-func Start(t Test, role string, config any) *Process {
+// Launch starts a command, and doesn't wait for it. The process is killed when the test ends.
+//
+// The output of the process has both standard output and standard error. A stream for which cmd
+// has a writer of its own is left out. Standard input is a pipe, so cmd.Stdin must be nil.
+//
+// If the test stops the process in a cleanup, don't make cmd with the test's context. That context
+// ends before the cleanups run, and kills the process.
+func Launch(t Test, cmd *exec.Cmd) *Process {
 	t.Helper()
-	encoded, err := json.Marshal(config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &Process{t: t, ended: make(chan struct{}), changed: make(chan struct{})}
-	// Not exec.CommandContext: the cleanup below ends the process.
-	p.cmd = exec.Command(os.Args[0])
-	p.cmd.Env = append(os.Environ(), roleVariable+"="+role, configVariable+"="+string(encoded))
-	p.cmd.Stderr = &p.stderr
-	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
-		t.Fatal(err)
-	}
-	stdout, err := p.cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go p.read(stdout)
+	p := start(t, cmd, nil)
 	t.Cleanup(func() {
-		_ = p.cmd.Process.Kill() // fails only if it has ended
-		<-p.ended
-		if t.Failed() {
-			t.Logf(testrun.Note+"a process with the role %s printed %q, and on standard error:\n%s", role, p.Lines(), &p.stderr)
+		_ = p.Kill() // it may have ended
+		if t.Failed() && p.Output() != "" {
+			t.Logf(testrun.Note+"process %d (%s) printed:\n%s", p.PID(), cmd, shortened(p.Output()))
 		}
 	})
 	return p
 }
 
-// read collects the process's lines and waits for its end.
-func (p *Process) read(stdout io.Reader) {
-	defer close(p.ended)
-	for scan := bufio.NewScanner(stdout); scan.Scan(); {
-		p.mu.Lock()
-		p.lines = append(p.lines, scan.Text())
-		close(p.changed)
-		p.changed = make(chan struct{})
-		p.mu.Unlock()
+// shortened cuts the middle out of a long output. A program that fails in a loop would flood the log.
+func shortened(text string) string {
+	const kept = 10_000 // bytes at each end
+	if len(text) <= 2*kept {
+		return text
 	}
-	if p.err = p.cmd.Wait(); p.err != nil {
-		p.err = fmt.Errorf("%w; it printed on standard error:\n%s", p.err, &p.stderr)
+	return fmt.Sprintf("%s\n[%d bytes are left out]\n%s", text[:kept], len(text)-2*kept, text[len(text)-kept:])
+}
+
+// start starts cmd. If stderr is not nil, it gets standard error, and its text becomes a part
+// of the process's error.
+func start(t Test, cmd *exec.Cmd, stderr *bytes.Buffer) *Process {
+	t.Helper()
+	p := &Process{t: t, cmd: cmd, ended: make(chan struct{})}
+	p.output.changed = make(chan struct{})
+
+	if stderr != nil {
+		cmd.Stderr = stderr
+	}
+	if cmd.Stderr == nil {
+		cmd.Stderr = &p.output
+	}
+	if cmd.Stdout == nil {
+		cmd.Stdout = &p.output
+	}
+
+	var err error
+	if p.stdin, err = cmd.StdinPipe(); err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+
+	go func() {
+		defer close(p.ended)
+		p.err = cmd.Wait()
+		p.output.finish()
+		if p.err != nil && stderr != nil {
+			p.err = fmt.Errorf("%w; it printed on standard error:\n%s", p.err, stderr)
+		}
+	}()
+	return p
+}
+
+// PID returns the ID of the process.
+func (p *Process) PID() int { return p.cmd.Process.Pid }
+
+// Ended returns a channel that is closed when the process has ended, and all its output is read.
+func (p *Process) Ended() <-chan struct{} { return p.ended }
+
+// HasEnded reports whether the process has ended. It doesn't wait.
+func (p *Process) HasEnded() bool {
+	select {
+	case <-p.ended:
+		return true
+	default:
+		return false
 	}
 }
 
-// Ended returns a channel that is closed when the process has ended.
-func (p *Process) Ended() <-chan struct{} { return p.ended }
-
-// Err waits until the process has ended. It returns nil if the exit status was
-// 0, or an error that contains what the process printed on standard error.
+// Err waits until the process has ended. It returns nil if the exit status was 0.
+// The error of a role contains what the role printed on standard error.
 func (p *Process) Err() error {
 	<-p.ended
 	return p.err
 }
 
-// Lines returns the lines that the process has printed so far.
-func (p *Process) Lines() []string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.Clone(p.lines)
+// ExitCode waits until the process has ended. It returns the exit status, or -1 if a signal
+// has killed the process.
+func (p *Process) ExitCode() int {
+	<-p.ended
+	return p.cmd.ProcessState.ExitCode()
 }
 
 // Send sends a line to the process. The test fails if the process has ended.
@@ -120,68 +140,56 @@ func (p *Process) Send(line string) {
 	}
 }
 
-// WaitLine waits until the process prints one of the lines, and returns it.
-// Other lines before it are passed over: no later call finds them.
-func (p *Process) WaitLine(longest time.Duration, wanted ...string) (string, error) {
-	return p.Wait(longest, fmt.Sprintf("%q", wanted), func(line string) bool { return slices.Contains(wanted, line) })
-}
-
-// WaitPrefix is like WaitLine for a line that begins with prefix.
-func (p *Process) WaitPrefix(longest time.Duration, prefix string) (string, error) {
-	return p.Wait(longest, fmt.Sprintf("a line that begins with %q", prefix), func(line string) bool { return strings.HasPrefix(line, prefix) })
-}
-
-// Wait is like WaitLine for a line that match accepts. An error describes that
-// line by what.
-func (p *Process) Wait(longest time.Duration, what string, match func(line string) bool) (string, error) {
-	timeout := time.NewTimer(longest)
-	defer timeout.Stop()
-	ended := p.ended
-	for {
-		line, found, changed := p.search(match)
-		if found {
-			return line, nil
-		}
-		if ended == nil { // the last lines have been searched as well
-			return "", fmt.Errorf("the process ended before it printed %s: %w", what, errors.Join(errors.New("it ended too early"), p.err))
-		}
-		select {
-		case <-changed:
-		case <-ended:
-			ended = nil
-		case <-timeout.C:
-			return "", fmt.Errorf("the process did not print %s within %v", what, longest)
-		}
-	}
-}
-
-// search looks for a line among those that no search has looked at. If it finds
-// none, it returns the channel that the next line closes.
-func (p *Process) search(match func(line string) bool) (line string, found bool, changed <-chan struct{}) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for p.next < len(p.lines) {
-		line := p.lines[p.next]
-		p.next++
-		if match(line) {
-			return line, true, nil
-		}
-	}
-	return "", false, p.changed
+// CloseInput closes the standard input of the process. Some programs end then.
+func (p *Process) CloseInput() {
+	p.stdin.Close()
 }
 
 // Signal sends a signal. A process that has ended ignores it.
 func (p *Process) Signal(s syscall.Signal) {
 	p.t.Helper()
-	if err := p.cmd.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
+	if err := p.signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		p.t.Fatal(err)
 	}
+}
+
+// signal returns os.ErrProcessDone if the process has ended.
+func (p *Process) signal(s syscall.Signal) error {
+	hasGroup := p.cmd.SysProcAttr != nil && p.cmd.SysProcAttr.Setpgid
+	if !hasGroup {
+		return p.cmd.Process.Signal(s)
+	}
+
+	// After the end, the group's ID may belong to a stranger.
+	if p.HasEnded() {
+		return os.ErrProcessDone
+	}
+	err := syscall.Kill(-p.PID(), s)
+	if errors.Is(err, syscall.ESRCH) {
+		return os.ErrProcessDone
+	}
+	return err
+}
+
+// Stop sends a signal, waits for the end, and returns the result of Err. If the process
+// takes longer than two minutes, Stop ends the test. So a caller that accepts any exit
+// status may ignore the result.
+func (p *Process) Stop(s syscall.Signal) error {
+	p.t.Helper()
+	p.Signal(s)
+
+	select {
+	case <-p.ended:
+	case <-time.After(stopBound):
+		p.t.Fatal(fmt.Sprintf(testrun.TimeLimit+"process %d still runs %v after the signal %q", p.PID(), stopBound, s))
+	}
+	return p.Err()
 }
 
 // Kill ends the process with SIGKILL. It returns an error if the process had
 // ended by itself.
 func (p *Process) Kill() error {
-	killed := p.cmd.Process.Kill()
+	killed := p.signal(syscall.SIGKILL)
 	<-p.ended
 	if killed != nil || p.err == nil {
 		return fmt.Errorf("the process ended by itself before it was killed: %w", errors.Join(killed, p.err))

@@ -1,35 +1,17 @@
-// Package subprocess runs a test's code in other processes, which the test can
-// talk to, pause and kill.
-//
-// Such a process is the test binary, started once more. TestMain names the
-// functions that can run in one:
-//
-//	func TestMain(m *testing.M) {
-//		subprocess.Role("relay", runRelay)
-//		os.Exit(servers.Main(m))
-//	}
-//
-//	func runRelay(ctx context.Context, c relayConfig, _ <-chan string) error { … }
-//
-// A test starts one of them, waits for a line of its output, and kills it:
-//
-//	p := subprocess.Start(t, "relay", relayConfig{…})
-//	if _, err := p.WaitLine(time.Minute, "running"); err != nil {
-//		t.Fatal(err)
-//	}
-//	if err := p.Kill(); err != nil {
-//		t.Fatal(err)
-//	}
 package subprocess
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"os"
+	"os/exec"
 	"os/signal"
 	"syscall"
+
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 )
 
 // Start sets these variables for the new process.
@@ -37,6 +19,29 @@ const (
 	roleVariable   = "YEKBAR_TEST_ROLE"
 	configVariable = "YEKBAR_TEST_ROLE_CONFIG" // JSON
 )
+
+// Start runs a role in a new process, with a configuration that JSON can carry.
+// The process is killed when the test ends. Its output has only standard output.
+func Start(t Test, role string, config any) *Process {
+	t.Helper()
+	encoded, err := json.Marshal(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	cmd := exec.Command(os.Args[0])
+	cmd.Env = append(os.Environ(), roleVariable+"="+role, configVariable+"="+string(encoded))
+
+	var stderr bytes.Buffer
+	p := start(t, cmd, &stderr)
+	t.Cleanup(func() {
+		_ = p.Kill() // it may have ended
+		if t.Failed() {
+			t.Logf(testrun.Note+"a process with the role %s printed %q, and on standard error:\n%s", role, p.Lines(), &stderr)
+		}
+	})
+	return p
+}
 
 // Role names a function for Start. Call it at the beginning of TestMain.
 //
