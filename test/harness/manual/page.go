@@ -43,7 +43,7 @@ func Open(t testing.TB, name string) *Page {
 }
 
 func newPage(t testing.TB, name, text string) *Page {
-	p := &Page{Terminal: newTerminal(t), t: t, name: name, text: text, steps: stepsOf(text)}
+	p := &Page{Terminal: NewTerminal(t), t: t, name: name, text: text, steps: stepsOf(text)}
 	t.Cleanup(func() {
 		if len(p.steps) > 0 && !t.Failed() && !t.Skipped() {
 			t.Errorf("%s: the test has not run this command: %s", name, p.steps[0].command)

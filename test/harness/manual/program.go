@@ -3,9 +3,9 @@ package manual
 import (
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
 // A Program runs in a terminal of its own. It is killed at the end of the test.
@@ -13,34 +13,28 @@ type Program struct {
 	// Output has what the program has printed so far.
 	Output
 
-	t     testing.TB
-	group int
-	ended chan struct{}
-	err   error // may be read when the program has ended
+	t       testing.TB
+	process *subprocess.Process
 }
 
 // Launch starts a program, and doesn't wait for it. To give it a variable, begin the command with env.
 func (term *Terminal) Launch(command string) *Program {
 	term.t.Helper()
-	p := &Program{t: term.t, ended: make(chan struct{})}
+	p := &Program{t: term.t}
 	c := term.shell(term.t.Context(), "exec "+command)
 	c.Stdout = &p.Output
 	c.Stderr = &p.Output
-	if err := c.Start(); err != nil {
-		term.t.Fatal(err)
-	}
 
-	p.group = c.Process.Pid
-	go func() {
-		p.err = c.Wait()
-		close(p.ended)
-	}()
-	term.t.Cleanup(func() {
-		<-p.ended
-		term.t.Logf(testrun.Note+"%s printed:\n%s", command, p)
-	})
+	// Cleanups run in reverse order, so this one runs when the program has ended.
+	term.t.Cleanup(func() { term.t.Logf(testrun.Note+"%s printed:\n%s", command, p) })
+
+	p.process = subprocess.Launch(term.t, c)
+	p.process.CloseInput() // nobody types
 	return p
 }
+
+// HasEnded reports whether the program has ended. It doesn't wait.
+func (p *Program) HasEnded() bool { return p.process.HasEnded() }
 
 // Stop presses Ctrl-C. The program must end without an error.
 func (p *Program) Stop() {
@@ -51,16 +45,11 @@ func (p *Program) Stop() {
 }
 
 // Signal sends a signal, waits until the program has ended, and returns its error.
+// The program must still be running.
 func (p *Program) Signal(s syscall.Signal) error {
 	p.t.Helper()
-	if err := syscall.Kill(-p.group, s); err != nil {
-		p.t.Fatalf("send the signal %q: %v", s, err)
+	if p.HasEnded() {
+		p.t.Fatalf("the program has ended before the signal %q; its error is %v", s, p.process.Err())
 	}
-
-	select {
-	case <-p.ended:
-	case <-time.After(2 * time.Minute):
-		p.t.Fatalf(testrun.TimeLimit+"the program still runs after the signal %q", s)
-	}
-	return p.err
+	return p.process.Stop(s)
 }

@@ -24,7 +24,8 @@ type Terminal struct {
 	toShown []string
 }
 
-func newTerminal(t testing.TB) *Terminal {
+// NewTerminal returns a terminal for a test that reads its page itself. A Page has its own terminal.
+func NewTerminal(t testing.TB) *Terminal {
 	term := &Terminal{t: t, Dir: t.TempDir()}
 	term.env = []string{"TZ=UTC", "YEKBAR_BY=oncall", "no_proxy=127.0.0.1," + os.Getenv("no_proxy")}
 

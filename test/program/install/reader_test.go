@@ -5,16 +5,17 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
+	"testing"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/browser"
+	"github.com/yekbar-go/yekbar/test/harness/manual"
 )
 
 const (
@@ -29,18 +30,21 @@ const (
 // A reader is a user who follows the tutorial, with an editor, terminals and a browser.
 type reader struct {
 	*user
-	running map[string]*terminal // by command
-	killed  bool
-	tab     *browser.Page
+	terminal *manual.Terminal
+	running  map[string]*manual.Program // by command
+	killed   bool
+	tab      *browser.Page
 }
 
-// A terminal runs one program.
-type terminal struct {
-	group  int
-	ended  <-chan struct{}
-	output *strings.Builder // may be read when the program has ended
+func newReader(t *testing.T) *reader {
+	r := &reader{user: newUser(t), terminal: manual.NewTerminal(t), running: map[string]*manual.Program{}}
+	r.terminal.Dir = filepath.Join(r.home, "shop")
+	r.terminal.Must(profile)
+	return r
 }
 
+// shell runs a short script. Unlike the terminal, it returns only standard output, because the
+// page doesn't show the progress of curl and go.
 func (r *reader) shell(script string) string { return r.run("shop", profile+script, r.origin) }
 
 func (r *reader) read(file string) string {
@@ -105,74 +109,54 @@ func matches(got, want string) bool {
 // After Ctrl-C, go run may fail although its program didn't. Only its output tells.
 var programFailed = regexp.MustCompile(`(?m)^(exit status|signal:) `)
 
-// start runs a program in its own process group, as a terminal does, and waits until it listens.
+// start runs a program in the terminal, and waits until it listens.
 func (r *reader) start(command string) {
-	var output strings.Builder
-	c := exec.CommandContext(r.t.Context(), "sh", "-ec", profile+"exec "+command)
-	c.Dir, c.Stdout, c.Stderr = filepath.Join(r.home, "shop"), &output, &output
-	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGKILL) }
-	if err := c.Start(); err != nil {
-		r.t.Fatal(err)
-	}
-	ended := make(chan struct{})
-	go func() {
-		_ = c.Wait() // see programFailed
-		close(ended)
-	}()
-	r.t.Cleanup(func() {
-		<-ended
-		r.t.Logf(testrun.Note+"%s printed:\n%s", command, &output)
-	})
-	r.running[command] = &terminal{c.Process.Pid, ended, &output}
+	program := r.terminal.Launch(command)
+	r.running[command] = program
 
+	const longest = 10 * time.Minute // it may have to compile SQLite
 	listens := cmp.Or(address.FindString(command), address.FindString(r.read("main.go")))
-	for timeout := time.After(10 * time.Minute); ; { // it may have to compile SQLite
-		select {
-		case <-ended:
+	started := await.Within(longest, func() bool {
+		if program.HasEnded() {
 			r.t.Fatalf("%s ended before it listened", command)
-		case <-timeout:
-			r.t.Fatalf(testrun.TimeLimit+"%s doesn't listen on %s", command, listens)
-		case <-time.After(50 * time.Millisecond):
-			if conn, err := net.Dial("tcp", listens); err == nil {
-				conn.Close()
-				return
-			}
 		}
+		conn, err := net.Dial("tcp", listens)
+		if err != nil {
+			return false
+		}
+		conn.Close()
+		return true
+	})
+	if !started {
+		r.t.Fatalf(testrun.TimeLimit+"%s doesn't listen on %s", command, listens)
 	}
 }
 
-// end calls cause, waits until a program has ended, and returns its output.
-func (r *reader) end(command string, cause func(*terminal)) string {
+// take removes a program from the running ones, and returns it. The caller must end it.
+func (r *reader) take(command string) *manual.Program {
 	program, ok := r.running[command]
 	if !ok {
 		r.t.Fatalf("the page has not started %s", command)
 	}
-	cause(program)
-	select {
-	case <-program.ended:
-	case <-time.After(2 * time.Minute):
-		r.t.Fatalf("%s still runs", command)
-	}
 	delete(r.running, command)
-	return program.output.String()
+	return program
 }
 
 func (r *reader) stop(command string) {
-	output := r.end(command, func(program *terminal) {
-		if err := syscall.Kill(-program.group, syscall.SIGINT); err != nil {
-			r.t.Fatalf("Ctrl-C for %s: %v", command, err)
-		}
-	})
-	if programFailed.MatchString(output) {
+	program := r.take(command)
+	_ = program.Signal(syscall.SIGINT) // see programFailed
+	if programFailed.MatchString(program.String()) {
 		r.t.Fatalf("%s failed after Ctrl-C", command)
 	}
 }
 
 // kill sends a request that kills the shop, perhaps before it responds.
 func (r *reader) kill(request, want string) {
-	output := r.end(runShop, func(*terminal) { r.shell(request + " || true") })
-	if !strings.Contains(output, want) {
+	program := r.take(runShop)
+	r.shell(request + " || true")
+
+	await.True(r.t, 2*time.Minute, "the shop ends", program.HasEnded)
+	if !strings.Contains(program.String(), want) {
 		r.t.Fatalf("the shop ended without %q", want)
 	}
 	r.killed = true

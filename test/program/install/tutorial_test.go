@@ -21,7 +21,7 @@ func TestTutorial(t *testing.T) {
 		t.Skip("NOT TESTED: curl is missing")
 	}
 	servers.Slot(t) // for the browser
-	r := &reader{user: newUser(t), running: map[string]*terminal{}}
+	r := newReader(t)
 	// This repository is a clone too, and its packages are compiled already.
 	page := strings.ReplaceAll(withFreePorts(t, readPage(t, "docs/start/tutorial.md")), "../yekbar", "'"+r.origin+"'")
 	for _, step := range r.parse(page) {
