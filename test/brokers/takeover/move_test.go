@@ -5,12 +5,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/test/harness/await"
-	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
 // fromGuide returns the URL of the guide that has an option, with the names of this test.
@@ -130,14 +131,10 @@ func (m *move) awaitOvertaking() {
 
 // emptyOutbox runs yekbar relay until it has published all invoices.
 func (m *move) emptyOutbox(publisher string) {
-	var log brokersuite.Log
-	relay := m.command("relay", "--to", publisher)
-	relay.Stderr = &log
-	must.Succeed(m, relay.Start())
-	await.True(m, patience, "the relay runs", func() bool { return log.String() != "" })
+	relay := subprocess.Launch(m, m.command("relay", "--to", publisher))
+	await.True(m, patience, "the relay runs", func() bool { return relay.Output() != "" })
 	await.True(m, patience, "the outbox is empty", m.outboxIsEmpty)
-	must.Succeed(m, relay.Process.Signal(os.Interrupt))
-	must.Succeed(m, relay.Wait())
+	must.Succeed(m, relay.Stop(syscall.SIGINT))
 }
 
 func (m *move) outboxIsEmpty() bool {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -67,19 +66,14 @@ func (s *site) prepareRiver(queues int) (start func() (pid int)) {
 	s.check(command(program, "--migrate").Run())
 
 	return func() int {
-		c := command(program, "--queues", strconv.Itoa(queues))
-		in, err := c.StdinPipe()
-		s.check(err)
-		out, err := c.StdoutPipe()
-		s.check(err)
-		s.check(c.Start())
+		p := subprocess.Launch(s, command(program, "--queues", strconv.Itoa(queues)))
 		s.Cleanup(func() {
-			s.fail(in.Close())
-			s.fail(c.Wait())
+			p.CloseInput()
+			s.fail(p.WaitEnd())
 		})
 
-		_, err = bufio.NewReader(out).ReadString('\n')
+		_, err := p.WaitLine(longestWait, "ready")
 		s.check(err)
-		return c.Process.Pid
+		return p.PID()
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -31,6 +32,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -182,16 +184,10 @@ func runShop[Tx, Result any](s *site, store yekbar.Store[Tx], exec func(Tx, cont
 	}
 	change("outbox", "discard", position)
 	change("outbox", "restore", id)
-	relay := s.command("relay", "--listen", "--to", "sql:"+s.url)
-	relay.Stderr = s.Output()
-	if err := relay.Start(); err != nil {
-		s.Fatal(err)
-	}
-	stopRelay := sync.OnceValue(func() error { return errors.Join(relay.Process.Signal(os.Interrupt), relay.Wait()) })
-	defer stopRelay() //nolint:errcheck // checked below, unless the test has failed
+	relay := subprocess.Launch(s, s.command("relay", "--listen", "--to", "sql:"+s.url))
 	s.await(4, "yekbar.queue_messages WHERE queue = 'invoices'")
 	s.want(0, "ok rights", "doctor", "--broker", "sql:"+s.url+"&topic=orders&keep=1h", "--consumer", "inventory")
-	if err := stopRelay(); err != nil {
+	if err := relay.Stop(syscall.SIGINT); err != nil {
 		s.Error("relay:", err)
 	}
 

@@ -79,9 +79,12 @@ func TestARealRestoreRaisesTheAlarmInARunningWorker(t *testing.T) {
 		f.config.NoCalls = true
 		p := f.launch(current).books()
 		f.untilAcknowledged()
-		must.Succeed(f, p.Signal(syscall.SIGSTOP)) // so that it sees no half-restored tables
+		p.Signal(syscall.SIGSTOP) // so that it sees no half-restored tables
 		f.restore(backup)
-		must.Succeed(f, p.Signal(syscall.SIGCONT))
+		if p.HasEnded() {
+			f.Fatal("the process has ended before the restore was complete")
+		}
+		p.Signal(syscall.SIGCONT)
 		p.fails(pausesEffect)
 		f.wantAlarm(current, charged)
 	})

@@ -189,8 +189,8 @@ func (p *provider) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	for pair := range strings.SplitSeq(r.URL.RawQuery, "&") {
 		p.calls[pair]++
 	}
-	if victim := p.victim.Load(); victim != nil && r.FormValue("pid") == strconv.Itoa(victim.Pid) {
-		_ = victim.Kill() // the test waits for its end
+	if victim := p.victim.Load(); victim != nil && r.FormValue("pid") == strconv.Itoa(victim.PID()) {
+		_ = victim.Kill() // it may have ended
 	}
 }
 

@@ -193,7 +193,7 @@ func TestANewConsumerIsHarmless(t *testing.T) {
 		f.config.Source = strings.Replace(before.Source, "/orders?", "/mails?", 1)
 		second := f.launch(current)
 		f.untilNumber(f.orders, "SELECT COUNT(*) FROM {processed_messages} WHERE consumer_name = 'mail' AND state = 'applied'")
-		f.exec(fmt.Sprintf("DELETE FROM booked WHERE pid = %d", second.Pid))
+		f.exec(fmt.Sprintf("DELETE FROM booked WHERE pid = %d", second.PID()))
 		f.config = before
 		f.finish(first)
 		second.stop(sameMessages)

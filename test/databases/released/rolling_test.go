@@ -45,7 +45,7 @@ func TestTheReleaseTakesOverFromAProcessThatIsKilledInACall(t *testing.T) {
 	besideRelease(t, "c8e3f5d", func(f *firm, old string) {
 		earlier, later := f.launch(old).works(), f.launch(current).works()
 		f.provider.victim.Store(later)
-		earlier.until("outlive the other process", later.end.ended)
+		earlier.until("outlive the other process", later.HasEnded)
 		earlier.works()
 		f.wantExact()
 		if all, unknown := f.number("SELECT COUNT(*) FROM {held_messages}"), f.number("SELECT COUNT(*) FROM {held_messages} WHERE reason = 'unknown'"); all != 1 || unknown != 1 {

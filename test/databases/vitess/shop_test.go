@@ -26,6 +26,7 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
 func exampleFile(name string) string {
@@ -64,22 +65,23 @@ func (p *provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // A shop is the process of examples/vitess.
 type shop struct {
-	*exec.Cmd
+	*subprocess.Process
 	address string
 }
 
 func startShop(t *testing.T, env ...string) shop {
-	s := shop{exec.CommandContext(t.Context(), servers.Build(t, "examples/vitess")), fmt.Sprint("127.0.0.1:", must.Get(servers.FreePort()))}
-	var log strings.Builder
-	s.Env, s.Stderr = append(env, "LISTEN="+s.address), &log
-	must.Succeed(t, s.Start())
+	address := fmt.Sprint("127.0.0.1:", must.Get(servers.FreePort()))
+	cmd := exec.Command(servers.Build(t, "examples/vitess"))
+	cmd.Env = append(env, "LISTEN="+address)
+
+	p := subprocess.Launch(t, cmd)
 	t.Cleanup(func() {
-		_ = s.Wait() // it was killed, or the test has waited already
-		if t.Failed() || strings.Contains(log.String(), "checks no tenant") {
-			t.Errorf("the shop's log:\n%.6000s", &log)
+		_ = p.Kill() // it may have ended
+		if strings.Contains(p.Output(), "checks no tenant") {
+			t.Error(`the shop has logged "checks no tenant"`)
 		}
 	})
-	return s
+	return shop{p, address}
 }
 
 const twoTeas = `{"sku":"tea","units":2,"card":"4242"}`
@@ -142,7 +144,8 @@ func TestShop(t *testing.T) {
 		await.Success(t, func() error {
 			return routed.QueryRow("SELECT 1 FROM orders WHERE id = ?", fmt.Sprint(round)).Scan(new(int))
 		})
-		must.Succeed(t, servers.KillMariaDBSessions(t.Context(), mysql, "vt_shop_"+twoShards[round%2]), s.Process.Kill())
+		must.Succeed(t, servers.KillMariaDBSessions(t.Context(), mysql, "vt_shop_"+twoShards[round%2]))
+		s.Signal(syscall.SIGKILL)
 	}
 	s := startShop(t, env...)
 	s.order(t, "short", 1, http.StatusBadRequest)
@@ -159,7 +162,7 @@ func TestShop(t *testing.T) {
 	await.True(t, 5*patience, "all orders are paid and published", func() bool {
 		return settled("-80") && settled("80-") && count("orders WHERE status = 'paid'") >= all && count("yekbar_outbox_messages") == 0
 	})
-	must.Succeed(t, s.Process.Signal(syscall.SIGTERM), s.Wait(), copies.Close(t.Context()))
+	must.Succeed(t, s.Stop(syscall.SIGTERM), copies.Close(t.Context()))
 	server.Close()
 
 	stream, published := must.Get(js.Stream(t.Context(), "RESERVED")), map[string]bool{}

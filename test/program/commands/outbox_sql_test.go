@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
 const repository = "../../../"
@@ -88,6 +90,7 @@ func TestOutboxFromPythonAndTriggers(t *testing.T) {
 // without spaces. The receiver refuses the first request.
 func (o *installation) wantRelayed(requests ...string) {
 	ctx, stop := context.WithTimeout(o.t.Context(), time.Minute)
+	defer stop()
 	got, refusals := make(chan string, 100), make(chan int, 1)
 	refusals <- http.StatusInternalServerError
 	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -100,10 +103,8 @@ func (o *installation) wantRelayed(requests ...string) {
 		}
 	}))
 	defer receiver.Close()
-	relay := exec.CommandContext(ctx, o.program, "relay", "--database", o.url, "--to", receiver.URL+"/{topic}?format=cloudevents")
-	relay.Stderr = o.t.Output()
-	o.ok(relay.Start())
-	defer func() { stop(); _ = relay.Wait() }() // it is killed
+	relay := subprocess.Launch(o.t, exec.Command(o.program, "relay", "--database", o.url, "--to", receiver.URL+"/{topic}?format=cloudevents"))
+	defer relay.Stop(syscall.SIGKILL) //nolint:errcheck // it reports the kill
 	for i, want := range requests {
 		select {
 		case request := <-got:

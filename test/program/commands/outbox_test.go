@@ -1,12 +1,10 @@
 package commands
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
 	"os/exec"
 	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -16,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
 // sends has the program publish an outbox to NATS, and checks which messages
@@ -62,13 +61,7 @@ func (o *installation) sends(on databaseServer) {
 	if on.name == "PostgreSQL" {
 		args = append(args, "--listen")
 	}
-	relay := exec.CommandContext(ctx, o.program, args...)
-	var said bytes.Buffer
-	relay.Stderr = &said
-	if err := relay.Start(); err != nil {
-		o.t.Fatal(err)
-	}
-	defer func() { o.t.Log(said.String()) }()
+	relay := subprocess.Launch(o.t, exec.Command(o.program, args...))
 	deadline := time.Now().Add(time.Minute)
 	for {
 		s, err := o.store.OutboxQueue().Stats(ctx)
@@ -83,11 +76,8 @@ func (o *installation) sends(on databaseServer) {
 		}
 		<-time.After(50 * time.Millisecond)
 	}
-	if err := relay.Process.Signal(syscall.SIGTERM); err != nil {
-		o.t.Fatal(err)
-	}
-	if err := relay.Wait(); err != nil {
-		o.t.Errorf("the relay ended with %v", err)
+	if err := relay.Terminate(); err != nil {
+		o.t.Error(err)
 	}
 	info, err := stream.Info(ctx)
 	if err != nil || info.State.Msgs != n {

@@ -1,19 +1,18 @@
 package commands
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"os"
 	"os/exec"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
 // A demoProgram is the path of the built program.
@@ -90,22 +89,16 @@ func (program demoProgram) demo(t *testing.T, limit time.Duration, progress func
 	c := exec.CommandContext(ctx, string(program), append([]string{"demo", "--json"}, args...)...)
 	c.Env = append(os.Environ(), "GORACE="+os.Getenv("GORACE")+" atexit_sleep_ms=0")
 	c.Stdout = &stdout
-	stderr, err := c.StderrPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Start(); err != nil {
-		t.Fatal(err)
-	}
-	seen := 0
-	for lines := bufio.NewScanner(stderr); lines.Scan(); {
-		t.Log(lines.Text())
-		if strings.HasPrefix(lines.Text(), "orders ") && progress != nil {
-			seen++
-			progress(seen)
+	p := subprocess.Launch(t, c)
+
+	for n := 1; progress != nil; n++ {
+		if _, err := p.WaitPrefix(limit, "orders "); err != nil {
+			break // the demo has ended, and its result is checked below
 		}
+		progress(n)
 	}
-	err = c.Wait()
+
+	err := p.Err()
 	t.Log(stdout.String())
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {
@@ -115,7 +108,7 @@ func (program demoProgram) demo(t *testing.T, limit time.Duration, progress func
 	if err := json.Unmarshal(stdout.Bytes(), &r); err != nil {
 		t.Fatalf("the demo printed %q: %v", stdout.String(), err)
 	}
-	return r, c.ProcessState.ExitCode()
+	return r, p.ExitCode()
 }
 
 // A killer kills a server and starts it again, at some lines of progress.

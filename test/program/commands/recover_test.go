@@ -24,6 +24,7 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
 const tillFolder = "test/program/commands/till"
@@ -79,12 +80,10 @@ func (s *till) buildFrom(commit string) {
 }
 
 func (s *till) start() (stop func()) {
-	c := exec.Command(s.binary, s.server.driver, s.server.dsn(s.t, s.url), s.broker.url, s.calls)
-	c.Stderr = s.t.Output()
-	input, err := c.StdinPipe()
-	must.Succeed(s.t, err, c.Start())
+	p := subprocess.Launch(s.t, exec.Command(s.binary, s.server.driver, s.server.dsn(s.t, s.url), s.broker.url, s.calls))
 	stop = sync.OnceFunc(func() {
-		if err := errors.Join(input.Close(), c.Wait()); err != nil {
+		p.CloseInput()
+		if err := p.WaitEnd(); err != nil {
 			s.t.Error(err)
 		}
 	})

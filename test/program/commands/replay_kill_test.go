@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
 // After a kill during a replay, each message is dead, or replayed with its audit entry. The
@@ -50,14 +51,12 @@ func TestAKilledReplayIsCompleted(t *testing.T) {
 			_, err = lock.ExecContext(ctx, "INSERT INTO "+table(schema.ProcessedMessages)+" (consumer_name, message_id, state) VALUES ('inventory', 'm-250-new', 'applied')")
 			must.Succeed(t, err)
 			args := []string{"dead", "replay", "inventory", "--all", "--batch", "b", "--by", "ada", "--reason", "a test"}
-			c := exec.CommandContext(ctx, o.program, append(args, "--database", o.url)...)
-			must.Succeed(t, c.Start())
+			replay := subprocess.Launch(t, exec.Command(o.program, append(args, "--database", o.url)...))
 			for end := time.Now().Add(time.Minute); count(schema.AuditLog, "batch = 'b'") == 0 && time.Now().Before(end); {
 				wait.For(ctx, 10*time.Millisecond)
 			}
-			must.Succeed(t, c.Process.Kill())
-			if c.Wait() == nil {
-				t.Error("the replay ended before the kill")
+			if err := replay.Kill(); err != nil {
+				t.Error(err)
 			}
 			must.Succeed(t, lock.Rollback())
 			wantReplayed(firstPart)

@@ -7,10 +7,10 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"os/exec"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -22,6 +22,7 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
 func TestTheRelayAndTheConsoleOutlastASilentDatabase(t *testing.T) {
@@ -83,24 +84,15 @@ func (o *installation) outlastSilence() {
 
 // keepRunning starts a command. stop sends it Ctrl-C, and waits for its end.
 func (o *installation) keepRunning(args ...string) (stop func()) {
-	ctx, cancel := context.WithCancel(o.t.Context())
-	command := exec.CommandContext(ctx, o.program, args...)
-	command.Stderr = o.t.Output()
-	command.Cancel = func() error { return command.Process.Signal(os.Interrupt) }
-	command.WaitDelay = 2 * time.Minute
-	must.Succeed(o.t, command.Start())
-
-	stop = sync.OnceFunc(func() {
+	p := subprocess.Launch(o.t, exec.Command(o.program, args...))
+	return func() {
 		began := time.Now()
-		cancel()
-		err := command.Wait()
+		err := p.Stop(syscall.SIGINT)
 		o.t.Logf("yekbar %s has ended %.0f s after Ctrl-C", args[0], time.Since(began).Seconds())
-		if status := command.ProcessState.ExitCode(); status != 0 && status != 130 {
+		if status := p.ExitCode(); status != 0 && status != 130 {
 			o.t.Errorf("yekbar %s: %v", args[0], err)
 		}
-	})
-	o.t.Cleanup(stop)
-	return stop
+	}
 }
 
 // awaitPage waits until a page of the console has a text.

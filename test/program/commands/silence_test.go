@@ -3,10 +3,10 @@ package commands
 import (
 	"bytes"
 	"context"
-	"os"
 	"os/exec"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
 // A silenceCase is a command whose database goes silent.
@@ -68,32 +69,30 @@ func (o *installation) holdOneDeadMessage() {
 func (c silenceCase) run(t *testing.T, program string, p *proxy.Proxy) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	var output bytes.Buffer
 	command := exec.CommandContext(ctx, program, append(strings.Fields(c.command), "--database", p.URL())...)
-	command.Stdout = &output
-	command.Stderr = &output
 
+	var process *subprocess.Process
 	if c.at == "" {
 		p.Silence()
-		must.Succeed(t, command.Start())
+		process = subprocess.Launch(t, command)
 	} else {
 		at := proxy.Contains(c.at)
 		if c.at == "commit" {
 			at = func(m proxy.Message) bool { return strings.Contains(strings.Join(m.Commits, " "), "INSERT") }
 		}
 		fault := p.Arm(proxy.Fault{On: at, Do: proxy.SilentBefore})
-		must.Succeed(t, command.Start())
+		process = subprocess.Launch(t, command)
 		must.Succeed(t, fault.Wait(ctx))
 		p.Silence()
 	}
 
 	began := time.Now()
 	if c.status == 130 {
-		must.Succeed(t, command.Process.Signal(os.Interrupt))
+		process.Signal(syscall.SIGINT)
 	}
-	err := command.Wait()
-	t.Logf("%.0f s after the silence at %q: %v: %s", time.Since(began).Seconds(), c.at, err, &output)
-	if command.ProcessState.ExitCode() != c.status || !strings.Contains(output.String(), c.says) {
+	err := process.Err()
+	t.Logf("%.0f s after the silence at %q: %v: %s", time.Since(began).Seconds(), c.at, err, process.Output())
+	if process.ExitCode() != c.status || !strings.Contains(process.Output(), c.says) {
 		t.Errorf("want exit status %d, and %q", c.status, c.says)
 	}
 

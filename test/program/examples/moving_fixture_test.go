@@ -1,13 +1,13 @@
 package examples_test
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -22,6 +22,7 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 	"github.com/yekbar-go/yekbar/test/sim/overlay"
 )
 
@@ -49,9 +50,8 @@ type priceList struct {
 	db  *sql.DB
 	js  jetstream.JetStream
 
-	process *exec.Cmd
-	ended   chan struct{}
-	output  bytes.Buffer // read it after ended is closed
+	program string // the path of the last one that was started
+	process *subprocess.Process
 
 	mu     sync.Mutex
 	latest map[string]int // an article's prices are 1, 2, 3 …
@@ -76,14 +76,6 @@ func newPriceList(t *testing.T) *priceList {
 		CREATE CONSTRAINT TRIGGER in_commit AFTER INSERT ON bookings INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION gate()`)
 	must.Get(p.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "PRICES", Subjects: []string{"prices"}}))
 	p.createPushConsumer(1)
-	t.Cleanup(func() {
-		if p.process != nil {
-			p.signal(syscall.SIGKILL)
-		}
-		if t.Failed() {
-			t.Logf("the last process printed:\n%s", &p.output)
-		}
-	})
 	return p
 }
 
@@ -116,41 +108,27 @@ func (p *priceList) yekbar(args ...string) {
 }
 
 func (p *priceList) start(program string) {
-	p.output.Reset()
-	cmd, ended := exec.Command(program), make(chan struct{})
-	cmd.Env, cmd.Stdout, cmd.Stderr = p.env, &p.output, &p.output
-	must.Succeed(p, cmd.Start())
-	p.process, p.ended = cmd, ended
-	go func() {
-		_ = cmd.Wait()
-		close(ended)
-	}()
+	cmd := exec.Command(program)
+	cmd.Env = p.env
+	p.program = program
+	p.process = subprocess.Launch(p, cmd)
 }
 
-func (p *priceList) hasEnded() bool {
-	select {
-	case <-p.ended:
-		return true
-	default:
-		return false
-	}
-}
-
-// signal waits until the signal has ended the process.
+// signal waits until the signal has ended the process, with any exit status.
 func (p *priceList) signal(s syscall.Signal) {
-	_ = p.process.Process.Signal(s) // it may have ended
-	await.True(p, time.Minute, "the process ends", p.hasEnded)
+	p.process.Signal(s)
+	await.True(p, time.Minute, "the process ends", p.process.HasEnded)
 }
 
 // waitFor starts the process again if it has asked for that. Any other end fails the test.
 func (p *priceList) waitFor(state string, done func() bool) {
 	p.Helper()
 	await.True(p, 3*time.Minute, state, func() bool {
-		if p.hasEnded() {
-			if !bytes.Contains(p.output.Bytes(), []byte("try again in")) {
+		if p.process.HasEnded() {
+			if !strings.Contains(p.process.Output(), "try again in") {
 				p.Fatalf("the process has ended before this: %s", state)
 			}
-			p.start(p.process.Path)
+			p.start(p.program)
 		}
 		return done()
 	})

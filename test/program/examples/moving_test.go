@@ -105,17 +105,17 @@ func (p *priceList) moveWithoutInbox(program string) {
 
 func (p *priceList) wantRefusal(program, cure string) {
 	p.start(program)
-	await.True(p, time.Minute, "the start is refused", p.hasEnded)
-	if !strings.Contains(p.output.String(), cure) {
+	await.True(p, time.Minute, "the start is refused", p.process.HasEnded)
+	if !strings.Contains(p.process.Output(), cure) {
 		p.Fatalf("the error doesn't name %s", cure)
 	}
-	p.Log(&p.output)
+	p.Log(p.process.Output())
 }
 
 func (p *priceList) killOften() {
 	for i, trigger := range []string{"in_handler", "in_commit", "in_handler", "in_commit", "in_handler"} {
 		p.kill(trigger, fmt.Sprint("killed", i))
-		p.start(p.process.Path)
+		p.start(p.program)
 	}
 }
 

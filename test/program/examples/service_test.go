@@ -3,7 +3,6 @@
 package examples_test
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"net/http"
@@ -11,13 +10,13 @@ import (
 	"os/exec"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
 func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
@@ -26,17 +25,14 @@ func freeAddress() string { return fmt.Sprintf("127.0.0.1:%d", must.Get(servers.
 
 // start starts an example in an empty folder. stop sends SIGTERM, and wants the exit status 0.
 func start(t *testing.T, name string, env []string, args ...string) (stop func()) {
-	var output bytes.Buffer
 	cmd := exec.Command(servers.Build(t, "examples/"+name), args...)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = t.TempDir(), append([]string{}, env...), &output, &output
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	cmd.Dir = t.TempDir()
+	cmd.Env = append([]string{}, env...) // nil would pass on the test's variables
+
+	p := subprocess.Launch(t, cmd)
 	stop = sync.OnceFunc(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		defer time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() }).Stop()
-		if err := cmd.Wait(); err != nil || t.Failed() {
-			t.Errorf("%s ended with %v, and printed:\n%s", name, err, &output)
+		if err := p.Terminate(); err != nil {
+			t.Errorf("%v (the example %s)", err, name)
 		}
 	})
 	t.Cleanup(stop)

@@ -121,7 +121,7 @@ type day struct {
 func (d *day) start() {
 	d.launch()
 	await.Success(d.t, func() error {
-		if said := d.output(); !regexp.MustCompile(`consuming.*inventory`).MatchString(said) {
+		if said := d.process.log(); !regexp.MustCompile(`consuming.*inventory`).MatchString(said) {
 			return fmt.Errorf("the shop doesn't consume:\n%s", said)
 		}
 		return nil
@@ -143,7 +143,7 @@ func (d *day) wantWorking(warnings ...string) {
 	d.wantBooks(d.orders, d.charges)
 	d.wantHealthy()
 
-	logged := regexp.MustCompile(` (WARN|ERROR) .*`).FindAllString(d.output(), -1)
+	logged := regexp.MustCompile(` (WARN|ERROR) .*`).FindAllString(d.process.log(), -1)
 	logged = slices.DeleteFunc(logged, aboutTheTestServers.MatchString)
 	if !slices.EqualFunc(logged, warnings, strings.Contains) {
 		d.t.Errorf("want the warnings %q, got:\n%s", warnings, strings.Join(logged, "\n"))
@@ -203,25 +203,24 @@ func (d *day) wipeBroker() {
 }
 
 func (d *day) standStill(long time.Duration) {
-	d.ok(d.command.Process.Signal(syscall.SIGSTOP))
+	d.process.Signal(syscall.SIGSTOP)
 	wait.For(d.t.Context(), long)
-	d.ok(d.command.Process.Signal(syscall.SIGCONT))
+	d.process.Signal(syscall.SIGCONT)
 }
 
 // kill ends the shop as an editor's stop button does.
 func (d *day) kill() {
-	d.ok(d.command.Process.Kill())
+	d.process.Signal(syscall.SIGKILL)
 	d.awaitFailure()
 }
 
 // awaitFailure waits until the shop has ended with an error, and returns its output.
 func (d *day) awaitFailure() string {
 	d.t.Helper()
-	d.mayFail = true
-	defer time.AfterFunc(time.Minute, d.shutDown).Stop()
-	if err := d.wait(); err == nil {
+	d.process.mayFail = true
+	await.True(d.t, time.Minute, "the shop ends", d.process.HasEnded)
+	if d.process.Err() == nil {
 		d.t.Fatal("the shop has not failed")
 	}
-	d.shutDown()
-	return d.output()
+	return d.process.log()
 }

@@ -8,13 +8,13 @@ import (
 	"net/url"
 	"os/exec"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
 // cutOff returns a server's URL through a proxy that is down.
@@ -102,8 +102,7 @@ func TestRelayStartsInAnOutage(t *testing.T) {
 		t.Fatalf("with a wrong password: %v\n%s", err, output)
 	}
 
-	relay := exec.CommandContext(ctx, program, "relay", "--wait", "--probes", probes, "--database", databaseURL, "--to", natsURL)
-	s.ok(relay.Start())
+	relay := subprocess.Launch(t, exec.CommandContext(ctx, program, "relay", "--wait", "--probes", probes, "--database", databaseURL, "--to", natsURL))
 	s.awaitProbe(probes+"/livez", 200, "")
 	s.awaitProbe(probes+"/readyz", 503, "have not passed")
 	database.Up()
@@ -116,6 +115,5 @@ func TestRelayStartsInAnOutage(t *testing.T) {
 	s.awaitProbe(probes+"/healthz", 503, "database")
 	database.Up()
 	s.awaitProbe(probes+"/healthz", 200, "")
-	s.ok(relay.Process.Signal(syscall.SIGTERM))
-	s.ok(relay.Wait())
+	s.ok(relay.Terminate())
 }

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -21,6 +20,7 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
 // A shop is the tutorial's program or the example shop, with its servers.
@@ -31,18 +31,16 @@ type shop struct {
 	database, broker string // as yekbar takes them
 	driver, dsn      string
 	effect           string
-	stock            int    // before the first order
-	raise            string // the SQL that raises the orders' numbers, if they have any
-	*process                // the last one that was started
+	stock            int      // before the first order
+	raise            string   // the SQL that raises the orders' numbers, if they have any
+	process          *process // the last one that was started
 }
 
 // A process is one run of a shop's program.
 type process struct {
-	command  *exec.Cmd
-	output   func() string // so far
-	wait     func() error
-	shutDown func()
-	mayFail  bool
+	*subprocess.Process
+	logFile string
+	mayFail bool
 }
 
 // An edit replaces a text in one of a shop's files.
@@ -148,26 +146,37 @@ func (s *shop) ok(err error) {
 
 // spawn starts the program.
 func (s *shop) spawn() {
+	// Unlike a pipe, a file has a warning as soon as the shop has logged it. So a test can read the
+	// warnings of a running shop without a wait.
 	log, err := os.CreateTemp(s.home, "log")
 	s.ok(err)
 	defer log.Close()
-	c := exec.Command("./shop")
-	c.Dir, c.Env, c.Stdout, c.Stderr = filepath.Join(s.home, "shop"), append([]string{}, s.env...), log, log
-	s.ok(c.Start())
 
-	p := &process{command: c, wait: sync.OnceValue(c.Wait)}
-	p.output = func() string { return string(must.Get(os.ReadFile(log.Name()))) }
-	p.shutDown = sync.OnceFunc(func() {
-		_ = c.Process.Signal(syscall.SIGTERM) // wait tells if it had ended
-		defer time.AfterFunc(2*time.Minute, func() { _ = c.Process.Kill() }).Stop()
-		if err := p.wait(); err != nil && !p.mayFail {
-			s.t.Errorf("the shop ended with %v", err)
-		}
-		s.t.Logf(testrun.Note+"the shop printed:\n%s", p.output())
-	})
-	s.t.Cleanup(p.shutDown)
+	c := exec.Command("./shop")
+	c.Dir = filepath.Join(s.home, "shop")
+	c.Env = append([]string{}, s.env...) // nil would pass on the test's variables
+	c.Stdout = log
+	c.Stderr = log
+
+	p := &process{Process: subprocess.Launch(s.t, c), logFile: log.Name()}
 	s.process = p
+	s.t.Cleanup(func() {
+		defer func() { s.t.Logf(testrun.Note+"the shop printed:\n%s", p.log()) }()
+		p.shutDown(s.t)
+	})
 }
+
+// log returns what the process has printed so far.
+func (p *process) log() string { return string(must.Get(os.ReadFile(p.logFile))) }
+
+func (p *process) shutDown(t *testing.T) {
+	if err := p.Stop(syscall.SIGTERM); err != nil && !p.mayFail {
+		t.Errorf("the shop ended with %v", err)
+	}
+}
+
+// shutDown stops the last process that was started.
+func (s *shop) shutDown() { s.process.shutDown(s.t) }
 
 // launch starts the program, and waits until it listens.
 func (s *shop) launch() {

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -21,6 +22,7 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -115,15 +117,12 @@ func (c *crossing) runExample(command string) {
 	login := c.pool.Config().ConnConfig
 	cmd := exec.CommandContext(c.Context(), "sh", "-c", "exec "+command)
 	cmd.Dir = c.dir
-	cmd.Stderr = c.Output()
 	cmd.Env = append(os.Environ(), "DATABASE_URL="+c.database, "BROKER_URL="+c.url, "BROKER_STREAM="+c.stream, "BROKER_GROUP=example",
 		fmt.Sprintf("DATABASE_JDBC_URL=jdbc:postgresql://%s:%d/%s?user=%s&password=%s", login.Host, login.Port, login.Database, login.User, login.Password))
-	must.Get(0, cmd.Start())
-	defer func() {
-		must.Succeed(c, cmd.Process.Kill())
-		_ = cmd.Wait() // it reports the kill
-	}()
+
+	example := subprocess.Launch(c, cmd)
 	c.awaitAcknowledged("example")
+	_ = example.Stop(syscall.SIGKILL) // it reports the kill
 }
 
 func (c *crossing) wantTaken(want int) {

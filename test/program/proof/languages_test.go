@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
 // wantShutdownAndConflictHeld tries on an example's worker what yekbar verify doesn't.
@@ -42,11 +43,8 @@ func (v *verifier) wantShutdownAndConflictHeld(command string) {
 		worker.Dir = v.dir
 		worker.Env = append(os.Environ(), "DATABASE_URL="+database, "BROKER_URL="+broker, "BROKER_STREAM="+stream, "BROKER_GROUP=worker",
 			"DATABASE_JDBC_URL=jdbc:postgresql://"+u.Host+u.Path+"?"+url.Values{"user": {u.User.Username()}, "password": {password}}.Encode())
-		check(nil, worker.Start())
-		return func() {
-			_ = worker.Process.Signal(syscall.SIGTERM)
-			_ = worker.Wait()
-		}
+		p := subprocess.Launch(v, worker)
+		return func() { _ = p.Stop(syscall.SIGTERM) } // with any exit status
 	}
 	send := func(id string, units int) {
 		await.Success(v, func() error {

@@ -1,16 +1,18 @@
 package proof_test
 
 import (
-	"bufio"
 	"encoding/xml"
 	"fmt"
-	"io"
 	"net/url"
 	"os"
+	"syscall"
 	"testing"
+	"time"
 
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
 func TestVerifyReports(t *testing.T) {
@@ -88,24 +90,18 @@ func TestVerifyExplainsAWrongSetup(t *testing.T) {
 func TestVerifyCleansUpAfterCtrlC(t *testing.T) {
 	t.Parallel()
 	v := newVerifier(t, servers.PostgreSQL(t))
-	cmd := v.command([]string{"sh", "-c", "sleep 100 & echo child $! $DATABASE_NAME; wait"}, "--verbose")
-	output, err := cmd.StderrPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	child, name := 0, ""
-	for lines := bufio.NewScanner(output); name == "" && lines.Scan(); {
-		_, _ = fmt.Sscanf(lines.Text(), "child %d %s", &child, &name)
-	}
-	if err := cmd.Process.Signal(os.Interrupt); err != nil {
-		t.Fatal(err)
-	}
-	said, _ := io.ReadAll(output)
-	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 130 {
-		t.Fatalf("%v: %s", err, said)
+	p := subprocess.Launch(t, v.command([]string{"sh", "-c", "sleep 100 & echo child $! $DATABASE_NAME; wait"}, "--verbose"))
+
+	var child int
+	var name string
+	_, err := p.Wait(5*time.Minute, "the child's ID", func(line string) bool {
+		_, err := fmt.Sscanf(line, "child %d %s", &child, &name)
+		return err == nil
+	})
+	must.Succeed(t, err)
+
+	if err := p.Stop(syscall.SIGINT); p.ExitCode() != 130 {
+		t.Fatalf("verify ended with %v, want the exit status 130", err)
 	}
 	servers.UntilGone(t, child)
 	var left int
