@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/service"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -84,9 +85,48 @@ func TestHandler(t *testing.T) {
 	app, source = shop.Service()
 	config := yekbar.Config{Timeout: time.Minute}
 	app.Consume("inventory", source, yekbar.JSON(takeStock), config, worker.Config{})
-	shop.Start(app)
+	stop = shop.Start(app)
 	shop.Send("order-4", twoTeas)
 	shop.AwaitNumber(teaUnits, 86)
+	stop()
+
+	tryATimeoutForOneType(t, shop)
+}
+
+// The shorter limit must count as a failed attempt. If it looked like an outage, the message would
+// be retried for ever.
+func tryATimeoutForOneType(t *testing.T, shop *manual.Shop) {
+	// Both handlers need three seconds, and then take stock.
+	takeStock := func(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o Order) error {
+		if _, err := tx.Exec(ctx, `SELECT pg_sleep(3)`); err != nil {
+			return err
+		}
+		return takeStock(ctx, tx, m, o)
+	}
+	recount := takeStock
+
+	app, source := shop.Service()
+	handler := yekbar.ByType(map[string]yekbar.Handler[pgx.Tx]{
+		"order.placed":  within(2*time.Second, yekbar.JSON(takeStock)),
+		"stock.recount": yekbar.JSON(recount), // may take the whole minute
+	})
+	app.Consume("inventory", source, handler, yekbar.Config{Timeout: time.Minute}, worker.Config{})
+	shop.Start(app)
+
+	shop.Publish(typedMessage("slow-order", "order.placed", twoTeas), typedMessage("recount", "stock.recount", twoTeas))
+	await.True(t, time.Minute, "the order's timeout counts as an attempt", func() bool {
+		return strings.Contains(shop.Log.String(), "message=slow-order attempt=1")
+	})
+	shop.AwaitNumber(countClaims("recount", "applied"), 1)
+	shop.AwaitNumber(teaUnits, 84)
+}
+
+func within(limit time.Duration, next yekbar.Handler[pgx.Tx]) yekbar.Handler[pgx.Tx] {
+	return func(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		return next(ctx, tx, m)
+	}
 }
 
 func countClaims(id, state string) string {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -101,4 +102,45 @@ func TestAnOldMessageIsSkipped(t *testing.T) {
 	wantOutcome(t, consumer, recent, yekbar.Applied)
 	wantOutcome(t, consumer, message("undated", twoTeas), yekbar.Applied)
 	wantNumber(t, pool, teaUnits, 96)
+}
+
+func TestAnOperatorsWorkFromGo(t *testing.T) {
+	t.Parallel()
+	shop := manual.NewShop(t, manual.Open(t, "docs/consume/questions.md"))
+	ctx, store := t.Context(), shop.Store
+	app, source := shop.Service()
+	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{MaxAttempts: 1})
+	shop.Start(app)
+	shop.Send("order-7", `{"sku": "coffee", "units": 2}`)
+	shop.AwaitNumber(countClaims("order-7", "dead"), 1)
+
+	by := yekbar.Actor{Name: "ada", Reason: "added coffee"}
+
+	err := store.SetPaused(ctx, "inventory", true, by) // false resumes
+	must.Succeed(t, err)
+
+	consumers, err := store.Consumers(ctx) // each has Name, Parked, Dead, Paused and SeenAt
+	must.Succeed(t, err)
+	if len(consumers) != 1 || consumers[0].Dead != 1 || !consumers[0].Paused {
+		t.Errorf("got %+v, want a paused consumer with one dead letter", consumers)
+	}
+
+	var dead []string
+	for m, err := range store.Held(ctx, yekbar.HeldFilter{Consumer: "inventory", State: yekbar.StateDead}) {
+		must.Succeed(t, err)
+		dead = append(dead, m.MessageID)
+	}
+	if !slices.Equal(dead, []string{"order-7"}) {
+		t.Errorf("the dead letters are %q, want order-7", dead)
+	}
+
+	shop.Exec(`INSERT INTO stock VALUES ('coffee', 50)`)
+	must.Succeed(t, store.SetPaused(ctx, "inventory", false, by))
+	err = store.Replay(ctx, "inventory", "order-7", nil, by) // nil keeps the payload
+	must.Succeed(t, err)
+	shop.AwaitNumber(coffeeUnits, 48)
+	shop.AwaitNumber(`SELECT count(*) FROM yekbar.audit_log WHERE actor = 'ada'`, 3)
+
+	// The page warns that the store accepts a name that no consumer has.
+	must.Succeed(t, store.SetPaused(ctx, "inventroy", true, by))
 }

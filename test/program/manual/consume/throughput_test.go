@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -74,6 +76,42 @@ func TestThroughput(t *testing.T) {
 	page.Shows("consuming", shop.Log)
 	shop.AwaitNumber(teaUnits, 60)
 	shop.AwaitNumber(`SELECT count(*) FROM archive`, 20)
+}
+
+func TestAllMessagesChangeOneRow(t *testing.T) {
+	t.Parallel()
+	shop := manual.NewShop(t, manual.Open(t, "docs/consume/throughput.md"))
+	shop.Exec(`UPDATE stock SET units = 1000`)
+	for i := range 400 {
+		shop.Send(fmt.Sprint("order-", i/2), twoTeas)
+	}
+
+	app, source := shop.Service()
+	app.Consume("inventory", source, yekbar.JSON(queueStock), yekbar.Config{}, worker.Config{
+		Batch: worker.Adaptive,
+	})
+	shop.Start(app)
+
+	await.True(t, time.Minute, "200 copies are duplicates", func() bool { return app.Workers()[0].Stats().Duplicates >= 200 })
+	shop.AwaitNumber(teaUnits, 600)
+}
+
+func TestMessagesOfOneOrderingKeyShareABatch(t *testing.T) {
+	t.Parallel()
+	shop := manual.NewShop(t, manual.Open(t, "docs/consume/throughput.md"))
+	shop.Exec(`UPDATE stock SET units = 1000`)
+	for i := range 200 {
+		shop.Send(fmt.Sprint("order-", i), twoTeas)
+	}
+
+	app, source := shop.Service()
+	app.Consume("inventory", source, yekbar.JSON(queueStock), yekbar.Config{OrderingKey: yekbar.FromJSON("sku")},
+		worker.Config{Batch: worker.Adaptive, Order: worker.ByKey, SingleProcess: true})
+	shop.Start(app)
+	shop.AwaitNumber(teaUnits, 600)
+
+	// xmin names the transaction that has written a row.
+	shop.AwaitNumber(`SELECT (count(DISTINCT xmin::text) < count(*))::int FROM yekbar.processed_messages`, 1)
 }
 
 func TestAQueuedStatementFailsOnlyItsMessage(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -100,4 +101,42 @@ func TestSecondCall(t *testing.T) {
 	shop.Start(app)
 	shop.Send("order-1", purchase("A1", "good"))
 	awaitText(t, mailed, `{"order":"A1","payment":"pay_A1"}`)
+}
+
+func TestAPersonCancelsAPlannedCall(t *testing.T) {
+	t.Parallel()
+	page := manual.Open(t, "docs/send/questions.md")
+	shop := manual.NewShop(t, page)
+	app := service.New(shop.Store, service.Config{Logger: shop.Log.Logger()})
+	called := &manual.Output{}
+	charge := func(_ context.Context, call *effect.Call) ([]byte, error) {
+		_, err := called.Write(call.Payload)
+		return nil, err
+	}
+	charges := app.Effect("charge-card", charge, nil, effect.Config{}, worker.Config{})
+	plan := func(order string) {
+		check(t, shop.Store.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
+			return charges.PlanJSON(ctx, tx, order, order)
+		}))
+	}
+	shop.Start(app)
+	plan("order-1")
+	awaitText(t, called, "order-1")
+
+	page.Must(page.Block("sh", "yekbar pause"))
+	awaitText(t, shop.Log, "the consumer was paused")
+	plan("order-7")
+	plan("order-8")
+	if waiting := page.Must("yekbar parked list charge-card"); !strings.Contains(waiting, "order-7") {
+		t.Errorf("the list lacks the planned call:\n%s", waiting)
+	}
+
+	printed := page.Must(page.Block("sh", "--drop"))
+	if !strings.Contains(printed, "it was parked") || strings.Contains(printed, "a call has begun") {
+		t.Errorf("want only the warning that every waiting effect gets, got:\n%s", printed)
+	}
+	shop.AwaitNumber(`SELECT count(*) FROM yekbar.held_messages`, 0)
+	if got := called.String(); got != `"order-1""order-8"` {
+		t.Errorf("the calls were %s, want those of order-1 and order-8", got)
+	}
 }
