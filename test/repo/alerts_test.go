@@ -10,11 +10,13 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
+const alertsPage = "docs/production/alerts.md"
+
 // sightings say where the source names things that need a person.
 var sightings = []struct {
 	files   string
 	pattern *regexp.Regexp
-	cell    string // how docs/reference/alerts.md writes such a name
+	cell    string // how the page on alerts writes such a name
 }{
 	{"console/needs*.go", regexp.MustCompile(`(?:rank\w+, "\w+", "\w+", |title := )v\.t\("(?:[^"|]*\|)?([^"]+)"`), "| %s |"},
 	{"cmd/yekbar/internal/terminal/status*.go", regexp.MustCompile(`"  (?:%d )?([A-Z][A-Z ]*[A-Z])\b`), "`%s`"},
@@ -22,12 +24,13 @@ var sightings = []struct {
 	{"internal/operator/doctor/*.go", regexp.MustCompile(`\b[Cc]heck\w* += "([^"]+)"`), "`%s`"},
 }
 
-// Each need of the overview, each mark of the status and each check of the doctor has a row in
-// docs/reference/alerts.md. The row names an alert, or says why there is none.
+// Each need of the overview, each mark of the status and each check of the doctor has a row on
+// the page on alerts. The row names an alert, or says why there is none.
 func TestWhateverNeedsAPersonHasAnAlert(t *testing.T) {
 	t.Chdir(top)
+	_, coverage, _ := strings.Cut(readFile(t, alertsPage), "\n## What the alerts cover")
 	answered := regexp.MustCompile("(?m)^\\|.*(`Yekbar\\w+`|\\| none.*: ).*$")
-	rows := strings.Join(answered.FindAllString(readFile(t, "docs/reference/alerts.md"), -1), "\n")
+	rows := strings.Join(answered.FindAllString(coverage, -1), "\n")
 	placeholder := regexp.MustCompile(`\{\d\}`)
 
 	for _, s := range sightings {
@@ -44,22 +47,16 @@ func TestWhateverNeedsAPersonHasAnAlert(t *testing.T) {
 		}
 		for _, m := range found {
 			if name := placeholder.ReplaceAllString(m[1], "…"); !strings.Contains(rows, fmt.Sprintf(s.cell, name)) {
-				t.Errorf("%s has %q: give it a row in docs/reference/alerts.md, with an alert or with the reason for none", s.files, name)
+				t.Errorf("%s has %q: give it a row in %s, with an alert or with the reason for none", s.files, name, alertsPage)
 			}
 		}
 	}
 }
 
-func TestTheManualHasEachAlertWithItsSeverity(t *testing.T) {
+func TestTheManualNamesOnlyAlertsThatExist(t *testing.T) {
 	t.Chdir(top)
-	page, rules := readFile(t, "docs/reference/alerts.md"), readFile(t, "otelyekbar/monitoring/alerts.yml")
+	page, rules := readFile(t, alertsPage), readFile(t, "otelyekbar/monitoring/alerts.yml")
 
-	for _, m := range regexp.MustCompile(`(?s)alert: (\w+).*?severity: (\w+)`).FindAllStringSubmatch(rules, -1) {
-		name, critical := "`"+m[1]+"`", m[2] == "critical"
-		if !strings.Contains(page, name) || strings.Contains(page, "**"+name) != critical {
-			t.Errorf("docs/reference/alerts.md must name %s, in bold only if it is critical", name)
-		}
-	}
 	for _, m := range regexp.MustCompile("`(Yekbar\\w+)`").FindAllStringSubmatch(page, -1) {
 		if !strings.Contains(rules, "alert: "+m[1]+"\n") {
 			t.Errorf("there is no alert %s", m[1])
@@ -70,7 +67,7 @@ func TestTheManualHasEachAlertWithItsSeverity(t *testing.T) {
 // The guide has one row for each alert, under the heading of its severity.
 func TestEachAlertHasARunbook(t *testing.T) {
 	t.Chdir(top)
-	critical, warning, _ := strings.Cut(readFile(t, "docs/production/alerts.md"), "\n## Warnings")
+	critical, warning, _ := strings.Cut(readFile(t, alertsPage), "\n## Warnings")
 	sections := map[string]string{"critical": critical, "warning": warning}
 	rules := regexp.MustCompile(`(?s)alert: (\w+).*?for: (\w+).*?severity: (\w+)`)
 
@@ -78,7 +75,7 @@ func TestEachAlertHasARunbook(t *testing.T) {
 		name, after, severity := m[1], m[2], m[3]
 		row := regexp.MustCompile("(?m)^\\| `" + name + "` \\|.*\\| " + after + ` \| \[`)
 		if !row.MatchString(sections[severity]) {
-			t.Errorf("docs/production/alerts.md needs a row for %s (%s, after %s), with a link", name, severity, after)
+			t.Errorf("%s needs a row for %s (%s, after %s), with a link", alertsPage, name, severity, after)
 		}
 	}
 }

@@ -9,8 +9,14 @@ import (
 	"testing"
 )
 
-// releasedPaths are named by errors, responses, SQL functions and the systemd unit of released versions.
-var releasedPaths = []string{"docs/http-idempotency.md", "docs/moving.md#change-a-consumers-ids", "docs/outbox.md"}
+// releasedPaths are named by errors, responses, SQL functions, the systemd unit and the alert rules of
+// released versions.
+var releasedPaths = []string{
+	"docs/http-idempotency.md",
+	"docs/moving.md#change-a-consumers-ids",
+	"docs/outbox.md",
+	"docs/reference/alerts.md",
+}
 
 func TestReleasedPathsStillLeadSomewhere(t *testing.T) {
 	t.Chdir(top)
@@ -27,7 +33,8 @@ func TestTheContentsListEachPage(t *testing.T) {
 	t.Chdir(top + "/docs")
 	contents := readFile(t, "README.md")
 	for page := range sources(t, ".md") {
-		if path.Dir(page) != "." && !strings.Contains(contents, "("+page+")") {
+		mayBeUnlisted := path.Dir(page) == "." || slices.Contains(releasedPaths, "docs/"+page)
+		if !mayBeUnlisted && !strings.Contains(contents, "("+page+")") {
 			t.Errorf("docs/README.md doesn't list %s", page)
 		}
 	}
