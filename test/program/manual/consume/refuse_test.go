@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/push"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
 	"github.com/yekbar-go/yekbar/worker"
+	"github.com/yekbar-go/yekbar/yekbartest"
 )
 
 func takeOrRefuse(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o Order) error {
@@ -142,4 +143,27 @@ func TestTheLastAttemptRefusesTheOrder(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Error("the refusal was not published")
 	}
+}
+
+// docs/develop/testing.md shows how to choose the attempt.
+func TestATestChoosesTheLastAttempt(t *testing.T) {
+	t.Parallel()
+	pool, store := newStore(t)
+	must.Get(pool.Exec(t.Context(), `CREATE TABLE refusals (order_id text, sku text)`))
+	box := must.Get(outbox.New(store, outbox.Config{}))
+	consumer := must.Get(yekbar.NewConsumer("inventory", store, takeOrGiveUp(box), yekbar.Config{}))
+
+	order := &yekbar.Message{ID: "order-7", Payload: []byte(`{"sku": "coffee", "units": 2}`)}
+
+	ninth := yekbartest.WithAttempt(t.Context(), 9, false)
+	if _, err := consumer.Process(ninth, order); err == nil {
+		t.Error("the ninth attempt has succeeded, want an error")
+	}
+
+	last := yekbartest.WithAttempt(t.Context(), 10, true)
+	if _, err := consumer.Process(last, order); err != nil {
+		t.Errorf("the last attempt has failed, want a refusal: %v", err)
+	}
+
+	wantNumber(t, pool, `SELECT count(*) FROM refusals`, 1)
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/memstore"
-	"github.com/yekbar-go/yekbar/yekbartest"
 )
 
 // The page says that the handler also takes the repository of production.
@@ -57,41 +56,5 @@ func TestOrderHandler(t *testing.T) {
 	empty := &yekbar.Message{ID: "order-2", Payload: []byte(`{"sku": "tea"}`)}
 	if _, err := consumer.Process(t.Context(), empty); !yekbar.IsPermanent(err) {
 		t.Errorf("got %v, want a permanent error", err)
-	}
-}
-
-func refuseInTheEnd[Tx any](stock Stock, refuse func(context.Context, Tx, Order) error) yekbar.Handler[Tx] {
-	return yekbar.JSON(func(ctx context.Context, tx Tx, m *yekbar.Message, o Order) error {
-		err := stock.Take(ctx, o)
-		if _, last := yekbar.AttemptOf(ctx, m); last && errors.Is(err, errNoProduct) {
-			return refuse(ctx, tx, o)
-		}
-		return err
-	})
-}
-
-var errNoProduct = errors.New("no such product")
-
-type emptyStock struct{}
-
-func (emptyStock) Take(context.Context, Order) error { return errNoProduct }
-
-func TestOnlyTheLastAttemptRefuses(t *testing.T) {
-	t.Parallel()
-	refusals := 0
-	handler := refuseInTheEnd(emptyStock{}, func(context.Context, *memstore.Tx, Order) error {
-		refusals++
-		return nil
-	})
-	order := &yekbar.Message{ID: "order-1", Payload: []byte(`{"sku": "coffee", "units": 2}`)}
-
-	ninth := yekbartest.WithAttempt(t.Context(), 9, false)
-	if err := handler(ninth, nil, order); err == nil || refusals != 0 {
-		t.Errorf("got %v and %d refusals, want an error and none", err, refusals)
-	}
-
-	last := yekbartest.WithAttempt(t.Context(), 10, true)
-	if err := handler(last, nil, order); err != nil || refusals != 1 {
-		t.Errorf("got %v and %d refusals, want no error and one", err, refusals)
 	}
 }
