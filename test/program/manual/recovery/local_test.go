@@ -19,8 +19,8 @@ func TestLocalWork(t *testing.T) {
 	page.Run("go run ./send")
 	page.Await("yekbar find")
 	shop.AwaitNumber(teaInStock, 98)
-	page.Run("yekbar claims forget")
-	page.Run("go run ./send")
+	page.Must("yekbar claims forget inventory order-1 --reason 'try again'")
+	shop.Send("order-1", tea(2))
 	shop.AwaitNumber(teaInStock, 96)
 	consumer.Stop()
 

@@ -3,6 +3,8 @@ package recovery_test
 import (
 	"context"
 	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -72,6 +74,21 @@ func TestFindingCorrectedMessages(t *testing.T) {
 	i.AwaitNumber(`SELECT count(*) FROM (`+corrected+`) AS found`, 1)
 }
 
+// commandOfTheRunbook returns a block of shell commands from the runbook on repairs. A test that
+// opened that page would have to follow its whole transcript.
+func commandOfTheRunbook(t *testing.T, begins string) string {
+	t.Helper()
+	const name = "docs/runbooks/run-again.md"
+	text := must.Get(os.ReadFile(filepath.Join(servers.Repository(t), name)))
+
+	_, rest, found := strings.Cut(string(text), "```sh\n"+begins)
+	if !found {
+		t.Fatalf("%s has no block that begins with %q", name, begins)
+	}
+	arguments, _, _ := strings.Cut(rest, "```")
+	return begins + arguments
+}
+
 // The rewind also delivers the messages that keep their claims, which must change nothing.
 func TestOnlyAForgottenMessageRunsAgainAfterARewind(t *testing.T) {
 	servers.Long(t)
@@ -84,8 +101,8 @@ func TestOnlyAForgottenMessageRunsAgainAfterARewind(t *testing.T) {
 	i.wantCharged(t, i.Shop, "order-2 order-3")
 	stop()
 
-	i.page.Must("yekbar claims forget inventory order-3 --reason test")
-	i.page.Must(i.page.Block("sh", "yekbar rewind"))
+	i.page.Must(commandOfTheRunbook(t, "yekbar claims forget"))
+	i.page.Must(commandOfTheRunbook(t, "yekbar rewind"))
 	i.send("order-4", tea(20))
 	stop = i.Start(i.newService("inventory"))
 	i.AwaitNumber(teaInStock, 72)

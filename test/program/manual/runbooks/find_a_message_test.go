@@ -45,8 +45,4 @@ func TestFindAMessage(t *testing.T) {
 	shop.Start(app)
 	shop.Send("order-9", oneTea)
 	page.Await("yekbar find order-9")
-
-	page.Run("yekbar claims forget")
-	shop.Send("order-7", oneCoffee)
-	shop.AwaitNumber(`SELECT units FROM stock WHERE sku = 'coffee'`, 48)
 }
