@@ -23,8 +23,7 @@ func TestFindAMessage(t *testing.T) {
 
 	page.Run("yekbar find order-7")
 	shop.Exec(`INSERT INTO stock VALUES ('coffee', 50)`)
-	page.Run("yekbar dead replay")
-	page.Await("yekbar find order-7")
+	page.Must("yekbar dead replay inventory order-7 --wait --reason 'added coffee'")
 	page.Run("yekbar claims show")
 	page.Run("yekbar find order-8")
 	stop()
