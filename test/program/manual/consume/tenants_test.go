@@ -79,7 +79,7 @@ func TestEachTenantHasItsOwnDatabase(t *testing.T) {
 
 	// Both tenants use the same ID, and send their order twice.
 	publisher := must.Get(natsbroker.OpenPublisher(ctx, natsURL+"/TENANTS?ensure=true&stream_subjects=tenants.*&accept_repeats=true"))
-	defer publisher.Close(t.Context())
+	defer func() { must.Succeed(t, publisher.Close(t.Context())) }()
 	for range 2 {
 		must.Succeed(t, publisher.Publish(ctx, []*yekbar.Message{
 			{Topic: "tenants.acme", ID: "order-1", Payload: []byte(twoTeas)},
