@@ -15,52 +15,72 @@ const closeGrace = time.Second
 // OpenSource made it. If ctx ends first, the server delivers them again after AckWait.
 func (s *Source) Close(ctx context.Context) error {
 	var err error
-	if closeInTime(ctx, func() { err = s.giveBackAndClose(ctx) }) {
+	inTime := closeInTime(ctx, func() { err = s.giveBackAndClose(ctx) })
+	if inTime {
 		return err
 	}
 
+	// giveBackAndClose is still running, but no delivery may outlast Close.
 	for _, d := range s.unsettledDeliveries() {
 		d.Lose(broker.ErrLost)
 	}
 	return nil
 }
 
+// giveBackAndClose does the work of Close. It returns an error only if it had deliveries to give
+// back, and a server that seems connected has not answered.
 func (s *Source) giveBackAndClose(ctx context.Context) error {
-	if !s.receiving.Close() {
+	// This ends s.ctx, waits for a running Receive, and keeps s.receiving locked for ever.
+	isFirstCall := s.receiving.Close()
+	if !isFirstCall {
 		return nil
 	}
+
+	// Messages that are on their way become deliveries, so that they are given back too. If the
+	// server doesn't answer here, the later steps don't wait for it again.
 	s.pull.unsubscribe()
-	var err error
+	var flushErr error
 	if s.nc.IsConnected() {
-		err = s.flush(ctx)
-		if err == nil {
-			_ = s.readArrived() // messages that were on their way are given back below
+		flushErr = s.flush(ctx)
+		if flushErr == nil {
+			_ = s.readArrived() // only a status for an open request is an error
 		}
 	}
-	s.nc.RemoveStatusListener(s.status) // this also closes the channel
+
+	// Removing the listener closes s.status, which ends watchConnection.
+	s.nc.RemoveStatusListener(s.status)
 	s.goroutines.Wait()
 	if s.ownsConn {
 		defer s.nc.Close()
 	}
 
+	// Lose returns false for a delivery that another call is settling or extending just now. If
+	// a message is not given back, the server delivers it again after AckWait.
 	unsettled := s.unsettledDeliveries()
 	for _, d := range unsettled {
 		if d.Lose(broker.ErrLost) {
-			// If this fails, the server delivers the message again after AckWait.
 			_ = d.msg.Nak()
 		}
 	}
-	if err == nil && s.nc.IsConnected() {
+
+	// Only a source with SourceConfig.SingleActive can have a pin.
+	if flushErr == nil && s.nc.IsConnected() {
 		s.handOver(ctx)
 	}
 	s.losePin()
-	if err == nil && len(unsettled) > 0 && s.nc.IsConnected() {
-		err = s.flush(ctx)
+
+	if len(unsettled) == 0 {
+		return nil
 	}
-	if len(unsettled) == 0 || !s.nc.IsConnected() {
+
+	// The server doesn't answer a Nak. Only a flush shows that it has read them.
+	if flushErr == nil && s.nc.IsConnected() {
+		flushErr = s.flush(ctx)
+	}
+	if !s.nc.IsConnected() {
 		return nil // the server delivers them again after AckWait
 	}
-	return problem(s.js, err, "giving back %d deliveries", len(unsettled))
+	return problem(s.js, flushErr, "giving back %d deliveries", len(unsettled))
 }
 
 // flush waits until the server has read everything that was sent before the call.

@@ -34,36 +34,55 @@ type request struct {
 // 2.10.17 is known to do neither.
 func limitsBytes(version string) bool { return isAtLeast(version, 2, 10, 17) }
 
-// nextRequest returns the limits of the request that a Receive with this limit needs. It
-// needs none (0 messages) while at least half of its room is requested.
+// nextRequest returns the limits of the request that a Receive with this limit needs. If it needs
+// none, messages is 0. A maxBytes of 0 means no limit.
 func (p *pull) nextRequest(limit int) (messages, maxBytes int) {
-	requested, bytes := 0, 0
+	requested, bytes := p.outstanding()
+
+	// A large message is requested without a limit in bytes. So it must be the only one.
+	if p.nextIsLarge {
+		if requested+len(p.buffered) == 0 {
+			return 1, 0
+		}
+		return 0, 0
+	}
+
+	room := min(limit-len(p.buffered), p.maxRequested)
+	maxBytes = p.maxBytes
+	if p.oldServer {
+		room = min(room, oldServerMessages)
+		maxBytes = 0
+	}
+
+	// Waiting until more than half of the room is free saves many small requests.
+	halfIsRequested := 2*requested >= room
+	tooManyBytes := bytes+maxBytes > broker.ReceiveBytes
+	if halfIsRequested || tooManyBytes {
+		return 0, 0
+	}
+	return room - requested, maxBytes
+}
+
+// outstanding returns how many messages the open requests may still bring. bytes is the size that
+// they may still bring, plus that of the buffer.
+func (p *pull) outstanding() (messages, bytes int) {
 	for _, r := range p.requests {
 		if r.messages > 0 {
-			requested += r.messages
+			messages += r.messages
 			bytes += max(0, r.maxBytes-r.bytes)
 		}
 	}
 	for _, d := range p.buffered {
 		bytes += d.size()
 	}
-	room, maxBytes := min(limit-len(p.buffered), p.maxRequested), p.maxBytes
-	if p.oldServer {
-		room, maxBytes = min(room, oldServerMessages), 0
-	}
-	switch {
-	case p.nextIsLarge && requested+len(p.buffered) == 0:
-		return 1, 0
-	case p.nextIsLarge, 2*requested >= room, bytes+maxBytes > broker.ReceiveBytes:
-		return 0, 0
-	}
-	return room - requested, maxBytes
+	return messages, bytes
 }
 
 // request sends the next request, if one is needed.
 func (p *pull) request(limit int) error {
 	// A standby needs only the message that brings the pin. A reset follows, which delivers it again.
-	if isStandby := p.group != "" && p.pinID == ""; isStandby {
+	isStandby := p.group != "" && p.pinID == ""
+	if isStandby {
 		limit = 1
 	}
 
@@ -72,6 +91,7 @@ func (p *pull) request(limit int) error {
 	if messages == 0 || free < 0 {
 		return nil
 	}
+
 	r := &p.requests[free]
 	if r.sub == nil {
 		sub, err := p.nc.ChanSubscribe(p.nc.NewInbox(), p.msgs)
@@ -80,6 +100,7 @@ func (p *pull) request(limit int) error {
 		}
 		r.sub = sub
 	}
+
 	body := fmt.Appendf(nil, `{"batch":%d,"max_bytes":%d,"expires":%d,"idle_heartbeat":%d`, messages, maxBytes, p.expires, p.heartbeat)
 	if p.group != "" {
 		body = fmt.Appendf(body, `,"group":%q,"id":%q`, p.group, p.pinID)
@@ -88,6 +109,7 @@ func (p *pull) request(limit int) error {
 	if err := p.nc.PublishRequest(p.subject, r.sub.Subject, body); err != nil {
 		return err
 	}
+
 	*r = request{sub: r.sub, messages: messages, maxBytes: maxBytes}
 	p.nextIsLarge = false
 	return nil
@@ -110,8 +132,10 @@ func (r *request) noteMessage(size int) {
 	}
 	r.messages = max(0, r.messages-1)
 	r.bytes += size
+
+	// If a message fills the request exactly, the server ends the request without a status.
 	if r.bytes == r.maxBytes {
-		r.messages = 0 // the server sends no status in this case
+		r.messages = 0
 	}
 }
 
@@ -148,11 +172,15 @@ func (p *pull) unsubscribe() {
 		if r.sub == nil {
 			continue
 		}
-		end := r.sub.Drain
-		if !p.nc.IsConnected() {
-			end = r.sub.Unsubscribe // Drain would renew the subscription when the connection is back
+
+		// Drain lets the messages arrive that are on their way. But without a connection, it would
+		// renew the subscription when the connection is back. Both calls fail only if the
+		// subscription or the connection is ending anyway.
+		if p.nc.IsConnected() {
+			_ = r.sub.Drain()
+		} else {
+			_ = r.sub.Unsubscribe()
 		}
-		_ = end() // fails if the subscription has already ended
 	}
 	clear(p.requests[:])
 }
