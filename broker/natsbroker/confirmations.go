@@ -18,18 +18,19 @@ import (
 // can do this as well (PublishMsgAsync), but that costs as much again as the sending: it
 // makes channels for each message, and decodes each answer.
 type confirmations struct {
-	window int
+	window int // how many messages may be unconfirmed, in all calls together
 
 	mu          sync.Mutex
-	hasRoom     sync.Cond             // signals that the window has room, or that a call ended
 	inbox       *nats.Subscription    // for the answers; nil before the first message
 	missed      bool                  // an answer has not arrived in inbox
 	prefix      string                // begins each message's reply subject; its number follows
 	lastNumber  int64                 // a number is never used again, because an answer may be late
 	unconfirmed map[int64]sentMessage // by number
+
 	// full is set when the window is full, and reset when half of it is free. Then all
 	// messages that wait for room continue, and none is overtaken for ever.
-	full bool
+	full    bool
+	hasRoom sync.Cond // signals that the window has room, or that a call has ended
 }
 
 // A sentMessage was sent, and has no answer yet.
@@ -54,7 +55,7 @@ func newConfirmations(window int) *confirmations {
 }
 
 // subscribe subscribes to the answers, unless that has been done. After a missed answer it
-// subscribes again, because the server ends a subscription if its right is away for a moment.
+// subscribes again. The server ends a subscription if the user loses the right to it, even briefly.
 func (c *confirmations) subscribe(nc *nats.Conn) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -70,8 +71,9 @@ func (c *confirmations) subscribe(nc *nats.Conn) error {
 		return err
 	}
 
+	// Drain still passes on the answers that the old subscription has got for other calls.
 	if c.inbox != nil {
-		_ = c.inbox.Drain() // other calls still get their answers; fails only if the connection is closed
+		_ = c.inbox.Drain() // fails only if the connection is closed
 	}
 	c.inbox = inbox
 	c.missed = false
@@ -92,17 +94,20 @@ func (c *confirmations) close() {
 func (c *confirmations) register(call *publishCall, index int) (number int64, reply string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for call.ended == nil && c.full {
 		c.hasRoom.Wait()
 	}
 	if call.ended != nil {
 		return 0, "", call.ended
 	}
+
 	c.lastNumber++
-	c.unconfirmed[c.lastNumber] = sentMessage{call, index, time.Now()}
+	number = c.lastNumber
+	c.unconfirmed[number] = sentMessage{call: call, index: index, at: time.Now()}
 	c.full = len(c.unconfirmed) >= c.window
 	call.open.Add(1)
-	return c.lastNumber, c.prefix + strconv.FormatInt(c.lastNumber, 10), nil
+	return number, c.prefix + strconv.FormatInt(number, 10), nil
 }
 
 // resolve notes the result of a message, unless it already has one.
@@ -119,18 +124,23 @@ func (c *confirmations) resolveLocked(number int64, m sentMessage, err error) {
 	delete(c.unconfirmed, number)
 	m.call.errs[m.index] = err
 	m.call.open.Done()
+
 	if c.full && len(c.unconfirmed) <= c.window/2 {
 		c.full = false
 		c.hasRoom.Broadcast()
 	}
 }
 
-// abandon ends a call: err is the result of all its messages that have none.
+// abandon ends a call. err becomes the result of its unconfirmed messages, and of all that it still
+// tries to send.
 func (c *confirmations) abandon(call *publishCall, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
+	// The call may be waiting in register.
 	call.ended = err
 	c.hasRoom.Broadcast()
+
 	for number, m := range c.unconfirmed {
 		if m.call == call {
 			c.resolveLocked(number, m, err)
@@ -161,28 +171,41 @@ func (c *confirmations) handleAnswer(msg *nats.Msg) {
 // parseConfirmation returns nil if the server confirms that it stored the message, and
 // otherwise its error. If it dropped a repeated message, that is a repeatError.
 func parseConfirmation(msg *nats.Msg) error {
+	// The server itself answers with this status if nobody subscribes to the subject.
 	if len(msg.Data) == 0 && msg.Header.Get("Status") == "503" {
 		return jetstream.ErrNoStreamResponse
 	}
-	// The usual confirmation, recognised without decoding it.
-	if bytes.HasPrefix(msg.Data, []byte(`{"stream":"`)) && !bytes.Contains(msg.Data, []byte(`"error"`)) && !bytes.Contains(msg.Data, []byte(`"duplicate"`)) {
+	if isPlainConfirmation(msg.Data) {
 		return nil
 	}
+
 	var answer struct {
 		Stream    string              `json:"stream"`
 		Sequence  uint64              `json:"seq"`
 		Duplicate bool                `json:"duplicate"`
 		Error     *jetstream.APIError `json:"error"`
 	}
-	switch err := json.Unmarshal(msg.Data, &answer); {
-	case err != nil, answer.Error == nil && answer.Stream == "":
+	if err := json.Unmarshal(msg.Data, &answer); err != nil {
 		return jetstream.ErrInvalidJSAck
+	}
+
+	switch {
 	case answer.Error != nil:
 		return answer.Error
+	case answer.Stream == "":
+		return jetstream.ErrInvalidJSAck // a subscriber that is no stream has answered
 	case answer.Duplicate:
-		return repeatError{answer.Stream, answer.Sequence}
+		return repeatError{stream: answer.Stream, sequence: answer.Sequence}
 	}
 	return nil
+}
+
+// isPlainConfirmation recognises the usual answer, which saves decoding it. If it returns false,
+// the answer may still be a confirmation.
+func isPlainConfirmation(answer []byte) bool {
+	return bytes.HasPrefix(answer, []byte(`{"stream":"`)) &&
+		!bytes.Contains(answer, []byte(`"error"`)) &&
+		!bytes.Contains(answer, []byte(`"duplicate"`))
 }
 
 // A repeatError says that the server dropped a message, because it knows its ID from

@@ -32,31 +32,43 @@ func isInstruction(f yekbar.HeaderField) bool {
 
 // decode returns the message that NATS delivered as msg.
 func (c *SourceConfig) decode(msg *nats.Msg) (*yekbar.Message, error) {
-	m := &yekbar.Message{Topic: msg.Subject, Header: slices.DeleteFunc(header(msg.Header), isInstruction), Payload: bytes.Clone(msg.Data)}
+	m := &yekbar.Message{
+		Topic:   msg.Subject,
+		Header:  slices.DeleteFunc(header(msg.Header), isInstruction),
+		Payload: bytes.Clone(msg.Data),
+	}
 	if c.Structured && !slices.ContainsFunc(m.Header, hasIDOrMode) {
 		m.Header.Add("content-type", cloudevents.ContentType)
 	}
-	read := binding.ReadMessage
-	if c.Verbatim {
-		read = func(m *yekbar.Message) (bool, error) { return binding.ReadVerbatim(m, c.VerbatimFrom) }
-	}
-	structured, err := read(m)
+
+	structured, err := c.readAttributes(m)
 	if err != nil {
 		return nil, err
 	}
 	if origin := originOf(msg); origin != "" {
 		m.Header.Set(yekbar.OriginHeader, origin)
 	}
-	if m.ID == "" && !structured {
-		ids := m.Header.Values(msgIDHeader)
-		for _, id := range ids[min(1, len(ids)):] {
-			if string(id) != string(ids[0]) {
-				return nil, errors.New("it has the header " + msgIDHeader + " twice, with different values")
-			}
-		}
-		m.ID = m.Header.Get(msgIDHeader)
+	if m.ID != "" || structured {
+		return m, nil
 	}
+
+	// Without the ID of CloudEvents, the message gets the ID by which the server recognises repeats.
+	ids := m.Header.Values(msgIDHeader)
+	for _, id := range ids {
+		if string(id) != string(ids[0]) {
+			return nil, errors.New("it has the header " + msgIDHeader + " twice, with different values")
+		}
+	}
+	m.ID = m.Header.Get(msgIDHeader)
 	return m, nil
+}
+
+// readAttributes sets the fields of m from its CloudEvents attributes.
+func (c *SourceConfig) readAttributes(m *yekbar.Message) (structured bool, err error) {
+	if c.Verbatim {
+		return binding.ReadVerbatim(m, c.VerbatimFrom)
+	}
+	return binding.ReadMessage(m)
 }
 
 // hasIDOrMode reports whether a header has the message's ID, or may say whether it is an
@@ -70,17 +82,20 @@ func header(in nats.Header) yekbar.Header {
 	if len(in) == 0 {
 		return nil
 	}
-	names, h := make([]string, 0, len(in)), make(yekbar.Header, 0, len(in))
+
+	names := make([]string, 0, len(in))
 	for name := range in {
 		names = append(names, name)
 	}
 	slices.Sort(names)
+
+	list := make(yekbar.Header, 0, len(in))
 	for _, name := range names {
-		for _, v := range in[name] {
-			h = append(h, yekbar.HeaderField{Name: name, Value: []byte(v)})
+		for _, value := range in[name] {
+			list = append(list, yekbar.HeaderField{Name: name, Value: []byte(value)})
 		}
 	}
-	return h
+	return list
 }
 
 // rawBytes returns a message as NATS transmits it: the headers, if there are any, sorted
@@ -112,6 +127,7 @@ func (p *Publisher) encode(m *yekbar.Message) (*nats.Msg, error) {
 		return nil, fmt.Errorf("its topic %q is not a subject that can be published to", m.Topic)
 	}
 	msg := &nats.Msg{Subject: m.Topic, Header: nats.Header{}, Data: m.Payload}
+
 	attributes, err := binding.Write(m)
 	if err != nil {
 		return nil, err
@@ -119,6 +135,7 @@ func (p *Publisher) encode(m *yekbar.Message) (*nats.Msg, error) {
 	for _, f := range attributes {
 		msg.Header[f.Name] = []string{string(f.Value)}
 	}
+
 	for _, f := range binding.Sent(m) {
 		if binding.Owns(f.Name) {
 			continue
@@ -131,6 +148,7 @@ func (p *Publisher) encode(m *yekbar.Message) (*nats.Msg, error) {
 		}
 		msg.Header[f.Name] = append(msg.Header[f.Name], string(f.Value))
 	}
+
 	if id := p.msgID(m); id != "" {
 		msg.Header[msgIDHeader] = []string{id}
 	}

@@ -9,10 +9,10 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 )
 
-// checkRepeats looks at the messages that the server dropped as repeats. If the
-// original is still in its stream, the repeat counts as confirmed. If a purge or a limit
-// deleted the original, perhaps before any consumer got it, checkRepeats returns the
-// repeat, to be sent again without its ID.
+// checkRepeats looks at the messages that the server dropped as repeats. If the original is still
+// in its stream, the repeat counts as confirmed. But a purge or a limit may have deleted the
+// original before any consumer got it. checkRepeats returns the indexes of the repeats of deleted
+// originals, which must be sent again without their IDs.
 func (p *Publisher) checkRepeats(ctx context.Context, call *publishCall) (again []int) {
 	streams := map[string]jetstream.Stream{}
 	for i, err := range call.errs {
@@ -20,18 +20,24 @@ func (p *Publisher) checkRepeats(ctx context.Context, call *publishCall) (again 
 		if !errors.As(err, &repeat) {
 			continue
 		}
+
 		stream, known := streams[repeat.stream]
 		if !known {
-			ctx, cancel := context.WithTimeout(ctx, streamsTimeout)
-			stream, _ = p.js.Stream(ctx, repeat.stream) // if it fails, the repeat counts as confirmed
+			asking, cancel := context.WithTimeout(ctx, streamsTimeout)
+			stream, _ = p.js.Stream(asking, repeat.stream) // if it fails, the repeat counts as confirmed
 			cancel()
 			streams[repeat.stream] = stream
 		}
-		call.errs[i] = nil
-		if stream != nil && wasDeleted(ctx, stream, repeat.sequence) {
-			call.errs[i], call.withoutID[i] = errOriginalDeleted, true
-			again = append(again, i)
+
+		if stream == nil || !wasDeleted(ctx, stream, repeat.sequence) {
+			call.errs[i] = nil
+			continue
 		}
+
+		// The error stays if the message is not sent again.
+		call.errs[i] = errOriginalDeleted
+		call.withoutID[i] = true
+		again = append(again, i)
 	}
 	return again
 }
@@ -50,6 +56,8 @@ func wasDeleted(ctx context.Context, stream jetstream.Stream, sequence uint64) b
 	case info.State.NumDeleted == 0:
 		return false
 	}
+
+	// The stream has gaps, and the message may be in one of them.
 	ctx, cancel := context.WithTimeout(ctx, streamsTimeout)
 	defer cancel()
 	_, err := stream.GetMsg(ctx, sequence)

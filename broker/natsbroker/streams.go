@@ -3,7 +3,6 @@ package natsbroker
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -46,32 +45,36 @@ func (p *Publisher) checkStreams(ctx context.Context, ms []*yekbar.Message) []er
 	errs := make([]error, len(ms))
 	p.streams.mu.Lock()
 	defer p.streams.mu.Unlock()
-	topics := map[string]error{}
+
+	byTopic := map[string]error{}
 	for i, m := range ms {
 		if m == nil || !isLiteral(m.Topic) {
 			continue // sending it returns the error
 		}
-		err, seen := topics[m.Topic]
+
+		err, seen := byTopic[m.Topic]
 		if !seen {
-			if s := p.cachedStream(ctx, m.Topic); s != nil {
-				err = s.keeps(m.Topic)
+			if stream := p.cachedStream(ctx, m.Topic); stream != nil {
+				err = stream.checkStores(m.Topic)
 			}
-			topics[m.Topic] = err
+			byTopic[m.Topic] = err
 		}
 		errs[i] = err
 	}
 	return errs
 }
 
-// keeps returns an error if the stream confirms messages of a topic without storing them,
+// checkStores returns an error if the stream confirms messages of a topic without storing them,
 // or never confirms any.
-func (s *knownStream) keeps(topic string) error {
+func (s *knownStream) checkStores(topic string) error {
 	switch {
 	case s.config.NoAck:
 		return fmt.Errorf("the stream %q does not confirm messages (no_ack), so that it is unknown whether it stored them: switch its acknowledgements on", s.config.Name)
-	case s.config.Retention != jetstream.InterestPolicy || s.config.SubjectTransform != nil:
+	case s.config.Retention != jetstream.InterestPolicy:
 		return nil
-	case slices.ContainsFunc(s.consumed, func(f string) bool { return covers(f, topic) }):
+	case s.config.SubjectTransform != nil:
+		return nil // its consumers filter by another subject than the topic
+	case anyCovers(s.consumed, topic):
 		return nil
 	}
 	return fmt.Errorf("%w: the stream %q stores messages only for its consumers (retention interest), and none of them gets this subject: create the consumer first, or use another retention",
@@ -82,31 +85,41 @@ func (s *knownStream) keeps(topic string) error {
 // server if the cache is too old. p.streams.mu is held.
 func (p *Publisher) cachedStream(ctx context.Context, topic string) *knownStream {
 	var known *knownStream
-	for _, s := range p.streams.byName {
-		if slices.ContainsFunc(s.config.Subjects, func(f string) bool { return covers(f, topic) }) {
-			known = s
+	for _, stream := range p.streams.byName {
+		if anyCovers(stream.config.Subjects, topic) {
+			known = stream
 		}
 	}
-	if (known != nil && time.Since(known.readAt) < streamCacheTime && known.keeps(topic) == nil) || time.Since(p.streams.unansweredAt) < streamsRetryAfter {
+
+	// A refusal is checked again each time, because the consumer may have been created since.
+	isUsable := known != nil && time.Since(known.readAt) < streamCacheTime && known.checkStores(topic) == nil
+	mayNotAsk := time.Since(p.streams.unansweredAt) < streamsRetryAfter
+	if isUsable || mayNotAsk {
 		return known
 	}
+
 	asking, cancel := context.WithTimeout(ctx, streamsTimeout)
 	defer cancel()
-	s, err := p.readStream(asking, topic)
+	stream, err := p.readStream(asking, topic)
 	if err != nil {
-		if len(p.streams.byName) == 0 && asking.Err() != nil && p.nc.IsConnected() {
+		// If a connected server has never answered such a question, the user probably lacks the right.
+		unanswered := asking.Err() != nil
+		neverAnswered := unanswered && len(p.streams.byName) == 0
+		if neverAnswered && p.nc.IsConnected() {
 			p.streams.unansweredAt = time.Now()
 		}
-		if known != nil && asking.Err() != nil {
+
+		if unanswered && known != nil {
 			restoreAnswers(ctx, p.nc, apiPrefix(p.js)+"STREAM.INFO."+known.config.Name)
 		}
 		return known // publishing shows what is wrong
 	}
+
 	if p.streams.byName == nil {
 		p.streams.byName = map[string]*knownStream{}
 	}
-	p.streams.byName[s.config.Name] = s
-	return s
+	p.streams.byName[stream.config.Name] = stream
+	return stream
 }
 
 func (p *Publisher) readStream(ctx context.Context, topic string) (*knownStream, error) {
@@ -114,25 +127,27 @@ func (p *Publisher) readStream(ctx context.Context, topic string) (*knownStream,
 	if err != nil {
 		return nil, err
 	}
-	s := &knownStream{config: stream.CachedInfo().Config, readAt: time.Now()}
-	if s.config.Retention != jetstream.InterestPolicy {
-		return s, nil
+	known := &knownStream{config: stream.CachedInfo().Config, readAt: time.Now()}
+	if known.config.Retention != jetstream.InterestPolicy {
+		return known, nil
 	}
+
 	consumers := stream.ListConsumers(ctx)
-	for c := range consumers.Info() {
-		s.consumed = append(s.consumed, filtersOf(c.Config)...)
+	for consumer := range consumers.Info() {
+		known.consumed = append(known.consumed, filtersOf(consumer.Config)...)
 	}
-	return s, consumers.Err()
+	return known, consumers.Err()
 }
 
 // findStream asks the server for the stream of a subject.
 func (p *Publisher) findStream(ctx context.Context, topic string) (jetstream.Stream, error) {
-	name := p.config.Stream
-	if name == "" {
-		var err error
-		if name, err = p.js.StreamNameBySubject(ctx, topic); err != nil {
-			return nil, err
-		}
+	if p.config.Stream != "" {
+		return p.js.Stream(ctx, p.config.Stream)
+	}
+
+	name, err := p.js.StreamNameBySubject(ctx, topic)
+	if err != nil {
+		return nil, err
 	}
 	return p.js.Stream(ctx, name)
 }

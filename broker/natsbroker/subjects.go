@@ -35,6 +35,11 @@ func covers(pattern, subject string) bool {
 	return len(ps) == len(ss)
 }
 
+// anyCovers reports whether one of the patterns covers a subject or pattern.
+func anyCovers(patterns []string, subject string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool { return covers(pattern, subject) })
+}
+
 // filtersOf returns the subject patterns whose messages a consumer gets.
 func filtersOf(c jetstream.ConsumerConfig) []string {
 	switch {
@@ -48,7 +53,7 @@ func filtersOf(c jetstream.ConsumerConfig) []string {
 
 // delivers reports whether a consumer gets all messages of a subject or pattern.
 func delivers(c jetstream.ConsumerConfig, subject string) bool {
-	return slices.ContainsFunc(filtersOf(c), func(f string) bool { return covers(f, subject) })
+	return anyCovers(filtersOf(c), subject)
 }
 
 // takesWholeStream reports whether the consumer gets all messages of the stream.
