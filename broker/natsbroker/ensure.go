@@ -1,6 +1,7 @@
 package natsbroker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,16 +14,17 @@ import (
 // EnsureStream creates the stream unless one with its name exists. It does not change
 // an existing stream, and returns an error if that lacks a subject of c.
 func EnsureStream(ctx context.Context, js jetstream.JetStream, c jetstream.StreamConfig) error {
-	s, err := js.Stream(ctx, c.Name)
+	stream, err := js.Stream(ctx, c.Name)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		s, err = js.CreateStream(ctx, c)
+		stream, err = js.CreateStream(ctx, c)
 	}
 	if err != nil {
 		return problem(js, err, "stream %q can't be created", c.Name)
 	}
-	have := s.CachedInfo().Config.Subjects
+
+	have := stream.CachedInfo().Config.Subjects
 	for _, subject := range c.Subjects {
-		if !slices.ContainsFunc(have, func(h string) bool { return covers(h, subject) }) {
+		if !anyCovers(have, subject) {
 			return fmt.Errorf("yekbar/broker/natsbroker: the stream %q exists with the subjects %q, but without %q: add the subject (nats stream edit %[1]s --subjects '%[4]s')",
 				c.Name, have, subject, strings.Join(widened(have, subject), ","))
 		}
@@ -52,26 +54,22 @@ func ensureConsumer(ctx context.Context, js jetstream.JetStream, c SourceConfig)
 		return false, err
 	}
 	c = c.withDefaults()
+
 	existing, err := js.Consumer(ctx, c.Stream, c.Durable)
-	switch {
-	case err == nil:
+	if err == nil {
 		return false, c.compare(existing.CachedInfo().Config)
-	case !errors.Is(err, jetstream.ErrConsumerNotFound) && !errors.Is(err, jetstream.ErrConsumerDoesNotExist):
+	}
+	missing := errors.Is(err, jetstream.ErrConsumerNotFound) || errors.Is(err, jetstream.ErrConsumerDoesNotExist)
+	if !missing {
 		return false, problem(js, err, "consumer %q of the stream %q", c.Durable, c.Stream)
 	}
-	wait, deliver := c.AckWait, c.MaxDeliver
-	if wait == 0 {
-		wait = defaultAckWait
-	}
-	if deliver == 0 {
-		deliver = -1
-	}
+
 	// For an existing consumer, compare looks at the same settings.
 	config := jetstream.ConsumerConfig{
 		Durable:        c.Durable,
 		AckPolicy:      jetstream.AckExplicitPolicy,
-		AckWait:        wait,
-		MaxDeliver:     deliver,
+		AckWait:        cmp.Or(c.AckWait, defaultAckWait),
+		MaxDeliver:     cmp.Or(c.MaxDeliver, -1), // -1: no limit
 		MaxAckPending:  c.MaxAckPending,
 		FilterSubjects: c.Subjects,
 	}
@@ -85,6 +83,7 @@ func ensureConsumer(ctx context.Context, js jetstream.JetStream, c SourceConfig)
 			return false, err
 		}
 	}
+
 	_, err = js.CreateConsumer(ctx, c.Stream, config)
 	return err == nil, problem(js, err, "consumer %q of the stream %q can't be created", c.Durable, c.Stream)
 }
@@ -92,22 +91,27 @@ func ensureConsumer(ctx context.Context, js jetstream.JetStream, c SourceConfig)
 // compare returns an error if an existing consumer lacks a subject of c, and logs other
 // differences.
 func (c SourceConfig) compare(have jetstream.ConsumerConfig) error {
-	filters, wanted := filtersOf(have), c.Subjects
-	if len(wanted) == 0 { // any subjects will do
+	edit := fmt.Sprintf("nats consumer edit %s %s", c.Stream, c.Durable)
+
+	// If the configuration names no subjects, any subjects will do.
+	filters := filtersOf(have)
+	wanted := c.Subjects
+	if len(wanted) == 0 {
 		wanted = filters
 	}
-	edit := fmt.Sprintf("nats consumer edit %s %s", c.Stream, c.Durable)
 	for _, subject := range wanted {
 		if !delivers(have, subject) {
 			return fmt.Errorf("yekbar/broker/natsbroker: the consumer %q of the stream %q exists for the subjects %q, and does not deliver %q: add the subject (%s --filter '%s'). The consumer doesn't go back for its earlier messages",
 				c.Durable, c.Stream, filters, subject, edit, strings.Join(widened(filters, subject), "' --filter '"))
 		}
 	}
+
 	differs := func(setting string, has, wants any, flag string) {
 		c.Logger.Warn("the existing consumer differs from SourceConfig; it is not changed",
 			"stream", c.Stream, "consumer", c.Durable, "setting", setting, "has", has, "config", wants, "change", edit+" "+flag)
 	}
-	if slices.ContainsFunc(filters, func(f string) bool { return !delivers(jetstream.ConsumerConfig{FilterSubjects: wanted}, f) }) {
+	deliversMore := slices.ContainsFunc(filters, func(filter string) bool { return !anyCovers(wanted, filter) })
+	if deliversMore {
 		differs("subjects", filters, wanted, "--filter '"+strings.Join(wanted, "' --filter '")+"'")
 	}
 	if c.AckWait > 0 && c.AckWait != have.AckWait {
@@ -130,23 +134,33 @@ func (s *Source) Withdraw(ctx context.Context) error {
 	if !s.createdConsumer {
 		return nil
 	}
-	c := s.config
-	stream, err := s.js.Stream(ctx, c.Stream)
-	if err == nil && stream.CachedInfo().Config.Retention == jetstream.InterestPolicy {
-		return nil
-	}
-	var consumer jetstream.Consumer
-	if err == nil {
-		consumer, err = stream.Consumer(ctx, c.Durable)
-	}
-	if err == nil {
-		if i := consumer.CachedInfo(); i.Delivered.Consumer > 0 || i.NumWaiting > 0 {
-			return nil
-		}
-		err = stream.DeleteConsumer(ctx, c.Durable)
-	}
+
+	err := s.deleteIfUnused(ctx)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return nil // another worker has withdrawn it
 	}
-	return problem(s.js, err, "the unused consumer %q of the stream %q can't be deleted", c.Durable, c.Stream)
+	return problem(s.js, err, "the unused consumer %q of the stream %q can't be deleted", s.config.Durable, s.config.Stream)
+}
+
+// deleteIfUnused deletes the consumer, unless it is used or its stream has interest retention.
+func (s *Source) deleteIfUnused(ctx context.Context) error {
+	stream, err := s.js.Stream(ctx, s.config.Stream)
+	if err != nil {
+		return err
+	}
+	if stream.CachedInfo().Config.Retention == jetstream.InterestPolicy {
+		return nil
+	}
+
+	consumer, err := stream.Consumer(ctx, s.config.Durable)
+	if err != nil {
+		return err
+	}
+	info := consumer.CachedInfo()
+	isUsed := info.Delivered.Consumer > 0 || info.NumWaiting > 0
+	if isUsed {
+		return nil
+	}
+
+	return stream.DeleteConsumer(ctx, s.config.Durable)
 }

@@ -28,17 +28,18 @@ type monitor struct {
 	backlog   adapter.Backlog
 	bookmark  atomic.Pointer[bookmark] // of the last snapshot whose losses are noted
 
-	mu         sync.Mutex // held while a snapshot is read and compared
-	last       snapshot
-	takenAt    time.Time // when last was read
-	startSeq   uint64    // the stream's last sequence in the first snapshot
-	lookedBack bool      // detectEarlierLoss has run
-
-	redeliveries redeliveries
-	// firstWithBacklog is the number of the first delivery since the last snapshot
-	// for which the server said that more messages were waiting; 0 means none.
+	// Receive notes here what the deliveries since the last snapshot have shown. firstWithBacklog
+	// is the number of the first delivery for which the server said that more messages were
+	// waiting; 0 means none.
+	redeliveries     redeliveries
 	firstWithBacklog atomic.Uint64
-	possibleLoss     possibleLoss
+
+	mu           sync.Mutex // held while a snapshot is read and compared
+	last         snapshot
+	takenAt      time.Time // when last was read
+	startSeq     uint64    // the stream's last sequence in the first snapshot of this consumer
+	lookedBack   bool      // detectEarlierLoss has run
+	possibleLoss possibleLoss
 }
 
 // A possibleLoss can't be decided yet. It is a loss if messages were waiting when the
@@ -49,32 +50,30 @@ type possibleLoss struct {
 	lastDelivery uint64
 }
 
-// refresh reads a new snapshot, and handles what has changed since the last one. It returns
-// when the losses are stored, so that no stored position is past a loss that a kill could hide.
+// refresh reads a new snapshot, and handles what has changed since the last one.
+//
+// It returns only when the losses are stored. Otherwise the worker could store a position after a
+// loss, and a kill would then hide that loss.
 func (s *Source) refresh(ctx context.Context) (snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	s.monitor.mu.Lock()
 	defer s.monitor.mu.Unlock()
+
 	previous := s.monitor.last
-	var now snapshot
-	var err error
-	if previous.streamUnknown() {
-		now, err = readConsumer(ctx, s.js, s.config, previous.stream)
-	} else {
-		now, err = readSnapshot(ctx, s.js, s.config)
-	}
+	now, err := s.nextSnapshot(ctx, previous)
 	if err != nil {
 		return snapshot{}, s.explainDeleted(err)
 	}
-	if !now.streamUnknown() && now.consumer.Delivered.Stream > now.stream.State.LastSeq && !takesWholeStream(now) {
-		if again, err := s.js.Stream(ctx, s.config.Stream); err == nil { // without it a loss may be missed
-			now.laterFirstSeq = again.CachedInfo().State.FirstSeq
-		}
-	}
-	s.monitor.last, s.monitor.takenAt = now, time.Now()
+	s.monitor.last = now
+	s.monitor.takenAt = time.Now()
+
 	s.followStream(previous.created(), now)
-	if !previous.consumer.Created.Equal(now.consumer.Created) { // it was deleted and created again
+
+	// A consumer that was deleted and created again counts its deliveries anew. Its snapshot is
+	// treated like the first one.
+	isNewConsumer := !previous.consumer.Created.Equal(now.consumer.Created)
+	if isNewConsumer {
 		s.loseRun(errConsumerDeleted)
 		s.monitor.redeliveries.reset()
 		s.monitor.startSeq = now.stream.State.LastSeq
@@ -82,7 +81,9 @@ func (s *Source) refresh(ctx context.Context) (snapshot, error) {
 		s.run.deliveredBefore.Store(0)
 		previous = snapshot{}
 	}
+
 	s.updateLeaseTimes(now.consumer.Config)
+
 	if s.canCompare(previous, now) {
 		s.detectLoss(previous, now)
 	}
@@ -90,19 +91,42 @@ func (s *Source) refresh(ctx context.Context) (snapshot, error) {
 	return now, s.monitor.losses.Flush(ctx)
 }
 
+// nextSnapshot reads the snapshot that follows previous.
+func (s *Source) nextSnapshot(ctx context.Context, previous snapshot) (snapshot, error) {
+	// A user who may not read the stream's state would wait for it in vain each time.
+	if previous.streamUnknown() {
+		return readConsumer(ctx, s.js, s.config, previous.stream)
+	}
+
+	now, err := readSnapshot(ctx, s.js, s.config)
+	if err != nil {
+		return snapshot{}, err
+	}
+
+	// The stream has changed between the two readings if the consumer is ahead of it. If the
+	// stream can't be read again, a loss may be missed.
+	consumerIsAhead := !now.streamUnknown() && now.consumer.Delivered.Stream > now.stream.State.LastSeq
+	if consumerIsAhead && !takesWholeStream(now) {
+		if again, err := s.js.Stream(ctx, s.config.Stream); err == nil {
+			now.laterFirstSeq = again.CachedInfo().State.FirstSeq
+		}
+	}
+	return now, nil
+}
+
 // canCompare reports whether the counts of deliveries in two snapshots can show a loss. They can't
-// if an unknown reset lies between them, and only the owner of a pin knows of its resets.
+// if an unknown reset lies between them.
 func (s *Source) canCompare(previous, now snapshot) bool {
-	if previous.consumer == nil {
-		return true
-	}
-	if now.consumer.Delivered.Consumer < previous.consumer.Delivered.Consumer {
+	switch {
+	case previous.consumer == nil:
+		return true // findLoss has its own rule for the first snapshot
+	case now.consumer.Delivered.Consumer < previous.consumer.Delivered.Consumer:
 		return false
-	}
-	if !s.config.SingleActive {
+	case !s.config.SingleActive:
 		return true
 	}
 
+	// Only the owner of the pin knows of all resets.
 	p := s.heldPin()
 	wasOwner := p != nil && previous.pinID() == p.id && now.pinID() == p.id
 	return wasOwner || bookmarkOf(previous).overrunWithoutDelivery(now)
@@ -119,23 +143,30 @@ func (s *Source) detectLoss(previous, now snapshot) {
 	shrunk := previous.stream != nil && now.stream.State.Msgs < previous.stream.State.Msgs
 
 	backlogAt := s.monitor.firstWithBacklog.Swap(0)
-	if possible := s.monitor.possibleLoss; possible.Messages > 0 && backlogAt > 0 {
+	hadBacklog := backlogAt > 0
+
+	// The deliveries that have arrived since the previous snapshot can decide its possible loss.
+	possible := s.monitor.possibleLoss
+	if possible.Messages > 0 && hadBacklog {
 		s.monitor.possibleLoss = possibleLoss{}
 		if backlogAt <= possible.lastDelivery {
 			s.reportLoss(possible.Loss, now, shrunk)
 		}
 	}
-	if l := s.findLoss(previous, now, backlogAt > 0); l.Messages > 0 {
-		s.reportLoss(l, now, shrunk)
+
+	if loss := s.findLoss(previous, now, hadBacklog); loss.Messages > 0 {
+		s.reportLoss(loss, now, shrunk)
 	}
 }
 
 // startMonitor reports what was lost before this source began, and starts runMonitor.
 func (s *Source) startMonitor() {
 	s.watchDeletions()
+
 	s.monitor.mu.Lock()
 	s.detectEarlierLoss()
 	s.monitor.mu.Unlock()
+
 	s.goroutines.Go(s.runMonitor)
 }
 
@@ -151,16 +182,20 @@ func (s *Source) detectEarlierLoss() {
 func (s *Source) runMonitor() {
 	tick := time.NewTicker(monitorInterval)
 	defer tick.Stop()
+
 	for {
 		s.monitor.mu.Lock()
 		due := time.Since(s.monitor.takenAt) > monitorInterval/2
 		s.monitor.mu.Unlock()
+
+		// An error is not passed on, because Receive reports an outage.
 		if due && s.nc.IsConnected() {
-			_, err := s.refresh(s.ctx) // Receive reports an outage
+			_, err := s.refresh(s.ctx)
 			if errors.Is(err, context.DeadlineExceeded) {
 				restoreAnswers(s.ctx, s.nc, s.config.consumerAPI(s.js, "INFO"))
 			}
 		}
+
 		select {
 		case <-tick.C:
 		case <-s.ctx.Done():
@@ -173,12 +208,16 @@ func (s *Source) runMonitor() {
 // with its stream. An acknowledgement names stream, consumer and sequence. If the stream
 // was created again, it would settle the new message with the same sequence.
 func (s *Source) watchDeletions() {
-	for _, subject := range []string{
+	subjects := []string{
 		"$JS.EVENT.ADVISORY.STREAM.DELETED." + s.config.Stream,
 		"$JS.EVENT.ADVISORY.CONSUMER.DELETED." + s.config.Stream + "." + s.config.Durable,
-	} {
-		// A user without the right to subscribe notices it with the next snapshot.
-		if sub, err := s.nc.Subscribe(subject, func(*nats.Msg) { s.loseRun(errConsumerDeleted) }); err == nil {
+	}
+
+	// Without these subscriptions, as for a user who lacks the right, the source relies on its
+	// snapshots.
+	for _, subject := range subjects {
+		sub, err := s.nc.Subscribe(subject, func(*nats.Msg) { s.loseRun(errConsumerDeleted) })
+		if err == nil {
 			context.AfterFunc(s.ctx, func() { _ = sub.Unsubscribe() })
 		}
 	}
@@ -187,10 +226,13 @@ func (s *Source) watchDeletions() {
 // updateLeaseTimes uses the consumer's current AckWait for new leases, and its PinnedTTL for the pin.
 func (s *Source) updateLeaseTimes(c jetstream.ConsumerConfig) {
 	previous := time.Duration(s.ackWait.Swap(int64(c.AckWait)))
+
+	// PinnedTTL is 0 if somebody has changed the consumer into one without a pin.
 	if s.config.SingleActive {
-		s.pinTTL.Store(int64(cmp.Or(c.PinnedTTL, c.AckWait))) // it is 0 if the consumer is no longer pinned
+		s.pinTTL.Store(int64(cmp.Or(c.PinnedTTL, c.AckWait)))
 		return
 	}
+
 	if c.AckWait < previous {
 		s.config.Logger.Warn("the consumer's AckWait was shortened: restart its workers, because they still extend their leases at the old interval",
 			"stream", s.config.Stream, "consumer", s.config.Durable, "was", previous, "is", c.AckWait)

@@ -20,20 +20,24 @@ type snapshot struct {
 // streamUnknown reports whether the snapshot lacks the stream's state.
 func (s snapshot) streamUnknown() bool { return s.stream.Created.IsZero() }
 
-// firstSnapshot also works for a user without the right to read the stream's state,
-// who gets no answer to that question. This needs a consumer with a subject filter:
-// the subjects of any other consumer are those of the stream.
+// firstSnapshot reads the snapshot with which a source begins. Unlike readSnapshot, it also works
+// for a user without the right to read the stream's state.
 func firstSnapshot(ctx context.Context, js jetstream.JetStream, c SourceConfig) (snapshot, error) {
-	short, cancel := context.WithTimeout(ctx, streamsTimeout)
+	// The server doesn't answer such a user, so the wait must be short.
+	asking, cancel := context.WithTimeout(ctx, streamsTimeout)
 	defer cancel()
-	now, err := readSnapshot(short, js, c)
-	if short.Err() == nil || ctx.Err() != nil {
-		return now, err
+	now, streamErr := readSnapshot(asking, js, c)
+	unanswered := asking.Err() != nil && ctx.Err() == nil
+	if !unanswered {
+		return now, streamErr
 	}
-	now, failed := readConsumer(ctx, js, c, new(jetstream.StreamInfo))
-	if failed != nil || filtersOf(now.consumer.Config)[0] == ">" {
-		return snapshot{}, errors.Join(failed, err)
+
+	// The source must know its subjects. A consumer without a filter has those of the stream.
+	now, err := readConsumer(ctx, js, c, new(jetstream.StreamInfo))
+	if err != nil || filtersOf(now.consumer.Config)[0] == ">" {
+		return snapshot{}, errors.Join(err, streamErr)
 	}
+
 	c.Logger.Warn("the stream's state can't be read, perhaps because the user lacks a right: lost messages will not be reported",
 		"stream", c.Stream, "consumer", c.Durable, "right", "$JS.API.STREAM.INFO."+c.Stream)
 	return now, nil
