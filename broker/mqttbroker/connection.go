@@ -1,11 +1,13 @@
 package mqttbroker
 
 import (
-	"slices"
+	"fmt"
+	"time"
 
 	"github.com/eclipse/paho.golang/paho"
 
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // A sourceConnection is one connection of a source. Source.mu protects its fields.
@@ -33,85 +35,56 @@ func (s *Source) connectionOf(client *paho.Client) *sourceConnection {
 	return s.conn
 }
 
-// onPublish queues a received message. The client library calls it in the order of
-// the server, possibly before onConnected.
-func (s *Source) onPublish(p paho.PublishReceived) (bool, error) {
+// onConnectError stores why the source can't connect, for Receive.
+func (s *Source) onConnectError(err error) {
+	s.session.noteConnectError(err)
+	s.firstConnect.onConnectError(err)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	conn := s.connectionOf(p.Client)
-	if s.closed || conn.lost {
-		return true, nil
-	}
-	packet := &receivedPacket{Publish: p.Packet}
-	if packet.QoS > 0 {
-		// Some servers send unacknowledged messages again on the same connection
-		// (EMQX before 5.8, after 30 s). Ignore them: the message is already here.
-		// Its PUBACK may have been sent meanwhile, and a second one could
-		// acknowledge the next message with this identifier.
-		if conn.packetIDs[packet.PacketID] && packet.Duplicate() {
-			return true, nil
-		}
-		conn.packetIDs[packet.PacketID] = true
-		conn.unacknowledged = append(conn.unacknowledged, packet)
-	} else {
-		s.noteQoS0(packet.Topic)
-	}
-	if !s.loggedStray && s.config.isStray(p.Packet) {
-		s.loggedStray = true
-		s.config.Logger.Error("the MQTT session has a subscription that is not configured: to end it, name it in FormerSubscriptions (in a URL: former)",
-			"client_id", s.config.ClientID, "topic", packet.Topic)
-	}
-	s.deliveries++
-	d := &delivery{source: s, conn: conn, number: s.deliveries, packet: packet, redelivered: packet.Duplicate(), lost: make(chan struct{})}
-	s.queue = append(s.queue, d)
-	s.queuedBytes += d.size()
-	s.warnOfFlood()
-	s.wake()
-	return true, nil
+	s.connectError = err
 }
 
-// warnOfFlood logs once if far more bytes wait for Receive than it returns. MQTT has no
-// limit in bytes. A client that stopped reading would miss the answers to its pings, and
-// would go on with its keys after another client has taken over the session. s.mu is held.
-func (s *Source) warnOfFlood() {
-	if s.loggedFlood || s.queuedBytes <= 4*broker.ReceiveBytes {
-		return
-	}
-	s.loggedFlood = true
-	s.config.Logger.Warn("the MQTT server has sent many bytes ahead, which wait in memory: lower receive_maximum. If there are more messages than that, the server ignores it or they have QoS 0",
-		"client_id", s.config.ClientID, "bytes", s.queuedBytes, "messages", len(s.queue), "receive_maximum", s.config.ReceiveMaximum)
-}
-
-// sendAcks sends the acknowledgements for the first messages of the connection, up
-// to one that is not acknowledged. MQTT demands the order in which the messages
-// arrived (MQTT 5, 4.6).
-func (s *Source) sendAcks() {
-	s.ackLock.Lock()
+// onDisconnected ends all deliveries of the connection. It returns whether to
+// connect again.
+func (s *Source) onDisconnected() bool {
+	s.ackLock.Lock() // wait for acknowledgements that are being sent, because the next connection starts after this call
 	defer s.ackLock.Unlock()
-	for {
-		p := s.nextAck()
-		if p == nil {
-			return
-		}
-		if err := s.session.acknowledge(p.Packet()); err != nil {
-			return // the connection is ending, and the server will deliver the message again
-		}
-	}
-}
-
-// nextAck removes and returns the next message whose acknowledgement can be sent,
-// or returns nil.
-func (s *Source) nextAck() *receivedPacket {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	conn := s.conn
-	if conn == nil || conn.lost || len(conn.unacknowledged) == 0 || !conn.unacknowledged[0].acknowledged {
-		return nil
+	s.stopSubscribing()
+	s.disconnected = true
+	s.connectError = nil
+	s.loseConnection()
+	s.shortConnections++
+	if time.Since(s.connectedAt) > shortConnection {
+		s.shortConnections = 0
 	}
-	p := conn.unacknowledged[0]
-	conn.unacknowledged[0] = nil
-	conn.unacknowledged = conn.unacknowledged[1:]
-	return p
+	reason := s.session.disconnectReason.Load()
+	if reason != nil {
+		s.connectError = reason
+	}
+	switch {
+	case s.closed:
+	case s.session.takenOver():
+		if s.fatal == nil {
+			s.fatal = fmt.Errorf("%w: %q at %s", ErrTakenOver, s.config.ClientID, s.config.serverNames())
+		}
+		s.firstConnect.fail(s.fatal)
+		s.config.Logger.Error("another client has taken over the MQTT session", "client_id", s.config.ClientID)
+		return false
+	case reason != nil && reasons[reason.code].disconnect == permanent:
+		s.firstConnect.fail(fmt.Errorf("yekbar/broker/mqttbroker: %s closed the connection because of the subscription %q: %w", s.config.serverNames(), s.config.subscriptions(), reason))
+	}
+	switch {
+	case s.closed:
+	case s.shortConnections >= maxShortConnections:
+		s.firstConnect.fail(s.connectionProblem())
+		s.config.Logger.Error("connections to the MQTT server end soon after they are made: does another client use the client ID?",
+			"client_id", s.config.ClientID, "in_a_row", s.shortConnections, "error", s.connectError)
+	case !adapter.StoodStill():
+		s.config.Logger.Warn("the connection to the MQTT server is lost", "client_id", s.config.ClientID, "error", s.connectError)
+	}
+	return true
 }
 
 // loseConnection ends the connection and its deliveries. s.mu is held.
@@ -132,19 +105,11 @@ func (s *Source) loseAll() {
 	s.wake()
 }
 
-// requeue puts a delivery back into the queue, in front of later ones. s.mu is
+// connectionProblem returns an outage that says why there is no connection. s.mu is
 // held.
-func (s *Source) requeue(d *delivery) {
-	if s.closed || d.conn.lost {
-		return
+func (s *Source) connectionProblem() error {
+	if s.connectError != nil {
+		return fmt.Errorf("yekbar/broker/mqttbroker: no connection to %s: %w: %w", s.config.serverNames(), broker.ErrOutage, s.connectError)
 	}
-	at, _ := slices.BinarySearchFunc(s.queue, d, func(a, b *delivery) int {
-		if a.number < b.number {
-			return -1
-		}
-		return 1
-	})
-	s.queue = slices.Insert(s.queue, at, d)
-	s.queuedBytes += d.size()
-	s.wake()
+	return fmt.Errorf("yekbar/broker/mqttbroker: no connection to %s: %w", s.config.serverNames(), broker.ErrOutage)
 }

@@ -83,6 +83,38 @@ func (d *delivery) Ack(ctx context.Context) error {
 	return nil
 }
 
+// sendAcks sends the acknowledgements for the first messages of the connection, up
+// to one that is not acknowledged. MQTT demands the order in which the messages
+// arrived (MQTT 5, 4.6).
+func (s *Source) sendAcks() {
+	s.ackLock.Lock()
+	defer s.ackLock.Unlock()
+	for {
+		p := s.nextAck()
+		if p == nil {
+			return
+		}
+		if err := s.session.acknowledge(p.Packet()); err != nil {
+			return // the connection is ending, and the server will deliver the message again
+		}
+	}
+}
+
+// nextAck removes and returns the next message whose acknowledgement can be sent,
+// or returns nil.
+func (s *Source) nextAck() *receivedPacket {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	conn := s.conn
+	if conn == nil || conn.lost || len(conn.unacknowledged) == 0 || !conn.unacknowledged[0].acknowledged {
+		return nil
+	}
+	p := conn.unacknowledged[0]
+	conn.unacknowledged[0] = nil
+	conn.unacknowledged = conn.unacknowledged[1:]
+	return p
+}
+
 // Nack delivers the message again in this process, after the delay. Until then
 // neither this message nor any later one is acknowledged at the server.
 func (d *delivery) Nack(ctx context.Context, delay time.Duration) error {
