@@ -36,33 +36,31 @@ const (
 
 // clientConfig returns the configuration that sources and publishers have in
 // common. adjust can change the CONNECT packet.
-func (c *Connection) clientConfig(clientID string, s *watchedSession, adjust func(*paho.Connect)) (autopaho.ClientConfig, error) {
+func (c *Connection) clientConfig(clientID string, session *watchedSession, adjust func(*paho.Connect)) (autopaho.ClientConfig, error) {
 	config := autopaho.ClientConfig{
 		TlsCfg:           c.TLS,
 		KeepAlive:        uint16(cmp.Or(c.KeepAlive, defaultKeepAlive) / time.Second), //nolint:gosec // validated
 		ReconnectBackoff: autopaho.NewConstantBackoff(c.Reconnect),
 		ConnectTimeout:   connectTimeout,
-		ConnectPacketBuilder: func(p *paho.Connect, _ *url.URL) (*paho.Connect, error) {
-			user, password := c.Username, c.Password
-			if c.Credentials != nil {
-				var err error
-				adapter.Watch(nil, "the function Credentials of mqttbroker", func() { user, password, err = c.Credentials() })
-				if err != nil {
-					return nil, err
-				}
-			}
-			p.Username = user
-			p.UsernameFlag = user != ""
-			p.Password = []byte(password)
-			p.PasswordFlag = password != ""
-			adjust(p)
-			return p, nil
+		ClientConfig: paho.ClientConfig{
+			ClientID:      clientID,
+			PacketTimeout: packetTimeout,
+			Session:       session,
+			PingHandler:   pinger{DefaultPinger: paho.NewDefaultPinger(), interval: cmp.Or(c.KeepAlive, defaultPing)},
 		},
-		ClientConfig: paho.ClientConfig{ClientID: clientID, PacketTimeout: packetTimeout, Session: s},
 	}
-	config.PingHandler = pinger{paho.NewDefaultPinger(), cmp.Or(c.KeepAlive, defaultPing)}
-	for _, raw := range c.Servers {
-		u, err := url.Parse(raw)
+
+	// The client library calls this for each attempt to connect.
+	config.ConnectPacketBuilder = func(packet *paho.Connect, _ *url.URL) (*paho.Connect, error) {
+		if err := c.setLogin(packet); err != nil {
+			return nil, err
+		}
+		adjust(packet)
+		return packet, nil
+	}
+
+	for _, server := range c.Servers {
+		u, err := url.Parse(server)
 		if err != nil {
 			return config, errors.New("a server's URL can't be parsed")
 		}
@@ -71,25 +69,76 @@ func (c *Connection) clientConfig(clientID string, s *watchedSession, adjust fun
 	return config, nil
 }
 
-// A firstConnect watches the first attempts to connect. It fails when no server has
-// accepted the client.
+// setLogin puts the current user and password into a CONNECT packet.
+func (c *Connection) setLogin(packet *paho.Connect) error {
+	user := c.Username
+	password := c.Password
+	if c.Credentials != nil {
+		var err error
+		adapter.Watch(nil, "the function Credentials of mqttbroker", func() { user, password, err = c.Credentials() })
+		if err != nil {
+			return err
+		}
+	}
+
+	packet.Username = user
+	packet.UsernameFlag = user != ""
+	packet.Password = []byte(password)
+	packet.PasswordFlag = password != ""
+	return nil
+}
+
+// closingContext limits the time to disconnect. It also works if ctx has ended.
+func closingContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(ctx), packetTimeout)
+}
+
+// A firstConnect passes the result of the first attempts to connect to a caller that waits for it.
+// The client library reports no such result, because it tries for ever. After wait has returned,
+// succeed and fail have no effect.
 type firstConnect struct {
 	connection *Connection
+	succeeded  chan struct{}
 	failed     chan error // gets one error
-	tried      int        // number of servers
-	worst      meaning
-	err        error // of all tried servers
+
+	// Only onConnectError uses these fields.
+	tried int // number of servers
+	worst meaning
+	err   error // of all tried servers
 }
 
 func (c *Connection) firstConnect() *firstConnect {
-	return &firstConnect{connection: c, failed: make(chan error, 1)}
+	return &firstConnect{connection: c, succeeded: make(chan struct{}, 1), failed: make(chan error, 1)}
 }
 
-// onConnectError is called after each server that was tried.
+// wait returns nil after succeed, the error of fail, or ctx.Err().
+func (f *firstConnect) wait(ctx context.Context) error {
+	select {
+	case <-f.succeeded:
+		return nil
+	case err := <-f.failed:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// succeed reports that the client is ready. It never blocks.
+func (f *firstConnect) succeed() {
+	select {
+	case f.succeeded <- struct{}{}:
+	default:
+	}
+}
+
+// onConnectError is called for each server that can't be reached or refuses the client. It calls
+// fail when each server has had one try.
 func (f *firstConnect) onConnectError(err error) {
-	if f.tried == len(f.connection.Servers) {
+	servers := len(f.connection.Servers)
+	if f.tried == servers {
 		return // it has failed before, or this is a later attempt to reconnect
 	}
+
 	f.tried++
 	f.worst = max(f.worst, connectMeaning(err))
 	if f.err == nil {
@@ -97,9 +146,10 @@ func (f *firstConnect) onConnectError(err error) {
 	} else {
 		f.err = fmt.Errorf("%w; %w", f.err, err)
 	}
-	if f.tried < len(f.connection.Servers) {
+	if f.tried < servers {
 		return
 	}
+
 	if f.worst == permanent {
 		f.fail(fmt.Errorf("yekbar/broker/mqttbroker: %s refuses the connection: %w; are user, password, client ID and certificates right, and does the server speak MQTT 5?", f.connection.serverNames(), f.err))
 	} else {
@@ -127,32 +177,27 @@ func RemoveSession(ctx context.Context, c Connection, clientID string) error {
 		return err
 	}
 	c.setDefaults()
-	s := newSession()
-	config, err := c.clientConfig(clientID, s, func(*paho.Connect) {})
+
+	session := newSession()
+	config, err := c.clientConfig(clientID, session, func(*paho.Connect) {})
 	if err != nil {
 		return fmt.Errorf("yekbar/broker/mqttbroker: %w", err)
 	}
-	config.CleanStartOnInitialConnection = true // without an expiry, the new session ends with this connection
+
+	// A clean start replaces the session by a new one. That has no expiry, so it ends with this
+	// connection.
+	config.CleanStartOnInitialConnection = true
+
 	first := c.firstConnect()
 	config.OnConnectError = first.onConnectError
-	up := make(chan struct{}, 1)
-	config.OnConnectionUp = func(*autopaho.ConnectionManager, *paho.Connack) {
-		select {
-		case up <- struct{}{}:
-		default:
-		}
-	}
+	config.OnConnectionUp = func(*autopaho.ConnectionManager, *paho.Connack) { first.succeed() }
 	client, err := autopaho.NewConnection(context.WithoutCancel(ctx), config)
 	if err != nil {
 		return fmt.Errorf("yekbar/broker/mqttbroker: %w", err)
 	}
-	select {
-	case <-up:
-	case err = <-first.failed:
-	case <-ctx.Done():
-		err = ctx.Err()
-	}
-	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), packetTimeout)
+	err = first.wait(ctx)
+
+	closing, cancel := closingContext(ctx)
 	defer cancel()
-	return errors.Join(err, client.Disconnect(end), s.Close())
+	return errors.Join(err, client.Disconnect(closing), session.Close())
 }

@@ -12,26 +12,29 @@ import (
 
 // A sourceConnection is one connection of a source. Source.mu protects its fields.
 type sourceConnection struct {
-	client         *paho.Client
+	client         *paho.Client // the client library makes a new one for each connection
 	lost           bool
 	packetIDs      map[uint16]bool   // packet identifiers that the server has used
-	unacknowledged []*receivedPacket // in the order in which they arrived
+	unacknowledged []*receivedPacket // the packets that lack their PUBACK, in the order in which they arrived
 }
 
-// A receivedPacket is a PUBLISH packet from the server.
+// A receivedPacket is a PUBLISH packet from the server. After a Nack, the next delivery has the
+// same receivedPacket.
 type receivedPacket struct {
 	*paho.Publish
-	acknowledged bool // Ack was called, but the PUBACK may have to wait for earlier ones
+	ackCalled bool // Ack has marked the packet, but its PUBACK may have to wait for earlier ones
 }
 
-// connectionOf returns the connection of a client. For a new client it is a new
-// one. s.mu is held.
+// connectionOf returns the connection of a client, and creates it for the client's first message.
+// s.mu is held.
 func (s *Source) connectionOf(client *paho.Client) *sourceConnection {
-	if s.conn == nil || s.conn.client != client {
-		s.conn = &sourceConnection{client: client, packetIDs: map[uint16]bool{}}
-		s.connections++
-		s.disconnected = false // messages can arrive before onConnected is called
+	if s.conn != nil && s.conn.client == client {
+		return s.conn
 	}
+
+	s.conn = &sourceConnection{client: client, packetIDs: map[uint16]bool{}}
+	s.connections++
+	s.disconnected = false // messages can arrive before onConnected is called
 	return s.conn
 }
 
@@ -39,6 +42,7 @@ func (s *Source) connectionOf(client *paho.Client) *sourceConnection {
 func (s *Source) onConnectError(err error) {
 	s.session.noteConnectError(err)
 	s.firstConnect.onConnectError(err)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.connectError = err
@@ -46,45 +50,69 @@ func (s *Source) onConnectError(err error) {
 
 // onDisconnected ends all deliveries of the connection. It returns whether to
 // connect again.
-func (s *Source) onDisconnected() bool {
-	s.ackLock.Lock() // wait for acknowledgements that are being sent, because the next connection starts after this call
+func (s *Source) onDisconnected() (reconnect bool) {
+	// The next connection begins only after this call. So a PUBACK that is being sent just now
+	// can't get onto that connection, if this call waits for it.
+	s.ackLock.Lock()
 	defer s.ackLock.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.stopSubscribing()
 	s.disconnected = true
-	s.connectError = nil
 	s.loseConnection()
-	s.shortConnections++
+
 	if time.Since(s.connectedAt) > shortConnection {
 		s.shortConnections = 0
+	} else {
+		s.shortConnections++
 	}
+
+	// There is a reason only if the server has sent DISCONNECT.
+	s.connectError = nil
 	reason := s.session.disconnectReason.Load()
 	if reason != nil {
 		s.connectError = reason
 	}
+
 	switch {
 	case s.closed:
+		return true // Close itself stops the client library
 	case s.session.takenOver():
-		if s.fatal == nil {
-			s.fatal = fmt.Errorf("%w: %q at %s", ErrTakenOver, s.config.ClientID, s.config.serverNames())
-		}
-		s.firstConnect.fail(s.fatal)
-		s.config.Logger.Error("another client has taken over the MQTT session", "client_id", s.config.ClientID)
+		s.reportTakeover()
 		return false
-	case reason != nil && reasons[reason.code].disconnect == permanent:
+	}
+	s.reportDisconnect(reason)
+	return true
+}
+
+// reportTakeover makes NewSource or all further calls of Receive fail. s.mu is held.
+func (s *Source) reportTakeover() {
+	if s.fatal == nil {
+		s.fatal = fmt.Errorf("%w: %q at %s", ErrTakenOver, s.config.ClientID, s.config.serverNames())
+	}
+	s.firstConnect.fail(s.fatal)
+	s.config.Logger.Error("another client has taken over the MQTT session", "client_id", s.config.ClientID)
+}
+
+// reportDisconnect logs a lost connection. If NewSource is still waiting, it makes that fail unless
+// another connection is likely to work. reason may be nil. s.mu is held.
+func (s *Source) reportDisconnect(reason *reasonError) {
+	if reason != nil && reasons[reason.code].disconnect == permanent {
 		s.firstConnect.fail(fmt.Errorf("yekbar/broker/mqttbroker: %s closed the connection because of the subscription %q: %w", s.config.serverNames(), s.config.subscriptions(), reason))
 	}
-	switch {
-	case s.closed:
-	case s.shortConnections >= maxShortConnections:
+
+	if s.shortConnections >= maxShortConnections {
 		s.firstConnect.fail(s.connectionProblem())
 		s.config.Logger.Error("connections to the MQTT server end soon after they are made: does another client use the client ID?",
 			"client_id", s.config.ClientID, "in_a_row", s.shortConnections, "error", s.connectError)
-	case !adapter.StoodStill():
+		return
+	}
+
+	// If this process was frozen, the lost connection says nothing about the server.
+	if !adapter.StoodStill() {
 		s.config.Logger.Warn("the connection to the MQTT server is lost", "client_id", s.config.ClientID, "error", s.connectError)
 	}
-	return true
 }
 
 // loseConnection ends the connection and its deliveries. s.mu is held.
@@ -95,11 +123,12 @@ func (s *Source) loseConnection() {
 	s.loseAll()
 }
 
-// loseAll ends all deliveries. s.mu is held.
+// loseAll loses the held deliveries, and drops those of the queue. s.mu is held.
 func (s *Source) loseAll() {
 	for d := range s.held {
 		d.lose()
 	}
+
 	s.queue = nil
 	s.queuedBytes = 0
 	s.wake()

@@ -11,16 +11,18 @@ import (
 )
 
 // A delivery belongs to the connection on which it arrived, because packet
-// identifiers are valid only there. source.mu protects its state.
+// identifiers are valid only there.
 type delivery struct {
 	source      *Source
 	conn        *sourceConnection
 	number      uint64 // its place in the order of the server
 	packet      *receivedPacket
 	redelivered bool
-	settled     bool
-	isLost      bool
-	lost        chan struct{}
+
+	// source.mu guards these fields.
+	settled bool
+	isLost  bool
+	lost    chan struct{} // closed when isLost is set
 }
 
 // lose ends the delivery unless it is settled. source.mu is held.
@@ -40,98 +42,110 @@ func (d *delivery) stateError(ctx context.Context) error {
 	case d.settled:
 		return broker.ErrSettled
 	case d.isLost && d.conn.lost:
+		// ErrOutage tells the worker that the message is not to blame.
 		return fmt.Errorf("%w: %w", broker.ErrLost, broker.ErrOutage)
 	case d.isLost:
-		return broker.ErrLost
+		return broker.ErrLost // the source was closed
 	default:
 		return ctx.Err()
 	}
 }
 
-// settle marks the delivery as settled. Only the first call succeeds.
-func (d *delivery) settle(ctx context.Context, ack bool) error {
+// settle marks the delivery as settled, and sends nothing. Only the first call succeeds.
+func (d *delivery) settle(ctx context.Context, isAck bool) error {
 	s := d.source
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := d.stateError(ctx); err != nil {
 		return err
 	}
+
 	d.settled = true
 	delete(s.held, d)
-	d.packet.acknowledged = ack
+	d.packet.ackCalled = isAck
 	return nil
 }
 
-// Ack sends the PUBACK as soon as all earlier messages are acknowledged. The server
-// doesn't confirm it.
+// Ack has the PUBACK sent as soon as all earlier messages are acknowledged. It doesn't wait for
+// them, and the server doesn't confirm the PUBACK.
 func (d *delivery) Ack(ctx context.Context) error {
-	if err := d.settle(ctx, true); err != nil {
+	if err := d.settle(ctx, true /* isAck */); err != nil {
 		return err
 	}
+
 	s := d.source
 	s.sendAcks()
+
+	// If the connection was lost meanwhile, the server may deliver the message again. loseAll has
+	// passed this delivery over, because it was no longer held.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if d.conn.lost {
-		// The connection was lost meanwhile, and the server may deliver the message
-		// again.
 		d.settled = false
-		d.isLost = true
-		close(d.lost)
+		d.lose()
 		return broker.ErrLost
 	}
 	return nil
 }
 
-// sendAcks sends the acknowledgements for the first messages of the connection, up
-// to one that is not acknowledged. MQTT demands the order in which the messages
-// arrived (MQTT 5, 4.6).
+// sendAcks sends the PUBACKs of the connection's first packets, up to a packet that Ack has not
+// marked. MQTT demands the order in which the messages arrived (MQTT 5, 4.6).
 func (s *Source) sendAcks() {
 	s.ackLock.Lock()
 	defer s.ackLock.Unlock()
+
 	for {
-		p := s.nextAck()
-		if p == nil {
+		packet := s.nextAck()
+		if packet == nil {
 			return
 		}
-		if err := s.session.acknowledge(p.Packet()); err != nil {
+		if err := s.session.acknowledge(packet.Packet()); err != nil {
 			return // the connection is ending, and the server will deliver the message again
 		}
 	}
 }
 
-// nextAck removes and returns the next message whose acknowledgement can be sent,
-// or returns nil.
+// nextAck removes and returns the next packet whose PUBACK can be sent, or returns nil.
 func (s *Source) nextAck() *receivedPacket {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	conn := s.conn
-	if conn == nil || conn.lost || len(conn.unacknowledged) == 0 || !conn.unacknowledged[0].acknowledged {
+	if conn == nil || conn.lost {
 		return nil
 	}
-	p := conn.unacknowledged[0]
+	if len(conn.unacknowledged) == 0 || !conn.unacknowledged[0].ackCalled {
+		return nil
+	}
+
+	// The list's array must not keep the packet in memory.
+	packet := conn.unacknowledged[0]
 	conn.unacknowledged[0] = nil
 	conn.unacknowledged = conn.unacknowledged[1:]
-	return p
+	return packet
 }
 
 // Nack delivers the message again in this process, after the delay. Until then
 // neither this message nor any later one is acknowledged at the server.
 func (d *delivery) Nack(ctx context.Context, delay time.Duration) error {
-	if err := d.settle(ctx, false); err != nil {
+	if err := d.settle(ctx, false /* isAck */); err != nil {
 		return err
 	}
+
+	// A delivery can be settled only once, so the packet needs a new one.
 	s := d.source
-	next := &delivery{source: s, conn: d.conn, number: d.number, packet: d.packet, redelivered: true, lost: make(chan struct{})}
-	requeue := func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.requeue(next)
+	next := &delivery{
+		source:      s,
+		conn:        d.conn,
+		number:      d.number,
+		packet:      d.packet,
+		redelivered: true,
+		lost:        make(chan struct{}),
 	}
 	if delay > 0 {
-		time.AfterFunc(delay, requeue)
+		time.AfterFunc(delay, func() { s.requeue(next) })
 	} else {
-		requeue()
+		s.requeue(next)
 	}
 	return nil
 }

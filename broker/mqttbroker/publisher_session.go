@@ -21,20 +21,24 @@ const (
 // checkSession refuses a client ID whose session has messages. A publisher starts a new session,
 // which would delete them.
 func (c *PublisherConfig) checkSession(ctx context.Context) error {
-	session := newSession()                // it acknowledges nothing
+	// This client connects without a clean start, and its session acknowledges nothing. So the
+	// server keeps all messages with QoS 1.
+	session := newSession()
 	defer func() { _ = session.Close() }() // it is only in memory
 	config, err := c.clientConfig(c.ClientID, session, func(*paho.Connect) {})
 	if err != nil {
 		return err
 	}
-
-	present, arrived := make(chan bool, 1), make(chan struct{})
-	noteArrival := sync.OnceFunc(func() { close(arrived) })
-	first := c.firstConnect()
 	config.SessionExpiryInterval = keepSession
+
+	first := c.firstConnect()
+	present := make(chan bool, 1)
 	config.OnConnectError = first.onConnectError
 	config.OnConnectionUp = func(_ *autopaho.ConnectionManager, ack *paho.Connack) { present <- ack.SessionPresent }
-	config.OnConnectionDown = func() bool { return false }
+	config.OnConnectionDown = func() (reconnect bool) { return false }
+
+	arrived := make(chan struct{})
+	noteArrival := sync.OnceFunc(func() { close(arrived) })
 	config.OnPublishReceived = append(config.OnPublishReceived, func(paho.PublishReceived) (bool, error) {
 		noteArrival()
 		return true, nil
@@ -62,6 +66,7 @@ func (c *PublisherConfig) checkSession(ctx context.Context) error {
 		return ctx.Err()
 	}
 
+	// MQTT doesn't tell whether a session has messages, but the server sends them after connecting.
 	select {
 	case <-arrived:
 		return fmt.Errorf("the session of the client ID %q has a consumer's messages, which a publisher would delete: leave out the publisher's client_id, or choose another one. If nobody needs the messages, call RemoveSession", c.ClientID)

@@ -1,6 +1,7 @@
 package mqttbroker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,45 +13,67 @@ import (
 )
 
 // onPublish queues a received message. The client library calls it in the order of
-// the server, possibly before onConnected.
-func (s *Source) onPublish(p paho.PublishReceived) (bool, error) {
+// the server, possibly before onConnected. The results only inform further callbacks, and there
+// are none.
+func (s *Source) onPublish(received paho.PublishReceived) (handled bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	conn := s.connectionOf(p.Client)
+
+	// A message that is ignored here gets no PUBACK, so it stays in the session.
+	conn := s.connectionOf(received.Client)
 	if s.closed || conn.lost {
 		return true, nil
 	}
-	packet := &receivedPacket{Publish: p.Packet}
-	if packet.QoS > 0 {
+
+	packet := &receivedPacket{Publish: received.Packet}
+	switch {
+	case packet.QoS == 0:
+		s.noteQoS0(packet.Topic) // such a message needs no PUBACK
+
+	case packet.Duplicate() && conn.packetIDs[packet.PacketID]:
 		// Some servers send unacknowledged messages again on the same connection
 		// (EMQX before 5.8, after 30 s). Ignore them: the message is already here.
 		// Its PUBACK may have been sent meanwhile, and a second one could
 		// acknowledge the next message with this identifier.
-		if conn.packetIDs[packet.PacketID] && packet.Duplicate() {
-			return true, nil
-		}
+		return true, nil
+
+	default:
 		conn.packetIDs[packet.PacketID] = true
 		conn.unacknowledged = append(conn.unacknowledged, packet)
-	} else {
-		s.noteQoS0(packet.Topic)
 	}
-	if !s.loggedStray && s.config.isStray(p.Packet) {
-		s.loggedStray = true
-		s.config.Logger.Error("the MQTT session has a subscription that is not configured: to end it, name it in FormerSubscriptions (in a URL: former)",
-			"client_id", s.config.ClientID, "topic", packet.Topic)
-	}
+	s.warnOfStray(received.Packet)
+
 	s.deliveries++
-	d := &delivery{source: s, conn: conn, number: s.deliveries, packet: packet, redelivered: packet.Duplicate(), lost: make(chan struct{})}
+	d := &delivery{
+		source:      s,
+		conn:        conn,
+		number:      s.deliveries,
+		packet:      packet,
+		redelivered: packet.Duplicate(),
+		lost:        make(chan struct{}),
+	}
 	s.queue = append(s.queue, d)
 	s.queuedBytes += d.size()
 	s.warnOfFlood()
+
 	s.wake()
 	return true, nil
 }
 
-// warnOfFlood logs once if far more bytes wait for Receive than it returns. MQTT has no
-// limit in bytes. A client that stopped reading would miss the answers to its pings, and
-// would go on with its keys after another client has taken over the session. s.mu is held.
+// warnOfStray logs the first message of a subscription that is not configured. s.mu is held.
+func (s *Source) warnOfStray(packet *paho.Publish) {
+	if s.loggedStray || !s.config.isStray(packet) {
+		return
+	}
+	s.loggedStray = true
+	s.config.Logger.Error("the MQTT session has a subscription that is not configured: to end it, name it in FormerSubscriptions (in a URL: former)",
+		"client_id", s.config.ClientID, "topic", packet.Topic)
+}
+
+// warnOfFlood logs once if the queue has far more bytes than one Receive returns. s.mu is held.
+//
+// The source can only warn. MQTT has no limit in bytes, and the client must not stop reading. It
+// would miss the answers to its pings, and would go on handling messages after a takeover.
 func (s *Source) warnOfFlood() {
 	if s.loggedFlood || s.queuedBytes <= 4*broker.ReceiveBytes {
 		return
@@ -67,11 +90,13 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 	if limit < 1 {
 		return nil, fmt.Errorf("yekbar/broker/mqttbroker: Receive with limit %d: at least 1 is needed", limit)
 	}
+
 	for {
-		ds, changed, err := s.takeQueued(ctx, limit)
-		if err != nil || len(ds) > 0 {
-			return ds, err
+		deliveries, changed, err := s.takeQueued(ctx, limit)
+		if err != nil || len(deliveries) > 0 {
+			return deliveries, err
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -85,45 +110,56 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 func (s *Source) takeQueued(ctx context.Context, limit int) ([]broker.Delivery, <-chan struct{}, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch {
-	case s.closed:
-		return nil, nil, broker.ErrClosed
-	case ctx.Err() != nil:
-		return nil, nil, ctx.Err()
-	case s.fatal != nil:
-		return nil, nil, s.fatal
-	case s.disconnected:
-		return nil, nil, s.connectionProblem()
+	if err := s.receiveProblem(ctx); err != nil {
+		return nil, nil, err
 	}
-	if s.subscribeError != nil && len(s.queue) == 0 {
-		return nil, nil, s.subscribeError
-	}
+
 	n := adapter.Fitting(s.queue, limit, (*delivery).size)
-	ds := make([]broker.Delivery, n)
+	deliveries := make([]broker.Delivery, n)
 	for i, d := range s.queue[:n] {
 		s.held[d] = struct{}{}
 		s.queuedBytes -= d.size()
-		ds[i] = d
+		deliveries[i] = d
 	}
+
+	// The queue's array must not keep the returned messages in memory.
 	clear(s.queue[:n])
 	s.queue = s.queue[n:]
 	if len(s.queue) == 0 {
 		s.queue = nil
 	}
-	return ds, s.changed, nil
+	return deliveries, s.changed, nil
 }
 
-// requeue puts a delivery back into the queue, in front of later ones. s.mu is
-// held.
+// receiveProblem returns why Receive can neither return deliveries nor wait for them, or nil.
+// s.mu is held.
+func (s *Source) receiveProblem(ctx context.Context) error {
+	switch {
+	case s.closed:
+		return broker.ErrClosed
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case s.fatal != nil:
+		return s.fatal
+	case s.disconnected:
+		return s.connectionProblem()
+	case len(s.queue) > 0:
+		return nil // the session can have messages although subscribing has failed
+	}
+	return s.subscribeError
+}
+
+// requeue puts a delivery back into the queue, in front of later messages. It does nothing if the
+// source is closed or the connection is lost, because the server then delivers the message again.
 func (s *Source) requeue(d *delivery) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.closed || d.conn.lost {
 		return
 	}
-	at, _ := slices.BinarySearchFunc(s.queue, d, func(a, b *delivery) int {
-		if a.number < b.number {
-			return -1
-		}
-		return 1
+
+	at, _ := slices.BinarySearchFunc(s.queue, d.number, func(queued *delivery, number uint64) int {
+		return cmp.Compare(queued.number, number)
 	})
 	s.queue = slices.Insert(s.queue, at, d)
 	s.queuedBytes += d.size()

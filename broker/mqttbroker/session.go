@@ -13,12 +13,12 @@ import (
 	"github.com/eclipse/paho.golang/paho/session/state"
 )
 
-// A watchedSession is the client library's session with two changes. It stores why
-// the server ended the last connection, before the library reconnects. And it
-// acknowledges only when acknowledge is called: the library would do so as soon as
-// a message is queued. The library's own manual acknowledgements can't be used,
-// because they miss messages that arrive right after connecting (paho.golang
-// 0.23.0).
+// A watchedSession is the client library's session with two changes:
+//
+//   - It acknowledges only when acknowledge is called. The library would do so as soon as a message
+//     is queued. The library's own manual acknowledgements can't be used, because they miss
+//     messages that arrive right after connecting (paho.golang 0.23.0).
+//   - It stores why the server ended the last connection, before the library reconnects.
 type watchedSession struct {
 	session.SessionManager
 	disconnectReason atomic.Pointer[reasonError] // from the last DISCONNECT packet; nil: there was none
@@ -37,41 +37,54 @@ type socket struct {
 	once  sync.Once // closes ended
 }
 
+// ConAckReceived is called by the client library when the server has accepted a connection.
 func (s *watchedSession) ConAckReceived(w io.Writer, sent *packets.Connect, got *packets.Connack) error {
 	s.disconnectReason.Store(nil)
+
 	if conn, ok := w.(io.WriteCloser); ok {
-		s.socket.Store(&socket{WriteCloser: conn, user: sha256.Sum256([]byte(sent.Username)), ended: make(chan struct{})})
+		s.socket.Store(&socket{
+			WriteCloser: conn,
+			user:        sha256.Sum256([]byte(sent.Username)),
+			ended:       make(chan struct{}),
+		})
 	}
 	return s.SessionManager.ConAckReceived(w, sent, got)
 }
 
-func (s *watchedSession) ConnectionLost(d *packets.Disconnect) error {
-	if d != nil {
-		e := &reasonError{code: d.ReasonCode}
-		if d.Properties != nil {
-			e.text = d.Properties.ReasonString
+// ConnectionLost is called by the client library when a connection ends, possibly twice. packet is
+// the server's DISCONNECT, or nil.
+func (s *watchedSession) ConnectionLost(packet *packets.Disconnect) error {
+	if packet != nil {
+		reason := &reasonError{code: packet.ReasonCode}
+		if packet.Properties != nil {
+			reason.text = packet.Properties.ReasonString
 		}
-		s.disconnectReason.Store(e)
-		s.hasRival.Store(e.code == codeTakenOver && !s.expectsLateConnect())
+		s.disconnectReason.Store(reason)
+		s.hasRival.Store(reason.code == codeTakenOver && !s.expectsLateConnect())
 	}
-	if c := s.socket.Load(); c != nil {
-		c.once.Do(func() { close(c.ended) })
+
+	if conn := s.socket.Load(); conn != nil {
+		conn.once.Do(func() { close(conn.ended) })
 	}
-	return s.SessionManager.ConnectionLost(d)
+	return s.SessionManager.ConnectionLost(packet)
 }
 
 // disconnect sends DISCONNECT and waits until the server closes the connection. The
 // client library would close it at once. The server's next write would then fail,
 // and it would drop the acknowledgements that it has not read yet.
 func (s *watchedSession) disconnect() {
-	c := s.socket.Load()
-	if c == nil {
+	conn := s.socket.Load()
+	if conn == nil {
 		return
 	}
-	timeout := time.AfterFunc(disconnectTimeout, func() { c.Close() })
+
+	// A server need not close the connection. Closing it here ends both the write and the wait.
+	timeout := time.AfterFunc(disconnectTimeout, func() { conn.Close() })
 	defer timeout.Stop()
-	if _, err := new(paho.Disconnect).Packet().WriteTo(c.WriteCloser); err == nil {
-		<-c.ended
+
+	packet := new(paho.Disconnect).Packet()
+	if _, err := packet.WriteTo(conn.WriteCloser); err == nil {
+		<-conn.ended
 	}
 }
 

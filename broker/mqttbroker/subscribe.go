@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/eclipse/paho.golang/autopaho"
+	"github.com/eclipse/paho.golang/packets"
 	"github.com/eclipse/paho.golang/paho"
 
 	"github.com/yekbar-go/yekbar/broker"
@@ -17,75 +18,94 @@ import (
 
 // onConnected subscribes on a new connection. It also does so if the server still
 // has the session, because the filters may have changed.
-func (s *Source) onConnected(cm *autopaho.ConnectionManager, ack *paho.Connack) {
+func (s *Source) onConnected(client *autopaho.ConnectionManager, ack *paho.Connack) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.connectError = nil
 	s.disconnected = false
 	s.connectedAt = time.Now()
 	if s.closed {
 		return
 	}
-	refused := s.config.missingFeature(ack.Properties)
-	if refused == nil {
-		refused = s.checkExpiry(ack.Properties)
+
+	// checkExpiry comes before noteNewSession, which sets hadSession and logs the granted expiry.
+	refusal := s.config.missingFeature(ack.Properties)
+	if refusal == nil {
+		refusal = s.checkExpiry(ack.Properties)
 	}
 	s.noteNewSession(ack.SessionPresent)
-	if refused != nil {
-		s.setSubscribed(permanent, refused)
+	if refusal != nil {
+		s.setSubscribed(permanent, refusal)
 		return
 	}
+
+	// This callback must not wait for the server. Until it returns, the client library doesn't
+	// reconnect.
 	ctx, cancel := context.WithCancel(s.ctx)
 	s.stopSubscribing = cancel
-	s.subscribing.Go(func() { s.subscribe(ctx, cm, ack.Properties.SubIDAvailable) })
+	s.goroutines.Go(func() { s.subscribe(ctx, client, ack.Properties.SubIDAvailable) })
 }
 
 // missingFeature returns an error if the server doesn't support something that the
 // subscription needs.
-func (c *SourceConfig) missingFeature(p *paho.ConnackProperties) error {
+func (c *SourceConfig) missingFeature(server *paho.ConnackProperties) error {
 	switch {
-	case p.MaximumQoS != nil && *p.MaximumQoS == 0:
+	case hasOnlyQoS0(server):
 		return errQoS0
-	case c.Group != "" && !p.SharedSubAvailable:
+	case c.Group != "" && !server.SharedSubAvailable:
 		return errors.New("the server has no shared subscriptions: allow them, or leave out Group and run one process")
-	case !p.WildcardSubAvailable && slices.ContainsFunc(c.Filters, func(f string) bool { return strings.ContainsAny(f, "+#") }):
+	case !server.WildcardSubAvailable && slices.ContainsFunc(c.Filters, hasWildcard):
 		return errors.New("the server has no wildcards: allow them, or name each topic in Filters")
-	case c.Retained && !p.RetainAvailable:
+	case c.Retained && !server.RetainAvailable:
 		return errors.New("the server keeps no retained messages: allow them, or leave out Retained")
 	}
 	return nil
 }
 
+func hasOnlyQoS0(server *paho.ConnackProperties) bool {
+	return server.MaximumQoS != nil && *server.MaximumQoS == 0
+}
+
+func hasWildcard(filter string) bool { return strings.ContainsAny(filter, "+#") }
+
 // checkExpiry stores how long the server keeps the session. At the start it returns
 // an error if that is less than SourceConfig.SessionExpiry. s.mu is held.
-func (s *Source) checkExpiry(p *paho.ConnackProperties) error {
+func (s *Source) checkExpiry(server *paho.ConnackProperties) error {
+	// A server that names no expiry has granted the one that was asked for.
 	asked := s.config.SessionExpiry
 	s.sessionExpiry = asked
-	if p.SessionExpiryInterval != nil {
-		s.sessionExpiry = time.Duration(*p.SessionExpiryInterval) * time.Second
+	if server.SessionExpiryInterval != nil {
+		s.sessionExpiry = time.Duration(*server.SessionExpiryInterval) * time.Second
 	}
-	switch {
-	case s.sessionExpiry >= asked:
-	case s.expiryRequired && !s.hadSession:
+	if s.sessionExpiry >= asked {
+		return nil
+	}
+
+	isStart := !s.hadSession
+	if s.expiryRequired && isStart {
 		return fmt.Errorf("the server keeps sessions for %v, and SessionExpiry is %v: set it to %[1]v, or raise the server's limit", s.sessionExpiry, asked)
-	default:
-		s.config.Logger.Warn("the MQTT server keeps the session and its messages for a shorter time than configured",
-			"client_id", s.config.ClientID, "asked", asked, "granted", s.sessionExpiry)
 	}
+	s.config.Logger.Warn("the MQTT server keeps the session and its messages for a shorter time than configured",
+		"client_id", s.config.ClientID, "asked", asked, "granted", s.sessionExpiry)
 	return nil
 }
 
-// noteNewSession reports that the server had no session for the client ID. s.mu is
+// noteNewSession reports it if the server had no session for the client ID. s.mu is
 // held.
 func (s *Source) noteNewSession(present bool) {
 	switch {
 	case present:
+		// The server has kept the session.
+
 	case s.hadSession:
 		s.noteLostSession()
-		s.subscribing.Go(func() { _ = s.losses.Flush(s.ctx) }) // it fails only after Close
+		s.goroutines.Go(func() { _ = s.losses.Flush(s.ctx) }) // it fails only after Close
 		s.config.Logger.Error("the MQTT server has lost the session: its messages are lost",
 			"client_id", s.config.ClientID, "session_expiry", s.sessionExpiry)
+
 	default:
+		// The client ID may be new. WatchLosses finds out whether a worker has used it before.
 		s.beganSession = true
 		s.config.Logger.Warn("the MQTT server has created a session for the client ID: if the client has run before, its session has expired, and all messages since then are lost",
 			"client_id", s.config.ClientID, "session_expiry", s.sessionExpiry)
@@ -93,40 +113,56 @@ func (s *Source) noteNewSession(present bool) {
 	s.hadSession = true
 }
 
-// subscribe tries until it succeeds or the connection is lost. Each connection
-// subscribes anew.
-func (s *Source) subscribe(ctx context.Context, cm *autopaho.ConnectionManager, identifiers bool) {
-	packet := &paho.Subscribe{}
-	for _, f := range s.config.subscriptions() {
-		packet.Subscriptions = append(packet.Subscriptions, paho.SubscribeOptions{Topic: f, QoS: 1, RetainAsPublished: true, RetainHandling: s.config.retainHandling()})
-	}
-	if identifiers {
-		id := s.config.groupID()
-		packet.Properties = &paho.SubscribeProperties{SubscriptionIdentifier: &id}
-	}
+// subscribe tries until it succeeds or the connection is lost. withID says that the server
+// supports subscription identifiers.
+func (s *Source) subscribe(ctx context.Context, client *autopaho.ConnectionManager, withID bool) {
+	packet := s.config.subscribePacket(withID)
 	for {
-		ack, err := cm.Subscribe(ctx, packet)
+		ack, err := client.Subscribe(ctx, packet)
 		result, err := subscribeMeaning(ack, err)
 		if ctx.Err() != nil {
 			return
 		}
-		// Without an answer, the connection is usually about to end, and Receive
-		// will return an outage for that.
-		if ack != nil || result == permanent || errors.Is(err, context.DeadlineExceeded) {
+
+		// After any other error the connection is usually about to end, and Receive will return an
+		// outage for that.
+		isWorthReporting := ack != nil || result == permanent || errors.Is(err, context.DeadlineExceeded)
+		if isWorthReporting {
 			s.mu.Lock()
 			s.setSubscribed(result, err)
 			s.mu.Unlock()
 		}
+
+		// The former subscriptions end only now, so that no message is missed in between.
 		if result == success {
-			s.unsubscribeFormer(ctx, cm)
+			s.unsubscribeFormer(ctx, client)
 			return
 		}
+
 		select {
 		case <-time.After(s.config.Reconnect):
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+func (c *SourceConfig) subscribePacket(withID bool) *paho.Subscribe {
+	packet := &paho.Subscribe{}
+	for _, filter := range c.subscriptions() {
+		packet.Subscriptions = append(packet.Subscriptions, paho.SubscribeOptions{
+			Topic:             filter,
+			QoS:               1,
+			RetainAsPublished: true,
+			RetainHandling:    c.retainHandling(),
+		})
+	}
+
+	if withID {
+		id := c.groupID()
+		packet.Properties = &paho.SubscribeProperties{SubscriptionIdentifier: &id}
+	}
+	return packet
 }
 
 // setSubscribed stores whether there is a subscription. At the start, an error ends
@@ -136,9 +172,10 @@ func (s *Source) setSubscribed(result meaning, err error) {
 	defer s.wake()
 	if result == success {
 		s.subscribeError = nil
-		s.readyOnce.Do(func() { close(s.ready) })
+		s.firstConnect.succeed()
 		return
 	}
+
 	err = fmt.Errorf("%s refuses the subscription to %q: %w", s.config.serverNames(), s.config.subscriptions(), err)
 	s.subscribeError = fmt.Errorf("yekbar/broker/mqttbroker: %w: %w", broker.ErrOutage, err)
 	if result == permanent {
@@ -148,16 +185,20 @@ func (s *Source) setSubscribed(result meaning, err error) {
 	}
 }
 
-// retainHandling says when the server sends retained messages: 1 means for a new
-// subscription, 2 means never. For shared subscriptions it sends none.
+// retainHandling returns the option that says when the server sends retained messages.
 func (c *SourceConfig) retainHandling() byte {
+	const (
+		always            = 0
+		ifNewSubscription = 1
+		never             = 2
+	)
 	switch {
 	case c.Group != "":
-		return 0
+		return always // this is MQTT's default, but a shared subscription gets none anyway
 	case c.Retained:
-		return 1
+		return ifNewSubscription
 	}
-	return 2
+	return never
 }
 
 // groupID returns the subscription identifier. The server adds it to each message,
@@ -170,15 +211,17 @@ func (c *SourceConfig) groupID() int {
 
 // unsubscribeFormer ends subscriptions that the session may have from an earlier
 // configuration.
-func (s *Source) unsubscribeFormer(ctx context.Context, cm *autopaho.ConnectionManager) {
+func (s *Source) unsubscribeFormer(ctx context.Context, client *autopaho.ConnectionManager) {
+	// If the source had no Group before, it has subscribed to the same filters directly.
 	former := slices.Clone(s.config.FormerSubscriptions)
 	if s.config.Group != "" {
-		former = append(former, s.config.Filters...) // without Group, they were subscribed to directly
+		former = append(former, s.config.Filters...)
 	}
 	if len(former) == 0 {
 		return
 	}
-	ack, err := cm.Unsubscribe(ctx, &paho.Unsubscribe{Topics: former})
+
+	ack, err := client.Unsubscribe(ctx, &paho.Unsubscribe{Topics: former})
 	if ctx.Err() != nil {
 		return
 	}
@@ -186,8 +229,10 @@ func (s *Source) unsubscribeFormer(ctx context.Context, cm *autopaho.ConnectionM
 		s.config.Logger.Warn("former MQTT subscriptions could not be ended; the next connection tries again", "client_id", s.config.ClientID, "former", former, "error", err)
 		return
 	}
+
+	// The server has another code for a subscription that didn't exist.
 	for i, code := range ack.Reasons {
-		if code == 0 && i < len(former) {
+		if code == packets.UnsubackSuccess && i < len(former) {
 			s.config.Logger.Info("a former MQTT subscription was ended", "client_id", s.config.ClientID, "former", former[i])
 		}
 	}
