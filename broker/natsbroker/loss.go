@@ -42,11 +42,14 @@ func (s *Source) reportLoss(l Loss, now snapshot, purged bool) {
 		s.monitor.losses.Add(l.in(now))
 	}
 
-	log, what := s.config.Logger.Error, "messages were removed from the stream before the consumer got them"
+	log := s.config.Logger.Error
+	what := "messages were removed from the stream before the consumer got them"
 	if l.AtMost {
-		log, what = s.config.Logger.Warn, "messages may have been removed from the stream before the consumer got them"
+		log = s.config.Logger.Warn
+		what = "messages may have been removed from the stream before the consumer got them"
 	}
 	log(what, "stream", l.Stream, "consumer", l.Consumer, "messages", l.Messages, "loss", l.String())
+
 	if s.config.OnLoss != nil {
 		adapter.Watch(s.config.Logger, "natsbroker.SourceConfig.OnLoss", func() { s.config.OnLoss(l) })
 	}
@@ -97,62 +100,97 @@ func (s *Source) Missing(ctx context.Context, from map[string]string) (missing [
 
 // findLoss returns the loss between two snapshots; its Messages are 0 if nothing was
 // lost. backlog says that messages were waiting for the consumer when the server sent a
-// delivery in between.
+// delivery in between. s.monitor.mu is held.
 func (s *Source) findLoss(previous, now snapshot, backlog bool) Loss {
-	state, delivered := now.stream.State, now.consumer.Delivered
-	limits := now.stream.Config.Retention == jetstream.LimitsPolicy
+	delivered := now.consumer.Delivered
+	keepsAcknowledged := now.stream.Config.Retention == jetstream.LimitsPolicy
 	backlog = backlog || now.consumer.NumPending > 0
-	next := max(delivered.Stream+1, state.FirstSeq) // the consumer's next message is not before this
-	l := Loss{Stream: s.config.Stream, Consumer: s.config.Durable, To: next}
-	if previous.consumer == nil {
-		// This is the first snapshot. What is missing is the gap between the consumer's
-		// last message and the stream's first.
-		l.From, l.AtMost = delivered.Stream+1, !takesWholeStream(now)
 
-		// A reset can put a consumer before messages that it has acknowledged. Other retentions have
-		// removed those.
-		wereAcknowledged := s.config.SingleActive && !limits && !isNearLimit(now)
-		if !wereAcknowledged && !gapBeforeConsumer(now) && (!l.AtMost || (backlog && limits)) {
-			l.Messages = next - l.From
-		}
-		return l
+	// The consumer's next message is not before this sequence.
+	next := max(delivered.Stream+1, now.stream.State.FirstSeq)
+	if previous.consumer == nil {
+		return s.findEarlierLoss(now, next, backlog)
 	}
+
+	// A reset passes acknowledged messages again. If they are gone, that is no loss.
+	l := Loss{Stream: s.config.Stream, Consumer: s.config.Durable, To: next}
 	l.From = max(previous.consumer.Delivered.Stream+1, previous.stream.State.FirstSeq)
-	l.From = max(l.From, s.run.deliveredBefore.Load()+1) // a reset passes acknowledged messages, which may be gone
+	l.From = max(l.From, s.run.deliveredBefore.Load()+1)
+
+	// A redelivery doesn't move the consumer forward, so only first deliveries count.
 	deliveries := delivered.Consumer - previous.consumer.Delivered.Consumer
-	deliveries -= min(deliveries, s.monitor.redeliveries.take(previous.consumer.Delivered.Consumer, delivered.Consumer))
-	oldest := max(state.FirstSeq, now.laterFirstSeq)
-	trimmed := oldest > l.From // the stream has removed its oldest messages since
+	redeliveries := s.monitor.redeliveries.take(previous.consumer.Delivered.Consumer, delivered.Consumer)
+	deliveries = subtract(deliveries, redeliveries)
+
+	// trimmed says that the stream has removed its oldest messages, up to and including l.From.
+	oldest := max(now.stream.State.FirstSeq, now.laterFirstSeq)
+	trimmed := oldest > l.From
 	if trimmed {
 		l.To = min(next, oldest)
 	}
+	limitHasTrimmed := keepsAcknowledged && trimmed
+
 	// The consumer has passed all sequences from l.From up to next. Those that were not
 	// delivered are missing: they were removed, or are not for this consumer.
-	switch missing := subtract(next, l.From+deliveries); {
+	missing := subtract(next, l.From+deliveries)
+
+	switch {
 	case takesWholeStream(now):
 		// A gap from before the first snapshot is no loss unless a limit made it: other
 		// consumers had acknowledged the messages, or newer ones of their subjects had
 		// replaced them.
-		if l.From > s.monitor.startSeq || (limits && trimmed) {
+		if l.From > s.monitor.startSeq || limitHasTrimmed {
 			l.Messages = missing
 		}
+
 	case previous.consumer.NumPending > deliveries+now.consumer.NumPending:
 		// Each message that was waiting was delivered, is still waiting, or is lost.
 		l.Messages = previous.consumer.NumPending - deliveries - now.consumer.NumPending
-	case limits && trimmed:
+
+	case limitHasTrimmed:
 		// The removed messages may all have had subjects that the consumer does not get.
 		// That is likely if no message was waiting for the consumer. But the server counts
 		// a removed message at once, and a new one later. So in a burst that overruns the
 		// whole stream, it can say with each delivery that none is waiting.
 		l.AtMost = true
 		overrun := oldest > previous.stream.State.LastSeq+1
-		if backlog || (overrun && deliveries > 1) {
+		burst := overrun && deliveries > 1
+		if backlog || burst {
 			l.Messages = missing
-			break
+			return l
 		}
+
 		// A delivery that says that messages were waiting may still be on its way.
-		s.monitor.possibleLoss = possibleLoss{l, delivered.Consumer}
+		s.monitor.possibleLoss = possibleLoss{Loss: l, lastDelivery: delivered.Consumer}
 		s.monitor.possibleLoss.Messages = missing
+	}
+	return l
+}
+
+// findEarlierLoss is findLoss for the first snapshot. It looks at the gap between the consumer's
+// last delivery and next, the first sequence that the consumer can still get.
+func (s *Source) findEarlierLoss(now snapshot, next uint64, backlog bool) Loss {
+	keepsAcknowledged := now.stream.Config.Retention == jetstream.LimitsPolicy
+	l := Loss{
+		Stream:   s.config.Stream,
+		Consumer: s.config.Durable,
+		From:     now.consumer.Delivered.Stream + 1,
+		To:       next,
+		AtMost:   !takesWholeStream(now),
+	}
+
+	// A reset can put a consumer before messages that it has acknowledged. A stream that doesn't
+	// keep acknowledged messages has removed them.
+	wereAcknowledged := s.config.SingleActive && !keepsAcknowledged && !isNearLimit(now)
+	if wereAcknowledged || gapBeforeConsumer(now) {
+		return l
+	}
+
+	// If the consumer has a filter, the gap may have had only other subjects. It is reported only
+	// if the consumer is behind, and a limit or a purge must have made the gap.
+	mayHaveHitConsumer := backlog && keepsAcknowledged
+	if !l.AtMost || mayHaveHitConsumer {
+		l.Messages = next - l.From
 	}
 	return l
 }

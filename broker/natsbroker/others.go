@@ -15,19 +15,22 @@ import (
 // messages, the oldest first. After yekbar import, a worker finds with them that the imported
 // inbox was pruned. For a consumer with another position, the map is empty.
 func (s *Source) AcknowledgedByOthers(ctx context.Context, n int) (map[string][]*yekbar.Message, error) {
-	samples := map[string][]*yekbar.Message{}
 	now, err := s.refresh(ctx)
 	if err != nil {
 		return nil, err
 	}
+
+	samples := map[string][]*yekbar.Message{}
 	own := now.consumer.Config
 	if own.DeliverPolicy != jetstream.DeliverAllPolicy || hasAcknowledged(now) {
 		return samples, nil
 	}
+
 	stream, err := s.js.Stream(ctx, s.config.Stream)
 	if err != nil {
 		return nil, problem(s.js, err, "stream %q", s.config.Stream)
 	}
+
 	var others []*jetstream.ConsumerInfo
 	list := stream.ListConsumers(ctx)
 	for other := range list.Info() {
@@ -38,18 +41,25 @@ func (s *Source) AcknowledgedByOthers(ctx context.Context, n int) (map[string][]
 	if err := list.Err(); err != nil {
 		return nil, problem(s.js, err, "the consumers of the stream %q", s.config.Stream)
 	}
+
 	for _, other := range others {
-		// The sample has only subjects that both consumers get.
-		shared := jetstream.ConsumerConfig{FilterSubjects: slices.Concat(filtersOf(own), filtersOf(other.Config))}
-		shared.FilterSubjects = slices.DeleteFunc(shared.FilterSubjects, func(f string) bool { return !delivers(own, f) || !delivers(other.Config, f) })
+		shared := jetstream.ConsumerConfig{FilterSubjects: sharedFilters(own, other.Config)}
 		if len(shared.FilterSubjects) == 0 {
 			continue
 		}
-		if samples[other.Name], err = s.bothEnds(ctx, stream, shared, other.AckFloor.Stream, n); err != nil {
+
+		samples[other.Name], err = s.bothEnds(ctx, stream, shared, other.AckFloor.Stream, n)
+		if err != nil {
 			return nil, err
 		}
 	}
 	return samples, nil
+}
+
+// sharedFilters returns those filters of two consumers whose messages both of them get.
+func sharedFilters(a, b jetstream.ConsumerConfig) []string {
+	all := slices.Concat(filtersOf(a), filtersOf(b))
+	return slices.DeleteFunc(all, func(filter string) bool { return !delivers(a, filter) || !delivers(b, filter) })
 }
 
 // hasAcknowledged reports whether a consumer that began with its stream has acknowledged a message.
@@ -62,8 +72,11 @@ func hasAcknowledged(now snapshot) bool {
 
 // bothEnds returns the first n and the last n messages up to a sequence.
 func (s *Source) bothEnds(ctx context.Context, stream jetstream.Stream, c jetstream.ConsumerConfig, upTo uint64, n int) ([]*yekbar.Message, error) {
-	var first, last []*yekbar.Message
-	reached, read := upTo, 0
+	// Read forward from the start. If that finds nothing, reached stays at upTo, and the second
+	// loop reads nothing either.
+	var first []*yekbar.Message
+	reached := upTo
+	read := 0
 	for raw, err := range messagesFrom(ctx, stream, c, 1) {
 		if err != nil {
 			return nil, problem(s.js, err, "the first messages of the stream %q", s.config.Stream)
@@ -71,12 +84,19 @@ func (s *Source) bothEnds(ctx context.Context, stream jetstream.Stream, c jetstr
 		if raw.Sequence > upTo || read == n {
 			break
 		}
-		reached, read = raw.Sequence, read+1
+
+		reached = raw.Sequence
+		read++
 		if m, err := s.config.decode(&nats.Msg{Subject: raw.Subject, Header: raw.Header, Data: raw.Data}); err == nil {
 			first = append(first, m)
 		}
 	}
-	for seq, tries := upTo, n*gapFactor; seq > reached && len(last) < n && tries > 0; seq, tries = seq-1, tries-1 {
+
+	// Read backward from the end, without reading a message twice.
+	var last []*yekbar.Message
+	tries := n * gapFactor
+	for seq := upTo; seq > reached && len(last) < n && tries > 0; seq-- {
+		tries--
 		raw, err := s.storedMessage(ctx, stream, seq)
 		if err != nil {
 			return nil, err
@@ -85,6 +105,7 @@ func (s *Source) bothEnds(ctx context.Context, stream jetstream.Stream, c jetstr
 			last = append(last, m)
 		}
 	}
+
 	slices.Reverse(last)
 	return append(first, last...), nil
 }

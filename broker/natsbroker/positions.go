@@ -173,10 +173,12 @@ func (s *Source) decodeStored(ctx context.Context, c jetstream.ConsumerConfig, r
 // It refuses to go back to the messages of the consumer of SourceConfig.StartAfter.
 // [OpenToRewind] completes a Rewind that was interrupted.
 func (s *Source) Rewind(ctx context.Context, positions map[string]string) error {
-	_, known := positions[s.config.Stream]
-	if _, former := positions[createdKey(s.config.Stream)]; !known && !former {
+	_, hasSequence := positions[s.config.Stream]
+	_, hasCreated := positions[createdKey(s.config.Stream)]
+	if !hasSequence && !hasCreated {
 		return fmt.Errorf("yekbar/broker/natsbroker: the positions have none of the stream %q: there is nothing to rewind to", s.config.Stream)
 	}
+
 	now, err := readSnapshot(ctx, s.js, s.config)
 	if err != nil {
 		return err
@@ -188,12 +190,14 @@ func (s *Source) Rewind(ctx context.Context, positions map[string]string) error 
 	if r := now.stream.Config.Retention; r != jetstream.LimitsPolicy {
 		return fmt.Errorf("yekbar/broker/natsbroker: the stream %q has the retention policy %v, which deletes acknowledged messages: there is nothing to rewind to", s.config.Stream, r)
 	}
+
 	c := now.consumer.Config
 	seq = max(seq, 1)
 	if start := startOf(c); seq < start {
 		return fmt.Errorf("yekbar/broker/natsbroker: the old consumer %q has handled the messages before sequence %d, so they may have no claims and would take effect again: go back to %s=%[2]d at most. If the database has lost that work too, delete %[4]q, %[5]s",
 			c.Metadata[metaOld], start, s.config.Stream, s.config.Durable, s.config.startByHand(seq))
 	}
+
 	c.DeliverPolicy = jetstream.DeliverByStartSequencePolicy
 	c.OptStartSeq = seq
 	c.OptStartTime = nil
@@ -202,6 +206,7 @@ func (s *Source) Rewind(ctx context.Context, positions map[string]string) error 
 	}
 	c.Metadata[metaRewound] = "true"
 
+	// If the process is killed between deleting and creating, the spare has the configuration.
 	hasSpare := createSpare(ctx, s.js, s.config, c)
 	if err := s.js.DeleteConsumer(ctx, s.config.Stream, s.config.Durable); err != nil {
 		return problem(s.js, err, "consumer %q of the stream %q can't be deleted", s.config.Durable, s.config.Stream)

@@ -19,13 +19,17 @@ func (s *Source) Risks(context.Context) ([]broker.Risk, error) {
 	s.monitor.mu.Lock()
 	now := s.monitor.last
 	s.monitor.mu.Unlock()
-	stream, consumer := now.stream.Config, now.consumer.Config
-	name, durable := s.config.Stream, s.config.Durable
+
+	stream := now.stream.Config
+	consumer := now.consumer.Config
+	name := s.config.Stream
+	durable := s.config.Durable
 
 	var risks []broker.Risk
 	add := func(mend, text string, args ...any) {
 		risks = append(risks, broker.Risk{Text: fmt.Sprintf(text, args...), Mend: mend})
 	}
+
 	if consumer.MaxDeliver > 0 {
 		add(fmt.Sprintf("nats consumer edit %s %s --max-deliver=-1", name, durable),
 			"the consumer %q gives a message up after %d deliveries (max_deliver), and each crash, restart or lost lease counts. "+
@@ -40,6 +44,8 @@ func (s *Source) Risks(context.Context) ([]broker.Risk, error) {
 				"the consumer %q doesn't deliver the subject %q, which this source was opened for", durable, subject)
 		}
 	}
+
+	// The remaining risks depend on the stream's settings.
 	if now.streamUnknown() {
 		return risks, fmt.Errorf("yekbar/broker/natsbroker: the settings of the stream %q can't be read: allow the user to publish to $JS.API.STREAM.INFO.%[1]s", name)
 	}
@@ -48,17 +54,20 @@ func (s *Source) Risks(context.Context) ([]broker.Risk, error) {
 			"the server deletes the consumer %q when no worker has run for %v (inactive_threshold). The stream has interest retention, so its messages are deleted too",
 			durable, consumer.InactiveThreshold)
 	}
+
 	// With limits retention the oldest messages are usually acknowledged, and a limit is
 	// the normal way to remove them.
+	keepsOnlyUnacknowledged := stream.Retention != jetstream.LimitsPolicy
 	limited := stream.MaxMsgs > 0 || stream.MaxBytes > 0
-	if stream.Retention != jetstream.LimitsPolicy && limited && stream.Discard == jetstream.DiscardOld {
+	if keepsOnlyUnacknowledged && limited && stream.Discard == jetstream.DiscardOld {
 		add(fmt.Sprintf("nats stream edit %s --discard=new: then publishing waits for room", name),
 			"when the stream %q is full (max_msgs, max_bytes), it deletes its oldest messages, which are not acknowledged yet", name)
 	}
-	if stream.Retention != jetstream.LimitsPolicy && stream.MaxMsgsPerSubject > 0 && !stream.DiscardNewPerSubject {
+	if keepsOnlyUnacknowledged && stream.MaxMsgsPerSubject > 0 && !stream.DiscardNewPerSubject {
 		add("remove max_msgs_per_subject, or set discard to new together with discard_new_per_subject",
 			"when a subject of the stream %q is full (max_msgs_per_subject), it deletes its oldest messages, which are not acknowledged yet", name)
 	}
+
 	if stream.Storage == jetstream.MemoryStorage {
 		add("storage can't be changed. Stop the publishers, wait until all consumers have finished, delete the stream, and create it with file storage", "the stream %q is only in memory: its messages are lost when all servers that have it stop", name)
 	}

@@ -54,6 +54,8 @@ func (c SourceConfig) refuseStart(format string, args ...any) error {
 func (c SourceConfig) readOld(ctx context.Context, js jetstream.JetStream) (old *jetstream.ConsumerInfo, exists bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+
+	// The client library has one function for each kind of consumer.
 	var consumer interface {
 		CachedInfo() *jetstream.ConsumerInfo
 	}
@@ -61,6 +63,7 @@ func (c SourceConfig) readOld(ctx context.Context, js jetstream.JetStream) (old 
 	if errors.Is(err, jetstream.ErrNotPushConsumer) {
 		consumer, err = js.Consumer(ctx, c.Stream, c.StartAfter)
 	}
+
 	switch {
 	case errors.Is(err, jetstream.ErrConsumerNotFound):
 		return nil, false, nil
@@ -79,6 +82,7 @@ func (c SourceConfig) setStart(ctx context.Context, js jetstream.JetStream, conf
 	if stream.CachedInfo().Config.Retention == jetstream.WorkQueuePolicy {
 		return c.refuseStart("a work queue allows one consumer for a subject, and keeps only unacknowledged messages. Stop the old service, delete its consumer (nats consumer rm %s %s), and remove start_after", c.Stream, c.StartAfter)
 	}
+
 	old, exists, err := c.readOld(ctx, js)
 	if err != nil {
 		return err
@@ -89,6 +93,7 @@ func (c SourceConfig) setStart(ctx context.Context, js jetstream.JetStream, conf
 	if err := c.checkOld(old); err != nil {
 		return err
 	}
+
 	start, err := c.findStart(ctx, js, stream, old)
 	if err != nil {
 		return err
@@ -96,6 +101,9 @@ func (c SourceConfig) setStart(ctx context.Context, js jetstream.JetStream, conf
 	config.DeliverPolicy = jetstream.DeliverByStartSequencePolicy
 	config.OptStartSeq = start
 	config.Metadata = map[string]string{metaOld: c.StartAfter, metaStart: strconv.FormatUint(start, 10), metaProgress: progressOf(old)}
+
+	// Unless the configuration says otherwise, the new consumer keeps the subjects and the order of
+	// the old one. SingleActive keeps the order in its own way.
 	if len(c.Subjects) == 0 {
 		config.FilterSubject = old.Config.FilterSubject
 		config.FilterSubjects = old.Config.FilterSubjects
@@ -104,6 +112,7 @@ func (c SourceConfig) setStart(ctx context.Context, js jetstream.JetStream, conf
 	if dependsOnOrder && c.MaxAckPending == 0 && !c.SingleActive {
 		config.MaxAckPending = 1
 	}
+
 	c.logStart(snapshot{stream: stream.CachedInfo(), consumer: old}, start)
 	return nil
 }
@@ -115,6 +124,7 @@ func (c SourceConfig) checkOld(old *jetstream.ConsumerInfo) error {
 			return c.refuseStart("that consumer has the subjects %q, so earlier messages of %q would be skipped. Leave the subjects out, and read further ones with another consumer", filtersOf(old.Config), subject)
 		}
 	}
+
 	if hasClient(old) {
 		return c.refuseStart("that consumer is still in use, so both would apply the same messages. Stop all processes of the old service first")
 	}
@@ -128,10 +138,12 @@ func (c SourceConfig) checkOld(old *jetstream.ConsumerInfo) error {
 // findStart returns the sequence that divides the old consumer's finished messages from the
 // others, or an error if there is none.
 func (c SourceConfig) findStart(ctx context.Context, js jetstream.JetStream, stream jetstream.Stream, old *jetstream.ConsumerInfo) (uint64, error) {
+	// The acknowledgement floor can stay behind a message that has reached max_deliver.
 	start := firstUnacknowledged(old)
-	if old.NumAckPending == 0 { // the floor can stay behind a message that has reached max_deliver
+	if old.NumAckPending == 0 {
 		start = max(start, old.Delivered.Stream+1)
 	}
+
 	// The server tells how many messages are unacknowledged, but not which. If it has
 	// delivered more than these since the start, some of them are finished.
 	delivered := 0
@@ -145,6 +157,7 @@ func (c SourceConfig) findStart(ctx context.Context, js jetstream.JetStream, str
 		if m.Sequence > old.Delivered.Stream {
 			break
 		}
+
 		delivered++
 		if delivered > old.NumAckPending {
 			return 0, c.refuseStart("finished and unacknowledged messages are mixed between the sequences %d and %d, so any start would lose or repeat some. "+
@@ -166,10 +179,13 @@ func (c SourceConfig) logStart(old snapshot, start uint64) {
 	if n := old.consumer.NumAckPending; n > 0 {
 		log.Warn("the old consumer has left messages unacknowledged, and they come again. If it was killed after applying one, only an imported inbox keeps that from taking effect twice", "messages", n)
 	}
-	switch first := old.stream.State.FirstSeq; {
+
+	first := old.stream.State.FirstSeq
+	wasOverrun := first > start && old.consumer.Delivered.Consumer > 0
+	switch {
 	case old.stream.Config.Retention == jetstream.InterestPolicy:
 		log.Warn("the stream keeps every new message for the old consumer too: delete that consumer when you won't go back")
-	case first > start && old.consumer.Delivered.Consumer > 0 && takesWholeStream(old):
+	case wasOverrun && takesWholeStream(old):
 		log.Error("messages were removed from the stream before the old consumer got them", "messages", first-start)
 	}
 }
@@ -183,6 +199,7 @@ func (c SourceConfig) checkStart(ctx context.Context, js jetstream.JetStream, ha
 	if have.Metadata[metaOld] != c.StartAfter {
 		return c.refuseStart("it already exists with another start. Delete it (nats consumer rm %s %s), or remove start_after if its position is right", c.Stream, c.Durable)
 	}
+
 	old, exists, err := c.readOld(ctx, js)
 	if !exists {
 		return err
@@ -211,6 +228,7 @@ func (s *Source) watchOld(have jetstream.ConsumerConfig) {
 		case <-s.ctx.Done():
 			return
 		}
+
 		old, exists, err := s.config.readOld(s.ctx, s.js)
 		if err != nil {
 			continue // Receive reports an outage
