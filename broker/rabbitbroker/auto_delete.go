@@ -16,58 +16,72 @@ import (
 const fetchEvery = 100 * time.Millisecond
 
 // needsConsumer reports whether the queue may be deleted if the source cancels its consumer.
-// The server ends an idle source's consumer after AckTimeout, so that consumer doesn't help
-// against a later expiry.
 func (c *SourceConfig) needsConsumer(q queueSettings) bool {
-	ms, expires := wholeNumber(q.args[amqp.QueueTTLArg])
-	expiresSoon := expires && (c.AckTimeout == NoLimit || int64(ms) <= c.AckTimeout.Milliseconds())
+	// A consumer keeps a queue from expiring (x-expires). But the server ends an idle source's
+	// consumer after AckTimeout, so that consumer doesn't help against a later expiry.
+	expiryMillis, expires := wholeNumber(q.args[amqp.QueueTTLArg])
+	expiresSoon := expires && (c.AckTimeout == NoLimit || int64(expiryMillis) <= c.AckTimeout.Milliseconds())
+
 	return q.autoDelete || q.mayAutoDelete || expiresSoon
 }
 
 // askAutoDelete is Source.ask for an auto-delete queue.
-func (ch *sourceChannel) askAutoDelete(limit int) (again time.Duration, err error) {
+func (ch *sourceChannel) askAutoDelete(limit int) (askAgainIn time.Duration, err error) {
+	s := ch.source
 	if ch.fetcher != nil {
 		return fetchEvery, ch.fetch(limit)
 	}
 
-	others, err := ch.conn.countConsumers(ch.source.config.Queue)
+	// If the queue has consumers, the server deletes it when they leave. Only a consumer of this
+	// source can prevent that.
+	others, err := ch.conn.countConsumers(s.config.Queue)
 	if err != nil {
 		return 0, err
 	}
-	if others > 0 { // without this consumer, the queue would end with theirs
+	if others > 0 {
 		return 0, ch.ensureConsumer(limit)
 	}
 
-	// A single active consumer doesn't apply to basic.get, so only the lock keeps the order.
-	if ch.source.needsOrder() {
+	// A single active consumer doesn't apply to basic.get, so only the order lock keeps the order.
+	if s.needsOrder() {
 		if err := ch.tryLock(); err != nil {
 			return 0, err
 		}
-		if ch.lock == lockBusy {
+		if ch.orderLock == lockBusy {
 			return standbyPause(), nil
 		}
-		if ch.lock == lockForbidden && ch.source.settings().singleActive() {
+
+		// Without the lock, a real consumer still keeps the order if the queue has
+		// x-single-active-consumer. Otherwise the source fetches without the lock.
+		if ch.orderLock == lockForbidden && s.settings().singleActive() {
 			return 0, ch.ensureConsumer(limit)
 		}
-		ch.source.order.unlocked.Store(ch.lock == lockForbidden)
+		s.order.unlocked.Store(ch.orderLock == lockForbidden)
 	}
-	ch.fetcher = &consumer{prefetch: ch.source.config.Prefetch}
+
+	ch.fetcher = &consumer{prefetch: s.config.Prefetch}
 	return fetchEvery, ch.fetch(limit)
 }
 
-// fetch adds up to limit messages of the queue to ready, one request for each.
+// fetch adds up to limit messages of the queue to the buffer, with one request for each.
 func (ch *sourceChannel) fetch(limit int) error {
-	for bytes := 0; limit > 0 && bytes < broker.ReceiveBytes && !ch.exhausted(ch.fetcher); limit-- {
+	bytes := 0
+	for range limit {
+		if bytes >= broker.ReceiveBytes || ch.prefetchIsFull(ch.fetcher) {
+			return nil
+		}
+
 		var m amqp.Delivery
 		var found bool
 		err := ch.call(func() (err error) {
-			m, found, err = ch.client.Get(ch.source.config.Queue, false)
+			m, found, err = ch.client.Get(ch.source.config.Queue, false /* autoAck */)
 			return err
 		})
 		if err != nil || !found {
 			return err
 		}
-		ch.deliver(ch.fetcher, m)
+
+		ch.addToBuffer(ch.fetcher, m)
 		bytes += len(m.Body)
 	}
 	return nil

@@ -104,13 +104,16 @@ type connection struct {
 // although it has lost its cluster.
 type dialer struct{ next int }
 
-// connect tries the hosts in turn. After the start, it returns as soon as one has been silent,
-// so that the outage is reported in time. The next call goes on with the others.
+// connect tries the hosts in turn.
 func (d *dialer) connect(ctx context.Context, c *ConnectionConfig, in phase) (*connection, error) {
 	began := time.Now()
 	var errs []error
+
 	for range c.Hosts {
-		if in != starting && len(errs) > 0 && time.Since(began) >= connectTimeout/2 {
+		// After the start, an outage must be reported in time. So a silent host ends this call,
+		// and the next call goes on with the other hosts.
+		failedSlowly := len(errs) > 0 && time.Since(began) >= connectTimeout/2
+		if in != starting && failedSlowly {
 			break
 		}
 
@@ -121,74 +124,110 @@ func (d *dialer) connect(ctx context.Context, c *ConnectionConfig, in phase) (*c
 			return conn, nil
 		}
 		errs = append(errs, problem(err, in, "connecting to %s", host))
-		if ctx.Err() == nil {
-			continue
+
+		if ctx.Err() != nil {
+			// Each host takes 3 s to refuse a login, so ctx may end first. The error must still
+			// name the refused login.
+			all := errors.Join(errs...)
+			if in == starting && errors.Is(all, broker.ErrCredentials) {
+				return nil, errors.Join(ctx.Err(), all)
+			}
+			return nil, ctx.Err()
 		}
-		if all := errors.Join(errs...); in == starting && errors.Is(all, broker.ErrCredentials) { // each host takes 3 s to refuse
-			return nil, errors.Join(ctx.Err(), all)
-		}
-		return nil, ctx.Err()
 	}
 	return nil, errors.Join(errs...)
 }
 
+// connectTo connects to one host, logs in, and watches the connection.
 func connectTo(ctx context.Context, c *ConnectionConfig, host string) (*connection, error) {
-	config := amqp.Config{Vhost: c.VHost, Heartbeat: c.Heartbeat, Locale: "en_US", Properties: amqp.NewConnectionProperties()}
-	config.Properties.SetClientConnectionName(c.Name)
-	if c.Credentials == nil {
-		config.SASL = []amqp.Authentication{&amqp.ExternalAuth{}}
-	} else {
-		var user, password string
-		var err error
-		adapter.Watch(nil, "the function Credentials of rabbitbroker", func() { user, password, err = c.Credentials() })
-		if err != nil {
-			return nil, err
-		}
-		config.SASL = []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: password}}
-	}
-	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
-	defer cancel()
-	raw, err := new(net.Dialer).DialContext(ctx, "tcp", host)
+	config, err := c.clientConfig()
 	if err != nil {
 		return nil, err
 	}
-	stop := context.AfterFunc(ctx, func() { raw.Close() })
-	defer stop()
-	conn := &connection{socket: raw, lost: make(chan struct{})}
-	var encrypted net.Conn = &deadlineConn{raw}
-	var alert atomic.Pointer[net.OpError]
-	if c.TLS != nil {
-		t := c.TLS.Clone()
-		if t.ServerName == "" {
-			t.ServerName, _, _ = net.SplitHostPort(host)
-		}
-		conn.tlsName = t.ServerName
-		secure := tls.Client(encrypted, t)
-		if err := secure.HandshakeContext(ctx); err != nil {
-			raw.Close()
-			return nil, fmt.Errorf("TLS: %w", err)
-		}
-		encrypted = &alertConn{Conn: secure, alert: &alert}
-	}
-	if conn.client, err = amqp.Open(encrypted, config); err != nil {
-		raw.Close()
-		if refusal := alert.Load(); refusal != nil {
-			err = fmt.Errorf("TLS: the server refuses the client's certificate, or demands one: %w", refusal)
-		} else if errors.Is(err, amqp.ErrCredentials) && ctx.Err() == nil { // the server has closed the connection at the login
-			err = fmt.Errorf("%w: %w", broker.ErrCredentials, err)
-		}
+
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	socket, err := new(net.Dialer).DialContext(ctx, "tcp", host)
+	if err != nil {
 		return nil, err
 	}
+
+	// The client library takes no context, so closing the socket is the way to end a slow login.
+	stopCutting := context.AfterFunc(ctx, func() { socket.Close() })
+	defer stopCutting()
+
+	conn := &connection{socket: socket, lost: make(chan struct{})}
+	var transport net.Conn = &deadlineConn{socket}
+	var alert atomic.Pointer[net.OpError]
+	if c.TLS != nil {
+		tlsConfig := c.TLS.Clone()
+		if tlsConfig.ServerName == "" {
+			tlsConfig.ServerName, _, _ = net.SplitHostPort(host)
+		}
+		conn.tlsName = tlsConfig.ServerName
+
+		encrypted := tls.Client(transport, tlsConfig)
+		if err := encrypted.HandshakeContext(ctx); err != nil {
+			socket.Close()
+			return nil, fmt.Errorf("TLS: %w", err)
+		}
+		transport = &alertConn{Conn: encrypted, alert: &alert}
+	}
+
+	conn.client, err = amqp.Open(transport, config)
+	if err != nil {
+		socket.Close()
+		return nil, loginProblem(ctx, err, alert.Load())
+	}
+
+	// A text of any other form leaves the version unknown.
 	version, _ := conn.client.Properties["version"].(string)
-	_, _ = fmt.Sscanf(version, "%d.%d.%d", &conn.major, &conn.minor, &conn.patch) // any other text is an unknown version
-	closed, blocked := conn.client.NotifyClose(make(chan *amqp.Error, 1)), conn.client.NotifyBlocked(make(chan amqp.Blocking))
+	_, _ = fmt.Sscanf(version, "%d.%d.%d", &conn.major, &conn.minor, &conn.patch)
+
+	closed := conn.client.NotifyClose(make(chan *amqp.Error, 1))
+	blocked := conn.client.NotifyBlocked(make(chan amqp.Blocking))
 	conn.watcher.Go(func() { conn.watch(closed, blocked) })
 	return conn, nil
+}
+
+// clientConfig returns the client library's configuration, with the present credentials.
+func (c *ConnectionConfig) clientConfig() (amqp.Config, error) {
+	config := amqp.Config{Vhost: c.VHost, Heartbeat: c.Heartbeat, Locale: "en_US", Properties: amqp.NewConnectionProperties()}
+	config.Properties.SetClientConnectionName(c.Name)
+
+	if c.Credentials == nil {
+		config.SASL = []amqp.Authentication{&amqp.ExternalAuth{}}
+		return config, nil
+	}
+
+	var user, password string
+	var err error
+	adapter.Watch(nil, "the function Credentials of rabbitbroker", func() { user, password, err = c.Credentials() })
+	if err != nil {
+		return amqp.Config{}, err
+	}
+	config.SASL = []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: password}}
+	return config, nil
+}
+
+// loginProblem explains an error of amqp.Open. alert is the server's TLS alert, or nil.
+func loginProblem(ctx context.Context, err error, alert *net.OpError) error {
+	if alert != nil {
+		return fmt.Errorf("TLS: the server refuses the client's certificate, or demands one: %w", alert)
+	}
+
+	// The client library returns ErrCredentials whenever the connection closes during the login.
+	// If ctx has ended, connectTo has closed it, and not the server.
+	if errors.Is(err, amqp.ErrCredentials) && ctx.Err() == nil {
+		return fmt.Errorf("%w: %w", broker.ErrCredentials, err)
+	}
+	return err
 }
 
 // watch reads the events of the client library, which would block without a reader.
 func (conn *connection) watch(closed chan *amqp.Error, blocked chan amqp.Blocking) {
 	defer close(conn.lost)
+
 	for closed != nil || blocked != nil {
 		select {
 		case err, ok := <-closed:
@@ -199,15 +238,16 @@ func (conn *connection) watch(closed chan *amqp.Error, blocked chan amqp.Blockin
 			conn.mu.Lock()
 			conn.lossCause = err
 			conn.mu.Unlock()
-		case b, ok := <-blocked:
+
+		case blocking, ok := <-blocked:
 			if !ok {
 				blocked = nil
 				continue
 			}
 			conn.mu.Lock()
 			conn.blockedWhy = ""
-			if b.Active {
-				conn.blockedWhy = "the server accepts no messages at the moment: " + b.Reason
+			if blocking.Active {
+				conn.blockedWhy = "the server accepts no messages at the moment: " + blocking.Reason
 			}
 			conn.mu.Unlock()
 		}
@@ -244,20 +284,27 @@ func (conn *connection) blockedReason() string {
 // context, so the connection is cut if the server doesn't answer within
 // callTimeout.
 func (conn *connection) call(f func() error) error {
-	t := time.AfterFunc(callTimeout, conn.cut)
-	defer t.Stop()
+	timeout := time.AfterFunc(callTimeout, conn.cut)
+	defer timeout.Stop()
 	return f()
 }
 
 // cut closes the connection at once. All calls that wait for the server fail.
 func (conn *connection) cut() { conn.socket.Close() }
 
+// drop cuts the connection, and waits until its watcher has ended.
+func (conn *connection) drop(ctx context.Context) {
+	conn.cut()
+	conn.close(ctx)
+}
+
 // close tells the server that the connection ends. It cuts the connection if ctx
 // ends or the server doesn't answer. It returns when no goroutine of the connection
 // is running.
 func (conn *connection) close(ctx context.Context) {
-	stop := context.AfterFunc(ctx, conn.cut)
-	defer stop()
+	stopCutting := context.AfterFunc(ctx, conn.cut)
+	defer stopCutting()
+
 	// The connection ends either way, so an error changes nothing.
 	_ = conn.call(conn.client.Close)
 	conn.cut()

@@ -6,38 +6,51 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// A consumer is a subscription of the channel to the queue. The server gives it at
-// most prefetch unsettled deliveries.
+// A consumer is a subscription of the channel to the queue. The server gives it at most prefetch
+// unsettled deliveries.
+//
+// The functions of this file are for the holder of the source's token.
 type consumer struct {
-	tag       string
-	prefetch  int
-	messages  <-chan amqp.Delivery
-	unsettled int  // unsettled deliveries that were taken from messages; protected by sourceChannel.mu
-	received  bool // it has received a message; protected by sourceChannel.mu
+	tag      string
+	prefetch int
+	messages <-chan amqp.Delivery // from the client library; nil for sourceChannel.fetcher
+
+	// sourceChannel.mu guards these fields.
+	unsettled int  // its deliveries in the buffer, and those that Receive has returned
+	received  bool // it has received a message
 }
 
-// ensureConsumer starts a consumer for a Receive with this limit, unless the
-// current one will do. The source never has more unsettled deliveries than Receive
-// asked for.
+// ensureConsumer makes sure that the channel's consumer can serve a Receive with this limit. It
+// starts none if cancelling the old consumer has brought messages into the buffer.
 func (ch *sourceChannel) ensureConsumer(limit int) error {
-	c, s := ch.consumer, ch.source
+	s := ch.source
+	current := ch.consumer
 	limit = min(limit, s.config.Prefetch)
-	switch {
-	case c == nil && s.steady():
-		return ch.startConsumer(s.fixedPrefetch(limit))
-	case c == nil:
+
+	if current == nil {
+		if s.hasFixedConsumer() {
+			return ch.startConsumer(s.fixedPrefetch(limit))
+		}
 		return ch.startConsumer(limit)
-	case s.steady(), limit <= c.prefetch && !ch.exhausted(c):
+	}
+
+	if s.hasFixedConsumer() {
+		return nil
+	}
+	if limit <= current.prefetch && !ch.prefetchIsFull(current) {
 		return nil
 	}
 
-	// The prefetch of a running consumer can't be changed. Unsettled deliveries
-	// of the old consumer don't count for the new one.
+	// The prefetch is too small or full, and that of a running consumer can't be changed. A new
+	// consumer helps, because the unsettled deliveries of the old one don't count for it.
 	if s.config.needsConsumer(s.settings()) {
 		return ch.replaceConsumer(limit)
 	}
-	if err := ch.rest(); err != nil || ch.hasReady() {
+	if err := ch.stopFlow(); err != nil {
 		return err
+	}
+	if ch.hasBuffered() {
+		return nil
 	}
 	return ch.startConsumer(limit)
 }
@@ -45,53 +58,68 @@ func (ch *sourceChannel) ensureConsumer(limit int) error {
 // startConsumer starts a consumer, and makes it the channel's current one.
 func (ch *sourceChannel) startConsumer(prefetch int) error {
 	config := &ch.source.config
-	ch.consumers++
-	c := &consumer{tag: "yekbar-" + strconv.Itoa(ch.consumers), prefetch: prefetch}
-	err := ch.call(func() error {
-		if err := ch.client.Qos(prefetch, 0, false); err != nil {
+	ch.consumersStarted++
+	c := &consumer{tag: "yekbar-" + strconv.Itoa(ch.consumersStarted), prefetch: prefetch}
+
+	err := ch.call(func() (err error) {
+		// A prefetch that is not global applies to each consumer that starts after it.
+		if err := ch.client.Qos(prefetch, 0 /* bytes */, false /* global */); err != nil {
 			return err
 		}
-		var err error
-		c.messages, err = ch.client.Consume(config.Queue, c.tag, false, false, false, false, config.consumerArguments(ch.conn.version()))
+
+		const autoAck, exclusive, noLocal, noWait = false, false, false, false
+		c.messages, err = ch.client.Consume(config.Queue, c.tag, autoAck, exclusive, noLocal, noWait, config.consumerArguments(ch.conn.version()))
 		return err
 	})
 	if err != nil {
 		return err
 	}
+
 	ch.consumer = c
 	return nil
 }
 
-// exhausted reports whether the consumer has as many unsettled deliveries as its
-// prefetch. The server then sends it no more.
-func (ch *sourceChannel) exhausted(c *consumer) bool {
+// prefetchIsFull reports whether the consumer has as many unsettled deliveries as its prefetch.
+// The server then sends it no more.
+func (ch *sourceChannel) prefetchIsFull(c *consumer) bool {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	return c.unsettled >= c.prefetch
 }
 
-// oversized reports whether the consumer's prefetch is far more than the caller of Receive
-// wants by now. The server would keep filling it with messages that nobody asks for.
-func (ch *sourceChannel) oversized(limit int) bool {
+// prefetchIsTooLarge reports whether the prefetch is more than twice what the caller of Receive
+// has and asks for. The server would keep filling it with messages that nobody asks for.
+func (ch *sourceChannel) prefetchIsTooLarge(limit int) bool {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
+
 	c := ch.consumer
-	return c != nil && !ch.source.steady() && c.prefetch/2-max(0, c.unsettled-len(ch.ready)) > limit
+	if c == nil || ch.source.hasFixedConsumer() {
+		return false
+	}
+
+	// The buffer can also have deliveries of earlier consumers, so the difference can be negative.
+	handedOut := max(0, c.unsettled-len(ch.buffer))
+	return c.prefetch/2-handedOut > limit
 }
 
-// rest stops the flow of messages. A queue that needs a consumer keeps the smallest one.
-func (ch *sourceChannel) rest() error {
-	c, s := ch.consumer, ch.source
+// stopFlow stops the flow of messages by cancelling the consumer. If the server might delete a
+// queue without consumers, a consumer with a prefetch of one stays.
+func (ch *sourceChannel) stopFlow() error {
+	s := ch.source
+	current := ch.consumer
+
 	switch {
-	case c == nil:
+	case current == nil:
 		return nil
 	case !s.config.needsConsumer(s.settings()):
 		ch.consumer = nil
-		return ch.cancel(c)
-	case c.prefetch > 1:
+		return ch.cancelConsumer(current)
+	case current.prefetch > 1:
 		return ch.replaceConsumer(1)
+	default:
+		return nil
 	}
-	return nil
 }
 
 // replaceConsumer starts the new consumer first, so that the queue always has one.
@@ -100,17 +128,20 @@ func (ch *sourceChannel) replaceConsumer(prefetch int) error {
 	if err := ch.startConsumer(prefetch); err != nil {
 		return err
 	}
-	return ch.cancel(old)
+	return ch.cancelConsumer(old)
 }
 
-// cancel ends a consumer. Messages that the server had already sent go to
-// ready. Unsettled deliveries can still be settled.
-func (ch *sourceChannel) cancel(c *consumer) error {
-	if err := ch.call(func() error { return ch.client.Cancel(c.tag, false) }); err != nil {
+// cancelConsumer ends a consumer. Its unsettled deliveries can still be settled.
+func (ch *sourceChannel) cancelConsumer(c *consumer) error {
+	err := ch.call(func() error { return ch.client.Cancel(c.tag, false /* noWait */) })
+	if err != nil {
 		return err
 	}
-	for m := range c.messages { // ends, because the client library has closed it
-		ch.deliver(c, m)
+
+	// The client library hands over the messages that the server had already sent, and then closes
+	// c.messages. If nobody read them, they would stay unsettled for as long as the channel lasts.
+	for m := range c.messages {
+		ch.addToBuffer(c, m)
 	}
 	return nil
 }

@@ -13,9 +13,8 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 )
 
-// Headers in which a quorum queue counts the earlier deliveries of a message. Since
-// RabbitMQ 4.3 the first one leaves out those that were given back, and the second one
-// has all.
+// A quorum queue counts the earlier deliveries of a message in these headers. Since RabbitMQ 4.3,
+// x-delivery-count leaves out the deliveries that were given back, and x-acquired-count has all.
 const (
 	headerDeliveryCount = "x-delivery-count"
 	headerAcquiredCount = "x-acquired-count"
@@ -26,16 +25,16 @@ type delivery struct {
 	channel  *sourceChannel
 	consumer *consumer
 	msg      amqp.Delivery
-	nacks    int           // how often Nack gave the message back to this source
-	turn     chan struct{} // has one token, which a settling call holds
+	nacks    int           // how often Nack has put the message back into the buffer
+	token    chan struct{} // held by the running Ack or Nack
 
 	mu      sync.Mutex
 	settled bool
 }
 
 func newDelivery(ch *sourceChannel, c *consumer, m amqp.Delivery) *delivery {
-	d := &delivery{channel: ch, consumer: c, msg: m, turn: make(chan struct{}, 1)}
-	d.turn <- struct{}{}
+	d := &delivery{channel: ch, consumer: c, msg: m, token: make(chan struct{}, 1)}
+	d.token <- struct{}{}
 	return d
 }
 
@@ -43,53 +42,64 @@ func newDelivery(ch *sourceChannel, c *consumer, m amqp.Delivery) *delivery {
 func (d *delivery) stateError() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	switch {
 	case d.settled:
 		return broker.ErrSettled
 	case d.channel.isLost() && d.channel.conn.isLost():
 		return fmt.Errorf("%w: %w", broker.ErrLost, broker.ErrOutage)
 	case d.channel.isLost():
-		return broker.ErrLost // only the channel is gone, for example after consumer_timeout
+		// Only the channel is gone, for example after consumer_timeout. That is no outage.
+		return broker.ErrLost
 	}
 	return nil
 }
 
-// settle calls send, which sends the settling to the server. Only one call runs at
-// a time. After one has succeeded, later ones return ErrSettled.
-func (d *delivery) settle(ctx context.Context, send func() error) error {
+// settle has the steps that Ack and Nack share, and calls ackOrNack for the rest. Only one call
+// runs at a time. After one has succeeded, later calls return ErrSettled.
+func (d *delivery) settle(ctx context.Context, ackOrNack func() error) error {
 	if err := d.stateError(); err != nil {
 		return err
 	}
+
 	select {
-	case <-d.turn:
+	case <-d.token:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	defer func() { d.turn <- struct{}{} }()
+	defer func() { d.token <- struct{}{} }()
+
+	// Another call may have settled the delivery during the wait. A second acknowledgement of the
+	// same tag would make the server close the channel.
 	if err := d.stateError(); err != nil {
 		return err
 	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	d.channel.source.endIdleConsumer(ctx, d.channel)
-	if err := send(); err != nil {
-		// This fails only if the channel is gone.
-		return fmt.Errorf("%w: acknowledging or giving back a delivery of the queue %q: %w", broker.ErrLost, d.channel.source.config.Queue, err)
+
+	source := d.channel.source
+	source.stopFlowIfIdle(ctx, d.channel)
+
+	// This fails only if the channel is gone.
+	if err := ackOrNack(); err != nil {
+		return fmt.Errorf("%w: acknowledging or giving back a delivery of the queue %q: %w", broker.ErrLost, source.config.Queue, err)
 	}
+
 	d.mu.Lock()
 	d.settled = true
 	d.mu.Unlock()
 	return nil
 }
 
-// releasePrefetch counts the delivery as settled: the server may send its consumer
-// another one.
+// releasePrefetch notes that the consumer has room for another delivery.
 func (d *delivery) releasePrefetch() {
 	d.channel.mu.Lock()
 	d.consumer.unsettled--
 	d.channel.mu.Unlock()
-	if d.consumer.messages == nil { // a fetcher must ask for it
+
+	// The server fills the room of a real consumer by itself. With basic.get, Receive must ask.
+	if isFetcher := d.consumer.messages == nil; isFetcher {
 		d.channel.wake()
 	}
 }
@@ -98,11 +108,11 @@ func (d *delivery) releasePrefetch() {
 // breaks before the server has read it, the message is delivered again.
 func (d *delivery) Ack(ctx context.Context) error {
 	return d.settle(ctx, func() error {
-		err := d.msg.Ack(false)
-		if err == nil {
-			d.releasePrefetch()
+		if err := d.msg.Ack(false /* multiple */); err != nil {
+			return err
 		}
-		return err
+		d.releasePrefetch()
+		return nil
 	})
 }
 
@@ -111,24 +121,27 @@ func (d *delivery) Ack(ctx context.Context) error {
 // place, and the server doesn't count it.
 func (d *delivery) Nack(ctx context.Context, _ time.Duration) error {
 	return d.settle(ctx, func() error {
-		if d.channel.source.steady() {
-			again := newDelivery(d.channel, d.consumer, d.msg)
-			again.nacks = d.nacks + 1
-			d.channel.requeue(again)
-			return nil
+		if !d.channel.source.hasFixedConsumer() {
+			return d.sendNack()
 		}
-		return d.sendNack()
+
+		// For the server the message stays unsettled. A new delivery takes over its tag.
+		next := newDelivery(d.channel, d.consumer, d.msg)
+		next.nacks = d.nacks + 1
+		d.channel.returnToBuffer(next)
+		return nil
 	})
 }
 
+// sendNack gives the message back to the server.
 func (d *delivery) sendNack() error {
 	// Don't use basic.reject: since RabbitMQ 4.3 it counts as a failure of the
 	// message, and basic.nack doesn't. The worker counts failures.
-	err := d.msg.Nack(false, true)
-	if err == nil {
-		d.releasePrefetch()
+	if err := d.msg.Nack(false /* multiple */, true /* requeue */); err != nil {
+		return err
 	}
-	return err
+	d.releasePrefetch()
+	return nil
 }
 
 var errNoExtend = fmt.Errorf("yekbar/broker/rabbitbroker: the lease can't be extended: raise the server's consumer_timeout: %w", errors.ErrUnsupported)
@@ -154,26 +167,32 @@ func (d *delivery) Attempt() (int, bool) {
 	if !d.channel.source.caps.Counts {
 		return 0, redelivered
 	}
+
 	major, minor := d.channel.conn.version()
-	n := serverCount(&d.msg, major, minor)
-	if n == 0 {
+	count := serverCount(&d.msg, major, minor)
+	if count == 0 {
 		return 0, true
 	}
-	return n + d.nacks, redelivered
+	return count + d.nacks, redelivered
 }
 
 // serverCount returns how often a quorum queue has delivered the message, or 0 if it
 // doesn't say.
 func serverCount(m *amqp.Delivery, major, minor int) int {
+	// On a first delivery the headers mean nothing, because a publisher may have set them.
 	if !m.Redelivered {
-		return 1 // ignore the headers: a publisher may have set them
+		return 1
 	}
+
 	earlier, _ := wholeNumber(m.Headers[headerDeliveryCount])
-	if all, ok := wholeNumber(m.Headers[headerAcquiredCount]); ok && atLeast(major, minor, 4, 3) {
-		earlier = max(earlier, all)
+	acquired, hasAcquired := wholeNumber(m.Headers[headerAcquiredCount])
+	if hasAcquired && atLeast(major, minor, 4, 3) {
+		earlier = max(earlier, acquired)
 	}
+
+	// Without a count this is no quorum queue, although SourceConfig.Type says so.
 	if earlier < 1 {
-		return 0 // not a quorum queue, although SourceConfig.Type says so
+		return 0
 	}
 	return earlier + 1
 }

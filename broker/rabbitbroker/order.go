@@ -16,8 +16,8 @@ const argMaxPriority = "x-max-priority"
 type orderState struct {
 	needed           atomic.Bool   // see Source.NeedOrder
 	priorities       atomic.Uint64 // has a bit for each rank that has arrived; see queueSettings.rank
-	waitsForStranger atomic.Bool   // the queue has a consumer that doesn't hold the lock
-	unlocked         atomic.Bool   // the source fetches without the lock
+	waitsForStranger atomic.Bool   // the queue has a consumer that doesn't hold the order lock
+	unlocked         atomic.Bool   // the source fetches without the order lock
 }
 
 // NeedOrder says whether the caller relies on the order of the messages. The default is true with
@@ -30,22 +30,26 @@ func (s *Source) NeedOrder(needed bool) { s.order.needed.Store(needed) }
 
 func (s *Source) needsOrder() bool { return s.order.needed.Load() }
 
-// steady reports whether the source keeps one consumer with a fixed prefetch, and gives no
+// hasFixedConsumer reports whether the source keeps one consumer with one prefetch, and gives no
 // single message back to the server. A queue with a single active consumer would pass to another
-// source whenever this one replaced its consumer.
-func (s *Source) steady() bool { return s.config.singleActive(s.settings()) || s.needsOrder() }
+// source whenever this source replaced its consumer.
+func (s *Source) hasFixedConsumer() bool {
+	return s.config.singleActive(s.settings()) || s.needsOrder()
+}
 
 // singleActive reports whether the configuration or the queue asks for one source at a time.
 func (c *SourceConfig) singleActive(q queueSettings) bool { return c.SingleActive || q.singleActive() }
 
-// fixedPrefetch returns the prefetch of a steady source. If the configuration has none, the
-// limit of the first Receive decides. The caller holds the token.
+// fixedPrefetch returns the prefetch of a fixed consumer. The caller holds the token.
 func (s *Source) fixedPrefetch(limit int) int {
-	if s.config.SingleActive || s.config.Prefetch < maxPrefetch {
+	// Without SingleActive, setDefaults has turned a missing Prefetch into maxPrefetch.
+	if isConfigured := s.config.SingleActive || s.config.Prefetch < maxPrefetch; isConfigured {
 		return s.config.Prefetch
 	}
-	s.steadyPrefetch = cmp.Or(s.steadyPrefetch, max(limit, singleActivePrefetch))
-	return s.steadyPrefetch
+
+	// The limit of the first Receive decides, also for the consumers of later channels.
+	s.firstPrefetch = cmp.Or(s.firstPrefetch, max(limit, singleActivePrefetch))
+	return s.firstPrefetch
 }
 
 // OrderRisks returns risks that can change the order of the messages, or make the source wait to
@@ -55,6 +59,7 @@ func (s *Source) OrderRisks(ctx context.Context) (risks []broker.Risk) {
 	if !s.needsOrder() {
 		return nil
 	}
+
 	q := s.settings()
 	add := func(text, mend string) {
 		risks = append(risks, broker.Risk{Text: fmt.Sprintf("the queue %q %s", s.config.Queue, text), Mend: mend})
@@ -70,10 +75,13 @@ func (s *Source) OrderRisks(ctx context.Context) (risks []broker.Risk) {
 		add("has another consumer, such as an old service or an earlier release. To keep the order, this process receives nothing until it has left",
 			"stop that consumer (rabbitmqctl list_consumers), or set worker.Config.Order to Unordered if the handler needs no order")
 	}
-	if !q.unread && !q.singleActive() && s.consumersNow(ctx) > 1 {
+
+	deliversToAll := !q.unread && !q.singleActive()
+	if deliversToAll && s.consumersNow(ctx) > 1 {
 		add("has several consumers and no x-single-active-consumer, so its messages are handled in any order",
 			"stop all consumers but the workers (rabbitmqctl list_consumers), or use a queue with x-single-active-consumer")
 	}
+
 	if bits.OnesCount64(s.order.priorities.Load()) > 1 {
 		text := "gets messages of different priorities, so a message can overtake an earlier one of its ordering key"
 		if q.unread && !q.isQuorum() {

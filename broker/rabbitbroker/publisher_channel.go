@@ -31,56 +31,72 @@ func (noRoomError) Unwrap() error { return broker.ErrOutage }
 // message that is refused while others still fit.
 func waitForRoom(why string) error { return yekbar.RetryAfter(noRoomError(why), fullPause) }
 
-// A publisherChannel is an AMQP channel of a publisher. The server confirms each
-// message on it.
+// A publisherChannel is an AMQP channel of a publisher. The server confirms each message on it.
+// A confirmation names its message by the delivery tag, which counts the channel's messages from 1.
 type publisherChannel struct {
 	conn     *connection
 	client   *amqp.Channel
 	lost     chan struct{} // closed when the channel is gone
 	watcher  sync.WaitGroup
-	window   chan struct{} // has a token for each unconfirmed message
-	sendLock sync.Mutex    // held while a message is sent
+	window   chan struct{} // has a value for each unconfirmed message
+	sendLock sync.Mutex    // held from reading the next delivery tag until its message is sent
 
 	mu           sync.Mutex
 	lossCause    error
 	pending      map[uint64]*pendingMessage // by delivery tag
-	first, last  uint64                     // delivery tags: all pending messages are between them
-	waitingSince time.Time                  // since when the next confirmation is awaited
+	firstTag     uint64                     // no pending message has a lower tag
+	lastTag      uint64                     // no pending message has a higher tag
+	waitingSince time.Time                  // since when the channel waits for the next confirmation
 }
 
 // A pendingMessage was sent and is not confirmed.
 type pendingMessage struct {
-	key      string
-	message  *amqp.Publishing
-	returned *amqp.Return  // set if no queue received the message
-	stored   bool          // the confirmation was positive
-	done     chan struct{} // closed when the server has confirmed or refused the message
+	key     string // the routing key
+	message *amqp.Publishing
+	done    chan struct{} // closed when the confirmation has come, positive or negative
+
+	// watch sets these fields. Others may read them once done is closed.
+	returned *amqp.Return // set if no queue received the message
+	stored   bool         // the confirmation was positive
 }
 
 // openPublisherChannel opens a channel on which at most window messages are
 // unconfirmed.
 func openPublisherChannel(conn *connection, window int) (*publisherChannel, error) {
-	ch := &publisherChannel{conn: conn, lost: make(chan struct{}), window: make(chan struct{}, window), pending: map[uint64]*pendingMessage{}, first: 1}
+	ch := &publisherChannel{
+		conn:     conn,
+		lost:     make(chan struct{}),
+		window:   make(chan struct{}, window),
+		pending:  map[uint64]*pendingMessage{},
+		firstTag: 1,
+	}
+
 	err := conn.call(func() (err error) {
-		if ch.client, err = conn.client.Channel(); err != nil {
+		ch.client, err = conn.client.Channel()
+		if err != nil {
 			return err
 		}
-		return ch.client.Confirm(false)
+		return ch.client.Confirm(false /* noWait */)
 	})
 	if err != nil {
 		return nil, err
 	}
-	// These channels have no buffers. So the client library waits until each return
-	// was read before it passes on the confirmation that follows it.
-	closed, returns, confirms := ch.client.NotifyClose(make(chan *amqp.Error, 1)), ch.client.NotifyReturn(make(chan amqp.Return)), ch.client.NotifyPublish(make(chan amqp.Confirmation))
+
+	// The server first returns an unroutable message, and then confirms it positively. watch must
+	// see the two events in that order, or the message would count as sent. So returns and confirms
+	// have no buffers: the client library waits until watch has taken each event.
+	closed := ch.client.NotifyClose(make(chan *amqp.Error, 1))
+	returns := ch.client.NotifyReturn(make(chan amqp.Return))
+	confirms := ch.client.NotifyPublish(make(chan amqp.Confirmation))
 	ch.watcher.Go(func() { ch.watch(closed, returns, confirms) })
 	return ch, nil
 }
 
-// watch reads the events of the client library, which would block without a reader
-// and then lose events.
+// watch reads the events of the client library until the channel has ended. It must never wait
+// for long: the library drops an event that nobody takes within 5 s.
 func (ch *publisherChannel) watch(closed chan *amqp.Error, returns chan amqp.Return, confirms chan amqp.Confirmation) {
 	defer close(ch.lost)
+
 	for closed != nil || returns != nil || confirms != nil {
 		select {
 		case err, ok := <-closed:
@@ -91,72 +107,91 @@ func (ch *publisherChannel) watch(closed chan *amqp.Error, returns chan amqp.Ret
 			ch.mu.Lock()
 			ch.lossCause = err
 			ch.mu.Unlock()
-		case r, ok := <-returns:
+
+		case returned, ok := <-returns:
 			if !ok {
 				returns = nil
 				continue
 			}
-			ch.markReturned(&r)
-		case c, ok := <-confirms:
+			ch.markReturned(&returned)
+
+		case confirmation, ok := <-confirms:
 			if !ok {
 				confirms = nil
 				continue
 			}
-			ch.markConfirmed(c)
+			ch.markConfirmed(confirmation)
 		}
 	}
 }
 
-// markReturned marks the message that the server returned. It is the first pending
-// one with the same content, because the server answers in order. Its confirmation
-// follows.
-func (ch *publisherChannel) markReturned(r *amqp.Return) {
+// markReturned marks the message that the server has returned. A return has no delivery tag. So
+// this takes the first pending message with the same content, because the server answers in order.
+func (ch *publisherChannel) markReturned(returned *amqp.Return) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	for tag := ch.first; tag <= ch.last; tag++ {
-		s := ch.pending[tag]
-		if s != nil && s.returned == nil && s.key == r.RoutingKey && s.message.MessageId == r.MessageId && bytes.Equal(s.message.Body, r.Body) {
-			s.returned = r
+
+	for tag := ch.firstTag; tag <= ch.lastTag; tag++ {
+		pending := ch.pending[tag]
+		if pending == nil || pending.returned != nil {
+			continue
+		}
+
+		sameContent := pending.key == returned.RoutingKey &&
+			pending.message.MessageId == returned.MessageId &&
+			bytes.Equal(pending.message.Body, returned.Body)
+		if sameContent {
+			pending.returned = returned
 			return
 		}
 	}
 }
 
-// markConfirmed ends the wait for a message.
-func (ch *publisherChannel) markConfirmed(c amqp.Confirmation) {
+// markConfirmed ends the wait for a message, and frees its place in the window.
+func (ch *publisherChannel) markConfirmed(confirmation amqp.Confirmation) {
 	ch.mu.Lock()
-	s := ch.pending[c.DeliveryTag]
-	delete(ch.pending, c.DeliveryTag)
+	pending := ch.pending[confirmation.DeliveryTag]
+	delete(ch.pending, confirmation.DeliveryTag)
 	ch.waitingSince = time.Now()
-	for ch.first <= ch.last && ch.pending[ch.first] == nil {
-		ch.first++
+	for ch.firstTag <= ch.lastTag && ch.pending[ch.firstTag] == nil {
+		ch.firstTag++
 	}
 	ch.mu.Unlock()
-	if s == nil {
+
+	if pending == nil {
 		return
 	}
-	s.stored = c.Ack
-	close(s.done)
+
+	pending.stored = confirmation.Ack
+	close(pending.done)
 	<-ch.window
 }
 
-// stalledFor reports whether the server has confirmed none of the pending messages for about so
-// long, without giving a reason. The margin is for a call whose own deadline was the same.
+// stalledFor reports whether the server has confirmed none of the pending messages for about as
+// long as limit. A server that has blocked the connection is not stalled: it has given a reason.
 func (ch *publisherChannel) stalledFor(limit time.Duration) bool {
 	if ch.conn.blockedReason() != "" {
 		return false
 	}
+
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	return len(ch.pending) > 0 && time.Since(ch.waitingSince) > limit-time.Second
+
+	// A caller's own timeout may equal limit, and it starts before the message is sent. So that
+	// call gives up a little too early. With the margin, the next call finds the channel stalled.
+	const margin = time.Second
+	return len(ch.pending) > 0 && time.Since(ch.waitingSince) > limit-margin
 }
 
 // close closes the channel. ch may be nil.
 func (ch *publisherChannel) close() {
-	if ch != nil {
-		_ = ch.conn.call(ch.client.Close) // fails only if the connection is gone
-		ch.watcher.Wait()
+	if ch == nil {
+		return
 	}
+
+	// This fails only if the connection is gone, and the channel with it.
+	_ = ch.conn.call(ch.client.Close)
+	ch.watcher.Wait()
 }
 
 func (ch *publisherChannel) isLost() bool {
@@ -168,9 +203,10 @@ func (ch *publisherChannel) isLost() bool {
 	}
 }
 
-// lossError says why the channel is gone.
+// lossError waits until the channel is gone, and says why it is.
 func (ch *publisherChannel) lossError() error {
 	<-ch.lost
+
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	if ch.lossCause != nil {
@@ -179,8 +215,8 @@ func (ch *publisherChannel) lossError() error {
 	return fmt.Errorf("%w: the channel is gone", broker.ErrOutage)
 }
 
-// timeoutError says that the server didn't confirm in time. It makes the timer fire
-// again, for the next message that waits.
+// timeoutError says that the server didn't confirm in time. The messages of a call share the
+// timer. So it makes the timer fire again, or the next message would wait without a limit.
 func timeoutError(timeout *time.Timer) error {
 	timeout.Reset(0)
 	return fmt.Errorf("%w: the server didn't confirm the message in time", broker.ErrOutage)
@@ -197,9 +233,11 @@ func (ch *publisherChannel) addBlockedReason(err error) error {
 // send sends a message as soon as the window has room. It returns an error if the
 // message was certainly not sent, or if the channel is gone.
 func (ch *publisherChannel) send(ctx context.Context, exchange, key string, m *amqp.Publishing, timeout *time.Timer) (*pendingMessage, error) {
+	// During a memory or disk alarm the server doesn't read from this connection.
 	if reason := ch.conn.blockedReason(); reason != "" {
 		return nil, waitForRoom(reason)
 	}
+
 	select {
 	case ch.window <- struct{}{}:
 	case <-ch.lost:
@@ -209,36 +247,50 @@ func (ch *publisherChannel) send(ctx context.Context, exchange, key string, m *a
 	case <-timeout.C:
 		return nil, ch.addBlockedReason(timeoutError(timeout))
 	}
+
 	ch.sendLock.Lock()
 	defer ch.sendLock.Unlock()
-	if err := ctx.Err(); err != nil {
+
+	// ctx may have ended while another call was writing.
+	if ctx.Err() != nil {
 		<-ch.window
 		return nil, context.Cause(ctx)
 	}
-	s := &pendingMessage{key: key, message: m, done: make(chan struct{})}
-	tag := ch.client.GetNextPublishSeqNo()
-	ch.mu.Lock()
-	if len(ch.pending) == 0 {
-		ch.waitingSince = time.Now()
-	}
-	ch.pending[tag], ch.last = s, tag
-	ch.mu.Unlock()
-	if err := ch.client.Publish(exchange, key, true, false, *m); err != nil {
+
+	// The message is recorded first, because its confirmation can come before Publish returns.
+	pending := &pendingMessage{key: key, message: m, done: make(chan struct{})}
+	ch.addPending(ch.client.GetNextPublishSeqNo(), pending)
+
+	// Without mandatory, the server would drop an unroutable message and only confirm it.
+	const mandatory, immediate = true, false
+	if err := ch.client.Publish(exchange, key, mandatory, immediate, *m); err != nil {
+		// A part of the message may have been sent. The server would read the next message as
+		// its rest.
 		if !errors.Is(err, amqp.ErrClosed) {
-			// A part of the message may have been sent. The server would read the
-			// next one as its rest.
 			ch.conn.cut()
 		}
 		return nil, ch.lossError()
 	}
-	return s, nil
+	return pending, nil
 }
 
-// waitForConfirmation waits until the server has confirmed or refused a message.
-func (ch *publisherChannel) waitForConfirmation(ctx context.Context, s *pendingMessage, timeout *time.Timer) error {
+func (ch *publisherChannel) addPending(tag uint64, pending *pendingMessage) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+
+	if len(ch.pending) == 0 {
+		ch.waitingSince = time.Now()
+	}
+	ch.pending[tag] = pending
+	ch.lastTag = tag
+}
+
+// waitForConfirmation waits for the server's answer to a message. It returns nil only if the
+// message counts as sent.
+func (ch *publisherChannel) waitForConfirmation(ctx context.Context, pending *pendingMessage, timeout *time.Timer) error {
 	var err error
 	select {
-	case <-s.done:
+	case <-pending.done:
 	case <-ch.lost:
 		err = ch.lossError()
 	case <-ctx.Done():
@@ -246,16 +298,20 @@ func (ch *publisherChannel) waitForConfirmation(ctx context.Context, s *pendingM
 	case <-timeout.C:
 		err = timeoutError(timeout)
 	}
+
+	// If several cases were ready, select has chosen any of them. A confirmation counts even then.
 	select {
-	case <-s.done: // a confirmation counts even if it arrived at the last moment
+	case <-pending.done:
 	default:
 		return ch.addBlockedReason(err)
 	}
+
 	switch {
-	case !s.stored:
+	case !pending.stored:
 		return errNotStored
-	case s.returned != nil:
-		return fmt.Errorf("%w: %s (%d): no queue is bound with its routing key; bind one, or restart the service that creates it", broker.ErrUnroutable, s.returned.ReplyText, s.returned.ReplyCode)
+	case pending.returned != nil:
+		return fmt.Errorf("%w: %s (%d): no queue is bound with its routing key; bind one, or restart the service that creates it", broker.ErrUnroutable, pending.returned.ReplyText, pending.returned.ReplyCode)
+	default:
+		return nil
 	}
-	return nil
 }

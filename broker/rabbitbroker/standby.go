@@ -11,8 +11,8 @@ import (
 // must keep the order therefore stands by until the queue has no consumer. An exclusive consumer
 // wouldn't do: quorum queues ignore that flag.
 //
-// Two sources could find the queue free at the same moment. A lock prevents that: an empty
-// exclusive queue, which the server deletes with its connection.
+// Two sources could find the queue free at the same moment. The order lock prevents that. It is an
+// empty exclusive queue, which the server deletes with its connection.
 
 const (
 	lockSuffix = ".yekbar-lock"
@@ -27,7 +27,7 @@ type lockState uint8
 
 const (
 	lockUntried   lockState = iota
-	lockHeld                // by this channel
+	lockHeld                // this channel holds the order lock
 	lockBusy                // another source holds it
 	lockForbidden           // the server doesn't let this user create it
 )
@@ -39,42 +39,60 @@ func standbyPause() time.Duration {
 }
 
 // askAlone is Source.ask for a source that must be the only consumer.
-func (ch *sourceChannel) askAlone(limit int) (again time.Duration, err error) {
+func (ch *sourceChannel) askAlone(limit int) (askAgainIn time.Duration, err error) {
 	s := ch.source
-	if !s.couldRead { // a standby with wrong rights must fail now, and not at its takeover
+
+	// askType needs the right to read the queue. A source without that right must fail at its
+	// start, and not much later, when it should take over.
+	if !s.couldRead {
 		if _, err := ch.conn.askType(s.config.Queue); err != nil {
 			return 0, err
 		}
 	}
-	if ch.lock == lockUntried {
+
+	if ch.orderLock == lockUntried {
 		if err := ch.tryLock(); err != nil {
 			return 0, err
 		}
-		if ch.lock == lockForbidden {
-			return standbyPause(), nil // processes often start together
+
+		// Processes often start together. Without the lock, a random pause keeps them apart.
+		if ch.orderLock == lockForbidden {
+			return standbyPause(), nil
 		}
 	}
 
 	others, err := ch.conn.countConsumers(s.config.Queue)
 	switch {
-	case replyCode(err) == amqp.AccessRefused: // see Source.readQueue; OrderRisks reports it
+	case replyCode(err) == amqp.AccessRefused:
+		// Some servers don't let this user count; see Source.readQueue. The source then consumes
+		// without that check, and with SingleActive, OrderRisks reports the risk.
 		return 0, ch.ensureConsumer(limit)
+
 	case err != nil:
 		return 0, err
+
 	case others > 0:
 		ch.standBy()
 		return standbyPause(), nil
-	case ch.lock == lockBusy: // only now, because the server logs each refusal
+
+	case ch.orderLock == lockBusy:
+		// The server logs each refusal. So the source tries again only when the queue is free.
 		return standbyPause(), ch.tryLock()
+
 	case time.Since(ch.strangerLastSeen) < strangerGrace:
 		return standbyPause(), nil
 	}
 
 	s.order.waitsForStranger.Store(false)
-	if err := ch.ensureConsumer(limit); err != nil || ch.lock == lockHeld {
+	if err := ch.ensureConsumer(limit); err != nil {
 		return 0, err
 	}
-	return 0, ch.leaveAfterCollision()
+
+	// Without the lock, another source may have found the queue free at the same moment.
+	if ch.orderLock != lockHeld {
+		return 0, ch.leaveAfterCollision()
+	}
+	return 0, nil
 }
 
 // standBy notes that the queue has another consumer.
@@ -91,32 +109,38 @@ func (ch *sourceChannel) standBy() {
 				"queue", s.config.Queue, "change", s.config.grantAdvice()+", and restart this process first")
 		}
 	}
-	if ch.lock == lockHeld {
+
+	// If this source holds the lock, the other consumer doesn't. So it is a stranger.
+	if ch.orderLock == lockHeld {
 		ch.strangerLastSeen = time.Now()
 		s.order.waitsForStranger.Store(time.Since(ch.standsBySince) > strangerGrace)
 	}
 }
 
-// tryLock sets ch.lock. A lock that it gets ends with the channel.
+// tryLock tries to take the order lock, and records the result in ch.orderLock. The lock is
+// released when the channel ends.
 func (ch *sourceChannel) tryLock() error {
 	name := ch.source.config.Queue + lockSuffix
 	if len(name) > maxShortString {
-		ch.lock = lockForbidden
+		ch.orderLock = lockForbidden
 		return nil
 	}
+
 	err := ch.conn.onChannel(func(c *amqp.Channel) error {
-		_, err := c.QueueDeclare(name, false, false, true, false, amqp.Table{amqp.QueueTypeArg: string(Classic)})
+		const durable, autoDelete, exclusive, noWait = false, false, true, false
+		_, err := c.QueueDeclare(name, durable, autoDelete, exclusive, noWait, amqp.Table{amqp.QueueTypeArg: string(Classic)})
 		return err
 	})
 
 	switch code := replyCode(err); {
 	case err == nil:
-		ch.lock = lockHeld
+		ch.orderLock = lockHeld
 		ch.watcher.Go(func() { ch.unlockWhenLost(name) })
 	case code == amqp.ResourceLocked:
-		ch.lock = lockBusy
-	case code == amqp.AccessRefused, code == amqp.PreconditionFailed: // the latter at a limit of queues
-		ch.lock = lockForbidden
+		ch.orderLock = lockBusy
+	case code == amqp.AccessRefused, code == amqp.PreconditionFailed:
+		// PreconditionFailed means that a limit on the number of queues is reached.
+		ch.orderLock = lockForbidden
 	default:
 		return err
 	}
@@ -127,12 +151,15 @@ func (ch *sourceChannel) tryLock() error {
 // acknowledgement timeout.
 func (ch *sourceChannel) unlockWhenLost(name string) {
 	<-ch.lost
+
 	err := ch.conn.onChannel(func(c *amqp.Channel) error {
 		_, err := c.QueueDelete(name, false, false, false)
 		return err
 	})
+
+	// The server deletes an exclusive queue with its connection, so this releases the lock too.
 	if err != nil {
-		ch.conn.cut() // that ends the lock too
+		ch.conn.cut()
 	}
 }
 
@@ -148,11 +175,11 @@ func (ch *sourceChannel) leaveAfterCollision() error {
 	}
 	after, errAfter := ch.conn.countConsumers(queue)
 
-	switch {
-	case errBefore != nil || errAfter != nil:
-	case max(before, after) <= 1:
-		return nil
-	default:
+	// If counting has failed, a collision can't be ruled out. The channel is closed then too.
+	if counted := errBefore == nil && errAfter == nil; counted {
+		if max(before, after) <= 1 {
+			return nil
+		}
 		ch.source.config.Logger.Warn("another consumer has started at the same moment, so this source gives its messages back and waits; a quorum queue without x-single-active-consumer may change their order",
 			"queue", queue, "change", ch.source.config.grantAdvice())
 	}
