@@ -19,29 +19,39 @@ type delivery struct {
 	adapter.Lease
 	source     *Source
 	msg        *types.Message
-	attempt    int
-	origin     string // the SNS topic, or ""
-	sentAt     time.Time
-	receivedAt time.Time
+	attempt    int       // 0 if SQS doesn't tell it
+	origin     string    // the SNS topic, or ""
+	sentAt     time.Time // the result of ReceivedAt: when the broker first got the message
+	receivedAt time.Time // when this process got it; Source.maxLease counts from here
 }
 
-// deliver makes a delivery of a message that was received now.
+// deliver makes a delivery of a message that was received now, and starts its lease.
 func (s *Source) deliver(m *types.Message, now time.Time) *delivery {
 	d := &delivery{source: s, msg: m, receivedAt: now}
-	if n, err := strconv.Atoi(systemAttribute(m, types.MessageSystemAttributeNameApproximateReceiveCount)); err == nil {
+
+	receiveCount := systemAttribute(m, types.MessageSystemAttributeNameApproximateReceiveCount)
+	if n, err := strconv.Atoi(receiveCount); err == nil {
 		d.attempt = n
 	}
-	if ms, err := strconv.ParseInt(systemAttribute(m, types.MessageSystemAttributeNameSentTimestamp), 10, 64); err == nil {
-		d.sentAt = time.UnixMilli(ms).UTC()
+
+	sentTimestamp := systemAttribute(m, types.MessageSystemAttributeNameSentTimestamp)
+	if millis, err := strconv.ParseInt(sentTimestamp, 10, 64); err == nil {
+		d.sentAt = time.UnixMilli(millis).UTC()
 	}
-	var first time.Time
-	d.origin, first = originOf(m)
-	if !first.IsZero() && (d.sentAt.IsZero() || first.Before(d.sentAt)) {
-		d.sentAt = first
+
+	// A message from SNS or EventBridge can be older than its copy in the queue.
+	origin, firstSentAt := originOf(m)
+	d.origin = origin
+	isEarliest := d.sentAt.IsZero() || firstSentAt.Before(d.sentAt)
+	if !firstSentAt.IsZero() && isEarliest {
+		d.sentAt = firstSentAt
 	}
+
+	// The source holds the delivery until it is settled or lost, so that Close can give it back.
 	s.mu.Lock()
 	s.held[d] = struct{}{}
 	s.mu.Unlock()
+
 	d.Begin(now, s.config.Visibility, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -53,14 +63,18 @@ func (s *Source) deliver(m *types.Message, now time.Time) *delivery {
 // Ack deletes the message. Calls at the same time share a request. After an outage
 // it is unknown whether SQS has deleted the message, and Ack may be called again.
 func (d *delivery) Ack(ctx context.Context) error {
-	return d.Settle(ctx, func() error { return d.source.batcher.Do(ctx, operation{kind: ack}, d) })
+	return d.Settle(ctx, func() error {
+		return d.source.batcher.Do(ctx, operation{kind: ack}, d)
+	})
 }
 
 // Nack makes the message visible again after the delay. The delay is rounded up to
 // whole seconds, and limited to the rest of the 12 hours that SQS permits.
 func (d *delivery) Nack(ctx context.Context, delay time.Duration) error {
 	return d.Settle(ctx, func() error {
-		return d.source.batcher.Do(ctx, operation{nack, min(roundUp(max(delay, 0)), d.timeLeft())}, d)
+		wanted := roundUp(max(delay, 0))
+		visibility := min(wanted, d.timeLeft())
+		return d.source.batcher.Do(ctx, operation{kind: nack, visibility: visibility}, d)
 	})
 }
 
@@ -79,11 +93,14 @@ func (d *delivery) timeLeft() time.Duration {
 // 12 hours that SQS permits. Lost is closed before they end.
 func (d *delivery) Extend(ctx context.Context) error {
 	return d.Lease.Extend(ctx, func() (time.Duration, error) {
-		after := min(d.source.config.Visibility, d.timeLeft())
-		if after == 0 {
+		// A visibility timeout of 0 would give the message back.
+		visibility := min(d.source.config.Visibility, d.timeLeft())
+		if visibility == 0 {
 			return 0, fmt.Errorf("%w: SQS lets a message be invisible for %v at most", broker.ErrLost, maxVisibility)
 		}
-		return after, d.source.batcher.Do(ctx, operation{extend, after}, d)
+
+		err := d.source.batcher.Do(ctx, operation{kind: extend, visibility: visibility}, d)
+		return visibility, err
 	})
 }
 

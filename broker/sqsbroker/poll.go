@@ -23,36 +23,44 @@ const (
 // poll waits for one message, at most for SourceConfig.Wait. Only one call runs at a time.
 func (s *Source) poll() ([]broker.Delivery, error) {
 	visibility := s.pollVisibility()
-	ds, err := s.request(s.ctx, 1, s.config.Wait, visibility)
-	if len(ds) == 0 || visibility == s.config.Visibility {
-		return ds, err
+	deliveries, err := s.request(s.ctx, 1 /* limit */, s.config.Wait, visibility)
+	if len(deliveries) == 0 || visibility == s.config.Visibility {
+		return deliveries, err
 	}
 
-	d := ds[0].(*delivery) //nolint:forcetypeassert // request has made it
-	if err = d.Extend(s.calls); err == nil {
-		return ds, nil
+	// The message is hidden only briefly. The worker gets it once it has the full timeout.
+	d := deliveries[0].(*delivery) //nolint:forcetypeassert // request has made it
+	err = d.Extend(s.calls)
+	if err == nil {
+		return deliveries, nil
 	}
 
-	// SQS delivers the message again.
+	// The source forgets the message, and SQS delivers it again.
 	d.Lose(broker.ErrLost)
+
+	// A real outage says nothing against the second request. A missing right is also reported as
+	// ErrOutage, so meaningOf must tell the two apart.
 	if errors.Is(err, broker.ErrOutage) && meaningOf(err) == outage {
 		return nil, err
 	}
+
 	s.pollPlainlyUntil = time.Now().Add(plainPolling)
 	return nil, nil
 }
 
 // pollVisibility returns for how long the next poll hides its message.
 func (s *Source) pollVisibility() time.Duration {
-	// When several processes stop, their abandoned polls take a message one after the other, and
-	// each counts as a delivery. They may use up only half of the limit of a redrive policy.
-	limit := s.queue.maxReceiveCount
-	switch {
-	case limit == 1, time.Now().Before(s.pollPlainlyUntil):
+	maxDeliveries := s.queue.maxReceiveCount
+	if maxDeliveries == 1 || time.Now().Before(s.pollPlainlyUntil) {
 		return s.config.Visibility
-	case limit == 0:
+	}
+	if maxDeliveries == 0 {
 		return min(briefVisibility, s.config.Visibility)
 	}
-	spaced := roundUp(s.config.Wait / time.Duration(limit/2))
-	return min(max(briefVisibility, spaced), s.config.Visibility)
+
+	// When several processes stop, their abandoned polls take a message one after the other. Each
+	// counts as a delivery, and together they may use up only half of the redrive policy's limit.
+	// All these polls end within Wait, so each must hide the message for its share of that time.
+	share := roundUp(s.config.Wait / time.Duration(maxDeliveries/2))
+	return min(max(briefVisibility, share), s.config.Visibility)
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 )
 
-// received is the result of a request for messages.
+// received is the result of a poll.
 type received struct {
-	ds  []broker.Delivery
-	err error
+	deliveries []broker.Delivery
+	err        error
 }
 
 // Receive returns the messages that are in the queue, up to limit. It returns at
@@ -27,98 +27,110 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 	if limit < 1 {
 		return nil, fmt.Errorf("yekbar/broker/sqsbroker: Receive with limit %d: at least 1 is needed", limit)
 	}
+
 	if err := s.receiving.Lock(ctx); err != nil {
 		return nil, err
 	}
 	defer s.receiving.Unlock()
-	ds, err := s.receive(ctx, limit)
+
+	deliveries, err := s.receive(ctx, limit)
 	switch {
 	case err == nil:
-		return ds, nil
+		return deliveries, nil
 	case s.ctx.Err() != nil:
 		return nil, broker.ErrClosed
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
+	default:
+		return nil, s.problem(err, "the queue %q", s.queue.name)
 	}
-	return nil, s.problem(err, "the queue %q", s.queue.name)
 }
 
-// receive is Receive with s.receiving locked.
+// receive returns at least one delivery, or an error. The caller has locked s.receiving.
 func (s *Source) receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
-	if s.waiting == nil { // otherwise a request is already waiting for the next message
-		ds, err := s.receiveNow(limit)
-		if err != nil || len(ds) > 0 {
-			return ds, err
+	// An earlier call may have left its poll behind. That poll gets the next message, or has it
+	// already, so its result comes first.
+	if s.pollResult == nil {
+		deliveries, err := s.receiveNow(limit)
+		if err != nil || len(deliveries) > 0 {
+			return deliveries, err
 		}
 	}
-	for {
-		ds, err := s.receiveOne(ctx)
+
+	// A poll returns nothing if no message arrives within SourceConfig.Wait.
+	var deliveries []broker.Delivery
+	for len(deliveries) == 0 {
+		var err error
+		deliveries, err = s.awaitPoll(ctx)
 		if err != nil {
 			return nil, err
 		}
-		if len(ds) == 0 {
-			continue // no message arrived within Config.Wait
-		}
-		if limit > 1 && s.ctx.Err() == nil {
-			more, err := s.receiveNow(limit - 1)
-			if err != nil {
-				return ds, nil //nolint:nilerr // if the error persists, the next Receive returns it
-			}
-			ds = append(ds, more...)
-		}
-		return ds, nil
 	}
+
+	// More messages may have arrived with the first one. An error here must not hide that first
+	// delivery. If the error persists, the next Receive returns it.
+	if limit > 1 && s.ctx.Err() == nil {
+		if more, err := s.receiveNow(limit - 1); err == nil {
+			deliveries = append(deliveries, more...)
+		}
+	}
+	return deliveries, nil
 }
 
-// receiveNow returns the messages that are in the queue, without waiting. SQS
-// returns at most ten for one request. If there are ten, there are probably more,
-// and several requests run at the same time. For a FIFO queue there is only one,
-// because its servers look through all groups for each request.
-//
-// A request has no limit in bytes. So the largest of the first ten messages decides how
-// many more fit into broker.ReceiveBytes.
+// receiveNow returns the messages that are in the queue, without waiting.
 func (s *Source) receiveNow(limit int) ([]broker.Delivery, error) {
-	ds, err := s.request(s.calls, limit, 0, s.config.Visibility)
-	if err != nil || len(ds) < batchSize || isFIFO(s.queue.name) {
-		return ds, err
+	first, err := s.request(s.calls, limit, 0 /* wait */, s.config.Visibility)
+	if err != nil {
+		return nil, err
 	}
-	for _, d := range ds {
+
+	// SQS returns at most ten messages for one request. If there are ten, there are probably more.
+	// But a FIFO queue gets only one request, because its servers look through all groups for each.
+	if len(first) < batchSize || isFIFO(s.queue.name) {
+		return first, nil
+	}
+
+	// A request has no limit in bytes. So the largest of the first ten messages decides how many
+	// fit into broker.ReceiveBytes.
+	for _, d := range first {
 		limit = min(limit, broker.ReceiveBytes/max(1, len(d.Raw())))
 	}
-	var (
-		calls sync.WaitGroup
-		more  [maxReceivers - 1][]broker.Delivery
-	)
+
+	var requests sync.WaitGroup
+	var more [maxReceivers - 1][]broker.Delivery
 	for i := range more {
+		// The first request and the i requests before this one each count as full.
 		left := limit - (i+1)*batchSize
 		if left <= 0 {
 			break
 		}
-		calls.Go(func() {
-			// If an error persists, the next Receive returns it.
-			more[i], _ = s.request(s.calls, left, 0, s.config.Visibility)
+
+		// If an error persists, the next Receive returns it.
+		requests.Go(func() {
+			more[i], _ = s.request(s.calls, left, 0 /* wait */, s.config.Visibility)
 		})
 	}
-	calls.Wait()
-	return append(ds, slices.Concat(more[:]...)...), nil
+	requests.Wait()
+
+	return append(first, slices.Concat(more[:]...)...), nil
 }
 
-// receiveOne waits for one message. If ctx ends first, the request goes on for the
-// next call. Otherwise its message would stay invisible until the visibility
-// timeout.
-func (s *Source) receiveOne(ctx context.Context) ([]broker.Delivery, error) {
-	if s.waiting == nil {
+// awaitPoll starts a poll unless there is one, and waits for its result. If ctx ends first, the
+// poll goes on for the next call. Cancelling it could leave a message hidden that nobody has.
+func (s *Source) awaitPoll(ctx context.Context) ([]broker.Delivery, error) {
+	if s.pollResult == nil {
 		result := make(chan received, 1)
-		s.waiting = result
-		s.requests.Go(func() {
-			ds, err := s.poll()
-			result <- received{ds, err}
+		s.pollResult = result
+		s.polling.Go(func() {
+			deliveries, err := s.poll()
+			result <- received{deliveries, err}
 		})
 	}
+
 	select {
-	case w := <-s.waiting:
-		s.waiting = nil
-		return w.ds, w.err
+	case result := <-s.pollResult:
+		s.pollResult = nil
+		return result.deliveries, result.err
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	case <-s.ctx.Done():
@@ -131,6 +143,7 @@ func (s *Source) receiveOne(ctx context.Context) ([]broker.Delivery, error) {
 func (s *Source) request(ctx context.Context, limit int, wait, visibility time.Duration) ([]broker.Delivery, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait+callTimeout)
 	defer cancel()
+
 	out, err := s.client.ReceiveMessage(ctx, &sqs.ReceiveMessageInput{
 		QueueUrl:                    &s.queue.url,
 		MaxNumberOfMessages:         int32(min(limit, batchSize)),
@@ -145,9 +158,9 @@ func (s *Source) request(ctx context.Context, limit int, wait, visibility time.D
 	s.couldReceive.Store(true)
 
 	now := time.Now()
-	ds := make([]broker.Delivery, len(out.Messages))
+	deliveries := make([]broker.Delivery, len(out.Messages))
 	for i := range out.Messages {
-		ds[i] = s.deliver(&out.Messages[i], now)
+		deliveries[i] = s.deliver(&out.Messages[i], now)
 	}
-	return ds, nil
+	return deliveries, nil
 }
