@@ -216,7 +216,7 @@ func loginProblem(ctx context.Context, err error, alert *net.OpError) error {
 		return fmt.Errorf("TLS: the server refuses the client's certificate, or demands one: %w", alert)
 	}
 
-	// The client library returns ErrCredentials whenever the connection closes during the login.
+	// The client library returns ErrCredentials if the connection just closes during the login.
 	// If ctx has ended, connectTo has closed it, and not the server.
 	if errors.Is(err, amqp.ErrCredentials) && ctx.Err() == nil {
 		return fmt.Errorf("%w: %w", broker.ErrCredentials, err)

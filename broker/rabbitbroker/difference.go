@@ -17,7 +17,9 @@ import (
 func (conn *connection) declare(kind string, asked amqp.Table, declare func(*amqp.Channel, amqp.Table) error, accept func(difference) bool) (amqp.Table, error) {
 	args := amqp.Table{}
 	maps.Copy(args, asked)
-	for range 50 { // more than a queue has arguments
+
+	// Each round adopts one difference, and no queue has 50 arguments.
+	for range 50 {
 		err := conn.onChannel(func(ch *amqp.Channel) error { return declare(ch, args) })
 		d, ok := parseDifference(err, args)
 		switch {
@@ -30,6 +32,7 @@ func (conn *connection) declare(kind string, asked amqp.Table, declare func(*amq
 		case !accept(d) || !d.declarable:
 			return nil, fmt.Errorf("the %s exists with %s %s, which differs from the configuration: change %s, or use another %s: %w", kind, d.argument, d.text, optionFor(d.argument), kind, err)
 		}
+
 		delete(args, d.argument)
 		if d.value != nil {
 			args[d.argument] = d.value
@@ -78,56 +81,69 @@ type difference struct {
 //
 // It returns false for any other text.
 func parseDifference(err error, sent amqp.Table) (difference, bool) {
-	var a *amqp.Error
-	if !errors.As(err, &a) || a.Code != amqp.PreconditionFailed {
+	var refusal *amqp.Error
+	if !errors.As(err, &refusal) || refusal.Code != amqp.PreconditionFailed {
 		return difference{}, false
 	}
-	_, rest, ok := strings.Cut(a.Reason, "inequivalent arg '")
-	name, rest, ok2 := strings.Cut(rest, "'")
-	if !ok || !ok2 {
+
+	_, rest, nameBegins := strings.Cut(refusal.Reason, "inequivalent arg '")
+	name, rest, nameEnds := strings.Cut(rest, "'")
+	if !nameBegins || !nameEnds {
 		return difference{}, false
 	}
 	d := difference{argument: name, text: "of another value"}
-	at := strings.LastIndex(rest, " but current is ")
+
+	// The server shortens its text to 255 bytes, so a long name hides the value. Try what earlier
+	// releases declared: -1 for no limit, then no argument.
+	const beforeValue = " but current is "
+	at := strings.LastIndex(rest, beforeValue)
 	if at < 0 || strings.HasSuffix(rest, "...") {
-		// The server shortens its text to 255 bytes, so a long name hides the value.
-		// Try what earlier releases declared: -1 for no limit, then no argument.
 		d.declarable = sent[name] != nil
 		if name == argDeliveryLimit && sent[name] == int64(unreachableLimit) {
 			d.value = int64(-1)
 		}
 		return d, true
 	}
-	d.text = rest[at+len(" but current is "):]
-	if d.text == "none" {
-		d.declarable = true
-		return d, true
+
+	d.text = rest[at+len(beforeValue):]
+	d.value, d.declarable = parseCurrentValue(d.text, sent[name])
+	return d, true
+}
+
+// parseCurrentValue reads the end of a refusal, such as none, '5', or the value '5' of type
+// 'signedint'. sent is the value that the server has refused, or nil.
+func parseCurrentValue(text string, sent any) (value any, declarable bool) {
+	if text == "none" {
+		return nil, true
 	}
-	value, kind, typed := strings.Cut(strings.TrimPrefix(d.text, "the value "), "' of type '")
-	value = strings.TrimPrefix(value, "'")
-	if !typed {
-		value = strings.TrimSuffix(value, "'")
-		switch sent[name].(type) {
+
+	written, kind, hasType := strings.Cut(strings.TrimPrefix(text, "the value "), "' of type '")
+	written = strings.TrimPrefix(written, "'")
+
+	// If the text names no type, the type of the refused value stands in for it.
+	if !hasType {
+		written = strings.TrimSuffix(written, "'")
+		switch sent.(type) {
 		case string:
 			kind = "longstr"
 		case bool:
 			kind = "bool"
-		case nil: // a property such as durable, which is not an argument
-			return d, true
+		case nil:
+			// This is a property such as durable, and not an argument.
+			return nil, false
 		}
 	}
+
 	switch strings.TrimSuffix(kind, "'") {
 	case "longstr":
-		d.value = value
+		return written, true
 	case "bool":
-		d.value = value == "true"
+		return written == "true", true
 	default:
-		n, err := strconv.ParseInt(value, 10, 64)
+		n, err := strconv.ParseInt(written, 10, 64)
 		if err != nil {
-			return d, true
+			return nil, false
 		}
-		d.value = n
+		return n, true
 	}
-	d.declarable = true
-	return d, true
 }

@@ -34,11 +34,13 @@ func EnsureQueue(ctx context.Context, c SourceConfig) error {
 	}
 	c.setDefaults()
 	c.Ensure = true
+
 	conn, err := new(dialer).connect(ctx, &c.Connection, starting)
 	if err != nil {
 		return err
 	}
 	defer conn.close(ctx)
+
 	stop := context.AfterFunc(ctx, conn.cut)
 	defer stop()
 	if _, err := conn.ensureQueue(&c); err != nil {
@@ -82,23 +84,32 @@ func (conn *connection) ensureQueue(c *SourceConfig) (q queueSettings, err error
 	if err != nil {
 		return q, err
 	}
+
 	for _, name := range c.unmet(asked, q) {
 		c.Logger.Warn("the queue exists and is used as it is, although it differs from the configuration", "queue", c.Queue, "setting", name,
 			"has", q.args[name], "asked", asked[name], "change", optionFor(name)+", or the queue with a policy (rabbitmqctl set_policy)")
 	}
+
 	if c.Exchange == "" {
 		return q, nil
 	}
-	if !strings.HasPrefix(c.Exchange, "amq.") { // the server has these exchanges itself
+
+	// The server has the exchanges named amq.* itself.
+	if !strings.HasPrefix(c.Exchange, "amq.") {
 		_, err := conn.declare("exchange", nil, func(ch *amqp.Channel, args amqp.Table) error {
-			return ch.ExchangeDeclare(c.Exchange, c.ExchangeType, true, false, false, false, args)
+			const durable, autoDelete, internal, noWait = true, false, false, false
+			return ch.ExchangeDeclare(c.Exchange, c.ExchangeType, durable, autoDelete, internal, noWait, args)
 		}, func(difference) bool { return true })
 		if err != nil {
 			return q, fmt.Errorf("exchange %q: %w", c.Exchange, err)
 		}
 	}
+
 	for _, key := range c.Keys {
-		if err := conn.onChannel(func(ch *amqp.Channel) error { return ch.QueueBind(c.Queue, key, c.Exchange, false, nil) }); err != nil {
+		err := conn.onChannel(func(ch *amqp.Channel) error {
+			return ch.QueueBind(c.Queue, key, c.Exchange, false /* noWait */, nil)
+		})
+		if err != nil {
 			return q, fmt.Errorf("binding to the exchange %q with the key %q: %w", c.Exchange, key, err)
 		}
 	}
@@ -106,7 +117,8 @@ func (conn *connection) ensureQueue(c *SourceConfig) (q queueSettings, err error
 }
 
 func (c *SourceConfig) declareQueue(ch *amqp.Channel, args amqp.Table) error {
-	_, err := ch.QueueDeclare(c.Queue, true, false, false, false, args)
+	const durable, autoDelete, exclusive, noWait = true, false, false, false
+	_, err := ch.QueueDeclare(c.Queue, durable, autoDelete, exclusive, noWait, args)
 	return err
 }
 
@@ -125,9 +137,11 @@ func (c *SourceConfig) tolerates(argument string) bool {
 // servers that compare it, the consumer's own takes precedence.
 func (c *SourceConfig) unmet(asked amqp.Table, q queueSettings) (names []string) {
 	limit := c.deliveryLimit(q)
-	if c.DeliveryLimit != 0 && c.DeliveryLimit != limit && q.args[argDeliveryLimit] != asked[argDeliveryLimit] {
+	wantsOtherLimit := c.DeliveryLimit != 0 && c.DeliveryLimit != limit
+	if wantsOtherLimit && q.args[argDeliveryLimit] != asked[argDeliveryLimit] {
 		names = append(names, argDeliveryLimit)
 	}
+
 	for _, name := range []string{argDeadLetterStrategy, amqp.QueueOverflowArg} {
 		if c.DeadLetterExchange != "" && asked[name] != nil && q.args[name] != asked[name] {
 			names = append(names, name)
@@ -143,20 +157,27 @@ func (c *SourceConfig) queueArguments(major, minor int) amqp.Table {
 	if c.SingleActive {
 		args[amqp.SingleActiveConsumerArg] = true
 	}
+
 	switch {
 	case c.Type != Quorum:
+		// Only quorum queues have a delivery limit.
 	case c.DeliveryLimit > 0:
 		args[argDeliveryLimit] = int64(c.DeliveryLimit)
 	case c.DeliveryLimit == NoLimit, c.DeadLetterExchange == "":
 		args[argDeliveryLimit] = int64(unreachableLimit)
 	}
+
+	// By default, a full queue drops its oldest messages.
 	if hasLengthLimit(c.Arguments) {
-		args[amqp.QueueOverflowArg] = amqp.QueueOverflowRejectPublish // the server's default drops the oldest messages
+		args[amqp.QueueOverflowArg] = amqp.QueueOverflowRejectPublish
 	}
-	// Since 4.3 classic queues have no such timeout.
-	if c.hasAckTimeout() && atLeast(major, minor, 3, 12) && (c.Type == Quorum || !atLeast(major, minor, 4, 3)) {
+
+	// A queue can have its own timeout since RabbitMQ 3.12. Since 4.3 a classic queue can't.
+	canHaveTimeout := atLeast(major, minor, 3, 12) && (c.Type == Quorum || !atLeast(major, minor, 4, 3))
+	if c.hasAckTimeout() && canHaveTimeout {
 		args[amqp.ConsumerTimeoutArg] = c.AckTimeout.Milliseconds()
 	}
+
 	if c.DeadLetterExchange != "" {
 		args[argDeadLetterExchange] = c.DeadLetterExchange
 		if c.DeadLetterKey != "" {
@@ -167,6 +188,7 @@ func (c *SourceConfig) queueArguments(major, minor int) amqp.Table {
 			args[amqp.QueueOverflowArg] = amqp.QueueOverflowRejectPublish
 		}
 	}
+
 	for name, v := range c.Arguments {
 		args[name] = v
 	}

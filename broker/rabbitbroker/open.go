@@ -59,14 +59,24 @@ func parseSourceURL(rawURL string) (*brokerurl.URL, SourceConfig, error) {
 	if err != nil {
 		return nil, SourceConfig{}, fmt.Errorf("yekbar/broker/rabbitbroker: %w", err)
 	}
+
 	c := SourceConfig{
-		Queue: u.String("queue", ""), Type: QueueType(u.Enum("type", string(Quorum), string(Quorum), string(Classic))),
-		SingleActive: u.Bool("single_active", false), Prefetch: u.Int("prefetch", 0), ManyTopics: u.Bool("many_topics", false),
-		Exchange: u.String("exchange", ""), ExchangeType: u.Enum("exchange_type", "", "direct", "topic", "fanout", "headers"), Keys: u.Strings("keys"),
-		Ensure: u.Bool("ensure", false), DeadLetterExchange: u.String("dead_letter_exchange", ""), DeadLetterKey: u.String("dead_letter_key", ""),
-		DeliveryLimit: orNone(u, "delivery_limit", u.Int), Arguments: arguments(u),
-		AckTimeout: orNone(u, "ack_timeout", func(name string, _ time.Duration) time.Duration { return u.Duration(name, defaultAckTimeout) }),
+		Queue:              u.String("queue", ""),
+		Type:               QueueType(u.Enum("type", string(Quorum), string(Quorum), string(Classic))),
+		SingleActive:       u.Bool("single_active", false),
+		Prefetch:           u.Int("prefetch", 0),
+		ManyTopics:         u.Bool("many_topics", false),
+		Exchange:           u.String("exchange", ""),
+		ExchangeType:       u.Enum("exchange_type", "", "direct", "topic", "fanout", "headers"),
+		Keys:               u.Strings("keys"),
+		Ensure:             u.Bool("ensure", false),
+		DeadLetterExchange: u.String("dead_letter_exchange", ""),
+		DeadLetterKey:      u.String("dead_letter_key", ""),
+		DeliveryLimit:      orNone(u, "delivery_limit", u.Int),
+		Arguments:          arguments(u),
+		AckTimeout:         orNone(u, "ack_timeout", func(name string, _ time.Duration) time.Duration { return u.Duration(name, defaultAckTimeout) }),
 	}
+
 	if c.Queue == "" {
 		u.Bad("queue", "is missing: name the queue, as ?queue=orders")
 	}
@@ -77,7 +87,9 @@ func parseSourceURL(rawURL string) (*brokerurl.URL, SourceConfig, error) {
 			}
 		}
 	}
-	if c.Connection, err = readConnection(u); err != nil {
+
+	c.Connection, err = readConnection(u)
+	if err != nil {
 		return nil, SourceConfig{}, err
 	}
 	return u, c, c.Validate()
@@ -88,11 +100,16 @@ func parsePublisherURL(rawURL string) (*brokerurl.URL, PublisherConfig, error) {
 	if err != nil {
 		return nil, PublisherConfig{}, fmt.Errorf("yekbar/broker/rabbitbroker: %w", err)
 	}
+
 	c := PublisherConfig{
-		Exchange: u.String("exchange", ""), Window: u.Int("window", defaultWindow),
-		ConfirmTimeout: u.Duration("confirm_timeout", defaultConfirmTimeout), MaxMessageSize: int(u.Size("max_message_size", 0)),
+		Exchange:       u.String("exchange", ""),
+		Window:         u.Int("window", defaultWindow),
+		ConfirmTimeout: u.Duration("confirm_timeout", defaultConfirmTimeout),
+		MaxMessageSize: int(u.Size("max_message_size", 0)),
 	}
-	if c.Connection, err = readConnection(u); err != nil {
+
+	c.Connection, err = readConnection(u)
+	if err != nil {
 		return nil, PublisherConfig{}, err
 	}
 	return u, c, c.Validate()
@@ -109,13 +126,16 @@ func readConnection(u *brokerurl.URL) (ConnectionConfig, error) {
 
 	user, password, credentialsErr := u.Credentials()
 	onlyToken := password != "" && !u.Has("tls_cert") // OAuth 2 needs no user
+
 	var tlsErr error
 	c.TLS, tlsErr = u.TLS(nil)
+
 	if user != "" || onlyToken {
 		c.Credentials = func() (string, string, error) { return u.Credentials() }
 	} else if credentialsErr == nil && !u.Has("tls_cert") {
 		credentialsErr = fmt.Errorf("%s: the URL has no user: write USER:PASSWORD@ before the host, or name a client certificate with tls_cert and tls_key", u.Name())
 	}
+
 	if err := errors.Join(credentialsErr, tlsErr, u.Done()); err != nil {
 		return ConnectionConfig{}, fmt.Errorf("yekbar/broker/rabbitbroker: %w", err)
 	}

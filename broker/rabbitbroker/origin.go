@@ -22,13 +22,24 @@ func deaths(d *amqp.Delivery) (all []amqp.Table) {
 // returns from a dead-letter queue, through another exchange and with another key.
 func originOf(d *amqp.Delivery) string {
 	text := func(v any) string { return string(valueText(v)) }
-	exchange, key := d.Exchange, d.RoutingKey
+	exchange := d.Exchange
+	key := d.RoutingKey
+
+	// The record of the first death has the exchange and the key of the original publication.
 	for _, death := range deaths(d) {
 		keys, _ := death["routing-keys"].([]any)
-		if len(keys) > 0 && text(death["queue"]) == text(d.Headers["x-first-death-queue"]) && text(death["reason"]) == text(d.Headers["x-first-death-reason"]) {
-			exchange, key = text(death["exchange"]), text(keys[0])
+		if len(keys) == 0 {
+			continue
+		}
+
+		isFirstDeath := text(death["queue"]) == text(d.Headers["x-first-death-queue"]) &&
+			text(death["reason"]) == text(d.Headers["x-first-death-reason"])
+		if isFirstDeath {
+			exchange = text(death["exchange"])
+			key = text(keys[0])
 		}
 	}
+
 	if exchange == "" {
 		return ""
 	}
@@ -40,8 +51,13 @@ func originOf(d *amqp.Delivery) string {
 // because that is also how a new message is delayed.
 func (d *delivery) ReceivedAt() (first time.Time) {
 	for _, death := range deaths(&d.msg) {
-		at, ok := death["time"].(time.Time)
-		if reason := death["reason"]; ok && (reason == "rejected" || reason == "delivery_limit") && (first.IsZero() || at.Before(first)) {
+		at, hasTime := death["time"].(time.Time)
+		givenUp := death["reason"] == "rejected" || death["reason"] == "delivery_limit"
+		if !hasTime || !givenUp {
+			continue
+		}
+
+		if first.IsZero() || at.Before(first) {
 			first = at
 		}
 	}

@@ -44,7 +44,10 @@ func (s *Source) Risks(ctx context.Context) ([]broker.Risk, error) {
 // returns the zero value if ctx ends first.
 func askAside[T any](ctx context.Context, s *Source, ask func(*connection) T) (answer T) {
 	answered := make(chan T, 1)
-	go func() { answered <- ask(s.lastConn.Load()) }() // ends within callTimeout, or with the connection
+
+	// Nobody waits for this goroutine. It ends within callTimeout, or with the connection.
+	go func() { answered <- ask(s.lastConn.Load()) }()
+
 	select {
 	case answer = <-answered:
 	case <-ctx.Done():
@@ -73,6 +76,7 @@ func (c *SourceConfig) risks(q queueSettings) (risks []broker.Risk) {
 	add := func(mend, format string, args ...any) {
 		risks = append(risks, broker.Risk{Text: fmt.Sprintf("the queue %q ", c.Queue) + fmt.Sprintf(format, args...), Mend: mend})
 	}
+
 	if q.mayAutoDelete {
 		risks = append(risks, c.unreadRisk())
 	}
@@ -87,6 +91,8 @@ func (c *SourceConfig) risks(q queueSettings) (risks []broker.Risk) {
 		add("use a queue without x-expires. "+recreate,
 			"is deleted with its messages if no worker asks for messages for %d ms (x-expires), for example during an outage of the database", ms)
 	}
+
+	// The other risks are about single messages, which a dead-letter queue can keep.
 	if q.keepsDeadLetters() {
 		return risks
 	}
@@ -94,8 +100,10 @@ func (c *SourceConfig) risks(q queueSettings) (risks []broker.Risk) {
 	if q.args[argDeadLetterExchange] != nil {
 		drops = "dead-letters at most once, and so may lose,"
 	}
+
 	if limit := c.deliveryLimit(q); limit != NoLimit {
-		origin, mend := "its x-delivery-limit", "a policy can't raise x-delivery-limit. "+recreate+". A source without the option delivery_limit creates it without a limit"
+		origin := "its x-delivery-limit"
+		mend := "a policy can't raise x-delivery-limit. " + recreate + ". A source without the option delivery_limit creates it without a limit"
 		if limit != q.limitArgument() {
 			origin = "delivery_limit says so"
 			if c.Ensure || c.DeliveryLimit == 0 {
@@ -109,12 +117,16 @@ func (c *SourceConfig) risks(q queueSettings) (risks []broker.Risk) {
 		add(mend, "%s a message after %d deliveries (%s). Each crash, lost connection and acknowledgement timeout counts for every prefetched message",
 			drops, limit+1, origin)
 	}
+
 	if ms, ok := wholeNumber(q.args[amqp.QueueMessageTTLArg]); ok {
 		add("use a queue without x-message-ttl. "+recreate, "%s a message that has waited for %d ms (x-message-ttl)", drops, ms)
 	}
-	if hasLengthLimit(q.args) && q.args[amqp.QueueOverflowArg] != amqp.QueueOverflowRejectPublish && q.args[amqp.QueueOverflowArg] != amqp.QueueOverflowRejectPublishDLX {
+
+	overflow := q.args[amqp.QueueOverflowArg]
+	refusesWhenFull := overflow == amqp.QueueOverflowRejectPublish || overflow == amqp.QueueOverflowRejectPublishDLX
+	if hasLengthLimit(q.args) && !refusesWhenFull {
 		mend := "use a queue with x-overflow=reject-publish. " + recreate
-		if q.args[amqp.QueueOverflowArg] == nil {
+		if overflow == nil {
 			mend += ". A policy also stops the loss, but it can't be seen, so this warning stays. For that, " + c.setPolicy(`{"overflow":"reject-publish"}`)
 		}
 		add(mend, "%s its oldest messages when it is full, unless a policy changes its overflow", drops)

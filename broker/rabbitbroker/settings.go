@@ -34,21 +34,26 @@ func (conn *connection) readSettings(c SourceConfig, queueType QueueType) (q que
 	c.Type = cmp.Or(queueType, c.Type)
 	declare := func(ch *amqp.Channel, args amqp.Table) error { return q.declare(ch, c.Queue, args) }
 
-	// The server compares durable, then auto_delete, and then the arguments.
+	// The server compares durable, then auto_delete, and then the arguments. A refusal names only
+	// the first difference, so each of the three may need a round.
 	for range 3 {
 		q.args, err = conn.declare("queue", onlyExisting(c.queueArguments(q.major, q.minor)), declare, func(difference) bool { return true })
 		if err == nil || conn.isLost() {
 			return q, err
 		}
 
+		// A refusal that names no difference tells nothing about auto_delete.
 		d, compared := parseDifference(err, nil)
 		q.mayAutoDelete = !compared && queueType != Quorum
 		if d.argument != "durable" && d.argument != "auto_delete" {
 			break
 		}
+
 		q.transient = q.transient || d.argument == "durable"
 		q.autoDelete = d.argument == "auto_delete"
-		c.Type = Classic // no other type can be either
+
+		// Only a classic queue can be transient or auto-delete.
+		c.Type = Classic
 	}
 
 	q.args = amqp.Table{amqp.QueueTypeArg: string(c.Type)}
@@ -106,16 +111,23 @@ func (q queueSettings) limitArgument() int {
 // Without Ensure, DeliveryLimit says what a policy sets. The server takes the lower one
 // of policy and argument.
 func (c *SourceConfig) deliveryLimit(q queueSettings) int {
-	limit, policy := q.limitArgument(), c.DeliveryLimit
+	if !q.isQuorum() {
+		return NoLimit
+	}
+
+	limit := q.limitArgument()
+	policy := c.DeliveryLimit
 	if c.Ensure {
 		policy = 0
 	}
-	switch {
-	case !q.isQuorum():
-		return NoLimit
-	case policy > 0 && policy < unreachableLimit && (limit == NoLimit || policy < limit):
+
+	policyLimits := policy > 0 && policy < unreachableLimit
+	if policyLimits && (limit == NoLimit || policy < limit) {
 		return policy
-	case policy == 0 && q.args[argDeliveryLimit] == nil && q.major >= 4:
+	}
+
+	nothingIsSet := policy == 0 && q.args[argDeliveryLimit] == nil
+	if nothingIsSet && q.major >= 4 {
 		return defaultDeliveryLimit
 	}
 	return limit
