@@ -65,6 +65,7 @@ func EnsureQueue(ctx context.Context, client *sqs.Client, c QueueConfig) error {
 	if err := c.Validate(); err != nil {
 		return err
 	}
+
 	var missing *types.QueueDoesNotExist
 	switch _, err := queueURL(ctx, client, parseAddress(c.Name)); {
 	case err == nil:
@@ -72,6 +73,7 @@ func EnsureQueue(ctx context.Context, client *sqs.Client, c QueueConfig) error {
 	case !errors.As(err, &missing), errors.Is(err, errNotInAccount):
 		return problem(err, "queue %q", c.Name)
 	}
+
 	attributes := map[string]string{}
 	set := func(name types.QueueAttributeName, value string) { attributes[string(name)] = value }
 	if isFIFO(c.Name) {
@@ -83,6 +85,7 @@ func EnsureQueue(ctx context.Context, client *sqs.Client, c QueueConfig) error {
 	if c.Retention > 0 {
 		set(types.QueueAttributeNameMessageRetentionPeriod, secondsText(c.Retention))
 	}
+
 	if c.DeadLetter != "" {
 		dead, err := findQueue(ctx, client, c.DeadLetter)
 		if err != nil {
@@ -94,6 +97,7 @@ func EnsureQueue(ctx context.Context, client *sqs.Client, c QueueConfig) error {
 		}
 		set(types.QueueAttributeNameRedrivePolicy, string(policy))
 	}
+
 	asking, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	_, err := client.CreateQueue(asking, &sqs.CreateQueueInput{QueueName: &c.Name, Attributes: attributes})

@@ -74,49 +74,64 @@ func readRecord(read func(string, *types.Message) (*yekbar.Message, error), queu
 // decode returns the message that was received from a queue.
 func decode(queue string, in *types.Message) (*yekbar.Message, error) {
 	m := &yekbar.Message{Topic: queue}
-	encoding, headers := "", ""
+
+	// Each attribute becomes a header, except for the two attributes of this package.
+	var encoding, packedHeaders string
 	for _, name := range slices.Sorted(maps.Keys(in.MessageAttributes)) {
-		v := attributeValue(in.MessageAttributes[name])
+		value := attributeValue(in.MessageAttributes[name])
 		switch name {
 		case encodingAttribute:
-			encoding = string(v)
+			encoding = string(value)
 		case headersAttribute:
-			headers = string(v)
+			packedHeaders = string(value)
 		default:
-			m.Header = append(m.Header, yekbar.HeaderField{Name: name, Value: v})
+			m.Header = append(m.Header, yekbar.HeaderField{Name: name, Value: value})
 		}
 	}
-	body := aws.ToString(in.Body)
+
+	payload, err := decodeBody(aws.ToString(in.Body), encoding)
+	if err != nil {
+		return nil, err
+	}
+	m.Payload = payload
+
+	if _, err := binding.ReadMessage(m); err != nil {
+		return nil, err
+	}
+
+	if packedHeaders != "" {
+		headers, err := schema.DecodeHeader(packedHeaders)
+		if err != nil {
+			return nil, fmt.Errorf("its attribute %s: %w", headersAttribute, err)
+		}
+		m.Header = append(m.Header, headers...)
+	}
+
+	// In a standard queue the group is a tenant (AWS, "fair queues") and has no order.
+	group := systemAttribute(in, types.MessageSystemAttributeNameMessageGroupId)
+	groupIsKey := isFIFO(queue) && !strings.HasPrefix(group, ownGroup)
+	if m.OrderingKey == "" && groupIsKey {
+		m.OrderingKey = group
+	}
+	return m, nil
+}
+
+// decodeBody returns the payload. encoding is the value of encodingAttribute, or "".
+func decodeBody(body, encoding string) ([]byte, error) {
 	switch encoding {
 	case "":
-		m.Payload = []byte(body)
+		return []byte(body), nil
 	case encodingBase64:
 		payload, err := base64.StdEncoding.Strict().DecodeString(body)
 		if err != nil {
 			return nil, fmt.Errorf("its body is not base64, although the attribute %s says so: %w", encodingAttribute, err)
 		}
-		m.Payload = payload
+		return payload, nil
 	case encodingEmpty:
-		m.Payload = []byte{}
+		return []byte{}, nil
 	default:
 		return nil, fmt.Errorf("its attribute %s is %q: only base64 and empty are supported", encodingAttribute, encoding)
 	}
-	if _, err := binding.ReadMessage(m); err != nil {
-		return nil, err
-	}
-	if headers != "" {
-		h, err := schema.DecodeHeader(headers)
-		if err != nil {
-			return nil, fmt.Errorf("its attribute %s: %w", headersAttribute, err)
-		}
-		m.Header = append(m.Header, h...)
-	}
-	// In a standard queue the group is a tenant (AWS, "fair queues") and has no
-	// order.
-	if group := in.Attributes[string(types.MessageSystemAttributeNameMessageGroupId)]; m.OrderingKey == "" && isFIFO(queue) && !strings.HasPrefix(group, ownGroup) {
-		m.OrderingKey = group
-	}
-	return m, nil
 }
 
 func attributeValue(v types.MessageAttributeValue) []byte {
@@ -152,6 +167,7 @@ type outgoing struct {
 // with the same meaning.
 func encode(m *yekbar.Message, acceptRepeats bool) (*outgoing, error) {
 	o := &outgoing{attributes: map[string]types.MessageAttributeValue{}}
+
 	fields, err := binding.Write(m)
 	if err != nil {
 		return nil, err
@@ -159,6 +175,7 @@ func encode(m *yekbar.Message, acceptRepeats bool) (*outgoing, error) {
 	for _, f := range fields {
 		o.addText(f.Name, string(f.Value))
 	}
+
 	var rest yekbar.Header
 	for _, f := range binding.Sent(m) {
 		if !binding.Owns(f.Name) {
@@ -168,6 +185,7 @@ func encode(m *yekbar.Message, acceptRepeats bool) (*outgoing, error) {
 	if len(rest) > 0 {
 		o.addBinary(headersAttribute, []byte(schema.EncodeHeader(rest)))
 	}
+
 	switch {
 	case len(m.Payload) == 0:
 		o.body = encodingEmpty
@@ -179,10 +197,14 @@ func encode(m *yekbar.Message, acceptRepeats bool) (*outgoing, error) {
 		o.addText(encodingAttribute, encodingBase64)
 	}
 	o.size += len(o.body)
+
 	o.group = validID(m.OrderingKey)
 	if m.OrderingKey == "" {
 		o.group = ownGroup + rand.Text()
 	}
+
+	// SQS drops a message whose deduplication ID it has seen in the last 5 minutes. A message that
+	// is sent again on purpose has a Resend, which gives it another ID.
 	o.deduplicationID = rand.Text()
 	if id, err := m.Identity(); err == nil && !acceptRepeats {
 		if m.Resend != "" {
@@ -208,12 +230,14 @@ func (o *outgoing) addBinary(name string, value []byte) {
 // of them, but an XML parser turns it into a line feed.
 func isText(p []byte) bool {
 	for len(p) > 0 {
-		r, n := utf8.DecodeRune(p)
-		switch {
-		case r == utf8.RuneError && n == 1, r < ' ' && r != '\t' && r != '\n', r == 0xfffe, r == 0xffff:
+		r, size := utf8.DecodeRune(p)
+		isMalformed := r == utf8.RuneError && size == 1
+		isControl := r < ' ' && r != '\t' && r != '\n'
+		isNoncharacter := r == 0xfffe || r == 0xffff
+		if isMalformed || isControl || isNoncharacter {
 			return false
 		}
-		p = p[n:]
+		p = p[size:]
 	}
 	return true
 }
@@ -224,9 +248,14 @@ func isText(p []byte) bool {
 func validID(s string) string {
 	const hashed = "sha256:"
 	invalid := func(r rune) bool { return r <= ' ' || r > '~' }
-	if len(s) <= 128 && !strings.ContainsFunc(s, invalid) && !strings.HasPrefix(s, hashed) && !strings.HasPrefix(s, ownGroup) {
+	isValid := len(s) <= 128 && !strings.ContainsFunc(s, invalid)
+
+	// A text that looks like an ID of this package is hashed too, so that the two can't collide.
+	isReserved := strings.HasPrefix(s, hashed) || strings.HasPrefix(s, ownGroup)
+	if isValid && !isReserved {
 		return s
 	}
+
 	sum := sha256.Sum256([]byte(s))
 	return hashed + hex.EncodeToString(sum[:])
 }

@@ -68,11 +68,18 @@ func OpenSource(ctx context.Context, rawURL string) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := SourceConfig{Queue: o.queue, Visibility: o.u.Duration("visibility", 0), Wait: o.u.Duration("wait", maxWait), UnwrapSNS: o.u.Bool("unwrap_sns", false)}
+
+	c := SourceConfig{
+		Queue:      o.queue,
+		Visibility: o.u.Duration("visibility", 0),
+		Wait:       o.u.Duration("wait", maxWait),
+		UnwrapSNS:  o.u.Bool("unwrap_sns", false),
+	}
 	client, onClose, err := o.newClient(ctx, c.Validate())
 	if err != nil {
 		return nil, err
 	}
+
 	s, err := NewSource(ctx, client, c)
 	if err != nil {
 		onClose()
@@ -90,11 +97,13 @@ func OpenPublisher(ctx context.Context, rawURL string) (*Publisher, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c := PublisherConfig{Queue: o.queue, AcceptRepeats: o.u.Bool("accept_repeats", false)}
 	client, onClose, err := o.newClient(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
+
 	p, err := NewPublisher(ctx, client, c)
 	if err != nil {
 		onClose()
@@ -127,6 +136,7 @@ func parseURL(rawURL string) (*parsedURL, error) {
 	if err != nil {
 		return nil, fmt.Errorf("yekbar/broker/sqsbroker: %w", err)
 	}
+
 	o := &parsedURL{u: u, region: u.String("region", "")}
 	if u.Scheme() == schemeARN {
 		o.readARN()
@@ -178,38 +188,32 @@ func (o *parsedURL) readHost() {
 	}
 }
 
-// newClient returns a client. It must be called last, because it reports all
-// options that were not read. problem is an error of the options that the caller
-// has read.
-func (o *parsedURL) newClient(ctx context.Context, problem error) (client *sqs.Client, onClose func(), err error) {
+// newClient returns a client. It must be called last, because it reports all options that were
+// not read. It also reports optionsErr, an error of the options that the caller has read.
+func (o *parsedURL) newClient(ctx context.Context, optionsErr error) (client *sqs.Client, onClose func(), err error) {
 	profile := o.u.String("profile", "")
-	key, secret, credErr := o.u.Credentials()
+	key, secret, credentialsErr := o.u.Credentials()
 	_, tokenErr := o.u.Secret("session_token")
+
 	var tlsConfig *tls.Config
 	var tlsErr error
 	if o.host != "" {
 		tlsConfig, tlsErr = o.u.TLS(nil)
 	}
+
 	if (key == "") != (secret == "") {
 		o.u.Problem("the URL has half of an access key: the user is its ID, and the password its secret")
 	}
-	if err := errors.Join(credErr, tokenErr, tlsErr, o.u.Done(), problem); err != nil {
+	if err := errors.Join(credentialsErr, tokenErr, tlsErr, o.u.Done(), optionsErr); err != nil {
 		return nil, nil, fmt.Errorf("yekbar/broker/sqsbroker: %w", err)
 	}
-	// The SDK repeats requests without an answer itself, up to three attempts by
-	// default. Its HTTP client keeps connections open, which Close must close.
-	httpClient := awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
-		if tlsConfig != nil {
-			t.TLSClientConfig = tlsConfig
-		}
-		t.IdleConnTimeout = maxIdle
-		t.HTTP2 = &http.HTTP2Config{SendPingTimeout: pingTimeout, PingTimeout: pingTimeout, WriteByteTimeout: 2 * pingTimeout}
-	}).WithDialerOptions(func(d *net.Dialer) { d.Timeout = dialTimeout })
+
+	httpClient := newHTTPClient(tlsConfig)
 	options := []func(*config.LoadOptions) error{config.WithHTTPClient(httpClient)}
-	if o.region == "" && o.host != "" {
-		options = append(options, config.WithDefaultRegion("us-east-1"))
-	} else if o.region != "" {
+	if o.region != "" {
 		options = append(options, config.WithRegion(o.region))
+	} else if o.host != "" {
+		options = append(options, config.WithDefaultRegion("us-east-1"))
 	}
 	if profile != "" {
 		options = append(options, config.WithSharedConfigProfile(profile))
@@ -217,6 +221,7 @@ func (o *parsedURL) newClient(ctx context.Context, problem error) (client *sqs.C
 	if key != "" {
 		options = append(options, config.WithCredentialsProvider(aws.CredentialsProviderFunc(o.credentials)))
 	}
+
 	cfg, err := config.LoadDefaultConfig(ctx, options...)
 	if err != nil {
 		return nil, nil, fmt.Errorf("yekbar/broker/sqsbroker: the AWS configuration: %w", o.u.Clean(err))
@@ -224,21 +229,45 @@ func (o *parsedURL) newClient(ctx context.Context, problem error) (client *sqs.C
 	if cfg.Region == "" {
 		return nil, nil, errors.New("yekbar/broker/sqsbroker: there is no region: set the option region, or AWS_REGION")
 	}
-	// Use the HTTP client of the configuration: it also has the certificates of
-	// AWS_CA_BUNDLE.
+
+	// Use the HTTP client of the configuration: it also has the certificates of AWS_CA_BUNDLE.
 	if built, ok := cfg.HTTPClient.(*awshttp.BuildableClient); ok {
 		httpClient = built
 	}
+
+	// A transport keeps its connections open, and Close must close them. The SDK's client doesn't
+	// hand out the transport that it uses, so the requests go through a client with a copy of it.
 	transport := httpClient.GetTransport()
-	fixed := &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	noRedirects := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+
+	// The SDK itself repeats a request that gets no answer, with up to three attempts by default.
 	client = sqs.NewFromConfig(cfg, func(clientOptions *sqs.Options) {
-		clientOptions.HTTPClient = fixed
+		clientOptions.HTTPClient = &http.Client{Transport: transport, CheckRedirect: noRedirects}
 		if o.host != "" {
-			protocol := map[bool]string{true: "https://", false: "http://"}[o.u.Secure()]
-			clientOptions.BaseEndpoint = aws.String(protocol + o.host)
+			clientOptions.BaseEndpoint = aws.String(o.endpoint())
 		}
 	})
 	return client, transport.CloseIdleConnections, nil
+}
+
+// newHTTPClient returns a client that replaces silent connections. tlsConfig may be nil.
+func newHTTPClient(tlsConfig *tls.Config) *awshttp.BuildableClient {
+	client := awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
+		if tlsConfig != nil {
+			t.TLSClientConfig = tlsConfig
+		}
+		t.IdleConnTimeout = maxIdle
+		t.HTTP2 = &http.HTTP2Config{SendPingTimeout: pingTimeout, PingTimeout: pingTimeout, WriteByteTimeout: 2 * pingTimeout}
+	})
+	return client.WithDialerOptions(func(d *net.Dialer) { d.Timeout = dialTimeout })
+}
+
+// endpoint returns the address of the server, for a URL that has a host.
+func (o *parsedURL) endpoint() string {
+	if o.u.Secure() {
+		return "https://" + o.host
+	}
+	return "http://" + o.host
 }
 
 // credentials reads the credentials again for each request, because their file may
@@ -247,7 +276,12 @@ func (o *parsedURL) credentials(context.Context) (aws.Credentials, error) {
 	key, secret, err := o.u.Credentials()
 	token, tokenErr := o.u.Secret("session_token")
 	return aws.Credentials{
-		AccessKeyID: key, SecretAccessKey: secret, SessionToken: token,
-		CanExpire: true, Expires: time.Now(), // otherwise the SDK would keep them
+		AccessKeyID:     key,
+		SecretAccessKey: secret,
+		SessionToken:    token,
+
+		// The SDK keeps credentials until they expire.
+		CanExpire: true,
+		Expires:   time.Now(),
 	}, errors.Join(err, tokenErr)
 }

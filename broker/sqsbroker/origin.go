@@ -14,16 +14,24 @@ import (
 // archive after months, and it is then new to SQS.
 func originOf(in *types.Message) (topic string, at time.Time) {
 	if e := findEnvelope(in); e != nil {
-		at, _ = time.Parse(time.RFC3339, e.Timestamp) // zero if it is none
+		// A malformed timestamp leaves the time zero.
+		at, _ = time.Parse(time.RFC3339, e.Timestamp)
 		return e.TopicARN, at
 	}
+
+	// This runs for each message, so two cheap checks come before the parsing of JSON.
+	body := aws.ToString(in.Body)
+	if len(in.MessageAttributes) > 0 || !strings.Contains(body, `"replay-name"`) {
+		return "", time.Time{}
+	}
+
 	var event struct {
 		Replay string    `json:"replay-name"`
 		Type   string    `json:"detail-type"`
 		Time   time.Time `json:"time"`
 	}
-	if body := aws.ToString(in.Body); len(in.MessageAttributes) == 0 && strings.Contains(body, `"replay-name"`) &&
-		json.Unmarshal([]byte(body), &event) == nil && event.Replay != "" && event.Type != "" {
+	err := json.Unmarshal([]byte(body), &event)
+	if isReplayedEvent := err == nil && event.Replay != "" && event.Type != ""; isReplayedEvent {
 		return "", event.Time
 	}
 	return "", time.Time{}

@@ -49,6 +49,7 @@ func queueURL(ctx context.Context, client *sqs.Client, a address) (string, error
 	if region := client.Options().Region; a.region != "" && a.region != region {
 		return "", fmt.Errorf("%w: use a client for %s instead of %s (in a URL: region=%[2]s)", errRegion, a.region, region)
 	}
+
 	in := &sqs.GetQueueUrlInput{QueueName: &a.name}
 	if a.account != "" {
 		in.QueueOwnerAWSAccountId = &a.account
@@ -78,45 +79,75 @@ func findQueue(ctx context.Context, client *sqs.Client, name string) (*queue, er
 	if err != nil {
 		return nil, err
 	}
-	asking, cancel := context.WithTimeout(ctx, callTimeout)
+
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	out, err := client.GetQueueAttributes(asking, &sqs.GetQueueAttributesInput{QueueUrl: &url, AttributeNames: []types.QueueAttributeName{types.QueueAttributeNameAll}})
+	out, err := client.GetQueueAttributes(ctx, &sqs.GetQueueAttributesInput{
+		QueueUrl:       &url,
+		AttributeNames: []types.QueueAttributeName{types.QueueAttributeNameAll},
+	})
 	if err != nil {
 		return nil, fmt.Errorf("reading the queue's attributes: %w", err)
 	}
-	q := &queue{name: a.name, account: a.account, url: url, arn: out.Attributes[string(types.QueueAttributeNameQueueArn)]}
-	number := func(attribute types.QueueAttributeName, def int) int {
-		text, ok := out.Attributes[string(attribute)]
-		if !ok {
-			return def
-		}
-		n, err2 := strconv.Atoi(text)
-		if err2 != nil {
-			err = errors.Join(err, fmt.Errorf("%s is %q", attribute, text))
-		}
-		return n
-	}
-	q.visibility = time.Duration(number(types.QueueAttributeNameVisibilityTimeout, int(defaultVisibility/time.Second))) * time.Second
-	q.retention = time.Duration(number(types.QueueAttributeNameMessageRetentionPeriod, int(defaultRetention/time.Second))) * time.Second
-	_, q.hasRetention = out.Attributes[string(types.QueueAttributeNameMessageRetentionPeriod)]
-	q.maxSize = number(types.QueueAttributeNameMaximumMessageSize, oldMaxSize)
-	if policy := out.Attributes[string(types.QueueAttributeNameRedrivePolicy)]; policy != "" {
-		var redrive struct {
-			// AWS sends a number, some other servers a text.
-			MaxReceiveCount     json.RawMessage `json:"maxReceiveCount"`
-			DeadLetterTargetARN string          `json:"deadLetterTargetArn"`
-		}
-		if err2 := json.Unmarshal([]byte(policy), &redrive); err2 != nil {
-			err = errors.Join(err, fmt.Errorf("RedrivePolicy: %w", err2))
-		} else if q.maxReceiveCount, err2 = strconv.Atoi(strings.Trim(string(redrive.MaxReceiveCount), `"`)); err2 != nil {
-			err = errors.Join(err, fmt.Errorf("RedrivePolicy.maxReceiveCount is %s", redrive.MaxReceiveCount))
-		}
-		q.deadLetter = redrive.DeadLetterTargetARN[strings.LastIndex(redrive.DeadLetterTargetARN, ":")+1:]
-	}
-	if err != nil {
+
+	q := &queue{name: a.name, account: a.account, url: url}
+	if err := q.readAttributes(out.Attributes); err != nil {
 		return nil, fmt.Errorf("%w (it has %q): %w", errAttributes, slices.Sorted(maps.Keys(out.Attributes)), err)
 	}
 	return q, nil
+}
+
+// readAttributes sets the queue's settings. It reports all malformed attributes at once.
+func (q *queue) readAttributes(attributes map[string]string) error {
+	var problems []error
+	number := func(name types.QueueAttributeName, ifMissing int) int {
+		text, ok := attributes[string(name)]
+		if !ok {
+			return ifMissing
+		}
+
+		n, err := strconv.Atoi(text)
+		if err != nil {
+			problems = append(problems, fmt.Errorf("%s is %q", name, text))
+		}
+		return n
+	}
+	seconds := func(name types.QueueAttributeName, ifMissing time.Duration) time.Duration {
+		return time.Duration(number(name, int(ifMissing/time.Second))) * time.Second
+	}
+
+	q.arn = attributes[string(types.QueueAttributeNameQueueArn)]
+	q.visibility = seconds(types.QueueAttributeNameVisibilityTimeout, defaultVisibility)
+	q.retention = seconds(types.QueueAttributeNameMessageRetentionPeriod, defaultRetention)
+	_, q.hasRetention = attributes[string(types.QueueAttributeNameMessageRetentionPeriod)]
+	q.maxSize = number(types.QueueAttributeNameMaximumMessageSize, oldMaxSize)
+
+	if policy := attributes[string(types.QueueAttributeNameRedrivePolicy)]; policy != "" {
+		problems = append(problems, q.readRedrivePolicy(policy))
+	}
+	return errors.Join(problems...)
+}
+
+func (q *queue) readRedrivePolicy(policy string) error {
+	var redrive struct {
+		// AWS sends a number, some other servers a text.
+		MaxReceiveCount     json.RawMessage `json:"maxReceiveCount"`
+		DeadLetterTargetARN string          `json:"deadLetterTargetArn"`
+	}
+	if err := json.Unmarshal([]byte(policy), &redrive); err != nil {
+		return fmt.Errorf("RedrivePolicy: %w", err)
+	}
+
+	count, err := strconv.Atoi(strings.Trim(string(redrive.MaxReceiveCount), `"`))
+	if err != nil {
+		return fmt.Errorf("RedrivePolicy.maxReceiveCount is %s", redrive.MaxReceiveCount)
+	}
+	q.maxReceiveCount = count
+
+	// The queue's name is the last part of its ARN.
+	target := redrive.DeadLetterTargetARN
+	q.deadLetter = target[strings.LastIndex(target, ":")+1:]
+	return nil
 }
 
 // longestRedelivery returns how long after its publication SQS may deliver a
@@ -130,12 +161,17 @@ func (q *queue) longestRedelivery(ctx context.Context, client *sqs.Client) time.
 	if q.deadLetter == "" {
 		return 0
 	}
-	kept := maxRetention // if the source has no right to read the queue's settings
-	if dead, err := findQueue(ctx, client, address{account: q.account, name: q.deadLetter}.String()); err == nil {
-		kept = dead.retention
+
+	// The source may lack the right to read the dead-letter queue's settings. It then assumes the
+	// longest retention.
+	untilRedrive := maxRetention
+	deadLetter := address{account: q.account, name: q.deadLetter}
+	if dead, err := findQueue(ctx, client, deadLetter.String()); err == nil {
+		untilRedrive = dead.retention
 	}
+
 	if isFIFO(q.name) {
-		kept += q.retention
+		untilRedrive += q.retention
 	}
-	return kept + q.retention
+	return untilRedrive + q.retention
 }

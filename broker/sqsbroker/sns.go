@@ -25,16 +25,31 @@ type envelope struct {
 	Attributes json.RawMessage `json:"MessageAttributes"`
 }
 
-// findEnvelope returns nil if the message is no envelope. SNS puts all attributes inside
-// it. So a message that has some is somebody else's, who may have forwarded an envelope
-// under an ID of their own. The signature is no criterion: FIFO topics send none.
+// findEnvelope returns nil if the message is no envelope. It doesn't look for a signature,
+// because FIFO topics send none.
 func findEnvelope(in *types.Message) *envelope {
-	var e envelope
-	if body := aws.ToString(in.Body); len(in.MessageAttributes) == 0 && strings.Contains(body, `"arn:`) && json.Unmarshal([]byte(body), &e) == nil &&
-		e.Type != "" && e.MessageID != "" && e.Message != nil && strings.HasPrefix(e.TopicARN, "arn:") {
-		return &e
+	// SNS puts all attributes inside the envelope. So a message with attributes comes from somebody
+	// else, who may have forwarded an envelope under an ID of their own.
+	if len(in.MessageAttributes) > 0 {
+		return nil
 	}
-	return nil
+
+	// This saves the parsing of most other bodies.
+	body := aws.ToString(in.Body)
+	if !strings.Contains(body, `"arn:`) {
+		return nil
+	}
+
+	var e envelope
+	if err := json.Unmarshal([]byte(body), &e); err != nil {
+		return nil
+	}
+
+	isComplete := e.Type != "" && e.MessageID != "" && e.Message != nil && strings.HasPrefix(e.TopicARN, "arn:")
+	if !isComplete {
+		return nil
+	}
+	return &e
 }
 
 // decodeSNS is decode for a queue that may have envelopes.
@@ -46,21 +61,29 @@ func decodeSNS(queue string, in *types.Message) (*yekbar.Message, error) {
 	if e.Type != "Notification" {
 		return nil, fmt.Errorf("SNS has sent a %.40q of the topic %.400q, not a message: if you want that subscription, confirm it with the Token in the body (aws sns confirm-subscription); then discard this", e.Type, e.TopicARN)
 	}
+
 	attributes, err := e.attributes()
 	if err != nil {
 		return nil, err
 	}
+
 	// Raw delivery sends the same body and attributes, so both ways lead to the same claim.
 	m, err := decode(queue, &types.Message{Body: e.Message, MessageAttributes: attributes, Attributes: in.Attributes})
 	if err != nil {
 		return nil, fmt.Errorf("inside its SNS envelope: %w", err)
 	}
+
 	m.ID = cmp.Or(m.ID, e.MessageID)
-	for _, h := range [][2]string{{"sns-message-id", e.MessageID}, {"sns-topic-arn", e.TopicARN}, {"sns-subject", e.Subject}, {"sns-timestamp", e.Timestamp}} {
-		if h[1] != "" {
-			m.Header.Set(h[0], h[1])
+
+	setHeader := func(name, value string) {
+		if value != "" {
+			m.Header.Set(name, value)
 		}
 	}
+	setHeader("sns-message-id", e.MessageID)
+	setHeader("sns-topic-arn", e.TopicARN)
+	setHeader("sns-subject", e.Subject)
+	setHeader("sns-timestamp", e.Timestamp)
 	return m, nil
 }
 
@@ -73,12 +96,16 @@ func (e *envelope) attributes() (map[string]types.MessageAttributeValue, error) 
 			return nil, fmt.Errorf("the MessageAttributes of its SNS envelope: %w", err)
 		}
 	}
+
 	attributes := map[string]types.MessageAttributeValue{}
 	for name, a := range wrapped {
 		value := []byte(a.Value)
-		if strings.HasPrefix(a.Type, "Binary") { // a label may follow, as in Binary.gif
+
+		// A label may follow the type, as in Binary.gif.
+		if strings.HasPrefix(a.Type, "Binary") {
 			var err error
-			if value, err = base64.StdEncoding.DecodeString(a.Value); err != nil {
+			value, err = base64.StdEncoding.DecodeString(a.Value)
+			if err != nil {
 				return nil, fmt.Errorf("the binary attribute %.256q of its SNS envelope: %w", name, err)
 			}
 		}
