@@ -27,12 +27,13 @@ func call(ctx context.Context, c redis.UniversalClient, args ...any) (any, error
 
 	cmd := newCommand(ctx, args...)
 	_ = c.Process(ctx, cmd) // cmd.Result returns the error as well
-	v, err := cmd.Result()
+	reply, err := cmd.Result()
 	if errors.Is(err, redis.Nil) {
 		return nil, nil
 	}
+
 	findNewMaster(ctx, c, err)
-	return v, err
+	return reply, err
 }
 
 // connectPatience is the shortest time for which a command waits for a connection.

@@ -32,6 +32,7 @@ func OpenSource(ctx context.Context, rawURL string) (*Source, error) {
 	if err != nil {
 		return nil, fmt.Errorf("yekbar/broker/redisbroker: %w", err)
 	}
+
 	names := u.PathNames("STREAM", "GROUP")
 	if db, ok := databaseInPath(u); ok {
 		u.Problem("write the number of the database as an option: /STREAM/GROUP?db=%d", db)
@@ -49,10 +50,12 @@ func OpenSource(ctx context.Context, rawURL string) (*Source, error) {
 	if !ensure && u.Has("start") {
 		u.Bad("start", "is for a group that is created: add ensure=true, or leave it out")
 	}
+
 	client, err := open(u, c.Validate)
 	if err != nil {
 		return nil, err
 	}
+
 	created := false
 	if ensure {
 		created, err = ensureGroup(ctx, client, c)
@@ -64,6 +67,7 @@ func OpenSource(ctx context.Context, rawURL string) (*Source, error) {
 	if err != nil {
 		return nil, u.Clean(errors.Join(fmt.Errorf("%s: %w", u.Name(), err), client.Close()))
 	}
+
 	s.ownedClient = client
 	s.ensures = ensure
 	s.createdGroup = created
@@ -78,20 +82,24 @@ func OpenPublisher(ctx context.Context, rawURL string) (*Publisher, error) {
 	if err != nil {
 		return nil, fmt.Errorf("yekbar/broker/redisbroker: %w", err)
 	}
+
 	if db, ok := databaseInPath(u); ok && db != 0 && !u.Has("db") {
 		adapter.Logger(nil).Warn("the path of a Redis URL selects no database, so this publisher uses database 0", "url", u.Name(),
 			"repair", fmt.Sprintf("replace the path with the option db=%d, or remove it", db))
 	}
+
 	c := PublisherConfig{
 		Payload:       u.String("payload_field", defaultPayload),
 		MaxLen:        int64(u.Int("max_len", 0)),
 		CreateStreams: u.Bool("create_streams", false),
 		MaxSize:       int(u.Size("max_size", 0)),
 	}
+
 	client, err := open(u, c.Validate)
 	if err != nil {
 		return nil, err
 	}
+
 	p, err := NewPublisher(ctx, client, c)
 	if err != nil {
 		return nil, u.Clean(errors.Join(fmt.Errorf("%s: %w", u.Name(), err), client.Close()))
@@ -101,13 +109,15 @@ func OpenPublisher(ctx context.Context, rawURL string) (*Publisher, error) {
 }
 
 // databaseInPath returns the number that begins a path such as /2 or /2/STREAM/GROUP. Other
-// clients of Redis read it as the database. Here it never was one, so it must not become one:
-// running publishers would leave their consumers behind.
+// clients of Redis read it as the database. This package must not: a running
+// publisher with such a URL would move to another database, and leave its consumers behind.
 func databaseInPath(u *brokerurl.URL) (db int, ok bool) {
 	path := u.Path()
-	if isStreamAndGroup := len(path) == 2 && path[1] != ""; isStreamAndGroup || len(path) == 0 {
+	isStreamAndGroup := len(path) == 2 && path[1] != ""
+	if isStreamAndGroup || len(path) == 0 {
 		return 0, false
 	}
+
 	db, err := strconv.Atoi(path[0])
 	return db, err == nil
 }
@@ -120,7 +130,8 @@ func credentials(u *brokerurl.URL) (user, password string) {
 
 	// redis-cli reads redis://WORD@HOST as a password. A user without a password can't log in,
 	// except by a certificate.
-	if password == "" && !u.Has("username") && !u.Has("tls_cert") {
+	userIsPassword := password == "" && !u.Has("username") && !u.Has("tls_cert")
+	if userIsPassword {
 		return "", user
 	}
 	return user, password
@@ -129,7 +140,7 @@ func credentials(u *brokerurl.URL) (user, password string) {
 // Client returns a client for a URL of OpenSource, whatever its path is. It does not
 // connect. The caller closes the client.
 func Client(u *brokerurl.URL) (*redis.Client, error) {
-	u.Path()
+	u.Path() // marks the path as read, so that u.Done accepts it
 	return open(u, func() error { return nil })
 }
 
@@ -141,28 +152,31 @@ func open(u *brokerurl.URL, validate func() error) (*redis.Client, error) {
 	if len(hosts) > 1 {
 		hostsErr = fmt.Errorf("%s: it names several hosts: for Sentinel or a cluster, create a client of go-redis, and pass it to NewSource or NewPublisher", u.Name())
 	}
+
 	db := u.Int("db", 0)
 	timeout := u.Duration("timeout", 5*time.Second)
 	pool := u.Int("pool", 0)
 	_, _, credentialsErr := u.Credentials()
-	config, tlsErr := u.TLS(nil)
+	tlsConfig, tlsErr := u.TLS(nil)
+
 	if err := errors.Join(hostsErr, credentialsErr, tlsErr, u.Done()); err != nil {
 		return nil, fmt.Errorf("yekbar/broker/redisbroker: %w", err)
 	}
 	if err := validate(); err != nil {
 		return nil, fmt.Errorf("%s: %w", u.Name(), err)
 	}
+
 	return redis.NewClient(&redis.Options{
 		Addr:                hosts[0],
 		CredentialsProvider: func() (user, password string) { return credentials(u) },
 		DB:                  db,
-		TLSConfig:           config,
+		TLSConfig:           tlsConfig,
 		DialTimeout:         timeout,
 		ReadTimeout:         timeout,
 		WriteTimeout:        timeout,
 		PoolSize:            pool,
-		MaxRetries:          -1,
-		DialerRetries:       1, // counts the first attempt
+		MaxRetries:          -1, // none; 0 would mean the library's default
+		DialerRetries:       1,  // counts the first attempt
 		ConnMaxIdleTime:     maxIdle,
 		// Hosted servers may lack the command CLIENT, so connections have no name either.
 		DisableIdentity: true,

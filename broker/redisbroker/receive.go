@@ -10,67 +10,101 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 )
 
-// A blockingRead waits for one entry. It goes on when the context of its Receive ends,
-// because an entry that arrives then would otherwise have to wait for a lease.
+// A blockingRead waits for one entry. It goes on when the context of its Receive ends, and a later
+// Receive takes its result. Otherwise an entry that arrives just then would wait for a lease.
 type blockingRead struct {
-	done chan struct{}
-	ds   []*delivery
-	err  error
+	done chan struct{} // closed when the other fields are set
+
+	deliveries []*delivery // at most one
+	err        error
 }
 
-// fetch returns the next deliveries. s.receiving is locked.
-func (s *Source) fetch(ctx context.Context, limit int) (ds []*delivery, err error) {
+// fetch waits for the next deliveries. It may return deliveries together with an error. The caller
+// holds s.receiving.
+func (s *Source) fetch(ctx context.Context, limit int) ([]*delivery, error) {
+	// If an entry that was given back is due, claim it without waiting for the interval.
 	select {
 	case <-s.wake:
 		s.nextClaim = time.Time{}
 	default:
 	}
-	for readNew := s.blockingRead == nil; ; readNew = false {
-		if s.blockingRead != nil {
-			select {
-			case <-s.blockingRead.done:
-				ds, err = s.finishBlockingRead()
-				unblocked := codeOf(err) == codeUnblocked // the read below returns the reason
-				if err != nil && !unblocked {
-					return ds, err
-				}
-				readNew = len(ds) > 0 || unblocked
-			default:
-			}
+
+	// While a blocking read runs, it gets the next new entry. Another read could overtake it.
+	readNew := s.blockingRead == nil
+
+	for {
+		deliveries, err := s.fetchReady(ctx, limit, readNew)
+		if len(deliveries) > 0 || err != nil {
+			return deliveries, err
 		}
-		if room := broker.ReceiveBytes - sizeOf(ds); room > 0 && len(ds) < limit && !time.Now().Before(s.nextClaim) {
-			claimed, err := s.claim(ctx, limit-len(ds), room)
-			ds = append(ds, claimed...)
-			if err != nil {
-				return ds, err
-			}
-		}
-		if room := broker.ReceiveBytes - sizeOf(ds); room > 0 && len(ds) < limit && readNew {
-			read, err := s.read(ctx, limit-len(ds), room)
-			ds = append(ds, s.newDeliveries(read)...)
-			if err != nil {
-				return ds, err
-			}
-		}
-		if len(ds) > 0 {
-			return ds, nil
-		}
-		s.hasRead = true // although there was no entry
+
+		// There was no entry, but the server has refused nothing. The source is idle, so it has
+		// time to clean up.
+		s.hasRead = true
 		s.removeConsumers(ctx)
+
 		if s.blockingRead == nil {
 			if err := s.startBlockingRead(ctx); err != nil {
 				return nil, err
 			}
 		}
+		readNew = false
+
 		if err := s.waitForEntries(ctx); err != nil {
 			return nil, err
 		}
 	}
 }
 
+// fetchReady returns the deliveries that need no waiting: that of a finished blocking read, then
+// claimed entries, then new entries. If a blocking read has finished, its result replaces readNew.
+func (s *Source) fetchReady(ctx context.Context, limit int, readNew bool) ([]*delivery, error) {
+	var deliveries []*delivery
+
+	if s.blockingRead != nil && isClosed(s.blockingRead.done) {
+		var err error
+		deliveries, err = s.finishBlockingRead()
+		unblocked := codeOf(err) == codeUnblocked
+		if err != nil && !unblocked {
+			return deliveries, err
+		}
+
+		// More entries may follow the one that has arrived. If the server has ended the blocking
+		// read instead, another read returns the reason.
+		readNew = len(deliveries) > 0 || unblocked
+	}
+
+	room := broker.ReceiveBytes - sizeOf(deliveries)
+	moreFit := room > 0 && len(deliveries) < limit
+	if moreFit && !time.Now().Before(s.nextClaim) {
+		claimed, err := s.claim(ctx, limit-len(deliveries), room)
+		deliveries = append(deliveries, claimed...)
+		if err != nil {
+			return deliveries, err
+		}
+	}
+
+	room = broker.ReceiveBytes - sizeOf(deliveries)
+	moreFit = room > 0 && len(deliveries) < limit
+	if moreFit && readNew {
+		entries, err := s.read(ctx, limit-len(deliveries), room)
+		return append(deliveries, s.newDeliveries(entries)...), err
+	}
+	return deliveries, nil
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
 // sizeOf returns the bytes of the deliveries' fields, as the scripts count them.
-func sizeOf(ds []*delivery) (size int) {
-	for _, d := range ds {
+func sizeOf(deliveries []*delivery) (size int) {
+	for _, d := range deliveries {
 		for _, text := range d.entry.fields {
 			size += len(text)
 		}
@@ -82,6 +116,7 @@ func sizeOf(ds []*delivery) (size int) {
 func (s *Source) waitForEntries(ctx context.Context) error {
 	timer := time.NewTimer(time.Until(s.nextClaim))
 	defer timer.Stop()
+
 	select {
 	case <-s.blockingRead.done:
 	case <-timer.C:
@@ -107,19 +142,21 @@ func (s *Source) claimInterval() time.Duration {
 
 // startBlockingRead starts a read for one new entry.
 func (s *Source) startBlockingRead(ctx context.Context) error {
+	// A script can't block, so the check for a gap is a step of its own here. A loss that is not
+	// stored yet must be stored before a read moves the group past it.
 	if !time.Now().Before(s.nextLossLook) || s.losses.Pending() {
 		if err := s.lookForLoss(ctx); err != nil {
 			return err
 		}
 	}
 
-	w := &blockingRead{done: make(chan struct{})}
-	s.blockingRead = w
+	read := &blockingRead{done: make(chan struct{})}
+	s.blockingRead = read
 	go func() {
-		defer close(w.done)
+		defer close(read.done)
 		entries, err := s.readOne(s.ctx, s.claimInterval())
-		w.ds = s.newDeliveries(entries)
-		w.err = err
+		read.deliveries = s.newDeliveries(entries)
+		read.err = err
 	}()
 	return nil
 }
@@ -127,47 +164,50 @@ func (s *Source) startBlockingRead(ctx context.Context) error {
 // finishBlockingRead returns the result of the blocking read, which has ended. It leaves
 // out an entry that has waited here for longer than its lease.
 func (s *Source) finishBlockingRead() ([]*delivery, error) {
-	w := s.blockingRead
+	read := s.blockingRead
 	s.blockingRead = nil
-	return slices.DeleteFunc(w.ds, func(d *delivery) bool {
-		select {
-		case <-d.Lost():
-			return true
-		default:
-			return false
-		}
-	}), w.err
+
+	isLost := func(d *delivery) bool { return isClosed(d.Lost()) }
+	return slices.DeleteFunc(read.deliveries, isLost), read.err
 }
 
 // read reads new entries, at most limit, until they have room bytes. It doesn't wait.
 func (s *Source) read(ctx context.Context, limit, room int) ([]entry, error) {
-	v, err := s.script(ctx, readScript, s.consumer, limit, room, "stop at a gap")
-	if _, stopped := v.(string); stopped && err == nil {
-		return s.readPastGap(ctx, limit, room)
-	}
+	reply, err := s.script(ctx, readScript, s.consumer, limit, room, "stop at a gap")
 	if err != nil {
 		return nil, err
 	}
-	return parseEntries(v)
+
+	// At a possible gap the script reads nothing, and returns a text instead of a list.
+	if _, stopped := reply.(string); stopped {
+		return s.readPastGap(ctx, limit, room)
+	}
+	return parseEntries(reply)
 }
 
 // readOne waits for a new entry, at most for block.
 func (s *Source) readOne(ctx context.Context, block time.Duration) ([]entry, error) {
-	v, err := call(ctx, s.client, "XREADGROUP", "GROUP", s.config.Group, s.consumer, "COUNT", 1,
+	// BLOCK 0 would wait for ever.
+	reply, err := call(ctx, s.client, "XREADGROUP", "GROUP", s.config.Group, s.consumer, "COUNT", 1,
 		"BLOCK", max(block.Milliseconds(), 1), "STREAMS", s.config.Stream, ">")
-	if err != nil || v == nil {
+	if err != nil || reply == nil {
 		return nil, err
 	}
-	if streams, ok := v.(map[any]any); ok { // RESP3
+
+	// Version 3 of the protocol has a map from each stream's name to its entries.
+	if streams, ok := reply.(map[any]any); ok {
 		return parseEntries(streams[s.config.Stream])
 	}
-	streams, err := list(v)
+
+	// Version 2 has a list of streams, each with its name and its entries.
+	streams, err := list(reply)
 	if err != nil {
 		return nil, err
 	}
 	if len(streams) != 1 {
 		return nil, fmt.Errorf("%w: %d streams, want one", errReply, len(streams))
 	}
+
 	stream, err := list(streams[0])
 	if err != nil {
 		return nil, err
@@ -178,54 +218,65 @@ func (s *Source) readOne(ctx context.Context, block time.Duration) ([]entry, err
 	return parseEntries(stream[1])
 }
 
+// newDeliveries makes the first delivery of each new entry.
 func (s *Source) newDeliveries(entries []entry) []*delivery {
-	ds := make([]*delivery, 0, len(entries))
+	deliveries := make([]*delivery, 0, len(entries))
 	for _, e := range entries {
-		ds = append(ds, s.newDelivery(e, 1))
+		deliveries = append(deliveries, s.newDelivery(e, 1))
 	}
-	return ds
+	return deliveries
 }
 
 // claim takes entries that were not settled or extended for a lease, at most limit, until
 // they have room bytes.
 func (s *Source) claim(ctx context.Context, limit, room int) ([]*delivery, error) {
+	// A trimmed entry looks idle even while this source has it, because no script changes it. So
+	// the script must skip these entries, and look at as many more.
 	s.mu.Lock()
-	args := []any{s.consumer, s.config.Lease.Milliseconds(), limit + len(s.trimmedIDs), limit, room}
+	lookAt := limit + len(s.trimmedIDs)
+	args := []any{s.consumer, s.config.Lease.Milliseconds(), lookAt, limit, room}
 	for id := range s.trimmedIDs {
 		args = append(args, id)
 	}
 	s.mu.Unlock()
-	v, err := s.script(ctx, claimScript, args...)
+
+	reply, err := s.script(ctx, claimScript, args...)
 	if err != nil {
 		return nil, err
 	}
-	claimed, err := list(v)
+	claimed, err := list(reply)
 	if err != nil {
 		return nil, err
 	}
-	ds := make([]*delivery, 0, len(claimed))
-	for _, c := range claimed {
-		d, err := s.newClaimedDelivery(c)
+
+	deliveries := make([]*delivery, 0, len(claimed))
+	for _, item := range claimed {
+		d, err := s.newClaimedDelivery(item)
 		if err != nil {
-			return ds, err
+			return deliveries, err
 		}
-		ds = append(ds, d)
+		deliveries = append(deliveries, d)
 	}
-	if len(ds) < limit && sizeOf(ds) < room {
+
+	// If the script has stopped at a limit, more entries may be due, and the next call claims again.
+	claimedAll := len(deliveries) < limit && sizeOf(deliveries) < room
+	if claimedAll {
 		s.nextClaim = time.Now().Add(s.claimInterval())
 	}
-	return ds, nil
+	return deliveries, nil
 }
 
-// newClaimedDelivery makes a delivery of an entry that claimScript returned.
-func (s *Source) newClaimedDelivery(v any) (*delivery, error) {
-	parts, err := list(v)
+// newClaimedDelivery makes a delivery of an item that claimScript returned: an entry's ID, its
+// count of deliveries, and its fields.
+func (s *Source) newClaimedDelivery(item any) (*delivery, error) {
+	parts, err := list(item)
 	if err != nil {
 		return nil, err
 	}
 	if len(parts) < 2 {
 		return nil, fmt.Errorf("%w: a claimed entry of %d parts", errReply, len(parts))
 	}
+
 	id, ok := parts[0].(string)
 	if !ok {
 		return nil, fmt.Errorf("%w: %T, want an id", errReply, parts[0])
@@ -234,12 +285,15 @@ func (s *Source) newClaimedDelivery(v any) (*delivery, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(parts) == 2 {
+
+	isTrimmed := len(parts) == 2
+	if isTrimmed {
 		s.config.Logger.Error("an entry was trimmed from the stream before it was acknowledged: its message is lost;"+
 			" trim to a larger MAXLEN or an older MINID, or consume faster",
 			"stream", s.config.Stream, "group", s.config.Group, "id", id, "deliveries", count)
 		return s.newTrimmedDelivery(id, count), nil
 	}
+
 	fields, err := parseFields(parts[2])
 	if err != nil {
 		return nil, err
@@ -259,9 +313,13 @@ func (s *Source) removeConsumers(ctx context.Context) {
 		return
 	}
 	s.nextCleanup = time.Now().Add(s.cleanupInterval())
+
 	idle := max(s.config.RemoveConsumers, s.config.Lease)
 	_, err := s.script(ctx, removeScript, consumerPrefix, idle.Milliseconds(), s.consumer)
-	if err != nil && !errors.Is(err, context.Canceled) && !isUnreachable(classify(err)) {
+
+	// Receive reports an outage or a missing group itself.
+	isRefused := err != nil && !errors.Is(err, context.Canceled) && !isUnreachable(classify(err))
+	if isRefused {
 		s.config.Logger.Warn("idle consumers can't be removed from the group", "stream", s.config.Stream, "group", s.config.Group, "error", err)
 	}
 }

@@ -231,9 +231,9 @@ func newScript(source string) script {
 // run calls the script for one key. It sends the source if the server does not know the
 // script, as after a restart.
 func (s script) run(ctx context.Context, c redis.UniversalClient, key string, args ...any) (any, error) {
-	v, err := call(ctx, c, append([]any{"EVALSHA", s.sha, 1, key}, args...)...)
+	reply, err := call(ctx, c, append([]any{"EVALSHA", s.sha, 1, key}, args...)...)
 	if codeOf(err) == codeNoScript {
-		v, err = call(ctx, c, append([]any{"EVAL", s.lua, 1, key}, args...)...)
+		reply, err = call(ctx, c, append([]any{"EVAL", s.lua, 1, key}, args...)...)
 	}
-	return v, err
+	return reply, err
 }

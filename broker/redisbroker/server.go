@@ -24,14 +24,15 @@ var infoScript = newScript(`return redis.call('INFO')`)
 
 // serverInfo returns the fields of INFO, from the server that has the stream.
 func serverInfo(ctx context.Context, c redis.UniversalClient, stream string) (map[string]string, error) {
-	v, err := infoScript.run(ctx, c, stream)
+	reply, err := infoScript.run(ctx, c, stream)
 	if err != nil {
 		return nil, err
 	}
-	text, ok := v.(string)
+	text, ok := reply.(string)
 	if !ok {
-		return nil, fmt.Errorf("%w: %T, want a text", errReply, v)
+		return nil, fmt.Errorf("%w: %T, want a text", errReply, reply)
 	}
+
 	info := map[string]string{}
 	for line := range strings.Lines(text) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
@@ -47,9 +48,14 @@ func tooOld(ctx context.Context, c redis.UniversalClient, stream string, refused
 	if !hasNoCode(refused) {
 		return nil
 	}
-	info, _ := serverInfo(ctx, c, stream) // without it, the caller reports the refusal
+
+	// If the version can't be read, the caller reports the refusal itself.
+	info, _ := serverInfo(ctx, c, stream)
 	var major, minor int
-	if n, _ := fmt.Sscanf(info["redis_version"], "%d.%d", &major, &minor); n < 2 || major > 6 || (major == 6 && minor >= 2) {
+	parsed, _ := fmt.Sscanf(info["redis_version"], "%d.%d", &major, &minor)
+
+	isRecent := major > 6 || (major == 6 && minor >= 2)
+	if parsed < 2 || isRecent {
 		return nil
 	}
 	return fmt.Errorf("the server is Redis %s, and 6.2 or later is needed: upgrade it (%w)", info["redis_version"], refused)
@@ -64,6 +70,7 @@ func readMaxValue(ctx context.Context, client redis.UniversalClient) (int, error
 	if !ok {
 		return readServerMaxValue(ctx, client)
 	}
+
 	var mu sync.Mutex
 	var limits []int
 	err := shards.ForEachShard(ctx, func(ctx context.Context, server *redis.Client) error {
@@ -91,6 +98,7 @@ func readServerMaxValue(ctx context.Context, client redis.UniversalClient) (int,
 	if err != nil && meaningOf(err) == outage {
 		return 0, err
 	}
+
 	n, err := strconv.Atoi(values["proto-max-bulk-len"])
 	if err != nil || n <= 0 {
 		return defaultMaxValue, nil // the server did not tell it
@@ -102,7 +110,12 @@ func readServerMaxValue(ctx context.Context, client redis.UniversalClient) (int,
 // a server did not answer. By itself the client does that only once a minute, and uses a
 // dead master until then.
 func findNewMaster(ctx context.Context, c redis.UniversalClient, err error) {
-	if cluster, ok := c.(interface{ ReloadState(context.Context) }); ok && unanswered(err) && !errors.Is(err, context.Canceled) {
+	cluster, ok := c.(interface{ ReloadState(context.Context) })
+	if !ok {
+		return
+	}
+
+	if unanswered(err) && !errors.Is(err, context.Canceled) {
 		cluster.ReloadState(ctx)
 	}
 }

@@ -20,6 +20,74 @@ import (
 	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
+// How the adapter works
+//
+// Redis remembers which entries it has delivered to a group, and which of them are not
+// acknowledged. But it has no leases, and it never delivers an entry again by itself. The sources
+// build both from the idle time of a pending entry, with the Lua scripts of scripts.go.
+//
+// # From the stream to the worker and back
+//
+//  1. Fetch (receive.go). Receive first claims pending entries that were idle for a lease. Then it
+//     reads new entries. If it finds neither, it waits for a blocking read of one entry.
+//  2. Deliver (delivery.go, message.go). Each entry becomes a delivery with an adapter.Lease.
+//     Extend sets the entry's idle time back to zero.
+//  3. Acknowledge (delivery.go). After COMMIT the worker calls Ack. A script checks that the entry
+//     still has the owner and the count of this delivery, and runs XACK. The message is
+//     acknowledged when that script has run, and Ack waits for its answer.
+//  4. Or give back (giveback.go). After the same check, Nack moves the entry to the consumer
+//     yekbar-returned. The entry stays pending, with an idle time that reaches a lease when the
+//     delay is over. Any source of the group can then claim it.
+//
+// Before it reads new entries, the source looks for entries that were removed unread (loss.go).
+//
+// # A lost connection
+//
+// A pending entry belongs to a consumer's name, not to a connection. So a delivery outlives a
+// broken connection, and can be settled over a new one until its lease ends. The client library
+// reconnects, but it never repeats a command that the server may have run (command.go).
+//
+//   - If the answer to a read or a claim is lost, its entries are pending. A source claims them
+//     after a lease.
+//   - If the answer to Ack is lost, the worker calls Ack again. If the entry is not pending then,
+//     Ack takes that as success.
+//   - A late Ack returns broker.ErrLost and acknowledges nothing. Either the adapter.Lease has
+//     ended, or the script finds another owner or count.
+//
+// # A stop
+//
+// Close ends Receive, waits for the blocking read, and stops the timers of delays. It then gives
+// back the unsettled deliveries with one script, and removes its consumer. If the process is
+// killed or the server is unreachable, other sources claim the entries after a lease.
+//
+// # Goroutines and locks
+//
+// Receive, Ack, Nack and Extend run in the goroutines of their callers. The blocking read has a
+// goroutine of its own. Each lease has a timer, and so has each entry that waits for a delay.
+//
+// Source.receiving lets one Receive run at a time. Source.mu guards the sets of deliveries and
+// delays, and is never held during a command. A lease that ends takes Source.mu while it holds its
+// own lock, so don't settle or lose a delivery with Source.mu held.
+//
+// # Publishing
+//
+// Publish (publisher.go) sends an XADD for each message, in pipelines. A message counts as sent
+// when the server has answered with the ID of its entry. Publish doesn't wait for replicas, and the
+// server's settings decide whether the entry is on the disk by then.
+//
+// # Words
+//
+//   - Entry: a message in a stream. It has an ID and fields.
+//   - Consumer: a name in a group of Redis, not a yekbar.Consumer. Each source has its own.
+//   - Pending: delivered to the group, and not acknowledged. A pending entry has an owner, which is
+//     a consumer, a count of deliveries, and an idle time.
+//   - Idle time: the time since a pending entry was last delivered, unless XCLAIM has set it.
+//   - To claim: to take a pending entry over, with XCLAIM. It has nothing to do with the claim of a
+//     message's ID in the database.
+//   - Trimmed entry: a pending entry that the stream has removed. It is delivered without a
+//     message, so that the worker records the loss. Its owner is neither changed nor checked.
+//   - Gap: entries that the stream has removed before the group read them.
+
 const (
 	// consumerPrefix begins the names of Yekbar's consumers.
 	consumerPrefix = "yekbar-"
@@ -55,7 +123,7 @@ type Source struct {
 	blockingRead *blockingRead // nil if none is running
 	nextClaim    time.Time     // when to look for entries to claim
 	nextCleanup  time.Time     // when to look for consumers to remove
-	hasRead      bool          // the user has had the rights to read
+	hasRead      bool          // a read has worked, so a later refusal is no mistake in the set-up
 	nextLossLook time.Time     // when to look for a loss before a blocking read
 	lostUpTo     entryID       // the end of the last loss that was reported
 
@@ -77,6 +145,7 @@ func NewSource(ctx context.Context, client redis.UniversalClient, c SourceConfig
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
+
 	s := &Source{
 		client:     client,
 		config:     c.withDefaults(),
@@ -87,9 +156,13 @@ func NewSource(ctx context.Context, client redis.UniversalClient, c SourceConfig
 		trimmedIDs: map[string]struct{}{},
 		delays:     map[*delayedEntry]struct{}{},
 	}
+
+	// Reading the position fails if the group is missing, or if the server is too old. s.ctx is
+	// set only afterwards, because s.problem takes it as the sign of an open source.
 	if _, err := s.position(ctx); err != nil {
 		return nil, err
 	}
+
 	s.queueIDs = s.readQueueIDs(ctx)
 	s.ctx = s.receiving.Context()
 	s.nextCleanup = time.Now().Add(s.cleanupInterval())
@@ -130,24 +203,32 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 	if limit < 1 {
 		return nil, fmt.Errorf("yekbar/broker/redisbroker: Receive with limit %d: at least 1 is needed", limit)
 	}
+
 	if err := s.receiving.Lock(ctx); err != nil {
 		return nil, err
 	}
 	defer s.receiving.Unlock()
-	ds, err := s.fetch(ctx, limit)
-	switch {
-	case len(ds) > 0:
+
+	fetched, err := s.fetch(ctx, limit)
+
+	// An error that comes with deliveries is dropped. If it lasts, the next call returns it.
+	if len(fetched) > 0 {
 		s.hasRead = true
-		out := make([]broker.Delivery, len(ds))
-		for i, d := range ds {
-			out[i] = d
+		deliveries := make([]broker.Delivery, len(fetched))
+		for i, d := range fetched {
+			deliveries[i] = d
 		}
-		return out, nil // an error that lasts comes back with the next call
+		return deliveries, nil
+	}
+
+	switch {
 	case s.ctx.Err() != nil:
 		return nil, broker.ErrClosed
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	case s.hasRead && mayBeForbidden(err):
+		// A right that is missing from the start ends the worker. If it was taken away later, the
+		// worker waits until it is back.
 		err = fmt.Errorf("%w: the server refuses a command that has worked before: %w", broker.ErrOutage, err)
 	}
 	return nil, s.problem(err, "receiving")
@@ -164,30 +245,38 @@ func (s *Source) Close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, maxBlock+callTimeout)
 	defer cancel()
 
-	// The client library ignores the context while it waits for a reply.
+	// The client library ignores the context while it waits for a reply. Closing the client ends
+	// that wait. The error is not lost here: the last line gets it from closeOwned again.
 	closeOwned := sync.OnceValue(func() error { return closeClient(s.ownedClient) })
-	defer context.AfterFunc(ctx, func() { _ = closeOwned() })() // its error is returned below
+	stopWatching := context.AfterFunc(ctx, func() { _ = closeOwned() })
+	defer stopWatching()
 
+	// The blocking read may still get an entry, which must be given back with the others.
 	if s.blockingRead != nil {
 		select {
-		case <-s.blockingRead.done: // its entry is given back below
+		case <-s.blockingRead.done:
 		case <-ctx.Done():
 		}
 	}
+
 	s.mu.Lock()
-	for d := range s.delays {
-		d.stop()
+	for delayed := range s.delays {
+		delayed.stop()
 	}
 	unsettled := slices.Collect(maps.Keys(s.unsettled))
 	s.mu.Unlock()
 	s.timers.Wait()
 
+	// The script leaves the consumer in the group if it still owns a pending entry.
 	err := s.giveBackAll(ctx, unsettled)
 	if err == nil {
 		_, err = s.script(ctx, removeScript, s.consumer, 0, "")
 	}
+
+	// An unreachable server is no failure of Close. Other sources claim the entries after the
+	// lease, and remove the consumer.
 	if isUnreachable(classify(err)) {
-		err = nil // other sources claim the entries after the lease, and remove the consumer
+		err = nil
 	}
 	return errors.Join(s.problem(err, "closing"), closeOwned())
 }
@@ -209,13 +298,14 @@ func (s *Source) script(ctx context.Context, sc script, args ...any) (any, error
 
 // problem returns err with what failed, and with the group and the stream.
 func (s *Source) problem(err error, doing string) error {
-	if isOpen := s.ctx != nil; isOpen && meaningOf(err) == noGroup {
+	isOpen := s.ctx != nil
+	if isOpen && meaningOf(err) == noGroup {
 		return s.explainDeleted(err)
 	}
 	return problem(err, "%s, group %q of the stream %q", doing, s.config.Group, s.config.Stream)
 }
 
-// wakeReceive has a waiting Receive look for entries to claim.
+// wakeReceive makes the waiting Receive, or the next one, look for entries to claim at once.
 func (s *Source) wakeReceive() {
 	select {
 	case s.wake <- struct{}{}:
