@@ -25,76 +25,117 @@ func (s *Source) hasDue(ctx context.Context) (found bool, err error) {
 
 // claim leases messages that are due, and returns them by position. The lease ID of
 // a row is the returned token, "-" and the row's position.
-func (s *Source) claim(ctx context.Context, limit int) (rs []*row, token string, err error) {
-	d := s.broker.dialect
-	if d != schema.PostgreSQL { // on PostgreSQL, the claim itself is a single statement and locks nothing if no message is due
-		if found, err := s.hasDue(ctx); err != nil || !found {
+func (s *Source) claim(ctx context.Context, limit int) (claimed []*row, token string, err error) {
+	dialect := s.broker.dialect
+
+	// An idle source must not take SQLite's write lock, or begin a transaction on MariaDB. On
+	// PostgreSQL the claim is a single statement, which locks no row if none is due.
+	if dialect != schema.PostgreSQL {
+		found, err := s.hasDue(ctx)
+		if err != nil || !found {
 			return nil, "", err
 		}
 	}
+
 	token = rand.Text()
-	args := []any{token, sqltext.DurationUp(d, s.config.Lease)}
-	err = s.broker.write(ctx, func(ctx context.Context) error {
-		rs = nil
-		row := appendTo(&rs)
-		if d != schema.MariaDB {
-			find := []any{s.config.Queue, limit}
-			if d == schema.PostgreSQL {
-				return s.broker.query(ctx, s.broker.db, row, s.statements.claim, append(find, args...)...)
-			}
-			return s.broker.query(ctx, s.broker.db, row, s.statements.claim, append(slices.Clone(args), find...)...)
+	lease := []any{token, sqltext.DurationUp(dialect, s.config.Lease)}
+	err = s.broker.write(ctx, func(ctx context.Context) (err error) {
+		if dialect == schema.MariaDB {
+			claimed, err = s.claimInSteps(ctx, lease, limit)
+		} else {
+			claimed, err = s.claimAtOnce(ctx, lease, limit)
 		}
-		return s.broker.inTx(ctx, func(tx *sql.Tx) (err error) {
-			rs, err = s.lock(ctx, tx, limit)
-			if err != nil || len(rs) == 0 {
-				return err
-			}
-			args := slices.Clone(args)
-			for _, r := range rs {
-				r.deliveries++ // the row was read before the update
-				args = append(args, r.position)
-			}
-			_, err = s.broker.exec(ctx, tx, s.statements.lease+"("+sqltext.Marks(len(rs))+")", args...)
-			return err
-		})
+		return err
 	})
+
+	// After an error the rows may be incomplete, or not leased at all.
 	if err != nil {
-		return nil, "", err // rs may be incomplete
+		return nil, "", err
 	}
-	slices.SortFunc(rs, func(a, b *row) int { return cmp.Compare(a.position, b.position) })
-	return rs, token, nil
+
+	// RETURNING promises no order, and lock returns large rows last.
+	slices.SortFunc(claimed, func(a, b *row) int { return cmp.Compare(a.position, b.position) })
+	return claimed, token, nil
+}
+
+// claimAtOnce claims with one statement, on PostgreSQL and SQLite. lease has the token and the
+// length of the lease.
+func (s *Source) claimAtOnce(ctx context.Context, lease []any, limit int) ([]*row, error) {
+	// The two statements have their placeholders in different orders.
+	find := []any{s.config.Queue, limit}
+	var args []any
+	if s.broker.dialect == schema.PostgreSQL {
+		args = append(find, lease...)
+	} else {
+		args = append(slices.Clone(lease), find...)
+	}
+
+	var claimed []*row
+	err := s.broker.query(ctx, s.broker.db, appendTo(&claimed), s.statements.claim, args...)
+	return claimed, err
+}
+
+// claimInSteps claims on MariaDB, without UPDATE … RETURNING, which MySQL lacks. One transaction
+// locks and reads the rows, and then leases them.
+func (s *Source) claimInSteps(ctx context.Context, lease []any, limit int) ([]*row, error) {
+	var claimed []*row
+	err := s.broker.inTx(ctx, func(tx *sql.Tx) (err error) {
+		claimed, err = s.lock(ctx, tx, limit)
+		if err != nil || len(claimed) == 0 {
+			return err
+		}
+
+		// The rows were read before the UPDATE, so their counts lack this delivery.
+		args := slices.Clone(lease)
+		for _, r := range claimed {
+			r.deliveries++
+			args = append(args, r.position)
+		}
+
+		_, err = s.broker.exec(ctx, tx, s.statements.lease+"("+sqltext.Marks(len(claimed))+")", args...)
+		return err
+	})
+	return claimed, err
 }
 
 // lock locks messages that are due on MariaDB, and returns them until they have
 // broker.ReceiveBytes. Only large messages need a second statement.
-func (s *Source) lock(ctx context.Context, tx *sql.Tx, limit int) (rs []*row, err error) {
-	var large []any // positions
+func (s *Source) lock(ctx context.Context, tx *sql.Tx, limit int) (locked []*row, err error) {
+	var largePositions []any
 	room := broker.ReceiveBytes
-	err = s.broker.query(ctx, tx, func(rows *sql.Rows) error {
+
+	// The first statement returns a large row without its headers and its payload. A row for which
+	// there is no room is locked too, but it is not leased.
+	take := func(rows *sql.Rows) error {
 		var size int
 		r, err := scan(rows, &size)
-		switch {
-		case err != nil || room <= 0:
+		if err != nil || room <= 0 {
 			return err
-		case size > smallRow:
-			large = append(large, r.position)
-		default:
-			rs = append(rs, r)
+		}
+
+		if size > smallRow {
+			largePositions = append(largePositions, r.position)
+		} else {
+			locked = append(locked, r)
 		}
 		room -= size
 		return nil
-	}, s.statements.lock, s.config.Queue, limit)
-	if err == nil && len(large) > 0 {
-		err = s.broker.query(ctx, tx, appendTo(&rs), s.statements.read+"("+sqltext.Marks(len(large))+")", large...)
 	}
-	return rs, err
+	err = s.broker.query(ctx, tx, take, s.statements.lock, s.config.Queue, limit)
+	if err != nil || len(largePositions) == 0 {
+		return locked, err
+	}
+
+	readLarge := s.statements.read + "(" + sqltext.Marks(len(largePositions)) + ")"
+	err = s.broker.query(ctx, tx, appendTo(&locked), readLarge, largePositions...)
+	return locked, err
 }
 
-// appendTo returns a function that scans a row and appends it to rs.
-func appendTo(rs *[]*row) func(*sql.Rows) error {
+// appendTo returns a function that scans a row and appends it to list.
+func appendTo(list *[]*row) func(*sql.Rows) error {
 	return func(rows *sql.Rows) error {
 		r, err := scan(rows)
-		*rs = append(*rs, r)
+		*list = append(*list, r)
 		return err
 	}
 }
@@ -108,13 +149,21 @@ func (s *Source) prune(ctx context.Context) error {
 	if s.config.Keep == 0 || time.Now().Before(s.nextPrune) {
 		return nil
 	}
-	var n int64
+
+	var deleted int64
+	negativeAge := sqltext.DurationUp(s.broker.dialect, -s.config.Keep)
 	err := s.broker.write(ctx, func(ctx context.Context) (err error) {
-		n, err = s.broker.exec(ctx, s.broker.db, s.statements.prune, s.config.Queue, sqltext.DurationUp(s.broker.dialect, -s.config.Keep), maxPrune)
+		deleted, err = s.broker.exec(ctx, s.broker.db, s.statements.prune, s.config.Queue, negativeAge, maxPrune)
 		return err
 	})
-	if err == nil && n < maxPrune {
-		s.nextPrune = time.Now().Add(min(max(s.config.Keep/10, time.Second), time.Minute))
+	if err != nil {
+		return err
 	}
-	return err
+
+	// If the statement has reached its limit, more rows may be old, and the next poll prunes again.
+	if deleted < maxPrune {
+		interval := min(max(s.config.Keep/10, time.Second), time.Minute)
+		s.nextPrune = time.Now().Add(interval)
+	}
+	return nil
 }

@@ -17,19 +17,21 @@ type delivery struct {
 	source     *Source
 	row        *row
 	leaseID    string
-	ackUnknown bool // an earlier Ack failed, but the database may have done it; only one settling uses it at a time
+	ackUnknown bool // an earlier Ack has failed, but may have committed; guarded by Settle
 }
 
 // deliver makes a delivery of a row whose lease began at start or later.
 func (s *Source) deliver(r *row, token string, start time.Time) *delivery {
 	d := &delivery{source: s, row: r, leaseID: fmt.Sprintf("%s-%d", token, r.position)}
+
 	s.mu.Lock()
-	s.held[d] = struct{}{}
+	s.unsettled[d] = struct{}{}
 	s.mu.Unlock()
+
 	d.Begin(start, s.config.Lease, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		delete(s.held, d)
+		delete(s.unsettled, d)
 	})
 	return d
 }
@@ -40,15 +42,22 @@ func (s *Source) deliver(r *row, token string, start time.Time) *delivery {
 func (d *delivery) Ack(ctx context.Context) error {
 	return d.Settle(ctx, func() error {
 		err := d.source.batcher.Do(ctx, operation{kind: ack}, d)
+
+		// An earlier Ack may have committed without an answer. This one then finds no leased row,
+		// although the lease was not lost.
 		if errors.Is(err, broker.ErrLost) && d.ackUnknown {
-			// An earlier Ack may have succeeded without an answer. Then the row is
-			// gone, and the lease is not lost.
-			acknowledged, err2 := d.source.isAcknowledged(ctx, d.row.position)
-			if err2 != nil || acknowledged {
-				return err2
+			acknowledged, lookErr := d.source.isAcknowledged(ctx, d.row.position)
+			if lookErr != nil {
+				return lookErr
+			}
+			if acknowledged {
+				return nil
 			}
 		}
-		d.ackUnknown = d.ackUnknown || err != nil
+
+		if err != nil {
+			d.ackUnknown = true
+		}
 		return err
 	})
 }
@@ -63,7 +72,8 @@ func (d *delivery) Nack(ctx context.Context, delay time.Duration) error {
 // Extend renews the lease to its full length.
 func (d *delivery) Extend(ctx context.Context) error {
 	return d.Lease.Extend(ctx, func() (time.Duration, error) {
-		return d.source.config.Lease, d.source.batcher.Do(ctx, operation{kind: extend}, d)
+		err := d.source.batcher.Do(ctx, operation{kind: extend}, d)
+		return d.source.config.Lease, err
 	})
 }
 

@@ -48,7 +48,7 @@ func smallColumns(d schema.Dialect) string {
 	return strings.Join(append(list, rowSize(d)), ", ")
 }
 
-// scan reads a row with the columns that the method columns lists, and further ones into more.
+// scan reads a row with the columns that the function columns lists, and further ones into more.
 func scan(rows *sql.Rows, more ...any) (*row, error) {
 	var (
 		r      row
@@ -77,19 +77,26 @@ var binding = cloudevents.Binding{Prefix: "ce-"}
 
 // values returns the values for insertColumns.
 func values(m *yekbar.Message) []any {
-	var at, key any
+	// A missing time or ordering key is NULL. A missing payload is empty.
+	var eventTime, keyHash any
 	if !m.Time.IsZero() {
-		at = m.Time.UTC().Format(time.RFC3339Nano)
+		eventTime = m.Time.UTC().Format(time.RFC3339Nano)
 	}
 	if m.OrderingKey != "" {
-		key = schema.HashKey(m.OrderingKey)
+		keyHash = schema.HashKey(m.OrderingKey)
 	}
 	payload := m.Payload
 	if payload == nil {
 		payload = []byte{}
 	}
-	e := schema.EncodeText
-	return []any{m.Topic, e(m.OrderingKey), e(m.ID), e(m.Source), e(m.Type), e(m.Subject), schema.EncodeHeader(binding.Sent(m)), at, payload, key}
+
+	text := schema.EncodeText
+	return []any{
+		m.Topic,
+		text(m.OrderingKey), text(m.ID), text(m.Source), text(m.Type), text(m.Subject),
+		schema.EncodeHeader(binding.Sent(m)),
+		eventTime, payload, keyHash,
+	}
 }
 
 // message returns the message that a row stores.
@@ -102,13 +109,16 @@ func (r *row) message(queue string) (*yekbar.Message, error) {
 		}
 		*to = s
 	}
-	h, err := schema.DecodeHeader(r.text[5])
+
+	header, err := schema.DecodeHeader(r.text[5])
 	if err != nil {
 		return nil, fmt.Errorf("yekbar/broker/sqlbroker: message %d of the queue %q: %w", r.position, queue, err)
 	}
-	m.Header = h
+	m.Header = header
+
 	if r.time.Valid {
-		if m.Time, err = time.Parse(time.RFC3339Nano, r.time.String); err != nil {
+		m.Time, err = time.Parse(time.RFC3339Nano, r.time.String)
+		if err != nil {
 			return nil, fmt.Errorf("yekbar/broker/sqlbroker: message %d of the queue %q: its event_time is not RFC 3339", r.position, queue)
 		}
 	}
