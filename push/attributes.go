@@ -30,6 +30,7 @@ func Decode(m yekbar.Message, attributes map[string]string, place string) Item {
 			m.Header.Add(name, attributes[name])
 		}
 	}
+
 	var more yekbar.Header
 	if text, ok := attributes[repeats]; ok && json.Unmarshal([]byte(text), &more) != nil {
 		it.Err = fmt.Errorf("yekbar/push: the attribute %s is not a JSON array of headers", repeats)
@@ -38,7 +39,9 @@ func Decode(m yekbar.Message, attributes map[string]string, place string) Item {
 		_, it.Err = binding.ReadMessage(&m)
 	}
 	m.OrderingKey = cmp.Or(key, m.OrderingKey)
-	if it.Err != nil { // the dead letter has only Raw
+
+	// The dead letter of an undecodable item has only Raw, so Raw gets the attributes too.
+	if it.Err != nil {
 		it.Raw = fmt.Appendf(nil, "%q\n\n%s", attributes, it.Raw)
 	}
 	return it
@@ -50,7 +53,10 @@ func encode(m *yekbar.Message) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	attributes, seen := map[string]string{}, map[string]bool{repeats: true}
+
+	// A header with the name of the attribute repeats must go into that attribute itself.
+	attributes := map[string]string{}
+	seen := map[string]bool{repeats: true}
 	var more yekbar.Header
 	for _, f := range append(fields, binding.Sent(m)...) {
 		switch {
@@ -66,6 +72,7 @@ func encode(m *yekbar.Message) (map[string]string, error) {
 	if more == nil {
 		return attributes, nil
 	}
+
 	text, err := json.Marshal(more)
 	attributes[repeats] = string(text)
 	return attributes, err

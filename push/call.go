@@ -51,6 +51,7 @@ func (s *Source) Deliver(ctx context.Context, items []Item, answer func(results 
 		answer(nil)
 		return
 	}
+
 	c, err := s.enqueue(ctx, items)
 	if err != nil {
 		if errors.Is(err, errClosed) {
@@ -59,8 +60,11 @@ func (s *Source) Deliver(ctx context.Context, items []Item, answer func(results 
 		answer(slices.Repeat([]error{err}, len(items)))
 		return
 	}
+
+	// Close and the last Ack wait for the answer. They must go on even if answer panics.
 	defer s.calls.Done()
 	defer close(c.answered)
+
 	c.wait(ctx)
 	answer(c.results)
 }
@@ -70,36 +74,52 @@ type call struct {
 	source     *Source
 	arrivedAt  time.Time
 	deliveries []*delivery
-	results    []error
+	results    []error       // one for each delivery
 	taken      int           // the deliveries before this index have left the queue
 	open       int           // deliveries without a result
 	done       chan struct{} // closed when open is 0
 	answered   chan struct{} // closed when answer has returned
 }
 
-// enqueue begins a call.
+// enqueue makes a call of the items, and adds it to the queue. If it succeeds, the caller must call
+// s.calls.Done.
 func (s *Source) enqueue(ctx context.Context, items []Item) (*call, error) {
-	c := &call{source: s, arrivedAt: time.Now(), results: make([]error, len(items)), open: len(items), done: make(chan struct{}), answered: make(chan struct{})}
-	for i, it := range items {
-		if it.isEmpty() {
+	c := &call{
+		source:    s,
+		arrivedAt: time.Now(),
+		results:   make([]error, len(items)),
+		open:      len(items),
+		done:      make(chan struct{}),
+		answered:  make(chan struct{}),
+	}
+	for i, item := range items {
+		if item.isEmpty() {
 			return nil, errEmpty
 		}
-		s.warnOfGaps(&it)
-		c.deliveries = append(c.deliveries, &delivery{call: c, index: i, item: it, lost: make(chan struct{})})
+		s.warnOfGaps(&item)
+		c.deliveries = append(c.deliveries, &delivery{call: c, index: i, item: item, lost: make(chan struct{})})
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch {
-	case s.closed:
+
+	if s.closed {
 		return nil, errClosed
-	case ctx.Err() != nil: // it could overtake a message that the same context has ended
+	}
+
+	// The end of ctx may have failed an earlier call. This call must not overtake its messages.
+	if ctx.Err() != nil {
 		return nil, cancelled(ctx)
 	}
+
 	s.calls.Add(1)
 	s.open[c] = true
 	s.queue = append(s.queue, c)
+
+	// A call shows that the broker is reachable.
 	s.lastCall = c.arrivedAt
 	s.unreachable = nil
+
 	s.expectWorker()
 	s.wake()
 	return c, nil
@@ -108,9 +128,13 @@ func (s *Source) enqueue(ctx context.Context, items []Item) (*call, error) {
 // wait returns when all deliveries have a result.
 func (c *call) wait(ctx context.Context) {
 	s := c.source
+
+	// QueueWait ends only the deliveries that the worker has not taken.
 	if s.config.QueueWait > 0 {
-		defer s.after(s.config.QueueWait, func() { c.loseFrom(c.taken, errQueueWait) }).Stop()
+		timer := s.after(s.config.QueueWait, func() { c.loseFrom(c.taken, errQueueWait) })
+		defer timer.Stop()
 	}
+
 	select {
 	case <-c.done:
 	case <-ctx.Done():
@@ -120,13 +144,16 @@ func (c *call) wait(ctx context.Context) {
 	}
 }
 
-// loseFrom ends the open deliveries from an index on, which is at most c.taken. The last goes
-// first, so that none overtakes a lost one. It needs source.mu.
+// loseFrom takes the call out of the queue, and ends its open deliveries from the index first on.
+// first is 0 for all of them, or c.taken for those in the queue. The caller holds source.mu.
 func (c *call) loseFrom(first int, why error) {
 	if c.taken < len(c.deliveries) {
 		c.taken = len(c.deliveries)
 		c.source.queue = slices.DeleteFunc(c.source.queue, func(other *call) bool { return other == c })
 	}
+
+	// The worker notices each loss at once. So the last delivery is lost first, or the worker could
+	// start it in place of an earlier one.
 	for _, d := range slices.Backward(c.deliveries[first:]) {
 		d.lose(why)
 	}

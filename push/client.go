@@ -23,7 +23,8 @@ const (
 	againPause   = time.Second // after a loop has returned ErrAgain
 )
 
-// startClient starts the parts that don't run. It needs s.mu.
+// startClient starts the probe at the first call, and Config.Loop whenever it isn't running. The
+// caller holds s.mu.
 func (s *Source) startClient() {
 	if !s.started {
 		s.started = true
@@ -35,24 +36,32 @@ func (s *Source) startClient() {
 	}
 }
 
-// loop runs Config.Loop once.
+// loop runs Config.Loop once, and leaves the error for the next Receive.
 func (s *Source) loop() {
 	ctx, cancel := context.WithCancel(s.clientLife)
 	err := guard(func() error { return s.config.Loop(ctx, s) })
 	cancel()
+
 	switch {
-	case errors.Is(err, ErrAgain): // the broker is not to blame
+	case errors.Is(err, ErrAgain):
+		// Loop has passed on an error of Handle. That is no outage, so the worker makes no pause
+		// before it starts Loop again.
 		wait.For(s.clientLife, againPause)
 		err = nil
+
 	case s.clientLife.Err() != nil:
+		// The source is closed, so no Receive reports the error.
 		if err != nil && !errors.Is(err, context.Canceled) {
 			s.log.Warn("push.Config.Loop failed while it stopped; unacknowledged messages come again", "error", err)
 		}
+
 	case yekbar.IsPermanent(err):
 		err = fmt.Errorf("yekbar/push: Config.Loop: %w", err)
+
 	default:
 		err = fmt.Errorf("%w: push.Config.Loop: %w", broker.ErrOutage, cmp.Or(err, errors.New("it returned before its context ended")))
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.looping = false
@@ -77,6 +86,7 @@ func (s *Source) probe() {
 		s.log.Info("push.Config.Probe is not set, so Health shows an outage of the broker only if Config.Loop returns")
 		return
 	}
+
 	for wait.For(s.clientLife, probeEvery) {
 		s.mu.Lock()
 		lastCall := s.lastCall
@@ -84,10 +94,13 @@ func (s *Source) probe() {
 		if time.Since(lastCall) < probeEvery {
 			continue
 		}
+
 		ctx, cancel := context.WithTimeout(s.clientLife, probeTimeout)
 		call := hang.Call{Name: "push.Config.Probe", Limit: probeTimeout, Log: s.log}
 		err := guard(func() error { return hang.Result(&s.hangs, call, s.config.Probe, ctx) })
 		cancel()
+
+		// If a call has arrived during the probe, the broker is reachable, whatever the probe says.
 		s.mu.Lock()
 		s.unreachable = nil
 		if err != nil && s.lastCall.Equal(lastCall) {
@@ -102,7 +115,10 @@ var errPanic = errors.New("panic")
 
 // guard calls a function of the user. A panic or runtime.Goexit becomes errPanic.
 func guard(f func() error) error {
-	err, done := errPanic, make(chan struct{})
+	// runtime.Goexit can't be stopped, so f gets a goroutine of its own. After Goexit, err keeps
+	// its first value.
+	err := errPanic
+	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		defer func() {
@@ -112,6 +128,7 @@ func guard(f func() error) error {
 		}()
 		err = f()
 	}()
+
 	<-done
 	return err
 }

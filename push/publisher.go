@@ -36,7 +36,7 @@ type Publisher struct {
 
 	calls adapter.Calls
 	setUp sync.Once
-	turns chan struct{}
+	turns chan struct{} // has a value for each running call of Send
 	hangs hang.Watch
 }
 
@@ -47,16 +47,21 @@ var (
 
 // Publish implements broker.Publisher.
 func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
-	if p.Send == nil || p.Concurrency < 0 || p.Timeout < 0 || p.MaxPayload < 0 {
+	// A mistake in the fields is not the fault of a message. As an outage, it makes no message dead.
+	hasNegativeField := p.Concurrency < 0 || p.Timeout < 0 || p.MaxPayload < 0
+	if p.Send == nil || hasNegativeField {
 		return fmt.Errorf("%w: a push.Publisher needs Send, and no field may be negative", broker.ErrOutage)
 	}
+
 	ctx, end, err := p.calls.Begin(ctx)
 	if err != nil {
 		return err
 	}
 	defer end()
+
 	p.setUp.Do(func() { p.turns = make(chan struct{}, cmp.Or(p.Concurrency, 16)) })
-	return adapter.PublishInOrder(ms, func(m *yekbar.Message) error {
+
+	send := func(m *yekbar.Message) error {
 		if m == nil {
 			return yekbar.Permanent(errors.New("yekbar/push: the message is nil"))
 		}
@@ -64,11 +69,16 @@ func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 			return fmt.Errorf("yekbar/push: message %q to %q: %w", m.ID, m.Topic, err)
 		}
 		return nil
-	}, func(m *yekbar.Message, earlier error) error {
-		return fmt.Errorf("yekbar/push: message %q was not sent, because an earlier one of its ordering key failed: %w", m.ID, earlier)
-	})
+	}
+	return adapter.PublishInOrder(ms, send, skipped)
 }
 
+// skipped returns the error of a message that follows a failed one of its ordering key.
+func skipped(m *yekbar.Message, earlier error) error {
+	return fmt.Errorf("yekbar/push: message %q was not sent, because an earlier one of its ordering key failed: %w", m.ID, earlier)
+}
+
+// send waits for a turn, and calls Send for one message.
 func (p *Publisher) send(ctx context.Context, m *yekbar.Message) error {
 	if p.MaxPayload > 0 && len(m.Payload) > p.MaxPayload {
 		return yekbar.Permanent(fmt.Errorf("%w: it has %d bytes, and MaxPayload is %d", broker.ErrTooLarge, len(m.Payload), p.MaxPayload))
@@ -77,6 +87,7 @@ func (p *Publisher) send(ctx context.Context, m *yekbar.Message) error {
 	if err != nil {
 		return yekbar.Permanent(err)
 	}
+
 	select {
 	case p.turns <- struct{}{}:
 		defer func() { <-p.turns }()
@@ -85,20 +96,32 @@ func (p *Publisher) send(ctx context.Context, m *yekbar.Message) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+
 	sending, cancel := context.WithTimeout(ctx, cmp.Or(p.Timeout, 10*time.Second))
 	defer cancel()
 	err = guard(func() (err error) {
-		p.hangs.Run(hang.Call{Name: "push.Publisher.Send", Message: m.ID, Limit: p.Timeout}, func() { err = p.Send(sending, m, attributes) })
+		call := hang.Call{Name: "push.Publisher.Send", Message: m.ID, Limit: p.Timeout}
+		p.hangs.Run(call, func() { err = p.Send(sending, m, attributes) })
 		return err
 	})
+
 	switch {
-	case err == nil, yekbar.IsPermanent(err), errors.Is(err, broker.ErrUnroutable), errors.Is(err, broker.ErrTooLarge), errors.Is(err, errPanic):
+	case err == nil, blamesMessage(err):
 		return err
 	case ctx.Err() != nil:
 		return ctx.Err()
 	default:
 		return fmt.Errorf("%w: %w", broker.ErrOutage, err)
 	}
+}
+
+// blamesMessage reports whether an error of Send counts against the message, and is no outage. A
+// panic does, because it may come back each time that this message is sent.
+func blamesMessage(err error) bool {
+	return yekbar.IsPermanent(err) ||
+		errors.Is(err, broker.ErrUnroutable) ||
+		errors.Is(err, broker.ErrTooLarge) ||
+		errors.Is(err, errPanic)
 }
 
 // KeepsOrder implements broker.KeepingOrder.

@@ -13,6 +13,57 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/hang"
 )
 
+// How the adapter works
+//
+// A source has no connection. The user's code receives from the broker, and calls Handle, HandleAll
+// or Deliver. The source makes that call wait until the worker has settled its messages.
+//
+// # From the caller to the worker and back
+//
+//  1. Enqueue (call.go). Each item of the call becomes a delivery, and the call joins the queue.
+//  2. Receive (this file). The worker takes deliveries from the front of the queue. Each gets a
+//     copy of its message, and its lease begins if Config.Lease is set.
+//  3. Settle (delivery.go). After COMMIT the worker calls Ack, which gives the delivery the result
+//     nil. Nack gives it ErrAgain. Nack also fails the call's deliveries that are still in the
+//     queue, so that they can't overtake the message.
+//  4. Answer (call.go). When each delivery has a result, the caller gets them all.
+//
+// So Ack doesn't reach the broker. A message is acknowledged only when the caller has told its
+// broker, after step 4. Likewise, only the caller can have a message delivered again.
+//
+// # A lost connection
+//
+// The source learns of an outage only if Config.Loop returns or Config.Probe fails (client.go).
+// Receive then reports it. When Loop returns, its context ends, and so do the calls that use it.
+//
+// A delivery is lost if its call's context ends, or if Config.QueueWait or Config.Lease is over.
+// Its result is then ErrAgain, and a late Ack returns broker.ErrLost. The transaction may have
+// committed all the same, and then the claim makes the next delivery a duplicate.
+//
+// # A stop
+//
+// Close fails all deliveries without a result, and waits until their calls have answered. Only then
+// does it cancel Config.Loop, so that the client can still send acknowledgements.
+//
+// # Goroutines and locks
+//
+// A call waits and answers in its caller's goroutine. Receive starts Config.Loop and Config.Probe
+// in goroutines, and Close waits for them. Source.mu is the only lock: it guards the source, its
+// calls and their deliveries. The timers take it too. It is not held while Config.Loop,
+// Config.Probe or an answer runs.
+//
+// # Publishing
+//
+// A Publisher (publisher.go) shares nothing with a source. A message counts as sent when the user's
+// function Send returns nil.
+//
+// # Words
+//
+//   - Client: the user's code that talks to the broker.
+//   - Call: one call of Deliver, with one or more items. Handle and HandleAll call Deliver.
+//   - Open: without a result. A call is open while one of its deliveries is.
+//   - Answer: the function to which Deliver passes the results.
+
 // A Source is a broker.Source whose deliveries are calls of [Source.Handle]. Give it to one
 // worker. It is safe for concurrent use.
 type Source struct {
@@ -20,8 +71,8 @@ type Source struct {
 	log      *slog.Logger
 	warnings warnings
 
-	calls      sync.WaitGroup  // of Deliver, until they have answered
-	client     sync.WaitGroup  // Loop and Probe
+	calls      sync.WaitGroup  // the calls of Deliver that have not answered
+	client     sync.WaitGroup  // the goroutines of Loop and Probe
 	clientLife context.Context // ends after Close and the last answer
 	endClient  context.CancelFunc
 
@@ -29,12 +80,12 @@ type Source struct {
 	changed     chan struct{}  // closed and replaced when Receive must look again
 	queue       []*call        // calls with deliveries that Receive has not returned
 	open        map[*call]bool // calls with deliveries that have no result
-	lastCall    time.Time
-	watched     int  // see watchedAtStart
-	started     bool // Receive has been called
-	looping     bool
-	loopEnded   error // for the next Receive
-	unreachable error // of the last Probe
+	lastCall    time.Time      // when the latest call arrived
+	watched     int            // how many items without an Attempt were marked as redelivered
+	started     bool           // Receive has been called
+	looping     bool           // the goroutine of Loop is running
+	loopEnded   error          // why Loop has ended; the next Receive returns it
+	unreachable error          // the error of the last Probe, until a call arrives
 	closed      bool
 
 	hangs hang.Watch
@@ -47,7 +98,13 @@ func New(c Config) (*Source, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Source{config: c, log: adapter.Logger(c.Logger).With("subscription", c.Subscription), changed: make(chan struct{}), open: map[*call]bool{}}
+
+	s := &Source{
+		config:  c,
+		log:     adapter.Logger(c.Logger).With("subscription", c.Subscription),
+		changed: make(chan struct{}),
+		open:    map[*call]bool{},
+	}
 	s.clientLife, s.endClient = context.WithCancel(context.Background())
 	return s, nil
 }
@@ -56,8 +113,16 @@ func New(c Config) (*Source, error) {
 func (s *Source) Capabilities() broker.Capabilities {
 	c := s.config
 	return broker.Capabilities{
-		Subscription: c.Subscription, Lease: c.Lease, Redelivery: c.Redelivery, MaxAttempts: c.MaxAttempts, Counts: c.Counts,
-		Order: c.Order, KeyAffinity: c.KeyAffinity, ManyTopics: c.ManyTopics, StableID: true, ParkAtOnce: true,
+		Subscription:  c.Subscription,
+		Lease:         c.Lease,
+		Redelivery:    c.Redelivery,
+		MaxAttempts:   c.MaxAttempts,
+		Counts:        c.Counts,
+		Order:         c.Order,
+		KeyAffinity:   c.KeyAffinity,
+		ManyTopics:    c.ManyTopics,
+		StableID:      true,
+		ParkAtOnce:    true, // a caller that passes one message at a time would wait for each retry
 		SenderGivesUp: c.MaxAttempts > 0,
 	}
 }
@@ -67,11 +132,14 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 	if limit < 1 {
 		return nil, fmt.Errorf("yekbar/push: Receive with limit %d: at least 1 is needed", limit)
 	}
+
 	for {
-		ds, changed, err := s.poll(ctx, limit)
-		if len(ds) > 0 || err != nil {
-			return ds, err
+		deliveries, changed, err := s.poll(ctx, limit)
+		if len(deliveries) > 0 || err != nil {
+			return deliveries, err
 		}
+
+		// If ctx ends, the next poll returns its error.
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -79,38 +147,59 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 	}
 }
 
-// poll is Receive without waiting.
-func (s *Source) poll(ctx context.Context, limit int) (ds []broker.Delivery, changed <-chan struct{}, err error) {
+// poll is Receive without waiting. If the queue is empty, it returns a channel that is closed when
+// another poll is worthwhile.
+func (s *Source) poll(ctx context.Context, limit int) (deliveries []broker.Delivery, changed <-chan struct{}, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.closed {
 		return nil, nil, broker.ErrClosed
 	}
 	if ctx.Err() != nil {
 		return nil, nil, ctx.Err()
 	}
+
+	// The end of Loop is reported once, and the next Receive starts Loop again. So the worker's
+	// pause after an outage is also the pause between two runs of Loop.
 	if s.loopEnded != nil {
 		err = s.loopEnded
 		s.loopEnded = nil
 		return nil, nil, err
 	}
 	s.startClient()
+
 	if len(s.queue) == 0 {
 		return nil, s.changed, s.unreachable
 	}
-	for size := 0; len(s.queue) > 0 && len(ds) < limit && size < broker.ReceiveBytes; {
-		c := s.queue[0]
-		d := c.deliveries[c.taken]
-		c.taken++
-		if c.taken == len(c.deliveries) {
-			s.queue[0] = nil // it would keep the payloads alive
-			s.queue = s.queue[1:]
+
+	size := 0
+	for len(s.queue) > 0 {
+		isFull := len(deliveries) >= limit || size >= broker.ReceiveBytes
+		if isFull {
+			break
 		}
+
+		d := s.dequeue()
 		d.begin()
 		size += len(d.item.raw())
-		ds = append(ds, d)
+		deliveries = append(deliveries, d)
 	}
-	return ds, nil, nil
+	return deliveries, nil, nil
+}
+
+// dequeue takes the next delivery of the first call in the queue. The caller holds s.mu.
+func (s *Source) dequeue() *delivery {
+	c := s.queue[0]
+	d := c.deliveries[c.taken]
+	c.taken++
+
+	if c.taken == len(c.deliveries) {
+		// The queue's array would otherwise keep the call and its payloads in memory.
+		s.queue[0] = nil
+		s.queue = s.queue[1:]
+	}
+	return d
 }
 
 // Close makes all open and later calls fail. When they have answered, it ends Loop and waits
@@ -125,17 +214,21 @@ func (s *Source) Close(ctx context.Context) error {
 	s.wake()
 	s.mu.Unlock()
 
-	err := await(ctx, &s.calls, "an answer of Deliver")
+	// An answer may need the client to acknowledge its messages, so the client ends last.
+	callsErr := await(ctx, &s.calls, "an answer of Deliver")
 	s.endClient()
-	return cmp.Or(err, await(ctx, &s.client, "Config.Loop or Config.Probe"))
+	clientErr := await(ctx, &s.client, "Config.Loop or Config.Probe")
+	return cmp.Or(callsErr, clientErr)
 }
 
+// await waits for group until ctx ends. name is for the error.
 func await(ctx context.Context, group *sync.WaitGroup, name string) error {
 	done := make(chan struct{})
 	go func() {
 		group.Wait()
 		close(done)
 	}()
+
 	select {
 	case <-done:
 		return nil
@@ -144,13 +237,13 @@ func await(ctx context.Context, group *sync.WaitGroup, name string) error {
 	}
 }
 
-// wake needs s.mu.
+// wake makes each waiting Receive poll again. The caller holds s.mu.
 func (s *Source) wake() {
 	close(s.changed)
 	s.changed = make(chan struct{})
 }
 
-// after is time.AfterFunc for a function that needs s.mu.
+// after is like time.AfterFunc, but holds s.mu while it calls f.
 func (s *Source) after(d time.Duration, f func()) *time.Timer {
 	return time.AfterFunc(d, func() {
 		s.mu.Lock()

@@ -30,7 +30,7 @@ func (s *Source) warnOfGaps(it *Item) {
 	}
 }
 
-// expectWorker warns if no worker begins to receive. It needs s.mu.
+// expectWorker warns if no worker begins to receive. The caller holds s.mu.
 func (s *Source) expectWorker() {
 	if s.started {
 		return
