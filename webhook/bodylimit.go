@@ -37,7 +37,9 @@ func (l *bodyLimit) count(from io.Reader) *countedBody { return &countedBody{lim
 func (b *countedBody) Read(p []byte) (int, error) {
 	n, err := b.from.Read(p)
 	b.size += int64(n)
-	if used := b.limit.used.Add(int64(n)); b.limit.max > 0 && used > b.limit.max {
+
+	used := b.limit.used.Add(int64(n))
+	if b.limit.max > 0 && used > b.limit.max {
 		return n, errBodiesFull
 	}
 	return n, err

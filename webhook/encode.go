@@ -50,6 +50,7 @@ func (p *Publisher) encode(m *yekbar.Message) (*outgoing, error) {
 	if m == nil {
 		return nil, yekbar.Permanent(errors.New("yekbar/webhook: the message is nil"))
 	}
+
 	bad := func(err error) error {
 		return yekbar.Permanent(fmt.Errorf("yekbar/webhook: a message to %q: %w", m.Topic, err))
 	}
@@ -59,6 +60,7 @@ func (p *Publisher) encode(m *yekbar.Message) (*outgoing, error) {
 	if strings.Contains(p.config.URL, topicMark) && slices.Contains([]string{"", ".", ".."}, m.Topic) {
 		return nil, bad(fmt.Errorf("the topic %q can't be a part of the URL's path", m.Topic))
 	}
+
 	r := &outgoing{url: strings.ReplaceAll(p.config.URL, topicMark, url.PathEscape(m.Topic)), header: http.Header{}, body: m.Payload}
 	var err error
 	if p.config.Format == CloudEvents {
@@ -69,6 +71,7 @@ func (p *Publisher) encode(m *yekbar.Message) (*outgoing, error) {
 	if err != nil {
 		return nil, bad(err)
 	}
+
 	if err := r.addHeaders(m, p.config.Format == CloudEvents); err != nil {
 		return nil, bad(err)
 	}
@@ -89,6 +92,7 @@ func (p *Publisher) encodeEvent(m *yekbar.Message, r *outgoing) error {
 	} else {
 		r.id = digest("")
 	}
+
 	if p.config.Structured {
 		body, err := binding.WriteStructured(m)
 		if err != nil {
@@ -98,6 +102,7 @@ func (p *Publisher) encodeEvent(m *yekbar.Message, r *outgoing) error {
 		r.header.Set("Content-Type", cloudevents.ContentType)
 		return nil
 	}
+
 	attributes, err := binding.Write(m)
 	for _, f := range attributes {
 		r.header.Set(f.Name, string(f.Value))
@@ -114,8 +119,10 @@ func (r *outgoing) setID(m *yekbar.Message) error {
 	if err != nil {
 		return err
 	}
+
 	r.id = identity
-	if m.Source != "" || strings.Contains(identity, ".") || headerProblem("webhook-id", identity) != "" {
+	needsDigest := m.Source != "" || strings.Contains(identity, ".") || headerProblem("webhook-id", identity) != ""
+	if needsDigest {
 		r.id = digest(identity)
 	}
 	return nil
@@ -128,20 +135,23 @@ func digest(s string) string {
 
 // addHeaders adds the message's own headers. In structured mode the attributes are
 // already in the body.
-func (r *outgoing) addHeaders(m *yekbar.Message, event bool) error {
+func (r *outgoing) addHeaders(m *yekbar.Message, isEvent bool) error {
 	structured := r.header.Get("Content-Type") != ""
 	for _, f := range binding.Sent(m) {
 		name := textproto.CanonicalMIMEHeaderKey(f.Name)
 		switch {
-		case event && (binding.Owns(f.Name) || (structured && strings.HasPrefix(name, "Ce-"))):
+		case isEvent && (binding.Owns(f.Name) || (structured && strings.HasPrefix(name, "Ce-"))):
 			continue
-		case event && name == "Ce-Datacontenttype": // binary mode has Content-Type for it
+		case isEvent && name == "Ce-Datacontenttype": // binary mode has Content-Type for it
 			continue
-		case structured && name == "Content-Type", signatureHeaders[name], name == "Content-Encoding" && string(f.Value) == "identity":
+		case structured && name == "Content-Type", signatureHeaders[name]: // the publisher writes these
+			continue
+		case name == "Content-Encoding" && string(f.Value) == "identity": // it means no encoding
 			continue
 		case connectionHeaders[name]:
 			return fmt.Errorf("a message can't set the header %q", f.Name)
 		}
+
 		if problem := headerProblem(f.Name, string(f.Value)); problem != "" {
 			return fmt.Errorf("HTTP can't carry the header %q: %s", f.Name, problem)
 		}
@@ -185,6 +195,7 @@ func (p *Publisher) sign(r *outgoing) error {
 	if len(keys) == 0 {
 		return nil
 	}
+
 	stamp := strconv.FormatInt(p.config.Now().Unix(), 10)
 	prefix := r.id + "." + stamp + "."
 	signatures := make([]string, len(keys))
@@ -196,6 +207,7 @@ func (p *Publisher) sign(r *outgoing) error {
 			signatures[i] = "v1," + base64.StdEncoding.EncodeToString(k.mac(prefix, r.body))
 		}
 	}
+
 	r.header.Set(headerID, r.id)
 	r.header.Set(headerTimestamp, stamp)
 	r.header.Set(headerSignature, strings.Join(signatures, " "))

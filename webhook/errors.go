@@ -84,6 +84,7 @@ func (p *Publisher) answerError(m *yekbar.Message, host string, answer *http.Res
 	case answer.StatusCode == http.StatusTooManyRequests:
 		pause = max(pause, time.Second) // pause even if the receiver didn't say how long
 	}
+
 	e := &mappedError{text: fmt.Sprintf("yekbar/webhook: a message to %q: %s answered %d %s", m.Topic, host, answer.StatusCode, http.StatusText(answer.StatusCode))}
 	if status.advice != "" {
 		e.text += ": " + status.advice
@@ -91,12 +92,14 @@ func (p *Publisher) answerError(m *yekbar.Message, host string, answer *http.Res
 	if status.is != nil {
 		e.is = append(e.is, status.is)
 	}
+
 	switch status.meaning {
 	case outage:
 		e.is = append(e.is, broker.ErrOutage)
 	case permanent:
 		return yekbar.Permanent(e)
 	}
+
 	if pause > 0 {
 		return yekbar.RetryAfter(e, pause)
 	}

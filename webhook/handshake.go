@@ -34,13 +34,16 @@ func (s *Source) answerOrigin(w http.ResponseWriter, r *http.Request) *refusal {
 	origin := r.Header.Get(headerRequestOrigin)
 	allowed := slices.ContainsFunc(s.config.Origins, func(o string) bool { return o == anyOrigin || strings.EqualFold(o, origin) })
 	w.Header().Set("Allow", http.MethodPost)
+
 	if !allowed {
 		return &refusal{status: http.StatusMethodNotAllowed, text: "use POST",
 			err: fmt.Errorf("the sender %.100q asks whether it may send: to permit it, add the name to Config.Origins", origin)}
 	}
+
 	if s.config.TopicOf != nil && s.askTopic(r) == "" {
 		return noTopic()
 	}
+
 	w.Header().Set(headerAllowedOrigin, origin)
 	w.Header().Set(headerAllowedRate, "*")
 	s.respond(w, r, http.StatusOK, "")
@@ -52,6 +55,7 @@ func (s *Source) answerOrigin(w http.ResponseWriter, r *http.Request) *refusal {
 // valid signature is needed. If there are several secrets, as during a change, the
 // signature tells which one the sender has.
 func (s *Source) answerChallenge(w http.ResponseWriter, r *http.Request, from io.Reader) *refusal {
+	// Only a shared secret can answer the challenge, and a public key can't.
 	var secrets []key
 	if s.config.Unsigned == "" {
 		keys, refused := s.keysFor(r)
@@ -63,17 +67,23 @@ func (s *Source) answerChallenge(w http.ResponseWriter, r *http.Request, from io
 	if len(secrets) == 0 {
 		return &refusal{status: http.StatusNotImplemented, text: "there is no secret to answer the challenge with"}
 	}
+
 	body, refused := s.readBody(w, from)
 	if refused != nil {
 		return refused
 	}
+
 	chosen := secrets[0]
 	if signed, err := readStandardSignatures(r.Header); err == nil {
 		if i := slices.IndexFunc(secrets, func(k key) bool { return signed.verify([]key{k}, body) }); i >= 0 {
 			chosen = secrets[i]
 		}
 	}
-	proof := key{secret: chosen.mac("wev-v1", nil)}.mac(r.Header.Get(headerChallenge), nil)
+
+	// The proof uses a key that is derived from the secret. With the secret itself, anybody could
+	// send a forged request as the challenge, and get its signature.
+	derived := key{secret: chosen.mac("wev-v1", nil)}
+	proof := derived.mac(r.Header.Get(headerChallenge), nil)
 	w.Header().Set(headerResponse, "v1,"+base64.StdEncoding.EncodeToString(proof))
 	s.respond(w, r, http.StatusNoContent, "")
 	return nil

@@ -28,6 +28,7 @@ func OpenSource(_ context.Context, rawURL string) (*Source, error) {
 	if err != nil {
 		return nil, fmt.Errorf("yekbar/webhook: %w", err)
 	}
+
 	c := Config{
 		Topic:       u.String("topic", strings.Join(u.Path(), "/")),
 		Name:        u.String("name", ""),
@@ -46,10 +47,14 @@ func OpenSource(_ context.Context, rawURL string) (*Source, error) {
 	c.VerbatimFrom = u.Time("verbatim_from")
 	c.QueueWait = u.Duration("queue_wait", c.Format.queueWait())
 	c.Wait = u.Duration("wait", c.Format.wait())
-	if size := u.Size("max_body", c.Format.maxBody()); u.Has("max_body") {
-		c.MaxBody = size // otherwise New also limits all bodies together
+
+	// Without the option MaxBody must stay 0, so that New also limits all bodies together.
+	maxBody := u.Size("max_body", c.Format.maxBody())
+	if u.Has("max_body") {
+		c.MaxBody = maxBody
 	}
-	hosts := u.Hosts(map[bool]string{false: "80", true: "443"}[u.Secure()])
+
+	hosts := u.Hosts(defaultPort(u))
 	if len(hosts) > 1 {
 		u.Bad("host", "has several addresses: listen at one")
 	}
@@ -59,18 +64,30 @@ func OpenSource(_ context.Context, rawURL string) (*Source, error) {
 		return nil, fmt.Errorf("yekbar/webhook: %w", err)
 	}
 	c.Secrets = secrets
+
 	s, err := New(c)
 	if err != nil {
 		return nil, u.Clean(err)
 	}
-	if len(secrets) > 0 { // New has checked them; read them again for each request, because their file may change
+
+	// New has checked the secrets. They are read again for each request, because their file may change.
+	if len(secrets) > 0 {
 		s.config.SecretsFor = func(*http.Request) ([]string, error) { return readSecrets(u) }
 	}
+
 	path := (&url.URL{Path: "/" + strings.Join(u.Path(), "/")}).Path
-	if s.server, err = s.listen(hosts[0], path, tlsConfig); err != nil {
+	s.server, err = s.listen(hosts[0], path, tlsConfig)
+	if err != nil {
 		return nil, fmt.Errorf("yekbar/webhook: %s: %w", u.Name(), err)
 	}
 	return s, nil
+}
+
+func defaultPort(u *brokerurl.URL) string {
+	if u.Secure() {
+		return "443"
+	}
+	return "80"
 }
 
 // readSecrets returns the option secret, or the lines of its file. It returns none only
@@ -80,6 +97,7 @@ func readSecrets(u *brokerurl.URL) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var secrets []string
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
@@ -88,6 +106,7 @@ func readSecrets(u *brokerurl.URL) ([]string, error) {
 			secrets = append(secrets, line)
 		}
 	}
+
 	if text != "" && len(secrets) == 0 {
 		return nil, fmt.Errorf("%s: the value of secret, secret_file or secret_env has only blank lines: write the secret there", u.Name())
 	}
@@ -100,6 +119,7 @@ func enumOption[T ~uint8](u *brokerurl.URL, name string, names map[T]string, def
 	for _, v := range slices.Sorted(maps.Keys(names)) {
 		values = append(values, names[v])
 	}
+
 	text := u.Enum(name, names[def], values...)
 	for v, n := range names {
 		if n == text {
@@ -118,6 +138,7 @@ func OpenPublisher(_ context.Context, rawURL string) (*Publisher, error) {
 	if err != nil {
 		return nil, fmt.Errorf("yekbar/webhook: %w", err)
 	}
+
 	c := PublisherConfig{
 		Format:      enumOption(u, "format", map[Format]string{Standard: "standard", CloudEvents: "cloudevents"}, Standard),
 		Structured:  u.Bool("structured", false),
@@ -125,7 +146,8 @@ func OpenPublisher(_ context.Context, rawURL string) (*Publisher, error) {
 		MaxSize:     int(u.Size("max_size", 1<<20-64<<10)),
 		Concurrency: u.Int("concurrency", 16),
 	}
-	hosts := u.Hosts(map[bool]string{false: "80", true: "443"}[u.Secure()])
+
+	hosts := u.Hosts(defaultPort(u))
 	if len(hosts) > 1 {
 		u.Bad("host", "has several addresses: post to one")
 	}
@@ -136,16 +158,20 @@ func OpenPublisher(_ context.Context, rawURL string) (*Publisher, error) {
 		return nil, fmt.Errorf("yekbar/webhook: %w", err)
 	}
 	c.Secrets = secrets
+
+	// u.Path has unescaped the parts. {topic} must stay as it is, so that the publisher finds it.
 	for i, part := range path {
 		if part != topicMark {
 			path[i] = url.PathEscape(part)
 		}
 	}
 	c.URL = u.Scheme() + "://" + hosts[0] + "/" + strings.Join(path, "/")
+
 	p, err := NewPublisher(c)
 	if err != nil {
 		return nil, u.Clean(err)
 	}
+
 	p.currentSecrets = func() ([]string, error) { return readSecrets(u) }
 	if t, ok := p.config.Transport.(*http.Transport); ok && tlsConfig != nil {
 		t.TLSClientConfig = tlsConfig

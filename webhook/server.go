@@ -18,12 +18,13 @@ type server struct {
 }
 
 // listen starts a server that serves the source at one path.
-func (s *Source) listen(address, path string, secure *tls.Config) (*server, error) {
-	l, err := net.Listen("tcp", address)
+func (s *Source) listen(address, path string, tlsConfig *tls.Config) (*server, error) {
+	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	srv := &server{address: l.Addr().String(), ended: make(chan struct{})}
+
+	srv := &server{address: listener.Addr().String(), ended: make(chan struct{})}
 	srv.http = &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path != path {
@@ -32,17 +33,18 @@ func (s *Source) listen(address, path string, secure *tls.Config) (*server, erro
 			}
 			s.ServeHTTP(w, r)
 		}),
-		TLSConfig:         secure,
+		TLSConfig:         tlsConfig,
 		ReadHeaderTimeout: 5 * time.Second,
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    64 << 10,
 	}
+
 	go func() {
 		defer close(srv.ended)
-		if secure != nil {
-			srv.err = srv.http.ServeTLS(l, "", "")
+		if tlsConfig != nil {
+			srv.err = srv.http.ServeTLS(listener, "", "")
 		} else {
-			srv.err = srv.http.Serve(l)
+			srv.err = srv.http.Serve(listener)
 		}
 	}()
 	return srv, nil
@@ -63,6 +65,7 @@ func (srv *server) close(ctx context.Context) error {
 	if err != nil {
 		err = errors.Join(err, srv.http.Close())
 	}
+
 	<-srv.ended
 	if !errors.Is(srv.err, http.ErrServerClosed) {
 		err = errors.Join(err, srv.err)

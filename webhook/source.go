@@ -17,14 +17,58 @@ import (
 	"github.com/yekbar-go/yekbar/push"
 )
 
-// This file makes a source. A request passes through these files:
+// How the adapter works
 //
-//	handler.go    reads the request, and answers it when its messages are settled
-//	signature.go  checks who sent it, with the keys of secret.go
-//	decode.go     makes its messages
-//	source.go     admits them; package push gives them to the worker
+// There is no broker, and the source stores nothing. An open request is the delivery, and its
+// answer is the acknowledgement. A push.Source has the queue, the leases and the deliveries; see
+// the overview in push/source.go.
 //
-// publisher.go lists the files for sending.
+// # From the request to the worker and back
+//
+//  1. Admit (this file). ServeHTTP refuses the request if the source is closed or full.
+//  2. Read (handler.go). It checks the headers, reads the body within the limits of bodylimit.go,
+//     and verifies the signature (signature.go, secret.go).
+//  3. Decode (decode.go). The request becomes one message, or several if it is a batch.
+//  4. Reserve (this file). If an equal message is in progress, the request is answered 409.
+//  5. Deliver (handler.go). The messages wait up to Config.QueueWait for Receive. The worker then
+//     has Config.Wait to settle each of them.
+//  6. Answer (handler.go). If the worker has acknowledged all messages, the answer is 204.
+//     Otherwise it is 503, and the longest delay of a Nack becomes Retry-After. So a give-back only
+//     asks the sender to repeat the request.
+//
+// A message is acknowledged when the sender reads the 204. The source never learns that. The last
+// Ack of a request waits until the answer is written, and returns nil even if writing fails.
+//
+// # A lost connection
+//
+// If the sender hangs up after its body was read, the worker keeps the messages, because the sender
+// may never repeat them. If it does repeat them, it gets 409 while they are in progress. Later the
+// claims make them duplicates.
+//
+// A message that is not settled within Config.Wait is lost to the worker, and its request gets 503.
+// A late Ack returns broker.ErrLost. The transaction may have committed all the same.
+//
+// # A stop
+//
+// Close refuses new requests, takes the unsettled deliveries from the worker, and waits until every
+// admitted request has its answer. A source of OpenSource also stops its server (server.go).
+//
+// # Goroutines and locks
+//
+// All steps run in the goroutine that the HTTP server has started for the request. Source.mu guards
+// the count of requests and the messages in progress. It is never held during I/O.
+//
+// # Publishing
+//
+// Publish (publisher.go) posts each message in a request of its own, which encode.go makes and
+// signs. A message counts as sent when the receiver answers 2xx. errors.go says what each other
+// answer means for the message.
+//
+// # Words
+//
+//   - Sender: the system that posts to a source. Receiver: the system to which a publisher posts.
+//   - Refusal: an answer of the source other than success.
+//   - Handshake: a request without a message, with which a sender tests the endpoint (handshake.go).
 
 // A Source receives webhooks. It is an http.Handler: each request that it serves
 // goes to Receive, and is answered when its messages are settled. Use New or
@@ -52,8 +96,8 @@ type Source struct {
 
 	mu         sync.Mutex
 	closed     bool
-	inProgress map[string]bool // by messageKey
-	serving    int             // number of calls of ServeHTTP
+	inProgress map[string]bool // the messages of open requests, by messageKey
+	serving    int             // requests that were admitted and are not answered
 	drained    chan struct{}   // closed when the source is closed and serving is 0
 
 	hangs hang.Watch
@@ -77,18 +121,23 @@ func New(c Config) (*Source, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
+
 	// Both depend on what the caller has set, so they are read before the defaults.
-	totalBodyBytes, longestRedelivery := c.totalBodyBytes(), c.longestRedelivery()
+	totalBodyBytes := c.totalBodyBytes()
+	longestRedelivery := c.longestRedelivery()
 	c = c.withDefaults()
+
 	keys, err := parseKeys(c.scheme(), c.Secrets)
 	if err != nil {
 		return nil, err
 	}
+
 	// The warnings of push name its own settings, which users of webhooks don't have.
 	queue, err := push.New(push.Config{Subscription: "webhook", QueueWait: c.QueueWait, Lease: c.Wait, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return nil, err
 	}
+
 	return &Source{
 		queue:             queue,
 		config:            c,
@@ -109,6 +158,7 @@ func (s *Source) Risks(context.Context) ([]broker.Risk, error) {
 			Mend: "set verbatim=true, with a time after the rollout as verbatim_from",
 		}}, nil
 	}
+
 	if s.config.Format != GitHub {
 		return nil, nil
 	}
@@ -148,19 +198,23 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 func (s *Source) admit() *refusal {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	switch {
 	case s.closed:
-		return &refusal{status: http.StatusServiceUnavailable, retryAfter: s.config.RetryAfter, text: "shutting down"}
+		return s.unavailable("shutting down", nil)
 	case s.serving >= s.config.MaxRequests:
-		return &refusal{status: http.StatusServiceUnavailable, retryAfter: s.config.RetryAfter, text: "too many requests are waiting"}
+		return s.unavailable("too many requests are waiting", nil)
 	}
+
 	s.serving++
 	return nil
 }
 
+// release ends a request that admit has counted.
 func (s *Source) release() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.serving--
 	if s.closed && s.serving == 0 {
 		close(s.drained)
@@ -171,17 +225,21 @@ func (s *Source) release() {
 // a copy of such a message: the sender repeated the request before it was answered.
 func (s *Source) reserve(items []push.Item) (free func(), refused *refusal) {
 	var keys []string
-	for _, it := range items {
-		if key := messageKey(it.Message); key != "" {
+	for _, item := range items {
+		if key := messageKey(item.Message); key != "" {
 			keys = append(keys, key)
 		}
 	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.closed {
-		return nil, &refusal{status: http.StatusServiceUnavailable, retryAfter: s.config.RetryAfter, text: "shutting down"}
+		return nil, s.unavailable("shutting down", nil)
 	}
+
+	// All keys are checked before any is marked. So a refused request leaves no mark, and a batch
+	// may have the same message twice.
 	for _, key := range keys {
 		if s.inProgress[key] {
 			return nil, &refusal{status: http.StatusConflict, retryAfter: s.config.RetryAfter, text: "the message is being handled"}
@@ -190,6 +248,7 @@ func (s *Source) reserve(items []push.Item) (free func(), refused *refusal) {
 	for _, key := range keys {
 		s.inProgress[key] = true
 	}
+
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -234,10 +293,15 @@ func (s *Source) Close(ctx context.Context) error {
 		}
 	}
 	s.mu.Unlock()
-	_ = s.queue.Close(ctx) // it fails only if ctx ends before the answers, which is reported below
+
+	// This fails only if ctx ends before the answers are written. The steps below report that.
+	_ = s.queue.Close(ctx)
+
+	// The server's Shutdown waits for the open requests itself.
 	if s.server != nil {
 		return s.server.close(ctx)
 	}
+
 	select {
 	case <-s.drained:
 		return nil
