@@ -32,8 +32,9 @@ func (b *Broker) deliver(s *source, e *entry) *delivery {
 	d := &delivery{source: s, entry: e, attempt: e.attempts, redelivered: e.attempts > 1 || e.repeated, lost: make(chan struct{})}
 	e.set(held, d)
 	e.topic.counts.Deliveries++
-	if l := b.config.Capabilities.Lease; l > 0 {
-		d.lease = time.AfterFunc(l, func() {
+
+	if lease := b.config.Capabilities.Lease; lease > 0 {
+		d.lease = time.AfterFunc(lease, func() {
 			b.mu.Lock()
 			defer b.mu.Unlock()
 			b.expire(d)
@@ -98,6 +99,8 @@ func (d *delivery) Ack(ctx context.Context) error {
 	b := d.source.broker
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
+	// The broker has the acknowledgement already, so a repeated Ack only needs a reply.
 	if d.replyLost && !d.settled {
 		if b.faults.outage {
 			return outageError()
@@ -105,22 +108,27 @@ func (d *delivery) Ack(ctx context.Context) error {
 		d.settled = true
 		return nil
 	}
+
 	if err := d.canSettle(ctx); err != nil {
 		return err
 	}
+
+	// A fault can lose the acknowledgement on its way. The client notices that only if it expects a
+	// confirmation.
 	confirms := b.config.Capabilities.ConfirmsAck
 	switch {
 	case b.faults.outage && confirms:
 		return outageError()
-	case b.faults.outage, b.faults.use(&b.faults.dropAcks):
+	case b.faults.outage, useFault(&b.faults.dropAcks):
 		if confirms {
 			return fmt.Errorf("%w: the acknowledgement was dropped", broker.ErrOutage)
 		}
-		d.settled = true // as far as the client can tell
+		d.settled = true
 		return nil
 	}
+
 	b.ack(d)
-	if confirms && b.faults.use(&b.faults.dropReplies) {
+	if confirms && useFault(&b.faults.dropReplies) {
 		d.replyLost = true
 		return fmt.Errorf("%w: the acknowledgement's reply was dropped", broker.ErrOutage)
 	}
@@ -133,6 +141,7 @@ func (d *delivery) Ack(ctx context.Context) error {
 func (b *Broker) ack(d *delivery) {
 	e := d.entry
 	d.stopLease()
+
 	if e.repeats == 0 && !e.repeated {
 		e.repeats = b.faults.repeat
 	}
@@ -142,6 +151,7 @@ func (b *Broker) ack(d *delivery) {
 		b.release(e, 0)
 		return
 	}
+
 	if b.config.Capabilities.AckInOrder {
 		e.set(ackedBehind, d)
 		e.topic.commitPrefix()
@@ -155,6 +165,7 @@ func (d *delivery) Nack(ctx context.Context, delay time.Duration) error {
 	b := d.source.broker
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if err := d.canSettle(ctx); err != nil {
 		return err
 	}
@@ -164,6 +175,7 @@ func (d *delivery) Nack(ctx context.Context, delay time.Duration) error {
 	if d.replyLost {
 		return broker.ErrLost
 	}
+
 	d.settled = true
 	d.stopLease()
 	if !b.config.Capabilities.NackDelay {
@@ -177,6 +189,7 @@ func (d *delivery) Extend(ctx context.Context) error {
 	b := d.source.broker
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if err := d.canSettle(ctx); err != nil {
 		return err
 	}
@@ -186,6 +199,7 @@ func (d *delivery) Extend(ctx context.Context) error {
 	case b.faults.outage:
 		return outageError()
 	}
+
 	if d.lease != nil {
 		d.lease.Reset(b.config.Capabilities.Lease)
 	}

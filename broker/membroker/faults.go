@@ -11,12 +11,13 @@ type faults struct {
 	slowReceive time.Duration
 }
 
-// use reports whether a fault that happens n more times happens, and counts it.
-func (f *faults) use(n *int) bool {
-	if *n == 0 {
+// useFault reports whether a fault happens this time. left is how often it must still happen, and
+// useFault counts it down.
+func useFault(left *int) bool {
+	if *left == 0 {
 		return false
 	}
-	*n--
+	*left--
 	return true
 }
 

@@ -32,6 +32,7 @@ func (p *publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 	b := p.broker
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	switch {
 	case p.closed.Load():
 		return broker.ErrClosed
@@ -40,6 +41,7 @@ func (p *publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 	case b.faults.outage:
 		return outageError()
 	}
+
 	errs := make([]error, len(ms))
 	failed := map[string]error{} // by ordering key
 	for i, m := range ms {
@@ -52,6 +54,7 @@ func (p *publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 			failed[m.OrderingKey] = errs[i]
 		}
 	}
+
 	b.wake()
 	return adapter.Result(errs, nil)
 }

@@ -10,6 +10,22 @@ import (
 	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
+// How the broker works
+//
+// Publish (publisher.go) appends an entry to its topic (topic.go), and the message then counts as
+// sent. Receive (this file) makes deliveries of waiting entries, which are then held. Ack
+// (delivery.go) changes the entry to acked before it returns. Nack, the end of a lease and Close
+// make it wait again, unless it has reached Capabilities.MaxAttempts. A late Ack returns
+// broker.ErrLost.
+//
+// With Capabilities.AckInOrder, an entry is acked only when all earlier entries are finished too.
+// Until then it is ackedBehind, and Close makes it wait again.
+//
+// There is no connection to lose. faults.go imitates outages, and lost acknowledgements and replies.
+//
+// Broker.mu guards all topics, entries and deliveries. The broker starts no goroutines, except for
+// the timers of leases and delays.
+
 // Source returns a source for topics. All sources of a topic share its
 // messages, like workers of the same consumer.
 func (b *Broker) Source(topics ...string) broker.Source {
@@ -44,14 +60,16 @@ func (s *source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 	if err := s.delay(ctx); err != nil {
 		return nil, err
 	}
+
 	for {
 		if err := s.skipTrimmed(ctx); err != nil {
 			return nil, err
 		}
-		ds, changed, err := s.take(ctx, limit)
-		if err != nil || len(ds) > 0 {
-			return ds, err
+		deliveries, changed, err := s.take(ctx, limit)
+		if err != nil || len(deliveries) > 0 {
+			return deliveries, err
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -70,6 +88,7 @@ func (s *source) delay(ctx context.Context) error {
 	if d == 0 {
 		return nil
 	}
+
 	select {
 	case <-time.After(d):
 		return nil
@@ -95,6 +114,7 @@ func (s *source) take(ctx context.Context, limit int) ([]broker.Delivery, <-chan
 	b := s.broker
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	switch {
 	case s.isClosed():
 		return nil, nil, broker.ErrClosed
@@ -103,24 +123,26 @@ func (s *source) take(ctx context.Context, limit int) ([]broker.Delivery, <-chan
 	case b.faults.outage:
 		return nil, nil, outageError()
 	}
+
+	// Each call begins with another topic, so that a full topic can't starve the others.
 	now := time.Now()
-	var ds []broker.Delivery
+	var deliveries []broker.Delivery
 	bytes := 0
 	for i := range s.topics {
 		t := s.topics[(s.next+i)%len(s.topics)]
-		for _, e := range b.next(t, limit-len(ds), now) {
+		for _, e := range b.next(t, limit-len(deliveries), now) {
 			if bytes >= broker.ReceiveBytes {
 				break
 			}
-			ds = append(ds, b.deliver(s, e))
+			deliveries = append(deliveries, b.deliver(s, e))
 			bytes += len(e.raw)
 		}
-		if len(ds) == limit {
+		if len(deliveries) == limit {
 			break
 		}
 	}
 	s.next++
-	return ds, b.changed, nil
+	return deliveries, b.changed, nil
 }
 
 // Close gives back all deliveries that are not settled.
@@ -130,6 +152,7 @@ func (s *source) Close(context.Context) error {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		close(s.closed)
+
 		for _, t := range s.topics {
 			for _, e := range t.all[t.done:] {
 				if e.delivery == nil || e.delivery.source != s {

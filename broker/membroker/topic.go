@@ -93,6 +93,7 @@ func (b *Broker) next(t *topic, limit int, now time.Time) []*entry {
 			}
 		}
 	}
+
 	switch b.config.Capabilities.Order {
 	case broker.Unordered:
 		b.random.Shuffle(len(ready), func(i, j int) { ready[i], ready[j] = ready[j], ready[i] })
@@ -112,10 +113,13 @@ func (b *Broker) shuffleKeys(es []*entry) []*entry {
 		}
 		byKey[keys[i]] = append(byKey[keys[i]], e)
 	}
+
+	// Only the keys are shuffled. Each place then gets the next entry of its key.
 	b.random.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
 	shuffled := make([]*entry, len(es))
 	for i, k := range keys {
-		shuffled[i], byKey[k] = byKey[k][0], byKey[k][1:]
+		shuffled[i] = byKey[k][0]
+		byKey[k] = byKey[k][1:]
 	}
 	return shuffled
 }
@@ -128,6 +132,7 @@ func (b *Broker) release(e *entry, delay time.Duration) {
 		e.topic.skipDone()
 		return
 	}
+
 	e.set(waiting, nil)
 	e.due = time.Now().Add(delay)
 	if delay > 0 {
