@@ -8,24 +8,28 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 )
 
-// A read moves the group past trimmed entries without a trace. So the source looks for a gap
-// before it reads: readScript does that in the same step, and fetch before a blocking read.
+// A read moves the group past removed entries without a trace. So the source looks for a gap
+// before it reads: readScript does that in the same step, and startBlockingRead just before
+// its read.
 
 // A bookmark is the last moment at which it was known how many entries the group had passed: no
 // entry was missing ahead of it, or a loss was reported. IDs don't tell how many entries were
 // between two of them, and the server's count of read entries can be unknown or too low.
 type bookmark struct {
-	delivered entryID
-	read      int64
-	uncounted int64 // by how much the server's count was too low
+	delivered entryID // the last entry that the group had read
+	read      int64   // how many entries the group had passed
+	uncounted int64   // by how much the server's count was too low
 }
 
 const bookmarkFormat = "redis %d-%d %d %d"
 
+// isAt reports whether the group has not moved since the bookmark. b may be nil.
+func (p progress) isAt(b *bookmark) bool { return b != nil && b.delivered == p.delivered }
+
 // passed returns how many entries the group has passed, or -1. b may be nil.
 func (p progress) passed(b *bookmark) int64 {
 	switch {
-	case b != nil && b.delivered == p.delivered:
+	case p.isAt(b):
 		return b.read
 	case b != nil && p.read >= 0:
 		return p.read + b.uncounted
@@ -41,29 +45,41 @@ func (p progress) doubt() string {
 	return ". Only the server's count of read entries shows that, and Redis 7.0 counts too few after a restart or a failover. There, nothing is lost if the stream was trimmed exactly up to the group's position"
 }
 
-// unread returns the end of the entries that were removed ahead of the group. b may be nil.
+// unread reports whether entries were removed ahead of the group. to is the ID at which that gap
+// ends. b may be nil.
 func (p progress) unread(b *bookmark) (to entryID, lost bool) {
-	known := b != nil && b.delivered == p.delivered
-	if !known && p.delivered == (entryID{}) { // the group may be younger than the trimming
-		return to, false
+	// A group that has read nothing may be younger than the trimming. Only a bookmark shows that it
+	// was there before.
+	hasReadNothing := p.delivered == (entryID{})
+	if hasReadNothing && !p.isAt(b) {
+		return entryID{}, false
 	}
 
-	read := p.passed(b)
-	switch tooFew := read >= 0 && p.added-read > p.length; {
-	case p.length == 0:
+	// An empty stream has lost every entry that the group has not read.
+	if p.length == 0 {
 		return p.last.next(), p.delivered.before(p.last)
-	case p.delivered.before(p.deleted) && p.first.before(p.deleted):
-		return p.deleted.next(), true
-	default:
-		return p.first, p.delivered.next().before(p.first) && (tooFew || p.delivered.before(p.deleted))
 	}
+
+	// XDEL has removed an unread entry, and the stream has older ones.
+	deletedAhead := p.delivered.before(p.deleted)
+	if deletedAhead && p.first.before(p.deleted) {
+		return p.deleted.next(), true
+	}
+
+	// IDs are not consecutive, so a stream that begins after the group's position proves no loss.
+	// XDEL or the counts must show it too.
+	beginsLater := p.delivered.next().before(p.first)
+	passed := p.passed(b)
+	hasTooFew := passed >= 0 && p.added-passed > p.length
+	return p.first, beginsLater && (hasTooFew || deletedAhead)
 }
 
 func (s *Source) newLoss(from, to entryID) broker.Loss {
 	return broker.Loss{Partition: s.config.Stream, From: from.String(), To: to.String(), Cause: "entries in this range were trimmed or deleted"}
 }
 
-// lookForLoss returns when the entries that are lost ahead of the group are stored.
+// lookForLoss looks for a gap ahead of the group, and waits until the database has stored the loss.
+// After an error, the source must not read on. The caller holds s.receiving.
 func (s *Source) lookForLoss(ctx context.Context) error {
 	p, err := s.progress(ctx)
 	if err != nil && (ctx.Err() != nil || isUnreachable(classify(err))) {
@@ -75,15 +91,19 @@ func (s *Source) lookForLoss(ctx context.Context) error {
 	}
 
 	s.loseBacklogOfDeleted(p)
-	if to, lost := p.unread(s.bookmark.Load()); lost && to != s.lostUpTo {
-		l := s.newLoss(p.delivered.next(), to)
-		l.Cause += p.doubt()
+
+	// A gap stays until the group reads on, but it is reported only once.
+	to, lost := p.unread(s.bookmark.Load())
+	if lost && to != s.lostUpTo {
+		loss := s.newLoss(p.delivered.next(), to)
+		loss.Cause += p.doubt()
 		s.config.Logger.Error("entries were removed from the stream before the group read them",
-			"stream", s.config.Stream, "group", s.config.Group, "from", l.From, "before", l.To, "cause", l.Cause)
-		s.losses.Add(l)
+			"stream", s.config.Stream, "group", s.config.Group, "from", loss.From, "before", loss.To, "cause", loss.Cause)
+		s.losses.Add(loss)
 		s.lostUpTo = to
 		s.setBookmark(p, p.added-p.length)
 	}
+
 	s.advanceBookmark(p)
 	return s.losses.Flush(ctx)
 }
@@ -91,17 +111,23 @@ func (s *Source) lookForLoss(ctx context.Context) error {
 // advanceBookmark moves the bookmark to the group's position, unless entries may be missing there.
 func (s *Source) advanceBookmark(p progress) {
 	b := s.bookmark.Load()
-	keepsLastRead := p.length > 0 && !p.delivered.before(p.first)
-	stays := b != nil && b.delivered == p.delivered // only the server's count may have changed
+	passed := p.passed(b)
 
-	switch passed := p.passed(b); {
+	// Trimming removes the oldest entries first. So it has removed no unread entry while the stream
+	// has one that the group has read. If the group has not moved, only the server's count may have
+	// changed.
+	keepsReadEntry := p.length > 0 && !p.delivered.before(p.first)
+	countHolds := keepsReadEntry || p.isAt(b)
+
+	switch {
 	case p.delivered == p.last:
 		s.setBookmark(p, p.added)
-	case passed >= 0 && (keepsLastRead || stays):
+	case passed >= 0 && countHolds:
 		s.setBookmark(p, passed)
 	}
 }
 
+// setBookmark notes that the group has passed this many entries at its present position.
 func (s *Source) setBookmark(p progress, read int64) {
 	b := &bookmark{delivered: p.delivered, read: read}
 	if p.read >= 0 {
@@ -115,11 +141,13 @@ func (s *Source) readPastGap(ctx context.Context, limit, room int) ([]entry, err
 	if err := s.lookForLoss(ctx); err != nil {
 		return nil, err
 	}
-	v, err := s.script(ctx, readScript, s.consumer, limit, room)
+
+	reply, err := s.script(ctx, readScript, s.consumer, limit, room)
 	if err != nil {
 		return nil, err
 	}
-	entries, err := parseEntries(v)
+
+	entries, err := parseEntries(reply)
 	if len(entries) > 0 {
 		s.recount(ctx, entries)
 	}
@@ -149,10 +177,13 @@ func (s *Source) WatchLosses(ctx context.Context, w broker.LossWatch) error {
 	}
 	defer s.receiving.Unlock()
 
+	// If the group was just created, the stored bookmark is that of an earlier group.
 	var b bookmark
-	if _, err := fmt.Sscanf(w.Bookmark, bookmarkFormat, &b.delivered.ms, &b.delivered.seq, &b.read, &b.uncounted); err == nil && !s.createdGroup {
+	_, err := fmt.Sscanf(w.Bookmark, bookmarkFormat, &b.delivered.ms, &b.delivered.seq, &b.read, &b.uncounted)
+	if err == nil && !s.createdGroup {
 		s.bookmark.Store(&b)
 	}
+
 	s.backlog.Load(w, func(string) string { return "" })
 	s.losses.Watch(w)
 	_ = s.lookForLoss(ctx) // Receive looks again, and knows what to do about each error
@@ -186,12 +217,18 @@ func (s *Source) Missing(ctx context.Context, from map[string]string) ([]broker.
 	if err != nil {
 		return nil, err
 	}
+
 	p, err := s.progress(ctx)
 	if err != nil && (ctx.Err() != nil || isUnreachable(classify(err))) {
 		return nil, s.problem(err, "looking for trimmed entries")
 	}
-	if err != nil || p.added == p.length || p.last.before(at) {
+	if err != nil {
 		return nil, nil //nolint:nilerr // a user without the right to XINFO STREAM may still rewind
+	}
+
+	neverTrimmed := p.added == p.length
+	if neverTrimmed || p.last.before(at) {
+		return nil, nil
 	}
 
 	to := p.first
@@ -207,10 +244,12 @@ func (s *Source) Missing(ctx context.Context, from map[string]string) ([]broker.
 
 	// Only these IDs are known to have had an entry.
 	inGap := func(id entryID) bool { return !id.before(at) && id.before(to) }
-	l := s.newLoss(at, to)
-	if !inGap(p.last) && !inGap(p.deleted) && !inGap(p.delivered) {
-		l.Uncertain = true
-		l.Cause = "the stream begins after this range, and Redis doesn't tell whether it had entries"
+	hadEntry := inGap(p.last) || inGap(p.deleted) || inGap(p.delivered)
+
+	loss := s.newLoss(at, to)
+	if !hadEntry {
+		loss.Uncertain = true
+		loss.Cause = "the stream begins after this range, and Redis doesn't tell whether it had entries"
 	}
-	return []broker.Loss{l}, nil
+	return []broker.Loss{loss}, nil
 }

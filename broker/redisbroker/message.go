@@ -31,6 +31,7 @@ func parseEntries(v any) ([]entry, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	entries := make([]entry, 0, len(raw))
 	for _, r := range raw {
 		pair, err := list(r)
@@ -40,6 +41,7 @@ func parseEntries(v any) ([]entry, error) {
 		if len(pair) != 2 {
 			return nil, fmt.Errorf("%w: an entry has %d parts, want an ID and fields", errReply, len(pair))
 		}
+
 		id, ok := pair[0].(string)
 		if !ok {
 			return nil, fmt.Errorf("%w: %T, want an ID", errReply, pair[0])
@@ -62,6 +64,7 @@ func parseFields(v any) ([]string, error) {
 	if len(raw)%2 != 0 {
 		return nil, fmt.Errorf("%w: %d names and values", errReply, len(raw))
 	}
+
 	fields := make([]string, len(raw))
 	for i, f := range raw {
 		text, ok := f.(string)
@@ -88,14 +91,18 @@ func (c SourceConfig) decode(e entry) (*yekbar.Message, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	m := &yekbar.Message{Topic: c.Stream, Header: header, Payload: payload}
 	structured, err := binding.ReadMessage(m)
 	if err != nil {
 		return nil, err
 	}
-	if m.ID == "" && c.ID != "" && !structured {
+
+	// If the field has two different values, nobody can tell which of them is the ID.
+	usesIDField := m.ID == "" && c.ID != "" && !structured
+	if usesIDField {
 		ids := m.Header.Values(c.ID)
-		for _, id := range ids[min(1, len(ids)):] {
+		for _, id := range ids {
 			if string(id) != string(ids[0]) {
 				return nil, errTwoValues(c.ID)
 			}
@@ -108,26 +115,27 @@ func (c SourceConfig) decode(e entry) (*yekbar.Message, error) {
 // readFields divides an entry's fields into header and payload. If several fields have the
 // payload's name, the last one is the payload, because a header may have the same name.
 func (c SourceConfig) readFields(fields []string) (header yekbar.Header, payload []byte, _ error) {
-	at := -1
+	payloadAt := -1
 	for i := 0; i < len(fields); i += 2 {
 		if fields[i] == c.Payload {
-			at = i
+			payloadAt = i
 		}
 	}
-	if at < 0 && c.Payload == allFields {
+
+	if payloadAt < 0 && c.Payload == allFields {
 		return joinFields(fields, c.ID)
 	}
-	if at < 0 {
+	if payloadAt < 0 {
 		return nil, nil, fmt.Errorf("it has no field %q. Set payload_field=* in the URL (SourceConfig.Payload) to make all fields one JSON object, or name the field with the payload there."+
 			" A replay can't decode the entry, so read it again with yekbar rewind", c.Payload)
 	}
 
 	for i := 0; i < len(fields); i += 2 {
-		if i != at {
+		if i != payloadAt {
 			header = append(header, yekbar.HeaderField{Name: fields[i], Value: []byte(fields[i+1])})
 		}
 	}
-	return header, []byte(fields[at+1]), nil
+	return header, []byte(fields[payloadAt+1]), nil
 }
 
 func errTwoValues(field string) error {
@@ -144,6 +152,7 @@ func (c PublisherConfig) encode(m *yekbar.Message) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	fields := make([]string, 0, 2*(len(attributes)+len(m.Header)+1))
 	for _, f := range attributes {
 		fields = append(fields, f.Name, string(f.Value))
@@ -153,6 +162,7 @@ func (c PublisherConfig) encode(m *yekbar.Message) ([]string, error) {
 			fields = append(fields, f.Name, string(f.Value))
 		}
 	}
+
 	if c.Payload == allFields {
 		if members := splitObject(m); members != nil {
 			return append(fields, members...), nil
@@ -170,7 +180,8 @@ var oldestID = time.Date(2017, 1, 1, 0, 0, 0, 0, time.UTC)
 func receivedAt(id string) time.Time {
 	ms, _, _ := strings.Cut(id, "-")
 	n, err := strconv.ParseInt(ms, 10, 64)
-	if err != nil || n < oldestID.UnixMilli() || n > oldestID.AddDate(1000, 0, 0).UnixMilli() {
+	isPlausible := n >= oldestID.UnixMilli() && n <= oldestID.AddDate(1000, 0, 0).UnixMilli()
+	if err != nil || !isPlausible {
 		return time.Time{}
 	}
 	return time.UnixMilli(n)

@@ -21,16 +21,17 @@ const gapFactor = 10
 type entryID struct{ ms, seq uint64 }
 
 func parseID(text string) (entryID, error) {
-	ms, seq, whole := strings.Cut(text, "-")
-	if !whole {
-		seq = "0"
+	msText, seqText, hasSeq := strings.Cut(text, "-")
+	if !hasSeq {
+		seqText = "0"
 	}
-	m, e1 := strconv.ParseUint(ms, 10, 64)
-	n, e2 := strconv.ParseUint(seq, 10, 64)
-	if e1 != nil || e2 != nil {
+
+	ms, msErr := strconv.ParseUint(msText, 10, 64)
+	seq, seqErr := strconv.ParseUint(seqText, 10, 64)
+	if msErr != nil || seqErr != nil {
 		return entryID{}, fmt.Errorf("yekbar/broker/redisbroker: %q is not a position: use an entry's ID, such as 1700000000000-0", text)
 	}
-	return entryID{m, n}, nil
+	return entryID{ms, seq}, nil
 }
 
 func (id entryID) String() string { return fmt.Sprintf("%d-%d", id.ms, id.seq) }
@@ -70,15 +71,18 @@ func (s *Source) Positions(ctx context.Context) (map[string]string, error) {
 
 // position asks the server for the group's position.
 func (s *Source) position(ctx context.Context) (entryID, error) {
-	v, err := s.script(ctx, positionScript)
+	reply, err := s.script(ctx, positionScript)
 	if err != nil {
 		err = cmp.Or(tooOld(ctx, s.client, s.config.Stream, err), err)
 		return entryID{}, s.problem(err, "reading the position")
 	}
-	ids, err := list(v)
+
+	ids, err := list(reply)
 	if err != nil || len(ids) != 2 {
 		return entryID{}, s.problem(errReply, "reading the position")
 	}
+
+	// The position is the first pending entry. Without one, it follows the last delivered entry.
 	if first, ok := ids[0].(string); ok {
 		return parseID(first)
 	}
@@ -97,23 +101,28 @@ func (s *Source) Acknowledged(ctx context.Context, from map[string]string, limit
 		first := entryID{}
 		if p := from[s.config.Stream]; p != "" {
 			var err error
-			if first, err = parseID(p); err != nil {
+			first, err = parseID(p)
+			if err != nil {
 				yield(nil, err)
 				return
 			}
 		}
+
 		at, err := s.position(ctx)
 		if err != nil {
 			yield(nil, err)
 			return
 		}
-		for looks := limit * gapFactor; limit > 0 && looks > 0 && at != (entryID{}); {
-			v, err := call(ctx, s.client, "XREVRANGE", s.config.Stream, at.previous().String(), first.String(), "COUNT", min(limit, 100))
+
+		// All entries before the position are acknowledged. They are read in pages, the newest first.
+		looksLeft := limit * gapFactor
+		for limit > 0 && looksLeft > 0 && at != (entryID{}) {
+			reply, err := call(ctx, s.client, "XREVRANGE", s.config.Stream, at.previous().String(), first.String(), "COUNT", min(limit, 100))
 			if err != nil {
 				yield(nil, s.problem(err, "reading acknowledged entries"))
 				return
 			}
-			entries, err := parseEntries(v)
+			entries, err := parseEntries(reply)
 			if err != nil {
 				yield(nil, s.problem(err, "reading acknowledged entries"))
 				return
@@ -121,15 +130,18 @@ func (s *Source) Acknowledged(ctx context.Context, from map[string]string, limit
 			if len(entries) == 0 {
 				return
 			}
-			looks -= len(entries)
+			looksLeft -= len(entries)
+
 			for _, e := range entries {
-				if at, err = parseID(e.id); err != nil {
+				at, err = parseID(e.id)
+				if err != nil {
 					yield(nil, err)
 					return
 				}
 				if broker.BeforeWatermark(ctx, receivedAt(e.id)) {
 					return
 				}
+
 				m, err := s.config.decode(e)
 				if err != nil {
 					continue // the worker declared it dead, because it can't be decoded
@@ -155,6 +167,7 @@ func (s *Source) Rewind(ctx context.Context, positions map[string]string) error 
 	if err != nil {
 		return err
 	}
+
 	_, err = s.script(ctx, rewindScript, at.String(), at.previous().String())
 	if err != nil {
 		return s.problem(err, "rewinding")

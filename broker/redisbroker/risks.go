@@ -26,19 +26,24 @@ func (s *Source) Risks(ctx context.Context) ([]broker.Risk, error) {
 	add := func(mend, text string, args ...any) {
 		risks = append(risks, broker.Risk{Text: fmt.Sprintf(text, args...), Mend: mend})
 	}
-	policy, full := info["maxmemory_policy"], info["maxmemory"] != "0"
+
+	policy := info["maxmemory_policy"]
+	hasMemoryLimit := info["maxmemory"] != "0"
 	expires := left > 0 // it is negative if the stream has no time to live
-	if full && (strings.HasPrefix(policy, "allkeys-") || (strings.HasPrefix(policy, "volatile-") && expires)) {
+	mayBeEvicted := strings.HasPrefix(policy, "allkeys-") || (strings.HasPrefix(policy, "volatile-") && expires)
+	if hasMemoryLimit && mayBeEvicted {
 		add("set maxmemory-policy to noeviction: then publishing waits for memory",
 			"when its memory is full, the server deletes whole streams, with all that is in them (maxmemory-policy is %s)", policy)
 	}
 	if expires {
 		add("redis-cli persist "+s.config.Stream, "the stream %q expires in %v, with all that is in it", s.config.Stream, left.Round(time.Second))
 	}
+
 	if info["aof_enabled"] == "0" {
 		add("run CONFIG SET appendonly yes, and then put that into the server's configuration. A restart with the new setting alone can lose all data. You need no log if a replica takes over whenever the server ends",
 			"the server keeps no log of its writes (appendonly no): a restart loses what came since the last snapshot, or stream and group")
 	}
+
 	progress.read = progress.passed(s.bookmark.Load())
 	if loss := progress.loss(s.config.Stream, s.config.Group); loss != "" {
 		add("trim by a larger MAXLEN or an older MINID, from Redis 8.2 on with ACKED; have the producers send again", "%s", loss)
@@ -77,22 +82,27 @@ return {s.length, s['entries-added'] or -1, g['entries-read'] or -1,
   s['max-deleted-entry-id'] or '0-0', g['last-delivered-id']}`)
 
 func (s *Source) progress(ctx context.Context) (p progress, err error) {
-	v, err := s.script(ctx, progressScript)
+	reply, err := s.script(ctx, progressScript)
 	if err != nil {
 		return p, err
 	}
-	counts, ids := []*int64{&p.length, &p.added, &p.read}, []*entryID{&p.first, &p.last, &p.deleted, &p.delivered}
-	parts, err := list(v)
+
+	counts := []*int64{&p.length, &p.added, &p.read}
+	ids := []*entryID{&p.first, &p.last, &p.deleted, &p.delivered}
+	parts, err := list(reply)
 	if err != nil || len(parts) != len(counts)+len(ids) {
 		return p, errReply
 	}
+
 	for i, count := range counts {
-		if *count, err = number(parts[i]); err != nil {
+		*count, err = number(parts[i])
+		if err != nil {
 			return p, err
 		}
 	}
 	for i, id := range ids {
-		if *id, err = parseID(fmt.Sprint(parts[len(counts)+i])); err != nil {
+		*id, err = parseID(fmt.Sprint(parts[len(counts)+i]))
+		if err != nil {
 			return p, errReply
 		}
 	}
@@ -109,7 +119,9 @@ func (p progress) loss(stream, group string) string {
 	certain := (p.length == 0 && p.delivered.before(p.last)) || p.delivered.before(p.deleted)
 	missing := p.added - p.read - p.length
 	removed := fmt.Sprintf("removed from the stream %q before the group %q read them", stream, group)
-	switch counted := p.read >= 0; {
+	counted := p.read >= 0
+
+	switch {
 	case !gap && !certain, p.added == p.length:
 		return ""
 	case p.delivered == entryID{}:
