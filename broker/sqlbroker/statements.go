@@ -20,12 +20,17 @@ type statements struct {
 }
 
 func (b *Broker) statements(c SourceConfig) statements {
-	d, table := b.dialect, b.table
-	index, keyIndex := "", ""
+	d := b.dialect
+	table := b.table
+
+	var index, keyIndex string
 	if d == schema.MariaDB {
 		index = " FORCE INDEX (`pending`)"  // it has the unacknowledged messages of a queue by position
 		keyIndex = " FORCE INDEX (`order`)" // MySQL would read the whole table by position
 	}
+
+	// The statements are built from these parts: due finds messages to deliver, setLease leases them,
+	// old finds messages to prune, and sizes lists the due messages for fitting.
 	due := `
 		FROM ` + table + ` q` + index + `
 		WHERE q.queue = ?
@@ -49,10 +54,12 @@ func (b *Broker) statements(c SourceConfig) statements {
 	due += `
 		ORDER BY q.position
 		LIMIT ?`
+
 	setLease := `
 		SET lease = ` + leaseID(d) + `,
 			due_at = ` + sqltext.Later(d) + `,
 			deliveries = deliveries + 1`
+
 	old := `
 		WHERE queue = ?
 		AND acknowledged_at < ` + sqltext.Later(d) + `
