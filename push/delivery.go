@@ -127,8 +127,8 @@ func (d *delivery) Ack(ctx context.Context) error {
 	return err
 }
 
-// Nack gives the delivery the result ErrAgain. The source doesn't wait for delay, but the caller finds
-// it in the result, with yekbar.RetryPause.
+// Nack gives the delivery the result ErrAgain. The source doesn't wait for delay, but the caller
+// finds it in the result, with yekbar.RetryPause.
 func (d *delivery) Nack(ctx context.Context, delay time.Duration) error {
 	result := errGivenBack
 	if delay > 0 {
