@@ -2,9 +2,11 @@ package rabbitbroker
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"sync"
 	"time"
 
@@ -131,20 +133,44 @@ func (ch *publisherChannel) markReturned(returned *amqp.Return) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 
+	var firstSimilar *pendingMessage
 	for tag := ch.firstTag; tag <= ch.lastTag; tag++ {
 		pending := ch.pending[tag]
-		if pending == nil || pending.returned != nil {
+		if pending == nil || pending.returned != nil || !pending.resembles(returned) {
 			continue
 		}
 
-		sameContent := pending.key == returned.RoutingKey &&
-			pending.message.MessageId == returned.MessageId &&
-			bytes.Equal(pending.message.Body, returned.Body)
-		if sameContent {
+		// An exchange can route by headers. So of two messages that differ only in their headers,
+		// it may return just the second.
+		if pending.hasHeadersOf(returned) {
 			pending.returned = returned
 			return
 		}
+		firstSimilar = cmp.Or(firstSimilar, pending)
 	}
+
+	// The server may have changed a header. The message must not count as sent for that.
+	if firstSimilar != nil {
+		firstSimilar.returned = returned
+	}
+}
+
+// resembles reports whether a returned message has this message's routing key, ID and payload.
+func (p *pendingMessage) resembles(returned *amqp.Return) bool {
+	return p.key == returned.RoutingKey &&
+		p.message.MessageId == returned.MessageId &&
+		bytes.Equal(p.message.Body, returned.Body)
+}
+
+// hasHeadersOf reports whether each header of this message has the same value in a returned
+// message. That may have further headers, which the server has added.
+func (p *pendingMessage) hasHeadersOf(returned *amqp.Return) bool {
+	for name, sent := range p.message.Headers {
+		if !reflect.DeepEqual(sent, returned.Headers[name]) {
+			return false
+		}
+	}
+	return true
 }
 
 // markConfirmed ends the wait for a message, and frees its place in the window.

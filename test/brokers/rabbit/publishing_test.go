@@ -81,6 +81,35 @@ func TestConfirmedButUnroutable(t *testing.T) {
 	})
 }
 
+// An exchange of the type "headers" can route one message and return another, although both have the
+// same routing key, ID and payload. Here they are different messages, because their sources differ.
+func TestUnroutableByHeaders(t *testing.T) {
+	t.Parallel()
+	server := servers.RabbitMQ(t)
+	s := subscribe(t, server, rabbitbroker.SourceConfig{})
+	exchange := servers.UniqueName("exchange")
+	s.onServer(t, func(ch *amqp.Channel) error {
+		const durable, autoDelete = false, true
+		return errors.Join(
+			ch.ExchangeDeclare(exchange, "headers", durable, autoDelete, false, false, nil),
+			ch.QueueBind(s.topic, "", exchange, false, amqp.Table{"region": "north"}),
+		)
+	})
+	p := publisher(t, rabbitbroker.PublisherConfig{Connection: connection(t, server), Exchange: exchange})
+
+	var ms []*yekbar.Message
+	for _, region := range []string{"north", "south"} {
+		m := &yekbar.Message{ID: "day-1", Source: region, Topic: "closed", Payload: []byte("{}")}
+		m.Header.Set("region", region)
+		ms = append(ms, m)
+	}
+
+	// The return can only be mistaken if it comes before the first message is confirmed.
+	for range 20 {
+		wantFailed(t, p.Publish(t.Context(), ms), broker.ErrUnroutable, 1)
+	}
+}
+
 func TestMissingExchange(t *testing.T) {
 	t.Parallel()
 	server := servers.RabbitMQ(t)
