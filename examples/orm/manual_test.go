@@ -16,6 +16,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/examples/orm/queries/pgqueries"
 	"github.com/yekbar-go/yekbar/gormyekbar"
+	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
 // This file has the handlers of docs/consume/orms.md.
@@ -127,4 +129,48 @@ func TestTheManualsHandlersTakeStockOnce(t *testing.T) {
 			t.Fatalf("%s: got %d units and the error %v, want %d", name, units, err, want)
 		}
 	}
+}
+
+func publishWithGORM(ctx context.Context, store *sqlstore.Store, root *gorm.DB, box *outbox.Outbox[*sql.Tx]) error {
+	err := store.InTx(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		if err := gormyekbar.Session(ctx, root, tx).Create(&Stock{ID: "coffee", Units: 50}).Error; err != nil {
+			return err
+		}
+		return box.AddJSON(ctx, tx, "stock.added", "coffee", Sale{SKU: "coffee"})
+	})
+	return err
+}
+
+// The outbox gets a message only from a transaction that commits.
+func TestTheManualPublishesOutsideAHandler(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	db, store := newShop(t, onPostgreSQL)
+	box := must(outbox.New(store, outbox.Config{}))
+
+	wantMessages := func(after string, want int) {
+		t.Helper()
+		var got int
+		if err := db.QueryRow(`SELECT count(*) FROM yekbar.outbox_messages`).Scan(&got); err != nil || got != want {
+			t.Fatalf("after %s, the outbox has %d messages, with the error %v; want %d", after, got, err, want)
+		}
+	}
+
+	root := must(gorm.Open(postgres.New(postgres.Config{Conn: db})))
+	if err := publishWithGORM(ctx, store, root, box); err != nil {
+		t.Fatal(err)
+	}
+	wantMessages("GORM's commit", 1)
+
+	ofSqlx := must(sqlx.NewDb(db, "pgx").BeginTxx(ctx, nil))
+	if err := errors.Join(box.AddJSON(ctx, ofSqlx.Tx, "stock.added", "", 1), ofSqlx.Commit()); err != nil {
+		t.Fatal(err)
+	}
+	wantMessages("sqlx's commit", 2)
+
+	ofBun := must(bun.NewDB(db, pgdialect.New()).BeginTx(ctx, nil))
+	if err := errors.Join(box.AddJSON(ctx, ofBun.Tx, "stock.added", "", 1), ofBun.Rollback()); err != nil {
+		t.Fatal(err)
+	}
+	wantMessages("bun's rollback", 2)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
@@ -143,4 +144,45 @@ func TestAnOperatorsWorkFromGo(t *testing.T) {
 
 	// The page warns that the store accepts a name that no consumer has.
 	must.Succeed(t, store.SetPaused(ctx, "inventroy", true, by))
+}
+
+// More messages wait than FailureLimit allows by default, and more often than MaxAttempts does.
+func TestMessagesWaitForLateData(t *testing.T) {
+	t.Parallel()
+	const orders, waits, pause = 25, 11, time.Millisecond
+	shop := manual.NewShop(t, manual.Open(t, "docs/consume/questions.md"))
+	app, source := shop.Service()
+
+	notYet := func() error {
+		return yekbar.RetryAfter(errors.New("the price is not known yet"), pause)
+	}
+	takeWhenPriced := func(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o Order) error {
+		if attempt, _ := yekbar.AttemptOf(ctx, m); attempt <= waits {
+			return notYet()
+		}
+		return takeStock(ctx, tx, m, o)
+	}
+	patient := worker.Config{MaxAttempts: 1440, FailureLimit: -1}
+	app.Consume("inventory", source, yekbar.JSON(takeWhenPriced), yekbar.Config{}, patient)
+
+	for i := range orders {
+		shop.Send(fmt.Sprint("late-", i), twoTeas)
+	}
+	shop.Start(app)
+	shop.AwaitNumber(`SELECT units FROM stock WHERE sku = 'tea'`, 100-2*orders)
+}
+
+func TestOneServiceReadsTwoKindsOfBroker(t *testing.T) {
+	t.Parallel()
+	shop := manual.NewShop(t, manual.Open(t, "docs/consume/questions.md"))
+	app, source := shop.Service()
+	other := membroker.New(membroker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+	app.Consume("partner-inventory", other.Source("orders"), yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+	shop.Start(app)
+
+	shop.Send("order-1", twoTeas)
+	order := &yekbar.Message{ID: "order-2", Topic: "orders", Payload: []byte(twoTeas)}
+	must.Succeed(t, other.Publisher().Publish(t.Context(), []*yekbar.Message{order}))
+	shop.AwaitNumber(`SELECT units FROM stock WHERE sku = 'tea'`, 96)
 }
