@@ -36,14 +36,15 @@ import (
 // The source learns of an outage only if Config.Loop returns or Config.Probe fails (client.go).
 // Receive then reports it. When Loop returns, its context ends, and so do the calls that use it.
 //
-// A delivery is lost if its call's context ends, or if Config.QueueWait or Config.Lease is over.
-// Its result is then ErrAgain, and a late Ack returns broker.ErrLost. The transaction may have
-// committed all the same, and then the claim makes the next delivery a duplicate.
+// A delivery is lost if its call's context ends, if Config.Lease is over, or if it is still queued
+// after Config.QueueWait. Its result is then ErrAgain, and a late Ack returns broker.ErrLost. The
+// transaction may have committed all the same, and then the claim makes the next delivery a duplicate.
 //
 // # A stop
 //
 // Close fails all deliveries without a result, and waits until their calls have answered. Only then
-// does it cancel Config.Loop, so that the client can still send acknowledgements.
+// does it cancel Config.Loop, so that the client can still send acknowledgements. If the context of
+// Close ends first, it cancels Loop at once.
 //
 // # Goroutines and locks
 //

@@ -29,7 +29,7 @@ import (
 //  2. Read (handler.go). It checks the headers, reads the body within the limits of bodylimit.go,
 //     and verifies the signature (signature.go, secret.go).
 //  3. Decode (decode.go). The request becomes one message, or several if it is a batch.
-//  4. Reserve (this file). If an equal message is in progress, the request is answered 409.
+//  4. Reserve (this file). If an equal message with an ID is in progress, the request is answered 409.
 //  5. Deliver (handler.go). The messages wait up to Config.QueueWait for Receive. The worker then
 //     has Config.Wait to settle each of them.
 //  6. Answer (handler.go). If the worker has acknowledged all messages, the answer is 204.

@@ -28,8 +28,8 @@ import (
 //
 // # From the stream to the worker and back
 //
-//  1. Fetch (receive.go). Receive first claims pending entries that were idle for a lease. Then it
-//     reads new entries. If it finds neither, it waits for a blocking read of one entry.
+//  1. Fetch (receive.go). At intervals, Receive claims pending entries that were idle for a lease.
+//     It also reads new entries. If it finds neither, it waits for a blocking read of one entry.
 //  2. Deliver (delivery.go, message.go). Each entry becomes a delivery with an adapter.Lease.
 //     Extend sets the entry's idle time back to zero.
 //  3. Acknowledge (delivery.go). After COMMIT the worker calls Ack. A script checks that the entry
@@ -37,9 +37,10 @@ import (
 //     acknowledged when that script has run, and Ack waits for its answer.
 //  4. Or give back (giveback.go). After the same check, Nack moves the entry to the consumer
 //     yekbar-returned. The entry stays pending, with an idle time that reaches a lease when the
-//     delay is over. Any source of the group can then claim it.
+//     delay is over. Any source of the group can then claim it. A delay longer than a lease also
+//     needs a timer of this source, so the entry can come early if the source ends.
 //
-// Before it reads new entries, the source looks for entries that were removed unread (loss.go).
+// While it reads new entries, the source also looks for entries that were removed unread (loss.go).
 //
 // # A lost connection
 //
