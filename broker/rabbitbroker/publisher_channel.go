@@ -2,10 +2,10 @@ package rabbitbroker
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"sync"
 	"time"
@@ -128,12 +128,13 @@ func (ch *publisherChannel) watch(closed chan *amqp.Error, returns chan amqp.Ret
 }
 
 // markReturned marks the message that the server has returned. A return has no delivery tag. So
-// this takes the first pending message with the same content, because the server answers in order.
+// this takes the first pending message with the same content and headers, because the server
+// answers in order.
 func (ch *publisherChannel) markReturned(returned *amqp.Return) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 
-	var firstSimilar *pendingMessage
+	var similar []*pendingMessage
 	for tag := ch.firstTag; tag <= ch.lastTag; tag++ {
 		pending := ch.pending[tag]
 		if pending == nil || pending.returned != nil || !pending.resembles(returned) {
@@ -142,16 +143,17 @@ func (ch *publisherChannel) markReturned(returned *amqp.Return) {
 
 		// An exchange can route by headers. So of two messages that differ only in their headers,
 		// it may return just the second.
-		if pending.hasHeadersOf(returned) {
+		if maps.EqualFunc(pending.message.Headers, returned.Headers, reflect.DeepEqual) {
 			pending.returned = returned
 			return
 		}
-		firstSimilar = cmp.Or(firstSimilar, pending)
+		similar = append(similar, pending)
 	}
 
-	// The server may have changed a header. The message must not count as sent for that.
-	if firstSimilar != nil {
-		firstSimilar.returned = returned
+	// The server has added or changed a header. Usually only one message is similar. If several are,
+	// none may count as sent: a second try is harmless, but a wrong guess would lose a message.
+	for _, pending := range similar {
+		pending.returned = returned
 	}
 }
 
@@ -160,17 +162,6 @@ func (p *pendingMessage) resembles(returned *amqp.Return) bool {
 	return p.key == returned.RoutingKey &&
 		p.message.MessageId == returned.MessageId &&
 		bytes.Equal(p.message.Body, returned.Body)
-}
-
-// hasHeadersOf reports whether each header of this message has the same value in a returned
-// message. That may have further headers, which the server has added.
-func (p *pendingMessage) hasHeadersOf(returned *amqp.Return) bool {
-	for name, sent := range p.message.Headers {
-		if !reflect.DeepEqual(sent, returned.Headers[name]) {
-			return false
-		}
-	}
-	return true
 }
 
 // markConfirmed ends the wait for a message, and frees its place in the window.

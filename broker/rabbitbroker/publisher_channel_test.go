@@ -10,6 +10,7 @@ import (
 // The pending messages differ only in their headers. A test with a server is in test/brokers/rabbit.
 func TestAReturnMarksItsOwnMessage(t *testing.T) {
 	sent := []amqp.Table{
+		{},
 		{"region": "north"},
 		{"region": "south"},
 		{"region": []any{"north", "south"}},
@@ -17,12 +18,12 @@ func TestAReturnMarksItsOwnMessage(t *testing.T) {
 
 	for name, c := range map[string]struct {
 		returned amqp.Table
-		want     int
+		want     []int
 	}{
-		"the same headers":     {amqp.Table{"region": "south"}, 1},
-		"several values":       {amqp.Table{"region": []any{"north", "south"}}, 2},
-		"the server adds one":  {amqp.Table{"region": "south", "x-routed-by": "node"}, 1},
-		"the server drops one": {amqp.Table{}, 0},
+		"the same headers":    {amqp.Table{"region": "south"}, []int{2}},
+		"several values":      {amqp.Table{"region": []any{"north", "south"}}, []int{3}},
+		"no headers":          {nil, []int{0}},
+		"the server adds one": {amqp.Table{"region": "south", "x-routed-by": "node"}, []int{0, 1, 2, 3}},
 	} {
 		ch := &publisherChannel{pending: map[uint64]*pendingMessage{}, firstTag: 1}
 		var pending []*pendingMessage
@@ -33,9 +34,14 @@ func TestAReturnMarksItsOwnMessage(t *testing.T) {
 		}
 
 		ch.markReturned(&amqp.Return{RoutingKey: "closed", MessageId: "day-1", Headers: c.returned})
-		got := slices.IndexFunc(pending, func(m *pendingMessage) bool { return m.returned != nil })
-		if got != c.want {
-			t.Errorf("%s: message %d is marked, want %d", name, got, c.want)
+		var got []int
+		for i, m := range pending {
+			if m.returned != nil {
+				got = append(got, i)
+			}
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: the messages %v are marked, want %v", name, got, c.want)
 		}
 	}
 }
