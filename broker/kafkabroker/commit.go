@@ -130,13 +130,7 @@ func (s *Source) sendCommit(ctx context.Context, offsets map[string]map[int32]kg
 	return results
 }
 
-var (
-	errNotAnswered = errors.New("the broker did not say whether it committed the offset")
-	errRevoked     = fmt.Errorf("%w: its partition belongs to another member of the group", broker.ErrLost)
-	// errLostByOutage is for partitions that were lost because no heartbeat reached the
-	// group. It is an outage, too, so that no attempt of their messages is counted.
-	errLostByOutage = fmt.Errorf("%w: the group got no heartbeat: %w", broker.ErrLost, broker.ErrOutage)
-)
+var errNotAnswered = errors.New("the broker did not say whether it committed the offset")
 
 // prepareCommit adds the metadata to a request. It returns errRevoked if a partition is no
 // longer assigned, so that the request is not sent.

@@ -3,11 +3,14 @@ package kafkabroker
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker/internal/turns"
 )
 
@@ -111,6 +114,24 @@ func (s *Source) handleFetchError(at topicPartition, err error) {
 			s.noteError(err)
 		}
 	}
+}
+
+// fetchProblem maps an error of fetching to what Receive returns, or to nil if the client
+// library recovers by itself.
+func (s *Source) fetchProblem(at topicPartition, err error) error {
+	var session *kgo.ErrGroupSession
+	switch {
+	case errors.Is(err, kgo.ErrClientClosed):
+		return broker.ErrClosed
+	case meaningsOf(err).receive == ignored:
+		return nil
+	case errors.As(err, &session):
+		return problemAs(session.Err, meaningsOf(err).receive, "group %q", s.config.Group)
+	case s.config.Start == Refuse && (errors.Is(err, kerr.OffsetOutOfRange) || errors.As(err, new(*kgo.ErrDataLoss))):
+		return fmt.Errorf("yekbar/broker/kafkabroker: the broker has lost or removed messages in %s that the group %q did not get, and Start is %q: set the group's offset (yekbar rewind, or kafka-consumer-groups.sh --reset-offsets), or choose another Start: %w",
+			at, s.config.Group, Refuse, err)
+	}
+	return problemAs(err, meaningsOf(err).receive, "fetching from %s", at)
 }
 
 // pauseIfFull stops fetching from a partition whose queue or window is full. s.mu is held.

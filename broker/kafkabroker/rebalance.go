@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/adapter"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker/internal/turns"
 )
@@ -15,6 +16,13 @@ import (
 // suspectWindow is how many messages count as delivered before, if the partition's previous
 // member ended without closing.
 const suspectWindow = 256
+
+var (
+	errRevoked = fmt.Errorf("%w: its partition belongs to another member of the group", broker.ErrLost)
+	// errLostByOutage is for partitions that were lost because no heartbeat reached the
+	// group. It is an outage, too, so that no attempt of their messages is counted.
+	errLostByOutage = fmt.Errorf("%w: the group got no heartbeat: %w", broker.ErrLost, broker.ErrOutage)
+)
 
 // onAssigned adds new partitions, before anything is fetched from them.
 func (s *Source) onAssigned(_ context.Context, _ *kgo.Client, added map[string][]int32) {

@@ -1,16 +1,99 @@
 package kafkabroker
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/yekbar-go/yekbar/broker"
 )
+
+// Receive waits for a message, and returns those that have arrived, at most limit.
+// Concurrent calls take turns. The first call joins the group.
+func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
+	if limit < 1 {
+		return nil, fmt.Errorf("yekbar/broker/kafkabroker: Receive with limit %d: at least 1 is needed", limit)
+	}
+	if err := s.receiving.Lock(ctx); err != nil {
+		return nil, err
+	}
+	defer s.receiving.Unlock()
+	if err := s.join(); err != nil {
+		return nil, err
+	}
+	if s.rights.missing != nil {
+		s.requestCommit() // the worker may have given up an Ack whose commit was denied
+	}
+	return s.rights.receive(ctx, func() ([]broker.Delivery, error) { return s.waitForDeliveries(ctx, limit) })
+}
+
+// waitForDeliveries returns the next deliveries, or an error. s.receiving is locked.
+func (s *Source) waitForDeliveries(ctx context.Context, limit int) ([]broker.Delivery, error) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	pause := minPollPause
+	for {
+		ds, due, err := s.takeReady(limit)
+		if len(ds) > 0 || err != nil {
+			return ds, err
+		}
+		if err := s.rejoinRecreated(ctx); err != nil {
+			return nil, err
+		}
+		if err := s.probe(ctx); err != nil {
+			return nil, err
+		}
+		timer.Reset(min(pause, max(due, 0)))
+		select {
+		case <-s.arrived:
+			pause = minPollPause
+		case <-timer.C:
+			pause = min(2*pause, maxPollPause)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-s.ctx.Done():
+			return nil, broker.ErrClosed
+		}
+	}
+}
+
+// probe checks whether any broker answers. It does so only if none has answered for longer
+// than the interval of heartbeats.
+func (s *Source) probe(ctx context.Context) error {
+	last := time.Unix(0, s.lastAnswer.Load())
+	if time.Since(last) < s.config.heartbeat()+time.Second {
+		return nil
+	}
+	probing, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	defer context.AfterFunc(s.ctx, cancel)()
+	err := s.client.Ping(probing)
+	switch {
+	case err == nil:
+		s.lastAnswer.Store(time.Now().UnixNano())
+		return nil
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case s.ctx.Err() != nil:
+		return broker.ErrClosed
+	}
+	return fmt.Errorf("yekbar/broker/kafkabroker: no broker of %s answers: %w: %w", strings.Join(s.config.Brokers, ","), broker.ErrOutage, err)
+}
+
+// OnBrokerRead is called by the client library after each answer of a broker.
+func (s *Source) OnBrokerRead(_ kgo.BrokerMetadata, _ int16, _ int, _, _ time.Duration, err error) {
+	if err == nil {
+		s.lastAnswer.Store(time.Now().UnixNano())
+	}
+}
+
+// OnFetchRecordBuffered is called by the client library when it has fetched a record.
+func (s *Source) OnFetchRecordBuffered(*kgo.Record) { signal(s.arrived) }
 
 // takeReady returns deliveries: first those that are due again, then new records. If there
 // are none, due says after how long to call it again.
@@ -187,24 +270,6 @@ func (s *Source) restartPartition(p *partition, at kgo.EpochOffset) *partition {
 	fresh.settledTo = at
 	s.assigned[p.topicPartition] = fresh
 	return fresh
-}
-
-// fetchProblem maps an error of fetching to what Receive returns, or to nil if the client
-// library recovers by itself.
-func (s *Source) fetchProblem(at topicPartition, err error) error {
-	var session *kgo.ErrGroupSession
-	switch {
-	case errors.Is(err, kgo.ErrClientClosed):
-		return broker.ErrClosed
-	case meaningsOf(err).receive == ignored:
-		return nil
-	case errors.As(err, &session):
-		return problemAs(session.Err, meaningsOf(err).receive, "group %q", s.config.Group)
-	case s.config.Start == Refuse && (errors.Is(err, kerr.OffsetOutOfRange) || errors.As(err, new(*kgo.ErrDataLoss))):
-		return fmt.Errorf("yekbar/broker/kafkabroker: the broker has lost or removed messages in %s that the group %q did not get, and Start is %q: set the group's offset (yekbar rewind, or kafka-consumer-groups.sh --reset-offsets), or choose another Start: %w",
-			at, s.config.Group, Refuse, err)
-	}
-	return problemAs(err, meaningsOf(err).receive, "fetching from %s", at)
 }
 
 // unblockIfRoom lets a partition that was MaxAhead messages ahead deliver again, when half of
