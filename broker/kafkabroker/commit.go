@@ -17,18 +17,21 @@ import (
 // commitTimeout limits one commit. A commit waits while the group is rebalancing.
 const commitTimeout = 4 * time.Second
 
-// requestCommit has runCommits commit the prefixes, after a commit that is running.
+var errNotAnswered = errors.New("the broker did not say whether it committed the offset")
+
+// requestCommit asks runCommits for a commit, and doesn't wait. If a commit is running, another
+// one follows it.
 func (s *Source) requestCommit() { signal(s.commitNeeded) }
 
-// runCommits commits until the source is closed. Messages that are settled during one
+// runCommits commits until the source is closed. Messages that are acknowledged during one
 // commit are committed together with the next.
 func (s *Source) runCommits() {
 	for {
 		select {
 		case <-s.commitNeeded:
-			// Close waits for a commit that is running, because an Ack waits for its
-			// result.
-			_ = s.commitPrefixes(context.WithoutCancel(s.ctx), nil) // each waiting Ack gets the error
+			// Close doesn't cancel a running commit, because calls of Ack wait for its result.
+			// They also get its error, and the worker then calls Ack again.
+			_ = s.commitPrefixes(context.WithoutCancel(s.ctx), nil)
 		case <-s.ctx.Done():
 			return
 		}
@@ -37,40 +40,56 @@ func (s *Source) runCommits() {
 
 // A commitTarget describes the next commit of one partition.
 type commitTarget struct {
-	p        *partition
-	offset   kgo.EpochOffset
-	metadata commitMetadata
+	partition *partition
+	offset    kgo.EpochOffset
+	metadata  commitMetadata
 }
 
-// commitPrefixes commits the settled prefix of each partition, unless the group has it
-// already. If leaving is not nil, it does so only for these partitions, which this source is
-// giving up. It answers the calls of Ack that wait for this, and returns the first error.
+// commitPrefixes commits the prefix of each partition, unless the group has it already. It
+// answers the calls of Ack that wait for this, and returns the first error.
+//
+// leaving is nil for an ordinary commit. Otherwise it lists the partitions that the source is
+// giving up, and only these are committed.
 func (s *Source) commitPrefixes(ctx context.Context, leaving []*partition) error {
 	s.commitLock.Lock()
 	defer s.commitLock.Unlock()
-	s.mu.Lock()
-	var targets []commitTarget
-	for _, p := range s.assigned {
-		if leaving == nil || slices.Contains(leaving, p) {
-			if t, ok := p.target(leaving != nil); ok {
-				targets = append(targets, t)
-			}
-		}
-	}
-	s.mu.Unlock()
+
+	targets := s.neededCommits(leaving)
 	if len(targets) == 0 {
 		return nil
 	}
 	return s.commitTargets(ctx, targets)
 }
 
-// target returns a partition's next commit, and whether it is needed. A partition
-// that this source is giving up is also committed to replace its metadata.
-func (p *partition) target(leaving bool) (commitTarget, bool) {
-	to := p.prefix()
-	t := commitTarget{p: p, offset: to, metadata: p.openMetadata()}
-	t.metadata.clean = leaving && p.nothingDeliveredAfter(to.Offset)
-	return t, p.state != revoked && to.Offset >= 0 && (to.Offset > p.committed || (leaving && p.markedOpen))
+// neededCommits returns the targets for commitPrefixes.
+func (s *Source) neededCommits(leaving []*partition) (targets []commitTarget) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	isLast := leaving != nil
+	for _, p := range s.assigned {
+		if isLast && !slices.Contains(leaving, p) {
+			continue
+		}
+		if target, needed := p.nextCommit(isLast); needed {
+			targets = append(targets, target)
+		}
+	}
+	return targets
+}
+
+// nextCommit returns a partition's next commit, and whether it is needed. isLast says that the
+// source is giving the partition up.
+func (p *partition) nextCommit(isLast bool) (target commitTarget, needed bool) {
+	end := p.prefix()
+	target = commitTarget{partition: p, offset: end, metadata: p.openMetadata()}
+	target.metadata.clean = isLast && p.nothingDeliveredAfter(end.Offset)
+
+	// The last commit is needed even if the offset stays, because it replaces the metadata.
+	canCommit := p.state != revoked && end.Offset >= 0
+	hasAdvanced := end.Offset > p.committed
+	replacesMetadata := isLast && p.markedOpen
+	return target, canCommit && (hasAdvanced || replacesMetadata)
 }
 
 // nothingDeliveredAfter reports whether no message at or after an offset was delivered.
@@ -78,73 +97,85 @@ func (p *partition) nothingDeliveredAfter(offset int64) bool {
 	return len(p.window) == 0 || p.window[len(p.window)-1].offset < offset
 }
 
-// commitTargets commits as the current member of the group, and only for partitions that
-// are still assigned when the request is made. A commit that a rebalance has delayed must
-// not be sent in the name of the next generation.
+// commitTargets sends one commit for all targets, and updates their partitions. It returns the
+// first error. s.commitLock is held.
 func (s *Source) commitTargets(ctx context.Context, targets []commitTarget) error {
 	offsets := map[string]map[int32]kgo.EpochOffset{}
 	byPartition := map[topicPartition]commitTarget{}
-	for _, t := range targets {
-		byPartition[t.p.topicPartition] = t
-		if offsets[t.p.topic] == nil {
-			offsets[t.p.topic] = map[int32]kgo.EpochOffset{}
+	for _, target := range targets {
+		at := target.partition.topicPartition
+		byPartition[at] = target
+		if offsets[at.topic] == nil {
+			offsets[at.topic] = map[int32]kgo.EpochOffset{}
 		}
-		offsets[t.p.topic][t.p.partition] = t.offset
+		offsets[at.topic][at.partition] = target.offset
 	}
-	results := s.sendCommit(ctx, offsets, func(r *kmsg.OffsetCommitRequest) error { return s.prepareCommit(r, byPartition) })
+
+	prepare := func(request *kmsg.OffsetCommitRequest) error { return s.prepareCommit(request, byPartition) }
+	results := s.sendCommit(ctx, offsets, prepare)
 	return s.handleResults(targets, results)
 }
 
 // sendCommit commits offsets, and returns the result of each partition. The client library
-// calls prepare with the request before it sends it.
+// calls prepare with the request before it sends it. If prepare fails, nothing is sent.
 func (s *Source) sendCommit(ctx context.Context, offsets map[string]map[int32]kgo.EpochOffset, prepare func(*kmsg.OffsetCommitRequest) error) map[topicPartition]error {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
+
 	results := map[topicPartition]error{}
-	all := func(err error) {
+	failAll := func(err error) {
 		for topic, partitions := range offsets {
-			for n := range partitions {
-				results[topicPartition{topic, n}] = err
+			for number := range partitions {
+				results[topicPartition{topic, number}] = err
 			}
 		}
 	}
 
 	// The old offset is the only trace of a loss that outlasts a kill, so losses are stored first.
 	if err := s.losses.Flush(ctx); err != nil {
-		all(err)
+		failAll(err)
 		return results
 	}
 
-	s.client.CommitOffsetsSync(kgo.PreCommitFnContext(ctx, prepare), offsets, func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, answer *kmsg.OffsetCommitResponse, err error) {
+	onAnswer := func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, answer *kmsg.OffsetCommitResponse, err error) {
 		if err != nil {
-			all(err)
+			failAll(err)
 			return
 		}
-		all(errNotAnswered)
+
+		// A partition that is missing in the answer must not count as committed.
+		failAll(errNotAnswered)
 		for _, t := range answer.Topics {
 			for _, p := range t.Partitions {
-				results[topicPartition{s.topicName(t.Topic, t.TopicID), p.Partition}] = kerr.ErrorForCode(p.ErrorCode)
+				at := topicPartition{s.topicName(t.Topic, t.TopicID), p.Partition}
+				results[at] = kerr.ErrorForCode(p.ErrorCode)
 			}
 		}
-	})
+	}
+	s.client.CommitOffsetsSync(kgo.PreCommitFnContext(ctx, prepare), offsets, onAnswer)
 	return results
 }
 
-var errNotAnswered = errors.New("the broker did not say whether it committed the offset")
-
-// prepareCommit adds the metadata to a request. It returns errRevoked if a partition is no
-// longer assigned, so that the request is not sent.
-func (s *Source) prepareCommit(r *kmsg.OffsetCommitRequest, targets map[topicPartition]commitTarget) error {
+// prepareCommit adds the metadata to a request. It returns errRevoked if the assignment of one of
+// its partitions has ended.
+//
+// The client library holds a commit back during a rebalance, and then sends it in the name of the
+// group's new generation. The broker would accept it, and overwrite the offset of the partition's
+// new owner. So the assignments are checked here, just before the request is sent.
+func (s *Source) prepareCommit(request *kmsg.OffsetCommitRequest, targets map[topicPartition]commitTarget) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, t := range r.Topics {
+
+	for _, t := range request.Topics {
 		for i := range t.Partitions {
-			target, ok := targets[topicPartition{s.topicName(t.Topic, t.TopicID), t.Partitions[i].Partition}]
-			if !ok || target.p.state == revoked {
+			at := topicPartition{s.topicName(t.Topic, t.TopicID), t.Partitions[i].Partition}
+			target, ok := targets[at]
+			if !ok || target.partition.state == revoked {
 				return errRevoked
 			}
-			text := target.metadata.String()
-			t.Partitions[i].Metadata = &text
+
+			metadata := target.metadata.String()
+			t.Partitions[i].Metadata = &metadata
 		}
 	}
 	return nil
@@ -152,29 +183,38 @@ func (s *Source) prepareCommit(r *kmsg.OffsetCommitRequest, targets map[topicPar
 
 // handleResults updates the partitions after a commit, and returns the first error.
 func (s *Source) handleResults(targets []commitTarget, results map[topicPartition]error) error {
-	var first error
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, t := range targets {
-		err := s.commitProblem(t.p, results[t.p.topicPartition])
+
+	var firstErr error
+	for _, target := range targets {
+		p := target.partition
+		err := s.commitProblem(p, results[p.topicPartition])
 		switch {
 		case err == nil:
-			t.p.markedOpen = !t.metadata.clean
-			t.p.noteCommitted(t.offset)
-			s.unblockIfRoom(t.p)
-		case errors.Is(err, errRevoked) && t.p.state != revoked:
-			s.requestCommit() // another partition of the request was revoked
+			p.markedOpen = !target.metadata.clean
+			p.noteCommitted(target.offset)
+			s.unblockIfRoom(p)
+
+		case errors.Is(err, errRevoked) && p.state != revoked:
+			// The request was not sent, because another of its partitions was revoked. The waiters
+			// of this partition stay for the next commit.
+			s.requestCommit()
 			continue
+
 		case errors.Is(err, broker.ErrLost):
-			s.endAssignment(t.p, err)
+			// Another member may have the partition, even if the client library hasn't noticed yet.
+			s.endAssignment(p, err)
+
 		default:
-			t.p.answerWaiters(err, t.offset.Offset)
+			p.answerWaiters(err, target.offset.Offset)
 		}
-		if first == nil {
-			first = err
+
+		if firstErr == nil {
+			firstErr = err
 		}
 	}
-	return first
+	return firstErr
 }
 
 // commitProblem maps the error of a commit to what Ack returns.
@@ -182,12 +222,16 @@ func (s *Source) commitProblem(p *partition, err error) error {
 	switch {
 	case err == nil:
 		return nil
+
 	case errors.Is(err, errRevoked):
 		return err
+
 	case errors.Is(err, kerr.UnknownMemberID):
 		return fmt.Errorf("the group %q refused the commit in %s: %w: %w", s.config.Group, p.topicPartition, errLostByOutage, err)
+
 	case meaningsOf(err).settle == lost:
 		return fmt.Errorf("%w: the group %q refused the commit in %s: %w", broker.ErrLost, s.config.Group, p.topicPartition, err)
+
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, kerr.RebalanceInProgress):
 		return fmt.Errorf("yekbar/broker/kafkabroker: group %q: the commit in %s is delayed by a rebalance, or the coordinator does not answer: %w: %w",
 			s.config.Group, p.topicPartition, broker.ErrOutage, err)

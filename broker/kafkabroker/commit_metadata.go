@@ -37,35 +37,38 @@ const (
 	metadataTopic = " of "
 )
 
+// String returns the stored text, such as "yekbar open from 120 of TOPIC-ID".
 func (m commitMetadata) String() string {
-	s := metadataOpen
+	text := metadataOpen
 	if m.clean {
-		s = metadataClean
+		text = metadataClean
 	}
 	if m.startedAt > 0 {
-		s += metadataStart + strconv.FormatInt(m.startedAt, 10)
+		text += metadataStart + strconv.FormatInt(m.startedAt, 10)
 	}
 	if m.topic != "" {
-		s += metadataTopic + m.topic
+		text += metadataTopic + m.topic
 	}
-	return s
+	return text
 }
 
-// parseMetadata reads metadata. Any other text is that of another program.
-func parseMetadata(s string) commitMetadata {
-	s, topic, _ := strings.Cut(s, metadataTopic)
-	state, begun, passed := strings.Cut(s, metadataStart)
+// parseMetadata reads the text of String. Any other text is that of another program.
+func parseMetadata(text string) commitMetadata {
+	text, topic, _ := strings.Cut(text, metadataTopic)
+	state, start, hasStart := strings.Cut(text, metadataStart)
 	if state != metadataOpen && state != metadataClean {
 		return commitMetadata{foreign: true}
 	}
+
 	m := commitMetadata{clean: state == metadataClean, topic: topic}
-	if !passed {
+	if !hasStart {
 		return m
 	}
-	n, err := strconv.ParseInt(begun, 10, 64)
+
+	startedAt, err := strconv.ParseInt(start, 10, 64)
 	if err != nil {
 		return commitMetadata{foreign: true}
 	}
-	m.startedAt = n
+	m.startedAt = startedAt
 	return m
 }

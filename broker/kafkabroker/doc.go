@@ -52,12 +52,17 @@
 //
 // # Rebalances
 //
-// Handlers don't delay heartbeats, so a delivery has no lease. When a partition goes to
+// Handlers don't delay heartbeats, so a delivery has no time limit. When a partition goes to
 // another member, the source waits up to SourceConfig.Drain for running handlers, and
 // commits what they finished. The other deliveries are lost (Delivery.Lost). The source
 // sends no commit in the name of a generation that no longer has the partition. If the
 // group has removed this member, it refuses the commit: ErrLost. All members of a group
 // should use the same partition assignor; this package uses cooperative-sticky.
+//
+// The worker's log and its Stats.Lost call such a delivery a lost lease, as with every broker.
+// In a consumer group, the lease is the assignment of the partition. So a lost lease usually
+// means a rebalance. It costs the message no attempt, and the partition's next owner gets the
+// message again.
 //
 // A member that ends without closing leaves a mark in the group's offsets. The next member
 // then reports the first messages as perhaps delivered before (Delivery.Attempt). The

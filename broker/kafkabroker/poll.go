@@ -27,19 +27,21 @@ const pollBytes = 16 << 10
 // processBudget is shared by all sources, because a container limits the whole process.
 var processBudget turns.Budget
 
-// An arrival is a queued record, with what its fetch said about the partition. Or it is the
-// news of a truncated log, which refers to the end of the records before it.
+// An arrival is an element of a queue. Usually it is a record, with what its fetch said about the
+// partition. If the broker has lost the end of its log, it has only truncated. That news waits in
+// the queue, because it concerns the records before it, and not those after it.
 type arrival struct {
 	record    *kgo.Record
 	topicID   kadm.TopicID
-	logStart  int64
+	logStart  int64 // the first offset that the broker still had
 	truncated *kgo.ErrDataLoss
 }
 
 // fillQueues takes what the client library has fetched. s.pollLock and s.mu are held.
 func (s *Source) fillQueues() {
+	// The poll that takes the last record starts the next fetch. So its limits are set first.
 	if s.client.BufferedFetchRecords() > 0 {
-		s.sizer.adjust(s.client) // now, because the last poll starts the next fetch
+		s.sizer.adjust(s.client)
 	}
 
 	for !s.turns.Overfull() {
@@ -48,10 +50,11 @@ func (s *Source) fillQueues() {
 			s.sizer.meter.Emptied()
 			return
 		}
-		for _, f := range fetches {
-			for _, t := range f.Topics {
-				for i := range t.Partitions {
-					s.enqueue(&t, &t.Partitions[i])
+
+		for _, fetch := range fetches {
+			for _, topic := range fetch.Topics {
+				for i := range topic.Partitions {
+					s.enqueue(&topic, &topic.Partitions[i])
 				}
 			}
 		}
@@ -64,37 +67,45 @@ func (s *Source) pollSize() int {
 	if records <= 0 {
 		return 1
 	}
-	average := max(0, s.client.BufferedFetchBytes())/records + turns.RecordOverhead
-	return int(max(1, pollBytes/average))
+
+	averageSize := max(0, s.client.BufferedFetchBytes())/records + turns.RecordOverhead
+	return int(max(1, pollBytes/averageSize))
 }
 
-// enqueue handles what a poll has for one partition. s.mu is held.
-func (s *Source) enqueue(t *kgo.FetchTopic, f *kgo.FetchPartition) {
-	at := topicPartition{t.Topic, f.Partition}
+// enqueue puts the polled records of one partition into its queue. s.mu is held.
+func (s *Source) enqueue(topic *kgo.FetchTopic, fetched *kgo.FetchPartition) {
+	at := topicPartition{topic.Topic, fetched.Partition}
 	s.sizer.meter.Taken(turns.Partition{Topic: at.topic, Number: at.partition})
-	failed := f.Err != nil && !errors.Is(f.Err, errNoRoom)
+
+	// errNoRoom is no failure: the client library fetches those records again.
+	failed := fetched.Err != nil && !errors.Is(fetched.Err, errNoRoom)
 	if failed {
-		s.handleFetchError(at, f.Err)
-	}
-	p := s.assigned[at]
-	if p == nil || p.state != owned {
-		return // the partition's new owner gets the records
+		s.handleFetchError(at, fetched.Err)
 	}
 
-	end := f.LastStableOffset
-	if s.config.ReadUncommitted {
-		end = f.HighWatermark
+	p := s.assigned[at]
+	if p == nil || p.state != owned {
+		return // the partition's next owner gets the records
 	}
-	for _, r := range f.Records {
-		a := arrival{record: detach(r), topicID: t.TopicID, logStart: f.LogStartOffset}
+
+	// Records from the first open transaction on can't be read yet, except with ReadUncommitted.
+	end := fetched.LastStableOffset
+	if s.config.ReadUncommitted {
+		end = fetched.HighWatermark
+	}
+
+	for _, r := range fetched.Records {
+		a := arrival{record: detach(r), topicID: topic.TopicID, logStart: fetched.LogStartOffset}
 		p.queue.Push(a, recordSize(r), r.Offset+1 < end)
 		p.fetchedTo = r.Offset + 1
 	}
 
-	moreAtBroker := !failed && end > max(p.fetchedTo, p.next, f.LogStartOffset)
-	if len(f.Records) == 0 && moreAtBroker {
+	// If the broker has records and none came, other partitions have filled the fetch.
+	moreAtBroker := !failed && end > max(p.fetchedTo, p.next, fetched.LogStartOffset)
+	if len(fetched.Records) == 0 && moreAtBroker {
 		p.queue.LeftOut(time.Now())
 	}
+
 	s.pauseIfFull(p)
 }
 
@@ -107,8 +118,11 @@ func (s *Source) handleFetchError(at topicPartition, err error) {
 		if p := s.assigned[at]; p != nil && p.state == owned {
 			p.queue.Push(arrival{truncated: truncated}, 0, false)
 		}
+
 	case topicChanged(err):
+		// That needs a question to the broker, which rejoinRecreated asks without s.mu.
 		s.recheckTopics.Store(true)
+
 	default:
 		if err := s.fetchProblem(at, err); err != nil {
 			s.noteError(err)
@@ -123,15 +137,23 @@ func (s *Source) fetchProblem(at topicPartition, err error) error {
 	switch {
 	case errors.Is(err, kgo.ErrClientClosed):
 		return broker.ErrClosed
+
 	case meaningsOf(err).receive == ignored:
 		return nil
+
 	case errors.As(err, &session):
 		return problemAs(session.Err, meaningsOf(err).receive, "group %q", s.config.Group)
-	case s.config.Start == Refuse && (errors.Is(err, kerr.OffsetOutOfRange) || errors.As(err, new(*kgo.ErrDataLoss))):
+
+	case s.config.Start == Refuse && offsetIsGone(err):
 		return fmt.Errorf("yekbar/broker/kafkabroker: the broker has lost or removed messages in %s that the group %q did not get, and Start is %q: set the group's offset (yekbar rewind, or kafka-consumer-groups.sh --reset-offsets), or choose another Start: %w",
 			at, s.config.Group, Refuse, err)
 	}
 	return problemAs(err, meaningsOf(err).receive, "fetching from %s", at)
+}
+
+// offsetIsGone reports whether a fetch failed because the log no longer has its offset.
+func offsetIsGone(err error) bool {
+	return errors.Is(err, kerr.OffsetOutOfRange) || errors.As(err, new(*kgo.ErrDataLoss))
 }
 
 // pauseIfFull stops fetching from a partition whose queue or window is full. s.mu is held.
@@ -151,12 +173,13 @@ func (s *Source) resumeFetching() {
 // detach returns a copy of a record. The original keeps its whole batch in memory, or its
 // whole fetch.
 func detach(r *kgo.Record) *kgo.Record {
-	c := *r
-	c.Key = bytes.Clone(r.Key)
-	c.Value = bytes.Clone(r.Value)
-	c.Headers = make([]kgo.RecordHeader, len(r.Headers))
+	copied := *r
+	copied.Key = bytes.Clone(r.Key)
+	copied.Value = bytes.Clone(r.Value)
+
+	copied.Headers = make([]kgo.RecordHeader, len(r.Headers))
 	for i, h := range r.Headers {
-		c.Headers[i] = kgo.RecordHeader{Key: h.Key, Value: bytes.Clone(h.Value)}
+		copied.Headers[i] = kgo.RecordHeader{Key: h.Key, Value: bytes.Clone(h.Value)}
 	}
-	return &c
+	return &copied
 }

@@ -19,16 +19,22 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 	if limit < 1 {
 		return nil, fmt.Errorf("yekbar/broker/kafkabroker: Receive with limit %d: at least 1 is needed", limit)
 	}
+
 	if err := s.receiving.Lock(ctx); err != nil {
 		return nil, err
 	}
 	defer s.receiving.Unlock()
+
 	if err := s.join(); err != nil {
 		return nil, err
 	}
+
+	// While a right is missing, commits are denied, and the worker may have given up an Ack. No
+	// other call would then ask for that commit again.
 	if s.rights.missing != nil {
-		s.requestCommit() // the worker may have given up an Ack whose commit was denied
+		s.requestCommit()
 	}
+
 	return s.rights.receive(ctx, func() ([]broker.Delivery, error) { return s.waitForDeliveries(ctx, limit) })
 }
 
@@ -36,19 +42,23 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 func (s *Source) waitForDeliveries(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+
 	pause := minPollPause
 	for {
-		ds, due, err := s.takeReady(limit)
-		if len(ds) > 0 || err != nil {
-			return ds, err
+		deliveries, untilDue, err := s.takeReady(limit)
+		if len(deliveries) > 0 || err != nil {
+			return deliveries, err
 		}
+
+		// Nothing has arrived. The cause may be a topic that was created again, or an outage.
 		if err := s.rejoinRecreated(ctx); err != nil {
 			return nil, err
 		}
 		if err := s.probe(ctx); err != nil {
 			return nil, err
 		}
-		timer.Reset(min(pause, max(due, 0)))
+
+		timer.Reset(min(pause, max(untilDue, 0)))
 		select {
 		case <-s.arrived:
 			pause = minPollPause
@@ -62,17 +72,21 @@ func (s *Source) waitForDeliveries(ctx context.Context, limit int) ([]broker.Del
 	}
 }
 
-// probe checks whether any broker answers. It does so only if none has answered for longer
-// than the interval of heartbeats.
+// probe returns broker.ErrOutage if no broker answers. The client library retries silently, so
+// an outage would otherwise look like an empty topic.
 func (s *Source) probe(ctx context.Context) error {
-	last := time.Unix(0, s.lastAnswer.Load())
-	if time.Since(last) < s.config.heartbeat()+time.Second {
+	// As long as heartbeats are answered, no question is needed.
+	lastAnswer := time.Unix(0, s.lastAnswer.Load())
+	if time.Since(lastAnswer) < s.config.heartbeat()+time.Second {
 		return nil
 	}
-	probing, cancel := context.WithTimeout(ctx, probeTimeout)
+
+	probeCtx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	defer context.AfterFunc(s.ctx, cancel)()
-	err := s.client.Ping(probing)
+	stopWatchingClose := context.AfterFunc(s.ctx, cancel)
+	defer stopWatchingClose()
+
+	err := s.client.Ping(probeCtx)
 	switch {
 	case err == nil:
 		s.lastAnswer.Store(time.Now().UnixNano())
@@ -95,50 +109,59 @@ func (s *Source) OnBrokerRead(_ kgo.BrokerMetadata, _ int16, _ int, _, _ time.Du
 // OnFetchRecordBuffered is called by the client library when it has fetched a record.
 func (s *Source) OnFetchRecordBuffered(*kgo.Record) { signal(s.arrived) }
 
-// takeReady returns deliveries: first those that are due again, then new records. If there
-// are none, due says after how long to call it again.
-func (s *Source) takeReady(limit int) (ds []broker.Delivery, due time.Duration, err error) {
+// takeReady returns deliveries without waiting. If there are none, the caller must call it again
+// after untilDue at the latest.
+func (s *Source) takeReady(limit int) (deliveries []broker.Delivery, untilDue time.Duration, err error) {
 	s.pollLock.Lock()
 	defer s.pollLock.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.ctx.Err() != nil {
 		return nil, 0, broker.ErrClosed
 	}
 	if s.pendingErr != nil {
 		return nil, 0, s.takePendingErr()
 	}
-	var next time.Time
+
+	// Messages that were given back come first, because no commit can pass them.
+	var nextDue time.Time
 	room := broker.ReceiveBytes
 	for _, p := range s.assigned {
-		if limit == len(ds) {
+		if len(deliveries) == limit {
 			break
 		}
-		es, at := p.dueEntries(limit-len(ds), time.Now())
-		for _, e := range es {
+
+		entries, next := p.dueEntries(limit-len(deliveries), time.Now())
+		for _, e := range entries {
 			if room <= 0 {
-				return ds, 0, nil
+				return deliveries, 0, nil
 			}
 			room -= recordSize(e.record)
-			p.redeliver--
-			ds = append(ds, s.deliver(p, e))
+			p.givenBack--
+			deliveries = append(deliveries, s.deliver(p, e))
 		}
-		if !at.IsZero() {
-			next = earlier(next, at)
+		if !next.IsZero() {
+			nextDue = earlier(nextDue, next)
 		}
 	}
-	ds = append(ds, s.takeNew(limit-len(ds), room)...)
-	due = maxPollPause
-	if !next.IsZero() {
-		due = time.Until(next)
+
+	deliveries = append(deliveries, s.takeNew(limit-len(deliveries), room)...)
+
+	untilDue = maxPollPause
+	if !nextDue.IsZero() {
+		untilDue = time.Until(nextDue)
 	}
+
+	// The poll in takeNew may have noted an error. If there are deliveries, it waits for the next
+	// call. But an outage is dropped then, because messages arrive.
 	switch {
-	case len(ds) == 0:
+	case len(deliveries) == 0:
 		err = s.takePendingErr()
 	case errors.Is(s.pendingErr, broker.ErrOutage):
-		s.pendingErr = nil // messages arrive again
+		s.pendingErr = nil
 	}
-	return ds, due, err
+	return deliveries, untilDue, err
 }
 
 // takePendingErr returns s.pendingErr and resets it. s.mu is held.
@@ -148,45 +171,55 @@ func (s *Source) takePendingErr() error {
 	return err
 }
 
-// noteError sets s.pendingErr. An outage does not replace another error: the client library
-// may report many errors at once. s.mu is held.
+// noteError sets s.pendingErr. The client library may report many errors at once, so the first
+// one that is not an outage stays. s.mu is held.
 func (s *Source) noteError(err error) {
 	if s.pendingErr == nil || errors.Is(s.pendingErr, broker.ErrOutage) {
 		s.pendingErr = err
 	}
 }
 
-// takeNew delivers new records of the partitions in turns, at most limit, until they have room
-// bytes. s.pollLock and s.mu are held.
-func (s *Source) takeNew(limit, room int) (ds []broker.Delivery) {
+// takeNew delivers records from the queues, which take turns. It stops after limit deliveries, or
+// when their sizes reach room, in bytes. s.pollLock and s.mu are held.
+func (s *Source) takeNew(limit, room int) (deliveries []broker.Delivery) {
 	s.fillQueues()
 	defer s.resumeFetching()
+
+	// If the last fetch had no room for a partition, the others wait a moment for its records.
 	if s.turns.Awaits(time.Now()) {
 		return nil
 	}
 
+	// The scheduler prefers partitions with few unsettled deliveries.
 	for _, p := range s.assigned {
 		p.queue.Unsettled = p.unsettled
 	}
-	for len(ds) < limit && room > 0 {
-		q, a := s.turns.Next()
-		if q == nil {
+
+	for len(deliveries) < limit && room > 0 {
+		queue, next := s.turns.Next()
+		if queue == nil {
 			break
 		}
-		p := s.assigned[topicPartition{q.Partition.Topic, q.Partition.Number}]
-		if a.truncated != nil {
-			s.followTruncation(p, a.truncated)
-			break // the messages that it delivers again come before new ones
+		p := s.assigned[topicPartition{queue.Partition.Topic, queue.Partition.Number}]
+
+		// After a truncation, unfinished messages are delivered again. They must come before new
+		// records, so this call takes no more.
+		if next.truncated != nil {
+			s.followTruncation(p, next.truncated)
+			break
 		}
-		if d := s.admit(s.followLog(p, a), a.record); d != nil {
-			ds = append(ds, d)
-			room -= recordSize(a.record)
-			q.Unsettled++
+
+		p = s.followLog(p, next)
+		if d := s.admit(p, next.record); d != nil {
+			deliveries = append(deliveries, d)
+			room -= recordSize(next.record)
+			queue.Unsettled++
 		}
 	}
-	return ds
+	return deliveries
 }
 
+// recordSize returns the bytes of a record's key, value and headers.
 func recordSize(r *kgo.Record) int {
 	size := len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
@@ -195,53 +228,66 @@ func recordSize(r *kgo.Record) int {
 	return size
 }
 
-// followTruncation restarts a partition where the broker has cut its log. s.mu is held.
+// followTruncation restarts a partition whose end the broker has lost, at the offset of the cut.
+// s.mu is held.
 func (s *Source) followTruncation(p *partition, cut *kgo.ErrDataLoss) {
 	if p.next <= cut.ResetTo {
-		return
+		return // no record after the cut was delivered
 	}
-	window, settledTo := p.window, p.settledTo
+
+	oldWindow := p.window
+	oldSettledTo := p.settledTo
 	p = s.restartPartition(p, kgo.EpochOffset{Epoch: cut.ResetToEpoch, Offset: cut.ResetTo})
 	p.startedAt = min(p.startedAt, cut.ResetTo)
 
 	// The client library goes on at the cut. So unfinished messages before it must come again
 	// from memory, and no commit may pass them.
-	for _, e := range window {
+	for _, e := range oldWindow {
 		if e.offset >= cut.ResetTo {
 			break
 		}
+
+		// The lost delivery still points to the old entry, so the new window gets a copy.
 		kept := *e
 		kept.delivery = nil
 		p.window = append(p.window, &kept)
-		p.settledTo = settledTo
+		p.settledTo = oldSettledTo
 		if !kept.done {
-			p.redeliver++
+			p.givenBack++
 		}
 	}
+
 	s.requestCommit()
 }
 
-// followLog checks whether a record continues those before it, and returns the partition to go
-// on with. s.mu is held.
+// followLog checks whether a record continues the records before it. It returns p, or its
+// replacement if the offsets went back. s.mu is held.
 func (s *Source) followLog(p *partition, a arrival) *partition {
 	if a.topicID != (kadm.TopicID{}) {
 		p.topicID = a.topicID
 	}
-	switch offset := a.record.Offset; {
+
+	offset := a.record.Offset
+	switch {
 	case p.next < 0:
+		// Any offset may come first.
+
 	case offset < p.next:
 		p = s.restartPartition(p, noOffset)
 		p.startedAt = min(p.startedAt, offset)
+
 	case p.next < a.logStart && a.logStart <= offset:
+		// Compaction leaves gaps too. So a gap counts as a loss only up to the start of the log.
 		s.reportLossAsync(Loss{p.topic, p.partition, p.next, a.logStart})
 	}
 	return p
 }
 
-// admit puts a record into its partition's window. It returns its delivery, or nil for the
-// end of a transaction. s.mu is held.
+// admit puts a record into its partition's window, and returns its delivery. It returns nil for
+// a control record, which ends a transaction and has no message. s.mu is held.
 func (s *Source) admit(p *partition, r *kgo.Record) (d *delivery) {
 	if r.Attrs.IsControl() {
+		// No Ack will ask for the commit of a control record.
 		p.addControl(r)
 		if p.window[0].done {
 			s.requestCommit()
@@ -250,6 +296,7 @@ func (s *Source) admit(p *partition, r *kgo.Record) (d *delivery) {
 		d = s.deliver(p, e)
 	}
 
+	// Behind one unfinished message, the window would otherwise grow without a limit.
 	if len(p.window) >= s.config.MaxAhead {
 		p.queue.Blocked = true
 		s.pauseIfFull(p)
@@ -257,26 +304,30 @@ func (s *Source) admit(p *partition, r *kgo.Record) (d *delivery) {
 	return d
 }
 
-// restartPartition loses all deliveries of a partition whose offsets went back. It returns
-// a new partition that starts at an offset, or wherever the next record is. s.mu is held.
-func (s *Source) restartPartition(p *partition, at kgo.EpochOffset) *partition {
+// unblockIfRoom lets a partition whose window was full deliver again, once the window has shrunk
+// to half of MaxAhead. s.mu is held.
+func (s *Source) unblockIfRoom(p *partition) {
+	hasRoom := len(p.window) <= s.config.MaxAhead/2
+	if p.queue.Blocked && p.state == owned && hasRoom {
+		p.queue.Blocked = false
+		signal(s.arrived)
+	}
+}
+
+// restartPartition loses all deliveries of a partition whose offsets went back, and returns its
+// replacement. With noOffset, the replacement starts wherever the next record is. s.mu is held.
+func (s *Source) restartPartition(p *partition, start kgo.EpochOffset) *partition {
 	p.lose(fmt.Errorf("%w: the offsets of %s went back, because the broker lost messages or the topic was created again", broker.ErrLost, p.topicPartition))
+
+	// The group has not revoked the partition, so its queue and its metadata stay.
 	fresh := newPartition(p.topicPartition, p.topicID)
 	fresh.queue = p.queue
 	fresh.fetchedTo = p.fetchedTo
 	fresh.markedOpen = p.markedOpen
 	fresh.startedAt = p.startedAt
-	fresh.next = at.Offset
-	fresh.settledTo = at
+	fresh.next = start.Offset
+	fresh.settledTo = start
+
 	s.assigned[p.topicPartition] = fresh
 	return fresh
-}
-
-// unblockIfRoom lets a partition that was MaxAhead messages ahead deliver again, when half of
-// them are committed. s.mu is held.
-func (s *Source) unblockIfRoom(p *partition) {
-	if p.queue.Blocked && p.state == owned && len(p.window) <= s.config.MaxAhead/2 {
-		p.queue.Blocked = false
-		signal(s.arrived)
-	}
 }

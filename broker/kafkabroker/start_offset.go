@@ -11,7 +11,8 @@ import (
 )
 
 // adjustOffsets decides where to start in each newly assigned partition. It reports
-// messages that were lost before that, and commits that a member has started.
+// messages that were lost before that, and commits that a member has started. The client library
+// calls it after onAssigned, and fetches from these partitions only if it succeeds.
 func (s *Source) adjustOffsets(ctx context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
 	topics := make([]string, 0, len(offsets))
 	for topic := range offsets {
@@ -20,6 +21,7 @@ func (s *Source) adjustOffsets(ctx context.Context, offsets map[string]map[int32
 	if len(topics) == 0 {
 		return offsets, nil
 	}
+
 	g, err := s.readOffsets(ctx, topics)
 	if err != nil {
 		return nil, err
@@ -30,10 +32,11 @@ func (s *Source) adjustOffsets(ctx context.Context, offsets map[string]map[int32
 	if err := s.followCopies(ctx, g, offsets); err != nil {
 		return nil, err
 	}
+
 	var started []*partition
 	for topic, partitions := range offsets {
-		for n := range partitions {
-			at := topicPartition{topic, n}
+		for number := range partitions {
+			at := topicPartition{topic, number}
 			from, loss := s.startOffset(g, at)
 			if from == noOffset {
 				return nil, s.refuseStart(at, loss)
@@ -41,43 +44,64 @@ func (s *Source) adjustOffsets(ctx context.Context, offsets map[string]map[int32
 			if loss != nil {
 				s.reportLoss(*loss)
 			}
-			startedAt := min(g.marks[at].startedAt, from.Offset)
-			if s.past.Load().inherits(g, at) {
-				startedAt = from.Offset
-			}
+
 			// With the epoch, the client library notices later if the broker loses records.
-			partitions[n] = kgo.NewOffset().At(from.Offset).WithEpoch(from.Epoch)
-			s.mu.Lock()
-			if p := s.assigned[at]; p != nil {
-				p.topicID = g.topics.ids[topic]
-				p.startedAt = startedAt
-				p.next = from.Offset
-				p.settledTo = from
-				p.committed = from.Offset
-				p.markedOpen = true
-				if !g.endedCleanly(at) {
-					p.suspectsBefore = from.Offset + suspectWindow
-				}
+			partitions[number] = kgo.NewOffset().At(from.Offset).WithEpoch(from.Epoch)
+			if p := s.startPartition(g, at, from); p != nil {
 				started = append(started, p)
 			}
-			s.mu.Unlock()
 		}
 	}
-	// Commit before anything is delivered. Otherwise, if this process crashed, the
-	// partition would still have the mark of a previous member that closed cleanly. And a
-	// group that starts at the end would later start at another end.
-	s.commitLock.Lock()
-	defer s.commitLock.Unlock()
-	var targets []commitTarget
-	for _, p := range started {
-		targets = append(targets, commitTarget{p: p, offset: p.settledTo, metadata: p.openMetadata()})
-	}
-	if len(targets) > 0 {
-		if err := s.commitTargets(ctx, targets); err != nil {
-			return nil, err
-		}
+
+	if err := s.commitStarts(ctx, started); err != nil {
+		return nil, err
 	}
 	return offsets, nil
+}
+
+// startPartition notes where a partition starts. It returns nil if the source doesn't have it.
+func (s *Source) startPartition(g groupOffsets, at topicPartition, from kgo.EpochOffset) *partition {
+	startedAt := min(g.marks[at].startedAt, from.Offset)
+	if s.past.Load().inherits(g, at) {
+		startedAt = from.Offset
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.assigned[at]
+	if p == nil {
+		return nil
+	}
+
+	p.topicID = g.topics.ids[at.topic]
+	p.startedAt = startedAt
+	p.next = from.Offset
+	p.settledTo = from
+	p.committed = from.Offset
+	p.markedOpen = true
+
+	// One of the first messages may have killed the previous member.
+	if !g.endedCleanly(at) {
+		p.suspectsBefore = from.Offset + suspectWindow
+	}
+	return p
+}
+
+// commitStarts commits the first offsets of new partitions, before anything is delivered.
+// Otherwise, if this process crashed, a partition would still have the mark of a previous member
+// that closed cleanly. And a group that starts at the end would later start at another end.
+func (s *Source) commitStarts(ctx context.Context, started []*partition) error {
+	s.commitLock.Lock()
+	defer s.commitLock.Unlock()
+
+	var targets []commitTarget
+	for _, p := range started {
+		targets = append(targets, commitTarget{partition: p, offset: p.settledTo, metadata: p.openMetadata()})
+	}
+	if len(targets) == 0 {
+		return nil
+	}
+	return s.commitTargets(ctx, targets)
 }
 
 // addMissing gives g offsets where the group has none: those that the database has, or else
@@ -155,13 +179,15 @@ func (s *Source) commitLatest(ctx context.Context, g groupOffsets) error {
 		if g.hasOffsets(at.topic) || s.topics.Load().recreated[at.topic] {
 			continue
 		}
-		m := commitMetadata{clean: true, topic: topicID(g.topics.ids[at.topic])}
+
+		mark := commitMetadata{clean: true, topic: topicID(g.topics.ids[at.topic])}
 		if end.Offset > g.start[at] {
-			m.startedAt = end.Offset
+			mark.startedAt = end.Offset
 			s.config.Logger.Warn("the group has no offset in a topic, and starts after its last message because Start is latest",
 				"group", s.config.Group, "partition", at.String(), "offset", end.Offset, "skipped", end.Offset-g.start[at])
 		}
-		marks[at] = m
+		marks[at] = mark
+
 		if offsets[at.topic] == nil {
 			offsets[at.topic] = map[int32]kgo.EpochOffset{}
 		}
@@ -170,20 +196,25 @@ func (s *Source) commitLatest(ctx context.Context, g groupOffsets) error {
 	if len(offsets) == 0 {
 		return nil
 	}
-	results := s.sendCommit(ctx, offsets, func(r *kmsg.OffsetCommitRequest) error {
-		for _, t := range r.Topics {
+
+	// prepareCommit doesn't fit here, because this commit includes partitions of other members.
+	addMetadata := func(request *kmsg.OffsetCommitRequest) error {
+		for _, t := range request.Topics {
 			for i := range t.Partitions {
-				text := marks[topicPartition{s.topicName(t.Topic, t.TopicID), t.Partitions[i].Partition}].String()
-				t.Partitions[i].Metadata = &text
+				at := topicPartition{s.topicName(t.Topic, t.TopicID), t.Partitions[i].Partition}
+				metadata := marks[at].String()
+				t.Partitions[i].Metadata = &metadata
 			}
 		}
 		return nil
-	})
-	for at, m := range marks {
+	}
+	results := s.sendCommit(ctx, offsets, addMetadata)
+
+	for at, mark := range marks {
 		if err := results[at]; err != nil {
 			return problem(err, "group %q: starting in %s", s.config.Group, at)
 		}
-		g.add(at, g.latest[at], m)
+		g.add(at, g.latest[at], mark)
 	}
 	return nil
 }
@@ -191,27 +222,37 @@ func (s *Source) commitLatest(ctx context.Context, g groupOffsets) error {
 // startOffset returns where to start in a partition, and the loss before that offset. It
 // returns noOffset if Start is Refuse and there is no valid committed offset.
 func (s *Source) startOffset(g groupOffsets, at topicPartition) (from kgo.EpochOffset, loss *Loss) {
-	start := kgo.EpochOffset{Epoch: -1, Offset: g.start[at]}
-	committed, has := g.committed[at]
+	logStart := kgo.EpochOffset{Epoch: -1, Offset: g.start[at]}
+	committed, hasOffset := g.committed[at]
 	valid := g.valid[at]
+
 	switch {
-	case !has:
-		from = start
+	case !hasOffset:
+		from = logStart
+
 	case valid.Offset < committed.Offset:
+		// The log has changed before the committed offset, so the group goes back to that point.
 		from = valid
-		if from.Offset < start.Offset {
-			from = start
+		if from.Offset < logStart.Offset {
+			from = logStart
 		}
 		loss = &Loss{at.topic, at.partition, committed.Offset, from.Offset}
-	case committed.Offset < start.Offset:
-		from, loss = start, &Loss{at.topic, at.partition, committed.Offset, start.Offset}
+
+	case committed.Offset < logStart.Offset:
+		// Retention or a person has removed records that the group did not get.
+		from = logStart
+		loss = &Loss{at.topic, at.partition, committed.Offset, logStart.Offset}
+
 	case committed.Epoch < 0 && committed.Offset > g.end[at]:
 		// The log is shorter than the offset. Without an epoch nothing tells where it
 		// changed, so the group starts over.
-		from, loss = start, &Loss{at.topic, at.partition, committed.Offset, g.end[at]}
+		from = logStart
+		loss = &Loss{at.topic, at.partition, committed.Offset, g.end[at]}
+
 	default:
 		return committed, nil
 	}
+
 	if s.config.Start == Refuse {
 		from = noOffset
 	}
