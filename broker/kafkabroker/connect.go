@@ -33,13 +33,13 @@ func connect(brokers []string, options []kgo.Opt) (*kgo.Client, error) {
 // abortGrace is how long a request may still take after the caller's context has ended.
 const abortGrace = 2 * time.Second
 
-// abortAfter calls abort, unless stop is called within abortGrace after the end of ctx. It is for
-// calls of the client library that wait for a silent broker, even after their context ends. stop
-// waits for a running abort.
+// abortAfter calls abort when abortGrace has passed after the end of ctx, unless stop was called
+// before. It is for calls of the client library that wait for a silent broker, even after their
+// context ends. If abort is running, stop waits for it.
 func abortAfter(ctx context.Context, abort func()) (stop func()) {
 	stopped := make(chan struct{})
 	ended := make(chan struct{})
-	forget := context.AfterFunc(ctx, func() {
+	stopWatching := context.AfterFunc(ctx, func() {
 		defer close(ended)
 		select {
 		case <-stopped:
@@ -50,7 +50,7 @@ func abortAfter(ctx context.Context, abort func()) (stop func()) {
 
 	return func() {
 		close(stopped)
-		if !forget() {
+		if hasStarted := !stopWatching(); hasStarted {
 			<-ended
 		}
 	}

@@ -42,24 +42,27 @@ func newLimits(admin *kadm.Client, topics []string) *limits {
 }
 
 // topicLimit returns a topic's limit. It asks the broker if the known one is older than
-// age.
-func (l *limits) topicLimit(ctx context.Context, topic string, age time.Duration) (int, error) {
+// maxAge.
+func (l *limits) topicLimit(ctx context.Context, topic string, maxAge time.Duration) (int, error) {
 	l.mu.Lock()
 	known := l.byTopic[topic]
 	l.mu.Unlock()
-	if known.bytes > 0 && time.Since(known.readAt) < age {
+	if known.bytes > 0 && time.Since(known.readAt) < maxAge {
 		return known.bytes, nil
 	}
-	bytes := defaultMaxMessage
+
 	configs, err := readTopicSettings(ctx, l.admin, topic)
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return 0, err
 	}
+
+	bytes := defaultMaxMessage
 	for _, c := range configs {
 		if n, err := strconv.Atoi(settings(c)["max.message.bytes"]); err == nil && n > 0 {
 			bytes = n
 		}
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.byTopic[topic] = limit{bytes, time.Now()}
@@ -77,50 +80,67 @@ func (l *limits) cachedLimit(topic string) int {
 func (l *limits) refresh(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	least := 0
-	var err error
-	if len(l.topics) == 0 {
-		least, err = l.brokerLimit(ctx)
-	}
-	for _, topic := range l.topics {
-		bytes, failed := l.topicLimit(ctx, topic, 0)
-		if failed != nil {
-			err = problem(failed, "topic %q", topic)
-			break
-		}
-		if least == 0 || bytes < least {
-			least = bytes
-		}
-	}
+	smallest, err := l.readSmallest(ctx)
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.refreshing = false
+
+	// After a failure the old limit stays, and the next refresh waits as long as after a success.
 	if err != nil {
 		l.smallest.readAt = time.Now()
 		return err
 	}
-	l.smallest = limit{least, time.Now()}
+
+	l.smallest = limit{smallest, time.Now()}
 	return nil
+}
+
+// readSmallest asks for the smallest limit of l.topics, or for that of the brokers if there are
+// no topics.
+func (l *limits) readSmallest(ctx context.Context) (int, error) {
+	if len(l.topics) == 0 {
+		return l.brokerLimit(ctx)
+	}
+
+	smallest := 0
+	for _, topic := range l.topics {
+		bytes, err := l.topicLimit(ctx, topic, 0)
+		if err != nil {
+			return 0, problem(err, "topic %q", topic)
+		}
+		if smallest == 0 || bytes < smallest {
+			smallest = bytes
+		}
+	}
+	return smallest, nil
 }
 
 // brokerLimit returns the smallest message.max.bytes of the brokers.
 func (l *limits) brokerLimit(ctx context.Context) (int, error) {
-	meta, err := l.admin.BrokerMetadata(ctx)
+	metadata, err := l.admin.BrokerMetadata(ctx)
 	if err != nil {
 		return 0, problem(err, "the cluster's brokers can't be read")
 	}
+
 	// If there is no answer, such as for lack of a right, the last known limit stays. If a
 	// topic has a lower one, publishing finds it.
-	configs, _ := l.admin.DescribeBrokerConfigs(ctx, meta.Brokers.NodeIDs()...)
-	least := 0
+	configs, _ := l.admin.DescribeBrokerConfigs(ctx, metadata.Brokers.NodeIDs()...)
+
+	smallest := 0
 	for _, c := range configs {
-		if n, err := strconv.Atoi(settings(c)["message.max.bytes"]); err == nil && n > 0 && (least == 0 || n < least) {
-			least = n
+		bytes, err := strconv.Atoi(settings(c)["message.max.bytes"])
+		if err != nil || bytes <= 0 {
+			continue
+		}
+		if smallest == 0 || bytes < smallest {
+			smallest = bytes
 		}
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return cmp.Or(least, l.smallest.bytes, defaultMaxMessage), nil
+	return cmp.Or(smallest, l.smallest.bytes, defaultMaxMessage), nil
 }
 
 // needsRefresh reports whether the limits are too old. It returns true only once, until
@@ -128,6 +148,7 @@ func (l *limits) brokerLimit(ctx context.Context) (int, error) {
 func (l *limits) needsRefresh() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.refreshing || time.Since(l.smallest.readAt) < limitAge {
 		return false
 	}

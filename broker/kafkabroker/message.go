@@ -59,19 +59,23 @@ func decode(r *kgo.Record) (*yekbar.Message, error) {
 		}
 		m.Header = append(m.Header, yekbar.HeaderField{Name: h.Key, Value: slices.Clone(h.Value)})
 	}
+
+	// A record without a value can't be a structured event, so only its headers are read.
 	var err error
 	if r.Value == nil {
-		err = binding.Read(m.Header, m) // a record without a value can't be a structured event
+		err = binding.Read(m.Header, m)
 	} else {
 		_, err = binding.ReadMessage(m)
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	// The record's key decides the partition and so the order. It wins over the attribute.
 	if len(r.Key) > 0 {
 		m.OrderingKey = orderingKey(r.Key)
 	}
+
 	if r.Value == nil {
 		m.Header.Add(TombstoneHeader, "true")
 	}
@@ -81,7 +85,8 @@ func decode(r *kgo.Record) (*yekbar.Message, error) {
 // orderingKey returns a record's key as text. It writes the key in hexadecimal if it is no
 // text, or if recordKey would turn the text into other bytes.
 func orderingKey(key []byte) string {
-	if !utf8.Valid(key) || slices.Contains(key, 0) || !bytes.Equal(recordKey(string(key)), key) {
+	isText := utf8.Valid(key) && !slices.Contains(key, 0)
+	if !isText || !bytes.Equal(recordKey(string(key)), key) {
 		return hexKey + hex.EncodeToString(key)
 	}
 	return string(key)
@@ -121,31 +126,38 @@ func encode(m *yekbar.Message) (*kgo.Record, error) {
 	if m.Topic == "" {
 		return nil, errors.New("the message has no topic")
 	}
+
 	r := &kgo.Record{Topic: m.Topic, Value: m.Payload}
 	if m.OrderingKey != "" {
 		r.Key = recordKey(m.OrderingKey)
 	}
+
 	attributes, err := binding.Write(m)
 	if err != nil {
 		return nil, err
 	}
-	// Programs that read events expect the attribute even if the record's key is the same.
-	// A key that is no text can't be an attribute.
-	event := attributes.Get(specVersionHeader) != "" && string(r.Key) == m.OrderingKey
+
+	// Programs that read events expect the attribute partitionkey even if the record's key is the
+	// same. A key that is no text can't be an attribute.
+	isEvent := attributes.Get(specVersionHeader) != ""
+	sendsKeyAttribute := isEvent && string(r.Key) == m.OrderingKey
 	for _, f := range attributes {
-		if f.Name != partitionKeyHeader || event {
+		if f.Name != partitionKeyHeader || sendsKeyAttribute {
 			r.Headers = append(r.Headers, kgo.RecordHeader{Key: f.Name, Value: f.Value})
 		}
 	}
+
 	for _, f := range binding.Sent(m) {
-		switch {
-		case f.Name == TombstoneHeader || binding.Owns(f.Name):
+		if f.Name == TombstoneHeader || binding.Owns(f.Name) {
 			continue
-		case !utf8.ValidString(f.Name):
+		}
+		if !utf8.ValidString(f.Name) {
 			return nil, fmt.Errorf("the header %q can't be sent to Kafka: its name is not UTF-8", f.Name)
 		}
 		r.Headers = append(r.Headers, kgo.RecordHeader{Key: f.Name, Value: f.Value})
 	}
+
+	// A nil value deletes its key in a compacted topic. A nil payload must not do that by accident.
 	switch {
 	case Tombstone(m):
 		r.Value = nil

@@ -17,11 +17,40 @@ import (
 	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
-// This file publishes messages. Each one passes through these files:
+// How a publisher works
 //
-//	message.go  makes the record
-//	limits.go   knows how large a batch the broker accepts
-//	sender.go   sends it, and sends refused messages again
+// # From Publish to the broker
+//
+//  1. Encode (message.go). Each message becomes a record. The publisher reads the size limit of
+//     its topic, unless it has a recent one (limits.go).
+//  2. Send (sender.go). The client library puts the records into batches for each partition, and
+//     sends them. Publish waits until every record has a result.
+//  3. Retry (sender.go). A broker refuses a whole batch for one bad record. So refused records are
+//     sent again, one by one.
+//  4. Report. publishProblem maps each error to what the relay acts on (errors.go).
+//
+// A message counts as sent when its partition's leader has confirmed that all in-sync replicas
+// have it. A message without that confirmation has failed, but the broker may have stored it. If
+// the caller publishes it again, the topic has it twice.
+//
+// # A lost connection
+//
+// The client library reconnects and sends again by itself, for about PublisherConfig.Timeout.
+// The producer is idempotent, so the broker drops these repetitions. After that time, the messages
+// fail with broker.ErrOutage.
+//
+// # A stop
+//
+// Close refuses new calls, and waits for the running ones. If its context ends first, it cancels
+// them. A call that still waits after abortGrace closes its sender, which ends the wait.
+//
+// # Goroutines and locks
+//
+// Publish runs in its caller's goroutine, and concurrent calls share one sender. Publisher.mu
+// guards only the choice of that sender. One goroutine may refresh the limits, and each replaced
+// sender has one that closes it after its last call. Close waits for them.
+//
+// # Other producers of a topic
 //
 // These files compare the rule of partitioner.go with that of a topic's other producers:
 //
@@ -60,25 +89,38 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 	}
 	c.Timeout = cmp.Or(c.Timeout, defaultTimeout)
 	c.Partitioner = cmp.Or(c.Partitioner, Java)
+
 	client, err := connectToAnswering(ctx, c.Brokers, c.Options)
 	if err != nil {
 		return nil, err
 	}
-	p := &Publisher{config: c, admin: kadm.NewClient(client), closeAdmin: client.Close, calls: adapter.Calls{Cancel: true}}
+	p := &Publisher{
+		config:     c,
+		admin:      kadm.NewClient(client),
+		closeAdmin: client.Close,
+		calls:      adapter.Calls{Cancel: true},
+	}
+
 	p.limits = newLimits(p.admin, c.Topics)
 	if err := p.limits.refresh(ctx); err != nil {
 		client.Close()
 		return nil, err
 	}
-	asking, cancel := context.WithTimeout(ctx, callTimeout)
+
+	// Only Addresses needs the cluster's ID, so the publisher also works without it.
+	askCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if m, err := p.admin.BrokerMetadata(asking); err == nil && m.Cluster != "" { // publishing doesn't need it
-		p.addresses = append([]string{m.Cluster}, c.Brokers...)
+	metadata, err := p.admin.BrokerMetadata(askCtx)
+	if err == nil && metadata.Cluster != "" {
+		p.addresses = append([]string{metadata.Cluster}, c.Brokers...)
 	}
-	if p.sender, err = p.newSender(); err != nil {
+
+	p.sender, err = p.newSender()
+	if err != nil {
 		client.Close()
 		return nil, err
 	}
+
 	p.refreshCtx, p.stopRefresh = context.WithCancel(context.Background())
 	return p, nil
 }
@@ -91,14 +133,22 @@ func (p *Publisher) Addresses() []string { return slices.Clone(p.addresses) }
 // changes, MaxSize follows within a minute or two.
 func (p *Publisher) MaxSize() int {
 	if p.limits.needsRefresh() {
-		if ctx, end, err := p.calls.Begin(p.refreshCtx); err == nil { // fails only after Close
-			go func() {
-				defer end()
-				_ = p.limits.refresh(ctx) // if it fails, the old limits stay, and a later call tries again
-			}()
-		}
+		p.refreshLimitsAsync()
 	}
 	return p.limits.maxPayload()
+}
+
+// refreshLimitsAsync reads the limits in the background. After Close it does nothing.
+func (p *Publisher) refreshLimitsAsync() {
+	ctx, end, err := p.calls.Begin(p.refreshCtx)
+	if err != nil {
+		return
+	}
+
+	go func() {
+		defer end()
+		_ = p.limits.refresh(ctx) // if it fails, the old limits stay, and a later call tries again
+	}()
 }
 
 // Publish sends the messages in order and waits for all confirmations. A message whose
@@ -111,11 +161,14 @@ func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 		return err
 	}
 	defer end()
+
+	// ms, records and errs have the same indexes. Each step writes its results into errs.
 	errs := make([]error, len(ms))
-	rs, which := p.records(ctx, ms, errs)
-	by := p.send(ctx, rs, which, errs)
-	p.retryRefused(ctx, by, rs, errs)
-	p.waitForRights(by, rs, which, errs)
+	records, sendable := p.makeRecords(ctx, ms, errs)
+	usedSender := p.send(ctx, records, sendable, errs)
+	p.retryRefused(ctx, usedSender, records, errs)
+	p.handleDenials(usedSender, records, sendable, errs)
+
 	return adapter.Result(errs, func(i int, err error) error { return publishProblem(ms[i], err) })
 }
 
@@ -124,8 +177,11 @@ func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 func (p *Publisher) Close(ctx context.Context) error {
 	first := p.calls.Refuse()
 	p.stopRefresh()
+
 	p.calls.Close(ctx)
 	p.retiring.Wait()
+
+	// No call is running, so nobody can replace the sender any more.
 	if first {
 		p.sender.close()
 		p.closeAdmin()
@@ -133,54 +189,58 @@ func (p *Publisher) Close(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// records returns a record for each message, and the indexes of those that can be sent. It
+// makeRecords returns a record for each message, and the indexes of those that can be sent. It
 // puts the errors of the others into errs.
-func (p *Publisher) records(ctx context.Context, ms []*yekbar.Message, errs []error) (rs []*kgo.Record, which []int) {
-	rs = make([]*kgo.Record, len(ms))
-	topics := map[string]error{}
+func (p *Publisher) makeRecords(ctx context.Context, ms []*yekbar.Message, errs []error) (records []*kgo.Record, sendable []int) {
+	records = make([]*kgo.Record, len(ms))
+	topicErrs := map[string]error{}
 	for i, m := range ms {
 		if m == nil {
 			errs[i] = yekbar.Permanent(errors.New("the message is nil"))
 			continue
 		}
-		var err error
-		if rs[i], err = encode(m); err != nil {
+
+		record, err := encode(m)
+		if err != nil {
 			errs[i] = yekbar.Permanent(err)
 			continue
 		}
-		if _, asked := topics[m.Topic]; !asked {
-			// The client library needs the limit when it sends.
-			asking, cancel := context.WithTimeout(ctx, p.config.Timeout)
-			_, topics[m.Topic] = p.limits.topicLimit(asking, m.Topic, limitAge)
+		records[i] = record
+
+		// The client library needs the topic's limit when it sends, and gets it from the cache.
+		if _, asked := topicErrs[m.Topic]; !asked {
+			askCtx, cancel := context.WithTimeout(ctx, p.config.Timeout)
+			_, topicErrs[m.Topic] = p.limits.topicLimit(askCtx, m.Topic, limitAge)
 			cancel()
 		}
-		errs[i] = topics[m.Topic]
+		errs[i] = topicErrs[m.Topic]
 		if errs[i] != nil {
 			continue
 		}
-		which = append(which, i)
+
+		sendable = append(sendable, i)
 		if m.OrderingKey != "" {
 			p.keyed.add(m.Topic)
 		}
 	}
-	return rs, which
+	return records, sendable
 }
 
-// waitForRights makes a denial an outage if the publisher has had the right before, so that its
-// message waits. For another topic it stays a failed attempt, because brokers also deny a topic
-// whose name is mistyped.
-func (p *Publisher) waitForRights(by *sender, rs []*kgo.Record, which []int, errs []error) {
-	for _, i := range which {
+// handleDenials makes a denial an outage if the publisher has written to that topic before, so
+// that its message waits for the right. For another topic it stays a failed attempt, because
+// brokers also deny a topic whose name is mistyped.
+func (p *Publisher) handleDenials(usedSender *sender, records []*kgo.Record, indexes []int, errs []error) {
+	for _, i := range indexes {
 		// The client library never asks again for a producer ID that was denied.
 		if errors.Is(errs[i], kerr.ClusterAuthorizationFailed) {
-			_ = p.replaceSender(by) // if that fails, the next call tries again
+			_ = p.replaceSender(usedSender) // if that fails, the next call tries again
 		}
 
-		_, written := p.written.Load(rs[i].Topic)
+		_, hadRight := p.written.Load(records[i].Topic)
 		switch {
-		case errs[i] == nil && !written:
-			p.written.Store(rs[i].Topic, true)
-		case denied(errs[i]) && written:
+		case errs[i] == nil && !hadRight:
+			p.written.Store(records[i].Topic, true)
+		case denied(errs[i]) && hadRight:
 			errs[i] = fmt.Errorf("%w: the user has lost a right: %w", broker.ErrOutage, errs[i])
 		}
 	}
@@ -192,9 +252,11 @@ func publishProblem(m *yekbar.Message, err error) error {
 	if m != nil {
 		topic = m.Topic
 	}
+
 	means := meaningsOf(err).publish
 	switch {
 	case yekbar.IsPermanent(err):
+		// The message could not be encoded. meaningsOf takes any error without a code for an outage.
 		means = permanent
 	case tooLarge(err):
 		err = fmt.Errorf("%w: %w", broker.ErrTooLarge, err)
