@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -22,14 +23,16 @@ type shareDelivery struct {
 	attempt   int
 	lost      chan struct{}
 
+	taken   bool        // it has left ShareSource.ready: Receive has returned it, or expire has released it
+	lockEnd time.Time   // a little before the broker's lock ends
+	timer   *time.Timer // calls expire
+
 	isLost       bool
-	lostByOutage bool             // the connection was lost
-	received     bool             // Receive has returned it
-	lockEnd      time.Time        // when the broker's lock ends
-	timer        *time.Timer      // calls expire
-	settled      int8             // ackAccept or ackRelease; 0 if it is not settled
-	unreported   bool             // it was settled after the caller of Ack or Nack had stopped waiting
-	pending      *acknowledgement // being sent
+	lostByOutage bool // the connection was lost
+
+	pending    *acknowledgement // waits to be sent, or for its answer
+	settled    int8             // ackAccept or ackRelease; 0 if it is not settled
+	unreported bool             // it was settled after the caller of Ack or Nack had stopped waiting
 }
 
 var (
@@ -90,23 +93,35 @@ func (d *shareDelivery) Message() (*yekbar.Message, error) {
 	return m, nil
 }
 
-// newDelivery makes a delivery of a record that the broker has locked for this member.
-// ShareSource.mu is held.
+// newDelivery makes a delivery of a record that the broker has locked for this member, and adds it
+// to the ready ones. ShareSource.mu is held.
 func (sess *session) newDelivery(at topicIDPartition, r *kgo.Record, attempt int, now time.Time) {
 	s := sess.source
-	d := &shareDelivery{source: s, session: sess, partition: at, record: r, attempt: attempt, lost: make(chan struct{}), lockEnd: now.Add(s.lockDuration())}
-	// The same record was delivered before. Settling that delivery would settle this one.
-	if before := s.unsettled[d.position()]; before != nil {
-		before.lose()
+	d := &shareDelivery{
+		source:    s,
+		session:   sess,
+		partition: at,
+		record:    r,
+		attempt:   attempt,
+		lost:      make(chan struct{}),
+		lockEnd:   now.Add(s.lockDuration()),
 	}
+
+	// An acknowledgement names only the record's offset. So an earlier delivery of the same record
+	// must end, or settling it would settle this one.
+	if previous := s.unsettled[d.position()]; previous != nil {
+		previous.lose()
+	}
+
 	s.unsettled[d.position()] = d
 	sess.unsettled++
 	s.ready = append(s.ready, d)
+
 	// If no Receive takes the delivery within half of the lock, expire gives it back.
 	d.timer = time.AfterFunc(s.lockDuration()/2, d.expire)
 }
 
-// lockDuration returns a little less than the broker's lock, which began before the record
+// lockDuration returns 5 % less than the broker's lock, because that lock began before the record
 // arrived.
 func (s *ShareSource) lockDuration() time.Duration { return s.caps.Lease - s.caps.Lease/20 }
 
@@ -114,39 +129,45 @@ func (d *shareDelivery) position() recordPosition {
 	return recordPosition{topicPartition{d.record.Topic, d.record.Partition}, d.record.Offset}
 }
 
-// settle sends an acknowledgement and waits for its result. One call at a time can do so.
+// settle has the session send an acknowledgement, and waits for its result. A delivery has at
+// most one acknowledgement at a time.
 func (d *shareDelivery) settle(ctx context.Context, kind int8) error {
 	s := d.source
 	for {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+
 		s.mu.Lock()
-		if over, err := d.settledAs(kind); over {
+		if ended, err := d.resultIfEnded(kind); ended {
 			s.mu.Unlock()
 			return err
 		}
-		a, own := d.pending, false
-		if a == nil {
-			a, own = d.enqueue(kind), true
+		ack := d.pending
+		isOwn := ack == nil
+		if isOwn {
+			ack = d.enqueue(kind)
 		}
 		s.mu.Unlock()
+
 		select {
-		case <-a.done:
+		case <-ack.done:
 		case <-ctx.Done():
 		}
-		if own {
-			return d.result(ctx, a)
+
+		// If the acknowledgement was that of another call, this call starts over.
+		if isOwn {
+			return d.result(ctx, ack)
 		}
 	}
 }
 
-// settledAs reports whether the delivery can't be settled any more, and what a call that
-// wants to settle it as kind returns: nil if an earlier call did so without learning it.
-// ShareSource.mu is held.
-func (d *shareDelivery) settledAs(kind int8) (over bool, err error) {
+// resultIfEnded reports whether the delivery is settled or lost. If so, err is the result for a
+// call that wants to send an acknowledgement of this kind. ShareSource.mu is held.
+func (d *shareDelivery) resultIfEnded(kind int8) (ended bool, err error) {
 	switch {
 	case d.settled == kind && d.unreported:
+		// An earlier call has succeeded after its context had ended. This call reports that, once.
 		d.unreported = false
 		return true, nil
 	case d.settled != 0:
@@ -159,56 +180,73 @@ func (d *shareDelivery) settledAs(kind int8) (over bool, err error) {
 	return false, nil
 }
 
-// enqueue has the session send an acknowledgement. ShareSource.mu is held.
+// enqueue makes the delivery's pending acknowledgement, and hands it to the session.
+// ShareSource.mu is held.
 func (d *shareDelivery) enqueue(kind int8) *acknowledgement {
-	a := d.newAck(kind)
-	if d.source.ctx.Err() != nil {
-		// The session is being closed, and may have sent its last request.
-		a.resolve(fmt.Errorf("%w: the source is being closed", broker.ErrLost))
-		return a
+	ack := &acknowledgement{
+		topicIDPartition: d.partition,
+		topicName:        d.record.Topic,
+		first:            d.record.Offset,
+		last:             d.record.Offset,
+		kind:             kind,
+		delivery:         d,
+		done:             make(chan struct{}),
 	}
-	d.session.acks = append(d.session.acks, a)
+	d.pending = ack
+
+	// After Close was called, the session may have sent its last request.
+	if d.source.ctx.Err() != nil {
+		ack.resolve(fmt.Errorf("%w: the source is being closed", broker.ErrLost))
+		return ack
+	}
+
+	d.session.acks = append(d.session.acks, ack)
 	signal(d.session.wake)
-	return a
+	return ack
 }
 
-// newAck returns an acknowledgement for this delivery.
-func (d *shareDelivery) newAck(kind int8) *acknowledgement {
-	d.pending = &acknowledgement{topicIDPartition: d.partition, name: d.record.Topic, first: d.record.Offset, last: d.record.Offset, kind: kind, delivery: d, done: make(chan struct{})}
-	return d.pending
-}
-
-// result returns the result of an acknowledgement. If there is none yet, it returns
-// ctx.Err(), and the next call of settle gets the result.
-func (d *shareDelivery) result(ctx context.Context, a *acknowledgement) error {
+// result returns the result of an acknowledgement. If there is none yet, it returns ctx.Err().
+// The acknowledgement is sent all the same, and the next call of settle learns of its success.
+func (d *shareDelivery) result(ctx context.Context, ack *acknowledgement) error {
 	d.source.mu.Lock()
 	defer d.source.mu.Unlock()
-	if d.pending == a {
-		a.abandoned = true
+
+	if d.pending == ack {
+		ack.abandoned = true
 		return ctx.Err()
 	}
-	return a.err
+	return ack.err
 }
 
-// expire ends a delivery whose lock is over, or gives it back if no Receive has taken it.
+// expire is called by the delivery's timer. It ends a delivery whose lock is over, or gives it
+// back if no Receive has taken it.
 func (d *shareDelivery) expire() {
 	d.source.mu.Lock()
 	defer d.source.mu.Unlock()
+
+	isUntouched := !d.taken && d.pending == nil && d.settled == 0
 	switch {
-	case d.received && time.Now().Before(d.lockEnd): // Receive or Extend has just reset the timer
-	case d.received || d.pending != nil || d.settled != 0:
-		d.lose()
+	case d.taken && time.Now().Before(d.lockEnd):
+		// Receive or Extend has reset the timer while this call waited for the mutex.
+	case isUntouched:
+		d.releaseUntaken()
 	default:
-		for i, other := range d.source.ready {
-			if other == d {
-				d.source.ready = append(d.source.ready[:i:i], d.source.ready[i+1:]...)
-				break
-			}
-		}
-		d.enqueue(ackRelease)
-		d.timer.Reset(time.Until(d.lockEnd))
-		d.received = true // the next call of expire ends the delivery
+		d.lose()
 	}
+}
+
+// releaseUntaken gives back a delivery that no Receive has taken, so that another member can have
+// the message. ShareSource.mu is held.
+func (d *shareDelivery) releaseUntaken() {
+	s := d.source
+	if i := slices.Index(s.ready, d); i >= 0 {
+		s.ready = append(s.ready[:i:i], s.ready[i+1:]...)
+	}
+	d.enqueue(ackRelease)
+
+	// If the release fails, the next call of expire ends the delivery.
+	d.timer.Reset(time.Until(d.lockEnd))
+	d.taken = true
 }
 
 // lose ends the delivery, unless it is settled. ShareSource.mu is held.
@@ -216,6 +254,7 @@ func (d *shareDelivery) lose() {
 	if d.isLost || d.settled != 0 {
 		return
 	}
+
 	d.isLost = true
 	close(d.lost)
 	d.forget()
@@ -225,6 +264,7 @@ func (d *shareDelivery) lose() {
 func (d *shareDelivery) forget() {
 	d.timer.Stop()
 	d.session.unsettled--
+
 	if d.source.unsettled[d.position()] == d {
 		delete(d.source.unsettled, d.position())
 	}

@@ -26,34 +26,39 @@ const (
 )
 
 // runMembership sends heartbeats until the source is closed. It leaves the group while
-// Receive is not called.
+// Receive is not called. It also reads the partitions' leaders again when they are stale.
 func (s *ShareSource) runMembership() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	due := time.Now() // of the next heartbeat
+
+	nextHeartbeat := time.Now()
 	for {
-		readLeaders := false
+		leadersStale := false
 		select {
 		case <-timer.C:
 		case <-s.rejoin:
-			due = time.Now()
+			nextHeartbeat = time.Now()
 		case <-s.leadersStale:
-			readLeaders = true
+			leadersStale = true
 		case <-s.ctx.Done():
 			return
 		}
-		if readLeaders {
+
+		if leadersStale {
 			s.refreshLeaders()
 		}
-		if !time.Now().Before(due) {
+
+		if !time.Now().Before(nextHeartbeat) {
 			if s.isIdle() {
-				due = time.Now().Add(s.leaveIdle())
+				nextHeartbeat = time.Now().Add(s.leaveIdle())
 			} else {
-				due = time.Now().Add(s.heartbeat())
+				nextHeartbeat = time.Now().Add(s.heartbeat())
 			}
 		}
-		timer.Reset(time.Until(due))
-		if readLeaders { // limits how often they are read
+		timer.Reset(time.Until(nextHeartbeat))
+
+		// The leaders may be stale again at once. The pause limits how often they are read.
+		if leadersStale {
 			select {
 			case <-time.After(heartbeatRetry):
 			case <-s.ctx.Done():
@@ -69,17 +74,21 @@ func (s *ShareSource) readLeaders(ctx context.Context) error {
 	if err != nil {
 		return problem(err, "the topics %q can't be read", s.config.Topics)
 	}
-	ids, leaders := map[kadm.TopicID]string{}, map[topicPartition]int32{}
+
+	ids := map[kadm.TopicID]string{}
+	leaders := map[topicPartition]int32{}
 	for _, name := range s.config.Topics {
-		t, ok := topics[name]
-		if !ok || t.Err != nil {
-			return problem(cmp.Or(t.Err, error(kerr.UnknownTopicOrPartition)), "topic %q", name)
+		topic, ok := topics[name]
+		if !ok || topic.Err != nil {
+			return problem(cmp.Or(topic.Err, error(kerr.UnknownTopicOrPartition)), "topic %q", name)
 		}
-		ids[t.ID] = name
-		for _, p := range t.Partitions {
+
+		ids[topic.ID] = name
+		for _, p := range topic.Partitions {
 			leaders[topicPartition{name, p.Partition}] = p.Leader
 		}
 	}
+
 	if err := s.checkStartInNewTopics(ctx, ids); err != nil {
 		return err
 	}
@@ -101,8 +110,8 @@ func (s *ShareSource) checkStartInNewTopics(ctx context.Context, ids map[kadm.To
 		return nil
 	}
 
-	g, err := readShareSettings(ctx, s.client, s.config.Group)
-	if err != nil || g.start == string(Earliest) {
+	group, err := readShareSettings(ctx, s.client, s.config.Group)
+	if err != nil || group.start == string(Earliest) {
 		return err
 	}
 
@@ -118,10 +127,12 @@ func (s *ShareSource) checkStartInNewTopics(ctx context.Context, ids map[kadm.To
 func (s *ShareSource) refreshLeaders() {
 	ctx, cancel := context.WithTimeout(s.ctx, heartbeatTimeout)
 	defer cancel()
+
 	err := s.readLeaders(ctx)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		err = explainDeleted(s.config.Topics, s.ensures)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil && s.ctx.Err() == nil {
@@ -139,7 +150,7 @@ func (s *ShareSource) isIdle() bool {
 	return s.demand == 0 && time.Since(s.lastReceive) > s.caps.Lease
 }
 
-// leaveIdle leaves the group, and returns when to look again.
+// leaveIdle leaves the group. It returns how long runMembership may wait.
 func (s *ShareSource) leaveIdle() time.Duration {
 	err := s.leave(s.ctx)
 	if s.ctx.Err() != nil {
@@ -149,52 +160,100 @@ func (s *ShareSource) leaveIdle() time.Duration {
 		s.config.Logger.Warn("a source on which Receive is not called can't leave its share group; it tries again", "group", s.config.Group, "error", err)
 		return heartbeatRetry
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.joined = false
 	s.assigned = nil
 	s.left = true
 	s.assignSessions()
+
+	// A Receive that began during the request has not signalled rejoin, because left was false.
 	if s.demand > 0 {
 		return 0
 	}
 	return idleInterval
 }
 
-// heartbeat tells the group that this member is alive, or joins it. The answer has the
-// partitions that are assigned to us. It returns when the next heartbeat is due.
+// heartbeat tells the group that this member is alive, or joins it. It returns the time until the
+// next heartbeat.
 func (s *ShareSource) heartbeat() time.Duration {
 	s.mu.Lock()
 	s.left = false
-	request := kmsg.NewPtrShareGroupHeartbeatRequest()
-	request.GroupID = s.config.Group
-	request.MemberID = s.member
-	request.MemberEpoch = s.epoch
-	if !s.joined {
-		request.MemberEpoch = 0
-		request.SubscribedTopicNames = s.config.Topics
-	}
+	request := s.heartbeatRequest()
 	s.mu.Unlock()
+
 	ctx, cancel := context.WithTimeout(s.ctx, heartbeatTimeout)
 	defer cancel()
 	answer, err := request.RequestWith(ctx, s.client)
 	if err == nil {
 		err = withMessage(answer.ErrorCode, answer.ErrorMessage)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch {
-	case err == nil:
-	case s.ctx.Err() != nil:
+	if err != nil {
+		s.handleHeartbeatError(err)
 		return heartbeatRetry
+	}
+
+	s.handleHeartbeat(answer)
+	return max(100*time.Millisecond, time.Duration(answer.HeartbeatIntervalMillis)*time.Millisecond)
+}
+
+// heartbeatRequest returns the next heartbeat. s.mu is held.
+func (s *ShareSource) heartbeatRequest() *kmsg.ShareGroupHeartbeatRequest {
+	request := kmsg.NewPtrShareGroupHeartbeatRequest()
+	request.GroupID = s.config.Group
+	request.MemberID = s.member
+	request.MemberEpoch = s.epoch
+
+	// A heartbeat with the epoch 0 joins the group.
+	if !s.joined {
+		request.MemberEpoch = 0
+		request.SubscribedTopicNames = s.config.Topics
+	}
+	return request
+}
+
+// handleHeartbeat takes the member's epoch and its partitions from an answer. s.mu is held.
+func (s *ShareSource) handleHeartbeat(answer *kmsg.ShareGroupHeartbeatResponse) {
+	s.failingSince = time.Time{}
+	s.clearOutage()
+	s.joined = true
+	s.epoch = answer.MemberEpoch
+
+	// An answer without an assignment says that it has not changed.
+	if answer.Assignment != nil {
+		s.assigned = nil
+		for _, t := range answer.Assignment.TopicPartitions {
+			s.assigned = append(s.assigned, assignedTopic{t.TopicID, t.Partitions})
+		}
+		s.assignSessions()
+	}
+
+	// A deleted topic causes no error here. It only vanishes from the assignment, and
+	// refreshLeaders finds out why.
+	if len(s.assigned) < len(s.config.Topics) {
+		signal(s.leadersStale)
+	}
+}
+
+// handleHeartbeatError handles a heartbeat that has failed. s.mu is held.
+func (s *ShareSource) handleHeartbeatError(err error) {
+	switch {
+	case s.ctx.Err() != nil:
+		// Close was called, so nobody needs the error.
+
 	case errors.Is(err, kerr.UnknownMemberID), errors.Is(err, kerr.FencedMemberEpoch), errors.Is(err, kerr.GroupIDNotFound):
+		// The group has removed this member. The next heartbeat joins again.
 		s.joined = false
 		s.assigned = nil
 		for _, sess := range s.sessions {
 			sess.reset(fmt.Errorf("%w: the share group %q has removed this member", broker.ErrLost, s.config.Group))
 		}
 		s.assignSessions()
-		return heartbeatRetry
+
 	default:
 		// A short failure is normal while the group changes its coordinator. If a broker
 		// can't be reached, its session reports that.
@@ -204,59 +263,59 @@ func (s *ShareSource) heartbeat() time.Duration {
 		if meaningsOf(err).receive != outage || time.Since(s.failingSince) > heartbeatTimeout {
 			s.noteRequestError(err, "share group %q", s.config.Group)
 		}
-		return heartbeatRetry
 	}
-	s.failingSince = time.Time{}
-	s.clearOutage()
-	s.joined = true
-	s.epoch = answer.MemberEpoch
-	if answer.Assignment != nil {
-		s.assigned = nil
-		for _, t := range answer.Assignment.TopicPartitions {
-			s.assigned = append(s.assigned, assignedTopic{t.TopicID, t.Partitions})
-		}
-		s.assignSessions()
-	}
-	if len(s.assigned) < len(s.config.Topics) { // a deleted topic only leaves the assignment
-		signal(s.leadersStale)
-	}
-	return max(100*time.Millisecond, time.Duration(answer.HeartbeatIntervalMillis)*time.Millisecond)
 }
 
-// assignSessions gives each assigned partition to the session with its leader. s.mu is
-// held.
+// assignSessions gives each assigned partition to the session with its leader, and starts the
+// sessions that are missing. s.mu is held.
 func (s *ShareSource) assignSessions() {
-	wants := map[int32]map[topicIDPartition]string{}
-	for _, t := range s.assigned {
-		name, known := s.topics[t.id]
-		for _, number := range t.partitions {
-			leader, has := s.leaders[topicPartition{name, number}]
-			if !known || !has || leader < 0 {
-				signal(s.leadersStale) // the partition is new, or has no leader at the moment
-				continue
-			}
-			if wants[leader] == nil {
-				wants[leader] = map[topicIDPartition]string{}
-			}
-			wants[leader][topicIDPartition{t.id, number}] = name
-		}
-	}
-	for node := range wants {
+	byLeader := s.assignedByLeader()
+	for node := range byLeader {
 		if s.sessions[node] == nil && s.ctx.Err() == nil {
 			sess := newSession(s, node)
 			s.sessions[node] = sess
 			s.goroutines.Go(sess.run)
 		}
 	}
+
+	// A session without partitions stays, because it may still have unsettled deliveries.
 	for node, sess := range s.sessions {
-		sess.assigned = wants[node]
+		sess.assigned = byLeader[node]
 		signal(sess.wake)
 	}
-	for at, d := range s.unsettled { // a broker that is no longer the leader has released its messages
-		if leader, has := s.leaders[at.topicPartition]; has && leader >= 0 && leader != d.session.broker {
+
+	// A broker that is no longer a partition's leader has released its messages.
+	for at, d := range s.unsettled {
+		leader, known := s.leaders[at.topicPartition]
+		hasOtherLeader := known && leader >= 0 && leader != d.session.broker
+		if hasOtherLeader {
 			d.lose()
 		}
 	}
+}
+
+// assignedByLeader returns the assigned partitions of each broker, with their topics' names. If a
+// partition is new, or has no leader at the moment, it is left out, and the leaders are read
+// again. s.mu is held.
+func (s *ShareSource) assignedByLeader() map[int32]map[topicIDPartition]string {
+	byLeader := map[int32]map[topicIDPartition]string{}
+	for _, topic := range s.assigned {
+		name, knownTopic := s.topics[topic.id]
+		for _, number := range topic.partitions {
+			leader, knownPartition := s.leaders[topicPartition{name, number}]
+			hasLeader := knownTopic && knownPartition && leader >= 0
+			if !hasLeader {
+				signal(s.leadersStale)
+				continue
+			}
+
+			if byLeader[leader] == nil {
+				byLeader[leader] = map[topicIDPartition]string{}
+			}
+			byLeader[leader][topicIDPartition{topic.id, number}] = name
+		}
+	}
+	return byLeader
 }
 
 // leave tells the group that this member leaves.
@@ -267,18 +326,24 @@ func (s *ShareSource) leave(ctx context.Context) error {
 	if !joined {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
-	defer cancel()
+
+	// A heartbeat with the epoch -1 leaves the group.
 	request := kmsg.NewPtrShareGroupHeartbeatRequest()
 	request.GroupID = s.config.Group
 	request.MemberID = s.member
 	request.MemberEpoch = -1
+
+	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
+	defer cancel()
 	answer, err := request.RequestWith(ctx, s.client)
 	if err == nil {
 		err = withMessage(answer.ErrorCode, answer.ErrorMessage)
 	}
-	if errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.GroupIDNotFound) || isOutage(err) {
-		return nil // the group has removed this member, or will do so
+
+	// After an outage, the group removes the member because its heartbeats are missing.
+	alreadyRemoved := errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.GroupIDNotFound)
+	if alreadyRemoved || isOutage(err) {
+		return nil
 	}
 	return problem(err, "leaving the share group %q; it will notice by itself", s.config.Group)
 }

@@ -17,13 +17,59 @@ import (
 	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
-// This file opens and closes a member of a share group. A received message passes through
-// these files:
+// How a share source works
 //
-//	share_member.go       sends heartbeats, and learns which partitions to fetch from
-//	share_session.go      fetches messages from one broker
-//	share_delivery.go     accepts a message, releases it, or renews its lock
-//	share_acknowledge.go  sends that to the broker, and reads the result
+// In a share group, the broker locks each record for the member that fetches it. That lock is the
+// delivery's lease. Each record is acknowledged by itself, so there are no offsets to commit.
+//
+// # From the broker to the worker and back
+//
+//  1. Join (share_member.go). Heartbeats keep the source in the group, and their answers assign
+//     partitions. Each partition goes to the session with the broker that leads it.
+//  2. Fetch (share_session.go). While Receive waits, the sessions fetch at most as many records as
+//     it asks for. They don't fetch ahead, because a record's lock runs from its fetch.
+//  3. Deliver (this file). Receive takes the ready deliveries. If no Receive takes a delivery
+//     within half of its lock, the source gives it back.
+//  4. Settle (share_delivery.go). Ack accepts the record, Nack releases it, and Extend renews its
+//     lock. Each hands an acknowledgement to the delivery's session, and waits for the result.
+//  5. Acknowledge (share_acknowledge.go). The session sends all waiting acknowledgements in one
+//     request, before its next fetch.
+//
+// A message is acknowledged when the broker has answered step 5 without an error for its
+// partition. Only then does Ack return nil. After a Nack the broker delivers the message again at
+// once, to any member, unless it has reached the group's limit of deliveries.
+//
+// # A lost connection
+//
+// If a request of a session fails as a whole, the session starts anew. All its unsettled
+// deliveries are lost, and the broker delivers them again. A late Ack returns broker.ErrLost, and
+// sends nothing. An Ack that was on its way also returns broker.ErrLost, although the broker may
+// have accepted the record.
+//
+// A delivery is also lost when its lock ends, when its partition gets another leader, or when the
+// group removes this member. A new assignment of partitions loses no delivery.
+//
+// # A stop
+//
+// Close ends Receive, and waits for the running requests. Each session then sends its waiting
+// acknowledgements and ends, which releases its unsettled records. Last, the source leaves the
+// group. Close doesn't wait for handlers.
+//
+// # Goroutines and locks
+//
+// One goroutine sends the heartbeats (runMembership), and each session has one for its requests
+// (session.run). Close waits for them. Each delivery has a timer for its lock. ShareSource.mu
+// guards the source, its sessions and its deliveries. It is never held during a request.
+//
+// # Words
+//
+//   - Acknowledgement: the protocol's word for accepting, releasing and renewing alike.
+//   - Session: the numbered requests of this member to one broker.
+//   - Epoch: in a session, the number of the next request. The member has an epoch of its own,
+//     which the group sets.
+//   - Demand: how many deliveries the running Receive asks for.
+//   - Gap: locked offsets without a record. They must be acknowledged too.
+//   - Look: a small fetch that leaves the busy partitions out; see turns.Lookout.
 
 // A ShareSource is a member of a share group (KIP-932), whose members share the messages of
 // a partition. It joins with the first Receive. Closing it closes its connections.
@@ -39,7 +85,7 @@ type ShareSource struct {
 	member string
 	rights readRights // guarded by receiving
 
-	replication int  // that the URL asks for; 0: any
+	replication int  // the number of replicas that the URL asks for; 0: any
 	ensures     bool // the URL has ensure=true
 
 	receiving      *adapter.ReceiveLock
@@ -47,26 +93,30 @@ type ShareSource struct {
 	leadersStale   chan struct{}   // gets a value when the leaders must be read again
 	rejoin         chan struct{}   // gets a value when Receive is called after we left the group
 	ctx            context.Context // ends when Close is called
-	requestCtx     context.Context // for requests, which may end after ctx
+	requestCtx     context.Context // for the sessions' requests, which may end after ctx
 	cancelRequests context.CancelFunc
 	goroutines     sync.WaitGroup
 
-	mu           sync.Mutex
-	started      bool // runMembership was started
-	joined       bool // the group knows this member
-	epoch        int32
+	// mu guards all fields below.
+	mu sync.Mutex
+
+	started      bool      // runMembership was started
+	joined       bool      // the group knows this member
+	left         bool      // we left the group, because Receive was not called
+	epoch        int32     // the member's, from the last heartbeat
 	failingSince time.Time // when heartbeats began to fail; zero if they don't
-	topics       map[kadm.TopicID]string
-	leaders      map[topicPartition]int32
-	assigned     []assignedTopic
-	sessions     map[int32]*session // by broker
-	left         bool               // we left the group, because Receive was not called
-	lastReceive  time.Time          // when Receive last ended
-	demand       int                // the limit of the running Receive; 0 if there is none
-	requested    int                // how many records the running fetches may return
-	ready        []*shareDelivery   // Receive has not returned them yet
-	unsettled    map[recordPosition]*shareDelivery
-	pendingErr   error // the next Receive returns it
+
+	topics   map[kadm.TopicID]string
+	leaders  map[topicPartition]int32
+	assigned []assignedTopic
+	sessions map[int32]*session // by broker
+
+	lastReceive time.Time        // when Receive last ended
+	demand      int              // the limit of the running Receive; 0 if there is none
+	requested   int              // how many records the running fetches may return
+	ready       []*shareDelivery // Receive has not returned them yet
+	unsettled   map[recordPosition]*shareDelivery
+	pendingErr  error // the next Receive returns it, unless deliveries are ready
 }
 
 // A recordPosition says where a record is.
@@ -93,11 +143,15 @@ func NewShareSource(ctx context.Context, c ShareConfig) (*ShareSource, error) {
 		return nil, err
 	}
 	c = c.withDefaults()
-	// If a connection is closed, the broker releases the messages that were received by it.
-	client, err := connectToAnswering(ctx, c.Brokers, append([]kgo.Opt{kgo.ConnIdleTimeout(15 * time.Minute)}, c.Options...))
+
+	// If a connection is closed, the broker releases the messages that were received by it. So an
+	// idle connection must stay open while handlers run.
+	options := append([]kgo.Opt{kgo.ConnIdleTimeout(15 * time.Minute)}, c.Options...)
+	client, err := connectToAnswering(ctx, c.Brokers, options)
 	if err != nil {
 		return nil, err
 	}
+
 	s := &ShareSource{
 		config:       c,
 		client:       client,
@@ -115,6 +169,7 @@ func NewShareSource(ctx context.Context, c ShareConfig) (*ShareSource, error) {
 		client.Close()
 		return nil, err
 	}
+
 	s.ctx = s.receiving.Context()
 	s.requestCtx, s.cancelRequests = context.WithCancel(context.Background())
 	return s, nil
@@ -148,10 +203,12 @@ func (s *ShareSource) Receive(ctx context.Context, limit int) ([]broker.Delivery
 	if limit < 1 {
 		return nil, fmt.Errorf("yekbar/broker/kafkabroker: Receive with limit %d: at least 1 is needed", limit)
 	}
+
 	if err := s.receiving.Lock(ctx); err != nil {
 		return nil, err
 	}
 	defer s.receiving.Unlock()
+
 	return s.rights.receive(ctx, func() ([]broker.Delivery, error) { return s.waitForDeliveries(ctx, limit) })
 }
 
@@ -159,11 +216,13 @@ func (s *ShareSource) Receive(ctx context.Context, limit int) ([]broker.Delivery
 func (s *ShareSource) waitForDeliveries(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	s.setDemand(limit)
 	defer s.setDemand(0)
+
 	for {
-		ds, err := s.takeReady(limit)
-		if len(ds) > 0 || err != nil {
-			return ds, err
+		deliveries, err := s.takeReady(limit)
+		if len(deliveries) > 0 || err != nil {
+			return deliveries, err
 		}
+
 		select {
 		case <-s.arrived:
 		case <-ctx.Done():
@@ -177,65 +236,75 @@ func (s *ShareSource) waitForDeliveries(ctx context.Context, limit int) ([]broke
 // Close gives back unsettled messages, leaves the group and closes the connections. If ctx
 // ends first, the broker releases the messages by itself.
 func (s *ShareSource) Close(ctx context.Context) error {
-	if !s.receiving.Close() {
+	if first := s.receiving.Close(); !first {
 		return nil
 	}
-	defer context.AfterFunc(ctx, s.cancelRequests)()
-	s.goroutines.Wait() // waits for running requests, because they may settle or deliver messages
+
+	// Running requests may settle or deliver messages. So they are cancelled only if ctx ends.
+	stopWatchingCtx := context.AfterFunc(ctx, s.cancelRequests)
+	defer stopWatchingCtx()
+	s.goroutines.Wait()
+
 	defer s.cancelRequests()
 	defer s.client.Close()
+
+	// s.sessions needs no lock here, because the goroutine that adds sessions has ended.
 	var errs []error
 	for _, sess := range s.sessions {
 		errs = append(errs, sess.close(ctx))
 	}
-	return errors.Join(append(errs, s.leave(ctx))...)
+	errs = append(errs, s.leave(ctx))
+	return errors.Join(errs...)
 }
 
 // readCapabilities reads the group's settings and the topics' retention.
 func (s *ShareSource) readCapabilities(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+
 	if err := checkShareVersions(ctx, s.admin); err != nil {
 		return err
 	}
 	if err := s.readLeaders(ctx); err != nil {
 		return err
 	}
-	g, err := readShareSettings(ctx, s.client, s.config.Group)
+
+	group, err := readShareSettings(ctx, s.client, s.config.Group)
 	if err != nil {
 		return err
 	}
-	if err := g.check(s.config); err != nil {
+	if err := group.check(s.config); err != nil {
 		return err
 	}
+
 	declared, longest := readRetention(ctx, s.admin, s.config.Topics)
 	s.caps = broker.Capabilities{
-		StableID:    true,
-		Counts:      true,
-		Lease:       g.lock,
-		Extendable:  g.renews,
-		ConfirmsAck: true,
-		Redelivery:  declared,
-
+		StableID:          true,
+		Counts:            true,
+		Lease:             group.lock,
+		Extendable:        group.renews,
+		ConfirmsAck:       true,
+		Redelivery:        declared,
 		LongestRedelivery: longest,
 		ManyTopics:        len(s.config.Topics) > 1,
-		MaxAttempts:       g.deliveries,
-
-		Subscription: "kafka " + strings.Join(s.config.Topics, ",") + "/" + s.config.Group,
+		MaxAttempts:       group.deliveries,
+		Subscription:      "kafka " + strings.Join(s.config.Topics, ",") + "/" + s.config.Group,
 	}
 	return nil
 }
 
 // setDemand notes how many messages Receive wants, and wakes the goroutines that fetch
-// them.
-func (s *ShareSource) setDemand(n int) {
+// them. A demand of 0 says that Receive has ended.
+func (s *ShareSource) setDemand(demand int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.demand = n
-	if n == 0 || s.ctx.Err() != nil {
+
+	s.demand = demand
+	if demand == 0 || s.ctx.Err() != nil {
 		s.lastReceive = time.Now()
 		return
 	}
+
 	if s.left {
 		signal(s.rejoin)
 	}
@@ -243,31 +312,37 @@ func (s *ShareSource) setDemand(n int) {
 		s.started = true
 		s.goroutines.Go(s.runMembership)
 	}
+
 	for _, sess := range s.sessions {
 		signal(sess.wake)
 	}
 }
 
 // takeReady returns deliveries that have arrived. If there are none, it returns pendingErr.
-func (s *ShareSource) takeReady(limit int) (ds []broker.Delivery, err error) {
+func (s *ShareSource) takeReady(limit int) (deliveries []broker.Delivery, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.ready = slices.DeleteFunc(s.ready, func(d *shareDelivery) bool { return d.isLost })
+
 	n := adapter.Fitting(s.ready, limit, func(d *shareDelivery) int { return recordSize(d.record) })
 	for _, d := range s.ready[:n] {
+		// The timer was set to half of the lock. The worker gets the rest of the lock, too.
 		d.timer.Reset(time.Until(d.lockEnd))
-		d.received = true
-		ds = append(ds, d)
+		d.taken = true
+		deliveries = append(deliveries, d)
 	}
 	s.ready = slices.Delete(s.ready, 0, n)
-	if len(ds) == 0 {
+
+	if len(deliveries) == 0 {
 		err = s.pendingErr
 		s.pendingErr = nil
 	}
-	return ds, err
+	return deliveries, err
 }
 
-// noteError sets pendingErr. An outage does not replace another error. s.mu is held.
+// noteError sets pendingErr, and wakes Receive. The first error that is not an outage stays.
+// s.mu is held.
 func (s *ShareSource) noteError(err error) {
 	if s.pendingErr == nil || errors.Is(s.pendingErr, broker.ErrOutage) {
 		s.pendingErr = err
@@ -278,12 +353,12 @@ func (s *ShareSource) noteError(err error) {
 // noteRequestError notes the error of a request, unless the next request can succeed. s.mu
 // is held.
 func (s *ShareSource) noteRequestError(err error, format string, args ...any) {
-	if m := meaningsOf(err).receive; m != ignored {
-		s.noteError(problemAs(err, m, format, args...))
+	if means := meaningsOf(err).receive; means != ignored {
+		s.noteError(problemAs(err, means, format, args...))
 	}
 }
 
-// clearOutage is called when a broker has answered. s.mu is held.
+// clearOutage forgets a pending outage, because a broker has answered. s.mu is held.
 func (s *ShareSource) clearOutage() {
 	if errors.Is(s.pendingErr, broker.ErrOutage) {
 		s.pendingErr = nil
