@@ -20,7 +20,7 @@ const (
 // [broker.LossWatch]. The zero value is ready, and safe for concurrent use.
 type Backlog struct {
 	mu      sync.Mutex
-	noted   bool
+	noted   bool // Note was called before
 	waiting broker.Loss
 }
 
@@ -29,6 +29,7 @@ type Backlog struct {
 func (b *Backlog) Note(waiting broker.Loss) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if !b.noted {
 		waiting = broker.Loss{}
 	}
@@ -40,12 +41,16 @@ func (b *Backlog) Note(waiting broker.Loss) {
 func (b *Backlog) Reached(partition, log, position string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	switch w := &b.waiting; {
-	case w.Partition != partition || w.Log != log:
-	case offsets.Compare(position, w.To) >= 0:
-		*w = broker.Loss{}
-	case offsets.Compare(position, w.From) > 0:
-		w.From = position
+
+	if b.waiting.Partition != partition || b.waiting.Log != log {
+		return
+	}
+
+	switch {
+	case offsets.Compare(position, b.waiting.To) >= 0:
+		b.waiting = broker.Loss{}
+	case offsets.Compare(position, b.waiting.From) > 0:
+		b.waiting.From = position
 	}
 }
 
@@ -53,43 +58,54 @@ func (b *Backlog) Reached(partition, log, position string) {
 func (b *Backlog) Bookmark() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	w := b.waiting
-	if w.Partition == "" {
+
+	waiting := b.waiting
+	if waiting.Partition == "" {
 		return ""
 	}
-	return backlogMark + fmt.Sprintf(backlogFormat, w.Partition, w.Log, w.From, w.To)
+	return backlogMark + fmt.Sprintf(backlogFormat, waiting.Partition, waiting.Log, waiting.From, waiting.To)
 }
 
 // Load reads the stored bookmark, and forgets the messages before the stored position. logOf
 // returns the log for which a partition's stored position is valid.
 func (b *Backlog) Load(watch broker.LossWatch, logOf func(partition string) string) {
-	var w broker.Loss
+	var waiting broker.Loss
 	_, text, _ := strings.Cut(watch.Bookmark, backlogMark)
-	_, err := fmt.Sscanf(text, backlogFormat, &w.Partition, &w.Log, &w.From, &w.To)
-	if err != nil || watch.Positions[w.Partition] == "" || logOf(w.Partition) != w.Log {
+	_, err := fmt.Sscanf(text, backlogFormat, &waiting.Partition, &waiting.Log, &waiting.From, &waiting.To)
+	if err != nil {
+		return // the bookmark names no backlog
+	}
+
+	// Without a position in the same log, nothing tells which of these messages still wait.
+	position := watch.Positions[waiting.Partition]
+	if position == "" || logOf(waiting.Partition) != waiting.Log {
 		return
 	}
 
 	b.mu.Lock()
-	b.waiting = w
+	b.waiting = waiting
 	b.mu.Unlock()
-	b.Reached(w.Partition, w.Log, watch.Positions[w.Partition])
+
+	b.Reached(waiting.Partition, waiting.Log, position)
 }
 
 // LoseIf adds the waiting messages to losses, if isGone says that their log no longer exists.
 func (b *Backlog) LoseIf(isGone func(waiting broker.Loss) bool, losses *Losses) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	w := b.waiting
-	if w.Partition == "" || !isGone(w) {
+
+	waiting := b.waiting
+	if waiting.Partition == "" || !isGone(waiting) {
 		return
 	}
 
 	// The loss has no end, because more messages may have arrived unseen. So it needs a Log, or
 	// it would cover the loss of the next deletion.
 	losses.Add(broker.Loss{
-		Partition: w.Partition, Log: cmp.Or(w.Log, w.To), From: w.From,
-		Cause: "they were waiting when a worker last looked, and then their whole topic or stream was deleted or replaced. Any that were handled in its last seconds are not lost",
+		Partition: waiting.Partition,
+		Log:       cmp.Or(waiting.Log, waiting.To),
+		From:      waiting.From,
+		Cause:     "they were waiting when a worker last looked, and then their whole topic or stream was deleted or replaced. Any that were handled in its last seconds are not lost",
 	})
 	b.waiting = broker.Loss{}
 }

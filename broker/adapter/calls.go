@@ -31,25 +31,31 @@ type Calls struct {
 func (c *Calls) Begin(ctx context.Context) (_ context.Context, end func(), err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	switch {
 	case c.refusing:
 		return nil, nil, broker.ErrClosed
 	case ctx.Err() != nil:
 		return nil, nil, ctx.Err()
 	}
+
+	// The call is counted under the lock, so that Close either refuses it or waits for it.
 	c.running.Add(1)
 	if !c.Cancel {
 		return ctx, c.running.Done, nil
 	}
-	call, cancel := context.WithCancelCause(ctx)
+
+	callCtx, cancel := context.WithCancelCause(ctx)
 	entry := c.cancels.PushBack(cancel)
-	return call, func() {
+	end = func() {
 		c.mu.Lock()
 		c.cancels.Remove(entry)
 		c.mu.Unlock()
+
 		cancel(nil)
 		c.running.Done()
-	}, nil
+	}
+	return callCtx, end, nil
 }
 
 // Refuse refuses new calls, and doesn't wait. It returns false if they were already
@@ -57,6 +63,7 @@ func (c *Calls) Begin(ctx context.Context) (_ context.Context, end func(), err e
 func (c *Calls) Refuse() (first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	first = !c.refusing
 	c.refusing = true
 	return first
@@ -67,11 +74,13 @@ func (c *Calls) Refuse() (first bool) {
 // be called again, and then waits again.
 func (c *Calls) Close(ctx context.Context) {
 	c.Refuse()
+
 	ended := make(chan struct{})
 	go func() {
 		c.running.Wait()
 		close(ended)
 	}()
+
 	select {
 	case <-ended:
 	case <-ctx.Done():
@@ -82,10 +91,13 @@ func (c *Calls) Close(ctx context.Context) {
 	}
 }
 
+// cancelAll ends the contexts of all running calls.
 func (c *Calls) cancelAll() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for e := c.cancels.Front(); e != nil; e = e.Next() {
-		e.Value.(context.CancelCauseFunc)(broker.ErrClosed)
+
+	for entry := c.cancels.Front(); entry != nil; entry = entry.Next() {
+		cancel := entry.Value.(context.CancelCauseFunc)
+		cancel(broker.ErrClosed)
 	}
 }

@@ -47,16 +47,19 @@ func (l *Losses) Pending() bool {
 // is broker.ErrOutage, and the source must not move on. Without Watch it does nothing.
 func (l *Losses) Flush(ctx context.Context) error {
 	l.mu.Lock()
-	keep, found := l.keep, slices.Clone(l.pending)
+	keep := l.keep
+	found := slices.Clone(l.pending)
 	l.mu.Unlock()
 	if keep == nil || len(found) == 0 {
 		return nil
 	}
 
+	// keep may wait long for the database. It runs without the lock, so that Add doesn't block.
 	if err := keep(ctx, found); err != nil {
 		return fmt.Errorf("%w: the source waits until the database has stored a loss of messages: %w", broker.ErrOutage, err)
 	}
 
+	// Losses that were added meanwhile stay for the next Flush.
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.pending = slices.DeleteFunc(l.pending, func(loss broker.Loss) bool { return slices.Contains(found, loss) })

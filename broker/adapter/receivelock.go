@@ -37,6 +37,8 @@ func (l *ReceiveLock) Lock(ctx context.Context) error {
 	case <-l.ctx.Done():
 		return broker.ErrClosed
 	}
+
+	// If several cases are ready, select chooses any. So both contexts are checked again.
 	err := ctx.Err()
 	if l.ctx.Err() != nil {
 		err = broker.ErrClosed
@@ -66,6 +68,7 @@ func (l *ReceiveLock) Close() bool {
 	if l.closed.Swap(true) {
 		return false
 	}
+
 	l.cancel()
 	l.locked <- struct{}{}
 	return true
