@@ -36,25 +36,35 @@ type TopicConfig struct {
 // and returns an error if that has another number of partitions than Partitions.
 func EnsureTopics(ctx context.Context, c TopicConfig) error { return ensureTopics(ctx, c, false) }
 
-// ensureTopics with mayHaveGrown also accepts more partitions. A service must still start with
-// its URL after an operator has added some.
+// ensureTopics is EnsureTopics. With mayHaveGrown it also accepts more partitions, because a
+// service must still start with its URL after an operator has added some.
 func ensureTopics(ctx context.Context, c TopicConfig, mayHaveGrown bool) error {
-	if len(c.Brokers) == 0 || len(c.Topics) == 0 || c.Partitions < 0 || c.Replication < 0 {
+	lacksNames := len(c.Brokers) == 0 || len(c.Topics) == 0
+	hasNegative := c.Partitions < 0 || c.Replication < 0
+	if lacksNames || hasNegative {
 		return fmt.Errorf("yekbar/broker/kafkabroker: TopicConfig needs brokers and topics, and no negative numbers: Brokers is %q, Topics is %q", c.Brokers, c.Topics)
 	}
+
 	client, err := connectToAnswering(ctx, c.Brokers, c.Options)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
+
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+
 	settings := map[string]*string{}
 	for _, name := range slices.Sorted(maps.Keys(c.Settings)) {
 		settings[name] = kadm.StringPtr(c.Settings[name])
 	}
-	created, err := admin.CreateTopics(ctx, int32(cmp.Or(c.Partitions, -1)), int16(cmp.Or(c.Replication, -1)), settings, c.Topics...)
+
+	// -1 asks for the broker's default.
+	partitions := int32(cmp.Or(c.Partitions, -1))
+	replication := int16(cmp.Or(c.Replication, -1))
+	created, err := admin.CreateTopics(ctx, partitions, replication, settings, c.Topics...)
+
 	refusal := problem(err, "the topics %q can't be created", c.Topics)
 	for _, t := range created.Sorted() {
 		if !errors.Is(t.Err, kerr.TopicAlreadyExists) {
@@ -79,19 +89,22 @@ const retryPause = 50 * time.Millisecond
 func waitForTopics(ctx context.Context, client *kgo.Client, c TopicConfig, mayHaveGrown bool) error {
 	tick := time.NewTicker(retryPause)
 	defer tick.Stop()
+
 	brokers, err := kadm.NewClient(client).ListBrokers(ctx)
 	if err != nil {
 		return problem(err, "the cluster's brokers can't be read")
 	}
+
 	for _, id := range brokers.NodeIDs() {
 		for {
 			err := checkTopics(ctx, client.Broker(int(id)), c, mayHaveGrown)
-			if !errors.Is(err, errNotYet) {
-				if err != nil {
-					return err
-				}
+			if err == nil {
 				break
 			}
+			if !errors.Is(err, errNotYet) {
+				return err
+			}
+
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
@@ -109,39 +122,56 @@ var errNotYet = errors.New("the broker does not know the topic yet")
 func checkTopics(ctx context.Context, b *kgo.Broker, c TopicConfig, mayHaveGrown bool) error {
 	request := kmsg.NewPtrMetadataRequest()
 	for _, name := range c.Topics {
-		t := kmsg.NewMetadataRequestTopic()
-		t.Topic = kmsg.StringPtr(name)
-		request.Topics = append(request.Topics, t)
+		topic := kmsg.NewMetadataRequestTopic()
+		topic.Topic = kmsg.StringPtr(name)
+		request.Topics = append(request.Topics, topic)
 	}
-	answer, err := b.RetriableRequest(ctx, request)
+
+	response, err := b.RetriableRequest(ctx, request)
 	if err != nil {
 		if isOutage(err) && ctx.Err() == nil {
 			return nil
 		}
 		return problem(err, "the topics %q can't be read", c.Topics)
 	}
-	topics, ok := answer.(*kmsg.MetadataResponse)
+	answer, ok := response.(*kmsg.MetadataResponse)
 	if !ok {
-		return fmt.Errorf("yekbar/broker/kafkabroker: reading the topics: the broker answered with a %T", answer)
+		return fmt.Errorf("yekbar/broker/kafkabroker: reading the topics: the broker answered with a %T", response)
 	}
-	for _, t := range topics.Topics {
-		name := ""
-		if t.Topic != nil {
-			name = *t.Topic
+
+	for _, topic := range answer.Topics {
+		if err := checkTopic(topic, c.Partitions, mayHaveGrown); err != nil {
+			return err
 		}
-		fits := len(t.Partitions) == c.Partitions || (mayHaveGrown && len(t.Partitions) > c.Partitions)
-		switch err := kerr.ErrorForCode(t.ErrorCode); {
-		case kerr.IsRetriable(err):
+	}
+	return nil
+}
+
+// checkTopic checks a broker's description of one topic. wanted is the number of partitions, or 0
+// for any.
+func checkTopic(topic kmsg.MetadataResponseTopic, wanted int, mayHaveGrown bool) error {
+	name := ""
+	if topic.Topic != nil {
+		name = *topic.Topic
+	}
+
+	partitions := len(topic.Partitions)
+	fits := partitions == wanted || (mayHaveGrown && partitions > wanted)
+	err := kerr.ErrorForCode(topic.ErrorCode)
+	switch {
+	case kerr.IsRetriable(err):
+		return fmt.Errorf("%w: %w", errNotYet, err)
+	case err != nil:
+		return problem(err, "topic %q", name)
+	case wanted > 0 && !fits:
+		return fmt.Errorf("yekbar/broker/kafkabroker: the topic %q exists with %d partitions instead of %d: ask for that number", name, partitions, wanted)
+	}
+
+	// A partition must have a leader, but not all of its replicas.
+	for _, p := range topic.Partitions {
+		err := kerr.ErrorForCode(p.ErrorCode)
+		if kerr.IsRetriable(err) && !errors.Is(err, kerr.ReplicaNotAvailable) {
 			return fmt.Errorf("%w: %w", errNotYet, err)
-		case err != nil:
-			return problem(err, "topic %q", name)
-		case c.Partitions > 0 && !fits:
-			return fmt.Errorf("yekbar/broker/kafkabroker: the topic %q exists with %d partitions instead of %d: ask for that number", name, len(t.Partitions), c.Partitions)
-		}
-		for _, p := range t.Partitions {
-			if err := kerr.ErrorForCode(p.ErrorCode); kerr.IsRetriable(err) && !errors.Is(err, kerr.ReplicaNotAvailable) {
-				return fmt.Errorf("%w: %w", errNotYet, err)
-			}
 		}
 	}
 	return nil

@@ -50,8 +50,10 @@ func (s *Source) gapsAhead() (gaps []Loss) {
 		return nil
 	}
 	for at, p := range s.assigned {
-		next, start := max(p.next, p.fetchedTo), starts[at.topic][at.partition].Offset
-		if p.state == owned && p.next >= 0 && next < start {
+		next := max(p.next, p.fetchedTo)
+		start := starts[at.topic][at.partition].Offset
+		isFetching := p.state == owned && p.next >= 0
+		if isFetching && next < start {
 			gaps = append(gaps, Loss{at.topic, at.partition, next, start})
 		}
 	}

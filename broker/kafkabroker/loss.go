@@ -83,8 +83,8 @@ func (s *Source) callOnLoss(l Loss) {
 	}
 }
 
-// noteLoss leaves out a log that begins anew, as that of a topic that was created again. Nothing
-// says that the old one had unread messages.
+// noteLoss has a loss stored before the next commit. It leaves out a log that begins anew, as that
+// of a topic that was created again. Nothing says that the old log had unread messages.
 func (s *Source) noteLoss(l Loss) {
 	if l.To != 0 && l.To != l.From {
 		s.losses.Add(l.in(s.topics.Load().ids[l.Topic]))
@@ -94,9 +94,11 @@ func (s *Source) noteLoss(l Loss) {
 // in describes the loss for the database. id is that of its topic.
 func (l Loss) in(id kadm.TopicID) broker.Loss {
 	lost := broker.Loss{
-		Partition: topicPartition{l.Topic, l.Partition}.String(), Log: topicID(id),
-		From: strconv.FormatInt(l.From, 10), To: strconv.FormatInt(l.To, 10),
-		Cause: "the topic's retention or a person has removed them" + unlessAborted,
+		Partition: topicPartition{l.Topic, l.Partition}.String(),
+		Log:       topicID(id),
+		From:      strconv.FormatInt(l.From, 10),
+		To:        strconv.FormatInt(l.To, 10),
+		Cause:     "the topic's retention or a person has removed them" + unlessAborted,
 	}
 	if l.To < l.From {
 		lost.From, lost.To = lost.To, lost.From

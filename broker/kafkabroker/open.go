@@ -47,9 +47,69 @@ func OpenSourceWith(ctx context.Context, rawURL string, options ...kgo.Opt) (bro
 	if err != nil {
 		return nil, err
 	}
+
+	// The options of both kinds of groups are read, so that one of the wrong kind gets advice.
+	c := readSourceConfig(u)
+	share := readShareConfig(u, c)
+	isShare := c.Protocol == Share
+	if isShare {
+		refuseOptions(u, "is for a consumer group: leave it out, or leave out protocol=share", "start_time", "instance", "session", "rebalance", "drain", "max_ahead")
+	} else {
+		refuseOptions(u, "is for a share group: add protocol=share, or leave it out", "lock", "deliveries")
+	}
+
+	ensure := u.Bool("ensure", false)
+	topic := TopicConfig{Partitions: u.Int("partitions", 0), Replication: u.Int("replication", 0)}
+	if !ensure {
+		refuseOptions(u, "is for topics that are created: add ensure=true, or leave it out", "partitions", "replication")
+	}
+
+	c.Brokers, c.Options, err = readURL(u)
+	if err != nil {
+		return nil, err
+	}
+	c.Options = append(c.Options, options...)
+	share.Brokers = c.Brokers
+	share.Options = c.Options
+
+	// An invalid configuration must not create topics.
+	if isShare {
+		err = share.Validate()
+	} else {
+		err = c.Validate()
+	}
+	if err != nil {
+		return nil, u.Clean(err)
+	}
+
+	if ensure {
+		topic.Brokers = c.Brokers
+		topic.Topics = c.Topics
+		topic.Options = c.Options
+		if err := ensureTopics(ctx, topic, true); err != nil {
+			return nil, u.Clean(err)
+		}
+	}
+
+	if isShare {
+		return openShare(ctx, u, share, ensure, topic.Replication)
+	}
+
+	s, err := NewSource(ctx, c)
+	if err != nil {
+		return nil, u.Clean(err)
+	}
+	s.replication = topic.Replication
+	s.ensures = ensure
+	return s, nil
+}
+
+// readSourceConfig reads the path of a URL, and the options of a consumer group.
+func readSourceConfig(u *brokerurl.URL) SourceConfig {
 	path := u.PathNames("TOPICS", "GROUP")
 	c := SourceConfig{
-		Topics: split(path[0]), Group: path[1],
+		Topics:          split(path[0]),
+		Group:           path[1],
 		Start:           readStart(u),
 		ReadUncommitted: u.Bool("read_uncommitted", false),
 		Protocol:        Protocol(u.Enum("protocol", string(Classic), string(Classic), string(Consumer), string(Share))),
@@ -60,47 +120,31 @@ func OpenSourceWith(ctx context.Context, rawURL string, options ...kgo.Opt) (bro
 		FetchBytes:      int(u.Size("fetch", defaultFetch)),
 	}
 	c.Rebalance = u.Duration("rebalance", max(defaultRebalance, 2*c.Drain))
-	share := ShareConfig{
-		Topics: c.Topics, Group: c.Group, Start: c.Start, ReadUncommitted: c.ReadUncommitted, FetchBytes: c.FetchBytes,
-		Lock:       u.Duration("lock", 0),
-		Deliveries: u.Int("deliveries", 0),
+	return c
+}
+
+// readShareConfig reads the options of a share group. Those that both kinds of groups have come
+// from c.
+func readShareConfig(u *brokerurl.URL, c SourceConfig) ShareConfig {
+	return ShareConfig{
+		Topics:          c.Topics,
+		Group:           c.Group,
+		Start:           c.Start,
+		ReadUncommitted: c.ReadUncommitted,
+		FetchBytes:      c.FetchBytes,
+		Lock:            u.Duration("lock", 0),
+		Deliveries:      u.Int("deliveries", 0),
 	}
-	notFor(u, c.Protocol == Share, "is for a consumer group: leave it out, or leave out protocol=share", "start_time", "instance", "session", "rebalance", "drain", "max_ahead")
-	notFor(u, c.Protocol != Share, "is for a share group: add protocol=share, or leave it out", "lock", "deliveries")
-	ensure := u.Bool("ensure", false)
-	topic := TopicConfig{Partitions: u.Int("partitions", 0), Replication: u.Int("replication", 0)}
-	notFor(u, !ensure, "is for topics that are created: add ensure=true, or leave it out", "partitions", "replication")
-	if c.Brokers, c.Options, err = readURL(u); err != nil {
-		return nil, err
-	}
-	c.Options = append(c.Options, options...)
-	share.Brokers = c.Brokers
-	share.Options = c.Options
-	valid := c.Validate
-	if c.Protocol == Share {
-		valid = share.Validate
-	}
-	if err := valid(); err != nil {
-		return nil, u.Clean(err)
-	}
-	if ensure {
-		topic.Brokers = c.Brokers
-		topic.Topics = c.Topics
-		topic.Options = c.Options
-		if err := ensureTopics(ctx, topic, true); err != nil {
-			return nil, u.Clean(err)
+}
+
+// refuseOptions notes a problem for each of these options that the URL has. readURL returns the
+// problems.
+func refuseOptions(u *brokerurl.URL, why string, options ...string) {
+	for _, name := range options {
+		if u.Has(name) {
+			u.Bad(name, why)
 		}
 	}
-	if c.Protocol == Share {
-		return openShare(ctx, u, share, ensure, topic.Replication)
-	}
-	s, err := NewSource(ctx, c)
-	if err != nil {
-		return nil, u.Clean(err)
-	}
-	s.replication = topic.Replication
-	s.ensures = ensure
-	return s, nil
 }
 
 func openShare(ctx context.Context, u *brokerurl.URL, c ShareConfig, ensure bool, replication int) (broker.Source, error) {
@@ -109,6 +153,7 @@ func openShare(ctx context.Context, u *brokerurl.URL, c ShareConfig, ensure bool
 			return nil, u.Clean(err)
 		}
 	}
+
 	s, err := NewShareSource(ctx, c)
 	if err != nil {
 		return nil, u.Clean(err)
@@ -116,15 +161,6 @@ func openShare(ctx context.Context, u *brokerurl.URL, c ShareConfig, ensure bool
 	s.replication = replication
 	s.ensures = ensure
 	return s, nil
-}
-
-// notFor reports options of the URL that have no effect, if unfit is true.
-func notFor(u *brokerurl.URL, unfit bool, why string, options ...string) {
-	for _, name := range options {
-		if unfit && u.Has(name) {
-			u.Bad(name, why)
-		}
-	}
 }
 
 // OpenPublisher opens a publisher by URL. The URL is that of OpenSource without the group:
@@ -136,6 +172,7 @@ func OpenPublisher(ctx context.Context, rawURL string) (*Publisher, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c := PublisherConfig{
 		Timeout:     u.Duration("timeout", defaultTimeout),
 		Compression: u.Enum("compression", "snappy", "snappy", "none", "gzip", "lz4", "zstd"),
@@ -144,9 +181,12 @@ func OpenPublisher(ctx context.Context, rawURL string) (*Publisher, error) {
 	if len(u.Path()) > 0 {
 		c.Topics = split(u.PathNames("TOPICS")[0])
 	}
-	if c.Brokers, c.Options, err = readURL(u); err != nil {
+
+	c.Brokers, c.Options, err = readURL(u)
+	if err != nil {
 		return nil, err
 	}
+
 	p, err := NewPublisher(ctx, c)
 	return p, u.Clean(err)
 }
@@ -186,20 +226,23 @@ func readURL(u *brokerurl.URL) (brokers []string, options []kgo.Opt, err error) 
 
 // connectOptions reads the credentials and the TLS configuration.
 func connectOptions(u *brokerurl.URL) ([]kgo.Opt, error) {
-	var options []kgo.Opt
-	user, password, err := u.Credentials()
+	// All options are read before the first return, or URL.Done would also report them as unknown.
+	user, password, credentialsErr := u.Credentials()
 	tlsConfig, tlsErr := u.TLS(nil)
-	given := u.Has("sasl")
+	hasMechanism := u.Has("sasl")
 	mechanism := u.Enum("sasl", "scram-sha-512", "scram-sha-512", "scram-sha-256", "plain")
-	if err := errors.Join(err, tlsErr); err != nil {
+	if err := errors.Join(credentialsErr, tlsErr); err != nil {
 		return nil, err
 	}
+
+	var options []kgo.Opt
 	if tlsConfig != nil {
 		options = append(options, kgo.DialTLSConfig(tlsConfig))
 	}
+
 	switch {
 	case user == "" && password == "":
-		if given {
+		if hasMechanism {
 			u.Bad("sasl", "needs a user and a password")
 		}
 		return options, nil
@@ -208,22 +251,27 @@ func connectOptions(u *brokerurl.URL) ([]kgo.Opt, error) {
 	case mechanism == "plain" && tlsConfig == nil:
 		return nil, fmt.Errorf("%s: sasl=plain sends the password unencrypted: use kafkas://", u.Name())
 	}
-	// Credentials are read again for each connection, because a file may have a new
-	// password.
-	auth := func(context.Context) (scram.Auth, error) {
+	return append(options, saslOption(u, mechanism)), nil
+}
+
+// saslOption has the client library log in with the URL's credentials. They are read again for
+// each connection, because a file may have a new password.
+func saslOption(u *brokerurl.URL, mechanism string) kgo.Opt {
+	scramAuth := func(context.Context) (scram.Auth, error) {
 		user, password, err := u.Credentials()
 		return scram.Auth{User: user, Pass: password}, err
 	}
+	plainAuth := func(context.Context) (plain.Auth, error) {
+		user, password, err := u.Credentials()
+		return plain.Auth{User: user, Pass: password}, err
+	}
+
 	switch mechanism {
 	case "plain":
-		options = append(options, kgo.SASL(plain.Plain(func(ctx context.Context) (plain.Auth, error) {
-			a, err := auth(ctx)
-			return plain.Auth{User: a.User, Pass: a.Pass}, err
-		})))
+		return kgo.SASL(plain.Plain(plainAuth))
 	case "scram-sha-256":
-		options = append(options, kgo.SASL(scram.Sha256(auth)))
+		return kgo.SASL(scram.Sha256(scramAuth))
 	default:
-		options = append(options, kgo.SASL(scram.Sha512(auth)))
+		return kgo.SASL(scram.Sha512(scramAuth))
 	}
-	return options, nil
 }

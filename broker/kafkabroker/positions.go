@@ -41,49 +41,69 @@ func (s *Source) Positions(ctx context.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	positions := map[string]string{}
-	for at, p := range committed {
-		positions[at.String()] = strconv.FormatInt(p.Offset, 10)
-		topic := cmp.Or(marks[at].topic, topicID(s.topics.Load().ids[at.topic]))
-		positions[at.String()+logSuffix] = topic + "." + strconv.Itoa(int(p.Epoch))
-		s.backlog.Reached(at.String(), topic, positions[at.String()])
+	for at, offset := range committed {
+		name := at.String()
+		id := cmp.Or(marks[at].topic, topicID(s.topics.Load().ids[at.topic]))
+		positions[name] = strconv.FormatInt(offset.Offset, 10)
+		positions[name+logSuffix] = id + "." + strconv.Itoa(int(offset.Epoch))
+
+		s.backlog.Reached(name, id, positions[name])
 	}
 	return positions, nil
 }
 
 // resolvePositions returns the offsets of positions in the topics as they are. An offset is
 // lower than the position if the broker has lost records before it, and 0 if the topic was
-// created again. For a position that does not say for which log it is valid, or that has no
-// offset, the group's committed offset decides.
+// created again.
 func (s *Source) resolvePositions(ctx context.Context, positions map[string]string, g groupOffsets, partitions iter.Seq[topicPartition]) (map[topicPartition]kgo.EpochOffset, error) {
-	points := map[topicPartition]kgo.EpochOffset{}
+	offsets := map[topicPartition]kgo.EpochOffset{}
 	for at := range partitions {
-		p := g.committed[at]
-		if text, has := positions[at.String()]; has {
-			offset, err := parsePosition(text)
-			if err != nil {
-				return nil, err
-			}
-			if offset > p.Offset {
-				p.Epoch = -1 // the group's epoch is that of an earlier record
-			}
-			p.Offset = offset
+		offset, err := g.offsetOfPosition(positions, at)
+		if err != nil {
+			return nil, err
 		}
-		if text, has := positions[at.String()+logSuffix]; has {
-			id, epoch, err := parseLog(text)
-			if err != nil {
-				return nil, err
-			}
-			p.Epoch = epoch
-			if id != topicID(g.topics.ids[at.topic]) {
-				p = kgo.EpochOffset{Epoch: -1} // the topic was created again
-			}
-		} else if g.valid[at].Offset < p.Offset && p.Offset <= g.committed[at].Offset {
-			p = g.valid[at]
-		}
-		points[at] = p
+		offsets[at] = offset
 	}
-	return s.checkEpochs(ctx, points)
+	return s.checkEpochs(ctx, offsets)
+}
+
+// offsetOfPosition returns the offset and the epoch that positions name for a partition. If they
+// lack one of the two, the group's committed offset decides.
+func (g groupOffsets) offsetOfPosition(positions map[string]string, at topicPartition) (kgo.EpochOffset, error) {
+	result := g.committed[at]
+	if text, has := positions[at.String()]; has {
+		offset, err := parsePosition(text)
+		if err != nil {
+			return noOffset, err
+		}
+		if offset > result.Offset {
+			result.Epoch = -1 // the group's epoch is that of an earlier record
+		}
+		result.Offset = offset
+	}
+
+	// If the position names no log, it counts as one in the log of the committed offset.
+	text, namesLog := positions[at.String()+logSuffix]
+	if !namesLog {
+		isInLostPart := g.valid[at].Offset < result.Offset && result.Offset <= g.committed[at].Offset
+		if isInLostPart {
+			return g.valid[at], nil
+		}
+		return result, nil
+	}
+
+	id, epoch, err := parseLog(text)
+	if err != nil {
+		return noOffset, err
+	}
+	if id != topicID(g.topics.ids[at.topic]) {
+		return kgo.EpochOffset{Epoch: -1}, nil // the topic was created again
+	}
+
+	result.Epoch = epoch
+	return result, nil
 }
 
 // parseLog reads the position with logSuffix.
@@ -116,25 +136,29 @@ func (s *Source) acknowledged(ctx context.Context, from map[string]string, limit
 			yield(nil, err)
 			return
 		}
-		known := func(yield func(topicPartition) bool) {
-			for at := range g.committed {
-				if _, has := from[at.String()]; has && !yield(at) {
-					return
-				}
+
+		// A partition without a position is not resolved, so its offset in since is 0.
+		var withPosition []topicPartition
+		for at := range g.committed {
+			if _, has := from[at.String()]; has {
+				withPosition = append(withPosition, at)
 			}
 		}
-		since, err := s.resolvePositions(ctx, from, g, known)
+		since, err := s.resolvePositions(ctx, from, g, slices.Values(withPosition))
 		if err != nil {
 			yield(nil, err)
 			return
 		}
+
 		for at, committed := range g.committed {
 			if onlyOwn && g.marks[at].foreign {
 				continue
 			}
-			first := max(since[at].Offset, g.start[at], g.marks[at].startedAt, committed.Offset-int64(limit)*gapFactor)
-			to := min(g.valid[at].Offset, g.end[at])
-			for m, err := range s.readBack(ctx, at, first, to, limit) {
+
+			farthestBack := committed.Offset - int64(limit)*gapFactor
+			first := max(since[at].Offset, g.start[at], g.marks[at].startedAt, farthestBack)
+			end := min(g.valid[at].Offset, g.end[at])
+			for m, err := range s.readBack(ctx, at, first, end, limit) {
 				if !yield(m, err) || err != nil {
 					return
 				}
@@ -143,78 +167,83 @@ func (s *Source) acknowledged(ctx context.Context, from map[string]string, limit
 	}
 }
 
-// readBack yields the last messages of a range of offsets, at most limit. The latest comes
-// first.
-func (s *Source) readBack(ctx context.Context, at topicPartition, first, to int64, limit int) iter.Seq2[*yekbar.Message, error] {
+// readBack yields the last messages from the offset first up to end, at most limit. The latest
+// comes first.
+func (s *Source) readBack(ctx context.Context, at topicPartition, first, end int64, limit int) iter.Seq2[*yekbar.Message, error] {
 	return func(yield func(*yekbar.Message, error) bool) {
-		// Read in steps, because mostly the first one is enough, and a step must fit into
+		// It reads in steps, because the first one is usually enough, and a step must fit into
 		// memory.
-		for limit > 0 && first < to {
-			start := max(first, to-int64(min(limit, readStep)))
-			rs, err := s.readRange(ctx, at, start, to)
+		for limit > 0 && first < end {
+			start := max(first, end-int64(min(limit, readStep)))
+			records, err := s.readRange(ctx, at, start, end)
 			if err != nil {
 				yield(nil, err)
 				return
 			}
-			for _, r := range slices.Backward(rs) {
+
+			for _, r := range slices.Backward(records) {
 				if broker.BeforeWatermark(ctx, receivedAt(r)) {
 					return
 				}
+
 				m, err := decode(r)
 				if err != nil {
 					continue // the worker declared it dead, because it can't be decoded
 				}
+
 				limit--
 				if limit < 0 || !yield(m, nil) {
 					return
 				}
 			}
-			to = start
+			end = start
 		}
 	}
 }
 
-// readRange returns the records from start up to end that the group gets.
+// readRange returns the records from start up to end that the group gets. It uses a client of its
+// own, which is no member of the group.
 func (s *Source) readRange(ctx context.Context, at topicPartition, start, end int64) ([]*kgo.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	level := kgo.ReadCommitted()
-	if s.config.ReadUncommitted {
-		level = kgo.ReadUncommitted()
-	}
-	client, err := connectToAnswering(ctx, s.config.Brokers, append([]kgo.Opt{
+
+	options := append([]kgo.Opt{
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{at.topic: {at.partition: kgo.NewOffset().At(start)}}),
-		kgo.FetchIsolationLevel(level),
-		// They show that end is reached if the last records before it are no messages.
+		kgo.FetchIsolationLevel(s.config.isolationLevel()),
+		// If the range ends with a control record, only that record shows that end is reached.
 		kgo.KeepControlRecords(),
-	}, s.config.Options...))
+	}, s.config.Options...)
+	client, err := connectToAnswering(ctx, s.config.Brokers, options)
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
-	var rs []*kgo.Record
+
+	var records []*kgo.Record
 	for next := start; next < end; {
-		fetches := client.PollFetches(ctx)
-		var failed error
-		fetches.EachPartition(func(t kgo.FetchTopicPartition) {
-			if t.Err != nil {
-				failed = t.Err
+		var fetchErr error
+		client.PollFetches(ctx).EachPartition(func(fetched kgo.FetchTopicPartition) {
+			if fetched.Err != nil {
+				fetchErr = fetched.Err
 			}
-			for _, r := range t.Records {
+			for _, r := range fetched.Records {
 				next = r.Offset + 1
 				if r.Offset < end && !r.Attrs.IsControl() {
-					rs = append(rs, r)
+					records = append(records, r)
 				}
 			}
 		})
-		if failed != nil && ctx.Err() != nil && len(rs) > 0 {
-			break // the last records of the range were compacted away
+		if fetchErr == nil {
+			continue
 		}
-		if failed != nil {
-			return nil, problem(failed, "reading back %s", at)
+
+		// If the last records of the range were compacted away, the poll waits for them in vain.
+		if ctx.Err() != nil && len(records) > 0 {
+			break
 		}
+		return nil, problem(fetchErr, "reading back %s", at)
 	}
-	return rs, nil
+	return records, nil
 }
 
 // Rewind implements broker.Positioner. It sets the group's offsets, which the broker
@@ -229,32 +258,46 @@ func (s *Source) Rewind(ctx context.Context, positions map[string]string) error 
 		}
 		named[at] = true
 	}
+
 	g, err := s.readOffsets(ctx, s.config.Topics)
 	if err != nil {
 		return err
 	}
-	to, err := s.resolvePositions(ctx, positions, g, maps.Keys(named))
+	resolved, err := s.resolvePositions(ctx, positions, g, maps.Keys(named))
 	if err != nil {
 		return err
 	}
+
 	offsets := kadm.Offsets{}
-	for at, p := range to {
-		if p, err = s.rewindInCopy(g, at, positions, p); err != nil {
+	for at, to := range resolved {
+		to, err = s.rewindInCopy(g, at, positions, to)
+		if err != nil {
 			return err
 		}
-		startedAt := min(g.marks[at].startedAt, p.Offset)
+
+		// If another program has committed last, Yekbar's own messages begin at the new offset.
+		startedAt := min(g.marks[at].startedAt, to.Offset)
 		if g.marks[at].foreign {
-			startedAt = p.Offset
+			startedAt = to.Offset
 		}
-		m := commitMetadata{clean: true, startedAt: startedAt, topic: topicID(g.topics.ids[at.topic])}
-		offsets.Add(kadm.Offset{Topic: at.topic, Partition: at.partition, At: p.Offset, LeaderEpoch: p.Epoch, Metadata: m.String()})
+
+		metadata := commitMetadata{clean: true, startedAt: startedAt, topic: topicID(g.topics.ids[at.topic])}
+		offsets.Add(kadm.Offset{Topic: at.topic, Partition: at.partition, At: to.Offset, LeaderEpoch: to.Epoch, Metadata: metadata.String()})
 	}
+
+	return s.setOffsets(ctx, offsets)
+}
+
+// setOffsets commits offsets without being a member of the group.
+func (s *Source) setOffsets(ctx context.Context, offsets kadm.Offsets) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+
 	answer, err := s.admin.CommitOffsets(ctx, s.config.Group, offsets)
 	if err == nil {
 		err = answer.Error()
 	}
+
 	if errors.Is(err, kerr.UnknownMemberID) {
 		return fmt.Errorf("yekbar/broker/kafkabroker: the group %q has members: stop all workers of the consumer first; after a crash, wait until the group has removed the member (%v): %w",
 			s.config.Group, s.config.Session, err)

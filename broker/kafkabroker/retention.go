@@ -26,13 +26,16 @@ func readRetention(ctx context.Context, admin *kadm.Client, topics []string) (de
 	if err != nil {
 		return 0, 0
 	}
+
 	for _, c := range configs {
 		values := settings(c)
 		retention, ok := milliseconds(values["retention.ms"])
 		if !ok || !strings.Contains(values["cleanup.policy"], "delete") {
 			return 0, 0
 		}
-		declared, longest = max(declared, retention), max(longest, maxAge(retention, values))
+
+		declared = max(declared, retention)
+		longest = max(longest, maxAge(retention, values))
 	}
 	return declared, longest + checkInterval(ctx, admin)
 }
@@ -119,6 +122,7 @@ func checkInterval(ctx context.Context, admin *kadm.Client) time.Duration {
 	if err != nil {
 		return defaultCheckInterval // the user lacks the right to read it
 	}
+
 	longest := time.Duration(0)
 	for _, c := range configs {
 		if interval, ok := milliseconds(settings(c)["log.retention.check.interval.ms"]); ok {

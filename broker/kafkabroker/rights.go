@@ -27,7 +27,7 @@ type readRights struct {
 	missing    error // the denial, for as long as it lasts
 }
 
-// receive calls next, unless a right is away.
+// receive calls next, unless a right is missing.
 func (r *readRights) receive(ctx context.Context, next func() ([]broker.Delivery, error)) ([]broker.Delivery, error) {
 	if !r.started {
 		r.started = true

@@ -59,6 +59,7 @@ func (c ShareConfig) Validate() error {
 	bad := func(format string, args ...any) {
 		errs = append(errs, fmt.Errorf("yekbar/broker/kafkabroker: ShareConfig."+format, args...))
 	}
+
 	validateGroup(bad, c.Brokers, c.Topics, c.Group, "share")
 	if !slices.Contains([]Start{"", Earliest, Latest}, c.Start) {
 		bad("Start is %q: a share group can have %q or %q", c.Start, Earliest, Latest)
@@ -74,9 +75,14 @@ func (c ShareConfig) Validate() error {
 }
 
 func (c ShareConfig) withDefaults() ShareConfig {
-	c.Brokers, c.Topics, c.Options = slices.Clone(c.Brokers), slices.Clone(c.Topics), slices.Clone(c.Options)
+	c.Brokers = slices.Clone(c.Brokers)
+	c.Options = slices.Clone(c.Options)
+
+	// The topics are part of the subscription's name, which must not depend on their order.
+	c.Topics = slices.Clone(c.Topics)
 	slices.Sort(c.Topics)
 	c.Topics = slices.Compact(c.Topics)
+
 	c.Start = cmp.Or(c.Start, Earliest)
 	c.FetchBytes = cmp.Or(c.FetchBytes, defaultFetch)
 	c.Logger = adapter.Logger(c.Logger)
@@ -90,7 +96,8 @@ const (
 	settingDeliveries = "share.delivery.count.limit"
 	settingRenew      = "share.renew.acknowledge.enable"
 
-	readCommitted, readUncommitted = "read_committed", "read_uncommitted"
+	readCommitted   = "read_committed"
+	readUncommitted = "read_uncommitted"
 )
 
 func (c ShareConfig) isolation() string {
@@ -120,50 +127,73 @@ func EnsureShareGroup(ctx context.Context, c ShareConfig) error {
 		return err
 	}
 	c = c.withDefaults()
+
 	client, err := connectToAnswering(ctx, c.Brokers, c.Options)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
+
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if err := checkShareVersions(ctx, kadm.NewClient(client)); err != nil {
 		return err
 	}
-	g, err := readShareSettings(ctx, client, c.Group)
-	if err != nil || g.check(c) == nil {
+
+	current, err := readShareSettings(ctx, client, c.Group)
+	if err != nil {
 		return err
 	}
-	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	if alreadySet := current.check(c) == nil; alreadySet {
+		return nil
+	}
+
+	if err := writeShareSettings(ctx, client, c); err != nil {
+		return problem(err, "the settings of the share group %q can't be set", c.Group)
+	}
+	return waitForShareSettings(ctx, client, c)
+}
+
+// writeShareSettings sets the group's settings that c names. Its other settings stay.
+func writeShareSettings(ctx context.Context, client *kgo.Client, c ShareConfig) error {
 	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
 	resource.ResourceType = kmsg.ConfigResourceTypeGroupConfig
 	resource.ResourceName = c.Group
 	for name, value := range c.settings() {
 		setting := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		setting.Name, setting.Value = name, kmsg.StringPtr(value)
+		setting.Name = name
+		setting.Value = kmsg.StringPtr(value)
 		resource.Configs = append(resource.Configs, setting)
 	}
+
+	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	request.Resources = append(request.Resources, resource)
 	answer, err := request.RequestWith(ctx, client)
-	if err == nil && len(answer.Resources) != 1 {
-		err = errNoAnswer
-	}
-	if err == nil {
-		err = withMessage(answer.Resources[0].ErrorCode, answer.Resources[0].ErrorMessage)
-	}
 	if err != nil {
-		return problem(err, "the settings of the share group %q can't be set", c.Group)
+		return err
 	}
+
+	if len(answer.Resources) != 1 {
+		return errNoAnswer
+	}
+	return withMessage(answer.Resources[0].ErrorCode, answer.Resources[0].ErrorMessage)
+}
+
+// waitForShareSettings reads the group's settings until they are those of c, because each broker
+// learns of them separately.
+func waitForShareSettings(ctx context.Context, client *kgo.Client, c ShareConfig) error {
 	tick := time.NewTicker(retryPause)
 	defer tick.Stop()
-	for { // each broker learns of the settings separately
-		g, err := readShareSettings(ctx, client, c.Group)
+
+	for {
+		current, err := readShareSettings(ctx, client, c.Group)
 		if err == nil {
-			err = g.check(c)
+			err = current.check(c)
 		}
 		if err == nil {
 			return nil
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -190,12 +220,13 @@ func checkShareVersions(ctx context.Context, admin *kadm.Client) error {
 	if err != nil {
 		return problem(err, "the brokers' versions can't be read")
 	}
-	const need = 2 // Kafka 4.2
+
+	const neededVersion = 2 // of the request to fetch; Kafka 4.2 has it
 	for _, v := range versions {
 		if v.Err != nil {
 			continue // the broker can't be reached; the others answer for the cluster
 		}
-		if n, has := v.KeyMaxVersion(shareFetchKey); !has || n < need {
+		if version, has := v.KeyMaxVersion(shareFetchKey); !has || version < neededVersion {
 			return fmt.Errorf("yekbar/broker/kafkabroker: broker %d does not support share groups, or only an old version: use Kafka 4.2 or later, with the feature share.version=1 (kafka-features.sh): %w", v.NodeID, errors.ErrUnsupported)
 		}
 	}
@@ -217,13 +248,16 @@ func readShareSettings(ctx context.Context, client *kgo.Client, group string) (s
 	if err != nil {
 		return shareSettings{}, problem(err, "the settings of the share group %q can't be read", group)
 	}
-	if _, has := values[settingDeliveries]; !has { // before Kafka 4.4 it is a setting of the brokers
+
+	// Before Kafka 4.4, the limit of deliveries is a setting of the brokers.
+	if _, has := values[settingDeliveries]; !has {
 		brokers, err := readConfigs(ctx, client, kmsg.ConfigResourceTypeBroker, "")
 		if err != nil {
 			return shareSettings{}, problem(err, "the brokers' settings can't be read")
 		}
 		values[settingDeliveries] = brokers["group."+settingDeliveries]
 	}
+
 	lock, err := strconv.ParseInt(values[settingLock], 10, 64)
 	if err != nil {
 		return shareSettings{}, fmt.Errorf("yekbar/broker/kafkabroker: share group %q: %s: %w", group, settingLock, err)
@@ -232,18 +266,22 @@ func readShareSettings(ctx context.Context, client *kgo.Client, group string) (s
 	if err != nil {
 		return shareSettings{}, fmt.Errorf("yekbar/broker/kafkabroker: share group %q: %s: %w", group, settingDeliveries, err)
 	}
+
 	return shareSettings{
-		start: values[settingStart], isolation: values[settingIsolation], deliveries: deliveries,
-		lock: time.Duration(lock) * time.Millisecond, renews: values[settingRenew] != "false",
+		start:      values[settingStart],
+		isolation:  values[settingIsolation],
+		lock:       time.Duration(lock) * time.Millisecond,
+		deliveries: deliveries,
+		renews:     values[settingRenew] != "false",
 	}, nil
 }
 
-// readConfigs reads the settings of a group, or those of a broker.
+// readConfigs reads the settings of the group with this name, or those of the first broker.
 func readConfigs(ctx context.Context, client *kgo.Client, kind kmsg.ConfigResourceType, name string) (map[string]string, error) {
-	request := kmsg.NewPtrDescribeConfigsRequest()
 	resource := kmsg.NewDescribeConfigsRequestResource()
 	resource.ResourceType = kind
 	resource.ResourceName = name
+
 	if kind == kmsg.ConfigResourceTypeBroker {
 		brokers, err := kadm.NewClient(client).ListBrokers(ctx)
 		if err != nil {
@@ -254,20 +292,24 @@ func readConfigs(ctx context.Context, client *kgo.Client, kind kmsg.ConfigResour
 		}
 		resource.ResourceName = strconv.Itoa(int(brokers[0].NodeID))
 	}
+
+	request := kmsg.NewPtrDescribeConfigsRequest()
 	request.Resources = append(request.Resources, resource)
 	answer, err := request.RequestWith(ctx, client)
 	if err != nil {
 		return nil, err
 	}
+
 	if len(answer.Resources) != 1 {
 		return nil, errNoAnswer
 	}
-	r := answer.Resources[0]
-	if err := withMessage(r.ErrorCode, r.ErrorMessage); err != nil {
+	described := answer.Resources[0]
+	if err := withMessage(described.ErrorCode, described.ErrorMessage); err != nil {
 		return nil, err
 	}
+
 	values := map[string]string{}
-	for _, c := range r.Configs {
+	for _, c := range described.Configs {
 		if c.Value != nil {
 			values[c.Name] = *c.Value
 		}
@@ -281,6 +323,7 @@ func (g shareSettings) check(c ShareConfig) error {
 	differ := func(setting string, is, want any) {
 		errs = append(errs, fmt.Errorf("yekbar/broker/kafkabroker: the share group %q has %s=%v instead of %v: set it (ensure=true in the URL, EnsureShareGroup, or kafka-configs.sh --entity-type groups), or change the ShareConfig", c.Group, setting, is, want))
 	}
+
 	if g.start != string(c.Start) {
 		differ(settingStart, g.start, c.Start)
 	}

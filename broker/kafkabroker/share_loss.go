@@ -38,13 +38,15 @@ func (s *ShareSource) findLosses(ctx context.Context) (found []broker.Loss, err 
 		return nil, err
 	}
 	ends, err := s.admin.ListEndOffsets(ctx, s.config.Topics...)
-	if err = cmp.Or(err, starts.Error(), ends.Error()); err != nil {
+	err = cmp.Or(err, starts.Error(), ends.Error())
+	if err != nil {
 		return nil, err
 	}
 
 	for _, topic := range s.config.Topics {
 		for n, group := range groups[s.config.Group].Offsets[topic] {
-			start, end := starts[topic][n].Offset, ends[topic][n].Offset
+			start := starts[topic][n].Offset
+			end := ends[topic][n].Offset
 			behind := group.Err == nil && group.StartOffset >= 0 && group.StartOffset < start
 
 			// The stored start of the group can be before messages that are acknowledged. Its lag

@@ -31,20 +31,23 @@ type topicSet struct {
 func readTopics(ctx context.Context, admin *kadm.Client, names []string) (*topicSet, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	found, err := admin.Metadata(ctx, names...)
+	metadata, err := admin.Metadata(ctx, names...)
 	if err != nil {
 		return nil, problem(err, "the topics %q can't be read", names)
 	}
-	all := &topicSet{cluster: found.Cluster, ids: map[string]kadm.TopicID{}, names: map[kadm.TopicID]string{}}
+
+	set := &topicSet{cluster: metadata.Cluster, ids: map[string]kadm.TopicID{}, names: map[kadm.TopicID]string{}}
 	for _, name := range names {
-		t, ok := found.Topics[name]
-		if !ok || t.Err != nil {
-			return nil, problem(cmp.Or(t.Err, error(kerr.UnknownTopicOrPartition)), "topic %q", name)
+		topic, ok := metadata.Topics[name]
+		if !ok || topic.Err != nil {
+			return nil, problem(cmp.Or(topic.Err, error(kerr.UnknownTopicOrPartition)), "topic %q", name)
 		}
-		all.ids[name], all.names[t.ID] = t.ID, name
-		all.partitions += len(t.Partitions)
+
+		set.ids[name] = topic.ID
+		set.names[topic.ID] = name
+		set.partitions += len(topic.Partitions)
 	}
-	return all, nil
+	return set, nil
 }
 
 // replaces reports whether a topic is known to have another ID than before.
@@ -84,6 +87,8 @@ func (s *Source) rejoinRecreated(ctx context.Context) error {
 	if !s.recheckTopics.Load() {
 		return nil
 	}
+
+	// After an error, recheckTopics stays set, so that the next call looks again.
 	now, err := readTopics(ctx, s.admin, s.config.Topics)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return explainDeleted(s.config.Topics, s.ensures)
@@ -92,27 +97,33 @@ func (s *Source) rejoinRecreated(ctx context.Context) error {
 		return err
 	}
 	s.recheckTopics.Store(false)
+
 	before := s.topics.Load()
 	now.recreated = maps.Clone(before.recreated)
-	var others []string
+	var recreated []string
 	for name, id := range now.ids {
-		if id != before.ids[name] {
-			others = append(others, name)
-			if now.recreated == nil {
-				now.recreated = map[string]bool{}
-			}
-			now.recreated[name] = true
+		if id == before.ids[name] {
+			continue
 		}
+
+		recreated = append(recreated, name)
+		if now.recreated == nil {
+			now.recreated = map[string]bool{}
+		}
+		now.recreated[name] = true
 	}
+
 	s.topics.Store(now)
-	if len(others) == 0 {
+	if len(recreated) == 0 {
 		return nil
 	}
-	s.logRecreated(others...)
-	_ = s.loseBacklogOfDeleted(ctx, now) // LossBookmark tries again
-	s.leaveTopics(others)
-	s.client.PurgeTopicsFromConsuming(others...)
-	s.client.AddConsumeTopics(others...)
+
+	s.logRecreated(recreated...)
+	_ = s.loseBacklogOfDeleted(ctx, now) // if it fails, LossBookmark tries again
+	s.leaveTopics(recreated)
+
+	s.client.PurgeTopicsFromConsuming(recreated...)
+	s.client.AddConsumeTopics(recreated...)
 	return nil
 }
 
@@ -137,6 +148,7 @@ func (s *Source) logRecreated(topics ...string) {
 func (s *Source) leaveTopics(topics []string) {
 	var left []*partition
 	var losses []Loss
+
 	s.mu.Lock()
 	for at, p := range s.assigned {
 		if !slices.Contains(topics, at.topic) {
@@ -148,6 +160,7 @@ func (s *Source) leaveTopics(topics []string) {
 		}
 	}
 	s.mu.Unlock()
+
 	s.losePartitions(left, errRevoked)
 	for _, l := range losses {
 		s.callOnLoss(l)
