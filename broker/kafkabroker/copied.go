@@ -118,7 +118,8 @@ func (s *Source) explainUnclear(partitions ...string) error {
 // findOffsetInCopy returns where to go on after an offset that looks copied. ok is false if nothing
 // shows that this is safe, as in a new topic, or with a database that is behind the offset.
 func (s *Source) findOffsetInCopy(ctx context.Context, g groupOffsets, at topicPartition) (_ int64, ok bool, _ error) {
-	offset, startedAt := g.committed[at].Offset, g.marks[at].startedAt
+	offset := g.committed[at].Offset
+	startedAt := g.marks[at].startedAt
 	if offset == g.start[at] {
 		return offset, true, nil
 	}
@@ -164,7 +165,8 @@ func (s *Source) canStartOver(ctx context.Context, g groupOffsets, at topicParti
 	}
 
 	// A copy's offsets are the same as before, or lower.
-	first, to := g.start[at], min(before, stable[at.topic][at.partition].Offset)
+	first := g.start[at]
+	to := min(before, stable[at.topic][at.partition].Offset)
 	later, err := s.findClaim(ctx, at, first, to, claimSample)
 	if err != nil || !later {
 		return true, err

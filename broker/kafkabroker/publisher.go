@@ -31,7 +31,7 @@ import (
 //
 // A message counts as sent when its partition's leader has confirmed that all in-sync replicas
 // have it. A message without that confirmation has failed, but the broker may have stored it. If
-// the caller publishes it again, the topic has it twice.
+// the caller publishes it again, the topic may have it twice.
 //
 // # A lost connection
 //

@@ -30,7 +30,7 @@ type past struct {
 // Where the group has no offset, the source then goes on from these positions. In a takeover,
 // Resume returns an error if a person must choose the Start.
 func (s *Source) Resume(ctx context.Context, saved map[string]string, takesOver bool) error {
-	p := &past{maps.Clone(saved), takesOver}
+	p := &past{saved: maps.Clone(saved), takesOver: takesOver}
 	s.past.Store(p)
 	if !takesOver && len(saved) > 0 {
 		return nil
@@ -239,23 +239,28 @@ func (s *Source) DeliversBefore(ctx context.Context, positions map[string]string
 	return false, nil
 }
 
-// logUncommitted tells a person who goes back to another program that it would repeat messages.
-func (s *Source) logUncommitted(ps []*partition) {
+// logUncommitted logs how many messages are done but not committed, in partitions that the source
+// gives up. A person who goes back to another program must know of them, because that program
+// would repeat them.
+func (s *Source) logUncommitted(partitions []*partition) {
 	count := 0
 	s.mu.Lock()
-	for _, p := range ps {
+	for _, p := range partitions {
 		for _, e := range p.window {
-			if e.done && e.deliveries > 0 {
+			isMessage := e.deliveries > 0 // and no control record
+			if e.done && isMessage {
 				count++
 			}
 		}
 	}
 	s.mu.Unlock()
 
+	// In a takeover, the other program may still be in the group, and get the partitions next.
 	level := slog.LevelInfo
-	if p := s.past.Load(); p != nil && p.takesOver { // that program may still be in the group
+	if p := s.past.Load(); p != nil && p.takesOver {
 		level = slog.LevelWarn
 	}
+
 	if count > 0 {
 		s.config.Logger.Log(s.ctx, level, "finished messages are not committed, and come again. A worker knows them by their claims, but another program would apply them twice",
 			"group", s.config.Group, "messages", count)
