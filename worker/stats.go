@@ -22,7 +22,7 @@ type Stats struct {
 	SetAside   int64 // messages that were set aside as dead
 	Acked      int64 // deliveries acknowledged
 	GivenBack  int64 // deliveries given back to the broker
-	Lost       int64 // deliveries whose lease was lost before they were settled; the broker delivers them again
+	Lost       int64 // deliveries whose lease was lost before they were settled, as when Kafka revokes their partition; the broker delivers them again
 	Abandoned  int64 // deliveries that could not be settled because the broker didn't answer
 	Stuck      int64 // handlers that did not return long after their context had ended
 	Pauses     int64 // how often the consumer was paused, by an operator or by itself

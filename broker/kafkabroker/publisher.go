@@ -27,7 +27,7 @@ import (
 //     sends them. Publish waits until every record has a result.
 //  3. Retry (sender.go). A broker refuses a whole batch for one bad record. So refused records are
 //     sent again, one by one.
-//  4. Report. publishProblem maps each error to what the relay acts on (errors.go).
+//  4. Report. publishProblem maps each error to its meaning for the relay, by the table in errors.go.
 //
 // A message counts as sent when its partition's leader has confirmed that all in-sync replicas
 // have it. A message without that confirmation has failed, but the broker may have stored it. If
