@@ -57,8 +57,9 @@ type Delivery interface {
 	// Attempt returns how often the broker has delivered the message, from 1, or 0
 	// if it doesn't count. redelivered is only a hint.
 	Attempt() (n int, redelivered bool)
-	// Ack acknowledges the message: the broker won't deliver it again. If the
-	// broker confirms acknowledgements, Ack waits for that.
+	// Ack acknowledges the message, so that the broker stops delivering it. If the
+	// broker confirms acknowledgements, Ack waits for that. A message can come again
+	// even after nil: see Capabilities.ConfirmsAck and Capabilities.AckInOrder.
 	Ack(ctx context.Context) error
 	// Nack gives the message back to the broker, which delivers it again. The
 	// broker waits for delay if it has Capabilities.NackDelay.
@@ -104,7 +105,7 @@ type Capabilities struct {
 	Extendable  bool          // Delivery.Extend works
 	Order       Order         // the order in which messages are delivered
 	AckInOrder  bool          // an acknowledgement takes effect only when all earlier deliveries are acknowledged too
-	ConfirmsAck bool          // Ack returns nil only after the broker has confirmed
+	ConfirmsAck bool          // Ack returns nil only after the broker has confirmed, unless AckInOrder holds it back
 	Redelivery  time.Duration // longest time after which the broker may deliver a message again; 0: unknown
 	ManyTopics  bool          // the source covers several topics, so that the consumer needs a Config.Scope
 	MaxAttempts int           // how often the broker delivers a message at most; 0: no limit

@@ -24,6 +24,7 @@ const (
 	doDrop                      // its lease is lost, so the broker delivers it again by itself
 )
 
+// A parked message has no delivery. For it, acknowledge means only that the worker lets go of it.
 var (
 	untried     = decision{action: doQueue} // the zero value
 	acknowledge = decision{action: doAcknowledge}

@@ -53,8 +53,8 @@
 // # Rebalances
 //
 // Handlers don't delay heartbeats, so a delivery has no time limit. When a partition goes to
-// another member, the source waits up to SourceConfig.Drain for running handlers, and
-// commits what they finished. The other deliveries are lost (Delivery.Lost). The source
+// another member, the source waits up to SourceConfig.Drain for the worker's messages, and
+// commits the finished ones. The other deliveries are lost (Delivery.Lost). The source
 // sends no commit in the name of a generation that no longer has the partition. If the
 // group has removed this member, it refuses the commit: ErrLost. All members of a group
 // should use the same partition assignor; this package uses cooperative-sticky.
@@ -165,3 +165,5 @@
 //     share.coordinator.state.topic.min.isr 2, the defaults: that topic has the accepted
 //     messages
 package kafkabroker
+
+// To read the code, begin with the overview at the top of source.go.

@@ -71,3 +71,5 @@
 // keep acknowledged messages. After a restore of the database, ask the publishers
 // for everything that they have sent since the backup.
 package mqttbroker
+
+// To read the code, begin with the overview at the top of source.go.

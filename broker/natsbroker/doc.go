@@ -109,8 +109,8 @@
 // # Leases
 //
 // A delivery's lease is the consumer's AckWait. The source requests only as many
-// messages as Receive asks for, so that no message waits in a buffer of the client
-// library while its AckWait runs.
+// messages as Receive asks for, so that no backlog builds up in a buffer of the client
+// library while AckWait runs.
 //
 // An acknowledgement names stream, consumer and sequence. When the consumer is
 // deleted, alone or with its stream, its deliveries are lost at once. Otherwise they
@@ -149,3 +149,5 @@
 //     stream with allow_direct. A publisher uses STREAM.NAMES, STREAM.INFO and
 //     CONSUMER.LIST; without these rights it trusts every confirmation.
 package natsbroker
+
+// To read the code, begin with the overview at the top of source.go.

@@ -42,8 +42,9 @@ import (
 // requests end with the connection, but the deliveries don't. An acknowledgement is a message to a
 // subject, so it works on the next connection too.
 //
-// A delivery is lost when its lease runs out, or when the consumer is deleted. A late Ack then
-// sends nothing and returns ErrLost. The claim makes the next delivery a duplicate.
+// A delivery is lost when its lease runs out, when the consumer is deleted, or when Ack gets no
+// answer on a connection that seems alive. A late Ack then sends nothing and returns ErrLost. The
+// claim makes the next delivery a duplicate.
 //
 // # A stop
 //

@@ -116,8 +116,8 @@ func (d *delivery) Ack(ctx context.Context) error {
 	})
 }
 
-// Nack gives the message back at once; the server can't delay it. With SingleActive
-// no other source may receive it. So the delivery stays in this source, in its
+// Nack gives the message back at once; the server can't delay it. If the source has a fixed
+// consumer, no other source may receive it. So the delivery stays in this source, in its
 // place, and the server doesn't count it.
 func (d *delivery) Nack(ctx context.Context, _ time.Duration) error {
 	return d.settle(ctx, func() error {

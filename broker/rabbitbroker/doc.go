@@ -72,3 +72,5 @@
 // database was restored to an earlier moment, and can't have messages delivered
 // again. Publish the lost messages again.
 package rabbitbroker
+
+// To read the code, begin with the overview at the top of source.go.

@@ -43,10 +43,10 @@ import (
 //
 // # A stop
 //
-// The worker first ends the context of Receive. The source then cancels its consumer, unless that
-// is fixed or keeps the queue from being deleted. The channel stays open, so the running handlers
-// can still settle their deliveries. Finally, Close closes the channel, which gives back all
-// unsettled messages, also those in the buffer.
+// The worker first ends the context of Receive. That call, or else a later Ack or Nack, cancels the
+// consumer, unless it is fixed or keeps the queue from being deleted. The channel stays open, so the
+// running handlers can still settle their deliveries. Finally, Close closes the channel, which gives
+// back all unsettled messages, also those in the buffer.
 //
 // # Publishing
 //

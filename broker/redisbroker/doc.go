@@ -135,3 +135,5 @@
 // workers before you delete a stream whose producers choose the IDs, or whose server's
 // clock was set back: a late acknowledgement could hit a new entry with the same ID.
 package redisbroker
+
+// To read the code, begin with the overview at the top of source.go.

@@ -50,3 +50,5 @@
 // queue and claims are in the same database, a restore takes both back to the same
 // moment.
 package sqlbroker
+
+// To read the code, begin with the overview at the top of source.go.
