@@ -115,19 +115,12 @@ Exit status:
 
 // Run tests the worker.
 func (c *verifyCommand) Run(p *program) error {
-	config := verify.Config{
-		Database: c.Database, Broker: c.Broker, Setup: c.Setup, Messages: c.Messages, State: c.State,
-		Stream: c.Stream, Topic: c.Topic, Group: c.Group, Creates: c.Creates, Failures: c.Failures,
-		Only: c.Only, Skip: c.Skip, Timeout: c.Timeout, Settle: c.Settle, Command: c.Worker, Env: c.Env,
-		WorkerOutput: io.Discard, Progress: func(what string) { p.say("testing: " + what) },
-	}
-	if c.Verbose {
-		config.WorkerOutput = p.stderr
-	}
-	v, err := verify.New(config)
+	v, err := verify.New(c.config(p))
 	if err != nil {
 		return &statusError{exitUsage, err}
 	}
+
+	// The file is created first, so that a wrong path is reported before the long run.
 	junit := io.Discard
 	if c.JUnit != "" {
 		f, err := os.Create(c.JUnit)
@@ -137,14 +130,18 @@ func (c *verifyCommand) Run(p *program) error {
 		defer f.Close()
 		junit = terminal.NewWriter(f)
 	}
+
 	ctx, stop := untilInterrupted()
 	defer stop()
 	report, err := v.Run(ctx)
+
+	// There is a report even after an error. It has the checks that were finished.
 	write := report.WriteText
 	if c.JSON {
 		write = report.WriteJSON
 	}
 	err = errors.Join(err, write(p.stdout), report.WriteJUnit(junit))
+
 	switch {
 	case ctx.Err() != nil:
 		return &statusError{exitInterrupted, err}
@@ -156,4 +153,32 @@ func (c *verifyCommand) Run(p *program) error {
 		return &statusError{exitFailed, err}
 	}
 	return err
+}
+
+func (c *verifyCommand) config(p *program) verify.Config {
+	workerOutput := io.Discard
+	if c.Verbose {
+		workerOutput = p.stderr
+	}
+
+	return verify.Config{
+		Database:     c.Database,
+		Broker:       c.Broker,
+		Setup:        c.Setup,
+		Messages:     c.Messages,
+		State:        c.State,
+		Failures:     c.Failures,
+		Stream:       c.Stream,
+		Topic:        c.Topic,
+		Group:        c.Group,
+		Creates:      c.Creates,
+		Only:         c.Only,
+		Skip:         c.Skip,
+		Timeout:      c.Timeout,
+		Settle:       c.Settle,
+		Command:      c.Worker,
+		Env:          c.Env,
+		WorkerOutput: workerOutput,
+		Progress:     func(what string) { p.say("testing: " + what) },
+	}
 }

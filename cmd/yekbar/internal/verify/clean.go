@@ -133,17 +133,24 @@ func (c *cleanRun) recordMessage(t *trial, i int, idle map[string]bool) (err err
 	if err := t.awaitStart(); err != nil {
 		return err
 	}
-	if t.recorded, err = t.failures(); err != nil {
+	t.recorded, err = t.failures()
+	if err != nil {
 		return err
 	}
+
 	t.traffic.reset(subject{id: t.messages[i].ID})
 	if err := t.publish(t.messages[i]); err != nil {
 		return err
 	}
-	state, err := t.settle(func(s []string) bool { return !slices.Equal(s, c.states[i]) }, t.shortWait())
+
+	// The right state is not known yet, so any change ends the wait. A message may also change
+	// nothing.
+	hasChanged := func(state []string) bool { return !slices.Equal(state, c.states[i]) }
+	state, err := t.settle(hasChanged, t.shortWait())
 	if errors.Is(err, errTimeout) {
 		return t.unacknowledged()
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 
@@ -152,12 +159,18 @@ func (c *cleanRun) recordMessage(t *trial, i int, idle map[string]bool) (err err
 		return err
 	}
 	rows, err := t.rowsWithID(i)
+
 	seen := t.traffic.read(nil)
 	maps.DeleteFunc(seen.kinds, func(kind string, _ bool) bool { return idle[kind] })
+
 	c.states = append(c.states, state)
 	c.messages = append(c.messages, cleanMessage{
-		commits: numberCommits(seen.commits), statements: numberStatements(seen.statements),
-		kinds: seen.kinds, hasID: seen.hasID, rows: rows, failures: len(failures),
+		commits:    numberCommits(seen.commits),
+		statements: numberStatements(seen.statements),
+		kinds:      seen.kinds,
+		hasID:      seen.hasID,
+		rows:       rows,
+		failures:   len(failures),
 	})
 	return err
 }

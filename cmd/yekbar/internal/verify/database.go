@@ -97,7 +97,9 @@ func (d *scratch) setUp(ctx context.Context, scripts []script) error {
 	if err != nil {
 		return err
 	}
-	d.SetMaxIdleConns(0) // a dump changes the settings of its session
+
+	// A dump changes the settings of its session, so its connection must not be used again.
+	d.SetMaxIdleConns(0)
 	for _, s := range scripts {
 		err = s.checkNames(others)
 		if err == nil {
@@ -108,10 +110,12 @@ func (d *scratch) setUp(ctx context.Context, scripts []script) error {
 		}
 	}
 	d.SetMaxIdleConns(1)
+
 	d.names.tables, err = d.column(ctx, d.server.tables)
-	if err == nil {
-		d.names.routines, err = d.column(ctx, d.server.routines)
+	if err != nil {
+		return err
 	}
+	d.names.routines, err = d.column(ctx, d.server.routines)
 	return err
 }
 

@@ -44,22 +44,27 @@ func (t *trial) explain(f *Failure) {
 	if f.explained {
 		return
 	}
+
+	// Observe may start the worker again, so the traffic of the failed run is read first.
 	seen := t.traffic.read(nil)
 	t.Progress("what the worker does instead")
-	s := t.foreign.Observe(t.ctx, t.restartAt)
-	if seen.created != "" && !t.migrates && !seen.hasID {
-		s.Facts, s.Flags = append(s.Facts, fmt.Sprintf("The worker creates the table %q.", seen.created)), append(s.Flags, "--creates tables")
+	observed := t.foreign.Observe(t.ctx, t.restartAt)
+
+	createsUnannounced := seen.created != "" && !t.migrates
+	if createsUnannounced && !seen.hasID {
+		observed.Facts = append(observed.Facts, fmt.Sprintf("The worker creates the table %q.", seen.created))
+		observed.Flags = append(observed.Flags, "--creates tables")
 	}
 	if !seen.connected {
-		s.Facts = append(s.Facts, "The worker has not connected to the database that DATABASE_URL names.")
+		observed.Facts = append(observed.Facts, "The worker has not connected to the database that DATABASE_URL names.")
 	}
-	f.Seen = s.Facts
+	f.Seen = observed.Facts
 
 	switch {
-	case s.Likely != "" && !seen.hasID:
-		f.Likely = s.Likely
-	case len(s.Flags) > 0:
-		f.Likely = "The worker has names or a set-up of its own. These flags would fit: " + strings.Join(s.Flags, " ")
+	case observed.Likely != "" && !seen.hasID:
+		f.Likely = observed.Likely
+	case len(observed.Flags) > 0:
+		f.Likely = "The worker has names or a set-up of its own. These flags would fit: " + strings.Join(observed.Flags, " ")
 		if t.broker != nil {
 			f.Seen = append(f.Seen, "What the worker has created under other names is still on your broker. verify refuses these names until you delete it.")
 		}
@@ -72,18 +77,27 @@ func (t *trial) explain(f *Failure) {
 	}
 }
 
-// restartAt implements brokers.Restart.
+// restartAt implements brokers.Restart. It runs a new worker against another address of the
+// broker, until that worker exits, falls silent, or has used the time of --timeout.
 func (t *trial) restartAt(serverURL, host string, latest func() time.Time) error {
 	if err := t.endWorker(0); err != nil {
 		return err
 	}
-	first := t.output
+
+	// The report shows the output of the failed run, so this worker's output goes elsewhere.
+	failedOutput := t.output
 	t.output = &tail{}
 	t.brokerURL = serverURL
 	t.brokerHosts = []string{host}
+
 	err := t.supervise()
-	for w := t.worker; err == nil && !isClosed(w.ended) && !olderThan(latest(), t.Settle) && !olderThan(w.began, t.Timeout) && wait.For(t.ctx, interval); {
+	for err == nil {
+		done := isClosed(t.worker.ended) || olderThan(latest(), t.Settle) || olderThan(t.worker.began, t.Timeout)
+		if done || !wait.For(t.ctx, interval) {
+			break
+		}
 	}
-	t.output = first
+
+	t.output = failedOutput
 	return errors.Join(err, t.endWorker(0))
 }

@@ -40,37 +40,48 @@ func cutCommit(c commit) fault {
 	}
 }
 
+// failStatement lets one statement of the clean run fail. do is proxy.Fail or proxy.CutBefore.
 func failStatement(s statement, do proxy.Action) fault {
 	return func(t *trial, i int) error {
 		if err := t.supervise(); err != nil {
 			return err
 		}
 		t.mistake = hidesError
+
+		// If the worker doesn't send the statement, the fault must not hit a later message.
 		var tooLate atomic.Bool
 		defer tooLate.Store(true)
-		armed := t.worker.proxy.Arm(proxy.Fault{Do: do, Pass: s.earlier, On: func(m proxy.Message) bool {
-			return !tooLate.Load() && kindOf(m.Text) == s.kind
-		}})
+		matches := func(m proxy.Message) bool { return !tooLate.Load() && kindOf(m.Text) == s.kind }
+		armed := t.worker.proxy.Arm(proxy.Fault{Do: do, Pass: s.earlier, On: matches})
+
 		if err := t.publish(t.messages[i]); err != nil {
 			return err
 		}
 
+		// After the message's last COMMIT, the statement won't come any more.
 		commits := t.clean.messages[i].commits
 		err := t.until(func() (bool, error) {
-			sentLastCommit := slices.Contains(numberCommits(t.traffic.read(nil).commits), commits[len(commits)-1])
+			sent := numberCommits(t.traffic.read(nil).commits)
+			sentLastCommit := slices.Contains(sent, commits[len(commits)-1])
 			return sentLastCommit || isClosed(armed.Fired()), nil
 		})
-		switch {
-		case err != nil && !errors.Is(err, errTimeout):
+		timedOut := errors.Is(err, errTimeout)
+		if err != nil && !timedOut {
 			return err
-		case isClosed(armed.Fired()) && do == proxy.Fail:
-			t.say("The worker sends %s. It fails once, with a transient error.", s)
-		case isClosed(armed.Fired()):
-			t.say("The worker sends %s. The connection breaks before the database gets it.", s)
-		case err != nil || t.db.names.changedBy(s.text) != "":
-			return t.notReached(i, s)
 		}
-		return nil // a worker needn't send all other statements each time: it may have a cache
+
+		fired := isClosed(armed.Fired())
+		switch {
+		case fired && do == proxy.Fail:
+			t.say("The worker sends %s. It fails once, with a transient error.", s)
+		case fired:
+			t.say("The worker sends %s. The connection breaks before the database gets it.", s)
+		case timedOut || t.db.names.changedBy(s.text) != "":
+			return t.notReached(i, s)
+		default:
+			// A worker may leave out a statement that changes nothing: it may have a cache.
+		}
+		return nil
 	}
 }
 
@@ -107,14 +118,11 @@ func violateKey(t *trial, i int) error {
 func (t *trial) raise(i int, sqlError string, tables []string) (raised bool, err error) {
 	if !t.hasTriggers {
 		t.hasTriggers = true
-		_, err := t.db.ExecContext(t.ctx, fmt.Sprintf(t.server.createFault, sqlError))
-		for n := 0; n < len(tables) && err == nil; n++ {
-			err = t.db.execEach(t.ctx, t.server.triggers, tables[n])
-		}
-		if err != nil {
+		if err := t.createTriggers(sqlError, tables); err != nil {
 			return false, notTested(fmt.Sprintf("The trigger that raises the error can't be created: %v", err))
 		}
 	}
+
 	if _, err := t.db.ExecContext(t.ctx, t.server.arm); err != nil {
 		return false, err
 	}
@@ -122,6 +130,7 @@ func (t *trial) raise(i int, sqlError string, tables []string) (raised bool, err
 		return false, err
 	}
 
+	// If the state becomes right without the error, the message has changed none of the tables.
 	err = t.until(func() (bool, error) {
 		state, err := t.state()
 		if err == nil {
@@ -133,4 +142,17 @@ func (t *trial) raise(i int, sqlError string, tables []string) (raised bool, err
 		err = notTested(fmt.Sprintf("After %v message %q has made no change. If the worker is only slow, raise --timeout.", t.Timeout, t.messages[i].ID))
 	}
 	return raised, err
+}
+
+func (t *trial) createTriggers(sqlError string, tables []string) error {
+	if _, err := t.db.ExecContext(t.ctx, fmt.Sprintf(t.server.createFault, sqlError)); err != nil {
+		return err
+	}
+
+	for _, table := range tables {
+		if err := t.db.execEach(t.ctx, t.server.triggers, table); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/snapshot"
 )
 
@@ -52,25 +53,36 @@ func (t *trial) play() error {
 func (t *trial) judge(i int) error {
 	isRight := func(state []string) bool { return slices.Equal(state, t.clean.states[i+1]) }
 	found, err := t.settle(isRight, max(t.Settle, t.afterChange()))
-	if err == nil && !isRight(found) && t.mayBecomeRight(i, found) {
-		if t.Failures != "" || t.setsAside { // a record needn't be waited out
+
+	// The message is acknowledged, but the worker may still make its change.
+	mayBeLate := err == nil && !isRight(found) && t.mayBecomeRight(i, found)
+	if mayBeLate {
+		// If the worker is known to record its failures, such a record saves the long wait.
+		if t.Failures != "" || t.setsAside {
 			if err := t.findSetAside(i, found); err != nil {
 				return err
 			}
 		}
+
 		t.Progress(fmt.Sprintf("%s: the state is wrong; giving the worker %v more", t.check.name, t.longWait()))
 		found, err = t.settle(isRight, t.longWait())
 	}
 
-	acknowledged := !errors.Is(err, errTimeout)
-	switch {
-	case acknowledged && (err != nil || isRight(found)):
+	timedOut := errors.Is(err, errTimeout)
+	if err != nil && !timedOut {
 		return err
+	}
+
+	switch {
+	case isRight(found) && !timedOut:
+		return nil
 	case !isRight(found) && !t.mayBecomeRight(i, found):
 		return t.wrongState(i, found)
-	case !acknowledged:
+	case timedOut:
 		return t.judgeUnacknowledged(i, found)
 	}
+
+	// The message is acknowledged, and the state is still wrong after the long wait.
 	if err := t.findSetAside(i, found); err != nil {
 		return err
 	}
@@ -113,7 +125,8 @@ func (t *trial) judgeUnacknowledged(i int, found []string) error {
 		return t.doubtIfStored(i, f)
 	}
 
-	if t.foreign.ByOffset && slices.Equal(found, t.clean.states[i]) && t.clean.changes(i) {
+	changeIsMissing := t.clean.changes(i) && slices.Equal(found, t.clean.states[i])
+	if t.foreign.ByOffset && changeIsMissing {
 		if err := t.findSkip(i); err != nil {
 			return err
 		}
@@ -125,20 +138,29 @@ func (t *trial) judgeUnacknowledged(i int, found []string) error {
 // findSkip returns a Failure if a Kafka worker has left message i behind. Such a worker
 // loses the message when it commits the offset of the next one.
 func (t *trial) findSkip(i int) error {
-	next, expected := 0, t.clean.states[i+1] // after the last message, a copy of the first
-	if i+1 < len(t.messages) {
-		next, expected = i+1, t.clean.states[i+2]
-	} else if i == 0 {
+	// The test needs a later message. After the last message, a copy of the first one serves.
+	var next yekbar.Message
+	var expected []string
+	switch {
+	case i+1 < len(t.messages):
+		next = t.messages[i+1]
+		expected = t.clean.states[i+2]
+	case i > 0:
+		next = t.messages[0]
+		expected = t.clean.states[i+1]
+	default:
 		return nil
 	}
-	m := t.messages[next]
-	m.OrderingKey = t.messages[i].OrderingKey // for the same partition
+
+	// With the same key, it goes to the same partition.
+	next.OrderingKey = t.messages[i].OrderingKey
 	t.say("The worker doesn't try again for %v.", t.Timeout)
-	if err := t.publish(m); err != nil {
+	if err := t.publish(next); err != nil {
 		return err
 	}
 
-	begin, acknowledged := time.Now(), false
+	begin := time.Now()
+	acknowledged := false
 	err := t.watch(func() (_ bool, err error) {
 		acknowledged, err = t.brokerIsEmpty()
 		return acknowledged || olderThan(begin, t.shortWait()), err
@@ -146,6 +168,7 @@ func (t *trial) findSkip(i int) error {
 	if err != nil || !acknowledged {
 		return err
 	}
+
 	found, err := t.state()
 	if err != nil || slices.Equal(found, expected) {
 		return err

@@ -46,45 +46,61 @@ func (t *trial) findOtherKeys(c *cleanRun) (map[string]string, error) {
 	return otherKeys(keys, inState, withID), nil
 }
 
-// otherKeys chooses the keys to violate: those of the state's tables. If there is none, other
-// tables serve. Those of withID don't: they have a sample's ID in some column, and the statement
-// of a claim usually has error handling of its own.
+// otherKeys chooses the keys to violate, and returns their columns by table. inState has the
+// tables of the state, and withID has the tables that hold a sample's ID in some column.
+//
+// It prefers the keys of the state's tables. If they have none, it takes other tables, but none of
+// withID: such a table may hold the claims, and a claim usually has error handling of its own.
 func otherKeys(keys []uniqueKey, inState, withID []string) map[string]string {
-	if len(keys) == 1 && !slices.ContainsFunc(withID, func(table string) bool { return table != keys[0].table }) {
-		return nil // the worker has nothing else to know a message by: it may use a field of the payload, or a hash
-	}
-	ofState, ofOthers := map[string]string{}, map[string]string{}
-	for _, k := range keys {
-		switch {
-		case k.holdsID:
-		case slices.Contains(inState, k.table):
-			ofState[k.table] = k.columns
-		case len(withID) > 0 && !slices.Contains(withID, k.table):
-			ofOthers[k.table] = k.columns
+	// If there is one key, and no other table holds an ID, the worker must recognise duplicates by
+	// that key. Its value may be a field of the payload, or a hash.
+	if len(keys) == 1 {
+		isOtherTable := func(table string) bool { return table != keys[0].table }
+		if !slices.ContainsFunc(withID, isOtherTable) {
+			return nil
 		}
 	}
+
+	ofState := map[string]string{}
+	ofOthers := map[string]string{}
+	for _, key := range keys {
+		switch {
+		case key.holdsID:
+			// A violation of this key does mean a duplicate.
+		case slices.Contains(inState, key.table):
+			ofState[key.table] = key.columns
+		case len(withID) > 0 && !slices.Contains(withID, key.table):
+			ofOthers[key.table] = key.columns
+		}
+	}
+
 	if len(ofState) > 0 {
 		return ofState
 	}
 	return ofOthers
 }
 
+// uniqueKeys returns the unique keys of a table. It leaves out a key of UUIDs that the worker
+// makes up, because no message can violate it.
 func (t *trial) uniqueKeys(table string) (keys []uniqueKey, err error) {
 	var found [][]string
-	err = dbadmin.EachRow(t.ctx, t.db.DB, t.server.uniqueKeys, func(row []string) { found = append(found, slices.Clone(row)) }, table)
-	if err != nil {
+	collect := func(row []string) { found = append(found, slices.Clone(row)) }
+	if err := dbadmin.EachRow(t.ctx, t.db.DB, t.server.uniqueKeys, collect, table); err != nil {
 		return nil, err
 	}
+
 	for _, key := range found {
-		quotedTable, columns := key[0], key[1]
+		quotedTable := key[0]
+		columns := key[1]
 		rows, err := snapshot.Read(t.ctx, t.db.DB, []string{"SELECT " + columns + " FROM " + quotedTable + mostRows})
 		if err != nil {
 			return nil, err
 		}
+
 		values := strings.Join(rows, "\n")
 		holdsID := slices.ContainsFunc(t.messages, func(m yekbar.Message) bool { return hasID(values, m.ID) })
 		if holdsID || !isMadeUp(uuid.FindString(values), t.messages) {
-			keys = append(keys, uniqueKey{table, unquote.Replace(columns), holdsID})
+			keys = append(keys, uniqueKey{table: table, columns: unquote.Replace(columns), holdsID: holdsID})
 		}
 	}
 	return keys, nil

@@ -119,32 +119,43 @@ func (r *Report) finish(seconds float64, err error) {
 
 // WriteText writes the report for people, without its Error.
 func (r *Report) WriteText(w io.Writer) error {
-	held, broken, aside := r.count(Held), r.count(Broken), r.count(SetAside)
-	if r.Error != "" && held+broken+aside == 0 {
+	held := r.count(Held)
+	broken := r.count(Broken)
+	aside := r.count(SetAside)
+	judged := held + broken + aside
+
+	// If the run ended before the first verdict, its error says everything.
+	if r.Error != "" && judged == 0 {
 		return nil
 	}
+
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s, %s; messages: %d; %.1f s\n\n", r.Broker, r.Database, r.Messages, r.Seconds)
+
 	for _, c := range r.Checks {
+		guarantee := c.Guarantee
 		if c.Skipped {
-			c.Guarantee = "(left out by a flag)"
+			guarantee = "(left out by a flag)"
 		}
-		fmt.Fprintf(&b, "%-10s  %-18s  %s\n", c.Verdict, c.Name, c.Guarantee)
+		fmt.Fprintf(&b, "%-10s  %-18s  %s\n", c.Verdict, c.Name, guarantee)
 	}
+
 	for _, c := range r.Checks {
-		if d := c.details(); d != "" {
-			fmt.Fprintf(&b, "\n%s: %s\n%s\n", c.Name, c.Verdict, indent(d))
+		if details := c.details(); details != "" {
+			fmt.Fprintf(&b, "\n%s: %s\n%s\n", c.Name, c.Verdict, indent(details))
 		}
 	}
 	if broken > 1 {
 		b.WriteString("\nBegin with the first broken check. The others often have the same cause.\n")
 	}
-	fmt.Fprintf(&b, "\n%s: %d held, %d broken, %d not tested",
-		map[Verdict]string{Held: "HELD", Broken: "BROKEN", NotTested: "COULD NOT JUDGE"}[r.Verdict], held, broken, len(r.Checks)-held-broken-aside)
+
+	labels := map[Verdict]string{Held: "HELD", Broken: "BROKEN", NotTested: "COULD NOT JUDGE"}
+	fmt.Fprintf(&b, "\n%s: %d held, %d broken, %d not tested", labels[r.Verdict], held, broken, len(r.Checks)-judged)
 	if aside > 0 {
 		fmt.Fprintf(&b, ", %d set aside", aside)
 	}
 	b.WriteString(".\n")
+
 	_, err := io.WriteString(w, b.String())
 	return err
 }

@@ -32,34 +32,56 @@ var (
 // parseScript returns the text for the server, without the lines that only a client
 // understands. It refuses statements that would leave the trial's database.
 func parseScript(dialect schema.Dialect, file string) (string, error) {
-	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(file), "\n")
-	delimiter := ";"
-	for i, line := range lines {
-		line = strings.TrimSpace(line)
-		switch set := delimiterLine.FindStringSubmatch(line); {
-		case clientLine.MatchString(line):
-			lines[i] = ""
-		case set != nil:
-			lines[i], delimiter = "", set[1] // the server finds the end of a routine by itself
-		case delimiter != ";" && strings.HasSuffix(line, delimiter):
-			lines[i] = strings.TrimRight(strings.TrimSuffix(line, delimiter), "; ") + ";"
-		case copyLine.MatchString(line):
-			return "", fmt.Errorf("line %d: only psql can run COPY FROM stdin; make the dump with pg_dump --inserts", i+1)
-		case psqlLine.MatchString(line):
-			return "", fmt.Errorf("line %d: %s is a command of the database's client, not SQL; remove it", i+1, psqlLine.FindString(line))
-		}
+	text, err := withoutClientLines(file)
+	if err != nil {
+		return "", err
 	}
-	text := strings.Join(lines, "\n")
+
 	statements := sqlscan.Statements(dialect, text)
 	if len(statements) == 0 {
 		return "", errors.New("it has no SQL")
 	}
+
 	for _, s := range statements {
 		if words := otherDatabase[dialect].FindString(s.What()); words != "" {
 			return "", fmt.Errorf("remove the statement %s: verify works only in a database that it creates itself", words)
 		}
 	}
 	return text, nil
+}
+
+// withoutClientLines blanks the harmless commands of a database's client, and refuses the others.
+// All lines keep their numbers.
+func withoutClientLines(file string) (string, error) {
+	file = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(file)
+	lines := strings.Split(file, "\n")
+
+	delimiter := ";"
+	for i, line := range lines {
+		line = strings.TrimSpace(line)
+		newDelimiter := delimiterLine.FindStringSubmatch(line)
+
+		switch {
+		case clientLine.MatchString(line):
+			lines[i] = ""
+
+		case newDelimiter != nil:
+			// Only the client needs another delimiter. The server finds the end of a routine by
+			// itself, so the next case puts a semicolon in the delimiter's place.
+			lines[i] = ""
+			delimiter = newDelimiter[1]
+
+		case delimiter != ";" && strings.HasSuffix(line, delimiter):
+			lines[i] = strings.TrimRight(strings.TrimSuffix(line, delimiter), "; ") + ";"
+
+		case copyLine.MatchString(line):
+			return "", fmt.Errorf("line %d: only psql can run COPY FROM stdin; make the dump with pg_dump --inserts", i+1)
+
+		case psqlLine.MatchString(line):
+			return "", fmt.Errorf("line %d: %s is a command of the database's client, not SQL; remove it", i+1, psqlLine.FindString(line))
+		}
+	}
+	return strings.Join(lines, "\n"), nil
 }
 
 // checkNames refuses a name such as shop.stock if shop is one of the other databases.

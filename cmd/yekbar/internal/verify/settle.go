@@ -25,7 +25,11 @@ type settling struct {
 // broker keeps a message for too long, settle returns the last state and errTimeout.
 func (t *trial) settle(awaited func(state []string) bool, patience time.Duration) ([]string, error) {
 	s := &settling{trial: t, begin: time.Now(), since: time.Now(), certain: !t.foreign.HidesDelivered}
-	pause := quiet // before a worker is ended; it grows each time
+
+	// The state must rest at least this long before a worker is ended. The pause grows each time,
+	// so that a slow worker can finish.
+	pause := quiet
+
 	err := t.watch(func() (bool, error) {
 		if atRest, err := s.look(); !atRest {
 			return false, err
@@ -33,9 +37,11 @@ func (t *trial) settle(awaited func(state []string) bool, patience time.Duration
 
 		// A worker that hasn't made its change may still be handling the message. To end it
 		// then would be a fault that is in no plan.
-		wanted, beforeEnd := patience, t.shortWait()
+		wanted := patience
+		beforeEnd := t.shortWait()
 		if awaited(s.rows) {
-			wanted, beforeEnd = t.afterChange(), t.afterChange()
+			wanted = t.afterChange()
+			beforeEnd = wanted
 		}
 
 		// On some brokers, only the end of the worker shows whether it still has the message.
@@ -56,20 +62,27 @@ func (t *trial) settle(awaited func(state []string) bool, patience time.Duration
 
 // look reads the broker and then the state, and reports whether both are at rest.
 func (s *settling) look() (atRest bool, err error) {
-	wasEmpty, before := s.empty, s.rows
-	if s.empty, err = s.brokerIsEmpty(); err != nil {
+	wasEmpty := s.empty
+	before := s.rows
+
+	s.empty, err = s.brokerIsEmpty()
+	if err != nil {
 		return false, err
 	}
-	if s.rows, err = s.state(); err != nil {
+	s.rows, err = s.state()
+	if err != nil {
 		return false, err
 	}
 	if s.empty && slices.Equal(s.rows, before) {
 		return true, nil
 	}
 
-	if changedAfterAcknowledgement := wasEmpty && s.empty; changedAfterAcknowledgement {
+	changedAfterAcknowledgement := wasEmpty && s.empty
+	if changedAfterAcknowledgement {
 		s.longestLag = max(s.longestLag, time.Since(s.since))
 	}
+
+	// Something still moves, so the time of rest begins again.
 	s.since = time.Now()
 	s.certain = !s.foreign.HidesDelivered
 	if olderThan(s.begin, s.timeLimit()) {

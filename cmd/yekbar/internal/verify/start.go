@@ -47,24 +47,34 @@ func (t *trial) awaitStart() error {
 	return err
 }
 
-// stillStarts returns what is missing of a worker's start, or "".
+// stillStarts says what the worker's start still lacks. It returns "" if the start is over.
 func (t *trial) stillStarts(w *worker) (waitsFor string, err error) {
 	subscribed, err := t.foreign.Subscribed(t.ctx)
 	if missing, ok := errors.AsType[brokers.MissingError](err); ok {
 		return missing.Error(), nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return "", err
 	}
-	since, pause := w.began, quiet
+
+	since := w.began
+	pause := quiet
+
+	// Migrations count as finished when no new kind of statement has come for a while.
 	if t.migrates {
-		if tables, err := t.db.column(t.ctx, t.server.tables); len(tables) == 0 {
+		tables, err := t.db.column(t.ctx, t.server.tables)
+		if len(tables) == 0 {
 			return "it has created no table, and no --setup has run before it", err
 		}
-		since, pause = t.traffic.lastNew(w), t.Settle
+		since = t.traffic.lastNew(w)
+		pause = t.Settle
 	}
-	if !subscribed { // or it only polls, which the broker doesn't show
+
+	// The broker doesn't show a worker that only polls. So a longer pause replaces the subscription.
+	if !subscribed {
 		pause = max(pause, t.Timeout/4)
 	}
+
 	if !olderThan(since, pause) {
 		return "it sends the database nothing, or keeps sending new statements", nil
 	}

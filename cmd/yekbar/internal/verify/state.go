@@ -47,24 +47,30 @@ func tableOf(row string) string {
 // query returns the rows of a flag's queries. If they have never worked, the flag is wrong.
 // Otherwise they are repeated for a while: a starting worker may drop a view and create it again.
 func (t *trial) query(flag string, queries ...string) ([]string, error) {
-	for begin := time.Now(); ; {
+	begin := time.Now()
+	for {
 		ctx, cancel := context.WithTimeout(t.ctx, serverTimeout)
 		rows, err := snapshot.Read(ctx, t.db.DB, queries)
 		cancel()
-		worked := slices.Contains(t.workingFlags, flag)
-		switch {
-		case err == nil:
-			if !worked {
-				t.workingFlags = append(t.workingFlags, flag)
-			}
+		if err == nil {
+			t.workingFlags = appendNew(t.workingFlags, flag)
 			return rows, nil
-		case !wait.For(t.ctx, interval):
+		}
+
+		if !wait.For(t.ctx, interval) {
 			return nil, t.ctx.Err()
-		case !t.serverAnswers():
+		}
+		if !t.serverAnswers() {
 			return nil, fmt.Errorf("%s: the server no longer answers; run verify again when it does: %w", t.server.Database, err)
-		case !worked && len(t.traffic.read(nil).wipes) == 0:
+		}
+
+		// If the worker has dropped a table, even a right query may never have worked.
+		hasWorked := slices.Contains(t.workingFlags, flag)
+		if !hasWorked && len(t.traffic.read(nil).wipes) == 0 {
 			return nil, &ConfigError{fmt.Errorf("%s: %w", flag, err)}
-		case olderThan(begin, t.shortWait()):
+		}
+
+		if olderThan(begin, t.shortWait()) {
 			return nil, &Failure{Problem: fmt.Sprintf("The query of %s keeps failing: %v", flag, t.hideSecrets(err)), Likely: unreadable, explained: true}
 		}
 	}

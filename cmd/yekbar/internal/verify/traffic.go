@@ -85,16 +85,22 @@ func (t *traffic) reset(s subject) {
 	}
 }
 
-// read returns the record, with the progress of all workers but one.
+// read returns a copy of the record. Its progress combines that of all workers but except, which
+// may be nil.
 func (t *traffic) read(except *worker) seen {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	s := t.seen
 	s.kinds = maps.Clone(s.kinds)
-	for w, of := range t.senders {
-		if w != except {
-			s.progress = progress{s.hasID || of.hasID, cmp.Or(s.touched, of.touched), cmp.Or(s.changed, of.changed)}
+
+	for w, sender := range t.senders {
+		if w == except {
+			continue
 		}
+		s.hasID = s.hasID || sender.hasID
+		s.touched = cmp.Or(s.touched, sender.touched)
+		s.changed = cmp.Or(s.changed, sender.changed)
 	}
 	return s
 }
@@ -113,46 +119,78 @@ func (t *traffic) lastUse(table string) time.Time {
 	return t.usedAt[table]
 }
 
+// note records a request that a worker has sent to the database. The worker's proxy calls it.
 func (t *traffic) note(w *worker, n names, m proxy.Message) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	t.seen.connected = true
 	if t.senders[w] == nil {
 		t.senders[w] = &sender{kinds: map[string]bool{}, open: map[int][]string{}}
 	}
-	s, kind := t.senders[w], kindOf(m.Text)
+	s := t.senders[w]
+
+	kind := kindOf(m.Text)
 	if !s.kinds[kind] {
-		s.kinds[kind], s.lastNew = true, time.Now()
+		s.kinds[kind] = true
+		s.lastNew = time.Now()
 	}
+
+	// CREATE, ALTER and DROP belong to a migration, so they don't count as the message's work.
 	t.seen.kinds[kind] = !defining.MatchString(m.Text)
-	if found := createTable.FindStringSubmatch(m.Text); found != nil && !strings.Contains(found[1], "yekbar") {
-		t.seen.created = cmp.Or(t.seen.created, unquote.Replace(found[1]))
-	}
-	for _, wipe := range n.wipedBy(m.Text) {
-		if !slices.Contains(t.seen.wipes, wipe) {
-			t.seen.wipes = append(t.seen.wipes, wipe)
-		}
-	}
-	for _, table := range mentioned(n.tables, m.Text) {
-		t.usedAt[table] = time.Now()
-	}
+
+	t.noteTables(n, m.Text)
 	t.noteTransaction(s, n, m)
-	if id := []byte(t.subject.id); len(id) > 0 {
-		s.hasID = s.hasID || bytes.Contains(m.Raw, id) || strings.Contains(m.Text, hex.EncodeToString(id))
+	t.noteProgress(s, n, m, kind)
+}
+
+// noteTables records which tables a statement creates, wipes and uses.
+func (t *traffic) noteTables(n names, text string) {
+	created := createTable.FindStringSubmatch(text)
+	if created != nil && !strings.Contains(created[1], "yekbar") {
+		t.seen.created = cmp.Or(t.seen.created, unquote.Replace(created[1]))
 	}
-	if s.changed.IsZero() && s.hasID && len(mentioned(t.subject.tables, n.changedBy(m.Text))) > 0 {
-		s.changed = time.Now()
+
+	for _, wipe := range n.wipedBy(text) {
+		t.seen.wipes = appendNew(t.seen.wipes, wipe)
 	}
-	if s.touched.IsZero() && (s.hasID || (t.subject.kinds[kind] && len(mentioned(t.subject.tables, m.Text)) > 0)) {
-		s.touched = time.Now()
+
+	for _, table := range mentioned(n.tables, text) {
+		t.usedAt[table] = time.Now()
 	}
 }
 
-// noteTransaction finds the COMMITs that change the worker's tables, and the statements that
-// lead to them: those of their transactions, and earlier reads such as a look for the ID.
+// noteProgress records how far a worker has come with the present message.
+func (t *traffic) noteProgress(s *sender, n names, m proxy.Message, kind string) {
+	// A client may write the ID into the statement as hexadecimal digits.
+	id := []byte(t.subject.id)
+	if len(id) > 0 && !s.hasID {
+		s.hasID = bytes.Contains(m.Raw, id) || strings.Contains(m.Text, hex.EncodeToString(id))
+	}
+
+	if s.hasID && s.changed.IsZero() {
+		changesTable := len(mentioned(t.subject.tables, n.changedBy(m.Text))) > 0
+		if changesTable {
+			s.changed = time.Now()
+		}
+	}
+
+	if s.touched.IsZero() {
+		worksOnTable := t.subject.kinds[kind] && len(mentioned(t.subject.tables, m.Text)) > 0
+		if s.hasID || worksOnTable {
+			s.touched = time.Now()
+		}
+	}
+}
+
+// noteTransaction finds the COMMITs that change the worker's tables, and the statements that lead
+// to them. These are the statements of the transaction, and earlier reads such as a search for
+// the message's ID.
 func (t *traffic) noteTransaction(s *sender, n names, m proxy.Message) {
 	open := s.open[m.Connection]
-	if ends := len(m.Commits) > 0 || rollback.MatchString(m.Text); !ends {
+
+	endsTransaction := len(m.Commits) > 0 || rollback.MatchString(m.Text)
+	if !endsTransaction {
 		if m.Text != "" {
 			s.open[m.Connection] = append(open, m.Text)
 		}
@@ -166,9 +204,13 @@ func (t *traffic) noteTransaction(s *sender, n names, m proxy.Message) {
 		t.reads = nil
 		return
 	}
+
+	// The transaction has changed nothing, but its reads may lead to a later COMMIT. Each kind of
+	// read is kept once, because a worker may poll.
 	for _, text := range append(open, m.Text) {
 		isRead := len(mentioned(n.tables, text)) > 0 && !defining.MatchString(text)
-		if isRead && !slices.ContainsFunc(t.reads, func(read string) bool { return kindOf(read) == kindOf(text) }) {
+		sameKind := func(read string) bool { return kindOf(read) == kindOf(text) }
+		if isRead && !slices.ContainsFunc(t.reads, sameKind) {
 			t.reads = append(t.reads, text)
 		}
 	}

@@ -26,13 +26,19 @@ var (
 // wipedBy returns the statements of a text that wipe a schema or one of the tables, in short form.
 func (n names) wipedBy(text string) (wipes []string) {
 	for statement := range strings.SplitSeq(sqlComment.ReplaceAllString(text, " "), ";") {
-		statement = strings.Join(strings.Fields(unquote.Replace(strings.ToLower(statement))), " ")
-		if m := wiping.FindStringSubmatch(statement); m != nil {
-			for _, table := range mentioned(n.tables, m[2]+m[4]+m[6]) {
-				wipes = append(wipes, strings.ToUpper(m[1]+m[3]+m[5])+" "+table)
+		// The patterns expect lower case, no quotation marks, and single spaces.
+		statement = unquote.Replace(strings.ToLower(statement))
+		statement = strings.Join(strings.Fields(statement), " ")
+
+		if match := wiping.FindStringSubmatch(statement); match != nil {
+			// Only one of the pattern's three alternatives has matched. The other groups are empty.
+			command := match[1] + match[3] + match[5]
+			targets := match[2] + match[4] + match[6]
+			for _, table := range mentioned(n.tables, targets) {
+				wipes = append(wipes, strings.ToUpper(command)+" "+table)
 			}
-		} else if m := dropSchema.FindStringSubmatch(statement); m != nil && len(n.tables) > 0 {
-			wipes = append(wipes, "DROP SCHEMA "+m[1])
+		} else if match := dropSchema.FindStringSubmatch(statement); match != nil && len(n.tables) > 0 {
+			wipes = append(wipes, "DROP SCHEMA "+match[1])
 		}
 	}
 	return wipes
@@ -53,21 +59,32 @@ func (s seen) blameWipes(likely string) string {
 // restart ends the worker. If it has wiped a table, the next start alone must keep the state:
 // copies of the messages could bring the lost rows back, and hide the loss.
 func (t *trial) restart(state []string) error {
-	if err := t.endWorker(0); err != nil || len(t.traffic.read(nil).wipes) == 0 {
+	if err := t.endWorker(0); err != nil {
 		return err
 	}
+	if len(t.traffic.read(nil).wipes) == 0 {
+		return nil
+	}
+
+	// until starts the next worker. Its start is over when it sends no new kinds of statements.
 	err := t.until(func() (bool, error) {
 		return olderThan(t.traffic.lastNew(t.worker), t.Settle) || olderThan(t.worker.began, t.Timeout/4), nil
 	})
 	if err != nil && !errors.Is(err, errTimeout) {
 		return err
 	}
-	found, err := t.settle(func([]string) bool { return true }, t.Settle)
+
+	anyState := func([]string) bool { return true }
+	found, err := t.settle(anyState, t.Settle)
 	if errors.Is(err, errTimeout) {
 		return t.unacknowledged()
 	}
-	if d := snapshot.Compare(state, found); err == nil && !d.Empty() {
-		return &Failure{Problem: "The restart alone has changed the state.", Difference: d, Likely: wipesState}
+	if err != nil {
+		return err
 	}
-	return err
+
+	if difference := snapshot.Compare(state, found); !difference.Empty() {
+		return &Failure{Problem: "The restart alone has changed the state.", Difference: difference, Likely: wipesState}
+	}
+	return nil
 }
