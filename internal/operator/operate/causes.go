@@ -47,32 +47,25 @@ func (o *Operator) Causes(ctx context.Context, consumer string) (Causes, error) 
 	if err != nil {
 		return Causes{}, err
 	}
-	all, known := Causes{Causes: []*Cause{}}, map[[3]string]*Cause{}
-	count := func(h *yekbar.Head) {
-		text := lastError(&h.HeldMessage)
-		key := [3]string{h.Consumer, h.Reason, errortext.Pattern(text)}
-		c := known[key]
-		if c == nil {
-			if len(known) == mostCauses {
-				for _, rare := range all.keep(mostCauses / 2) {
-					delete(known, [3]string{rare.Consumer, rare.HeldAs, rare.Error})
-				}
-			}
-			c = &Cause{Consumer: h.Consumer, HeldAs: h.Reason, Error: key[2], Cause: errortext.ID(key[2]), Example: h.MessageID, Newest: text, position: h.Position}
-			known[key], all.Causes = c, append(all.Causes, c)
-		}
-		c.Messages++
-	}
-	for _, c := range consumers { // the index of dead messages begins with the consumer
-		f := yekbar.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: c.Name, State: yekbar.StateDead}, OnlyCause: true}
-		if err := o.eachFailure(ctx, f, count); err != nil {
+
+	// The index of dead messages begins with the consumer, so each consumer is read by itself.
+	all := Causes{Causes: []*Cause{}}
+	known := map[causeKey]*Cause{}
+	for _, c := range consumers {
+		dead := yekbar.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: c.Name, State: yekbar.StateDead}, OnlyCause: true}
+		if err := o.eachFailure(ctx, dead, func(h *yekbar.Head) { all.count(h, known) }); err != nil {
 			return Causes{}, err
 		}
 	}
+
+	// This keeps all causes, and only sorts them.
 	all.keep(len(all.Causes))
-	if all.Problems, err = o.workerProblems(ctx, consumer); err != nil {
+
+	all.Problems, err = o.workerProblems(ctx, consumer)
+	if err != nil {
 		return Causes{}, err
 	}
+
 	all.Parked, err = o.parkedCauses(ctx, consumer)
 	if err == nil && consumer == "" {
 		all.Outbox, err = o.OutboxCauses(ctx)
@@ -80,12 +73,45 @@ func (o *Operator) Causes(ctx context.Context, consumer string) (Causes, error) 
 	return all, err
 }
 
+// count adds a dead message to its cause. known is an index of all.Causes. The messages must come
+// newest first, because the first message of a cause becomes its example.
+func (all *Causes) count(h *yekbar.Head, known map[causeKey]*Cause) {
+	text := lastError(&h.HeldMessage)
+	key := causeKey{h.Consumer, h.Reason, errortext.Pattern(text)}
+	if cause := known[key]; cause != nil {
+		cause.Messages++
+		return
+	}
+
+	// At the limit, the rarer half of the causes makes room.
+	if len(known) == mostCauses {
+		for _, rare := range all.keep(mostCauses / 2) {
+			delete(known, causeKey{rare.Consumer, rare.HeldAs, rare.Error})
+		}
+	}
+
+	cause := &Cause{
+		Messages: 1,
+		Consumer: h.Consumer,
+		HeldAs:   h.Reason,
+		Error:    key.pattern,
+		Cause:    errortext.ID(key.pattern),
+		Example:  h.MessageID,
+		Newest:   text,
+		position: h.Position,
+	}
+	known[key] = cause
+	all.Causes = append(all.Causes, cause)
+}
+
 // keep sorts the causes, and moves all but the first n to Others. It returns those.
 func (all *Causes) keep(n int) (rare []*Cause) {
 	slices.SortFunc(all.Causes, func(a, b *Cause) int {
 		return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(b.position, a.position))
 	})
-	all.Causes, rare = all.Causes[:n], all.Causes[n:]
+
+	rare = all.Causes[n:]
+	all.Causes = all.Causes[:n]
 	for _, c := range rare {
 		all.Others += c.Messages
 	}

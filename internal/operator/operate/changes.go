@@ -34,7 +34,10 @@ type heldPlace struct {
 	ordered  bool
 }
 
-func (m *Chosen) warn(note string) { m.Notes, m.Warning = append(m.Notes, note), true }
+func (m *Chosen) warn(note string) {
+	m.Notes = append(m.Notes, note)
+	m.Warning = true
+}
 
 // A Skipped message was chosen, but not changed.
 type Skipped struct {
@@ -143,21 +146,33 @@ func (b *bulk) preview(ctx context.Context, r *Changes) (err error) {
 }
 
 func (b *bulk) apply(ctx context.Context, r *Changes, by yekbar.Actor) error {
-	began, err := b.now(ctx) // not PlannedAt: others may have discarded messages since
+	// The command for undoing needs this time. PlannedAt would not do, because other people may
+	// have discarded messages since then.
+	began, err := b.now(ctx)
 	if err != nil {
 		return err
 	}
+
 	if b.doAll != nil {
 		err = b.doAll(ctx, r, by)
 	} else {
 		err = b.doEach(ctx, r, by)
 	}
-	if r.All && r.Action == audit.Replay && slices.ContainsFunc(r.Done, func(m Chosen) bool { return m.held.key != "" }) {
+
+	// Some messages may be changed even after an error, so the result is completed in any case.
+	replaysAll := r.All && r.Action == audit.Replay
+	hasKey := func(m Chosen) bool { return m.held.key != "" }
+	if replaysAll && slices.ContainsFunc(r.Done, hasKey) {
 		r.Warn("some of them have an ordering key, and later messages of it may have been applied already; claims don't store the key")
 	}
-	if b.undo == "" || len(r.Done) == 0 {
-		return err
+	if b.undo != "" && len(r.Done) > 0 {
+		r.Undo = b.undoCommand(r, began)
 	}
+	return err
+}
+
+// undoCommand returns the command that takes the changed messages back.
+func (b *bulk) undoCommand(r *Changes, began time.Time) *Command {
 	undo := Run(b.undo, r.Consumer)
 	if r.All {
 		// With whole seconds it would also choose messages that were discarded just before.
@@ -167,9 +182,9 @@ func (b *bulk) apply(ctx context.Context, r *Changes, by yekbar.Actor) error {
 			undo.IDs = append(undo.IDs, cmp.Or(m.undoID, m.ID))
 		}
 	}
+
 	undo = undo.WithReason()
-	r.Undo = &undo
-	return err
+	return &undo
 }
 
 func (b *bulk) doEach(ctx context.Context, r *Changes, by yekbar.Actor) (err error) {

@@ -8,6 +8,16 @@
 // IDs, payloads and errors in the results come from producers. Escape them before
 // you show them.
 //
+// # The way of a change
+//
+// PlanDiscard (held_change.go) is a short example to follow.
+//
+//  1. The Plan… method checks its arguments, and reads the messages that the person has chosen
+//     (choice.go). It remembers the version of each message, and changes nothing.
+//  2. [Plan.Preview] says what would happen. The caller may show that, and ask the person.
+//  3. [Plan.Apply] has the store change the messages (changes.go). The store leaves a message
+//     alone if its version has changed. The result lists such a message as skipped.
+//
 // # Where to find what
 //
 // All commands use these files:

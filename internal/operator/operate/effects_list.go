@@ -47,7 +47,12 @@ func (f EffectFilter) check() error {
 
 // selects reports whether the effect is listed.
 func (f EffectFilter) selects(e *HeldEffect, now time.Time) bool {
-	return f.All || f.State != "" || e.State == yekbar.StateDead || (!e.calls.BegunAt.IsZero() && now.Sub(e.calls.BegunAt) > slowEffect)
+	if f.All || f.State != "" {
+		return true
+	}
+
+	isSlow := !e.calls.BegunAt.IsZero() && now.Sub(e.calls.BegunAt) > slowEffect
+	return e.State == yekbar.StateDead || isSlow
 }
 
 // A bounded search ends when it has found mostEffects, or has read mostEffectsRead.
@@ -108,9 +113,11 @@ func (o *Operator) Effects(ctx context.Context, f EffectFilter) (list EffectList
 	if err := cmp.Or(checkPage(f.After, f.Limit), f.check()); err != nil {
 		return list, err
 	}
-	if list.Now, err = o.Now(ctx); err != nil {
+	list.Now, err = o.Now(ctx)
+	if err != nil {
 		return list, err
 	}
+
 	names := f.Names
 	if f.Effect != "" || names == nil {
 		effects, err := o.KnownEffects(ctx, f.Effect)
@@ -119,6 +126,7 @@ func (o *Operator) Effects(ctx context.Context, f EffectFilter) (list EffectList
 		}
 		names = lists.Map(effects, func(c yekbar.ConsumerStatus) string { return c.Name })
 	}
+
 	for _, name := range names {
 		for _, search := range f.searches() {
 			if err := o.searchEffects(ctx, name, search, &list); err != nil {
@@ -126,44 +134,64 @@ func (o *Operator) Effects(ctx context.Context, f EffectFilter) (list EffectList
 			}
 		}
 	}
+
+	// The most urgent state comes first, and within a state the newest effect.
 	slices.SortFunc(list.Effects, func(a, b Effect) int {
-		return cmp.Or(slices.Index(EffectStates, a.EffectState)-slices.Index(EffectStates, b.EffectState), cmp.Compare(b.Position, a.Position))
+		byUrgency := slices.Index(EffectStates, a.EffectState) - slices.Index(EffectStates, b.EffectState)
+		return cmp.Or(byUrgency, cmp.Compare(b.Position, a.Position))
 	})
-	list.Effects = list.Effects[:min(len(list.Effects), f.Limit)]
-	if n := len(list.Effects); f.State != "" && n > 0 && (n < list.Counts[f.State] || list.More[f.State]) {
-		list.Next = list.Effects[n-1].Position
+	listed := min(len(list.Effects), f.Limit)
+	list.Effects = list.Effects[:listed]
+
+	// Only a list of one state is in the order of positions, so only such a list has pages.
+	if f.State != "" && listed > 0 {
+		hasMore := listed < list.Counts[f.State] || list.More[f.State]
+		if hasMore {
+			list.Next = list.Effects[listed-1].Position
+		}
 	}
+
 	list.Rates, err = o.rateWaits(ctx, names)
 	return list, err
 }
 
 // searchEffects adds what a search finds among the messages of one effect to a list.
 func (o *Operator) searchEffects(ctx context.Context, effect string, search effectSearch, list *EffectList) error {
-	f, read, found := list.Filter, 0, 0
+	f := list.Filter
 	heads := yekbar.HeadFilter{
 		HeldFilter: yekbar.HeldFilter{Consumer: effect, State: search.held, Reason: search.reason, After: f.After},
-		Called:     search.called, Brief: f.Bounded,
+		Called:     search.called,
+		Brief:      f.Bounded,
 	}
-	kept := map[EffectState]int{} // the newest, which are read first
+
+	var read, found int
+	kept := map[EffectState]int{}
 	for e, err := range o.HeldEffects(ctx, heads) {
 		if err != nil {
 			return err
 		}
+
 		read++
-		if f.Bounded && (read > mostEffectsRead || found >= max(mostEffects, f.Limit)) {
-			for _, s := range search.states {
-				list.More[s] = true
+		reachedBound := read > mostEffectsRead || found >= max(mostEffects, f.Limit)
+		if f.Bounded && reachedBound {
+			for _, state := range search.states {
+				list.More[state] = true
 			}
 			break
 		}
-		s := e.state()
-		if text := lastError(&e.HeldMessage); !slices.Contains(search.states, s) || !errortext.Matches(text, f.Error) || !errortext.HasCause(text, f.Cause) {
+
+		state := e.state()
+		text := lastError(&e.HeldMessage)
+		matches := slices.Contains(search.states, state) && errortext.Matches(text, f.Error) && errortext.HasCause(text, f.Cause)
+		if !matches {
 			continue
 		}
 		found++
-		list.Counts[s]++
-		if kept[s] < f.Limit && f.selects(e, list.Now) {
-			kept[s]++
+		list.Counts[state]++
+
+		// The newest effects are read first. Those beyond a page of each state are only counted.
+		if kept[state] < f.Limit && f.selects(e, list.Now) {
+			kept[state]++
 			list.Effects = append(list.Effects, Effect{newHeld(e.Head), e.progress()})
 		}
 	}

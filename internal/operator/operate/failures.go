@@ -54,24 +54,25 @@ func (o *Operator) Failures(ctx context.Context, state yekbar.State, consumer st
 		return f, Refused("the state is %q; the states are dead, parked, discarded", state)
 	}
 	limit = cmp.Or(limit, mostFailures[state])
-	all, err := o.consumersNamed(ctx, consumer)
+
+	consumers, err := o.consumersNamed(ctx, consumer)
 	if err != nil {
 		return f, err
 	}
+
 	var groups grouping
-	for _, c := range all {
-		read := 0
+	for _, c := range consumers {
+		// One message beyond the limit shows that the consumer has more.
 		newest := yekbar.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: c.Name, State: state, Limit: limit + 1}, Brief: true}
+		read := 0
 		err := o.eachFailure(ctx, newest, func(h *yekbar.Head) {
 			read++
 			if read > limit {
 				f.Cut = append(f.Cut, c.Name)
 				return
 			}
-			m := Failure{MessageID: h.MessageID, OrderingKey: h.Message.OrderingKey, Position: h.Position, At: h.At, Attempts: h.Attempts, Error: lastError(&h.HeldMessage)}
-			if state == yekbar.StateParked {
-				m.Due = headstart.ShownDue(&h.HeldMessage)
-			}
+
+			m := newFailure(h, state)
 			g := groups.of(h, m.Error)
 			g.Messages = append(g.Messages, m)
 		})
@@ -79,18 +80,38 @@ func (o *Operator) Failures(ctx context.Context, state yekbar.State, consumer st
 			return Failures{}, err
 		}
 	}
+
 	f.Groups = groups.all
 	slices.SortStableFunc(f.Groups, func(a, b *Group) int { return cmp.Compare(len(b.Messages), len(a.Messages)) })
-	if state == Discarded { // they come in the order in which they were discarded
+
+	// The store lists discarded messages by the time of their discard, and not by position.
+	if state == Discarded {
 		for _, g := range f.Groups {
 			slices.SortStableFunc(g.Messages, func(a, b Failure) int { return cmp.Compare(b.Position, a.Position) })
 		}
 	}
+
 	f.Now, err = o.Now(ctx)
 	return f, err
 }
 
-// eachFailure calls take for the messages of a filter, whose state may be Discarded.
+func newFailure(h *yekbar.Head, state yekbar.State) Failure {
+	m := Failure{
+		MessageID:   h.MessageID,
+		OrderingKey: h.Message.OrderingKey,
+		Position:    h.Position,
+		At:          h.At,
+		Attempts:    h.Attempts,
+		Error:       lastError(&h.HeldMessage),
+	}
+	if state == yekbar.StateParked {
+		m.Due = headstart.ShownDue(&h.HeldMessage)
+	}
+	return m
+}
+
+// eachFailure calls take for the messages of a filter, whose state may be Discarded. take may run
+// in another goroutine, but one call at a time, and only until eachFailure returns.
 func (o *Operator) eachFailure(ctx context.Context, f yekbar.HeadFilter, take func(*yekbar.Head)) error {
 	if f.State == Discarded {
 		all, err := o.survey.Discarded(ctx, f.Consumer, f.Limit)
@@ -99,25 +120,33 @@ func (o *Operator) eachFailure(ctx context.Context, f yekbar.HeadFilter, take fu
 		}
 		return err
 	}
-	// The database reads the next page while take works on the last one.
-	heads, done := make(chan *yekbar.Head, readAhead), make(chan any)
+
+	// take gets a goroutine, so that the database can read the next page meanwhile.
+	heads := make(chan *yekbar.Head, readAhead)
+	panicked := make(chan any)
 	go func() {
+		// A panic in this goroutine would end the program. So it is handed to the caller's
+		// goroutine, where it may be recovered.
 		defer func() {
-			p := recover() // the caller may catch it; here it would end the program
+			p := recover()
 			for range heads {
+				// The loop that sends them must not block.
 			}
-			done <- p
+			panicked <- p
 		}()
+
 		for h := range heads {
 			take(h)
 		}
 	}()
+
 	defer func() {
 		close(heads)
-		if p := <-done; p != nil {
+		if p := <-panicked; p != nil {
 			panic(p)
 		}
 	}()
+
 	for h, err := range o.survey.Heads(ctx, f) {
 		if err != nil {
 			return err
@@ -133,19 +162,24 @@ const readAhead = 4096
 // A grouping finds the groups of messages.
 type grouping struct {
 	all   []*Group // in the order in which they were found
-	known map[[3]string]*Group
+	known map[causeKey]*Group
 }
+
+// A causeKey has what the messages of a Group or a Cause have in common.
+type causeKey struct{ consumer, reason, pattern string }
 
 // of returns the group of a message with this last error. It doesn't add the message.
 func (s *grouping) of(h *yekbar.Head, lastError string) *Group {
-	key := [3]string{h.Consumer, h.Reason, errortext.Pattern(lastError)}
-	g := s.known[key]
-	if g == nil {
-		if s.known == nil {
-			s.known = map[[3]string]*Group{}
-		}
-		g = &Group{Consumer: h.Consumer, HeldAs: h.Reason, Cause: errortext.ID(key[2]), Pattern: key[2]}
-		s.known[key], s.all = g, append(s.all, g)
+	key := causeKey{h.Consumer, h.Reason, errortext.Pattern(lastError)}
+	if g := s.known[key]; g != nil {
+		return g
 	}
+
+	if s.known == nil {
+		s.known = map[causeKey]*Group{}
+	}
+	g := &Group{Consumer: h.Consumer, HeldAs: h.Reason, Cause: errortext.ID(key.pattern), Pattern: key.pattern}
+	s.known[key] = g
+	s.all = append(s.all, g)
 	return g
 }

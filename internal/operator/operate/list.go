@@ -80,32 +80,56 @@ func (o *Operator) List(ctx context.Context, state yekbar.State, f ListFilter) (
 	if err := cmp.Or(checkPage(f.After, f.Limit), checkReason(f.HeldAs)); err != nil {
 		return list, err
 	}
-	// The index of dead messages begins with the consumer, so each is asked by itself.
+
+	// One read with the empty name covers all consumers. But the index of dead messages begins
+	// with the consumer, so for these each consumer is read by itself.
 	consumers := []yekbar.ConsumerStatus{{}}
 	if state == yekbar.StateDead || f.Consumer != "" {
-		if consumers, err = o.consumersNamed(ctx, f.Consumer); err != nil {
+		consumers, err = o.consumersNamed(ctx, f.Consumer)
+		if err != nil {
 			return list, err
 		}
 	}
+
 	for _, c := range consumers {
-		held := yekbar.HeldFilter{Consumer: c.Name, Reason: f.HeldAs, State: state, After: f.After}
-		if f.Error+f.Cause == "" {
-			held.Limit = f.Limit + 1
-		}
-		for h, err := range o.survey.Heads(ctx, yekbar.HeadFilter{HeldFilter: held}) {
-			if err != nil {
-				return list, err
-			}
-			at, _ := slices.BinarySearchFunc(list.Messages, h.Position, func(m Held, position int64) int { return cmp.Compare(position, m.Position) })
-			if m := newHeld(h); errortext.Matches(m.LastError, f.Error) && errortext.HasCause(m.LastError, f.Cause) {
-				list.Messages = slices.Insert(list.Messages, at, m)[:min(len(list.Messages), f.Limit)+1]
-			}
-			if at >= f.Limit && len(list.Messages) > f.Limit { // the others are older than the page
-				break
-			}
+		if err := o.mergeHeld(ctx, c.Name, &list); err != nil {
+			return list, err
 		}
 	}
+
 	list.Messages, list.Next = page(list.Messages, f.Limit, func(m Held) int64 { return m.Position })
 	list.Now, err = o.Now(ctx)
 	return list, err
+}
+
+// mergeHeld sorts the messages of a consumer into a list, newest first. The list keeps one message
+// more than its limit, which shows that another page follows.
+func (o *Operator) mergeHeld(ctx context.Context, consumer string, list *HeldList) error {
+	f := list.Filter
+	held := yekbar.HeldFilter{Consumer: consumer, Reason: f.HeldAs, State: list.State, After: f.After}
+
+	// The store can't filter by error or cause. With such a filter, it must not stop at the limit.
+	if f.Error == "" && f.Cause == "" {
+		held.Limit = f.Limit + 1
+	}
+
+	newestFirst := func(m Held, position int64) int { return cmp.Compare(position, m.Position) }
+	for h, err := range o.survey.Heads(ctx, yekbar.HeadFilter{HeldFilter: held}) {
+		if err != nil {
+			return err
+		}
+
+		m := newHeld(h)
+		index, _ := slices.BinarySearchFunc(list.Messages, h.Position, newestFirst)
+		if errortext.Matches(m.LastError, f.Error) && errortext.HasCause(m.LastError, f.Cause) {
+			list.Messages = slices.Insert(list.Messages, index, m)
+			list.Messages = list.Messages[:min(len(list.Messages), f.Limit+1)]
+		}
+
+		// The list is full, and the consumer's other messages are older than the page.
+		if index >= f.Limit && len(list.Messages) > f.Limit {
+			break
+		}
+	}
+	return nil
 }

@@ -52,38 +52,50 @@ func (o *Operator) restoreRefusals(ctx context.Context, consumer string, ids []s
 // read once from its end.
 const fewMessages = 50
 
-// withoutCopy returns a refusal for each message whose newest deciding entry in the
-// audit log has no copy of it. The entries are those of the consumers with these names.
+// withoutCopy returns a refusal for each message of which the audit log has no copy. Of a
+// message's entries, only the newest one counts for which decides returns true. names has the
+// consumer's present and former names.
 func (o *Operator) withoutCopy(ctx context.Context, names, ids []string, decides func(*yekbar.AuditEntry) bool) (map[string]string, error) {
-	refusals, newest := map[string]string{}, map[string]int64{}
+	// Each message is refused until its copy is found.
+	refusals := map[string]string{}
+	for _, id := range ids {
+		refusals[id] = noCopy
+	}
+
+	// A message may have entries under several names. This map has the ID of its newest one.
+	newest := map[string]int64{}
+
+	// The audit log lists its newest entries first, so a search needs one entry for each message.
 	search := func(f yekbar.AuditFilter, ids ...string) error {
-		open := map[string]bool{}
-		for _, id := range ids {
-			open[id] = true
-		}
-		for e, err := range o.store.Audit(ctx, f) { // newest first
-			if err != nil || len(open) == 0 {
+		missing := setOf(ids)
+		for entry, err := range o.store.Audit(ctx, f) {
+			if err != nil || len(missing) == 0 {
 				return err
 			}
-			if !open[e.MessageID] || !decides(e) {
+
+			id := entry.MessageID
+			if !missing[id] || !decides(entry) {
 				continue
 			}
-			delete(open, e.MessageID)
-			if e.ID > newest[e.MessageID] {
-				newest[e.MessageID], refusals[e.MessageID] = e.ID, noCopy
-				if e.Detail != nil {
-					delete(refusals, e.MessageID)
-				}
+			delete(missing, id)
+
+			if entry.ID <= newest[id] {
+				continue
+			}
+			newest[id] = entry.ID
+			if entry.Detail == nil {
+				refusals[id] = noCopy
+			} else {
+				delete(refusals, id)
 			}
 		}
 		return nil
 	}
-	for _, id := range ids {
-		refusals[id] = noCopy
-	}
+
 	if len(ids) > fewMessages {
 		return refusals, search(yekbar.AuditFilter{}, ids...)
 	}
+
 	for _, name := range names {
 		for _, id := range ids {
 			if err := search(yekbar.AuditFilter{Consumer: name, MessageID: id}, id); err != nil {
