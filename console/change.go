@@ -39,6 +39,7 @@ func (v *visit) change() error {
 	if err := v.readSummary(); err != nil {
 		return err
 	}
+
 	var plan planner
 	var err error
 	switch pageOf(v.query) {
@@ -56,8 +57,13 @@ func (v *visit) change() error {
 	default:
 		plan, err = v.planOutbox()
 	}
-	if err != nil || plan == nil { // a page asks for a confirmation
+	if err != nil {
 		return err
+	}
+
+	// planCause has answered with a page that asks for a confirmation.
+	if plan == nil {
+		return nil
 	}
 	return v.apply(plan)
 }
@@ -76,31 +82,41 @@ func (v *visit) actor() (yekbar.Actor, error) {
 	return by, nil
 }
 
+// apply makes a plan and applies it. Then it leads the browser to the page that shows the result.
 func (v *visit) apply(plan planner) error {
 	by, err := v.actor()
 	if err != nil {
 		return err
 	}
-	var r operate.Changes
+
+	var result operate.Changes
 	err = v.write(func(ctx context.Context) error {
 		p, err := plan(ctx)
-		if err == nil {
-			r, err = p.Apply(ctx, by)
+		if err != nil {
+			return err
 		}
+		result, err = p.Apply(ctx, by)
 		return err
 	})
+
+	// A refused correction shows its form again, so that the person doesn't lose their text.
 	var refused *operate.Error
-	switch {
-	case errors.As(err, &refused) && errors.Is(err, operate.ErrRefused) && v.form.Get("action") == "correct":
-		return v.showMessage(true, refused) // so that the person doesn't lose their text
-	case err != nil:
-		return err
-	case r.Batch != "" && pageOf(v.query) == "failures" && v.hasBatch(r):
-		return v.redirect(href("replay", "batch", r.Batch))
-	case len(r.Done) == 0 && len(r.Skipped) > 0:
-		return r.Skipped[0].Why
+	isRefused := errors.As(err, &refused) && errors.Is(err, operate.ErrRefused)
+	if isRefused && v.form.Get("action") == "correct" {
+		return v.showMessage(true, refused)
 	}
-	return v.redirect(v.here("done", r.Action, "changed", len(r.Done), "skipped", len(r.Skipped)))
+	if err != nil {
+		return err
+	}
+
+	isBulkReplay := result.Batch != "" && pageOf(v.query) == "failures"
+	if isBulkReplay && v.hasBatch(result) {
+		return v.redirect(href("replay", "batch", result.Batch))
+	}
+	if len(result.Done) == 0 && len(result.Skipped) > 0 {
+		return result.Skipped[0].Why
+	}
+	return v.redirect(v.here("done", result.Action, "changed", len(result.Done), "skipped", len(result.Skipped)))
 }
 
 // hasBatch reports whether a replay has a page. One that was sent twice has, although it
@@ -160,58 +176,76 @@ func (v *visit) pause() error {
 
 // planOne changes the message that the message page shows.
 func (v *visit) planOne() (planner, error) {
-	form := v.form
 	c := operate.Choice{Consumer: v.query.Get("consumer"), IDs: []string{v.query.Get("id")}}
 	if c.Consumer == "" {
 		return v.planOutbox()
 	}
-	action := v.oneOf(form, "action", "replay", "correct", "discard", "due", "restore", "done", "again", "drop")
+
+	action := v.oneOf(v.form, "action", "replay", "correct", "discard", "due", "restore", "done", "again", "drop")
 	if action == "correct" && !v.user.SeeData {
 		return nil, v.forbidden(tr("see the values of messages"))
 	}
 	v.knownConsumer("consumer")
-	if v.wrong == nil && action == "restore" && !v.mayChangeUnseen(c.Consumer, "") {
+
+	if action != "restore" {
+		return func(ctx context.Context) (*operate.Plan[operate.Changes], error) {
+			return v.planHeld(ctx, c, action)
+		}, nil
+	}
+
+	// A discarded message is not read first, so the rule for unseen messages applies. If a
+	// parameter is wrong, apply reports that instead.
+	if v.wrong == nil && !v.mayChangeUnseen(c.Consumer, "") {
 		return nil, v.forbidden(tr("decide about messages that may have taken effect"))
 	}
 	return func(ctx context.Context) (*operate.Plan[operate.Changes], error) {
-		if action == "restore" {
-			return v.op.PlanRestore(ctx, c, "")
-		}
-		// The plan changes only this version. So the rights are checked for the message that it changes.
-		k, err := v.findKept(ctx, c.Consumer, c.IDs[0], 0, operate.Related{})
-		if err != nil {
-			return nil, err
-		}
-		c.Version = k.Held.Version
-		if string(c.Version) != form.Get("version") {
-			return nil, &refusal{http.StatusConflict, v.s("Nothing was changed"), v.t("The message has changed since your page showed it. Look at it again.")}
-		}
-		if action != "due" && (k.unclear() || action == "done") && !v.user.ActOnUnclear {
-			return nil, v.forbidden(tr("decide about messages that may have taken effect"))
-		}
-		options := operate.ReplayOptions{EvenIfApplied: yekbar.MayRepeat(k.Held.Reason)}
-		switch action {
-		case "discard":
-			return v.op.PlanDiscard(ctx, c)
-		case "due":
-			return v.op.PlanDue(ctx, c)
-		case "done":
-			return v.op.PlanDone(ctx, c, v.content("answer"))
-		case "again":
-			return v.op.PlanAgain(ctx, c, operate.AgainOptions{NewKey: form.Has("new-key")})
-		case "drop":
-			return v.op.PlanDrop(ctx, c)
-		case "correct":
-			options.Correction = (&operate.Correction{File: v.content("payload"), AsIs: form.Has("as-is")})
-			if options.Correction.File == nil {
-				return nil, v.refuse(v.t("The new payload is empty."))
-			}
-		}
-		if options.EvenIfApplied && !form.Has("even-if-applied") {
-			return nil, v.refuse(v.t("To replay it, tick “{0}”.", v.s("Replay it even though it may take effect twice")))
-		}
-		return v.op.PlanReplay(ctx, c, options)
+		return v.op.PlanRestore(ctx, c, "")
 	}, nil
+}
+
+// planHeld makes the plan of an action on one parked or dead message.
+func (v *visit) planHeld(ctx context.Context, c operate.Choice, action string) (*operate.Plan[operate.Changes], error) {
+	k, err := v.findKept(ctx, c.Consumer, c.IDs[0], 0, operate.Related{})
+	if err != nil {
+		return nil, err
+	}
+
+	// The plan changes only this version. So the rights are checked for the message that it changes.
+	c.Version = k.Held.Version
+	if string(c.Version) != v.form.Get("version") {
+		return nil, &refusal{http.StatusConflict, v.s("Nothing was changed"), v.t("The message has changed since your page showed it. Look at it again.")}
+	}
+
+	// "done" always decides that a call was made. "due" only brings an attempt forward.
+	decidesUnclear := action == "done" || (action != "due" && k.unclear())
+	if decidesUnclear && !v.user.ActOnUnclear {
+		return nil, v.forbidden(tr("decide about messages that may have taken effect"))
+	}
+
+	options := operate.ReplayOptions{EvenIfApplied: yekbar.MayRepeat(k.Held.Reason)}
+	switch action {
+	case "discard":
+		return v.op.PlanDiscard(ctx, c)
+	case "due":
+		return v.op.PlanDue(ctx, c)
+	case "done":
+		return v.op.PlanDone(ctx, c, v.content("answer"))
+	case "again":
+		return v.op.PlanAgain(ctx, c, operate.AgainOptions{NewKey: v.form.Has("new-key")})
+	case "drop":
+		return v.op.PlanDrop(ctx, c)
+	case "correct":
+		options.Correction = &operate.Correction{File: v.content("payload"), AsIs: v.form.Has("as-is")}
+		if options.Correction.File == nil {
+			return nil, v.refuse(v.t("The new payload is empty."))
+		}
+	}
+
+	// The actions "replay" and "correct" both end in a replay.
+	if options.EvenIfApplied && !v.form.Has("even-if-applied") {
+		return nil, v.refuse(v.t("To replay it, tick “{0}”.", v.s("Replay it even though it may take effect twice")))
+	}
+	return v.op.PlanReplay(ctx, c, options)
 }
 
 // content returns the form's file, or else the text of a field, or nil.
@@ -231,23 +265,34 @@ func (v *visit) content(field string) []byte {
 // planOutbox changes the message in the address, or those that the list has selected.
 func (v *visit) planOutbox() (planner, error) {
 	action := v.oneOf(v.form, "action", "retry", "discard", "restore")
-	c := operate.OutboxChoice{Positions: []int64{v.number("position")}}
-	switch {
-	case action == "restore":
+	position := v.number("position")
+
+	if action == "restore" {
 		return func(ctx context.Context) (*operate.Plan[operate.Changes], error) {
 			return v.op.PlanOutboxRestore(ctx, operate.Choice{IDs: []string{v.query.Get("id")}}, "")
 		}, nil
+	}
+
+	var c operate.OutboxChoice
+	choosesAll := v.form.Get("count") == "all" && !v.form.Has("selected")
+	switch {
 	case v.query.Has("position"):
-	case action == "retry" && v.form.Get("count") == "all" && !v.form.Has("selected"):
-		if o := v.readOutbox()(); o.Err != nil {
-			return nil, o.Err
-		} else if o.Value.MoreDead {
+		c.Positions = []int64{position}
+
+	case action == "retry" && choosesAll:
+		stats := v.readOutbox()()
+		if stats.Err != nil {
+			return nil, stats.Err
+		}
+		if stats.Value.MoreDead {
 			return nil, v.refuse(v.t("One action changes at most {0} messages. Use {1}.", mostPerPlan, v.command(operate.Run("outbox retry").With("--all").WithReason())))
 		}
 		c = operate.OutboxChoice{All: true, Topic: v.query.Get("topic"), Key: v.query.Get("key")}
+
 	default:
 		c.Positions = v.positions()
 	}
+
 	return func(ctx context.Context) (*operate.Plan[operate.Changes], error) {
 		if action == "discard" {
 			return v.op.PlanOutboxDiscard(ctx, c)

@@ -23,19 +23,24 @@ func (v *visit) planCause() (planner, error) {
 	if v.wrong != nil {
 		return nil, v.wrong
 	}
-	if c.Consumer == "" || c.Cause == "" || !v.query.Has("held-as") || (action == "replay" && form.Get("batch") == "") {
+
+	// A replay needs the batch ID from its page. With that ID, a form that is sent twice replays
+	// its messages once.
+	namesCause := c.Consumer != "" && c.Cause != "" && v.query.Has("held-as")
+	lacksBatch := action == "replay" && form.Get("batch") == ""
+	if !namesCause || lacksBatch {
 		return nil, v.refuse(v.t("The form can’t be read. Open the page again."))
 	}
+
 	if action != "due" && !v.mayChangeUnseen(c.Consumer, c.HeldAs) {
 		return nil, v.forbidden(tr("decide about messages that may have taken effect"))
 	}
+
 	if action == "discard" && !form.Has("confirmed") {
 		v.tab = "failures"
-		return nil, v.render("discard", v.s("Discard"), struct {
-			operate.Choice
-			Written, Reason string
-		}{c, writePositions(c.Positions), form.Get("reason")})
+		return nil, v.render("discard", v.s("Discard"), discardPage{Choice: c, Written: writePositions(c.Positions), Reason: form.Get("reason")})
 	}
+
 	return func(ctx context.Context) (*operate.Plan[operate.Changes], error) {
 		switch action {
 		case "discard":
@@ -49,11 +54,19 @@ func (v *visit) planCause() (planner, error) {
 	}, nil
 }
 
+// A discardPage asks the person to confirm that the messages of a cause are discarded.
+type discardPage struct {
+	operate.Choice
+	Written string // the positions, as writePositions writes them
+	Reason  string
+}
+
 // mayChangeUnseen reports whether the user may replay, discard or restore messages without
-// looking at each. Among effects may be some whose calls were made.
+// looking at each. For effects that needs ActOnUnclear, because some calls may have been made.
 func (v *visit) mayChangeUnseen(consumer, heldAs string) bool {
 	c := v.counted(consumer)
-	return v.user.ActOnUnclear || (v.user.Act && !yekbar.MayRepeat(heldAs) && c != nil && !c.Effect)
+	mayBeUnclear := yekbar.MayRepeat(heldAs) || c == nil || c.Effect
+	return v.user.ActOnUnclear || (v.user.Act && !mayBeUnclear)
 }
 
 // positions returns the positions that the form chooses, the oldest first. If it chooses

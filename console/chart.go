@@ -167,32 +167,58 @@ type flow struct{ applied, duplicates, failed, died, lag series }
 // newFlow adds figures up. It leaves out the steps before the first figures of any consumer.
 func newFlow(a *operate.Activity, all ...*operate.Series) (f flow, from time.Time) {
 	steps := len(a.Outbox.Points)
-	first := max(0, steps-leastSteps)
+	first := firstStep(a)
+	minutes := a.Step.Minutes()
+
+	for i := first; i < steps; i++ {
+		var applied, duplicates, failed, died, lag float64
+		known := false
+		for _, s := range all {
+			p := s.Points[i]
+			failed += float64(p.Failed) / minutes
+			died += float64(p.Died) / minutes
+			lag = max(lag, p.Lag.Seconds())
+
+			// The last step is not over, so its totals would look like a drop. The present rates
+			// take their place.
+			if i == steps-1 && s.Running > 0 {
+				known = true
+				applied += s.PerMinute
+				duplicates += s.DuplicatesPerMinute
+				lag = max(lag, s.Lag.Seconds())
+			} else {
+				known = known || p.Known
+				applied += float64(p.Applied) / minutes
+				duplicates += float64(p.Duplicates) / minutes
+			}
+		}
+
+		if !known {
+			applied = math.NaN()
+			duplicates = math.NaN()
+			lag = math.NaN()
+		}
+		f.applied = append(f.applied, applied)
+		f.duplicates = append(f.duplicates, duplicates)
+		f.lag = append(f.lag, lag)
+
+		// The bars of died are drawn over those of failed, and cover their lower part.
+		f.failed = append(f.failed, failed+died)
+		f.died = append(f.died, died)
+	}
+	return f, a.From.Add(time.Duration(first) * a.Step)
+}
+
+// firstStep returns the first step that has figures of any consumer or of the outbox. It returns
+// an earlier one if a chart would otherwise have fewer than leastSteps.
+func firstStep(a *operate.Activity) int {
+	first := max(0, len(a.Outbox.Points)-leastSteps)
 	for _, s := range append(slices.Collect(maps.Values(a.Consumers)), a.Outbox) {
 		if i := slices.IndexFunc(s.Points, func(p operate.Point) bool { return p.Known }); i >= 0 {
 			first = min(first, i)
 		}
 	}
-	for i := first; i < steps; i++ {
-		var applied, duplicates, failed, died, lag float64
-		known, minutes := false, a.Step.Minutes()
-		for _, s := range all {
-			p := s.Points[i]
-			failed, died, lag = failed+float64(p.Failed)/minutes, died+float64(p.Died)/minutes, max(lag, p.Lag.Seconds())
-			if i < steps-1 || s.Running == 0 {
-				known, applied, duplicates = known || p.Known, applied+float64(p.Applied)/minutes, duplicates+float64(p.Duplicates)/minutes
-			} else { // the last step is not over, so its totals would look like a drop
-				known, applied, duplicates = true, applied+s.PerMinute, duplicates+s.DuplicatesPerMinute
-				lag = max(lag, s.Lag.Seconds())
-			}
-		}
-		if !known {
-			applied, duplicates, lag = math.NaN(), math.NaN(), math.NaN()
-		}
-		f.applied, f.duplicates, f.lag = append(f.applied, applied), append(f.duplicates, duplicates), append(f.lag, lag)
-		f.failed, f.died = append(f.failed, failed+died), append(f.died, died) // the bars of died cover the lower part
-	}
-	return f, a.From.Add(time.Duration(first) * a.Step)
+	return first
 }
 
 // flowChart draws what was applied, and below it what failed. It returns nil if nothing is known.
@@ -201,24 +227,40 @@ func (v *visit) flowChart(a *operate.Activity, releases []operate.Release, withL
 	if !slices.ContainsFunc(f.applied, func(y float64) bool { return !math.IsNaN(y) }) {
 		return nil
 	}
+
 	c := v.newChart(from, a.Step, len(f.applied))
 	c.Label = v.s("Messages per minute. At most {0} were applied, and at most {1} failed.", v.num(f.applied.most()), v.num(f.failed.most()))
+
 	most := roundUp(max(f.applied.most(), f.duplicates.most()))
-	c.add(104, v.num(most), v.num(most/2), path{"f-area", f.applied.line(most, true)}, path{"s-line", f.applied.line(most, false)}, path{"s-dup", f.duplicates.line(most, false)})
+	c.add(104, v.num(most), v.num(most/2),
+		path{"f-area", f.applied.line(most, true)},
+		path{"s-line", f.applied.line(most, false)},
+		path{"s-dup", f.duplicates.line(most, false)})
+
 	most = roundUp(f.failed.most())
-	c.add(50, v.num(most), "", path{"f-wait", f.failed.bars(most)}, path{"f-dead", f.died.bars(most)})
+	c.add(50, v.num(most), "",
+		path{"f-wait", f.failed.bars(most)},
+		path{"f-dead", f.died.bars(most)})
+
 	if withLag {
-		most = roundUp(f.lag.most())
-		if most > 60 {
-			most = 60 * roundUp(f.lag.most()/60)
-		}
-		if most > 3600 {
-			most = 3600 * roundUp(f.lag.most()/3600)
-		}
+		most = roundUpSeconds(f.lag.most())
 		c.add(40, v.duration(time.Duration(most)*time.Second), "", path{"s-lag", f.lag.line(most, false)})
 	}
+
 	c.mark(releases)
 	return c
+}
+
+// roundUpSeconds is roundUp for a time. It rounds a longer time up to whole minutes or hours.
+func roundUpSeconds(seconds float64) float64 {
+	rounded := roundUp(seconds)
+	if rounded > 60 {
+		rounded = 60 * roundUp(seconds/60)
+	}
+	if rounded > 3600 {
+		rounded = 3600 * roundUp(seconds/3600)
+	}
+	return rounded
 }
 
 // spark draws what one consumer has applied, without axes.

@@ -17,6 +17,49 @@ import (
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
+// How the console works
+//
+// The console has no rules of its own about messages. Package operate reads and changes the
+// store, as it does for the program's commands. The console adds rights, forms and HTML.
+//
+// # From a request to its page
+//
+//  1. ServeHTTP makes a visit (visit.go), which has everything about one request.
+//  2. serve checks the user, the method and the origin, and calls the route: see routes.
+//  3. The route checks its parameters. Functions such as oneOf return no error. They record it
+//     in visit.wrong, which the route looks at afterwards.
+//  4. The route reads the database through reads.go. There, viewers share results, and take turns
+//     with two connections.
+//  5. The route fills a struct, and render.go executes a file of templates/ with it. markup.go
+//     and chart.go make pieces of HTML, and language.go translates with persian.txt.
+//  6. If the route returns an error, refusal.go makes a page of it.
+//
+// A form that changes something goes to change.go. That file checks the user's rights, gets a plan
+// from operate, applies it, and redirects to a page. change_cause.go does the first two steps for
+// the messages of one cause, whose positions the form carries (positions.go).
+//
+// # The pages
+//
+//	overview.go, needs*.go             the overview, and the page of one consumer
+//	failures.go                        dead, parked and discarded messages, by cause
+//	replay.go                          the progress of a replay
+//	message.go, story.go, payload.go   one message
+//	lists.go                           effects, outbox, checks and audit log
+//
+// # Goroutines
+//
+// Each read has a goroutine, and may outlive its request, because other viewers may wait for it.
+// The function read returns at once, with a function that waits for the result. So read(…)()
+// waits at once, and a page that begins several reads first lets them overlap. Viewers share the
+// result, so a page must not change it.
+//
+// # Words
+//
+//   - Need: something that waits for a person. The overview lists the needs.
+//   - Part: the result of one read, or its error. A page can often do without a part.
+//   - Kept: a message whose content the database has: a parked or dead one, or one of the outbox.
+//   - Unclear: a held message that may have taken effect.
+
 // New returns the console of a store. It doesn't connect. The store must be a
 // [github.com/yekbar-go/yekbar.OperatorStore], as all of Yekbar's own are.
 //
@@ -107,42 +150,61 @@ func (c *console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // serve lets a request in, or refuses it. Each action checks its own rights as well.
 func (v *visit) serve() error {
-	var user User
-	var ok bool
-	v.watch("User", 0, func() { user, ok = v.config.User(v.r) })
-	switch {
-	case !ok || strings.TrimSpace(user.Name) == "":
-		return &refusal{http.StatusUnauthorized, v.s("You are not signed in"), v.t("Sign in to the service that shows this console. Then open this page again.")}
-	case !user.View:
-		return v.forbidden(tr("see the console"))
+	if err := v.admitUser(); err != nil {
+		return err
 	}
-	user.ActOnUnclear = user.ActOnUnclear && user.Act
-	v.user = user
-	route, ok := routes()[v.page]
+
+	route, exists := routes()[v.page]
 	v.tab = route.tab
+	isHeadOfPage := v.r.Method == http.MethodHead && route.method == http.MethodGet
+
 	switch {
-	case !ok:
+	case !exists:
 		return &refusal{http.StatusNotFound, v.s("There is no such page"), v.t("The console has no page {0}.", code(v.page))}
-	case v.r.Method != route.method && (v.r.Method != http.MethodHead || route.method != http.MethodGet):
+	case v.r.Method != route.method && !isHeadOfPage:
 		v.w.Header().Set("Allow", route.method)
 		return &refusal{http.StatusMethodNotAllowed, v.s("Nothing was changed"), v.t("This address takes only {0} requests.", route.method)}
 	case v.origins.Check(v.r) != nil:
 		return &refusal{http.StatusForbidden, v.s("Nothing was changed"), v.t("The form was sent from another site.")}
 	case v.wrong != nil:
 		return v.wrong
-	case route.method == http.MethodPost:
+	}
+
+	if route.method == http.MethodPost {
 		if err := v.readForm(); err != nil {
 			return err
 		}
-	default:
-		v.readAhead()
-		// Without the summary a page could only show zeros. The checks may say why there is none.
-		if err := v.readSummary(); err != nil && v.page != "checks" {
-			return err
-		}
-		v.readOutbox() // for the navigation
+		return route.serve(v)
 	}
+
+	// Without the summary a page could only show zeros. The checks may say why there is none.
+	v.readAhead()
+	if err := v.readSummary(); err != nil && v.page != "checks" {
+		return err
+	}
+
+	// The navigation will need the outbox's counts. This only begins the read.
+	v.readOutbox()
 	return route.serve(v)
+}
+
+// admitUser sets v.user, if the request has a user who may see the console.
+func (v *visit) admitUser() error {
+	var user User
+	var signedIn bool
+	v.watch("User", 0, func() { user, signedIn = v.config.User(v.r) })
+
+	if !signedIn || strings.TrimSpace(user.Name) == "" {
+		return &refusal{http.StatusUnauthorized, v.s("You are not signed in"), v.t("Sign in to the service that shows this console. Then open this page again.")}
+	}
+	if !user.View {
+		return v.forbidden(tr("see the console"))
+	}
+
+	// ActOnUnclear counts only together with Act, so later checks needn't test both.
+	user.ActOnUnclear = user.ActOnUnclear && user.Act
+	v.user = user
+	return nil
 }
 
 // watch calls a function of the Config, and logs its place if it hangs. A limit of 0 is the default.

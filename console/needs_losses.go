@@ -34,8 +34,13 @@ func (v *visit) lossNeeds(open []operate.Loss) (all []need) {
 		}
 		text += v.t("Have them sent again, or repair your data. Then run:") + " " + v.command(operate.ConfirmLoss(name))
 
-		title := v.t("The broker has lost messages of {0}", name)
-		all = append(all, need{rankUnknown, "dead", "warn", title, text, v.since(own[0].At), v.s("See the checks"), href("checks")})
+		all = append(all, need{
+			rank: rankUnknown, Class: "dead", Icon: "warn",
+			Title:  v.t("The broker has lost messages of {0}", name),
+			Text:   text,
+			Since:  v.since(own[0].At),
+			button: button{v.s("See the checks"), href("checks")},
+		})
 	}
 	return all
 }

@@ -11,37 +11,80 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
-func (v *visit) outboxNeeds(p overviewPage) (all []need) {
-	o := p.Outbox.Value
+func (v *visit) outboxNeeds(p overviewPage) []need {
 	causes := v.outboxCauses(p)
-	waking := o.Stuck() && time.Duration(o.Oldest) < operate.WakeWithin && len(v.scaledToZero()) > 0
-	if o.Stuck() && !waking {
-		all = append(all, need{rankStopped, "dead", "mail", v.t("No relay sends the outbox"),
-			v.t("{0} message waits. Start a relay.|{0} messages wait. Start a relay.", count{o.Waiting, o.MoreWaiting}),
-			v.s("oldest {0}", v.duration(time.Duration(o.Oldest))), v.s("See the outbox"), href("outbox", "state", "waiting")})
-	} else if w := (row{Series: p.Relays}).worker(operate.WorkerUnhealthy); w != nil {
-		all = append(all, need{rankStopped, "dead", "mail", v.t("A relay of the outbox is unhealthy"), problems(w), v.since(w.Since), v.s("See the outbox"), href("outbox", "state", "waiting")})
-	} else if unrouted := v.outboxError(causes, outbox.Waiting, broker.ErrUnroutable.Error()); unrouted != "" {
-		all = append(all, need{rankDead, "wait", "mail", v.t("Messages of the outbox have no route"), unrouted, "", v.s("See the outbox"), href("outbox", "state", "waiting")})
-	} else if (p.recent != nil && p.recent.OutboxStalls(o)) || time.Duration(o.Oldest) >= behindAfter {
-		all = append(all, need{rankNotice, "wait", "mail", v.t("Messages of the outbox are late"),
-			v.t("A relay runs, but they have waited for more than five minutes.") + v.outboxError(causes, outbox.Waiting, ""),
-			"", v.s("See the outbox"), href("outbox", "state", "waiting")})
-	}
-	if o.Dead > 0 {
-		all = append(all, need{rankDead, "dead", "mail", v.t("{0} message of the outbox was not sent|{0} messages of the outbox were not sent", count{o.Dead, o.MoreDead}),
-			v.t("The relay has given up. Repair the cause, then retry.") + v.outboxError(causes, outbox.Dead, ""),
-			"", v.s("See the outbox"), href("outbox", "state", "dead")})
+	all := v.waitingOutboxNeeds(p, causes)
+
+	if stats := p.Outbox.Value; stats.Dead > 0 {
+		all = append(all, need{
+			rank: rankDead, Class: "dead", Icon: "mail",
+			Title:  v.t("{0} message of the outbox was not sent|{0} messages of the outbox were not sent", count{stats.Dead, stats.MoreDead}),
+			Text:   v.t("The relay has given up. Repair the cause, then retry.") + v.outboxError(causes, outbox.Dead, ""),
+			button: button{v.s("See the outbox"), href("outbox", "state", "dead")},
+		})
 	}
 	return all
 }
 
+// waitingOutboxNeeds returns at most one need: the main reason why messages of the outbox wait.
+func (v *visit) waitingOutboxNeeds(p overviewPage, causes []*operate.Cause) []need {
+	stats := p.Outbox.Value
+	oldest := time.Duration(stats.Oldest)
+	toWaiting := button{v.s("See the outbox"), href("outbox", "state", "waiting")}
+
+	// A service that is scaled to zero has no relay either. It gets some time to wake up.
+	waking := stats.Stuck() && oldest < operate.WakeWithin && len(v.scaledToZero()) > 0
+	if stats.Stuck() && !waking {
+		return []need{{
+			rank: rankStopped, Class: "dead", Icon: "mail",
+			Title:  v.t("No relay sends the outbox"),
+			Text:   v.t("{0} message waits. Start a relay.|{0} messages wait. Start a relay.", count{stats.Waiting, stats.MoreWaiting}),
+			Since:  v.s("oldest {0}", v.duration(oldest)),
+			button: toWaiting,
+		}}
+	}
+
+	relays := row{Series: p.Relays}
+	if w := relays.worker(operate.WorkerUnhealthy); w != nil {
+		return []need{{
+			rank: rankStopped, Class: "dead", Icon: "mail",
+			Title:  v.t("A relay of the outbox is unhealthy"),
+			Text:   problems(w),
+			Since:  v.since(w.Since),
+			button: toWaiting,
+		}}
+	}
+
+	if unrouted := v.outboxError(causes, outbox.Waiting, broker.ErrUnroutable.Error()); unrouted != "" {
+		return []need{{
+			rank: rankDead, Class: "wait", Icon: "mail",
+			Title:  v.t("Messages of the outbox have no route"),
+			Text:   unrouted,
+			button: toWaiting,
+		}}
+	}
+
+	stalls := p.recent != nil && p.recent.OutboxStalls(stats)
+	if stalls || oldest >= behindAfter {
+		return []need{{
+			rank: rankNotice, Class: "wait", Icon: "mail",
+			Title:  v.t("Messages of the outbox are late"),
+			Text:   v.t("A relay runs, but they have waited for more than five minutes.") + v.outboxError(causes, outbox.Waiting, ""),
+			button: toWaiting,
+		}}
+	}
+	return nil
+}
+
 // outboxCauses reads why messages were not sent, if the figures show a failure.
 func (v *visit) outboxCauses(p overviewPage) []*operate.Cause {
-	failed := p.Relays != nil && slices.ContainsFunc(p.Relays.Points, func(p operate.Point) bool { return p.Failed > 0 })
-	if o := p.Outbox.Value; o.Dead == 0 && (!failed || o.Waiting+o.Scheduled == 0) {
+	stats := p.Outbox.Value
+	relaysFailed := p.Relays != nil && slices.ContainsFunc(p.Relays.Points, func(p operate.Point) bool { return p.Failed > 0 })
+	mayRetry := relaysFailed && stats.Waiting+stats.Scheduled > 0
+	if stats.Dead == 0 && !mayRetry {
 		return nil
 	}
+
 	return read(v, usual, v.op.OutboxCauses, "outbox causes")().Value
 }
 

@@ -69,39 +69,52 @@ func (w *limited) text(s string) {
 // json indents a valid value. It copies strings and numbers byte for byte, so that no
 // number is rounded. parents are the names above the value, each followed by a dot.
 func (w *limited) json(value []byte, parents string, depth int, shown bool, fields []string) {
-	indent, separator := "\n"+strings.Repeat("  ", depth), ""
-	next := func() bool {
-		w.text(separator + indent + "  ")
+	isObject := value[0] == '{'
+	isArray := value[0] == '['
+	isNested := (isObject || isArray) && depth < mostDepth
+	if !isNested {
+		if shown {
+			w.text(string(value))
+		} else {
+			w.html.WriteString(hiddenValue)
+		}
+		return
+	}
+
+	// beginItem begins the line of a member or an element. It returns false if the text is full.
+	newLine := "\n" + strings.Repeat("  ", depth)
+	separator := ""
+	beginItem := func() bool {
+		w.text(separator + newLine + "  ")
 		separator = ","
 		return !w.cut
 	}
-	switch nested := depth < mostDepth; {
-	case nested && value[0] == '{':
+
+	if isObject {
 		w.text("{")
 		for key, member := range jsonscan.Members(value) {
-			if !next() {
+			if !beginItem() {
 				return
 			}
 			w.text(strconv.Quote(key) + ": ")
-			w.json(member, parents+key+".", depth+1, shown || slices.Contains(fields, parents+key), fields)
+
+			// A field that may be shown is shown with everything below it.
+			path := parents + key
+			w.json(member, path+".", depth+1, shown || slices.Contains(fields, path), fields)
 		}
-	case nested && value[0] == '[':
+	} else {
 		w.text("[")
 		for element := range jsonscan.Elements(value) {
-			if !next() {
+			if !beginItem() {
 				return
 			}
 			w.json(element, parents, depth+1, shown, fields)
 		}
-	case shown:
-		w.text(string(value))
-		return
-	default:
-		w.html.WriteString(hiddenValue)
-		return
 	}
+
+	// The closing bracket gets a line of its own, unless there was no item.
 	if separator != "" {
-		w.text(indent)
+		w.text(newLine)
 	}
 	w.text(string(value[len(value)-1:]))
 }

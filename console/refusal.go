@@ -47,18 +47,24 @@ func (v *visit) fail(err error) {
 	v.renderAs(page.Status, "refusal", page.Title, page)
 }
 
-func (v *visit) refusalOf(err error) (r *refusal) {
-	var refused *operate.Error
+// refusalOf returns the page for an error. After a form, its title says whether anything was changed.
+func (v *visit) refusalOf(err error) *refusal {
+	if own, ok := errors.AsType[*refusal](err); ok {
+		return own
+	}
 	changing := v.page == "change"
-	switch {
-	case errors.As(err, &r):
-		return r
-	case errors.As(err, &refused) && changing:
-		return &refusal{http.StatusConflict, v.s("Nothing was changed"), v.explain(refused)}
-	case errors.As(err, &refused) && errors.Is(err, operate.ErrNotFound):
-		return &refusal{http.StatusNotFound, v.s("Not found"), v.explain(refused)}
-	case refused != nil:
+
+	if refused, ok := errors.AsType[*operate.Error](err); ok {
+		switch {
+		case changing:
+			return &refusal{http.StatusConflict, v.s("Nothing was changed"), v.explain(refused)}
+		case errors.Is(err, operate.ErrNotFound):
+			return &refusal{http.StatusNotFound, v.s("Not found"), v.explain(refused)}
+		}
 		return &refusal{http.StatusBadRequest, v.s("This address is wrong"), v.explain(refused)}
+	}
+
+	switch {
 	case lacking(err):
 		return &refusal{http.StatusNotImplemented, v.s("This is not available here"), v.missing(err)}
 	case changing && !v.wrote:

@@ -129,7 +129,9 @@ func (v *visit) tabs() []tab {
 // they have a page of their own.
 func (v *visit) totals() (dead, unknown, parked count) {
 	for _, c := range v.summary.Consumers {
-		dead, unknown, parked = dead.plus(c.Dead-c.Unknown, c.MoreDead), unknown.plus(c.Unknown, false), parked.plus(c.Parked, c.MoreParked)
+		dead = dead.plus(c.Dead-c.Unknown, c.MoreDead)
+		unknown = unknown.plus(c.Unknown, false)
+		parked = parked.plus(c.Parked, c.MoreParked)
 	}
 	return dead, unknown, parked
 }

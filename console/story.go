@@ -40,42 +40,80 @@ var kinds = map[string]look{
 	"effect":   {word: tr("Effect"), icon: "bolt"},
 }
 
-// steps lays a story out as a tree. current may be nil.
+// steps lays a story out as a tree. The story lists each step before its children. current may be nil.
 func (v *visit) steps(story *lookup.Story, current *lookup.Step) (all []step) {
-	var above []*lookup.Step // the ancestors of a step
-	var lines []string       // for each of them, whether a line leads on to its next sibling
+	// ancestors leads from the root to the parent of a step. For each ancestor, lines says whether a
+	// line runs on to its next sibling.
+	var ancestors []*lookup.Step
+	var lines []string
+
 	for i, s := range story.Steps {
-		above, lines = above[:min(s.Depth, len(above))], lines[:min(s.Depth, len(lines))]
+		depth := min(s.Depth, len(ancestors))
+		ancestors = ancestors[:depth]
+		lines = lines[:depth]
+
 		rest := story.Steps[i+1:]
-		corner, line := "last", ""
-		if next := slices.IndexFunc(rest, func(o *lookup.Step) bool { return o.Depth <= s.Depth }); next >= 0 && rest[next].Depth == s.Depth {
-			corner, line = "fork", "through"
+		corner := "last"
+		line := ""
+		if hasNextSibling(s, rest) {
+			corner = "fork"
+			line = "through"
 		}
-		one := step{
-			Step: s, Level: s.Depth + 1, Parent: len(rest) > 0 && rest[0].Depth > s.Depth, Word: v.s(kinds[s.Kind].word), Icon: kinds[s.Kind].icon,
-			ShowID: s.Kind != "consumer" || len(above) == 0, Href: href("message", "id", s.MessageID, "consumer", s.Name), Current: s == current,
+
+		one := v.newStep(s)
+		one.Current = s == current
+		one.Parent = len(rest) > 0 && rest[0].Depth > s.Depth
+
+		// A root has no guides, and adds none to its descendants.
+		if depth > 0 {
+			guides := append(slices.Clone(lines[1:]), corner)
+			one.Guides = guides[max(0, len(guides)-mostGuides):]
+			one.compareWith(ancestors[depth-1])
 		}
-		if s.Kind == "message" {
-			one.Href = href("message", "id", s.MessageID, "position", s.Position)
-		}
-		if len(above) > 0 {
-			one.Guides = append(slices.Clone(lines[1:]), corner)
-			one.Guides = one.Guides[max(0, len(one.Guides)-mostGuides):]
-			parent := above[len(above)-1]
-			if late := s.At.Sub(parent.At); s.State == "applied" && !parent.At.IsZero() && late > time.Minute {
-				one.Late = late
-			}
-			one.ShowID = one.ShowID || s.ID != parent.ID
-		}
-		if s.State == "unclaimed" {
-			one.Note = v.whyUnclaimed(s.Name)
-		}
-		for _, e := range s.Events {
-			one.History = append(one.History, event{e.At, v.tell(e)})
-		}
-		all, above, lines = append(all, one), append(above, s), append(lines, line)
+
+		all = append(all, one)
+		ancestors = append(ancestors, s)
+		lines = append(lines, line)
 	}
 	return all
+}
+
+// hasNextSibling reports whether one of the steps after s has the same parent.
+func hasNextSibling(s *lookup.Step, rest []*lookup.Step) bool {
+	next := slices.IndexFunc(rest, func(other *lookup.Step) bool { return other.Depth <= s.Depth })
+	return next >= 0 && rest[next].Depth == s.Depth
+}
+
+// newStep fills in everything that doesn't depend on the other steps.
+func (v *visit) newStep(s *lookup.Step) step {
+	kind := kinds[s.Kind]
+	one := step{Step: s, Level: s.Depth + 1, Word: v.s(kind.word), Icon: kind.icon, ShowID: true}
+
+	if s.Kind == "message" {
+		one.Href = href("message", "id", s.MessageID, "position", s.Position)
+	} else {
+		one.Href = href("message", "id", s.MessageID, "consumer", s.Name)
+	}
+
+	if s.State == "unclaimed" {
+		one.Note = v.whyUnclaimed(s.Name)
+	}
+	for _, e := range s.Events {
+		one.History = append(one.History, event{e.At, v.tell(e)})
+	}
+	return one
+}
+
+// compareWith marks a step that was applied long after its parent. It hides the ID of a consumer's
+// step if the parent has the same ID.
+func (s *step) compareWith(parent *lookup.Step) {
+	delay := s.At.Sub(parent.At)
+	isLate := !parent.At.IsZero() && delay > time.Minute
+	if s.State == "applied" && isLate {
+		s.Late = delay
+	}
+
+	s.ShowID = s.Kind != "consumer" || s.ID != parent.ID
 }
 
 func (v *visit) whyUnclaimed(consumer string) template.HTML {
@@ -93,9 +131,6 @@ func (v *visit) whyUnclaimed(consumer string) template.HTML {
 
 // tell writes one event of a message.
 func (v *visit) tell(e lookup.Event) template.HTML {
-	bold := func(class, text string) template.HTML {
-		return template.HTML(`<b class="` + class + `">` + escape(text) + "</b>")
-	}
 	var text template.HTML
 	switch e.Kind {
 	case "applied":
@@ -112,15 +147,9 @@ func (v *visit) tell(e lookup.Event) template.HTML {
 			text = v.t("{0} after {1} attempts", text, e.Attempts)
 		}
 	default:
-		text = bold("strong", v.actionName(e.Kind))
-		if e.Batch != "" {
-			text = link(href("replay", "batch", e.Batch), v.actionName(e.Kind))
-		}
-		if e.Kind == audit.Show {
-			return v.t("{0} by {1}", text, e.By)
-		}
-		return v.t("{0} by {1}: “{2}”", text, e.By, e.Reason)
+		return v.tellAction(e)
 	}
+
 	if e.Release != "" {
 		text = v.t("{0} in release {1}", text, e.Release)
 	}
@@ -128,4 +157,21 @@ func (v *visit) tell(e lookup.Event) template.HTML {
 		text += ": " + v.fault(e.Error)
 	}
 	return text
+}
+
+// tellAction writes an event whose kind is an action of the audit log.
+func (v *visit) tellAction(e lookup.Event) template.HTML {
+	action := bold("strong", v.actionName(e.Kind))
+	if e.Batch != "" {
+		action = link(href("replay", "batch", e.Batch), v.actionName(e.Kind))
+	}
+
+	if e.Kind == audit.Show {
+		return v.t("{0} by {1}", action, e.By)
+	}
+	return v.t("{0} by {1}: “{2}”", action, e.By, e.Reason)
+}
+
+func bold(class, text string) template.HTML {
+	return template.HTML(`<b class="` + class + `">` + escape(text) + "</b>")
 }
