@@ -52,30 +52,42 @@ func (v *visit) effectNames() (names []string) {
 	return names
 }
 
+type outboxPage struct {
+	operate.OutboxList
+	Outbox  part[operate.OutboxStats]
+	Relays  *operate.Series // nil: there are no figures
+	Command operate.Command
+}
+
 func (v *visit) outbox() error {
 	f := operate.OutboxFilter{Topic: v.query.Get("topic"), Key: v.query.Get("key"), After: v.number("after"), Limit: pageRows}
 	f.State = v.oneOf(v.query, "state", "", "dead", "waiting", "sent")
 	if v.wrong != nil {
 		return v.wrong
 	}
-	readActivity, summary := v.readActivity(time.Hour), v.readOutbox()()
+
+	awaitActivity := v.readActivity(time.Hour)
+	summary := v.readOutbox()()
+
+	// By default, the page shows the dead messages if there are any, because they need a person.
 	if f.State == "" {
 		f.State = "waiting"
 		if summary.Value.Dead > 0 {
 			f.State = "dead"
 		}
 	}
+
 	list := read(v, usual, func(ctx context.Context) (operate.OutboxList, error) { return v.op.OutboxList(ctx, f) }, f)()
 	if list.Err != nil {
 		return list.Err
 	}
-	p := struct {
-		operate.OutboxList
-		Outbox  part[operate.OutboxStats]
-		Relays  *operate.Series
-		Command operate.Command
-	}{list.Value, summary, nil, operate.Run("outbox list").Set("--state", f.State).Set("--topic", f.Topic).Set("--key", f.Key)}
-	if a := readActivity().Value; a != nil && len(a.Outbox.Workers) > 0 {
+
+	p := outboxPage{
+		OutboxList: list.Value,
+		Outbox:     summary,
+		Command:    operate.Run("outbox list").Set("--state", f.State).Set("--topic", f.Topic).Set("--key", f.Key),
+	}
+	if a := awaitActivity().Value; a != nil && len(a.Outbox.Workers) > 0 {
 		p.Relays = a.Outbox
 	}
 	return v.render("outbox", v.s("Outbox"), p)
@@ -157,22 +169,27 @@ type check struct {
 
 func (f Finding) bad() bool { return f.Level != "ok" && f.Level != "skipped" }
 
+// newChecks returns the findings of the checks. It waits for new ones for at most wait.
 func (v *visit) newChecks(wait time.Duration) checksPage {
 	found := v.findings(wait)
 	p := checksPage{Err: found.Err, Pending: found.Value == nil && found.Err == nil}
+
 	for _, f := range found.Value {
-		c := check{f, template.HTML(escape(f.Text))}
 		if f.Level != "skipped" {
 			p.Made++
 		}
 		if f.Level == "ok" {
 			p.Passed++
-		} else if !v.user.SeeData {
-			c.Text = gaps(template.HTML(escape(errortext.Pattern(f.Text))))
 		}
-		c.Text = english(c.Text)
-		p.All = append(p.All, c)
+
+		// A finding may quote data. Without the right to see data, the user gets only its pattern.
+		text := template.HTML(escape(f.Text))
+		if f.Level != "ok" && !v.user.SeeData {
+			text = gaps(template.HTML(escape(errortext.Pattern(f.Text))))
+		}
+		p.All = append(p.All, check{f, english(text)})
 	}
+
 	badness := func(c check) int { return slices.Index([]string{"ok", "skipped", "warning", "problem"}, c.Level) }
 	slices.SortStableFunc(p.All, func(a, b check) int { return badness(b) - badness(a) })
 	if len(p.All) > 0 && p.All[0].bad() {

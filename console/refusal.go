@@ -49,12 +49,14 @@ func (v *visit) fail(err error) {
 
 // refusalOf returns the page for an error. After a form, its title says whether anything was changed.
 func (v *visit) refusalOf(err error) *refusal {
-	if own, ok := errors.AsType[*refusal](err); ok {
+	var own *refusal
+	if errors.As(err, &own) {
 		return own
 	}
 	changing := v.page == "change"
 
-	if refused, ok := errors.AsType[*operate.Error](err); ok {
+	var refused *operate.Error
+	if errors.As(err, &refused) {
 		switch {
 		case changing:
 			return &refusal{http.StatusConflict, v.s("Nothing was changed"), v.explain(refused)}
