@@ -75,19 +75,23 @@ func (v *Verifier) runClean(ctx context.Context) error {
 	v.Progress("a run without faults")
 	c := &cleanRun{}
 	err := v.runTrial(ctx, check{}, plan{}, c.record)
-	if f, ok := errors.AsType[*Failure](err); ok {
-		return errors.New("the run without faults failed\n\n" + f.Error())
+
+	// The Failure is not wrapped, because runCheck would take it for the result of a check.
+	if failure, ok := errors.AsType[*Failure](err); ok {
+		return errors.New("the run without faults failed\n\n" + failure.Error())
 	}
 	if err != nil {
 		return err
 	}
+
 	if v.clean == nil {
 		v.clean = c
 	}
+
 	for i, state := range c.states {
-		if d := snapshot.Compare(v.clean.states[i], state); !d.Empty() {
+		if difference := snapshot.Compare(v.clean.states[i], state); !difference.Empty() {
 			likely := c.seen.blameWipes("--state has a column that a sequence, the clock or chance fills. Leave it out")
-			return fmt.Errorf("two runs without faults gave different states\n\n%slikely:    %s", d, likely)
+			return fmt.Errorf("two runs without faults gave different states\n\n%slikely:    %s", difference, likely)
 		}
 	}
 	return nil

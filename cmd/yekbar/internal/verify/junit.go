@@ -39,26 +39,29 @@ type junitNote struct {
 // WriteJUnit writes the XML that CI systems read. A check that could not be tested is an
 // error there, so that it doesn't look like a success.
 func (r *Report) WriteJUnit(w io.Writer) error {
-	s := junitSuite{Name: "yekbar verify", Tests: len(r.Checks), Failures: r.count(Broken), Time: r.Seconds}
+	suite := junitSuite{Name: "yekbar verify", Tests: len(r.Checks), Failures: r.count(Broken), Time: r.Seconds}
+
 	for _, c := range r.Checks {
 		test := junitCase{Name: c.Name, Class: "yekbar.verify", Time: c.Seconds}
 		switch {
 		case c.Skipped:
-			s.Skipped++
+			suite.Skipped++
 			test.Skipped = &junitNote{Message: "left out by a flag"}
 		case c.Verdict == Broken:
-			test.Failure = &junitNote{"broken: " + c.Guarantee, c.details()}
+			test.Failure = &junitNote{Message: "broken: " + c.Guarantee, Text: c.details()}
 		case c.Accepted:
 			test.Output = c.details()
 		case c.open():
-			s.Errors++
-			test.Error = &junitNote{string(c.Verdict), cmp.Or(c.details(), r.Error)}
+			suite.Errors++
+			test.Error = &junitNote{Message: string(c.Verdict), Text: cmp.Or(c.details(), r.Error)}
 		}
-		s.Cases = append(s.Cases, test)
+		suite.Cases = append(suite.Cases, test)
 	}
-	text, err := xml.MarshalIndent(junitSuites{Suite: s}, "", "  ")
-	if err == nil {
-		_, err = io.WriteString(w, xml.Header+string(text)+"\n")
+
+	text, err := xml.MarshalIndent(junitSuites{Suite: suite}, "", "  ")
+	if err != nil {
+		return err
 	}
+	_, err = io.WriteString(w, xml.Header+string(text)+"\n")
 	return err
 }
