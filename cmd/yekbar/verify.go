@@ -135,7 +135,7 @@ func (c *verifyCommand) Run(p *program) error {
 	defer stop()
 	report, err := v.Run(ctx)
 
-	// There is a report even after an error. It has the checks that were finished.
+	// There is a report even after an error. It has the verdicts of the finished checks.
 	write := report.WriteText
 	if c.JSON {
 		write = report.WriteJSON
