@@ -20,7 +20,8 @@ func TestTheManualsProgram(t *testing.T) {
 	page.Rename("orders", "inventory")
 	page.Warnings = []string{"the broker is unavailable"} // on a new cluster
 
-	page.Prepare()
+	page.Prepare("docs/brokers/README.md")
+	page.Run("export")
 	page.SendTwice("echo")
 }
 

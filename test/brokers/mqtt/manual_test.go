@@ -18,7 +18,8 @@ func TestTheManualsProgram(t *testing.T) {
 	page.Rename("orders", "inventory")
 	page.Warnings = []string{"has created a session", "its limit for one session"}
 
-	page.Prepare()
+	page.Prepare("docs/brokers/README.md")
+	page.Run("export")
 	page.SendTwice("mosquitto_pub")
 }
 

@@ -13,11 +13,12 @@ import (
 func TestTheManualsProgram(t *testing.T) {
 	t.Parallel()
 	page := brokerpage.Open(t, "docs/brokers/nats.md", "examples/inventory")
-	page.Replace("go run ./send", "'"+servers.Build(t, "examples/inventory/send")+"'")
+	page.Replace("go run ./examples/inventory/send", "'"+servers.Build(t, "examples/inventory/send")+"'")
 	page.Setenv("YEKBAR_TEST_NATS", servers.StartNATS(t, servers.Options{}).URL()) // the program names its stream
 
-	page.Prepare()
-	page.SendTwice("go run ./send")
+	page.Prepare("docs/brokers/README.md")
+	page.Run("export")
+	page.SendTwice("go run ./examples/inventory/send")
 }
 
 func TestTheManualsPublisher(t *testing.T) {

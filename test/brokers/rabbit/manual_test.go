@@ -17,7 +17,8 @@ func TestTheManualsProgram(t *testing.T) {
 	page.Setenv("YEKBAR_TEST_RABBITMQ", servers.RabbitMQ(t))
 	page.Rename("orders", "inventory", "shop")
 
-	page.Prepare()
+	page.Prepare("docs/brokers/README.md")
+	page.Run("export")
 	page.SendTwice("amqp-publish")
 }
 

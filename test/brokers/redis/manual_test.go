@@ -27,7 +27,8 @@ func TestTheManualsProgram(t *testing.T) {
 	page.Setenv("YEKBAR_TEST_REDIS", servers.Redis(t))
 	page.Rename("orders")
 
-	page.Prepare()
+	page.Prepare("docs/brokers/README.md")
+	page.Run("export")
 	page.SendTwice("redis-cli")
 }
 
@@ -95,7 +96,8 @@ func TestTheManualsPushProgram(t *testing.T) {
 	page.AddToPath(servers.Client(t, "redis-cli"))
 	page.Setenv("YEKBAR_TEST_REDIS", servers.StartRedis(t, servers.Options{}).URL()) // the program names its list
 
-	page.Prepare()
+	page.Prepare("docs/brokers/README.md")
+	page.Run("export")
 	page.SendTwice("redis-cli")
 }
 

@@ -15,10 +15,10 @@ import (
 func TestTheManualsProgram(t *testing.T) {
 	t.Parallel()
 	page := brokerpage.Open(t, "docs/brokers/queue-table.md", "examples/brokers/queue-table")
-	page.Replace("go run ./enqueue", "'"+servers.Build(t, "examples/brokers/queue-table/enqueue")+"'")
+	page.Replace("go run ./examples/brokers/queue-table/enqueue", "'"+servers.Build(t, "examples/brokers/queue-table/enqueue")+"'")
 
-	page.Prepare()
-	page.SendTwice("go run ./enqueue")
+	page.Prepare("docs/brokers/README.md")
+	page.SendTwice("go run ./examples/brokers/queue-table/enqueue")
 }
 
 func TestTheManualsPublisher(t *testing.T) {

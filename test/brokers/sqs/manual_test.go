@@ -17,7 +17,8 @@ func TestTheManualsProgram(t *testing.T) {
 	page.Setenv("YEKBAR_TEST_ELASTICMQ", servers.ElasticMQ(t))
 	page.Rename("orders")
 
-	page.Prepare()
+	page.Prepare("docs/brokers/README.md")
+	page.Run("export")
 	page.Run("curl")
 	page.SendTwice("curl")
 }

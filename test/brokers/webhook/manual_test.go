@@ -21,7 +21,8 @@ func TestTheManualsProgram(t *testing.T) {
 	page.AddToPath(servers.Client(t, "openssl"))
 	page.Replace("127.0.0.1:8080", fmt.Sprint("127.0.0.1:", must.Get(servers.FreePort())))
 
-	page.Prepare()
+	page.Prepare("docs/brokers/README.md")
+	page.Run("export")
 	page.SendTwice("body=")
 }
 

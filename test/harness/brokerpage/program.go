@@ -27,8 +27,8 @@ type Reader struct {
 	example string
 }
 
-// Open opens a broker's page, and gives it an empty database. The page must show the whole
-// program of the folder example.
+// Open opens a broker's page, and gives it an empty database. The page must show the lines with
+// which the program in the folder example opens its source.
 func Open(t testing.TB, name, example string) *Reader {
 	t.Helper()
 	r := &Reader{Page: manual.Open(t, name), t: t, example: example}
@@ -36,8 +36,9 @@ func Open(t testing.TB, name, example string) *Reader {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Block("go", "package main") != string(program) {
-		t.Fatalf("%s doesn't show all of %s/main.go", name, example)
+	shown := strings.ReplaceAll(r.Block("go", "source := "), "\t", "")
+	if !strings.Contains(strings.ReplaceAll(string(program), "\t", ""), shown) {
+		t.Fatalf("%s opens its source differently from %s/main.go", name, example)
 	}
 
 	r.AddToPath(servers.Psql(t))
@@ -53,13 +54,16 @@ func (r *Reader) Rename(names ...string) {
 	}
 }
 
-// Prepare sets the variables, and creates the table stock.
-func (r *Reader) Prepare() {
+// Prepare follows the page with the steps that all brokers share, in this reader's terminal. They
+// set DATABASE_URL, and create the table stock.
+func (r *Reader) Prepare(name string) {
 	r.t.Helper()
-	r.Run("export DATABASE_URL")
-	r.Run("export")
-	r.Run("psql")
-	r.Run("psql")
+	shared := manual.Open(r.t, name)
+	shared.Terminal = r.Terminal
+
+	shared.Run("export DATABASE_URL")
+	shared.Run("psql")
+	shared.Run("psql")
 }
 
 // firstCommand matches the first command of a transcript, with its further lines.
@@ -69,8 +73,9 @@ var firstCommand = regexp.MustCompile(`^\$ ((?:.*\\\n)*.*)`)
 // given words. The stock must fall once.
 func (r *Reader) SendTwice(begins string) {
 	r.t.Helper()
-	r.Replace("go run .", "'"+servers.Build(r.t, r.example)+"'")
-	program := r.Start("go run .")
+	start := "go run ./" + r.example
+	r.Replace(start, "'"+servers.Build(r.t, r.example)+"'")
+	program := r.Start(start + "\n")
 
 	send := firstCommand.FindStringSubmatch(r.Block("console", "order-1"))[1]
 	r.Run(begins)

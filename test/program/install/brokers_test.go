@@ -1,36 +1,42 @@
 package install
 
 import (
-	"os"
-	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
-	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
-// The program of each broker's page builds in a new module, with the page's commands. The tests in
+// The program of each broker builds in a new module, with the manual's commands. The tests in
 // test/brokers run these programs.
 func TestTheBrokersProgramsBuild(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
 	u := newUser(t)
-	goBlock := regexp.MustCompile("(?ms)^```go\n(.*?)^```$")
+	forKafka := commands(t, "docs/brokers/README.md", "## Copy the program into your own module")
+	adapterLine := regexp.MustCompile(`(?m)^.*kafkabroker.*\n`)
 
-	for _, file := range must.Get(filepath.Glob(root + "/docs/brokers/*.md")) {
-		name := filepath.Base(file)
-		if name == "README.md" {
-			continue
+	for _, p := range []struct{ example, adapter string }{
+		{"inventory", "natsbroker"},
+		{"brokers/kafka", "kafkabroker"},
+		{"brokers/rabbitmq", "rabbitbroker"},
+		{"brokers/redis", "redisbroker"},
+		{"brokers/mqtt", "mqttbroker"},
+		{"brokers/sqs", "sqsbroker"},
+		{example: "brokers/webhooks"},
+		{example: "brokers/queue-table"},
+		{example: "brokers/push"},
+	} {
+		script := strings.Replace(forKafka, "examples/brokers/kafka", "examples/"+p.example, 1)
+		if p.adapter == "" {
+			script = adapterLine.ReplaceAllString(script, "")
+		} else {
+			script = strings.ReplaceAll(script, "kafkabroker", p.adapter)
 		}
 
-		page := "docs/brokers/" + name
-		program := goBlock.FindStringSubmatch(readPage(t, page))[1]
-		u.run(".", `mkdir "$1"`, name)
-		if err := os.WriteFile(filepath.Join(u.home, name, "main.go"), []byte(program), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		u.run(name, commands(t, page, "Create the module"))
-		u.run(name, "go build ./...")
+		folder := strings.ReplaceAll(p.example, "/", "-")
+		u.run(".", `mkdir "$1"`, folder)
+		u.run(folder, script+"go build ./...")
 	}
 }
