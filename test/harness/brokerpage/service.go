@@ -95,20 +95,35 @@ func (s *Service) TwoTopics(box *outbox.Outbox[pgx.Tx], source broker.Source, fi
 // runUntil runs the service until it has applied the orders, and has recognised a duplicate.
 func (s *Service) runUntil(orders int) {
 	s.t.Helper()
-	must.Succeed(s.t, s.App.Err())
-	ctx, stop := context.WithCancel(s.t.Context())
-	var running sync.WaitGroup
-	defer running.Wait()
+	stop := s.Start()
 	defer stop()
+	s.AwaitOnce(orders)
+}
+
+// Start runs the service. The function that it returns stops the service, and waits for its end.
+func (s *Service) Start() (stop func()) {
+	s.t.Helper()
+	must.Succeed(s.t, s.App.Err())
+
+	ctx, cancel := context.WithCancel(s.t.Context())
+	var running sync.WaitGroup
 	running.Go(func() {
 		if err := s.App.Run(ctx); err != nil {
 			s.t.Errorf("the service has stopped: %v", err)
 		}
 	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
 
+// AwaitOnce waits until each order has taken its two units once, and a copy was a duplicate.
+func (s *Service) AwaitOnce(orders int) {
+	s.t.Helper()
 	await.True(s.t, 2*time.Minute, "each order is applied once, and a copy is a duplicate", func() bool {
 		var units int
-		must.Succeed(s.t, s.pool.QueryRow(ctx, `SELECT units FROM stock`).Scan(&units))
+		must.Succeed(s.t, s.pool.QueryRow(s.t.Context(), `SELECT units FROM stock`).Scan(&units))
 		applied := units == 100-2*orders && s.App.Workers()[0].Stats().Duplicates > 0
 		return applied || s.t.Failed()
 	})
