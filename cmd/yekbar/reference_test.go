@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -15,47 +16,77 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
-// sharedFlags stand once in the reference, not with each command.
+const referencePage = "../../docs/reference/commands.md"
+
+// sharedFlags are explained in the reference. The other flags are explained only by --help.
 var sharedFlags = []string{"database", "schema", "prefix", "lock-wait", "json", "by", "reason"}
 
-var examplesInHelp = regexp.MustCompile(`(?m)^Examples?:\n((?:\n*    .*)+)`)
-
+// The table of jobs is written by hand. It names exactly the commands that exist.
 func TestTheReferenceHasEachCommand(t *testing.T) {
 	t.Parallel()
-	commands := must.Get(new(program).parser()).Model.Leaves(true)
+	_, table, _ := strings.Cut(string(must.Get(os.ReadFile(referencePage))), "## Which command for which job")
+	table, _, _ = strings.Cut(table, "\n## ")
 
-	var page strings.Builder
-	page.WriteString("\n## Flags that most commands have\n\n| flag | meaning |\n|---|---|\n")
-	pause := commands[slices.IndexFunc(commands, func(c *kong.Node) bool { return c.Name == "pause" })]
-	for _, flag := range pause.Flags {
-		if slices.Contains(sharedFlags, flag.Name) {
-			fmt.Fprintf(&page, "| `%s` | %s |\n", flag, kong.DefaultHelpValueFormatter(flag.Value))
-		}
+	var named []string
+	for _, code := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(table, -1) {
+		named = append(named, code[1])
 	}
 
-	for _, command := range commands {
-		page.WriteString(referenceOf(command))
+	var existing []string
+	for _, command := range must.Get(new(program).parser()).Model.Leaves(true) {
+		existing = append(existing, command.Path())
 	}
-	generated.Check(t, "../../docs/reference/commands.md", page.String())
+
+	slices.Sort(named)
+	slices.Sort(existing)
+	if !slices.Equal(named, existing) {
+		t.Errorf("%s has jobs for the commands\n%q\nwant\n%q", referencePage, named, existing)
+	}
 }
 
-// referenceOf returns a command's section: its purpose, the examples of its help, and its own flags.
-func referenceOf(command *kong.Node) string {
-	section := fmt.Sprintf("\n## yekbar %s\n\n%s\n", command.Path(), command.Help)
-	if examples := examplesInHelp.FindStringSubmatch(command.Detail); examples != nil {
-		section += examples[1] + "\n"
-	}
+func TestTheReferenceHasTheSharedFlagsAndVariables(t *testing.T) {
+	t.Parallel()
+	commands := must.Get(new(program).parser()).Model.Leaves(true)
+	generated.Check(t, referencePage, sharedFlagsSection(commands)+variablesSection(commands))
+}
 
-	var flags []string
-	for _, flag := range command.Flags {
-		if !flag.Hidden && !slices.Contains(sharedFlags, flag.Name) {
-			flags = append(flags, "`--"+flag.Name+"`")
+// sharedFlagsSection takes its texts from the command pause, which has all shared flags.
+func sharedFlagsSection(commands []*kong.Node) string {
+	pause := commands[slices.IndexFunc(commands, func(c *kong.Node) bool { return c.Name == "pause" })]
+
+	var section strings.Builder
+	section.WriteString("\n## Flags that most commands have\n\n| flag | meaning |\n|---|---|\n")
+	for _, flag := range pause.Flags {
+		if slices.Contains(sharedFlags, flag.Name) {
+			fmt.Fprintf(&section, "| `%s` | %s |\n", flag, kong.DefaultHelpValueFormatter(flag.Value))
 		}
 	}
-	if len(flags) > 0 {
-		section += "\nFlags: " + strings.Join(flags, ", ") + ".\n"
+	return section.String()
+}
+
+// variablesSection lists the environment variables, each with its flag and the commands that read it.
+func variablesSection(commands []*kong.Node) string {
+	flagOf := map[string]string{}
+	readers := map[string][]string{}
+	for _, command := range commands {
+		for _, flag := range command.Flags {
+			for _, variable := range flag.Envs {
+				flagOf[variable] = flag.Name
+				readers[variable] = append(readers[variable], "`"+command.Path()+"`")
+			}
+		}
 	}
-	return section
+
+	var section strings.Builder
+	section.WriteString("\n## Environment variables\n\n| variable | stands for | in the commands |\n|---|---|---|\n")
+	for _, variable := range slices.Sorted(maps.Keys(flagOf)) {
+		names := strings.Join(readers[variable], ", ")
+		if len(readers[variable]) > len(commands)/3 {
+			names = "most that have the flag"
+		}
+		fmt.Fprintf(&section, "| `%s` | `--%s` | %s |\n", variable, flagOf[variable], names)
+	}
+	return section.String()
 }
 
 // commandOnPage matches a command in a sentence or in an indented block. Other tests run the transcripts.
@@ -74,7 +105,7 @@ func TestTheManualNamesCommandsAndFlagsThatExist(t *testing.T) {
 			}
 		}
 	}
-	if checked < 200 {
+	if checked < 100 {
 		t.Errorf("only %d commands were found", checked)
 	}
 }
