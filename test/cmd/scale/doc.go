@@ -7,5 +7,5 @@
 // statements and transaction IDs are counted for a whole server. The trials of a case run at the
 // same time. A replica is one process of the service.
 //
-// docs/inside/benchmarks.md describes the method of each case.
+// test/cmd/scale/BENCHMARKS.md describes the method of each case.
 package main

@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 }
 
 // TestSilence runs each scenario on an island of its own, and prints one table.
-// docs/inside/benchmarks.md describes the method.
+// test/cmd/soak/BENCHMARKS.md describes the method.
 func TestSilence(t *testing.T) {
 	if *silenceLogs == "" {
 		t.Skip("it needs root and a quiet machine; make silence runs it")

@@ -51,7 +51,7 @@ func TestWorkGoesOnDuringTheMigration(t *testing.T) {
 
 // So do the workers and relays of released commits. Their programs accept the new tables.
 //
-// docs/inside/benchmarks.md has the longest times without a commit for 02aeab4.
+// test/databases/BENCHMARKS.md has the longest times without a commit for 02aeab4.
 func TestReleasesGoOnDuringTheMigration(t *testing.T) {
 	servers.Long(t)
 	for _, c := range []struct {

@@ -132,7 +132,7 @@ func TestTheScalingQueryCountsTheOutbox(t *testing.T) {
 	})
 }
 
-// With -v it prints the times of docs/inside/benchmarks.md.
+// With -v it prints the times of test/program/BENCHMARKS.md.
 func TestTheScalingQueryOnLargeTables(t *testing.T) {
 	servers.Long(t)
 	withEachBacklog(t, func(b backlog) {
