@@ -18,7 +18,7 @@ var sightings = []struct {
 	pattern *regexp.Regexp
 	cell    string // how the page on alerts writes such a name
 }{
-	{"console/needs*.go", regexp.MustCompile(`(?:rank\w+, "\w+", "\w+", |title := )v\.t\("(?:[^"|]*\|)?([^"]+)"`), "| %s |"},
+	{"console/needs*.go", regexp.MustCompile(`(?:rank\w+, "\w+", |Title: +|title := )v\.t\("(?:[^"|]*\|)?([^"]+)"`), "| %s |"},
 	{"cmd/yekbar/internal/terminal/status*.go", regexp.MustCompile(`"  (?:%d )?([A-Z][A-Z ]*[A-Z])\b`), "`%s`"},
 	{"internal/operator/doctor/*.go", regexp.MustCompile(`"([a-z][\w ]*)", (?:Warning|Problem|level),`), "`%s`"},
 	{"internal/operator/doctor/*.go", regexp.MustCompile(`\b[Cc]heck\w* += "([^"]+)"`), "`%s`"},
