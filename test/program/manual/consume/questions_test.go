@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -105,6 +106,16 @@ func TestAnOldMessageIsSkipped(t *testing.T) {
 	wantNumber(t, pool, teaUnits, 96)
 }
 
+func deadIDs(ctx context.Context, store *pgxstore.Store) (ids []string, _ error) {
+	for m, err := range store.Held(ctx, yekbar.HeldFilter{Consumer: "inventory", State: yekbar.StateDead}) {
+		if err != nil {
+			return nil, err
+		}
+		ids = append(ids, m.MessageID)
+	}
+	return ids, nil
+}
+
 func TestAnOperatorsWorkFromGo(t *testing.T) {
 	t.Parallel()
 	shop := manual.NewShop(t, manual.Open(t, "docs/consume/questions.md"))
@@ -126,11 +137,8 @@ func TestAnOperatorsWorkFromGo(t *testing.T) {
 		t.Errorf("got %+v, want a paused consumer with one dead letter", consumers)
 	}
 
-	var dead []string
-	for m, err := range store.Held(ctx, yekbar.HeldFilter{Consumer: "inventory", State: yekbar.StateDead}) {
-		must.Succeed(t, err)
-		dead = append(dead, m.MessageID)
-	}
+	dead, err := deadIDs(ctx, store)
+	must.Succeed(t, err)
 	if !slices.Equal(dead, []string{"order-7"}) {
 		t.Errorf("the dead letters are %q, want order-7", dead)
 	}
