@@ -15,12 +15,12 @@ func TestStopEndsAllTasksAndWaitsForThem(t *testing.T) {
 		var ended atomic.Int32
 		endsSlowly := func(ctx context.Context) {
 			<-ctx.Done()
-			time.Sleep(time.Second)
+			<-time.After(time.Second)
 			ended.Add(1)
 		}
 		stop := wait.Start(t.Context(), endsSlowly, endsSlowly)
 
-		time.Sleep(time.Hour)
+		<-time.After(time.Hour)
 		if n := ended.Load(); n != 0 {
 			t.Errorf("%d tasks have ended before stop", n)
 		}
