@@ -261,6 +261,10 @@ func kafkaSettings(home string, o Options, nodes []kafkaNode, at int) map[string
 	}
 	if o.Steady {
 		settings["broker.session.timeout.ms"] = "60000"
+
+		// After a restart, the broker can register only when its old session has ended. By default
+		// it gives up after 60 s, which is that same moment.
+		settings["initial.broker.registration.timeout.ms"] = "120000"
 	}
 	if o.Fsync {
 		settings["log.flush.interval.messages"] = "1"
