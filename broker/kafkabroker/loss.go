@@ -83,7 +83,7 @@ func (s *Source) callOnLoss(l Loss) {
 	}
 }
 
-// noteLoss has a loss stored before the next commit. It leaves out a log that begins anew, as that
+// noteLoss has a loss stored before the next commit. It leaves out a new log, such as that
 // of a topic that was created again. Nothing says that the old log had unread messages.
 func (s *Source) noteLoss(l Loss) {
 	if l.To != 0 && l.To != l.From {

@@ -41,7 +41,7 @@ import (
 //
 // # A lost connection
 //
-// If a request of a session fails as a whole, the session starts anew. All its unsettled
+// If a request of a session fails as a whole, the session starts again. All its unsettled
 // deliveries are lost, and the broker delivers them again. A late Ack returns broker.ErrLost, and
 // sends nothing. An Ack that was on its way also returns broker.ErrLost, although the broker may
 // have accepted the record.

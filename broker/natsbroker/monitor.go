@@ -28,7 +28,7 @@ type monitor struct {
 	backlog   adapter.Backlog
 	bookmark  atomic.Pointer[bookmark] // of the last snapshot whose losses are noted
 
-	// Receive notes here what the deliveries since the last snapshot have shown. firstWithBacklog
+	// Receive records facts about the deliveries since the last snapshot here. firstWithBacklog
 	// is the number of the first delivery for which the server said that more messages were
 	// waiting; 0 means none.
 	redeliveries     redeliveries
@@ -50,7 +50,7 @@ type possibleLoss struct {
 	lastDelivery uint64
 }
 
-// refresh reads a new snapshot, and handles what has changed since the last one.
+// refresh reads a new snapshot, and handles the changes since the last one.
 //
 // It returns only when the losses are stored. Otherwise the worker could store a position after a
 // loss, and a kill would then hide that loss.
@@ -70,7 +70,7 @@ func (s *Source) refresh(ctx context.Context) (snapshot, error) {
 
 	s.followStream(previous.created(), now)
 
-	// A consumer that was deleted and created again counts its deliveries anew. Its snapshot is
+	// A consumer that was deleted and created again restarts its count of deliveries. Its snapshot is
 	// treated like the first one.
 	isNewConsumer := !previous.consumer.Created.Equal(now.consumer.Created)
 	if isNewConsumer {

@@ -87,8 +87,8 @@ func (ch *sourceChannel) prefetchIsFull(c *consumer) bool {
 	return c.unsettled >= c.prefetch
 }
 
-// prefetchIsTooLarge reports whether the prefetch is more than twice what the caller of Receive
-// has and asks for. The server would keep filling it with messages that nobody asks for.
+// prefetchIsTooLarge reports whether the prefetch is more than twice the number of messages that
+// the caller of Receive holds and asks for. The server would keep filling it with unwanted messages.
 func (ch *sourceChannel) prefetchIsTooLarge(limit int) bool {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()

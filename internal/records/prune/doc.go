@@ -19,7 +19,7 @@
 //     (store/schema/pruning.go). So a worker that has just read the watermark has that minute
 //     to look for a claim.
 //  5. A worker never applies a delivery that the broker received before the watermark. It reads the
-//     watermark anew for each delivery that may be so old. If that delivery has no claim, it
+//     watermark again for each delivery that may be so old. If that delivery has no claim, it
 //     becomes a dead letter, and a person decides (worker/too_old.go).
 //
 // Rule 5 needs a worker, and a broker that tells when it received a message. Otherwise only the
