@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/otelyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270104162431-6951cafe89a9
+	github.com/yekbar-go/yekbar v0.0.0-20270104181030-170d7e0a589d
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
