@@ -9,25 +9,19 @@ permissions:
   contents: read
 
 jobs:
-  make:
-    name: ${{ matrix.target }}
+  part:
+    name: ${{ matrix.part }}
     strategy:
       fail-fast: false
       matrix:
+        part: [library, databases, vitess, kafka, brokers, verify, install, program, memory, last-release, planted, seeds, fuzz, soak, silence, systems]
         include:
-          - {target: test-long}
-          - {target: fuzz, options: FUZZTIME=2m}
-          - {target: sim, options: SEEDS=50000}
-          - {target: silence, rights: --privileged} # it makes network namespaces
-          - {target: lint-systems}
-          - {target: vulncheck}
+          - {part: silence, rights: --privileged} # it makes network namespaces
     runs-on: ubuntu-latest
-    timeout-minutes: 360
+    timeout-minutes: 150
     container:
       image: golang:1.26-bookworm
       options: --init --shm-size 1g ${{ matrix.rights }}
-    env:
-      YEKBAR_REQUIRE_SERVICES: "1"
     steps:
       - uses: actions/checkout@v5
         with:
@@ -35,20 +29,32 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/prepare
         with:
-          cache: ${{ matrix.target }}
-      - name: Install the languages of the example workers, and kcat
-        if: matrix.target == 'test-long'
-        run: apt-get update -q && apt-get install -q -y --no-install-recommends default-jdk-headless kcat maven nodejs npm python3-venv
-      - run: make ${{ matrix.target }} ${{ matrix.options }}
-      - name: Keep the input that a fuzz test failed with
-        if: failure() && matrix.target == 'fuzz'
+          cache: long-${{ matrix.part }}
+      - name: Install the languages of the example workers
+        if: contains(fromJSON('["verify", "program"]'), matrix.part)
+        run: apt-get update -q && apt-get install -q -y --no-install-recommends default-jdk-headless maven nodejs npm python3-venv
+      - run: make test-long PART=${{ matrix.part }}
+      - name: Keep the logs, and the input that a fuzz test failed with
+        if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: fuzz-inputs
-          path: "**/testdata/fuzz"
-      - name: Keep the logs of the lab that drops packets
-        if: failure() && matrix.target == 'silence'
-        uses: actions/upload-artifact@v4
+          name: ${{ matrix.part }}
+          path: |
+            bin/long
+            bin/*-logs
+            **/testdata/fuzz
+
+  # Its result changes with the list of known vulnerabilities, so it is not a part.
+  vulncheck:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    container:
+      image: golang:1.26-bookworm
+    steps:
+      - uses: actions/checkout@v5
         with:
-          name: silence-logs
-          path: bin/silence-logs
+          persist-credentials: false
+      - uses: ./.github/actions/prepare
+        with:
+          cache: vulncheck
+      - run: make vulncheck

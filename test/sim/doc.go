@@ -53,7 +53,7 @@
 // # Adding a feature
 //
 // Name it in features. Let its calls pass through call, so that they meet faults. Give it
-// items, check them in checks.go, and plant a bug in planted_test.go that the check finds.
+// items, check them in checks.go, and plant a bug in package planted that the check finds.
 // A new warning needs its cause in warnings.go.
 //
 // # Why the checks have no races

@@ -12,7 +12,7 @@ import (
 // first, so its memory has other addresses.
 func TestASeedRepeatsExactly(t *testing.T) {
 	if testing.Short() {
-		t.Skip("a long test; make test-long PART=sim runs it")
+		t.Skip("a long test; make test-long runs it")
 	}
 	run := func(args ...string) string {
 		out, err := exec.CommandContext(t.Context(), "go", args...).Output()

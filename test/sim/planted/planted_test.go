@@ -1,4 +1,6 @@
-package sim
+// Package planted shows that the simulation can fail: it plants mistakes in the product, one at a
+// time, and the simulation must find each.
+package planted
 
 import (
 	"os/exec"
@@ -132,7 +134,7 @@ var plantedBugs = []plantedBug{
 }
 
 func (b plantedBug) plant(t *testing.T) string {
-	path, err := overlay.Write(t.TempDir(), "../..", overlay.Edit{File: b.file, Old: b.right, New: b.wrong})
+	path, err := overlay.Write(t.TempDir(), "../../..", overlay.Edit{File: b.file, Old: b.right, New: b.wrong})
 	if err != nil {
 		t.Errorf("%s: %v", b.name, err)
 	}
@@ -149,14 +151,14 @@ func TestPlantedBugsFitTheCode(t *testing.T) {
 // TestPlantedBugsAreFound builds the simulation with one bug at a time.
 func TestPlantedBugsAreFound(t *testing.T) {
 	if testing.Short() {
-		t.Skip("a long test; make test-long PART=sim runs it")
+		t.Skip("a long test; make test-long PART=planted runs it")
 	}
 	for _, b := range plantedBugs {
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
-			test, folder := "TestSimulation", "."
+			test, folder := "TestSimulation", ".."
 			if strings.HasPrefix(b.name, "on SQLite") { // memstore lacks the feature
-				test, folder = "TestSQLiteSimulation", "./sqlite"
+				test, folder = "TestSQLiteSimulation", "../sqlite"
 			}
 			out, _ := exec.CommandContext(t.Context(), "go", "test", "-overlay", b.plant(t), "-vet=off", "-timeout=55m", "-run=^"+test+"$", folder, "-seeds=50000", "-failures=1", "-rules="+b.rules).CombinedOutput() // it must fail
 			found := regexp.MustCompile(`seed \d+: (` + b.rules + `).*`).Find(out)
