@@ -165,7 +165,8 @@ func makeGroup(ctx context.Context, url, topic, group string) error {
 
 func TestVerifyTellsARecordedFailureFromALoss(t *testing.T) {
 	t.Parallel()
-	eachPair(t, "records", "NATS.PostgreSQL", func(v *verifier) {
+	servers.ShareSlot(t) // these runs mostly wait
+	eachPair(t, "records", "NATS+PostgreSQL", []pair{"RabbitMQ+MariaDB"}, func(v *verifier) {
 		v.write("schema.sql", v.read("schema.sql")+"CREATE TABLE notes (id VARCHAR(200), status VARCHAR(20));")
 		text, _ := v.run(4, goWorker("records failures"), "--only", "unique-violation", shortTimeout)
 		v.wantParts(text, "set aside   unique-violation", "notes: id=order-1 status=FAILED", "notes: id=order-2", "--failures", "0 broken, 6 not tested, 1 set aside.")

@@ -10,32 +10,50 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
-// eachPair runs a subtest with each broker and each database. Only the pairs that match
-// short belong to the short tests.
-func eachPair(t *testing.T, name, short string, run func(*verifier)) {
-	type urls = map[string]func(testing.TB) string
-	for b, broker := range (urls{"NATS": servers.NATS, "Kafka": servers.Kafka, "RabbitMQ": servers.RabbitMQ}) {
-		for d, database := range (urls{"PostgreSQL": servers.PostgreSQL, "MariaDB": servers.MariaDB, "MySQL": servers.MySQL}) {
-			t.Run(name+"/"+b+"+"+d, func(t *testing.T) {
-				if !regexp.MustCompile(short).MatchString(b + "+" + d) {
-					servers.Long(t)
-				}
-				t.Parallel()
-				v := newVerifier(t, database(t))
-				v.broker = broker(t)
-				run(v)
-			})
-		}
+// A pair names a broker and a database, as in "Kafka+MySQL".
+//
+// No step of verify depends on both, so the tests don't try all pairs. A worker runs with
+// each broker and each database whose own code in verify decides its verdict.
+type pair string
+
+var (
+	pairBrokers   = map[string]func(testing.TB) string{"NATS": servers.NATS, "Kafka": servers.Kafka, "RabbitMQ": servers.RabbitMQ}
+	pairDatabases = map[string]func(testing.TB) string{"PostgreSQL": servers.PostgreSQL, "MariaDB": servers.MariaDB, "MySQL": servers.MySQL}
+)
+
+// eachPair runs a short subtest with the pair short, and a long one with each of the others.
+func eachPair(t *testing.T, name string, short pair, long []pair, run func(*verifier)) {
+	for _, p := range append([]pair{short}, long...) {
+		t.Run(name+"/"+string(p), func(t *testing.T) {
+			if p != short {
+				servers.Long(t)
+			}
+			t.Parallel()
+			broker, database, _ := strings.Cut(string(p), "+")
+			v := newVerifier(t, pairDatabases[database](t))
+			v.broker = pairBrokers[broker](t)
+			run(v)
+		})
 	}
 }
 
+// Yekbar's worker runs with each broker and each database, and "claims last" with each dialect.
+// TestVerifyTakesWorkersAsTheyAre runs "claims first" with the other brokers and databases.
+//
 // With -count=20 this shows that there are no false alarms.
 func TestVerifyPassesRightWorkers(t *testing.T) {
 	t.Parallel()
 	servers.ShareSlot(t) // these runs mostly wait
-	short := []string{"NATS.PostgreSQL", "Kafka.PostgreSQL", "RabbitMQ.MariaDB"}
-	for i, kind := range rightWorkers {
-		eachPair(t, kind, short[i], func(v *verifier) { v.wantHeld(goWorker(kind)) })
+	for _, w := range []struct {
+		kind  string
+		short pair
+		long  []pair
+	}{
+		{"yekbar", "NATS+PostgreSQL", []pair{"Kafka+MariaDB", "RabbitMQ+MySQL"}},
+		{"claims first", "Kafka+PostgreSQL", nil},
+		{"claims last", "RabbitMQ+MariaDB", []pair{"NATS+PostgreSQL"}},
+	} {
+		eachPair(t, w.kind, w.short, w.long, func(v *verifier) { v.wantHeld(goWorker(w.kind)) })
 	}
 }
 
@@ -56,8 +74,20 @@ func TestVerifyWithGTIDs(t *testing.T) {
 func TestVerifyCatchesWrongWorkers(t *testing.T) {
 	t.Parallel()
 	servers.ShareSlot(t)
+
+	// Each check also runs with the dialect of MariaDB and MySQL. Three checks depend on how the
+	// broker shows an acknowledgement, so they run with both Kafka and RabbitMQ.
+	long := map[string][]pair{
+		"copies":             {"Kafka+MySQL"},
+		"lost-reply":         {"RabbitMQ+MariaDB"},
+		"kill-before-commit": {"Kafka+MariaDB", "RabbitMQ+MySQL"},
+		"kill-after-commit":  {"RabbitMQ+MySQL"},
+		"two-workers":        {"Kafka+MySQL", "RabbitMQ+MariaDB"},
+		"transient-error":    {"Kafka+MySQL", "RabbitMQ+MariaDB"},
+		"unique-violation":   {"Kafka+MariaDB"},
+	}
 	for _, w := range wrongWorkers {
-		eachPair(t, w.kind+", "+w.check, "NATS.PostgreSQL", func(v *verifier) { v.wantBroken(goWorker(w.kind), w.check, w.likely) })
+		eachPair(t, w.kind+", "+w.check, "NATS+PostgreSQL", long[w.check], func(v *verifier) { v.wantBroken(goWorker(w.kind), w.check, w.likely) })
 	}
 }
 

@@ -28,8 +28,6 @@ import (
 
 // The workers in Go that yekbar verify tests. They use the tables of examples/verify.
 
-var rightWorkers = []string{"yekbar", "claims first", "claims last"}
-
 var wrongWorkers = []wrongWorker{
 	{"has no claim", "copies", "doesn't recognise"},
 	{"has no claim", "lost-reply", "doesn't recognise"},
