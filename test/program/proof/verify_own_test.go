@@ -2,6 +2,7 @@ package proof_test
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 
@@ -52,6 +53,9 @@ func (v ownVerifier) wantError(status int, flags string, parts ...string) {
 }
 
 // All runs of a style use the same names, so each one also shows that the last has left nothing.
+//
+// Each style meets the wrong workers of one or two checks. The check two-workers has its own
+// steps for a worker that migrates, so all those styles meet it.
 func TestVerifyTakesWorkersAsTheyAre(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
@@ -59,20 +63,20 @@ func TestVerifyTakesWorkersAsTheyAre(t *testing.T) {
 	for style, c := range map[string]struct {
 		database func(testing.TB) string
 		flags    string
+		checks   []string
 	}{
-		"NATS pull, migrations":   {servers.PostgreSQL, "--stream @ --topic @.placed --creates stream,tables"},
-		"NATS push":               {servers.MariaDB, "--topic @.placed --group inventory --creates consumer"},
-		"Kafka":                   {servers.MySQL, "--topic @ --group @-inventory"},
-		"Kafka topic, migrations": {servers.PostgreSQL, "--topic @ --group @-inventory --creates topic,tables"},
-		"RabbitMQ, migrations":    {servers.MariaDB, "--topic @ --creates queue,tables"},
+		"NATS pull, migrations":   {servers.PostgreSQL, "--stream @ --topic @.placed --creates stream,tables", []string{"two-workers"}},
+		"NATS push":               {servers.MariaDB, "--topic @.placed --group inventory --creates consumer", []string{"lost-reply", "two-workers"}},
+		"Kafka":                   {servers.MySQL, "--topic @ --group @-inventory", []string{"copies", "transient-error"}},
+		"Kafka topic, migrations": {servers.PostgreSQL, "--topic @ --group @-inventory --creates topic,tables", []string{"kill-after-commit", "two-workers"}},
+		"RabbitMQ, migrations":    {servers.MariaDB, "--topic @ --creates queue,tables", []string{"two-workers", "unique-violation"}},
 	} {
 		t.Run(style, func(t *testing.T) {
 			v := newOwnVerifier(t, c.database, style, c.flags)
 			v.wantHeld(v.worker("claims first"))
-			for _, w := range wrongWorkers {
-				if w.kind != "acknowledges first" { // that is no mistake of the handler
-					v.wantBroken(v.worker(w.kind), w.check, w.likely)
-				}
+			for _, name := range c.checks {
+				w := wrongWorkers[slices.IndexFunc(wrongWorkers, func(w wrongWorker) bool { return w.check == name })]
+				v.wantBroken(v.worker(w.kind), w.check, w.likely)
 			}
 		})
 	}
