@@ -60,6 +60,7 @@ func TestVerifyPassesRightWorkers(t *testing.T) {
 // The errors that verify raises must work on MySQL with the settings of hosted servers.
 func TestVerifyWithGTIDs(t *testing.T) {
 	t.Parallel()
+	servers.ShareSlot(t) // these runs mostly wait
 	servers.EachStrictMySQL(t, func(t *testing.T, server *servers.Server) {
 		v := newVerifier(t, server.URL())
 		v.wantHeld(goWorker("yekbar"))
@@ -109,6 +110,7 @@ var withClaim = strings.NewReplacer("right", "claim", "Right", "Claim")
 func TestVerifyPassesTheClaimFromSQL(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
+	servers.ShareSlot(t) // these runs mostly wait
 	for _, language := range []string{"Python", "Node.js", "Java"} {
 		t.Run(language, func(t *testing.T) {
 			t.Parallel()
@@ -126,6 +128,7 @@ func TestVerifyPassesTheClaimFromSQL(t *testing.T) {
 func TestVerifyOtherLanguages(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
+	servers.ShareSlot(t) // these runs mostly wait
 	for _, w := range []wrongWorker{
 		{"Python", "kill-before-commit", "one transaction"},
 		{"Node.js", "two-workers", "stores it later"},

@@ -8,6 +8,7 @@ import (
 
 func TestVerifyNamesAStartThatWipesTables(t *testing.T) {
 	t.Parallel()
+	servers.ShareSlot(t) // these runs mostly wait
 	const (
 		create = "CREATE TABLE IF NOT EXISTS stock (sku VARCHAR(40), units INT);CREATE TABLE IF NOT EXISTS inbox (id VARCHAR(200) PRIMARY KEY)"
 		fill   = ";INSERT INTO stock VALUES ('tea', 100)"
