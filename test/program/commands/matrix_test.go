@@ -80,7 +80,15 @@ func TestDemoOnTheOtherBrokers(t *testing.T) {
 	}
 }
 
-// TestMatrix runs the demo with --chaos for every broker and every database.
+// runsWith reports whether the matrix has a cell for the broker and a database.
+//
+// An adapter knows nothing of the database, so PostgreSQL is enough for most brokers. Only
+// the SQL broker has code for each database.
+func (b matrixBroker) runsWith(database string) bool {
+	return database == "PostgreSQL" || database == shortCells[b.name] || b.name == "SQL"
+}
+
+// TestMatrix runs the demo with --chaos on each broker, and on each database.
 // The demo with PostgreSQL has a broker's server of its own, and kills it.
 func TestMatrix(t *testing.T) {
 	program := build(t, false)
@@ -88,6 +96,9 @@ func TestMatrix(t *testing.T) {
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
 			for _, d := range matrixDatabases {
+				if !b.runsWith(d.name) {
+					continue
+				}
 				t.Run(d.name, func(t *testing.T) {
 					if shortCells[b.name] != d.name {
 						servers.Long(t)
