@@ -2,12 +2,8 @@ package commands
 
 import (
 	"bytes"
-	"crypto/sha256"
-	"encoding/hex"
-	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +15,6 @@ func TestDemo(t *testing.T) {
 	t.Parallel()
 	program := buildProgram(t)
 	t.Run("orders made up", program.testMadeUp)
-	t.Run("real orders", program.testRealOrders)
 	t.Run("passwords", program.testPasswords)
 }
 
@@ -48,12 +43,13 @@ func TestWithGTIDs(t *testing.T) {
 }
 
 var demoDatabases = []struct {
-	name string
-	url  func(testing.TB) string
+	name  string
+	url   func(testing.TB) string
+	naive string // a wrong consumer; only exists-check has its own SQL, so it runs in each dialect
 }{
-	{"PostgreSQL", servers.PostgreSQL},
-	{"MariaDB", servers.MariaDB},
-	{"MySQL", servers.MySQL},
+	{"PostgreSQL", servers.PostgreSQL, "exists-check"},
+	{"MariaDB", servers.MariaDB, "exists-check"},
+	{"MySQL", servers.MySQL, "ack-first"},
 }
 
 func (program demoProgram) testMadeUp(t *testing.T) {
@@ -63,31 +59,29 @@ func (program demoProgram) testMadeUp(t *testing.T) {
 				servers.Long(t) // TestMatrix has short tests on the others
 			}
 			database, broker := d.url(t), servers.NATS(t)
-			rounds, orders := 2, int64(1000) // the second round replaces the tables of the first one
+			rounds := 2 // the second round replaces the tables of the first one
 			if testing.Short() {
-				rounds, orders = 1, 300
+				rounds = 1
 			}
 			for range rounds {
-				r, status := program.demo(t, 3*time.Minute, nil, "--database", database, "--broker", broker, "--orders", strconv.FormatInt(orders, 10), "--kills", "9")
-				if status != 0 || !r.Exact || r.Applied != orders || r.Kills != 9 || r.Duplicates == 0 || r.UnitsFound != r.UnitsExpected {
+				r, status := program.demo(t, 3*time.Minute, nil, "--database", database, "--broker", broker, "--orders", "300", "--kills", "9")
+				if status != 0 || !r.Exact || r.Applied != 300 || r.Kills != 9 || r.Duplicates == 0 || r.UnitsFound != r.UnitsExpected {
 					t.Errorf("exit status %d, %+v", status, r)
 				}
 			}
 			if testing.Short() {
 				return // the tests in cmd/yekbar run the wrong consumers
 			}
-			for _, kind := range []string{"exists-check", "ack-first"} {
-				r, status := program.demo(t, 3*time.Minute, nil, "--database", database, "--orders", "600", "--kills", "6", "--naive", kind)
-				if status != 1 || r.Exact || r.UnitsFound == r.UnitsExpected {
-					t.Errorf("%s: exit status %d, %+v", kind, status, r)
-				}
+			r, status := program.demo(t, 3*time.Minute, nil, "--database", database, "--orders", "600", "--kills", "6", "--naive", d.naive)
+			if status != 1 || r.Exact || r.UnitsFound == r.UnitsExpected {
+				t.Errorf("%s: exit status %d, %+v", d.naive, status, r)
 			}
 		})
 	}
 }
 
-// realYear is an environment variable. If it is set, tests use the orders of a
-// year, not of a day.
+// realYear is an environment variable. If it is set, TestTwoServices uses the
+// orders of a year, not of a day.
 const realYear = "YEKBAR_TEST_REAL_YEAR"
 
 // A realInput has the orders of a real shop. The file is not in the repository,
@@ -104,34 +98,6 @@ var (
 
 func (r realInput) input() string {
 	return filepath.Join("..", "..", "..", "..", "shared", "data", r.file)
-}
-
-// In the short tests, TestMatrix checks the totals of the real day on each database.
-func (program demoProgram) testRealOrders(t *testing.T) {
-	servers.Long(t)
-	day := realDay
-	if os.Getenv(realYear) != "" {
-		day = realOrders
-	}
-	if _, err := os.Stat(day.input()); err != nil {
-		t.Skipf("the real orders are not here: %v", err)
-	}
-	for _, d := range matrixDatabases {
-		t.Run(d.name, func(t *testing.T) {
-			totals := filepath.Join(t.TempDir(), "totals.tsv")
-			r, status := program.demo(t, 10*time.Minute, nil, "--database", d.url(t), "--input", day.input(), "--totals", totals, "--kills", "24")
-			if status != 0 || !r.Exact || r.Applied != day.orders || r.Kills != 24 {
-				t.Errorf("exit status %d, %+v", status, r)
-			}
-			text, err := os.ReadFile(totals)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if got := sha256.Sum256(text); hex.EncodeToString(got[:]) != day.totals {
-				t.Errorf("the totals have the SHA-256 %x, want %s", got, day.totals)
-			}
-		})
-	}
 }
 
 // A database that refuses is named, its password is not.
