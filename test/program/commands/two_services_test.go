@@ -15,6 +15,8 @@ import (
 // TestTwoServices runs two services with their own databases, and relays and a
 // broker between them. Workers and relays are killed. At the end, both
 // databases must be exact.
+//
+// Each of these brokers and databases runs at least once. No relay has code for a pair.
 func TestTwoServices(t *testing.T) {
 	program := build(t, false)
 	for _, c := range []struct {
@@ -22,10 +24,8 @@ func TestTwoServices(t *testing.T) {
 		broker, database, other func(testing.TB) string
 	}{
 		{"NATS", servers.NATS, servers.PostgreSQL, servers.MariaDB},
-		{"Kafka", servers.Kafka, servers.PostgreSQL, servers.MariaDB},
-		{"RabbitMQ", servers.RabbitMQ, servers.PostgreSQL, servers.MariaDB},
-		{"NATS and MySQL", servers.NATS, servers.MySQL, servers.MySQL},
-		{"NATS and SQLite", servers.NATS, sqliteFile, sqliteFile},
+		{"Kafka and MySQL", servers.Kafka, servers.MySQL, servers.MySQL},
+		{"RabbitMQ and SQLite", servers.RabbitMQ, sqliteFile, sqliteFile},
 		{"in one database", func(testing.TB) string { return "sql:" }, servers.PostgreSQL, nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
