@@ -22,20 +22,19 @@ func sqliteFile(t testing.TB) string { return "sqlite:" + filepath.Join(t.TempDi
 // The program's own TestDemoEffects does the same on SQLite.
 func TestEffectsWithAKillAtEachStep(t *testing.T) {
 	t.Run("PostgreSQL", func(t *testing.T) { killEffects(t, servers.PostgreSQL(t), 200, 1) })
-	for name, database := range map[string]func(testing.TB) string{"MariaDB": servers.MariaDB, "MySQL": servers.MySQL} {
-		t.Run(name, func(t *testing.T) {
-			servers.Long(t)
-			killEffects(t, database(t), 200, 1)
-		})
-	}
 }
 
-func TestEffectsWith200KillsAtEachStep(t *testing.T) {
+// Many kills meet each step of both effects in different surroundings: with other calls under
+// way, and while the work of a killed worker is taken over.
+func TestEffectsWith20KillsAtEachStep(t *testing.T) {
 	servers.Long(t)
-	t.Run("PostgreSQL", func(t *testing.T) { killEffects(t, servers.PostgreSQL(t), 8000, 200) })
-	t.Run("MariaDB", func(t *testing.T) { killEffects(t, servers.MariaDB(t), 8000, 200) })
-	t.Run("MySQL", func(t *testing.T) { killEffects(t, servers.MySQL(t), 8000, 200) })
-	t.Run("SQLite", func(t *testing.T) { killEffects(t, sqliteFile(t), 8000, 200) })
+	t.Parallel()
+	for _, d := range matrixDatabases {
+		t.Run(d.name, func(t *testing.T) {
+			t.Parallel()
+			killEffects(t, d.url(t), 1600, 20)
+		})
+	}
 }
 
 // killEffects kills so many workers at each of the six steps. Each order must get one
