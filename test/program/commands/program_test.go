@@ -28,7 +28,8 @@ func buildProgram(t *testing.T) demoProgram {
 func build(t *testing.T, race bool) demoProgram {
 	t.Helper()
 	if race {
-		return demoProgram(servers.Build(t, "cmd/yekbar", "-race"))
+		// The Makefile says why the detector leaves SQLite out.
+		return demoProgram(servers.Build(t, "cmd/yekbar", "-race", "-gcflags=modernc.org/libc=-race=false", "-gcflags=modernc.org/sqlite/lib=-race=false"))
 	}
 	return demoProgram(servers.Build(t, "cmd/yekbar"))
 }
