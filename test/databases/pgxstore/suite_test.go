@@ -157,18 +157,17 @@ func (r rewriteTo) RewriteQuery(context.Context, *pgx.Conn, string, []any) (stri
 	return string(r), nil, nil
 }
 
-// TestPgxStoreSuite runs storetest in every query mode.
+// TestPgxStoreSuite runs storetest in the query modes that need a connection of their own.
+// TestPgxStoreSuitePgBouncer has the others.
 func TestPgxStoreSuite(t *testing.T) {
 	t.Parallel()
-	for i, mode := range pgxModes {
+	for i, mode := range []pgx.QueryExecMode{pgx.QueryExecModeCacheStatement, pgx.QueryExecModeDescribeExec} {
 		t.Run(mode.String(), func(t *testing.T) {
-			database := drivers.MigratedPostgreSQL
 			if i > 0 {
 				servers.Long(t)
-				database = servers.PostgreSQL // so the migration runs in this mode too
 			}
 			t.Parallel()
-			storetest.Run(t, pgxFixture{database: database, mode: mode}.suite())
+			storetest.Run(t, pgxFixture{database: drivers.MigratedPostgreSQL, mode: mode}.suite())
 		})
 	}
 }
@@ -181,7 +180,7 @@ func TestPgxStoreSuiteIsolation(t *testing.T) {
 	for _, level := range []pgx.TxIsoLevel{pgx.RepeatableRead, pgx.Serializable} {
 		t.Run(string(level), func(t *testing.T) {
 			t.Parallel()
-			storetest.Run(t, pgxFixture{mode: pgx.QueryExecModeCacheStatement, config: pgxstore.Config{Isolation: level}}.suite())
+			storetest.Run(t, pgxFixture{database: drivers.MigratedPostgreSQL, mode: pgx.QueryExecModeCacheStatement, config: pgxstore.Config{Isolation: level}}.suite())
 		})
 	}
 }
@@ -201,7 +200,15 @@ func TestPgxStoreSuitePgBouncer(t *testing.T) {
 	for _, mode := range []pgx.QueryExecMode{pgx.QueryExecModeCacheDescribe, pgx.QueryExecModeExec, pgx.QueryExecModeSimpleProtocol} {
 		t.Run(mode.String(), func(t *testing.T) {
 			t.Parallel()
-			storetest.Run(t, pgxFixture{database: servers.PgBouncer, mode: mode}.suite())
+			storetest.Run(t, pgxFixture{database: migratedBehindPgBouncer, mode: mode}.suite())
 		})
 	}
+}
+
+func migratedBehindPgBouncer(t testing.TB) string {
+	return servers.Migrated(t, servers.KindPgBouncer, func(ctx context.Context, url string) error {
+		pool := pgxFixture{mode: pgx.QueryExecModeExec}.pool(t, url, 1)
+		defer pool.Close()
+		return pgxstore.New(pool, pgxstore.Config{}).Migrate(ctx)
+	})
 }

@@ -28,7 +28,7 @@ func TestSQLStoreSuiteIsolation(t *testing.T) {
 		for _, level := range []sql.IsolationLevel{sql.LevelRepeatableRead, sql.LevelSerializable} {
 			t.Run(name+", "+level.String(), func(t *testing.T) {
 				t.Parallel()
-				storetest.Run(t, sqlFixture{Driver: drivers.Named(t, name), config: sqlstore.Config{Isolation: level}}.suite())
+				storetest.Run(t, sqlFixture{Driver: drivers.Named(t, name).Migrated(), config: sqlstore.Config{Isolation: level}}.suite())
 			})
 		}
 	}
@@ -40,7 +40,7 @@ func TestSQLStoreSuiteSnapshotIsolation(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
 	d := drivers.Named(t, "mysql")
-	d = d.On(d.Start(t, servers.Options{Steady: true, Settings: map[string]string{"loose-innodb-snapshot-isolation": "ON"}}).NewDatabase)
+	d = d.MigratedIn(d.Start(t, servers.Options{Steady: true, Settings: map[string]string{"loose-innodb-snapshot-isolation": "ON"}}))
 	for _, level := range []sql.IsolationLevel{sql.LevelReadCommitted, sql.LevelRepeatableRead} {
 		t.Run(level.String(), func(t *testing.T) {
 			storetest.Run(t, sqlFixture{Driver: d, config: sqlstore.Config{Isolation: level}}.suite())
@@ -52,7 +52,7 @@ func TestSQLStoreSuiteSnapshotIsolation(t *testing.T) {
 func TestSQLStoreSuiteWithGTIDs(t *testing.T) {
 	t.Parallel()
 	servers.EachStrictMySQL(t, func(t *testing.T, server *servers.Server) {
-		storetest.Run(t, sqlFixture{Driver: drivers.Named(t, "MySQL").On(server.NewDatabase)}.suite())
+		storetest.Run(t, sqlFixture{Driver: drivers.Named(t, "MySQL").MigratedIn(server)}.suite())
 	})
 }
 
@@ -64,16 +64,17 @@ func TestSQLStoreSuiteUnguarded(t *testing.T) {
 	for _, name := range []string{"pgx", "pq"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			storetest.Run(t, sqlFixture{Driver: drivers.Named(t, name), unguarded: true}.suite())
+			storetest.Run(t, sqlFixture{Driver: drivers.Named(t, name).Migrated(), unguarded: true}.suite())
 		})
 	}
 }
 
-// The suite passes with another schema and another prefix.
+// The suite passes with another schema and another prefix. Each check needs a migration of its
+// own here, so each dialect runs once, with its quickest driver and server.
 func TestSQLStoreSuiteNames(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
-	for _, name := range []string{"pgx", "mysql", "MySQL", "modernc"} {
+	for _, name := range []string{"pgx", "mysql", "mattn"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			storetest.Run(t, sqlFixture{Driver: drivers.Named(t, name), config: sqlstore.Config{Schema: `Odd "schema"`, Prefix: "odd_"}}.suite())

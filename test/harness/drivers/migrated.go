@@ -23,20 +23,28 @@ func (d Driver) Migrated() Driver {
 		migrated.DSN = d.copyMigratedFile
 		return migrated
 	}
-	return d.On(func(t testing.TB) string {
-		return servers.Migrated(t, d.server, func(ctx context.Context, address string) error {
-			if d.Dialect == sqlstore.MariaDB {
-				address = MariaDSN(t, address)
-			}
-			return d.migrate(ctx, address)
-		})
-	})
+	return d.On(func(t testing.TB) string { return servers.Migrated(t, d.server, d.migrateURL(t)) })
+}
+
+// MigratedIn is like [Driver.Migrated], for a server that a test has started.
+func (d Driver) MigratedIn(server *servers.Server) Driver {
+	return d.On(func(t testing.TB) string { return server.Migrated(t, d.migrateURL(t)) })
 }
 
 // MigratedPostgreSQL is like [servers.PostgreSQL], with the databases of [Driver.Migrated].
 func MigratedPostgreSQL(t testing.TB) string {
 	t.Helper()
 	return Named(t, "pgx").Migrated().URL(t)
+}
+
+// migrateURL returns a function that migrates the database with a URL.
+func (d Driver) migrateURL(t testing.TB) func(ctx context.Context, address string) error {
+	return func(ctx context.Context, address string) error {
+		if d.Dialect == sqlstore.MariaDB {
+			address = MariaDSN(t, address)
+		}
+		return d.migrate(ctx, address)
+	}
 }
 
 func (d Driver) migrate(ctx context.Context, dsn string) error {

@@ -26,6 +26,7 @@ type resetFunc func(context.Context) (clean bool, err error)
 type shelf struct {
 	kind     Kind
 	migrated bool
+	own      *Server // nil for the shared server
 }
 
 // idle has the databases that tests have returned. To create and drop one for each test
@@ -77,6 +78,10 @@ func (d database) recycle(ctx context.Context) error {
 func dropIdle(ctx context.Context) error {
 	idle.Lock()
 	defer idle.Unlock()
+
+	// The databases in a test's own server have ended with that server.
+	maps.DeleteFunc(idle.of, func(s shelf, _ []database) bool { return s.own != nil })
+
 	all := slices.Concat(slices.Collect(maps.Values(idle.of))...)
 	clear(idle.of)
 	errs := make([]error, len(all))

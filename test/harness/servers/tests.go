@@ -131,7 +131,12 @@ func fresh(c create) lend {
 // has until it ends.
 func borrow(t testing.TB, kind Kind, l lend) string {
 	t.Helper()
-	admin := sharedFor(t, kind)
+	return borrowFrom(t, sharedFor(t, kind), kind, l)
+}
+
+// borrowFrom is like borrow, for the server with the URL admin.
+func borrowFrom(t testing.TB, admin string, kind Kind, l lend) string {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), databaseBound)
 	defer cancel()
 	url, giveBack, err := l(ctx, admin)
