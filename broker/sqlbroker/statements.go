@@ -60,9 +60,15 @@ func (b *Broker) statements(c SourceConfig) statements {
 			due_at = ` + sqltext.Later(d) + `,
 			deliveries = deliveries + 1`
 
+	// PostgreSQL reads its clock again for each row, so it can't search an index for that time. It would
+	// read all kept messages. A subquery is evaluated once.
+	oldest := sqltext.Later(d)
+	if d == schema.PostgreSQL {
+		oldest = "(SELECT " + oldest + ")"
+	}
 	old := `
 		WHERE queue = ?
-		AND acknowledged_at < ` + sqltext.Later(d) + `
+		AND acknowledged_at < ` + oldest + `
 		ORDER BY acknowledged_at
 		LIMIT ?`
 
