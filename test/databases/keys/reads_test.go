@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -82,15 +83,9 @@ func TestReadsDontGrowWithKeys(t *testing.T) {
 // the counters are those of a session.
 func newCountingSite(t *testing.T, store, statistics string) *site {
 	s := newSite(t, store, 1)
-	switch s.dialect {
-	case schema.PostgreSQL:
-		if s.number("SELECT current_setting('server_version_num')::int") < 150000 {
-			t.Skip("before version 15, PostgreSQL can't be asked for its counters at once")
-		}
+	s.readSoFar() // skips the test if the server can't count
+	if s.dialect == schema.PostgreSQL {
 		s.exec("ALTER TABLE {held_messages} SET (autovacuum_enabled = off)")
-	case schema.MariaDB:
-		s.exec("SET optimizer_switch = 'index_condition_pushdown=off'") // entries that it skips aren't counted
-	case schema.SQLite:
 	}
 	switch statistics {
 	case "generic plans":
@@ -114,33 +109,7 @@ func (s *site) reads(do func()) int {
 	return s.readSoFar() - before
 }
 
-func (s *site) readSoFar() (n int) {
-	switch s.dialect {
-	case schema.PostgreSQL:
-		s.exec("SELECT pg_stat_force_next_flush()")
-		return s.number(`SELECT (SELECT sum(seq_tup_read) FROM pg_stat_user_tables WHERE relname = 'held_messages')
-  + (SELECT sum(idx_tup_read) FROM pg_stat_user_indexes WHERE relname = 'held_messages')`)
-	case schema.MariaDB:
-		rows, err := s.db.QueryContext(s.Context(), "SHOW SESSION STATUS LIKE 'Handler_read%'")
-		must.Succeed(s, err)
-		defer rows.Close()
-		for rows.Next() {
-			var count int
-			must.Succeed(s, rows.Scan(new(string), &count))
-			n += count
-		}
-		must.Succeed(s, rows.Err())
-	case schema.SQLite:
-		conn, err := s.db.Conn(s.Context())
-		must.Succeed(s, err)
-		defer conn.Close()
-		must.Succeed(s, conn.Raw(func(c any) (err error) {
-			n, _, err = c.(sqlite.DBStatus).Status(sqlite.DBStatusCacheHit, false)
-			return err
-		}))
-	}
-	return n
-}
+func (s *site) readSoFar() int { return drivers.Reads(s, s.dialect, s.db, schema.HeldMessages) }
 
 // drain takes messages and deletes them, as a worker does.
 func (s *site) drain(each int) {

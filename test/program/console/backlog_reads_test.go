@@ -20,7 +20,7 @@ import (
 func (b backlog) rowsReadBy(r reading) int {
 	total := func() (n int) {
 		if b.dialect == schema.PostgreSQL {
-			return rowsRead(b, b.db, schema.HeldMessages) + rowsRead(b, b.db, schema.OutboxMessages)
+			return drivers.Reads(b, b.dialect, b.db, schema.HeldMessages) + drivers.Reads(b, b.dialect, b.db, schema.OutboxMessages)
 		}
 		for _, name := range []string{"next", "prev", "rnd_next"} {
 			var one int
@@ -111,7 +111,7 @@ func TestTheDoctorNamesTheTableThatNeedsVacuum(t *testing.T) {
 	b.add(11_000)
 	b.exec("DELETE FROM {held_messages}")
 	b.exec("DELETE FROM {outbox_messages}")
-	rowsRead(t, db, schema.HeldMessages) // the server reports its counts
+	drivers.Reads(t, schema.PostgreSQL, db, schema.HeldMessages) // the server reports its counts
 	all := doctor.Examine(t.Context(), doctor.Patient{Store: store})
 	size := all[slices.IndexFunc(all, func(f doctor.Finding) bool { return f.Check == "size" })]
 	if !strings.HasSuffix(size.Mend, "VACUUM "+b.names.Table(b.dialect, schema.HeldMessages)) || !strings.Contains(size.Text, "; 11") {

@@ -140,36 +140,14 @@ func TestNoPageScansTheClaims(t *testing.T) {
 func mostClaimsRead(t testing.TB, store any, db *sql.DB, pages ...[2]string) (most int) {
 	db.SetMaxOpenConns(1) // see rowsRead
 	for _, page := range pages {
-		before := rowsRead(t, db, schema.ProcessedMessages)
+		before := drivers.Reads(t, schema.PostgreSQL, db, schema.ProcessedMessages)
 		openFresh(t, store, page)
-		if n := rowsRead(t, db, schema.ProcessedMessages) - before; n > most {
+		if n := drivers.Reads(t, schema.PostgreSQL, db, schema.ProcessedMessages) - before; n > most {
 			most = n
 			t.Logf("the page %q reads %d claims", page[0], n)
 		}
 	}
 	return most
-}
-
-// rowsRead returns how many rows and index entries of a table were read. A session
-// reports its counts now and then, so db must have one session only.
-func rowsRead(t testing.TB, db *sql.DB, table string) (n int) {
-	t.Helper()
-	var version int
-	err := db.QueryRowContext(t.Context(), "SELECT current_setting('server_version_num')::int").Scan(&version)
-	if err == nil && version < 150000 {
-		t.Skip("only PostgreSQL 15 and later can be made to report their counts at once")
-	}
-	if err == nil {
-		_, err = db.ExecContext(t.Context(), "SELECT pg_stat_force_next_flush()")
-	}
-	if err == nil {
-		err = db.QueryRowContext(t.Context(), `SELECT seq_tup_read + (SELECT SUM(idx_tup_read) FROM pg_stat_user_indexes i WHERE i.relid = t.relid)::bigint
-FROM pg_stat_user_tables t WHERE relid = $1::text::regclass`, "yekbar."+table).Scan(&n)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
 }
 
 // A claimScanner is a wrong store: for the list of consumers it reads the claims of one.

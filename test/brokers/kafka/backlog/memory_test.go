@@ -14,7 +14,7 @@ const podMiB = 256
 func TestBacklogsFitThePod(t *testing.T) {
 	servers.Long(t)
 	if testrun.Race() {
-		t.Skip("the race detector multiplies the memory: run make bench-kafka")
+		t.Skip("the race detector multiplies the memory: run make test-long PART=newest")
 	}
 	many := backlog{messages: 30_000, size: 10_000, partitions: 100, zstd: true, batchBytes: 1e6}
 	huge := backlog{messages: 30_000, size: 10_000, partitions: 12, zstd: true, batchBytes: 20e6}
