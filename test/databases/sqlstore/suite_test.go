@@ -36,9 +36,11 @@ func TestSQLStoreSuiteIsolation(t *testing.T) {
 
 // Since 11.6.2, MariaDB by default fails a transaction that locks a row which is newer than
 // its snapshot. Older ones have the setting too.
+//
+// A suite with its own server is not parallel. Its checks would queue behind those of all other
+// suites, and it would hold its slot all that time.
 func TestSQLStoreSuiteSnapshotIsolation(t *testing.T) {
 	servers.Long(t)
-	t.Parallel()
 	d := drivers.Named(t, "mysql")
 	d = d.MigratedIn(d.Start(t, servers.Options{Steady: true, Settings: map[string]string{"loose-innodb-snapshot-isolation": "ON"}}))
 	for _, level := range []sql.IsolationLevel{sql.LevelReadCommitted, sql.LevelRepeatableRead} {
@@ -48,9 +50,8 @@ func TestSQLStoreSuiteSnapshotIsolation(t *testing.T) {
 	}
 }
 
-// The suite passes on MySQL with the settings of hosted servers.
+// The suite passes on MySQL with the settings of hosted servers. Like the test above, it is not parallel.
 func TestSQLStoreSuiteWithGTIDs(t *testing.T) {
-	t.Parallel()
 	servers.EachStrictMySQL(t, func(t *testing.T, server *servers.Server) {
 		storetest.Run(t, sqlFixture{Driver: drivers.Named(t, "MySQL").MigratedIn(server)}.suite())
 	})
