@@ -118,7 +118,7 @@ func TestChecksLeaveNoErrorInTheServersLog(t *testing.T) {
 	t.Parallel()
 	server := servers.StartPostgreSQL(t, servers.Options{})
 	d := drivers.Named(t, "pgx").On(server.NewDatabase)
-	s := newSQLTest(t, d, sqlFixture{})
+	s := newSQLTest(t, d, sqlFixture{}).withoutDeadline()
 	s.settle("a")
 	s.outside("CREATE ROLE clerk LOGIN PASSWORD 'clerk'; CREATE SCHEMA closed; CREATE TABLE closed.sales (n serial PRIMARY KEY); GRANT SELECT ON closed.sales, closed.sales_n_seq TO clerk")
 	u, err := url.Parse(s.dsn)

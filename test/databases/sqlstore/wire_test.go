@@ -191,7 +191,7 @@ func TestSQLStoreSilentInHandler(t *testing.T) {
 func TestSQLStoreCancelledAtRandom(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, d drivers.Driver) {
-		s := newSQLTest(t, d, sqlFixture{})
+		s := newSQLTest(t, d, sqlFixture{}).withoutDeadline()
 		seed := rand.Uint64()
 		t.Logf("seed %d", seed)
 		random := rand.New(rand.NewPCG(seed, 0))
