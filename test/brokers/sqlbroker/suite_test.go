@@ -2,6 +2,7 @@ package sqlbroker_test
 
 import (
 	"context"
+	"database/sql"
 	"testing"
 	"time"
 
@@ -9,8 +10,18 @@ import (
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
+	sqldrivers "github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
+
+// reusedQueues is like newQueues, but saves a check the migration where the harness has the driver.
+func (d driver) reusedQueues(t testing.TB) (*sqlbroker.Broker, *sql.DB) {
+	t.Helper()
+	if same, ok := sqldrivers.Find(d.name); ok && d.dialect != schema.SQLite {
+		d.newDatabase = same.Migrated().DSN
+	}
+	return d.newQueues(t)
+}
 
 func TestSuite(t *testing.T) {
 	for _, d := range drivers {
@@ -18,7 +29,7 @@ func TestSuite(t *testing.T) {
 			skipVariation(t, d.name)
 			brokersuite.RunChecks(t, lease, func(t *testing.T, lease time.Duration) *brokertest.Fixture {
 				brokersuite.LongRedeliveries(t)
-				b, db := d.newQueues(t)
+				b, db := d.reusedQueues(t)
 				return d.fixture(t, b, db, sqlbroker.SourceConfig{Lease: lease})
 			})
 		})
@@ -33,7 +44,7 @@ func TestSuiteByKey(t *testing.T) {
 		d := firstDriver(name)
 		t.Run(name, func(t *testing.T) {
 			brokersuite.RunChecks(t, lease, func(t *testing.T, lease time.Duration) *brokertest.Fixture {
-				b, db := d.newQueues(t)
+				b, db := d.reusedQueues(t)
 				return d.fixture(t, b, db, sqlbroker.SourceConfig{Lease: lease, ByKey: true, Keep: time.Hour})
 			})
 		})
