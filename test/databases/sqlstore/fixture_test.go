@@ -62,8 +62,8 @@ func newSQLTest(t testing.TB, d drivers.Driver, f sqlFixture) *sqlTest {
 	return &sqlTest{f.instance(t, 8), t, ctx, dsn, d.Open(t, dsn, false)}
 }
 
-// withoutDeadline is for a test that does much work, and waits for nothing. A deadline for all of
-// that work would only test the machine's speed.
+// withoutDeadline is for a test that does much work, and whose waits have limits of their own. A
+// deadline for all of that work would only test the machine's speed.
 func (s *sqlTest) withoutDeadline() *sqlTest {
 	s.ctx = s.Context()
 	return s

@@ -83,7 +83,7 @@ func TestDoctorsRepairsEndItsFindings(t *testing.T) {
 		if d.Dialect == sqlstore.PostgreSQL { // transactions of other tests would hold VACUUM up
 			d = d.On(d.Start(t, servers.Options{}).NewDatabase)
 		}
-		s := newSQLTest(t, d, sqlFixture{})
+		s := newSQLTest(t, d, sqlFixture{}).withoutDeadline()
 		s.direct.SetMaxIdleConns(0) // a session reports its dead rows when it ends
 		for _, c := range damages[d.Dialect] {
 			texts := s.statementsOf(c.sql)

@@ -99,7 +99,7 @@ var gaps = map[sqlstore.Dialect][]gap{
 func TestAnIncompleteRestoreCostsNoAttempt(t *testing.T) {
 	t.Parallel()
 	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
-		s := newSQLTest(t, d, sqlFixture{})
+		s := newSQLTest(t, d, sqlFixture{}).withoutDeadline()
 		s.direct.SetMaxOpenConns(1)
 		s.outside("CREATE TABLE sales (n int)")
 		if err := s.Store.(*sqlstore.Store).InstallOutboxSQL(s.ctx); err != nil {
