@@ -202,9 +202,13 @@ func (s *Source) handleResults(targets []commitTarget, results map[topicPartitio
 			s.requestCommit()
 			continue
 
-		case errors.Is(err, broker.ErrLost):
-			// Another member may have the partition, even if the client library hasn't noticed yet.
+		case errors.Is(err, broker.ErrLost) && (topicChanged(err) || p.state == revoked):
+			// The error says nothing about the present membership.
 			s.endAssignment(p, err)
+
+		case errors.Is(err, broker.ErrLost):
+			// Other members may have the partitions, even if the client library hasn't noticed yet.
+			s.endMembership(err)
 
 		default:
 			p.answerWaiters(err, target.offset.Offset)

@@ -51,6 +51,9 @@ func (s *Source) onAssigned(_ context.Context, _ *kgo.Client, added map[string][
 	if len(added) > 0 {
 		s.assignments.Add(1)
 	}
+	if s.wasRemoved() {
+		s.client.ForceRebalance()
+	}
 }
 
 // partitionsOf returns the partitions of a map by topic.
@@ -66,7 +69,13 @@ func partitionsOf(byTopic map[string][]int32) []topicPartition {
 
 // onRevoked gives up partitions in an orderly way. The group waits for that, up to
 // SourceConfig.Rebalance. Heartbeats continue meanwhile.
-func (s *Source) onRevoked(_ context.Context, _ *kgo.Client, removed map[string][]int32) {
+func (s *Source) onRevoked(ctx context.Context, _ *kgo.Client, removed map[string][]int32) {
+	// The client library also calls onRevoked, without partitions, when a rebalance begins.
+	if len(removed) == 0 {
+		s.restartIfRemoved(ctx)
+		return
+	}
+
 	partitions, drained := s.beginDrain(removed)
 	if len(partitions) == 0 {
 		return
