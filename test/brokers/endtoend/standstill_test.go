@@ -3,6 +3,7 @@ package endtoend
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -16,10 +17,12 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/snapshot"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
+	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/test/harness/subprocess"
@@ -62,10 +65,7 @@ func TestAProcessStandsStillForTwoMinutes(t *testing.T) {
 
 	for c, p := range shops {
 		t.Run(fmt.Sprintf("%s,mariadb=%v,busy=%v", c.Target, c.MariaDB, c.Busy), func(t *testing.T) {
-			awaitLines(t, p, "charged last")
-			if c.Busy {
-				awaitLines(t, p, "charged slow call", "charged slow handler")
-			}
+			awaitCharges(t, p, c)
 			log := slices.DeleteFunc(p.Lines()[before[c]:], func(line string) bool { return !strings.Contains(line, "level=") })
 			if len(log) != 1 || !strings.Contains(log[0], "the process stood still") {
 				t.Errorf("want one line about the standstill, got:\n%s", strings.Join(log, "\n"))
@@ -91,6 +91,46 @@ func stoppedShops(t *testing.T) (all []stoppedShop) {
 	mariadb, err := servers.MariaDBConfig(servers.MariaDB(t))
 	succeed(t, err)
 	return append(all, stoppedShop{Target: "nats", Server: servers.NATS(t), Database: mariadb.FormatDSN(), MariaDB: true, Busy: true})
+}
+
+// awaitCharges waits for the orders that were open after the standstill. If one is missing, the
+// test's log gets the shop's rows and goroutines.
+func awaitCharges(t *testing.T, p *subprocess.Process, c stoppedShop) {
+	t.Helper()
+	defer func() {
+		if t.Failed() {
+			logRows(t, c)
+			t.Logf("the shop's goroutines: %v", p.Stop(syscall.SIGQUIT))
+		}
+	}()
+
+	awaitLines(t, p, "charged last")
+	if c.Busy {
+		awaitLines(t, p, "charged slow call", "charged slow handler")
+	}
+}
+
+// logRows logs the shop's outbox, claims and held messages.
+func logRows(t *testing.T, c stoppedShop) {
+	t.Helper()
+	driver, dialect := "pgx", schema.PostgreSQL
+	if c.MariaDB {
+		driver, dialect = "mysql", schema.MariaDB
+	}
+	db, err := sql.Open(driver, c.Database)
+	succeed(t, err)
+	defer db.Close()
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for _, table := range []string{schema.OutboxMessages, schema.ProcessedMessages, schema.HeldMessages} {
+		rows, err := snapshot.Read(ctx, db, []string{"SELECT * FROM " + schema.Names{}.Table(dialect, table)})
+		if err != nil {
+			t.Logf("%s can't be read: %v", table, err)
+			continue
+		}
+		t.Logf("%s has %d rows:\n%s", table, len(rows), strings.Join(rows, "\n"))
+	}
 }
 
 // awaitLines waits until the process has printed the lines, in any order.
