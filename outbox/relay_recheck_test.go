@@ -87,3 +87,53 @@ func TestRechecksDuringABacklog(t *testing.T) {
 		}
 	})
 }
+
+// A sluggish backend takes long for each list while slow is set.
+type sluggish struct {
+	outbox.Backend
+	slow atomic.Bool
+}
+
+type sluggishQueue struct {
+	outbox.Queue
+	s *sluggish
+}
+
+func (s *sluggish) OutboxQueue() outbox.Queue { return sluggishQueue{s.Backend.OutboxQueue(), s} }
+
+func (q sluggishQueue) Next(ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {
+	p, err := q.Queue.Next(ctx, lanes, after, limit)
+	if q.s.slow.Load() {
+		pass(20 * time.Second)
+	}
+	return p, err
+}
+
+// The pause after a recheck grows with its duration. That must not hide late rows for long after
+// the database, or the process, has stood still.
+func TestASlowRecheckDelaysLateRowsOnlyBriefly(t *testing.T) {
+	for name, c := range map[string]struct{ open, within time.Duration }{
+		"a short transaction": {time.Second, 31 * time.Second},
+		"a long transaction":  {2 * time.Minute, 5 * time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newLab(t)
+				l.addTo("orders", "first")
+				s := &sluggish{Backend: l.store}
+				s.slow.Store(true)
+				defer l.relayOver(s, &recorder{}, outbox.RelayConfig{})()
+				pass(time.Minute)
+				s.slow.Store(false)
+				pass(20 * time.Second)
+
+				late := l.begin()
+				l.to(late, "late", "late")
+				l.addTo("orders", "second")
+				pass(c.open)
+				l.commit(late)
+				l.drain(c.within)
+			})
+		})
+	}
+}
