@@ -37,7 +37,7 @@ func (s *Source) wasRemoved() bool {
 }
 
 // restartIfRemoved has the client library forget its partitions after endMembership. It assigns
-// them anew, at the group's offsets. Call it only at the beginning of a rebalance. At other times
+// them again, at the group's offsets. Call it only at the beginning of a rebalance. At other times
 // the library may be reading offsets, and would then start a partition twice.
 func (s *Source) restartIfRemoved(ctx context.Context) {
 	s.mu.Lock()
