@@ -56,11 +56,12 @@ func TestTheProgramNamesImitatedServers(t *testing.T) {
 	program{t, url}.want(1, "ok durability Aurora keeps commits", "doctor") // the test server has fsync off
 }
 
-// The plugin is real. The group is set up, but not started.
+// The plugin is real. The group is set up, but not started. The oldest MySQL of conda-forge
+// doesn't find its plugins.
 func TestGroupReplicationNeedsOnePrimary(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
-	url := servers.StartMySQL(t, servers.Options{Settings: map[string]string{
+	url := servers.StartMySQL(t, servers.Options{Version: servers.Newest, Settings: map[string]string{
 		"plugin-load-add":                       "group_replication.so",
 		"group-replication-start-on-boot":       "OFF",
 		"group-replication-group-name":          "5e7b0a2c-3c1d-4f6e-9a8b-7c6d5e4f3a2b",
