@@ -44,7 +44,7 @@ func (g galera) testSuite(t *testing.T) {
 	servers.Long(t)
 	d := drivers.Named(t, "mysql")
 	storetest.Run(t, storetest.Fixture[*sql.Tx]{Dialect: "mariadb", New: func(t testing.TB) *storetest.Instance[*sql.Tx] {
-		url := g.newDatabase(t)
+		url := g.migratedDatabase(t)
 		name := strings.ReplaceAll(path.Base(t.Name()), "_", " ")
 		oneNode := slices.Contains(needLocks, name) || name == needsOneCounter
 		if oneNode {
@@ -60,4 +60,18 @@ func (g galera) testSuite(t *testing.T) {
 		}
 		return instance
 	}})
+}
+
+// migratedDatabase is like newDatabase, but saves the migration, which is slow on three nodes.
+func (g galera) migratedDatabase(t testing.TB) string {
+	d := drivers.Named(t, "mysql")
+	url := d.MigratedIn(g.nodes[0]).URL(t)
+
+	// The first node resets the database after the test. Before that, it must have the commits of the others.
+	first := d.Open(t, drivers.MariaDSN(t, url)+"&wsrep_sync_wait=1", false)
+	t.Cleanup(func() {
+		_, err := first.Exec("SELECT id FROM yekbar_installation")
+		check(t, err)
+	})
+	return g.balanced(t, url)
 }

@@ -38,8 +38,10 @@ func startGalera(t testing.TB, o servers.Options) galera {
 }
 
 // newDatabase returns the URL of a new database behind the balancer.
-func (g galera) newDatabase(t testing.TB) string {
-	url := g.nodes[0].NewDatabase(t)
+func (g galera) newDatabase(t testing.TB) string { return g.balanced(t, g.nodes[0].NewDatabase(t)) }
+
+// balanced waits until all nodes have a database, and returns its URL behind the balancer.
+func (g galera) balanced(t testing.TB, url string) string {
 	for i := range g.nodes {
 		db := drivers.Named(t, "mysql").Open(t, drivers.MariaDSN(t, g.on(i, url)), false)
 		await.Success(t, db.Ping)

@@ -20,12 +20,17 @@ func TestSQLStoreSuite(t *testing.T) {
 	drivers.EachWithMySQL(t, func(t *testing.T, d drivers.Driver) { storetest.Run(t, sqlFixture{Driver: d.Migrated()}.suite()) })
 }
 
-// The suite passes at the isolation levels that are not the default.
+// The suite passes at the isolation levels that are not the default. MariaDB and MySQL both lock
+// as InnoDB does, so each gets one level.
 func TestSQLStoreSuiteIsolation(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
-	for _, name := range []string{"pgx", "mysql", "MySQL"} {
-		for _, level := range []sql.IsolationLevel{sql.LevelRepeatableRead, sql.LevelSerializable} {
+	for name, levels := range map[string][]sql.IsolationLevel{
+		"pgx":   {sql.LevelRepeatableRead, sql.LevelSerializable},
+		"MySQL": {sql.LevelRepeatableRead},
+		"mysql": {sql.LevelSerializable},
+	} {
+		for _, level := range levels {
 			t.Run(name+", "+level.String(), func(t *testing.T) {
 				t.Parallel()
 				storetest.Run(t, sqlFixture{Driver: drivers.Named(t, name).Migrated(), config: sqlstore.Config{Isolation: level}}.suite())
