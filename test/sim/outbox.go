@@ -35,6 +35,7 @@ func (q queue) Lease(ctx context.Context, relay string, release []int, d time.Du
 func (q queue) Leave(ctx context.Context, relay string) error {
 	q.p.locked(func() {
 		*q.left = true
+		q.p.stoodAsideAt = time.Now()
 		if q.p.ctx.Err() == nil {
 			q.p.occurred("a relay stands aside")
 		}
@@ -67,7 +68,12 @@ func (p *process) relayAtEase() bool {
 func (p *process) checkRelayHealth(row yekbar.WorkerMinute) {
 	// A slow try to open the publisher can last for 30 s, whatever the Lease is.
 	atEase := p.relayAtEase() && time.Since(p.troubledAt) > 35*time.Second
-	if row.Kind == minutes.Relay && len(row.Problems) > 0 && atEase {
+
+	// A relay that stands aside publishes nothing. So it reports its outage until it has seen what
+	// the other relays do, which can take a Lease and two looks.
+	hasSeenOthers := time.Since(p.stoodAsideAt) > p.relay.Lease+45*time.Second
+
+	if row.Kind == minutes.Relay && len(row.Problems) > 0 && atEase && hasSeenOthers {
 		p.violate("relay's health", "%s reports %q without a cause", p.name, row.Problems)
 	}
 }

@@ -61,6 +61,7 @@ type process struct {
 	sheltered, exposed bool      // it meets no faults; it meets them even in a halt or in the calm
 	writesLeft         int       // until it is killed; 0: no limit
 	troubledAt         time.Time // of its last fault
+	stoodAsideAt       time.Time // when its relay last gave all lanes back
 	slowReceiveEnds    time.Time // when its last slow Receive returns
 	silentAt           time.Time // of its last call that never returns
 	cutOff             bool      // none of its calls returns
