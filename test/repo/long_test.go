@@ -64,4 +64,9 @@ func TestTheWorkflowAndTheManualHaveEveryPart(t *testing.T) {
 	if want := "part: [" + strings.Join(parts, ", ") + "]"; !strings.Contains(readFile(t, ".github/workflows/scheduled.yml"), want) {
 		t.Errorf("the workflow lacks the line %s", want)
 	}
+	for _, part := range parts {
+		if row := "\n| `" + part + "` |"; !strings.Contains(readFile(t, "CONTRIBUTING.md"), row) {
+			t.Errorf("CONTRIBUTING.md lacks a row for the part %s", part)
+		}
+	}
 }
