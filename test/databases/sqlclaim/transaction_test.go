@@ -105,6 +105,7 @@ func TestTheCommitOfADuplicateWaitsForTheStandby(t *testing.T) {
 			waited = waited || s.ask(s.pool, "count(pg_cancel_backend(pid)) FROM pg_stat_activity WHERE wait_event = 'SyncRep'") == "1"
 			return len(done) > 0
 		})
+		<-done // the clean-up uses the transaction too
 		return waited
 	}
 	await.True(t, time.Minute, "the new setting", func() bool { return waits("'inventory', gen_random_uuid()::text, 'x'") })
