@@ -16,7 +16,7 @@ var builds sync.Map
 // its path. All packages share the file: go build links it again only if the code has changed.
 func Build(t testing.TB, folder string, flags ...string) string {
 	t.Helper()
-	name := filepath.Base(folder) + strings.Join(flags, "")
+	name := filepath.Base(folder) + strings.ReplaceAll(strings.Join(flags, ""), "/", "-")
 	build, _ := builds.LoadOrStore(name, sync.OnceValues(func() (string, error) {
 		root, err := repository()
 		if err != nil {
