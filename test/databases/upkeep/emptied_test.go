@@ -27,10 +27,12 @@ const rowsAreMissing = "rows that migrations wrote are missing"
 func TestAdviceForEmptyTablesOfEachVersion(t *testing.T) {
 	for version := 1; version <= schema.Version; version++ {
 		t.Run(strconv.Itoa(version), func(t *testing.T) {
+			kinds := everywhere
 			if version != schema.MinVersion && version != schema.Version {
 				servers.Long(t)
+				kinds = []string{"modernc", "pgxstore", "mysql"} // the versions differ by dialect only
 			}
-			each(t, everywhere, func(s *site) {
+			each(t, kinds, func(s *site) {
 				st := s.open()
 				must.Succeed(s, st.MigrateTo(s.Context(), version))
 				s.truncate(version)
