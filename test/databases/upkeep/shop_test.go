@@ -55,7 +55,7 @@ func startShop[Tx any](s *site, st yekbar.Store[Tx], exec func(context.Context, 
 		return exec(ctx, tx, "INSERT INTO sales (what) VALUES ('"+what+"')")
 	}
 
-	box := app.Outbox(s.broker.Publisher(), outbox.Config{}, outbox.RelayConfig{Lease: 3 * time.Second})
+	box := app.Outbox(s.broker.Publisher(), outbox.Config{}, outbox.RelayConfig{})
 	charge := app.Effect("charge",
 		func(_ context.Context, c *effect.Call) ([]byte, error) { return c.Message.Payload, nil },
 		func(ctx context.Context, tx Tx, _ *effect.Call, order []byte) error {
