@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"regexp"
+	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -32,6 +33,10 @@ type statementLog struct {
 }
 
 func (l *statementLog) TraceQueryStart(ctx context.Context, _ *pgx.Conn, q pgx.TraceQueryStartData) context.Context {
+	// On a busy machine, the server may answer before this goroutine begins to wait. With one
+	// processor, no other worker could then ask at the same time, and none would share a statement.
+	runtime.Gosched()
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.texts = append(l.texts, q.SQL)
