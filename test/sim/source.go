@@ -138,7 +138,10 @@ func (s *source) Receive(ctx context.Context, limit int) (ds []broker.Delivery, 
 		return ds, err
 	})
 	p.locked(func() {
-		if err != nil && !errors.Is(err, ctx.Err()) {
+		// A silent call ends at its own time limit, and that error equals the one of an expired ctx.
+		// It is still an outage: the missing answer may have had deliveries.
+		onlyInterrupted := errors.Is(err, ctx.Err()) && !errors.Is(err, broker.ErrOutage)
+		if err != nil && !onlyInterrupted {
 			s.breakConnection()
 			err = broker.ErrOutage
 		}
