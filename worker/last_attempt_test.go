@@ -165,6 +165,36 @@ func TestAFailureThatDoesNotCountLeavesTheAttempt(t *testing.T) {
 	}
 }
 
+// A deadlockingStore doesn't record the first failure.
+type deadlockingStore struct {
+	*memstore.Store
+	deadlocked atomic.Bool
+}
+
+func (s *deadlockingStore) AddFailure(ctx context.Context, consumer, id, failure string) (yekbar.Attempts, error) {
+	if !s.deadlocked.Swap(true) {
+		return yekbar.Attempts{}, yekbar.ErrTransient
+	}
+	return s.Store.AddFailure(ctx, consumer, id, failure)
+}
+
+func TestAFailureThatWasNotRecordedCountsTowardsTheLastAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &deadlockingStore{Store: memstore.New()}
+		var answers answerLog
+		consumer := must.Get(yekbar.NewConsumer("inventory", store, answers.fail, yekbar.Config{}))
+		config := threeAttempts()
+		config.MaxAttempts = 2
+
+		_, stop := startWorker(t, newBroker(t, messages(1)...).Source(topic), consumer, config)
+		runFor(time.Minute)
+		must.Get(0, stop())
+
+		answers.want(t, "m-1", "1, 2 (last)")
+		wantHeld(t, store, "m-1 (dead, attempts, 2 attempts)")
+	})
+}
+
 func TestNoAttemptIsTheLastInASelfPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, nil)
