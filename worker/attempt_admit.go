@@ -91,7 +91,12 @@ func (a *attempt) admit() bool {
 // previous job is done.
 func (a *attempt) mayFollow(j *job) bool {
 	previousIsAdmitted := len(a.tried) > 0 && a.tried[len(a.tried)-1] == j.previous
-	return previousIsAdmitted && !a.w.keyIsHeld(j) && !a.w.mayBeTooOld(j)
+	if !previousIsAdmitted {
+		return false
+	}
+
+	mayBeStored := a.w.keyIsHeld(j) || a.w.mayBeTooOld(j) || a.w.tenants.IsSlow(j.tenant)
+	return !mayBeStored
 }
 
 // check looks for a reason why a job's handler must not run, or not yet. If it finds one, decided

@@ -87,9 +87,13 @@ func (l *tenantLab) handle(ctx context.Context, tx *memstore.Tx, m *yekbar.Messa
 // send sends n messages. Three that follow each other have the same ordering key.
 func (l *tenantLab) send(tenant string, n int) {
 	for range n {
-		l.deliver(&yekbar.Message{ID: strconv.Itoa(l.sent), Subject: tenant, OrderingKey: fmt.Sprint(tenant, l.sent/3), Time: time.Now()})
-		l.sent++
+		l.sendWithKey(tenant, fmt.Sprint(tenant, l.sent/3))
 	}
+}
+
+func (l *tenantLab) sendWithKey(tenant, key string) {
+	l.deliver(&yekbar.Message{ID: strconv.Itoa(l.sent), Subject: tenant, OrderingKey: key, Time: time.Now()})
+	l.sent++
 }
 
 // sendGood sends n messages of a healthy tenant, with a pause after each.
@@ -152,6 +156,34 @@ func TestOneTenantDoesNotHoldUpTheOthers(t *testing.T) {
 		}})
 	}
 	prove(t, gs)
+}
+
+func TestASlowTenantGivesWayBehindAnotherMessageOfItsKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := tenantCase{config: worker.Config{Order: worker.ByKey, SingleProcess: true, Concurrency: 1, Batch: 4}}.start(t)
+		l.send("quick", 30) // the batches have grown when the trouble begins
+		runFor(time.Second)
+
+		// Each ordering key has a healthy message, and one of the slow tenant behind it.
+		for i := range 40 {
+			key := fmt.Sprint("shared", i)
+			l.sendWithKey("quick", key)
+			l.sendWithKey("bad", key)
+		}
+		l.send("good", 1)
+		runFor(5 * time.Minute)
+
+		// With one handler, a tenant that becomes slow may cost the others two timeouts.
+		if good, waited := l.result("good"); len(good) != 1 || waited > 25*time.Second {
+			t.Errorf("%d of 1 messages behind the burst are done; healthy messages have waited for up to %v", len(good), waited)
+		}
+
+		l.repaired.Store(true)
+		runFor(5 * time.Minute)
+		if bad, _ := l.result("bad"); len(bad) != 40 {
+			t.Errorf("after the repair, %d of 40 messages of the slow tenant are done", len(bad))
+		}
+	})
 }
 
 func TestGivingWayCostsNoAttempt(t *testing.T) {
