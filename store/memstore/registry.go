@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/records/displaced"
 	"github.com/yekbar-go/yekbar/internal/records/prune"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -105,6 +106,18 @@ func (s *Store) hasOpenClaims(consumer string) bool {
 // moveAll moves the rows of a former name to the new one, by the rules of
 // yekbar.RegistryStore.
 func (s *Store) moveAll(former, name string) {
+	var conflicts []*yekbar.HeldMessage
+	displace := func(lost claimKey, kept claim) {
+		h, ok := s.held[lost]
+		if !ok {
+			return
+		}
+		stored := yekbar.Claimed{State: kept.state, Fingerprint: kept.fingerprint, At: kept.at}
+		if conflict := displaced.AsConflict(h, name, stored); conflict != nil {
+			conflicts = append(conflicts, conflict)
+		}
+	}
+
 	for k, old := range s.claims {
 		if k.consumer != former {
 			continue
@@ -113,6 +126,7 @@ func (s *Store) moveAll(former, name string) {
 		current, both := s.claims[to]
 		formerWins := old.state == yekbar.StateApplied || (s.hasCalls(k) && !s.hasCalls(to))
 		if !both || (formerWins && current.state != yekbar.StateApplied) {
+			displace(to, old)
 			delete(s.held, to)
 			delete(s.attempts, to)
 			delete(s.effects, to)
@@ -127,12 +141,16 @@ func (s *Store) moveAll(former, name string) {
 			if s.hasCalls(k) {
 				s.effects[to] = s.effects[k]
 			}
+		} else {
+			displace(k, current)
 		}
 		delete(s.claims, k)
 		delete(s.held, k)
 		delete(s.attempts, k)
 		delete(s.effects, k)
 	}
+	s.holdConflicts(conflicts)
+
 	for k, t := range s.attempts {
 		if k.consumer == former {
 			if _, ok := s.attempts[claimKey{name, k.messageID}]; !ok {
@@ -143,6 +161,19 @@ func (s *Store) moveAll(former, name string) {
 	}
 	s.moveEntities(former, name)
 	s.movePositions(former, name)
+}
+
+// holdConflicts stores the dead letters whose IDs have no claim yet. Each keeps its position.
+func (s *Store) holdConflicts(conflicts []*yekbar.HeldMessage) {
+	for _, h := range conflicts {
+		k := claimKey{h.Consumer, h.MessageID}
+		if _, claimed := s.claims[k]; claimed {
+			continue
+		}
+		h.At = s.now()
+		s.claims[k] = claim{state: h.State, fingerprint: h.Fingerprint, at: h.At}
+		s.held[k] = copyHeld(*h)
+	}
 }
 
 func (s *Store) movePositions(former, name string) {

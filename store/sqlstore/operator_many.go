@@ -114,7 +114,7 @@ func (s *Store) DiscardMany(ctx context.Context, consumer string, messages map[s
 func (s *Store) RestoreMany(ctx context.Context, consumer string, messageIDs []string, by yekbar.Actor) ([]string, error) {
 	e := yekbar.AuditEntry{Action: audit.Restore, Consumer: consumer, By: by}
 	return s.changeMany(ctx, e, messageIDs, func(t *transaction, ids []string) ([]*yekbar.HeldMessage, error) {
-		states, err := t.lockStates(consumer, ids)
+		claims, err := t.lockClaims(consumer, ids)
 		if err != nil {
 			return nil, err
 		}
@@ -122,7 +122,7 @@ func (s *Store) RestoreMany(ctx context.Context, consumer string, messageIDs []s
 		if err != nil {
 			return nil, err
 		}
-		hs, err := t.copiesOf(consumer, slices.DeleteFunc(ids, func(id string) bool { return states[id] != yekbar.StateDead || slices.Contains(held, id) }))
+		hs, err := t.copiesOf(consumer, slices.DeleteFunc(ids, func(id string) bool { return claims[id].State != yekbar.StateDead || slices.Contains(held, id) }))
 		if err != nil || len(hs) == 0 {
 			return nil, err
 		}

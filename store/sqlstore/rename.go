@@ -70,17 +70,18 @@ func isMoveRace(err error) bool {
 // moveClaims moves claims, and the rows that belong to them. If both names have
 // claimed a message, the applied claim stays. If both or neither are applied,
 // the new name's claim stays, unless only the former name has begun an effect's call:
-// a repeat needs that call's key.
+// a repeat needs that call's key. The held message of the other claim becomes a dead
+// conflict if it has another payload.
 func (t *transaction) moveClaims(former, name string) (int, error) {
 	ids, err := t.firstMessages(t.store.sql.claims, former)
 	if err != nil || len(ids) == 0 {
 		return 0, err
 	}
-	formerStates, err := t.lockStates(former, ids)
+	formerClaims, err := t.lockClaims(former, ids)
 	if err != nil {
 		return 0, err
 	}
-	newStates, err := t.lockStates(name, ids)
+	newClaims, err := t.lockClaims(name, ids)
 	if err != nil {
 		return 0, err
 	}
@@ -90,9 +91,9 @@ func (t *transaction) moveClaims(former, name string) (int, error) {
 		replaced []string // those of moved that take the place of the new name's claim
 	)
 	for _, id := range ids {
-		newState, both := newStates[id]
-		formerWins := formerStates[id] == yekbar.StateApplied
-		if both && !formerWins && newState != yekbar.StateApplied {
+		newClaim, both := newClaims[id]
+		formerWins := formerClaims[id].State == yekbar.StateApplied
+		if both && !formerWins && newClaim.State != yekbar.StateApplied {
 			if formerWins, err = t.onlyFormerCalled(former, name, id); err != nil {
 				return 0, err
 			}
@@ -100,12 +101,22 @@ func (t *transaction) moveClaims(former, name string) (int, error) {
 		switch {
 		case !both:
 			moved = append(moved, id)
-		case formerWins && newState != yekbar.StateApplied:
+		case formerWins && newClaim.State != yekbar.StateApplied:
 			replaced, moved = append(replaced, id), append(moved, id)
 		default:
 			dropped = append(dropped, id)
 		}
 	}
+
+	formerConflicts, err := t.conflictsAmong(former, name, dropped, formerClaims, newClaims)
+	if err != nil {
+		return 0, err
+	}
+	newConflicts, err := t.conflictsAmong(name, name, replaced, newClaims, formerClaims)
+	if err != nil {
+		return 0, err
+	}
+
 	if err := t.deleteMessages(former, dropped, messageTables...); err != nil {
 		return 0, err
 	}
@@ -115,7 +126,13 @@ func (t *transaction) moveClaims(former, name string) (int, error) {
 	if err := t.deleteMessages(name, moved, schema.Attempts, schema.EffectCalls); err != nil {
 		return 0, err
 	}
-	return len(ids), t.moveMessages(former, name, moved, messageTables...)
+	if err := t.moveMessages(former, name, moved, messageTables...); err != nil {
+		return 0, err
+	}
+
+	// The conflicts come last, because a moved message may be the same conflict from an earlier
+	// rename, with the same ID.
+	return len(ids), t.holdConflicts(slices.Concat(formerConflicts, newConflicts))
 }
 
 func (t *transaction) onlyFormerCalled(former, name, id string) (bool, error) {
@@ -143,25 +160,27 @@ func (t *transaction) firstMessages(table, consumer string) ([]string, error) {
 // in which they are locked. A test compares them with tables.WithClaim.
 var messageTables = []string{schema.ProcessedMessages, schema.Results, schema.HeldMessages, schema.Attempts, schema.EffectCalls}
 
-// lockStates locks claims and returns their states by message ID.
-func (t *transaction) lockStates(consumer string, ids []string) (map[string]yekbar.State, error) {
+// lockClaims locks claims and returns them by message ID, without their results.
+func (t *transaction) lockClaims(consumer string, ids []string) (map[string]yekbar.Claimed, error) {
 	among, args := t.store.sql.Among(ids)
-	states := make(map[string]yekbar.State)
+	claims := make(map[string]yekbar.Claimed)
 	err := t.Query(func(rows *sql.Rows) error {
 		var id string
-		var state yekbar.State
-		err := rows.Scan(&id, &state)
-		states[id] = state
+		var c yekbar.Claimed
+		var at query.Instant
+		err := rows.Scan(&id, &c.State, &c.Fingerprint, &at)
+		c.At = at.Time
+		claims[id] = c
 		return err
 	}, query.Clauses(
-		"SELECT message_id, state",
+		"SELECT message_id, state, fingerprint, "+t.store.sql.Micros("processed_at"),
 		"FROM "+t.store.sql.claims,
 		t.store.sql.ByID(),
 		query.OfConsumer+" AND "+among,
 		"ORDER BY message_id",
 		t.store.sql.ForUpdate(),
 	), append([]any{consumer}, args...)...)
-	return states, err
+	return claims, err
 }
 
 // moveAttempts moves the counted attempts of messages without a claim. If both

@@ -17,6 +17,7 @@ func registryChecks[Tx any]() []check[Tx] {
 		{name: "a renamed consumer keeps its claims, held messages and positions", run: renames[Tx]},
 		{name: "a consumer's former name is refused", run: formerNames[Tx], single: true},
 		{name: "if both names of a renamed consumer have a claim, the applied one stays", run: renamesBoth[Tx]},
+		{name: "a held message that conflicts with the other name's claim becomes a dead conflict", run: renamesConflict[Tx], single: true},
 		{name: "a rename pauses the former name, moves late rows, and can be reversed", run: renamesBack[Tx], single: true},
 		{name: "a rename with PauseFirst moves nothing yet", run: renamesInSteps[Tx], single: true},
 		{name: "a rename with PauseFirst misses no open claim", run: renamesOpenClaim[Tx]},

@@ -1,12 +1,14 @@
 package storetest
 
 import (
+	"bytes"
 	"errors"
 	"sync"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
 func renamesBack[Tx any](e *env[Tx]) {
@@ -102,6 +104,90 @@ func renamesCall[Tx any](e *env[Tx]) {
 		e.Errorf("BeginCall under the new name returned %v, %v; want false, because a call has begun", begun, err)
 	}
 	e.wantHeld(1)
+}
+
+// renamesConflict is for Yekbar's own stores.
+func renamesConflict[Tx any](e *env[Tx]) {
+	optional[settings.Store](e)
+	const applied, parked, dead = yekbar.StateApplied, yekbar.StateParked, yekbar.StateDead
+
+	// The ID of each case has a claim that stays, and under the other name a held message with
+	// another payload.
+	cases := []struct {
+		id, keptBy, lostBy string
+		kept, lost         yekbar.State
+	}{
+		{"a", suite, "old", applied, parked},
+		{"b", suite, "old", applied, dead},
+		{"c", suite, "old", parked, parked},
+		{"d", suite, "old", dead, parked},
+		{"e", "old", suite, applied, parked},
+		{"f", "old", suite, applied, dead},
+	}
+	holdOther := func(consumer, id string, state yekbar.State) *yekbar.HeldMessage {
+		h := held(id, state, yekbar.ReasonNearLimit)
+		if state == dead {
+			h.Reason = yekbar.ReasonPermanent
+		}
+		h.Consumer = consumer
+		h.Message.Payload = []byte("another payload of " + id)
+		h.Fingerprint = h.Message.Fingerprint()
+		ofKey(id)(h)
+		e.wantHold(h)
+		return h
+	}
+
+	others := map[string]*yekbar.HeldMessage{}
+	for _, c := range cases {
+		others[c.id] = holdOther(c.lostBy, c.id, c.lost)
+		if c.kept != applied {
+			h := held(c.id, c.kept, yekbar.ReasonPermanent)
+			h.Consumer = c.keptBy
+			e.wantHold(h)
+		} else if got, err := e.settle(e.claimBy(c.keptBy, c.id), e.adds("n")); err != nil || !got[0].Fresh {
+			e.Fatalf("a new message returned %s, want a fresh claim", answer(got, err))
+		}
+	}
+	e.mustRegister(suite, "s", "old")
+
+	// A late copy of a conflict makes no second dead letter.
+	holdOther("old", "a", parked)
+	e.mustRegister(suite, "")
+
+	conflicts := map[string]*yekbar.HeldMessage{}
+	for _, h := range e.list(yekbar.HeldFilter{Consumer: suite}) {
+		if h.Reason == yekbar.ReasonConflict {
+			conflicts[h.Message.ID] = h
+		}
+	}
+	for _, c := range cases {
+		e.wantState(c.id, c.kept)
+		got := conflicts[c.id]
+		if got == nil || len(got.Errors) == 0 {
+			e.Errorf("message %q was %s under the name %q, and %s with another payload under %q; after the rename it is no dead conflict with an error", c.id, c.lost, c.lostBy, c.kept, c.keptBy)
+			continue
+		}
+
+		last := got.Errors[len(got.Errors)-1]
+		if messageids.OriginalOf(last) != c.id {
+			e.Errorf("the last error of a conflict is %q, want a ConflictError about %q", last, c.id)
+		}
+
+		want := others[c.id]
+		want.Consumer = suite
+		want.MessageID = got.MessageID
+		want.State = dead
+		want.Reason = yekbar.ReasonConflict
+		want.Errors = append(want.Errors, last)
+		want.Ordered = c.lost == dead
+		e.wantWhole(got, want)
+
+		stored, err := e.operator().Claim(e.ctx, suite, got.MessageID)
+		if err != nil || stored.State != dead || !bytes.Equal(stored.Fingerprint, want.Fingerprint) {
+			e.Errorf("the conflict of %q has the claim %+v, %v; want a dead claim with its own fingerprint", c.id, stored, err)
+		}
+	}
+	e.wantHeld(len(cases) + 2) // the claims of "c" and "d" have held messages, too
 }
 
 // settingsKept is for Yekbar's own stores.

@@ -400,6 +400,21 @@ var registryTwins = []twin{
 			reg.PauseFirst = false
 			return r.Register(ctx, reg)
 		})},
+	{"compares no fingerprints in a rename", []string{"a held message that conflicts with the other name's claim becomes a dead conflict"},
+		registers(func(r *right, ctx context.Context, reg yekbar.Registration) error {
+			if err := r.Register(ctx, reg); err != nil {
+				return err
+			}
+			for h, err := range r.Held(ctx, yekbar.HeldFilter{Consumer: reg.Consumer}) {
+				if err == nil && h.Reason == yekbar.ReasonConflict {
+					err = r.Forget(ctx, h.Consumer, h.MessageID, yekbar.Actor{Name: "twin", Reason: "wrong"})
+				}
+				if err != nil {
+					return err
+				}
+			}
+			return nil
+		})},
 	{"ignores the case of partitions", []string{"positions are stored by partition"},
 		func(r *right, _ *instance) yekbar.Store[tx] { return folding{r} }},
 }

@@ -120,7 +120,7 @@ func (p *process) checkName(c yekbar.Claim, wasAway bool) {
 
 // isShadow reports whether a worker has held a message under the former name, although the new
 // name has its claim. A worker that froze in the middle of an attempt can do that. The next
-// move must drop the row, so the checks and people leave it alone.
+// move must drop the row or make it a dead conflict, so the checks and people leave it alone.
 func (w *world) isShadow(h *yekbar.HeldMessage) bool {
 	if h.Consumer != w.memory.former[consumerRole] {
 		return false
