@@ -55,8 +55,10 @@ func (p *process) checkLastAttempt(r slog.Record) {
 	died := r.Message == "the message was set aside as dead" && attrs["reason"] == yekbar.ReasonAttempts
 	goesOn := r.Message == "the message failed"
 
-	// Beside other handlers, a self-pause may begin after the answer.
-	isSpared := strings.HasPrefix(r.Message, "the message failed, like all others") && p.worker.Concurrency == 1
+	// A self-pause may begin after the answer, if another handler fails meanwhile, or another
+	// message of the batch. The failures of a batch are counted after its last handler.
+	runsAlone := p.worker.Concurrency == 1 && p.worker.Batch == 1
+	isSpared := strings.HasPrefix(r.Message, "the message failed, like all others") && runsAlone
 
 	p.locked(func() {
 		switch {
