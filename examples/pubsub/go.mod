@@ -5,7 +5,7 @@ go 1.26.0
 
 require (
 	cloud.google.com/go/pubsub/v2 v2.9.0
-	github.com/yekbar-go/yekbar v0.0.0-20270104181030-170d7e0a589d
+	github.com/yekbar-go/yekbar v0.0.0-20270104211126-1043876c1d76
 	google.golang.org/api v0.317.0
 	google.golang.org/grpc v1.85.0
 )
