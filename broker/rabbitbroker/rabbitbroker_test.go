@@ -281,6 +281,7 @@ func FuzzHeaders(f *testing.F) {
 	f.Add("a", "b", []byte("x"), []byte{0xff})
 	f.Add("content-type", "content-type", []byte("text/plain"), []byte(""))
 	f.Add("amqp:priority", "amqp:priority", []byte("1"), []byte("2"))
+	f.Add("a", "amqp:priority", []byte("x"), []byte("0"))
 	f.Fuzz(func(t *testing.T, name1, name2 string, value1, value2 []byte) {
 		m := &yekbar.Message{ID: "m-1", Topic: "orders", Header: yekbar.Header{{Name: name1, Value: value1}, {Name: name2, Value: value2}}}
 		p, err := encode(m)
@@ -293,6 +294,10 @@ func FuzzHeaders(f *testing.F) {
 		}
 		for _, h := range m.Header {
 			if binding.Owns(h.Name) || h.Name == messageID || strings.HasPrefix(string(value1), "application/cloudevents") || strings.HasPrefix(string(value2), "application/cloudevents") {
+				continue
+			}
+			// A priority travels as a number. It loses leading zeros, and 0 is the same as none.
+			if h.Name == "amqp:priority" && bytes.HasPrefix(m.Header.Values(h.Name)[0], []byte("0")) {
 				continue
 			}
 			if !slices.EqualFunc(got.Header.Values(h.Name), m.Header.Values(h.Name), bytes.Equal) {
