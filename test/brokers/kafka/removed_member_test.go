@@ -93,7 +93,7 @@ func (s *subscription) publishToEach(t testing.TB, partitions int32) {
 	}
 }
 
-// removeOnlyMember does to the group what the end of its member's session does.
+// removeOnlyMember removes the member from its group, as if its session had expired.
 func (s *subscription) removeOnlyMember(t testing.TB) {
 	t.Helper()
 	request := kmsg.NewPtrLeaveGroupRequest()

@@ -62,7 +62,7 @@ func selectSources(t *testing.T, files map[string][]byte) []*source {
 	return all
 }
 
-// ownReason returns why the file is left out whatever its siblings are, or "".
+// ownReason returns the reason to leave the file out, or "". It doesn't look at the siblings.
 func (s *source) ownReason() string {
 	switch {
 	case isBelow(s.path, "examples/pubsub"):
