@@ -14,7 +14,9 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/parts/claims"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -109,6 +111,46 @@ func TestARollingRename(t *testing.T) {
 			s.wantPaused("charge", false)
 		})
 	}
+}
+
+// A rename waits for the old workers, and the database changes meanwhile.
+func TestAStartGoesByTheSettingsAfterItsWait(t *testing.T) {
+	onSite(t, "a gap that a person has accepted is no sign of an edited ID", func(s *site) {
+		s.order(1, 3)
+		old := s.start(release{})
+		s.pass(time.Minute)
+		p := s.start(renaming("inventory", "stock"))
+		s.pass(time.Minute)
+
+		s.wantLog(old, "")
+		s.oldProgram(4, 4+claims.Sample)
+		gap := settings.Gap{
+			From: must.Get(s.store.Positions(s.Context(), "stock")),
+			To:   must.Get(s.positioner().Positions(s.Context())),
+		}
+		must.Succeed(s, gap.Accept(s.Context(), s.store, s.store, "stock"))
+
+		s.pass(2 * time.Minute)
+		s.wantLog(p, "")
+		s.wantDoctor("")
+	})
+	onSite(t, "a switch of the scope is refused, although the first claims came late", func(s *site) {
+		old := s.start(release{})
+		s.pass(time.Minute)
+		switched := renaming("inventory", "stock")
+		switched.config.Scope = yekbar.ScopeTopic
+		p := s.start(switched)
+		s.pass(time.Minute)
+
+		s.order(1, 3)
+		s.pass(time.Minute)
+		s.wantLog(old, "")
+
+		s.order(1, 3)
+		s.pass(2 * time.Minute)
+		s.wantRefusal(p, "Use ScopeGlobal")
+		s.wantExact(3)
+	})
 }
 
 // The old worker gives no sign of life, so only the pause of its name can stop it.

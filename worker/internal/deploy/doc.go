@@ -14,7 +14,7 @@
 //   - [Checks.CheckImportedInbox] refuses a subscription that begins before the claims that were
 //     imported from another program (imported_inbox.go).
 //   - [Checks.Register] refuses a changed subscription, and moves the claims of
-//     Config.FormerNames (rename.go).
+//     Config.FormerNames (rename.go). That may take long, so [Checks.CheckSettingsAgain] follows.
 //   - [Checks.StoreSettings] stores the settings, and warns of risky changes (settings.go). It also
 //     notices an edited ID function (other_keys.go). Then CheckRivals runs once more.
 //   - [Checks.WarnOfInheritedQueue] warns of a rename without FormerNames (undeclared_rename.go).
