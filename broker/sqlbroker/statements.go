@@ -60,12 +60,7 @@ func (b *Broker) statements(c SourceConfig) statements {
 			due_at = ` + sqltext.Later(d) + `,
 			deliveries = deliveries + 1`
 
-	// PostgreSQL reads its clock again for each row, so it can't search an index for that time. It would
-	// read all kept messages. A subquery is evaluated once.
-	oldest := sqltext.Later(d)
-	if d == schema.PostgreSQL {
-		oldest = "(SELECT " + oldest + ")"
-	}
+	oldest := sqltext.Once(d, sqltext.Later(d))
 	old := `
 		WHERE queue = ?
 		AND acknowledged_at < ` + oldest + `

@@ -81,6 +81,16 @@ func Later(d schema.Dialect) string {
 	return "strftime('%Y-%m-%dT%H:%M:%fZ', 'now', ?)"
 }
 
+// Once makes an expression with [Now] or [Later] fit for a comparison with an indexed column.
+// PostgreSQL reads its clock again for each row, so it can't search an index for that time. But it
+// evaluates a subquery only once.
+func Once(d schema.Dialect, expression string) string {
+	if d == schema.PostgreSQL {
+		return "(SELECT " + expression + ")"
+	}
+	return expression
+}
+
 // Duration returns the argument for Later. It drops what is below a microsecond. For
 // SQLite it rounds to the nearest millisecond.
 func Duration(d schema.Dialect, v time.Duration) any {

@@ -19,12 +19,7 @@ func (d Dialect) Duration(v time.Duration) any { return sqltext.Duration(d.Kind,
 // Clock is Now for a comparison with a column, or for a result that is scanned into
 // an Instant. PostgreSQL evaluates it once for the whole statement, and so can use
 // an index for the comparison.
-func (d Dialect) Clock() string {
-	if d.Kind == schema.PostgreSQL {
-		return "(SELECT " + d.Now() + ")"
-	}
-	return d.Now()
-}
+func (d Dialect) Clock() string { return sqltext.Once(d.Kind, d.Now()) }
 
 // TimeValue is a time as an argument, in the form of the tables. The driver's own
 // settings for time zones don't matter.

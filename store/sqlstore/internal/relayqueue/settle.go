@@ -285,10 +285,7 @@ func ReleaseKey(tx query.Tx, d query.Dialect, keyHash []byte, position int64) er
 // Clean implements outbox.Queue.
 func (q Queue) Clean(ctx context.Context, keep time.Duration, limit int) (deleted int, more bool, err error) {
 	d, table := q.sql, q.sql.Table(schema.OutboxMessages)
-	before := d.Later()
-	if d.Kind == schema.PostgreSQL {
-		before = "(SELECT " + before + ")" // see query.Dialect.Clock
-	}
+	before := sqltext.Once(d.Kind, d.Later())
 	err = q.own(ctx, "delete old sent messages", func(t queueTx) error {
 		old, err := query.Column[int64](t.Query, "SELECT position FROM "+table+" WHERE state = 'sent' AND sent_at < "+before+" ORDER BY sent_at LIMIT ?"+d.SkipLocked(), d.Duration(-keep), limit)
 		if err != nil || len(old) == 0 {
