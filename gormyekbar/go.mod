@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270104211126-1043876c1d76
+	github.com/yekbar-go/yekbar v0.0.0-20270104221822-9101da851bba
 	gorm.io/gorm v1.31.2
 )
 

@@ -3,6 +3,6 @@ module github.com/yekbar-go/yekbar/protoyekbar
 go 1.25.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270104211126-1043876c1d76
+	github.com/yekbar-go/yekbar v0.0.0-20270104221822-9101da851bba
 	google.golang.org/protobuf v1.36.12
 )

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/eclipse/paho.golang v0.23.0
-	github.com/yekbar-go/yekbar v0.0.0-20270104211126-1043876c1d76
+	github.com/yekbar-go/yekbar v0.0.0-20270104221822-9101da851bba
 )
 
 require (
