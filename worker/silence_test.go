@@ -5,9 +5,11 @@ import (
 	"errors"
 	"iter"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -193,4 +195,28 @@ func TestAStopWithASilentDatabaseEndsSoonAfterGrace(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Nothing cancels a COMMIT, or the record of a call's answer. If the network is gone, they can use up
+// most of the 40 seconds that docs/production/kubernetes.md allows after Grace.
+func TestAStopWaitsOnlyBrieflyAfterAHandlerThatEndedLate(t *testing.T) {
+	const grace, late = time.Second, 29 * time.Second
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, func(c *broker.Capabilities) { c.Lease = time.Hour })
+		endLate := func(ctx context.Context, _ *memstore.Tx, _ *yekbar.Message) error {
+			<-ctx.Done()
+			sleep(late)
+			return yekbar.ErrUnavailable
+		}
+		p := l.start(endLate, yekbar.Config{}, worker.Config{Grace: grace})
+		publish(t, l.broker, messages(1)...)
+		runFor(time.Second)
+
+		l.broker.SetOutage(true)
+		began := time.Now()
+		err := p.stop()
+		if rest := time.Since(began) - grace - late; !errors.Is(err, broker.ErrOutage) || rest > 5*time.Second {
+			t.Errorf("Run has returned %v, %v after the handler's end", err, rest)
+		}
+	})
 }
