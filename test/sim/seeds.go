@@ -3,6 +3,7 @@ package sim
 import (
 	"flag"
 	"fmt"
+	"log/slog"
 	"regexp"
 	"runtime"
 	"runtime/debug"
@@ -51,6 +52,10 @@ func Run(t *testing.T, n uint64, open func(links bool) *Database) {
 		debug.SetGCPercent(-1) // a collection would reorder goroutines
 		memstore.New()         // the first use of crypto/rand sets a timer
 	}
+	// A push.Publisher logs a hanging Send to the default logger. Such lines would look like failures.
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.DiscardHandler))
+
 	reached := map[string]int{}
 	defer checkOccasions(t, n, reached)
 	for seed, failures := *firstSeed, 0; seed < *firstSeed+n && failures < *maxFailures; seed++ {
