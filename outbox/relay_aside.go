@@ -33,7 +33,7 @@ type aside struct {
 	from      *destination
 	began     time.Time
 	left      time.Time // when the relay gave its lanes back; zero: it is still doing so
-	helped    bool      // another relay has published a row that waited
+	helped    bool      // a row that waited is gone: another relay has published it, or a person has discarded it
 	freeSince time.Time // since when some lanes have had no relay; zero: all have one
 }
 
@@ -66,7 +66,7 @@ func (l *loop) standAside(d *destination) {
 }
 
 // mayPublish is false while the relay hands its lanes over. Afterwards its probes find no row, which
-// ends the outage for Health. That must wait until another relay is known to publish.
+// ends the outage for Health. That must wait until a waiting row is known to be gone.
 func (l *loop) mayPublish() bool {
 	return l.aside == nil || (l.aside.helped && !l.aside.left.IsZero())
 }
@@ -205,7 +205,7 @@ func (l *loop) judgeBacklog(d *destination, page Page) {
 	switch {
 	case !isAside && !allStillWait:
 		d.backlog = nil
-	case isAside && someHaveLeft:
+	case isAside && (someHaveLeft || len(watch.waiting) == 0):
 		l.aside.helped = true
 	case isAside && allStillWait && l.othersHadTime():
 		l.comeBack("the other relays don't publish these messages either")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -129,5 +130,29 @@ func TestRelayComesBackWhenTheOthersStop(t *testing.T) {
 		f.pods[2].stop()
 		pass(6 * time.Second)
 		f.wantRelays(1)
+	})
+}
+
+// No other relay can show that it publishes, because no row waits when the first one stands aside.
+func TestARelayReportsNoOutageAfterItsRowsWereDiscarded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fleet{lab: newLab(t), addedAt: map[string]time.Time{}}
+		for range 2 {
+			p := &path{fleet: f, failsAfter: time.Hour}
+			p.cut.Store(true)
+			f.pods = append(f.pods, f.pod(p, outbox.RelayConfig{PollMax: time.Second}))
+		}
+		pass(time.Minute)
+
+		f.add("a")
+		pass(5 * time.Second)
+		queue := f.store.OutboxQueue().(outbox.OperatorQueue)
+		must.Succeed(t, queue.Discard(t.Context(), 1, yekbar.Actor{Name: "ada", Reason: "a test order"}))
+
+		pass(time.Minute)
+		f.wantRelays(1)
+		for _, p := range f.pods {
+			must.Succeed(t, p.relay.Health())
+		}
 	})
 }
