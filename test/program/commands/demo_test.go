@@ -80,10 +80,6 @@ func (program demoProgram) testMadeUp(t *testing.T) {
 	}
 }
 
-// realYear is an environment variable. If it is set, TestTwoServices uses the
-// orders of a year, not of a day.
-const realYear = "YEKBAR_TEST_REAL_YEAR"
-
 // A realInput has the orders of a real shop. The file is not in the repository,
 // but may be beside it.
 type realInput struct {
@@ -91,10 +87,7 @@ type realInput struct {
 	orders       int64
 }
 
-var (
-	realDay    = realInput{"retail-2010-12-01.ndjson.gz", "4562c36a31b329bb5716b44ff735eea7340aed6a9388f98cbc861808ab2e1f9a", 143}
-	realOrders = realInput{"retail-year.ndjson.gz", "a072260acdedbe06213ce8605ab0486d55501d738e5b4984eb48be5ff400af2d", 25_900}
-)
+var realDay = realInput{"retail-2010-12-01.ndjson.gz", "4562c36a31b329bb5716b44ff735eea7340aed6a9388f98cbc861808ab2e1f9a", 143}
 
 func (r realInput) input() string {
 	return filepath.Join("..", "..", "..", "..", "shared", "data", r.file)

@@ -44,21 +44,17 @@ func TestTwoServices(t *testing.T) {
 }
 
 // twoServices runs the demo. If the orders of a real day are beside the
-// repository, it uses those, or those of a year if realYear is set.
+// repository, it uses those.
 func (program demoProgram) twoServices(t *testing.T, args ...string) {
 	t.Helper()
 	const kills = 12
-	in := realDay
-	if os.Getenv(realYear) != "" {
-		in = realOrders
-	}
 	totals := filepath.Join(t.TempDir(), "totals.tsv")
 	orders := int64(150)
 	args = append(args, "--two-services", "--workers", "2", "--kills", strconv.Itoa(kills), "--totals", totals)
-	_, err := os.Stat(in.input())
+	_, err := os.Stat(realDay.input())
 	if err == nil {
-		orders = in.orders
-		args = append(args, "--input", in.input())
+		orders = realDay.orders
+		args = append(args, "--input", realDay.input())
 	} else {
 		args = append(args, "--orders", strconv.FormatInt(orders, 10))
 	}
@@ -81,7 +77,7 @@ func (program demoProgram) twoServices(t *testing.T, args ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := sha256.Sum256(text); hex.EncodeToString(got[:]) != in.totals {
-		t.Errorf("the totals have the SHA-256 %x, want %s", got, in.totals)
+	if got := sha256.Sum256(text); hex.EncodeToString(got[:]) != realDay.totals {
+		t.Errorf("the totals have the SHA-256 %x, want %s", got, realDay.totals)
 	}
 }
