@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
+	"github.com/yekbar-go/yekbar/internal/parts/claims"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
@@ -188,6 +189,52 @@ func TestOtherGapsPauseNothing(t *testing.T) {
 			s.wantPaused("charge", false)
 		})
 	}
+}
+
+// acceptGap is a person who accepts all acknowledged messages that have no claims.
+func (s *site) acceptGap() {
+	gap := settings.Gap{
+		From: must.Get(s.store.Positions(s.Context(), "stock")),
+		To:   must.Get(s.positioner().Positions(s.Context())),
+	}
+	must.Succeed(s, gap.Accept(s.Context(), s.store, s.store, "stock"))
+}
+
+// The saved position is the end of an accepted gap, so the message before it has no claim.
+func TestAGapRightAfterAnAcceptedOne(t *testing.T) {
+	first, edited := prefixed("a"), prefixed("b")
+	acceptOne := func(s *site) {
+		s.order(1, 3)
+		s.run(first)
+		s.oldProgram(4, 4)
+		s.acceptGap()
+	}
+	// killed leaves the orders up to last without a stored position.
+	killed := func(s *site, last int) {
+		s.order(5, last)
+		must.Succeed(s, s.run(first).stop())
+		must.Succeed(s, s.store.SavePositions(s.Context(), "stock", map[string]string{"orders": "4"}))
+	}
+
+	onSite(t, "is a restore if earlier messages have claims", func(s *site) {
+		acceptOne(s)
+		s.oldProgram(5, 6)
+		s.wantRefusal(s.run(first), "probably restored")
+		s.wantPaused("charge", true)
+	})
+	onSite(t, "may be an edited ID if the broker has deleted the earlier messages", func(s *site) {
+		acceptOne(s)
+		killed(s, 6)
+		s.broker.Trim("orders", 2)
+		s.wantRefusal(s.run(edited), "a rewind would apply messages twice")
+		s.wantPaused("charge", false)
+	})
+	onSite(t, "may be an edited ID if a killed worker has left many messages", func(s *site) {
+		acceptOne(s)
+		killed(s, claims.ShortScan+100)
+		s.wantRefusal(s.run(edited), "a rewind would apply messages twice")
+		s.wantPaused("charge", false)
+	})
 }
 
 // Message 2 holds the position back until the claims of messages 1 and 3 are pruned.

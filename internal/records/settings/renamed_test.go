@@ -16,7 +16,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/parts/claims"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -124,11 +123,7 @@ func TestAStartGoesByTheSettingsAfterItsWait(t *testing.T) {
 
 		s.wantLog(old, "")
 		s.oldProgram(4, 4+claims.Sample)
-		gap := settings.Gap{
-			From: must.Get(s.store.Positions(s.Context(), "stock")),
-			To:   must.Get(s.positioner().Positions(s.Context())),
-		}
-		must.Succeed(s, gap.Accept(s.Context(), s.store, s.store, "stock"))
+		s.acceptGap()
 
 		s.pass(2 * time.Minute)
 		s.wantLog(p, "")
