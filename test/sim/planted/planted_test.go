@@ -67,7 +67,7 @@ var plantedBugs = []plantedBug{
 	{"the record of a call has no deadline", "silence|progress", "effect/perform.go", "context.WithTimeout(ctx, recordTimeout)", "context.WithCancel(ctx)"},
 	{"a long request waits for a silent connection", "silence", "internal/run/wait/insist.go", "err := work(try)", "err := work(ctx)"},
 	{"the search for victims has no time limit", "silence", "worker/pause_self.go", "\t// The search may read all claims,", "_, _ = w.findVictims(ctx, ids)\n//"},
-	{"a stopping worker keeps trying a silent broker", "stop", "worker/run.go", "time.AfterFunc(settleGrace,", "time.AfterFunc(time.Hour,"},
+	{"a stopping worker keeps trying a silent broker", "stop", "worker/run.go", "time.AfterFunc(limit,", "time.AfterFunc(time.Hour,"},
 	{"a relay that has stood aside never comes back", "progress|liveness", "outbox/relay_aside.go", "\tl.aside = nil\n", "if true {\nreturn\n}\n"},
 	{"a goroutine is left", "leak", "worker/run.go", "\tdefer stopExtending()\n", "\tdefer stopExtending()\ngo func() { select {} }()\n"},
 
