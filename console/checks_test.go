@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
 func TestASkippedCheckNeitherPassesNorFails(t *testing.T) {
@@ -26,6 +27,17 @@ func TestChecksThatRanOutOfTimeGiveNoAllClear(t *testing.T) {
 		}})
 		l.get("checks?wait=yes")
 		l.get("./").says("Some figures are missing")
+	})
+}
+
+func TestALongReadTimeoutAlsoHoldsForTheChecks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, Config{})
+		l.serve(l.store, Config{ReadTimeout: time.Minute, Checks: func(ctx context.Context) []Finding {
+			wait.For(ctx, 50*time.Second)
+			return []Finding{{"a", "ok", "fine", ""}}
+		}})
+		l.get("checks?wait=yes").says("1 of 1 pass").lacks("in time")
 	})
 }
 

@@ -201,7 +201,7 @@ func (v *visit) newChecks(wait time.Duration) checksPage {
 func (v *visit) checks() error {
 	wait := 200 * time.Millisecond // then the page says that they are running
 	if v.query.Has("wait") {
-		wait = 2 * checking.limit
+		wait = 2 * v.lengthen(checking).limit
 	}
 	return v.render("checks", v.s("Checks"), v.newChecks(wait))
 }
