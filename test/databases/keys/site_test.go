@@ -38,29 +38,38 @@ type site struct {
 
 // newSite opens pgxstore, or sqlstore with the driver of this name.
 func newSite(t testing.TB, name string, conns int) *site {
-	s := &site{TB: t}
-	if name == "pgxstore" {
-		c, err := pgxpool.ParseConfig(servers.PostgreSQL(t))
-		must.Succeed(s, err)
-		s.another = func() *sql.DB { return drivers.Named(t, "pgx").Open(t, c.ConnString(), false) }
-		c.MaxConns = int32(conns)
-		pool, err := pgxpool.NewWithConfig(t.Context(), c)
-		must.Succeed(s, err)
-		t.Cleanup(pool.Close)
-		s.store = anyTx(pgxstore.New(pool, pgxstore.Config{}))
-	} else {
-		d := drivers.Named(t, name)
-		var c sqlstore.Config
-		if conns == 1 && d.Dialect == sqlstore.SQLite {
-			c.AllowUnguarded = "the guard would hide SQLite's counters"
-		}
-		dsn := d.DSN(t)
-		s.another = func() *sql.DB { return d.Open(t, dsn, false) }
-		db := d.Open(t, dsn, c.AllowUnguarded == "")
-		db.SetMaxOpenConns(conns)
-		db.SetMaxIdleConns(conns)
-		s.store = anyTx(sqlstore.New(db, d.Dialect, c))
+	if name != "pgxstore" {
+		return newSQLSite(t, drivers.Named(t, name), conns)
 	}
+
+	c, err := pgxpool.ParseConfig(servers.PostgreSQL(t))
+	must.Succeed(t, err)
+	c.MaxConns = int32(conns)
+	pool, err := pgxpool.NewWithConfig(t.Context(), c)
+	must.Succeed(t, err)
+	t.Cleanup(pool.Close)
+
+	another := func() *sql.DB { return drivers.Named(t, "pgx").Open(t, c.ConnString(), false) }
+	return prepareSite(t, anyTx(pgxstore.New(pool, pgxstore.Config{})), another)
+}
+
+func newSQLSite(t testing.TB, d drivers.Driver, conns int) *site {
+	var c sqlstore.Config
+	if conns == 1 && d.Dialect == sqlstore.SQLite {
+		c.AllowUnguarded = "the guard would hide SQLite's counters"
+	}
+	dsn := d.DSN(t)
+	db := d.Open(t, dsn, c.AllowUnguarded == "")
+	db.SetMaxOpenConns(conns)
+	db.SetMaxIdleConns(conns)
+
+	another := func() *sql.DB { return d.Open(t, dsn, false) }
+	return prepareSite(t, anyTx(sqlstore.New(db, d.Dialect, c)), another)
+}
+
+// prepareSite creates the tables.
+func prepareSite(t testing.TB, store yekbar.Store[any], another func() *sql.DB) *site {
+	s := &site{TB: t, store: store, another: another}
 	s.holding, _ = yekbar.Find[yekbar.HoldingStore](s.store)
 	common, _ := yekbar.Find[*sqlstore.Store](s.store)
 	s.db, s.dialect, _ = common.Database()

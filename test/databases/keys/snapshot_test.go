@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/headstart"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/await"
+	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -27,7 +28,20 @@ func (s *site) leaveLeftovers() {
 	s.exec("DELETE FROM {held_messages}")
 }
 
-// buffers returns how many pages the database visits while do runs. InnoDB counts them for the whole server.
+// newBufferSite returns a site in which buffers works. InnoDB counts the pages of all sessions
+// together, so it gets a server that no other test uses.
+func newBufferSite(t *testing.T, store string) *site {
+	if store == "pgxstore" {
+		return newCountingSite(t, store, "none")
+	}
+
+	servers.Long(t)
+	d := drivers.Named(t, store)
+	server := d.Start(t, servers.Options{})
+	return newSQLSite(t, d.On(server.NewDatabase), 1)
+}
+
+// buffers returns how many pages the database visits while do runs.
 func (s *site) buffers(do func()) int {
 	soFar := func() (n int) {
 		if s.dialect == schema.MariaDB {
@@ -60,10 +74,7 @@ func (s *site) take(n int) (ids []string) {
 func TestLooksSkipWhatAnOldSnapshotKeeps(t *testing.T) {
 	for _, store := range []string{"pgxstore", "mysql", "MySQL"} {
 		t.Run(store, func(t *testing.T) {
-			if store != "pgxstore" { // other tests would add to InnoDB's counter
-				servers.Long(t)
-			}
-			s := newCountingSite(t, store, "none")
+			s := newBufferSite(t, store)
 			can := abilities.Of(s.store)
 			s.leaveLeftovers()
 
