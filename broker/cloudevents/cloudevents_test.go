@@ -174,6 +174,7 @@ func FuzzBinaryMode(f *testing.F) {
 func FuzzStructuredMode(f *testing.F) {
 	f.Add("m-1", "text/plain", []byte("x"))
 	f.Add("\ufffd", "application/json", []byte(` {"a":1}`))
+	f.Add("m-1", "", []byte(`"a string in JSON"`))
 	f.Fuzz(func(t *testing.T, id, contentType string, payload []byte) {
 		b := cloudevents.HTTP
 		if id == "" || !utf8.ValidString(id) || !utf8.ValidString(contentType) {

@@ -193,6 +193,9 @@ func (b *Binding) WriteStructured(m *yekbar.Message) ([]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("yekbar/broker/cloudevents: header %q: %w", f.Name, err)
 		}
+		if name == dataContentType {
+			continue // it is empty, and a reader would then not take the data for JSON
+		}
 		if err := put(name, v); err != nil {
 			return nil, err
 		}
