@@ -124,8 +124,9 @@ func FuzzParse(f *testing.F) {
 		if strings.Contains(scheme, secret) || strings.Contains(rest, secret) {
 			return
 		}
-		if beginsOptionY.MatchString(before) {
-			return // the text is then the value of a known option, which an error may show
+		// Such text would move the secret into an ordinary option, which an error may show.
+		if strings.Contains(scheme, "?") || beginsOptionY.MatchString(before) {
+			return
 		}
 		for _, raw := range []string{
 			scheme + "://ada:" + before + secret + after + "@host:1" + rest,
