@@ -304,9 +304,13 @@ func (s store) Start(ctx context.Context, consumer, id string, within time.Durat
 		p.locked(func() {
 			// A late record can't be told from a death, because its process doesn't know of it.
 			// Neither can the record of a live process that has another copy of the message.
-			if answered || within == 0 && p.hasCopyElsewhere(bare(id)) {
+			// That process may give its copy back between this one's look at the record and its count.
+			copyElsewhere := p.hasCopyElsewhere(bare(id))
+			countsCrash := within == 0
+			if answered || countsCrash && (copyElsewhere || p.metCopy[id]) {
 				p.about(id).deaths++
 			}
+			p.metCopy[id] = copyElsewhere
 		})
 		return s.Database.Start(ctx, consumer, id, within)
 	})
