@@ -28,7 +28,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the checks compare with released commits
+          fetch-depth: 0 # the checks compare with the release's commit
           persist-credentials: false
       - uses: ./.github/actions/prepare
         with:

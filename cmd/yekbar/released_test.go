@@ -23,17 +23,18 @@ import (
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/release"
 	"github.com/yekbar-go/yekbar/webhook"
 )
 
-// Scripts of users must keep working. testdata has a file for each released commit,
-// with its commands, their flags and the options of URLs. After a release, write
-// the file on the released commit:
+// Scripts of users must keep working, unless an upgrade step says what to change. releasedFile has
+// the commands of the release, their flags and the options of URLs. After a release, write the
+// file with that release's program:
 //
-//	go test ./cmd/yekbar -run TestReleasedCommandLine -write-released COMMIT
-var writeReleased = flag.String("write-released", "", "write the file in testdata for this released `commit`")
+//	go test ./cmd/yekbar -run TestReleasedCommandLine -write-released
+var writeReleased = flag.Bool("write-released", false, "write the release's file in testdata")
 
-func releasedFile(commit string) string { return filepath.Join("testdata", "released-"+commit+".json") }
+var releasedFile = filepath.Join("testdata", "released-"+release.Commit+".json")
 
 // A commandLine has everything that scripts can pass to the program.
 type commandLine struct {
@@ -158,48 +159,69 @@ func readOptions(url string, open func(string) error) (map[string]optionForm, er
 	return options, nil
 }
 
-// A breakList has the changes that would break scripts.
-type breakList []string
+// A scriptBreak is a change that would break scripts.
+type scriptBreak struct {
+	name   string // by which an upgrade step names it, such as "yekbar relay --wait"
+	broker string // for an option of URLs; that step must name it too
+	change string
+}
 
-func (b *breakList) add(format string, args ...any) { *b = append(*b, fmt.Sprintf(format, args...)) }
+type breakList []scriptBreak
+
+func (b *breakList) add(name, format string, args ...any) {
+	*b = append(*b, scriptBreak{name: name, change: fmt.Sprintf(format, args...)})
+}
+
+// without returns a line for each break that none of the steps names.
+func (b *breakList) without(steps release.Steps) (lines []string) {
+	for _, s := range *b {
+		line := strings.TrimSpace(fmt.Sprintf("%s `%s`: %s", s.broker, s.name, s.change))
+		// The schemes of a broker's URLs have the same changes.
+		if !steps.Name(s.name, s.broker) && !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}
 
 // compareCommands returns what worked in the release and doesn't work any more.
 func compareCommands(old, now map[string]*commandForm) (breaks breakList) {
 	for _, name := range slices.Sorted(maps.Keys(old)) {
 		was, is := old[name], now[name]
 		if is == nil {
-			breaks.add("%s: the command is missing", name)
+			breaks.add(name, "the command is missing")
 			continue
 		}
 		for _, alias := range was.Aliases {
 			if !slices.Contains(is.Aliases, alias) {
-				breaks.add("%s: the alias %s is missing", name, alias)
+				breaks.add(name, "the alias %s is missing", alias)
 			}
 		}
 		for _, f := range slices.Sorted(maps.Keys(was.Flags)) {
 			v, ok := findFlag(now, name, f)
 			if !ok {
-				breaks.add("%s: the flag %s is missing", name, f)
+				breaks.add(name+" "+f, "the flag is missing")
 				continue
 			}
-			compareValues(&breaks, name+": the flag "+f, was.Flags[f], v)
+			compareValues(&breaks, name+" "+f, was.Flags[f], v)
 		}
 		for _, f := range slices.Sorted(maps.Keys(is.Flags)) {
 			if _, ok := findFlag(old, name, f); !ok && is.Flags[f].Required {
-				breaks.add("%s: the flag %s is new and required", name, f)
+				breaks.add(name+" "+f, "the flag is new and required")
 			}
 		}
 		for i, arg := range is.Arguments {
 			if i >= len(was.Arguments) && arg.Required {
-				breaks.add("%s: the argument %s is new and required", name, arg.Name)
+				breaks.add(name+" "+strings.ToUpper(arg.Name), "the argument is new and required")
 			}
 		}
 		for i, arg := range was.Arguments {
+			argument := name + " " + strings.ToUpper(arg.Name)
 			if i >= len(is.Arguments) {
-				breaks.add("%s: the argument %s is missing", name, arg.Name)
+				breaks.add(argument, "the argument is missing")
 				continue
 			}
-			compareValues(&breaks, name+": the argument "+arg.Name, arg, is.Arguments[i])
+			compareValues(&breaks, argument, arg, is.Arguments[i])
 		}
 	}
 	return breaks
@@ -221,12 +243,12 @@ func findFlag(commands map[string]*commandForm, name, flag string) (valueForm, b
 	return valueForm{}, false
 }
 
-func compareValues(breaks *breakList, what string, was, is valueForm) {
+func compareValues(breaks *breakList, name string, was, is valueForm) {
 	for _, c := range []struct{ name, was, is string }{
 		{"type", was.Type, is.Type}, {"short form", was.Short, is.Short}, {"default", was.Default, is.Default}, {"negation", was.Negatable, is.Negatable},
 	} {
 		if c.was != c.is && (c.was != "" || c.name == "default") {
-			breaks.add("%s: its %s was %q and is %q", what, c.name, c.was, c.is)
+			breaks.add(name, "its %s was %q and is %q", c.name, c.was, c.is)
 		}
 	}
 	for _, c := range []struct {
@@ -235,15 +257,15 @@ func compareValues(breaks *breakList, what string, was, is valueForm) {
 	}{{"value", was.Enum, is.Enum}, {"variable", was.Env, is.Env}, {"alias", was.Aliases, is.Aliases}} {
 		for _, s := range c.was {
 			if !slices.Contains(c.is, s) && (c.name != "value" || len(c.is) > 0) {
-				breaks.add("%s: it takes the %s %s no more", what, c.name, s)
+				breaks.add(name, "it takes the %s %s no more", c.name, s)
 			}
 		}
 	}
 	if len(was.Enum) == 0 && len(is.Enum) > 0 {
-		breaks.add("%s: it took any value, and takes only %s", what, strings.Join(is.Enum, ", "))
+		breaks.add(name, "it took any value, and takes only %s", strings.Join(is.Enum, ", "))
 	}
 	if is.Required && !was.Required {
-		breaks.add("%s: it is required now", what)
+		breaks.add(name, "it is required now")
 	}
 }
 
@@ -253,40 +275,38 @@ func compareOptions(kind string, old, now map[string]optionForm) (breaks breakLi
 		was := old[name]
 		is, ok := now[name]
 		if !ok {
-			breaks.add("%s URLs: the option %s is missing", kind, name)
+			breaks.add(name, "the option of %s URLs is missing", kind)
 			continue
 		}
 		if was.Default != is.Default {
-			breaks.add("%s URLs: the option %s: its default was %q and is %q", kind, name, was.Default, is.Default)
+			breaks.add(name, "in %s URLs, its default was %q and is %q", kind, was.Default, is.Default)
 		}
 		values := strings.Split(is.Kind, "|")
 		for v := range strings.SplitSeq(was.Kind, "|") {
 			if !slices.Contains(values, v) {
-				breaks.add("%s URLs: the option %s: it took %q and takes %q", kind, name, was.Kind, is.Kind)
+				breaks.add(name, "in %s URLs, it took %q and takes %q", kind, was.Kind, is.Kind)
 				break
 			}
 		}
+	}
+
+	for i := range breaks {
+		breaks[i].broker, _, _ = strings.Cut(kind, " ")
 	}
 	return breaks
 }
 
 // Scripts, service files and configurations for the released program must work
-// with this one.
+// with this one, after the upgrade steps.
 func TestReleasedCommandLine(t *testing.T) {
-	if *writeReleased != "" {
-		write(t, releasedFile(*writeReleased))
+	if *writeReleased {
+		write(t, releasedFile)
 	}
-	files, err := filepath.Glob(releasedFile("*"))
-	if err != nil || len(files) < 4 {
-		t.Fatalf("testdata has the files %q, want one for each release: %v", files, err)
+	steps, err := release.ReadSteps(filepath.Join("..", ".."))
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, file := range files {
-		t.Run(filepath.Base(file), func(t *testing.T) { compareWithRelease(t, file) })
-	}
-}
-
-func compareWithRelease(t *testing.T, file string) {
-	text, err := os.ReadFile(file)
+	text, err := os.ReadFile(releasedFile)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -300,25 +320,23 @@ func compareWithRelease(t *testing.T, file string) {
 	}
 	breaks := compareCommands(old.Commands, now)
 	if len(old.Commands) < 20 || len(old.URLs) != len(brokerURLs) {
-		t.Errorf("%s has %d commands and %d kinds of URLs", file, len(old.Commands), len(old.URLs))
+		t.Errorf("%s has %d commands and %d kinds of URLs", releasedFile, len(old.Commands), len(old.URLs))
 	}
 	for _, kind := range slices.Sorted(maps.Keys(old.URLs)) {
 		u := brokerURLs[kind]
 		for _, scheme := range u.schemes {
 			now, err := readOptions(scheme+u.rest, u.open)
 			if err != nil {
-				breaks.add("%s URLs with %s: %v", kind, scheme, err)
+				breaks.add(scheme+":", "%s URLs: %v", kind, err)
 				continue
 			}
-			for _, b := range compareOptions(kind, old.URLs[kind], now) {
-				if !slices.Contains(breaks, b) { // otherwise another scheme has the same change
-					breaks = append(breaks, b)
-				}
-			}
+			breaks = append(breaks, compareOptions(kind, old.URLs[kind], now)...)
 		}
 	}
-	if len(breaks) > 0 {
-		t.Errorf("these changes break scripts that work with the released program:\n%s\nrestore the old behaviour, and add the new one beside it", strings.Join(breaks, "\n"))
+	if lines := breaks.without(steps); len(lines) > 0 {
+		t.Errorf("these changes break scripts of the release %s:\n%s\n"+
+			"undo each change; or, if users gain from it, write an upgrade step in CHANGELOG.md, under Unreleased, with its name as it stands above",
+			release.Commit, strings.Join(lines, "\n"))
 	}
 }
 
@@ -404,37 +422,59 @@ func TestBrokenCommandLinesAreFound(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		grammar any
+		steps   release.Steps
 		want    []string
 	}{
-		{"the same", &released, nil},
-		{"more", &more, nil},
-		{"less", &other, []string{
-			"yekbar old: the command is missing",
-			"yekbar send: the alias post is missing",
-			"yekbar send: the flag --force is missing",
-			`yekbar send: the flag --format: its default was "text" and is "json"`,
-			"yekbar send: the flag --format: it takes the value text no more",
-			"yekbar send: the flag --format: it takes the variable YEKBAR_FORMAT no more",
-			`yekbar send: the flag --limit: its short form was "n" and is ""`,
-			`yekbar send: the flag --limit: its default was "50" and is "100"`,
-			"yekbar send: the flag --reason is new and required",
-			`yekbar send: the argument tags: its type was "[]string" and is "string"`,
-			"yekbar send: the argument tags: it is required now",
+		{"the same", &released, nil, nil},
+		{"more", &more, nil, nil},
+		{"less", &other, nil, []string{
+			"`yekbar old`: the command is missing",
+			"`yekbar send`: the alias post is missing",
+			"`yekbar send --force`: the flag is missing",
+			"`yekbar send --format`: its default was \"text\" and is \"json\"",
+			"`yekbar send --format`: it takes the value text no more",
+			"`yekbar send --format`: it takes the variable YEKBAR_FORMAT no more",
+			"`yekbar send --limit`: its short form was \"n\" and is \"\"",
+			"`yekbar send --limit`: its default was \"50\" and is \"100\"",
+			"`yekbar send --reason`: the flag is new and required",
+			"`yekbar send TAGS`: its type was \"[]string\" and is \"string\"",
+			"`yekbar send TAGS`: it is required now",
+		}},
+		{"less, with steps for a part", &other, release.Steps{
+			"- Delete `yekbar old`, and write `yekbar send --format` and `yekbar send --limit` out.",
+			"- Give `yekbar send TAGS`. Delete `yekbar purge --force`.",
+		}, []string{
+			"`yekbar send`: the alias post is missing",
+			"`yekbar send --force`: the flag is missing",
+			"`yekbar send --reason`: the flag is new and required",
 		}},
 	} {
 		now, err := readCommands(c.grammar, true)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := compareCommands(old, now); !slices.Equal(got, c.want) {
+		breaks := compareCommands(old, now)
+		if got := breaks.without(c.steps); !slices.Equal(got, c.want) {
 			t.Errorf("%s: found:\n%s\nwant:\n%s", c.name, strings.Join(got, "\n"), strings.Join(c.want, "\n"))
 		}
 	}
+}
 
-	options := map[string]optionForm{"lease": {"duration", "30s"}, "start": {"new|all", "new"}, "gone": {"text", ""}}
+func TestBrokenOptionsAreFound(t *testing.T) {
+	old := map[string]optionForm{"lease": {"duration", "30s"}, "start": {"new|all", "new"}, "gone": {"text", ""}}
 	now := map[string]optionForm{"lease": {"duration", "1m"}, "start": {"new|all|last", "new"}, "more": {"text", ""}}
-	want := []string{"NATS URLs: the option gone is missing", `NATS URLs: the option lease: its default was "30s" and is "1m"`}
-	if got := compareOptions("NATS", options, now); !slices.Equal(got, want) {
+	breaks := compareOptions("NATS source", old, now)
+
+	want := []string{
+		"NATS `gone`: the option of NATS source URLs is missing",
+		"NATS `lease`: in NATS source URLs, its default was \"30s\" and is \"1m\"",
+	}
+	if got := breaks.without(nil); !slices.Equal(got, want) {
 		t.Errorf("found %q, want %q", got, want)
+	}
+
+	steps := release.Steps{"- On Kafka, delete `gone`.", "- On NATS, write `lease` out."}
+	if got := breaks.without(steps); !slices.Equal(got, want[:1]) {
+		t.Errorf("with a step for the lease, found %q, want %q", got, want[:1])
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/yekbar-go/yekbar/internal/probe/release"
 )
 
 // Each test changes to the top of the repository itself. The cache of go test doesn't see a
@@ -280,19 +282,10 @@ func TestBothReadmesHaveTheSameParts(t *testing.T) {
 	}
 }
 
-// A release keeps its section, so that its upgrade steps stay.
-func TestTheChangelogHasASectionForEachRelease(t *testing.T) {
-	t.Chdir(top)
-	changelog := readFile(t, "CHANGELOG.md")
-	const prefix = "cmd/yekbar/testdata/released-"
-	files, err := filepath.Glob(prefix + "*.json")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("found no release: %v", err)
-	}
-	for _, file := range files {
-		if release := strings.TrimSuffix(file[len(prefix):], ".json"); !strings.Contains(changelog, "\n## "+release+" ") {
-			t.Errorf("the release %s has no section", release)
-		}
+// The checks of compatibility read the upgrade steps above that section.
+func TestTheChangelogHasASectionForTheRelease(t *testing.T) {
+	if _, err := release.ReadSteps(top); err != nil {
+		t.Error(err)
 	}
 }
 

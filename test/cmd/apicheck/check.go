@@ -15,6 +15,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+
+	"github.com/yekbar-go/yekbar/internal/probe/release"
 )
 
 // A check compares the API of a repository's public packages with that of a commit.
@@ -24,9 +26,12 @@ type check struct {
 	root    string // folder of the repository
 	module  string // beginning of the import path of all public packages
 	commit  string
+
+	promises promises
+	steps    release.Steps
 }
 
-// run returns the changes that break the API. Each line begins with the package.
+// run returns the changes that break a promised name, and that no upgrade step names.
 func (c check) run(ctx context.Context) ([]string, error) {
 	old, err := c.readReleased(ctx)
 	if err != nil {
@@ -36,30 +41,20 @@ func (c check) run(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("compare the API with that of %s: %w", c.commit, err)
 	}
-	var breaks []string
-	for line := range strings.Lines(found) {
-		if line = c.name(strings.TrimSpace(line)); line != "" && !isAccepted(line) {
-			breaks = append(breaks, line)
-		}
-	}
-	return breaks, nil
+	return c.judge(found), nil
 }
 
-// name returns a line of apidiff with the package's full import path. apidiff writes
-// "- ./store/schema.Version: removed", or "- Find: removed" for the root package.
-func (c check) name(line string) string {
-	line = strings.TrimPrefix(line, "- ")
-	if line == "" || strings.HasPrefix(line, "package ") {
-		return line
+// judge returns a line for each change in apidiff's report that needs an upgrade step and has none.
+func (c check) judge(report string) (breaks []string) {
+	isNamed := func(name string) bool { return c.steps.Name(name) }
+	for line := range strings.Lines(report) {
+		change := parseChange(strings.TrimSpace(line), c.module)
+		names := c.promises.brokenBy(change, c.module)
+		if len(names) > 0 && !slices.ContainsFunc(names, isNamed) {
+			breaks = append(breaks, "`"+strings.Join(names, "` or `")+"`: "+change.what)
+		}
 	}
-	below, ok := strings.CutPrefix(line, "./")
-	if !ok {
-		return c.module + ": " + line
-	}
-	object, change, _ := strings.Cut(below, ": ")
-	dir, base := path.Split(object)
-	pkg, object, _ := strings.Cut(base, ".")
-	return path.Join(c.module, dir, pkg) + ": " + object + ": " + change
+	return breaks
 }
 
 // readReleased returns the file with the released API. Each version of Go needs its

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/yekbar-go/yekbar/internal/probe/release"
 )
 
 // shop is a repository with a root module, a module below it, and packages that
@@ -13,15 +15,71 @@ import (
 var shop = map[string]string{
 	"go.work":           "go 1.26\n\nuse (\n\t.\n\t./leaf\n\t./cmd/shop\n)\n",
 	"go.mod":            "module example.com/shop\n\ngo 1.26\n",
-	"shop.go":           "package shop\n\nconst Version = 3\n\nfunc Open() {}\n\nfunc Close() {}\n\ntype Store interface{ Get() }\n\ntype Config struct{ Size int }\n",
+	"shop.go":           releasedShop,
 	"stock/stock.go":    "package stock\n\nfunc Count(id string) int { return len(id) }\n",
-	"old/old.go":        "package old\n",
+	"old/old.go":        "package old\n\nfunc Sell() {}\n",
+	"spare/spare.go":    "package spare\n\nfunc Free() {}\n",
 	"internal/i.go":     "package internal\n\nfunc Free() {}\n",
 	"leaf/go.mod":       "module example.com/shop/leaf\n\ngo 1.26\n",
 	"leaf/leaf.go":      "package leaf\n\ntype Leaf struct{}\n\nfunc (*Leaf) Fall() {}\n",
 	"cmd/shop/go.mod":   "module example.com/shop/cmd/shop\n\ngo 1.26\n",
 	"cmd/shop/p/all.go": "package p\n\nfunc Free() {}\n",
 }
+
+const releasedShop = `package shop
+
+const Version = 3
+
+func Open()  {}
+func Close() {}
+func Free()  {}
+
+type Store interface{ Get() }
+type Config struct{ Size, Free int }
+
+type Cart[T any] struct{}
+
+func (*Cart[T]) Add(T)  {}
+func (*Cart[T]) Free(T) {}
+
+type Till struct{ drawer }
+type drawer struct{}
+
+func (drawer) Count() {}
+func (drawer) Free()  {}
+
+type Counter interface{ Count() }
+`
+
+// changedShop breaks nearly every name of releasedShop.
+const changedShop = `package shop
+
+const Version = 4
+
+func Open() {}
+
+type Store interface{ Get(); Set() }
+type Config struct{ Size int64 }
+type Cart[T any] struct{}
+type Till struct{}
+
+type Counter interface{ Count() }
+`
+
+// The shop promises every name that doesn't begin with Free.
+const shopPromises = `# a comment
+. Cart: Free
+. Close
+. Config: Free
+. Counter
+. Open
+. Store
+. Till: Free
+. Version
+leaf Leaf
+old Sell
+stock Count
+`
 
 func TestBreaksAreFound(t *testing.T) {
 	apidiff := os.Getenv("YEKBAR_APIDIFF")
@@ -43,6 +101,7 @@ func TestBreaksAreFound(t *testing.T) {
 	git("add", ".")
 	git("commit", "--quiet", "--message", "released")
 	c := check{apidiff: apidiff, cache: t.TempDir(), root: root, module: "example.com/shop", commit: git("rev-parse", "HEAD")}
+	c.promises = parsePromises(shopPromises)
 	want := func(want ...string) {
 		t.Helper()
 		got, err := c.run(t.Context())
@@ -65,21 +124,37 @@ func TestBreaksAreFound(t *testing.T) {
 	want()
 
 	writeFiles(t, root, map[string]string{
-		"shop.go":        "package shop\n\nconst Version = 4\n\nfunc Open() {}\n\ntype Store interface{ Get(); Set() }\n\ntype Config struct{ Size int64 }\n",
+		"shop.go":        changedShop,
 		"stock/stock.go": "package stock\n\nfunc Count(id string, more bool) int { return len(id) }\n",
 		"leaf/leaf.go":   "package leaf\n\ntype Leaf struct{}\n",
 	})
-	if err := os.RemoveAll(filepath.Join(root, "old")); err != nil {
-		t.Fatal(err)
+	for _, folder := range []string{"old", "spare"} {
+		if err := os.RemoveAll(filepath.Join(root, folder)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	want(
-		"example.com/shop: Close: removed",
-		"example.com/shop: Config.Size: changed from int to int64",
-		"example.com/shop: Store.Set: added",
-		"example.com/shop: Version: value changed from 3 to 4",
-		"example.com/shop/leaf: (*Leaf).Fall: removed",
-		"package example.com/shop/old: removed",
-		"example.com/shop/stock: Count: changed from func(string) int to func(string, bool) int",
+		"`shop.Cart.Add`: removed",
+		"`shop.Close`: removed",
+		"`shop.Config.Size`: changed from int to int64",
+		"`shop.Store.Set`: added",
+		"`shop.Version`: value changed from 3 to 4",
+		"`shop.Till.Count`: removed",
+		"`leaf.Leaf.Fall`: removed",
+		"`old`: removed",
+		"`stock.Count`: changed from func(string) int to func(string, bool) int",
+	)
+
+	// A step excuses the names that it has, but not their members.
+	c.steps = release.Steps{
+		"- Delete `shop.Cart.Add`, `shop.Close` and `shop.Till.Count`, and the import of `old`.",
+		"- Store no `shop.Version`. Look at `shop.Config` and `stock.Count`.",
+		"- Call Fall of leaf.Leaf.Fall no more.",
+	}
+	want(
+		"`shop.Config.Size`: changed from int to int64",
+		"`shop.Store.Set`: added",
+		"`leaf.Leaf.Fall`: removed",
 	)
 
 	c.commit = strings.Repeat("1", 40)
@@ -88,15 +163,19 @@ func TestBreaksAreFound(t *testing.T) {
 	}
 }
 
-func TestTheSchemaMayGrow(t *testing.T) {
-	c := check{module: module}
-	for line, want := range map[string]bool{
-		"- ./store/schema.Version: value changed from 3 to 4": true,
-		"- ./store/schema.Version: removed":                   false,
-		"- Version: value changed from 3 to 4":                false,
+func TestWhatTheReleasePromises(t *testing.T) {
+	c := check{module: module, promises: parsePromises(promisedNames)}
+	for line, want := range map[string]string{
+		"- Config.Timeout: removed":                           "`yekbar.Config.Timeout`: removed",
+		"- (*Consumer[Tx]).Process: removed":                  "`yekbar.Consumer.Process`: removed",
+		"- ./worker.HoldKey: value changed from 1 to 0":       "`worker.HoldKey`: value changed from 1 to 0",
+		"- ./store/sqlstore.(*Store).Migrate: removed":        "`sqlstore.Store.Migrate`: removed",
+		"- ./store/sqlstore.(*Store).Glance: removed":         "",
+		"- ./store/schema.Version: value changed from 3 to 4": "",
+		"- BulkStore: removed":                                "",
 	} {
-		if got := isAccepted(c.name(line)); got != want {
-			t.Errorf("%s is accepted: %v, want %v", line, got, want)
+		if got := strings.Join(c.judge(line), "\n"); got != want {
+			t.Errorf("%s: the break is %q, want %q", line, got, want)
 		}
 	}
 }

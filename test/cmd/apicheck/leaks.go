@@ -13,13 +13,27 @@ import (
 )
 
 // A leak is an exported name whose signature has a type of an internal package. Users can't
-// write that signature, for example to wrap a store. And the type can never change again.
+// write that signature, for example to wrap a store.
 type leak struct {
 	name     string // such as store/sqlstore.Store.ReadSettings
 	internal string // such as settings.Settings
 }
 
-// refuseNewLeaks returns an error that names the leaks which no release had.
+// releasedLeaks are the signatures with an internal type that the release has. Add none.
+var releasedLeaks = []leak{
+	{"store/memstore.Store.ChangeSettings", "settings.ChangeFunc"},
+	{"store/memstore.Store.Eraser", "erasure.Eraser"},
+	{"store/memstore.Store.ReadSettings", "settings.Settings"},
+	{"store/memstore.Store.RenewLease", "abilities.Lease"},
+	{"store/memstore.Store.Trail", "trail.Reader"},
+	{"store/sqlstore.Store.ChangeSettings", "settings.ChangeFunc"},
+	{"store/sqlstore.Store.Eraser", "erasure.Eraser"},
+	{"store/sqlstore.Store.ReadSettings", "settings.Settings"},
+	{"store/sqlstore.Store.RenewLease", "abilities.Lease"},
+	{"store/sqlstore.Store.Trail", "trail.Reader"},
+}
+
+// refuseNewLeaks returns an error that names the leaks which the release didn't have.
 func refuseNewLeaks(leaks []leak) error {
 	var lines string
 	for _, l := range leaks {

@@ -1,10 +1,10 @@
-// Command apicheck compares the exported API of the public packages with the
-// released one. It fails if a program that uses the released API could break.
-// Additions are allowed, unless their signature has a type of an internal package.
-// make lint-api runs it.
+// Command apicheck compares the exported API of the public packages with that of the release.
+// It fails if a name of promised.txt has changed so that a program could break, unless an upgrade
+// step in the changelog names it. Additions are allowed, unless their signature has a type of an
+// internal package. make lint-api runs it.
 //
-// It reads the released API from each released commit, once for each version of Go,
-// and keeps it in the folder -cache.
+// It reads the released API from the release's commit, once for each version of Go, and keeps it
+// in the folder -cache.
 package main
 
 import (
@@ -15,10 +15,9 @@ import (
 	"os"
 	"os/signal"
 	"strings"
-)
 
-// releases are the commits whose API users can rely on. After a release, add its commit.
-var releases = []string{"b5ea703", "02aeab4", "c8e3f5d", "f734c3b5", "d833b7bc"}
+	"github.com/yekbar-go/yekbar/internal/probe/release"
+)
 
 const module = "github.com/yekbar-go/yekbar"
 
@@ -55,14 +54,22 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 
-	for _, released := range releases {
-		breaks, err := check{apidiff: *apidiff, cache: *cache, root: root, module: module, commit: released}.run(ctx)
-		if err != nil {
-			return err
-		}
-		if len(breaks) > 0 {
-			return fmt.Errorf("these changes break programs that use the API of %s:\n%s\nrestore the old API and add the new one beside it; if a change breaks no program, add it to accepted.go with the reason", released, strings.Join(breaks, "\n"))
-		}
+	steps, err := release.ReadSteps(root)
+	if err != nil {
+		return err
+	}
+	c := check{
+		apidiff: *apidiff, cache: *cache, root: root, module: module, commit: release.Commit,
+		promises: parsePromises(promisedNames), steps: steps,
+	}
+	breaks, err := c.run(ctx)
+	if err != nil {
+		return err
+	}
+	if len(breaks) > 0 {
+		return fmt.Errorf("these changes break programs of the release %s:\n%s\n"+
+			"undo each change; or, if users gain from it, write an upgrade step in CHANGELOG.md, under Unreleased, with its name as it stands above",
+			release.Commit, strings.Join(breaks, "\n"))
 	}
 	return nil
 }
