@@ -14,8 +14,4 @@ func (e *examination) vitess(t vitess.Target) {
 	} else {
 		e.ok("server", "Vitess, keyspace %s, with one shard; this release refuses a handler that writes to another shard, and keeps its message", cmp.Or(t.Keyspace, "(not named)"))
 	}
-
-	// Workers store the release of their program, not that of Yekbar.
-	e.skipped("releases", "make sure that all workers have Yekbar f734c3b5 or later",
-		"the workers' version of Yekbar is not known; before f734c3b5, a handler that writes to several shards or keyspaces can lose its message")
 }

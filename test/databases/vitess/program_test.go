@@ -49,9 +49,6 @@ func TestDoctorNamesTheTarget(t *testing.T) {
 		yekbarOn(target, "migrate")
 		out := yekbarOn(target, "doctor")
 		wantWords(t, out, want)
-		if strings.HasPrefix(want, "ok") {
-			wantWords(t, out, "before f734c3b5, a handler that writes to several shards")
-		}
 		if strings.Contains(out, "demo") || strings.Contains(out, "can't check") {
 			t.Error(out)
 		}
